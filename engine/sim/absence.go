@@ -8,11 +8,11 @@ import (
 	"github.com/kvnode/kvnode/engine"
 )
 
-// failureTimeout is the silence after which others take a node for gone.
+// failureTimeout is the silence after which the others consider a node down.
 const failureTimeout = 1500 * time.Millisecond
 
-// absence takes a node away for longer than the others may wait: it is down without memory, down with its memory, or cut off. Some of the others
-// forget it meanwhile; some nodes never come back.
+// absence makes a node unreachable for a long time: it is down with or without its memory, or cut
+// off. Other nodes may forget it meanwhile, and sometimes it never returns.
 func (h *history) absence() {
 	n := h.anyNode()
 	if !n.isUp() || n.stopping || n.paused {
@@ -25,7 +25,7 @@ func (h *history) absence() {
 		h.note("%s is gone for good", n.name)
 		h.counts[CountRetire]++
 		n.isRetired = true
-		n.memory++ // nobody will have this one again
+		n.memory++ // its memory is gone permanently
 		n.crash()
 	case h.chance(0.3):
 		h.note("%s is gone for %v, without memory", n.name, back)
@@ -51,14 +51,14 @@ func (h *history) absence() {
 	}
 }
 
-// forget makes somebody forget a node.
+// forget makes a random other node forget n.
 func (h *history) forget(n *node) {
 	if others := slices.DeleteFunc(h.up(), func(m *node) bool { return m == n }); len(others) > 0 && !h.faultsStopped {
 		pick(h.world, others).forget(n)
 	}
 }
 
-// forget makes the node forget another one, if it is not connected with it.
+// forget makes the node forget another member, unless the two are connected.
 func (n *node) forget(other *node) {
 	err := n.alter("forget "+other.name, func(ctx context.Context, e *engine.Engine) error {
 		return e.Forget(ctx, other.name)
@@ -69,7 +69,7 @@ func (n *node) forget(other *node) {
 	}
 }
 
-// forgetRetired forgets those who are gone for good, wherever they are still listed.
+// forgetRetired forgets the permanently removed nodes that are still listed as members.
 func (w *world) forgetRetired() {
 	for _, n := range w.nodes {
 		if !n.isRetired {
@@ -84,7 +84,7 @@ func (w *world) forgetRetired() {
 	}
 }
 
-// returns notes that a node is a member again.
+// returns records that a forgotten node is a member again.
 func (n *node) returns() {
 	if n.isForgotten {
 		n.isForgotten = false

@@ -2,7 +2,8 @@ package sim
 
 import "time"
 
-// scheduled is something that will happen, so long after the history began; order makes the agenda total.
+// scheduled is an action at a virtual time, measured from the start of the history. order breaks
+// ties.
 type scheduled struct {
 	at    time.Duration
 	order uint64
@@ -13,7 +14,8 @@ func (e scheduled) isBefore(other scheduled) bool {
 	return e.at < other.at || e.at == other.at && e.order < other.order
 }
 
-// eventQueue is a binary heap of entries, the next one first. Package heap would allocate for each that comes and goes.
+// eventQueue is a binary min-heap of scheduled actions. Package container/heap would allocate for
+// each one.
 type eventQueue []scheduled
 
 func (a *eventQueue) push(e scheduled) {

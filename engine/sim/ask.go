@@ -13,13 +13,14 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// invoke makes one call of the API; the node steps at once, or when it happens to.
+// invoke makes one API call. The node takes its next step immediately or after a short random
+// delay.
 func (n *node) invoke(what string, call func(ctx context.Context, e *engine.Engine) error, acked func(int, error)) error {
 	_, err := n.begin(what, call, acked)
 	return err
 }
 
-// begin is invoke, and says whether the call waits.
+// begin is like invoke, and also reports whether the call is waiting for acknowledgements.
 func (n *node) begin(what string, call func(ctx context.Context, e *engine.Engine) error, acked func(int, error)) (waits bool, err error) {
 	n.ran = nil
 	waits, err = n.driver.Call(call, acked)
@@ -32,7 +33,8 @@ func (n *node) begin(what string, call func(ctx context.Context, e *engine.Engin
 	return waits, err
 }
 
-// read reads a key as a client does; story is nil when there is no such table. What is seen is held against the oracle.
+// read reads a key as a client would and checks the result against the oracle. The story is nil if
+// there is no such table.
 func (n *node) read(table, key string) (engine.Entry, *story, error) {
 	quarantined := n.driver.Quarantined(table, key)
 	var entry engine.Entry
@@ -51,7 +53,8 @@ func (n *node) read(table, key string) (engine.Entry, *story, error) {
 	return entry, n.checkEntry(table, entry), nil
 }
 
-// checkEntry holds what a reader sees of a key against what the node holds, which the oracle has seen, and against what other readers saw.
+// checkEntry checks a read against the node's stored versions, which the oracle has verified, and
+// against what other readers saw.
 func (n *node) checkEntry(table string, entry engine.Entry) *story {
 	n.w.ledger.sees(n, table, entry)
 	held, err := n.driver.Held(table, entry.Key)
@@ -65,11 +68,11 @@ func (n *node) checkEntry(table string, entry engine.Entry) *story {
 	return n.story(table, held.Epoch, entry.Key)
 }
 
-// match reads all keys that a pattern selects, and compares with what is read of each key.
+// match reads the keys that a pattern selects, and compares the result with reading each key.
 func (n *node) match(table string) {
 	p, keys := engine.Pattern{Key: pick(n.w, []string{"*", "k*", "?*", ""})}, keys()
 	if info := n.table(table); info.Options.Type != engine.OrderedSet && info.Conflicts > 0 {
-		p.Key = keys[0] // in no order otherwise, and the order in which handlers run is part of the history
+		p.Key = keys[0] // otherwise handlers would run in a nondeterministic order
 	}
 	var got []string
 	err := n.invoke("match "+table+" "+p.Key, func(ctx context.Context, e *engine.Engine) error {

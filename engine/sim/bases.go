@@ -10,8 +10,9 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
-// checkBase checks that the base of siblings is what they come from, and the same whenever and wherever they are siblings. Where pasts
-// were forgotten without waiting for a member, because it was forgotten too or not known yet, a node may not know it for a while: see checkBases.
+// checkBase checks that the base of siblings is their true common ancestor, and that it is the same
+// on every node at all times. A node that has forgotten an ancestry without waiting for a forgotten
+// or unknown member may temporarily not know the base; see checkBases.
 func (n *node) checkBase(s *story, siblings []replica.Version) {
 	if len(siblings) < 2 {
 		return
@@ -43,16 +44,16 @@ func (n *node) checkBase(s *story, siblings []replica.Version) {
 	n.w.bases[of] = is
 }
 
-// isUnknown says whether the past of a sibling was forgotten here, which others may remember.
+// isUnknown reports whether base is the placeholder for an ancestry that this node has forgotten.
 func isUnknown(base *replica.Ancestor) bool { return base != nil && base.Lacks && base.Dot.IsZero() }
 
-// origin is what is known of what siblings come from once all members are of the second release: their base, or that there never was one.
+// origin is a result of replica.Origin: the base of siblings, or the certainty that there is none.
 type origin struct {
 	base   clock.Dot
 	isNone bool
 }
 
-// checkOrigin is checkBase for these members, whose clients may take their time.
+// checkOrigin is like checkBase for replica.Origin, which also handles late writes.
 func (n *node) checkOrigin(s *story, siblings []replica.Version) {
 	base, isSure := replica.Origin(siblings)
 	if err := s.CheckOrigin(siblings, base, isSure); err != nil {
@@ -81,7 +82,7 @@ func (n *node) checkOrigin(s *story, siblings []replica.Version) {
 	n.w.origins[of] = is
 }
 
-// checkBases checks that all nodes know the base of siblings which a handler judges if any of them does.
+// checkBases checks that, for every conflict with a handler, all nodes know the base if any does.
 func (w *world) checkBases() {
 	for _, table := range slices.DeleteFunc(tables(), isLocal) {
 		for _, key := range keys() {
@@ -98,7 +99,7 @@ func (w *world) checkBases() {
 	}
 }
 
-// baseOf returns the base that the node gives the handler.
+// baseOf returns the base that the node passes to the handler.
 func (n *node) baseOf(siblings []replica.Version) *replica.Ancestor {
 	if n.driver.Release() == engine.FirstRelease {
 		return replica.Base(siblings)
@@ -107,7 +108,7 @@ func (n *node) baseOf(siblings []replica.Version) *replica.Ancestor {
 	return base
 }
 
-// conflictVersions returns the versions of a key that the table shows, where they differ and the table has a handler.
+// conflictVersions returns a key's visible versions if they differ and the table has a handler.
 func (n *node) conflictVersions(table, key string) []replica.Version {
 	if n.w.err != nil || n.table(table).Active == nil {
 		return nil
@@ -120,7 +121,8 @@ func (n *node) conflictVersions(table, key string) []replica.Version {
 	return shown
 }
 
-// shownOf returns what readers see of versions, in canonical order: deletes alone are nothing, and those of a table that hides them never are.
+// shownOf returns the versions that readers see, in canonical order. Tombstones are omitted if
+// there is nothing else, or if the table hides deletes.
 func (n *node) shownOf(table string, versions []replica.Version) []replica.Version {
 	isHidden := func(v replica.Version) bool { return v.Deleted && !n.isVisible(table) }
 	shown := slices.DeleteFunc(replica.Canonical(versions), isHidden)

@@ -9,20 +9,22 @@ import (
 	"github.com/kvnode/kvnode/engine"
 )
 
-// errUnverifiable ends a history in which something has happened that the guarantees allow, and the oracle cannot follow.
+// errUnverifiable ends a history in which something happened that the guarantees allow but the
+// oracle cannot follow.
 var errUnverifiable = errors.New("beyond what is promised")
 
-// The causes of errUnverifiable. Each is counted under its name, and all of them under CountBeyond.
+// The causes of errUnverifiable. Each is counted under its own name and under CountBeyond.
 const (
 	causeOutlasted  = CountBeyond + ": a member outlasted what the others remember"
 	causeInherited  = CountBeyond + ": only lagging members are left"
 	causeUnfollowed = CountBeyond + ": a write was made again in the step that removed its table"
 )
 
-// unfinishedShare is the share of all histories that may end with errUnverifiable.
+// unfinishedShare is the fraction of histories that may end with errUnverifiable.
 const unfinishedShare = 0.001
 
-// abandonIfExcused ends the history with errUnverifiable if one of its causes explains why the node shows what it does.
+// abandonIfExcused ends the history with errUnverifiable if one of its causes explains the node's
+// versions.
 func (n *node) abandonIfExcused(s *story, held engine.Held) {
 	var cause string
 	switch {

@@ -9,7 +9,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// create, drop, install and activate change the catalogue at a node. The errors they may meet are few.
+// The calls in this file change the catalogue on a node. Each lists the errors that it may return;
+// any other is a violation.
 
 func (n *node) create(table string, o engine.TableOptions) error {
 	_, existed := n.driver.TableEpoch(table)
@@ -42,7 +43,8 @@ func (n *node) activate(table, plugin string) error {
 	}, engine.ErrNoTable, engine.ErrNoPlugin)
 }
 
-// changeShadow starts a shadow for the table, of any module of its name, or ends the one that it has.
+// changeShadow starts a shadow for the table, using any module with its name, or stops the current
+// one.
 func (n *node) changeShadow(table string) {
 	all := n.versions(table)
 	if len(all) == 0 || n.w.chance(0.2) {
@@ -59,7 +61,7 @@ func (n *node) changeShadow(table string) {
 	}, engine.ErrNoTable, engine.ErrNoPlugin)
 }
 
-// stepBack goes back to the handler before the one in force.
+// stepBack rolls back to the previous handler.
 func (n *node) stepBack(table string) {
 	err := n.alter("roll back "+table, func(ctx context.Context, e *engine.Engine) error {
 		_, err := e.Rollback(ctx, table)
@@ -70,7 +72,7 @@ func (n *node) stepBack(table string) {
 	}
 }
 
-// disable takes the table's handler out of service.
+// disable disables the table's handler.
 func (n *node) disable(table string) {
 	err := n.alter("disable the handler of "+table, func(ctx context.Context, e *engine.Engine) error {
 		_, err := e.Disable(ctx, table)
@@ -81,7 +83,7 @@ func (n *node) disable(table string) {
 	}
 }
 
-// remove removes a module of the table's name, if nobody uses it as far as the node knows.
+// remove removes a module with the table's name, unless the node knows that it is in use.
 func (n *node) remove(table string) {
 	all := n.versions(table)
 	if len(all) == 0 {
@@ -95,12 +97,12 @@ func (n *node) remove(table string) {
 	}
 }
 
-// versions are the modules that are installed under the table's name, earliest first.
+// versions returns the modules installed under the table's name, oldest first.
 func (n *node) versions(table string) []engine.PluginInfo {
 	return slices.DeleteFunc(n.plugins(), func(p engine.PluginInfo) bool { return p.Name != table })
 }
 
-// rollBack activates some module that has been installed for the table, often an older one than the one in force.
+// rollBack activates one of the table's older modules.
 func (n *node) rollBack(table string) {
 	all := n.versions(table)
 	if len(all) < 2 {
@@ -111,7 +113,7 @@ func (n *node) rollBack(table string) {
 	}
 }
 
-// plugins are the modules that are installed, earliest first; none while the node is not ready.
+// plugins returns the installed modules, oldest first, or none while the node is not ready.
 func (n *node) plugins() []engine.PluginInfo {
 	var all []engine.PluginInfo
 	_, err := n.driver.Call(func(ctx context.Context, e *engine.Engine) (err error) {
@@ -133,7 +135,8 @@ func (n *node) alter(what string, call func(ctx context.Context, e *engine.Engin
 		return err
 	}
 	isFull := func(m *node) bool { return !m.hasReliableDisk() }
-	if errors.Is(err, engine.ErrNoQuorum) && slices.ContainsFunc(n.w.nodes, isFull) { // nobody may be there who could keep the table
+	// There may be no node that could store the table.
+	if errors.Is(err, engine.ErrNoQuorum) && slices.ContainsFunc(n.w.nodes, isFull) {
 		return err
 	}
 	for _, e := range expected {

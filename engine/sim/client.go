@@ -10,26 +10,31 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// token is what a client has read of a key.
+// token is the result of a client's read: the causal context, and the writes that the oracle says
+// it has seen.
 type token struct {
 	story *story
 	text  string
 	seen  ghost.Set
-	// lapsed are those of seen that the reader's node took for lost, and no longer named.
+	// lapsed are the seen writes that the reader's node considered lost, and left out of the
+	// context.
 	lapsed ghost.Set
-	// over are those of seen whose incarnation was over for that node, so that it named them no longer.
+	// over are the seen writes whose actor that node had retired, and left out of the context.
 	over ghost.Set
-	// members are those that the reader's node listed, while there are nodes of two releases or something is over.
+	// members are those that the reader's node listed. They are recorded only during an upgrade or
+	// if over is not empty.
 	members []string
-	// isRevived says that the reader's node showed what is over elsewhere: it lagged.
+	// isRevived is set if the reader's node was lagging and showed a version of an actor that
+	// others have retired.
 	isRevived bool
 }
 
-// isNamed reports whether the token names the versions that stood: those of the first release do not.
+// isNamed reports whether the token has a version tag. Tokens of the first release do not.
 func (t *token) isNamed() bool { return engine.Tag(t.text) != t.text }
 
-// lapsedAt returns the writes that the reader has seen and the token does not replace at a node which holds some. Beside the lost ones, that is what is over only
-// for a reader's node that had forgotten this one, and stands here.
+// lapsedAt returns the writes that the reader has seen but that the token does not replace on node
+// n. These are the lost writes, and those that n still holds because the reader's node had
+// forgotten n before retiring their actor.
 func (t *token) lapsedAt(n *node, held engine.Held) ghost.Set {
 	lapsed := t.lapsed
 	for _, i := range t.over.Events() {
@@ -41,20 +46,20 @@ func (t *token) lapsedAt(n *node, held engine.Held) ghost.Set {
 	return lapsed
 }
 
-// clients make random calls at random nodes until the history ends.
+// clients makes random calls on random nodes until the history ends.
 type clients struct {
 	w      *world
 	tokens []token
 	values int
 	over   bool
-	// updaters make the calls instead, unless there are none.
+	// updaters, if not nil, makes the calls instead.
 	updaters *updaters
 }
 
-// bulk is the length of long values in bytes: two of them do not fit into one frame or chunk.
+// bulk is the length of long values in bytes. Two of them do not fit into one frame or chunk.
 const bulk = 140 << 10
 
-// maxTokens bounds the reads that are remembered.
+// maxTokens limits the reads that are remembered.
 const maxTokens = 24
 
 func (c *clients) start() {
@@ -69,7 +74,7 @@ func (c *clients) start() {
 	})
 }
 
-// reachable are the nodes that a client tries: mostly those that say that they are ready.
+// reachable returns the nodes that a client may try, usually only those that are ready.
 func (c *clients) reachable() []*node {
 	up := c.w.up()
 	if c.w.chance(0.1) {
@@ -78,7 +83,7 @@ func (c *clients) reachable() []*node {
 	return slices.DeleteFunc(up, func(n *node) bool { return !n.isReady })
 }
 
-// call makes one random call. These clients go on whatever they are told; what the outcome may be is checked elsewhere.
+// call makes one random call. Clients continue whatever the outcome, which is checked elsewhere.
 func (c *clients) call(n *node) {
 	c.w.stepWatchers()
 	if c.updaters != nil {
@@ -118,7 +123,7 @@ func (c *clients) call(n *node) {
 	}
 }
 
-// table draws a table; the local one less often.
+// table picks a random table, the local one less often.
 func (c *clients) table() string {
 	all := []string{"carts", "lists"}
 	if c.w.profile.locals && c.w.chance(0.2) {
@@ -127,7 +132,7 @@ func (c *clients) table() string {
 	return pick(c.w, all)
 }
 
-// someKeys draws two keys or more, in any order.
+// someKeys picks two or more keys in random order.
 func (c *clients) someKeys() []string {
 	all := keys()
 	c.w.rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
@@ -162,7 +167,7 @@ func (c *clients) alter(n *node, table string) {
 	}
 }
 
-// watch looks at the node's watches, and begins another one while there are few.
+// watch polls the node's watches, and starts another if there are few.
 func (c *clients) watch(n *node, table string) {
 	n.lookAtWatches()
 	if len(n.watches) < maxWatches {
@@ -213,21 +218,21 @@ func (c *clients) module() string {
 	return pick(c.w, modules) + fmt.Sprintf(" %d", c.w.rand.IntN(3))
 }
 
-// withToken makes the write one of a client that has read before, if one has.
+// withToken bases the write on a random earlier read, if there is one.
 func (c *clients) withToken(n *node, w write) write {
 	if len(c.tokens) == 0 {
 		return w
 	}
 	t := pick(c.w, c.tokens)
 	if isLocal(t.story.ID.table) && t.story.ID.at != n.memoryID() {
-		return w // nobody takes the token of a local table elsewhere
+		return w // a local table's token is valid only on its own node
 	}
 	w.table, w.keys, w.token = t.story.ID.table, []string{t.story.ID.key}, &t
 	w.byTag = w.ifUnchanged && t.isNamed() && c.values%2 == 0
 	return w
 }
 
-// read reads a key and remembers what was seen.
+// read reads a key and remembers the token.
 func (c *clients) read(n *node, table, key string) {
 	entry, story, err := n.read(table, key)
 	if err != nil || story == nil {
@@ -245,8 +250,8 @@ func (c *clients) read(n *node, table, key string) {
 	c.tokens = append(c.tokens, t)
 }
 
-// write lets a client write.
+// write makes a write at a random acknowledgement level.
 func (c *clients) write(n *node, w write) {
 	w.level = pick(c.w, []engine.AckLevel{"", "", "", engine.AckAll, engine.AckQuorum, engine.AckOne, engine.AckLocal})
-	_ = n.write(w) // the clients of a random history only go on; what the outcome must be, write checks
+	_ = n.write(w) // write checks the outcome itself
 }

@@ -1,6 +1,7 @@
 package sim
 
-// Counts say how often things happened: what is named here, and the kinds of events that nodes report (engine.EventKind).
+// Counts records how often things happened, by the names below and by the kinds of events that
+// nodes report (engine.EventKind).
 type Counts map[string]int
 
 // Add adds the counts of another history.
@@ -10,7 +11,8 @@ func (c Counts) Add(other Counts) {
 	}
 }
 
-// What is counted beside the nodes' events.
+// The names of the counters. The values appear in the output of `kvnode torture` and must not
+// change.
 const (
 	CountWrite           = "write"
 	CountNoWrite         = "write without effect"

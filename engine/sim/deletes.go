@@ -8,13 +8,13 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
-// isVisible reports whether the deletes of a table stand beside what they have not seen.
+// isVisible reports whether the table's deletes leave tombstones.
 func (n *node) isVisible(table string) bool {
 	return n.table(table).Options.Deletes == engine.VisibleDeletes
 }
 
-// reaped tells the oracle of deletes that the node has ended, and checks that they were alone, and that nobody can see a value without the delete
-// which its writer did not have.
+// reaped records the node's reaping in the oracle. It checks that the keys had only tombstones, and
+// that no concurrent value can still appear.
 func (n *node) reaped(made []engine.Reaped) {
 	for _, m := range made {
 		n.w.counts[CountReaped]++
@@ -31,7 +31,8 @@ func (n *node) reaped(made []engine.Reaped) {
 	}
 }
 
-// covered returns the writes that the node knows or the clock covers, and those of them that do not count, and that the node has dropped.
+// covered returns the writes that the node knows or the context covers, and the subset of lost ones
+// that the node does not have.
 func (n *node) covered(s *story, by clock.Context) (past, gone ghost.Set) {
 	past = n.known[s.ID]
 	for i, e := range s.Events {
@@ -46,8 +47,8 @@ func (n *node) covered(s *story, by clock.Context) (past, gone ghost.Set) {
 	return past, gone
 }
 
-// checkNothingUnseen checks that a node which ends deletes has all that members wrote before these had reached them. What dead incarnations wrote may
-// still be under way.
+// checkNothingUnseen checks that a node that reaps tombstones has every value that live members
+// wrote before seeing them. Writes of dead actors may still be in flight.
 func (n *node) checkNothingUnseen(s *story, past ghost.Set, ended []*ghost.Event) {
 	var members []clock.Actor
 	for _, m := range n.members() {

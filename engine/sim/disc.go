@@ -10,18 +10,18 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
-// disk is what outlives a node's crashes. It implements engine.Disk.
+// disk is simulated storage that survives a node's crashes. It implements engine.Disk.
 type disk struct {
 	engine.Records
 
-	// pending is the batch that is being written, if its number is not 0.
+	// pending is the batch being written, if its number is not 0.
 	pending engine.Save
-	// isFull says that it takes nothing; mended is since when it has everything again.
+	// isFull is set while writes fail. recoveredAt is when the disk last became usable again.
 	isFull      bool
 	recoveredAt time.Time
-	// lacks says that it has refused something, and has nothing of what the node knows since.
+	// lacks is set once a write has failed, so that the contents are out of date.
 	lacks bool
-	// isLow says that only its reserve is left.
+	// isLow is set while only the reserve is left.
 	isLow bool
 }
 
@@ -42,7 +42,7 @@ func (d *disk) write(on engine.Records, changes []engine.DiskChange) error {
 	return on.Write(changes)
 }
 
-// spare is what takes the place of what is on a disc. It implements engine.Spare.
+// spare is a replacement for the contents of a disk. It implements engine.Spare.
 type spare struct {
 	engine.Records
 
@@ -62,10 +62,10 @@ func (s spare) Install() error {
 	return nil
 }
 
-// maxDiskLatency is how long a batch takes at most.
+// maxDiskLatency is the longest that a batch takes.
 const maxDiskLatency = 30 * time.Millisecond
 
-// save writes a batch, which takes its time.
+// save writes a batch after a random delay.
 func (n *node) save(e engine.Save) {
 	n.w.counts[CountSaved]++
 	n.disk.pending = e
@@ -79,7 +79,7 @@ func (n *node) save(e engine.Save) {
 	})
 }
 
-// finishSave writes the batch that is under way, if there is one.
+// finishSave completes the pending batch, if there is one.
 func (n *node) finishSave() (number uint64, err error) {
 	if n.disk == nil || n.disk.pending.Number == 0 {
 		return 0, nil
@@ -89,13 +89,14 @@ func (n *node) finishSave() (number uint64, err error) {
 	return e.Number, e.Write()
 }
 
-// reopen reads what the node's disc has; nil when that is nothing. A batch that was under way when the node went down is there or not.
+// reopen loads the node's disk, and returns nil if it is empty. A batch that was pending when the
+// node went down may or may not have been written.
 func (n *node) reopen() *engine.CarriedState {
 	if n.disk == nil {
 		return nil
 	}
 	if n.w.chance(0.5) {
-		_, _ = n.finishSave() // nobody is told
+		_, _ = n.finishSave() // the node never learns the result
 	}
 	n.disk.pending, n.disk.lacks = engine.Save{}, n.disk.isFull
 	carried, damage, err := engine.Reopen(n.disk)
@@ -108,7 +109,8 @@ func (n *node) reopen() *engine.CarriedState {
 	return carried
 }
 
-// startEmpty sets aside what the node's disc has: the others have forgotten what it has missed.
+// startEmpty restarts the node with a new disk, because the others no longer have the retirements
+// that it missed.
 func (n *node) startEmpty() {
 	n.w.counts[CountEmptied]++
 	n.takeDown()
@@ -116,7 +118,8 @@ func (n *node) startEmpty() {
 	n.comeBack(50*time.Millisecond, nil)
 }
 
-// resetToDisk makes the oracle know no more of a node than its disc has. What was acknowledged at the node itself must be there.
+// resetToDisk makes the oracle relearn what the node knows from its disk. Only the writes that the
+// node itself acknowledged must be there.
 func (n *node) resetToDisk() {
 	n.purged = nil
 	n.known, n.epochs = map[storyID]ghost.Set{}, map[string]uint64{}
@@ -125,7 +128,7 @@ func (n *node) resetToDisk() {
 	}
 }
 
-// disk returns what a new node writes on, or nil.
+// disk returns a disk for a new node, or nil if the history has none.
 func (w *world) disk() *disk {
 	if !w.options.Discs {
 		return nil
@@ -133,7 +136,7 @@ func (w *world) disk() *disk {
 	return &disk{Records: engine.Records{}}
 }
 
-// storage is where tables are kept.
+// storage returns the storage option for new tables.
 func (w *world) storage() engine.Storage {
 	if w.options.Discs {
 		return engine.OnDisk
@@ -141,7 +144,8 @@ func (w *world) storage() engine.Storage {
 	return ""
 }
 
-// drawFull draws how often discs are full. It has a source of its own, as drawStandalones.
+// drawFull draws the mean time between full disks. Like drawStandalones, it has its own random
+// source.
 func drawFull(o Options) time.Duration {
 	from := rand.New(rand.NewPCG(o.Seed, 0x66756c6c))
 	every := []time.Duration{0, 0, 0, 6 * time.Second}[from.IntN(4)]
@@ -151,7 +155,7 @@ func drawFull(o Options) time.Duration {
 	return every
 }
 
-// fillDisk fills the disk of one node, or leaves many short of room.
+// fillDisk fills the disk of one node, or leaves many short of space.
 func (h *history) fillDisk() {
 	if h.chance(0.4) {
 		h.runLow()
@@ -160,7 +164,7 @@ func (h *history) fillDisk() {
 	h.fillDiskOf(h.anyNode())
 }
 
-// fillDiskOf lets a node's disc take nothing for a while. The node goes on without it, and the others' writes too.
+// fillDiskOf makes a node's disk reject writes for a while. The node and the cluster keep serving.
 func (h *history) fillDiskOf(n *node) {
 	if n.disk == nil || n.disk.isFull {
 		return
@@ -172,19 +176,19 @@ func (h *history) fillDiskOf(n *node) {
 	h.after(h.about(3*time.Second), func() {
 		h.note("the disc of %s has room again", n.name)
 		full.isFull, full.recoveredAt = false, h.now
-		if n.isUp() && n.disk == full && (full.lacks || h.chance(0.3)) { // or somebody puts another disc in
+		if n.isUp() && n.disk == full && (full.lacks || h.chance(0.3)) { // or an operator replaces the disk
 			n.moveToSpare()
 		}
 	})
 }
 
-// moveToSpare has the node write everything on an empty disc.
+// moveToSpare makes the node rewrite everything onto an empty disk.
 func (n *node) moveToSpare() {
-	n.disk.lacks = true // from now on
+	n.disk.lacks = true // the old contents are no longer updated
 	n.driver.MoveTo(spare{engine.Records{}, n.disk, n.w})
 }
 
-// scheduleDiskRebuild does so for an incarnation whose disc lacks something.
+// scheduleDiskRebuild calls moveToSpare soon, for a node that started with an out-of-date disk.
 func (n *node) scheduleDiskRebuild() {
 	generation := n.generation
 	n.w.after(n.w.upTo(time.Second), func() {
@@ -194,12 +198,13 @@ func (n *node) scheduleDiskRebuild() {
 	})
 }
 
-// hasReliableDisk says whether others wait for what the node writes to its disc: not while that is full or lacks something, nor with a write that may have begun then.
+// hasReliableDisk reports whether acknowledgements wait for the node's disk. They do not while it
+// is full or out of date, nor shortly afterwards, for a write that may have begun then.
 func (n *node) hasReliableDisk() bool {
 	return n.disk == nil || !n.disk.isFull && !n.disk.lacks && (n.disk.recoveredAt.IsZero() || n.w.now.Sub(n.disk.recoveredAt) > settleTime)
 }
 
-// isAnyDiskFull says whether some node has to do without its disc.
+// isAnyDiskFull reports whether some node is running without a usable disk.
 func (w *world) isAnyDiskFull() bool {
 	return slices.ContainsFunc(w.nodes, func(n *node) bool { return n.disk != nil && (n.disk.isFull || n.disk.lacks) })
 }

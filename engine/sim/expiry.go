@@ -11,25 +11,26 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// clockError is by how much the cluster's time may be late at a node: a hello takes its time.
+// clockError is how far a node's view of the cluster time may lag, since heartbeats take time.
 const clockError = 600 * time.Millisecond
 
-// expiry writes keys that end, where one clock is a day off, and checks that they do so in time.
+// expiry writes keys with a time to live, in a cluster where one clock is a day off, and checks
+// that they expire on time.
 type expiry struct {
 	w   *world
 	all []session
-	// sure are the incarnations that have heard three clocks.
+	// sure holds the actors that have heard from enough clocks to outvote the wrong one.
 	sure map[clock.Actor]bool
 }
 
-// session is a key that was written once.
+// session is a key that is written once and then expires.
 type session struct {
 	key     string
 	expires time.Time
 	author  holder
 }
 
-// call writes a session and reads the last ones.
+// call writes a new session and reads the most recent ones.
 func (x *expiry) call(n *node) {
 	if !x.isSure(n) {
 		return
@@ -48,8 +49,9 @@ func (x *expiry) call(n *node) {
 	}
 }
 
-// isSure says whether a node can tell the time: it knows two other members, and has heard them in
-// time. Where members are forgotten that does not last.
+// isSure reports whether a node knows the correct cluster time, because it has heard from two other
+// members without undue delay. That cannot be relied on in histories with pauses, slow nodes or
+// forgotten members.
 func (x *expiry) isSure(n *node) bool {
 	if v := x.w.profile; v.forgetAfter+v.absences+v.pauses+v.slows > 0 || x.sure[n.actor] {
 		return x.sure[n.actor]
@@ -74,7 +76,7 @@ func (x *expiry) read(n *node, s session) {
 	}
 }
 
-// check checks that nothing is left of what has ended, at a node of a cluster at rest.
+// check checks that a node of a quiescent cluster has removed all expired keys.
 func (x *expiry) check(n *node) {
 	if x.w.err != nil || !x.isSure(n) {
 		return

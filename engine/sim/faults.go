@@ -5,52 +5,53 @@ import (
 	"strings"
 )
 
-// Faults is a set of kinds of trouble. The zero value stands for all of them.
+// Faults is a set of kinds of fault. The zero value means all of them.
 type Faults uint64
 
-// The kinds of trouble.
+// The kinds of fault.
 const (
 	// Loss loses frames.
 	Loss Faults = 1 << iota
-	// Duplicate lets frames arrive twice.
+	// Duplicate delivers frames twice.
 	Duplicate
-	// Delay makes frames late, unevenly, so that those of different lanes and senders overtake one another.
+	// Delay delays frames unevenly, so that those of different lanes and senders are reordered.
 	Delay
 	// Cut splits the network in two.
 	Cut
 	// Asymmetric cuts one direction of one connection.
 	Asymmetric
-	// Pause makes nodes stand still.
+	// Pause suspends nodes.
 	Pause
-	// Crash ends nodes with all their memory.
+	// Crash stops nodes and discards their memory.
 	Crash
 	// Join adds nodes.
 	Join
-	// Skew makes clocks wrong, by up to hours, and sets them anew.
+	// Skew makes clocks wrong by up to hours, and makes them jump.
 	Skew
 	// Drop drops tables, and creates them again.
 	Drop
 	// Handler installs and activates handlers.
 	Handler
-	// Trap lets handlers trap: nodes restart in place, or end their process.
+	// Trap makes handlers trap, so that nodes restart in place or exit.
 	Trap
 	// Bulk makes some values so long that transfers take several chunks.
 	Bulk
-	// Restart ends nodes in order; they come back with their memory.
+	// Restart stops nodes gracefully and restarts them with their memory.
 	Restart
-	// Slow makes nodes listen late, and lose what their inbox has no room for.
+	// Slow makes nodes process their inbox late, and lose the frames that overflow it.
 	Slow
-	// Forget takes nodes away, forgets them, and lets most of them return.
+	// Forget makes nodes unreachable, removes them from the membership, and lets most of them
+	// return.
 	Forget
-	// Garbage sends nodes what is no frame of this cluster.
+	// Garbage sends nodes invalid frames, and frames from another cluster.
 	Garbage
-	// Twin starts second nodes under names that are taken.
+	// Twin starts a second node under a name that is in use.
 	Twin
-	// None is no trouble at all; it adds nothing to others.
+	// None selects no faults. Combined with others, it has no effect.
 	None
 )
 
-// faultNames are the names, in the order of the bits.
+// faultNames returns the names of the faults, in bit order.
 func faultNames() []string {
 	return []string{
 		"loss", "duplicate", "delay", "cut", "asymmetric", "pause", "crash", "join", "skew", "drop", "handler", "trap", "bulk",
@@ -58,13 +59,13 @@ func faultNames() []string {
 	}
 }
 
-// AllFaults is every kind of trouble.
+// AllFaults returns every kind of fault.
 func AllFaults() Faults { return None - 1 }
 
-// Has reports whether the set has a kind.
+// Has reports whether the set includes a kind.
 func (f Faults) Has(kind Faults) bool { return f == 0 || f&kind != 0 }
 
-// String lists the names, separated by commas; "all" for the zero value.
+// String returns the names separated by commas, or "all" for the zero value.
 func (f Faults) String() string {
 	if f == 0 {
 		return "all"
@@ -78,7 +79,7 @@ func (f Faults) String() string {
 	return strings.Join(out, ",")
 }
 
-// ParseFaults reads what String writes. The error names what is unknown, and what there is.
+// ParseFaults parses the output of String. The error for an unknown name lists the valid ones.
 func ParseFaults(text string) (Faults, error) {
 	if text == "all" || text == "" {
 		return 0, nil

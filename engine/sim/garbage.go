@@ -8,15 +8,15 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/handlers"
 )
 
-// maxRecent bounds the real frames that are kept to be spoiled.
+// maxRecent limits the real frames that are kept as material for garbage.
 const maxRecent = 8
 
-// garbage sends a node what is no frame, or none of this cluster. Nothing must come of it.
+// garbage sends a node an invalid or foreign frame, which must have no effect.
 func (h *history) garbage(n *node) {
 	if !n.isUp() || n.stopping || n.paused {
 		return
 	}
-	n.step(engine.Flush{}) // what clients have left is not the garbage's doing
+	n.step(engine.Flush{}) // so that pending client work is not blamed on the garbage
 	if !n.isUp() || n.stopping {
 		return
 	}
@@ -27,7 +27,7 @@ func (h *history) garbage(n *node) {
 	n.takeGarbage(h.forgedSender(n), h.garbagePayload())
 }
 
-// forgedSender is who the garbage claims to come from.
+// forgedSender picks the sender that the garbage claims to come from.
 func (h *history) forgedSender(n *node) string {
 	switch h.rand.IntN(4) {
 	case 0:
@@ -40,7 +40,8 @@ func (h *history) forgedSender(n *node) string {
 	return pick(h.world, h.up()).actor.String()
 }
 
-// garbagePayload is random bytes, random bytes after the beginning of a frame, or a frame that is cut short.
+// garbagePayload returns random bytes, a real frame's header followed by random bytes, or a
+// truncated frame.
 func (h *history) garbagePayload() []byte {
 	b := make([]byte, h.rand.IntN(200))
 	for i := range b {
@@ -57,7 +58,7 @@ func (h *history) garbagePayload() []byte {
 	return whole[:h.rand.IntN(len(whole))]
 }
 
-// takeGarbage gives the node something that must change nothing but its reports.
+// takeGarbage delivers a payload and checks that the node at most reports it.
 func (n *node) takeGarbage(from string, payload []byte) {
 	n.w.counts[CountGarbage]++
 	before, members := n.driver.Digests(), n.connected()
@@ -72,7 +73,7 @@ func (n *node) takeGarbage(from string, payload []byte) {
 	}
 }
 
-// foreignNode lets a node of another cluster, which has this node's name, say what nodes say when they start.
+// foreignNode sends n the startup frames of a node with the same name in another cluster.
 func (h *history) foreignNode(n *node) {
 	cfg := engine.DefaultConfig()
 	cfg.Name, cfg.Cluster, cfg.Actor = n.name, "another", h.actor()

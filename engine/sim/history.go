@@ -14,7 +14,7 @@ type history struct {
 	length  time.Duration
 }
 
-// maxJoined bounds the nodes that a history grows to by itself.
+// maxJoined limits the size to which joins grow a cluster.
 const maxJoined = 5
 
 func newHistory(o Options) *history {
@@ -25,7 +25,7 @@ func newHistory(o Options) *history {
 	}
 	h.profile.upgrade, h.profile.full = drawUpgrade(o), drawFull(o)
 	if h.profile.rebuilds = drawRebuilds(o, h.profile); h.profile.rebuilds > 0 {
-		h.profile.oneSecret = false // a new cluster draws its own
+		h.profile.oneSecret = false // a new cluster generates its own
 	}
 	if o.Length > 0 {
 		h.length = o.Length
@@ -45,10 +45,11 @@ func newHistory(o Options) *history {
 	return h
 }
 
-// play lets things happen for a while, then lets the cluster come to rest, and returns the first violation.
+// play runs clients and faults for the length of the history, lets the cluster quiesce, and returns
+// the first violation.
 func (h *history) play() (err error) {
 	defer func() {
-		if why := recover(); why != nil { // else nobody would learn its seed
+		if why := recover(); why != nil { // report the panic with its seed
 			h.err = nil
 			h.fail("panic: %v\n%s", why, debug.Stack())
 			err = h.err

@@ -11,18 +11,19 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// homeCall is a call that homes decide, as the oracle follows it. What a home writes is held against
-// the oracle as if the client had asked there.
+// homeCall is the oracle's record of a call that is forwarded to the home nodes of its keys. A
+// home's write is checked as if the client had made it there.
 type homeCall struct {
 	what string
-	// decides is told of a decision that a node is about to take.
+	// decides is called just before a home decides the call.
 	decides func(home *node, d engine.Decision) engine.Observer
-	// applied are the keys that some home has written; refused those of which the client was told
-	// that nobody has.
+	// applied are the keys that some home has written, and refused those that the client was told
+	// were not written.
 	applied, refused []string
 }
 
-// run makes a call whose keys have homes. Whatever it is told must be true, then and later.
+// run makes a call that is decided by home nodes. Whatever the client is told must be true, and
+// stay true.
 func (n *node) run(r *homeCall, keys []string, call func(context.Context, *engine.Engine) error, told func(error)) {
 	n.w.note("%s: %s, at home", n.name, r.what)
 	n.driver.Go(func(ctx context.Context, e *engine.Engine) {
@@ -52,7 +53,7 @@ func (w *world) checkHomeCall(r *homeCall) {
 	}
 }
 
-// decides follows a decision that the node is about to take as a home.
+// decides returns an observer for a decision that the node is about to take as a home.
 func (n *node) decides(d engine.Decision) engine.Observer {
 	n.recordReissued(n.driver.MadeAgain())
 	n.reaped(n.driver.Reaped())
@@ -81,12 +82,12 @@ type observer struct {
 func (o observer) Decided(err error)              { o.decided(err) }
 func (o observer) Confirmed(nodes int, err error) { o.confirmed(nodes, err) }
 
-// goesHome says whether the node lets homes decide a write.
+// goesHome reports whether the node forwards a write to the home nodes.
 func (n *node) goesHome(w write, isOrdered bool) bool {
 	return (isOrdered || w.ifUnchanged && w.token != nil) && n.driver.Ready() && !n.driver.Home(w.table, w.keys[0]).IsZero()
 }
 
-// writeAtHome is write for these. Its client is told nothing at once.
+// writeAtHome is like write for a forwarded write. The client gets no immediate result.
 func (n *node) writeAtHome(here *pendingWrite) {
 	var decided []*keyWrite
 	var hasWaited bool
@@ -117,13 +118,14 @@ func (n *node) writeAtHome(here *pendingWrite) {
 	hasWaited = true
 }
 
-// checkJoined checks that a node which answers its client has what the homes had when they decided.
+// checkJoined checks that the node that answers the client has everything on which the homes based
+// their decisions.
 func (n *node) checkJoined(decided []*keyWrite) {
 	if n.stopping || n.isRestarting || n.w.profile.exit || n.mayLag() {
-		return // it may take nothing any more
+		return // it may no longer accept data
 	}
 	for i, p := range decided {
-		// The refusal of a home that has gone may never have come. Then the next one has decided.
+		// A dead home's refusal may never have arrived, in which case the next home has decided.
 		isAnswer := func(other *keyWrite) bool { return other.key == p.key && n.lacksOf(other) == nil }
 		if e := n.lacksOf(p); e != nil && (p.made != nil || !slices.ContainsFunc(decided[i+1:], isAnswer)) {
 			n.w.fail("%s answers its client, and lacks %v of %v, which the home had", n.name, e.Dot, p.story.ID)
@@ -131,10 +133,11 @@ func (n *node) checkJoined(decided []*keyWrite) {
 	}
 }
 
-// lacksOf returns a write that a home's decision has made or rests on and that the node lacks, or nil.
+// lacksOf returns a write that a home's decision made or depended on and that the node lacks, or
+// nil.
 func (n *node) lacksOf(p *keyWrite) *ghost.Event {
 	if n.w.isDropped(p.story.ID) || slices.ContainsFunc(p.story.Events, func(e *ghost.Event) bool { return e.Lost }) {
-		return nil // the home has nothing to send any more, or what is not taken here
+		return nil // the home has nothing left to send, or this node would reject it
 	}
 	stood := p.story.Shown(p.known)
 	if p.made != nil {
@@ -148,7 +151,7 @@ func (n *node) lacksOf(p *keyWrite) *ghost.Event {
 	return nil
 }
 
-// isDropped says whether some node knows, or knew, that the table of a story is gone.
+// isDropped reports whether any node knows, or knew, that a story's table has been dropped.
 func (w *world) isDropped(id storyID) bool {
 	all := slices.Collect(maps.Values(w.snapshots))
 	for _, n := range w.running() {

@@ -14,29 +14,30 @@ import (
 )
 
 const (
-	// trapNewsDelay is how long after a trap the members of its island may still not know of it.
+	// trapNewsDelay is how long connected members may remain unaware of a trap.
 	trapNewsDelay = 3 * time.Second
-	// window and intensity bound the restarts for one module, as the design says.
+	// One module may cause at most maxRestarts restarts within window.
 	window      = time.Minute
 	maxRestarts = 3
-	// trustedSkew is from which age on a node believes the date of a restart.
+	// trustedSkew is the age beyond which a node believes the timestamp of a restart.
 	trustedSkew = 10 * time.Minute
-	// settleTime is how long after a boot the nodes' views of one another may still differ.
+	// settleTime is how long after a start the nodes may still disagree about the membership.
 	settleTime = 10 * time.Second
 )
 
-// ledger is what the cluster as a whole has to keep to: restarts, mergers, and what readers see of equal siblings.
+// ledger checks the invariants that span the whole cluster: limits on restarts, one merger per
+// conflict, and equal results for equal siblings.
 type ledger struct {
 	traps []trapRestart
-	// views are what readers saw, by the siblings and the handler record.
+	// views holds what readers saw, by siblings and handler record.
 	views map[string]string
-	// mergers are who ran a handler as the merging node, by the job.
+	// mergers holds the node that ran each job as the merger.
 	mergers map[string]string
-	// tags are the tags of versions, and versions what tags name.
+	// tags maps sets of versions to their tags, and versions is the inverse.
 	tags, versions map[string]string
 }
 
-// trapRestart is one restart for a trap.
+// trapRestart is one restart caused by a trap.
 type trapRestart struct {
 	what, module, node string
 	island             []holder
@@ -49,7 +50,8 @@ func newLedger() ledger {
 	return ledger{views: map[string]string{}, mergers: map[string]string{}, tags: map[string]string{}, versions: map[string]string{}}
 }
 
-// names checks that a tag, if a context has one, names these versions of a key, wherever and whenever they are read, and nothing else.
+// names checks that version tags, on all nodes and at all times, correspond one to one to sets of
+// versions.
 func (l *ledger) names(n *node, key tableKey, epoch uint64, versions []replica.Version, context string) {
 	tag := engine.Tag(context)
 	if tag == context {
@@ -68,7 +70,8 @@ func (l *ledger) names(n *node, key tableKey, epoch uint64, versions []replica.V
 	l.tags[these], l.versions[tag] = tag, these
 }
 
-// traps remembers what a node has trapped on, if it means to restart for it. Only the merging node may: one whose own run has just ended.
+// traps records a trap for which the node intends to restart. Only a merger whose own run has just
+// trapped may do so.
 func (n *node) traps(e engine.Event) {
 	if !slices.ContainsFunc(e.Attrs, func(a slog.Attr) bool { return a.Equal(slog.Bool("restart", true)) }) {
 		return
@@ -78,14 +81,15 @@ func (n *node) traps(e engine.Event) {
 		what: fmt.Sprintf("%s/%d/%s %s %s", e.Table, info.Epoch, e.Key, n.siblings(e.Table, e.Key), record(info)),
 		node: n.name, module: e.Table + " " + record(info),
 	}
-	catalogueChanged := n.catalogue != n.driver.Mark("", "") // a handler that the same step has brought came too late
+	catalogueChanged := n.catalogue != n.driver.Mark("", "") // a handler that arrived in the same step came too late
 	if _, ran := n.outcomes[tableKey{e.Table, e.Key}]; !ran && info.Active != nil && !catalogueChanged {
 		n.w.fail("%s means to restart for %s, which it has not run as the merging node", n.name, n.trapped.what)
 	}
 }
 
-// restarts checks that nobody who can know restarts again for the same siblings under the same handler record, that one module is not the reason too
-// often, and that no two nodes are down for restarts at once.
+// restarts checks that a node that could have known better does not restart again for the same
+// siblings and handler, that one module does not cause too many restarts, and that no two nodes
+// restart at once.
 func (l *ledger) restarts(n *node) {
 	r := n.trapped
 	r.island, r.at, r.skew = n.w.net.island(n), n.w.now, n.skew
@@ -105,7 +109,7 @@ func (l *ledger) restarts(n *node) {
 	}
 }
 
-// merges checks that one node alone runs a handler on a conflict as the merging node, when nothing troubles the nodes' views of one another.
+// merges checks that only one node acts as the merger of a conflict while the membership is stable.
 func (l *ledger) merges(n *node, job string) {
 	before, ok := l.mergers[job]
 	isQuiet := n.w.profile.isFaultFree() && n.w.now.Sub(n.w.booted) > settleTime && len(l.traps) == 0
@@ -118,8 +122,9 @@ func (l *ledger) merges(n *node, job string) {
 	l.mergers[job] = n.name
 }
 
-// recent counts the restarts for one module in the window that ends with the node's r. One from before the node booted seems old to it if the clock of the node
-// that restarted was set far ahead since.
+// recent counts the restarts for r's module in the window that ends with r. A restart from before n
+// started is skipped if the restarting node's clock has since jumped far ahead, since it then looks
+// old to n.
 func (l *ledger) recent(n *node, r trapRestart) int {
 	count := 0
 	for _, before := range l.traps {
@@ -131,8 +136,9 @@ func (l *ledger) recent(n *node, r trapRestart) int {
 	return count
 }
 
-// knewOf reports whether the node must have known of a restart: it was its own and it has its memory, or it had been told, in a network that loses nothing and had not
-// changed about that time. Nobody need know when all who were there have lost their memory since.
+// knewOf reports whether the node must have known of a restart: it was the node's own and it has
+// kept its memory, or it was connected at the time, in a lossless and unchanging network. No node
+// need know if all witnesses have since lost their memory.
 func (l *ledger) knewOf(n *node, r trapRestart) bool {
 	v := n.w.profile
 	remembers := func(h holder) bool { return n.w.node(h.name).memory == h.memory }
@@ -148,7 +154,7 @@ func (l *ledger) knewOf(n *node, r trapRestart) bool {
 	return calm && wasThere && n.w.now.Sub(r.at) > trapNewsDelay
 }
 
-// record names a table's handler record, or its policy.
+// record identifies a table's handler record, or its policy if it has no handler.
 func record(info engine.TableInfo) string {
 	if info.Active == nil {
 		return string(info.Options.Unresolved)
@@ -169,7 +175,7 @@ func (n *node) table(name string) engine.TableInfo {
 	return info
 }
 
-// siblings names a key's versions.
+// siblings identifies a key's versions by their dots.
 func (n *node) siblings(table, key string) string {
 	held, err := n.driver.Held(table, key)
 	if err != nil {
@@ -182,7 +188,8 @@ func (n *node) siblings(table, key string) string {
 	return "[" + strings.Join(out, " ") + "]"
 }
 
-// sees checks that readers of equal siblings under an equal record see the same everywhere, always; while nothing could be run they see the latest.
+// sees checks that equal siblings under an equal handler record always read the same on every node,
+// unless the handler could not be run.
 func (l *ledger) sees(n *node, table string, e engine.Entry) {
 	info := n.table(table)
 	if len(e.Siblings) < 2 || e.State == engine.Quarantined || e.State == engine.Disabled || e.State == engine.Unavailable {

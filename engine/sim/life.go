@@ -7,7 +7,8 @@ import (
 	"github.com/kvnode/kvnode/engine"
 )
 
-// restart ends the incarnation soon, as the node has asked for; the next one keeps the memory, unless it is the process that ends.
+// restart carries out a node's own request to restart. The next incarnation keeps the memory,
+// unless the process exits.
 func (n *node) restart(e engine.Restart) {
 	switch {
 	case n.stopping:
@@ -34,10 +35,11 @@ func (n *node) restart(e engine.Restart) {
 
 func (n *node) restartGracefully() { n.end(n.closeGracefully()) }
 
-// closeGracefully closes the incarnation and returns its memory.
+// closeGracefully closes the incarnation and returns the state that it hands over.
 func (n *node) closeGracefully() *engine.CarriedState {
 	if number, err := n.finishSave(); err != nil {
-		n.driver.Step(n.w.now, engine.Saved{Number: number, Err: err}) // it goes down: nothing else comes of that
+		// The node is stopping, so the effects do not matter.
+		n.driver.Step(n.w.now, engine.Saved{Number: number, Err: err})
 	}
 	effects, carried, err := n.driver.Close(n.w.now)
 	if err != nil && !errors.Is(err, errFull) {
@@ -56,7 +58,7 @@ func (n *node) closeGracefully() *engine.CarriedState {
 	return carried
 }
 
-// end takes the node down; it comes back after a while.
+// end takes the node down and starts it again after a while.
 func (n *node) end(carried *engine.CarriedState) {
 	n.takeDown()
 	n.restarts++
@@ -87,7 +89,7 @@ func (n *node) takeDown() {
 	}
 }
 
-// crash ends the node without a word; its memory is gone.
+// crash stops the node without notice and discards its memory.
 func (n *node) crash() {
 	if n.isUp() {
 		n.takeDown()

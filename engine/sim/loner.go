@@ -9,19 +9,21 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
-// written is a write with the key that it belongs to.
+// written is a write together with its key's story.
 type written struct {
 	story *story
 	event *ghost.Event
 }
 
-// drawStandalones draws how often nodes come back that know nobody. It has a source of its own: a history without them is as it would be if there were no such trouble.
+// drawStandalones draws the mean time between standalone restarts. It has its own random source, so
+// that it does not change the histories that have none.
 func drawStandalones(w *world) time.Duration {
 	from := rand.New(rand.NewPCG(w.options.Seed, 0x6c6f6e6572))
 	return []time.Duration{0, 0, 0, 6 * time.Second}[from.IntN(4)]
 }
 
-// standalone ends a node with all its memory. It starts again, knows nobody and serves alone; clients use it like any other, and the others find it later.
+// standalone crashes a node and restarts it cut off and without known peers, so that it serves
+// alone. Clients use it like any other node, and the cluster finds it later.
 func (h *history) standalone() {
 	n := h.anyNode()
 	if !n.isUp() || n.stopping || n.paused || n.isTwinned() {
@@ -49,7 +51,7 @@ func (h *history) standalone() {
 	})
 }
 
-// useAlone makes the calls with which a program begins that finds an empty node.
+// useAlone makes the calls of a program that finds an empty node: it creates and fills the tables.
 func (n *node) useAlone(c *clients) {
 	for _, table := range tables() {
 		if isLocal(table) && !n.w.profile.locals {
@@ -68,7 +70,7 @@ func (n *node) useAlone(c *clients) {
 	}
 }
 
-// reach mends all connections of a node.
+// reach restores all connections of a node.
 func (t *network) reach(name string) {
 	for _, m := range t.w.nodes {
 		delete(t.cut, direction{name, m.name})
@@ -77,10 +79,10 @@ func (t *network) reach(name string) {
 	t.changes = append(t.changes, t.w.now)
 }
 
-// noteTables remembers the epochs of the tables that there are, as a step may set them aside.
+// noteTables records the epochs of the node's tables before a step that may set them aside.
 func (n *node) noteTables() {
 	if n.isReady {
-		return // nothing is set aside
+		return // a ready node sets nothing aside
 	}
 	n.before = map[string]uint64{}
 	for _, table := range tables() {
@@ -90,7 +92,8 @@ func (n *node) noteTables() {
 	}
 }
 
-// setsAside notes that the node has set everything aside. Nobody else has heard of it: in the end other writes must stand for what clients saw there.
+// setsAside records that a standalone node has set its data aside to join a cluster. No other node
+// has those writes, so what clients saw there must be replayed as new writes.
 func (n *node) setsAside() {
 	n.w.note("%s sets aside what it was given alone", n.name)
 	n.w.counts[CountStandaloneFound]++
@@ -104,7 +107,7 @@ func (n *node) setsAside() {
 				n.toReplay = append(n.toReplay, written{s, e})
 			}
 			if !isCurrent || e.Deleted {
-				delete(n.w.holders, e) // the node has replaced, deleted or dropped it alone
+				delete(n.w.holders, e) // the node replaced, deleted or dropped it while standalone
 			}
 		}
 		if n.before[id.table] != id.epoch {
@@ -115,7 +118,8 @@ func (n *node) setsAside() {
 	n.known, n.epochs, n.marks, n.purged = map[storyID]ghost.Set{}, map[string]uint64{}, marks{}, nil
 }
 
-// forgetHeld notes that nobody has to have what the node was given alone in a table that it has dropped: after a start from its disc it knows nothing of that.
+// forgetHeld records that no node needs to have the standalone node's writes to a table that it
+// dropped. After a start from disk, the oracle does not know that the node had them.
 func (n *node) forgetHeld(s *story) {
 	for _, e := range s.Events {
 		if slices.Contains(n.w.holders[e], holder{n.name, n.memory, true}) {
@@ -125,7 +129,7 @@ func (n *node) forgetHeld(s *story) {
 	}
 }
 
-// checkReplayed checks that all that the node has set aside stands there.
+// checkReplayed checks that the node has replayed every write that it set aside.
 func (n *node) checkReplayed() {
 	for _, was := range n.toReplay {
 		at := was.story.ID
@@ -135,7 +139,7 @@ func (n *node) checkReplayed() {
 		})
 		if err != nil || i < 0 {
 			if was.event.Deleted || n.isReplaced(at.table, held.Epoch) {
-				continue // a delete that was alone had nothing left to remove
+				continue // a tombstone without siblings has nothing left to remove
 			}
 			n.w.fail("%s has caught up, and lacks write %v=%.12q of %v that it was given alone, error %v", n.name, was.event.Dot, was.event.Value, at, err)
 			return
@@ -151,7 +155,8 @@ func (n *node) checkReplayed() {
 	n.toReplay = nil
 }
 
-// isReplaced reports whether the step under way has put this table in the place of another one, with all that was written there.
+// isReplaced reports whether the current step has replaced the table, and all its writes, by one of
+// another epoch.
 func (n *node) isReplaced(table string, epoch uint64) bool {
 	was, known := n.before[table]
 	return known && was != epoch

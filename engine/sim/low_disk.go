@@ -10,15 +10,15 @@ import (
 	"github.com/kvnode/kvnode/engine"
 )
 
-// countDropOnFullDisk counts the drops that were acknowledged while a disk was short of room.
+// countDropOnFullDisk counts the drops that were acknowledged while a disk was short of space.
 const countDropOnFullDisk = "drop acknowledged on a full disk"
 
-// Space tells the engine whether only the reserve is left. A disk that is full says nothing, so
-// that writes fail without a warning.
+// Space tells the engine whether only the reserve is left. A full disk reports nothing, so that
+// writes fail without warning.
 func (d *disk) Space() (isLow, isExhausted bool) { return d.isLow, false }
 
-// runLow leaves most disks with their reserve alone for a while, and fills some of them completely.
-// Meanwhile an operator drops a table, and the node that has acknowledged that crashes.
+// runLow leaves most disks with only their reserve for a while, and fills some of them completely.
+// Meanwhile an operator drops a table, and the node that acknowledged the drop crashes.
 func (h *history) runLow() {
 	for _, n := range h.nodes {
 		if d := n.disk; d != nil && !d.isLow && h.chance(0.8) {
@@ -68,7 +68,7 @@ func (h *history) dropAndCrash(n *node, table string) {
 	}
 }
 
-// startsWith says whether a process that started from the node's disk would have a table.
+// startsWith reports whether a process started from the node's disk would have the table.
 func (n *node) startsWith(table string, epoch uint64) bool {
 	carried, _, err := engine.Reopen(n.disk)
 	if carried == nil || err != nil {

@@ -6,13 +6,13 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
-// snapshot is what an incarnation knew when it went down.
+// snapshot is what an incarnation knew at some point, such as when it went down.
 type snapshot struct {
 	known  map[storyID]ghost.Set
 	epochs map[string]uint64
 }
 
-// snapshot returns what the node knows, as the oracle has seen it.
+// snapshot returns what the node knows, according to the oracle.
 func (n *node) snapshot() snapshot {
 	epochs := map[string]uint64{}
 	for _, table := range tables() {
@@ -21,8 +21,8 @@ func (n *node) snapshot() snapshot {
 	return snapshot{known: n.known, epochs: epochs}
 }
 
-// checkMirrored checks that a node whose process ends leaves all that it knows with another: with one that runs, or with a member that has gone down so
-// lately that the node cannot know.
+// checkMirrored checks that a node that exits leaves all its writes with another node: one that is
+// running, or one that went down too recently for this node to know.
 func (n *node) checkMirrored() {
 	if n.table(local).Keys > 0 {
 		n.w.fail("%s ends its process with a local table, which nobody else has", n.name)
@@ -54,7 +54,8 @@ func (n *node) isMirroredBy(other snapshot) bool {
 	return true
 }
 
-// stableWrites are the writes that a node need not know: those that are settled, and what those that are over had replaced.
+// stableWrites returns the writes that a node need not know: those that are lost or over, and those
+// that the latter replaced.
 func stableWrites(s *story) ghost.Set {
 	return s.Settled().And(s.ReplacedBy(func(e *ghost.Event) bool { return e.Over }))
 }

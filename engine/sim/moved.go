@@ -9,12 +9,12 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
-// creations sums up how the tables of one name were created.
+// creations summarizes how the tables of one name were created.
 type creations struct {
 	// nextEpoch is above the epochs of all creations so far.
 	nextEpoch uint64
-	// areIndependent says that one of them was made without knowledge of another. Only then can a
-	// drop miss a creation, and a table move to a later epoch.
+	// areIndependent is set if one of them was made without knowledge of another. Only then can a
+	// drop miss a creation, so that a table moves to a later epoch.
 	areIndependent bool
 }
 
@@ -36,7 +36,7 @@ func (n *node) noteCreated(table string) {
 	n.w.noteCreation(table, n.created[table])
 }
 
-// noteDrop notes a drop, which may know every table that was created before.
+// noteDrop records a drop, which may have seen every earlier creation.
 func (w *world) noteDrop(table string) {
 	for _, n := range w.running() {
 		delete(n.created, table)
@@ -46,7 +46,7 @@ func (w *world) noteDrop(table string) {
 	}
 }
 
-// forgetUnsavedCreations forgets the creations that a node which has just started does not have any more.
+// forgetUnsavedCreations forgets the creations that a restarted node no longer has.
 func (n *node) forgetUnsavedCreations() {
 	maps.DeleteFunc(n.created, func(table string, epoch uint64) bool { return !n.hasTable(table, epoch) })
 }
@@ -65,7 +65,8 @@ func (n *node) hasTable(table string, epoch uint64) bool {
 	return isLive && now == epoch
 }
 
-// moved continues the stories of tables that the node has moved to another epoch. It must know there what it knew before.
+// moved continues the stories of the tables that the node has moved to another epoch. It must know
+// the same writes there as before.
 func (n *node) moved(moves []engine.Moved) {
 	for _, m := range moves {
 		n.w.counts[CountMoved]++
@@ -119,7 +120,8 @@ func (n *node) moveStory(m engine.Moved, from, to *story) {
 	}
 }
 
-// moveReissued adds to the new epoch what the node has made again in the very step in which it moved the table.
+// moveReissued adds to the new epoch the writes that the node reissued in the same step in which it
+// moved the table.
 func (n *node) moveReissued(m engine.Moved, made engine.Reissued) {
 	s := n.story(m.Table, m.To, made.Key)
 	held, _ := n.driver.Held(m.Table, made.Key)
@@ -130,7 +132,7 @@ func (n *node) moveReissued(m engine.Moved, made engine.Reissued) {
 		}
 	}
 	if len(n.toReplay) > 0 {
-		past = nil // who wrote alone had seen nothing
+		past = nil // replayed writes have seen nothing
 	}
 	for _, dot := range made.Dots {
 		e := reissuedEvent(clock.Dot{Actor: m.Actor(dot.Actor), Counter: dot.Counter}, past, n.known[s.ID], held)
@@ -141,7 +143,8 @@ func (n *node) moveReissued(m engine.Moved, made engine.Reissued) {
 	}
 }
 
-// mustKeep notes that the node has a write in the new epoch, and answers for it there if it did before.
+// mustKeep records that the node has a write in the new epoch, and is a holder of it if it was
+// before.
 func (n *node) mustKeep(was *ghost.Event, s *story, is *ghost.Event) {
 	n.known[s.ID] = n.known[s.ID].With(is.Index)
 	for _, h := range n.w.holders[was] {
@@ -151,7 +154,7 @@ func (n *node) mustKeep(was *ghost.Event, s *story, is *ghost.Event) {
 	}
 }
 
-// copiesOf translates a set of writes.
+// copiesOf maps a set of writes to their counterparts.
 func copiesOf(copies []*ghost.Event, writes ghost.Set) (out ghost.Set) {
 	for _, i := range writes.Events() {
 		if copies[i] != nil {

@@ -7,16 +7,17 @@ import (
 	"github.com/kvnode/kvnode/engine"
 )
 
-// network carries frames between nodes that run. Frames of one sender, receiver and lane stay in order, all others overtake one another.
+// network carries frames between running nodes. Frames with the same sender, receiver and lane stay
+// in order; all others may be reordered.
 type network struct {
 	w *world
-	// cut are the directions in which nothing passes, by the nodes' names.
+	// cut holds the blocked directions, by node name.
 	cut map[direction]bool
-	// next is when the last frame of a lane arrives.
+	// next is the arrival time of the last frame in each lane.
 	next map[laneID]time.Time
-	// recent are some of the last frames.
+	// recent holds a few recent frames.
 	recent [][]byte
-	// changes are when cuts and heals happened.
+	// changes holds the times of all cuts and heals.
 	changes []time.Time
 }
 
@@ -31,7 +32,7 @@ func newNetwork(w *world) network {
 	return network{w: w, cut: map[direction]bool{}, next: map[laneID]time.Time{}}
 }
 
-// transmit sends what an effect says.
+// transmit carries out a Transmit effect.
 func (t *network) transmit(from *node, f engine.Transmit) {
 	for _, to := range t.w.running() {
 		if to == from || f.To != "" && f.To != to.address {
@@ -67,7 +68,7 @@ func (t *network) send(from, to *node, f engine.Transmit) {
 	})
 }
 
-// remember keeps a frame to be spoiled.
+// remember keeps a frame as material for garbage.
 func (t *network) remember(payload []byte) {
 	if len(t.recent) < maxRecent {
 		t.recent = append(t.recent, payload)
@@ -85,7 +86,7 @@ func (t *network) delay() time.Duration {
 	return d
 }
 
-// split cuts every connection between nodes of different sides.
+// split cuts every connection between nodes on different sides.
 func (t *network) split(sideOf map[string]int) {
 	for _, a := range t.w.nodes {
 		for _, b := range t.w.nodes {
@@ -108,7 +109,7 @@ func (t *network) heal() {
 	t.changes = append(t.changes, t.w.now)
 }
 
-// island returns the nodes that run and are connected with a node both ways, itself included.
+// island returns the running nodes that are connected to n in both directions, including n.
 func (t *network) island(n *node) []holder {
 	var out []holder
 	for _, m := range t.w.up() {
@@ -119,7 +120,7 @@ func (t *network) island(n *node) []holder {
 	return out
 }
 
-// changedWithin reports whether a cut or a heal happened in a span of time.
+// changedWithin reports whether there was a cut or a heal between two times.
 func (t *network) changedWithin(from, to time.Time) bool {
 	return slices.ContainsFunc(t.changes, func(at time.Time) bool { return !at.Before(from) && !at.After(to) })
 }

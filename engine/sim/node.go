@@ -11,23 +11,25 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
-// node is one name of the cluster, through all its incarnations.
+// node is one named member of the cluster, across all its incarnations.
 type node struct {
 	w    *world
 	name string
 	skew time.Duration
-	// settings are the skews that it was given later.
+	// settings are the later changes to its clock skew.
 	settings []setting
 
 	driver *engine.Driver // nil while it is down
 	actor  clock.Actor
-	// address is the actor as frames name it.
+	// address is the actor as it appears in frames.
 	address string
-	// release is that of the incarnation.
+	// release is the release that this incarnation runs.
 	release engine.Release
-	// outdatedLeft is when an incarnation that was one has ended: its frames may still be under way.
+	// outdatedLeft is when an outdated incarnation stopped (see isOutdated). Its frames may still
+	// be in flight.
 	outdatedLeft time.Time
-	// generation counts boots and ends: what was on the agenda for an earlier life does not happen. memory counts the losses of memory.
+	// generation counts starts and stops, and invalidates actions scheduled for an earlier one.
+	// memory counts the losses of memory.
 	generation, memory int
 	restarts           int
 	stopping           bool
@@ -36,62 +38,67 @@ type node struct {
 	inbox                                             []engine.Input
 
 	bootedAt time.Time
-	// isRetired: gone for good. isForgotten: somebody has forgotten it, and it has not come back yet. isGarbled: what arrives now is garbage.
+	// isRetired is set if the node is gone permanently, isForgotten while some member has forgotten
+	// it, and isGarbled while it is being sent garbage.
 	isRetired, isForgotten, isGarbled bool
-	twin                              *node // a second node of this name, or nil
-	// knowsNoPeers: it is told of nobody when it starts. luggage is what clients saw there while it was alone, until that stands again.
+	twin                              *node // a second node with this name, or nil
+	// knowsNoPeers makes the node start standalone. toReplay holds the writes that it has set aside
+	// and not yet replayed.
 	knowsNoPeers bool
 	toReplay     []written
-	before       map[string]uint64 // the epochs of its tables before the step under way
-	created      map[string]uint64 // the epochs of the tables that it has created since the last drop of their names
-	movedTo      map[string]uint64 // the epochs to which it has moved tables, which have no log of what came before
+	before       map[string]uint64 // epochs of its tables before the current step
+	created      map[string]uint64 // epochs of the tables that it created since their last drop
+	movedTo      map[string]uint64 // epochs to which it has moved tables, without their dot logs
 	watches      []*watch
 	purged       []purged
-	disk         *disk // what outlives its crashes, or nil
+	disk         *disk // nil if it has none
 
-	// outcomes are the places of the handler runs, as the merging node, whose outcomes the next look at the inbox takes; trapped is what this incarnation means to
-	// restart for. isRestarting holds from then on until the next one is ready.
+	// outcomes holds the keys whose merger results are waiting in the inbox. trapped is the trap
+	// for which this incarnation intends to restart. isRestarting is set from that restart until
+	// the next incarnation is ready.
 	outcomes     map[tableKey]struct{}
 	trapped      trapRestart
 	isRestarting bool
 
-	// fresh are the writes whose wait begins with the next step.
+	// fresh holds the writes that start waiting for acknowledgements in the next step.
 	fresh []*pendingWrite
-	// unanswered are those that wait at a node with a disc.
+	// unanswered holds the waiting writes of a node with a disk.
 	unanswered []*pendingWrite
 
-	// raised are the events of the step under way; ran are the handler runs of the call under way.
+	// raised holds the events of the current step, and ran the handler runs of the current call.
 	raised []engine.Event
 	ran    []string
 
-	// What the oracle knows of this memory: the writes of each story that it has seen, and the epochs of its tables.
+	// The oracle's view of this memory: the known writes of each story, and the epochs of the
+	// tables.
 	known  map[storyID]ghost.Set
 	epochs map[string]uint64
 	marks  marks
 	shown  map[tableKey]bool
-	// present is what the others knew when this incarnation booted.
+	// present is what the other nodes knew when this incarnation started.
 	present map[holder]map[storyID]ghost.Set
-	// contextOnly is what of this they knew from contexts alone, by their names.
+	// contextOnly is the part of that which they knew only from contexts, by node name.
 	contextOnly map[string]map[storyID]ghost.Set
-	// catalogue is its mark before the step under way.
+	// catalogue is the mark of the catalogue before the current step.
 	catalogue engine.Mark
 }
 
-// What a slow node has room for, and how late it looks.
+// The inbox size of a slow node, and the longest that it leaves a frame waiting.
 const (
 	slowInboxSize = 16
 	maxSlowDelay  = 800 * time.Millisecond
 )
 
-// tableKey is a key of a table.
+// tableKey identifies a key in a table.
 type tableKey struct{ table, key string }
 
 func (n *node) isUp() bool { return n.driver != nil }
 
-// clock is the date as this node sees it; what lasts how long it measures rightly.
+// clock returns the node's skewed wall time. Its monotonic time is always correct.
 func (n *node) clock() time.Time { return n.w.now.Add(n.skew) }
 
-// boot starts an incarnation: with empty memory, or with what an earlier one handed over.
+// boot starts an incarnation, with the state that the previous one handed over or, if that is nil,
+// from disk or empty.
 func (n *node) boot(carried *engine.CarriedState) {
 	if !n.w.bug.reuseActor || carried != nil || n.actor.IsZero() {
 		n.actor = n.w.actor()
@@ -131,7 +138,7 @@ func (n *node) boot(carried *engine.CarriedState) {
 		n.scheduleDiskRebuild()
 	}
 	if isFromDisk && !n.driver.HasLuggage() {
-		n.toReplay = nil // it has what it was given alone as before
+		n.toReplay = nil // the disk still has its standalone data in place
 	}
 	if n.isForgotten {
 		n.countCollected()
@@ -140,7 +147,7 @@ func (n *node) boot(carried *engine.CarriedState) {
 	n.tick(n.generation)
 }
 
-// config is that of the incarnation that boots.
+// config returns the configuration of the incarnation that is starting.
 func (n *node) config(carried *engine.CarriedState) engine.Config {
 	cfg := engine.DefaultConfig()
 	cfg.Name, cfg.Actor, cfg.Restarts, cfg.Legacy = n.called(), n.actor, n.restarts, carried
@@ -166,7 +173,7 @@ func (n *node) config(carried *engine.CarriedState) engine.Config {
 	return cfg
 }
 
-// tick lets the node look at the clock now and in every interval.
+// tick sends the node a tick now and at every interval.
 func (n *node) tick(generation int) {
 	switch {
 	case n.generation != generation:
@@ -178,7 +185,8 @@ func (n *node) tick(generation int) {
 	}
 }
 
-// arrive takes a frame off the network; the node steps soon, with all that came meanwhile.
+// arrive puts a frame into the inbox. The node soon takes a step with everything that has arrived
+// by then.
 func (n *node) arrive(from string, in engine.Arrived) {
 	if kind := engine.FrameName(in.Payload); kind != "hello" {
 		n.w.note("%s <- %s %s", n.name, from, kind)
@@ -216,7 +224,7 @@ func (n *node) takeInbox() {
 	clear(n.outcomes)
 }
 
-// pause makes the node stand still: it neither ticks nor listens, and what arrives waits.
+// pause suspends the node. It gets no ticks, and arriving frames wait.
 func (n *node) pause(d time.Duration) {
 	if n.paused || !n.isUp() {
 		return
@@ -247,7 +255,7 @@ func (n *node) resume() {
 	}
 }
 
-// step tells the node what happened, does what it wants done, and holds it against the oracle.
+// step feeds inputs to the node, checks it against the oracle, and carries out its effects.
 func (n *node) step(in ...engine.Input) {
 	if !n.isUp() || n.w.err != nil {
 		return
@@ -303,9 +311,9 @@ func (n *node) perform(effect engine.Effect) {
 	}
 }
 
-// runHandler runs a handler as the merger does; its outcome comes some time later.
+// runHandler runs a handler as the merger does. The outcome arrives some time later.
 func (n *node) runHandler(job engine.Job) {
-	catalogueChanged := n.catalogue != n.driver.Mark("", "") // what the same step has brought came too late
+	catalogueChanged := n.catalogue != n.driver.Mark("", "") // a quarantine that arrived in the same step came too late
 	if n.driver.Quarantined(job.Table(), job.Key()) && !catalogueChanged {
 		n.w.fail("%s runs a handler on siblings that it knows to be quarantined: %s/%s", n.name, job.Table(), job.Key())
 	}
@@ -315,7 +323,7 @@ func (n *node) runHandler(job engine.Job) {
 	n.deliverOutcome(n.driver.Judge(job), func() { n.outcomes[tableKey{job.Table(), job.Key()}] = struct{}{} })
 }
 
-// deliverOutcome brings the outcome of a handler's run to the node some time later.
+// deliverOutcome delivers the outcome of a handler run to the node after a random delay.
 func (n *node) deliverOutcome(outcome engine.Input, heard func()) {
 	generation := n.generation
 	n.w.after(n.w.upTo(100*time.Millisecond), func() {
@@ -327,14 +335,14 @@ func (n *node) deliverOutcome(outcome engine.Input, heard func()) {
 	})
 }
 
-// shadow runs a shadow as the merger does. Its outcome is no reason for a restart.
+// shadow runs a shadow as the merger does. Its outcome never causes a restart.
 func (n *node) shadow(f engine.ShadowConflict) {
 	n.w.note("%s lets the shadow judge %s/%s", n.name, f.Job.Table(), f.Job.Key())
 	n.w.counts[CountShadowRun]++
 	n.deliverOutcome(n.driver.Shadow(f), func() {})
 }
 
-// handleEvents goes through what the node has reported.
+// handleEvents checks and processes the events that the node has reported.
 func (n *node) handleEvents() {
 	raised := n.raised
 	n.raised = nil
@@ -349,7 +357,7 @@ func (n *node) handleEvents() {
 			n.returns()
 		case e.Kind == engine.EventTrap:
 			n.traps(e)
-		case e.Kind == engine.EventRestart && e.Table != "": // else the others had closed it
+		case e.Kind == engine.EventRestart && e.Table != "": // otherwise the others had finalized its actor
 			n.w.ledger.restarts(n)
 		case e.Kind == engine.EventClosed, e.Kind == engine.EventRetired:
 			n.w.note("%s: %s %s", n.name, e.Kind, e.Peer)
@@ -361,7 +369,7 @@ func (n *node) handleEvents() {
 	}
 }
 
-// mayReport says whether an event is nothing to worry about.
+// mayReport reports whether an event is acceptable in this history.
 func (n *node) mayReport(e engine.Event) bool {
 	switch {
 	case e.Kind == engine.EventAlarm && n.w.profile.hidesMembers() && strings.Contains(e.Err.Error(), "found and lost again"):

@@ -11,15 +11,15 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/handlers"
 )
 
-// tables and keys are all that clients use. Of the keys the first three share a partition.
+// tables and keys return everything that clients use. The first three keys share a partition.
 func tables() []string { return []string{"carts", "lists", local} }
 
 func keys() []string { return []string{"poison", "k3", "k5", "other"} }
 
-// marks are what a node's partitions were like when it was observed last, by table and key.
+// marks holds the state of a node's partitions at the last observation, by table and key.
 type marks [3][4]engine.Mark
 
-// observe holds every key that may have changed against the oracle.
+// observe checks every key that may have changed against the oracle.
 func (n *node) observe() {
 	for i, table := range tables() {
 		for j, key := range keys() {
@@ -35,7 +35,8 @@ func (n *node) observe() {
 	}
 }
 
-// check learns which writes of a key the node knows by now, and checks that it shows what must be shown to whoever knows these.
+// check updates the set of a key's writes that the node knows, and checks that it holds exactly the
+// versions that follow from them.
 func (n *node) check(at tableKey) {
 	held, err := n.driver.Held(at.table, at.key)
 	if err != nil {
@@ -59,7 +60,7 @@ func (n *node) check(at tableKey) {
 	}
 }
 
-// noteStory writes into the trace what the oracle knows of a key.
+// noteStory writes the oracle's view of a key to the trace.
 func (n *node) noteStory(s *story) {
 	for i, e := range s.Events {
 		n.w.note("write %d is %v: delete %v, replaces %v, lost %v, nameless %v, over %v, known at %s %v",
@@ -67,8 +68,9 @@ func (n *node) noteStory(s *story) {
 	}
 }
 
-// bringsBack says whether the node shows a write of an incarnation whose record was dropped while it served on by itself, and nothing else is wrong. That counts as
-// new; it takes more ends of incarnations than are remembered, which are few in some histories.
+// bringsBack reports whether the only discrepancy is a write that is over, on a node that kept
+// serving in isolation until the retirement record was deleted. Such a write counts as new. It
+// takes more retirements than are remembered, which is a small number in some histories.
 func (n *node) bringsBack(s *story, held engine.Held) bool {
 	others := slices.DeleteFunc(slices.Clone(held.Versions), func(v replica.Version) bool {
 		return !held.Over(v.Dot) && slices.ContainsFunc(s.Events, func(e *ghost.Event) bool { return e.Dot == v.Dot && e.Over })
@@ -76,7 +78,8 @@ func (n *node) bringsBack(s *story, held engine.Held) bool {
 	return n.driver.HasOutlasted() && s.Check(n.known[s.ID], others) == nil
 }
 
-// inherits says whether the node shows what one that lags shows of an incarnation that is over, nobody is left who knows better, and nothing else is wrong.
+// inherits reports whether the only discrepancy is a write that is over and that the node got from
+// a lagging one, with no node left that knows better.
 func (n *node) inherits(s *story, held engine.Held) bool {
 	others := held.Versions
 	for _, other := range n.w.running() {
@@ -94,19 +97,21 @@ func (n *node) inherits(s *story, held engine.Held) bool {
 	return s.Check(n.known[s.ID], others) == nil
 }
 
-// showsUnfollowed says whether a node holds what another has made again in the very step in which it lost that table, and nothing else is wrong. What that was,
-// nobody could ask it.
+// showsUnfollowed reports whether the only discrepancy is a write that another node reissued in the
+// same step in which it lost the table, so that the oracle could not inspect it.
 func (n *node) showsUnfollowed(s *story, held engine.Held) bool {
 	others := slices.DeleteFunc(slices.Clone(held.Versions), func(v replica.Version) bool { return slices.Contains(n.w.unfollowed[s.ID], v.Dot) })
 	return len(others) < len(held.Versions) && s.Check(n.known[s.ID], others) == nil
 }
 
-// learn adds the writes that the node knows of now. It never forgets one, and never knows one without its past.
+// learn adds the writes that the node now knows. A node must never forget a write, nor know one
+// without its predecessors.
 func (n *node) learn(s *story, held engine.Held) {
 	known := n.known[s.ID]
 	for i, e := range s.Events {
 		e.End(held.Lost(e.Dot), held.Over(e.Dot))
-		// The record that said that it is over may have been dropped: who comes later takes what came of it, and never hears of it.
+		// The retirement record may have been deleted. A node that joins later gets the write's
+		// successors and never hears of the write itself.
 		isTaken := known.Has(i) || n.disk != nil && !n.isForgotten && !n.mayLag()
 		switch has := held.Has(e.Dot) || e.Over && isTaken; {
 		case known.Has(i) && !has && e.Lost:
@@ -128,8 +133,8 @@ func (n *node) learn(s *story, held engine.Held) {
 	n.checkPredecessors(s, known)
 }
 
-// withoutUnreceived takes away the lost writes that the node would have to show, and never had. A context that is read where their incarnation is closed covers
-// the gaps that they have left.
+// withoutUnreceived removes the lost writes that the node would have to show but never received. A
+// context read on a node that has finalized their actor covers the gaps that they left.
 func (n *node) withoutUnreceived(s *story, known ghost.Set, held engine.Held) ghost.Set {
 	for _, e := range s.Shown(known) {
 		if e.Lost && !n.known[s.ID].Has(e.Index) && !isHeld(e, held) && held.Made(e.Dot.Actor) < e.Dot.Counter {
@@ -139,8 +144,9 @@ func (n *node) withoutUnreceived(s *story, known ghost.Set, held engine.Held) gh
 	return known
 }
 
-// noteNameless finds the lost deletes that a node has without knowing their key. Its objects show their effect and name no mutation for it, also
-// before it has heard that they are lost.
+// noteNameless marks the lost deletes that some node has applied but no longer has in its dot log.
+// That node's objects show their effect without their dots, even before it learns that they are
+// lost.
 func (w *world) noteNameless(s *story) {
 	for i, e := range s.Events {
 		if e.Lost && e.Deleted && !e.Nameless {
@@ -149,8 +155,9 @@ func (w *world) noteNameless(s *story) {
 	}
 }
 
-// hadNoEffect says whether a write is lost, and what it had replaced stands: it has reached nobody before its incarnation was closed or, in a local
-// table, whose clock forgets nobody, not the disc before a crash.
+// hadNoEffect reports whether a write is lost and a version that it replaced is still current.
+// Either it reached no node before its actor was finalized or, in a local table, whose clock
+// retires no actors, it did not reach the disk before a crash.
 func hadNoEffect(s *story, e *ghost.Event, held engine.Held) bool {
 	isLost := e.Lost && !held.Has(e.Dot) || isLocal(s.ID.table) && e.Over && held.Made(e.Dot.Actor) < e.Dot.Counter
 	return isLost && slices.ContainsFunc(e.Past.Events(), func(i int) bool { return isHeld(s.Events[i], held) })
@@ -160,7 +167,7 @@ func isHeld(e *ghost.Event, held engine.Held) bool {
 	return slices.ContainsFunc(held.Versions, func(v replica.Version) bool { return v.Dot == e.Dot })
 }
 
-// checkPredecessors finds writes of which the node knows, and not of all that they replaced.
+// checkPredecessors checks that the node knows everything that its known writes replaced.
 func (n *node) checkPredecessors(s *story, known ghost.Set) {
 	enough := known.And(s.Settled())
 	for i, e := range s.Events {
@@ -171,11 +178,13 @@ func (n *node) checkPredecessors(s *story, known ghost.Set) {
 	}
 }
 
-// purge takes away what the node need not show though it knows of nothing that replaced it: what is over. Every member had something that replaced it
-// when they agreed; whoever came later may never hear of that. A node that lags may besides have dropped what lost writes replaced, and what it has
-// dropped itself; it must have learned what replaced these when it is repaired, see checkPurged.
+// purge removes from known the writes that the node need not show although it knows no successor.
+// These are the writes that are over: every member had a successor when they agreed, but a later
+// node may never hear of it. A lagging node may also have dropped the predecessors of lost writes
+// and of writes that it has purged; it must know their successors once it is repaired (see
+// checkPurged).
 func (n *node) purge(s *story, known ghost.Set, held engine.Held) ghost.Set {
-	var past ghost.Set // what need not stand again
+	var past ghost.Set // writes that need not reappear
 	if n.mayLag() {
 		past = n.replacedByPurged(s)
 	}
@@ -195,24 +204,26 @@ func (n *node) purge(s *story, known ghost.Set, held engine.Held) ghost.Set {
 	}
 }
 
-// replacedByPurged is what writes have replaced that the node has dropped, that are over, or that are lost.
+// replacedByPurged returns the predecessors of the writes that are over, lost, or purged on this
+// node.
 func (n *node) replacedByPurged(s *story) ghost.Set {
 	return s.ReplacedBy(func(e *ghost.Event) bool { return e.Over || e.Lost || slices.Contains(n.purged, purged{s, e}) })
 }
 
-// purged is a write that a node has dropped before it has learned what replaced it.
+// purged is a write that a node dropped before it learned what replaced it.
 type purged struct {
 	story *story
 	event *ghost.Event
 }
 
-// mayLag reports whether the node may be behind what others agreed while it was away: until it is repaired. One that was away with its memory and
-// finds nobody serves what it has.
+// mayLag reports whether the node may have missed a retirement, which is possible until it has been
+// repaired. A node that restarts with its data and finds no peers serves what it has.
 func (n *node) mayLag() bool { return !n.isReady || n.isAlone || n.driver.Lags() }
 
-// withoutRevived leaves out what others, for whom its incarnation is over, have replaced by writes that do not name it: a node that lags shows it
-// beside them, until it learns that it is over. So does one that was forgotten with what is lost for the others: whatever they have written over that, their
-// contexts name it no longer.
+// withoutRevived filters out the versions that the node may show although others have replaced
+// them. After an actor is retired, contexts no longer mention it, so a lagging node keeps its
+// versions as siblings of their successors until it learns of the retirement. The same happens on a
+// forgotten node with writes that the others have declared lost.
 func (n *node) withoutRevived(s *story, versions []replica.Version) []replica.Version {
 	if !n.isForgotten && !n.mayLag() {
 		return versions
@@ -227,14 +238,14 @@ func (n *node) withoutRevived(s *story, versions []replica.Version) []replica.Ve
 	return slices.DeleteFunc(slices.Clone(versions), isRevived)
 }
 
-// showsRevived reports whether the node shows a version that is over elsewhere.
+// showsRevived reports whether the node shows a version that withoutRevived filters out.
 func (n *node) showsRevived(table string, s *story) bool {
 	held, err := n.driver.Held(table, s.ID.key)
 	return err == nil && len(n.withoutRevived(s, held.Versions)) < len(held.Versions)
 }
 
-// checkPurged checks that a node which is repaired now knows what replaced the writes that it has dropped, if the one that it was repaired from did when
-// this one booted.
+// checkPurged checks that a newly repaired node knows the successors of the writes that it purged,
+// if its donor knew them when this node started.
 func (n *node) checkPurged(donor map[storyID]ghost.Set) {
 	for _, p := range n.purged {
 		n.w.counts[CountPurged]++
@@ -246,8 +257,9 @@ func (n *node) checkPurged(donor map[storyID]ghost.Set) {
 	n.purged = nil
 }
 
-// learnable leaves out the writes of which a node that lags cannot have heard: no clock names those that are over, and what these have replaced it has
-// dropped. None of them stands, and what has replaced them stays in.
+// learnable removes the writes that a lagging node cannot learn: those that are over, which no
+// clock mentions, and their predecessors. None of them is current, and their successors remain in
+// the set.
 func (n *node) learnable(s *story, writes ghost.Set) ghost.Set {
 	for _, i := range writes.Events() {
 		if e := s.Events[i]; e.Over && n.mayLag() {
@@ -257,17 +269,18 @@ func (n *node) learnable(s *story, writes ghost.Set) ghost.Set {
 	return writes
 }
 
-// isReplaced reports whether one of these writes has replaced it.
+// isReplaced reports whether one of the known writes has replaced the purged one.
 func (p purged) isReplaced(known ghost.Set) bool {
 	return slices.ContainsFunc(p.story.Events, func(f *ghost.Event) bool { return f.Past.Has(p.event.Index) && known.Has(f.Index) })
 }
 
-// knows reports whether the node knows these writes, but for those that nobody has to know any more.
+// knows reports whether the node knows the events, apart from those that are lost or over.
 func (n *node) knows(id storyID, events ghost.Set) bool {
 	return n.known[id].And(n.w.stories.Story(id).Settled()).Covers(events)
 }
 
-// recordReissued tells the oracle what the node has made again: new writes of what it shows, and of what it had seen replaced.
+// recordReissued records the node's reissued mutations in the oracle, as new writes that supersede
+// what the node had seen replaced.
 func (n *node) recordReissued(made []engine.Reissued) {
 	for _, m := range made {
 		held, err := n.driver.Held(m.Table, m.Key)
@@ -280,9 +293,9 @@ func (n *node) recordReissued(made []engine.Reissued) {
 		s := n.story(m.Table, m.Epoch, m.Key)
 		past := n.replaced(s, held)
 		if len(n.toReplay) > 0 {
-			past = nil // who wrote alone had seen nothing
+			past = nil // replayed writes have seen nothing
 		}
-		for _, i := range past.Events() { // what these had replaced need not be known any more, and stays replaced
+		for _, i := range past.Events() { // their predecessors need not be known any more, but stay replaced
 			past = past.And(s.Settled().Without(s.Settled().Without(s.Events[i].Past)))
 		}
 		for _, dot := range m.Dots {
@@ -291,7 +304,8 @@ func (n *node) recordReissued(made []engine.Reissued) {
 	}
 }
 
-// reissuedEvent is the write that a dot stands for: the version that is held under it, or else a delete.
+// reissuedEvent returns the event for a reissued dot: the version stored under it, or else a
+// delete.
 func reissuedEvent(dot clock.Dot, past, had ghost.Set, held engine.Held) ghost.Event {
 	e := ghost.Event{Dot: dot, Past: past, Had: had, Deleted: true}
 	if at := slices.IndexFunc(held.Versions, func(v replica.Version) bool { return v.Dot == dot }); at >= 0 {
@@ -301,16 +315,16 @@ func reissuedEvent(dot clock.Dot, past, had ghost.Set, held engine.Held) ghost.E
 	return e
 }
 
-// replaced returns the writes that the node knows and that do not stand there, or do not count any more.
+// replaced returns the writes that the node knows and that are superseded there, or lost.
 func (n *node) replaced(s *story, held engine.Held) ghost.Set {
 	known := n.known[s.ID]
 	out := known
 	for _, e := range s.Shown(known) {
-		if e.Lost = e.Lost || held.Lost(e.Dot); !e.Lost || isHeld(e, held) { // its incarnation's turn has not come
+		if e.Lost = e.Lost || held.Lost(e.Dot); !e.Lost || isHeld(e, held) { // its actor has not been processed yet
 			out = out.Without(ghost.Set{}.With(e.Index))
 		}
 	}
-	here := known.And(s.Settled()) // what nobody remembers is not replaced by anything
+	here := known.And(s.Settled()) // a write that no node remembers is not replaced by anything
 	for _, p := range n.purged {
 		if p.story == s {
 			out = out.With(p.event.Index).And(p.event.Past.Without(p.event.Past.Without(here)))
@@ -319,7 +333,8 @@ func (n *node) replaced(s *story, held engine.Held) ghost.Set {
 	return out
 }
 
-// acknowledged checks that those who are said to have a write do have it, and remembers who they are.
+// acknowledged checks that an acknowledged write is on as many nodes as claimed, and records which
+// they are.
 func (n *node) acknowledged(w *pendingWrite, nodes int) {
 	for _, p := range w.parts {
 		if p.made != nil {
@@ -328,7 +343,8 @@ func (n *node) acknowledged(w *pendingWrite, nodes int) {
 	}
 }
 
-// neverListed counts the members that were awaited, and have gone while this node wrote to its disc, before anybody listed them.
+// neverListed counts the awaited members that disappeared from the member list while this node was
+// writing to its disk.
 func (n *node) neverListed(w *pendingWrite, members []engine.Member) (gone int) {
 	for _, a := range w.awaited {
 		isListed := slices.ContainsFunc(members, func(m engine.Member) bool { return m.Incarnation == a })
@@ -349,13 +365,14 @@ func (n *node) holdersOf(w *pendingWrite, p *keyWrite, nodes int) []holder {
 	for _, m := range members {
 		if m.Self || !m.Connected || !slices.Contains(awaited, m.Incarnation) {
 			if n.disk != nil && !m.Self {
-				gone++ // it may have gone while this node wrote to its disc
+				gone++ // it may have gone down while this node was writing to its disk
 			}
-			continue // nothing travels between a node that serves alone and others
+			continue // a standalone node exchanges no data with others
 		}
 		peer := n.w.node(m.Name)
 		switch {
-		case !peer.isUp() || peer.actor != m.Incarnation, peer.isAlone: // what a loner has dropped says nothing of the others' table
+		// A standalone node's drops say nothing about the cluster's table.
+		case !peer.isUp() || peer.actor != m.Incarnation, peer.isAlone:
 			gone++
 		case peer.has(p.story.ID, p.made):
 			holders = append(holders, holder{peer.name, peer.memory, false})
@@ -369,7 +386,8 @@ func (n *node) holdersOf(w *pendingWrite, p *keyWrite, nodes int) []holder {
 	return holders
 }
 
-// needed is how many nodes must have a write when it is acknowledged, as far as that can be told from outside.
+// needed returns a lower bound on the number of nodes that must have a write when it is
+// acknowledged.
 func (n *node) needed(level engine.AckLevel) int {
 	isQuiet := n.w.profile.isFaultFree() && n.w.now.Sub(n.w.booted) > settleTime
 	switch {
@@ -381,7 +399,7 @@ func (n *node) needed(level engine.AckLevel) int {
 	return 1
 }
 
-// has reports whether the node knows the write, or that its table has been dropped.
+// has reports whether the node knows the write, or knows that its table has been dropped.
 func (n *node) has(id storyID, e *ghost.Event) bool {
 	epoch, live := n.driver.TableEpoch(id.table)
 	if epoch > id.epoch {
@@ -394,7 +412,7 @@ func (n *node) has(id storyID, e *ghost.Event) bool {
 	return err == nil && held.Has(e.Dot)
 }
 
-// recorder is handlers.Resolver that remembers what ran at a node.
+// recorder is a handlers.Resolver that records the handler runs on a node.
 type recorder struct {
 	handlers.Resolver
 	n *node
@@ -413,13 +431,13 @@ type recordedHandler struct {
 	n       *node
 }
 
-// Judge implements engine.Judge.
+// Judge implements engine.LoadedHandler.
 func (j recordedHandler) Judge(ctx context.Context, key string, versions []replica.Version, base *replica.Version) (engine.Verdict, error) {
 	v, err := j.handler.Judge(ctx, key, versions, base)
 	return j.record(key, v), err //nolint:wrapcheck // the recorder adds nothing
 }
 
-// JudgeNew implements engine.Discerner.
+// JudgeNew implements engine.NewKeyHandler.
 func (j recordedHandler) JudgeNew(ctx context.Context, key string, versions []replica.Version) (engine.Verdict, error) {
 	newKeyHandler, ok := j.handler.(engine.NewKeyHandler)
 	if !ok {
@@ -439,5 +457,5 @@ func (j recordedHandler) record(key string, v engine.Verdict) engine.Verdict {
 	return v
 }
 
-// Close implements engine.Judge.
+// Close implements engine.LoadedHandler.
 func (j recordedHandler) Close() error { return j.handler.Close() } //nolint:wrapcheck // the recorder adds nothing

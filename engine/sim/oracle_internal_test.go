@@ -10,7 +10,8 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
-// Somebody has read its write there, and written over it elsewhere. The others have closed its incarnation since, without that write: no context names it any more.
+// A client read the member's write and overwrote it elsewhere. The others have since finalized the
+// actor without that write, so no context mentions it any more.
 func TestForgottenMemberShowsWhatIsLostForTheOthersUntilItIsBack(t *testing.T) {
 	w := newWorld(Options{Seed: 1})
 	n := &node{w: w, isReady: true, isForgotten: true, known: map[storyID]ghost.Set{}}
@@ -50,7 +51,8 @@ func TestLostDeleteThatCouldNotBeReissuedMayTakeEffect(t *testing.T) {
 	require.Error(t, shows(), "a value is always made again")
 }
 
-// A node that has heard that a write is over lacks it for that reason, and knows nothing of what else the delete has removed.
+// A node lacks a write because it knows that the actor is retired, and knows nothing of the other
+// versions that the delete removed.
 func TestLostDeleteHasNotReachedANodeThatLacksItsPredecessors(t *testing.T) {
 	w := newWorld(Options{Seed: 1})
 	s, known := w.stories.Story(storyID{table: "carts"}), ghost.Set{}.With(0)

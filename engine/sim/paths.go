@@ -7,7 +7,8 @@ import (
 	"github.com/kvnode/kvnode/engine"
 )
 
-// countRepairs counts how the repairs went that a step has ended: those that were under way before.
+// countRepairs counts the outcomes of the transfers that a step has ended. before lists those that
+// were in progress before it.
 func (n *node) countRepairs(before []uint64, in []engine.Input) {
 	done := 0
 	for _, e := range n.raised {
@@ -23,7 +24,7 @@ func (n *node) countRepairs(before []uint64, in []engine.Input) {
 	}
 	now := n.driver.Transfers()
 	ended := len(slices.DeleteFunc(before, func(id uint64) bool { return slices.Contains(now, id) }))
-	if ended > done && !slices.ContainsFunc(in, isChunk) { // a chunk may also say that there is nothing to take
+	if ended > done && !slices.ContainsFunc(in, isChunk) { // a chunk may also say that there is nothing to transfer
 		n.w.counts[CountAborted] += ended - done
 	}
 }
@@ -37,7 +38,7 @@ func isChunk(in engine.Input) bool {
 	return ok && engine.FrameName(f.Payload) == "chunk"
 }
 
-// countRemoved counts a key that is gone with the end of a full repair.
+// countRemoved counts a key that was removed at the end of a full transfer.
 func (n *node) countRemoved(at tableKey, held engine.Held) {
 	was := n.shown[at]
 	n.shown[at] = len(held.Versions) > 0
@@ -47,14 +48,15 @@ func (n *node) countRemoved(at tableKey, held engine.Held) {
 	}
 }
 
-// countDrop counts a drop of a table while somebody repairs.
+// countDrop counts a drop of a table during a transfer.
 func (w *world) countDrop() {
 	if slices.ContainsFunc(w.up(), func(n *node) bool { return len(n.driver.Transfers()) > 0 }) {
 		w.counts[CountDropInRepair]++
 	}
 }
 
-// countCollected counts the return of a forgotten node to others that have collected all that there is to collect, and know what it does not.
+// countCollected counts the return of a forgotten node to a peer that has an empty dot log and
+// writes that the node lacks.
 func (n *node) countCollected() {
 	for _, m := range n.w.up() {
 		if m == n || m.driver.Unstable() > 0 {

@@ -9,7 +9,7 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
-// presence is what the nodes know that run, of the tables that they have.
+// presence returns the writes that each running node knows in its current tables.
 func (w *world) presence() map[holder]map[storyID]ghost.Set {
 	out := map[holder]map[storyID]ghost.Set{}
 	for _, n := range w.running() {
@@ -23,8 +23,9 @@ func (w *world) presence() map[holder]map[storyID]ghost.Set {
 	return out
 }
 
-// contextOnly is what the nodes that run know of writes that they have not got: the object of a key that travels to or from its home tells of those that its
-// sender has forgotten, and does not bring them.
+// contextOnly returns the writes that running nodes know only from a context. An object sent to or
+// from a key's home covers mutations that have left its sender's log, without delivering their
+// dots.
 func (w *world) contextOnly() map[string]map[storyID]ghost.Set {
 	out := map[string]map[storyID]ghost.Set{}
 	for _, n := range w.running() {
@@ -41,7 +42,8 @@ func (w *world) contextOnly() map[string]map[storyID]ghost.Set {
 	return out
 }
 
-// becomesReady checks that a node which says that it is repaired from another has what that one had when it booted.
+// becomesReady checks that a node that reports being repaired has everything that its donor had
+// when the node started.
 func (n *node) becomesReady(e engine.Event) {
 	n.isRestarting, n.isReady = false, true
 	n.returns()
@@ -53,7 +55,7 @@ func (n *node) becomesReady(e engine.Event) {
 	}
 	n.knowsNoPeers = false
 	n.marks = marks{}
-	n.observe() // what is over now, is so for keys too that have not changed
+	n.observe() // retirements also affect keys that have not changed
 	member := n.w.node(name).among(n.members())
 	donor := n.presentAt(member)
 	n.checkPurged(donor)
@@ -68,13 +70,15 @@ func (n *node) becomesReady(e engine.Event) {
 	}
 }
 
-// hasCaughtUp reports whether the node knows the writes that a member knew. Of that one's hearsay it may lack what would change nothing for its readers.
+// hasCaughtUp reports whether the node knows the writes that a member knew. It may lack those that
+// the member knew only from a context, if that makes no difference to readers.
 func (n *node) hasCaughtUp(s *story, theirs, contextOnly ghost.Set) bool {
 	ours := n.known[s.ID]
 	return n.knows(s.ID, theirs) || n.knows(s.ID, theirs.Without(contextOnly)) && s.ShowsSame(ours, ours.And(theirs))
 }
 
-// among returns which node of this name these members mean: the second one is repaired from as well, until it is refused.
+// among returns the node with this name that the member list refers to. A twin can be a donor until
+// it is rejected.
 func (n *node) among(members []engine.Member) *node {
 	isSecond := func(m engine.Member) bool { return m.Connected && m.Incarnation == n.twin.actor }
 	if n.isTwinned() && slices.ContainsFunc(members, isSecond) {
@@ -83,7 +87,8 @@ func (n *node) among(members []engine.Member) *node {
 	return n
 }
 
-// presentAt is what a member knew when this node booted, without what it has lost since: it may have come back with its disc, on which the last writes were not.
+// presentAt returns what a member knew when this node started, minus the unsynced writes that it
+// has since lost by restarting from disk.
 func (n *node) presentAt(member *node) map[storyID]ghost.Set {
 	had := n.present[holder{name: member.name, memory: member.memory}]
 	if member.disk == nil || !member.bootedAt.After(n.bootedAt) {

@@ -10,7 +10,7 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
-// Nobody else ever had the second write, and its author has not told anybody that it had it.
+// No other node ever had the second write, and its own node never reported having it.
 func TestWriteThatAMemberLostWithItsMemoryIsNotWhatOthersRepairFromIt(t *testing.T) {
 	id := storyID{table: "carts"}
 	one, both := ghost.Set{}.With(0), ghost.Set{}.With(0).With(1)
@@ -21,7 +21,8 @@ func TestWriteThatAMemberLostWithItsMemoryIsNotWhatOthersRepairFromIt(t *testing
 	require.Equal(t, []int{0}, n.presentAt(member)[id].Events())
 }
 
-// The first one is cut off, and the others take the second for it. Whoever is repaired from that one has what it has.
+// The first node is cut off, and the others mistake the twin for it. A node repaired from the twin
+// has the twin's data.
 func TestSecondNodeOfANameIsNotTakenForTheFirst(t *testing.T) {
 	w := newWorld(Options{Seed: 1})
 	first := &node{w: w, name: "n0", actor: w.actor(), driver: &engine.Driver{}}

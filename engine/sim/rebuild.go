@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// drawRebuilds draws how often the cluster is rebuilt from a backup. It has a source of its own, as drawStandalones.
+// drawRebuilds draws the mean time between rebuilds of the cluster from a backup. Like
+// drawStandalones, it has its own random source.
 func drawRebuilds(o Options, v faultProfile) time.Duration {
 	from := rand.New(rand.NewPCG(o.Seed, 0x72656275696c64))
 	if from.IntN(8) > 0 || !o.Faults.Has(Crash) || !o.Faults.Has(Drop) || v.alwaysTrap || v.upgrade > 0 {
@@ -36,7 +37,7 @@ func (h *history) rebuild() {
 	others := slices.DeleteFunc(h.staying(), func(n *node) bool { return n == old })
 	for _, n := range others {
 		n.crash()
-		n.generation++ // a start that was due does not happen
+		n.generation++ // cancel any scheduled start
 		n.disk = h.disk()
 		n.comeBack(50*time.Millisecond+h.upTo(500*time.Millisecond), nil)
 	}

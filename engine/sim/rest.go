@@ -12,13 +12,15 @@ import (
 )
 
 const (
-	// quiesceTimeout is how long a cluster may take to come to rest.
+	// quiesceTimeout is how long a cluster may take to quiesce.
 	quiesceTimeout = 90 * time.Second
-	// quietPeriod is how long it must stay at rest: longer than a stable view, a repair round and a restart take.
+	// quietPeriod is how long it must stay quiescent: longer than it takes for the membership to
+	// stabilize, a repair round and a restart.
 	quietPeriod = 6 * time.Second
 )
 
-// quiesce takes all trouble away, waits until the nodes are equal, reads everything everywhere, waits again, and holds the cluster against the oracle.
+// quiesce stops all faults, waits until the nodes are equal, reads every key on every node, waits
+// again, and runs the final checks.
 func (w *world) quiesce() {
 	w.faultsStopped = true
 	w.net.heal()
@@ -35,7 +37,7 @@ func (w *world) quiesce() {
 	w.checkAcknowledged()
 }
 
-// awaitQuiescence lets time pass until the nodes have been at rest for a while.
+// awaitQuiescence advances time until the nodes have been idle for quietPeriod.
 func (w *world) awaitQuiescence() {
 	since := w.now
 	for end := w.now.Add(quiesceTimeout); w.err == nil; w.run(250 * time.Millisecond) {
@@ -52,7 +54,7 @@ func (w *world) awaitQuiescence() {
 	}
 }
 
-// pendingWork says what there is left to do, "" when nothing.
+// pendingWork describes what keeps the cluster from being quiescent, or returns "".
 func (w *world) pendingWork() string {
 	var first []string
 	for _, n := range w.staying() {
@@ -83,20 +85,21 @@ func (w *world) pendingWork() string {
 	return ""
 }
 
-// readAll reads every key at a node.
+// readAll reads every key on a node.
 func (w *world) readAll(n *node) {
 	for _, table := range tables() {
 		for _, key := range keys() {
-			if w.err == nil && n.isUp() { // what is left of the trouble may come after the rest
-				_, _, _ = n.read(table, key) // the node is ready; read checks everything else
+			if w.err == nil && n.isUp() { // a fault that was already scheduled may still take the node down
+				_, _, _ = n.read(table, key) // the node is ready, and read checks everything else
 			}
 		}
 	}
 	w.run(100 * time.Millisecond)
 }
 
-// checkResolved checks that the merger of every conflict has seen to it, though nobody has read it. Nobody can while the handler's bytes are nowhere:
-// the only node that had them died before they had spread, and the records that name them were faster. Installing the module again cures that.
+// checkResolved checks that the merger has resolved every conflict, even if no client has read it.
+// The exception is a handler whose module no node has, because its only holder died after the
+// records had been replicated but before the bytes had. Installing the module again fixes that.
 func (w *world) checkResolved() {
 	seen := map[string]engine.State{}
 	for _, n := range w.staying() {
@@ -120,7 +123,7 @@ func (w *world) checkResolved() {
 	}
 }
 
-// hasModule reports whether all bytes of a module are here.
+// hasModule reports whether the node has all bytes of a module.
 func (n *node) hasModule(sha256 string) bool {
 	return slices.ContainsFunc(n.plugins(), func(p engine.PluginInfo) bool { return p.SHA256 == sha256 && p.Here })
 }
@@ -158,7 +161,7 @@ func (w *world) checkEqual() {
 	w.trace.add([]byte(first))
 }
 
-// visibleState is all that readers can see at a node.
+// visibleState describes everything that readers can see on a node.
 func (n *node) visibleState() string {
 	var b strings.Builder
 	for _, table := range tables() {
@@ -191,8 +194,8 @@ func (n *node) visibleState() string {
 	return b.String()
 }
 
-// checkAcknowledged checks that no acknowledged write is lost: one of which some holder has kept its memory is known everywhere now, unless its table
-// was dropped.
+// checkAcknowledged checks durability: an acknowledged write of which some holder has kept its
+// memory must now be known on every node, unless its table was dropped.
 func (w *world) checkAcknowledged() {
 	for _, id := range w.storyIDs() {
 		for _, e := range w.stories[id].Events {
@@ -208,17 +211,17 @@ func (w *world) checkAcknowledged() {
 	}
 }
 
-// kept reports whether the node knows a write, or, when the write does not count any more, one that was made having seen it: whoever had it has made
-// it again, or something has replaced it. Of a delete that does not count it is enough that nothing stands that it had removed.
+// kept reports whether the node knows a write or, if that is lost, a successor: its reissue or a
+// write that replaced it. For a lost delete it is enough that nothing that it removed is current.
 func (n *node) kept(s *story, e *ghost.Event) bool {
 	if by, ok := n.w.replayed[e]; ok {
 		return n.kept(by.story, by.event)
 	}
 	if held, err := n.driver.Held(s.ID.table, s.ID.key); err == nil && held.Epoch == s.ID.epoch && held.Lost(e.Dot) {
-		e.Lost = true // where it was known from its successors alone, no clock has changed by that
+		e.Lost = true // no clock change shows this if the write was known only through its successors
 	}
 	switch {
-	case n.has(s.ID, e), e.Over: // the record that said that it is over may have been dropped
+	case n.has(s.ID, e), e.Over: // the retirement record may have been deleted
 		return true
 	case !e.Lost:
 		return false
@@ -230,7 +233,8 @@ func (n *node) kept(s *story, e *ghost.Event) bool {
 
 func (w *world) survives(e *ghost.Event) bool { return w.remembers(w.holders[e]) }
 
-// remembers says whether one of these has kept its memory. The second node of a name keeps none: it may be a home for a moment, and is refused then.
+// remembers reports whether one of the holders has kept its memory. A twin does not count: it may
+// briefly be a home, but is then rejected.
 func (w *world) remembers(holders []holder) bool {
 	return slices.ContainsFunc(holders, func(h holder) bool { return !isTwin(h.name) && w.node(h.name).memory == h.memory })
 }

@@ -11,9 +11,10 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// roamingWatcher is a watcher that goes from node to node with its last token, also in the middle of what it
-// is given, across cuts and after crashes. Whenever it has taken all, it must know what its node
-// holds. It has random numbers of its own and runs no handler: a history is the same without it.
+// roamingWatcher is a watcher that moves from node to node with its last resume token, even in the
+// middle of a batch, across splits and after crashes. Whenever it has caught up, it must know
+// exactly what its node holds. It has its own random source and runs no handler, so it does not
+// affect the history.
 type roamingWatcher struct {
 	w     *world
 	rand  *rand.Rand
@@ -23,10 +24,10 @@ type roamingWatcher struct {
 
 	at     *node
 	driver *engine.Driver
-	sub    *engine.Subscription // nil between two nodes
+	sub    *engine.Subscription // nil while it is between nodes
 }
 
-// stepWatchers lets each rover take a step.
+// stepWatchers lets each roaming watcher take a step.
 func (w *world) stepWatchers() {
 	if w.roamingWatchers == nil {
 		for i, table := range tables() {
@@ -100,7 +101,7 @@ func (r *roamingWatcher) look() {
 	}
 }
 
-// held names the versions of a key that is not absent.
+// held returns the dots of a key's versions, or nil if the key is absent.
 func (r *roamingWatcher) held(key string) (dots []clock.Dot) {
 	if versions := r.sub.Versions(key); !replica.IsAbsent(versions) {
 		for _, v := range versions {

@@ -8,7 +8,7 @@ import (
 	"github.com/kvnode/kvnode/engine/sim"
 )
 
-// The end of a visible delete changes nothing at one node, and meets a new value at another.
+// Reaping a tombstone changes nothing on one node, but meets a new value on another.
 func TestWatcherMovesWhileATombstoneIsReaped(t *testing.T) {
 	t.Parallel()
 	for _, seed := range []uint64{1956694510, 1956695527} {

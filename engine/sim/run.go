@@ -8,58 +8,62 @@ import (
 	"time"
 )
 
-// Options say which history to play. The same options give the same history.
+// Options select a history. The same options always give the same history.
 type Options struct {
-	// Seed is what everything random follows from.
+	// Seed determines all random choices.
 	Seed uint64
-	// Nodes is how many nodes the cluster begins with, at most MaxNodes; 0: as many as the seed says.
+	// Nodes is the initial number of nodes, at most MaxNodes. If it is 0, the seed decides.
 	Nodes int
-	// Faults are the kinds of trouble that may happen; which of them do, and how often, is drawn from the seed. 0: all.
+	// Faults are the kinds of fault that may occur, or 0 for all. The seed decides which of them
+	// do, and how often.
 	Faults Faults
-	// Length is how long clients write and trouble happens, in virtual time; 0: as long as the seed says.
+	// Length is how long clients and faults are active, in virtual time. If it is 0, the seed
+	// decides.
 	Length time.Duration
-	// Discs gives every node a disc, and keeps all tables on it.
+	// Discs gives every node a disk and stores all tables on it.
 	Discs bool
-	// Updates lets the clients update, count and write keys that end; else they do so in some histories.
+	// Updates makes the clients use updates, counters and expiring keys. Otherwise they do so only
+	// in some histories.
 	Updates bool
-	// Trace receives a line for everything that happens; nil: nobody reads.
+	// Trace, if not nil, receives a line for everything that happens.
 	Trace io.Writer
 }
 
-// MaxNodes bounds a simulated cluster, its joiners included.
+// MaxNodes limits the size of a simulated cluster, including nodes that join.
 const MaxNodes = 9
 
-// Report is what happened in one history.
+// Report summarizes one history.
 type Report struct {
-	// Nodes is the number of nodes, joiners included.
+	// Nodes is the number of nodes, including those that joined.
 	Nodes int
-	// Virtual is the time that passed in the simulated world.
+	// Virtual is the simulated time that passed.
 	Virtual time.Duration
-	// Trace is a hash of everything that every node was told and did: equal options give equal hashes.
+	// Trace is a hash of all inputs and effects of all nodes. Equal options give equal hashes.
 	Trace uint64
-	// Counts are how often things happened.
+	// Counts records how often things happened.
 	Counts Counts
 }
 
-// Violation is a promise that was broken, in the history that the options name.
+// Violation is a broken guarantee, with the options of the history that shows it.
 type Violation struct {
 	// Options replay the history.
 	Options Options
-	// At is when it showed, in virtual time.
+	// At is the virtual time at which it was detected.
 	At  time.Duration
 	Err error
 }
 
-// Error implements error. It names the seed.
+// Error implements error. The message includes the seed.
 func (v *Violation) Error() string {
 	return fmt.Sprintf("seed %d after %v: %v", v.Options.Seed, v.At, v.Err)
 }
 
-// Unwrap implements errors' way to look inside.
+// Unwrap returns the underlying error.
 func (v *Violation) Unwrap() error { return v.Err }
 
-// Run plays one history, and lets the cluster come to rest. The error is a *Violation when a promise was broken, and otherwise says that the context
-// ended or that the options make no sense. It uses one goroutine; any number of histories may run at once.
+// Run plays one history and lets the cluster quiesce. It returns a *Violation if a guarantee was
+// broken, and another error if the context is done or the options are invalid. It uses one
+// goroutine, and any number of histories may run concurrently.
 func Run(ctx context.Context, o Options) (Report, error) {
 	if o.Nodes < 0 || o.Nodes > MaxNodes || o.Length < 0 {
 		return Report{}, fmt.Errorf("simulate: %d nodes for %v: give 0 to %d nodes and no negative time", o.Nodes, o.Length, MaxNodes)

@@ -13,24 +13,26 @@ import (
 	"github.com/kvnode/kvnode/engine"
 )
 
-// TestScenarios plays the scripts in testdata. Each is one cluster on a network that takes a millisecond. A line is a command:
+// TestScenarios runs the scripts in testdata. Each is one cluster on a network with a latency of
+// one millisecond. The commands are:
 //
-//	start NODE...                     boot nodes and wait until all are ready
+//	start NODE...                     start nodes and wait until all are ready
 //	run DURATION                      let time pass
 //	create|drop NODE TABLE [ack=... unresolved=...]
-//	install NODE NAME MODULE          the modules are those of enginetest.Handlers
+//	install NODE NAME MODULE          the modules are those of handlers.Resolver
 //	activate NODE TABLE NAME
 //	put NODE TABLE KEY VALUE [seen=READ] [if-unchanged] [ack=LEVEL]
 //	delete NODE TABLE KEY [seen=READ] [if-unchanged]
-//	read NODE TABLE KEY [as=READ]     as= names what was seen, for seen=
-//	cut NODE... / NODE...             both ways, until heal
-//	mute FROM TO                      one way
+//	read NODE TABLE KEY [as=READ]     as= names the read, for a later seen=
+//	cut NODE... / NODE...             in both directions, until heal
+//	mute FROM TO                      in one direction
 //	heal
 //	crash|boot NODE                   a crash loses all memory
-//	pause NODE DURATION               neither ticks nor listens
-//	dump                              what readers see, by the nodes that see the same
+//	pause NODE DURATION               suspend the node
+//	dump                              what readers see, grouping equal nodes
 //
-// Calls wait for their acknowledgements. What the nodes report meanwhile stands below. Rewrite the files with -rewrite and read the difference.
+// Calls wait for their acknowledgements. Each command's output includes the events that the nodes
+// reported meanwhile. Regenerate the files with -rewrite and review the diff.
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		t.Helper()
@@ -48,7 +50,7 @@ func TestScenarios(t *testing.T) {
 	})
 }
 
-// scenario is a script under way.
+// scenario is the state of a running script.
 type scenario struct {
 	*world
 	t     *testing.T
@@ -73,7 +75,7 @@ func (s *scenario) arg(i int) string {
 	return s.d.CmdArgs[i].Key
 }
 
-// option returns what follows name=, "" when it is not there.
+// option returns the value of name=, or "" if it is missing.
 func (s *scenario) option(name string) string {
 	if !s.d.HasArg(name) {
 		return ""
@@ -96,7 +98,7 @@ func (s *scenario) duration(i int) time.Duration {
 	return d
 }
 
-// report is what the nodes told since the last command, sorted, without what is always so.
+// report returns the notable events since the last command, sorted.
 func (s *scenario) report() string {
 	told := s.told
 	s.told = nil
@@ -175,7 +177,7 @@ func (s *scenario) read() string {
 	return show(e) + "\n"
 }
 
-// show is an entry for people: the value that readers see, how it came about, and the siblings that it came from.
+// show formats an entry: its visible value, its state and its siblings.
 func show(e engine.Entry) string {
 	text := fmt.Sprintf("%s (%s)", e.Value, e.State)
 	if e.Deleted {

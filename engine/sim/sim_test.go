@@ -29,10 +29,11 @@ var (
 	historiesFlag = flag.Uint64("sim.histories", defaultHistories, "number of histories")
 )
 
-// defaultHistories is how many histories the test plays when nobody says how many.
+// defaultHistories is the default number of histories.
 const defaultHistories = 60
 
-// enoughHistories is how many have to reach what reached lists. CI plays so many.
+// enoughHistories is the number of histories that must achieve the coverage in reached. CI runs
+// this many.
 const enoughHistories = 300
 
 func TestHistories(t *testing.T) {
@@ -48,17 +49,17 @@ func TestHistories(t *testing.T) {
 	require.NoError(t, err, "replay with: go test ./engine/sim -run TestHistories -v -sim.seed N")
 	require.NoError(t, counts.CheckUnfinished(int(*historiesFlag)))
 	if *historiesFlag < enoughHistories {
-		return // too few to say what they reach
+		return // too few to check coverage
 	}
 	for what, least := range reached() {
 		require.GreaterOrEqual(t, counts[what], least, "the histories hardly reach: %s", what)
 	}
 }
 
-// maxViolations is how many are enough to look at.
+// maxViolations is the number of failures after which a run stops.
 const maxViolations = 10
 
-// playAll plays histories on all processors, and adds up what happened.
+// playAll runs histories on all processors and adds up their counts.
 func playAll(ctx context.Context, first, histories uint64) (sim.Counts, error) {
 	var (
 		played atomic.Uint64
@@ -67,7 +68,8 @@ func playAll(ctx context.Context, first, histories uint64) (sim.Counts, error) {
 		counts = sim.Counts{}
 		failed []error
 	)
-	defer debug.SetGCPercent(debug.SetGCPercent(800)) // they use little memory, and a fifth of the time goes to its collection
+	// The heap is small, and collecting it would take a fifth of the time.
+	defer debug.SetGCPercent(debug.SetGCPercent(800))
 	play := func(seed uint64) (enough bool) {
 		r, err := sim.Run(ctx, sim.Options{Seed: seed})
 		mu.Lock()
@@ -91,7 +93,7 @@ func playAll(ctx context.Context, first, histories uint64) (sim.Counts, error) {
 	return counts, errors.Join(failed...)
 }
 
-// reached is how often at least the histories of a whole run must come to each kind of trouble, and to what it may lead to.
+// reached returns the minimum count, over a whole run, of each fault and each of its consequences.
 func reached() map[string]int {
 	return map[string]int{
 		sim.CountFrameLost: 5_000, sim.CountFrameTwice: 2_500, sim.CountOverflow: 500, sim.CountLost: 250, sim.CountGarbage: 250,
@@ -202,7 +204,8 @@ func TestFaultsAreReadAsTheyAreWritten(t *testing.T) {
 	require.ErrorContains(t, err, `fault "rain" is unknown; use all, or some of loss,`)
 }
 
-// Neither can be known: that a context would cover a lost write, which its node no longer names; and how old a restart is whose node has had its clock set since.
+// Nodes cannot know that a context would cover a lost write that it no longer mentions, nor how old
+// a restart is if that node's clock has jumped since.
 func TestOracleAsksNothingThatNodesCannotKnow(t *testing.T) {
 	t.Parallel()
 	for _, seed := range []uint64{93581622, 93580858} {
@@ -211,7 +214,8 @@ func TestOracleAsksNothingThatNodesCannotKnow(t *testing.T) {
 	}
 }
 
-// A context covers a lost delete that its node never had; and of two nodes in the same state one has heard of what a delete that is over had replaced.
+// In one history a context covers a lost delete that its node never had. In the other, only one of
+// two equal nodes knows the predecessors of a retired actor's delete.
 func TestOracleGoesByWhatNodesHoldOfWritesThatAreLost(t *testing.T) {
 	t.Parallel()
 	for _, seed := range []uint64{674513414, 674515755} {
@@ -226,14 +230,16 @@ func TestNodeThatKeepsLosingAPausedMemberMayRaiseAnAlarm(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// A member comes back with the effect of a lost delete, and without its key. The watcher moves there from a node that has just taken the effect over.
+// A member returns with the effect of a lost delete whose key it has not logged. The watcher moves
+// there from a node that has just received that effect.
 func TestWatcherThatMovesHearsOfARemovalThatNoMutationHadExplained(t *testing.T) {
 	t.Parallel()
 	_, err := sim.Run(t.Context(), sim.Options{Seed: 674519361})
 	require.NoError(t, err)
 }
 
-// A member comes back, and is asked for its data before it has heard that an incarnation is over of which it has more than counts.
+// A member returns and is asked for its data before it learns of the retirement of an actor whose
+// lost mutations it has.
 func TestLostWritesOfARetiredActorReturnWithAMember(t *testing.T) {
 	t.Parallel()
 	for _, seed := range []uint64{2750326743, 2750329053} {
@@ -242,21 +248,24 @@ func TestLostWritesOfARetiredActorReturnWithAMember(t *testing.T) {
 	}
 }
 
-// The home of a key has heard from a member that it is deleted, and has got neither the value nor the delete when another node is repaired from it.
+// A key's home has learned from a member's context that the key is deleted, but has received
+// neither the value nor the delete when another node is repaired from it.
 func TestRepairFromNodeThatKnowsADeleteOnlyByContext(t *testing.T) {
 	t.Parallel()
 	_, err := sim.Run(t.Context(), sim.Options{Seed: 3383854568})
 	require.NoError(t, err)
 }
 
-// A member that was forgotten shows a value of an incarnation that is over, beside what has replaced it. The watcher moves from there to a node that does not.
+// A forgotten member shows a retired actor's value as a sibling of its successor. The watcher moves
+// from there to a node that does not.
 func TestWatcherThatMovesFromANodeThatLagsForgetsWhatOnlyThatOneShowed(t *testing.T) {
 	t.Parallel()
 	_, err := sim.Run(t.Context(), sim.Options{Seed: 3263153107})
 	require.NoError(t, err)
 }
 
-// A reader's node quarantines a handler that is not in force at the merger yet, which then tells all the verdict of the earlier one.
+// A reader's node quarantines a handler that is not active on the merger yet. The merger then
+// announces the previous handler's verdict.
 func TestConflictThatIsQuarantinedIsNotListedAsPending(t *testing.T) {
 	t.Parallel()
 	_, err := sim.Run(t.Context(), sim.Options{Seed: 2544050388})

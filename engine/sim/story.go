@@ -6,22 +6,22 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
-// storyID names the one history that a key has from the creation of its table to the drop.
+// storyID identifies the history of a key from the creation of its table until the drop.
 type storyID struct {
 	table string
 	epoch uint64
 	key   string
-	at    string // of a local table: the memory that it is in
+	at    string // for a local table, the memoryID of its node
 }
 
-// story is all writes of one key.
+// story is the causal history of one key.
 type story = ghost.Story[storyID]
 
-// holder is a node with the memory that it had.
+// holder identifies a node's memory, which changes whenever the node loses it.
 type holder struct {
 	name   string
 	memory int
-	// isAuthor says that the write was made there.
+	// isAuthor is set if the write was made on this node.
 	isAuthor bool
 }
 
@@ -30,10 +30,10 @@ const local = "scratch"
 
 func isLocal(table string) bool { return table == local }
 
-// memoryID names the node with its memory.
+// memoryID identifies the node and its current memory.
 func (n *node) memoryID() string { return fmt.Sprint(n.name, " ", n.memory) }
 
-// story returns the story that a key has at this node.
+// story returns the story of a key on this node.
 func (n *node) story(table string, epoch uint64, key string) *story {
 	id := storyID{table: table, epoch: epoch, key: key}
 	if isLocal(table) {

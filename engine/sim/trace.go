@@ -13,25 +13,25 @@ import (
 	"github.com/kvnode/kvnode/engine"
 )
 
-// trace hashes everything that happens, and writes down what people want to read of it.
+// trace hashes everything that happens, and optionally prints the readable part.
 type trace struct {
 	hash *xxh3.Hasher
-	out  io.Writer // nil: nobody reads
-	text []byte    // of the last line
+	out  io.Writer // nil if nothing is printed
+	text []byte    // buffer for the last line
 }
 
 func newTrace(out io.Writer) *trace { return &trace{hash: xxh3.New(), out: out} }
 
-// line records something that happened.
+//line hashes and prints a line.
 func (t *trace) line(at time.Duration, format string, args ...any) {
 	t.text = fmt.Appendf(t.text[:0], format, args...)
 	t.add(binary.BigEndian.AppendUint64(t.text, uint64(at)))
 	if t.out != nil {
-		_, _ = fmt.Fprintf(t.out, "%9.3fs  %s\n", at.Seconds(), t.text) // a trace that is cut off fails no test
+		_, _ = fmt.Fprintf(t.out, "%9.3fs  %s\n", at.Seconds(), t.text) // a truncated trace is not a failure
 	}
 }
 
-// words records a text that is nothing for people.
+// words hashes text without printing it.
 func (t *trace) words(words ...string) {
 	t.text = t.text[:0]
 	for _, w := range words {
@@ -40,7 +40,7 @@ func (t *trace) words(words ...string) {
 	t.add(t.text)
 }
 
-// add records bytes that are nothing for people.
+// add hashes bytes without printing them.
 func (t *trace) add(b []byte) {
 	var size [8]byte
 	binary.BigEndian.PutUint64(size[:], uint64(len(b)))
@@ -51,7 +51,7 @@ func (t *trace) add(b []byte) {
 // sum identifies the history.
 func (t *trace) sum() uint64 { return t.hash.Sum64() }
 
-// input records what a node is told.
+// input hashes an input of a node.
 func (t *trace) input(n *node, in engine.Input) {
 	switch e := in.(type) {
 	case engine.Arrived:
@@ -62,7 +62,7 @@ func (t *trace) input(n *node, in engine.Input) {
 	}
 }
 
-// effect records what a node does.
+// effect hashes an effect of a node.
 func (t *trace) effect(n *node, out engine.Effect) {
 	switch e := out.(type) {
 	case engine.Transmit:

@@ -7,7 +7,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 )
 
-// scheduleFaults lets everything happen that the weather has.
+// scheduleFaults schedules all the faults in the profile.
 func (h *history) scheduleFaults() {
 	v := h.profile
 	h.repeat(v.cuts, h.cut)
@@ -27,7 +27,7 @@ func (h *history) scheduleFaults() {
 
 func (h *history) anyNode() *node { return pick(h.world, h.nodes) }
 
-// repeat makes something happen again and again.
+// repeat runs do at random intervals with the given mean, until faults stop.
 func (h *history) repeat(every time.Duration, do func()) {
 	if every == 0 {
 		return
@@ -40,7 +40,7 @@ func (h *history) repeat(every time.Duration, do func()) {
 	})
 }
 
-// cut splits the network, or breaks one direction of one connection; it heals some time later.
+// cut splits the network, or blocks one direction of one connection, for a while.
 func (h *history) cut() {
 	if h.chance(h.profile.oneWay) {
 		h.mute()
@@ -70,7 +70,7 @@ func (h *history) split() {
 	h.net.split(sideOf)
 }
 
-// heal mends the network; some nodes are told that they may have lost something.
+// heal restores the network. Some nodes are told that they may have lost frames.
 func (h *history) heal() {
 	h.note("heal")
 	h.net.heal()
@@ -81,7 +81,7 @@ func (h *history) heal() {
 	}
 }
 
-// crash takes a node down, with all its memory; it comes back empty.
+// crash crashes a node or, with disks, sometimes all of them. They restart without their memory.
 func (h *history) crash() {
 	n := h.anyNode()
 	if !n.isUp() {
@@ -108,7 +108,7 @@ func (h *history) join() {
 	}
 }
 
-// setClock sets a node's clock to another wrong time.
+// setClock gives a node's clock a new skew.
 func (h *history) setClock() {
 	n := h.anyNode()
 	n.skew = h.anySkew()
@@ -122,7 +122,8 @@ type setting struct {
 	skew time.Duration
 }
 
-// mostSkew returns the furthest ahead that the node's clock is, or was set since some time.
+// mostSkew returns the greatest skew among the node's current one and those set since the given
+// time.
 func (n *node) mostSkew(since time.Time) time.Duration {
 	most := n.skew
 	for _, s := range n.settings {
@@ -133,7 +134,8 @@ func (n *node) mostSkew(since time.Time) time.Duration {
 	return most
 }
 
-// slowDown makes a node listen late for a while: what its inbox has no room for is lost, of which it is told in the end, or not.
+// slowDown makes a node process its inbox late for a while. Frames that overflow it are lost, and
+// the node may or may not be told afterwards.
 func (n *node) slowDown(d time.Duration) {
 	if n.isSlow || !n.isUp() {
 		return
@@ -153,14 +155,14 @@ func (n *node) slowDown(d time.Duration) {
 	})
 }
 
-// lose tells the node that frames may have got lost.
+// lose tells the node that frames may have been lost.
 func (n *node) lose() {
 	n.w.counts[CountLost]++
 	n.inbox = append(n.inbox, engine.Lost{})
 	n.wake(0)
 }
 
-// askRestart makes an operator restart a node.
+// askRestart restarts a node gracefully, as an operator would.
 func (n *node) askRestart() {
 	if !n.isUp() || n.stopping || n.paused {
 		return

@@ -5,14 +5,15 @@ import (
 	"time"
 )
 
-// mark of a twin in the names of the simulation; the node itself does not know that it is one.
+// twinMark is the suffix of a twin's name in the simulation. The node itself does not know that it
+// is a twin.
 const twinMark = "'"
 
-// established is how long a node has to be up for it to be clear that it is the older one.
+// established is how long a node must have been up to count clearly as the older of the two.
 const established = 10 * time.Second
 
-// twin starts a second node under a name that is taken. It must be refused soon. If the first one goes down, whoever started the second sees the
-// mistake.
+// twin starts a second node under a name that is in use, which must soon be rejected. If the first
+// node goes down, the twin is stopped too, as an operator would notice the mistake.
 func (h *history) twin() {
 	n := h.anyNode()
 	if !n.isUp() || n.stopping || n.paused || n.isTwinned() || !n.driver.Ready() || h.now.Sub(n.bootedAt) < established {
@@ -23,17 +24,18 @@ func (h *history) twin() {
 	n.twin.boot(nil)
 }
 
-// called is the name that the node is configured with.
+// called returns the name with which the node is configured.
 func (n *node) called() string { return strings.TrimSuffix(n.name, twinMark) }
 
 func isTwin(name string) bool { return strings.HasSuffix(name, twinMark) }
 
 func (n *node) isTwin() bool { return isTwin(n.name) }
 
-// isTwinned reports whether a second node of this name runs.
+// isTwinned reports whether a second node with this name is running.
 func (n *node) isTwinned() bool { return n.twin != nil && n.twin.isUp() }
 
-// stops takes the end of a node that was refused: only a second node of a name may be, and one that comes too late for its release.
+// stops handles a node that stops because the cluster has rejected it. That may happen only to a
+// twin or to an outdated node.
 func (n *node) stops(why error) {
 	switch {
 	case n.isOutdated():
@@ -47,7 +49,7 @@ func (n *node) stops(why error) {
 	n.takeDown()
 }
 
-// running returns the nodes that run, second ones of a name included.
+// running returns the running nodes, including twins.
 func (w *world) running() []*node {
 	var out []*node
 	for _, n := range w.up() {

@@ -16,37 +16,39 @@ import (
 	"github.com/kvnode/kvnode/kv/counter"
 )
 
-// The tables of histories whose clients update, count, and let keys end.
+// The tables used by clients that update, count and write expiring keys.
 const (
 	seats    = "seats"
 	hits     = "hits"
 	sessions = "sessions"
 )
 
-// updaters are these clients, with their oracle. An update adds a name to the list at a key.
+// updaters is those clients, with their own oracle. An update appends a name to the list stored at
+// a key.
 type updaters struct {
 	w        *world
 	updates  []*update
 	sessions expiry
-	// taken is what a client has got for itself alone: a version to replace, or a number.
+	// taken holds what each client was granted exclusively: a version to replace, or a counter
+	// value.
 	taken map[string]*update
-	// wereApart says that a home has decided while two ready nodes had not met.
+	// wereApart is set if a home decided while two ready nodes were not connected.
 	wereApart bool
 }
 
-// update is one update or count.
+// update is one call of Update or Incr.
 type update struct {
 	tableKey
 
 	name string
 	by   int64
-	// holders have to keep it.
+	// holders are the nodes that must keep it.
 	holders   []holder
 	isApplied bool
 }
 
-// drawUpdaters gives some histories these clients in place of the others, with a weather for them. It
-// has randomness of its own, as drawUpgrade.
+// drawUpdaters gives some histories these clients instead of the usual ones, and adapts the
+// profile. Like drawUpgrade, it has its own random source.
 func drawUpdaters(w *world) *updaters {
 	r := rand.New(rand.NewPCG(w.options.Seed, 0x686f6d65))
 	if r.Float64() > 0.08 && !w.options.Updates {
@@ -54,7 +56,7 @@ func drawUpdaters(w *world) *updaters {
 	}
 	v := &w.profile
 	v.skew, v.skews, v.upgrade, v.twins, v.full, v.garbage = 0, 0, 0, 0, 0, 0
-	if r.Float64() < 0.4 { // members join and frames are late, and that is all
+	if r.Float64() < 0.4 { // only joins, delays and duplicates
 		*v = v.only(Join | Delay | Duplicate)
 		if v.calls = 20 * time.Millisecond; w.options.Faults.Has(Join) {
 			v.joins = 4 * time.Second
@@ -92,7 +94,7 @@ func (u *updaters) do(n *node, d *update) {
 	}, func(err error) { u.told(n, d, got, err) })
 }
 
-// call returns the number that the client has got, or the versions that it has replaced.
+// call makes the call and returns the counter value, or the versions that were replaced.
 func (d *update) call(ctx context.Context, e *engine.Engine, level engine.WriteOption) (got string, err error) {
 	if d.table == hits {
 		counted, err := e.Incr(ctx, d.table, d.key, d.by, level)
@@ -127,7 +129,7 @@ func (u *updaters) decided(home *node, d *update, err error) {
 	}
 }
 
-// told checks that, while the members see each other, no two clients get the same.
+// told checks that no two clients are granted the same thing while all members are connected.
 func (u *updaters) told(n *node, d *update, got string, err error) {
 	isQuiet := u.w.profile.isFaultFree() && !u.wereApart
 	if err != nil {
@@ -147,8 +149,8 @@ func (u *updaters) told(n *node, d *update, got string, err error) {
 	u.taken[got] = d
 }
 
-// check holds the cluster at rest against all that was done: what a node had that has kept its memory
-// is there, once, and nothing that no home has applied.
+// check verifies the quiescent cluster: every update that a surviving holder had is present exactly
+// once, and none that no home applied.
 func (u *updaters) check() {
 	for _, n := range u.w.staying() {
 		for _, key := range keys() {
@@ -192,9 +194,10 @@ func (u *updaters) checkSum(n *node, at tableKey) {
 	}
 }
 
-// get reads a key of which the oracle has no story.
+// get reads a key for which the oracle has no story.
 func (n *node) get(at tableKey) (entry engine.Entry) {
-	_, _ = n.driver.Call(func(ctx context.Context, e *engine.Engine) (err error) { // without a table nothing is there
+	// Without a table, the entry is empty.
+	_, _ = n.driver.Call(func(ctx context.Context, e *engine.Engine) (err error) {
 		entry, err = e.Get(ctx, at.table, at.key)
 		return err
 	}, nil)

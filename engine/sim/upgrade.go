@@ -9,8 +9,9 @@ import (
 	"github.com/kvnode/kvnode/engine"
 )
 
-// drawUpgrade draws when the nodes, which begin as those of the first release, are replaced by later ones; 0 when they begin as these. It has randomness of its
-// own, so that a history without an upgrade is what its seed has always made. Nodes of the first release know no tables on disc.
+// drawUpgrade draws when a cluster of the first release is upgraded, or returns 0 if it starts with
+// the latest. It has its own random source, so that it does not change the histories without an
+// upgrade. The first release has no tables on disk.
 func drawUpgrade(o Options) time.Duration {
 	r := rand.New(rand.NewPCG(o.Seed, 0x7570))
 	if r.Float64() > 0.15 || !o.Faults.Has(Restart) || !o.Faults.Has(Crash) || o.Discs {
@@ -19,7 +20,7 @@ func drawUpgrade(o Options) time.Duration {
 	return time.Duration(2+r.IntN(12)) * time.Second
 }
 
-// release is that of nodes which boot now.
+// release returns the release of a node that starts now.
 func (w *world) release() engine.Release {
 	if w.now.Sub(w.begin) < w.profile.upgrade {
 		return engine.FirstRelease
@@ -27,7 +28,7 @@ func (w *world) release() engine.Release {
 	return engine.LatestRelease
 }
 
-// upgrade replaces the nodes one by one, each once the one before it is ready, or has had its time. Their memory goes with their processes.
+// upgrade replaces the nodes one by one, at fixed intervals. Each loses its memory.
 func (h *history) upgrade() {
 	if h.profile.upgrade == 0 {
 		return
@@ -50,13 +51,14 @@ func (h *history) replace(left []*node) {
 	h.after(3*time.Second, func() { h.replace(left[1:]) })
 }
 
-// isOutdated reports whether the node is of the first release and was never ready beside others: once the others have gone on to the next one they refuse it, and somebody
+// isOutdated reports whether the node runs the first release after the upgrade has begun and has
+// never been ready in a cluster. Once the others have upgraded they reject it, and an operator
 // upgrades it.
 func (n *node) isOutdated() bool {
 	return n.isUp() && n.release == engine.FirstRelease && (!n.isReady || n.isAlone) && n.restarts == 0 && n.w.now.Sub(n.w.begin) >= n.w.profile.upgrade
 }
 
-// refusesOutdated reports whether an error says that such a node is to be upgraded.
+// refusesOutdated reports whether an error says that such a node must be upgraded.
 func (w *world) refusesOutdated(err error) bool {
 	return strings.Contains(err.Error(), "upgrade it") && slices.ContainsFunc(w.nodes, func(n *node) bool {
 		return n.isOutdated() || w.now.Sub(n.outdatedLeft) < 30*time.Second && strings.Contains(err.Error(), n.name+" understands")

@@ -7,10 +7,10 @@ import (
 	"github.com/kvnode/kvnode/engine"
 )
 
-// maxWatches bounds the watches of one node.
+// maxWatches limits the watches on one node.
 const maxWatches = 3
 
-// watch is a watch of one table at one node, with what its reader knows of every key.
+// watch is a watch of one table on one node, with what its client last saw of each key.
 type watch struct {
 	table string
 	epoch uint64
@@ -18,7 +18,7 @@ type watch struct {
 	last  map[string]string
 }
 
-// watch begins a watch: its reader has read everything once.
+// watch starts a watch, whose client first reads every key once.
 func (n *node) watch(table string) {
 	sub, err := n.driver.Watch(table, engine.Pattern{})
 	if err != nil {
@@ -33,7 +33,7 @@ func (n *node) watch(table string) {
 	n.watches = append(n.watches, w)
 }
 
-// describe is what a reader sees of a key.
+// describe summarizes what a reader sees of a key.
 func describe(e engine.Entry) string {
 	dots := make([]string, len(e.Siblings))
 	for i, v := range e.Siblings {
@@ -42,7 +42,7 @@ func describe(e engine.Entry) string {
 	return fmt.Sprintf("%.40q deleted %v of %v", e.Value, e.Deleted, dots)
 }
 
-// lookAtWatches lets the readers of the watches see what is new. A watch ends with its table.
+// lookAtWatches polls the node's watches. A watch ends when its table is dropped.
 func (n *node) lookAtWatches() {
 	var left []*watch
 	for _, w := range n.watches {
@@ -62,7 +62,7 @@ func (n *node) lookAt(w *watch) bool {
 		n.w.fail("%s ends the watch of %s: %w", n.name, w.table, err)
 		return false
 	case n.isTableGone(w):
-		return true // the reader has yet to see that the end came after these changes
+		return true // the client has yet to see the end that follows these changes
 	}
 	for _, c := range changes {
 		n.w.counts[CountChange]++
@@ -75,7 +75,7 @@ func (n *node) lookAt(w *watch) bool {
 	return true
 }
 
-// isTableGone reports whether the table that is watched is gone.
+// isTableGone reports whether the watched table has been dropped.
 func (n *node) isTableGone(w *watch) bool {
 	epoch, isLive := n.driver.TableEpoch(w.table)
 	return epoch != w.epoch || !isLive

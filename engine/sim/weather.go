@@ -2,46 +2,49 @@ package sim
 
 import "time"
 
-// faultProfile is how rough the surroundings are.
+// faultProfile says which faults a history has, and how often.
 type faultProfile struct {
-	// latency is the least time a frame takes; jitter is added, evenly; one in a hundred takes a straggle longer.
+	// latency is the minimum delay of a frame. Each gets up to jitter more, and one in a hundred up
+	// to tailLatency on top.
 	latency, jitter, tailLatency time.Duration
-	// loss and twice are the chances of each frame to get lost, or to arrive twice.
+	// loss and duplicate are probabilities per frame.
 	loss, duplicate float64
-	// closeAfter is how long an incarnation must have been gone before the members agree on what it left.
+	// closeAfter is how long an actor must have been dead before the members finalize it.
 	closeAfter time.Duration
-	// skew bounds the error of the nodes' clocks; skews is the mean time between their being set anew.
+	// skew is the maximum error of a node's clock, and skews the mean time between clock jumps.
 	skew, skews time.Duration
-	// exit makes nodes end their process on a trap where others restart in place.
+	// exit makes nodes exit on a trap instead of restarting in place.
 	exit bool
-	// alwaysTrap makes all handlers trap.
+	// alwaysTrap selects only handlers that trap.
 	alwaysTrap bool
-	// oneSecret gives all nodes the same secret from the start, so that each takes the others' tokens at once.
+	// oneSecret gives all nodes the same secret from the start, so that they accept each other's
+	// tokens at once.
 	oneSecret bool
-	// Mean times between troubles, zero for never.
+	// Mean times between faults, or zero for never.
 	cuts, crashes, pauses, joins, restarts, slows, absences, garbage, twins, standalones, rebuilds time.Duration
-	// keepRetired is how many records of incarnations that are over are kept, where nodes have discs.
+	// keepRetired is the number of retirement records that nodes with disks keep.
 	keepRetired int
-	// full is the mean time between discs that take nothing for a while.
+	// full is the mean time between full disks.
 	full time.Duration
-	// forgetAfter is how long a member may be away before the others forget it.
+	// forgetAfter is how long a member may be down before the others forget it.
 	forgetAfter time.Duration
-	// oneWay is the chance that a cut is of one direction of one connection.
+	// oneWay is the probability that a cut blocks only one direction of one connection.
 	oneWay float64
 	// bulky makes some values so long that transfers take several chunks, and mutations several frames.
 	bulky bool
-	// Mean time between clients' calls.
+	// calls is the mean time between client calls.
 	calls time.Duration
-	// clients are what clients may ask for besides reading and writing.
+	// What clients may do besides reading and writing.
 	drops, handlers, traps bool
-	// upgrade is when the nodes, of the first release until then, are replaced by those of the latest.
+	// upgrade is when nodes of the first release start to be replaced by the latest.
 	upgrade time.Duration
-	// locals lets clients use the table that is not replicated; nodes that have keys in it do not end their process.
+	// locals lets clients use the table that is not replicated. A node with keys in it does not
+	// exit on a trap.
 	locals bool
 }
 
-// drawProfile draws the weather of a history, and how long it lasts. What the faults exclude is drawn all the same, so that a history without one
-// kind of trouble is otherwise as it was for as long as possible.
+// drawProfile draws the fault profile and the length of a history. Excluded faults are drawn too
+// and then turned off, so that excluding one changes the rest of the history as little as possible.
 func drawProfile(w *world, faults Faults) (faultProfile, time.Duration) {
 	length := 20 * time.Second
 	v := faultProfile{
@@ -58,20 +61,20 @@ func drawProfile(w *world, faults Faults) (faultProfile, time.Duration) {
 		closeAfter: pick(w, []time.Duration{2 * time.Second, 5 * time.Second, time.Minute}),
 	}
 	v.drawRareFaults(w)
-	if w.chance(0.05) { // long enough for quarantines to be lifted, and for restarts to be forgotten
+	if w.chance(0.05) { // long enough for quarantines to be lifted and restarts to be forgotten
 		length, v.calls = 150*time.Second, 250*time.Millisecond
 	}
-	if w.chance(0.2) { // where restarts can be told apart
+	if w.chance(0.2) { // no other restarts, so that those for traps can be checked
 		v.alwaysTrap, v.exit, v.loss, v.crashes, v.pauses = true, false, 0, 0, 0
 		v.restarts, v.slows, v.absences, v.twins = 0, 0, 0, 0
 		v.cuts = pick(w, []time.Duration{0, 10 * time.Second})
 	} else if v.standalones = drawStandalones(w); v.standalones > 0 {
-		v.oneSecret = false // who knows nobody knows no secret
+		v.oneSecret = false // a standalone node does not know the secret
 	}
 	return v.only(faults), length
 }
 
-// drawRareFaults draws what comes more seldom.
+// drawRareFaults draws the less common faults.
 func (v *faultProfile) drawRareFaults(w *world) {
 	second := time.Second
 	v.skews = pick(w, []time.Duration{0, 0, 5 * second})
@@ -86,7 +89,7 @@ func (v *faultProfile) drawRareFaults(w *world) {
 	}
 }
 
-// only takes away what is none of these faults.
+// only turns off all faults that are not in f.
 func (v faultProfile) only(f Faults) faultProfile {
 	for _, off := range []struct {
 		kinds Faults
@@ -119,13 +122,14 @@ func (v faultProfile) only(f Faults) faultProfile {
 	return v
 }
 
-// isFaultFree reports whether no trouble ever comes but what the handlers make.
+// isFaultFree reports whether the history has no disruptive faults other than traps.
 func (v faultProfile) isFaultFree() bool {
 	faults := v.cuts + v.crashes + v.pauses + v.restarts + v.slows + v.absences + v.twins + v.upgrade + v.standalones + v.full + v.rebuilds
 	return v.loss == 0 && faults == 0
 }
 
-// hidesMembers reports whether members that a node has found may be out of its reach a moment later, again and again.
+// hidesMembers reports whether members may repeatedly become unreachable just after a node has
+// found them.
 func (v faultProfile) hidesMembers() bool {
 	return v.cuts+v.pauses+v.absences+v.standalones+v.rebuilds > 0
 }

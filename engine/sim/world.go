@@ -13,7 +13,8 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
-// world is one simulated cluster with all its surroundings, in one goroutine. Everything in it follows from the seed and from what it is told to do.
+// world is one simulated cluster with its network, clock and oracle. It runs in one goroutine and
+// is determined by the seed and the calls made on it.
 type world struct {
 	options Options
 	rand    *rand.Rand
@@ -23,26 +24,28 @@ type world struct {
 	entries uint64
 	actors  uint64
 
-	// profile is what the history has; calmed says that it is over, and nothing gets lost any more.
+	// profile has the history's faults. Once faultsStopped is set, no new ones occur.
 	profile       faultProfile
 	faultsStopped bool
 	bug           bug
-	// lowUntil is when the last disk that was down to its reserve gets room again; zero if none ever was.
+	// lowUntil is when the last disk that was down to its reserve gets space again, or zero if none
+	// ever was.
 	lowUntil time.Time
 	// creations says for each table name how it was created.
 	creations map[string]creations
 	net       network
-	nodes     []*node // by name; also those that are down
+	nodes     []*node // sorted by name, including those that are down
 	stories   ghost.Histories[storyID]
-	// holders are who had a write when it was acknowledged.
+	// holders has the nodes that had each write when it was acknowledged.
 	holders map[*ghost.Event][]holder
-	// replayed are the writes that stand for those which a node was given alone.
+	// replayed maps the writes of a standalone node to their replays.
 	replayed map[*ghost.Event]written
-	// unfollowed are the mutations that were made again in a table that was gone by the end of the step.
+	// unfollowed holds the mutations that were reissued in a table that was gone by the end of the
+	// step.
 	unfollowed map[storyID][]clock.Dot
-	// snapshots are what those knew who are down.
+	// snapshots holds what stopped incarnations knew.
 	snapshots map[clock.Actor]snapshot
-	// homeCalls are the calls for which homes were asked.
+	// homeCalls holds the calls that were forwarded to home nodes.
 	homeCalls       map[engine.Ticket]*homeCall
 	roamingWatchers []*roamingWatcher
 	trace           *trace
@@ -50,21 +53,23 @@ type world struct {
 	counts          Counts
 	bases           map[string]clock.Dot // of siblings
 	origins         map[string]origin
-	// told are the engines' events, and answer is the outcome of the last call that waited, for scenarios.
+	// For scenarios, told collects the engines' events and answer is the outcome of the last call
+	// that waited.
 	told   []string
 	answer string
-	// booted is when a node last booted.
+	// booted is when a node last started.
 	booted time.Time
-	// interrupted says why the history must end before its time.
+	// interrupted returns an error if the history must end early.
 	interrupted func() error
 	err         error // the first violation, or why the history was interrupted
 }
 
-// bug makes nodes break a rule, to prove that the oracle would notice. The zero value breaks none.
+// bug makes nodes break a rule, to prove that the oracle would detect it. The zero value breaks
+// none.
 type bug struct {
-	reuseActor bool // a node without memory goes on under its old identity
+	reuseActor bool // a node that has lost its memory keeps its actor
 	forget     bool // a restart in place loses the memory
-	biased     bool // handlers decide by where they run
+	biased     bool // a handler's result depends on the node
 }
 
 func newWorld(o Options) *world {
@@ -80,7 +85,7 @@ func newWorld(o Options) *world {
 	return w
 }
 
-// fail keeps the first violation.
+// fail records the first violation.
 func (w *world) fail(format string, args ...any) {
 	if w.err == nil {
 		o := w.options
@@ -95,13 +100,13 @@ func (w *world) note(format string, args ...any) {
 	w.trace.line(w.now.Sub(w.begin), format, args...)
 }
 
-// after puts something on the agenda.
+// after schedules do to run after d.
 func (w *world) after(d time.Duration, do func()) {
 	w.entries++
 	w.queue.push(scheduled{at: w.now.Sub(w.begin) + d, order: w.entries, do: do})
 }
 
-// run lets time pass, and stops at the first violation.
+// run advances time by d, stopping at the first violation.
 func (w *world) run(d time.Duration) {
 	end := w.now.Sub(w.begin) + d
 	for len(w.queue) > 0 && w.queue[0].at <= end && w.err == nil {
@@ -126,14 +131,15 @@ func (w *world) upTo(d time.Duration) time.Duration {
 	return time.Duration(w.rand.Int64N(int64(d)))
 }
 
-// about returns a random duration whose mean is d.
+// about returns an exponentially distributed duration with mean d.
 func (w *world) about(d time.Duration) time.Duration {
 	return time.Duration(w.rand.ExpFloat64() * float64(d))
 }
 
 func pick[T any](w *world, from []T) T { return from[w.rand.IntN(len(from))] }
 
-// actor mints the next identity. Its bytes are scattered, so that their order is not that of the births.
+// actor returns the next actor. Its bytes are scrambled, so that actors do not sort in order of
+// creation.
 func (w *world) actor() clock.Actor {
 	w.actors++
 	var b [clock.ActorSize]byte
@@ -142,7 +148,7 @@ func (w *world) actor() clock.Actor {
 	return clock.ActorFrom(b)
 }
 
-// node returns the node of a name, making room for it if it is new.
+// node returns the node with the given name, creating it if necessary.
 func (w *world) node(name string) *node {
 	i, found := slices.BinarySearchFunc(w.nodes, name, func(n *node, name string) int { return strings.Compare(n.name, name) })
 	if !found {
@@ -151,15 +157,15 @@ func (w *world) node(name string) *node {
 	return w.nodes[i]
 }
 
-// anySkew draws how wrong a clock is.
+// anySkew draws a clock error.
 func (w *world) anySkew() time.Duration { return w.upTo(2*w.profile.skew) - w.profile.skew }
 
-// up returns the nodes that run, by name.
+// up returns the running nodes, sorted by name.
 func (w *world) up() []*node {
 	return slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return !n.isUp() })
 }
 
-// isShownInScenarios says which events scenarios show.
+// isShownInScenarios reports whether scenarios print events of this kind.
 func isShownInScenarios(kind engine.EventKind) bool {
 	quiet := []engine.EventKind{
 		engine.EventMemberUp, engine.EventMemberDown, engine.EventReady, engine.EventRepaired, engine.EventHandlerActive, engine.EventError,
@@ -168,19 +174,19 @@ func isShownInScenarios(kind engine.EventKind) bool {
 	return !slices.Contains(quiet, kind)
 }
 
-// staying returns the nodes that are not gone for good, by name.
+// staying returns the nodes that are not gone permanently, sorted by name.
 func (w *world) staying() []*node {
 	return slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return n.isRetired })
 }
 
-// recordEvent keeps a node's event for scenarios.
+// recordEvent collects a node's event for scenarios.
 func (w *world) recordEvent(n *node, e engine.Event) {
 	if isShownInScenarios(e.Kind) {
 		w.told = append(w.told, strings.TrimSpace(fmt.Sprintf("%s: %s %s %s", n.name, e.Kind, e.Table, e.Key)))
 	}
 }
 
-// answered keeps the outcome of a call that has waited.
+// answered records the outcome of a call that waited.
 func (w *world) answered(n *node, what string, nodes int, err error) {
 	w.note("%s: %s acknowledged by %d: %v", n.name, what, nodes, err)
 	w.answer = fmt.Sprintf("acknowledged by %d", nodes)

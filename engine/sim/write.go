@@ -17,16 +17,16 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// write is one write of a client: one value for each key, or their deletion.
+// write is one client write: the same value for each key, or their deletion.
 type write struct {
 	table                 string
 	keys                  []string
 	value                 string
 	isDelete, ifUnchanged bool
-	isClear               bool   // the deletion of all keys there are
-	token                 *token // nil: blind
-	byTag                 bool   // the condition is what of the token names the versions, alone
-	isRetry               bool   // the node has asked the others since
+	isClear               bool   // deletes all keys of the table
+	token                 *token // nil for a blind write
+	byTag                 bool   // the condition is only the token's version tag
+	isRetry               bool   // a retry after the node has asked its peers
 	level                 engine.AckLevel
 }
 
@@ -61,7 +61,7 @@ func (w write) String() string {
 	return fmt.Sprintf("%s %s/%v %.12s %s", verb, w.table, w.keys, w.value, seen)
 }
 
-// call asks a node to do it.
+// call makes the write on an engine.
 func (w write) call(ctx context.Context, e *engine.Engine) error {
 	switch {
 	case w.isClear:
@@ -80,34 +80,36 @@ func (w write) call(ctx context.Context, e *engine.Engine) error {
 	return err //nolint:wrapcheck // the client's own call
 }
 
-// pendingWrite is a write that a client waits for.
+// pendingWrite is a write whose client is waiting for the result.
 type pendingWrite struct {
 	write
 
-	there bool // whether there was a table
+	there bool // whether the table existed
 	level engine.AckLevel
 	parts []*keyWrite
-	// knowsTags says that all members known to the node understand tokens that name versions.
+	// knowsTags is set if all members that the node knows understand version tags.
 	knowsTags bool
 	// awaited are the members that were connected when the wait began.
 	awaited []clock.Actor
-	// left are those of them that were away since, at a node with a disc: it answers later than it knows who has the write. isOver says that it has.
+	// left holds the awaited members that have been down since. It is tracked on nodes with a disk,
+	// which answer some time after they know who has the write. isOver is set once the client has
+	// its answer.
 	left   []clock.Actor
 	isOver bool
-	// isAtHome says that the node decides as the home of the keys.
+	// isAtHome is set if the node decides the write as the home of its keys.
 	isAtHome bool
 }
 
-// keyWrite is what a write does to one key.
+// keyWrite is the part of a write that concerns one key.
 type keyWrite struct {
 	key    string
 	story  *story
 	before engine.Held
 	known  ghost.Set    // what the node knew before
-	made   *ghost.Event // nil while nothing is written, and when nothing had to be
+	made   *ghost.Event // nil until it is written, and for a no-op
 }
 
-// changes reports whether a blind write has anything to do, as the oracle sees it.
+// changes reports whether a blind write has any effect, according to the oracle.
 func (p *keyWrite) changes(w write) bool {
 	shown := p.story.Shown(p.known)
 	if w.isDelete {
@@ -116,8 +118,8 @@ func (p *keyWrite) changes(w write) bool {
 	return len(shown) != 1 || shown[0].Deleted || shown[0].Value != w.value
 }
 
-// withoutLost leaves out what does not count as far as the node knows: only a member that was forgotten had it, and makes it again when it comes back, whatever
-// its readers have written over it elsewhere.
+// withoutLost removes the writes that the node knows to be lost. Only a forgotten member has them,
+// and it reissues them on its return, regardless of what their readers have written elsewhere.
 func (p *keyWrite) withoutLost(seen ghost.Set) ghost.Set {
 	for _, i := range seen.Events() {
 		if p.before.Lost(p.story.Events[i].Dot) {
@@ -127,8 +129,8 @@ func (p *keyWrite) withoutLost(seen ghost.Set) ghost.Set {
 	return seen
 }
 
-// unnamed returns the writes that a context which is read here does not cover, since they are lost or over. A node that has not heard so still shows them after a
-// write with it.
+// unnamed returns the writes that a context read here does not cover because they are lost or over.
+// A node that has not learned this yet keeps them after a write with that context.
 func (n *node) unnamed(s *story) (lost, over ghost.Set) {
 	held, err := n.driver.Held(s.ID.table, s.ID.key)
 	for _, i := range n.known[s.ID].Events() {
@@ -147,7 +149,7 @@ func (w *pendingWrite) hasMade() bool {
 	return slices.ContainsFunc(w.parts, func(p *keyWrite) bool { return p.made != nil })
 }
 
-// ask notes what a node holds before a write.
+// ask records the node's state before a write.
 func (n *node) ask(w write) *pendingWrite {
 	a := &pendingWrite{write: w, there: true, level: n.levelOf(w), knowsTags: w.token != nil && n.driver.Release() > engine.FirstRelease}
 	for _, key := range w.keys {
@@ -159,7 +161,8 @@ func (n *node) ask(w write) *pendingWrite {
 	return a
 }
 
-// write writes, tells the oracle, and returns what the client is told before any acknowledgement.
+// write makes a write, records it in the oracle, and returns the immediate result, before any
+// acknowledgement.
 func (n *node) write(w write) error {
 	isOrdered := n.table(w.table).Options.Order == kv.HomeOrder
 	w.ifUnchanged = w.ifUnchanged || isOrdered
@@ -171,12 +174,12 @@ func (n *node) write(w write) error {
 	waits, err := n.begin(w.String(), w.call, func(nodes int, err error) { n.onAck(a, nodes, err) })
 	n.recordOutcome(a, err)
 	if err == nil && !waits && a.level == engine.AckAll && !w.isClear && !n.table(w.table).Options.Local {
-		n.onAck(a, 1, nil) // it claims to be alone
+		n.onAck(a, 1, nil) // the node claims to be the only member
 	}
 	return err
 }
 
-// recordOutcome tells the oracle that the node has applied a write, or why not.
+// recordOutcome tells the oracle that the node has applied a write, or checks why it has not.
 func (n *node) recordOutcome(a *pendingWrite, err error) {
 	if err != nil {
 		n.checkRefusal(a, err)
@@ -188,7 +191,8 @@ func (n *node) recordOutcome(a *pendingWrite, err error) {
 	n.observe()
 }
 
-// wrote tells the oracle of a write that a node has taken. The mutations of one partition are numbered in the order of the keys.
+// wrote records an applied write in the oracle. Within a partition, mutations are numbered in the
+// order of the keys.
 func (n *node) wrote(a *pendingWrite) {
 	last := map[uint64]uint64{}
 	for _, p := range a.parts {
@@ -206,9 +210,10 @@ func (n *node) wrote(a *pendingWrite) {
 		switch {
 		case a.token != nil:
 			changes = held.Made(n.actor) > last[at]
-		case n.wasRevived(p): // it has that to replace
+		case n.wasRevived(p): // the revived version must be replaced
 			changes = true
-		case a.isDelete && !changes && n.lacksLog(a.table, held.Epoch): // it does not know whether the others have heard that the key is gone
+		// The node cannot know whether the others have the earlier delete.
+		case a.isDelete && !changes && n.lacksLog(a.table, held.Epoch):
 			changes = held.Newest == clock.Dot{Actor: n.actor, Counter: last[at] + 1}
 		}
 		if !changes {
@@ -226,18 +231,19 @@ func (n *node) wrote(a *pendingWrite) {
 	}
 }
 
-// lacksLog reports whether the node's replicas of a table may have begun without a log: read from disk, or moved to this epoch.
+// lacksLog reports whether the table's replicas may have started without a dot log, because they
+// were read from disk or moved to this epoch.
 func (n *node) lacksLog(table string, epoch uint64) bool {
 	return n.disk != nil || n.movedTo[table] == epoch
 }
 
-// wasRevived reports whether the node showed a value before a write that has been replaced elsewhere: see withoutRevived.
+// wasRevived reports whether the key had a revived value before the write; see withoutRevived.
 func (n *node) wasRevived(p *keyWrite) bool {
 	held := p.before.Versions
 	return !replica.IsAbsent(held) && len(n.withoutRevived(p.story, held)) < len(held)
 }
 
-// recordWrite tells the oracle of one mutation.
+// recordWrite adds one mutation to the oracle.
 func (n *node) recordWrite(w write, p *keyWrite, counter uint64) {
 	n.w.counts[CountWrite]++
 	e := ghost.Event{Dot: clock.Dot{Actor: n.actor, Counter: counter}, Past: p.known, Had: p.known, Deleted: w.isDelete, Value: w.value}
@@ -253,7 +259,7 @@ func (n *node) recordWrite(w write, p *keyWrite, counter uint64) {
 	p.made = p.story.Add(e)
 }
 
-// checkTaken checks that a write with a token was right to be taken.
+// checkTaken checks that the node was right to accept a write with a token.
 func (n *node) checkTaken(a *pendingWrite, p *keyWrite) {
 	switch {
 	case a.token == nil:
@@ -264,14 +270,15 @@ func (n *node) checkTaken(a *pendingWrite, p *keyWrite) {
 	}
 }
 
-// heldWhatWasRead reports whether the node held exactly the versions that a token's reader was shown.
+// heldWhatWasRead reports whether the node held exactly the versions that the token's reader saw.
 func (p *keyWrite) heldWhatWasRead(a *pendingWrite) bool {
 	read := p.story.Shown(a.token.seen)
 	return len(read) == len(p.before.Versions) && !slices.ContainsFunc(read, func(e *ghost.Event) bool { return !isHeld(e, p.before) })
 }
 
-// isRefused reports whether the condition of a write does not hold: the versions are not those that were read. A token that does not name them tells only
-// whether there are others, and nodes that know tags bring nothing back for it.
+// isRefused reports whether a write's condition is false because the versions are not those that
+// were read. A token without a version tag detects only new versions, except that nodes which
+// understand tags also refuse to resurrect a deleted key for it.
 func (p *keyWrite) isRefused(a *pendingWrite) bool {
 	isGone := ghost.IsAbsent(p.story.Shown(p.known)) && !ghost.IsAbsent(p.story.Shown(a.token.seen))
 	if a.token.isNamed() {
@@ -280,13 +287,13 @@ func (p *keyWrite) isRefused(a *pendingWrite) bool {
 	return p.story.ShowsUnseen(p.known, a.token.seen) || a.knowsTags && isGone
 }
 
-// mayRefuse reports whether a conditional write may be refused. A token that does not name the versions is of no use on an absent key, and one that names what is
-// over nowhere else.
+// mayRefuse reports whether a conditional write may be refused. That is also allowed for a token
+// without a version tag on an absent key, and for a token that saw a revived version.
 func (p *keyWrite) mayRefuse(a *pendingWrite) bool {
 	return p.isRefused(a) || a.token.isRevived || !a.token.isNamed() && a.knowsTags && ghost.IsAbsent(p.story.Shown(p.known))
 }
 
-// checkRefusal checks that a write was refused for a reason, and changed nothing.
+// checkRefusal checks that a write was refused for a valid reason and changed nothing.
 func (n *node) checkRefusal(a *pendingWrite, err error) {
 	p := a.parts[0]
 	isForeign := a.token != nil && a.token.story != p.story
@@ -295,7 +302,7 @@ func (n *node) checkRefusal(a *pendingWrite, err error) {
 		valid bool
 	}{
 		{engine.ErrNotReady, true},
-		{engine.ErrClosed, n.stopping || n.w.profile.exit}, // a node that is to exit looks for a mirror first
+		{engine.ErrClosed, n.stopping || n.w.profile.exit}, // a node that is about to exit first hands over its data
 		{engine.ErrNoTable, !a.there},
 		{engine.ErrDiskFull, n.mayLackRoom(a)},
 		{engine.ErrNoQuorum, a.there && (!isLocal(a.table) || !n.hasReliableDisk())},
@@ -318,21 +325,23 @@ func (n *node) checkRefusal(a *pendingWrite, err error) {
 	n.w.fail("%s refuses write %v: %w", n.name, a, err)
 }
 
-// mayLackRoom reports whether a write needs room that some disk may not have, as far as the node can
-// know. Where no message is lost or held up, it must learn within seconds that there is room again.
+// mayLackRoom reports whether a write needs space that some disk may lack, as far as the node can
+// know. Unless messages are lost or delayed, it must learn within seconds that there is space
+// again.
 func (n *node) mayLackRoom(a *pendingWrite) bool {
 	w, v := n.w, n.w.profile
 	mayBeUninformed := v.loss > 0 || v.slows > 0 || v.hidesMembers()
 	return a.there && !a.isDelete && !w.lowUntil.IsZero() && (mayBeUninformed || w.now.Sub(w.lowUntil) < 3*time.Second)
 }
 
-// isLeftBehind reports whether a token comes from a node that did not count this one among the members, and went on to a release that it does not understand.
+// isLeftBehind reports whether the token comes from a node that did not count this one as a member,
+// and has moved on to a release that this one does not understand.
 func (n *node) isLeftBehind(a *pendingWrite) bool {
 	return n.release == engine.FirstRelease && a.token != nil && a.token.isNamed() && !slices.Contains(a.token.members, n.name)
 }
 
-// isBehind lets the client of a conditional write try again: the node has said that it lacks what was read, and asks the others for it. Of many versions,
-// and of incarnations that are over, it cannot tell.
+// isBehind checks an ErrBehind and schedules a retry, by which time the node should have fetched
+// what the client read. The node cannot tell for a hashed tag or for retired actors.
 func (n *node) isBehind(a *pendingWrite, p *keyWrite) {
 	n.w.counts[CountBehind]++
 	read := p.story.Shown(a.token.seen)
@@ -341,7 +350,7 @@ func (n *node) isBehind(a *pendingWrite, p *keyWrite) {
 	switch {
 	case !lacks && canTell && !n.mayLag():
 		n.w.fail("%s says that it lacks what %v has read, and has all of it", n.name, a)
-	case a.isAtHome: // it has asked, or does so now
+	case a.isAtHome: // a home has already asked its peers, or is doing so
 		return
 	case a.isRetry && n.w.profile.isFaultFree() && lacks && !isLocal(a.table):
 		n.w.fail("%s still lacks what %v has read", n.name, a)
@@ -352,12 +361,12 @@ func (n *node) isBehind(a *pendingWrite, p *keyWrite) {
 	again.isRetry = true
 	n.w.after(2*time.Second, func() {
 		if n.generation == generation && !n.paused {
-			_ = n.write(again) // what the outcome must be, write checks
+			_ = n.write(again) // write checks the outcome itself
 		}
 	})
 }
 
-// onAck takes what a client is told in the end.
+// onAck checks the final result that a client gets.
 func (n *node) onAck(w *pendingWrite, nodes int, err error) {
 	w.isOver = true
 	n.w.answered(n, w.String(), nodes, err)
@@ -378,7 +387,8 @@ func (n *node) onAck(w *pendingWrite, nodes int, err error) {
 	}
 }
 
-// beginWaits notes whom the step that has begun the waits still saw.
+// beginWaits narrows the awaited members of new writes to those still connected in the step that
+// began the wait.
 func (n *node) beginWaits() {
 	for _, w := range n.fresh {
 		now := n.driver.Awaited()
@@ -388,7 +398,7 @@ func (n *node) beginWaits() {
 	n.fresh = nil
 }
 
-// noteLeft notes which members are away of those that writes wait for.
+// noteLeft records which awaited members are down.
 func (n *node) noteLeft() {
 	if n.disk == nil {
 		return
@@ -404,7 +414,8 @@ func (n *node) noteLeft() {
 	}
 }
 
-// noteDown notes at once which member is away: it may be back before the step ends that has let writes go without it.
+// noteDown records immediately that a member is down. It may be back before the end of the step in
+// which writes stopped waiting for it.
 func (n *node) noteDown(e engine.Event) {
 	if n.disk == nil || e.Kind != engine.EventMemberDown {
 		return
@@ -418,7 +429,7 @@ func (n *node) noteDown(e engine.Event) {
 	}
 }
 
-// connected returns the members that the node is connected with.
+// connected returns the members to which the node is connected.
 func (n *node) connected() []clock.Actor {
 	var out []clock.Actor
 	for _, m := range n.members() {
@@ -429,7 +440,7 @@ func (n *node) connected() []clock.Actor {
 	return out
 }
 
-// members are those that the node lists; none while it is not ready.
+// members returns the node's member list, which is empty while it is not ready.
 func (n *node) members() []engine.Member {
 	var out []engine.Member
 	_, err := n.driver.Call(func(ctx context.Context, e *engine.Engine) (err error) {
@@ -442,7 +453,8 @@ func (n *node) members() []engine.Member {
 	return out
 }
 
-// mustAcknowledge reports whether nothing has happened that keeps a write from being acknowledged.
+// mustAcknowledge reports whether nothing has happened that could prevent a write from being
+// acknowledged.
 func (n *node) mustAcknowledge(w *pendingWrite) bool {
 	return n.w.profile.isFaultFree() && len(n.w.ledger.traps) == 0 && n.table(w.table).Epoch == w.parts[0].story.ID.epoch
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/kvnode/kvnode/engine"
 )
 
-// A node with a disc answers later than it knows who has a write. Whoever was away in between need not have it, also when it is back within the same step.
+// A node with a disk answers some time after it knows who has a write. A member that was down in
+// between need not have it, even if it returns within the same step.
 func TestMemberThatWasAwayForAMomentNeedNotHaveAWrite(t *testing.T) {
 	left, stayed := clock.ActorFrom([clock.ActorSize]byte{1}), clock.ActorFrom([clock.ActorSize]byte{2})
 	write := &pendingWrite{awaited: []clock.Actor{left, stayed}}

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestOracleDetectsInjectedBugs breaks one rule at a time: soon some history must show it.
+// TestOracleDetectsInjectedBugs breaks one rule at a time. Some history must soon detect it.
 func TestOracleDetectsInjectedBugs(t *testing.T) {
 	rules := map[string]struct {
 		bug  bug

@@ -1,6 +1,8 @@
-// Package ghost is the oracle of the simulations: it keeps the true causal history of every key, that is for every write which other writes its author
-// had seen, and knows from it what a node must show that has heard of a given set of writes. It follows the definition of causality itself and has
-// nothing in common with the clocks that it checks.
+// Package ghost is the oracle of the simulations. It keeps ghost state, which the nodes cannot see:
+// the true causal history of every key, that is, for each write, which other writes its client had
+// seen. From that it derives which versions a node must hold, given the set of writes that it
+// knows. It follows the definition of causality directly and shares no logic with the clocks that
+// it checks.
 package ghost
 
 import (
@@ -14,29 +16,33 @@ import (
 
 // Event is one write as the oracle sees it.
 type Event struct {
-	// Index is the event's place in its story; Story.Add sets it.
+	// Index is the event's position in its story. Story.Add sets it.
 	Index int
 	Dot   clock.Dot
-	// Past are the writes of the same key that the author had seen.
+	// Past holds the writes of the same key that the client had seen.
 	Past Set
-	// Lapsed are those that the author had seen too, and that were lost by then. The write replaces
-	// none of them, but it comes from them.
+	// Lapsed holds writes that the client had also seen, but that had been declared lost. The write
+	// descends from them but does not replace them.
 	Lapsed Set
-	// Had are those that the author's node had: a node may have writes that the author has not seen.
+	// Had holds the writes that the client's node had, which may be more than the client had seen.
 	Had     Set
 	Deleted bool
-	// Visible says of a delete that it stands beside what it has not seen.
+	// Visible is set for a delete that leaves a tombstone.
 	Visible bool
 	Value   string
-	// Lost says that the write does not count any more: those who had it have made it again, if anybody had.
+	// Lost is set if the write's actor was finalized without it. Any node that had it has reissued
+	// it.
 	Lost bool
-	// Nameless says of a lost write that a node had it which did not know the keys of such writes any more, and so could not make it again at once.
+	// Nameless is set for a lost write that a node could not reissue at once, because its key had
+	// left the dot log.
 	Nameless bool
-	// Over says that every node knows a write that succeeds it, so that a node need not know it any more.
+	// Over is set if the write's actor has been retired. Every node knows a successor, so none
+	// needs to know the write itself.
 	Over bool
 }
 
-// Story is all writes of one key, in the order in which they happened. ID names the key. Not safe for concurrent use.
+// Story is the causal history of one key: all its writes, in the order in which they happened. ID
+// identifies the key. It is not safe for concurrent use.
 type Story[K comparable] struct {
 	ID     K
 	Events []*Event
@@ -44,10 +50,10 @@ type Story[K comparable] struct {
 	byDot map[clock.Dot]*Event
 }
 
-// Histories are the stories of all keys. Not safe for concurrent use.
+// Histories holds the stories of all keys. It is not safe for concurrent use.
 type Histories[K comparable] map[K]*Story[K]
 
-// Story returns the story of a key, which begins with the first call.
+// Story returns the story of a key, creating it if necessary.
 func (h Histories[K]) Story(id K) *Story[K] {
 	s, ok := h[id]
 	if !ok {
@@ -65,13 +71,15 @@ func (s *Story[K]) Add(e Event) *Event {
 	return &e
 }
 
-// End notes that a node takes the write for lost, or for over. One that is lost after it was over is nameless: those who had it have kept nothing to make it again from.
+// End records that a node considers the write lost or over. A write that is declared lost after it
+// was over is nameless, since its holders have kept nothing to reissue it from.
 func (e *Event) End(isLost, isOver bool) {
 	e.Nameless = e.Nameless || e.Over && isLost && !e.Lost
 	e.Lost, e.Over = e.Lost || isLost, e.Over || isOver
 }
 
-// Lapse takes lost writes out of all pasts, if a node that knows these writes still shows them: what has replaced them elsewhere no longer says so.
+// Lapse moves lost writes from Past to Lapsed in all events, if a node that knows the writes in
+// known still shows them. Their successors elsewhere no longer supersede them.
 func (s *Story[K]) Lapse(lost, known Set) {
 	for _, shown := range s.Shown(known) {
 		if !lost.Has(shown.Index) {
@@ -85,15 +93,16 @@ func (s *Story[K]) Lapse(lost, known Set) {
 	}
 }
 
-// leavesVersion reports whether the event is a version until another one succeeds it.
+// leavesVersion reports whether the event creates a version: a value or a tombstone.
 func (e *Event) leavesVersion() bool { return !e.Deleted || e.Visible }
 
-// IsAbsent reports whether there is no put among the events: then readers see nothing.
+// IsAbsent reports whether there is no put among the events, so that readers see no value.
 func IsAbsent(events []*Event) bool {
 	return !slices.ContainsFunc(events, func(e *Event) bool { return !e.Deleted })
 }
 
-// Shown returns the puts and visible deletes of known that no event of known succeeds, in order: what a node that knows just these must show.
+// Shown returns the versions that a node must hold if it knows exactly these writes: the puts and
+// visible deletes that no other known write supersedes, in order.
 func (s *Story[K]) Shown(known Set) []*Event {
 	left := append(make(Set, 0, fewWords), known...)
 	for i := range known.all {
@@ -108,14 +117,16 @@ func (s *Story[K]) Shown(known Set) []*Event {
 	return out
 }
 
-// Bases returns the versions that siblings come from: those that a node shows which knows what all their authors had seen, and nothing else.
+// Bases returns the nearest common ancestors of the siblings: the latest of the writes that all
+// their clients had seen.
 func (s *Story[K]) Bases(siblings []replica.Version) []*Event {
 	common, _ := s.predecessors(siblings, nil)
 	return s.Shown(common)
 }
 
-// CheckBase checks a base of siblings, if there is one: all their authors had seen it, and nothing that succeeds it. Of a delete that one of
-// their nodes had since nothing is left: its author may have seen what it removed.
+// CheckBase checks a base, if there is one: the clients of all siblings must have seen it, and no
+// successor of it. The second condition is waived if one of their nodes had a later hidden delete,
+// which leaves no trace of what it removed.
 func (s *Story[K]) CheckBase(siblings []replica.Version, base *replica.Ancestor) error {
 	if base == nil || base.Dot.IsZero() && base.Lacks {
 		return nil
@@ -138,8 +149,9 @@ func (s *Story[K]) CheckBase(siblings []replica.Version, base *replica.Ancestor)
 	return fmt.Errorf("%v: siblings come from %s, not from %v", s.ID, Dots(s.Shown(common)), base.Dot)
 }
 
-// CheckOrigin checks what is known of the origin of siblings: its base, or that there surely is none. Then no two of the authors had seen the same version. Of a
-// delete nothing is left: who writes where a node has one may have read, elsewhere, what it removed.
+// CheckOrigin checks a result of replica.Origin. A base is checked by CheckBase. If there is said
+// to be certainly none, no two siblings may share an ancestor. Nothing is checked if a writing node
+// had a hidden delete, because its client may have read elsewhere what that removed.
 func (s *Story[K]) CheckOrigin(siblings []replica.Version, base *replica.Ancestor, isSure bool) error {
 	hadDelete := slices.ContainsFunc(siblings, func(v replica.Version) bool {
 		e, ok := s.byDot[v.Dot]
@@ -161,8 +173,9 @@ func (s *Story[K]) CheckOrigin(siblings []replica.Version, base *replica.Ancesto
 	return nil
 }
 
-// predecessors returns the writes that all authors of siblings had seen, and those that the node of any had. Of
-// the lapsed ones only the base counts, which may be nil: a node need not remember them.
+// predecessors returns the writes that the clients of all siblings had seen, and those that any of
+// their nodes had. Of the lapsed writes it includes only base, which may be nil, since a node need
+// not remember them.
 func (s *Story[K]) predecessors(siblings []replica.Version, base *Event) (common, all Set) {
 	for i, v := range siblings {
 		e, ok := s.byDot[v.Dot]
@@ -181,7 +194,8 @@ func (s *Story[K]) predecessors(siblings []replica.Version, base *Event) (common
 	return common, all
 }
 
-// Settled returns the writes that are lost or over: a node that knows what came after them need not know these.
+// Settled returns the writes that are lost or over. A node that knows their successors need not
+// know them.
 func (s *Story[K]) Settled() Set {
 	out := make(Set, len(s.Events)/64+1)
 	for i, e := range s.Events {
@@ -192,7 +206,7 @@ func (s *Story[K]) Settled() Set {
 	return out
 }
 
-// ReplacedBy returns the writes that some of these have replaced.
+// ReplacedBy returns the writes that were replaced by an event that satisfies these.
 func (s *Story[K]) ReplacedBy(these func(*Event) bool) (out Set) {
 	for _, e := range s.Events {
 		if these(e) {
@@ -202,9 +216,10 @@ func (s *Story[K]) ReplacedBy(these func(*Event) bool) (out Set) {
 	return out
 }
 
-// WithNameless adds to the writes that a node knows the nameless deletes that have taken effect there, as its versions show. What they removed goes wherever
-// everything is compared with a node that had them, though no mutation stands for them. One that has reached a node has brought its past: if that is not known,
-// something else has to explain what is gone.
+// WithNameless adds to known the nameless deletes that have taken effect on a node, judging by its
+// versions. Their effect spreads through full transfers although no mutation represents them. A
+// delete that has reached a node implies its predecessors; if the node does not know those,
+// something else must explain the missing version.
 func (s *Story[K]) WithNameless(known Set, versions []replica.Version) Set {
 	for i, e := range s.Events {
 		isRemoved := func(old *Event) bool {
@@ -217,23 +232,26 @@ func (s *Story[K]) WithNameless(known Set, versions []replica.Version) Set {
 	return known
 }
 
-// ShowsUnseen reports whether a node that knows these writes shows one that is not in seen.
+// ShowsUnseen reports whether a node that knows the writes in known holds a version that is not in
+// seen.
 func (s *Story[K]) ShowsUnseen(known, seen Set) bool {
 	return slices.ContainsFunc(s.Shown(known), func(e *Event) bool { return !seen.Has(e.Index) })
 }
 
-// ShowsSame reports whether readers of nodes that know these and those writes see the same versions. Deletes that are alone are nothing to see.
+// ShowsSame reports whether readers see the same versions under both sets of writes. A key with
+// only tombstones counts as absent.
 func (s *Story[K]) ShowsSame(these, those Set) bool {
 	a, b := s.Shown(these), s.Shown(those)
 	return IsAbsent(a) && IsAbsent(b) || slices.Equal(a, b)
 }
 
-// Check compares the versions that a node shows with what it must show if it knows these writes, and nothing else.
+// Check compares a node's versions with those that it must hold if it knows exactly the writes in
+// known.
 func (s *Story[K]) Check(known Set, versions []replica.Version) error {
 	return s.CheckExcusing(known, versions, func(*Event) bool { return false })
 }
 
-// CheckExcusing is Check where the writes that are excused may be missing.
+// CheckExcusing is like Check but allows the excused writes to be missing.
 func (s *Story[K]) CheckExcusing(known Set, versions []replica.Version, excused func(*Event) bool) error {
 	want := s.Shown(known)
 	missing := slices.Clone(want)
@@ -256,7 +274,7 @@ func (s *Story[K]) CheckExcusing(known Set, versions []replica.Version, excused 
 	return nil
 }
 
-// Name names siblings of a key by their dots.
+// Name identifies a set of siblings by their dots.
 func Name(siblings []replica.Version) string {
 	out := make([]string, len(siblings))
 	for i, v := range siblings {
@@ -265,7 +283,7 @@ func Name(siblings []replica.Version) string {
 	return strings.Join(out, " ")
 }
 
-// Dots lists the dots of events, for messages.
+// Dots formats the dots of the events for an error message.
 func Dots(events []*Event) string {
 	out := make([]string, len(events))
 	for i, e := range events {

@@ -5,10 +5,11 @@ import (
 	"slices"
 )
 
-// Set is a set of events of one story, by their indices. It is never changed once made, so that it can be shared. The zero value is empty.
+// Set is a bit set of the events of one story, by index. It is immutable, so it can be shared. The
+// zero value is empty.
 type Set []uint64
 
-// fewWords is the length of a set that holds the events of nearly any story.
+// fewWords is a set length that is enough for nearly any story.
 const fewWords = 4
 
 // Has reports whether the event is in the set.
@@ -16,7 +17,7 @@ func (s Set) Has(event int) bool {
 	return event/64 < len(s) && s[event/64]&(1<<(event%64)) != 0
 }
 
-// And returns the events of both sets together.
+// And returns the union of the two sets.
 func (s Set) And(other Set) Set {
 	if s.Covers(other) {
 		return s
@@ -29,7 +30,7 @@ func (s Set) And(other Set) Set {
 	return out
 }
 
-// With returns the set and one more event.
+// With returns the set with one more event.
 func (s Set) With(event int) Set {
 	if s.Has(event) {
 		return s
@@ -47,7 +48,7 @@ func (s Set) Without(other Set) Set {
 	return out
 }
 
-// remove takes events out of a set that is not shared yet.
+// remove deletes events in place, from a set that has not been shared yet.
 func (s Set) remove(other Set) {
 	for i := range min(len(s), len(other)) {
 		s[i] &^= other[i]
@@ -67,7 +68,7 @@ func (s Set) Covers(other Set) bool {
 	return true
 }
 
-// Events returns the members in order.
+// Events returns the indexes in the set, in ascending order.
 func (s Set) Events() []int { return slices.Collect(s.all) }
 
 func (s Set) all(yield func(int) bool) {

@@ -1,4 +1,5 @@
-// Package handlers judges conflicts with Go functions in place of WebAssembly modules, for tests and simulations.
+// Package handlers resolves conflicts with Go functions instead of WebAssembly modules, for tests
+// and simulations.
 package handlers
 
 import (
@@ -15,9 +16,17 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// Resolver is an engine.Resolver whose modules are the names of these Go functions: "union" (of comma-separated words), "latest", "remove" (a delete wins), "delete", "keep",
-// "fail", "trap" (always), "some 30" (traps on 30 % of the keys, shows the latest of all else), "poison" (traps on the key poison, unions all else),
-// "broken" (a failure of the host), "base" (the base, "+" where the key is new on every side, or else "?", with ">" and the union). Anything else is a bad module.
+// Resolver is an engine.Resolver whose modules are the names of built-in functions. Any other name
+// is a bad module.
+//
+//   - "union" merges comma-separated words.
+//   - "latest" picks the latest version, and "remove" lets a delete win.
+//   - "delete", "keep" and "fail" always return that verdict.
+//   - "trap" always traps, and "broken" simulates a failure of the host.
+//   - "some 30" traps on 30% of the keys and acts as "latest" on the rest.
+//   - "poison" traps on the key "poison" and acts as "union" on the rest.
+//   - "base" returns the base, ">" and the union. The base is "+" if the key is new on every side,
+//     and "?" if it is unknown.
 type Resolver struct{}
 
 var (
@@ -30,7 +39,7 @@ var (
 // Check implements engine.Resolver.
 func (Resolver) Check(_ context.Context, module []byte, _ engine.Limits) (engine.ModuleInfo, error) {
 	names := []string{"union", "latest", "remove", "delete", "keep", "fail", "trap", "some", "poison", "broken", "base"}
-	name, _, _ := strings.Cut(string(module), " ") // what follows only makes other bytes of the same handler
+	name, _, _ := strings.Cut(string(module), " ") // the rest only gives the same handler a different hash
 	if !slices.Contains(names, name) {
 		return engine.ModuleInfo{}, fmt.Errorf("%w: %.20q", engine.ErrBadModule, module)
 	}
@@ -61,7 +70,7 @@ func (Resolver) Rewriter() int { return 1 }
 
 type handler string
 
-// Judge implements engine.Judge.
+// Judge implements engine.LoadedHandler.
 func (h handler) Judge(_ context.Context, key string, versions []replica.Version, base *replica.Version) (engine.Verdict, error) {
 	switch {
 	case h == "trap", h == "poison" && key == "poison":
@@ -85,7 +94,7 @@ func (h handler) Judge(_ context.Context, key string, versions []replica.Version
 	return engine.Verdict{Kind: engine.VerdictKeep}, nil
 }
 
-// JudgeNew implements engine.Discerner.
+// JudgeNew implements engine.NewKeyHandler.
 func (h handler) JudgeNew(ctx context.Context, key string, versions []replica.Version) (engine.Verdict, error) {
 	if h == "base" {
 		return engine.Verdict{Kind: engine.VerdictValue, Value: append([]byte("+>"), union(versions)...)}, nil
@@ -93,7 +102,7 @@ func (h handler) JudgeNew(ctx context.Context, key string, versions []replica.Ve
 	return h.Judge(ctx, key, versions, nil)
 }
 
-// pick lets a version win.
+// pick returns the verdict by which v wins.
 func pick(v replica.Version) engine.Verdict {
 	if v.Deleted {
 		return engine.Verdict{Kind: engine.VerdictDelete}
@@ -101,7 +110,7 @@ func pick(v replica.Version) engine.Verdict {
 	return engine.Verdict{Kind: engine.VerdictValue, Value: v.Value}
 }
 
-// sinceBase is the value of the base, and what became of it.
+// sinceBase returns the base's value followed by the union of the versions.
 func sinceBase(versions []replica.Version, base *replica.Version) []byte {
 	if base == nil {
 		return append([]byte("?>"), union(versions)...)
@@ -120,13 +129,13 @@ func union(versions []replica.Version) []byte {
 	return []byte(strings.Join(slices.Compact(words), ","))
 }
 
-// Close implements engine.Judge.
+// Close implements engine.LoadedHandler.
 func (handler) Close() error { return nil }
 
-// some traps on this share of the keys, in percent.
+// some traps on this percentage of the keys.
 type some uint64
 
-// Judge implements engine.Judge.
+// Judge implements engine.LoadedHandler.
 func (s some) Judge(ctx context.Context, key string, versions []replica.Version, base *replica.Version) (engine.Verdict, error) {
 	if xxh3.HashString(key)%100 < uint64(s) {
 		return handler("trap").Judge(ctx, key, versions, base)
@@ -134,5 +143,5 @@ func (s some) Judge(ctx context.Context, key string, versions []replica.Version,
 	return handler("latest").Judge(ctx, key, versions, base)
 }
 
-// Close implements engine.Judge.
+// Close implements engine.LoadedHandler.
 func (some) Close() error { return nil }
