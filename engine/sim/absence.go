@@ -22,7 +22,7 @@ func (h *history) absence() {
 	back := 3*time.Second + h.about(6*time.Second)
 	switch {
 	case h.chance(0.2) && len(h.staying()) > 2:
-		h.note("%s is gone for good", n.name)
+		h.note("%s is gone permanently", n.name)
 		h.counts[CountRetire]++
 		n.isRetired = true
 		n.memory++ // its memory is gone permanently

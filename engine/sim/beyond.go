@@ -11,7 +11,7 @@ import (
 
 // errUnverifiable ends a history in which something happened that the guarantees allow but the
 // oracle cannot follow.
-var errUnverifiable = errors.New("beyond what is promised")
+var errUnverifiable = errors.New("the oracle cannot verify this history")
 
 // The causes of errUnverifiable. Each is counted under its own name and under CountBeyond.
 const (

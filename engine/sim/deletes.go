@@ -62,7 +62,7 @@ func (n *node) checkNothingUnseen(s *story, past ghost.Set, ended []*ghost.Event
 		}
 		for _, d := range ended {
 			if !e.Had.Has(d.Index) {
-				n.w.fail("%s ends delete %v of %v, and lacks %v, whose writer did not have it", n.name, d.Dot, s.ID, e.Dot)
+				n.w.fail("%s reaps tombstone %v of %v, and lacks %v, whose writer did not have it", n.name, d.Dot, s.ID, e.Dot)
 			}
 		}
 	}

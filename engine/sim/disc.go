@@ -101,7 +101,7 @@ func (n *node) reopen() *engine.CarriedState {
 	n.disk.pending, n.disk.lacks = engine.Save{}, n.disk.isFull
 	carried, damage, err := engine.Reopen(n.disk)
 	if err != nil || damage != nil {
-		n.w.fail("%s reads its disc: %w, damage %w", n.name, err, damage)
+		n.w.fail("%s reads its disk: %w, damage %w", n.name, err, damage)
 	}
 	if carried != nil {
 		n.w.counts[CountReopened]++
@@ -170,11 +170,11 @@ func (h *history) fillDiskOf(n *node) {
 		return
 	}
 	h.counts[CountDiskFull]++
-	h.note("the disc of %s is full", n.name)
+	h.note("the disk of %s is full", n.name)
 	full := n.disk
 	full.isFull = true
 	h.after(h.about(3*time.Second), func() {
-		h.note("the disc of %s has room again", n.name)
+		h.note("the disk of %s has space again", n.name)
 		full.isFull, full.recoveredAt = false, h.now
 		if n.isUp() && n.disk == full && (full.lacks || h.chance(0.3)) { // or an operator replaces the disk
 			n.moveToSpare()

@@ -68,7 +68,7 @@ func (x *expiry) read(n *node, s session) {
 	has := len(held.Versions) > 0 || n.disk == nil && s.author == holder{name: n.name, memory: n.memory}
 	switch left, isSeen := s.expires.Sub(x.w.now), n.get(tableKey{sessions, s.key}).Exists(); {
 	case isSeen && left < -clockError:
-		x.w.fail("%s shows session %s, which has ended %v ago", n.name, s.key, -left)
+		x.w.fail("%s shows session %s, which expired %v ago", n.name, s.key, -left)
 	case !isSeen && has && left > clockError:
 		x.w.fail("%s does not show session %s, which has %v left", n.name, s.key, left)
 	case !isSeen && has:

@@ -80,7 +80,7 @@ func (h *history) foreignNode(n *node) {
 	cfg.Now, cfg.Random = n.clock, rand.New(rand.NewPCG(h.rand.Uint64(), 2))
 	d, err := engine.NewDriver(cfg, handlers.Resolver{})
 	if err != nil {
-		h.fail("start a stranger: %w", err)
+		h.fail("start a node of another cluster: %w", err)
 		return
 	}
 	for range 3 {

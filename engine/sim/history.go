@@ -55,7 +55,7 @@ func (h *history) play() (err error) {
 			err = h.err
 		}
 	}()
-	h.note("weather %+v", h.profile)
+	h.note("fault profile %+v", h.profile)
 	h.clients.start()
 	h.scheduleFaults()
 	h.upgrade()

@@ -109,7 +109,7 @@ func (n *node) writeAtHome(here *pendingWrite) {
 		case isDecided:
 			n.checkJoined(decided)
 		case n.mustAcknowledge(here) && len(decided) == 0 && !errors.Is(err, engine.ErrClosed):
-			n.w.fail("%s: no trouble in the world, and no home decides %v: %w", n.name, here, err)
+			n.w.fail("%s: no faults were injected, but no home decides %v: %w", n.name, here, err)
 		}
 		if err != nil {
 			n.w.answer = err.Error() + "\n"

@@ -83,7 +83,7 @@ func (n *node) traps(e engine.Event) {
 	}
 	catalogueChanged := n.catalogue != n.driver.Mark("", "") // a handler that arrived in the same step came too late
 	if _, ran := n.outcomes[tableKey{e.Table, e.Key}]; !ran && info.Active != nil && !catalogueChanged {
-		n.w.fail("%s means to restart for %s, which it has not run as the merging node", n.name, n.trapped.what)
+		n.w.fail("%s means to restart for %s, which it has not run as the merger", n.name, n.trapped.what)
 	}
 }
 

@@ -25,7 +25,7 @@ func (n *node) snapshot() snapshot {
 // running, or one that went down too recently for this node to know.
 func (n *node) checkMirrored() {
 	if n.table(local).Keys > 0 {
-		n.w.fail("%s ends its process with a local table, which nobody else has", n.name)
+		n.w.fail("%s exits with a local table, which nobody else has", n.name)
 	}
 	var others []snapshot
 	for _, peer := range n.w.up() {
@@ -39,7 +39,7 @@ func (n *node) checkMirrored() {
 		}
 	}
 	if !slices.ContainsFunc(others, n.isMirroredBy) {
-		n.w.fail("%s ends its process, and no other node has all that it has", n.name)
+		n.w.fail("%s exits, and no other node has all that it has", n.name)
 	}
 }
 

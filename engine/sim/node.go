@@ -242,7 +242,7 @@ func (n *node) pause(d time.Duration) {
 
 func (n *node) resume() {
 	n.paused = false
-	n.w.note("%s goes on", n.name)
+	n.w.note("%s resumes", n.name)
 	if n.tickOwed && n.w.chance(0.5) {
 		n.tickOwed = false
 		n.tick(n.generation)
@@ -317,7 +317,7 @@ func (n *node) runHandler(job engine.Job) {
 	if n.driver.Quarantined(job.Table(), job.Key()) && !catalogueChanged {
 		n.w.fail("%s runs a handler on siblings that it knows to be quarantined: %s/%s", n.name, job.Table(), job.Key())
 	}
-	n.w.note("%s judges %s/%s", n.name, job.Table(), job.Key())
+	n.w.note("%s resolves %s/%s", n.name, job.Table(), job.Key())
 	n.w.counts[CountMergerRun]++
 	n.w.ledger.merges(n, job.String())
 	n.deliverOutcome(n.driver.Judge(job), func() { n.outcomes[tableKey{job.Table(), job.Key()}] = struct{}{} })
@@ -337,7 +337,7 @@ func (n *node) deliverOutcome(outcome engine.Input, heard func()) {
 
 // shadow runs a shadow as the merger does. Its outcome never causes a restart.
 func (n *node) shadow(f engine.ShadowConflict) {
-	n.w.note("%s lets the shadow judge %s/%s", n.name, f.Job.Table(), f.Job.Key())
+	n.w.note("%s runs the shadow on %s/%s", n.name, f.Job.Table(), f.Job.Key())
 	n.w.counts[CountShadowRun]++
 	n.deliverOutcome(n.driver.Shadow(f), func() {})
 }

@@ -24,7 +24,7 @@ const (
 func (w *world) quiesce() {
 	w.faultsStopped = true
 	w.net.heal()
-	w.note("the world calms down")
+	w.note("faults stop")
 	w.awaitQuiescence()
 	w.checkResolved()
 	for _, n := range w.staying() {
@@ -47,7 +47,7 @@ func (w *world) awaitQuiescence() {
 		case why == "" && w.now.Sub(since) >= quietPeriod:
 			return
 		case why != "" && w.now.After(end):
-			w.fail("no rest after %v: %s", quiesceTimeout, why)
+			w.fail("not quiescent after %v: %s", quiesceTimeout, why)
 		case why != "":
 			since = w.now
 		}
@@ -64,7 +64,7 @@ func (w *world) pendingWork() string {
 		case !n.driver.Ready():
 			return n.name + " is not ready"
 		case n.isTwinned():
-			return n.name + " is not alone with its name"
+			return n.name + " has a twin"
 		case n.stopping, n.paused:
 			return n.name + " is about to go down, or pauses"
 		}
@@ -76,10 +76,10 @@ func (w *world) pendingWork() string {
 			return fmt.Sprintf("%s has %v, %s has %v", w.staying()[0].name, first, n.name, d)
 		}
 		if n.driver.Unstable() > 0 {
-			return fmt.Sprintf("%s has %d mutations that are not known to be everywhere", n.name, n.driver.Unstable())
+			return fmt.Sprintf("%s has %d mutations that are not fully replicated", n.name, n.driver.Unstable())
 		}
 		if n.driver.Lone() > 0 {
-			return fmt.Sprintf("%s has nothing but deletes at %d keys", n.name, n.driver.Lone())
+			return fmt.Sprintf("%s has only tombstones at %d keys", n.name, n.driver.Lone())
 		}
 	}
 	return ""
@@ -117,7 +117,7 @@ func (w *world) checkResolved() {
 			case !n.hasModule(active.SHA256):
 				w.counts[CountModuleLost]++
 			default:
-				w.fail("nobody has judged conflict %s of %s/%s, merger %s", c.ID, c.Table, c.Key, c.Merger)
+				w.fail("no node has resolved conflict %s of %s/%s, merger %s", c.ID, c.Table, c.Key, c.Merger)
 			}
 		}
 	}

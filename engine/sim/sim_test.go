@@ -295,8 +295,8 @@ func TestOracleFollowsWhatComesLateOrFromNodesThatAreGone(t *testing.T) {
 	t.Parallel()
 	for seed, what := range map[uint64]string{
 		296670516:  "frames of a node of the first release that was never ready are refused after its end",
-		456346522:  "a loner writes its keys into a table, and hears of its drop in the same step",
-		2455388432: "a token is read at a node that has forgotten all others, and used where what it no longer names stands",
+		456346522:  "a standalone node writes its keys into a table, and hears of its drop in the same step",
+		2455388432: "a token is read at a node that has forgotten all others, and used where a version that it no longer covers is current",
 		2904557701: "a node finds others in vain, who crash or are cut off, and raises its alarm",
 		2967244750: "a home refuses and goes, and the next one refuses too",
 	} {

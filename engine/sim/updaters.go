@@ -134,7 +134,7 @@ func (u *updaters) told(n *node, d *update, got string, err error) {
 	isQuiet := u.w.profile.isFaultFree() && !u.wereApart
 	if err != nil {
 		if isQuiet && !errors.Is(err, engine.ErrNoQuorum) && !errors.Is(err, engine.ErrOverloaded) {
-			u.w.fail("%s: no trouble in the world, and update %s fails: %w", n.name, d.name, err)
+			u.w.fail("%s: no faults were injected, but update %s fails: %w", n.name, d.name, err)
 		}
 		return
 	}

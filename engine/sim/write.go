@@ -381,7 +381,7 @@ func (n *node) onAck(w *pendingWrite, nodes int, err error) {
 	case err == nil:
 		n.w.counts[CountAckedEqual]++
 	case n.mustAcknowledge(w) && !errors.Is(err, engine.ErrClosed):
-		n.w.fail("%s: no trouble in the world, and %v is not acknowledged: %w", n.name, w, err)
+		n.w.fail("%s: no faults were injected, but %v is not acknowledged: %w", n.name, w, err)
 	default:
 		n.w.counts[CountNotAcked]++
 	}
