@@ -1,11 +1,16 @@
 package sim
 
 import (
+	"errors"
+	"fmt"
+	"log/slog"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
@@ -66,4 +71,113 @@ func TestPanicIsAViolationThatNamesItsSeed(t *testing.T) {
 	h := newHistory(Options{Seed: 7})
 	h.after(0, func() { panic("broken") })
 	require.ErrorContains(t, h.play(), "seed 7 after 0s: panic: broken")
+}
+
+func TestRestartIsKnownAsLongAsSomebodyRemembersIt(t *testing.T) {
+	w := newWorld(Options{Seed: 1})
+	w.profile = faultProfile{}
+	n, other := w.node("n0"), w.node("n1")
+	alone := trapRestart{node: "n0", island: []holder{{name: "n0"}}}
+	both := trapRestart{node: "n0", island: []holder{{name: "n0"}, {name: "n1"}}}
+	require.True(t, w.ledger.knewOf(n, alone))
+	n.memory++
+	require.False(t, w.ledger.knewOf(n, alone))
+	require.True(t, w.ledger.knewOf(n, both))
+	w.profile.slows = time.Second
+	require.False(t, w.ledger.knewOf(n, both), "a slow node loses frames")
+	w.profile.slows = 0
+	other.memory++
+	require.False(t, w.ledger.knewOf(n, both))
+}
+
+// No other node ever had the second write, and its own node never reported having it.
+func TestWriteThatAMemberLostWithItsMemoryIsNotWhatOthersRepairFromIt(t *testing.T) {
+	id := storyID{table: "carts"}
+	one, both := ghost.Set{}.With(0), ghost.Set{}.With(0).With(1)
+	member := &node{name: "n0", disk: &disk{}, known: map[storyID]ghost.Set{id: one}}
+	n := &node{present: map[holder]map[storyID]ghost.Set{{name: "n0"}: {id: both}}}
+	require.Equal(t, []int{0, 1}, n.presentAt(member)[id].Events(), "it is up since then")
+	member.bootedAt = n.bootedAt.Add(time.Second)
+	require.Equal(t, []int{0}, n.presentAt(member)[id].Events())
+}
+
+// The first node is cut off, and the others mistake the twin for it. A node repaired from the twin
+// has the twin's data.
+func TestSecondNodeOfANameIsNotTakenForTheFirst(t *testing.T) {
+	w := newWorld(Options{Seed: 1})
+	first := &node{w: w, name: "n0", actor: w.actor(), driver: &engine.Driver{}}
+	require.Same(t, first, first.among(nil))
+	first.twin = &node{w: w, name: "n0'", actor: w.actor(), driver: &engine.Driver{}}
+	require.Same(t, first, first.among([]engine.Member{{Incarnation: first.actor, Connected: true}, {Incarnation: first.twin.actor}}))
+	require.Same(t, first.twin, first.among([]engine.Member{{Incarnation: first.twin.actor, Connected: true}}))
+}
+
+func TestRepairedNodeMayLackInvisibleContextOnlyWrites(t *testing.T) {
+	w := newWorld(Options{Seed: 1})
+	n, s := &node{w: w, known: map[storyID]ghost.Set{}}, w.stories.Story(storyID{table: "carts"})
+	put := ghost.Set{}.With(0)
+	both := put.With(1)
+	s.Add(ghost.Event{Value: "x"})
+	s.Add(ghost.Event{Deleted: true, Past: put})
+	require.True(t, n.hasCaughtUp(s, both, both))
+	require.False(t, n.hasCaughtUp(s, both, put), "the member had got the delete")
+	n.known[s.ID] = put
+	require.False(t, n.hasCaughtUp(s, both, both), "it shows what the member knew to be deleted")
+}
+
+func TestSecondNodeOfANameThatHadAWriteIsNoNodeOfTheCluster(t *testing.T) {
+	w := newWorld(Options{Seed: 1})
+	first := w.node("n0")
+	require.False(t, w.remembers([]holder{{name: first.name + twinMark}}))
+	require.True(t, w.remembers([]holder{{name: first.name + twinMark}, {name: first.name}}))
+	require.Len(t, w.staying(), 1)
+}
+
+// A node with a disk answers some time after it knows who has a write. A member that was down in
+// between need not have it, even if it returns within the same step.
+func TestMemberThatWasAwayForAMomentNeedNotHaveAWrite(t *testing.T) {
+	left, stayed := clock.ActorFrom([clock.ActorSize]byte{1}), clock.ActorFrom([clock.ActorSize]byte{2})
+	write := &pendingWrite{awaited: []clock.Actor{left, stayed}}
+	n := &node{disk: &disk{}, unanswered: []*pendingWrite{write}}
+	n.noteDown(engine.Event{Kind: engine.EventMemberDown, Attrs: []slog.Attr{slog.String("incarnation", left.Short())}})
+	require.Equal(t, []clock.Actor{left}, write.left)
+}
+
+// TestOracleDetectsInjectedBugs breaks one rule at a time. Some history must soon detect it.
+func TestOracleDetectsInjectedBugs(t *testing.T) {
+	rules := map[string]struct {
+		bug  bug
+		says string
+	}{
+		"an actor is never used again":              {bug{reuseActor: true}, "mutations of this actor that were never made"},
+		"a restart in place keeps the memory":       {bug{forget: true}, "forgot|went back|lacks writes"},
+		"a handler decides by what it is told only": {bug{biased: true}, "sees of"},
+	}
+	for rule, r := range rules {
+		t.Run(rule, func(t *testing.T) {
+			t.Parallel()
+			require.Regexp(t, r.says, firstViolation(r.bug))
+		})
+	}
+}
+
+func firstViolation(w bug) error {
+	for seed := range uint64(100) {
+		h := newHistory(Options{Seed: seed})
+		h.bug, h.profile.crashes = w, 4*time.Second
+		if err := h.play(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func TestViolationNamesTheHistoryThatShowsIt(t *testing.T) {
+	v, ok := errors.AsType[*Violation](firstViolation(bug{biased: true}))
+	require.True(t, ok)
+	require.Positive(t, v.At)
+	require.Contains(t, v.Error(), fmt.Sprintf("seed %d after ", v.Options.Seed))
+	h := newHistory(v.Options)
+	h.bug, h.profile.crashes = bug{biased: true}, 4*time.Second
+	require.Equal(t, v, h.play())
 }

@@ -30,3 +30,12 @@ func TestRequestIsPassedOnUntilItIsAtHome(t *testing.T) {
 	_, err := sim.Run(t.Context(), sim.Options{Seed: 1259, Discs: true, Length: 5 * time.Second})
 	require.NoError(t, err)
 }
+
+// Reaping a tombstone changes nothing on one node, but meets a new value on another.
+func TestWatcherMovesWhileATombstoneIsReaped(t *testing.T) {
+	t.Parallel()
+	for _, seed := range []uint64{1956694510, 1956695527} {
+		_, err := sim.Run(t.Context(), sim.Options{Seed: seed})
+		require.NoError(t, err)
+	}
+}

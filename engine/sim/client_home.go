@@ -79,7 +79,8 @@ type observer struct {
 	confirmed func(int, error)
 }
 
-func (o observer) Decided(err error)              { o.decided(err) }
+func (o observer) Decided(err error) { o.decided(err) }
+
 func (o observer) Confirmed(nodes int, err error) { o.confirmed(nodes, err) }
 
 // goesHome reports whether the node forwards a write to the home nodes.

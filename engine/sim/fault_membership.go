@@ -1,0 +1,249 @@
+package sim
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/kvnode/kvnode/engine"
+)
+
+// failureTimeout is the silence after which the others consider a node down.
+const failureTimeout = 1500 * time.Millisecond
+
+// absence makes a node unreachable for a long time: it is down with or without its memory, or cut
+// off. Other nodes may forget it meanwhile, and sometimes it never returns.
+func (h *history) absence() {
+	n := h.anyNode()
+	if !n.isUp() || n.stopping || n.paused {
+		return
+	}
+	h.counts[CountAbsence]++
+	back := 3*time.Second + h.about(6*time.Second)
+	switch {
+	case h.chance(0.2) && len(h.staying()) > 2:
+		h.note("%s is gone permanently", n.name)
+		h.counts[CountRetire]++
+		n.isRetired = true
+		n.memory++ // its memory is gone permanently
+		n.crash()
+	case h.chance(0.3):
+		h.note("%s is gone for %v, without memory", n.name, back)
+		n.crash()
+		n.comeBack(back, nil)
+	case h.chance(0.5):
+		h.note("%s is gone for %v", n.name, back)
+		carried := n.closeGracefully()
+		n.takeDown()
+		n.comeBack(back, carried)
+	default:
+		h.note("%s is cut off for %v", n.name, back)
+		h.net.split(map[string]int{n.name: 1})
+		h.after(back, func() {
+			if n.isForgotten && n.isUp() {
+				n.countCollected()
+			}
+			h.heal()
+		})
+	}
+	for range 2 {
+		h.after(failureTimeout+h.upTo(back-failureTimeout), func() { h.forget(n) })
+	}
+}
+
+// forget makes a random other node forget n.
+func (h *history) forget(n *node) {
+	if others := slices.DeleteFunc(h.up(), func(m *node) bool { return m == n }); len(others) > 0 && !h.faultsStopped {
+		pick(h.world, others).forget(n)
+	}
+}
+
+// forget makes the node forget another member, unless the two are connected.
+func (n *node) forget(other *node) {
+	err := n.alter("forget "+other.name, func(ctx context.Context, e *engine.Engine) error {
+		return e.Forget(ctx, other.name)
+	}, engine.ErrMemberConnected, engine.ErrNoMember)
+	if err == nil {
+		n.w.counts[CountForget]++
+		other.isForgotten = true
+	}
+}
+
+// forgetRetired forgets the permanently removed nodes that are still listed as members.
+func (w *world) forgetRetired() {
+	for _, n := range w.nodes {
+		if !n.isRetired {
+			continue
+		}
+		for _, m := range w.up() {
+			if m.driver.Ready() && slices.ContainsFunc(m.members(), func(l engine.Member) bool { return l.Name == n.name && !l.Connected }) {
+				m.forget(n)
+				break
+			}
+		}
+	}
+}
+
+// returns records that a forgotten node is a member again.
+func (n *node) returns() {
+	if n.isForgotten {
+		n.isForgotten = false
+		n.w.counts[CountReturn]++
+	}
+}
+
+// twinMark is the suffix of a twin's name in the simulation. The node itself does not know that it
+// is a twin.
+const twinMark = "'"
+
+// established is how long a node must have been up to count clearly as the older of the two.
+const established = 10 * time.Second
+
+// twin starts a second node under a name that is in use, which must soon be rejected. If the first
+// node goes down, the twin is stopped too, as an operator would notice the mistake.
+func (h *history) twin() {
+	n := h.anyNode()
+	if !n.isUp() || n.stopping || n.paused || n.isTwinned() || !n.driver.Ready() || h.now.Sub(n.bootedAt) < established {
+		return
+	}
+	h.counts[CountTwin]++
+	n.twin = &node{w: h.world, name: n.name + twinMark, skew: h.anySkew()}
+	n.twin.boot(nil)
+}
+
+// called returns the name with which the node is configured.
+func (n *node) called() string { return strings.TrimSuffix(n.name, twinMark) }
+
+func isTwin(name string) bool { return strings.HasSuffix(name, twinMark) }
+
+func (n *node) isTwin() bool { return isTwin(n.name) }
+
+// isTwinned reports whether a second node with this name is running.
+func (n *node) isTwinned() bool { return n.twin != nil && n.twin.isUp() }
+
+// stops handles a node that stops because the cluster has rejected it. That may happen only to a
+// twin or to an outdated node.
+func (n *node) stops(why error) {
+	switch {
+	case n.isOutdated():
+		n.end(nil)
+		return
+	case !n.isTwin():
+		n.w.fail("%s stops: %w", n.name, why)
+		return
+	}
+	n.w.counts[CountTwinRefused]++
+	n.takeDown()
+}
+
+// running returns the running nodes, including twins.
+func (w *world) running() []*node {
+	var out []*node
+	for _, n := range w.up() {
+		out = append(out, n)
+		if n.isTwinned() {
+			out = append(out, n.twin)
+		}
+	}
+	return out
+}
+
+// drawUpgrade draws when a cluster of the first release is upgraded, or returns 0 if it starts with
+// the latest. It has its own random source, so that it does not change the histories without an
+// upgrade. The first release has no tables on disk.
+func drawUpgrade(o Options) time.Duration {
+	r := rand.New(rand.NewPCG(o.Seed, 0x7570))
+	if r.Float64() > 0.15 || !o.Faults.Has(Restart) || !o.Faults.Has(Crash) || o.Discs {
+		return 0
+	}
+	return time.Duration(2+r.IntN(12)) * time.Second
+}
+
+// release returns the release of a node that starts now.
+func (w *world) release() engine.Release {
+	if w.now.Sub(w.begin) < w.profile.upgrade {
+		return engine.FirstRelease
+	}
+	return engine.LatestRelease
+}
+
+// upgrade replaces the nodes one by one, at fixed intervals. Each loses its memory.
+func (h *history) upgrade() {
+	if h.profile.upgrade == 0 {
+		return
+	}
+	h.after(h.profile.upgrade, func() { h.replace(h.staying()) })
+}
+
+func (h *history) replace(left []*node) {
+	if len(left) == 0 {
+		return
+	}
+	n := left[0]
+	if n.isUp() && !n.stopping && n.release != h.release() {
+		h.counts[CountUpgrade]++
+		h.note("%s is upgraded", n.name)
+		n.closeGracefully()
+		n.takeDown()
+		n.comeBack(100*time.Millisecond, nil)
+	}
+	h.after(3*time.Second, func() { h.replace(left[1:]) })
+}
+
+// isOutdated reports whether the node runs the first release after the upgrade has begun and has
+// never been ready in a cluster. Once the others have upgraded they reject it, and an operator
+// upgrades it.
+func (n *node) isOutdated() bool {
+	return n.isUp() && n.release == engine.FirstRelease && (!n.isReady || n.isAlone) && n.restarts == 0 && n.w.now.Sub(n.w.begin) >= n.w.profile.upgrade
+}
+
+// refusesOutdated reports whether an error says that such a node must be upgraded.
+func (w *world) refusesOutdated(err error) bool {
+	return strings.Contains(err.Error(), "upgrade it") && slices.ContainsFunc(w.nodes, func(n *node) bool {
+		return n.isOutdated() || w.now.Sub(n.outdatedLeft) < 30*time.Second && strings.Contains(err.Error(), n.name+" understands")
+	})
+}
+
+// drawRebuilds draws the mean time between rebuilds of the cluster from a backup. Like
+// drawStandalones, it has its own random source.
+func drawRebuilds(o Options, v faultProfile) time.Duration {
+	from := rand.New(rand.NewPCG(o.Seed, 0x72656275696c64))
+	if from.IntN(8) > 0 || !o.Faults.Has(Crash) || !o.Faults.Has(Drop) || v.alwaysTrap || v.upgrade > 0 {
+		return 0
+	}
+	return 12 * time.Second
+}
+
+// rebuild restores into a new cluster and lets an old node return. One node may drop or replace a table and stops
+// with its data. All others start empty and create and fill the tables, as a restore does. Then the old node starts.
+func (h *history) rebuild() {
+	old := h.anyNode()
+	if !old.isUp() || !old.isReady || old.stopping || old.paused || old.isTwinned() || len(h.staying()) < 3 {
+		return
+	}
+	h.counts[CountRebuild]++
+	h.note("the cluster is rebuilt without %s", old.name)
+	if table := h.clients.table(); h.clients.updaters == nil && old.drop(table) == nil && h.chance(0.5) {
+		_ = old.create(table, h.clients.options(table))
+	}
+	carried := old.closeGracefully()
+	old.takeDown()
+	if old.disk != nil {
+		carried = nil
+	}
+	old.comeBack(9*time.Second+h.upTo(3*time.Second), carried)
+	others := slices.DeleteFunc(h.staying(), func(n *node) bool { return n == old })
+	for _, n := range others {
+		n.crash()
+		n.generation++ // cancel any scheduled start
+		n.disk = h.disk()
+		n.comeBack(50*time.Millisecond+h.upTo(500*time.Millisecond), nil)
+	}
+	h.after(4*time.Second, func() {
+		if n := pick(h.world, others); n.isUp() && !h.clients.over && h.clients.updaters == nil {
+			n.useAlone(h.clients)
+		}
+	})
+}
