@@ -128,7 +128,7 @@ func (c Config) validateExternal() error {
 		return fmt.Errorf("%w: with an external NATS there are no routes for a cluster secret or certificates to protect", ErrConfig)
 	case !wellFormed(c.URL):
 		return fmt.Errorf("%w: the URL of the external NATS is not like nats://user:password@host:4222; "+
-			"percent-encode signs in the password, such as %%2F for / and %%2C for a comma", ErrConfig)
+			"percent-encode special characters in the password, such as %%2F for / and %%2C for a comma", ErrConfig)
 	default:
 		return nil
 	}

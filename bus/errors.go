@@ -29,7 +29,7 @@ var (
 	ErrPassword = errors.New("the route password was refused")
 	// ErrTLS means that two nodes do not trust each other, that only one of them uses TLS, or that
 	// this node's certificate is unusable. The message says which.
-	ErrTLS = errors.New("TLS on routes does not fit")
+	ErrTLS = errors.New("TLS mismatch on routes")
 	// ErrNotNode means that whatever answered at an address does not speak the route protocol.
 	ErrNotNode = errors.New("not a node's route address")
 	// ErrHTTP means that every address to join speaks HTTP.

@@ -230,7 +230,7 @@ func (n *NATS) probe(ctx context.Context, addr string) (string, error) {
 	case name == n.server.Name():
 		return "", errSelf
 	case cluster != n.cfg.Cluster:
-		return "", fmt.Errorf("%w: it is of cluster %q, this node is of cluster %q; give both the same cluster name",
+		return "", fmt.Errorf("%w: it belongs to cluster %q and this node to cluster %q; give both the same cluster name",
 			ErrClusterName, cluster, n.cfg.Cluster)
 	default:
 		return name, nil
@@ -287,7 +287,7 @@ func tlsGreeting(ctx context.Context, addr string, g *tlsPolicy) ([]byte, error)
 	header, _ := errors.AsType[tls.RecordHeaderError](err)
 	switch {
 	case g.plain() && protocol == routeProtocol:
-		return nil, tlsError("it has TLS on routes, and this node has not; " + sameTLSHint)
+		return nil, tlsError("it uses TLS on routes and this node does not; " + sameTLSHint)
 	case string(header.RecordHeader[:]) == "HTTP/":
 		return nil, errHTTP
 	default:

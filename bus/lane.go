@@ -80,7 +80,7 @@ func (l *lane) heartbeat() {
 		return
 	}
 	if err := l.client.publish(l.heartbeats, nil); err != nil {
-		l.logger.Debug("a sign of life did not leave", "error", err)
+		l.logger.Debug("heartbeat not sent", "error", err)
 	}
 }
 

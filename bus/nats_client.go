@@ -111,7 +111,7 @@ func (c *client) open(conn *nats.Conn) error {
 
 func checkMaxPayload(conn *nats.Conn) error {
 	if limit := conn.MaxPayload(); conn.IsConnected() && limit < maxFrameLen {
-		return fmt.Errorf("NATS takes messages of at most %d bytes; set its max_payload to %d or more", limit, maxFrameLen)
+		return fmt.Errorf("NATS accepts messages of at most %d bytes; set its max_payload to %d or more", limit, maxFrameLen)
 	}
 	return nil
 }

@@ -171,7 +171,7 @@ func (n *NATS) monitorLanes(ctx context.Context) {
 		case err != nil:
 			n.reporter.post(err)
 		case !healthy:
-			n.cfg.Logger.Info("the external NATS carries what is sent again", "node", n.cfg.Name)
+			n.cfg.Logger.Info("the external NATS is usable again", "node", n.cfg.Name)
 		}
 		healthy = err == nil
 	}

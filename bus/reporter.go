@@ -187,7 +187,7 @@ func (w *reporter) routeTLSError(format string, v []any) {
 	// Without a password, the server logs this only for a connection that does not begin with
 	// CONNECT.
 	if strings.HasSuffix(format, server.ErrAuthentication.Error()) && w.cfg.Password == "" && w.policy().plain() {
-		w.post(fmt.Errorf("caller at %s: %w", host, tlsError("it has TLS on routes, and this node has not, or it is no node; "+sameTLSHint)))
+		w.post(fmt.Errorf("caller at %s: %w", host, tlsError("it uses TLS on routes and this node does not, or it is not a node; "+sameTLSHint)))
 	}
 	for _, arg := range v {
 		if err, ok := arg.(error); ok {
@@ -206,7 +206,7 @@ func (w *reporter) refuse(text string) {
 	if err != nil {
 		name = "another name"
 	}
-	w.recordRefusal(fmt.Errorf("%w: a node of cluster %s was refused, this node is of cluster %q; give both the same cluster name, "+
+	w.recordRefusal(fmt.Errorf("%w: a node of cluster %s was refused, this node belongs to cluster %q; give both the same cluster name, "+
 		"or take this node's address out of the other's", ErrClusterName, name, w.cfg.Cluster))
 }
 

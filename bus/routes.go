@@ -238,6 +238,6 @@ func (n *NATS) setStrictPings(silent bool) {
 	}
 	n.strict = silent
 	if err := n.reloadLocked(n.routes); err != nil && !errors.Is(err, server.ErrServerNotRunning) {
-		n.cfg.Logger.Warn("routes keep their patience", "node", n.cfg.Name, "error", err)
+		n.cfg.Logger.Warn("ping limit of routes not changed", "node", n.cfg.Name, "error", err)
 	}
 }

@@ -130,7 +130,7 @@ func (g *tlsPolicy) config() *tls.Config {
 
 func (g *tlsPolicy) verify(state tls.ConnectionState) error {
 	if len(state.PeerCertificates) == 0 {
-		return tlsError("it shows no certificate")
+		return tlsError("it presents no certificate")
 	}
 	return g.trust.verify(state.PeerCertificates)
 }
@@ -161,9 +161,9 @@ func isBadCertificate(err error) bool {
 	return ok && remote.Op == "remote error" && remote.Err.Error() == badCertificate.Error()
 }
 
-const sameTLSHint = "give all nodes the same cluster secret, or certificates from the same authority"
+const sameTLSHint = "give all nodes the same cluster secret, or certificates from the same CA"
 
-var errPlainPeer = tlsError("it has no TLS on routes, and this node has; " + sameTLSHint)
+var errPlainPeer = tlsError("it does not use TLS on routes and this node does; " + sameTLSHint)
 
 // tlsError returns an [ErrTLS] with a reason. In the reason, "it" is the peer.
 func tlsError(format string, v ...any) error {

@@ -43,7 +43,7 @@ func TestPlainRoutesStayOpenUntilAllHaveSwitched(t *testing.T) {
 	a, b, c := members(t, bus.RouteTLS{})
 	setTLS(t, secrets(oldSecret), a)
 	setTLS(t, secrets(newSecret), b) // by mistake
-	a.awaitError(t, b.RouteAddr()+": TLS on routes does not fit: the cluster secrets differ")
+	a.awaitError(t, b.RouteAddr()+": TLS mismatch on routes: the cluster secrets differ")
 	setTLS(t, secrets(oldSecret), b)
 	require.NotContains(t, a.errs.String(), c.RouteAddr())
 	eventually(t, "a says whom it waits for", func() bool { return strings.Contains(a.log.String(), "awaited="+c.RouteAddr()+"\n") })

@@ -51,16 +51,16 @@ func TestTLSMismatchIsExplainedOnBothSides(t *testing.T) {
 		oneSays, otherSays string
 	}{
 		"wrong secret": {secret, secrets(newSecret), "the cluster secrets differ", "the cluster secrets differ"},
-		"plain":        {secret, plain, "it has no TLS on routes, and this node has", "it has TLS on routes, and this node has not"},
+		"plain":        {secret, plain, "it does not use TLS on routes and this node does", "it uses TLS on routes and this node does not"},
 		"expired": {
 			good, ca.presenting(ca.issue(t, expired)),
 			`its certificate "CN=node" expired at 2020-05-01`, `this node's certificate "CN=node" expired at 2020-05-01`,
 		},
 		"foreign certificate": {
 			good, ca.presenting(foreign.issue(t)),
-			`its certificate "CN=node" is from another authority, "CN=theirs"`, `this node's certificate "CN=node" is from another authority`,
+			`its certificate "CN=node" is from a CA that this node does not trust, "CN=theirs"`, `this node's certificate "CN=node" is from a CA that this node does not trust`,
 		},
-		"foreign cluster":     {good, foreign.presenting(foreign.issue(t)), "another authority", "another authority"},
+		"foreign cluster":     {good, foreign.presenting(foreign.issue(t)), "a CA that this node does not trust", "a CA that this node does not trust"},
 		"client certificate":  {good, ca.presenting(ca.issue(t, ofClient)), "serverAuth and clientAuth", "serverAuth and clientAuth"},
 		"secret, certificate": {good, secret, "a cluster secret", "certificate"},
 	} {

@@ -68,7 +68,7 @@ func (a caTrust) whyRefused() error {
 	if err := a.check(); err != nil {
 		return err
 	}
-	return tlsError("it refused this node's certificate: it trusts another authority or a cluster secret, or its clock is wrong")
+	return tlsError("it refused this node's certificate: it trusts another CA or a cluster secret, or its clock is wrong")
 }
 
 // checkChain returns why chain is not a valid node certificate, or nil. The message is worded to
@@ -80,7 +80,7 @@ func (a caTrust) checkChain(chain []*x509.Certificate) error {
 	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
 		if !slices.Contains(chain[0].ExtKeyUsage, usage) {
-			return errors.New("is not a node's: that needs the extended key usages serverAuth and clientAuth")
+			return errors.New("is not a node certificate: it needs the extended key usages serverAuth and clientAuth")
 		}
 		options := x509.VerifyOptions{Roots: a.roots, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{usage}}
 		if _, err := chain[0].Verify(options); err != nil {
@@ -94,7 +94,7 @@ func (a caTrust) checkChain(chain []*x509.Certificate) error {
 // the reporter recognises repeated errors by their text.
 func describeVerifyError(leaf *x509.Certificate, err error) error {
 	if _, foreign := errors.AsType[x509.UnknownAuthorityError](err); foreign {
-		return fmt.Errorf("is from another authority, %.64q, than this node trusts", leaf.Issuer)
+		return fmt.Errorf("is from a CA that this node does not trust, %.64q", leaf.Issuer)
 	}
 	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
 	if !ok || invalid.Reason != x509.Expired {
@@ -102,7 +102,7 @@ func describeVerifyError(leaf *x509.Certificate, err error) error {
 	}
 	whose := ""
 	if !invalid.Cert.Equal(leaf) {
-		whose = "is from an authority that "
+		whose = "is from a CA that "
 	}
 	if time.Now().Before(invalid.Cert.NotBefore) {
 		return fmt.Errorf("%sis not valid before %s; check the clocks", whose, invalid.Cert.NotBefore.Format(time.RFC3339))
@@ -152,7 +152,7 @@ func checkSecret(secret string) error {
 	case !utf8.ValidString(secret) || strings.ContainsFunc(secret, unicode.IsControl):
 		return errors.New("a cluster secret is a line of text, and this is not; " + secretHint)
 	case strings.HasPrefix(secret, "-----"): // a well-known line would be a guessable secret
-		return errors.New("a key or certificate in PEM is no cluster secret; " + secretHint)
+		return errors.New("a key or certificate in PEM is not a cluster secret; " + secretHint)
 	case len(secret) < minSecretBytes || len(secret) > maxSecretBytes:
 		return fmt.Errorf("a cluster secret has %d to %d bytes, not %d; %s", minSecretBytes, maxSecretBytes, len(secret), secretHint)
 	default:
@@ -186,7 +186,7 @@ func newSecretTrust(secrets []string) (*secretTrust, error) {
 	for _, secret := range secrets {
 		seed, err := hkdf.Key(sha256.New, []byte(secret), nil, secretPurpose, ed25519.SeedSize)
 		if err != nil {
-			return nil, fmt.Errorf("derive an authority from the cluster secret: %w", err)
+			return nil, fmt.Errorf("derive a CA key from the cluster secret: %w", err)
 		}
 		caKey := ed25519.NewKeyFromSeed(seed)
 		der, err := x509.CreateCertificate(rand.Reader, node, issuer, public, caKey)
@@ -205,7 +205,7 @@ func (s *secretTrust) check() error { return nil }
 
 func (s *secretTrust) verify(chain []*x509.Certificate) error {
 	if chain[0].Issuer.CommonName != secretIssuer {
-		return tlsError("it shows a certificate from %.64q, and this node has a cluster secret; give all nodes the same", chain[0].Issuer)
+		return tlsError("it presents a certificate from %.64q, and this node has a cluster secret; give all nodes the same", chain[0].Issuer)
 	}
 	for _, c := range chain[:min(len(chain), maxSecrets)] {
 		if !bytes.Equal(c.RawSubjectPublicKeyInfo, chain[0].RawSubjectPublicKeyInfo) {

@@ -59,7 +59,7 @@ func ReadCA(certFile, keyFile string) (*CA, error) {
 	case err != nil:
 		return nil, fmt.Errorf("%s and %s: %w", certFile, keyFile, err)
 	case !a.cert.IsCA:
-		return nil, fmt.Errorf("%s is not the certificate of an authority: 'kvnode cert create-ca' makes one", certFile)
+		return nil, fmt.Errorf("%s is not a CA certificate: 'kvnode cert create-ca' makes one", certFile)
 	}
 	return a, nil
 }

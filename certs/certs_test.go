@@ -55,7 +55,7 @@ func TestANodeServesAndDialsAndAClientOnlyDials(t *testing.T) {
 	require.NoError(t, verify(client, "", x509.ExtKeyUsageClientAuth))
 	require.Error(t, verify(client, "", x509.ExtKeyUsageServerAuth))
 	_, err = certs.ReadCA(save(t, node.Cert), save(t, node.Key))
-	require.ErrorContains(t, err, "not the certificate of an authority")
+	require.ErrorContains(t, err, "not a CA certificate")
 }
 
 func TestARenewalCountsOnceBothFilesFit(t *testing.T) {
@@ -71,7 +71,7 @@ func TestARenewalCountsOnceBothFilesFit(t *testing.T) {
 	for range 2 {
 		require.Equal(t, "old", s.Certificate().Leaf.Subject.CommonName)
 	}
-	require.Equal(t, 1, strings.Count(log.String(), "the earlier ones hold"))
+	require.Equal(t, 1, strings.Count(log.String(), "keeping the previous ones"))
 	require.ErrorContains(t, s.Reload(), "not a certificate and its key")
 
 	require.NoError(t, os.WriteFile(files.Cert, renewed.Cert, 0o600))

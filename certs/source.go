@@ -120,7 +120,7 @@ func (s *Source) current() material {
 		return s.loaded
 	}
 	if err := s.reloadLocked(); err != nil {
-		s.log.Warn("changed certificates cannot be used, the earlier ones hold", "error", err)
+		s.log.Warn("changed certificates cannot be used, keeping the previous ones", "error", err)
 	} else {
 		s.log.Info("certificates read again", "cert", s.files.Cert, "ca", s.files.CA)
 	}

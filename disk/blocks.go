@@ -47,7 +47,7 @@ func (f tableFile) ReadAt(b []byte, at int64) (int, error) {
 		return n, err
 	}
 	if data, sum := b[:n-blockSum], b[n-blockSum:]; checksum(data) != binary.LittleEndian.Uint32(sum) {
-		return n, fmt.Errorf("%w: %s has another checksum than was written, in %d bytes from %d on", pebble.ErrCorruption, f.name, n, at)
+		return n, fmt.Errorf("%w: %s has a checksum mismatch in the %d bytes at offset %d", pebble.ErrCorruption, f.name, n, at)
 	}
 	return n, nil
 }

@@ -104,7 +104,7 @@ func checkFormat(files vfs.FS, dir string, format int) error {
 	}
 	var found int
 	if _, err := fmt.Sscanf(string(text), markerText, &found); err != nil || found < 1 {
-		return &Damage{Dir: dir, Err: fmt.Errorf("%s says %q, which is no format", name, text)}
+		return &Damage{Dir: dir, Err: fmt.Errorf("%s says %q, which is not a format marker", name, text)}
 	}
 	if found > latestFormat {
 		return fmt.Errorf("%w: %s has format %d, and this release knows formats up to %d; start the release that wrote it, "+

@@ -60,7 +60,7 @@ func checkLog(files vfs.FS, dir string) (cut, err error) {
 	l := rawLog{text: text, number: uint32(newest.Num)}
 	switch {
 	case l.isSyncedBeyond(end, read.next):
-		return nil, &Damage{Dir: dir, Err: fmt.Errorf("log %s cannot be read from byte %d on, and was synced further", name, end)}
+		return nil, &Damage{Dir: dir, Err: fmt.Errorf("log %s cannot be read from byte %d on, but was synced beyond it", name, end)}
 	case l.chunkStartsAt(end):
 		return fmt.Errorf("log %s ends within a commit, at byte %d", name, end), nil
 	default:

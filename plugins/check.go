@@ -89,7 +89,7 @@ func checkImports(imports []meter.Import) error {
 			return fmt.Errorf("%w: it imports the %s %s%s", ErrImport, i.Kind, name, importAdvice(i))
 		}
 		if signatureOf(i.Func) != f.signature {
-			return fmt.Errorf("%w: it imports %s as %s, the host's is %s", ErrSignature, name, i.Func, typesOf(f.signature))
+			return fmt.Errorf("%w: it imports %s as %s, but the host provides %s", ErrSignature, name, i.Func, typesOf(f.signature))
 		}
 	}
 	return nil
@@ -125,7 +125,7 @@ func checkExports(info *meter.Info) error {
 		case !ok || e.Kind != meter.KindFunc:
 			return fmt.Errorf("%w: the function %s%s; handlers that use an SDK get it from there", ErrExport, want.name, typesOf(want.signature))
 		case signatureOf(e.Func) != want.signature:
-			return fmt.Errorf("%w: it exports %s as %s, the contract's is %s", ErrSignature, want.name, e.Func, typesOf(want.signature))
+			return fmt.Errorf("%w: it exports %s as %s, but the ABI requires %s", ErrSignature, want.name, e.Func, typesOf(want.signature))
 		}
 	}
 	return nil

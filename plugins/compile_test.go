@@ -14,7 +14,7 @@ import (
 	"github.com/kvnode/kvnode/plugins/plugintest/outcomes"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the golden file of what generated handlers do anew, by interpreting them")
+var rewrite = flag.Bool("rewrite", false, "write the golden file of what generated handlers do again, by interpreting them")
 
 // Nodes of all releases and architectures must reach the same verdicts with the same fuel.
 func TestGeneratedHandlersDoWhatTheyAlwaysDid(t *testing.T) {

@@ -24,7 +24,7 @@ var (
 	ErrNotReactor = fmt.Errorf("%w: this is a program (it exports _start), build a reactor: "+
 		"Go: -buildmode=c-shared; Rust: --crate-type cdylib; C and C++: -nostdlib -Wl,--no-entry or -mexec-model=reactor", ErrModule)
 	// ErrImport means that a module imports something that the sandbox does not provide.
-	ErrImport = fmt.Errorf("%w: import not allowed, handlers reach nothing: no file system, network, environment, clock or other module", ErrModule)
+	ErrImport = fmt.Errorf("%w: import not allowed, handlers are sandboxed: no file system, network, environment, clock or other module", ErrModule)
 	// ErrExport means that a module does not export the memory or a function that the ABI requires.
 	ErrExport = fmt.Errorf("%w: export missing", ErrModule)
 	// ErrSignature means that an import or export has the wrong type.

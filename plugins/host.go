@@ -253,7 +253,7 @@ func (h *Host) compileExclusively(ctx context.Context, m *Module, code []byte) e
 func catchPanic(who string, work func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("%w: %s gives up: %v", ErrMalformed, who, p)
+			err = fmt.Errorf("%w: %s panicked: %v", ErrMalformed, who, p)
 		}
 	}()
 	return work()

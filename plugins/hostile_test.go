@@ -127,7 +127,7 @@ func status(t *testing.T, field string) int {
 func TestAPanicOverAModuleIsAnErrorAboutIt(t *testing.T) {
 	err := plugins.Guard(func() error { panic("index out of range") })
 	require.ErrorIs(t, err, plugins.ErrModule)
-	require.ErrorContains(t, err, "the test gives up: index out of range")
+	require.ErrorContains(t, err, "the test panicked: index out of range")
 	require.NoError(t, plugins.Guard(func() error { return nil }))
 }
 
@@ -150,7 +150,7 @@ func TestDamagedCopiesOfModulesAreRefusedOrSurvived(t *testing.T) {
 			outcomes[survives(t, h, m)]++
 		}
 	}
-	t.Logf("of %d modules: refused %d, judged %d, trapped %d", len(modules), outcomes[refused], outcomes[resolved], outcomes[trapped])
+	t.Logf("of %d modules: refused %d, resolved %d, trapped %d", len(modules), outcomes[refused], outcomes[resolved], outcomes[trapped])
 	require.GreaterOrEqual(t, outcomes[refused]+outcomes[resolved]+outcomes[trapped], *mutants)
 	require.Greater(t, outcomes[resolved], *mutants/50)
 	require.Greater(t, outcomes[trapped], *mutants/250)

@@ -131,14 +131,14 @@ func (i *instance) initialise() error {
 		return err
 	}
 	if version != abi.Version {
-		return fmt.Errorf("%w: the module speaks version %d, this node version %d", ErrABIVersion, version, abi.Version)
+		return fmt.Errorf("%w: the module uses version %d, this node supports version %d", ErrABIVersion, version, abi.Version)
 	}
 	i.frame, err = i.call(i.alloc, abi.InitialFrameBytes)
 	if err != nil {
 		return err
 	}
 	if !i.validBuffer(i.frame, abi.InitialFrameBytes) {
-		return fmt.Errorf("%w: kv_alloc(%d) returned %#x, which is no such buffer", ErrInitialise, abi.InitialFrameBytes, i.frame)
+		return fmt.Errorf("%w: kv_alloc(%d) returned %#x, which is not a valid buffer", ErrInitialise, abi.InitialFrameBytes, i.frame)
 	}
 	return nil
 }

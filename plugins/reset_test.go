@@ -64,7 +64,7 @@ func TestHandlersThatDependOnEarlierCallsAreFoundAtTheSecondCall(t *testing.T) {
 				require.Equal(t, resolve(t, strict, conflict(key, "a", "b")), resolve(t, m, conflict(key, "a", "b")))
 			}
 			require.ErrorIs(t, m.Doubt(), plugins.ErrImpure)
-			require.ErrorContains(t, m.Doubt(), `on key "k" a reused instance came to`)
+			require.ErrorContains(t, m.Doubt(), `on key "k" a reused instance gave`)
 		})
 	}
 }
@@ -106,7 +106,7 @@ func TestTrapsOfAReusedInstanceAreBelievedWhenAPristineOneTrapsToo(t *testing.T)
 	for range 10 {
 		require.Equal(t, pick, resolve(t, m, conflict("trap", "a", "b")))
 	}
-	require.ErrorContains(t, m.Doubt(), `came to the trap "unreachable"`)
+	require.ErrorContains(t, m.Doubt(), `gave the trap "unreachable"`)
 
 	m, _ = unreset(t, plugintest.Module(t, "verdicts"))
 	first := trap(t, m, conflict("U", "a", "b"))
@@ -122,7 +122,7 @@ func TestErrorsOfAReusedInstanceAreBelievedWhenAPristineOneFailsToo(t *testing.T
 	for range 200 {
 		require.Equal(t, first, resolve(t, m, conflict("heap", "a", "b")))
 	}
-	require.ErrorContains(t, m.Doubt(), "came to failed")
+	require.ErrorContains(t, m.Doubt(), "gave failed")
 
 	m, _ = unreset(t, plugintest.Module(t, "verdicts"))
 	failed := resolve(t, m, conflict("f", "a", "b"))
@@ -136,7 +136,7 @@ func TestAHandlerThatOnlyTakesOtherFuelIsNotPure(t *testing.T) {
 	first := resolve(t, m, conflict("fuel", "a", "b"))
 	require.Equal(t, first, resolve(t, m, conflict("fuel", "a", "b")))
 	require.ErrorIs(t, m.Doubt(), plugins.ErrImpure)
-	require.ErrorContains(t, m.Doubt(), `on key "fuel" same verdict, other fuel: a reused instance came to`)
+	require.ErrorContains(t, m.Doubt(), `on key "fuel" the verdict is the same but the fuel differs: a reused instance gave`)
 	require.NotContains(t, m.Doubt().Error(), "depends on earlier calls")
 }
 

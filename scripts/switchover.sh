@@ -110,7 +110,7 @@ main() {
 	await 30 "all routes have TLS" all has_routes tls
 	[[ $(overheard) == 0 ]] || fail "the capture still shows values"
 	ok "a capture shows no value"
-	refused "it has TLS on routes, and this node has not"
+	refused "it uses TLS on routes and this node does not"
 
 	cp cluster.secret old.secret
 	follow "Add a new secret"

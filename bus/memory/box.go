@@ -167,7 +167,7 @@ func (b *Box) pushLocked(p packet) {
 func (b *Box) popLocked() packet {
 	p, ok := heap.Pop(&b.packets).(packet)
 	if !ok {
-		panic("memory: a box holds something that is no parcel")
+		panic("memory: a box holds something that is not a packet")
 	}
 	b.bytes -= len(p.raw)
 	return p
@@ -196,7 +196,7 @@ func (p packetHeap) Less(i, j int) bool {
 func (p *packetHeap) Push(x any) {
 	item, ok := x.(packet)
 	if !ok {
-		panic("memory: a box takes parcels only")
+		panic("memory: a box takes only packets")
 	}
 	*p = append(*p, item)
 }

@@ -68,7 +68,7 @@ func (r *run) awaitConvergence(ctx context.Context) (map[ledger.Place][]string, 
 		return idsOf(snapshots[0]), true
 	}
 	if r.ctx.Err() == nil {
-		r.ledger.Fail("nothing has troubled the nodes for %s, and they do not hold the same: %v", settleTimeout, differ)
+		r.ledger.Fail("the nodes have not converged after %s without faults: %v", settleTimeout, differ)
 	}
 	return nil, false
 }
@@ -131,7 +131,7 @@ func (r *run) checkConnected(s kv.Status) error {
 	case !s.Ready:
 		return fmt.Errorf("%w: it is not ready", errDiverged)
 	case len(lacks) > 0 || len(s.Members) != len(r.cluster.nodes):
-		return fmt.Errorf("%w: of %d members it misses %s", errDiverged, len(s.Members), strings.Join(lacks, ", "))
+		return fmt.Errorf("%w: it knows %d members and is not connected to %s", errDiverged, len(s.Members), strings.Join(lacks, ", "))
 	default:
 		return nil
 	}
@@ -150,7 +150,7 @@ func compare(snapshots []snapshot) error {
 		case len(p.keys) != len(first.keys):
 			return fmt.Errorf("%w: n0 has %d keys, n%d %d", errDiverged, len(first.keys), i, len(p.keys))
 		case p.digest != first.digest:
-			return fmt.Errorf("%w: n0 and n%d show the same, and know different mutations", errDiverged, i)
+			return fmt.Errorf("%w: n0 and n%d show the same data but have different mutations", errDiverged, i)
 		}
 	}
 	return nil
@@ -159,13 +159,13 @@ func compare(snapshots []snapshot) error {
 func compareKey(at ledger.Place, i int, a, b keyView) error {
 	switch {
 	case !slices.Equal(a.ids, b.ids):
-		return fmt.Errorf("%w: of %s n0 has %v, n%d %v", errDiverged, at, a.ids, i, b.ids)
+		return fmt.Errorf("%w: for %s n0 has %v, n%d %v", errDiverged, at, a.ids, i, b.ids)
 	case a.state != b.state || a.value != b.value:
-		return fmt.Errorf("%w: of %s n0 shows %s %.60q, n%d %s %.60q", errDiverged, at, a.state, a.value, i, b.state, b.value)
+		return fmt.Errorf("%w: for %s n0 shows %s %.60q, n%d %s %.60q", errDiverged, at, a.state, a.value, i, b.state, b.value)
 	case b.state == kv.Unavailable:
 		return fmt.Errorf("%w: the handler of %s cannot run at n%d", errDiverged, at, i)
 	case at.Table == handlerTable && b.state == kv.Resolved && !isUnion(b):
-		return fmt.Errorf("%w: of %s n%d shows %.60q, which is not the union of %v", errDiverged, at, i, b.value, b.ids)
+		return fmt.Errorf("%w: for %s n%d shows %.60q, which is not the union of %v", errDiverged, at, i, b.value, b.ids)
 	default:
 		return nil
 	}
@@ -203,7 +203,7 @@ func (r *run) checkStable(ctx context.Context) {
 	for _, n := range r.cluster.nodes {
 		var left string
 		if !poll(ctx, func() bool { left = r.unstable(ctx, n); return left == "" }) && r.ctx.Err() == nil {
-			r.ledger.Fail("all nodes hold the same, and %s waits for confirmations: %s", n.name, left)
+			r.ledger.Fail("all nodes have converged, but %s still waits for confirmations: %s", n.name, left)
 		}
 	}
 }

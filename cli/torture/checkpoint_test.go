@@ -23,12 +23,12 @@ func TestAnyDifferenceBetweenNodesIsFound(t *testing.T) {
 	judged := ledger.Place{Table: handlerTable, Key: keyOf(1)}
 	require.NoError(t, compare([]snapshot{snapshotOf(judged, same), snapshotOf(judged, same)}))
 	for says, other := range map[string]snapshot{
-		"of judged/k1 n0 has [a b], n1 [a]":           snapshotOf(judged, keyView{ids: []string{"a"}, state: kv.Resolved, value: "a\nb"}),
-		`n0 shows resolved "a\nb", n1 kept "a\nb"`:    snapshotOf(judged, keyView{ids: same.ids, state: kv.Kept, value: same.value}),
-		`n0 shows resolved "a\nb", n1 resolved "b"`:   snapshotOf(judged, keyView{ids: same.ids, state: kv.Resolved, value: "b"}),
-		"n0 has 1 keys, n1 2":                         {digest: "d", keys: map[ledger.Place]keyView{judged: same, {Table: handlerTable, Key: "other"}: same}},
-		"of judged/k1 n0 has [a b], n1 []":            {digest: "d", keys: map[ledger.Place]keyView{}},
-		"show the same, and know different mutations": {digest: "e", keys: map[ledger.Place]keyView{judged: same}},
+		"of judged/k1 n0 has [a b], n1 [a]":               snapshotOf(judged, keyView{ids: []string{"a"}, state: kv.Resolved, value: "a\nb"}),
+		`n0 shows resolved "a\nb", n1 kept "a\nb"`:        snapshotOf(judged, keyView{ids: same.ids, state: kv.Kept, value: same.value}),
+		`n0 shows resolved "a\nb", n1 resolved "b"`:       snapshotOf(judged, keyView{ids: same.ids, state: kv.Resolved, value: "b"}),
+		"n0 has 1 keys, n1 2":                             {digest: "d", keys: map[ledger.Place]keyView{judged: same, {Table: handlerTable, Key: "other"}: same}},
+		"of judged/k1 n0 has [a b], n1 []":                {digest: "d", keys: map[ledger.Place]keyView{}},
+		"show the same data but have different mutations": {digest: "e", keys: map[ledger.Place]keyView{judged: same}},
 	} {
 		err := compare([]snapshot{snapshotOf(judged, same), other})
 		require.ErrorIs(t, err, errDiverged)

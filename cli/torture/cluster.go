@@ -137,7 +137,7 @@ func (c *cluster) arguments(n *node) ([]string, error) {
 func (c *cluster) awaitExit(ctx context.Context, n *node, p *process) {
 	<-p.done
 	if !p.wanted.Load() && ctx.Err() == nil {
-		c.ledger.Fail("node %s ended by itself: %v; its log says more", n.name, p.err)
+		c.ledger.Fail("node %s exited unexpectedly: %v; see its log", n.name, p.err)
 	}
 }
 

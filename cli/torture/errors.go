@@ -6,7 +6,7 @@ var (
 	// ErrFault means that a name is not that of a fault.
 	ErrFault = errors.New("no such fault")
 	// ErrOptions means that the options are invalid or conflict.
-	ErrOptions = errors.New("options do not fit")
+	ErrOptions = errors.New("invalid options")
 	// ErrCluster means that the nodes could not be run, so nothing was checked. Their logs have the
 	// details.
 	ErrCluster = errors.New("the cluster did not start: see the logs of the nodes")

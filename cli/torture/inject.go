@@ -90,13 +90,13 @@ func (r *run) restartNode(ctx context.Context, n *node, a action) bool {
 	if a.fault != Leave {
 		p.kill()
 	} else if !p.leave() {
-		r.ledger.Fail("node %s does not end in order within %s of SIGTERM", n.name, leaveTimeout)
+		r.ledger.Fail("node %s did not stop gracefully within %s of SIGTERM", n.name, leaveTimeout)
 	}
 	r.ledger.EndLoss(l)
 	if a.isAimed && a.fault != Leave {
 		r.stopwatch.start(time.Now())
 	}
-	r.note("%s is gone", n.name)
+	r.note("%s is down", n.name)
 	if a.fault == LostDisk {
 		if err := os.RemoveAll(n.data); err != nil {
 			r.ledger.Fail("the directory of node %s cannot be removed: %v", n.name, err)
@@ -110,11 +110,11 @@ func (r *run) restartNode(ctx context.Context, n *node, a action) bool {
 func (r *run) revive(ctx context.Context, n *node) bool {
 	if err := r.cluster.start(ctx, n); err != nil {
 		if ctx.Err() == nil {
-			r.ledger.Fail("node %s does not start again: %v", n.name, err)
+			r.ledger.Fail("node %s did not restart: %v", n.name, err)
 		}
 		return false
 	}
-	r.note("%s runs again", n.name)
+	r.note("%s is running again", n.name)
 	return true
 }
 
@@ -136,7 +136,7 @@ func (r *run) powerCycle(ctx context.Context, a action) bool {
 		p.kill() // waits for the process to exit
 		r.ledger.EndLoss(losses[i])
 	}
-	r.note("all are gone")
+	r.note("all nodes are down")
 	var starts sync.WaitGroup
 	for _, i := range a.nodes {
 		starts.Go(func() { r.revive(ctx, r.cluster.nodes[i]) })

@@ -119,7 +119,7 @@ func (e episode) String() string {
 		all = append(all, lane...)
 	}
 	if len(all) == 0 {
-		return "no trouble"
+		return "no faults"
 	}
 	slices.SortStableFunc(all, func(a, b action) int { return cmp.Compare(a.at, b.at) })
 	words := make([]string, len(all))

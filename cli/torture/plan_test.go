@@ -99,7 +99,7 @@ func TestFaultsAreReadFromAList(t *testing.T) {
 
 func TestEpisodesSayWhatHappens(t *testing.T) {
 	t.Parallel()
-	require.Equal(t, "no trouble", episode{}.String())
+	require.Equal(t, "no faults", episode{}.String())
 	e := episode{lanes: [][]action{{{fault: Split, at: 2e9, lasts: 1e9, nodes: []int{0}, others: []int{1, 2}}}, {{fault: Kill, at: 1e9, nodes: []int{3}}}}}
 	require.Equal(t, "kill [3] at 1s for 0s; split [0] | [1 2] at 2s for 1s", e.String())
 	require.True(t, e.has(Kill))

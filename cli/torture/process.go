@@ -56,12 +56,12 @@ func startProcess(ctx context.Context, program string, args []string, log func(l
 		p.http, p.listens = at[0], at[1]
 		return p, nil
 	case <-p.done:
-		return nil, errors.Join(fmt.Errorf("%w: it ended before it listened", ErrCluster), p.err)
+		return nil, errors.Join(fmt.Errorf("%w: the node exited before it was listening", ErrCluster), p.err)
 	case <-timer.C:
 	case <-ctx.Done():
 	}
 	p.kill()
-	return nil, fmt.Errorf("%w: it does not say where it listens", ErrCluster)
+	return nil, fmt.Errorf("%w: the node did not announce its addresses", ErrCluster)
 }
 
 // environment returns this process's environment without the variables that configure a node.

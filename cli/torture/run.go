@@ -144,13 +144,13 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	o = o.withDefaults()
 	switch {
 	case !hasSignals:
-		return Report{Seed: o.Seed}, fmt.Errorf("%w: real processes are troubled by signals, which this system lacks; leave out --real", ErrOptions)
+		return Report{Seed: o.Seed}, fmt.Errorf("%w: injecting faults into real processes needs signals, which this system lacks; leave out --real", ErrOptions)
 	case o.Nodes < 2 || o.Nodes > 9 || o.Duration < 0 || o.Episodes < 0 || o.Clients < 0:
-		return Report{Seed: o.Seed}, fmt.Errorf("%w: 2 to 9 nodes, a positive time", ErrOptions)
+		return Report{Seed: o.Seed}, fmt.Errorf("%w: use 2 to 9 nodes and a positive duration", ErrOptions)
 	case o.Consistent && o.Nodes < minVoters:
-		return Report{Seed: o.Seed}, fmt.Errorf("%w: consistent tables need %d nodes to outlive the loss of one", ErrOptions, minVoters)
+		return Report{Seed: o.Seed}, fmt.Errorf("%w: strong tables need %d nodes to survive the loss of one", ErrOptions, minVoters)
 	case slices.Contains(o.Faults, Power) && !o.OnDisc:
-		return Report{Seed: o.Seed}, fmt.Errorf("%w: nothing outlives %q but what is on disc", ErrOptions, Power)
+		return Report{Seed: o.Seed}, fmt.Errorf("%w: the fault %q needs tables on disk", ErrOptions, Power)
 	}
 	r := &run{
 		o: o, began: time.Now(), ledger: ledger.New(nodeNames(o.Nodes)...), before: make([]int, o.Nodes), faults: map[Fault]int{},
@@ -233,7 +233,7 @@ func (r *run) setUpTables(ctx context.Context) error {
 		return fmt.Errorf("install handler: %w", err)
 	}
 	if _, ok := r.awaitConvergence(ctx); !ok {
-		return fmt.Errorf("%w: the nodes do not meet", ErrCluster)
+		return fmt.Errorf("%w: the nodes did not connect", ErrCluster)
 	}
 	return nil
 }
@@ -254,7 +254,7 @@ func (r *run) torture(ctx context.Context) error {
 		r.report.Episodes++
 		r.setActivity("%s", e)
 		r.play(ctx, e)
-		r.setActivity("all heals, and the nodes are compared")
+		r.setActivity("heal all faults and compare the nodes")
 		r.checkpoint(ctx, e)
 		r.rearm(ctx)
 		r.endEpisode()
@@ -266,7 +266,7 @@ func (r *run) torture(ctx context.Context) error {
 	stop()
 	r.clientGate.Unlock()
 	if len(r.ledger.Violations()) == 0 {
-		r.setActivity("all that is confirmed is forgotten")
+		r.setActivity("wait for confirmed mutations to be dropped")
 		r.checkStable(ctx)
 	}
 	return nil

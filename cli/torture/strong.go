@@ -73,7 +73,7 @@ func (r *run) playRound(ctx context.Context, w *workload.Workload, e episode) er
 	r.setActivity("%s", e)
 	stop := w.Begin(ctx, e.has(LostDisk))
 	r.play(ctx, e)
-	r.setActivity("all heals, and what the clients saw is checked")
+	r.setActivity("heal all faults and check the clients' history")
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	err := r.awaitRecovery(ctx, w)
@@ -82,7 +82,7 @@ func (r *run) playRound(ctx context.Context, w *workload.Workload, e episode) er
 		err = w.Conclude(ctx)
 	}
 	if err != nil {
-		return errors.Join(w.Broken(), fmt.Errorf("nothing has troubled the nodes for %s: %w", settleTimeout, err))
+		return errors.Join(w.Broken(), fmt.Errorf("after %s without faults: %w", settleTimeout, err))
 	}
 	return w.Judge()
 }

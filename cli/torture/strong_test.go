@@ -111,9 +111,9 @@ func TestSlowDiskIsNotAViolationButOtherStrongAlarmsAre(t *testing.T) {
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	require.NoError(t, err)
 	n, l := &node{log: log}, ledger.New()
-	n.scanLogLine(`level=ERROR msg=alarm error=" tables: disk does not answer"`, l)
+	n.scanLogLine(`level=ERROR msg=alarm error="strong tables: disk does not answer"`, l)
 	require.Empty(t, l.Violations())
-	n.scanLogLine(`level=ERROR msg=alarm error="consistent tables: diverged"`, l)
+	n.scanLogLine(`level=ERROR msg=alarm error="strong tables: diverged"`, l)
 	require.Len(t, l.Violations(), 1)
 	require.NoError(t, log.Close())
 }

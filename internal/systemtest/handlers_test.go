@@ -167,5 +167,5 @@ func TestHandlerThatIsNotResetAndShouldBeRaisesAnAlarmAndIsResetFromThenOn(t *te
 	require.Equal(t, "counts", alarms[0].Table)
 	require.InDelta(t, 1, metric(ctx, t, n.HTTPAddr(), "kvnode_alarms_total"), 0)
 	require.Contains(t, logged(), "level=ERROR")
-	require.Contains(t, logged(), "a reused instance came to")
+	require.Contains(t, logged(), "a reused instance gave")
 }

@@ -167,7 +167,7 @@ func baseCases() []testCase {
 		echo("a base that is a delete", base(plugins.Version{Time: 1, Origin: 3, Deleted: true})),
 		echo("a key that is new on every side", created),
 		{
-			name: "pick: the base, which is no version", in: pick, want: plugins.Verdict{Kind: plugins.Failed}, mayTrap: true,
+			name: "pick: the base, which is not a version", in: pick, want: plugins.Verdict{Kind: plugins.Failed}, mayTrap: true,
 			like: func(v plugins.Verdict) bool { return v.Kind == plugins.Failed },
 		},
 	}

@@ -46,7 +46,7 @@ func (h Handler) Report() []byte {
 // All lists the handlers in the order of their names.
 func All() []Handler {
 	return []Handler{
-		{"counter", "lines `NAME PLUS MINUS`, whose larger numbers stay; a plain number starts the count anew", "pncounter", 0, examples.PNCounter},
+		{"counter", "lines `NAME PLUS MINUS`, whose larger numbers stay; a plain number restarts the count", "pncounter", 0, examples.PNCounter},
 		{"json-merge", "JSON documents, merged field by field against the version that all sides overwrote", "document", 100_000_000, examples.Document},
 		{"lww", "the newest version wins, also when it is a delete", "newest", 0, examples.Newest},
 		{"max", "the greatest decimal number wins", "max", 0, examples.Max},

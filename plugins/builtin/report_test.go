@@ -17,7 +17,7 @@ import (
 	"github.com/kvnode/kvnode/plugins/fixture"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the check reports anew")
+var rewrite = flag.Bool("rewrite", false, "write the check reports again")
 
 // TestTheReportsOfTheBuiltinsAreWhatACheckFinds regenerates each report, which must be unchanged
 // apart from its time. -rewrite updates the files.
@@ -39,8 +39,8 @@ func TestTheReportsOfTheBuiltinsAreWhatACheckFinds(t *testing.T) {
 			found := examine(t, h, fixtures, report.Time)
 			const hint = "run go test ./plugins/builtin -rewrite"
 			require.Len(t, report.Laws, len(found.Laws), hint)
-			for i, law := range found.Laws {
-				require.Equal(t, law, report.Laws[i], hint)
+			for i, property := range found.Laws {
+				require.Equal(t, property, report.Laws[i], hint)
 			}
 			report.Laws, found.Laws = nil, nil
 			require.Equal(t, found, report, hint)

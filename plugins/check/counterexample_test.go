@@ -101,7 +101,7 @@ func TestACounterexampleOfAPropertyOfTwoOutcomesNamesBoth(t *testing.T) {
 	for _, name := range []string{"commutativity", "associativity"} {
 		l := property(t, r, name)
 		require.Nil(t, l.Counterexample.Want)
-		require.Equal(t, name == "commutativity", l.Note != "", "the law says where it is right to break it")
+		require.Equal(t, name == "commutativity", l.Note != "", "the property says when a violation is expected")
 		require.Regexp(t, `^.* is "-?\d+", .* is "-?\d+"$`, l.Problem)
 	}
 	absorption := property(t, r, "absorption")

@@ -125,7 +125,7 @@ func (r *Report) Summary() string {
 	if broken := r.Broken(); len(broken) > 0 {
 		list = " (broken: " + strings.Join(broken, ", ") + ")"
 	}
-	return fmt.Sprintf("%s: %d of %d needed laws held, %d of %d good ones%s", word, held[1], applied[1], held[0], applied[0], list)
+	return fmt.Sprintf("%s: %d of %d required properties held, %d of %d recommended%s", word, held[1], applied[1], held[0], applied[0], list)
 }
 
 // Fit returns a copy of the report that is reduced to fit in n bytes of JSON. It drops

@@ -25,13 +25,13 @@ func TestSummarySaysHowManyPropertiesHeldAndWhichDidNot(t *testing.T) {
 	none := check.Property{Name: "n", Needed: true, State: check.NotApplicable}
 	bad := check.Property{Name: "b", Needed: true, State: check.Broken}
 	r := reportOf(held, none)
-	require.Equal(t, "ok: 1 of 1 needed laws held, 0 of 0 good ones", r.Summary())
+	require.Equal(t, "ok: 1 of 1 required properties held, 0 of 0 recommended", r.Summary())
 	r = reportOf(held, good, none)
 	require.True(t, r.OK())
-	require.Equal(t, "ok: 1 of 1 needed laws held, 0 of 1 good ones (broken: g)", r.Summary())
+	require.Equal(t, "ok: 1 of 1 required properties held, 0 of 1 recommended (broken: g)", r.Summary())
 	r = reportOf(held, good, bad)
 	require.False(t, r.OK())
-	require.Equal(t, "broken: 1 of 2 needed laws held, 0 of 1 good ones (broken: g, b)", r.Summary())
+	require.Equal(t, "broken: 1 of 2 required properties held, 0 of 1 recommended (broken: g, b)", r.Summary())
 	require.Equal(t, []string{"g", "b"}, r.Broken())
 }
 
@@ -76,7 +76,7 @@ func TestReportsStayReadable(t *testing.T) {
 	d := json.NewDecoder(bytes.NewReader(golden))
 	d.DisallowUnknownFields()
 	require.NoError(t, d.Decode(&r))
-	require.Equal(t, "broken: 1 of 2 needed laws held, 0 of 0 good ones (broken: deletes)", r.Summary())
+	require.Equal(t, "broken: 1 of 2 required properties held, 0 of 0 recommended (broken: deletes)", r.Summary())
 	require.Equal(t, plugins.Version{Time: 1, Origin: 1, Deleted: true}, r.Laws[1].Counterexample.Versions[0])
 	summary, err := kv.ReadCheck(golden, r.SHA256)
 	require.NoError(t, err)

@@ -27,11 +27,11 @@ func readmeRows(t *testing.T) map[string]row {
 	require.NoError(t, err)
 	rows := map[string]row{}
 	line := regexp.MustCompile("(?m)^\\| \\[(\\w+)\\]\\((\\w+)\\) \\| [^|]+ \\| (?:`([\\w-]+)` )?\\| [^|]+ \\|([^|]*)\\|$")
-	law := regexp.MustCompile(`(?:^ |; )([\w-]+):`)
+	property := regexp.MustCompile(`(?:^ |; )([\w-]+):`)
 	for _, m := range line.FindAllStringSubmatch(string(raw), -1) {
 		require.Equal(t, m[1], m[2])
 		var breaks []string
-		for _, name := range law.FindAllStringSubmatch(m[4], -1) {
+		for _, name := range property.FindAllStringSubmatch(m[4], -1) {
 			breaks = append(breaks, name[1])
 		}
 		rows[m[1]] = row{m[3], breaks}

@@ -39,5 +39,5 @@ func (p Project) Build(ctx context.Context, output io.Writer) error {
 	case exited && exit.ExitCode() == exitMissing:
 		return fmt.Errorf("%w: handlers in %s need %s", ErrTool, l.title, l.needs)
 	}
-	return fmt.Errorf("%w (%w): what is wrong stands above", ErrBuild, err)
+	return fmt.Errorf("%w (%w): see the output above", ErrBuild, err)
 }

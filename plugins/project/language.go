@@ -69,9 +69,9 @@ func languages() []language {
 			needs: "node, and `npm install --prefix " + toolchains + "/javascript quickjs-wasi@3.6.2 binaryen@132.0.0`",
 		},
 		{
-			name: "wat", title: "WAT", templates: []string{"wat"}, what: "an edit stands above a delete, and of several edits the newest holds",
+			name: "wat", title: "WAT", templates: []string{"wat"}, what: "an edit wins over a delete, and of several edits the newest wins",
 			source: "NAME.wat", sdk: []string{"wat"}, guide: "kvnode/wat/README.md", needs: "`apt-get install wabt`",
-			breaks: "commutativity, as whatever lets the newest win",
+			breaks: "commutativity, like any handler that lets the newest win",
 		},
 	}
 }

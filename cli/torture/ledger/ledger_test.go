@@ -271,7 +271,7 @@ func TestVersionBesideWhatReplacedItIsFoundAtOnce(t *testing.T) {
 	s.wrote("a", 1, nil)
 	s.wrote("b", 1, nil, "a")
 	s.reads("a", "b")
-	s.isCaught("a beside a version that has replaced it")
+	s.isCaught("a as a sibling of a version that replaced it")
 }
 
 func TestVersionThatComesBackAfterACheckpointIsFound(t *testing.T) {
@@ -475,8 +475,8 @@ func TestWhatHappenedIsCounted(t *testing.T) {
 	want := ledger.Counts{Writes: 2, Refused: 1, Unknown: 1, Acknowledged: 1, Reads: 1, Conflicts: 2, Checkpoints: 1, Keys: 1}
 	require.Equal(t, want, s.Counts())
 	require.Equal(t, map[string]int{"why": 1}, s.Refusals())
-	s.Fail("%s is gone", "n0")
-	require.Equal(t, []string{"n0 is gone"}, s.Violations())
+	s.Fail("%s is down", "n0")
+	require.Equal(t, []string{"n0 is down"}, s.Violations())
 }
 
 func TestWhatWasAcknowledgedOnDiskOutlivesAllProcesses(t *testing.T) {

@@ -30,7 +30,7 @@ func (l *Ledger) lookLocked(p Place, where string, values []string) []*Write {
 	covered := covers(writes, certain)
 	for _, w := range writes {
 		if _, ok := covered[w]; ok {
-			l.failLocked(p, "%s shows %s beside a version that has replaced it: %v", where, w.ID, values)
+			l.failLocked(p, "%s shows %s as a sibling of a version that replaced it: %v", where, w.ID, values)
 		}
 	}
 	return writes

@@ -81,7 +81,7 @@ func (w *watcher) take(c kv.Change) {
 	case w.token == "" && c.Mark != kv.Synced:
 		return
 	case c.Mark == kv.Restarted:
-		w.fail("a watch begins again in its middle, without saying that the change log was compacted")
+		w.fail("a watch restarted midway without reporting that the change log was compacted")
 	case c.Mark == "":
 		a := w.accountOf(c.Entry)
 		if err := w.feed.Take(check.Change[string]{Key: a.key, Version: a.version, Value: string(c.Entry.Value)}, w.from); err != nil {

@@ -133,7 +133,7 @@ func (w *Workload) Conclude(ctx context.Context) error {
 		}
 	}
 	if err := w.retry(ctx, w.rand.IntN(w.cfg.Nodes), w.bank.close); err != nil {
-		return fmt.Errorf("close the books: %w", err)
+		return fmt.Errorf("close the bank's round: %w", err)
 	}
 	return w.retry(ctx, w.rand.IntN(w.cfg.Nodes), func(ctx context.Context, c caller) error {
 		return w.watcher.catchUp(ctx, c, w.bank.closing().Version)

@@ -12,7 +12,7 @@ import (
 )
 
 // errDiffers means that two modules resolve a conflict differently.
-var errDiffers = errors.New("the rebuilt module decides otherwise")
+var errDiffers = errors.New("the rebuilt module gives a different verdict")
 
 // compare returns errDiffers with the first conflict on which the two decide differently.
 func compare(ctx context.Context, committed, rebuilt fixture.Resolver, conflicts []plugins.Input) error {
