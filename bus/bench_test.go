@@ -16,8 +16,8 @@ import (
 // window is the number of messages that a benchmark keeps in flight.
 const window = 4096
 
-// BenchmarkBroadcast measures broadcasts between three embedded nodes, from the sender's call to the call of both receivers.
-// 16x64 is a batch of sixteen mutations in one message.
+// BenchmarkBroadcast measures broadcasts between three embedded nodes, from the sender's call to
+// the call of both receivers. 16x64 is a batch of sixteen mutations in one message.
 func BenchmarkBroadcast(b *testing.B) {
 	for _, size := range []struct {
 		name  string

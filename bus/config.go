@@ -35,8 +35,8 @@ type Config struct {
 	// Cluster is the cluster's name. Nodes of other clusters are refused. It must be printable and
 	// without spaces. Default: "kvnode".
 	Cluster string
-	// Route is the host:port on which the embedded server listens for other nodes; port 0 takes a free one (see NATS.RouteAddr).
-	// Default "127.0.0.1:6222".
+	// Route is the host:port on which the embedded server listens for other nodes; port 0 takes a
+	// free one (see NATS.RouteAddr). Default "127.0.0.1:6222".
 	Route string
 	// Advertise is the host:port at which other nodes reach Route, if that differs (behind NAT, in
 	// containers). Default: Route, with 0.0.0.0 replaced by an address of this machine.
@@ -55,8 +55,9 @@ type Config struct {
 	// TLS encrypts and authenticates the routes; see also [NATS.SetTLS]. It cannot be combined with
 	// URL. Default: no TLS.
 	TLS RouteTLS
-	// URL names an external NATS ("nats://user:password@host:4222"; several separated by commas). When it is set no server is
-	// embedded, and Route, Advertise, Join, ClientAddr and Password are not used.
+	// URL names an external NATS ("nats://user:password@host:4222"; several separated by commas).
+	// When it is set no server is embedded, and Route, Advertise, Join, ClientAddr and Password are
+	// not used.
 	URL string
 	// External holds certificates and credentials for the NATS that URL names. Default: none.
 	External External
@@ -74,7 +75,8 @@ type Config struct {
 	// RewriteRoute, if set, maps each address from Join or SetRoutes to the address to dial
 	// instead. See [Links].
 	RewriteRoute func(addr string) string
-	// OnListen, when set, is called once while the bus opens, with the host:port that the embedded server is bound to.
+	// OnListen, when set, is called once while the bus opens, with the host:port that the embedded
+	// server is bound to.
 	OnListen func(addr string)
 	// OnLoss, if set, is called after an event that may have lost payloads: a route or connection
 	// closed or reopened, or the receiver was too slow. Several events may share one call. Calls

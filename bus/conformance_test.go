@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/bus"
+	"github.com/kvnode/kvnode/internal/testsize"
 )
 
 // network makes nodes of one kind of bus that are all in one cluster.
@@ -106,7 +107,7 @@ func TestSendReachesExactlyOne(t *testing.T) {
 }
 
 func TestOrderOfASenderHoldsAcrossBroadcastAndSend(t *testing.T) {
-	const count = 5000
+	count := testsize.Pick(1000, 5000)
 	eachKind(t, func(t *testing.T, net network) {
 		nodes := net.nodes("a", "b", "c")
 		for _, from := range []*node{nodes[0], nodes[2]} {
@@ -135,7 +136,7 @@ func TestPayloadsOfAnySizeArriveWhole(t *testing.T) {
 	eachKind(t, func(t *testing.T, net network) {
 		nodes := net.nodes("a", "b", "c")
 		random := rand.New(rand.NewPCG(3, 4))
-		for _, size := range []int{0, 1, 256 << 10, 256<<10 + 1, 512 << 10, 9<<20 + 17} {
+		for _, size := range []int{0, 1, 256 << 10, 256<<10 + 1, 512 << 10, testsize.Pick(2<<20, 9<<20) + 17} {
 			payload := make([]byte, size)
 			for i := range payload {
 				payload[i] = byte(random.Uint32())

@@ -39,7 +39,8 @@ func (a Assembler) Held() int { return a.a.bytes }
 // Dropped returns how many frames and payloads were given up.
 func (a Assembler) Dropped() uint64 { return a.a.dropped }
 
-// AccountRoute returns the names of the lanes' accounts and the number of connections that they are spread over.
+// AccountRoute returns the names of the lanes' accounts and the number of connections that they are
+// spread over.
 func AccountRoute() ([NumLanes]string, int) { return laneAccounts(), routePoolSize }
 
 // EndConnections closes the NATS connections permanently, as some server errors do.

@@ -15,7 +15,8 @@ import (
 	"github.com/kvnode/kvnode/bus"
 )
 
-// TestFramesOnTheWire compares frames with testdata/frames: the format must not change under a version number.
+// TestFramesOnTheWire compares frames with testdata/frames: the format must not change under a
+// version number.
 func TestFramesOnTheWire(t *testing.T) {
 	datadriven.RunTest(t, "testdata/frames", func(t *testing.T, d *datadriven.TestData) string {
 		t.Helper()

@@ -10,7 +10,8 @@ import (
 	"github.com/kvnode/kvnode/bus"
 )
 
-// linked opens embedded nodes whose names are their IDs behind links. Each joins the one before it, in a chain.
+// linked opens embedded nodes whose names are their IDs behind links. Each joins the one before it,
+// in a chain.
 func linked(t *testing.T, ids ...string) (*bus.Links, map[string]*node) {
 	t.Helper()
 	links := bus.NewLinks()

@@ -207,7 +207,8 @@ func hostPort(addr string) (string, int, error) {
 	return host, port, nil
 }
 
-// explicitRoutes returns the addresses to dial, from Join and from members: rewritten, sorted, without this node's own.
+// explicitRoutes returns the addresses to dial, from Join and from members: rewritten, sorted,
+// without this node's own.
 func (n *NATS) explicitRoutes(members []string) []string {
 	own := []string{n.cfg.Advertise, n.cfg.Route, n.listens, n.RouteAddr()}
 	var routes []string

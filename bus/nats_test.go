@@ -302,7 +302,8 @@ func TestFragmentsAreReportedBeforeThePayloadIsComplete(t *testing.T) {
 	})
 }
 
-// eachKindOfNATS runs rule with the configuration of a node "a" that embeds a server, and of one that uses another.
+// eachKindOfNATS runs rule with the configuration of a node "a" that embeds a server, and of one
+// that uses another.
 func eachKindOfNATS(t *testing.T, rule func(t *testing.T, cfg bus.Config)) {
 	t.Helper()
 	t.Run("embedded", func(t *testing.T) { rule(t, bus.Config{ID: "a"}) })

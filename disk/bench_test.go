@@ -48,7 +48,8 @@ func BenchmarkCommitOfMany(b *testing.B) {
 	})
 }
 
-// BenchmarkOpenAndScan counts one key as one operation: -benchtime 1000000x is a million keys of 100 bytes.
+// BenchmarkOpenAndScan counts one key as one operation: -benchtime 1000000x is a million keys of
+// 100 bytes.
 func BenchmarkOpenAndScan(b *testing.B) {
 	dir := b.TempDir()
 	s := open(b, dir)

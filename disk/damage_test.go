@@ -78,7 +78,8 @@ func isLost(d *disk.Damage, key string) bool {
 	})
 }
 
-// TestEveryFlippedBitIsFoundOrDoesNoHarm has old values in tables and new ones of the first half of the keys in the log.
+// TestEveryFlippedBitIsFoundOrDoesNoHarm has old values in tables and new ones of the first half of
+// the keys in the log.
 func TestEveryFlippedBitIsFoundOrDoesNoHarm(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -121,7 +121,8 @@ func (r *reclaimer) check(ctx context.Context) error {
 			return err
 		}
 		r.numRechecks = maxPostponed
-		// Pebble allocates the space of a new log at its second write. Options.GraceBytes relies on that space.
+		// Pebble allocates the space of a new log at its second write. Options.GraceBytes relies on
+		// that space.
 		if err := errors.Join(r.db.LogData(nil, pebble.Sync), r.db.LogData(nil, pebble.Sync)); err != nil {
 			return err
 		}

@@ -2,8 +2,8 @@ package plugins
 
 import "golang.org/x/sys/unix"
 
-// ForgetPageTable makes m restore memory as it does where the kernel does not show the page table. It returns false when
-// m does so anyway.
+// ForgetPageTable makes m restore memory as it does where the kernel does not show the page table.
+// It returns false when m does so anyway.
 func ForgetPageTable(m *Module) bool {
 	if m.image.pagemap < 0 {
 		return false

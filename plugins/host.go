@@ -20,8 +20,8 @@ import (
 	"github.com/kvnode/kvnode/plugins/meter"
 )
 
-// Rewriter is the version of the rules by which modules are rewritten. Nodes agree on what a module does, and on its
-// fuel, when module, limits and Rewriter are the same.
+// Rewriter is the version of the rules by which modules are rewritten. Nodes agree on what a module
+// does, and on its fuel, when module, limits and Rewriter are the same.
 const Rewriter = meter.Version
 
 // Config configures a Host. The zero Config is usable.
@@ -45,8 +45,8 @@ type Config struct {
 	Workers int
 	// Now is the clock of the log's rate limit; default time.Now. Handlers see no clock.
 	Now func() time.Time
-	// Random draws a number below n, to choose which calls of modules with ResetNone are repeated; it must be safe for
-	// concurrent use. Default math/rand/v2.Uint64N.
+	// Random draws a number below n, to choose which calls of modules with ResetNone are repeated;
+	// it must be safe for concurrent use. Default math/rand/v2.Uint64N.
 	Random func(n uint64) uint64
 	// Interpret runs modules in the interpreter, about 50 times slower, in order to compare it with
 	// the compiler. The only other difference is that the interpreter runs out of stack earlier.
@@ -83,8 +83,8 @@ type Info struct {
 	SingleUse bool
 }
 
-// NewHost returns a host. It returns ErrConfig for a negative number of workers, and ErrCacheDir, saying why, for a
-// cache directory that cannot be used.
+// NewHost returns a host. It returns ErrConfig for a negative number of workers, and ErrCacheDir,
+// saying why, for a cache directory that cannot be used.
 func NewHost(c Config) (*Host, error) {
 	if c.Workers < 0 {
 		return nil, fmt.Errorf("%w: Workers is %d, want at least 0", ErrConfig, c.Workers)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/examples"
 	"github.com/kvnode/kvnode/plugins/plugintest/hostile"
@@ -24,8 +25,8 @@ import (
 //
 //nolint:gochecknoglobals // flags
 var (
-	mutants      = flag.Int("mutants", 4_000, "damaged copies of modules of up to 32 KiB")
-	largeMutants = flag.Int("large-mutants", 24, "damaged copies of modules above 32 KiB")
+	mutants      = flag.Int("mutants", testsize.Pick(1_000, 4_000), "damaged copies of modules of up to 32 KiB")
+	largeMutants = flag.Int("large-mutants", testsize.Pick(6, 24), "damaged copies of modules above 32 KiB")
 )
 
 // peakBytes is what loading one hostile module and running it may add to the memory of the process.
@@ -43,7 +44,13 @@ const (
 func TestHostileModulesAreRefusedOrSurvivedInBoundedMemory(t *testing.T) {
 	h := newHost(t, plugins.Config{})
 	before := currentFootprint(t)
+	slowToCompile := testsize.Pick([]string{
+		"131,000 functions", "6,500 branches", "sixteen sums of 349,000 terms", "250 calls among 4,000 globals",
+	}, nil)
 	for _, m := range hostile.Modules() {
+		if slices.Contains(slowToCompile, m.Name) {
+			continue // only at full size
+		}
 		t.Run(m.Name, func(t *testing.T) {
 			resetPeak(t)
 			from, began := status(t, "VmHWM"), time.Now()

@@ -33,7 +33,8 @@ type image struct {
 	pagemap int
 }
 
-// The bits of an entry of /proc/PID/pagemap (Documentation/admin-guide/mm/pagemap.rst in the kernel's sources).
+// The bits of an entry of /proc/PID/pagemap (Documentation/admin-guide/mm/pagemap.rst in the
+// kernel's sources).
 const (
 	entryBytes  = 8
 	entryFile   = 1 << 61 // the page is still backed by the file

@@ -2,18 +2,19 @@ package plugins
 
 import "fmt"
 
-// Limits bound what a handler may use. All are deterministic: a call that stays within them at one node does so at
-// every node. Zero fields mean the defaults.
+// Limits bound what a handler may use. All are deterministic: a call that stays within them at one
+// node does so at every node. Zero fields mean the defaults.
 type Limits struct {
-	// MemoryBytes is the most memory of one instance, rounded down to pages of 64 KiB; default 16 MiB. A Go handler needs
-	// 4 MiB. Growing beyond it fails inside the handler.
+	// MemoryBytes is the most memory of one instance, rounded down to pages of 64 KiB; default 16
+	// MiB. A Go handler needs 4 MiB. Growing beyond it fails inside the handler.
 	MemoryBytes uint64
 	// Fuel is the budget of one call; default 20 million, about 10 milliseconds.
 	Fuel uint64
-	// InitFuel is what initialisation may use, once for each instance; default 80 million, several times what a Go
-	// handler needs.
+	// InitFuel is what initialisation may use, once for each instance; default 80 million, several
+	// times what a Go handler needs.
 	InitFuel uint64
-	// OutputBytes is the longest value that a handler may set; default 8 MiB, the longest value of a table.
+	// OutputBytes is the longest value that a handler may set; default 8 MiB, the longest value of
+	// a table.
 	OutputBytes uint64
 	// ModuleBytes is the largest module; default 16 MiB.
 	ModuleBytes uint64

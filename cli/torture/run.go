@@ -29,7 +29,8 @@ type Options struct {
 	// Duration is how long to keep starting episodes. The last checkpoint comes after it. Default
 	// one minute.
 	Duration time.Duration
-	// Episodes is how many episodes to play, instead of a Duration. Default: as many as there is time for.
+	// Episodes is how many episodes to play, instead of a Duration. Default: as many as there is
+	// time for.
 	Episodes int
 	// OnDisc gives the nodes data directories that survive restarts, and puts the tables on disk.
 	OnDisc bool

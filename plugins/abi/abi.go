@@ -55,17 +55,20 @@ const (
 	// buffer of at least n bytes, or 0 to refuse. The host owns the buffer until it calls the
 	// function again.
 	ExportAlloc = "kv_alloc"
-	// ExportConflict is a function (frame i32) -> i32: it takes the frame's address and returns a Status.
+	// ExportConflict is a function (frame i32) -> i32: it takes the frame's address and returns a
+	// Status.
 	ExportConflict = "handle_conflict"
 	// ExportInitialize is an optional function () -> (), called once, before all others.
 	ExportInitialize = "_initialize"
-	// ExportStart is the entry point of a program; a module that has it and no ExportInitialize is not a handler.
+	// ExportStart is the entry point of a program; a module that has it and no ExportInitialize is
+	// not a handler.
 	ExportStart = "_start"
 )
 
 // The import modules that a host provides, and the levels of ImportLog's log function.
 const (
-	// ImportLog is the module of log(level, pointer, length i32), the only function that is kvnode's own.
+	// ImportLog is the module of log(level, pointer, length i32), the only function that is
+	// kvnode's own.
 	ImportLog = "kvnode"
 	// ImportEnv is the module of abort(message, file, line, column i32).
 	ImportEnv = "env"

@@ -31,7 +31,8 @@ type Frame struct {
 	Seed uint64
 }
 
-// Size returns how many bytes Encode writes. It may exceed what a guest can address; the caller checks that.
+// Size returns how many bytes Encode writes. It may exceed what a guest can address; the caller
+// checks that.
 func (f *Frame) Size() uint64 {
 	size := align(HeaderBytes + VersionBytes*uint64(f.records()) + uint64(len(f.Key)))
 	for i := range f.Versions {

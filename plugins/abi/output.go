@@ -42,7 +42,8 @@ func (o *Output) Decode(memory []byte, frame uint32, status int32, versions int)
 	}
 }
 
-// slice follows the pointer and length at the start of field. A length of 0 is the empty slice, wherever it points.
+// slice follows the pointer and length at the start of field. A length of 0 is the empty slice,
+// wherever it points.
 func slice(memory, field []byte) ([]byte, error) {
 	ptr, n := uint64(binary.LittleEndian.Uint32(field)), uint64(binary.LittleEndian.Uint32(field[4:]))
 	if n == 0 {
@@ -54,8 +55,8 @@ func slice(memory, field []byte) ([]byte, error) {
 	return memory[ptr : ptr+n : ptr+n], nil
 }
 
-// EncodeOutput writes o into the header at the start of frame, for a guest; ptr is the address of o.Value. The guest
-// returns o.Status and keeps o.Value alive until it is called again.
+// EncodeOutput writes o into the header at the start of frame, for a guest; ptr is the address of
+// o.Value. The guest returns o.Status and keeps o.Value alive until it is called again.
 func EncodeOutput(frame []byte, o Output, ptr uint32) {
 	off := OffOut
 	if o.Status == StatusError {

@@ -9,8 +9,8 @@ import (
 	"github.com/kvnode/kvnode/plugins/plugintest"
 )
 
-// BenchmarkProbe is what the same call costs in each language: "pick" is the least that a handler does, "echo" reads all of
-// two versions.
+// BenchmarkProbe is what the same call costs in each language: "pick" is the least that a handler
+// does, "echo" reads all of two versions.
 func BenchmarkProbe(b *testing.B) {
 	for _, language := range []struct {
 		name   string

@@ -209,7 +209,8 @@ func frameCases() []testCase {
 	}
 }
 
-// sized is a conflict whose frame has size bytes, rounded up to a multiple of 8, or some more when size is small.
+// sized is a conflict whose frame has size bytes, rounded up to a multiple of 8, or some more when
+// size is small.
 func sized(key string, size uint64) plugins.Input {
 	in := two(key)
 	f := abi.Frame{Key: in.Key, Versions: in.Versions}

@@ -64,7 +64,8 @@ func origins(change func(uint64) uint64) func(*plugins.Input) {
 	}
 }
 
-// TestEveryFaultIsFound gives the kit probes that conform but for one thing, and names the first check that fails.
+// TestEveryFaultIsFound gives the kit probes that conform but for one thing, and names the first
+// check that fails.
 func TestEveryFaultIsFound(t *testing.T) {
 	calls := uint64(0)
 	for want, f := range map[string]fault{

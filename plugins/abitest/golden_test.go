@@ -45,8 +45,8 @@ func TestGoldenFilesNeverChange(t *testing.T) {
 	require.Equal(t, want, got, never)
 }
 
-// TestGoldenModulesDecideAsTheyDid runs modules that were built for version 1 of the contract, in all languages, on frames with
-// and without base.
+// TestGoldenModulesDecideAsTheyDid runs modules that were built for version 1 of the contract, in
+// all languages, on frames with and without base.
 func TestGoldenModulesDecideAsTheyDid(t *testing.T) {
 	modules := 0
 	require.NoError(t, fs.WalkDir(golden(), ".", func(name string, _ fs.DirEntry, err error) error {

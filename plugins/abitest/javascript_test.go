@@ -16,7 +16,8 @@ import (
 
 func TestTheJavaScriptProbeConforms(t *testing.T) { conforms(t, javaScript(t)) }
 
-// TestWhatJavaScriptThrowsIsTheHandlersError says what becomes of everything that a handler in JavaScript may do wrong.
+// TestWhatJavaScriptThrowsIsTheHandlersError says what becomes of everything that a handler in
+// JavaScript may do wrong.
 func TestWhatJavaScriptThrowsIsTheHandlersError(t *testing.T) {
 	m := loadModule(t, javaScript(t))
 	for _, c := range []struct{ key, value, want string }{

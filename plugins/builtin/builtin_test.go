@@ -14,7 +14,7 @@ import (
 )
 
 func TestEveryBuiltinDecidesWhatItsNameSays(t *testing.T) {
-	h, err := plugins.NewHost(plugins.Config{})
+	h, err := plugins.NewHost(plugins.Config{CacheDir: cacheDir})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, h.Close(context.Background())) })
 	for name, want := range map[string]struct{ base, left, right, verdict string }{
@@ -53,7 +53,7 @@ func TestBuiltinsAreListedByName(t *testing.T) {
 // jsonMerge loads the handler with its own fuel.
 func jsonMerge(t *testing.T) (*plugins.Module, uint64) {
 	t.Helper()
-	h, err := plugins.NewHost(plugins.Config{})
+	h, err := plugins.NewHost(plugins.Config{CacheDir: cacheDir})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, h.Close(context.Background())) })
 	handler, ok := builtin.Find("json-merge")
@@ -80,7 +80,8 @@ func TestJSONMergeHasFuelForTheLargestThatItTakes(t *testing.T) {
 	}
 }
 
-// TestJSONMergeHasFuelToFindThatAllSidesAreTheSame has documents that differ in nothing but the order of their fields, and whose base is not known.
+// TestJSONMergeHasFuelToFindThatAllSidesAreTheSame has documents that differ in nothing but the
+// order of their fields, and whose base is not known.
 func TestJSONMergeHasFuelToFindThatAllSidesAreTheSame(t *testing.T) {
 	m, fuel := jsonMerge(t)
 	for name, document := range map[string]func(side, size int) []byte{"deep": nested, "wide": reordered} {
@@ -122,7 +123,8 @@ func reordered(side, size int) []byte {
 	return []byte("{" + strings.Join(fields, ",") + "}")
 }
 
-// smallFields is an object of at most size bytes, whose fields are in no order and differ from one seed to the other.
+// smallFields is an object of at most size bytes, whose fields are in no order and differ from one
+// seed to the other.
 func smallFields(seed, size int) []byte {
 	const names = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 	out := []byte("{")

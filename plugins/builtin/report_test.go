@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/builtin"
 	"github.com/kvnode/kvnode/plugins/check"
@@ -36,6 +37,11 @@ func TestTheReportsOfTheBuiltinsAreWhatACheckFinds(t *testing.T) {
 			require.Equal(t, string(raw), string(h.Report()))
 			var report check.Report
 			require.NoError(t, json.Unmarshal(raw, &report))
+			_, err = engine.ReadCheck(raw, report.SHA256)
+			require.NoError(t, err, "nodes accept it")
+			if h.Name == testsize.Pick("json-merge", "") {
+				t.Skip("checking a module written in Go takes seconds; set KVNODE_FULL_TESTS=1")
+			}
 			found := examine(t, h, fixtures, report.Time)
 			const hint = "run go test ./plugins/builtin -rewrite"
 			require.Len(t, report.Laws, len(found.Laws), hint)
@@ -44,8 +50,6 @@ func TestTheReportsOfTheBuiltinsAreWhatACheckFinds(t *testing.T) {
 			}
 			report.Laws, found.Laws = nil, nil
 			require.Equal(t, found, report, hint)
-			_, err = engine.ReadCheck(raw, report.SHA256)
-			require.NoError(t, err, "nodes take it")
 		})
 	}
 }

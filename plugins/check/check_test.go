@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/check"
 	"github.com/kvnode/kvnode/plugins/examples"
@@ -67,6 +68,9 @@ func TestRunChecksModules(t *testing.T) {
 		"cart":   {examples.Cart(), 20_000_000, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name == testsize.Pick("cart", "") {
+				t.Skip("a module written in Go takes seconds; set KVNODE_FULL_TESTS=1")
+			}
 			r, err := check.Run(t.Context(), c.module, check.Config{Runs: 10, Limits: plugins.Limits{Fuel: c.fuel}})
 			require.NoError(t, err)
 			require.Equal(t, c.broken, broken(r), "%+v", r.Laws)

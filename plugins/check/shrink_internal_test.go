@@ -35,7 +35,8 @@ func weight(in plugins.Input) int {
 	return n
 }
 
-// TestShrinkEndsInAConflictThatFailsAndHasNoSmallerNeighbour: whatever the property, the result is a local minimum.
+// TestShrinkEndsInAConflictThatFailsAndHasNoSmallerNeighbour: whatever the property, the result is
+// a local minimum.
 func TestShrinkEndsInAConflictThatFailsAndHasNoSmallerNeighbour(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		in := genInput(t)

@@ -32,11 +32,12 @@ var (
 	loop string
 )
 
-// Cart returns the module of cart: shopping carts in Go, the union of the lines with the larger quantity of each. The
-// caller owns the bytes, here and below.
+// Cart returns the module of cart: shopping carts in Go, the union of the lines with the larger
+// quantity of each. The caller owns the bytes, here and below.
 func Cart() []byte { return mustUnpack(cart) }
 
-// Document returns the module of document: JSON documents in Go, merged field by field against their base.
+// Document returns the module of document: JSON documents in Go, merged field by field against
+// their base.
 func Document() []byte { return mustUnpack(document) }
 
 // Max returns the module of max: the greatest decimal number, in C.
@@ -51,14 +52,16 @@ func Newest() []byte { return []byte(newest) }
 // Union returns the module of union: the union of sets of lines, in C.
 func Union() []byte { return []byte(union) }
 
-// Trap returns the module of trap: it traps on the key "poison" and does what union does for all others, in C.
+// Trap returns the module of trap: it traps on the key "poison" and does what union does for all
+// others, in C.
 func Trap() []byte { return []byte(trap) }
 
 // Loop returns the module of loop: an endless loop, in WAT.
 func Loop() []byte { return []byte(loop) }
 
-// Read returns the module that is committed or built as NAME/NAME.wasm, or packed as NAME/NAME.wasm.gz, in a folder of examples like this
-// one. The caller owns the bytes. Without either the error is fs.ErrNotExist.
+// Read returns the module that is committed or built as NAME/NAME.wasm, or packed as
+// NAME/NAME.wasm.gz, in a folder of examples like this one. The caller owns the bytes. Without
+// either the error is fs.ErrNotExist.
 func Read(folder fs.FS, name string) ([]byte, error) {
 	file := path.Join(name, name+".wasm")
 	module, err := fs.ReadFile(folder, file)

@@ -14,7 +14,8 @@ import (
 	"github.com/kvnode/kvnode/plugins/examples"
 )
 
-// elements are shapes of what large values are made of: cheap ones, and ones that take much fuel for each byte.
+// elements are shapes of what large values are made of: cheap ones, and ones that take much fuel
+// for each byte.
 func elements() map[string]func(i int, rng *rand.Rand) string {
 	return map[string]func(i int, rng *rand.Rand) string{
 		"tiny":          func(_ int, rng *rand.Rand) string { return string(rune('a' + rng.IntN(26))) },
@@ -25,7 +26,8 @@ func elements() map[string]func(i int, rng *rand.Rand) string {
 	}
 }
 
-// TestLargeValuesAreMergedOrRefusedButNeverTrap: a handler that runs out of fuel restarts a node, one that says that the values are too large does not.
+// TestLargeValuesAreMergedOrRefusedButNeverTrap: a handler that runs out of fuel restarts a node,
+// one that says that the values are too large does not.
 func TestLargeValuesAreMergedOrRefusedButNeverTrap(t *testing.T) {
 	for name, line := range map[string]func(element string, n int) string{
 		"union":     func(element string, _ int) string { return element },

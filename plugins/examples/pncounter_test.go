@@ -28,7 +28,8 @@ func TestPNCounterDecidesAsPackageCounter(t *testing.T) {
 	require.Less(t, merged, seeds)
 }
 
-// TestPNCounterHasFuelForTheLargestThatItTakes merges 40 KiB of lines of each kind, in descending order and in none.
+// TestPNCounterHasFuelForTheLargestThatItTakes merges 40 KiB of lines of each kind, in descending
+// order and in none.
 func TestPNCounterHasFuelForTheLargestThatItTakes(t *testing.T) {
 	m := load(t, examples.PNCounter())
 	for shape, line := range map[string]func(n int) string{

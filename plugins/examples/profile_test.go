@@ -13,8 +13,8 @@ import (
 	"github.com/kvnode/kvnode/plugins/examples"
 )
 
-// TestProfileHasFuelForWhatItTakes goes to each of the handler's own limits: what is within them is merged, what is beyond is
-// refused, and nothing runs out of fuel.
+// TestProfileHasFuelForWhatItTakes goes to each of the handler's own limits: what is within them is
+// merged, what is beyond is refused, and nothing runs out of fuel.
 func TestProfileHasFuelForWhatItTakes(t *testing.T) {
 	module, err := examples.Read(os.DirFS("."), "profile")
 	require.NoError(t, err)

@@ -31,7 +31,8 @@ type Config struct {
 	Cases []fixture.Case
 	// Time is the duration of the benchmark; default DefaultTime. Each case runs at least once.
 	Time time.Duration
-	// Workers is how many goroutines call at once, each with an instance of its own; default GOMAXPROCS, as at a node.
+	// Workers is how many goroutines call at once, each with an instance of its own; default
+	// GOMAXPROCS, as at a node.
 	Workers int
 	// Now is the clock, safe for concurrent use; default time.Now.
 	Now func() time.Time
@@ -81,7 +82,8 @@ type Fuel struct {
 	Limit uint64 `json:"limit"`
 }
 
-// Measure compiles a module twice and calls it from several goroutines. Its error is an ErrConfig, one of those of plugins, or ctx's.
+// Measure compiles a module twice and calls it from several goroutines. Its error is an ErrConfig,
+// one of those of plugins, or ctx's.
 func Measure(ctx context.Context, module []byte, c Config) (Figures, error) {
 	if err := c.complete(); err != nil {
 		return Figures{}, err

@@ -52,8 +52,8 @@ func BenchmarkRewrite(b *testing.B) {
 	}
 }
 
-// BenchmarkGuest compares a Go guest raw and metered: calls, JSON with maps and strings, floating point. The two take
-// turns and the best times count, so that other load on the machine does not.
+// BenchmarkGuest compares a Go guest raw and metered: calls, JSON with maps and strings, floating
+// point. The two take turns and the best times count, so that other load on the machine does not.
 func BenchmarkGuest(b *testing.B) {
 	module := buildGo(b)
 	r := newRuntime(b, compiler().WithMemoryLimitPages(1024))

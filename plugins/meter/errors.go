@@ -21,7 +21,8 @@ var (
 	ErrFeature = errors.New("unsupported WebAssembly feature")
 	// ErrReserved means that the module exports a name that is reserved for the meter.
 	ErrReserved = errors.New("reserved export name")
-	// ErrLimit means that the module declares more than a runtime can be asked to prepare; the message names what.
+	// ErrLimit means that the module declares more than a runtime can be asked to prepare; the
+	// message names what.
 	ErrLimit = errors.New("over the limit")
 	// ErrConfig means a [Config] field out of range; the message names it.
 	ErrConfig = errors.New("invalid meter configuration")

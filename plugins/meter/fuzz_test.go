@@ -11,7 +11,8 @@ import (
 	"github.com/kvnode/kvnode/plugins/meter"
 )
 
-// addSeeds starts a fuzz target from the modules that are committed here and small ones of the core tests.
+// addSeeds starts a fuzz target from the modules that are committed here and small ones of the core
+// tests.
 func addSeeds(f *testing.F) {
 	f.Helper()
 	patterns := []string{
@@ -29,7 +30,8 @@ func addSeeds(f *testing.F) {
 	}
 }
 
-// FuzzInspect checks that no input panics, and that what Rewrite accepts Inspect describes in the same way.
+// FuzzInspect checks that no input panics, and that what Rewrite accepts Inspect describes in the
+// same way.
 func FuzzInspect(f *testing.F) {
 	addSeeds(f)
 	f.Fuzz(func(t *testing.T, module []byte) {
@@ -46,8 +48,8 @@ func FuzzInspect(f *testing.F) {
 	})
 }
 
-// FuzzRewrite checks that no input panics, that the same comes out each time, and that the runtime accepts what comes out
-// exactly when it accepts what went in.
+// FuzzRewrite checks that no input panics, that the same comes out each time, and that the runtime
+// accepts what comes out exactly when it accepts what went in.
 func FuzzRewrite(f *testing.F) {
 	addSeeds(f)
 	r := newRuntime(f, interpreter())

@@ -113,7 +113,8 @@ func checkHeader(data []byte) error {
 	}
 }
 
-// nextRank enforces the order of sections, in which tags follow memories and the data count precedes the code.
+// nextRank enforces the order of sections, in which tags follow memories and the data count
+// precedes the code.
 func nextRank(at int, id byte, last int) (int, error) {
 	if id >= numSections {
 		return 0, malformed(at, "unknown section")
@@ -214,7 +215,8 @@ func (m *module) number(id int, r *reader) error {
 	return nil
 }
 
-// custom keeps the first name section that is well-formed, and drops every other custom section, debug data above all.
+// custom keeps the first name section that is well-formed, and drops every other custom section,
+// debug data above all.
 func (m *module) custom(r *reader) error {
 	name, err := r.name("custom section's name")
 	if err != nil {

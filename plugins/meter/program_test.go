@@ -14,8 +14,8 @@ import (
 	"github.com/kvnode/kvnode/plugins/plugintest/wasm"
 )
 
-// The value types of generated programs and the locals of each: parameters first, then the function's own, then the
-// counters of loops, which only loops touch.
+// The value types of generated programs and the locals of each: parameters first, then the
+// function's own, then the counters of loops, which only loops touch.
 const (
 	tI32 = 0x7f
 	tI64 = 0x7e
@@ -233,7 +233,8 @@ func (p *program) leave(depth int) []byte {
 	}
 }
 
-// drawModule draws numFunctions functions, each exported under its number, with a memory, a table and a global.
+// drawModule draws numFunctions functions, each exported under its number, with a memory, a table
+// and a global.
 func drawModule(t *rapid.T) []byte {
 	var bodies, exports, types, elements [][]byte
 	for i := range numFunctions {

@@ -17,8 +17,8 @@ const (
 
 // Config bounds what a module may use. Zero fields take their default.
 type Config struct {
-	// MaxTableEntries is the size to which each table may grow; 65,536 by default, at most 10,000,000. An entry takes
-	// 8 bytes of the host's heap, which no memory limit covers.
+	// MaxTableEntries is the size to which each table may grow; 65,536 by default, at most
+	// 10,000,000. An entry takes 8 bytes of the host's heap, which no memory limit covers.
 	MaxTableEntries uint32
 	// StackBudget is the total weight, in bytes, of the frames that may be active at once; 4 MiB by
 	// default, at most 1 GiB. Compiled frames may take up to four times their weight.
@@ -73,8 +73,9 @@ type Result struct {
 	Globals []string
 }
 
-// Inspect parses a module without its functions' code, for a host's check of imports and exports. It returns
-// [ErrNotWasm], [ErrComponent], [ErrMalformed], [ErrFeature], [ErrReserved] or [ErrLimit]; code is read by [Rewrite] alone.
+// Inspect parses a module without its functions' code, for a host's check of imports and exports.
+// It returns [ErrNotWasm], [ErrComponent], [ErrMalformed], [ErrFeature], [ErrReserved] or
+// [ErrLimit]; code is read by [Rewrite] alone.
 func Inspect(data []byte) (*Info, error) {
 	m, err := parse(data)
 	if err != nil {
@@ -83,9 +84,10 @@ func Inspect(data []byte) (*Info, error) {
 	return &m.Info, nil
 }
 
-// Rewrite returns a module that does what the given one does, metered; the package comment says how. It is a pure
-// function: equal input and configuration give equal bytes. Types, functions, locals and globals are only appended, so no
-// index shifts. Beyond the errors of [Inspect] it returns [ErrConfig]; ErrMalformed and ErrFeature may name places in the code.
+// Rewrite returns a module that does what the given one does, metered; the package comment says
+// how. It is a pure function: equal input and configuration give equal bytes. Types, functions,
+// locals and globals are only appended, so no index shifts. Beyond the errors of [Inspect] it
+// returns [ErrConfig]; ErrMalformed and ErrFeature may name places in the code.
 func Rewrite(data []byte, c Config) (*Result, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err

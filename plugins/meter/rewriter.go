@@ -222,7 +222,8 @@ func (w *rewriter) clamped(out []byte, id int) ([]byte, error) {
 	return appendSection(out, byte(id), content), nil
 }
 
-// tableLimits writes a table's limits. A maximum below the minimum stays as it is, for the runtime to refuse.
+// tableLimits writes a table's limits. A maximum below the minimum stays as it is, for the runtime
+// to refuse.
 func (w *rewriter) tableLimits(b []byte, t *table) []byte {
 	hi := w.config.MaxTableEntries
 	if t.hasMax {

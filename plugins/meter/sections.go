@@ -228,7 +228,8 @@ func isReserved(name string) bool {
 	return strings.HasPrefix(name, FuelGlobal) || strings.HasPrefix(name, StackGlobal) || strings.HasPrefix(name, globalPrefix)
 }
 
-// exportType finds what is exported. A function that is exported may be taken by reference and put into a table.
+// exportType finds what is exported. A function that is exported may be taken by reference and put
+// into a table.
 func (m *module) exportType(at int, e *Export, index uint32) error {
 	n := uint64(index)
 	switch {
@@ -249,7 +250,8 @@ func (m *module) exportType(at int, e *Export, index uint32) error {
 	return nil
 }
 
-// reference notes that a function's reference exists, so that an imported one may be called through a table.
+// reference notes that a function's reference exists, so that an imported one may be called through
+// a table.
 func (m *module) reference(index uint32) {
 	if index < m.importedFuncs {
 		m.hostInTables = true

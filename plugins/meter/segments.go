@@ -1,7 +1,7 @@
 package meter
 
-// elementEntry reads an element segment. Its flags are three bits: passive or declarative, explicit table or type,
-// expressions instead of function indices.
+// elementEntry reads an element segment. Its flags are three bits: passive or declarative, explicit
+// table or type, expressions instead of function indices.
 func (m *module) elementEntry(r *reader) error {
 	at := r.pos
 	flags, err := r.u32("element segment")

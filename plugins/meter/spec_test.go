@@ -46,7 +46,8 @@ type (
 	}
 )
 
-// bits returns the value as the runtime passes it. Host references are one above their number, because 0 is null.
+// bits returns the value as the runtime passes it. Host references are one above their number,
+// because 0 is null.
 func (v specValue) bits(t *testing.T) uint64 {
 	t.Helper()
 	s, _ := v.Value.(string)

@@ -20,8 +20,8 @@ var built struct {
 	modules map[string][]byte
 }
 
-// BuildGo builds the Go handler in dir, a path from the root of the repository, with the toolchain that runs the test.
-// The result is shared: read only.
+// BuildGo builds the Go handler in dir, a path from the root of the repository, with the toolchain
+// that runs the test. The result is shared: read only.
 func BuildGo(tb testing.TB, dir string) []byte {
 	tb.Helper()
 	built.Lock()
@@ -45,8 +45,9 @@ func BuildGo(tb testing.TB, dir string) []byte {
 	return module
 }
 
-// RunWithCache runs the tests of a package while dir names a cache directory for compiled modules, which it removes afterwards, and returns the
-// exit code. Compiling a module in Go takes a second, the engine of JavaScript several: tests of one process share what was compiled.
+// RunWithCache runs the tests of a package while dir names a cache directory for compiled modules,
+// which it removes afterwards, and returns the exit code. Compiling a module in Go takes a second,
+// the engine of JavaScript several: tests of one process share what was compiled.
 func RunWithCache(m *testing.M, dir *string) (code int) {
 	cache, err := os.MkdirTemp("", "plugins-test-")
 	if err != nil {

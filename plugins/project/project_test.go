@@ -74,7 +74,8 @@ func TestTheFixturesOfAProjectHaveADeleteAndABase(t *testing.T) {
 	}
 }
 
-// TestWhatTheReadmeOfAProjectNamesIsThere looks for every file of the SDK's copy that the page links or runs.
+// TestWhatTheReadmeOfAProjectNamesIsThere looks for every file of the SDK's copy that the page
+// links or runs.
 func TestWhatTheReadmeOfAProjectNamesIsThere(t *testing.T) {
 	named := regexp.MustCompile("(?:\\(|`|^)(kvnode/[\\w./-]+)")
 	for _, lang := range project.Languages() {

@@ -30,7 +30,8 @@ import (
 	"github.com/kvnode/kvnode/plugins/abi"
 )
 
-// Version is one of the concurrent versions of a key. Its Value is valid during the call and must not be written to.
+// Version is one of the concurrent versions of a key. Its Value is valid during the call and must
+// not be written to.
 type Version = abi.Sibling
 
 // Conflict is a handler's input.
@@ -71,7 +72,8 @@ func (c Conflict) Size() int {
 // Handler decides one conflict. The same input must give the same verdict.
 type Handler func(Conflict) Verdict
 
-// Verdict is a handler's decision. Make one with Keep, Set, Delete, Pick or Fail; the zero Verdict is Keep.
+// Verdict is a handler's decision. Make one with Keep, Set, Delete, Pick or Fail; the zero Verdict
+// is Keep.
 type Verdict struct{ output abi.Output }
 
 // Keep leaves the conflict unresolved. All versions stay, and readers see the newest and learn that
@@ -114,7 +116,8 @@ func (v Verdict) String() string {
 	return "status " + strconv.Itoa(int(v.output.Status))
 }
 
-// NewConflict makes a conflict for a test: the values, oldest first, each from another origin. Its base is not known.
+// NewConflict makes a conflict for a test: the values, oldest first, each from another origin. Its
+// base is not known.
 func NewConflict(key string, values ...string) Conflict {
 	c := Conflict{Key: []byte(key), Now: uint64(len(values)), Seed: 1, Versions: make([]Version, len(values))}
 	for i, v := range values {
@@ -135,8 +138,9 @@ func (c Conflict) AsNew() Conflict {
 	return c
 }
 
-// Run calls h the way a node does, for a test: c travels through the frame that a module receives, and the verdict
-// comes back through it. It returns an error for a verdict that a node would treat as a trap.
+// Run calls h the way a node does, for a test: c travels through the frame that a module receives,
+// and the verdict comes back through it. It returns an error for a verdict that a node would treat
+// as a trap.
 func Run(h Handler, c Conflict) (Verdict, error) {
 	frame := abi.Frame{Key: c.Key, Versions: c.Versions, Base: c.Base, New: c.New, Now: c.Now, Seed: c.Seed}
 	memory := make([]byte, frame.Size())

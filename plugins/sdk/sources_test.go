@@ -15,7 +15,8 @@ import (
 	"github.com/kvnode/kvnode/plugins/sdk"
 )
 
-// TestSourcesAreAllFilesOfTheSDKs finds a file that was added to an SDK and would be missing from new projects.
+// TestSourcesAreAllFilesOfTheSDKs finds a file that was added to an SDK and would be missing from
+// new projects.
 func TestSourcesAreAllFilesOfTheSDKs(t *testing.T) {
 	embedded := func(file string) bool {
 		_, err := fs.Stat(sdk.Sources, file)

@@ -1,4 +1,5 @@
-// Command cart is a conflict handler for shopping carts: the union of the lines, with the larger quantity of each.
+// Command cart is a conflict handler for shopping carts: the union of the lines, with the larger
+// quantity of each.
 package main
 
 import (

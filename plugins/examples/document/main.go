@@ -1,4 +1,5 @@
-// Command document is a conflict handler for JSON documents: a three-way merge, field by field, against the version that all sides changed.
+// Command document is a conflict handler for JSON documents: a three-way merge, field by field,
+// against the version that all sides changed.
 package main
 
 import (

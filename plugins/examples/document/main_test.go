@@ -40,7 +40,8 @@ func TestOfANewDocumentAllSidesKeepWhatTheyHave(t *testing.T) {
 	require.Equal(t, `set "{\"a\":1,\"b\":1}"`, mergeDocuments(c).String(), "whoever deleted what was made anew has not seen this side")
 }
 
-// TestNoSideIsLostWhenTheBaseIsNotKnown has two sides of which each could be the other's base: a merge would undo what one of them has done.
+// TestNoSideIsLostWhenTheBaseIsNotKnown has two sides of which each could be the other's base: a
+// merge would undo what one of them has done.
 func TestNoSideIsLostWhenTheBaseIsNotKnown(t *testing.T) {
 	const want = `fail "the version that all sides had before is not known, so nobody can tell `
 	require.Contains(t, mergeDocuments(sdk.NewConflict("doc", `{"a":1}`, `{"a":1,"b":1}`)).String(), want)

@@ -5,7 +5,8 @@ import "errors"
 // Limits on the input. Larger input would exhaust the stack or the fuel and trap, so it is refused.
 const (
 	maxDepth = 100
-	// maxBytes is the size of all versions and their base together. Objects of the smallest fields take 2,300 units of fuel a byte.
+	// maxBytes is the size of all versions and their base together. Objects of the smallest fields
+	// take 2,300 units of fuel a byte.
 	maxBytes    = 16 << 10
 	maxVersions = 32
 )

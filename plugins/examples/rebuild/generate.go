@@ -8,14 +8,16 @@ import (
 	"github.com/kvnode/kvnode/plugins/fixture"
 )
 
-// generator makes conflicts out of the keys and values of fixtures: as they are, mixed, broken, and replaced by nonsense.
+// generator makes conflicts out of the keys and values of fixtures: as they are, mixed, broken, and
+// replaced by nonsense.
 type generator struct {
 	rng    *rand.Rand
 	keys   [][]byte
 	values [][]byte
 }
 
-// conflictsLike returns the conflicts of the cases and n more that resemble them, the same for the same seed.
+// conflictsLike returns the conflicts of the cases and n more that resemble them, the same for the
+// same seed.
 func conflictsLike(cases []fixture.Case, n int, seed uint64) []plugins.Input {
 	g := generator{
 		rng: rand.New(rand.NewPCG(seed, 0)), keys: [][]byte{[]byte("k"), nil},

@@ -1,4 +1,5 @@
-// Command print prints the outcomes of example and generated handlers at this machine. It runs in the repository's root.
+// Command print prints the outcomes of example and generated handlers at this machine. It runs in
+// the repository's root.
 package main
 
 import (
