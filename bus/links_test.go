@@ -123,11 +123,11 @@ func TestLongCutIsNoticedAndHealsWithinSeconds(t *testing.T) {
 }
 
 func TestRoutesOfASlowLinkSurviveALargePayload(t *testing.T) {
-	const patience, rate = 2 * time.Second, 4 << 20
+	const staleAfter, rate = 2 * time.Second, 4 << 20
 	links := bus.NewLinks()
 	t.Cleanup(links.Close)
 	open := func(id string, join ...string) *node {
-		cfg := bus.Config{ID: id, Route: "127.0.0.1:0", StaleAfter: patience, Join: join}
+		cfg := bus.Config{ID: id, Route: "127.0.0.1:0", StaleAfter: staleAfter, Join: join}
 		return record(t, id, newNATS(t, links.Wrap(id, cfg)))
 	}
 	a := open("a")
@@ -142,6 +142,7 @@ func TestRoutesOfASlowLinkSurviveALargePayload(t *testing.T) {
 }
 
 func TestNodesThatJoinedThroughADeadOneReconnect(t *testing.T) {
+	t.Parallel()
 	links, nodes := linked(t, "seed")
 	for _, id := range []string{"a", "b"} {
 		cfg := links.Wrap(id, bus.Config{ID: id, Route: "127.0.0.1:0", Join: []string{links.Addr("seed")}})

@@ -33,7 +33,7 @@ func setTLS(t *testing.T, setting bus.RouteTLS, nodes ...*tapped) {
 
 func awaitTLS(t *testing.T, nodes ...*tapped) {
 	t.Helper()
-	eventually(t, "no outdated route stands", func() bool {
+	eventually(t, "no outdated route is open", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *tapped) bool { return n.bus.Security() != bus.SecurityTLS })
 	})
 }

@@ -20,17 +20,17 @@ func snapshotOf(p ledger.Place, s keyView) snapshot {
 func TestAnyDifferenceBetweenNodesIsFound(t *testing.T) {
 	t.Parallel()
 	same := keyView{ids: []string{"a", "b"}, state: kv.Resolved, value: "a\nb"}
-	judged := ledger.Place{Table: handlerTable, Key: keyOf(1)}
-	require.NoError(t, compare([]snapshot{snapshotOf(judged, same), snapshotOf(judged, same)}))
+	place := ledger.Place{Table: handlerTable, Key: keyOf(1)}
+	require.NoError(t, compare([]snapshot{snapshotOf(place, same), snapshotOf(place, same)}))
 	for says, other := range map[string]snapshot{
-		"of judged/k1 n0 has [a b], n1 [a]":               snapshotOf(judged, keyView{ids: []string{"a"}, state: kv.Resolved, value: "a\nb"}),
-		`n0 shows resolved "a\nb", n1 kept "a\nb"`:        snapshotOf(judged, keyView{ids: same.ids, state: kv.Kept, value: same.value}),
-		`n0 shows resolved "a\nb", n1 resolved "b"`:       snapshotOf(judged, keyView{ids: same.ids, state: kv.Resolved, value: "b"}),
-		"n0 has 1 keys, n1 2":                             {digest: "d", keys: map[ledger.Place]keyView{judged: same, {Table: handlerTable, Key: "other"}: same}},
-		"of judged/k1 n0 has [a b], n1 []":                {digest: "d", keys: map[ledger.Place]keyView{}},
-		"show the same data but have different mutations": {digest: "e", keys: map[ledger.Place]keyView{judged: same}},
+		"for judged/k1 n0 has [a b], n1 [a]":              snapshotOf(place, keyView{ids: []string{"a"}, state: kv.Resolved, value: "a\nb"}),
+		`n0 shows resolved "a\nb", n1 kept "a\nb"`:        snapshotOf(place, keyView{ids: same.ids, state: kv.Kept, value: same.value}),
+		`n0 shows resolved "a\nb", n1 resolved "b"`:       snapshotOf(place, keyView{ids: same.ids, state: kv.Resolved, value: "b"}),
+		"n0 has 1 keys, n1 2":                             {digest: "d", keys: map[ledger.Place]keyView{place: same, {Table: handlerTable, Key: "other"}: same}},
+		"for judged/k1 n0 has [a b], n1 []":               {digest: "d", keys: map[ledger.Place]keyView{}},
+		"show the same data but have different mutations": {digest: "e", keys: map[ledger.Place]keyView{place: same}},
 	} {
-		err := compare([]snapshot{snapshotOf(judged, same), other})
+		err := compare([]snapshot{snapshotOf(place, same), other})
 		require.ErrorIs(t, err, errDiverged)
 		require.ErrorContains(t, err, says)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/kvnode/kvnode/plugins/abi"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the golden files anew")
+var rewrite = flag.Bool("rewrite", false, "write the golden files again")
 
 // address is where the golden frames lie.
 const address = 1024

@@ -45,7 +45,7 @@ func TestGoldenFilesNeverChange(t *testing.T) {
 	require.Equal(t, want, got, never)
 }
 
-// TestGoldenModulesDecideAsTheyDid runs modules that were built for version 1 of the contract, in
+// TestGoldenModulesDecideAsTheyDid runs modules that were built for version 1 of the ABI, in
 // all languages, on frames with and without base.
 func TestGoldenModulesDecideAsTheyDid(t *testing.T) {
 	modules := 0
@@ -84,7 +84,7 @@ func decidesAsItDid(t *testing.T, name string) {
 		in.New = in.Base == nil
 		created, err := m.Resolve(t.Context(), in)
 		require.NoError(t, err, c.Name)
-		require.Equal(t, v, created, "%s: the contract of this module has no new keys, and it sees nothing of them", c.Name)
+		require.Equal(t, v, created, "%s: the ABI of this module has no new keys, and it sees nothing of them", c.Name)
 		c.Want.Value, v.Value = seed.ReplaceAll(c.Want.Value, nil), seed.ReplaceAll(v.Value, nil)
 		require.NoError(t, c.Compare(v), c.Name)
 		v, err = m.Resolve(t.Context(), expiring(in))

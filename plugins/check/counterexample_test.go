@@ -83,10 +83,10 @@ func TestACounterexampleSaysWhatThePropertyWants(t *testing.T) {
 }
 
 func TestACounterexampleSaysThatTheKeyIsNewWhereThatMatters(t *testing.T) {
-	anew := trapIf(func(in plugins.Input) bool { return in.New && in.Base == nil })
-	c := property(t, run(t, subject(anew), check.Config{}), "traps").Counterexample
+	trapsOnNew := trapIf(func(in plugins.Input) bool { return in.New && in.Base == nil })
+	c := property(t, run(t, subject(trapsOnNew), check.Config{}), "traps").Counterexample
 	require.True(t, c.New)
-	require.Equal(t, "unreachable", againstItsFixture(t, anew, c).Trap)
+	require.Equal(t, "unreachable", againstItsFixture(t, trapsOnNew, c).Trap)
 	always := trapIf(func(plugins.Input) bool { return true })
 	require.False(t, property(t, run(t, subject(always), check.Config{}), "traps").Counterexample.New)
 	for _, name := range []string{"idempotence", "absorption"} {

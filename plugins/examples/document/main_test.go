@@ -37,7 +37,7 @@ func TestOfANewDocumentAllSidesKeepWhatTheyHave(t *testing.T) {
 	c := sdk.NewConflict("doc", `{"a":1,"b":1}`, `{"b":2,"c":{"d":1}}`).AsNew()
 	require.Equal(t, `set "{\"a\":1,\"b\":2,\"c\":{\"d\":1}}"`, mergeDocuments(c).String())
 	c.Versions[1] = sdk.Version{Deleted: true}
-	require.Equal(t, `set "{\"a\":1,\"b\":1}"`, mergeDocuments(c).String(), "whoever deleted what was made anew has not seen this side")
+	require.Equal(t, `set "{\"a\":1,\"b\":1}"`, mergeDocuments(c).String(), "whoever deleted what was created independently has not seen this side")
 }
 
 // TestNoSideIsLostWhenTheBaseIsNotKnown has two sides of which each could be the other's base: a

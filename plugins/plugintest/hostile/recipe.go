@@ -23,7 +23,7 @@ const (
 	numFuncs
 )
 
-// frameAt is where the contract's buffer is.
+// frameAt is where the frame buffer is.
 const frameAt = 64 << 10
 
 // recipe describes a handler. The zero value has two pages of memory, exports everything that the
@@ -66,7 +66,7 @@ func (r *recipe) module() []byte {
 	section(wasm.Tables, r.tables...)
 	section(wasm.Memories, orElse(r.memory, []byte{0, 2}))
 	section(wasm.Globals, r.globals...)
-	section(wasm.Exports, append(r.contract(), r.exports...)...)
+	section(wasm.Exports, append(r.abiExports(), r.exports...)...)
 	if r.start {
 		sections = append(sections, wasm.Section(wasm.Start, r.index(0)))
 	}
@@ -80,8 +80,8 @@ func (r *recipe) module() []byte {
 	return wasm.Module(sections...)
 }
 
-// contract are the exports that every handler has.
-func (r *recipe) contract() [][]byte {
+// abiExports returns the exports that every handler has.
+func (r *recipe) abiExports() [][]byte {
 	function := func(name string, index int) []byte {
 		return wasm.Cat(wasm.Text(name), []byte{0}, wasm.Number(len(r.imports)+index))
 	}
