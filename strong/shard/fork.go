@@ -31,7 +31,8 @@ func (r *Replica) skipTerms() {
 	_ = r.raft.Campaign()
 }
 
-// checkFork stops serving if a message shows that a current leader lacks an entry that is committed here.
+// checkFork stops serving if a message shows that a current leader lacks an entry that is committed
+// here.
 func (r *Replica) checkFork(m *Message) {
 	if r.raft == nil || r.hasForked {
 		return

@@ -19,7 +19,8 @@ import (
 	"github.com/kvnode/kvnode/strong/tables"
 )
 
-// putExpiring writes keys that expire together, and returns their version. They are removed in the order of their names.
+// putExpiring writes keys that expire together, and returns their version. They are removed in the
+// order of their names.
 func (s *scenario) putExpiring(ttl time.Duration, filler int, names ...string) shard.Version {
 	s.t.Helper()
 	var kvs []kv.KV

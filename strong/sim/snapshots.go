@@ -75,8 +75,8 @@ func (o *operator) startFrom(copies []*store.Memory) {
 	}
 }
 
-// awaitLinearizableReads waits until each node that was started from a snapshot has served a linearizable read.
-// Until then its local reads may show writes that the others do not have.
+// awaitLinearizableReads waits until each node that was started from a snapshot has served a
+// linearizable read. Until then its local reads may show writes that the others do not have.
 func (o *operator) awaitLinearizableReads(ctx context.Context) {
 	for _, n := range o.w.nodes {
 		fails := func(id shard.ID) bool { return !n.reads(ctx, id) }

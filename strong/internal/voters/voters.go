@@ -1,5 +1,5 @@
-// Package voters describes the voters of the strong tables as one node sees them. It is pure, so that the
-// simulation checks the same description that operators are shown.
+// Package voters describes the voters of the strong tables as one node sees them. It is pure, so
+// that the simulation checks the same description that operators are shown.
 package voters
 
 import (
@@ -23,7 +23,8 @@ type Peer struct {
 type View struct {
 	Status strong.Status
 	Peers  []Peer
-	// Due is an index that this node applied some seconds ago. A peer whose log ends before it is behind.
+	// Due is an index that this node applied some seconds ago. A peer whose log ends before it is
+	// behind.
 	Due uint64
 }
 
