@@ -69,7 +69,7 @@ func (w *world) writeExpired(ctx context.Context, c strong.Client, expired shard
 
 // timeProbe is the expiry time that a key was given, and the interval in which it was written.
 type timeProbe struct {
-	ends         shard.Time
+	expires      shard.Time
 	began, ended time.Duration
 }
 
@@ -96,7 +96,7 @@ func (h *history) restartInTurn(ctx context.Context) {
 	const ttl = time.Second
 	n := o.member()
 	after := w.probeTime(ctx, n, ttl)
-	passed := time.Duration(after.ends-before.ends) + time.Hour - ttl
+	passed := time.Duration(after.expires-before.expires) + time.Hour - ttl
 	if passed < after.began-before.ended-time.Second || passed > after.ended-before.began {
 		w.fail("%v of the shard's time have passed in a rolling restart of %v", passed, after.began-before.ended)
 	}
@@ -107,12 +107,12 @@ func (h *history) restartInTurn(ctx context.Context) {
 
 func (w *world) probeTime(ctx context.Context, n *node, ttl time.Duration) (s timeProbe) {
 	write := shard.Write{Key: expiryTable.Key("stamp"), TTL: ttl}
-	for s.ends == 0 {
+	for s.expires == 0 {
 		s.began = w.now
 		version, err := n.client().Write(ctx, nil, write)
 		s.ended = w.now
 		if e, unread := n.getLocally(ctx, write.Key); err == nil && unread == nil && e.Version == version {
-			s.ends = e.Ends
+			s.expires = e.Ends
 		} else {
 			w.sleep(50 * ms)
 		}

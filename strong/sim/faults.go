@@ -19,28 +19,28 @@ type Fault string
 
 // The faults.
 const (
-	Loss       Fault = "loss"        // a frame is lost
-	Doubling   Fault = "doubling"    // a frame is duplicated, possibly seconds later
-	Delay      Fault = "delay"       // a frame arrives seconds late
-	Reordering Fault = "reordering"  // a frame is overtaken
-	Cut        Fault = "cut"         // links fail, some in one direction only
-	Crash      Fault = "crash"       // a node crashes, and loses unsynced writes
-	Power      Fault = "power"       // all nodes crash
-	Restart    Fault = "restart"     // a node stops gracefully and starts again
-	Pause      Fault = "pause"       // a process is suspended
-	Clocks     Fault = "clocks"      // clocks drift and jump
-	HungDisk   Fault = "hung-disc"   // a disk stops responding for a while
-	FullDisk   Fault = "full-disk"   // writes fail for a while, and the node reopens its store
-	LostDisk   Fault = "lost-disc"   // a node comes back with an empty disk
-	CopiedDisk Fault = "copied-disc" // a node comes back with a copy from before its last start
-	Members    Fault = "members"     // voters and learners come and go
-	Rolling    Fault = "rolling"     // the voters lose their disks in turn, each as soon as health is green
-	Snapshots  Fault = "snapshots"   // all nodes restart from disk snapshots taken at slightly different times
+	Loss           Fault = "loss"        // a frame is lost
+	Doubling       Fault = "doubling"    // a frame is duplicated, possibly seconds later
+	Delay          Fault = "delay"       // a frame arrives seconds late
+	Reordering     Fault = "reordering"  // a frame is overtaken
+	Cut            Fault = "cut"         // links fail, some in one direction only
+	Crash          Fault = "crash"       // a node crashes, and loses unsynced writes
+	Power          Fault = "power"       // all nodes crash
+	Restart        Fault = "restart"     // a node stops gracefully and starts again
+	Pause          Fault = "pause"       // a process is suspended
+	Clocks         Fault = "clocks"      // clocks drift and jump
+	HungDisk       Fault = "hung-disc"   // a disk stops responding for a while
+	fullDiskFault  Fault = "full-disk"   // writes fail for a while, and the node reopens its store
+	LostDisk       Fault = "lost-disc"   // a node comes back with an empty disk
+	CopiedDisk     Fault = "copied-disc" // a node comes back with a copy from before its last start
+	Members        Fault = "members"     // voters and learners come and go
+	rollingFault   Fault = "rolling"     // the voters lose their disks in turn, each as soon as health is green
+	snapshotsFault Fault = "snapshots"   // all nodes restart from disk snapshots taken at slightly different times
 )
 
 // AllFaults returns every kind of fault.
 func AllFaults() []Fault {
-	return []Fault{Loss, Doubling, Delay, Reordering, Cut, Crash, Power, Restart, Pause, Clocks, HungDisk, FullDisk, LostDisk, CopiedDisk, Members, Rolling, Snapshots, LargeWrites, InstallCrash}
+	return []Fault{Loss, Doubling, Delay, Reordering, Cut, Crash, Power, Restart, Pause, Clocks, HungDisk, fullDiskFault, LostDisk, CopiedDisk, Members, rollingFault, snapshotsFault, largeWritesFault, installCrashFault}
 }
 
 // FormatFaults returns the names of the faults, separated by commas.
@@ -102,7 +102,7 @@ func (t *injector) setFaultRates() {
 
 func (t *injector) run() {
 	w := t.w
-	kinds := t.among(Cut, Cut, Crash, Crash, Power, Restart, Pause, Clocks, HungDisk, FullDisk)
+	kinds := t.among(Cut, Cut, Crash, Crash, Power, Restart, Pause, Clocks, HungDisk, fullDiskFault)
 	gap := pick(w, 1500*ms, 3*time.Second)
 	for w.sleep(w.upTo(gap)); !t.isOver && len(kinds) > 0; w.sleep(w.upTo(gap)) {
 		f, victim := pick(w, kinds...), w.leader()
@@ -136,13 +136,13 @@ func (t *injector) inject(f Fault, n *node, duration time.Duration) {
 		n.paused = w.now + duration
 	case Clocks:
 		n.skew = w.upTo(2*time.Hour) - time.Hour
-	case FullDisk:
+	case fullDiskFault:
 		t.fillDisk(n, duration)
 	case HungDisk:
 		n.disk.hung = w.now + duration + w.upTo(time.Second)
 	// Injected by the network or the operator.
-	case Loss, Doubling, Delay, Reordering, LostDisk, CopiedDisk, Members, Rolling, Snapshots:
-	case LargeWrites, InstallCrash: // see startSpaceFaults
+	case Loss, Doubling, Delay, Reordering, LostDisk, CopiedDisk, Members, rollingFault, snapshotsFault:
+	case largeWritesFault, installCrashFault: // see startSpaceFaults
 	}
 }
 
@@ -224,10 +224,10 @@ func (p *process) failWrite() bool {
 
 // Faults that concern the size of logs and snapshots.
 const (
-	// LargeWrites overwrites one key with more bytes than a log may keep, while a node is cut off.
-	LargeWrites Fault = "large-writes"
-	// InstallCrash crashes a node between two batches of a snapshot's install.
-	InstallCrash Fault = "install-crash"
+	// largeWritesFault overwrites one key with more bytes than a log may keep, while a node is cut off.
+	largeWritesFault Fault = "large-writes"
+	// installCrashFault crashes a node between two batches of a snapshot's install.
+	installCrashFault Fault = "install-crash"
 )
 
 const (
@@ -236,14 +236,14 @@ const (
 	smallLogBytes = 8000
 )
 
-// startSpaceFaults starts LargeWrites and InstallCrash, if they are allowed, and returns their
+// startSpaceFaults starts largeWritesFault and installCrashFault, if they are allowed, and returns their
 // actors.
 func (h *history) startSpaceFaults(ctx context.Context) []*actor {
 	w, t := h.w, &h.injector
-	if slices.Contains(t.allowed, InstallCrash) {
+	if slices.Contains(t.allowed, installCrashFault) {
 		w.afterWrite = t.maybeCrashInstall
 	}
-	if !slices.Contains(t.allowed, LargeWrites) {
+	if !slices.Contains(t.allowed, largeWritesFault) {
 		return nil
 	}
 	return []*actor{w.spawn(func() {
@@ -256,8 +256,8 @@ func (h *history) startSpaceFaults(ctx context.Context) []*actor {
 func (h *history) writeLargeValues(ctx context.Context) {
 	w := h.w
 	behind, writer := pick(w, w.nodes...), h.operator.member()
-	w.tracef("fault %s at %s, without %s", LargeWrites, writer.name, behind.name)
-	w.counts[string(LargeWrites)]++
+	w.tracef("fault %s at %s, without %s", largeWritesFault, writer.name, behind.name)
+	w.counts[string(largeWritesFault)]++
 	if behind != writer {
 		w.net.isolate(behind, w.upTo(time.Second))
 	}
@@ -276,8 +276,8 @@ func (t *injector) maybeCrashInstall(n *node) {
 	}
 	w.after(w.upTo(n.disk.latency), func() {
 		if p.isUp {
-			w.tracef("fault %s at %s", InstallCrash, n.name)
-			w.counts[string(InstallCrash)]++
+			w.tracef("fault %s at %s", installCrashFault, n.name)
+			w.counts[string(installCrashFault)]++
 			n.crash()
 			w.after(w.upTo(300*ms), n.start)
 		}

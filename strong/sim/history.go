@@ -75,7 +75,7 @@ func (h *history) play(ctx context.Context) {
 	actors := []*actor{w.spawn(h.injector.run)}
 	rules := shard.Rules{ChangeLogBytes: pick(w, 300, 4000, 0), SessionLife: pick(w, 1500*ms, 0)}
 	h.operator.bootstrap(ctx, rules, pick(w, w.nodes...), pick(w, w.nodes...), pick(w, w.nodes...))
-	if slices.Contains(h.injector.allowed, Snapshots) && w.chance(0.4) {
+	if slices.Contains(h.injector.allowed, snapshotsFault) && w.chance(0.4) {
 		h.operator.restoreSnapshots(ctx)
 	}
 	actors = append(actors, h.repeat(func() { h.swaps.burst(ctx, h.operator.member().process, h.expect) }))

@@ -52,13 +52,13 @@ func (o *operator) bootstrap(ctx context.Context, rules shard.Rules, coordinator
 func (o *operator) member() *node { return o.w.named(pick(o.w, o.seats...).Node) }
 
 func (o *operator) work(ctx context.Context, t *injector) {
-	w, kinds := o.w, t.among(Members, LostDisk, CopiedDisk, Rolling)
+	w, kinds := o.w, t.among(Members, LostDisk, CopiedDisk, rollingFault)
 	for w.sleep(w.upTo(3 * time.Second)); !t.isOver && len(kinds) > 0; w.sleep(w.upTo(3 * time.Second)) {
 		f, n := pick(w, kinds...), o.member()
 		switch {
 		case f == Members:
 			o.reseat(ctx, o.drawSeats())
-		case f == Rolling:
+		case f == rollingFault:
 			if !o.replaceInTurn(ctx, t) {
 				continue
 			}

@@ -31,7 +31,7 @@ func (o *operator) restoreSnapshots(ctx context.Context) {
 	w.sleep(w.upTo(300 * ms))
 	isOver = true
 	if w.join(writer); ok {
-		w.counts[string(Snapshots)]++
+		w.counts[string(snapshotsFault)]++
 		w.ledTerms = ledTerms
 		o.startFrom(copies)
 	}
