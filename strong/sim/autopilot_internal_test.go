@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/seats"
 	"github.com/kvnode/kvnode/strong/shard"
@@ -16,7 +17,7 @@ import (
 )
 
 //nolint:gochecknoglobals // a flag of the test binary.
-var autopilotSeeds = flag.Uint64("stewards", 10, "number of histories in which the autopilot changes the voters")
+var autopilotSeeds = flag.Uint64("stewards", testsize.Pick[uint64](2, 10), "number of histories in which the autopilot changes the voters")
 
 // The autopilot's timeouts.
 const (

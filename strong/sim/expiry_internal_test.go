@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
 	"github.com/kvnode/kvnode/strong"
@@ -202,7 +203,7 @@ func TestKeyExpiresWithoutWaitingForATick(t *testing.T) {
 func TestRollingRestartsDoNotLengthenATimeToLive(t *testing.T) {
 	t.Parallel()
 	const ttl = time.Minute
-	for seed := range uint64(8) {
+	for seed := range testsize.Pick[uint64](4, 8) {
 		withTable(t, seed, shard.Rules{}, func(ctx context.Context, s *scenario) {
 			how, isBusy := []Fault{Restart, Crash}[seed%2], seed%4 >= 2
 			s.putExpiring(ttl, 0, "k")

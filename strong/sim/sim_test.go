@@ -7,12 +7,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/strong/sim"
 )
 
 var (
 	seedFirst = flag.Uint64("sim.first", 1, "first seed of TestHistories")
-	seedCount = flag.Int("sim.histories", 10, "number of histories; one alone is traced with -v")
+	seedCount = flag.Int("sim.histories", testsize.Pick(3, 10), "number of histories; one alone is traced with -v")
 )
 
 func TestHistories(t *testing.T) {

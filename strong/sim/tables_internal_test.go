@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/shard"
@@ -136,7 +137,7 @@ func TestInterruptedDropIsFinishedAndLeavesOneRecord(t *testing.T) {
 
 func TestTablesComeAndGoDuringFaultsAndNoneComesBack(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(10) {
+	for seed := range testsize.Pick[uint64](3, 10) {
 		withTable(t, seed, shard.Rules{}, func(ctx context.Context, s *scenario) {
 			var seen, dropped uint64 // the highest epochs
 			s.underFaults(4, func(client int, some func() *tables.Store) {
@@ -164,7 +165,7 @@ func TestTablesComeAndGoDuringFaultsAndNoneComesBack(t *testing.T) {
 func TestWriteWithAnIdempotencyKeyCountsOnceDuringFaults(t *testing.T) {
 	t.Parallel()
 	unknown := 0
-	for seed := range uint64(10) {
+	for seed := range testsize.Pick[uint64](3, 10) {
 		withTable(t, seed, shard.Rules{}, func(ctx context.Context, s *scenario) {
 			var got, want []int64
 			s.underFaults(4, func(client int, some func() *tables.Store) {
