@@ -79,7 +79,7 @@ func TestQueueIsWrittenOnceAndItsSpaceIsReclaimed(t *testing.T) {
 	require.NotEmpty(t, early)
 	enqueue(t, s, length/4, length)
 	late, size := filesOf(t, dir, ".blob")
-	require.Subset(t, late, early, "a merge has copied values")
+	require.Subset(t, late, early, "a compaction has copied values")
 	require.InEpsilon(t, length*itemBytes, size, 0.1)
 	require.Equal(t, length, items(t, s, 0))
 

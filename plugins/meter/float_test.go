@@ -80,5 +80,5 @@ func TestEveryNaNThatAnOperationMakesIsTheCanonicalOne(t *testing.T) {
 		}
 	}
 	require.Greater(t, nans, 1000)
-	require.Greater(t, differed, 100, "the processor's own NaNs are others")
+	require.Greater(t, differed, 100, "the processor's own NaNs differ")
 }
