@@ -12,6 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/internal/testsize"
 )
 
 // auditLimit is within what time the audit finds and mends what broke.
@@ -330,7 +331,7 @@ func TestDisputeIsRepairedWhileWritesContinue(t *testing.T) {
 
 // TestRandomFlipsAreRepairedInRandomHistories breaks and forges values at one node of three while all write and links fail.
 func TestRandomFlipsAreRepairedInRandomHistories(t *testing.T) {
-	for seed := range uint64(40) {
+	for seed := range testsize.Pick[uint64](8, 40) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { flipAtRandom(t, seed) })
 		})

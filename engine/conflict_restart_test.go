@@ -12,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/internal/testsize"
 )
 
 // maxClockBytes is what a partition's clock may take once the dead incarnations are gone from it.
@@ -29,10 +30,10 @@ type restarts struct {
 	bytes, incarnations int
 }
 
-func openRestarts(tb testing.TB, closeAfter time.Duration, keys int, pause time.Duration) *restarts {
+func openRestarts(tb testing.TB, closeAfter time.Duration, keepRetired, keys int, pause time.Duration) *restarts {
 	tb.Helper()
 	config := func(cfg *engine.Config) {
-		cfg.CloseAfter, cfg.KeepRetired, cfg.Events = closeAfter, 256, func(engine.Event) {}
+		cfg.CloseAfter, cfg.KeepRetired, cfg.Events = closeAfter, keepRetired, func(engine.Event) {}
 	}
 	r := &restarts{Cluster: enginetest.NewCluster(tb, 1), tb: tb, config: config, keys: keys, pause: pause}
 	for _, name := range []string{"a", "b", "c", "d", "e"} {
@@ -94,8 +95,9 @@ func (r *restarts) settle() (bytes, incarnations int) {
 // The records of incarnations that are over are kept for members that were away, but not for ever: here 256 of them, and those of the last rounds.
 func TestClocksStaySmallThroughHundredsOfRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := openRestarts(t, 10*time.Second, 10, 2*time.Second)
-		for r.done < 320 {
+		numRestarts, keepRetired := testsize.Pick(90, 320), testsize.Pick(32, 256)
+		r := openRestarts(t, 10*time.Second, keepRetired, 10, 2*time.Second)
+		for r.done < numRestarts {
 			r.turn()
 			r.look()
 		}
@@ -105,7 +107,7 @@ func TestClocksStaySmallThroughHundredsOfRestarts(t *testing.T) {
 		require.LessOrEqual(t, incarnations, len(r.Names()))
 		require.Less(t, r.incarnations, 60, "the dead go also while others restart, more often than one must have been gone")
 		for _, name := range r.Names() {
-			require.LessOrEqual(t, engine.NumRetirements(r.Node(name).Engine), 260, "records of the dead pile up at %s", name)
+			require.LessOrEqual(t, engine.NumRetirements(r.Node(name).Engine), keepRetired+4, "records of the dead pile up at %s", name)
 		}
 	})
 }
@@ -127,7 +129,7 @@ func measureRestarts(b *testing.B, count int) {
 	b.Helper()
 	inVirtualTime(b, func(t *testing.T) {
 		t.Helper()
-		r := openRestarts(t, 0, 100, 5*time.Second)
+		r := openRestarts(t, 0, 256, 100, 5*time.Second)
 		first := int64(0)
 		for r.done < count {
 			r.turn()

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/testsize"
 )
 
 // storageChangeKeys is how many keys make a table of some pieces.
@@ -73,7 +74,7 @@ func (f *testCluster) found(name string) map[string]bool {
 }
 
 func TestCrashAtAnyBatchOfAChangeOfStorage(t *testing.T) {
-	for _, dead := range [][]string{{"a"}, {"b"}, {"a", "b"}} {
+	for _, dead := range testsize.Pick([][]string{{"a", "b"}}, [][]string{{"a"}, {"b"}, {"a", "b"}}) {
 		for steps, isOver := 1, false; !isOver; steps++ {
 			require.Less(t, steps, 50)
 			isOver = crashAfter(t, steps, dead)

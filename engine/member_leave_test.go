@@ -13,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/internal/testsize"
 )
 
 func TestForgottenMemberHoldsNothingBack(t *testing.T) {
@@ -191,7 +192,7 @@ func TestWhatALeftMemberHasSeenIsNotRememberedForEver(t *testing.T) {
 
 // TestNoWriteIsLostWhenNodesAreReplacedOverALossyNetwork replaces random nodes of random histories, right after they have taken writes that nobody waits for.
 func TestNoWriteIsLostWhenNodesAreReplacedOverALossyNetwork(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range testsize.Pick[uint64](5, 20) {
 		synctest.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))
 			c := enginetest.NewCluster(t, seed)

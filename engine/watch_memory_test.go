@@ -12,6 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/internal/testsize"
 )
 
 // heap returns the bytes in use after a collection.
@@ -60,7 +61,8 @@ func lastSeen(t *testing.T, n *enginetest.Node, ctx context.Context, p engine.Pa
 
 func TestTenThousandWatchersOfWhichHalfNeverReadShareOneBoundedLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const watchers, keys = 5_000, 2_000
+		const keys = 2_000
+		watchers := testsize.Pick(1_500, 5_000)
 		n := open(t, "", "a").Node("a")
 		putMany(t, n, keys, "old")
 		ctx, cancel := context.WithCancel(t.Context())

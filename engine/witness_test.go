@@ -15,13 +15,14 @@ import (
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
+	"github.com/kvnode/kvnode/internal/testsize"
 )
 
 // TestConflictsOfConnectedWritersComeWithTheirBase lets clients of connected nodes write some keys at the same time. Each conflict has the version that both
 // sides had seen last, or says that there never was one, unless there were several: then both sides have merged the same siblings.
 func TestConflictsOfConnectedWritersComeWithTheirBase(t *testing.T) {
 	counts := map[string]int{}
-	for seed := range uint64(3) {
+	for seed := range testsize.Pick[uint64](1, 3) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWitness(t, seed)
 			w.c.Net().SetFaults(bus.Faults{Delay: 10 * time.Millisecond, Jitter: 10 * time.Millisecond})
@@ -33,7 +34,7 @@ func TestConflictsOfConnectedWritersComeWithTheirBase(t *testing.T) {
 		})
 	}
 	t.Log(counts)
-	require.Greater(t, counts["base"], 500)
+	require.Greater(t, counts["base"], testsize.Pick(160, 500))
 	require.Positive(t, counts["new"])
 	require.Positive(t, counts["several"])
 	require.Zero(t, counts["unknown"])
@@ -43,10 +44,10 @@ func TestConflictsOfConnectedWritersComeWithTheirBase(t *testing.T) {
 // the conflicts that come of it. Of two versions that come from one at least 9 in 10 have their base.
 func TestLateWritersAreMergedWithWhatTheyReadThoughConflictsCameAndWent(t *testing.T) {
 	counts := map[string]int{}
-	for seed := range uint64(3) {
+	for seed := range testsize.Pick[uint64](1, 3) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWitness(t, seed)
-			for i := range 2000 {
+			for i := range testsize.Pick(700, 2000) {
 				if i%3 == 0 {
 					w.read(t)
 				}
@@ -61,7 +62,7 @@ func TestLateWritersAreMergedWithWhatTheyReadThoughConflictsCameAndWent(t *testi
 		})
 	}
 	t.Log(counts)
-	require.Greater(t, counts["base"], 500)
+	require.Greater(t, counts["base"], testsize.Pick(60, 500))
 	require.Less(t, 10*counts["unknown"], counts["base"])
 }
 
