@@ -15,21 +15,47 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
+// Conflict resolution.
+//
+// Concurrent writes to a key are all kept, as siblings. What readers see, the view, is a pure
+// function of the siblings in canonical order, their base (the version that they all overwrote),
+// and the table's handler. The view is cached, but never written back. Nodes with the same siblings
+// therefore agree without coordination, and resolving a conflict cannot create another. The
+// conflict ends when a client writes with a context that covers all siblings.
+//
+// Any node runs the handler on demand, on the reader's goroutine (conflict_job.go,
+// conflict_view.go). In addition, each conflict has one merger, chosen among the ready members by
+// rendezvous hashing, which runs the handler without being asked:
+//
+//   - Whenever a key gains siblings, the node records the conflict in its journal
+//     (conflict_journal.go) and queues it. All conflicts are queued again when the members,
+//     handlers or quarantines change.
+//   - The queue waits until the membership has been stable for StableView, so that the members
+//     agree on the mergers. It is processed at a bounded rate, since no client waits for it.
+//   - If the value of the base is missing, it is fetched from the peers first (conflict_base.go).
+//   - The merger emits a RunHandler effect, and broadcasts the verdict for the other journals.
+//
+// Only a trap at the merger quarantines the conflict and restarts the node (conflict_trap.go). A
+// trap during a read affects only what that node's readers see. A table without a handler uses its
+// policy: keep the siblings, last writer wins, or restart.
+
 const (
-	// maxHandlerRuns bounds the handler runs that the merger has under way.
+	// maxHandlerRuns bounds the merger's concurrent handler runs.
 	maxHandlerRuns = 4
-	// maxConsidered bounds the conflicts that are looked at from one tick to the next. Nobody waits
-	// for the merger, so heartbeats, repair and readers come first.
+	// maxConsidered bounds the conflicts that are processed per tick. No client waits for the
+	// merger, so heartbeats, repair and reads take priority.
 	maxConsidered = 500
-	// maxConsideredWhenBusy is that bound while repair or readers are at work.
+	// maxConsideredWhenBusy is that bound while repair or readers are busy.
 	maxConsideredWhenBusy = 50
-	// handlerRetry is the pause after this host could not run a handler.
+	// handlerRetry is the delay after this host has failed to run a handler.
 	handlerRetry = time.Second
-	// stackBufferBytes is the room on the stack for names that are hashed together, in bytes.
+	// stackBufferBytes is the size of the stack buffers in which names are concatenated for
+	// hashing.
 	stackBufferBytes = 128
 )
 
-// conflictManager are the conflicts that this node has to look at.
+// conflictManager queues the conflicts that this node must examine, and acts as the merger for its
+// share of them.
 type conflictManager struct {
 	*env
 
@@ -44,24 +70,29 @@ type conflictManager struct {
 	pending []tableKey
 	queued  map[tableKey]struct{}
 	running map[tableKey]struct{}
-	// allowance is how many more may be taken from pending before the next tick.
+	// allowance is how many more conflicts may be taken from pending before the next tick.
 	allowance int
-	// deferred holds the conflicts that this host could not judge, until retryAt.
+	// deferred holds the conflicts that could not be resolved yet. They are queued again at
+	// retryAt.
 	deferred []tableKey
 	retryAt  time.Time
-	// bases are the conflicts whose base is asked for.
+	// bases holds the conflicts whose base is being fetched.
 	bases map[tableKey]*baseFetch
-	// rescan says that all conflicts must be looked at again: the members, the handlers or the quarantines have changed.
+	// rescan is set if all conflicts must be queued again, because the members, handlers or
+	// quarantines have changed.
 	rescan     bool
 	generation uint64
-	// quarantineSeen is when this node learned of each quarantine: the restart intensity counts by its own clock.
+	// quarantineSeen is when this node learned of each quarantine. Restart intensity is measured by
+	// the local clock.
 	quarantineSeen map[string]time.Time
-	// undated are those that it has learned of while it caught up, and when, as long as it has not heard from their authors.
+	// undated holds the quarantines that were learned during startup, and when, until their authors
+	// are heard from.
 	undated map[string]time.Time
-	// keyFetches are the keys for which the members are asked because a write expects what is not here.
+	// keyFetches lists the keys being fetched for conditional writes; see home_fallback.go.
 	keyFetches []*keyFetch
 }
 
+// tableKey identifies a key within one epoch of a table.
 type tableKey struct {
 	table string
 	epoch uint64
@@ -80,7 +111,7 @@ func (c *conflictManager) enqueue(id tableKey) {
 	c.pending = append(c.pending, id)
 }
 
-// conflictID names table, key and siblings; the same on every node.
+// conflictID identifies a conflict by its table, key and siblings. It is the same on every node.
 func conflictID(table string, epoch uint64, key, siblings string) string {
 	b := append(append(make([]byte, 0, stackBufferBytes), table...), 0)
 	b = binary.BigEndian.AppendUint64(b, epoch)
@@ -88,7 +119,8 @@ func conflictID(table string, epoch uint64, key, siblings string) string {
 	return hex.EncodeToString(sum[:6])
 }
 
-// noticeConflict looks at a key that just changed.
+// noticeConflict examines a key that has just changed. If it has siblings that differ, the conflict
+// is journaled and queued.
 func (c *conflictManager) noticeConflict(t *table, key string) {
 	var versions []replica.Version
 	if _, isSole := t.partition(key).sole(key); !isSole {
@@ -113,10 +145,11 @@ func (c *conflictManager) noticeConflict(t *table, key string) {
 	}
 }
 
-// isRescanDue says whether all conflicts will be queued anyway, as they are after a split.
+// isRescanDue reports whether all conflicts will be queued anyway, as they are after a network
+// split.
 func (c *conflictManager) isRescanDue() bool { return c.rescan || c.members.generation != c.generation }
 
-// rebuildJournal puts all conflicts into the journal, with what is known of their quarantines.
+// rebuildJournal adds all open conflicts and their quarantines to the journal.
 func (c *conflictManager) rebuildJournal() {
 	for _, t := range c.store.sortedTables() {
 		for _, key := range t.conflicts() {
@@ -130,7 +163,8 @@ func (c *conflictManager) rebuildJournal() {
 	}
 }
 
-// merger names the one ready, connected member that runs the handler for a key (rendezvous hashing: Thaler, Ravishankar 1996).
+// merger returns the name of the ready, connected member that runs the handler for a key. It uses
+// rendezvous hashing (Thaler and Ravishankar, 1996).
 func (c *conflictManager) merger(t *table, key string) string {
 	if t.options.Local {
 		return c.cfg.Name
@@ -155,7 +189,8 @@ func (c *conflictManager) merger(t *table, key string) string {
 	return best
 }
 
-// rewriterOf is the version of the metering that the table's handler record asks for: who has another cannot run it and is no merger.
+// rewriterOf returns the metering version that the table's handler requires. A node with another
+// version cannot run it, and so cannot be a merger.
 func (c *conflictManager) rewriterOf(t *table) int {
 	if rec, ok := c.store.handler(t); ok {
 		return rec.Rewriter
@@ -163,7 +198,7 @@ func (c *conflictManager) rewriterOf(t *table) int {
 	return c.loader.rewriter()
 }
 
-// tick judges the conflicts of which this node is the merger, once its view of the members is stable.
+// tick processes the queue, once the membership is stable.
 func (c *conflictManager) tick() {
 	if c.mustWait() {
 		return
@@ -184,13 +219,13 @@ func (c *conflictManager) tick() {
 	c.considerPending()
 }
 
-// isBusy says whether the node takes a transfer, or readers have had more conflicts judged since it
-// was last asked than a merger that holds back would have.
+// isBusy reports whether a transfer is running, or readers have run more handlers since the last
+// call than a throttled merger would.
 func (c *conflictManager) isBusy() bool {
 	return c.store.runs.byReaders.Swap(0) > maxConsideredWhenBusy || len(c.repair.incoming) > 0
 }
 
-// considerPending goes on with the queue, as far as this tick allows.
+// considerPending processes the queue as far as this tick's allowance permits.
 func (c *conflictManager) considerPending() {
 	for ; c.allowance > 0; c.allowance-- {
 		if len(c.pending) == 0 || len(c.running) >= maxHandlerRuns || c.mustWait() {
@@ -203,7 +238,7 @@ func (c *conflictManager) considerPending() {
 	}
 }
 
-// mustWait says whether this node may not act as a merger now.
+// mustWait reports whether this node may not act as a merger now.
 func (c *conflictManager) mustWait() bool {
 	return !c.boot.ready || c.leaving != nil || c.now.Sub(c.members.changed) < c.cfg.StableView
 }
@@ -229,7 +264,7 @@ func (c *conflictManager) retryDeferred() {
 	c.do(PrepareHandlers{})
 }
 
-// consider decides what to do about one conflict: nothing, the policy, or a run of the handler.
+// consider decides what to do about one conflict: nothing, apply the policy, or run the handler.
 func (c *conflictManager) consider(id tableKey) {
 	t, err := c.store.table(id.table)
 	if err != nil || t.epoch != id.epoch {
@@ -259,23 +294,25 @@ func (c *conflictManager) consider(id tableKey) {
 	c.compareShadow(job, have, isQuarantined)
 }
 
-// resolveAsMerger lets this node, the merger, judge a conflict, unless that is done or under way.
+// resolveAsMerger runs the handler on a conflict, unless its result is cached or a run is in
+// progress.
 func (c *conflictManager) resolveAsMerger(job Job) {
 	if v, done := c.loader.cached(job); done {
-		if by, isResolved := c.journal.resolvedBy(job.conflict()); !isResolved || by != job.handler.SHA256 { // in a split another handler has judged it since
+		// During a split, another handler may have resolved it since.
+		if by, isResolved := c.journal.resolvedBy(job.conflict()); !isResolved || by != job.handler.SHA256 {
 			c.noteVerdict(job, v)
 			c.broadcastVerdict(job, v)
 		}
 		return
 	}
 	if _, running := c.running[job.id()]; running {
-		return // looked at again when that run ends
+		return // it is reconsidered when that run ends
 	}
 	c.running[job.id()] = struct{}{}
 	c.do(RunHandler{Job: job})
 }
 
-// onHandlerFinished takes the outcome of a handler's run.
+// onHandlerFinished handles the outcome of a handler run.
 func (c *conflictManager) onHandlerFinished(e handlerFinished) {
 	delete(c.running, e.job.id())
 	switch trap, isTrap := asTrap(e.err); {
@@ -285,7 +322,7 @@ func (c *conflictManager) onHandlerFinished(e handlerFinished) {
 	case e.err != nil:
 		c.deferred = append(c.deferred, e.job.id())
 		c.retryAt = c.now.Add(handlerRetry)
-		if !errors.Is(e.err, errBaseMissing) { // that is sought again, because somebody has come since who may have it
+		if !errors.Is(e.err, errBaseMissing) { // not a failure: the base is fetched again, since a new peer may have it
 			c.report(Event{Kind: EventError, Table: e.job.t.name, Key: e.job.key, Err: e.err})
 		}
 	default:
@@ -299,9 +336,9 @@ func (c *conflictManager) onHandlerFinished(e handlerFinished) {
 	c.considerPending()
 }
 
-// reconsider looks at a conflict that was just judged: a shadow may wait for that, and the siblings
-// or the handler may have changed. Behind a long queue the journal would have dropped the verdict,
-// and it would be told again.
+// reconsider examines a conflict that was just resolved, because a shadow may be waiting for that,
+// and the siblings or the handler may have changed. It skips the queue: behind a long one, the
+// journal would drop the verdict and it would be broadcast again.
 func (c *conflictManager) reconsider(id tableKey) {
 	if _, queued := c.queued[id]; queued || c.mustWait() || c.isRescanDue() {
 		c.enqueue(id)
@@ -310,10 +347,11 @@ func (c *conflictManager) reconsider(id tableKey) {
 	c.consider(id)
 }
 
-// maxBroadcastValue bounds the values that verdicts carry; a larger one is computed where it is asked for.
+// maxBroadcastValue bounds the value in a verdict frame. A larger one is recomputed wherever it is
+// needed.
 const maxBroadcastValue = 64 << 10
 
-// broadcastVerdict lets the other members' journals know what the merger decided.
+// broadcastVerdict sends the merger's verdict to the other members, for their journals.
 func (c *conflictManager) broadcastVerdict(job Job, v view) {
 	if job.t.options.Local {
 		return
@@ -328,7 +366,8 @@ func (c *conflictManager) broadcastVerdict(job Job, v view) {
 	c.members.broadcast(c.codec.frame(frameVerdict, f))
 }
 
-// onEnded notes how conflicts have ended that were resolved or settled at another member. Where that is not told, they look overwritten.
+// onEnded records conflicts that were resolved or settled at another member. If this frame is lost,
+// they appear as overwritten.
 func (c *conflictManager) onEnded(_ clock.Actor, f endedFrame) error {
 	for _, id := range f.IDs {
 		c.journal.end(id, f.End)
@@ -336,7 +375,7 @@ func (c *conflictManager) onEnded(_ clock.Actor, f endedFrame) error {
 	return nil
 }
 
-// onVerdict notes another member's verdict.
+// onVerdict records another member's verdict.
 func (c *conflictManager) onVerdict(_ clock.Actor, f verdictFrame) error {
 	c.journal.note(Conflict{
 		ID: f.ID, Table: f.Table, Key: string(f.Key), Merger: f.Merger, State: f.State, Verdict: f.Verdict, Value: f.Value, Reason: f.Reason,

@@ -8,13 +8,14 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// origin is what siblings come from, as far as all members know how to find that.
+// origin is what a set of siblings descends from.
 type origin struct {
-	base  *replica.Ancestor // that all of them overwrote, or nil
-	isNew bool              // there never was one
+	base  *replica.Ancestor // the version that all of them overwrote, or nil
+	isNew bool              // the key was created concurrently, so there is no base
 }
 
-// originOf finds it. Members of the first release know less of it: with these all judge as they do.
+// originOf finds the origin of siblings. While a member of the first release is known, it uses that
+// release's weaker rule, so that all nodes resolve alike.
 func (s *store) originOf(siblings []replica.Version) origin {
 	if !s.understands(releaseTwo) {
 		return origin{base: replica.Base(siblings)}
@@ -23,7 +24,7 @@ func (s *store) originOf(siblings []replica.Version) origin {
 	return origin{base: base, isNew: base == nil && isSure}
 }
 
-// given returns the base as handlers see it.
+// given returns the base that handlers get, or nil if there is none or its value is missing.
 func (o origin) given() *replica.Version {
 	if o.base == nil || o.base.Lacks {
 		return nil
@@ -31,7 +32,7 @@ func (o origin) given() *replica.Version {
 	return &o.base.Version
 }
 
-// public shows the base, unless its value is not known here, and whether there never was one.
+// public returns the base in its API form, or nil as given does, and whether the key is new.
 func (o origin) public() (base *Version, isNew bool) {
 	if o.given() == nil {
 		return nil, o.isNew
@@ -40,13 +41,14 @@ func (o origin) public() (base *Version, isNew bool) {
 	return &v, false
 }
 
-// withOrigin returns the entry with what its versions come from.
+// withOrigin returns entry with its Base and New fields set.
 func withOrigin(entry Conflict, o origin) Conflict {
 	entry.Base, entry.New = o.public()
 	return entry
 }
 
-// runHandler runs a judge on versions that come from a base, or are new on every side.
+// runHandler calls a handler on versions that have the given base, or that were created
+// concurrently if isNew is set.
 func runHandler(ctx context.Context, loaded LoadedHandler, key string, versions []replica.Version, base *replica.Version, isNew bool) (Verdict, error) {
 	if d, ok := loaded.(NewKeyHandler); ok && isNew {
 		return d.JudgeNew(ctx, key, versions) //nolint:wrapcheck // the caller does
@@ -54,7 +56,8 @@ func runHandler(ctx context.Context, loaded LoadedHandler, key string, versions 
 	return loaded.Judge(ctx, key, versions, base) //nolint:wrapcheck // the caller does
 }
 
-// reviewOrigins has all conflicts looked at again: with another release of the members other bases are known.
+// reviewOrigins invalidates all conflicts after the cluster's release has changed, since originOf
+// may now find other bases.
 func (c *conflictManager) reviewOrigins() {
 	c.rescan = true
 	for _, t := range c.store.sortedTables() {
@@ -62,20 +65,22 @@ func (c *conflictManager) reviewOrigins() {
 	}
 }
 
-// A version travels with the names of those that it has overwritten, but mostly without their values, which the receivers have. A node that lacks the
-// value of a conflict's base all the same, or has forgotten the past of a version, asks the other members for it, and shows siblings meanwhile. Only when no
-// connected member has it the conflict is judged without.
+// A version is sent with the dots of the versions that it overwrote, but usually without their
+// values, which the receivers already have. A node that lacks the value of a conflict's base, or
+// has pruned a version's ancestry, fetches it from its peers, and shows the siblings meanwhile. The
+// conflict is resolved without a base only if no connected member has it.
 
-// baseRounds is how often the connected members are asked for a base that none has sent, handlerRetry apart.
+// baseRounds is how often the peers are asked for a missing base, at intervals of handlerRetry.
 const baseRounds = 3
 
-// baseFetch is the search for a base that is not here.
+// baseFetch is the search for one missing base.
 type baseFetch struct {
 	siblings string
 	rounds   int
 }
 
-// fetchBase asks the connected members for the base of a conflict that is not here, and reports whether the conflict must wait for it.
+// fetchBase asks the peers for a conflict's missing base, and reports whether the conflict must
+// wait for it.
 func (c *conflictManager) fetchBase(job Job) bool {
 	if !job.awaitsBase() {
 		delete(c.bases, job.id())
@@ -99,19 +104,19 @@ func (c *conflictManager) fetchBase(job Job) bool {
 	return true
 }
 
-// retryWaivedBases asks for bases again that no member had: who has come since may have them.
+// retryWaivedBases resumes the search for bases that no member had, since a new peer may have them.
 func (c *conflictManager) retryWaivedBases() {
 	for _, t := range c.store.sortedTables() {
 		t.views.clearWaivers()
 	}
 }
 
-// forgetBases forgets the searches for bases of conflicts that are over.
+// forgetBases drops the searches for conflicts that are no longer queued.
 func (c *conflictManager) forgetBases() {
 	maps.DeleteFunc(c.bases, func(id tableKey, _ *baseFetch) bool { _, queued := c.queued[id]; return !queued })
 }
 
-// onAskObjects sends objects with all that is known of what their versions have overwritten.
+// onAskObjects sends the requested objects with their complete ancestry.
 func (c *conflictManager) onAskObjects(from clock.Actor, f askObjectsFrame) error {
 	p := c.store.find(f.ID)
 	if p == nil || len(f.Keys) == 0 || c.audit.withholds(p) {
@@ -127,7 +132,7 @@ func (c *conflictManager) onAskObjects(from clock.Actor, f askObjectsFrame) erro
 	return nil
 }
 
-// onObjects takes objects that were asked for.
+// onObjects merges requested objects, and retries the conflicts that were waiting for a base.
 func (c *conflictManager) onObjects(from clock.Actor, f objectsFrame) error {
 	if !c.retirement.knowsRetirementsOf(from, f.Retirements) {
 		return nil

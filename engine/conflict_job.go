@@ -23,7 +23,7 @@ type Job struct {
 
 func (j Job) id() tableKey { return tableKey{j.t.name, j.t.epoch, j.key} }
 
-// conflict is the job's name in the journal.
+// conflict returns the job's conflict ID.
 func (j Job) conflict() string { return conflictID(j.t.name, j.t.epoch, j.key, j.siblings) }
 
 // Table names the job's table.
@@ -37,7 +37,8 @@ func (j Job) String() string {
 	return fmt.Sprintf("%s/%s conflict %s record %.8s", j.t.name, j.key, j.conflict(), j.record)
 }
 
-// cacheKey names what is judged, in the cache of views: what was judged without its base is judged again once that is known.
+// cacheKey identifies the job's input in the view cache. A conflict that was resolved without its
+// base is resolved again once the base is known.
 func (j Job) cacheKey() string {
 	switch {
 	case j.isNew:
@@ -52,12 +53,13 @@ func (j Job) cached() (view, bool) { return j.t.views.get(j.key, j.cacheKey(), j
 
 func (j Job) cache(v view) { j.t.views.put(j.key, j.cacheKey(), j.record, v) }
 
-// awaitsBase says whether the base is not here, and may be somewhere else.
+// awaitsBase reports whether the value of the base is missing and a peer may still have it.
 func (j Job) awaitsBase() bool {
 	return j.base != nil && j.base.Lacks && !j.t.views.isWaived(j.key, j.siblings)
 }
 
-// job is the run of the handler in force on siblings, given in canonical order. Without a handler, the job has the zero record.
+// job builds the run of the active handler on versions, which must be in canonical order. If the
+// table has no handler, have is false and the job has the zero record.
 func (en *env) job(t *table, key string, versions []replica.Version) (job Job, have bool) {
 	rec, have := en.store.handler(t)
 	return Job{
@@ -66,7 +68,8 @@ func (en *env) job(t *table, key string, versions []replica.Version) (job Job, h
 	}, have
 }
 
-// viewOfSiblings is what a reader sees of a key's siblings, given as the table shows them. It may run the handler, in the caller's goroutine and with no lock held.
+// viewOfSiblings returns what a reader sees of a key's visible versions. It may run the handler, on
+// the caller's goroutine, so no lock may be held.
 func (en *env) viewOfSiblings(ctx context.Context, t *table, key string, versions []replica.Version) view {
 	distinct := collapse(versions)
 	switch len(distinct) {
@@ -94,8 +97,8 @@ func (en *env) viewOfSiblings(ctx context.Context, t *table, key string, version
 	return en.run(ctx, job)
 }
 
-// run judges in the caller's goroutine. A trap is only remembered for this node's other readers: a
-// quarantine would keep the merger from running the handler, and so from restarting.
+// run runs the handler for a reader. A trap is only cached for this node's other readers. A
+// quarantine would keep the merger from running the handler, and thus from restarting.
 func (en *env) run(ctx context.Context, job Job) view {
 	en.store.runs.byReaders.Add(1)
 	v, err := en.runCounted(ctx, job)
@@ -111,14 +114,14 @@ func (en *env) run(ctx context.Context, job Job) view {
 	return v
 }
 
-// runCounted runs a handler, in the caller's goroutine, and counts what came of it.
+// runCounted runs a handler on the caller's goroutine, and counts the outcome.
 func (en *env) runCounted(ctx context.Context, job Job) (view, error) {
 	v, err := en.loader.run(ctx, job)
 	en.store.runs.add(job.handler.SHA256, runOf(v, err))
 	return v, err
 }
 
-// noteVerdict puts a verdict into the journal.
+// noteVerdict records a verdict in the journal.
 func (en *env) noteVerdict(job Job, v view) {
 	en.journal.noteOf(job.versions, withOrigin(Conflict{
 		ID: job.conflict(), Table: job.t.name, Key: job.key,

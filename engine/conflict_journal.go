@@ -11,7 +11,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// maxJournal and maxJournalBytes bound the journal and the values that it keeps alive; the oldest entries go first.
+// maxJournal and maxJournalBytes bound the journal's entries and the values that they retain. The
+// oldest entries are evicted first.
 const (
 	maxJournal      = 4096
 	maxJournalBytes = 64 << 20
@@ -23,22 +24,22 @@ type journal struct {
 	m     map[string]*journalEntry
 	order []*journalEntry
 	bytes int
-	spare *journalEntry // the last one that was dropped, emptied for the next
+	spare *journalEntry // the last evicted entry, for reuse
 }
 
-// journalEntry is a conflict on record. After a split most are dropped unread, so versions get their
-// public form when they are listed.
+// journalEntry is one recorded conflict. After a network split most entries are evicted unread, so
+// versions are converted to their API form only when they are listed.
 type journalEntry struct {
 	Conflict
 
-	siblings []replica.Version // without pasts; they stand for Versions where that is empty
-	end      State             // how it has ended, where this node knows of it
+	siblings []replica.Version // without ancestry; used while Versions is empty
+	end      State             // how it ended, if known
 }
 
 func newJournal() *journal { return &journal{m: map[string]*journalEntry{}} }
 
-// note records a conflict, or adds to the entry that it has: what is set in c replaces what was known. first says that it is new, or that its merger is
-// known for the first time.
+// note records a conflict, or updates its entry with the fields that are set in c. first reports
+// that the entry is new, or that its merger was not known before.
 func (j *journal) note(c Conflict) (first bool) { return j.noteOf(nil, c) }
 
 // noteOf is note for a conflict whose versions are these siblings.
@@ -64,7 +65,7 @@ func (j *journal) noteOf(siblings []replica.Version, c Conflict) (first bool) {
 	return first
 }
 
-// amend takes over what is set in c. The versions that were noted first stay.
+// amend copies the fields that are set in c. The versions that were recorded first are kept.
 func (e *journalEntry) amend(c Conflict) {
 	if len(e.siblings) > 0 {
 		c.Versions = nil
@@ -74,7 +75,7 @@ func (e *journalEntry) amend(c Conflict) {
 	e.Restarted = orDefault(c.Restarted, e.Restarted)
 }
 
-// resolvedBy returns which module's verdict on a conflict is on record, if any is.
+// resolvedBy returns the module whose verdict is recorded for a conflict, if any.
 func (j *journal) resolvedBy(id string) (sha256 string, isResolved bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -84,7 +85,7 @@ func (j *journal) resolvedBy(id string) (sha256 string, isResolved bool) {
 	return "", false
 }
 
-// end records how a conflict has ended, if it is known here.
+// end records how a conflict ended, if it is in the journal.
 func (j *journal) end(id string, how State) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -93,7 +94,7 @@ func (j *journal) end(id string, how State) {
 	}
 }
 
-// ending is how a conflict has ended, empty when nobody has said.
+// ending returns how a conflict ended, or "" if that is unknown.
 func (j *journal) ending(id string) State {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -103,11 +104,11 @@ func (j *journal) ending(id string) State {
 	return ""
 }
 
-// trimLocked drops the oldest entries beyond the bounds, but never the newest.
+// trimLocked evicts the oldest entries beyond the bounds, but never the newest.
 func (j *journal) trimLocked() {
 	for len(j.order) > 1 && (len(j.order) > maxJournal || j.bytes > maxJournalBytes) {
 		old := j.order[0]
-		j.order[0], j.order = nil, j.order[1:] // the others stay where they are
+		j.order[0], j.order = nil, j.order[1:] // avoids moving the other entries
 		j.bytes -= old.valueBytes()
 		delete(j.m, old.ID)
 		clear(old.siblings)
@@ -116,7 +117,8 @@ func (j *journal) trimLocked() {
 	}
 }
 
-// addVerdict takes over the verdict that c has.
+// addVerdict copies the verdict of c into entry, and its versions and origin where they are
+// missing.
 func addVerdict(entry *Conflict, c Conflict) {
 	if len(entry.Versions) == 0 {
 		entry.Versions = c.Versions
@@ -128,7 +130,7 @@ func addVerdict(entry *Conflict, c Conflict) {
 	}
 }
 
-// addOrigin takes over what the versions come from, if that is known.
+// addOrigin sets the origin of entry, if it is known.
 func addOrigin(entry *Conflict, base *Version, isNew bool) {
 	if base != nil || isNew {
 		entry.Base, entry.New = base, isNew
@@ -160,7 +162,7 @@ func (j *journal) list() []Conflict {
 	return out
 }
 
-// valueBytes counts the bytes of the values that an entry keeps alive.
+// valueBytes returns the size of the values that an entry retains.
 func (e *journalEntry) valueBytes() int {
 	n := len(e.Value)
 	for _, v := range e.Versions {
@@ -175,8 +177,8 @@ func (e *journalEntry) valueBytes() int {
 	return n
 }
 
-// Conflicts lists the journal, newest first: the conflicts that this node has seen, with the verdicts that it knows of. With OfTable the table must be
-// there: ErrNoTable, ErrNotReady.
+// Conflicts lists the journal, newest first: the conflicts that this node has seen, with the
+// verdicts that it knows. With OfTable it can fail with ErrNoTable or ErrNotReady.
 func (e *Engine) Conflicts(ctx context.Context, opts ...JournalOption) ([]Conflict, error) {
 	o := GatherJournalOptions(opts...)
 	if o.Table != "" {
@@ -187,7 +189,7 @@ func (e *Engine) Conflicts(ctx context.Context, opts ...JournalOption) ([]Confli
 	return e.core.listed(o), nil
 }
 
-// listed are the entries of the journal that options choose, newest first, with what is known of them now.
+// listed returns the journal entries that o selects, newest first, with their current state.
 func (c *Core) listed(o JournalOptions) []Conflict {
 	out := []Conflict{}
 	for _, entry := range c.journal.list() {
@@ -204,7 +206,8 @@ func (c *Core) listed(o JournalOptions) []Conflict {
 	return out
 }
 
-// refreshEntry fills in what is so now: whether the siblings are still there, and what readers see of them.
+// refreshEntry updates a copy of a journal entry: whether the conflict is still open, and what
+// readers see of it.
 func (c *Core) refreshEntry(entry *Conflict) {
 	t, versions := c.refreshOpen(entry)
 	if !entry.Open {
@@ -215,7 +218,7 @@ func (c *Core) refreshEntry(entry *Conflict) {
 	c.refreshState(t, entry, versions)
 }
 
-// refreshOpen says whether the siblings of an entry are still there, and adds what is known of them.
+// refreshOpen sets entry.Open, and fills in the versions and origin of an open conflict.
 func (c *Core) refreshOpen(entry *Conflict) (*table, []replica.Version) {
 	t, err := c.store.table(entry.Table)
 	if err != nil {
@@ -234,7 +237,7 @@ func (c *Core) refreshOpen(entry *Conflict) (*table, []replica.Version) {
 	return t, versions
 }
 
-// refreshState brings an open entry in line with the handler that is in force now, without running it.
+// refreshState updates an open entry for the handler that is active now, without running it.
 func (c *Core) refreshState(t *table, entry *Conflict, versions []replica.Version) {
 	job, have := c.job(t, entry.Key, versions)
 	q, quarantined := c.store.quarantined(job)
@@ -251,7 +254,7 @@ func (c *Core) refreshState(t *table, entry *Conflict, versions []replica.Versio
 		if entry.Verdict != kv.VerdictTrap {
 			entry.Verdict = ""
 		}
-	case isCached && isOfAnother: // the verdict of an earlier handler has come later
+	case isCached && isOfAnother: // an earlier handler's verdict arrived last
 		keepRecordedVerdict(entry)
 		entry.State, entry.Verdict, entry.Reason, entry.Value = v.state, v.verdict, v.reason, v.value
 	case quarantined && !isCached && (isOfAnother || entry.State != Quarantined):
@@ -263,7 +266,8 @@ func (c *Core) refreshState(t *table, entry *Conflict, versions []replica.Versio
 	}
 }
 
-// keepRecordedVerdict keeps the verdict that the journal has, before the entry says what is so now.
+// keepRecordedVerdict saves the journal's verdict in entry.Recorded before it is replaced with the
+// current state.
 func keepRecordedVerdict(entry *Conflict) {
 	if entry.Recorded == nil && entry.Verdict != "" {
 		o := entry.Outcome()
@@ -271,7 +275,8 @@ func keepRecordedVerdict(entry *Conflict) {
 	}
 }
 
-// Conflict shows one conflict, by ID or an unambiguous beginning of it. An open one is judged here and now, as a reader would see it.
+// Conflict returns one conflict, by its ID or an unambiguous prefix. An open conflict is resolved
+// on the spot, as it would be for a reader.
 func (e *Engine) Conflict(ctx context.Context, id string) (Conflict, error) {
 	entry, err := e.core.findConflict(id)
 	if err != nil {
@@ -284,7 +289,7 @@ func (e *Engine) Conflict(ctx context.Context, id string) (Conflict, error) {
 	return entry, nil
 }
 
-// findConflict finds an entry of the journal.
+// findConflict returns the one journal entry whose ID starts with id.
 func (c *Core) findConflict(id string) (Conflict, error) {
 	found := c.journal.list()
 	found = slices.DeleteFunc(found, func(entry Conflict) bool { return id == "" || !strings.HasPrefix(entry.ID, id) })
@@ -297,7 +302,7 @@ func (c *Core) findConflict(id string) (Conflict, error) {
 	return Conflict{}, fmt.Errorf("%w (%d begin with %.40q, give more of it)", ErrNoConflict, len(found), id)
 }
 
-// resolveNow adds what a reader sees of an open conflict to its entry.
+// resolveNow reads the key of an open conflict, and adds the result to its entry.
 func (e *Engine) resolveNow(ctx context.Context, entry *Conflict) {
 	t, err := e.core.store.table(entry.Table)
 	if err != nil {
@@ -305,7 +310,7 @@ func (e *Engine) resolveNow(ctx context.Context, entry *Conflict) {
 	}
 	seen := e.read(ctx, t, entry.Key)
 	if now, err := e.core.findConflict(entry.ID); err == nil && entry.Verdict == "" && now.State == seen.State {
-		addVerdict(entry, now) // by whom, and at what cost
+		addVerdict(entry, now) // adds the module and the cost
 	}
 	if seen.State == Unavailable {
 		keepRecordedVerdict(entry)

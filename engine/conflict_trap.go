@@ -13,28 +13,55 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
+// The restart after a trap.
+//
+// When a handler traps at the merger, the node restarts, as in Erlang's lbm_kv. The conflict is
+// still there afterwards, so without further rules each member in turn would become its merger,
+// trap, and restart.
+//
+//   - Quarantine. Before it goes down, the merger writes a catalogue record that forbids running
+//     this handler on these siblings again, and waits up to leaveTimeout until its peers have it.
+//     Readers then see the latest version and the siblings. Another handler or other siblings lift
+//     the quarantine.
+//   - One at a time. While any member is restarting, further traps only quarantine. If several
+//     members trap at once, they see each other's records before they go down, and only one
+//     restarts.
+//   - Restart intensity. A module may cause maxRestarts restarts within intensityWindow in the
+//     whole cluster, as under an OTP supervisor. The next trap disables it for its table.
+//
+// The restart itself is a Restart effect. The embedding program closes the engine and opens a new
+// incarnation with the carried state, so no data is lost. With ExitProcess the process exits
+// instead, but only if a ready peer has all its data and no local table has keys.
+//
+// Members' clocks may differ, so each node dates a quarantine by when it learned of it, and trusts
+// the record's own time only if that is much older.
+
 const (
-	// leaveTimeout bounds the wait until all connected members know a quarantine, before the node restarts.
+	// leaveTimeout bounds how long a node waits for its peers to have the quarantine before it
+	// restarts.
 	leaveTimeout = 2 * time.Second
-	// intensityWindow and maxRestarts are the restart intensity of one module over the whole cluster, as of a supervisor in OTP. It counts traps: a
-	// node goes down some time after its own, and so that no four go down within a minute the window is longer by that.
+	// intensityWindow and maxRestarts are the restart intensity of one module over the whole
+	// cluster. It is traps that are counted, and a node goes down up to leaveTimeout after its
+	// trap. The window is longer by that much, so that four nodes never go down within a minute.
 	intensityWindow = time.Minute + leaveTimeout
 	maxRestarts     = 3
-	// trustedSkew is how far a record's date must be back to be believed.
+	// trustedSkew is how old a record's own time must be before it is believed.
 	trustedSkew = 10 * time.Minute
-	// restartTimeout is how long a member that went down for a restart is waited for.
+	// restartTimeout is how long a member that went down for a restart is expected back.
 	restartTimeout = 15 * time.Second
 )
 
-// leaving is a restart under way: the quarantine spreads, then the node goes down. Or it is a departure for good; see Resign.
+// leaving is a shutdown in progress: a restart that waits for its quarantine to spread, or a
+// resignation.
 type leaving struct {
 	job         Job
 	reason      string
 	isAnnounced bool
 	deadline    time.Time
-	// gone says that the node has said goodbye, and waits to be closed.
+	// gone is set once the node has said bye and waits to be closed.
 	gone bool
-	// resigned is told when a node that leaves for good is no member any more; nil for a restart. struck says that it is off the list.
+	// resigned is called when a resigning node is no longer a member. It is nil for a restart.
+	// isDeregistered is set once the member record is deleted.
 	resigned       func(error)
 	isDeregistered bool
 }
@@ -44,10 +71,11 @@ func asTrap(err error) (*Trap, bool) {
 	return trap, ok
 }
 
-// quarantineKey names one handler record on one set of siblings.
+// quarantineKey is the catalogue key for one handler record on one set of siblings.
 func quarantineKey(j Job) string { return catalogue.KeyQuarantine + j.conflict() + "/" + j.record }
 
-// quarantined says whether the job's handler record trapped on exactly these siblings before.
+// quarantined returns the quarantine of the job's handler record on exactly these siblings, if
+// there is one.
 func (s *store) quarantined(j Job) (catalogue.Quarantine, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -58,8 +86,9 @@ func (s *store) quarantined(j Job) (catalogue.Quarantine, bool) {
 	return q, ok
 }
 
-// trapped quarantines the handler on these siblings. This node, the merger, restarts for it, unless some member is restarting already or the module
-// has used up its restarts; then it is disabled for the table.
+// trapped quarantines the handler on these siblings, and restarts this node, the merger. It does
+// not restart if another member is restarting, or if the module has used up its restarts; in the
+// latter case it disables the module for the table.
 func (c *conflictManager) trapped(job Job, reason string) {
 	c.journal.note(withOrigin(Conflict{
 		ID: job.conflict(), Table: job.t.name, Key: job.key, Versions: publicVersions(job.versions),
@@ -68,7 +97,8 @@ func (c *conflictManager) trapped(job Job, reason string) {
 	if _, already := c.store.quarantined(job); already || !c.isCurrent(job) {
 		return
 	}
-	noneRestarting := c.leaving == nil && !c.anyRestarting() // then every restart that is counted took place: who trapped as well, and stayed, has said so
+	// Then every counted restart really happened: rivals have withdrawn theirs.
+	noneRestarting := c.leaving == nil && !c.anyRestarting()
 	spent := c.restartsOf(job) >= maxRestarts
 	restart := noneRestarting && !spent
 	dot, err := c.quarantine(job, reason, restart)
@@ -88,7 +118,8 @@ func (c *conflictManager) trapped(job Job, reason string) {
 	}
 }
 
-// isCurrent says whether the job is still what would be run: a late outcome of other siblings or of an earlier record has no consequence.
+// isCurrent reports whether the job still matches the key's siblings and the active handler. The
+// outcome of a stale job is ignored.
 func (c *conflictManager) isCurrent(job Job) bool {
 	t, err := c.store.table(job.t.name)
 	if err != nil || t.epoch != job.t.epoch {
@@ -116,7 +147,7 @@ func (c *conflictManager) quarantine(job Job, reason string, restart bool) (wait
 	return waitDot{p: c.store.catalogue, dot: dot}, err
 }
 
-// disable takes a module out of service for its table: siblings are kept, readers see the latest version.
+// disable disables a module for its table. Siblings are kept, and readers see the latest version.
 func (c *conflictManager) disable(job Job) {
 	_, events, err := c.decideCatalogue(catalogue.KeyHandler+job.t.name, c.stamp(), func(held []replica.Version) ([]byte, error) {
 		entry, activated := catalogue.HandlersOf(c.codec.Codec, held, job.t.epoch)
@@ -133,7 +164,8 @@ func (c *conflictManager) disable(job Job) {
 	c.report(Event{Kind: EventHandlerDisabled, Table: job.t.name, Err: err, Attrs: []slog.Attr{slog.String("plugin", job.handler.Plugin)}})
 }
 
-// beginRestart begins the restart: others take over the merging, and learn of the quarantine first.
+// beginRestart announces that this node is leaving, so that others take over as mergers, and waits
+// for them to have the quarantine.
 func (c *conflictManager) beginRestart(job Job, reason string, dot waitDot) {
 	c.leaving = &leaving{job: job, reason: reason, deadline: c.now.Add(leaveTimeout)}
 	c.nextHello = c.now
@@ -143,7 +175,8 @@ func (c *conflictManager) beginRestart(job Job, reason string, dot waitDot) {
 	})
 }
 
-// checkLeaving goes down once the members know why. The end of the process needs a ready peer that has everything this node has.
+// checkLeaving completes a shutdown once the members know of it. Exiting the process also requires
+// a ready peer with all of this node's data.
 func (c *conflictManager) checkLeaving() {
 	l := c.leaving
 	if l == nil || !l.isAnnounced || l.gone {
@@ -157,14 +190,15 @@ func (c *conflictManager) checkLeaving() {
 		c.cancelRestart()
 		return
 	}
-	exit := c.cfg.OnTrap == ExitProcess && !c.store.hasLocalKeys() // nobody else has what is in local tables
+	exit := c.cfg.OnTrap == ExitProcess && !c.store.hasLocalKeys() // no other node has the data of local tables
 	if exit && c.now.Before(l.deadline) && !c.freezeAndCheckMirrored() {
 		return
 	}
 	c.goDown(exit && c.freezeAndCheckMirrored())
 }
 
-// goDown ends this incarnation: it takes no writes, and says no more. Until it is closed it can still be read.
+// goDown ends this incarnation. It accepts no more writes and says bye, but can be read until it is
+// closed.
 func (c *conflictManager) goDown(exit bool) {
 	l := c.leaving
 	l.gone = true
@@ -175,8 +209,9 @@ func (c *conflictManager) goDown(exit bool) {
 	c.do(Restart{Reason: l.reason, Exit: exit})
 }
 
-// rivalRestarts says whether a member that trapped at the same moment goes down instead: one that is down already, or else the one with the smallest
-// actor. A member has sent its quarantine before it confirms another's, so whoever is told by all knows all rivals.
+// rivalRestarts reports whether a member that trapped at the same time restarts instead of this
+// one: one that is already down, or that has a smaller actor. A member sends its own quarantine
+// before it acknowledges another's, so a node that has all acks knows all rivals.
 func (c *conflictManager) rivalRestarts() bool {
 	c.store.mu.RLock()
 	defer c.store.mu.RUnlock()
@@ -191,7 +226,7 @@ func (c *conflictManager) rivalRestarts() bool {
 	return false
 }
 
-// cancelRestart gives a restart up: the quarantine holds, another member restarts.
+// cancelRestart withdraws this node's restart in favour of a rival's. The quarantine remains.
 func (c *conflictManager) cancelRestart() {
 	job, reason := c.leaving.job, c.leaving.reason
 	c.leaving = nil
@@ -200,7 +235,7 @@ func (c *conflictManager) cancelRestart() {
 	_, events, err := c.decideCatalogue(quarantineKey(job), c.stamp(), func(held []replica.Version) ([]byte, error) {
 		for _, v := range held {
 			if q, err := decode[catalogue.Quarantine](c.codec, v.Value); err == nil && q.Restart && q.Actor != c.cfg.Actor {
-				return v.Value, nil // the rival's record is of the same conflict, and counts
+				return v.Value, nil // keep the rival's record of the same conflict, whose restart counts
 			}
 		}
 		return c.codec.Encode(c.quarantineOf(job, reason, false)), nil
@@ -211,8 +246,9 @@ func (c *conflictManager) cancelRestart() {
 	}
 }
 
-// freezeAndCheckMirrored says whether a ready peer that is not itself going down has all that this node has. From now on nothing is added to that, from no client
-// and no peer, or it would never be so while writes rain. A write that is under way holds its partition's lock: it is in.
+// freezeAndCheckMirrored reports whether a ready peer that is not leaving has all of this node's
+// data. It first freezes the node against data from clients and peers, since under load that would
+// otherwise never be true. A write in progress holds its partition's lock, and so is included.
 func (c *conflictManager) freezeAndCheckMirrored() bool {
 	c.frozen.Store(true)
 	c.repair.syncSoon()
@@ -222,12 +258,13 @@ func (c *conflictManager) freezeAndCheckMirrored() bool {
 	})
 }
 
-// hasAll says whether a member is known to have all that this node has.
+// hasAll reports whether a member is known to have all of this node's data.
 func (c *conflictManager) hasAll(member clock.Actor) bool {
 	return !slices.ContainsFunc(c.everyPartition(), func(p *partition) bool { return !p.isCoveredBy(member) })
 }
 
-// noteQuarantines remembers when this node learned of each quarantine. What it learns while it catches up may be older: see date.
+// noteQuarantines records when this node learned of each quarantine. One that it learns during
+// startup may be older; see estimateAge.
 func (c *conflictManager) noteQuarantines() {
 	c.store.mu.RLock()
 	defer c.store.mu.RUnlock()
@@ -254,8 +291,9 @@ func (c *conflictManager) noteQuarantines() {
 	}
 }
 
-// estimateAge finds out when a quarantine was written of which this node has learned while it caught up: the record itself and the clock of its author say so, if it is much
-// older; clocks may differ by less.
+// estimateAge dates a quarantine that this node learned during startup. It compares the record's
+// time with its author's clock, and uses that age only if it exceeds trustedSkew, since clocks may
+// differ by less.
 func (c *conflictManager) estimateAge(key string, q catalogue.Quarantine, learned time.Time) {
 	wall, isHeard := c.wallOf(q.Who)
 	c.quarantineSeen[key] = learned
@@ -267,7 +305,8 @@ func (c *conflictManager) estimateAge(key string, q catalogue.Quarantine, learne
 	}
 }
 
-// reestimateAges dates the quarantines of a member from which this node hears for the first time: until then it took its own clock for the member's.
+// reestimateAges dates a member's quarantines again when it is first heard from. Until then the
+// local clock was used in place of its own.
 func (c *conflictManager) reestimateAges(author string) {
 	c.store.mu.RLock()
 	defer c.store.mu.RUnlock()
@@ -278,7 +317,7 @@ func (c *conflictManager) reestimateAges(author string) {
 	}
 }
 
-// listQuarantineLocked adds to the journal why a conflict is quarantined.
+// listQuarantineLocked adds a quarantine and its reason to the journal.
 func (c *conflictManager) listQuarantineLocked(q catalogue.Quarantine) {
 	entry := c.quarantinedConflictLocked(q)
 	if _, isResolved := c.journal.resolvedBy(entry.ID); c.isActiveLocked(q) || !isResolved {
@@ -286,7 +325,8 @@ func (c *conflictManager) listQuarantineLocked(q catalogue.Quarantine) {
 	}
 }
 
-// wallOf is what the wall clock of a member shows, or this node's when the member does not say or is not heard.
+// wallOf returns a member's wall clock. It returns this node's if the member is not connected or
+// does not report it.
 func (c *conflictManager) wallOf(name string) (at time.Time, isHeard bool) {
 	now := c.cfg.Now()
 	for _, p := range c.members.sorted {
@@ -297,7 +337,7 @@ func (c *conflictManager) wallOf(name string) (at time.Time, isHeard bool) {
 	return now, false
 }
 
-// isActiveLocked says whether the handler that trapped is the one that judges the table now.
+// isActiveLocked reports whether the handler that trapped is still the table's active one.
 func (c *conflictManager) isActiveLocked(q catalogue.Quarantine) bool {
 	t, ok := c.store.tables[q.Table]
 	if !ok {
@@ -307,7 +347,7 @@ func (c *conflictManager) isActiveLocked(q catalogue.Quarantine) bool {
 	return rec == q.Handler
 }
 
-// quarantinedConflictLocked is the journal entry of a trap that happened at another node.
+// quarantinedConflictLocked returns the journal entry for a quarantine record.
 func (c *conflictManager) quarantinedConflictLocked(q catalogue.Quarantine) Conflict {
 	entry := Conflict{
 		ID: conflictID(q.Table, q.Epoch, string(q.Key), q.Siblings), Table: q.Table, Key: string(q.Key), State: Quarantined, Verdict: kv.VerdictTrap,
@@ -325,7 +365,8 @@ func (c *conflictManager) quarantinedConflictLocked(q catalogue.Quarantine) Conf
 	return entry
 }
 
-// restartsOf counts the module's restarts in the intensity window, over all tables and the whole cluster; without a module those of the table.
+// restartsOf counts the restarts that the job's module has caused within intensityWindow, in all
+// tables and on all members. Without a module it counts those of the table's policy.
 func (c *conflictManager) restartsOf(job Job) int {
 	c.store.mu.RLock()
 	defer c.store.mu.RUnlock()
@@ -339,7 +380,7 @@ func (c *conflictManager) restartsOf(job Job) int {
 	return n
 }
 
-// anyRestarting says whether some member went down for a restart and has not come back ready.
+// anyRestarting reports whether some member has gone down for a restart and is not ready again yet.
 func (c *conflictManager) anyRestarting() bool {
 	c.store.mu.RLock()
 	defer c.store.mu.RUnlock()
@@ -351,7 +392,7 @@ func (c *conflictManager) anyRestarting() bool {
 	return false
 }
 
-// cameBack says whether the member that restarted for q runs as a later incarnation, ready.
+// cameBack reports whether the member that restarted for q is ready again, as a later incarnation.
 func (c *conflictManager) cameBack(q catalogue.Quarantine) bool {
 	if q.Who == c.cfg.Name {
 		return q.Actor != c.cfg.Actor
@@ -361,8 +402,10 @@ func (c *conflictManager) cameBack(q catalogue.Quarantine) bool {
 	})
 }
 
-// sweepQuarantines deletes the records that forbid nothing any more: other siblings, another handler, no table. The key's merger does it, once it has been
-// ready for a whole window: what it learned before may be dated by its wall clock, which is no reason to take a restart from the count of all others.
+// sweepQuarantines deletes obsolete quarantines: those whose siblings or handler have changed, or
+// whose table is gone. The key's merger does so, once it has been ready for a whole intensity
+// window. Records that it learned earlier may be dated by a wall clock, which is too unreliable to
+// remove a restart from everyone's count.
 func (c *conflictManager) sweepQuarantines() {
 	if !c.boot.ready || c.now.Sub(c.boot.readySince) <= intensityWindow {
 		return
@@ -385,14 +428,14 @@ func (c *conflictManager) liftedQuarantines() []string {
 
 func (c *conflictManager) lifted(q catalogue.Quarantine) bool {
 	if f, known := c.store.tableFact(q.Table); !known || f.Epoch < q.Epoch {
-		return false // others may know the table
+		return false // this node may not have heard of the table yet
 	}
 	t, err := c.store.table(q.Table)
 	if err != nil || t.epoch != q.Epoch {
 		return c.members.hasSmallestActor()
 	}
 	if t.options.Local && q.Who != c.cfg.Name || c.merger(t, string(q.Key)) != c.cfg.Name {
-		return false // of a local table only the node that trapped knows the siblings
+		return false // only the node that trapped knows the siblings of a local table
 	}
 	rec, _ := c.store.handler(t)
 	return rec != q.Handler || siblingsHash(t.siblings(string(q.Key))) != q.Siblings

@@ -10,20 +10,22 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// view is what a reader sees of siblings: a pure function of the handler record, the key and the siblings in canonical order. No node writes
-// it back (DESIGN: state is siblings, resolution is a view), so equal siblings give equal views and there are no merge wars.
+// view is what a reader sees of siblings: a pure function of the handler record, the key, and the
+// siblings in canonical order. No node writes it back, so equal siblings give equal views and nodes
+// never overwrite each other's merges.
 type view struct {
 	state  State
 	value  []byte
 	absent bool
 	reason string
-	// verdict and fuel are for the journal; verdict is empty when nothing ran.
+	// verdict and fuel are for the journal. verdict is empty if no handler or policy was applied.
 	verdict string
 	fuel    uint64
 	took    time.Duration
 }
 
-// latest shows the newest value, in the state that says why. There is one, since deletes alone are no conflict.
+// latest returns a view of the newest value, with the given state and reason. A value exists, since
+// deletes alone are not a conflict.
 func latest(versions []replica.Version, state State, reason string) view {
 	w := view{state: state, reason: reason}
 	for _, v := range versions {
@@ -34,8 +36,9 @@ func latest(versions []replica.Version, state State, reason string) view {
 	return w
 }
 
-// collapse drops versions that are equal to a later one: equal bytes are no conflict, nor are several deletes. Input and output are in canonical order.
-// Where nothing is dropped it returns its argument.
+// collapse drops versions that equal a later one, since identical values or several deletes are not
+// a conflict. Input and output are in canonical order. If nothing is dropped it returns its
+// argument.
 func collapse(versions []replica.Version) []replica.Version {
 	out := versions
 	for i, v := range slices.Backward(versions) {
@@ -77,22 +80,23 @@ func policyView(versions []replica.Version, p Policy) view {
 	return view{state: Resolved, value: last.Value, absent: last.Deleted, verdict: kv.VerdictPolicy}
 }
 
-// maxViews bounds the cached views of a table; past it arbitrary ones go and are computed again when needed.
+// maxViews bounds the cached views of a table. Beyond it, arbitrary views are evicted.
 const maxViews = 100_000
 
-// viewCache keeps a table's views by key, each for the siblings and the handler record that it was computed from. Safe for concurrent use.
+// viewCache caches a table's views by key. Each is valid for the siblings and handler record that
+// it was computed from. Safe for concurrent use.
 type viewCache struct {
 	record    memo[catalogue.Handler, string] // the ID of the handler record
-	rulesHash memo[viewRules, uint64]         // their hash, for watches
+	rulesHash memo[viewRules, uint64]         // the hash of the rules, for watches
 
 	mu   sync.Mutex // guards what follows
 	m    map[string]*cachedView
-	peak int // the most views that m has had: Go's maps keep the room
-	// waived has, by key, the siblings that are judged without their base.
+	peak int // the largest size of m, since Go maps do not shrink
+	// waived holds, by key, the siblings that may be resolved without their base.
 	waived map[string]string
 }
 
-// viewRules is all that views depend on besides keys and siblings.
+// viewRules is everything that a view depends on besides the key and its siblings.
 type viewRules struct {
 	handler    catalogue.Handler
 	unresolved Policy
@@ -100,7 +104,8 @@ type viewRules struct {
 	knowsNew   bool
 }
 
-// looseViews is how many views are worth giving the room back once most of them are gone.
+// looseViews decides when the map is reallocated: once it has had this many views, and has shrunk
+// by this factor.
 const looseViews = 64
 
 type cachedView struct {
@@ -143,7 +148,8 @@ func (c *viewCache) clear() {
 	c.m, c.peak = map[string]*cachedView{}, 0
 }
 
-// drop forgets a key that is no conflict any more. Once most are forgotten the others go too, with the room: they are computed again when needed.
+// drop forgets a key that is no longer a conflict. When most views are gone, it discards the rest
+// too, to free the map. They are recomputed on demand.
 func (c *viewCache) drop(key string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -156,7 +162,7 @@ func (c *viewCache) drop(key string) {
 	}
 }
 
-// waive lets siblings be judged without their base, which no connected member has.
+// waive allows siblings to be resolved without their base, which no connected member has.
 func (c *viewCache) waive(key, siblings string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -166,7 +172,7 @@ func (c *viewCache) waive(key, siblings string) {
 	c.waived[key] = siblings
 }
 
-// clearWaivers forgets which siblings may be judged without their base.
+// clearWaivers undoes all calls of waive.
 func (c *viewCache) clearWaivers() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

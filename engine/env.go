@@ -64,7 +64,7 @@ func (en *env) stamp() clock.Timestamp { return clock.TimestampOf(en.cfg.Now()) 
 
 func (en *env) unixMilli() uint64 { return uint64(en.cfg.Now().UnixMilli()) }
 
-// time is the cluster's time now. Safe for concurrent use.
+// time returns the current cluster time. Safe for concurrent use.
 func (en *env) time() replica.Instant {
 	last := en.store.clusterClock.last.Load()
 	return replica.InstantOf(last.time + en.cfg.Now().Sub(last.at).Milliseconds())
@@ -82,7 +82,8 @@ func (en *env) everyPartition() []*partition {
 	return out
 }
 
-// isFrozen says whether a partition takes nothing any more. The catalogue does to the end: it says who else restarts.
+// isFrozen reports whether a partition accepts no more data. The catalogue never freezes, because
+// it tells who else is restarting.
 func (en *env) isFrozen(p *partition) bool { return en.frozen.Load() && p != en.store.catalogue }
 
 // memo caches the last result of a pure function whose argument rarely changes. The zero value is

@@ -11,7 +11,36 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// membership is who is connected: heard of within SuspectAfter.
+// Membership.
+//
+// A node needs two answers: whom it can talk to now, and who must eventually get every write. There
+// is no consensus on either, so that both sides of a network split keep working.
+//
+// Connected members (peers) are found by a heartbeat failure detector. Every node broadcasts a
+// heartbeat each HelloInterval (member_heartbeat.go). A node becomes a peer with its first hello,
+// and stops being one when it says bye or has been silent for SuspectAfter. Level AckAll and the
+// choice of mergers and home nodes use the peers.
+//
+// Known members are those that the catalogue lists. A node registers its current incarnation there
+// when it becomes ready (member_boot.go), and stays listed while it is down. Quorums are counted
+// over the known members, and logs and tombstones are collected only once all of them have the
+// mutations. A member leaves the list by resigning, by being forgotten, or after ForgetAfter
+// (member_leave.go).
+//
+// Invariants:
+//
+//   - A name belongs to one live incarnation. A hello from a new actor replaces the peer of that
+//     name, and if two live nodes share a name, a symmetric rule stops exactly one.
+//   - Frames other than hello, beat and bye are accepted only from peers, so data never crosses
+//     between clusters.
+//   - Every change of the peers increments generation and publishes an immutable clusterView
+//     (member_view.go), which client goroutines read without a lock.
+//
+// Hellos also carry each node's release (member_release.go) and its wall clock, from which the
+// cluster time is derived (member_time.go). A node that starts empty and finds no peers runs
+// standalone (member_standalone.go).
+
+// membership tracks the connected members: those heard from within SuspectAfter.
 type membership struct {
 	*env
 
@@ -26,15 +55,16 @@ type membership struct {
 
 	peers  map[clock.Actor]*peer
 	sorted []*peer // by name, then actor
-	// replaced maps an incarnation to the newer one of the same name; it is ignored while that one lives.
+	// replaced maps an incarnation to the newer one of the same name. It is ignored while the newer
+	// one is connected.
 	replaced map[clock.Actor]clock.Actor
-	// foreign are nodes whose hello was refused, and reported.
+	// foreign holds the nodes whose hello was refused, so that each is reported once.
 	foreign map[clock.Actor]struct{}
-	// former are this node's own earlier incarnations.
+	// former lists this node's own earlier incarnations.
 	former []clock.Actor
-	// absent is since when a known member has not been connected, by name.
+	// absent holds, by name, since when each known member has been disconnected.
 	absent map[string]time.Time
-	// changed is when the set of ready, connected members last changed; generation counts the changes.
+	// changed is when the peers or their readiness last changed. generation counts these changes.
 	changed    time.Time
 	generation uint64
 }
@@ -45,18 +75,21 @@ type peer struct {
 	hello           helloFrame
 	heard           time.Time
 	since           time.Time     // when it started, by this node's clock
-	clockOffset     time.Duration // of this node's wall clock, if it says
-	standaloneSince time.Time     // since when it says that it is a loner; zero when it does not
-	sequence        uint64        // last mutation frame that arrived
+	clockOffset     time.Duration // how far its wall clock is ahead of ours, if it reports that
+	standaloneSince time.Time     // zero unless its hellos say that it is standalone
+	sequence        uint64        // of the last mutation frame received
 	nextSync        time.Time
-	// knownRetirements is the digest of seals of the member that this node knows too, asked when it last asked for others, and told whether it was answered.
+	// knownRetirements is the last of the peer's retirement digests whose records this node is
+	// known to have. askedRetirements is when this node last asked for its records, and
+	// hasReportedRetirements is set once it has answered.
 	knownRetirements       uint64
 	askedRetirements       time.Time
 	hasReportedRetirements bool
 	window                 window
 	reachability           reachability
-	// chunks are those of repairs that it was sent and has not asked on after. Answered is when the question was asked that it answered last, and arriving
-	// when a part of its mutations came that are not complete.
+	// chunks is the window of repair chunks that the peer has not confirmed with a further pull.
+	// answered is the send time of the latest pull that it answered. arriving is when part of a
+	// still incomplete mutation frame last arrived from it.
 	chunks             window
 	answered, arriving time.Time
 }
@@ -65,7 +98,8 @@ func newMembership() membership {
 	return membership{peers: map[clock.Actor]*peer{}, replaced: map[clock.Actor]clock.Actor{}, absent: map[string]time.Time{}, foreign: map[clock.Actor]struct{}{}}
 }
 
-// hear notes that something large of a member's is arriving: it lives, and so do the transfers from it.
+// hear notes that part of a large payload has arrived from a peer. This keeps the peer and the
+// transfers from it alive.
 func (m *membership) hear(e Heard) {
 	actor, err := clock.ParseActor(e.From)
 	p, known := m.peers[actor]
@@ -81,7 +115,8 @@ func (m *membership) hear(e Heard) {
 	}
 }
 
-// isArriving says whether all that ours lacks of another member's clock is on its way here from those that wrote it, so that nobody else need send it.
+// isArriving reports whether everything that ours lacks of theirs is already in transit from its
+// authors, so that repair need not fetch it.
 func (m *membership) isArriving(from clock.Actor, ours, theirs clock.Clock) bool {
 	for author := range theirs.Missing(ours) {
 		if p, connected := m.peers[author]; !connected || author == from || m.now.Sub(p.arriving) > m.cfg.SuspectAfter {
@@ -93,7 +128,7 @@ func (m *membership) isArriving(from clock.Actor, ours, theirs clock.Clock) bool
 
 var errForeign = errors.New("a node that does not fit this cluster was ignored")
 
-// onHello learns of a member, or that it lives on.
+// onHello adds or updates a peer.
 func (m *membership) onHello(from clock.Actor, h helloFrame) error {
 	switch {
 	case h.Actor != from:
@@ -142,13 +177,14 @@ func (m *membership) onHello(from clock.Actor, h helloFrame) error {
 	return nil
 }
 
-// uptimeSlack is how close two uptimes must be to count as equal: more than a hello may be on its way.
+// uptimeSlack is the difference within which two uptimes count as equal. It exceeds the transit
+// time of a hello.
 const uptimeSlack = 5 * time.Second
 
 // maxForeign bounds the refused nodes that are remembered.
 const maxForeign = 1024
 
-// refuse remembers a node that does not belong here. It is reported once.
+// refuse remembers a node that does not belong to this cluster. It returns why only the first time.
 func (m *membership) refuse(from clock.Actor, why error) error {
 	if _, known := m.foreign[from]; known || len(m.foreign) >= maxForeign {
 		return nil
@@ -157,8 +193,9 @@ func (m *membership) refuse(from clock.Actor, why error) error {
 	return why
 }
 
-// resolveNameClash settles that two live nodes have one name: the one that serves stays; of two alike the one that is clearly longer up; of two as old as
-// each other the smaller actor. The rule is symmetric, so that they never refuse each other.
+// resolveNameClash decides which of two live nodes with the same name keeps running: the ready one,
+// else the one that has clearly been up longer, else the one with the smaller actor. The rule is
+// symmetric, so they never both stop.
 func (m *membership) resolveNameClash(h helloFrame) {
 	ahead := m.now.Sub(m.started) - time.Duration(h.Uptime)*time.Millisecond
 	var stay bool
@@ -177,7 +214,7 @@ func (m *membership) resolveNameClash(h helloFrame) {
 	m.stopForNameClash()
 }
 
-// stopForNameClash ends this node: it falls silent, and never serves again.
+// stopForNameClash stops this node permanently, because another has its name.
 func (m *membership) stopForNameClash() {
 	m.stopped = true
 	m.report(Event{Kind: EventNameTaken, Peer: m.cfg.Name, Err: ErrNameTaken})
@@ -204,11 +241,11 @@ func (m *membership) addPeer(h helloFrame) *peer {
 	})
 	m.report(Event{Kind: EventMemberUp, Peer: h.Name, Attrs: []slog.Attr{slog.String("incarnation", h.Actor.Short())}})
 	m.viewChanged()
-	m.nextHello = m.now // so that it knows of us at once
+	m.nextHello = m.now // introduce ourselves at once
 	return p
 }
 
-// removePeer forgets that a member is connected; the catalogue still knows it.
+// removePeer marks a member as disconnected. The catalogue still lists it.
 func (m *membership) removePeer(p *peer) {
 	delete(m.peers, p.actor)
 	m.sorted = slices.DeleteFunc(m.sorted, func(q *peer) bool { return q == p })
@@ -219,7 +256,7 @@ func (m *membership) removePeer(p *peer) {
 	}
 	m.repair.dropTransfers(p.actor)
 	m.outgoing.forgetSent(p.actor)
-	if !m.isListed(p.hello.Name, p.actor) { // it left the list before it went, or never came onto it
+	if !m.isListed(p.hello.Name, p.actor) { // it deregistered before it left, or never registered
 		m.forgetSeen(p.actor)
 	}
 	m.report(Event{Kind: EventMemberDown, Peer: p.hello.Name, Attrs: []slog.Attr{slog.String("incarnation", p.actor.Short())}})
@@ -242,14 +279,15 @@ func (m *membership) onBye(from clock.Actor, f byeFrame) error {
 	return nil
 }
 
-// viewChanged restarts the wait for a stable view; conflicts get new mergers.
+// viewChanged restarts the wait for a stable view, since conflicts may now have other mergers.
 func (m *membership) viewChanged() {
 	m.changed = m.now
 	m.generation++
 	m.publish()
 }
 
-// excuseOwnPause moves the deadlines of peers when this node itself stood still: it did not listen, so silence means nothing.
+// excuseOwnPause extends the peers' deadlines after this process was paused. It was not listening,
+// so their silence means nothing.
 func (m *membership) excuseOwnPause() {
 	gap := m.now.Sub(m.lastTick)
 	if gap < m.cfg.SuspectAfter/2 {
@@ -276,7 +314,8 @@ func (m *membership) sendBye() {
 	m.broadcast(m.codec.frame(frameBye, byeFrame{}))
 }
 
-// knownActors are the current incarnations of the known members besides this one: stability waits for all of them.
+// knownActors returns the incarnations of all other known or connected members. A mutation is
+// stable once all of them have it.
 func (m *membership) knownActors() []clock.Actor {
 	m.store.mu.RLock()
 	defer m.store.mu.RUnlock()
@@ -289,7 +328,8 @@ func (m *membership) knownActors() []clock.Actor {
 	return append(out, m.unlistedActorsLocked()...)
 }
 
-// unlistedActorsLocked are connected members that the catalogue does not name yet, or names by an earlier incarnation.
+// unlistedActorsLocked returns the peers that the catalogue does not list yet, or lists with
+// another incarnation.
 func (m *membership) unlistedActorsLocked() []clock.Actor {
 	var out []clock.Actor
 	for _, p := range m.sorted {
@@ -300,7 +340,7 @@ func (m *membership) unlistedActorsLocked() []clock.Actor {
 	return out
 }
 
-// liveActors are the incarnations that somebody is: this node, the connected, and the known members.
+// liveActors returns the actors that may still write: this node, its peers, and the known members.
 func (m *membership) liveActors() map[clock.Actor]struct{} {
 	live := map[clock.Actor]struct{}{m.cfg.Actor: {}}
 	for a := range m.peers {
@@ -312,12 +352,14 @@ func (m *membership) liveActors() map[clock.Actor]struct{} {
 	return live
 }
 
-// hasSmallestActor says whether this node's actor is the smallest of the connected members.
+// hasSmallestActor reports whether this node's actor is smaller than that of every peer. This
+// elects one node for housekeeping.
 func (m *membership) hasSmallestActor() bool {
 	return !slices.ContainsFunc(m.sorted, func(p *peer) bool { return m.cfg.Actor.Compare(p.actor) > 0 })
 }
 
-// broadcast sends a frame to all members; only a hello goes out when there are none. Others do not hear from a loner what it does with its data.
+// broadcast sends a frame to all members. Without peers only hellos are sent, and a standalone node
+// sends nothing about its data.
 func (m *membership) broadcast(frame []byte) {
 	kind := frameKind(frame[1])
 	if kind == frameHello || len(m.sorted) > 0 && (!m.boot.standalone || isAcceptedWhenStandalone(kind)) {
@@ -332,18 +374,18 @@ func (p *peer) isResponsive() bool { return !p.hello.Leaving && !p.reachability.
 // supportsHomes says whether frames about homes mean something to a member.
 func (p *peer) supportsHomes() bool { return !p.isStandalone() && p.hello.release() >= releaseFour }
 
-// joinRank is a member's place, as it says.
+// joinRank returns a peer's rank, from its hello.
 func (p *peer) joinRank() joinRank {
 	s := joinRank{state: clusterState, name: p.hello.Name, actor: p.actor}
 	if i := slices.IndexFunc(p.hello.Tables, func(t tableDigest) bool { return t.Table == standaloneDigest }); i >= 0 {
 		s.state, s.keys = standaloneState, p.hello.Tables[i].Epoch
 	} else if len(p.hello.Tables) == 0 || p.hello.Tables[0].Clocks == (clock.Clock{}).Hash() {
-		s.state = noState // the catalogue comes first
+		s.state = noState // the first digest is the catalogue's
 	}
 	return s
 }
 
-// noteStandalone remembers since when a member says that it is a loner.
+// noteStandalone tracks since when a peer's hellos have said that it is standalone.
 func (p *peer) noteStandalone(now time.Time) {
 	if p.joinRank().state != standaloneState {
 		p.standaloneSince = time.Time{}

@@ -13,10 +13,22 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// coldStartDelay is how long all connected members must have been unready before one of them prepares to go first.
+// Startup.
+//
+// A node must not serve until it has caught up. It picks one ready peer as its donor, and pulls the
+// catalogue and then every partition of every table from it, using the transfers of repair. A node
+// that still has its replicas needs only incremental transfers. It then registers in the catalogue
+// and is ready.
+//
+// There are two cases without a donor. If no peer appears, the node serves alone, after ReadyWait
+// if it expects peers (see member_standalone.go). If there are peers but none is ready, the one
+// with the highest joinRank performs a cold start, and becomes the donor of the rest.
+
+// coldStartDelay is how long all connected members must have been unready before one of them begins
+// a cold start.
 const coldStartDelay = time.Second
 
-// boot is how far this incarnation is on its way to ready: catalogue first, then every partition of every table from one ready peer.
+// boot is this incarnation's progress towards being ready.
 type boot struct {
 	*env
 
@@ -24,39 +36,43 @@ type boot struct {
 	retirement *retirement
 	repair     *repairs
 	conflicts  *conflictManager
-	// setAsideForReplay sets aside all that there is here, which concerns every part.
+	// setAsideForReplay is Core.setAsideForReplay, which resets several components.
 	setAsideForReplay func()
 
 	ready bool
-	// readySince is since when.
+	// readySince is when the node became ready.
 	readySince time.Time
-	// hasReplicas says that an earlier incarnation handed its replicas over: a delta is enough.
+	// hasReplicas is set if an earlier incarnation handed its replicas over, so that incremental
+	// transfers suffice.
 	hasReplicas bool
 	donor       clock.Actor
-	// retirementsKnownUntil is the date of the last end of an incarnation that this node knew of when it began with what an earlier one had, or when that was last compared.
+	// retirementsKnownUntil is the time of the latest retirement that this node's data reflects. It
+	// is set from the carried state, and advanced when it is compared with a retirement horizon.
 	retirementsKnownUntil uint64
-	// pulled says from whom a partition was completed.
+	// pulled records the peer from which each partition was completed.
 	pulled       map[*partition]clock.Actor
 	syncPlan     syncPlan
 	unreadySince time.Time
 	coldStart    coldStart
-	// noPeersSince is since when this node sees nobody.
+	// noPeersSince is since when this node has had no peers.
 	noPeersSince time.Time
-	// hadPeers says that an earlier incarnation was connected with others.
+	// hadPeers is set if an earlier incarnation had peers.
 	hadPeers bool
 
-	// journalIncomplete says that the journal lacks the conflicts that an earlier process has left on disc.
+	// journalIncomplete is set while the journal lacks the conflicts that were read from disk.
 	journalIncomplete bool
 
-	// standalone says that what this node has was given to it alone; keys is how much of it the last hello told.
+	// standalone is set while this node's data has never been shared with a cluster. keys is the
+	// key count that its last hello announced.
 	standalone bool
 	keys       uint64
-	// toReplay is what this node was given alone before it joined others, and still has to write.
+	// toReplay holds the data from standalone periods that has yet to be replayed.
 	toReplay []*replaySet
 	volumes  volumes
-	// replaying says that there is nothing else to do before this node is ready.
+	// replaying is set while only that replay remains before the node is ready.
 	replaying bool
-	// futileRestarts is how many incarnations in a row were ended to take everything from others, and did not; warned says that this was reported.
+	// futileRestarts counts the consecutive restarts to rejoin that did not lead to a complete
+	// sync. warned is set once that was reported.
 	futileRestarts int
 	warned         bool
 }
@@ -65,13 +81,14 @@ func newBoot() boot {
 	return boot{pulled: map[*partition]clock.Actor{}, retirementsKnownUntil: math.MaxUint64}
 }
 
-// advance takes the next step towards ready.
+// advance makes progress towards being ready.
 func (b *boot) advance() {
 	if b.ready {
 		return
 	}
 	if !b.cfg.Attached() {
-		b.unreadySince, b.noPeersSince, b.coldStart.lastReadyPeer = b.now, b.now, b.now // that nobody is heard means nothing
+		// Silence means nothing without a network.
+		b.unreadySince, b.noPeersSince, b.coldStart.lastReadyPeer = b.now, b.now, b.now
 		return
 	}
 	if len(b.members.sorted) == 0 {
@@ -85,7 +102,7 @@ func (b *boot) advance() {
 	donor := b.chooseDonor()
 	if donor == nil {
 		if b.anyMayDonate() {
-			b.unreadySince, b.coldStart.lastReadyPeer = b.now, b.now // it is going down for a restart, and will be back
+			b.unreadySince, b.coldStart.lastReadyPeer = b.now, b.now // a ready member is restarting, and will be back
 		}
 		if b.goesFirst() && b.now.Sub(b.unreadySince) >= coldStartDelay && b.mergedAllPeers() {
 			b.becomeReady("first of a cluster that starts")
@@ -102,19 +119,20 @@ func (b *boot) advance() {
 	}
 }
 
-// complete makes the node ready that has everything of a member.
+// complete makes the node ready once it has everything from its donor.
 func (b *boot) complete(donor *peer) {
 	if b.retirement.retireDeferred(donor.actor); len(b.retirement.deferred) == 0 {
-		b.futileRestarts = 0 // else the donor was no help, and those of the first release do not say so before
+		b.futileRestarts = 0 // otherwise the donor lagged too, which first-release hellos do not reveal
 	}
 	b.becomeReady("repaired from " + donor.hello.Name)
 }
 
-// anyMayDonate says whether a connected member is ready and has what this node may lack, even if it is about to leave.
+// anyMayDonate reports whether some peer could be a donor, even if it is about to leave.
 func (b *boot) anyMayDonate() bool { return slices.ContainsFunc(b.members.sorted, b.mayDonate) }
 
-// mayDonate says whether this node, when it is not ready or a loner, has to take everything from a member: one that is ready, and no loner unless this node
-// remembers less, and nobody here remembers a cluster.
+// mayDonate reports whether this node, while it is unready or standalone, must sync from p. p must
+// be ready. A standalone p qualifies only if no peer has a cluster's state, and this node has no
+// state or a lower rank.
 func (b *boot) mayDonate(p *peer) bool {
 	switch {
 	case !p.hello.Ready:
@@ -128,16 +146,16 @@ func (b *boot) mayDonate(p *peer) bool {
 	return ours.state == noState || p.joinRank().outranks(ours)
 }
 
-// isDonor says whether this node can take everything from a member now.
+// isDonor reports whether this node can sync from p now.
 func (b *boot) isDonor(p *peer) bool { return b.mayDonate(p) && !p.hello.Leaving }
 
-// goesFirst says whether this node begins when nobody is ready: nobody who is not ready remembers more, and of equals it has the smallest actor.
+// goesFirst reports whether this node performs the cold start: no unready peer outranks it.
 func (b *boot) goesFirst() bool {
 	ours := b.joinRank()
 	return !slices.ContainsFunc(b.members.sorted, func(p *peer) bool { return !p.hello.Ready && p.joinRank().outranks(ours) })
 }
 
-// expectsPeers says whether there are other members to wait for.
+// expectsPeers reports whether there are other members to wait for.
 func (b *boot) expectsPeers() bool {
 	b.store.mu.RLock()
 	defer b.store.mu.RUnlock()
@@ -148,7 +166,8 @@ func (b *boot) expectsPeers() bool {
 	return b.cfg.ExpectPeers || b.hadPeers || others > 0
 }
 
-// chooseDonor keeps the ready peer that this node began with, or picks the one that has missed least, of several the first by name.
+// chooseDonor keeps the current donor if it is still ready. Otherwise it picks the candidate with
+// the least retirement lag, and of those the first by name.
 func (b *boot) chooseDonor() *peer {
 	if p, ok := b.members.peers[b.donor]; ok && p.hello.Ready && !p.hello.Leaving {
 		return p
@@ -162,7 +181,8 @@ func (b *boot) chooseDonor() *peer {
 	return best
 }
 
-// becomeReady lets the node serve, once it has written what it was given while it was alone. A node that knows nothing then is a loner.
+// becomeReady lets the node serve, once it has replayed its standalone writes. A node whose
+// catalogue is still empty becomes standalone.
 func (b *boot) becomeReady(how string) {
 	b.standalone = b.standalone || b.store.catalogue.isBlank()
 	if b.replaying = !b.replay(); b.replaying {
@@ -170,7 +190,7 @@ func (b *boot) becomeReady(how string) {
 	}
 	b.ready, b.readySince = true, b.now
 	b.pulled, b.syncPlan, b.coldStart = map[*partition]clock.Actor{}, syncPlan{}, coldStart{}
-	b.toReplay = nil // an empty slice would keep what was in it
+	b.toReplay = nil // an empty slice would keep its elements alive
 	b.register()
 	b.shareSecret()
 	b.report(Event{Kind: EventReady, Attrs: []slog.Attr{slog.String("how", how)}})
@@ -183,7 +203,7 @@ func (b *boot) becomeReady(how string) {
 	b.members.viewChanged()
 }
 
-// shareSecret gives the cluster its secret, if nobody has before.
+// shareSecret writes the cluster's token secret, unless there is one.
 func (b *boot) shareSecret() {
 	_, events, err := b.decideCatalogue(catalogue.KeySecret, b.stamp(), func(held []replica.Version) ([]byte, error) {
 		if len(held) > 0 {
@@ -197,7 +217,7 @@ func (b *boot) shareSecret() {
 	b.report(events...)
 }
 
-// register writes this node's current incarnation into the catalogue.
+// register writes this node's current incarnation to the catalogue.
 func (b *boot) register() {
 	m := catalogue.Member{Name: b.cfg.Name, Actor: b.cfg.Actor, HTTP: b.cfg.HTTP, Route: b.cfg.Route}
 	_, events, err := b.putCatalogue(catalogue.KeyMember+m.Name, b.codec.Encode(m), b.stamp())
@@ -207,20 +227,23 @@ func (b *boot) register() {
 }
 
 const (
-	// maxComparing bounds the tables that a node compares with its donor's at a time.
+	// maxComparing bounds the tables that are being compared with the donor's at a time.
 	maxComparing = 64
-	// compareTimeout is how long the donor may take to compare a table; then its partitions are taken without.
+	// compareTimeout is how long the donor may take to compare a table. After that, all its
+	// partitions are transferred.
 	compareTimeout = time.Second
 )
 
-// syncPlan is what a node that is not ready may lack of what its donor has. Each table is compared first, with one question for all its partitions, and those
-// that differ are taken: most tables of a node that was away for a moment are equal, and so are empty ones. What an event changes is seen to at the front of
-// these lists, so that the time to become ready grows with the tables, and not with their square.
+// syncPlan lists what an unready node may lack of its donor's data. Each table is first compared
+// with a single probe, and only the partitions that differ are transferred. After a short outage
+// most tables are equal, and so are empty ones. Each event touches only the front of the lists, so
+// startup time is linear in the number of tables rather than quadratic.
 type syncPlan struct {
 	donor clock.Actor
-	// opened is the count of the space's tables that these lists are of.
+	// opened is the value of store.opened for which the lists were built.
 	opened uint64
-	// unasked are the tables to compare, asked those that are being compared, and differing the partitions to take, those under way first.
+	// unasked holds the tables still to compare, asked those being compared, and differing the
+	// partitions to transfer, with running transfers first.
 	unasked   []*table
 	asked     map[string]askedTable
 	differing []*partition
@@ -232,7 +255,8 @@ type askedTable struct {
 	at time.Time
 }
 
-// pulledAll starts what is missing and says whether there is nothing left.
+// pulledAll starts the next comparisons and transfers, and reports whether the node has everything
+// from its donor.
 func (b *boot) pulledAll() bool {
 	if !b.pulledFrom(b.store.catalogue) {
 		return false
@@ -244,7 +268,7 @@ func (b *boot) pulledAll() bool {
 	return len(m.unasked)+len(m.asked)+len(m.differing) == 0
 }
 
-// planSync begins the lists anew when there is another donor, or other tables.
+// planSync rebuilds the plan if the donor or the set of tables has changed.
 func (b *boot) planSync() {
 	m := &b.syncPlan
 	if opened := b.store.opened.Load(); m.donor != b.donor || m.opened != opened {
@@ -258,7 +282,7 @@ func (b *boot) planSync() {
 	}
 }
 
-// askTables has some tables compared.
+// askTables sends probes for the next tables.
 func (b *boot) askTables() {
 	m := &b.syncPlan
 	for len(m.asked) < maxComparing && len(m.unasked) > 0 {
@@ -269,7 +293,7 @@ func (b *boot) askTables() {
 	}
 }
 
-// compared notes which partitions of a table differ from the donor's.
+// compared records which partitions of a table equal the donor's.
 func (b *boot) compared(by clock.Actor, f clocksFrame) {
 	m := &b.syncPlan
 	t, asked := m.asked[f.Table]
@@ -286,7 +310,7 @@ func (b *boot) compared(by clock.Actor, f clocksFrame) {
 	b.advance()
 }
 
-// endComparison lists what is not known to be equal.
+// endComparison queues the partitions of t that are not known to be equal.
 func (b *boot) endComparison(t *table) {
 	m := &b.syncPlan
 	delete(m.asked, t.name)
@@ -297,7 +321,7 @@ func (b *boot) endComparison(t *table) {
 	}
 }
 
-// expireComparisons takes the tables whose comparison got lost.
+// expireComparisons queues the tables whose probe went unanswered.
 func (b *boot) expireComparisons() {
 	m := &b.syncPlan
 	for _, name := range slices.Sorted(maps.Keys(m.asked)) {
@@ -307,7 +331,7 @@ func (b *boot) expireComparisons() {
 	}
 }
 
-// pullDiffering takes the partitions at the front of the list. Those that are complete leave it.
+// pullDiffering transfers the partitions at the front of the list, and removes the completed ones.
 func (b *boot) pullDiffering() {
 	m, seen := &b.syncPlan, 0
 	var left []*partition
@@ -322,7 +346,7 @@ func (b *boot) pullDiffering() {
 
 func (b *boot) hasPulled(p *partition) bool { return b.pulled[p] == b.donor }
 
-// pulledFrom says whether the donor's partition is here, and begins to take it if not.
+// pulledFrom reports whether p is complete from the donor, and starts a transfer if not.
 func (b *boot) pulledFrom(p *partition) bool {
 	if b.hasPulled(p) {
 		return true
@@ -331,8 +355,9 @@ func (b *boot) pulledFrom(p *partition) bool {
 	return false
 }
 
-// forceFullSync makes a node that has kept its memory pull everything in full: what it has is not enough to tell what it lacks. What members told it earlier it forgets:
-// they may have removed incarnations since that they named then (see namedBy).
+// forceFullSync makes a node that has kept its replicas pull everything in full, because its clocks
+// no longer show what it lacks. It also forgets the clocks that members reported earlier, which may
+// name actors that they have retired since (see namedBy).
 func (b *boot) forceFullSync() {
 	if !b.hasReplicas {
 		return
@@ -345,28 +370,32 @@ func (b *boot) forceFullSync() {
 	}
 }
 
-// After a power cut nobody is ready, and everybody has a disc of another moment. Whoever begins would serve an old one, beside acknowledged writes that are on the
-// discs of others. So the first to be ready takes what all have who remember something, one after the other, as it would from a ready member, and gives the known
-// members the time to come that a lone node gives them.
+// After a power failure no member is ready, and their disks are from different times. Whichever
+// started first would serve stale data while acknowledged writes sit on other disks. In a cold
+// start, the first node therefore pulls from every peer that has the cluster's state, one after
+// another, as it would from a donor. It also waits up to ReadyWait for known members that are not
+// connected.
 
-// coldStartRetry is the silence after which a member is asked once more: it may not have known this node yet when it was asked.
+// coldStartRetry is the silence after which a peer is asked again. It may not have known this node
+// when it was first asked.
 const coldStartRetry = 500 * time.Millisecond
 
-// coldStart is how far a node is that would be the first to be ready.
+// coldStart is the progress of the node that performs a cold start.
 type coldStart struct {
-	// done are those of whom it has everything, or no answer.
+	// done holds the peers that were merged completely, or did not answer.
 	done map[clock.Actor]struct{}
-	// from is whom it asks now, and answered when that one last answered.
+	// from is the peer being pulled from, and answered is when it last answered.
 	from     clock.Actor
 	answered time.Time
-	// lastReadyPeer is when somebody who is ready, or the network, was last there.
+	// lastReadyPeer is when there was last a ready peer, or the node was last not attached to the
+	// network.
 	lastReadyPeer time.Time
 }
 
-// mergedAllPeers goes on with what this node lacks of those who remember something, and says whether it may begin.
+// mergedAllPeers continues the cold start, and reports whether the node may become ready.
 func (b *boot) mergedAllPeers() bool {
 	if b.joinRank().state != clusterState {
-		return true // nor does anybody else remember more
+		return true // this node has the highest rank, so no peer has a cluster's state either
 	}
 	for _, p := range b.members.sorted {
 		if !b.mergedPeer(p) {
@@ -380,7 +409,7 @@ func (b *boot) mergedAllPeers() bool {
 	return b.now.Sub(began) >= b.cfg.ReadyWait || !b.hasAbsentMembers()
 }
 
-// mergedPeer takes what a member has, and says whether there is nothing more to wait for.
+// mergedPeer pulls from p, and reports whether there is nothing more to wait for from it.
 func (b *boot) mergedPeer(p *peer) bool {
 	g := &b.coldStart
 	if _, done := g.done[p.actor]; done || p.joinRank().state != clusterState {
@@ -407,14 +436,14 @@ func (b *boot) mergedPeer(p *peer) bool {
 	return true
 }
 
-// noteAnswer gives a member more time that sends what it is asked for.
+// noteAnswer extends the deadline of the peer being pulled from.
 func (b *boot) noteAnswer(from clock.Actor) {
 	if from == b.coldStart.from {
 		b.coldStart.answered = b.now
 	}
 }
 
-// hasAbsentMembers says whether a member that the catalogue knows is not connected.
+// hasAbsentMembers reports whether a known member is not connected.
 func (b *boot) hasAbsentMembers() bool {
 	b.store.mu.RLock()
 	defer b.store.mu.RUnlock()

@@ -10,10 +10,14 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// helloEvery is how many heartbeats apart whole hellos are while there is no news.
+// helloEvery is the number of heartbeats between full hellos while nothing changes.
 const helloEvery = 16
 
-// heartbeats is the state of this node's heartbeats. A hello says everything; as long as nothing of it changes, a beat stands for it.
+// heartbeats sends this node's heartbeats. A hello carries the node's identity and a digest of each
+// table. While none of that changes, a short beat is sent instead.
+//
+// Earlier releases refuse a hello with additional fields. Newer information therefore travels as
+// pseudo-tables among the digests, under names that no table can have, such as releaseDigest.
 type heartbeats struct {
 	*env
 
@@ -22,38 +26,38 @@ type heartbeats struct {
 	repair   *repairs
 	outgoing *outgoing
 
-	last             []byte // the last hello, without what always changes
-	digest           uint64 // of its tables
-	generation       uint64 // of the members that it was said to
+	last             []byte // the last hello, without the fields that always change
+	digest           uint64 // hash of its table digests
+	generation       uint64 // the membership generation when it was sent
 	due              time.Time
-	began            time.Time // by the wall clock, as hellos tell it
-	isHelloRequested bool      // somebody missed it
+	began            time.Time // start time by the wall clock, as hellos report it
+	isHelloRequested bool      // a peer has missed the last hello
 }
 
-// beatFrame is a heartbeat without news.
+// beatFrame is a heartbeat that says that the last hello is still valid.
 type beatFrame struct {
 	_        struct{} `cbor:",toarray"`
 	Sequence uint64   // last mutation frame sent
-	Digest   uint64   // of the tables of the last hello
-	Ask      bool     // the receiver's last hello is not known here
+	Digest   uint64   // hash of the last hello's table digests
+	Ask      bool     // requests a full hello from the receiver
 }
 
-// greetNewPeers says a hello that new members are owed before anything else goes to them: they drop what
-// comes from a stranger.
+// greetNewPeers sends the hello that new peers are due, before the tick sends them anything else.
+// They drop frames from nodes that they do not know.
 func (hb *heartbeats) greetNewPeers() {
 	if hb.generation != hb.members.generation && !hb.now.Before(hb.nextHello) {
 		hb.sendHeartbeat()
 	}
 }
 
-// sendHeartbeat tells everyone that this node lives, and how far it is.
+// sendHeartbeat broadcasts a hello if anything has changed or one is due, and a beat otherwise.
 func (hb *heartbeats) sendHeartbeat() {
 	hb.nextHello = hb.now.Add(hb.cfg.HelloInterval)
-	if hb.isIdle() { // at round times, when the network and the other members wake the process anyway
+	if hb.isIdle() { // align to round times, when the peers' heartbeats wake the process anyway
 		hb.nextHello = hb.nextHello.Add(hb.now.Truncate(hb.cfg.HelloInterval).Sub(hb.now))
 	}
 	if hb.leaving != nil && hb.leaving.gone {
-		return // it has said goodbye
+		return // it has already said bye
 	}
 	h := hb.hello()
 	news := h
@@ -93,7 +97,8 @@ func (hb *heartbeats) tablesHash(h helloFrame) uint64 {
 	return xxh3.Hash(hb.codec.Encode(h.Tables))
 }
 
-// onBeat learns that a member lives on and is as far as it last said. Whoever has not heard that asks for a hello.
+// onBeat handles a beat like a repetition of the sender's last hello. If this node has missed that
+// hello, it requests it.
 func (hb *heartbeats) onBeat(from clock.Actor, f beatFrame) error {
 	if f.Ask {
 		hb.isHelloRequested, hb.nextHello = true, hb.now
@@ -109,7 +114,7 @@ func (hb *heartbeats) onBeat(from clock.Actor, f beatFrame) error {
 	return nil
 }
 
-// askHello asks a node who it is, unless it is known to be none of ours.
+// askHello requests a full hello from a node, unless that node was replaced or refused.
 func (hb *heartbeats) askHello(from clock.Actor) {
 	_, gone := hb.members.replaced[from]
 	_, foreign := hb.members.foreign[from]
@@ -118,7 +123,7 @@ func (hb *heartbeats) askHello(from clock.Actor) {
 	}
 }
 
-// noteSequence repairs at once when the tail of what a peer sent was lost.
+// noteSequence triggers repair at once if the last frames that a peer sent were lost.
 func (hb *heartbeats) noteSequence(p *peer, sequence uint64) {
 	if sequence > p.sequence {
 		p.sequence = sequence
@@ -160,7 +165,7 @@ func (h helloFrame) horizon() (horizon []tableDigest) {
 	return horizon
 }
 
-// release is what the sender of a hello understands.
+// release returns the sender's release.
 func (h helloFrame) release() Release {
 	if n := len(h.Tables); n > 0 && h.Tables[n-1].Table == releaseDigest {
 		return Release(min(h.Tables[n-1].Epoch, 1<<30))
@@ -168,7 +173,7 @@ func (h helloFrame) release() Release {
 	return FirstRelease
 }
 
-// wall is what the sender's wall clock shows. Nodes of the first release do not say.
+// wall returns the sender's wall clock. Nodes of the first release do not report it.
 func (h helloFrame) wall() (at time.Time, ok bool) {
 	if h.release() == FirstRelease {
 		return time.Time{}, false
@@ -176,10 +181,11 @@ func (h helloFrame) wall() (at time.Time, ok bool) {
 	return time.UnixMilli(h.began() + int64(h.Uptime)), true
 }
 
-// began is what that clock showed at the sender's start, in milliseconds.
+// began returns the sender's start time by its wall clock, in Unix milliseconds.
 func (h helloFrame) began() int64 { return int64(h.Tables[len(h.Tables)-1].Sum) }
 
-// digests are those of the sender's tables.
+// digests returns the digests of the sender's tables, without those of the release, horizon, lag
+// and storage changes.
 func (h helloFrame) digests() []tableDigest {
 	marks := []string{releaseDigest, horizonDigest, lagDigest, onDiskDigest}
 	return slices.DeleteFunc(slices.Clone(h.Tables), func(d tableDigest) bool { return slices.Contains(marks, d.Table) })

@@ -13,8 +13,9 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// Forget removes a member that is gone for good: nothing waits for it any more, neither quorums nor the collection of what all members have. If it
-// comes back after all, it takes what it lacks and is a member again. ErrNoMember, ErrMemberConnected.
+// Forget removes a member that is permanently gone. Quorums and garbage collection stop waiting for
+// it. If it does return, it catches up and becomes a member again. Errors: ErrNoMember,
+// ErrMemberConnected.
 func (e *Engine) Forget(ctx context.Context, name string) error {
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
@@ -38,7 +39,8 @@ func (e *Engine) Forget(ctx context.Context, name string) error {
 	return e.awaitRecord(ctx, waitDot{p: e.core.store.catalogue, dot: dot})
 }
 
-// forgetAbsent forgets the members that have been away for too long. The smallest actor does it.
+// forgetAbsent forgets the members that have been down for ForgetAfter. Only the node with the
+// smallest actor does so.
 func (m *membership) forgetAbsent() {
 	m.noteAbsent()
 	if !m.boot.ready || !m.hasSmallestActor() {
@@ -55,7 +57,7 @@ func (m *membership) forgetAbsent() {
 	}
 }
 
-// noteAbsent keeps since when each known member is away.
+// noteAbsent tracks since when each known member has been disconnected.
 func (m *membership) noteAbsent() {
 	v := m.published.Load()
 	away := map[string]struct{}{}
@@ -76,22 +78,24 @@ func (m *membership) noteAbsent() {
 	}
 }
 
-// forgetSeen drops what an incarnation is known to have.
+// forgetSeen drops the record of which mutations an incarnation has.
 func (m *membership) forgetSeen(a clock.Actor) {
 	for _, p := range m.everyPartition() {
 		p.update(func(r *replica.Replica) { r.ForgetMember(a) })
 	}
 }
 
-// isListed says whether the catalogue names this incarnation of a member.
+// isListed reports whether the catalogue lists this incarnation of a member.
 func (m *membership) isListed(name string, a clock.Actor) bool {
 	m.store.mu.RLock()
 	defer m.store.mu.RUnlock()
 	return m.store.facts.Members[name].Actor == a
 }
 
-// noteForgotten drops what is known of members that the catalogue does not name any more. When this node itself was forgotten while it was away, or
-// an earlier incarnation's record has won, it lists itself again. Nothing is lost by that: what others have collected meanwhile has no entry in their logs, so the repair between them is FULL.
+// noteForgotten drops the state of members that the catalogue no longer lists. If this node was
+// itself forgotten while it was down, or the record of an earlier incarnation has won, it registers
+// again. No data is lost: mutations that the others have collected meanwhile are not in their logs,
+// so repair falls back to a full transfer.
 func (m *membership) noteForgotten() {
 	m.store.mu.RLock()
 	current := map[clock.Actor]struct{}{}
@@ -118,25 +122,28 @@ func (m *membership) noteForgotten() {
 	}
 }
 
-// handOverTimeout bounds the wait until a ready member has everything that a node has which leaves for good.
+// handOverTimeout bounds how long a resigning node waits for a ready member to have all its data.
 const handOverTimeout = 10 * time.Second
 
 var (
-	// errResignUnnoticed is about a node that stays on the lists of the others.
+	// errResignUnnoticed means that the other members still list this node.
 	errResignUnnoticed = errors.New("no other member was there to take note")
-	// errNotHandedOver is about a node that has left.
+	// errNotHandedOver means that the node has left without a complete handover.
 	errNotHandedOver = errors.New("it has left, but no ready member had everything in time: what only this node had is lost")
 )
 
-// Resign takes this node out of the members for good, as Forget does for one that is gone: no quorum counts it any more, and nothing waits for it. First a
-// ready member gets everything that is here; from then on writes are refused with ErrClosed. It ends when the connected members know; Close the engine then.
+// Resign permanently removes this node from the cluster, as Forget does for a member that is gone.
+// Quorums and garbage collection stop waiting for it. It first waits until a ready member has all
+// of this node's data, and refuses writes with ErrClosed from then on. It returns when the
+// connected members know; the caller should then Close the engine.
 //
-// Errors: ErrNotReady, ErrClosed; others say that no member was there to take note, so that they have to Forget it, or that nobody had everything in time.
+// Errors: ErrNotReady and ErrClosed. Any other error means that no member took note, so that the
+// others must Forget this node, or that no member had all the data in time.
 func (e *Engine) Resign(ctx context.Context) error {
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
 	}
-	if err := ctx.Err(); err != nil { // once begun, it cannot be called off
+	if err := ctx.Err(); err != nil { // once begun, it cannot be canceled
 		return fmt.Errorf("resign: %w", err)
 	}
 	over := make(chan error, 1)
@@ -151,12 +158,12 @@ func (e *Engine) Resign(ctx context.Context) error {
 	}
 }
 
-// resign begins a departure for good; done is called once, in the step.
+// resign is the input that begins a resignation. done is called once, from the step.
 type resign struct{ done func(error) }
 
 func (r resign) apply(c *Core) {
 	if c.stopped || c.leaving != nil && (c.leaving.gone || c.leaving.resigned != nil) {
-		r.done(ErrClosed) // the others do not hear it any more, or it resigns already
+		r.done(ErrClosed) // it has stopped or said bye, or is already resigning
 		return
 	}
 	c.leaving = &leaving{isAnnounced: true, resigned: r.done, deadline: c.now.Add(handOverTimeout)}
@@ -164,7 +171,8 @@ func (r resign) apply(c *Core) {
 	c.conflicts.checkLeaving()
 }
 
-// deregister deletes this node's record once a ready member has all that is here, or none can have it.
+// deregister deletes this node's member record once a ready member has all its data, there is no
+// ready member, or the deadline has passed.
 func (c *conflictManager) deregister(l *leaving) {
 	safe := !c.boot.anyMayDonate() || c.freezeAndCheckMirrored()
 	if l.isDeregistered || !safe && c.now.Before(l.deadline) {

@@ -12,27 +12,29 @@ import (
 )
 
 const (
-	// FirstRelease is the one whose nodes do not say which they are; see package catalogue.
+	// FirstRelease is the release whose nodes do not announce one; see package catalogue.
 	FirstRelease = catalogue.FirstRelease
-	// releaseTwo brought the releases themselves, and origins: see originOf.
+	// releaseTwo added release announcements, and origins; see originOf.
 	releaseTwo Release = 2
-	// releaseThree brought tables on disc, and the date of what the catalogue has forgotten.
+	// releaseThree added tables on disk, and the retirement horizon.
 	releaseThree Release = 3
-	// releaseFour brought options of tables that change, homes of keys, and expiry.
+	// releaseFour added altering tables, home nodes, and expiry.
 	releaseFour Release = 4
-	// releaseFive brought questions on behalf of readers.
+	// releaseFive added peer queries.
 	releaseFive Release = 5
-	// releaseSix brought consistent tables.
+	// releaseSix added strong tables.
 	releaseSix Release = 6
-	// releaseSeven brought the second release of Raft groups. Once all members have it, a node without it
-	// is refused when it joins, instead of stopping its replica later.
+	// releaseSeven added the second release of Raft groups. Once all members have it, a node
+	// without it is refused when it joins, instead of stopping its replica later.
 	releaseSeven Release = 7
-	// LatestRelease is what this program understands.
+	// LatestRelease is the release that this program implements.
 	LatestRelease = releaseSeven
 )
 
-// releaseDigest is the name under which a hello tells the release, as the epoch of a table that nobody can create. The sum is when the incarnation
-// began, by its wall clock as that is now, before the fourth release to the minute: hellos are alike until somebody sets it.
+// releaseDigest is the pseudo-table under which a hello announces its sender's release. It is the
+// last digest. Epoch holds the release, and Clocks holds flags. Sum holds the incarnation's start
+// time by its current wall clock (before the fourth release, to the minute), so hellos stay
+// identical unless the clock is set.
 const releaseDigest = "/release"
 
 // refusedFrame tells a node that it cannot join, and why.
@@ -42,7 +44,7 @@ type refusedFrame struct {
 	Reason string
 }
 
-// withRelease adds the release to the digests of a hello, and when the incarnation began.
+// withRelease appends the release and the incarnation's start time to the digests of a hello.
 func withRelease(digests []tableDigest, r Release, began time.Time) []tableDigest {
 	if r == FirstRelease {
 		return digests
@@ -50,7 +52,7 @@ func withRelease(digests []tableDigest, r Release, began time.Time) []tableDiges
 	return append(digests, tableDigest{Table: releaseDigest, Epoch: uint64(r), Sum: uint64(began.UnixMilli())})
 }
 
-// requireReleaseFour refuses something that the fourth release has brought while some member does not understand it.
+// requireReleaseFour refuses a feature of the fourth release while some member does not support it.
 func (en *env) requireReleaseFour(op string) error {
 	if en.store.understands(releaseFour) {
 		return nil
@@ -58,7 +60,8 @@ func (en *env) requireReleaseFour(op string) error {
 	return fmt.Errorf("%s: %w (%s)", op, kv.ErrOldMembers, en.published.Load().membersBelow(releaseFour))
 }
 
-// noteReleases finds out what all known members understand. A node that does not know yet who the members are takes them to be of the first release.
+// noteReleases recomputes the release that all members support. A node that is not ready does not
+// know the members yet, and assumes the first release.
 func (m *membership) noteReleases() {
 	least := FirstRelease
 	if m.boot.ready {
@@ -74,8 +77,9 @@ func (m *membership) noteReleases() {
 	}
 }
 
-// leastRelease is what all members understand: the connected ones say so themselves, of the others the catalogue does. One that comes under the name of another says
-// nothing for that one: it may be refused.
+// leastRelease returns the lowest release of any member: from the hellos of peers, and from the
+// catalogue for the others. A peer that uses the name of a listed incarnation does not speak for
+// it, since the peer may yet be refused.
 func (m *membership) leastRelease() Release {
 	least := m.cfg.Release
 	for _, p := range m.sorted {
@@ -92,7 +96,8 @@ func (m *membership) leastRelease() Release {
 	return least
 }
 
-// registerRelease writes what this incarnation understands into the catalogue, unless that is there. Nodes of the first release say nothing.
+// registerRelease writes this incarnation's release to the catalogue, unless it is there. Nodes of
+// the first release write nothing.
 func (m *membership) registerRelease() {
 	own := catalogue.Release{Actor: m.cfg.Actor, Release: m.cfg.Release}
 	m.store.mu.RLock()
@@ -105,8 +110,9 @@ func (m *membership) registerRelease() {
 	m.reportWritten(events, err)
 }
 
-// dropReleases deletes the records of members that were forgotten. The smallest actor does it, once the others know that they were: who still
-// lists a member without these records takes it for one of the first release.
+// dropReleases deletes the release and disk records of forgotten members. It waits until all others
+// know that they were forgotten, because a node that still lists a member without these records
+// assumes the first release for it.
 func (m *membership) dropReleases() {
 	m.store.mu.RLock()
 	var gone []string
@@ -129,15 +135,19 @@ func (m *membership) dropReleases() {
 	m.deleteRecords(gone)
 }
 
-// isTooOld says whether a node that is about to join does not understand what all members do, and use. One that is ready has a cluster of its own, or is a
-// member that this node has just found, and one that has restarted in place was a member before: with these this cluster goes on as the older release does.
-// A loner refuses nobody: it may be the one that has to join.
+// isTooOld reports whether a joining node lacks a release that all members support and may be
+// using. Two kinds of node are admitted anyway, and the cluster falls back to their release: a
+// ready one, which has its own cluster or is a member that this node has just found, and one that
+// has restarted in place, which was a member before. A standalone node refuses nobody, since it may
+// be the one that has to join.
 func (m *membership) isTooOld(h helloFrame) bool {
 	return m.boot.ready && !m.boot.standalone && !h.Ready && h.Restarts == 0 && m.store.understands(h.release()+1)
 }
 
-// refuseOld tells a node that it is too old, and ends it: alone it would take writes that nobody else gets. The first release knows no frame for that: it logs
-// the name of a cluster that is not its own, and ends when it is told that its name is taken.
+// refuseOld tells a node that it is too old, which stops it. Left running alone, it would accept
+// writes that no other node gets. The first release has no frame for this, so it is sent a hello
+// with the reason in the cluster name, which it logs, and then a bye that says that its name is
+// taken, which stops it.
 func (m *membership) refuseOld(from clock.Actor, h helloFrame) error {
 	reason := fmt.Sprintf("all members of %s understand release %d, and this node release %d: upgrade it", m.cfg.Cluster, m.store.release.Load(), h.release())
 	if h.release() > FirstRelease {
@@ -145,13 +155,14 @@ func (m *membership) refuseOld(from clock.Actor, h helloFrame) error {
 	} else {
 		ours := m.heartbeats.hello()
 		ours.Cluster = m.cfg.Cluster + " (" + reason + ")"
-		m.do(Transmit{To: from.String(), Lane: LaneFast, Payload: m.codec.frame(frameHello, ours), early: true}) // as the farewell, which must not overtake it
+		// Early, so that the bye cannot overtake it.
+		m.do(Transmit{To: from.String(), Lane: LaneFast, Payload: m.codec.frame(frameHello, ours), early: true})
 		m.send(from, LaneFast, m.codec.frame(frameBye, byeFrame{Refuse: from}))
 	}
 	return m.refuse(from, fmt.Errorf("%w: %s understands release %d, this cluster uses release %d: upgrade it", errForeign, h.Name, h.release(), m.store.release.Load()))
 }
 
-// onRefused ends this node: a cluster of a later release does not take it.
+// onRefused stops this node because a cluster of a later release has refused it.
 func (m *membership) onRefused(_ clock.Actor, f refusedFrame) error {
 	if f.Actor != m.cfg.Actor || m.boot.ready {
 		return nil

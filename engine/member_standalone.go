@@ -14,57 +14,79 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// A node that starts with empty memory and finds nobody serves alone. It cannot know whether others have everything that it lacks, so it is a loner: as long as
-// nobody has taken anything from it, its tables, epochs and dots mean something to itself alone. When it finds a node that remembers more, it restarts, sets
-// aside what it was given (see luggage), takes everything from that one like any node that joins, and writes what it had set aside anew before it serves
-// again. Were the two catalogues joined instead, a table that was created alone would lose to a drop of long ago, and a drop made alone would take a
-// table that the loner has never seen. Once another node takes something from a loner, the two are a cluster.
+// Joining after running alone.
+//
+// A node that starts without data and finds no peers serves anyway, as a standalone node. It cannot
+// know whether a cluster exists elsewhere, so its tables, epochs and dots have only local meaning.
+// If it later meets a cluster, the two catalogues cannot simply be merged. A table that it created
+// would lose to a drop of long ago, and a drop that it made would remove a table that it has never
+// seen.
+//
+// So a standalone node exchanges no data. Its hellos announce only its key count, it ignores most
+// frames, and other nodes soon stop waiting for its acks. When nodes meet, joinRank decides who
+// keeps its state: a cluster outranks a standalone node, and of two standalone nodes the one with
+// more keys wins. The other one then:
+//
+//   - checks with a round trip that frames pass both ways, and restarts in place;
+//   - moves its catalogue and tables aside into a replaySet, and syncs from a donor like any empty
+//     node;
+//   - replays the set before it serves again, like a client that has read nothing. Its values
+//     become siblings of the cluster's, and tables and plugins that the cluster lacks are added.
+//     Deletes and drops are not replayed.
+//
+// The writes that a standalone node has accepted are never discarded. On disk the replay set stays
+// in its own volume until it has been replayed (disk_format.go).
+//
+// A node stops being standalone as soon as another node pulls from it. The two are then a cluster.
 
-// stateKind is what a node remembers.
+// stateKind classifies the data that a node has.
 type stateKind int
 
 const (
-	// noState is that of a node that has just started.
+	// noState is that of a node that has just started empty.
 	noState stateKind = iota
-	// standaloneState is that of a loner.
+	// standaloneState is that of a standalone node.
 	standaloneState
-	// clusterState is that of a cluster.
+	// clusterState is that of a cluster member.
 	clusterState
 )
 
-// joinRank orders nodes that find each other by who has to take everything from whom.
+// joinRank orders nodes that meet. The one with the lower rank syncs from the other.
 type joinRank struct {
 	state stateKind
-	keys  uint64 // of a loner
+	keys  uint64 // only for a standalone node
 	name  string
 	actor clock.Actor
 }
 
-// standaloneDigest stands in the hello of a loner in place of its tables, with the number of its keys as the epoch. No table has such a name, so that who does not know
-// the mark finds nothing to compare (see releaseDigest).
+// standaloneDigest is the pseudo-table that a standalone node's hello has instead of its tables.
+// Epoch holds its key count. A release that does not know the name finds nothing to compare.
 const standaloneDigest = "/alone"
 
 const (
-	// maxFutileRestarts is how many times in a row a node restarts to take everything from others, and finds nobody to take it from, before it pauses.
+	// maxFutileRestarts is how many times in a row a node restarts to rejoin, only to lose its
+	// peers again, before it backs off.
 	maxFutileRestarts = 3
-	// futileRestartPause is the least time between two such restarts from then on.
+	// futileRestartPause is the minimum time between such restarts from then on.
 	futileRestartPause = time.Minute
-	// standaloneGrace is how long others wait for a loner that they have found.
+	// standaloneGrace is how long writers wait for a newly found standalone node.
 	standaloneGrace = 3 * time.Second
 )
 
 var errFutileRestarts = errors.New("other members are found and lost again: the node serves what it has meanwhile; check the network between them")
 
-// outranks says whether a node that finds the other one keeps its place, and the other one joins it. The order does not depend on who asks.
+// outranks reports whether the node with rank r keeps its state, and the other joins it. Both nodes
+// reach the same result.
 func (r joinRank) outranks(other joinRank) bool {
 	by := cmp.Compare(r.state, other.state)
 	if by == 0 && r.state == standaloneState {
-		by = cmp.Or(cmp.Compare(r.keys, other.keys), strings.Compare(other.name, r.name)) // the actor is another one after the restart
+		// By name, since the restart changes the actor.
+		by = cmp.Or(cmp.Compare(r.keys, other.keys), strings.Compare(other.name, r.name))
 	}
 	return cmp.Or(by, other.actor.Compare(r.actor)) > 0
 }
 
-// joinRank is this node's place.
+// joinRank returns this node's rank.
 func (b *boot) joinRank() joinRank {
 	s := joinRank{state: noState, name: b.cfg.Name, actor: b.cfg.Actor}
 	switch {
@@ -76,13 +98,15 @@ func (b *boot) joinRank() joinRank {
 	return s
 }
 
-// awaits says whether a write at level all waits for a connected member. Nothing travels between a loner and others. One that has just been found may be none any
-// more, or is about to join.
+// awaits reports whether a write at level AckAll waits for p. No data passes between a standalone
+// node and others. A newly found one gets a grace period, since it may no longer be standalone, or
+// be about to join.
 func (b *boot) awaits(p *peer) bool {
 	return !b.standalone && (!p.isStandalone() || b.now.Sub(p.standaloneSince) < standaloneGrace)
 }
 
-// helloDigests are the tables that a hello names: a loner has none that others should compare.
+// helloDigests returns the table digests for a hello. A standalone node announces only its key
+// count.
 func (b *boot) helloDigests() []tableDigest {
 	if !b.standalone {
 		return b.withLag(b.withHorizon(b.digests()))
@@ -96,12 +120,14 @@ func (b *boot) helloDigests() []tableDigest {
 	return []tableDigest{{Table: standaloneDigest, Epoch: b.keys}}
 }
 
-// isAcceptedWhenStandalone says whether a loner takes a kind of frame. Whatever else comes, it takes once it has joined.
+// isAcceptedWhenStandalone reports whether a standalone node handles this kind of frame. It gets
+// the contents of the others by repair, once it has joined.
 func isAcceptedWhenStandalone(kind frameKind) bool {
 	return slices.Contains([]frameKind{frameHello, frameBye, frameBeat, framePull, frameAskRetirements, frameRetirements, frameRefused}, kind)
 }
 
-// probeOutrankingPeers asks the nodes that this loner has to join something that it does not need to know: the answer shows that frames pass both ways.
+// probeOutrankingPeers sends a harmless request to each peer that this standalone node must join.
+// An answer proves that frames pass both ways.
 func (b *boot) probeOutrankingPeers() {
 	if !b.standalone || !b.ready {
 		return
@@ -114,14 +140,15 @@ func (b *boot) probeOutrankingPeers() {
 	}
 }
 
-// onOutranked ends the time alone when a node answers that this loner has to join.
+// onOutranked handles that answer: it restarts this node so that it joins the peer.
 func (b *boot) onOutranked(by *peer) {
 	if b.ready && b.isDonor(by) && b.mayRestartToRejoin() {
 		b.restartToRejoin("found " + by.hello.Name + ": the node takes everything from the others before it serves again, and adds what it was given while it was alone")
 	}
 }
 
-// endStandalone makes this loner the first node of a cluster: somebody takes what it has.
+// endStandalone makes this standalone node the first member of a cluster, because another node is
+// pulling its data.
 func (b *boot) endStandalone() {
 	if b.standalone {
 		b.standalone, b.nextHello = false, b.now
@@ -129,7 +156,8 @@ func (b *boot) endStandalone() {
 	}
 }
 
-// mayRestartToRejoin says whether this node may restart to take everything from others. When it has done so again and again, and they were gone each time, it waits.
+// mayRestartToRejoin reports whether this node may restart to sync from others. It backs off after
+// several restarts that found the others gone.
 func (b *boot) mayRestartToRejoin() bool {
 	if b.stopped {
 		return false
@@ -144,14 +172,15 @@ func (b *boot) mayRestartToRejoin() bool {
 	return false
 }
 
-// restartToRejoin ends this incarnation, so that the next one takes everything from a ready member before it serves.
+// restartToRejoin ends this incarnation, so that the next one syncs from a ready member before it
+// serves.
 func (b *boot) restartToRejoin(reason string) {
 	b.futileRestarts++
 	b.retirement.reincarnate(reason)
 }
 
 const (
-	// replayKeys and replayBytes bound what one step writes of a luggage.
+	// replayKeys and replayBytes bound what one step replays.
 	replayKeys  = 4096
 	replayBytes = 4 << 20
 )
@@ -159,26 +188,28 @@ const (
 var errStripped = errors.New("members of an earlier release know neither expiry nor order home: what this node was given alone stays without these; " +
 	"upgrade them, and give them again with 'kvnode table alter' and 'kvnode expire'")
 
-// replaySet is what a loner was given before it joined others. It is written like what clients write who have seen nothing of what the others have: values stand
-// beside theirs, tables and modules that they do not have are added, and everything else that they have decided holds.
+// replaySet is the data that a node accepted while it was standalone. It is replayed like the
+// writes of a client that has read nothing: values become siblings of the cluster's, missing tables
+// and modules are added, and in everything else the cluster's records win.
 type replaySet struct {
 	catalogue *replica.Replica
 	facts     *catalogue.Facts
-	tables    []*table // by name; those that are written are gone
+	tables    []*table // not yet started, sorted by name
 	replayVolume
-	isPersistent bool // it is on disc
-	skip         int  // how many of the keys on disc an earlier process has written
-	// onDisk are the partitions that a later process finds whole.
+	isPersistent bool // whether it has a volume on disk
+	skip         int  // persistent keys that an earlier process has replayed
+	// onDisk marks the partitions that are complete on disk, so that a later process finds them.
 	onDisk map[*partition]bool
 
-	parts   []*partition // of the first table that are left
-	keys    []string     // of the first of these that are left
+	parts   []*partition // remaining partitions of the current table
+	keys    []string     // remaining keys of parts[0]
 	written int
-	// isStripped says that something was left out which the others would not understand.
+	// isStripped is set if options or expiry times were omitted because some member does not
+	// support them.
 	isStripped bool
 }
 
-// setAside takes everything out of the space.
+// setAside moves the catalogue and all tables into a replay set, and leaves the store empty.
 func (s *store) setAside() *replaySet {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -199,7 +230,8 @@ func (s *store) setAside() *replaySet {
 	return l
 }
 
-// setAsideForReplay makes this loner a node that joins others with empty memory, and with what it was given until now as its luggage.
+// setAsideForReplay turns this standalone node into an empty one that joins a cluster. Its data
+// becomes a replay set.
 func (c *Core) setAsideForReplay() {
 	c.repair.forgetTransfers(func(*transfer) bool { return true })
 	volume, isPersistent := c.persister.nextVolume()
@@ -214,7 +246,7 @@ func (c *Core) setAsideForReplay() {
 	c.didSetAside = true
 }
 
-// replay writes some of the luggage, and says whether there is none left.
+// replay replays a bounded amount, and reports whether nothing is left.
 func (b *boot) replay() (done bool) {
 	for keys, bytes := replayKeys, replayBytes; len(b.toReplay) > 0 && keys > 0 && bytes > 0; keys-- {
 		l := b.toReplay[0]
@@ -231,7 +263,7 @@ func (b *boot) replay() (done bool) {
 	return len(b.toReplay) == 0
 }
 
-// continueReplay goes on with the luggage in the next step, if there is some to write.
+// continueReplay continues a replay in progress, and reports whether another step is needed.
 func (b *boot) continueReplay() (more bool) {
 	if !b.replaying || b.stopped {
 		return false
@@ -241,7 +273,8 @@ func (b *boot) continueReplay() (more bool) {
 	return b.replaying
 }
 
-// replayNext writes one thing of a luggage, and returns its size.
+// replayNext advances the replay by one item, and returns the bytes written. more is false when the
+// set is exhausted.
 func (b *boot) replayNext(l *replaySet) (size int, more bool) {
 	switch {
 	case !l.Opened:
@@ -267,7 +300,8 @@ func (b *boot) replayNext(l *replaySet) (size int, more bool) {
 	return size, true
 }
 
-// needsReplay says whether the next key is still to be written, and counts it: their order is the same after a start from disc.
+// needsReplay reports whether the next key has yet to be replayed, and counts it. A count is enough
+// to resume after a crash, since the keys come in the same order.
 func (l *replaySet) needsReplay() bool {
 	if !l.onDisk[l.parts[0]] {
 		return true
@@ -280,11 +314,11 @@ func (l *replaySet) needsReplay() bool {
 	return true
 }
 
-// replayKey writes the versions of a key beside those that stand.
+// replayKey writes the versions of a key as siblings of the current ones.
 func (b *boot) replayKey(l *replaySet, from *partition, key string) (size int) {
 	t, err := b.store.table(from.id.Table)
 	if err != nil {
-		return 0 // dropped by others in this moment
+		return 0 // another member has just dropped the table
 	}
 	versions := b.downgraded(l, from.versions(key))
 	p := t.partition(key)
@@ -304,7 +338,8 @@ func (b *boot) replayKey(l *replaySet, from *partition, key string) (size int) {
 	return size + len(key)
 }
 
-// downgraded returns the versions of a key that has not ended, without their moments where some member could not read these.
+// downgraded returns the versions of a key unless it has expired. It strips their expiry times if
+// some member does not support them.
 func (b *boot) downgraded(l *replaySet, versions []replica.Version) []replica.Version {
 	if !slices.ContainsFunc(versions, func(v replica.Version) bool { return !v.Ends.IsNever() }) {
 		return versions
@@ -317,7 +352,7 @@ func (b *boot) downgraded(l *replaySet, versions []replica.Version) []replica.Ve
 	return versions
 }
 
-// replayCatalogue writes the tables, the modules and the handlers that the others do not have.
+// replayCatalogue writes the tables, modules and handlers that the cluster lacks.
 func (b *boot) replayCatalogue(l *replaySet) {
 	there := map[string]bool{}
 	for _, t := range b.store.sortedTables() {
@@ -340,7 +375,7 @@ func (b *boot) replayCatalogue(l *replaySet) {
 	}
 }
 
-// replayPlugins writes the modules and plugins that the others do not have.
+// replayPlugins writes the modules and plugins that the cluster lacks.
 func (b *boot) replayPlugins(l *replaySet) {
 	for _, prefix := range []string{catalogue.KeyModule, catalogue.KeyPlugin} {
 		for key, versions := range l.catalogue.Prefix(prefix) {
@@ -354,7 +389,7 @@ func (b *boot) replayPlugins(l *replaySet) {
 	}
 }
 
-// replayHandlers activates for a table what was activated for it, the shadow too.
+// replayHandlers restores a table's handler and shadow.
 func (b *boot) replayHandlers(l *replaySet, was *table) {
 	t, err := b.store.table(was.name)
 	if err != nil {
@@ -372,7 +407,7 @@ func (b *boot) replayHandlers(l *replaySet, was *table) {
 	}
 }
 
-// replayRecord writes a record of the catalogue as decide says.
+// replayRecord writes the catalogue record that decide returns.
 func (b *boot) replayRecord(key string, decide decision) {
 	_, events, err := b.decideCatalogue(key, b.stamp(), decide)
 	if !errors.Is(err, errUnchanged) {

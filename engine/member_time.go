@@ -11,47 +11,49 @@ import (
 )
 
 const (
-	// clockSlack is how far a node's wall clock may move before it tells the others.
+	// clockSlack is how far a node's wall clock may jump or drift before its hellos report the
+	// change.
 	clockSlack = 20 * time.Millisecond
-	// clockDrift is the part of the time by which the clocks of two machines run apart at most.
+	// clockDrift bounds the drift between two machines' clocks, as one part in this many.
 	clockDrift = 1000
-	// minReliableClocks is of how many clocks the median is right though one is wrong.
+	// minReliableClocks is the number of clocks whose median tolerates one wrong clock.
 	minReliableClocks = 3
-	// flagReliableTime is a flag in the digest that tells the release: its sender has heard that many. The bits
-	// from aheadShift on say how far the cluster's time is ahead of the sender's clock, in aheadUnit.
+	// flagReliableTime is set in the release digest if the sender has heard that many clocks. The
+	// bits from aheadShift up hold the offset of the cluster time from the sender's clock, in units
+	// of aheadUnit.
 	flagReliableTime = 2
 	aheadShift       = 8
-	aheadUnit        = 250 // milliseconds; a finer one would make each hello news
+	aheadUnit        = 250 // milliseconds; a finer unit would change every hello
 )
 
-// clusterClock make the cluster's time, by which keys end: the lower median of the wall clocks of the
-// known members. Those of members that are away run on as they were heard last, so that a wrong
-// clock decides nothing when its node is cut off, or when a right one is. Who has heard too few clocks
-// for that since its start takes the time of a member that has heard enough.
+// clusterClock computes the cluster time, by which keys expire. It is the lower median of the known
+// members' wall clocks. The clock of a disconnected member is extrapolated from its last hello, so
+// a wrong clock gains no influence when either it or a correct one is cut off. A node that has
+// heard too few clocks since its start adopts the time of a member that has heard enough.
 type clusterClock struct {
-	// heard are the others' clocks, by name; the step owns them.
+	// heard holds the other members' clocks, by name. The step owns it.
 	heard map[string]peerClock
 	last  atomic.Pointer[clockReading]
 }
 
-// peerClock is a wall clock that showed began, in milliseconds, at since.
+// peerClock is a member's wall clock, which showed began (in milliseconds) at local time since.
 type peerClock struct {
 	began     int64
 	since, at time.Time
-	// ahead is what its node adds to it, if that flagReliableTime.
+	// ahead is the offset that its node adds to get the cluster time, if isReliable.
 	ahead      int64
 	isReliable bool
 }
 
-// clockReading is the cluster's time, in milliseconds, at a time of this node. What has passed since then
-// is measured by the monotonic clock, which nobody sets.
+// clockReading is the cluster time, in milliseconds, at one local time. The time elapsed since then
+// is measured by the monotonic clock, which cannot be set.
 type clockReading struct {
 	time       int64
 	at         time.Time
 	isReliable bool
 }
 
-// addToHello adds to the digests of a hello what this node knows of the cluster's time.
+// addToHello adds this node's view of the cluster time to the digests of a hello.
 func (c *clusterClock) addToHello(digests []tableDigest) {
 	if last := c.last.Load(); last.isReliable {
 		digests[len(digests)-1].Clocks |= flagReliableTime | uint64((last.time-last.at.UnixMilli())/aheadUnit)<<aheadShift
@@ -60,10 +62,11 @@ func (c *clusterClock) addToHello(digests []tableDigest) {
 
 func (h peerClock) timeAt(now time.Time) int64 { return h.began + now.Sub(h.since).Milliseconds() }
 
-// observe notes what a hello says. Of several hellos the one counts that was fastest.
+// observe records the clock in a peer's hello. Of several hellos, the one with the lowest latency
+// is the best estimate, and is kept.
 func (c *clusterClock) observe(p *peer, now time.Time) {
 	if p.hello.release() < releaseFour {
-		return // it tells the minute
+		return // earlier releases report only the minute
 	}
 	flags := p.hello.Tables[len(p.hello.Tables)-1].Clocks
 	next := peerClock{began: p.hello.began(), since: p.since, at: now, ahead: int64(flags) >> aheadShift * aheadUnit, isReliable: flags&flagReliableTime != 0}
@@ -75,7 +78,7 @@ func (c *clusterClock) observe(p *peer, now time.Time) {
 	c.heard[p.hello.Name] = next
 }
 
-// update finds out the cluster's time anew, and forgets the clocks of those who are no members.
+// update recomputes the cluster time, and forgets the clocks of former members.
 func (c *clusterClock) update(v *clusterView, now, wall time.Time) {
 	if len(c.heard) > len(v.peers) {
 		maps.DeleteFunc(c.heard, func(name string, _ peerClock) bool { return !v.hasName(name) })
@@ -91,14 +94,15 @@ func (c *clusterClock) update(v *clusterView, now, wall time.Time) {
 	c.last.Store(&clockReading{time: all, at: wall, isReliable: n >= minReliableClocks})
 }
 
-// agreed is a time that has come by the clocks of the connected members too. There is none unless
-// these are most of the known ones.
+// agreed returns a time that has also been reached by the median of the connected members' clocks.
+// ok is false unless they are a majority of the known members.
 func (c *clusterClock) agreed(v *clusterView, now, wall time.Time) (at replica.Instant, ok bool) {
 	connected, n := c.median(v, now, wall, v.isConnected)
 	return replica.InstantOf(min(connected, c.last.Load().time)), n >= quorum(len(v.known))
 }
 
-// median is the lower median of this node's clock and those of some known members, and their number.
+// median returns the lower median of this node's clock and those of the members that counts
+// selects, and the number of these clocks.
 func (c *clusterClock) median(v *clusterView, now, wall time.Time, counts func(catalogue.Member) bool) (unixMilli int64, n int) {
 	times := append(make([]int64, 0, 8), wall.UnixMilli())
 	for _, m := range v.known {

@@ -11,20 +11,22 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 )
 
-// clusterView is an immutable picture of the cluster, sorted by name.
+// clusterView is an immutable snapshot of the membership. Its slices are sorted by name.
 type clusterView struct {
 	self  string // this node's name
 	ready bool
 	peers []peerView
 	known []catalogue.Member
-	// releases are what the known members understand, by name.
+	// releases holds the release of each known member, by name.
 	releases map[string]Release
-	// hasDisk says that this node keeps tables on disc, discs which known incarnations do.
+	// hasDisk is set if this node persists tables. hasDiskByActor says the same of the known
+	// members.
 	hasDisk        bool
 	hasDiskByActor map[clock.Actor]bool
-	// diskState is that of this node.
+	// diskState is the state of this node's disk.
 	diskState diskState
-	// upgradesBuiltins says that this node brings in the built-in handlers of its release, which all members understand by now.
+	// upgradesBuiltins is set if this node is the one to activate its release's built-in handlers,
+	// which all members support by now.
 	upgradesBuiltins bool
 }
 
@@ -44,7 +46,7 @@ type peerView struct {
 	diskState diskState
 }
 
-// publish renews the picture for readers and writers.
+// publish replaces the snapshot that client goroutines read.
 func (m *membership) publish() {
 	m.noteActivity()
 	m.noteReleases()
@@ -73,7 +75,7 @@ func (m *membership) publish() {
 	}
 }
 
-// knownConnected counts the known members that are connected, this one included.
+// knownConnected counts the known members that are connected, including this one.
 func (v *clusterView) knownConnected() int {
 	n := 1
 	for _, m := range v.known {
@@ -88,18 +90,18 @@ func (v *clusterView) isConnected(m catalogue.Member) bool {
 	return slices.ContainsFunc(v.peers, func(p peerView) bool { return p.actor == m.Actor })
 }
 
-// isOnlyMember says that no other member is known or connected.
+// isOnlyMember reports whether no other member is known or connected.
 func (v *clusterView) isOnlyMember() bool {
 	return len(v.peers) == 0 && len(v.known) == 1 && v.known[0].Name == v.self
 }
 
-// hasName says whether a known or connected member has a name.
+// hasName reports whether a known or connected member has the given name.
 func (v *clusterView) hasName(name string) bool {
 	return slices.ContainsFunc(v.known, func(m catalogue.Member) bool { return m.Name == name }) ||
 		slices.ContainsFunc(v.peers, func(p peerView) bool { return p.name == name })
 }
 
-// disconnected names those of some known members that are not connected.
+// disconnected lists the given members that are not connected, for an error message.
 func (v *clusterView) disconnected(known []catalogue.Member) string {
 	var names []string
 	for _, m := range known {
@@ -110,7 +112,7 @@ func (v *clusterView) disconnected(known []catalogue.Member) string {
 	return joinNames(names)
 }
 
-// errTooFew refuses a write at level quorum, for which only so many of these members are connected.
+// errTooFew returns the error for a quorum write when only have of the given members are connected.
 func (v *clusterView) errTooFew(kind string, known []catalogue.Member, have int) error {
 	verb, them := "are", "them"
 	if len(known)-have == 1 {
@@ -193,10 +195,10 @@ func (v *clusterView) disksNeeded(t *table, level AckLevel) int {
 	return 1
 }
 
-// maxNamedMembers bounds the members that an error names.
+// maxNamedMembers bounds the members that an error message lists.
 const maxNamedMembers = 8
 
-// joinNames names members in an error.
+// joinNames joins member names for an error message.
 func joinNames(names []string) string {
 	if more := len(names) - maxNamedMembers; more > 0 {
 		names = append(names[:maxNamedMembers], fmt.Sprintf("and %d more", more))

@@ -15,16 +15,34 @@ import (
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
-// InstallPlugin checks a module and replicates its bytes, in chunks, to all nodes, also to those that join later. Installing the same bytes under the same
-// name again changes nothing, but brings bytes back that were lost with the node that first had them, and replaces the check report and the limits where
-// they are given, all limits together: ResetStrict alone is all defaults. New limits are in force at once, in all tables that the module judges and whose shadow it is: their conflicts are judged anew.
-// The first module under a table's handler name is in force at once, later ones after Activate. Where a table uses the module, this node has compiled it
-// when the call returns. Errors: ErrBadPluginName, ErrBuiltinName, ErrBadModule, ErrBadLimits, ErrBadCheck, ErrNotReady.
+// Plugins.
+//
+// A plugin is an installed WebAssembly module. Its bytes are stored in the catalogue in chunks,
+// under their SHA-256, with a record that gives its name, number and limits. They thus reach every
+// member by ordinary replication and repair.
+//
+// A table's handler record says which module resolves its conflicts, and keeps the earlier ones for
+// rollback (plugin_activate.go). Each node compiles the active modules through its Resolver
+// (plugin_loader.go). A module can be tried without effect on live conflicts as a shadow
+// (plugin_shadow.go), or on journaled ones (plugin_replay.go). Built-in handlers are installed on
+// first use (plugin_builtin.go).
+
+// InstallPlugin checks a module and replicates it to all nodes, including those that join later.
+// The first module installed under a table's handler name becomes active at once, and later ones
+// after Activate. If a table uses the module, this node has compiled it when the call returns.
+//
+// Installing the same bytes under the same name again restores bytes that were lost with the node
+// that first had them, and replaces the check report and the limits if they are given. Limits are
+// replaced as a whole, so ResetStrict alone means all defaults. New limits apply at once in all
+// tables that use the module as handler or shadow, and their conflicts are resolved again.
+//
+// Errors: ErrBadPluginName, ErrBuiltinName, ErrBadModule, ErrBadLimits, ErrBadCheck, ErrNotReady.
 func (e *Engine) InstallPlugin(ctx context.Context, name string, module []byte, l Limits, opts ...InstallOption) (PluginInfo, error) {
 	return e.installAfter(ctx, catalogue.Plugin{}, name, module, l, opts...)
 }
 
-// installAfter is InstallPlugin with a date that the installation is later than, whatever the clock says, and the least number that the module gets.
+// installAfter is InstallPlugin with lower bounds: the record is dated later than after.Time,
+// whatever the clock says, and numbered at least after.Number.
 func (e *Engine) installAfter(
 	ctx context.Context, after catalogue.Plugin, name string, module []byte, l Limits, opts ...InstallOption,
 ) (PluginInfo, error) {
@@ -38,7 +56,7 @@ func (e *Engine) installAfter(
 	}
 	isLimited := l != Limits{}
 	if l.Reset == ResetStrict {
-		l.Reset = "" // equal limits are equal records
+		l.Reset = "" // so that equal limits give equal records
 	}
 	rec, asked := e.core.newPlugin(name, module, l, isLimited), GatherInstallOptions(opts...)
 	rec.Time, rec.Number = max(rec.Time, after.Time+1), after.Number
@@ -58,7 +76,7 @@ func (e *Engine) installAfter(
 	return e.install(ctx, rec, module)
 }
 
-// install writes what there is not yet of a module that was checked.
+// install writes whatever is missing of a module that has passed its check.
 func (e *Engine) install(ctx context.Context, rec catalogue.Plugin, module []byte) (PluginInfo, error) {
 	if err := e.core.checkCatalogueDisks(); err != nil {
 		return PluginInfo{}, err
@@ -78,7 +96,7 @@ func (e *Engine) install(ctx context.Context, rec catalogue.Plugin, module []byt
 			return PluginInfo{}, err
 		}
 	}
-	rec, written, err := e.core.writePlugin(rec, missing) // with bytes also as it was: a removal elsewhere has not seen them
+	rec, written, err := e.core.writePlugin(rec, missing) // rewritten with new bytes, to survive a concurrent removal
 	if err != nil {
 		return PluginInfo{}, err
 	}
@@ -88,7 +106,7 @@ func (e *Engine) install(ctx context.Context, rec catalogue.Plugin, module []byt
 	return e.installed(ctx, rec, err)
 }
 
-// newPlugin is the record of a module; isLimited says that its limits were given.
+// newPlugin builds the record of a module. isLimited says that the caller gave limits.
 func (c *Core) newPlugin(name string, module []byte, l Limits, isLimited bool) catalogue.Plugin {
 	rec := catalogue.Plugin{
 		Name: name, SHA256: hashOf(module), Size: len(module), Chunks: (len(module) + moduleChunk - 1) / moduleChunk,
@@ -100,13 +118,13 @@ func (c *Core) newPlugin(name string, module []byte, l Limits, isLimited bool) c
 	return rec
 }
 
-// hashOf names a module by its bytes: their SHA-256, in hex.
+// hashOf returns the SHA-256 of a module, in hexadecimal.
 func hashOf(module []byte) string {
 	sum := sha256.Sum256(module)
 	return hex.EncodeToString(sum[:])
 }
 
-// maxImports bounds the imports that are shown of a module: a module may import one function many times.
+// maxImports bounds the imports that are recorded. A module may import one function many times.
 const maxImports = 64
 
 func boundedImports(imports []string) []string {
@@ -114,7 +132,7 @@ func boundedImports(imports []string) []string {
 	return out[:min(len(out), maxImports)]
 }
 
-// nextNumber is the number of the next module of a name.
+// nextNumber returns the number for the next module of a name.
 func (s *store) nextNumber(name string) int {
 	next := 1
 	for _, p := range s.plugins() {
@@ -127,7 +145,8 @@ func (s *store) nextNumber(name string) int {
 
 func chunkKey(sha string, i int) string { return fmt.Sprintf("%s%s/%05d", catalogue.KeyModule, sha, i) }
 
-// storeModule writes the module's chunks into the catalogue, before the record that names it.
+// storeModule writes a module's chunks to the catalogue. They must precede the record that names
+// them.
 func (c *Core) storeModule(r catalogue.Plugin, module []byte) ([]waitDot, error) {
 	var dots []waitDot
 	for chunk := range slices.Chunk(slices.Clone(module), moduleChunk) {
@@ -140,7 +159,7 @@ func (c *Core) storeModule(r catalogue.Plugin, module []byte) ([]waitDot, error)
 	return dots, nil
 }
 
-// module puts a module together from its chunks and checks it against its hash.
+// module assembles a module from its chunks, and verifies its hash.
 func (s *store) module(sha string) ([]byte, error) {
 	var out []byte
 	s.catalogue.view(func(r *replica.Replica) {
@@ -157,7 +176,8 @@ func (s *store) module(sha string) ([]byte, error) {
 	return out, nil
 }
 
-// hasModule says whether all bytes of a module are here. They are put together once for each change of them.
+// hasModule reports whether all bytes of a module are present. The answer is cached until the bytes
+// change.
 func (s *store) hasModule(sha string) bool {
 	s.mu.RLock()
 	complete, known := s.facts.Complete[sha]
@@ -169,13 +189,14 @@ func (s *store) hasModule(sha string) bool {
 	_, err := s.module(sha)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.facts.Modules == version { // else what was put together may be out of date by now
+	if s.facts.Modules == version { // otherwise the answer may be stale
 		s.facts.Complete[sha] = err == nil
 	}
 	return err == nil
 }
 
-// Plugins lists the installed modules: those of one name in the order of their installation, the earliest names first.
+// Plugins lists the installed modules. Those of one name are in order of installation, and names
+// are ordered by their first installation.
 func (e *Engine) Plugins(ctx context.Context) ([]PluginInfo, error) {
 	if err := e.AwaitReady(ctx); err != nil {
 		return nil, err
@@ -187,8 +208,9 @@ func (e *Engine) Plugins(ctx context.Context) ([]PluginInfo, error) {
 	return out, nil
 }
 
-// Plugin describes in full all modules of a name, earliest first, or the one that NAME@NUMBER, NAME@SHA-256, a SHA-256, or an unambiguous beginning of
-// one names. ErrNoPlugin when there is none.
+// Plugin describes in full all modules of a name, oldest first, or the one module named by
+// NAME@NUMBER, NAME@SHA-256, a SHA-256, or an unambiguous prefix of one. It returns ErrNoPlugin if
+// there is none.
 func (e *Engine) Plugin(ctx context.Context, plugin string) ([]PluginInfo, error) {
 	if err := e.AwaitReady(ctx); err != nil {
 		return nil, err
@@ -248,8 +270,8 @@ func (c *Core) pluginInfo(r catalogue.Plugin) PluginInfo {
 	return out
 }
 
-// findPlugin finds a module by name (the newest of that name), by NAME@NUMBER, or by SHA-256 or an unambiguous beginning of it, with NAME@ before it or
-// not.
+// findPlugin finds a module by name (the newest of that name), by NAME@NUMBER, or by a SHA-256 or
+// an unambiguous prefix of one, optionally preceded by NAME@.
 func (s *store) findPlugin(ref string) (catalogue.Plugin, error) {
 	found := s.namedBy(ref)
 	switch {
@@ -261,7 +283,8 @@ func (s *store) findPlugin(ref string) (catalogue.Plugin, error) {
 	return found[len(found)-1], nil
 }
 
-// namedBy lists the modules that a reference stands for, in the order of their installation: those of a name, or those that the rest of it means.
+// namedBy lists the modules that ref matches, in order of installation. A plain name takes
+// precedence over the other forms.
 func (s *store) namedBy(ref string) []catalogue.Plugin {
 	all := s.plugins()
 	if slices.ContainsFunc(all, func(r catalogue.Plugin) bool { return r.Name == ref }) {
@@ -274,8 +297,8 @@ func (s *store) namedBy(ref string) []catalogue.Plugin {
 	return slices.DeleteFunc(all, func(r catalogue.Plugin) bool { return named && r.Name != name || !r.Is(version, named) })
 }
 
-// writePlugin writes the record of a module that is installed: what comes with that, over what is held by now. Where that changes nothing it is written only
-// if anyway says so. It returns the record that holds, and what to wait for.
+// writePlugin writes a module's record, merged with the existing one. An unchanged record is
+// written only if anyway is set. It returns the resulting record, and the mutations to wait for.
 func (c *Core) writePlugin(rec catalogue.Plugin, anyway bool) (catalogue.Plugin, []waitDot, error) {
 	isRenewed := false
 	dot, events, err := c.decideCatalogue(rec.Key(), c.stamp(), func(held []replica.Version) ([]byte, error) {
@@ -301,7 +324,8 @@ func (c *Core) writePlugin(rec catalogue.Plugin, anyway bool) (catalogue.Plugin,
 	return rec, []waitDot{{p: c.store.catalogue, dot: dot}}, nil
 }
 
-// reportRenewed reports in which tables the handler is another from now on: limits belong to a module, and the one that judges them has new ones.
+// reportRenewed reports an activation for each table that uses p. Limits are part of a handler's
+// identity, and p has new ones.
 func (c *Core) reportRenewed(p catalogue.Plugin) {
 	for _, t := range c.store.sortedTables() {
 		if h, ok := c.store.handler(t); ok && h.Runs(p) && !h.Disabled {
@@ -310,7 +334,8 @@ func (c *Core) reportRenewed(p catalogue.Plugin) {
 	}
 }
 
-// installed describes a module that was written, and loads it if a table uses it: the first conflict does not wait for that.
+// installed describes a module that was just written. If a table uses it, it also loads it, so that
+// the first conflict does not wait for compilation.
 func (e *Engine) installed(ctx context.Context, p catalogue.Plugin, err error) (PluginInfo, error) {
 	out := e.core.pluginInfo(p)
 	if err != nil || len(out.Tables)+len(out.Shadows) == 0 {
@@ -322,10 +347,13 @@ func (e *Engine) installed(ctx context.Context, p catalogue.Plugin, err error) (
 	return out, nil
 }
 
-// RemovePlugin removes one module from all nodes, with its bytes unless they are installed under another name too. The plugin is a name that has one module,
-// NAME@NUMBER, a SHA-256, or an unambiguous beginning of one. Errors: ErrNoPlugin, ErrAmbiguous, ErrPluginInUse while it judges a table or is a table's shadow,
-// ErrNotReady. Where it is activated on the other side of a split meanwhile, it stays in force without its bytes: readers see the siblings, until it is
-// installed again or another one is activated.
+// RemovePlugin removes one module from all nodes, with its bytes unless they are also installed
+// under another name. plugin is a name that has one module, NAME@NUMBER, a SHA-256, or an
+// unambiguous prefix of one. Errors: ErrNoPlugin, ErrAmbiguous, ErrNotReady, and ErrPluginInUse
+// while it is a table's handler or shadow.
+//
+// If the other side of a network split activates the module meanwhile, it stays active without its
+// bytes. Readers then see the siblings until it is reinstalled or another one is activated.
 func (e *Engine) RemovePlugin(ctx context.Context, plugin string) error {
 	if err := e.AwaitReady(ctx); err != nil {
 		return err
@@ -355,7 +383,7 @@ func (e *Engine) RemovePlugin(ctx context.Context, plugin string) error {
 	return e.awaitRecord(ctx, dots...)
 }
 
-// onePlugin finds the one module that a reference names.
+// onePlugin is findPlugin for a reference that must match exactly one module.
 func (s *store) onePlugin(ref string) (catalogue.Plugin, error) {
 	if len(s.namedBy(ref)) > 1 {
 		return catalogue.Plugin{}, fmt.Errorf("%w (asked for %.80q)", ErrAmbiguous, ref)
@@ -363,7 +391,7 @@ func (s *store) onePlugin(ref string) (catalogue.Plugin, error) {
 	return s.findPlugin(ref)
 }
 
-// users are the tables that a module judges, or whose shadow it is. Where it is disabled it judges nothing.
+// users lists the tables that use a module as their shadow, or as a handler that is not disabled.
 func (s *store) users(r catalogue.Plugin) []string {
 	var out []string
 	for _, t := range s.sortedTables() {
@@ -376,7 +404,7 @@ func (s *store) users(r catalogue.Plugin) []string {
 	return out
 }
 
-// keysOf are the records of the catalogue that are the module's alone.
+// keysOf returns the catalogue keys that belong only to this module.
 func (s *store) keysOf(r catalogue.Plugin) []string {
 	keys := []string{r.Key()}
 	others := func(other catalogue.Plugin) bool { return other.SHA256 == r.SHA256 && other.Name != r.Name }

@@ -8,9 +8,10 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// Activate makes a module the judge of a table's conflicts, everywhere: what readers see of conflicts is computed anew, and quarantines of the old
-// record end. The plugin is a name (its newest module, or a built-in handler), NAME@NUMBER, NAME@SHA-256, a SHA-256, or an unambiguous beginning of one. Errors: ErrNoTable,
-// ErrNoPlugin, ErrNotReady.
+// Activate makes a module the handler of a table on all nodes. Open conflicts are resolved again,
+// and the quarantines of the previous handler no longer apply. plugin is a name (meaning its newest
+// module, or a built-in handler), NAME@NUMBER, NAME@SHA-256, a SHA-256, or an unambiguous prefix of
+// one. Errors: ErrNoTable, ErrNoPlugin, ErrNotReady.
 func (e *Engine) Activate(ctx context.Context, table, plugin string) (Handler, error) {
 	t, p, err := e.candidate(ctx, table, plugin)
 	if err != nil {
@@ -25,7 +26,8 @@ func (e *Engine) Activate(ctx context.Context, table, plugin string) (Handler, e
 	return e.activated(ctx, t, rec)
 }
 
-// candidate finds a table and a module to judge its conflicts, which is installed if it is a built-in one.
+// candidate looks up a table and a module to use as its handler. It installs the module if it is
+// built in.
 func (e *Engine) candidate(ctx context.Context, name, plugin string) (*table, catalogue.Plugin, error) {
 	t, err := e.readable(ctx, name)
 	if err != nil {
@@ -38,9 +40,10 @@ func (e *Engine) candidate(ctx context.Context, name, plugin string) (*table, ca
 	return t, p, err
 }
 
-// Rollback makes the module judge a table's conflicts that did so before, with the limits that it is installed with now; again and again, it goes further
-// back. A handler that somebody has disabled is itself the one before; one that was disabled because it trapped too often is not. Modules that are not
-// installed any more are passed over. Errors: ErrNoTable, ErrNoEarlier, ErrNotReady.
+// Rollback reactivates a table's previous handler, with the limits that its module has now. Each
+// further call goes back one more. A handler that an operator disabled counts as the previous one,
+// but one that was disabled for trapping too often does not. Modules that are no longer installed
+// are skipped. Errors: ErrNoTable, ErrNoEarlier, ErrNotReady.
 func (e *Engine) Rollback(ctx context.Context, table string) (Handler, error) {
 	t, err := e.readable(ctx, table)
 	if err != nil {
@@ -56,7 +59,7 @@ func (e *Engine) Rollback(ctx context.Context, table string) (Handler, error) {
 	return e.activated(ctx, t, rec)
 }
 
-// activated announces a record in force and loads its module.
+// activated reports an activation and loads its module.
 func (e *Engine) activated(ctx context.Context, t *table, rec catalogue.Handler) (Handler, error) {
 	e.core.report(Event{Kind: EventHandlerActive, Table: t.name})
 	out := e.core.store.publicHandler(rec)
@@ -66,8 +69,9 @@ func (e *Engine) activated(ctx context.Context, t *table, rec catalogue.Handler)
 	return out, nil
 }
 
-// Disable takes the handler of a table out of service, everywhere: conflicts are not judged, and readers see the latest version and that there are
-// siblings. Activate and Rollback lift it. Errors: ErrNoTable, ErrNoHandler, ErrNotReady.
+// Disable disables a table's handler on all nodes. Conflicts are not resolved, and readers see the
+// latest version and the siblings. Activate and Rollback undo it. Errors: ErrNoTable, ErrNoHandler,
+// ErrNotReady.
 func (e *Engine) Disable(ctx context.Context, table string) (Handler, error) {
 	t, err := e.readable(ctx, table)
 	if err != nil {
@@ -77,7 +81,8 @@ func (e *Engine) Disable(ctx context.Context, table string) (Handler, error) {
 		if !found {
 			return before, ErrNoHandler
 		}
-		byHand := !before.Active.Disabled || before.Active.ByHand // what trapped too often is no way back because somebody agrees
+		// A handler disabled for its traps must not become a rollback target.
+		byHand := !before.Active.Disabled || before.Active.ByHand
 		before.Active = before.Active.Disable(e.core.unixMilli())
 		before.Active.ByHand = byHand
 		return before, nil
@@ -89,8 +94,10 @@ func (e *Engine) Disable(ctx context.Context, table string) (Handler, error) {
 	return e.core.store.publicHandler(rec), nil
 }
 
-// decideHandler replaces a table's handlers by what decide, which runs under the catalogue's lock, makes of those held; found says whether there is one in
-// force. It returns the record that is in force now, once all connected members have it. The table's shadow ends if it is that module.
+// decideHandler replaces a table's handler record with the result of decide, which runs under the
+// catalogue's lock. found tells decide whether a handler is active. It returns the new active
+// handler once all connected members have it. If that module was the table's shadow, the shadow
+// ends.
 func (e *Engine) decideHandler(ctx context.Context, t *table, decide func(before catalogue.Handlers, found bool) (catalogue.Handlers, error)) (catalogue.Handler, error) {
 	if err := e.core.checkCatalogueDisks(); err != nil {
 		return catalogue.Handler{}, err
@@ -100,7 +107,7 @@ func (e *Engine) decideHandler(ctx context.Context, t *table, decide func(before
 	dot, events, err := e.core.decideCatalogue(catalogue.KeyHandler+t.name, e.core.stamp(), func(held []replica.Version) ([]byte, error) {
 		before, found := catalogue.HandlersOf(e.core.codec.Codec, held, t.epoch)
 		if !found && installed {
-			before.Active = first // the first module of the table's namesake
+			before.Active = first // implicitly active: the first module under the table's handler name
 		}
 		var err error
 		if after, err = decide(before, found || installed); err != nil {
@@ -119,7 +126,7 @@ func (e *Engine) decideHandler(ctx context.Context, t *table, decide func(before
 	return after.Active, e.awaitRecord(ctx, append(dots, waitDot{p: e.core.store.catalogue, dot: dot})...)
 }
 
-// publicHandler is a record as people see it, with the limits that its module has now.
+// publicHandler converts a record to its API form, with the limits that its module has now.
 func (s *store) publicHandler(r catalogue.Handler) Handler {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

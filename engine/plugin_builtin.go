@@ -9,16 +9,16 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 )
 
-// Builtin is a handler that a node brings along.
+// Builtin is a handler that ships with the node.
 type Builtin struct {
 	Module []byte
 	Limits Limits
-	// Check is its check report; see ReadCheck. None when empty.
+	// Check is its check report, which may be empty; see ReadCheck.
 	Check []byte
 }
 
-// installBuiltin installs the built-in handler of that name, when there is one. Another module of that name is that of an earlier release: it is left alone until
-// all members have the later one.
+// installBuiltin installs the built-in handler of that name, if there is one. A different module of
+// that name is from an earlier release, and is left alone until all members run this one.
 func (e *Engine) installBuiltin(ctx context.Context, name string) error {
 	own, ok := e.core.cfg.Builtin(name)
 	if !ok {
@@ -30,14 +30,14 @@ func (e *Engine) installBuiltin(ctx context.Context, name string) error {
 			return nil
 		}
 	}
-	after := catalogue.Plugin{Time: s.lastActivation()} // upgradeBuiltin compares with that
+	after := catalogue.Plugin{Time: s.lastActivation()} // upgradeBuiltin compares these times
 	if _, err := e.installAfter(ctx, after, name, own.Module, own.Limits, WithCheck(own.Check)); err != nil {
 		return fmt.Errorf("install the built-in handler %s: %w", name, err)
 	}
 	return nil
 }
 
-// lastActivation is the latest date of a handler record in force.
+// lastActivation returns the latest time of any active handler record.
 func (s *store) lastActivation() (last uint64) {
 	for _, t := range s.sortedTables() {
 		if rec, ok := s.handler(t); ok {
@@ -47,7 +47,8 @@ func (s *store) lastActivation() (last uint64) {
 	return last
 }
 
-// upgradeBuiltins lets the built-in handlers of this release judge the tables for which those of an earlier one do. One member does it, once all have them.
+// upgradeBuiltins replaces the built-in handlers of earlier releases with this release's, in all
+// tables. One member does so, once all members run this release.
 func (e *Engine) upgradeBuiltins(ctx context.Context) error {
 	if !e.core.published.Load().upgradesBuiltins {
 		return nil
@@ -59,7 +60,8 @@ func (e *Engine) upgradeBuiltins(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// upgradeBuiltin does so for one table, unless somebody has gone back to the earlier handler, or has disabled it.
+// upgradeBuiltin does so for one table, unless an operator has disabled its handler or rolled back
+// to the earlier one.
 func (e *Engine) upgradeBuiltin(ctx context.Context, t *table) error {
 	s := e.core.store
 	before, ok := s.handler(t)
@@ -84,7 +86,8 @@ func (e *Engine) upgradeBuiltin(ctx context.Context, t *table) error {
 	return nil
 }
 
-// uninstalledBuiltinError is ErrNoPlugin for a built-in handler that is not installed yet, and cannot be installed by hand.
+// uninstalledBuiltinError is ErrNoPlugin for a built-in handler that is not installed yet, and
+// cannot be installed by hand.
 type uninstalledBuiltinError struct{ name string }
 
 func (e *uninstalledBuiltinError) Error() string {
@@ -93,7 +96,7 @@ func (e *uninstalledBuiltinError) Error() string {
 
 func (e *uninstalledBuiltinError) Unwrap() error { return ErrNoPlugin }
 
-// explainNoPlugin replaces ErrNoPlugin where the reference is the name of a built-in handler.
+// explainNoPlugin makes ErrNoPlugin more helpful if ref names a built-in handler.
 func (c *Core) explainNoPlugin(ref string, err error) error {
 	if !errors.Is(err, ErrNoPlugin) {
 		return err
@@ -104,13 +107,14 @@ func (c *Core) explainNoPlugin(ref string, err error) error {
 	return err
 }
 
-// isBuiltinName says whether a name belongs to a built-in handler, and the module is another one.
+// isBuiltinName reports whether name belongs to a built-in handler with different bytes than
+// module.
 func (c *Core) isBuiltinName(name string, module []byte) bool {
 	own, ok := c.cfg.Builtin(name)
 	return ok && !bytes.Equal(own.Module, module)
 }
 
-// isBuiltin says whether a record is of the handler that this node brings along under the name.
+// isBuiltin reports whether a record is of this node's built-in handler of that name.
 func (c *Core) isBuiltin(r catalogue.Plugin) bool {
 	own, ok := c.cfg.Builtin(r.Name)
 	return ok && len(own.Module) == r.Size && hashOf(own.Module) == r.SHA256

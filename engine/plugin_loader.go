@@ -15,7 +15,7 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 )
 
-// moduleChunk is the size of the pieces in which a module's bytes travel through the catalogue.
+// moduleChunk is the size of the chunks in which the catalogue stores a module.
 const moduleChunk = 128 << 10
 
 var (
@@ -24,7 +24,8 @@ var (
 	errRewriter      = errors.New("this node's metering is of another version than the handler record asks for")
 )
 
-// loader keeps the loaded modules. Safe for concurrent use; loading happens with no lock held that others need.
+// loader compiles and caches modules. Safe for concurrent use; no shared lock is held during
+// compilation.
 type loader struct {
 	store    *store
 	resolver Resolver
@@ -33,7 +34,7 @@ type loader struct {
 
 	mu     sync.Mutex
 	loaded map[moduleID]*loadedModule
-	// impure are the modules, by SHA-256, that were reported not to be pure.
+	// impure holds the SHA-256 of each module that was reported to be impure.
 	impure map[string]struct{}
 	closed bool
 }
@@ -46,10 +47,10 @@ type moduleID struct {
 
 func moduleOf(r catalogue.Handler) moduleID { return moduleID{sha256: r.SHA256, limits: r.Limits} }
 
-// loadedModule is loaded once; done is closed when judge and err are set.
+// loadedModule is one attempt to load a module. done is closed once handler and err are set.
 type loadedModule struct {
 	done        chan struct{}
-	isAnnounced bool // watchers were told that it is loaded; guarded by loader.mu
+	isAnnounced bool // watchers were notified of the load; guarded by loader.mu
 	handler     LoadedHandler
 	err         error
 }
@@ -60,7 +61,8 @@ func newLoader(s *store, r Resolver, now func() time.Time, report func(...Event)
 
 func (l *loader) rewriter() int { return l.resolver.Rewriter() }
 
-// run judges one job: the view, or an error that is a *Trap or says why this host cannot run the handler now.
+// run runs one job, and repeats it if the module turned out to be impure meanwhile. The error is a
+// *Trap, or says why this host cannot run the handler now.
 func (l *loader) run(ctx context.Context, job Job) (view, error) {
 	if job.handler.Rewriter != l.rewriter() {
 		return view{}, errRewriter
@@ -83,7 +85,7 @@ func (l *loader) run(ctx context.Context, job Job) (view, error) {
 	}
 }
 
-// call runs the job once, and says with an error too how long that took.
+// call runs the job once. The view has the duration even if there is an error.
 func (l *loader) call(ctx context.Context, loaded LoadedHandler, job Job) (view, error) {
 	begin := l.now()
 	v, err := runHandler(ctx, loaded, job.key, job.versions, job.given(), job.isNew)
@@ -103,7 +105,7 @@ func (l *loader) call(ctx context.Context, loaded LoadedHandler, job Job) (view,
 	return w, nil
 }
 
-// impurityOf says why a judge cannot be trusted, nil when it can.
+// impurityOf returns the evidence that a handler is impure, or nil.
 func impurityOf(loaded LoadedHandler) error {
 	if d, ok := loaded.(PurityReporter); ok {
 		return d.Doubt()
@@ -111,7 +113,8 @@ func impurityOf(loaded LoadedHandler) error {
 	return nil
 }
 
-// discardImpureViews has the views of a module computed anew that may depend on earlier calls, and reports it once.
+// discardImpureViews discards the cached views of a module, which may depend on earlier calls, and
+// reports the module once.
 func (l *loader) discardImpureViews(job Job, impurity error) {
 	sha := job.handler.SHA256
 	for _, t := range l.store.sortedTables() {
@@ -125,7 +128,8 @@ func (l *loader) discardImpureViews(job Job, impurity error) {
 	}
 }
 
-// markImpure notes that a module is not pure, whatever its limits, and says whether that is news.
+// markImpure records that a module is impure, whatever its limits, and reports whether that was not
+// known.
 func (l *loader) markImpure(sha256 string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -134,19 +138,22 @@ func (l *loader) markImpure(sha256 string) bool {
 	return !known
 }
 
-// validText makes a text of what a handler gives as a reason: frames and records with other bytes would be refused.
+// validText makes a handler's reason valid UTF-8. Frames and records with invalid text would be
+// refused.
 func validText(s string) string { return strings.ToValidUTF8(s, "?") }
 
-// cached returns what was judged before. It goes with the bytes of the module: whether a handler can run is the same everywhere, whoever has loaded it.
+// cached returns the cached view of a job, but only while the module's bytes are present. Whether a
+// handler is available must not depend on what a node happens to have cached.
 func (l *loader) cached(job Job) (view, bool) {
 	if !l.store.hasModule(job.handler.SHA256) {
 		return view{}, false
 	}
 	v, ok := job.cached()
-	return v, ok && v.state != Quarantined // a reader's trap is no verdict
+	return v, ok && v.state != Quarantined // a trap during a read is not a verdict
 }
 
-// load returns the module of a handler record, compiled, as long as its bytes are here. Of concurrent callers one compiles and the others wait.
+// load returns the compiled module of a handler record, if its bytes are present. One of several
+// concurrent callers compiles it, and the others wait.
 func (l *loader) load(ctx context.Context, r catalogue.Handler) (LoadedHandler, error) {
 	for {
 		version := l.store.modulesVersion()
@@ -172,7 +179,8 @@ func (l *loader) load(ctx context.Context, r catalogue.Handler) (LoadedHandler, 
 	}
 }
 
-// enter joins the latest attempt to load a module. The first to come, also after one whose bytes went meanwhile, makes it.
+// enter returns the latest attempt to load a module. first tells the caller to perform it, if there
+// was none or the last one lacked the bytes.
 func (l *loader) enter(id moduleID) (m *loadedModule, first bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -199,8 +207,8 @@ func (l *loader) compile(ctx context.Context, r catalogue.Handler) (LoadedHandle
 	return loaded, nil
 }
 
-// prepare loads the modules in force, also those that could not be loaded before, and closes the others. It returns those that have been loaded,
-// by whomever, since it was last called, and those whose bytes have gone.
+// prepare loads the active modules, retrying those that failed, and closes the others. It returns
+// the modules that anyone has loaded since its last call, and those whose bytes have disappeared.
 func (l *loader) prepare(ctx context.Context) (changed []moduleID, err error) {
 	l.forgetFailures()
 	active := l.store.activeHandlers()
@@ -220,7 +228,7 @@ func (l *loader) prepare(ctx context.Context) (changed []moduleID, err error) {
 	return changed, errors.Join(errs...)
 }
 
-// markAnnounced reports whether a module is loaded and this has not been asked before.
+// markAnnounced returns true the first time that it is called for a loaded module.
 func (l *loader) markAnnounced(id moduleID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -232,17 +240,17 @@ func (l *loader) markAnnounced(id moduleID) bool {
 	return true
 }
 
-// forgetFailures lets the next caller try again.
+// forgetFailures drops failed attempts, so that the next caller retries.
 func (l *loader) forgetFailures() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	maps.DeleteFunc(l.loaded, func(_ moduleID, m *loadedModule) bool { return m.failed() })
 }
 
-// maxIdleModules is how many modules that are not in force stay loaded, for a quick way back.
+// maxIdleModules is how many inactive modules stay loaded, which makes rollbacks fast.
 const maxIdleModules = 4
 
-// gone lists the loaded modules whose bytes are not here any more.
+// gone lists the loaded modules whose bytes are no longer present.
 func (l *loader) gone() []moduleID {
 	l.mu.Lock()
 	loaded := slices.Collect(maps.Keys(l.loaded))
@@ -250,7 +258,7 @@ func (l *loader) gone() []moduleID {
 	return slices.DeleteFunc(loaded, func(id moduleID) bool { return l.store.hasModule(id.sha256) })
 }
 
-// closeOthers closes modules that are gone, and those that no record in force uses, beyond a few.
+// closeOthers closes the modules that are gone, and the inactive ones beyond maxIdleModules.
 func (l *loader) closeOthers(active []catalogue.Handler, gone []moduleID) error {
 	l.mu.Lock()
 	var idle []LoadedHandler
@@ -288,7 +296,7 @@ func (m *loadedModule) failed() bool {
 	}
 }
 
-// close closes all modules; later runs answer ErrClosed.
+// close closes all modules. Later runs fail with ErrClosed.
 func (l *loader) close() error {
 	l.mu.Lock()
 	l.closed = true
@@ -313,7 +321,7 @@ func closeAll(idle []LoadedHandler) error {
 	return errors.Join(errs...)
 }
 
-// activeHandlers lists the handler records of all open tables, those of shadows too.
+// activeHandlers lists the handler and shadow records of all open tables.
 func (s *store) activeHandlers() []catalogue.Handler {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -330,7 +338,7 @@ func (s *store) activeHandlers() []catalogue.Handler {
 	return out
 }
 
-// addRunStats adds two counts.
+// addRunStats returns the sum of r and s.
 func addRunStats(r, s RunStats) RunStats {
 	return RunStats{
 		Runs: r.Runs + s.Runs, Values: r.Values + s.Values, Deletes: r.Deletes + s.Deletes, Keeps: r.Keeps + s.Keeps, Errors: r.Errors + s.Errors,
@@ -338,7 +346,7 @@ func addRunStats(r, s RunStats) RunStats {
 	}
 }
 
-// runOf is the count of one run.
+// runOf returns the statistics of a single run.
 func runOf(v view, err error) RunStats {
 	r := RunStats{Runs: 1, Fuel: v.fuel, Took: v.took}
 	if trap, ok := asTrap(err); ok {
@@ -364,7 +372,7 @@ func runOf(v view, err error) RunStats {
 
 // runs counts the runs of all modules, by SHA-256. Safe for concurrent use.
 type runs struct {
-	byReaders atomic.Int64 // since the merger last looked
+	byReaders atomic.Int64 // runs by readers since the merger last checked
 
 	mu sync.Mutex
 	m  map[string]RunStats

@@ -8,15 +8,16 @@ import (
 	"sync"
 )
 
-// maxLogLines bounds the lines that are kept; a text has some KiB at most.
+// maxLogLines bounds the lines that are kept. Each has at most a few KiB.
 const maxLogLines = 2000
 
-// Log keeps the latest lines of a node's handlers; the oldest go first. Safe for concurrent use. The zero Log is not usable; see NewLog.
+// Log keeps the most recent lines that a node's handlers have logged. Safe for concurrent use. The
+// zero value is not usable; see NewLog.
 type Log struct {
 	mu    sync.Mutex
 	lines []LogLine
-	first uint64        // the number of lines[0]: so many have gone
-	news  chan struct{} // closed and replaced when a line comes
+	first uint64        // the number of lines[0], which is how many were evicted
+	news  chan struct{} // closed and replaced when a line is added
 }
 
 // NewLog returns an empty log.
@@ -35,8 +36,9 @@ func (l *Log) Add(line LogLine) {
 	l.news = make(chan struct{})
 }
 
-// Lines yields the lines that are kept and chosen, oldest first. With follow it goes on with those that come, and ends with the context's error; a reader
-// that does not keep up misses some, and ErrOverloaded, which does not end it, tells it so.
+// Lines yields the stored lines that choose selects, oldest first. With follow it continues with
+// new lines, and ends with the context's error. A reader that falls behind misses lines. It is told
+// so by ErrOverloaded, which does not end the iteration.
 func (l *Log) Lines(ctx context.Context, follow bool, choose func(LogLine) bool) iter.Seq2[LogLine, error] {
 	return func(yield func(LogLine, error) bool) {
 		next, news, more := l.yield(0, choose, yield)
@@ -52,8 +54,9 @@ func (l *Log) Lines(ctx context.Context, follow bool, choose func(LogLine) bool)
 	}
 }
 
-// yield hands the chosen lines from a number on to a reader, after an error when some have gone. It returns the number to go on with and what is closed
-// when another line comes; more says that the reader wants more.
+// yield passes the selected lines, starting at number from, to a reader, preceded by an error if
+// some were evicted. It returns the next number, a channel that is closed when a line is added, and
+// whether the reader wants more.
 func (l *Log) yield(from uint64, choose func(LogLine) bool, hand func(LogLine, error) bool) (next uint64, news <-chan struct{}, more bool) {
 	lines, first, news := l.from(from)
 	if lost := first - from; from > 0 && lost > 0 && !hand(LogLine{}, fmt.Errorf("%w: %d lines lost", ErrOverloaded, lost)) {
@@ -67,7 +70,8 @@ func (l *Log) yield(from uint64, choose func(LogLine) bool, hand func(LogLine, e
 	return first + uint64(len(lines)), news, true
 }
 
-// from returns copies of the lines from a number on, the number of the first of them, and what is closed when another comes.
+// from returns a copy of the lines starting at number next, the number of the first, and a channel
+// that is closed when a line is added.
 func (l *Log) from(next uint64) (lines []LogLine, first uint64, news <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -13,8 +13,9 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// Replay runs a module again on conflicts of this node's journal, open or not, and says what would change. It has no effect. Conflicts whose
-// versions this node does not know are left out. Errors: ErrNoConflict, ErrNoTable, ErrNoPlugin, ErrNoHandler, ErrNotReady.
+// Replay runs a module on conflicts from this node's journal, open or not, and reports what would
+// change. It has no side effects. Conflicts whose versions this node does not know are skipped.
+// Errors: ErrNoConflict, ErrNoTable, ErrNoPlugin, ErrNoHandler, ErrNotReady.
 func (e *Engine) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) {
 	if err := e.AwaitReady(ctx); err != nil {
 		return nil, err
@@ -50,7 +51,8 @@ func (e *Engine) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) 
 	return out, nil
 }
 
-// replayBuiltin runs the built-in handler of a name that is not installed yet, or returns the error that there is none.
+// replayBuiltin replays with a built-in handler that is not installed yet. It returns none if there
+// is no such handler.
 func (e *Engine) replayBuiltin(ctx context.Context, name string, chosen []Conflict, none error) ([]Replayed, error) {
 	own, ok := e.core.cfg.Builtin(name)
 	if !ok {
@@ -64,7 +66,7 @@ func (e *Engine) replayBuiltin(ctx context.Context, name string, chosen []Confli
 	return out, errors.Join(err, loaded.Close())
 }
 
-// selectConflicts finds the entries of the journal that a query means, with what is known of them now.
+// selectConflicts returns the journal entries that a query selects, with their current state.
 func (e *Engine) selectConflicts(q ReplayQuery) ([]Conflict, error) {
 	if q.ID == "" {
 		if _, err := e.core.store.table(q.Table); err != nil {
@@ -80,7 +82,8 @@ func (e *Engine) selectConflicts(q ReplayQuery) ([]Conflict, error) {
 	return []Conflict{entry}, nil
 }
 
-// replayer is the record to replay conflicts of a table with.
+// replayer returns the handler record to replay with: that of plugin, or else the table's active
+// one.
 func (s *store) replayer(table, plugin string) (catalogue.Handler, error) {
 	t, err := s.table(table)
 	if err != nil && plugin == "" {
@@ -97,7 +100,8 @@ func (s *store) replayer(table, plugin string) (catalogue.Handler, error) {
 	return catalogue.Handler{Plugin: p.Name, SHA256: p.SHA256, Limits: p.Limits, Rewriter: p.Rewriter}, err
 }
 
-// ReplayOn runs a judge on recorded conflicts and says what would change. Conflicts with fewer than two versions are left out. The error is the context's.
+// ReplayOn runs a handler on recorded conflicts, and reports what would change. Conflicts with
+// fewer than two versions are skipped. The only error is the context's.
 func ReplayOn(ctx context.Context, loaded LoadedHandler, conflicts []Conflict, now func() time.Time) ([]Replayed, error) {
 	out := []Replayed{}
 	for _, entry := range conflicts {
@@ -122,7 +126,7 @@ func ReplayOn(ctx context.Context, loaded LoadedHandler, conflicts []Conflict, n
 	return out, nil
 }
 
-// replayed is the view that a run's outcome comes to.
+// replayed converts the outcome of a run to a view.
 func replayed(versions []replica.Version, verdict Verdict, err error) view {
 	trap, isTrap := asTrap(err)
 	switch {
@@ -138,7 +142,7 @@ func replayed(versions []replica.Version, verdict Verdict, err error) view {
 	return v
 }
 
-// recordedVersions are versions as a judge takes them.
+// recordedVersions converts versions from their API form to the one that handlers take.
 func recordedVersions(versions []Version) []replica.Version {
 	out := make([]replica.Version, len(versions))
 	for i, v := range versions {
@@ -159,7 +163,8 @@ func recordedBase(base *Version) *replica.Version {
 	return &v
 }
 
-// endsAs says whether readers see the same. Of two that show the latest version, for whatever reason, the state counts.
+// endsAs reports whether readers see the same under both outcomes. Outcomes that show the latest
+// version, for whatever reason, are compared by their state.
 func endsAs(o, p Outcome) bool {
 	switch o.Verdict {
 	case string(VerdictDelete):
@@ -167,6 +172,6 @@ func endsAs(o, p Outcome) bool {
 	case string(VerdictKeep), string(VerdictError), kv.VerdictTrap:
 		return o.State == p.State
 	}
-	isReported := o.Value != nil // long values are not told to the other members
+	isReported := o.Value != nil // large values are not broadcast with the verdict
 	return o.State == p.State && p.Verdict != string(VerdictDelete) && (!isReported || bytes.Equal(o.Value, p.Value))
 }

@@ -16,8 +16,15 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// ActivateShadow lets a module run beside the handler in force on all conflicts of a table, those that are open too, without effect; see ShadowReport. It
-// takes the place of the shadow before it. Traps of a shadow restart nobody and quarantine nothing. Errors are those of Activate.
+// A shadow is a candidate handler that runs alongside the active one, at the merger and on the same
+// conflicts. It has no effect: views, quarantines and restarts depend on the active handler alone.
+// The merger compares the two outcomes and broadcasts the result, so that every node can report on
+// all conflicts. These broadcasts are best effort, and a node that joins later counts only from
+// then on.
+
+// ActivateShadow runs a module alongside a table's active handler on all its conflicts, including
+// the open ones, without any effect; see ShadowReport. It replaces the previous shadow. A shadow's
+// traps cause neither restarts nor quarantines. Errors are those of Activate.
 func (e *Engine) ActivateShadow(ctx context.Context, table, plugin string) (Handler, error) {
 	t, p, err := e.candidate(ctx, table, plugin)
 	if err != nil {
@@ -53,7 +60,8 @@ func (e *Engine) Shadow(ctx context.Context, table string) (ShadowReport, error)
 	return out, nil
 }
 
-// EndShadow ends the shadow of a table, everywhere, and returns the last report on it. Errors are those of Shadow.
+// EndShadow ends a table's shadow on all nodes, and returns its last report. Errors are those of
+// Shadow.
 func (e *Engine) EndShadow(ctx context.Context, table string) (ShadowReport, error) {
 	out, err := e.Shadow(ctx, table)
 	if err != nil {
@@ -62,7 +70,8 @@ func (e *Engine) EndShadow(ctx context.Context, table string) (ShadowReport, err
 	return out, e.decide(ctx, catalogue.KeyShadow+table, func([]replica.Version) ([]byte, error) { return nil, nil })
 }
 
-// endShadowOf ends the shadow of a table if its module is the one in force: there is nothing left to compare it with. It returns what to wait for.
+// endShadowOf ends a table's shadow if its module has become the active handler, which leaves
+// nothing to compare. It returns the mutations to wait for.
 func (c *Core) endShadowOf(t *table, active catalogue.Handler) ([]waitDot, error) {
 	if w, ok := c.store.shadow(t); !ok || !w.SameModule(active) || active.Disabled {
 		return nil, nil
@@ -90,23 +99,20 @@ func (s *store) shadow(t *table) (catalogue.Handler, bool) {
 	return s.facts.Shadow(t.name, t.epoch)
 }
 
-// A shadow is a handler that runs beside the one in force, at the merger and on the same conflicts, without effect: what readers see, quarantines and
-// restarts are the live handler's alone. What it would have changed is counted. Every conflict has one merger, which tells the others, so that
-// each node can report on all; telling is not repaired, and a node that joins later counts from then on.
-
-// maxDifferences bounds the differences that are kept, maxCompared the conflicts of which a node remembers that they were compared.
+// maxDifferences bounds the differences that a report keeps. maxCompared bounds the conflicts that
+// are remembered as compared.
 const (
 	maxDifferences = 20
 	maxCompared    = 100_000
 )
 
-// shadowReports keeps the reports, by table. Safe for concurrent use.
+// shadowReports holds the shadow reports, by table. Safe for concurrent use.
 type shadowReports struct {
 	mu sync.Mutex
 	m  map[string]*shadowTally
 }
 
-// shadowTally is about one shadow of one table.
+// shadowTally accumulates the report on one shadow of one table.
 type shadowTally struct {
 	record   string
 	compared map[string]struct{}
@@ -115,8 +121,8 @@ type shadowTally struct {
 
 func newShadowReports() *shadowReports { return &shadowReports{m: map[string]*shadowTally{}} }
 
-// note counts a comparison, once for each conflict. The record says which shadow it is about; what is about another than the one in force is not counted
-// where there is news of that one.
+// note counts a comparison, once for each conflict. record identifies the shadow that was compared.
+// A comparison for another shadow never replaces the tally of the active one.
 func (sr *shadowReports) note(table, record, active string, d Difference, isEqual bool) {
 	sr.mu.Lock()
 	defer sr.mu.Unlock()
@@ -135,7 +141,7 @@ func (sr *shadowReports) note(table, record, active string, d Difference, isEqua
 
 func (t *shadowTally) add(d Difference, isEqual bool) {
 	if len(t.compared) >= maxCompared {
-		clear(t.compared) // what is open is compared, and counted, again
+		clear(t.compared) // open conflicts will be compared and counted again
 	}
 	t.compared[d.ID] = struct{}{}
 	r := &t.report
@@ -155,14 +161,14 @@ func (t *shadowTally) add(d Difference, isEqual bool) {
 	r.Differences = r.Differences[:min(len(r.Differences), maxDifferences)]
 }
 
-// keep forgets what is about other shadows than these, by table.
+// keep drops all tallies except those of the given shadows, by table.
 func (sr *shadowReports) keep(active map[string]string) {
 	sr.mu.Lock()
 	defer sr.mu.Unlock()
 	maps.DeleteFunc(sr.m, func(table string, tally *shadowTally) bool { return active[table] != tally.record })
 }
 
-// knows says whether a conflict was compared under a shadow.
+// knows reports whether a conflict has been compared under a shadow.
 func (sr *shadowReports) knows(table, record, id string) bool {
 	sr.mu.Lock()
 	defer sr.mu.Unlock()
@@ -174,7 +180,7 @@ func (sr *shadowReports) knows(table, record, id string) bool {
 	return known
 }
 
-// report returns what was found of a shadow.
+// report returns the report on a shadow.
 func (sr *shadowReports) report(table, record string) ShadowReport {
 	sr.mu.Lock()
 	defer sr.mu.Unlock()
@@ -187,7 +193,7 @@ func (sr *shadowReports) report(table, record string) ShadowReport {
 	return out
 }
 
-// outcome is a view as others are told of it.
+// outcome converts a view to the form that is sent to other members.
 func (v view) outcome() Outcome {
 	o := Outcome{State: v.state, Verdict: v.verdict, Reason: v.reason}
 	if len(v.value) <= maxBroadcastValue && !v.absent {
@@ -196,12 +202,12 @@ func (v view) outcome() Outcome {
 	return o
 }
 
-// endsAs says whether readers see the same in both views, and in the same state.
+// endsAs reports whether readers see the same value and state in both views.
 func (v view) endsAs(w view) bool {
 	return v.state == w.state && v.absent == w.absent && bytes.Equal(v.value, w.value)
 }
 
-// compareShadow lets the table's shadow, if it has one, judge a conflict that has come to its end under what is in force.
+// compareShadow runs the table's shadow, if it has one, on a conflict whose live outcome is known.
 func (c *conflictManager) compareShadow(job Job, have, isQuarantined bool) {
 	rec, ok := c.store.shadow(job.t)
 	if !ok || rec.SameModule(job.handler) || rec.Rewriter != c.loader.rewriter() || !have && c.fetchBase(job) {
@@ -217,7 +223,7 @@ func (c *conflictManager) compareShadow(job Job, have, isQuarantined bool) {
 	c.do(ShadowConflict{Job: shadow, live: live})
 }
 
-// liveView is what readers see of a conflict, once that is known without running a handler.
+// liveView returns what readers see of a conflict, if that is known without running a handler.
 func (c *conflictManager) liveView(job Job, have, isQuarantined bool) (live view, ended bool) {
 	switch {
 	case !have:
@@ -232,7 +238,7 @@ func (c *conflictManager) liveView(job Job, have, isQuarantined bool) (live view
 	return c.loader.cached(job)
 }
 
-// onShadowFinished takes the outcome of a shadow's run: it is counted and told, and has no other effect.
+// onShadowFinished counts and broadcasts the outcome of a shadow's run.
 func (c *conflictManager) onShadowFinished(e shadowFinished) {
 	delete(c.running, e.job.id())
 	trap, isTrap := asTrap(e.err)
@@ -270,7 +276,7 @@ func (c *conflictManager) onShadowFinished(e shadowFinished) {
 	c.considerPending()
 }
 
-// onShadow notes what another member has found.
+// onShadow records a comparison that another member made.
 func (c *conflictManager) onShadow(_ clock.Actor, f shadowFrame) error {
 	c.noteShadow(f)
 	return nil
@@ -289,7 +295,7 @@ func (c *conflictManager) noteShadow(f shadowFrame) {
 	c.store.shadows.note(f.Table, f.Record, active, d, f.Equal)
 }
 
-// dropEndedShadowReports forgets the reports on shadows that have ended.
+// dropEndedShadowReports drops the reports on shadows that have ended.
 func (c *conflictManager) dropEndedShadowReports() {
 	active := map[string]string{}
 	for _, t := range c.store.sortedTables() {

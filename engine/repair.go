@@ -11,7 +11,34 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// repairs is the state of anti-entropy: what this node takes from peers, and what it serves them.
+// Repair (anti-entropy).
+//
+// Mutation frames are sent once and may be lost, and a member may be down or cut off for any length
+// of time. Repair makes the replicas converge anyway. It is pull-based: each node finds out what it
+// lacks, and fetches it from a peer.
+//
+//   - Every hello has a digest of each table: a hash of its partitions' clocks, and a checksum of
+//     their data.
+//   - About every SyncInterval, a node sends a probe for each table whose digest differs from a
+//     peer's. The peer answers with the clocks of the partitions that differ. A gap in the frame
+//     sequence, or a loss reported by the network, triggers this at once.
+//   - If the peer's clock has dots that the local one lacks, the node starts a transfer for that
+//     partition (repair_transfer.go). It pulls one chunk at a time, so the receiver sets the pace.
+//   - The sender's replica decides the kind of transfer. An incremental one sends the keys that its
+//     dot log lists for the missing dots. A full one walks the partition, and is needed when the
+//     log does not reach back far enough.
+//
+// The clock grows to the sender's only with the last chunk of a full transfer, so an interrupted
+// transfer never claims data that has not arrived. It is simply started again in a later round.
+//
+// The same exchange tells each node what its peers have. That completes writes whose acks were
+// lost, and lets logs and tombstones be collected. Equal clocks with different checksums indicate
+// corruption, and are passed to the self-audit (audit.go).
+//
+// Startup (member_boot.go) and backups (repair_catchup.go) use the same probes and transfers.
+
+// repairs is the state of anti-entropy: the transfers that this node receives, and those that it
+// serves.
 type repairs struct {
 	*env
 
@@ -23,15 +50,15 @@ type repairs struct {
 	audit      *audit
 	catchUps   *catchUps
 
-	next     uint64 // transfer
-	sent     uint64 // chunks
+	next     uint64 // ID of the last transfer started
+	sent     uint64 // number of the last chunk sent
 	incoming map[catalogue.PartitionID]*transfer
 	serving  map[servedID]*servedTransfer
-	// finishing are the served transfers whose last chunk is on its way.
+	// finishing holds the served transfers whose last chunk is not yet acknowledged.
 	finishing map[servedID]*servedTransfer
-	// due are the served transfers with a question to answer, in their turn.
+	// due queues the served transfers that have a pull to answer.
 	due []*servedTransfer
-	// arrived are the transfers with a chunk to take, in their turn.
+	// arrived queues the incoming transfers that have a chunk to apply.
 	arrived []*transfer
 	losses  losses
 }
@@ -40,7 +67,7 @@ func newRepairs() repairs {
 	return repairs{incoming: map[catalogue.PartitionID]*transfer{}, serving: map[servedID]*servedTransfer{}, finishing: map[servedID]*servedTransfer{}}
 }
 
-// digests are the hashes that tell peers what this node knows, catalogue first.
+// digests returns the digests of the catalogue and of each replicated table, in that order.
 func (en *env) digests() []tableDigest {
 	out := []tableDigest{digestOf("", 0, []*partition{en.store.catalogue})}
 	for _, t := range en.store.sortedTables() {
@@ -56,7 +83,7 @@ func digestOf(name string, epoch uint64, parts []*partition) tableDigest {
 	return d
 }
 
-// digestWithClocks also returns the hashes of the clocks that the digest is made of.
+// digestWithClocks returns a table's digest, and the clock hash of each partition.
 func digestWithClocks(name string, epoch uint64, parts []*partition) (d tableDigest, clocks [Partitions]uint64) {
 	d = tableDigest{Table: name, Epoch: epoch}
 	for i, p := range parts {
@@ -68,7 +95,8 @@ func digestWithClocks(name string, epoch uint64, parts []*partition) (d tableDig
 	return d, clocks
 }
 
-// compareDigests learns from a hello: a peer whose clocks hash like ours has what we have.
+// compareDigests compares the digests in a peer's hello with ours. A peer with equal digests has
+// everything that we have.
 func (r *repairs) compareDigests(p *peer) {
 	for _, theirs := range p.hello.Tables {
 		parts := r.store.replicated(theirs.Table, theirs.Epoch)
@@ -86,7 +114,8 @@ func (r *repairs) compareDigests(p *peer) {
 	}
 }
 
-// witnessEqual notes that a member has all of the partitions whose clocks still hash as they did: clients write meanwhile.
+// witnessEqual records that a member has all of each partition whose clock still has the compared
+// hash. Clients may have written since the comparison.
 func (r *repairs) witnessEqual(member clock.Actor, parts []*partition, clocks [Partitions]uint64) {
 	touched := make([]*partition, 0, Partitions)
 	for i, p := range parts {
@@ -101,14 +130,15 @@ func (r *repairs) witnessEqual(member clock.Actor, parts []*partition, clocks [P
 	r.ackTracker.checkWaiters(touched)
 }
 
-// syncSoon makes the next tick compare with every peer.
+// syncSoon makes the next tick probe every peer.
 func (r *repairs) syncSoon() {
 	for _, p := range r.members.sorted {
 		p.nextSync = r.now
 	}
 }
 
-// syncPeers probes the peers whose turn it is for the tables whose digests differ. A loner takes everything or nothing.
+// syncPeers probes the peers that are due, for the tables whose digests differ. A standalone node
+// does not repair: it syncs completely or not at all.
 func (r *repairs) syncPeers() {
 	if r.boot.standalone {
 		return
@@ -137,7 +167,7 @@ func (r *repairs) probe(p *peer) {
 	}
 }
 
-// probeOf asks about the partitions of a table.
+// probeOf builds the probe for a table.
 func probeOf(name string, epoch uint64, parts []*partition) probeFrame {
 	f := probeFrame{Table: name, Epoch: epoch}
 	for _, p := range parts {
@@ -167,7 +197,7 @@ func (r *repairs) onProbe(from clock.Actor, f probeFrame) error {
 	return nil
 }
 
-// onClocks learns what a peer has, and takes what is missing here.
+// onClocks records what a peer has, and starts transfers for what is missing here.
 func (r *repairs) onClocks(from clock.Actor, f clocksFrame) error {
 	parts := r.store.replicated(f.Table, f.Epoch)
 	touched := make([]*partition, 0, Partitions)
@@ -197,8 +227,9 @@ func (r *repairs) onClocks(from clock.Actor, f clocksFrame) error {
 	return r.catchUps.onClocks(from, f)
 }
 
-// askClocks asks for whole clocks, by hashes that none is equal to. That a member had the same clock says nothing once the one here has
-// moved on, and under load it always has.
+// askClocks forces a member to send its full clocks, by probing with hashes that cannot match. An
+// answer that its clock was equal is useless once the local clock has advanced, and under load it
+// always has.
 func (r *repairs) askClocks(member clock.Actor, f probeFrame) {
 	for i, hash := range f.Hashes {
 		f.Hashes[i] = ^hash
@@ -225,7 +256,9 @@ func (r *repairs) onClock(from clock.Actor, p *partition, theirs clock.Clock) {
 	}
 }
 
-// restartIfOwnActor handles the impossible: somebody knows mutations of this incarnation that it never made. A new incarnation cures it.
+// restartIfOwnActor handles replica.ErrOwnActor, which should be impossible: a peer knows mutations
+// of this incarnation that it never made. A restart fixes that, by taking a new actor. Other errors
+// are returned.
 func (r *repairs) restartIfOwnActor(err error) error {
 	if !errors.Is(err, replica.ErrOwnActor) {
 		return err
@@ -236,21 +269,23 @@ func (r *repairs) restartIfOwnActor(err error) error {
 }
 
 const (
-	// fastSyncPeriod is how long after a loss a node with waiting writers compares clocks every fastSyncInterval.
+	// For fastSyncPeriod after a loss, a node with waiting writers compares clocks every
+	// fastSyncInterval.
 	fastSyncPeriod   = 2 * time.Second
 	fastSyncInterval = 2 * TickInterval
-	// lossBurstGap is the quiet that ends a spell of losses, and how long into one transfers begin anew:
-	// a route that keeps breaking must not starve slow transfers over the others.
+	// lossBurstGap is the quiet time that ends a burst of losses. It is also how long into a burst
+	// transfers are restarted, so that a flapping route cannot starve slow transfers on other
+	// routes.
 	lossBurstGap = 10 * time.Second
 )
 
-// losses is when the network has said that payloads may be lost.
+// losses tracks when the network reported possible losses.
 type losses struct {
-	first, last time.Time // of the latest spell
+	first, last time.Time // of the latest burst
 	compared    time.Time
 }
 
-// note takes a loss, and reports whether its spell is still young.
+// note records a loss, and reports whether its burst began less than lossBurstGap ago.
 func (l *losses) note(now time.Time) bool {
 	if now.Sub(l.last) > lossBurstGap {
 		l.first = now
@@ -259,7 +294,8 @@ func (l *losses) note(now time.Time) bool {
 	return now.Sub(l.first) < lossBurstGap
 }
 
-// isFastSyncDue reports whether it is time to compare clocks again, and takes that for done.
+// isFastSyncDue reports whether it is time to compare clocks again, and if so records the
+// comparison.
 func (l *losses) isFastSyncDue(now time.Time) bool {
 	if now.Sub(l.last) > fastSyncPeriod || now.Sub(l.compared) < fastSyncInterval {
 		return false
@@ -268,9 +304,9 @@ func (l *losses) isFastSyncDue(now time.Time) bool {
 	return true
 }
 
-// onLoss repairs at once. A transfer that has had no answer yet may have lost it, and would keep its
-// partition from repair for as long as writers wait: it begins anew. A node that is not ready has no
-// writers, and much on its way.
+// onLoss triggers repair at once. It also abandons transfers that have had no answer yet: the
+// answer may be lost, and the transfer would block the repair of its partition while writers wait.
+// A node that is not ready keeps them, since it has no writers and much data in transit.
 func (r *repairs) onLoss() {
 	r.syncSoon()
 	if !r.boot.ready || !r.losses.note(r.now) {
@@ -284,8 +320,8 @@ func (r *repairs) onLoss() {
 	}
 }
 
-// maybeFastSync compares clocks again while writers wait after a loss. Nobody acknowledges what a repair
-// has brought: only clocks tell.
+// maybeFastSync compares clocks again while writers are waiting after a loss. Mutations that arrive
+// by repair are not acknowledged, so only the clocks show that a peer has them.
 func (r *repairs) maybeFastSync() {
 	if len(r.ackTracker.waiters) > 0 && r.losses.isFastSyncDue(r.now) {
 		r.syncSoon()

@@ -12,24 +12,29 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// A backup has what every ready member had confirmed when it began. So its node first asks the others for their clocks, as it does for repair, and waits until its own
-// cover these. An answer may have been on its way since before the backup began. Therefore each member has to confirm a frame of mutations first, an empty one: what it
-// says after that is recent enough, because the frames of one sender come in order. Nodes of every release know these frames.
+// Catching up on demand.
+//
+// A backup must contain every write that a ready member had acknowledged when it began. The node
+// therefore probes the members for their clocks, as in repair, and waits until its own clocks cover
+// them. An answer could have been in transit since before the backup began. So each member must
+// first acknowledge a fence, which is an empty mutation frame. A sender's frames arrive in order,
+// so whatever the member says after that ack is recent enough. Nodes of every release understand
+// these frames.
 
 const (
-	// catchUpTimeout is how long a node may take to catch up, unless the caller says something else.
+	// catchUpTimeout is how long catching up may take, unless the caller sets a limit.
 	catchUpTimeout = 30 * time.Second
-	// catchUpRetry is how long nothing may come before a member is asked again.
+	// catchUpRetry is the time before a member is asked again.
 	catchUpRetry = 500 * time.Millisecond
 	// catchUpGrace is how long a backup waits for a member that went down, in case it restarts in place.
 	catchUpGrace = 3 * time.Second
-	// catchUpAsks bounds the tables that a member is asked for in one step.
+	// catchUpAsks bounds the tables for which one step probes a member.
 	catchUpAsks = 256
 )
 
 var errDownDuringBackup = errors.New("a member went down as a backup began: writes that only it had are not in that backup")
 
-// catchUps are the waits until this node has what others had.
+// catchUps drives the pending catch-ups.
 type catchUps struct {
 	*env
 
@@ -40,48 +45,50 @@ type catchUps struct {
 	waits []*catchUp
 }
 
-// catchUp is one of them.
+// catchUp is one wait until this node has everything that its peers had when the wait began.
 type catchUp struct {
-	// isForBackup lets it end without a member that stays down. Other callers need every member's keys.
+	// isForBackup lets it finish without a member that stays down. Other callers need every
+	// member's keys.
 	isForBackup bool
 
 	sources []*catchUpSource
-	// left names the members that may have something which is not here.
+	// left names the members still waited for, for the timeout error.
 	left atomic.Pointer[string]
-	// done is closed when there are none any more, and given is up when nobody waits.
+	// done is closed when none is left. canceled is set when the caller stops waiting.
 	done     chan struct{}
 	canceled atomic.Bool
 }
 
-// catchUpSource is a member that may have something which is not here.
+// catchUpSource is a member that may have something that this node lacks.
 type catchUpSource struct {
 	name     string
 	actor    clock.Actor
 	restarts int
 	// downSince is when the member was found to be down; zero while it is connected.
 	downSince time.Time
-	// fence is the first frame that it may confirm, 0 before one is sent, and isRecent says that it has.
+	// fence is the sequence number of the first fence, or 0 before one is sent. isRecent is set
+	// once the member has acknowledged it or a later frame.
 	fence    uint64
 	isRecent bool
-	due      time.Time // for the next fence
-	// targets are what it may have more of: the catalogue, and then all tables that this names.
+	due      time.Time // when to resend the fence
+	// targets lists what remains to be reached: first the catalogue, then all tables that it names.
 	targets []*targetClocks
-	isAsked bool // for the tables
+	isAsked bool // whether the tables have been added to targets
 }
 
-// targetClocks is the clocks that a member had for the partitions of a table.
+// targetClocks holds a member's clocks for the partitions of one table.
 type targetClocks struct {
 	table  string
 	epoch  uint64
 	known  bool
 	clocks map[int]clock.Clock
-	due    time.Time // for the next question
+	due    time.Time // when to probe again
 }
 
-// apply implements Input: it begins to wait.
+// apply implements Input. It starts the catch-up.
 func (w *catchUp) apply(c *Core) {
 	for _, p := range c.members.sorted {
-		w.sources = append(w.sources, newCatchUpSource(p)) // one that is ready may not have come to say so
+		w.sources = append(w.sources, newCatchUpSource(p)) // also unready ones, whose hello may be stale
 	}
 	c.catchUps.waits = append(c.catchUps.waits, w)
 	c.catchUps.tick()
@@ -91,7 +98,7 @@ func newCatchUpSource(p *peer) *catchUpSource {
 	return &catchUpSource{name: p.hello.Name, actor: p.actor, restarts: p.hello.Restarts, targets: []*targetClocks{{}}}
 }
 
-// tick asks whoever is to be asked, and ends the waits that are over.
+// tick sends the fences and probes that are due, and completes finished catch-ups.
 func (cu *catchUps) tick() {
 	cu.waits = slices.DeleteFunc(cu.waits, func(w *catchUp) bool {
 		if w.canceled.Load() {
@@ -115,7 +122,8 @@ func (cu *catchUps) tick() {
 	})
 }
 
-// hasCaughtUp says whether this node has all that a connected member had, and asks for what is not known of that.
+// hasCaughtUp reports whether this node has everything that a connected member had, and otherwise
+// sends what is due.
 func (cu *catchUps) hasCaughtUp(a *catchUpSource) bool {
 	if !a.isRecent {
 		if !cu.now.Before(a.due) {
@@ -139,7 +147,8 @@ func (cu *catchUps) hasCaughtUp(a *catchUpSource) bool {
 	return len(a.targets) == 0
 }
 
-// find says whether a member is connected. One that has restarted in place has its data still, and is asked anew.
+// find reports whether the member is connected. One that has restarted in place still has its data,
+// so the catch-up starts over with its new incarnation.
 func (cu *catchUps) find(a *catchUpSource) bool {
 	if _, connected := cu.members.peers[a.actor]; connected {
 		a.downSince = time.Time{}
@@ -152,8 +161,8 @@ func (cu *catchUps) find(a *catchUpSource) bool {
 	return i >= 0
 }
 
-// staysDown reports whether a member that is not connected is given up. The backup then has what one
-// would have that began a little later: all that the remaining members had confirmed.
+// staysDown reports whether to give up on a disconnected member. The backup is then like one that
+// began slightly later: it has everything that the remaining members had acknowledged.
 func (cu *catchUps) staysDown(a *catchUpSource) bool {
 	isRestarting := slices.ContainsFunc(cu.members.sorted, func(p *peer) bool { return p.hello.Name == a.name && p.hello.Restarts > a.restarts })
 	if a.downSince.IsZero() || isRestarting {
@@ -166,7 +175,7 @@ func (cu *catchUps) staysDown(a *catchUpSource) bool {
 	return true
 }
 
-// isReached says whether this node has what a member had of a table, or the table is gone.
+// isReached reports whether the local clocks cover the target, or the table is gone.
 func (cu *catchUps) isReached(g *targetClocks) bool {
 	parts := cu.store.replicated(g.table, g.epoch)
 	if parts == nil {
@@ -181,7 +190,8 @@ func (cu *catchUps) isReached(g *targetClocks) bool {
 	return g.known && len(g.clocks) == 0
 }
 
-// ask sends the questions that are due. The answers make this node take what it lacks, also later ones.
+// ask sends the probes that are due. The answers make this node pull what it lacks, including later
+// writes.
 func (cu *catchUps) ask(a *catchUpSource) {
 	asked := 0
 	for _, g := range a.targets {
@@ -194,21 +204,21 @@ func (cu *catchUps) ask(a *catchUpSource) {
 	}
 }
 
-// sendFence sends a frame of no mutations to all, and returns its number.
+// sendFence broadcasts an empty mutation frame, and returns its sequence number.
 func (o *outgoing) sendFence() uint64 {
 	o.sequence++
 	o.members.broadcast(o.codec.frame(frameMutations, mutationsFrame{Sequence: o.sequence, Retirements: o.retirement.digest, Groups: []mutationGroup{}}))
 	return o.sequence
 }
 
-// confirmed notes that a member has confirmed frames: what it says from now on is recent.
+// confirmed checks whether a member's acks include the fence.
 func (cu *catchUps) confirmed(by clock.Actor, f ackFrame) {
 	cu.eachOf(by, func(a *catchUpSource) {
 		a.isRecent = a.isRecent || a.fence > 0 && slices.ContainsFunc(f.Acks, func(k frameAcked) bool { return k.Sequence >= a.fence })
 	})
 }
 
-// onClocks notes what a member has of a table.
+// onClocks takes a member's first answer after the fence as the target for that table.
 func (cu *catchUps) onClocks(by clock.Actor, f clocksFrame) error {
 	var failed error
 	cu.eachOf(by, func(a *catchUpSource) {
@@ -240,7 +250,7 @@ func (cu *catchUps) eachOf(member clock.Actor, do func(*catchUpSource)) {
 	}
 }
 
-// catchUp waits until this node has all that each ready, connected member has now.
+// catchUp waits until this node has everything that each connected member has now.
 func (e *Engine) catchUp(ctx context.Context, timeout time.Duration) error {
 	return e.awaitCatchUp(ctx, &catchUp{done: make(chan struct{})}, timeout)
 }
@@ -267,7 +277,7 @@ func (e *Engine) awaitCatchUp(ctx context.Context, w *catchUp, timeout time.Dura
 	}
 }
 
-// timeoutError names the members that were waited for in vain.
+// timeoutError names the members with which this node has not caught up.
 func (w *catchUp) timeoutError() error {
 	left := "all others"
 	if names := w.left.Load(); names != nil {

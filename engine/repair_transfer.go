@@ -13,34 +13,37 @@ import (
 )
 
 const (
-	// questionBytes is the size of a question about a chunk.
+	// questionBytes bounds the size of the question in one pull.
 	questionBytes = 32 << 10
-	// transferTimeout is how long nothing may arrive before a transfer is given up.
+	// transferTimeout is how long a transfer may make no progress before it is abandoned.
 	transferTimeout = 5 * time.Second
-	// leavingTransferTimeout is that time with a member which is about to go: it does not wait for many tries.
+	// leavingTransferTimeout applies instead to a peer that is about to leave, and will not wait
+	// for many retries.
 	leavingTransferTimeout = 2 * time.Second
-	// maxTransferIdle is how long an unanswered request may be kept alive by what else arrives from the same peer, and how long a served transfer is remembered.
+	// maxTransferIdle bounds how long other traffic from the peer can keep an unanswered pull
+	// alive. It is also how long the sender remembers a transfer.
 	maxTransferIdle = time.Minute
-	// noMoreSteps is the step of a pull that asks nothing.
+	// noMoreSteps is the Step of the final pull, which only acknowledges the last chunk.
 	noMoreSteps = math.MaxUint64
-	// maxTransfers bounds the transfers that this node takes at a time.
+	// maxTransfers bounds the concurrent incoming transfers.
 	maxTransfers = 64
 )
 
-// transfer is one partition's repair from one peer.
+// transfer is the receiving side of one partition's repair from one peer.
 type transfer struct {
 	p      *partition
 	peer   clock.Actor
 	id     uint64
-	step   uint64      // of the question that was asked last
-	chunk  *chunkFrame // its answer, when it has arrived and was not taken yet
+	step   uint64      // of the last pull
+	chunk  *chunkFrame // its answer, once received and until applied
 	intake *replica.IncomingTransfer
 	keys   int
 	asked  time.Time
-	alive  time.Time // when it began, or its answer last seemed to be on its way
+	alive  time.Time // the start, or the last sign that the answer is in transit
 }
 
-// startTransfer starts a transfer of what this node's partition lacks, unless one is under way.
+// startTransfer begins to pull what p lacks from a peer, unless p has a transfer already or there
+// are too many.
 func (r *repairs) startTransfer(from clock.Actor, p *partition, full bool) {
 	if _, busy := r.incoming[p.id]; busy || len(r.incoming) >= maxTransfers {
 		return
@@ -59,7 +62,7 @@ func (r *repairs) startTransfer(from clock.Actor, p *partition, full bool) {
 	r.ask(t, pullFrame{Full: full, Clock: have.AppendBinary(nil)})
 }
 
-// ask sends the next question of a transfer.
+// ask sends the next pull of a transfer.
 func (r *repairs) ask(t *transfer, f pullFrame) {
 	t.step++
 	t.asked = r.now
@@ -69,7 +72,7 @@ func (r *repairs) ask(t *transfer, f pullFrame) {
 	r.send(t.peer, LaneFast, r.codec.frame(framePull, f))
 }
 
-// onChunk keeps a chunk until its turn. With the last one of a full transfer this node's clock grows, never before.
+// onChunk queues a chunk for takeArrived, unless it is stale or a duplicate.
 func (r *repairs) onChunk(from clock.Actor, f chunkFrame) error {
 	t, ok := r.incoming[f.ID]
 	if !ok || t.peer != from || t.id != f.Xfer || t.step != f.Step || t.chunk != nil {
@@ -87,7 +90,7 @@ func (r *repairs) onChunk(from clock.Actor, f chunkFrame) error {
 	return nil
 }
 
-// takeArrived takes the chunk that has waited longest, and reports whether there was one.
+// takeArrived applies the oldest queued chunk, and reports whether there was one.
 func (r *repairs) takeArrived() bool {
 	if len(r.arrived) == 0 || r.stopped {
 		return false
@@ -105,7 +108,7 @@ func (r *repairs) takeArrived() bool {
 	return true
 }
 
-// takeStep takes a chunk and asks for the next, or ends the transfer.
+// takeStep applies a chunk and pulls the next, or ends the transfer.
 func (r *repairs) takeStep(t *transfer, f chunkFrame) error {
 	if f.Gone || f.Same || r.store.find(f.ID) != t.p || r.isFrozen(t.p) || !r.retirement.knowsRetirementsOf(t.peer, f.Retirements) {
 		r.endTransfer(t, f.Same)
@@ -113,7 +116,7 @@ func (r *repairs) takeStep(t *transfer, f chunkFrame) error {
 	}
 	done, err := r.takeChunk(t, f)
 	switch {
-	case errors.Is(err, replica.ErrStale): // an incarnation was closed meanwhile; the next round goes on from what is here by now
+	case errors.Is(err, replica.ErrStale): // an actor was finalized meanwhile; the next round starts over
 		r.endTransfer(t, false)
 	case err != nil:
 		r.endTransfer(t, false)
@@ -127,14 +130,16 @@ func (r *repairs) takeStep(t *transfer, f chunkFrame) error {
 	return nil
 }
 
-// sendFinalAck tells the peer that its last chunk has arrived. To a node that does not know this it is a question out of turn, which has no effect.
+// sendFinalAck tells the peer that its last chunk has arrived. Earlier releases ignore this as an
+// out-of-order pull.
 func (r *repairs) sendFinalAck(t *transfer) {
 	f := pullFrame{ID: t.p.id, Xfer: t.id, Step: noMoreSteps, Question: replica.Question{}.AppendBinary(nil)}
 	r.send(t.peer, LaneFast, r.codec.frame(framePull, f))
 }
 
-// extendTransfers gives the transfers from a peer more time: it is alive, and the link may be slow. Questions are answered in their turn, so one that was
-// overtaken by much younger ones is lost all the same.
+// extendTransfers gives the transfers from a peer more time, because it is alive and the link may
+// be slow. Pulls are answered in order, so one that much later ones have overtaken is lost, and is
+// not extended.
 func (r *repairs) extendTransfers(from clock.Actor) {
 	for _, t := range r.incoming {
 		if t.peer == from && r.now.Sub(t.asked) < maxTransferIdle && r.members.peers[from].answered.Sub(t.asked) < transferTimeout {
@@ -168,7 +173,7 @@ func (r *repairs) takeChunk(t *transfer, f chunkFrame) (done bool, err error) {
 	return done, err
 }
 
-// finishTransfer notes that the partition has what the peer had.
+// finishTransfer completes a transfer: the partition now has everything that the peer had.
 func (r *repairs) finishTransfer(t *transfer) {
 	t.p.witness(t.peer, t.intake.Clock())
 	t.p.stripContexts()
@@ -180,7 +185,8 @@ func (r *repairs) finishTransfer(t *transfer) {
 	r.endTransfer(t, true)
 }
 
-// endTransfer closes a transfer; when it is complete the boot goes on, and a new catalogue makes the tables comparable.
+// endTransfer removes a transfer. If it was complete, startup advances, and after a transfer of the
+// catalogue the tables are compared at once.
 func (r *repairs) endTransfer(t *transfer, complete bool) {
 	r.forgetTransfer(t)
 	if !complete {
@@ -200,13 +206,13 @@ func (r *repairs) forgetTransfer(t *transfer) {
 	t.p.update(func(rep *replica.Replica) { rep.Abandon(t.intake) })
 }
 
-// dropTransfers forgets the transfers with a member that is gone.
+// dropTransfers forgets all transfers from and to a member that has disconnected.
 func (r *repairs) dropTransfers(member clock.Actor) {
 	r.forgetTransfers(func(t *transfer) bool { return t.peer == member })
 	r.forgetServed(func(s *servedTransfer) bool { return s.id.to == member })
 }
 
-// expireTransfers gives up transfers whose peer does not answer; the next round tries again.
+// expireTransfers abandons transfers whose peer does not answer. The next repair round tries again.
 func (r *repairs) expireTransfers() {
 	r.forgetTransfers(func(t *transfer) bool { return t.chunk == nil && r.now.Sub(t.alive) > r.timeoutFor(t.peer) })
 	r.forgetServed(func(s *servedTransfer) bool { return s.answer == nil && r.now.After(s.deadline) })
@@ -233,9 +239,11 @@ func (r *repairs) forgetTransfers(which func(*transfer) bool) {
 const (
 	// chunkBytes is the size of a repair chunk.
 	chunkBytes = 256 << 10
-	// maxAnswerSlices bounds how often the sender of a chunk takes the partition's lock, each time for some thousand keys.
+	// maxAnswerSlices bounds the slices in which one chunk is built. Each slice holds the
+	// partition's lock for a few thousand keys.
 	maxAnswerSlices = 16
-	// slicesPerStep is how many of these turns one step takes: the mutations and acknowledgements that arrive meanwhile do not wait for whole chunks.
+	// slicesPerStep is how many slices one step builds, so that mutations and acks do not wait for
+	// a whole chunk.
 	slicesPerStep = 2
 )
 
@@ -244,20 +252,21 @@ type servedID struct {
 	id uint64
 }
 
+// servedTransfer is the sending side of a transfer.
 type servedTransfer struct {
 	id       servedID
 	p        *partition
 	plan     *replica.Plan
-	step     uint64 // of the last question
-	chunk    uint64 // number of its answer in the peer's window
+	step     uint64 // of the last pull
+	chunk    uint64 // the number of its answer in the peer's chunk window
 	deadline time.Time
 
 	question replica.Question
-	answer   *replica.Answer // as far as it goes
-	leases   int             // that the answer has taken
+	answer   *replica.Answer // the chunk being built
+	leases   int             // slices spent on that chunk
 }
 
-// onPull serves the first or the next step of a transfer.
+// onPull queues the first or the next pull of a transfer.
 func (r *repairs) onPull(from clock.Actor, f pullFrame) error {
 	q, err := replica.ParseQuestion(f.Question)
 	if err != nil {
@@ -275,7 +284,7 @@ func (r *repairs) onPull(from clock.Actor, f pullFrame) error {
 		r.sendChunk(from, chunkFrame{ID: f.ID, Xfer: f.Xfer, Step: f.Step, Gone: true})
 		return nil
 	case known && (f.Step != s.step+1 || s.answer != nil):
-		return nil // answered already, or asked before the answer to the step before it
+		return nil // a duplicate, or sent before the previous answer
 	case !known:
 		if s, err = r.serve(from, p, f); s == nil {
 			return err
@@ -289,7 +298,8 @@ func (r *repairs) onPull(from clock.Actor, f pullFrame) error {
 	return nil
 }
 
-// serve begins to serve a transfer, in place of an earlier one of the same partition. It returns nil when the peer lacks nothing.
+// serve begins to serve a transfer, replacing any earlier one of the same partition to that peer.
+// It returns nil if the peer lacks nothing.
 func (r *repairs) serve(to clock.Actor, p *partition, f pullFrame) (*servedTransfer, error) {
 	theirs, err := r.retirement.parseClock(f.Clock)
 	if err != nil {
@@ -304,7 +314,7 @@ func (r *repairs) serve(to clock.Actor, p *partition, f pullFrame) (*servedTrans
 	r.forgetServed(func(old *servedTransfer) bool {
 		replaced := old.id.to == to && old.p == p
 		if replaced && old.answer != nil {
-			r.members.peers[to].chunks = window{} // it has asked in vain, and waited until nothing more came
+			r.members.peers[to].chunks = window{} // the peer timed out, so no chunk is in transit any more
 		}
 		return replaced
 	})
@@ -313,8 +323,9 @@ func (r *repairs) serve(to clock.Actor, p *partition, f pullFrame) (*servedTrans
 	return s, nil
 }
 
-// serveDue works on the answers that are due, each in its turn, and reports whether there is more to do. Others get the lock between the turns. While a
-// member's window of chunks is full its questions wait, so that a slow link is never given more than it can carry before the member loses patience.
+// serveDue works on the queued pulls round-robin, releasing the lock between slices, and reports
+// whether more work remains. A peer's pulls wait while its chunk window is full, so that a slow
+// link never gets more than it can carry before the peer times out.
 func (r *repairs) serveDue() (more bool) {
 	for range slicesPerStep {
 		i := r.nextDue()
@@ -330,7 +341,7 @@ func (r *repairs) serveDue() (more bool) {
 	return r.nextDue() >= 0
 }
 
-// nextDue returns the place of the first question that can be answered now, or -1.
+// nextDue returns the index of the first pull that can be answered now, or -1.
 func (r *repairs) nextDue() int {
 	return slices.IndexFunc(r.due, func(s *servedTransfer) bool {
 		to, connected := r.members.peers[s.id.to]
@@ -338,14 +349,15 @@ func (r *repairs) nextDue() int {
 	})
 }
 
-// confirmChunk notes that the latest chunk of a served transfer has arrived. So has what the peer was sent before.
+// confirmChunk records that the latest chunk of a transfer has arrived, and with it all chunks sent
+// to that peer before.
 func (r *repairs) confirmChunk(s *servedTransfer) {
 	if to, connected := r.members.peers[s.id.to]; connected {
 		to.chunks.confirm(s.chunk)
 	}
 }
 
-// finishServed ends the service of a transfer of which the peer has everything.
+// finishServed forgets a served transfer that the peer has acknowledged in full.
 func (r *repairs) finishServed(id servedID) {
 	for _, all := range []map[servedID]*servedTransfer{r.serving, r.finishing} {
 		if s, ok := all[id]; ok {
@@ -355,14 +367,14 @@ func (r *repairs) finishServed(id servedID) {
 	}
 }
 
-// forgetServed ends the service of transfers.
+// forgetServed forgets the served transfers that which selects.
 func (r *repairs) forgetServed(which func(*servedTransfer) bool) {
 	for _, all := range []map[servedID]*servedTransfer{r.serving, r.finishing} {
 		maps.DeleteFunc(all, func(_ servedID, s *servedTransfer) bool { return which(s) })
 	}
 }
 
-// serveSlice adds to an answer, and sends it when it is complete.
+// serveSlice adds one slice to the answer, and sends it if it is complete.
 func (r *repairs) serveSlice(s *servedTransfer) (sent bool) {
 	var more bool
 	var err error
@@ -370,7 +382,8 @@ func (r *repairs) serveSlice(s *servedTransfer) (sent bool) {
 	if s.leases++; more && err == nil && s.leases < maxAnswerSlices {
 		return false
 	}
-	chunk := chunkFrame{ID: s.p.id, Xfer: s.id.id, Step: s.step, Gone: err != nil} // who is told Gone asks again, and goes on from what it has by now
+	// After Gone the peer starts a new transfer.
+	chunk := chunkFrame{ID: s.p.id, Xfer: s.id.id, Step: s.step, Gone: err != nil}
 	if err == nil {
 		chunk.Answer = s.answer.AppendBinary(nil)
 	}

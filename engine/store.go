@@ -324,5 +324,6 @@ func (s *store) discard(toSend []*partition) {
 	}
 }
 
-// understands says whether every known member understands what a release has brought. It is cheap, and safe for concurrent use.
+// understands reports whether every known member supports a release. It is cheap, and safe for
+// concurrent use.
 func (s *store) understands(r Release) bool { return Release(s.release.Load()) >= r }

@@ -89,11 +89,12 @@ func (s *store) numTombstones() int {
 	return n
 }
 
-// localPruneRounds is how often a tick takes the lock of a partition of a local table to forget pasts, each time of some thousand keys.
+// localPruneRounds bounds the pruning rounds per tick for local tables. Each holds a partition's
+// lock for a few thousand keys.
 const localPruneRounds = 8
 
-// planLocalPruning looks which partitions of local tables have pasts: in a table that is not replicated they are of use for some seconds, to writes with an
-// old context.
+// planLocalPruning lists the partitions of local tables that have ancestries. Without replication
+// these are useful only for a few seconds, to writes with an old context.
 func (c *Core) planLocalPruning() {
 	if len(c.localsToPrune) > 0 {
 		return
@@ -110,7 +111,7 @@ func (c *Core) planLocalPruning() {
 	}
 }
 
-// pruneLocals forgets some of these pasts.
+// pruneLocals prunes some of those ancestries.
 func (c *Core) pruneLocals() {
 	for range localPruneRounds {
 		if len(c.localsToPrune) == 0 {
@@ -122,18 +123,20 @@ func (c *Core) pruneLocals() {
 	}
 }
 
-// historyRetention is how long overwritten versions are remembered, for writes that build on them.
+// historyRetention is how long overwritten versions are kept as bases for late writes.
 const historyRetention = 10 * time.Minute
 
-// historyPruneInterval is how often overwritten versions are forgotten.
+// historyPruneInterval is how often overwritten versions are pruned.
 const historyPruneInterval = time.Second
 
-// historyPruneRounds bounds how often one tick has each replica forget its thousand keys: more than writers
-// can overwrite meanwhile.
+// historyPruneRounds bounds the pruning rounds per tick. Each covers about a thousand keys per
+// replica, which in total is more than writers can overwrite meanwhile.
 const historyPruneRounds = 4
 
-// pruneHistory forgets what was overwritten long ago, and what there is no room for. The oldest versions go of those partitions that have the most, so that a busy
-// table does not take the room of the others. Its clock is the time that has passed between ticks, which nobody sets.
+// pruneHistory drops overwritten versions that are older than historyRetention or exceed
+// Config.LateBytes. The largest partitions lose their oldest versions first, so a busy table cannot
+// evict the history of others. Age is measured in run time, which setting the clock does not
+// affect.
 func (c *Core) pruneHistory() {
 	s := c.store
 	s.runTime += max(c.now.Sub(c.lastTick), 0)
@@ -156,19 +159,20 @@ func (c *Core) pruneHistory() {
 	}
 	sizes, left := forget(math.MaxInt64)
 	if left > c.cfg.LateBytes {
-		c.nextHistoryPrune = c.now // little and often while writers keep it full
+		c.nextHistoryPrune = c.now // prune little and often while writers keep it full
 		share := shareOf(c.cfg.LateBytes, sizes)
 		for round := 0; round < historyPruneRounds && left > c.cfg.LateBytes; round++ {
 			_, left = forget(share)
 		}
 	}
 	s.counters.lateBytes.Store(left)
-	s.catalogue.pruneHistory(now, clock.MaxTimestamp, 0) // its conflicts are never merged
+	s.catalogue.pruneHistory(now, clock.MaxTimestamp, 0) // catalogue records are never merged by a handler
 }
 
 func stampAfter(d time.Duration) clock.Timestamp { return clock.Timestamp(d.Milliseconds()) }
 
-// shareOf returns the most that each may have so that all fit into the room; who has less leaves the rest to the others.
+// shareOf returns the max-min fair share: the largest cap on each size with which all fit into
+// room.
 func shareOf(room int64, sizes []int64) int64 {
 	sizes = slices.Sorted(slices.Values(sizes))
 	for i, size := range sizes {

@@ -69,7 +69,7 @@ func (t *table) partitionsOf(ws []replica.Write) []*partition {
 	return parts
 }
 
-// siblings reads what the table shows of a key's versions, in canonical order.
+// siblings returns the visible versions of a key, in canonical order.
 func (t *table) siblings(key string) []replica.Version {
 	versions := t.partition(key).versions(key)
 	if len(versions) < 2 {
@@ -78,8 +78,9 @@ func (t *table) siblings(key string) []replica.Version {
 	return t.visible(replica.Canonical(versions))
 }
 
-// visible returns what a table lets handlers and readers see of a key's versions, in canonical order: nothing where only deletes are left, and no deletes
-// where they are hidden, which have some when the other side of a split wanted them visible. It may change its argument.
+// visible returns the versions that handlers and readers may see, keeping their order. It returns
+// nil if only deletes remain. A table that hides deletes can still have some, written by the other
+// side of a network split with other options; they are filtered out. It may modify its argument.
 func (t *table) visible(versions []replica.Version) []replica.Version {
 	switch {
 	case replica.IsAbsent(versions):
