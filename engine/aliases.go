@@ -209,7 +209,8 @@ var (
 	ErrOldRelease      = kv.ErrOldRelease
 )
 
-// WithContext makes a write replace only what the read that returned the token has seen; see [kv.WithContext].
+// WithContext makes a write replace only what the read that returned the token has seen; see
+// [kv.WithContext].
 func WithContext(token string) WriteOption { return kv.WithContext(token) }
 
 // IfUnchanged makes a write conditional; see [kv.IfUnchanged].

@@ -287,7 +287,8 @@ func (en *env) addLine(rep *replica.Replica, versions []replica.Version, by int6
 }
 
 // hasCounted reports whether an incarnation is dead and rep has all of its increments, so that its
-// line can be folded.
+//
+//line can be folded.
 func (en *env) hasCounted(rep *replica.Replica, origin uint64) bool {
 	v := en.published.Load()
 	return origin != en.cfg.Actor.Origin() &&

@@ -12,15 +12,39 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
+// The self-audit.
+//
+// Repair compares clocks, so it cannot see data that was damaged by faulty memory or by a bug while
+// the clock stayed correct. The audit finds such damage in two ways, and repairs it from the other
+// members (audit_investigate.go).
+//
+// Scrubbing. Every key is stored with a fingerprint. Each node recomputes all fingerprints within
+// scrubDuration, a little with each tick. A key whose fingerprint differs is corrupt. The node asks
+// all peers for the key, and takes the first copy that has the stored fingerprint. Meanwhile the
+// partition serves no transfers, so that the damage cannot spread.
+//
+// Comparing. Members with equal clocks must have equal checksums. If they differ:
+//
+//   - A full transfer settles which versions exist.
+//   - If the checksums still differ, one dot has two different values. A survey finds the keys by
+//     comparing the checksums of ever smaller hash ranges, as with a Merkle tree.
+//   - All peers report their versions of those keys. For each dot the strict majority is right, and
+//     the others correct themselves. Without a majority, the holder with the smallest actor
+//     rewrites all values as siblings, so nothing is lost and all members converge.
+//
+// Each finding and each repair is reported as an Event.
+
 const (
-	// scrubSliceKeys and scrubSliceBytes bound what is looked at while a partition's lock is held.
+	// scrubSliceKeys and scrubSliceBytes bound what is checked while a partition's lock is held.
 	scrubSliceKeys  = 256
 	scrubSliceBytes = 256 << 10
-	// maxCorruptKeys bounds the broken keys that are seen to at a time; the next pass finds the others.
+	// maxCorruptKeys bounds the corrupt keys that are tracked at a time. The next pass finds the
+	// others.
 	maxCorruptKeys = 1024
-	// fullRepairGrace is how long after a FULL transfer a difference under equal clocks is taken for one of values.
+	// fullRepairGrace is how long after a full transfer a remaining difference is attributed to
+	// differing values.
 	fullRepairGrace = 5 * time.Second
-	// surveyPause is the least pause between two searches for such differences in a partition.
+	// surveyPause is the minimum time between two surveys of a partition.
 	surveyPause = time.Second
 )
 
@@ -30,8 +54,7 @@ var (
 	errAudit      = errors.New("equal clocks with different data")
 )
 
-// audit is the state of the self-audit. It has two halves. Each node holds its own data against the fingerprints that were stored with them (scrub); and
-// members whose clocks are equal hold their sums against each other (diverged). What is found becomes an inquiry among the connected members.
+// audit is the state of the self-audit.
 type audit struct {
 	*env
 
@@ -41,7 +64,7 @@ type audit struct {
 	outgoing   *outgoing
 
 	pass      uint64
-	scrubbing []*partition // what this pass has not looked at; the first is under way
+	scrubbing []*partition // the rest of this pass; the first is in progress
 	at        replica.Scrub
 	nextPass  time.Time
 	pace      scrubPace
@@ -49,8 +72,8 @@ type audit struct {
 	corrupt        map[corruptID]*corruptKey
 	diverging      map[*partition]divergence
 	investigations map[*partition]*investigation
-	next           uint64 // number of the next inquiry
-	// findings counts broken keys and differing partitions, for Status.
+	next           uint64 // ID of the last investigation
+	// findings counts corrupt keys and diverged partitions, for Status.
 	findings atomic.Int64
 }
 
@@ -59,23 +82,23 @@ type corruptID struct {
 	key string
 }
 
-// corruptKey is a key whose data are not what was stored.
+// corruptKey is a key whose data does not match its fingerprint.
 type corruptKey struct {
-	seen, asked uint64 // passes in which it was last found, and members were last asked
-	isReported  bool   // nobody could help; that is reported
+	seen, asked uint64 // the passes in which it was last found, and last requested
+	isReported  bool   // EventCorruptionUnrepaired was sent
 }
 
-// divergence is a partition of which members hold different data under equal clocks.
+// divergence tracks a partition in which members with equal clocks have different data.
 type divergence struct {
-	full     time.Time // when a FULL transfer was begun for it
-	reissued time.Time // when values are compared at the earliest
+	full     time.Time // when its full transfer was started
+	reissued time.Time // the earliest time for the next survey
 }
 
 func newAudit() audit {
 	return audit{corrupt: map[corruptID]*corruptKey{}, diverging: map[*partition]divergence{}, investigations: map[*partition]*investigation{}}
 }
 
-// reset begins the self-audit anew: there are other replicas.
+// reset discards the audit's state after the replicas were replaced.
 func (a *audit) reset() {
 	a.scrubbing, a.at = nil, replica.Scrub{}
 	clear(a.corrupt)
@@ -83,7 +106,7 @@ func (a *audit) reset() {
 	clear(a.investigations)
 }
 
-// scrub holds some of the data against their fingerprints, those of local tables too.
+// scrub checks this tick's share of the data against its fingerprints, including local tables.
 func (a *audit) scrub() {
 	if len(a.scrubbing) == 0 {
 		if a.now.Before(a.nextPass) {
@@ -116,7 +139,8 @@ func (a *audit) allPartitions() []*partition {
 	return out
 }
 
-// scrubSlice goes on with a partition, and with the next one when that is done.
+// scrubSlice checks the next keys of a partition, and advances to the next partition when it is
+// done.
 func (a *audit) scrubSlice(p *partition, keys int, bytes int64) replica.Scrubbed {
 	var done replica.Scrubbed
 	p.view(func(r *replica.Replica) { done = r.Scrub(&a.at, keys, bytes) })
@@ -127,13 +151,14 @@ func (a *audit) scrubSlice(p *partition, keys int, bytes int64) replica.Scrubbed
 	return done
 }
 
-// endPass forgets what was not found again: writes have replaced it, or its table is gone.
+// endPass forgets findings that did not recur, because the key was overwritten or its table is
+// gone.
 func (a *audit) endPass() {
 	maps.DeleteFunc(a.corrupt, func(_ corruptID, b *corruptKey) bool { return b.seen < a.pass })
 	maps.DeleteFunc(a.diverging, func(_ *partition, d divergence) bool { return a.now.Sub(d.full) > fullRepairGrace })
 }
 
-// noteCorrupt notes broken keys, says so when they are new, and asks the other members for them.
+// noteCorrupt records corrupt keys, reports the new ones, and asks the peers for them.
 func (a *audit) noteCorrupt(p *partition, keys []string) {
 	for _, key := range keys {
 		id := corruptID{p, key}
@@ -157,7 +182,8 @@ func (a *audit) auditEvent(kind EventKind, p *partition, key string, err error) 
 	return Event{Kind: kind, Table: p.id.Table, Key: key, Err: err, Attrs: []slog.Attr{slog.Int("partition", p.id.Index)}}
 }
 
-// investigateCorrupt asks for the partition's broken keys that were not asked for in this pass.
+// investigateCorrupt investigates the partition's corrupt keys that were not yet requested in this
+// pass.
 func (a *audit) investigateCorrupt(p *partition) {
 	if a.investigations[p] != nil {
 		return
@@ -179,8 +205,8 @@ func (a *audit) investigateCorrupt(p *partition) {
 	a.inspect(a.newInvestigation(p), keys)
 }
 
-// withholds reports whether the partition has a broken key for which the members are being asked. Until they have answered, nothing is transferred from
-// here: what is broken would go along.
+// withholds reports whether the partition has a corrupt key that is being investigated. Until that
+// ends, none of its data is served to peers, since the corrupt key might be included.
 func (a *audit) withholds(p *partition) bool {
 	for id, b := range a.corrupt {
 		if id.p == p && !b.isReported {
@@ -190,8 +216,9 @@ func (a *audit) withholds(p *partition) bool {
 	return false
 }
 
-// diverged deals with a member that holds other data under an equal clock. A FULL transfer is the cure for versions that one has and the other lacks.
-// It does not touch versions that both have: what differs afterwards is searched for value by value.
+// diverged handles a member that has different data under an equal clock. It first runs a full
+// transfer, which fixes versions that only one side has. That does not touch versions that both
+// have, so a difference that remains is then located by a survey.
 func (a *audit) diverged(from clock.Actor, p *partition) {
 	_, busy := a.repair.incoming[p.id]
 	if busy || a.investigations[p] != nil || !a.retirement.hasReportFrom(from) {
@@ -201,7 +228,8 @@ func (a *audit) diverged(from clock.Actor, p *partition) {
 	switch {
 	case !known || a.now.Sub(d.full) > fullRepairGrace:
 		a.diverging[p] = divergence{full: a.now}
-		if len(a.retirement.deferred) == 0 && a.now.Sub(a.retirement.compared) >= retirementsSettleTime { // else one of the two may have yet to remove what others have removed
+		// Otherwise one side may just not have applied a retirement yet.
+		if len(a.retirement.deferred) == 0 && a.now.Sub(a.retirement.compared) >= retirementsSettleTime {
 			a.findings.Add(1)
 			e := a.auditEvent(EventDiverged, p, "", errAudit)
 			e.Peer = from.Short()
@@ -216,26 +244,26 @@ func (a *audit) diverged(from clock.Actor, p *partition) {
 }
 
 const (
-	// scrubDuration is how long a look at all data may take, and scrubInterval the least time from the
-	// beginning of one to that of the next.
+	// scrubDuration is how long a pass over all data may take. scrubInterval is the minimum time
+	// between the starts of two passes.
 	scrubDuration = 100 * time.Second
 	scrubInterval = 4 * time.Second
-	// These bound what one tick looks at: acknowledgements wait for it.
+	// These bound the work of one tick, for which acknowledgements have to wait.
 	minScrubKeys, maxScrubKeys   = 64, 4096
 	minScrubBytes, maxScrubBytes = 64 << 10, 4 << 20
 )
 
-// scrubPace is how much of the data the self-audit looks at in one tick: as little as gets it through
-// in time. Within a pass it only rises.
+// scrubPace is how much data one tick scrubs: the least that finishes the pass in time. It never
+// decreases within a pass.
 type scrubPace struct {
 	keys  int
 	bytes int64
-	// until is when the data are measured again.
+	// until is when the size of the data is measured again.
 	until time.Time
 }
 
-// adjust measures the data. A tick ends with its keys or its bytes, so the two share the time;
-// bytes are cheap, and get a tenth of it.
+// adjust measures the data and raises the pace to match. A tick ends when either budget runs out,
+// so the two share the time. Bytes are cheap, and get a tenth of it.
 func (p *scrubPace) adjust(now time.Time, parts []*partition) {
 	keys, bytes := len(parts), int64(0)
 	for _, part := range parts {
@@ -247,13 +275,13 @@ func (p *scrubPace) adjust(now time.Time, parts []*partition) {
 	p.until = now.Add(scrubInterval)
 }
 
-// budget is the portion of a tick that comes so long after the one before.
+// budget returns the budget for a tick that comes pause after the previous one.
 func (p *scrubPace) budget(pause time.Duration) (keys int, bytes int64) {
 	ticks := min(max(int(pause.Round(TickInterval)/TickInterval), 1), maxIdleTicks)
 	return min(p.keys*ticks, maxScrubKeys), min(p.bytes*int64(ticks), maxScrubBytes)
 }
 
-// allowsIdle says whether the ticks of a node that rests are enough.
+// allowsIdle reports whether the ticks of idle mode are enough to keep the pace.
 func (p *scrubPace) allowsIdle() bool {
 	return p.keys*maxIdleTicks <= maxScrubKeys && p.bytes*maxIdleTicks <= maxScrubBytes
 }

@@ -11,33 +11,35 @@ import (
 )
 
 const (
-	// maxSurveyed bounds the spans of one question, maxInspected the keys of an inquiry, and maxSurveySteps the questions that lead to them.
+	// maxSurveyed bounds the spans in one survey request, maxInspected the keys of an
+	// investigation, and maxSurveySteps the requests that lead to them.
 	maxSurveyed    = 16
 	maxInspected   = 64
 	maxSurveySteps = 64
-	// surveyTimeout is how long a survey may take to be answered.
+	// surveyTimeout is how long a survey request may go unanswered.
 	surveyTimeout = time.Second
 )
 
-// investigation is a question to the members about keys of one partition. When the keys are not known it begins with a survey: this node and one peer compare
-// the sums of ever smaller spans. Then all connected members say what they hold of the keys.
+// investigation asks the members about suspect keys of one partition. If the keys are not known, it
+// begins with a survey, in which this node and one peer compare the checksums of ever smaller spans
+// of key hashes. Then it inspects the keys: all peers report their versions of them.
 type investigation struct {
 	p  *partition
 	id uint64
 
 	peer     clock.Actor
-	step     uint64 // of the survey, 0 for none
+	step     uint64 // of the survey; 0 if there is none
 	queue    []replica.Span
-	surveyed []replica.Span // what the last question was about
+	surveyed []replica.Span // the spans of the outstanding request
 
 	keys     []string
-	have     map[string]replica.Fingerprint // what was here when the question was asked
+	have     map[string]replica.Fingerprint // the local fingerprints when the inspection began
 	reports  map[clock.Actor]map[string]keyReport
 	asked    time.Time
 	deadline time.Time
 }
 
-// keyReport is what a member holds of a key: the same as this node, or these versions.
+// keyReport is a member's answer for one key: either the same as this node has, or these versions.
 type keyReport struct {
 	same     bool
 	versions []replica.Version
@@ -50,14 +52,15 @@ func (a *audit) newInvestigation(p *partition) *investigation {
 	return q
 }
 
-// survey searches for the keys of which a peer holds something else.
+// survey starts a search for the keys in which a peer differs.
 func (a *audit) survey(from clock.Actor, p *partition) {
 	q := a.newInvestigation(p)
 	q.peer, q.queue = from, []replica.Span{{}}
 	a.continueSurvey(q)
 }
 
-// continueSurvey asks about the next spans; when there is none, or enough keys are found, all members are asked about the keys.
+// continueSurvey asks about the next spans. When none is left, or enough keys were found, it begins
+// the inspection.
 func (a *audit) continueSurvey(q *investigation) {
 	n := min(len(q.queue), maxSurveyed)
 	if n == 0 || len(q.keys) >= maxInspected || q.step >= maxSurveySteps {
@@ -74,7 +77,7 @@ func (a *audit) continueSurvey(q *investigation) {
 	a.send(q.peer, LaneFast, a.codec.frame(frameSurvey, f))
 }
 
-// onSurvey says what this node has in some spans.
+// onSurvey answers with this node's checksums for the requested spans.
 func (a *audit) onSurvey(from clock.Actor, f surveyFrame) error {
 	p := a.store.find(f.ID)
 	if p == nil {
@@ -95,7 +98,7 @@ func (a *audit) onSurvey(from clock.Actor, f surveyFrame) error {
 	return nil
 }
 
-// onSurveyed goes on with the parts that differ.
+// onSurveyed descends into the spans that differ.
 func (a *audit) onSurveyed(from clock.Actor, f surveyedFrame) error {
 	q := a.investigations[a.store.find(f.ID)]
 	if q == nil || q.id != f.Investigation || q.peer != from || q.step != f.Step || q.surveyed == nil {
@@ -136,7 +139,7 @@ func (s surveyed) parse() (replica.Survey, error) {
 	return out, nil
 }
 
-// tickInvestigations ends inquiries that nobody answers, and asks members again that have not.
+// tickInvestigations ends investigations that have timed out, and asks silent members again.
 func (a *audit) tickInvestigations() {
 	for _, p := range sortedPartitions(a.investigations) {
 		q := a.investigations[p]
@@ -154,13 +157,13 @@ func (a *audit) tickInvestigations() {
 }
 
 const (
-	// inspectTimeout is how long members are waited for that do not say what they hold.
+	// inspectTimeout is how long an inspection waits for members that do not answer.
 	inspectTimeout = 2 * time.Second
-	// inspectRetry is the pause before they are asked again.
+	// inspectRetry is the time before they are asked again.
 	inspectRetry = 250 * time.Millisecond
 )
 
-// inspect asks all connected members what they hold of the keys.
+// inspect asks all peers for their versions of the keys.
 func (a *audit) inspect(q *investigation, keys []string) {
 	q.keys, q.surveyed, q.deadline = keys, nil, a.now.Add(inspectTimeout)
 	q.p.view(func(r *replica.Replica) {
@@ -174,7 +177,7 @@ func (a *audit) inspect(q *investigation, keys []string) {
 	}
 }
 
-// holders are the members that hold the partition too: none for a local table, or one that is gone.
+// holders returns the peers that also have the partition: none if its table is local or gone.
 func (a *audit) holders(q *investigation) []*peer {
 	if a.store.find(q.p.id) != q.p {
 		return nil
@@ -189,7 +192,7 @@ func (a *audit) requestReports(q *investigation) {
 	}
 }
 
-// requestReport asks a member for what it has not said yet.
+// requestReport asks a member for the keys that it has not reported yet.
 func (a *audit) requestReport(q *investigation, member clock.Actor) {
 	f := inspectFrame{ID: q.p.id, Investigation: q.id}
 	for _, key := range q.keys {
@@ -206,7 +209,7 @@ func (a *audit) isComplete(q *investigation) bool {
 	return !slices.ContainsFunc(a.holders(q), func(m *peer) bool { return len(q.reports[m.actor]) < len(q.keys) })
 }
 
-// onInspect says what this node holds of some keys. It is silent about what is broken here.
+// onInspect reports this node's versions of some keys. It omits keys that are corrupt here.
 func (a *audit) onInspect(from clock.Actor, f inspectFrame) error {
 	p := a.store.find(f.ID)
 	if p == nil {
@@ -235,7 +238,8 @@ func (a *audit) onInspect(from clock.Actor, f inspectFrame) error {
 	return nil
 }
 
-// onInspected takes what a member says. What is broken here is mended by the first that has what was stored.
+// onInspected records a member's report. A corrupt key is repaired from the first report that has
+// the stored fingerprint.
 func (a *audit) onInspected(from clock.Actor, f inspectedFrame) error {
 	q := a.investigations[a.store.find(f.ID)]
 	if q == nil || q.id != f.Investigation || q.surveyed != nil {
@@ -257,7 +261,7 @@ func (a *audit) onInspected(from clock.Actor, f inspectedFrame) error {
 		a.conclude(q)
 	case before < n && n < len(q.keys):
 		q.deadline = a.now.Add(inspectTimeout)
-		a.requestReport(q, from) // one answer was not enough
+		a.requestReport(q, from) // the answer was truncated
 	}
 	return nil
 }
@@ -275,7 +279,8 @@ func (a *audit) takeReport(q *investigation, from clock.Actor, key string, o key
 	}
 }
 
-// repairKey gives a broken key back what was stored, if that is what a member holds.
+// repairKey replaces a corrupt key's versions with a member's, if these have the stored
+// fingerprint.
 func (a *audit) repairKey(p *partition, from clock.Actor, key string, theirs []replica.Version, how string) bool {
 	var repaired bool
 	if p.update(func(r *replica.Replica) { repaired = r.Mend(key, theirs) }); repaired {
@@ -284,7 +289,7 @@ func (a *audit) repairKey(p *partition, from clock.Actor, key string, theirs []r
 	return repaired
 }
 
-// reportRepaired tells everyone concerned.
+// reportRepaired records and announces the repair of a key.
 func (a *audit) reportRepaired(p *partition, from clock.Actor, key, how string) {
 	delete(a.corrupt, corruptID{p, key})
 	e := a.auditEvent(EventCorruptionRepaired, p, key, nil)
@@ -293,7 +298,7 @@ func (a *audit) reportRepaired(p *partition, from clock.Actor, key, how string) 
 	a.invalidateKey(p, key)
 }
 
-// invalidateKey makes readers see the data that a key has now, and what is derived from them.
+// invalidateKey discards what was derived from a key's old data, and processes the key as changed.
 func (a *audit) invalidateKey(p *partition, key string) {
 	if t, err := a.store.table(p.id.Table); err == nil && t.epoch == p.id.Epoch {
 		t.views.drop(key)
@@ -301,7 +306,7 @@ func (a *audit) invalidateKey(p *partition, key string) {
 	a.outgoing.changed(p, []string{key})
 }
 
-// conclude decides about the keys of an inquiry with what the members have said.
+// conclude decides about each key of an investigation from the members' reports.
 func (a *audit) conclude(q *investigation) {
 	delete(a.investigations, q.p)
 	for _, key := range q.keys {
@@ -323,8 +328,9 @@ func (a *audit) conclude(q *investigation) {
 	a.investigateCorrupt(q.p)
 }
 
-// concludeUnrepaired ends the inquiry about a key that is broken still. If a member holds just what is here, there is nothing better, and it stands. Otherwise
-// nobody can help: that is said once, and the next pass asks again.
+// concludeUnrepaired handles a key that is still corrupt. If a member has exactly the same data,
+// nothing better exists, and it is accepted. Otherwise the failure is reported once, and the next
+// pass asks again.
 func (a *audit) concludeUnrepaired(q *investigation, key string) {
 	for _, m := range a.holders(q) {
 		if q.reports[m.actor][key].same && a.acceptAsIs(q.p, m.actor, key) {
@@ -342,15 +348,16 @@ func (a *audit) acceptAsIs(p *partition, from clock.Actor, key string) bool {
 	return a.repairKey(p, from, key, p.versions(key), "as a member holds it too")
 }
 
-// candidate is one of the things that members hold under one dot, and who holds it.
+// candidate is one of the values that members have for a dot, with those members.
 type candidate struct {
 	version replica.Version
 	holders []clock.Actor
 }
 
-// vote decides what the dots of the key's versions stand for. A dot names one value, whatever else members know: where they differ, the strict majority of
-// the members that have the dot is right, and the others correct themselves. Without one, the smallest of them writes all values anew as siblings,
-// so that nothing is lost and everyone comes to the same.
+// vote decides the value of each of the key's dots. A dot identifies one value, whatever else the
+// members know. Where they differ, the strict majority of those that have the dot is right, and
+// this node corrects itself. Without a majority, the holder with the smallest actor rewrites all
+// values as siblings, so that nothing is lost and all members converge.
 func (a *audit) vote(q *investigation, key string, mine []replica.Version) {
 	var right, rivals []replica.Version
 	var from clock.Actor
@@ -377,7 +384,7 @@ func (a *audit) vote(q *investigation, key string, mine []replica.Version) {
 	}
 }
 
-// candidates lists what the members hold under the dot of a version of this node, which comes first.
+// candidates lists the values that members have for the dot of mine. This node's comes first.
 func (a *audit) candidates(q *investigation, key string, mine replica.Version) []candidate {
 	out := []candidate{{version: mine, holders: []clock.Actor{a.cfg.Actor}}}
 	for _, m := range a.holders(q) {
@@ -395,7 +402,7 @@ func (a *audit) candidates(q *investigation, key string, mine replica.Version) [
 	return out
 }
 
-// addVote adds a holder of a version.
+// addVote adds a member to the holders of a version.
 func addVote(candidates []candidate, v replica.Version, by clock.Actor) []candidate {
 	i := slices.IndexFunc(candidates, func(s candidate) bool { return s.version.Stamp == v.Stamp && s.version.Equals(v) })
 	if i < 0 {
@@ -413,7 +420,7 @@ func holdersOf(candidates []candidate) [][]clock.Actor {
 	return out
 }
 
-// correct takes over what the majority holds.
+// correct adopts the majority's versions.
 func (a *audit) correct(p *partition, from clock.Actor, key string, right []replica.Version) {
 	var corrected bool
 	if p.update(func(r *replica.Replica) { corrected = r.Correct(key, right) }); corrected {
@@ -422,7 +429,8 @@ func (a *audit) correct(p *partition, from clock.Actor, key string, right []repl
 	}
 }
 
-// keepAsSiblings writes all values that the members hold of a key anew, as siblings, and tells the members.
+// keepAsSiblings rewrites all values that the members have of a key as siblings, and notifies the
+// members.
 func (a *audit) keepAsSiblings(p *partition, key string, rivals []replica.Version) {
 	var values []replica.Version
 	p.update(func(r *replica.Replica) {
@@ -432,7 +440,7 @@ func (a *audit) keepAsSiblings(p *partition, key string, rivals []replica.Versio
 		}
 	})
 	if len(values) == 0 {
-		return // a later incarnation has taken the replica over
+		return // a later incarnation has adopted the replica
 	}
 	delete(a.diverging, p)
 	a.store.markToSend(p)

@@ -46,8 +46,8 @@ type Moved struct {
 	From, To uint64
 }
 
-// Actor returns the name that an actor's mutations have after the move. Two moves in a row give the same name as
-// one move from the first epoch to the last.
+// Actor returns the name that an actor's mutations have after the move. Two moves in a row give the
+// same name as one move from the first epoch to the last.
 func (m Moved) Actor(a clock.Actor) clock.Actor {
 	id := a.Bytes()
 	for _, epoch := range []uint64{m.From, m.To} {
@@ -73,8 +73,8 @@ func creationsIn(c record.Codec, versions []replica.Version) (out []creation) {
 	return out
 }
 
-// createRecord adds the record that decide returns beside the table's other records: overwriting them would hide
-// a creation whose table has not been moved yet.
+// createRecord adds the record that decide returns beside the table's other records: overwriting
+// them would hide a creation whose table has not been moved yet.
 func (en *env) createRecord(name string, decide decision) (dot clock.Dot, events []Event, err error) {
 	key, id, now := catalogue.KeyTable+name, en.cfg.Actor.Bytes(), en.stamp()
 	events, err = en.changeCatalogue([]string{key}, func(r *replica.Replica) error {
@@ -99,8 +99,8 @@ func (en *env) carriedCreation(held []replica.Version, o TableOptions, hasKeys b
 	return en.creation(held, o)
 }
 
-// dropRecord overwrites all records of a table with the tombstone that decide returns, and lists the creations
-// that this removes.
+// dropRecord overwrites all records of a table with the tombstone that decide returns, and lists
+// the creations that this removes.
 func (en *env) dropRecord(name string, decide decision) (dot clock.Dot, events []Event, err error) {
 	key, listKey, now := catalogue.KeyTable+name, catalogue.KeyRemoved+name, en.stamp()
 	events, err = en.changeCatalogue([]string{listKey, key}, func(r *replica.Replica) error {
@@ -209,7 +209,8 @@ func (s *store) withHandlersLocked(t survivor) survivor {
 	return t
 }
 
-// recreateLocked adds the records of a table for its new epoch, and returns the new version of its own record.
+// recreateLocked adds the records of a table for its new epoch, and returns the new version of its
+// own record.
 func (s *store) recreateLocked(t survivor) replica.Version {
 	if t.handlers != nil {
 		s.addRecordLocked(catalogue.KeyHandler+t.name, t.created, *t.handlers)

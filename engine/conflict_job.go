@@ -26,13 +26,14 @@ func (j Job) id() tableKey { return tableKey{j.t.name, j.t.epoch, j.key} }
 // conflict returns the job's conflict ID.
 func (j Job) conflict() string { return conflictID(j.t.name, j.t.epoch, j.key, j.siblings) }
 
-// Table names the job's table.
+// Table returns the name of the job's table.
 func (j Job) Table() string { return j.t.name }
 
-// Key names the job's key.
+// Key returns the job's key.
 func (j Job) Key() string { return j.key }
 
-// String names table, key, siblings and handler record of a job: equal on every node.
+// String identifies the job's table, key, siblings and handler record. It is the same on every
+// node.
 func (j Job) String() string {
 	return fmt.Sprintf("%s/%s conflict %s record %.8s", j.t.name, j.key, j.conflict(), j.record)
 }

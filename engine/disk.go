@@ -11,29 +11,59 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 )
 
-// Disk is what outlives the process: keys and values, in the order of the keys' bytes. After a crash it has a beginning of all batches, with every one that was synced.
-// If it has a method Space() (isLow, isExhausted bool), which must not block, new values are refused while it is low, and everything while it is exhausted.
+// Persistence.
+//
+// The data is always in memory, and the disk holds a copy for the next process: the catalogue, the
+// tables with storage OnDisk, and a node record (disk_format.go). There is no log of operations. A
+// partition that changes joins the dirty set (disk_dirty.go), and the persister writes its changed
+// keys and its clock.
+//
+// Two invariants make that safe.
+//
+//   - The disk always holds a consistent snapshot. One atomic batch takes all dirty partitions,
+//     under all their locks. A clock that was ahead of its keys would make the missing keys look
+//     deleted.
+//   - A node never claims to have something that a crash could make it forget, because a member
+//     that hears the claim may drop the last other copy. Whatever leaves a step (acks, hellos,
+//     clocks, votes, answers to clients) is held until everything known in that step is on disk.
+//     Mutations are exempt, since they carry data rather than claims, and so are the answers to
+//     writers of lazily synced tables.
+//
+// One batch is written at a time, and the next accumulates meanwhile. This is group commit: one
+// sync serves all waiting writers, and repeated changes of a key are written once.
+//
+// At startup Reopen reads the disk as the carried state of an earlier incarnation. The node adopts
+// it under a new actor, and catches up like any member that was down.
+//
+// If a batch fails, the held frames are dropped. A node with tables on disk then restarts as an
+// incarnation without a disk, so that nobody mistakes its later acks for durable copies
+// (disk_members.go). It can be rebuilt onto a spare disk (disk_rebuild.go). disk_space.go refuses
+// writes before a disk is full, and disk_storage_change.go moves a table between memory and disk.
+
+// Disk is durable storage: a map ordered by the bytes of its keys. After a crash it contains a
+// prefix of the batches, including every one that was synced.
+//
+// A Disk may also have a method Space() (isLow, isExhausted bool), which must not block. New values
+// are then refused while space is low, and all writes while it is exhausted.
 type Disk interface {
-	// Write makes all changes of a batch, or none, and returns when they are synced.
+	// Write applies a batch atomically, and returns when it is synced.
 	Write(changes []DiskChange) error
-	// Scan yields what there is from a key up to another. What it yields is valid until the next step of the iteration. The error says what could not be read.
+	// Scan yields the entries in the range [from, until). The slices are valid only during the call
+	// of yield. The error says what could not be read.
 	Scan(from, until []byte, yield func(key, value []byte) bool) error
 }
 
-// What a node has told others, or its clients, it must not forget with its memory: a member that hears that a value is here may drop the last other copy. So
-// whatever leaves a step waits until all that the node knew in that step is on disc. Mutations alone go at once: whoever gets one has it. While one batch is written
-// the next one gathers, so that one sync serves everybody who waits, and many changes of a key are one write.
-
-// Save asks for a batch to be written and synced, all of it or nothing; the outcome comes back as Saved. One is under way at a time.
+// Save asks for a batch to be written atomically and synced. The outcome comes back as Saved. Only
+// one is in progress at a time.
 type Save struct {
 	Number  uint64
 	Changes []DiskChange
 
 	disk    Disk
-	install bool // it is a Spare, which has everything then
+	install bool // the disk is a Spare, and this batch completes it
 }
 
-// Write does what the effect asks for.
+// Write performs the effect.
 func (s Save) Write() error {
 	err := s.disk.Write(s.Changes)
 	if err == nil && s.install {
@@ -42,7 +72,8 @@ func (s Save) Write() error {
 	return err
 }
 
-// DiskChange is a key of the disc that gets a value. Without a Value the key is deleted, and with Until everything from there up to Until.
+// DiskChange sets one key on the disk. If Value is nil it deletes the key, and if Until is set it
+// deletes the range from Key up to Until.
 type DiskChange struct {
 	Key, Until, Value []byte
 }
@@ -57,7 +88,8 @@ func (Save) effect() {}
 
 func (e Saved) apply(c *Core) { c.persister.onSaved(e) }
 
-// persister has written what is to outlive the process.
+// persister writes changes to disk in batches, and holds back the step's output until they are
+// durable.
 type persister struct {
 	*env
 
@@ -68,27 +100,29 @@ type persister struct {
 
 	disk      Disk
 	number    uint64 // of the last batch
-	saving    bool   // it is under way
-	isClosing bool   // what is left is written by settle
-	// since is when the first change came that is not in a batch yet; zero when there is none.
+	saving    bool   // that batch is in progress
+	isClosing bool   // no more batches; flushOnClose writes the rest
+	// since is when the oldest change that is not in a batch was made, or zero if there is none.
 	since time.Time
-	node  []byte // the node's record as it was written last
-	// current is what leaves after the batch under way, later what leaves after the next one.
+	node  []byte // the node record as it was last written
+	// current is released when the batch in progress is durable, and next after the following
+	// batch.
 	current, next  heldOutput
-	released       []Effect     // what may leave with this step
-	leftover       []DiskChange // of a volume that is left
-	volumesUnsaved bool         // which volumes there are is not on disc
-	// rebuild is how far the disc is that gets everything; nil when none does.
+	released       []Effect     // effects that may leave with this step
+	leftover       []DiskChange // last changes of the previous volume
+	volumesUnsaved bool         // the volumes record must be written
+	// rebuild is the progress of writing everything to a spare disk, or nil.
 	rebuild *rebuild
 }
 
-// heldOutput is what leaves a node once it cannot forget any more what it tells.
+// heldOutput is the frames and callbacks that wait for one batch.
 type heldOutput struct {
 	effects   []Effect
 	callbacks []func(failed error)
 }
 
-// whenDurable runs do once all that is known now is on disc.
+// whenDurable calls do once everything that is known now is on disk, or at once if there is no
+// disk.
 func (ps *persister) whenDurable(do func(failed error)) {
 	if ps.store.hasDisk() {
 		ps.next.callbacks = append(ps.next.callbacks, do)
@@ -97,7 +131,8 @@ func (ps *persister) whenDurable(do func(failed error)) {
 	do(nil)
 }
 
-// gate takes what a step wants done and returns what may be done at once, with the next batch if there is something to write.
+// gate takes the effects of a step and returns those that may be performed now, followed by the
+// next batch if one is due.
 func (ps *persister) gate() (out []Effect) {
 	out, ps.released = ps.released, nil
 	if ps.restartIfDiskFailed() {
@@ -124,11 +159,12 @@ func (ps *persister) gate() (out []Effect) {
 			ps.saving, ps.current, ps.next = true, ps.next, heldOutput{}
 			return append(out, Save{Number: ps.number, Changes: changes, disk: ps.disk})
 		}
-		out = append(out, ps.release(&ps.next, nil)...) // whoever is answered may want more
+		out = append(out, ps.release(&ps.next, nil)...) // nothing to write; the callbacks may produce more effects
 	}
 }
 
-// isDue says whether a batch has to begin: somebody waits for it, a partition is partial, or the changes have waited for as long as their tables allow.
+// isDue reports whether a batch must start: something waits for it, a backfill is pending, or
+// changes have waited as long as their tables allow.
 func (ps *persister) isDue() bool {
 	timeout, some := ps.store.dirtySet.Load().pending()
 	if len(ps.next.callbacks) > 0 || slices.ContainsFunc(ps.next.effects, func(e Effect) bool { return !e.(Transmit).lazy }) {
@@ -143,7 +179,7 @@ func (ps *persister) isDue() bool {
 	return some && ps.now.Sub(ps.since) >= timeout
 }
 
-// holdFrames keeps the frames that have to wait, and returns the other effects.
+// holdFrames holds back the frames that must wait for the disk, and returns the other effects.
 func (ps *persister) holdFrames(wanted []Effect) (out []Effect) {
 	for _, e := range wanted {
 		if f, is := e.(Transmit); is && !f.early && !isEarly(f.Payload) {
@@ -155,13 +191,13 @@ func (ps *persister) holdFrames(wanted []Effect) (out []Effect) {
 	return out
 }
 
-// isEarly says whether a frame may leave before what its sender knew is on disc.
+// isEarly reports whether a frame may be sent before its sender's state is on disk.
 func isEarly(frame []byte) bool {
 	kind := frameKind(frame[1])
 	return kind == frameMutations || kind == frameBye
 }
 
-// release answers those who have waited, and returns what else has.
+// release empties d: it runs the callbacks, and returns the frames.
 func (ps *persister) release(d *heldOutput, failed error) []Effect {
 	was := *d
 	*d = heldOutput{}
@@ -171,7 +207,7 @@ func (ps *persister) release(d *heldOutput, failed error) []Effect {
 	return was.effects
 }
 
-// onSaved lets go what has waited for the batch.
+// onSaved releases what was waiting for the batch, or handles its failure.
 func (ps *persister) onSaved(e Saved) {
 	if !ps.saving || e.Number != ps.number {
 		return
@@ -188,19 +224,21 @@ func (ps *persister) onSaved(e Saved) {
 	}
 	ps.store.dirtySet.Load().failed.Store(true)
 	ps.report(Event{Kind: EventAlarm, Err: fmt.Errorf("what changes from now on is in memory alone: %w", e.Err)})
-	if ps.restartIfDiskFailed() { // who has waited is answered, and what else has must not be told
+	if ps.restartIfDiskFailed() { // waiting clients get the error, and the held frames are dropped
 		ps.release(&ps.current, e.Err)
 		ps.release(&ps.next, e.Err)
 		return
 	}
-	// The frames that have waited are dropped: their receivers would take them to mean that this disk has the data.
+	// The held frames are dropped: their receivers would take them to mean that this disk has the
+	// data.
 	ps.release(&ps.current, nil)
 	ps.release(&ps.next, nil)
 	ps.members.publish()
 	ps.nextHello = ps.now
 }
 
-// restartIfDiskFailed ends this incarnation if its disc has failed and others may count on it, for a table that is to be there. Nothing leaves it any more but a farewell.
+// restartIfDiskFailed ends this incarnation if its disk has failed while it has tables on disk, for
+// which others may count on it. After that it sends nothing but its bye.
 func (ps *persister) restartIfDiskFailed() bool {
 	set := ps.store.dirtySet.Load()
 	if set == nil || !set.failed.Load() || !ps.store.hasTablesOnDisk() {
@@ -210,8 +248,9 @@ func (ps *persister) restartIfDiskFailed() bool {
 	return true
 }
 
-// flushOnClose writes what is left when the node closes in order. Nothing follows a batch that has failed, by its number: there would be a gap on disc. The next incarnation
-// writes everything anew then.
+// flushOnClose writes the remaining changes at a graceful shutdown. failed is the number of the
+// last failed batch. Nothing is written after such a batch, since that would leave a gap on disk;
+// the next incarnation rewrites everything instead.
 func (ps *persister) flushOnClose(failed uint64) error {
 	switch hasFailed := ps.saving && ps.number == failed; {
 	case ps.rebuild != nil:
@@ -233,9 +272,9 @@ func (ps *persister) flushOnClose(failed uint64) error {
 	return err
 }
 
-// collectChanges takes all that has changed, of one moment.
+// collectChanges takes a consistent snapshot of everything that has changed.
 func (ps *persister) collectChanges() (out []DiskChange) {
-	ps.store.mu.RLock() // where a table is kept changes in one batch with the record that says so
+	ps.store.mu.RLock() // a table's storage changes in the same batch as its record
 	parts := ps.store.dirtySet.Load().take()
 	updateAll(parts, func() {
 		for _, p := range parts {
@@ -254,13 +293,14 @@ func (ps *persister) collectChanges() (out []DiskChange) {
 	return ps.inVolume(out)
 }
 
-// isObsoleteLocked says whether a partition on disc can go: its table was dropped since, or is in memory now. A node that is not ready may not know of its table yet.
+// isObsoleteLocked reports whether a partition can be removed from disk, because its table was
+// dropped or is now in memory. A node that is not ready may not know its table yet.
 func (ps *persister) isObsoleteLocked(id catalogue.PartitionID) bool {
 	fact, known := ps.store.facts.Tables[id.Table]
 	return ps.boot.ready && known && (fact.Epoch > id.Epoch || fact.Epoch == id.Epoch && fact.Live && !fact.IsKept())
 }
 
-// nodeRecord is what the node knows besides its partitions.
+// nodeRecord returns the node's persistent state other than its partitions.
 func (ps *persister) nodeRecord() nodeRecord {
 	r := nodeRecord{
 		Format: diskFormat, Cluster: ps.cfg.Cluster, Actor: ps.cfg.Actor, Former: ps.members.former, Standalone: ps.boot.standalone,
@@ -277,7 +317,8 @@ func (ps *persister) nodeRecord() nodeRecord {
 	return r
 }
 
-// Records is a disc in memory, for simulations: what was written there outlives a node. It implements Disk. Not safe for concurrent use.
+// Records is a Disk in memory, for simulations. Its contents outlive the node. Not safe for
+// concurrent use.
 type Records map[string][]byte
 
 var _ Disk = Records{}

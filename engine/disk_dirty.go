@@ -10,18 +10,19 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// dirtySet is what has changed and is not on disc yet. Safe for concurrent use.
+// dirtySet tracks what has changed and is not on disk yet. Safe for concurrent use.
 type dirtySet struct {
 	mu      sync.Mutex
 	changed map[*partition]struct{}
-	// syncDelay is how long these may wait to be written.
+	// syncDelay is the shortest sync delay of the changed partitions.
 	syncDelay time.Duration
-	// stale are partitions on disc that are none of this node's: of dropped tables, and of those that its catalogue does not know.
+	// stale holds partitions that are on disk but not open: those of dropped tables, and of tables
+	// that the catalogue does not know.
 	stale map[catalogue.PartitionID]struct{}
-	// backfills are the partial partitions, in the order in which they are written.
+	// backfills lists the partial partitions, in the order in which they are written.
 	backfills  []*backfill
-	failed     atomic.Bool // nothing can be written any more
-	rebuilding atomic.Bool // the disc does not have everything yet
+	failed     atomic.Bool // a batch has failed, and nothing more is written
+	rebuilding atomic.Bool // the disk does not have everything yet
 }
 
 func newDirtySet() *dirtySet {
@@ -37,14 +38,14 @@ func (s *dirtySet) add(p *partition) {
 	s.changed[p] = struct{}{}
 }
 
-// pending says whether there is anything to write, and for how long that may wait.
+// pending reports whether there is anything to write, and how long that may wait.
 func (s *dirtySet) pending() (timeout time.Duration, some bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.syncDelay, len(s.changed) > 0
 }
 
-// take returns the partitions that have changed.
+// take returns and clears the changed partitions.
 func (s *dirtySet) take() []*partition {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -53,21 +54,21 @@ func (s *dirtySet) take() []*partition {
 	return out
 }
 
-// addBackfill notes that a partition is to be written in pieces.
+// addBackfill schedules the backfill of a partition.
 func (s *dirtySet) addBackfill(p *partition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.backfills = append(s.backfills, &backfill{p: p})
 }
 
-// removeBackfill notes that no more pieces of it are to be written.
+// removeBackfill ends or cancels the backfill of a partition.
 func (s *dirtySet) removeBackfill(p *partition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.backfills = slices.DeleteFunc(s.backfills, func(m *backfill) bool { return m.p == p })
 }
 
-// nextBackfill is what the next piece is taken from, nil when no partition is partial.
+// nextBackfill returns the backfill to continue, or nil if no partition is partial.
 func (s *dirtySet) nextBackfill() *backfill {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -77,7 +78,7 @@ func (s *dirtySet) nextBackfill() *backfill {
 	return s.backfills[0]
 }
 
-// markStale notes that partitions on disc are nobody's any more.
+// markStale notes that partitions on disk are no longer in use.
 func (s *dirtySet) markStale(ids ...catalogue.PartitionID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -86,7 +87,8 @@ func (s *dirtySet) markStale(ids ...catalogue.PartitionID) {
 	}
 }
 
-// takeRemovable returns the stale partitions of which it is certain that they are over, in their order.
+// takeRemovable removes and returns, in order, the stale partitions that are certain to be
+// obsolete.
 func (s *dirtySet) takeRemovable(isOver func(catalogue.PartitionID) bool) (over []catalogue.PartitionID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -100,13 +102,14 @@ func (s *dirtySet) takeRemovable(isOver func(catalogue.PartitionID) bool) (over 
 	return over
 }
 
-// hasDisk says whether there is a disc that works and has everything.
+// hasDisk reports whether there is a working disk that is not being rebuilt.
 func (s *store) hasDisk() bool {
 	set := s.dirtySet.Load()
 	return set != nil && !set.failed.Load() && !set.rebuilding.Load()
 }
 
-// resetDisk gives this space an empty disc, on which everything is written at once, or none.
+// resetDisk switches the store to an empty disk, to which the next batch writes everything, or to
+// none.
 func (s *store) resetDisk(has bool) {
 	var next *dirtySet
 	if has {
@@ -115,7 +118,7 @@ func (s *store) resetDisk(has bool) {
 	s.useDirtySet(next)
 }
 
-// startRebuild gives this space a disc that gets everything little by little.
+// startRebuild switches the store to an empty disk that is filled by backfills.
 func (s *store) startRebuild() {
 	next := newDirtySet()
 	next.rebuilding.Store(true)
@@ -132,7 +135,7 @@ func (s *store) useDirtySet(next *dirtySet) {
 	}
 }
 
-// hasTablesOnDisk says whether any table is to be on disc.
+// hasTablesOnDisk reports whether any table is persistent.
 func (s *store) hasTablesOnDisk() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -144,7 +147,7 @@ func (s *store) hasTablesOnDisk() bool {
 	return false
 }
 
-// placeTable keeps a table where the catalogue says.
+// placeTable persists a table or stops doing so, as the catalogue says.
 func (s *store) placeTable(t *table) {
 	for _, p := range t.parts {
 		p.syncDelay.Store(int64(t.options.Sync.Patience()))
@@ -162,8 +165,9 @@ func (s *store) placeTable(t *table) {
 	}
 }
 
-// place keeps a partition on disc from now on, or in memory alone. What shifts to disc is written whole: in pieces where nobody counts on it before this node says
-// that it is there.
+// place starts or stops persisting a partition. Starting writes all of it. That is done by a
+// backfill during a rebuild or a storage change, when nobody relies on this disk until the node
+// says so.
 func (s *store) place(p *partition, onDisk bool) {
 	switch set := s.dirtySet.Load(); {
 	case !onDisk || set == nil:
@@ -176,29 +180,30 @@ func (s *store) place(p *partition, onDisk bool) {
 	}
 }
 
-// A partition that a disc lacks gets there in pieces, one with each batch, beside all that changes
-// of it meanwhile. Until the last piece it is partial: the disc has a mark in place of its clock,
-// which would say of each missing key that it was deleted. A start takes nothing of such a one.
+// A backfill writes the existing keys of a partition to a disk that lacks them: one chunk with each
+// batch, alongside the partition's ongoing changes. Until the last chunk the partition is partial.
+// The disk then has a marker instead of its clock, which would make every missing key look deleted.
+// At startup a partial partition is discarded.
 
 const (
-	// backfillBytes is how much of what has not changed is written at a time, and backfillKeys for how
-	// many keys nobody else gets at their partition.
+	// backfillBytes is the size of one chunk. backfillKeys bounds the keys read while the
+	// partition's lock is held.
 	backfillBytes = 1 << 20
 	backfillKeys  = 256
-	// partialState is that mark. No state of a replica is so short.
+	// partialState is that marker. No encoded replica state is this short.
 	partialState = "\x00"
 )
 
-// backfill is what a disc lacks of a partition.
+// backfill is what a disk still lacks of one partition.
 type backfill struct {
 	p    *partition
-	keys []string // nil before the first piece; the step owns them
+	keys []string // nil before the first chunk; owned by the step
 }
 
-// nextBackfillChunk takes the next keys that the disc lacks. What gather takes has to follow in the same
-// batch: it has what writers have changed since, and the clocks.
+// nextBackfillChunk returns the next keys that the disk lacks. The result of collectChanges must
+// follow in the same batch, since it has later writes and the clocks.
 func (ps *persister) nextBackfillChunk() (out []DiskChange) {
-	ps.store.mu.RLock() // no table changes its place meanwhile
+	ps.store.mu.RLock() // no table changes its storage meanwhile
 	defer ps.store.mu.RUnlock()
 	set, here := ps.store.dirtySet.Load(), volume{number: ps.boot.volumes.Current}
 	for size := 0; size < backfillBytes; {
@@ -220,8 +225,8 @@ func (ps *persister) nextBackfillChunk() (out []DiskChange) {
 	return out
 }
 
-// begin lists the keys, and says whether they can be written: first a batch has to remove what the
-// disc had of the partition.
+// begin lists the keys, and reports whether they can be written. An earlier batch must first have
+// cleared the partition's range on disk.
 func (b *backfill) begin() bool {
 	if b.keys == nil {
 		b.p.view(func(r *replica.Replica) {
@@ -229,12 +234,12 @@ func (b *backfill) begin() bool {
 				b.keys = r.ToKeep()
 			}
 		})
-		slices.Sort(b.keys) // so that a simulation replays
+		slices.Sort(b.keys) // keeps simulations deterministic
 	}
 	return b.keys != nil
 }
 
-// take returns the next keys that are still there, of some bytes and one more at most.
+// take returns the next keys that still exist. Their size exceeds bytes by at most one key.
 func (b *backfill) take(bytes int) (out []replica.PersistedObject) {
 	b.p.view(func(r *replica.Replica) {
 		for n := 0; n < backfillKeys && bytes > 0 && len(b.keys) > 0; n++ {

@@ -15,7 +15,8 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// On disc are the node's record, and for each partition its state and its objects. A partition's keys begin with its table's name, epoch and index.
+// The disk holds the node record and, for each partition, its state and its objects. A partition's
+// keys start with its table name, epoch and index.
 const (
 	nodeMark      = 'n'
 	partitionMark = 'p'
@@ -23,14 +24,14 @@ const (
 	objectMark    = 'o'
 )
 
-// diskFormat is the version of what is on disc.
+// diskFormat is the version of the format on disk.
 const diskFormat = 1
 
-// ErrLaterFormat is what Reopen returns for data that a later release has written.
+// ErrLaterFormat is returned by Reopen for data that a later release has written.
 var ErrLaterFormat = errors.New("the data are of a later release")
 
-// nodeRecord is what a node knows besides its partitions. Later releases add fields with numbers of their own, which earlier ones pass over; what these would
-// misunderstand has a later format.
+// nodeRecord is a node's persistent state other than its partitions. Later releases may add fields
+// with new numbers, which earlier ones ignore. A change that they would misread needs a new format.
 type nodeRecord struct {
 	Format     int                            `cbor:"1,keyasint"`
 	Cluster    string                         `cbor:"2,keyasint"`
@@ -43,7 +44,7 @@ type nodeRecord struct {
 	Standalone bool                           `cbor:"9,keyasint,omitempty"`
 }
 
-// seenQuarantine is when this node has learnt of a quarantine, by its key in the catalogue.
+// seenQuarantine is when this node learned of the quarantine with the given catalogue key.
 type seenQuarantine struct {
 	_   struct{} `cbor:",toarray"`
 	Key []byte
@@ -63,7 +64,7 @@ func objectKey(partition []byte, key string) []byte {
 	return append(append(slices.Clip(partition), objectMark), key...)
 }
 
-// partitionOf reads which partition a key is of.
+// partitionOf decodes the partition to which a disk key belongs.
 func partitionOf(key []byte) (id catalogue.PartitionID, ok bool) {
 	table, rest, found := bytes.Cut(key[1:], []byte{0})
 	if !found || len(rest) < 9 {
@@ -72,7 +73,7 @@ func partitionOf(key []byte) (id catalogue.PartitionID, ok bool) {
 	return catalogue.PartitionID{Table: string(table), Epoch: binary.BigEndian.Uint64(rest), Index: int(rest[8])}, true
 }
 
-// partitionsOn lists the partitions of which a disc has something.
+// partitionsOn lists the partitions that have any key on a disk.
 func partitionsOn(d Disk) (out []catalogue.PartitionID, damage error) {
 	from, until := []byte{partitionMark}, prefixEnd([]byte{partitionMark})
 	for from != nil {
@@ -90,14 +91,15 @@ func partitionsOn(d Disk) (out []catalogue.PartitionID, damage error) {
 	return out, damage
 }
 
-// prefixEnd is the first key behind all that begin with a prefix, which ends in no byte 255.
+// prefixEnd returns the first key after all that start with prefix. The last byte of prefix must
+// not be 255.
 func prefixEnd(prefix []byte) []byte {
 	out := slices.Clone(prefix)
 	out[len(out)-1]++
 	return out
 }
 
-// readRecord reads the record under a key; found is false when there is none.
+// readRecord reads the record under a key. found is false if there is none.
 func readRecord[T any](d Disk, key []byte) (rec T, found bool, err error) {
 	var unread error
 	err = d.Scan(key, prefixEnd(key), func(_, value []byte) bool {
@@ -108,7 +110,7 @@ func readRecord[T any](d Disk, key []byte) (rec T, found bool, err error) {
 	return rec, found, errors.Join(err, unread)
 }
 
-// reopen reads what is in a volume, as Reopen does.
+// reopen is Reopen for one volume.
 func reopen(d Disk) (l *CarriedState, damage, err error) {
 	node, found, err := readRecord[nodeRecord](d, nodeKey())
 	switch {
@@ -137,7 +139,8 @@ func reopen(d Disk) (l *CarriedState, damage, err error) {
 	return l, damage, nil
 }
 
-// reopen reads the catalogue, and the tables of which that says that they are on disc. What is there besides stays until it is certain that it is over.
+// reopen reads the catalogue, and the tables that it says are on disk. Other partitions stay on
+// disk until they are certain to be obsolete.
 func (s *store) reopen(d Disk, self clock.Actor) (damage error) {
 	set := s.dirtySet.Load()
 	read := func(p *partition, o replica.Options) {
@@ -160,7 +163,8 @@ func (s *store) reopen(d Disk, self clock.Actor) (damage error) {
 	return errors.Join(damage, err)
 }
 
-// withoutNamed leaves out incarnations that a partition still names: with these the node has yet to follow the others' agreement.
+// withoutNamed removes from retired the actors that some partition still names, and returns it. The
+// node has yet to apply their retirement.
 func (s *store) withoutNamed(retired map[clock.Actor]struct{}) map[clock.Actor]struct{} {
 	drop := func(r *replica.Replica) {
 		maps.DeleteFunc(retired, func(a clock.Actor, _ struct{}) bool { return !r.Entry(a).IsEmpty() || r.NumVersions(a) > 0 })
@@ -184,30 +188,33 @@ func setOf(actors []clock.Actor) map[clock.Actor]struct{} {
 	return out
 }
 
-// A loner that joins others sets aside what it was given, and writes it anew when it has taken everything from them (see luggage). Until then that is nowhere else, and
-// must outlive the process. So nothing of it is touched on disc: the node goes on in another volume, and the earlier ones stay until all that is in them is written.
+// A standalone node that joins a cluster sets its data aside, and replays it after it has synced
+// (see member_standalone.go). Until then that data exists nowhere else, and must survive a crash.
+// It is therefore left untouched on disk. The node continues in a new volume, which is a separate
+// key prefix, and an earlier volume is removed only when it has been replayed.
 
 const (
-	// volumesMark is the key of the record that says which volumes there are.
+	// volumesMark is the key of the record that lists the volumes.
 	volumesMark = 'v'
-	// volumeMark begins all keys of a volume, but for those of the first: they have nothing before them.
+	// volumeMark starts every key of a volume, except in the first volume, whose keys have no
+	// prefix.
 	volumeMark = 'w'
 )
 
-// volumes are the parts of a disc, each of which has all that a node knew.
+// volumes lists the volumes of a disk. Each holds the complete state of a node.
 type volumes struct {
 	Current  uint64         `cbor:"1,keyasint,omitempty"`
-	ToReplay []replayVolume `cbor:"2,keyasint,omitempty"` // luggage, in the order in which it is written
+	ToReplay []replayVolume `cbor:"2,keyasint,omitempty"` // in the order of their replay
 }
 
-// replayVolume is where a luggage is, and how much of it is written anew.
+// replayVolume locates a replay set on disk, and records the progress of its replay.
 type replayVolume struct {
 	Volume  uint64 `cbor:"1,keyasint,omitempty"`
 	Opened  bool   `cbor:"2,keyasint,omitempty"`
 	Written int    `cbor:"3,keyasint,omitempty"`
 }
 
-// volume is a part of a disc. It implements Disk.
+// volume is one volume of a disk. It implements Disk.
 type volume struct {
 	Disk
 
@@ -227,7 +234,7 @@ func (v volume) Scan(from, until []byte, yield func(key, value []byte) bool) err
 	return v.Disk.Scan(v.key(from), v.key(until), func(key, value []byte) bool { return yield(key[prefix:], value) })
 }
 
-// removal deletes all that is in the volume.
+// removal returns the changes that delete the whole volume.
 func (v volume) removal() []DiskChange {
 	if v.number > 0 {
 		return []DiskChange{{Key: v.key([]byte{}), Until: volume{number: v.number + 1}.key([]byte{})}}
@@ -235,8 +242,9 @@ func (v volume) removal() []DiskChange {
 	return []DiskChange{{Key: []byte{nodeMark}, Until: prefixEnd([]byte{nodeMark})}, {Key: []byte{partitionMark}, Until: prefixEnd([]byte{partitionMark})}}
 }
 
-// Reopen reads what an earlier process has left on disc: the Legacy of its last incarnation, or nil when there is none. What could not be read of it is reported as
-// damage, and repaired from others.
+// Reopen reads what an earlier process left on disk: the carried state of its last incarnation, or
+// nil if there is none. Unreadable parts are reported as damage, and are later repaired from other
+// members.
 func Reopen(d Disk) (l *CarriedState, damage, err error) {
 	all, _, err := readRecord[volumes](d, []byte{volumesMark})
 	if err != nil {
@@ -257,19 +265,20 @@ func Reopen(d Disk) (l *CarriedState, damage, err error) {
 	return l, damage, nil
 }
 
-// nextVolume leaves what is on disc as it is from now on, for the luggage that it names.
+// nextVolume freezes the current volume for a replay set, and switches to a new one.
 func (ps *persister) nextVolume() (packed replayVolume, isPersistent bool) {
 	if !ps.store.hasDisk() {
 		return replayVolume{}, false
 	}
-	ps.leftover = ps.collectChanges() // what has changed since the last batch belongs to it
+	ps.leftover = ps.collectChanges() // changes since the last batch belong to the old volume
 	packed.Volume = ps.boot.volumes.Current
 	ps.boot.volumes.Current++
-	ps.node = nil // it is a record of each volume
+	ps.node = nil // each volume needs its own node record
 	return packed, true
 }
 
-// inVolume puts changes into the current volume, and adds what has become of the others.
+// inVolume prefixes changes with the current volume, and adds the bookkeeping for the other
+// volumes.
 func (ps *persister) inVolume(changes []DiskChange) []DiskChange {
 	all := &ps.boot.volumes
 	here := volume{number: all.Current}

@@ -9,14 +9,16 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// A table on disc outlives the processes, so its levels count members that have a write on disc, and no others: one that keeps the table in memory alone has it too,
-// and counts for none. A node whose disc fails goes on as another incarnation without one: nobody can take what that one confirms for a copy on disc, whatever frames
-// are lost. Once a disc works again everything is written there before anybody is told (see filling).
+// A table on disk must survive the exit of all processes, so its acknowledgement levels count only
+// members that have the write on disk. A member without a disk has the table in memory, but does
+// not count. A node whose disk fails continues as a new incarnation without one, so nobody can
+// mistake its acks for durable copies, whichever frames are lost. When it gets a working disk, it
+// writes everything there before it announces it (see disk_rebuild.go).
 
-// flagHasDisk is a flag in the digest that tells the release.
+// flagHasDisk is a flag in the release digest.
 const flagHasDisk = 1
 
-// withDiskFlag tells in a hello that its sender keeps tables on disc. It changes the digests.
+// withDiskFlag sets flagHasDisk in the digests of a hello, in place.
 func withDiskFlag(digests []tableDigest) []tableDigest {
 	if n := len(digests); n > 0 && digests[n-1].Table == releaseDigest {
 		digests[n-1].Clocks |= flagHasDisk
@@ -24,7 +26,8 @@ func withDiskFlag(digests []tableDigest) []tableDigest {
 	return digests
 }
 
-// registerDisk writes into the catalogue that this incarnation has a disc, unless that is there: others count it for a quorum while it is away.
+// registerDisk records in the catalogue that this incarnation has a disk, so that quorums count it
+// while it is down.
 func (m *membership) registerDisk() {
 	if !m.hasUnregisteredDisk() {
 		return
@@ -33,7 +36,9 @@ func (m *membership) registerDisk() {
 	m.reportWritten(events, err)
 }
 
-// reregisterDisk does so when somebody who had forgotten this member has deleted the record. A disc that was filled just now may lack what was confirmed last.
+// reregisterDisk restores that record after a node that had forgotten this member deleted it. It
+// waits for the next batch, since a disk that was just rebuilt may lack the latest acknowledged
+// writes.
 func (m *membership) reregisterDisk() {
 	if !m.hasUnregisteredDisk() {
 		return
@@ -51,11 +56,12 @@ func (m *membership) hasUnregisteredDisk() bool {
 	return m.persists() && !m.store.facts.HasDisc(catalogue.Member{Name: m.cfg.Name, Actor: m.cfg.Actor})
 }
 
-// persists says whether this node keeps tables on disc, and tells others so.
+// persists reports whether this node persists tables and announces that to others.
 func (en *env) persists() bool { return en.store.hasDisk() && en.cfg.Release >= releaseThree }
 
-// resolveStorage says where a new table is kept, and refuses one on disc that nobody could keep there, or that somebody does not understand. The error says what to do about that,
-// or else instead.
+// resolveStorage determines the storage of a new table. It refuses OnDisk if no member could
+// persist the table, or some member's release does not support that. instead is the alternative
+// that the error suggests.
 func (en *env) resolveStorage(o TableOptions, instead string) (TableOptions, error) {
 	if o.Storage = cmp.Or(o.Storage, en.cfg.Storage); o.Storage != OnDisk {
 		if o.Storage = ""; o.Sync != "" {
@@ -76,14 +82,17 @@ func (en *env) resolveStorage(o TableOptions, instead string) (TableOptions, err
 	return o, nil
 }
 
-// knowsOfDisk says whether some known member has had a disk: it may be unreachable, or its disk may be full.
+// knowsOfDisk reports whether some known member has had a disk. It may be unreachable, or its disk
+// may be full.
 func (s *store) knowsOfDisk() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return len(s.facts.Discs) > 0
 }
 
-// matchedTo are the options with which somebody asks for a table that is there: without a storage, an order or a time to live any is right, and so is any sync without one, or one that waits as long.
+// matchedTo returns the requested options in a form that can be compared with those of an existing
+// table. An unset storage, order, TTL or sync matches any value, and a sync matches one with the
+// same delay.
 func matchedTo(asked, there TableOptions) TableOptions {
 	switch asked.Storage {
 	case "":

@@ -5,27 +5,30 @@ import (
 	"fmt"
 )
 
-// A disc that works again, or another one, lacks what the node has. It gets that piece by piece, while the node goes on as one without a disc: nobody waits for it, and nobody
-// counts on it. Each piece has all that has changed before it too, so the last one is small, and makes everything on the disc of one moment. Then the disc counts.
+// A replacement disk, or one that works again, lacks the node's data. It is rebuilt by backfills
+// while the node runs as one without a disk, so nobody waits for it or counts on it. Each batch
+// also includes all changes so far, so the last one is small and leaves a consistent snapshot. Only
+// then is the disk installed and announced.
 
-// Spare is an empty disc that is to take the place of a node's disc. Before that has happened no later process finds it.
+// Spare is an empty disk that will replace a node's disk. A later process does not find it until it
+// is installed.
 type Spare interface {
 	Disk
-	// Install puts it in that place, with everything that was written on it.
+	// Install makes it the node's disk, with everything that was written to it.
 	Install() error
 }
 
-// rebuild is how far a spare disc is.
+// rebuild is the progress of writing to a spare disk.
 type rebuild struct {
 	disk Spare
-	// isLast says that the piece under way is the last one.
+	// isLast is set if the batch in progress completes it.
 	isLast bool
 }
 
-// errRebuildFailed is why a node still has no disc.
+// errRebuildFailed explains why a node still has no disk.
 var errRebuildFailed = errors.New("the disc has failed again before it had everything")
 
-// moveTo asks for everything to be written on another disc.
+// moveTo is the input that starts a rebuild.
 type moveTo struct{ disk Spare }
 
 func (m moveTo) apply(c *Core) {
@@ -34,12 +37,14 @@ func (m moveTo) apply(c *Core) {
 	}
 }
 
-// MoveTo writes everything on another disc, and uses that from then on. Until it is installed the node goes on as one without a disc; one that has a disc becomes another
-// incarnation for that, which is to be told that its disc fails, and to be asked again. A Spare that has refused a write is not used any more.
+// MoveTo writes everything to a spare disk, and uses that from then on. Until it is installed, the
+// node runs as one without a disk. A node whose disk still works asks for a restart instead; the
+// caller must open the next incarnation with DiskFails and call MoveTo again. A Spare that has
+// failed a write is abandoned.
 func (e *Engine) MoveTo(disk Spare) { e.post(moveTo{disk}) }
 
 func (ps *persister) beginRebuild(disk Spare) {
-	if ps.store.hasDisk() { // until this incarnation has ended in order its writes go there
+	if ps.store.hasDisk() { // its writes go to the old disk until this incarnation has closed
 		ps.retirement.reincarnate("the disc is replaced by another one")
 		return
 	}
@@ -51,7 +56,7 @@ func (ps *persister) beginRebuild(disk Spare) {
 	}
 }
 
-// nextRebuildBatch returns the next piece for a disc that lacks something, unless one is under way.
+// nextRebuildBatch returns the next batch of a rebuild, unless one is in progress.
 func (ps *persister) nextRebuildBatch() []Effect {
 	f := ps.rebuild
 	if f == nil || ps.saving || ps.isClosing {
@@ -59,7 +64,7 @@ func (ps *persister) nextRebuildBatch() []Effect {
 	}
 	changes := ps.nextBackfillChunk()
 	changes = append(changes, ps.collectChanges()...)
-	// What a loner brings may be on the disc before, and nowhere else.
+	// A replay set may exist only on the old disk, so the rebuild cannot finish before the replay.
 	f.isLast = ps.store.dirtySet.Load().nextBackfill() == nil && len(ps.boot.toReplay) == 0
 	if !f.isLast && len(changes) == 0 {
 		return nil
@@ -69,7 +74,7 @@ func (ps *persister) nextRebuildBatch() []Effect {
 	return []Effect{Save{Number: ps.number, Changes: changes, disk: f.disk, install: f.isLast}}
 }
 
-// onRebuildSaved goes on after a piece.
+// onRebuildSaved handles the outcome of a rebuild batch.
 func (ps *persister) onRebuildSaved(failed error) {
 	if failed != nil {
 		ps.report(Event{Kind: EventAlarm, Err: fmt.Errorf("%w: %w", errRebuildFailed, failed)})
@@ -81,7 +86,7 @@ func (ps *persister) onRebuildSaved(failed error) {
 	ps.members.publish()
 	ps.nextHello = ps.now
 	if failed == nil {
-		ps.whenDurable(func(failed error) { // what this node has confirmed since the last piece is there, too
+		ps.whenDurable(func(failed error) { // wait for what was acknowledged since the last batch began
 			if failed == nil {
 				ps.members.registerDisk()
 			}
@@ -89,7 +94,7 @@ func (ps *persister) onRebuildSaved(failed error) {
 	}
 }
 
-// endRebuild ends it: the disc has everything, or is not used any more.
+// endRebuild adopts the spare disk if it has everything, and otherwise abandons it.
 func (ps *persister) endRebuild(hasAll bool) {
 	if hasAll {
 		ps.disk = ps.rebuild.disk

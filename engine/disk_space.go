@@ -11,31 +11,31 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// A disk keeps some space in reserve. Each node tells the others in its hellos how much room it
-// has, and refuses a write before applying it if too few disks have room for it:
+// A disk keeps some space in reserve. Each node announces in its hellos how much room it has, and
+// refuses a write before applying it if too few disks have room for it:
 //
 //   - New values need disks that have not reached their reserve.
 //   - Deletes and changes of the catalogue may use the reserve, so that users can free space.
-//   - What arrives from other members uses the reserve too. A disk that runs out of it fails, and
-//     the node continues without it (see discs.go).
+//   - Mutations from other members use the reserve too. A disk that runs out of it fails, and the
+//     node continues without it (see disk_members.go).
 
-// diskState is a set of flags in the digest that tells the release. Earlier releases ignore them.
+// diskState is a set of flags in the release digest. Earlier releases ignore them.
 type diskState uint64
 
 const (
 	diskLow       diskState = 4 << iota // only the reserve is left
 	diskExhausted                       // the reserve is used up too
-	diskFailed                          // the node has a disk, and does not write to it
+	diskFailed                          // the node has a disk, but no longer writes to it
 
 	diskStates = diskLow | diskExhausted | diskFailed
 )
 
-// spaceReporter is a Disk that knows how much room it has. The answer must not wait for the disk.
+// spaceReporter is a Disk that knows how much room it has. Space must not block.
 type spaceReporter interface {
 	Space() (isLow, isExhausted bool)
 }
 
-// diskState is the state of this node's disk.
+// diskState returns the state of this node's disk.
 func (ps *persister) diskState() (s diskState) {
 	if ps.disk == nil {
 		return 0
@@ -54,7 +54,7 @@ func (ps *persister) diskState() (s diskState) {
 	return s
 }
 
-// announceDiskState tells writers and other members when the state has changed.
+// announceDiskState notifies writers and other members if the state has changed.
 func (ps *persister) announceDiskState() {
 	if ps.diskState() != ps.published.Load().diskState {
 		ps.members.publish()
@@ -62,7 +62,7 @@ func (ps *persister) announceDiskState() {
 	}
 }
 
-// withDiskState adds the state to the digests of a hello, which it changes.
+// withDiskState adds the state to the digests of a hello, in place.
 func withDiskState(digests []tableDigest, s diskState) []tableDigest {
 	if n := len(digests); n > 0 && digests[n-1].Table == releaseDigest {
 		digests[n-1].Clocks |= uint64(s)
@@ -97,7 +97,8 @@ func (en *env) checkSpace(t *table, ws []replica.Write, level AckLevel) error {
 	return errNoRoom(full)
 }
 
-// checkDisksForAlter also refuses to move a table to disk while no disk has room for new values.
+// checkDisksForAlter is checkCatalogueDisks, and also refuses to move a table to disk while no disk
+// has room for new values.
 func (en *env) checkDisksForAlter(t *table, to Storage) error {
 	usable, full := en.published.Load().countDisks(diskLow, t.options.Local)
 	if to == OnDisk && !t.isPersistent && usable == 0 && len(full) > 0 {
@@ -106,8 +107,8 @@ func (en *env) checkDisksForAlter(t *table, to Storage) error {
 	return en.checkCatalogueDisks()
 }
 
-// checkCatalogueDisks refuses a change of the catalogue that a restart would undo: there are
-// members with disks, and none of these takes anything.
+// checkCatalogueDisks refuses a change of the catalogue that a restart would undo, because there
+// are members with disks but none of them can write.
 func (en *env) checkCatalogueDisks() error {
 	v := en.published.Load()
 	usable, corrupt := v.countDisks(diskExhausted|diskFailed, false)
@@ -129,9 +130,9 @@ func errNoReserve(members []string) error {
 	return fmt.Errorf("%w (at %s, including the reserve): remove other files there, or enlarge the disk", kv.ErrDiskFull, joinNames(members))
 }
 
-// IsOnOtherDisks reports whether a majority of the members with working disks is connected, and has
-// written all that this node would keep on its own. A node whose disk has failed may then remove
-// what is left there. It waits for the answer until ctx ends.
+// IsOnOtherDisks reports whether a majority of the members with disks is connected, and has written
+// everything that this node would persist. A node whose disk has failed may then remove what is
+// left on it. The call waits for a positive or definite answer until ctx ends.
 func (e *Engine) IsOnOtherDisks(ctx context.Context) bool {
 	check := &coverCheck{clocks: map[*table][]clock.Clock{}, answer: make(chan bool, 1)}
 	for {
@@ -148,7 +149,8 @@ func (e *Engine) IsOnOtherDisks(ctx context.Context) bool {
 	}
 }
 
-// coverCheck asks the step whether the other disks have what this node had when it first asked.
+// coverCheck asks the step whether the other disks have everything that this node had at the first
+// check.
 type coverCheck struct {
 	clocks map[*table][]clock.Clock
 	answer chan bool

@@ -14,23 +14,27 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// A table shifts to disc in two stages (catalogue.Shift). In the first its options still say memory,
-// so nobody waits while each member writes it in pieces. A member that has all of it on disc says
-// so in its hellos, and whoever hears that of all connected ones writes the second stage. From then
-// on the levels count those who say so: one that was away may not even know of the shift yet.
+// Changing a table's storage.
 //
-// A table shifts to memory at once. It lingers until the disc knows of that: a start would still
-// find it there, with the keys that were deleted since, so writers go on waiting for the disc.
+// A table moves to disk in two stages (catalogue.StorageChange). In the first its options still say
+// memory, so no writer waits while each member backfills it. A member that has the whole table on
+// disk says so in its hellos, and whoever hears that from all connected members writes the second
+// stage. From then on acknowledgement levels count only members that say so, since one that was
+// down may not know of the change yet.
+//
+// A table moves to memory at once, but its writers keep waiting for the disk until the change is
+// recorded there. Before that a restart would still find the table on disk, including keys that
+// were deleted since.
 
-// onDiskDigest is the name under which a hello tells of a table that has shifted to disc, and is
-// whole there.
+// onDiskDigest is the pseudo-table under which a hello announces a table that was moved to disk and
+// is complete there.
 const onDiskDigest = "/shifted"
 
 func digestOfStorageChange(id catalogue.PartitionID, stamp uint64) tableDigest {
 	return tableDigest{Table: onDiskDigest, Epoch: id.Epoch, Clocks: stamp, Sum: xxh3.HashString(id.Table)}
 }
 
-// withStorageChanges adds these tables to the digests of a hello.
+// withStorageChanges adds those tables to the digests of a hello.
 func (en *env) withStorageChanges(digests []tableDigest) []tableDigest {
 	for _, t := range en.store.tablesWhere(func(t *table) bool { return t.storageChange.Stamp != 0 && en.hasWholeOnDisk(t) }) {
 		digests = append(digests, digestOfStorageChange(t.parts[0].id, t.storageChange.Stamp))
@@ -38,13 +42,14 @@ func (en *env) withStorageChanges(digests []tableDigest) []tableDigest {
 	return digests
 }
 
-// hasWholeOnDisk says whether all of a table is on this node's disc, with the next batch at the latest.
+// hasWholeOnDisk reports whether all of a table is on this node's disk, or will be with the next
+// batch.
 func (en *env) hasWholeOnDisk(t *table) bool {
 	return t.isPersistent && en.persists() && !slices.ContainsFunc(t.parts[:], func(p *partition) bool { return p.isPartial.Load() })
 }
 
-// hasCompletedStorageChange says whether a member has followed the shift to disc of a partition's table, if there
-// was one.
+// hasCompletedStorageChange reports whether a member has finished moving a partition's table to
+// disk, if it was moved.
 func (m *membership) hasCompletedStorageChange(member clock.Actor, p *partition) bool {
 	if member == m.cfg.Actor {
 		return !p.isPartial.Load()
@@ -57,7 +62,7 @@ func (m *membership) hasCompletedStorageChange(member clock.Actor, p *partition)
 	return connected && slices.Contains(peer.hello.Tables, digestOfStorageChange(p.id, stamp))
 }
 
-// advanceStorageChanges ends the shifts that have come far enough.
+// advanceStorageChanges completes the storage changes that are ready for it.
 func (ps *persister) advanceStorageChanges() {
 	for _, t := range ps.store.tablesWhere(func(t *table) bool {
 		return t.storageChange.Stage == catalogue.ToDisk || t.parts[0].leavingDisk.Load() != 0
@@ -79,12 +84,13 @@ func (ps *persister) advanceStorageChanges() {
 	}
 }
 
-// peersWithDisks are the members with a disc for which a write at level all waits.
+// peersWithDisks returns the peers with a disk for which a write at level AckAll waits.
 func (ps *persister) peersWithDisks() []*peer {
 	return slices.DeleteFunc(slices.Clone(ps.members.sorted), func(p *peer) bool { return !p.hello.hasDisk() || !ps.boot.awaits(p) })
 }
 
-// isOnAllDisks says whether some connected member has a disc, and each of these the whole table.
+// isOnAllDisks reports whether some connected member has a disk, and each that does has the whole
+// table on it.
 func (ps *persister) isOnAllDisks(t *table) bool {
 	peers := ps.peersWithDisks()
 	if slices.ContainsFunc(peers, func(p *peer) bool { return !ps.members.hasCompletedStorageChange(p.actor, t.parts[0]) }) {
@@ -93,7 +99,7 @@ func (ps *persister) isOnAllDisks(t *table) bool {
 	return ps.hasWholeOnDisk(t) || !ps.persists() && len(peers) > 0
 }
 
-// concludeStorageChange writes that a table is on disc, unless its record has changed meanwhile.
+// concludeStorageChange records that a table is on disk, unless its record has changed meanwhile.
 func (ps *persister) concludeStorageChange(t *table) {
 	_, events, err := ps.decideCatalogue(catalogue.KeyOfStorageChange(t.name), ps.stamp(), func(held []replica.Version) ([]byte, error) {
 		change := catalogue.StorageChangeOf(ps.codec.Codec, held)
@@ -108,16 +114,16 @@ func (ps *persister) concludeStorageChange(t *table) {
 	}
 }
 
-// storagePoll is the pause between looks at a table that shifts to disc.
+// storagePoll is the time between checks on a table that is moving to disk.
 const storagePoll = 100 * time.Millisecond
 
-// Why a table does not get to disc.
+// Reasons why a table does not reach the disk.
 var (
 	errStorageChangeUndone = errors.New("it was dropped or altered to memory meanwhile")
 	errNoDiskLeft          = errors.New("no connected member has a disc that works")
 )
 
-// beginStorageChange writes the record that moves a table.
+// beginStorageChange writes the record that starts to move a table.
 func (en *env) beginStorageChange(t *table, to Storage) (clock.Dot, []Event, error) {
 	now, next := en.stamp(), catalogue.StorageChange{Epoch: t.epoch, Stage: catalogue.InMemory}
 	if to == OnDisk {
@@ -129,15 +135,15 @@ func (en *env) beginStorageChange(t *table, to Storage) (clock.Dot, []Event, err
 			return nil, ErrNoTable
 		}
 		if to == OnDisk && before.Epoch == t.epoch && before.Stage != catalogue.InMemory {
-			return en.codec.Encode(before), nil // somebody was faster
+			return en.codec.Encode(before), nil // another member has started it already
 		}
 		next.Stamp = max(uint64(now), before.Stamp+1)
 		return en.codec.Encode(next), nil
 	})
 }
 
-// awaitOnDisk waits until all connected members take a table for one on disc, and those with a
-// disc have there what anybody was given before.
+// awaitOnDisk waits until all connected members treat a table as being on disk, and those with a
+// disk have written everything that any member had accepted before.
 func (e *Engine) awaitOnDisk(ctx context.Context, t *table) error {
 	err := e.awaitStorageCheck(ctx, t, func(k *persister, now *table) bool { return now.options.Storage == OnDisk && k.isOnAllDisks(now) })
 	if err != nil {
@@ -151,19 +157,20 @@ func (e *Engine) awaitOnDisk(ctx context.Context, t *table) error {
 			return err
 		}
 	}
-	return e.awaitRecord(ctx, e.core.store.storageChangeDots(t)...) // it ends after this node's next batch
+	return e.awaitRecord(ctx, e.core.store.storageChangeDots(t)...) // returns after this node's next batch
 }
 
-// storageChangeDots are the mutations that say where a table is kept.
+// storageChangeDots returns the mutations of a table's storage record.
 func (s *store) storageChangeDots(t *table) []waitDot {
 	return s.recordDots(catalogue.KeyOfStorageChange(t.name))
 }
 
-// awaitReplicatedToDisks waits until the members with a disc have all that anybody has of a table: a write may
-// be in the memory of one without a disc alone.
+// awaitReplicatedToDisks waits until the members with a disk have everything that any member has of
+// a table. A write may exist only in the memory of a member without a disk.
 func (e *Engine) awaitReplicatedToDisks(ctx context.Context, t *table) error {
 	if err := e.catchUp(ctx, 0); err != nil {
-		return fmt.Errorf("%w: %s", ErrNotAcknowledged, err.Error()) // ErrNotReady would say that nothing has changed
+		// Not ErrNotReady, which would imply that nothing changed.
+		return fmt.Errorf("%w: %s", ErrNotAcknowledged, err.Error())
 	}
 	clocks := make([]clock.Clock, Partitions)
 	for i, p := range t.parts {
@@ -172,8 +179,8 @@ func (e *Engine) awaitReplicatedToDisks(ctx context.Context, t *table) error {
 	return e.awaitStorageCheck(ctx, t, func(k *persister, now *table) bool { return k.disksCover(now, clocks) && k.isOnAllDisks(now) })
 }
 
-// disksCover says whether the other members with a disc are known to have what the clocks of a
-// table's partitions say, and asks those who are not.
+// disksCover reports whether all peers with a disk are known to cover the given clocks of a table's
+// partitions. It probes those that are not.
 func (ps *persister) disksCover(t *table, clocks []clock.Clock) bool {
 	all := true
 	for _, member := range ps.peersWithDisks() {
@@ -190,11 +197,11 @@ func (ps *persister) disksCover(t *table, clocks []clock.Clock) bool {
 	return all
 }
 
-// storageCheck asks the step whether a table on its way to disc has come so far.
+// storageCheck asks the step whether a table that is moving to disk has reached some stage.
 type storageCheck struct {
 	t       *table
 	reached func(k *persister, now *table) bool
-	// over gets the first outcome.
+	// over receives the first outcome.
 	over chan error
 }
 
@@ -210,7 +217,8 @@ func (q storageCheck) apply(c *Core) {
 	}
 }
 
-// awaitStorageCheck asks until it has. That takes as long as the table is large, so ctx alone bounds it.
+// awaitStorageCheck polls until the stage is reached. The time depends on the size of the table, so
+// only ctx bounds it.
 func (e *Engine) awaitStorageCheck(ctx context.Context, t *table, reached func(k *persister, now *table) bool) (err error) {
 	check := storageCheck{t: t, reached: reached, over: make(chan error, 1)}
 	for err == nil {

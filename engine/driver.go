@@ -11,21 +11,23 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// Driver runs one incarnation of a node without goroutines, timers or a network, for simulations: whoever holds it owns the time, delivers what
-// arrives and performs the effects. The same calls in the same order have the same outcome. The API's calls are those of the Engine itself (see
-// Call), so that what is simulated is what runs. Not safe for concurrent use.
+// Driver runs one incarnation of a node without goroutines, timers or a network, for simulations.
+// Its owner controls time, delivers frames and performs effects. The same calls in the same order
+// have the same outcome. API calls go through the real Engine (see Call), so the simulation runs
+// the production code. Not safe for concurrent use.
 type Driver struct {
 	engine      *Engine
 	pending     []Input
-	reissued    []Reissued // by the last Step, as what follows
+	reissued    []Reissued // this and the next three fields describe the last Step
 	reaped      []Reaped
 	didSetAside bool
 	moved       []Moved
-	// coroutines are the calls of Go that wait.
+	// coroutines holds the calls of Go that are waiting.
 	coroutines []*coroutine
 }
 
-// NewDriver boots an incarnation. Config.Now should be set: it is the time that local writes see. The error names the field of a bad Config.
+// NewDriver starts an incarnation. Config.Now should be set, since it is the time that local writes
+// see. The error names the invalid field of cfg.
 func NewDriver(cfg Config, resolver Resolver) (*Driver, error) {
 	e, err := newEngine(cfg, resolver)
 	if err != nil {
@@ -34,8 +36,9 @@ func NewDriver(cfg Config, resolver Resolver) (*Driver, error) {
 	return &Driver{engine: e}, nil
 }
 
-// Step takes what calls have left and then the events, at one moment of time, and returns what is to be done. Jobs of RunHandler go to Judge,
-// ShadowConflict to Shadow, PrepareHandlers to Prepare; the other effects are the caller's.
+// Step processes the inputs that calls have queued and then events, all at the time now, and
+// returns the effects. The caller passes RunHandler to Judge, ShadowConflict to Shadow and
+// PrepareHandlers to Prepare, and performs the other effects itself.
 func (d *Driver) Step(now time.Time, events ...Input) []Effect {
 	d.collect(nil)
 	d.reissued, d.reaped, d.didSetAside, d.moved = nil, nil, false, nil
@@ -58,11 +61,15 @@ func (d *Driver) step(now time.Time, events ...Input) []Effect {
 	return effects
 }
 
-// Call runs one call of the API to its end, or up to where it would wait for acknowledgements: then waits is true, its local effect is complete, and
-// acked is called in a later Step, or by Close, with the number of nodes that have it and the error that the caller would have had. While the node is
-// not ready the error is ErrNotReady at once; of a conditional write whose author has read what is not here it is replica.ErrBehind at once, and the members
-// are asked meanwhile. A write that its home decides is applied, or refused, in a later Step: acked tells. Updates need Go.
-// The call must hand on the context that it is given.
+// Call runs one API call until it returns or would wait for acknowledgements. In the latter case
+// waits is true and the local effect is complete. A later Step, or Close, then calls acked with the
+// number of nodes that have the write and the error that the caller would have got. The call must
+// pass on the context that it is given.
+//
+// While the node is not ready, Call fails at once with ErrNotReady. A conditional write based on a
+// version that is not here fails at once with replica.ErrBehind, while the peers are asked for it.
+// A write that its home decides is applied or refused in a later Step, as acked reports. Updates
+// need Go.
 func (d *Driver) Call(call func(ctx context.Context, e *Engine) error, acked func(nodes int, err error)) (waits bool, err error) {
 	if !d.engine.Ready() {
 		return false, ErrNotReady
@@ -76,7 +83,8 @@ func (d *Driver) Call(call func(ctx context.Context, e *Engine) error, acked fun
 	return false, err
 }
 
-// collect takes over what calls have posted to the step, and says whether one of them waits for acknowledgements, or for what members have of a key.
+// collect takes over the inputs that calls have posted, and reports whether one of them waits for
+// acks, a home or a key fetch.
 func (d *Driver) collect(acked func(int, error)) (waits bool) {
 	for {
 		select {
@@ -102,7 +110,8 @@ func (d *Driver) collect(acked func(int, error)) (waits bool) {
 	}
 }
 
-// parking is the context of a call that must not block: it is cancelled from the moment on in which the call has registered a wait.
+// parking is the context of a call that must not block. It is canceled as soon as the call has
+// registered a wait.
 type parking struct {
 	d      *Driver
 	acked  func(int, error)
@@ -138,10 +147,11 @@ func (p *parking) Err() error {
 	return nil
 }
 
-// Ready says whether the node serves.
+// Ready reports whether the node serves requests.
 func (d *Driver) Ready() bool { return d.engine.Ready() }
 
-// Release is what all members understand as far as the node knows; 0 while it is not ready.
+// Release returns the release that the node believes all members support, or 0 while it is not
+// ready.
 func (d *Driver) Release() Release {
 	if !d.Ready() {
 		return 0
@@ -149,26 +159,27 @@ func (d *Driver) Release() Release {
 	return Release(d.engine.core.store.release.Load())
 }
 
-// MadeAgain returns what the last Step made again of closed incarnations' mutations.
+// MadeAgain returns the mutations that the last Step reissued.
 func (d *Driver) MadeAgain() []Reissued { return d.reissued }
 
-// Reaped returns the deletes that the last Step ended.
+// Reaped returns the tombstones that the last Step reaped.
 func (d *Driver) Reaped() []Reaped { return d.reaped }
 
 // Moved returns the tables that the last Step moved to another epoch, in order.
 func (d *Driver) Moved() []Moved { return d.moved }
 
-// Lags says whether others have ended incarnations while this node was away, and nobody is ready from whom it could take what came after these.
+// Lags reports whether the node has retirements that it missed while it was down, and cannot apply
+// until it has synced from a ready member.
 func (d *Driver) Lags() bool { return len(d.engine.core.retirement.deferred) > 0 }
 
-// HasOutlasted says whether the others have dropped records that the node has missed, and it keeps its data all the same: it has been up for so long that it is a
-// cluster of its own.
+// HasOutlasted reports whether the node's data is older than the retirement horizon but is kept
+// anyway, because the node has been up so long that it is a cluster of its own.
 func (d *Driver) HasOutlasted() bool {
 	c := d.engine.core
 	return c.boot.retirementsKnownUntil < c.store.facts.Dropped && c.store.runTime-c.store.runTimeAtResume >= c.cfg.ForgetAfter
 }
 
-// Awaited returns the members for which a write at level all waits.
+// Awaited returns the members for which a write at level AckAll waits.
 func (d *Driver) Awaited() (out []clock.Actor) {
 	for _, p := range d.engine.core.members.sorted {
 		if d.engine.core.boot.awaits(p) {
@@ -178,13 +189,14 @@ func (d *Driver) Awaited() (out []clock.Actor) {
 	return out
 }
 
-// Packed says whether the node has set aside in the last Step what it was given while it was alone, to write it anew once it has what others have.
+// Packed reports whether the last Step set the node's standalone data aside for replay.
 func (d *Driver) Packed() bool { return d.didSetAside }
 
-// HasLuggage says whether the node still has to write what it was given alone.
+// HasLuggage reports whether the node has standalone writes left to replay.
 func (d *Driver) HasLuggage() bool { return len(d.engine.core.boot.toReplay) > 0 }
 
-// Judge runs a handler and returns its outcome, which the caller steps when the run would have ended.
+// Judge runs a handler and returns its outcome, which the caller passes to Step at the time when
+// the run would have ended.
 func (d *Driver) Judge(job Job) Input {
 	d.collect(nil)
 	d.engine.runAsMerger(job)
@@ -201,10 +213,11 @@ func (d *Driver) Shadow(f ShadowConflict) Input {
 // Prepare performs PrepareHandlers.
 func (d *Driver) Prepare() { d.engine.prepare() }
 
-// MoveTo is Engine.MoveTo; the next Step acts on it.
+// MoveTo is Engine.MoveTo. It takes effect in the next Step.
 func (d *Driver) MoveTo(disk Spare) { d.pending = append(d.pending, moveTo{disk}) }
 
-// Close says goodbye: it returns the last effects, and the state for a next incarnation. The driver must not be used any more.
+// Close shuts the node down. It returns the last effects, and the state for the next incarnation.
+// The driver must not be used afterwards.
 func (d *Driver) Close(now time.Time) ([]Effect, *CarriedState, error) {
 	effects := d.Step(now, Leave{})
 	d.engine.abandon()
@@ -212,7 +225,7 @@ func (d *Driver) Close(now time.Time) ([]Effect, *CarriedState, error) {
 	return effects, carried, err
 }
 
-// Transfers names the repairs that this node takes from others now, in the order of their beginning.
+// Transfers returns the IDs of the node's incoming transfers, in the order in which they began.
 func (d *Driver) Transfers() []uint64 {
 	var out []uint64
 	for _, t := range d.engine.core.repair.incoming {
@@ -222,16 +235,18 @@ func (d *Driver) Transfers() []uint64 {
 	return out
 }
 
-// TableEpoch says what the node's catalogue says of a table: its epoch, 0 for none, and whether it exists.
+// TableEpoch returns a table's epoch in the node's catalogue, or 0 if it has none, and whether the
+// table exists.
 func (d *Driver) TableEpoch(name string) (epoch uint64, live bool) {
 	f, _ := d.engine.core.store.tableFact(name)
 	return f.Epoch, f.Live
 }
 
-// Mark changes whenever what a node holds of a partition, or knows of its mutations, changes.
+// Mark is a fingerprint of a partition. It changes whenever its data or its clock does.
 type Mark struct{ Epoch, Clock, Sum uint64 }
 
-// Mark returns the mark of the partition that a key is in, the zero Mark when there is no such table. The catalogue is the table without a name.
+// Mark returns the mark of a key's partition, or the zero Mark if there is no such table. The empty
+// table name means the catalogue.
 func (d *Driver) Mark(table, key string) Mark {
 	if table == "" {
 		return markOf(d.engine.core.store.catalogue)
@@ -243,22 +258,24 @@ func (d *Driver) Mark(table, key string) Mark {
 	return markOf(t.partition(key))
 }
 
-// markOf takes no lock: nothing runs beside a driver, and simulations ask for every key after every step.
+// markOf takes no lock, because nothing runs concurrently with a driver and simulations call it for
+// every key after every step.
 func markOf(p *partition) Mark {
 	clocks, sum := p.digestLocked()
 	return Mark{Epoch: p.id.Epoch, Clock: clocks, Sum: sum}
 }
 
-// Held is what a node holds and knows of one key.
+// Held is a node's state for one key.
 type Held struct {
 	Epoch uint64
 	// Versions are sorted by dot.
 	Versions []replica.Version
-	// Known is what a write without a context covers.
+	// Known is the context that a write without one covers.
 	Known clock.Context
-	// Newest is the last mutation of the key that some member may lack, the zero Dot when none is known.
+	// Newest is the key's last mutation that some member may lack, or the zero Dot if none is
+	// known.
 	Newest clock.Dot
-	// Vague says that the partition has had lost mutations whose keys it does not know.
+	// Vague is set if the partition has had lost mutations whose keys it does not know.
 	Vague bool
 
 	clock   clock.Clock
@@ -266,7 +283,8 @@ type Held struct {
 	lost    func(clock.Dot) bool
 }
 
-// Held reads one key, whether the node is ready or not. ErrNoTable when there is no such table.
+// Held reads one key, even if the node is not ready. It returns ErrNoTable if there is no such
+// table.
 func (d *Driver) Held(table, key string) (Held, error) {
 	t, err := d.engine.core.store.table(table)
 	if err != nil {
@@ -286,26 +304,28 @@ func (d *Driver) Held(table, key string) (Held, error) {
 	return held, nil
 }
 
-// Has says whether the node knows a mutation of the key: it arrived here, or something that succeeds it, or its incarnation is over, and with it all that
-// it has written that counts.
+// Has reports whether the node knows a mutation of the key: it has arrived, or a successor has, or
+// its actor is retired and the mutation was accepted.
 func (h Held) Has(dot clock.Dot) bool {
 	return !h.lost(dot) && (h.clock.Has(dot) || h.Known.Covers(dot) || h.retired(dot.Actor))
 }
 
-// Got says whether the mutation itself is in the node's clock, so that repairs hand it on.
+// Got reports whether the mutation itself is in the node's clock, so that repair passes it on.
 func (h Held) Got(dot clock.Dot) bool { return h.clock.Has(dot) }
 
-// Lost says whether all members have agreed, as far as the node knows, that a mutation of a dead incarnation does not count: nobody had it, or whoever
-// had it has made it again.
+// Lost reports whether the mutation's actor was finalized without it, as far as the node knows.
+// Either nobody had it, or whoever had it has reissued it.
 func (h Held) Lost(dot clock.Dot) bool { return h.lost(dot) }
 
-// Over says whether the mutation is of an incarnation of which nothing is left anywhere, as far as the node knows: something succeeds it at every member.
+// Over reports whether the mutation's actor is retired, as far as the node knows. Every member then
+// has a successor of it.
 func (h Held) Over(dot clock.Dot) bool { return h.retired(dot.Actor) }
 
-// Made counts the mutations of the key's partition that an actor is known to have made without a gap.
+// Made returns the number of consecutive mutations that an actor is known to have made in the key's
+// partition.
 func (h Held) Made(by clock.Actor) uint64 { return h.clock.Base(by) }
 
-// Logs says whether the node still knows that a mutation is of this key.
+// Logs reports whether the node's dot log still maps the mutation to this key.
 func (d *Driver) Logs(table, key string, dot clock.Dot) (is bool) {
 	if t, err := d.engine.core.store.table(table); err == nil {
 		t.partition(key).view(func(r *replica.Replica) { is = r.Logs(dot) })
@@ -313,7 +333,8 @@ func (d *Driver) Logs(table, key string, dot clock.Dot) (is bool) {
 	return is
 }
 
-// Digests describes, a line for each table, what this node knows and holds: two nodes with equal lines hold the same. The catalogue is first.
+// Digests returns one line for each table, starting with the catalogue, with the hashes of its
+// clocks and data. Nodes with equal lines have the same state.
 func (d *Driver) Digests() []string {
 	var out []string
 	for _, t := range d.engine.core.digests() {
@@ -322,7 +343,8 @@ func (d *Driver) Digests() []string {
 	return out
 }
 
-// Unstable counts the mutations, those of the catalogue included, that are not known to be at every known member.
+// Unstable counts the mutations, including the catalogue's, that are not known to have reached
+// every known member.
 func (d *Driver) Unstable() int {
 	n := 0
 	for _, p := range d.engine.core.everyPartition() {
@@ -331,10 +353,11 @@ func (d *Driver) Unstable() int {
 	return n
 }
 
-// Lone counts the keys of all tables of which nothing but deletes is left.
+// Lone counts the tombstones of all tables: keys of which only deletes remain.
 func (d *Driver) Lone() int { return d.engine.core.store.numTombstones() }
 
-// Quarantined says whether the handler in force is known here to have trapped on exactly the siblings that the key has now.
+// Quarantined reports whether the node knows that the active handler has trapped on exactly the
+// key's current siblings.
 func (d *Driver) Quarantined(table, key string) bool {
 	c := d.engine.core
 	t, err := c.store.table(table)

@@ -8,7 +8,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// Decision is a write or a count that a home is about to decide.
+// Decision is a write or an increment that a home is about to decide.
 type Decision struct {
 	Ticket
 	Table string
@@ -16,11 +16,11 @@ type Decision struct {
 	Level AckLevel
 }
 
-// Observer is told what comes of a Decision.
+// Observer is told the outcome of a Decision.
 type Observer interface {
-	// Decided follows at once: with nil it is applied.
+	// Decided is called at once. A nil error means that the operation was applied.
 	Decided(err error)
-	// Confirmed follows for what was written, with what the asking node is told.
+	// Confirmed is called later if something was written, with the answer that the requester gets.
 	Confirmed(nodes int, err error)
 }
 
@@ -30,8 +30,9 @@ func (noObserver) Decided(error) {}
 
 func (noObserver) Confirmed(int, error) {}
 
-// WatchDecisions has watch called before each decision of this node as a home, in the midst of a
-// Step. Reissued and Reaped tell then what the step has done so far, and do not tell that again.
+// WatchDecisions calls watch before each decision that this node makes as a home, in the middle of
+// a Step. During that call MadeAgain and Reaped return what the step has done so far, and they do
+// not return it again later.
 func (d *Driver) WatchDecisions(watch func(Decision) Observer) {
 	c := d.engine.core
 	c.home.observe = func(r *request) Observer {
@@ -42,8 +43,8 @@ func (d *Driver) WatchDecisions(watch func(Decision) Observer) {
 	}
 }
 
-// Home names the member that the node takes for the home of a key; the zero Actor where the keys of
-// the table have none.
+// Home returns the home of a key in this node's view, or the zero Actor if the table's keys have
+// none.
 func (d *Driver) Home(table, key string) clock.Actor {
 	c := d.engine.core
 	if t, err := c.store.table(table); err == nil && c.store.hasHomes(t) {
@@ -52,9 +53,9 @@ func (d *Driver) Home(table, key string) clock.Actor {
 	return clock.Actor{}
 }
 
-// Go runs a call that may wait for homes, as a coroutine: up to where it waits, and on from there in
-// Resume. sent is told of each request that is made for it. Where it would wait for acknowledgements
-// at this node it ends as in Call. The node must be ready.
+// Go runs a call that may wait for homes as a coroutine: up to its first wait now, and from there
+// in Resume. sent is called for each request that it makes. If it would wait for acknowledgements
+// at this node, it ends as in Call. The node must be ready.
 func (d *Driver) Go(call func(ctx context.Context, e *Engine), sent func(Ticket)) {
 	c := &coroutine{parking: parking{d: d, acked: func(int, error) {}}, sent: sent}
 	c.resume, c.stop = iter.Pull(func(yield func(struct{}) bool) {
@@ -66,7 +67,7 @@ func (d *Driver) Go(call func(ctx context.Context, e *Engine), sent func(Ticket)
 	}
 }
 
-// Resume lets the calls go on that have their answers, and says whether there were any.
+// Resume continues the calls that have their answers, and reports whether there were any.
 func (d *Driver) Resume() (some bool) {
 	d.coroutines = slices.DeleteFunc(d.coroutines, func(c *coroutine) bool {
 		if c.call.open > 0 {
@@ -79,7 +80,8 @@ func (d *Driver) Resume() (some bool) {
 	return some
 }
 
-// Cancel ends the contexts of the calls that still wait. It must follow the last Go.
+// Cancel cancels the contexts of the calls that are still waiting. It must be called after the last
+// Go.
 func (d *Driver) Cancel() {
 	for _, c := range d.coroutines {
 		c.stop()
@@ -98,7 +100,8 @@ type coroutine struct {
 	stop   func()
 }
 
-// Done implements context.Context. It returns when the errand is over that the call has just begun.
+// Done implements context.Context. It suspends the coroutine until the call that it has just
+// forwarded is finished.
 func (c *coroutine) Done() <-chan struct{} {
 	before := len(c.d.pending)
 	over := c.parking.Done()

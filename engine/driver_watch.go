@@ -10,15 +10,15 @@ import (
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
-// Subscription is a watch that is looked at now and then, instead of waited for. Not safe for concurrent use.
+// Subscription is a watch that is polled rather than waited for. Not safe for concurrent use.
 type Subscription struct{ feed *feed }
 
-// Watch is Engine.Watch for whoever must not block. Errors: ErrNotReady, ErrNoTable, ErrBadPattern.
+// Watch is a non-blocking Engine.Watch. Errors: ErrNotReady, ErrNoTable, ErrBadPattern.
 func (d *Driver) Watch(table string, p Pattern) (*Subscription, error) {
 	return d.WatchSince(table, p, kv.SinceNow, nil)
 }
 
-// WatchSince is that for Engine.WatchSince. The members that it may ask reply at once.
+// WatchSince is a non-blocking Engine.WatchSince. The given members answer its queries at once.
 func (d *Driver) WatchSince(table string, p Pattern, since string, members []*Driver) (*Subscription, error) {
 	if !d.engine.Ready() {
 		return nil, ErrNotReady
@@ -52,7 +52,8 @@ func (d *Driver) listChanges(f queryFrame) replyFrame {
 	return r.reply
 }
 
-// Changes returns what has changed since the last call. The error ends the subscription: ErrNoTable, ErrOverloaded.
+// Changes returns the changes since the last call. An error, ErrNoTable or ErrOverloaded, ends the
+// subscription.
 func (s *Subscription) Changes() (out []Change, err error) {
 	_, err = s.feed.drain(func(key string, mark kv.WatchMark) bool {
 		if c, isShown := s.feed.change(context.Background(), key, mark); isShown && mark == "" {
@@ -63,14 +64,14 @@ func (s *Subscription) Changes() (out []Change, err error) {
 	return out, err
 }
 
-// Keys gives what Changes would read, with the marks and tokens, until take has had enough. It runs no
-// handler, and so leaves no trace in a history.
+// Keys passes the keys that Changes would read, with their marks and tokens, to take until it
+// returns false. It runs no handler, and so leaves no trace in a simulated history.
 func (s *Subscription) Keys(take func(key string, mark kv.WatchMark, token string) bool) error {
 	_, err := s.feed.drain(func(key string, mark kv.WatchMark) bool { return take(key, mark, s.feed.token()) })
 	return err
 }
 
-// Versions are what the watched table holds of a key.
+// Versions returns the versions of a key in the watched table.
 func (s *Subscription) Versions(key string) []replica.Version {
 	return s.feed.table.partition(key).versions(key)
 }

@@ -115,7 +115,7 @@ func orDefault[T comparable](v, d T) T {
 	return v
 }
 
-// inOrder returns the values by their keys, so that a simulation replays.
+// inOrder returns the values of m sorted by key, which keeps simulations deterministic.
 func inOrder[K cmp.Ordered, V any](m map[K]V) (out []V) {
 	if len(m) == 0 {
 		return nil

@@ -13,26 +13,50 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// What depends on the state of a key is decided at one member, its home, in that one's step. The
-// members do not agree on who that is: each goes by whom it sees, and a home asks the others for a
-// key before it decides for the first time (see canvassing). While they see different things there
-// may be two homes. What both have decided then stands side by side, as any concurrent writes do.
+// Home nodes.
+//
+// Conditional writes, updates and increments depend on the current value of a key, so two nodes
+// must not decide them at once. Each key has a home node, chosen by rendezvous hashing among the
+// ready, reachable members, which decides them one after another in its step.
+//
+//   - The node that receives the call forwards it (home_forward.go) as a numbered request, and
+//     resends it until it is answered. Request and answer carry each side's versions of the keys,
+//     so the home has seen what the client has read, and the client can read its write afterwards.
+//   - The home decides each request number once, and remembers the answer (home_requesters.go). If
+//     it is not the home in its own view, it redirects the request.
+//   - Before it first decides a key after a membership change, it reads that key from all peers
+//     (home_handoff.go), which brings in whatever the previous home decided.
+//   - It applies the write as its own, waits for the acknowledgement level, and answers.
+//   - An update runs a function at the requester, so it takes two requests. The first acquires a
+//     short lease on the key, behind which other requests queue, and the second writes
+//     conditionally and releases it. Leases only save retries; the condition ensures correctness.
+//
+// There is no consensus on who the home is. Each node uses its own view of the membership, and
+// while views differ, as in a network split, a key can have two homes. Their writes then become
+// siblings like any concurrent writes.
+//
+// A write is applied at most once. If its home stops answering, the client gets ErrNotAcknowledged
+// and the request is never sent to another home, unless the first has confirmed that it will not
+// decide it.
+//
+// While some member's release lacks homes, conditions are decided locally (home_fallback.go).
 
 const (
-	// maxRequestBytes bounds the requests that wait at a home; each counts requestBytes besides its
+	// maxRequestBytes bounds the undecided requests at a home. Each counts as requestBytes plus its
 	// keys and values.
 	maxRequestBytes = 64 << 20
 	requestBytes    = 1 << 10
 )
 
 var (
-	// errNotHome says that the receiver has not decided a request, and never will.
+	// errNotHome says that the receiver has not decided a request and never will, so it may be sent
+	// elsewhere.
 	errNotHome = errors.New("the key is not at home here")
 	errFull    = fmt.Errorf("%w: too many requests wait at the home of the key; nothing was written", ErrOverloaded)
 	errBusy    = fmt.Errorf("%w: others keep the key busy; nothing was written", ErrOverloaded)
 )
 
-// home decides for the keys that are at home here.
+// home decides requests for the keys whose home is this node.
 type home struct {
 	piggyback
 
@@ -42,21 +66,22 @@ type home struct {
 	requesters requesters
 	handoff    handoffReads
 	leases     leases
-	// due are the requests to look at when the step ends; bytes is the size of all undecided ones.
+	// due holds the requests to consider at the end of the step. bytes is the size of all undecided
+	// ones.
 	due      []*request
 	bytes    int
 	isClosed bool
-	// observe is told of each decision before it is taken; see Driver.WatchDecisions.
+	// observe is called before each decision; see Driver.WatchDecisions.
 	observe func(*request) Observer
 }
 
-// Ticket names a request to a home in the whole cluster.
+// Ticket identifies a request to a home within the cluster.
 type Ticket struct {
 	Asker  clock.Actor
 	Number uint64
 }
 
-// request is what a node, this one too, wants decided here.
+// request is an operation that a node, possibly this one, wants decided here.
 type request struct {
 	operation
 	Ticket
@@ -67,23 +92,24 @@ type request struct {
 
 	arrived time.Time
 	size    int
-	// handoffRound is the round in which the members were asked for its keys, 0 for none.
+	// handoffRound is the round in which its keys were read from the peers, or 0.
 	handoffRound uint64
 	isDecided    bool
-	// isCanceled says that nobody waits for it any more.
+	// isCanceled is set once the requester has stopped waiting.
 	isCanceled bool
 }
 
-// answer is what has come of a request.
+// answer is the outcome of a request.
 type answer struct {
 	err error
-	// homes are those of the keys, with errNotHome; nil when the receiver cannot tell.
+	// homes accompanies errNotHome with the home of each key. It is nil if the receiver cannot
+	// tell.
 	homes []clock.Actor
-	// done is nil when nothing was applied.
+	// done is nil if nothing was applied.
 	done  []replica.Written
 	acked int
 	count int64
-	// time is the cluster's at the home.
+	// time is the cluster time at the home.
 	time replica.Instant
 }
 
@@ -94,10 +120,10 @@ func newHome() home {
 	}
 }
 
-// key names the first key.
+// key returns the request's first key.
 func (r *request) key() tableKey { return tableKey{r.Table, r.Epoch, r.ws[0].Key} }
 
-// admit takes a request, if there is room for it.
+// admit queues a request, or refuses it if too many are waiting.
 func (h *home) admit(r *request) {
 	if h.bytes >= maxRequestBytes && r.Lease == 0 {
 		r.reply(answer{err: errFull})
@@ -108,14 +134,15 @@ func (h *home) admit(r *request) {
 	h.due = append(h.due, r)
 }
 
-// tick ends the waits that have lasted long enough.
+// tick expires handoff reads, answers and leases.
 func (h *home) tick() {
 	h.handoff.tick()
 	h.requesters.expire()
 	h.due = append(h.due, h.leases.expire(h.now, h.members.isConnected, h.isLate)...)
 }
 
-// decideDue decides all that has nothing to wait for.
+// decideDue considers every due request, and those that were queued behind a lease that it
+// releases.
 func (h *home) decideDue() {
 	for len(h.due) > 0 {
 		due := h.due
@@ -128,7 +155,7 @@ func (h *home) decideDue() {
 	}
 }
 
-// consider decides a request, refuses it, or lets it wait.
+// consider decides a request, refuses it, or leaves it waiting for a lease or a handoff read.
 func (h *home) consider(r *request) {
 	t, err := h.store.tableAt(r.Table, r.Epoch)
 	if err != nil || !h.serves(t, r) || r.Kind == opReleaseLease {
@@ -155,13 +182,14 @@ func (h *home) consider(r *request) {
 	}
 }
 
-// serves says whether this node can decide a request now.
+// serves reports whether this node can decide r now.
 func (h *home) serves(t *table, r *request) bool {
 	isUp := h.members.boot.ready && !h.isClosed && !h.stopped && !h.frozen.Load()
 	return isUp && !r.isCanceled && h.members.isConnected(r.Asker) && (!t.options.Local || r.Asker == h.cfg.Actor)
 }
 
-// isLate says whether a request has waited so long that there is little time to confirm it.
+// isLate reports whether a request has waited so long that too little time is left for its
+// acknowledgements.
 func (h *home) isLate(r *request) bool {
 	return h.now.Sub(r.arrived) > max(h.cfg.AckTimeout/2, 2*handoffTimeout)
 }
@@ -186,7 +214,8 @@ func (h *home) decide(t *table, r *request) {
 	}
 }
 
-// write applies a request. The step sends what waits in the backlog, so it must not wait for room.
+// write applies a request. It must not wait for backlog room, since the step itself drains the
+// backlog.
 func (h *home) write(t *table, r *request, a *answer) (err error) {
 	if r.writes() {
 		if err := h.admitWrites(t, r.ws, r.Level); err != nil {
@@ -196,7 +225,8 @@ func (h *home) write(t *table, r *request, a *answer) (err error) {
 	if r.TTL > 0 {
 		r.ws[0].Ends = h.expiryAfter(r.TTL)
 	}
-	r.ws[0].Anew = r.ws[0].If != nil // or its condition would hold for the next writer too
+	// A new version even for an equal value, or the next writer's condition would also pass.
+	r.ws[0].Anew = r.ws[0].If != nil
 	parts, isCounter := t.partitionsOf(r.ws), r.Kind == opIncr && h.store.isCounter(t)
 	updateAll(parts, func() {
 		if r.Kind == opIncr {
@@ -209,7 +239,7 @@ func (h *home) write(t *table, r *request, a *answer) (err error) {
 	return err
 }
 
-// confirm answers once enough members have what was written.
+// confirm answers a request once enough members have its write.
 func (h *home) confirm(t *table, r *request, a answer, observer Observer) {
 	r.isDecided = true
 	h.release(r)
@@ -223,19 +253,19 @@ func (h *home) confirm(t *table, r *request, a answer, observer Observer) {
 	h.ackTracker.await(w)
 }
 
-// answerUnwritten answers a request that has written nothing.
+// answerUnwritten answers a request that wrote nothing.
 func (h *home) answerUnwritten(r *request, a answer) {
 	h.release(r)
 	r.reply(a)
 }
 
-// release gives back the room of a request, and the turn that it ends.
+// release frees a request's share of maxRequestBytes, and the lease that it names.
 func (h *home) release(r *request) {
 	h.bytes -= r.size
 	h.leases.release(r)
 }
 
-// close decides nothing any more, and tells the members, so that they can ask elsewhere.
+// close stops deciding, and tells the members so that they can resend their requests elsewhere.
 func (h *home) close() {
 	if h.isClosed || h.members.boot.standalone || !h.store.understands(releaseFour) {
 		return
@@ -248,9 +278,9 @@ func (h *home) close() {
 	}
 }
 
-// homeOf names the member that decides for a key, of those that are ready and connected (rendezvous
-// hashing: Thaler, Ravishankar 1996). For a table on disc one with a disc goes before those
-// without. Where there is nobody it is this node.
+// homeOf returns the home of a key among the ready, connected members. It uses rendezvous hashing
+// (Thaler and Ravishankar, 1996). For a table on disk, members with a disk are preferred. Without
+// any candidate it returns this node.
 func (m *membership) homeOf(t *table, key string) clock.Actor {
 	best := m.cfg.Actor
 	if t.options.Local || m.boot.standalone {
@@ -279,7 +309,7 @@ func (m *membership) homeOf(t *table, key string) clock.Actor {
 
 func (m *membership) mayBeHome() bool { return m.boot.ready && m.leaving == nil }
 
-// homesView changes whenever keys may have got other homes, or have had others meanwhile.
+// homesView returns a value that changes whenever keys may have, or may have had, other homes.
 func (m *membership) homesView() uint64 {
 	view := m.generation
 	add := func(facts ...bool) {
@@ -296,14 +326,14 @@ func (m *membership) homesView() uint64 {
 	return view
 }
 
-// hasHomes says whether the keys of a table are decided elsewhere than where a client asks.
+// hasHomes reports whether the keys of a table have home nodes.
 func (s *store) hasHomes(t *table) bool { return !t.options.Local && s.understands(releaseFour) }
 
-// leaseDuration is how long others wait for somebody who updates a key.
+// leaseDuration is how long an update may keep other requests for its key waiting.
 const leaseDuration = time.Second
 
-// leases let those who read a key in order to write it do so one after the other, so that each of
-// them has to try once. They only save work: what holds is decided by the condition of the write.
+// leases serializes the read-modify-write cycles on each key, so that each needs only one attempt.
+// This is an optimization: correctness depends only on the condition of the write.
 type leases map[tableKey]*lease
 
 type lease struct {
@@ -312,7 +342,7 @@ type lease struct {
 	queue  []*request
 }
 
-// grant lets the others wait for the node that has asked.
+// grant gives the lease on a key to the requester.
 func (ls leases) grant(r *request, now time.Time) {
 	t := ls[r.key()]
 	if t == nil {
@@ -322,8 +352,8 @@ func (ls leases) grant(r *request, now time.Time) {
 	t.holder, t.until = r.Ticket, now.Add(leaseDuration)
 }
 
-// maybeQueue puts a request into the queue of its key, if it is somebody else's turn. Batches do not
-// wait, nor does who has had a turn and was too slow for it.
+// maybeQueue queues a request if another holds the lease on its key, and reports whether it did.
+// Batches do not wait, and neither does a request whose own lease has expired.
 func (ls leases) maybeQueue(r *request) bool {
 	t := ls[r.key()]
 	if t == nil || t.holder == (Ticket{}) || r.Lease != 0 || len(r.ws) > 1 {
@@ -333,14 +363,14 @@ func (ls leases) maybeQueue(r *request) bool {
 	return true
 }
 
-// release ends the turn that a request names.
+// release ends the lease that a request names.
 func (ls leases) release(r *request) {
 	if t := ls[r.key()]; t != nil && t.holder == (Ticket{r.Asker, r.Lease}) {
 		t.holder = Ticket{}
 	}
 }
 
-// next takes the first request out of the queue of a key that is free; nil when there is none.
+// next dequeues the first request for a key that is not leased. It returns nil if there is none.
 func (ls leases) next(key tableKey) *request {
 	t := ls[key]
 	if t == nil || t.holder != (Ticket{}) {
@@ -353,7 +383,8 @@ func (ls leases) next(key tableKey) *request {
 	return t.pop()
 }
 
-// expire ends the turns of those who are slow or gone, and returns who waits no longer.
+// expire ends the leases of slow or disconnected holders, and returns the requests that stop
+// waiting.
 func (ls leases) expire(now time.Time, isConnected func(clock.Actor) bool, isLate func(*request) bool) (out []*request) {
 	for key, t := range ls {
 		for len(t.queue) > 0 && isLate(t.queue[0]) {

@@ -11,24 +11,25 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// While keys have no homes, because some member is of an earlier release, a condition is decided where it is sent.
-// A client may read a key at one node and write it at another that lacks what was read. That one asks the connected members for the key before it refuses
-// the condition.
+// While some member's release lacks home nodes, a condition is decided by the node that receives
+// it. A client may read a key at one node and write it at another, which lacks the version that was
+// read. That node fetches the key from its peers before it refuses the condition.
 
-// keyFetchTimeout bounds how long the members' answers are waited for.
+// keyFetchTimeout bounds the wait for the peers' answers.
 const keyFetchTimeout = time.Second
 
-// keyFetch is a writer who waits for what the connected members have of a key.
+// keyFetch is a conditional write that waits for the peers' versions of its key.
 type keyFetch struct {
 	id       catalogue.PartitionID
 	key      string
-	left     []clock.Actor // who has not answered yet
+	left     []clock.Actor // peers that have not answered yet
 	deadline time.Time
-	// news says that somebody has answered. It is closed when nobody is waited for any more.
+	// news signals each answer. It is closed when no more are expected.
 	news chan struct{}
 }
 
-// applyConditional is applyBounded for writes that may be conditional.
+// applyConditional is applyBounded for writes that may be conditional. It retries while answers to
+// a keyFetch arrive.
 func (e *Engine) applyConditional(ctx context.Context, t *table, ws []replica.Write) ([]replica.Written, error) {
 	done, err := e.applyBounded(ctx, t, ws)
 	if !errors.Is(err, replica.ErrBehind) || t.options.Local {
@@ -49,7 +50,7 @@ func (e *Engine) applyConditional(ctx context.Context, t *table, ws []replica.Wr
 	return done, err
 }
 
-// apply implements Input: it asks the members.
+// apply implements Input. It asks the peers.
 func (l *keyFetch) apply(c *Core) {
 	for _, p := range c.members.sorted {
 		l.left = append(l.left, p.actor)
@@ -63,7 +64,7 @@ func (l *keyFetch) apply(c *Core) {
 	c.members.broadcast(c.codec.frame(frameAskObjects, askObjectsFrame{ID: l.id, Keys: [][]byte{[]byte(l.key)}}))
 }
 
-// noteAnswer tells the writers who wait for these objects.
+// noteAnswer wakes the writers that wait for these objects.
 func (c *conflictManager) noteAnswer(from clock.Actor, f objectsFrame) {
 	if !slices.ContainsFunc(c.keyFetches, func(l *keyFetch) bool { return l.id == f.ID }) {
 		return
@@ -78,7 +79,7 @@ func (c *conflictManager) noteAnswer(from clock.Actor, f objectsFrame) {
 	})
 }
 
-// answered takes note of an answer, and reports whether it was the last one.
+// answered records an answer, and reports whether it was the last one.
 func (l *keyFetch) answered(from clock.Actor) (over bool) {
 	if l.left = slices.DeleteFunc(l.left, func(a clock.Actor) bool { return a == from }); len(l.left) == 0 {
 		close(l.news)
@@ -91,7 +92,7 @@ func (l *keyFetch) answered(from clock.Actor) (over bool) {
 	return false
 }
 
-// expireKeyFetches ends the waits for members that say nothing.
+// expireKeyFetches ends the fetches whose deadline has passed.
 func (c *conflictManager) expireKeyFetches() {
 	c.keyFetches = slices.DeleteFunc(c.keyFetches, func(l *keyFetch) bool {
 		if c.now.Before(l.deadline) {

@@ -14,19 +14,19 @@ import (
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
-// needsHome says whether writes are decided by the homes of their keys.
+// needsHome reports whether writes must be decided by the homes of their keys.
 func (s *store) needsHome(t *table, ws []replica.Write, op operation) bool {
 	return op.Lease != 0 || (ws[0].If != nil || t.options.Order == kv.HomeOrder) && s.hasHomes(t)
 }
 
-// writeAtHome lets the homes of the keys write, and waits for their answers.
+// writeAtHome forwards writes to the homes of their keys, and waits for the answers.
 func (e *Engine) writeAtHome(ctx context.Context, t *table, ws []replica.Write, op operation) (Written, error) {
 	if size := sizeOf(ws); len(ws) > 1 && size > maxHomeBytes {
 		return Written{}, &backend.BatchTooLargeError{Size: size, Limit: maxHomeBytes, Unit: "bytes in a table with order home"}
 	}
 	r := newForwardedCall(t, op, slices.Clone(ws)...)
 	for i := range r.ws {
-		r.ws[i].Value = slices.Clone(r.ws[i].Value) // the errand may outlast the call
+		r.ws[i].Value = slices.Clone(r.ws[i].Value) // the request may outlive the call
 	}
 	if err := e.forward(ctx, r); err != nil {
 		return unknownOutcome(len(ws), err), err
@@ -34,8 +34,8 @@ func (e *Engine) writeAtHome(ctx context.Context, t *table, ws []replica.Write, 
 	return e.outcome(ctx, t, r)
 }
 
-// unknownOutcome is the outcome of writes of which no home has told. With ErrNotAcknowledged callers count on
-// a place for each key.
+// unknownOutcome is the result of writes that no home has answered. With ErrNotAcknowledged,
+// callers expect an element for each key.
 func unknownOutcome(keys int, err error) Written {
 	if !errors.Is(err, ErrNotAcknowledged) {
 		return Written{}
@@ -43,7 +43,8 @@ func unknownOutcome(keys int, err error) Written {
 	return Written{Previous: make([]Entry, keys), Contexts: make([]string, keys)}
 }
 
-// forward waits until an errand is over. The error says why nobody waited so long.
+// forward submits a call and waits until it is finished. It fails only if ctx ends or the engine
+// closes first.
 func (e *Engine) forward(ctx context.Context, r *forwardedCall) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("ask the home of the key: %w", err)
@@ -54,13 +55,13 @@ func (e *Engine) forward(ctx context.Context, r *forwardedCall) error {
 	case <-r.finished:
 		return nil
 	case <-ctx.Done():
-		if e.ctx.Err() == nil { // if both have ended, chance must not choose: simulations replay
+		if e.ctx.Err() == nil { // if both are done, do not choose at random: simulations must be deterministic
 			why = ctx.Err()
 		}
 	case <-e.ctx.Done():
 	}
 	select {
-	case <-r.finished: // both have happened
+	case <-r.finished: // it finished at the same time
 		return nil
 	default:
 	}
@@ -71,7 +72,7 @@ func (e *Engine) forward(ctx context.Context, r *forwardedCall) error {
 	return fmt.Errorf("ask the home of the key: %w", why)
 }
 
-// outcome is what the client of an errand is told.
+// outcome builds the client's result for a finished call.
 func (e *Engine) outcome(ctx context.Context, t *table, r *forwardedCall) (out Written, err error) {
 	if err = r.err(); !slices.ContainsFunc(r.done, func(d replica.Written) bool { return d.Context != nil }) {
 		return unknownOutcome(len(r.ws), err), err
@@ -81,7 +82,7 @@ func (e *Engine) outcome(ctx context.Context, t *table, r *forwardedCall) (out W
 	return out, err
 }
 
-// err sums up the errors of an errand that is over.
+// err combines the errors of a finished call.
 func (call *forwardedCall) err() error {
 	var refused kv.RefusedKeysError
 	var unconfirmed error
@@ -103,7 +104,8 @@ func (call *forwardedCall) err() error {
 }
 
 var (
-	// errUnanswered is about a write whose home has fallen silent. Nobody repeats it at another one.
+	// errUnanswered is the error of a write whose home has stopped answering. The write is never
+	// resent to another home.
 	errUnanswered error = &rewordedError{
 		"not acknowledged: the home of the key has not answered; the write may have been applied: read before you repeat it",
 		[]error{ErrNotAcknowledged},
@@ -111,37 +113,39 @@ var (
 	errNoHome error = &rewordedError{"the home of the key is not ready, or does not answer: nothing was written, try again", []error{ErrNotReady}}
 )
 
-// forwarder are what clients of this node wait for at the homes of their keys.
+// forwarder sends the calls of this node's clients to the homes of their keys, and tracks the
+// answers. See the overview in home.go.
 type forwarder struct {
 	piggyback
 
 	home      *home
 	persister *persister
 
-	// requests are under way, by their numbers: from floor to last.
+	// requests holds the requests in flight, by number, from floor to last.
 	requests    map[uint64]*forwardedRequest
 	floor, last uint64
-	// parked found no home, and try again with the next tick.
+	// parked holds requests that found no home. They are retried at the next tick.
 	parked []*forwardedRequest
 }
 
-// forwardedCall is one call of a client. It belongs to the step until over is closed.
+// forwardedCall is one client call. It belongs to the step until finished is closed.
 type forwardedCall struct {
 	operation
 
 	ws []replica.Write
-	// independent lets each write hold or fail by itself.
+	// independent lets each write succeed or fail on its own.
 	independent bool
 	finished    chan struct{}
-	// sent is told of each request, and acked of the end, in simulations; else they are nil.
+	// sent and acked are hooks for simulations, called for each request and at the end. They are
+	// otherwise nil.
 	sent  func(Ticket)
 	acked func(nodes int, err error)
 
-	// done and errs are what has come of each write; nodes is how many have all at least.
+	// done and errs hold the outcome of each write. nodes is the lowest number of acks of any.
 	done  []replica.Written
 	errs  []error
 	nodes int
-	// lastAnswer is the last answer, and trip what it has answered.
+	// lastAnswer is the most recent answer, and lastRequest the request that it answered.
 	lastAnswer  answer
 	lastRequest *forwardedRequest
 
@@ -151,20 +155,21 @@ type forwardedCall struct {
 	isCanceled bool
 }
 
-// forwardedRequest is those writes of an errand that go to one home.
+// forwardedRequest is the part of a call whose keys have the same home.
 type forwardedRequest struct {
 	call           *forwardedCall
 	indexes        []int
 	home           clock.Actor
 	number         uint64
 	isFinal        bool
-	redirects      int                 // how many were asked since the last tick that found no home
-	versionsBefore [][]replica.Version // of the keys, when it began
+	redirects      int                 // receivers tried since the request was last parked
+	versionsBefore [][]replica.Version // the local versions of the keys when it was created
 	resendAt       time.Time
-	local          *request // where this node is the home
+	local          *request // set if this node is the home
 }
 
-// cancelCall says that the client of an errand waits no longer, or has no use for the turn that it has.
+// cancelCall says that a call's client has stopped waiting, or no longer needs the lease that it
+// acquired.
 type cancelCall struct{ call *forwardedCall }
 
 func newForwarder() forwarder { return forwarder{requests: map[uint64]*forwardedRequest{}} }
@@ -174,7 +179,7 @@ func newForwardedCall(t *table, op operation, ws ...replica.Write) *forwardedCal
 	return &forwardedCall{operation: op, ws: ws, finished: make(chan struct{}), done: make([]replica.Written, len(ws)), errs: make([]error, len(ws)), open: len(ws)}
 }
 
-// apply implements Input.
+// apply implements Input. It starts the call.
 func (call *forwardedCall) apply(c *Core) {
 	call.deadline = c.now.Add(c.cfg.AckTimeout + handoffTimeout)
 	all := &forwardedRequest{call: call, indexes: make([]int, len(call.ws))}
@@ -184,8 +189,8 @@ func (call *forwardedCall) apply(c *Core) {
 	c.forwarder.route(all, nil)
 }
 
-// apply implements Input. What is not written yet stays so, as far as this node can see to that: it
-// would replace what the client writes next.
+// apply implements Input. It prevents undecided writes as far as this node can, since they would
+// overwrite whatever the client writes next.
 func (g cancelCall) apply(c *Core) {
 	e := g.call
 	if e.Kind == opAcquireLease {
@@ -194,7 +199,7 @@ func (g cancelCall) apply(c *Core) {
 		return
 	}
 	if e.acked != nil {
-		return // a simulation waits on
+		return // a simulation keeps waiting
 	}
 	e.deadline = c.now
 	for _, r := range e.requests {
@@ -204,8 +209,8 @@ func (g cancelCall) apply(c *Core) {
 	}
 }
 
-// route sends writes that nobody has decided to their homes: those that the last receiver has
-// named, or else those that this node sees.
+// route groups undecided writes by home, and sends them. It uses the homes that the last receiver
+// named, if any, and otherwise this node's view.
 func (fw *forwarder) route(was *forwardedRequest, named []clock.Actor) {
 	e := was.call
 	t, err := fw.store.tableAt(e.Table, e.Epoch)
@@ -238,9 +243,10 @@ func (fw *forwarder) route(was *forwardedRequest, named []clock.Actor) {
 	}
 }
 
-// redirect says where a request goes whose receiver has named another home. That one may name a third:
-// were it to decide, there would be two homes whenever two members become ready in a row. Only where
-// this node cannot reach the home does the receiver decide in its place.
+// redirect picks the target for a request whose receiver named another home. The new target may
+// redirect it again: if it had to decide, there would be two homes whenever two members become
+// ready in quick succession. Only if this node cannot reach the named home does the previous
+// receiver decide in its place.
 func (fw *forwarder) redirect(was *forwardedRequest, named clock.Actor) (home clock.Actor, isFinal bool) {
 	if fw.canForwardTo(named) {
 		return named, false
@@ -248,8 +254,8 @@ func (fw *forwarder) redirect(was *forwardedRequest, named clock.Actor) (home cl
 	return was.home, true
 }
 
-// canForwardTo says whether a request can be passed on to somebody, who may not have said yet that it is
-// ready, or that it is no loner any more.
+// canForwardTo reports whether a request can be redirected to a, which may not have announced yet
+// that it is ready or no longer standalone.
 func (fw *forwarder) canForwardTo(a clock.Actor) bool {
 	if p := fw.members.peers[a]; p != nil {
 		return p.isResponsive() && fw.members.boot.awaits(p)
@@ -283,7 +289,7 @@ func (r *forwardedRequest) writes() []replica.Write {
 	return ws
 }
 
-// sendRequest sends a request, with what this node has of its keys.
+// sendRequest sends a request with this node's versions of its keys.
 func (fw *forwarder) sendRequest(r *forwardedRequest) {
 	e, ws := r.call, r.writes()
 	f := requestFrame{
@@ -299,7 +305,7 @@ func (fw *forwarder) sendRequest(r *forwardedRequest) {
 	r.resendAt = fw.now.Add(resendAfter + fw.transmit(r.home, frameRequest, f))
 }
 
-// onAnswer joins what the home has before the client hears of it.
+// onAnswer merges the home's versions before the client gets the answer.
 func (fw *forwarder) onAnswer(from clock.Actor, f answerFrame) error {
 	r := fw.requests[f.Number]
 	if r == nil || r.home != from {
@@ -319,7 +325,7 @@ func (fw *forwarder) onAnswer(from clock.Actor, f answerFrame) error {
 	return nil
 }
 
-// onHomeShutdown takes elsewhere what a home that goes down has not decided.
+// onHomeShutdown reroutes the requests that a home that is shutting down has not decided.
 func (fw *forwarder) onHomeShutdown(from clock.Actor, f homeShutdownFrame) error {
 	fw.members.peers[from].hello.Leaving = true
 	for _, r := range fw.inFlight() {
@@ -330,6 +336,7 @@ func (fw *forwarder) onHomeShutdown(from clock.Actor, f homeShutdownFrame) error
 	return nil
 }
 
+// complete finishes, redirects or parks a request, according to its answer.
 func (fw *forwarder) complete(r *forwardedRequest, a answer) {
 	if fw.requests[r.number] != r {
 		return
@@ -341,14 +348,15 @@ func (fw *forwarder) complete(r *forwardedRequest, a answer) {
 	switch {
 	case !errors.Is(a.err, errNotHome) || r.call.Kind == opReleaseLease:
 		fw.finishWhenDurable(r, a)
-	case len(a.homes) > 0 && r.redirects <= len(fw.members.sorted)+1: // else they name each other
+	case len(a.homes) > 0 && r.redirects <= len(fw.members.sorted)+1: // the bound breaks redirect loops
 		fw.route(r, a.homes)
 	default:
 		r.redirects, fw.parked = 0, append(fw.parked, r)
 	}
 }
 
-// finishWhenDurable tells the client, once what the home has written is on disc here too if it is to be.
+// finishWhenDurable finishes a request. If the table is durable, it first waits until the home's
+// write is on the local disk too.
 func (fw *forwarder) finishWhenDurable(r *forwardedRequest, a answer) {
 	t, err := fw.store.tableAt(r.call.Table, r.call.Epoch)
 	if err != nil || a.err != nil || r.home == fw.cfg.Actor || !r.call.writes() || !t.parts[0].isPersistent() || t.parts[0].isLazySync() {
@@ -382,7 +390,7 @@ func (fw *forwarder) finish(r *forwardedRequest, a answer) {
 	fw.maybeReleaseLease(e)
 }
 
-// maybeReleaseLease gives a turn back that nobody wants.
+// maybeReleaseLease releases a lease that was acquired for a canceled call.
 func (fw *forwarder) maybeReleaseLease(e *forwardedCall) {
 	if !e.isCanceled || e.open > 0 || e.lastAnswer.err != nil {
 		return
@@ -394,12 +402,13 @@ func (fw *forwarder) maybeReleaseLease(e *forwardedCall) {
 	}
 }
 
-// tick sends again what may be lost, and gives up homes that are gone or say nothing.
+// tick resends requests that may be lost, gives up on homes that are gone or silent, and retries
+// parked requests.
 func (fw *forwarder) tick() {
 	for _, r := range fw.inFlight() {
 		isOver := fw.stopped || !fw.members.isReachable(r.home) || !fw.now.Before(r.call.deadline)
 		switch {
-		case r.home == fw.cfg.Actor: // it always answers
+		case r.home == fw.cfg.Actor: // the local home always answers
 		case isOver && r.call.writes():
 			fw.complete(r, answer{err: errUnanswered})
 		case isOver:

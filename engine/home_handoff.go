@@ -12,43 +12,44 @@ import (
 )
 
 const (
-	// handoffTimeout bounds how long a home waits for what the members have of a key.
+	// handoffTimeout bounds how long a home waits for its peers' versions of a key.
 	handoffTimeout = time.Second
-	// maxHandoffKeys bounds the keys of which a home remembers that it has asked for them, and
-	// handoffRetention for how long it does.
+	// maxHandoffKeys bounds the keys that a home remembers having read from its peers, and
+	// handoffRetention is for how long.
 	maxHandoffKeys   = 1 << 16
 	handoffRetention = time.Minute
 )
 
-// handoffReads asks the members for a key before its home decides for the first time since the view
-// has changed. Who answers knows of the new home by then: what it has decided is in the answer, and
-// it decides nothing later.
+// handoffReads reads a key from all peers before its home decides it for the first time after a
+// membership change. A peer answers only once it knows of the new home, so the answer includes
+// everything that it has decided, and it decides nothing later.
 type handoffReads struct {
 	piggyback
 
 	home       *home
 	heartbeats *heartbeats
 
-	// round counts the views; known are the hashes of the keys that were asked for in this one.
+	// round is incremented with each change of view. known holds the hashes of the keys read in
+	// this round.
 	round, view uint64
 	known       map[uint64]struct{}
 	until       time.Time
-	// open are the questions under way, by number.
+	// open holds the reads in progress, by number.
 	open map[uint64]*handoffRead
 	last uint64
 }
 
-// handoffRead is one question.
+// handoffRead is one read, for the keys of one request.
 type handoffRead struct {
 	request            *request
 	frame              handoffFrame
 	pending            []clock.Actor
 	resendAt, deadline time.Time
-	// received has the keys that each member has sent so far.
+	// received holds the keys that each member has sent so far.
 	received map[clock.Actor]map[string]bool
 }
 
-// frameFor is the question without the keys that a member has sent already.
+// frameFor returns the read without the keys that member has already sent.
 func (q *handoffRead) frameFor(member clock.Actor) handoffFrame {
 	f, received := q.frame, q.received[member]
 	if len(received) == 0 {
@@ -78,7 +79,7 @@ func (q *handoffRead) noteReceived(from clock.Actor, objects []mutationGroup) (i
 	return isNew
 }
 
-// isCurrent says whether this node has what the members had of the keys of a request.
+// isCurrent reports whether this node has the peers' versions of a request's keys.
 func (hr *handoffReads) isCurrent(t *table, r *request, isHome bool) bool {
 	if view := hr.members.homesView(); view != hr.view {
 		hr.view = view
@@ -99,13 +100,14 @@ func (hr *handoffReads) isCurrent(t *table, r *request, isHome bool) bool {
 	})
 }
 
-// wasPaused says whether the others may have given this node up without its noticing.
+// wasPaused reports whether this process was paused long enough for the others to have replaced it
+// as home unnoticed.
 func (hr *handoffReads) wasPaused() bool { return hr.now.Sub(hr.lastTick) >= hr.cfg.SuspectAfter/2 }
 
-// newRound begins another round.
+// newRound discards all completed reads, and makes those in progress stale.
 func (hr *handoffReads) newRound() { hr.round, hr.known = hr.round+1, nil }
 
-// invalidate has each key asked for once more: mutations of it may have been lost on their way here.
+// invalidate makes each key be read again, because mutations may have been lost on their way here.
 func (hr *handoffReads) invalidate() { hr.known = nil }
 
 func (hr *handoffReads) remember(t *table, r *request) {
@@ -117,12 +119,13 @@ func (hr *handoffReads) remember(t *table, r *request) {
 	}
 }
 
-// handoffKey names a key, and what its home depends on besides the members.
+// handoffKey hashes a key together with its table's storage, on which its home also depends.
 func handoffKey(t *table, key string) uint64 {
 	return xxh3.HashStringSeed(string(t.options.Storage), tokenBinding(t, key))
 }
 
-// begin asks for the keys of a request, which is due again when all have answered.
+// begin starts to read the keys of a request. The request is due again when all peers have
+// answered.
 func (hr *handoffReads) begin(t *table, r *request) {
 	hr.last++
 	r.handoffRound = hr.round
@@ -139,8 +142,8 @@ func (hr *handoffReads) begin(t *table, r *request) {
 	hr.advance(q)
 }
 
-// isAwaited says whether somebody may answer. A node that has just started may not have met all
-// members yet.
+// isAwaited reports whether an answer can be expected from a. A node that has just started also
+// waits for members that it has not met yet.
 func (hr *handoffReads) isAwaited(a clock.Actor) bool {
 	if p := hr.members.peers[a]; p != nil {
 		return p.supportsHomes() && !p.reachability.isUnresponsive
@@ -148,7 +151,7 @@ func (hr *handoffReads) isAwaited(a clock.Actor) bool {
 	return a != hr.cfg.Actor && hr.now.Sub(hr.started) < hr.cfg.SuspectAfter
 }
 
-// advance ends a question, or sends it to those who have not answered.
+// advance completes a read, or resends it to the members that have not answered.
 func (hr *handoffReads) advance(q *handoffRead) {
 	q.pending = slices.DeleteFunc(q.pending, func(a clock.Actor) bool { return !hr.isAwaited(a) })
 	switch {
@@ -175,7 +178,7 @@ func (hr *handoffReads) tick() {
 	}
 }
 
-// onHandoff answers a home, once this node counts it as ready.
+// onHandoff answers a home's read, once this node sees that home as ready.
 func (hr *handoffReads) onHandoff(from clock.Actor, f handoffFrame) error {
 	if len(f.Keys) != len(f.Has) {
 		return fmt.Errorf("%w: %d keys with %d names of versions", errFrame, len(f.Keys), len(f.Has))
@@ -188,7 +191,7 @@ func (hr *handoffReads) onHandoff(from clock.Actor, f handoffFrame) error {
 	if t, err := hr.store.tableAt(f.Table, f.Epoch); err == nil {
 		for i, b := range f.Keys {
 			key := string(b)
-			delete(hr.known, handoffKey(t, key)) // somebody else decides
+			delete(hr.known, handoffKey(t, key)) // another node is now deciding this key
 			if replica.VersionTagOf(t.partition(key).versions(key)) != replica.VersionTag(f.Has[i]) {
 				keys = append(keys, key)
 			}
@@ -198,8 +201,8 @@ func (hr *handoffReads) onHandoff(from clock.Actor, f handoffFrame) error {
 	return nil
 }
 
-// onHandoffReply joins an answer. An answer is cut at maxHomeBytes and does not say so. Therefore the
-// member is asked again for the other keys, until it has sent them all or answers with none.
+// onHandoffReply merges an answer. An answer is silently truncated at maxHomeBytes, so the member
+// is asked again for the remaining keys until it has sent them all or sends none.
 func (hr *handoffReads) onHandoffReply(from clock.Actor, f handoffReplyFrame) error {
 	q := hr.open[f.Number]
 	if q == nil {
@@ -218,29 +221,31 @@ func (hr *handoffReads) onHandoffReply(from clock.Actor, f handoffReplyFrame) er
 	return nil
 }
 
-// reachability is whether a member that is heard hears this node, too. One that does not is no home for
-// it: else a link that fails in one direction would hold up writes for as long as that lasts.
+// reachability tracks whether a peer that this node hears also hears this node. An unresponsive
+// peer is not chosen as a home. Otherwise a link that fails in one direction would block writes for
+// as long as it stays broken.
 type reachability struct {
-	// since is when the first frame went to it after its last answer; zero when it owes none.
+	// since is when the oldest unanswered frame was sent to it, or zero if there is none.
 	since, asked   time.Time
 	isUnresponsive bool
 }
 
-// expect notes that a member has something to answer.
+// expect notes that the peer was sent a frame that it must answer.
 func (h *reachability) expect(now time.Time) {
 	if h.since.IsZero() {
 		h.since, h.asked = now, now
 	}
 }
 
-// note takes a frame from the member.
+// note resets the state if a frame from the peer is an answer.
 func (h *reachability) note(kind frameKind) {
 	if kind == frameAck || kind == frameApplied || kind == frameAnswer || kind == frameHandoffReply {
 		*h = reachability{}
 	}
 }
 
-// checkReachability asks members that owe an answer for no keys at all, and finds those that are deaf.
+// checkReachability pings, with an empty handoff read, the peers whose answer is overdue, and marks
+// those that stay silent as unresponsive.
 func (hr *handoffReads) checkReachability() {
 	for _, p := range hr.members.sorted {
 		h := &p.reachability

@@ -11,11 +11,11 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// answerRetention is how long an answer is kept of which the asking node does not say that it has it.
+// answerRetention is how long an answer is kept if the requester never confirms it.
 const answerRetention = time.Minute
 
-// requesters are the other members as a home knows them. It decides each of their requests once,
-// however often that comes.
+// requesters deduplicates the requests of other members, so that a home decides each only once
+// however often it arrives.
 type requesters struct {
 	piggyback
 
@@ -24,20 +24,22 @@ type requesters struct {
 	by map[clock.Actor]*requester
 }
 
+// requester is what a home remembers of one member's requests.
 type requester struct {
-	// floor is the number below which requests are over; asked are the others, by number.
+	// floor is the number below which all requests are finished. requests holds the others, sorted
+	// by number.
 	floor    uint64
 	requests []*receivedRequest
 	view     uint64
 }
 
-// receivedRequest is a request that has come here.
+// receivedRequest is a request from another member, with its answer.
 type receivedRequest struct {
 	*request
 
 	keys   []string
-	answer *answerFrame // nil until there is one
-	// resendAt is when the answer must have arrived, and until when it is kept.
+	answer *answerFrame // nil until it is decided
+	// resendAt is the earliest time to send the answer again, and until is when it is dropped.
 	resendAt, until time.Time
 }
 
@@ -62,7 +64,7 @@ func (rs *requesters) onRequest(from clock.Actor, f requestFrame) error {
 	if joined, err := rs.join(from, f.Retirements, f.Objects); !joined {
 		return err
 	}
-	if a.view != f.View { // it may have had another home meanwhile
+	if a.view != f.View { // the requester may have used another home meanwhile
 		a.view = f.View
 		rs.home.handoff.newRound()
 	}
@@ -71,7 +73,7 @@ func (rs *requesters) onRequest(from clock.Actor, f requestFrame) error {
 	return nil
 }
 
-// read takes a request out of its frame.
+// read decodes and validates a request.
 func (rs *requesters) read(from clock.Actor, f requestFrame) (*receivedRequest, error) {
 	n, op := len(f.Writes), f.Operation.Kind
 	if f.Number == math.MaxUint64 || n == 0 || n > MaxBatch || n > 1 && op != opWrite || op < opWrite || op > opReleaseLease {
@@ -94,7 +96,8 @@ func (rs *requesters) read(from clock.Actor, f requestFrame) (*receivedRequest, 
 	return one, nil
 }
 
-// maybeAnswer sends the answer, a refusal too, with what is here of the keys.
+// maybeAnswer sends the answer, if there is one, with the local versions of the keys. Refusals
+// carry them too.
 func (rs *requesters) maybeAnswer(one *receivedRequest) {
 	if one.answer == nil || rs.now.Before(one.resendAt) {
 		return
@@ -104,7 +107,7 @@ func (rs *requesters) maybeAnswer(one *receivedRequest) {
 	one.resendAt = rs.now.Add(rs.transmit(one.Asker, frameAnswer, f))
 }
 
-// shutdownNotice says what of a member's requests was decided here.
+// shutdownNotice lists the requests of a member that were decided here.
 func (rs *requesters) shutdownNotice(to clock.Actor) (f homeShutdownFrame) {
 	a := rs.by[to]
 	if a == nil {
@@ -119,7 +122,7 @@ func (rs *requesters) shutdownNotice(to clock.Actor) (f homeShutdownFrame) {
 	return f
 }
 
-// expire forgets old answers, and incarnations that are never heard again.
+// expire drops old answers, and the state of fenced incarnations.
 func (rs *requesters) expire() {
 	for actor, a := range rs.by {
 		for len(a.requests) > 0 && rs.now.After(a.requests[0].until) {
@@ -135,7 +138,7 @@ func (a *requester) find(number uint64) (at int, found bool) {
 	return slices.BinarySearchFunc(a.requests, number, func(one *receivedRequest, n uint64) int { return cmp.Compare(one.Number, n) })
 }
 
-// raiseFloor forgets the requests below a number, and takes none of them any more.
+// raiseFloor forgets the requests below a number, and ignores them from then on.
 func (a *requester) raiseFloor(floor uint64) {
 	a.floor = max(a.floor, floor)
 	at, _ := a.find(a.floor)

@@ -13,7 +13,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// opKind is what a home is asked to do.
+// opKind is the kind of operation that a home performs.
 type opKind int
 
 const (
@@ -21,54 +21,58 @@ const (
 	opWrite opKind = iota
 	// opIncr adds to the number at a key.
 	opIncr
-	// opAcquireLease lets others wait for a key until a request names the turn; opReleaseLease does no
-	// more than that.
+	// opAcquireLease makes other requests for a key wait until one names the lease. opReleaseLease
+	// names it without writing.
 	opAcquireLease
 	opReleaseLease
 )
 
-// operation is what a client wants of the homes of some keys.
+// operation describes what a client wants from the homes of some keys. It is part of requestFrame.
 type operation struct {
 	_     struct{} `cbor:",toarray"`
 	Table string
 	Epoch uint64
 	Kind  opKind
 	Level AckLevel
-	// Lease is the number of the request that has taken the turn which this one ends, or 0.
+	// Lease is the number of the request that acquired the lease that this one releases, or 0.
 	Lease uint64
-	// By is what is counted. Limits says that a key without an end gets that of the write.
+	// By is the increment. SetsExpiry gives an existing key without an expiry time that of the
+	// write.
 	By         int64
 	SetsExpiry bool
-	// TTL is the time to live of the only value; with 0 the write has its moment, or none.
+	// TTL is the time to live of the only value. If it is 0, the write carries its own expiry time,
+	// or none.
 	TTL time.Duration
 }
 
-// operationFor is the task to write with these options.
+// operationFor returns a write operation with the given options.
 func operationFor(t *table, o WriteOptions) operation {
 	return operation{Level: orDefault(o.Ack, t.options.Ack)}
 }
 
-// writes says whether doing it twice could do harm.
+// writes reports whether the operation changes data, and so must not be performed twice.
 func (op operation) writes() bool { return op.Kind == opWrite || op.Kind == opIncr && op.By != 0 }
 
-// requestFrame asks a home to decide. It is sent again until it is answered.
+// requestFrame asks a home to decide an operation. It is resent until it is answered.
 type requestFrame struct {
 	_ struct{} `cbor:",toarray"`
-	// Number counts the sender's requests; it waits for none below Floor.
+	// Number is the sender's request number. It no longer waits for any below Floor.
 	Number, Floor     uint64
 	Retirements, View uint64
-	// Final says that the sender cannot reach the home, so that the receiver decides, home or not.
+	// Final says that the sender cannot reach the home, so the receiver decides even if it is not
+	// the home.
 	Final     bool
 	Operation operation
 	Writes    []sentWrite
 	Objects   []mutationGroup
 }
 
-// sentWrite is a replica.Write, with the name of the versions that its sender has of the key.
+// sentWrite is the wire form of a replica.Write. Has is the version tag of the sender's versions of
+// the key.
 type sentWrite struct {
 	_        struct{} `cbor:",toarray"`
 	Key, Has []byte
-	// Versions are one, or the siblings of a fork.
+	// Versions holds one version, or the siblings of a fork.
 	Versions []sentVersion
 	Base     *sentVersion
 	New      bool
@@ -82,7 +86,7 @@ type sentVersion struct {
 	Expires replica.Instant
 }
 
-// sentSeen is a replica.Seen; what is nil there is nil here.
+// sentSeen is the wire form of a replica.Precondition. Nil fields stay nil.
 type sentSeen struct {
 	_       struct{} `cbor:",toarray"`
 	Context []clock.Dot
@@ -90,11 +94,11 @@ type sentSeen struct {
 	Whole   bool
 }
 
-// answerFrame tells what has come of a request.
+// answerFrame is the outcome of a request.
 type answerFrame struct {
 	_                   struct{} `cbor:",toarray"`
 	Number, Retirements uint64
-	// Errors has a bit for each of wireErrors that the error is whose text is Reason.
+	// Errors has a bit set for each of wireErrors that the error matches. Reason is its text.
 	Errors  uint64
 	Reason  string
 	Homes   []clock.Actor
@@ -105,7 +109,8 @@ type answerFrame struct {
 	Objects []mutationGroup
 }
 
-// sentResult is a replica.Written. Previous is a delta, and nil where the asking node had the same.
+// sentResult is the wire form of a replica.Written. Previous is an encoded delta, or nil if the
+// requester had the same versions.
 type sentResult struct {
 	_                struct{} `cbor:",toarray"`
 	New              bool
@@ -113,15 +118,15 @@ type sentResult struct {
 	Current, Context []clock.Dot
 }
 
-// homeShutdownFrame is the last word of a home: of the receiver's requests from Floor on it has decided
-// these, and will never decide another.
+// homeShutdownFrame is the last frame of a home that shuts down. Of the receiver's requests from
+// Floor on, it has decided those listed, and will never decide another.
 type homeShutdownFrame struct {
 	_       struct{} `cbor:",toarray"`
 	Floor   uint64
 	Decided []uint64
 }
 
-// handoffFrame asks for the objects of keys, unless their versions are those that Has names.
+// handoffFrame asks for the objects of keys, except for those whose versions match the tag in Has.
 type handoffFrame struct {
 	_         struct{} `cbor:",toarray"`
 	Number    uint64
@@ -130,14 +135,15 @@ type handoffFrame struct {
 	Keys, Has [][]byte
 }
 
-// handoffReplyFrame answers it.
+// handoffReplyFrame answers a handoffFrame.
 type handoffReplyFrame struct {
 	_                   struct{} `cbor:",toarray"`
 	Number, Retirements uint64
 	Objects             []mutationGroup
 }
 
-// wireErrors are the errors that keep their identity between nodes. Their places are on the wire.
+// wireErrors lists the errors that still match errors.Is after they cross the network. Their
+// positions are part of the wire format.
 func wireErrors() []error {
 	return []error{
 		errNotHome, errBusy, errHasSiblings, ErrConflict, replica.ErrBehind, ErrBadContext, ErrTooManySiblings, ErrNoQuorum,
@@ -145,7 +151,7 @@ func wireErrors() []error {
 	}
 }
 
-// rewordedError is some errors in other words.
+// rewordedError has its own text, but matches the given errors.
 type rewordedError struct {
 	text string
 	is   []error
@@ -155,7 +161,7 @@ func (e *rewordedError) Error() string { return e.text }
 
 func (e *rewordedError) Unwrap() []error { return e.is }
 
-// sendWrite is a write on its way from a node that has these versions of the key.
+// sendWrite encodes a write for a sender that has the given versions of the key.
 func sendWrite(w replica.Write, has []replica.Version) sentWrite {
 	out := sentWrite{Key: []byte(w.Key), Has: []byte(replica.VersionTagOf(has))}
 	for _, seen := range w.If {
@@ -178,7 +184,7 @@ func sendWrite(w replica.Write, has []replica.Version) sentWrite {
 	return out
 }
 
-// write is the reverse of sendWrite.
+// write is the inverse of sendWrite.
 func (s sentWrite) write(at *store) (replica.Write, error) {
 	w := replica.Write{Key: string(s.Key)}
 	for _, sent := range s.If {
@@ -212,7 +218,7 @@ func (v sentVersion) version() replica.Version {
 	return replica.Version{Value: v.Value, Ends: v.Expires}
 }
 
-// sendAnswer is an answer on its way to a node that had these versions of the keys.
+// sendAnswer encodes an answer for a requester whose versions of the keys have the given tags.
 func sendAnswer(a answer, has []replica.VersionTag) *answerFrame {
 	f := &answerFrame{Homes: a.homes, Acked: a.acked, Count: a.count, Time: a.time}
 	if a.err != nil {
@@ -242,7 +248,7 @@ func sendResult(d replica.Written, has replica.VersionTag) sentResult {
 	return r
 }
 
-// answer is the reverse of sendAnswer. Of the versions that stand it has the dots alone.
+// answer is the inverse of sendAnswer. Of the current versions it has only the dots.
 func (f answerFrame) answer(had [][]replica.Version) (answer, error) {
 	a := answer{homes: f.Homes, acked: f.Acked, count: f.Count, time: f.Time, err: f.err()}
 	if len(f.Results) > 0 && len(f.Results) != len(had) || len(f.Homes) > 0 && len(f.Homes) != len(had) {
@@ -303,14 +309,16 @@ func contextOf(dots []clock.Dot) clock.Context {
 }
 
 const (
-	// maxHomeBytes bounds the keys and values of a batch for homes, and the objects that travel with
-	// a frame: together they have to fit into a payload.
+	// maxHomeBytes bounds the keys and values of a forwarded batch, and separately the objects
+	// attached to a frame. Both together must fit in one payload.
 	maxHomeBytes = 24 << 20
-	// resendAfter is the pause after which a small frame counts as lost. Each byte adds a microsecond.
+	// resendAfter is the time after which a small frame counts as lost. Each byte adds a
+	// microsecond.
 	resendAfter = 200 * time.Millisecond
 )
 
-// piggyback carries objects between homes and those who ask them, beside the mutations.
+// piggyback attaches objects to the frames of the home protocol, so that they arrive with the
+// request or answer rather than by ordinary replication.
 type piggyback struct {
 	*env
 
@@ -346,7 +354,8 @@ func (pb piggyback) pack(table string, epoch uint64, keys []string, to clock.Act
 	return out
 }
 
-// join takes objects of a member. Without knowing its seals it cannot: the frame has to come again.
+// join merges the objects that a member has attached. It refuses them while this node lacks some of
+// that member's retirement records; the frame must then be resent.
 func (pb piggyback) join(from clock.Actor, records uint64, objects []mutationGroup) (joined bool, err error) {
 	if !pb.retirement.knowsRetirementsOf(from, records) {
 		return false, nil
@@ -359,8 +368,8 @@ func (pb piggyback) join(from clock.Actor, records uint64, objects []mutationGro
 	return true, nil
 }
 
-// transmit sends a frame at once, as mutations are: whoever gets it has it. It returns how long it may
-// take. Large ones do not hold heartbeats up.
+// transmit sends a frame without waiting for the disk, as for mutations, and returns its estimated
+// transit time. Large frames take the bulk lane, so that they do not delay heartbeats.
 func (pb piggyback) transmit(to clock.Actor, kind frameKind, msg any) time.Duration {
 	f := Transmit{To: to.String(), Lane: LaneFast, Payload: pb.codec.frame(kind, msg), early: true}
 	if len(f.Payload) > frameBytes {

@@ -371,7 +371,7 @@ func (p *peer) mayBeHome() bool { return p.hello.Ready && p.isResponsive() && p.
 
 func (p *peer) isResponsive() bool { return !p.hello.Leaving && !p.reachability.isUnresponsive }
 
-// supportsHomes says whether frames about homes mean something to a member.
+// supportsHomes reports whether a peer handles the frames of the home protocol.
 func (p *peer) supportsHomes() bool { return !p.isStandalone() && p.hello.release() >= releaseFour }
 
 // joinRank returns a peer's rank, from its hello.
@@ -410,10 +410,10 @@ func (m *membership) receiveFenced(kind frameKind, from clock.Actor, body []byte
 	}
 }
 
-// isConnected says whether an incarnation is this one, or connected.
+// isConnected reports whether an incarnation is this node or a peer.
 func (m *membership) isConnected(a clock.Actor) bool { return a == m.cfg.Actor || m.peers[a] != nil }
 
-// isReachable says whether an incarnation is this one, or connected both ways.
+// isReachable reports whether an incarnation is this node, or connected in both directions.
 func (m *membership) isReachable(a clock.Actor) bool {
 	return a == m.cfg.Actor || m.peers[a] != nil && !m.peers[a].reachability.isUnresponsive
 }

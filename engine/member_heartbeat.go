@@ -132,7 +132,7 @@ func (hb *heartbeats) noteSequence(p *peer, sequence uint64) {
 	}
 }
 
-// lag is how far the sender of a hello is behind.
+// lag returns the sender's lag.
 func (h helloFrame) lag() lag {
 	for _, d := range h.Tables {
 		if d.Table == lagDigest {
@@ -142,12 +142,12 @@ func (h helloFrame) lag() lag {
 	return lag{}
 }
 
-// hasDisk says whether the sender of a hello keeps tables on disc.
+// hasDisk reports whether the sender persists tables.
 func (h helloFrame) hasDisk() bool {
 	return h.release() >= releaseThree && h.Tables[len(h.Tables)-1].Clocks&flagHasDisk != 0
 }
 
-// diskState is the state of the sender's disk.
+// diskState returns the state of the sender's disk.
 func (h helloFrame) diskState() diskState {
 	if h.release() < releaseThree {
 		return 0
@@ -155,7 +155,7 @@ func (h helloFrame) diskState() diskState {
 	return diskState(h.Tables[len(h.Tables)-1].Clocks) & diskStates
 }
 
-// horizon returns the digests in which a hello tells the date.
+// horizon returns the digests in which a hello announces the horizon.
 func (h helloFrame) horizon() (horizon []tableDigest) {
 	for _, d := range h.Tables {
 		if d.Table == horizonDigest {

@@ -122,12 +122,12 @@ func (v *clusterView) errTooFew(kind string, known []catalogue.Member, have int)
 		ErrNoQuorum, quorum(len(known)), len(known), kind, v.disconnected(known), verb, them)
 }
 
-// membersWithDisks are the known members that keep tables on disc.
+// membersWithDisks returns the known members that persist tables.
 func (v *clusterView) membersWithDisks() []catalogue.Member {
 	return slices.DeleteFunc(slices.Clone(v.known), func(m catalogue.Member) bool { return !v.hasDiskByActor[m.Actor] })
 }
 
-// reachableOnDisk refuses a write to a table on disc that cannot be acknowledged at its level, before anything is applied.
+// reachableOnDisk is reachable for a table on disk.
 func (v *clusterView) reachableOnDisk(t *table, level AckLevel) error {
 	have := 0
 	if v.hasDisk {
@@ -154,7 +154,7 @@ func (v *clusterView) reachableOnDisk(t *table, level AckLevel) error {
 	return nil
 }
 
-// membersBelow names the members that do not understand a release.
+// membersBelow lists the known members whose release is older than r, for an error message.
 func (v *clusterView) membersBelow(r Release) string {
 	var names []string
 	for _, m := range v.known {

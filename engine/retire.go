@@ -13,31 +13,50 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// An incarnation that is gone for good leaves two things behind: its entry in every clock, and gaps in that entry, for mutations that died with it.
-// The smallest actor asks all members about such incarnations, in rounds.
+// Actor retirement.
 //
-//   - First they agree what of its mutations there are. When every known member is connected, reports the same entries and takes part in no transfer, a
-//     seal record in the catalogue says so, and every replica closes its entries (replica.Seal). Whoever agrees has fenced the incarnation: nothing that
-//     it sends is taken any more. Who turns up with more of its mutations all the same, as a member that was forgotten, makes them again. When all have
-//     lost some of them since, they agree anew (reseal.go).
-//   - Then, once no member has a version left that it wrote, the record says that it is over, and the clocks forget it (replica.Retire). The record
-//     stays for members that were away (outlived.go).
+// Every start of a node creates a new actor, with an entry in the clock of each partition that it
+// writes. Without cleanup the clocks would grow with every restart, and mutations that died with an
+// incarnation would leave gaps that repair tries to fill forever.
+//
+// Once an actor has been dead for CloseAfter, the connected member with the smallest actor retires
+// it in two phases. Each needs every known member to be connected and to agree, and ends with a
+// write of the actor's retirement record to the catalogue.
+//
+//   - Finalize. The members agree on which of its mutations exist: all must report the same clock
+//     entries, with no transfer in progress. A member that agrees fences the actor, and accepts no
+//     more frames from it. The record lists the accepted mutations, and every replica closes its
+//     entry over the gaps. Anything else that the actor wrote is lost.
+//   - Retire. When no member has a version that the actor wrote, the record is marked as retired,
+//     and the actor is removed from all clocks. A live member first takes over the actor's
+//     catalogue records, which would otherwise keep it alive.
+//
+// A member that was forgotten takes no part, and may return later. It may have lost mutations,
+// which it reissues under its own actor, or versions that all others have replaced. Therefore every
+// frame with data carries a digest of the sender's retirement records, and a node accepts data only
+// once it has applied those records (retire_apply.go). A node that has missed a retirement must
+// sync in full before it removes the actor, and one that was down longer than records are kept must
+// discard its data (retire_lag.go).
+//
+// Two sides of a network split that have forgotten each other can finalize the same actor
+// differently. Only the mutations in both records are then accepted, and the rest are reissued.
 
 const (
-	// retirementRounds is how many rounds there are in the time for which an incarnation must have been gone.
+	// retirementRounds is the number of rounds per Config.CloseAfter.
 	retirementRounds = 6
-	// maxRetirementsPerRound bounds the incarnations of one round.
+	// maxRetirementsPerRound bounds the actors that one round covers.
 	maxRetirementsPerRound = 256
 )
 
-// retireFrame asks about dead incarnations.
+// retireFrame proposes the next phase for some dead actors.
 type retireFrame struct {
 	_      struct{} `cbor:",toarray"`
 	Round  uint64
 	Actors []retireProposal
 }
 
-// retireProposal is one question: do you have just these entries (Digest), or, when Retire is set: is nothing left of it at your place?
+// retireProposal asks whether the receiver has exactly the clock entries with this Digest or, if
+// Retire is set, whether nothing of the actor remains there.
 type retireProposal struct {
 	_      struct{} `cbor:",toarray"`
 	Actor  clock.Actor
@@ -45,14 +64,15 @@ type retireProposal struct {
 	Retire bool
 }
 
-// retireReplyFrame answers a retireFrame, question by question.
+// retireReplyFrame answers each proposal of a retireFrame, in order.
 type retireReplyFrame struct {
 	_      struct{} `cbor:",toarray"`
 	Round  uint64
 	Agreed []bool
 }
 
-// retirement is what this node knows of dead incarnations besides the catalogue.
+// retirement is this node's state of the retirement protocol, apart from the records in the
+// catalogue.
 type retirement struct {
 	*env
 
@@ -62,35 +82,37 @@ type retirement struct {
 	outgoing  *outgoing
 	persister *persister
 
-	// deadSince is since when an incarnation is named in the clocks here and is nobody's.
+	// deadSince is since when each actor in the local clocks has belonged to no member.
 	deadSince map[clock.Actor]time.Time
-	// fenced are those to whose end this node has agreed.
+	// fenced holds the actors that this node has agreed to finalize, and that have no record yet.
 	fenced map[clock.Actor]struct{}
-	// recorded are those of which the catalogue has a record.
+	// recorded holds the actors that have a retirement record.
 	recorded map[clock.Actor]struct{}
-	// retired are those that were removed here.
+	// retired holds the actors that were removed from the local clocks.
 	retired map[clock.Actor]struct{}
-	// finalizedBy says of those that are over, and not removed here yet, by which record their entries were closed last.
+	// finalizedBy notes, for retired actors that are not yet removed here, which record was last
+	// applied to their entries.
 	finalizedBy map[clock.Actor]finalizeState
-	// digest is of the records.
+	// digest is the hash of the records, which frames with data carry.
 	digest uint64
-	// era names the seals for watches, and isEraStarted says that it has begun in all tables.
+	// era identifies the set of finalized actors, for watches. isEraStarted is set once all change
+	// logs have begun it.
 	era          uint64
 	isEraStarted bool
-	// compared is when this node and a member last told each other of records, or found that they know others.
+	// compared is when this node last exchanged records with a member, or found that theirs differ.
 	compared time.Time
-	// deferred are those that are over and that this node could not remove yet, in the order of their actors.
+	// deferred lists, in order, the retired actors that this node cannot remove yet.
 	deferred []clock.Actor
-	// round is the last one that this node began, with the answers so far.
+	// round is the last round that this node began, with its proposals and the answers so far.
 	round    uint64
 	proposed []retireProposal
 	answers  map[clock.Actor][]bool
 }
 
-// finalizeState names a record, and the tables that there were when its entries were closed.
+// finalizeState identifies a record, and the set of tables to which it was applied.
 type finalizeState struct {
 	opened  uint64
-	entries *catalogue.RetirementEntry // the first: who reads a record anew has others
+	entries *catalogue.RetirementEntry // the first entry; its address changes when the record is decoded again
 	isNone  bool
 }
 
@@ -106,7 +128,8 @@ func newRetirement() retirement {
 	return retirement{deadSince: map[clock.Actor]time.Time{}, fenced: map[clock.Actor]struct{}{}, recorded: map[clock.Actor]struct{}{}, retired: map[clock.Actor]struct{}{}, finalizedBy: map[clock.Actor]finalizeState{}}
 }
 
-// startRound begins a round.
+// startRound updates the list of dead actors and, on the node with the smallest actor, proposes
+// their next phases.
 func (rt *retirement) startRound() {
 	rt.rewriteLostReports()
 	if rt.store.dropOutdatedReports() {
@@ -134,7 +157,8 @@ func (rt *retirement) startRound() {
 	rt.concludeRound()
 }
 
-// rewriteLostReports writes the records that were told and whose mutations are lost: else what this node has done because of them would be done nowhere else.
+// rewriteLostReports writes to the catalogue those reported records whose own mutations are lost.
+// Otherwise what this node has done because of them would happen nowhere else.
 func (rt *retirement) rewriteLostReports() {
 	if !rt.boot.ready {
 		return
@@ -145,7 +169,8 @@ func (rt *retirement) rewriteLostReports() {
 	}
 }
 
-// takeOverRecords makes the records of the catalogue that a dead incarnation wrote this one's, but for the bytes of modules, which are large and few.
+// takeOverRecords reissues a dead actor's catalogue records under this node's actor. It skips
+// module chunks, which are large and rare.
 func (rt *retirement) takeOverRecords(a clock.Actor) {
 	p := rt.store.catalogue
 	var again []replica.Reissued
@@ -155,7 +180,7 @@ func (rt *retirement) takeOverRecords(a clock.Actor) {
 	rt.sendReissued(p, again)
 }
 
-// noteDeadActors keeps since when each incarnation that is named here is nobody's.
+// noteDeadActors updates deadSince for all actors in the local clocks and records.
 func (rt *retirement) noteDeadActors() {
 	named := map[clock.Actor]struct{}{}
 	for _, p := range rt.everyPartition() {
@@ -183,12 +208,13 @@ func (rt *retirement) noteDeadActors() {
 	})
 }
 
-// allConnected says whether every known member is connected, as the incarnation that is known.
+// allConnected reports whether every known member is connected, as the incarnation that the
+// catalogue lists.
 func (rt *retirement) allConnected() bool {
 	return !slices.ContainsFunc(rt.members.knownActors(), func(a clock.Actor) bool { return rt.members.peers[a] == nil })
 }
 
-// proposals are the next steps of the incarnations that have been gone for long enough.
+// proposals returns the next phase for each actor that has been dead long enough.
 func (rt *retirement) proposals() []retireProposal {
 	var out []retireProposal
 	for _, a := range clock.SortedActors(rt.deadSince) {
@@ -208,7 +234,7 @@ func (rt *retirement) proposals() []retireProposal {
 	return out
 }
 
-// entriesOf collects what this node has of an incarnation.
+// entriesOf returns an actor's non-empty clock entries in all replicated partitions.
 func (rt *retirement) entriesOf(a clock.Actor) []catalogue.RetirementEntry {
 	var out []catalogue.RetirementEntry
 	for _, p := range rt.everyPartition() {
@@ -223,14 +249,14 @@ func (rt *retirement) entriesDigest(entries []catalogue.RetirementEntry) uint64 
 	return xxh3.Hash(rt.codec.Encode(entries))
 }
 
-// agrees answers a question. Whoever agrees to a seal takes nothing from the incarnation any more.
+// agrees answers a proposal. Agreeing to finalize an actor fences it.
 func (rt *retirement) agrees(q retireProposal) bool {
 	_, alive := rt.members.liveActors()[q.Actor]
 	if alive || !rt.boot.ready || rt.leaving != nil || len(rt.repair.incoming)+len(rt.repair.serving) > 0 {
 		return false
 	}
 	if rt.store.hasDisk() && rt.store.dirtySet.Load().nextBackfill() != nil {
-		return false // a start would not find what it agrees to have
+		return false // during a backfill, a restart would lose what it agrees to have
 	}
 	if q.Retire {
 		return rt.isRetirable(q.Actor)
@@ -242,12 +268,12 @@ func (rt *retirement) agrees(q retireProposal) bool {
 	return true
 }
 
-// isRetirable says whether nothing is left here of an incarnation whose entries are closed.
+// isRetirable reports whether nothing of a finalized actor remains on this node.
 func (rt *retirement) isRetirable(a clock.Actor) bool {
 	return !slices.ContainsFunc(rt.everyPartition(), func(p *partition) bool { return p.hasRemainsOf(a) })
 }
 
-// isFenced says whether nothing is taken from an incarnation any more.
+// isFenced reports whether frames from an actor are no longer accepted.
 func (rt *retirement) isFenced(a clock.Actor) bool {
 	_, fenced := rt.fenced[a]
 	_, isRecorded := rt.recorded[a]
@@ -272,7 +298,8 @@ func (rt *retirement) onRetireReply(from clock.Actor, f retireReplyFrame) error 
 	return nil
 }
 
-// concludeRound writes the records of a round to which all members have answered.
+// concludeRound writes the records for the unanimous proposals, once all members have answered and
+// the local state is durable.
 func (rt *retirement) concludeRound() {
 	missing := slices.ContainsFunc(rt.members.sorted, func(p *peer) bool { return rt.answers[p.actor] == nil })
 	if missing || !rt.allConnected() {
@@ -296,7 +323,7 @@ func (rt *retirement) concludeRound() {
 	}
 }
 
-// recordFor is the record of what all have agreed to.
+// recordFor returns the record for a proposal that all members have accepted.
 func (rt *retirement) recordFor(q retireProposal) catalogue.Retirement {
 	rec, known := rt.store.retirement(q.Actor)
 	switch {
@@ -305,7 +332,8 @@ func (rt *retirement) recordFor(q retireProposal) catalogue.Retirement {
 	case !q.Retire:
 		rec = rt.narrowed(rec)
 	}
-	rec.Retired, rec.Time = rec.Retired || q.Retire, max(uint64(rt.now.UnixMilli()), rt.store.latestRetirement()) // dates are in the order of the ends
+	// Times never decrease, whatever the clock says.
+	rec.Retired, rec.Time = rec.Retired || q.Retire, max(uint64(rt.now.UnixMilli()), rt.store.latestRetirement())
 	return rec
 }
 
@@ -314,16 +342,19 @@ func (rt *retirement) writeRetirement(rec catalogue.Retirement) {
 	rt.reportWritten(events, err)
 }
 
-// When all members have lost what they kept in memory alone, nobody has what the record of a dead incarnation says of it. Everybody would wait for that, and the
-// incarnation never be over. So they are asked once more what there is, and when all report the same, and less than the record says, it is written anew.
+// If all members lose what they had only in memory, nobody may have all the mutations that a record
+// accepts. They would wait for these forever, and the actor would never be retired. So the finalize
+// phase runs again, and if all members report the same, smaller entries, the record is narrowed to
+// them.
 
-// lacksAccepted says whether this node has less of a dead incarnation than its record says.
+// lacksAccepted reports whether this node lacks mutations that the record accepts.
 func (rt *retirement) lacksAccepted(rec catalogue.Retirement) bool {
 	entries := rec.ByPartition()
 	return slices.ContainsFunc(rt.everyPartition(), func(p *partition) bool { return !p.entry(rec.Actor).Covers(entries[p.id]) })
 }
 
-// narrowed is a record that says no more than all members have.
+// narrowed returns the record without the mutations that this node lacks. The caller has
+// established that all members have the same.
 func (rt *retirement) narrowed(rec catalogue.Retirement) catalogue.Retirement {
 	return rec.And(catalogue.Retirement{Actor: rec.Actor, Entries: rt.entriesOf(rec.Actor)})
 }

@@ -14,20 +14,29 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// retirementsFrame tells which incarnations its sender knows to be closed.
+// Exchanging and applying retirement records.
+//
+// A node must know a peer's retirement records before it takes data from that peer, but the
+// catalogue that holds them is itself data. So records are also exchanged directly, on request.
+// Such a reported record counts like one from the catalogue until the catalogue has caught up. See
+// the overview in retire.go.
+
+// retirementsFrame reports the sender's retirement records.
 type retirementsFrame struct {
 	_           struct{} `cbor:",toarray"`
 	Retirements []catalogue.ReportedRetirement
 }
 
-// retirementsRetry is the pause before a member is asked again which incarnations it knows to be closed.
+// retirementsRetry is the time before a member is asked for its records again.
 const retirementsRetry = 200 * time.Millisecond
 
-// retirementsSettleTime is how long after members have told each other of closed incarnations there may still be versions that lost mutations had removed.
+// retirementsSettleTime is how long after an exchange of records the members may still differ in
+// versions that lost mutations had removed.
 const retirementsSettleTime = 30 * time.Second
 
-// knowsRetirementsOf says whether this node knows all that the member knows to be closed: what the member sends then means the same here. Else its clocks may
-// claim mutations that only this node has, and would have to make again first; the member is asked.
+// knowsRetirementsOf says whether this node knows all that the member knows to be closed: what the
+// member sends then means the same here. Else its clocks may claim mutations that only this node
+// has, and would have to make again first; the member is asked.
 func (rt *retirement) knowsRetirementsOf(member clock.Actor, digest uint64) bool {
 	p, ok := rt.members.peers[member]
 	switch {
@@ -35,7 +44,8 @@ func (rt *retirement) knowsRetirementsOf(member clock.Actor, digest uint64) bool
 		return false
 	case digest == 0 || digest == p.knownRetirements:
 		return true
-	case digest == rt.digest && (p.knownRetirements != 0 || rt.hasSameCatalogue(p)): // else both may have closed the same ones, and differently
+	// Otherwise both may have finalized the same actors differently.
+	case digest == rt.digest && (p.knownRetirements != 0 || rt.hasSameCatalogue(p)):
 		p.knownRetirements = digest
 		return true
 	}
@@ -44,8 +54,9 @@ func (rt *retirement) knowsRetirementsOf(member clock.Actor, digest uint64) bool
 	return false
 }
 
-// hasReportFrom says whether a member has told which incarnations it knows to be closed. Else it is asked: it may have closed one without mutations that are here, and
-// its clock claims these all the same.
+// hasReportFrom reports whether a member has reported its records, and requests them if not. It may
+// have finalized an actor without mutations that this node has, which its clock then claims
+// nevertheless.
 func (rt *retirement) hasReportFrom(member clock.Actor) bool {
 	p, ok := rt.members.peers[member]
 	if !ok || p.hasReportedRetirements {
@@ -55,12 +66,13 @@ func (rt *retirement) hasReportFrom(member clock.Actor) bool {
 	return false
 }
 
-// hasSameCatalogue says whether the member last said that its catalogue is as this node's.
+// hasSameCatalogue reports whether the member's last hello had the same catalogue digest as this
+// node has.
 func (rt *retirement) hasSameCatalogue(p *peer) bool {
 	return slices.Contains(p.hello.Tables, digestOf("", 0, []*partition{rt.store.catalogue}))
 }
 
-// askRetirements asks a member which incarnations it knows to be closed, unless it was asked just now.
+// askRetirements requests a member's records, unless it did so just now.
 func (rt *retirement) askRetirements(p *peer) {
 	if rt.now.Sub(p.askedRetirements) >= retirementsRetry {
 		p.askedRetirements = rt.now
@@ -68,11 +80,12 @@ func (rt *retirement) askRetirements(p *peer) {
 	}
 }
 
-// askRetirementsFrame asks which incarnations the receiver knows to be closed.
+// askRetirementsFrame requests the receiver's retirement records.
 type askRetirementsFrame struct{}
 
-// onAskRetirements answers a member that asks. It may know of some that are not known here, and not say so before this node knows them: what it lacks until
-// this node has made that again it cannot take. What a loner has closed concerns nobody else: it answers, and that is all.
+// onAskRetirements reports this node's records, and asks for the requester's in return. That member
+// may have records that this node lacks, and cannot take some data until this node has applied them
+// and reissued it. A standalone node answers with no records, since its own concern nobody else.
 func (rt *retirement) onAskRetirements(from clock.Actor, _ askRetirementsFrame) error {
 	var records []catalogue.ReportedRetirement
 	if !rt.boot.standalone {
@@ -80,20 +93,22 @@ func (rt *retirement) onAskRetirements(from clock.Actor, _ askRetirementsFrame) 
 	}
 	rt.noteCompared(records)
 	rt.send(from, LaneFast, rt.codec.frame(frameRetirements, retirementsFrame{Retirements: records}))
-	if p, ok := rt.members.peers[from]; ok && p.knownRetirements == 0 && (!p.hasReportedRetirements || rt.digest != 0) { // two that know of none would ask each other for ever
+	// Two nodes without records would ask each other forever.
+	if p, ok := rt.members.peers[from]; ok && p.knownRetirements == 0 && (!p.hasReportedRetirements || rt.digest != 0) {
 		rt.askRetirements(p)
 	}
 	return nil
 }
 
-// noteCompared remembers when records were told last, if there were any.
+// noteCompared notes the time of an exchange of records, if there were any.
 func (rt *retirement) noteCompared(reported []catalogue.ReportedRetirement) {
 	if len(reported) > 0 {
 		rt.compared = rt.now
 	}
 }
 
-// onRetirements learns which incarnations a member knows to be closed, and makes again what only this node has of them, before it takes data from the member.
+// onRetirements applies a member's records, which reissues the lost mutations that this node has.
+// After that it accepts the member's data.
 func (rt *retirement) onRetirements(from clock.Actor, f retirementsFrame) error {
 	if rt.boot.standalone {
 		rt.boot.onOutranked(rt.members.peers[from])
@@ -116,14 +131,15 @@ func (rt *retirement) onRetirements(from clock.Actor, f retirementsFrame) error 
 	return nil
 }
 
-// Reissued is mutations of a key of a table that a node has made again, because they were of a closed incarnation.
+// Reissued describes mutations of one key that a node has written again under its own actor, for
+// example because their actor was finalized without them.
 type Reissued struct {
 	Table         string
 	Epoch         uint64
 	replica.Again //nolint:staticcheck // The embedded field keeps its released name.
 }
 
-// sendReissued sends what a replica has made again.
+// sendReissued schedules reissued mutations for sending, and processes their keys as changed.
 func (rt *retirement) sendReissued(p *partition, again []replica.Reissued) {
 	if len(again) == 0 {
 		return
@@ -137,7 +153,8 @@ func (rt *retirement) sendReissued(p *partition, again []replica.Reissued) {
 	rt.outgoing.changed(p, keys)
 }
 
-// applyRetirements does what the records of dead incarnations say.
+// applyRetirements brings the replicas in line with all retirement records. It restarts the node if
+// its own actor was finalized, or if it must sync to apply a record.
 func (rt *retirement) applyRetirements() {
 	rt.store.dropOutdatedReports()
 	records := rt.store.retirements()
@@ -168,11 +185,12 @@ func (rt *retirement) applyRetirements() {
 	}
 }
 
-// reasonAway is why a node goes on as another incarnation that comes back to others.
+// reasonAway is the reason for the restart of a node that returns after the others have retired
+// actors without it.
 const reasonAway = "the other members have closed this incarnation while it was away"
 
-// reincarnate ends an incarnation that the others have given up while it was away, or that lacks what they know: the next one catches up with them, and
-// makes again what only this one had.
+// reincarnate ends this incarnation and asks for a new one, for example because the others have
+// finalized its actor. The next one catches up with them, and reissues whatever only this one had.
 func (rt *retirement) reincarnate(reason string) {
 	if rt.stopped {
 		return
@@ -183,7 +201,8 @@ func (rt *retirement) reincarnate(reason string) {
 	rt.do(Restart{Reason: reason})
 }
 
-// finalize closes the entries of a dead incarnation, also in tables that have come since.
+// finalize closes a dead actor's clock entries, including in tables that were opened since, and
+// reissues its lost mutations.
 func (rt *retirement) finalize(s catalogue.Retirement) {
 	keys := 0
 	entries, skipped := s.ByPartition(), rt.tablesNotCoveredBy(s)
@@ -208,8 +227,9 @@ func (rt *retirement) finalize(s catalogue.Retirement) {
 	}
 }
 
-// retire removes what is left of a dead incarnation. A node that was away from the agreement lacks what the others know, of that incarnation and of what
-// replaced its values: it takes everything anew from a ready member that knows it first. While there is none it shows what it has.
+// retire removes a retired actor. A node that missed the agreement may lack its mutations, or those
+// that replaced its values. It then defers the removal until it has synced in full from a ready
+// member that has removed the actor. Until there is one, it serves what it has.
 func (rt *retirement) retire(s catalogue.Retirement) {
 	if _, done := rt.retired[s.Actor]; done {
 		return
@@ -217,7 +237,7 @@ func (rt *retirement) retire(s catalogue.Retirement) {
 	missed := rt.missesAnyOf(s)
 	if at := rt.finalizeStateOf(s); rt.finalizedBy[s.Actor] != at {
 		rt.finalizedBy[s.Actor] = at
-		rt.finalize(s) // makes again what does not count
+		rt.finalize(s) // reissues the lost mutations
 	}
 	if missed {
 		rt.deferred = append(rt.deferred, s.Actor)
@@ -226,8 +246,8 @@ func (rt *retirement) retire(s catalogue.Retirement) {
 	}
 }
 
-// retireDeferred retires the incarnations that were over before this node came, now that it has all that a member has. What that one has not removed may stand
-// nowhere else.
+// retireDeferred removes the deferred actors after a full sync from donor. It keeps deferring those
+// that the donor has not removed either, whose versions may exist nowhere else.
 func (rt *retirement) retireDeferred(donor clock.Actor) {
 	rt.deferred = nil
 	named := rt.namedBy(donor)
@@ -265,14 +285,15 @@ func (rt *retirement) removeRetired(records []catalogue.Retirement) {
 	}
 }
 
-// missesAnyOf says whether this node lacks mutations of the incarnation, or what replaced its values.
+// missesAnyOf reports whether this node lacks accepted mutations of the actor, or the mutations
+// that replaced its versions.
 func (rt *retirement) missesAnyOf(s catalogue.Retirement) bool {
 	misses := func(p *partition, counts clock.Entry) (misses bool) {
 		p.view(func(r *replica.Replica) { misses = r.NumVersions(s.Actor) > 0 || !r.Entry(s.Actor).Covers(counts) })
 		return misses
 	}
 	if misses(rt.store.catalogue, s.Of(rt.store.catalogue.id)) {
-		return true // the usual case: every incarnation has written there
+		return true // the usual case: every actor has written to the catalogue
 	}
 	entries, skipped := s.ByPartition(), rt.tablesNotCoveredBy(s)
 	return slices.ContainsFunc(rt.everyPartition(), func(p *partition) bool {
@@ -280,7 +301,7 @@ func (rt *retirement) missesAnyOf(s catalogue.Retirement) bool {
 	})
 }
 
-// noteRecords notes which incarnations have a record, and drops what is remembered of those whose record is gone.
+// noteRecords notes which actors have a record, and forgets those whose record was dropped.
 func (rt *retirement) noteRecords(records []catalogue.Retirement) {
 	kept := map[clock.Actor]struct{}{}
 	for _, s := range records {
@@ -318,7 +339,7 @@ func (rt *retirement) digestOfRecords(records []catalogue.Retirement) uint64 {
 	return xxh3.Hash(b)
 }
 
-// parseClock reads a peer's clock, without the incarnations that are over here.
+// parseClock decodes a peer's clock, and removes the actors that are retired here.
 func (rt *retirement) parseClock(b []byte) (clock.Clock, error) {
 	out, rest, err := clock.ParseClock(b)
 	switch {
@@ -339,7 +360,8 @@ func (rt *retirement) dropRetired(k *clock.Clock) {
 	}
 }
 
-// addReport adds a record that the catalogue here does not know yet, and returns whether it is news.
+// addReport stores a reported record that the local catalogue lacks, and reports whether it was
+// new.
 func (s *store) addReport(t catalogue.ReportedRetirement) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -355,7 +377,8 @@ func (s *store) addReport(t catalogue.ReportedRetirement) bool {
 	return true
 }
 
-// isOutdatedLocked says whether the catalogue here has a record that says as much as the one that was told, or knows what has become of that.
+// isOutdatedLocked reports whether the local catalogue has a record that implies the reported one,
+// or has seen that record and replaced it.
 func (s *store) isOutdatedLocked(t catalogue.ReportedRetirement) bool {
 	if s.facts.HasSeal(t.Seal) {
 		return true
@@ -365,13 +388,15 @@ func (s *store) isOutdatedLocked(t catalogue.ReportedRetirement) bool {
 	})
 }
 
-// isLostLocked says whether a mutation of the catalogue does not count any more. That of an incarnation which is over may be one that nobody here had.
+// isLostLocked reports whether a mutation of the catalogue is lost. That of a retired actor may be
+// one that no member here ever had.
 func (s *store) isLostLocked(d clock.Dot) bool {
 	rec, isRecorded := s.facts.Seal(d.Actor)
 	return isRecorded && !rec.Of(s.catalogue.id).Has(d.Counter)
 }
 
-// lostReports returns the records that were told, and whose mutations are lost: nothing else will bring them into the catalogue.
+// lostReports returns the reported records whose own mutations are lost, so that replication will
+// never bring them into the catalogue.
 func (s *store) lostReports() (lost []catalogue.Retirement) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -385,7 +410,8 @@ func (s *store) lostReports() (lost []catalogue.Retirement) {
 	return lost
 }
 
-// dropOutdatedReports drops what was told and is in the catalogue by now, or was, and says whether there was any.
+// dropOutdatedReports drops the reports that the catalogue has caught up with, and reports whether
+// there were any.
 func (s *store) dropOutdatedReports() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -394,7 +420,7 @@ func (s *store) dropOutdatedReports() bool {
 	return len(s.facts.Told) < before
 }
 
-// reports returns the records of dead incarnations as other members are told of them, in the order of their actors.
+// reports returns all retirement records in the form sent to other members, sorted by actor.
 func (s *store) reports() []catalogue.ReportedRetirement {
 	var out []catalogue.ReportedRetirement
 	for _, rec := range s.retirements() {

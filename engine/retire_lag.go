@@ -16,22 +16,26 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// A member that was away may have values of incarnations that are over, which all others have replaced. It takes everything anew from one that has removed these
-// incarnations, and then removes them too. One that has missed the same is no help: if the others are gone for good, its values may be the last ones. So every
-// hello tells how far its sender is behind, and whoever is repaired from a member removes no more than that one has.
+// Retirement lag.
+//
+// A member that was down may have versions of retired actors that all others have replaced. It
+// syncs in full from a member that has removed those actors, and then removes them too. A member
+// that has missed the same retirements is no help, and if the others are permanently gone, its
+// versions may be the last ones. So every hello announces its sender's lag, and a node removes only
+// the actors that its donor has removed.
 
-// lagDigest is the name under which a hello tells it, as a table that nobody can create (see releaseDigest).
+// lagDigest is the pseudo-table under which a hello announces the lag.
 const lagDigest = "/behind"
 
-// lag is how far a node is behind: the number of incarnations that are over and that it could not remove yet, and which they are. Of two nodes the one with more takes
-// everything from the other, and has fewer afterwards.
+// lag is the number of retired actors that a node has not been able to remove, and a hash of them.
+// Of two nodes, the one with the greater lag syncs from the other, which reduces it.
 type lag struct{ missed, which uint64 }
 
 func (l lag) compare(other lag) int {
 	return cmp.Or(cmp.Compare(l.missed, other.missed), cmp.Compare(l.which, other.which))
 }
 
-// lag is how far this node is behind.
+// lag returns this node's lag.
 func (rt *retirement) lag() lag {
 	if len(rt.deferred) == 0 {
 		return lag{}
@@ -44,7 +48,7 @@ func (rt *retirement) lag() lag {
 	return lag{missed: uint64(len(rt.deferred)), which: which.Sum64()}
 }
 
-// withLag adds to the digests of a hello how far its sender is behind.
+// withLag adds this node's lag, if any, to the digests of a hello.
 func (b *boot) withLag(digests []tableDigest) []tableDigest {
 	if l := b.retirement.lag(); l.missed > 0 && b.cfg.Release >= releaseThree {
 		return append(digests, tableDigest{Table: lagDigest, Epoch: l.missed, Clocks: l.which})
@@ -52,14 +56,14 @@ func (b *boot) withLag(digests []tableDigest) []tableDigest {
 	return digests
 }
 
-// anyPeerLagsLess says whether a connected member knows what this node has missed.
+// anyPeerLagsLess reports whether a possible donor has less lag than this node.
 func (b *boot) anyPeerLagsLess() bool {
 	ours := b.retirement.lag()
 	return slices.ContainsFunc(b.members.sorted, func(p *peer) bool { return b.mayDonate(p) && p.hello.lag().compare(ours) < 0 })
 }
 
-// hasMissedNothing says whether a member, ready or not, has removed every incarnation that is known here to be over: one hello has told that it has the same records,
-// and is not behind.
+// hasMissedNothing reports whether a peer, ready or not, has removed every actor that this node
+// knows to be retired. One hello must show both the same catalogue and no lag.
 func (rt *retirement) hasMissedNothing(p *peer) bool {
 	rt.store.mu.RLock()
 	isAllRecorded := len(rt.store.facts.Told) == 0
@@ -67,7 +71,8 @@ func (rt *retirement) hasMissedNothing(p *peer) bool {
 	return isAllRecorded && rt.hasSameCatalogue(p) && p.hello.release() >= releaseThree && p.hello.lag().missed == 0
 }
 
-// namedBy are the incarnations that a member has not removed, as far as its clocks have told.
+// namedBy returns the actors that a member has not removed, according to the clocks that it has
+// sent.
 func (rt *retirement) namedBy(member clock.Actor) map[clock.Actor]struct{} {
 	named := map[clock.Actor]struct{}{}
 	for _, p := range rt.everyPartition() {
@@ -80,31 +85,38 @@ func (rt *retirement) namedBy(member clock.Actor) map[clock.Actor]struct{} {
 	return named
 }
 
-// A member that was away learns from the records of incarnations that are over what it has missed. They cannot be kept for ever. When the first are dropped, the
-// catalogue remembers the date of the youngest of these, and every hello tells it. Who comes back with an old disc and knows of no end that is as young may have
-// values that all others have replaced, by mutations that no clock names any more: deleted keys would come back with it. So it takes no part with what it has.
+// The retirement horizon.
+//
+// Retirement records tell a returning member what it has missed, but cannot be kept forever. When
+// old ones are dropped, the catalogue stores the time of the newest of them, the horizon, and every
+// hello announces it. A node that returns with a disk from before the horizon may have versions
+// that all others have replaced, by mutations that no clock names any more. It would resurrect
+// deleted keys, so it must discard its data and join empty.
 
 const (
-	// retirementRetention is how long records of incarnations that are over are kept; Config.KeepRetired says how many at most.
+	// retirementRetention is how long the records of retired actors are kept. Config.KeepRetired
+	// bounds their number.
 	retirementRetention = 90 * 24 * time.Hour
-	// firstKeepRetired is how many a cluster keeps with a member of the first release, which drops the others in any case, and says nothing of it.
+	// firstKeepRetired is how many are kept while a member runs the first release, which drops any
+	// more without announcing it.
 	firstKeepRetired = 256
-	// horizonRelease is the release that has brought the date.
+	// horizonRelease is the release that added the horizon.
 	horizonRelease = releaseThree
 )
 
-// horizonDigest is the name under which a hello tells the date, as the epoch of a table that nobody can create (see releaseDigest).
+// horizonDigest is the pseudo-table under which a hello announces the horizon, as its Epoch.
 const horizonDigest = "/dropped"
 
-// StartEmpty ends this incarnation, and with it all that the node remembers: what is on its disc is to be set aside, and the next incarnation to begin without a
-// Legacy.
+// StartEmpty ends this incarnation and discards the node's state. The data on disk must be set
+// aside, and the next incarnation opened without carried state.
 type StartEmpty struct{ Reason string }
 
 func (StartEmpty) effect() {}
 
 var errTooStale = errors.New("the data on disc are so old that nobody knows any more what was deleted since: they are set aside, and the node takes everything from the others")
 
-// dropOldRecords deletes the oldest records of incarnations that are over, beyond the bounds. The youngest stays in any case: who has it has missed nothing.
+// dropOldRecords deletes the records of retired actors that exceed the bounds, oldest first. The
+// newest is always kept, since it proves that a node has missed nothing.
 func (rt *retirement) dropOldRecords() {
 	var over []catalogue.Retirement
 	for _, s := range rt.store.retirements() {
@@ -126,7 +138,7 @@ func (rt *retirement) dropOldRecords() {
 	}
 }
 
-// numOld says how many of the records, the oldest first, are beyond the bounds.
+// numOld returns how many of the records, which are sorted oldest first, exceed the bounds.
 func (rt *retirement) numOld(over []catalogue.Retirement) int {
 	if !rt.store.understands(horizonRelease) {
 		return max(0, len(over)-firstKeepRetired)
@@ -136,7 +148,8 @@ func (rt *retirement) numOld(over []catalogue.Retirement) int {
 	return max(0, min(max(old, len(over)-rt.cfg.KeepRetired), len(over)-1))
 }
 
-// advanceHorizon writes down how young the records are that are about to be dropped. A date never goes back.
+// advanceHorizon stores the time of the newest record that is about to be dropped. The horizon
+// never moves back.
 func (rt *retirement) advanceHorizon(at uint64) {
 	rt.store.mu.RLock()
 	at = max(at, rt.store.facts.Dropped)
@@ -145,7 +158,8 @@ func (rt *retirement) advanceHorizon(at uint64) {
 	rt.reportWritten(events, err)
 }
 
-// withHorizon adds the date to the digests of a hello: once for each secret that the cluster had at that date, with its hash.
+// withHorizon adds the horizon to the digests of a hello: once for each secret that the cluster had
+// at that time, with the secret's hash.
 func (b *boot) withHorizon(digests []tableDigest) []tableDigest {
 	b.store.mu.RLock()
 	defer b.store.mu.RUnlock()
@@ -157,7 +171,8 @@ func (b *boot) withHorizon(digests []tableDigest) []tableDigest {
 	return digests
 }
 
-// secretsAt returns the secrets that were drawn before a date in unix milliseconds: later ones came with clusters that have joined since.
+// secretsAt returns the secrets generated up to a time in Unix milliseconds. Later ones came with
+// clusters that have joined since.
 func (s *store) secretsAt(date uint64) (secrets [][]byte) {
 	for _, v := range s.catalogue.versions(catalogue.KeySecret) {
 		if uint64(v.Stamp.Time().UnixMilli()) <= date {
@@ -167,8 +182,9 @@ func (s *store) secretsAt(date uint64) (secrets [][]byte) {
 	return secrets
 }
 
-// originsOf hashes the secrets of a cluster. Its first node draws one, so two clusters without a common hash have
-// never exchanged data. The hash 0 says that the origin is not known, as in hellos before the seventh release.
+// originsOf hashes the secrets of a cluster. Its first node generates one, so two clusters without
+// a common hash have never exchanged data. The hash 0 means that the origin is unknown, as in
+// hellos before the seventh release.
 func originsOf(secrets [][]byte) (origins []uint64) {
 	if len(secrets) == 0 {
 		return []uint64{0}
@@ -180,9 +196,10 @@ func originsOf(secrets [][]byte) (origins []uint64) {
 	return origins
 }
 
-// isTooStale says whether this node may have missed what a member has forgotten. It has missed nothing of a cluster
-// with which it has no common history, such as the one from whose backup its own was restored. It then takes that
-// cluster's date as its own age, because the date is about to reach its catalogue (see horizonPassedDuringSync).
+// isTooStale reports whether this node's data is older than a member's horizon. The horizon of an
+// unrelated cluster, such as the one from whose backup this one was restored, does not apply. The
+// node then adopts that horizon as its own age, because it is about to reach its catalogue (see
+// horizonPassedDuringSync).
 func (b *boot) isTooStale(horizon []tableDigest) bool {
 	if len(horizon) == 0 {
 		return false
@@ -198,15 +215,16 @@ func (b *boot) isTooStale(horizon []tableDigest) bool {
 	return b.isOlderThan(date)
 }
 
-// latestRetirement is the date of the last end of an incarnation that this node knows of from its catalogue.
+// latestRetirement returns the time of the newest retirement in the catalogue.
 func (s *store) latestRetirement() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.facts.Youngest()
 }
 
-// retirementsAppliedUntil is the date until which this node has followed all ends of incarnations: of one that it only knows of it may still have values. What its own catalogue says
-// was dropped counts in any case, or all who come back at once might give way to each other.
+// retirementsAppliedUntil returns the time up to which this node has applied all retirements. It
+// may still have versions of an actor whose record it merely knows. The result is never before its
+// own catalogue's horizon, or nodes that return together might all discard their data.
 func (s *store) retirementsAppliedUntil() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -219,8 +237,8 @@ func (s *store) retirementsAppliedUntil() uint64 {
 	return max(at, s.facts.Dropped)
 }
 
-// noteRunning notes that this node looks at the time. When it last did so long ago that others may have closed its incarnation since, it was away: what it was up before
-// does not make it a cluster of its own.
+// noteRunning records that the node is running. After a pause so long that the others may have
+// finalized its actor, the uptime before the pause no longer counts in isOlderThan.
 func (s *store) noteRunning(now time.Time, closeAfter time.Duration) {
 	if now.Sub(s.lastRunning) >= closeAfter {
 		s.runTimeAtResume = s.runTime
@@ -228,8 +246,9 @@ func (s *store) noteRunning(now time.Time, closeAfter time.Duration) {
 	s.lastRunning = now
 }
 
-// isOlderThan says whether this node may have missed what a member has forgotten, by the date that it has told. What others tell it while it is not ready makes it
-// no younger. One that has been up for so long that it has forgotten the others is a cluster of its own.
+// isOlderThan reports whether this node may have missed retirements up to a horizon. Records that
+// it receives before it is ready do not count. A node that has run for so long that it has
+// forgotten the others is a cluster of its own, and keeps its data.
 func (b *boot) isOlderThan(horizon uint64) bool {
 	if horizon == 0 || b.cfg.Disk == nil || b.standalone || len(b.toReplay) > 0 || b.store.runTime-b.store.runTimeAtResume >= b.cfg.ForgetAfter {
 		return false
@@ -240,8 +259,9 @@ func (b *boot) isOlderThan(horizon uint64) bool {
 	return b.retirementsKnownUntil < horizon && !b.store.catalogue.isBlank()
 }
 
-// horizonPassedDuringSync says whether the others have dropped records while this node takes everything from them. Its catalogue is as theirs by then, and does not name any more
-// what it has yet to remove: it would keep that, and give it to others.
+// horizonPassedDuringSync reports whether the others dropped records while this node was syncing
+// from them. Its catalogue then equals theirs, and no longer names actors that it has yet to
+// remove. It would keep their versions, and pass them on.
 func (b *boot) horizonPassedDuringSync() bool {
 	b.store.mu.RLock()
 	dropped := b.store.facts.Dropped
@@ -249,7 +269,7 @@ func (b *boot) horizonPassedDuringSync() bool {
 	return !b.ready && b.isOlderThan(dropped)
 }
 
-// discardData ends this incarnation with all that it has.
+// discardData ends this incarnation, and asks for the next to start empty.
 func (b *boot) discardData() {
 	b.stopped = true
 	b.report(Event{Kind: EventAlarm, Err: errTooStale, Attrs: []slog.Attr{slog.Time("known until", time.UnixMilli(int64(b.retirementsKnownUntil)))}})
@@ -257,8 +277,8 @@ func (b *boot) discardData() {
 	b.do(StartEmpty{Reason: errTooStale.Error()})
 }
 
-// withholdsFrom says whether a member that remembers nothing may not have anything from here yet: this node has come back with an old disc, and does not know whether
-// that counts.
+// withholdsFrom reports whether this node must not yet serve a transfer to an empty member. It has
+// started from its disk, and does not know yet whether that data is too stale.
 func (b *boot) withholdsFrom(from clock.Actor) bool {
 	p, known := b.members.peers[from]
 	return !b.ready && b.cfg.Disk != nil && known && p.joinRank().state == noState

@@ -292,7 +292,7 @@ func (s *store) putBack(ps []*partition) {
 	s.toSend = append(s.toSend, ps...)
 }
 
-// tablesWhere returns some of the open tables, by name.
+// tablesWhere returns the open tables that match, sorted by name.
 func (s *store) tablesWhere(is func(*table) bool) (out []*table) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -307,7 +307,7 @@ func (p *partition) witness(member clock.Actor, has clock.Clock) {
 	p.update(func(r *replica.Replica) { r.Witness(member, has) })
 }
 
-// persistWithBackfill has the partition kept from now on, and what it holds written little by little.
+// persistWithBackfill makes the partition persistent, and schedules a backfill of its keys.
 func (p *partition) persistWithBackfill(s *dirtySet) {
 	p.update(func(r *replica.Replica) {
 		p.isPartial.Store(true)
@@ -318,7 +318,8 @@ func (p *partition) persistWithBackfill(s *dirtySet) {
 	s.addBackfill(p)
 }
 
-// reopen reads a partition, unless it is partial. What cannot be read makes it write all that could be anew.
+// reopen reads a partition, unless it is partial. If some of it is unreadable, the next batch
+// rewrites the rest.
 func (p *partition) reopen(d Disk, self clock.Actor, o replica.Options, s *dirtySet) error {
 	prefix := partitionKey(p.id)
 	var state []byte
@@ -353,7 +354,7 @@ func (p *partition) reopen(d Disk, self clock.Actor, o replica.Options, s *dirty
 	return err
 }
 
-// stopPersisting keeps the partition in memory alone from now on.
+// stopPersisting keeps the partition only in memory from now on.
 func (p *partition) stopPersisting() {
 	before := p.dirtySet.Load()
 	if before == nil {

@@ -130,8 +130,8 @@ func (t *table) describeKey(key string) replyFrame {
 	return reply
 }
 
-// needsStorageChange says whether the table is not where somebody wants it. One on its way to disc is in
-// neither place.
+// needsStorageChange reports whether the table must be moved to get the given storage. A table that
+// is still moving to disk has neither.
 func (t *table) needsStorageChange(to Storage) bool {
 	return to == OnDisk && t.options.Storage != OnDisk || to == InMemory && t.isPersistent
 }

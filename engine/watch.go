@@ -15,9 +15,33 @@ import (
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
+// Watches.
+//
+// A watch delivers the latest state of each key that changes, and can be resumed from a token at
+// any member.
+//
+// Replicas report each mutation that they learn to their table's change log (package changes),
+// which records keys but no values. A watcher is only a position in that shared log, and reads each
+// entry when it delivers it. A slow watcher therefore costs no memory and delays no writer. If it
+// falls off the end of the bounded log, it ends with ErrOverloaded.
+//
+// A resume token (watch_resume.go) holds the table's epoch, a position expressed in the actors'
+// counters, and a hash of the rules by which conflicts were resolved. To resume, a node:
+//
+//   - waits briefly until it has everything that the watcher has seen, so that the watcher never
+//     sees time go backwards;
+//   - continues from its own log if that reaches back far enough;
+//   - otherwise asks a peer for the keys changed since the position;
+//   - and failing that sends the mark kv.Restarted and then all entries.
+//
+// What readers see of a conflict can change without a mutation, for example when another handler is
+// activated. A feed therefore emits all conflicts again whenever the hash of the rules changes.
+//
+// A feed holds this logic and never blocks, so simulations can poll it. A watch adds the waiting.
+
 var _ kv.Resumer = (*Engine)(nil)
 
-// progressInterval is how often at most a watch that has nothing to show tells a newer token.
+// progressInterval is the minimum time between the fresh tokens that an idle watch sends.
 const progressInterval = 10 * time.Second
 
 var errWatchOverloaded = fmt.Errorf("%w: this watch did not keep up with the changes; read the entries, and watch again", ErrOverloaded)
@@ -28,10 +52,10 @@ type watchCounts struct {
 	overloaded atomic.Uint64
 }
 
-// Watch yields the keys that a pattern selects as they change: each key's newest state, not every
-// state in between. It has subscribed when it returns; the subscription ends with ctx or with the
-// iteration, which can be run once. It ends with ErrOverloaded when the reader does not keep up, with
-// ErrNoTable when the table is dropped, with ErrClosed when the node closes, and with the context's
+// Watch yields the keys that a pattern selects as they change: the latest state of each, not every
+// intermediate one. The subscription is active when Watch returns, and ends with ctx or with the
+// iteration, which can be run only once. The iteration ends with ErrOverloaded if the reader does
+// not keep up, ErrNoTable if the table is dropped, ErrClosed if the node closes, or the context's
 // error.
 func (e *Engine) Watch(ctx context.Context, table string, p Pattern) iter.Seq2[Change, error] {
 	all, err := e.WatchSince(ctx, table, p, kv.SinceNow)
@@ -44,8 +68,8 @@ func (e *Engine) Watch(ctx context.Context, table string, p Pattern) iter.Seq2[C
 	}
 }
 
-// WatchSince is Watch from a token on; see [kv.Resumer]. It waits up to two seconds for what the
-// token's watcher has seen and this node lacks.
+// WatchSince is Watch, resumed from a token; see [kv.Resumer]. It waits up to two seconds for
+// changes that the token's watcher has seen and this node lacks.
 func (e *Engine) WatchSince(ctx context.Context, table string, p Pattern, since string) (iter.Seq2[Change, error], error) {
 	s, err := backend.Select(table, kv.Query{Pattern: p, AnyOrder: true})
 	if err != nil {
@@ -75,16 +99,16 @@ func (e *Engine) WatchSince(ctx context.Context, table string, p Pattern, since 
 	}, nil
 }
 
-// watch hands a feed to a reader, and waits when it has nothing.
+// watch delivers a feed to a reader, and blocks while it is empty.
 type watch struct {
 	*feed
 
 	yield     func(Change, error) bool
-	lastToken string           // the last token
-	progress  <-chan time.Time // nil unless there may be a newer one
+	lastToken string           // the last token delivered
+	progress  <-chan time.Time // nil unless there may be a newer token
 }
 
-// run returns nil when the reader has had enough.
+// run delivers changes until an error occurs. It returns nil if the reader stops the iteration.
 func (w *watch) run(ctx context.Context) error {
 	for {
 		news, err := w.drain(func(key string, mark kv.WatchMark) bool { return w.deliver(ctx, key, mark) })
@@ -97,7 +121,7 @@ func (w *watch) run(ctx context.Context) error {
 	}
 }
 
-// deliver reports whether the reader wants more.
+// deliver yields one key or mark, and reports whether the reader wants more.
 func (w *watch) deliver(ctx context.Context, key string, mark kv.WatchMark) bool {
 	if ctx.Err() != nil {
 		return false
@@ -117,7 +141,8 @@ func (w *watch) deliver(ctx context.Context, key string, mark kv.WatchMark) bool
 	return w.yield != nil
 }
 
-// await reports whether there is news.
+// await blocks until there are changes, sending a progress token meanwhile. It returns false if the
+// watch has ended.
 func (w *watch) await(ctx context.Context, news <-chan struct{}) bool {
 	if w.progress == nil {
 		w.progress = time.After(progressInterval)
@@ -138,7 +163,7 @@ func (w *watch) await(ctx context.Context, news <-chan struct{}) bool {
 	}
 }
 
-// finalError is what the reader is told of the end of a feed, or of its context.
+// finalError returns the error for the reader when the feed or the context has ended.
 func (w *watch) finalError(ctx context.Context, err error) error {
 	switch {
 	case w.yield == nil:
@@ -153,24 +178,26 @@ func (w *watch) finalError(ctx context.Context, err error) error {
 	return err
 }
 
-// feed says which keys one watcher is to be given, and how far it is. It never waits.
+// feed determines which keys one watcher must be given, and tracks its position. It never blocks.
 type feed struct {
 	engine    *Engine
 	table     *table
 	selection backend.Selection
 	resumption
 
-	// needsSnapshot says that the watcher is to be given all entries, before anything else.
+	// needsSnapshot is set while the watcher must first be given all entries.
 	needsSnapshot bool
 	isSynced      bool
-	// rulesHash is the rule by which the watcher has seen all conflicts, see viewRulesHash, but for those in doubt.
+	// rulesHash identifies the rules under which the watcher has seen all conflicts, except for the
+	// unresolved ones; see viewRulesHash.
 	rulesHash  uint64
 	unresolved map[string]struct{}
-	// compared is one more than the space's rejudged was when judge was last looked at.
+	// compared is store.viewsVersion plus one at the time when rulesHash was last checked.
 	compared uint64
 }
 
-// openFeed subscribes. resume returns nil when the changes since a position cannot be told.
+// openFeed subscribes to a table. resume returns nil if the changes since a position cannot be
+// listed.
 func (e *Engine) openFeed(t *table, s backend.Selection, since string, resume func(changes.Position) *resumption) (*feed, error) {
 	f := &feed{engine: e, table: t, selection: s, rulesHash: e.core.viewRulesHash(t), needsSnapshot: since != kv.SinceNow && since != ""}
 	if f.needsSnapshot && since != kv.SinceStart {
@@ -189,11 +216,11 @@ func (e *Engine) openFeed(t *table, s backend.Selection, since string, resume fu
 	return f, nil
 }
 
-// consumer is given a key or a mark, and reports whether it wants more.
+// consumer receives a key or a mark, and reports whether it wants more.
 type consumer func(key string, mark kv.WatchMark) bool
 
-// drain gives what is due, and returns a channel that is closed when there is more; nil when the
-// taker has had enough. Errors: ErrOverloaded, ErrNoTable.
+// drain emits everything that is due, and returns a channel that is closed when there is more. The
+// channel is nil if the consumer has stopped. Errors: ErrOverloaded, ErrNoTable.
 func (f *feed) drain(take consumer) (news <-chan struct{}, err error) {
 	if !f.emitAll(take) || !f.emitFromPeer(take) {
 		return nil, nil
@@ -246,7 +273,8 @@ func (f *feed) emitFromPeer(take consumer) bool {
 	return true
 }
 
-// emitReresolved gives all conflicts when they are judged by another rule than the watcher has seen.
+// emitReresolved emits all conflicts if the rules that resolve them have changed since the watcher
+// saw them.
 func (f *feed) emitReresolved(take consumer) bool {
 	now := f.engine.core.store.viewsVersion.Load() + 1
 	if now == f.compared {
@@ -268,7 +296,7 @@ func (f *feed) emitSynced(take consumer) bool {
 	return take("", kv.Synced)
 }
 
-// change reads what drain has given, and says whether the watcher is to see it.
+// change reads a key or mark that drain has emitted, and reports whether the watcher should see it.
 func (f *feed) change(ctx context.Context, key string, mark kv.WatchMark) (c Change, isShown bool) {
 	c = Change{Table: f.table.name, Mark: mark}
 	if mark == "" {
@@ -283,7 +311,8 @@ func (f *feed) change(ctx context.Context, key string, mark kv.WatchMark) (c Cha
 	return c, true
 }
 
-// noteUnresolved remembers whether another node may show the same versions of a key as something else.
+// noteUnresolved tracks conflicts that another node might show differently although it has the same
+// versions.
 func (f *feed) noteUnresolved(e Entry) {
 	delete(f.unresolved, e.Key)
 	if len(e.Siblings) < 2 {
@@ -300,7 +329,8 @@ func (f *feed) noteUnresolved(e Entry) {
 	}
 }
 
-// token names what was given so far. It is asked for after the key was read.
+// token returns the resume token for everything emitted so far. It must be called after the key was
+// read.
 func (f *feed) token() string {
 	t := watchToken{epoch: f.table.epoch, rulesHash: f.rulesHash}
 	switch {

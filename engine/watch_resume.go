@@ -17,22 +17,23 @@ import (
 )
 
 const (
-	// resumeTimeout is how long a watch waits for what its token has seen, looking every resumePause.
+	// resumeTimeout is how long a watch waits for the changes that its token has seen. It polls
+	// every resumePause.
 	resumeTimeout = 2 * time.Second
 	resumePause   = 20 * time.Millisecond
-	// maxListedBytes bounds the keys that a member tells another.
+	// maxListedBytes bounds the changed keys that a member lists for another.
 	maxListedBytes = 16 << 20
 )
 
-// resumption is how a watcher gets from a position to the present: by the keys that another member
-// has told, if this node's log does not reach back so far, and then by a reader of that log.
+// resumption takes a watcher from a position to the present: first the keys that a peer has listed,
+// if the local log does not reach back far enough, and then a reader of the local log.
 type resumption struct {
 	from     changes.Position
 	peerKeys [][]byte
 	reader   *changes.Reader
 }
 
-// resume returns nil when neither this node nor another can tell what has changed since a position.
+// resume returns nil if neither this node nor a peer can list the changes since a position.
 func (e *Engine) resume(ctx context.Context, t *table, from changes.Position) *resumption {
 	ctx, cancel := context.WithTimeout(ctx, resumeTimeout)
 	defer cancel()
@@ -44,7 +45,8 @@ func (e *Engine) resume(ctx context.Context, t *table, from changes.Position) *r
 	return t.resume(from, own, others)
 }
 
-// awaitPosition is Resume of the log, once the node has all that the position has seen.
+// awaitPosition resumes the table's log at p, waiting until this node has everything that p has
+// seen.
 func (t *table) awaitPosition(ctx context.Context, p changes.Position) (*changes.Reader, error) {
 	for {
 		r, err := t.log.Resume(p)
@@ -59,8 +61,8 @@ func (t *table) awaitPosition(ctx context.Context, p changes.Position) (*changes
 	}
 }
 
-// resume asks the own log, and then one member after the other: a node that has just started, or has
-// taken a whole table from another, does not know which keys were deleted before.
+// resume tries the local log, and then each peer. A node that has just started, or has received the
+// table by a full transfer, does not know which keys were deleted before.
 func (t *table) resume(from changes.Position, own func(changes.Position) (*changes.Reader, error), others []func(queryFrame) replyFrame) *resumption {
 	switch r, err := own(from); {
 	case err == nil:
@@ -79,14 +81,16 @@ func (t *table) resume(from changes.Position, own func(changes.Position) (*chang
 	return nil
 }
 
-// changeListing gathers for another member which keys have changed since a position, and where that leads.
+// changeListing collects, for a peer, the keys changed since a position and the position after
+// them.
 type changeListing struct {
 	reader *changes.Reader
 	reply  replyFrame
 	bytes  int
 }
 
-// listChanges returns nil when this node cannot tell either.
+// listChanges starts a changeListing. It returns nil if the local log cannot answer the query
+// either.
 func (s *store) listChanges(f queryFrame) *changeListing {
 	t, err := s.tableAt(f.Table, f.Epoch)
 	if err != nil {
@@ -103,7 +107,7 @@ func (s *store) listChanges(f queryFrame) *changeListing {
 	return &changeListing{reader: r}
 }
 
-// gather takes up to so many keys, and reports whether the reply is complete.
+// gather adds up to the given number of keys, and reports whether the reply is complete.
 func (r *changeListing) gather(keys int) (done bool) {
 	for range keys {
 		key, news, err := r.reader.Next()
@@ -122,7 +126,8 @@ func (r *changeListing) gather(keys int) (done bool) {
 	return false
 }
 
-// watchToken is what a watcher knows: of which table, how its conflicts were judged, and up to where.
+// watchToken is a decoded resume token: the table's epoch, the rules under which its conflicts were
+// seen, and the position.
 type watchToken struct {
 	epoch, rulesHash uint64
 	position         changes.Position
@@ -146,10 +151,11 @@ func parseWatchToken(table, text string) (watchToken, error) {
 	return watchToken{}, fmt.Errorf("%w: no watch has given it", kv.ErrBadToken)
 }
 
-// unknownRules is equal to nothing that viewRulesHash returns.
+// unknownRules differs from every result of viewRulesHash.
 const unknownRules = 0
 
-// viewRulesHash stands for all that decides what a table shows of siblings, and is the same at all nodes.
+// viewRulesHash hashes everything that determines how a table's siblings are resolved. It is the
+// same on all nodes.
 func (en *env) viewRulesHash(t *table) uint64 {
 	t = en.store.current(t)
 	rec, _ := en.store.handler(t)
@@ -157,13 +163,13 @@ func (en *env) viewRulesHash(t *table) uint64 {
 	return t.views.rulesHash.of(r, func() uint64 { return xxh3.Hash(fmt.Append(nil, r.handler, r.unresolved, r.deletes, r.knowsNew)) | 1 })
 }
 
-// invalidateViews has the watchers of a table look whether viewRulesHash has changed.
+// invalidateViews makes the watchers of a table check whether viewRulesHash has changed.
 func (s *store) invalidateViews(t *table) {
 	s.viewsVersion.Add(1)
 	t.log.Wake()
 }
 
-// eraOf names the dead incarnations with what counts of them, in whatever order these are listed.
+// eraOf hashes the finalized actors with their accepted mutations, regardless of their order.
 func eraOf(records []catalogue.Retirement) (name uint64) {
 	var b []byte
 	for _, s := range records {
@@ -180,7 +186,8 @@ func eraOf(records []catalogue.Retirement) (name uint64) {
 	return name | 1
 }
 
-// startLogEra begins the era of the known seals in the tables that have exactly what these say.
+// startLogEra begins the current era in the change log of each table that has exactly the mutations
+// that the retirement records accept.
 func (rt *retirement) startLogEra() {
 	if rt.isEraStarted || rt.era == 0 || !rt.boot.ready || rt.stopped {
 		return
@@ -188,7 +195,7 @@ func (rt *retirement) startLogEra() {
 	rt.isEraStarted = true
 	for _, t := range rt.store.sortedTables() {
 		switch {
-		case t.options.Local: // no seal speaks of it
+		case t.options.Local: // retirement records do not cover local tables
 			t.log.Turn(eraOf(nil), func(clock.Actor) bool { return false })
 		case len(rt.deferred) == 0 && t.hasAllFinalized():
 			t.log.Turn(rt.era, func(a clock.Actor) bool {
@@ -201,8 +208,9 @@ func (rt *retirement) startLogEra() {
 	}
 }
 
-// suspendResumption keeps watchers from going on between other nodes and this one while it lags. What replaced its values of
-// incarnations that are over no longer names them: it shows both, which no mutation tells a watcher.
+// suspendResumption prevents watches from resuming between this node and others while it has
+// retirement lag. The mutations that replaced its versions of retired actors no longer name them,
+// so it shows both as siblings, and no mutation would tell a watcher of that.
 func (rt *retirement) suspendResumption() {
 	if len(rt.deferred) == 0 {
 		return

@@ -10,7 +10,9 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// Every frame begins with the protocol's version and its kind; the rest is one deterministic CBOR array (RFC 8949, section 4.2).
+// Every frame begins with the protocol version and its kind. The rest is one deterministic CBOR
+// array (RFC 8949, section 4.2), so the order of a frame's fields is part of the format. Earlier
+// releases refuse unknown kinds and additional fields; see member_release.go.
 const protocolVersion = 1
 
 type frameKind byte
@@ -50,7 +52,8 @@ const (
 	frameReply
 )
 
-// frames says of each kind of frame how traces call it, and who takes it. None of these may call FrameName: it reads the table.
+// frames gives each kind of frame its name in traces, and its receiver. No receiver may call
+// FrameName, which would be an initialization cycle.
 //
 //nolint:gochecknoglobals // a table that nobody changes.
 var frames = [...]struct {
@@ -99,7 +102,7 @@ func FrameName(payload []byte) string {
 	return frames[payload[1]].name
 }
 
-// helloFrame is the heartbeat: who I am and how far I am.
+// helloFrame is a full heartbeat: the sender's identity, state and table digests.
 type helloFrame struct {
 	_          struct{} `cbor:",toarray"`
 	Cluster    string
@@ -117,7 +120,8 @@ type helloFrame struct {
 	Tables     []tableDigest
 }
 
-// tableDigest tells whether two nodes know the same mutations of a table (Clocks), and hold the same data (Sum). The catalogue has no name.
+// tableDigest shows whether two nodes know the same mutations of a table (Clocks) and have the same
+// data (Sum). The catalogue has the empty name.
 type tableDigest struct {
 	_      struct{} `cbor:",toarray"`
 	Table  string
@@ -126,18 +130,19 @@ type tableDigest struct {
 	Sum    uint64
 }
 
-// byeFrame is sent by a node that closes in order.
+// byeFrame announces a graceful shutdown or, if a field is set, tells another incarnation to end.
 type byeFrame struct {
 	_      struct{}    `cbor:",toarray"`
-	Refuse clock.Actor // not zero: this incarnation has the sender's name and must stop
-	Closed clock.Actor // not zero: this incarnation was closed while it was away and must go on as another
+	Refuse clock.Actor // if set: this incarnation has the sender's name, and must stop
+	Closed clock.Actor // if set: this incarnation was fenced while unreachable, and must restart
 }
 
-// mutationsFrame carries what several partitions have to tell. Sequence counts the sender's frames, so that a loss is seen.
+// mutationsFrame carries the mutations of several partitions. Sequence numbers the sender's frames,
+// so that receivers detect losses.
 type mutationsFrame struct {
 	_           struct{} `cbor:",toarray"`
 	Sequence    uint64
-	Retirements uint64 // digest of the incarnations that the sender knows to be closed
+	Retirements uint64 // digest of the sender's retirement records
 	Groups      []mutationGroup
 }
 
@@ -147,7 +152,8 @@ type mutationGroup struct {
 	Delta []byte
 }
 
-// ackFrame confirms mutation frames that are applied; Skipped groups were of unknown tables.
+// ackFrame acknowledges mutation frames. Skipped lists the groups that were not applied, such as
+// those of unknown tables.
 type ackFrame struct {
 	_    struct{} `cbor:",toarray"`
 	Acks []frameAcked
@@ -177,7 +183,8 @@ type clocksFrame struct {
 	Clocks []partitionClock
 }
 
-// partitionEqual says: my clock hashes like yours. SumDiffers is the self-audit's alarm.
+// partitionEqual says that the sender's clock has the probed hash. SumDiffers triggers the
+// self-audit.
 type partitionEqual struct {
 	_          struct{} `cbor:",toarray"`
 	Index      int
@@ -191,8 +198,8 @@ type partitionClock struct {
 	Clock []byte
 }
 
-// pullFrame asks for the next step of a transfer. The first, Step 1, begins it with the asker's clock; each other says that the answer before it
-// was taken.
+// pullFrame requests the next chunk of a transfer. Step 1 begins it with the requester's clock, and
+// each later step acknowledges the previous chunk.
 type pullFrame struct {
 	_        struct{} `cbor:",toarray"`
 	ID       catalogue.PartitionID
@@ -203,12 +210,12 @@ type pullFrame struct {
 	Question []byte
 }
 
-// verdictFrame tells what the merger decided of a conflict, for the other members' journals.
+// verdictFrame carries the merger's verdict on a conflict, for the other members' journals.
 type verdictFrame struct {
 	_       struct{} `cbor:",toarray"`
 	ID      string
 	Table   string
-	Key     []byte // any bytes, hence no text
+	Key     []byte // arbitrary bytes, so not a CBOR text string
 	Merger  string
 	State   State
 	Verdict string
@@ -220,14 +227,15 @@ type verdictFrame struct {
 	Took    uint64 // nanoseconds
 }
 
-// endedFrame tells how conflicts have ended, for the other members' journals.
+// endedFrame says how conflicts have ended, for the other members' journals.
 type endedFrame struct {
 	_   struct{} `cbor:",toarray"`
 	End State
 	IDs []string
 }
 
-// shadowFrame tells how a conflict ends under a table's handler and under its shadow, the record, for the other members' reports.
+// shadowFrame carries the outcomes of a conflict under a table's handler and under its shadow,
+// which Record identifies, for the other members' reports.
 type shadowFrame struct {
 	_      struct{} `cbor:",toarray"`
 	Table  string
@@ -254,12 +262,12 @@ type chunkFrame struct {
 	Xfer        uint64
 	Step        uint64
 	Retirements uint64
-	Gone        bool // the sender knows nothing of this transfer or table, or cannot go on with it: start again
+	Gone        bool // the sender cannot continue this transfer: start again
 	Same        bool // nothing is missing
 	Answer      []byte
 }
 
-// surveyFrame asks what the receiver has in spans of a partition, for the self-audit.
+// surveyFrame asks for the receiver's checksums of spans of a partition, for the self-audit.
 type surveyFrame struct {
 	_             struct{} `cbor:",toarray"`
 	ID            catalogue.PartitionID
@@ -283,14 +291,15 @@ type surveyedFrame struct {
 	Surveys       []surveyed
 }
 
-// surveyed has the sums of a span's parts, or its keys with their sums. Keys are any bytes, hence no texts.
+// surveyed holds the checksums of a span's parts or, if Keys is set, of its keys. Keys are
+// arbitrary bytes, so they are not CBOR text strings.
 type surveyed struct {
 	_    struct{} `cbor:",toarray"`
 	Sums []uint64
 	Keys [][]byte
 }
 
-// inspectFrame asks for what the receiver holds of keys, unless it is what the sender holds too.
+// inspectFrame asks for the receiver's versions of keys, unless they have the fingerprints in Have.
 type inspectFrame struct {
 	_             struct{} `cbor:",toarray"`
 	ID            catalogue.PartitionID
@@ -299,8 +308,8 @@ type inspectFrame struct {
 	Have          []replica.Fingerprint
 }
 
-// inspectedFrame answers for some of the keys: Same are those of which the sender holds the same, the objects of the others are in Delta. The sender
-// is silent about what is broken there, too.
+// inspectedFrame answers for some of the keys. Same lists those with the requested fingerprint, and
+// Delta has the objects of the others. Keys that are corrupt at the sender are omitted.
 type inspectedFrame struct {
 	_             struct{} `cbor:",toarray"`
 	ID            catalogue.PartitionID
@@ -309,7 +318,8 @@ type inspectedFrame struct {
 	Delta         []byte
 }
 
-// disputedFrame tells that the sender has made siblings of values that no majority held.
+// disputedFrame announces that the sender has rewritten values as siblings because none had a
+// majority.
 type disputedFrame struct {
 	_      struct{} `cbor:",toarray"`
 	ID     catalogue.PartitionID
@@ -317,14 +327,15 @@ type disputedFrame struct {
 	Values int
 }
 
-// askObjectsFrame asks for the objects of keys, with the values that their versions have overwritten.
+// askObjectsFrame asks for the objects of keys, including the values that their versions have
+// overwritten.
 type askObjectsFrame struct {
 	_    struct{} `cbor:",toarray"`
 	ID   catalogue.PartitionID
 	Keys [][]byte
 }
 
-// objectsFrame answers it.
+// objectsFrame answers an askObjectsFrame.
 type objectsFrame struct {
 	_           struct{} `cbor:",toarray"`
 	ID          catalogue.PartitionID
@@ -334,7 +345,7 @@ type objectsFrame struct {
 
 var errFrame = errors.New("bad frame")
 
-// codec writes and reads frames and records.
+// codec encodes and decodes frames and records.
 type codec struct{ record.Codec }
 
 // frame encodes a message with its header.

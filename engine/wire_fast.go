@@ -7,18 +7,19 @@ import (
 	"github.com/kvnode/kvnode/engine/record"
 )
 
-// fastFrame is a frame that every write needs. It writes itself without reflection, to the bytes that
-// the codec would write.
+// fastFrame is a frame on the hot path of every write. It encodes itself without reflection, to the
+// same bytes as the codec.
 type fastFrame interface {
-	// sizeHint is about how many bytes it takes.
+	// sizeHint estimates the encoded size.
 	sizeHint() int
 	appendTo(b []byte) []byte
 }
 
-// maxFastItems bounds the lists of a usual frame.
+// maxFastItems bounds the lists that the fast decoders accept.
 const maxFastItems = 256
 
-// onFast is on for frames whose usual form has a reader of its own. The codec reads, or refuses, the rest.
+// onFast is on for frames that have a fast decoder for their common form. The codec decodes or
+// refuses all other forms.
 func onFast[T any](c *Core, read func([]byte) (T, bool), do func(clock.Actor, T) error) receiver {
 	unusual := on(c, do)
 	return func(from clock.Actor, body []byte) error {

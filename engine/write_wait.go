@@ -279,8 +279,8 @@ func (tr *ackTracker) checkAllWaiters() {
 	tr.checkWaiters(sortedPartitions(tr.waiters))
 }
 
-// weight is 1 for a member whose confirmation counts for a writer, and 0 for one that has yet to
-// write the table to its disc.
+// weight is 1 if a member's ack counts for a waiter, and 0 if the member has yet to write the table
+// to its disk.
 func (tr *ackTracker) weight(member clock.Actor, w *waiter) int {
 	if w.onDisk && slices.ContainsFunc(w.dots, func(d waitDot) bool { return !tr.members.hasCompletedStorageChange(member, d.p) }) {
 		return 0
