@@ -11,6 +11,15 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
+// Routes are the connections between embedded servers. The server dials the explicit routes, from
+// Config.Join and SetRoutes, indefinitely, and learns of other peers by gossip.
+//
+// Dead routes are detected by silence, since pings alone cannot tell a dead link from a slow one. A
+// node that has broadcast nothing sends a heartbeat every heartbeatInterval. monitorRoutes polls
+// the message counters of the routes. If those of a peer have not advanced for Config.StaleAfter,
+// it lowers the server's ping limit, so that the server closes the dead routes and dials again.
+// Whenever a route opens or closes, every port is told that payloads may have been lost.
+
 // SetRoutes sets the members' route addresses (host:port), which this node keeps dialling
 // indefinitely. They replace those of the previous call. The addresses in Config.Join always stay,
 // and the node's own is skipped. A call that changes nothing is cheap, and with an external NATS it

@@ -15,6 +15,16 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
+// A TLS switch changes the authentication of routes in a running cluster, one node at a time.
+//
+// SetTLS reloads the server with the new policy, which applies to new routes only, and records the
+// time. Routes opened before then are outdated, but stay open, because a peer that has not switched
+// yet could not open a new one. monitorSwitch probes the peers under the new policy. Once all those
+// with outdated routes accept it, or the deadline has passed, it closes all routes and dials again.
+//
+// The deadline is switchGrace away for a change of kind. It is immediate if the new policy revokes
+// trust, by removing a secret or changing the CA, unless a switch is already in progress. A policy
+// that only adds trust makes no route outdated.
 const (
 	// switchGrace is how long routes from before a TLS switch stay open, waiting for the other
 	// nodes to switch too.
