@@ -35,7 +35,7 @@ func TestOptionsOfATableChangeAtAllNodes(t *testing.T) {
 		_, err := putTo(t, c.Node("a"), "k", "v", engine.AckAll)
 		require.NoError(t, err)
 		_, err = c.Node("a").AlterTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk})
-		require.ErrorContains(t, err, "no connected member has a disc")
+		require.ErrorContains(t, err, "no connected member has a working disk")
 		change := engine.TableOptions{Ack: engine.AckLocal, Unresolved: engine.LWW, Deletes: engine.VisibleDeletes, Handler: "other"}
 		alter(t, c.Node("b"), change)
 		alter(t, c.Node("a"), engine.TableOptions{}) // changes nothing
@@ -109,7 +109,7 @@ func TestOptionsThatCannotChangeAreRefused(t *testing.T) {
 			"create another table":       {Type: engine.OrderedSet},
 			"replicated stays so":        {Local: true},
 			`storage "tape"`:             {Storage: "tape"},
-			"has no disc":                {Sync: engine.SyncNever},
+			"has no disk":                {Sync: engine.SyncNever},
 			`ack "some"`:                 {Ack: "some"},
 			`handler "?": bad plugin na`: {Handler: "?"},
 		} {

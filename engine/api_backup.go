@@ -242,4 +242,4 @@ func readBackup(ctx context.Context, r io.ReadSeeker, do func(archive.Record) er
 	return nil
 }
 
-var errStopReading = errors.New("the rest is not wanted")
+var errStopReading = errors.New("stop reading")

@@ -151,7 +151,7 @@ func TestBackupNamesTheMemberThatItCannotCatchUpWith(t *testing.T) {
 		var to bytes.Buffer
 		err := c.Node("a").Backup(t.Context(), &to, kv.BackupWait(3*time.Second))
 		require.ErrorIs(t, err, engine.ErrNotReady)
-		require.ErrorContains(t, err, "what b had when this began")
+		require.ErrorContains(t, err, "has not caught up with b")
 		require.Zero(t, to.Len())
 		c.Pass(time.Second) // it is gone by now, and not waited for
 		require.NoError(t, c.Node("a").Backup(t.Context(), &to))
@@ -162,7 +162,7 @@ func TestBackupNamesTheMemberThatItCannotCatchUpWith(t *testing.T) {
 		defer cancel()
 		err = c.Node("a").Backup(ctx, &to)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
-		require.ErrorContains(t, err, "what b had when this began")
+		require.ErrorContains(t, err, "has not caught up with b")
 	})
 }
 

@@ -159,7 +159,7 @@ func (e *Engine) DeleteMatching(ctx context.Context, table string, p Pattern, op
 	case p.Key == "" && p.JSONKey == "":
 		return 0, fmt.Errorf("%w: it is empty; '*' deletes all keys", ErrBadPattern)
 	case p.Value != "":
-		return 0, fmt.Errorf("%w: a value may change before its key is deleted; select by keys alone", ErrBadPattern)
+		return 0, fmt.Errorf("%w: a value may change before its key is deleted; select by keys only", ErrBadPattern)
 	case o.Context != "" || o.Unchanged || o.Exists != nil:
 		return 0, fmt.Errorf("%w (contexts and conditions are for writes of one key)", ErrBadContext)
 	}

@@ -43,7 +43,7 @@ func (e *Engine) Resolve(ctx context.Context, id string, r Resolution) (Written,
 	out, err := e.writeTo(ctx, t, []replica.Write{w}, operation{Level: t.options.Ack})
 	switch {
 	case errors.Is(err, ErrConflict):
-		return Written{}, fmt.Errorf("%w (another version has come just now)", ErrNotOpen)
+		return Written{}, fmt.Errorf("%w (another version has just arrived)", ErrNotOpen)
 	case len(out.Contexts) > 0 && out.Contexts[0] != "":
 		e.endConflicts(t, ByHand, entry.ID)
 	}
@@ -292,6 +292,6 @@ func (s *settlement) await(ctx context.Context) error {
 	case <-s.over:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("wait until the key's conflict is ended: %w", ctx.Err())
+		return fmt.Errorf("wait for the key's conflict to be settled: %w", ctx.Err())
 	}
 }

@@ -114,7 +114,7 @@ func (o *restoration) inspect(ctx context.Context, r archive.Record) error {
 			o.modules[r.Plugin.SHA256] = err
 		}
 	case r.Consistent != nil && o.asked.Wants(r.Consistent.Name) && !slices.Contains(o.external, r.Consistent.Name):
-		return fmt.Errorf("%w: %.128q is a consistent table: restore at a whole node, or name the other tables", kv.ErrUnsupported, r.Consistent.Name)
+		return fmt.Errorf("%w: %.128q is a strong table: restore it at a full node, or choose only the other tables", kv.ErrUnsupported, r.Consistent.Name)
 	case r.Table != nil && o.asked.Wants(r.Table.Name):
 		if !validName(r.Table.Name) {
 			return fmt.Errorf("%w: table %.128q: %w", ErrBadBackup, r.Table.Name, ErrBadTableName)

@@ -275,7 +275,7 @@ func (e *Engine) prepareAltered(ctx context.Context, t *table, o TableOptions) e
 		return e.installBuiltin(ctx, o.Handler)
 	}
 	if _, err := e.Activate(ctx, t.name, o.Handler); err != nil {
-		return fmt.Errorf("replace the handler by %s ('kvnode plugin disable' lets none judge): %w", o.Handler, err)
+		return fmt.Errorf("replace the handler with %s ('kvnode plugin disable' turns the handler off): %w", o.Handler, err)
 	}
 	return nil
 }
@@ -402,13 +402,13 @@ func normalise(o TableOptions, name string) (TableOptions, error) {
 	case exceedsMaxSync(o.Sync):
 		return o, fmt.Errorf("%w: sync %q: changes wait for %v at most: use that or a shorter time, or %s", ErrBadOption, o.Sync, kv.MaxSync, SyncNever)
 	case o.Sync != "" && o.Storage == InMemory:
-		return o, fmt.Errorf("%w: sync %q: a table in memory has no disc", ErrBadOption, o.Sync)
+		return o, fmt.Errorf("%w: sync %q: a table in memory has no disk", ErrBadOption, o.Sync)
 	case !validName(o.Handler):
 		return o, fmt.Errorf("%w: handler %q: %w", ErrBadOption, o.Handler, ErrBadPluginName)
 	case !slices.Contains([]kv.Order{"", kv.AnyOrder, kv.HomeOrder}, o.Order):
 		return o, fmt.Errorf("%w: order %.40q: use %s or %s", ErrBadOption, o.Order, kv.AnyOrder, kv.HomeOrder)
 	case o.Order == kv.HomeOrder && o.Local:
-		return o, fmt.Errorf("%w: order %q: the keys of a local table are at home where they are written", ErrBadOption, o.Order)
+		return o, fmt.Errorf("%w: order %q: the keys of a local table have no home node other than the one that stores them", ErrBadOption, o.Order)
 	}
 	ttl, err := o.TTL.Duration()
 	if err != nil {

@@ -142,7 +142,7 @@ func (s *signer) openToken(secrets [][]byte, t *table, key string, b []byte) (cl
 	made := slices.ContainsFunc(secrets, func(secret []byte) bool { return hmac.Equal(code, s.appendCode(nil, secret, body)) })
 	switch {
 	case !made:
-		return nil, fmt.Errorf("%w (this cluster has not made it)", ErrBadContext)
+		return nil, fmt.Errorf("%w (this cluster did not issue it)", ErrBadContext)
 	case binary.BigEndian.Uint64(body[1:]) != tokenBinding(t, key):
 		return nil, fmt.Errorf("%w (it was read from another key or table)", ErrBadContext)
 	}
@@ -153,15 +153,15 @@ func decodeTokenEntries(b []byte) (clock.Context, error) {
 	ctx := clock.Context{}
 	for len(b) > 0 {
 		if len(b) < actorBytes {
-			return nil, fmt.Errorf("%w (cut short)", ErrBadContext)
+			return nil, fmt.Errorf("%w (truncated)", ErrBadContext)
 		}
 		counter, n := binary.Uvarint(b[actorBytes:])
 		if n <= 0 {
-			return nil, fmt.Errorf("%w (cut short)", ErrBadContext)
+			return nil, fmt.Errorf("%w (truncated)", ErrBadContext)
 		}
 		actor := clock.ActorFrom([actorBytes]byte(b[:actorBytes]))
 		if actor.IsZero() {
-			return nil, fmt.Errorf("%w (it names nobody)", ErrBadContext)
+			return nil, fmt.Errorf("%w (it has an invalid actor)", ErrBadContext)
 		}
 		ctx[actor] = counter
 		b = b[actorBytes+n:]

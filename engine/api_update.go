@@ -22,7 +22,7 @@ var _ kv.Updater = (*Engine)(nil)
 
 // errUnavailable refuses an update of siblings that the handler cannot resolve yet. The update
 // would discard all but one of them.
-var errUnavailable error = &rewordedError{"the key has versions that its handler cannot judge just now: nothing was written, try again", []error{ErrNotReady}}
+var errUnavailable error = &rewordedError{"the key has siblings that its handler cannot resolve right now: nothing was written, try again", []error{ErrNotReady}}
 
 // unavailablePause is the delay before such an update is retried. Retries stop after AckTimeout.
 const unavailablePause = 100 * time.Millisecond
@@ -191,7 +191,7 @@ func (e *Engine) incrResolved(ctx context.Context, t *table, key string, op oper
 			return next, errUnavailable
 		}
 		if !isDecided(there) {
-			return next, fmt.Errorf("key %.64q: %w: it has %d versions that nobody has merged: put the right number, or give the table a handler such as max",
+			return next, fmt.Errorf("key %.64q: %w: it has %d unresolved versions: put the right number, or give the table a handler such as max",
 				key, ErrConflict, len(there.Siblings))
 		}
 		next = replica.Write{Ends: op.expiryAfterIncr(e.core.expiryAfter(cmp.Or(op.TTL, kv.Forever)), instantAt(there.Expires), there.Exists())}
@@ -252,7 +252,7 @@ func addDecimal(value []byte, by int64) (next []byte, sum int64, err error) {
 	case !ok && bytes.HasPrefix(value, []byte("@")):
 		return nil, 0, fmt.Errorf("%.32q may be the lines of a counter, and the table's handler is not %s", value, counterHandler)
 	case !ok:
-		return nil, 0, fmt.Errorf("%.32q is no whole number of 64 bits", value)
+		return nil, 0, fmt.Errorf("%.32q is not a 64-bit integer", value)
 	case sum < n != (by < 0):
 		return nil, 0, fmt.Errorf("%d and %d: %w", n, by, counter.ErrRange)
 	}

@@ -157,7 +157,7 @@ func validWrites(ws []replica.Write, o WriteOptions) error {
 			return err
 		}
 		if _, twice := seen[w.Key]; twice {
-			return fmt.Errorf("%w: key %.64q is there twice", ErrBadKey, w.Key)
+			return fmt.Errorf("%w: key %.64q is given twice", ErrBadKey, w.Key)
 		}
 		seen[w.Key] = struct{}{}
 	}
@@ -167,9 +167,9 @@ func validWrites(ws []replica.Write, o WriteOptions) error {
 func validOptions(o WriteOptions, keys int) error {
 	switch {
 	case o.Context != "" && keys > 1:
-		return fmt.Errorf("%w: a context belongs to one key", ErrBadContext)
+		return fmt.Errorf("%w: a context applies to only one key", ErrBadContext)
 	case o.Exists != nil && (keys > 1 || o.Context != ""):
-		return fmt.Errorf("%w: whether a key exists is asked of one key, and without a context", ErrBadContext)
+		return fmt.Errorf("%w: a condition on existence needs exactly one key and no context", ErrBadContext)
 	case o.Unchanged && strings.TrimSpace(o.Context) == "":
 		return fmt.Errorf("%w: the condition has no token", ErrBadContext)
 	case o.Ack != "" && !validAck(o.Ack):

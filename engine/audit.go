@@ -49,7 +49,7 @@ const (
 )
 
 var (
-	errCorrupt    = errors.New("the data are not those that were stored: check this machine's memory")
+	errCorrupt    = errors.New("the data differs from what was stored: check this machine's memory")
 	errUnrepaired = errors.New("no connected member has what was stored: write the key again, or connect a member that has it")
 	errAudit      = errors.New("equal clocks with different data")
 )

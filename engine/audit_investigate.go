@@ -345,7 +345,7 @@ func (a *audit) concludeUnrepaired(q *investigation, key string) {
 }
 
 func (a *audit) acceptAsIs(p *partition, from clock.Actor, key string) bool {
-	return a.repairKey(p, from, key, p.versions(key), "as a member holds it too")
+	return a.repairKey(p, from, key, p.versions(key), "as another member has it too")
 }
 
 // candidate is one of the values that members have for a dot, with those members.

@@ -131,7 +131,7 @@ func (e *Engine) awaitRecord(ctx context.Context, dots ...waitDot) error {
 }
 
 // errUnchanged is returned by a decision that leaves its record unchanged.
-var errUnchanged = errors.New("the record is as it should be")
+var errUnchanged = errors.New("the record is unchanged")
 
 // catalogueDots returns the dots of a catalogue record's versions.
 func (s *store) catalogueDots(key string) (dots []clock.Dot) {

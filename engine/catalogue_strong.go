@@ -28,7 +28,7 @@ func (e *Engine) Invite(ctx context.Context, precheck func() error) error {
 		return err
 	}
 	if !e.core.store.understands(releaseSix) {
-		return fmt.Errorf("consistent tables: %w (%s)", kv.ErrOldMembers, e.core.published.Load().membersBelow(releaseSix))
+		return fmt.Errorf("strong tables: %w (%s)", kv.ErrOldMembers, e.core.published.Load().membersBelow(releaseSix))
 	}
 	if err := precheck(); err != nil {
 		return err
@@ -315,5 +315,5 @@ func (s *store) hideLocked(name string) []Event {
 	}
 	t.log.Close()
 	to, _ := s.facts.Successor(t.name, t.epoch)
-	return []Event{{Kind: EventAlarm, Table: name, Err: fmt.Errorf("a consistent table has this name too: the one that is always writable goes on as %s", to)}}
+	return []Event{{Kind: EventAlarm, Table: name, Err: fmt.Errorf("a strong table has the same name: the eventual table continues as %s", to)}}
 }

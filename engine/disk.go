@@ -223,7 +223,7 @@ func (ps *persister) onSaved(e Saved) {
 		return
 	}
 	ps.store.dirtySet.Load().failed.Store(true)
-	ps.report(Event{Kind: EventAlarm, Err: fmt.Errorf("what changes from now on is in memory alone: %w", e.Err)})
+	ps.report(Event{Kind: EventAlarm, Err: fmt.Errorf("changes from now on are kept only in memory: %w", e.Err)})
 	if ps.restartIfDiskFailed() { // waiting clients get the error, and the held frames are dropped
 		ps.release(&ps.current, e.Err)
 		ps.release(&ps.next, e.Err)
@@ -244,7 +244,7 @@ func (ps *persister) restartIfDiskFailed() bool {
 	if set == nil || !set.failed.Load() || !ps.store.hasTablesOnDisk() {
 		return false
 	}
-	ps.retirement.reincarnate("the disc has failed")
+	ps.retirement.reincarnate("the disk has failed")
 	return true
 }
 

@@ -28,7 +28,7 @@ const (
 const diskFormat = 1
 
 // ErrLaterFormat is returned by Reopen for data that a later release has written.
-var ErrLaterFormat = errors.New("the data are of a later release")
+var ErrLaterFormat = errors.New("the data was written by a later release")
 
 // nodeRecord is a node's persistent state other than its partitions. Later releases may add fields
 // with new numbers, which earlier ones ignore. A change that they would misread needs a new format.
@@ -119,7 +119,7 @@ func reopen(d Disk) (l *CarriedState, damage, err error) {
 	case !found:
 		return nil, nil, nil
 	case node.Format > diskFormat:
-		return nil, nil, fmt.Errorf("%w: they have format %d, and this release knows formats up to %d: start the release that wrote them", ErrLaterFormat, node.Format, diskFormat)
+		return nil, nil, fmt.Errorf("%w: it has format %d, and this release supports formats up to %d: start the release that wrote it", ErrLaterFormat, node.Format, diskFormat)
 	}
 	s := newStore(node.Actor)
 	s.dirtySet.Store(newDirtySet())

@@ -75,9 +75,9 @@ func (en *env) resolveStorage(o TableOptions, instead string) (TableOptions, err
 	}
 	if !v.hasDisk && (o.Local || !slices.ContainsFunc(v.peers, func(p peerView) bool { return p.disk })) {
 		if en.cfg.Disk != nil || !o.Local && en.store.knowsOfDisk() {
-			return o, fmt.Errorf("%w (storage %q: no connected member has a disc that works; try again when one is back and has room, or %s)", ErrNoQuorum, o.Storage, instead)
+			return o, fmt.Errorf("%w (storage %q: no connected member has a working disk; try again when one is back and has room, or %s)", ErrNoQuorum, o.Storage, instead)
 		}
-		return o, fmt.Errorf("%w: storage %q: no connected member has a disc that works: start members with a data directory (--data), or %s", ErrBadOption, o.Storage, instead)
+		return o, fmt.Errorf("%w: storage %q: no connected member has a working disk: start members with a data directory (--data), or %s", ErrBadOption, o.Storage, instead)
 	}
 	return o, nil
 }

@@ -26,7 +26,7 @@ type rebuild struct {
 }
 
 // errRebuildFailed explains why a node still has no disk.
-var errRebuildFailed = errors.New("the disc has failed again before it had everything")
+var errRebuildFailed = errors.New("the disk failed again before it was rebuilt")
 
 // moveTo is the input that starts a rebuild.
 type moveTo struct{ disk Spare }
@@ -45,7 +45,7 @@ func (e *Engine) MoveTo(disk Spare) { e.post(moveTo{disk}) }
 
 func (ps *persister) beginRebuild(disk Spare) {
 	if ps.store.hasDisk() { // its writes go to the old disk until this incarnation has closed
-		ps.retirement.reincarnate("the disc is replaced by another one")
+		ps.retirement.reincarnate("the disk is being replaced")
 		return
 	}
 	ps.rebuild = &rebuild{disk: disk}

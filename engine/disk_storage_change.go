@@ -119,8 +119,8 @@ const storagePoll = 100 * time.Millisecond
 
 // Reasons why a table does not reach the disk.
 var (
-	errStorageChangeUndone = errors.New("it was dropped or altered to memory meanwhile")
-	errNoDiskLeft          = errors.New("no connected member has a disc that works")
+	errStorageChangeUndone = errors.New("it was dropped or moved back to memory in the meantime")
+	errNoDiskLeft          = errors.New("no connected member has a working disk")
 )
 
 // beginStorageChange writes the record that starts to move a table.
@@ -235,5 +235,5 @@ func (e *Engine) awaitStorageCheck(ctx context.Context, t *table, reached func(k
 			err = ErrClosed
 		}
 	}
-	return fmt.Errorf("%w: table %q is not on all discs: %w", ErrNotAcknowledged, t.name, err)
+	return fmt.Errorf("%w: table %q is not on all disks: %w", ErrNotAcknowledged, t.name, err)
 }

@@ -147,7 +147,7 @@ func TestNothingStaysOnDiskOfATableInMemory(t *testing.T) {
 		f.removeThen("0", AckLocal, func() { require.Empty(t, f.found("a"), "a crash would bring the key back") })
 		f.run(time.Second)
 		for name, disk := range f.hasDiskByActor {
-			require.False(t, f.core(name).store.tables["t"].parts[0].isPersistent(), "writers wait for no disc")
+			require.False(t, f.core(name).store.tables["t"].parts[0].isPersistent(), "writers do not wait for a disk")
 			for key := range disk {
 				require.NotContains(t, key, string(partitionMark)+"t\x00")
 			}

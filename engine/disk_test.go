@@ -107,7 +107,7 @@ func TestTableOnDiskIsRefusedWhereNobodyCouldKeepIt(t *testing.T) {
 		c.StartAll("a")
 		_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk})
 		require.ErrorIs(t, err, engine.ErrBadOption)
-		require.ErrorContains(t, err, "no connected member has a disc")
+		require.ErrorContains(t, err, "no connected member has a working disk")
 
 		var b enginetest.Disk
 		require.NoError(t, c.Start("b", b.Use).AwaitReady(t.Context()))

@@ -51,9 +51,9 @@ const (
 var (
 	// errNotHome says that the receiver has not decided a request and never will, so it may be sent
 	// elsewhere.
-	errNotHome = errors.New("the key is not at home here")
+	errNotHome = errors.New("this node is not the key's home")
 	errFull    = fmt.Errorf("%w: too many requests wait at the home of the key; nothing was written", ErrOverloaded)
-	errBusy    = fmt.Errorf("%w: others keep the key busy; nothing was written", ErrOverloaded)
+	errBusy    = fmt.Errorf("%w: the key is busy with other updates; nothing was written", ErrOverloaded)
 )
 
 // home decides requests for the keys whose home is this node.

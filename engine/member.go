@@ -126,7 +126,7 @@ func (m *membership) isArriving(from clock.Actor, ours, theirs clock.Clock) bool
 	return true
 }
 
-var errForeign = errors.New("a node that does not fit this cluster was ignored")
+var errForeign = errors.New("ignored a node that is incompatible with this cluster")
 
 // onHello adds or updates a peer.
 func (m *membership) onHello(from clock.Actor, h helloFrame) error {

@@ -129,7 +129,7 @@ var (
 	// errResignUnnoticed means that the other members still list this node.
 	errResignUnnoticed = errors.New("no other member was there to take note")
 	// errNotHandedOver means that the node has left without a complete handover.
-	errNotHandedOver = errors.New("it has left, but no ready member had everything in time: what only this node had is lost")
+	errNotHandedOver = errors.New("it has left, but no ready member had all its data in time: writes that only this node had are lost")
 )
 
 // Resign permanently removes this node from the cluster, as Forget does for a member that is gone.

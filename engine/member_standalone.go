@@ -73,7 +73,7 @@ const (
 	standaloneGrace = 3 * time.Second
 )
 
-var errFutileRestarts = errors.New("other members are found and lost again: the node serves what it has meanwhile; check the network between them")
+var errFutileRestarts = errors.New("other members keep appearing and disappearing: this node keeps serving its own data; check the network between them")
 
 // outranks reports whether the node with rank r keeps its state, and the other joins it. Both nodes
 // reach the same result.
@@ -143,7 +143,7 @@ func (b *boot) probeOutrankingPeers() {
 // onOutranked handles that answer: it restarts this node so that it joins the peer.
 func (b *boot) onOutranked(by *peer) {
 	if b.ready && b.isDonor(by) && b.mayRestartToRejoin() {
-		b.restartToRejoin("found " + by.hello.Name + ": the node takes everything from the others before it serves again, and adds what it was given while it was alone")
+		b.restartToRejoin("found " + by.hello.Name + ": this node will sync from the other members before it serves again, and then replay the writes that it accepted while standalone")
 	}
 }
 
@@ -185,8 +185,8 @@ const (
 	replayBytes = 4 << 20
 )
 
-var errStripped = errors.New("members of an earlier release know neither expiry nor order home: what this node was given alone stays without these; " +
-	"upgrade them, and give them again with 'kvnode table alter' and 'kvnode expire'")
+var errStripped = errors.New("members of an earlier release support neither expiry nor order home, so the data that this node accepted while standalone was added without them; " +
+	"upgrade those members, and set them again with 'kvnode table alter' and 'kvnode expire'")
 
 // replaySet is the data that a node accepted while it was standalone. It is replayed like the
 // writes of a client that has read nothing: values become siblings of the cluster's, missing tables

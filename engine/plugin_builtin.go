@@ -91,7 +91,7 @@ func (e *Engine) upgradeBuiltin(ctx context.Context, t *table) error {
 type uninstalledBuiltinError struct{ name string }
 
 func (e *uninstalledBuiltinError) Error() string {
-	return fmt.Sprintf("plugin %s is not installed yet: it is built-in, 'kvnode plugin activate TABLE %s' brings it in", e.name, e.name)
+	return fmt.Sprintf("plugin %s is not installed yet: it is built in, and 'kvnode plugin activate TABLE %s' installs it", e.name, e.name)
 }
 
 func (e *uninstalledBuiltinError) Unwrap() error { return ErrNoPlugin }

@@ -77,7 +77,7 @@ func TestABuiltinHandlerThatNobodyUsesSaysHowToBringItIn(t *testing.T) {
 		_, shown := c.Node("a").Plugin(t.Context(), "set-union")
 		for _, err := range []error{shown, c.Node("a").RemovePlugin(t.Context(), "set-union")} {
 			require.ErrorIs(t, err, engine.ErrNoPlugin)
-			require.EqualError(t, err, "plugin set-union is not installed yet: it is built-in, 'kvnode plugin activate TABLE set-union' brings it in")
+			require.EqualError(t, err, "plugin set-union is not installed yet: it is built in, and 'kvnode plugin activate TABLE set-union' installs it")
 		}
 		require.ErrorContains(t, c.Node("a").RemovePlugin(t.Context(), "nothing"), "no such plugin: install it")
 	})

@@ -19,9 +19,9 @@ import (
 const moduleChunk = 128 << 10
 
 var (
-	errModuleMissing = errors.New("the module's bytes are not all here: if they do not arrive, install it again or activate another one")
-	errBaseMissing   = errors.New("what these versions have overwritten is being fetched from another member")
-	errRewriter      = errors.New("this node's metering is of another version than the handler record asks for")
+	errModuleMissing = errors.New("not all of the module's bytes have arrived: if they do not arrive, install it again or activate another one")
+	errBaseMissing   = errors.New("the base of these versions is being fetched from another member")
+	errRewriter      = errors.New("this node's metering version differs from the one that the handler requires")
 )
 
 // loader compiles and caches modules. Safe for concurrent use; no shared lock is held during
@@ -94,7 +94,7 @@ func (l *loader) call(ctx context.Context, loaded LoadedHandler, job Job) (view,
 		return view{took: took}, &Trap{Reason: validText(trap.Reason), Fuel: trap.Fuel}
 	}
 	if err != nil {
-		return view{took: took}, fmt.Errorf("judge: %w", err)
+		return view{took: took}, fmt.Errorf("run the handler: %w", err)
 	}
 	v.Reason = validText(v.Reason)
 	w := viewOf(job.versions, v)

@@ -283,5 +283,5 @@ func (w *catchUp) timeoutError() error {
 	if names := w.left.Load(); names != nil {
 		left = *names
 	}
-	return fmt.Errorf("%w (what %s had when this began has not all arrived here)", ErrNotReady, left)
+	return fmt.Errorf("%w (this node has not caught up with %s)", ErrNotReady, left)
 }

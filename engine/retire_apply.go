@@ -34,9 +34,9 @@ const retirementsRetry = 200 * time.Millisecond
 // versions that lost mutations had removed.
 const retirementsSettleTime = 30 * time.Second
 
-// knowsRetirementsOf says whether this node knows all that the member knows to be closed: what the
-// member sends then means the same here. Else its clocks may claim mutations that only this node
-// has, and would have to make again first; the member is asked.
+// knowsRetirementsOf reports whether this node has all records behind a member's digest, so that
+// the member's data means the same here. Otherwise it requests them. The member's clocks might
+// claim mutations that only this node has, and that it must reissue first.
 func (rt *retirement) knowsRetirementsOf(member clock.Actor, digest uint64) bool {
 	p, ok := rt.members.peers[member]
 	switch {
@@ -187,7 +187,7 @@ func (rt *retirement) applyRetirements() {
 
 // reasonAway is the reason for the restart of a node that returns after the others have retired
 // actors without it.
-const reasonAway = "the other members have closed this incarnation while it was away"
+const reasonAway = "the other members retired this incarnation while it was unreachable"
 
 // reincarnate ends this incarnation and asks for a new one, for example because the others have
 // finalized its actor. The next one catches up with them, and reissues whatever only this one had.

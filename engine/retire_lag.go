@@ -113,7 +113,7 @@ type StartEmpty struct{ Reason string }
 
 func (StartEmpty) effect() {}
 
-var errTooStale = errors.New("the data on disc are so old that nobody knows any more what was deleted since: they are set aside, and the node takes everything from the others")
+var errTooStale = errors.New("the data on disk is so old that the cluster no longer knows what has been deleted since: it is set aside, and the node syncs from the other members")
 
 // dropOldRecords deletes the records of retired actors that exceed the bounds, oldest first. The
 // newest is always kept, since it proves that a node has missed nothing.

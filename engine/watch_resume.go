@@ -148,7 +148,7 @@ func parseWatchToken(table, text string) (watchToken, error) {
 			return watchToken{epoch: epoch, rulesHash: binary.BigEndian.Uint64(b[n:]), position: position}, nil
 		}
 	}
-	return watchToken{}, fmt.Errorf("%w: no watch has given it", kv.ErrBadToken)
+	return watchToken{}, fmt.Errorf("%w: it was not issued by a watch", kv.ErrBadToken)
 }
 
 // unknownRules differs from every result of viewRulesHash.

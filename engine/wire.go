@@ -241,7 +241,7 @@ type shadowFrame struct {
 	Table  string
 	Record string
 	ID     string
-	Key    []byte // any bytes, hence no text
+	Key    []byte // arbitrary bytes, so not a CBOR text string
 	Equal  bool
 	Live   outcomeFrame
 	Shadow outcomeFrame

@@ -136,7 +136,7 @@ func errUnsaved(failed error) error {
 	if failed == nil {
 		return nil
 	}
-	return fmt.Errorf("%w: this node could not write it to its disc: %w", ErrNotAcknowledged, failed)
+	return fmt.Errorf("%w: this node could not write it to its disk: %w", ErrNotAcknowledged, failed)
 }
 
 // isAtHome reports whether the home node of each key has the write. Without this, a home could

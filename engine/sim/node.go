@@ -372,9 +372,9 @@ func (n *node) handleEvents() {
 // mayReport reports whether an event is acceptable in this history.
 func (n *node) mayReport(e engine.Event) bool {
 	switch {
-	case e.Kind == engine.EventAlarm && n.w.profile.hidesMembers() && strings.Contains(e.Err.Error(), "found and lost again"):
+	case e.Kind == engine.EventAlarm && n.w.profile.hidesMembers() && strings.Contains(e.Err.Error(), "keep appearing and disappearing"):
 		return true
-	case e.Kind == engine.EventAlarm && n.disk != nil && strings.Contains(e.Err.Error(), "so old that nobody knows"):
+	case e.Kind == engine.EventAlarm && n.disk != nil && strings.Contains(e.Err.Error(), "is so old that"):
 		return true
 	case e.Kind == engine.EventAlarm && (errors.Is(e.Err, errFull) || strings.Contains(e.Err.Error(), "did not know this table")):
 		return true
@@ -385,7 +385,7 @@ func (n *node) mayReport(e engine.Event) bool {
 	case e.Kind == engine.EventError && (n.isGarbled || n.w.refusesOutdated(e.Err)):
 		return true
 	}
-	return e.Err == nil || strings.Contains(e.Err.Error(), "module's bytes are not all here")
+	return e.Err == nil || strings.Contains(e.Err.Error(), "not all of the module's bytes")
 }
 
 // restart carries out a node's own request to restart. The next incarnation keeps the memory,
