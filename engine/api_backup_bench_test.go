@@ -19,7 +19,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// populateKeys gives a node keys with values of 256 bytes, of which half is news, and returns their size.
+// populateKeys gives a node keys with 256-byte values that are half incompressible, and returns
+// their size.
 func populateKeys(b *testing.B, n *enginetest.Node, keys int) (size int64) {
 	b.Helper()
 	random := rand.NewChaCha8([32]byte{1})
@@ -38,7 +39,7 @@ func populateKeys(b *testing.B, n *enginetest.Node, keys int) (size int64) {
 	return size
 }
 
-// peak notes the most memory that is live while a stream passes.
+// peak records the maximum live heap while a stream passes through it.
 type peak struct {
 	io.ReadSeeker
 	io.Writer
@@ -71,7 +72,7 @@ func (p *peak) look(n int) {
 	}
 }
 
-// BenchmarkBackup backs a node up that is alone, and then tells how much memory that needs beside the data.
+// BenchmarkBackup backs up a single node, and reports the memory needed beyond the data.
 func BenchmarkBackup(b *testing.B) {
 	for _, keys := range []int{100_000, 1_000_000} {
 		b.Run(fmt.Sprintf("keys=%d", keys), func(b *testing.B) {
@@ -90,7 +91,7 @@ func BenchmarkBackup(b *testing.B) {
 	}
 }
 
-// BenchmarkRestore restores a table in place of one that is there, and then tells how much memory a restore needs beside the data.
+// BenchmarkRestore replaces an existing table, and reports the memory needed beyond the data.
 func BenchmarkRestore(b *testing.B) {
 	for _, keys := range []int{100_000, 1_000_000} {
 		for _, nodes := range [][]string{{"a"}, {"a", "b"}}[:min(2, 200_000/keys+1)] {
@@ -117,7 +118,7 @@ func BenchmarkRestore(b *testing.B) {
 	}
 }
 
-// BenchmarkBackupWithLargeValues shows what packing costs where nothing can be packed.
+// BenchmarkBackupWithLargeValues measures the cost of compressing incompressible values.
 func BenchmarkBackupWithLargeValues(b *testing.B) {
 	n := benchCluster(b, "a").Node("a")
 	value := make([]byte, 1<<20)

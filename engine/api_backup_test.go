@@ -50,7 +50,8 @@ func keysIn(t *testing.T, backup *bytes.Reader) (keys []string) {
 	return keys
 }
 
-// held is all that readers can tell apart in a table: for each key its siblings, in order, with their dates, and their base.
+// held describes everything that readers can observe in a table: each key's siblings in order, with
+// their timestamps and base.
 func held(t *testing.T, n *enginetest.Node, table string) map[string]string {
 	t.Helper()
 	out := map[string]string{}
@@ -68,7 +69,7 @@ func held(t *testing.T, n *enginetest.Node, table string) map[string]string {
 	return out
 }
 
-// restore restores a backup that has to be good.
+// restore restores a backup, and requires success.
 func restore(t *testing.T, n *enginetest.Node, backup *bytes.Reader, opts ...kv.RestoreOption) kv.Restored {
 	t.Helper()
 	out, err := n.Restore(t.Context(), backup, opts...)
@@ -109,7 +110,8 @@ func TestBackupHasWhatAnyReadyMemberHasConfirmed(t *testing.T) {
 	}
 }
 
-// TestBackupDoesNotTakeEarlierAnswersForItsOwn begins backups while answers to those before are under way, which know nothing of the last write.
+// TestBackupDoesNotTakeEarlierAnswersForItsOwn starts backups while the answers to earlier ones,
+// which lack the last write, are in flight.
 func TestBackupDoesNotTakeEarlierAnswersForItsOwn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openWithoutSuspicion(t, "a", "b")
@@ -153,7 +155,7 @@ func TestBackupNamesTheMemberThatItCannotCatchUpWith(t *testing.T) {
 		require.ErrorIs(t, err, engine.ErrNotReady)
 		require.ErrorContains(t, err, "has not caught up with b")
 		require.Zero(t, to.Len())
-		c.Pass(time.Second) // it is gone by now, and not waited for
+		c.Pass(time.Second) // it has disconnected by now, and is not waited for
 		require.NoError(t, c.Node("a").Backup(t.Context(), &to))
 
 		c.Converge()
@@ -380,7 +382,8 @@ func TestDamagedBackupWritesNothing(t *testing.T) {
 	})
 }
 
-// TestBackupContinuesWhileClientsWrite expects each key at a value that it had after the backup began, and that nobody waits.
+// TestBackupContinuesWhileClientsWrite expects each key to have a value from after the backup
+// began, and no writer to block.
 func TestBackupContinuesWhileClientsWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
@@ -465,7 +468,8 @@ func TestBackupOfSomeTables(t *testing.T) {
 	})
 }
 
-// pausing is a backup that is read slowly: before each reading from its beginning, pause is called with the number of those before it.
+// pausing is a backup that is read slowly. Before each pass, pause is called with the number of
+// earlier passes.
 type pausing struct {
 	*bytes.Reader
 
@@ -479,7 +483,8 @@ func (p *pausing) Seek(offset int64, whence int) (int64, error) {
 	return p.Reader.Seek(offset, whence)
 }
 
-// TestConflictsAreNotResolvedBeforeAllIsRestored restores siblings on which the handler traps, or for which nodes would restart if there were none.
+// TestConflictsAreNotResolvedBeforeAllIsRestored restores siblings on which the handler traps, or
+// for which the policy would restart nodes without one.
 func TestConflictsAreNotResolvedBeforeAllIsRestored(t *testing.T) {
 	for _, tt := range []struct {
 		handler  string

@@ -54,7 +54,7 @@ func anyQuery(r *rand.Rand) kv.Query {
 	return q
 }
 
-// selected is what a query should yield of sorted keys.
+// selected returns the sorted keys that a query should yield.
 func selected(all []string, q kv.Query) []string {
 	want := slices.DeleteFunc(slices.Clone(all), func(key string) bool {
 		return !strings.HasPrefix(key, q.Prefix) || key < q.From || q.To != "" && key >= q.To
@@ -102,7 +102,7 @@ func TestKeysAtWhichReadersSeeNothingAreNeitherListedNorCounted(t *testing.T) {
 		a := c.Node("a")
 		_, err := a.CreateTable(t.Context(), "t", engine.TableOptions{Type: engine.OrderedSet, Deletes: engine.VisibleDeletes, Unresolved: engine.LWW})
 		require.NoError(t, err)
-		isolate(c) // so that neither deletes nor what has ended are removed
+		isolate(c) // so that neither tombstones nor expired keys are removed
 		unseen := token(t, a, "t", "outvoted")
 		for _, key := range []string{"stays", "deleted", "outvoted"} {
 			put(t, a, "t", key, "v")
@@ -169,7 +169,7 @@ func BenchmarkScanTen(b *testing.B) {
 
 func numbered(i int) string { return fmt.Sprintf("key-%09d", i) }
 
-// filled returns a node that is alone, with so many keys in the table t.
+// filled returns a single node with the given number of keys in the table t.
 func filled(b *testing.B, kind engine.TableType, keys int) *enginetest.Node {
 	b.Helper()
 	c := enginetest.NewCluster(b, 1)
@@ -198,7 +198,7 @@ func TestAScanThatFindsNothingEndsWithItsContext(t *testing.T) {
 	})
 }
 
-// matched lists the keys that a pattern selects, as they come.
+// matched lists the keys that a pattern selects, in the order yielded.
 func matched(t *testing.T, n *enginetest.Node, table string, p engine.Pattern) []string {
 	t.Helper()
 	keys := []string{}

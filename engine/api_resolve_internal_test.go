@@ -9,7 +9,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// interrupted is a resolver whose handlers decide, and while they do something else happens.
+// interrupted is a resolver that runs a callback in the middle of each handler run.
 type interrupted struct {
 	anyModule
 

@@ -275,7 +275,7 @@ func TestDeleteWhileAConflictIsEndedAtAnotherHomeStaysDeleted(t *testing.T) {
 				c := open(t, "union", "a", "b")
 				a := c.Node("a")
 				c.Net().SetFaults(bus.Faults{Delay: 20 * time.Millisecond})
-				for i := range 40 { // some are at home at b
+				for i := range 40 { // b is the home of some
 					key, ended := strconv.Itoa(i), make(chan error, 1)
 					fork(t, a, key, "1", "2")
 					go func() { ended <- end(t.Context(), a, key) }()

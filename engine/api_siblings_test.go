@@ -13,7 +13,7 @@ import (
 	"github.com/kvnode/kvnode/engine/enginetest"
 )
 
-// exported are all entries of a table as one node shows them, also those that were decided to be deletes.
+// exported returns all entries of a table at one node, including those resolved to a delete.
 func exported(t *testing.T, n *enginetest.Node, table string) (kvs []engine.KV) {
 	t.Helper()
 	for e, err := range n.Match(t.Context(), table, engine.Pattern{Deleted: true}) {
@@ -23,7 +23,7 @@ func exported(t *testing.T, n *enginetest.Node, table string) (kvs []engine.KV) 
 	return kvs
 }
 
-// story is what a handler is given of each key, and what readers see.
+// story describes, for each key, the handler's input and what readers see.
 func story(t *testing.T, n *enginetest.Node, table string) map[string]string {
 	t.Helper()
 	out := map[string]string{}

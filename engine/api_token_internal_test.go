@@ -56,7 +56,8 @@ func TestTokenIsReadBackAsWritten(t *testing.T) {
 	})
 }
 
-// FuzzTokenIsReadOrRefused puts the right binding and checksum around hostile entries, and also tries them bare.
+// FuzzTokenIsReadOrRefused tries hostile entries, both bare and wrapped in a valid binding and
+// HMAC.
 func FuzzTokenIsReadOrRefused(f *testing.F) {
 	f.Add([]byte(nil))
 	f.Add(make([]byte, actorBytes))

@@ -13,7 +13,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// tag reads a key, there or not, and returns the name of what stands there.
+// tag reads a key, present or not, and returns its version tag.
 func tag(t *testing.T, n *enginetest.Node, key string) string {
 	t.Helper()
 	return engine.Tag(token(t, n, "carts", key))

@@ -112,7 +112,7 @@ func TestCounterIsExactAfterBothSidesOfASplitHaveCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openWith(t, engine.TableOptions{Handler: "counter"})
 		part(t, c, "100")
-		_, err := c.Node("a").Expire(t.Context(), "carts", "k", time.Hour) // it sets nothing aside
+		_, err := c.Node("a").Expire(t.Context(), "carts", "k", time.Hour) // it discards no increments
 		require.NoError(t, err)
 		require.EqualValues(t, 105, incr(t, c.Node("a"), "k", 5))
 		require.EqualValues(t, 98, incr(t, c.Node("b"), "k", -2))

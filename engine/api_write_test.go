@@ -312,7 +312,7 @@ func TestValueShowsWhatGetShows(t *testing.T) {
 		put(t, a, "carts", "lasting", "apples", kv.WithTTL(time.Hour))
 		put(t, a, "carts", "deleted", "apples")
 		fork(t, a, "conflict", "apples", "pears")
-		isolate(c) // so that what is over stays in memory
+		isolate(c) // so that tombstones and expired keys stay in memory
 		put(t, a, "carts", "ended", "apples", kv.WithTTL(time.Second))
 		_, err := a.Delete(t.Context(), "carts", []string{"deleted"})
 		require.NoError(t, err)

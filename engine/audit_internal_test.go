@@ -95,7 +95,7 @@ func TestMembersThatDoNotAnswerDelayAnInvestigationOnlyUntilItsTimeout(t *testin
 	require.Empty(t, c.audit.investigations)
 }
 
-// held writes a key at a lone node and returns its partition.
+// held writes a key at a single node and returns its partition.
 func (s *solo) held(key string) *partition {
 	s.t.Helper()
 	s.call(func(ctx context.Context, e *Engine) error {

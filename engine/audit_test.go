@@ -15,7 +15,7 @@ import (
 	"github.com/kvnode/kvnode/internal/testsize"
 )
 
-// auditLimit is within what time the audit finds and mends what broke.
+// auditLimit is the time within which the audit finds and repairs corruption.
 const auditLimit = 5 * time.Second
 
 // audits counts the events of the audit that a node has reported, by kind.
@@ -31,7 +31,7 @@ func audits(c *enginetest.Cluster, name string) map[engine.EventKind]int {
 	return out
 }
 
-// requireEqualSums checks that all nodes hold the same in the partition of a key of carts.
+// requireEqualSums checks that all nodes have the same data in the partition of a key of carts.
 func requireEqualSums(t *testing.T, c *enginetest.Cluster, key string) {
 	t.Helper()
 	for _, name := range c.Names() {
@@ -274,7 +274,7 @@ func TestWithoutAMajorityAllValuesAreKeptAsSiblings(t *testing.T) {
 				for _, name := range names {
 					require.NotEmpty(t, eventsOf(c, name, engine.EventDisputed), "node %s", name)
 				}
-				settled := c.Count(engine.EventDisputed) // two members may have ended it at one moment
+				settled := c.Count(engine.EventDisputed) // two members may have ended it at the same time
 				require.NotZero(t, c.Count(engine.EventDiverged))
 				put(t, c.Node("b"), "carts", "k", "over")
 				everywhere(t, c, "k", "over")
@@ -329,7 +329,8 @@ func TestDisputeIsRepairedWhileWritesContinue(t *testing.T) {
 	})
 }
 
-// TestRandomFlipsAreRepairedInRandomHistories breaks and forges values at one node of three while all write and links fail.
+// TestRandomFlipsAreRepairedInRandomHistories corrupts and forges values at one of three nodes,
+// while all write and links fail.
 func TestRandomFlipsAreRepairedInRandomHistories(t *testing.T) {
 	for seed := range testsize.Pick[uint64](8, 40) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
@@ -378,7 +379,7 @@ func flipAtRandom(t *testing.T, seed uint64) {
 func TestFlippedBitsAmongManyKeysAreFoundWithinTwoMinutes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
-		putMany(t, c.Node("a"), 200_000, "apple") // more than the least pace gets through
+		putMany(t, c.Node("a"), 200_000, "apple") // more than the minimum pace covers
 		for i := range 50 {
 			engine.Break(c.Node("a").Engine, "carts", "k"+strconv.Itoa(i), 0)
 		}

@@ -23,7 +23,7 @@ func benchCluster(b *testing.B, names ...string) *enginetest.Cluster {
 	return c
 }
 
-// benchCall is a call with a key that is there, and a value that no key has.
+// benchCall is a call with an existing key, and a value that no key has.
 type benchCall func(ctx context.Context, e *engine.Engine, key string, value []byte) error
 
 // benchKeys makes calls at node a, on 100,000 keys with values of 100 bytes.

@@ -19,8 +19,9 @@ func startOn(t *testing.T, c *enginetest.Cluster, name string, d *enginetest.Dis
 	require.NoError(t, c.Start(name, append(change, d.Use, onDisk)...).AwaitReady(t.Context()))
 }
 
-// rebuilt runs a cluster of a, b and c in which old changes the table carts, and stops it. Then it starts a and b
-// on empty disks and creates the table again, with the key k. It returns the disks; that of c is the old one.
+// rebuilt runs a cluster of a, b and c in which old changes the table carts, and stops it. Then it
+// starts a and b on empty disks and creates the table again, with the key k. It returns the disks;
+// that of c is the old one.
 func rebuilt(t *testing.T, old func(c *enginetest.Cluster), change ...func(*engine.Config)) (*enginetest.Cluster, map[string]*enginetest.Disk) {
 	t.Helper()
 	c, disks := enginetest.NewCluster(t, 1), map[string]*enginetest.Disk{"a": {}, "b": {}, "c": {}}

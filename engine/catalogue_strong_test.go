@@ -132,7 +132,8 @@ func TestEachNodeMovesItsOwnKeysOfALocalTable(t *testing.T) {
 	})
 }
 
-// Each node writes for as long as it takes the table for its own, while splits come and go and frames are lost.
+// Each node writes for as long as it serves the table, while network splits come and go and frames
+// are lost.
 func TestNoWriteToARenamedTableIsLost(t *testing.T) {
 	for seed := range uint64(12) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
@@ -157,7 +158,7 @@ func TestNoWriteToARenamedTableIsLost(t *testing.T) {
 						put(t, n, "bank", value, value, engine.WithAck(engine.AckLocal))
 						written = append(written, value)
 					default:
-						_ = resolveNames(t, n) // it may break off anywhere
+						_ = resolveNames(t, n) // it may be interrupted anywhere
 					}
 					c.Pass(300 * time.Millisecond)
 				}

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// numAncestries counts the keys of carts whose versions remember what they have overwritten.
+// numAncestries counts the keys of carts whose versions have an ancestry.
 func (s *solo) numAncestries() (n int) {
 	s.t.Helper()
 	t, err := s.core().store.table("carts")
@@ -20,7 +20,8 @@ func (s *solo) numAncestries() (n int) {
 	return n
 }
 
-// TestAncestriesOfALocalTableArePrunedInSlices: they go ten minutes after the last write, but no step forgets those of a large table.
+// TestAncestriesOfALocalTableArePrunedInSlices checks that they are gone ten minutes after the last
+// write, and that no single step prunes a whole large table.
 func TestAncestriesOfALocalTableArePrunedInSlices(t *testing.T) {
 	const keys, batch = 20_000, 1000
 	s := newSolo(t)

@@ -18,7 +18,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// churn is clients that write keys of carts over and over, at any node.
+// churn simulates clients that overwrite keys of carts repeatedly, at any node.
 type churn struct {
 	c     *enginetest.Cluster
 	rand  *rand.Rand
@@ -26,7 +26,7 @@ type churn struct {
 	wrote int
 }
 
-// write lets so many writes happen, a few milliseconds apart.
+// write performs the given number of writes, a few milliseconds apart.
 func (ch *churn) write(t *testing.T, n int) {
 	t.Helper()
 	names := ch.c.Names()
@@ -38,8 +38,9 @@ func (ch *churn) write(t *testing.T, n int) {
 	}
 }
 
-// TestConflictsOfASplitComeWithTheirBase lets clients write some keys over and over, before, during and after a split: of the conflicts at least 95 in 100
-// come with their base, and all nodes judge them alike.
+// TestConflictsOfASplitComeWithTheirBase overwrites some keys repeatedly before, during and after a
+// network split. At least 95% of the conflicts must have their base, and all nodes must resolve
+// them alike.
 func TestConflictsOfASplitComeWithTheirBase(t *testing.T) {
 	for _, sides := range [][2][]string{{{"a"}, {"b", "c"}}, {{"a", "b"}, {"c", "d", "e"}}} {
 		nodes := len(sides[0]) + len(sides[1])
@@ -155,7 +156,8 @@ func TestJournalKeepsTheBase(t *testing.T) {
 	})
 }
 
-// forkedDeltas returns what two writers tell of versions of k that have overwritten the same one, and everything that they know of them.
+// forkedDeltas returns the deltas that two writers send for concurrent versions of k with the same
+// base, and their complete objects.
 func forkedDeltas(t *testing.T) (told []replica.Delta, all replica.Delta) {
 	t.Helper()
 	tell := func(d replica.Delta) replica.Delta {
@@ -275,8 +277,9 @@ func TestHugeValuesWrittenOftenDuringASplitStillArrive(t *testing.T) {
 	})
 }
 
-// TestPeopleWhoEditForAMinuteAreMergedWithWhatTheyRead has 100 people who each save a minute after they have read, beside 1,000 writes a second. Others change what
-// they edit three times meanwhile.
+// TestPeopleWhoEditForAMinuteAreMergedWithWhatTheyRead has 100 people who each save a minute after
+// they have read, alongside 1,000 writes a second. Meanwhile others change each edited key three
+// times.
 func TestPeopleWhoEditForAMinuteAreMergedWithWhatTheyRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const people, writes = 100, 1000
@@ -334,7 +337,8 @@ func TestTwoSavesWithOneReadAreMergedUpToTenMinutesLater(t *testing.T) {
 	}
 }
 
-// TestSaveIsMergedWithWhatWasReadBeforeItsNodeMissedMuch cuts the editor's node off twice, each time for more versions than a past names.
+// TestSaveIsMergedWithWhatWasReadBeforeItsNodeMissedMuch cuts the editor's node off twice, each
+// time for more versions than an ancestry lists.
 func TestSaveIsMergedWithWhatWasReadBeforeItsNodeMissedMuch(t *testing.T) {
 	for before := range 3 { // versions between the read and the first cut
 		synctest.Test(t, func(t *testing.T) {
@@ -363,7 +367,8 @@ func TestSaveIsMergedWithWhatWasReadBeforeItsNodeMissedMuch(t *testing.T) {
 	}
 }
 
-// TestValuesForLateWritersHaveTheirBound: beyond it the oldest go, and what was written over them is known to lack its base.
+// TestValuesForLateWritersHaveTheirBound checks that the oldest values are evicted, and that
+// conflicts based on them are known to lack their base.
 func TestValuesForLateWritersHaveTheirBound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const room = 256 << 10

@@ -12,7 +12,8 @@ import (
 	"github.com/kvnode/kvnode/engine/enginetest"
 )
 
-// openVisible returns a cluster of ready nodes with the table carts, whose deletes are visible; a handler judges it unless it is empty.
+// openVisible returns a ready cluster with the table carts, which has visible deletes and the given
+// handler, if any.
 func openVisible(t *testing.T, policy engine.Policy, handler string, names ...string) *enginetest.Cluster {
 	t.Helper()
 	c := enginetest.NewCluster(t, 1)
@@ -270,7 +271,7 @@ func TestUnknownRuleForDeletesIsRefused(t *testing.T) {
 	})
 }
 
-// requireNoLone expects that nothing is left anywhere of keys that are deleted.
+// requireNoLone expects that no node has a tombstone.
 func requireNoLone(t *testing.T, c *enginetest.Cluster) {
 	t.Helper()
 	for _, name := range c.Names() {
@@ -278,7 +279,8 @@ func requireNoLone(t *testing.T, c *enginetest.Cluster) {
 	}
 }
 
-// TestNothingRemainsOfADeleteThatAllMembersHave: readers, counts and patterns see nothing of it from the first moment, and it goes by itself.
+// TestNothingRemainsOfADeleteThatAllMembersHave checks that reads, counts and patterns never see
+// the tombstone, and that it is reaped.
 func TestNothingRemainsOfADeleteThatAllMembersHave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openVisible(t, engine.LWW, "", "a", "b", "c")
@@ -347,7 +349,7 @@ func TestDeletesOnBothSidesAreNotAConflict(t *testing.T) {
 	})
 }
 
-// TestWatcherSeesADeleteOnce: that nothing is left of it later is nothing to tell.
+// TestWatcherSeesADeleteOnce checks that reaping the tombstone is not a change.
 func TestWatcherSeesADeleteOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openVisible(t, engine.Keep, "", "a", "b")
@@ -377,7 +379,8 @@ func TestWatcherSeesADeleteOnce(t *testing.T) {
 	})
 }
 
-// TestDeletesAreHiddenWhenTheOptionsOfTheOtherSideWin: what the losing side has kept of its deletes is shown to nobody, and goes.
+// TestDeletesAreHiddenWhenTheOptionsOfTheOtherSideWin checks that the losing side's tombstones are
+// invisible, and are reaped.
 func TestDeletesAreHiddenWhenTheOptionsOfTheOtherSideWin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
@@ -422,7 +425,8 @@ func TestDeletesAreHiddenWhenTheOptionsOfTheOtherSideWin(t *testing.T) {
 	})
 }
 
-// TestDeletesGoThoughWhoDeletedIsGone: another connected member ends them once the members have closed, or never heard of, the one that deleted.
+// TestDeletesGoThoughWhoDeletedIsGone checks that another member reaps them, once the deleting
+// actor is finalized or if it was never known.
 func TestDeletesGoThoughWhoDeletedIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openVisible(t, engine.Keep, "", "a", "b", "c")

@@ -20,7 +20,7 @@ func handlerJobs(effects []Effect) (jobs []Job) {
 	return jobs
 }
 
-// inFlight returns a node with a conflict of carts that a module has not judged yet.
+// inFlight returns a node with a conflict of carts that its handler has not resolved yet.
 func inFlight(t *testing.T, module string) (*solo, Job) {
 	t.Helper()
 	s := newSolo(t)
@@ -32,7 +32,7 @@ func inFlight(t *testing.T, module string) (*solo, Job) {
 	return s, jobs[0]
 }
 
-// conflicted returns a node that has looked at each of many conflicts.
+// conflicted returns a node that has considered each of many conflicts.
 func conflicted(t *testing.T, conflicts int) *solo {
 	t.Helper()
 	s := newSolo(t)
@@ -94,7 +94,7 @@ func TestBaseThatIsFetchedAgainMeanwhileIsNotAHandlerError(t *testing.T) {
 	s.fork("k")
 	jobs := handlerJobs(s.run(5 * time.Second))
 	require.NotEmpty(t, jobs)
-	s.step(handlerFinished{job: jobs[0], err: errBaseMissing}) // somebody has come since who may have it
+	s.step(handlerFinished{job: jobs[0], err: errBaseMissing}) // a new peer may have it
 	require.Zero(t, errs)
 	require.Contains(t, handlerJobs(s.run(2*handlerRetry)), jobs[0])
 }
@@ -111,7 +111,8 @@ func TestMergerTellsItsVerdictAgainAfterThatOfAnotherHandler(t *testing.T) {
 	resolvedBy := func() string { by, _ := c.journal.resolvedBy(id); return by }
 	require.Equal(t, sha, resolvedBy())
 
-	c.journal.note(Conflict{ID: id, State: Resolved, Verdict: "value", SHA256: "another"}) // by who was the merger in a split
+	// From the merger during a split.
+	c.journal.note(Conflict{ID: id, State: Resolved, Verdict: "value", SHA256: "another"})
 	require.Equal(t, "another", resolvedBy())
 	c.conflicts.rescan = true
 	s.run(time.Second)

@@ -57,7 +57,7 @@ func listed(j *journal) (ids []string) {
 	return ids
 }
 
-// inConflict gives a node that is alone a handler, and two versions of each key.
+// inConflict gives a single node a handler, and two versions of each key.
 func inConflict(t *testing.T, f *testCluster, keys ...string) *table {
 	t.Helper()
 	f.call("a", func(ctx context.Context, e *Engine) error {
@@ -121,7 +121,8 @@ func TestVerdictOfAnotherHandlerThatComesLateHidesNothingOfTheOneInForce(t *test
 	require.Equal(t, map[string]State{"trapped": Quarantined, "judged": Resolved}, states)
 }
 
-// BenchmarkJournalNote is a new conflict in the journal, while that has room and when it is full: dropping the oldest entry costs the same however many there are.
+// BenchmarkJournalNote adds a conflict to a journal with room and to a full one. Eviction must take
+// constant time.
 func BenchmarkJournalNote(b *testing.B) {
 	for name, entries := range map[string]int{"few": 0, "full": maxJournal} {
 		b.Run(name, func(b *testing.B) {
@@ -144,7 +145,7 @@ func BenchmarkJournalNote(b *testing.B) {
 	}
 }
 
-// BenchmarkWindowConfirm is one frame that is sent to a member and one that it confirms, while many others are under way.
+// BenchmarkWindowConfirm sends one frame and confirms one, while many others are in flight.
 func BenchmarkWindowConfirm(b *testing.B) {
 	for _, under := range []uint64{16, 16384} {
 		b.Run(strconv.FormatUint(under, 10)+" under way", func(b *testing.B) {

@@ -15,7 +15,7 @@ import (
 	"github.com/kvnode/kvnode/internal/testsize"
 )
 
-// maxClockBytes is what a partition's clock may take once the dead incarnations are gone from it.
+// maxClockBytes bounds a partition's clock once the dead actors are retired.
 const maxClockBytes = 4 << 10
 
 // restarts is five nodes that restart one after the other while keys are overwritten.
@@ -26,7 +26,7 @@ type restarts struct {
 	keys   int
 	pause  time.Duration // between two restarts
 	done   int
-	// bytes and incarnations are the greatest that any node has reported of a partition's clock.
+	// bytes and incarnations are the maximum size and length of a clock that any node has reported.
 	bytes, incarnations int
 }
 
@@ -45,7 +45,8 @@ func openRestarts(tb testing.TB, closeAfter time.Duration, keepRetired, keys int
 	return r
 }
 
-// turn restarts the next node, with its replicas or, every third time, without its memory, and overwrites a key there and one elsewhere.
+// turn restarts the next node, with its replicas or, every third time, without its memory, and
+// overwrites a key there and one elsewhere.
 func (r *restarts) turn() {
 	r.tb.Helper()
 	names := r.Names()
@@ -82,7 +83,7 @@ func (r *restarts) look() (bytes, incarnations int) {
 	return bytes, incarnations
 }
 
-// settle overwrites what the dead have written, and lets them go.
+// settle overwrites the dead actors' versions, and waits for their retirement.
 func (r *restarts) settle() (bytes, incarnations int) {
 	r.tb.Helper()
 	for i := range r.keys {
@@ -92,7 +93,8 @@ func (r *restarts) settle() (bytes, incarnations int) {
 	return r.look()
 }
 
-// The records of incarnations that are over are kept for members that were away, but not for ever: here 256 of them, and those of the last rounds.
+// Retirement records are kept for members that were down, but only KeepRetired of them, plus those
+// of the last rounds.
 func TestClocksStaySmallThroughHundredsOfRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		numRestarts, keepRetired := testsize.Pick(90, 320), testsize.Pick(32, 256)
@@ -112,9 +114,10 @@ func TestClocksStaySmallThroughHundredsOfRestarts(t *testing.T) {
 	})
 }
 
-// BenchmarkRestarts is a number of restarts of nodes in a cluster of five, one every five seconds, with the default CloseAfter of a minute. clock-B is the
-// size of the largest clock of a partition and incarnations the number of those that it names, at the end and at most on the way; heap-B is what the
-// five nodes together hold more than after the first hundred restarts.
+// BenchmarkRestarts restarts the nodes of a cluster of five, one every five seconds, with the
+// default CloseAfter of a minute. clock-B is the size of the largest partition clock and
+// incarnations its number of actors, both at the end and at their maximum. heap-B is the growth of
+// the five nodes' heap since the first hundred restarts.
 func BenchmarkRestarts(b *testing.B) {
 	for _, count := range []int{1_000, 10_000} {
 		b.Run(strconv.Itoa(count), func(b *testing.B) {
@@ -148,7 +151,8 @@ func measureRestarts(b *testing.B, count int) {
 	})
 }
 
-// inVirtualTime runs a part of a benchmark in a bubble, which package synctest gives to tests alone.
+// inVirtualTime runs part of a benchmark in a synctest bubble, which is otherwise available only to
+// tests.
 func inVirtualTime(b *testing.B, f func(t *testing.T)) {
 	b.Helper()
 	all := func(string, string) (bool, error) { return true, nil }
@@ -183,7 +187,8 @@ func TestRestartedNodeIsListedAlthoughItsWallClockWentBack(t *testing.T) {
 	})
 }
 
-// TestFourRestartsAreNeverWithinAMinute has the first restart take long from the trap to the end, and the fourth one none.
+// TestFourRestartsAreNeverWithinAMinute makes the first restart slow from the trap to the shutdown,
+// and the fourth immediate.
 func TestFourRestartsAreNeverWithinAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "trap", "a", "b", "c")
@@ -233,7 +238,7 @@ func TestRestartsOfOneModuleCountOverAllItsTables(t *testing.T) {
 	})
 }
 
-// openExiting is a ready cluster whose processes end when the handler of carts traps.
+// openExiting returns a ready cluster whose processes exit when the handler of carts traps.
 func openExiting(t *testing.T, names ...string) *enginetest.Cluster {
 	t.Helper()
 	c := enginetest.NewCluster(t, 1)
@@ -251,7 +256,7 @@ func TestNodeThatWentDownIsNotTakenForAlive(t *testing.T) {
 		fork(t, c.Node("a"), "k", "1", "2")
 		who := whoRestarts(t, c, 1)
 		before := c.Count(engine.EventMemberUp)
-		c.Pass(3 * time.Second) // its requests take so long to end
+		c.Pass(3 * time.Second) // its requests take this long to finish
 		require.Equal(t, before, c.Count(engine.EventMemberUp))
 		for _, name := range c.Names() {
 			if name != who {
@@ -282,7 +287,8 @@ func TestNodeThatGoesDownTakesNoMoreWrites(t *testing.T) {
 	}
 }
 
-// TestExitDoesNotWaitForSilence has a peer write all the time, so that no two heartbeats find the nodes equal.
+// TestExitDoesNotWaitForSilence has a peer write all the time, so that no two heartbeats find the
+// nodes equal.
 func TestExitDoesNotWaitForSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openExiting(t, "a", "b", "c")

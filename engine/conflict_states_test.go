@@ -11,7 +11,7 @@ import (
 	"github.com/kvnode/kvnode/engine/enginetest"
 )
 
-// endings are what may end the one conflict of carts, by the state that it is in then.
+// endings lists the ways to end the one conflict of carts, by the resulting state.
 func endings() map[string]struct {
 	want engine.State
 	end  func(t *testing.T, n *enginetest.Node)

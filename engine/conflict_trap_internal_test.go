@@ -12,7 +12,8 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 )
 
-// trapUnderWay returns a node whose module has used up its restarts, and a job of it that has not ended.
+// trapUnderWay returns a node whose module has used up its restarts, and an unfinished job of that
+// module.
 func trapUnderWay(t *testing.T) (*solo, Job) {
 	t.Helper()
 	return trapAfter(t, func(i int) catalogue.Quarantine {
@@ -20,7 +21,8 @@ func trapUnderWay(t *testing.T) (*solo, Job) {
 	})
 }
 
-// trapAfter returns a node on which a job has not ended, and three records of traps that members wanted to restart for.
+// trapAfter returns a node with an unfinished job, and three quarantine records that announce
+// restarts.
 func trapAfter(t *testing.T, who func(i int) catalogue.Quarantine) (*solo, Job) {
 	t.Helper()
 	s, job := inFlight(t, "old")
@@ -45,7 +47,8 @@ func TestTrapOfTheRecordInForceDisablesIt(t *testing.T) {
 
 func TestTrapWhileMembersDecideWhoRestartsDoesNotDisable(t *testing.T) {
 	s, job := trapAfter(t, func(i int) catalogue.Quarantine {
-		return catalogue.Quarantine{Who: "b", Actor: clock.ActorFrom([16]byte{byte(i + 2)})} // of these, those that stay will say so
+		// Those that cancel their restart will say so.
+		return catalogue.Quarantine{Who: "b", Actor: clock.ActorFrom([16]byte{byte(i + 2)})}
 	})
 	s.step(handlerFinished{job: job, err: &Trap{Reason: "unreachable"}})
 	require.False(t, s.active().Disabled)
@@ -80,7 +83,8 @@ func TestLateTrapOfAnOldRecordDoesNotRestart(t *testing.T) {
 	}
 }
 
-// A node that starts may read of a restart before it hears from the member that restarted, whose clock is hours off.
+// A node that starts may read of a restart before it hears from the member that restarted, whose
+// clock is hours off.
 func TestRestartIsDatedByTheClockOfTheMemberThatRestarted(t *testing.T) {
 	s, job := inFlight(t, "old")
 	c, theirs := s.core(), s.now.Add(-7*time.Hour)

@@ -90,7 +90,7 @@ func TestRestartKeepsTheReplicasAndTheNode(t *testing.T) {
 	})
 }
 
-// rawKeys are keys that are no texts.
+// rawKeys are keys that are not valid UTF-8.
 func rawKeys() []string { return []string{"\xff", "k\x00\xc3", "\xed\xa0\x80"} }
 
 func TestVerdictsOnKeysOfRawBytesReachAllJournals(t *testing.T) {
@@ -242,7 +242,8 @@ func TestWhileAMemberRestartsFurtherTrapsQuarantineOnly(t *testing.T) {
 	})
 }
 
-// manyTraps makes conflicts whose mergers are all the nodes, and which they judge at one moment.
+// manyTraps makes conflicts so that every node is a merger, and all run the handler at the same
+// time.
 func manyTraps(t *testing.T, c *enginetest.Cluster) {
 	t.Helper()
 	c.Net().SetFaults(bus.Faults{Delay: 5 * time.Millisecond})
@@ -386,7 +387,8 @@ func TestQuarantinesThatForbidNothingGoAndThoseThatForbidStay(t *testing.T) {
 	})
 }
 
-// TestRestartCountsForAMinuteWhateverTheClockOfOneWhoJoins: a node that comes to know of a restart while it catches up dates it by the wall clock.
+// TestRestartCountsForAMinuteWhateverTheClockOfOneWhoJoins covers a node that learns of a restart
+// during startup, and so dates it by a wall clock.
 func TestRestartCountsForAMinuteWhateverTheClockOfOneWhoJoins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "trap", "a", "b")
@@ -396,7 +398,7 @@ func TestRestartCountsForAMinuteWhateverTheClockOfOneWhoJoins(t *testing.T) {
 		create(t, c.Node("b"), "lists", "")
 		put(t, c.Node("b"), "lists", "k", "v")
 		c.Start("c", func(cfg *engine.Config) {
-			cfg.Actor = clock.ActorFrom([clock.ActorSize]byte{15: 1}) // it does what one member has to do
+			cfg.Actor = clock.ActorFrom([clock.ActorSize]byte{15: 1}) // the smallest actor, so it does the housekeeping
 			cfg.Now = func() time.Time { return time.Now().Add(7 * time.Hour) }
 		})
 		require.NoError(t, c.Node("c").AwaitReady(t.Context()))

@@ -17,7 +17,7 @@ import (
 
 func TestEveryPartKnowsItsNeighbours(t *testing.T) {
 	c := newSolo(t).core()
-	c.setAsideForReplay() // begins some of them anew
+	c.setAsideForReplay() // replaces some of them
 	core := reflect.ValueOf(c).Elem()
 	parts := map[reflect.Type]uintptr{}
 	for field, part := range core.Fields() {
@@ -38,7 +38,7 @@ func TestEveryPartKnowsItsNeighbours(t *testing.T) {
 	require.Positive(t, known)
 }
 
-// ticksOf counts the ticks of node a that have an effect within a time.
+// ticksOf counts the ticks of node a that have an effect within a period.
 func ticksOf(f *testCluster, d time.Duration) (ticks int) {
 	for end := f.now.Add(d); f.now.Before(end); {
 		last := f.core("a").lastTick
@@ -103,7 +103,8 @@ func bootAlone(t *testing.T, actor byte, carried *CarriedState) *Driver {
 	return d
 }
 
-// A call may have passed all checks when its node goes down for a restart; the next incarnation has the replicas then.
+// A call may have passed all checks when its node goes down for a restart. The next incarnation
+// then owns the replicas.
 func TestWriteOfAnEarlierIncarnationThatIsUnderWayWritesNothing(t *testing.T) {
 	earlier := bootAlone(t, 1, nil)
 	_, err := earlier.Call(func(ctx context.Context, e *Engine) error {
@@ -124,7 +125,7 @@ func TestWriteOfAnEarlierIncarnationThatIsUnderWayWritesNothing(t *testing.T) {
 	require.Empty(t, held.Versions)
 }
 
-// An incarnation that knew its predecessor would know all that there have been since the process began.
+// An incarnation that pointed to its predecessor would keep all earlier ones in memory.
 func TestIncarnationThatIsOverIsNotKeptInMemory(t *testing.T) {
 	earlier := bootAlone(t, 1, nil)
 	over := weak.Make(earlier.engine.core)

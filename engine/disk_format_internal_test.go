@@ -34,7 +34,8 @@ func TestPartitionThatIsReadIsNotWrittenAgain(t *testing.T) {
 	require.Len(t, again.takeChangesLocked(), 2, "a key and the clock")
 }
 
-// withReplaySet is a loner that has joined others, and has nothing from them yet: what it was given alone is nowhere else.
+// withReplaySet returns a standalone node that has joined others but not synced yet, so its own
+// writes exist nowhere else.
 func withReplaySet(t *testing.T) (f *testCluster, slow *bool) {
 	t.Helper()
 	f, slow = newTestCluster(t, "b", "c"), new(bool)

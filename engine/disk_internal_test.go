@@ -13,7 +13,7 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 )
 
-// alone is a node with a disc and a table there, which serves alone.
+// alone returns a standalone node with a disk and a table on it.
 func alone(t *testing.T) *testCluster {
 	t.Helper()
 	f := newTestCluster(t, "a")
@@ -32,7 +32,7 @@ func TestWhatIsWrittenJustBeforeANodeClosesIsOnItsDisk(t *testing.T) {
 	require.Equal(t, "v", f.values("a", "t", "k"))
 }
 
-// brokenOnce is a disc that refuses the next batch.
+// brokenOnce is a disk that fails the next batch.
 type brokenOnce struct {
 	Records
 
@@ -75,8 +75,9 @@ func TestNothingFollowsABatchThatHasFailedWhileTheNodeCloses(t *testing.T) {
 	require.Equal(t, "v", f.values("a", "t", "other"))
 }
 
-// reportedAround lets b take a write to a table that is never synced, and a frame of a, while its disc takes its time. It returns the kinds of the frames that b sends
-// before the disc has the write, and afterwards.
+// reportedAround gives b a write to a table that is never synced, and a frame from a, while its
+// disk is slow. It returns the kinds of the frames that b sends before the write is on disk, and
+// afterwards.
 func reportedAround(t *testing.T, frame func(a *Core) []byte) (before, afterwards []frameKind) {
 	t.Helper()
 	f := newTestCluster(t, "a", "b")
@@ -113,7 +114,7 @@ func TestHellosAndClocksWaitForTheDisk(t *testing.T) {
 	require.Subset(t, afterwards, []frameKind{frameHello, frameClocks})
 }
 
-// retirementProposal asks about an incarnation that has left nothing.
+// retirementProposal proposes to finalize an actor that has left nothing.
 func retirementProposal(c *Core) []retireProposal {
 	return []retireProposal{{Actor: clock.ActorFrom([16]byte{99}), Digest: c.retirement.entriesDigest(nil)}}
 }

@@ -18,7 +18,8 @@ func bytesOf(changes []DiskChange) (n int) {
 	return n
 }
 
-// withoutDisk is a node whose disc has failed since it has so many keys of 10 kB there, beside b, which has one.
+// withoutDisk returns a node whose disk failed after it had stored the given number of 10 kB keys,
+// and a peer b with a working disk.
 func withoutDisk(t *testing.T, keys int) *testCluster {
 	t.Helper()
 	f := newTestCluster(t, "a", "b")
@@ -91,7 +92,7 @@ func TestTableThatIsDroppedMeanwhileIsNotOnTheNewDisk(t *testing.T) {
 	require.Equal(t, "v", f.values("a", "other", "k"))
 }
 
-// Others may count on what the node has on its disc, so it cannot go on as who it is while it has none.
+// Others may count on the node's disk, so without one it must continue as a new incarnation.
 func TestNodeWhoseDiskIsReplacedIsAnotherIncarnation(t *testing.T) {
 	f := alone(t)
 	f.put("a", "t", "k", "v")
@@ -152,7 +153,8 @@ func TestWritesToReplayStayOnTheOldDiskUntilTheyAreReplayed(t *testing.T) {
 	require.Equal(t, "v", f.values("a", "ours", "k"))
 }
 
-// That a has a disc is a record of the catalogue, which may leave before what a has confirmed meanwhile is there.
+// The catalogue record that a has a disk could be sent before the writes that a has acknowledged
+// meanwhile are on that disk.
 func TestQuorumCountsNobodyWhoseDiskLacksTheWrite(t *testing.T) {
 	f := newTestCluster(t, "a", "b", "c")
 	f.run(6 * time.Second)
@@ -199,7 +201,7 @@ func TestQuorumCountsNobodyWhoseDiskLacksTheWrite(t *testing.T) {
 		step("a")
 	}
 	require.False(t, acked, "a counts for nothing yet")
-	write() // the last piece, which was gathered before the write
+	write() // the last chunk, which was collected before the write
 	for range 6 {
 		step("a")
 		step("b")

@@ -14,10 +14,10 @@ import (
 	"github.com/kvnode/kvnode/internal/testsize"
 )
 
-// storageChangeKeys is how many keys make a table of some pieces.
+// storageChangeKeys is enough keys for a backfill of several chunks.
 const storageChangeKeys = 120
 
-// withBackfill is a and b with such a table.
+// withBackfill returns the nodes a and b with such a table.
 func withBackfill(t *testing.T, storage Storage) *testCluster {
 	t.Helper()
 	f := newTestCluster(t, "a", "b")
@@ -60,7 +60,7 @@ func (f *testCluster) removeThen(key string, level AckLevel, acked func()) {
 	}
 }
 
-// found are the keys that a start would find on a node's disc.
+// found returns the keys that a restart would find on a node's disk.
 func (f *testCluster) found(name string) map[string]bool {
 	f.t.Helper()
 	carried, damage, err := Reopen(f.hasDiskByActor[name])
@@ -82,8 +82,9 @@ func TestCrashAtAnyBatchOfAChangeOfStorage(t *testing.T) {
 	}
 }
 
-// crashAfter moves a table to memory and back while keys are deleted, and kills nodes after some steps, each
-// of which writes a batch at most. It says whether the table was on disc again by then.
+// crashAfter moves a table to memory and back while keys are deleted, and kills nodes after some
+// steps, each of which writes at most one batch. It reports whether the table was on disk again by
+// then.
 func crashAfter(t *testing.T, steps int, dead []string) (isOver bool) {
 	t.Helper()
 	random := rand.New(rand.NewPCG(uint64(dead[0][0]), uint64(len(dead))))

@@ -23,7 +23,7 @@ func putTo(t *testing.T, n *enginetest.Node, key, value string, level engine.Ack
 	return w.Acked, err
 }
 
-// onTwoDisks starts a and b, each with a disc.
+// onTwoDisks starts a and b, each with a disk.
 func onTwoDisks(t *testing.T) (c *enginetest.Cluster, a, b *enginetest.Disk) {
 	t.Helper()
 	c, a, b = enginetest.NewCluster(t, 1), &enginetest.Disk{}, &enginetest.Disk{}
@@ -164,7 +164,8 @@ func TestStorageThatNobodyNamesIsThatOfTheNodeOrOfTheTable(t *testing.T) {
 	})
 }
 
-// A node whose disc is full goes on as another incarnation, which counts for no level until there is room again.
+// A node whose disk is full continues as a new incarnation, which counts for no level until there
+// is room again.
 func TestFullDiskStopsNobodyAndIsUsedAgainOnceThereIsRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, a, _ := onTwoDisks(t)
@@ -230,7 +231,7 @@ func TestDroppedTableLeavesNothingOnDisk(t *testing.T) {
 	})
 }
 
-// Writers of a table that is written lazily do not wait for any disc, and what is told to others as safe does.
+// Writers to a lazily synced table wait for no disk, but the claims that others rely on do.
 func TestWritersDoNotWaitForADiskThatIsWrittenLazily(t *testing.T) {
 	for _, tc := range []struct {
 		sync  engine.Sync

@@ -21,7 +21,8 @@ func NumQuarantines(e *Engine) int {
 	return len(e.core.store.facts.Quarantines)
 }
 
-// Unstable counts the mutations, those of the catalogue included, that are not known to be at every known member.
+// Unstable counts the mutations, those of the catalogue included, that are not known to be at every
+// known member.
 func Unstable(e *Engine) int {
 	n := 0
 	for _, p := range e.core.everyPartition() {
@@ -32,14 +33,16 @@ func Unstable(e *Engine) int {
 	return n
 }
 
-// LoseModule makes a module's first bytes go, as when the node that had them died before they spread.
+// LoseModule removes a module's first chunk, as if the node that had it died before it was
+// replicated.
 func LoseModule(e *Engine, sha256 string) error {
 	_, events, err := e.core.deleteCatalogue(chunkKey(sha256, 0), e.core.stamp())
 	e.core.report(events...)
 	return err
 }
 
-// Break flips a bit of a value that a node holds, as bad memory does. The catalogue is the table without a name.
+// Break flips a bit of a stored value, as faulty memory does. The empty table name means the
+// catalogue.
 func Break(e *Engine, table, key string, sibling int) {
 	p := auditedPartition(e, table, key)
 	p.mu.Lock()
@@ -47,7 +50,7 @@ func Break(e *Engine, table, key string, sibling int) {
 	p.rep.Get(key)[sibling].Value[0] ^= 1
 }
 
-// Forge makes a node hold another value under the dot of a key's version, with all sums to match.
+// Forge replaces the value under the dot of a key's version, with matching checksums.
 func Forge(e *Engine, table, key, value string) {
 	p := auditedPartition(e, table, key)
 	p.mu.Lock()
@@ -56,7 +59,8 @@ func Forge(e *Engine, table, key, value string) {
 	p.rep.Correct(key, []replica.Version{{Dot: v.Dot, Stamp: v.Stamp, Value: []byte(value)}})
 }
 
-// Remove makes a node lose the versions of a key, as if it had taken a write that covers them whose dot it knew already.
+// Remove makes a node lose the versions of a key, as if it had applied a covering write whose dot
+// it already knew.
 func Remove(e *Engine, table, key string) {
 	p := auditedPartition(e, table, key)
 	p.mu.Lock()
@@ -127,7 +131,7 @@ func WatchLog(e *Engine, table string) int {
 // WatchBytes is what the change logs of all tables count against the node's bound.
 func WatchBytes(e *Engine) int64 { return e.core.store.changeLogs.Used() }
 
-// Remembers says whether a node remembers what an incarnation of another has seen of its records.
+// Remembers reports whether a node still tracks which catalogue mutations another incarnation has.
 func Remembers(e *Engine, member clock.Actor) bool {
 	p := e.core.store.catalogue
 	p.mu.RLock()
@@ -135,10 +139,10 @@ func Remembers(e *Engine, member clock.Actor) bool {
 	return p.rep.Knows(member, clock.Dot{Actor: p.rep.Self(), Counter: 1})
 }
 
-// NumRetirements counts the records of dead incarnations that a node knows.
+// NumRetirements counts the retirement records that a node knows.
 func NumRetirements(e *Engine) int { return len(e.core.store.retirements()) }
 
-// NumShadowTallies counts the tables whose shadows a node remembers something of.
+// NumShadowTallies counts the tables for which a node has a shadow report.
 func NumShadowTallies(e *Engine) int {
 	b := e.core.store.shadows
 	b.mu.Lock()
@@ -154,14 +158,14 @@ type inStep func(*Core)
 
 func (do inStep) apply(c *Core) { do(c) }
 
-// HomeOf names the member that a node takes for the home of a key.
+// HomeOf returns the name of a key's home in a node's view.
 func HomeOf(e *Engine, table, key string) clock.Actor {
 	home := make(chan clock.Actor)
 	e.post(inStep(func(c *Core) { home <- c.members.homeOf(c.store.tables[table], key) }))
 	return <-home
 }
 
-// NumHeld counts the keys of a table that a node holds, those that have ended included.
+// NumHeld counts the stored keys of a table, including expired ones.
 func NumHeld(e *Engine, table string) (n int) {
 	t, _ := e.core.store.table(table)
 	for _, p := range t.parts {

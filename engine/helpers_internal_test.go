@@ -52,7 +52,7 @@ type solo struct {
 	t   *testing.T
 	d   *Driver
 	now time.Time
-	// retirements is the digest that made-up peers send.
+	// retirements is the retirement digest that fake peers send.
 	retirements uint64
 }
 
@@ -72,7 +72,7 @@ func newSoloWithHandler(t *testing.T, resolver Resolver, change ...func(*Config)
 	s.d, err = NewDriver(cfg, resolver)
 	require.NoError(t, err)
 	s.step()
-	s.core().boot.endStandalone() // what it is told by peers it takes, as the first node of a cluster does
+	s.core().boot.endStandalone() // so that it accepts peers' frames, like a cluster's first node
 	return s
 }
 
@@ -121,7 +121,7 @@ func (s *solo) activate(table, plugin string) {
 	})
 }
 
-// fork makes siblings of a key of carts that nobody has judged.
+// fork makes unresolved siblings at a key of carts.
 func (s *solo) fork(key string) {
 	s.t.Helper()
 	s.forkIn("carts", key)
@@ -150,7 +150,8 @@ func (s *solo) active() catalogue.Handler {
 	return rec
 }
 
-// testCluster is some nodes with a disc each, on a network without faults, whose time the test owns.
+// testCluster is a few nodes with a disk each, on a network without faults, whose time the test
+// owns.
 type testCluster struct {
 	t              *testing.T
 	now            time.Time
@@ -159,11 +160,11 @@ type testCluster struct {
 	next           byte
 	// deliver says which frames arrive; nil: all.
 	deliver func(from, to string, e Transmit) bool
-	// change alters the configuration of what boots.
+	// change alters the configuration of nodes that start.
 	change func(*Config)
 	events []namedEvent
 	saved  []Save
-	// emptied are the nodes that have set their disc aside.
+	// emptied lists the nodes that have discarded their data.
 	emptied []string
 }
 
@@ -188,7 +189,7 @@ func newTestCluster(t *testing.T, names ...string) *testCluster {
 	return f
 }
 
-// start boots a node from its disc, or with an empty one when it has none.
+// start boots a node from its disk, or with an empty one if it has none.
 func (f *testCluster) start(name string) {
 	f.t.Helper()
 	if f.hasDiskByActor[name] == nil {
@@ -216,7 +217,7 @@ func (f *testCluster) boot(name string, carried *CarriedState) {
 	f.nodes[name] = &testNode{name: name, d: d}
 }
 
-// kill ends nodes without a word. What they had written last is on their discs.
+// kill stops nodes without a bye. Their last batches are on their disks.
 func (f *testCluster) kill(names ...string) {
 	for _, name := range names {
 		delete(f.nodes, name)
@@ -258,7 +259,7 @@ func (f *testCluster) perform(n *testNode, effect Effect) {
 	}
 }
 
-// testSpare takes the place of a node's disc.
+// testSpare is a Spare that replaces a node's disk.
 type testSpare struct {
 	Records
 
@@ -275,7 +276,7 @@ func (s testSpare) Install() error {
 	return nil
 }
 
-// replaceDisk has node a write everything on an empty disc.
+// replaceDisk makes node a rebuild onto an empty disk.
 func (f *testCluster) replaceDisk() { f.nodes["a"].d.MoveTo(testSpare{Records{}, f, "a"}) }
 
 func (f *testCluster) transmit(from *testNode, e Transmit) {
@@ -321,7 +322,7 @@ func (f *testCluster) remove(at, table, key string) {
 	})
 }
 
-// values are what a node holds of a key, ready or not.
+// values returns a node's values of a key, whether it is ready or not.
 func (f *testCluster) values(at, table, key string) string {
 	f.t.Helper()
 	held, err := f.nodes[at].d.Held(table, key)
@@ -333,7 +334,7 @@ func (f *testCluster) values(at, table, key string) string {
 	return strings.Join(out, " ")
 }
 
-// restart lets a node restart in order, in its process.
+// restart restarts a node gracefully, in place.
 func (f *testCluster) restart(name string) {
 	f.t.Helper()
 	_, carried, err := f.nodes[name].d.Close(f.now)

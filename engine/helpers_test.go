@@ -10,7 +10,8 @@ import (
 	"github.com/kvnode/kvnode/engine/enginetest"
 )
 
-// open returns a cluster of ready nodes, a first, with the table carts; a handler judges it unless it is empty.
+// open returns a ready cluster, in which a started first, with the table carts and the given
+// handler, if any.
 func open(t *testing.T, handler string, names ...string) *enginetest.Cluster {
 	t.Helper()
 	c := enginetest.NewCluster(t, 1)
@@ -44,7 +45,7 @@ func part(t *testing.T, c *enginetest.Cluster, value string) {
 	isolate(c)
 }
 
-// get reads a key of carts that has to be there.
+// get reads a key of carts that must exist.
 func get(t *testing.T, n *enginetest.Node, key string) engine.Entry {
 	t.Helper()
 	e, err := n.Get(t.Context(), "carts", key)
@@ -52,7 +53,7 @@ func get(t *testing.T, n *enginetest.Node, key string) engine.Entry {
 	return e
 }
 
-// token reads a key, there or not, and returns what was seen.
+// token reads a key, present or not, and returns its causal context.
 func token(t *testing.T, n *enginetest.Node, table, key string) string {
 	t.Helper()
 	e, err := n.Get(t.Context(), table, key)
@@ -63,7 +64,7 @@ func token(t *testing.T, n *enginetest.Node, table, key string) string {
 	return e.Context
 }
 
-// fork writes values that have not seen each other.
+// fork writes concurrent values.
 func fork(t *testing.T, n *enginetest.Node, key string, values ...string) {
 	t.Helper()
 	before := token(t, n, "carts", key)
@@ -80,7 +81,7 @@ func everywhere(t *testing.T, c *enginetest.Cluster, key, want string) {
 	}
 }
 
-// digest is equal before and after when nothing was written.
+// digest returns a value that changes only if something is written.
 func digest(t *testing.T, n *enginetest.Node) string {
 	t.Helper()
 	s, err := n.Status(t.Context())
@@ -107,7 +108,8 @@ func eventsOf(c *enginetest.Cluster, name string, kind engine.EventKind) []engin
 	return out
 }
 
-// keepReading reads a key at some nodes all the time, and returns what ends it. A reader that does not see one of the values fails the test.
+// keepReading reads a key continuously at some nodes, and returns a function that stops it. The
+// test fails if a reader sees none of the values.
 func keepReading(t *testing.T, key string, values []string, nodes ...*enginetest.Node) (stop func()) {
 	t.Helper()
 	quit, ended := make(chan struct{}), make(chan struct{})

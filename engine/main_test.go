@@ -6,6 +6,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	debug.SetGCPercent(400) // these tests keep little and make much garbage
+	debug.SetGCPercent(400) // these tests have a small live heap and much garbage
 	m.Run()
 }

@@ -18,8 +18,9 @@ const (
 	joinWritesEach = 200 * time.Microsecond // 5,000 a second
 )
 
-// BenchmarkPutWhileANodeJoins is the latency of local writes, 5,000 a second, at a node that has 200,000 keys: alone, and while an empty node takes
-// everything from it. join-s is how long that takes, from its start until it is ready.
+// BenchmarkPutWhileANodeJoins measures the latency of 5,000 local writes a second at a node with
+// 200,000 keys: alone, and while an empty node syncs from it. join-s is the time from that node's
+// start until it is ready.
 func BenchmarkPutWhileANodeJoins(b *testing.B) {
 	for _, ack := range []engine.AckLevel{engine.AckLocal, engine.AckAll} {
 		c := benchCluster(b, "a")
@@ -69,7 +70,8 @@ func joinKV(i int) engine.KV {
 	return engine.KV{Key: fmt.Sprintf("user/%08d", i), Value: fmt.Appendf(nil, "%0*d", joinValueSize, i)}
 }
 
-// writeUntil writes at the given pace and returns how long each write took. Writes that are late follow at once.
+// writeUntil writes at the given pace and returns how long each write took. Writes that are late
+// follow at once.
 func writeUntil(b *testing.B, n *enginetest.Node, ack engine.AckLevel, over <-chan time.Time) []time.Duration {
 	b.Helper()
 	began := time.Now()
@@ -98,8 +100,9 @@ func report(b *testing.B, took []time.Duration) {
 	b.ReportMetric(float64(len(took)), "writes")
 }
 
-// BenchmarkReadyWithManyTables is how long a node takes to become ready beside one with many empty tables: as a new one, and when it restarts with its memory, as
-// after a trap. µs/table shows that it grows with the number of tables, and not faster.
+// BenchmarkReadyWithManyTables measures how long a node takes to become ready beside one with many
+// empty tables: when it is new, and when it restarts with its replicas, as after a trap. µs/table
+// shows that the time is linear in the number of tables.
 func BenchmarkReadyWithManyTables(b *testing.B) {
 	for _, tables := range []int{150, 600, 1500} {
 		b.Run(fmt.Sprintf("tables=%d", tables), func(b *testing.B) {

@@ -26,7 +26,8 @@ func TestReadyButLeavingDonorMakesNobodyFirst(t *testing.T) {
 	}
 }
 
-// outdated is three nodes after a power cut: a was down when the others acknowledged v2, and has the smallest actor.
+// outdated returns three nodes after a power failure. a was down when the others acknowledged v2,
+// and has the smallest actor.
 func outdated(t *testing.T) *testCluster {
 	t.Helper()
 	f := newTestCluster(t, "a", "b", "c")
@@ -99,7 +100,7 @@ func TestMemberThatIsGonePermanentlyDelaysAColdStartNoLongerThanReadyWait(t *tes
 	require.NotEmpty(t, f.ready())
 }
 
-// Members of an earlier release, or with a broken disc, may never answer.
+// Members of an earlier release, or with a broken disk, may never answer.
 func TestMemberThatDoesNotAnswerDelaysAColdStartNoLongerThanReadyWait(t *testing.T) {
 	f := outdated(t)
 	carried, _, err := Reopen(f.hasDiskByActor["a"])

@@ -26,7 +26,7 @@ func TestMemberThatIsForgottenElsewhereIsNotTakenForOneOfTheFirstRelease(t *test
 	require.NotContains(t, f.core("b").store.facts.Releases, "c")
 }
 
-// Who had forgotten it deletes that record while the member lists itself again.
+// A node that had forgotten the member deletes that record while the member registers again.
 func TestMemberSaysAgainThatItHasADisk(t *testing.T) {
 	f := newTestCluster(t, "a", "b")
 	f.run(6 * time.Second)

@@ -78,7 +78,8 @@ func TestMemberThatWasForgottenWhileDownComesBackWithItsWrites(t *testing.T) {
 	})
 }
 
-// TestQuorumIsRightWhenEveryNodeWasReplacedByOneWithANewName replaces three nodes one by one. Nobody waits for anything but the next node to be ready.
+// TestQuorumIsRightWhenEveryNodeWasReplacedByOneWithANewName replaces three nodes one by one.
+// Nobody waits for anything but the next node to be ready.
 func TestQuorumIsRightWhenEveryNodeWasReplacedByOneWithANewName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b", "c")
@@ -125,7 +126,7 @@ func TestNodeThatResignsTakesNoWritesAndComesBackAsAMember(t *testing.T) {
 		require.NoError(t, b.Resign(t.Context()))
 		_, err := putAt(t, b, engine.AckLocal)
 		require.ErrorIs(t, err, engine.ErrClosed)
-		c.Pass(30 * time.Second) // it does not list itself again while it is there
+		c.Pass(30 * time.Second) // it does not register again while it still runs
 		require.Zero(t, c.Count(engine.EventForgotten))
 		c.Crash("b")
 		c.StartAll("b")
@@ -175,7 +176,8 @@ func TestLastMemberResignsAtOnce(t *testing.T) {
 	})
 }
 
-// TestWhatALeftMemberHasSeenIsNotRememberedForEver covers those that left the list while they were connected, and those that never came onto it.
+// TestWhatALeftMemberHasSeenIsNotRememberedForEver covers members that deregistered while
+// connected, and those that never registered.
 func TestWhatALeftMemberHasSeenIsNotRememberedForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b")
@@ -190,7 +192,8 @@ func TestWhatALeftMemberHasSeenIsNotRememberedForEver(t *testing.T) {
 	})
 }
 
-// TestNoWriteIsLostWhenNodesAreReplacedOverALossyNetwork replaces random nodes of random histories, right after they have taken writes that nobody waits for.
+// TestNoWriteIsLostWhenNodesAreReplacedOverALossyNetwork replaces random nodes right after they
+// have accepted writes at level local.
 func TestNoWriteIsLostWhenNodesAreReplacedOverALossyNetwork(t *testing.T) {
 	for seed := range testsize.Pick[uint64](5, 20) {
 		synctest.Test(t, func(t *testing.T) {

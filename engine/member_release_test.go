@@ -14,12 +14,12 @@ import (
 	"github.com/kvnode/kvnode/engine/enginetest"
 )
 
-// ofRelease starts a node as one of a release would.
+// ofRelease starts a node of the given release.
 func ofRelease(r engine.Release) func(*engine.Config) {
 	return func(cfg *engine.Config) { cfg.Release = r }
 }
 
-// agreed is the release that all members understand, as a node knows.
+// agreed returns the release that a node believes all members support.
 func agreed(t *testing.T, n *enginetest.Node) engine.Release {
 	t.Helper()
 	s, err := n.Status(t.Context())
@@ -100,7 +100,7 @@ func TestOlderNodeThatJoinsAfterwardsIsRefusedAndToldWhy(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := enginetest.NewCluster(t, 1)
 				for _, name := range []string{"a", "b"} {
-					var disk enginetest.Disk // what tells something waits for it
+					var disk enginetest.Disk // frames that make claims wait for it
 					disk.SetSlow(10 * time.Millisecond)
 					require.NoError(t, c.Start(name, ofRelease(tc.cluster), disk.Use).AwaitReady(t.Context()))
 				}
@@ -147,7 +147,8 @@ func TestStrayNodeOfALaterReleaseHarmsNoClusterOfTheFirst(t *testing.T) {
 	})
 }
 
-// unites is a built-in handler "set-union" whose module is one of those that the tests know, as another release has it.
+// unites returns a built-in handler "set-union" with one of the test modules, as another release
+// would ship it.
 func unites(module string, r engine.Release) func(*engine.Config) {
 	return func(cfg *engine.Config) {
 		cfg.Release = r

@@ -25,7 +25,8 @@ func TestNodeThatServesAloneTakesEverythingOrNothing(t *testing.T) {
 	require.Equal(t, 1, s.shown("k"))
 }
 
-// Else the two would be a cluster of their own, and both catalogues would be joined when they meet the others.
+// Otherwise the two would form a cluster of their own, whose catalogue would be merged with the
+// others' when they meet.
 func TestNodeThatServedAloneJoinsTheClusterAndNotAnotherOneThatIsAlone(t *testing.T) {
 	s := newSolo(t)
 	s.core().boot.standalone = true
@@ -45,7 +46,8 @@ func TestMemberThatTakesPartIsAwaitedBeforeItSaysSo(t *testing.T) {
 	require.Equal(t, []clock.Actor{peer}, s.d.Awaited())
 }
 
-// Else the member that has named it would decide in its place, and both might grant the same.
+// Otherwise the member that named it would decide in its place, and both might accept the same
+// condition.
 func TestRequestIsPassedOnToAHomeThatHasNotSaidYetThatItIsNoLongerStandalone(t *testing.T) {
 	s, asked, named := newSolo(t), peerActor(2), peerActor(3)
 	s.create("carts")
@@ -61,7 +63,8 @@ func TestRequestIsPassedOnToAHomeThatHasNotSaidYetThatItIsNoLongerStandalone(t *
 	require.True(t, isFinal)
 }
 
-// A member that is found and lost again must not make this node restart without end: it serves on, and says so.
+// A member that keeps appearing and disappearing must not make this node restart forever. It keeps
+// serving, and raises an alarm.
 func TestWriteOfANodeThatServesAloneDoesNotWaitForThoseItHasFound(t *testing.T) {
 	s := newSolo(t)
 	s.create("carts")
@@ -120,7 +123,8 @@ func TestStatusMayBeAskedWhileAStandaloneNodeSetsAsideWhatItHas(t *testing.T) {
 	require.NoError(t, <-done)
 }
 
-// A table that is created while a loner sets aside what it has would otherwise stay open, though no other node knows it.
+// A table that is created while a standalone node sets its data aside would otherwise stay open,
+// though no other node knows it.
 func TestNoTableStaysWhenAStandaloneNodeSetsAsideWhatItHas(t *testing.T) {
 	s := newSolo(t)
 	space := s.core().store

@@ -12,7 +12,8 @@ import (
 	"github.com/kvnode/kvnode/engine/enginetest"
 )
 
-// startAlone ends the node a with its memory, and starts it again without telling it of anybody. The others do not find it before the network heals.
+// startAlone stops node a, discarding its data, and starts it again without peers. The others do
+// not find it until the network heals.
 func startAlone(t *testing.T, c *enginetest.Cluster) *enginetest.Node {
 	t.Helper()
 	const name = "a"
@@ -28,7 +29,7 @@ func startAlone(t *testing.T, c *enginetest.Cluster) *enginetest.Node {
 	return n
 }
 
-// restartsOf counts the restarts of a node that it has asked for.
+// restartsOf counts the restarts that a node has requested.
 func restartsOf(c *enginetest.Cluster, name string) int {
 	return len(eventsOf(c, name, engine.EventRestart))
 }
@@ -176,7 +177,7 @@ func TestOfTwoNodesThatServedAloneTheOneWithMoreKeysKeepsServing(t *testing.T) {
 	})
 }
 
-// The node has restarted three times to join others that it lost each time, and waits before it does so again.
+// The node has restarted three times to join others that it lost each time, and now backs off.
 func TestNodeThatIsFoundAndLostAgainAndAgainTakesNobodyOutOfService(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a", "b", "c")

@@ -67,8 +67,9 @@ func TestLateJoinerHasEverythingWhenItIsReady(t *testing.T) {
 	})
 }
 
-// TestJoinerResolvesWhenItIsReadyWhateverPieceOfTheModuleCameLast joins when the catalogue travels in the order of its places: then the record of the
-// plugin comes before some of its bytes, and the joiner prepares its handlers in between.
+// TestJoinerResolvesWhenItIsReadyWhateverPieceOfTheModuleCameLast transfers the catalogue in hash
+// order. The plugin's record then arrives before some of its bytes, and the joiner prepares its
+// handlers in between.
 func TestJoinerResolvesWhenItIsReadyWhateverPieceOfTheModuleCameLast(t *testing.T) {
 	for _, size := range []int{300, 600, 1000} {
 		t.Run(fmt.Sprint(size, " KiB"), func(t *testing.T) {
@@ -345,7 +346,7 @@ func TestOfTwoNodesOfOneNameThatStartTogetherExactlyOneStops(t *testing.T) {
 		{60 * time.Millisecond, 0},
 		{60 * time.Millisecond, 30 * time.Millisecond},
 		{300 * time.Millisecond, 5 * time.Millisecond},
-		{300 * time.Millisecond, 50 * time.Millisecond}, // the elder's second hello passes the first answer to the younger one
+		{300 * time.Millisecond, 50 * time.Millisecond}, // the older node's second hello overtakes its first answer
 		{300 * time.Millisecond, 249 * time.Millisecond},
 	} {
 		t.Run(fmt.Sprintf("delay %v, %v apart", link.delay, link.apart), func(t *testing.T) {

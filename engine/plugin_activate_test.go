@@ -22,7 +22,7 @@ func install(t *testing.T, n *enginetest.Node, name, module string, opts ...engi
 	return p
 }
 
-// activate makes a module judge carts.
+// activate makes a module the handler of carts.
 func activate(t *testing.T, n *enginetest.Node, plugin string) engine.Handler {
 	t.Helper()
 	h, err := n.Activate(t.Context(), "carts", plugin)
@@ -227,7 +227,8 @@ func TestDisableAndActivateOnTwoSidesOfASplitConverge(t *testing.T) {
 	})
 }
 
-// checkReport is a check report of a module that holds the four needed laws and some of the ten good ones.
+// checkReport returns a check report of a module with the four required properties and some of the
+// ten recommended ones.
 func checkReport(sha256 string, good int) []byte {
 	var laws []string
 	for i := range 14 {

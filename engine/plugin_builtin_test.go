@@ -22,7 +22,7 @@ import (
 	"github.com/kvnode/kvnode/engine/enginetest"
 )
 
-// withBuiltin starts nodes that bring the handler "set-union" along.
+// withBuiltin starts nodes that have the built-in handler "set-union".
 func withBuiltin(t *testing.T, names ...string) *enginetest.Cluster {
 	t.Helper()
 	c := enginetest.NewCluster(t, 1)
@@ -220,7 +220,8 @@ func TestTheWayBackIsToModulesAsTheyAreInstalledNow(t *testing.T) {
 	})
 }
 
-// change does to carts at a node what a word says: activate it, shadow lists by it, install it with a report, or with so much fuel.
+// change applies the action that a word names to carts at a node: activate it, make it the shadow
+// of lists, or install it with a report or with some fuel.
 func change(t *testing.T, n *enginetest.Node, op string) {
 	t.Helper()
 	switch op {

@@ -13,7 +13,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// slow takes a second to load, and ten milliseconds to judge.
+// slow takes a second to load, and ten milliseconds to run.
 type slow struct {
 	anyModule
 
@@ -45,7 +45,8 @@ func TestWhatARunTookIsWithoutTheLoadingOfTheModule(t *testing.T) {
 	require.Equal(t, 10*time.Millisecond, s.core().store.runs.all().Took)
 }
 
-// late is a node with the tables carts and bills, each with a conflict, whose module has lost its bytes before it was ever loaded.
+// late returns a node with the tables carts and bills, each with a conflict, whose module lost its
+// bytes before it was ever loaded.
 func late(t *testing.T) *solo {
 	t.Helper()
 	s := newSolo(t)
@@ -64,7 +65,7 @@ func late(t *testing.T) *solo {
 	return s
 }
 
-// invalidReasonHandler gives reasons that are no texts.
+// invalidReasonHandler gives reasons that are not valid UTF-8.
 type invalidReasonHandler struct{ anyModule }
 
 func (invalidReasonHandler) Load(context.Context, []byte, Limits) (LoadedHandler, error) {
@@ -100,7 +101,7 @@ func TestReasonsThatTravelAreTexts(t *testing.T) {
 	}
 }
 
-// state is how a reader is shown the key k of a table.
+// state returns the state that a reader sees for the key k of a table.
 func (s *solo) state(table string) (state State) {
 	s.t.Helper()
 	s.call(func(ctx context.Context, e *Engine) error {
@@ -162,7 +163,8 @@ func TestWatchersOfAllTablesAreToldOfAModuleThatAReaderLoadedFirst(t *testing.T)
 	require.Empty(t, changes, "they are told once")
 }
 
-// impureLater says "early" until it is found out, which is by the key "sample"; what it says after that is right.
+// impureLater answers "early" until the key "sample" reveals that it is impure. Its later answers
+// are correct.
 type impureLater struct {
 	anyModule
 
@@ -220,7 +222,7 @@ func TestWhatAHandlerSaidBeforeItWasFoundNotToBePureIsComputedAgain(t *testing.T
 	require.EqualError(t, alarms[0].Err, "it is not pure")
 }
 
-// value is what a reader is shown of a key.
+// value returns the value that a reader sees for a key.
 func (s *solo) value(table, key string) (value string) {
 	s.t.Helper()
 	s.call(func(ctx context.Context, e *Engine) error {
@@ -253,7 +255,7 @@ func TestOneFindingIsReportedOnceForAllLimitsOfAModule(t *testing.T) {
 	require.Equal(t, 1, alarms)
 }
 
-// impureAtOnce is found out by the first call of each of its judges.
+// impureAtOnce is found to be impure by the first call of each loaded instance.
 type impureAtOnce struct {
 	anyModule
 

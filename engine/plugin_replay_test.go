@@ -122,7 +122,8 @@ func TestReplayShowsTheModuleWhatWasDeleted(t *testing.T) {
 	})
 }
 
-// sinceResolved are what may have become of the handler that has judged the one conflict of carts, and of the conflict.
+// sinceResolved lists what may have happened to the one conflict of carts, and to its handler,
+// since it was resolved.
 func sinceResolved() map[string]func(t *testing.T, n *enginetest.Node) {
 	return map[string]func(t *testing.T, n *enginetest.Node){
 		"in force": func(*testing.T, *enginetest.Node) {},
@@ -176,7 +177,8 @@ func TestAReplayOfAFileSaysWhatTheReplayOfAnInstalledModuleSays(t *testing.T) {
 	}
 }
 
-// requireReplayed requires that the bytes of a module say of a conflict what the installed module has said.
+// requireReplayed requires that a module's bytes give the same verdict on a conflict as the
+// installed module gave.
 func requireReplayed(t *testing.T, module string, want engine.Replayed, conflict engine.Conflict) {
 	t.Helper()
 	loaded, err := enginetest.Handlers{}.Load(t.Context(), []byte(module), engine.Limits{})

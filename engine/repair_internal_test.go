@@ -175,7 +175,7 @@ func TestNodeThatLeavesHandsOverThoughQuestionsAreLost(t *testing.T) {
 	require.Equal(t, "v", f.values("a", "carts", "k"))
 }
 
-// A route that is replaced loses a write, and its lanes come back one after the other.
+// A route that is replaced loses a write, and its lanes recover one after the other.
 func TestWriteIsConfirmedSoonAfterALossThatAlsoTookItsRepair(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
@@ -202,7 +202,7 @@ func TestWriteIsConfirmedSoonAfterALossThatAlsoTookItsRepair(t *testing.T) {
 	for _, n := range f.nodes {
 		n.in = append(n.in, Lost{})
 	}
-	for range 20 { // others write on, so that no heartbeat finds the clocks equal
+	for range 20 { // others keep writing, so that no heartbeat finds the clocks equal
 		f.put("a", "t", "other", "a")
 		f.put("b", "t", "another", "b")
 		f.run(TickInterval / 2)
@@ -221,7 +221,8 @@ func TestEndlessLossesStopRestartingTransfers(t *testing.T) {
 	require.True(t, l.note(began.Add(time.Minute+lossBurstGap)))
 }
 
-// The member has taken the write by a repair, as one does that has just joined, and has all later ones before it is asked.
+// The member has received the write by repair, as one that has just joined does, and has all later
+// ones before it is probed.
 func TestWriteIsConfirmedThoughTheClockMovesOnWhileItIsCompared(t *testing.T) {
 	t.Parallel()
 	s, peer, acked := newSolo(t, func(cfg *Config) { cfg.SuspectAfter = time.Hour }), peerActor(2), 0

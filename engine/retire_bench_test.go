@@ -9,7 +9,8 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 )
 
-// A node with as many records of incarnations that are over as are kept, each of which has written into all partitions of ten tables.
+// A node has the maximum number of retirement records, each of an actor that wrote to all
+// partitions of ten tables.
 const many = 4096 // as many as are kept
 
 func BenchmarkManyIncarnationsThatAreOver(b *testing.B) {

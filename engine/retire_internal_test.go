@@ -32,7 +32,7 @@ func (s *solo) shown(key string) int {
 	return len(held.Versions)
 }
 
-// replies returns the last answer to a question about dead incarnations among effects.
+// replies returns the last answer to a retirement proposal among effects.
 func (s *solo) replies(effects []Effect) (out retireReplyFrame) {
 	s.t.Helper()
 	for _, e := range effects {
@@ -62,7 +62,7 @@ func TestNoDataAreTakenFromAMemberBeforeItsRetirementsAreKnown(t *testing.T) {
 	require.Equal(t, 2, s.shown("k"))
 }
 
-// Both sides of a split may have closed the same incarnations, and differently.
+// Both sides of a network split may have finalized the same actors differently.
 func TestNoDataAreTakenFromAMemberThatIsNewBeforeItHasReportedItsRetirements(t *testing.T) {
 	s := newSolo(t)
 	s.create("carts")
@@ -93,7 +93,7 @@ func TestMemberThatAsksIsSentTheRetirements(t *testing.T) {
 	require.NotZero(t, c.retirement.digest)
 }
 
-// dead makes the node hear from an incarnation that ends in order, and is nobody's any more.
+// dead makes the node hear from an incarnation that then stops gracefully and belongs to no member.
 func (s *solo) dead(actor clock.Actor, keys ...string) {
 	s.t.Helper()
 	s.step(s.hello("dead", actor))
@@ -162,7 +162,7 @@ func TestFrameThatNamesARetiredIncarnationIsTakenWithoutIt(t *testing.T) {
 	require.NotContains(t, held.Known, gone)
 }
 
-// The sender was away when the incarnation was closed, and has yet to make the mutation again.
+// The sender was down when the actor was finalized, and has yet to reissue the mutation.
 func TestLostMutationOfARetiredIncarnationRemovesNothing(t *testing.T) {
 	gone, peer := peerActor(3), peerActor(2)
 	for name, bring := range map[string]func(*solo, *partition, replica.Delta) Input{
@@ -204,7 +204,8 @@ func TestIncarnationThatTheOthersHaveFinalizedContinuesAsAnother(t *testing.T) {
 	require.True(t, restarts(s.step(s.arrived(peer, frameBye, byeFrame{Closed: s.core().cfg.Actor}))))
 }
 
-// What is told of the closed is what the digest in every frame stands for; else whoever is told asks for ever, and takes nothing.
+// The reported records must match the digest in every frame. Otherwise the receiver would ask
+// forever and accept no data.
 func TestReportedRetirementsMatchTheDigest(t *testing.T) {
 	s := newSolo(t)
 	c, gone, peer := s.core(), peerActor(3), peerActor(2)
@@ -222,8 +223,8 @@ func TestReportedRetirementsMatchTheDigest(t *testing.T) {
 	require.Equal(t, c.retirement.digestOfRecords([]catalogue.Retirement{reports[0].Seal}), c.retirement.digest)
 }
 
-// A member told of a retirement, and was forgotten and closed before the record of it had come: the record would be gone, and what was retired would stay in
-// the clocks of others.
+// A member reported a retirement, and was itself forgotten and finalized before the record had been
+// replicated. The record would be lost, and the retired actor would stay in the others' clocks.
 func TestReportedRetirementSurvivesTheLossOfItsMutation(t *testing.T) {
 	s := newSolo(t, func(cfg *Config) { cfg.CloseAfter = time.Second })
 	c, gone, peer := s.core(), peerActor(3), peerActor(2)
@@ -255,7 +256,8 @@ func TestReportedRetirementSurvivesTheLossOfItsMutation(t *testing.T) {
 	require.Empty(t, c.store.facts.Told)
 }
 
-// After a power cut nobody has what an incarnation wrote into the table in memory, and everybody waits for it.
+// After a power failure nobody has what an actor wrote to the table in memory, and everybody waits
+// for it.
 func TestTableInMemoryDoesNotKeepTheDead(t *testing.T) {
 	f := newTestCluster(t, "a", "b")
 	f.run(6 * time.Second)

@@ -11,8 +11,8 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 )
 
-// newCutOff is a cluster of two. One is cut off, and has missed how an incarnation of its own has ended: the other, which knows, has replaced what that had written, and
-// closed it.
+// newCutOff returns a cluster of two. One node is cut off, and has missed the retirement of its own
+// earlier actor. The other has overwritten that actor's versions and finalized it.
 func newCutOff(t *testing.T, knows string, r Release) (*testCluster, clock.Actor) {
 	t.Helper()
 	f := newTestCluster(t)
@@ -36,7 +36,8 @@ func newCutOff(t *testing.T, knows string, r Release) (*testCluster, clock.Actor
 	return f, gone
 }
 
-// newBehind is that cluster when the one that knows has told that the incarnation is over, and nothing else.
+// newBehind returns that cluster after the other node has reported the retirement, and nothing
+// else.
 func newBehind(t *testing.T, knows string, r Release) *testCluster {
 	t.Helper()
 	f, gone := newCutOff(t, knows, r)
@@ -52,7 +53,7 @@ func newBehind(t *testing.T, knows string, r Release) *testCluster {
 	return f
 }
 
-// Nobody is left who knows what has replaced its values.
+// No member is left that knows what replaced its values.
 func TestWhatOnlyALaggingMemberHasIsNotRemoved(t *testing.T) {
 	f := newBehind(t, "a", LatestRelease)
 	f.kill("a")
@@ -63,7 +64,7 @@ func TestWhatOnlyALaggingMemberHasIsNotRemoved(t *testing.T) {
 	require.Equal(t, "v", f.values("a", "carts", "k"))
 }
 
-// A member that has come since is behind as well, and no help.
+// A member that has joined since lags too, and is no help.
 func TestWhoIsBehindTakesEverythingFromOneThatIsNot(t *testing.T) {
 	f := newBehind(t, "knows", LatestRelease)
 	f.deliver = func(from, to string, _ Transmit) bool { return from != "knows" && to != "knows" }
@@ -81,7 +82,7 @@ func TestWhoIsBehindTakesEverythingFromOneThatIsNot(t *testing.T) {
 	}
 }
 
-// Nodes of the first release do not say how far they are behind.
+// Nodes of the first release do not announce their lag.
 func TestWhoDoesNotSayThatItLagsCausesOnlyAFewFutileRestarts(t *testing.T) {
 	f := newBehind(t, "a", FirstRelease)
 	f.kill("a")
@@ -94,7 +95,8 @@ func TestWhoDoesNotSayThatItLagsCausesOnlyAFewFutileRestarts(t *testing.T) {
 	require.Equal(t, "v", f.values("a", "carts", "k"))
 }
 
-// goFirst starts an empty node a while the only member that it can reach restarts, and ends that one as soon as a is ready.
+// goFirst starts an empty node a while the only member that it can reach restarts, and stops that
+// member as soon as a is ready.
 func (f *testCluster) goFirst(member string) {
 	f.t.Helper()
 	f.start("a")
@@ -107,7 +109,8 @@ func (f *testCluster) goFirst(member string) {
 	f.kill(member)
 }
 
-// Else it would close the incarnation anew, as one of which nothing counts, and whoever has its values would make them again.
+// Otherwise it would finalize the actor again with no accepted mutations, and whoever has its
+// values would reissue them.
 func TestFirstToBeReadyIsNotBehindWhenItHasAllOfOneThatIsNot(t *testing.T) {
 	f, _ := newCutOff(t, "knows", LatestRelease)
 	f.goFirst("knows")
@@ -121,7 +124,7 @@ func TestFirstToBeReadyIsNotBehindWhenItHasAllOfOneThatIsNot(t *testing.T) {
 	}
 }
 
-// Their clocks name the incarnation as little as those of a member that has removed it.
+// Their clocks lack the actor, just like those of a member that has removed it.
 func TestFirstToBeReadyStaysBehindBesideOneThatHasTheCatalogueAlone(t *testing.T) {
 	f, gone := newCutOff(t, "knows", LatestRelease)
 	f.kill("behind")
@@ -134,7 +137,7 @@ func TestFirstToBeReadyStaysBehindBesideOneThatHasTheCatalogueAlone(t *testing.T
 	require.True(t, f.nodes["a"].d.Lags())
 }
 
-// over writes records of incarnations that are over, one with each of these dates.
+// over writes a record of a retired actor for each of the given times.
 func over(t *testing.T, c *Core, dates ...time.Time) {
 	t.Helper()
 	for i, at := range dates {
@@ -145,7 +148,7 @@ func over(t *testing.T, c *Core, dates ...time.Time) {
 	}
 }
 
-// every returns n dates, the last one now.
+// every returns n times, of which the last is now.
 func every(d time.Duration, n int, now time.Time) (dates []time.Time) {
 	for i := range n {
 		dates = append(dates, now.Add(-d*time.Duration(n-1-i)))
@@ -179,7 +182,8 @@ func TestRecordsOfIncarnationsThatAreOverAreBounded(t *testing.T) {
 	}
 }
 
-// longGone is a node with a disc on which k is, which was deleted meanwhile by incarnations of which nobody knows any more. It has just started again.
+// longGone returns a node that has just restarted with k on its disk. Meanwhile k was deleted by
+// actors whose records have been dropped.
 func longGone(t *testing.T, keep int) *testCluster {
 	t.Helper()
 	f := withKey(t, func(cfg *Config) { cfg.KeepRetired = keep })
@@ -189,7 +193,7 @@ func longGone(t *testing.T, keep int) *testCluster {
 	return f
 }
 
-// withKey is two nodes with a disc on which k is.
+// withKey returns two nodes with k on their disks.
 func withKey(t *testing.T, change func(*Config)) *testCluster {
 	t.Helper()
 	f := newTestCluster(t)
@@ -204,7 +208,7 @@ func withKey(t *testing.T, change func(*Config)) *testCluster {
 	return f
 }
 
-// passHorizon lets b delete k without a, and the incarnations that did so end.
+// passHorizon lets b delete k without a, and retires the actors that did so.
 func (f *testCluster) passHorizon() {
 	f.t.Helper()
 	f.run(5 * time.Second)
@@ -240,7 +244,8 @@ func TestNodeThatFindsTheRecordsOfWhatItHasMissedKeepsItsDisk(t *testing.T) {
 	require.Len(t, f.ready(), 2)
 }
 
-// The others may have come up just now, and know nothing yet that would tell this node how old it is.
+// The others may have only just started, and know nothing yet that would tell this node how stale
+// it is.
 func TestNodeWithAnOldDiskGivesNothingToWhoRemembersNothing(t *testing.T) {
 	f := longGone(t, 1)
 	f.kill("b")
@@ -254,7 +259,7 @@ func TestNodeWithAnOldDiskGivesNothingToWhoRemembersNothing(t *testing.T) {
 	}
 }
 
-// withholdTables keeps from a all that b has, but for the catalogue.
+// withholdTables keeps all of b's data from a, except for the catalogue.
 func (f *testCluster) withholdTables() {
 	f.deliver = func(from, _ string, e Transmit) bool {
 		if from != "b" || frameKind(e.Payload[1]) != frameChunk {
@@ -272,7 +277,7 @@ func TestNodeThatCatchesUpStartsEmptyWhenWhatItHasMissedIsForgotten(t *testing.T
 	f.run(2 * time.Second)
 	require.True(t, f.nodes["a"].d.Lags())
 	isLate := f.deliver
-	f.deliver = func(from, to string, e Transmit) bool { // the catalogue is faster than the hello that tells the date
+	f.deliver = func(from, to string, e Transmit) bool { // the catalogue overtakes the hello with the horizon
 		return isLate(from, to, e) && (from != "b" || frameKind(e.Payload[1]) != frameHello)
 	}
 	f.core("b").cfg.KeepRetired = 1

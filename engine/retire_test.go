@@ -12,7 +12,7 @@ import (
 	"github.com/kvnode/kvnode/engine/enginetest"
 )
 
-// openRetiring returns nodes that agree on dead incarnations after 20 s.
+// openRetiring returns nodes that retire dead actors after 20 s.
 func openRetiring(t *testing.T, handler string, names ...string) *enginetest.Cluster {
 	t.Helper()
 	c := enginetest.NewCluster(t, 1)
@@ -39,7 +39,7 @@ func away(c *enginetest.Cluster, name string) {
 	c.Pass(2 * time.Second)
 }
 
-// incarnations is the greatest number of incarnations that a clock at a node names.
+// incarnations returns the greatest number of actors in any clock of a node.
 func incarnations(t *testing.T, n *enginetest.Node) int {
 	t.Helper()
 	s, err := n.Status(t.Context())
@@ -112,7 +112,8 @@ func TestGapThatADeadIncarnationLeftIsClosed(t *testing.T) {
 	})
 }
 
-// A member is forgotten while it lives on behind a split. It comes back as another incarnation, with all that only it had.
+// A member is forgotten while it keeps running behind a network split. It returns as a new
+// incarnation, with everything that only it had.
 func TestForgottenMemberComesBackWithWhatOnlyItHad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openRetiring(t, "union", "a", "b", "c")
@@ -140,7 +141,8 @@ func TestForgottenMemberComesBackWithWhatOnlyItHad(t *testing.T) {
 	})
 }
 
-// What the others have replaced does not come back with a member that was away so long that nobody names its values' writer any more.
+// Values that the others have replaced are not resurrected by a member that was down until their
+// writer had been retired.
 func TestForgottenMemberDoesNotBringBackWhatWasReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openRetiring(t, "union", "a", "b", "c", "d")
@@ -212,7 +214,8 @@ func TestIncarnationIsNotFinalizedWhileAKnownMemberIsDown(t *testing.T) {
 	})
 }
 
-// restartFinalized lets time pass, and boots the next incarnations of nodes that were closed by others.
+// restartFinalized lets time pass, and boots the next incarnations of nodes whose actors the others
+// have finalized.
 func restartFinalized(t *testing.T, c *enginetest.Cluster, d time.Duration) (restarts int) {
 	t.Helper()
 	for end := time.Now().Add(d); time.Now().Before(end); c.Pass(engine.TickInterval) {
@@ -229,8 +232,8 @@ func restartFinalized(t *testing.T, c *enginetest.Cluster, d time.Duration) (res
 	return restarts
 }
 
-// restartsOfBoth are those of two nodes that have closed each other: one each, and one more if their
-// random actors let that one be ready first which counts as further behind.
+// restartsOfBoth bounds the restarts of two nodes that have finalized each other: one each, and one
+// more if their random actors make the one with more lag ready first.
 func restartsOfBoth() []int { return []int{2, 3} }
 
 // forgetEachOther makes a and b forget dead, and after a pause each other.
@@ -274,7 +277,7 @@ func TestTwoSidesOfASplitThatHaveForgottenEachOtherAreOneClusterAgain(t *testing
 	})
 }
 
-// Each side has something of an incarnation that the other side lacks, and both have closed it.
+// Each side has mutations of an actor that the other side lacks, and both have finalized it.
 func TestWhatEitherSideOfASplitHadOfTheDeadStaysWhenBothHaveFinalizedThem(t *testing.T) {
 	for name, closed := range map[string]struct {
 		pause, apart time.Duration
@@ -303,7 +306,8 @@ func TestWhatEitherSideOfASplitHadOfTheDeadStaysWhenBothHaveFinalizedThem(t *tes
 	}
 }
 
-// writeHalves lets dead write two keys of one partition, of which a gets one and b the other, and leaves these two cut off from each other.
+// writeHalves lets dead write two keys of one partition, of which a gets one and b the other, and
+// leaves these two cut off from each other.
 func writeHalves(t *testing.T, c *enginetest.Cluster) {
 	t.Helper()
 	for _, step := range []struct{ key, to, lacks string }{{"k3", "a", "b"}, {"k5", "b", "a"}} {
@@ -319,7 +323,8 @@ func writeHalves(t *testing.T, c *enginetest.Cluster) {
 	}
 }
 
-// The others do not know what the token names, and the member makes it again before it learns that it was replaced.
+// The others do not know the mutation that the token names, and the member reissues it before it
+// learns that it was replaced.
 func TestWhatAForgottenMemberHadComesBackAlsoWhereATokenReplacedIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openRetiring(t, "union", "a", "b", "c")
@@ -336,7 +341,8 @@ func TestWhatAForgottenMemberHadComesBackAlsoWhereATokenReplacedIt(t *testing.T)
 	})
 }
 
-// What others have replaced still stands at a member that was away when its writer was over: what was read elsewhere does not name it.
+// A replaced version is still current at a member that was down when its writer was retired. A
+// context read elsewhere does not name it.
 func TestConditionFromElsewhereIsRefusedWhereAReplacedVersionIsStillCurrent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openRetiring(t, "", "a", "b", "c", "d")

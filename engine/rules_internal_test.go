@@ -13,7 +13,8 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// Each of these is a rule that other tests pass without. A single node meets peers whose frames the test makes up.
+// Each test here checks a rule that no other test would miss. A single node meets fake peers whose
+// frames the test builds.
 
 // peerActor is the incarnation of a made-up peer.
 func peerActor(b byte) clock.Actor { return clock.ActorFrom([16]byte{b}) }

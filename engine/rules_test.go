@@ -13,7 +13,7 @@ import (
 	"github.com/kvnode/kvnode/engine/enginetest"
 )
 
-// Each of these is a rule that other tests pass without.
+// Each test here checks a rule that no other test would miss.
 
 func TestSecondActivationOfASideWinsOverALaterFirstOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -37,7 +37,7 @@ func putMany(t *testing.T, n *enginetest.Node, count int, value string) {
 	}
 }
 
-// lastSeen reads a watch to its end and returns the value that each key had last, and what ended it.
+// lastSeen reads a watch to its end, and returns the last value of each key and the final error.
 func lastSeen(t *testing.T, n *enginetest.Node, ctx context.Context, p engine.Pattern) func() (map[string]string, error) { //nolint:revive // the watch's own context
 	t.Helper()
 	changes := n.Watch(ctx, "carts", p)

@@ -14,7 +14,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// since returns what a watch of carts yields until it is synced, and the token after each, that of Synced too.
+// since returns what a watch of carts yields until it is synced, and the token after each change
+// and after Synced.
 func since(t *testing.T, n *enginetest.Node, token string) (news, tokens []string) {
 	t.Helper()
 	changes, err := n.WatchSince(t.Context(), "carts", engine.Pattern{}, token)
@@ -35,7 +36,7 @@ func since(t *testing.T, n *enginetest.Node, token string) (news, tokens []strin
 	return news, tokens
 }
 
-// resumes expects these news since a token, in any order, and returns the next token.
+// resumes expects these changes since a token, in any order, and returns the next token.
 func resumes(t *testing.T, n *enginetest.Node, token string, want ...string) string {
 	t.Helper()
 	news, tokens := since(t, n, token)

@@ -13,7 +13,8 @@ import (
 	"github.com/kvnode/kvnode/engine/enginetest"
 )
 
-// watching is a watch of carts whose changes arrive in a channel, as "key=value", "key deleted", or the error that ends it.
+// watching is a watch of carts whose changes arrive in a channel, as "key=value", "key deleted", or
+// the error that ends it.
 type watching struct {
 	t    *testing.T
 	news chan string
@@ -201,7 +202,7 @@ func TestWatchShowsTheViewUnderTheOptionsThatWinAfterASplit(t *testing.T) {
 		}
 		isolate(c)
 		handlers := map[string]string{"a": "union", "b": "latest"}
-		for _, node := range c.Names() { // a is the first, so its options hold
+		for _, node := range c.Names() { // a creates it first, so its options win
 			_, err := c.Node(node).CreateTable(t.Context(), "carts", engine.TableOptions{Handler: handlers[node]})
 			require.NoError(t, err)
 			c.Pass(time.Second)

@@ -12,7 +12,7 @@ import (
 	"github.com/kvnode/kvnode/engine/enginetest"
 )
 
-// pair is two nodes whose frames pass through the test's hands.
+// pair is two nodes whose frames the test intercepts.
 type pair struct {
 	tb    testing.TB
 	now   time.Time
@@ -38,7 +38,7 @@ func newPair(tb testing.TB) *pair {
 	return p
 }
 
-// first is the node that is attacked.
+// first is the node that receives the malformed frames.
 func (p *pair) first() *engine.Driver { return p.nodes[p.ids[0]] }
 
 // run lets time pass, delivers what is sent and returns the frames that the first node sent.
@@ -62,7 +62,7 @@ func (p *pair) run(d time.Duration) (sent [][]byte) {
 	return sent
 }
 
-// deliver brings a frame to a node, and the answers back; frames to strangers are lost.
+// deliver passes a frame to a node, and its answers back. Frames to unknown nodes are lost.
 func (p *pair) deliver(from, to string, payload []byte) {
 	if p.nodes[to] == nil {
 		return
@@ -110,7 +110,8 @@ func talked(tb testing.TB) *pair {
 	return p
 }
 
-// audited returns two nodes that have mended a value, and have settled a dispute about another.
+// audited returns two nodes that have repaired a corrupt value, and settled a dispute about
+// another.
 func audited(tb testing.TB) *pair {
 	tb.Helper()
 	p := talked(tb)

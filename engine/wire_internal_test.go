@@ -212,7 +212,8 @@ func usualFrames(n uint64) (mutationsFrame, ackFrame) {
 	return mutationsFrame{Sequence: n, Retirements: ^n, Groups: groups}, ackFrame{Acks: []frameAcked{{Sequence: n}, {Sequence: ^n}}}
 }
 
-// readAlike reports whether the quick reader takes a body; then the codec has to read the same.
+// readAlike reports whether the fast decoder accepts a body. If so, the codec must decode it to the
+// same value.
 func readAlike[T any](t *testing.T, c record.Codec, read func([]byte) (T, bool), body []byte) bool {
 	t.Helper()
 	got, ok := read(body)

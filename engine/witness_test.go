@@ -18,8 +18,10 @@ import (
 	"github.com/kvnode/kvnode/internal/testsize"
 )
 
-// TestConflictsOfConnectedWritersComeWithTheirBase lets clients of connected nodes write some keys at the same time. Each conflict has the version that both
-// sides had seen last, or says that there never was one, unless there were several: then both sides have merged the same siblings.
+// TestConflictsOfConnectedWritersComeWithTheirBase lets clients of connected nodes write some keys
+// concurrently. Each conflict has the last version that both sides had seen as its base, or says
+// that there never was one. The exception is several such versions, when both sides have merged the
+// same siblings.
 func TestConflictsOfConnectedWritersComeWithTheirBase(t *testing.T) {
 	counts := map[string]int{}
 	for seed := range testsize.Pick[uint64](1, 3) {
@@ -40,8 +42,9 @@ func TestConflictsOfConnectedWritersComeWithTheirBase(t *testing.T) {
 	require.Zero(t, counts["unknown"])
 }
 
-// TestLateWritersAreMergedWithWhatTheyReadThoughConflictsCameAndWent lets one in three clients write what builds on a read of some seconds ago, while others merge
-// the conflicts that come of it. Of two versions that come from one at least 9 in 10 have their base.
+// TestLateWritersAreMergedWithWhatTheyReadThoughConflictsCameAndWent lets one in three clients
+// write on top of a read from some seconds ago, while others merge the resulting conflicts. At
+// least 90% of the conflicts with a single common ancestor must have their base.
 func TestLateWritersAreMergedWithWhatTheyReadThoughConflictsCameAndWent(t *testing.T) {
 	counts := map[string]int{}
 	for seed := range testsize.Pick[uint64](1, 3) {
@@ -66,7 +69,7 @@ func TestLateWritersAreMergedWithWhatTheyReadThoughConflictsCameAndWent(t *testi
 	require.Less(t, 10*counts["unknown"], counts["base"])
 }
 
-// witness writes keys, and remembers what the author of each value had seen.
+// witness writes keys, and records what the author of each value had seen.
 type witness struct {
 	c       *enginetest.Cluster
 	rand    *rand.Rand
@@ -75,7 +78,7 @@ type witness struct {
 	wrote   int
 }
 
-// clockReading is what somebody has read who has not written yet.
+// pendingRead is a read whose client has not written yet.
 type clockReading struct {
 	key, token string
 	seen       ghost.Set
@@ -101,7 +104,7 @@ func (w *witness) read(t *testing.T) {
 	}
 }
 
-// writeLate stores the next number over what was read first.
+// writeLate writes the next number on top of the oldest pending read.
 func (w *witness) writeLate(t *testing.T) {
 	t.Helper()
 	r := w.reads[0]
@@ -111,7 +114,7 @@ func (w *witness) writeLate(t *testing.T) {
 	w.tell(r.key, r.seen)
 }
 
-// write stores the next number over what is there.
+// write writes the next number on top of the current value.
 func (w *witness) write(t *testing.T) {
 	t.Helper()
 	key := w.key()
@@ -124,7 +127,7 @@ func (w *witness) tell(key string, ancestry ghost.Set) {
 	w.stories.Story(key).Add(ghost.Event{Dot: clock.Dot{Counter: uint64(w.wrote)}, Past: ancestry, Value: strconv.Itoa(w.wrote)})
 }
 
-// seen is what somebody has seen who has read these versions.
+// seen returns everything that a reader of these versions has seen.
 func (w *witness) seen(key string, versions []engine.Version) (ancestry ghost.Set) {
 	for _, v := range w.named(versions) {
 		for _, e := range w.stories.Story(key).Events {
@@ -136,7 +139,7 @@ func (w *witness) seen(key string, versions []engine.Version) (ancestry ghost.Se
 	return ancestry
 }
 
-// named returns versions under the names that the stories have for them.
+// named returns the names under which the witness has recorded versions.
 func (w *witness) named(versions []engine.Version) []replica.Version {
 	out := make([]replica.Version, len(versions))
 	for i, v := range versions {
@@ -145,7 +148,7 @@ func (w *witness) named(versions []engine.Version) []replica.Version {
 	return out
 }
 
-// count holds the conflicts that a node has seen against the stories, and counts them by what they come from.
+// count checks a node's conflicts against the recorded history, and counts them by their origin.
 func (w *witness) count(t *testing.T, counts map[string]int) {
 	t.Helper()
 	w.c.Converge()
@@ -154,7 +157,7 @@ func (w *witness) count(t *testing.T, counts map[string]int) {
 	require.NoError(t, err)
 	for _, entry := range conflicts {
 		if len(entry.Versions) == 0 {
-			continue // it was over before it came here
+			continue // it had ended before it arrived here
 		}
 		bases := w.stories.Story(entry.Key).Bases(w.named(entry.Versions))
 		switch {

@@ -27,7 +27,7 @@ func TestAckLevelSaysHowManyNodesAreWaitedFor(t *testing.T) {
 		err   error
 	}{
 		engine.AckLocal:  {1, nil},
-		engine.AckOne:    {2, nil}, // b and c confirm at one moment
+		engine.AckOne:    {2, nil}, // b and c acknowledge at the same time
 		engine.AckQuorum: {3, nil},
 		engine.AckAll:    {3, engine.ErrNotAcknowledged},
 	} {
@@ -247,7 +247,7 @@ func TestQuorumCountsMembersThatConfirmedAndThenLeft(t *testing.T) {
 // block is the size of the values of these tests, in bytes.
 const block = 64 << 10
 
-// putBlocks writes values of carts that are too many for any window, one after the other.
+// putBlocks writes more values to carts than any window holds, one after the other.
 func putBlocks(ctx context.Context, n *enginetest.Node, prefix string, count int, level engine.AckLevel) error {
 	for i := range count {
 		value := bytes.Repeat([]byte{byte(i)}, block)

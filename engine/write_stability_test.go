@@ -56,7 +56,8 @@ func unstable(t *testing.T, c *enginetest.Cluster) int {
 	return n
 }
 
-// openRare returns two nodes that compare clocks once an hour unless they have a reason, and say hello now and then.
+// openRare returns two nodes that compare clocks only once an hour unless they have a reason, and
+// send heartbeats rarely.
 func openRare(t *testing.T, hello time.Duration) *enginetest.Cluster {
 	t.Helper()
 	c := enginetest.NewCluster(t, 1)
