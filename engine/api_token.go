@@ -33,8 +33,8 @@ const (
 
 // token encodes the causal context of a read, and a tag of the versions that were current, which
 // must be sorted by dot.
-func (c *Core) token(t *table, key string, seen clock.Context, current []replica.Version) string {
-	return c.tokenOf(t, key, appendLastDots(make([]clock.Dot, 0, usualActors), seen), current)
+func (c *Core) token(t *table, key string, seen clock.Context, versionTag []replica.Version) string {
+	return c.tokenOf(t, key, appendLastDots(make([]clock.Dot, 0, usualActors), seen), versionTag)
 }
 
 // appendLastDots appends the last dot of each actor in seen, and sorts the result.
@@ -47,14 +47,14 @@ func appendLastDots(dots []clock.Dot, seen clock.Context) []clock.Dot {
 }
 
 // tokenOf is token for a context in the form that appendLastDots returns.
-func (c *Core) tokenOf(t *table, key string, seen []clock.Dot, current []replica.Version) string {
+func (c *Core) tokenOf(t *table, key string, seen []clock.Dot, versionTag []replica.Version) string {
 	secrets := c.store.secrets()
 	if len(secrets) == 0 {
 		return "" // there is no secret before a node is ready, and no reader either
 	}
 	var tag []byte
 	if c.store.understands(releaseTwo) {
-		tag = appendTag(make([]byte, 0, 64), t, key, replica.VersionTagOf(current))
+		tag = appendTag(make([]byte, 0, 64), t, key, replica.VersionTagOf(versionTag))
 	}
 	return backend.JoinContext(tag, c.store.signer.appendToken(make([]byte, 0, 192), secrets[0], t, key, seen))
 }
@@ -89,8 +89,8 @@ func (c *Core) readSeen(t *table, key, text string) (seen replica.Precondition, 
 	case tag != nil && c.cfg.Release < releaseTwo:
 		return seen, fmt.Errorf("%w (not a token)", ErrBadContext)
 	case tag != nil:
-		current, err := readTag(t, key, tag)
-		seen.Standing = &current
+		versionTag, err := readTag(t, key, tag)
+		seen.Standing = &versionTag
 		if err != nil || token == nil {
 			return seen, err
 		}
@@ -211,8 +211,8 @@ func (s *signer) appendCode(b, secret, body []byte) []byte {
 const tagCheck = 8
 
 // appendTag encodes a tag into b, which must be empty.
-func appendTag(b []byte, t *table, key string, current replica.VersionTag) []byte {
-	b = append(append(b, backend.TagVersion), current...)
+func appendTag(b []byte, t *table, key string, versionTag replica.VersionTag) []byte {
+	b = append(append(b, backend.TagVersion), versionTag...)
 	return binary.BigEndian.AppendUint64(b, checkTag(t, key, b))
 }
 
@@ -228,9 +228,9 @@ func readTag(t *table, key string, tag []byte) (replica.VersionTag, error) {
 	if binary.BigEndian.Uint64(check) != checkTag(t, key, body) {
 		return "", fmt.Errorf("%w (it was read from another key or table)", ErrBadContext)
 	}
-	current, err := replica.ParseVersionTag(body[1:])
+	versionTag, err := replica.ParseVersionTag(body[1:])
 	if err != nil {
 		return "", fmt.Errorf("%w (%w)", ErrBadContext, err)
 	}
-	return current, nil
+	return versionTag, nil
 }

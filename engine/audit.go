@@ -90,8 +90,8 @@ type corruptKey struct {
 
 // divergence tracks a partition in which members with equal clocks have different data.
 type divergence struct {
-	full     time.Time // when its full transfer was started
-	reissued time.Time // the earliest time for the next survey
+	fullStarted time.Time // when its full transfer was started
+	nextSurvey  time.Time // the earliest time for the next survey
 }
 
 func newAudit() audit {
@@ -155,7 +155,7 @@ func (a *audit) scrubSlice(p *partition, keys int, bytes int64) replica.Scrubbed
 // gone.
 func (a *audit) endPass() {
 	maps.DeleteFunc(a.corrupt, func(_ corruptID, b *corruptKey) bool { return b.seen < a.pass })
-	maps.DeleteFunc(a.diverging, func(_ *partition, d divergence) bool { return a.now.Sub(d.full) > fullRepairGrace })
+	maps.DeleteFunc(a.diverging, func(_ *partition, d divergence) bool { return a.now.Sub(d.fullStarted) > fullRepairGrace })
 }
 
 // noteCorrupt records corrupt keys, reports the new ones, and asks the peers for them.
@@ -226,8 +226,8 @@ func (a *audit) diverged(from clock.Actor, p *partition) {
 	}
 	d, known := a.diverging[p]
 	switch {
-	case !known || a.now.Sub(d.full) > fullRepairGrace:
-		a.diverging[p] = divergence{full: a.now}
+	case !known || a.now.Sub(d.fullStarted) > fullRepairGrace:
+		a.diverging[p] = divergence{fullStarted: a.now}
 		// Otherwise one side may just not have applied a retirement yet.
 		if len(a.retirement.deferred) == 0 && a.now.Sub(a.retirement.compared) >= retirementsSettleTime {
 			a.findings.Add(1)
@@ -236,8 +236,8 @@ func (a *audit) diverged(from clock.Actor, p *partition) {
 			a.report(e)
 		}
 		a.repair.startTransfer(from, p, true)
-	case !a.now.Before(d.reissued):
-		d.reissued = a.now.Add(surveyPause)
+	case !a.now.Before(d.nextSurvey):
+		d.nextSurvey = a.now.Add(surveyPause)
 		a.diverging[p] = d
 		a.survey(from, p)
 	}

@@ -76,7 +76,7 @@ func TestFlippedBitThatNoPeerHasIsReportedOnceAndRepairedByTheNextWrite(t *testi
 		require.Equal(t, "pear", c.Node("a").Value(t.Context(), "carts", "k"))
 		engine.Break(c.Node("a").Engine, "carts", "k", 0)
 		c.Pass(auditLimit)
-		require.Equal(t, map[engine.EventKind]int{engine.EventCorrupt: 2, engine.EventCorruptionUnrepaired: 2}, audits(c, "a"), "what broke anew is news")
+		require.Equal(t, map[engine.EventKind]int{engine.EventCorrupt: 2, engine.EventCorruptionUnrepaired: 2}, audits(c, "a"), "a key that is corrupt again is reported again")
 	})
 }
 
@@ -248,7 +248,7 @@ func TestMajorityCorrectsAnotherValueUnderTheSameDot(t *testing.T) {
 				c.Pass(auditLimit)
 				everywhere(t, c, "k", "apple")
 				requireEqualSums(t, c, "k")
-				require.Equal(t, before, digest(t, c.Node("a")), "mending is no mutation")
+				require.Equal(t, before, digest(t, c.Node("a")), "a repair is not a mutation")
 				require.Len(t, eventsOf(c, forger, engine.EventCorruptionRepaired), 1)
 				require.Len(t, eventsOf(c, "", engine.EventCorruptionRepaired), 1)
 				require.Empty(t, eventsOf(c, "", engine.EventDisputed))

@@ -271,8 +271,8 @@ func TestUnknownRuleForDeletesIsRefused(t *testing.T) {
 	})
 }
 
-// requireNoLone expects that no node has a tombstone.
-func requireNoLone(t *testing.T, c *enginetest.Cluster) {
+// requireNoTombstones expects that no node has a tombstone.
+func requireNoTombstones(t *testing.T, c *enginetest.Cluster) {
 	t.Helper()
 	for _, name := range c.Names() {
 		require.Zero(t, engine.NumTombstones(c.Node(name).Engine), name)
@@ -299,7 +299,7 @@ func TestNothingRemainsOfADeleteThatAllMembersHave(t *testing.T) {
 		require.Equal(t, [3]int64{}, [3]int64{int64(i.Keys), i.Bytes, int64(i.Conflicts)})
 		c.Pass(3 * time.Second)
 		require.NotEqual(t, before, digest(t, c.Node("a")))
-		requireNoLone(t, c)
+		requireNoTombstones(t, c)
 		for _, name := range c.Names() {
 			require.Zero(t, info(t, c.Node(name), "carts").Unstable, name)
 		}
@@ -342,7 +342,7 @@ func TestDeletesOnBothSidesAreNotAConflict(t *testing.T) {
 		c.Converge()
 		c.Pass(5 * time.Second)
 		everywhere(t, c, "k", "(key not found)")
-		requireNoLone(t, c)
+		requireNoTombstones(t, c)
 		for _, name := range c.Names() {
 			require.Empty(t, journal(t, c.Node(name)))
 		}
@@ -419,7 +419,7 @@ func TestDeletesAreHiddenWhenTheOptionsOfTheOtherSideWin(t *testing.T) {
 			require.Equal(t, engine.Single, get(t, c.Node(name), "both").State)
 			require.Equal(t, "(key not found)", c.Node(name).Value(t.Context(), "carts", "gone"))
 		}
-		requireNoLone(t, c)
+		requireNoTombstones(t, c)
 		synctest.Wait()
 		require.Equal(t, "w", seen, "watchers hear that something else is shown")
 	})
@@ -439,6 +439,6 @@ func TestDeletesGoThoughWhoDeletedIsGone(t *testing.T) {
 		c.Start("b")
 		c.Converge()
 		c.Pass(10 * time.Second)
-		requireNoLone(t, c)
+		requireNoTombstones(t, c)
 	})
 }

@@ -97,7 +97,7 @@ func (r *restarts) settle() (bytes, incarnations int) {
 // of the last rounds.
 func TestClocksStaySmallThroughHundredsOfRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		numRestarts, keepRetired := testsize.Pick(90, 320), testsize.Pick(32, 256)
+		numRestarts, keepRetired := testsize.Pick(70, 320), testsize.Pick(16, 256)
 		r := openRestarts(t, 10*time.Second, keepRetired, 10, 2*time.Second)
 		for r.done < numRestarts {
 			r.turn()

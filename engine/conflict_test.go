@@ -151,7 +151,7 @@ func TestHostThatRecoversResolves(t *testing.T) {
 		require.NoError(t, err)
 		_, err = c.Node("a").Activate(t.Context(), "carts", "fixed")
 		require.NoError(t, err)
-		c.Await("the merger to judge", func() bool { return c.Count(engine.EventResolved) > 0 })
+		c.Await("the merger to run the handler", func() bool { return c.Count(engine.EventResolved) > 0 })
 		everywhere(t, c, "k", "1,2")
 	})
 }
@@ -211,7 +211,7 @@ func TestCoveringWriteEndsTheConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a", "b")
 		fork(t, c.Node("a"), "k", "1", "2")
-		c.Await("the merger to judge", func() bool { return c.Count(engine.EventResolved) > 0 })
+		c.Await("the merger to run the handler", func() bool { return c.Count(engine.EventResolved) > 0 })
 		require.Len(t, get(t, c.Node("a"), "k").Siblings, 2, "nothing is settled by itself")
 		put(t, c.Node("b"), "carts", "k", "done", engine.WithContext(token(t, c.Node("b"), "carts", "k")))
 		for _, name := range c.Names() {
@@ -253,7 +253,7 @@ func TestMergerResolvesOnceItsViewOfTheMembersIsStable(t *testing.T) {
 		c := open(t, "union", "a", "b", "c")
 		c.Pass(3 * time.Second)
 		fork(t, c.Node("a"), "k", "1", "2")
-		took := c.Await("the merger to judge", func() bool { return c.Count(engine.EventResolved) > 0 })
+		took := c.Await("the merger to run the handler", func() bool { return c.Count(engine.EventResolved) > 0 })
 		require.Less(t, took, 300*time.Millisecond)
 		c.Start("d")
 		fork(t, c.Node("a"), "l", "1", "2")

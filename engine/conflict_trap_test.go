@@ -99,7 +99,7 @@ func TestVerdictsOnKeysOfRawBytesReachAllJournals(t *testing.T) {
 			c := open(t, "union", "a", "b", "c")
 			c.Pass(3 * time.Second)
 			fork(t, c.Node("a"), key, "1", "2")
-			c.Await("the merger to judge", func() bool { return c.Count(engine.EventResolved) == 1 })
+			c.Await("the merger to run the handler", func() bool { return c.Count(engine.EventResolved) == 1 })
 			c.Pass(time.Second)
 			for _, name := range c.Names() {
 				entry := journal(t, c.Node(name))[0]
@@ -215,7 +215,7 @@ func TestNewRecordLiftsTheQuarantine(t *testing.T) {
 		require.NoError(t, err)
 		_, err = c.Node("a").Activate(t.Context(), "carts", "fixed")
 		require.NoError(t, err)
-		c.Await("the merger to judge", func() bool { return c.Count(engine.EventResolved) > 0 })
+		c.Await("the merger to run the handler", func() bool { return c.Count(engine.EventResolved) > 0 })
 		everywhere(t, c, "k", "1,2")
 		require.Equal(t, 1, c.Count(engine.EventRestart))
 	})

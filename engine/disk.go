@@ -26,8 +26,8 @@ import (
 //   - A node never claims to have something that a crash could make it forget, because a member
 //     that hears the claim may drop the last other copy. Whatever leaves a step (acks, hellos,
 //     clocks, votes, answers to clients) is held until everything known in that step is on disk.
-//     Mutations are exempt, since they carry data rather than claims, and so are the answers to
-//     writers of lazily synced tables.
+//     Mutations and the frames of the home protocol are exempt, since they carry data rather than
+//     claims, and so are the answers to writers of lazily synced tables.
 //
 // One batch is written at a time, and the next accumulates meanwhile. This is group commit: one
 // sync serves all waiting writers, and repeated changes of a key are written once.
@@ -166,7 +166,7 @@ func (ps *persister) gate() (out []Effect) {
 // isDue reports whether a batch must start: something waits for it, a backfill is pending, or
 // changes have waited as long as their tables allow.
 func (ps *persister) isDue() bool {
-	timeout, some := ps.store.dirtySet.Load().pending()
+	delay, some := ps.store.dirtySet.Load().pending()
 	if len(ps.next.callbacks) > 0 || slices.ContainsFunc(ps.next.effects, func(e Effect) bool { return !e.(Transmit).lazy }) {
 		return true
 	}
@@ -176,7 +176,7 @@ func (ps *persister) isDue() bool {
 	if some && ps.since.IsZero() {
 		ps.since = ps.now
 	}
-	return some && ps.now.Sub(ps.since) >= timeout
+	return some && ps.now.Sub(ps.since) >= delay
 }
 
 // holdFrames holds back the frames that must wait for the disk, and returns the other effects.

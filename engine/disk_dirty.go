@@ -32,14 +32,14 @@ func newDirtySet() *dirtySet {
 func (s *dirtySet) add(p *partition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if timeout := time.Duration(p.syncDelay.Load()); len(s.changed) == 0 || timeout < s.syncDelay {
-		s.syncDelay = timeout
+	if delay := time.Duration(p.syncDelay.Load()); len(s.changed) == 0 || delay < s.syncDelay {
+		s.syncDelay = delay
 	}
 	s.changed[p] = struct{}{}
 }
 
 // pending reports whether there is anything to write, and how long that may wait.
-func (s *dirtySet) pending() (timeout time.Duration, some bool) {
+func (s *dirtySet) pending() (delay time.Duration, some bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.syncDelay, len(s.changed) > 0

@@ -75,10 +75,10 @@ func TestWritesToReplaySurviveACrashBeforeTheirReplay(t *testing.T) {
 	}
 	f.run(time.Second)
 	var volumes []string
-	for key := range f.hasDiskByActor["a"] {
+	for key := range f.disks["a"] {
 		volumes = append(volumes, key[:1])
 	}
-	require.NotContains(t, strings.Join(volumes, ""), "p", "what is written anew is not kept twice")
+	require.NotContains(t, strings.Join(volumes, ""), "p", "replayed writes are not kept twice")
 	f.kill("a", "b", "c")
 	f.start("a")
 	require.Equal(t, "v", f.values("a", "ours", "k"))

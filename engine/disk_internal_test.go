@@ -51,7 +51,7 @@ func (b *brokenOnce) Write(changes []DiskChange) error {
 
 func TestNothingFollowsABatchThatHasFailedWhileTheNodeCloses(t *testing.T) {
 	f := alone(t)
-	disk := &brokenOnce{Records: f.hasDiskByActor["a"]}
+	disk := &brokenOnce{Records: f.disks["a"]}
 	f.core("a").persister.disk = disk
 	f.put("a", "t", "k", "v")
 	e := f.nodes["a"].d.engine

@@ -42,7 +42,7 @@ func withoutDisk(t *testing.T, keys int) *testCluster {
 func TestDiskGetsEverythingInChunksAndCountsAtTheEnd(t *testing.T) {
 	const keys = 500
 	f := withoutDisk(t, keys)
-	old, isInstalled := len(f.hasDiskByActor["a"]), false
+	old, isInstalled := len(f.disks["a"]), false
 	f.replaceDisk()
 	for chunks := 0; !f.core("a").store.hasDisk(); chunks++ {
 		require.Less(t, chunks, 100)
@@ -56,7 +56,7 @@ func TestDiskGetsEverythingInChunksAndCountsAtTheEnd(t *testing.T) {
 			isInstalled = isInstalled || s.install
 		}
 		if !isInstalled {
-			require.Len(t, f.hasDiskByActor["a"], old, "a later process finds what was there before")
+			require.Len(t, f.disks["a"], old, "a later process finds what was there before")
 		}
 	}
 	f.change = nil
@@ -84,7 +84,7 @@ func TestTableThatIsDroppedMeanwhileIsNotOnTheNewDisk(t *testing.T) {
 	f.call("a", func(ctx context.Context, e *Engine) error { return e.DropTable(ctx, "t") })
 	f.run(time.Second)
 	require.True(t, f.core("a").store.hasDisk())
-	for key := range f.hasDiskByActor["a"] {
+	for key := range f.disks["a"] {
 		require.False(t, strings.HasPrefix(key, string(partitionMark)+"t\x00"), "%q", key)
 	}
 	f.kill("a")
@@ -206,12 +206,12 @@ func TestQuorumCountsNobodyWhoseDiskLacksTheWrite(t *testing.T) {
 		step("a")
 		step("b")
 	}
-	require.NotEmpty(t, held, "what came meanwhile is not on a's disc")
+	require.NotEmpty(t, held, "what came meanwhile is not on a's disk")
 	onDisk := false
-	for key := range f.hasDiskByActor["a"] {
+	for key := range f.disks["a"] {
 		onDisk = onDisk || strings.HasSuffix(key, "ok")
 	}
-	require.False(t, acked && failed == nil && !onDisk, "a quorum of three is acknowledged, and one disc has it")
+	require.False(t, acked && failed == nil && !onDisk, "a quorum of three is acknowledged, and one disk has it")
 }
 
 func TestProcessThatExitsAsItsDiskIsReplacedFindsEverythingAgain(t *testing.T) {
@@ -234,12 +234,12 @@ func TestKeysWithoutAClockAreDamage(t *testing.T) {
 	f := alone(t)
 	f.put("a", "t", "k", "v")
 	f.run(time.Second)
-	for key := range f.hasDiskByActor["a"] {
+	for key := range f.disks["a"] {
 		if strings.HasPrefix(key, string(partitionMark)+"t\x00") && key[len(key)-1] == stateMark {
-			delete(f.hasDiskByActor["a"], key)
+			delete(f.disks["a"], key)
 		}
 	}
-	_, damage, err := Reopen(f.hasDiskByActor["a"])
+	_, damage, err := Reopen(f.disks["a"])
 	require.NoError(t, err)
 	require.ErrorContains(t, damage, `of table "t"`)
 }

@@ -63,7 +63,7 @@ func (f *testCluster) removeThen(key string, level AckLevel, acked func()) {
 // found returns the keys that a restart would find on a node's disk.
 func (f *testCluster) found(name string) map[string]bool {
 	f.t.Helper()
-	carried, damage, err := Reopen(f.hasDiskByActor[name])
+	carried, damage, err := Reopen(f.disks[name])
 	require.NoError(f.t, err)
 	require.NoError(f.t, damage)
 	out := map[string]bool{}
@@ -109,7 +109,7 @@ func crashAfter(t *testing.T, steps int, dead []string) (isOver bool) {
 		f.start(name)
 	}
 	f.run(5 * time.Second)
-	require.Equal(t, steps > back, f.isOnDisk(), "the change goes on")
+	require.Equal(t, steps > back, f.isOnDisk(), "the change continues")
 	require.Equal(t, f.nodes["a"].d.Digests(), f.nodes["b"].d.Digests())
 	for _, key := range deleted {
 		require.Empty(t, f.values("a", "t", key), "%v after %d steps", dead, steps)
@@ -147,7 +147,7 @@ func TestNothingStaysOnDiskOfATableInMemory(t *testing.T) {
 		f.changeStorage(InMemory)
 		f.removeThen("0", AckLocal, func() { require.Empty(t, f.found("a"), "a crash would bring the key back") })
 		f.run(time.Second)
-		for name, disk := range f.hasDiskByActor {
+		for name, disk := range f.disks {
 			require.False(t, f.core(name).store.tables["t"].parts[0].isPersistent(), "writers do not wait for a disk")
 			for key := range disk {
 				require.NotContains(t, key, string(partitionMark)+"t\x00")

@@ -183,7 +183,7 @@ func TestFullDiskStopsNobodyAndIsUsedAgainOnceThereIsRoom(t *testing.T) {
 		for _, from := range []string{"a", "b"} {
 			acked, err = putTo(t, c.Node(from), "at "+from, "v", engine.AckAll)
 			require.NoError(t, err)
-			require.Equal(t, 1, acked, "b's disc")
+			require.Equal(t, 1, acked, "b's disk")
 		}
 
 		a.SetFull(false)
@@ -249,9 +249,9 @@ func TestWritersDoNotWaitForADiskThatIsWrittenLazily(t *testing.T) {
 			require.Equal(t, 2, acked)
 			require.Equal(t, tc.waits, time.Since(began) >= 300*time.Millisecond, "%q took %v", tc.sync, time.Since(began))
 			if !tc.waits {
-				require.Positive(t, info(t, c.Node("a"), "t").Unstable, "nobody relies on it before it is on disc")
+				require.Positive(t, info(t, c.Node("a"), "t").Unstable, "nobody relies on it before it is on disk")
 			}
-			c.Await("it is on both discs", func() bool { return info(t, c.Node("a"), "t").Unstable == 0 })
+			c.Await("it is on both disks", func() bool { return info(t, c.Node("a"), "t").Unstable == 0 })
 		})
 	}
 }
@@ -276,7 +276,7 @@ func TestFullDiskIsNotAReasonToRestartWithoutTablesThere(t *testing.T) {
 		c.Node("a").MoveTo(a.Spare())
 		c.Pass(time.Second)
 		createOnDisk(t, c.Node("a"))
-		require.NoError(t, c.Restarted("b").AwaitReady(t.Context()), "somebody may have counted on its disc")
+		require.NoError(t, c.Restarted("b").AwaitReady(t.Context()), "somebody may have counted on its disk")
 		for _, from := range []string{"a", "b"} {
 			acked, err := putTo(t, c.Node(from), from, "v", engine.AckAll)
 			require.NoError(t, err)
@@ -336,7 +336,7 @@ func TestDiskIsAConsistentSnapshotThoughClientsWriteWhileItIsRebuilt(t *testing.
 		}
 		writers.Wait()
 		c.Pass(time.Second)
-		require.Empty(t, errorsOf(c, "a")[1:], "but that the disc was full")
+		require.Empty(t, errorsOf(c, "a")[1:], "except that the disk was full")
 		acked, err := putTo(t, c.Node("b"), "k", "v", engine.AckAll)
 		require.NoError(t, err)
 		require.Equal(t, 2, acked)

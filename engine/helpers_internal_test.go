@@ -153,11 +153,11 @@ func (s *solo) active() catalogue.Handler {
 // testCluster is a few nodes with a disk each, on a network without faults, whose time the test
 // owns.
 type testCluster struct {
-	t              *testing.T
-	now            time.Time
-	nodes          map[string]*testNode
-	hasDiskByActor map[string]Records
-	next           byte
+	t     *testing.T
+	now   time.Time
+	nodes map[string]*testNode
+	disks map[string]Records
+	next  byte
 	// deliver says which frames arrive; nil: all.
 	deliver func(from, to string, e Transmit) bool
 	// change alters the configuration of nodes that start.
@@ -182,7 +182,7 @@ type testNode struct {
 
 func newTestCluster(t *testing.T, names ...string) *testCluster {
 	t.Helper()
-	f := &testCluster{t: t, now: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC), nodes: map[string]*testNode{}, hasDiskByActor: map[string]Records{}}
+	f := &testCluster{t: t, now: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC), nodes: map[string]*testNode{}, disks: map[string]Records{}}
 	for _, name := range names {
 		f.start(name)
 	}
@@ -192,10 +192,10 @@ func newTestCluster(t *testing.T, names ...string) *testCluster {
 // start boots a node from its disk, or with an empty one if it has none.
 func (f *testCluster) start(name string) {
 	f.t.Helper()
-	if f.hasDiskByActor[name] == nil {
-		f.hasDiskByActor[name] = Records{}
+	if f.disks[name] == nil {
+		f.disks[name] = Records{}
 	}
-	carried, damage, err := Reopen(f.hasDiskByActor[name])
+	carried, damage, err := Reopen(f.disks[name])
 	require.NoError(f.t, err)
 	require.NoError(f.t, damage)
 	f.boot(name, carried)
@@ -208,7 +208,7 @@ func (f *testCluster) boot(name string, carried *CarriedState) {
 	cfg.Name, cfg.Actor, cfg.Legacy, cfg.ExpectPeers = name, clock.ActorFrom([16]byte{f.next}), carried, true
 	cfg.Now = func() time.Time { return f.now }
 	cfg.Events = func(e Event) { f.events = append(f.events, namedEvent{name, e}) }
-	cfg.Disk = f.hasDiskByActor[name]
+	cfg.Disk = f.disks[name]
 	if f.change != nil {
 		f.change(&cfg)
 	}
@@ -252,7 +252,7 @@ func (f *testCluster) perform(n *testNode, effect Effect) {
 		f.boot(n.name, carried)
 	case StartEmpty:
 		f.emptied = append(f.emptied, n.name)
-		f.hasDiskByActor[n.name] = Records{}
+		f.disks[n.name] = Records{}
 		f.start(n.name)
 	case PrepareHandlers:
 		n.d.Prepare()
@@ -272,7 +272,7 @@ func (s testSpare) Install() error {
 	require.NoError(s.f.t, err)
 	require.NoError(s.f.t, damage, "it is of two moments")
 	require.NotNil(s.f.t, carried, "it has nothing of the node")
-	s.f.hasDiskByActor[s.name] = s.Records
+	s.f.disks[s.name] = s.Records
 	return nil
 }
 

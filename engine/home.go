@@ -286,9 +286,9 @@ func (m *membership) homeOf(t *table, key string) clock.Actor {
 	if t.options.Local || m.boot.standalone {
 		return best
 	}
-	index, weight := xxh3.HashStringSeed(key, xxh3.HashString(t.name)), uint64(0)
+	seed, weight := xxh3.HashStringSeed(key, xxh3.HashString(t.name)), uint64(0)
 	vote := func(name string, actor clock.Actor, hasDisk bool) {
-		w := xxh3.HashStringSeed(name, index) >> 1
+		w := xxh3.HashStringSeed(name, seed) >> 1
 		if hasDisk && t.options.Storage == OnDisk {
 			w |= 1 << 63
 		}

@@ -269,7 +269,7 @@ func (m *membership) onBye(from clock.Actor, f byeFrame) error {
 	case f.Refuse == m.cfg.Actor:
 		m.stopForNameClash()
 	case f.Closed == m.cfg.Actor:
-		m.retirement.reincarnate(reasonAway)
+		m.retirement.reincarnate(reasonRetired)
 	case !f.Refuse.IsZero(), !f.Closed.IsZero():
 	default:
 		if p, ok := m.peers[from]; ok {
@@ -405,7 +405,7 @@ func (m *membership) receiveFenced(kind frameKind, from clock.Actor, body []byte
 		m.send(from, LaneFast, m.codec.frame(frameBye, byeFrame{Closed: from}))
 	case frameBye:
 		if f, err := decode[byeFrame](m.codec, body); err == nil && f.Closed == m.cfg.Actor {
-			m.retirement.reincarnate(reasonAway)
+			m.retirement.reincarnate(reasonRetired)
 		}
 	}
 }

@@ -79,7 +79,7 @@ func TestFirstToBeReadyHasWhatTheOthersHaveOnDisk(t *testing.T) {
 
 func TestFirstToBeReadyWaitsForThoseWhoMayHaveMore(t *testing.T) {
 	f := outdated(t)
-	f.hasDiskByActor["b"] = Records{} // it was replaced
+	f.disks["b"] = Records{} // it was replaced
 	f.start("a")
 	f.start("b")
 	f.run(DefaultConfig().ReadyWait / 2)
@@ -103,11 +103,11 @@ func TestMemberThatIsGonePermanentlyDelaysAColdStartNoLongerThanReadyWait(t *tes
 // Members of an earlier release, or with a broken disk, may never answer.
 func TestMemberThatDoesNotAnswerDelaysAColdStartNoLongerThanReadyWait(t *testing.T) {
 	f := outdated(t)
-	carried, _, err := Reopen(f.hasDiskByActor["a"])
+	carried, _, err := Reopen(f.disks["a"])
 	require.NoError(t, err)
 	s := &solo{t: t, now: f.now}
 	cfg := DefaultConfig()
-	cfg.Name, cfg.Actor, cfg.ExpectPeers, cfg.Legacy, cfg.Disk = "a", peerActor(20), true, carried, f.hasDiskByActor["a"]
+	cfg.Name, cfg.Actor, cfg.ExpectPeers, cfg.Legacy, cfg.Disk = "a", peerActor(20), true, carried, f.disks["a"]
 	cfg.Now = func() time.Time { return s.now }
 	s.d, err = NewDriver(cfg, anyModule{})
 	require.NoError(t, err)

@@ -34,8 +34,8 @@ import (
 //     become siblings of the cluster's, and tables and plugins that the cluster lacks are added.
 //     Deletes and drops are not replayed.
 //
-// The writes that a standalone node has accepted are never discarded. On disk the replay set stays
-// in its own volume until it has been replayed (disk_format.go).
+// The replay set survives a crash: on disk it stays in its own volume until it has been replayed
+// completely (disk_format.go).
 //
 // A node stops being standalone as soon as another node pulls from it. The two are then a cluster.
 

@@ -19,7 +19,7 @@ type clusterView struct {
 	known []catalogue.Member
 	// releases holds the release of each known member, by name.
 	releases map[string]Release
-	// hasDisk is set if this node persists tables. hasDiskByActor says the same of the known
+	// hasDisk is set if this node persists tables. disks says the same of the known
 	// members.
 	hasDisk        bool
 	hasDiskByActor map[clock.Actor]bool

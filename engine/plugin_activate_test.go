@@ -325,7 +325,7 @@ func TestInstallingTellsWhichTablesTheModuleResolvesFromThenOn(t *testing.T) {
 		require.Equal(t, []string{"carts"}, first.Tables)
 		require.True(t, first.Here)
 		second := install(t, c.Node("a"), "carts", "latest")
-		require.Empty(t, second.Tables, "a later one judges after Activate")
+		require.Empty(t, second.Tables, "a later one is active after Activate")
 		require.Equal(t, []string{"carts"}, second.CandidateFor)
 		require.Empty(t, first.CandidateFor)
 		require.Empty(t, install(t, c.Node("a"), "other", "latest").CandidateFor)

@@ -209,7 +209,7 @@ func TestWhatAHandlerSaidBeforeItWasFoundNotToBePureIsComputedAgain(t *testing.T
 
 	changes, err := w.Changes()
 	require.NoError(t, err)
-	require.Len(t, changes, 2, "watchers are told of all conflicts of the tables that it judges")
+	require.Len(t, changes, 2, "watchers are told of all conflicts of the tables that use it")
 	var alarms []Event
 	for _, e := range reported {
 		if e.Kind == EventImpure {

@@ -218,7 +218,7 @@ func TestReportsOnShadowsThatHaveEndedAreForgotten(t *testing.T) {
 		}
 		begin()
 		pages(1)
-		require.Equal(t, 1, shadowReport(t, c.Node("b")).Compared, "one that goes on is kept")
+		require.Equal(t, 1, shadowReport(t, c.Node("b")).Compared, "one that continues is kept")
 		_, err := c.Node("b").EndShadow(t.Context(), "carts")
 		require.NoError(t, err)
 		pages(0)

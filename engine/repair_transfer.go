@@ -261,9 +261,9 @@ type servedTransfer struct {
 	chunk    uint64 // the number of its answer in the peer's chunk window
 	deadline time.Time
 
-	question replica.Question
-	answer   *replica.Answer // the chunk being built
-	leases   int             // slices spent on that chunk
+	question  replica.Question
+	answer    *replica.Answer // the chunk being built
+	numSlices int             // slices spent on that chunk
 }
 
 // onPull queues the first or the next pull of a transfer.
@@ -293,7 +293,7 @@ func (r *repairs) onPull(from clock.Actor, f pullFrame) error {
 		r.confirmChunk(s)
 	}
 	s.step, s.deadline = f.Step, r.now.Add(maxTransferIdle)
-	s.question, s.answer, s.leases = q, replica.NewAnswer(q), 0
+	s.question, s.answer, s.numSlices = q, replica.NewAnswer(q), 0
 	r.due = append(r.due, s)
 	return nil
 }
@@ -379,7 +379,7 @@ func (r *repairs) serveSlice(s *servedTransfer) (sent bool) {
 	var more bool
 	var err error
 	s.p.view(func(rep *replica.Replica) { more, err = rep.Answer(s.plan, s.question, s.answer, chunkBytes) })
-	if s.leases++; more && err == nil && s.leases < maxAnswerSlices {
+	if s.numSlices++; more && err == nil && s.numSlices < maxAnswerSlices {
 		return false
 	}
 	// After Gone the peer starts a new transfer.

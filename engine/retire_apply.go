@@ -159,7 +159,7 @@ func (rt *retirement) applyRetirements() {
 	rt.store.dropOutdatedReports()
 	records := rt.store.retirements()
 	if slices.ContainsFunc(records, func(s catalogue.Retirement) bool { return s.Actor == rt.cfg.Actor }) {
-		rt.reincarnate(reasonAway)
+		rt.reincarnate(reasonRetired)
 		return
 	}
 	if !rt.stopped && rt.boot.horizonPassedDuringSync() {
@@ -181,13 +181,13 @@ func (rt *retirement) applyRetirements() {
 	case !rt.boot.ready:
 		rt.boot.forceFullSync()
 	case rt.boot.anyPeerLagsLess() && rt.boot.mayRestartToRejoin():
-		rt.boot.restartToRejoin(reasonAway)
+		rt.boot.restartToRejoin(reasonRetired)
 	}
 }
 
-// reasonAway is the reason for the restart of a node that returns after the others have retired
+// reasonRetired is the reason for the restart of a node that returns after the others have retired
 // actors without it.
-const reasonAway = "the other members retired this incarnation while it was unreachable"
+const reasonRetired = "the other members retired this incarnation while it was unreachable"
 
 // reincarnate ends this incarnation and asks for a new one, for example because the others have
 // finalized its actor. The next one catches up with them, and reissues whatever only this one had.

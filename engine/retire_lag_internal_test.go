@@ -231,7 +231,7 @@ func TestNodeWithADiskOlderThanTheHorizonStartsEmpty(t *testing.T) {
 	f.run(30 * time.Second)
 	require.Equal(t, []string{"a"}, f.emptied)
 	for _, name := range []string{"a", "b"} {
-		require.Empty(t, f.values(name, "t", "k"), "what was deleted does not come back with an old disc, at %s", name)
+		require.Empty(t, f.values(name, "t", "k"), "what was deleted does not come back with an old disk, at %s", name)
 	}
 	require.Len(t, f.ready(), 2)
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the golden files anew")
+var rewrite = flag.Bool("rewrite", false, "write the golden files again")
 
 // goldenFrames is one frame of each kind, with all fields set.
 func goldenFrames() []struct {

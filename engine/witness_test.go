@@ -74,12 +74,12 @@ type witness struct {
 	c       *enginetest.Cluster
 	rand    *rand.Rand
 	stories ghost.Histories[string]
-	reads   []clockReading
+	reads   []pendingRead
 	wrote   int
 }
 
 // pendingRead is a read whose client has not written yet.
-type clockReading struct {
+type pendingRead struct {
 	key, token string
 	seen       ghost.Set
 }
@@ -100,7 +100,7 @@ func (w *witness) read(t *testing.T) {
 	t.Helper()
 	key := w.key()
 	if entry, err := w.node().Get(t.Context(), "carts", key); err == nil {
-		w.reads = append(w.reads, clockReading{key: key, token: entry.Context, seen: w.seen(key, entry.Siblings)})
+		w.reads = append(w.reads, pendingRead{key: key, token: entry.Context, seen: w.seen(key, entry.Siblings)})
 	}
 }
 
