@@ -233,6 +233,7 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 	if err != nil {
 		return TableInfo{}, err
 	}
+	o.Storage = o.Storage.Canonical()
 	wanted, err := altered(t.options, o, name)
 	if err != nil {
 		return TableInfo{}, err
@@ -380,7 +381,7 @@ func normalise(o TableOptions, name string) (TableOptions, error) {
 	if o.Consistency != "" && o.Consistency != kv.Eventual {
 		return o, fmt.Errorf("%w: consistency %.40q: an engine has only tables that are %s", ErrBadOption, o.Consistency, kv.Eventual)
 	}
-	o.Consistency = ""
+	o.Consistency, o.Storage = "", o.Storage.Canonical()
 	o.Type = orDefault(o.Type, Set)
 	o.Ack = orDefault(o.Ack, AckAll)
 	o.Unresolved = orDefault(o.Unresolved, Keep)
@@ -453,5 +454,5 @@ func validStorage(s Storage) bool {
 }
 
 func errBadStorage(s Storage) error {
-	return fmt.Errorf("%w: storage %.40q: use %s or %s", ErrBadOption, s, InMemory, OnDisk)
+	return fmt.Errorf("%w: storage %.40q: use memory or disk", ErrBadOption, s)
 }

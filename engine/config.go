@@ -178,6 +178,7 @@ func (c Config) withDefaults() Config {
 	c.LateBytes = orDefault(c.LateBytes, d.LateBytes)
 	c.OnTrap = orDefault(c.OnTrap, d.OnTrap)
 	c.Release = orDefault(c.Release, d.Release)
+	c.Storage = c.Storage.Canonical()
 	if c.Now == nil {
 		c.Now = d.Now
 	}

@@ -65,19 +65,19 @@ func (en *env) persists() bool { return en.store.hasDisk() && en.cfg.Release >= 
 func (en *env) resolveStorage(o TableOptions, instead string) (TableOptions, error) {
 	if o.Storage = cmp.Or(o.Storage, en.cfg.Storage); o.Storage != OnDisk {
 		if o.Storage = ""; o.Sync != "" {
-			return o, fmt.Errorf("%w: sync %q: give the table storage %q too", ErrBadOption, o.Sync, OnDisk)
+			return o, fmt.Errorf("%w: sync %q: give the table storage disk too", ErrBadOption, o.Sync)
 		}
 		return o, nil
 	}
 	v := en.published.Load()
 	if !en.store.understands(releaseThree) {
-		return o, fmt.Errorf("storage %q: %w (%s); or %s", o.Storage, kv.ErrOldMembers, v.membersBelow(releaseThree), instead)
+		return o, fmt.Errorf("storage disk: %w (%s); or %s", kv.ErrOldMembers, v.membersBelow(releaseThree), instead)
 	}
 	if !v.hasDisk && (o.Local || !slices.ContainsFunc(v.peers, func(p peerView) bool { return p.disk })) {
 		if en.cfg.Disk != nil || !o.Local && en.store.knowsOfDisk() {
-			return o, fmt.Errorf("%w (storage %q: no connected member has a working disk; try again when one is back and has room, or %s)", ErrNoQuorum, o.Storage, instead)
+			return o, fmt.Errorf("%w (storage disk: no connected member has a working disk; try again when one is back and has room, or %s)", ErrNoQuorum, instead)
 		}
-		return o, fmt.Errorf("%w: storage %q: no connected member has a working disk: start members with a data directory (--data), or %s", ErrBadOption, o.Storage, instead)
+		return o, fmt.Errorf("%w: storage disk: no connected member has a working disk: start members with a data directory (--data), or %s", ErrBadOption, instead)
 	}
 	return o, nil
 }

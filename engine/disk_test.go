@@ -418,3 +418,19 @@ func TestSyncIsBoundedAndTakenAsFound(t *testing.T) {
 		require.Equal(t, engine.Sync("10s"), info.Options.Sync, "a longer time comes back as what it meant")
 	})
 }
+
+func TestStorageMayBeSpelledDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _, _ := onTwoDisks(t)
+		a := c.Node("a")
+		created, err := a.CreateTable(t.Context(), "created", engine.TableOptions{Storage: "disk"})
+		require.NoError(t, err)
+		require.Equal(t, engine.OnDisk, created.Options.Storage)
+
+		_, err = a.CreateTable(t.Context(), "altered", engine.TableOptions{Storage: engine.InMemory})
+		require.NoError(t, err)
+		altered, err := a.AlterTable(t.Context(), "altered", engine.TableOptions{Storage: "disk"})
+		require.NoError(t, err)
+		require.Equal(t, engine.OnDisk, altered.Options.Storage)
+	})
+}
