@@ -113,5 +113,5 @@ func ExampleNode_Adopt() {
 	// tables.
 	_, err := node.Adopt(ctx)
 	fmt.Println(err)
-	// Output: not supported: this node hears no other group of voters, so nothing is to be adopted
+	// Output: not supported: this node hears no other group of voters, so there is nothing to adopt
 }
