@@ -145,7 +145,7 @@ func corrected(vs, right []Version) []Version {
 	return out
 }
 
-// Scrub is the cursor of one incremental pass over a replica's keys. The zero Scrub starts a new
+// Scrub is the cursor of one incremental scan of a replica's keys. The zero Scrub starts a new
 // pass. It must be used with only one replica.
 type Scrub struct {
 	next uint64 // hash of the first key not yet visited

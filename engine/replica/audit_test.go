@@ -71,7 +71,7 @@ func TestScrubKeepsToItsBudget(t *testing.T) {
 	require.GreaterOrEqual(t, done.Bytes, int64(60))
 }
 
-func TestMendRestoresExactlyWhatWasStored(t *testing.T) {
+func TestKeyRepairRestoresExactlyWhatWasStored(t *testing.T) {
 	a, b := twins(t, 100)
 	before := a.Sum()
 	held := a.Get("7")[0].Value
@@ -99,7 +99,7 @@ func TestMendRestoresExactlyWhatWasStored(t *testing.T) {
 	require.Equal(t, []string{large}, values(a, "large"))
 }
 
-func TestMendTakesVersionsOneByOneWhenThePeerHasOthersToo(t *testing.T) {
+func TestKeyRepairTakesVersionsOneByOneWhenThePeerHasOthersToo(t *testing.T) {
 	a, b := open(1), open(2)
 	write(t, a, replica.Write{Key: "k", Value: []byte("x"), Context: clock.Context{}})
 	write(t, a, replica.Write{Key: "k", Value: []byte("y"), Context: clock.Context{}})
@@ -112,7 +112,7 @@ func TestMendTakesVersionsOneByOneWhenThePeerHasOthersToo(t *testing.T) {
 	requireSame(t, a, b)
 }
 
-func TestMendKeepsAncestry(t *testing.T) {
+func TestKeyRepairKeepsAncestry(t *testing.T) {
 	for what, harm := range map[string]func(v *replica.Version){
 		"value": func(v *replica.Version) { v.Value[0] ^= 1 },
 		"stamp": func(v *replica.Version) { v.Stamp ^= 1 << 40 },
@@ -129,7 +129,7 @@ func TestMendKeepsAncestry(t *testing.T) {
 	}
 }
 
-func TestMendRecomputesFingerprintWhenPeerHasTheSameData(t *testing.T) {
+func TestKeyRepairRecomputesFingerprintWhenPeerHasTheSameData(t *testing.T) {
 	a, b := open(1), open(2)
 	put(t, a, "k", "apple")
 	flip(a, "k", 0) // before it is sent

@@ -48,9 +48,9 @@ func genClock() *rapid.Generator[clock.Clock] {
 	})
 }
 
-func requireEqualObjects(t *rapid.T, a, b replica.Object, law string) {
-	require.Equal(t, a.Versions, b.Versions, law)
-	require.True(t, a.Context.Equal(b.Context), law)
+func requireEqualObjects(t *rapid.T, a, b replica.Object, property string) {
+	require.Equal(t, a.Versions, b.Versions, property)
+	require.True(t, a.Context.Equal(b.Context), property)
 }
 
 func TestSyncIsAJoin(t *testing.T) {

@@ -268,12 +268,13 @@ func cutSum(b []byte) (s sum128, rest []byte, ok bool) {
 	return sum128{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])}, b[16:], true
 }
 
-// Renamed returns a copy of the replica in which every actor is replaced by rename(actor); self continues as a writer
-// without mutations. Replicas that are renamed by the same function still merge as the originals would have, and
-// their mutations are concurrent with those of any replica that has other actors. The function must be injective.
+// Renamed returns a copy of the replica in which every actor is replaced by rename(actor); self
+// continues as a writer without mutations. Replicas that are renamed by the same function still
+// merge as the originals would have, and their mutations are concurrent with those of any replica
+// that has other actors. The function must be injective.
 //
-// Like a replica that was read from disk, the copy has no log and no outbox: peers get its contents by repair.
-// Versions lose their ancestry.
+// Like a replica that was read from disk, the copy has no log and no outbox: peers get its contents
+// by repair. Versions lose their ancestry.
 func (r *Replica) Renamed(o Options, rename func(clock.Actor) clock.Actor) *Replica {
 	out := New(r.self, o)
 	for a, e := range r.clock.All() {

@@ -43,7 +43,8 @@ func TestThisReplicaNeedsNoWatermarkOfItself(t *testing.T) {
 	require.True(t, a.Knows(actor(7), clock.Dot{}), "every member has the zero dot")
 }
 
-// TestLogIsWhatSomeMemberLacks compares the log with its definition, through writes, collections and transfers in any order.
+// TestLogIsWhatSomeMemberLacks compares the log with its definition, through writes, collections
+// and transfers in any order.
 func TestLogIsWhatSomeMemberLacks(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a := open(1)

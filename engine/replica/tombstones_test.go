@@ -271,9 +271,9 @@ func TestReportOfLostMutationsDoesNotBlockReaping(t *testing.T) {
 	put(t, a, "k", "v")
 	deleteVisibly(t, a, "k")
 	send(t, a, b)
-	rumour := b.Clock()
-	rumour.Add(dot(9, 1))
-	a.Witness(actor(2), rumour)
+	claimed := b.Clock()
+	claimed.Add(dot(9, 1))
+	a.Witness(actor(2), claimed)
 	seal(t, a, actor(9), clock.Entry{})
 	put(t, b, "other", "w")
 	a.Witness(actor(2), b.Clock())
@@ -360,7 +360,7 @@ func TestTombstoneBlocksRetirementOfItsActor(t *testing.T) {
 	require.True(t, a.IsOver(actor(1)))
 }
 
-func TestAuditMendsADeleteAsADelete(t *testing.T) {
+func TestAuditRepairsATombstoneAsATombstone(t *testing.T) {
 	a, b := contested(t)
 	send(t, a, b)
 	right := b.Get("k")

@@ -10,7 +10,7 @@ import (
 	"github.com/kvnode/kvnode/engine/sim"
 )
 
-var seedDisk = flag.Uint64("disc", 0, "replay this history of nodes with disks alone, and trace it")
+var seedDisk = flag.Uint64("disk", 0, "replay this history of nodes with disks alone, and trace it")
 
 func TestHistoriesOfNodesWithDisks(t *testing.T) {
 	if *seedDisk != 0 {
@@ -21,7 +21,7 @@ func TestHistoriesOfNodesWithDisks(t *testing.T) {
 	counts := sim.Counts{}
 	for seed := uint64(1); seed <= 25; seed++ {
 		report, err := sim.Run(t.Context(), sim.Options{Seed: seed, Discs: true})
-		require.NoError(t, err, "replay with -run Disks -disc %d", seed)
+		require.NoError(t, err, "replay with -run Disks -disk %d", seed)
 		for what, n := range report.Counts {
 			counts[what] += n
 		}

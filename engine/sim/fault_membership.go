@@ -216,8 +216,9 @@ func drawRebuilds(o Options, v faultProfile) time.Duration {
 	return 12 * time.Second
 }
 
-// rebuild restores into a new cluster and lets an old node return. One node may drop or replace a table and stops
-// with its data. All others start empty and create and fill the tables, as a restore does. Then the old node starts.
+// rebuild restores into a new cluster and lets an old node return. One node may drop or replace a
+// table and stops with its data. All others start empty and create and fill the tables, as a
+// restore does. Then the old node starts.
 func (h *history) rebuild() {
 	old := h.anyNode()
 	if !old.isUp() || !old.isReady || old.stopping || old.paused || old.isTwinned() || len(h.staying()) < 3 {

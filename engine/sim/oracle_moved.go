@@ -51,7 +51,8 @@ func (n *node) forgetUnsavedCreations() {
 	maps.DeleteFunc(n.created, func(table string, epoch uint64) bool { return !n.hasTable(table, epoch) })
 }
 
-// checkCreations checks that the node still has the tables that it has created since the last drop of their names.
+// checkCreations checks that the node still has the tables that it has created since the last drop
+// of their names.
 func (n *node) checkCreations() {
 	for _, table := range tables() {
 		if epoch, isOwn := n.created[table]; isOwn && !n.hasTable(table, epoch) {

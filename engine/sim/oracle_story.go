@@ -81,8 +81,9 @@ func (n *node) abandonIfExcused(s *story, held engine.Held) {
 	n.w.counts[cause]++
 }
 
-// CheckUnfinished returns an error, which names the causes, if the oracle gave up on more than one in a thousand of
-// the histories that were counted. The limit is rounded up, so that one such history does not fail a short run.
+// CheckUnfinished returns an error, which names the causes, if the oracle gave up on more than one
+// in a thousand of the histories that were counted. The limit is rounded up, so that one such
+// history does not fail a short run.
 func (c Counts) CheckUnfinished(histories int) error {
 	if c[CountBeyond] <= int(math.Ceil(float64(histories)*unfinishedShare)) {
 		return nil

@@ -76,9 +76,9 @@ func (t *trace) effect(n *node, out engine.Effect) {
 			t.add(c.Value)
 		}
 	case engine.RunHandler:
-		t.words(n.name, " judges ", e.Job.Table(), "/", e.Job.Key())
+		t.words(n.name, " resolves ", e.Job.Table(), "/", e.Job.Key())
 	case engine.ShadowConflict:
-		t.words(n.name, " lets the shadow judge ", e.Job.Table(), "/", e.Job.Key())
+		t.words(n.name, " runs the shadow on ", e.Job.Table(), "/", e.Job.Key())
 	default:
 		t.add(fmt.Appendf(nil, "%s %T%+v", n.name, out, out))
 	}

@@ -193,8 +193,8 @@ func (p *parser) endMutant() error {
 	return nil
 }
 
-// mutate returns the changed contents of the files that the mutant concerns, by their paths from root. errStale when an old text is not there, or there
-// twice.
+// mutate returns the patched contents of the mutant's files, by their paths relative to root. It
+// returns errStale unless each old text occurs exactly once.
 func (m mutant) mutate(root string) (map[string]string, error) {
 	out := map[string]string{}
 	for _, e := range m.edits {

@@ -216,7 +216,7 @@ func (s *Story[K]) ReplacedBy(these func(*Event) bool) (out Set) {
 	return out
 }
 
-// WithNameless adds to known the nameless deletes that have taken effect on a node, judging by its
+// WithNameless adds to known the nameless deletes that have taken effect on a node, as shown by its
 // versions. Their effect spreads through full transfers although no mutation represents them. A
 // delete that has reached a node implies its predecessors; if the node does not know those,
 // something else must explain the missing version.
