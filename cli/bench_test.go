@@ -39,7 +39,7 @@ func TestBenchLeavesTheClusterAsItWasOrSaysWhatIsLeft(t *testing.T) {
 			instead: func(_ http.ResponseWriter, r *http.Request, interrupt func()) { interrupt(); <-r.Context().Done() },
 		},
 		"wrong values": {
-			args: "--time 4ms", method: http.MethodGet, code: rest.ExitError, said: "2 of 4 requests failed.*another value",
+			args: "--time 4ms", method: http.MethodGet, code: rest.ExitError, said: "2 of 4 requests failed.*does not have the value",
 			instead: func(w http.ResponseWriter, _ *http.Request, _ func()) {
 				w.Header().Set("ETag", `"x"`)
 				w.Header().Set("Content-Type", "application/octet-stream")
@@ -68,8 +68,8 @@ func TestBenchLeavesTheClusterAsItWasOrSaysWhatIsLeft(t *testing.T) {
 		},
 		"no other node": {args: "--ack one --timeout 2s", code: rest.ExitUnavailable, said: "write the keys"},
 		"a wrong level": {args: "--ack most", code: rest.ExitUsage, said: "most"},
-		"no rate":       {args: "--rate 0", code: rest.ExitUsage, said: "--rate is from 1 to 1000000, not 0"},
-		"no time":       {args: "--time 0s", code: rest.ExitUsage, said: "positive time"},
+		"no rate":       {args: "--rate 0", code: rest.ExitUsage, said: "--rate must be between 1 and 1000000, not 0"},
+		"no time":       {args: "--time 0s", code: rest.ExitUsage, said: "positive duration"},
 		"too much data": {args: "--value-bytes 8000000", code: rest.ExitUsage, said: "256 MiB.*fewer --keys"},
 		"a table":       {args: "bench", code: rest.ExitUsage, said: "bench"},
 	} {

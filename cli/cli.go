@@ -81,15 +81,25 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 func (sh *program) app() *cli.App {
 	app := &cli.App{
 		Name:            "kvnode",
-		Usage:           "a distributed key-value store in which you decide what a conflict means",
+		Usage:           "a distributed key-value store where you decide how conflicts are resolved",
 		UsageText:       "kvnode COMMAND [ARGUMENT...] [--FLAG VALUE...]",
 		HideHelp:        true,
 		HideHelpCommand: true,
 		HideVersion:     true,
 		Flags: []cli.Flag{
 			shell.AddrFlag(),
-			&cli.StringFlag{Name: "output", Value: "table", EnvVars: []string{"KVNODE_OUTPUT"}, Usage: "`FORMAT` of the data: table for people; json for programs, with errors as lines of JSON too; csv for match and scan"},
-			&cli.DurationFlag{Name: "timeout", Value: 30 * time.Second, EnvVars: []string{"KVNODE_TIMEOUT"}, Usage: "`TIME` to wait for an answer, 0 for ever; does not end match, scan and watch"},
+			&cli.StringFlag{
+				Name:    "output",
+				Value:   "table",
+				EnvVars: []string{"KVNODE_OUTPUT"},
+				Usage:   "output `FORMAT`: table, json (errors become JSON lines too), or csv (match and scan only)",
+			},
+			&cli.DurationFlag{
+				Name:    "timeout",
+				Value:   30 * time.Second,
+				EnvVars: []string{"KVNODE_TIMEOUT"},
+				Usage:   "how long to wait for a response, as a `DURATION`; 0 means no limit. Does not cut short match, scan or watch",
+			},
 		},
 		Commands:       sh.commands(),
 		Before:         checkGlobals,
@@ -145,10 +155,10 @@ func onUsageError(_ *cli.Context, err error, _ bool) error {
 
 func checkGlobals(c *cli.Context) error {
 	if format := c.String("output"); !shell.IsFormat(format) {
-		return shell.Usagef("--output is table, json or csv, not %q: it says how to print, not where", format)
+		return shell.Usagef("--output must be table, json or csv, not %q: it selects a format, not a file", format)
 	}
 	if c.Duration("timeout") < 0 {
-		return shell.Usagef("--timeout is negative: %s", c.Duration("timeout"))
+		return shell.Usagef("--timeout must not be negative: %s", c.Duration("timeout"))
 	}
 	return nil
 }
@@ -161,5 +171,5 @@ func needsVerb(c *cli.Context) error {
 	for i, sub := range c.Command.Subcommands {
 		names[i] = sub.Name
 	}
-	return shell.Usagef("%s needs a verb: %s", c.Command.HelpName, shell.JoinList(names))
+	return shell.Usagef("%s needs a subcommand: %s", c.Command.HelpName, shell.JoinList(names))
 }

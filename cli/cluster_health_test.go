@@ -86,7 +86,7 @@ func TestHealthTakesNoCredentialsFromHTTPSToHTTP(t *testing.T) {
 	ca := configWith(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.Certificate().Raw})))
 	out, said, code := run(t, []string{"cluster", "health", "--addr", a.URL, "--cacert", ca, "--timeout", "1m"})
 	require.Zero(t, code, said)
-	require.Contains(t, out, "not asked: it has no TLS")
+	require.Contains(t, out, "not asked: it does not use TLS")
 	require.False(t, asked.Load())
 }
 

@@ -29,9 +29,10 @@ func shells() []string { return []string{"bash", "zsh", "fish"} }
 
 func (sh *program) completionCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "completion", Usage: "print the script for tab completion in bash, zsh or fish", ArgsUsage: "SHELL",
-		Description: "It completes commands, flags and their values, and asks the node for tables, handlers and members.\n" +
-			"Put its line into ~/.bashrc, ~/.zshrc (after compinit) or ~/.config/fish/config.fish:\n\n" +
+		Name: "completion", Usage: "print a tab completion script for bash, zsh or fish", ArgsUsage: "SHELL",
+		Description: "Completes commands, flags and flag values, and fetches the names of tables, plugins and " +
+			"members from the node. Add the line for your shell to ~/.bashrc, ~/.zshrc (after compinit) or " +
+			"~/.config/fish/config.fish:\n\n" +
 			"  eval \"$(kvnode completion bash)\"\n  source <(kvnode completion zsh)\n  kvnode completion fish | source",
 		Action: sh.completion,
 	}, "kvnode completion bash", "kvnode completion fish")
@@ -134,7 +135,7 @@ func (a *commandLine) completeOperand(o *completions) {
 		return
 	}
 	if len(a.levels) == 1 {
-		o.words = append(o.words, listItem{"help", "show the help of a command"})
+		o.words = append(o.words, listItem{"help", "show help for a command"})
 	}
 	for form := range strings.SplitSeq(a.last().usage, " | ") {
 		form, _, _ = strings.Cut(form, " --")
@@ -182,18 +183,19 @@ func (o *completions) addKind(placeholder string) {
 // choicesOf lists the values of a flag that has only a few.
 func choicesOf(flag string) []string {
 	return strings.Fields(map[string]string{
-		"output":     "table json csv",
-		"format":     "json jsonl ndjson csv tsv object",
-		"date-order": "dmy mdy",
-		"ack":        "local one quorum all",
-		"type":       "set ordered_set",
-		"unresolved": "keep lww restart",
-		"deletes":    "hidden visible",
-		"storage":    "memory disc",
-		"order":      "any home",
-		"since":      "now start",
-		"reset":      "strict none",
-		"on-trap":    "restart exit",
-		"log-level":  "debug info warn error",
+		"output":      "table json csv",
+		"format":      "json jsonl ndjson csv tsv object",
+		"date-order":  "dmy mdy",
+		"ack":         "local one quorum all",
+		"type":        "set ordered_set",
+		"unresolved":  "keep lww restart",
+		"deletes":     "hidden visible",
+		"consistency": "eventual strong",
+		"storage":     "memory disk",
+		"order":       "any home",
+		"since":       "now start",
+		"reset":       "strict none",
+		"on-trap":     "restart exit",
+		"log-level":   "debug info warn error",
 	}[flag])
 }

@@ -37,7 +37,7 @@ func topics() []topic {
 		{"Conflicts and their handlers", "explain conflict plugin"},
 		{"Run a cluster", "start cluster config user cert"},
 		{"Try it out", "demo torture bench"},
-		{"This program", "completion version"},
+		{"Other", "completion version"},
 	}
 }
 
@@ -150,12 +150,12 @@ func exitCodes() []struct {
 		means string
 	}{
 		{rest.ExitDone, "done"},
-		{rest.ExitError, "failed: a file cannot be read or is no good, a test failed, a promise was broken, an address is in use, the cluster is another"},
-		{rest.ExitUsage, "usage: the command line is wrong, or a name, key, pattern or number on it"},
-		{rest.ExitNotFound, "not found: a table, key, plugin, handler, conflict or member is not there"},
-		{rest.ExitConflict, "conflict: what is there stands against it, such as a live node of the same name"},
-		{rest.ExitUnavailable, "unavailable: no node answers, or it cannot do it now; trying again may help"},
-		{rest.ExitDenied, "denied: the login is missing or wrong, or the user lacks the right"},
-		{ExitTrap, "trap: a node that was started with --on-trap exit ended after one; start it again"},
+		{rest.ExitError, "failed: an unreadable or invalid file, a failed test, a violated guarantee, an address in use, or the wrong cluster"},
+		{rest.ExitUsage, "usage: invalid command line, name, key, pattern or number"},
+		{rest.ExitNotFound, "not found: no such table, key, plugin, handler, conflict or member"},
+		{rest.ExitConflict, "conflict: the current state prevents it, such as a failed condition or a running node with the same name"},
+		{rest.ExitUnavailable, "unavailable: no node responds, or it cannot serve the request now; a retry may help"},
+		{rest.ExitDenied, "denied: missing or wrong credentials, or insufficient rights"},
+		{ExitTrap, "trap: a node started with --on-trap exit stopped because a handler trapped; start it again"},
 	}
 }

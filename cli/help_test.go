@@ -242,7 +242,7 @@ func TestTheHelpOfListsSaysWhatProgramsGet(t *testing.T) {
 	t.Parallel()
 	for command, want := range map[string]string{
 		"table ls": "one array", "plugin ls": "one array", "plugin show": "one array", "conflict ls": "one array", "cluster members": "one array",
-		"plugin logs": "one object a line", "watch": "one object a line", "match": "each line is an entry",
+		"plugin logs": "one object per line", "watch": "one object per line", "match": "each line is an entry",
 	} {
 		out, _, code := run(t, append(strings.Fields(command), "--help"))
 		require.Zero(t, code)
@@ -276,5 +276,5 @@ func TestARestoreTellsOfKeysThatHaveEnded(t *testing.T) {
 	defer node.Close()
 	_, errOut, code := run(t, []string{"restore", "-", "--addr", node.URL})
 	require.Zero(t, code, errOut)
-	require.Equal(t, "left out of sessions: 2 keys whose time to live is over\n", errOut)
+	require.Equal(t, "skipped in sessions: 2 keys that had expired\n", errOut)
 }

@@ -24,7 +24,7 @@ func TestAPageAndTheAnswerForSeveralKeysCanBeImported(t *testing.T) {
 	attempt{line: "put carts bob 3 --addr " + addr}.check(t)
 	for command, want := range map[string]string{
 		"get carts bob nosuch":           `^put 1 entries into sessions\n$`,
-		"scan carts --reverse --limit 1": `^put 1 entries into sessions\nthe file ends before the next page`,
+		"scan carts --reverse --limit 1": `^put 1 entries into sessions\nthe file is only one page`,
 	} {
 		out, _, _ := run(t, append(strings.Fields(command), "--output", "json", "--addr", addr))
 		require.Equal(t, 2, strings.Count(out, "\n"), out)
@@ -100,7 +100,7 @@ func TestAnExpiredRowDeletesWhatAnEarlierBatchStored(t *testing.T) {
 	addr, file := startExampleNode(t), filepath.Join(t.TempDir(), "entries.csv")
 	rows := "key,value,expires\na,old,\nb,old,\n" + strings.Repeat("other,v,\n", 1000) + "a,new,2020-01-01\nb,new,2020-01-01\n"
 	require.NoError(t, os.WriteFile(file, []byte(rows), 0o600))
-	attempt{"put carts --ttl 1h --ack local --from " + file + " --addr " + addr, 0, "2 of those repeated the key"}.check(t)
+	attempt{"put carts --ttl 1h --ack local --from " + file + " --addr " + addr, 0, "2 of those had the same key"}.check(t)
 	attempt{"get carts a --addr " + addr, rest.ExitNotFound, ""}.check(t)
 	attempt{"get carts other --addr " + addr, 0, "v"}.check(t)
 }

@@ -64,7 +64,7 @@ func TestALogIsFollowedAcrossRestartsAndNoLineIsPrintedTwice(t *testing.T) {
 	}
 	for _, text := range []string{"once", "twice"} {
 		end()
-		require.Equal(t, "kvnode: the log broke off (closed); it goes on when the node answers again, interrupt to end\n", lineIn(t, said))
+		require.Equal(t, "kvnode: the log stream was interrupted (closed); it resumes when the node responds again, or press Ctrl-C to stop\n", lineIn(t, said))
 		notef("while it was away")
 		_, end = serveAt(t, store, addr)
 		require.Contains(t, lineIn(t, lines), "while it was away")
@@ -112,7 +112,7 @@ func TestFollowingALogEndsWithAnErrorThatDoesNotPass(t *testing.T) {
 	require.Contains(t, lineIn(t, bufio.NewReader(out)), "here")
 	said := bufio.NewReader(errOut)
 	end()
-	require.Contains(t, lineIn(t, said), "the log broke off (closed)")
+	require.Contains(t, lineIn(t, said), "the log stream was interrupted (closed)")
 	_, end = serveAt(t, resttest.New(t), addr) // another node: the plugin is not there
 	defer end()
 	require.Contains(t, lineIn(t, said), "no such plugin")
@@ -122,5 +122,5 @@ func TestFollowingALogEndsWithAnErrorThatDoesNotPass(t *testing.T) {
 
 	_, refused, code := run(t, []string{"plugin", "logs", "-f", "--addr", "127.0.0.1:1"})
 	require.Equal(t, 5, code, "what has never answered is not waited for")
-	require.NotContains(t, refused, "broke off")
+	require.NotContains(t, refused, "was interrupted")
 }

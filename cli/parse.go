@@ -113,7 +113,7 @@ func (a *commandLine) consumeFlag(args []string) (int, error) {
 	if !hasValue && len(args) > 1 {
 		value = args[1]
 	}
-	return 0, a.unknownFlag(args[0], name, value)
+	return 0, a.unknownFlag(args, name, value)
 }
 
 // asksForJSON says whether the command line, or else the environment, asks for JSON.

@@ -66,7 +66,7 @@ func TestSiblingsLeadToTheirConflictAndAreNotReplacedInSilence(t *testing.T) {
 	require.Empty(t, errOut)
 	_, errOut, code := run(t, []string{"conflict", "show", "carts", "never", "--addr", addr})
 	require.Equal(t, rest.ExitNotFound, code)
-	require.Contains(t, errOut, `show the conflict of "never" in "carts": this node knows of none`)
+	require.Contains(t, errOut, `show the conflict of "never" in "carts": this node knows of no such conflict`)
 }
 
 // TestTokensAreTakenAsTheyAreFound gives tokens as scripts do: with the quotes of an ETag, and empty where a read has failed.

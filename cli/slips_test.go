@@ -23,9 +23,9 @@ func TestSlipsInSelectingKeysAreRefusedOrPointedOut(t *testing.T) {
 		{"scan carts --prefix a --prefix=b", rest.ExitUsage, "--prefix is given twice"},
 		{"match carts --json-key 1 --json-key 2", rest.ExitUsage, "--json-key is given twice"},
 		{"scan carts --count 10", 0, "--limit 10"},
-		{"scan carts 0", 0, "no cursor"},
-		{"scan carts --prefix a*", 0, "--prefix is plain text"},
-		{"del carts --prefix a* --yes", 0, "--prefix is plain text"},
+		{"scan carts 0", 0, "no initial cursor"},
+		{"scan carts --prefix a*", 0, "--prefix is literal text"},
+		{"del carts --prefix a* --yes", 0, "--prefix is literal text"},
 		{"del carts tmp/*", 0, "--match"},
 		{"scan carts --match a*", rest.ExitUsage, "The pattern is an argument"},
 		{"watch carts --rev 1", rest.ExitUsage, "--since"},
@@ -73,13 +73,13 @@ func TestSlipsWithUsersAndCertificatesAreNamed(t *testing.T) {
 	amongFiles(t, nil)
 	for _, a := range []attempt{
 		{"cert create-ca", 0, ""},
-		{"cert create-ca", rest.ExitConflict, "go on with 'kvnode cert create-node"},
-		{"cert create-ca --force", 0, "make all certificates anew"},
-		{"user add anna --read t --users u", rest.ExitError, "u is not there"},
+		{"cert create-ca", rest.ExitConflict, "continue with 'kvnode cert create-node"},
+		{"cert create-ca --force", 0, "recreate all certificates"},
+		{"user add anna --read t --users u", rest.ExitError, "u does not exist"},
 		{"user add root --admin * --token --users u", 0, ""},
-		{"user add root --users u", rest.ExitConflict, "is there already"},
-		{"table ls --user root --password-file -", rest.ExitUsage, "stdin is kept for data"},
-		{"table ls --token-file -", rest.ExitUsage, "stdin is kept for data"},
+		{"user add root --users u", rest.ExitConflict, "already exists"},
+		{"table ls --user root --password-file -", rest.ExitUsage, "stdin is reserved for data"},
+		{"table ls --token-file -", rest.ExitUsage, "stdin is reserved for data"},
 	} {
 		t.Run(a.line, a.check)
 	}

@@ -24,9 +24,9 @@ func TestCreateSaysThatADataDirectoryAloneKeepsNoKeys(t *testing.T) {
 $ kvnode start --name a --data data --http 127.0.0.1:7070 --route 127.0.0.1:0 --ready-wait 1ms &
 $ kvnode table create carts
 kvnode: note: the table is kept in memory only…
-next: to keep them: kvnode table alter carts --storage disc
-$ kvnode table alter carts --storage disc
-storage disc
+next: to keep them: kvnode table alter carts --storage disk
+$ kvnode table alter carts --storage disk
+storage disk
 `+"```")
 }
 
@@ -43,7 +43,7 @@ kill -HUP %1
 kvnode table create second && kvnode table drop second
 kill $! && wait $!
 `+"```")
-	require.Contains(t, log, "configuration not reloaded: a.yaml:1:12: log-level is debug")
+	require.Contains(t, log, "configuration not reloaded: a.yaml:1:12: log-level must be debug")
 	require.NotContains(t, log, "table=first")
 	require.Contains(t, log, "table=second")
 }

@@ -45,7 +45,7 @@ func TestStartSaysWhereItListensAndLeavesInOrder(t *testing.T) {
 	cancel()
 	rest, err := io.ReadAll(lines)
 	require.NoError(t, err)
-	require.Contains(t, string(rest), "node solo ended\n")
+	require.Contains(t, string(rest), "node solo stopped\n")
 	require.Zero(t, <-ended)
 	_, said, code = run(t, []string{"get", "t", "k", "--addr", listens[1]})
 	require.Equal(t, 5, code, said)

@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/kvnode/kvnode/cli/internal/data"
 	"github.com/kvnode/kvnode/cli/internal/shell"
 )
 
@@ -14,7 +16,7 @@ import (
 func (a *commandLine) commandHint(given string) string {
 	word := strings.ToLower(given)
 	if a.shortHelp {
-		return "-h asks for help, and --addr names a node. "
+		return "-h shows help; use --addr to name a node. "
 	}
 	guesses := commandsFor(a.path(), word)
 	if why := alternativeFor(word); len(guesses) == 0 && why != "" {
@@ -71,15 +73,82 @@ func below(commands []*cli.Command, name string) []string {
 	return nil
 }
 
-func (a *commandLine) unknownFlag(arg, name, value string) error {
-	arg, _, _ = strings.Cut(arg, "=") // the value may be a password
-	return shell.Usagef("unknown flag %s: %ssee '%s --help'; put keys and values that begin with '-' behind '--'", shell.Truncate(arg), a.flagHint(name, value), a.path())
+// unknownFlag returns the error for args[0], a flag that no command on the line so far declares.
+// The rest of args is the remainder of the line.
+func (a *commandLine) unknownFlag(args []string, name, value string) error {
+	arg, _, _ := strings.Cut(args[0], "=") // the value may be a password
+	hint := cmp.Or(a.misplacedFlagHint(name, args[1:]), a.flagHint(name, value), a.otherCommandsHint(name))
+	if a.mayBeOperand(arg, hint != "") {
+		hint += "If it is a key or a value, put '--' before it. "
+	}
+	see := "See"
+	if hint == "" {
+		see = "see"
+	}
+	return shell.Usagef("unknown flag %s: %s%s '%s --help'", shell.Truncate(arg), hint, see, a.path())
+}
+
+// misplacedFlagHint recognizes a flag that comes before the command that declares it, as in
+// 'kvnode --ttl 5 put'.
+func (a *commandLine) misplacedFlagHint(name string, rest []string) string {
+	path, commands := a.path(), a.last().commands
+	for _, arg := range rest {
+		i := slices.IndexFunc(commands, func(c *cli.Command) bool { return c.HasName(arg) })
+		if i < 0 {
+			continue
+		}
+		if path += " " + arg; findFlag(commands[i].Flags, name) != nil {
+			return "Put it after its command, as in '" + path + " " + dashed(name) + "'. "
+		}
+		commands = commands[i].Subcommands
+	}
+	return ""
+}
+
+// otherCommandsHint names the commands that do have a flag. It prefers those under the same
+// top-level command, and names none if there are too many to help.
+func (a *commandLine) otherCommandsHint(name string) string {
+	const maxNamed = 4
+	var owners []string
+	if len(a.levels) > 1 {
+		owners = commandsWithFlag(a.levels[0].name, []*cli.Command{a.levels[1].command}, name)
+	}
+	if len(owners) == 0 {
+		owners = commandsWithFlag(a.levels[0].name, a.levels[0].commands, name)
+	}
+	if len(owners) == 0 || len(owners) > maxNamed {
+		return ""
+	}
+	return "It is a flag of " + shell.JoinList(owners) + ". "
+}
+
+// commandsWithFlag returns the quoted paths of the commands, at any depth, whose help lists a flag.
+func commandsWithFlag(path string, commands []*cli.Command, name string) (owners []string) {
+	for _, c := range commands {
+		if findFlag(c.VisibleFlags(), name) != nil {
+			owners = append(owners, "'"+path+" "+c.Name+"'")
+		}
+		owners = append(owners, commandsWithFlag(path+" "+c.Name, c.Subcommands, name)...)
+	}
+	return owners
+}
+
+// mayBeOperand reports whether an unknown flag could be a key or a value that starts with a dash.
+// That is likely where the command still needs one, and possible if it has a single dash and there
+// is no better explanation.
+func (a *commandLine) mayBeOperand(arg string, isExplained bool) bool {
+	form, _, _ := strings.Cut(a.last().usage, " | ")
+	if len(a.operands) == 0 || !strings.Contains(form, "KEY") && form != data.TxnOperands {
+		return false
+	}
+	required, _, _ := strings.Cut(form, "[")
+	return len(a.operands) < len(strings.Fields(required)) || !isExplained && !strings.HasPrefix(arg, "--")
 }
 
 // flagHint names the flag that an unknown one may stand for, in a question and a space, or says why there is none, if that is known here.
 func (a *commandLine) flagHint(name, value string) string {
 	if a.last().takesFile() && isFileFlag(name) && !shell.IsFormat(value) {
-		return "FILE is an argument of its own, as in '" + a.path() + " " + a.last().usage + "'. "
+		return "FILE is an argument, not a flag, as in '" + a.path() + " " + a.last().usage + "'. "
 	}
 	if strings.Contains(a.last().usage, "KEYPATTERN") && slices.Contains([]string{"match", "pattern", "glob"}, name) {
 		return "The pattern is an argument, as in \"" + a.path() + " TABLE 'a*'\". "

@@ -145,13 +145,13 @@ func commandsFor(path, word string) []string {
 func alternativeFor(word string) string {
 	switch word {
 	case "stop", "shutdown", "quit", "exit", "down", "kill", "restart":
-		return "A node ends in order when its process is interrupted. "
+		return "To stop a node gracefully, send its process SIGINT or SIGTERM. "
 	case "ttl", "pttl", "expiretime", "timetolive":
-		return "'kvnode get TABLE KEY --siblings' shows the time that a key has left; 'kvnode expire TABLE KEY TIME' and 'kvnode put --ttl' set it. "
+		return "'kvnode get TABLE KEY --siblings' shows a key's remaining time to live; 'kvnode expire TABLE KEY TIME' and 'kvnode put --ttl' set it. "
 	case "decr", "decrby", "decrement", "by":
-		return "'kvnode incr TABLE KEY N' adds N, and 'kvnode incr TABLE KEY -1' counts down. "
+		return "'kvnode incr TABLE KEY N' adds N, and 'kvnode incr TABLE KEY -1' subtracts 1. "
 	case "append":
-		return "Read the key, and put it with --if-unchanged and the context that you have read. "
+		return "Read the key, then put the new value with --if-unchanged and the context from the read. "
 	case "multi", "exec", "begin", "commit", "transaction", "txn":
 		return "'kvnode txn' runs a transaction on strong tables, which 'kvnode table create TABLE --consistency strong' creates. "
 	case "lock", "unlock", "elect":
@@ -164,13 +164,13 @@ func alternativeFor(word string) string {
 	case "select", "use":
 		return "Each command names its table, and 'kvnode table ls' lists them. "
 	case "auth", "login":
-		return "Each command logs in, by --user or --token-file; 'kvnode start --users FILE' makes a node ask for that. "
+		return "Each command logs in separately, with --user or --token-file; 'kvnode start --users FILE' makes a node require a login. "
 	case "print-value-only", "raw":
-		return "'kvnode get TABLE KEY' prints the value alone. "
+		return "'kvnode get TABLE KEY' prints only the value. "
 	case "rev", "revision", "compact", "compaction":
-		return "No history of keys is kept; 'kvnode watch --since TOKEN' tells what has changed. "
+		return "Old versions of keys are not kept; 'kvnode watch --since TOKEN' shows what has changed. "
 	case "insecure", "insecure-skip-tls-verify":
-		return "Certificates are always verified: name their authority with --cacert. "
+		return "Certificates are always verified: give their CA with --cacert. "
 	default:
 		return ""
 	}

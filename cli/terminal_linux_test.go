@@ -103,7 +103,7 @@ func TestTheTabKeyCompletesInRealShells(t *testing.T) {
 func TestAPasswordIsAskedForAtTheTerminalAndNotShown(t *testing.T) {
 	t.Parallel()
 	c := atConsole(t, t.TempDir(), tellingLogin(t), "kvnode table ls --user app </dev/null")
-	c.until("Password of app: ")
+	c.until("Password for app: ")
 	c.press("open sésame\r")
 	require.Empty(t, strings.TrimSpace(c.until("TABLE")))
 	c.until("<app:open sésame>")

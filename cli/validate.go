@@ -84,7 +84,7 @@ func checkVariable(flag cli.Flag) error {
 		}
 		if _, isSwitch := flag.(*cli.BoolFlag); isSwitch {
 			if _, err := strconv.ParseBool(value); err != nil {
-				return shell.Usagef("%s is true or false, not %s", variable, shell.Quoted(value))
+				return shell.Usagef("%s must be true or false, not %s", variable, shell.Quoted(value))
 			}
 			continue
 		}
@@ -118,11 +118,11 @@ func checkCSV(line *commandLine) error {
 	case line.help, line.last().command == nil:
 		return nil
 	case hasBOM && !isCSV:
-		return shell.Usagef("--bom is for --output csv")
+		return shell.Usagef("--bom requires --output csv")
 	case isCSV && findFlag(line.last().flags, "bom") == nil:
 		return shell.Usagef("only 'kvnode match' and 'kvnode scan' write CSV: use --output table or --output json")
 	case isCSV && hasDeleted:
-		return shell.Usagef("CSV has no place for deleted keys: use --output json with --deleted")
+		return shell.Usagef("CSV cannot represent deleted keys: use --output json with --deleted")
 	default:
 		return nil
 	}

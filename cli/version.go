@@ -17,7 +17,7 @@ type version struct {
 }
 
 func (sh *program) versionCommand() *cli.Command {
-	return shell.WithExamples(&cli.Command{Name: "version", Usage: "print the version of this program, as kvnode --version does", Action: sh.version},
+	return shell.WithExamples(&cli.Command{Name: "version", Usage: "print the version of kvnode", Action: sh.version},
 		"kvnode version", "kvnode version --output json")
 }
 

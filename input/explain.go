@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	errEnds    = errors.New("the text ends within a JSON value: the file was cut off, or a closing bracket or quote is missing")
+	errEnds    = errors.New("the text ends inside a JSON value: the file is truncated, or a closing bracket or quote is missing")
 	errNoComma = errors.New("a comma is missing before this element of the array")
 )
 
@@ -41,28 +41,28 @@ func adviceOn(char rune, before, what string) string {
 	switch {
 	case strings.Contains(what, "in string"):
 		if char < ' ' {
-			return `a quote is missing, or a line break within a string is not written as \n`
+			return "a quote is missing, or a line break inside a string is not written as \\n"
 		}
-		return `a backslash within a string is written as \\`
+		return "write a backslash inside a string as \\\\"
 	case strings.ContainsRune("'‘’‚“”„«»´", char):
-		return "strings stand between straight double quotes"
+		return "strings need straight double quotes"
 	case char == '/' || char == '#':
-		return "JSON has no comments: leave it out"
+		return "JSON has no comments: remove it"
 	case (char == '}' || char == ']') && strings.HasSuffix(before, ","):
-		return "leave out the comma before it"
+		return "remove the comma before it"
 	case char == ',':
-		return "values follow each other without commas, or stand between [ and ]"
+		return "separate values without commas, or enclose them in [ and ]"
 	case (char == 'N' || char == 'I') && strings.Contains(what, "beginning of value") && before != "":
-		return "JSON has neither NaN nor Infinity, and text stands in quotes"
+		return "JSON has neither NaN nor Infinity, and text needs quotes"
 	case char == '\ufeff':
-		return "a byte order mark within the text, as where files are joined: leave it out"
+		return "this is a byte order mark inside the text, perhaps from concatenating files: remove it"
 	case unicode.IsSpace(char) || char == 0:
-		return "it looks like a space and is none: replace it"
+		return "it looks like a space but is not one: replace it"
 	case before != "":
 	case char == '}' || char == ']':
-		return "nothing is open that it could close"
+		return "there is no matching opening bracket"
 	default:
-		return "this is no JSON"
+		return "this is not JSON"
 	}
 	return ""
 }

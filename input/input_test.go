@@ -50,12 +50,12 @@ func TestTextThatWouldHaveToBeGuessedIsRefused(t *testing.T) {
 	for raw, want := range map[string]string{
 		"{\"k\":\"\xeb\"}":                     "save it as UTF-8",
 		"{}\xc3":                               "save it as UTF-8",
-		"\xff\xfe{\x00\x00\xd8":                "half a character",
-		"\xff\xfe{\x00\x00\xd8a\x00":           "half a character",
-		"\xff\xfe{\x00\x00\xdc\x00\xd8":        "half a character",
-		"\xff\xfe{\x00}":                       "half a character",
+		"\xff\xfe{\x00\x00\xd8":                "incomplete UTF-16 character",
+		"\xff\xfe{\x00\x00\xd8a\x00":           "incomplete UTF-16 character",
+		"\xff\xfe{\x00\x00\xdc\x00\xd8":        "incomplete UTF-16 character",
+		"\xff\xfe{\x00}":                       "incomplete UTF-16 character",
 		strings.Repeat(" ", 40_000) + "\xe9 a": "save it as UTF-8",
-		"\x1f\x8b\x08\x00\x00":                 "packed with gzip",
+		"\x1f\x8b\x08\x00\x00":                 "a gzip file",
 		"PK\x03\x04\x14\x00":                   "a zip archive",
 		"\xff\xfe\x00\x00{\x00\x00\x00":        "UTF-32",
 		"\x00\x00\xfe\xff\x00\x00\x00{":        "UTF-32",
@@ -108,25 +108,25 @@ func TestValuesAreFoundInAnyLayoutWithTheirLines(t *testing.T) {
 
 func TestMistakesAreNamedWithTheirLineAndWhatToDo(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
-		{"key,value\na,1", "line 1: invalid character 'k' looking for beginning of value: this is no JSON"},
-		{"```json\n{}", "line 1: invalid character '`' looking for beginning of value: this is no JSON"},
-		{"{}\n{\"a\":1,}", "1{} line 2: invalid character '}' looking for beginning of object key string: leave out the comma before it"},
-		{"[{},\r{},\r]", "1{} 2{} line 3: invalid character ']' looking for beginning of value: leave out the comma before it"},
-		{`{"a":NaN}`, "line 1: invalid character 'N' looking for beginning of value: JSON has neither NaN nor Infinity, and text stands in quotes"},
+		{"key,value\na,1", "line 1: invalid character 'k' looking for beginning of value: this is not JSON"},
+		{"```json\n{}", "line 1: invalid character '`' looking for beginning of value: this is not JSON"},
+		{"{}\n{\"a\":1,}", "1{} line 2: invalid character '}' looking for beginning of object key string: remove the comma before it"},
+		{"[{},\r{},\r]", "1{} 2{} line 3: invalid character ']' looking for beginning of value: remove the comma before it"},
+		{`{"a":NaN}`, "line 1: invalid character 'N' looking for beginning of value: JSON has neither NaN nor Infinity, and text needs quotes"},
 		{"[{}\n{}]", "1{} line 2: a comma is missing before this element of the array"},
-		{"{},\n{}", "1{} line 1: invalid character ',' looking for beginning of value: values follow each other without commas, or stand between [ and ]"},
-		{"{}\n{\"a\":“1”}", "1{} line 2: invalid character '“': strings stand between straight double quotes"},
-		{"{\n'a':1}", "line 2: invalid character '\\'' looking for beginning of object key string: strings stand between straight double quotes"},
-		{"// all\n{}", "line 1: invalid character '/' looking for beginning of value: JSON has no comments: leave it out"},
-		{"{}\n{\"a\":\"b\n}", "1{} line 2: invalid character '\\n' in string literal: a quote is missing, or a line break within a string is not written as \\n"},
-		{`{"a":"C:\x"}`, `line 1: invalid character 'x' in string escape code: a backslash within a string is written as \\`},
+		{"{},\n{}", "1{} line 1: invalid character ',' looking for beginning of value: separate values without commas, or enclose them in [ and ]"},
+		{"{}\n{\"a\":“1”}", "1{} line 2: invalid character '“': strings need straight double quotes"},
+		{"{\n'a':1}", "line 2: invalid character '\\'' looking for beginning of object key string: strings need straight double quotes"},
+		{"// all\n{}", "line 1: invalid character '/' looking for beginning of value: JSON has no comments: remove it"},
+		{"{}\n{\"a\":\"b\n}", "1{} line 2: invalid character '\\n' in string literal: a quote is missing, or a line break inside a string is not written as \\n"},
+		{`{"a":"C:\x"}`, `line 1: invalid character 'x' in string escape code: write a backslash inside a string as \\`},
 		{"{\"a\":1\n{\"b\":2}", "line 2: invalid character '{' after object key:value pair"},
-		{"{}\n\ufeff{}", "1{} line 2: invalid character '\\ufeff': a byte order mark within the text, as where files are joined: leave it out"},
-		{"{\n\u00a0\"a\":1}", "line 2: invalid character '\\u00a0': it looks like a space and is none: replace it"},
-		{"{}\n{\"a\":", "1{} line 2: the text ends within a JSON value: the file was cut off, or a closing bracket or quote is missing"},
-		{"[{}", "1{} line 1: the text ends within a JSON value: the file was cut off, or a closing bracket or quote is missing"},
-		{"{}\n]", "1{} line 2: invalid character ']' looking for beginning of value: nothing is open that it could close"},
-		{"{}\n{\"a\":\"\xeb\"}", "1{} line 2: the text is not UTF-8, and maybe in an older code page such as Windows-1252: save it as UTF-8; bytes that are no text go into base64"},
+		{"{}\n\ufeff{}", "1{} line 2: invalid character '\\ufeff': this is a byte order mark inside the text, perhaps from concatenating files: remove it"},
+		{"{\n\u00a0\"a\":1}", "line 2: invalid character '\\u00a0': it looks like a space but is not one: replace it"},
+		{"{}\n{\"a\":", "1{} line 2: the text ends inside a JSON value: the file is truncated, or a closing bracket or quote is missing"},
+		{"[{}", "1{} line 1: the text ends inside a JSON value: the file is truncated, or a closing bracket or quote is missing"},
+		{"{}\n]", "1{} line 2: invalid character ']' looking for beginning of value: there is no matching opening bracket"},
+		{"{}\n{\"a\":\"\xeb\"}", "1{} line 2: the text is not UTF-8, and may be in an older code page such as Windows-1252: save it as UTF-8, and encode binary data as base64"},
 	} {
 		require.Equal(t, c.want, read(c.text, ""), "%q", c.text)
 	}
@@ -159,7 +159,7 @@ func (e *endless) Read(p []byte) (int, error) {
 func TestValueWithoutEndIsRefusedBeforeItFillsTheMemory(t *testing.T) {
 	source := &endless{}
 	for _, err := range input.Values(source, "", 1<<20) {
-		require.EqualError(t, err, "line 1: the JSON value that begins here is too long, or has no end")
+		require.EqualError(t, err, "line 1: the JSON value that begins here is too long, or is not terminated")
 	}
 	require.Less(t, source.read, 3<<20)
 }
@@ -167,10 +167,10 @@ func TestValueWithoutEndIsRefusedBeforeItFillsTheMemory(t *testing.T) {
 func TestDocumentIsOneValueOrNone(t *testing.T) {
 	for text, want := range map[string]string{
 		"": "", "\ufeff\r\n": "", "\ufeff {\"a\":1}\r\n": `{"a":1}`, "\xff\xfe[\x00]\x00": "[]",
-		"{\"a\":1,\r\n}":     "line 2: invalid character '}' looking for beginning of object key string: leave out the comma before it",
-		"{\"a\":\n":          "line 2: the text ends within a JSON value: the file was cut off, or a closing bracket or quote is missing",
+		"{\"a\":1,\r\n}":     "line 2: invalid character '}' looking for beginning of object key string: remove the comma before it",
+		"{\"a\":\n":          "line 2: the text ends inside a JSON value: the file is truncated, or a closing bracket or quote is missing",
 		"{}\r{}":             "line 2: invalid character '{' after top-level value",
-		"{\n\"a\":\"\xeb\"}": "line 2: the text is not UTF-8, and maybe in an older code page such as Windows-1252: save it as UTF-8; bytes that are no text go into base64",
+		"{\n\"a\":\"\xeb\"}": "line 2: the text is not UTF-8, and may be in an older code page such as Windows-1252: save it as UTF-8, and encode binary data as base64",
 	} {
 		got, err := input.Document([]byte(text))
 		if err != nil {
@@ -199,10 +199,10 @@ func TestMembersOfAnObjectComeOneAtATime(t *testing.T) {
 		"": "", "{}": "",
 		"{\"a\":1,\n\"\\u00e9\":\n{\"c\":[]}}\n{\"d\":null}": `1 a 1;2 é {"c":[]};4 d null;`,
 		"// all\n{}":           "line 1: invalid character '/' looking for beginning of value: JSON has no comments",
-		"[1]":                  "line 1: a JSON object must begin here",
+		"[1]":                  "line 1: expected { to begin a JSON object",
 		"{\"a\":1\n\"b\":2}":   "1 a 1;line 2: a comma is missing",
-		"{\"a\":1,\n}":         "1 a 1;line 2: invalid character '}' looking for beginning of value: leave out the comma",
-		"{\"a\":1,\n\"b\":\"2": "1 a 1;line 2: the text ends within",
+		"{\"a\":1,\n}":         "1 a 1;line 2: invalid character '}' looking for beginning of value: remove the comma",
+		"{\"a\":1,\n\"b\":\"2": "1 a 1;line 2: the text ends inside",
 		`{"\ud800":1}`:         "line 1: this name is not valid Unicode",
 	} {
 		var out strings.Builder

@@ -9,9 +9,9 @@ import (
 )
 
 var (
-	errNoObject      = errors.New("a JSON object must begin here, with {")
+	errNoObject      = errors.New("expected { to begin a JSON object")
 	errNoMemberComma = errors.New("a comma is missing before this member of the object")
-	errName          = errors.New("this name is not valid Unicode, or has the replacement character U+FFFD")
+	errName          = errors.New("this name is not valid Unicode, or contains the replacement character U+FFFD")
 )
 
 // Member is a member of a JSON object.

@@ -14,11 +14,12 @@ import (
 
 // Refusals of text that has no one meaning.
 var (
-	errEncoding = errors.New("the text is not UTF-8, and maybe in an older code page such as Windows-1252: save it as UTF-8; bytes that are no text go into base64")
-	errUTF16    = errors.New("half a character of UTF-16: the file is damaged, or no text; save it as UTF-8")
-	errUTF32    = errors.New("the text is UTF-32: save it as UTF-8")
-	errGzip     = errors.New("this is no text, but packed with gzip: unpack it first")
-	errZip      = errors.New("this is no text, but a zip archive: unpack it first, or save the spreadsheet as CSV")
+	errEncoding = errors.New("the text is not UTF-8, and may be in an older code page such as Windows-1252: " +
+		"save it as UTF-8, and encode binary data as base64")
+	errUTF16 = errors.New("incomplete UTF-16 character: the file is damaged or is not text; save it as UTF-8")
+	errUTF32 = errors.New("the text is UTF-32: save it as UTF-8")
+	errGzip  = errors.New("this is a gzip file, not text: decompress it first")
+	errZip   = errors.New("this is a zip archive, not text: extract it first, or save the spreadsheet as CSV")
 )
 
 // chunkBytes is how much is read at once.

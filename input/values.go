@@ -17,7 +17,7 @@ const headBytes = 512
 const maxSpaceBytes = 1 << 20
 
 var (
-	errTooLong = errors.New("the JSON value that begins here is too long, or has no end")
+	errTooLong = errors.New("the JSON value that begins here is too long, or is not terminated")
 	errSpace   = errors.New("more than 1 MiB of white space follows: remove it")
 )
 

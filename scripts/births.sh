@@ -133,7 +133,7 @@ guests() {
 no_data() {
 	start_bare a ""
 	await $PATIENCE "a node without --data is there" knows a 1
-	[[ $(kv a table create bank --consistency strong 2>&1) == *process* ]] || fail "nobody says that the table ends with the process"
+	[[ $(kv a table create bank --consistency strong 2>&1) == *"will be lost"* ]] || fail "nobody says that the table ends with the process"
 	put a first
 	end a
 	start a && start_bare b a

@@ -22,14 +22,15 @@ import (
 
 func (sh *commands) backupCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "backup", Usage: "write tables and handlers into a file, while the cluster goes on", ArgsUsage: "FILE [TABLE...]",
-		Description: "The FILE '-' is stdout. It has all that ready, connected members had confirmed when it began; --timeout is how long\n" +
-			"the node may take to get that.",
+		Name: "backup", Usage: "back up tables and plugins to a file while the cluster keeps running", ArgsUsage: "FILE [TABLE...]",
+		Description: "Use '-' as FILE for stdout. For eventual tables, the backup contains every write that the " +
+			"ready, connected members had confirmed when it started; --timeout limits how long the node may take to " +
+			"collect them. Strong tables are all backed up at one version, which requires a majority.",
 		Flags:  shell.WithReadFlags(shell.ForceFlag()),
 		Action: sh.backup,
 		Subcommands: []*cli.Command{
 			shell.WithExamples(&cli.Command{
-				Name: "verify", Usage: "tell what is in a backup, or what is wrong with it, without a node", ArgsUsage: "FILE", Action: sh.verify,
+				Name: "verify", Usage: "check a backup and list its contents, without a node", ArgsUsage: "FILE", Action: sh.verify,
 			}, "kvnode backup verify carts.kvnode", "kvnode backup verify carts.kvnode --output json"),
 		},
 	}, "kvnode backup carts.kvnode --force", "kvnode backup - carts sessions")
@@ -37,12 +38,20 @@ func (sh *commands) backupCommand() *cli.Command {
 
 func (sh *commands) restoreCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "restore", Usage: "bring the tables and handlers of a backup back", ArgsUsage: "FILE [TABLE...]",
-		Description: "The FILE '-' is stdin. Nothing is written before the node has all of it, and has found it whole.",
+		Name: "restore", Usage: "restore tables and plugins from a backup", ArgsUsage: "FILE [TABLE...]",
+		Description: "Use '-' as FILE for stdin. Nothing is written until the node has received and verified the whole backup.",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "merge", Usage: "where a table has data, add what is missing; what differs stands beside it, as a conflict, or is left out of a consistent table"},
-			&cli.BoolFlag{Name: "replace", Usage: "where a table is there, drop it and make it anew"},
-			&cli.StringFlag{Name: "storage", Usage: "`WHERE` tables are kept that are made: memory, or disc", DefaultText: "as in the backup"},
+			&cli.BoolFlag{
+				Name: "merge",
+				Usage: "add missing keys to tables that already have data; a value that differs becomes a sibling in an " +
+					"eventual table, and is skipped in a strong table",
+			},
+			&cli.BoolFlag{Name: "replace", Usage: "drop and recreate tables that already exist"},
+			&cli.StringFlag{
+				Name:        "storage",
+				Usage:       "`STORAGE` of the eventual tables that are created: memory or disk",
+				DefaultText: "as in the backup",
+			},
 		},
 		Action: sh.restore,
 	}, "kvnode restore carts.kvnode --merge", "kvnode restore carts.kvnode carts --replace")
@@ -77,7 +86,7 @@ func (sh *commands) backup(c *cli.Context) error {
 		if file == "-" {
 			return nil
 		}
-		sh.Notef("%s written: a backup of %s", file, cmp.Or(shell.JoinList(tables), "all tables"))
+		sh.Notef("wrote %s: a backup of %s", file, cmp.Or(shell.JoinList(tables), "all tables"))
 		return sh.showContents(c, contents)
 	})
 }
@@ -97,7 +106,7 @@ func checkNotTableName(ctx context.Context, c *cli.Context, client *rest.Client,
 		return nil // there is no such table, or the backup itself will meet the error; the list needs no majority
 	}
 	args := strings.Join(append([]string{file}, tables...), " ")
-	return shell.Usagef("%s is a table, and the file comes first: 'kvnode backup %s.kvnode %s'; for a file of that name use ./%s", shell.Quoted(file), file, args, file)
+	return shell.Usagef("%s is a table, but the first argument is the file: run 'kvnode backup %s.kvnode %s', or write ./%s for a file of that name", shell.Quoted(file), file, args, file)
 }
 
 // progressInterval is how many keys pass before somebody is told.
@@ -228,7 +237,7 @@ func (sh *commands) showContents(c *cli.Context, contents archive.Contents) erro
 			if t.Options.Consistency == kv.Strong {
 				handler = "(strong)"
 			}
-			w.Row(t.Name, t.Keys, t.Siblings, t.Bytes, handler, shell.StorageOf(t.Options))
+			w.Row(t.Name, t.Keys, t.Siblings, t.Bytes, handler, shell.StorageName(t.Options.Storage))
 		}
 		if len(contents.Plugins) > 0 {
 			w.Row()
@@ -248,7 +257,7 @@ func (sh *commands) restore(c *cli.Context) error {
 	opts := []kv.RestoreOption{kv.RestoreTables(tables...), kv.RestoreStorage(kv.Storage(c.String("storage")))}
 	switch {
 	case c.Bool("merge") && c.Bool("replace"):
-		return shell.Usagef("--merge and --replace exclude each other")
+		return shell.Usagef("--merge and --replace cannot be used together")
 	case c.Bool("merge"):
 		opts = append(opts, kv.RestoreAs(kv.RestoreMerge))
 	case c.Bool("replace"):
@@ -256,7 +265,7 @@ func (sh *commands) restore(c *cli.Context) error {
 	}
 	from, size, err := sh.openBackup(c.Context, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w; the file comes first, and then the tables", err)
+		return fmt.Errorf("%w; the first argument is the file, followed by the tables", err)
 	}
 	if err != nil {
 		return err
@@ -270,7 +279,7 @@ func (sh *commands) restore(c *cli.Context) error {
 		case errors.Is(err, kv.ErrNoTable):
 			return &notInBackupError{"restore: " + err.Error()}
 		case errors.Is(err, rest.ErrUnreachable), errors.Is(err, kv.ErrClosed), errors.Is(err, kv.ErrNotAcknowledged):
-			return fmt.Errorf("restore: %w; some of it may be written: repeat it with --merge, or with --replace", err)
+			return fmt.Errorf("restore: %w; some data may have been written: run it again with --merge or --replace", err)
 		case err != nil:
 			return fmt.Errorf("restore: %w", err)
 		}

@@ -25,19 +25,20 @@ const (
 
 func (sh *commands) benchCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "bench", Usage: "put load on a cluster, and measure its latency",
-		Description: "Gets and puts are due at a fixed rate, however slowly they are answered. Latency counts from when a request was due, " +
-			"service time from when it was sent.\n" +
-			"It works in a new table, bench-RANDOM, and drops that at the end, also after Ctrl-C. Other clients will feel the load.",
+		Name: "bench", Usage: "generate load on a cluster and measure latency",
+		Description: "Gets and puts are scheduled at a fixed rate, however slowly the cluster responds. Latency " +
+			"is measured from the time a request was scheduled, and service time from the time it was sent.\n\n" +
+			"The benchmark creates an eventual table named bench-RANDOM and drops it afterwards, even after Ctrl-C. " +
+			"The load affects other clients.",
 		Flags: []cli.Flag{
-			&cli.IntFlag{Name: "rate", Value: 1000, Usage: "`NUMBER` of requests a second"},
-			&cli.DurationFlag{Name: "time", Value: 10 * time.Second, Usage: "`TIME` to go on"},
-			&cli.IntFlag{Name: "reads", Value: 50, Usage: "`PERCENT` of the requests that are gets; the others are puts"},
-			&cli.IntFlag{Name: "keys", Value: 1000, Usage: "`NUMBER` of keys, which are written first and then picked at random"},
-			&cli.IntFlag{Name: "value-bytes", Value: 100, Usage: "`BYTES` of each value"},
-			&cli.IntFlag{Name: "connections", Value: 64, Usage: "`NUMBER` of requests that may be under way at once"},
-			&cli.StringFlag{Name: "ack", Value: string(kv.AckAll), Usage: "`LEVEL` that puts wait for: " + shell.AckLevels},
-			&cli.StringFlag{Name: "storage", Usage: "`WHERE` the table is kept: memory or disc", DefaultText: "as the node was started"},
+			&cli.IntFlag{Name: "rate", Value: 1000, Usage: "`NUMBER` of requests per second"},
+			&cli.DurationFlag{Name: "time", Value: 10 * time.Second, Usage: "`DURATION` of the run"},
+			&cli.IntFlag{Name: "reads", Value: 50, Usage: "`PERCENT` of requests that are gets; the rest are puts"},
+			&cli.IntFlag{Name: "keys", Value: 1000, Usage: "`NUMBER` of keys; they are written first, then chosen at random"},
+			&cli.IntFlag{Name: "value-bytes", Value: 100, Usage: "size of each value in `BYTES`"},
+			&cli.IntFlag{Name: "connections", Value: 64, Usage: "maximum `NUMBER` of concurrent requests"},
+			&cli.StringFlag{Name: "ack", Value: string(kv.AckAll), Usage: "acknowledgement `LEVEL` of puts: " + shell.AckLevels},
+			&cli.StringFlag{Name: "storage", Usage: "`STORAGE` of the table: memory or disk", DefaultText: "the node's --storage"},
 		},
 		Action: sh.bench,
 	}, "kvnode bench --rate 200 --time 1s", "kvnode bench --reads 95 --ack local --time 200ms --output json")
@@ -68,10 +69,10 @@ func (sh *commands) bench(c *cli.Context) error {
 		if err := table.create(ctx); err != nil {
 			return err
 		}
-		sh.Notef("working in table %s, which is dropped at the end", table.name)
+		sh.Notef("using table %s, which will be dropped afterwards", table.name)
 		figures, err := sh.loadTable(ctx, table, benchPlanOf(c))
 		if ctx.Err() != nil {
-			sh.Notef("dropping the table, for %s at most", benchDropTime)
+			sh.Notef("dropping the table, which takes at most %s", benchDropTime)
 		}
 		// The drop comes before the output: a closed pipe ends the process.
 		dropErr := table.drop(ctx)
@@ -105,14 +106,14 @@ func checkBench(c *cli.Context) error {
 		{"connections", 1, maxBenchConnections},
 	} {
 		if n := c.Int(flag.name); n < flag.least || n > flag.most {
-			return shell.Usagef("--%s is from %d to %d, not %d", flag.name, flag.least, flag.most, n)
+			return shell.Usagef("--%s must be between %d and %d, not %d", flag.name, flag.least, flag.most, n)
 		}
 	}
 	if c.Duration("time") <= 0 {
-		return shell.Usagef("--time %s: use a positive time, such as 10s", c.Duration("time"))
+		return shell.Usagef("--time %s: use a positive duration, such as 10s", c.Duration("time"))
 	}
 	if c.Int("value-bytes") > maxBenchBytes/c.Int("keys") {
-		return shell.Usagef("%d values of %d bytes would take more than %d MiB at every node: use fewer --keys",
+		return shell.Usagef("%d values of %d bytes would take more than %d MiB on every node: use fewer --keys",
 			c.Int("keys"), c.Int("value-bytes"), maxBenchBytes>>20)
 	}
 	return nil
@@ -144,12 +145,12 @@ func (sh *commands) showBench(c *cli.Context, b benchJSON) error {
 	if err := sh.Show(c, b, b.fill); err != nil {
 		return err
 	}
-	sh.Notef("%.0f requests a second succeeded, of %d planned, in %s; ack %s, storage %s", b.PerSecond, b.Rate, shell.Rounded(b.Elapsed), b.Ack, b.Storage)
+	sh.Notef("%.0f successful requests per second (target %d) over %s; ack %s, storage %s", b.PerSecond, b.Rate, shell.Rounded(b.Elapsed), b.Ack, shell.StorageName(b.Storage))
 	switch {
 	case b.Interrupted:
-		sh.Notef("interrupted: the figures are of the requests that were due until then")
+		sh.Notef("interrupted: the results cover the requests scheduled up to that point")
 	case b.All.Missed > 0:
-		sh.Notef("the rate was not kept up, and the true latency is higher than shown: use a lower --rate, or more --connections")
+		sh.Notef("the target rate was not reached, so the true latency is higher than shown: lower --rate or raise --connections")
 	}
 	if b.firstError != nil {
 		return fmt.Errorf("%d of %d requests failed, the first with: %w", b.All.Failed, b.All.Requests, b.firstError)

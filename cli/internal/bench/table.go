@@ -42,7 +42,7 @@ type benchTable struct {
 func newBenchTable(c *cli.Context, client *rest.Client) *benchTable {
 	t := &benchTable{
 		client: client, name: fmt.Sprintf("bench-%016x", rand.Uint64()), keys: c.Int("keys"), valueBytes: c.Int("value-bytes"),
-		options:     kv.TableOptions{Ack: kv.AckLevel(c.String("ack")), Storage: kv.Storage(c.String("storage"))},
+		options:     kv.TableOptions{Ack: kv.AckLevel(c.String("ack")), Storage: shell.StorageFlagValue(c)},
 		withTimeout: func(ctx context.Context) (context.Context, context.CancelFunc) { return shell.WithTimeout(ctx, c) },
 	}
 	t.noise = make([]byte, t.keys+t.valueBytes)
@@ -58,7 +58,7 @@ func (t *benchTable) checkDrop(ctx context.Context) error {
 	case errors.Is(err, kv.ErrNoTable):
 		return nil
 	case errors.Is(err, access.ErrForbidden):
-		return fmt.Errorf("no table was created, since dropping it takes the role admin on bench-*: %w", err)
+		return fmt.Errorf("no table was created, because dropping it requires the admin role on bench-*: %w", err)
 	default:
 		return err
 	}
@@ -93,7 +93,7 @@ func (t *benchTable) sendDrop(ctx context.Context) error {
 
 func (t *benchTable) drop(ctx context.Context) error {
 	if err := t.sendDrop(ctx); err != nil && !errors.Is(err, kv.ErrNoTable) {
-		return fmt.Errorf("the table may be left, remove it with 'kvnode table drop %s': %w", t.name, err)
+		return fmt.Errorf("the table may still exist; remove it with 'kvnode table drop %s': %w", t.name, err)
 	}
 	return nil
 }
@@ -160,7 +160,7 @@ func (t *benchTable) get(ctx context.Context, i int) error {
 	defer cancel()
 	value, err := t.client.Value(ctx, t.name, benchKey(i))
 	if err == nil && !t.isValueOf(i, value) {
-		return fmt.Errorf("%s has another value than was written", benchKey(i))
+		return fmt.Errorf("%s does not have the value that was written", benchKey(i))
 	}
 	return err
 }

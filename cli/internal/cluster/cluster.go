@@ -20,19 +20,25 @@ import (
 func (sh *commands) clusterCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name:  "cluster",
-		Usage: "show the nodes, check their health, and forget those that are gone for good",
+		Usage: "inspect the cluster, and manage its members and voters",
 		Subcommands: []*cli.Command{
-			shell.WithExamples(&cli.Command{Name: "members", Usage: "list the nodes that the asked one knows", Description: shell.JSONArray, Action: sh.members},
+			shell.WithExamples(&cli.Command{
+				Name:        "members",
+				Usage:       "list the members known to the node you connect to",
+				Description: shell.JSONArray,
+				Action:      sh.members,
+			},
 				"kvnode cluster members", "kvnode cluster members --output json"),
-			shell.WithExamples(&cli.Command{Name: "status", Usage: "describe the asked node", Action: sh.status},
+			shell.WithExamples(&cli.Command{Name: "status", Usage: "show the status of the node you connect to", Action: sh.status},
 				"kvnode cluster status", "kvnode cluster status --addr 127.0.0.1:7070"),
 			sh.healthCommand(),
 			sh.votersCommand(),
 			sh.recoverCommand(),
 			sh.adoptCommand(),
 			shell.WithExamples(&cli.Command{
-				Name: "forget", Usage: "forget members that are gone for good: nothing waits for them any more", ArgsUsage: "NODE...", Action: sh.forget,
-				Description: "An address of the asked node's --join may stand for NODE: then that node creates the first consistent table without it.",
+				Name: "forget", Usage: "remove permanently lost members, so that nothing waits for them", ArgsUsage: "NODE...", Action: sh.forget,
+				Description: "NODE may also be an address from the --join list of the node you connect to. That node " +
+					"then no longer waits for the address before it creates the first strong table.",
 			}, "kvnode cluster forget b", "kvnode cluster forget b c --addr 127.0.0.1:7070"),
 		},
 	}, "kvnode cluster members", "kvnode cluster status")
@@ -69,7 +75,7 @@ func (sh *commands) noteOutdated(members []kv.Member) {
 		}
 	}
 	if len(outdated) > 0 {
-		sh.Notef("what release %d has brought waits until these are upgraded, or forgotten: %s", latest, strings.Join(outdated, ", "))
+		sh.Notef("the features of release %d stay disabled until these members are upgraded or forgotten: %s", latest, strings.Join(outdated, ", "))
 	}
 }
 
@@ -97,7 +103,7 @@ func (sh *commands) forget(c *cli.Context) error {
 }
 
 func fillMembers(w *shell.TableWriter, members []kv.Member) {
-	head := []any{"NODE", "INCARNATION", "HTTP", "ROUTE", "CONNECTED", "READY", "RESTARTS", "UPTIME", "RELEASE", "DISC"}
+	head := []any{"NODE", "INCARNATION", "HTTP", "ROUTE", "CONNECTED", "READY", "RESTARTS", "UPTIME", "RELEASE", "DISK"}
 	if hasSeats(members) {
 		head = append(head, "ROLE", "LAG")
 	}
@@ -105,7 +111,7 @@ func fillMembers(w *shell.TableWriter, members []kv.Member) {
 	for _, m := range members {
 		name := m.Name
 		if m.Self {
-			name += " (asked)"
+			name += " (self)"
 		}
 		cells := []any{
 			name, shell.ShortHash(m.Incarnation.String()), shell.OrDash(m.HTTP), shell.OrDash(m.Route), shell.YesNo(m.Connected), shell.YesNo(m.Ready),
@@ -126,7 +132,7 @@ func (sh *commands) status(c *cli.Context) error {
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
 		status, err := client.Status(ctx)
 		if err != nil {
-			return fmt.Errorf("ask for the status: %w", err)
+			return fmt.Errorf("get the status: %w", err)
 		}
 		return sh.Show(c, status, func(w *shell.TableWriter) { fillStatus(w, status) })
 	})
@@ -146,11 +152,11 @@ func fillStatus(w *shell.TableWriter, s kv.Status) {
 	w.Row("uptime", s.Uptime.Round(time.Second))
 	w.Row("restarts", s.Restarts)
 	w.Row("members", fmt.Sprintf("%d known, %d connected", len(s.Members), connected))
-	w.Row("release", fmt.Sprintf("%d is understood by all known members", max(s.Release, 1)))
+	w.Row("release", fmt.Sprintf("%d is supported by all known members", max(s.Release, 1)))
 	w.OptionalRow("routes", s.Routes)
 	w.OptionalRow("network", s.Network)
-	w.OptionalRow("disc", s.Disc)
-	w.OptionalRow("consistent", describeReplica(s.Consistent))
+	w.OptionalRow("disk", s.Disc)
+	w.OptionalRow("strong tables", describeReplica(s.Consistent))
 	w.OptionalRow("users", s.Users)
 	if s.Exposed {
 		w.Row("warning", health.ExposedWarning)
@@ -173,5 +179,5 @@ func describeReplica(c *kv.ReplicaStatus) string {
 	case c.Problem != "":
 		return fmt.Sprintf("version %d; %s", c.Version, c.Problem)
 	}
-	return fmt.Sprintf("version %d, led by %s", c.Version, c.Leader)
+	return fmt.Sprintf("version %d, leader %s", c.Version, c.Leader)
 }

@@ -21,11 +21,16 @@ const healthPollInterval = 200 * time.Millisecond
 func (sh *commands) healthCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name:  "health",
-		Usage: "ask every member whether any one node may be taken down",
-		Description: "It exits with 0 if all are healthy; with 5 if one does not answer, is not ready or is cut off, or if strong tables wait for a voter; " +
-			"and with 1 if all serve but something needs repair: a disk, or users that differ. " + shell.JSONArray,
+		Usage: "check all members, to see whether one node can safely be stopped",
+		Description: "The exit code is 0 if all members are healthy. It is 5 if a member is unreachable, not " +
+			"ready or cut off from the others, or if strong tables are waiting for a voter. It is 1 if all members " +
+			"are serving but something needs repair, such as a disk or users files that differ. " + shell.JSONArray,
 		Flags: []cli.Flag{
-			&cli.DurationFlag{Name: "wait", DefaultText: "ask once", Usage: "`TIME` to go on asking until all are well"},
+			&cli.DurationFlag{
+				Name:        "wait",
+				DefaultText: "check once",
+				Usage:       "keep checking for up to this `DURATION`, until all members are healthy",
+			},
 		},
 		Action: sh.health,
 	}, "kvnode cluster health", "kvnode cluster health --wait 1m --output json")
@@ -37,7 +42,7 @@ func (sh *commands) health(c *cli.Context) error {
 	}
 	members, err := sh.awaitHealth(c)
 	if err != nil {
-		return fmt.Errorf("ask for the members: %w", err)
+		return fmt.Errorf("list members: %w", err)
 	}
 	if err := sh.Show(c, members, members.fill); err != nil {
 		return err
@@ -74,7 +79,7 @@ func (sh *commands) checkHealth(c *cli.Context) (clusterHealth, error) {
 		case isHTTPS(m.HTTP):
 			return sh.healthReport(c, m.HTTP)
 		case secure:
-			return health.Report{}, health.NotAskedError("it has no TLS, and credentials would travel in the clear")
+			return health.Report{}, health.NotAskedError("it does not use TLS, so credentials would be sent unencrypted")
 		}
 		return sh.healthReport(c, "http://"+m.HTTP)
 	})), nil

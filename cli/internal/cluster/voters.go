@@ -16,10 +16,11 @@ import (
 
 func (sh *commands) votersCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "voters", Usage: "show or choose who votes for consistent tables", ArgsUsage: "[NODE...]",
-		Description: "The named nodes become the voters, and the others keep a copy without a vote. That fixes the number of voters. " +
-			"Otherwise it grows to three or five, as nodes with --data have been there for ten minutes.",
-		Flags:  []cli.Flag{&cli.BoolFlag{Name: "grow", Usage: "let the number of voters grow by itself again"}},
+		Name: "voters", Usage: "show or choose the nodes that vote for strong tables", ArgsUsage: "[NODE...]",
+		Description: "The named nodes become the voters, and the others keep a non-voting replica. Naming voters " +
+			"also fixes their number. Otherwise the number grows to three or five automatically, once enough nodes " +
+			"with --data have been members for ten minutes.",
+		Flags:  []cli.Flag{&cli.BoolFlag{Name: "grow", Usage: "let the number of voters grow automatically again"}},
 		Action: sh.voters,
 	}, "kvnode cluster voters", "kvnode cluster voters a b c")
 }
@@ -35,7 +36,7 @@ func nodeNames(c *cli.Context) (names []string) {
 func (sh *commands) voters(c *cli.Context) error {
 	names := nodeNames(c)
 	if len(names) > 0 && c.Bool("grow") {
-		return shell.Usagef("naming voters fixes their number: give --grow in a command of its own")
+		return shell.Usagef("naming voters fixes their number: use --grow in a separate command")
 	}
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
 		if len(names) > 0 || c.Bool("grow") {
@@ -60,11 +61,11 @@ func (sh *commands) voters(c *cli.Context) error {
 func (sh *commands) noteVoters(v kv.Voters) {
 	switch {
 	case len(v.Seats) == 0:
-		sh.Notef("this node has no copy of consistent tables: the first 'kvnode table create --consistency strong' chooses the voters")
+		sh.Notef("this node has no replica of the strong tables: the first 'kvnode table create --consistency strong' chooses the voters")
 	case v.Changing:
-		sh.Notef("a change is under way")
+		sh.Notef("a change of voters is in progress")
 	case v.Fixed:
-		sh.Notef("the number of voters is fixed until 'kvnode cluster voters --grow'")
+		sh.Notef("the number of voters is fixed until you run 'kvnode cluster voters --grow'")
 	}
 	sh.WarnFewVoters(v.Names())
 }
@@ -74,7 +75,7 @@ func roleOf(s *kv.Seat) string {
 	case s == nil:
 		return "-"
 	case s.Lost:
-		return "lost disc"
+		return "lost disk"
 	case s.Leads:
 		return "leader"
 	case s.Votes:
@@ -92,9 +93,10 @@ func lagOf(s *kv.Seat) string {
 
 func (sh *commands) recoverCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "recover", Usage: "go on with consistent tables whose majority is gone for good", ArgsUsage: "[LOST-NODE...]",
-		Description: "The most advanced copy that can be reached becomes the only voter, and the other nodes get a new copy from it. " +
-			"Writes that only the lost voters had are gone. Without names it changes nothing, and says what it would do.",
+		Name: "recover", Usage: "recover strong tables after a majority of voters is permanently lost", ArgsUsage: "[LOST-NODE...]",
+		Description: "The most up-to-date reachable replica becomes the only voter, and the other nodes rebuild " +
+			"their replicas from it. Writes that only the lost voters had are lost. Without arguments, the command " +
+			"changes nothing and shows what it would do.",
 		Action: sh.recover,
 	}, "kvnode cluster recover", "kvnode cluster recover b c")
 }
@@ -107,7 +109,7 @@ func (sh *commands) recover(c *cli.Context) error {
 		}
 		sh.noteRecovery(r)
 		return sh.Show(c, r, func(w *shell.TableWriter) {
-			w.Row("LOST", "COPY", "VERSION", "DONE")
+			w.Row("LOST", "REPLICA", "VERSION", "DONE")
 			w.Row(strings.Join(r.Lost, ","), r.Node, r.Version, shell.YesNo(r.Done))
 		})
 	})
@@ -116,20 +118,23 @@ func (sh *commands) recover(c *cli.Context) error {
 func (sh *commands) noteRecovery(r kv.Recovery) {
 	lost := strings.Join(r.Lost, " ")
 	if !r.Done {
-		sh.Notef("nothing was changed. A recovery keeps all up to version %d; later writes may be gone, though they were answered. "+
-			"If these voters are gone for good, and not just cut off, run: kvnode cluster recover %s", r.Version, lost)
+		sh.Notef("nothing was changed. A recovery would keep everything up to version %d; later writes may be "+
+			"lost, even acknowledged ones. If these voters are permanently lost, and not just unreachable, run: "+
+			"kvnode cluster recover %s", r.Version, lost)
 		return
 	}
-	sh.Notef("all up to version %d is kept; later writes are gone if only the lost had them. Give votes to more nodes with 'kvnode cluster voters NODE...', "+
-		"and take those that stay away off the list with 'kvnode cluster forget NODE...'", r.Version)
+	sh.Notef("everything up to version %d was kept; later writes are lost if only the lost voters had them. "+
+		"Add voters with 'kvnode cluster voters NODE...', and remove members that will not return with 'kvnode "+
+		"cluster forget NODE...'", r.Version)
 	sh.WarnFewVoters([]string{r.Node})
 }
 
 func (sh *commands) adoptCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "adopt", Usage: "bring the asked node's consistent tables to the others",
-		Description: "For the smaller of two groups of voters that have met, and for a node that a recovery has left behind. " +
-			"Its tables are put beside the others as NAME.GROUP, and its nodes join these with a new copy. If it breaks off, repeat it at the same node.",
+		Name: "adopt", Usage: "move a separate group's strong tables into the main group",
+		Description: "Run this on a node of the smaller group when two groups of voters have met, or on a node " +
+			"that a recovery has left behind. Its tables are added to the other group as NAME.GROUP, and its nodes " +
+			"join that group with new replicas. If the command is interrupted, run it again on the same node.",
 		Action: sh.adopt,
 	}, "kvnode cluster adopt", "kvnode cluster adopt --addr 127.0.0.1:7070")
 }
@@ -143,7 +148,7 @@ func (sh *commands) adopt(c *cli.Context) error {
 		if err != nil {
 			return fmt.Errorf("adopt: %w%s", err, resumeHint(err))
 		}
-		sh.Notef("these tables have new names now: compare them with the others, and drop what you do not need")
+		sh.Notef("these tables were renamed: compare them with the others, and drop those you do not need")
 		return sh.ShowRestored(c, kv.Restored{Tables: tables, Plugins: []string{}})
 	})
 }
@@ -152,5 +157,5 @@ func resumeHint(err error) string {
 	if errors.Is(err, kv.ErrUnsupported) {
 		return ""
 	}
-	return "; if it had begun, repeat it at this same node"
+	return "; if it had already started, run it again on the same node"
 }

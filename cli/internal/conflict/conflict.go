@@ -17,37 +17,44 @@ import (
 func (sh *commands) conflictCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name:  "conflict",
-		Usage: "show the journal of conflicts and what was decided, and decide by hand",
+		Usage: "inspect and resolve conflicts in eventual tables",
 		Subcommands: []*cli.Command{
 			shell.WithExamples(&cli.Command{
-				Name: "ls", Usage: "list the conflicts, newest first", Description: shell.JSONArray,
+				Name: "ls", Usage: "list conflicts, newest first", Description: shell.JSONArray,
 				Flags:  journalFlags(),
 				Action: sh.conflictList,
 			}, "kvnode conflict ls --open", "kvnode conflict ls --table carts --limit 10 --output json"),
-			shell.WithExamples(&cli.Command{Name: "show", Usage: "show one conflict with all its versions", ArgsUsage: "ID | TABLE KEY", Action: sh.conflictShow},
+			shell.WithExamples(&cli.Command{
+				Name:      "show",
+				Usage:     "show a conflict with all its versions",
+				ArgsUsage: "ID | TABLE KEY",
+				Action:    sh.conflictShow,
+			},
 				"kvnode conflict show 3f2a", "kvnode conflict show carts alice --output json"),
 			shell.WithExamples(&cli.Command{
-				Name: "resolve", Usage: "end a conflict by hand, with a write that replaces exactly its versions", ArgsUsage: "ID",
+				Name: "resolve", Usage: "resolve a conflict manually, with a write that replaces exactly its versions", ArgsUsage: "ID",
 				Flags: []cli.Flag{
-					&cli.StringFlag{Name: "value", Usage: "`VALUE` that the key gets"},
-					&cli.StringFlag{Name: "file", Usage: "`FILE` with the value; '-' is stdin"},
-					&cli.StringFlag{Name: "pick", Usage: "`NUMBER` of the version, as 'kvnode conflict show' counts them, whose value the key gets"},
-					&cli.BoolFlag{Name: "delete", Usage: "the key goes"},
+					&cli.StringFlag{Name: "value", Usage: "set the key to this `VALUE`"},
+					&cli.StringFlag{Name: "file", Usage: "read the value from this `FILE`; '-' for stdin"},
+					&cli.StringFlag{Name: "pick", Usage: "keep the value of the version with this `NUMBER`, as listed by 'kvnode conflict show'"},
+					&cli.BoolFlag{Name: "delete", Usage: "delete the key"},
 				},
 				Action: sh.conflictResolve,
 			}, "kvnode conflict resolve 3f2a --value 2", "kvnode conflict resolve 7b10 --pick 1"),
 			shell.WithExamples(&cli.Command{
-				Name: "settle", Usage: "write what readers see of keys with conflicts, so that the conflicts are over", ArgsUsage: "TABLE [KEY]",
-				Description: "Conflicts that nobody has decided are left as they are, and counted. When the KEY is left so, the exit code is 4; without a conflict, 3.",
-				Flags:       []cli.Flag{&cli.BoolFlag{Name: "all", Usage: "all keys of the table that have conflicts"}},
-				Action:      sh.conflictSettle,
+				Name: "settle", Usage: "close conflicts by writing back the value that readers see", ArgsUsage: "TABLE [KEY]",
+				Description: "Conflicts that neither a handler nor the table's policy has resolved are counted and left " +
+					"unchanged. For a single KEY, the exit code is 4 if its conflict is left unchanged, and 3 if it has no " +
+					"conflict.",
+				Flags:  []cli.Flag{&cli.BoolFlag{Name: "all", Usage: "settle every key of the table that has a conflict"}},
+				Action: sh.conflictSettle,
 			}, "kvnode conflict settle carts alice", "kvnode conflict settle carts --all"),
 			sh.conflictReplayCommand(),
 			shell.WithExamples(&cli.Command{
-				Name: "export", Usage: "write conflicts as fixtures, for 'kvnode plugin test' and 'kvnode plugin check --recorded'",
+				Name: "export", Usage: "export conflicts as fixtures for 'kvnode plugin test' and 'kvnode plugin check --recorded'",
 				Flags: append(journalFlags(),
-					&cli.StringFlag{Name: "o", Usage: "`FILE` to write", DefaultText: "stdout"},
-					&cli.BoolFlag{Name: "want", Usage: "expect the recorded verdicts: what they judge must not judge otherwise"}),
+					&cli.StringFlag{Name: "o", Usage: "write to this `FILE`", DefaultText: "stdout"},
+					&cli.BoolFlag{Name: "want", Usage: "include the recorded verdicts as the expected results"}),
 				Action: sh.conflictExport,
 			}, "kvnode conflict export --table carts --open", "kvnode conflict export -o carts.json --want"),
 		},
@@ -57,10 +64,10 @@ func (sh *commands) conflictCommand() *cli.Command {
 // journalFlags choose conflicts.
 func journalFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "table", Usage: "only those of this `TABLE`"},
-		&cli.StringFlag{Name: "key", Usage: "only those of this `KEY`"},
-		&cli.BoolFlag{Name: "open", Usage: "only those whose key still has these versions"},
-		&cli.IntFlag{Name: "limit", Usage: "at most `N`, the newest", DefaultText: "all"},
+		&cli.StringFlag{Name: "table", Usage: "only conflicts in this `TABLE`"},
+		&cli.StringFlag{Name: "key", Usage: "only conflicts on this `KEY`"},
+		&cli.BoolFlag{Name: "open", Usage: "only conflicts whose key still has the conflicting versions"},
+		&cli.IntFlag{Name: "limit", Usage: "only the newest `N` conflicts", DefaultText: "all"},
 	}
 }
 
@@ -92,7 +99,7 @@ func ofTable(c *cli.Context) string {
 
 func (sh *commands) conflictList(c *cli.Context) error {
 	return sh.fetchConflicts(c, func(conflicts []kv.Conflict) error {
-		sh.NoteIfEmpty(c, len(conflicts), "no conflicts that this node knows of")
+		sh.NoteIfEmpty(c, len(conflicts), "this node knows of no conflicts")
 		values := make([]rest.ConflictJSON, len(conflicts))
 		for i, conflict := range conflicts {
 			values[i] = rest.NewConflictJSON(conflict)
@@ -138,7 +145,7 @@ func conflictOf(ctx context.Context, client *rest.Client, table, key string) (id
 		return "", err
 	}
 	if len(conflicts) == 0 {
-		return "", cli.Exit("this node knows of none: 'kvnode conflict ls' lists what it knows of", rest.ExitNotFound)
+		return "", cli.Exit("this node knows of no such conflict: 'kvnode conflict ls' lists those it knows", rest.ExitNotFound)
 	}
 	last := conflicts[max(0, slices.IndexFunc(conflicts, func(f kv.Conflict) bool { return f.Open }))]
 	return last.ID, nil

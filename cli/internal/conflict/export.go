@@ -61,7 +61,7 @@ func (e *fixtureExport) summary(file string) string {
 		parts[0] += " to " + shell.Printable(file)
 	}
 	if e.unknown > 0 {
-		parts = append(parts, fmt.Sprintf("%d left out, because this node does not know the versions", e.unknown))
+		parts = append(parts, fmt.Sprintf("%d skipped, because this node does not have their versions", e.unknown))
 	}
 	for _, why := range slices.Sorted(maps.Keys(e.without)) {
 		parts = append(parts, fmt.Sprintf("%d without an expected verdict, because %s", e.without[why], why))
@@ -109,7 +109,7 @@ func wantOf(f kv.Conflict) (want *fixture.Want, why string) {
 	switch o.Verdict {
 	case "value":
 		if o.Value == nil {
-			return nil, "its value is too long for this node to have been told"
+			return nil, "the value was too long to be sent to this node"
 		}
 		return fixture.Expect(plugins.Verdict{Kind: plugins.Set, Value: o.Value}), ""
 	case "delete":
@@ -121,8 +121,8 @@ func wantOf(f kv.Conflict) (want *fixture.Want, why string) {
 	case "trap":
 		return nil, "the handler trapped"
 	case "policy":
-		return nil, "the policy of the table decided"
+		return nil, "the table's policy resolved it"
 	default:
-		return nil, "nobody has judged"
+		return nil, "no handler has run on it"
 	}
 }

@@ -13,13 +13,14 @@ import (
 
 func (sh *commands) conflictReplayCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "replay", Usage: "run a module again on recorded conflicts, without effect, and tell what would change", ArgsUsage: "[ID]",
-		Description: "Without --module and --plugin it is the handler in force. The node runs installed modules; a FILE is run here, as the node would.",
+		Name: "replay", Usage: "dry-run a module on recorded conflicts and show what would change", ArgsUsage: "[ID]",
+		Description: "Without --module or --plugin, the table's active handler is used. An installed module runs " +
+			"on the node. A module from a file runs locally, in the same way as on a node.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "table", Usage: "without an ID: all conflicts of this `TABLE`"},
-			&cli.IntFlag{Name: "limit", Usage: "at most `N`, the newest", DefaultText: "all"},
-			&cli.StringFlag{Name: "plugin", Usage: "installed module to run: `PLUGIN` as for 'kvnode plugin activate'"},
-			&cli.StringFlag{Name: "module", Usage: "`FILE` of a module that need not be installed"},
+			&cli.StringFlag{Name: "table", Usage: "replay all conflicts in this `TABLE`, instead of one ID"},
+			&cli.IntFlag{Name: "limit", Usage: "only the newest `N` conflicts", DefaultText: "all"},
+			&cli.StringFlag{Name: "plugin", Usage: "run this installed `PLUGIN`, named as for 'kvnode plugin activate'"},
+			&cli.StringFlag{Name: "module", Usage: "run the module in this `FILE`, which need not be installed"},
 		},
 		Action: sh.conflictReplay,
 	}, "kvnode conflict replay --table carts --plugin carts", "kvnode conflict replay 3f2a")
@@ -33,7 +34,7 @@ func (sh *commands) conflictReplay(c *cli.Context) error {
 	q := kv.ReplayQuery{ID: args[0], Table: c.String("table"), Limit: c.Int("limit"), Plugin: c.String("plugin")}
 	switch {
 	case (q.ID == "") == (q.Table == ""):
-		return shell.Usagef("give either a conflict's id or --table")
+		return shell.Usagef("give either a conflict ID or --table")
 	case q.Plugin != "" && c.String("module") != "":
 		return shell.Usagef("give at most one of --plugin and --module")
 	}

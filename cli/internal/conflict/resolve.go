@@ -16,7 +16,7 @@ import (
 func (sh *commands) conflictResolve(c *cli.Context) error {
 	if c.NArg() == 2 {
 		at := &shell.KeyError{Table: c.Args().Get(0), Key: c.Args().Get(1)}
-		return shell.Usagef("name the conflict that you have looked at by its ID, which %s tells", at.ExpandHint("'kvnode conflict show TABLE KEY'"))
+		return shell.Usagef("name the conflict by its ID, which you get from %s", at.ExpandHint("'kvnode conflict show TABLE KEY'"))
 	}
 	args, err := shell.Operands(c, "ID")
 	if err != nil {
@@ -55,7 +55,7 @@ func (sh *commands) resolution(c *cli.Context) (kv.Resolution, error) {
 	case c.IsSet("pick"):
 		number, err := strconv.Atoi(c.String("pick"))
 		if err != nil || number < 1 {
-			return r, shell.Usagef("--pick %s: give the number of a version, from 1, as 'kvnode conflict show' counts them", shell.Quoted(c.String("pick")))
+			return r, shell.Usagef("--pick %s: give the number of a version as listed by 'kvnode conflict show', starting at 1", shell.Quoted(c.String("pick")))
 		}
 		r.Pick = number
 	case c.IsSet("value"):
@@ -108,11 +108,11 @@ type unsettledGroup struct {
 // undecided are the conflicts that were left alone because nobody has decided.
 func undecided(s kvnode.Settlement) []unsettledGroup {
 	return []unsettledGroup{
-		{"kept", s.Kept, "the handler, or the table's policy, keeps all versions"},
-		{"failed", s.Failed, "the handler answered with an error"},
+		{"kept", s.Kept, "the handler or the table's policy keeps all versions"},
+		{"failed", s.Failed, "the handler returned an error"},
 		{"quarantined", s.Quarantined, "the handler trapped"},
 		{"disabled", s.Disabled, "the handler is disabled"},
-		{"unavailable", s.Unavailable, "the handler could not run here"},
+		{"unavailable", s.Unavailable, "the handler could not run on this node"},
 	}
 }
 
@@ -130,13 +130,13 @@ func unsettled(table, key string, s kvnode.Settlement) error {
 	step := fmt.Sprintf("settle %s of %s", shell.Quoted(key), shell.Quoted(table))
 	for _, l := range undecided(s) {
 		if l.n > 0 {
-			return cli.Exit(fmt.Sprintf("%s: nobody has decided, %s: %s", step, l.why, resolveHint(table)), rest.ExitConflict)
+			return cli.Exit(fmt.Sprintf("%s: the conflict is unresolved because %s: %s", step, l.why, resolveHint(table)), rest.ExitConflict)
 		}
 	}
 	if s.Changed > 0 {
-		return cli.Exit(step+": it got another version meanwhile: settle it again", rest.ExitConflict)
+		return cli.Exit(step+": another version arrived in the meantime: settle it again", rest.ExitConflict)
 	}
-	return cli.Exit(fmt.Sprintf("%s: the key has no conflict: %s lists those that are open", step, openConflicts(table)), rest.ExitNotFound)
+	return cli.Exit(fmt.Sprintf("%s: the key has no conflict: %s lists the open conflicts", step, openConflicts(table)), rest.ExitNotFound)
 }
 
 // noteUnsettled says why conflicts were left alone, and what to do about them.
@@ -144,7 +144,7 @@ func (sh *commands) noteUnsettled(table string, s kvnode.Settlement) {
 	some := false
 	for _, l := range undecided(s) {
 		if l.n > 0 {
-			sh.Notef("%d left alone: %s", l.n, l.why)
+			sh.Notef("%d left unchanged: %s", l.n, l.why)
 			some = true
 		}
 	}
@@ -155,7 +155,7 @@ func (sh *commands) noteUnsettled(table string, s kvnode.Settlement) {
 
 // resolveHint is what to do about a conflict that nobody has decided.
 func resolveHint(table string) string {
-	return "decide by hand with 'kvnode conflict resolve ID', " + openConflicts(table) + " shows the ID"
+	return "resolve it manually with 'kvnode conflict resolve ID'; " + openConflicts(table) + " shows the ID"
 }
 
 func openConflicts(table string) string {

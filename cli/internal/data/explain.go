@@ -16,8 +16,8 @@ import (
 
 func (sh *commands) explainCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "explain", Usage: "say why a key reads as it does, and which members have it", ArgsUsage: "TABLE KEY",
-		Description: "All connected members are asked, and nothing is changed. An absent key is no error.",
+		Name: "explain", Usage: "explain the value of a key, and show which members have it", ArgsUsage: "TABLE KEY",
+		Description: "Queries all connected members and changes nothing. An absent key is not an error. Only for eventual tables.",
 		Action:      sh.explain,
 	}, "kvnode explain carts alice", "kvnode explain carts alice --output json")
 }
@@ -75,7 +75,7 @@ func (x explanation) why() string {
 	n := len(x.Entry.Siblings)
 	switch n {
 	case 0:
-		return "the node that was asked has no version of it"
+		return "the node you are connected to has no version of it"
 	case 1:
 		return "there is one version, and no conflict"
 	}
@@ -84,21 +84,21 @@ func (x explanation) why() string {
 		who = "the policy"
 	}
 	const latest = ", so the latest is shown"
-	return fmt.Sprintf("%d versions have not seen each other; ", n) + map[kv.State]string{
+	return fmt.Sprintf("%d versions are concurrent; ", n) + map[kv.State]string{
 		kv.Single:      "they are equal",
-		kv.Resolved:    who + " has decided",
+		kv.Resolved:    who + " resolved them",
 		kv.Kept:        who + " keeps them all" + latest,
-		kv.Failed:      "the handler has answered with an error" + latest,
-		kv.Quarantined: "the handler has trapped on them" + latest,
+		kv.Failed:      "the handler returned an error" + latest,
+		kv.Quarantined: "the handler trapped on them" + latest,
 		kv.Disabled:    "the handler is disabled" + latest,
-		kv.Unavailable: "the handler cannot judge them just now" + latest,
+		kv.Unavailable: "the handler cannot run at the moment" + latest,
 	}[x.Entry.State]
 }
 
 func (x explanation) resolver() string {
 	switch h := x.Handler; {
 	case h == nil:
-		return fmt.Sprintf("none; the policy for conflicts is %s", x.Options.Unresolved)
+		return fmt.Sprintf("none; the conflict policy is %s", x.Options.Unresolved)
 	case h.Disabled:
 		return fmt.Sprintf("%s@%d, disabled", h.Plugin, h.Number)
 	default:
@@ -111,11 +111,11 @@ func (x explanation) memberState(m kv.MemberVersions) string {
 	var parts []string
 	switch {
 	case m.Self:
-		parts = append(parts, "was asked")
+		parts = append(parts, "is the node you are connected to")
 	case !m.Connected:
-		has, lacks, parts = "had confirmed ", "has not confirmed ", append(parts, "is away")
+		has, lacks, parts = "had confirmed ", "has not confirmed ", append(parts, "is unreachable")
 	case !m.Answered:
-		has, lacks, parts = "has confirmed ", "has not confirmed ", append(parts, "does not say")
+		has, lacks, parts = "has confirmed ", "has not confirmed ", append(parts, "did not respond")
 	}
 	if len(m.Has) > 0 {
 		parts = append(parts, has+x.named(m.Has))
@@ -129,7 +129,7 @@ func (x explanation) memberState(m kv.MemberVersions) string {
 		parts = append(parts, "has no version")
 	}
 	if !m.Self && !m.Answered && len(x.Entry.Siblings) == 0 {
-		parts = append(parts, "may still hold a version")
+		parts = append(parts, "may still have a version")
 	}
 	return strings.Join(parts, "; ")
 }

@@ -11,7 +11,7 @@ import (
 func TestAMemberThatIsAwayDoesNotAgreeThatAKeyIsAbsent(t *testing.T) {
 	t.Parallel()
 	var m kv.MemberVersions
-	require.Equal(t, "is away; may still hold a version", explanation{}.memberState(m))
+	require.Equal(t, "is unreachable; may still have a version", explanation{}.memberState(m))
 	m.Connected, m.Answered = true, true
 	require.Equal(t, "has no version", explanation{}.memberState(m))
 }

@@ -20,12 +20,13 @@ import (
 
 func (sh *commands) getCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "get", Usage: "print the value of a key, or the entries of several", ArgsUsage: "TABLE KEY...",
-		Description: "Without a terminal the value is printed byte for byte, with nothing added. " +
-			"Several keys are printed as 'kvnode match' does, in the order given; if one is absent the exit code is 3.",
+		Name: "get", Usage: "print the value of one or more keys", ArgsUsage: "TABLE KEY...",
+		Description: "If stdout is not a terminal, the value is printed byte for byte, without a trailing " +
+			"newline. Several keys are printed in the order given, in the format of 'kvnode match'. The exit code is " +
+			"3 if a key is absent.",
 		Flags: shell.WithReadFlags(
-			&cli.BoolFlag{Name: "siblings", Usage: "print all its versions, and the time that it has left"},
-			&cli.BoolFlag{Name: "number", Usage: "print the number that 'kvnode incr' has counted"},
+			&cli.BoolFlag{Name: "siblings", Usage: "also print all versions of the key, its context and its remaining time to live"},
+			&cli.BoolFlag{Name: "number", Usage: "print the value as a counter, as maintained by 'kvnode incr'"},
 		),
 		Action: sh.get,
 	}, "kvnode get carts alice", "kvnode get carts alice --siblings")
@@ -37,7 +38,7 @@ func (sh *commands) get(c *cli.Context) error {
 		return err
 	}
 	if c.Bool("number") && c.Bool("siblings") {
-		return shell.Usagef("--number and --siblings exclude each other")
+		return shell.Usagef("--number and --siblings cannot be used together")
 	}
 	if len(args) > 2 {
 		return sh.getMany(c, args[0], args[1:])
@@ -59,7 +60,7 @@ func (sh *commands) get(c *cli.Context) error {
 // getMany prints a row for each key.
 func (sh *commands) getMany(c *cli.Context, table string, keys []string) error {
 	if c.Bool("number") || c.Bool("siblings") {
-		return shell.Usagef("--number and --siblings are for one key; with --output json several come with their siblings")
+		return shell.Usagef("--number and --siblings take a single key; for several keys, --output json includes the siblings")
 	}
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
 		entries, err := client.GetMany(ctx, table, keys)
@@ -71,7 +72,7 @@ func (sh *commands) getMany(c *cli.Context, table string, keys []string) error {
 			return &shell.KeyError{Step: "get from " + shell.Quoted(table), Table: table, Err: err}
 		}
 		if absent := slices.DeleteFunc(entries, kv.Entry.Exists); len(absent) > 0 {
-			step := fmt.Sprintf("get from %s: %d of %d keys, the first of them %s", shell.Quoted(table), len(absent), len(keys), shell.Quoted(absent[0].Key))
+			step := fmt.Sprintf("get from %s: %d of %d keys, starting with %s", shell.Quoted(table), len(absent), len(keys), shell.Quoted(absent[0].Key))
 			return &shell.KeyError{Step: step, Table: table, Key: absent[0].Key, Err: kv.ErrNotFound}
 		}
 		return nil

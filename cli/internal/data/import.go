@@ -57,10 +57,10 @@ func (sh *commands) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 		sh.Notef("put %d entries into %s", b.done, args[0])
 		sh.noteExpiredRows(b)
 		if b.isPage {
-			sh.Notef("the file ends before the next page of a scan: without --limit an export has all entries")
+			sh.Notef("the file is only one page of a scan: export without --limit to get all entries")
 		}
 		if replaced := sender.replaced.Load(); replaced > 0 {
-			sh.Notef("replaced %d siblings: 'kvnode conflict ls --table %s' lists the conflicts that they were", replaced, args[0])
+			sh.Notef("replaced %d siblings: 'kvnode conflict ls --table %s' lists their conflicts", replaced, args[0])
 		}
 		return err
 	})
@@ -68,13 +68,13 @@ func (sh *commands) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 
 func (sh *commands) noteExpiredRows(b *batcher) {
 	if b.expired > 0 {
-		sh.Notef("left out %d whose time to live is over by the clock of this machine", b.expired)
+		sh.Notef("skipped %d that had already expired according to this machine's clock", b.expired)
 	}
 	if b.cancelling > 0 {
-		sh.Notef("%d of those repeated the key of an earlier row, which is not kept either", b.cancelling)
+		sh.Notef("%d of those had the same key as an earlier row, which was discarded too", b.cancelling)
 	}
 	if b.unchecked > 0 {
-		sh.Notef("%d of those came after more than %d keys: if one repeats a key beyond these, the earlier row stays", b.unchecked, b.stored.limit)
+		sh.Notef("%d of those came after the first %d keys: if one repeats a later key, the earlier row is kept", b.unchecked, b.stored.limit)
 	}
 }
 

@@ -169,7 +169,7 @@ func (l *layout) noHeader(likeliest header) error {
 	}
 	next := "name two columns with --key-column and --value-column, or add a header"
 	if len(names) < 2 {
-		next = "add the missing column, or name the --separator, or the --format if this is not a table"
+		next = "add the missing column, or set --separator, or set --format if the file is not CSV or TSV"
 	}
 	return fmt.Errorf("no header has the columns %s and %s; line %d has %s: %s",
 		shell.Quoted(l.columnOf(roleKey)), shell.Quoted(l.columnOf(roleValue)), likeliest.linesAbove+1, shell.OrDash(shell.JoinList(names)), next)
@@ -188,7 +188,7 @@ func (t *csvTable) checkHeader() error {
 		}
 	}
 	if t.has(roleKey) && t.has(roleKeyBase64) && !t.has(roleValue) { // its values would all be empty
-		return fmt.Errorf("the header is that of an export, but lacks the column %q", roleValue)
+		return fmt.Errorf("the header looks like an export, but lacks the column %q", roleValue)
 	}
 	t.needed = 1 + max(t.firstOf(roleKey, roleKeyBase64), t.firstOf(roleValue, roleValueBase64))
 	t.isExport = t.has(roleKeyBase64) && t.has(roleValueBase64)
@@ -239,11 +239,11 @@ func (t *csvTable) checkCells(cells []string) error {
 	}
 	switch {
 	case len(cells) > t.width, slices.ContainsFunc(cells[min(len(cells), len(t.names)):], hasText):
-		return fmt.Errorf("this row has %d cells and the header %d: put a cell that contains %q in quotes", len(cells), len(t.names), t.separator)
+		return fmt.Errorf("this row has %d cells but the header has %d: put quotes around a cell that contains %q", len(cells), len(t.names), t.separator)
 	case len(cells) < t.needed:
-		return fmt.Errorf("this row has %s and the header %d: complete it, or remove it if it is a note", shell.Plural(len(cells), "cell"), len(t.names))
+		return fmt.Errorf("this row has %s but the header has %d: complete it, or remove it if it is a note", shell.Plural(len(cells), "cell"), len(t.names))
 	case slices.Equal(cells, t.names):
-		return errors.New("this row repeats the header, as where files are joined: remove it")
+		return errors.New("this row repeats the header, perhaps because files were concatenated: remove it")
 	default:
 		return nil
 	}

@@ -22,7 +22,7 @@ const (
 	// entriesField is where the document that GET /v1/tables/TABLE/entries answers has its entries.
 	entriesField = "entries"
 	// jsonFormats follows a mistake that may mean that the whole file has another format.
-	jsonFormats = `--from reads entries like {"key":"k","value":"v"}, one after the other or in an array; for {"KEY":VALUE,...} add --format object`
+	jsonFormats = `--from reads entries like {"key":"k","value":"v"}, in sequence or in an array; for {"KEY":VALUE,...} add --format object`
 )
 
 // jsonEntries yields the entries of a file that has an object for each.
@@ -59,7 +59,7 @@ func withFormatHint(err error, seen map[role]bool) error {
 func (l *layout) checkChosenFields(seen map[role]bool) error {
 	for _, r := range []role{roleTTL, roleExpires} {
 		if l.chosen[r] != "" && !seen[r] {
-			return fmt.Errorf("no entry has the field %s that --%s-column names, so all are stored without it", shell.Quoted(l.chosen[r]), r)
+			return fmt.Errorf("no entry has the field %s named by --%s-column, so all entries were stored without it", shell.Quoted(l.chosen[r]), r)
 		}
 	}
 	return nil
@@ -131,7 +131,7 @@ func (r *jsonRow) setField(name string, as role, raw []byte) error {
 	case as == roleType:
 		r.endsPage = string(raw) == `"next"`
 	case raw[0] != '"' && (as == roleKeyBase64 || as == roleValueBase64):
-		return fmt.Errorf("%s: want a string in base64, not %s", name, shell.Truncate(string(raw)))
+		return fmt.Errorf("%s: expected a base64 string, not %s", name, shell.Truncate(string(raw)))
 	default:
 		text, err := textOf(raw)
 		if err != nil {
@@ -189,7 +189,7 @@ func objectEntries(file io.Reader) iter.Seq2[importEntry, error] {
 func parseMember(m input.Member) (importEntry, error) {
 	value, err := textOf(m.Raw)
 	if string(m.Raw) == "null" {
-		err = errors.New(`null may mean no value or the text "null": leave the key out, or write a string`)
+		err = errors.New(`null could mean no value or the text "null": omit the key, or write a string`)
 	}
 	if err != nil {
 		return importEntry{}, &input.Error{Line: m.Line, Err: fmt.Errorf("key %s: %w", shell.Quoted(m.Name), err)}

@@ -65,16 +65,31 @@ type layout struct {
 
 func importFlags() []cli.Flag {
 	column := func(r role, meaning string) cli.Flag {
-		return &cli.StringFlag{Name: string(r) + "-column", Usage: "`NAME` of the column or field with " + meaning, DefaultText: string(r)}
+		return &cli.StringFlag{
+			Name:        string(r) + "-column",
+			Usage:       "`NAME` of the column or field that contains " + meaning,
+			DefaultText: string(r),
+		}
 	}
 	return []cli.Flag{
-		&cli.StringFlag{Name: "from", Usage: "`FILE` with entries in JSON, CSV or TSV, '-' for stdin"},
-		&cli.StringFlag{Name: "format", Usage: "`FORMAT` of the file: json (also jsonl, ndjson), csv, tsv, or object for {\"KEY\":VALUE,...}", DefaultText: "json or csv, by its content"},
-		&cli.StringFlag{Name: "separator", Usage: "`CHARACTER` between the cells of a row, or tab", DefaultText: "the header's , ; | or tab"},
+		&cli.StringFlag{Name: "from", Usage: "import entries from this JSON, CSV or TSV `FILE`; '-' for stdin"},
+		&cli.StringFlag{
+			Name:        "format",
+			Usage:       "`FORMAT` of the file: json (also jsonl, ndjson), csv, tsv, or object for {\"KEY\":VALUE,...}",
+			DefaultText: "json or csv, detected from the content",
+		},
+		&cli.StringFlag{
+			Name:        "separator",
+			Usage:       "`CHARACTER` that separates cells, or the word tab",
+			DefaultText: "whichever of , ; | and tab the header uses",
+		},
 		column(roleKey, "the keys"), column(roleValue, "the values"), column(roleTTL, "each key's time to live"), column(roleExpires, "each key's expiry time"),
-		&cli.StringSliceFlag{Name: "skip-column", Usage: "`NAME` of a column or field of your own that has a name like ttl or expiry"},
-		&cli.StringFlag{Name: "date-order", Usage: "`ORDER` of a date such as 01/02/2030: dmy or mdy"},
-		&cli.StringFlag{Name: "time-zone", Usage: "`ZONE` of dates that have none, such as Europe/Paris or Local", DefaultText: "UTC"},
+		&cli.StringSliceFlag{
+			Name:  "skip-column",
+			Usage: "ignore the column or field with this `NAME`, even if it is called something like ttl or expiry",
+		},
+		&cli.StringFlag{Name: "date-order", Usage: "`ORDER` of day and month in dates such as 01/02/2030: dmy or mdy"},
+		&cli.StringFlag{Name: "time-zone", Usage: "time `ZONE` for dates that have none, such as Europe/Paris or Local", DefaultText: "UTC"},
 	}
 }
 
@@ -82,7 +97,7 @@ func importFlags() []cli.Flag {
 func refuseImportFlags(c *cli.Context) error {
 	for _, flag := range importFlags() {
 		if name := flag.Names()[0]; c.IsSet(name) {
-			return shell.Usagef("--%s describes a file: add --from FILE, or leave the flag out", name)
+			return shell.Usagef("--%s only applies to an import: add --from FILE, or omit the flag", name)
 		}
 	}
 	return nil
@@ -118,7 +133,7 @@ func (l *layout) setFormat(c *cli.Context) error {
 	isJSON := l.format == "json" || l.format == "object"
 	switch separator := c.String("separator"); {
 	case !isJSON && !slices.Contains([]string{"", "csv", "tsv"}, l.format):
-		return shell.Usagef("--format is json, jsonl, ndjson, csv, tsv or object, not %s", shell.Quoted(l.format))
+		return shell.Usagef("--format must be json, jsonl, ndjson, csv, tsv or object, not %s", shell.Quoted(l.format))
 	case isJSON && separator != "":
 		return shell.Usagef("--separator is for csv, not for --format %s", c.String("format"))
 	case separator == "tab", separator == `\t`, separator == "" && l.format == "tsv":
@@ -126,7 +141,7 @@ func (l *layout) setFormat(c *cli.Context) error {
 	case len(separator) == 1 && separator[0] < utf8.RuneSelf && !strings.Contains("\"\r\n", separator):
 		l.format, l.separators = "csv", separator
 	case separator != "":
-		return shell.Usagef("--separator is one ASCII character other than a quote, or tab, not %s", shell.Quoted(separator))
+		return shell.Usagef("--separator must be tab or one ASCII character other than a quote, not %s", shell.Quoted(separator))
 	case l.format == "" && slices.Contains([]string{".json", ".jsonl", ".ndjson"}, strings.ToLower(filepath.Ext(c.String("from")))):
 		l.format = "json"
 	}
@@ -144,14 +159,14 @@ func (l *layout) setColumns(c *cli.Context) error {
 			continue
 		}
 		if _, isTaken := named[foldName(name)]; isTaken {
-			return shell.Usagef("two flags name the column %s: a column has one meaning", shell.Quoted(name))
+			return shell.Usagef("two flags name the column %s: a column can only have one role", shell.Quoted(name))
 		}
 		named[foldName(name)], l.chosen[r] = r, name
 		delete(l.roles, string(r))
 		delete(l.roles, string(r)+"base64")
 	}
 	if len(named) > 0 && l.format == "object" {
-		return shell.Usagef("--format object has no columns: each name is a key, and what follows it is its value")
+		return shell.Usagef("--format object has no columns: each member of the object is a key and its value")
 	}
 	maps.Copy(l.roles, named)
 	return nil
@@ -160,7 +175,7 @@ func (l *layout) setColumns(c *cli.Context) error {
 func (l *layout) setDates(c *cli.Context) (err error) {
 	l.dates.Order = dates.Order(c.String("date-order"))
 	if !slices.Contains([]dates.Order{"", dates.DayFirst, dates.MonthFirst}, l.dates.Order) {
-		return shell.Usagef("--date-order is dmy or mdy, not %s", shell.Quoted(c.String("date-order")))
+		return shell.Usagef("--date-order must be dmy or mdy, not %s", shell.Quoted(c.String("date-order")))
 	}
 	l.notesZone = !c.IsSet("time-zone")
 	if l.dates.Location, err = time.LoadLocation(c.String("time-zone")); err != nil {

@@ -121,7 +121,7 @@ func (l *layout) parseTTL(name, text string) (time.Duration, error) {
 	case err == nil && seconds == -1:
 		return 0, nil
 	case err == nil && seconds >= earliestUnixTime:
-		return 0, fmt.Errorf("%s looks like a Unix time, not like seconds to live: if so, %s", shell.Truncate(text), l.columnFlagHint(name, roleTTL, "expires"))
+		return 0, fmt.Errorf("%s looks like a Unix time rather than a time to live in seconds: if so, %s", shell.Truncate(text), l.columnFlagHint(name, roleTTL, "expires"))
 	}
 	ttl, err := kv.TTL(text).Duration()
 	switch {
@@ -130,7 +130,7 @@ func (l *layout) parseTTL(name, text string) (time.Duration, error) {
 	case isDate(text, dates.DayFirst), isDate(text, dates.MonthFirst):
 		return 0, fmt.Errorf("%s is a date, not a time to live: %s", shell.Quoted(text), l.columnFlagHint(name, roleTTL, "expires"))
 	default:
-		return 0, fmt.Errorf("%s; if the column is your own, %s", err.Error(), l.columnFlagHint(name, roleTTL, "skip"))
+		return 0, fmt.Errorf("%s; if the column means something else, %s", err.Error(), l.columnFlagHint(name, roleTTL, "skip"))
 	}
 }
 
@@ -155,7 +155,7 @@ func (l *layout) explainDate(name, text string, err error) error {
 	}
 	for _, order := range []dates.Order{dates.DayFirst, dates.MonthFirst} {
 		if l.dates.Order != "" && isDate(text, order) {
-			return fmt.Errorf("%s does not fit --date-order %s: correct the date, or use --date-order %s", shell.Quoted(text), l.dates.Order, order)
+			return fmt.Errorf("%s does not match --date-order %s: correct the date, or use --date-order %s", shell.Quoted(text), l.dates.Order, order)
 		}
 	}
 	if _, notTTL := kv.TTL(text).Duration(); notTTL == nil {
@@ -171,7 +171,7 @@ func (l *layout) parseDate(name, text string) (time.Time, error) {
 		return t, l.explainDate(name, text, err)
 	case lacksZone && l.notesZone:
 		l.notesZone = false
-		l.notef("dates without a time zone, such as %s, are read as UTC: --time-zone names another", shell.Quoted(text))
+		l.notef("dates without a time zone, such as %s, are read as UTC: use --time-zone to change that", shell.Quoted(text))
 	}
 	return t, nil
 }
@@ -193,9 +193,9 @@ func (r *importRow) toEntry() (item importEntry, err error) {
 	hasOwnExpiry := !e.Expires.IsZero() || e.Persistent
 	switch {
 	case e.KeyBase64 == nil:
-		return item, fmt.Errorf("%s is missing: --key-column names another field", shell.Quoted(r.columnOf(roleKey)))
+		return item, fmt.Errorf("%s is missing: use --key-column to choose another field", shell.Quoted(r.columnOf(roleKey)))
 	case e.ValueBase64 == nil && len(e.Siblings) == 0:
-		return item, fmt.Errorf("key %s: %s is missing or null: --value-column names another field", shell.Quoted(string(e.KeyBase64)), shell.Quoted(r.columnOf(roleValue)))
+		return item, fmt.Errorf("key %s: %s is missing or null: use --value-column to choose another field", shell.Quoted(string(e.KeyBase64)), shell.Quoted(r.columnOf(roleValue)))
 	case r.ttl != 0 && hasOwnExpiry:
 		return item, fmt.Errorf("%s and expires or persistent both say when the key expires: drop one with --skip-column", r.columnOf(roleTTL))
 	case r.maybeExpiry != "" && r.ttl == 0 && !hasOwnExpiry:

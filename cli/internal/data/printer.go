@@ -56,11 +56,11 @@ func (p *entryPrinter) printPage(ctx context.Context, client *rest.Client, table
 	switch err = errors.Join(err, p.flush()); {
 	case err != nil:
 	case p.left > 0:
-		p.sh.Notef("left out: %s of which it was decided that the key goes; --deleted prints them too", shell.Plural(p.left, "conflict"))
+		p.sh.Notef("omitted %s resolved as a delete; use --deleted to include them", shell.Plural(p.left, "conflict"))
 	case next != "" && p.json:
 		return p.sh.ShowLine(rest.NextJSON{Type: "next", Next: next})
 	case next != "":
-		p.sh.Notef("there is more: go on with --after %s", next)
+		p.sh.Notef("there are more entries: continue with --after %s", next)
 	}
 	return err
 }
@@ -118,7 +118,7 @@ func (p *entryPrinter) flush() error {
 		return p.table.Flush()
 	}
 	if p.csv.conflicts > 0 {
-		p.sh.Notef("CSV has only the value that readers see of %s: --output json has the siblings", shell.Plural(p.csv.conflicts, "conflict"))
+		p.sh.Notef("for %s, CSV has only the value that readers see: --output json includes the siblings", shell.Plural(p.csv.conflicts, "conflict"))
 	}
 	return shell.WrapOutputError(p.csv.out.Flush())
 }

@@ -15,12 +15,13 @@ import (
 
 func (sh *commands) matchCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "match", Usage: "print the entries whose key and value match", ArgsUsage: "TABLE [KEYPATTERN [VALUEPATTERN]]",
-		Description: "A pattern is a glob: '*', '?', '[a-z]', and '\\' quotes; an empty one, or none, matches everything, as '*' does. " +
-			"A value pattern that begins with '{' or '[' is a part of a JSON value, in which \"_\" matches anything. " +
-			"With --output json each line is an entry, as 'kvnode put --from' takes it, conflicts with their siblings. " +
-			"--output csv is for spreadsheets, and 'kvnode put --from' reads that too. " +
-			"Only an ordered_set comes in the order of its keys; 'kvnode scan' sorts any table.",
+		Name: "match", Usage: "print the entries whose key and value match patterns", ArgsUsage: "TABLE [KEYPATTERN [VALUEPATTERN]]",
+		Description: "Patterns are globs with '*', '?' and '[a-z]'; '\\' escapes the next character. An empty or " +
+			"missing pattern matches everything. A value pattern that starts with '{' or '[' matches part of a JSON " +
+			"value, and \"_\" in it matches anything.\n\n" +
+			"With --output json each line is an entry, including any siblings. --output csv is meant for " +
+			"spreadsheets. 'kvnode put --from' imports both formats.\n\n" +
+			"Entries come in key order only from an ordered_set or a strong table; 'kvnode scan' sorts any table.",
 		Flags:  shell.WithReadFlags(queryFlags()...),
 		Action: sh.scan,
 	}, "kvnode match carts 'a*'", "kvnode match carts '*' --deleted --output json")
@@ -28,10 +29,12 @@ func (sh *commands) matchCommand() *cli.Command {
 
 func (sh *commands) scanCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "scan", Usage: "print entries in the order of their keys, or count them", ArgsUsage: "TABLE [KEYPATTERN [VALUEPATTERN]]",
-		Description: "Keys are ordered by their bytes. In an ordered_set a page costs what it returns; a set looks at all its keys for each. " +
-			"When --limit leaves entries out, the token of the next page is told on stderr, or with --output json in a last line " +
-			"{\"type\":\"next\",\"next\":TOKEN}. Any node takes it. Patterns are those of 'kvnode match'.",
+		Name: "scan", Usage: "print entries in key order, or count them", ArgsUsage: "TABLE [KEYPATTERN [VALUEPATTERN]]",
+		Description: "Keys are ordered bytewise, and patterns are the same as for 'kvnode match'. In an " +
+			"ordered_set or a strong table, a page reads only its own range of keys. In an eventual table of type " +
+			"set, each page examines all keys.\n\n" +
+			"If --limit cuts the result short, the cursor for the next page is printed on stderr, or with --output " +
+			`json as a last line {"type":"next","next":CURSOR}. The cursor is valid on any node.`,
 		Flags:  shell.WithReadFlags(queryFlags()...),
 		Action: sh.scan,
 	}, "kvnode scan carts --prefix a --limit 10", "kvnode scan carts --from a --to n --count")
@@ -40,27 +43,33 @@ func (sh *commands) scanCommand() *cli.Command {
 func queryFlags() []cli.Flag {
 	return []cli.Flag{
 		prefixFlag(),
-		&cli.StringFlag{Name: "from", Usage: "the least `KEY`"},
-		&cli.StringFlag{Name: "to", Usage: "only keys before this `KEY`"},
+		&cli.StringFlag{Name: "from", Usage: "start at this `KEY`"},
+		&cli.StringFlag{Name: "to", Usage: "stop before this `KEY`"},
 		jsonKeyFlag(),
-		&cli.BoolFlag{Name: "reverse", Usage: "begin with the greatest key"},
-		&cli.IntFlag{Name: "limit", Usage: "at most this `NUMBER` of entries", DefaultText: "all"},
-		&cli.StringFlag{Name: "after", Usage: "go on behind the page that has told this `TOKEN`"},
-		&cli.BoolFlag{Name: "keys-only", Usage: "print the keys alone, one a line"},
-		&cli.BoolFlag{Name: "bom", Usage: "begin --output csv with a byte order mark, by which Excel recognises UTF-8"},
-		&cli.BoolFlag{Name: "count", Usage: "print only how many there are"},
-		&cli.BoolFlag{Name: "deleted", Usage: "also the conflicts of which the handler, or the policy, decided that the key goes: for an export of all there is"},
+		&cli.BoolFlag{Name: "reverse", Usage: "use descending key order"},
+		&cli.IntFlag{Name: "limit", Usage: "maximum `NUMBER` of entries", DefaultText: "all"},
+		&cli.StringFlag{Name: "after", Usage: "continue after the page that returned this `CURSOR`"},
+		&cli.BoolFlag{Name: "keys-only", Usage: "print only the keys, one per line"},
+		&cli.BoolFlag{Name: "bom", Usage: "start CSV output with a byte order mark, so that Excel recognizes UTF-8"},
+		&cli.BoolFlag{Name: "count", Usage: "print only the number of entries"},
+		&cli.BoolFlag{
+			Name:  "deleted",
+			Usage: "include conflicts that the handler or the policy resolved as a delete, for a complete export",
+		},
 	}
 }
 
 func SelectingFlags() []string { return []string{"match", "prefix", "json-key"} }
 
 func prefixFlag() cli.Flag {
-	return &cli.StringFlag{Name: "prefix", Usage: "only keys that begin with this `TEXT`"}
+	return &cli.StringFlag{Name: "prefix", Usage: "only keys that start with this `TEXT`"}
 }
 
 func jsonKeyFlag() cli.Flag {
-	return &cli.StringFlag{Name: "json-key", Usage: "only keys that are JSON and fit this `JSON`, in which \"_\" is anything: [\"user\",\"_\"]"}
+	return &cli.StringFlag{
+		Name:  "json-key",
+		Usage: "only JSON keys that match this `JSON`, where \"_\" matches anything, as in [\"user\",\"_\"]",
+	}
 }
 
 // tableAndPattern reads the operands of match, scan and watch.
@@ -110,7 +119,7 @@ func (sh *commands) printCount(ctx context.Context, c *cli.Context, client *rest
 }
 
 // jsonKeyHint is for those who write a JSON array where a glob belongs.
-const jsonKeyHint = `in a pattern of keys, [...] stands for one of these characters: select JSON keys with --json-key, or write \[ for a bracket`
+const jsonKeyHint = "in a key pattern, [...] is a character class: select JSON keys with --json-key, or write \\[ for a literal bracket"
 
 func looksLikeJSONArray(glob string) bool {
 	inner, ok := strings.CutPrefix(glob, "[")
@@ -124,11 +133,11 @@ func (sh *commands) noteSelectionMistake(c *cli.Context, n int) {
 	_, notNumber := strconv.ParseUint(glob, 10, 64)
 	switch {
 	case notNumber == nil && c.Bool("count"):
-		sh.Notef("--count takes no number, so %s is the pattern of keys: --limit %s prints that many", glob, glob)
+		sh.Notef("--count takes no value, so %s was used as the key pattern: use --limit %s to print that many entries", glob, glob)
 	case n > 0:
 	case notNumber == nil && c.Command.Name == "scan":
-		sh.Notef("%s is the pattern of keys: a scan begins with no cursor, and pages by --limit and --after", glob)
+		sh.Notef("%s was used as the key pattern: a scan needs no initial cursor, and pages with --limit and --after", glob)
 	case strings.ContainsAny(c.String("prefix"), "*?"):
-		sh.Notef("--prefix is plain text, in which * and ? stand for themselves")
+		sh.Notef("--prefix is literal text: * and ? are not wildcards in it")
 	}
 }

@@ -25,11 +25,16 @@ const TxnOperands = "WORD..."
 func (sh *commands) txnCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name: "txn", Usage: "run a transaction on strong tables", ArgsUsage: TxnOperands + " | --from FILE",
-		Description: "Conditions come first, each 'if TABLE KEY' and one of: version N, exists true, exists false, value TEXT, min N, max N. " +
-			"If all hold, the steps are taken: 'get TABLE KEY', 'put TABLE KEY VALUE', 'del TABLE KEY', 'incr TABLE KEY N'. " +
-			"Otherwise those after 'else' are, and the exit code is 4. Each get and incr prints its entry.",
+		Description: "A transaction is a list of conditions, a list of steps, and optionally 'else' with more " +
+			"steps.\n\n" +
+			"A condition is 'if TABLE KEY' followed by one of: version N, exists true, exists false, value TEXT, min " +
+			"N, max N.\n\n" +
+			"A step is one of: 'get TABLE KEY', 'put TABLE KEY VALUE', 'del TABLE KEY', 'incr TABLE KEY N'. Each get " +
+			"and incr prints its entry.\n\n" +
+			"If all conditions are true, the first list of steps runs. Otherwise the steps after 'else' run, and the " +
+			"exit code is 4.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "from", Usage: "`FILE` with the JSON that POST /v1/txn takes, '-' for stdin"},
+			&cli.StringFlag{Name: "from", Usage: "read the transaction from this `FILE`, in the JSON format of POST /v1/txn; '-' for stdin"},
 			shell.IdempotencyKeyFlag(),
 		},
 		Action: sh.txn,
@@ -49,7 +54,7 @@ func (sh *commands) txn(c *cli.Context) error {
 		if err := sh.showTxn(c, result); err != nil || result.Succeeded {
 			return err
 		}
-		return cli.Exit("a condition does not hold", rest.ExitConflict)
+		return cli.Exit("a condition is not met", rest.ExitConflict)
 	})
 }
 
@@ -67,7 +72,7 @@ func (sh *commands) showTxn(c *cli.Context, result kv.TxnResult) (err error) {
 func (sh *commands) txnOf(c *cli.Context) (kv.Txn, error) {
 	switch {
 	case c.IsSet("from") == c.Args().Present():
-		return kv.Txn{}, shell.Usagef("give either the words of a transaction or --from FILE: see 'kvnode txn --help'")
+		return kv.Txn{}, shell.Usagef("give the transaction either as arguments or with --from FILE: see 'kvnode txn --help'")
 	case c.NArg() == 1 && looksLikeFile(c.Args().First()):
 		return kv.Txn{}, shell.Usagef("to read the transaction from the file, run 'kvnode txn --from %s'", shell.QuoteArg(c.Args().First()))
 	case c.Args().Present():
@@ -90,9 +95,9 @@ func parseTxn(words []string) (t kv.Txn, err error) {
 	for branch := &t.Then; err == nil && len(words) > 0; words = words[lengths[words[0]]:] {
 		switch first, isBegun := words[0], len(t.Then) > 0 || branch == &t.Else; {
 		case lengths[first] == 0:
-			return t, shell.Usagef("%s begins no part of a transaction: use if, get, put, del, incr or else", shell.Quoted(first))
+			return t, shell.Usagef("%s is not a keyword of a transaction: use if, get, put, del, incr or else", shell.Quoted(first))
 		case len(words) < lengths[first]:
-			return t, shell.Usagef("%s takes %d words, and has %d: see 'kvnode txn --help'", first, lengths[first]-1, len(words)-1)
+			return t, shell.Usagef("%s takes %d arguments, but got %d: see 'kvnode txn --help'", first, lengths[first]-1, len(words)-1)
 		case (first == "if" || first == "then") && isBegun, first == "else" && (len(t.If) == 0 || branch == &t.Else):
 			return t, shell.Usagef("%s is out of place: conditions come first, then steps, then one else with its steps", first)
 		case first == "if":
@@ -122,7 +127,7 @@ func parseTest(c *kv.Condition, test, operand string) error {
 	case test == "max" && err == nil:
 		c.Max = &n
 	default:
-		return shell.Usagef("%s is no condition: use version N, exists true, exists false, value TEXT, min N or max N", shell.Quoted(test+" "+operand))
+		return shell.Usagef("%s is not a condition: use version N, exists true, exists false, value TEXT, min N or max N", shell.Quoted(test+" "+operand))
 	}
 	return nil
 }
@@ -134,7 +139,7 @@ func parseStep(words []string) (s kv.Step, err error) {
 		s.Value = []byte(words[3])
 	case kv.OpIncr:
 		if s.By, err = strconv.ParseInt(words[3], 10, 64); err != nil {
-			return s, shell.Usagef("incr adds a whole number of 64 bits, not %s", shell.Quoted(words[3]))
+			return s, shell.Usagef("incr takes a 64-bit integer, not %s", shell.Quoted(words[3]))
 		}
 	case kv.OpGet, kv.OpDelete:
 	}
@@ -199,7 +204,7 @@ func checkTxnPart(list string, part []byte) error {
 	}
 	for _, s := range slices.Concat(t.Then, t.Else) {
 		if !slices.Contains([]kv.Op{kv.OpGet, kv.OpPut, kv.OpDelete, kv.OpIncr}, s.Op) {
-			return fmt.Errorf(`"op" is get, put, del or incr, not %s`, shell.Quoted(string(s.Op)))
+			return fmt.Errorf(`"op" must be get, put, del or incr, not %s`, shell.Quoted(string(s.Op)))
 		}
 		if _, err := s.TTL.Duration(); err != nil {
 			return fmt.Errorf("ttl: %w", err)

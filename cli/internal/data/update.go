@@ -15,12 +15,18 @@ import (
 
 func (sh *commands) incrCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "incr", Usage: "add to the number at a key, and print the sum", ArgsUsage: "TABLE KEY [N]",
-		Description: "N is 1 unless it is given; a negative one counts down, and 0 only reads. An absent key has 0. The count is exact over the cluster while its\n" +
-			"members see each other; in a table with --handler counter what both sides of a split have counted adds up, too.",
+		Name: "incr", Usage: "add to a counter and print its new value", ArgsUsage: "TABLE KEY [N]",
+		Description: "N defaults to 1. A negative N subtracts, and 0 only reads. An absent key counts as 0.\n\n" +
+			"In a strong table the count is always exact. In an eventual table it is exact while all members can " +
+			"reach each other; with the table option --handler counter, increments from both sides of a network " +
+			"split also add up.",
 		Flags: []cli.Flag{
 			ackFlag(), shell.IdempotencyKeyFlag(),
-			&cli.StringFlag{Name: "ttl", Usage: "`TIME` after which the key ends, unless it has an end already: " + shell.TTLValues, DefaultText: "the table's, for a new key"},
+			&cli.StringFlag{
+				Name:        "ttl",
+				Usage:       "time to live, unless the key already has one, as a `DURATION`: " + shell.TTLValues,
+				DefaultText: "the table's, for a new key",
+			},
 		},
 		Action: sh.incr,
 	}, "kvnode incr carts visits --ttl 1h", "kvnode incr carts stock -5")
@@ -28,16 +34,16 @@ func (sh *commands) incrCommand() *cli.Command {
 
 func (sh *commands) expireCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "expire", Usage: "let a key end after a time from now", ArgsUsage: "TABLE KEY TIME",
-		Description: "TIME is " + shell.TTLValues + ". 'kvnode get TABLE KEY --siblings' shows what is left of it.",
+		Name: "expire", Usage: "set a key's time to live", ArgsUsage: "TABLE KEY TIME",
+		Description: "TIME is " + shell.TTLValues + ". 'kvnode get TABLE KEY --siblings' shows the remaining time.",
 		Flags:       []cli.Flag{ackFlag()}, Action: sh.expire,
 	}, "kvnode expire carts alice 30m", "kvnode expire carts alice 7d --ack quorum")
 }
 
 func (sh *commands) persistCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "persist", Usage: "let a key stay for good", ArgsUsage: "TABLE KEY",
-		Description: "The next put gives the key the time to live of that write, or of the table.",
+		Name: "persist", Usage: "remove a key's time to live, so that it never expires", ArgsUsage: "TABLE KEY",
+		Description: "This lasts until the next put, which applies its own time to live or the table's.",
 		Flags:       []cli.Flag{ackFlag()}, Action: sh.persist,
 	}, "kvnode persist carts alice", "kvnode persist carts alice --ack quorum")
 }
@@ -54,11 +60,11 @@ func (sh *commands) incr(c *cli.Context) error {
 	table, key, by := args[0], args[1], int64(1)
 	if c.NArg() == len(args) {
 		if by, err = strconv.ParseInt(args[2], 10, 64); err != nil {
-			return shell.Usagef("N is a whole number of 64 bits, not %s", shell.Quoted(args[2]))
+			return shell.Usagef("N must be a 64-bit integer, not %s", shell.Quoted(args[2]))
 		}
 	}
 	if by == 0 && c.IsSet("ttl") {
-		return shell.Usagef("adding 0 only reads: 'kvnode expire TABLE KEY TIME' lets the key end")
+		return shell.Usagef("adding 0 only reads: use 'kvnode expire TABLE KEY TIME' to set a time to live")
 	}
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
 		sum, err := client.Incr(ctx, table, key, by, opts...)
@@ -71,12 +77,12 @@ func (sh *commands) incr(c *cli.Context) error {
 
 // incrHint says what to do where the advice for other writes would mislead.
 func incrHint(err error) string {
-	const sample = "read the number with 'kvnode incr TABLE KEY 0' before you count again"
+	const readBack = "read the counter with 'kvnode incr TABLE KEY 0' before you retry"
 	switch code := rest.ProblemOf(err).Code; code {
 	case "not_acknowledged", "peer_failed", "deadline_exceeded":
-		return "it may have counted, or do so when a member that is away comes back: " + sample
+		return "the increment may have been applied, or may be applied when an unreachable member returns: " + readBack
 	case "unreachable":
-		return shell.HintForCode(code) + "; if the connection broke it may have counted: " + sample
+		return shell.HintForCode(code) + "; if the connection was lost, the increment may have been applied: " + readBack
 	case "conflict":
 		return "see its versions with 'kvnode get TABLE KEY --siblings'"
 	default:

@@ -17,16 +17,21 @@ import (
 
 func (sh *commands) watchCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "watch", Usage: "print the changes of keys as they happen", ArgsUsage: "TABLE [KEYPATTERN [VALUEPATTERN]]",
-		Description: shell.JSONLines + " Each has a token; otherwise the last token is told at the end. " +
-			"With --since, or several --addr, a watch that breaks off goes on by itself, if a node answers within --timeout. " +
-			"The line 'synced' then says that it has caught up. Where the changes cannot be told any more, 'reset' and all entries come before that. " +
-			"If you poll with --since and --count, only a token from 'synced' on is sure to get you further.",
+		Name: "watch", Usage: "print changes to keys as they happen", ArgsUsage: "TABLE [KEYPATTERN [VALUEPATTERN]]",
+		Description: shell.JSONLines + " Each object has a resume token. Otherwise, the last token is printed " +
+			"when the watch stops.\n\n" +
+			"With --since, or with several addresses in --addr, a broken watch resumes automatically if a node " +
+			"responds within --timeout. The line 'synced' means that it has caught up. If the missed changes are no " +
+			"longer available, 'reset' and all current entries are printed first.\n\n" +
+			"If you poll with --since and --count, only a token from 'synced' or later guarantees progress.",
 		Flags: shell.WithReadFlags(
-			&cli.StringFlag{Name: "since", Usage: "begin with what has changed since this `TOKEN` of any node, since now, or since start: with all entries"},
+			&cli.StringFlag{
+				Name:  "since",
+				Usage: "start from this resume `TOKEN`, which may come from any node; or now; or start, to get all current entries first",
+			},
 			prefixFlag(),
 			jsonKeyFlag(),
-			&cli.IntFlag{Name: "count", Usage: "end after this many `CHANGES`", DefaultText: "never"},
+			&cli.IntFlag{Name: "count", Usage: "stop after this `NUMBER` of changes", DefaultText: "never"},
 		),
 		Action: sh.watch,
 	}, "kvnode watch carts 'a*'", "kvnode watch carts --count 1 --output json")
@@ -41,12 +46,12 @@ func (sh *commands) watch(c *cli.Context) error {
 	case err != nil:
 		return err
 	case c.IsSet("since") && strings.TrimSpace(c.String("since")) == "":
-		return shell.Usagef("--since is empty: give the token of a change, now or start")
+		return shell.Usagef("--since is empty: give a resume token, now or start")
 	}
 	return sh.Stream(c, func(ctx context.Context, client *rest.Client) error {
 		changes, err := subscribe(ctx, c, client, table, pattern)
 		if err == nil {
-			sh.Notef("watching %s: interrupt to end", table)
+			sh.Notef("watching %s: press Ctrl-C to stop", table)
 			err = sh.showChanges(c, changes)
 		}
 		if err == nil || errors.Is(ctx.Err(), context.Canceled) {
@@ -62,7 +67,7 @@ func orPrefix(c *cli.Context, glob string) (string, error) {
 	case prefix == "":
 		return glob, nil
 	case glob != "":
-		return "", shell.Usagef("give --prefix or a pattern of keys, not both")
+		return "", shell.Usagef("give --prefix or a key pattern, not both")
 	default:
 		return rest.PrefixGlob(prefix), nil
 	}
@@ -82,7 +87,7 @@ func (sh *commands) showChanges(c *cli.Context, changes iter.Seq2[kv.Change, err
 	seen, token := 0, ""
 	defer func() {
 		if token != "" && c.String("output") != "json" {
-			sh.Notef("go on with --since %s", token)
+			sh.Notef("resume with --since %s", token)
 		}
 	}()
 	for change, err := range changes {

@@ -20,26 +20,32 @@ import (
 )
 
 func ackFlag() cli.Flag {
-	return &cli.StringFlag{Name: "ack", Usage: "`LEVEL` to wait for: " + shell.AckLevels, DefaultText: "the table's"}
+	return &cli.StringFlag{Name: "ack", Usage: "acknowledgement `LEVEL` to wait for: " + shell.AckLevels, DefaultText: "the table's"}
 }
 
 func writeFlags(more ...cli.Flag) []cli.Flag {
 	return append([]cli.Flag{
 		ackFlag(), shell.IdempotencyKeyFlag(),
-		&cli.StringFlag{Name: "context", Usage: "replace only what the read with this `TOKEN` has seen"},
-		&cli.StringFlag{Name: "if-unchanged", Usage: "write only when nothing was written since the read with this `TOKEN`"},
+		&cli.StringFlag{
+			Name: "context",
+			Usage: "replace only the versions seen by the read that returned this `CONTEXT`; in a strong table, the " +
+				"same as --if-unchanged",
+		},
+		&cli.StringFlag{Name: "if-unchanged", Usage: "write only if the key has not changed since the read that returned this `CONTEXT`"},
 	}, more...)
 }
 
 func (sh *commands) putCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "put", Usage: "store a value, or many from a file", ArgsUsage: "TABLE KEY VALUE | TABLE --from FILE",
-		Description: "The value '-' is read from stdin. --from reads CSV or TSV with a header, or JSON like {\"key\":\"k\",\"value\":\"v\"}, one after the other or in an\n" +
-			"array, as 'kvnode match' prints them; bytes that are not text are in \"key_base64\" and \"value_base64\". Of a key that comes twice the last entry counts.\n" +
-			"An entry expires as its \"ttl\", \"expires\" or \"persistent\" says; --ttl is for the others. Other columns are skipped.",
+		Name: "put", Usage: "store a value, or import many from a file", ArgsUsage: "TABLE KEY VALUE | TABLE --from FILE",
+		Description: "Use '-' as VALUE to read it from stdin.\n\n" +
+			`--from imports CSV or TSV with a header, or JSON objects like {"key":"k","value":"v"}, in sequence or ` +
+			`in an array, as 'kvnode match' prints them. Binary data goes in "key_base64" and "value_base64". An ` +
+			`entry's "ttl", "expires" or "persistent" sets its expiry; --ttl applies to entries that have none of ` +
+			"these. Other columns are ignored. If a key appears twice, the last entry wins.",
 		Flags: append(writeFlags(
-			&cli.BoolFlag{Name: "if-absent", Usage: "write only when the key is absent"},
-			&cli.StringFlag{Name: "ttl", Usage: "`TIME` after which the key ends: " + shell.TTLValues, DefaultText: "the table's"},
+			&cli.BoolFlag{Name: "if-absent", Usage: "write only if the key is absent"},
+			&cli.StringFlag{Name: "ttl", Usage: "time to live, as a `DURATION`: " + shell.TTLValues, DefaultText: "the table's"},
 		), importFlags()...),
 		Action: sh.put,
 	}, "kvnode put carts alice 2 --ack one", "kvnode put carts --from carts.jsonl")
@@ -47,13 +53,14 @@ func (sh *commands) putCommand() *cli.Command {
 
 func (sh *commands) delCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "del", Usage: "delete keys; an absent one is no error", ArgsUsage: "TABLE KEY... | TABLE --match PATTERN",
-		Description: "With --match, --prefix or --json-key it first says how many keys that is, shows a few, and asks. Without a terminal it needs --yes.",
+		Name: "del", Usage: "delete keys; an absent key is not an error", ArgsUsage: "TABLE KEY... | TABLE --match PATTERN",
+		Description: "With --match, --prefix or --json-key, the command shows how many keys match, lists a few, " +
+			"and asks for confirmation. Without a terminal, --yes is required.",
 		Flags: writeFlags(
-			&cli.StringFlag{Name: "match", Usage: "the keys that this `PATTERN` selects, as in 'kvnode match'"},
+			&cli.StringFlag{Name: "match", Usage: "delete the keys that match this `PATTERN`, as in 'kvnode match'"},
 			prefixFlag(),
 			jsonKeyFlag(),
-			&cli.BoolFlag{Name: "yes", Usage: "do not ask"},
+			&cli.BoolFlag{Name: "yes", Usage: "do not ask for confirmation"},
 		),
 		Action: sh.del,
 	}, "kvnode del carts alice bob", "kvnode del carts -- -alice")
@@ -65,7 +72,7 @@ func (sh *commands) put(c *cli.Context) error {
 		return err
 	}
 	if c.IsSet("from") && c.IsSet(shell.IdempotencyKeyName) {
-		return shell.Usagef("--from sends many writes, and --%s names one: leave it out, or use 'kvnode txn --from'", shell.IdempotencyKeyName)
+		return shell.Usagef("--from sends many writes, but --%s identifies a single one: omit it, or use 'kvnode txn --from'", shell.IdempotencyKeyName)
 	}
 	if c.IsSet("from") {
 		return sh.putFrom(c, opts)
@@ -86,7 +93,7 @@ func (sh *commands) put(c *cli.Context) error {
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
 		written, err := client.Put(ctx, table, []kv.KV{{Key: key, Value: value}}, opts...)
 		if c.Bool("if-absent") && rest.ProblemOf(err).Code == "conflict" {
-			err = &shell.RewordedError{Message: "conflict: the key exists already", Err: err}
+			err = &shell.RewordedError{Message: "conflict: the key already exists", Err: err}
 		}
 		if err != nil {
 			return &shell.KeyError{Step: fmt.Sprintf("put %s into %s", shell.Quoted(key), shell.Quoted(table)), Table: table, Key: key, Err: err}
@@ -111,7 +118,7 @@ func (sh *commands) del(c *cli.Context) error {
 	}
 	if slices.ContainsFunc(SelectingFlags(), c.IsSet) {
 		if c.IsSet(shell.IdempotencyKeyName) {
-			return shell.Usagef("a delete by a pattern is many writes, and --%s names one: leave it out, or name the keys", shell.IdempotencyKeyName)
+			return shell.Usagef("deleting by pattern takes many writes, but --%s identifies a single one: omit it, or name the keys", shell.IdempotencyKeyName)
 		}
 		return sh.delMatching(c, opts)
 	}
@@ -129,7 +136,7 @@ func (sh *commands) del(c *cli.Context) error {
 			return failed
 		}
 		if len(args) == 2 && strings.Contains(args[1], "*") {
-			sh.Notef("%s was taken as one key: --match deletes by a pattern", shell.Quoted(args[1]))
+			sh.Notef("%s was treated as a single key: use --match to delete by pattern", shell.Quoted(args[1]))
 		}
 		return sh.showWritten(c, "deleted", args[1:], written)
 	})
@@ -166,7 +173,7 @@ func (*commands) writeOptions(c *cli.Context) ([]rest.WriteOption, error) {
 		opts = append(opts, rest.IfAbsent())
 	}
 	if len(opts) > 1 || len(opts) == 1 && c.IsSet("from") {
-		return nil, shell.Usagef("give one of --context, --if-unchanged and --if-absent, and none with --from")
+		return nil, shell.Usagef("give at most one of --context, --if-unchanged and --if-absent, and none with --from")
 	}
 	if c.IsSet("ack") {
 		opts = append(opts, rest.WithAck(kv.AckLevel(c.String("ack"))))
@@ -242,7 +249,7 @@ func deletePattern(c *cli.Context) (kv.Pattern, error) {
 		}
 	}
 	if c.IsSet("context") || c.IsSet("if-unchanged") {
-		return kv.Pattern{}, shell.Usagef("--context and --if-unchanged are for one key, not for a pattern")
+		return kv.Pattern{}, shell.Usagef("--context and --if-unchanged apply to a single key, not to a pattern")
 	}
 	if looksLikeJSONArray(c.String("match")) {
 		return kv.Pattern{}, shell.Usagef("--match: %s", jsonKeyHint)
@@ -256,10 +263,10 @@ func deletePattern(c *cli.Context) (kv.Pattern, error) {
 func (sh *commands) confirm(c *cli.Context, what string, matters bool) error {
 	switch in, isFile := sh.Stdin.(*os.File); {
 	case c.Bool("yes"):
-		sh.Notef("going to %s", what)
+		sh.Notef("about to %s", what)
 		return nil
 	case !isFile || !shell.IsTerminal(in) || !shell.IsTerminal(sh.Stderr):
-		return shell.Usagef("this would %s, and there is no terminal to ask at: add --yes", what)
+		return shell.Usagef("this would %s, and there is no terminal to confirm it: add --yes", what)
 	case !matters:
 		return nil
 	}

@@ -43,7 +43,7 @@ func (d *demo) awaitValue(ctx context.Context, node, key, want string) error {
 		return value == want, err
 	})
 	if err != nil {
-		return fmt.Errorf("%s should read %s, it reads %s: %w", node, want, last, err)
+		return fmt.Errorf("%s should read %s, but reads %s: %w", node, want, last, err)
 	}
 	return nil
 }
@@ -60,7 +60,7 @@ func poll(ctx context.Context, ask func() (bool, error)) error {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("no change in time: %w", ctx.Err())
+			return fmt.Errorf("timed out: %w", ctx.Err())
 		}
 	}
 }
@@ -76,7 +76,7 @@ func (d *demo) conflict(ctx context.Context, node, key string) (kvnode.Conflict,
 			return entry, nil
 		}
 	}
-	return kvnode.Conflict{}, fmt.Errorf("the journal of %s has no conflict of %s", node, key)
+	return kvnode.Conflict{}, fmt.Errorf("the journal of %s has no conflict on %s", node, key)
 }
 
 func (d *demo) showConflict(entry kvnode.Conflict) {
@@ -158,7 +158,7 @@ func (d *demo) checkNothingLost(ctx context.Context) error {
 }
 
 func (d *demo) checkRestartCount(context.Context) error {
-	return d.check(d.events.count(kvnode.EventRestart) == 1, "one trap cost one restart in the whole cluster")
+	return d.check(d.events.count(kvnode.EventRestart) == 1, "one trap caused exactly one restart in the cluster")
 }
 
 // demoEvents collects what the nodes report. Safe for concurrent use.
@@ -246,7 +246,7 @@ func (s *narrator) check(ok bool, format string, args ...any) error {
 	text := fmt.Sprintf(format, args...)
 	if !ok {
 		s.printf("  %s %s", s.red("✗"), text)
-		return fmt.Errorf("this claim does not hold: %s", text)
+		return fmt.Errorf("this claim is false: %s", text)
 	}
 	s.checks++
 	s.printf("  %s %s", s.green("✓"), text)

@@ -23,10 +23,10 @@ const demoTimeout = 60 * time.Second
 func Command() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name:      "demo",
-		Usage:     "three nodes, a network split, a conflict, a trap: see the whole product work, and check it",
+		Usage:     "watch three nodes handle a network split, a conflict and a failing handler",
 		ArgsUsage: " ",
-		Description: "Starts three nodes in this process, with real NATS routes on loopback, and checks every claim that it makes.\n" +
-			"Nothing is left behind.",
+		Description: "Starts three nodes in this process, connected by real NATS routes on loopback, and checks " +
+			"every claim that it prints. It leaves nothing behind.",
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
 				return cli.Exit("demo takes no arguments", 2)
@@ -58,8 +58,8 @@ type demo struct {
 // runDemo plays all acts. Its error says which claim did not hold.
 func runDemo(ctx context.Context, out io.Writer) (err error) {
 	d := &demo{narrator: newNarrator(out), events: newDemoEvents()}
-	d.title("kvnode: the user decides what a conflict means")
-	d.printf("Three nodes start in this process and meet over real NATS routes on loopback.")
+	d.title("kvnode: you decide how conflicts are resolved")
+	d.printf("Three nodes start in this process and connect over real NATS routes on loopback.")
 	d.lab, err = kvnode.OpenLab(ctx, demoNames(), func(c *kvnode.Config) {
 		name := c.Name
 		c.Events = func(e kvnode.Event) { d.events.add(name, e) }
@@ -87,7 +87,7 @@ func (d *demo) write(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("install handler: %w", err)
 	}
-	d.printf("Table %s exists everywhere. Its handler %s, written in Go, merges carts: all lines, the larger quantity of each.",
+	d.printf("Table %s exists on all nodes. Its handler %s, written in Go, merges carts: it keeps every item, with the larger quantity.",
 		d.bold(demoTable), d.bold(plugin.Name+"@"+plugin.SHA256[:8]))
 	if err := d.put(ctx, "ada", demoKey, `{"lines":[{"sku":"apple","qty":1}]}`); err != nil {
 		return err
@@ -105,14 +105,14 @@ func (d *demo) write(ctx context.Context) error {
 }
 
 func (d *demo) split(ctx context.Context) error {
-	d.step("2", "The network splits: {ada} | {bob, cyd}; both sides go on writing")
+	d.step("2", "The network splits: {ada} | {bob, cyd}; both sides keep writing")
 	d.lab.Cut([]string{"ada"}, []string{"bob", "cyd"})
 	for name, peers := range map[string]int{"ada": 0, "bob": 1, "cyd": 1} {
 		if err := d.lab.AwaitPeers(ctx, name, peers); err != nil {
 			return err
 		}
 	}
-	d.printf("The routes are cut: ada sees nobody, bob and cyd see each other.")
+	d.printf("The routes are cut: ada is isolated, while bob and cyd can still reach each other.")
 	if err := d.put(ctx, "ada", demoKey, `{"lines":[{"sku":"apple","qty":3}]}`); err != nil {
 		return err
 	}
@@ -127,7 +127,7 @@ func (d *demo) split(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return d.check(ada != cyd, "the islands disagree: ada has %s, cyd has %s", ada, cyd)
+	return d.check(ada != cyd, "the two sides disagree: ada has %s, cyd has %s", ada, cyd)
 }
 
 func (d *demo) heal(ctx context.Context) error {
@@ -136,7 +136,7 @@ func (d *demo) heal(ctx context.Context) error {
 	if err := d.lab.AwaitWhole(ctx); err != nil {
 		return err
 	}
-	d.printf("All nodes are connected again (%.1f s). Neither cart is newer than the other: a conflict, and one node runs the handler.", d.elapsed().Seconds())
+	d.printf("All nodes are connected again (%.1f s). Neither cart descends from the other, so they conflict, and one node runs the handler.", d.elapsed().Seconds())
 	resolved, err := d.events.await(ctx, kvnode.EventResolved, demoKey)
 	if err != nil {
 		return fmt.Errorf("wait for the merging node: %w", err)
@@ -173,7 +173,7 @@ func (d *demo) trap(ctx context.Context) error {
 	if _, err := bob.Activate(ctx, demoTable, bad.SHA256); err != nil {
 		return fmt.Errorf("activate the trapping handler: %w", err)
 	}
-	d.printf("%s is active now; it traps on the key %s. Two clients read that cart and both write it back.",
+	d.printf("%s is now active; it traps (crashes) on the key %s. Two clients read that cart and both write it back.",
 		d.bold("faulty@"+bad.SHA256[:8]), d.bold(demoPoison))
 	if err := d.writeConcurrently(ctx); err != nil {
 		return err
@@ -182,7 +182,7 @@ func (d *demo) trap(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("wait for the restart: %w", err)
 	}
-	d.printf("The handler trapped at %s, the merging node. It quarantines the conflict and restarts itself.", d.bold(restart.node))
+	d.printf("The handler trapped on %s, the merging node, which quarantines the conflict and restarts.", d.bold(restart.node))
 	if err := d.awaitRestarted(ctx, restart.node); err != nil {
 		return err
 	}
@@ -196,9 +196,9 @@ func (d *demo) trap(ctx context.Context) error {
 }
 
 func (d *demo) recover(ctx context.Context) error {
-	d.step("6", "The good handler again")
+	d.step("6", "Back to the working handler")
 	if _, err := d.lab.Node("cyd").Activate(ctx, demoTable, demoTable); err != nil {
-		return fmt.Errorf("activate the good handler: %w", err)
+		return fmt.Errorf("activate the working handler: %w", err)
 	}
 	const want = `{"lines":[{"sku":"fig","qty":1},{"sku":"kiwi","qty":5}]}`
 	for _, name := range demoNames() {

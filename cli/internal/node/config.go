@@ -11,19 +11,21 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func (sh *commands) configCommand() *cli.Command {
 	examples := []string{"kvnode config show", "kvnode config show --name a --output json"}
 	return shell.WithExamples(&cli.Command{
 		Name:  "config",
-		Usage: "show the configuration of a node",
+		Usage: "inspect the configuration of a node",
 		Subcommands: []*cli.Command{shell.WithExamples(&cli.Command{
-			Name:        "show",
-			Usage:       "print what start would take from these flags, the environment and the file, and where each value comes from",
-			Description: "It asks no node, and prints no secret. " + shell.JSONArray,
-			Flags:       nodeFlags(),
-			Action:      sh.showConfig,
+			Name:  "show",
+			Usage: "print the settings that 'kvnode start' would use, and the source of each",
+			Description: "Combines these flags, the environment and the configuration file. It does not contact a " +
+				"node, and it does not print secrets. " + shell.JSONArray,
+			Flags:  nodeFlags(),
+			Action: sh.showConfig,
 		}, examples...)},
 	}, examples...)
 }
@@ -34,7 +36,7 @@ func (sh *commands) checkNodeArgs(c *cli.Context) error {
 	for _, flag := range shell.LoginFlags() {
 		name := flag.Names()[0]
 		if _, typed := sh.Login.Typed[name]; typed {
-			return shell.Usagef("--%s is a flag of clients: a node takes --tls-cert, --tls-key, --tls-ca and --users", name)
+			return shell.Usagef("--%s is a client flag: a node takes --tls-cert, --tls-key, --tls-ca and --users", name)
 		}
 	}
 	if c.IsSet("config") && c.String("config") == "" {
@@ -73,6 +75,9 @@ func (sh *commands) showConfig(c *cli.Context) error {
 			text := fmt.Sprint(s.Value)
 			if list, ok := s.Value.([]string); ok {
 				text = strings.Join(list, ",")
+			}
+			if s.Name == "storage" {
+				text = shell.StorageName(kv.Storage(text))
 			}
 			w.Row(s.Name, shell.Cell(shell.OrDash(text)), strings.TrimSpace(s.Source+" "+shell.Printable(s.Where)))
 		}

@@ -95,15 +95,15 @@ func (f *configFile) parse(text string) error {
 	return nil
 }
 
-const backslashHint = "a backslash begins an escape within double quotes, so put the path in single ones"
+const backslashHint = "a backslash starts an escape sequence inside double quotes, so put the path in single quotes"
 
 // syntaxHint says how to mend a line that is no YAML, if its mistake is a common one.
 func syntaxHint(line string) string {
 	for _, common := range [][2]string{
-		{`\x{a0}`, "replace the no-break space in this line by a plain one"},
+		{`\x{a0}`, "replace the no-break space in this line with an ordinary space"},
 		{`: +"[^"]*\\`, backslashHint},
 		{`^ *\t`, "indent with spaces, not with tabs"},
-		{`^[\w-]+(:\S| *=)`, "write a colon and a space behind the key"},
+		{`^[\w-]+(:\S| *=)`, "write a colon and a space after the key"},
 		{`: +-\s*(#|$)|\]:\d`, "put the value in quotes"},
 	} {
 		if regexp.MustCompile(common[0]).MatchString(line) {
@@ -128,7 +128,7 @@ func (f *configFile) parseDocument(body ast.Node) error {
 		}
 		return nil
 	default: // it may be a file with a secret, so the line is not shown
-		return fmt.Errorf("%s:%d: write one setting a line, with a colon and a space, as in 'name: a'", f.path, f.at(body.GetToken()).line)
+		return fmt.Errorf("%s:%d: write one setting per line, with a colon and a space, as in 'name: a'", f.path, f.at(body.GetToken()).line)
 	}
 }
 
@@ -189,7 +189,7 @@ func (f *configFile) parseValue(s setting, node ast.Node) error {
 	case strings.ContainsFunc(text, unicode.IsControl):
 		return at.errorf("%s has a control character: %s", s.name, backslashHint)
 	case strings.HasPrefix(text, "~/"):
-		return at.errorf("%s begins with ~, which only a shell understands: write the whole path", s.name)
+		return at.errorf("%s starts with ~, which only a shell expands: write the full path", s.name)
 	case !filepath.IsAbs(text):
 		texts[0] = filepath.Join(filepath.Dir(f.path), text)
 	}

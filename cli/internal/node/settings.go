@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/units"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // nodeOptions are what the settings of a node set.
@@ -42,39 +43,45 @@ type setting struct {
 func (o *nodeOptions) settings() []setting {
 	return []setting{
 		{"name", "Name", &o.Name, "`NAME` of this node, unique in the cluster"},
-		{"http", "HTTP", &o.HTTP, "`HOST:PORT` of the HTTP API, '-' for none; port 0 takes a free one"},
-		{"route", "Route", &o.Route, "`HOST:PORT` where other nodes connect; port 0 takes a free one"},
-		{"advertise", "Advertise", &o.Advertise, "`HOST:PORT` that other nodes are told instead of --route"},
-		{"join", "Join", &o.Join, "`HOST:PORT` of another node's route; repeat it or separate by commas"},
+		{"http", "HTTP", &o.HTTP, "`HOST:PORT` of the HTTP API, or '-' to disable it; port 0 picks a free port"},
+		{"route", "Route", &o.Route, "`HOST:PORT` on which to accept connections from other nodes; port 0 picks a free port"},
+		{"advertise", "Advertise", &o.Advertise, "`HOST:PORT` to announce to other nodes instead of --route"},
+		{"join", "Join", &o.Join, "route address (`HOST:PORT`) of another node; repeat the flag or separate with commas"},
 		{"dial", "Dial", &o.Dial, ""},
-		{"cluster", "Cluster", &o.Cluster, "`NAME` of the cluster; others are refused"},
-		{"data", "DataDir", &o.DataDir, "`DIRECTORY` for tables on disc, handlers and known members; see --storage"},
-		{"storage", "Storage", (*string)(&o.Storage), "`WHERE` tables are kept that are created here and do not say: memory, or disc, which is in --data"},
-		{natsURL, "NATSURL", &o.NATSURL, "`URL` of an external NATS cluster to use instead of the embedded one; one with a password belongs in --nats-url-file"},
-		{"on-trap", "OnTrap", &o.OnTrap, "`WHAT` follows a handler's trap: restart within the process, or exit with code 70 once a ready peer has everything that this node holds, else restart"},
-		{"ready-wait", "ReadyWait", &o.ReadyWait, "`TIME` to wait for other nodes before this one serves alone"},
-		{"late-bytes", "LateBytes", &o.LateBytes, "`BYTES` of overwritten values to remember, for ten minutes, so that a write is merged with what its author read"},
-		{"forget-after", "ForgetAfter", &o.ForgetAfter, "`TIME` after which a member that is away is forgotten"},
-		{"forget-on-leave", "ForgetOnLeave", &o.ForgetOnLeave, "take this node out of the members when it is interrupted, but not when it restarts for a trap; for nodes that others with new names replace"},
-		{"stale-after", "StaleAfter", &o.StaleAfter, "`TIME` after which connections on which nothing comes are dialled anew; links slower than 2 Mbit/s need more"},
-		{"log-level", "", &o.logLevel, "least `LEVEL` to log: debug, info, warn, error"},
-		{"users", "UsersFile", &o.UsersFile, "`FILE` that says who may do what, made by 'kvnode user add'; without it everybody may do everything"},
-		{"open-metrics", "OpenMetrics", &o.OpenMetrics, "serve /metrics without a login"},
-		{"allow-origin", "AllowOrigins", &o.AllowOrigins, "`ORIGIN` of a web page that may read from and write to a node on loopback without users; repeat it or separate by commas"},
-		{"max-connections", "MaxConnections", &o.MaxConnections, "`NUMBER` of connections that the HTTP API keeps open at most"},
-		{"tls-cert", "TLS.Cert", &o.TLS.Cert, "`FILE` with the certificate of the HTTP API, which then speaks HTTPS"},
-		{"tls-key", "TLS.Key", &o.TLS.Key, "`FILE` with the key of --tls-cert"},
-		{"tls-ca", "TLS.CA", &o.TLS.CA, "`FILE` with the authority of clients' certificates, and of the other nodes' --tls-cert"},
-		{"tls-require-client-cert", "RequireClientCert", &o.RequireClientCert, "refuse clients without a certificate from --tls-ca"},
-		{"cluster-secret-file", "ClusterSecretFile", &o.ClusterSecretFile, "`FILE` with a secret that all nodes share: routes get TLS, and strangers stay out"},
-		{"route-cert", "RouteTLS.Cert", &o.RouteTLS.Cert, "`FILE` with this node's certificate for routes, instead of a cluster secret"},
-		{"route-key", "RouteTLS.Key", &o.RouteTLS.Key, "`FILE` with the key of --route-cert"},
-		{"route-ca", "RouteTLS.CA", &o.RouteTLS.CA, "`FILE` with the authority of all nodes' --route-cert"},
-		{natsURLFile, "", &o.natsURLFile, "`FILE` that holds the value of --nats-url"},
-		{"nats-creds", "NATSCredentialsFile", &o.NATSCredentialsFile, "`FILE` with the credentials of a user of the external NATS"},
-		{"nats-cert", "NATSTLS.Cert", &o.NATSTLS.Cert, "`FILE` with the certificate that the external NATS is shown"},
-		{"nats-key", "NATSTLS.Key", &o.NATSTLS.Key, "`FILE` with the key of --nats-cert"},
-		{"nats-ca", "NATSTLS.CA", &o.NATSTLS.CA, "`FILE` with the authority of the external NATS's certificate"},
+		{"cluster", "Cluster", &o.Cluster, "`NAME` of the cluster; nodes of other clusters are refused"},
+		{"data", "DataDir", &o.DataDir, "`DIRECTORY` for strong tables, eventual tables on disk (see --storage), plugins and the list of members"},
+		{"storage", "Storage", &o.Storage, "`STORAGE` of eventual tables that are created on this node without one: memory, or disk (in --data)"},
+		{natsURL, "NATSURL", &o.NATSURL, "`URL` of an external NATS cluster to use instead of the embedded " +
+			"server; if it contains a password, use --nats-url-file"},
+		{"on-trap", "OnTrap", &o.OnTrap, "`ACTION` after a handler traps: restart (within the process), or exit " +
+			"(with code 70, if a ready peer has all of this node's data; otherwise restart)"},
+		{"ready-wait", "ReadyWait", &o.ReadyWait, "`DURATION` to wait for other nodes before serving alone"},
+		{"late-bytes", "LateBytes", &o.LateBytes, "`BYTES` of overwritten values to keep for ten minutes, so that " +
+			"a late write can be merged with the value its author read"},
+		{"forget-after", "ForgetAfter", &o.ForgetAfter, "`DURATION` after which an unreachable member is forgotten"},
+		{"forget-on-leave", "ForgetOnLeave", &o.ForgetOnLeave, "leave the cluster permanently on a graceful stop " +
+			"(but not on a restart after a trap); for nodes that are replaced under new names"},
+		{"stale-after", "StaleAfter", &o.StaleAfter, "`DURATION` after which a silent connection is reopened; raise it for links slower than 2 Mbit/s"},
+		{"log-level", "", &o.logLevel, "minimum log `LEVEL`: debug, info, warn or error"},
+		{"users", "UsersFile", &o.UsersFile, "`FILE` of users and their rights, created by 'kvnode user add'; without it, anyone can do anything"},
+		{"open-metrics", "OpenMetrics", &o.OpenMetrics, "serve /metrics without authentication"},
+		{"allow-origin", "AllowOrigins", &o.AllowOrigins, "`ORIGIN` of a web page that may read and write through " +
+			"a loopback node without users; repeat the flag or separate with commas"},
+		{"max-connections", "MaxConnections", &o.MaxConnections, "maximum `NUMBER` of open connections to the HTTP API"},
+		{"tls-cert", "TLS.Cert", &o.TLS.Cert, "certificate `FILE` for the HTTP API; enables HTTPS"},
+		{"tls-key", "TLS.Key", &o.TLS.Key, "private key `FILE` for --tls-cert"},
+		{"tls-ca", "TLS.CA", &o.TLS.CA, "CA `FILE` for verifying client certificates and the --tls-cert of other nodes"},
+		{"tls-require-client-cert", "RequireClientCert", &o.RequireClientCert, "refuse clients that have no certificate signed by --tls-ca"},
+		{"cluster-secret-file", "ClusterSecretFile", &o.ClusterSecretFile, "`FILE` with a secret shared by all " +
+			"nodes; encrypts routes with TLS and rejects nodes without the secret"},
+		{"route-cert", "RouteTLS.Cert", &o.RouteTLS.Cert, "this node's certificate `FILE` for routes, as an alternative to a cluster secret"},
+		{"route-key", "RouteTLS.Key", &o.RouteTLS.Key, "private key `FILE` for --route-cert"},
+		{"route-ca", "RouteTLS.CA", &o.RouteTLS.CA, "CA `FILE` for verifying the --route-cert of all nodes"},
+		{natsURLFile, "", &o.natsURLFile, "`FILE` that contains the value of --nats-url"},
+		{"nats-creds", "NATSCredentialsFile", &o.NATSCredentialsFile, "user credentials `FILE` for the external NATS cluster"},
+		{"nats-cert", "NATSTLS.Cert", &o.NATSTLS.Cert, "client certificate `FILE` for the external NATS cluster"},
+		{"nats-key", "NATSTLS.Key", &o.NATSTLS.Key, "private key `FILE` for --nats-cert"},
+		{"nats-ca", "NATSTLS.CA", &o.NATSTLS.CA, "CA `FILE` for verifying the external NATS cluster"},
 	}
 }
 
@@ -82,7 +89,7 @@ func (o *nodeOptions) settings() []setting {
 func nodeFlags() []cli.Flag {
 	flags := []cli.Flag{&cli.StringFlag{
 		Name: "config", EnvVars: []string{"KVNODE_CONFIG"},
-		Usage: "YAML `FILE` whose keys are the names of these flags; flags win over variables, variables over the file",
+		Usage: "YAML `FILE` whose keys are the names of these flags; flags override environment variables, which override the file",
 	}}
 	for _, s := range defaultOptions().settings() {
 		flags = append(flags, s.flag())
@@ -126,7 +133,13 @@ func (s setting) flag() cli.Flag {
 	case *time.Duration:
 		return &cli.DurationFlag{Name: s.name, EnvVars: variables, Usage: s.usage, Value: *into}
 	case *int64:
-		return &cli.Uint64Flag{Name: s.name, EnvVars: variables, Usage: s.usage, Value: uint64(*into), DefaultText: fmt.Sprintf("%d MiB", *into>>20)}
+		return &cli.Uint64Flag{
+			Name:        s.name,
+			EnvVars:     variables,
+			Usage:       s.usage,
+			Value:       uint64(*into),
+			DefaultText: fmt.Sprintf("%d MiB", *into>>20),
+		}
 	case *int:
 		return &cli.IntFlag{Name: s.name, EnvVars: variables, Usage: s.usage, Value: *into}
 	default:
@@ -142,6 +155,8 @@ func (s setting) value() any {
 			return redactCredentials(*into)
 		}
 		return *into
+	case *kv.Storage:
+		return string(*into)
 	case *[]string:
 		return append([]string{}, *into...)
 	case *map[string]string:
@@ -169,6 +184,8 @@ func (s setting) set(text string) error {
 	switch into := s.into.(type) {
 	case *string:
 		*into = text
+	case *kv.Storage:
+		*into = kv.Storage(text).Canonical()
 	case *[]string:
 		*into = append(*into, text)
 	case *map[string]string:
@@ -184,11 +201,11 @@ func (s setting) set(text string) error {
 	case *time.Duration:
 		usual := strings.TrimSuffix(into.String(), "0m0s")
 		if *into, err = units.ParseDuration(text); *into == 0 {
-			return shell.Usagef("--%s 0s: use a positive time such as %s", s.name, usual)
+			return shell.Usagef("--%s 0s: use a positive duration such as %s", s.name, usual)
 		}
 	case *slog.Level:
 		if into.UnmarshalText([]byte(text)) != nil {
-			return shell.Usagef("--%s is debug, info, warn or error, not %s", s.name, shell.Quoted(text))
+			return shell.Usagef("--%s must be debug, info, warn or error, not %s", s.name, shell.Quoted(text))
 		}
 	}
 	return err
@@ -208,7 +225,7 @@ func (s setting) checkFileName(text string) error {
 }
 
 func emptyFileFlag(name string) error {
-	return shell.Usagef("--%s is empty: name a file, or leave the flag out", name)
+	return shell.Usagef("--%s is empty: name a file, or omit the flag", name)
 }
 
 func (s setting) setSwitch(on *bool, text string) error {
@@ -218,7 +235,7 @@ func (s setting) setSwitch(on *bool, text string) error {
 	case "false", "no", "off", "0":
 		*on = false
 	default:
-		return shell.Usagef("--%s is true or false, not %s", s.name, shell.Quoted(text))
+		return shell.Usagef("--%s must be true or false, not %s", s.name, shell.Quoted(text))
 	}
 	return nil
 }

@@ -23,11 +23,12 @@ const closeTimeout = 15 * time.Second
 
 func (sh *commands) startCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name:        "start",
-		Usage:       "run a node until it is interrupted",
-		Description: "SIGHUP makes the node read its configuration, users, certificates and cluster secret again.",
-		Flags:       nodeFlags(),
-		Action:      sh.start,
+		Name:  "start",
+		Usage: "run a node until it is interrupted",
+		Description: "SIGINT or SIGTERM stops the node gracefully. SIGHUP reloads its configuration, users, " +
+			"certificates and cluster secret.",
+		Flags:  nodeFlags(),
+		Action: sh.start,
 	}, "kvnode start --name a", "kvnode start --name b --http 127.0.0.1:7071 --route 127.0.0.1:6223 --join 127.0.0.1:6222")
 }
 
@@ -56,9 +57,9 @@ func (sh *commands) start(c *cli.Context) error {
 	ended()
 	tasks.Wait()
 	if err != nil && !errors.Is(err, kvnode.ErrClosed) {
-		return fmt.Errorf("node %s ended: %w", config.Name, err)
+		return fmt.Errorf("node %s stopped: %w", config.Name, err)
 	}
-	sh.Notef("node %s ended", config.Name)
+	sh.Notef("node %s stopped", config.Name)
 	return nil
 }
 
@@ -88,7 +89,7 @@ func routesOf(node *kvnode.Node) string {
 	if listens == known {
 		return listens
 	}
-	return listens + ", known to others as " + known
+	return listens + ", advertised as " + known
 }
 
 // service is a node as its operator and systemd see it: it gets ready, reloads and leaves.
@@ -109,7 +110,7 @@ func (s *service) announceReady(ctx context.Context) {
 // notify does nothing unless systemd has asked for it.
 func (s *service) notify(state string) {
 	if _, err := daemon.SdNotify(false, state); err != nil {
-		s.notef("systemd cannot be told %s: %s", state, err)
+		s.notef("cannot notify systemd of %s: %s", state, err)
 	}
 }
 
@@ -160,6 +161,6 @@ func (s *service) shutdown() {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	if err := s.node.Close(ctx); err != nil && ctx.Err() != nil {
-		s.notef("still leaving after %s; interrupt again to stop at once", closeTimeout)
+		s.notef("still shutting down after %s; interrupt again to stop immediately", closeTimeout)
 	}
 }

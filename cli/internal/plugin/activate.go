@@ -16,32 +16,42 @@ import (
 func (sh *commands) pluginRunCommands() []*cli.Command {
 	return []*cli.Command{
 		shell.WithExamples(&cli.Command{
-			Name: "activate", Usage: "make a module judge a table's conflicts", ArgsUsage: "TABLE [PLUGIN]",
-			Description: "PLUGIN is a name, which means its latest module, NAME@NUMBER, or a SHA-256 or the beginning of one. Every node brings along\n" +
-				shell.JoinList(kvnode.Builtins()) + ". With --shadow the module runs beside the one in force, without effect;\n" +
-				"'kvnode plugin shadow TABLE' tells what would end differently.",
+			Name: "activate", Usage: "make a module the conflict handler of a table", ArgsUsage: "TABLE [PLUGIN]",
+			Description: "PLUGIN is a name (meaning its latest module), NAME@NUMBER, or a SHA-256 or a prefix of " +
+				"one. These plugins are built in: " + shell.JoinList(kvnode.Builtins()) + ".\n\n" +
+				"With --shadow, the module runs alongside the active handler but has no effect. 'kvnode plugin shadow " +
+				"TABLE' shows where their verdicts differ.",
 			Flags: []cli.Flag{
-				&cli.BoolFlag{Name: "shadow", Usage: "run it beside the module in force and only compare"},
-				&cli.BoolFlag{Name: "off", Usage: "with --shadow and without PLUGIN: end that"},
+				&cli.BoolFlag{Name: "shadow", Usage: "run the module alongside the active handler, only to compare verdicts"},
+				&cli.BoolFlag{Name: "off", Usage: "with --shadow and without PLUGIN: stop the shadow"},
 			},
 			Action: sh.pluginActivate,
 		}, "kvnode plugin activate carts carts", "kvnode plugin activate sessions carts@1 --shadow"),
 		shell.WithExamples(&cli.Command{
-			Name: "shadow", Usage: "tell on which conflicts the shadow of a table would decide otherwise", ArgsUsage: "TABLE", Action: sh.pluginShadow,
+			Name:      "shadow",
+			Usage:     "show the conflicts that a table's shadow would resolve differently",
+			ArgsUsage: "TABLE",
+			Action:    sh.pluginShadow,
 		}, "kvnode plugin shadow carts", "kvnode plugin shadow carts --output json"),
 		shell.WithExamples(&cli.Command{
-			Name: "logs", Usage: "print what the handlers of the node have printed, and why they trapped", ArgsUsage: "[PLUGIN]",
-			Description: "The node keeps some thousand lines. " + shell.JSONLines,
-			Flags:       []cli.Flag{&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "go on with what comes, also when the node restarts, until you interrupt it"}},
-			Action:      sh.pluginLogs,
+			Name: "logs", Usage: "print the output and traps of the handlers on a node", ArgsUsage: "[PLUGIN]",
+			Description: "The node keeps the most recent lines. " + shell.JSONLines,
+			Flags: []cli.Flag{&cli.BoolFlag{
+				Name:    "follow",
+				Aliases: []string{"f"},
+				Usage:   "keep printing new lines until interrupted, even across restarts of the node",
+			}},
+			Action: sh.pluginLogs,
 		}, "kvnode plugin logs", "kvnode plugin logs carts --output json"),
 		shell.WithExamples(&cli.Command{
-			Name: "rollback", Usage: "go back to the module that judged a table's conflicts before", ArgsUsage: "TABLE", Action: sh.pluginRollback,
-			Description: "Again and again, it goes further back; a module that was disabled by hand comes first. 'kvnode table info TABLE' lists the earlier modules.",
+			Name: "rollback", Usage: "return a table to its previous handler", ArgsUsage: "TABLE", Action: sh.pluginRollback,
+			Description: "Each rollback goes one module further back. If the handler was disabled manually, the " +
+				"first rollback enables it again. 'kvnode table info TABLE' lists the earlier modules.",
 		}, "kvnode plugin rollback carts", "kvnode plugin rollback carts --output json"),
 		shell.WithExamples(&cli.Command{
-			Name: "disable", Usage: "let no module judge a table's conflicts", ArgsUsage: "TABLE", Action: sh.pluginDisable,
-			Description: "Readers see the latest version and that there are siblings, until a module is activated.",
+			Name: "disable", Usage: "disable a table's conflict handler", ArgsUsage: "TABLE", Action: sh.pluginDisable,
+			Description: "Until a module is activated again, readers of a key with a conflict get the latest version " +
+				"and are told that it has siblings.",
 		}, "kvnode plugin disable carts", "kvnode plugin disable carts --output json"),
 	}
 }
@@ -56,9 +66,9 @@ func (sh *commands) pluginActivate(c *cli.Context) error {
 	case err != nil:
 		return err
 	case c.Bool("off") && !c.Bool("shadow"):
-		return shell.Usagef("--off goes with --shadow; 'kvnode plugin disable' ends the judging itself")
+		return shell.Usagef("--off requires --shadow; to turn off the handler itself, use 'kvnode plugin disable'")
 	case c.Bool("off"):
-		return sh.shadowReport(c, "end the shadow of", args[0], (*rest.Client).EndShadow)
+		return sh.shadowReport(c, "stop the shadow of", args[0], (*rest.Client).EndShadow)
 	}
 	activate := (*rest.Client).Activate
 	if c.Bool("shadow") {

@@ -57,7 +57,7 @@ func (p *logPrinter) printAll(ctx context.Context, client *rest.Client) error {
 		err = p.print(lines)
 	}
 	if err == nil {
-		p.sh.NoteIfEmpty(p.c, len(p.printed), "no handler has printed anything at this node, and none has trapped")
+		p.sh.NoteIfEmpty(p.c, len(p.printed), "no handler on this node has printed anything or trapped")
 	}
 	return wrapLogError(err)
 }
@@ -68,7 +68,7 @@ func (p *logPrinter) follow(ctx context.Context, client *rest.Client) error {
 	for err == nil {
 		err = p.print(lines)
 		if code := rest.ProblemOf(err).Code; err != nil && isTransient(code) {
-			p.sh.Notef("kvnode: the log broke off (%s); it goes on when the node answers again, interrupt to end", code)
+			p.sh.Notef("kvnode: the log stream was interrupted (%s); it resumes when the node responds again, or press Ctrl-C to stop", code)
 			lines, err = p.resume(ctx, client)
 		}
 	}
@@ -123,7 +123,7 @@ func (p *logPrinter) print(lines iter.Seq2[kv.LogLine, error]) error {
 
 func wrapLogError(err error) error {
 	if err != nil {
-		return fmt.Errorf("read the log of handlers: %w", err)
+		return fmt.Errorf("read the handler log: %w", err)
 	}
 	return nil
 }

@@ -27,7 +27,11 @@ import (
 // offlineFlags are the flags of a command that runs a module here.
 func offlineFlags(more ...cli.Flag) []cli.Flag {
 	return append([]cli.Flag{
-		&cli.StringFlag{Name: "fixtures", Usage: "`FILE` of conflicts with expected verdicts", DefaultText: "fixtures.json beside the module"},
+		&cli.StringFlag{
+			Name:        "fixtures",
+			Usage:       "`FILE` of conflicts and their expected verdicts",
+			DefaultText: "fixtures.json next to the module",
+		},
 	}, limitFlags(more...)...)
 }
 
@@ -35,10 +39,25 @@ func offlineFlags(more ...cli.Flag) []cli.Flag {
 func limitFlags(more ...cli.Flag) []cli.Flag {
 	d := plugins.DefaultLimits()
 	return append([]cli.Flag{
-		&cli.Uint64Flag{Name: "memory-bytes", Usage: "`BYTES` of memory of one instance", DefaultText: fmt.Sprintf("%d MiB", d.MemoryBytes>>20)},
-		&cli.Uint64Flag{Name: "fuel", Usage: "`UNITS` of fuel, an instruction or so each, of one call", DefaultText: strconv.FormatUint(d.Fuel, 10)},
-		&cli.Uint64Flag{Name: "output-bytes", Usage: "`BYTES` of a value that it sets", DefaultText: fmt.Sprintf("%d MiB", d.OutputBytes>>20)},
-		&cli.StringFlag{Name: "reset", Value: string(d.Reset), Usage: "`MODE`: what a call finds of those before it, nothing (strict) or what they left (none, faster)"},
+		&cli.Uint64Flag{
+			Name:        "memory-bytes",
+			Usage:       "memory limit of one instance, in `BYTES`",
+			DefaultText: fmt.Sprintf("%d MiB", d.MemoryBytes>>20),
+		},
+		&cli.Uint64Flag{
+			Name:        "fuel",
+			Usage:       "fuel limit of one call, in `UNITS` of roughly one instruction",
+			DefaultText: strconv.FormatUint(d.Fuel, 10),
+		},
+		&cli.Uint64Flag{
+			Name:        "output-bytes",
+			Usage:       "size limit of a value that the handler returns, in `BYTES`",
+			DefaultText: fmt.Sprintf("%d MiB", d.OutputBytes>>20),
+		},
+		&cli.StringFlag{
+			Name: "reset", Value: string(d.Reset),
+			Usage: "reset `MODE` between calls: strict (each call starts from a clean state) or none (state carries over; faster)",
+		},
 	}, more...)
 }
 
@@ -126,9 +145,11 @@ func writeBlock(w *shell.TableWriter, text string) {
 
 func (sh *commands) pluginTestCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "test", Usage: "run a module on conflicts with expected verdicts, without a node", ArgsUsage: "[FILE]",
-		Description: "The exit code is 1 when a verdict is another one, or the module traps. docs/HANDLERS.md shows what a file of fixtures looks like;\n" +
-			"'kvnode conflict export' writes one of recorded conflicts.\n" + builtModuleHelp,
+		Name: "test", Usage: "test a module against conflicts with expected verdicts, without a node", ArgsUsage: "[FILE]",
+		Description: "The exit code is 1 if a verdict differs from the expected one or the module traps. " +
+			"docs/HANDLERS.md describes the fixture format, and 'kvnode conflict export' creates fixtures from " +
+			"recorded conflicts.\n\n" +
+			builtModuleHelp,
 		Flags: offlineFlags(), Action: sh.pluginTest,
 	}, "kvnode plugin test carts.wasm", "kvnode plugin test carts.wasm --fixtures carts.json --output json")
 }
@@ -148,7 +169,7 @@ func (sh *commands) pluginTest(c *cli.Context) error {
 	}
 	switch {
 	case w.cases == nil:
-		return errors.New("there are no fixtures: write fixtures.json beside the module, or name a file with --fixtures")
+		return errors.New("there are no fixtures: create fixtures.json next to the module, or name a file with --fixtures")
 	case len(w.cases) == 0:
 		sh.Notef("kvnode: the fixtures are an empty list: nothing is tested")
 	}
@@ -192,15 +213,18 @@ func fillResults(w *shell.TableWriter, results []fixture.Result) {
 
 func (sh *commands) pluginCheckCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "check", Usage: "hold a module against the laws of handlers, without a node", ArgsUsage: "[FILE]",
-		Description: "Conflicts are made of the fixtures' and the recorded values. A law that breaks comes with a small conflict that breaks it, as a fixture.\n" +
-			"The report is written beside the module, as FILE.check.json without the .wasm, and 'kvnode plugin install' sends it along. The exit code\n" +
-			"is 1 when a law is broken that nodes rely on. docs/HANDLERS.md explains the laws.\n" + builtModuleHelp,
+		Name: "check", Usage: "check that a module has the properties required of handlers, without a node", ArgsUsage: "[FILE]",
+		Description: "Generates conflicts from the values in the fixtures and in recorded conflicts. For each " +
+			"violated property it prints a small counterexample as a fixture. The exit code is 1 if a required " +
+			"property is violated. docs/HANDLERS.md explains the properties.\n\n" +
+			"The report for NAME.wasm is written next to it as NAME.check.json, and 'kvnode plugin install' uploads " +
+			"it with the module.\n\n" +
+			builtModuleHelp,
 		Flags: offlineFlags(
 			&cli.StringFlag{Name: "recorded", Usage: "`FILE` of recorded conflicts, from 'kvnode conflict export'"},
-			&cli.IntFlag{Name: "runs", Value: check.DefaultRuns, Usage: "`NUMBER` of conflicts to make for each law"},
-			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "`SEED` of the conflicts: another makes others"},
-			&cli.BoolFlag{Name: "no-write", Usage: "leave no report beside the module"},
+			&cli.IntFlag{Name: "runs", Value: check.DefaultRuns, Usage: "`NUMBER` of conflicts to generate for each property"},
+			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "random `SEED` for the generated conflicts"},
+			&cli.BoolFlag{Name: "no-write", Usage: "do not write a report next to the module"},
 		),
 		Action: sh.pluginCheck,
 	}, "kvnode plugin check carts.wasm", "kvnode plugin check carts.wasm --runs 50 --seed 7 --no-write")
@@ -221,7 +245,7 @@ func (sh *commands) pluginCheck(c *cli.Context) error {
 		}
 	}
 	if len(config.Fixtures)+len(config.Recorded) == 0 {
-		sh.Notef("kvnode: there are no fixtures, so values of no meaning are tried: write fixtures.json beside the module")
+		sh.Notef("kvnode: there are no fixtures, so arbitrary values are used: create fixtures.json next to the module")
 	}
 	report, err := check.Run(c.Context, w.module, config)
 	if err != nil {
@@ -253,11 +277,11 @@ func (sh *commands) writeReport(c *cli.Context, module string, report check.Repo
 }
 
 func fillReport(w *shell.TableWriter, report check.Report) {
-	w.Row("LAW", "", "STATE", "CONFLICTS", "RULE")
+	w.Row("PROPERTY", "", "STATE", "CONFLICTS", "RULE")
 	for _, l := range report.Laws {
-		kind, state := "good", string(l.State)
+		kind, state := "recommended", string(l.State)
 		if l.Needed {
-			kind = "needed"
+			kind = "required"
 		}
 		if l.State == check.Broken {
 			state = "BROKEN"
@@ -293,12 +317,13 @@ func example(c *fixture.Case) string {
 
 func (sh *commands) pluginBenchCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "bench", Usage: "measure a module, without a node", ArgsUsage: "[FILE]",
-		Description: "The fixtures are its conflicts, by turns; without any, one of two values of 64 bytes. A node runs as many calls at once as it has processors.\n" +
+		Name: "bench", Usage: "benchmark a module, without a node", ArgsUsage: "[FILE]",
+		Description: "Calls the handler with each fixture in turn or, without fixtures, with a conflict between " +
+			"two 64-byte values. A node runs one call per processor at a time.\n\n" +
 			builtModuleHelp,
 		Flags: offlineFlags(
-			&cli.DurationFlag{Name: "time", Value: gauge.DefaultTime, Usage: "`TIME` to go on calling"},
-			&cli.IntFlag{Name: "workers", Usage: "`NUMBER` of calls at once", DefaultText: "as many as processors"},
+			&cli.DurationFlag{Name: "time", Value: gauge.DefaultTime, Usage: "`DURATION` of the run"},
+			&cli.IntFlag{Name: "workers", Usage: "`NUMBER` of concurrent calls", DefaultText: "one per processor"},
 		),
 		Action: sh.pluginBench,
 	}, "kvnode plugin bench carts.wasm", "kvnode plugin bench carts.wasm --time 100ms --workers 1")
@@ -310,7 +335,7 @@ func (sh *commands) pluginBench(c *cli.Context) error {
 		return err
 	}
 	if c.Duration("time") <= 0 || c.Int("workers") < 0 {
-		return shell.Usagef("--time %s --workers %d: use a positive time, and 0 or more workers", c.Duration("time"), c.Int("workers"))
+		return shell.Usagef("--time %s --workers %d: use a positive duration, and 0 or more workers", c.Duration("time"), c.Int("workers"))
 	}
 	f, err := gauge.Measure(c.Context, w.module, gauge.Config{
 		Limits: w.limits, Cases: w.cases, Time: c.Duration("time"), Workers: c.Int("workers"),
@@ -326,16 +351,16 @@ func fillMeasurements(w *shell.TableWriter, f gauge.Figures) {
 	w.Row("bytes", f.Size)
 	w.Row("compile, cold", shell.Rounded(f.Cold))
 	w.Row("compile, cached", shell.Rounded(f.Cached))
-	w.Row("memory", fmt.Sprintf("%d KiB an instance", f.MemoryBytes>>10))
-	w.Row("initialisation", fmt.Sprintf("%d units of fuel", f.InitFuel))
+	w.Row("memory", fmt.Sprintf("%d KiB per instance", f.MemoryBytes>>10))
+	w.Row("initialization", fmt.Sprintf("%d units of fuel", f.InitFuel))
 	if f.SingleUse {
 		w.Row("instances", "a new one for each call: the module changes its tables or drops segments")
 	}
-	w.Row("calls", fmt.Sprintf("%d of %d conflicts in %s by %d workers", f.Calls, f.Cases, shell.Rounded(f.Elapsed), f.Workers))
+	w.Row("calls", fmt.Sprintf("%d on %d conflicts in %s by %d workers", f.Calls, f.Cases, shell.Rounded(f.Elapsed), f.Workers))
 	if f.Traps > 0 {
 		w.Row("traps", f.Traps)
 	}
-	w.Row("calls a second", fmt.Sprintf("%.0f", f.PerSecond))
+	w.Row("calls per second", fmt.Sprintf("%.0f", f.PerSecond))
 	w.Row("latency", fmt.Sprintf("p50 %s, p90 %s, p99 %s, max %s", shell.Rounded(f.Latency.P50), shell.Rounded(f.Latency.P90), shell.Rounded(f.Latency.P99), shell.Rounded(f.Latency.Max)))
 	w.Row("fuel", fmt.Sprintf("p50 %d, p99 %d, max %d, limit %d", f.Fuel.P50, f.Fuel.P99, f.Fuel.Max, f.Fuel.Limit))
 }

@@ -27,7 +27,7 @@ import (
 func (sh *commands) pluginCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name:  "plugin",
-		Usage: "install conflict handlers and choose which table they judge",
+		Usage: "develop, install and activate conflict handlers",
 		Subcommands: append([]*cli.Command{
 			sh.pluginNewCommand(),
 			sh.pluginBuildCommand(),
@@ -36,22 +36,34 @@ func (sh *commands) pluginCommand() *cli.Command {
 			sh.pluginBenchCommand(),
 			shell.WithExamples(&cli.Command{
 				Name: "install", Usage: "install a WebAssembly module on all nodes", ArgsUsage: "[NAME] [FILE]",
-				Description: "The FILE '-' is stdin; it may be packed with gzip. A table finds the handler that is named like it; 'kvnode plugin activate'\n" +
-					"chooses another. " + builtModuleHelp + "\nWithout NAME it is called like the project there.",
+				Description: "Use '-' as FILE for stdin. The module may be compressed with gzip. A table uses the " +
+					"plugin that has the same name as the table, unless 'kvnode plugin activate' chooses another.\n\n" +
+					builtModuleHelp + " Without NAME, the name of that project is used.",
 				Flags: limitFlags(
-					&cli.StringFlag{Name: "check", Usage: "`REPORT` of 'kvnode plugin check' to send along", DefaultText: "what it has left beside the module"},
+					&cli.StringFlag{
+						Name:        "check",
+						Usage:       "upload this `REPORT` from 'kvnode plugin check'",
+						DefaultText: "the report next to the module",
+					},
 				),
 				Action: sh.pluginInstall,
 			}, "kvnode plugin install carts carts.wasm", "kvnode plugin install carts carts.wasm --fuel 5000000"),
-			shell.WithExamples(&cli.Command{Name: "ls", Usage: "list the installed modules", Description: shell.JSONArray, Action: sh.pluginList},
+			shell.WithExamples(&cli.Command{
+				Name:        "ls",
+				Usage:       "list the installed modules",
+				Description: shell.JSONArray,
+				Action:      sh.pluginList,
+			},
 				"kvnode plugin ls", "kvnode plugin ls --output json"),
 			shell.WithExamples(&cli.Command{
-				Name: "show", Usage: "tell all about the modules of a name, or about one module", ArgsUsage: "PLUGIN",
-				Description: "PLUGIN is a name, which means all its modules, NAME@NUMBER, or a SHA-256 or the beginning of one.\n" + shell.JSONArray, Action: sh.pluginShow,
+				Name: "show", Usage: "show the details of a plugin's modules", ArgsUsage: "PLUGIN",
+				Description: "PLUGIN is a name (meaning all its modules), NAME@NUMBER, or a SHA-256 or a prefix of one. " + shell.JSONArray,
+				Action:      sh.pluginShow,
 			}, "kvnode plugin show carts", "kvnode plugin show carts@1 --output json"),
 			shell.WithExamples(&cli.Command{
-				Name: "rm", Usage: "remove a module from all nodes, unless it judges a table, and is not disabled there, or is a table's shadow", ArgsUsage: "PLUGIN", Action: sh.pluginRemove,
-				Description: "PLUGIN is a name with one module, NAME@NUMBER, or a SHA-256 or the beginning of one.",
+				Name: "rm", Usage: "remove a module from all nodes", ArgsUsage: "PLUGIN", Action: sh.pluginRemove,
+				Description: "PLUGIN is a name that has only one module, NAME@NUMBER, or a SHA-256 or a prefix of one. " +
+					"A module cannot be removed while it is a table's shadow, or a table's handler that is not disabled.",
 			}, "kvnode plugin rm old", "kvnode plugin rm old@1"),
 			sh.pluginExportCommand(),
 		}, sh.pluginRunCommands()...),
@@ -119,9 +131,9 @@ func (sh *commands) noteNotActive(ctx context.Context, client *rest.Client, info
 		if !slices.Contains(info.CandidateFor, t.Name) || t.Active == nil {
 			continue
 		}
-		judges := fmt.Sprintf("%s@%d still judges the table %s", t.Active.Plugin, t.Active.Number, t.Name)
+		judges := fmt.Sprintf("%s@%d is still the handler of table %s", t.Active.Plugin, t.Active.Number, t.Name)
 		if t.Active.Disabled {
-			judges = fmt.Sprintf("the handler of the table %s is disabled still", t.Name)
+			judges = fmt.Sprintf("the handler of table %s is still disabled", t.Name)
 		}
 		sh.Notef("%s\n  next: kvnode plugin activate %s %s@%d", judges, t.Name, info.Name, info.Number)
 	}
@@ -298,7 +310,7 @@ func fillPlugin(w *shell.TableWriter, p kv.PluginInfo) {
 	w.Row("output", orDefault(p.Limits.OutputBytes))
 	w.Row("reset", cmp.Or(string(p.Limits.Reset), "strict"))
 	if r := p.Runs; r != nil {
-		w.Row("runs", fmt.Sprintf("%d here: %d values, %d deletes, %d keeps, %d errors, %d traps, %d failures of the node",
+		w.Row("runs", fmt.Sprintf("%d on this node: %d values, %d deletes, %d keeps, %d errors, %d traps, %d node failures",
 			r.Runs, r.Values, r.Deletes, r.Keeps, r.Errors, r.Traps, r.Failures))
 		w.Row("used", fmt.Sprintf("%d fuel, %s", r.Fuel, r.Took))
 	}
@@ -338,17 +350,17 @@ func brokenProperties(report json.RawMessage) [][2]string {
 	if json.Unmarshal(report, &r) != nil {
 		return nil // there is none
 	}
-	var needed, good [][2]string
+	var required, recommended [][2]string
 	for _, l := range r.Laws {
 		switch {
 		case l.State != kv.PropertyBroken:
 		case l.Needed:
-			needed = append(needed, [2]string{"BROKEN", propertyLine(l, "needed")})
+			required = append(required, [2]string{"BROKEN", propertyLine(l, "required")})
 		default:
-			good = append(good, [2]string{"broken", propertyLine(l, "good")})
+			recommended = append(recommended, [2]string{"broken", propertyLine(l, "recommended")})
 		}
 	}
-	return append(needed, good...)
+	return append(required, recommended...)
 }
 
 func propertyLine(l kv.CheckedProperty, kind string) string {
@@ -361,9 +373,10 @@ func propertyLine(l kv.CheckedProperty, kind string) string {
 
 func (sh *commands) pluginExportCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "export", Usage: "write the bytes of an installed module into a file", ArgsUsage: "PLUGIN FILE",
-		Description: "PLUGIN is a name, which means its newest module, NAME@NUMBER, or a SHA-256 or the beginning of one. The FILE '-' is stdout.",
-		Flags:       []cli.Flag{shell.ForceFlag()}, Action: sh.pluginExport,
+		Name: "export", Usage: "write an installed module to a file", ArgsUsage: "PLUGIN FILE",
+		Description: "PLUGIN is a name (meaning its latest module), NAME@NUMBER, or a SHA-256 or a prefix of one. " +
+			"Use '-' as FILE for stdout.",
+		Flags: []cli.Flag{shell.ForceFlag()}, Action: sh.pluginExport,
 	}, "kvnode plugin export carts carts.old.wasm", "kvnode plugin export carts@1 -")
 }
 

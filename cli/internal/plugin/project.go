@@ -16,8 +16,8 @@ import (
 
 func (sh *commands) pluginNewCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "new", Usage: "begin a handler that already works, with its tests and a copy of the SDK", ArgsUsage: "NAME [DIR]",
-		Description: "DIR is NAME, unless said otherwise; it must be empty or not there. Nothing is downloaded.",
+		Name: "new", Usage: "create a working handler project, with tests and a copy of the SDK", ArgsUsage: "NAME [DIR]",
+		Description: "DIR defaults to NAME, and must be empty or not exist yet. Nothing is downloaded.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "lang", Value: "go", Usage: "`LANGUAGE` of the handler: " + shell.JoinList(project.Languages())},
 		},
@@ -46,7 +46,7 @@ func (sh *commands) pluginNew(c *cli.Context) error {
 	case errors.Is(err, project.ErrName), errors.Is(err, project.ErrLanguage):
 		return shell.Usagef("%s", err)
 	case err != nil:
-		return fmt.Errorf("begin %s: %w", shell.Quoted(args[0]), err)
+		return fmt.Errorf("create %s: %w", shell.Quoted(args[0]), err)
 	}
 	err = sh.Show(c, newJSON{dir, p, files}, func(w *shell.TableWriter) {
 		for _, file := range files {
@@ -59,9 +59,10 @@ func (sh *commands) pluginNew(c *cli.Context) error {
 
 func (sh *commands) pluginBuildCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "build", Usage: "build a handler that 'kvnode plugin new' began, and see whether nodes would take it", ArgsUsage: "[DIR]",
-		Description: "It needs the tools of the handler's language, as the README in DIR says, and no node. DIR is the current one, unless said otherwise.",
-		Action:      sh.pluginBuild,
+		Name: "build", Usage: "build a project from 'kvnode plugin new', and check that nodes can load it", ArgsUsage: "[DIR]",
+		Description: "DIR defaults to the current directory. Building needs the toolchain of the handler's " +
+			"language, as described in the README in DIR, but no node.",
+		Action: sh.pluginBuild,
 	}, "kvnode plugin build", "kvnode plugin build handlers/carts --output json")
 }
 
@@ -111,7 +112,8 @@ func (sh *commands) showBuilt(c *cli.Context, file string, info plugins.Info) er
 }
 
 // builtModuleHelp ends the help of commands that take a module.
-const builtModuleHelp = "Without FILE, or where it is a folder, it is the module that 'kvnode plugin build' has made there."
+const builtModuleHelp = "If FILE is a project directory, the module that 'kvnode plugin build' built there " +
+	"is used. FILE defaults to the current directory."
 
 // moduleFile is the file that the operand FILE of a command stands for: without one, or for a folder, the module that was built of the handler there.
 func (sh *commands) moduleFile(c *cli.Context, file string) (string, error) {
@@ -120,7 +122,7 @@ func (sh *commands) moduleFile(c *cli.Context, file string) (string, error) {
 	}
 	p, err := sh.builtProject(file)
 	if file == "" && errors.Is(err, fs.ErrNotExist) {
-		return "", shell.Usagef("FILE is missing: the usage is '%s %s'; it can be left out in the folder of a handler that 'kvnode plugin new' has made", c.Command.HelpName, c.Command.ArgsUsage)
+		return "", shell.Usagef("FILE is missing: the usage is '%s %s'; it is optional in a directory created by 'kvnode plugin new'", c.Command.HelpName, c.Command.ArgsUsage)
 	}
 	return p.Module(), err
 }

@@ -45,7 +45,8 @@ func (sh *Shell) connect(c *cli.Context, stallTimeout time.Duration, do func(ctx
 func AddrFlag() cli.Flag {
 	return &cli.StringSliceFlag{
 		Name: "addr", DefaultText: kvnode.DefaultHTTP, EnvVars: []string{"KVNODE_ADDR"},
-		Usage: "node to ask, `HOST:PORT`, HOST or URL; of several, repeated or with commas, the first that answers",
+		Usage: "node to connect to: `HOST:PORT`, HOST or URL. Repeat the flag or separate with commas to use the " +
+			"first node that responds",
 	}
 }
 
@@ -146,11 +147,11 @@ func WithTimeout(ctx context.Context, c *cli.Context) (context.Context, context.
 func (sh *Shell) withTerms(c *cli.Context) (context.Context, error) {
 	read := c.String("read")
 	if c.IsSet("read") && read != "majority" && read != "local" {
-		return nil, Usagef("--read is majority or local, not %s", Quoted(read))
+		return nil, Usagef("--read must be majority or local, not %s", Quoted(read))
 	}
 	terms := kv.CallOptions{Local: read == "local", AtLeast: c.Uint64("at-least"), IdempotencyKey: c.String(IdempotencyKeyName)}
 	if c.IsSet(IdempotencyKeyName) && (strings.TrimSpace(terms.IdempotencyKey) == "" || !IsPlain(terms.IdempotencyKey)) {
-		return nil, Usagef("--idempotency-key is empty or has control characters: give a name that no other write has")
+		return nil, Usagef("--idempotency-key is empty or has control characters: give a name that is unique to this write")
 	}
 	if terms.Local {
 		terms.Report = sh.noteStaleness
@@ -168,14 +169,14 @@ func (sh *Shell) warnIfKeyIgnored(ctx context.Context, write func(context.Contex
 	terms.Report = func(kv.VersionInfo) { isHonored = true }
 	err := write(kv.WithCallOptions(ctx, terms))
 	if err == nil && !isHonored {
-		sh.Notef("kvnode: warning: only consistent tables heed --%s: this write is applied each time that it is sent", IdempotencyKeyName)
+		sh.Notef("kvnode: warning: --%s only applies to strong tables: this write is applied every time it is sent", IdempotencyKeyName)
 	}
 	return err
 }
 
 func (sh *Shell) noteStaleness(b kv.VersionInfo) {
 	if b.Staleness == kv.Forever {
-		sh.Notef("version %d, of unknown age: the node has reached no leader since it started", b.Version)
+		sh.Notef("version %d, of unknown age: the node has not reached a leader since it started", b.Version)
 		return
 	}
 	sh.Notef("version %d, up to date %v ago", b.Version, b.Staleness.Round(time.Millisecond))

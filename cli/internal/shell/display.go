@@ -48,16 +48,24 @@ func Outcome(o kv.Outcome) string {
 // StorageOf says where a table is kept.
 func StorageOf(o kv.TableOptions) kv.Storage { return cmp.Or(o.Storage, kv.InMemory) }
 
+// StorageName spells a storage for people. JSON keeps the value of [kv.OnDisk], which is "disc".
+func StorageName(s kv.Storage) string {
+	if s == kv.OnDisk {
+		return "disk"
+	}
+	return string(cmp.Or(s, kv.InMemory))
+}
+
 func (sh *Shell) ShowRestored(c *cli.Context, out kv.Restored) error {
 	return sh.Show(c, out, func(w *TableWriter) {
-		w.Row("TABLE", "WRITTEN", "BESIDE", "EQUAL")
+		w.Row("TABLE", "WRITTEN", "CONFLICTS", "EQUAL")
 		for _, t := range out.Tables {
 			w.Row(t.Name, t.Written, t.Beside, t.Equal)
 			if t.Expired > 0 {
-				sh.Notef("left out of %s: %s whose time to live is over", t.Name, Plural(t.Expired, "key"))
+				sh.Notef("skipped in %s: %s that had expired", t.Name, Plural(t.Expired, "key"))
 			}
 			if t.Kept > 0 {
-				sh.Notef("left out of %s: %s with another value, since a consistent table has no siblings", t.Name, Plural(t.Kept, "key"))
+				sh.Notef("skipped in %s: %s with a different value, because a strong table has no siblings", t.Name, Plural(t.Kept, "key"))
 			}
 		}
 	})
@@ -67,8 +75,8 @@ func (sh *Shell) ShowRestored(c *cli.Context, out kv.Restored) error {
 func (sh *Shell) WarnFewVoters(voters []string) {
 	switch len(voters) {
 	case 1:
-		sh.Notef("kvnode: warning: only %s votes: consistent tables stop with that node, and depend on its disc; 'kvnode cluster voters NODE...' names three", Quoted(voters[0]))
+		sh.Notef("kvnode: warning: %s is the only voter: strong tables depend on that node and its disk; choose three with 'kvnode cluster voters NODE...'", Quoted(voters[0]))
 	case 2:
-		sh.Notef("kvnode: warning: only %s and %s vote: consistent tables stop with either node, and depend on each disc", Quoted(voters[0]), Quoted(voters[1]))
+		sh.Notef("kvnode: warning: %s and %s are the only voters: strong tables depend on both nodes and both disks", Quoted(voters[0]), Quoted(voters[1]))
 	}
 }

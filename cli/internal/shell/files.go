@@ -49,7 +49,7 @@ func Interruptible(ctx context.Context, r io.Reader) io.Reader {
 type FileExistsError struct{ Name string }
 
 func (e *FileExistsError) Error() string {
-	return Quoted(e.Name) + " is there already: take another name, or --force"
+	return Quoted(e.Name) + " already exists: choose another name, or use --force"
 }
 
 // ExitCode implements cli.ExitCoder.
@@ -59,12 +59,12 @@ func (e *FileExistsError) ExitCode() int { return rest.ExitConflict }
 func (sh *Shell) WriteFile(name string, force bool, do func(to io.Writer) error) error {
 	if name == "-" {
 		if IsTerminal(sh.Stdout) {
-			return Usagef("bytes are nothing for a terminal: give a file name, or pipe them into something")
+			return Usagef("refusing to write binary data to a terminal: give a file name, or redirect the output")
 		}
 		return do(sh.Stdout)
 	}
 	if there, err := os.Stat(name); err == nil && !there.Mode().IsRegular() {
-		return Usagef("%s is no file that can be replaced: use '-' for stdout, and pipe that there", Quoted(name))
+		return Usagef("%s is not a regular file: use '-' for stdout, and redirect the output", Quoted(name))
 	}
 	if _, err := os.Lstat(name); err == nil && !force {
 		return &FileExistsError{name}
@@ -135,10 +135,10 @@ func InheritAccess(next *os.File, path string) error {
 		return err
 	}
 	if !info.Mode().IsRegular() {
-		return Usagef("%s is no file that can be replaced", Quoted(path))
+		return Usagef("%s is not a regular file", Quoted(path))
 	}
 	if err := errors.Join(inheritOwner(next, info), next.Chmod(info.Mode().Perm())); err != nil {
-		return fmt.Errorf("keep owner and mode of %s, which only its owner or root can: %w", path, err)
+		return fmt.Errorf("preserve the owner and mode of %s, which requires being its owner or root: %w", path, err)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/internal/units"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // WithExamples ends the help of a command in examples. They are kept in the place of its template, as
@@ -23,31 +24,42 @@ func WithExamples(c *cli.Command, lines ...string) *cli.Command {
 // What commands that list things print for programs, for their help.
 const (
 	JSONArray = "With --output json it prints one array."
-	JSONLines = "With --output json it prints one object a line."
+	JSONLines = "With --output json it prints one object per line."
 )
 
 // AckLevels are the values of --ack, in words.
-const AckLevels = "local, one (another node), quorum (a majority of the known members), all (those that are connected, if any)"
+const AckLevels = "local, one (one other node), quorum (a majority of the known members) or all (all " +
+	"connected members). Strong tables always wait for at least a majority of the voters"
 
 // TTLValues are the values of a time to live, in words.
-const TTLValues = "seconds, a time such as 30m, 12h or 7d, or none"
+const TTLValues = "a number of seconds, a value such as 30m, 12h or 7d, or none"
+
+// StorageFlagValue returns the value of --storage, which may be spelled disk or disc.
+func StorageFlagValue(c *cli.Context) kv.Storage { return kv.Storage(c.String("storage")).Canonical() }
 
 func ForceFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "force", Usage: "overwrite a file that is there"}
+	return &cli.BoolFlag{Name: "force", Usage: "overwrite the file if it exists"}
 }
 
 // WithReadFlags adds the flags that say how a consistent table is read.
 func WithReadFlags(flags ...cli.Flag) []cli.Flag {
 	return append(flags,
-		&cli.StringFlag{Name: "read", Usage: "`HOW` a consistent table is read: majority, or local for the node's copy as it is", DefaultText: "majority"},
-		&cli.Uint64Flag{Name: "at-least", Usage: "wait for this `VERSION` of the consistent tables", DefaultText: "any"},
+		&cli.StringFlag{
+			Name:        "read",
+			Usage:       "read `MODE` for strong tables: majority (linearizable) or local (the node's own replica, which may be stale)",
+			DefaultText: "majority",
+		},
+		&cli.Uint64Flag{Name: "at-least", Usage: "strong tables only: wait until the node has this `VERSION`", DefaultText: "any"},
 	)
 }
 
 const IdempotencyKeyName = "idempotency-key"
 
 func IdempotencyKeyFlag() cli.Flag {
-	return &cli.StringFlag{Name: IdempotencyKeyName, Usage: "`NAME` under which a write to consistent tables is applied once, however often it is sent within an hour"}
+	return &cli.StringFlag{
+		Name:  IdempotencyKeyName,
+		Usage: "strong tables only: apply the write once, however often it is sent with this `NAME` within an hour",
+	}
 }
 
 // Visible leaves out the hidden flags.
@@ -75,28 +87,28 @@ func CheckValue(flag cli.Flag, name, value string) error {
 	switch flag := flag.(type) {
 	case *cli.StringFlag:
 		if value == "" && flag.Value != "" {
-			return Usagef("--%s is empty: leave it out for %q", name, flag.Value)
+			return Usagef("--%s is empty: omit it to use %q", name, flag.Value)
 		}
 	case *cli.BoolFlag:
 		if _, err := strconv.ParseBool(value); err != nil && value != "" {
-			return Usagef("--%s is a switch: leave out %s", name, Quoted("="+value))
+			return Usagef("--%s takes no value: remove %s", name, Quoted("="+value))
 		}
 	case *cli.Float64Flag:
 		if _, err := strconv.ParseFloat(value, 64); err != nil {
-			return Usagef("--%s %s is no number", name, Quoted(value))
+			return Usagef("--%s %s is not a number", name, Quoted(value))
 		}
 	case *cli.GenericFlag:
 		return checkQuantity(flag, name, value)
 	case *cli.IntFlag, *cli.Uint64Flag:
 		if _, err := strconv.ParseUint(value, 10, 63); err != nil {
-			return Usagef("--%s %s is no whole number from 0", name, Quoted(value))
+			return Usagef("--%s %s is not a non-negative integer", name, Quoted(value))
 		}
 	}
 	return nil
 }
 
 func EmptyFlag(name string) error {
-	return Usagef("--%s is empty, perhaps because a shell variable is not set: give a value, or leave the flag out", name)
+	return Usagef("--%s is empty, perhaps because a shell variable is not set: give a value, or omit the flag", name)
 }
 
 // quantity is the value of a flag that accepts a unit. Its String is a plain number, or a duration as

@@ -15,10 +15,11 @@ import (
 )
 
 // badModule is what to do about a module that no node takes.
-const badModule = "a handler is a WebAssembly module that exports what docs/HANDLERS.md describes, and imports nothing else; the SDK sees to the exports"
+const badModule = "a plugin must be a WebAssembly module with the exports and imports that docs/HANDLERS.md " +
+	"describes; the SDK takes care of the exports"
 
 // writeCaveat ends the next step after a failure that leaves the outcome of a write open.
-const writeCaveat = "; a write may have been applied: read it back before you repeat it"
+const writeCaveat = "; a write may have been applied: read it back before you retry"
 
 // IsReadOnly reports whether the commands of this name, at any level, never write.
 func IsReadOnly(command string) bool {
@@ -51,7 +52,7 @@ func hintFor(err error) string {
 		return "list the tables with 'kvnode table ls'"
 	}
 	if isBareNoQuorum(err) {
-		return "see who is down with 'kvnode cluster health'"
+		return "see which nodes are down with 'kvnode cluster health'"
 	}
 	step := cmp.Or(connectionHint(err), HintForCode(rest.ProblemOf(err).Code))
 	if at, ok := errors.AsType[*KeyError](err); ok {
@@ -74,35 +75,36 @@ func HintForCode(code string) string {
 	case "table_exists":
 		return "see the options with 'kvnode table info TABLE' and 'kvnode table create --help'"
 	case "bad_pattern":
-		return "see 'kvnode match --help'; a backslash quotes the next character"
+		return "see 'kvnode match --help'; a backslash escapes the next character"
 	case "bad_module":
 		return badModule
 	case "not_open":
-		return "see what the key has now with 'kvnode get TABLE KEY --siblings'"
+		return "see the key's current versions with 'kvnode get TABLE KEY --siblings'"
 	case "conflict":
-		return "read the key again with 'kvnode get TABLE KEY --output json' and write with its context, or with --if-absent if it is gone"
+		return "read the key again with 'kvnode get TABLE KEY --output json' and write with its context, or with --if-absent if it no longer exists"
 	case "not_number":
-		return "see the value with 'kvnode get TABLE KEY', and its number with --number; 'kvnode put TABLE KEY N' sets one"
+		return "see the value with 'kvnode get TABLE KEY', or with --number as a counter; 'kvnode put TABLE KEY N' sets a counter"
 	case "too_many_siblings":
-		return "read the key and write it without --context: that replaces all of them"
+		return "read the key and write it without --context, which replaces all siblings"
 	case "not_ready", "closed", "overloaded":
-		return "try again, or ask another node with --addr; 'kvnode cluster members' lists them"
+		return "try again, or use another node with --addr; 'kvnode cluster members' lists them"
 	case "not_acknowledged":
-		return "it may have been applied: read it back before you repeat it; see who is connected with 'kvnode cluster members', or choose a lower level where the command has --ack"
+		return "it may have been applied: read it back before you retry; see which nodes are connected with " +
+			"'kvnode cluster members', or choose a lower level if the command has --ack"
 	case "outcome_unknown":
-		return "repeat it with its --idempotency-key, at any node; if it had none, read back what you wrote first"
+		return "retry with the same --idempotency-key, on any node; if it had none, first read back what you wrote"
 	case "peer_failed":
-		return "ask another node with --addr" + writeCaveat
+		return "use another node with --addr" + writeCaveat
 	case "unreachable":
 		return "start a node with 'kvnode start', or name a running one with --addr or KVNODE_ADDR"
 	case "unauthenticated":
 		return "log in with --user NAME, with --token-file FILE or KVNODE_TOKEN, or with --cert FILE --key FILE"
 	case "forbidden":
-		return "ask an admin for the right, or log in as another user with --user or --token-file"
+		return "ask an admin for access, or log in as another user with --user or --token-file"
 	case "bad_answer":
 		return "check the port in --addr and, behind a proxy, the path, as in http://HOST:PORT/PATH"
 	case "deadline_exceeded":
-		return "wait longer with --timeout, or ask another node with --addr" + writeCaveat
+		return "wait longer with --timeout, or use another node with --addr" + writeCaveat
 	default:
 		return ""
 	}
@@ -113,27 +115,27 @@ func HintForCode(code string) string {
 func connectionHint(err error) string {
 	switch {
 	case errors.Is(err, rest.ErrWantsTLS):
-		return "write https:// before the address, and name the node's authority with --cacert FILE"
+		return "start the address with https://, and give the node's CA with --cacert FILE"
 	case errors.Is(err, http.ErrSchemeMismatch):
-		return "the node speaks no TLS: write http:// before the address"
+		return "the node does not use TLS: start the address with http://"
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return "name the authority that signed the node's certificate with --cacert FILE or KVNODE_CACERT"
+		return "give the CA that signed the node's certificate with --cacert FILE or KVNODE_CACERT"
 	case errors.As(err, new(x509.HostnameError)):
-		return "give --addr a name that the node's certificate has, or make the node one for this name"
+		return "use a name from the node's certificate in --addr, or issue the node a certificate for this name"
 	case errors.As(err, new(*tls.CertificateVerificationError)):
 		return "check this machine's clock, or give the node a new certificate"
 	case errors.Is(err, rest.ErrCertificateRefused):
-		return "name a valid certificate of an authority that the node trusts with --cert FILE --key FILE"
+		return "give a valid certificate, signed by a CA that the node trusts, with --cert FILE --key FILE"
 	case errors.Is(err, rest.ErrRedirected):
-		return "if you trust that address, name it with --addr"
+		return "if you trust that address, use it in --addr"
 	case errors.Is(err, rest.ErrFromProxy) && errors.Is(err, rest.ErrRequestTooLarge):
 		return "raise the proxy's limit (client_max_body_size in nginx), or send less at once"
 	case errors.Is(err, rest.ErrFromProxy):
 		return "check that the node behind the proxy is running, and the proxy's timeouts" + writeCaveat
 	case errors.Is(err, rest.ErrNotResponding):
-		return "the node is frozen or cut off: ask another one with --addr" + writeCaveat
+		return "the node is frozen or unreachable: use another node with --addr" + writeCaveat
 	case errors.Is(err, rest.ErrNotRepeated):
-		return "read back what you wrote before you repeat it"
+		return "read back what you wrote before you retry"
 	case errors.Is(err, rest.ErrBadAnswer) && strings.Contains(err.Error(), "does not speak HTTP"):
 		return "give the node's HTTP address with --addr, not its route address"
 	default:

@@ -26,12 +26,12 @@ func LoginFlags() []cli.Flag {
 		return &cli.StringFlag{Name: name, EnvVars: []string{loginVariable(name)}, Usage: usage}
 	}
 	return []cli.Flag{
-		flag("user", "`USER` to log in as; the password is asked for, unless --password-file or KVNODE_PASSWORD has it"),
-		flag("password-file", "`FILE` with the user's password"),
-		flag("token-file", "`FILE` with a token to log in with; KVNODE_TOKEN takes the token itself"),
-		flag("cacert", "`FILE` with the authorities that sign the certificates of nodes; with it or --cert, HOST:PORT means https"),
-		flag("cert", "`FILE` with the certificate of this client"),
-		flag("key", "`FILE` with the key of that certificate; put it before a command that has a --key of its own"),
+		flag("user", "log in as this `USER`; prompts for the password unless --password-file or KVNODE_PASSWORD is set"),
+		flag("password-file", "`FILE` that contains the user's password"),
+		flag("token-file", "`FILE` that contains an access token; or put the token itself in KVNODE_TOKEN"),
+		flag("cacert", "CA `FILE` for verifying nodes; with this flag or --cert, HOST:PORT implies https"),
+		flag("cert", "client certificate `FILE`"),
+		flag("key", "private key `FILE` for --cert; put this flag before a command that has its own --key"),
 	}
 }
 
@@ -58,7 +58,7 @@ func (l *login) config(c *cli.Context, ask prompter, notef func(string, ...any))
 	l.once.Do(func() {
 		if l.client.TLS, l.err = clientTLS(c); l.err == nil {
 			if variable := l.variableOverCertificate(); variable != "" {
-				notef("%s says who you are, not --cert: unset it to log in by the certificate", variable)
+				notef("%s takes precedence over --cert: unset it to log in with the certificate", variable)
 			}
 			l.err = l.identify(c, ask)
 		}
@@ -89,7 +89,7 @@ func (l *login) identify(c *cli.Context, ask prompter) (err error) {
 	}
 	switch {
 	case byUser && byToken:
-		return Usagef("there is both a user and a token to log in with: choose one with --user or --token-file")
+		return Usagef("both a user and an access token are set: choose one with --user or --token-file")
 	case byUser:
 		l.client.User = user
 		l.client.Password, err = passwordFor(c, user, ask)
@@ -103,20 +103,20 @@ func (l *login) identify(c *cli.Context, ask prompter) (err error) {
 }
 
 func passwordFor(c *cli.Context, user string, ask prompter) (string, error) {
-	const elsewhere = "put it into KVNODE_PASSWORD, or name a file with --password-file"
+	const elsewhere = "set KVNODE_PASSWORD, or use --password-file"
 	switch {
 	case user == "":
 		return "", Usagef("--password-file needs --user")
 	case strings.Contains(user, ":"):
-		return "", Usagef("--user takes the name alone, since others can read a command line: type the password when asked, %s", elsewhere)
+		return "", Usagef("--user takes only the name, because other users can read a command line: type the password at the prompt, %s", elsewhere)
 	case c.String("password-file") != "":
 		return ReadSecret("password-file", c.String("password-file"))
 	case os.Getenv("KVNODE_PASSWORD") != "":
 		return os.Getenv("KVNODE_PASSWORD"), nil
 	}
-	password, err := ask(c.Context, "Password of "+Cell(user)+": ")
+	password, err := ask(c.Context, "Password for "+Cell(user)+": ")
 	if errors.Is(err, errNoTerminal) {
-		return "", Usagef("there is no terminal to ask for the password of %s: %s", Quoted(user), elsewhere)
+		return "", Usagef("there is no terminal to prompt for the password of %s: %s", Quoted(user), elsewhere)
 	}
 	return password, err
 }
@@ -128,11 +128,11 @@ func clientTLS(c *cli.Context) (*tls.Config, error) {
 	case files == certs.Files{}:
 		return nil, nil
 	case strings.Contains(files.CA+files.Cert+files.Key, "-----BEGIN"):
-		return nil, Usagef("--cacert, --cert, --key and their variables take the name of a file, not what is in it")
+		return nil, Usagef("--cacert, --cert, --key and their variables take a file name, not the file's contents")
 	case files.Cert == "" && files.Key != "":
-		return nil, Usagef("--key is the file with the key of a certificate, and needs --cert; the key of an entry is an argument")
+		return nil, Usagef("--key is the private key file of a certificate, and needs --cert; the key of an entry is an argument")
 	case files.Cert != "" && files.Key == "":
-		return nil, Usagef("--cert needs its key, which may be in the same file: put --key FILE before the command, or set KVNODE_KEY")
+		return nil, Usagef("--cert needs its private key, which may be in the same file: put --key FILE before the command, or set KVNODE_KEY")
 	}
 	source, err := certs.Open(files, nil)
 	if err != nil {
@@ -151,11 +151,11 @@ const MaxCredentialBytes = 64 << 10
 // leave the path out, since people put the secret itself there by mistake.
 func readCredential(flag, path string) (string, error) {
 	if path == "-" {
-		return "", Usagef("--%s takes no '-' here, since stdin is kept for data: name a file, which may be /dev/stdin", flag)
+		return "", Usagef("--%s does not accept '-', because stdin is reserved for data: name a file, which may be /dev/stdin", flag)
 	}
 	file, err := os.Open(path)
 	if failed, ok := errors.AsType[*fs.PathError](err); ok {
-		return "", fmt.Errorf("open the file that --%s names: %w", flag, failed.Err)
+		return "", fmt.Errorf("open the file given by --%s: %w", flag, failed.Err)
 	}
 	defer func() { _ = file.Close() }() // it was only read
 	text, err := io.ReadAll(io.LimitReader(input.NewReader(file), MaxCredentialBytes+1))
@@ -163,7 +163,7 @@ func readCredential(flag, path string) (string, error) {
 	case err != nil:
 		return "", fmt.Errorf("--%s: %w", flag, err)
 	case len(text) > MaxCredentialBytes:
-		return "", fmt.Errorf("--%s: the file has more than %d KiB: name another one", flag, MaxCredentialBytes>>10)
+		return "", fmt.Errorf("--%s: the file has more than %d KiB: is it the right file?", flag, MaxCredentialBytes>>10)
 	default:
 		return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), nil
 	}
@@ -189,7 +189,7 @@ func readOnlyLine(flag, path string) (string, error) {
 func ReadSecret(flag, path string) (string, error) {
 	secret, err := readOnlyLine(flag, path)
 	if secret != strings.TrimSpace(secret) {
-		return "", fmt.Errorf("--%s: the line in %s begins or ends with a space: remove that", flag, path)
+		return "", fmt.Errorf("--%s: the line in %s begins or ends with a space: remove the space", flag, path)
 	}
 	return secret, err
 }
@@ -233,5 +233,5 @@ func readHidden(ctx context.Context, in *os.File, out io.Writer, prompt string) 
 	case <-ctx.Done():
 	}
 	_, _ = io.WriteString(out, "\r\n")
-	return "", errors.New("no password was typed")
+	return "", errors.New("no password was entered")
 }

@@ -27,7 +27,7 @@ func OperandsWithFlag(c *cli.Context, usage, flag string) ([]string, error) {
 	case len(given) < required:
 		return nil, Usagef("%s is missing: the usage is '%s'%s", strings.TrimSuffix(words[len(given)], "..."), command, tableFirstHint(usage, given))
 	case len(given) > len(words) && !repeats:
-		return nil, Usagef("%s is one argument too many: the usage is '%s'%s", Quoted(given[len(words)]), command, cmp.Or(quotingHint(usage), flagHintAmong(c, given)))
+		return nil, Usagef("unexpected argument %s: the usage is '%s'%s", Quoted(given[len(words)]), command, cmp.Or(quotingHint(usage), flagHintAmong(c, given)))
 	}
 	for i, word := range words[:min(len(words), len(given))] {
 		if kind := operandKind(word); kind != "" && given[i] == "" {
@@ -45,7 +45,7 @@ func tableFirstHint(usage string, given []string) string {
 	if !strings.HasPrefix(usage, "TABLE KEY") || len(given) == 0 {
 		return ""
 	}
-	return "; every key is in a table, which comes first"
+	return "; every key belongs to a table, which comes first"
 }
 
 // quotingHint says where too many arguments come from when a command takes patterns: the shell has put the names of files in their place.
@@ -64,7 +64,7 @@ func flagHintAmong(c *cli.Context, args []string) string {
 	}
 	for _, arg := range args {
 		if flag := FlagFor(names, strings.ToLower(arg)); flag != "" && len(arg) > 1 {
-			return "; for " + arg + " there is --" + flag
+			return "; instead of " + arg + " use --" + flag
 		}
 	}
 	return ""

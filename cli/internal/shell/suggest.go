@@ -26,7 +26,7 @@ func (e *misnamedError) Error() string { return e.err.Error() }
 func (e *misnamedError) Unwrap() error { return e.err }
 
 func (e *misnamedError) hint() string {
-	return fmt.Sprintf("did you mean %s? 'kvnode %s' shows what there is", Quoted(e.guess), e.list)
+	return fmt.Sprintf("did you mean %s? 'kvnode %s' lists them all", Quoted(e.guess), e.list)
 }
 
 // withSuggestion looks up, when a command fails on a table, plugin or member that is not there, whether there is one with nearly this name.
@@ -191,7 +191,7 @@ func FlagSynonyms() []Synonym {
 		{"data", "dir data-dir datadir"},
 		{"cluster", "cluster-name cluster_name"},
 		{"from", "f file input"},
-		{"count", "count-only"},
+		{"count", "count-only limit"},
 		{"keys-only", "keys"},
 		{"reverse", "order desc descend"},
 		{"after", "cursor continue page"},
@@ -202,8 +202,8 @@ func FlagSynonyms() []Synonym {
 		{"if-unchanged", "cas if-match prev-value"},
 		{"limit|count", "n max"},
 		{"ttl", "ex px expire expires expiry expiration lease max-age"},
-		{"storage disc|ttl none", "persist persistent"},
-		{"storage disc", "persistence durable durability disc disk on-disc on-disk"},
+		{"storage disk|ttl none", "persist persistent"},
+		{"storage disk", "persistence durable durability disc disk on-disc on-disk"},
 		{"storage memory", "memory in-memory ram"},
 		{"sync", "fsync appendfsync"},
 	}

@@ -18,51 +18,104 @@ import (
 func (sh *commands) tableCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name:  "table",
-		Usage: "create, ls, info, alter, clear and drop tables",
+		Usage: "create, list, inspect, alter, clear and drop tables",
 		Subcommands: []*cli.Command{
 			shell.WithExamples(&cli.Command{
-				Name: "create", Usage: "create a table; the same again is no error", ArgsUsage: "TABLE",
-				Flags: []cli.Flag{
-					&cli.StringFlag{Name: "type", Usage: "`TYPE`: set, or ordered_set for scans by prefix", DefaultText: "set; strong: ordered_set"},
-					&cli.StringFlag{Name: "ack", Usage: "`LEVEL` of its writes: " + shell.AckLevels, DefaultText: "all; strong: quorum"},
-					&cli.StringFlag{Name: "unresolved", Usage: "`POLICY` for conflicts without a handler: keep, lww, restart", DefaultText: "keep"},
-					&cli.StringFlag{Name: "deletes", Usage: "`WHAT` becomes of deletes: hidden, or visible: one that meets a value which it has not seen stays beside it, and the handler decides", DefaultText: "hidden"},
-					&cli.StringFlag{Name: "handler", Usage: "`PLUGIN` that judges its conflicts: an installed one, or " + shell.JoinList(kvnode.Builtins()), DefaultText: "the one named like the table"},
-					&cli.BoolFlag{Name: "local", Usage: "do not replicate it"},
-					&cli.StringFlag{Name: "storage", Usage: "`WHERE` it is kept: memory, or disc, so that it outlives the processes", DefaultText: "as the node was started"},
-					syncFlag(string(kv.SyncAlways)),
-					orderFlag(string(kv.AnyOrder)),
-					tableTTLFlag(string(kv.NoTTL)),
-					&cli.StringFlag{Name: "consistency", Usage: "`KIND` of table: eventual, always writable; or strong, with a majority and transactions", DefaultText: "eventual"},
-				},
+				Name: "create", Usage: "create a table; repeating the same command is not an error", ArgsUsage: "TABLE",
+				Flags:  createFlags(),
 				Action: sh.tableCreate,
 			}, "kvnode table create carts", "kvnode table create sessions --type ordered_set --ack one --unresolved lww"),
-			shell.WithExamples(&cli.Command{Name: "ls", Usage: "list the tables", Description: shell.JSONArray, Action: sh.tableList},
+			shell.WithExamples(&cli.Command{Name: "ls", Usage: "list tables", Description: shell.JSONArray, Action: sh.tableList},
 				"kvnode table ls", "kvnode table ls --output json"),
-			shell.WithExamples(&cli.Command{Name: "info", Usage: "describe a table", ArgsUsage: "TABLE", Action: sh.tableInfo},
+			shell.WithExamples(&cli.Command{Name: "info", Usage: "show a table's options and size", ArgsUsage: "TABLE", Action: sh.tableInfo},
 				"kvnode table info carts", "kvnode table info carts --output json"),
 			sh.tableAlterCommand(),
-			shell.WithExamples(&cli.Command{Name: "clear", Usage: "delete all keys of a table", ArgsUsage: "TABLE", Action: sh.tableDo((*rest.Client).ClearTable, "cleared")},
+			shell.WithExamples(&cli.Command{
+				Name:      "clear",
+				Usage:     "delete all keys of a table",
+				ArgsUsage: "TABLE",
+				Action:    sh.tableDo((*rest.Client).ClearTable, "cleared"),
+			},
 				"kvnode table clear carts", "kvnode table clear carts --timeout 1m"),
-			shell.WithExamples(&cli.Command{Name: "drop", Usage: "remove a table from the whole cluster", ArgsUsage: "TABLE", Action: sh.tableDo((*rest.Client).DropTable, "dropped")},
+			shell.WithExamples(&cli.Command{
+				Name:      "drop",
+				Usage:     "remove a table from the whole cluster",
+				ArgsUsage: "TABLE",
+				Action:    sh.tableDo((*rest.Client).DropTable, "dropped"),
+			},
 				"kvnode table drop carts", "kvnode table drop carts --addr 127.0.0.1:7070"),
 		},
 	}, "kvnode table create carts", "kvnode table ls")
 }
 
+func createFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{
+			Name:        "type",
+			Usage:       "table `TYPE`: set, or ordered_set for efficient range and prefix scans",
+			DefaultText: "set; ordered_set for strong tables",
+		},
+		&cli.StringFlag{
+			Name:        "ack",
+			Usage:       "acknowledgement `LEVEL` of writes: " + shell.AckLevels,
+			DefaultText: "all; quorum for strong tables",
+		},
+		&cli.StringFlag{
+			Name:        "unresolved",
+			Usage:       "`POLICY` for conflicts when there is no handler: keep, lww or restart",
+			DefaultText: "keep",
+		},
+		&cli.StringFlag{
+			Name: "deletes",
+			Usage: "`MODE` for a delete that conflicts with a write: hidden (the write wins), or visible (both " +
+				"are kept as siblings, and the handler decides)",
+			DefaultText: "hidden",
+		},
+		&cli.StringFlag{
+			Name:        "handler",
+			Usage:       "`PLUGIN` that resolves conflicts: an installed one, or " + shell.JoinList(kvnode.Builtins()),
+			DefaultText: "the plugin named after the table",
+		},
+		&cli.BoolFlag{Name: "local", Usage: "do not replicate the table"},
+		&cli.StringFlag{
+			Name:        "storage",
+			Usage:       "`STORAGE` of the table: memory, or disk to survive a restart of all nodes",
+			DefaultText: "the node's --storage",
+		},
+		syncFlag(string(kv.SyncAlways)),
+		orderFlag(string(kv.AnyOrder)),
+		tableTTLFlag(string(kv.NoTTL)),
+		&cli.StringFlag{
+			Name: "consistency",
+			Usage: "`KIND` of table: eventual (eventually consistent; stays writable during a network split) or " +
+				"strong (strongly consistent; has transactions, needs a majority)",
+			DefaultText: "eventual",
+		},
+	}
+}
+
 func orderFlag(byDefault string) cli.Flag {
-	return &cli.StringFlag{Name: "order", Usage: "`WHERE` its writes are decided: any, at the node that is asked; or home, at one member for each key, so that connected nodes make no conflicts", DefaultText: byDefault}
+	return &cli.StringFlag{
+		Name: "order",
+		Usage: "`WHERE` writes are ordered: any (on the node that receives them) or home (on each key's home " +
+			"node, so that connected nodes create no conflicts)",
+		DefaultText: byDefault,
+	}
 }
 
 func tableTTLFlag(byDefault string) cli.Flag {
-	return &cli.StringFlag{Name: "ttl", Usage: "`TIME` after which keys end that are written without one: " + shell.TTLValues, DefaultText: byDefault}
+	return &cli.StringFlag{
+		Name:        "ttl",
+		Usage:       "time to live of keys that are written without one, as a `DURATION`: " + shell.TTLValues,
+		DefaultText: byDefault,
+	}
 }
 
 // tableOptions are those that the flags name; a command has some of these flags.
 func tableOptions(c *cli.Context) kv.TableOptions {
 	return kv.TableOptions{
 		Type: kv.TableType(c.String("type")), Ack: kv.AckLevel(c.String("ack")), Unresolved: kv.Policy(c.String("unresolved")),
-		Deletes: kv.Deletes(c.String("deletes")), Handler: c.String("handler"), Local: c.Bool("local"), Storage: kv.Storage(c.String("storage")), Sync: kv.Sync(c.String("sync")),
+		Deletes: kv.Deletes(c.String("deletes")), Handler: c.String("handler"), Local: c.Bool("local"), Storage: shell.StorageFlagValue(c), Sync: kv.Sync(c.String("sync")),
 		Order: kv.Order(c.String("order")), TTL: kv.TTL(c.String("ttl")), Consistency: kv.Consistency(c.String("consistency")),
 	}
 }
@@ -100,13 +153,13 @@ func (sh *commands) warnMemoryOnly(ctx context.Context, client *rest.Client, t k
 	members, _ := client.Members(ctx) // the table exists whether or not this can be found out
 	if slices.ContainsFunc(members, func(m kv.Member) bool { return m.Self && m.Disc }) {
 		sh.Notef("kvnode: note: the table is kept in memory only, and loses its keys when all nodes that have it stop")
-		sh.Notef("  next: to keep them: kvnode table alter %s --storage disc", t.Name)
+		sh.Notef("  next: to keep them: kvnode table alter %s --storage disk", t.Name)
 	}
 }
 
 // warnMissingHandler says that a table's handler is not installed, and what was meant if that can be guessed.
 func (sh *commands) warnMissingHandler(ctx context.Context, client *rest.Client, t kv.TableInfo) {
-	sh.Notef("kvnode: warning: the handler %s is not installed; until it is, the policy %q decides", shell.Quoted(t.Options.Handler), t.Options.Unresolved)
+	sh.Notef("kvnode: warning: the handler %s is not installed; until it is, the policy %q applies", shell.Quoted(t.Options.Handler), t.Options.Unresolved)
 	if guess := shell.Nearest(shell.PluginNames(ctx, client), t.Options.Handler); guess != "" {
 		sh.Notef("  next: if you meant %q: kvnode plugin activate %s %s", guess, t.Name, guess)
 		return
@@ -127,7 +180,7 @@ func (sh *commands) tableList(c *cli.Context) error {
 		for i, t := range tables {
 			values[i] = rest.NewTableJSON(t)
 		}
-		sh.NoteIfEmpty(c, len(tables), "no tables: make one with 'kvnode table create'")
+		sh.NoteIfEmpty(c, len(tables), "no tables: create one with 'kvnode table create'")
 		return sh.Show(c, values, func(w *shell.TableWriter) {
 			w.Row("TABLE", "TYPE", "ACK", "UNRESOLVED", "HANDLER", "KEYS", "BYTES", "CONFLICTS", "UNSTABLE", "STORAGE")
 			for _, t := range tables {
@@ -135,7 +188,7 @@ func (sh *commands) tableList(c *cli.Context) error {
 					w.Row(t.Name, "?", "?", "(strong)", "-", "?", "?", 0, 0, "?")
 					continue
 				}
-				w.Row(t.Name, t.Options.Type, t.Options.Ack, cmp.Or(string(t.Options.Unresolved), "(strong)"), handlerName(t), t.Keys, t.Bytes, t.Conflicts, t.Unstable, shell.StorageOf(t.Options))
+				w.Row(t.Name, t.Options.Type, t.Options.Ack, cmp.Or(string(t.Options.Unresolved), "(strong)"), handlerName(t), t.Keys, t.Bytes, t.Conflicts, t.Unstable, shell.StorageName(t.Options.Storage))
 			}
 		})
 	})
@@ -185,7 +238,7 @@ func fillTable(w *shell.TableWriter, t kv.TableInfo) {
 	w.Row("unresolved", t.Options.Unresolved)
 	w.Row("deletes", t.Options.Deletes)
 	w.Row("local", shell.YesNo(t.Options.Local))
-	w.Row("storage", shell.StorageOf(t.Options))
+	w.Row("storage", shell.StorageName(t.Options.Storage))
 	if t.Options.Storage == kv.OnDisk {
 		w.Row("sync", cmp.Or(t.Options.Sync, kv.SyncAlways))
 	}
@@ -208,7 +261,7 @@ func fillTable(w *shell.TableWriter, t kv.TableInfo) {
 	w.Row("unstable", t.Unstable)
 	for _, o := range t.RejectedOptions {
 		w.Row("rejected", fmt.Sprintf("type %s, ack %s, unresolved %s, deletes %s, handler %s, storage %s, order %s, ttl %s",
-			o.Type, o.Ack, o.Unresolved, o.Deletes, o.Handler, shell.StorageOf(o), cmp.Or(o.Order, kv.AnyOrder), cmp.Or(o.TTL, kv.NoTTL)))
+			o.Type, o.Ack, o.Unresolved, o.Deletes, o.Handler, shell.StorageName(o.Storage), cmp.Or(o.Order, kv.AnyOrder), cmp.Or(o.TTL, kv.NoTTL)))
 	}
 }
 
@@ -231,29 +284,43 @@ func (sh *commands) tableDo(verb func(*rest.Client, context.Context, string) err
 func syncFlag(usual string) cli.Flag {
 	return &cli.StringFlag{
 		Name: "sync", DefaultText: usual,
-		Usage: "`WHEN` a table on disc is written there: always, before a write is acknowledged; " +
-			"or a time such as 100ms, 10s at most, or never, which may lose the last writes when all its nodes die at once",
+		Usage: "`WHEN` a table on disk is synced: always (before a write is acknowledged), at an interval such as " +
+			"100ms (10s at most), or never. Only always keeps the latest writes if all nodes crash at once",
 	}
 }
 
 func (sh *commands) tableAlterCommand() *cli.Command {
-	const asItIs = "as it is"
+	const unchanged = "unchanged"
 	return shell.WithExamples(&cli.Command{
-		Name: "alter", Usage: "give a table other options", ArgsUsage: "TABLE",
-		Description: "What is not named stays as it is. The type of a table and whether it is replicated cannot change: create another one.\n" +
-			"Another --ttl is for later writes: the keys that are there end when they would have.\n" +
-			"With --storage disc it returns when the connected members have written the table, however long that takes without --timeout.",
+		Name: "alter", Usage: "change a table's options", ArgsUsage: "TABLE",
+		Description: "Options that you do not name stay unchanged. A table's type, its consistency and whether it " +
+			"is replicated cannot be changed. In a strong table, only --ack and --ttl can be changed.\n\n" +
+			"A new --ttl applies to later writes; existing keys keep their expiry times.\n\n" +
+			"With --storage disk, the command returns once the connected members have written the table to disk. It " +
+			"has no time limit unless you set --timeout.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "ack", Usage: "`LEVEL` of its writes: " + shell.AckLevels, DefaultText: asItIs},
-			&cli.StringFlag{Name: "unresolved", Usage: "`POLICY` for conflicts without a handler: keep, lww, restart", DefaultText: asItIs},
-			&cli.StringFlag{Name: "deletes", Usage: "`WHAT` becomes of deletes: hidden or visible", DefaultText: asItIs},
-			&cli.StringFlag{Name: "handler", Usage: "`PLUGIN` that judges its conflicts: an installed one, or " + shell.JoinList(kvnode.Builtins()), DefaultText: asItIs},
-			&cli.StringFlag{Name: "storage", Usage: "`WHERE` it is kept: memory or disc", DefaultText: asItIs},
-			syncFlag(asItIs),
+			&cli.StringFlag{Name: "ack", Usage: "acknowledgement `LEVEL` of writes: " + shell.AckLevels, DefaultText: unchanged},
+			&cli.StringFlag{
+				Name:        "unresolved",
+				Usage:       "`POLICY` for conflicts when there is no handler: keep, lww or restart",
+				DefaultText: unchanged,
+			},
+			&cli.StringFlag{
+				Name:        "deletes",
+				Usage:       "`MODE` for a delete that conflicts with a write: hidden or visible",
+				DefaultText: unchanged,
+			},
+			&cli.StringFlag{
+				Name:        "handler",
+				Usage:       "`PLUGIN` that resolves conflicts: an installed one, or " + shell.JoinList(kvnode.Builtins()),
+				DefaultText: unchanged,
+			},
+			&cli.StringFlag{Name: "storage", Usage: "`STORAGE` of the table: memory or disk", DefaultText: unchanged},
+			syncFlag(unchanged),
 			&cli.StringFlag{Name: "type", Hidden: true}, // the node says why these cannot change
 			&cli.BoolFlag{Name: "local", Hidden: true},
-			orderFlag(asItIs),
-			tableTTLFlag(asItIs),
+			orderFlag(unchanged),
+			tableTTLFlag(unchanged),
 		},
 		Action: sh.tableAlter,
 	}, "kvnode table alter carts --ack quorum", "kvnode table alter carts --unresolved lww --ttl 7d")
@@ -266,7 +333,7 @@ func (sh *commands) tableAlter(c *cli.Context) error {
 	}
 	options := tableOptions(c)
 	if options == (kv.TableOptions{}) {
-		return shell.Usagef("say what is to change, such as --ack quorum")
+		return shell.Usagef("name an option to change, such as --ack quorum")
 	}
 	ask := sh.Request
 	if options.Storage == kv.OnDisk && !c.IsSet("timeout") {
@@ -291,7 +358,7 @@ func fillStrongTable(w *shell.TableWriter, t kv.TableInfo) {
 	w.Row("consistency", t.Options.Consistency)
 	w.Row("voters", shell.Cell(strings.Join(t.Voters, ", ")))
 	w.Row("ack", t.Options.Ack)
-	w.Row("storage", shell.StorageOf(t.Options))
+	w.Row("storage", shell.StorageName(t.Options.Storage))
 	w.Row("ttl", cmp.Or(t.Options.TTL, kv.NoTTL))
 	w.Row("keys", t.Keys)
 	w.Row("bytes", t.Bytes)
@@ -300,7 +367,7 @@ func fillStrongTable(w *shell.TableWriter, t kv.TableInfo) {
 // warnDurability says what a consistent table hangs on.
 func (sh *commands) warnDurability(t kv.TableInfo) {
 	if len(t.Voters) == 1 && t.Options.Storage == kv.InMemory {
-		sh.Notef("kvnode: warning: the table ends with the node's process: start the node with --data to keep it")
+		sh.Notef("kvnode: warning: the table will be lost when the node stops: start the node with --data to keep it")
 	} else {
 		sh.WarnFewVoters(t.Voters)
 	}

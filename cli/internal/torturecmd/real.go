@@ -23,7 +23,7 @@ func (sh *commands) tortureReal(c *cli.Context) error {
 		return err
 	}
 	if c.Bool("trace") {
-		return shell.Usagef("--trace is of a simulated history: leave out --real; the logs of real nodes are kept when a promise is broken")
+		return shell.Usagef("--trace only applies to a simulated history: omit --real; the logs of real nodes are kept after a violation")
 	}
 	program, err := os.Executable()
 	if err != nil {
@@ -31,7 +31,7 @@ func (sh *commands) tortureReal(c *cli.Context) error {
 	}
 	logs, err := os.MkdirTemp("", "kvnode-torture-")
 	if err != nil {
-		return fmt.Errorf("a directory for logs: %w", err)
+		return fmt.Errorf("create a directory for logs: %w", err)
 	}
 	bar := sh.NewProgress("time")
 	o := torture.Options{
@@ -55,7 +55,7 @@ func (sh *commands) tortureReal(c *cli.Context) error {
 }
 
 // isOnDisk says whether the nodes are to keep their tables on disc.
-func isOnDisk(c *cli.Context) bool { return c.String("storage") == string(kv.OnDisk) }
+func isOnDisk(c *cli.Context) bool { return shell.StorageFlagValue(c) == kv.OnDisk }
 
 // faultsOf are the faults asked for, or all.
 func faultsOf(c *cli.Context) ([]torture.Fault, error) {
@@ -63,15 +63,15 @@ func faultsOf(c *cli.Context) ([]torture.Fault, error) {
 	if isStrong(c) {
 		parse = torture.ParseStrongTableFaults
 	}
-	faults, err := parse(c.String("faults"))
+	faults, err := parse(faultNames(c))
 	switch {
 	case err != nil:
-		return nil, shell.Usagef("--faults: %s", err)
+		return nil, badFaults(err)
 	case isStrong(c):
 	case isOnDisk(c) && c.String("faults") == "":
 		return torture.FaultsOnDisk(), nil
 	case !isOnDisk(c) && slices.Contains(faults, torture.Power):
-		return nil, shell.Usagef("--faults %s: nothing in memory outlives that: add --storage disc", torture.Power)
+		return nil, shell.Usagef("--faults %s: tables in memory cannot survive this fault: add --storage disk", torture.Power)
 	}
 	return faults, nil
 }

@@ -41,11 +41,11 @@ type simulation struct {
 }
 
 func (sh *commands) tortureSimulated(c *cli.Context) error {
-	faults, err := sim.ParseFaults(c.String("faults"))
+	faults, err := sim.ParseFaults(faultNames(c))
 	if err != nil {
-		return shell.Usagef("--faults: %s", err)
+		return badFaults(err)
 	}
-	return sh.simulate(c, &simulation{o: sim.Options{Faults: faults, Discs: c.String("storage") == "disc"}, run: sim.Run})
+	return sh.simulate(c, &simulation{o: sim.Options{Faults: faults, Discs: isOnDisk(c)}, run: sim.Run})
 }
 
 // simulate plays the histories that the flags ask for.
@@ -61,10 +61,10 @@ func (sh *commands) simulate(c *cli.Context, s *simulation) error {
 	}
 	if c.Bool("trace") {
 		if s.count != 1 {
-			return shell.Usagef("--trace is of one history: say which with --seed")
+			return shell.Usagef("--trace applies to a single history: choose one with --seed")
 		}
 		if c.String("output") == "json" {
-			return shell.Usagef("--trace is text: use --output table")
+			return shell.Usagef("--trace prints text: use --output table")
 		}
 		s.o.Trace = sh.Stdout
 	}
@@ -153,16 +153,16 @@ func isStrong(c *cli.Context) bool { return c.String("consistency") == "strong" 
 
 // tortureStrong troubles clusters with consistent tables.
 func (sh *commands) tortureStrong(c *cli.Context) error {
-	faults, err := strongsim.ParseFaults(c.String("faults"))
+	faults, err := strongsim.ParseFaults(faultNames(c))
 	switch {
 	case c.String("storage") == "memory":
-		return shell.Usagef("--consistency strong keeps its tables on disc: leave out --storage")
+		return shell.Usagef("--consistency strong keeps its tables on disk: omit --storage")
 	case c.Bool("real") && c.Int("nodes") == 2:
-		return shell.Usagef("--nodes 2: consistent tables need 3 or more to outlive the loss of one")
+		return shell.Usagef("--nodes 2: strong tables need 3 or more nodes to survive the loss of one")
 	case c.Bool("real"):
 		return sh.tortureReal(c)
 	case err != nil:
-		return shell.Usagef("--faults: %s", err)
+		return badFaults(err)
 	}
 	s := &simulation{run: func(ctx context.Context, o sim.Options) (sim.Report, error) {
 		report, err := strongsim.Run(ctx, strongsim.Options{Seed: o.Seed, Nodes: o.Nodes, Faults: faults, Trace: o.Trace})
@@ -175,7 +175,7 @@ func (sh *commands) tortureStrong(c *cli.Context) error {
 		return err
 	}
 	if rare := strongsim.Rare(faults, s.counts, s.done); len(rare) > 0 {
-		return fmt.Errorf("met too seldom to show anything: %s; give more --nodes, or other --faults", strongsim.FormatFaults(rare))
+		return fmt.Errorf("these faults occurred too rarely to be tested: %s; use more --nodes, or other --faults", withDiskSpelling(strongsim.FormatFaults(rare)))
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,11 +17,12 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/cli/torture"
 	"github.com/kvnode/kvnode/engine/sim"
+	"github.com/kvnode/kvnode/kv"
 	strongsim "github.com/kvnode/kvnode/strong/sim"
 )
 
 // errViolation says that a promise was broken.
-var errViolation = errors.New("a promise was broken: please report it, with the command that replays it")
+var errViolation = errors.New("a guarantee was violated: please report it, with the command that replays it")
 
 // maxPrintedViolations is how many violations are told, each in a line; --output json has all, with their stories, and so have the logs.
 const maxPrintedViolations = 10
@@ -28,38 +30,49 @@ const maxPrintedViolations = 10
 func (sh *commands) tortureCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name:      "torture",
-		Usage:     "trouble clusters and check that they keep what they promise",
+		Usage:     "inject faults into test clusters and check their guarantees",
 		ArgsUsage: " ",
-		Description: "Plays random histories of whole simulated clusters, on all cores: an oracle that knows for every write what its author had seen checks\n" +
-			"every node after every step. A history follows from its seed; the command that replays a failing one is printed.\n" +
-			"Faults: " + sim.AllFaults().String() + ".\n\n" +
-			"With --real, nodes are processes of their own, with real NATS routes that are cut, and clients over HTTP. After each episode of faults\n" +
-			"all heals, and the nodes are compared: they must hold and show the same, nothing may be missing that had to survive, nothing may be\n" +
-			"there that was deleted, replaced or refused. Entries are in memory: a write that N nodes acknowledged survives fewer than N losses of\n" +
-			"a node's memory (kill, leave) until all nodes were found to hold it, so nodes lose it one after the other, each when the one before is\n" +
-			"ready again. The seed gives the faults and what clients ask for; when exactly things happen differs from run to run.\n" +
-			"Faults: " + realFaults(torture.Faults()) + ".\n\n" +
-			"With --storage disc tables outlive the processes. All nodes may end at the same moment then (with --real the fault is power), and every\n" +
-			"write that was acknowledged has to be there afterwards.\n\n" +
-			"--consistency strong troubles consistent tables instead. Keys must be linearizable and\n" +
-			"transactions serializable. A run of 200 histories or more also fails if some kind of fault was met too seldom.\n" +
-			"Faults: " + strongsim.FormatFaults(strongsim.AllFaults()) + ".\n\n" +
-			"With --real too, 3 or more processes hold them, and many faults are aimed at the leader. Clients use single keys, move money in a\n" +
-			"bank, repeat writes under idempotency keys, and watch. An episode fails too if too little succeeds to prove anything. A takeover\n" +
-			"is the time from a kill of the leader to the next write; it is reported, and not judged.\n" +
-			"Faults: " + realFaults(torture.StrongTableFaults()) + ".\n\n" +
-			"Exit code 1: a promise was broken.",
+		Description: "Runs random histories of simulated clusters on all cores. After every step, an oracle that " +
+			"knows the causal past of each write checks every node. A history is determined by its seed, and for " +
+			"each failure the command that replays it is printed. Faults: " + withDiskSpelling(sim.AllFaults().String()) +
+			".\n\n" +
+			"With --real, the nodes are separate processes with real NATS routes, and clients use HTTP. After each " +
+			"episode of faults the cluster is healed and the nodes are compared: they must have the same data, every " +
+			"write that had to survive must be there, and nothing that was deleted, replaced or refused may be. " +
+			"Tables are in memory, so until a write has reached all nodes, it only survives if fewer nodes lose " +
+			"their memory (kill, leave) than acknowledged it. Nodes therefore lose their memory one at a time, each " +
+			"after the previous one is ready again. The seed determines the faults and the requests, but timing " +
+			"varies between runs. Faults: " + realFaults(torture.Faults()) + ".\n\n" +
+			"With --storage disk, tables survive restarts. All nodes may then crash at once (with --real, this is " +
+			"the fault power), and every acknowledged write must still be there afterwards.\n\n" +
+			"With --consistency strong, strong tables are tested instead: keys must be linearizable and transactions " +
+			"serializable. A run of 200 or more histories also fails if any kind of fault occurred too rarely. Faults: " +
+			withDiskSpelling(strongsim.FormatFaults(strongsim.AllFaults())) + ".\n\n" +
+			"With both --consistency strong and --real, 3 or more processes are used, and many faults target the " +
+			"leader. Clients access single keys, transfer money between accounts, retry writes with idempotency " +
+			"keys, and watch. An episode also fails if too few operations succeed to prove anything. The takeover " +
+			"time, from killing the leader to the next successful write, is reported but has no limit. Faults: " +
+			realFaults(torture.StrongTableFaults()) + ".\n\n" +
+			"The exit code is 1 if a guarantee was violated.",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "real", Usage: "run real processes"},
-			&cli.IntFlag{Name: "nodes", Usage: "`NUMBER` of nodes, 2 to 9", DefaultText: "5, simulated as the seed says"},
+			&cli.BoolFlag{Name: "real", Usage: "run real processes instead of a simulation"},
+			&cli.IntFlag{Name: "nodes", Usage: "`NUMBER` of nodes, 2 to 9", DefaultText: "5 with --real, otherwise chosen by the seed"},
 			&cli.IntFlag{Name: "seeds", Usage: "`NUMBER` of simulated histories", DefaultText: "1000, or 1 with --seed"},
-			&cli.Float64Flag{Name: "minutes", Usage: "`TIME` to go on, instead of --seeds", DefaultText: "1 with --real"},
-			&cli.Uint64Flag{Name: "seed", Usage: "first `SEED`, the others count up from it", DefaultText: "a random one"},
-			&cli.StringFlag{Name: "faults", Usage: "`KINDS` of faults, separated by commas", DefaultText: "all"},
-			&cli.StringFlag{Name: "storage", Usage: "`WHERE` nodes keep their tables: memory, or disc, so that all may lose power at once", DefaultText: "memory"},
-			&cli.StringFlag{Name: "consistency", Usage: "`KIND` of tables: strong", DefaultText: "always writable ones"},
+			&cli.Float64Flag{
+				Name:        "minutes",
+				Usage:       "run for this many `MINUTES` instead of a number of --seeds",
+				DefaultText: "1 with --real",
+			},
+			&cli.Uint64Flag{Name: "seed", Usage: "`SEED` of the first history; the others count up from it", DefaultText: "random"},
+			&cli.StringFlag{Name: "faults", Usage: "comma-separated `KINDS` of faults", DefaultText: "all"},
+			&cli.StringFlag{
+				Name:        "storage",
+				Usage:       "`STORAGE` of the tables: memory, or disk, which adds power failures of all nodes at once",
+				DefaultText: "memory",
+			},
+			&cli.StringFlag{Name: "consistency", Usage: "`KIND` of tables to test: strong", DefaultText: "eventual tables"},
 			&cli.IntFlag{Name: "episodes", Hidden: true, Usage: "`NUMBER` of episodes of --real, instead of --minutes"},
-			&cli.BoolFlag{Name: "trace", Usage: "print all that happens in one simulated history"},
+			&cli.BoolFlag{Name: "trace", Usage: "print every event of one simulated history"},
 		},
 		Action: sh.torture,
 	}, "kvnode torture --seeds 20", "kvnode torture --real --nodes 3 --minutes 0.1")
@@ -70,8 +83,22 @@ func realFaults(all []torture.Fault) string {
 	for _, f := range all {
 		kinds = append(kinds, string(f))
 	}
-	return strings.Join(kinds, ",")
+	return withDiskSpelling(strings.Join(kinds, ","))
 }
+
+// faultNames returns the value of --faults as the fault injectors spell it. Three of their faults
+// have "disc" in names that appear in JSON, and users may type either spelling.
+func faultNames(c *cli.Context) string {
+	canonical := strings.NewReplacer("hung-disk", "hung-disc", "lost-disk", "lost-disc", "copied-disk", "copied-disc")
+	return canonical.Replace(c.String("faults"))
+}
+
+// withDiskSpelling respells the names of faults and counts for people.
+func withDiskSpelling(text string) string {
+	return regexp.MustCompile(`\bdisc(s?)\b`).ReplaceAllString(text, "disk$1")
+}
+
+func badFaults(err error) error { return shell.Usagef("--faults: %s", withDiskSpelling(err.Error())) }
 
 func (sh *commands) torture(c *cli.Context) error {
 	if _, err := shell.Operands(c, ""); err != nil {
@@ -82,19 +109,19 @@ func (sh *commands) torture(c *cli.Context) error {
 	}
 	switch minutes := c.Float64("minutes"); {
 	case minutes < 0 || c.IsSet("minutes") && minutes == 0:
-		return shell.Usagef("--minutes %v: use a positive time", minutes)
-	case !slices.Contains([]string{"", "memory", "disc"}, c.String("storage")):
-		return shell.Usagef("--storage %q: use memory or disc", c.String("storage"))
+		return shell.Usagef("--minutes %v: use a positive duration", minutes)
+	case !slices.Contains([]kv.Storage{"", kv.InMemory, kv.OnDisk}, shell.StorageFlagValue(c)):
+		return shell.Usagef("--storage %q: use memory or disk", c.String("storage"))
 	case c.IsSet("episodes") && (c.Int("episodes") < 1 || c.IsSet("minutes") || !c.Bool("real")):
 		return shell.Usagef("--episodes %d: use 1 or more, with --real and without --minutes", c.Int("episodes"))
 	case c.IsSet("seeds") && c.Int("seeds") < 1:
 		return shell.Usagef("--seeds %d: use 1 or more", c.Int("seeds"))
 	case c.IsSet("seeds") && (c.IsSet("minutes") || c.Bool("real")):
-		return shell.Usagef("--seeds counts simulated histories: leave out --minutes and --real")
+		return shell.Usagef("--seeds counts simulated histories: omit --minutes and --real")
 	case isStrong(c):
 		return sh.tortureStrong(c)
 	case c.IsSet("consistency"):
-		return shell.Usagef("--consistency %q: use strong, or leave it out", c.String("consistency"))
+		return shell.Usagef("--consistency %q: use strong, or omit it to test eventual tables", c.String("consistency"))
 	case c.Bool("real"):
 		return sh.tortureReal(c)
 	default:
@@ -137,7 +164,7 @@ func (sh *commands) showResult(c *cli.Context, v runResult) error {
 		w.Row("seed", v.Seed)
 		w.Row("time", time.Duration(v.Seconds*float64(time.Second)).Round(time.Second))
 		for _, r := range v.rows {
-			w.Row(r.what, r.count)
+			w.Row(withDiskSpelling(r.what), r.count)
 		}
 		w.Row("violations", len(v.Violations))
 		w.OptionalRow("logs", v.Logs)
@@ -165,8 +192,8 @@ func replayCommand(c *cli.Context, seed uint64, flags ...string) string {
 	if kinds := c.String("faults"); kinds != "" {
 		words = append(words, "--faults", strings.ReplaceAll(kinds, " ", ""))
 	}
-	if c.String("storage") == "disc" {
-		words = append(words, "--storage", "disc")
+	if isOnDisk(c) {
+		words = append(words, "--storage", "disk")
 	}
 	return strings.Join(append(words, "--seed", strconv.FormatUint(seed, 10)), " ")
 }

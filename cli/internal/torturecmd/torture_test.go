@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/cli/torture"
 	"github.com/kvnode/kvnode/engine/sim"
+	strongsim "github.com/kvnode/kvnode/strong/sim"
 )
 
 // contextFor is the context of a command with these flags.
@@ -120,8 +121,8 @@ func TestTortureSimulatesConsistentTables(t *testing.T) {
 
 	for says, args := range map[string][]string{
 		"need 3 or more":        {"strong", "--real", "--nodes", "2"},
-		"power, lost-disc":      {"strong", "--real", "--faults", "trap"},
-		"leave out --storage":   {"strong", "--storage", "memory"},
+		"power, lost-disk":      {"strong", "--real", "--faults", "trap"},
+		"omit --storage":        {"strong", "--storage", "memory"},
 		`unknown fault "flood"`: {"strong", "--faults", "flood"},
 		"use strong":            {"strict"},
 	} {
@@ -138,9 +139,25 @@ func TestReportOfRealConsistentTablesCountsFaultsOperationsAndTakeovers(t *testi
 	}
 	c := contextFor(t, sh, "--real", "--consistency", "strong")
 	require.NoError(t, sh.showRealResult(c, report, t.TempDir(), nil), "a slow takeover breaks no promise")
-	require.Regexp(t, `lost-disc +4\nlost-disc, aimed at the leader +2\ntransfers +70\ntakeovers +1\ntakeovers, longest in ms +60000\n`, out.String())
+	require.Regexp(t, `lost-disk +4\nlost-disk, aimed at the leader +2\ntransfers +70\ntakeovers +1\ntakeovers, longest in ms +60000\n`, out.String())
 
 	report.Violations = []string{"the sum has changed"}
 	require.ErrorIs(t, sh.showRealResult(c, report, t.TempDir(), nil), errViolation)
 	require.Contains(t, errOut.String(), "replay: kvnode torture --real --minutes 1 --consistency strong --seed 3\n")
+}
+
+func TestFaultsAndStorageAcceptBothSpellings(t *testing.T) {
+	t.Parallel()
+	sh, _, _ := captured()
+	for _, names := range []string{"hung-disk,lost-disk,copied-disk,full-disk", "hung-disc,lost-disc,copied-disc,full-disk"} {
+		faults, err := strongsim.ParseFaults(faultNames(contextFor(t, sh, "--faults", names)))
+		require.NoError(t, err)
+		require.Equal(t, []strongsim.Fault{strongsim.HungDisk, strongsim.LostDisk, strongsim.CopiedDisk, strongsim.FullDisk}, faults)
+	}
+	for _, spelling := range []string{"disk", "disc"} {
+		faults, err := faultsOf(contextFor(t, sh, "--consistency", "strong", "--faults", "lost-"+spelling))
+		require.NoError(t, err)
+		require.Equal(t, []torture.Fault{torture.LostDisk}, faults)
+		require.Equal(t, "kvnode torture --storage disk --seed 1", replayCommand(contextFor(t, sh, "--storage", spelling), 1))
+	}
 }

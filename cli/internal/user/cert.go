@@ -28,20 +28,33 @@ const (
 func (sh *commands) certCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name:  "cert",
-		Usage: "make certificates for TLS",
+		Usage: "create TLS certificates",
 		Subcommands: []*cli.Command{
 			shell.WithExamples(&cli.Command{
-				Name: "create-ca", Usage: "make the authority that signs the others", Flags: certFlags(caDays), Action: sh.createCA,
-				Description: "Writes ca.crt, which all nodes and clients get, and ca.key, which none of them needs.",
+				Name:        "create-ca",
+				Usage:       "create the certificate authority (CA) that signs the other certificates",
+				Flags:       certFlags(caDays),
+				Action:      sh.createCA,
+				Description: "Writes ca.crt, which every node and client needs, and ca.key, which none of them needs.",
 			}, "kvnode cert create-ca --dir staging", "kvnode cert create-ca --dir trial --days 30"),
 			shell.WithExamples(&cli.Command{
-				Name: "create-node", Usage: "make the certificate of a node", ArgsUsage: "NODE [HOST...]", Flags: certFlags(certificateDays), Action: sh.createNodeCert,
-				Description: "Writes node-NODE.crt and node-NODE.key, for HTTP and for routes. Give all names and IP addresses by which clients and other nodes " +
-					"reach the node; NODE itself and loopback are always among them.",
+				Name:      "create-node",
+				Usage:     "create a certificate for a node",
+				ArgsUsage: "NODE [HOST...]",
+				Flags:     certFlags(certificateDays),
+				Action:    sh.createNodeCert,
+				Description: "Writes node-NODE.crt and node-NODE.key, for use with HTTP and routes. List every host " +
+					"name and IP address at which clients and other nodes reach the node. NODE itself and the loopback " +
+					"addresses are always included.",
 			}, "kvnode cert create-node a a.example.com 192.0.2.1", "kvnode cert create-node a --days 90 --force"),
 			shell.WithExamples(&cli.Command{
-				Name: "create-client", Usage: "make the certificate of a user", ArgsUsage: "USER", Flags: certFlags(certificateDays), Action: sh.createClientCert,
-				Description: "Writes client-USER.crt and client-USER.key. They log in a user who was given --certificate by 'kvnode user add' or 'grant'.",
+				Name:      "create-client",
+				Usage:     "create a client certificate for a user",
+				ArgsUsage: "USER",
+				Flags:     certFlags(certificateDays),
+				Action:    sh.createClientCert,
+				Description: "Writes client-USER.crt and client-USER.key. To log in with them, the user must have been " +
+					"given --certificate by 'kvnode user add' or 'kvnode user grant'.",
 			}, "kvnode cert create-client anna", "kvnode cert create-client shop --days 90"),
 		},
 	}, "kvnode cert create-ca --dir staging", "kvnode cert create-node a a.example.com")
@@ -49,9 +62,9 @@ func (sh *commands) certCommand() *cli.Command {
 
 func certFlags(days int) []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "dir", Value: "certs", Usage: "`DIR` of the authority, and of what is made"},
-		&cli.IntFlag{Name: "days", Value: days, Usage: "the certificate holds for `N` days"},
-		&cli.BoolFlag{Name: "force", Usage: "replace files that are there"},
+		&cli.StringFlag{Name: "dir", Value: "certs", Usage: "`DIR` that contains the CA and receives the new files"},
+		&cli.IntFlag{Name: "days", Value: days, Usage: "the certificate is valid for `N` days"},
+		&cli.BoolFlag{Name: "force", Usage: "overwrite existing files"},
 	}
 }
 
@@ -71,22 +84,22 @@ func (sh *commands) createCA(c *cli.Context) error {
 		return err
 	}
 	if err := os.MkdirAll(filepath.Clean(c.String("dir")), 0o755); err != nil {
-		return fmt.Errorf("make the folder for certificates: %w", err)
+		return fmt.Errorf("create the certificate directory: %w", err)
 	}
 	return sh.writePair(c, "ca", authority.Pair, end)
 }
 
 // checkOverwriteCA lets nobody replace an authority without hearing what that costs.
 func (sh *commands) checkOverwriteCA(c *cli.Context) error {
-	const cost = "--force destroys its key, and you have to make all certificates anew and give everybody the new ca.crt"
+	const cost = "--force destroys its key, so you must then recreate all certificates and distribute the new ca.crt"
 	cert, key := pairPaths(c, "ca")
-	there := "there is an authority in " + shell.Quoted(c.String("dir")) + " already"
+	there := "a CA already exists in " + shell.Quoted(c.String("dir"))
 	switch {
 	case !exists(cert) && !exists(key):
 	case c.Bool("force"):
 		sh.Notef("%s: %s", there, cost)
 	default:
-		return cli.Exit(there+": go on with 'kvnode cert create-node NODE'; "+cost, rest.ExitConflict)
+		return cli.Exit(there+": continue with 'kvnode cert create-node NODE'; "+cost, rest.ExitConflict)
 	}
 	return nil
 }
@@ -103,7 +116,7 @@ func (sh *commands) createNodeCert(c *cli.Context) error {
 	}
 	name, hosts := args[0], strings.Fields(strings.ReplaceAll(strings.Join(args[1:], " "), ",", " "))
 	if !shell.IsPlain(name) || strings.ContainsAny(name, `/\:*, `) {
-		return shell.Usagef("bad node name %s: give the node's name first, and its hosts behind that", shell.Quoted(name))
+		return shell.Usagef("bad node name %s: give the node's name first, followed by its hosts", shell.Quoted(name))
 	}
 	authority, end, err := signer(c)
 	if err != nil {
@@ -135,7 +148,7 @@ func (sh *commands) createClientCert(c *cli.Context) error {
 func certExpiry(c *cli.Context) (time.Time, error) {
 	days := c.Int("days")
 	if days < 1 || days > maxDays {
-		return time.Time{}, shell.Usagef("--days is a number from 1 to %d, not %d", maxDays, days)
+		return time.Time{}, shell.Usagef("--days must be between 1 and %d, not %d", maxDays, days)
 	}
 	return time.Now().UTC().Truncate(time.Second).AddDate(0, 0, days), nil
 }
@@ -149,11 +162,11 @@ func signer(c *cli.Context) (*certs.CA, time.Time, error) {
 	authority, err := certs.ReadCA(pairPaths(c, "ca"))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, end, fmt.Errorf("%w: make an authority with 'kvnode cert create-ca', or name its folder with --dir", err)
+		return nil, end, fmt.Errorf("%w: create a CA with 'kvnode cert create-ca', or give its directory with --dir", err)
 	case err != nil:
 		return nil, end, err
 	case authority.Expires().Before(time.Now()):
-		return nil, end, fmt.Errorf("the authority expired on %s: make a new one with 'kvnode cert create-ca --force'", authority.Expires().Format(time.DateOnly))
+		return nil, end, fmt.Errorf("the CA expired on %s: create a new one with 'kvnode cert create-ca --force'", authority.Expires().Format(time.DateOnly))
 	}
 	return authority, slices.MinFunc([]time.Time{end, authority.Expires()}, time.Time.Compare), nil
 }

@@ -17,7 +17,7 @@ import (
 
 // newPasswordFlag has no variable: that of the environment is the password of who types.
 func newPasswordFlag() cli.Flag {
-	return &cli.StringFlag{Name: "password-file", Usage: "`FILE` with the new password, '-' for stdin"}
+	return &cli.StringFlag{Name: "password-file", Usage: "read the new password from this `FILE`; '-' for stdin"}
 }
 
 // giveLogin gives a new user a password or a token, as the flags say, and returns the token.
@@ -91,7 +91,7 @@ func (sh *commands) newPassword(c *cli.Context) (string, error) {
 	case shell.IsTerminal(sh.Stdin):
 		return sh.askNewPassword(c)
 	case path == "":
-		return "", shell.Usagef("there is no terminal to ask for the password: give --password-file FILE, or '-' for stdin")
+		return "", shell.Usagef("there is no terminal to prompt for the password: give --password-file FILE, or '-' for stdin")
 	}
 	text, err := io.ReadAll(io.LimitReader(input.NewReader(sh.Stdin), shell.MaxCredentialBytes))
 	if err != nil {
@@ -105,9 +105,9 @@ func (sh *commands) askNewPassword(c *cli.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	again, err := sh.AskPassword(c.Context, "Once more: ")
+	again, err := sh.AskPassword(c.Context, "Repeat the password: ")
 	if err == nil && again != password {
-		return "", errors.New("the two passwords differ: nothing is changed")
+		return "", errors.New("the passwords do not match: nothing was changed")
 	}
 	return password, err
 }

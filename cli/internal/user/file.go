@@ -19,14 +19,14 @@ import (
 const lockTimeout = 10 * time.Second
 
 func usersFileFlag() cli.Flag {
-	return &cli.StringFlag{Name: "users", EnvVars: []string{"KVNODE_USERS"}, Usage: "the `FILE` of users"}
+	return &cli.StringFlag{Name: "users", EnvVars: []string{"KVNODE_USERS"}, Usage: "the users `FILE`"}
 }
 
 func usersPath(c *cli.Context) (string, error) {
 	if path := c.String("users"); path != "" {
 		return path, nil
 	}
-	return "", shell.Usagef("name the file of users with --users FILE, or in KVNODE_USERS")
+	return "", shell.Usagef("name the users file with --users FILE or KVNODE_USERS")
 }
 
 // changeUsers replaces the file as a whole. Its successor is written as FILE.lock, which only one command
@@ -63,7 +63,7 @@ func createLock(ctx context.Context, path string) (*os.File, error) {
 		select {
 		case <-time.After(10 * time.Millisecond):
 		case <-ctx.Done():
-			return nil, fmt.Errorf("another 'kvnode user' is at work; if none is, remove %s", path)
+			return nil, fmt.Errorf("another 'kvnode user' command is running; if not, remove %s", path)
 		}
 	}
 }

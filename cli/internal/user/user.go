@@ -18,37 +18,53 @@ import (
 
 func (sh *commands) userCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name:        "user",
-		Usage:       "keep the file that says who may do what",
-		Description: "These commands ask no node. Give the same file to all nodes with 'kvnode start --users FILE'; they read it again on SIGHUP.",
+		Name:  "user",
+		Usage: "manage users and their rights",
+		Description: "These commands edit a local file and do not contact a node. Give all nodes the same file " +
+			"with 'kvnode start --users FILE'. They reload it on SIGHUP.",
 		Subcommands: []*cli.Command{
 			shell.WithExamples(&cli.Command{
-				Name: "add", Usage: "add a user; the first one makes the file, and must be admin of '*'", ArgsUsage: "USER", Action: sh.addUser,
-				Description: "Asks for a password, unless --password-file, --token or --certificate says how the user logs in.",
+				Name: "add", Usage: "add a user", ArgsUsage: "USER", Action: sh.addUser,
+				Description: "Prompts for a password, unless --password-file, --token or --certificate is given. Adding " +
+					"the first user creates the file; that user must have --admin '*'.",
 				Flags: append(rightFlags(), rateFlag(), newPasswordFlag(),
-					&cli.BoolFlag{Name: "token", Usage: "make a token and print it, this once"}),
+					&cli.BoolFlag{Name: "token", Usage: "create an access token and print it; it cannot be shown again"}),
 			}, "kvnode user add ops --admin '*' --token --users users.yaml", "kvnode user add shop --write 'carts*' --token --users users.yaml"),
 			shell.WithExamples(&cli.Command{
-				Name: "ls", Aliases: []string{"list"}, Usage: "list the users", Description: shell.JSONArray, Flags: []cli.Flag{usersFileFlag()}, Action: sh.listUsers,
+				Name:        "ls",
+				Aliases:     []string{"list"},
+				Usage:       "list users",
+				Description: shell.JSONArray,
+				Flags:       []cli.Flag{usersFileFlag()},
+				Action:      sh.listUsers,
 			}, "kvnode user ls --users users.yaml", "kvnode user ls --users users.yaml --output json"),
 			shell.WithExamples(&cli.Command{
 				Name: "grant", Usage: "give a user more rights", ArgsUsage: "USER", Flags: append(rightFlags(), rateFlag()), Action: sh.grant,
 			}, "kvnode user grant anna --read prices --users users.yaml", "kvnode user grant anna --requests-per-second 500 --users users.yaml"),
 			shell.WithExamples(&cli.Command{
-				Name: "revoke", Usage: "take rights, a token or the password from a user", ArgsUsage: "USER", Action: sh.revoke,
-				Flags: append(rightFlags(), &cli.BoolFlag{Name: "password", Usage: "the login by password"},
-					&cli.StringSliceFlag{Name: "token-id", Usage: "the token with this `ID`, as 'kvnode user ls' shows it"}),
+				Name: "revoke", Usage: "remove rights, an access token or the password from a user", ArgsUsage: "USER", Action: sh.revoke,
+				Flags: append(rightFlags(), &cli.BoolFlag{Name: "password", Usage: "remove the password"},
+					&cli.StringSliceFlag{Name: "token-id", Usage: "remove the access token with this `ID`, as listed by 'kvnode user ls'"}),
 			}, "kvnode user revoke anna --write carts --users users.yaml", "kvnode user revoke anna --certificate --users users.yaml"),
 			shell.WithExamples(&cli.Command{
-				Name: "passwd", Usage: "set a user's password", ArgsUsage: "USER", Flags: []cli.Flag{usersFileFlag(), newPasswordFlag()}, Action: sh.setPassword,
-				Description: "Asks for it, unless --password-file is given.",
+				Name:        "passwd",
+				Usage:       "set a user's password",
+				ArgsUsage:   "USER",
+				Flags:       []cli.Flag{usersFileFlag(), newPasswordFlag()},
+				Action:      sh.setPassword,
+				Description: "Prompts for the password, unless --password-file is given.",
 			}, "kvnode user passwd anna --password-file new.txt --users users.yaml", "kvnode user passwd anna --password-file - --users users.yaml < new.txt"),
 			shell.WithExamples(&cli.Command{
-				Name: "token", Usage: "make another token for a user and print it, this once", ArgsUsage: "USER", Action: sh.addToken,
-				Flags: []cli.Flag{usersFileFlag(), &cli.BoolFlag{Name: "replace", Usage: "end the user's other tokens"}},
+				Name: "token", Usage: "create another access token for a user, and print it once", ArgsUsage: "USER", Action: sh.addToken,
+				Flags: []cli.Flag{usersFileFlag(), &cli.BoolFlag{Name: "replace", Usage: "revoke the user's other tokens"}},
 			}, "kvnode user token anna --users users.yaml > anna.token", "kvnode user token anna --replace --users users.yaml"),
 			shell.WithExamples(&cli.Command{
-				Name: "rm", Aliases: []string{"delete"}, Usage: "remove a user", ArgsUsage: "USER", Flags: []cli.Flag{usersFileFlag()}, Action: sh.removeUser,
+				Name:      "rm",
+				Aliases:   []string{"delete"},
+				Usage:     "remove a user",
+				ArgsUsage: "USER",
+				Flags:     []cli.Flag{usersFileFlag()},
+				Action:    sh.removeUser,
 			}, "kvnode user rm anna --users users.yaml", "kvnode user rm anna --users users.yaml --output json"),
 		},
 	}, "kvnode user add ops --admin '*' --token --users users.yaml", "kvnode user ls --users users.yaml")
@@ -58,16 +74,23 @@ func (sh *commands) userCommand() *cli.Command {
 func rightFlags() []cli.Flag {
 	return []cli.Flag{
 		usersFileFlag(),
-		&cli.StringSliceFlag{Name: "read", Usage: "the role that reads and watches the tables of this `PATTERN`"},
-		&cli.StringSliceFlag{Name: "write", Usage: "the role that also creates and writes the tables of this `PATTERN`"},
-		&cli.StringSliceFlag{Name: "admin", Usage: "the role that also alters and drops the tables of this `PATTERN`; with '*' it may do everything"},
+		&cli.StringSliceFlag{Name: "read", Usage: "read role: read and watch the tables that match this `PATTERN`"},
+		&cli.StringSliceFlag{Name: "write", Usage: "write role: also create and write the tables that match this `PATTERN`"},
+		&cli.StringSliceFlag{
+			Name:  "admin",
+			Usage: "admin role: also alter and drop the tables that match this `PATTERN`; '*' allows everything",
+		},
 		&cli.BoolFlag{Name: "metrics", Usage: "the right to read /metrics"},
-		&cli.BoolFlag{Name: "certificate", Usage: "the login by a client certificate in the user's name"},
+		&cli.BoolFlag{Name: "certificate", Usage: "the right to log in with a client certificate issued in the user's name"},
 	}
 }
 
 func rateFlag() cli.Flag {
-	return &cli.IntFlag{Name: "requests-per-second", DefaultText: "the file's", Usage: "at most `N` at each node"}
+	return &cli.IntFlag{
+		Name:        "requests-per-second",
+		DefaultText: "the limit set in the file",
+		Usage:       "allow at most `N` requests per second on each node",
+	}
 }
 
 func (sh *commands) addUser(c *cli.Context) error {
@@ -111,14 +134,14 @@ func checkNewUser(c *cli.Context, u *access.User) error {
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	case !slices.Contains(u.Admin, "*"):
-		return fmt.Errorf("%s is not there: check its name; in a new file there has to be an admin, so give the first user --admin '*'", path)
+		return fmt.Errorf("%s does not exist: check the name; a new file needs an admin, so give the first user --admin '*'", path)
 	default:
 		return nil
 	}
 }
 
 func userExistsError(name string) error {
-	return cli.Exit(fmt.Sprintf("the user %s is there already: change it with 'kvnode user grant', 'passwd' or 'token'", name), rest.ExitConflict)
+	return cli.Exit(fmt.Sprintf("the user %s already exists: change it with 'kvnode user grant', 'passwd' or 'token'", name), rest.ExitConflict)
 }
 
 func (sh *commands) removeUser(c *cli.Context) error {
@@ -130,14 +153,14 @@ func (sh *commands) removeUser(c *cli.Context) error {
 
 func (sh *commands) grant(c *cli.Context) error {
 	if !namesRights(c, "requests-per-second") {
-		return shell.Usagef("say what to grant, as in --read 'carts*'")
+		return shell.Usagef("specify what to grant, as in --read 'carts*'")
 	}
 	return sh.changeUser(c, "changed", "", func(_ *access.File, u *access.User) error { return grantTo(c, u) })
 }
 
 func (sh *commands) revoke(c *cli.Context) error {
 	if !namesRights(c, "password", "token-id") {
-		return shell.Usagef("say what to revoke, as in --write carts; 'kvnode user rm' removes the user")
+		return shell.Usagef("specify what to revoke, as in --write carts; 'kvnode user rm' removes the user")
 	}
 	return sh.changeUser(c, "changed", "", func(_ *access.File, u *access.User) error {
 		for _, role := range access.Roles() {
@@ -172,7 +195,7 @@ func grantTo(c *cli.Context, u *access.User) error {
 	u.Metrics, u.Certificate = u.Metrics || c.Bool("metrics"), u.Certificate || c.Bool("certificate")
 	switch n := c.Int("requests-per-second"); {
 	case n < 0 || n > math.MaxInt32:
-		return shell.Usagef("--requests-per-second is a number from 0 to two billion, not %d", n)
+		return shell.Usagef("--requests-per-second must be between 0 and two billion, not %d", n)
 	case c.IsSet("requests-per-second"):
 		u.RequestsPerSecond = uint32(n)
 	}
@@ -182,7 +205,7 @@ func grantTo(c *cli.Context, u *access.User) error {
 // userOperand does not repeat what is wrong, which may be a password.
 func userOperand(c *cli.Context) (string, error) {
 	if c.NArg() > 1 || strings.Contains(c.Args().First(), ":") {
-		return "", shell.Usagef("%s takes one name: put patterns in quotes, as in '*', and no password on the command line", c.Command.HelpName)
+		return "", shell.Usagef("%s takes one name: put patterns in quotes, as in '*', and keep passwords off the command line", c.Command.HelpName)
 	}
 	args, err := shell.Operands(c, "USER")
 	if err != nil {
@@ -214,7 +237,7 @@ func (sh *commands) changeUser(c *cli.Context, done, token string, change func(*
 
 func (sh *commands) showUserDone(c *cli.Context, name, done, token string) error {
 	if !sh.JSON {
-		sh.Notef("user %s %s: nodes that run read their file again on SIGHUP", name, done)
+		sh.Notef("user %s %s: send SIGHUP to running nodes to reload the file", name, done)
 	}
 	if token == "" {
 		return sh.Show(c, map[string]any{"user": name, done: true}, func(*shell.TableWriter) {})
