@@ -1,5 +1,19 @@
-// Package cli is the command line: it runs a node, and it asks one through rest.Client. Data goes to stdout, all other talk to stderr. The exit
-// codes are those of the error table of package rest.
+// Package cli is the kvnode command line. It runs a node, and it is a client of one through
+// rest.Client. Data goes to stdout and all other messages to stderr. The exit codes come from the
+// error table of package rest.
+//
+// Commands are declared with urfave/cli, but this package parses the arguments first, so that flags
+// may appear anywhere and mistakes get a useful hint. It then hands urfave/cli the arguments in
+// canonical order. It also renders the help and answers tab completion from the same declarations.
+//
+//   - parse.go and validate.go parse and check the arguments and the environment.
+//   - suggest.go and synonyms.go produce the hints for unknown commands and flags.
+//   - help.go and help_layout.go render the help, and completion.go answers tab completion.
+//   - internal/shell has what all commands share: streams, the client, output and errors.
+//   - Each other package under internal implements the commands of one noun.
+//
+// To add a command, declare it in the package of its noun, with two examples, which the tests run.
+// A new top-level command also needs a place in topics.
 package cli
 
 import (
@@ -27,24 +41,26 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/user"
 )
 
-// ExitTrap is the exit code of `kvnode start --on-trap exit` after a trap: a supervisor should start the node again.
+// ExitTrap is the exit code of 'kvnode start --on-trap exit' after a handler has trapped. A
+// supervisor should start the node again.
 const ExitTrap = shell.ExitTrap
 
 // program is one run of the command line. Its methods are the commands of this package.
 type program struct{ *shell.Shell }
 
-// Main is the whole program: [Run] with the arguments, streams and signals of the process, which it
-// ends. It takes passwords out of os.Args, which the caller must not have replaced.
+// Main calls [Run] with the arguments, streams and signals of the process, and then exits. It
+// overwrites passwords in os.Args to hide them from process listings, so the caller must not have
+// replaced os.Args.
 func Main() {
 	args := node.RedactArgs(os.Args)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	// The first signal ends the work in order; the second one ends the process.
+	// The first signal stops the command gracefully. The second one kills the process.
 	context.AfterFunc(ctx, stop)
 	os.Exit(Run(ctx, args, os.Stdin, os.Stdout, os.Stderr))
 }
 
-// Run runs the command line args, whose first element is the program's name, and returns the exit code. When ctx ends, it ends what it does in
-// order: a node leaves its cluster, a watch stops.
+// Run executes a command line, whose first element is the program's name, and returns the exit
+// code. Cancelling ctx stops the command gracefully: a node shuts down, and a watch returns.
 func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	sh := &program{&shell.Shell{Stdin: stdin, Stdout: stdout, Stderr: stderr}}
 	if shell.IsTerminal(stderr) {
@@ -131,12 +147,14 @@ func (sh *program) commands() []*cli.Command {
 	)
 }
 
-// helpFlag is --help. That of urfave/cli is a variable of the package, which every run of a program would write to.
+// helpFlag returns a new --help flag. The one in urfave/cli is a global variable, which concurrent
+// runs would all write to.
 func helpFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "help", Aliases: []string{"h"}, Usage: "show help"}
 }
 
-// disableBuiltinHelp switches off what urfave/cli would do on its own: a command "help" within every command would swallow a key of that name.
+// disableBuiltinHelp turns off the help of urfave/cli, whose "help" subcommand would swallow a key
+// of that name. It also gives commands that only group subcommands an action that lists them.
 func disableBuiltinHelp(commands []*cli.Command) {
 	for _, c := range commands {
 		c.HideHelp, c.HideHelpCommand = true, true
@@ -163,7 +181,7 @@ func checkGlobals(c *cli.Context) error {
 	return nil
 }
 
-// verb is the only operand of commands that do nothing themselves.
+// verb is the ArgsUsage of commands that only group subcommands.
 const verb = "VERB"
 
 func needsVerb(c *cli.Context) error {

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// completeWord is the first argument by which the scripts ask what may follow a command line.
+	// completeWord is the hidden command that the completion scripts call to get candidates.
 	completeWord = "__complete"
-	// completeTimeout is how long a press of the tab key waits for a node, unless --timeout is typed.
+	// completeTimeout is how long completion waits for a node, unless the line has --timeout.
 	completeTimeout = time.Second
 )
 
@@ -51,11 +51,13 @@ func (sh *program) completion(c *cli.Context) error {
 	return shell.WrapOutputError(err)
 }
 
-// complete prints what the last of some arguments may become. The first line says which paths the shell
-// is to add: "file", "directory" or none. Each further one has a word, and perhaps a tab and its meaning.
+// complete prints the completions of the last argument. The first line tells the shell which paths
+// to add: "file", "directory" or nothing. Each further line is a candidate, optionally followed by
+// a tab and a description.
 func (sh *program) complete(ctx context.Context, app *cli.App, args []string) error {
 	before, partial := args[:len(args)-1], args[len(args)-1]
-	line, _ := parseCommandLine(app, slices.Concat([]string{app.Name}, before)) // it is not finished, so it has mistakes
+	// An incomplete line is expected to have errors.
+	line, _ := parseCommandLine(app, slices.Concat([]string{app.Name}, before))
 	o, partial := line.completionsFor(partial)
 	if o.fromNode != nil {
 		o.add(sh.namesAtNode(ctx, app, line, o.fromNode)...)
@@ -72,10 +74,10 @@ func (sh *program) complete(ctx context.Context, app *cli.App, args []string) er
 	return shell.WrapOutputError(err)
 }
 
-// namesAtNode asks the node that the line names so far. It returns only what a shell takes for one plain
-// word, and nothing when anything fails: a message would land in the line that somebody types.
+// namesAtNode fetches names from the node that the line points to. It returns only names that need
+// no shell quoting. Errors are dropped, because a message would garble the line being typed.
 func (sh *program) namesAtNode(ctx context.Context, app *cli.App, line *commandLine, list lister) (names []string) {
-	sh.Stdin = nil // nobody is asked for a password
+	sh.Stdin = nil // never prompt for a password
 	sh.Login.Typed = line.levels[0].values()
 	app.Action = func(c *cli.Context) error {
 		return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
@@ -87,57 +89,58 @@ func (sh *program) namesAtNode(ctx context.Context, app *cli.App, line *commandL
 	return slices.DeleteFunc(names, func(name string) bool { return !shell.IsShellWord(name) })
 }
 
-// lister asks a node for the names of one kind of thing.
+// lister fetches the names of tables, plugins or members from a node.
 type lister func(context.Context, *rest.Client) []string
 
-// completions is what may stand at one place of a command line.
+// completions are the candidates for one position in a command line.
 type completions struct {
 	words    []listItem
 	fromNode lister
-	// paths is "file" or "directory" where the shell is to offer those.
+	// paths is "file" or "directory" if the shell should complete those.
 	paths string
 }
 
-// completionsFor says what may follow the line, and which part of the word that is begun it replaces.
-func (a *commandLine) completionsFor(partial string) (o completions, part string) {
+// completionsFor returns the candidates for the next word, and the part of the partial word that
+// they replace.
+func (cl *commandLine) completionsFor(partial string) (o completions, part string) {
 	name, value, hasValue := strings.Cut(strings.TrimLeft(partial, "-"), "=")
 	switch {
-	case a.hasUnknownCommand:
-	case a.pendingFlag != "":
-		o.addValues(a.flags(), a.pendingFlag)
-	case a.literal || !strings.HasPrefix(partial, "-"):
-		a.completeOperand(&o)
+	case cl.hasUnknownCommand:
+	case cl.pendingFlag != "":
+		o.addValues(cl.flags(), cl.pendingFlag)
+	case cl.literal || !strings.HasPrefix(partial, "-"):
+		cl.completeOperand(&o)
 	case hasValue:
-		o.addValues(a.flags(), name)
+		o.addValues(cl.flags(), name)
 		return o, value
 	default:
-		for _, flag := range shell.Visible(a.flags()) {
+		for _, flag := range shell.Visible(cl.flags()) {
 			o.words = append(o.words, listItem{dashed(flag.Names()[0]), descriptionOf(flag)})
 		}
 	}
 	return o, partial
 }
 
-// flags are those that may be given here, the innermost first.
-func (a *commandLine) flags() (flags []cli.Flag) {
-	for _, l := range slices.Backward(a.levels) {
+// flags returns the flags that are valid at this point, those of the innermost command first.
+func (cl *commandLine) flags() (flags []cli.Flag) {
+	for _, l := range slices.Backward(cl.levels) {
 		flags = append(flags, l.flags...)
 	}
 	return flags
 }
 
-func (a *commandLine) completeOperand(o *completions) {
-	at := len(a.operands)
-	if at == 0 && !a.literal {
-		o.words = commandItems(a.last().commands)
+func (cl *commandLine) completeOperand(o *completions) {
+	at := len(cl.operands)
+	if at == 0 && !cl.literal {
+		o.words = commandItems(cl.last().commands)
 	}
-	if a.help {
+	if cl.help {
 		return
 	}
-	if len(a.levels) == 1 {
+	if len(cl.levels) == 1 {
 		o.words = append(o.words, listItem{"help", "show help for a command"})
 	}
-	for form := range strings.SplitSeq(a.last().usage, " | ") {
+	for form := range strings.SplitSeq(cl.last().usage, " | ") {
 		form, _, _ = strings.Cut(form, " --")
 		for i, operand := range strings.Fields(form) {
 			if i == at || i < at && strings.Contains(operand, "...") {
@@ -160,7 +163,7 @@ func (o *completions) addValues(flags []cli.Flag, name string) {
 	}
 }
 
-// addKind offers what the help calls so.
+// addKind adds the candidates for a placeholder of the help, such as TABLE.
 func (o *completions) addKind(placeholder string) {
 	switch placeholder {
 	case "TABLE":
@@ -180,7 +183,7 @@ func (o *completions) addKind(placeholder string) {
 	}
 }
 
-// choicesOf lists the values of a flag that has only a few.
+// choicesOf lists the values of an enumerated flag.
 func choicesOf(flag string) []string {
 	return strings.Fields(map[string]string{
 		"output":      "table json csv",

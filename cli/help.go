@@ -14,7 +14,7 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// showHelp prints the page of the command that a line names.
+// showHelp prints the help page of the command on the line.
 func (sh *program) showHelp(app *cli.App, line *commandLine) error {
 	var p page
 	if c := line.last().command; c != nil {
@@ -26,10 +26,11 @@ func (sh *program) showHelp(app *cli.App, line *commandLine) error {
 	return shell.WrapOutputError(err)
 }
 
-// topic is a group of commands on the first page.
+// topic is a group of commands on the main help page.
 type topic struct{ title, commands string }
 
-// topics are in the order of the first page. The last one also takes the commands that none names.
+// topics returns the groups in display order. Commands that are in no group are appended to the
+// last one.
 func topics() []topic {
 	return []topic{
 		{"Read and write", "put get del incr expire persist match scan watch txn"},
@@ -98,7 +99,8 @@ func commandItems(commands []*cli.Command) (items []listItem) {
 	return items
 }
 
-// flagItems describes flags that have not been parsed, so nothing of the environment shows.
+// flagItems describes flags. They must not have been parsed yet, or their defaults would reveal
+// values from the environment.
 func flagItems(flags []cli.Flag) (items []listItem) {
 	for _, flag := range shell.Visible(flags) {
 		var names []string
@@ -128,7 +130,7 @@ func descriptionOf(flag cli.DocGenerationFlag) string {
 	return strings.ReplaceAll(flag.GetUsage(), "`", "")
 }
 
-// defaultOf is a default as people type it; switches have none.
+// defaultOf returns a flag's default as a user would type it. Boolean flags show none.
 func defaultOf(flag cli.DocGenerationFlag) string {
 	switch flag := flag.(type) {
 	case *cli.BoolFlag:
@@ -140,7 +142,7 @@ func defaultOf(flag cli.DocGenerationFlag) string {
 	}
 }
 
-// exitCodes is the table of the exit codes, which all commands hold to; README.md has the same.
+// exitCodes lists the exit codes of all commands. A test checks that the manual has the same table.
 func exitCodes() []struct {
 	code  int
 	means string

@@ -10,16 +10,16 @@ import (
 const (
 	pageWidth = 80
 	margin    = "   "
-	// maxTerm is the width of the longest term that has its text beside it.
+	// maxTerm is the widest term that shares a line with its description.
 	maxTerm = 22
-	// nonBreakingSpace is a space at which no line ends.
+	// nonBreakingSpace marks a space at which a line must not be wrapped.
 	nonBreakingSpace = "\x00"
 )
 
 // page lays text out for a terminal of pageWidth columns.
 type page struct{ strings.Builder }
 
-// listItem is a term with its meaning; without a term, the title of those that follow.
+// listItem is a term and its description. An item without a term is a subheading.
 type listItem struct{ term, text string }
 
 func (p *page) heading(title string) {
@@ -29,7 +29,7 @@ func (p *page) heading(title string) {
 	p.WriteString(title + ":\n")
 }
 
-// section fills paragraphs anew. An indented line stays one of its own.
+// section writes a heading and rewraps the paragraphs of text. Indented lines are not joined.
 func (p *page) section(title, text string) {
 	p.heading(title)
 	var paragraphs []string
@@ -69,14 +69,14 @@ func (p *page) list(items []listItem) {
 	}
 }
 
-// hangingIndent writes a text behind a lead, and its further lines below its beginning.
+// hangingIndent writes lead followed by text, and aligns continuation lines with the start of text.
 func (p *page) hangingIndent(lead, text string) {
 	lines := wrapped(text, pageWidth-len(lead))
 	p.WriteString(strings.TrimRight(lead+strings.Join(lines, "\n"+strings.Repeat(" ", len(lead))), " ") + "\n")
 }
 
-// commandLines writes what people paste into a shell: a long line goes on behind a backslash, outside
-// quotes, and a flag stays with its value.
+// commandLines writes commands that can be pasted into a shell. A long line is continued with a
+// backslash, but never inside quotes or between a flag and its value.
 func (p *page) commandLines(title string, lines ...string) {
 	const indent, more = margin + "  ", " \\"
 	together := regexp.MustCompile(`(--[a-z-]+ )?('[^']*'|"[^"]*")|--[a-z-]+ [^-]`)
@@ -90,7 +90,7 @@ func (p *page) commandLines(title string, lines ...string) {
 	}
 }
 
-// wrapped breaks a text at spaces, and a list that is longer than a line behind its commas.
+// wrapped breaks text at spaces. A word that is longer than a line is broken after a comma.
 func wrapped(text string, width int) (lines []string) {
 	for utf8.RuneCountInString(text) > width {
 		end := strings.LastIndex(string([]rune(text)[:width+1]), " ")

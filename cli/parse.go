@@ -12,121 +12,128 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/shell"
 )
 
+// commandLine is the result of parsing the arguments.
 type commandLine struct {
 	levels   []level
 	operands []string
 	literal  bool
 	help     bool
-	// shortHelp says that help was asked for by -h, which names a host in other tools.
+	// shortHelp is set if help was requested with -h, which means the host in other tools.
 	shortHelp bool
-	// pendingFlag is the flag in which the line ends, if it lacks its value.
+	// pendingFlag is the last flag of the line if its value is missing.
 	pendingFlag string
-	// hasUnknownCommand says that the line names a command that there is not.
+	// hasUnknownCommand is set if the line names a command that does not exist.
 	hasUnknownCommand bool
 }
 
-// parseCommandLine puts a command line into the one order in which urfave/cli reads all of it: every flag behind the command that declares it, then "--",
-// then the operands. Left alone, it takes a flag behind an operand for an operand. Flags may stand anywhere, those of kvnode itself too; all that
-// follows "--" is an operand. "help X" is "X --help". Behind a mistake, which is the error, it reads on: what is to be printed how may be said there.
+// parseCommandLine parses the arguments so that canonicalArgs can reorder them for urfave/cli: each
+// flag directly after the command that declares it, then "--", then the operands. On its own,
+// urfave/cli would treat a flag after an operand as another operand.
+//
+// A flag may appear anywhere after its command, so global flags may appear anywhere. Everything
+// after "--" is an operand, and "help X" means "X --help". The first mistake is returned, but
+// parsing continues, because a later --output determines how the error is printed.
 func parseCommandLine(app *cli.App, args []string) (line *commandLine, mistake error) {
-	a := &commandLine{levels: []level{{name: app.Name, flags: shell.AcceptUnits(app.Flags), commands: app.Commands}}}
+	cl := &commandLine{levels: []level{{name: app.Name, flags: shell.AcceptUnits(app.Flags), commands: app.Commands}}}
 	rest := args[min(1, len(args)):]
 	for len(rest) > 0 {
-		used, err := a.consume(rest)
+		used, err := cl.consume(rest)
 		if mistake == nil {
 			mistake = err
 		}
 		rest = rest[max(1, used):]
 	}
 	if mistake == nil {
-		mistake = cmp.Or(a.checkEnvironment(), checkCSV(a))
+		mistake = cmp.Or(cl.checkEnvironment(), checkCSV(cl))
 	}
-	return a, mistake
+	return cl, mistake
 }
 
-// consume reads the next argument and returns how many it used.
-func (a *commandLine) consume(args []string) (int, error) {
+// consume parses the next argument, with its value if it is a flag, and returns how many arguments
+// it used.
+func (cl *commandLine) consume(args []string) (int, error) {
 	arg := args[0]
 	switch {
-	case a.literal:
-		a.operands = append(a.operands, arg)
+	case cl.literal:
+		cl.operands = append(cl.operands, arg)
 	case arg == "--":
-		a.literal = true
-	case len(arg) > 1 && arg[0] == '-' && !a.isNegative(arg):
-		return a.consumeFlag(args)
-	case len(a.last().commands) > 0 && arg == "help":
-		a.help = true
-	case len(a.operands) == 0 && a.last().isCommandWord(arg):
-		return 1, a.descend(arg)
+		cl.literal = true
+	case len(arg) > 1 && arg[0] == '-' && !cl.isNegative(arg):
+		return cl.consumeFlag(args)
+	case len(cl.last().commands) > 0 && arg == "help":
+		cl.help = true
+	case len(cl.operands) == 0 && cl.last().isCommandWord(arg):
+		return 1, cl.descend(arg)
 	default:
-		a.operands = append(a.operands, arg)
+		cl.operands = append(cl.operands, arg)
 	}
 	return 1, nil
 }
 
-func (a *commandLine) last() *level { return &a.levels[len(a.levels)-1] }
+func (cl *commandLine) last() *level { return &cl.levels[len(cl.levels)-1] }
 
-// isNegative says whether an argument that begins with '-' is a number, at a place where the command takes one.
-func (a *commandLine) isNegative(arg string) bool {
-	words, at := strings.Fields(a.last().usage), len(a.operands)
-	takesOne := at < len(words) && (words[at] == "[N]" || words[at] == "TIME") || strings.HasPrefix(a.last().usage, data.TxnOperands)
+// isNegative reports whether an argument that starts with '-' is a number in a position that takes
+// one.
+func (cl *commandLine) isNegative(arg string) bool {
+	words, at := strings.Fields(cl.last().usage), len(cl.operands)
+	takesOne := at < len(words) && (words[at] == "[N]" || words[at] == "TIME") || strings.HasPrefix(cl.last().usage, data.TxnOperands)
 	return '0' <= arg[1] && arg[1] <= '9' && takesOne
 }
 
-func (a *commandLine) descend(name string) error {
-	for _, c := range a.last().commands {
+func (cl *commandLine) descend(name string) error {
+	for _, c := range cl.last().commands {
 		if c.HasName(name) {
-			a.levels = append(a.levels, level{name: name, command: c, usage: c.ArgsUsage, flags: shell.AcceptUnits(c.Flags), commands: c.Subcommands, hasOwnAction: len(c.Subcommands) > 0 && c.ArgsUsage != verb})
+			cl.levels = append(cl.levels, level{name: name, command: c, usage: c.ArgsUsage, flags: shell.AcceptUnits(c.Flags), commands: c.Subcommands, hasOwnAction: len(c.Subcommands) > 0 && c.ArgsUsage != verb})
 			return nil
 		}
 	}
-	a.hasUnknownCommand = true
-	return shell.Usagef("unknown command %s: %sSee '%s --help'", shell.Quoted(name), a.commandHint(name), a.path())
+	cl.hasUnknownCommand = true
+	return shell.Usagef("unknown command %s: %sSee '%s --help'", shell.Quoted(name), cl.commandHint(name), cl.path())
 }
 
-// consumeFlag gives a flag to the innermost command that declares it.
-func (a *commandLine) consumeFlag(args []string) (int, error) {
+// consumeFlag assigns a flag to the innermost command that declares it.
+func (cl *commandLine) consumeFlag(args []string) (int, error) {
 	name := strings.TrimPrefix(strings.TrimPrefix(args[0], "-"), "-")
 	name, value, hasValue := strings.Cut(name, "=")
 	if slices.Contains(cli.HelpFlag.Names(), name) {
-		a.help, a.shortHelp = true, name == "h"
+		cl.help, cl.shortHelp = true, name == "h"
 		return 1, nil
 	}
-	if name == "version" && len(a.levels) == 1 {
-		return 1, a.descend(name)
+	if name == "version" && len(cl.levels) == 1 {
+		return 1, cl.descend(name)
 	}
-	for i := len(a.levels) - 1; i >= 0; i-- {
-		flag := findFlag(a.levels[i].flags, name)
+	for i := len(cl.levels) - 1; i >= 0; i-- {
+		flag := findFlag(cl.levels[i].flags, name)
 		if flag == nil {
 			continue
 		}
 		used := 1
 		if _, isSwitch := flag.(*cli.BoolFlag); !isSwitch && !hasValue {
 			if len(args) < 2 {
-				a.pendingFlag = name
+				cl.pendingFlag = name
 				return 0, shell.Usagef("--%s needs a value", name)
 			}
 			value, hasValue, used = args[1], true, 2
 		}
-		return used, a.levels[i].addFlag(flag, name, value, hasValue)
+		return used, cl.levels[i].addFlag(flag, name, value, hasValue)
 	}
 	if !hasValue && len(args) > 1 {
 		value = args[1]
 	}
-	return 0, a.unknownFlag(args, name, value)
+	return 0, cl.unknownFlag(args, name, value)
 }
 
-// asksForJSON says whether the command line, or else the environment, asks for JSON.
-func (a *commandLine) asksForJSON() bool { return a.output() == "json" }
+// asksForJSON reports whether the command line, or else the environment, selects JSON output.
+func (cl *commandLine) asksForJSON() bool { return cl.output() == "json" }
 
-func (a *commandLine) output() string {
-	return cmp.Or(a.levels[0].values()["output"], os.Getenv("KVNODE_OUTPUT"))
+func (cl *commandLine) output() string {
+	return cmp.Or(cl.levels[0].values()["output"], os.Getenv("KVNODE_OUTPUT"))
 }
 
-// path is the command so far.
-func (a *commandLine) path() string {
-	names := make([]string, len(a.levels))
-	for i, l := range a.levels {
+// path returns the commands parsed so far, as in "kvnode table create".
+func (cl *commandLine) path() string {
+	names := make([]string, len(cl.levels))
+	for i, l := range cl.levels {
 		names[i] = l.name
 	}
 	return strings.Join(names, " ")
@@ -141,38 +148,39 @@ func findFlag(flags []cli.Flag, name string) cli.Flag {
 	return nil
 }
 
-func (a *commandLine) canonicalArgs() []string {
+func (cl *commandLine) canonicalArgs() []string {
 	var args []string
-	for _, l := range a.levels {
+	for _, l := range cl.levels {
 		args = append(append(args, l.name), l.given...)
 	}
-	if len(a.operands) > 0 {
-		args = append(append(args, "--"), a.operands...)
+	if len(cl.operands) > 0 {
+		args = append(append(args, "--"), cl.operands...)
 	}
 	return args
 }
 
-// level is the program itself, a command, or a command's command.
+// level is one step in the path of commands: the program, a command or a subcommand.
 type level struct {
 	name string
 	// command is nil for the program itself.
 	command *cli.Command
-	// usage shows the operands.
+	// usage is the command's ArgsUsage.
 	usage    string
 	flags    []cli.Flag
 	commands []*cli.Command
-	// hasOwnAction says that it does something itself with operands that are no commands.
+	// hasOwnAction is set if the command has subcommands but also takes operands itself, like
+	// backup.
 	hasOwnAction bool
 	given        []string
 }
 
-// isCommandWord says whether an argument is one of the level's commands, or should be one.
+// isCommandWord reports whether an argument must be parsed as a subcommand.
 func (l *level) isCommandWord(arg string) bool {
 	isOne := slices.ContainsFunc(l.commands, func(c *cli.Command) bool { return c.HasName(arg) })
 	return isOne || len(l.commands) > 0 && !l.hasOwnAction
 }
 
-// takesFile says whether one of the operands is a file.
+// takesFile reports whether one of the operands is a file.
 func (l *level) takesFile() bool {
 	before := ""
 	for word := range strings.FieldsSeq(l.usage) {
@@ -184,7 +192,7 @@ func (l *level) takesFile() bool {
 	return false
 }
 
-// addFlag notes a flag, with its value if it has one, and returns what is wrong with it.
+// addFlag records a flag and its value, and returns an error if it is invalid.
 func (l *level) addFlag(flag cli.Flag, name, value string, hasValue bool) error {
 	err := cmp.Or(l.checkRepeated(flag, name, value), shell.CheckValue(flag, name, value), l.checkEmpty(flag, name, value))
 	given := "--" + name
@@ -195,7 +203,7 @@ func (l *level) addFlag(flag cli.Flag, name, value string, hasValue bool) error 
 	return err
 }
 
-// values are the flags that were given, each with its last value.
+// values returns the last value of each flag that was given.
 func (l *level) values() map[string]string {
 	values := map[string]string{}
 	for _, given := range l.given {

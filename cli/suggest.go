@@ -11,22 +11,23 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/shell"
 )
 
-// commandHint names what a word that is no command here may mean, in a sentence and a space: what other tools call so, why there is no such thing, the command
-// that is closest, or one that stands elsewhere. It is empty when there is none.
-func (a *commandLine) commandHint(given string) string {
+// commandHint returns a sentence, with a trailing space, about what an unknown command may mean, or
+// "". In order, it tries the words of other tools, features that kvnode lacks, typos, and commands
+// at other levels.
+func (cl *commandLine) commandHint(given string) string {
 	word := strings.ToLower(given)
-	if a.shortHelp {
+	if cl.shortHelp {
 		return "-h shows help; use --addr to name a node. "
 	}
-	guesses := commandsFor(a.path(), word)
+	guesses := commandsFor(cl.path(), word)
 	if why := alternativeFor(word); len(guesses) == 0 && why != "" {
 		return why
 	}
 	if len(guesses) == 0 {
-		guesses = closest(a.last().commands, word)
+		guesses = closest(cl.last().commands, word)
 	}
 	if len(guesses) == 0 {
-		guesses = a.elsewhere(word)
+		guesses = cl.elsewhere(word)
 	}
 	if len(guesses) == 0 {
 		return ""
@@ -34,22 +35,23 @@ func (a *commandLine) commandHint(given string) string {
 	return "Did you mean \"" + strings.Join(guesses, "\" or \"") + "\"? "
 }
 
-// elsewhere finds a word that is no command at this place but stands below another one, or above.
-func (a *commandLine) elsewhere(word string) []string {
-	if len(a.levels) == 1 {
-		return below(a.last().commands, word)
+// elsewhere looks for a word among the subcommands if the line is at the top level, and otherwise
+// among the top-level commands.
+func (cl *commandLine) elsewhere(word string) []string {
+	if len(cl.levels) == 1 {
+		return below(cl.last().commands, word)
 	}
-	guesses := commandsFor(a.levels[0].name, word)
-	if slices.ContainsFunc(a.levels[0].commands, func(c *cli.Command) bool { return c.Name == word }) {
+	guesses := commandsFor(cl.levels[0].name, word)
+	if slices.ContainsFunc(cl.levels[0].commands, func(c *cli.Command) bool { return c.Name == word }) {
 		guesses = []string{word}
 	}
 	for i, guess := range guesses {
-		guesses[i] = a.levels[0].name + " " + guess
+		guesses[i] = cl.levels[0].name + " " + guess
 	}
 	return guesses
 }
 
-// closest is the command whose name is closest to a misspelt one, if one is close enough.
+// closest returns the command whose name is most similar to given, if one is similar enough.
 func closest(commands []*cli.Command, given string) []string {
 	names := make([]string, len(commands))
 	for i, c := range commands {
@@ -75,23 +77,23 @@ func below(commands []*cli.Command, name string) []string {
 
 // unknownFlag returns the error for args[0], a flag that no command on the line so far declares.
 // The rest of args is the remainder of the line.
-func (a *commandLine) unknownFlag(args []string, name, value string) error {
+func (cl *commandLine) unknownFlag(args []string, name, value string) error {
 	arg, _, _ := strings.Cut(args[0], "=") // the value may be a password
-	hint := cmp.Or(a.misplacedFlagHint(name, args[1:]), a.flagHint(name, value), a.otherCommandsHint(name))
-	if a.mayBeOperand(arg, hint != "") {
+	hint := cmp.Or(cl.misplacedFlagHint(name, args[1:]), cl.flagHint(name, value), cl.otherCommandsHint(name))
+	if cl.mayBeOperand(arg, hint != "") {
 		hint += "If it is a key or a value, put '--' before it. "
 	}
 	see := "See"
 	if hint == "" {
 		see = "see"
 	}
-	return shell.Usagef("unknown flag %s: %s%s '%s --help'", shell.Truncate(arg), hint, see, a.path())
+	return shell.Usagef("unknown flag %s: %s%s '%s --help'", shell.Truncate(arg), hint, see, cl.path())
 }
 
 // misplacedFlagHint recognizes a flag that comes before the command that declares it, as in
 // 'kvnode --ttl 5 put'.
-func (a *commandLine) misplacedFlagHint(name string, rest []string) string {
-	path, commands := a.path(), a.last().commands
+func (cl *commandLine) misplacedFlagHint(name string, rest []string) string {
+	path, commands := cl.path(), cl.last().commands
 	for _, arg := range rest {
 		i := slices.IndexFunc(commands, func(c *cli.Command) bool { return c.HasName(arg) })
 		if i < 0 {
@@ -107,14 +109,14 @@ func (a *commandLine) misplacedFlagHint(name string, rest []string) string {
 
 // otherCommandsHint names the commands that do have a flag. It prefers those under the same
 // top-level command, and names none if there are too many to help.
-func (a *commandLine) otherCommandsHint(name string) string {
+func (cl *commandLine) otherCommandsHint(name string) string {
 	const maxNamed = 4
 	var owners []string
-	if len(a.levels) > 1 {
-		owners = commandsWithFlag(a.levels[0].name, []*cli.Command{a.levels[1].command}, name)
+	if len(cl.levels) > 1 {
+		owners = commandsWithFlag(cl.levels[0].name, []*cli.Command{cl.levels[1].command}, name)
 	}
 	if len(owners) == 0 {
-		owners = commandsWithFlag(a.levels[0].name, a.levels[0].commands, name)
+		owners = commandsWithFlag(cl.levels[0].name, cl.levels[0].commands, name)
 	}
 	if len(owners) == 0 || len(owners) > maxNamed {
 		return ""
@@ -136,25 +138,26 @@ func commandsWithFlag(path string, commands []*cli.Command, name string) (owners
 // mayBeOperand reports whether an unknown flag could be a key or a value that starts with a dash.
 // That is likely where the command still needs one, and possible if it has a single dash and there
 // is no better explanation.
-func (a *commandLine) mayBeOperand(arg string, isExplained bool) bool {
-	form, _, _ := strings.Cut(a.last().usage, " | ")
-	if len(a.operands) == 0 || !strings.Contains(form, "KEY") && form != data.TxnOperands {
+func (cl *commandLine) mayBeOperand(arg string, isExplained bool) bool {
+	form, _, _ := strings.Cut(cl.last().usage, " | ")
+	if len(cl.operands) == 0 || !strings.Contains(form, "KEY") && form != data.TxnOperands {
 		return false
 	}
 	required, _, _ := strings.Cut(form, "[")
-	return len(a.operands) < len(strings.Fields(required)) || !isExplained && !strings.HasPrefix(arg, "--")
+	return len(cl.operands) < len(strings.Fields(required)) || !isExplained && !strings.HasPrefix(arg, "--")
 }
 
-// flagHint names the flag that an unknown one may stand for, in a question and a space, or says why there is none, if that is known here.
-func (a *commandLine) flagHint(name, value string) string {
-	if a.last().takesFile() && isFileFlag(name) && !shell.IsFormat(value) {
-		return "FILE is an argument, not a flag, as in '" + a.path() + " " + a.last().usage + "'. "
+// flagHint returns a sentence, with a trailing space, that suggests a flag or another way to get
+// the same effect. It returns "" if it has no suggestion.
+func (cl *commandLine) flagHint(name, value string) string {
+	if cl.last().takesFile() && isFileFlag(name) && !shell.IsFormat(value) {
+		return "FILE is an argument, not a flag, as in '" + cl.path() + " " + cl.last().usage + "'. "
 	}
-	if strings.Contains(a.last().usage, "KEYPATTERN") && slices.Contains([]string{"match", "pattern", "glob"}, name) {
-		return "The pattern is an argument, as in \"" + a.path() + " TABLE 'a*'\". "
+	if strings.Contains(cl.last().usage, "KEYPATTERN") && slices.Contains([]string{"match", "pattern", "glob"}, name) {
+		return "The pattern is an argument, as in \"" + cl.path() + " TABLE 'a*'\". "
 	}
 	var names []string
-	for _, l := range a.levels {
+	for _, l := range cl.levels {
 		for _, flag := range l.flags {
 			names = append(names, flag.Names()[0])
 		}
@@ -172,7 +175,7 @@ func (a *commandLine) flagHint(name, value string) string {
 	return "did you mean --" + guess + "? "
 }
 
-// isFileFlag says whether other tools have a flag of this name for a file that is read or written.
+// isFileFlag reports whether other tools use a flag of this name for an input or output file.
 func isFileFlag(name string) bool {
 	return slices.Contains([]string{"o", "out", "output-file", "to", "f", "file", "i", "in", "input", "from"}, name)
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/shell"
 )
 
-// commandSynonyms are what redis-cli, etcdctl, nats and kubectl call the commands at a path, and what people guess. Several commands are separated by '|'.
+// commandSynonyms returns the words that redis-cli, etcdctl, nats and kubectl use, or that people
+// guess, for the subcommands at a path.
 func commandSynonyms(path string) []shell.Synonym {
 	switch path {
 	case "kvnode":
@@ -53,7 +54,7 @@ func commandSynonyms(path string) []shell.Synonym {
 	}
 }
 
-// adminSynonyms is commandSynonyms for the commands that set a cluster up and look after it.
+// adminSynonyms is the part of commandSynonyms for administrative commands.
 func adminSynonyms(path string) []shell.Synonym {
 	switch path {
 	case "kvnode cluster":
@@ -85,7 +86,7 @@ func adminSynonyms(path string) []shell.Synonym {
 	}
 }
 
-// topLevelSynonyms are what stands right behind the program's name elsewhere.
+// topLevelSynonyms is the part of commandSynonyms for top-level commands.
 func topLevelSynonyms() []shell.Synonym {
 	return []shell.Synonym{
 		{"put", "set hset write store insert add update upsert replace edit apply assign publish pub"},
@@ -131,7 +132,7 @@ func topLevelSynonyms() []shell.Synonym {
 	}
 }
 
-// commandsFor names what another tool's word means at a path, if anything.
+// commandsFor returns the commands at a path that correspond to another tool's word.
 func commandsFor(path, word string) []string {
 	for _, s := range commandSynonyms(path) {
 		if slices.Contains(strings.Fields(s.Theirs), word) {
@@ -141,7 +142,8 @@ func commandsFor(path, word string) []string {
 	return nil
 }
 
-// alternativeFor says what to do instead of something that other tools have and this one has not, in words that end with a space.
+// alternativeFor returns a sentence, with a trailing space, on what to use instead of a feature of
+// other tools that kvnode lacks.
 func alternativeFor(word string) string {
 	switch word {
 	case "stop", "shutdown", "quit", "exit", "down", "kill", "restart":

@@ -13,11 +13,12 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/shell"
 )
 
-// The checks in this file refuse flags that a command would otherwise ignore: an empty one, which is
-// usually a shell variable that is not set, and the first of two.
+// The checks in this file reject flags that a command would otherwise silently ignore. Examples are
+// an empty flag, which is usually an unset shell variable, and the first of two occurrences.
 
-// isLayered reports whether the level's flags override variables or a configuration file. For those, wrappers
-// and unit files rely on the usual conventions: the last flag wins, and an empty one clears a setting.
+// isLayered reports whether the level's flags override variables or a configuration file. For
+// those, wrappers and unit files rely on the usual conventions: the last flag wins, and an empty
+// one clears a setting.
 func (l *level) isLayered() bool {
 	return l.command == nil || findFlag(l.flags, "config") != nil
 }
@@ -46,8 +47,8 @@ func (l *level) checkEmpty(flag cli.Flag, name, value string) error {
 	return shell.EmptyFlag(name)
 }
 
-// allowsEmpty names the flags for which the empty string is a value like any other: a prefix that all keys
-// have, a range without a bound, the first page. A delete checks its own selection.
+// allowsEmpty reports whether the empty string is a meaningful value of a flag: a prefix of all
+// keys, an open range, the first page. del validates its selection itself.
 func (l *level) allowsEmpty(name string) bool {
 	const ofScans = "prefix from to after"
 	return slices.Contains(strings.Fields(map[string]string{
@@ -59,9 +60,9 @@ func (l *level) allowsEmpty(name string) bool {
 	}[l.name]), name)
 }
 
-// checkEnvironment refuses what the environment sets flags to in the same words as what the command line does.
-func (a *commandLine) checkEnvironment() error {
-	for _, l := range a.levels {
+// checkEnvironment validates environment variables with the same rules and messages as their flags.
+func (cl *commandLine) checkEnvironment() error {
+	for _, l := range cl.levels {
 		for _, flag := range l.flags {
 			if err := checkVariable(flag); err != nil {
 				return err
@@ -95,7 +96,8 @@ func checkVariable(flag cli.Flag) error {
 	return nil
 }
 
-// ignoreEmptyVariables takes an empty variable for none: that is what a line like KVNODE_NAME= in a file of variables means.
+// ignoreEmptyVariables treats an empty variable as unset, which is what a line like KVNODE_NAME= in
+// an environment file means.
 func ignoreEmptyVariables(flag cli.Flag) {
 	isEmpty := func(variable string) bool {
 		value, set := os.LookupEnv(variable)
@@ -109,7 +111,7 @@ func ignoreEmptyVariables(flag cli.Flag) {
 	}
 }
 
-// checkCSV refuses --output csv where it cannot be honoured.
+// checkCSV rejects --output csv for commands and flags that do not support it.
 func checkCSV(line *commandLine) error {
 	isCSV, flags := line.output() == "csv", line.last().values()
 	_, hasBOM := flags["bom"]

@@ -9,7 +9,7 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/shell"
 )
 
-// version is what this program is.
+// version is the build information of this program.
 type version struct {
 	Version  string `json:"version"`
 	Revision string `json:"revision,omitempty"`

@@ -14,7 +14,8 @@ var (
 	errNoComma = errors.New("a comma is missing before this element of the array")
 )
 
-// explain finds the mistake in a text that begins with a broken JSON value, right behind what stands in before, and says what to do about it.
+// explain locates the syntax error in text, which starts with an invalid JSON value, and adds
+// advice on how to fix it. before is the text that precedes the value.
 func explain(before string, text []byte, err error) (at int, explained error) {
 	syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(json.RawMessage)))
 	switch {
@@ -26,7 +27,7 @@ func explain(before string, text []byte, err error) (at int, explained error) {
 	at = int(syntax.Offset) - 1
 	char, size := utf8.DecodeRune(text[at:])
 	what := syntax.Error()
-	if size > 1 { // package json names its first byte alone
+	if size > 1 { // package json reports only the first byte
 		what = fmt.Sprintf("invalid character %q", char)
 	}
 	if advice := adviceOn(char, before+string(text[:at]), what); advice != "" {
@@ -35,7 +36,8 @@ func explain(before string, text []byte, err error) (at int, explained error) {
 	return at, errors.New(what)
 }
 
-// adviceOn says what to do about a character that JSON does not have after before.
+// adviceOn suggests a fix for an unexpected character. before is the preceding text, and what is
+// the message from package json.
 func adviceOn(char rune, before, what string) string {
 	before = strings.TrimRight(before, " \t\r\n")
 	switch {

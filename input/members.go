@@ -20,8 +20,8 @@ type Member struct {
 	Value
 }
 
-// Members yields the members of the JSON objects in a text one at a time, so an object may be of any size.
-// Limit and errors are those of Values.
+// Members yields the members of the JSON objects in a text one at a time, so an object may be of
+// any size. The limit and the errors are the same as for [Values].
 func Members(r io.Reader, limit int) iter.Seq2[Member, error] {
 	return func(yield func(Member, error) bool) {
 		s := newScanner(r, "", limit)
@@ -34,7 +34,8 @@ func Members(r io.Reader, limit int) iter.Seq2[Member, error] {
 	}
 }
 
-// nextMember returns io.EOF, unwrapped, after the last member. It uses inArray for being within an object.
+// nextMember returns an unwrapped io.EOF after the last member. Here inArray means being inside an
+// object.
 func (s *scanner) nextMember() (Member, error) {
 	for {
 		switch c, err := s.peek(); {
@@ -47,7 +48,7 @@ func (s *scanner) nextMember() (Member, error) {
 				return Member{}, s.broken(err)
 			}
 		case !s.inArray && (c == '/' || c == '#' || c == '`'):
-			return s.member() // it explains the character
+			return s.member() // fails with an explanation of the character
 		case !s.inArray:
 			return Member{}, s.wrong(s.json.InputOffset(), errNoObject)
 		case s.some && c == '"':
@@ -65,7 +66,7 @@ func (s *scanner) member() (Member, error) {
 	}
 	name, _ := token.(string)
 	line := s.lines.at(s.json.InputOffset() - 1)
-	if strings.ContainsRune(name, utf8.RuneError) { // package json puts it in the place of half a character
+	if strings.ContainsRune(name, utf8.RuneError) { // package json substitutes it for a lone surrogate
 		return Member{}, &Error{Line: line, Err: errName}
 	}
 	if err := s.json.Decode(&s.value); err != nil {

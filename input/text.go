@@ -1,5 +1,7 @@
-// Package input reads what people have saved: text in the encodings that editors, shells and spreadsheets choose, and JSON values in whatever layout.
-// It changes nothing that stands within a value, and what it cannot read without a guess it refuses, naming the line and what to do.
+// Package input reads files that people have saved: text in the encodings that editors, shells and
+// spreadsheets produce, and JSON values in any layout. It never alters the content of a value.
+// Input that it cannot read without guessing is rejected, with the line number and advice on how to
+// fix it.
 package input
 
 import (
@@ -12,7 +14,7 @@ import (
 	"unicode/utf8"
 )
 
-// Refusals of text that has no one meaning.
+// Errors for input that is not text in a supported encoding.
 var (
 	errEncoding = errors.New("the text is not UTF-8, and may be in an older code page such as Windows-1252: " +
 		"save it as UTF-8, and encode binary data as base64")
@@ -25,13 +27,16 @@ var (
 // chunkBytes is how much is read at once.
 const chunkBytes = 32 << 10
 
-// NewReader returns the text of r in UTF-8, without the byte order mark that it may begin with. It knows UTF-8, and UTF-16 as Windows writes it: with a
-// mark, or else by the zero byte that is in one of its first two, since text has no NUL. Other text is refused where it shows.
+// NewReader converts the text of r to UTF-8 and strips a leading byte order mark. It accepts UTF-8
+// and UTF-16. Without a byte order mark, UTF-16 is detected by a zero in one of the first two
+// bytes, since text never contains NUL. For any other encoding, Read fails at the first invalid
+// byte.
 func NewReader(r io.Reader) io.Reader {
 	return &reader{src: r, chunk: make([]byte, chunkBytes)}
 }
 
-// Text is NewReader for what is in memory; it returns raw itself where nothing has to be decoded. It does not look at UTF-8, which the caller decodes.
+// Text is like [NewReader] for data in memory. UTF-8 is returned as a subslice of raw and is not
+// validated; that is up to the caller.
 func Text(raw []byte) ([]byte, error) {
 	if order, mark := encodingOf(raw); order == nil {
 		return raw[mark:], nil
@@ -39,7 +44,8 @@ func Text(raw []byte) ([]byte, error) {
 	return io.ReadAll(NewReader(bytes.NewReader(raw)))
 }
 
-// Document returns the one JSON value of a text, in UTF-8; nil when the text is empty. What is wrong is an *Error.
+// Document returns the single JSON value in a text, in UTF-8, or nil if the text is blank. Any
+// error is an *[Error].
 func Document(raw []byte) (json.RawMessage, error) {
 	text, err := io.ReadAll(NewReader(bytes.NewReader(raw)))
 	at := len(text)
@@ -54,11 +60,11 @@ func Document(raw []byte) (json.RawMessage, error) {
 		at, err = explain("", text, err)
 	}
 	l := &lines{r: bytes.NewReader(text), line: 1, limit: int64(len(text))}
-	_, _ = io.Copy(io.Discard, l) // from memory
+	_, _ = io.Copy(io.Discard, l) // cannot fail: it reads from memory
 	return nil, &Error{Line: l.at(int64(at)), Err: err}
 }
 
-// refusalOf names what a file is that begins so and is no text that is read here.
+// refusalOf returns an error if head is the signature of an unsupported file format.
 func refusalOf(head []byte) error {
 	switch {
 	case bytes.HasPrefix(head, []byte("\x1f\x8b")):
@@ -72,7 +78,8 @@ func refusalOf(head []byte) error {
 	}
 }
 
-// encodingOf returns the order of the bytes of UTF-16, nil for UTF-8, and the length of the byte order mark.
+// encodingOf returns the byte order of UTF-16, or nil for UTF-8, and the length of the byte order
+// mark.
 func encodingOf(head []byte) (order binary.ByteOrder, mark int) {
 	switch {
 	case bytes.HasPrefix(head, []byte("\xef\xbb\xbf")):
@@ -96,9 +103,9 @@ type reader struct {
 	begun bool
 	order binary.ByteOrder // nil for UTF-8
 	chunk []byte
-	text  []byte // decoded, and not yet read; it may be a part of chunk
-	rest  []byte // the beginning of a character, at the end of chunk
-	err   error  // comes after text
+	text  []byte // decoded but not yet read; may alias chunk
+	rest  []byte // an incomplete character at the end of chunk
+	err   error  // returned once text is consumed
 }
 
 func (r *reader) Read(p []byte) (int, error) {
@@ -117,7 +124,7 @@ func (r *reader) Read(p []byte) (int, error) {
 func (r *reader) fill() {
 	least := 1
 	if !r.begun {
-		least = 4 // the longest mark
+		least = 4 // the longest byte order mark
 	}
 	left := copy(r.chunk, r.rest)
 	n, err := io.ReadAtLeast(r.src, r.chunk[left:], least)
@@ -146,7 +153,8 @@ func (r *reader) fill() {
 	}
 }
 
-// wholeUTF8 returns the text without the beginning of a character at its end, or up to what is no UTF-8.
+// wholeUTF8 splits raw into valid text and a trailing incomplete character. At invalid UTF-8 it
+// returns the text so far and an error.
 func wholeUTF8(raw []byte) (text, rest []byte, err error) {
 	if utf8.Valid(raw) {
 		return raw, nil, nil

@@ -10,10 +10,11 @@ import (
 	"iter"
 )
 
-// headBytes is how far into a text the beginning of a list is looked for.
+// headBytes is how much of a text is examined for an object that wraps the list.
 const headBytes = 512
 
-// maxSpaceBytes bounds the white space before a value: json.Decoder scans all of it again after each read.
+// maxSpaceBytes limits the white space before a value, because json.Decoder rescans all of it after
+// each read.
 const maxSpaceBytes = 1 << 20
 
 var (
@@ -23,13 +24,14 @@ var (
 
 // Value is one JSON value of a text.
 type Value struct {
-	// Raw is the value as it stands there, in UTF-8. It is valid until the next one is read.
+	// Raw is the value as written, in UTF-8. It is valid until the next value is read.
 	Raw json.RawMessage
-	// Line is where it begins.
+	// Line is the line on which the value begins.
 	Line int
 }
 
-// Error says what is wrong with a text, and in which line: these are counted from 1, and end with LF, CR LF or CR.
+// Error is an error in a text, with its line. Lines are counted from 1, and end with LF, CR LF or
+// CR.
 type Error struct {
 	Line int
 	Err  error
@@ -38,9 +40,13 @@ type Error struct {
 func (e *Error) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Err) }
 func (e *Error) Unwrap() error { return e.Err }
 
-// Values yields the JSON values of a text one after the other, and keeps none: those that follow each other, on a line each or not, and the elements
-// of an array. An object that begins with an array in the field list stands for its elements; "" is no field. A null is no value, as encoders write it
-// for an empty list. Where the text is wrong, has a value of much more than limit bytes, or r fails, the last step is an *Error.
+// Values streams the JSON values in a text. They may follow each other, on separate lines or not,
+// or be the elements of an array. If list is not empty and the text starts with an object whose
+// first field has that name and is an array, its elements are yielded. A top-level null is skipped,
+// because encoders write it for an empty list.
+//
+// The last pair has an *[Error] if the text is invalid, a value is much longer than limit bytes, or
+// r fails.
 func Values(r io.Reader, list string, limit int) iter.Seq2[Value, error] {
 	return func(yield func(Value, error) bool) {
 		s := newScanner(r, list, limit)
@@ -53,11 +59,12 @@ func Values(r io.Reader, list string, limit int) iter.Seq2[Value, error] {
 	}
 }
 
-// scanner finds the values.
+// scanner splits a text into JSON values and tracks their lines.
 type scanner struct {
 	lines *lines
 	json  *json.Decoder
-	// inArray says that the values are elements, and inObject that the array is in one; some that there were elements before.
+	// inArray is set inside an array, and inObject if that array is wrapped in an object. some is
+	// set once the array has had an element.
 	inArray, inObject, some bool
 	value                   json.RawMessage
 }
@@ -66,9 +73,9 @@ func newScanner(r io.Reader, list string, limit int) *scanner {
 	text := bufio.NewReaderSize(NewReader(r), headBytes)
 	s := &scanner{lines: &lines{r: text, line: 1, limit: int64(limit)}}
 	s.json = json.NewDecoder(s.lines)
-	if head, _ := text.Peek(headBytes); list != "" && beginsWithList(head, list) { // an error comes again
+	if head, _ := text.Peek(headBytes); list != "" && beginsWithList(head, list) { // the next read repeats any error
 		s.inArray, s.inObject = true, true
-		for range 3 { // the brace, the name and the bracket are there
+		for range 3 { // skip the brace, the name and the bracket
 			_, _ = s.json.Token()
 		}
 	}
@@ -114,7 +121,7 @@ func (s *scanner) next() (Value, error) {
 	}
 }
 
-// peek returns what comes next, but for space.
+// peek returns the next byte that is not white space.
 func (s *scanner) peek() (byte, error) {
 	s.lines.from, s.lines.inSpace = s.json.InputOffset(), true
 	defer func() { s.lines.inSpace = false }()
@@ -123,11 +130,12 @@ func (s *scanner) peek() (byte, error) {
 	if _, err := s.json.Buffered().Read(next[:]); err == nil && !isSpace(next[0]) {
 		return next[0], nil
 	}
-	_, err := s.json.Token() // there is nothing left but an error
+	_, err := s.json.Token() // only an error can be left
 	return 0, err
 }
 
-// bracket opens or closes an array, and skips what follows the list in an object.
+// bracket consumes the bracket that opens or closes an array. After a wrapped list, it skips the
+// rest of the object.
 func (s *scanner) bracket() error {
 	_, err := s.json.Token()
 	s.inArray, s.some = !s.inArray, false
@@ -144,10 +152,10 @@ func (s *scanner) bracket() error {
 	return err
 }
 
-// broken says why there is no value, and where.
+// broken converts a decoding error to an *Error with the line and an explanation.
 func (s *scanner) broken(err error) error {
 	if _, ok := errors.AsType[*json.SyntaxError](err); ok {
-		left, _ := io.ReadAll(s.json.Buffered()) // from memory
+		left, _ := io.ReadAll(s.json.Buffered()) // cannot fail: it reads from memory
 		before := ""
 		if s.inArray && s.some {
 			before = ","
@@ -166,16 +174,16 @@ func (s *scanner) broken(err error) error {
 
 func (s *scanner) wrong(at int64, err error) error { return &Error{Line: s.lines.at(at), Err: err} }
 
-// lines counts the lines of what is read through it.
+// lines is a reader that maps offsets to line numbers and limits the size of a value.
 type lines struct {
 	r      io.Reader
 	passed int64
-	from   int64   // where the value begins that is read
-	limit  int64   // how much may be read from there
-	ends   []int64 // where lines begin that line does not count yet
+	from   int64   // offset of the current value
+	limit  int64   // maximum size of the current value
+	ends   []int64 // offsets of the line starts not yet counted in line
 	line   int
 	isCR   bool // the last byte was a CR
-	// inSpace says that what is read is the white space before a value.
+	// inSpace is set while the white space before a value is being read.
 	inSpace bool
 }
 
@@ -203,7 +211,7 @@ func (l *lines) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// at returns the line of an offset. It must not go back.
+// at returns the line of an offset. Offsets must not decrease between calls.
 func (l *lines) at(offset int64) int {
 	for len(l.ends) > 0 && l.ends[0] <= offset {
 		l.ends = l.ends[1:]

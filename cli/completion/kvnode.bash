@@ -3,7 +3,7 @@
 _kvnode() {
 	local line=${COMP_LINE:0:COMP_POINT} words=() word='' quote='' char i kind offer
 
-	# COMP_WORDS is split at ':' and '=' too, and keeps quotes. So split anew, evaluating nothing.
+	# COMP_WORDS is split at ':' and '=' too, and keeps quotes. So split the line again, without evaluating it.
 	for ((i = 0; i < ${#line}; i++)); do
 		char=${line:i:1}
 		if [[ $char == "$quote" ]]; then

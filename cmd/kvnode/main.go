@@ -1,4 +1,5 @@
-// Command kvnode runs and asks nodes of a distributed key-value store in which the user decides what a conflict means.
+// Command kvnode is the server and the client of a distributed key-value store where you decide how
+// conflicts are resolved.
 package main
 
 import "github.com/kvnode/kvnode/cli"

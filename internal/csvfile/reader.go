@@ -1,9 +1,9 @@
 // Package csvfile reads and writes delimited text (CSV, TSV) that passes through spreadsheets.
 //
-// Unlike encoding/csv, the Reader keeps CR LF within a quoted cell, accepts a lone CR as the end of a row,
-// and bounds the size of a row. A quote is special only at the beginning of a cell, so JSON in an unquoted
-// cell of a TSV file is read as it is. Line is the counterpart for writing, and Guard keeps a spreadsheet from
-// taking text for a formula, a number or a date.
+// Unlike encoding/csv, the Reader keeps CR LF within a quoted cell, accepts a lone CR as the end of
+// a row, and bounds the size of a row. A quote is special only at the beginning of a cell, so JSON
+// in an unquoted cell of a TSV file is read as it is. Line is the counterpart for writing, and
+// Guard keeps a spreadsheet from taking text for a formula, a number or a date.
 package csvfile
 
 import (
@@ -25,7 +25,7 @@ var (
 
 // Reader reads the rows of a text in UTF-8.
 type Reader struct {
-	// TrimsPadding removes the spaces around cells. Those within quotes stay.
+	// TrimsPadding removes the spaces around cells. Spaces inside quotes are kept.
 	TrimsPadding bool
 
 	text      *bufio.Reader
@@ -43,11 +43,11 @@ func NewReader(text io.Reader, separator byte, limit int) *Reader {
 	return &Reader{text: bufio.NewReader(text), separator: separator, limit: limit, line: 1}
 }
 
-// Read returns the next row and the line in which it begins, or io.EOF. An empty line is a row with one empty
-// cell. The slice is valid until the next call.
+// Read returns the next row and the line in which it begins, or io.EOF. An empty line is a row with
+// one empty cell. The slice is valid until the next call.
 func (r *Reader) Read() (row []string, line int, err error) {
 	if next, _ := r.text.Peek(1); r.wasCR && string(next) == "\n" {
-		_, _ = r.text.Discard(1) // it is buffered
+		_, _ = r.text.Discard(1) // cannot fail: the byte is buffered
 		r.wasCR = false
 	}
 	line, r.row, r.left = r.line, r.row[:0], r.limit
@@ -65,7 +65,8 @@ func (r *Reader) Read() (row []string, line int, err error) {
 	}
 }
 
-// readCell returns a cell and the byte that ends it. At the end of the text it returns the cell and io.EOF.
+// readCell returns a cell and the byte that ends it. At the end of the text it returns the cell and
+// io.EOF.
 func (r *Reader) readCell() (cell string, end byte, err error) {
 	r.cell = r.cell[:0]
 	c, err := r.next()

@@ -25,7 +25,8 @@ func Line(cells ...string) string {
 var (
 	// plainNumber is a number that a spreadsheet shows and saves with the same digits.
 	plainNumber = regexp.MustCompile(`^(0|[1-9]\d{0,10})$`)
-	// converted matches what a spreadsheet in some locale turns into a number, a date or a time, if it has a digit.
+	// converted matches what a spreadsheet in some locale turns into a number, a date or a time, if
+	// it has a digit.
 	converted = regexp.MustCompile(`(?i)^([\d\s\p{Z}\p{Sc}.,:/%()'+-]|\d(e|t|z|st|nd|rd|th)|\d ?[ap]m?|utc|` +
 		`(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]{0,6})+$`)
 	constant = regexp.MustCompile(`(?i)^(true|false|#(n/a|name\?|[a-z/0]+!))$`)

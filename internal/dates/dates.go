@@ -1,5 +1,5 @@
-// Package dates parses points in time as spreadsheets, databases and programs write them. It refuses a
-// text that could mean two different days, and says what would settle it.
+// Package dates parses timestamps as spreadsheets, databases and programs write them. It rejects
+// text that could mean two different days, and says how to remove the ambiguity.
 package dates
 
 import (
@@ -23,8 +23,8 @@ var (
 // Order says how to read a date that ends in its year and has a number for the month.
 type Order string
 
-// The orders. Without one, such a date is accepted if only one reading is possible, or if it has dots, which
-// always put the day first.
+// The orders. Without one, such a date is accepted if only one reading is possible, or if it has
+// dots, which always put the day first.
 const (
 	DayFirst   Order = "dmy"
 	MonthFirst Order = "mdy"
@@ -48,8 +48,8 @@ var (
 	dateDivider = regexp.MustCompile(`[-/., ]+`)
 )
 
-// Parse returns the time, and whether the text left the time zone to the Parser. A date without a time of
-// day means its beginning.
+// Parse returns the time, and whether the text lacked a time zone. A date without a time of day
+// means midnight.
 func (p Parser) Parse(text string) (_ time.Time, lacksZone bool, _ error) {
 	if t, err := time.Parse(time.RFC3339, text); err == nil {
 		return t, false, nil
@@ -71,7 +71,8 @@ func (p Parser) Parse(text string) (_ time.Time, lacksZone bool, _ error) {
 	return p.parseCalendar(weekday.ReplaceAllString(text, ""))
 }
 
-// parseUnix tells seconds from milliseconds by their length, which works for the years 2001 to 2286.
+// parseUnix distinguishes seconds from milliseconds by the number of digits, which works for the
+// years 2001 to 2286.
 func parseUnix(whole, fraction string) (time.Time, error) {
 	const secondDigits, milliDigits = 10, 13
 	n, _ := strconv.ParseInt(whole, 10, 64)
@@ -152,7 +153,8 @@ func (p Parser) parseZone(text string) (*time.Location, error) {
 	}
 }
 
-// hourOf converts from the 12-hour clock if half begins with a or p. It returns -1 for an impossible hour.
+// hourOf converts from the 12-hour clock if half begins with a or p. It returns -1 for an
+// impossible hour.
 func hourOf(hour int, half string) int {
 	switch {
 	case half == "":

@@ -30,7 +30,7 @@ type handler struct {
 	slog.Handler
 
 	queue *Queue
-	// mayBlock says that the inner handler does not use the queue itself.
+	// mayBlock is set if the inner handler does not write through the queue itself.
 	mayBlock bool
 }
 

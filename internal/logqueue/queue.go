@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// maxBytes bounds the lines that wait, each counted with lineOverhead.
+	// maxBytes limits the queued lines, each of which counts as its length plus lineOverhead.
 	maxBytes     = 4 << 20
 	lineOverhead = 256
 	// flushTimeout bounds how long Flush waits for a log that does not keep up.
@@ -27,10 +27,10 @@ const (
 type Queue struct {
 	mu    sync.Mutex
 	lines []line
-	bytes int // of lines, and of the one that is being written
-	// drained is closed when the goroutine ends; it is nil while there is none.
+	bytes int // size of lines, plus the line being written
+	// drained is closed when the goroutine exits. It is nil while no goroutine runs.
 	drained chan struct{}
-	// dropped counts the lines that were lost, and reported those of which logger has been told.
+	// dropped counts the lost lines, and reported those that a warning has already covered.
 	dropped, reported uint64
 	logger            *slog.Logger
 }
@@ -87,7 +87,7 @@ func (q *Queue) drain() {
 	}
 }
 
-// next takes the first line. If there is none, the goroutine must end.
+// next dequeues the first line. If there is none, the goroutine must exit.
 func (q *Queue) next() (line, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

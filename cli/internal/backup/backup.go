@@ -67,7 +67,7 @@ func (sh *commands) backup(c *cli.Context) error {
 			return err
 		}
 		total, err := totalKeys(ctx, c, client, tables)
-		if errors.Is(err, rest.ErrNotResponding) { // the backup itself will meet other errors, without waiting again
+		if errors.Is(err, rest.ErrNotResponding) { // avoid a second wait; the backup reports any other error
 			return fmt.Errorf("back up: %w", err)
 		}
 		var contents archive.Contents
@@ -91,7 +91,8 @@ func (sh *commands) backup(c *cli.Context) error {
 	})
 }
 
-// checkNotTableName refuses to write a file that is called as a table is: whoever types that means the table. With --force, or a path, the name is that of a file.
+// checkNotTableName refuses a file name that is also the name of a table, since the user almost
+// certainly meant the table. --force or a path overrides the check.
 func checkNotTableName(ctx context.Context, c *cli.Context, client *rest.Client, file string, tables []string) error {
 	if c.Bool("force") || !shell.IsWord(file) || strings.ContainsAny(file, "./") {
 		return nil
@@ -103,23 +104,24 @@ func checkNotTableName(ctx context.Context, c *cli.Context, client *rest.Client,
 		return fmt.Errorf("back up: %w", err)
 	}
 	if !slices.ContainsFunc(all, func(t kv.TableInfo) bool { return t.Name == file }) {
-		return nil // there is no such table, or the backup itself will meet the error; the list needs no majority
+		return nil // Not a table, or an error that the backup will report. Listing tables needs no majority.
 	}
 	args := strings.Join(append([]string{file}, tables...), " ")
 	return shell.Usagef("%s is a table, but the first argument is the file: run 'kvnode backup %s.kvnode %s', or write ./%s for a file of that name", shell.Quoted(file), file, args, file)
 }
 
-// progressInterval is how many keys pass before somebody is told.
+// progressInterval is the number of keys between updates of the progress bar.
 const progressInterval = 1 << 12
 
-// downloadBackup writes what ask gets, and reads it on its way: what is kept is known to be whole.
+// downloadBackup copies the stream that ask produces to the writer and decodes it on the way, so a
+// backup is only reported as written if it is complete and valid.
 func downloadBackup(to io.Writer, bar *shell.Counter, ask func(into io.Writer) error) (archive.Contents, error) {
 	contents, kept := archive.NewContents(), &errorRecorder{Writer: to}
 	from, into := io.Pipe()
 	asked := make(chan error, 1)
 	go func() {
 		err := ask(into)
-		_ = into.CloseWithError(err) // it returns nil always
+		_ = into.CloseWithError(err) // always returns nil
 		asked <- err
 	}()
 	for r, err := range archive.Read(io.TeeReader(from, kept)) {
@@ -141,7 +143,7 @@ func downloadBackup(to io.Writer, bar *shell.Counter, ask func(into io.Writer) e
 	return contents, <-asked
 }
 
-// errorRecorder remembers what kept it from being written to.
+// errorRecorder remembers a write error, to distinguish it from an error in the download.
 type errorRecorder struct {
 	io.Writer
 
@@ -156,7 +158,7 @@ func (s *errorRecorder) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// fileAndTables are the operands FILE [TABLE...].
+// fileAndTables parses the operands FILE [TABLE...].
 func fileAndTables(c *cli.Context) (file string, tables []string, err error) {
 	args, err := shell.Operands(c, c.Command.ArgsUsage)
 	if err != nil {
@@ -171,7 +173,7 @@ func fileAndTables(c *cli.Context) (file string, tables []string, err error) {
 	return args[0], tables, nil
 }
 
-// backupWait is --timeout, of which 0 means for ever.
+// backupWait returns --timeout, with 0 replaced by a practically unlimited time.
 func backupWait(c *cli.Context) time.Duration {
 	if limit := c.Duration("timeout"); limit > 0 {
 		return limit
@@ -179,7 +181,7 @@ func backupWait(c *cli.Context) time.Duration {
 	return 365 * 24 * time.Hour
 }
 
-// totalKeys is about how many keys there are to come, 0 when the node does not tell.
+// totalKeys estimates the number of keys in the backup. It is 0 if the tables cannot be listed.
 func totalKeys(ctx context.Context, c *cli.Context, client *rest.Client, names []string) (total int, _ error) {
 	ctx, cancel := shell.WithTimeout(ctx, c)
 	defer cancel()
@@ -210,7 +212,7 @@ func (sh *commands) verify(c *cli.Context) error {
 	return sh.showContents(c, contents)
 }
 
-// openBackup opens a file, stdin for "-", and says how many bytes it has, if that is known.
+// openBackup opens a file, or stdin for "-", and returns its size if that is known.
 func (sh *commands) openBackup(ctx context.Context, name string) (io.ReadCloser, int64, error) {
 	if name == "-" {
 		return io.NopCloser(shell.Interruptible(ctx, sh.Stdin)), 0, nil
@@ -287,7 +289,8 @@ func (sh *commands) restore(c *cli.Context) error {
 	})
 }
 
-// notInBackupError is about a table that the backup lacks, whatever tables the cluster has.
+// notInBackupError reports a table that is missing from the backup. It hides kv.ErrNoTable, whose
+// hints are about the tables of the cluster.
 type notInBackupError struct{ message string }
 
 func (e *notInBackupError) Error() string { return e.message }

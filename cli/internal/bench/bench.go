@@ -15,7 +15,7 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// Limits of bench. Every node holds the whole table, beside its users' data.
+// Limits of the benchmark. Every node stores the whole table in addition to the users' data.
 const (
 	maxBenchRate        = 1_000_000
 	maxBenchKeys        = 1_000_000
@@ -44,7 +44,7 @@ func (sh *commands) benchCommand() *cli.Command {
 	}, "kvnode bench --rate 200 --time 1s", "kvnode bench --reads 95 --ack local --time 200ms --output json")
 }
 
-// benchJSON is what was asked for, and what came of it.
+// benchJSON is the JSON output: the parameters of the run and its results.
 type benchJSON struct {
 	benchPlan
 	benchStats
@@ -74,7 +74,7 @@ func (sh *commands) bench(c *cli.Context) error {
 		if ctx.Err() != nil {
 			sh.Notef("dropping the table, which takes at most %s", benchDropTime)
 		}
-		// The drop comes before the output: a closed pipe ends the process.
+		// Drop the table before printing, because writing to a closed pipe kills the process.
 		dropErr := table.drop(ctx)
 		if err == nil {
 			err = sh.showBench(c, benchJSON{benchPlanOf(c), figures, table.keys, table.valueBytes, table.options.Ack, shell.StorageOf(table.options)})
@@ -83,7 +83,8 @@ func (sh *commands) bench(c *cli.Context) error {
 	})
 }
 
-// untilHangup ends when the terminal is closed, unless that is ignored, as under nohup.
+// untilHangup returns a context that is cancelled by SIGHUP, unless that signal is ignored, as
+// under nohup.
 func untilHangup(ctx context.Context) (context.Context, context.CancelFunc) {
 	if signal.Ignored(syscall.SIGHUP) {
 		return context.WithCancel(ctx)
@@ -133,14 +134,15 @@ func (sh *commands) loadTable(ctx context.Context, table *benchTable, plan bench
 	return plan.run(ctx, table.request, func(f benchStats) { p.Update(f.Elapsed.Seconds()/plan.Time.Seconds(), plan.progress(f)) }), nil
 }
 
-// progress tells the totals so far. Requests that are due and not done show a stall while it lasts.
+// progress formats the running totals. The number of waiting requests makes a stall visible while
+// it lasts.
 func (p benchPlan) progress(f benchStats) string {
 	due := int64(min(f.Elapsed, p.Time).Seconds() * float64(p.Rate))
 	return fmt.Sprintf("%s: %d done, %d waiting, %d failed, p99 so far %s",
 		f.Elapsed.Round(time.Second), f.All.Requests, max(0, due-f.All.Requests), f.All.Failed, shell.Rounded(f.All.Latency.P99))
 }
 
-// showBench returns an error if requests have failed.
+// showBench prints the results, and returns an error if any request failed.
 func (sh *commands) showBench(c *cli.Context, b benchJSON) error {
 	if err := sh.Show(c, b, b.fill); err != nil {
 		return err

@@ -13,13 +13,13 @@ import (
 const (
 	// benchGrace is how long after the planned end overdue requests are still sent.
 	benchGrace = time.Second
-	// benchTick is the pause between two reports of progress.
+	// benchTick is the interval between progress reports.
 	benchTick = 100 * time.Millisecond
 )
 
-// benchPlan is an open loop: request i is due at i/Rate, whatever became of those before it, and its
-// latency counts from then. A stall so shows in every request that it delays, where a client that
-// waits before it asks again would record it once (coordinated omission).
+// benchPlan describes an open-loop load. Request i is due at i/Rate regardless of earlier requests,
+// and its latency is measured from that time. A stall therefore shows in every request that it
+// delays. A closed-loop client would record it only once (coordinated omission).
 type benchPlan struct {
 	Rate        int           `json:"rate"`
 	Time        time.Duration `json:"time_ns"`
@@ -29,13 +29,14 @@ type benchPlan struct {
 
 func (p benchPlan) due(i int64) time.Duration {
 	rate := time.Duration(p.Rate)
-	return time.Duration(i)/rate*time.Second + time.Duration(i)%rate*time.Second/rate // i seconds could overflow
+	return time.Duration(i)/rate*time.Second + time.Duration(i)%rate*time.Second/rate // split to avoid overflow
 }
 
 // isGet spreads the gets evenly among the puts.
 func (p benchPlan) isGet(i int64) bool { return int(i%100)*p.Reads%100 < p.Reads }
 
-// run makes the requests until the plan or ctx ends, and tells the figures so far now and then.
+// run sends requests until the plan is complete or ctx is done, and reports intermediate statistics
+// periodically.
 func (p benchPlan) run(ctx context.Context, request func(ctx context.Context, isGet bool) error, report func(benchStats)) benchStats {
 	l := &benchLoad{benchPlan: p, request: request, began: time.Now()}
 	done := make(chan struct{})
@@ -59,7 +60,7 @@ type benchLoad struct {
 
 	request  func(ctx context.Context, isGet bool) error
 	began    time.Time
-	taken    atomic.Int64 // how many requests the connections have taken on
+	taken    atomic.Int64 // number of requests claimed by workers
 	recorder benchRecorder
 }
 
@@ -74,7 +75,7 @@ func (l *benchLoad) drive(ctx context.Context) {
 	connections.Wait()
 }
 
-// work is one connection: whenever it is free it takes on the next request.
+// work is the loop of one connection: it claims the next request whenever it is free.
 func (l *benchLoad) work(ctx context.Context) {
 	for ctx.Err() == nil && l.now()-benchGrace < l.Time {
 		i := l.taken.Add(1) - 1
@@ -92,7 +93,7 @@ func (l *benchLoad) work(ctx context.Context) {
 	}
 }
 
-// await reports whether the moment came before ctx ended.
+// await sleeps until deadline, an offset from the start. It returns false if ctx is done first.
 func (l *benchLoad) await(ctx context.Context, deadline time.Duration) bool {
 	if wait := deadline - l.now(); wait > 0 {
 		select {
@@ -104,11 +105,12 @@ func (l *benchLoad) await(ctx context.Context, deadline time.Duration) bool {
 	return true
 }
 
-// finish counts the requests that were due and never sent, with the time that they have waited.
+// finish records the requests that were due but never sent, with the time they have waited, and
+// returns the final statistics.
 func (l *benchLoad) finish(interrupted bool) benchStats {
 	end := l.now()
 	until, i := min(end, l.Time), l.taken.Load()
-	// There may be billions. Those that are due within a thousandth of their wait count as one block.
+	// There may be billions, so record them in blocks whose waiting times differ by at most 0.1 %.
 	for {
 		hundreds := int64((until - l.due(i)).Seconds() * float64(l.Rate) / 1000 / 100)
 		if hundreds <= 0 {
@@ -126,7 +128,7 @@ func (l *benchLoad) finish(interrupted bool) benchStats {
 	return f
 }
 
-// benchStats is what a load has measured.
+// benchStats are the measurements of a run.
 type benchStats struct {
 	Elapsed     time.Duration `json:"elapsed_ns"`
 	Interrupted bool          `json:"interrupted"`
@@ -139,13 +141,14 @@ type benchStats struct {
 	firstError error
 }
 
-// requestStats are those of one kind of request.
+// requestStats are the measurements for one kind of request.
 type requestStats struct {
-	// Requests counts all that were due. Missed ones were still waiting when the run ended.
+	// Requests counts all requests that were due. Missed counts those still waiting when the run
+	// ended.
 	Requests int64 `json:"requests"`
 	Failed   int64 `json:"failed"`
 	Missed   int64 `json:"missed"`
-	// Latency counts from when a request was due, Service from when it was sent.
+	// Latency is measured from when a request was due, and Service from when it was sent.
 	Latency percentiles `json:"latency"`
 	Service percentiles `json:"service"`
 }

@@ -21,20 +21,22 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// benchDropTime is how long the drop may take, whatever --timeout says.
+// benchDropTime limits the final drop, regardless of --timeout.
 const benchDropTime = 30 * time.Second
 
-// serialBytes is how much of a value is its serial number.
+// serialBytes is the length of the serial number at the start of each value.
 const serialBytes = 8
 
-// benchTable is the only table that bench touches. Its name has 64 random bits, so it is nobody else's.
+// benchTable is the only table that the benchmark touches. Its name has 64 random bits, so it
+// cannot collide with a user's table.
 type benchTable struct {
 	client           *rest.Client
 	withTimeout      func(context.Context) (context.Context, context.CancelFunc)
 	name             string
 	options          kv.TableOptions
 	keys, valueBytes int
-	// noise has all values but for their serial numbers: that of key i begins at byte i.
+	// noise holds the random bytes of all values. The value of key i starts at offset i, with the
+	// serial number written over its first bytes.
 	noise  []byte
 	serial atomic.Uint64
 }
@@ -50,7 +52,8 @@ func newBenchTable(c *cli.Context, client *rest.Client) *benchTable {
 	return t
 }
 
-// checkDrop drops the table before it exists: the right to create one does not include that.
+// checkDrop tests the right to drop the table by dropping it before it exists. The right to create
+// a table does not imply the right to drop it.
 func (t *benchTable) checkDrop(ctx context.Context) error {
 	ctx, cancel := t.withTimeout(ctx)
 	defer cancel()
@@ -64,7 +67,8 @@ func (t *benchTable) checkDrop(ctx context.Context) error {
 	}
 }
 
-// create is not interrupted: a table that came to be without an answer would stay.
+// create ignores cancellation, because an abandoned request could still create the table, and
+// nothing would drop it.
 func (t *benchTable) create(ctx context.Context) error {
 	ctx, cancel := t.withTimeout(context.WithoutCancel(ctx))
 	defer cancel()
@@ -76,8 +80,8 @@ func (t *benchTable) create(ctx context.Context) error {
 	return nil
 }
 
-// undo drops the table if a create that failed may have made it. It returns that failure, with advice
-// unless the table is known to be gone.
+// undo drops the table if the failed create may have created it. It returns the failure, with
+// advice added unless the table is known to be gone.
 func (t *benchTable) undo(ctx context.Context, failure error) error {
 	if code := shell.ExitCode(failure); code == rest.ExitUsage || code == rest.ExitDenied || t.sendDrop(ctx) == nil {
 		return failure
@@ -100,7 +104,7 @@ func (t *benchTable) drop(ctx context.Context) error {
 
 func benchKey(i int) string { return "key-" + strconv.Itoa(i) }
 
-// entry has another value each time: to put the one that is there would write nothing.
+// entry returns a new value on each call, because putting an unchanged value writes nothing.
 func (t *benchTable) entry(i int) kv.KV {
 	value := bytes.Clone(t.noise[i : i+t.valueBytes])
 	copy(value, binary.LittleEndian.AppendUint64(nil, t.serial.Add(1)))
@@ -112,13 +116,13 @@ func (t *benchTable) isValueOf(i int, value []byte) bool {
 	return len(value) == t.valueBytes && bytes.Equal(value[from:], t.noise[i+from:i+t.valueBytes])
 }
 
-// connect opens so many connections, so that their handshakes are not measured.
+// connect opens n connections in advance, so that handshakes are not measured.
 func (t *benchTable) connect(ctx context.Context, n int) {
 	ctx, cancel := t.withTimeout(ctx)
 	defer cancel()
 	var all sync.WaitGroup
 	for range n {
-		all.Go(func() { _, _ = t.client.Value(ctx, t.name, "absent") }) // the load will tell what fails
+		all.Go(func() { _, _ = t.client.Value(ctx, t.name, "absent") }) // the run reports failures
 	}
 	all.Wait()
 }

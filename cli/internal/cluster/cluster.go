@@ -55,14 +55,14 @@ func (sh *commands) members(c *cli.Context) error {
 		}
 		sh.noteOutdated(members)
 		if hasSeats(members) {
-			voters, _ := client.Voters(ctx) // for a warning alone; a voter may be no member any more
+			voters, _ := client.Voters(ctx) // only for a warning; a voter may no longer be a member
 			sh.WarnFewVoters(voters.Names())
 		}
 		return sh.Show(c, members, func(w *shell.TableWriter) { fillMembers(w, members) })
 	})
 }
 
-// noteOutdated names the members that hold back what the latest release has brought.
+// noteOutdated names the members whose older release keeps newer features disabled.
 func (sh *commands) noteOutdated(members []kv.Member) {
 	var latest kv.Release
 	for _, m := range members {
@@ -70,7 +70,7 @@ func (sh *commands) noteOutdated(members []kv.Member) {
 	}
 	var outdated []string
 	for _, m := range members {
-		if m.Release > 0 && m.Release < latest { // the first release answers without
+		if m.Release > 0 && m.Release < latest { // the first release reports no number
 			outdated = append(outdated, shell.Truncate(m.Name))
 		}
 	}
@@ -85,7 +85,7 @@ func (sh *commands) forget(c *cli.Context) error {
 		return err
 	}
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
-		var unknown error // the first
+		var unknown error // the first such error
 		for _, name := range names {
 			switch err := client.Forget(ctx, name); {
 			case errors.Is(err, kv.ErrNoMember):
@@ -171,7 +171,8 @@ func fillStatus(w *shell.TableWriter, s kv.Status) {
 	w.Row("digest", s.Digest)
 }
 
-// describeReplica is empty for a node without consistent tables.
+// describeReplica summarizes the node's replica of the strong tables. It returns "" if there is
+// none.
 func describeReplica(c *kv.ReplicaStatus) string {
 	switch {
 	case c == nil:

@@ -15,7 +15,7 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// healthPollInterval is the time between two rounds of --wait.
+// healthPollInterval is the interval between checks with --wait.
 const healthPollInterval = 200 * time.Millisecond
 
 func (sh *commands) healthCommand() *cli.Command {
@@ -50,7 +50,8 @@ func (sh *commands) health(c *cli.Context) error {
 	return members.exitError()
 }
 
-// awaitHealth asks until all are well or --wait is over, and returns the last answers.
+// awaitHealth polls until all members are healthy or --wait has elapsed, and returns the last
+// result.
 func (sh *commands) awaitHealth(c *cli.Context) (clusterHealth, error) {
 	end := time.Now().Add(c.Duration("wait"))
 	for {
@@ -67,7 +68,7 @@ func (sh *commands) awaitHealth(c *cli.Context) (clusterHealth, error) {
 	}
 }
 
-// checkHealth asks the node of --addr, and then all members that it knows, side by side.
+// checkHealth queries the node at --addr, and then all members that it knows, concurrently.
 func (sh *commands) checkHealth(c *cli.Context) (clusterHealth, error) {
 	first, err := sh.healthReport(c, shell.AddrsOf(c)...)
 	if err != nil {
@@ -102,7 +103,7 @@ func (sh *commands) healthReport(c *cli.Context, addrs ...string) (health.Report
 	return health.Ask(ctx, client)
 }
 
-// clusterHealth prints what was found out about all members.
+// clusterHealth is the health of all members, with methods to present it.
 type clusterHealth health.Cluster
 
 func (c clusterHealth) fill(w *shell.TableWriter) {

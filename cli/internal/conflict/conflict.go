@@ -61,7 +61,7 @@ func (sh *commands) conflictCommand() *cli.Command {
 	}, "kvnode conflict ls", "kvnode conflict show 3f2a")
 }
 
-// journalFlags choose conflicts.
+// journalFlags returns the flags that filter the conflict journal.
 func journalFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "table", Usage: "only conflicts in this `TABLE`"},
@@ -71,7 +71,7 @@ func journalFlags() []cli.Flag {
 	}
 }
 
-// fetchConflicts fetches the conflicts that the journalFlags choose, for commands without arguments.
+// fetchConflicts fetches the conflicts selected by journalFlags, for commands without operands.
 func (sh *commands) fetchConflicts(c *cli.Context, report func([]kv.Conflict) error) error {
 	if _, err := shell.Operands(c, ""); err != nil {
 		return err
@@ -89,7 +89,7 @@ func (sh *commands) fetchConflicts(c *cli.Context, report func([]kv.Conflict) er
 	})
 }
 
-// ofTable names the table of --table for the end of a phrase; it is empty without one.
+// ofTable returns " of TABLE" for an error message, or "" without --table.
 func ofTable(c *cli.Context) string {
 	if table := c.String("table"); table != "" {
 		return " of " + shell.Quoted(table)
@@ -138,7 +138,7 @@ func (sh *commands) conflictShow(c *cli.Context) error {
 	})
 }
 
-// conflictOf finds the conflict that a key has, or else the last one that it had.
+// conflictOf returns the ID of the key's open conflict, or else of its most recent one.
 func conflictOf(ctx context.Context, client *rest.Client, table, key string) (id string, err error) {
 	conflicts, err := client.Conflicts(ctx, kvnode.OfTable(table), kvnode.OfKey(key))
 	if err != nil {

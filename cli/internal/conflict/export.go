@@ -30,17 +30,18 @@ func (sh *commands) conflictExport(c *cli.Context) error {
 	})
 }
 
-// fixtureExport are conflicts as fixtures.
+// fixtureExport collects conflicts as fixtures.
 type fixtureExport struct {
 	cases []fixture.Case
-	// unknown counts the conflicts whose versions the node does not know, without those that have no verdict to expect, by the reason.
+	// unknown counts the conflicts skipped because the node lacks their versions. without counts,
+	// by reason, those exported without an expected verdict.
 	unknown int
 	without map[string]int
 }
 
 func (e *fixtureExport) add(f kv.Conflict, want bool) {
 	in := inputOf(f)
-	if len(in.Versions) < 2 { // the journal knows of it by hearsay
+	if len(in.Versions) < 2 { // the node knows of the conflict, but not its versions
 		e.unknown++
 		return
 	}
@@ -54,7 +55,7 @@ func (e *fixtureExport) add(f kv.Conflict, want bool) {
 	e.cases = append(e.cases, out)
 }
 
-// summary says what was written, and what was not.
+// summary describes what was exported and what was skipped.
 func (e *fixtureExport) summary(file string) string {
 	parts := []string{shell.Plural(len(e.cases), "conflict") + " written"}
 	if file != "" {
@@ -82,7 +83,7 @@ func (sh *commands) writeCases(file string, cases []fixture.Case) error {
 	return shell.WrapOutputError(err)
 }
 
-// inputOf is what a handler is given of a recorded conflict.
+// inputOf converts a recorded conflict to the input of a handler.
 func inputOf(f kv.Conflict) plugins.Input {
 	in := plugins.Input{Key: []byte(f.Key), New: f.New}
 	for _, v := range f.Inputs() {
@@ -103,7 +104,8 @@ func inputVersion(v kv.Version) plugins.Version {
 	return out
 }
 
-// wantOf is the recorded verdict as an expectation; nil, and why, where there is none that a handler could be held to.
+// wantOf converts the recorded verdict to an expectation. If there is none that a handler can be
+// tested against, it returns nil and the reason.
 func wantOf(f kv.Conflict) (want *fixture.Want, why string) {
 	o := f.Outcome()
 	switch o.Verdict {

@@ -62,7 +62,7 @@ func (sh *commands) replay(ctx context.Context, client *rest.Client, q kv.Replay
 	return kvnode.ReplayOffline(ctx, module, kv.Limits{}, conflicts)
 }
 
-// recorded fetches the conflicts that a query means.
+// recorded fetches the conflicts that a query selects.
 func recorded(ctx context.Context, client *rest.Client, q kv.ReplayQuery) ([]kv.Conflict, error) {
 	if q.ID == "" {
 		return client.Conflicts(ctx, kvnode.OfTable(q.Table), kvnode.AtMost(q.Limit))
@@ -71,7 +71,7 @@ func recorded(ctx context.Context, client *rest.Client, q kv.ReplayQuery) ([]kv.
 	return []kv.Conflict{one}, err
 }
 
-// fillReplayed shows the conflicts that would end otherwise; with whole, also those that would not.
+// fillReplayed lists the conflicts whose outcome would change or, if whole is set, all of them.
 func fillReplayed(w *shell.TableWriter, all []kv.Replayed, whole bool) {
 	changed := 0
 	for _, r := range all {

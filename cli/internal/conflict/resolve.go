@@ -40,7 +40,7 @@ func (sh *commands) conflictResolve(c *cli.Context) error {
 	})
 }
 
-// resolution is what the flags say, exactly one of them.
+// resolution reads the one flag that says how to resolve the conflict.
 func (sh *commands) resolution(c *cli.Context) (kv.Resolution, error) {
 	given := 0
 	for _, name := range []string{"value", "file", "pick", "delete"} {
@@ -65,7 +65,7 @@ func (sh *commands) resolution(c *cli.Context) (kv.Resolution, error) {
 		if err != nil {
 			return r, fmt.Errorf("read the value: %w", err)
 		}
-		r.Value = append([]byte{}, value...) // an empty value is one
+		r.Value = append([]byte{}, value...) // non-nil, because an empty value is valid
 	}
 	return r, nil
 }
@@ -98,14 +98,14 @@ func (sh *commands) conflictSettle(c *cli.Context) error {
 	})
 }
 
-// unsettledGroup are conflicts that were not settled, and why.
+// unsettledGroup counts the conflicts that were not settled for one reason.
 type unsettledGroup struct {
 	what string
 	n    int
 	why  string
 }
 
-// undecided are the conflicts that were left alone because nobody has decided.
+// undecided groups the conflicts that were not settled because they are unresolved.
 func undecided(s kvnode.Settlement) []unsettledGroup {
 	return []unsettledGroup{
 		{"kept", s.Kept, "the handler or the table's policy keeps all versions"},
@@ -125,7 +125,7 @@ func fillSettlement(w *shell.TableWriter, s kvnode.Settlement) {
 	}
 }
 
-// unsettled is the failure to settle one key.
+// unsettled returns the error for a single key that was not settled.
 func unsettled(table, key string, s kvnode.Settlement) error {
 	step := fmt.Sprintf("settle %s of %s", shell.Quoted(key), shell.Quoted(table))
 	for _, l := range undecided(s) {
@@ -139,7 +139,7 @@ func unsettled(table, key string, s kvnode.Settlement) error {
 	return cli.Exit(fmt.Sprintf("%s: the key has no conflict: %s lists the open conflicts", step, openConflicts(table)), rest.ExitNotFound)
 }
 
-// noteUnsettled says why conflicts were left alone, and what to do about them.
+// noteUnsettled prints why conflicts were not settled, and what to do about them.
 func (sh *commands) noteUnsettled(table string, s kvnode.Settlement) {
 	some := false
 	for _, l := range undecided(s) {
@@ -153,7 +153,7 @@ func (sh *commands) noteUnsettled(table string, s kvnode.Settlement) {
 	}
 }
 
-// resolveHint is what to do about a conflict that nobody has decided.
+// resolveHint tells the user how to resolve a conflict manually.
 func resolveHint(table string) string {
 	return "resolve it manually with 'kvnode conflict resolve ID'; " + openConflicts(table) + " shows the ID"
 }

@@ -37,7 +37,7 @@ func (sh *commands) explain(c *cli.Context) error {
 	})
 }
 
-// explanation puts a kv.Explanation into words.
+// explanation renders a kv.Explanation as text.
 type explanation kv.Explanation
 
 func (x explanation) fill(w *shell.TableWriter) {
@@ -134,7 +134,8 @@ func (x explanation) memberState(m kv.MemberVersions) string {
 	return strings.Join(parts, "; ")
 }
 
-// named calls versions by their numbers; those that only other nodes have, by their dots.
+// named lists versions by their numbers in the output, or by their dots if only other nodes have
+// them.
 func (x explanation) named(dots []string) string {
 	var names []string
 	dots = slices.Clone(dots)
@@ -149,7 +150,7 @@ func (x explanation) named(dots []string) string {
 	return shell.JoinList(names)
 }
 
-// author names the node that has written a version, unless it has restarted since.
+// author returns " by NODE" for the writer of a version, or "" if that node has restarted since.
 func (x explanation) author(dot string) string {
 	for _, m := range x.Members {
 		if strings.HasPrefix(dot, m.Incarnation+":") {

@@ -79,7 +79,7 @@ func (sh *commands) getMany(c *cli.Context, table string, keys []string) error {
 	})
 }
 
-// showEntry prints as much of an entry as the flags ask for.
+// showEntry prints an entry in the detail that the flags select.
 func (sh *commands) showEntry(c *cli.Context, e kv.Entry) error {
 	isWhole := c.Bool("siblings") || c.String("output") == "json"
 	if len(e.Siblings) > 1 && !isWhole {
@@ -99,7 +99,8 @@ func (sh *commands) showEntry(c *cli.Context, e kv.Entry) error {
 	}
 }
 
-// showValue prints the bytes as they are; a terminal gets a line of its own, and control characters quoted.
+// showValue prints a value verbatim. On a terminal it adds a newline, and quotes a value with
+// control characters.
 func (sh *commands) showValue(value []byte) error {
 	if shell.IsTerminal(sh.Stdout) {
 		text := bytes.TrimSuffix(value, []byte("\n"))
@@ -134,7 +135,7 @@ func fillEntry(w *shell.TableWriter, e kv.Entry) {
 	shell.FillVersions(w, e.Siblings)
 }
 
-// shownValue is what readers see of an entry, in a table.
+// shownValue formats the value that readers see as a table cell.
 func shownValue(e kv.Entry) string {
 	if e.Deleted {
 		return "(deleted)"
@@ -142,15 +143,16 @@ func shownValue(e kv.Entry) string {
 	return shell.Cell(e.Value)
 }
 
-// entryJSON is an entry as 'get' and 'match' print it for programs, and as 'put --from' takes it back.
+// entryJSON is an entry as 'get' and 'match' print it in JSON, and as 'put --from' reads it.
 type entryJSON struct {
 	rest.EntryJSON
 
-	// ValueSHA256 tells of a conflict which value readers saw. The siblings are what comes back, but who has changed the value since means that.
+	// ValueSHA256 is set for a conflict, and is the hash of the value that readers saw. An import
+	// restores the siblings, unless the hash shows that the user has edited the value.
 	ValueSHA256 string `json:"value_sha256,omitempty"`
 }
 
-// numberJSON is an entry with its number, which is a string as in rest.CountedJSON.
+// numberJSON is an entry with its counter value, encoded as a string as in rest.CountedJSON.
 type numberJSON struct {
 	entryJSON
 
@@ -165,7 +167,8 @@ func newEntryJSON(e kv.Entry) entryJSON {
 	return j
 }
 
-// toKV is what the entry stores: its value or, where that is only what readers saw of a conflict, the siblings.
+// toKV returns what to store: the siblings of an exported conflict whose value was not edited, and
+// otherwise the value.
 func (j entryJSON) toKV() (kv.KV, error) {
 	e, err := j.Entry()
 	if err != nil {

@@ -23,14 +23,15 @@ import (
 )
 
 const (
-	// batchEntries and batchBytes bound one request of an import. A larger entry goes alone: so it is no batch, whose size a table may bound.
+	// batchEntries and batchBytes limit one request of an import. A larger entry is sent alone, so
+	// that a table's limit on the size of batches does not apply to it.
 	batchEntries = 1000
 	batchBytes   = 4 << 20
-	// concurrentTTLs is how many requests are under way for a batch whose rows have different times to live.
+	// concurrentTTLs limits the concurrent requests for a batch whose rows have different TTLs.
 	concurrentTTLs = 16
 )
 
-// putFrom stores the entries of a file, in batches.
+// putFrom implements 'put --from'.
 func (sh *commands) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 	args, err := shell.OperandsWithFlag(c, "TABLE", "--from FILE")
 	if err != nil {
@@ -78,7 +79,7 @@ func (sh *commands) noteExpiredRows(b *batcher) {
 	}
 }
 
-// newImportCounter counts the bytes of an import, unless somebody types them.
+// newImportCounter shows how many bytes have been imported, unless they are typed on a terminal.
 func (sh *commands) newImportCounter(c *cli.Context, source io.Reader) *shell.Counter {
 	if c.String("from") == "-" {
 		source = sh.Stdin
@@ -90,7 +91,7 @@ func (sh *commands) newImportCounter(c *cli.Context, source io.Reader) *shell.Co
 	return sh.NewByteCounter("importing", size)
 }
 
-// open opens the file of --from.
+// open opens the file given by --from.
 func (sh *commands) open(c *cli.Context) (io.ReadCloser, error) {
 	name := c.String("from")
 	if name == "-" {
@@ -103,27 +104,31 @@ func (sh *commands) open(c *cli.Context) (io.ReadCloser, error) {
 	return file, nil
 }
 
-// batcher gathers entries and stores many at once.
+// batcher groups the entries of an import into batches. The last row for a key wins. If that row
+// has already expired, it cancels the earlier rows, even those that an earlier batch has stored.
 type batcher struct {
-	// store gets a ttl of zero for entries without their own. It is called concurrently.
+	// store writes entries that share a TTL, which is zero if they have none. It is called
+	// concurrently.
 	store func(batch []kv.KV, ttl time.Duration) error
-	// remove deletes keys among stored whose last row has expired.
+	// remove deletes keys that were stored earlier in this import and whose last row has expired.
 	remove func(keys []string) error
 	stored storedKeys
-	// batch are the entries to store, and at their places by key: of those with one key the last counts. They are gathered from so many entries, of size
-	// bytes, that begin in the lines first to last.
+	// batch has the pending entries, one per key, and at maps each key to its index. They come from
+	// gathered rows, of size bytes in total, on the lines first to last.
 	batch                       []importEntry
 	at                          map[string]int
 	gathered, size, first, last int
-	// live counts the gathered entries that have not expired, and done those that are stored.
+	// live counts the gathered rows that have not expired, and done the rows stored so far.
 	live, done int
-	// expired counts the entries that are left out. Of these, cancelling ones repeat a key of the file, and unchecked ones may.
+	// expired counts the rows skipped as expired. Of those, cancelling ones repeat an earlier key
+	// of the file, and unchecked ones may do so, but stored is too incomplete to tell.
 	expired, cancelling, unchecked int
-	// isPage says that the last line has named a next page.
+	// isPage is set if the last line was the cursor of a next page.
 	isPage bool
 }
 
-// read stores entries. A mistake in the file ends it; the entries before it are stored.
+// read stores all entries. It stops at the first error in the file, after storing the entries
+// before it.
 func (b *batcher) read(entries iter.Seq2[importEntry, error]) error {
 	for item, err := range entries {
 		switch {
@@ -142,7 +147,7 @@ func (b *batcher) read(entries iter.Seq2[importEntry, error]) error {
 	return b.flush()
 }
 
-// badImport is the mistake in a file, or why it cannot be read.
+// badImport wraps an I/O error or a syntax error in the file.
 func badImport(err error) error {
 	if unread, ok := errors.AsType[*fs.PathError](err); ok {
 		return fmt.Errorf("--from: %w", unread)
@@ -168,7 +173,8 @@ func (b *batcher) add(item importEntry) error {
 	return b.gather(item)
 }
 
-// gather puts a row into the batch, in place of an earlier one of its key, and sends a batch that is full.
+// gather adds a row to the batch, replacing any earlier row with the same key, and flushes a full
+// batch.
 func (b *batcher) gather(item importEntry) error {
 	if !item.isExpired {
 		b.live++
@@ -189,7 +195,8 @@ func (b *batcher) gather(item importEntry) error {
 	return nil
 }
 
-// noteExpired counts an expired row, and reports whether it cancels an earlier one. It never touches a key that only others have written.
+// noteExpired counts an expired row, and reports whether it cancels an earlier row. Keys that this
+// import has not written are never deleted.
 func (b *batcher) noteExpired(key string) bool {
 	_, isGathered := b.at[key]
 	isStored := b.stored.has(key)
@@ -220,7 +227,8 @@ func (b *batcher) flush() error {
 	return nil
 }
 
-// removeCancelled deletes what earlier batches have stored for the expired keys of this one, and remembers its other keys.
+// removeCancelled deletes the keys that an earlier batch stored and this batch cancels. It adds the
+// batch's other keys to stored.
 func (b *batcher) removeCancelled() error {
 	var cancelled []string
 	for _, item := range b.batch {
@@ -236,8 +244,8 @@ func (b *batcher) removeCancelled() error {
 	return b.remove(cancelled)
 }
 
-// storeByTTL sends a request for each time to live in the batch, since a request has only one. Turning them into
-// expiry times instead would make them depend on the clock of this machine.
+// storeByTTL sends one request per distinct TTL, since a request carries only one. Converting TTLs
+// to expiry times instead would make them depend on this machine's clock.
 func (b *batcher) storeByTTL() error {
 	groups := map[time.Duration][]kv.KV{}
 	for _, item := range b.batch {
@@ -265,7 +273,7 @@ func (b *batcher) storeByTTL() error {
 	return *cmp.Or(failure.Load(), new(error))
 }
 
-// lines says where the entries of the batch begin.
+// lines describes the batch's line range for an error message.
 func (b *batcher) lines() string {
 	if b.first == b.last {
 		return fmt.Sprintf("line %d", b.first)
@@ -273,14 +281,15 @@ func (b *batcher) lines() string {
 	return fmt.Sprintf("lines %d to %d", b.first, b.last)
 }
 
-// maxRememberedKeys bounds the keys that an import remembers, to some 40 MB.
+// maxRememberedKeys limits storedKeys to about 40 MB.
 const maxRememberedKeys = 1_000_000
 
-// storedKeys are the first keys that an import has stored, as hashes. The zero value remembers none.
+// storedKeys is a bounded set of hashes of the keys that an import has stored. The zero value
+// remembers nothing.
 type storedKeys struct {
 	limit  int
 	hashes map[keyHash]struct{}
-	// isIncomplete says that a key has not fitted.
+	// isIncomplete is set once a key has been left out because the set was full.
 	isIncomplete bool
 }
 

@@ -16,9 +16,10 @@ import (
 )
 
 const (
-	// maxRowBytes bounds a row of a table. The largest value fits, also if it is all quotes, which are doubled.
+	// maxRowBytes limits one row. The largest value fits even if it consists of quotes, which CSV
+	// doubles.
 	maxRowBytes = 17 << 20
-	// headerBytes and headerLines are how far into a file the header is looked for.
+	// headerBytes and headerLines limit the search for the header.
 	headerBytes = 64 << 10
 	headerLines = 100
 )
@@ -27,7 +28,7 @@ const (
 type header struct {
 	names []string
 	roles []role
-	// offset is the byte at which it begins, after so many lines.
+	// offset is the header's byte offset, and linesAbove the number of lines before it.
 	offset, linesAbove int
 	separator          byte
 }
@@ -38,9 +39,10 @@ type csvTable struct {
 	header
 
 	rows *csvfile.Reader
-	// width is how many cells a row may have, and needed how many it must have.
+	// A row must have at least needed and at most width cells.
 	width, needed int
-	// isExport says that the header is that of --output csv, so cells may be guarded by an apostrophe.
+	// isExport is set if the header is that of --output csv, so cells may be escaped by
+	// csvfile.Guard.
 	isExport, hasNotedSpaces bool
 }
 
@@ -62,7 +64,7 @@ func (l *layout) tableEntries(file io.Reader) iter.Seq2[importEntry, error] {
 
 // openTable reads up to the end of the header. It returns io.EOF for a file without any text.
 func (l *layout) openTable(text *bufio.Reader) (*csvTable, error) {
-	head, err := text.Peek(headerBytes) // an error comes again
+	head, err := text.Peek(headerBytes) // the next read repeats any error
 	h, isFound := l.findHeader(head)
 	switch {
 	case isFound:
@@ -77,7 +79,7 @@ func (l *layout) openTable(text *bufio.Reader) (*csvTable, error) {
 		l.notef("skipped %s above the header", shell.Plural(h.linesAbove, "line"))
 	}
 	isPadded := isPadded(head[h.offset:], h.separator)
-	_, _ = text.Discard(h.offset) // it is buffered
+	_, _ = text.Discard(h.offset) // cannot fail: the bytes are buffered
 	t := &csvTable{layout: l, header: h, rows: csvfile.NewReader(text, h.separator, maxRowBytes)}
 	t.rows.TrimsPadding = true
 	if _, _, err = t.rows.Read(); err == nil {
@@ -89,8 +91,8 @@ func (l *layout) openTable(text *bufio.Reader) (*csvTable, error) {
 	return t, nil
 }
 
-// findHeader returns the first row that has a column of keys and one of values, with any of the separators.
-// If there is none, it returns the first of the rows that look most like a header.
+// findHeader returns the first row that has a key column and a value column, trying each separator.
+// If there is none, it returns the most header-like row, for the error message.
 func (l *layout) findHeader(head []byte) (likeliest header, isFound bool) {
 	var best []int
 	for offset, line := 0, 0; offset < len(head) && line < headerLines; line++ {
@@ -112,8 +114,9 @@ func (l *layout) findHeader(head []byte) (likeliest header, isFound bool) {
 	return likeliest, false
 }
 
-// rank orders rows by how much they look like the header: by the wanted columns that they have, perhaps misspelt; then by
-// whether most cells have text, unlike those of a title; then by their width.
+// rank scores how much a row looks like the header. In order of importance: how many of the wanted
+// columns it has, allowing for typos; whether most cells have text, unlike in a title row; and its
+// width.
 func (l *layout) rank(h header) []int {
 	var wanted, filled, mostlyFilled int
 	for _, r := range []role{roleKey, roleValue} {
@@ -135,7 +138,7 @@ func (l *layout) rank(h header) []int {
 func (l *layout) headerAt(text []byte, separator byte) header {
 	rows := csvfile.NewReader(bytes.NewReader(text), separator, headerBytes)
 	rows.TrimsPadding = true
-	names, _, _ := rows.Read() // a line that is not a row is not the header
+	names, _, _ := rows.Read() // a line that does not parse is not the header
 	h := header{names: names, separator: separator}
 	for _, name := range names {
 		h.roles = append(h.roles, l.roles[foldName(name)])
@@ -154,7 +157,8 @@ func firstLine(text []byte) []byte {
 	return text
 }
 
-// isPadded reports whether the header has a space beside every separator, as in a table that was typed or aligned.
+// isPadded reports whether every separator in the header has a space next to it, as in a
+// hand-aligned file.
 func isPadded(text []byte, separator byte) bool {
 	line, s := string(firstLine(text)), string(separator)
 	n := strings.Count(line, s)
@@ -228,11 +232,12 @@ func (t *csvTable) next() (item importEntry, err error) {
 	return item, nil
 }
 
-// hasText ignores the Ctrl-Z with which old programs end a file.
+// hasText reports whether a cell is not blank. It ignores the Ctrl-Z that DOS programs put at the
+// end of a file.
 func hasText(cell string) bool { return strings.Trim(cell, " \t\x1a") != "" }
 
-// checkCells refuses a row whose cells may have slipped into other columns. Empty cells may follow the last
-// column if the first row has as many.
+// checkCells rejects a row whose cells may have shifted into other columns. Trailing empty cells
+// are allowed if the first row has as many.
 func (t *csvTable) checkCells(cells []string) error {
 	if t.width == 0 {
 		t.width = max(len(t.names), len(cells))

@@ -17,15 +17,15 @@ import (
 )
 
 const (
-	// maxEntryBytes bounds the JSON of one entry: no node takes more in one request.
+	// maxEntryBytes limits the JSON of one entry. No node accepts a larger request.
 	maxEntryBytes = 64 << 20
-	// entriesField is where the document that GET /v1/tables/TABLE/entries answers has its entries.
+	// entriesField is the field with the entries in a response of GET /v1/tables/TABLE/entries.
 	entriesField = "entries"
-	// jsonFormats follows a mistake that may mean that the whole file has another format.
+	// jsonFormats is appended to errors that suggest the file has a different format.
 	jsonFormats = `--from reads entries like {"key":"k","value":"v"}, in sequence or in an array; for {"KEY":VALUE,...} add --format object`
 )
 
-// jsonEntries yields the entries of a file that has an object for each.
+// jsonEntries yields the entries of a file that has one JSON object per entry.
 func (l *layout) jsonEntries(file io.Reader) iter.Seq2[importEntry, error] {
 	return func(yield func(importEntry, error) bool) {
 		isFirst, seen := true, map[role]bool{}
@@ -47,7 +47,7 @@ func (l *layout) jsonEntries(file io.Reader) iter.Seq2[importEntry, error] {
 	}
 }
 
-// withFormatHint names the formats in the error of a first entry that has no key.
+// withFormatHint adds jsonFormats to the error of a first entry that has no key.
 func withFormatHint(err error, seen map[role]bool) error {
 	if err == nil || seen[roleKey] || seen[roleKeyBase64] {
 		return err
@@ -55,7 +55,7 @@ func withFormatHint(err error, seen map[role]bool) error {
 	return fmt.Errorf("%w; %s", err, jsonFormats)
 }
 
-// checkChosenFields reports a field for expiry that a flag names and no entry had.
+// checkChosenFields returns an error if a flag names a TTL or expiry field that no entry had.
 func (l *layout) checkChosenFields(seen map[role]bool) error {
 	for _, r := range []role{roleTTL, roleExpires} {
 		if l.chosen[r] != "" && !seen[r] {
@@ -88,7 +88,7 @@ type jsonRow struct {
 	importRow
 
 	endsPage bool
-	// base is decoded only beside siblings: otherwise it is a field of the user's.
+	// base is decoded only if there are siblings. Otherwise it is one of the user's own fields.
 	base []byte
 }
 
@@ -153,8 +153,8 @@ func decodeField(name string, raw []byte, into any) error {
 	return fmt.Errorf("%s%s: %s", name, wrong.Path, shell.TrimBadRequest(wrong.Err))
 }
 
-// textOf returns a copy of what a JSON value stands for as a key or a value: the content of a string, and
-// otherwise the JSON itself without white space. Numbers keep their digits, and objects their order.
+// textOf converts a JSON value to the bytes of a key or value: the content of a string, or else the
+// compacted JSON. Numbers keep their digits and objects their order. The result is a copy.
 func textOf(raw []byte) ([]byte, error) {
 	switch {
 	case raw[0] != '"':
@@ -164,7 +164,7 @@ func textOf(raw []byte) ([]byte, error) {
 	case !bytes.ContainsRune(raw, '\\'):
 		return bytes.Clone(raw[1 : len(raw)-1]), nil
 	}
-	var j rest.ValueJSON // it refuses a string that decoding would change
+	var j rest.ValueJSON // rejects strings that decoding would alter
 	if err := json.Unmarshal(raw, &j.Value); err != nil {
 		return nil, errors.New(shell.TrimBadRequest(err))
 	}

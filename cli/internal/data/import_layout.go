@@ -21,8 +21,8 @@ import (
 	"github.com/kvnode/kvnode/internal/dates"
 )
 
-// role is what a column of a table, or a field of a JSON object, means to an import. Most roles are the
-// names of fields of an export.
+// role is the meaning of a CSV column or JSON field in an import. Most roles are named after the
+// fields of an export.
 type role string
 
 const (
@@ -35,7 +35,8 @@ const (
 	roleTTLMillis   role = "ttl_ms"
 	roleExpires     role = "expires"
 	rolePersistent  role = "persistent"
-	// roleMaybeExpiry and roleCondition are refused: skipping them would drop what the file's author meant.
+	// roleMaybeExpiry and roleCondition cause an error, because ignoring such a column would
+	// silently drop what the file's author intended.
 	roleMaybeExpiry role = "expiry"
 	roleCondition   role = "condition"
 	// The remaining roles exist only in JSON.
@@ -48,17 +49,18 @@ const (
 	roleHash     role = "value_sha256"
 )
 
-// layout says how to read the file of an import.
+// layout describes how to read the file of an import.
 type layout struct {
-	// format is empty when the file's content decides.
+	// format is empty if it is to be detected from the content.
 	format string
-	// separators are the candidates for a table.
+	// separators are the CSV separators to try.
 	separators string
-	// roles maps folded names to their roles, and chosen maps roles to the columns that flags have named.
+	// roles maps names, normalized by foldName, to roles. chosen maps roles to the columns named by
+	// flags.
 	roles  map[string]role
 	chosen map[role]string
 	dates  dates.Parser
-	// notesZone says that a date without a time zone is still to be pointed out.
+	// notesZone is set while the note about dates without a time zone has yet to be printed.
 	notesZone bool
 	notef     func(format string, args ...any)
 }
@@ -93,7 +95,7 @@ func importFlags() []cli.Flag {
 	}
 }
 
-// refuseImportFlags is for a put without --from.
+// refuseImportFlags rejects the import flags in a put without --from.
 func refuseImportFlags(c *cli.Context) error {
 	for _, flag := range importFlags() {
 		if name := flag.Names()[0]; c.IsSet(name) {
@@ -184,7 +186,8 @@ func (l *layout) setDates(c *cli.Context) (err error) {
 	return nil
 }
 
-// foldName makes "Key Base64", "keyBase64" and "key_base64" the same name. A leading underscore counts.
+// foldName normalizes "Key Base64", "keyBase64" and "key_base64" to the same name. A leading
+// underscore is significant.
 func foldName(name string) string {
 	name = strings.ToLower(strings.TrimSpace(name))
 	if len(name) < 2 || !strings.ContainsAny(name, "_- ") {
@@ -193,15 +196,15 @@ func foldName(name string) string {
 	return name[:1] + strings.Join(strings.FieldsFunc(name[1:], func(r rune) bool { return r == '_' || r == '-' || r == ' ' }), "")
 }
 
-// columnOf is the name of the column with a role.
+// columnOf returns the name of the column that has a role.
 func (l *layout) columnOf(r role) string { return cmp.Or(l.chosen[r], string(r)) }
 
-// entries yields the entries of a file. After an error it ends.
+// entries yields the entries of a file, and stops after an error.
 func (l *layout) entries(source io.Reader) iter.Seq2[importEntry, error] {
 	const sniffedBytes = 512
 	file := bufio.NewReader(source)
 	if l.format == "" {
-		head, _ := file.Peek(sniffedBytes) // an error comes again
+		head, _ := file.Peek(sniffedBytes) // the next read repeats any error
 		text, _ := io.ReadAll(input.NewReader(bytes.NewReader(head)))
 		if regexp.MustCompile(`^\s*($|\{|\[\s*($|[][{])|null\s*($|[[{n]))`).Match(text) {
 			l.format = "json"

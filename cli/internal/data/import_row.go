@@ -14,21 +14,22 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// importEntry is what one row of a file stores.
+// importEntry is one parsed row of an import.
 type importEntry struct {
 	kv.KV
 
-	// ttl is the row's own time to live; zero when it has none.
+	// ttl is the row's own time to live, or zero.
 	ttl time.Duration
-	// line is where the row begins, and size about how many bytes it has.
+	//line is where the row begins, and size is its approximate size in bytes.
 	line, size int
-	// isAbsent and endsPage mark the lines of 'get' and 'scan' that store nothing.
+	// isAbsent marks an absent key in the output of 'get', and endsPage the cursor line of 'scan'.
+	// Neither stores anything.
 	isAbsent, endsPage bool
-	// isExpired marks a row that only cancels the earlier ones of its key.
+	// isExpired marks a row whose only effect is to cancel earlier rows with the same key.
 	isExpired bool
 }
 
-// hasExpired reports whether all values of the entry have.
+// hasExpired reports whether all values of the entry have expired.
 func (i importEntry) hasExpired(now time.Time) bool {
 	lasts := func(v kv.Version) bool { return !v.Deleted && (v.Expires.IsZero() || v.Expires.After(now)) }
 	if len(i.Siblings) == 0 {
@@ -37,7 +38,8 @@ func (i importEntry) hasExpired(now time.Time) bool {
 	return !slices.ContainsFunc(i.Siblings, lasts) && slices.ContainsFunc(i.Siblings, func(v kv.Version) bool { return !v.Deleted })
 }
 
-// checkSizes refuses what a node would, without sending it, and without failing the rest of its batch.
+// checkSizes applies the node's size limits locally, so that one bad entry does not fail its whole
+// batch.
 func (i importEntry) checkSizes() error {
 	switch {
 	case i.isAbsent || i.endsPage:
@@ -55,14 +57,16 @@ func (i importEntry) checkSizes() error {
 type importRow struct {
 	*layout
 
-	// entry has its key and value in the fields for base64, which hold plain bytes.
+	// entry keeps the key and value in its Base64 fields, which hold raw bytes.
 	entry entryJSON
 	ttl   time.Duration
-	// maybeExpiry names a column that is refused unless another one says when the key expires.
+	// maybeExpiry names a column that looks like an expiry. It is an error unless another column
+	// sets the expiry.
 	maybeExpiry string
 }
 
-// set takes the text of a cell, and keeps the slice. An empty cell is absent, unless it is a key or a value.
+// set assigns a cell to its role, and retains text. An empty cell is ignored unless it is a key or
+// a value.
 func (r *importRow) set(name string, as role, text []byte) (err error) {
 	switch as { //nolint:exhaustive // the others are short texts
 	case roleKey, roleKeyBase64:
@@ -100,7 +104,7 @@ func (r *importRow) setOption(name string, as role, text string) (err error) {
 		r.entry.Expires, err = r.parseDate(name, text)
 	case rolePersistent:
 		r.entry.Persistent, err = parseYesNo(text)
-	case roleTTLMillis: // it matters only that there is one: the entry is refused without expires
+	case roleTTLMillis: // Only its presence matters: an entry with ttl_ms but without expires is rejected.
 		if text != "0" {
 			r.entry.TTLMillis = 1
 		}
@@ -114,7 +118,8 @@ func (r *importRow) setOption(name string, as role, text string) (err error) {
 	return err
 }
 
-// parseTTL reads -1, which Redis reports for a key without a time to live, as none given.
+// parseTTL parses a TTL cell. It treats -1, which Redis reports for a key without a TTL, as not
+// given.
 func (l *layout) parseTTL(name, text string) (time.Duration, error) {
 	const earliestUnixTime = 1e9
 	switch seconds, err := strconv.ParseFloat(text, 64); {
@@ -134,7 +139,8 @@ func (l *layout) parseTTL(name, text string) (time.Duration, error) {
 	}
 }
 
-// columnFlagHint says how to give a column another meaning. Two flags cannot name one column.
+// columnFlagHint suggests the flag that gives a column another role. If a flag already names the
+// column, it has to be replaced.
 func (l *layout) columnFlagHint(name string, now role, meaning string) string {
 	flag := fmt.Sprintf("--%s-column %s", meaning, shell.QuoteArg(name))
 	if l.chosen[now] != "" {
@@ -148,7 +154,7 @@ func isDate(text string, order dates.Order) bool {
 	return err == nil
 }
 
-// explainDate adds the flag that would let a refused date be read, if there is one.
+// explainDate adds to a date error the flag that would make the text acceptable, if there is one.
 func (l *layout) explainDate(name, text string, err error) error {
 	if errors.Is(err, dates.ErrOrder) {
 		return fmt.Errorf("%s %w; add --date-order dmy or --date-order mdy", shell.Quoted(text), err)
@@ -187,7 +193,7 @@ func parseYesNo(text string) (bool, error) {
 	}
 }
 
-// toEntry checks the row as a whole.
+// toEntry validates the row as a whole and converts it.
 func (r *importRow) toEntry() (item importEntry, err error) {
 	e := &r.entry
 	hasOwnExpiry := !e.Expires.IsZero() || e.Persistent

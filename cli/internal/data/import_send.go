@@ -16,15 +16,16 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// The pause before a batch is sent again doubles from the first to the longest.
+// Bounds of the exponential backoff between attempts to send a batch.
 const (
 	firstRetryPause   = 50 * time.Millisecond
 	longestRetryPause = time.Second
 )
 
-// batchSender writes the batches of an import. It repeats a batch for a strong table through a leader change, or
-// at another node: an idempotency key makes sure that only one of the attempts is applied, also if an earlier one
-// arrives late. An eventual table has no such keys, so its batches are sent once. Safe for concurrent use.
+// batchSender writes the batches of an import. For a strong table it retries a batch, for example
+// after a leader change or on another node. An idempotency key ensures that only one attempt is
+// applied, even if an earlier one arrives late. Eventual tables ignore idempotency keys, so their
+// batches are sent once. It is safe for concurrent use.
 type batchSender struct {
 	command *cli.Context
 	client  *rest.Client
@@ -36,7 +37,7 @@ type batchSender struct {
 	replaced atomic.Int64
 }
 
-// put stores a batch, with the time to live of the command if ttl is zero.
+// put stores a batch. If ttl is zero, the command's --ttl applies.
 func (s *batchSender) put(ctx context.Context, batch []kv.KV, ttl time.Duration) error {
 	opts := s.opts
 	if ttl != 0 {
@@ -45,7 +46,7 @@ func (s *batchSender) put(ctx context.Context, batch []kv.KV, ttl time.Duration)
 	return s.send(ctx, func(ctx context.Context) (kv.Written, error) { return s.client.Put(ctx, s.table, batch, opts...) })
 }
 
-// remove deletes keys. Of the options of the command, only --ack applies.
+// remove deletes keys. Of the command's write options, only --ack applies.
 func (s *batchSender) remove(ctx context.Context, keys []string) error {
 	var opts []rest.WriteOption
 	if s.command.IsSet("ack") {
@@ -54,11 +55,11 @@ func (s *batchSender) remove(ctx context.Context, keys []string) error {
 	return s.send(ctx, func(ctx context.Context) (kv.Written, error) { return s.client.Delete(ctx, s.table, keys, opts...) })
 }
 
-// send makes a write. After the first attempt has failed, all further ones together get --timeout.
+// send performs a write. If the first attempt fails, all retries share one further --timeout.
 func (s *batchSender) send(ctx context.Context, write func(context.Context) (kv.Written, error)) error {
-	terms := kv.CallOptions{IdempotencyKey: rand.Text(), Report: func(kv.VersionInfo) { s.isStrong.Store(true) }}
+	options := kv.CallOptions{IdempotencyKey: rand.Text(), Report: func(kv.VersionInfo) { s.isStrong.Store(true) }}
 	attempt := func(ctx context.Context) error {
-		ctx, cancel := shell.WithTimeout(kv.WithCallOptions(ctx, terms), s.command)
+		ctx, cancel := shell.WithTimeout(kv.WithCallOptions(ctx, options), s.command)
 		defer cancel()
 		written, err := write(ctx)
 		for _, n := range written.Replaced {
@@ -85,20 +86,20 @@ func (s *batchSender) retry(ctx context.Context, attempt func(context.Context) e
 		switch again := attempt(retries); {
 		case again == nil:
 			return nil
-		case retries.Err() == nil: // else the earlier error names the cause
+		case retries.Err() == nil: // otherwise keep the earlier error, which names the cause
 			err = fmt.Errorf("%w; an earlier attempt may have been applied", again)
 		}
 	}
 	return err
 }
 
-// mayRetry reports whether the error may pass, and the table is strong.
+// mayRetry reports whether the error may be transient and the table is strong.
 func (s *batchSender) mayRetry(ctx context.Context, err error) bool {
 	if errors.Is(err, kv.ErrDiskFull) {
 		return false
 	}
 	switch rest.ProblemOf(err).Code {
-	case "outcome_unknown", "locked": // only strong tables answer these
+	case "outcome_unknown", "locked": // only strong tables return these
 		return true
 	case "no_quorum", "not_ready", "closed", "overloaded", "not_acknowledged", "peer_failed", "unreachable", "deadline_exceeded":
 	default:
@@ -107,7 +108,7 @@ func (s *batchSender) mayRetry(ctx context.Context, err error) bool {
 	if !s.isStrong.Load() && rest.ProblemOf(err).Code != "deadline_exceeded" {
 		info, err := s.client.Table(ctx, s.table)
 		if err != nil {
-			return rest.ProblemOf(err).Code == "no_quorum" // a node answers this for a table that is not one of its eventual ones
+			return rest.ProblemOf(err).Code == "no_quorum" // Looking up an eventual table never fails with no_quorum.
 		}
 		s.isStrong.Store(info.Options.Consistency == kv.Strong)
 	}

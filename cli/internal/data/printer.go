@@ -19,17 +19,17 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// alignedRows is how many rows of a match are aligned with each other; more would have to wait in memory.
+// alignedRows is how many rows are buffered to align their columns.
 const alignedRows = 1000
 
-// entryPrinter prints entries as they come.
+// entryPrinter streams entries in the selected output format.
 type entryPrinter struct {
 	sh             *commands
 	json, keysOnly bool
 	table          *shell.TableWriter
-	csv            *csvPrinter // nil unless CSV is asked for
+	csv            *csvPrinter // nil unless the format is CSV
 	rows           int
-	// deleted says to print also conflicts that were decided to be deletes; left counts those that are not printed.
+	// deleted includes conflicts that were resolved as deletes. left counts those omitted.
 	deleted bool
 	left    int
 }
@@ -43,7 +43,7 @@ func (sh *commands) newEntryPrinter(c *cli.Context) *entryPrinter {
 }
 
 func (p *entryPrinter) printPage(ctx context.Context, client *rest.Client, table string, q kv.Query) error {
-	isExport := p.json && q.Limit == 0 && !q.KeysOnly // which says what it leaves out
+	isExport := p.json && q.Limit == 0 && !q.KeysOnly // an export reports what it omits
 	q.Deleted = p.deleted || isExport
 	next, err := p.addAll(ctx, client, table, q)
 	if errors.Is(err, rest.ErrOlderNode) && q.Deleted != p.deleted {
@@ -101,7 +101,7 @@ func (p *entryPrinter) add(e kv.Entry) error {
 	return nil
 }
 
-// header comes before the first row, and alone where there is none.
+// header prints the header if no row has been printed yet.
 func (p *entryPrinter) header() {
 	switch {
 	case p.rows > 0 || p.json:
@@ -112,7 +112,7 @@ func (p *entryPrinter) header() {
 	}
 }
 
-// flush ends the output.
+// flush writes any buffered output.
 func (p *entryPrinter) flush() error {
 	if p.csv == nil {
 		return p.table.Flush()
@@ -123,9 +123,10 @@ func (p *entryPrinter) flush() error {
 	return shell.WrapOutputError(p.csv.out.Flush())
 }
 
-// csvPrinter writes entries as CSV that is safe to open in a spreadsheet, and that 'put --from' reads back exactly.
+// csvPrinter writes entries as CSV that is safe to open in a spreadsheet, and that 'put --from'
+// reads back exactly.
 type csvPrinter struct {
-	out      *bufio.Writer // it keeps its first error
+	out      *bufio.Writer // keeps its first error for Flush
 	keysOnly bool
 	withBOM  bool
 	// conflicts counts the entries whose siblings are left out.
@@ -170,8 +171,9 @@ func (p *csvPrinter) row(cells ...string) error {
 	return shell.WrapOutputError(err)
 }
 
-// cellsOf fills one of two cells. The second is for bytes that would not survive a spreadsheet or would disturb a
-// terminal, and for a blank text, which could not be told from an empty row.
+// cellsOf returns text for either the plain or the base64 column. Base64 is used for bytes that
+// would not survive a spreadsheet or are unsafe on a terminal, and for blank text, which would look
+// like an empty row.
 func cellsOf(text string) (plain, encoded string) {
 	if utf8.ValidString(text) && hasText(text) && !strings.ContainsFunc(text, func(r rune) bool { return !shell.IsTerminalSafe(r) }) {
 		return csvfile.Guard(text), ""

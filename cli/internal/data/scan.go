@@ -59,6 +59,7 @@ func queryFlags() []cli.Flag {
 	}
 }
 
+// SelectingFlags returns the names of the flags that select keys by pattern.
 func SelectingFlags() []string { return []string{"match", "prefix", "json-key"} }
 
 func prefixFlag() cli.Flag {
@@ -118,7 +119,7 @@ func (sh *commands) printCount(ctx context.Context, c *cli.Context, client *rest
 	return n, sh.Show(c, rest.CountJSON{Count: n}, func(w *shell.TableWriter) { w.Row(n) })
 }
 
-// jsonKeyHint is for those who write a JSON array where a glob belongs.
+// jsonKeyHint is for users who write a JSON array where a glob is expected.
 const jsonKeyHint = "in a key pattern, [...] is a character class: select JSON keys with --json-key, or write \\[ for a literal bracket"
 
 func looksLikeJSONArray(glob string) bool {
@@ -126,7 +127,7 @@ func looksLikeJSONArray(glob string) bool {
 	return ok && strings.HasPrefix(strings.TrimSpace(inner), `"`)
 }
 
-// noteSelectionMistake says what may have been meant, where a selection of n keys looks like a habit from
+// noteSelectionMistake prints a hint if the query, which selected n keys, looks like a habit from
 // another tool.
 func (sh *commands) noteSelectionMistake(c *cli.Context, n int) {
 	glob := c.Args().Get(1)

@@ -19,7 +19,7 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// TxnOperands are the operands of txn.
+// TxnOperands is the ArgsUsage of txn. The parser recognizes it to allow negative numbers.
 const TxnOperands = "WORD..."
 
 func (sh *commands) txnCommand() *cli.Command {
@@ -146,7 +146,8 @@ func parseStep(words []string) (s kv.Step, err error) {
 	return s, nil
 }
 
-// readTxn decodes the file of 'txn --from'. A mistake in it is an *input.Error that names the field.
+// readTxn decodes the file of 'txn --from'. An error in a field is an *input.Error that names the
+// field.
 func readTxn(source io.Reader) (kv.Txn, error) {
 	raw, err := io.ReadAll(io.LimitReader(source, maxEntryBytes+1))
 	if err != nil {
@@ -161,7 +162,7 @@ func readTxn(source io.Reader) (kv.Txn, error) {
 	case document == nil || document[0] != '{':
 		return kv.Txn{}, errors.New(`a transaction is an object like {"if":[...],"then":[...],"else":[...]}`)
 	}
-	text, _ := input.Text(raw) // Document has decoded it
+	text, _ := input.Text(raw) // cannot fail: Document has decoded it
 	var j rest.TxnJSON
 	if wrong, ok := errors.AsType[*strictjson.Error](strictjson.Decode(text, &j)); ok {
 		return kv.Txn{}, errorAt(text, wrong.Offset, wrong)
@@ -172,7 +173,7 @@ func readTxn(source io.Reader) (kv.Txn, error) {
 	return j.Txn()
 }
 
-// checkTxnParts checks each condition and step by itself, so that a mistake gets its line.
+// checkTxnParts checks each condition and step separately, so that an error can name its line.
 func checkTxnParts(text []byte) error {
 	for name, list := range strictjson.Members(text) {
 		if list[0] != '[' {

@@ -75,7 +75,7 @@ func (sh *commands) incr(c *cli.Context) error {
 	})
 }
 
-// incrHint says what to do where the advice for other writes would mislead.
+// incrHint replaces the general hints for writes, because an increment is not safe to repeat.
 func incrHint(err error) string {
 	const readBack = "read the counter with 'kvnode incr TABLE KEY 0' before you retry"
 	switch code := rest.ProblemOf(err).Code; code {
@@ -110,7 +110,7 @@ func (sh *commands) persist(c *cli.Context) error {
 	return sh.setTTL(c, args[0], args[1], kv.Forever)
 }
 
-// setTTL gives a key another time to live.
+// setTTL changes a key's time to live.
 func (sh *commands) setTTL(c *cli.Context, table, key string, ttl time.Duration) error {
 	opts, err := sh.writeOptions(c)
 	if err != nil {
@@ -125,7 +125,7 @@ func (sh *commands) setTTL(c *cli.Context, table, key string, ttl time.Duration)
 	})
 }
 
-// parseTTL refuses an empty time: a variable that nobody has set must not keep a key for good.
+// parseTTL rejects the empty string, so that an unset shell variable does not make a key permanent.
 func parseTTL(text string) (time.Duration, error) {
 	if text == "" {
 		return 0, fmt.Errorf("%w, not %q", kv.ErrBadTTL, text)

@@ -55,13 +55,13 @@ func (sh *commands) watch(c *cli.Context) error {
 			err = sh.showChanges(c, changes)
 		}
 		if err == nil || errors.Is(ctx.Err(), context.Canceled) {
-			return nil // an interrupt is how a watch ends
+			return nil // an interrupt is the normal way to stop
 		}
 		return fmt.Errorf("watch %s: %w", shell.Quoted(table), err)
 	})
 }
 
-// orPrefix returns a glob, or the one for --prefix.
+// orPrefix returns glob, or the glob equivalent to --prefix.
 func orPrefix(c *cli.Context, glob string) (string, error) {
 	switch prefix := c.String("prefix"); {
 	case prefix == "":
@@ -107,10 +107,12 @@ func (sh *commands) showChanges(c *cli.Context, changes iter.Seq2[kv.Change, err
 	return nil
 }
 
-// siblingsEnd ends the line of a key with siblings. A value that ends so is quoted.
+// siblingsEnd ends the line of a key with siblings. A value with this suffix is quoted to avoid
+// confusion.
 const siblingsEnd = " siblings)"
 
-// showChange prints a change: for people so that the key ends at the first space, unless it is quoted, and the value with the line.
+// showChange prints a change. In the text format the key ends at the first space unless it is
+// quoted, and the value runs to the end of the line.
 func (sh *commands) showChange(c *cli.Context, change kv.Change) error {
 	var line string
 	switch {

@@ -142,7 +142,8 @@ func (sh *commands) del(c *cli.Context) error {
 	})
 }
 
-// showWritten prints the outcome of a write for programs; people see that there is no error, and which siblings are gone by it that nobody has named.
+// showWritten prints the result of a write in JSON. The text format is silent, except for a note
+// about siblings that the write replaced without a causal context.
 func (sh *commands) showWritten(c *cli.Context, done string, keys []string, written kv.Written) error {
 	if c.String("output") != "json" {
 		for i, n := range written.Replaced {
@@ -188,10 +189,10 @@ func (*commands) writeOptions(c *cli.Context) ([]rest.WriteOption, error) {
 	return opts, nil
 }
 
-// tokenOf is what a flag names a read by, also in the quotes in which an ETag comes.
+// tokenOf returns the causal context in a flag, without the quotes that an ETag has.
 func tokenOf(c *cli.Context, flag string) string { return strings.Trim(c.String(flag), `"`) }
 
-// delMatching says how many keys a pattern selects, and deletes them if that is wanted.
+// delMatching counts the keys that match a pattern, asks for confirmation, and deletes them.
 func (sh *commands) delMatching(c *cli.Context, opts []rest.WriteOption) error {
 	args, err := shell.OperandsWithFlag(c, "TABLE", "--match PATTERN")
 	if err != nil {
@@ -223,7 +224,7 @@ func (sh *commands) delMatching(c *cli.Context, opts []rest.WriteOption) error {
 	})
 }
 
-// noteSample names the first few keys that a pattern selects.
+// noteSample prints the first few keys that match a pattern.
 func (sh *commands) noteSample(ctx context.Context, client *rest.Client, table string, p kv.Pattern) error {
 	const few = 5
 	page, err := client.ScanPage(ctx, table, kv.Query{Pattern: p, Limit: few, KeysOnly: true})
@@ -241,7 +242,8 @@ func (sh *commands) noteSample(ctx context.Context, client *rest.Client, table s
 	return nil
 }
 
-// deletePattern reads which keys are to go. An empty flag is most likely a variable that is not set.
+// deletePattern returns the pattern of keys to delete. It rejects an empty flag, which is most
+// likely an unset shell variable.
 func deletePattern(c *cli.Context) (kv.Pattern, error) {
 	for _, flag := range SelectingFlags() {
 		if c.IsSet(flag) && c.String(flag) == "" {
@@ -258,8 +260,9 @@ func deletePattern(c *cli.Context) (kv.Pattern, error) {
 	return kv.Pattern{Key: glob, JSONKey: c.String("json-key")}, err
 }
 
-// confirm returns nil when --yes is given, or a person at the terminal agrees or need not be asked.
-// A script needs --yes in any case: it should not begin to fail on the day that a key matches.
+// confirm returns nil if --yes is set or the user agrees at the terminal. If nothing would be
+// deleted (matters is false), the user is not asked. A script always needs --yes, so that it does
+// not start failing on the day a key first matches.
 func (sh *commands) confirm(c *cli.Context, what string, matters bool) error {
 	switch in, isFile := sh.Stdin.(*os.File); {
 	case c.Bool("yes"):
@@ -271,7 +274,7 @@ func (sh *commands) confirm(c *cli.Context, what string, matters bool) error {
 		return nil
 	}
 	_, _ = fmt.Fprintf(sh.Stderr, "%s? [y/N] ", what)
-	answer, _ := bufio.NewReader(shell.Interruptible(c.Context, sh.Stdin)).ReadString('\n') // no answer is a no
+	answer, _ := bufio.NewReader(shell.Interruptible(c.Context, sh.Stdin)).ReadString('\n') // a read error means no
 	if answer = strings.ToLower(strings.TrimSpace(answer)); answer != "y" && answer != "yes" {
 		return errors.New("nothing was deleted")
 	}

@@ -14,10 +14,10 @@ import (
 	"github.com/kvnode/kvnode"
 )
 
-// demoPoll is the pause between two looks at something that is about to change.
+// demoPoll is the polling interval.
 const demoPoll = 20 * time.Millisecond
 
-// put writes a cart at a node and says so.
+// put writes a cart on a node and prints the write.
 func (d *demo) put(ctx context.Context, node, key, value string, opts ...kvnode.WriteOption) error {
 	if _, err := d.lab.Node(node).Put(ctx, demoTable, []kvnode.KV{{Key: key, Value: []byte(value)}}, opts...); err != nil {
 		return fmt.Errorf("put at %s: %w", node, err)
@@ -34,7 +34,7 @@ func (d *demo) value(ctx context.Context, node, key string) (string, error) {
 	return string(e.Value), nil
 }
 
-// awaitValue waits until a node reads the value; the claim fails with what it reads instead.
+// awaitValue waits until a node reads the value. The error has the value that it reads instead.
 func (d *demo) awaitValue(ctx context.Context, node, key, want string) error {
 	var last string
 	err := poll(ctx, func() (bool, error) {
@@ -48,7 +48,7 @@ func (d *demo) awaitValue(ctx context.Context, node, key, want string) error {
 	return nil
 }
 
-// poll asks until the answer is yes.
+// poll calls ask until it returns true or an error.
 func poll(ctx context.Context, ask func() (bool, error)) error {
 	tick := time.NewTicker(demoPoll)
 	defer tick.Stop()
@@ -91,7 +91,8 @@ func (d *demo) showConflict(entry kvnode.Conflict) {
 	d.printf("    %s %s", d.red(string(entry.State)), entry.Reason)
 }
 
-// writeConcurrently makes a conflict without a split: two clients that have read the same state both write.
+// writeConcurrently creates a conflict without a network split: two clients write based on the same
+// read.
 func (d *demo) writeConcurrently(ctx context.Context) error {
 	if err := d.put(ctx, "ada", demoPoison, `{"lines":[]}`); err != nil {
 		return err
@@ -134,7 +135,8 @@ func (d *demo) checkRestarts(ctx context.Context, restarted string) error {
 	return nil
 }
 
-// checkNothingLost shows that every node has both versions of the quarantined cart, and the cart of before.
+// checkNothingLost checks that every node has both versions of the quarantined cart, as well as the
+// earlier cart.
 func (d *demo) checkNothingLost(ctx context.Context) error {
 	for _, name := range demoNames() {
 		e, err := d.lab.Node(name).Get(ctx, demoTable, demoPoison)
@@ -214,7 +216,7 @@ func (d *demoEvents) await(ctx context.Context, kind kvnode.EventKind, key strin
 	return found, err
 }
 
-// narrator prints a demonstration, coloured on a terminal, and counts its claims.
+// narrator prints the demo, in color on a terminal, and counts the claims that it has checked.
 type narrator struct {
 	out    io.Writer
 	color  bool
@@ -230,7 +232,7 @@ func newNarrator(out io.Writer) *narrator {
 
 func (s *narrator) title(text string) { s.printf("\n%s", s.bold(text)) }
 
-// step begins a part and says how long the demonstration has run.
+// step prints the heading of a step, with the elapsed time.
 func (s *narrator) step(number, text string) {
 	s.printf("\n%s %s %s", s.paint("36;1", number+"."), s.bold(text), s.dim(fmt.Sprintf("(%.1f s)", s.elapsed().Seconds())))
 }
@@ -238,10 +240,10 @@ func (s *narrator) step(number, text string) {
 func (s *narrator) elapsed() time.Duration { return time.Since(s.began) }
 
 func (s *narrator) printf(format string, args ...any) {
-	_, _ = fmt.Fprintf(s.out, format+"\n", args...) // a closed pipe shows at the end, as an exit code
+	_, _ = fmt.Fprintf(s.out, format+"\n", args...) // a closed pipe shows in the exit code
 }
 
-// check prints what was checked; the error says that it did not hold.
+// check prints a claim, and returns an error if it is false.
 func (s *narrator) check(ok bool, format string, args ...any) error {
 	text := fmt.Sprintf(format, args...)
 	if !ok {

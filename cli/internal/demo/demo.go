@@ -38,7 +38,7 @@ func Command() *cli.Command {
 	}, "kvnode demo", "kvnode demo > demo.txt")
 }
 
-// demoNames are the nodes.
+// demoNames returns the names of the nodes.
 func demoNames() []string { return []string{"ada", "bob", "cyd"} }
 
 const (
@@ -48,14 +48,14 @@ const (
 	demoPoison = "poison"
 )
 
-// demo is one run: the cluster, what is printed, and what happened at the nodes.
+// demo is the state of one run.
 type demo struct {
 	*narrator
 	lab    *kvnode.Lab
 	events *demoEvents
 }
 
-// runDemo plays all acts. Its error says which claim did not hold.
+// runDemo runs all steps, and stops at the first claim that is false.
 func runDemo(ctx context.Context, out io.Writer) (err error) {
 	d := &demo{narrator: newNarrator(out), events: newDemoEvents()}
 	d.title("kvnode: you decide how conflicts are resolved")

@@ -30,8 +30,9 @@ func (sh *commands) configCommand() *cli.Command {
 	}, examples...)
 }
 
-// checkNodeArgs refuses what a node would pass over on its command line, and so be open to all.
-// The variables of a client may well be set where a node starts.
+// checkNodeArgs rejects client flags such as --cert. A node would ignore them, and run unprotected
+// while the operator believes otherwise. Client environment variables are allowed, since they are
+// often set in the same shell.
 func (sh *commands) checkNodeArgs(c *cli.Context) error {
 	for _, flag := range shell.LoginFlags() {
 		name := flag.Names()[0]
@@ -46,12 +47,12 @@ func (sh *commands) checkNodeArgs(c *cli.Context) error {
 	return err
 }
 
-// settingJSON is what holds for one setting.
+// settingJSON is the effective value of one setting.
 type settingJSON struct {
 	Name   string `json:"name"`
 	Value  any    `json:"value"`
 	Source string `json:"source"`
-	// Where is the variable, or the file and its line.
+	// Where is the name of the variable, or the file and line.
 	Where string `json:"where,omitempty"`
 }
 
@@ -84,7 +85,7 @@ func (sh *commands) showConfig(c *cli.Context) error {
 	})
 }
 
-// Where the value of a setting comes from; each wins over those below it.
+// The sources of a setting, in decreasing order of precedence.
 const (
 	fromFlag        = "flag"
 	fromEnvironment = "environment"
@@ -92,14 +93,16 @@ const (
 	fromDefault     = "default"
 )
 
-// sourcedValue is the value of a setting, or an element of it, as somebody has written it.
+// sourcedValue is the text of a setting, or of one list element, with its source.
 type sourcedValue struct {
 	text   string
 	source string
-	at     filePosition // if the source is the file
+	at     filePosition // set if the source is the file
 }
 
-// locateError says a mistake in the value, which begins with its flag, in the words of its source.
+// locateError rewrites an error that starts with a flag's name so that it points to the variable or
+//
+//line that the value came from.
 func (v sourcedValue) locateError(s setting, err error) error {
 	switch v.source {
 	case fromFile:
@@ -111,14 +114,14 @@ func (v sourcedValue) locateError(s setting, err error) error {
 	}
 }
 
-// configuration is what holds for a node, and who says so.
+// configuration is the effective settings of a node, with their sources.
 type configuration struct {
 	*nodeOptions
 
-	given map[string][]sourcedValue // by setting; nothing where the default holds
+	given map[string][]sourcedValue // by setting; no entry if the default applies
 }
 
-// readConfiguration puts flags, environment and file together. Each call reads the file anew.
+// readConfiguration merges flags, environment and file. It rereads the file on each call.
 func readConfiguration(c *cli.Context) (configuration, error) {
 	given, err := readConfigFile(c.String("config"))
 	if err != nil {
@@ -141,8 +144,8 @@ func readConfiguration(c *cli.Context) (configuration, error) {
 	return config, config.explain(config.Validate())
 }
 
-// readNATSURL takes the URL of the external NATS from its own file, if it has one. Of the URL
-// and that file, the one from the stronger source counts.
+// readNATSURL reads the NATS URL from --nats-url-file. If --nats-url is set too, the one whose
+// source has the higher precedence wins.
 func (c configuration) readNATSURL() error {
 	if c.natsURLFile == "" {
 		return nil
@@ -161,16 +164,16 @@ func (c configuration) readNATSURL() error {
 	return err
 }
 
-// precedence is the greater, the more sources that of a setting wins over.
+// precedence ranks the source of a setting. A higher number wins.
 func (c configuration) precedence(name string) int {
 	source, _ := c.sourceOf(setting{name: name})
 	return slices.Index([]string{fromDefault, fromFile, fromEnvironment, fromFlag}, source)
 }
 
-// flagValues returns what the command line says of a setting, or else the environment.
+// flagValues returns a setting's values from the command line, or else from the environment.
 func flagValues(c *cli.Context, s setting) []sourcedValue {
 	typed := *c
-	typed.Command = nil // with it, flags that the environment has set are listed too
+	typed.Command = nil // otherwise flags set by the environment are listed too
 	source := fromFlag
 	if !slices.Contains(typed.LocalFlagNames(), s.name) {
 		if source = fromEnvironment; os.Getenv(s.variable()) == "" || !c.IsSet(s.name) {
@@ -187,8 +190,8 @@ func flagValues(c *cli.Context, s setting) []sourcedValue {
 	return values
 }
 
-// explain says what a node finds wrong with a field at the place where its setting was given.
-// Other errors stay as they are.
+// explain turns a *kvnode.ConfigError into an error about the flag, variable or line that set the
+// field. It returns other errors unchanged.
 func (c configuration) explain(err error) error {
 	wrong, ok := errors.AsType[*kvnode.ConfigError](err)
 	if !ok {
@@ -204,7 +207,7 @@ func (c configuration) explain(err error) error {
 	return values[max(i, 0)].locateError(s, err)
 }
 
-// sourceOf says where the value of a setting comes from, and which variable or line it is.
+// sourceOf returns the source of a setting, and the variable or line if there is one.
 func (c configuration) sourceOf(s setting) (source, where string) {
 	values := c.given[s.name]
 	switch {

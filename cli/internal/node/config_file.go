@@ -25,20 +25,21 @@ import (
 const (
 	// maxConfigBytes bounds a configuration file.
 	maxConfigBytes = 64 << 10
-	// maxConfigNesting bounds what may open a list or a map: the parser's memory grows with the
-	// square of their depth.
+	// maxConfigNesting limits the tokens that could open a list or a map, because the YAML parser's
+	// memory is quadratic in the nesting depth.
 	maxConfigNesting = 1000
 )
 
-// configFile is a YAML file that maps the names of settings to values, or to lists of them. A value
-// is the text that stands there, as on a command line: a node may be called 007, or no.
+// configFile is a YAML file that maps setting names to values or lists. Values are taken as literal
+// text, as on a command line, so a node may be named 007 or no.
 type configFile struct {
 	path  string
 	lines []string
 	given map[string][]sourcedValue
 }
 
-// readConfigFile returns the values of a file, by setting; an empty path is no file.
+// readConfigFile returns the values in a file, by setting. An empty path means that there is no
+// file.
 func readConfigFile(path string) (map[string][]sourcedValue, error) {
 	f := &configFile{path: path, given: map[string][]sourcedValue{}}
 	if path == "" {
@@ -51,7 +52,7 @@ func readConfigFile(path string) (map[string][]sourcedValue, error) {
 	return f.given, f.parse(text)
 }
 
-// configText returns the text of a file in UTF-8, with lines that end in LF.
+// configText returns the text of a file in UTF-8, with LF line endings.
 func configText(path string) (string, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -97,7 +98,7 @@ func (f *configFile) parse(text string) error {
 
 const backslashHint = "a backslash starts an escape sequence inside double quotes, so put the path in single quotes"
 
-// syntaxHint says how to mend a line that is no YAML, if its mistake is a common one.
+// syntaxHint suggests a fix for common YAML syntax errors.
 func syntaxHint(line string) string {
 	for _, common := range [][2]string{
 		{`\x{a0}`, "replace the no-break space in this line with an ordinary space"},
@@ -127,7 +128,7 @@ func (f *configFile) parseDocument(body ast.Node) error {
 			}
 		}
 		return nil
-	default: // it may be a file with a secret, so the line is not shown
+	default: // this may be a secret file given by mistake, so do not show the line
 		return fmt.Errorf("%s:%d: write one setting per line, with a colon and a space, as in 'name: a'", f.path, f.at(body.GetToken()).line)
 	}
 }
@@ -183,7 +184,7 @@ func (f *configFile) parseValue(s setting, node ast.Node) error {
 	switch {
 	case s.isList():
 		texts = strings.Fields(strings.ReplaceAll(text, ",", " "))
-	case text == "": // a template that leaves users empty must not start a node that is open to all
+	case text == "": // A template that leaves "users" empty must not start an unprotected node.
 		return at.errorf("%s has no value: give one, or remove the line", s.name)
 	case !s.isPath():
 	case strings.ContainsFunc(text, unicode.IsControl):
@@ -195,7 +196,7 @@ func (f *configFile) parseValue(s setting, node ast.Node) error {
 	}
 	for _, text := range texts {
 		v := sourcedValue{text: text, source: fromFile, at: at}
-		if err := s.set(text); err != nil { // a mistake also where a flag overrides it
+		if err := s.set(text); err != nil { // an error even if a flag overrides the value
 			return v.locateError(s, err)
 		}
 		f.given[s.name] = append(f.given[s.name], v)
@@ -207,14 +208,15 @@ func (f *configFile) at(t *token.Token) filePosition {
 	return filePosition{file: f, line: min(max(t.Position.Line, 1), len(f.lines)), column: max(t.Position.Column, 1)}
 }
 
-// filePosition is a place in a configuration file, counted from 1.
+// filePosition is a position in a configuration file. Lines and columns start at 1.
 type filePosition struct {
 	file         *configFile
 	line, column int
 }
 
-// errorf returns an error that shows the line, and a caret below the place. It shows no other line,
-// and of this one nothing that looks like a secret.
+// errorf returns an error that shows the line, with a caret under the position. Anything in the
+//
+//line that looks like a secret is redacted.
 func (p filePosition) errorf(format string, args ...any) error {
 	line := strings.ReplaceAll(p.file.lines[p.line-1], "\t", " ")
 	line = regexp.MustCompile(`(?i)((?:secret|pass|password|token|key)["']?\s*[:=]\s*)\S.*`).ReplaceAllString(line, "${1}"+redacted)

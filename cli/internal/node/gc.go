@@ -11,26 +11,27 @@ import (
 )
 
 const (
-	// minHeadroom is the garbage that may gather between collections however small the heap is, in bytes.
+	// minHeadroom is the minimum number of bytes that may be allocated between collections.
 	minHeadroom = 32 << 20
-	// defaultPercent is Go's own GOGC.
+	// defaultPercent is Go's default GOGC.
 	defaultPercent = 100
-	// maxPercent bounds how far a small heap that grows fast overshoots before the pace follows.
+	// maxPercent limits how far a small, fast-growing heap can overshoot before GOGC is adjusted.
 	maxPercent = 400
 	// A node is idle when it allocates less than idleBytes in an idleInterval.
 	idleBytes    = 1 << 20
 	idleInterval = time.Second
-	// releaseSamples is after how many looks a large heap is collected and returned to the system in any
-	// case: a drop turns it into garbage without allocating anything.
+	// releaseSamples is the number of samples after which a large heap is collected and returned to
+	// the OS unconditionally. Dropping a table creates garbage without allocating, so nothing else
+	// would trigger that.
 	releaseSamples = 45
 )
 
-// heapStats are what the runtime says of the heap, in bytes.
+// heapStats are the runtime's heap metrics, in bytes.
 type heapStats struct {
 	live      uint64 // after the last collection
-	scanned   uint64 // the part that has pointers, which is what a collection costs
+	scanned   uint64 // the part with pointers, which determines the cost of a collection
 	allocated uint64 // since the process began
-	held      uint64 // objects, garbage, and free memory that the system has not got back
+	held      uint64 // objects, garbage, and free memory not yet returned to the OS
 }
 
 func readHeap() heapStats {
@@ -47,24 +48,24 @@ func runtimeMetric(name string) uint64 {
 	return sample[0].Value.Uint64()
 }
 
-// headroom is how much garbage may gather before the next collection.
+// headroom returns how many bytes may be allocated before the next collection.
 func (h heapStats) headroom() uint64 { return max(minHeadroom, h.live/8, min(h.scanned, h.live)/2) }
 
-// percent is room as a value of GOGC.
+// percent returns the headroom as a GOGC value.
 func (h heapStats) percent() int { return int(min(maxPercent, 100*h.headroom()/max(h.live, 1))) }
 
-// gcTuner fits Go's collector to a process that is one node. By default the heap doubles
-// between collections: too little while it is small, and too much once it is mostly keys and values,
-// which are cheap to mark.
+// gcTuner adjusts GOGC for a process that runs one node. By default the heap may double between
+// collections. That is too little headroom for a small heap, and too much for a large one that is
+// mostly keys and values, which are cheap to mark.
 type gcTuner struct {
 	percent int
-	// What had been allocated at the last look, and when memory was last given back.
+	// The total allocation at the last sample, and when an idle node last released memory.
 	lastAllocated, released uint64
-	// numSamples counts the looks since then.
+	// numSamples counts the samples since memory was last released.
 	numSamples int
 }
 
-// tuneGC sets the pace until stop is called, unless somebody else has chosen one.
+// tuneGC tunes the collector until stop is called, unless it is already configured.
 func tuneGC() (stop func()) {
 	if isGCConfigured() {
 		return func() {}
@@ -84,7 +85,8 @@ func tuneGC() (stop func()) {
 	}
 }
 
-// isGCConfigured says whether the operator has set the collector, or a program that calls Run.
+// isGCConfigured reports whether the operator, or a program that calls cli.Run, has configured the
+// collector.
 func isGCConfigured() bool {
 	return os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" ||
 		runtimeMetric("/gc/gogc:percent") != defaultPercent || runtimeMetric("/gc/gomemlimit:bytes") != math.MaxInt64
@@ -115,12 +117,12 @@ func nextCollection() <-chan struct{} {
 	return done
 }
 
-// nextSample comes on a full second, when the node's other timers wake the process anyway.
+// nextSample fires on a whole second, when the node's other timers wake the process anyway.
 func nextSample() <-chan time.Time {
 	return time.After(time.Until(time.Now().Round(idleInterval).Add(idleInterval)))
 }
 
-// adjust sets the pace for this heap. That stops the world, so small changes are left out.
+// adjust sets GOGC for this heap. That stops the world, so changes of up to 10 % are skipped.
 func (p *gcTuner) adjust(h heapStats) {
 	if want := h.percent(); max(want-p.percent, p.percent-want) > p.percent/10 {
 		p.percent = want
@@ -128,7 +130,8 @@ func (p *gcTuner) adjust(h heapStats) {
 	}
 }
 
-// hasBecomeIdle says whether the node is idle after enough work to be worth a collection.
+// hasBecomeIdle reports whether the node is idle after allocating enough to make a collection
+// worthwhile.
 func (p *gcTuner) hasBecomeIdle(h heapStats) bool {
 	isIdle := h.allocated-p.lastAllocated < idleBytes
 	p.lastAllocated = h.allocated
@@ -139,7 +142,7 @@ func (p *gcTuner) hasBecomeIdle(h heapStats) bool {
 	return true
 }
 
-// isOverdue says whether a heap that is worth it has not been returned for releaseSamples.
+// isOverdue reports whether the heap is large and has not been released for releaseSamples samples.
 func (p *gcTuner) isOverdue(h heapStats) bool {
 	if p.numSamples++; p.numSamples < releaseSamples || h.held < 2*minHeadroom {
 		return false

@@ -7,17 +7,18 @@ import (
 	"unsafe"
 )
 
-// natsURL is the only setting whose value may be a secret; the others name files.
+// natsURL is the only setting whose value may contain a secret. Other secrets are in files.
 const (
 	natsURL     = "nats-url"
 	natsURLFile = "nats-url-file"
 )
 
-// redacted stands where a secret is left out.
+// redacted replaces a secret in output.
 const redacted = "xxxxx"
 
-// credentialRanges returns where users and passwords, or tokens, begin and end in a list of URLs. They may
-// hold any character, so in doubt it takes too much.
+// credentialRanges returns the byte ranges of the user information (user and password, or token) in
+// a list of URLs. Credentials may contain any character, so it errs on the side of covering too
+// much.
 func credentialRanges(urls string) [][2]int {
 	var found [][2]int
 	begin := 0
@@ -31,7 +32,7 @@ func credentialRanges(urls string) [][2]int {
 	return found
 }
 
-// redactCredentials returns a list of URLs as anybody may see it.
+// redactCredentials returns a list of URLs with its credentials hidden.
 func redactCredentials(urls string) string {
 	var b strings.Builder
 	done := 0
@@ -42,9 +43,9 @@ func redactCredentials(urls string) string {
 	return b.String() + urls[done:]
 }
 
-// RedactArgs returns a copy of the arguments of the process, and overwrites the logins of
-// --nats-url in the originals. On Unix these are the very bytes that lists of processes show; they
-// must be os.Args as the runtime has made them.
+// RedactArgs returns a copy of the process's arguments, and overwrites the credentials of
+// --nats-url in the originals. On Unix those are the bytes that process listings show. args must be
+// os.Args as the runtime created it.
 func RedactArgs(args []string) []string {
 	copied := make([]string, len(args))
 	for i, arg := range args {

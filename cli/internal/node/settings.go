@@ -17,7 +17,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// nodeOptions are what the settings of a node set.
+// nodeOptions holds the values of all settings.
 type nodeOptions struct {
 	kvnode.Config
 
@@ -31,12 +31,13 @@ func defaultOptions() *nodeOptions {
 	return o
 }
 
-// setting is one flag of start, which is a variable and a key of the configuration file too.
+// setting is a flag of 'kvnode start', and also an environment variable and a key of the
+// configuration file.
 type setting struct {
 	name  string
-	field string // of kvnode.Config, by which errors and reloads name it
+	field string // field of kvnode.Config, as named by errors and reloads
 	into  any    // points to the value
-	usage string // empty: the help does not show it, and it has no variable
+	usage string // if empty, the setting is hidden and has no variable
 }
 
 // settings returns the settings that write to o.
@@ -85,7 +86,7 @@ func (o *nodeOptions) settings() []setting {
 	}
 }
 
-// nodeFlags are the flags of the commands that read a node's configuration.
+// nodeFlags returns the flags of the commands that read a node's configuration.
 func nodeFlags() []cli.Flag {
 	flags := []cli.Flag{&cli.StringFlag{
 		Name: "config", EnvVars: []string{"KVNODE_CONFIG"},
@@ -97,7 +98,7 @@ func nodeFlags() []cli.Flag {
 	return flags
 }
 
-// settingOf names the setting for a field of kvnode.Config.
+// settingOf returns the name of the setting for a field of kvnode.Config.
 func settingOf(field string) string {
 	for _, s := range new(nodeOptions).settings() {
 		if s.field == field {
@@ -120,7 +121,7 @@ func (s setting) isList() bool {
 	return ok
 }
 
-// flag declares the setting, with its present value as the default.
+// flag declares the setting as a flag, with its current value as the default.
 func (s setting) flag() cli.Flag {
 	variables := []string{s.variable()}
 	switch into := s.into.(type) {
@@ -147,7 +148,7 @@ func (s setting) flag() cli.Flag {
 	}
 }
 
-// value returns what the setting holds, as a file would say it, and without secrets.
+// value returns the current value as it would be written in a file, with secrets redacted.
 func (s setting) value() any {
 	switch into := s.into.(type) {
 	case *string:
@@ -172,7 +173,7 @@ func (s setting) value() any {
 	}
 }
 
-// set takes a value, or one more element of a list. Its errors begin with the flag.
+// set parses a value, or appends an element to a list. Its errors start with the flag's name.
 func (s setting) set(text string) error {
 	if on, ok := s.into.(*bool); ok {
 		return s.setSwitch(on, text)
@@ -191,7 +192,7 @@ func (s setting) set(text string) error {
 	case *map[string]string:
 		return s.addDialOverride(into, text)
 	case *int:
-		if *into, err = strconv.Atoi(text); *into == 0 { // to a Config, zero is the default
+		if *into, err = strconv.Atoi(text); *into == 0 { // Config would treat zero as the default
 			return shell.Usagef("--%s 0: use a positive number", s.name)
 		}
 	case *int64:
@@ -211,8 +212,8 @@ func (s setting) set(text string) error {
 	return err
 }
 
-// checkFileName refuses what names no file. An empty flag is most likely a variable that is not set,
-// and would switch off what the configuration file asks for.
+// checkFileName rejects an invalid file name. An empty flag is most likely an unset shell variable,
+// and would silently turn off what the configuration file enables.
 func (s setting) checkFileName(text string) error {
 	switch {
 	case !strings.Contains(s.usage, "`FILE`"):
@@ -240,7 +241,7 @@ func (s setting) setSwitch(on *bool, text string) error {
 	return nil
 }
 
-// addDialOverride reads an address, and the one that is dialled in its place.
+// addDialOverride parses ADDRESS=REPLACEMENT: an address, and the one to dial instead.
 func (s setting) addDialOverride(overrides *map[string]string, text string) error {
 	addr, instead, ok := strings.Cut(text, "=")
 	if !ok {

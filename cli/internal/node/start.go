@@ -18,7 +18,7 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/shell"
 )
 
-// closeTimeout bounds the leaving of a cluster.
+// closeTimeout limits a graceful shutdown.
 const closeTimeout = 15 * time.Second
 
 func (sh *commands) startCommand() *cli.Command {
@@ -37,7 +37,8 @@ func (sh *commands) start(c *cli.Context) error {
 		return err
 	}
 	hangups := make(chan os.Signal, 1)
-	signal.Notify(hangups, syscall.SIGHUP) // one that comes during the start waits; Windows has the name, and sends none
+	// A SIGHUP during startup is queued. Windows defines the signal but never sends it.
+	signal.Notify(hangups, syscall.SIGHUP)
 	defer signal.Stop(hangups)
 	config, err := readConfiguration(c)
 	if err != nil {
@@ -63,7 +64,7 @@ func (sh *commands) start(c *cli.Context) error {
 	return nil
 }
 
-// openService opens a node and says where it listens.
+// openService opens a node and prints its addresses.
 func (sh *commands) openService(ctx context.Context, config configuration) (*service, error) {
 	level := new(slog.LevelVar)
 	level.Set(config.logLevel)
@@ -83,7 +84,7 @@ func (sh *commands) openService(ctx context.Context, config configuration) (*ser
 	return &service{node: node, level: level, notef: sh.Notef}, nil
 }
 
-// routesOf says where the node takes routes, and where it sends others for them.
+// routesOf returns the route listen address, and the advertised address if that differs.
 func routesOf(node *kvnode.Node) string {
 	listens, known := shell.OrDash(node.ListenAddr()), shell.OrDash(node.RouteAddr())
 	if listens == known {
@@ -92,29 +93,31 @@ func routesOf(node *kvnode.Node) string {
 	return listens + ", advertised as " + known
 }
 
-// service is a node as its operator and systemd see it: it gets ready, reloads and leaves.
+// service is the lifecycle of a node as its operator and systemd see it: readiness, reload and
+// shutdown.
 type service struct {
 	node  *kvnode.Node
 	level *slog.LevelVar
 	notef func(format string, args ...any)
 }
 
-// announceReady tells systemd when the node has caught up. It does so once, since a restart in
-// place keeps the process.
+// announceReady notifies systemd when the node is ready. Once is enough, because a restart after a
+// trap keeps the process.
 func (s *service) announceReady(ctx context.Context) {
 	if s.node.AwaitReady(ctx) == nil {
 		s.notify(daemon.SdNotifyReady)
 	}
 }
 
-// notify does nothing unless systemd has asked for it.
+// notify sends a state to systemd. It does nothing unless NOTIFY_SOCKET is set.
 func (s *service) notify(state string) {
 	if _, err := daemon.SdNotify(false, state); err != nil {
 		s.notef("cannot notify systemd of %s: %s", state, err)
 	}
 }
 
-// reloadOn reloads at each signal until ctx ends, and answers it whatever the level of the log is.
+// reloadOn reloads on each signal until ctx is done. The result is printed regardless of the log
+// level.
 func (s *service) reloadOn(ctx context.Context, signals <-chan os.Signal, c *cli.Context) {
 	for {
 		select {
@@ -130,7 +133,8 @@ func (s *service) reloadOn(ctx context.Context, signals <-chan os.Signal, c *cli
 	}
 }
 
-// reload says how far it got, and what needs a restart. After an error nothing has changed.
+// reload applies the configuration, and describes the result, including changes that need a
+// restart. If it returns an error, nothing has changed.
 func (s *service) reload(ctx context.Context, c *cli.Context) (string, error) {
 	config, err := readConfiguration(c)
 	if err != nil {
@@ -154,8 +158,8 @@ func (s *service) reload(ctx context.Context, c *cli.Context) (string, error) {
 	return outcome, nil
 }
 
-// shutdown ends the node in order; its Wait then returns. A close that does not end in time is said,
-// and left to the next signal.
+// shutdown stops the node gracefully, which makes its Wait return. If that times out, it tells the
+// operator that a second signal will kill the process.
 func (s *service) shutdown() {
 	s.notify(daemon.SdNotifyStopping)
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)

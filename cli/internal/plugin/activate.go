@@ -12,7 +12,7 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// pluginRunCommands choose what judges, and tell of it.
+// pluginRunCommands returns the commands that choose a table's handler and observe it.
 func (sh *commands) pluginRunCommands() []*cli.Command {
 	return []*cli.Command{
 		shell.WithExamples(&cli.Command{
@@ -126,7 +126,7 @@ func (sh *commands) pluginDisable(c *cli.Context) error {
 	return sh.handlerOfTable(c, "disable the handler of", (*rest.Client).Disable)
 }
 
-// handlerOfTable makes a change that is answered with the table's handler.
+// handlerOfTable runs a change on a table and prints the resulting handler.
 func (sh *commands) handlerOfTable(c *cli.Context, what string, change func(*rest.Client, context.Context, string) (kv.Handler, error)) error {
 	args, err := shell.Operands(c, "TABLE")
 	if err != nil {

@@ -16,9 +16,10 @@ import (
 )
 
 const (
-	// logRetryInterval is how long to wait before a node whose log broke off is asked again.
+	// logRetryInterval is the delay before reconnecting to an interrupted log stream.
 	logRetryInterval = 250 * time.Millisecond
-	// maxPrinted is how many lines are remembered, so that none is printed twice: more than a node keeps.
+	// maxPrinted is how many lines are remembered to suppress duplicates. It is more than a node
+	// keeps.
 	maxPrinted = 4000
 )
 
@@ -34,23 +35,24 @@ func (sh *commands) pluginLogs(c *cli.Context) error {
 	return sh.Stream(c, func(ctx context.Context, client *rest.Client) error {
 		err := p.follow(ctx, client)
 		if errors.Is(ctx.Err(), context.Canceled) {
-			err = nil // an interrupt is how following ends
+			err = nil // an interrupt is the normal way to stop
 		}
 		return err
 	})
 }
 
-// logPrinter prints the lines of a node's log, none twice.
+// logPrinter prints a node's handler log without duplicates.
 type logPrinter struct {
 	sh     *commands
 	c      *cli.Context
 	plugin string
-	// printed are the latest lines, oldest first; again counts those of them that the node may tell once more.
+	// printed has the latest lines, oldest first. again counts those that the node may resend after
+	// a reconnect.
 	printed []kv.LogLine
 	again   map[kv.LogLine]int
 }
 
-// printAll prints what the node has.
+// printAll prints the lines that the node has now.
 func (p *logPrinter) printAll(ctx context.Context, client *rest.Client) error {
 	lines, err := client.HandlerLog(ctx, p.plugin, false)
 	if err == nil {
@@ -62,7 +64,8 @@ func (p *logPrinter) printAll(ctx context.Context, client *rest.Client) error {
 	return wrapLogError(err)
 }
 
-// follow prints what the node has and what comes, until ctx ends; also across restarts of the node, whose log outlives those in place.
+// follow prints existing and new lines until ctx is done, and reconnects when the node restarts.
+// The log survives a restart within the process, so old lines may be sent again.
 func (p *logPrinter) follow(ctx context.Context, client *rest.Client) error {
 	lines, err := client.HandlerLog(ctx, p.plugin, true)
 	for err == nil {
@@ -75,7 +78,7 @@ func (p *logPrinter) follow(ctx context.Context, client *rest.Client) error {
 	return wrapLogError(err)
 }
 
-// resume asks until the node answers, or an error comes that will not pass.
+// resume reconnects until it succeeds or gets a permanent error.
 func (p *logPrinter) resume(ctx context.Context, client *rest.Client) (iter.Seq2[kv.LogLine, error], error) {
 	p.again = map[kv.LogLine]int{}
 	for _, line := range p.printed {
@@ -94,7 +97,7 @@ func (p *logPrinter) resume(ctx context.Context, client *rest.Client) (iter.Seq2
 	}
 }
 
-// isTransient says whether an error is one of a node that restarts.
+// isTransient reports whether an error code is expected while a node restarts.
 func isTransient(code string) bool {
 	return slices.Contains([]string{"closed", "not_ready", "unreachable", "overloaded", "peer_failed"}, code)
 }
@@ -128,7 +131,7 @@ func wrapLogError(err error) error {
 	return nil
 }
 
-// atNode says where a handler ran, if that is known.
+// atNode describes where a handler ran, if that is known.
 func atNode(name string) string {
 	if name == "" {
 		return ""

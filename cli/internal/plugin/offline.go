@@ -22,9 +22,9 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// What test, check and bench have in common: they run a module in this process, with the host that a node has, and ask no node.
+// The commands test, check and bench run a module in this process, with the same host as a node.
 
-// offlineFlags are the flags of a command that runs a module here.
+// offlineFlags returns the flags of the commands that run a module locally.
 func offlineFlags(more ...cli.Flag) []cli.Flag {
 	return append([]cli.Flag{
 		&cli.StringFlag{
@@ -35,7 +35,7 @@ func offlineFlags(more ...cli.Flag) []cli.Flag {
 	}, limitFlags(more...)...)
 }
 
-// limitFlags are the flags that say what a handler may use.
+// limitFlags returns the flags for a handler's resource limits.
 func limitFlags(more ...cli.Flag) []cli.Flag {
 	d := plugins.DefaultLimits()
 	return append([]cli.Flag{
@@ -61,7 +61,7 @@ func limitFlags(more ...cli.Flag) []cli.Flag {
 	}, more...)
 }
 
-// offlineModule is a module and its cases.
+// offlineModule is a module with its limits and fixtures.
 type offlineModule struct {
 	file   string
 	module []byte
@@ -69,7 +69,7 @@ type offlineModule struct {
 	cases  []fixture.Case
 }
 
-// offlineModule reads what the command line names.
+// offlineModule reads the module and the fixtures that the command line names.
 func (sh *commands) offlineModule(c *cli.Context) (offlineModule, error) {
 	args, err := shell.Operands(c, "[FILE]")
 	if err != nil {
@@ -107,7 +107,7 @@ func readFixtures(file, module string) ([]fixture.Case, error) {
 	return cases, err
 }
 
-// host makes a host like a node's; all that handlers print goes to the talk.
+// host creates a host like a node's. If printed is set, handler output goes to stderr.
 func (sh *commands) host(printed bool) (*plugins.Host, error) {
 	logger := slog.New(slog.DiscardHandler)
 	if printed {
@@ -136,7 +136,7 @@ func (sh *commands) load(ctx context.Context, w offlineModule, printed bool, do 
 	return errors.Join(do(module), host.Close(context.WithoutCancel(ctx)))
 }
 
-// writeBlock writes text of several lines into a column of a table, below what stands there.
+// writeBlock writes multi-line text into the second column of a table.
 func writeBlock(w *shell.TableWriter, text string) {
 	for line := range strings.Lines(text) {
 		w.Row("", strings.TrimSuffix(line, "\n"))
@@ -264,7 +264,7 @@ func (sh *commands) pluginCheck(c *cli.Context) error {
 	return nil
 }
 
-// writeReport leaves the report beside the module, cut to what a node keeps.
+// writeReport writes the report next to the module, trimmed to the size that a node stores.
 func (sh *commands) writeReport(c *cli.Context, module string, report check.Report) error {
 	if c.Bool("no-write") || module == "-" {
 		return nil
@@ -295,10 +295,10 @@ func fillReport(w *shell.TableWriter, report check.Report) {
 	}
 }
 
-// maxExample is how long a counterexample may be that a table shows; JSON shows all.
+// maxExample limits the length of a counterexample in a table. JSON output has no limit.
 const maxExample = 2000
 
-// example is a counterexample as a fixture, on one line.
+// example formats a counterexample as a one-line fixture.
 func example(c *fixture.Case) string {
 	if c == nil {
 		return ""

@@ -102,7 +102,8 @@ func (sh *commands) pluginInstall(c *cli.Context) error {
 	})
 }
 
-// toInstall is the name and the file of the module to install. In the folder of a handler both can be left out.
+// toInstall returns the name and file of the module to install. Both are optional in a project
+// directory.
 func (sh *commands) toInstall(c *cli.Context) (name, file string, err error) {
 	args, err := shell.Operands(c, "[NAME] [FILE]")
 	if err != nil {
@@ -118,14 +119,15 @@ func (sh *commands) toInstall(c *cli.Context) (name, file string, err error) {
 	return p.Name, file, err
 }
 
-// noteNotActive says which tables go on with another module of the name, and how to change that.
+// noteNotActive lists the tables that still use another module of this name, and how to switch
+// them.
 func (sh *commands) noteNotActive(ctx context.Context, client *rest.Client, info kv.PluginInfo) {
 	if len(info.CandidateFor) == 0 {
 		return
 	}
 	tables, err := client.Tables(ctx)
 	if err != nil {
-		return // it is installed; 'kvnode plugin ls' tells the rest
+		return // the installation itself succeeded
 	}
 	for _, t := range tables {
 		if !slices.Contains(info.CandidateFor, t.Name) || t.Active == nil {
@@ -139,7 +141,8 @@ func (sh *commands) noteNotActive(ctx context.Context, client *rest.Client, info
 	}
 }
 
-// noteCheckResult says what a check has to say against an installed module, or that it was not checked.
+// noteCheckResult prints the warnings of a module's check report, or notes that it has no current
+// report.
 func (sh *commands) noteCheckResult(p rest.InstalledJSON, moduleFile string, outdated bool) {
 	switch {
 	case outdated:
@@ -154,7 +157,8 @@ func (sh *commands) noteCheckResult(p rest.InstalledJSON, moduleFile string, out
 	}
 }
 
-// readCheck reads the check report to send along with a module: the named file, or the one beside the module unless that is outdated.
+// readCheck reads the check report to upload with a module: the given file, or else the report next
+// to the module unless that is outdated.
 func readCheck(file, moduleFile string, module []byte) (check []byte, outdated bool, err error) {
 	if file != "" {
 		check, err = os.ReadFile(file)
@@ -183,7 +187,7 @@ func readCheck(file, moduleFile string, module []byte) (check []byte, outdated b
 	return check, false, nil
 }
 
-// reportPath is where the check report of a module lies.
+// reportPath returns the path of a module's check report.
 func reportPath(module string) string {
 	return strings.TrimSuffix(strings.TrimSuffix(module, ".gz"), ".wasm") + ".check.json"
 }
@@ -206,7 +210,8 @@ func (sh *commands) pluginList(c *cli.Context) error {
 	})
 }
 
-// markDisabled adds to each plugin, marked, the tables for which its restart intensity was exceeded; it still is what would judge them.
+// markDisabled lists under each plugin, with a mark, the tables in which it is the handler but is
+// disabled.
 func markDisabled(plugins []kv.PluginInfo, tables []kv.TableInfo) []kv.PluginInfo {
 	marked := slices.Clone(plugins)
 	for i := range marked {
@@ -231,7 +236,7 @@ func fillPlugins(w *shell.TableWriter, plugins []kv.PluginInfo) {
 	}
 }
 
-// nameOf is a plugin's name, with a word beside it when every node brings it along.
+// nameOf returns a plugin's name, marked if it is built in.
 func nameOf(p kv.PluginInfo) string {
 	if p.Builtin {
 		return p.Name + " (built-in)"
@@ -239,7 +244,7 @@ func nameOf(p kv.PluginInfo) string {
 	return p.Name
 }
 
-// usesOf are the tables that a module judges, and those in which it only compares.
+// usesOf returns the tables in which a module is the handler or the shadow.
 func usesOf(p kv.PluginInfo) []string {
 	uses := slices.Clone(p.Tables)
 	for _, table := range p.Shadows {
@@ -248,7 +253,7 @@ func usesOf(p kv.PluginInfo) []string {
 	return uses
 }
 
-// checkOf says in a few words what a module's check report says.
+// checkOf summarizes a module's check report.
 func checkOf(p kv.PluginInfo) string {
 	if p.Checked == nil {
 		return "unchecked"
@@ -327,11 +332,11 @@ func orDefault(limit uint64) any {
 	return limit
 }
 
-// checkLines are the facts of a check report that are no lists or objects, by name.
+// checkLines returns the scalar fields of a check report, sorted by name.
 func checkLines(report json.RawMessage) [][2]string {
 	var fields map[string]any
 	if json.Unmarshal(report, &fields) != nil {
-		return nil // there is none
+		return nil // no report
 	}
 	var lines [][2]string
 	for name, value := range fields {
@@ -344,11 +349,11 @@ func checkLines(report json.RawMessage) [][2]string {
 	return lines
 }
 
-// brokenProperties names the laws that a check report says are broken, those that nodes rely on first, and says how.
+// brokenProperties describes the violated properties in a check report, the required ones first.
 func brokenProperties(report json.RawMessage) [][2]string {
 	var r kv.CheckReport
 	if json.Unmarshal(report, &r) != nil {
-		return nil // there is none
+		return nil // no report
 	}
 	var required, recommended [][2]string
 	for _, l := range r.Laws {

@@ -111,11 +111,12 @@ func (sh *commands) showBuilt(c *cli.Context, file string, info plugins.Info) er
 	})
 }
 
-// builtModuleHelp ends the help of commands that take a module.
+// builtModuleHelp is appended to the help of commands that take a module.
 const builtModuleHelp = "If FILE is a project directory, the module that 'kvnode plugin build' built there " +
 	"is used. FILE defaults to the current directory."
 
-// moduleFile is the file that the operand FILE of a command stands for: without one, or for a folder, the module that was built of the handler there.
+// moduleFile resolves the operand FILE. If it is missing or a directory, the result is the built
+// module of the project there.
 func (sh *commands) moduleFile(c *cli.Context, file string) (string, error) {
 	if file != "" && !isDir(file) {
 		return file, nil
@@ -127,7 +128,8 @@ func (sh *commands) moduleFile(c *cli.Context, file string) (string, error) {
 	return p.Module(), err
 }
 
-// builtProject is the handler in a folder, the current one unless it is named, whose module is there.
+// builtProject opens the project in dir, by default the current directory. It fails if the module
+// is not built, and warns if it is stale.
 func (sh *commands) builtProject(dir string) (project.Project, error) {
 	if dir == "" {
 		dir = "."

@@ -15,7 +15,7 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// Request calls do with a client of the node and a context that ends with --timeout.
+// Request calls do with a client of the node and a context limited by --timeout.
 func (sh *Shell) Request(c *cli.Context, do func(ctx context.Context, client *rest.Client) error) error {
 	return sh.connect(c, requestStallTimeout(c), func(ctx context.Context, client *rest.Client) error {
 		ctx, cancel := WithTimeout(ctx, c)
@@ -24,13 +24,13 @@ func (sh *Shell) Request(c *cli.Context, do func(ctx context.Context, client *re
 	})
 }
 
-// Stream is ask without a time limit. It fails when the node is frozen.
+// Stream is like Request, but without a time limit. It still fails if the node stops responding.
 func (sh *Shell) Stream(c *cli.Context, do func(ctx context.Context, client *rest.Client) error) error {
 	return sh.connect(c, 0, do)
 }
 
 func (sh *Shell) connect(c *cli.Context, stallTimeout time.Duration, do func(ctx context.Context, client *rest.Client) error) error {
-	ctx, err := sh.withTerms(c)
+	ctx, err := sh.withCallOptions(c)
 	if err != nil {
 		return err
 	}
@@ -42,6 +42,7 @@ func (sh *Shell) connect(c *cli.Context, stallTimeout time.Duration, do func(ctx
 	return withSuggestion(c, client, diagnoseTLS(c, client, sh.warnIfKeyIgnored(ctx, func(ctx context.Context) error { return do(ctx, client) })))
 }
 
+// AddrFlag returns the global flag --addr.
 func AddrFlag() cli.Flag {
 	return &cli.StringSliceFlag{
 		Name: "addr", DefaultText: kvnode.DefaultHTTP, EnvVars: []string{"KVNODE_ADDR"},
@@ -50,7 +51,7 @@ func AddrFlag() cli.Flag {
 	}
 }
 
-// globals is where the flags of kvnode itself are read: a command may have one of the same name.
+// globals returns the context of the global flags, which a command's own flags may shadow.
 func globals(c *cli.Context) *cli.Context {
 	for _, outer := range c.Lineage() {
 		if outer.App != nil {
@@ -60,7 +61,7 @@ func globals(c *cli.Context) *cli.Context {
 	return c
 }
 
-// AddrsOf returns the addresses that the command line names.
+// AddrsOf returns the full addresses in --addr, or the default address.
 func AddrsOf(c *cli.Context) (addrs []string) {
 	given := globals(c).StringSlice("addr")
 	if len(given) == 0 {
@@ -74,8 +75,8 @@ func AddrsOf(c *cli.Context) (addrs []string) {
 	return addrs
 }
 
-// ClientOf returns a client of these addresses with the login and the certificates that the command
-// line names. The caller closes it. Safe for concurrent use.
+// ClientOf returns a client for addrs with the credentials and certificates from the command line.
+// The caller must close it. ClientOf is safe for concurrent use.
 func (sh *Shell) ClientOf(c *cli.Context, addrs ...string) (*rest.Client, error) {
 	return sh.clientWithStallTimeout(c, 0, addrs)
 }
@@ -96,7 +97,9 @@ func (sh *Shell) clientWithStallTimeout(c *cli.Context, stallTimeout time.Durati
 	return client, nil
 }
 
-// requestStallTimeout lets a request wait for its only node, even a frozen one, for as long as an explicit --timeout says.
+// requestStallTimeout returns the client's timeout for a frozen node, where 0 selects the default.
+// With one address and an explicit --timeout it is practically unlimited, so that --timeout
+// decides.
 func requestStallTimeout(c *cli.Context) time.Duration {
 	const forever = 100 * 24 * time.Hour
 	if !globals(c).IsSet("timeout") || len(AddrsOf(c)) > 1 {
@@ -105,8 +108,8 @@ func requestStallTimeout(c *cli.Context) time.Duration {
 	return forever
 }
 
-// diagnoseTLS finds out whether the one node that was asked has hung up because it speaks TLS: net/http
-// says so to a GET, and not to a DELETE or a PATCH.
+// diagnoseTLS checks whether the only node closed the connection because it expects TLS. net/http
+// explains that in response to a GET, but not to a DELETE or PATCH, so this sends a GET.
 func diagnoseTLS(c *cli.Context, client *rest.Client, err error) error {
 	if !errors.Is(err, rest.ErrUnreachable) || errors.As(err, new(*net.OpError)) || connectionHint(err) != "" || len(AddrsOf(c)) > 1 {
 		return err
@@ -119,7 +122,8 @@ func diagnoseTLS(c *cli.Context, client *rest.Client, err error) error {
 	return err
 }
 
-// fullAddr completes an address as people shorten it: a host stands for the port that nodes take by default, a port for this machine. A URL means what it says.
+// fullAddr expands a short address: a host gets the default port, and a port gets localhost. A URL
+// is returned unchanged.
 func fullAddr(addr string) string {
 	_, port, _ := net.SplitHostPort(kvnode.DefaultHTTP)
 	host := strings.Trim(addr, "[]")
@@ -135,7 +139,7 @@ func fullAddr(addr string) string {
 	}
 }
 
-// WithTimeout limits one request.
+// WithTimeout applies --timeout to one request.
 func WithTimeout(ctx context.Context, c *cli.Context) (context.Context, context.CancelFunc) {
 	if limit := c.Duration("timeout"); limit > 0 {
 		return context.WithTimeout(ctx, limit)
@@ -143,31 +147,32 @@ func WithTimeout(ctx context.Context, c *cli.Context) (context.Context, context.
 	return context.WithCancel(ctx)
 }
 
-// withTerms returns the command's context, with the terms that its flags name.
-func (sh *Shell) withTerms(c *cli.Context) (context.Context, error) {
+// withCallOptions returns the command's context with the call options from its flags.
+func (sh *Shell) withCallOptions(c *cli.Context) (context.Context, error) {
 	read := c.String("read")
 	if c.IsSet("read") && read != "majority" && read != "local" {
 		return nil, Usagef("--read must be majority or local, not %s", Quoted(read))
 	}
-	terms := kv.CallOptions{Local: read == "local", AtLeast: c.Uint64("at-least"), IdempotencyKey: c.String(IdempotencyKeyName)}
-	if c.IsSet(IdempotencyKeyName) && (strings.TrimSpace(terms.IdempotencyKey) == "" || !IsPlain(terms.IdempotencyKey)) {
+	options := kv.CallOptions{Local: read == "local", AtLeast: c.Uint64("at-least"), IdempotencyKey: c.String(IdempotencyKeyName)}
+	if c.IsSet(IdempotencyKeyName) && (strings.TrimSpace(options.IdempotencyKey) == "" || !IsPlain(options.IdempotencyKey)) {
 		return nil, Usagef("--idempotency-key is empty or has control characters: give a name that is unique to this write")
 	}
-	if terms.Local {
-		terms.Report = sh.noteStaleness
+	if options.Local {
+		options.Report = sh.noteStaleness
 	}
-	return kv.WithCallOptions(c.Context, terms), nil
+	return kv.WithCallOptions(c.Context, options), nil
 }
 
-// warnIfKeyIgnored does a write, and warns if it had an idempotency key and no consistent table has answered.
+// warnIfKeyIgnored performs a write, and warns if it had an idempotency key but did not go to a
+// strong table.
 func (sh *Shell) warnIfKeyIgnored(ctx context.Context, write func(context.Context) error) error {
-	terms := kv.CallOptionsOf(ctx)
-	if terms.IdempotencyKey == "" {
+	options := kv.CallOptionsOf(ctx)
+	if options.IdempotencyKey == "" {
 		return write(ctx)
 	}
 	isHonored := false
-	terms.Report = func(kv.VersionInfo) { isHonored = true }
-	err := write(kv.WithCallOptions(ctx, terms))
+	options.Report = func(kv.VersionInfo) { isHonored = true }
+	err := write(kv.WithCallOptions(ctx, options))
 	if err == nil && !isHonored {
 		sh.Notef("kvnode: warning: --%s only applies to strong tables: this write is applied every time it is sent", IdempotencyKeyName)
 	}

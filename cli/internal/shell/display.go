@@ -10,19 +10,21 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
+// FillVersions writes numbered rows for the versions of a key.
 func FillVersions(w *TableWriter, versions []kv.Version) {
 	for i, v := range versions {
 		FillVersion(w, fmt.Sprintf("version %d", i+1), v)
 	}
 }
 
+// FillVersion writes the rows of one version.
 func FillVersion(w *TableWriter, name string, v kv.Version) {
 	value := Cell(v.Value)
 	if v.Deleted {
 		value = "(deleted)"
 	}
 	w.Row(name, value)
-	if !v.Time.IsZero() { // consistent tables keep none
+	if !v.Time.IsZero() { // strong tables record no write time
 		w.Row("", "written "+v.Time.Format(time.RFC3339Nano)+", "+v.Dot)
 	}
 	if !v.Expires.IsZero() {
@@ -30,7 +32,7 @@ func FillVersion(w *TableWriter, name string, v kv.Version) {
 	}
 }
 
-// Outcome says in a line how a conflict ends.
+// Outcome describes the outcome of a conflict in one line.
 func Outcome(o kv.Outcome) string {
 	line := string(o.State)
 	if o.Verdict != "" {
@@ -45,7 +47,7 @@ func Outcome(o kv.Outcome) string {
 	return line
 }
 
-// StorageOf says where a table is kept.
+// StorageOf returns a table's storage, with the default filled in.
 func StorageOf(o kv.TableOptions) kv.Storage { return cmp.Or(o.Storage, kv.InMemory) }
 
 // StorageName spells a storage for people. JSON keeps the value of [kv.OnDisk], which is "disc".
@@ -56,6 +58,7 @@ func StorageName(s kv.Storage) string {
 	return string(cmp.Or(s, kv.InMemory))
 }
 
+// ShowRestored prints the result of a restore or an adoption.
 func (sh *Shell) ShowRestored(c *cli.Context, out kv.Restored) error {
 	return sh.Show(c, out, func(w *TableWriter) {
 		w.Row("TABLE", "WRITTEN", "CONFLICTS", "EQUAL")
@@ -71,7 +74,7 @@ func (sh *Shell) ShowRestored(c *cli.Context, out kv.Restored) error {
 	})
 }
 
-// WarnFewVoters says what consistent tables depend on if they cannot spare a voter.
+// WarnFewVoters warns if strong tables cannot survive the loss of a voter.
 func (sh *Shell) WarnFewVoters(voters []string) {
 	switch len(voters) {
 	case 1:

@@ -13,29 +13,31 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// errUsage is what all mistakes in the command line are; the user must change it.
+// errUsage matches every error in the command line itself.
 var errUsage = errors.New("usage")
 
-// usageError is a mistake in the command line; it reads without the word "usage".
+// usageError is an errUsage whose message does not include the word "usage".
 type usageError struct{ message string }
 
 func (e *usageError) Error() string { return e.message }
 
 func (e *usageError) Unwrap() error { return errUsage }
 
+// Usagef returns an error in the command line, which has exit code 2.
 func Usagef(format string, args ...any) error {
 	return &usageError{message: fmt.Sprintf(format, args...)}
 }
 
-// FileError is a mistake in a file that the command line names, which is right itself.
+// FileError is an error in the content of a file. It wraps nothing, so its exit code is 1.
 type FileError struct{ Message string }
 
 func (e *FileError) Error() string { return e.Message }
 
-// KeyError is a failure at a table, and at a key if it is given, which the hint at what to do names.
+// KeyError is a failed step on a table and, optionally, a key. Their names are substituted into the
+// hint.
 type KeyError struct {
 	Step, Table, Key string
-	// Hint is what to do, unless the error's code says it.
+	// Hint, if set, replaces the hint for the error's code.
 	Hint string
 	Err  error
 }
@@ -44,7 +46,8 @@ func (e *KeyError) Error() string { return fmt.Sprintf("%s: %s", e.Step, e.Err) 
 
 func (e *KeyError) Unwrap() error { return e.Err }
 
-// ExpandHint puts the names where a hint speaks of TABLE and KEY, unless a shell would read them as something else.
+// ExpandHint replaces TABLE and KEY in a hint with the actual names, unless those would need shell
+// quoting.
 func (e *KeyError) ExpandHint(hint string) string {
 	for _, place := range [][2]string{{"TABLE", e.Table}, {"KEY", e.Key}} {
 		if IsWord(place[1]) {
@@ -54,7 +57,7 @@ func (e *KeyError) ExpandHint(hint string) string {
 	return hint
 }
 
-// RewordedError is an error in words that fit what was asked.
+// RewordedError replaces the message of Err, and keeps its identity.
 type RewordedError struct {
 	Message string
 	Err     error
@@ -64,7 +67,8 @@ func (e *RewordedError) Error() string { return e.Message }
 
 func (e *RewordedError) Unwrap() error { return e.Err }
 
-// noTableError is ErrNoTable for somebody who does not want to be told how to create what he was about to drop.
+// noTableError is kv.ErrNoTable without the advice to create the table, which would be wrong for a
+// command such as drop.
 type noTableError struct {
 	message string
 	err     error
@@ -74,12 +78,12 @@ func (e *noTableError) Error() string { return e.message }
 
 func (e *noTableError) Unwrap() error { return e.err }
 
-// TableError is the failure of a verb on a table that had to be there.
+// TableError wraps the failure of a verb on a table that is expected to exist.
 func TableError(verb, table string, err error) error {
 	return StepError(verb+" table "+Quoted(table), err)
 }
 
-// StepError is the failure of a step that needs a table.
+// StepError wraps the failure of a step that expects a table to exist.
 func StepError(step string, err error) error {
 	if rest.ProblemOf(err).Code == "no_table" {
 		return &noTableError{message: step + ": no such table", err: err}
@@ -87,19 +91,20 @@ func StepError(step string, err error) error {
 	return fmt.Errorf("%s: %w", step, err)
 }
 
-// TrimBadRequest is what package rest has against a configuration.
+// TrimBadRequest returns an error's message without the prefix of rest.ErrBadRequest.
 func TrimBadRequest(err error) string {
 	return strings.TrimPrefix(err.Error(), rest.ErrBadRequest.Error()+": ")
 }
 
-// Report says what went wrong and what to do next, and returns the exit code.
+// Report prints an error and a hint on what to do next, and returns the exit code.
 func (sh *Shell) Report(err error) int {
 	if err == nil {
 		return rest.ExitDone
 	}
 	if sh.JSON {
 		body := rest.ErrorJSON{Code: codeOf(err), Message: err.Error(), Refused: rest.NewRefusedJSON(err)}
-		_ = writeLine(sh.Stderr, errorJSON{ErrorJSON: body, Next: sh.hint(err), Exit: ExitCode(err)}) // when that fails there is nobody left to tell
+		// A failure cannot be reported anywhere.
+		_ = writeLine(sh.Stderr, errorJSON{ErrorJSON: body, Next: sh.hint(err), Exit: ExitCode(err)})
 		return ExitCode(err)
 	}
 	prefix := "kvnode:"
@@ -113,16 +118,17 @@ func (sh *Shell) Report(err error) int {
 	return ExitCode(err)
 }
 
-// errorJSON is the line on stderr in which a command that was asked for JSON ends when it fails.
+// errorJSON is the last line on stderr when a command with --output json fails.
 type errorJSON struct {
 	rest.ErrorJSON
 
-	// Next is what to do, where the message does not say it.
+	// Next is a hint on what to do, unless the message already has one.
 	Next string `json:"next,omitempty"`
 	Exit int    `json:"exit_code"`
 }
 
-// codeOf is the error's code in the table of package rest, or one that says as much as the exit code.
+// codeOf returns the error's code from the table in package rest, or else a code derived from the
+// exit code.
 func codeOf(err error) string {
 	if p := rest.ProblemOf(err); !errors.Is(err, errUsage) && errors.Is(err, p.Err) {
 		return p.Code
@@ -143,10 +149,12 @@ func codeOf(err error) string {
 	}
 }
 
+// ExitCode returns the exit code for an error.
 func ExitCode(err error) int {
 	coder, hasCode := errors.AsType[cli.ExitCoder](err)
 	switch {
-	case errors.Is(err, errUsage), errors.Is(err, plugins.ErrConfig) && !errors.Is(err, plugins.ErrCacheDir): // limits are flags
+	// The limits come from flags.
+	case errors.Is(err, errUsage), errors.Is(err, plugins.ErrConfig) && !errors.Is(err, plugins.ErrCacheDir):
 		return rest.ExitUsage
 	case errors.Is(err, kvnode.ErrExitOnTrap):
 		return ExitTrap

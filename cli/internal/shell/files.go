@@ -14,7 +14,7 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// ReadFile reads a file, stdin for "-".
+// ReadFile reads a file, or stdin for "-".
 func (sh *Shell) ReadFile(ctx context.Context, file string) ([]byte, error) {
 	if file == "-" {
 		return io.ReadAll(Interruptible(ctx, sh.Stdin))
@@ -22,7 +22,7 @@ func (sh *Shell) ReadFile(ctx context.Context, file string) ([]byte, error) {
 	return os.ReadFile(file)
 }
 
-// ReadModule reads a module, and unpacks it where it is packed.
+// ReadModule reads a WebAssembly module, and decompresses it if necessary.
 func (sh *Shell) ReadModule(ctx context.Context, file string) ([]byte, error) {
 	module, err := sh.ReadFile(ctx, file)
 	if err == nil {
@@ -34,7 +34,8 @@ func (sh *Shell) ReadModule(ctx context.Context, file string) ([]byte, error) {
 	return module, nil
 }
 
-// Interruptible reads r until ctx ends. Its goroutine ends with r, or else with the process: a terminal cannot be made to stop waiting.
+// Interruptible returns a reader of r that fails when ctx is done. A read from a terminal cannot be
+// cancelled, so its goroutine runs until r ends or the process exits.
 func Interruptible(ctx context.Context, r io.Reader) io.Reader {
 	out, in := io.Pipe()
 	go func() {
@@ -45,7 +46,7 @@ func Interruptible(ctx context.Context, r io.Reader) io.Reader {
 	return out
 }
 
-// FileExistsError refuses to write over a file.
+// FileExistsError is the refusal to overwrite a file without --force.
 type FileExistsError struct{ Name string }
 
 func (e *FileExistsError) Error() string {
@@ -55,7 +56,9 @@ func (e *FileExistsError) Error() string {
 // ExitCode implements cli.ExitCoder.
 func (e *FileExistsError) ExitCode() int { return rest.ExitConflict }
 
-// WriteFile makes a file out of what do writes, stdout for "-". The file has its name only once it is whole and on disc. One that is there is replaced with force alone.
+// WriteFile atomically creates a file from what do writes, or writes to stdout for "-". The file
+// appears under its name only once it is complete and synced. An existing file is replaced only if
+// force is set.
 func (sh *Shell) WriteFile(name string, force bool, do func(to io.Writer) error) error {
 	if name == "-" {
 		if IsTerminal(sh.Stdout) {
@@ -71,7 +74,7 @@ func (sh *Shell) WriteFile(name string, force bool, do func(to io.Writer) error)
 	}
 	hidden := filepath.Join(filepath.Dir(name), "."+filepath.Base(name)+"."+rand.Text()[:10])
 	file, link, err := createUnnamed(filepath.Dir(name))
-	if err != nil { // then a kill leaves the hidden file behind
+	if err != nil { // fall back to a hidden file, which a kill would leave behind
 		link = func(string) error { return nil }
 		file, err = os.OpenFile(hidden, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600) //nolint:gosec // the user has named the file
 	}
@@ -90,7 +93,8 @@ func (sh *Shell) WriteFile(name string, force bool, do func(to io.Writer) error)
 	return nil
 }
 
-// publishFile lets a file appear under its name. Somebody may have made one of that name meanwhile.
+// publishFile gives a file its final name. Without force it uses a hard link, which fails if
+// another process has created that name in the meantime.
 func publishFile(file, name string, force bool) error {
 	if !force {
 		switch err := os.Link(file, name); {
@@ -99,7 +103,7 @@ func publishFile(file, name string, force bool) error {
 		case err == nil:
 			return errors.Join(os.Remove(file), SyncDir(name))
 		}
-		if _, err := os.Lstat(name); err == nil { // a file system without links
+		if _, err := os.Lstat(name); err == nil { // the file system has no hard links
 			return &FileExistsError{name}
 		}
 	}
@@ -109,10 +113,10 @@ func publishFile(file, name string, force bool) error {
 	return SyncDir(name)
 }
 
-// SyncDir makes the name of a file last.
+// SyncDir syncs the directory that contains a file, to make the file's name durable.
 func SyncDir(name string) error {
 	if runtime.GOOS == "windows" {
-		return nil // it refuses to sync a folder
+		return nil // Windows cannot sync a directory
 	}
 	folder, err := os.Open(filepath.Dir(name))
 	if err != nil {
@@ -121,6 +125,7 @@ func SyncDir(name string) error {
 	return errors.Join(folder.Sync(), folder.Close())
 }
 
+// IgnoreNotExist returns nil for fs.ErrNotExist, and any other error unchanged.
 func IgnoreNotExist(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -128,7 +133,8 @@ func IgnoreNotExist(err error) error {
 	return err
 }
 
-// InheritAccess lets those read the next file who can read this one: root changes it, and a node reads it.
+// InheritAccess gives next the owner and mode of the file at path, so that a node can still read a
+// file that root has replaced.
 func InheritAccess(next *os.File, path string) error {
 	info, err := os.Stat(path)
 	if err != nil {

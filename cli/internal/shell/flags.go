@@ -14,34 +14,36 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// WithExamples ends the help of a command in examples. They are kept in the place of its template, as
-// pages are laid out here: urfave/cli wraps lines only for who changes the variables of its package.
+// WithExamples attaches examples to a command's help. They are stored in CustomHelpTemplate, which
+// is otherwise unused: package cli renders the help itself, because urfave/cli wraps lines only if
+// its global variables are changed.
 func WithExamples(c *cli.Command, lines ...string) *cli.Command {
 	c.CustomHelpTemplate = strings.Join(lines, "\n")
 	return c
 }
 
-// What commands that list things print for programs, for their help.
+// Sentences for the help of commands that list things, describing their JSON output.
 const (
 	JSONArray = "With --output json it prints one array."
 	JSONLines = "With --output json it prints one object per line."
 )
 
-// AckLevels are the values of --ack, in words.
+// AckLevels describes the values of --ack.
 const AckLevels = "local, one (one other node), quorum (a majority of the known members) or all (all " +
 	"connected members). Strong tables always wait for at least a majority of the voters"
 
-// TTLValues are the values of a time to live, in words.
+// TTLValues describes the values of a time to live.
 const TTLValues = "a number of seconds, a value such as 30m, 12h or 7d, or none"
 
 // StorageFlagValue returns the value of --storage, which may be spelled disk or disc.
 func StorageFlagValue(c *cli.Context) kv.Storage { return kv.Storage(c.String("storage")).Canonical() }
 
+// ForceFlag returns the flag that allows overwriting a file.
 func ForceFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "force", Usage: "overwrite the file if it exists"}
 }
 
-// WithReadFlags adds the flags that say how a consistent table is read.
+// WithReadFlags appends the flags that control reads from strong tables.
 func WithReadFlags(flags ...cli.Flag) []cli.Flag {
 	return append(flags,
 		&cli.StringFlag{
@@ -53,8 +55,10 @@ func WithReadFlags(flags ...cli.Flag) []cli.Flag {
 	)
 }
 
+// IdempotencyKeyName is the name of the flag that [IdempotencyKeyFlag] returns.
 const IdempotencyKeyName = "idempotency-key"
 
+// IdempotencyKeyFlag returns the flag that makes a write to strong tables safe to retry.
 func IdempotencyKeyFlag() cli.Flag {
 	return &cli.StringFlag{
 		Name:  IdempotencyKeyName,
@@ -62,7 +66,7 @@ func IdempotencyKeyFlag() cli.Flag {
 	}
 }
 
-// Visible leaves out the hidden flags.
+// Visible returns the flags that are not hidden.
 func Visible(flags []cli.Flag) (shown []cli.DocGenerationFlag) {
 	for _, flag := range (&cli.Command{Flags: flags}).VisibleFlags() {
 		if documented, ok := flag.(cli.DocGenerationFlag); ok {
@@ -72,7 +76,8 @@ func Visible(flags []cli.Flag) (shown []cli.DocGenerationFlag) {
 	return shown
 }
 
-// PlaceholderOf is what a flag's usage calls its value, in backquotes; nothing for a switch.
+// PlaceholderOf returns the name of a flag's value, which its usage puts in backquotes. It is ""
+// for a boolean flag.
 func PlaceholderOf(flag cli.DocGenerationFlag) string {
 	if !flag.TakesValue() {
 		return ""
@@ -82,7 +87,7 @@ func PlaceholderOf(flag cli.DocGenerationFlag) string {
 	return cmp.Or(name, "VALUE")
 }
 
-// CheckValue refuses what cannot be a flag's value, in better words than those of package flag.
+// CheckValue validates a flag's value, with clearer errors than those of package flag.
 func CheckValue(flag cli.Flag, name, value string) error {
 	switch flag := flag.(type) {
 	case *cli.StringFlag:
@@ -107,6 +112,7 @@ func CheckValue(flag cli.Flag, name, value string) error {
 	return nil
 }
 
+// EmptyFlag returns the error for a flag whose value must not be empty.
 func EmptyFlag(name string) error {
 	return Usagef("--%s is empty, perhaps because a shell variable is not set: give a value, or omit the flag", name)
 }
@@ -128,7 +134,7 @@ func (q *quantity) Set(text string) (err error) {
 	return err
 }
 
-// AcceptUnits replaces each flag by withUnits of it, in place, and returns the slice.
+// AcceptUnits applies [WithUnits] to each flag in place, and returns the slice.
 func AcceptUnits(flags []cli.Flag) []cli.Flag {
 	for i, flag := range flags {
 		flags[i] = WithUnits(flag)

@@ -14,11 +14,11 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// badModule is what to do about a module that no node takes.
+// badModule is the hint for a module that cannot be loaded.
 const badModule = "a plugin must be a WebAssembly module with the exports and imports that docs/HANDLERS.md " +
 	"describes; the SDK takes care of the exports"
 
-// writeCaveat ends the next step after a failure that leaves the outcome of a write open.
+// writeCaveat is appended to hints for failures that leave the outcome of a write unknown.
 const writeCaveat = "; a write may have been applied: read it back before you retry"
 
 // IsReadOnly reports whether the commands of this name, at any level, never write.
@@ -26,7 +26,7 @@ func IsReadOnly(command string) bool {
 	return slices.Contains([]string{"get", "match", "scan", "count", "watch", "explain", "ls", "info", "show", "logs", "status", "members", "health", "backup"}, command)
 }
 
-// hint is the function of this name, fitted to the command that runs.
+// hint is hintFor without the writeCaveat if the command is read-only.
 func (sh *Shell) hint(err error) string {
 	if sh.ReadOnly {
 		return strings.TrimSuffix(hintFor(err), writeCaveat)
@@ -34,7 +34,7 @@ func (sh *Shell) hint(err error) string {
 	return hintFor(err)
 }
 
-// hintFor says what to do about an error whose own text does not say it already.
+// hintFor returns advice on what to do about an error, or "" if its message already has some.
 func hintFor(err error) string {
 	switch {
 	case errors.Is(err, errUsage):
@@ -61,13 +61,14 @@ func hintFor(err error) string {
 	return step
 }
 
-// isBareNoQuorum recognises a no_quorum that names no next step itself, as those of release 6 do not.
+// isBareNoQuorum recognizes a no_quorum error that has no advice of its own, such as those from
+// release 6.
 func isBareNoQuorum(err error) bool {
 	return rest.ProblemOf(err).Code == "no_quorum" &&
 		(strings.HasSuffix(err.Error(), "nothing was written") || strings.Contains(err.Error(), "too few members are reachable"))
 }
 
-// HintForCode says what to do about an error of the table of package rest.
+// HintForCode returns the hint for an error code of package rest.
 func HintForCode(code string) string {
 	switch code {
 	case "not_found":
@@ -110,8 +111,7 @@ func HintForCode(code string) string {
 	}
 }
 
-// connectionHint says what to do about a failure on the way to a node, if more is known of it than
-// that nobody answers.
+// connectionHint returns the hint for a connection failure whose specific cause is known.
 func connectionHint(err error) string {
 	switch {
 	case errors.Is(err, rest.ErrWantsTLS):

@@ -20,7 +20,8 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// LoginFlags name files, never a secret itself: all users of a machine can read a command line.
+// LoginFlags returns the global flags for credentials. They take file names rather than secrets,
+// because every user of a machine can read a command line.
 func LoginFlags() []cli.Flag {
 	flag := func(name, usage string) cli.Flag {
 		return &cli.StringFlag{Name: name, EnvVars: []string{loginVariable(name)}, Usage: usage}
@@ -39,10 +40,11 @@ func loginVariable(flag string) string {
 	return "KVNODE_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// login is who asks. It is read once, however many clients a command makes: it may come from a person
-// or from a pipe.
+// login holds the client's credentials. They are read only once, however many clients a command
+// creates, because they may come from a prompt or a pipe.
 type login struct {
-	// Typed are the flags of kvnode itself that stand on the command line, with their values.
+	// Typed has the global flags that were given on the command line, as opposed to the
+	// environment.
 	Typed map[string]string
 
 	once   sync.Once
@@ -53,7 +55,7 @@ type login struct {
 // prompter asks a person for a password.
 type prompter func(ctx context.Context, prompt string) (string, error)
 
-// config returns all that a client needs but its addresses.
+// config returns the client configuration without addresses.
 func (l *login) config(c *cli.Context, ask prompter, notef func(string, ...any)) (rest.ClientConfig, error) {
 	l.once.Do(func() {
 		if l.client.TLS, l.err = clientTLS(c); l.err == nil {
@@ -66,8 +68,9 @@ func (l *login) config(c *cli.Context, ask prompter, notef func(string, ...any))
 	return l.client, l.err
 }
 
-// variableOverCertificate names the variable that logs in although --cert is typed, if there is one.
-// Both are sent, since a node may want a certificate and a login.
+// variableOverCertificate returns the environment variable, if any, whose credentials override a
+// --cert on the command line. Both are sent, because a node may require a certificate as well as a
+// login.
 func (l *login) variableOverCertificate() string {
 	if l.Typed["cert"] == "" || l.Typed["user"]+l.Typed["password-file"]+l.Typed["token-file"] != "" {
 		return ""
@@ -80,7 +83,8 @@ func (l *login) variableOverCertificate() string {
 	return ""
 }
 
-// identify reads the user or the token. What the command line names wins over the environment.
+// identify reads the user and password, or the access token. The command line overrides the
+// environment.
 func (l *login) identify(c *cli.Context, ask prompter) (err error) {
 	user, tokenFile, token := c.String("user"), c.String("token-file"), strings.TrimSpace(os.Getenv("KVNODE_TOKEN"))
 	byUser, byToken := l.Typed["user"] != "" || l.Typed["password-file"] != "", l.Typed["token-file"] != ""
@@ -141,14 +145,14 @@ func clientTLS(c *cli.Context) (*tls.Config, error) {
 	return source.Client(), nil
 }
 
-// errNoTerminal says that nobody can be asked.
+// errNoTerminal means that the user cannot be prompted.
 var errNoTerminal = errors.New("there is no terminal")
 
 // MaxCredentialBytes bounds a file with a password or a token.
 const MaxCredentialBytes = 64 << 10
 
-// readCredential returns the text of the file that a flag names, with LF at the ends of its lines. Errors
-// leave the path out, since people put the secret itself there by mistake.
+// readCredential reads the file that a flag names, and normalizes line endings to LF. Errors omit
+// the path, because users sometimes pass the secret itself by mistake.
 func readCredential(flag, path string) (string, error) {
 	if path == "-" {
 		return "", Usagef("--%s does not accept '-', because stdin is reserved for data: name a file, which may be /dev/stdin", flag)
@@ -169,7 +173,7 @@ func readCredential(flag, path string) (string, error) {
 	}
 }
 
-// readOnlyLine returns the one line of the file that a flag names, apart from blank ones.
+// readOnlyLine returns the only non-blank line of the file that a flag names.
 func readOnlyLine(flag, path string) (string, error) {
 	text, err := readCredential(flag, path)
 	lines := slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return strings.TrimSpace(line) == "" })
@@ -185,7 +189,8 @@ func readOnlyLine(flag, path string) (string, error) {
 	}
 }
 
-// ReadSecret reads a password. It does not guess whether a space at one of its ends belongs to it.
+// ReadSecret reads a secret from the file that a flag names. It rejects leading or trailing spaces
+// rather than guess whether they are part of the secret.
 func ReadSecret(flag, path string) (string, error) {
 	secret, err := readOnlyLine(flag, path)
 	if secret != strings.TrimSpace(secret) {
@@ -194,7 +199,7 @@ func ReadSecret(flag, path string) (string, error) {
 	return secret, err
 }
 
-// AskPassword reads a line from the terminal without showing it, also while data is piped in.
+// AskPassword reads a line from the terminal without echo, even if stdin is a pipe.
 func (sh *Shell) AskPassword(ctx context.Context, prompt string) (string, error) {
 	in, ok := sh.Stdin.(*os.File)
 	if !ok {
@@ -219,7 +224,7 @@ func readHidden(ctx context.Context, in *os.File, out io.Writer, prompt string) 
 		io.Writer
 	}{in, out}, "")
 	typed := make(chan string, 1)
-	go func() { // a read of a terminal cannot be ended: after a signal it ends with the process
+	go func() { // a terminal read cannot be cancelled, so this may run until the process exits
 		defer close(typed)
 		if line, err := terminal.ReadPassword(prompt); err == nil {
 			typed <- line

@@ -7,13 +7,14 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// Operands checks the operands against a usage like "TABLE KEY..." or "TABLE [PATTERN]", and returns them with "" for those left out. Those that
-// name something must not be empty; keys, values and patterns are for the node to judge.
+// Operands checks the operands against a usage such as "TABLE KEY..." or "TABLE [PATTERN]", and
+// returns them with "" for omitted ones. Names must not be empty. Keys, values and patterns are
+// left for the node to validate.
 func Operands(c *cli.Context, usage string) ([]string, error) {
 	return OperandsWithFlag(c, usage, "")
 }
 
-// OperandsWithFlag is operands for a command whose usage shows a flag too.
+// OperandsWithFlag is like [Operands], and includes flag in the usage shown in errors.
 func OperandsWithFlag(c *cli.Context, usage, flag string) ([]string, error) {
 	given := c.Args().Slice()
 	words := strings.Fields(usage)
@@ -40,7 +41,7 @@ func OperandsWithFlag(c *cli.Context, usage, flag string) ([]string, error) {
 	return given, nil
 }
 
-// tableFirstHint is for those who come from a store without tables, and begin with the key.
+// tableFirstHint is for users of stores without tables, who start with the key.
 func tableFirstHint(usage string, given []string) string {
 	if !strings.HasPrefix(usage, "TABLE KEY") || len(given) == 0 {
 		return ""
@@ -48,7 +49,8 @@ func tableFirstHint(usage string, given []string) string {
 	return "; every key belongs to a table, which comes first"
 }
 
-// quotingHint says where too many arguments come from when a command takes patterns: the shell has put the names of files in their place.
+// quotingHint explains surplus arguments of a command that takes patterns: the shell has probably
+// expanded a glob.
 func quotingHint(usage string) string {
 	if !strings.Contains(usage, "PATTERN") {
 		return ""
@@ -56,7 +58,7 @@ func quotingHint(usage string) string {
 	return "; put patterns in quotes, as in '*'"
 }
 
-// flagHintAmong names the flag for a word that other tools take behind the operands, as in SET k v EX 60, if there is one.
+// flagHintAmong suggests a flag for a trailing keyword of another tool, as in SET k v EX 60.
 func flagHintAmong(c *cli.Context, args []string) string {
 	var names []string
 	for _, flag := range c.Command.Flags {
@@ -70,7 +72,7 @@ func flagHintAmong(c *cli.Context, args []string) string {
 	return ""
 }
 
-// operandKind says what an operand names; nothing when it is free text.
+// operandKind returns what an operand names, or "" if it is free text.
 func operandKind(operand string) string {
 	switch strings.Trim(operand, "[].") {
 	case "TABLE":

@@ -12,10 +12,10 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// IsFormat says whether --output may have this value.
+// IsFormat reports whether s is a valid value of --output.
 func IsFormat(s string) bool { return s == "table" || s == "json" || s == "csv" }
 
-// Show prints a value: in JSON, or as the table that fill writes, cells separated by tabs.
+// Show prints value as JSON, or else the table that fill writes.
 func (sh *Shell) Show(c *cli.Context, value any, fill func(w *TableWriter)) error {
 	if c.String("output") == "json" {
 		encoder := json.NewEncoder(EscapingWriter{sh.Stdout})
@@ -28,7 +28,8 @@ func (sh *Shell) Show(c *cli.Context, value any, fill func(w *TableWriter)) erro
 	return w.Flush()
 }
 
-// ShowDone says that something is done to the thing of this kind and name: to people on stderr, in JSON as an object.
+// ShowDone confirms an action, such as "table carts dropped": as a note on stderr, or as a JSON
+// object on stdout.
 func (sh *Shell) ShowDone(c *cli.Context, kind, name, done string) error {
 	if c.String("output") == "json" {
 		return sh.Show(c, map[string]any{kind: name, done: true}, func(*TableWriter) {})
@@ -37,16 +38,16 @@ func (sh *Shell) ShowDone(c *cli.Context, kind, name, done string) error {
 	return nil
 }
 
-// ShowLine prints one of many values in JSON, on one line.
+// ShowLine prints a value as one line of JSON.
 func (sh *Shell) ShowLine(value any) error { return WrapOutputError(writeLine(sh.Stdout, value)) }
 
-// writeLine writes a value in JSON, on one line.
 func writeLine(w io.Writer, value any) error {
 	encoder := json.NewEncoder(EscapingWriter{w})
 	encoder.SetEscapeHTML(false)
 	return encoder.Encode(value)
 }
 
+// WrapOutputError marks an error as a failure to write the output. It returns nil for nil.
 func WrapOutputError(err error) error {
 	if err != nil {
 		return fmt.Errorf("write output: %w", err)
@@ -54,14 +55,15 @@ func WrapOutputError(err error) error {
 	return nil
 }
 
-// TableWriter is a table that aligns its columns. It keeps its first error for flush.
+// TableWriter writes rows with aligned columns. It keeps its first error for Flush.
 type TableWriter struct {
 	w *tabwriter.Writer
-	// out gathers the cells, so that the lines of processes which share a pipe stay whole.
+	// out buffers the cells, so that lines from processes that share a pipe do not interleave.
 	out *bufio.Writer
 	err error
 }
 
+// NewTableWriter returns a TableWriter that writes to w.
 func NewTableWriter(w io.Writer) *TableWriter {
 	out := bufio.NewWriter(w)
 	return &TableWriter{w: tabwriter.NewWriter(out, 0, 0, 2, ' ', 0), out: out}
@@ -78,7 +80,7 @@ func (g *TableWriter) Row(cells ...any) {
 	}
 }
 
-// OptionalRow writes a row with one cell, unless there is nothing to say.
+// OptionalRow writes a name and a value, unless the value is empty.
 func (g *TableWriter) OptionalRow(name, value string) {
 	if value != "" {
 		g.Row(name, value)

@@ -4,5 +4,5 @@ package shell
 
 import "os"
 
-// inheritOwner has nothing to do where a file takes its rights from its folder.
+// inheritOwner does nothing on systems where a file inherits its permissions from its directory.
 func inheritOwner(*os.File, os.FileInfo) error { return nil }

@@ -11,28 +11,28 @@ import (
 	"github.com/schollz/progressbar/v3"
 )
 
-// redrawEvery is how often a count is drawn. What ends sooner shows none.
+// redrawEvery is the redraw interval of a Counter. Faster operations show no progress.
 const redrawEvery = 500 * time.Millisecond
 
-// Counter is how much of something is done, shown on a terminal alone. Safe for concurrent use.
+// Counter shows the progress of a transfer, on a terminal only. It is safe for concurrent use.
 type Counter struct {
 	done atomic.Int64
-	// Stop takes it off the screen, and waits for the goroutine that draws it.
+	// Stop erases the counter and waits for the goroutine that draws it.
 	Stop func()
 }
 
-// NewCounter begins to count entries up to a total, 0 when that is not known.
+// NewCounter starts a counter of keys. total is 0 if it is unknown.
 func (sh *Shell) NewCounter(what string, total int) *Counter {
 	return StartCounter(sh.Screen, int64(total), func(done int64) string { return what + ": " + Plural(int(done), "key") })
 }
 
-// NewByteCounter is newCounter for bytes.
+// NewByteCounter starts a counter of bytes. total is 0 if it is unknown.
 func (sh *Shell) NewByteCounter(what string, total int64) *Counter {
 	return StartCounter(sh.Screen, total, func(done int64) string { return fmt.Sprintf("%s: %.1f MiB", what, float64(done)/(1<<20)) })
 }
 
-// NewExportCounter counts entries that go to stdout. It is shown only if that is a file: behind a pipe
-// may be a program that writes to the same terminal.
+// NewExportCounter starts a counter of the keys written to stdout. It is shown only if stdout is a
+// file, because a program at the end of a pipe may write to the same terminal.
 func (sh *Shell) NewExportCounter() *Counter {
 	if _, isFile := SizeOf(sh.Stdout); !isFile {
 		return StartCounter(nil, 0, nil)
@@ -40,7 +40,8 @@ func (sh *Shell) NewExportCounter() *Counter {
 	return sh.NewCounter("exporting", 0)
 }
 
-// StartCounter draws on a screen, if there is one, also while nothing moves: the time shows that it lives.
+// StartCounter starts a counter on screen, which may be nil. It redraws even without progress, so
+// that the elapsed time shows that the command is alive.
 func StartCounter(screen io.Writer, total int64, describe func(done int64) string) *Counter {
 	if screen == nil {
 		return &Counter{Stop: func() {}}
@@ -59,19 +60,19 @@ func (b *Counter) draw(bar *progressbar.ProgressBar, total int64, describe func(
 	for began := time.Now(); ; {
 		select {
 		case <-ended:
-			_ = bar.Clear() // a bar that cannot be drawn stops nothing
+			_ = bar.Clear() // drawing errors are harmless
 			return
 		case <-time.After(redrawEvery):
 		}
 		done := b.done.Load()
 		bar.Describe(fmt.Sprintf("%s, %s", describe(done), time.Since(began).Truncate(time.Second)))
 		if total > 0 {
-			_ = bar.Set64(min(done, total-1)) // a full bar is not drawn again
+			_ = bar.Set64(min(done, total-1)) // a full bar would never be redrawn
 		}
 	}
 }
 
-// newBar returns a spinner where the total is not known.
+// newBar returns a progress bar, or a spinner if the total is unknown.
 func newBar(screen io.Writer, total int64) *progressbar.ProgressBar {
 	if total <= 0 {
 		total = -1
@@ -82,22 +83,24 @@ func newBar(screen io.Writer, total int64) *progressbar.ProgressBar {
 	)
 }
 
+// Set sets the amount that is done.
 func (b *Counter) Set(done int) { b.done.Store(int64(done)) }
 
-// CountingReader counts what is read.
+// CountingReader adds the bytes that it reads to a Counter.
 type CountingReader struct {
 	io.Reader
 
 	Bar *Counter
 }
 
+// Read implements io.Reader.
 func (r *CountingReader) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
 	r.Bar.done.Add(int64(n))
 	return n, err
 }
 
-// SizeOf returns the bytes of a stream that is a regular file.
+// SizeOf returns the size of a stream that is a regular file.
 func SizeOf(stream any) (size int64, isFile bool) {
 	if file, ok := stream.(*os.File); ok {
 		if about, err := file.Stat(); err == nil && about.Mode().IsRegular() {
@@ -107,10 +110,11 @@ func SizeOf(stream any) (size int64, isFile bool) {
 	return 0, false
 }
 
-// progressLineInterval is the pause between two lines where there is no terminal.
+// progressLineInterval is the interval between progress lines if stderr is not a terminal.
 const progressLineInterval = time.Second
 
-// Progress says how far something is: as a bar on a terminal, and otherwise as a line a second. Safe for concurrent use.
+// Progress reports on a long run: as a bar on a terminal, and otherwise as one line per second. It
+// is safe for concurrent use.
 type Progress struct {
 	sh *Shell
 
@@ -122,7 +126,7 @@ type Progress struct {
 // barSteps is the resolution of the bar.
 const barSteps = 1000
 
-// NewProgress begins to count what is named.
+// NewProgress starts a Progress with the given label.
 func (sh *Shell) NewProgress(what string) *Progress {
 	p := &Progress{sh: sh, last: time.Now()}
 	if IsTerminal(sh.Stderr) {
@@ -134,7 +138,7 @@ func (sh *Shell) NewProgress(what string) *Progress {
 	return p
 }
 
-// Update says which part is done, from 0 to 1, and what happens.
+// Update sets the completed fraction, from 0 to 1, and the status text.
 func (p *Progress) Update(part float64, what string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -142,14 +146,14 @@ func (p *Progress) Update(part float64, what string) {
 	switch {
 	case p.bar != nil:
 		p.bar.Describe(Truncate(what))
-		_ = p.bar.Set(int(min(part, 1) * (barSteps - 1))) // a bar that cannot be drawn stops nothing
+		_ = p.bar.Set(int(min(part, 1) * (barSteps - 1))) // drawing errors are harmless
 	case now.Sub(p.last) >= progressLineInterval:
 		p.last = now
 		p.sh.Notef("%s", what)
 	}
 }
 
-// Stop takes the bar away.
+// Stop erases the bar.
 func (p *Progress) Stop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

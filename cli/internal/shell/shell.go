@@ -18,33 +18,35 @@ import (
 	"github.com/kvnode/kvnode/internal/logqueue"
 )
 
-// Shell is where one run of the program reads and writes.
+// Shell holds the streams and the credentials of one run of the program.
 type Shell struct {
-	// ReadOnly says that the command writes nothing to the cluster.
+	// ReadOnly is set if the command never writes to the cluster.
 	ReadOnly bool
 
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
-	// Screen is where progress is drawn: stderr if that is a terminal, else nil.
+	// Screen is where progress is drawn: stderr if that is a terminal, and otherwise nil.
 	Screen io.Writer
-	// JSON says that programs read the output, and the talk too.
+	// JSON is set by --output json, which makes stderr machine-readable too.
 	JSON  bool
 	Login login
-	// logQueue has what a node has yet to write to stderr; nil in all other commands.
+	// logQueue buffers a node's writes to stderr. It is nil except in 'kvnode start'.
 	logQueue *logqueue.Queue
 }
 
+// IsTerminal reports whether a stream is a terminal.
 func IsTerminal(stream any) bool {
 	file, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(file.Fd()))
 }
 
-// noteJSON is a line of talk on stderr.
+// noteJSON is a message on stderr with --output json.
 type noteJSON struct {
 	Note string `json:"note"`
 }
 
-// Notef writes a message for people, harmless whatever is in it. When that fails there is nobody left to tell.
+// Notef prints a message on stderr, with unsafe characters replaced. Write errors are ignored,
+// since they could not be reported anywhere.
 func (sh *Shell) Notef(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	if sh.JSON {
@@ -59,14 +61,14 @@ func (sh *Shell) Notef(format string, args ...any) {
 	_, _ = fmt.Fprintln(sh.Stderr, Printable(text))
 }
 
-// NoteIfEmpty says what it means that a list is empty, to people.
+// NoteIfEmpty prints a message if a list is empty and the output is not JSON.
 func (sh *Shell) NoteIfEmpty(c *cli.Context, length int, format string, args ...any) {
 	if length == 0 && c.String("output") != "json" {
 		sh.Notef(format, args...)
 	}
 }
 
-// Logger logs where the talk goes.
+// Logger returns a logger that writes to stderr, in JSON with --output json.
 func (sh *Shell) Logger(o *slog.HandlerOptions) *slog.Logger {
 	if sh.JSON {
 		return slog.New(slog.NewJSONHandler(sh.Stderr, o))
@@ -74,28 +76,29 @@ func (sh *Shell) Logger(o *slog.HandlerOptions) *slog.Logger {
 	return slog.New(slog.NewTextHandler(sh.Stderr, o))
 }
 
-// QueueStderr makes a node independent of whoever reads its standard error. It returns the writer to
-// use instead, and a function to call before the process exits.
+// QueueStderr keeps a slow or closed stderr from blocking a node. It returns the writer to use
+// instead, and a function to call before the process exits.
 func (sh *Shell) QueueStderr(stderr io.Writer) (queued io.Writer, flush func()) {
-	// A Go program dies when it writes to a closed pipe on stderr, unless it asks for the signal.
-	// It keeps asking until it exits, because a write may still be under way after the flush.
+	// A Go program dies when it writes to a closed pipe on stderr, unless it handles SIGPIPE. The
+	// handler is never removed, because a write may still be in progress after the flush.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	ignoreTerminalStop()
 	sh.logQueue = new(logqueue.Queue)
 	return sh.logQueue.Writer(stderr), sh.logQueue.Flush
 }
 
-// NodeLogger logs to the queued standard error.
+// NodeLogger returns a logger for the queued stderr. QueueStderr must have been called.
 func (sh *Shell) NodeLogger(level slog.Leveler) *slog.Logger {
 	return sh.logQueue.Logger(sh.Logger(&slog.HandlerOptions{Level: level}).Handler())
 }
 
-// JSONLineWriter makes an object of each line that is written to it, unless it is one, so that programs can read all of stderr. Safe for concurrent use.
+// JSONLineWriter wraps each line in a JSON object unless it already is one, so that programs can
+// parse all of stderr. It is safe for concurrent use.
 type JSONLineWriter struct {
 	W io.Writer
 
 	mu   sync.Mutex // guards what follows, and the order of the lines
-	rest []byte     // the beginning of a line whose end is still to come
+	rest []byte     // an incomplete last line
 }
 
 // Write implements io.Writer.
@@ -127,7 +130,7 @@ func (o *JSONLineWriter) line(line []byte) error {
 	return writeLine(o.W, noteJSON{string(line)})
 }
 
-// Flush writes a last line that has no end.
+// Flush writes an incomplete last line.
 func (o *JSONLineWriter) Flush() {
-	_, _ = o.Write([]byte("\n")) // there is nobody left to tell
+	_, _ = o.Write([]byte("\n")) // a failure cannot be reported anywhere
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// misnamedError is an error about something that is not there, where something has nearly the same name.
+// misnamedError is a not-found error for which a similar name exists.
 type misnamedError struct {
 	err error
-	// guess is the name that may have been meant, list the command that shows all.
+	// guess is the similar name, and list is the command that lists all names.
 	guess, list string
 }
 
@@ -29,7 +29,7 @@ func (e *misnamedError) hint() string {
 	return fmt.Sprintf("did you mean %s? 'kvnode %s' lists them all", Quoted(e.guess), e.list)
 }
 
-// withSuggestion looks up, when a command fails on a table, plugin or member that is not there, whether there is one with nearly this name.
+// withSuggestion looks for a similar name if err reports a missing table, plugin or member.
 func withSuggestion(c *cli.Context, client *rest.Client, err error) error {
 	if err == nil {
 		return nil
@@ -61,7 +61,7 @@ func withSuggestion(c *cli.Context, client *rest.Client, err error) error {
 	return err
 }
 
-// InTablesError is the error of a command whose tables are not among its operands.
+// InTablesError names the tables of a command that has no TABLE operand, for suggestions.
 type InTablesError struct {
 	Tables []string
 	Err    error
@@ -71,7 +71,7 @@ func (e *InTablesError) Error() string { return e.Err.Error() }
 
 func (e *InTablesError) Unwrap() error { return e.Err }
 
-// TablesOf lists each table of a transaction once.
+// TablesOf returns the distinct tables of a transaction.
 func TablesOf(t kv.Txn) (tables []string) {
 	for _, c := range t.If {
 		tables = append(tables, c.Table)
@@ -83,7 +83,7 @@ func TablesOf(t kv.Txn) (tables []string) {
 	return slices.Compact(tables)
 }
 
-// operandValue is what the command line gives as this operand, or as the flag that is called so.
+// operandValue returns the value of an operand such as TABLE, or else of the flag with that name.
 func operandValue(c *cli.Context, operand string) string {
 	for usage := range strings.SplitSeq(c.Command.ArgsUsage, " | ") {
 		words := strings.Fields(usage)
@@ -95,7 +95,7 @@ func operandValue(c *cli.Context, operand string) string {
 	return c.String(strings.ToLower(operand))
 }
 
-// TableNames are the names of the tables; none when the node does not tell, as nobody can guess then.
+// TableNames returns the names of the tables, or nil if the request fails.
 func TableNames(ctx context.Context, client *rest.Client) (names []string) {
 	tables, _ := client.Tables(ctx)
 	for _, t := range tables {
@@ -104,7 +104,8 @@ func TableNames(ctx context.Context, client *rest.Client) (names []string) {
 	return names
 }
 
-// PluginNames are the names of the handlers that a table can have; the built-in ones alone when the node does not tell.
+// PluginNames returns the names of the built-in plugins and, unless the request fails, the
+// installed ones.
 func PluginNames(ctx context.Context, client *rest.Client) []string {
 	names := kvnode.Builtins()
 	plugins, _ := client.Plugins(ctx)
@@ -114,6 +115,7 @@ func PluginNames(ctx context.Context, client *rest.Client) []string {
 	return names
 }
 
+// MemberNames returns the names of the members, or nil if the request fails.
 func MemberNames(ctx context.Context, client *rest.Client) (names []string) {
 	members, _ := client.Members(ctx)
 	for _, m := range members {
@@ -122,13 +124,14 @@ func MemberNames(ctx context.Context, client *rest.Client) (names []string) {
 	return names
 }
 
-// maxTypos is how many letters a misspelt name may have wrong to be guessed, and lettersPerTypo how many it needs for each, more or less.
+// A name is suggested if it differs by at most maxTypos edits, and by at most about one edit per
+// lettersPerTypo letters.
 const (
 	maxTypos       = 2
 	lettersPerTypo = 3
 )
 
-// Nearest is the name that is closest to a misspelt one, if one is close enough. Capital letters make no difference.
+// Nearest returns the name closest to given, ignoring case, or "" if none is close enough.
 func Nearest(names []string, given string) string {
 	best, guess := maxTypos+1, ""
 	for _, name := range names {
@@ -140,8 +143,9 @@ func Nearest(names []string, given string) string {
 	return guess
 }
 
-// distance counts the bytes to insert, delete, replace, or exchange with the next one, that make b of a (optimal string alignment). A long a is far from
-// everything.
+// distance returns the optimal string alignment distance: the number of insertions, deletions,
+// substitutions and transpositions of bytes that turn a into b. If a is much longer than b, it
+// returns len(a) without computing that.
 func distance(a, b string) int {
 	if len(a) > len(b)+maxTypos {
 		return len(a)
@@ -167,10 +171,13 @@ func distance(a, b string) int {
 	return row[len(b)]
 }
 
-// Synonym are words of other tools for a command of this one. They are hints, never aliases: whatever is done here has one name.
+// Synonym maps the words of other tools (Theirs, separated by spaces) to our commands or flags
+// (Ours, separated by '|'). Synonyms are only hints, never aliases, so that everything has one
+// name.
 type Synonym struct{ Ours, Theirs string }
 
-// FlagSynonyms are the flags of other tools for those of this one. The first of several that the command has is meant.
+// FlagSynonyms maps the flags of other tools to ours. Of several alternatives, the first that the
+// command has is suggested.
 func FlagSynonyms() []Synonym {
 	return []Synonym{
 		{"output json", "json"},
@@ -209,7 +216,7 @@ func FlagSynonyms() []Synonym {
 	}
 }
 
-// FlagFor names the flag of this tool, out of those that a command has, for one of another, if there is any.
+// FlagFor returns the one of flags that corresponds to another tool's flag, or "".
 func FlagFor(flags []string, word string) string {
 	for _, s := range FlagSynonyms() {
 		if !slices.Contains(strings.Fields(s.Theirs), word) {

@@ -12,13 +12,13 @@ import (
 	"unicode/utf8"
 )
 
-// IsTerminalSafe says that a terminal shows a character, and does nothing else: lines, tabs, all kinds of
-// spaces and what joins characters are.
+// IsTerminalSafe reports whether a terminal merely displays r. That includes newline, tab, all
+// kinds of spaces, and the zero-width joiners.
 func IsTerminalSafe(r rune) bool {
 	return unicode.IsPrint(r) || unicode.Is(unicode.Zs, r) || strings.ContainsRune("\n\t\u200c\u200d", r)
 }
 
-// Printable makes text that came from elsewhere harmless for a terminal.
+// Printable makes untrusted text safe for a terminal by replacing unsafe characters.
 func Printable(s string) string {
 	return strings.Map(func(r rune) rune {
 		if IsTerminalSafe(r) {
@@ -28,17 +28,19 @@ func Printable(s string) string {
 	}, s)
 }
 
-// Indented is printable for a message, none of whose further lines may pass for another message.
+// Indented is like [Printable], and indents continuation lines so that they cannot pass for
+// separate messages.
 func Indented(s string) string {
 	return strings.ReplaceAll(Printable(s), "\n", "\n    ")
 }
 
-// escapeCell is printable for a table, in which a tab would begin a column and a line feed a row.
+// escapeCell is like Printable, and also replaces the tabs and newlines that would break a table.
 func escapeCell(s string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(Printable(s), "\n", `\n`), "\t", "  ")
 }
 
-// EscapeJSON is JSON in which what a terminal would not show stands as \u escapes. It means the same.
+// EscapeJSON rewrites the characters in JSON text that are unsafe for a terminal as \u escapes,
+// which keeps its meaning.
 func EscapeJSON(text string) string {
 	var b strings.Builder
 	b.Grow(len(text))
@@ -54,10 +56,11 @@ func EscapeJSON(text string) string {
 	return b.String()
 }
 
-// EscapingWriter writes whole values of JSON as escaped does. Package json escapes the controls below the
-// space, but not those from DEL on, nor the marks that turn the direction of text.
+// EscapingWriter applies [EscapeJSON] to each write, which must be a whole JSON value. Package json
+// escapes the ASCII control characters, but not DEL, the C1 controls or the bidirectional marks.
 type EscapingWriter struct{ W io.Writer }
 
+// Write implements io.Writer.
 func (e EscapingWriter) Write(p []byte) (int, error) {
 	if !slices.ContainsFunc(p, func(b byte) bool { return b > '~' }) {
 		return e.W.Write(p)
@@ -68,7 +71,7 @@ func (e EscapingWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// QuoteArg is a text as one word of a command that people may paste.
+// QuoteArg quotes s, if necessary, for use in a suggested shell command.
 func QuoteArg(s string) string {
 	if IsShellWord(s) {
 		return s
@@ -76,10 +79,10 @@ func QuoteArg(s string) string {
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
-// IsWord says that a name is one plain word of a command line, and short enough for a message.
+// IsWord reports whether s is a shell word that is short enough for a message.
 func IsWord(s string) bool { return len(s) <= maxQuoted && IsShellWord(s) }
 
-// IsShellWord says that no shell reads a text as anything but one word, and no command as a flag.
+// IsShellWord reports whether s needs no shell quoting and cannot be mistaken for a flag.
 func IsShellWord(s string) bool {
 	const others = "_.:/@%+,="
 	plain := func(r rune) bool {
@@ -88,13 +91,13 @@ func IsShellWord(s string) bool {
 	return s != "" && s[0] != '-' && strings.TrimLeftFunc(s, plain) == ""
 }
 
-// MaxCell is how many characters of a key or value a table shows; JSON shows all.
+// MaxCell limits the characters of a key or value in a table. JSON output has no limit.
 const MaxCell = 100
 
-// maxQuoted is how many bytes of a name or key a message shows.
+// maxQuoted limits the bytes of a name or key in a message.
 const maxQuoted = 64
 
-// Quoted is a name or key within a message: in quotes, and cut when it is long.
+// Quoted quotes a name or key for a message, and truncates a long one.
 func Quoted(s string) string {
 	if len(s) <= maxQuoted {
 		return strconv.Quote(s)
@@ -102,7 +105,7 @@ func Quoted(s string) string {
 	return strconv.Quote(truncatedPrefix(s)) + "…"
 }
 
-// Truncate is quoted without the quotes.
+// Truncate is like [Quoted], without the quotes.
 func Truncate(s string) string {
 	if len(s) <= maxQuoted {
 		return s
@@ -110,7 +113,7 @@ func Truncate(s string) string {
 	return truncatedPrefix(s) + "…"
 }
 
-// truncatedPrefix is at most maxQuoted bytes of a longer text; it does not end within a character.
+// truncatedPrefix returns at most maxQuoted bytes of a longer text, without splitting a character.
 func truncatedPrefix(s string) string {
 	for end := maxQuoted; end > maxQuoted-utf8.UTFMax; end-- {
 		if utf8.RuneStart(s[end]) {
@@ -120,15 +123,17 @@ func truncatedPrefix(s string) string {
 	return s[:maxQuoted]
 }
 
-// Cell is a key or a value as a table shows it: quoted when it would disturb the table or the terminal, cut when it is long.
+// Cell formats a key or value for a table. It quotes text that would be ambiguous or unsafe, and
+// truncates long text.
 func Cell[T ~string | ~[]byte](raw T) string { return DisplayText(raw, IsUnambiguous) }
 
-// KeyWord is cell for a key that a space ends: one with spaces is quoted.
+// KeyWord is like [Cell], and also quotes a key with spaces, for output in which a space ends the
+// key.
 func KeyWord(key string) string {
 	return DisplayText(key, func(s string) bool { return IsUnambiguous(s) && !strings.Contains(s, " ") })
 }
 
-// DisplayText is a text of at most maxCell characters, in quotes unless it may stand as it is.
+// DisplayText truncates text to MaxCell characters, and quotes it unless bare accepts it.
 func DisplayText[T ~string | ~[]byte](raw T, bare func(string) bool) string {
 	s := string(raw)
 	cut := ""
@@ -144,11 +149,13 @@ func DisplayText[T ~string | ~[]byte](raw T, bare func(string) bool) string {
 	return s + cut
 }
 
-// IsUnambiguous says that a text is seen as it is, and where it begins and ends: no space is at an end of it or beside another.
+// IsUnambiguous reports whether s can be shown unquoted: it is printable, and has no leading,
+// trailing or repeated spaces.
 func IsUnambiguous(s string) bool {
 	return IsPlain(s) && strings.TrimSpace(s) == s && !strings.Contains(s, "  ")
 }
 
+// IsPlain reports whether s is valid UTF-8 and entirely printable.
 func IsPlain(s string) bool {
 	if !utf8.ValidString(s) {
 		return false
@@ -156,7 +163,7 @@ func IsPlain(s string) bool {
 	return strings.IndexFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) < 0
 }
 
-// OrDash fills an empty cell.
+// OrDash returns s, or "-" if it is empty.
 func OrDash(s string) string {
 	if s == "" {
 		return "-"
@@ -164,6 +171,7 @@ func OrDash(s string) string {
 	return s
 }
 
+// YesNo formats a boolean for a table.
 func YesNo(b bool) string {
 	if b {
 		return "yes"
@@ -171,9 +179,10 @@ func YesNo(b bool) string {
 	return "no"
 }
 
-// JoinList lists words for people.
+// JoinList joins words with commas.
 func JoinList(words []string) string { return strings.Join(words, ", ") }
 
+// Plural formats a count with its noun, as in "1 key" or "2 keys".
 func Plural(n int, noun string) string {
 	if n != 1 {
 		noun += "s"
@@ -181,10 +190,10 @@ func Plural(n int, noun string) string {
 	return fmt.Sprintf("%d %s", n, noun)
 }
 
-// ShortHash is the beginning of a hash, enough to name it.
+// ShortHash abbreviates a hash to 12 characters.
 func ShortHash(hash string) string { return hash[:min(len(hash), 12)] }
 
-// Rounded is a time to three digits or so.
+// Rounded rounds a duration to about three significant digits.
 func Rounded(d time.Duration) time.Duration {
 	unit := time.Nanosecond
 	for d >= 1000*unit {

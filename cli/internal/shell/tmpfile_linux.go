@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// createUnnamed opens a file that no directory lists, so the system removes it however the process
-// ends. link gives it a name. Not every file system has such files.
+// createUnnamed opens a file with O_TMPFILE, so that the kernel removes it however the process
+// exits. link gives it a name. Not every file system supports this.
 func createUnnamed(dir string) (file *os.File, link func(name string) error, err error) {
 	file, err = os.OpenFile(dir, os.O_RDWR|unix.O_TMPFILE, 0o600) //nolint:gosec // the user has named the directory
 	if err != nil {

@@ -111,7 +111,7 @@ func tableTTLFlag(byDefault string) cli.Flag {
 	}
 }
 
-// tableOptions are those that the flags name; a command has some of these flags.
+// tableOptions returns the options set by flags. Flags that the command lacks read as zero.
 func tableOptions(c *cli.Context) kv.TableOptions {
 	return kv.TableOptions{
 		Type: kv.TableType(c.String("type")), Ack: kv.AckLevel(c.String("ack")), Unresolved: kv.Policy(c.String("unresolved")),
@@ -145,19 +145,20 @@ func (sh *commands) tableCreate(c *cli.Context) error {
 	})
 }
 
-// warnMemoryOnly tells somebody who has started the node with --data that this does not keep the keys.
+// warnMemoryOnly tells a user who started the node with --data that this alone does not persist the
+// table.
 func (sh *commands) warnMemoryOnly(ctx context.Context, client *rest.Client, t kv.TableInfo) {
 	if t.Options.Consistency == kv.Strong || shell.StorageOf(t.Options) != kv.InMemory {
 		return
 	}
-	members, _ := client.Members(ctx) // the table exists whether or not this can be found out
+	members, _ := client.Members(ctx) // only for a note; the table exists either way
 	if slices.ContainsFunc(members, func(m kv.Member) bool { return m.Self && m.Disc }) {
 		sh.Notef("kvnode: note: the table is kept in memory only, and loses its keys when all nodes that have it stop")
 		sh.Notef("  next: to keep them: kvnode table alter %s --storage disk", t.Name)
 	}
 }
 
-// warnMissingHandler says that a table's handler is not installed, and what was meant if that can be guessed.
+// warnMissingHandler warns that a table's handler is not installed, and suggests a similar name.
 func (sh *commands) warnMissingHandler(ctx context.Context, client *rest.Client, t kv.TableInfo) {
 	sh.Notef("kvnode: warning: the handler %s is not installed; until it is, the policy %q applies", shell.Quoted(t.Options.Handler), t.Options.Unresolved)
 	if guess := shell.Nearest(shell.PluginNames(ctx, client), t.Options.Handler); guess != "" {
@@ -184,7 +185,7 @@ func (sh *commands) tableList(c *cli.Context) error {
 		return sh.Show(c, values, func(w *shell.TableWriter) {
 			w.Row("TABLE", "TYPE", "ACK", "UNRESOLVED", "HANDLER", "KEYS", "BYTES", "CONFLICTS", "UNSTABLE", "STORAGE")
 			for _, t := range tables {
-				if t.Options.Consistency == kv.Strong && t.Options.Type == "" { // the node has no copy
+				if t.Options.Consistency == kv.Strong && t.Options.Type == "" { // the node has no replica
 					w.Row(t.Name, "?", "?", "(strong)", "-", "?", "?", 0, 0, "?")
 					continue
 				}
@@ -194,7 +195,7 @@ func (sh *commands) tableList(c *cli.Context) error {
 	})
 }
 
-// handlerName is the handler in force. That no module is named like the table is nothing to speak of.
+// handlerName describes the active handler. It is normal for a table to have none.
 func handlerName(t kv.TableInfo) string {
 	switch {
 	case rest.LacksHandler(t):
@@ -265,7 +266,7 @@ func fillTable(w *shell.TableWriter, t kv.TableInfo) {
 	}
 }
 
-// tableDo is the action of a verb that needs only a table and answers nothing.
+// tableDo returns the action of a command that takes only a table and has no result.
 func (sh *commands) tableDo(verb func(*rest.Client, context.Context, string) error, done string) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		args, err := shell.Operands(c, "TABLE")
@@ -317,7 +318,7 @@ func (sh *commands) tableAlterCommand() *cli.Command {
 			},
 			&cli.StringFlag{Name: "storage", Usage: "`STORAGE` of the table: memory or disk", DefaultText: unchanged},
 			syncFlag(unchanged),
-			&cli.StringFlag{Name: "type", Hidden: true}, // the node says why these cannot change
+			&cli.StringFlag{Name: "type", Hidden: true}, // accepted so that the node can explain the refusal
 			&cli.BoolFlag{Name: "local", Hidden: true},
 			orderFlag(unchanged),
 			tableTTLFlag(unchanged),
@@ -364,7 +365,7 @@ func fillStrongTable(w *shell.TableWriter, t kv.TableInfo) {
 	w.Row("bytes", t.Bytes)
 }
 
-// warnDurability says what a consistent table hangs on.
+// warnDurability warns if a strong table cannot survive the loss or restart of one node.
 func (sh *commands) warnDurability(t kv.TableInfo) {
 	if len(t.Voters) == 1 && t.Options.Storage == kv.InMemory {
 		sh.Notef("kvnode: warning: the table will be lost when the node stops: start the node with --data to keep it")

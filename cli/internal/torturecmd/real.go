@@ -54,10 +54,10 @@ func (sh *commands) tortureReal(c *cli.Context) error {
 	return sh.showRealResult(c, report, logs, err)
 }
 
-// isOnDisk says whether the nodes are to keep their tables on disc.
+// isOnDisk reports whether the nodes should keep their tables on disk.
 func isOnDisk(c *cli.Context) bool { return shell.StorageFlagValue(c) == kv.OnDisk }
 
-// faultsOf are the faults asked for, or all.
+// faultsOf returns the faults in --faults, by default all that apply.
 func faultsOf(c *cli.Context) ([]torture.Fault, error) {
 	parse := torture.ParseFaults
 	if isStrong(c) {
@@ -76,7 +76,8 @@ func faultsOf(c *cli.Context) ([]torture.Fault, error) {
 	return faults, nil
 }
 
-// showRealResult prints the verdict. The logs go when there is nothing to find in them.
+// showRealResult prints the result of a run. It deletes the logs unless there was a violation or an
+// error.
 func (sh *commands) showRealResult(c *cli.Context, r torture.Report, logs string, failed error) error {
 	v := runResult{Kind: "real", Seed: r.Seed, Seconds: r.Elapsed.Seconds(), Counts: map[string]int{}, Violations: []violationJSON{}, Logs: logs}
 	lasts := []string{"--real", "--minutes", strconv.FormatFloat(realDuration(c).Minutes(), 'f', -1, 64)}
@@ -98,7 +99,7 @@ func (sh *commands) showRealResult(c *cli.Context, r torture.Report, logs string
 	return errors.Join(sh.showResult(c, v), failed)
 }
 
-// addEventual adds the counts of a run on always writable tables.
+// addEventual adds the counts of a run on eventual tables.
 func (v *runResult) addEventual(r torture.Report, onDisk bool) {
 	for _, f := range torture.FaultsOnDisk() {
 		if f != torture.Power || onDisk {
@@ -120,7 +121,7 @@ func (v *runResult) addEventual(r torture.Report, onDisk bool) {
 	v.add("watches compared", r.Watches)
 }
 
-// addStrong adds the counts of a run on consistent tables.
+// addStrong adds the counts of a run on strong tables.
 func (v *runResult) addStrong(r torture.Report) {
 	for _, f := range torture.StrongTableFaults() {
 		if v.add(string(f), r.Faults[f]); f != torture.Power {
@@ -138,7 +139,7 @@ func (v *runResult) addTakeovers(what string, t torture.Takeovers) {
 	}
 }
 
-// realDuration is how long to go on.
+// realDuration returns the duration of a run with --real.
 func realDuration(c *cli.Context) time.Duration {
 	if !c.IsSet("minutes") {
 		return time.Minute

@@ -18,18 +18,19 @@ import (
 )
 
 const (
-	// defaultSeeds is how many histories are played when nobody says how many.
+	// defaultSeeds is the default number of histories.
 	defaultSeeds = 1000
-	// maxViolations is after how many broken histories no more begin.
+	// maxViolations is the number of failed histories after which no new ones start.
 	maxViolations = 5
 )
 
-// simulation plays histories, each on one core, and adds up what happens. The methods are safe for concurrent use.
+// simulation runs histories, one per core at a time, and sums their results. Its methods are safe
+// for concurrent use.
 type simulation struct {
 	o        sim.Options
 	run      func(context.Context, sim.Options) (sim.Report, error)
 	began    time.Time
-	count    int           // of histories; 0 for as many as there is time for
+	count    int           // number of histories; 0 for no limit
 	duration time.Duration // 0 for no limit
 
 	mu         sync.Mutex // guards what follows
@@ -48,7 +49,7 @@ func (sh *commands) tortureSimulated(c *cli.Context) error {
 	return sh.simulate(c, &simulation{o: sim.Options{Faults: faults, Discs: isOnDisk(c)}, run: sim.Run})
 }
 
-// simulate plays the histories that the flags ask for.
+// simulate runs the histories that the flags select.
 func (sh *commands) simulate(c *cli.Context, s *simulation) error {
 	s.o.Seed, s.o.Nodes = seedOf(c), c.Int("nodes")
 	s.began, s.count, s.duration, s.counts = time.Now(), c.Int("seeds"), minutesOf(c), sim.Counts{}
@@ -71,9 +72,9 @@ func (sh *commands) simulate(c *cli.Context, s *simulation) error {
 	return sh.runAll(c, s)
 }
 
-// runAll plays on all cores, and says what came of it.
+// runAll runs histories on all cores and prints the result.
 func (sh *commands) runAll(c *cli.Context, s *simulation) error {
-	defer debug.SetGCPercent(debug.SetGCPercent(800)) // they use little memory, and a fifth of the time goes to its collection
+	defer debug.SetGCPercent(debug.SetGCPercent(800)) // the heap is small, and GC would take a fifth of the time
 	bar := sh.NewProgress("histories")
 	var cores sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
@@ -94,7 +95,7 @@ func (sh *commands) runAll(c *cli.Context, s *simulation) error {
 	return errors.Join(sh.showResult(c, v), s.err, interrupted(c.Context))
 }
 
-// work plays one history after the other.
+// work runs histories until there are none left.
 func (s *simulation) work(ctx context.Context, bar *shell.Progress) {
 	for {
 		o, ok := s.begin()
@@ -110,7 +111,7 @@ func (s *simulation) work(ctx context.Context, bar *shell.Progress) {
 	}
 }
 
-// begin takes the next seed, if there is one.
+// begin claims the next seed, if there is one.
 func (s *simulation) begin() (sim.Options, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -151,7 +152,7 @@ func (s *simulation) reportProgress(bar *shell.Progress) {
 
 func isStrong(c *cli.Context) bool { return c.String("consistency") == "strong" }
 
-// tortureStrong troubles clusters with consistent tables.
+// tortureStrong runs the torture on strong tables.
 func (sh *commands) tortureStrong(c *cli.Context) error {
 	faults, err := strongsim.ParseFaults(faultNames(c))
 	switch {

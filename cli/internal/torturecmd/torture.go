@@ -21,10 +21,11 @@ import (
 	strongsim "github.com/kvnode/kvnode/strong/sim"
 )
 
-// errViolation says that a promise was broken.
+// errViolation reports that a guarantee was violated.
 var errViolation = errors.New("a guarantee was violated: please report it, with the command that replays it")
 
-// maxPrintedViolations is how many violations are told, each in a line; --output json has all, with their stories, and so have the logs.
+// maxPrintedViolations limits the violations printed, one line each. The JSON output and the logs
+// have all of them in full.
 const maxPrintedViolations = 10
 
 func (sh *commands) tortureCommand() *cli.Command {
@@ -129,7 +130,7 @@ func (sh *commands) torture(c *cli.Context) error {
 	}
 }
 
-// runResult is what came of a torture.
+// runResult is the result of a run.
 type runResult struct {
 	Kind       string          `json:"kind"`
 	Seed       uint64          `json:"seed"`
@@ -137,10 +138,10 @@ type runResult struct {
 	Counts     map[string]int  `json:"counts"`
 	Violations []violationJSON `json:"violations"`
 	Logs       string          `json:"logs,omitempty"`
-	rows       []resultRow     // of the table, in their order
+	rows       []resultRow     // Counts in display order
 }
 
-// violationJSON is one broken promise.
+// violationJSON is one violated guarantee.
 type violationJSON struct {
 	Text   string `json:"text"`
 	Replay string `json:"replay"`
@@ -151,13 +152,13 @@ type resultRow struct {
 	count int
 }
 
-// add adds a count, in its place.
+// add appends a count.
 func (v *runResult) add(what string, count int) {
 	v.Counts[what] = count
 	v.rows = append(v.rows, resultRow{what, count})
 }
 
-// showResult prints the verdict, and returns errViolation if a promise was broken.
+// showResult prints the result, and returns errViolation if there were violations.
 func (sh *commands) showResult(c *cli.Context, v runResult) error {
 	err := sh.Show(c, v, func(w *shell.TableWriter) {
 		w.Row("torture", v.Kind)
@@ -179,7 +180,7 @@ func (sh *commands) showResult(c *cli.Context, v runResult) error {
 	return err
 }
 
-// replayCommand is the command that does the same again.
+// replayCommand returns the command that repeats a run with this seed.
 func replayCommand(c *cli.Context, seed uint64, flags ...string) string {
 	words := []string{"kvnode", "torture"}
 	words = append(words, flags...)
@@ -198,7 +199,7 @@ func replayCommand(c *cli.Context, seed uint64, flags ...string) string {
 	return strings.Join(append(words, "--seed", strconv.FormatUint(seed, 10)), " ")
 }
 
-// seedOf is the seed asked for, or a random one that is short enough to type.
+// seedOf returns --seed, or a random seed that is short enough to type.
 func seedOf(c *cli.Context) uint64 {
 	if c.IsSet("seed") {
 		return c.Uint64("seed")
@@ -206,12 +207,12 @@ func seedOf(c *cli.Context) uint64 {
 	return uint64(1 + rand.Uint32())
 }
 
-// minutesOf is the time asked for.
+// minutesOf returns --minutes as a duration.
 func minutesOf(c *cli.Context) time.Duration {
 	return time.Duration(c.Float64("minutes") * float64(time.Minute))
 }
 
-// interrupted says that nothing is wrong but that the time was not up.
+// interrupted returns an error if the run was cancelled.
 func interrupted(ctx context.Context) error {
 	if ctx.Err() == nil {
 		return nil

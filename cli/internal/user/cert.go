@@ -18,7 +18,8 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// For how many days certificates hold. Apple's systems refuse that of a server beyond 825.
+// Validity periods in days. Apple's systems reject server certificates that are valid for more than
+// 825 days.
 const (
 	caDays          = 3650
 	certificateDays = 730
@@ -89,7 +90,8 @@ func (sh *commands) createCA(c *cli.Context) error {
 	return sh.writePair(c, "ca", authority.Pair, end)
 }
 
-// checkOverwriteCA lets nobody replace an authority without hearing what that costs.
+// checkOverwriteCA refuses to replace a CA without --force, and explains the consequences in either
+// case.
 func (sh *commands) checkOverwriteCA(c *cli.Context) error {
 	const cost = "--force destroys its key, so you must then recreate all certificates and distribute the new ca.crt"
 	cert, key := pairPaths(c, "ca")
@@ -153,7 +155,8 @@ func certExpiry(c *cli.Context) (time.Time, error) {
 	return time.Now().UTC().Truncate(time.Second).AddDate(0, 0, days), nil
 }
 
-// signer returns the folder's authority, and when a new certificate ends: with the authority at the latest.
+// signer returns the directory's CA, and the expiry of a new certificate, which is capped at the
+// CA's own.
 func signer(c *cli.Context) (*certs.CA, time.Time, error) {
 	end, err := certExpiry(c)
 	if err != nil {
@@ -178,7 +181,7 @@ func pairPaths(c *cli.Context, name string) (cert, key string) {
 
 func (sh *commands) writePair(c *cli.Context, name string, pair certs.Pair, end time.Time) error {
 	cert, key := pairPaths(c, name)
-	if exists(cert) && !c.Bool("force") { // before there is a key that does not fit it
+	if exists(cert) && !c.Bool("force") { // check first, to avoid writing a key that does not match it
 		return &shell.FileExistsError{Name: cert}
 	}
 	if err := sh.writePEM(key, c.Bool("force"), pair.Key, 0o600); err != nil {
@@ -194,7 +197,8 @@ func (sh *commands) writePair(c *cli.Context, name string, pair certs.Pair, end 
 	})
 }
 
-// writePEM gives a new file the mode; a renewed one stays readable for the node that uses it.
+// writePEM writes a new file with the given mode. A replaced file keeps its owner and mode, so the
+// node can still read it.
 func (sh *commands) writePEM(path string, force bool, text []byte, mode fs.FileMode) error {
 	return sh.WriteFile(path, force, func(to io.Writer) error {
 		_, err := to.Write(text)

@@ -15,12 +15,14 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// newPasswordFlag has no variable: that of the environment is the password of who types.
+// newPasswordFlag has no environment variable, because KVNODE_PASSWORD_FILE is the operator's own
+// password.
 func newPasswordFlag() cli.Flag {
 	return &cli.StringFlag{Name: "password-file", Usage: "read the new password from this `FILE`; '-' for stdin"}
 }
 
-// giveLogin gives a new user a password or a token, as the flags say, and returns the token.
+// giveLogin gives a new user a password or an access token, as the flags select, and returns the
+// token.
 func (sh *commands) giveLogin(c *cli.Context, u *access.User) (token string, err error) {
 	if c.Bool("token") {
 		var hash string
@@ -74,7 +76,7 @@ func revokeLogins(c *cli.Context, u *access.User) error {
 }
 
 func (sh *commands) hashNewPassword(c *cli.Context) (string, error) {
-	if _, err := usersPath(c); err != nil { // before anybody types
+	if _, err := usersPath(c); err != nil { // fail before prompting
 		return "", err
 	}
 	password, err := sh.newPassword(c)

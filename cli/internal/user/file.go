@@ -15,7 +15,7 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/shell"
 )
 
-// lockTimeout is how long a change of users waits for others.
+// lockTimeout is how long to wait for another command's lock on the users file.
 const lockTimeout = 10 * time.Second
 
 func usersFileFlag() cli.Flag {
@@ -29,8 +29,8 @@ func usersPath(c *cli.Context) (string, error) {
 	return "", shell.Usagef("name the users file with --users FILE or KVNODE_USERS")
 }
 
-// changeUsers replaces the file as a whole. Its successor is written as FILE.lock, which only one command
-// can make, so that of two at once neither undoes what the other has done.
+// changeUsers replaces the users file atomically. The new content is written to FILE.lock, which is
+// created exclusively and then renamed, so concurrent commands cannot lose each other's changes.
 func changeUsers(c *cli.Context, mayCreate bool, change func(*access.File) error) error {
 	path, err := usersPath(c)
 	if err != nil {

@@ -70,7 +70,7 @@ func (sh *commands) userCommand() *cli.Command {
 	}, "kvnode user add ops --admin '*' --token --users users.yaml", "kvnode user ls --users users.yaml")
 }
 
-// rightFlags name the file, and what is given or taken in it.
+// rightFlags returns --users and the flags that name rights to grant or revoke.
 func rightFlags() []cli.Flag {
 	return []cli.Flag{
 		usersFileFlag(),
@@ -122,7 +122,7 @@ func (sh *commands) addUser(c *cli.Context) error {
 	return sh.showUserDone(c, name, "added", token)
 }
 
-// checkNewUser says what speaks against a user before anybody types a password.
+// checkNewUser rejects a user that cannot be added, before a password is prompted for.
 func checkNewUser(c *cli.Context, u *access.User) error {
 	path, err := usersPath(c)
 	if err != nil {
@@ -202,7 +202,8 @@ func grantTo(c *cli.Context, u *access.User) error {
 	return nil
 }
 
-// userOperand does not repeat what is wrong, which may be a password.
+// userOperand returns the operand USER. Its errors do not echo surplus text, which may be a
+// password.
 func userOperand(c *cli.Context) (string, error) {
 	if c.NArg() > 1 || strings.Contains(c.Args().First(), ":") {
 		return "", shell.Usagef("%s takes one name: put patterns in quotes, as in '*', and keep passwords off the command line", c.Command.HelpName)
@@ -217,7 +218,8 @@ func userOperand(c *cli.Context) (string, error) {
 	return args[0], nil
 }
 
-// changeUser changes the user whom the operand names; token is a new one to print, if any.
+// changeUser applies change to the user named by the operand. token, if set, is a new access token
+// to print.
 func (sh *commands) changeUser(c *cli.Context, done, token string, change func(*access.File, *access.User) error) error {
 	name, err := userOperand(c)
 	if err != nil {
