@@ -18,13 +18,14 @@ import (
 	"github.com/kvnode/kvnode/rest/resttest"
 )
 
-func TestBenchLeavesTheClusterAsItWasOrSaysWhatIsLeft(t *testing.T) {
+func TestBenchCleansUpOrReportsLeftovers(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		args string
-		// instead answers requests of this method in the node's place.
+		// instead handles the requests with this method in place of the node.
 		method string
-		// spared is how many of them the node answers first; isApplied lets it do the others too, unheard.
+		// The node itself answers the first spared of them. With isApplied it also applies the
+		// rest, but its responses are lost.
 		spared     int32
 		isApplied  bool
 		instead    func(w http.ResponseWriter, r *http.Request, interrupt func())

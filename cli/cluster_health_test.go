@@ -14,22 +14,22 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// answering returns a server, not yet started, that answers everything with a status.
-func answering(t *testing.T, status func() kv.Status) *httptest.Server {
+// statusServer returns a server, not yet started, that answers everything with a status.
+func statusServer(t *testing.T, status func() kv.Status) *httptest.Server {
 	t.Helper()
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(status()) // else the command fails
+		_ = json.NewEncoder(w).Encode(status()) // an error fails the command
 	}))
 	t.Cleanup(s.Close)
 	return s
 }
 
-// knowing returns a node a that is well, and takes b for well.
-func knowing(t *testing.T, b func() kv.Status) *httptest.Server {
+// nodeWithPeer returns a healthy node a that believes b is healthy too.
+func nodeWithPeer(t *testing.T, b func() kv.Status) *httptest.Server {
 	t.Helper()
-	other := answering(t, b)
+	other := statusServer(t, b)
 	other.Start()
-	return answering(t, func() kv.Status {
+	return statusServer(t, func() kv.Status {
 		return kv.Status{Name: "a", Ready: true, Members: []kv.Member{
 			{Name: "a", Self: true, Connected: true, Ready: true},
 			{Name: "b", HTTP: other.Listener.Addr().String(), Connected: true, Ready: true},
@@ -38,7 +38,7 @@ func knowing(t *testing.T, b func() kv.Status) *httptest.Server {
 	})
 }
 
-func TestHealthIsWhatEachMemberSaysOfItself(t *testing.T) {
+func TestHealthUsesEachMembersOwnStatus(t *testing.T) {
 	t.Parallel()
 	for want, c := range map[string]struct {
 		b    kv.Status
@@ -54,7 +54,7 @@ func TestHealthIsWhatEachMemberSaysOfItself(t *testing.T) {
 		"unavailable +NATS is away":       {kv.Status{Name: "b", Ready: true, Network: "NATS is away"}, rest.ExitUnavailable},
 		"unavailable +node x answers":     {kv.Status{Name: "x", Ready: true}, rest.ExitUnavailable},
 	} {
-		a := knowing(t, func() kv.Status { return c.b })
+		a := nodeWithPeer(t, func() kv.Status { return c.b })
 		a.Start()
 		out, said, code := run(t, []string{"cluster", "health", "--addr", a.URL, "--timeout", "1m"})
 		require.Equal(t, c.code, code, said)
@@ -62,10 +62,10 @@ func TestHealthIsWhatEachMemberSaysOfItself(t *testing.T) {
 	}
 }
 
-func TestHealthWaitsUntilAllAreWell(t *testing.T) {
+func TestHealthWaitsUntilAllAreHealthy(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Int32
-	a := knowing(t, func() kv.Status { return kv.Status{Name: "b", Ready: asked.Add(1) > 1} })
+	a := nodeWithPeer(t, func() kv.Status { return kv.Status{Name: "b", Ready: asked.Add(1) > 1} })
 	a.Start()
 	out, said, code := run(t, []string{"cluster", "health", "--wait", "1m", "--output", "json", "--addr", a.URL})
 	require.Zero(t, code, said)
@@ -75,10 +75,10 @@ func TestHealthWaitsUntilAllAreWell(t *testing.T) {
 	require.Greater(t, asked.Load(), int32(1))
 }
 
-func TestHealthTakesNoCredentialsFromHTTPSToHTTP(t *testing.T) {
+func TestHealthSendsNoCredentialsOverPlainHTTP(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Bool
-	a := knowing(t, func() kv.Status {
+	a := nodeWithPeer(t, func() kv.Status {
 		asked.Store(true)
 		return kv.Status{}
 	})
@@ -90,9 +90,9 @@ func TestHealthTakesNoCredentialsFromHTTPSToHTTP(t *testing.T) {
 	require.False(t, asked.Load())
 }
 
-func TestStatusWarnsOfWhoCanGetAtTheData(t *testing.T) {
+func TestStatusWarnsAboutExposedData(t *testing.T) {
 	t.Parallel()
-	a := answering(t, func() kv.Status {
+	a := statusServer(t, func() kv.Status {
 		return kv.Status{Exposed: true, Users: "0123", OtherUsers: map[string]kv.UsersMismatch{"b": kv.UsersDifferent, "c": kv.UsersUnknown}}
 	})
 	a.Start()
@@ -110,7 +110,7 @@ func TestHealthSeesALostVoteAtNodesThatOnlyListTheirVoters(t *testing.T) {
 		"/v1/cluster/voters": kv.Voters{Seats: []kv.Seat{{Node: "a", Votes: true, Connected: true}, {Node: "b", Votes: true, Lost: true}}},
 	}
 	a := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_ = json.NewEncoder(w).Encode(answers[r.URL.Path]) // else the command fails
+		_ = json.NewEncoder(w).Encode(answers[r.URL.Path]) // an error fails the command
 	}))
 	defer a.Close()
 	out, said, code := run(t, []string{"cluster", "health", "--addr", a.URL, "--timeout", "1m"})

@@ -27,7 +27,7 @@ func TestTheCommandsForUsersOfRedisAndEtcdWorkAsThePageHasThem(t *testing.T) {
 	require.NoError(t, node.AwaitReady(t.Context()))
 	typed := strings.NewReplacer("'", "", "all.kvnode", "-")
 	for _, command := range commands {
-		if !strings.HasPrefix(command[1], "watch ") { // it does not end; first.txtar has it
+		if !strings.HasPrefix(command[1], "watch ") { // it does not end; redis_and_etcd.txtar has it
 			_, errOut, code := run(t, withAddr(strings.Fields(typed.Replace(command[1])), node.HTTPAddr()))
 			require.Zero(t, code, "%s: %s", command[0], errOut)
 		}

@@ -13,8 +13,8 @@ import (
 	"github.com/kvnode/kvnode/cli"
 )
 
-// offered returns what completion prints for a line, without the meanings.
-func offered(t *testing.T, line string) string {
+// completionsOf returns what completion prints for a line, without the descriptions.
+func completionsOf(t *testing.T, line string) string {
 	t.Helper()
 	out, errOut, code := run(t, strings.Split("__complete "+line, " "))
 	require.Zero(t, code)
@@ -22,7 +22,7 @@ func offered(t *testing.T, line string) string {
 	return strings.Join(strings.Fields(regexp.MustCompile(`\t.*`).ReplaceAllString(out, "")), " ")
 }
 
-func TestCompletionOffersWhatMayStandThere(t *testing.T) {
+func TestCompletionOffersValidCandidates(t *testing.T) {
 	t.Parallel()
 	addr := startExampleNode(t)
 	for line, want := range map[string]string{
@@ -35,7 +35,7 @@ func TestCompletionOffersWhatMayStandThere(t *testing.T) {
 		"plugin activate carts ne": "next", "table create t --handler set-": "set-union", "cluster forget b c": "c",
 		"completion ": "bash zsh fish", "plugin new --lang r": "rust", "--user app get ": "",
 	} {
-		require.Equal(t, want, offered(t, "--timeout 0 --addr "+addr+" "+line), line)
+		require.Equal(t, want, completionsOf(t, "--timeout 0 --addr "+addr+" "+line), line)
 	}
 }
 
@@ -45,7 +45,7 @@ func TestTheValuesThatCompletionOffersAreThoseOfTheHelp(t *testing.T) {
 	for _, command := range cli.Commands() {
 		out, _, _ := run(t, append(strings.Fields(command), "--help"))
 		for _, flag := range regexp.MustCompile(`(?m)^   (--[a-z-]+) (?:LEVEL|WHERE|WHAT|TYPE|POLICY|MODE|FORMAT) (.*)`).FindAllStringSubmatch(unwrapped(out), -1) {
-			values := strings.Fields(offered(t, strings.TrimSpace(command+" "+flag[1]+"=")))
+			values := strings.Fields(completionsOf(t, strings.TrimSpace(command+" "+flag[1]+"=")))
 			require.NotEmpty(t, values, flag[0])
 			for _, value := range values {
 				require.Regexp(t, `\b`+value+`\b`, flag[2])
@@ -65,6 +65,6 @@ func TestCompletionGivesUpOnASilentNodeAndOffersNoCode(t *testing.T) {
 		_, _ = io.WriteString(w, `{"tables":[{"name":"$(true)"},{"name":"a\nb"},{"name":"--yes"},{"name":"\u001b[2J"},{"name":"plain"}]}`)
 	}))
 	defer node.Close()
-	require.Equal(t, "plain", offered(t, "--timeout 0 --addr "+node.URL+" get "))
-	require.Empty(t, offered(t, "--addr "+node.URL+" cluster forget "))
+	require.Equal(t, "plain", completionsOf(t, "--timeout 0 --addr "+node.URL+" get "))
+	require.Empty(t, completionsOf(t, "--addr "+node.URL+" cluster forget "))
 }

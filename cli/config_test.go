@@ -79,7 +79,7 @@ func TestConfigFileIsReadAsPeopleSaveIt(t *testing.T) {
 	}
 }
 
-func TestConfigFileMistakesAreShownWhereTheyStand(t *testing.T) {
+func TestConfigFileErrorsShowTheirPosition(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"name: a\r\nready_wait: 3s":  ":2:1: unknown setting \"ready_wait\": did you mean ready-wait?\n        2 | ready_wait: 3s\n          | ^\n",

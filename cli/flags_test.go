@@ -8,7 +8,7 @@ import (
 
 func TestEmptyAndRepeatedFlagsAreNotIgnored(t *testing.T) {
 	t.Setenv("KVNODE_ADDR", startExampleNode(t))
-	amongFiles(t, map[string]string{"twice": "users: a\nusers: b", "quoted": "users: a\n'users': b"})
+	chdirWithFiles(t, map[string]string{"twice": "users: a\nusers: b", "quoted": "users: a\n'users': b"})
 	for _, a := range []attempt{
 		{"put carts k 1", 0, ""},
 		{"put carts k 2 --if-unchanged=", rest.ExitUsage, "--if-unchanged is empty"},
@@ -39,7 +39,7 @@ func TestEmptyAndRepeatedFlagsAreNotIgnored(t *testing.T) {
 
 func TestDurationsAndSizesHaveUnitsEverywhere(t *testing.T) {
 	t.Setenv("KVNODE_ADDR", startExampleNode(t))
-	amongFiles(t, map[string]string{"units": "forget-after: 2w\nlate-bytes: 1.5 GiB"})
+	chdirWithFiles(t, map[string]string{"units": "forget-after: 2w\nlate-bytes: 1.5 GiB"})
 	for _, a := range []attempt{
 		{"table ls --timeout 7d", 0, "carts"},
 		{"KVNODE_TIMEOUT=1d table ls", 0, "carts"},

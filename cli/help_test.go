@@ -83,7 +83,7 @@ func TestTheHelpOfEveryCommandEndsInTwoWorkingExamples(t *testing.T) {
 	}
 }
 
-// isForScripts says that an example does not end by itself, or wants a folder of its own: scripts run it.
+// isForScripts reports whether an example runs forever or needs its own directory. Scripts test those.
 func isForScripts(words []string) bool {
 	line := strings.Join(words, " ") + " "
 	return slices.ContainsFunc([]string{"start", "cluster health", "demo", "watch", "plugin new", "plugin build", "user", "cert", "txn", "cluster voters", "cluster recover", "cluster adopt"}, func(command string) bool {
@@ -91,7 +91,7 @@ func isForScripts(words []string) bool {
 	})
 }
 
-// withAddr adds the node to ask, as a flag: before what is no flag any more.
+// withAddr adds --addr to a command line, before any "--".
 func withAddr(words []string, addr string) []string {
 	end := slices.Index(words, "--")
 	if end < 0 {
@@ -108,7 +108,7 @@ func run(t *testing.T, args []string) (out, errOut string, code int) {
 	return stdout.String(), stderr.String(), code
 }
 
-// localAckStore writes as if all levels could be reached, though it is alone.
+// localAckStore accepts every acknowledgement level, although it is a single node.
 type localAckStore struct{ *resttest.Store }
 
 func (o localAckStore) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
@@ -119,7 +119,7 @@ func (o localAckStore) Delete(ctx context.Context, table string, keys []string, 
 	return o.Store.Delete(ctx, table, keys, append(opts, kv.WithAck(kv.AckLocal))...)
 }
 
-// startExampleNode returns the address of a node that has what the examples ask for.
+// startExampleNode returns the address of a node that has the data that the examples use.
 func startExampleNode(t *testing.T) string {
 	t.Helper()
 	store := resttest.New(t)
@@ -134,7 +134,7 @@ func startExampleNode(t *testing.T) string {
 	require.NoError(t, err)
 	_, err = store.InstallPlugin(t.Context(), "next", []byte("\x00asm\x01"), kv.Limits{})
 	require.NoError(t, err)
-	for _, plugin := range []string{"next", "carts"} { // one to go back to, and one to judge
+	for _, plugin := range []string{"next", "carts"} { // one to roll back to, and one to be active
 		_, err = store.Activate(t.Context(), "carts", plugin)
 		require.NoError(t, err)
 	}
@@ -167,7 +167,7 @@ func optionsOf(table string) kv.TableOptions {
 	return kv.TableOptions{}
 }
 
-func TestHelpSaysADefaultOnceAndNeverAZeroThatMeansAnother(t *testing.T) {
+func TestHelpShowsEachDefaultOnceAndNoPlaceholderZero(t *testing.T) {
 	t.Parallel()
 	for _, command := range cli.Commands() {
 		out, _, code := run(t, append(strings.Fields(command), "--help"))
@@ -180,7 +180,7 @@ func TestHelpSaysADefaultOnceAndNeverAZeroThatMeansAnother(t *testing.T) {
 	}
 }
 
-func TestABombIsNotUnpacked(t *testing.T) {
+func TestGzipBombIsRejected(t *testing.T) {
 	t.Parallel()
 	var packed bytes.Buffer
 	w := gzip.NewWriter(&packed)
@@ -200,7 +200,7 @@ func TestAKeyThatTheHandlerDeletesIsShownByItsSiblings(t *testing.T) {
 	t.Parallel()
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		_, _ = io.WriteString(w, `{"key":"k","deleted":true,"state":"resolved"}`) // else the command fails
+		_, _ = io.WriteString(w, `{"key":"k","deleted":true,"state":"resolved"}`) // an error fails the command
 	}))
 	defer node.Close()
 	_, errOut, code := run(t, []string{"get", "carts", "k", "--addr", node.URL})
@@ -208,7 +208,7 @@ func TestAKeyThatTheHandlerDeletesIsShownByItsSiblings(t *testing.T) {
 	require.Contains(t, errOut, "the handler decided to delete it\n  next: see its versions with 'kvnode get carts k --siblings'\n")
 }
 
-func TestWhatIsDoneIsAnObjectForPrograms(t *testing.T) {
+func TestConfirmationsAreObjectsInJSON(t *testing.T) {
 	t.Parallel()
 	addr := startExampleNode(t)
 	for command, want := range map[string]string{
@@ -238,7 +238,7 @@ func TestSeveralMembersAreForgottenByOneCommand(t *testing.T) {
 	require.Contains(t, errOut, "bad node name")
 }
 
-func TestTheHelpOfListsSaysWhatProgramsGet(t *testing.T) {
+func TestHelpOfListsDescribesTheirJSON(t *testing.T) {
 	t.Parallel()
 	for command, want := range map[string]string{
 		"table ls": "one array", "plugin ls": "one array", "plugin show": "one array", "conflict ls": "one array", "cluster members": "one array",
@@ -252,7 +252,7 @@ func TestTheHelpOfListsSaysWhatProgramsGet(t *testing.T) {
 	}
 }
 
-func TestAFileThatIsNotThereIsAFailureWhereverItIsNamed(t *testing.T) {
+func TestMissingFileFailsInEveryCommand(t *testing.T) {
 	t.Parallel()
 	addr := startExampleNode(t)
 	module := filepath.Join(t.TempDir(), "union.wasm")
@@ -268,10 +268,10 @@ func TestAFileThatIsNotThereIsAFailureWhereverItIsNamed(t *testing.T) {
 	}
 }
 
-func TestARestoreTellsOfKeysThatHaveEnded(t *testing.T) {
+func TestRestoreReportsExpiredKeys(t *testing.T) {
 	t.Parallel()
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, `{"tables":[{"name":"carts"},{"name":"sessions","expired":2}]}`) // else the command fails
+		_, _ = io.WriteString(w, `{"tables":[{"name":"carts"},{"name":"sessions","expired":2}]}`) // an error fails the command
 	}))
 	defer node.Close()
 	_, errOut, code := run(t, []string{"restore", "-", "--addr", node.URL})

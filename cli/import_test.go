@@ -35,8 +35,9 @@ func TestAPageAndTheAnswerForSeveralKeysCanBeImported(t *testing.T) {
 	}
 }
 
-// electing fails the first writes of an import as a node does while strong tables change their leader.
-func electing(t *testing.T, consistency string, codes ...string) (addr string, keys func() []string) {
+// failDuringElection fails the first writes of an import as a node does while strong tables change
+// their leader.
+func failDuringElection(t *testing.T, consistency string, codes ...string) (addr string, keys func() []string) {
 	t.Helper()
 	var (
 		mu   sync.Mutex
@@ -65,7 +66,7 @@ func electing(t *testing.T, consistency string, codes ...string) (addr string, k
 	}
 }
 
-func TestAnImportRidesOutALeaderChange(t *testing.T) {
+func TestImportRetriesAcrossALeaderChange(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "entries")
 	require.NoError(t, os.WriteFile(file, []byte(`{"key":"a","value":"1"} {"key":"b","value":"2"}`), 0o600))
@@ -78,7 +79,7 @@ func TestAnImportRidesOutALeaderChange(t *testing.T) {
 		{"strong", []string{"no_quorum", "forbidden"}, rest.ExitDenied, 2},
 		{"", []string{"peer_failed"}, rest.ExitUnavailable, 1},
 	} {
-		addr, keys := electing(t, c.consistency, c.codes...)
+		addr, keys := failDuringElection(t, c.consistency, c.codes...)
 		_, errOut, code := run(t, []string{"put", "t", "--from", file, "--addr", addr})
 		require.Equal(t, c.exit, code, errOut)
 		require.NotEmpty(t, keys()[0])

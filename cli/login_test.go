@@ -18,8 +18,8 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// tellLogin answers with one table, which is named after the login of the request.
-func tellLogin(w http.ResponseWriter, r *http.Request) {
+// echoLogin answers with one table, which is named after the login of the request.
+func echoLogin(w http.ResponseWriter, r *http.Request) {
 	login := r.Header.Get("Authorization")
 	if user, password, ok := r.BasicAuth(); ok {
 		login = user + ":" + password
@@ -29,19 +29,19 @@ func tellLogin(w http.ResponseWriter, r *http.Request) {
 
 func tellingLogin(t *testing.T) string {
 	t.Helper()
-	node := httptest.NewServer(http.HandlerFunc(tellLogin))
+	node := httptest.NewServer(http.HandlerFunc(echoLogin))
 	t.Cleanup(node.Close)
 	return node.URL
 }
 
-// attempt is a command line, with variables before it as a shell takes them, and how it has to end.
+// attempt is a command line, optionally preceded by environment variables, and its expected result.
 type attempt struct {
 	line string
 	code int
 	want string
 }
 
-// check also holds that no message has the secret, which is "sesame".
+// check also verifies that no message contains the secret, which is "sesame".
 func (a attempt) check(t *testing.T) {
 	t.Helper()
 	args := strings.Fields(a.line)
@@ -55,8 +55,8 @@ func (a attempt) check(t *testing.T) {
 	require.NotContains(t, strings.Replace(out, a.want, "", 1)+errOut, "sesame")
 }
 
-// amongFiles lets a test work in a folder with these files.
-func amongFiles(t *testing.T, files map[string]string) {
+// chdirWithFiles changes to a temporary directory with these files.
+func chdirWithFiles(t *testing.T, files map[string]string) {
 	t.Helper()
 	t.Chdir(t.TempDir())
 	for name, text := range files {
@@ -67,7 +67,7 @@ func amongFiles(t *testing.T, files map[string]string) {
 func TestALoginComesFromFlagsFilesOrTheEnvironment(t *testing.T) {
 	addr := tellingLogin(t)
 	t.Setenv("KVNODE_ADDR", addr)
-	amongFiles(t, map[string]string{
+	chdirWithFiles(t, map[string]string{
 		"plain": "open sesame\n \n", "notepad": "\ufeffsesame\r\n", "powershell": "\xff\xfeo\x00k\x00\r\x00\n\x00",
 		"spaced": " open sesame \n", "empty": "\n", "two": "sesame\nsesame\n", "large": strings.Repeat("sesame", 20_000),
 	})
@@ -108,7 +108,7 @@ func TestARefusedLoginSaysWhatToDo(t *testing.T) {
 	}
 }
 
-func TestOfSeveralAddressesTheFirstThatAnswersIsAsked(t *testing.T) {
+func TestFirstRespondingAddressIsUsed(t *testing.T) {
 	dying := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
 	defer dying.Close()
 	bad, good := dying.URL, startExampleNode(t)
@@ -124,8 +124,8 @@ func TestOfSeveralAddressesTheFirstThatAnswersIsAsked(t *testing.T) {
 	}
 }
 
-// behindTLS returns the address of a node that shows a certificate, and verifies that of a client.
-func behindTLS(t *testing.T, file string) string {
+// startTLSNode returns the address of a node that serves TLS and verifies client certificates.
+func startTLSNode(t *testing.T, file string) string {
 	t.Helper()
 	source, err := certs.Open(certs.Files{Cert: file, Key: file, CA: "ca"}, nil)
 	require.NoError(t, err)
@@ -133,7 +133,7 @@ func behindTLS(t *testing.T, file string) string {
 		for _, shown := range r.TLS.PeerCertificates {
 			r.Header.Set("Authorization", shown.Subject.CommonName)
 		}
-		tellLogin(w, r)
+		echoLogin(w, r)
 	}))
 	node.Listener, node.Config.ErrorLog = tls.NewListener(node.Listener, source.Server()), log.New(io.Discard, "", 0)
 	node.Start()
@@ -151,11 +151,11 @@ func TestCertificatesAreUsedAndMistakesWithThemSayWhatToDo(t *testing.T) {
 		require.NoError(t, err)
 		return string(pair.Cert) + string(pair.Key)
 	}
-	amongFiles(t, map[string]string{
+	chdirWithFiles(t, map[string]string{
 		"ca": string(ca.Cert), "other": string(other.Cert), "app": both(ca.Client("app", later)), "foreign": both(other.Client("app", later)),
 		"node": both(ca.Node("a", []string{"127.0.0.1"}, later)), "expired": both(ca.Node("a", []string{"127.0.0.1"}, time.Now().Add(-time.Minute))),
 	})
-	t.Setenv("KVNODE_ADDR", behindTLS(t, "node"))
+	t.Setenv("KVNODE_ADDR", startTLSNode(t, "node"))
 	for _, a := range []attempt{
 		{"table ls --cacert ca", 0, "<>"},
 		{"table ls --cacert ca --cert app --key app", 0, "<app>"},
@@ -169,8 +169,8 @@ func TestCertificatesAreUsedAndMistakesWithThemSayWhatToDo(t *testing.T) {
 		{"bench", rest.ExitError, "next: start the address with https://"},
 		{"table ls --cacert ca --addr " + startExampleNode(t), rest.ExitUnavailable, "next: the node does not use TLS"},
 		{"table ls --cacert other", rest.ExitUnavailable, "next: give the CA"},
-		{"table ls --cacert ca --addr " + behindTLS(t, "app"), rest.ExitUnavailable, "next: use a name from the node's certificate"},
-		{"table ls --cacert ca --addr " + behindTLS(t, "expired"), rest.ExitUnavailable, "next: check this machine's clock"},
+		{"table ls --cacert ca --addr " + startTLSNode(t, "app"), rest.ExitUnavailable, "next: use a name from the node's certificate"},
+		{"table ls --cacert ca --addr " + startTLSNode(t, "expired"), rest.ExitUnavailable, "next: check this machine's clock"},
 		{"table ls --cacert ca --cert foreign --key foreign", rest.ExitUnavailable, "next: give a valid certificate"},
 	} {
 		t.Run(a.line, a.check)

@@ -32,8 +32,8 @@ func serveAt(t *testing.T, store *resttest.Store, addr string) (at string, end f
 	}
 }
 
-// lineIn awaits a line.
-func lineIn(t *testing.T, r *bufio.Reader) string {
+// awaitLine awaits a line.
+func awaitLine(t *testing.T, r *bufio.Reader) string {
 	t.Helper()
 	line, err := r.ReadString('\n')
 	require.NoError(t, err)
@@ -58,18 +58,18 @@ func TestALogIsFollowedAcrossRestartsAndNoLineIsPrintedTwice(t *testing.T) {
 	notef := func(text string) {
 		store.Say(kv.LogLine{Time: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), SHA256: "ab", Level: "info", Text: text})
 	}
-	for _, text := range []string{"before", "before"} { // also equal lines are lines
+	for _, text := range []string{"before", "before"} { // identical lines are not duplicates
 		notef(text)
-		require.Contains(t, lineIn(t, lines), text)
+		require.Contains(t, awaitLine(t, lines), text)
 	}
 	for _, text := range []string{"once", "twice"} {
 		end()
-		require.Equal(t, "kvnode: the log stream was interrupted (closed); it resumes when the node responds again, or press Ctrl-C to stop\n", lineIn(t, said))
+		require.Equal(t, "kvnode: the log stream was interrupted (closed); it resumes when the node responds again, or press Ctrl-C to stop\n", awaitLine(t, said))
 		notef("while it was away")
 		_, end = serveAt(t, store, addr)
-		require.Contains(t, lineIn(t, lines), "while it was away")
+		require.Contains(t, awaitLine(t, lines), "while it was away")
 		notef(text)
-		require.Contains(t, lineIn(t, lines), text)
+		require.Contains(t, awaitLine(t, lines), text)
 	}
 	interrupt()
 	rest, err := io.ReadAll(lines)
@@ -79,7 +79,7 @@ func TestALogIsFollowedAcrossRestartsAndNoLineIsPrintedTwice(t *testing.T) {
 	end()
 }
 
-func TestATrapIsToldWithWhereItWas(t *testing.T) {
+func TestTrapIsLoggedWithItsLocation(t *testing.T) {
 	t.Parallel()
 	store := resttest.New(t)
 	addr, end := serveAt(t, store, "127.0.0.1:0")
@@ -92,7 +92,7 @@ func TestATrapIsToldWithWhereItWas(t *testing.T) {
 	require.Contains(t, out, "unreachable (table carts, key bert)\n")
 }
 
-func TestFollowingALogEndsWithAnErrorThatDoesNotPass(t *testing.T) {
+func TestFollowingALogStopsOnAPermanentError(t *testing.T) {
 	t.Parallel()
 	store := resttest.New(t)
 	_, err := store.InstallPlugin(t.Context(), "h", []byte("\x00asm"), kv.Limits{})
@@ -109,13 +109,13 @@ func TestFollowingALogEndsWithAnErrorThatDoesNotPass(t *testing.T) {
 	all, err := store.Plugins(t.Context())
 	require.NoError(t, err)
 	store.Say(kv.LogLine{SHA256: all[0].SHA256, Level: "info", Text: "here"})
-	require.Contains(t, lineIn(t, bufio.NewReader(out)), "here")
+	require.Contains(t, awaitLine(t, bufio.NewReader(out)), "here")
 	said := bufio.NewReader(errOut)
 	end()
-	require.Contains(t, lineIn(t, said), "the log stream was interrupted (closed)")
+	require.Contains(t, awaitLine(t, said), "the log stream was interrupted (closed)")
 	_, end = serveAt(t, resttest.New(t), addr) // another node: the plugin is not there
 	defer end()
-	require.Contains(t, lineIn(t, said), "no such plugin")
+	require.Contains(t, awaitLine(t, said), "no such plugin")
 	_, err = io.Copy(io.Discard, said)
 	require.NoError(t, err)
 	require.Equal(t, 3, <-ended)

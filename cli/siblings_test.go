@@ -15,8 +15,9 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// forked opens a node whose table carts has siblings at the keys k and two, and returns its address.
-func forked(t *testing.T) string {
+// nodeWithSiblings opens a node whose table carts has siblings at the keys k and two, and returns
+// its address.
+func nodeWithSiblings(t *testing.T) string {
 	t.Helper()
 	ctx := t.Context()
 	node, err := kvnode.Open(ctx, kvnode.Config{Name: "a", HTTP: "127.0.0.1:0", Route: "127.0.0.1:0", Cluster: t.Name()})
@@ -35,9 +36,9 @@ func forked(t *testing.T) string {
 	return node.HTTPAddr()
 }
 
-func TestSiblingsLeadToTheirConflictAndAreNotReplacedInSilence(t *testing.T) {
+func TestSiblingsLinkToTheirConflictAndAreNotSilentlyReplaced(t *testing.T) {
 	t.Parallel()
-	addr := forked(t)
+	addr := nodeWithSiblings(t)
 	ask := func(words ...string) (out, errOut string) {
 		out, errOut, code := run(t, append(words, "--addr", addr))
 		require.Zero(t, code, errOut)
@@ -69,10 +70,11 @@ func TestSiblingsLeadToTheirConflictAndAreNotReplacedInSilence(t *testing.T) {
 	require.Contains(t, errOut, `show the conflict of "never" in "carts": this node knows of no such conflict`)
 }
 
-// TestTokensAreTakenAsTheyAreFound gives tokens as scripts do: with the quotes of an ETag, and empty where a read has failed.
-func TestTokensAreTakenAsTheyAreFound(t *testing.T) {
+// TestContextsAreAcceptedAsPrinted gives tokens as scripts do: with the quotes of an ETag, and
+// empty where a read has failed.
+func TestContextsAreAcceptedAsPrinted(t *testing.T) {
 	t.Parallel()
-	addr := forked(t)
+	addr := nodeWithSiblings(t)
 	out, _, code := run(t, []string{"get", "carts", "k", "--output", "json", "--addr", addr})
 	require.Zero(t, code)
 	var seen struct{ Context string }

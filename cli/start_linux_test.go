@@ -30,7 +30,7 @@ storage disk
 `+"```")
 }
 
-func TestAHangupKeepsWhatHoldsUntilTheFileIsMended(t *testing.T) {
+func TestReloadKeepsTheConfigurationUntilTheFileIsFixed(t *testing.T) {
 	t.Parallel()
 	log := runBlocks(t, "```sh"+`
 echo 'log-level: error' >a.yaml
@@ -48,7 +48,7 @@ kill $! && wait $!
 	require.Contains(t, log, "table=second")
 }
 
-func TestSystemdHearsReadyOnceThoughTheNodeRestartsInPlace(t *testing.T) {
+func TestSystemdIsNotifiedOnceDespiteRestartsInPlace(t *testing.T) {
 	t.Parallel()
 	socket := fmt.Sprintf("@kvnode-test-%d", os.Getpid())
 	systemd, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket})
@@ -92,7 +92,7 @@ $ kill $! && wait $!
 	require.NotContains(t, log, "hunter2")
 }
 
-func TestABrokenFileAndACertificateNearItsEndAreTold(t *testing.T) {
+func TestBrokenFileAndExpiringCertificateAreLogged(t *testing.T) {
 	t.Parallel()
 	log := runBlocks(t, "```sh"+`
 kvnode cert create-ca && kvnode cert create-node a --days 2

@@ -16,7 +16,7 @@ import (
 	"github.com/kvnode/kvnode/cli"
 )
 
-func TestStartSaysWhereItListensAndLeavesInOrder(t *testing.T) {
+func TestStartPrintsItsAddressesAndStopsGracefully(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -51,7 +51,7 @@ func TestStartSaysWhereItListensAndLeavesInOrder(t *testing.T) {
 	require.Equal(t, 5, code, said)
 }
 
-func TestWhatIsWrongIsFoundBeforeAnAddressInUse(t *testing.T) {
+func TestInvalidSettingIsReportedBeforeAnAddressInUse(t *testing.T) {
 	t.Parallel()
 	addr := startExampleNode(t)
 	for _, bad := range []string{"--join", "--route", "--advertise"} {
@@ -70,7 +70,7 @@ func TestAnAddressInUseIsAnErrorThatNamesIt(t *testing.T) {
 	require.Contains(t, said.String(), addr)
 }
 
-func TestACacheDirectoryThatCannotBeUsedIsNoMistakeOfTheCommandLine(t *testing.T) {
+func TestUnusableCacheDirectoryIsNotAUsageError(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "cache"), nil, 0o600))

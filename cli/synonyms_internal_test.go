@@ -11,17 +11,18 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/shell"
 )
 
-// TestHintsNameCommandsThatThereAre holds the words of other tools against the commands: a hint leads to one, and no word is hidden by one.
-func TestHintsNameCommandsThatThereAre(t *testing.T) {
+// TestHintsNameExistingCommands checks that every hint leads to a command, and that no synonym is
+// itself a command.
+func TestHintsNameExistingCommands(t *testing.T) {
 	t.Parallel()
 	app := (&program{new(shell.Shell)}).app()
 	tops := app.Commands
-	ok := func(commands []*cli.Command, name string) bool {
+	has := func(commands []*cli.Command, name string) bool {
 		return name == "help" || slices.ContainsFunc(commands, func(c *cli.Command) bool { return c.Name == name })
 	}
 	levels := map[string][]*cli.Command{"kvnode": tops}
 	for _, c := range tops {
-		if c.ArgsUsage == verb { // another takes every other word for its own
+		if c.ArgsUsage == verb { // a command with its own action takes other words as operands
 			levels["kvnode "+c.Name] = c.Subcommands
 			require.NotEmpty(t, commandSynonyms("kvnode "+c.Name), c.Name)
 		}
@@ -30,7 +31,7 @@ func TestHintsNameCommandsThatThereAre(t *testing.T) {
 		seen := map[string]string{}
 		for _, s := range commandSynonyms(path) {
 			for word := range strings.FieldsSeq(s.Theirs) {
-				require.False(t, ok(commands, word), "%s %s is a command", path, word)
+				require.False(t, has(commands, word), "%s %s is a command", path, word)
 				require.Empty(t, seen[word], "%s %s means two things", path, word)
 				seen[word] = s.Ours
 			}
@@ -42,8 +43,8 @@ func TestHintsNameCommandsThatThereAre(t *testing.T) {
 	}
 }
 
-// TestHintsNameFlagsThatThereAre holds the flags of other tools against those of the commands.
-func TestHintsNameFlagsThatThereAre(t *testing.T) {
+// TestHintsNameExistingFlags checks that every hint leads to a flag.
+func TestHintsNameExistingFlags(t *testing.T) {
 	t.Parallel()
 	app := (&program{new(shell.Shell)}).app()
 	var flags []string
@@ -72,7 +73,7 @@ func TestHintsNameFlagsThatThereAre(t *testing.T) {
 	}
 }
 
-// asTyped is a hint as the command line that it stands for.
+// asTyped expands a hint to a full command line.
 func asTyped(path, hint string) []string {
 	if !strings.HasPrefix(hint, "kvnode ") {
 		hint = path + " " + hint

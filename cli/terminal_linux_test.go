@@ -25,7 +25,7 @@ type console struct {
 	screen *bufio.Reader
 }
 
-// atConsole runs a command line of sh on a terminal of its own, at home in dir, with the node to ask.
+// atConsole runs a shell command on its own terminal, with dir as its home and the given node address.
 func atConsole(t *testing.T, dir, addr, line string) *console {
 	t.Helper()
 	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
@@ -78,7 +78,7 @@ func TestTheTabKeyCompletesInRealShells(t *testing.T) {
 				t.Skip(err)
 			}
 			dir, addr := t.TempDir(), startExampleNode(t)
-			for _, folder := range []string{".config/fish", ".local/share/fish/generated_completions"} { // else fish reads all manuals
+			for _, folder := range []string{".config/fish", ".local/share/fish/generated_completions"} { // otherwise fish parses all man pages
 				require.NoError(t, os.MkdirAll(filepath.Join(dir, folder), 0o700))
 			}
 			require.NoError(t, os.WriteFile(filepath.Join(dir, shell.file), []byte(shell.setup), 0o600))
@@ -109,7 +109,7 @@ func TestAPasswordIsAskedForAtTheTerminalAndNotShown(t *testing.T) {
 	c.until("<app:open sésame>")
 }
 
-func TestWhatTakesLongShowsProgressOnATerminal(t *testing.T) {
+func TestLongOperationsShowProgressOnATerminal(t *testing.T) {
 	t.Parallel()
 	slow := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)

@@ -27,8 +27,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the tables of docs/SECURITY.md anew")
 
-// TestWhoMayDoWhat tries every route and every command as every kind of user. Each try must succeed or be
-// refused, and none may show the table payroll to a user who may not read it.
+// TestWhoMayDoWhat tries every route and every command as every kind of user. Each try must succeed
+// or be refused, and none may show the table payroll to a user who may not read it.
 func TestWhoMayDoWhat(t *testing.T) {
 	t.Parallel()
 	tr := newTrial(t)
@@ -45,10 +45,10 @@ func TestWhoMayDoWhat(t *testing.T) {
 	require.Equal(t, written, tables, "if that is meant, run this test with -rewrite")
 }
 
-// candidate is a column of the tables.
+// candidate is a user with certain rights: one column of the tables.
 type candidate struct{ title, rights, token, tokenFile string }
 
-// try does one thing as somebody, and returns the exit code that stands for the outcome.
+// try performs one operation as a user, and returns its outcome as an exit code.
 type try func(ctx context.Context, node *httptest.Server, who candidate) (code int, said string)
 
 type trial struct {
@@ -105,7 +105,8 @@ func (tr *trial) table(t *testing.T, title string, tries map[string]try) string 
 	return strings.Join(lines, "\n") + "\n"
 }
 
-// row keeps a node until somebody has succeeded there, which also shows that the refused removed nothing.
+// row reuses a node until an operation succeeds on it, which also shows that refused ones removed
+// nothing.
 func (tr *trial) row(t *testing.T, do try) (cells []string) {
 	t.Helper()
 	var (
@@ -118,7 +119,7 @@ func (tr *trial) row(t *testing.T, do try) (cells []string) {
 			store, node = tr.serve(t)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
-		go func(store *resttest.Store) { // a watch that has begun is ended
+		go func(store *resttest.Store) { // stop a watch once it has started
 			_ = store.AwaitWatchers(ctx, 1)
 			cancel()
 		}(store)
@@ -162,7 +163,7 @@ func (tr *trial) serve(t *testing.T) (*resttest.Store, *httptest.Server) {
 		})
 		store.Say(kv.LogLine{Level: "info", Text: table})
 	}
-	server, err := rest.NewServer(rest.Config{Store: forgetful{store}, Users: tr.guard, Metrics: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})})
+	server, err := rest.NewServer(rest.Config{Store: stubbedStore{store}, Users: tr.guard, Metrics: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})})
 	require.NoError(t, err)
 	node := httptest.NewServer(server)
 	t.Cleanup(func() {
@@ -172,29 +173,31 @@ func (tr *trial) serve(t *testing.T) (*resttest.Store, *httptest.Server) {
 	return store, node
 }
 
-// forgetful has a member to forget, and is a healthy cluster until then.
-type forgetful struct{ *resttest.Store }
+// stubbedStore has a member to forget, and is a healthy cluster until then.
+type stubbedStore struct{ *resttest.Store }
 
-func (f forgetful) Forget(ctx context.Context, member string) error {
+func (f stubbedStore) Forget(ctx context.Context, member string) error {
 	f.AddMember(kv.Member{Name: member})
 	return f.Store.Forget(ctx, member)
 }
 
-func (forgetful) Voters(context.Context) (kv.Voters, error) { return kv.Voters{}, nil }
+func (stubbedStore) Voters(context.Context) (kv.Voters, error) { return kv.Voters{}, nil }
 
-func (forgetful) SetVoters(context.Context, []string) error { return nil }
+func (stubbedStore) SetVoters(context.Context, []string) error { return nil }
 
-func (forgetful) Recover(context.Context, []string) (kv.Recovery, error) { return kv.Recovery{}, nil }
+func (stubbedStore) Recover(context.Context, []string) (kv.Recovery, error) {
+	return kv.Recovery{}, nil
+}
 
-func (forgetful) Adopt(context.Context) ([]kv.RestoredTable, error) { return nil, nil }
+func (stubbedStore) Adopt(context.Context) ([]kv.RestoredTable, error) { return nil, nil }
 
 // Txn lets every transaction succeed that the server has let through.
-func (forgetful) Txn(context.Context, kv.Txn) (kv.TxnResult, error) {
+func (stubbedStore) Txn(context.Context, kv.Txn) (kv.TxnResult, error) {
 	return kv.TxnResult{Succeeded: true}, nil
 }
 
-func (f forgetful) Converse(ctx context.Context, errOut func(kv.TxnPart) error) (uint64, error) {
-	return 0, errOut(func(t kv.Txn) (kv.TxnResult, error) { return f.Txn(ctx, t) })
+func (f stubbedStore) Converse(ctx context.Context, body func(kv.TxnPart) error) (uint64, error) {
+	return 0, body(func(t kv.Txn) (kv.TxnResult, error) { return f.Txn(ctx, t) })
 }
 
 // serveTo answers a request of a candidate.
@@ -207,14 +210,14 @@ func serveTo(ctx context.Context, node *httptest.Server, who candidate, method, 
 	return w
 }
 
-// sessionOf begins a session, and returns its ID; any for who may not.
+// sessionOf begins a session, and returns its ID, or an arbitrary one if the user may not.
 func sessionOf(ctx context.Context, node *httptest.Server, who candidate) string {
 	answer := struct{ Session string }{"none"}
 	_ = json.NewDecoder(serveTo(ctx, node, who, http.MethodPost, "/v1/txn/sessions?timeout_ms=60000", "").Body).Decode(&answer)
 	return answer.Session
 }
 
-func TestASessionIsOfTheUserWhoHasBegunIt(t *testing.T) {
+func TestSessionBelongsToTheUserWhoBeganIt(t *testing.T) {
 	t.Parallel()
 	tr := newTrial(t)
 	_, node := tr.serve(t)
@@ -225,7 +228,7 @@ func TestASessionIsOfTheUserWhoHasBegunIt(t *testing.T) {
 	require.Equal(t, http.StatusOK, serveTo(t.Context(), node, owner, http.MethodPost, session+"/commit", "").Code)
 }
 
-func TestATransactionTakesTheRightsForAllItsTables(t *testing.T) {
+func TestTransactionNeedsRightsOnAllItsTables(t *testing.T) {
 	t.Parallel()
 	tr := newTrial(t)
 	_, node := tr.serve(t)

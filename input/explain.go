@@ -10,8 +10,8 @@ import (
 )
 
 var (
-	errEnds    = errors.New("the text ends inside a JSON value: the file is truncated, or a closing bracket or quote is missing")
-	errNoComma = errors.New("a comma is missing before this element of the array")
+	errTruncated = errors.New("the text ends inside a JSON value: the file is truncated, or a closing bracket or quote is missing")
+	errNoComma   = errors.New("a comma is missing before this element of the array")
 )
 
 // explain locates the syntax error in text, which starts with an invalid JSON value, and adds
@@ -22,7 +22,7 @@ func explain(before string, text []byte, err error) (at int, explained error) {
 	case !ok || syntax.Offset < 1:
 		return 0, err
 	case strings.HasPrefix(syntax.Error(), "unexpected end"):
-		return len(text), errEnds
+		return len(text), errTruncated
 	}
 	at = int(syntax.Offset) - 1
 	char, size := utf8.DecodeRune(text[at:])

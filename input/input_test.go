@@ -16,8 +16,8 @@ import (
 	"github.com/kvnode/kvnode/input"
 )
 
-// saved is a text as people save it, by the way in which they do.
-func saved(text string) map[string]string {
+// encodings returns a text in each supported encoding, by name.
+func encodings(text string) map[string]string {
 	units := utf16.Encode([]rune(text))
 	little, big := make([]byte, 0, 2*len(units)), make([]byte, 0, 2*len(units))
 	for _, u := range units {
@@ -32,8 +32,8 @@ func saved(text string) map[string]string {
 
 func TestTextIsTheSameInWhateverEncodingItIsSaved(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		text := "{ " + rapid.String().Draw(t, "text") // a mark within the text is text
-		for how, raw := range saved(text) {
+		text := "{ " + rapid.String().Draw(t, "text") // a byte order mark inside the text is kept
+		for how, raw := range encodings(text) {
 			for _, r := range []io.Reader{strings.NewReader(raw), iotest.OneByteReader(strings.NewReader(raw)), iotest.DataErrReader(strings.NewReader(raw))} {
 				got, err := io.ReadAll(input.NewReader(r))
 				require.NoError(t, err, how)
@@ -65,7 +65,7 @@ func TestTextThatWouldHaveToBeGuessedIsRefused(t *testing.T) {
 	}
 }
 
-// read is what a text has: each value with its line, and then the error.
+// read formats each value of a text with its line, followed by the error.
 func read(text, list string) string {
 	var out strings.Builder
 	for v, err := range input.Values(iotest.HalfReader(strings.NewReader(text)), list, 1<<10) {
@@ -96,8 +96,8 @@ func TestValuesAreFoundInAnyLayoutWithTheirLines(t *testing.T) {
 		{`{"list":7}`, `1{"list":7}`},
 		{"{\"k\":\"\ufeff a\\r\\n\"}", "1{\"k\":\"\ufeff a\\r\\n\"}"},
 	} {
-		for how, text := range saved(c.text) {
-			if len(c.text) > 1 { // the bytes of UTF-16 without a mark are known by the second
+		for how, text := range encodings(c.text) {
+			if len(c.text) > 1 { // detecting UTF-16 without a byte order mark takes two bytes
 				require.Equal(t, c.want, read(text, "list"), "%q as %s", c.text, how)
 			}
 		}

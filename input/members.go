@@ -42,17 +42,17 @@ func (s *scanner) nextMember() (Member, error) {
 		case errors.Is(err, io.EOF) && !s.inArray:
 			return Member{}, io.EOF
 		case err != nil:
-			return Member{}, s.broken(err)
+			return Member{}, s.explainError(err)
 		case !s.inArray && c == '{', s.inArray && c == '}':
 			if err := s.bracket(); err != nil {
-				return Member{}, s.broken(err)
+				return Member{}, s.explainError(err)
 			}
 		case !s.inArray && (c == '/' || c == '#' || c == '`'):
 			return s.member() // fails with an explanation of the character
 		case !s.inArray:
-			return Member{}, s.wrong(s.json.InputOffset(), errNoObject)
-		case s.some && c == '"':
-			return Member{}, s.wrong(s.json.InputOffset(), errNoMemberComma)
+			return Member{}, s.errorAt(s.json.InputOffset(), errNoObject)
+		case s.hasElement && c == '"':
+			return Member{}, s.errorAt(s.json.InputOffset(), errNoMemberComma)
 		default:
 			return s.member()
 		}
@@ -62,7 +62,7 @@ func (s *scanner) nextMember() (Member, error) {
 func (s *scanner) member() (Member, error) {
 	token, err := s.json.Token()
 	if err != nil {
-		return Member{}, s.broken(err)
+		return Member{}, s.explainError(err)
 	}
 	name, _ := token.(string)
 	line := s.lines.at(s.json.InputOffset() - 1)
@@ -70,8 +70,8 @@ func (s *scanner) member() (Member, error) {
 		return Member{}, &Error{Line: line, Err: errName}
 	}
 	if err := s.json.Decode(&s.value); err != nil {
-		return Member{}, s.broken(err)
+		return Member{}, s.explainError(err)
 	}
-	s.some = true
+	s.hasElement = true
 	return Member{Name: name, Value: Value{Raw: s.value, Line: line}}, nil
 }

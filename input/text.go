@@ -59,13 +59,13 @@ func Document(raw []byte) (json.RawMessage, error) {
 		}
 		at, err = explain("", text, err)
 	}
-	l := &lines{r: bytes.NewReader(text), line: 1, limit: int64(len(text))}
+	l := &lineCounter{r: bytes.NewReader(text), line: 1, limit: int64(len(text))}
 	_, _ = io.Copy(io.Discard, l) // cannot fail: it reads from memory
 	return nil, &Error{Line: l.at(int64(at)), Err: err}
 }
 
-// refusalOf returns an error if head is the signature of an unsupported file format.
-func refusalOf(head []byte) error {
+// unsupportedFormat returns an error if head is the signature of an unsupported file format.
+func unsupportedFormat(head []byte) error {
 	switch {
 	case bytes.HasPrefix(head, []byte("\x1f\x8b")):
 		return errGzip
@@ -133,7 +133,7 @@ func (r *reader) fill() {
 		err = io.EOF
 	}
 	if !r.begun {
-		if r.err = refusalOf(raw); r.err != nil {
+		if r.err = unsupportedFormat(raw); r.err != nil {
 			return
 		}
 		order, mark := encodingOf(raw)

@@ -61,17 +61,17 @@ func Values(r io.Reader, list string, limit int) iter.Seq2[Value, error] {
 
 // scanner splits a text into JSON values and tracks their lines.
 type scanner struct {
-	lines *lines
+	lines *lineCounter
 	json  *json.Decoder
 	// inArray is set inside an array, and inObject if that array is wrapped in an object. some is
 	// set once the array has had an element.
-	inArray, inObject, some bool
-	value                   json.RawMessage
+	inArray, inObject, hasElement bool
+	value                         json.RawMessage
 }
 
 func newScanner(r io.Reader, list string, limit int) *scanner {
 	text := bufio.NewReaderSize(NewReader(r), headBytes)
-	s := &scanner{lines: &lines{r: text, line: 1, limit: int64(limit)}}
+	s := &scanner{lines: &lineCounter{r: text, line: 1, limit: int64(limit)}}
 	s.json = json.NewDecoder(s.lines)
 	if head, _ := text.Peek(headBytes); list != "" && beginsWithList(head, list) { // the next read repeats any error
 		s.inArray, s.inObject = true, true
@@ -101,20 +101,20 @@ func (s *scanner) next() (Value, error) {
 		case errors.Is(err, io.EOF) && !s.inArray:
 			return Value{}, io.EOF
 		case err != nil:
-			return Value{}, s.broken(err)
+			return Value{}, s.explainError(err)
 		case !s.inArray && c == '[', s.inArray && c == ']':
 			if err := s.bracket(); err != nil {
-				return Value{}, s.broken(err)
+				return Value{}, s.explainError(err)
 			}
 			continue
-		case s.inArray && s.some && c != ',':
-			return Value{}, s.wrong(s.json.InputOffset(), errNoComma)
+		case s.inArray && s.hasElement && c != ',':
+			return Value{}, s.errorAt(s.json.InputOffset(), errNoComma)
 		}
 		s.lines.from = s.json.InputOffset()
 		if err := s.json.Decode(&s.value); err != nil {
-			return Value{}, s.broken(err)
+			return Value{}, s.explainError(err)
 		}
-		s.some = true
+		s.hasElement = true
 		if s.inArray || string(s.value) != "null" {
 			return Value{Raw: s.value, Line: s.lines.at(s.json.InputOffset() - int64(len(s.value)))}, nil
 		}
@@ -138,7 +138,7 @@ func (s *scanner) peek() (byte, error) {
 // rest of the object.
 func (s *scanner) bracket() error {
 	_, err := s.json.Token()
-	s.inArray, s.some = !s.inArray, false
+	s.inArray, s.hasElement = !s.inArray, false
 	for depth := 1; s.inObject && depth > 0 && err == nil; {
 		var token json.Token
 		switch token, err = s.json.Token(); token {
@@ -152,30 +152,30 @@ func (s *scanner) bracket() error {
 	return err
 }
 
-// broken converts a decoding error to an *Error with the line and an explanation.
-func (s *scanner) broken(err error) error {
+// explainError converts a decoding error to an *Error with the line and an explanation.
+func (s *scanner) explainError(err error) error {
 	if _, ok := errors.AsType[*json.SyntaxError](err); ok {
 		left, _ := io.ReadAll(s.json.Buffered()) // cannot fail: it reads from memory
 		before := ""
-		if s.inArray && s.some {
+		if s.inArray && s.hasElement {
 			before = ","
 		}
 		at, err := explain(before, left, err)
-		return s.wrong(s.json.InputOffset()+int64(at), err)
+		return s.errorAt(s.json.InputOffset()+int64(at), err)
 	}
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return s.wrong(s.json.InputOffset(), errEnds)
+		return s.errorAt(s.json.InputOffset(), errTruncated)
 	case errors.Is(err, errTooLong), errors.Is(err, errSpace):
-		return s.wrong(s.lines.from, err)
+		return s.errorAt(s.lines.from, err)
 	}
-	return s.wrong(s.lines.passed, err)
+	return s.errorAt(s.lines.passed, err)
 }
 
-func (s *scanner) wrong(at int64, err error) error { return &Error{Line: s.lines.at(at), Err: err} }
+func (s *scanner) errorAt(at int64, err error) error { return &Error{Line: s.lines.at(at), Err: err} }
 
-// lines is a reader that maps offsets to line numbers and limits the size of a value.
-type lines struct {
+// lineCounter is a reader that maps offsets to line numbers and limits the size of a value.
+type lineCounter struct {
 	r      io.Reader
 	passed int64
 	from   int64   // offset of the current value
@@ -187,7 +187,7 @@ type lines struct {
 	inSpace bool
 }
 
-func (l *lines) Read(p []byte) (int, error) {
+func (l *lineCounter) Read(p []byte) (int, error) {
 	switch length := l.passed - l.from; {
 	case l.inSpace && length > maxSpaceBytes:
 		return 0, errSpace
@@ -212,7 +212,7 @@ func (l *lines) Read(p []byte) (int, error) {
 }
 
 // at returns the line of an offset. Offsets must not decrease between calls.
-func (l *lines) at(offset int64) int {
+func (l *lineCounter) at(offset int64) int {
 	for len(l.ends) > 0 && l.ends[0] <= offset {
 		l.ends = l.ends[1:]
 		l.line++

@@ -115,22 +115,22 @@ const progressInterval = 1 << 12
 
 // downloadBackup copies the stream that ask produces to the writer and decodes it on the way, so a
 // backup is only reported as written if it is complete and valid.
-func downloadBackup(to io.Writer, bar *shell.Counter, ask func(into io.Writer) error) (archive.Contents, error) {
-	contents, kept := archive.NewContents(), &errorRecorder{Writer: to}
+func downloadBackup(to io.Writer, bar *shell.Counter, download func(into io.Writer) error) (archive.Contents, error) {
+	contents, output := archive.NewContents(), &errorRecorder{Writer: to}
 	from, into := io.Pipe()
-	asked := make(chan error, 1)
+	downloaded := make(chan error, 1)
 	go func() {
-		err := ask(into)
+		err := download(into)
 		_ = into.CloseWithError(err) // always returns nil
-		asked <- err
+		downloaded <- err
 	}()
-	for r, err := range archive.Read(io.TeeReader(from, kept)) {
+	for r, err := range archive.Read(io.TeeReader(from, output)) {
 		if err != nil {
 			_ = from.CloseWithError(err)
-			failed := <-asked
+			failed := <-downloaded
 			switch {
-			case kept.err != nil:
-				return contents, kept.err
+			case output.err != nil:
+				return contents, output.err
 			case failed != nil && !errors.Is(failed, err):
 				return contents, failed
 			}
@@ -140,7 +140,7 @@ func downloadBackup(to io.Writer, bar *shell.Counter, ask func(into io.Writer) e
 			bar.Set(contents.Keys())
 		}
 	}
-	return contents, <-asked
+	return contents, <-downloaded
 }
 
 // errorRecorder remembers a write error, to distinguish it from an error in the download.

@@ -70,14 +70,14 @@ func (sh *commands) bench(c *cli.Context) error {
 			return err
 		}
 		sh.Notef("using table %s, which will be dropped afterwards", table.name)
-		figures, err := sh.loadTable(ctx, table, benchPlanOf(c))
+		stats, err := sh.loadTable(ctx, table, benchPlanOf(c))
 		if ctx.Err() != nil {
 			sh.Notef("dropping the table, which takes at most %s", benchDropTime)
 		}
 		// Drop the table before printing, because writing to a closed pipe kills the process.
 		dropErr := table.drop(ctx)
 		if err == nil {
-			err = sh.showBench(c, benchJSON{benchPlanOf(c), figures, table.keys, table.valueBytes, table.options.Ack, shell.StorageOf(table.options)})
+			err = sh.showBench(c, benchJSON{benchPlanOf(c), stats, table.keys, table.valueBytes, table.options.Ack, shell.StorageOf(table.options)})
 		}
 		return errors.Join(err, dropErr)
 	})

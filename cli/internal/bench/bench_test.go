@@ -11,7 +11,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// answerAfter is a server that takes so long for each request.
+// answerAfter is a server that takes d for each request.
 func answerAfter(d time.Duration) func(context.Context, bool) error {
 	return func(ctx context.Context, _ bool) error {
 		select {
@@ -26,20 +26,20 @@ func answerAfter(d time.Duration) func(context.Context, bool) error {
 func TestBenchChargesAStallToEveryRequestThatItDelays(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		calls, told := 0, 0
+		calls, reports := 0, 0
 		f := benchPlan{Rate: 100, Time: 10 * time.Second, Connections: 1}.run(t.Context(), func(context.Context, bool) error {
 			if calls++; calls == 300 {
 				<-time.After(2 * time.Second)
 			}
 			return nil
-		}, func(benchStats) { told++ })
+		}, func(benchStats) { reports++ })
 		require.Equal(t, 1000, calls)
 		// A fifth of the requests were due during the stall, and half of these waited over a second.
 		require.Zero(t, f.All.Latency.P50)
 		require.InEpsilon(t, time.Second, f.All.Latency.P90, 0.04)
 		require.InEpsilon(t, 1900*time.Millisecond, f.All.Latency.P99, 0.04)
 		require.Equal(t, percentiles{Max: 2 * time.Second}, f.All.Service, "what a closed loop would report")
-		require.InDelta(t, 100, told, 1, "progress goes on during the stall")
+		require.InDelta(t, 100, reports, 1, "progress goes on during the stall")
 	})
 }
 
@@ -63,7 +63,7 @@ func TestBenchEndsUnderOverloadAndCountsWhatItCouldNotSend(t *testing.T) {
 	})
 }
 
-func TestBenchCountsBillionsOfMissedRequestsWithoutATurnForEach(t *testing.T) {
+func TestBenchCountsBillionsOfMissedRequestsInBulk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := benchLoad{benchPlan: benchPlan{Rate: 1_000_000, Time: 24 * time.Hour, Reads: 25}, began: time.Now()}
@@ -74,7 +74,7 @@ func TestBenchCountsBillionsOfMissedRequestsWithoutATurnForEach(t *testing.T) {
 	})
 }
 
-func TestBenchInterruptedCountsWhatWasDueAndBlamesNobody(t *testing.T) {
+func TestBenchInterruptedCountsDueRequestsAsMissedNotFailed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -86,7 +86,7 @@ func TestBenchInterruptedCountsWhatWasDueAndBlamesNobody(t *testing.T) {
 	})
 }
 
-func TestBenchCountsFailuresAndGoesOn(t *testing.T) {
+func TestBenchCountsFailuresAndContinues(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := benchPlan{Rate: 100, Time: time.Second, Reads: 70, Connections: 4}.run(t.Context(), func(_ context.Context, isGet bool) error {
@@ -101,7 +101,7 @@ func TestBenchCountsFailuresAndGoesOn(t *testing.T) {
 	})
 }
 
-// A put of the value that is there makes no version, and waits for nobody.
+// A put of an unchanged value creates no version, and waits for no replication.
 func TestBenchPutsANewValueEachTime(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 8, 100} {

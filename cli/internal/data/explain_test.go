@@ -8,7 +8,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-func TestAMemberThatIsAwayDoesNotAgreeThatAKeyIsAbsent(t *testing.T) {
+func TestUnreachableMemberDoesNotConfirmAbsence(t *testing.T) {
 	t.Parallel()
 	var m kv.MemberVersions
 	require.Equal(t, "is unreachable; may still have a version", explanation{}.memberState(m))

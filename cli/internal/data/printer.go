@@ -31,7 +31,7 @@ type entryPrinter struct {
 	rows           int
 	// deleted includes conflicts that were resolved as deletes. left counts those omitted.
 	deleted bool
-	left    int
+	omitted int
 }
 
 func (sh *commands) newEntryPrinter(c *cli.Context) *entryPrinter {
@@ -55,8 +55,8 @@ func (p *entryPrinter) printPage(ctx context.Context, client *rest.Client, table
 	}
 	switch err = errors.Join(err, p.flush()); {
 	case err != nil:
-	case p.left > 0:
-		p.sh.Notef("omitted %s resolved as a delete; use --deleted to include them", shell.Plural(p.left, "conflict"))
+	case p.omitted > 0:
+		p.sh.Notef("omitted %s resolved as a delete; use --deleted to include them", shell.Plural(p.omitted, "conflict"))
 	case next != "" && p.json:
 		return p.sh.ShowLine(rest.NextJSON{Type: "next", Next: next})
 	case next != "":
@@ -71,7 +71,7 @@ func (p *entryPrinter) addAll(ctx context.Context, client *rest.Client, table st
 	var unprinted error
 	next, err = client.ScanEach(ctx, table, q, func(e kv.Entry) bool {
 		if e.Deleted && !p.deleted {
-			p.left++
+			p.omitted++
 			return true
 		}
 		unprinted = p.add(e)

@@ -148,8 +148,8 @@ func (sh *commands) showWritten(c *cli.Context, done string, keys []string, writ
 	if c.String("output") != "json" {
 		for i, n := range written.Replaced {
 			if n > 1 && tokenOf(c, "context") == "" && tokenOf(c, "if-unchanged") == "" {
-				gone := &shell.KeyError{Table: c.Args().First(), Key: keys[i]}
-				sh.Notef("%s %d siblings of %s: %s", done, n, shell.Quoted(keys[i]), gone.ExpandHint("'kvnode conflict show TABLE KEY' shows them"))
+				replaced := &shell.KeyError{Table: c.Args().First(), Key: keys[i]}
+				sh.Notef("%s %d siblings of %s: %s", done, n, shell.Quoted(keys[i]), replaced.ExpandHint("'kvnode conflict show TABLE KEY' shows them"))
 			}
 		}
 		return nil
@@ -263,14 +263,14 @@ func deletePattern(c *cli.Context) (kv.Pattern, error) {
 // confirm returns nil if --yes is set or the user agrees at the terminal. If nothing would be
 // deleted (matters is false), the user is not asked. A script always needs --yes, so that it does
 // not start failing on the day a key first matches.
-func (sh *commands) confirm(c *cli.Context, what string, matters bool) error {
+func (sh *commands) confirm(c *cli.Context, what string, needsAnswer bool) error {
 	switch in, isFile := sh.Stdin.(*os.File); {
 	case c.Bool("yes"):
 		sh.Notef("about to %s", what)
 		return nil
 	case !isFile || !shell.IsTerminal(in) || !shell.IsTerminal(sh.Stderr):
 		return shell.Usagef("this would %s, and there is no terminal to confirm it: add --yes", what)
-	case !matters:
+	case !needsAnswer:
 		return nil
 	}
 	_, _ = fmt.Fprintf(sh.Stderr, "%s? [y/N] ", what)

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestCollectorHasRoomByWhatACollectionCosts(t *testing.T) {
+func TestGCHeadroomFollowsTheCostOfACollection(t *testing.T) {
 	t.Parallel()
 	for h, want := range map[heapStats]int{
 		{}:                                  400,
@@ -22,7 +22,7 @@ func TestCollectorHasRoomByWhatACollectionCosts(t *testing.T) {
 	}
 }
 
-func TestCollectorGivesMemoryBackOnceAfterWork(t *testing.T) {
+func TestGCReleasesMemoryOnceAfterWork(t *testing.T) {
 	t.Parallel()
 	var p gcTuner
 	var h heapStats
@@ -35,7 +35,7 @@ func TestCollectorGivesMemoryBackOnceAfterWork(t *testing.T) {
 	require.Equal(t, []int{3, 8}, released)
 }
 
-func TestCollectorReturnsALargeHeapThoughNothingIsAllocated(t *testing.T) {
+func TestGCReleasesALargeHeapWithoutAllocations(t *testing.T) {
 	t.Parallel()
 	for held, want := range map[uint64]int{10 << 20: 0, 350 << 20: 2} {
 		var p gcTuner
@@ -49,7 +49,7 @@ func TestCollectorReturnsALargeHeapThoughNothingIsAllocated(t *testing.T) {
 	}
 }
 
-func TestCollectorFollowsTheHeapUnlessItsPaceIsChosen(t *testing.T) {
+func TestGCIsTunedUnlessConfigured(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(defaultPercent))
 	percent := func() int { return int(runtimeMetric("/gc/gogc:percent")) }
 	for name, value := range map[string]string{"GOGC": "100", "GOMEMLIMIT": "1GiB"} {

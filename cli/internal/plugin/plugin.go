@@ -133,11 +133,11 @@ func (sh *commands) noteNotActive(ctx context.Context, client *rest.Client, info
 		if !slices.Contains(info.CandidateFor, t.Name) || t.Active == nil {
 			continue
 		}
-		judges := fmt.Sprintf("%s@%d is still the handler of table %s", t.Active.Plugin, t.Active.Number, t.Name)
+		status := fmt.Sprintf("%s@%d is still the handler of table %s", t.Active.Plugin, t.Active.Number, t.Name)
 		if t.Active.Disabled {
-			judges = fmt.Sprintf("the handler of table %s is still disabled", t.Name)
+			status = fmt.Sprintf("the handler of table %s is still disabled", t.Name)
 		}
-		sh.Notef("%s\n  next: kvnode plugin activate %s %s@%d", judges, t.Name, info.Name, info.Number)
+		sh.Notef("%s\n  next: kvnode plugin activate %s %s@%d", status, t.Name, info.Name, info.Number)
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestShortAddressesAreThoseOfNodesAndURLsMeanWhatTheySay(t *testing.T) {
+func TestShortAddressesAreExpandedAndURLsAreNot(t *testing.T) {
 	t.Parallel()
 	for given, want := range map[string]string{
 		"localhost":           "localhost:7070",

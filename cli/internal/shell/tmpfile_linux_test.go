@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// What has no name while it is written cannot be left behind by a kill.
+// A file that has no name while it is written cannot be left behind by a kill.
 func TestFileHasNoNameUntilItIsComplete(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

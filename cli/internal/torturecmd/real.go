@@ -80,12 +80,12 @@ func faultsOf(c *cli.Context) ([]torture.Fault, error) {
 // error.
 func (sh *commands) showRealResult(c *cli.Context, r torture.Report, logs string, failed error) error {
 	v := runResult{Kind: "real", Seed: r.Seed, Seconds: r.Elapsed.Seconds(), Counts: map[string]int{}, Violations: []violationJSON{}, Logs: logs}
-	lasts := []string{"--real", "--minutes", strconv.FormatFloat(realDuration(c).Minutes(), 'f', -1, 64)}
+	flags := []string{"--real", "--minutes", strconv.FormatFloat(realDuration(c).Minutes(), 'f', -1, 64)}
 	if c.Int("episodes") > 0 {
-		lasts = []string{"--real", "--episodes", strconv.Itoa(c.Int("episodes"))}
+		flags = []string{"--real", "--episodes", strconv.Itoa(c.Int("episodes"))}
 	}
 	for _, text := range r.Violations {
-		v.Violations = append(v.Violations, violationJSON{Text: text, Replay: replayCommand(c, r.Seed, lasts...)})
+		v.Violations = append(v.Violations, violationJSON{Text: text, Replay: replayCommand(c, r.Seed, flags...)})
 	}
 	if len(r.Violations) == 0 && (failed == nil || errors.Is(failed, context.Canceled)) {
 		v.Logs = ""

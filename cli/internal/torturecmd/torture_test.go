@@ -33,7 +33,7 @@ func captured() (sh *commands, out, errOut *bytes.Buffer) {
 	return &commands{&shell.Shell{Stdout: out, Stderr: errOut}}, out, errOut
 }
 
-func TestBrokenPromiseIsExitCodeOneWithTheCommandThatReplaysIt(t *testing.T) {
+func TestViolationExitsWithOneAndPrintsTheReplayCommand(t *testing.T) {
 	t.Parallel()
 	sh, out, errOut := captured()
 	c := contextFor(t, sh, "--nodes", "4", "--faults", "loss, crash")
@@ -45,7 +45,7 @@ func TestBrokenPromiseIsExitCodeOneWithTheCommandThatReplaysIt(t *testing.T) {
 	require.Contains(t, errOut.String(), "x is lost\n  replay: kvnode torture --nodes 4 --faults loss,crash --seed 12\n")
 }
 
-func TestLogsOfRealNodesStayOnlyWhenTheyMaySayMore(t *testing.T) {
+func TestLogsOfRealNodesAreKeptOnlyAfterAFailure(t *testing.T) {
 	t.Parallel()
 	for name, is := range map[string]struct {
 		report torture.Report
@@ -77,7 +77,7 @@ func TestLogsOfRealNodesStayOnlyWhenTheyMaySayMore(t *testing.T) {
 	}
 }
 
-func TestSimulationEndsAfterItsHistoriesItsTimeOrEnoughThatAreBroken(t *testing.T) {
+func TestSimulationStopsAtItsCountItsTimeOrEnoughViolations(t *testing.T) {
 	t.Parallel()
 	s := &simulation{o: sim.Options{Seed: 5}, count: 2}
 	for _, seed := range []uint64{5, 6} {
@@ -111,7 +111,7 @@ func TestSimulationEndsAfterItsHistoriesItsTimeOrEnoughThatAreBroken(t *testing.
 	require.EqualError(t, s.err, "nonsense")
 }
 
-func TestTortureSimulatesConsistentTables(t *testing.T) {
+func TestTortureSimulatesStrongTables(t *testing.T) {
 	t.Parallel()
 	sh, out, _ := captured()
 	c := contextFor(t, sh, "--consistency", "strong", "--seed", "3", "--faults", "loss,hung-disc")
@@ -130,7 +130,7 @@ func TestTortureSimulatesConsistentTables(t *testing.T) {
 	}
 }
 
-func TestReportOfRealConsistentTablesCountsFaultsOperationsAndTakeovers(t *testing.T) {
+func TestReportOfRealStrongTablesCountsFaultsOperationsAndTakeovers(t *testing.T) {
 	t.Parallel()
 	sh, out, errOut := captured()
 	report := torture.Report{

@@ -80,14 +80,14 @@ func (sh *commands) createCA(c *cli.Context) error {
 	if err := sh.checkOverwriteCA(c); err != nil {
 		return err
 	}
-	authority, err := certs.NewCA("kvnode CA of "+time.Now().UTC().Format(time.DateTime), end)
+	ca, err := certs.NewCA("kvnode CA of "+time.Now().UTC().Format(time.DateTime), end)
 	if err != nil {
 		return err
 	}
 	if err := os.MkdirAll(filepath.Clean(c.String("dir")), 0o755); err != nil {
 		return fmt.Errorf("create the certificate directory: %w", err)
 	}
-	return sh.writePair(c, "ca", authority.Pair, end)
+	return sh.writePair(c, "ca", ca.Pair, end)
 }
 
 // checkOverwriteCA refuses to replace a CA without --force, and explains the consequences in either
@@ -95,13 +95,13 @@ func (sh *commands) createCA(c *cli.Context) error {
 func (sh *commands) checkOverwriteCA(c *cli.Context) error {
 	const cost = "--force destroys its key, so you must then recreate all certificates and distribute the new ca.crt"
 	cert, key := pairPaths(c, "ca")
-	there := "a CA already exists in " + shell.Quoted(c.String("dir"))
+	found := "a CA already exists in " + shell.Quoted(c.String("dir"))
 	switch {
 	case !exists(cert) && !exists(key):
 	case c.Bool("force"):
-		sh.Notef("%s: %s", there, cost)
+		sh.Notef("%s: %s", found, cost)
 	default:
-		return cli.Exit(there+": continue with 'kvnode cert create-node NODE'; "+cost, rest.ExitConflict)
+		return cli.Exit(found+": continue with 'kvnode cert create-node NODE'; "+cost, rest.ExitConflict)
 	}
 	return nil
 }
@@ -120,11 +120,11 @@ func (sh *commands) createNodeCert(c *cli.Context) error {
 	if !shell.IsPlain(name) || strings.ContainsAny(name, `/\:*, `) {
 		return shell.Usagef("bad node name %s: give the node's name first, followed by its hosts", shell.Quoted(name))
 	}
-	authority, end, err := signer(c)
+	ca, end, err := signer(c)
 	if err != nil {
 		return err
 	}
-	pair, err := authority.Node(name, hosts, end)
+	pair, err := ca.Node(name, hosts, end)
 	if err != nil {
 		return shell.Usagef("%s", err)
 	}
@@ -136,11 +136,11 @@ func (sh *commands) createClientCert(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	authority, end, err := signer(c)
+	ca, end, err := signer(c)
 	if err != nil {
 		return err
 	}
-	pair, err := authority.Client(name, end)
+	pair, err := ca.Client(name, end)
 	if err != nil {
 		return err
 	}
@@ -162,16 +162,16 @@ func signer(c *cli.Context) (*certs.CA, time.Time, error) {
 	if err != nil {
 		return nil, end, err
 	}
-	authority, err := certs.ReadCA(pairPaths(c, "ca"))
+	ca, err := certs.ReadCA(pairPaths(c, "ca"))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, end, fmt.Errorf("%w: create a CA with 'kvnode cert create-ca', or give its directory with --dir", err)
 	case err != nil:
 		return nil, end, err
-	case authority.Expires().Before(time.Now()):
-		return nil, end, fmt.Errorf("the CA expired on %s: create a new one with 'kvnode cert create-ca --force'", authority.Expires().Format(time.DateOnly))
+	case ca.Expires().Before(time.Now()):
+		return nil, end, fmt.Errorf("the CA expired on %s: create a new one with 'kvnode cert create-ca --force'", ca.Expires().Format(time.DateOnly))
 	}
-	return authority, slices.MinFunc([]time.Time{end, authority.Expires()}, time.Time.Compare), nil
+	return ca, slices.MinFunc([]time.Time{end, ca.Expires()}, time.Time.Compare), nil
 }
 
 func pairPaths(c *cli.Context, name string) (cert, key string) {

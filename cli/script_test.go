@@ -6,8 +6,10 @@ import (
 	"errors"
 	"flag"
 	"net"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -26,7 +28,7 @@ import (
 const scriptTimeout = time.Minute
 
 func TestMain(m *testing.M) {
-	if err := flag.Set("test.parallel", "4"); err != nil { // they wait for nodes more than they compute
+	if err := flag.Set("test.parallel", "4"); err != nil { // the tests mostly wait for nodes
 		panic(err)
 	}
 	testscript.Main(m, map[string]func(){"kvnode": cli.Main})
@@ -35,10 +37,10 @@ func TestMain(m *testing.M) {
 // TestScripts runs testdata/script. Besides testscript's own commands a script has:
 //
 //	$EXAMPLES, $MODULES, $SAVED  the folders of the examples, of the modules for tests, and of files as people save them
-//	fakenode                     serve a node that is alone, and ask it from now on
-//	node NAME [JOIN-NAME]        run a real node, joined to a former one, and ask it from now on
-//	node --disc NAME             run one that keeps its tables on disc
-//	ask NAME                     ask that node from now on; $ROUTE is its route address
+//	fakenode                     serve a fake standalone node, and connect to it from now on
+//	node NAME [JOIN-NAME]        run a real node, joined to an earlier one, and connect to it from now on
+//	node --disk NAME             run one that keeps its tables on disk
+//	ask NAME                     connect to that node from now on; $ROUTE is its route address
 //	exits CODE kvnode ARG...     run a command that must end with the exit code
 //	fake ready|unready           say whether the fake node is ready
 //	fake fail CODE|nothing       let every call of the fake node fail with the error of that code
@@ -88,19 +90,19 @@ type scriptStateKey struct{}
 func stateOf(ts *testscript.TestScript) *scriptState {
 	h, ok := ts.Value(scriptStateKey{}).(*scriptState)
 	if !ok {
-		ts.Fatalf("the script has no house")
+		ts.Fatalf("the script has no state")
 	}
 	return h
 }
 
-// deferring lets a script close what a test would.
-type deferring struct{ *testscript.TestScript }
+// scriptCleanup adapts a script to helpers that expect Cleanup.
+type scriptCleanup struct{ *testscript.TestScript }
 
-func (d deferring) Cleanup(end func()) { d.Defer(end) }
+func (d scriptCleanup) Cleanup(end func()) { d.Defer(end) }
 
 func fakeNode(ts *testscript.TestScript, _ bool, _ []string) {
 	h := stateOf(ts)
-	h.store = resttest.New(deferring{ts})
+	h.store = resttest.New(scriptCleanup{ts})
 	server, err := rest.NewServer(rest.Config{Store: h.store})
 	ts.Check(err)
 	listener, err := new(net.ListenConfig).Listen(context.Background(), "tcp", "127.0.0.1:0")
@@ -119,7 +121,7 @@ func fakeNode(ts *testscript.TestScript, _ bool, _ []string) {
 func realNode(ts *testscript.TestScript, _ bool, args []string) {
 	h := stateOf(ts)
 	config := kvnode.Config{HTTP: "127.0.0.1:0", Route: "127.0.0.1:0", Cluster: ts.Name()}
-	if args[0] == "--disc" {
+	if args[0] == "--disk" {
 		args = args[1:]
 		config.DataDir, config.Storage = ts.MkAbs("data of "+args[0]), kvnode.OnDisk
 	}
@@ -183,7 +185,7 @@ func fake(ts *testscript.TestScript, _ bool, args []string) {
 		})
 		store.AddConflict(kv.Conflict{ID: "5c0011223344", Table: "carts", Key: "bob", State: kv.Resolved, Verdict: "value"})
 	case "judged":
-		store.AddConflict(judged(args[1]))
+		store.AddConflict(conflictWithVerdict(args[1]))
 	case "says":
 		store.Say(kv.LogLine{Time: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), SHA256: args[1], Level: args[2], Text: args[3]})
 	case "disable":
@@ -200,8 +202,9 @@ func fake(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// judged is a conflict with a verdict that is no expectation, or with one of a handler that is disabled.
-func judged(verdict string) kv.Conflict {
+// conflictWithVerdict returns a conflict whose verdict cannot be an expectation, or whose handler
+// is disabled.
+func conflictWithVerdict(verdict string) kv.Conflict {
 	c := kv.Conflict{
 		Table: "carts", Key: "k", Verdict: verdict, Open: true, Versions: []kv.Version{{Value: []byte("1"), Stamp: 1}, {Value: []byte("2"), Stamp: 2}},
 	}
@@ -251,5 +254,18 @@ func checkDocument(ts *testscript.TestScript, got, want string) {
 	}
 	if canonical(got) != canonical(want) {
 		ts.Fatalf("got %s, want %s", got, want)
+	}
+}
+
+// capture NAME PATTERN [FILE] sets a variable to the pattern's first group in the last command's
+// stdout, and replaces $NAME in the file.
+func capture(ts *testscript.TestScript, _ bool, args []string) {
+	found := regexp.MustCompile(args[1]).FindStringSubmatch(ts.ReadFile("stdout"))
+	if len(found) < 2 {
+		ts.Fatalf("stdout does not match %s", args[1])
+	}
+	ts.Setenv(args[0], found[1])
+	for _, file := range args[2:] {
+		ts.Check(os.WriteFile(ts.MkAbs(file), []byte(strings.ReplaceAll(ts.ReadFile(file), "$"+args[0], found[1])), 0o600))
 	}
 }

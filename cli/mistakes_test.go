@@ -8,7 +8,7 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-func TestSlipsInSelectingKeysAreRefusedOrPointedOut(t *testing.T) {
+func TestMistakesInSelectingKeysAreRejectedOrNoted(t *testing.T) {
 	t.Setenv("KVNODE_ADDR", startExampleNode(t))
 	for _, a := range []attempt{
 		{"put carts e 1", 0, ""},
@@ -40,8 +40,8 @@ func TestSlipsInSelectingKeysAreRefusedOrPointedOut(t *testing.T) {
 	require.Empty(t, errOut)
 }
 
-func TestSlipsInSettingsLeaveNoNodeOpen(t *testing.T) {
-	amongFiles(t, map[string]string{
+func TestMistakesInSettingsLeaveNoNodeUnprotected(t *testing.T) {
+	chdirWithFiles(t, map[string]string{
 		"url": "nats://file:1", "by-file": "nats-url-file: url", "by-url": "nats-url: nats://yaml:1",
 		"escape": `data: "C:\Users\me"`, "tab": `data: "C:\temp"`, "secret": "cluster-secret: sesame",
 	})
@@ -68,9 +68,9 @@ func TestSlipsInSettingsLeaveNoNodeOpen(t *testing.T) {
 	}
 }
 
-func TestSlipsWithUsersAndCertificatesAreNamed(t *testing.T) {
+func TestMistakesWithUsersAndCertificatesAreExplained(t *testing.T) {
 	t.Setenv("KVNODE_ADDR", tellingLogin(t))
-	amongFiles(t, nil)
+	chdirWithFiles(t, nil)
 	for _, a := range []attempt{
 		{"cert create-ca", 0, ""},
 		{"cert create-ca", rest.ExitConflict, "continue with 'kvnode cert create-node"},

@@ -17,9 +17,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// unruly would clear a screen in two ways, turn a line round, overwrite it, and begin one of its own.
+// unruly would clear the screen in two ways, reverse a line, overwrite it, and start a new one.
 const (
-	unruly       = "\x1b[2J\u009b2J\u202e\x7f\r\nFORGED"
+	hostileText  = "\x1b[2J\u009b2J\u202e\x7f\r\nFORGED"
 	unrulyInJSON = `\u001b[2J\u009b2J\u202e\u007f\r\nFORGED`
 )
 
@@ -28,8 +28,8 @@ func requireHarmless(t *testing.T, text, where string) {
 	require.Empty(t, regexp.MustCompile(`[^\PC\n]|\nFORGED`).FindString(text), "%s: %+q", where, text)
 }
 
-// unrulyNode is a node in whose answers all names, keys, values and messages end in unruly.
-func unrulyNode(t *testing.T) string {
+// hostileNode is a node that appends hostileText to all names, keys, values and messages.
+func hostileNode(t *testing.T) string {
 	t.Helper()
 	texts := regexp.MustCompile(`("(?:name|key|value|table|plugin|handler|node|cluster|http|reason|message|dot|context|state|merger)": ?"(?:[^"\\]|\\.)*)"`)
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: startExampleNode(t)})
@@ -54,7 +54,7 @@ func unrulyNode(t *testing.T) string {
 	return node.URL
 }
 
-func TestWhatANodeSaysStaysTextInEveryCommand(t *testing.T) {
+func TestNodeResponsesAreEscapedInEveryCommand(t *testing.T) {
 	t.Parallel()
 	for _, command := range []string{
 		"get carts alice --siblings", "get carts nosuch", "get nosuch k", "match carts", "watch carts --count 1", "incr carts alice",
@@ -66,7 +66,7 @@ func TestWhatANodeSaysStaysTextInEveryCommand(t *testing.T) {
 	} {
 		t.Run(command, func(t *testing.T) {
 			t.Parallel()
-			addr, all := unrulyNode(t), new(strings.Builder)
+			addr, all := hostileNode(t), new(strings.Builder)
 			for _, format := range []string{"json", "table"} {
 				out, errOut, _ := run(t, append(strings.Fields(command), "--addr", addr, "--output", format))
 				requireHarmless(t, out+errOut, format)
@@ -77,10 +77,10 @@ func TestWhatANodeSaysStaysTextInEveryCommand(t *testing.T) {
 	}
 }
 
-func TestWhatIsTypedStaysTextInMessages(t *testing.T) {
+func TestArgumentsAreEscapedInMessages(t *testing.T) {
 	t.Parallel()
 	addr := startExampleNode(t)
-	for _, args := range [][]string{{unruly}, {"--" + unruly}, {"put", unruly, "--from", "-"}, {"restore", unruly}, {"get", "carts", unruly}} {
+	for _, args := range [][]string{{hostileText}, {"--" + hostileText}, {"put", hostileText, "--from", "-"}, {"restore", hostileText}, {"get", "carts", hostileText}} {
 		out, errOut, _ := run(t, append(args, "--addr", addr))
 		requireHarmless(t, out+errOut, args[0])
 		require.Contains(t, errOut, "FORGED")
@@ -91,16 +91,16 @@ func TestWhatIsTypedStaysTextInMessages(t *testing.T) {
 	}
 }
 
-func TestOthersTextStaysTextInCommandsThatAskNoNode(t *testing.T) {
+func TestFileContentIsEscapedInOfflineCommands(t *testing.T) {
 	t.Parallel()
 	const text = `"` + unrulyInJSON + `"`
 	for _, args := range [][]string{
 		{"config", "show", "--config", configWith(t, text+": a")},
 		{"config", "show", "--config", configWith(t, "name: "+text)},
-		{"config", "show", "--data", unruly},
-		{"user", "add", "a", "--users", unruly},
+		{"config", "show", "--data", hostileText},
+		{"user", "add", "a", "--users", hostileText},
 		{"user", "ls", "--users", configWith(t, "users: [{name: a, certificate: true, admin: ['*'], read: ["+text+"]}]")},
-		{"cert", "create-node", "a", "--dir", unruly},
+		{"cert", "create-node", "a", "--dir", hostileText},
 	} {
 		for _, format := range []string{"json", "table"} {
 			out, errOut, _ := run(t, append(args, "--output", format))
@@ -110,9 +110,9 @@ func TestOthersTextStaysTextInCommandsThatAskNoNode(t *testing.T) {
 	}
 }
 
-func TestExportsAreHarmlessAndLoseNothing(t *testing.T) {
+func TestExportsAreTerminalSafeAndLossless(t *testing.T) {
 	t.Parallel()
-	addr, file := unrulyNode(t), filepath.Join(t.TempDir(), "conflicts.json")
+	addr, file := hostileNode(t), filepath.Join(t.TempDir(), "conflicts.json")
 	_, errOut, code := run(t, []string{"conflict", "export", "-o", file, "--addr", addr})
 	require.Zero(t, code, errOut)
 	written, err := os.ReadFile(file)
@@ -122,11 +122,11 @@ func TestExportsAreHarmlessAndLoseNothing(t *testing.T) {
 		requireHarmless(t, text, "export")
 		var entries []struct{ Key string }
 		require.NoError(t, json.Unmarshal([]byte(text), &entries))
-		require.Equal(t, "alice"+unruly, entries[0].Key)
+		require.Equal(t, "alice"+hostileText, entries[0].Key)
 	}
 }
 
-func TestACommandThatIsSuggestedHasAFolderAsOneWord(t *testing.T) {
+func TestSuggestedCommandQuotesItsDirectory(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	_, errOut, code := run(t, []string{"plugin", "new", "h", filepath.Join(dir, "it's $HOME"), "--lang", "wat"})
