@@ -23,13 +23,7 @@ func (sh *commands) userCommand() *cli.Command {
 		Description: "These commands edit a local file and do not contact a node. Give all nodes the same file " +
 			"with 'kvnode start --users FILE'. They reload it on SIGHUP.",
 		Subcommands: []*cli.Command{
-			shell.WithExamples(&cli.Command{
-				Name: "add", Usage: "add a user", ArgsUsage: "USER", Action: sh.addUser,
-				Description: "Prompts for a password, unless --password-file, --token or --certificate is given. Adding " +
-					"the first user creates the file; that user must have --admin '*'.",
-				Flags: append(rightFlags(), rateFlag(), newPasswordFlag(),
-					&cli.BoolFlag{Name: "token", Usage: "create an access token and print it; it cannot be shown again"}),
-			}, "kvnode user add ops --admin '*' --token --users users.yaml", "kvnode user add shop --write 'carts*' --token --users users.yaml"),
+			sh.addCommand(),
 			shell.WithExamples(&cli.Command{
 				Name:        "ls",
 				Aliases:     []string{"list"},
@@ -68,6 +62,16 @@ func (sh *commands) userCommand() *cli.Command {
 			}, "kvnode user rm anna --users users.yaml", "kvnode user rm anna --users users.yaml --output json"),
 		},
 	}, "kvnode user add ops --admin '*' --token --users users.yaml", "kvnode user ls --users users.yaml")
+}
+
+func (sh *commands) addCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name: "add", Usage: "add a user", ArgsUsage: "USER", Action: sh.addUser,
+		Description: "Prompts for a password, unless --password-file, --token or --certificate is given. Adding " +
+			"the first user creates the file; that user must have --admin '*'.",
+		Flags: append(rightFlags(), rateFlag(), newPasswordFlag(),
+			&cli.BoolFlag{Name: "token", Usage: "create an access token and print it; it cannot be shown again"}),
+	}, "kvnode user add ops --admin '*' --token --users users.yaml", "kvnode user add shop --write 'carts*' --token --users users.yaml")
 }
 
 // rightFlags returns --users and the flags that name rights to grant or revoke.
