@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/cli"
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins/examples"
 	"github.com/kvnode/kvnode/rest"
@@ -66,7 +67,7 @@ func TestTheHelpOfEveryCommandEndsInTwoWorkingExamples(t *testing.T) {
 			examples := strings.Split(strings.TrimSpace(tail), "\n")
 			require.Len(t, examples, 2)
 			for _, example := range examples {
-				words := strings.Fields(strings.ReplaceAll(strings.TrimSpace(example), "'", ""))
+				words := strings.Fields(strings.ReplaceAll(testsize.Pick(shortened(example), example), "'", ""))
 				require.Equal(t, "kvnode", words[0])
 				if isForScripts(words) {
 					continue
@@ -81,6 +82,11 @@ func TestTheHelpOfEveryCommandEndsInTwoWorkingExamples(t *testing.T) {
 			}
 		})
 	}
+}
+
+// shortened makes the slow examples do less work.
+func shortened(example string) string {
+	return strings.NewReplacer("--seeds 20", "--seeds 1", "--minutes 0.1", "--episodes 1").Replace(example)
 }
 
 // isForScripts reports whether an example runs forever or needs its own directory. Scripts test those.

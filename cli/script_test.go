@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"flag"
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli"
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 	"github.com/kvnode/kvnode/rest/resttest"
@@ -37,6 +39,7 @@ func TestMain(m *testing.M) {
 // TestScripts runs testdata/script. Besides testscript's own commands a script has:
 //
 //	$EXAMPLES, $MODULES, $SAVED  the folders of the examples, of the modules for tests, and of files as people save them
+//	[full]                       a condition that is true with KVNODE_FULL_TESTS=1
 //	fakenode                     serve a fake standalone node, and connect to it from now on
 //	node NAME [JOIN-NAME]        run a real node, joined to an earlier one, and connect to it from now on
 //	node --disk NAME             run one that keeps its tables on disk
@@ -72,6 +75,12 @@ func TestScripts(t *testing.T) {
 			}
 			env.Setenv("GOCACHE", strings.TrimSpace(string(cache)))
 			return nil
+		},
+		Condition: func(name string) (bool, error) {
+			if name != "full" {
+				return false, fmt.Errorf("unknown condition %q", name)
+			}
+			return testsize.Pick(false, true), nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"fakenode": fakeNode, "node": realNode, "ask": ask, "exits": exits, "fake": fake, "capture": capture,
