@@ -7,14 +7,17 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/shell"
 )
 
+// synonym is a shell.Synonym for commands.
+type synonym shell.Synonym
+
 // commandSynonyms returns the words that redis-cli, etcdctl, nats and kubectl use, or that people
 // guess, for the subcommands at a path.
-func commandSynonyms(path string) []shell.Synonym {
+func commandSynonyms(path string) []synonym {
 	switch path {
 	case "kvnode":
 		return topLevelSynonyms()
 	case "kvnode table":
-		return []shell.Synonym{
+		return []synonym{
 			{"ls", "list all"},
 			{"info", "show describe status stat stats inspect view"},
 			{"create", "add new make mk init"},
@@ -23,7 +26,7 @@ func commandSynonyms(path string) []shell.Synonym {
 			{"clear", "truncate empty flush purge wipe reset"},
 		}
 	case "kvnode plugin":
-		return []shell.Synonym{
+		return []synonym{
 			{"ls", "list all"},
 			{"show", "info describe get inspect view status"},
 			{"install", "add load upload push deploy put apply update upgrade"},
@@ -41,7 +44,7 @@ func commandSynonyms(path string) []shell.Synonym {
 			{"shadow", "compare canary diff"},
 		}
 	case "kvnode conflict":
-		return []shell.Synonym{
+		return []synonym{
 			{"ls", "list all"},
 			{"show", "info describe get inspect view"},
 			{"resolve", "fix merge solve choose pick decide"},
@@ -55,10 +58,10 @@ func commandSynonyms(path string) []shell.Synonym {
 }
 
 // adminSynonyms is the part of commandSynonyms for administrative commands.
-func adminSynonyms(path string) []shell.Synonym {
+func adminSynonyms(path string) []synonym {
 	switch path {
 	case "kvnode cluster":
-		return []shell.Synonym{
+		return []synonym{
 			{"members", "list ls all nodes node member peers peer servers"},
 			{"status", "info show describe get stats"},
 			{"health", "ping check healthz alive ready"},
@@ -66,12 +69,12 @@ func adminSynonyms(path string) []shell.Synonym {
 			{"kvnode start --join", "join add meet"},
 		}
 	case "kvnode config":
-		return []shell.Synonym{
+		return []synonym{
 			{"show", "get view print dump list ls check validate"},
 			{"kvnode start --config", "set edit rewrite"},
 		}
 	case "kvnode user":
-		return []shell.Synonym{
+		return []synonym{
 			{"add", "create new setuser"},
 			{"ls", "get show info getuser"},
 			{"rm", "del remove deluser"},
@@ -80,15 +83,15 @@ func adminSynonyms(path string) []shell.Synonym {
 			{"passwd", "password"},
 		}
 	case "kvnode cert":
-		return []shell.Synonym{{"create-ca|create-node|create-client", "create new generate init issue"}}
+		return []synonym{{"create-ca|create-node|create-client", "create new generate init issue"}}
 	default:
 		return nil
 	}
 }
 
 // topLevelSynonyms is the part of commandSynonyms for top-level commands.
-func topLevelSynonyms() []shell.Synonym {
-	return []shell.Synonym{
+func topLevelSynonyms() []synonym {
+	return []synonym{
 		{"put", "set hset write store insert add update upsert replace edit apply assign publish pub"},
 		{"put|get|del|match|watch", "kv"},
 		{"put --from|restore", "import load"},

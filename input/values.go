@@ -63,7 +63,7 @@ func Values(r io.Reader, list string, limit int) iter.Seq2[Value, error] {
 type scanner struct {
 	lines *lineCounter
 	json  *json.Decoder
-	// inArray is set inside an array, and inObject if that array is wrapped in an object. some is
+	// inArray is set inside an array, and inObject if that array is wrapped in an object. hasElement is
 	// set once the array has had an element.
 	inArray, inObject, hasElement bool
 	value                         json.RawMessage

@@ -113,7 +113,7 @@ func checkNotTableName(ctx context.Context, c *cli.Context, client *rest.Client,
 // progressInterval is the number of keys between updates of the progress bar.
 const progressInterval = 1 << 12
 
-// downloadBackup copies the stream that ask produces to the writer and decodes it on the way, so a
+// downloadBackup copies the stream that download produces to the writer and decodes it on the way, so a
 // backup is only reported as written if it is complete and valid.
 func downloadBackup(to io.Writer, bar *shell.Counter, download func(into io.Writer) error) (archive.Contents, error) {
 	contents, output := archive.NewContents(), &errorRecorder{Writer: to}

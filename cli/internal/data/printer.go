@@ -29,7 +29,7 @@ type entryPrinter struct {
 	table          *shell.TableWriter
 	csv            *csvPrinter // nil unless the format is CSV
 	rows           int
-	// deleted includes conflicts that were resolved as deletes. left counts those omitted.
+	// deleted includes conflicts that were resolved as deletes. omitted counts those left out.
 	deleted bool
 	omitted int
 }

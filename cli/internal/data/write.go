@@ -261,7 +261,7 @@ func deletePattern(c *cli.Context) (kv.Pattern, error) {
 }
 
 // confirm returns nil if --yes is set or the user agrees at the terminal. If nothing would be
-// deleted (matters is false), the user is not asked. A script always needs --yes, so that it does
+// deleted (needsAnswer is false), the user is not asked. A script always needs --yes, so that it does
 // not start failing on the day a key first matches.
 func (sh *commands) confirm(c *cli.Context, what string, needsAnswer bool) error {
 	switch in, isFile := sh.Stdin.(*os.File); {

@@ -92,7 +92,7 @@ func (sh *commands) offlineModule(c *cli.Context) (offlineModule, error) {
 	return w, nil
 }
 
-// readFixtures reads the named file, or the one beside the module if there is one.
+// readFixtures reads the named file, or the one next to the module if there is one.
 func readFixtures(file, module string) ([]fixture.Case, error) {
 	if file != "" {
 		return fixture.ReadFile(file)

@@ -118,11 +118,11 @@ func SyncDir(name string) error {
 	if runtime.GOOS == "windows" {
 		return nil // Windows cannot sync a directory
 	}
-	folder, err := os.Open(filepath.Dir(name))
+	dir, err := os.Open(filepath.Dir(name))
 	if err != nil {
 		return fmt.Errorf("write %s: %w", Quoted(name), err)
 	}
-	return errors.Join(folder.Sync(), folder.Close())
+	return errors.Join(dir.Sync(), dir.Close())
 }
 
 // IgnoreNotExist returns nil for fs.ErrNotExist, and any other error unchanged.
