@@ -158,7 +158,9 @@ func (o *completions) add(words ...string) {
 
 func (o *completions) addValues(flags []cli.Flag, name string) {
 	if flag, ok := findFlag(flags, name).(cli.DocGenerationFlag); ok && flag.TakesValue() {
-		o.add(choicesOf(name)...)
+		if shell.PlaceholderOf(flag) != "PATTERN" { // --read is also a flag of 'user add'
+			o.add(choicesOf(name)...)
+		}
 		o.addKind(shell.PlaceholderOf(flag))
 	}
 }
@@ -194,6 +196,7 @@ func choicesOf(flag string) []string {
 		"unresolved":  "keep lww restart",
 		"deletes":     "hidden visible",
 		"consistency": "eventual strong",
+		"read":        "majority local",
 		"storage":     "memory disk",
 		"order":       "any home",
 		"since":       "now start",

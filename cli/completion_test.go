@@ -44,7 +44,7 @@ func TestTheValuesThatCompletionOffersAreThoseOfTheHelp(t *testing.T) {
 	seen := 0
 	for _, command := range cli.Commands() {
 		out, _, _ := run(t, append(strings.Fields(command), "--help"))
-		for _, flag := range regexp.MustCompile(`(?m)^   (--[a-z-]+) (?:LEVEL|WHERE|WHAT|TYPE|POLICY|MODE|FORMAT) (.*)`).FindAllStringSubmatch(unwrapped(out), -1) {
+		for _, flag := range regexp.MustCompile(`(?m)^   (--[a-z-]+) (?:LEVEL|WHERE|STORAGE|ACTION|TYPE|POLICY|MODE|FORMAT) (.*)`).FindAllStringSubmatch(unwrapped(out), -1) {
 			values := strings.Fields(completionsOf(t, strings.TrimSpace(command+" "+flag[1]+"=")))
 			require.NotEmpty(t, values, flag[0])
 			for _, value := range values {

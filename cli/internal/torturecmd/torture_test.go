@@ -152,7 +152,7 @@ func TestFaultsAndStorageAcceptBothSpellings(t *testing.T) {
 	for _, names := range []string{"hung-disk,lost-disk,copied-disk,full-disk", "hung-disc,lost-disc,copied-disc,full-disk"} {
 		faults, err := strongsim.ParseFaults(faultNames(contextFor(t, sh, "--faults", names)))
 		require.NoError(t, err)
-		require.Equal(t, []strongsim.Fault{strongsim.HungDisk, strongsim.LostDisk, strongsim.CopiedDisk, strongsim.FullDisk}, faults)
+		require.Equal(t, []strongsim.Fault{"hung-disc", "lost-disc", "copied-disc", "full-disk"}, faults)
 	}
 	for _, spelling := range []string{"disk", "disc"} {
 		faults, err := faultsOf(contextFor(t, sh, "--consistency", "strong", "--faults", "lost-"+spelling))
