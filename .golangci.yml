@@ -193,6 +193,16 @@ linters:
             - github.com/kvnode/kvnode/clock$
             - github.com/kvnode/kvnode/engine/keyed$
             - github.com/kvnode/kvnode/engine/replica$
+        gateway:
+          files: ["**/internal/gateway/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/access$
+            - github.com/kvnode/kvnode/kv$
+            - github.com/kvnode/kvnode/kv/backend$
+          deny:
+            - {pkg: net/http, desc: "the gateway serves every protocol and knows none"}
         rest:
           files: ["**/rest/*.go", "!$test"]
           list-mode: lax
@@ -201,6 +211,7 @@ linters:
             - github.com/kvnode/kvnode/certs$
             - github.com/kvnode/kvnode/clock$
             - github.com/kvnode/kvnode/input$
+            - github.com/kvnode/kvnode/internal/gateway$
             - github.com/kvnode/kvnode/internal/health$
             - github.com/kvnode/kvnode/internal/strictjson$
             - github.com/kvnode/kvnode/internal/units$

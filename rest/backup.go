@@ -15,15 +15,8 @@ import (
 
 const typeOctets = "application/octet-stream"
 
-// errLacksVerb is for a store that has no such verb.
-var errLacksVerb = fmt.Errorf("%w: what stands behind this server cannot do it", ErrNoResource)
-
 // backup answers with a file. One that breaks off is cut, so that the client does not take it for a whole one.
 func (s *Server) backup(w *tracked, r *http.Request) error {
-	store, ok := s.store.(kv.BackupRestorer)
-	if !ok {
-		return errLacksVerb
-	}
 	wait, err := durationParam(r, "wait_seconds", time.Second)
 	if err := cmp.Or(err, checkNames(r)); err != nil {
 		return err
@@ -34,7 +27,7 @@ func (s *Server) backup(w *tracked, r *http.Request) error {
 		_, err := answer.Write(nil)
 		return err
 	}
-	return store.Backup(r.Context(), answer, kv.BackupTables(namesOf(r)...), kv.BackupWait(time.Duration(min(wait, maxWait))*time.Second))
+	return w.store().Backup(r.Context(), answer, kv.BackupTables(namesOf(r)...), kv.BackupWait(time.Duration(min(wait, maxWait))*time.Second))
 }
 
 // maxWait is a year, in seconds.
@@ -65,10 +58,6 @@ func checkNames(r *http.Request) error {
 
 // restore takes a backup. It is kept in a temporary file until all of it is here, so it may have any size.
 func (s *Server) restore(w *tracked, r *http.Request) (err error) {
-	store, ok := s.store.(kv.BackupRestorer)
-	if !ok {
-		return errLacksVerb
-	}
 	if err := checkNames(r); err != nil {
 		return err
 	}
@@ -87,7 +76,7 @@ func (s *Server) restore(w *tracked, r *http.Request) (err error) {
 		return fmt.Errorf("keep the backup: %w", err)
 	}
 	query := r.URL.Query()
-	restored, err := store.Restore(r.Context(), spool, kv.RestoreTables(namesOf(r)...), kv.RestoreAs(kv.RestoreMode(query.Get("mode"))),
+	restored, err := w.store().Restore(r.Context(), spool, kv.RestoreTables(namesOf(r)...), kv.RestoreAs(kv.RestoreMode(query.Get("mode"))),
 		kv.RestoreStorage(kv.Storage(query.Get("storage"))))
 	if err != nil {
 		return err
@@ -97,11 +86,7 @@ func (s *Server) restore(w *tracked, r *http.Request) (err error) {
 
 // getModule answers with the bytes of an installed module.
 func (s *Server) getModule(w *tracked, r *http.Request) error {
-	store, ok := s.store.(kv.PluginExporter)
-	if !ok {
-		return errLacksVerb
-	}
-	module, err := store.ExportPlugin(r.Context(), r.PathValue("name"))
+	module, err := w.store().ExportPlugin(r.Context(), r.PathValue("name"))
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ type HealthJSON struct {
 }
 
 func (s *Server) members(w *tracked, r *http.Request) error {
-	members, err := s.store.Members(r.Context())
+	members, err := w.store().Members(r.Context())
 	if err != nil {
 		return err
 	}
@@ -25,7 +25,7 @@ func (s *Server) members(w *tracked, r *http.Request) error {
 }
 
 func (s *Server) forgetMember(w *tracked, r *http.Request) error {
-	if err := s.store.Forget(r.Context(), r.PathValue("name")); err != nil {
+	if err := w.store().Forget(r.Context(), r.PathValue("name")); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusNoContent)
@@ -33,7 +33,7 @@ func (s *Server) forgetMember(w *tracked, r *http.Request) error {
 }
 
 func (s *Server) status(w *tracked, r *http.Request) error {
-	status, err := s.visibleTo(w).status(r.Context())
+	status, err := w.store().Status(r.Context())
 	if err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (s *Server) healthz(w *tracked, _ *http.Request) error {
 
 // readyz says whether the node answers from its own data.
 func (s *Server) readyz(w *tracked, _ *http.Request) error {
-	if !s.store.Ready() {
+	if !s.gateway.Ready() {
 		return kv.ErrNotReady
 	}
 	return writeJSON(w, HealthJSON{Status: "ready"})

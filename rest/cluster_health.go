@@ -3,11 +3,13 @@ package rest
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"strings"
 
+	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/internal/health"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -24,7 +26,7 @@ type clusterHealthJSON struct {
 
 // clusterHealth does what `kvnode cluster health` does, from this node and with the client's login.
 func (s *Server) clusterHealth(w *tracked, r *http.Request) error {
-	own, err := health.Ask(r.Context(), localSource{s.visibleTo(w)})
+	own, err := health.Ask(r.Context(), localSource{w.store()})
 	if err != nil {
 		return err
 	}
@@ -49,15 +51,15 @@ func (s *Server) clusterHealth(w *tracked, r *http.Request) error {
 }
 
 // localSource is this node, as far as the user may see it.
-type localSource struct{ visible }
+type localSource struct{ gateway.View }
 
-func (l localSource) Status(ctx context.Context) (kv.Status, error) { return l.status(ctx) }
-
+// Voters implements health.Source. A store without strong tables has no voters.
 func (l localSource) Voters(ctx context.Context) (kv.Voters, error) {
-	if store, ok := l.store.(kv.VoterManager); ok {
-		return store.Voters(ctx)
+	voters, err := l.View.Voters(ctx)
+	if errors.Is(err, gateway.ErrNotImplemented) {
+		return kv.Voters{}, nil
 	}
-	return kv.Voters{}, nil
+	return voters, err
 }
 
 // peerSource is another member, asked over HTTP.

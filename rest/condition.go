@@ -54,11 +54,8 @@ func moreThanOne(headers ...[]string) bool {
 
 func isStar(lines []string) bool { return len(lines) == 1 && strings.TrimSpace(lines[0]) == "*" }
 
-// existenceTries is how often a write is tried that needs the key to be there, or not to be, while others change the key.
-const existenceTries = 16
-
 // writeIf writes if the condition holds.
-func (s *Server) writeIf(r *http.Request, key string, c condition, write writeFunc) (kv.Written, error) {
+func writeIf(r *http.Request, c condition, write writeFunc) (kv.Written, error) {
 	switch {
 	case c.context != "":
 		return write(r.Context(), []kv.WriteOption{kv.WithContext(c.context)})
@@ -66,26 +63,10 @@ func (s *Server) writeIf(r *http.Request, key string, c condition, write writeFu
 		return writeIfMatch(r, c.tags, write)
 	case c.exists == nil:
 		return write(r.Context(), nil)
-	case !s.hasUpdater():
-		return s.writeAsRead(r, key, *c.exists, write)
 	case *c.exists:
 		return write(r.Context(), []kv.WriteOption{kv.IfPresent()})
 	default:
 		return write(r.Context(), []kv.WriteOption{kv.IfAbsent()})
-	}
-}
-
-// writeAsRead stands in for kv.IfPresent and kv.IfAbsent at a store that does not know them.
-func (s *Server) writeAsRead(r *http.Request, key string, exists bool, write writeFunc) (kv.Written, error) {
-	for try := 1; ; try++ {
-		opts, err := s.existence(r, key, exists)
-		if err != nil {
-			return kv.Written{}, err
-		}
-		written, err := write(r.Context(), opts)
-		if !errors.Is(err, kv.ErrConflict) || try == existenceTries {
-			return written, err
-		}
 	}
 }
 
@@ -103,22 +84,6 @@ func writeIfMatch(r *http.Request, tags []string, write writeFunc) (kv.Written, 
 		err = unmatched{err}
 	}
 	return written, err
-}
-
-// existence makes a write conditional on the key being there or not: it reads, and the write holds only if nothing changed since.
-func (s *Server) existence(r *http.Request, key string, wanted bool) ([]kv.WriteOption, error) {
-	e, err := s.store.Get(r.Context(), r.PathValue("table"), key)
-	exists := err == nil
-	switch {
-	case !exists && !errors.Is(err, kv.ErrNotFound):
-		return nil, err
-	case exists && !wanted:
-		return nil, fmt.Errorf("%w: the key exists", kv.ErrConflict)
-	case !exists && wanted:
-		return nil, fmt.Errorf("%w: the key does not exist", kv.ErrConflict)
-	default:
-		return []kv.WriteOption{kv.IfUnchanged(e.Context)}, nil
-	}
 }
 
 // strongTags returns what the strong ones of some entity tags hold, as the store knows it: without the name of a view.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -33,7 +32,7 @@ func (s *Server) listConflicts(w *tracked, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	conflicts, err := s.visibleTo(w).conflicts(r.Context(), opts...)
+	conflicts, err := w.store().Conflicts(r.Context(), opts...)
 	if err != nil {
 		return err
 	}
@@ -64,11 +63,7 @@ func journalOptions(r *http.Request) ([]kv.JournalOption, error) {
 }
 
 func (s *Server) getConflict(w *tracked, r *http.Request) error {
-	id, err := s.visibleTo(w).conflictID(r.Context(), r.PathValue("id"), access.Read)
-	if err != nil {
-		return err
-	}
-	conflict, err := s.store.Conflict(r.Context(), id)
+	conflict, err := w.store().Conflict(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}
@@ -78,7 +73,7 @@ func (s *Server) getConflict(w *tracked, r *http.Request) error {
 // resolveConflict ends a conflict by hand.
 func (s *Server) resolveConflict(w *tracked, r *http.Request) error {
 	// The right is looked at before the body takes room, and again when that has come.
-	id, err := s.visibleTo(w).conflictID(r.Context(), r.PathValue("id"), access.Write)
+	id, err := w.store().CheckResolve(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}
@@ -90,10 +85,7 @@ func (s *Server) resolveConflict(w *tracked, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if id, err = s.visibleTo(w).conflictID(r.Context(), id, access.Write); err != nil {
-		return err
-	}
-	written, err := s.store.Resolve(r.Context(), id, kv.Resolution{Value: value, Pick: body.Pick, Delete: body.Delete})
+	written, err := w.store().Resolve(r.Context(), id, kv.Resolution{Value: value, Pick: body.Pick, Delete: body.Delete})
 	if err != nil {
 		return err
 	}
@@ -107,7 +99,7 @@ func (s *Server) settle(w *tracked, r *http.Request) error {
 		return err
 	}
 	if !body.All && body.Keys != nil && len(body.Keys) == 0 {
-		if _, err := s.store.Table(r.Context(), r.PathValue("table")); err != nil {
+		if _, err := w.store().Table(r.Context(), r.PathValue("table")); err != nil {
 			return err
 		}
 		return writeJSON(w, kv.Settlement{})
@@ -119,7 +111,7 @@ func (s *Server) settle(w *tracked, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	settled, err := s.store.Settle(r.Context(), r.PathValue("table"), keys...)
+	settled, err := w.store().Settle(r.Context(), r.PathValue("table"), keys...)
 	if err != nil {
 		return err
 	}

@@ -54,13 +54,10 @@ func (s *Server) putEntries(w *tracked, r *http.Request) error {
 		if (j.Deleted || j.Absent) && item.Value != nil {
 			return fmt.Errorf("entry %d: %w: it has a value and is marked as deleted or absent; POST .../entries/delete deletes keys", i, ErrBadRequest)
 		}
-		if hasMoment(item) && !s.hasUpdater() {
-			return fmt.Errorf("entry %d: %w", i, errLacksExpiry)
-		}
 		kvs[i], keys[i] = item, item.Key
 	}
 	return s.writeMany(w, r, keys, func(opts []kv.WriteOption) (kv.Written, error) {
-		return s.store.Put(r.Context(), r.PathValue("table"), kvs, opts...)
+		return w.store().Put(r.Context(), r.PathValue("table"), kvs, opts...)
 	})
 }
 
@@ -71,7 +68,7 @@ func (s *Server) deleteEntries(w *tracked, r *http.Request) error {
 		return err
 	}
 	return s.writeMany(w, r, keys, func(opts []kv.WriteOption) (kv.Written, error) {
-		return s.store.Delete(r.Context(), r.PathValue("table"), keys, opts...)
+		return w.store().Delete(r.Context(), r.PathValue("table"), keys, opts...)
 	})
 }
 
@@ -94,7 +91,7 @@ func (s *Server) writeMany(w *tracked, r *http.Request, keys []string, write fun
 	if len(keys) > kv.MaxBatch {
 		return fmt.Errorf("%w: %d entries, at most %d", ErrRequestTooLarge, len(keys), kv.MaxBatch)
 	}
-	opts, err := s.optionsOf(r)
+	opts, err := optionsOf(r)
 	if err != nil {
 		return err
 	}

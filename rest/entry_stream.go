@@ -37,10 +37,10 @@ func (s *entryStream) add(e kv.Entry, j EntryJSON) error {
 		return err
 	}
 	size := lineBytes(e)
-	if err := s.w.server.room.take(s.r.Context(), size); err != nil {
+	if err := s.w.server.admission.ReserveStream(s.r.Context(), size); err != nil {
 		return err
 	}
-	defer s.w.server.room.give(size)
+	defer s.w.server.admission.ReleaseStream(size)
 	return s.write(j)
 }
 

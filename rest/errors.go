@@ -3,10 +3,12 @@ package rest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 
 	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 )
@@ -186,4 +188,16 @@ func problemByCode(code string) Problem {
 		}
 	}
 	return problems[len(problems)-1]
+}
+
+// fromGateway gives the gateway's errors for a missing feature the codes that clients expect of a
+// server without that feature: no_resource for an operation, and bad_request for expiry.
+func fromGateway(err error) error {
+	switch {
+	case errors.Is(err, gateway.ErrNotImplemented):
+		return fmt.Errorf("%w: this server's store does not implement the operation", ErrNoResource)
+	case errors.Is(err, gateway.ErrNoExpiry):
+		return fmt.Errorf("%w: this server's store cannot expire keys", ErrBadRequest)
+	}
+	return err
 }

@@ -3,37 +3,22 @@ package rest
 import (
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
 )
 
-// What a store that is no kv.Updater would ignore.
-var (
-	errLacksExpiry = fmt.Errorf("%w: what stands behind this server cannot let keys end", ErrBadRequest)
-	errLacksHomes  = fmt.Errorf("%w: what stands behind this server knows neither order nor ttl", kv.ErrBadOption)
-)
-
-func (s *Server) hasUpdater() bool {
-	_, ok := s.store.(kv.Updater)
-	return ok
-}
-
 // ttlOption is the time to live of a write, if it names one.
-func (s *Server) ttlOption(r *http.Request) ([]kv.WriteOption, error) {
+func ttlOption(r *http.Request) ([]kv.WriteOption, error) {
 	if !hasParam(r, "ttl") {
 		return nil, nil
 	}
-	switch ttl, err := ttlParam(r); {
-	case err != nil:
+	ttl, err := ttlParam(r)
+	if err != nil {
 		return nil, err
-	case ttl != kv.Forever && !s.hasUpdater():
-		return nil, errLacksExpiry
-	default:
-		return []kv.WriteOption{kv.WithTTL(ttl)}, nil
 	}
+	return []kv.WriteOption{kv.WithTTL(ttl)}, nil
 }
 
 // ttlParam refuses an empty time: a variable that nobody has set must not keep a key for good.
@@ -46,26 +31,19 @@ func ttlParam(r *http.Request) (time.Duration, error) {
 }
 
 // expiresParam is the moment at which a value is to end; zero when the request names none.
-func (s *Server) expiresParam(r *http.Request) (time.Time, error) {
+func expiresParam(r *http.Request) (time.Time, error) {
 	expires, isGiven := param(r, "expires")
 	switch {
 	case !isGiven:
 		return time.Time{}, nil
 	case hasParam(r, "ttl"):
 		return time.Time{}, fmt.Errorf("%w: give ttl or expires, not both", ErrBadRequest)
-	case !s.hasUpdater():
-		return time.Time{}, errLacksExpiry
 	}
 	moment, err := time.Parse(time.RFC3339, strings.ReplaceAll(expires, " ", "+")) // in a query + stands for a space
 	if err != nil || moment.IsZero() {
 		return time.Time{}, fmt.Errorf("%w: expires is a moment such as 2030-01-31T12:00:00Z, not %.40q", ErrBadRequest, expires)
 	}
 	return moment, nil
-}
-
-// hasMoment says whether a value, or one of its siblings, is to end.
-func hasMoment(item kv.KV) bool {
-	return !item.Expires.IsZero() || slices.ContainsFunc(item.Siblings, func(v kv.Version) bool { return !v.Expires.IsZero() })
 }
 
 // checkEnd refuses an entry to be written whose end is unclear.

@@ -23,14 +23,10 @@ func NewExplanationJSON(x kv.Explanation) ExplanationJSON {
 }
 
 func (s *Server) explain(w *tracked, r *http.Request) error {
-	store, ok := s.store.(kv.Explainer)
-	switch {
-	case !ok:
-		return errLacksVerb
-	case !r.URL.Query().Has("key"):
+	if !r.URL.Query().Has("key") {
 		return fmt.Errorf("%w: name the key in the query, as in ?key=anna", ErrBadRequest)
 	}
-	x, err := store.Explain(r.Context(), r.PathValue("table"), keyOf(r))
+	x, err := w.store().Explain(r.Context(), r.PathValue("table"), keyOf(r))
 	if err != nil {
 		return err
 	}

@@ -43,7 +43,7 @@ func (s *Server) getKey(w *tracked, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	e, err := s.store.Get(r.Context(), r.PathValue("table"), keyOf(r))
+	e, err := w.store().Get(r.Context(), r.PathValue("table"), keyOf(r))
 	if err != nil && !errors.Is(err, kv.ErrNotFound) {
 		return err
 	}
@@ -90,7 +90,7 @@ func etag(e kv.Entry) string {
 
 // putKey stores the body as the key's value.
 func (s *Server) putKey(w *tracked, r *http.Request) error {
-	expires, err := s.expiresParam(r)
+	expires, err := expiresParam(r)
 	if err != nil {
 		return err
 	}
@@ -100,14 +100,14 @@ func (s *Server) putKey(w *tracked, r *http.Request) error {
 	}
 	table, key := r.PathValue("table"), strings.Clone(keyOf(r)) // a store that keeps it must not keep the request's line
 	return s.writeKey(w, r, key, func(ctx context.Context, opts []kv.WriteOption) (kv.Written, error) {
-		return s.store.Put(ctx, table, []kv.KV{{Key: key, Value: value, Expires: expires}}, opts...)
+		return w.store().Put(ctx, table, []kv.KV{{Key: key, Value: value, Expires: expires}}, opts...)
 	})
 }
 
 func (s *Server) deleteKey(w *tracked, r *http.Request) error {
 	table, key := r.PathValue("table"), keyOf(r)
 	return s.writeKey(w, r, key, func(ctx context.Context, opts []kv.WriteOption) (kv.Written, error) {
-		return s.store.Delete(ctx, table, []string{key}, opts...)
+		return w.store().Delete(ctx, table, []string{key}, opts...)
 	})
 }
 
@@ -115,7 +115,7 @@ type writeFunc func(ctx context.Context, opts []kv.WriteOption) (kv.Written, err
 
 // writeKey is what putting and deleting one key have in common.
 func (s *Server) writeKey(w *tracked, r *http.Request, key string, write writeFunc) error {
-	opts, err := s.optionsOf(r)
+	opts, err := optionsOf(r)
 	if err != nil {
 		return err
 	}
@@ -127,7 +127,7 @@ func (s *Server) writeKey(w *tracked, r *http.Request, key string, write writeFu
 	if err != nil {
 		return err
 	}
-	written, err := s.writeIf(r, key, condition, func(ctx context.Context, more []kv.WriteOption) (kv.Written, error) {
+	written, err := writeIf(r, condition, func(ctx context.Context, more []kv.WriteOption) (kv.Written, error) {
 		return write(ctx, append(slices.Clip(opts), more...))
 	})
 	if err != nil {
@@ -154,12 +154,12 @@ func setWrittenHeaders(w *tracked, written kv.Written) {
 }
 
 // optionsOf are those that the query of a write names.
-func (s *Server) optionsOf(r *http.Request) ([]kv.WriteOption, error) {
+func optionsOf(r *http.Request) ([]kv.WriteOption, error) {
 	ack, err := ackOption(r)
 	if err != nil {
 		return nil, err
 	}
-	ttl, err := s.ttlOption(r)
+	ttl, err := ttlOption(r)
 	return append(ack, ttl...), err
 }
 

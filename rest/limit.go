@@ -3,8 +3,8 @@ package rest
 import (
 	"fmt"
 	"io"
-	"sync/atomic"
 
+	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -24,47 +24,32 @@ type Load struct {
 
 // Load returns what the server is doing now. It is safe for concurrent use.
 func (s *Server) Load() Load {
+	stats := s.admission.Stats()
 	return Load{
-		Requests:    int(s.load.requests.Load() + s.load.streams.Load()),
-		BodyBytes:   s.load.bytes.Load(),
-		StreamBytes: s.room.held(),
-		Refused:     s.load.refused.Load(),
+		Requests:    stats.Requests,
+		BodyBytes:   stats.BodyBytes,
+		StreamBytes: stats.StreamBytes,
+		Refused:     stats.Overloaded,
 		Connections: int(s.connections.count.Load()),
 
-		Unauthenticated: s.load.unauthenticated.Load(),
-		Forbidden:       s.load.forbidden.Load(),
-		Throttled:       s.load.throttled.Load(),
+		Unauthenticated: stats.Unauthenticated,
+		Forbidden:       stats.Forbidden,
+		Throttled:       stats.Throttled,
 	}
 }
 
-// load counts what is under way.
-type load struct {
-	requests, streams, bytes                       atomic.Int64
-	refused, unauthenticated, forbidden, throttled atomic.Uint64
-}
-
-// admit lets a request in if there are not too many under way; the caller takes it off the count when it is over. What is asked of a node about itself
-// is always let in, and has no count, so that one can look at it.
-func (s *Server) admit(conn *connection, rt route) (*atomic.Int64, error) {
-	counted, limit, what := &s.load.requests, s.config.MaxRequests, "requests"
+// admit takes a slot for the request. Requests about the node itself need none, unless they stream,
+// so that an overloaded node can still be inspected.
+func (s *Server) admit(conn *connection, rt route) (gateway.Slot, error) {
 	switch {
 	case rt.here && !rt.stream:
-		return nil, nil
+		return gateway.Slot{}, nil
 	case conn.isTooMany():
-		return nil, s.overloaded(fmt.Sprintf("%d connections are open", s.connections.limit))
+		return gateway.Slot{}, s.admission.Refuse(fmt.Sprintf("%d connections are open", s.connections.limit))
 	case rt.stream:
-		counted, limit, what = &s.load.streams, s.config.MaxStreams, "watches and matches"
+		return s.admission.AdmitStream()
 	}
-	if counted.Add(1) > int64(limit) {
-		counted.Add(-1)
-		return nil, s.overloaded(fmt.Sprintf("%d %s are under way", limit, what))
-	}
-	return counted, nil
-}
-
-func (s *Server) overloaded(why string) error {
-	s.load.refused.Add(1)
-	return fmt.Errorf("%w: %s", kv.ErrOverloaded, why)
+	return s.admission.AdmitRequest()
 }
 
 // lineBytes estimates what an entry takes while it is written as JSON: its values, encoded, and in the writer's buffer.
@@ -85,9 +70,8 @@ func (t *tracked) hold(size int) error {
 	if t.held+int64(size) > s.config.MaxBodyBytes {
 		return fmt.Errorf("%w: this one alone needs more than the %d bytes that are kept for request bodies", ErrRequestTooLarge, s.config.MaxBodyBytes)
 	}
-	if s.load.bytes.Add(int64(size)) > s.config.MaxBodyBytes {
-		s.load.bytes.Add(-int64(size))
-		return s.overloaded(fmt.Sprintf("request bodies of %d bytes are under way", s.config.MaxBodyBytes))
+	if err := s.admission.ReserveBody(int64(size)); err != nil {
+		return err
 	}
 	t.held += int64(size)
 	return nil
@@ -95,7 +79,7 @@ func (t *tracked) hold(size int) error {
 
 // let gives back what the request holds.
 func (t *tracked) let() {
-	t.server.load.bytes.Add(-t.held)
+	t.server.admission.ReleaseBody(t.held)
 	t.held = 0
 }
 

@@ -32,7 +32,7 @@ func (s *Server) serveAccepted(w http.ResponseWriter, r *http.Request) {
 func (s *Server) isForOwnKey(r *http.Request) bool {
 	_, _, isInPath := keyPathOf(r.URL)
 	_, isInQuery := keyQueryPathOf(r.URL)
-	return (isInPath || isInQuery) && s.store.Ready()
+	return (isInPath || isInQuery) && s.gateway.Ready()
 }
 
 // borrow starts the goroutine that serves a borrowed connection. Close waits for it.

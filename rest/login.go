@@ -106,15 +106,12 @@ func credentialsOf(r *http.Request) (c access.Credentials, err error) {
 
 // noteDenial counts an error of package access, and tells the client how to go on.
 func (s *Server) noteDenial(h http.Header, err error) {
+	s.admission.CountDenial(err)
 	switch {
 	case errors.Is(err, access.ErrUnauthenticated):
-		s.load.unauthenticated.Add(1)
 		h.Add("WWW-Authenticate", `Basic realm="kvnode", charset="UTF-8"`)
 		h.Add("WWW-Authenticate", `Bearer realm="kvnode"`)
-	case errors.Is(err, access.ErrForbidden):
-		s.load.forbidden.Add(1)
 	case errors.Is(err, access.ErrTooManyRequests):
-		s.load.throttled.Add(1)
 		h.Set("Retry-After", "1")
 	}
 }

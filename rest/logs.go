@@ -52,7 +52,7 @@ func (s *Server) logs(w *tracked, r *http.Request) error {
 	}
 	plugin := r.URL.Query().Get("plugin")
 	if plugin != "" {
-		if _, err := s.store.Plugin(r.Context(), plugin); err != nil {
+		if _, err := w.store().Plugin(r.Context(), plugin); err != nil {
 			return err
 		}
 	}
@@ -66,7 +66,7 @@ func (s *Server) logs(w *tracked, r *http.Request) error {
 	if r.Method == http.MethodHead {
 		return nil
 	}
-	for line, err := range s.store.HandlerLog(r.Context(), plugin, follow) {
+	for line, err := range w.store().HandlerLog(r.Context(), plugin, follow) {
 		if err := s.writeLogLine(r.Context(), w, line, err); err != nil {
 			return err
 		}

@@ -25,7 +25,7 @@ type ActivateJSON struct {
 }
 
 func (s *Server) listPlugins(w *tracked, r *http.Request) error {
-	plugins, err := s.visibleTo(w).plugins(r.Context())
+	plugins, err := w.store().Plugins(r.Context())
 	if err != nil {
 		return err
 	}
@@ -34,7 +34,7 @@ func (s *Server) listPlugins(w *tracked, r *http.Request) error {
 
 // getPlugin describes in full the modules that a reference names.
 func (s *Server) getPlugin(w *tracked, r *http.Request) error {
-	plugins, err := s.visibleTo(w).plugin(r.Context(), r.PathValue("name"))
+	plugins, err := w.store().Plugin(r.Context(), r.PathValue("name"))
 	if err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func (s *Server) putPlugin(w *tracked, r *http.Request) error {
 	if module, err = unpackModule(module, w.hold); err != nil {
 		return err
 	}
-	plugin, err := s.store.InstallPlugin(r.Context(), r.PathValue("name"), module, limits, kv.WithCheck(check))
+	plugin, err := w.store().InstallPlugin(r.Context(), r.PathValue("name"), module, limits, kv.WithCheck(check))
 	if err != nil {
 		return err
 	}
@@ -131,15 +131,12 @@ func limitsOf(r *http.Request) (kv.Limits, error) {
 
 // putHandler makes a plugin judge the table's conflicts.
 func (s *Server) putHandler(w *tracked, r *http.Request) error {
-	return s.activate(w, r, s.store.Activate)
+	return s.activate(w, r, w.store().Activate)
 }
 
 func (s *Server) activate(w *tracked, r *http.Request, activate func(ctx context.Context, table, plugin string) (kv.Handler, error)) error {
 	var body ActivateJSON
 	if err := readJSON(w, r, maxSmallBytes, false, &body); err != nil {
-		return err
-	}
-	if err := s.visibleTo(w).checkHandler(r.Context(), r.PathValue("table"), body.Plugin); err != nil {
 		return err
 	}
 	record, err := activate(r.Context(), r.PathValue("table"), body.Plugin)
@@ -151,7 +148,7 @@ func (s *Server) activate(w *tracked, r *http.Request, activate func(ctx context
 
 // rollBack goes back to the handler before the one in force.
 func (s *Server) rollBack(w *tracked, r *http.Request) error {
-	record, err := s.store.Rollback(r.Context(), r.PathValue("table"))
+	record, err := w.store().Rollback(r.Context(), r.PathValue("table"))
 	if err != nil {
 		return err
 	}
@@ -160,7 +157,7 @@ func (s *Server) rollBack(w *tracked, r *http.Request) error {
 
 // disableHandler lets nobody judge the table's conflicts.
 func (s *Server) disableHandler(w *tracked, r *http.Request) error {
-	record, err := s.store.Disable(r.Context(), r.PathValue("table"))
+	record, err := w.store().Disable(r.Context(), r.PathValue("table"))
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -44,7 +45,7 @@ func newPeerTransport(config Config) *http.Transport {
 // peerFor returns the ready peer to which a request can go with its client's own credentials. A certificate cannot be passed on, what came
 // with TLS does not go on without, and a node without TLS has no authority to verify a peer by.
 func (s *Server) peerFor(r *http.Request) (scheme, addr string, ok bool) {
-	addr, ok = s.store.ReadyPeer()
+	addr, ok = s.gateway.ReadyPeer()
 	if !ok || s.config.Users != nil && r.Header.Get("Authorization") == "" {
 		return "", "", false
 	}
@@ -64,7 +65,7 @@ func (s *Server) passOn(w *tracked, r *http.Request, handle handler) error {
 	if !ok {
 		ctx, cancel := context.WithTimeout(r.Context(), readyPatience)
 		defer cancel()
-		if err := s.store.AwaitReady(ctx); err != nil {
+		if err := s.gateway.AwaitReady(ctx); err != nil {
 			return err
 		}
 		return handle(w, r)
@@ -91,7 +92,7 @@ func (s *Server) passOn(w *tracked, r *http.Request, handle handler) error {
 		Transport: s.peers,
 		ErrorLog:  s.http.ErrorLog,
 	}
-	ctx, cancel := s.whileConnected(r.Context(), addr)
+	ctx, cancel := whileConnected(r.Context(), w.store(), addr)
 	defer cancel()
 	proxy.ServeHTTP(w, r.WithContext(ctx))
 	return nil
@@ -99,7 +100,7 @@ func (s *Server) passOn(w *tracked, r *http.Request, handle handler) error {
 
 // whileConnected returns a context that ends when the cluster loses the member with this HTTP address. The
 // client cannot notice that the member is frozen, since this node answers its health checks.
-func (s *Server) whileConnected(ctx context.Context, addr string) (context.Context, context.CancelFunc) {
+func whileConnected(ctx context.Context, store gateway.View, addr string) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var polling sync.WaitGroup
 	polling.Go(func() {
@@ -107,7 +108,7 @@ func (s *Server) whileConnected(ctx context.Context, addr string) (context.Conte
 			select {
 			case <-ctx.Done():
 			case <-time.After(peerCheckInterval):
-				if s.isDisconnected(ctx, addr) {
+				if isDisconnected(ctx, store, addr) {
 					cancel(errors.New("it is not connected to the cluster"))
 				}
 			}
@@ -119,8 +120,8 @@ func (s *Server) whileConnected(ctx context.Context, addr string) (context.Conte
 	}
 }
 
-func (s *Server) isDisconnected(ctx context.Context, addr string) bool {
-	members, _ := s.store.Members(ctx) // without them the request goes on
+func isDisconnected(ctx context.Context, store gateway.View, addr string) bool {
+	members, _ := store.Members(ctx) // without them the request goes on
 	members = slices.DeleteFunc(slices.Clone(members), func(m kv.Member) bool { return strings.TrimPrefix(m.HTTP, "https://") != addr })
 	return len(members) > 0 && !slices.ContainsFunc(members, func(m kv.Member) bool { return m.Connected })
 }

@@ -23,15 +23,11 @@ type adoptionJSON struct {
 }
 
 func (s *Server) recoverTables(w *tracked, r *http.Request) error {
-	store, ok := s.store.(kv.Recoverer)
-	if !ok {
-		return errLacksVerb
-	}
 	var body lossJSON
 	if err := readJSON(w, r, maxVotersBytes, true, &body); err != nil {
 		return err
 	}
-	recovery, err := store.Recover(r.Context(), body.Lost)
+	recovery, err := w.store().Recover(r.Context(), body.Lost)
 	if err != nil {
 		return err
 	}
@@ -39,11 +35,7 @@ func (s *Server) recoverTables(w *tracked, r *http.Request) error {
 }
 
 func (s *Server) adoptTables(w *tracked, r *http.Request) error {
-	store, ok := s.store.(kv.Recoverer)
-	if !ok {
-		return errLacksVerb
-	}
-	tables, err := store.Adopt(r.Context())
+	tables, err := w.store().Adopt(r.Context())
 	if err != nil {
 		return err
 	}

@@ -65,7 +65,7 @@ func (s *Server) replay(w *tracked, r *http.Request) error {
 	if err := readJSON(w, r, maxSmallBytes, false, &body); err != nil {
 		return err
 	}
-	replayed, err := s.visibleTo(w).replay(r.Context(), kv.ReplayQuery{ID: body.ID, Table: body.Table, Limit: body.Limit, Plugin: body.Plugin})
+	replayed, err := w.store().Replay(r.Context(), kv.ReplayQuery{ID: body.ID, Table: body.Table, Limit: body.Limit, Plugin: body.Plugin})
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (s *Server) replay(w *tracked, r *http.Request) error {
 
 // removePlugin removes a module that is not in use.
 func (s *Server) removePlugin(w *tracked, r *http.Request) error {
-	return noContent(w, s.store.RemovePlugin(r.Context(), r.PathValue("name")))
+	return noContent(w, w.store().RemovePlugin(r.Context(), r.PathValue("name")))
 }
 
 // Replay runs an installed plugin, or the handler in force, again on recorded conflicts of the asked node, without effect.

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -49,8 +51,34 @@ const keyPattern = "/v1/tables/{table}/keys/{key}"
 
 const keyQueryPattern = "/v1/tables/{table}/keys"
 
-// on adds a route, "METHOD /path", with the right that it takes. The mux is told no methods, so that a wrong one is answered in JSON as any other error.
-func (s *Server) on(pattern string, need need, rt route) {
+// need returns the right that a request requires, or false if it requires no login.
+type need func(r *http.Request) (access.Right, bool)
+
+func noLogin(*http.Request) (access.Right, bool) { return access.Right{}, false }
+
+func anyUser(*http.Request) (access.Right, bool) { return access.AnyUser(), true }
+
+func (s *Server) seeMetrics(*http.Request) (access.Right, bool) {
+	return access.Metrics(), !s.config.OpenMetrics
+}
+
+// on adds the route, "METHOD /path", of one of the store's verbs. The gateway decides which right
+// the verb requires and whether the store supports it.
+func (s *Server) on(pattern string, verb gateway.Verb, rt route) {
+	if !s.gateway.Supports(verb) {
+		rt.handle = func(*tracked, *http.Request) error { return gateway.ErrNotImplemented }
+	}
+	s.add(pattern, func(r *http.Request) (access.Right, bool) {
+		if verb == gateway.Backup {
+			return verb.Right(namesOf(r)...), true
+		}
+		return verb.Right(r.PathValue("table")), true
+	}, rt)
+}
+
+// add adds a route with the right that it requires. The mux is given only the path, so that a wrong
+// method gets a JSON error like any other mistake.
+func (s *Server) add(pattern string, need need, rt route) {
 	method, path, _ := strings.Cut(pattern, " ")
 	if _, ok := s.paths[path]; !ok {
 		s.paths[path] = methods{server: s, routes: map[string]route{}}
@@ -79,86 +107,84 @@ func (s *Server) register() {
 
 func (s *Server) registerKey(path string, query ...string) {
 	write := append([]string{"ack", "previous"}, query...)
-	s.on("GET "+path, readTable, route{handle: s.getKey, query: append(s.reading("siblings"), query...)})
-	s.on("PUT "+path, writeTable, route{handle: s.putKey, query: append([]string{"ttl", "expires"}, write...), conditional: true})
-	s.on("DELETE "+path, writeTable, route{handle: s.deleteKey, query: write, conditional: true})
+	s.on("GET "+path, gateway.Get, route{handle: s.getKey, query: append(s.reading("siblings"), query...)})
+	s.on("PUT "+path, gateway.Put, route{handle: s.putKey, query: append([]string{"ttl", "expires"}, write...), conditional: true})
+	s.on("DELETE "+path, gateway.Delete, route{handle: s.deleteKey, query: write, conditional: true})
 }
 
 // registerEntries adds the other verbs on data. Those of one key take it in the query, since all that follows "/keys/" in a path is a key.
 func (s *Server) registerEntries() {
-	s.on("GET /v1/tables/{table}/entries", readTable, route{handle: s.match, query: queryParams(s.reading("reverse", "keys_only", "after")...), stream: true})
-	s.on("GET /v1/tables/{table}/scan", readTable, route{handle: s.scan, query: queryParams(s.reading("reverse", "keys_only", "after")...), stream: true})
-	s.on("GET /v1/tables/{table}/count", readTable, route{handle: s.count, query: queryParams(s.reading()...), stream: true})
-	s.on("GET /v1/tables/{table}/explain", readTable, route{handle: s.explain, query: []string{"key"}})
-	s.on("POST /v1/tables/{table}/entries/get", readTable, route{handle: s.getEntries, query: s.reading("siblings")})
-	s.on("GET /v1/tables/{table}/watch", readTable, route{handle: s.watch, query: s.reading("key", "json_key", "value", "since"), stream: true})
-	s.on("POST /v1/tables/{table}/entries", writeTable, route{handle: s.putEntries, query: []string{"ack", "previous", "ttl"}})
-	s.on("POST /v1/tables/{table}/entries/delete", writeTable, route{handle: s.deleteEntries, query: []string{"ack", "previous"}})
-	s.on("POST /v1/tables/{table}/entries/delete-matching", writeTable, route{handle: s.deleteMatching, query: []string{"key", "prefix", "json_key", "value", "ack"}, noBody: true})
-	s.on("DELETE /v1/tables/{table}/entries", writeTable, route{handle: s.clearTable, badQuery: errClearsAll})
-	s.on("POST /v1/tables/{table}/incr", writeTable, route{handle: s.incr, query: []string{"key", "by", "ttl", "ack", "previous"}, noBody: true})
-	s.on("POST /v1/tables/{table}/expire", writeTable, route{handle: s.expire, query: []string{"key", "ttl", "ack", "previous"}, noBody: true})
-	s.on("POST /v1/tables/{table}/persist", writeTable, route{handle: s.persist, query: []string{"key", "ack", "previous"}, noBody: true})
+	s.on("GET /v1/tables/{table}/entries", gateway.Match, route{handle: s.match, query: queryParams(s.reading("reverse", "keys_only", "after")...), stream: true})
+	s.on("GET /v1/tables/{table}/scan", gateway.Scan, route{handle: s.scan, query: queryParams(s.reading("reverse", "keys_only", "after")...), stream: true})
+	s.on("GET /v1/tables/{table}/count", gateway.Count, route{handle: s.count, query: queryParams(s.reading()...), stream: true})
+	s.on("GET /v1/tables/{table}/explain", gateway.Explain, route{handle: s.explain, query: []string{"key"}})
+	s.on("POST /v1/tables/{table}/entries/get", gateway.GetMany, route{handle: s.getEntries, query: s.reading("siblings")})
+	s.on("GET /v1/tables/{table}/watch", gateway.Watch, route{handle: s.watch, query: s.reading("key", "json_key", "value", "since"), stream: true})
+	s.on("POST /v1/tables/{table}/entries", gateway.Put, route{handle: s.putEntries, query: []string{"ack", "previous", "ttl"}})
+	s.on("POST /v1/tables/{table}/entries/delete", gateway.Delete, route{handle: s.deleteEntries, query: []string{"ack", "previous"}})
+	s.on("POST /v1/tables/{table}/entries/delete-matching", gateway.DeleteMatching, route{handle: s.deleteMatching, query: []string{"key", "prefix", "json_key", "value", "ack"}, noBody: true})
+	s.on("DELETE /v1/tables/{table}/entries", gateway.ClearTable, route{handle: s.clearTable, badQuery: errClearsAll})
+	s.on("POST /v1/tables/{table}/incr", gateway.Incr, route{handle: s.incr, query: []string{"key", "by", "ttl", "ack", "previous"}, noBody: true})
+	s.on("POST /v1/tables/{table}/expire", gateway.Expire, route{handle: s.expire, query: []string{"key", "ttl", "ack", "previous"}, noBody: true})
+	s.on("POST /v1/tables/{table}/persist", gateway.Persist, route{handle: s.persist, query: []string{"key", "ack", "previous"}, noBody: true})
 }
 
 // registerTransactions adds routes whose bodies name the tables.
 func (s *Server) registerTransactions() {
-	s.on("POST /v1/txn", anyUser, route{handle: s.txn})
-	s.on("POST "+sessionsPath, readAnyTable, route{handle: s.beginSession, query: []string{"timeout_ms"}, here: true, noBody: true})
-	s.on("POST "+sessionsPath+"/{session}", readAnyTable, route{handle: s.playInSession, here: true, onRefusal: s.spoilSession})
-	s.on("DELETE "+sessionsPath+"/{session}", readAnyTable, route{handle: s.abortSession, here: true})
-	s.on("POST "+sessionsPath+"/{session}/commit", readAnyTable, route{handle: s.commitSession, here: true, noBody: true})
+	s.on("POST /v1/txn", gateway.Txn, route{handle: s.txn})
+	s.on("POST "+sessionsPath, gateway.BeginSession, route{handle: s.beginSession, query: []string{"timeout_ms"}, here: true, noBody: true})
+	s.on("POST "+sessionsPath+"/{session}", gateway.UseSession, route{handle: s.playInSession, here: true, onRefusal: s.spoilSession})
+	s.on("DELETE "+sessionsPath+"/{session}", gateway.UseSession, route{handle: s.abortSession, here: true})
+	s.on("POST "+sessionsPath+"/{session}/commit", gateway.UseSession, route{handle: s.commitSession, here: true, noBody: true})
 }
 
 func (s *Server) registerTables() {
-	s.on("GET /v1/tables", anyUser, route{handle: s.listTables})
-	s.on("GET /v1/tables/{table}", readTable, route{handle: s.getTable})
-	s.on("PUT /v1/tables/{table}", writeTable, route{handle: s.putTable})
-	s.on("PATCH /v1/tables/{table}", adminTable, route{handle: s.alterTable})
-	s.on("DELETE /v1/tables/{table}", adminTable, route{handle: s.dropTable})
-	s.on("GET /v1/backup", readNamed, route{handle: s.backup, query: s.reading("tables", "wait_seconds"), stream: true})
-	// A backup brings modules along, so to restore one is to install code.
-	s.on("POST /v1/restore", adminAll, route{handle: s.restore, query: []string{"tables", "mode", "storage"}, large: true})
+	s.on("GET /v1/tables", gateway.Tables, route{handle: s.listTables})
+	s.on("GET /v1/tables/{table}", gateway.Table, route{handle: s.getTable})
+	s.on("PUT /v1/tables/{table}", gateway.CreateTable, route{handle: s.putTable})
+	s.on("PATCH /v1/tables/{table}", gateway.AlterTable, route{handle: s.alterTable})
+	s.on("DELETE /v1/tables/{table}", gateway.DropTable, route{handle: s.dropTable})
+	s.on("GET /v1/backup", gateway.Backup, route{handle: s.backup, query: s.reading("tables", "wait_seconds"), stream: true})
+	s.on("POST /v1/restore", gateway.Restore, route{handle: s.restore, query: []string{"tables", "mode", "storage"}, large: true})
 }
 
 func (s *Server) registerHandlers() {
-	s.on("PUT /v1/tables/{table}/handler", adminTable, route{handle: s.putHandler})
-	s.on("DELETE /v1/tables/{table}/handler", adminTable, route{handle: s.disableHandler})
-	s.on("POST /v1/tables/{table}/handler/rollback", adminTable, route{handle: s.rollBack, noBody: true})
-	s.on("GET /v1/tables/{table}/shadow", readTable, route{handle: s.getShadow})
-	s.on("PUT /v1/tables/{table}/shadow", adminTable, route{handle: s.putShadow})
-	s.on("DELETE /v1/tables/{table}/shadow", adminTable, route{handle: s.endShadow})
-	s.on("GET /v1/plugins", anyUser, route{handle: s.listPlugins})
-	s.on("GET /v1/plugins/{name}", anyUser, route{handle: s.getPlugin})
-	s.on("GET /v1/plugins/{name}/module", readAll, route{handle: s.getModule})
-	s.on("PUT /v1/plugins/{name}", adminAll, route{handle: s.putPlugin, query: []string{"memory_bytes", "fuel", "output_bytes", "reset"}})
-	s.on("DELETE /v1/plugins/{name}", adminAll, route{handle: s.removePlugin})
-	// What a handler prints does not say of which table it is.
-	s.on("GET /v1/logs", readAll, route{handle: s.logs, query: []string{"plugin", "follow"}, here: true, stream: true})
+	s.on("PUT /v1/tables/{table}/handler", gateway.Activate, route{handle: s.putHandler})
+	s.on("DELETE /v1/tables/{table}/handler", gateway.Disable, route{handle: s.disableHandler})
+	s.on("POST /v1/tables/{table}/handler/rollback", gateway.Rollback, route{handle: s.rollBack, noBody: true})
+	s.on("GET /v1/tables/{table}/shadow", gateway.Shadow, route{handle: s.getShadow})
+	s.on("PUT /v1/tables/{table}/shadow", gateway.ActivateShadow, route{handle: s.putShadow})
+	s.on("DELETE /v1/tables/{table}/shadow", gateway.EndShadow, route{handle: s.endShadow})
+	s.on("GET /v1/plugins", gateway.Plugins, route{handle: s.listPlugins})
+	s.on("GET /v1/plugins/{name}", gateway.Plugin, route{handle: s.getPlugin})
+	s.on("GET /v1/plugins/{name}/module", gateway.ExportPlugin, route{handle: s.getModule})
+	s.on("PUT /v1/plugins/{name}", gateway.InstallPlugin, route{handle: s.putPlugin, query: []string{"memory_bytes", "fuel", "output_bytes", "reset"}})
+	s.on("DELETE /v1/plugins/{name}", gateway.RemovePlugin, route{handle: s.removePlugin})
+	s.on("GET /v1/logs", gateway.HandlerLog, route{handle: s.logs, query: []string{"plugin", "follow"}, here: true, stream: true})
 }
 
 func (s *Server) registerConflicts() {
-	s.on("GET /v1/conflicts", anyUser, route{handle: s.listConflicts, query: []string{"table", "key", "open", "limit"}})
-	s.on("GET /v1/conflicts/{id}", anyUser, route{handle: s.getConflict})
-	s.on("POST /v1/conflicts/{id}/resolve", anyUser, route{handle: s.resolveConflict})
-	s.on("POST /v1/replay", anyUser, route{handle: s.replay})
-	s.on("POST /v1/tables/{table}/settle", writeTable, route{handle: s.settle})
+	s.on("GET /v1/conflicts", gateway.Conflicts, route{handle: s.listConflicts, query: []string{"table", "key", "open", "limit"}})
+	s.on("GET /v1/conflicts/{id}", gateway.Conflict, route{handle: s.getConflict})
+	s.on("POST /v1/conflicts/{id}/resolve", gateway.Resolve, route{handle: s.resolveConflict})
+	s.on("POST /v1/replay", gateway.Replay, route{handle: s.replay})
+	s.on("POST /v1/tables/{table}/settle", gateway.Settle, route{handle: s.settle})
 }
 
 func (s *Server) registerNode() {
-	s.on("GET /v1/cluster/status", anyUser, route{handle: s.status, here: true})
-	s.on("GET /v1/cluster/health", anyUser, route{handle: s.clusterHealth, here: true})
-	s.on("GET /v1/cluster/members", anyUser, route{handle: s.members, here: true})
-	s.on("DELETE /v1/cluster/members/{name}", adminAll, route{handle: s.forgetMember})
-	s.on("GET "+votersPath, anyUser, route{handle: s.voters, here: true})
-	s.on("PUT "+votersPath, adminAll, route{handle: s.setVoters})
-	s.on("POST "+recoverPath, adminAll, route{handle: s.recoverTables, here: true})
-	s.on("POST "+adoptPath, adminAll, route{handle: s.adoptTables, here: true, noBody: true})
-	s.on("GET /v1/openapi.yaml", anyUser, route{handle: openAPI, here: true})
-	s.on("GET /healthz", noLogin, route{handle: s.healthz, here: true})
-	s.on("GET /readyz", noLogin, route{handle: s.readyz, here: true})
+	s.on("GET /v1/cluster/status", gateway.Status, route{handle: s.status, here: true})
+	s.on("GET /v1/cluster/health", gateway.Status, route{handle: s.clusterHealth, here: true})
+	s.on("GET /v1/cluster/members", gateway.Members, route{handle: s.members, here: true})
+	s.on("DELETE /v1/cluster/members/{name}", gateway.Forget, route{handle: s.forgetMember})
+	s.on("GET "+votersPath, gateway.Voters, route{handle: s.voters, here: true})
+	s.on("PUT "+votersPath, gateway.SetVoters, route{handle: s.setVoters})
+	s.on("POST "+recoverPath, gateway.Recover, route{handle: s.recoverTables, here: true})
+	s.on("POST "+adoptPath, gateway.Adopt, route{handle: s.adoptTables, here: true, noBody: true})
+	s.add("GET /v1/openapi.yaml", anyUser, route{handle: openAPI, here: true})
+	s.add("GET /healthz", noLogin, route{handle: s.healthz, here: true})
+	s.add("GET /readyz", noLogin, route{handle: s.readyz, here: true})
 	if s.config.Metrics != nil {
-		s.on("GET /metrics", s.seeMetrics, route{handle: s.metrics, here: true})
+		s.add("GET /metrics", s.seeMetrics, route{handle: s.metrics, here: true})
 	}
 }
 
@@ -195,13 +221,11 @@ func (s *Server) run(t *tracked, r *http.Request, rt route) (err error) {
 		}
 		return err
 	}
-	counted, err := s.admit(t.conn, rt)
+	slot, err := s.admit(t.conn, rt)
 	if err != nil {
 		return err
 	}
-	if counted != nil {
-		defer counted.Add(-1)
-	}
+	defer slot.Release()
 	if rt.stream {
 		t.stream()
 		t.set("X-Accel-Buffering", "no") // nginx would hold lines back until its buffer is full
@@ -217,7 +241,7 @@ func (s *Server) run(t *tracked, r *http.Request, rt route) (err error) {
 	if rt.large {
 		t.takeLong()
 	}
-	return s.dispatch(t, r, rt)
+	return fromGateway(s.dispatch(t, r, rt))
 }
 
 // check refuses parameters and headers that the route would ignore.
@@ -235,7 +259,7 @@ func (s *Server) dispatch(t *tracked, r *http.Request, rt route) (err error) {
 			return err
 		}
 	}
-	if !rt.here && !s.store.Ready() {
+	if !rt.here && !s.gateway.Ready() {
 		return s.passOn(t, r, rt.handle)
 	}
 	return rt.handle(t, r)

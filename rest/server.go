@@ -15,7 +15,7 @@ import (
 
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/certs"
-	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/internal/gateway"
 )
 
 // Config is what a server needs. Zero fields mean the defaults.
@@ -119,18 +119,15 @@ func (c Config) withDefaults() Config {
 // server of its own.
 type Server struct {
 	config      Config
-	store       Store
-	discerner   kv.StrongTableReporter // nil if the store heeds no terms
+	gateway     *gateway.Gateway
+	admission   *gateway.Admission
 	log         *slog.Logger
 	mux         *http.ServeMux
 	paths       map[string]methods
 	origins     origins
 	http        *http.Server
-	load        load
-	room        *room
 	connections connections
 	loans       loans
-	sessions    sessions
 	// troubles is the log of what clients do wrong.
 	troubles *slog.Logger
 	// peers carries the requests that are passed on while this node is not ready.
@@ -150,11 +147,14 @@ func NewServer(config Config) (*Server, error) {
 	}
 	config = config.withDefaults()
 	s := &Server{
-		config: config, store: config.Store, log: config.Logger, troubles: newSparing(config.Logger),
+		config: config, log: config.Logger, troubles: newSparing(config.Logger),
 		mux: http.NewServeMux(), paths: map[string]methods{}, origins: newOrigins(config), peers: newPeerTransport(config), closing: make(chan struct{}),
 	}
-	s.discerner, _ = config.Store.(kv.StrongTableReporter)
-	s.room = newRoom(config.MaxStreamBytes)
+	s.gateway = gateway.New(gateway.Config{Store: config.Store, Builtins: config.Builtins, Limits: gateway.Limits{
+		MaxRequests: config.MaxRequests, MaxStreams: config.MaxStreams,
+		MaxBodyBytes: config.MaxBodyBytes, MaxStreamBytes: config.MaxStreamBytes,
+	}})
+	s.admission = s.gateway.Admission()
 	s.register()
 	s.loans.open = map[*borrower]chan struct{}{}
 	files := maxOpenFiles()
@@ -189,7 +189,7 @@ func (s *Server) Serve(listener net.Listener) error {
 func (s *Server) Close(ctx context.Context) error {
 	s.closeOnce.Do(func() { close(s.closing) })
 	defer s.peers.CloseIdleConnections()
-	defer s.sessions.close()
+	defer s.gateway.Close()
 	awaitLoans := s.loans.end()
 	err := cmp.Or(s.http.Shutdown(ctx), awaitLoans(ctx))
 	if err == nil {

@@ -85,15 +85,15 @@ func (j OutcomeJSON) outcome() (kv.Outcome, error) {
 
 // putShadow lets a plugin run beside the table's handler.
 func (s *Server) putShadow(w *tracked, r *http.Request) error {
-	return s.activate(w, r, s.store.ActivateShadow)
+	return s.activate(w, r, w.store().ActivateShadow)
 }
 
 func (s *Server) getShadow(w *tracked, r *http.Request) error {
-	return writeShadow(w, r, s.store.Shadow)
+	return writeShadow(w, r, w.store().Shadow)
 }
 
 func (s *Server) endShadow(w *tracked, r *http.Request) error {
-	return writeShadow(w, r, s.store.EndShadow)
+	return writeShadow(w, r, w.store().EndShadow)
 }
 
 func writeShadow(w *tracked, r *http.Request, report func(context.Context, string) (kv.ShadowReport, error)) error {

@@ -1,7 +1,6 @@
 package rest
 
 import (
-	"cmp"
 	"fmt"
 	"net/http"
 
@@ -37,7 +36,7 @@ func LacksHandler(t kv.TableInfo) bool {
 }
 
 func (s *Server) listTables(w *tracked, r *http.Request) error {
-	tables, err := s.visibleTo(w).tables(r.Context())
+	tables, err := w.store().Tables(r.Context())
 	if err != nil {
 		return err
 	}
@@ -49,7 +48,7 @@ func (s *Server) listTables(w *tracked, r *http.Request) error {
 }
 
 func (s *Server) getTable(w *tracked, r *http.Request) error {
-	table, err := s.store.Table(r.Context(), r.PathValue("table"))
+	table, err := w.store().Table(r.Context(), r.PathValue("table"))
 	if err != nil {
 		return err
 	}
@@ -58,11 +57,11 @@ func (s *Server) getTable(w *tracked, r *http.Request) error {
 
 // putTable creates a table. Asking again for the same is no error.
 func (s *Server) putTable(w *tracked, r *http.Request) error {
-	options, err := s.readOptions(w, r, true)
-	if err != nil {
+	var options kv.TableOptions
+	if err := readJSON(w, r, maxSmallBytes, true, &options); err != nil {
 		return err
 	}
-	table, err := s.store.CreateTable(r.Context(), r.PathValue("table"), options)
+	table, err := w.store().CreateTable(r.Context(), r.PathValue("table"), options)
 	if err != nil {
 		return err
 	}
@@ -71,46 +70,23 @@ func (s *Server) putTable(w *tracked, r *http.Request) error {
 
 // alterTable changes the options that the body names.
 func (s *Server) alterTable(w *tracked, r *http.Request) error {
-	store, ok := s.store.(kv.TableAlterer)
-	if !ok {
-		return errLacksVerb
-	}
-	options, err := s.readOptions(w, r, false)
-	if err != nil {
+	var options kv.TableOptions
+	if err := readJSON(w, r, maxSmallBytes, false, &options); err != nil {
 		return err
 	}
-	table, err := store.AlterTable(r.Context(), r.PathValue("table"), options)
+	table, err := w.store().AlterTable(r.Context(), r.PathValue("table"), options)
 	if err != nil {
 		return err
 	}
 	return writeJSON(w, NewTableJSON(table))
 }
 
-// readOptions reads the options of a table, and refuses those that the store would ignore or the user may not choose.
-func (s *Server) readOptions(w *tracked, r *http.Request, optional bool) (o kv.TableOptions, err error) {
-	if err := readJSON(w, r, maxSmallBytes, optional, &o); err != nil {
-		return o, err
-	}
-	o.Storage = o.Storage.Canonical()
-	if !s.hasUpdater() && (cmp.Or(o.Order, kv.AnyOrder) != kv.AnyOrder || cmp.Or(o.TTL, kv.NoTTL) != kv.NoTTL) {
-		return o, errLacksHomes
-	}
-	switch _, hasBoth := s.store.(kv.Transactor); {
-	case hasBoth:
-	case o.Consistency == kv.Eventual:
-		o.Consistency = ""
-	case o.Consistency != "":
-		return o, fmt.Errorf("%w: consistency: what stands behind this server has no consistent tables", kv.ErrBadOption)
-	}
-	return o, s.visibleTo(w).checkHandler(r.Context(), r.PathValue("table"), o.Handler)
-}
-
 func (s *Server) dropTable(w *tracked, r *http.Request) error {
-	return noContent(w, s.store.DropTable(r.Context(), r.PathValue("table")))
+	return noContent(w, w.store().DropTable(r.Context(), r.PathValue("table")))
 }
 
 func (s *Server) clearTable(w *tracked, r *http.Request) error {
-	return noContent(w, s.store.ClearTable(r.Context(), r.PathValue("table")))
+	return noContent(w, w.store().ClearTable(r.Context(), r.PathValue("table")))
 }
 
 func noContent(w *tracked, err error) error {

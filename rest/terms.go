@@ -28,7 +28,7 @@ const (
 
 // reading adds the parameters of the terms to those of a read.
 func (s *Server) reading(params ...string) []string {
-	if s.discerner == nil {
+	if !s.gateway.HonorsCallOptions() {
 		return params
 	}
 	return append(params, paramRead, paramAtLeast)
@@ -36,7 +36,7 @@ func (s *Server) reading(params ...string) []string {
 
 // hasTerms reports whether a request names any terms, or its answer may have something to report.
 func (s *Server) hasTerms(r *http.Request) bool {
-	return s.discerner != nil && (s.discerner.HasConsistentTables() || r.Header[headerOnce] != nil || hasParam(r, paramRead) || hasParam(r, paramAtLeast))
+	return s.gateway.HonorsCallOptions() && (s.gateway.HasStrongTables() || r.Header[headerOnce] != nil || hasParam(r, paramRead) || hasParam(r, paramAtLeast))
 }
 
 // withTerms puts the terms of a request into its context.
@@ -47,10 +47,7 @@ func withTerms(w *tracked, r *http.Request) (*http.Request, error) {
 	}
 	atLeast, err := uintParam(r, paramAtLeast)
 	_, mayWantPrevious := param(r, "previous")
-	terms := kv.CallOptions{Local: read == "local", AtLeast: atLeast, OmitPrevious: !mayWantPrevious}
-	if key := r.Header.Get(headerOnce); key != "" {
-		terms.IdempotencyKey = w.user.Name() + "\n" + key // no user takes another one's keys
-	}
+	terms := kv.CallOptions{Local: read == "local", AtLeast: atLeast, OmitPrevious: !mayWantPrevious, IdempotencyKey: r.Header.Get(headerOnce)}
 	terms.Report = func(b kv.VersionInfo) {
 		w.set(headerVersion, strconv.FormatUint(b.Version, 10))
 		switch {
@@ -60,7 +57,7 @@ func withTerms(w *tracked, r *http.Request) (*http.Request, error) {
 			w.Header().Set(headerStaleness, strconv.FormatInt(b.Staleness.Milliseconds(), 10))
 		}
 	}
-	return r.WithContext(kv.WithCallOptions(r.Context(), terms)), err
+	return r.WithContext(w.store().WithCallOptions(r.Context(), terms)), err
 }
 
 // under returns the request with those terms that it has a use for.

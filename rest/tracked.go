@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
@@ -56,6 +57,9 @@ func (t *tracked) begin(r *http.Request) *http.Request {
 	r.Body = t.incoming
 	return r
 }
+
+// store returns the store as the authenticated user sees it. Before the login it refuses everything.
+func (t *tracked) store() gateway.View { return t.server.gateway.As(t.user) }
 
 // stream lifts the deadline of reading: the server reads on to notice that the client went away. A client that takes nothing is cut soon.
 func (t *tracked) stream() {

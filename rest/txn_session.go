@@ -10,14 +10,14 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/kv"
 )
 
 const (
 	sessionsPath = "/v1/txn/sessions"
-	// usualSession and longestSession are how long a session lasts, in milliseconds.
-	usualSession   = 5_000
-	longestSession = 60_000
+	// maxSessionMillis is the greatest value of the parameter timeout_ms.
+	maxSessionMillis = int64(gateway.MaxSessionTimeout / time.Millisecond)
 	// abortPatience is how long a client tries to give a session up, which ends by itself anyway.
 	abortPatience = time.Second
 )
@@ -31,18 +31,14 @@ type committedJSON struct {
 }
 
 func (s *Server) beginSession(w *tracked, r *http.Request) error {
-	store, ok := s.store.(kv.InteractiveTransactor)
-	if !ok {
-		return errLacksVerb
-	}
 	millis, err := durationParam(r, "timeout_ms", time.Millisecond)
 	if err := cmp.Or(err, refuseOnce(r)); err != nil {
 		return err
 	}
-	if millis > longestSession {
-		return fmt.Errorf("%w: timeout_ms is at most %d", ErrBadRequest, longestSession)
+	if millis > uint64(maxSessionMillis) {
+		return fmt.Errorf("%w: timeout_ms is at most %d", ErrBadRequest, maxSessionMillis)
 	}
-	id, err := s.sessions.begin(store, w.user.Name(), time.Duration(cmp.Or(millis, usualSession))*time.Millisecond)
+	id, err := w.store().BeginSession(time.Duration(millis) * time.Millisecond)
 	if err != nil {
 		return err
 	}
@@ -56,10 +52,13 @@ func (s *Server) playInSession(w *tracked, r *http.Request) (err error) {
 		}
 	}()
 	t, err := readTxn(w, r)
-	if err := cmp.Or(err, refuseOnce(r)); err != nil {
+	if err != nil {
 		return err
 	}
-	result, err := s.sessions.play(r.PathValue("session"), w.user, t)
+	if err := refuseOnce(r); err != nil {
+		return cmp.Or(w.store().CheckTxn(t), err) // a missing right is reported first, as on every route
+	}
+	result, err := w.store().RunInSession(r.PathValue("session"), t)
 	if err != nil {
 		return err
 	}
@@ -68,14 +67,14 @@ func (s *Server) playInSession(w *tracked, r *http.Request) (err error) {
 
 // spoilSession keeps a session from being committed without a part that was refused.
 func (s *Server) spoilSession(w *tracked, r *http.Request) {
-	s.sessions.spoil(r.PathValue("session"), w.user)
+	w.store().FailSession(r.PathValue("session"))
 }
 
 func (s *Server) commitSession(w *tracked, r *http.Request) error {
 	if err := refuseOnce(r); err != nil {
 		return err
 	}
-	version, err := s.sessions.commit(r.PathValue("session"), w.user)
+	version, err := w.store().CommitSession(r.PathValue("session"))
 	if err != nil {
 		return err
 	}
@@ -83,9 +82,7 @@ func (s *Server) commitSession(w *tracked, r *http.Request) error {
 }
 
 func (s *Server) abortSession(w *tracked, r *http.Request) error {
-	s.sessions.abort(r.PathValue("session"), w.user)
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	return noContent(w, w.store().AbortSession(r.PathValue("session")))
 }
 
 func refuseOnce(r *http.Request) error {
@@ -117,7 +114,7 @@ func (c *Client) Converse(ctx context.Context, talk func(kv.TxnPart) error) (uin
 func (c *Client) beginSession(ctx context.Context) (path string, err error) {
 	r := request{method: http.MethodPost, path: sessionsPath}
 	if deadline, ok := ctx.Deadline(); ok {
-		r.query = url.Values{"timeout_ms": {strconv.FormatInt(min(max(time.Until(deadline).Milliseconds(), 1), longestSession), 10)}}
+		r.query = url.Values{"timeout_ms": {strconv.FormatInt(min(max(time.Until(deadline).Milliseconds(), 1), maxSessionMillis), 10)}}
 	}
 	var body sessionJSON
 	_, err = c.call(ctx, r, &body)

@@ -23,23 +23,18 @@ func NewCountedJSON(key string, c kv.Counted) CountedJSON {
 
 // update is what a request for a verb of kv.Updater asks for.
 type update struct {
-	store      kv.Updater
 	table, key string
 	opts       []kv.WriteOption
 	previous   bool
 }
 
 // updateOf reads a request that says everything in its query.
-func (s *Server) updateOf(r *http.Request) (u update, err error) {
-	store, ok := s.store.(kv.Updater)
-	switch {
-	case !ok:
-		return u, errLacksVerb
-	case !hasParam(r, "key"):
+func updateOf(r *http.Request) (u update, err error) {
+	if !hasParam(r, "key") {
 		return u, fmt.Errorf("%w: name the key in the query, as in ?key=visits", ErrBadRequest)
 	}
-	u = update{store: store, table: r.PathValue("table"), key: keyOf(r)}
-	if u.opts, err = s.optionsOf(r); err != nil {
+	u = update{table: r.PathValue("table"), key: keyOf(r)}
+	if u.opts, err = optionsOf(r); err != nil {
 		return u, err
 	}
 	u.previous, err = boolParam(r, "previous")
@@ -48,7 +43,7 @@ func (s *Server) updateOf(r *http.Request) (u update, err error) {
 
 // incr adds to the number at a key.
 func (s *Server) incr(w *tracked, r *http.Request) error {
-	u, err := s.updateOf(r)
+	u, err := updateOf(r)
 	if err != nil {
 		return err
 	}
@@ -58,7 +53,7 @@ func (s *Server) incr(w *tracked, r *http.Request) error {
 			return fmt.Errorf("%w: by is a whole number of 64 bits, not %.40q", ErrBadRequest, query.Get("by"))
 		}
 	}
-	counted, err := u.store.Incr(r.Context(), u.table, u.key, by, u.opts...)
+	counted, err := w.store().Incr(r.Context(), u.table, u.key, by, u.opts...)
 	if err != nil {
 		return err
 	}
@@ -68,7 +63,7 @@ func (s *Server) incr(w *tracked, r *http.Request) error {
 
 // expire lets a key end after a time.
 func (s *Server) expire(w *tracked, r *http.Request) error {
-	u, err := s.updateOf(r)
+	u, err := updateOf(r)
 	if err != nil {
 		return err
 	}
@@ -76,7 +71,7 @@ func (s *Server) expire(w *tracked, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	written, err := u.store.Expire(r.Context(), u.table, u.key, ttl, u.opts...)
+	written, err := w.store().Expire(r.Context(), u.table, u.key, ttl, u.opts...)
 	if err != nil {
 		return err
 	}
@@ -85,11 +80,11 @@ func (s *Server) expire(w *tracked, r *http.Request) error {
 
 // persist lets a key stay for good.
 func (s *Server) persist(w *tracked, r *http.Request) error {
-	u, err := s.updateOf(r)
+	u, err := updateOf(r)
 	if err != nil {
 		return err
 	}
-	written, err := u.store.Persist(r.Context(), u.table, u.key, u.opts...)
+	written, err := w.store().Persist(r.Context(), u.table, u.key, u.opts...)
 	if err != nil {
 		return err
 	}

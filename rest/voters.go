@@ -20,11 +20,7 @@ type choiceJSON struct {
 }
 
 func (s *Server) voters(w *tracked, r *http.Request) error {
-	store, ok := s.store.(kv.VoterManager)
-	if !ok {
-		return errLacksVerb
-	}
-	voters, err := store.Voters(r.Context())
+	voters, err := w.store().Voters(r.Context())
 	if err != nil {
 		return err
 	}
@@ -32,10 +28,6 @@ func (s *Server) voters(w *tracked, r *http.Request) error {
 }
 
 func (s *Server) setVoters(w *tracked, r *http.Request) error {
-	store, ok := s.store.(kv.VoterManager)
-	if !ok {
-		return errLacksVerb
-	}
 	var body choiceJSON
 	if err := readJSON(w, r, maxVotersBytes, false, &body); err != nil {
 		return err
@@ -43,7 +35,7 @@ func (s *Server) setVoters(w *tracked, r *http.Request) error {
 	if body.Nodes == nil {
 		return fmt.Errorf(`%w: give "nodes": the names of the voters, or [] to let their number grow`, ErrBadRequest)
 	}
-	if err := store.SetVoters(r.Context(), body.Nodes); err != nil {
+	if err := w.store().SetVoters(r.Context(), body.Nodes); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusNoContent)

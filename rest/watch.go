@@ -23,7 +23,7 @@ type step struct {
 // and otherwise as lines of JSON.
 func (s *Server) watch(w *tracked, r *http.Request) error {
 	table := r.PathValue("table")
-	if _, err := s.store.Table(r.Context(), table); err != nil {
+	if _, err := w.store().Table(r.Context(), table); err != nil {
 		return err
 	}
 	if r.Method == http.MethodHead {
@@ -32,7 +32,7 @@ func (s *Server) watch(w *tracked, r *http.Request) error {
 		return nil
 	}
 	ctx, cancel := context.WithCancel(r.Context())
-	changes, err := s.subscribe(ctx, r)
+	changes, err := subscribe(ctx, w, r)
 	if err != nil {
 		cancel()
 		return err
@@ -48,19 +48,14 @@ func (s *Server) watch(w *tracked, r *http.Request) error {
 	return s.writeChanges(ctx, newChangeWriter(w, r), steps)
 }
 
-// subscribe begins the watch. A browser that connects again repeats its URL, so the header counts first.
-func (s *Server) subscribe(ctx context.Context, r *http.Request) (iter.Seq2[kv.Change, error], error) {
-	table, pattern := r.PathValue("table"), patternOf(r)
+// subscribe starts the watch. A browser that reconnects repeats its original URL, so the header
+// Last-Event-Id takes precedence over the parameter since.
+func subscribe(ctx context.Context, w *tracked, r *http.Request) (iter.Seq2[kv.Change, error], error) {
 	since := cmp.Or(r.Header.Get(headerLastEvent), r.URL.Query().Get("since"))
-	switch store, resumes := s.store.(kv.Resumer); {
-	case !resumes && (since != "" || pattern.JSONKey != ""):
-		return nil, errLacksVerb
-	case since != "":
-		return store.WatchSince(ctx, table, pattern, since)
-	case r.URL.Query().Has("since"):
+	if since == "" && r.URL.Query().Has("since") {
 		return nil, fmt.Errorf("%w: since is empty; give the token of a change, now or start", kv.ErrBadToken)
 	}
-	return s.store.Watch(ctx, table, pattern), nil
+	return w.store().Subscribe(ctx, r.PathValue("table"), patternOf(r), since)
 }
 
 // forward owns the iteration and ends with it or with ctx.
@@ -104,10 +99,10 @@ func (s *Server) writeChanges(ctx context.Context, w changeWriter, steps <-chan 
 
 // writeChange writes a line that holds so many bytes until the client has taken it.
 func (s *Server) writeChange(ctx context.Context, w changeWriter, line ChangeJSON, size int64) error {
-	if err := s.room.take(ctx, size); err != nil {
+	if err := s.admission.ReserveStream(ctx, size); err != nil {
 		return w.write(ChangeJSON{Type: "end", Error: newErrorJSON(s.endOfWatch(ctx, err, true))})
 	}
-	defer s.room.give(size)
+	defer s.admission.ReleaseStream(size)
 	return w.write(line)
 }
 

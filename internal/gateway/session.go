@@ -1,4 +1,4 @@
-package rest
+package gateway
 
 import (
 	"context"
@@ -11,6 +11,11 @@ import (
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/kv"
 )
+
+// MaxSessionTimeout is the longest time for which a session may stay open.
+const MaxSessionTimeout = time.Minute
+
+const defaultSessionTimeout = 5 * time.Second
 
 const (
 	// maxSessionBytes bounds what all open sessions of a node have been asked. Each counts with
@@ -133,8 +138,8 @@ func (ss *sessions) findLocked(id string, user access.Session) *session {
 	return nil
 }
 
-// play takes one part of a session's transaction.
-func (ss *sessions) play(id string, user access.Session, t kv.Txn) (result kv.TxnResult, err error) {
+// runPart takes one part of a session's transaction.
+func (ss *sessions) runPart(id string, user access.Session, t kv.Txn) (result kv.TxnResult, err error) {
 	s, err := ss.admit(id, user, t)
 	if err != nil {
 		return result, err
@@ -199,16 +204,14 @@ func (ss *sessions) committable(id string, user access.Session) (*session, error
 		s.cancel()
 		return nil, errPartFailed
 	}
-	for _, right := range s.rights {
-		if err := user.Check(right); err != nil {
-			return nil, err
-		}
+	if err := checkAll(user, s.rights); err != nil {
+		return nil, err
 	}
 	return s, nil
 }
 
-// spoil keeps a session from being committed.
-func (ss *sessions) spoil(id string, user access.Session) {
+// markFailed keeps a session from being committed.
+func (ss *sessions) markFailed(id string, user access.Session) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	if s := ss.findLocked(id, user); s != nil {

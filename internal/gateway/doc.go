@@ -1,0 +1,33 @@
+// Package gateway sits between the network protocols and a [kv.Store]. It holds everything that a
+// protocol server needs apart from its wire format, so that each protocol enforces the same rules
+// without implementing them again.
+//
+// A [Gateway] wraps one store and adds four things:
+//
+//   - A complete store. kv.Store has optional interfaces, which the gateway asserts once. An
+//     operation that the store lacks is emulated where that is safe, and otherwise fails with an
+//     error that wraps kv.ErrUnsupported (store.go).
+//   - Authorization. [Gateway.As] returns a [View], the store as one user sees it. Each [Verb]
+//     requires a right (verb.go), which the view checks before it calls the store (view.go). Results
+//     that span tables are filtered down to the tables that the user may read (view_filter.go).
+//   - Admission control: limits on concurrent requests and streams, and on the memory that request
+//     bodies and streamed responses hold (admission.go).
+//   - Sessions, which keep an interactive transaction open across requests (session.go).
+//
+// A protocol server handles a request in these steps:
+//
+//  1. Authenticate the client with package access.
+//  2. Check [Verb.Right]. The view will check it again, but the server must refuse before it reads a
+//     body or forwards the request to a peer.
+//  3. For a request that can last, such as a watch, register the same right with
+//     access.Session.OnLoss and cancel the request when the right is revoked. The view checks
+//     rights only when an operation starts.
+//  4. Take a slot from [Admission].
+//  5. Call the view, and translate its result.
+//
+// Invariants:
+//
+//   - The store is reachable only through a View, apart from its readiness. View does not embed the
+//     store, so a method added to kv.Store is unreachable until it has a check here.
+//   - An object that the user may not see gives the same error as one that does not exist.
+package gateway

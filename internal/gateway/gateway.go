@@ -1,0 +1,65 @@
+package gateway
+
+import (
+	"context"
+
+	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// Config configures a Gateway.
+type Config struct {
+	// Store serves the operations. Required.
+	Store kv.Store
+	// Builtins names the handlers that the store installs on first use. Every user may choose them.
+	Builtins []string
+	// Limits configures admission control.
+	Limits Limits
+}
+
+// Gateway is the entry point of a protocol server to one store. It is safe for concurrent use.
+type Gateway struct {
+	store     completeStore
+	builtins  []string
+	admission *Admission
+	sessions  sessions
+}
+
+// New returns a gateway to config.Store. It does not call the store.
+func New(config Config) *Gateway {
+	return &Gateway{
+		store:     complete(config.Store),
+		builtins:  config.Builtins,
+		admission: newAdmission(config.Limits),
+	}
+}
+
+// Close aborts the open sessions, waits for them and refuses new ones. It does not close the store,
+// and may be called more than once.
+func (g *Gateway) Close() { g.sessions.close() }
+
+// As returns the store as seen by an authenticated user. It does not allocate.
+func (g *Gateway) As(user access.Session) View { return View{gateway: g, user: user} }
+
+// Admission returns the admission control that all users share.
+func (g *Gateway) Admission() *Admission { return g.admission }
+
+// Supports reports whether the store implements a verb. It lets a server refuse a request before it
+// reads the body; the View would return [ErrNotImplemented].
+func (g *Gateway) Supports(verb Verb) bool { return g.store.supports(verb) }
+
+// HonorsCallOptions reports whether the store understands kv.CallOptions.
+func (g *Gateway) HonorsCallOptions() bool { return isImplemented(g.store.StrongTableReporter) }
+
+// HasStrongTables reports whether an operation may have a version to report. While it is false, a
+// server can save the cost of setting kv.CallOptions.Report. It never blocks.
+func (g *Gateway) HasStrongTables() bool { return g.store.HasConsistentTables() }
+
+// Ready reports whether the node serves requests from its own data.
+func (g *Gateway) Ready() bool { return g.store.Ready() }
+
+// AwaitReady waits until the node is ready. It returns kv.ErrNotReady if ctx is done first.
+func (g *Gateway) AwaitReady(ctx context.Context) error { return g.store.AwaitReady(ctx) }
+
+// ReadyPeer returns the HTTP address of a ready node to forward requests to while this one is not.
+func (g *Gateway) ReadyPeer() (httpAddr string, ok bool) { return g.store.ReadyPeer() }

@@ -1,0 +1,312 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
+)
+
+// Errors for what the store lacks. Both wrap kv.ErrUnsupported.
+var (
+	// ErrNotImplemented means that the store does not implement the optional interface of a verb.
+	ErrNotImplemented = fmt.Errorf("%w: this server's store does not implement the operation", kv.ErrUnsupported)
+	// ErrNoExpiry refuses a write with a time to live or an expiry time that the store would ignore.
+	ErrNoExpiry = fmt.Errorf("%w: this server's store cannot expire keys", kv.ErrUnsupported)
+)
+
+var (
+	errNoOrderOrTTL   = fmt.Errorf("%w: this server's store supports neither order nor ttl", kv.ErrBadOption)
+	errNoStrongTables = fmt.Errorf("%w: consistency: this server's store has no strong tables", kv.ErrBadOption)
+)
+
+// existenceAttempts is how often an emulated kv.IfPresent or kv.IfAbsent is tried while other
+// writers keep changing the key.
+const existenceAttempts = 16
+
+// fullStore is kv.Store with all of its optional interfaces.
+type fullStore interface {
+	kv.Store
+	kv.BackupRestorer
+	kv.Explainer
+	kv.InteractiveTransactor
+	kv.PluginExporter
+	kv.Recoverer
+	kv.Resumer
+	kv.Scanner
+	kv.StrongTableReporter
+	kv.TableAlterer
+	kv.Transactor
+	kv.Updater
+	kv.VoterManager
+}
+
+// completeStore is a fullStore made from any kv.Store. Each optional interface is either the store
+// itself or notImplemented.
+type completeStore struct {
+	kv.Store
+	kv.BackupRestorer
+	kv.Explainer
+	kv.InteractiveTransactor
+	kv.PluginExporter
+	kv.Recoverer
+	kv.Resumer
+	kv.Scanner
+	kv.StrongTableReporter
+	kv.TableAlterer
+	kv.Transactor
+	kv.Updater
+	kv.VoterManager
+}
+
+func complete(store kv.Store) completeStore {
+	return completeStore{
+		Store:                 store,
+		BackupRestorer:        optional[kv.BackupRestorer](store),
+		Explainer:             optional[kv.Explainer](store),
+		InteractiveTransactor: optional[kv.InteractiveTransactor](store),
+		PluginExporter:        optional[kv.PluginExporter](store),
+		Recoverer:             optional[kv.Recoverer](store),
+		Resumer:               optional[kv.Resumer](store),
+		Scanner:               optional[kv.Scanner](store),
+		StrongTableReporter:   optional[kv.StrongTableReporter](store),
+		TableAlterer:          optional[kv.TableAlterer](store),
+		Transactor:            optional[kv.Transactor](store),
+		Updater:               optional[kv.Updater](store),
+		VoterManager:          optional[kv.VoterManager](store),
+	}
+}
+
+// optional returns the store as the interface I, or notImplemented if it is not one.
+func optional[I any](store kv.Store) I {
+	if implementation, ok := store.(I); ok {
+		return implementation
+	}
+	fallback, _ := any(notImplemented{}).(I) // it implements all of them
+	return fallback
+}
+
+func isImplemented(optional any) bool {
+	_, isMissing := optional.(notImplemented)
+	return !isMissing
+}
+
+func (s *completeStore) supports(verb Verb) bool {
+	optional := map[Verb]any{
+		Backup: s.BackupRestorer, Restore: s.BackupRestorer,
+		Explain:      s.Explainer,
+		BeginSession: s.InteractiveTransactor,
+		ExportPlugin: s.PluginExporter,
+		Recover:      s.Recoverer, Adopt: s.Recoverer,
+		GetMany: s.Scanner, Scan: s.Scanner, Count: s.Scanner, DeleteMatching: s.Scanner,
+		AlterTable: s.TableAlterer,
+		Txn:        s.Transactor,
+		Incr:       s.Updater, Expire: s.Updater, Persist: s.Updater,
+		Voters: s.VoterManager, SetVoters: s.VoterManager,
+	}
+	return isImplemented(optional[verb])
+}
+
+// Put implements kv.Store. A store that is not a kv.Updater would silently ignore expiry and the
+// conditions on existence, so the first is refused and the second emulated.
+func (s *completeStore) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
+	if isImplemented(s.Updater) {
+		return s.Store.Put(ctx, table, kvs, opts...)
+	}
+	o := kv.GatherOptions(opts...)
+	switch {
+	case o.TTL != nil && *o.TTL != kv.Forever, slices.ContainsFunc(kvs, hasExpiry):
+		return kv.Written{}, ErrNoExpiry
+	case o.Exists == nil:
+		return s.Store.Put(ctx, table, kvs, opts...)
+	case len(kvs) != 1:
+		return kv.Written{}, ErrNotImplemented
+	}
+	return s.writeIfExists(ctx, table, kvs[0].Key, *o.Exists, func(condition kv.WriteOption) (kv.Written, error) {
+		return s.Store.Put(ctx, table, kvs, append(slices.Clip(opts), condition)...)
+	})
+}
+
+// Delete implements kv.Store, and emulates the conditions on existence as Put does.
+func (s *completeStore) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
+	if isImplemented(s.Updater) {
+		return s.Store.Delete(ctx, table, keys, opts...)
+	}
+	o := kv.GatherOptions(opts...)
+	switch {
+	case o.Exists == nil:
+		return s.Store.Delete(ctx, table, keys, opts...)
+	case len(keys) != 1:
+		return kv.Written{}, ErrNotImplemented
+	}
+	return s.writeIfExists(ctx, table, keys[0], *o.Exists, func(condition kv.WriteOption) (kv.Written, error) {
+		return s.Store.Delete(ctx, table, keys, append(slices.Clip(opts), condition)...)
+	})
+}
+
+// writeIfExists emulates kv.IfPresent (wanted is true) and kv.IfAbsent with a read followed by a
+// compare-and-swap.
+func (s *completeStore) writeIfExists(ctx context.Context, table, key string, wanted bool, write func(condition kv.WriteOption) (kv.Written, error)) (kv.Written, error) {
+	for attempt := 1; ; attempt++ {
+		e, err := s.Get(ctx, table, key)
+		switch exists := err == nil; {
+		case !exists && !errors.Is(err, kv.ErrNotFound):
+			return kv.Written{}, err
+		case exists && !wanted:
+			return kv.Written{}, fmt.Errorf("%w: the key exists", kv.ErrConflict)
+		case !exists && wanted:
+			return kv.Written{}, fmt.Errorf("%w: the key does not exist", kv.ErrConflict)
+		}
+		written, err := write(func(o *kv.WriteOptions) { o.Exists, o.Context, o.Unchanged = nil, e.Context, true })
+		if !errors.Is(err, kv.ErrConflict) || attempt == existenceAttempts {
+			return written, err
+		}
+	}
+}
+
+// hasExpiry reports whether a value, or one of its siblings, has an expiry time.
+func hasExpiry(item kv.KV) bool {
+	return !item.Expires.IsZero() || slices.ContainsFunc(item.Siblings, func(v kv.Version) bool { return !v.Expires.IsZero() })
+}
+
+// page uses Match, which every store has, if the query needs nothing more, and otherwise Scan.
+func (s *completeStore) page(ctx context.Context, table string, q kv.Query, take func(kv.Entry) error) (next string, err error) {
+	if q != (kv.Query{Pattern: q.Pattern, AnyOrder: true}) || q.JSONKey != "" {
+		if !isImplemented(s.Scanner) {
+			return "", ErrNotImplemented
+		}
+		return backend.EachOfPage(ctx, s.Scanner, table, q, take)
+	}
+	for e, err := range s.Match(ctx, table, q.Pattern) {
+		if err == nil {
+			err = take(e)
+		}
+		if err != nil {
+			return "", err
+		}
+	}
+	return "", nil
+}
+
+// subscribe starts a watch. A store that is not a kv.Resumer predates Pattern.JSONKey too, and would
+// ignore it.
+func (s *completeStore) subscribe(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error) {
+	switch {
+	case since != "":
+		return s.WatchSince(ctx, table, p, since)
+	case p.JSONKey != "" && !isImplemented(s.Resumer):
+		return nil, ErrNotImplemented
+	}
+	return s.Watch(ctx, table, p), nil
+}
+
+// normalize returns table options in the form that the store understands, and refuses those that it
+// would ignore.
+func (s *completeStore) normalize(o kv.TableOptions) (kv.TableOptions, error) {
+	o.Storage = o.Storage.Canonical()
+	if !isImplemented(s.Updater) && (cmp.Or(o.Order, kv.AnyOrder) != kv.AnyOrder || cmp.Or(o.TTL, kv.NoTTL) != kv.NoTTL) {
+		return o, errNoOrderOrTTL
+	}
+	switch {
+	case isImplemented(s.Transactor):
+	case o.Consistency == kv.Eventual:
+		o.Consistency = ""
+	case o.Consistency != "":
+		return o, errNoStrongTables
+	}
+	return o, nil
+}
+
+// notImplemented implements every optional interface of kv.Store by returning ErrNotImplemented.
+type notImplemented struct{}
+
+// The embedded Store makes the compiler check that no optional interface is forgotten.
+var _ fullStore = struct {
+	kv.Store
+	notImplemented
+}{}
+
+func (notImplemented) HasConsistentTables() bool { return false }
+
+func (notImplemented) Scan(context.Context, string, kv.Query) iter.Seq2[kv.Entry, error] {
+	return failed[kv.Entry](ErrNotImplemented)
+}
+
+func (notImplemented) WatchSince(context.Context, string, kv.Pattern, string) (iter.Seq2[kv.Change, error], error) {
+	return nil, ErrNotImplemented
+}
+
+func (notImplemented) Converse(context.Context, func(kv.TxnPart) error) (uint64, error) {
+	return 0, ErrNotImplemented
+}
+
+func (notImplemented) GetMany(context.Context, string, []string) ([]kv.Entry, error) {
+	return nil, ErrNotImplemented
+}
+
+func (notImplemented) Count(context.Context, string, kv.Query) (int, error) {
+	return 0, ErrNotImplemented
+}
+
+func (notImplemented) Explain(context.Context, string, string) (kv.Explanation, error) {
+	return kv.Explanation{}, ErrNotImplemented
+}
+
+func (notImplemented) DeleteMatching(context.Context, string, kv.Pattern, ...kv.WriteOption) (int, error) {
+	return 0, ErrNotImplemented
+}
+
+func (notImplemented) Incr(context.Context, string, string, int64, ...kv.WriteOption) (kv.Counted, error) {
+	return kv.Counted{}, ErrNotImplemented
+}
+
+func (notImplemented) Expire(context.Context, string, string, time.Duration, ...kv.WriteOption) (kv.Written, error) {
+	return kv.Written{}, ErrNotImplemented
+}
+
+func (notImplemented) Persist(context.Context, string, string, ...kv.WriteOption) (kv.Written, error) {
+	return kv.Written{}, ErrNotImplemented
+}
+
+func (notImplemented) Backup(context.Context, io.Writer, ...kv.BackupOption) error {
+	return ErrNotImplemented
+}
+
+func (notImplemented) Restore(context.Context, io.ReadSeeker, ...kv.RestoreOption) (kv.Restored, error) {
+	return kv.Restored{}, ErrNotImplemented
+}
+
+func (notImplemented) ExportPlugin(context.Context, string) ([]byte, error) {
+	return nil, ErrNotImplemented
+}
+
+func (notImplemented) Voters(context.Context) (kv.Voters, error) {
+	return kv.Voters{}, ErrNotImplemented
+}
+
+func (notImplemented) SetVoters(context.Context, []string) error {
+	return ErrNotImplemented
+}
+
+func (notImplemented) Recover(context.Context, []string) (kv.Recovery, error) {
+	return kv.Recovery{}, ErrNotImplemented
+}
+
+func (notImplemented) Adopt(context.Context) ([]kv.RestoredTable, error) {
+	return nil, ErrNotImplemented
+}
+
+func (notImplemented) AlterTable(context.Context, string, kv.TableOptions) (kv.TableInfo, error) {
+	return kv.TableInfo{}, ErrNotImplemented
+}
+
+func (notImplemented) Txn(context.Context, kv.Txn) (kv.TxnResult, error) {
+	return kv.TxnResult{}, ErrNotImplemented
+}

@@ -1,0 +1,104 @@
+package gateway
+
+import "github.com/kvnode/kvnode/access"
+
+// Verb identifies an operation of the store. Each is named after its method of [View].
+type Verb int
+
+// The verbs. Nobody may use the zero Verb.
+const (
+	_ Verb = iota
+
+	// Verbs on keys.
+
+	Get
+	GetMany
+	Match
+	Scan
+	Count
+	Explain
+	Watch
+	Put
+	Delete
+	DeleteMatching
+	Incr
+	Expire
+	Persist
+
+	// Verbs on transactions. UseSession covers every call on a session that is already open.
+
+	Txn
+	BeginSession
+	UseSession
+
+	// Verbs on tables and backups.
+
+	Tables
+	Table
+	CreateTable
+	AlterTable
+	ClearTable
+	DropTable
+	Backup
+	Restore
+
+	// Verbs on plugins and handlers.
+
+	Plugins
+	Plugin
+	ExportPlugin
+	InstallPlugin
+	RemovePlugin
+	HandlerLog
+	Activate
+	Rollback
+	Disable
+	ActivateShadow
+	Shadow
+	EndShadow
+
+	// Verbs on conflicts.
+
+	Conflicts
+	Conflict
+	Resolve
+	Replay
+	Settle
+
+	// Verbs on the cluster.
+
+	Status
+	Members
+	Forget
+	Voters
+	SetVoters
+	Recover
+	Adopt
+)
+
+// Right returns the right that a user needs to use the verb on the given tables. A verb that works
+// on tables and is given none needs its role on all of them. Other verbs ignore the tables.
+//
+// For verbs that are open to any user, the View applies further checks that depend on the arguments
+// or on the result.
+func (v Verb) Right(tables ...string) access.Right {
+	switch v {
+	case Get, GetMany, Match, Scan, Count, Explain, Watch, Table, Shadow, Backup:
+		return access.On(access.Read, tables...)
+	case Put, Delete, DeleteMatching, Incr, Expire, Persist, CreateTable, ClearTable, Settle:
+		return access.On(access.Write, tables...)
+	case AlterTable, DropTable, Activate, Rollback, Disable, ActivateShadow, EndShadow:
+		return access.On(access.Admin, tables...)
+	case BeginSession, UseSession:
+		return access.OnAny(access.Read)
+	case ExportPlugin, HandlerLog:
+		// Neither a module nor a line that a handler prints belongs to one table.
+		return access.Everywhere(access.Read)
+	case Restore, InstallPlugin, RemovePlugin, Forget, SetVoters, Recover, Adopt:
+		// A backup contains modules, so restoring one installs code.
+		return access.Everywhere(access.Admin)
+	case Txn, Tables, Plugins, Plugin, Conflicts, Conflict, Resolve, Replay, Status, Members, Voters:
+		return access.AnyUser()
+	}
+	return access.Right{}
+}

@@ -1,0 +1,397 @@
+package gateway
+
+import (
+	"context"
+	"io"
+	"iter"
+	"time"
+
+	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// View is the store as one user sees it. Each method first checks the user's current rights, and
+// fails with access.ErrForbidden or access.ErrUnauthenticated before anything is changed. A View is
+// a small value that may be copied, kept across reloads of the users, and used concurrently.
+//
+// This file has the methods that need one right and return the store's result as it is. Those that
+// filter their results are in view_filter.go, and transactions are in view_txn.go.
+type View struct {
+	gateway *Gateway
+	user    access.Session
+}
+
+var _ fullStore = View{}
+
+// WithCallOptions is kv.WithCallOptions with the idempotency key scoped to the user, so that one
+// user cannot obtain the result of another's write, or suppress it, by using the same key.
+func (v View) WithCallOptions(ctx context.Context, o kv.CallOptions) context.Context {
+	if o.IdempotencyKey != "" {
+		o.IdempotencyKey = v.user.Name() + "\n" + o.IdempotencyKey
+	}
+	return kv.WithCallOptions(ctx, o)
+}
+
+// Ready implements [kv.Store]. It needs no right.
+func (v View) Ready() bool { return v.gateway.Ready() }
+
+// AwaitReady implements [kv.Store]. It needs no right.
+func (v View) AwaitReady(ctx context.Context) error { return v.gateway.AwaitReady(ctx) }
+
+// ReadyPeer implements [kv.Store]. It needs no right.
+func (v View) ReadyPeer() (httpAddr string, ok bool) { return v.gateway.ReadyPeer() }
+
+// HasConsistentTables implements [kv.StrongTableReporter]. It needs no right.
+func (v View) HasConsistentTables() bool { return v.gateway.HasStrongTables() }
+
+// Get implements [kv.Store].
+func (v View) Get(ctx context.Context, table, key string) (kv.Entry, error) {
+	if err := v.check(Get, table); err != nil {
+		return kv.Entry{}, err
+	}
+	return v.gateway.store.Get(ctx, table, key)
+}
+
+// GetMany implements [kv.Scanner].
+func (v View) GetMany(ctx context.Context, table string, keys []string) ([]kv.Entry, error) {
+	if err := v.check(GetMany, table); err != nil {
+		return nil, err
+	}
+	return v.gateway.store.GetMany(ctx, table, keys)
+}
+
+// Match implements [kv.Store].
+func (v View) Match(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Entry, error] {
+	if err := v.check(Match, table); err != nil {
+		return failed[kv.Entry](err)
+	}
+	return v.gateway.store.Match(ctx, table, p)
+}
+
+// Scan implements [kv.Scanner].
+func (v View) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error] {
+	if err := v.check(Scan, table); err != nil {
+		return failed[kv.Entry](err)
+	}
+	return v.gateway.store.Scan(ctx, table, q)
+}
+
+// Count implements [kv.Scanner].
+func (v View) Count(ctx context.Context, table string, q kv.Query) (int, error) {
+	if err := v.check(Count, table); err != nil {
+		return 0, err
+	}
+	return v.gateway.store.Count(ctx, table, q)
+}
+
+// Page passes each entry of one page of a query to take, and returns the cursor of the next page,
+// which is empty after the last one. It stops at the first error of take and returns it.
+func (v View) Page(ctx context.Context, table string, q kv.Query, take func(kv.Entry) error) (next string, err error) {
+	if err := v.check(Scan, table); err != nil {
+		return "", err
+	}
+	return v.gateway.store.page(ctx, table, q, take)
+}
+
+// Explain implements [kv.Explainer].
+func (v View) Explain(ctx context.Context, table, key string) (kv.Explanation, error) {
+	if err := v.check(Explain, table); err != nil {
+		return kv.Explanation{}, err
+	}
+	return v.gateway.store.Explain(ctx, table, key)
+}
+
+// Watch implements [kv.Store].
+func (v View) Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Change, error] {
+	if err := v.check(Watch, table); err != nil {
+		return failed[kv.Change](err)
+	}
+	return v.gateway.store.Watch(ctx, table, p)
+}
+
+// WatchSince implements [kv.Resumer].
+func (v View) WatchSince(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error) {
+	if err := v.check(Watch, table); err != nil {
+		return nil, err
+	}
+	return v.gateway.store.WatchSince(ctx, table, p, since)
+}
+
+// Subscribe is WatchSince, or Watch if since is empty. Unlike Watch it returns a refusal as an
+// error, so that a server can report it before it starts the stream.
+func (v View) Subscribe(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error) {
+	if err := v.check(Watch, table); err != nil {
+		return nil, err
+	}
+	return v.gateway.store.subscribe(ctx, table, p, since)
+}
+
+// Put implements [kv.Store].
+func (v View) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
+	if err := v.check(Put, table); err != nil {
+		return kv.Written{}, err
+	}
+	return v.gateway.store.Put(ctx, table, kvs, opts...)
+}
+
+// Delete implements [kv.Store].
+func (v View) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
+	if err := v.check(Delete, table); err != nil {
+		return kv.Written{}, err
+	}
+	return v.gateway.store.Delete(ctx, table, keys, opts...)
+}
+
+// DeleteMatching implements [kv.Scanner].
+func (v View) DeleteMatching(ctx context.Context, table string, p kv.Pattern, opts ...kv.WriteOption) (int, error) {
+	if err := v.check(DeleteMatching, table); err != nil {
+		return 0, err
+	}
+	return v.gateway.store.DeleteMatching(ctx, table, p, opts...)
+}
+
+// Incr implements [kv.Updater].
+func (v View) Incr(ctx context.Context, table, key string, by int64, opts ...kv.WriteOption) (kv.Counted, error) {
+	if err := v.check(Incr, table); err != nil {
+		return kv.Counted{}, err
+	}
+	return v.gateway.store.Incr(ctx, table, key, by, opts...)
+}
+
+// Expire implements [kv.Updater].
+func (v View) Expire(ctx context.Context, table, key string, ttl time.Duration, opts ...kv.WriteOption) (kv.Written, error) {
+	if err := v.check(Expire, table); err != nil {
+		return kv.Written{}, err
+	}
+	return v.gateway.store.Expire(ctx, table, key, ttl, opts...)
+}
+
+// Persist implements [kv.Updater].
+func (v View) Persist(ctx context.Context, table, key string, opts ...kv.WriteOption) (kv.Written, error) {
+	if err := v.check(Persist, table); err != nil {
+		return kv.Written{}, err
+	}
+	return v.gateway.store.Persist(ctx, table, key, opts...)
+}
+
+// Table implements [kv.Store].
+func (v View) Table(ctx context.Context, name string) (kv.TableInfo, error) {
+	if err := v.check(Table, name); err != nil {
+		return kv.TableInfo{}, err
+	}
+	return v.gateway.store.Table(ctx, name)
+}
+
+// CreateTable implements [kv.Store]. The user must be allowed to choose o.Handler.
+func (v View) CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
+	o, err := v.checkTableOptions(ctx, CreateTable, name, o)
+	if err != nil {
+		return kv.TableInfo{}, err
+	}
+	return v.gateway.store.CreateTable(ctx, name, o)
+}
+
+// AlterTable implements [kv.TableAlterer]. The user must be allowed to choose o.Handler.
+func (v View) AlterTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
+	o, err := v.checkTableOptions(ctx, AlterTable, name, o)
+	if err != nil {
+		return kv.TableInfo{}, err
+	}
+	return v.gateway.store.AlterTable(ctx, name, o)
+}
+
+// checkTableOptions authorizes a verb that sets table options, and returns them normalized.
+func (v View) checkTableOptions(ctx context.Context, verb Verb, table string, o kv.TableOptions) (kv.TableOptions, error) {
+	if err := v.check(verb, table); err != nil {
+		return o, err
+	}
+	o, err := v.gateway.store.normalize(o)
+	if err != nil {
+		return o, err
+	}
+	return o, v.checkHandler(ctx, table, o.Handler)
+}
+
+// ClearTable implements [kv.Store].
+func (v View) ClearTable(ctx context.Context, name string) error {
+	if err := v.check(ClearTable, name); err != nil {
+		return err
+	}
+	return v.gateway.store.ClearTable(ctx, name)
+}
+
+// DropTable implements [kv.Store].
+func (v View) DropTable(ctx context.Context, name string) error {
+	if err := v.check(DropTable, name); err != nil {
+		return err
+	}
+	return v.gateway.store.DropTable(ctx, name)
+}
+
+// Backup implements [kv.BackupRestorer].
+func (v View) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error {
+	if err := v.check(Backup, kv.GatherBackupOptions(opts...).Tables...); err != nil {
+		return err
+	}
+	return v.gateway.store.Backup(ctx, w, opts...)
+}
+
+// Restore implements [kv.BackupRestorer].
+func (v View) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.RestoreOption) (kv.Restored, error) {
+	if err := v.check(Restore); err != nil {
+		return kv.Restored{}, err
+	}
+	return v.gateway.store.Restore(ctx, r, opts...)
+}
+
+// ExportPlugin implements [kv.PluginExporter].
+func (v View) ExportPlugin(ctx context.Context, plugin string) ([]byte, error) {
+	if err := v.check(ExportPlugin); err != nil {
+		return nil, err
+	}
+	return v.gateway.store.ExportPlugin(ctx, plugin)
+}
+
+// InstallPlugin implements [kv.Store].
+func (v View) InstallPlugin(ctx context.Context, name string, module []byte, l kv.Limits, opts ...kv.InstallOption) (kv.PluginInfo, error) {
+	if err := v.check(InstallPlugin); err != nil {
+		return kv.PluginInfo{}, err
+	}
+	return v.gateway.store.InstallPlugin(ctx, name, module, l, opts...)
+}
+
+// RemovePlugin implements [kv.Store].
+func (v View) RemovePlugin(ctx context.Context, plugin string) error {
+	if err := v.check(RemovePlugin); err != nil {
+		return err
+	}
+	return v.gateway.store.RemovePlugin(ctx, plugin)
+}
+
+// HandlerLog implements [kv.Store].
+func (v View) HandlerLog(ctx context.Context, plugin string, follow bool) iter.Seq2[kv.LogLine, error] {
+	if err := v.check(HandlerLog); err != nil {
+		return failed[kv.LogLine](err)
+	}
+	return v.gateway.store.HandlerLog(ctx, plugin, follow)
+}
+
+// Activate implements [kv.Store]. The user must be allowed to choose the plugin.
+func (v View) Activate(ctx context.Context, table, plugin string) (kv.Handler, error) {
+	if err := v.check(Activate, table); err != nil {
+		return kv.Handler{}, err
+	}
+	if err := v.checkHandler(ctx, table, plugin); err != nil {
+		return kv.Handler{}, err
+	}
+	return v.gateway.store.Activate(ctx, table, plugin)
+}
+
+// Rollback implements [kv.Store].
+func (v View) Rollback(ctx context.Context, table string) (kv.Handler, error) {
+	if err := v.check(Rollback, table); err != nil {
+		return kv.Handler{}, err
+	}
+	return v.gateway.store.Rollback(ctx, table)
+}
+
+// Disable implements [kv.Store].
+func (v View) Disable(ctx context.Context, table string) (kv.Handler, error) {
+	if err := v.check(Disable, table); err != nil {
+		return kv.Handler{}, err
+	}
+	return v.gateway.store.Disable(ctx, table)
+}
+
+// ActivateShadow implements [kv.Store]. The user must be allowed to choose the plugin.
+func (v View) ActivateShadow(ctx context.Context, table, plugin string) (kv.Handler, error) {
+	if err := v.check(ActivateShadow, table); err != nil {
+		return kv.Handler{}, err
+	}
+	if err := v.checkHandler(ctx, table, plugin); err != nil {
+		return kv.Handler{}, err
+	}
+	return v.gateway.store.ActivateShadow(ctx, table, plugin)
+}
+
+// Shadow implements [kv.Store].
+func (v View) Shadow(ctx context.Context, table string) (kv.ShadowReport, error) {
+	if err := v.check(Shadow, table); err != nil {
+		return kv.ShadowReport{}, err
+	}
+	return v.gateway.store.Shadow(ctx, table)
+}
+
+// EndShadow implements [kv.Store].
+func (v View) EndShadow(ctx context.Context, table string) (kv.ShadowReport, error) {
+	if err := v.check(EndShadow, table); err != nil {
+		return kv.ShadowReport{}, err
+	}
+	return v.gateway.store.EndShadow(ctx, table)
+}
+
+// Settle implements [kv.Store].
+func (v View) Settle(ctx context.Context, table string, keys ...string) (kv.Settlement, error) {
+	if err := v.check(Settle, table); err != nil {
+		return kv.Settlement{}, err
+	}
+	return v.gateway.store.Settle(ctx, table, keys...)
+}
+
+// Members implements [kv.Store].
+func (v View) Members(ctx context.Context) ([]kv.Member, error) {
+	if err := v.check(Members); err != nil {
+		return nil, err
+	}
+	return v.gateway.store.Members(ctx)
+}
+
+// Forget implements [kv.Store].
+func (v View) Forget(ctx context.Context, member string) error {
+	if err := v.check(Forget); err != nil {
+		return err
+	}
+	return v.gateway.store.Forget(ctx, member)
+}
+
+// Voters implements [kv.VoterManager].
+func (v View) Voters(ctx context.Context) (kv.Voters, error) {
+	if err := v.check(Voters); err != nil {
+		return kv.Voters{}, err
+	}
+	return v.gateway.store.Voters(ctx)
+}
+
+// SetVoters implements [kv.VoterManager].
+func (v View) SetVoters(ctx context.Context, names []string) error {
+	if err := v.check(SetVoters); err != nil {
+		return err
+	}
+	return v.gateway.store.SetVoters(ctx, names)
+}
+
+// Recover implements [kv.Recoverer].
+func (v View) Recover(ctx context.Context, lost []string) (kv.Recovery, error) {
+	if err := v.check(Recover); err != nil {
+		return kv.Recovery{}, err
+	}
+	return v.gateway.store.Recover(ctx, lost)
+}
+
+// Adopt implements [kv.Recoverer].
+func (v View) Adopt(ctx context.Context) ([]kv.RestoredTable, error) {
+	if err := v.check(Adopt); err != nil {
+		return nil, err
+	}
+	return v.gateway.store.Adopt(ctx)
+}
+
+func (v View) check(verb Verb, tables ...string) error { return v.user.Check(verb.Right(tables...)) }
+
+// failed returns a sequence that yields only an error.
+func failed[T any](err error) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		var zero T
+		yield(zero, err)
+	}
+}

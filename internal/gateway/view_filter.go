@@ -1,0 +1,221 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// The methods in this file are open to any user, because the tables that they concern are known only
+// from the store's answer. They behave as if only the tables that the user may read existed.
+
+// Tables implements [kv.Store]. It lists the tables that the user may read.
+func (v View) Tables(ctx context.Context) ([]kv.TableInfo, error) {
+	if err := v.check(Tables); err != nil {
+		return nil, err
+	}
+	all, err := v.gateway.store.Tables(ctx)
+	return without(all, func(t kv.TableInfo) bool { return v.hides(t.Name) }), err
+}
+
+// Status implements [kv.Store]. It counts only the tables that the user may read.
+func (v View) Status(ctx context.Context) (kv.Status, error) {
+	if err := v.check(Status); err != nil {
+		return kv.Status{}, err
+	}
+	status, err := v.gateway.store.Status(ctx)
+	if err != nil || v.readsAll() {
+		return status, err
+	}
+	status.Tables, status.Keys, status.Conflicts = 0, 0, 0
+	if status.Disc != "" { // the text may name tables
+		status.Disc = "the disk has a problem; a user who may read all tables can see the details"
+	}
+	if !status.Ready {
+		return status, nil
+	}
+	tables, err := v.Tables(ctx)
+	for _, t := range tables {
+		status.Tables++
+		status.Keys += t.Keys
+		status.Conflicts += t.Conflicts
+	}
+	return status, err
+}
+
+// Conflicts implements [kv.Store]. It lists conflicts of the tables that the user may read, and
+// applies the limit after filtering.
+func (v View) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Conflict, error) {
+	if err := v.check(Conflicts); err != nil {
+		return nil, err
+	}
+	o := kv.GatherJournalOptions(opts...)
+	if o.Table != "" {
+		if err := v.user.Check(access.On(access.Read, o.Table)); err != nil {
+			return nil, err
+		}
+	}
+	if o.Table != "" || v.readsAll() {
+		return v.gateway.store.Conflicts(ctx, opts...)
+	}
+	all, err := v.gateway.store.Conflicts(ctx, append(slices.Clip(opts), kv.AtMost(0))...)
+	shown := without(all, func(c kv.Conflict) bool { return v.hides(c.Table) })
+	if o.Limit > 0 {
+		shown = shown[:min(o.Limit, len(shown))]
+	}
+	return shown, err
+}
+
+// Conflict implements [kv.Store]. The user needs the read role on the conflict's table.
+func (v View) Conflict(ctx context.Context, id string) (kv.Conflict, error) {
+	id, err := v.conflictID(ctx, Conflict, id, access.Read)
+	if err != nil {
+		return kv.Conflict{}, err
+	}
+	return v.gateway.store.Conflict(ctx, id)
+}
+
+// Resolve implements [kv.Store]. The user needs the write role on the conflict's table.
+func (v View) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Written, error) {
+	id, err := v.CheckResolve(ctx, id)
+	if err != nil {
+		return kv.Written{}, err
+	}
+	return v.gateway.store.Resolve(ctx, id, r)
+}
+
+// CheckResolve authorizes Resolve without running it, so that a server can refuse before it reads a
+// large resolution. It returns the ID to pass to Resolve.
+func (v View) CheckResolve(ctx context.Context, id string) (string, error) {
+	return v.conflictID(ctx, Resolve, id, access.Write)
+}
+
+// Replay implements [kv.Store]. It chooses code to run, so the user needs the admin role on the
+// tables concerned, and must be allowed to choose the plugin.
+func (v View) Replay(ctx context.Context, q kv.ReplayQuery) ([]kv.Replayed, error) {
+	err := v.check(Replay)
+	switch {
+	case err != nil:
+	case q.ID != "":
+		q.ID, err = v.conflictID(ctx, Replay, q.ID, access.Admin)
+	case q.Table == "":
+		err = v.user.Check(access.Everywhere(access.Admin))
+	}
+	if err == nil && q.Table != "" {
+		err = v.user.Check(access.On(access.Admin, q.Table))
+	}
+	if err == nil {
+		err = v.checkHandler(ctx, q.Table, q.Plugin)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return v.gateway.store.Replay(ctx, q)
+}
+
+// Plugins implements [kv.Store]. It lists the built-in plugins and those of the user's tables.
+func (v View) Plugins(ctx context.Context) ([]kv.PluginInfo, error) {
+	if err := v.check(Plugins); err != nil {
+		return nil, err
+	}
+	all, err := v.gateway.store.Plugins(ctx)
+	if err != nil || v.readsAll() {
+		return all, err
+	}
+	return v.visiblePlugins(all), nil
+}
+
+// Plugin implements [kv.Store]. A plugin that Plugins would not list is kv.ErrNoPlugin.
+func (v View) Plugin(ctx context.Context, name string) ([]kv.PluginInfo, error) {
+	if err := v.check(Plugin); err != nil {
+		return nil, err
+	}
+	all, err := v.gateway.store.Plugin(ctx, name)
+	if v.readsAll() || err != nil && !errors.Is(err, kv.ErrNoPlugin) && !errors.Is(err, kv.ErrAmbiguous) {
+		return all, err
+	}
+	shown := v.visiblePlugins(all)
+	if len(shown) == 0 {
+		return nil, fmt.Errorf("%w (asked for %.80q)", kv.ErrNoPlugin, name)
+	}
+	return shown, nil
+}
+
+// conflictID authorizes a verb on the conflict with the given ID or ID prefix. It returns an ID that
+// the store can only match to a conflict of a table on which the user has the role.
+func (v View) conflictID(ctx context.Context, verb Verb, id string, role access.Role) (string, error) {
+	if err := v.check(verb); err != nil {
+		return "", err
+	}
+	if v.user.Check(access.Everywhere(role)) == nil {
+		return id, nil
+	}
+	all, err := v.gateway.store.Conflicts(ctx)
+	if err != nil {
+		return "", err
+	}
+	found := without(all, func(c kv.Conflict) bool { return !strings.HasPrefix(c.ID, id) || v.hides(c.Table) })
+	switch len(found) {
+	case 0:
+		return "", fmt.Errorf("%w (asked for %.40q)", kv.ErrNoConflict, id)
+	case 1:
+		return found[0].ID, v.user.Check(access.On(role, found[0].Table))
+	}
+	return "", fmt.Errorf("%w (%d begin with %.40q, give more of it)", kv.ErrNoConflict, len(found), id)
+}
+
+// checkHandler refuses a handler that the user may not see. Otherwise the user could attach it to a
+// table and obtain its module from that table's backup. A name that is not installed is treated as
+// it would be once installed, and refused with the same message, so the error reveals nothing.
+func (v View) checkHandler(ctx context.Context, table, ref string) error {
+	if ref == "" || v.readsAll() || slices.Contains(v.gateway.builtins, ref) {
+		return nil
+	}
+	var allowed bool
+	switch found, err := v.gateway.store.Plugin(ctx, ref); {
+	case len(found) > 0:
+		allowed = len(v.visiblePlugins(found[len(found)-1:])) > 0 // a name refers to its newest module
+	case errors.Is(err, kv.ErrNoPlugin):
+		allowed = !v.hides(ref) || v.namesHandler(ctx, table, ref)
+	case err != nil && !errors.Is(err, kv.ErrAmbiguous):
+		return err
+	}
+	if !allowed {
+		return fmt.Errorf("%w: the handler %.80q is neither built-in nor one of this user's tables; an admin of all tables can choose it",
+			access.ErrForbidden, ref)
+	}
+	return nil
+}
+
+// namesHandler reports whether the table's options already name the handler.
+func (v View) namesHandler(ctx context.Context, table, handler string) bool {
+	info, err := v.gateway.store.Table(ctx, table)
+	return err == nil && info.Options.Handler == handler
+}
+
+// visiblePlugins keeps the plugins that are built in, are used by a table that the user may read, or
+// are named like one: by default a table's handler has the table's name.
+func (v View) visiblePlugins(all []kv.PluginInfo) (shown []kv.PluginInfo) {
+	for _, p := range all {
+		p.Tables, p.CandidateFor, p.Shadows = without(p.Tables, v.hides), without(p.CandidateFor, v.hides), without(p.Shadows, v.hides)
+		p.Runs = nil // the statistics cover all tables
+		if p.Builtin || !v.hides(p.Name) || len(p.Tables)+len(p.CandidateFor)+len(p.Shadows) > 0 {
+			shown = append(shown, p)
+		}
+	}
+	return shown
+}
+
+func (v View) readsAll() bool { return v.user.Check(access.Everywhere(access.Read)) == nil }
+
+func (v View) hides(table string) bool { return v.user.Check(access.On(access.Read, table)) != nil }
+
+// without returns a filtered copy. The list itself belongs to the store and must not be modified.
+func without[T any](list []T, isHidden func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(list), isHidden)
+}
