@@ -26,7 +26,7 @@ var (
 // Errors on the way between a client and the node that answers.
 var (
 	// ErrPeerFailed means that this node is not ready and the ready peer that it passed the request to did not answer; a write may be applied.
-	ErrPeerFailed = errors.New("the ready peer that was asked instead did not answer; a write may have been applied")
+	ErrPeerFailed = errors.New("the ready peer that was asked instead did not answer")
 	// ErrUnreachable is the client's: no node answers at the address. A write whose answer was lost may be applied.
 	ErrUnreachable = errors.New("no node answers")
 	// ErrBadAnswer is the client's: what answers is not a node, or speaks another version.

@@ -57,7 +57,7 @@ func (s *Server) peerFor(r *http.Request) (scheme, addr string, ok bool) {
 
 // passOn lets a ready peer answer while this node is not ready. Without one the request waits for a moment until this node is. A request that was passed
 // on once already ends here: two nodes that each take the other for ready must not play ball with it.
-func (s *Server) passOn(w *tracked, r *http.Request, handle handler) error {
+func (s *Server) passOn(w *tracked, r *http.Request, rt route) error {
 	if r.Header.Get(headerProxied) != "" {
 		return kv.ErrNotReady
 	}
@@ -68,7 +68,7 @@ func (s *Server) passOn(w *tracked, r *http.Request, handle handler) error {
 		if err := s.gateway.AwaitReady(ctx); err != nil {
 			return err
 		}
-		return handle(w, r)
+		return rt.handle(w, r)
 	}
 	w.Header().Del("Cache-Control") // the peer says it
 	w.Header().Del("X-Accel-Buffering")
@@ -87,7 +87,7 @@ func (s *Server) passOn(w *tracked, r *http.Request, handle handler) error {
 			p.SetXForwarded()
 		},
 		ErrorHandler: func(_ http.ResponseWriter, _ *http.Request, err error) {
-			s.fail(w, fmt.Errorf("%w (%s: %w)", ErrPeerFailed, addr, err))
+			s.fail(w, peerFailed(rt, addr, err))
 		},
 		Transport: s.peers,
 		ErrorLog:  s.http.ErrorLog,
@@ -96,6 +96,14 @@ func (s *Server) passOn(w *tracked, r *http.Request, handle handler) error {
 	defer cancel()
 	proxy.ServeHTTP(w, r.WithContext(ctx))
 	return nil
+}
+
+// peerFailed is the error of a forwarded request that got no response. Only a write is left in doubt.
+func peerFailed(rt route, addr string, cause error) error {
+	if rt.readOnly {
+		return fmt.Errorf("%w (%s: %w)", ErrPeerFailed, addr, cause)
+	}
+	return fmt.Errorf("%w; a write may have been applied (%s: %w)", ErrPeerFailed, addr, cause)
 }
 
 // whileConnected returns a context that ends when the cluster loses the member with this HTTP address. The

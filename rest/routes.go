@@ -28,6 +28,8 @@ type route struct {
 	badQuery error
 	// conditional routes honour If-Match, If-None-Match and Kvnode-Context; other writes refuse them.
 	conditional bool
+	// readOnly routes change nothing. It is implied for GET.
+	readOnly bool
 	// noBody routes refuse a body, as all routes of GET and DELETE do.
 	noBody bool
 	// onRefusal, if set, is called when a request is refused for its query or its headers.
@@ -87,6 +89,7 @@ func (s *Server) add(pattern string, need need, rt route) {
 		}
 	}
 	rt.need = need
+	rt.readOnly = rt.readOnly || method == http.MethodGet
 	if rt.noBody || method == http.MethodGet || method == http.MethodDelete {
 		rt.handle = withoutBody(rt.handle, cmp.Or(rt.badQuery, errTakesNoBody))
 	}
@@ -118,7 +121,7 @@ func (s *Server) registerEntries() {
 	s.on("GET /v1/tables/{table}/scan", gateway.Scan, route{handle: s.scan, query: queryParams(s.reading("reverse", "keys_only", "after")...), stream: true})
 	s.on("GET /v1/tables/{table}/count", gateway.Count, route{handle: s.count, query: queryParams(s.reading()...), stream: true})
 	s.on("GET /v1/tables/{table}/explain", gateway.Explain, route{handle: s.explain, query: []string{"key"}})
-	s.on("POST /v1/tables/{table}/entries/get", gateway.GetMany, route{handle: s.getEntries, query: s.reading("siblings")})
+	s.on("POST /v1/tables/{table}/entries/get", gateway.GetMany, route{handle: s.getEntries, query: s.reading("siblings"), readOnly: true})
 	s.on("GET /v1/tables/{table}/watch", gateway.Watch, route{handle: s.watch, query: s.reading("key", "json_key", "value", "since"), stream: true})
 	s.on("POST /v1/tables/{table}/entries", gateway.Put, route{handle: s.putEntries, query: []string{"ack", "previous", "ttl"}})
 	s.on("POST /v1/tables/{table}/entries/delete", gateway.Delete, route{handle: s.deleteEntries, query: []string{"ack", "previous"}})
@@ -167,7 +170,7 @@ func (s *Server) registerConflicts() {
 	s.on("GET /v1/conflicts", gateway.Conflicts, route{handle: s.listConflicts, query: []string{"table", "key", "open", "limit"}})
 	s.on("GET /v1/conflicts/{id}", gateway.Conflict, route{handle: s.getConflict})
 	s.on("POST /v1/conflicts/{id}/resolve", gateway.Resolve, route{handle: s.resolveConflict})
-	s.on("POST /v1/replay", gateway.Replay, route{handle: s.replay})
+	s.on("POST /v1/replay", gateway.Replay, route{handle: s.replay, readOnly: true})
 	s.on("POST /v1/tables/{table}/settle", gateway.Settle, route{handle: s.settle})
 }
 
@@ -260,7 +263,7 @@ func (s *Server) dispatch(t *tracked, r *http.Request, rt route) (err error) {
 		}
 	}
 	if !rt.here && !s.gateway.Ready() {
-		return s.passOn(t, r, rt.handle)
+		return s.passOn(t, r, rt)
 	}
 	return rt.handle(t, r)
 }

@@ -175,6 +175,15 @@ func TestAPeerThatDoesNotAnswerIsNamed(t *testing.T) {
 	_, err = newClient(t, addr).Tables(t.Context())
 	require.ErrorIs(t, err, rest.ErrPeerFailed)
 	require.ErrorContains(t, err, listener.Addr().String())
+
+	const doubt = "a write may have been applied"
+	require.NotContains(t, err.Error(), doubt)
+	_, err = newClient(t, addr).GetMany(t.Context(), "t", []string{"k"})
+	require.ErrorIs(t, err, rest.ErrPeerFailed)
+	require.NotContains(t, err.Error(), doubt)
+	_, err = newClient(t, addr).Delete(t.Context(), "t", []string{"k"})
+	require.ErrorIs(t, err, rest.ErrPeerFailed)
+	require.ErrorContains(t, err, doubt)
 }
 
 // syncBuffer is a buffer for a log that is read while it is written.
