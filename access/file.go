@@ -97,8 +97,8 @@ func (f *File) hasAdmin() bool { return slices.ContainsFunc(f.Users, (*User).isA
 // entryPath is the YAML path of the user at an index.
 const entryPath = "$.users[%d]"
 
-// spreadComments gives users their comments, so that these stay with them when others come and go.
-func (f *File) spreadComments(all yaml.CommentMap) {
+// distributeComments gives users their comments, so that these stay with them when others come and go.
+func (f *File) distributeComments(all yaml.CommentMap) {
 	f.comments = yaml.CommentMap{}
 	for path, comments := range all {
 		var i int

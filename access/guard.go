@@ -18,13 +18,13 @@ var errWrong = fmt.Errorf("%w: wrong name, password or token", ErrUnauthenticate
 // *Guard is that of a node without users, where everybody may do everything.
 type Guard struct {
 	path      string
-	roster    atomic.Pointer[roster]
+	users     atomic.Pointer[userSet]
 	passwords *passwords
 
 	reloading sync.Mutex // lets the last reader of the file have the last word; taken before mu
 
-	mu     sync.Mutex // guards leases
-	leases map[*lease]struct{}
+	mu            sync.Mutex // guards leases
+	subscriptions map[*subscription]struct{}
 }
 
 // Credentials are what a client has shown. Of several, a token counts first and a certificate last.
@@ -40,7 +40,7 @@ type Credentials struct {
 
 // Open reads a file of users, which must have an admin.
 func Open(path string) (*Guard, error) {
-	g := &Guard{path: path, passwords: newPasswords(), leases: map[*lease]struct{}{}}
+	g := &Guard{path: path, passwords: newPasswords(), subscriptions: map[*subscription]struct{}{}}
 	if err := g.Reload(); err != nil {
 		return nil, err
 	}
@@ -62,11 +62,11 @@ func (g *Guard) Reload() error {
 	if !f.hasAdmin() {
 		return fmt.Errorf("users in %s: %w", g.path, errNoAdmin)
 	}
-	g.roster.Store(newRoster(f))
+	g.users.Store(newUserSet(f))
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for l := range g.leases {
-		g.reviewLocked(l)
+	for l := range g.subscriptions {
+		g.recheckLocked(l)
 	}
 	return nil
 }
@@ -76,16 +76,16 @@ func (g *Guard) Fingerprint() string {
 	if g == nil {
 		return ""
 	}
-	return g.roster.Load().fingerprint
+	return g.users.Load().fingerprint
 }
 
 // Login finds out who a client is. It is cheap enough for every request, but for the first one with
 // each password. Errors: ErrUnauthenticated, ErrTooManyRequests, and that of ctx.
 func (g *Guard) Login(ctx context.Context, c Credentials) (Session, error) {
 	if g == nil {
-		return Session{means: noUsers}, nil
+		return Session{method: noUsers}, nil
 	}
-	users := g.roster.Load()
+	users := g.users.Load()
 	switch {
 	case c.Token != "":
 		return g.byToken(users, c.Token)
@@ -94,23 +94,23 @@ func (g *Guard) Login(ctx context.Context, c Credentials) (Session, error) {
 	case c.Certified == "":
 		return Session{}, fmt.Errorf("%w: this node has users; give a name and password, a token or a certificate", ErrUnauthenticated)
 	}
-	s := Session{guard: g, name: c.Certified, means: byCertificate}
+	s := Session{guard: g, name: c.Certified, method: byCertificate}
 	if s.account() == nil {
 		return Session{}, fmt.Errorf("%w: no user logs in with a certificate for %.64q", ErrUnauthenticated, c.Certified)
 	}
 	return s, nil
 }
 
-func (g *Guard) byToken(users *roster, token string) (Session, error) {
+func (g *Guard) byToken(users *userSet, token string) (Session, error) {
 	hash := hashToken(token)
 	a := users.byToken[hash]
 	if a == nil {
 		return Session{}, errWrong
 	}
-	return Session{guard: g, name: a.Name, means: byToken, hash: hash}, nil
+	return Session{guard: g, name: a.Name, method: byToken, hash: hash}, nil
 }
 
-func (g *Guard) byPassword(ctx context.Context, users *roster, c Credentials) (Session, error) {
+func (g *Guard) byPassword(ctx context.Context, users *userSet, c Credentials) (Session, error) {
 	if s, err := g.byToken(users, c.Password); err == nil && s.name == c.User {
 		return s, nil
 	}
@@ -121,37 +121,37 @@ func (g *Guard) byPassword(ctx context.Context, users *roster, c Credentials) (S
 	if err := g.passwords.check(ctx, try, time.Now()); err != nil {
 		return Session{}, err
 	}
-	return Session{guard: g, name: c.User, means: byPassword, hash: try.hash}, nil
+	return Session{guard: g, name: c.User, method: byPassword, hash: try.hash}, nil
 }
 
-// lease is a right that somebody goes on using.
-type lease struct {
+// subscription is a right that somebody goes on using.
+type subscription struct {
 	session Session
 	right   Right
 	lost    func(error)
 }
 
-func (g *Guard) hold(l *lease) (release func()) {
+func (g *Guard) subscribe(l *subscription) (release func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.leases[l] = struct{}{}
-	g.reviewLocked(l)
+	g.subscriptions[l] = struct{}{}
+	g.recheckLocked(l)
 	return func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		delete(g.leases, l)
+		delete(g.subscriptions, l)
 	}
 }
 
-func (g *Guard) reviewLocked(l *lease) {
+func (g *Guard) recheckLocked(l *subscription) {
 	if err := l.session.Check(l.right); err != nil {
-		delete(g.leases, l)
+		delete(g.subscriptions, l)
 		l.lost(err)
 	}
 }
 
-// roster is one reading of the file. It does not change.
-type roster struct {
+// userSet is one reading of the file. It does not change.
+type userSet struct {
 	byName, byToken map[string]*account
 	fingerprint     string
 	// decoy is a hash that is checked for names without one, so that time does not give them away.
@@ -164,8 +164,8 @@ type account struct {
 	requests *rate.Limiter // nil without a bound
 }
 
-func newRoster(f *File) *roster {
-	r := &roster{byName: map[string]*account{}, byToken: map[string]*account{}, fingerprint: f.Fingerprint()}
+func newUserSet(f *File) *userSet {
+	r := &userSet{byName: map[string]*account{}, byToken: map[string]*account{}, fingerprint: f.Fingerprint()}
 	for _, u := range f.Users {
 		a := &account{User: u}
 		if n := f.RateOf(u); n > 0 {

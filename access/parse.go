@@ -34,7 +34,7 @@ func Parse(raw []byte) (*File, error) {
 		return nil, r.err
 	}
 	if comments := (yaml.CommentMap{}); yaml.UnmarshalWithOptions(text, new(any), yaml.CommentToMap(comments)) == nil {
-		f.spreadComments(comments)
+		f.distributeComments(comments)
 	}
 	return f, nil
 }
@@ -101,13 +101,13 @@ func (r *reader) user(entry ast.Node) *User {
 	for _, field := range r.fields(entry) {
 		switch value := field.Value; r.text(field.Key) {
 		case "name":
-			u.Name = r.text(value, CheckName, r.once)
+			u.Name = r.text(value, CheckName, r.unique)
 		case "password":
 			u.Password = r.text(value, checkPasswordHash)
 		case "tokens":
-			u.Tokens = r.texts(value, checkTokenHash, r.once)
+			u.Tokens = r.texts(value, checkTokenHash, r.unique)
 		case "certificate":
-			u.Certificate = r.truth(value)
+			u.Certificate = r.boolean(value)
 		case "read":
 			u.Read = r.texts(value, CheckPattern)
 		case "write":
@@ -115,7 +115,7 @@ func (r *reader) user(entry ast.Node) *User {
 		case "admin":
 			u.Admin = r.texts(value, CheckPattern)
 		case "metrics":
-			u.Metrics = r.truth(value)
+			u.Metrics = r.boolean(value)
 		case "requests_per_second":
 			u.RequestsPerSecond = r.number(value)
 		default:
@@ -128,7 +128,7 @@ func (r *reader) user(entry ast.Node) *User {
 	return u
 }
 
-func (r *reader) once(text string) error {
+func (r *reader) unique(text string) error {
 	if r.seen[text] {
 		return errors.New("this stands further up already: a name or a token belongs to one user")
 	}
@@ -176,7 +176,7 @@ func (r *reader) text(node ast.Node, checks ...func(string) error) string {
 	return text
 }
 
-func (r *reader) truth(node ast.Node) bool {
+func (r *reader) boolean(node ast.Node) bool {
 	value, ok := node.(*ast.BoolNode)
 	if !ok {
 		r.want(node, "true or false")

@@ -43,8 +43,8 @@ type passwords struct {
 	hashing chan struct{}
 
 	mu sync.Mutex // guards what follows
-	// right and wrong are apart, so that guesses cannot push the right ones out.
-	right, wrong, pending map[digest]*outcome
+	// accepted and wrong are apart, so that guesses cannot push the right ones out.
+	accepted, rejected, pending map[digest]*outcome
 	// guesses are by host and name. Those under names without a password are apart, so that invented names
 	// cannot push the limit of a real one out.
 	guesses, decoyGuesses map[digest]*rate.Limiter
@@ -70,7 +70,7 @@ type outcome struct {
 func newPasswords() *passwords {
 	return &passwords{
 		key: []byte(rand.Text()), compare: isPassword, hashing: make(chan struct{}, maxHashing),
-		right: map[digest]*outcome{}, wrong: map[digest]*outcome{}, pending: map[digest]*outcome{},
+		accepted: map[digest]*outcome{}, rejected: map[digest]*outcome{}, pending: map[digest]*outcome{},
 		guesses: map[digest]*rate.Limiter{}, decoyGuesses: map[digest]*rate.Limiter{}, hostGuesses: map[digest]*rate.Limiter{},
 	}
 }
@@ -86,7 +86,7 @@ func (p *passwords) check(ctx context.Context, a attempt, now time.Time) error {
 		return err
 	}
 	if isNew { // to its end, whatever ctx says: others may wait for it
-		p.settle(id, o, p.verify(a, p.digest(host), now))
+		p.finish(id, o, p.verify(a, p.digest(host), now))
 	}
 	select {
 	case <-o.done:
@@ -106,7 +106,7 @@ func (p *passwords) find(id digest, limits map[digest]*rate.Limiter, guesser dig
 	if guesses != nil && guesses.TokensAt(now) < 1 {
 		return nil, false, errGuessing
 	}
-	for _, known := range [...]map[digest]*outcome{p.right, p.wrong, p.pending} {
+	for _, known := range [...]map[digest]*outcome{p.accepted, p.rejected, p.pending} {
 		if o := known[id]; o != nil {
 			return o, false, nil
 		}
@@ -159,15 +159,15 @@ func networkOf(host string) string {
 	return host
 }
 
-func (p *passwords) settle(id digest, o *outcome, err error) {
+func (p *passwords) finish(id digest, o *outcome, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.pending, id)
 	switch o.err = err; {
 	case err == nil:
-		remember(p.right, id, o)
+		remember(p.accepted, id, o)
 	case errors.Is(err, errWrong):
-		remember(p.wrong, id, o)
+		remember(p.rejected, id, o)
 	}
 	close(o.done)
 }

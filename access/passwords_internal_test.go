@@ -70,7 +70,7 @@ func TestWhatIsRememberedOfWrongPasswordsIsBounded(t *testing.T) {
 	for i := range maxRemembered + 10 {
 		require.Error(t, p.check(t.Context(), try(strconv.Itoa(i), "wrong", strconv.Itoa(i)), time.Time{}))
 	}
-	require.Len(t, p.wrong, maxRemembered)
+	require.Len(t, p.rejected, maxRemembered)
 	require.Len(t, p.guesses, maxRemembered)
 	require.Len(t, p.hostGuesses, maxRemembered)
 }

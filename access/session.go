@@ -10,17 +10,17 @@ var errRevoked = fmt.Errorf("%w: these credentials are not valid any more", ErrU
 // Session is a client who has logged in. It answers by the users that are in force when it is asked,
 // so it may be kept. Sessions of the same credentials are equal. The zero Session may do nothing.
 type Session struct {
-	guard *Guard
-	name  string
-	means means
-	hash  string // of the password or token, as the file has it
+	guard  *Guard
+	name   string
+	method loginMethod
+	hash   string // of the password or token, as the file has it
 }
 
-// means is how somebody got in.
-type means int
+// loginMethod is how somebody got in.
+type loginMethod int
 
 const (
-	noUsers means = iota + 1
+	noUsers loginMethod = iota + 1
 	byPassword
 	byToken
 	byCertificate
@@ -32,7 +32,7 @@ func (s Session) Name() string { return s.name }
 // Check returns nil if the user has the right; else ErrForbidden, or ErrUnauthenticated when the
 // credentials were taken away.
 func (s Session) Check(right Right) error {
-	if s.means == noUsers {
+	if s.method == noUsers {
 		return nil
 	}
 	a := s.account()
@@ -59,7 +59,7 @@ func (s Session) Count() error {
 // OnLoss, stop or Reload.
 func (s Session) OnLoss(right Right, lost func(error)) (stop func()) {
 	if s.guard != nil {
-		return s.guard.hold(&lease{session: s, right: right, lost: lost})
+		return s.guard.subscribe(&subscription{session: s, right: right, lost: lost})
 	}
 	if err := s.Check(right); err != nil {
 		lost(err)
@@ -72,13 +72,13 @@ func (s Session) account() *account {
 	if s.guard == nil {
 		return nil
 	}
-	a := s.guard.roster.Load().byName[s.name]
+	a := s.guard.users.Load().byName[s.name]
 	switch {
 	case a == nil:
 		return nil
-	case s.means == byPassword && a.Password == s.hash,
-		s.means == byToken && slices.Contains(a.Tokens, s.hash),
-		s.means == byCertificate && a.Certificate:
+	case s.method == byPassword && a.Password == s.hash,
+		s.method == byToken && slices.Contains(a.Tokens, s.hash),
+		s.method == byCertificate && a.Certificate:
 		return a
 	}
 	return nil

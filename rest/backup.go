@@ -16,49 +16,49 @@ import (
 const typeOctets = "application/octet-stream"
 
 // backup answers with a file. One that breaks off is cut, so that the client does not take it for a whole one.
-func (s *Server) backup(w *tracked, r *http.Request) error {
+func (s *Server) backup(w *responseWriter, r *http.Request) error {
 	wait, err := durationParam(r, "wait_seconds", time.Second)
-	if err := cmp.Or(err, checkNames(r)); err != nil {
+	if err := cmp.Or(err, checkTablesParam(r)); err != nil {
 		return err
 	}
 	w.Header().Set("X-Content-Type-Options", "nosniff")
-	answer := &file{w: w}
+	answer := &backupWriter{w: w}
 	if r.Method == http.MethodHead {
 		_, err := answer.Write(nil)
 		return err
 	}
-	return w.store().Backup(r.Context(), answer, kv.BackupTables(namesOf(r)...), kv.BackupWait(time.Duration(min(wait, maxWait))*time.Second))
+	return w.store().Backup(r.Context(), answer, kv.BackupTables(tablesParam(r)...), kv.BackupWait(time.Duration(min(wait, maxWaitSeconds))*time.Second))
 }
 
-// maxWait is a year, in seconds.
-const maxWait = 365 * 24 * 60 * 60
+// maxWaitSeconds is a year, in seconds.
+const maxWaitSeconds = 365 * 24 * 60 * 60
 
-// file is an answer that says what it is when it begins; an error before that is still JSON.
-type file struct{ w *tracked }
+// backupWriter is an answer that says what it is when it begins; an error before that is still JSON.
+type backupWriter struct{ w *responseWriter }
 
-func (f *file) Write(p []byte) (int, error) {
+func (f *backupWriter) Write(p []byte) (int, error) {
 	if !f.w.wrote {
 		f.w.Header().Set("Content-Type", typeOctets)
 	}
 	return f.w.Write(p)
 }
 
-// namesOf are the tables of a query; they contain no commas.
-func namesOf(r *http.Request) []string {
+// tablesParam are the tables of a query; they contain no commas.
+func tablesParam(r *http.Request) []string {
 	return strings.FieldsFunc(r.URL.Query().Get("tables"), func(c rune) bool { return c == ',' })
 }
 
-// checkNames keeps an empty list of tables from standing for all of them.
-func checkNames(r *http.Request) error {
-	if hasParam(r, "tables") && len(namesOf(r)) == 0 {
+// checkTablesParam keeps an empty list of tables from standing for all of them.
+func checkTablesParam(r *http.Request) error {
+	if hasParam(r, "tables") && len(tablesParam(r)) == 0 {
 		return fmt.Errorf("%w: tables is empty: name some, or leave it out for all", ErrBadRequest)
 	}
 	return nil
 }
 
 // restore takes a backup. It is kept in a temporary file until all of it is here, so it may have any size.
-func (s *Server) restore(w *tracked, r *http.Request) (err error) {
-	if err := checkNames(r); err != nil {
+func (s *Server) restore(w *responseWriter, r *http.Request) (err error) {
+	if err := checkTablesParam(r); err != nil {
 		return err
 	}
 	spool, err := os.CreateTemp("", "kvnode-restore-*")
@@ -76,7 +76,7 @@ func (s *Server) restore(w *tracked, r *http.Request) (err error) {
 		return fmt.Errorf("keep the backup: %w", err)
 	}
 	query := r.URL.Query()
-	restored, err := w.store().Restore(r.Context(), spool, kv.RestoreTables(namesOf(r)...), kv.RestoreAs(kv.RestoreMode(query.Get("mode"))),
+	restored, err := w.store().Restore(r.Context(), spool, kv.RestoreTables(tablesParam(r)...), kv.RestoreAs(kv.RestoreMode(query.Get("mode"))),
 		kv.RestoreStorage(kv.Storage(query.Get("storage"))))
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ func (s *Server) restore(w *tracked, r *http.Request) (err error) {
 }
 
 // getModule answers with the bytes of an installed module.
-func (s *Server) getModule(w *tracked, r *http.Request) error {
+func (s *Server) getModule(w *responseWriter, r *http.Request) error {
 	module, err := w.store().ExportPlugin(r.Context(), r.PathValue("name"))
 	if err != nil {
 		return err

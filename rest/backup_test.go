@@ -70,24 +70,24 @@ func TestBackupAnswersHeadWithoutMakingOne(t *testing.T) {
 	require.Equal(t, "bad_backup", do(t, addr, http.MethodPost, "/v1/restore", "").code(t))
 }
 
-// breaking makes a backup that ends too early.
-type breaking struct{ *resttest.Store }
+// brokenBackup makes a backup that ends too early.
+type brokenBackup struct{ *resttest.Store }
 
-func (b breaking) Backup(_ context.Context, w io.Writer, _ ...kv.BackupOption) error {
+func (b brokenBackup) Backup(_ context.Context, w io.Writer, _ ...kv.BackupOption) error {
 	_, err := w.Write([]byte("kvnode backup 1.0\n and then"))
 	return errors.Join(err, kv.ErrClosed)
 }
 
-func TestABackupThatBreaksOffIsNoWholeAnswer(t *testing.T) {
+func TestAnInterruptedBackupDoesNotLookComplete(t *testing.T) {
 	t.Parallel()
-	client, err := rest.NewClient(start(t, breaking{resttest.New(t)}))
+	client, err := rest.NewClient(start(t, brokenBackup{resttest.New(t)}))
 	require.NoError(t, err)
 	defer client.Close()
 	var to bytes.Buffer
 	require.ErrorIs(t, client.Backup(t.Context(), &to), rest.ErrUnreachable)
 }
 
-func TestANodeThatIsNotReadyPassesBackupsAndRestoresOn(t *testing.T) {
+func TestANodeThatIsNotReadyForwardsBackupsAndRestores(t *testing.T) {
 	t.Parallel()
 	ready, addr := table(t)
 	_, err := ready.Put(t.Context(), "t", []kv.KV{{Key: "k", Value: []byte("v")}})
@@ -164,17 +164,17 @@ func TestANodeOfAnEarlierReleaseMakesNoBackups(t *testing.T) {
 	require.ErrorIs(t, err, rest.ErrOlderNode)
 }
 
-// held keeps the first piece that it is given until it may go on.
-type held struct {
-	begun chan struct{}
-	goOn  chan struct{}
-	once  sync.Once
+// blockedWriter keeps the first piece that it is given until it may go on.
+type blockedWriter struct {
+	begun  chan struct{}
+	resume chan struct{}
+	once   sync.Once
 }
 
-func (h *held) Write(p []byte) (int, error) {
+func (h *blockedWriter) Write(p []byte) (int, error) {
 	h.once.Do(func() {
 		close(h.begun)
-		<-h.goOn
+		<-h.resume
 	})
 	return len(p), nil
 }
@@ -189,9 +189,9 @@ func TestAServerThatClosesDoesNotWaitForSlowClients(t *testing.T) {
 		_, err := store.Put(t.Context(), "t", []kv.KV{{Key: strconv.Itoa(i), Value: value}})
 		require.NoError(t, err)
 	}
-	for name, ask := range map[string]func(*rest.Client, *held) error{
-		"backup": func(c *rest.Client, to *held) error { return c.Backup(t.Context(), to) },
-		"match": func(c *rest.Client, to *held) error {
+	for name, ask := range map[string]func(*rest.Client, *blockedWriter) error{
+		"backup": func(c *rest.Client, to *blockedWriter) error { return c.Backup(t.Context(), to) },
+		"match": func(c *rest.Client, to *blockedWriter) error {
 			for _, err := range c.Match(t.Context(), "t", kv.Pattern{}) {
 				if err != nil {
 					return err
@@ -207,7 +207,7 @@ func TestAServerThatClosesDoesNotWaitForSlowClients(t *testing.T) {
 		require.NoError(t, err)
 		served := make(chan error, 1)
 		go func() { served <- server.Serve(listener) }()
-		slow, ended := &held{begun: make(chan struct{}), goOn: make(chan struct{})}, make(chan error, 1)
+		slow, ended := &blockedWriter{begun: make(chan struct{}), resume: make(chan struct{})}, make(chan error, 1)
 		client := newPlainClient(t, listener.Addr().String())
 		go func() { ended <- ask(client, slow) }()
 		<-slow.begun
@@ -215,7 +215,7 @@ func TestAServerThatClosesDoesNotWaitForSlowClients(t *testing.T) {
 		require.NoError(t, server.Close(t.Context()), name)
 		require.Less(t, time.Since(begun), 10*time.Second, name) // and not the 15 s that a client may take nothing
 		require.NoError(t, <-served)
-		close(slow.goOn)
+		close(slow.resume)
 		err = <-ended
 		require.ErrorIs(t, err, rest.ErrUnreachable, name)
 		require.ErrorContains(t, err, "has broken off: the node ended, or the connection did", name)

@@ -57,10 +57,10 @@ func NewClientWith(config ClientConfig) (*Client, error) {
 	transport := newClientTransport(config)
 	for _, node := range all {
 		node.plain = newPlainClient(node.url, transport)
-		node.health.turn = make(chan struct{}, 1)
+		node.health.lock = make(chan struct{}, 1)
 	}
 	c := &Client{http: &http.Client{Transport: transport, CheckRedirect: config.checkRedirect}}
-	c.nodes = &endpoints{all: all, patience: config.Patience, probe: c.probe}
+	c.nodes = &endpoints{all: all, timeout: config.Patience, probe: c.probe}
 	return c, nil
 }
 
@@ -111,7 +111,7 @@ func (r request) target() string {
 // send returns the answer when it is a good one; the caller closes its body.
 func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 	if t := kv.CallOptionsOf(ctx); t.Local || t.AtLeast > 0 || t.IdempotencyKey != "" || t.Report != nil {
-		return c.sendOnTerms(ctx, r, t)
+		return c.sendWithCallOptions(ctx, r, t)
 	}
 	if len(c.nodes.all) > 1 {
 		return c.sendToAny(ctx, r)
@@ -125,18 +125,18 @@ func (c *Client) sendUnwatched(ctx context.Context, node *endpoint, r request) (
 	case err != nil:
 		return nil, err
 	case resp.StatusCode >= http.StatusBadRequest:
-		defer hangUp(resp)
-		return resp, node.refusal(r, resp)
+		defer closeBody(resp)
+		return resp, node.errorOf(r, resp)
 	case r.answer != nil:
-		defer hangUp(resp)
+		defer closeBody(resp)
 		return resp, node.decode(ctx, resp, r.answer)
 	default:
 		return resp, nil
 	}
 }
 
-// hangUp ends the reading of an answer; all that mattered of it is read.
-func hangUp(resp *http.Response) { _ = resp.Body.Close() }
+// closeBody ends the reading of an answer; all that mattered of it is read.
+func closeBody(resp *http.Response) { _ = resp.Body.Close() }
 
 // unreachable names the failure of the reading of an answer. The node has to show that it lives before
 // it is preferred to the others again.
@@ -163,40 +163,40 @@ func (e *endpoint) failure(ctx context.Context, err error) error {
 	case refusesCertificate(err):
 		return fmt.Errorf("%w at %s: %w (%w)", ErrUnreachable, e.base, ErrCertificateRefused, err)
 	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
-		return &refusal{message: fmt.Sprintf("the answer of %s has broken off: the node ended, or the connection did", e.base), err: ErrUnreachable}
+		return &remoteError{message: fmt.Sprintf("the answer of %s has broken off: the node ended, or the connection did", e.base), err: ErrUnreachable}
 	default:
 		return fmt.Errorf("%w at %s: %w", ErrUnreachable, e.base, err)
 	}
 }
 
-// refusal is an error that a node answered: its text, and the error of its code.
-type refusal struct {
+// remoteError is an error that a node answered: its text, and the error of its code.
+type remoteError struct {
 	message string
 	err     error
 }
 
-func (r *refusal) Error() string { return r.message }
-func (r *refusal) Unwrap() error { return r.err }
+func (r *remoteError) Error() string { return r.message }
+func (r *remoteError) Unwrap() error { return r.err }
 
-func (e *endpoint) refusal(r request, resp *http.Response) error {
+func (e *endpoint) errorOf(r request, resp *http.Response) error {
 	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxBatchBytes)) // it may name all keys of a batch
 	if bytes.HasPrefix(raw, []byte("Client sent an HTTP request to an HTTPS server")) {
-		return &refusal{message: fmt.Sprintf("the node at %s %s", e.base, ErrWantsTLS), err: errors.Join(ErrBadAnswer, ErrWantsTLS)}
+		return &remoteError{message: fmt.Sprintf("the node at %s %s", e.base, ErrWantsTLS), err: errors.Join(ErrBadAnswer, ErrWantsTLS)}
 	}
 	if err != nil {
 		return fmt.Errorf("%w at %s: read answer: %w", ErrUnreachable, e.base, err)
 	}
 	var body ErrorJSON
 	if err := json.Unmarshal(raw, &body); err != nil || body.Code == "" {
-		return e.foreignRefusal(r, resp)
+		return e.foreignError(r, resp)
 	}
 	return body.err()
 }
 
-// foreignRefusal explains an error page that is not a node's. Some statuses are those of a proxy in front of one.
-func (e *endpoint) foreignRefusal(r request, resp *http.Response) error {
+// foreignError explains an error page that is not a node's. Some statuses are those of a proxy in front of one.
+func (e *endpoint) foreignError(r request, resp *http.Response) error {
 	says := func(err error, meaning string) error {
-		return &refusal{message: fmt.Sprintf("the proxy at %s says %s: %s", e.base, resp.Status, meaning), err: errors.Join(err, ErrFromProxy)}
+		return &remoteError{message: fmt.Sprintf("the proxy at %s says %s: %s", e.base, resp.Status, meaning), err: errors.Join(err, ErrFromProxy)}
 	}
 	outcome := "; a write may have been applied"
 	if r.reads() {
@@ -231,7 +231,7 @@ func (e *endpoint) decode(ctx context.Context, resp *http.Response, out any) err
 // unmarshal is json.Unmarshal, and quick for a receipt.
 func unmarshal(raw []byte, out any) error {
 	if written, ok := out.(*WrittenJSON); ok {
-		if r, ok := parseReceipt(raw); ok {
+		if r, ok := parseShortWritten(raw); ok {
 			*written = r.written()
 			return nil
 		}
@@ -246,7 +246,7 @@ func (c *Client) call(ctx context.Context, r request, out any) (http.Header, err
 	if resp == nil {
 		return nil, err
 	}
-	defer hangUp(resp)
+	defer closeBody(resp)
 	if err != nil || out != nil {
 		return resp.Header, err
 	}

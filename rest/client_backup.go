@@ -23,10 +23,10 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOptio
 	}
 	resp, err := c.send(ctx, request{method: http.MethodGet, path: "/v1/backup", query: query})
 	if err != nil {
-		return ofLaterNodes(err, "it makes no backups")
+		return explainOlderNode(err, "it makes no backups")
 	}
-	defer hangUp(resp)
-	from := &source{Reader: resp.Body}
+	defer closeBody(resp)
+	from := &errorRecorder{Reader: resp.Body}
 	if _, err := io.Copy(w, from); from.err != nil {
 		return c.unreachable(ctx, from.err)
 	} else if err != nil {
@@ -46,21 +46,21 @@ func (c *Client) Restore(ctx context.Context, from io.Reader, opts ...kv.Restore
 		query.Set("storage", string(o.Storage))
 	}
 	var out kv.Restored
-	own := &source{Reader: from}
+	own := &errorRecorder{Reader: from}
 	_, err := c.call(ctx, request{method: http.MethodPost, path: "/v1/restore", query: query, header: octets(), stream: own}, &out)
 	if own.err != nil {
 		return out, fmt.Errorf("read the backup: %w", own.err)
 	}
-	return out, ofLaterNodes(err, "it restores no backups")
+	return out, explainOlderNode(err, "it restores no backups")
 }
 
 // ExportPlugin returns the bytes of an installed module: of the newest one where several have the name.
 func (c *Client) ExportPlugin(ctx context.Context, plugin string) ([]byte, error) {
 	resp, err := c.send(ctx, request{method: http.MethodGet, path: pluginPath(plugin) + "/module"})
 	if err != nil {
-		return nil, ofLaterNodes(err, "it gives no modules back")
+		return nil, explainOlderNode(err, "it gives no modules back")
 	}
-	defer hangUp(resp)
+	defer closeBody(resp)
 	module, err := io.ReadAll(resp.Body)
 	if err != nil {
 		return nil, c.unreachable(ctx, err)
@@ -75,22 +75,22 @@ func tablesQuery(names []string) url.Values {
 	return url.Values{"tables": {strings.Join(names, ",")}}
 }
 
-// ofLaterNodes says what a node of an earlier release, which does not know the path, cannot do.
-func ofLaterNodes(err error, what string) error {
+// explainOlderNode says what a node of an earlier release, which does not know the path, cannot do.
+func explainOlderNode(err error, what string) error {
 	if errors.Is(err, ErrNoResource) {
 		return fmt.Errorf("%w; %s", ErrOlderNode, what)
 	}
 	return err
 }
 
-// source remembers what kept it from being read to its end.
-type source struct {
+// errorRecorder remembers what kept it from being read to its end.
+type errorRecorder struct {
 	io.Reader
 
 	err error
 }
 
-func (s *source) Read(p []byte) (int, error) {
+func (s *errorRecorder) Read(p []byte) (int, error) {
 	n, err := s.Reader.Read(p)
 	if err != nil && err != io.EOF {
 		s.err = err

@@ -13,8 +13,8 @@ import (
 
 func TestOnlyAClientWithoutCredentialsFollowsARedirectElsewhere(t *testing.T) {
 	t.Parallel()
-	elsewhere := newPuppet(t, agrees, agrees)
-	addr := newPuppet(t, agrees, http.RedirectHandler(elsewhere.URL, http.StatusTemporaryRedirect).ServeHTTP).URL
+	elsewhere := newFakeNode(t, accepting, accepting)
+	addr := newFakeNode(t, accepting, http.RedirectHandler(elsewhere.URL, http.StatusTemporaryRedirect).ServeHTTP).URL
 	for _, config := range []rest.ClientConfig{
 		{Addrs: []string{addr}, Token: "sesame"},
 		{Addrs: []string{addr}, User: "app", Password: "sesame"},

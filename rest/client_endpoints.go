@@ -30,25 +30,25 @@ type endpoint struct {
 // a write that was sent there cannot be taken back; so a node that has not answered lately is probed
 // before it gets a request. Safe for concurrent use.
 type endpoints struct {
-	all      []*endpoint
-	patience time.Duration
+	all     []*endpoint
+	timeout time.Duration
 	// probe asks whether a node is ready.
 	probe func(context.Context, *endpoint) error
 
-	mu    sync.Mutex // guards what follows
-	at    int        // the one in use
-	heard time.Time  // when it answered last; zero after a failure
+	mu           sync.Mutex // guards what follows
+	at           int        // the one in use
+	lastResponse time.Time  // when it answered last; zero after a failure
 }
 
 // current returns the one in use, and whether it has answered lately.
 func (e *endpoints) current() (_ *endpoint, isLive bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.all[e.at], time.Since(e.heard) < e.patience
+	return e.all[e.at], time.Since(e.lastResponse) < e.timeout
 }
 
-// inTurn lists all, beginning with the one in use.
-func (e *endpoints) inTurn() []*endpoint {
+// rotated lists all, beginning with the one in use.
+func (e *endpoints) rotated() []*endpoint {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return slices.Concat(e.all[e.at:], e.all[:e.at])
@@ -57,7 +57,7 @@ func (e *endpoints) inTurn() []*endpoint {
 func (e *endpoints) use(node *endpoint) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.at, e.heard = slices.Index(e.all, node), time.Now()
+	e.at, e.lastResponse = slices.Index(e.all, node), time.Now()
 }
 
 // note records how a request ended. The late answer of a node that was left does not lead back to it.
@@ -67,18 +67,18 @@ func (e *endpoints) note(node *endpoint, hasAnswered bool) {
 	switch {
 	case e.all[e.at] != node:
 	case hasAnswered:
-		e.heard = time.Now()
+		e.lastResponse = time.Now()
 	default:
-		e.heard = time.Time{}
+		e.lastResponse = time.Time{}
 	}
 }
 
-// leave makes the next request begin with the node after this one, unless another is in use already.
-func (e *endpoints) leave(node *endpoint) {
+// skip makes the next request begin with the node after this one, unless another is in use already.
+func (e *endpoints) skip(node *endpoint) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.all[e.at] == node {
-		e.at, e.heard = (e.at+1)%len(e.all), time.Time{}
+		e.at, e.lastResponse = (e.at+1)%len(e.all), time.Time{}
 	}
 }
 
@@ -116,7 +116,7 @@ func (e *endpoints) search(ctx context.Context, candidates []*endpoint) (*endpoi
 		}
 	}
 	probes.Wait()
-	for _, fits := range []func(error) bool{func(err error) bool { return err == nil }, isOfNode} {
+	for _, fits := range []func(error) bool{func(err error) bool { return err == nil }, isFromNode} {
 		if i := slices.IndexFunc(errs, fits); i >= 0 {
 			return candidates[i], nil
 		}
@@ -127,13 +127,13 @@ func (e *endpoints) search(ctx context.Context, candidates []*endpoint) (*endpoi
 // headStart is the patience, or less where the caller's deadline would not leave every node its turn.
 func (e *endpoints) headStart(ctx context.Context) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok {
-		return min(e.patience, time.Until(deadline)/time.Duration(len(e.all)+1))
+		return min(e.timeout, time.Until(deadline)/time.Duration(len(e.all)+1))
 	}
-	return e.patience
+	return e.timeout
 }
 
 func (e *endpoints) probeInTime(ctx context.Context, node *endpoint) error {
-	limit := giveUpAfter * e.patience
+	limit := giveUpAfter * e.timeout
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("%w within %s", ErrUnreachable, limit))
 	defer cancel()
 	return e.probe(ctx, node)
@@ -143,7 +143,7 @@ func (e *endpoints) probeInTime(ctx context.Context, node *endpoint) error {
 // called. Most answers come before it needs a goroutine.
 func (e *endpoints) onSilence(ctx context.Context, node *endpoint, others []*endpoint, leave func()) (stop func()) {
 	begun := make(chan context.CancelFunc, 1)
-	timer := time.AfterFunc(e.patience, func() {
+	timer := time.AfterFunc(e.timeout, func() {
 		defer close(begun)
 		waiting, cancel := context.WithCancel(ctx)
 		begun <- cancel
@@ -173,13 +173,13 @@ func (e *endpoints) awaitSilence(ctx context.Context, node *endpoint, others []*
 		select {
 		case <-ctx.Done():
 			return false
-		case <-time.After(e.patience):
+		case <-time.After(e.timeout):
 		}
 	}
 }
 
-// isOfNode says whether an error is what a node has answered.
-func isOfNode(err error) bool {
+// isFromNode says whether an error is what a node has answered.
+func isFromNode(err error) bool {
 	others := []error{ErrUnreachable, ErrBadAnswer, context.Canceled, context.DeadlineExceeded}
 	return !slices.ContainsFunc(others, func(other error) bool { return errors.Is(err, other) })
 }

@@ -48,7 +48,7 @@ func (c *Client) exchange(ctx context.Context, node *endpoint, r request) (*http
 		return nil, node.failure(ctx, err)
 	case resp.Header["Location"] != nil:
 		follower := *c.http
-		follower.Transport = &answered{first: resp, further: c.http.Transport}
+		follower.Transport = &replayTransport{first: resp, further: c.http.Transport}
 		return node.exchangeBy(ctx, &follower, r)
 	default:
 		return resp, nil
@@ -83,13 +83,13 @@ func (e *endpoint) withLogin(header http.Header) http.Header {
 	return all
 }
 
-// answered lets an http.Client follow a redirect without sending the first request again.
-type answered struct {
+// replayTransport lets an http.Client follow a redirect without sending the first request again.
+type replayTransport struct {
 	first   *http.Response
 	further http.RoundTripper
 }
 
-func (a *answered) RoundTrip(r *http.Request) (*http.Response, error) {
+func (a *replayTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if isRedirected := r.Response != nil; isRedirected {
 		return a.further.RoundTrip(r)
 	}

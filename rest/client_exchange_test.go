@@ -28,7 +28,7 @@ func TestAClientSendsTheSameWithAndWithoutNetHTTP(t *testing.T) {
 		body, _ := io.ReadAll(r.Body)
 		r.Header.Del("Accept-Encoding")
 		heard <- fmt.Sprint(r.Method, r.Host, r.RequestURI, r.Header, string(body))
-		agrees(w, r)
+		accepting(w, r)
 	}))
 	t.Cleanup(node.Close)
 	c := clientWith(t, rest.ClientConfig{Addrs: []string{node.URL + "/a%20b/"}, Token: "secret"})
@@ -61,7 +61,7 @@ func TestAClientUnderstandsTheSameWithAndWithoutNetHTTP(t *testing.T) {
 		ok + sized[:25], ok + "Content-Length: 2\r\n" + sized, ok, "", "INFO {}\r\n", "HTTP/1.1 502 Bad Gateway\r\n" + sized,
 		"HTTP/1.1 307 Elsewhere\r\nConnection: close\r\nLocation: /readyz\r\n" + sized, "HTTP/1.1 201 Created\r\nLocation: /k\r\n" + sized,
 	} {
-		node := newPuppet(t, agrees, func(w http.ResponseWriter, _ *http.Request) {
+		node := newFakeNode(t, accepting, func(w http.ResponseWriter, _ *http.Request) {
 			conn, _, _ := http.NewResponseController(w).Hijack()
 			_, _ = io.WriteString(conn, answer)
 			_ = conn.Close()
@@ -84,10 +84,10 @@ func TestOnlyAReadIsSentAgainWhenAKeptConnectionBreaks(t *testing.T) {
 		1: putOne,
 		2: func(ctx context.Context, c *rest.Client) error { _, err := c.Tables(ctx); return err },
 	} {
-		node := newPuppet(t, agrees, agrees)
+		node := newFakeNode(t, accepting, accepting)
 		client := patientClient(t, node.URL)
 		require.NoError(t, ask(t.Context(), client))
-		node.act(agrees, dies)
+		node.act(accepting, dies)
 		require.ErrorIs(t, ask(t.Context(), client), rest.ErrUnreachable)
 		require.Equal(t, 1+want, node.asked.Load())
 	}
@@ -95,20 +95,20 @@ func TestOnlyAReadIsSentAgainWhenAKeptConnectionBreaks(t *testing.T) {
 
 func TestARequestThatIsGivenUpTakesItsConnectionAlong(t *testing.T) {
 	t.Parallel()
-	node := newPuppet(t, agrees, agrees)
+	node := newFakeNode(t, accepting, accepting)
 	client := patientClient(t, node.URL)
 	require.NoError(t, putOne(t.Context(), client))
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	gone := make(chan struct{})
-	node.act(agrees, func(w http.ResponseWriter, r *http.Request) {
+	node.act(accepting, func(w http.ResponseWriter, r *http.Request) {
 		cancel()
 		saysNothing(w, r)
 		close(gone)
 	})
 	require.ErrorIs(t, putOne(ctx, client), context.Canceled)
 	<-gone
-	node.act(agrees, agrees)
+	node.act(accepting, accepting)
 	require.ErrorIs(t, putOne(ctx, client), context.Canceled)
 	require.NoError(t, putOne(t.Context(), client))
 	require.EqualValues(t, 3, node.asked.Load())
@@ -127,6 +127,6 @@ func TestValueReadsTheBytesAlone(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, string(got))
 	}
-	_, err = patientClient(t, newPuppet(t, agrees, agrees).URL).Value(t.Context(), "t", "k")
+	_, err = patientClient(t, newFakeNode(t, accepting, accepting).URL).Value(t.Context(), "t", "k")
 	require.ErrorIs(t, err, rest.ErrBadAnswer, "the page of some web server is no value")
 }

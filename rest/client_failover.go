@@ -16,7 +16,7 @@ import (
 // certain that the request has changed nothing.
 func (c *Client) sendToAny(ctx context.Context, r request) (*http.Response, error) {
 	var failed failures
-	for left := c.nodes.inTurn(); len(left) > 0; {
+	for left := c.nodes.rotated(); len(left) > 0; {
 		node, err := c.nodes.choose(ctx, left)
 		if err != nil {
 			return nil, append(failed, err)
@@ -29,7 +29,7 @@ func (c *Client) sendToAny(ctx context.Context, r request) (*http.Response, erro
 		} else {
 			resp, mayRepeat, err = c.tryWrite(ctx, node, r)
 		}
-		c.nodes.note(node, isOfNode(err) && !isUnavailable(err))
+		c.nodes.note(node, isFromNode(err) && !isUnavailable(err))
 		switch {
 		case !mayRepeat, ctx.Err() != nil && !r.reads():
 			return resp, err // alone: the earlier failures would say that nothing was written
@@ -73,25 +73,25 @@ func (c *Client) tryRead(ctx context.Context, node *endpoint, others []*endpoint
 	resp, err := c.sendTo(ctx, node, r)
 	stop()
 	if err == nil && ctx.Err() != nil {
-		hangUp(resp)
+		closeBody(resp)
 		err = node.failure(ctx, ctx.Err())
 	}
 	if err != nil {
 		end(nil)
-		return resp, !isOfNode(err) || isUnavailable(err) || errors.Is(err, ErrPeerFailed) || errors.Is(err, kv.ErrNoQuorum), err
+		return resp, !isFromNode(err) || isUnavailable(err) || errors.Is(err, ErrPeerFailed) || errors.Is(err, kv.ErrNoQuorum), err
 	}
-	resp.Body = endingBody{resp.Body, end}
+	resp.Body = cancelingBody{resp.Body, end}
 	return resp, false, nil
 }
 
-// endingBody ends the context of its request when it is closed.
-type endingBody struct {
+// cancelingBody ends the context of its request when it is closed.
+type cancelingBody struct {
 	io.ReadCloser
 
 	end context.CancelCauseFunc
 }
 
-func (b endingBody) Close() error {
+func (b cancelingBody) Close() error {
 	defer b.end(nil)
 	return b.ReadCloser.Close()
 }
@@ -100,7 +100,7 @@ func (b endingBody) Close() error {
 func (c *Client) probe(ctx context.Context, node *endpoint) error {
 	resp, err := c.sendUnwatched(ctx, node, request{method: http.MethodGet, path: "/readyz", answer: new(HealthJSON)})
 	if err == nil {
-		hangUp(resp)
+		closeBody(resp)
 	}
 	return err
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-func TestAWritePassesOverAnAddressWhoseDialHangs(t *testing.T) {
+func TestAWriteSkipsAnAddressWhoseDialHangs(t *testing.T) {
 	t.Parallel()
-	client := clientWith(t, rest.ClientConfig{Addrs: []string{silent(t), newPuppet(t, agrees, agrees).URL}})
+	client := clientWith(t, rest.ClientConfig{Addrs: []string{silent(t), newFakeNode(t, accepting, accepting).URL}})
 	require.NoError(t, putOne(t.Context(), client))
 }

@@ -17,17 +17,17 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// puppet is a node that does what a test says, and counts what it is asked beside probes.
-type puppet struct {
+// fakeNode is a node that does what a test says, and counts what it is asked beside probes.
+type fakeNode struct {
 	*httptest.Server
 
 	asked            atomic.Int32
 	onProbe, onOther atomic.Pointer[http.HandlerFunc]
 }
 
-func newPuppet(t *testing.T, onProbe, onOther http.HandlerFunc) *puppet {
+func newFakeNode(t *testing.T, onProbe, onOther http.HandlerFunc) *fakeNode {
 	t.Helper()
-	p := new(puppet)
+	p := new(fakeNode)
 	p.act(onProbe, onOther)
 	p.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -42,12 +42,12 @@ func newPuppet(t *testing.T, onProbe, onOther http.HandlerFunc) *puppet {
 	return p
 }
 
-func (p *puppet) act(onProbe, onOther http.HandlerFunc) {
+func (p *fakeNode) act(onProbe, onOther http.HandlerFunc) {
 	p.onProbe.Store(&onProbe)
 	p.onOther.Store(&onOther)
 }
 
-func agrees(w http.ResponseWriter, _ *http.Request)      { _, _ = io.WriteString(w, "{}\n") }
+func accepting(w http.ResponseWriter, _ *http.Request)   { _, _ = io.WriteString(w, "{}\n") }
 func saysNothing(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
 func dies(http.ResponseWriter, *http.Request)            { panic(http.ErrAbortHandler) }
 
@@ -56,7 +56,7 @@ func diesInTheAnswer(w http.ResponseWriter, _ *http.Request) {
 	_, _ = io.WriteString(w, "{}\n")
 }
 
-func turnsDown(code string) http.HandlerFunc {
+func refusesWith(code string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, `{"code":"`+code+`","message":"`+code+`"}`, http.StatusServiceUnavailable)
 	}
@@ -65,7 +65,7 @@ func turnsDown(code string) http.HandlerFunc {
 // refusing returns an address at which nobody listens or can begin to: the near end of a connection.
 func refusing(t *testing.T) string {
 	t.Helper()
-	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", newPuppet(t, agrees, agrees).Listener.Addr().String())
+	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", newFakeNode(t, accepting, accepting).Listener.Addr().String())
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
 	return conn.LocalAddr().String()
@@ -92,10 +92,10 @@ func putOne(ctx context.Context, client *rest.Client) error {
 
 func TestAWriteIsNotSentToANodeThatIsOutOfService(t *testing.T) {
 	t.Parallel()
-	for name, does := range map[string]http.HandlerFunc{"stopped": saysNothing, "dying": dies, "not ready": turnsDown("not_ready"), "no node": http.NotFound} {
+	for name, does := range map[string]http.HandlerFunc{"stopped": saysNothing, "dying": dies, "not ready": refusesWith("not_ready"), "no node": http.NotFound} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			bad, good := newPuppet(t, does, does), newPuppet(t, agrees, agrees)
+			bad, good := newFakeNode(t, does, does), newFakeNode(t, accepting, accepting)
 			client := clientWith(t, rest.ClientConfig{Addrs: []string{refusing(t), bad.URL, good.URL}})
 			require.NoError(t, putOne(t.Context(), client))
 			require.Zero(t, bad.asked.Load())
@@ -104,13 +104,13 @@ func TestAWriteIsNotSentToANodeThatIsOutOfService(t *testing.T) {
 	}
 }
 
-func TestAWriteThatWasTurnedDownGoesToTheNextNodeAndTheClientStaysThere(t *testing.T) {
+func TestARefusedWriteGoesToTheNextNodeAndTheClientStaysThere(t *testing.T) {
 	t.Parallel()
 	for _, code := range []string{"not_ready", "closed"} {
-		first, second := newPuppet(t, agrees, turnsDown(code)), newPuppet(t, agrees, agrees)
+		first, second := newFakeNode(t, accepting, refusesWith(code)), newFakeNode(t, accepting, accepting)
 		client := patientClient(t, first.URL, second.URL)
 		require.NoError(t, putOne(t.Context(), client))
-		first.act(agrees, agrees)
+		first.act(accepting, accepting)
 		require.NoError(t, putOne(t.Context(), client))
 		require.EqualValues(t, 1, first.asked.Load())
 		require.EqualValues(t, 2, second.asked.Load())
@@ -119,7 +119,7 @@ func TestAWriteThatWasTurnedDownGoesToTheNextNodeAndTheClientStaysThere(t *testi
 
 func TestAWriteThatFindsNoConnectionGoesToTheNextNode(t *testing.T) {
 	t.Parallel()
-	first, second := newPuppet(t, agrees, agrees), newPuppet(t, agrees, agrees)
+	first, second := newFakeNode(t, accepting, accepting), newFakeNode(t, accepting, accepting)
 	client := patientClient(t, first.URL, second.URL)
 	require.NoError(t, putOne(t.Context(), client))
 	first.Close()
@@ -136,12 +136,12 @@ func TestAWriteThatMayHaveArrivedIsNeverRepeated(t *testing.T) {
 	}{
 		{dies, rest.ErrNotRepeated},
 		{diesInTheAnswer, rest.ErrNotRepeated},
-		{turnsDown("not_acknowledged"), kv.ErrNotAcknowledged},
-		{turnsDown("peer_failed"), rest.ErrPeerFailed},
+		{refusesWith("not_acknowledged"), kv.ErrNotAcknowledged},
+		{refusesWith("peer_failed"), rest.ErrPeerFailed},
 		{http.NotFound, rest.ErrBadAnswer},
 		{http.RedirectHandler("http://"+refusing(t), http.StatusSeeOther).ServeHTTP, rest.ErrRedirected},
 	} {
-		closing, asked, spare := newPuppet(t, agrees, turnsDown("closed")), newPuppet(t, agrees, c.does), newPuppet(t, agrees, agrees)
+		closing, asked, spare := newFakeNode(t, accepting, refusesWith("closed")), newFakeNode(t, accepting, c.does), newFakeNode(t, accepting, accepting)
 		err := putOne(t.Context(), patientClient(t, closing.URL, asked.URL, spare.URL))
 		require.ErrorIs(t, err, c.want)
 		require.NotErrorIs(t, err, kv.ErrClosed, "that would say that nothing was written")
@@ -152,7 +152,7 @@ func TestAWriteThatMayHaveArrivedIsNeverRepeated(t *testing.T) {
 
 func TestARestoreThatHasBegunIsNotRepeated(t *testing.T) {
 	t.Parallel()
-	first, second := newPuppet(t, agrees, turnsDown("closed")), newPuppet(t, agrees, agrees)
+	first, second := newFakeNode(t, accepting, refusesWith("closed")), newFakeNode(t, accepting, accepting)
 	_, err := patientClient(t, first.URL, second.URL).Restore(t.Context(), strings.NewReader("backup"))
 	require.ErrorIs(t, err, kv.ErrClosed)
 	require.Zero(t, second.asked.Load())
@@ -160,16 +160,16 @@ func TestARestoreThatHasBegunIsNotRepeated(t *testing.T) {
 
 func TestAReadIsRepeatedAtTheNextNode(t *testing.T) {
 	t.Parallel()
-	for _, does := range []http.HandlerFunc{dies, diesInTheAnswer, turnsDown("peer_failed"), turnsDown("closed")} {
-		_, err := patientClient(t, newPuppet(t, agrees, does).URL, newPuppet(t, agrees, agrees).URL).Tables(t.Context())
+	for _, does := range []http.HandlerFunc{dies, diesInTheAnswer, refusesWith("peer_failed"), refusesWith("closed")} {
+		_, err := patientClient(t, newFakeNode(t, accepting, does).URL, newFakeNode(t, accepting, accepting).URL).Tables(t.Context())
 		require.NoError(t, err)
 	}
 }
 
 func TestAReadLeavesANodeThatStopsMeanwhile(t *testing.T) {
 	t.Parallel()
-	first, second := newPuppet(t, agrees, agrees), newPuppet(t, agrees, agrees)
-	first.act(agrees, func(w http.ResponseWriter, r *http.Request) {
+	first, second := newFakeNode(t, accepting, accepting), newFakeNode(t, accepting, accepting)
+	first.act(accepting, func(w http.ResponseWriter, r *http.Request) {
 		first.act(saysNothing, saysNothing)
 		saysNothing(w, r)
 	})
@@ -180,13 +180,13 @@ func TestAReadLeavesANodeThatStopsMeanwhile(t *testing.T) {
 
 func TestANodeThatIsNotReadyIsAskedWhenThereIsNoOther(t *testing.T) {
 	t.Parallel()
-	_, err := patientClient(t, refusing(t), newPuppet(t, turnsDown("not_ready"), agrees).URL).Status(t.Context())
+	_, err := patientClient(t, refusing(t), newFakeNode(t, refusesWith("not_ready"), accepting).URL).Status(t.Context())
 	require.NoError(t, err)
 }
 
 func TestWhenNoNodeAnswersTheErrorNamesEach(t *testing.T) {
 	t.Parallel()
-	addrs := []string{refusing(t), newPuppet(t, saysNothing, saysNothing).URL}
+	addrs := []string{refusing(t), newFakeNode(t, saysNothing, saysNothing).URL}
 	err := putOne(t.Context(), clientWith(t, rest.ClientConfig{Addrs: addrs, Patience: time.Millisecond}))
 	require.ErrorIs(t, err, rest.ErrUnreachable)
 	require.ErrorContains(t, err, addrs[0])

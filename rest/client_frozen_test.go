@@ -50,9 +50,9 @@ func saying(text string) http.HandlerFunc {
 }
 
 // impatient returns a client, and a context that only keeps a broken one from hanging.
-func impatient(t *testing.T, patience time.Duration, addrs ...string) (context.Context, *rest.Client) {
+func impatient(t *testing.T, timeout time.Duration, addrs ...string) (context.Context, *rest.Client) {
 	t.Helper()
-	client, err := rest.NewClientWith(rest.ClientConfig{Addrs: addrs, Patience: patience})
+	client, err := rest.NewClientWith(rest.ClientConfig{Addrs: addrs, Patience: timeout})
 	require.NoError(t, err)
 	t.Cleanup(client.Close)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -156,23 +156,23 @@ func TestFollowMovesOnFromANodeThatIsFrozenOrCutOff(t *testing.T) {
 	}
 }
 
-// abandoned is a node that is not ready, and has lost the peer to which it passes requests on.
-type abandoned struct {
+// disconnectedPeerStore is a node that is not ready, and has lost the peer to which it passes requests on.
+type disconnectedPeerStore struct {
 	kv.Store
 
 	peer string
 }
 
-func (abandoned) Ready() bool                 { return false }
-func (a abandoned) ReadyPeer() (string, bool) { return a.peer, true }
+func (disconnectedPeerStore) Ready() bool                 { return false }
+func (a disconnectedPeerStore) ReadyPeer() (string, bool) { return a.peer, true }
 
-func (a abandoned) Members(context.Context) ([]kv.Member, error) {
+func (a disconnectedPeerStore) Members(context.Context) ([]kv.Member, error) {
 	return []kv.Member{{Name: "b", HTTP: a.peer}}, nil
 }
 
-func TestRequestThatIsPassedOnToAFrozenPeerFails(t *testing.T) {
+func TestRequestForwardedToAFrozenPeerFails(t *testing.T) {
 	t.Parallel()
 	peer := strings.TrimPrefix(scripted(t, true, saying("")), "http://")
-	ctx, client := impatient(t, time.Minute, start(t, abandoned{peer: peer}))
+	ctx, client := impatient(t, time.Minute, start(t, disconnectedPeerStore{peer: peer}))
 	require.ErrorIs(t, client.Backup(ctx, io.Discard), rest.ErrPeerFailed)
 }

@@ -76,9 +76,9 @@ func (c *Client) Put(ctx context.Context, table string, kvs []kv.KV, opts ...Wri
 	written, err := c.write(ctx, r)
 	hasSiblings := slices.ContainsFunc(kvs, func(item kv.KV) bool { return len(item.Siblings) > 0 })
 	switch {
-	case complainsOf(err, `unknown query parameter "ttl"`, `unknown query parameter "expires"`, `unknown field "expires"`, `unknown field "persistent"`):
+	case isBadRequestWith(err, `unknown query parameter "ttl"`, `unknown query parameter "expires"`, `unknown field "expires"`, `unknown field "persistent"`):
 		err = fmt.Errorf("%w; %s", ErrOlderNode, lacksExpiry)
-	case hasSiblings && complainsOf(err, "neither value nor value_base64", `unknown field "base"`, `unknown field "new"`):
+	case hasSiblings && isBadRequestWith(err, "neither value nor value_base64", `unknown field "base"`, `unknown field "new"`):
 		err = fmt.Errorf("%w; it takes no siblings, which some of these entries have, and nothing was written", ErrOlderNode)
 	}
 	return written, err
@@ -105,8 +105,8 @@ func putRequest(table string, kvs []kv.KV, o writeOptions) (request, error) {
 	return request{method: http.MethodPut, path: tablePath(table, keySuffix(item.Key)), query: o.query, header: o.header, body: item.Value}, nil
 }
 
-// complainsOf says whether a node has refused a request with one of these phrases, by which an older one is recognised.
-func complainsOf(err error, phrases ...string) bool {
+// isBadRequestWith says whether a node has refused a request with one of these phrases, by which an older one is recognised.
+func isBadRequestWith(err error, phrases ...string) bool {
 	return errors.Is(err, ErrBadRequest) && slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(err.Error(), phrase) })
 }
 

@@ -56,7 +56,7 @@ func (c *Client) Count(ctx context.Context, table string, q kv.Query) (int, erro
 	}
 	var body CountJSON
 	_, err := c.call(ctx, request{method: http.MethodGet, path: tablePath(table, "/count"), query: valuesOf(q)}, &body)
-	return body.Count, ofLaterNodes(err, "it cannot count entries")
+	return body.Count, explainOlderNode(err, "it cannot count entries")
 }
 
 // GetMany reads several keys, there or not; see [kv.Scanner].
@@ -80,7 +80,7 @@ func (c *Client) DeleteMatching(ctx context.Context, table string, p kv.Pattern,
 	maps.Copy(o.query, valuesOf(kv.Query{Pattern: p}))
 	var body CountJSON
 	_, err := c.call(ctx, request{method: http.MethodPost, path: tablePath(table, "/entries/delete-matching"), query: o.query, header: o.header}, &body)
-	return body.Count, ofLaterNodes(err, "it cannot delete by a pattern")
+	return body.Count, explainOlderNode(err, "it cannot delete by a pattern")
 }
 
 func (c *Client) readEntries(ctx context.Context, r request, take func(kv.Entry) bool) (next string, err error) {
@@ -88,9 +88,9 @@ func (c *Client) readEntries(ctx context.Context, r request, take func(kv.Entry)
 	r.header.Set(headerBase, "true")
 	resp, err := c.send(ctx, r)
 	if err != nil {
-		return "", ofLaterReaders(err)
+		return "", explainOlderReader(err)
 	}
-	defer hangUp(resp)
+	defer closeBody(resp)
 	for lines := json.NewDecoder(resp.Body); ; {
 		var line struct {
 			EntryJSON
@@ -115,14 +115,14 @@ func (c *Client) readEntries(ctx context.Context, r request, take func(kv.Entry)
 	}
 }
 
-// ofLaterReaders says so when a read was refused because the node is of an earlier release.
-func ofLaterReaders(err error) error {
+// explainOlderReader says so when a read was refused because the node is of an earlier release.
+func explainOlderReader(err error) error {
 	const lacks = "it reads one key or all that match a glob, and watches from now on"
 	switch {
-	case complainsOf(err, `unknown query parameter "deleted"`):
+	case isBadRequestWith(err, `unknown query parameter "deleted"`):
 		return fmt.Errorf("%w; it leaves out the conflicts that were decided to be deletes", ErrOlderNode)
-	case complainsOf(err, "unknown query parameter"):
+	case isBadRequestWith(err, "unknown query parameter"):
 		return fmt.Errorf("%w; %s", ErrOlderNode, lacks)
 	}
-	return ofLaterNodes(err, lacks)
+	return explainOlderNode(err, lacks)
 }

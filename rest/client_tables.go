@@ -26,7 +26,7 @@ func (c *Client) sendTable(ctx context.Context, method, name string, o kv.TableO
 	switch {
 	case errors.Is(err, ErrBadMethod):
 		err = fmt.Errorf("%w; it cannot alter tables", ErrOlderNode)
-	case complainsOf(err, "unknown field"):
+	case isBadRequestWith(err, "unknown field"):
 		err = fmt.Errorf("%w; it does not know one of these options, and nothing was changed (%s)", ErrOlderNode, err.Error())
 	}
 	return info, err

@@ -16,7 +16,7 @@ func (c *Client) Incr(ctx context.Context, table, key string, by int64, opts ...
 	r.query.Set("by", strconv.FormatInt(by, 10))
 	var body CountedJSON
 	if _, err := c.call(ctx, r, &body); err != nil {
-		return kv.Counted{}, ofLaterNodes(err, "it cannot count")
+		return kv.Counted{}, explainOlderNode(err, "it cannot count")
 	}
 	written, err := body.Written()
 	return kv.Counted{Written: written, Number: body.Number}, err
@@ -27,13 +27,13 @@ func (c *Client) Expire(ctx context.Context, table, key string, ttl time.Duratio
 	r := updateRequest(table, "/expire", key, opts)
 	r.query.Set("ttl", string(kv.TTLOf(ttl)))
 	written, err := c.write(ctx, r)
-	return written, ofLaterNodes(err, lacksExpiry)
+	return written, explainOlderNode(err, lacksExpiry)
 }
 
 // Persist lets a key stay for good; see [kv.Updater].
 func (c *Client) Persist(ctx context.Context, table, key string, opts ...WriteOption) (kv.Written, error) {
 	written, err := c.write(ctx, updateRequest(table, "/persist", key, opts))
-	return written, ofLaterNodes(err, lacksExpiry)
+	return written, explainOlderNode(err, lacksExpiry)
 }
 
 // lacksExpiry is said of an older node.

@@ -36,7 +36,7 @@ func (c *Client) WatchSince(ctx context.Context, table string, p kv.Pattern, sin
 
 // Follow is WatchSince that goes on by itself when the watch breaks off, at whichever of the client's
 // nodes answers, and yields kv.Synced again then. It gives up when none has for patience; 0 is never.
-func (c *Client) Follow(ctx context.Context, table string, p kv.Pattern, since string, patience time.Duration) (iter.Seq2[kv.Change, error], error) {
+func (c *Client) Follow(ctx context.Context, table string, p kv.Pattern, since string, timeout time.Duration) (iter.Seq2[kv.Change, error], error) {
 	changes, err := c.WatchSince(ctx, table, p, since)
 	if err != nil {
 		return nil, err
@@ -53,8 +53,8 @@ func (c *Client) Follow(ctx context.Context, table string, p kv.Pattern, since s
 			if err == nil {
 				return
 			}
-			err = persist(ctx, err, patience, func() (err error) {
-				changes, err = c.watch(ctx, table, p, since, min(cmp.Or(patience, maxSilence), maxSilence))
+			err = retry(ctx, err, timeout, func() (err error) {
+				changes, err = c.watch(ctx, table, p, since, min(cmp.Or(timeout, maxSilence), maxSilence))
 				return err
 			})
 		}
@@ -62,9 +62,9 @@ func (c *Client) Follow(ctx context.Context, table string, p kv.Pattern, since s
 	}, nil
 }
 
-// persist tries again after an error, for as long as that may help.
-func persist(ctx context.Context, err error, patience time.Duration, try func() error) error {
-	for began := time.Now(); err != nil && ProblemOf(err).Exit == ExitUnavailable && (patience == 0 || time.Since(began) < patience); err = try() {
+// retry tries again after an error, for as long as that may help.
+func retry(ctx context.Context, err error, timeout time.Duration, try func() error) error {
+	for began := time.Now(); err != nil && ProblemOf(err).Exit == ExitUnavailable && (timeout == 0 || time.Since(began) < timeout); err = try() {
 		select {
 		case <-time.After(followPause):
 		case <-ctx.Done():
@@ -75,7 +75,7 @@ func persist(ctx context.Context, err error, patience time.Duration, try func() 
 }
 
 // watch gives the node so much time to begin its answer.
-func (c *Client) watch(ctx context.Context, table string, p kv.Pattern, since string, patience time.Duration) (iter.Seq2[kv.Change, error], error) {
+func (c *Client) watch(ctx context.Context, table string, p kv.Pattern, since string, timeout time.Duration) (iter.Seq2[kv.Change, error], error) {
 	p.Deleted = false
 	r := request{method: http.MethodGet, path: tablePath(table, "/watch"), query: valuesOf(kv.Query{Pattern: p}), header: http.Header{"Accept": {typeNDJSON}}}
 	if since != "" {
@@ -85,11 +85,11 @@ func (c *Client) watch(ctx context.Context, table string, p kv.Pattern, since st
 	giveUp := func(after time.Duration) *time.Timer {
 		return time.AfterFunc(after, func() { cancel(fmt.Errorf("%w: nothing heard for %s", ErrUnreachable, after)) })
 	}
-	defer giveUp(patience).Stop()
+	defer giveUp(timeout).Stop()
 	resp, err := c.send(ctx, r) //nolint:bodyclose // the iteration closes it
 	if err != nil {
 		cancel(nil)
-		return nil, ofLaterReaders(err)
+		return nil, explainOlderReader(err)
 	}
 	lines := json.NewDecoder(resp.Body)
 	node, _ := c.nodes.current()
@@ -97,18 +97,18 @@ func (c *Client) watch(ctx context.Context, table string, p kv.Pattern, since st
 		defer giveUp(maxSilence).Stop()
 		change, alive, err := c.nextChange(ctx, table, lines)
 		if errors.Is(err, kv.ErrNoQuorum) {
-			c.nodes.leave(node) // it is cut off, although it is ready
+			c.nodes.skip(node) // it is cut off, although it is ready
 		}
 		return change, alive, err
 	}
 	if _, _, err := next(); err != nil {
-		hangUp(resp)
+		closeBody(resp)
 		cancel(nil)
 		return nil, err
 	}
 	return func(yield func(kv.Change, error) bool) {
 		defer cancel(nil)
-		defer hangUp(resp)
+		defer closeBody(resp)
 		for {
 			if change, alive, err := next(); !alive && (!yield(change, err) || err != nil) {
 				return

@@ -48,7 +48,7 @@ func (c *Client) sendTo(ctx context.Context, node *endpoint, r request) (*http.R
 func (d *watchdog) schedule(ctx context.Context) {
 	before := d.progress.Load()
 	isStalled := func() bool { return ctx.Err() == nil && !d.isPaused.Load() && d.progress.Load() == before }
-	d.timer.Store(time.AfterFunc(d.client.nodes.patience, func() {
+	d.timer.Store(time.AfterFunc(d.client.nodes.timeout, func() {
 		if isStalled() && d.client.isSilent(ctx, d.node) && isStalled() {
 			d.cancel(ErrNotResponding)
 		}
@@ -95,7 +95,7 @@ func (b watchedBody) Close() error {
 // healthCheck is the latest one of a node. All requests of a client share it, so that many quiet watches
 // cost the node no more than one.
 type healthCheck struct {
-	turn     chan struct{} // holds a value while somebody checks; guards what follows
+	lock     chan struct{} // holds a value while somebody checks; guards what follows
 	ended    time.Time
 	isSilent bool
 }
@@ -104,12 +104,12 @@ type healthCheck struct {
 func (c *Client) isSilent(ctx context.Context, node *endpoint) bool {
 	asked, check := time.Now(), &node.health
 	select {
-	case check.turn <- struct{}{}:
-		defer func() { <-check.turn }()
+	case check.lock <- struct{}{}:
+		defer func() { <-check.lock }()
 	case <-ctx.Done():
 		return false
 	}
-	if check.ended.After(asked) || !check.isSilent && asked.Sub(check.ended) < c.nodes.patience {
+	if check.ended.After(asked) || !check.isSilent && asked.Sub(check.ended) < c.nodes.timeout {
 		return check.isSilent
 	}
 	isSilent := c.checkHealth(ctx, node)
@@ -139,7 +139,7 @@ func (c *Client) checkHealth(ctx context.Context, node *endpoint) (isSilent bool
 			return isUnroutable(err)
 		case <-ctx.Done():
 			return false
-		case <-time.After(c.nodes.patience):
+		case <-time.After(c.nodes.timeout):
 		}
 	}
 	return true

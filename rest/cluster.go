@@ -16,7 +16,7 @@ type HealthJSON struct {
 	Status string `json:"status"`
 }
 
-func (s *Server) members(w *tracked, r *http.Request) error {
+func (s *Server) members(w *responseWriter, r *http.Request) error {
 	members, err := w.store().Members(r.Context())
 	if err != nil {
 		return err
@@ -24,7 +24,7 @@ func (s *Server) members(w *tracked, r *http.Request) error {
 	return writeJSON(w, MembersJSON{Members: orEmpty(members)})
 }
 
-func (s *Server) forgetMember(w *tracked, r *http.Request) error {
+func (s *Server) forgetMember(w *responseWriter, r *http.Request) error {
 	if err := w.store().Forget(r.Context(), r.PathValue("name")); err != nil {
 		return err
 	}
@@ -32,7 +32,7 @@ func (s *Server) forgetMember(w *tracked, r *http.Request) error {
 	return nil
 }
 
-func (s *Server) status(w *tracked, r *http.Request) error {
+func (s *Server) status(w *responseWriter, r *http.Request) error {
 	status, err := w.store().Status(r.Context())
 	if err != nil {
 		return err
@@ -41,18 +41,18 @@ func (s *Server) status(w *tracked, r *http.Request) error {
 	return writeJSON(w, status)
 }
 
-func (s *Server) metrics(w *tracked, r *http.Request) error {
+func (s *Server) metrics(w *responseWriter, r *http.Request) error {
 	s.config.Metrics.ServeHTTP(w, r)
 	return nil
 }
 
 // healthz says that the process answers.
-func (s *Server) healthz(w *tracked, _ *http.Request) error {
+func (s *Server) healthz(w *responseWriter, _ *http.Request) error {
 	return writeJSON(w, HealthJSON{Status: "ok"})
 }
 
 // readyz says whether the node answers from its own data.
-func (s *Server) readyz(w *tracked, _ *http.Request) error {
+func (s *Server) readyz(w *responseWriter, _ *http.Request) error {
 	if !s.gateway.Ready() {
 		return kv.ErrNotReady
 	}

@@ -25,7 +25,7 @@ type clusterHealthJSON struct {
 }
 
 // clusterHealth does what `kvnode cluster health` does, from this node and with the client's login.
-func (s *Server) clusterHealth(w *tracked, r *http.Request) error {
+func (s *Server) clusterHealth(w *responseWriter, r *http.Request) error {
 	own, err := health.Ask(r.Context(), localSource{w.store()})
 	if err != nil {
 		return err
@@ -42,9 +42,9 @@ func (s *Server) clusterHealth(w *tracked, r *http.Request) error {
 	answer := clusterHealthJSON{Healthy: true, Members: orEmpty(members)}
 	if err := members.Err(); err != nil {
 		answer.Healthy, answer.ErrorJSON = false, &ErrorJSON{Code: ProblemOf(kv.ErrNotReady).Code, Message: err.Error()}
-		w.set("Retry-After", "1")
-		w.set("Content-Type", "application/json")
-		w.set("X-Content-Type-Options", "nosniff")
+		w.setHeader("Retry-After", "1")
+		w.setHeader("Content-Type", "application/json")
+		w.setHeader("X-Content-Type-Options", "nosniff")
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
 	return writeJSON(w, answer)

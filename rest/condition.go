@@ -23,7 +23,7 @@ type condition struct {
 }
 
 func conditionOf(r *http.Request) (c condition, err error) {
-	contexts, match, noneMatch := r.Header[headerContext], linesOf(r, "If-Match"), linesOf(r, "If-None-Match")
+	contexts, match, noneMatch := r.Header[headerContext], headerLines(r, "If-Match"), headerLines(r, "If-None-Match")
 	if moreThanOne(contexts, match, noneMatch) {
 		return c, fmt.Errorf("%w: give one of %s, If-Match and If-None-Match", ErrBadRequest, headerContext)
 	}
@@ -43,8 +43,8 @@ func conditionOf(r *http.Request) (c condition, err error) {
 	return c, err
 }
 
-// linesOf returns what a header says, in however many lines. The name is in canonical form.
-func linesOf(r *http.Request, header string) []string {
+// headerLines returns what a header says, in however many lines. The name is in canonical form.
+func headerLines(r *http.Request, header string) []string {
 	return slices.DeleteFunc(slices.Clone(r.Header[header]), func(line string) bool { return strings.TrimSpace(line) == "" })
 }
 
@@ -70,18 +70,18 @@ func writeIf(r *http.Request, c condition, write writeFunc) (kv.Written, error) 
 	}
 }
 
-// unmatched is a kv.ErrBadContext of If-Match: a tag that nobody here has given is one that does not match (RFC 9110, section 13.1.1).
-type unmatched struct{ error }
+// unmatchedTagError is a kv.ErrBadContext of If-Match: a tag that nobody here has given is one that does not match (RFC 9110, section 13.1.1).
+type unmatchedTagError struct{ error }
 
-func (u unmatched) Unwrap() error { return u.error }
+func (u unmatchedTagError) Unwrap() error { return u.error }
 
 func writeIfMatch(r *http.Request, tags []string, write writeFunc) (kv.Written, error) {
 	if len(tags) == 0 {
-		return kv.Written{}, unmatched{fmt.Errorf("%w: a weak tag (W/) never matches; send the ETag as it was received", kv.ErrBadContext)}
+		return kv.Written{}, unmatchedTagError{fmt.Errorf("%w: a weak tag (W/) never matches; send the ETag as it was received", kv.ErrBadContext)}
 	}
 	written, err := write(r.Context(), []kv.WriteOption{kv.IfUnchanged(strings.Join(tags, " "))})
 	if errors.Is(err, kv.ErrBadContext) {
-		err = unmatched{err}
+		err = unmatchedTagError{err}
 	}
 	return written, err
 }
@@ -104,7 +104,7 @@ func strongTags(lines []string) ([]string, error) {
 
 // checkReadMatches honours the If-Match of a read.
 func checkReadMatches(r *http.Request, tag string) error {
-	if lines := linesOf(r, "If-Match"); len(lines) > 0 && !isTagged(lines, tag) {
+	if lines := headerLines(r, "If-Match"); len(lines) > 0 && !isTagged(lines, tag) {
 		return fmt.Errorf("%w: the key's ETag is not one of those in If-Match", kv.ErrConflict)
 	}
 	return nil

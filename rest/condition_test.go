@@ -47,7 +47,7 @@ func TestIfMatchTakesAListOfTags(t *testing.T) {
 	}
 }
 
-func TestTagThatIsNoTagOfTheKeyIsABadContextForTheClient(t *testing.T) {
+func TestForeignTagIsABadContextForTheClient(t *testing.T) {
 	t.Parallel()
 	_, addr := table(t)
 	_, err := newPlainClient(t, addr).Put(t.Context(), "t", []kv.KV{{Key: "k"}}, rest.IfUnchanged("foreign"))
@@ -71,7 +71,7 @@ func (b busy) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 	return e, err
 }
 
-func TestStarHoldsWhileOthersChangeTheKey(t *testing.T) {
+func TestStarConditionSucceedsWhileOthersChangeTheKey(t *testing.T) {
 	t.Parallel()
 	store, _ := table(t)
 	put(t, store, "k", "1")
@@ -86,7 +86,7 @@ func TestStarHoldsWhileOthersChangeTheKey(t *testing.T) {
 	require.Equal(t, "0 left", string(e.Value))
 }
 
-func TestReadsAreAskedForAgain(t *testing.T) {
+func TestReadsMustBeRevalidatedByCaches(t *testing.T) {
 	t.Parallel()
 	store, addr := table(t)
 	put(t, store, "k", "1")
@@ -103,7 +103,7 @@ func TestHeadHasTheHeadersOfGetAndEndsAtOnce(t *testing.T) {
 	t.Parallel()
 	store, addr := table(t)
 	put(t, store, "k", "1")
-	client := newStubborn(t, addr)
+	client := newPersistentSender(t, addr)
 	for _, path := range []string{"/v1/tables/t/watch", "/v1/logs?follow=true", "/v1/tables/t/entries", "/v1/tables/t/keys/k"} {
 		client.begin(http.MethodHead, path, 0)
 		head, err := http.ReadResponse(client.in, &http.Request{Method: http.MethodHead})

@@ -27,7 +27,7 @@ type SettleJSON struct {
 	All  bool      `json:"all,omitempty"`
 }
 
-func (s *Server) listConflicts(w *tracked, r *http.Request) error {
+func (s *Server) listConflicts(w *responseWriter, r *http.Request) error {
 	opts, err := journalOptions(r)
 	if err != nil {
 		return err
@@ -62,7 +62,7 @@ func journalOptions(r *http.Request) ([]kv.JournalOption, error) {
 	return opts, nil
 }
 
-func (s *Server) getConflict(w *tracked, r *http.Request) error {
+func (s *Server) getConflict(w *responseWriter, r *http.Request) error {
 	conflict, err := w.store().Conflict(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
@@ -71,7 +71,7 @@ func (s *Server) getConflict(w *tracked, r *http.Request) error {
 }
 
 // resolveConflict ends a conflict by hand.
-func (s *Server) resolveConflict(w *tracked, r *http.Request) error {
+func (s *Server) resolveConflict(w *responseWriter, r *http.Request) error {
 	// The right is looked at before the body takes room, and again when that has come.
 	id, err := w.store().CheckResolve(r.Context(), r.PathValue("id"))
 	if err != nil {
@@ -93,7 +93,7 @@ func (s *Server) resolveConflict(w *tracked, r *http.Request) error {
 }
 
 // settle writes what readers see of keys with conflicts.
-func (s *Server) settle(w *tracked, r *http.Request) error {
+func (s *Server) settle(w *responseWriter, r *http.Request) error {
 	var body SettleJSON
 	if err := readJSON(w, r, maxBatchBytes, false, &body); err != nil {
 		return err

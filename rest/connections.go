@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// maxSurplus connections beyond the limit get one answer each; more are closed unheard.
-	maxSurplus = 128
+	// maxExcess connections beyond the limit get one answer each; more are closed unheard.
+	maxExcess = 128
 	// reservedFiles are kept from clients, for the stores, the other nodes and the log: so many file
 	// descriptors, or half of all if that is less.
 	reservedFiles = 4096
@@ -22,9 +22,9 @@ const (
 
 // connections are those that a server has accepted. It is safe for concurrent use.
 type connections struct {
-	limit, surplus int64
-	count          atomic.Int64
-	open           sync.Map // net.Conn to *connection
+	limit, excess int64
+	count         atomic.Int64
+	open          sync.Map // net.Conn to *connection
 }
 
 type connectionKey struct{}
@@ -32,23 +32,23 @@ type connectionKey struct{}
 // setLimit allows as many of the wanted connections as a process with so many file descriptors can afford.
 func (all *connections) setLimit(wanted, files int) {
 	room := files - min(reservedFiles, files/2)
-	all.surplus = int64(min(maxSurplus, room/8))
-	all.limit = min(int64(wanted), int64(room)-all.surplus)
+	all.excess = int64(min(maxExcess, room/8))
+	all.limit = min(int64(wanted), int64(room)-all.excess)
 }
 
 // accept is the server's ConnContext.
 func (all *connections) accept(ctx context.Context, conn net.Conn) context.Context {
 	if c, isReturned := all.find(conn); isReturned {
-		c.isBorrowed = false
+		c.isHijacked = false
 		return context.WithValue(ctx, connectionKey{}, c)
 	}
 	n := all.count.Add(1)
-	c := &connection{accepted: conn, socket: conn, isSurplus: n > all.limit, release: func() {}}
+	c := &connection{accepted: conn, socket: conn, isExcess: n > all.limit, release: func() {}}
 	if secured, ok := conn.(*tls.Conn); ok {
 		c.socket = secured.NetConn() // to close TLS is to write, which may wait
 	}
 	all.open.Store(conn, c)
-	if n-all.surplus > all.limit {
+	if n-all.excess > all.limit {
 		_ = c.socket.Close()
 	}
 	return context.WithValue(ctx, connectionKey{}, c)
@@ -61,8 +61,8 @@ func (all *connections) change(conn net.Conn, state http.ConnState) {
 		return
 	}
 	c.setIdle(state == http.StateIdle)
-	if state == http.StateClosed || state == http.StateHijacked && !c.isBorrowed {
-		all.forget(c)
+	if state == http.StateClosed || state == http.StateHijacked && !c.isHijacked {
+		all.remove(c)
 	}
 }
 
@@ -72,7 +72,7 @@ func (all *connections) find(conn net.Conn) (*connection, bool) {
 	return c, ok
 }
 
-func (all *connections) forget(c *connection) {
+func (all *connections) remove(c *connection) {
 	c.release()
 	all.open.Delete(c.accepted)
 	all.count.Add(-1)
@@ -81,14 +81,14 @@ func (all *connections) forget(c *connection) {
 // connection is one of a client. It is nil for requests that somebody else's server has accepted.
 type connection struct {
 	accepted, socket net.Conn
-	isSurplus        bool
+	isExcess         bool
 	isIdle, isEnded  atomic.Bool
 
 	// user has sent the latest request. It and what follows belong to the goroutine that serves the connection.
 	user       access.Session
 	release    func()
 	numPlain   int // requests in a row that could have done without net/http
-	isBorrowed bool
+	isHijacked bool
 }
 
 func connectionOf(r *http.Request) *connection {
@@ -96,10 +96,10 @@ func connectionOf(r *http.Request) *connection {
 	return c
 }
 
-func (c *connection) isTooMany() bool { return c != nil && c.isSurplus }
+func (c *connection) isOverLimit() bool { return c != nil && c.isExcess }
 
-// belongTo lets the connection end when the user's credentials do.
-func (c *connection) belongTo(user access.Session) {
+// bindToUser lets the connection end when the user's credentials do.
+func (c *connection) bindToUser(user access.Session) {
 	if c == nil || c.user == user {
 		return
 	}

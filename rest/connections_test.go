@@ -16,7 +16,7 @@ import (
 	"github.com/kvnode/kvnode/rest/resttest"
 )
 
-func TestAConnectionTooManyIsToldSoAndClosed(t *testing.T) {
+func TestAnExcessConnectionIsToldSoAndClosed(t *testing.T) {
 	t.Parallel()
 	addr := start(t, resttest.New(t), func(c *rest.Config) { c.MaxConnections = 1 })
 	status, _ := dialWire(t, addr).ask(t, "GET /v1/tables")
@@ -56,7 +56,7 @@ func (l pipeListener) Accept() (net.Conn, error) {
 
 func TestSilentClientsAreCutAndFillNeitherNodeNorLog(t *testing.T) {
 	t.Parallel()
-	store, own := resttest.New(t), newAuthority(t).node(t, "a")
+	store, own := resttest.New(t), newTestCA(t).node(t, "a")
 	synctest.Test(t, func(t *testing.T) {
 		log, listener := &syncBuffer{}, make(pipeListener)
 		server, err := rest.NewServer(rest.Config{Store: store, TLS: own, MaxConnections: 2, Logger: slog.New(slog.NewTextHandler(log, nil))})
@@ -86,7 +86,7 @@ func TestABodyThatNoHandlerSeesHasItsTimeLimitToo(t *testing.T) {
 	t.Parallel()
 	for _, request := range []string{head("PUT", "k", "Expect: more", "Content-Length: 1"), "OPTIONS * HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n"} {
 		synctest.Test(t, func(t *testing.T) {
-			w, began := newLender(t, rest.Config{}).dial(), time.Now()
+			w, began := newHijackServer(t, rest.Config{}).dial(), time.Now()
 			w.say(request)
 			toEnd(t, w.in)
 			require.Equal(t, time.Minute, time.Since(began).Truncate(time.Second))

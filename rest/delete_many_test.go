@@ -9,7 +9,7 @@ import (
 
 func TestATableIsNotClearedByARequestThatNamesKeys(t *testing.T) {
 	t.Parallel()
-	_, addr := stocked(t, "a", "b")
+	_, addr := populated(t, "a", "b")
 	for _, request := range [][2]string{{"", `{"keys":[{"key":"a"}]}`}, {"", `["a"]`}, {"", "key=a"}, {"?key=a", ""}} {
 		refusal := do(t, addr, http.MethodDelete, "/v1/tables/t/entries"+request[0], request[1])
 		require.Contains(t, refusal.body, "POST .../entries/delete", request)
@@ -24,7 +24,7 @@ func TestATableIsNotClearedByARequestThatNamesKeys(t *testing.T) {
 
 func TestAPrefixToDeleteIsPlainText(t *testing.T) {
 	t.Parallel()
-	_, addr := stocked(t, "a", "b*1", "b2")
+	_, addr := populated(t, "a", "b*1", "b2")
 	const target = "/v1/tables/t/entries/delete-matching?"
 	for _, query := range []string{"prefix=", "prefix=b&key=*"} {
 		require.Equal(t, "bad_request", do(t, addr, http.MethodPost, target+query, "").code(t), query)

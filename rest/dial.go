@@ -48,16 +48,16 @@ func refusesCertificate(err error) bool {
 type httpConn struct {
 	net.Conn
 
-	heard bool
+	isChecked bool
 }
 
 // Read implements net.Conn; errNotHTTP when the first bytes do not begin an HTTP answer.
 func (c *httpConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if c.heard || n == 0 {
+	if c.isChecked || n == 0 {
 		return n, err
 	}
-	c.heard = true
+	c.isChecked = true
 	const begin = "HTTP/"
 	if first := min(n, len(begin)); !bytes.Equal(p[:first], []byte(begin[:first])) {
 		return 0, errNotHTTP

@@ -22,16 +22,16 @@ type KeysJSON struct {
 	Keys []KeyJSON `json:"keys"`
 }
 
-// brief drops the siblings of an entry that has only one: they repeat the value.
-func brief(j EntryJSON) EntryJSON {
+// withoutSoleSibling drops the siblings of an entry that has only one: they repeat the value.
+func withoutSoleSibling(j EntryJSON) EntryJSON {
 	if len(j.Siblings) < 2 && !j.Deleted {
 		j.Siblings = nil
 	}
 	return j
 }
 
-// shownTo encodes an entry, with its base where that is asked for: nodes of the first release take no entry that has one.
-func shownTo(r *http.Request, e kv.Entry) EntryJSON {
+// entryJSONFor encodes an entry, with its base where that is asked for: nodes of the first release take no entry that has one.
+func entryJSONFor(r *http.Request, e kv.Entry) EntryJSON {
 	if r.Header.Get(headerBase) != "true" {
 		e.Base, e.New = nil, false
 	}
@@ -39,7 +39,7 @@ func shownTo(r *http.Request, e kv.Entry) EntryJSON {
 }
 
 // putEntries stores many entries at once.
-func (s *Server) putEntries(w *tracked, r *http.Request) error {
+func (s *Server) putEntries(w *responseWriter, r *http.Request) error {
 	var body EntriesJSON
 	if err := readJSON(w, r, maxBatchBytes, false, &body); err != nil {
 		return err
@@ -62,7 +62,7 @@ func (s *Server) putEntries(w *tracked, r *http.Request) error {
 }
 
 // deleteEntries deletes many keys at once.
-func (s *Server) deleteEntries(w *tracked, r *http.Request) error {
+func (s *Server) deleteEntries(w *responseWriter, r *http.Request) error {
 	keys, err := readKeys(w, r)
 	if err != nil {
 		return err
@@ -75,7 +75,7 @@ func (s *Server) deleteEntries(w *tracked, r *http.Request) error {
 var errClearsAll = fmt.Errorf("%w: this deletes every key of the table, and takes no body and no query; "+
 	"delete some keys with POST .../entries/delete or POST .../entries/delete-matching", ErrBadRequest)
 
-func readKeys(w *tracked, r *http.Request) ([]string, error) {
+func readKeys(w *responseWriter, r *http.Request) ([]string, error) {
 	var body KeysJSON
 	if err := readJSON(w, r, maxBatchBytes, false, &body); err != nil {
 		return nil, err
@@ -87,7 +87,7 @@ func readKeys(w *tracked, r *http.Request) ([]string, error) {
 }
 
 // writeMany is what putting and deleting many keys have in common.
-func (s *Server) writeMany(w *tracked, r *http.Request, keys []string, write func([]kv.WriteOption) (kv.Written, error)) error {
+func (s *Server) writeMany(w *responseWriter, r *http.Request, keys []string, write func([]kv.WriteOption) (kv.Written, error)) error {
 	if len(keys) > kv.MaxBatch {
 		return fmt.Errorf("%w: %d entries, at most %d", ErrRequestTooLarge, len(keys), kv.MaxBatch)
 	}

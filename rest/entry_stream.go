@@ -17,14 +17,14 @@ var errOnlyHead = errors.New("only the head is asked for")
 // entryStream writes entries as they come: as lines when NDJSON is accepted, and otherwise as one JSON
 // document. Nothing is sent before the first one, so that an early error is still an HTTP status.
 type entryStream struct {
-	w     *tracked
+	w     *responseWriter
 	r     *http.Request
 	buf   *bufio.Writer // keeps its first error
 	lines bool
 	begun bool
 }
 
-func newEntryStream(w *tracked, r *http.Request) *entryStream {
+func newEntryStream(w *responseWriter, r *http.Request) *entryStream {
 	return &entryStream{w: w, r: r, buf: bufio.NewWriterSize(w, 32<<10), lines: accepts(r, typeNDJSON)}
 }
 

@@ -68,11 +68,11 @@ type Problem struct {
 
 // Problems returns the error table. Where an error matches two rows, the first counts: that a write is applied comes before why nobody confirmed it.
 func Problems() []Problem {
-	return slices.Concat(consistentProblems(), storeProblems(), ownProblems())
+	return slices.Concat(strongProblems(), storeProblems(), httpProblems())
 }
 
-// consistentProblems are the rows of what only consistent tables answer.
-func consistentProblems() []Problem {
+// strongProblems are the rows of what only consistent tables answer.
+func strongProblems() []Problem {
 	return []Problem{
 		{kv.ErrOutcomeUnknown, "outcome_unknown", http.StatusGatewayTimeout, ExitUnavailable},
 		{kv.ErrLocked, "locked", http.StatusServiceUnavailable, ExitUnavailable},
@@ -135,8 +135,8 @@ func storeProblems() []Problem {
 	}
 }
 
-// ownProblems are the rows of what this package refuses, or meets.
-func ownProblems() []Problem {
+// httpProblems are the rows of what this package refuses, or meets.
+func httpProblems() []Problem {
 	return []Problem{
 		{ErrBadRequest, "bad_request", http.StatusBadRequest, ExitUsage},
 		{ErrBadMediaType, "bad_media_type", http.StatusUnsupportedMediaType, ExitUsage},
@@ -171,7 +171,7 @@ func ProblemOf(err error) Problem {
 		if !errors.Is(err, p.Err) {
 			continue
 		}
-		if _, ok := errors.AsType[unmatched](err); ok {
+		if _, ok := errors.AsType[unmatchedTagError](err); ok {
 			p.Status = http.StatusPreconditionFailed
 		}
 		return p

@@ -39,15 +39,15 @@ func expiresParam(r *http.Request) (time.Time, error) {
 	case hasParam(r, "ttl"):
 		return time.Time{}, fmt.Errorf("%w: give ttl or expires, not both", ErrBadRequest)
 	}
-	moment, err := time.Parse(time.RFC3339, strings.ReplaceAll(expires, " ", "+")) // in a query + stands for a space
-	if err != nil || moment.IsZero() {
+	expiry, err := time.Parse(time.RFC3339, strings.ReplaceAll(expires, " ", "+")) // in a query + stands for a space
+	if err != nil || expiry.IsZero() {
 		return time.Time{}, fmt.Errorf("%w: expires is a moment such as 2030-01-31T12:00:00Z, not %.40q", ErrBadRequest, expires)
 	}
-	return moment, nil
+	return expiry, nil
 }
 
-// checkEnd refuses an entry to be written whose end is unclear.
-func checkEnd(e kv.Entry) error {
+// checkExpiry refuses an entry to be written whose end is unclear.
+func checkExpiry(e kv.Entry) error {
 	switch {
 	case e.Expires.IsZero() && e.TTL != 0:
 		return fmt.Errorf("%w: key %.64q has ttl_ms without expires: it only tells what was left at a read; leave it out, and write with a ttl (?ttl=60 over HTTP, --ttl 60)", ErrBadRequest, e.Key)
@@ -57,8 +57,8 @@ func checkEnd(e kv.Entry) error {
 	return nil
 }
 
-// inheritEnd gives the moment of an entry to those of its siblings that have none.
-func inheritEnd(e kv.Entry) {
+// inheritExpiry gives the moment of an entry to those of its siblings that have none.
+func inheritExpiry(e kv.Entry) {
 	for i, v := range e.Siblings {
 		if v.Expires.IsZero() && !v.Deleted {
 			e.Siblings[i].Expires = e.Expires

@@ -22,7 +22,7 @@ func NewExplanationJSON(x kv.Explanation) ExplanationJSON {
 	return ExplanationJSON{Entry: NewEntryJSON(x.Entry).OrAbsent(), Options: x.Options, Handler: x.Handler, Members: x.Members}
 }
 
-func (s *Server) explain(w *tracked, r *http.Request) error {
+func (s *Server) explain(w *responseWriter, r *http.Request) error {
 	if !r.URL.Query().Has("key") {
 		return fmt.Errorf("%w: name the key in the query, as in ?key=anna", ErrBadRequest)
 	}
@@ -37,7 +37,7 @@ func (s *Server) explain(w *tracked, r *http.Request) error {
 func (c *Client) Explain(ctx context.Context, table, key string) (kv.Explanation, error) {
 	var j ExplanationJSON
 	if _, err := c.call(ctx, request{method: http.MethodGet, path: tablePath(table, "/explain"), query: url.Values{"key": {key}}}, &j); err != nil {
-		return kv.Explanation{}, ofLaterNodes(err, "it cannot explain")
+		return kv.Explanation{}, explainOlderNode(err, "it cannot explain")
 	}
 	e, err := j.Entry.Entry()
 	return kv.Explanation{Entry: e, Options: j.Options, Handler: j.Handler, Members: j.Members}, err

@@ -1,14 +1,14 @@
 package rest
 
-// BorrowAfter tells tests how many requests it takes until a connection is borrowed.
-const BorrowAfter = borrowAfter
+// HijackAfter tells tests how many requests it takes until a connection is borrowed.
+const HijackAfter = hijackAfter
 
-// NumLoans counts the borrowed connections.
-func (s *Server) NumLoans() int {
-	s.loans.mu.Lock()
-	defer s.loans.mu.Unlock()
-	return len(s.loans.open)
+// NumHijacked counts the borrowed connections.
+func (s *Server) NumHijacked() int {
+	s.hijacked.mu.Lock()
+	defer s.hijacked.mu.Unlock()
+	return len(s.hijacked.open)
 }
 
-// StopLending leaves all requests to net/http.
-func (s *Server) StopLending() { s.loans.end() }
+// StopHijacking leaves all requests to net/http.
+func (s *Server) StopHijacking() { s.hijacked.end() }

@@ -17,15 +17,15 @@ import (
 	"github.com/kvnode/kvnode/rest/resttest"
 )
 
-// seen answers a read with what was asked for.
-type seen struct{ *resttest.Store }
+// keyEchoStore answers a read with what was asked for.
+type keyEchoStore struct{ *resttest.Store }
 
-func (s seen) Get(_ context.Context, table, key string) (kv.Entry, error) {
+func (s keyEchoStore) Get(_ context.Context, table, key string) (kv.Entry, error) {
 	return kv.Entry{Key: key, Value: []byte(table + "\x00" + key)}, nil
 }
 
-// judged shows keys with siblings as a handler decided.
-type judged struct {
+// resolvedStore shows keys with siblings as a handler decided.
+type resolvedStore struct {
 	*resttest.Store
 
 	mu    sync.Mutex
@@ -33,14 +33,14 @@ type judged struct {
 	value string
 }
 
-// judge sets the verdict; "" deletes.
-func (j *judged) judge(state kv.State, value string) {
+// setVerdict sets the verdict; "" deletes.
+func (j *resolvedStore) setVerdict(state kv.State, value string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.state, j.value = state, value
 }
 
-func (j *judged) Get(ctx context.Context, table, key string) (kv.Entry, error) {
+func (j *resolvedStore) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 	e, err := j.Store.Get(ctx, table, key)
 	j.mu.Lock()
 	defer j.mu.Unlock()

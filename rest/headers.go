@@ -32,7 +32,7 @@ func checkWriteHeader(r *http.Request, rt route, name string, lines []string) er
 			return refuseRepeated(name, lines)
 		}
 		return refuseEmpty(name, lines)
-	case headerOnce:
+	case headerIdempotencyKey:
 		if err := refuseRepeated(name, lines); err != nil {
 			return err
 		}

@@ -12,13 +12,13 @@ import (
 // A refusal may come while the client is still sending its body. Were the connection closed then, the client would find a broken pipe and not the answer
 // (RFC 9112, section 9.6). So the answer goes out at once, and then what still comes is read, and thrown away.
 const (
-	// restBytes and restTime bound that; the greatest body that is taken has as many bytes.
-	restBytes = 128 << 20
-	restTime  = 10 * time.Second
+	// maxDrainBytes and drainTimeout bound that; the greatest body that is taken has as many bytes.
+	maxDrainBytes = 128 << 20
+	drainTimeout  = 10 * time.Second
 )
 
-// incoming is a request's body of which the handler may leave something.
-type incoming struct {
+// requestBody is a request's body of which the handler may leave something.
+type requestBody struct {
 	body   io.ReadCloser
 	ended  atomic.Bool
 	closed atomic.Bool
@@ -26,10 +26,10 @@ type incoming struct {
 	extend func(hasEnded bool)
 }
 
-var _ io.ReadCloser = (*incoming)(nil)
+var _ io.ReadCloser = (*requestBody)(nil)
 
 // Read implements io.Reader.
-func (b *incoming) Read(p []byte) (int, error) {
+func (b *requestBody) Read(p []byte) (int, error) {
 	if b.closed.Load() {
 		return 0, http.ErrBodyReadAfterClose
 	}
@@ -44,24 +44,24 @@ func (b *incoming) Read(p []byte) (int, error) {
 }
 
 // Close implements io.Closer, for the handler: the server closes the body when it is done with the request.
-func (b *incoming) Close() error {
+func (b *requestBody) Close() error {
 	b.closed.Store(true)
 	return nil
 }
 
-// isLeft reports whether the client may still be sending.
-func (b *incoming) isLeft() bool { return b != nil && !b.ended.Load() }
+// isUnread reports whether the client may still be sending.
+func (b *requestBody) isUnread() bool { return b != nil && !b.ended.Load() }
 
-// readRest reads what the handler has left of the body. A connection on which something remains is cut: it would be taken for the next request.
-func (s *Server) readRest(ctx context.Context, t *tracked) {
-	if !t.isEarly || t.controller.Flush() != nil {
+// drainBody reads what the handler has left of the body. A connection on which something remains is cut: it would be taken for the next request.
+func (s *Server) drainBody(ctx context.Context, t *responseWriter) {
+	if !t.isFullDuplex || t.controller.Flush() != nil {
 		return
 	}
-	_ = t.controller.SetReadDeadline(time.Now().Add(restTime))
+	_ = t.controller.SetReadDeadline(time.Now().Add(drainTimeout))
 	ctx, cancel := s.untilClosing(ctx, func() {})
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = t.controller.SetReadDeadline(time.Now()) })()
-	if _, err := io.CopyN(io.Discard, t.incoming.body, restBytes); !errors.Is(err, io.EOF) {
+	if _, err := io.CopyN(io.Discard, t.body.body, maxDrainBytes); !errors.Is(err, io.EOF) {
 		panic(http.ErrAbortHandler)
 	}
 }

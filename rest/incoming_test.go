@@ -17,29 +17,29 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// stubborn is a client that reads nothing before it has sent all.
-type stubborn struct {
+// persistentSender is a client that reads nothing before it has sent all.
+type persistentSender struct {
 	t    *testing.T
 	conn net.Conn
 	in   *bufio.Reader
 }
 
-func newStubborn(t *testing.T, addr string) stubborn {
+func newPersistentSender(t *testing.T, addr string) persistentSender {
 	t.Helper()
 	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", addr)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
-	return stubborn{t: t, conn: conn, in: bufio.NewReader(conn)}
+	return persistentSender{t: t, conn: conn, in: bufio.NewReader(conn)}
 }
 
 // begin sends the head of a request with a body of so many bytes.
-func (s stubborn) begin(method, target string, size int, headers ...string) {
+func (s persistentSender) begin(method, target string, size int, headers ...string) {
 	s.t.Helper()
 	_, err := fmt.Fprintf(s.conn, "%s %s HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n%s\r\n", method, target, size, strings.Join(headers, ""))
 	require.NoError(s.t, err)
 }
 
-func (s stubborn) code() string {
+func (s persistentSender) code() string {
 	s.t.Helper()
 	resp, err := http.ReadResponse(s.in, nil)
 	require.NoError(s.t, err)
@@ -71,7 +71,7 @@ func TestRefusalReachesAClientThatIsStillSending(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			client := newStubborn(t, c.addr)
+			client := newPersistentSender(t, c.addr)
 			client.begin(c.method, c.target, size, c.header)
 			_, err := client.conn.Write(make([]byte, size))
 			require.NoError(t, err)
@@ -88,7 +88,7 @@ func TestRefusalReachesAClientThatIsStillSending(t *testing.T) {
 func TestClientThatNeverStopsSendingIsCut(t *testing.T) {
 	t.Parallel()
 	_, addr := table(t)
-	client := newStubborn(t, addr)
+	client := newPersistentSender(t, addr)
 	client.begin(http.MethodPut, "/v2", 1<<40)
 	var err error
 	for piece := make([]byte, 1<<20); err == nil; {
@@ -100,7 +100,7 @@ func TestClientThatNeverStopsSendingIsCut(t *testing.T) {
 func TestServerThatClosesDoesNotWaitForTheRestOfARequest(t *testing.T) {
 	t.Parallel()
 	_, server, addr := limited(t, rest.Config{})
-	client := newStubborn(t, addr)
+	client := newPersistentSender(t, addr)
 	client.begin(http.MethodPut, "/v2", 1<<20)
 	require.Equal(t, "no_resource", client.code(), "the answer does not wait for the body")
 	ctx, cancel := context.WithTimeout(t.Context(), 9*time.Second)
@@ -140,7 +140,7 @@ func TestRequestEndsWhenItsClientIsGone(t *testing.T) {
 	store, _ := table(t)
 	work := slow{Store: store, takes: time.Hour, ended: make(chan error, 1)}
 	addr := start(t, work)
-	client := newStubborn(t, addr)
+	client := newPersistentSender(t, addr)
 	client.begin(http.MethodDelete, "/v1/tables/t/keys/k", 0)
 	require.NoError(t, client.conn.Close())
 	require.ErrorIs(t, <-work.ended, context.Canceled)

@@ -19,28 +19,28 @@ type InstalledJSON struct {
 
 // NewInstalledJSON encodes what an installation with this check report came to. It shares the bytes of the info.
 func NewInstalledJSON(info kv.PluginInfo, report []byte) InstalledJSON {
-	return InstalledJSON{PluginInfo: info, Warning: lawWarning(info, report)}
+	return InstalledJSON{PluginInfo: info, Warning: propertyWarning(info, report)}
 }
 
-// lawWarning is the warning of a module that breaks needed laws, or nothing. Without the report itself it can only say how many.
-func lawWarning(info kv.PluginInfo, report []byte) string {
+// propertyWarning is the warning of a module that breaks needed laws, or nothing. Without the report itself it can only say how many.
+func propertyWarning(info kv.PluginInfo, report []byte) string {
 	c := info.Checked
 	if c == nil || c.Needed == c.NeededHeld {
 		return ""
 	}
-	laws := brokenNeeds(report)
-	if len(laws) == 0 {
-		laws = []string{fmt.Sprintf("%d of %d", c.Needed-c.NeededHeld, c.Needed)}
+	properties := brokenRequired(report)
+	if len(properties) == 0 {
+		properties = []string{fmt.Sprintf("%d of %d", c.Needed-c.NeededHeld, c.Needed)}
 	}
 	return fmt.Sprintf("the module breaks laws that nodes rely on: %s; mend it as 'Check it' in docs/HANDLERS.md says, and install it again; see 'kvnode plugin show %s@%d'",
-		strings.Join(laws, ", "), info.Name, info.Number)
+		strings.Join(properties, ", "), info.Name, info.Number)
 }
 
-// maxLawText bounds how much of a law's name or problem a warning repeats.
-const maxLawText = 160
+// maxPropertyText bounds how much of a law's name or problem a warning repeats.
+const maxPropertyText = 160
 
-// brokenNeeds lists the broken needed laws of a check report that a node has taken, each with how it is broken.
-func brokenNeeds(report []byte) []string {
+// brokenRequired lists the broken needed laws of a check report that a node has taken, each with how it is broken.
+func brokenRequired(report []byte) []string {
 	var r struct {
 		Laws []struct {
 			Needed               bool
@@ -50,16 +50,16 @@ func brokenNeeds(report []byte) []string {
 	if json.Unmarshal(report, &r) != nil {
 		return nil // there is none
 	}
-	var laws []string
+	var properties []string
 	for _, l := range r.Laws {
 		if !l.Needed || l.State != "broken" {
 			continue
 		}
-		law := fmt.Sprintf("%.*s", maxLawText, cmp.Or(l.Name, "(unnamed)"))
+		property := fmt.Sprintf("%.*s", maxPropertyText, cmp.Or(l.Name, "(unnamed)"))
 		if problem, _, _ := strings.Cut(l.Problem, "\n"); problem != "" {
-			law += fmt.Sprintf(" (%.*s)", maxLawText, problem)
+			property += fmt.Sprintf(" (%.*s)", maxPropertyText, problem)
 		}
-		laws = append(laws, law)
+		properties = append(properties, property)
 	}
-	return laws
+	return properties
 }

@@ -184,7 +184,7 @@ func (j EntryJSON) Entry() (kv.Entry, error) {
 func (j EntryJSON) KV() (kv.KV, error) {
 	e, err := j.Entry()
 	if err == nil {
-		err = checkEnd(e)
+		err = checkExpiry(e)
 	}
 	switch {
 	case err != nil:
@@ -195,7 +195,7 @@ func (j EntryJSON) KV() (kv.KV, error) {
 		if i := slices.IndexFunc(e.Siblings, func(v kv.Version) bool { return v.Value == nil && !v.Deleted }); i >= 0 {
 			return kv.KV{}, fmt.Errorf("%w: key %.64q: siblings[%d] has neither a value nor \"deleted\": true", ErrBadRequest, e.Key, i)
 		}
-		inheritEnd(e)
+		inheritExpiry(e)
 		return kv.KV{Key: e.Key, Siblings: e.Siblings, Base: e.Base, New: e.New, Persistent: e.Persistent}, nil
 	default:
 		return kv.KV{}, fmt.Errorf("%w: key %.64q has neither value nor value_base64", ErrBadRequest, e.Key)
@@ -327,12 +327,12 @@ func (j ConflictJSON) Conflict() (kv.Conflict, error) {
 }
 
 func newKeyJSON(key string) KeyJSON {
-	t, b64 := pack([]byte(key))
+	t, b64 := splitBytes([]byte(key))
 	return KeyJSON{Key: t, KeyBase64: b64}
 }
 
 func (j KeyJSON) key() (string, error) {
-	key, err := unpack("key", j.Key, j.KeyBase64)
+	key, err := joinBytes("key", j.Key, j.KeyBase64)
 	if err == nil && key == nil {
 		err = fmt.Errorf("%w: neither key nor key_base64 is given", ErrBadRequest)
 	}
@@ -361,12 +361,12 @@ func keysOf(all []KeyJSON) ([]string, error) {
 }
 
 func newValueJSON(value []byte) ValueJSON {
-	t, b64 := pack(value)
+	t, b64 := splitBytes(value)
 	return ValueJSON{Value: t, ValueBase64: b64}
 }
 
 func (j ValueJSON) value() ([]byte, error) {
-	return unpack("value", j.Value, j.ValueBase64)
+	return joinBytes("value", j.Value, j.ValueBase64)
 }
 
 func newVersionsJSON(versions []kv.Version) []VersionJSON {

@@ -38,7 +38,7 @@ func keyOf(r *http.Request) string {
 }
 
 // getKey answers with the value, or with the whole entry in JSON when siblings are asked for.
-func (s *Server) getKey(w *tracked, r *http.Request) error {
+func (s *Server) getKey(w *responseWriter, r *http.Request) error {
 	siblings, err := boolParam(r, "siblings")
 	if err != nil {
 		return err
@@ -54,29 +54,29 @@ func (s *Server) getKey(w *tracked, r *http.Request) error {
 		return err
 	case mismatch != nil:
 		return mismatch
-	case isTagged(linesOf(r, "If-None-Match"), tag):
+	case isTagged(headerLines(r, "If-None-Match"), tag):
 		w.WriteHeader(http.StatusNotModified)
 		return nil
 	case siblings:
-		return writeJSON(w, shownTo(r, e))
+		return writeJSON(w, entryJSONFor(r, e))
 	default:
 		return writeBytes(w, valueType, e.Value)
 	}
 }
 
-func setEntryHeaders(w *tracked, e kv.Entry, tag string) {
+func setEntryHeaders(w *responseWriter, e kv.Entry, tag string) {
 	if e.Context != "" {
-		w.set(headerContext, e.Context)
-		w.set("Etag", tag)
+		w.setHeader(headerContext, e.Context)
+		w.setHeader("Etag", tag)
 	}
 	if e.State != "" {
-		w.set(headerState, string(e.State))
+		w.setHeader(headerState, string(e.State))
 	}
 	if !e.Expires.IsZero() {
-		w.set(headerExpires, e.Expires.UTC().Format(time.RFC3339Nano))
-		w.set(headerTTL, strconv.FormatInt(e.TTL.Milliseconds(), 10))
+		w.setHeader(headerExpires, e.Expires.UTC().Format(time.RFC3339Nano))
+		w.setHeader(headerTTL, strconv.FormatInt(e.TTL.Milliseconds(), 10))
 	}
-	w.set(headerSiblings, strconv.Itoa(len(e.Siblings)))
+	w.setHeader(headerSiblings, strconv.Itoa(len(e.Siblings)))
 }
 
 // etag names the versions that were read and, where a verdict stands between them and the value, a hash of what it shows.
@@ -89,7 +89,7 @@ func etag(e kv.Entry) string {
 }
 
 // putKey stores the body as the key's value.
-func (s *Server) putKey(w *tracked, r *http.Request) error {
+func (s *Server) putKey(w *responseWriter, r *http.Request) error {
 	expires, err := expiresParam(r)
 	if err != nil {
 		return err
@@ -104,7 +104,7 @@ func (s *Server) putKey(w *tracked, r *http.Request) error {
 	})
 }
 
-func (s *Server) deleteKey(w *tracked, r *http.Request) error {
+func (s *Server) deleteKey(w *responseWriter, r *http.Request) error {
 	table, key := r.PathValue("table"), keyOf(r)
 	return s.writeKey(w, r, key, func(ctx context.Context, opts []kv.WriteOption) (kv.Written, error) {
 		return w.store().Delete(ctx, table, []string{key}, opts...)
@@ -114,7 +114,7 @@ func (s *Server) deleteKey(w *tracked, r *http.Request) error {
 type writeFunc func(ctx context.Context, opts []kv.WriteOption) (kv.Written, error)
 
 // writeKey is what putting and deleting one key have in common.
-func (s *Server) writeKey(w *tracked, r *http.Request, key string, write writeFunc) error {
+func (s *Server) writeKey(w *responseWriter, r *http.Request, key string, write writeFunc) error {
 	opts, err := optionsOf(r)
 	if err != nil {
 		return err
@@ -137,19 +137,19 @@ func (s *Server) writeKey(w *tracked, r *http.Request, key string, write writeFu
 }
 
 // writeWritten answers with the outcome of writing one key.
-func writeWritten(w *tracked, key string, written kv.Written, previous bool) error {
+func writeWritten(w *responseWriter, key string, written kv.Written, previous bool) error {
 	setWrittenHeaders(w, written)
 	outcome := NewWrittenJSON([]string{key}, written, previous)
-	if r, ok := receiptOf(outcome); ok {
+	if r, ok := shortWrittenOf(outcome); ok {
 		return writeBytes(w, "application/json", r.encode())
 	}
 	return writeJSON(w, outcome)
 }
 
-func setWrittenHeaders(w *tracked, written kv.Written) {
+func setWrittenHeaders(w *responseWriter, written kv.Written) {
 	if len(written.Contexts) == 1 && written.Contexts[0] != "" {
-		w.set(headerContext, written.Contexts[0])
-		w.set("Etag", quote(kv.Tag(written.Contexts[0])))
+		w.setHeader(headerContext, written.Contexts[0])
+		w.setHeader("Etag", quote(kv.Tag(written.Contexts[0])))
 	}
 }
 

@@ -80,7 +80,7 @@ func FuzzKeyPathRoundTrip(f *testing.F) {
 		f.Add("t", key)
 	}
 	f.Add("a/b", "../x")
-	server, err := rest.NewServer(rest.Config{Store: seen{resttest.New(f)}})
+	server, err := rest.NewServer(rest.Config{Store: keyEchoStore{resttest.New(f)}})
 	require.NoError(f, err)
 	f.Fuzz(func(t *testing.T, table, key string) {
 		if table == "" || table == "." || table == ".." {
@@ -129,12 +129,12 @@ func TestAnETagIsTheContextOfTheRead(t *testing.T) {
 func TestAnOtherViewOfTheSameVersionsHasAnOtherETagAndTheSameContext(t *testing.T) {
 	t.Parallel()
 	store, _ := table(t)
-	view := &judged{Store: store}
+	view := &resolvedStore{Store: store}
 	addr := start(t, view)
 	conflict(t, store)
-	view.judge(kv.Kept, "latest")
+	view.setVerdict(kv.Kept, "latest")
 	kept := do(t, addr, http.MethodGet, "/v1/tables/t/keys/k", "")
-	view.judge(kv.Resolved, "merged")
+	view.setVerdict(kv.Resolved, "merged")
 	resolved := do(t, addr, http.MethodGet, "/v1/tables/t/keys/k", "", "If-None-Match", kept.header.Get("ETag"))
 	require.Equal(t, http.StatusOK, resolved.status, "a new handler shows another value: not 304")
 	require.Equal(t, "merged", resolved.body)
@@ -210,10 +210,10 @@ func TestAnAbsentKeyHasAContextToWriteWith(t *testing.T) {
 func TestAKeyThatTheHandlerDeletesIsAbsentButItsSiblingsCanBeSeen(t *testing.T) {
 	t.Parallel()
 	store, _ := table(t)
-	view := &judged{Store: store}
+	view := &resolvedStore{Store: store}
 	addr := start(t, view)
 	conflict(t, store)
-	view.judge(kv.Resolved, "")
+	view.setVerdict(kv.Resolved, "")
 	require.Equal(t, "not_found", do(t, addr, http.MethodGet, "/v1/tables/t/keys/k", "").code(t))
 	e, err := newClient(t, addr).Get(t.Context(), "t", "k")
 	require.ErrorIs(t, err, kv.ErrNotFound)

@@ -42,9 +42,9 @@ func (s *Server) Load() Load {
 // so that an overloaded node can still be inspected.
 func (s *Server) admit(conn *connection, rt route) (gateway.Slot, error) {
 	switch {
-	case rt.here && !rt.stream:
+	case rt.local && !rt.stream:
 		return gateway.Slot{}, nil
-	case conn.isTooMany():
+	case conn.isOverLimit():
 		return gateway.Slot{}, s.admission.Refuse(fmt.Sprintf("%d connections are open", s.connections.limit))
 	case rt.stream:
 		return s.admission.AdmitStream()
@@ -64,39 +64,39 @@ func lineBytes(e kv.Entry) int64 {
 	return 2 * int64(n)
 }
 
-// hold counts bytes that the request holds until it is over, if there is room for them.
-func (t *tracked) hold(size int) error {
+// reserve counts bytes that the request holds until it is over, if there is room for them.
+func (t *responseWriter) reserve(size int) error {
 	s := t.server
-	if t.held+int64(size) > s.config.MaxBodyBytes {
+	if t.reserved+int64(size) > s.config.MaxBodyBytes {
 		return fmt.Errorf("%w: this one alone needs more than the %d bytes that are kept for request bodies", ErrRequestTooLarge, s.config.MaxBodyBytes)
 	}
 	if err := s.admission.ReserveBody(int64(size)); err != nil {
 		return err
 	}
-	t.held += int64(size)
+	t.reserved += int64(size)
 	return nil
 }
 
-// let gives back what the request holds.
-func (t *tracked) let() {
-	t.server.admission.ReleaseBody(t.held)
-	t.held = 0
+// releaseReserved gives back what the request holds.
+func (t *responseWriter) releaseReserved() {
+	t.server.admission.ReleaseBody(t.reserved)
+	t.reserved = 0
 }
 
-// firstRead is the size of the buffer that a body is read into at first; it doubles as the body arrives, so that a client holds no more room than
+// initialBufferBytes is the size of the buffer that a body is read into at first; it doubles as the body arrives, so that a client holds no more room than
 // twice what it has sent.
-const firstRead = 4 << 10
+const initialBufferBytes = 4 << 10
 
 // readAll reads a body of which the client says how many bytes it has; -1 when it does not say.
-func (t *tracked) readAll(r io.Reader, announced int64) ([]byte, error) {
+func (t *responseWriter) readAll(r io.Reader, announced int64) ([]byte, error) {
 	var body []byte
 	for {
 		if len(body) == cap(body) {
-			size := max(firstRead, 2*cap(body))
+			size := max(initialBufferBytes, 2*cap(body))
 			if announced >= 0 {
 				size = min(size, max(int(announced), len(body))+1) // with room for the read that finds the end
 			}
-			if err := t.hold(size - cap(body)); err != nil {
+			if err := t.reserve(size - cap(body)); err != nil {
 				return nil, err
 			}
 			body = append(make([]byte, 0, size), body...)

@@ -129,7 +129,7 @@ func TestBatchesCountTwiceForTheyAreDecoded(t *testing.T) {
 	require.Equal(t, "request_too_large", got.code(t))
 }
 
-func TestClientThatAnnouncesABodyHoldsRoomForWhatItHasSentOnly(t *testing.T) {
+func TestClientThatAnnouncesABodyReservesOnlyWhatItHasSent(t *testing.T) {
 	t.Parallel()
 	_, server, addr := limited(t, rest.Config{})
 	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", addr)
@@ -173,7 +173,7 @@ func watchSilently(t *testing.T, addr string) {
 	require.Contains(t, status, "200")
 }
 
-func TestWatchesShareABoundedRoomAndThoseThatReadSeeTheFinalState(t *testing.T) {
+func TestWatchesShareBoundedMemoryAndThoseThatReadSeeTheFinalState(t *testing.T) {
 	t.Parallel()
 	const room = 4 << 20
 	store := resttest.New(t)

@@ -9,75 +9,77 @@ import (
 	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
-// borrowAfter is after how many plain requests in a row a connection is borrowed from net/http. To
+// hijackAfter is after how many plain requests in a row a connection is borrowed from net/http. To
 // borrow and return one costs about as much as a request.
-const borrowAfter = 8
+const hijackAfter = 8
 
 // serveAccepted answers a request on a connection of Serve. One that is busy with single keys goes on
 // without net/http, which costs more than all else in such a request, but through the same serve.
 func (s *Server) serveAccepted(w http.ResponseWriter, r *http.Request) {
 	c := connectionOf(r)
 	t := s.serve(w, r, c)
-	if !plain.Resembles(r) || !s.isForOwnKey(r) || !t.isComplete() {
+	if !plain.Resembles(r) || !s.isLocalKeyRequest(r) || !t.isComplete() {
 		c.numPlain = 0
 		return
 	}
-	if c.numPlain++; c.numPlain >= borrowAfter {
+	if c.numPlain++; c.numPlain >= hijackAfter {
 		c.numPlain = 0
-		s.borrow(w, r, &borrower{s, c})
+		s.hijack(w, r, &hijackHandler{s, c})
 	}
 }
 
-// isForOwnKey reports whether a request is about one key, and need not be passed on.
-func (s *Server) isForOwnKey(r *http.Request) bool {
+// isLocalKeyRequest reports whether a request is about one key, and need not be passed on.
+func (s *Server) isLocalKeyRequest(r *http.Request) bool {
 	_, _, isInPath := keyPathOf(r.URL)
 	_, isInQuery := keyQueryPathOf(r.URL)
 	return (isInPath || isInQuery) && s.gateway.Ready()
 }
 
-// borrow starts the goroutine that serves a borrowed connection. Close waits for it.
-func (s *Server) borrow(w http.ResponseWriter, r *http.Request, b *borrower) {
-	if !s.loans.add(b) {
+// hijack starts the goroutine that serves a borrowed connection. Close waits for it.
+func (s *Server) hijack(w http.ResponseWriter, r *http.Request, b *hijackHandler) {
+	if !s.hijacked.add(b) {
 		return
 	}
-	b.conn.isBorrowed = true
-	loan, err := plain.Borrow(w, r, b)
+	b.conn.isHijacked = true
+	hijacked, err := plain.Hijack(w, r, b)
 	if err != nil { // the connection has broken, and net/http closes it
-		s.loans.remove(b)
+		s.hijacked.remove(b)
 		return
 	}
 	go func() {
-		defer s.loans.remove(b)
-		if !loan.Serve(s.http.IdleTimeout) || !loan.Return(s.http) {
-			loan.Close()
-			s.connections.forget(b.conn)
+		defer s.hijacked.remove(b)
+		if !hijacked.Serve(s.http.IdleTimeout) || !hijacked.Return(s.http) {
+			hijacked.Close()
+			s.connections.remove(b.conn)
 		}
 	}()
 }
 
-// borrower is the server as one borrowed connection sees it.
-type borrower struct {
+// hijackHandler is the server as one borrowed connection sees it.
+type hijackHandler struct {
 	server *Server
 	conn   *connection
 }
 
-var _ plain.Host = (*borrower)(nil)
+var _ plain.Handler = (*hijackHandler)(nil)
 
-func (b *borrower) ServeHTTP(w http.ResponseWriter, r *http.Request) { b.server.serve(w, r, b.conn) }
+func (b *hijackHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	b.server.serve(w, r, b.conn)
+}
 
-func (b *borrower) Takes(r *http.Request) bool { return b.server.isForOwnKey(r) }
-func (b *borrower) SetIdle(isIdle bool)        { b.conn.setIdle(isIdle) }
-func (b *borrower) IsEnded() bool              { return b.conn.isEnded.Load() }
+func (b *hijackHandler) Takes(r *http.Request) bool { return b.server.isLocalKeyRequest(r) }
+func (b *hijackHandler) SetIdle(isIdle bool)        { b.conn.setIdle(isIdle) }
+func (b *hijackHandler) IsEnded() bool              { return b.conn.isEnded.Load() }
 
-// loans are the borrowed connections, of which net/http's Shutdown knows nothing. Safe for concurrent use.
-type loans struct {
-	mu      sync.Mutex                  // guards what follows
-	open    map[*borrower]chan struct{} // each is closed when its loan is over
+// hijackedSet are the borrowed connections, of which net/http's Shutdown knows nothing. Safe for concurrent use.
+type hijackedSet struct {
+	mu      sync.Mutex                       // guards what follows
+	open    map[*hijackHandler]chan struct{} // each is closed when its loan is over
 	isEnded bool
 }
 
 // add reports false once the server closes.
-func (l *loans) add(b *borrower) bool {
+func (l *hijackedSet) add(b *hijackHandler) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.isEnded {
@@ -86,7 +88,7 @@ func (l *loans) add(b *borrower) bool {
 	return !l.isEnded
 }
 
-func (l *loans) remove(b *borrower) {
+func (l *hijackedSet) remove(b *hijackHandler) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	close(l.open[b])
@@ -95,7 +97,7 @@ func (l *loans) remove(b *borrower) {
 
 // end lets each connection close as soon as no answer is under way. The function that it returns waits
 // for that, and cuts those that are still busy when ctx ends.
-func (l *loans) end() (await func(ctx context.Context) error) {
+func (l *hijackedSet) end() (await func(ctx context.Context) error) {
 	l.mu.Lock()
 	l.isEnded = true
 	open := maps.Clone(l.open)

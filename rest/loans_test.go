@@ -22,19 +22,19 @@ import (
 
 const keysOfT = "/v1/tables/t/keys/"
 
-// mirror is a store whose answers tell what it was asked, and depend on nothing else.
-type mirror struct {
+// echoStore is a store whose answers tell what it was asked, and depend on nothing else.
+type echoStore struct {
 	kv.Store
 
-	// goOn lets a read of the key "slow" end.
-	goOn chan struct{}
+	// resume lets a read of the key "slow" end.
+	resume chan struct{}
 	// tidied counts the reads of the key "untidy" whose context has ended.
 	tidied *atomic.Int32
 }
 
-func (mirror) Ready() bool { return true }
+func (echoStore) Ready() bool { return true }
 
-func (m mirror) Get(ctx context.Context, table, key string) (kv.Entry, error) {
+func (m echoStore) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 	switch key {
 	case "absent":
 		return kv.Entry{Context: "none"}, kv.ErrNotFound
@@ -46,33 +46,33 @@ func (m mirror) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 		context.AfterFunc(ctx, func() { m.tidied.Add(1) })
 	case "slow":
 		select {
-		case <-m.goOn:
+		case <-m.resume:
 		case <-ctx.Done():
 		}
 	}
 	return kv.Entry{Key: key, Value: []byte(table + " " + key), Context: key}, ctx.Err()
 }
 
-func (mirror) Put(_ context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
+func (echoStore) Put(_ context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
 	return kv.Written{Acked: len(opts), Contexts: []string{fmt.Sprintf("%s.%x", table, kvs[0].Value)}}, nil
 }
 
-func (mirror) Delete(_ context.Context, table string, _ []string, opts ...kv.WriteOption) (kv.Written, error) {
+func (echoStore) Delete(_ context.Context, table string, _ []string, opts ...kv.WriteOption) (kv.Written, error) {
 	return kv.Written{Acked: len(opts), Contexts: []string{table}}, nil
 }
 
-// lender is a server of a mirror, in a bubble.
-type lender struct {
+// hijackServer is a server of a mirror, in a bubble.
+type hijackServer struct {
 	*rest.Server
-	mirror
+	echoStore
 
 	listener pipeListener
 }
 
-func newLender(t *testing.T, config rest.Config) lender {
+func newHijackServer(t *testing.T, config rest.Config) hijackServer {
 	t.Helper()
-	l := lender{mirror: mirror{goOn: make(chan struct{}), tidied: new(atomic.Int32)}, listener: make(pipeListener)}
-	config.Store = l.mirror
+	l := hijackServer{echoStore: echoStore{resume: make(chan struct{}), tidied: new(atomic.Int32)}, listener: make(pipeListener)}
+	config.Store = l.echoStore
 	var err error
 	l.Server, err = rest.NewServer(config)
 	require.NoError(t, err)
@@ -85,26 +85,26 @@ func newLender(t *testing.T, config rest.Config) lender {
 	return l
 }
 
-func (l lender) dial() wire {
+func (l hijackServer) dial() wire {
 	client, accepted := net.Pipe()
 	l.listener <- accepted
 	return wire{client, bufio.NewReader(client)}
 }
 
-// borrowed returns a connection that net/http has given up.
-func (l lender) borrowed(t *testing.T, headers ...string) wire {
+// hijacked returns a connection that net/http has given up.
+func (l hijackServer) hijacked(t *testing.T, headers ...string) wire {
 	t.Helper()
 	synctest.Wait()
-	w, before := l.dial(), l.NumLoans()
+	w, before := l.dial(), l.NumHijacked()
 	w.warmUp(t, headers...)
 	synctest.Wait()
-	require.Equal(t, before+1, l.NumLoans())
+	require.Equal(t, before+1, l.NumHijacked())
 	return w
 }
 
 func (w wire) warmUp(t *testing.T, headers ...string) {
 	t.Helper()
-	for range rest.BorrowAfter {
+	for range rest.HijackAfter {
 		status, body := w.ask(t, "GET "+keysOfT+"k", headers...)
 		require.Equal(t, http.StatusOK, status, toEnd(t, body))
 	}
@@ -125,7 +125,7 @@ func head(method, key string, lines ...string) string {
 }
 
 // A bar in the input is where one piece ends and the next begins.
-func FuzzABorrowedConnectionAnswersAsNetHTTPDoes(f *testing.F) {
+func FuzzAHijackedConnectionAnswersAsNetHTTPDoes(f *testing.F) {
 	get, put := head("GET", "k"), head("PUT", "k?ack=all", "content-length:3 ")+"abc"
 	for _, key := range []string{"absent", "large", "defect", "a%2Fb//../c", "a%0D%0Ab", "%zz", "a b", "ä", "a#b", "", "k?siblings=true", "k?x", "k?siblings=;"} {
 		f.Add(head("GET", key) + get)
@@ -155,9 +155,9 @@ func FuzzABorrowedConnectionAnswersAsNetHTTPDoes(f *testing.F) {
 		if strings.Contains(input, "slow") {
 			t.Skip("it would never end")
 		}
-		transcript := func(connect func(*testing.T, lender) wire) (all string) {
+		transcript := func(connect func(*testing.T, hijackServer) wire) (all string) {
 			synctest.Test(t, func(t *testing.T) {
-				w := connect(t, newLender(t, rest.Config{AllowOrigins: []string{"https://app.example"}, MaxBodyBytes: 1000}))
+				w := connect(t, newHijackServer(t, rest.Config{AllowOrigins: []string{"https://app.example"}, MaxBodyBytes: 1000}))
 				w.say(strings.Split(get+"|"+input, "|")...)
 				// After a minute the deadlines of reading and writing pass together, in either order.
 				time.AfterFunc(45*time.Second, func() { _ = w.Close() })
@@ -166,16 +166,16 @@ func FuzzABorrowedConnectionAnswersAsNetHTTPDoes(f *testing.F) {
 			})
 			return all
 		}
-		want := transcript(func(_ *testing.T, l lender) wire { l.StopLending(); return l.dial() })
-		require.Equal(t, want, transcript(func(t *testing.T, l lender) wire { t.Helper(); return l.borrowed(t) }))
+		want := transcript(func(_ *testing.T, l hijackServer) wire { l.StopHijacking(); return l.dial() })
+		require.Equal(t, want, transcript(func(t *testing.T, l hijackServer) wire { t.Helper(); return l.hijacked(t) }))
 	})
 }
 
-func TestABorrowedRequestEndsWithItsClientAndNoSooner(t *testing.T) {
+func TestAFastPathRequestEndsWithItsClientAndNoSooner(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := newLender(t, rest.Config{})
-		leaves, waits, asksOn := l.borrowed(t), l.borrowed(t), l.borrowed(t)
+		l := newHijackServer(t, rest.Config{})
+		leaves, waits, asksOn := l.hijacked(t), l.hijacked(t), l.hijacked(t)
 		leaves.say(head("GET", "slow"))
 		waits.say(head("GET", "slow"))
 		asksOn.say(head("GET", "slow"), head("GET", "next"))
@@ -184,7 +184,7 @@ func TestABorrowedRequestEndsWithItsClientAndNoSooner(t *testing.T) {
 		require.NoError(t, leaves.Close())
 		synctest.Wait()
 		require.Equal(t, rest.Load{Requests: 2, Connections: 2}, l.Load())
-		close(l.goOn)
+		close(l.resume)
 		synctest.Wait()
 		waits.say(head("GET", "next"))
 		heard := make(chan []byte)
@@ -194,11 +194,11 @@ func TestABorrowedRequestEndsWithItsClientAndNoSooner(t *testing.T) {
 	})
 }
 
-func TestTheContextOfABorrowedRequestEndsWithItsAnswer(t *testing.T) {
+func TestTheContextOfAFastPathRequestEndsWithItsResponse(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := newLender(t, rest.Config{})
-		w := l.borrowed(t)
+		l := newHijackServer(t, rest.Config{})
+		w := l.hijacked(t)
 		for i := range 2 {
 			status, body := w.ask(t, "GET "+keysOfT+"untidy")
 			require.Equal(t, http.StatusOK, status, toEnd(t, body))
@@ -208,25 +208,25 @@ func TestTheContextOfABorrowedRequestEndsWithItsAnswer(t *testing.T) {
 	})
 }
 
-func TestABorrowedConnectionIsCutWhenItTakesNoAnswerOrAsksNothing(t *testing.T) {
+func TestAHijackedConnectionIsClosedWhenItStallsOrIdles(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := newLender(t, rest.Config{RequestTimeout: time.Second})
-		l.borrowed(t).say(head("GET", "k"))
-		l.borrowed(t).say(head("GET", "large"))
+		l := newHijackServer(t, rest.Config{RequestTimeout: time.Second})
+		l.hijacked(t).say(head("GET", "k"))
+		l.hijacked(t).say(head("GET", "large"))
 		<-time.After(2 * time.Second)
 		require.Zero(t, l.Load())
 		began := time.Now()
-		require.Empty(t, toEnd(t, l.borrowed(t).in))
+		require.Empty(t, toEnd(t, l.hijacked(t).in))
 		require.Equal(t, 2*time.Minute, time.Since(began))
 	})
 }
 
-func TestCloseLetsBorrowedRequestsFinishAndCutsTheRest(t *testing.T) {
+func TestCloseLetsFastPathRequestsFinishAndAbortsTheRest(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := newLender(t, rest.Config{})
-		idle, busy, stuck := l.borrowed(t), l.borrowed(t), l.borrowed(t)
+		l := newHijackServer(t, rest.Config{})
+		idle, busy, stuck := l.hijacked(t), l.hijacked(t), l.hijacked(t)
 		busy.say(head("GET", "slow") + head("GET", "next"))
 		stuck.say(head("GET", "slow"))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -235,7 +235,7 @@ func TestCloseLetsBorrowedRequestsFinishAndCutsTheRest(t *testing.T) {
 		go func() { closed <- l.Close(ctx) }()
 		synctest.Wait()
 		require.Empty(t, toEnd(t, idle.in))
-		l.goOn <- struct{}{}
+		l.resume <- struct{}{}
 		require.Regexp(t, "(?s)Connection: close.*t slow$", toEnd(t, busy.in))
 		require.Empty(t, closed)
 		require.ErrorIs(t, <-closed, context.DeadlineExceeded)
@@ -243,12 +243,12 @@ func TestCloseLetsBorrowedRequestsFinishAndCutsTheRest(t *testing.T) {
 	})
 }
 
-func TestEachBorrowedRequestLogsInAndTheConnectionEndsWithTheCredentials(t *testing.T) {
+func TestEachFastPathRequestLogsInAndRevocationClosesTheConnection(t *testing.T) {
 	t.Parallel()
 	g := newGuarded(t, "read: [t]")
 	synctest.Test(t, func(t *testing.T) {
-		l := newLender(t, rest.Config{Users: g.guard})
-		idle, busy := l.borrowed(t, g.bearer()...), l.borrowed(t, g.bearer()...)
+		l := newHijackServer(t, rest.Config{Users: g.guard})
+		idle, busy := l.hijacked(t, g.bearer()...), l.hijacked(t, g.bearer()...)
 		status, body := idle.ask(t, "GET "+keysOfT+"k")
 		require.Equal(t, http.StatusUnauthorized, status, toEnd(t, body))
 		status, body = idle.ask(t, "GET /v1/tables/payroll/keys/k", g.bearer()...)
@@ -263,13 +263,13 @@ func TestEachBorrowedRequestLogsInAndTheConnectionEndsWithTheCredentials(t *test
 	})
 }
 
-func TestACertificateHoldsWhileItsConnectionChangesHands(t *testing.T) {
+func TestACertificateStillAppliesAfterItsConnectionIsHijacked(t *testing.T) {
 	t.Parallel()
-	g, ca := newGuarded(t, "read: []"), newAuthority(t)
+	g, ca := newGuarded(t, "read: []"), newTestCA(t)
 	addr := start(t, g, g.users, func(c *rest.Config) { c.TLS, c.RequireClientCert, c.MaxConnections = ca.node(t, "a"), true, 1 })
 	client := clientWith(t, rest.ClientConfig{Addrs: []string{addr}, TLS: ca.trusting(t, "client", ca.client(t, "root", time.Hour)).Client()})
 	for range 3 {
-		for range 2 * rest.BorrowAfter {
+		for range 2 * rest.HijackAfter {
 			require.NoError(t, putOne(t.Context(), client))
 		}
 		_, err := client.Tables(t.Context())
@@ -277,23 +277,23 @@ func TestACertificateHoldsWhileItsConnectionChangesHands(t *testing.T) {
 	}
 }
 
-// faltering is a mirror that says so many times more that it is ready, and then names a peer.
-type faltering struct {
-	mirror
+// flappingStore is a mirror that says so many times more that it is ready, and then names a peer.
+type flappingStore struct {
+	echoStore
 
 	times atomic.Int32
 	peer  string
 }
 
-func (f *faltering) Ready() bool               { return f.times.Add(-1) >= 0 }
-func (f *faltering) ReadyPeer() (string, bool) { return f.peer, true }
+func (f *flappingStore) Ready() bool               { return f.times.Add(-1) >= 0 }
+func (f *flappingStore) ReadyPeer() (string, bool) { return f.peer, true }
 
-func TestABorrowedRequestIsPassedOnWhenTheNodeCeasesToBeReady(t *testing.T) {
+func TestAFastPathRequestIsForwardedWhenTheNodeCeasesToBeReady(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("chunked ", 2000)
-	peer := newPuppet(t, agrees, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, long) })
-	store := &faltering{peer: peer.Listener.Addr().String()}
-	store.times.Store(2*rest.BorrowAfter + 1) // once to choose the path, and once on it
+	peer := newFakeNode(t, accepting, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, long) })
+	store := &flappingStore{peer: peer.Listener.Addr().String()}
+	store.times.Store(2*rest.HijackAfter + 1) // once to choose the path, and once on it
 	w := dialWire(t, start(t, store))
 	w.warmUp(t)
 	for range 2 {

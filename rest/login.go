@@ -18,8 +18,8 @@ var (
 	errAuthorization = fmt.Errorf("%w: send one header Authorization, with 'Bearer TOKEN' or 'Basic' and NAME:PASSWORD in base64", access.ErrUnauthenticated)
 )
 
-// guard runs a route if its client has the right, and for as long as that is so.
-func (s *Server) guard(t *tracked, r *http.Request, rt route) error {
+// authorize runs a route if its client has the right, and for as long as that is so.
+func (s *Server) authorize(t *responseWriter, r *http.Request, rt route) error {
 	right, needsLogin := rt.need(r)
 	if !needsLogin {
 		return s.run(t, r, rt)
@@ -35,13 +35,13 @@ func (s *Server) guard(t *tracked, r *http.Request, rt route) error {
 	}
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
-	t.conn.belongTo(t.user)
+	t.conn.bindToUser(t.user)
 	defer t.user.OnLoss(right, func(why error) {
 		cancel(why)
 		t.conn.end()
-		t.hurry()
-		if t.incoming.isLeft() {
-			_ = t.incoming.Close()
+		t.shortenDeadline()
+		if t.body.isUnread() {
+			_ = t.body.Close()
 			_ = t.controller.SetReadDeadline(time.Now())
 		}
 	})()
@@ -49,7 +49,7 @@ func (s *Server) guard(t *tracked, r *http.Request, rt route) error {
 	if err == nil || errors.Is(err, kv.ErrNotAcknowledged) { // what is written is never said to be refused
 		return err
 	}
-	if why := context.Cause(ctx); isDenial(why) && (rt.stream || t.incoming.isLeft()) {
+	if why := context.Cause(ctx); isDenial(why) && (rt.stream || t.body.isUnread()) {
 		return why
 	}
 	return err
@@ -60,7 +60,7 @@ func isDenial(err error) bool {
 }
 
 // login finds out who asks, and counts the request.
-func (s *Server) login(t *tracked, r *http.Request) (err error) {
+func (s *Server) login(t *responseWriter, r *http.Request) (err error) {
 	if s.config.RequireClientCert && !isCertified(r) {
 		return errNoCertificate
 	}
@@ -72,7 +72,7 @@ func (s *Server) login(t *tracked, r *http.Request) (err error) {
 	}
 	if t.user, err = s.config.Users.Login(r.Context(), shown); err != nil {
 		if shown != (access.Credentials{From: shown.From}) {
-			s.troubles.Warn("login refused", "from", shown.From, "error", err) // no name: people type passwords there
+			s.clientLog.Warn("login refused", "from", shown.From, "error", err) // no name: people type passwords there
 		}
 		return err
 	}

@@ -38,14 +38,14 @@ func NewLogLineJSON(line kv.LogLine) LogLineJSON {
 
 func (j LogLineJSON) line() (kv.LogLine, error) {
 	if j.Error != nil {
-		return kv.LogLine{}, &refusal{message: j.Error.Message, err: problemByCode(j.Error.Code).Err}
+		return kv.LogLine{}, &remoteError{message: j.Error.Message, err: problemByCode(j.Error.Code).Err}
 	}
-	key, err := unpack("key", j.Key, j.KeyBase64)
+	key, err := joinBytes("key", j.Key, j.KeyBase64)
 	return kv.LogLine{Time: j.Time, Node: j.Node, SHA256: j.SHA256, Level: j.Level, Text: j.Text, Table: j.Table, Key: string(key)}, err
 }
 
 // logs streams the log of handlers as lines of JSON.
-func (s *Server) logs(w *tracked, r *http.Request) error {
+func (s *Server) logs(w *responseWriter, r *http.Request) error {
 	follow, err := boolParam(r, "follow")
 	if err != nil {
 		return err
@@ -74,7 +74,7 @@ func (s *Server) logs(w *tracked, r *http.Request) error {
 	return nil
 }
 
-func (s *Server) writeLogLine(ctx context.Context, w *tracked, line kv.LogLine, cause error) error {
+func (s *Server) writeLogLine(ctx context.Context, w *responseWriter, line kv.LogLine, cause error) error {
 	j := NewLogLineJSON(line)
 	if cause != nil {
 		j.Error = newErrorJSON(s.endOfWatch(ctx, cause, true))
@@ -110,7 +110,7 @@ func (c *Client) HandlerLog(ctx context.Context, plugin string, follow bool) (it
 	}
 	lines := json.NewDecoder(resp.Body)
 	return func(yield func(kv.LogLine, error) bool) {
-		defer hangUp(resp)
+		defer closeBody(resp)
 		for {
 			line, err := c.nextLogLine(ctx, lines)
 			if errors.Is(err, io.EOF) && follow {

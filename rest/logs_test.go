@@ -20,14 +20,14 @@ func TestTheLogOfHandlersIsReadAndFollowed(t *testing.T) {
 	client := newClient(t, addr)
 	plugin, err := store.InstallPlugin(t.Context(), "h", []byte("\x00asm"), kv.Limits{})
 	require.NoError(t, err)
-	require.Empty(t, linesOf(t, client, "", 1), "nobody has said anything")
+	require.Empty(t, headerLines(t, client, "", 1), "nobody has said anything")
 	at := time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC)
 	printed := kv.LogLine{Time: at, SHA256: plugin.SHA256, Level: "info", Text: "hello"}
 	trapped := kv.LogLine{Time: at, Node: "b", SHA256: "ff", Level: kv.LevelTrap, Text: "unreachable", Table: "t", Key: "\xff"}
 	store.Say(printed)
 	store.Say(trapped)
-	require.Equal(t, []kv.LogLine{printed, trapped}, linesOf(t, client, "", 2))
-	require.Equal(t, []kv.LogLine{printed}, linesOf(t, client, "h", 1))
+	require.Equal(t, []kv.LogLine{printed, trapped}, headerLines(t, client, "", 2))
+	require.Equal(t, []kv.LogLine{printed}, headerLines(t, client, "h", 1))
 	_, err = client.HandlerLog(t.Context(), "nosuch", true)
 	require.ErrorIs(t, err, kv.ErrNoPlugin)
 
@@ -54,8 +54,8 @@ func TestTheLogOfHandlersIsReadAndFollowed(t *testing.T) {
 	require.Equal(t, 3, n)
 }
 
-// linesOf reads so many lines.
-func linesOf(t *testing.T, client *rest.Client, plugin string, n int) []kv.LogLine {
+// headerLines reads so many lines.
+func headerLines(t *testing.T, client *rest.Client, plugin string, n int) []kv.LogLine {
 	t.Helper()
 	var out []kv.LogLine
 	lines, err := client.HandlerLog(t.Context(), plugin, false)

@@ -13,14 +13,14 @@ var originForm = regexp.MustCompile(`^[a-z][a-z0-9+.-]*://([a-z0-9._-]+|\[[0-9a-
 
 // CheckOrigin refuses what cannot stand in Config.AllowOrigins.
 func CheckOrigin(origin string) error {
-	if !originForm.MatchString(asBrowsersSay(origin)) {
+	if !originForm.MatchString(normalizeOrigin(origin)) {
 		return fmt.Errorf("bad origin %.80q: use scheme, host and port if any, as in https://app.example.com, without a path or '*'", origin)
 	}
 	return nil
 }
 
-// asBrowsersSay spells an origin that was copied from an address bar as the header Origin has it.
-func asBrowsersSay(origin string) string {
+// normalizeOrigin spells an origin that was copied from an address bar as the header Origin has it.
+func normalizeOrigin(origin string) string {
 	origin = strings.TrimSuffix(strings.ToLower(origin), "/")
 	if strings.HasPrefix(origin, "https://") {
 		return strings.TrimSuffix(origin, ":443")
@@ -38,7 +38,7 @@ type origins struct {
 func newOrigins(config Config) origins {
 	o := origins{allowed: map[string]bool{}, cross: http.NewCrossOriginProtection(), hasUsers: config.Users != nil}
 	for _, origin := range config.AllowOrigins {
-		o.allowed[asBrowsersSay(origin)] = true
+		o.allowed[normalizeOrigin(origin)] = true
 	}
 	return o
 }
@@ -55,16 +55,16 @@ func (o origins) check(r *http.Request) error {
 		return nil
 	}
 	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions
-	mayBeRebound := origin != "" && !isRead && !o.hasUsers && cameByLoopback(r) && !isLoopbackOrigin(origin)
+	mayBeRebound := origin != "" && !isRead && !o.hasUsers && arrivedOnLoopback(r) && !isLoopbackOrigin(origin)
 	if mayBeRebound || o.cross.Check(r) != nil {
 		return fmt.Errorf("%w (%.80q): if the page is yours, start the node with --allow-origin", ErrCrossOrigin, origin)
 	}
 	return nil
 }
 
-// share lets an allowed page read the answer (CORS). It reports whether the request only asked for that,
+// applyCORS lets an allowed page read the answer (CORS). It reports whether the request only asked for that,
 // and is answered. Credentials that the browser keeps are not shared: a page sends its own.
-func (o origins) share(w http.ResponseWriter, r *http.Request) (isAnswered bool) {
+func (o origins) applyCORS(w http.ResponseWriter, r *http.Request) (isAnswered bool) {
 	if len(o.allowed) == 0 {
 		return false
 	}
@@ -85,7 +85,7 @@ func (o origins) share(w http.ResponseWriter, r *http.Request) (isAnswered bool)
 	return true
 }
 
-func cameByLoopback(r *http.Request) bool {
+func arrivedOnLoopback(r *http.Request) bool {
 	local, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
 	return ok && local.IP.IsLoopback()
 }

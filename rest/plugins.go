@@ -24,7 +24,7 @@ type ActivateJSON struct {
 	Plugin string `json:"plugin"`
 }
 
-func (s *Server) listPlugins(w *tracked, r *http.Request) error {
+func (s *Server) listPlugins(w *responseWriter, r *http.Request) error {
 	plugins, err := w.store().Plugins(r.Context())
 	if err != nil {
 		return err
@@ -33,7 +33,7 @@ func (s *Server) listPlugins(w *tracked, r *http.Request) error {
 }
 
 // getPlugin describes in full the modules that a reference names.
-func (s *Server) getPlugin(w *tracked, r *http.Request) error {
+func (s *Server) getPlugin(w *responseWriter, r *http.Request) error {
 	plugins, err := w.store().Plugin(r.Context(), r.PathValue("name"))
 	if err != nil {
 		return err
@@ -42,7 +42,7 @@ func (s *Server) getPlugin(w *tracked, r *http.Request) error {
 }
 
 // putPlugin installs the body as a module: the bytes alone, or as a form with a check report beside them; packed with gzip or not.
-func (s *Server) putPlugin(w *tracked, r *http.Request) error {
+func (s *Server) putPlugin(w *responseWriter, r *http.Request) error {
 	limits, err := limitsOf(r)
 	if err != nil {
 		return err
@@ -51,7 +51,7 @@ func (s *Server) putPlugin(w *tracked, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if module, err = unpackModule(module, w.hold); err != nil {
+	if module, err = unpackModule(module, w.reserve); err != nil {
 		return err
 	}
 	plugin, err := w.store().InstallPlugin(r.Context(), r.PathValue("name"), module, limits, kv.WithCheck(check))
@@ -68,7 +68,7 @@ const (
 	maxFormBytes = 4 << 10
 )
 
-func readModule(w *tracked, r *http.Request) (module, check []byte, err error) {
+func readModule(w *responseWriter, r *http.Request) (module, check []byte, err error) {
 	mediaType, params, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	if err != nil || mediaType != "multipart/form-data" {
 		module, err = readBody(w, r, MaxModuleBytes, kv.ErrModuleTooLarge)
@@ -78,7 +78,7 @@ func readModule(w *tracked, r *http.Request) (module, check []byte, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := w.hold(len(body)); err != nil { // its parts are copies
+	if err := w.reserve(len(body)); err != nil { // its parts are copies
 		return nil, nil, err
 	}
 	return splitForm(multipart.NewReader(bytes.NewReader(body), params["boundary"]))
@@ -130,11 +130,11 @@ func limitsOf(r *http.Request) (kv.Limits, error) {
 }
 
 // putHandler makes a plugin judge the table's conflicts.
-func (s *Server) putHandler(w *tracked, r *http.Request) error {
+func (s *Server) putHandler(w *responseWriter, r *http.Request) error {
 	return s.activate(w, r, w.store().Activate)
 }
 
-func (s *Server) activate(w *tracked, r *http.Request, activate func(ctx context.Context, table, plugin string) (kv.Handler, error)) error {
+func (s *Server) activate(w *responseWriter, r *http.Request, activate func(ctx context.Context, table, plugin string) (kv.Handler, error)) error {
 	var body ActivateJSON
 	if err := readJSON(w, r, maxSmallBytes, false, &body); err != nil {
 		return err
@@ -147,7 +147,7 @@ func (s *Server) activate(w *tracked, r *http.Request, activate func(ctx context
 }
 
 // rollBack goes back to the handler before the one in force.
-func (s *Server) rollBack(w *tracked, r *http.Request) error {
+func (s *Server) rollBack(w *responseWriter, r *http.Request) error {
 	record, err := w.store().Rollback(r.Context(), r.PathValue("table"))
 	if err != nil {
 		return err
@@ -156,7 +156,7 @@ func (s *Server) rollBack(w *tracked, r *http.Request) error {
 }
 
 // disableHandler lets nobody judge the table's conflicts.
-func (s *Server) disableHandler(w *tracked, r *http.Request) error {
+func (s *Server) disableHandler(w *responseWriter, r *http.Request) error {
 	record, err := w.store().Disable(r.Context(), r.PathValue("table"))
 	if err != nil {
 		return err

@@ -70,16 +70,16 @@ func TestACheckReportMayHaveBeenSavedAgainByAnEditor(t *testing.T) {
 	}
 }
 
-func TestAModuleThatBreaksANeededLawIsInstalledWithAWarning(t *testing.T) {
+func TestAModuleThatBreaksARequiredPropertyIsInstalledWithAWarning(t *testing.T) {
 	t.Parallel()
 	addr := start(t, resttest.New(t))
 	module := "\x00asm\x01"
 	sum := sha256.Sum256([]byte(module))
-	install := func(laws string) string {
+	install := func(properties string) string {
 		var body bytes.Buffer
 		form := multipart.NewWriter(&body)
 		require.NoError(t, form.WriteField("module", module))
-		require.NoError(t, form.WriteField("check", fmt.Sprintf(`{"sha256":%q,"laws":[%s]}`, hex.EncodeToString(sum[:]), laws)))
+		require.NoError(t, form.WriteField("check", fmt.Sprintf(`{"sha256":%q,"laws":[%s]}`, hex.EncodeToString(sum[:]), properties)))
 		require.NoError(t, form.Close())
 		got := do(t, addr, http.MethodPut, "/v1/plugins/h", body.String(), "Content-Type", form.FormDataContentType())
 		require.Equal(t, http.StatusOK, got.status, got.body)
@@ -177,7 +177,7 @@ func TestAPackedModuleIsUnpackedWithinTheBound(t *testing.T) {
 	require.Len(t, exact, rest.MaxModuleBytes)
 }
 
-func TestThereIsRoomForWhatAModuleUnpacksTo(t *testing.T) {
+func TestMemoryIsReservedForTheDecompressedModule(t *testing.T) {
 	t.Parallel()
 	store := resttest.New(t)
 	addr := start(t, store, func(c *rest.Config) { c.MaxBodyBytes = rest.MaxModuleBytes })

@@ -18,16 +18,16 @@ import (
 )
 
 const (
-	// readyPatience is how long a request waits for a node that is not ready and knows nobody who is.
-	readyPatience = 5 * time.Second
-	// dialPatience is how long a ready peer may take to be reached. From then on the request ends when its work is done or its client is gone.
-	dialPatience = 2 * time.Second
+	// readyTimeout is how long a request waits for a node that is not ready and knows nobody who is.
+	readyTimeout = 5 * time.Second
+	// peerDialTimeout is how long a ready peer may take to be reached. From then on the request ends when its work is done or its client is gone.
+	peerDialTimeout = 2 * time.Second
 	// peerCheckInterval is how often a request that was passed on checks that the peer is still connected.
 	peerCheckInterval = time.Second
 )
 
 func newPeerTransport(config Config) *http.Transport {
-	dialer := &net.Dialer{Timeout: dialPatience}
+	dialer := &net.Dialer{Timeout: peerDialTimeout}
 	transport := &http.Transport{DialContext: dialer.DialContext, MaxIdleConnsPerHost: 16, IdleConnTimeout: time.Minute}
 	if config.TLS == nil {
 		return transport
@@ -55,15 +55,15 @@ func (s *Server) peerFor(r *http.Request) (scheme, addr string, ok bool) {
 	return "http", addr, s.config.TLS == nil
 }
 
-// passOn lets a ready peer answer while this node is not ready. Without one the request waits for a moment until this node is. A request that was passed
+// forward lets a ready peer answer while this node is not ready. Without one the request waits for a moment until this node is. A request that was passed
 // on once already ends here: two nodes that each take the other for ready must not play ball with it.
-func (s *Server) passOn(w *tracked, r *http.Request, rt route) error {
+func (s *Server) forward(w *responseWriter, r *http.Request, rt route) error {
 	if r.Header.Get(headerProxied) != "" {
 		return kv.ErrNotReady
 	}
 	scheme, addr, ok := s.peerFor(r)
 	if !ok {
-		ctx, cancel := context.WithTimeout(r.Context(), readyPatience)
+		ctx, cancel := context.WithTimeout(r.Context(), readyTimeout)
 		defer cancel()
 		if err := s.gateway.AwaitReady(ctx); err != nil {
 			return err
@@ -80,7 +80,7 @@ func (s *Server) passOn(w *tracked, r *http.Request, rt route) error {
 			// With one of these net/http would send a POST again whose answer was lost, and so count twice.
 			p.Out.Header.Del("Idempotency-Key")
 			p.Out.Header.Del("X-Idempotency-Key")
-			p.Out.Header[sentOnce] = p.In.Header[headerOnce]
+			p.Out.Header[headerIdempotencyKeyLower] = p.In.Header[headerIdempotencyKey]
 			// The page was judged here; to the peer, which has another name, every page is foreign.
 			p.Out.Header.Del("Origin")
 			p.Out.Header.Del("Sec-Fetch-Site")

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// receipt is the most common WrittenJSON: of one key, with nothing to escape and no previous entry.
+// shortWritten is the most common WrittenJSON: of one key, with nothing to escape and no previous entry.
 // It is written and read without reflection, as the very bytes of encoding/json.
-type receipt struct {
+type shortWritten struct {
 	acked, replaced int
 	key, context    string
 }
@@ -18,36 +18,38 @@ const (
 	beforeKey      = `,"entries":[{"key":"`
 	beforeContext  = `","context":"`
 	beforeReplaced = `,"replaced":`
-	afterReceipt   = "}]}\n"
+	afterFields    = "}]}\n"
 )
 
-// receiptOf reports false if the outcome is more than a receipt can say.
-func receiptOf(j WrittenJSON) (receipt, bool) {
+// shortWrittenOf reports false if the outcome is more than a receipt can say.
+func shortWrittenOf(j WrittenJSON) (shortWritten, bool) {
 	if len(j.Entries) != 1 || j.Entries[0].Key == nil || j.Entries[0].Previous != nil {
-		return receipt{}, false
+		return shortWritten{}, false
 	}
 	e := j.Entries[0]
-	r := receipt{acked: j.Acked, replaced: e.Replaced, key: string(*e.Key), context: e.Context}
+	r := shortWritten{acked: j.Acked, replaced: e.Replaced, key: string(*e.Key), context: e.Context}
 	return r, r.needsNoEscape()
 }
 
-// parseReceipt reports false for all but what appendTo writes.
-func parseReceipt(raw []byte) (r receipt, ok bool) {
+// parseShortWritten reports false for all but what appendTo writes.
+func parseShortWritten(raw []byte) (r shortWritten, ok bool) {
 	acked, rest, _ := strings.Cut(strings.TrimPrefix(string(raw), beforeAcked), beforeKey)
 	r.acked, _ = strconv.Atoi(acked)
 	r.key, rest, _ = strings.Cut(rest, beforeContext)
 	r.context, rest, _ = strings.Cut(rest, `"`)
 	if replaced, ok := strings.CutPrefix(rest, beforeReplaced); ok {
-		r.replaced, _ = strconv.Atoi(strings.TrimSuffix(replaced, afterReceipt))
+		r.replaced, _ = strconv.Atoi(strings.TrimSuffix(replaced, afterFields))
 	}
 	return r, r.needsNoEscape() && string(r.appendTo(make([]byte, 0, 256))) == string(raw)
 }
 
-func (r receipt) needsNoEscape() bool { return needsNoEscape(r.key) && needsNoEscape(r.context) }
+func (r shortWritten) needsNoEscape() bool { return needsNoEscape(r.key) && needsNoEscape(r.context) }
 
-func (r receipt) encode() []byte { return r.appendTo(make([]byte, 0, 64+len(r.key)+len(r.context))) }
+func (r shortWritten) encode() []byte {
+	return r.appendTo(make([]byte, 0, 64+len(r.key)+len(r.context)))
+}
 
-func (r receipt) appendTo(b []byte) []byte {
+func (r shortWritten) appendTo(b []byte) []byte {
 	b = strconv.AppendInt(append(b, beforeAcked...), int64(r.acked), 10)
 	for _, part := range []string{beforeKey, r.key, beforeContext, r.context, `"`} {
 		b = append(b, part...)
@@ -55,10 +57,10 @@ func (r receipt) appendTo(b []byte) []byte {
 	if r.replaced != 0 {
 		b = strconv.AppendInt(append(b, beforeReplaced...), int64(r.replaced), 10)
 	}
-	return append(b, afterReceipt...)
+	return append(b, afterFields...)
 }
 
-func (r receipt) written() WrittenJSON {
+func (r shortWritten) written() WrittenJSON {
 	e := WrittenEntryJSON{KeyJSON: KeyJSON{Key: new(text(r.key))}, Context: r.context, Replaced: r.replaced}
 	return WrittenJSON{Acked: r.acked, Entries: []WrittenEntryJSON{e}}
 }

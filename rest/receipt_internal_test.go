@@ -10,7 +10,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-func FuzzAReceiptIsWhatEncodingJSONWritesAndReads(f *testing.F) {
+func FuzzShortWrittenMatchesEncodingJSON(f *testing.F) {
 	for i, key := range []string{"k", "", "<a&b>", `a"b`, `a\b`, "ä\u2028", "\xff", "a\n", beforeContext} {
 		f.Add(key, "AQ-_", 3, i)
 		f.Add("k", key, i, 0)
@@ -19,9 +19,9 @@ func FuzzAReceiptIsWhatEncodingJSONWritesAndReads(f *testing.F) {
 		j := NewWrittenJSON([]string{key}, kv.Written{Acked: acked, Contexts: []string{context}, Replaced: []int{replaced}}, false)
 		raw, err := encodeJSON(j)
 		require.NoError(t, err)
-		if r, ok := receiptOf(j); ok {
+		if r, ok := shortWrittenOf(j); ok {
 			require.Equal(t, string(raw), string(r.encode()))
-			_, ok = parseReceipt(raw)
+			_, ok = parseShortWritten(raw)
 			require.True(t, ok)
 		}
 		for size := range len(raw) + 1 {
@@ -32,7 +32,7 @@ func FuzzAReceiptIsWhatEncodingJSONWritesAndReads(f *testing.F) {
 	})
 }
 
-func TestAReceiptKnowsAllFieldsOfAnOutcome(t *testing.T) {
+func TestShortWrittenCoversAllFieldsOfWrittenJSON(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, 2+4, reflect.TypeFor[WrittenJSON]().NumField()+reflect.TypeFor[WrittenEntryJSON]().NumField(), "teach receiptOf the new one")
 }

@@ -12,8 +12,8 @@ const (
 	adoptPath   = "/v1/cluster/adopt"
 )
 
-// lossJSON names the voters that are gone for good.
-type lossJSON struct {
+// recoverJSON names the voters that are gone for good.
+type recoverJSON struct {
 	Lost []string `json:"lost"`
 }
 
@@ -22,8 +22,8 @@ type adoptionJSON struct {
 	Tables []kv.RestoredTable `json:"tables"`
 }
 
-func (s *Server) recoverTables(w *tracked, r *http.Request) error {
-	var body lossJSON
+func (s *Server) recoverTables(w *responseWriter, r *http.Request) error {
+	var body recoverJSON
 	if err := readJSON(w, r, maxVotersBytes, true, &body); err != nil {
 		return err
 	}
@@ -34,7 +34,7 @@ func (s *Server) recoverTables(w *tracked, r *http.Request) error {
 	return writeJSON(w, recovery)
 }
 
-func (s *Server) adoptTables(w *tracked, r *http.Request) error {
+func (s *Server) adoptTables(w *responseWriter, r *http.Request) error {
 	tables, err := w.store().Adopt(r.Context())
 	if err != nil {
 		return err
@@ -44,16 +44,16 @@ func (s *Server) adoptTables(w *tracked, r *http.Request) error {
 
 // Recover lets the consistent tables go on without a majority that is gone for good; see [kv.Rescuer].
 func (c *Client) Recover(ctx context.Context, lost []string) (recovery kv.Recovery, err error) {
-	r, err := request{method: http.MethodPost, path: recoverPath, isRead: len(lost) == 0}.withJSON(lossJSON{orEmpty(lost)})
+	r, err := request{method: http.MethodPost, path: recoverPath, isRead: len(lost) == 0}.withJSON(recoverJSON{orEmpty(lost)})
 	if err == nil {
 		_, err = c.call(ctx, r, &recovery)
 	}
-	return recovery, ofLaterNodes(err, "it has no consistent tables")
+	return recovery, explainOlderNode(err, "it has no consistent tables")
 }
 
 // Adopt brings the asked node's consistent tables to another group of voters; see [kv.Rescuer].
 func (c *Client) Adopt(ctx context.Context) ([]kv.RestoredTable, error) {
 	var adoption adoptionJSON
 	_, err := c.call(ctx, request{method: http.MethodPost, path: adoptPath}, &adoption)
-	return adoption.Tables, ofLaterNodes(err, "it has no consistent tables")
+	return adoption.Tables, explainOlderNode(err, "it has no consistent tables")
 }

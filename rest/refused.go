@@ -24,7 +24,7 @@ func NewRefusedJSON(err error) *RefusedJSON {
 
 // err is the error that a node has answered.
 func (j ErrorJSON) err() error {
-	out := &refusal{message: j.Message, err: problemByCode(j.Code).Err}
+	out := &remoteError{message: j.Message, err: problemByCode(j.Code).Err}
 	if j.Cause == causeDiskFull {
 		out.err = kv.ErrDiskFull
 	}

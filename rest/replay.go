@@ -60,7 +60,7 @@ func (j ReplayedJSON) replayed() (kv.Replayed, error) {
 }
 
 // replay runs a plugin again on recorded conflicts.
-func (s *Server) replay(w *tracked, r *http.Request) error {
+func (s *Server) replay(w *responseWriter, r *http.Request) error {
 	var body ReplayJSON
 	if err := readJSON(w, r, maxSmallBytes, false, &body); err != nil {
 		return err
@@ -73,7 +73,7 @@ func (s *Server) replay(w *tracked, r *http.Request) error {
 }
 
 // removePlugin removes a module that is not in use.
-func (s *Server) removePlugin(w *tracked, r *http.Request) error {
+func (s *Server) removePlugin(w *responseWriter, r *http.Request) error {
 	return noContent(w, w.store().RemovePlugin(r.Context(), r.PathValue("name")))
 }
 

@@ -25,12 +25,12 @@ var openAPIDocument string
 // OpenAPI returns the description of the paths, as every node serves it at /v1/openapi.yaml.
 func OpenAPI() string { return openAPIDocument }
 
-func openAPI(w *tracked, _ *http.Request) error {
+func openAPI(w *responseWriter, _ *http.Request) error {
 	return writeBytes(w, "application/yaml", []byte(openAPIDocument))
 }
 
 // fail answers with the error. An answer that has begun already is cut, so that the client does not take it for a whole one.
-func (s *Server) fail(t *tracked, err error) {
+func (s *Server) fail(t *responseWriter, err error) {
 	if t.wrote {
 		panic(http.ErrAbortHandler)
 	}
@@ -39,16 +39,16 @@ func (s *Server) fail(t *tracked, err error) {
 		s.log.Error("request failed", "error", err)
 	}
 	if p.Status == http.StatusServiceUnavailable {
-		t.set("Retry-After", "1")
+		t.setHeader("Retry-After", "1")
 	}
 	s.noteDenial(t.Header(), err)
 	body, encodeErr := encodeJSON(newErrorJSON(err))
 	if encodeErr != nil {
 		panic(http.ErrAbortHandler)
 	}
-	t.set("Content-Type", "application/json")
-	t.set("X-Content-Type-Options", "nosniff")
-	t.set("Content-Length", strconv.Itoa(len(body)))
+	t.setHeader("Content-Type", "application/json")
+	t.setHeader("X-Content-Type-Options", "nosniff")
+	t.setHeader("Content-Length", strconv.Itoa(len(body)))
 	t.WriteHeader(p.Status)
 	if _, writeErr := t.Write(body); writeErr != nil {
 		s.log.Debug("error not delivered", "error", writeErr)
@@ -77,7 +77,7 @@ func encodeJSON(v any) ([]byte, error) {
 	return buf.Bytes(), nil
 }
 
-func writeJSON(w *tracked, v any) error {
+func writeJSON(w *responseWriter, v any) error {
 	body, err := encodeJSON(v)
 	if err != nil {
 		return err
@@ -85,10 +85,10 @@ func writeJSON(w *tracked, v any) error {
 	return writeBytes(w, "application/json", body)
 }
 
-func writeBytes(w *tracked, contentType string, body []byte) error {
-	w.set("Content-Type", contentType)
-	w.set("X-Content-Type-Options", "nosniff")
-	w.set("Content-Length", strconv.Itoa(len(body)))
+func writeBytes(w *responseWriter, contentType string, body []byte) error {
+	w.setHeader("Content-Type", contentType)
+	w.setHeader("X-Content-Type-Options", "nosniff")
+	w.setHeader("Content-Length", strconv.Itoa(len(body)))
 	if _, err := w.Write(body); err != nil {
 		return fmt.Errorf("write answer: %w", err)
 	}
@@ -96,7 +96,7 @@ func writeBytes(w *tracked, contentType string, body []byte) error {
 }
 
 // readBody reads at most limit bytes and returns tooLarge when there are more.
-func readBody(w *tracked, r *http.Request, limit int, tooLarge error) ([]byte, error) {
+func readBody(w *responseWriter, r *http.Request, limit int, tooLarge error) ([]byte, error) {
 	if r.ContentLength > int64(limit) {
 		return nil, fmt.Errorf("%w: got %d bytes", tooLarge, r.ContentLength)
 	}
@@ -116,7 +116,7 @@ func readBody(w *tracked, r *http.Request, limit int, tooLarge error) ([]byte, e
 // withoutBody makes a handler refuse a body, except for the blank ones that some clients send with every request.
 func withoutBody(handle handler, refusal error) handler {
 	const maxBlankBytes = 1 << 10
-	return func(w *tracked, r *http.Request) error {
+	return func(w *responseWriter, r *http.Request) error {
 		if r.ContentLength == 0 {
 			return handle(w, r)
 		}
@@ -138,7 +138,7 @@ func isJSON(contentType string) bool {
 }
 
 // readJSON decodes the body, strictly: see package strictjson. An empty body leaves v as it is where that is optional.
-func readJSON(w *tracked, r *http.Request, limit int, optional bool, v any) error {
+func readJSON(w *responseWriter, r *http.Request, limit int, optional bool, v any) error {
 	body, err := readBody(w, r, limit, ErrRequestTooLarge)
 	if err != nil {
 		return err
@@ -153,7 +153,7 @@ func readJSON(w *tracked, r *http.Request, limit int, optional bool, v any) erro
 	if err != nil {
 		return asBadRequest(err)
 	}
-	if err := w.hold(max(len(body), len(text))); err != nil { // what is decoded from it
+	if err := w.reserve(max(len(body), len(text))); err != nil { // what is decoded from it
 		return err
 	}
 	if len(bytes.TrimSpace(text)) == 0 {

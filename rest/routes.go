@@ -16,12 +16,12 @@ import (
 )
 
 // handler answers a request, or returns an error before it has begun to.
-type handler func(w *tracked, r *http.Request) error
+type handler func(w *responseWriter, r *http.Request) error
 
 // route is what one method does at one path.
 type route struct {
 	handle handler
-	need   need
+	need   requirement
 	// query names the parameters that may be given, each at most once.
 	query []string
 	// badQuery, if set, is the answer to other parameters, and to a body that the route does not take.
@@ -33,17 +33,17 @@ type route struct {
 	// noBody routes refuse a body, as all routes of GET and DELETE do.
 	noBody bool
 	// onRefusal, if set, is called when a request is refused for its query or its headers.
-	onRefusal func(w *tracked, r *http.Request)
-	// here routes are about this node and are never passed on to a ready one.
-	here bool
+	onRefusal func(w *responseWriter, r *http.Request)
+	// local routes are about this node and are never passed on to a ready one.
+	local bool
 	// stream routes answer until the client leaves or the server closes.
 	stream bool
 	// large routes take bodies of any size, which may be on their way for as long as something comes.
 	large bool
 }
 
-// methods is one path: what each HTTP method does there.
-type methods struct {
+// resource is one path: what each HTTP method does there.
+type resource struct {
 	server *Server
 	routes map[string]route
 }
@@ -53,14 +53,14 @@ const keyPattern = "/v1/tables/{table}/keys/{key}"
 
 const keyQueryPattern = "/v1/tables/{table}/keys"
 
-// need returns the right that a request requires, or false if it requires no login.
-type need func(r *http.Request) (access.Right, bool)
+// requirement returns the right that a request requires, or false if it requires no login.
+type requirement func(r *http.Request) (access.Right, bool)
 
 func noLogin(*http.Request) (access.Right, bool) { return access.Right{}, false }
 
 func anyUser(*http.Request) (access.Right, bool) { return access.AnyUser(), true }
 
-func (s *Server) seeMetrics(*http.Request) (access.Right, bool) {
+func (s *Server) metricsRight(*http.Request) (access.Right, bool) {
 	return access.Metrics(), !s.config.OpenMetrics
 }
 
@@ -68,11 +68,11 @@ func (s *Server) seeMetrics(*http.Request) (access.Right, bool) {
 // the verb requires and whether the store supports it.
 func (s *Server) on(pattern string, verb gateway.Verb, rt route) {
 	if !s.gateway.Supports(verb) {
-		rt.handle = func(*tracked, *http.Request) error { return gateway.ErrNotImplemented }
+		rt.handle = func(*responseWriter, *http.Request) error { return gateway.ErrNotImplemented }
 	}
 	s.add(pattern, func(r *http.Request) (access.Right, bool) {
 		if verb == gateway.Backup {
-			return verb.Right(namesOf(r)...), true
+			return verb.Right(tablesParam(r)...), true
 		}
 		return verb.Right(r.PathValue("table")), true
 	}, rt)
@@ -80,10 +80,10 @@ func (s *Server) on(pattern string, verb gateway.Verb, rt route) {
 
 // add adds a route with the right that it requires. The mux is given only the path, so that a wrong
 // method gets a JSON error like any other mistake.
-func (s *Server) add(pattern string, need need, rt route) {
+func (s *Server) add(pattern string, need requirement, rt route) {
 	method, path, _ := strings.Cut(pattern, " ")
 	if _, ok := s.paths[path]; !ok {
-		s.paths[path] = methods{server: s, routes: map[string]route{}}
+		s.paths[path] = resource{server: s, routes: map[string]route{}}
 		if path != keyPattern {
 			s.mux.Handle(path, s.paths[path])
 		}
@@ -97,7 +97,7 @@ func (s *Server) add(pattern string, need need, rt route) {
 }
 
 func (s *Server) register() {
-	s.mux.Handle("/", methods{server: s})
+	s.mux.Handle("/", resource{server: s})
 	s.registerKey(keyPattern)
 	s.registerKey(keyQueryPattern, "key")
 	s.registerEntries()
@@ -110,19 +110,19 @@ func (s *Server) register() {
 
 func (s *Server) registerKey(path string, query ...string) {
 	write := append([]string{"ack", "previous"}, query...)
-	s.on("GET "+path, gateway.Get, route{handle: s.getKey, query: append(s.reading("siblings"), query...)})
+	s.on("GET "+path, gateway.Get, route{handle: s.getKey, query: append(s.readParams("siblings"), query...)})
 	s.on("PUT "+path, gateway.Put, route{handle: s.putKey, query: append([]string{"ttl", "expires"}, write...), conditional: true})
 	s.on("DELETE "+path, gateway.Delete, route{handle: s.deleteKey, query: write, conditional: true})
 }
 
 // registerEntries adds the other verbs on data. Those of one key take it in the query, since all that follows "/keys/" in a path is a key.
 func (s *Server) registerEntries() {
-	s.on("GET /v1/tables/{table}/entries", gateway.Match, route{handle: s.match, query: queryParams(s.reading("reverse", "keys_only", "after")...), stream: true})
-	s.on("GET /v1/tables/{table}/scan", gateway.Scan, route{handle: s.scan, query: queryParams(s.reading("reverse", "keys_only", "after")...), stream: true})
-	s.on("GET /v1/tables/{table}/count", gateway.Count, route{handle: s.count, query: queryParams(s.reading()...), stream: true})
+	s.on("GET /v1/tables/{table}/entries", gateway.Match, route{handle: s.match, query: queryParams(s.readParams("reverse", "keys_only", "after")...), stream: true})
+	s.on("GET /v1/tables/{table}/scan", gateway.Scan, route{handle: s.scan, query: queryParams(s.readParams("reverse", "keys_only", "after")...), stream: true})
+	s.on("GET /v1/tables/{table}/count", gateway.Count, route{handle: s.count, query: queryParams(s.readParams()...), stream: true})
 	s.on("GET /v1/tables/{table}/explain", gateway.Explain, route{handle: s.explain, query: []string{"key"}})
-	s.on("POST /v1/tables/{table}/entries/get", gateway.GetMany, route{handle: s.getEntries, query: s.reading("siblings"), readOnly: true})
-	s.on("GET /v1/tables/{table}/watch", gateway.Watch, route{handle: s.watch, query: s.reading("key", "json_key", "value", "since"), stream: true})
+	s.on("POST /v1/tables/{table}/entries/get", gateway.GetMany, route{handle: s.getEntries, query: s.readParams("siblings"), readOnly: true})
+	s.on("GET /v1/tables/{table}/watch", gateway.Watch, route{handle: s.watch, query: s.readParams("key", "json_key", "value", "since"), stream: true})
 	s.on("POST /v1/tables/{table}/entries", gateway.Put, route{handle: s.putEntries, query: []string{"ack", "previous", "ttl"}})
 	s.on("POST /v1/tables/{table}/entries/delete", gateway.Delete, route{handle: s.deleteEntries, query: []string{"ack", "previous"}})
 	s.on("POST /v1/tables/{table}/entries/delete-matching", gateway.DeleteMatching, route{handle: s.deleteMatching, query: []string{"key", "prefix", "json_key", "value", "ack"}, noBody: true})
@@ -135,10 +135,10 @@ func (s *Server) registerEntries() {
 // registerTransactions adds routes whose bodies name the tables.
 func (s *Server) registerTransactions() {
 	s.on("POST /v1/txn", gateway.Txn, route{handle: s.txn})
-	s.on("POST "+sessionsPath, gateway.BeginSession, route{handle: s.beginSession, query: []string{"timeout_ms"}, here: true, noBody: true})
-	s.on("POST "+sessionsPath+"/{session}", gateway.UseSession, route{handle: s.playInSession, here: true, onRefusal: s.spoilSession})
-	s.on("DELETE "+sessionsPath+"/{session}", gateway.UseSession, route{handle: s.abortSession, here: true})
-	s.on("POST "+sessionsPath+"/{session}/commit", gateway.UseSession, route{handle: s.commitSession, here: true, noBody: true})
+	s.on("POST "+sessionsPath, gateway.BeginSession, route{handle: s.beginSession, query: []string{"timeout_ms"}, local: true, noBody: true})
+	s.on("POST "+sessionsPath+"/{session}", gateway.UseSession, route{handle: s.runInSession, local: true, onRefusal: s.failSession})
+	s.on("DELETE "+sessionsPath+"/{session}", gateway.UseSession, route{handle: s.abortSession, local: true})
+	s.on("POST "+sessionsPath+"/{session}/commit", gateway.UseSession, route{handle: s.commitSession, local: true, noBody: true})
 }
 
 func (s *Server) registerTables() {
@@ -147,7 +147,7 @@ func (s *Server) registerTables() {
 	s.on("PUT /v1/tables/{table}", gateway.CreateTable, route{handle: s.putTable})
 	s.on("PATCH /v1/tables/{table}", gateway.AlterTable, route{handle: s.alterTable})
 	s.on("DELETE /v1/tables/{table}", gateway.DropTable, route{handle: s.dropTable})
-	s.on("GET /v1/backup", gateway.Backup, route{handle: s.backup, query: s.reading("tables", "wait_seconds"), stream: true})
+	s.on("GET /v1/backup", gateway.Backup, route{handle: s.backup, query: s.readParams("tables", "wait_seconds"), stream: true})
 	s.on("POST /v1/restore", gateway.Restore, route{handle: s.restore, query: []string{"tables", "mode", "storage"}, large: true})
 }
 
@@ -163,7 +163,7 @@ func (s *Server) registerHandlers() {
 	s.on("GET /v1/plugins/{name}/module", gateway.ExportPlugin, route{handle: s.getModule})
 	s.on("PUT /v1/plugins/{name}", gateway.InstallPlugin, route{handle: s.putPlugin, query: []string{"memory_bytes", "fuel", "output_bytes", "reset"}})
 	s.on("DELETE /v1/plugins/{name}", gateway.RemovePlugin, route{handle: s.removePlugin})
-	s.on("GET /v1/logs", gateway.HandlerLog, route{handle: s.logs, query: []string{"plugin", "follow"}, here: true, stream: true})
+	s.on("GET /v1/logs", gateway.HandlerLog, route{handle: s.logs, query: []string{"plugin", "follow"}, local: true, stream: true})
 }
 
 func (s *Server) registerConflicts() {
@@ -175,24 +175,24 @@ func (s *Server) registerConflicts() {
 }
 
 func (s *Server) registerNode() {
-	s.on("GET /v1/cluster/status", gateway.Status, route{handle: s.status, here: true})
-	s.on("GET /v1/cluster/health", gateway.Status, route{handle: s.clusterHealth, here: true})
-	s.on("GET /v1/cluster/members", gateway.Members, route{handle: s.members, here: true})
+	s.on("GET /v1/cluster/status", gateway.Status, route{handle: s.status, local: true})
+	s.on("GET /v1/cluster/health", gateway.Status, route{handle: s.clusterHealth, local: true})
+	s.on("GET /v1/cluster/members", gateway.Members, route{handle: s.members, local: true})
 	s.on("DELETE /v1/cluster/members/{name}", gateway.Forget, route{handle: s.forgetMember})
-	s.on("GET "+votersPath, gateway.Voters, route{handle: s.voters, here: true})
+	s.on("GET "+votersPath, gateway.Voters, route{handle: s.voters, local: true})
 	s.on("PUT "+votersPath, gateway.SetVoters, route{handle: s.setVoters})
-	s.on("POST "+recoverPath, gateway.Recover, route{handle: s.recoverTables, here: true})
-	s.on("POST "+adoptPath, gateway.Adopt, route{handle: s.adoptTables, here: true, noBody: true})
-	s.add("GET /v1/openapi.yaml", anyUser, route{handle: openAPI, here: true})
-	s.add("GET /healthz", noLogin, route{handle: s.healthz, here: true})
-	s.add("GET /readyz", noLogin, route{handle: s.readyz, here: true})
+	s.on("POST "+recoverPath, gateway.Recover, route{handle: s.recoverTables, local: true})
+	s.on("POST "+adoptPath, gateway.Adopt, route{handle: s.adoptTables, local: true, noBody: true})
+	s.add("GET /v1/openapi.yaml", anyUser, route{handle: openAPI, local: true})
+	s.add("GET /healthz", noLogin, route{handle: s.healthz, local: true})
+	s.add("GET /readyz", noLogin, route{handle: s.readyz, local: true})
 	if s.config.Metrics != nil {
-		s.add("GET /metrics", s.seeMetrics, route{handle: s.metrics, here: true})
+		s.add("GET /metrics", s.metricsRight, route{handle: s.metrics, local: true})
 	}
 }
 
-func (m methods) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	t, ok := w.(*tracked)
+func (m resource) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	t, ok := w.(*responseWriter)
 	if !ok {
 		panic("rest: the writer is not the server's")
 	}
@@ -201,23 +201,23 @@ func (m methods) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (m methods) serve(t *tracked, r *http.Request) error {
+func (m resource) serve(t *responseWriter, r *http.Request) error {
 	method := r.Method
 	if method == http.MethodHead {
 		method = http.MethodGet
 	}
 	if method == http.MethodGet {
-		t.set("Cache-Control", "no-cache") // what was read must be asked for again: any node may have changed it
+		t.setHeader("Cache-Control", "no-cache") // what was read must be asked for again: any node may have changed it
 	}
 	rt, ok := m.routes[method]
 	if !ok {
 		return m.refuse(t, r)
 	}
-	return m.server.guard(t, r, rt)
+	return m.server.authorize(t, r, rt)
 }
 
 // run answers a request that is allowed.
-func (s *Server) run(t *tracked, r *http.Request, rt route) (err error) {
+func (s *Server) run(t *responseWriter, r *http.Request, rt route) (err error) {
 	if err := rt.check(r); err != nil {
 		if rt.onRefusal != nil {
 			rt.onRefusal(t, r)
@@ -230,19 +230,19 @@ func (s *Server) run(t *tracked, r *http.Request, rt route) (err error) {
 	}
 	defer slot.Release()
 	if rt.stream {
-		t.stream()
-		t.set("X-Accel-Buffering", "no") // nginx would hold lines back until its buffer is full
-		ctx, cancel := s.untilClosing(r.Context(), t.hurry)
+		t.beginStream()
+		t.setHeader("X-Accel-Buffering", "no") // nginx would hold lines back until its buffer is full
+		ctx, cancel := s.untilClosing(r.Context(), t.shortenDeadline)
 		defer cancel()
 		r = r.WithContext(ctx)
 		defer func() {
-			if t.isHurried.Load() && errors.Is(err, context.Canceled) {
+			if t.isEnding.Load() && errors.Is(err, context.Canceled) {
 				err = kv.ErrClosed // the client has not left: the node does
 			}
 		}()
 	}
 	if rt.large {
-		t.takeLong()
+		t.allowLongBody()
 	}
 	return fromGateway(s.dispatch(t, r, rt))
 }
@@ -256,19 +256,19 @@ func (rt route) check(r *http.Request) error {
 }
 
 // dispatch hands a request to its route, or to a ready peer.
-func (s *Server) dispatch(t *tracked, r *http.Request, rt route) (err error) {
-	if !rt.here && s.hasTerms(r) {
-		if r, err = withTerms(t, r); err != nil {
+func (s *Server) dispatch(t *responseWriter, r *http.Request, rt route) (err error) {
+	if !rt.local && s.needsCallOptions(r) {
+		if r, err = applyCallOptions(t, r); err != nil {
 			return err
 		}
 	}
-	if !rt.here && !s.gateway.Ready() {
-		return s.passOn(t, r, rt)
+	if !rt.local && !s.gateway.Ready() {
+		return s.forward(t, r, rt)
 	}
 	return rt.handle(t, r)
 }
 
-func (m methods) refuse(t *tracked, r *http.Request) error {
+func (m resource) refuse(t *responseWriter, r *http.Request) error {
 	if len(m.routes) == 0 {
 		return fmt.Errorf("%w (asked for %s)", ErrNoResource, r.URL.Path)
 	}

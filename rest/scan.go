@@ -20,20 +20,20 @@ type NextJSON struct {
 }
 
 // match streams the selected entries in any order, and scan in that of their keys.
-func (s *Server) match(w *tracked, r *http.Request) error { return s.page(w, r, true) }
-func (s *Server) scan(w *tracked, r *http.Request) error  { return s.page(w, r, false) }
+func (s *Server) match(w *responseWriter, r *http.Request) error { return s.page(w, r, true) }
+func (s *Server) scan(w *responseWriter, r *http.Request) error  { return s.page(w, r, false) }
 
-func (s *Server) page(w *tracked, r *http.Request, anyOrder bool) error {
+func (s *Server) page(w *responseWriter, r *http.Request, anyOrder bool) error {
 	q, err := queryOf(r)
 	if err != nil {
 		return err
 	}
 	q.AnyOrder = anyOrder
 	stream := newEntryStream(w, r)
-	return stream.end(w.store().Page(r.Context(), r.PathValue("table"), q, func(e kv.Entry) error { return stream.add(e, brief(shownTo(r, e))) }))
+	return stream.end(w.store().Page(r.Context(), r.PathValue("table"), q, func(e kv.Entry) error { return stream.add(e, withoutSoleSibling(entryJSONFor(r, e))) }))
 }
 
-func (s *Server) count(w *tracked, r *http.Request) error {
+func (s *Server) count(w *responseWriter, r *http.Request) error {
 	q, err := queryOf(r)
 	if err != nil {
 		return err
@@ -46,7 +46,7 @@ func (s *Server) count(w *tracked, r *http.Request) error {
 }
 
 // getEntries streams an entry for each key of the body.
-func (s *Server) getEntries(w *tracked, r *http.Request) error {
+func (s *Server) getEntries(w *responseWriter, r *http.Request) error {
 	siblings, err := boolParam(r, "siblings")
 	if err != nil {
 		return err
@@ -58,16 +58,16 @@ func (s *Server) getEntries(w *tracked, r *http.Request) error {
 	entries, err := w.store().GetMany(r.Context(), r.PathValue("table"), keys)
 	stream := newEntryStream(w, r)
 	for i := 0; err == nil && i < len(entries); i++ {
-		j := shownTo(r, entries[i]).OrAbsent()
+		j := entryJSONFor(r, entries[i]).OrAbsent()
 		if !siblings {
-			j = brief(j)
+			j = withoutSoleSibling(j)
 		}
 		err = stream.add(entries[i], j)
 	}
 	return stream.end("", err)
 }
 
-func (s *Server) deleteMatching(w *tracked, r *http.Request) error {
+func (s *Server) deleteMatching(w *responseWriter, r *http.Request) error {
 	if err := refuseEmptyParams(r, "json_key", "value"); err != nil { // it would delete more than was meant
 		return err
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// stocked returns a checked client and the address of a table t in which each key is its value.
-func stocked(t *testing.T, keys ...string) (*rest.Client, string) {
+// populated returns a checked client and the address of a table t in which each key is its value.
+func populated(t *testing.T, keys ...string) (*rest.Client, string) {
 	t.Helper()
 	store, addr := table(t)
 	for _, key := range keys {
@@ -26,7 +26,7 @@ func stocked(t *testing.T, keys ...string) (*rest.Client, string) {
 
 func TestEveryPartOfAQueryReachesTheStore(t *testing.T) {
 	t.Parallel()
-	client, _ := stocked(t, "a", "b1", "b2", "b\xff", "c", `["user", 7]`, `["shop",7]`)
+	client, _ := populated(t, "a", "b1", "b2", "b\xff", "c", `["user", 7]`, `["shop",7]`)
 	for want, q := range map[string]kv.Query{
 		"b1 b2 b\xff": {Prefix: "b"},
 		"b2 b1":       {From: "b1", To: "b\xff", Reverse: true, KeysOnly: true},
@@ -52,7 +52,7 @@ func TestEveryPartOfAQueryReachesTheStore(t *testing.T) {
 
 func TestSeveralKeysAreReadDeletedAndExplained(t *testing.T) {
 	t.Parallel()
-	client, _ := stocked(t, "a", "b1", "b2")
+	client, _ := populated(t, "a", "b1", "b2")
 	n, err := client.DeleteMatching(t.Context(), "t", kv.Pattern{Key: "b*"}, rest.WithAck(kv.AckLocal))
 	require.NoError(t, err)
 	require.Equal(t, 2, n)
@@ -71,7 +71,7 @@ func TestSeveralKeysAreReadDeletedAndExplained(t *testing.T) {
 
 func TestReadsThatMakeNoSenseAreRefusedBeforeAnyEntry(t *testing.T) {
 	t.Parallel()
-	client, addr := stocked(t, "a", "b")
+	client, addr := populated(t, "a", "b")
 	page, err := client.ScanPage(t.Context(), "t", kv.Query{Limit: 1})
 	require.NoError(t, err)
 	for request, code := range map[string]string{
@@ -93,9 +93,9 @@ func TestReadsThatMakeNoSenseAreRefusedBeforeAnyEntry(t *testing.T) {
 	}
 }
 
-func TestABrowserGoesOnByLastEventID(t *testing.T) {
+func TestABrowserResumesByLastEventID(t *testing.T) {
 	t.Parallel()
-	client, addr := stocked(t, "a")
+	client, addr := populated(t, "a")
 	changes, err := client.WatchSince(t.Context(), "t", kv.Pattern{}, kv.SinceStart)
 	require.NoError(t, err)
 	next, stop := iter.Pull2(changes)

@@ -123,13 +123,13 @@ type Server struct {
 	admission   *gateway.Admission
 	log         *slog.Logger
 	mux         *http.ServeMux
-	paths       map[string]methods
+	paths       map[string]resource
 	origins     origins
 	http        *http.Server
 	connections connections
-	loans       loans
-	// troubles is the log of what clients do wrong.
-	troubles *slog.Logger
+	hijacked    hijackedSet
+	// clientLog is the log of what clients do wrong.
+	clientLog *slog.Logger
 	// peers carries the requests that are passed on while this node is not ready.
 	peers *http.Transport
 
@@ -147,8 +147,8 @@ func NewServer(config Config) (*Server, error) {
 	}
 	config = config.withDefaults()
 	s := &Server{
-		config: config, log: config.Logger, troubles: newSparing(config.Logger),
-		mux: http.NewServeMux(), paths: map[string]methods{}, origins: newOrigins(config), peers: newPeerTransport(config), closing: make(chan struct{}),
+		config: config, log: config.Logger, clientLog: newRateLimitedLogger(config.Logger),
+		mux: http.NewServeMux(), paths: map[string]resource{}, origins: newOrigins(config), peers: newPeerTransport(config), closing: make(chan struct{}),
 	}
 	s.gateway = gateway.New(gateway.Config{Store: config.Store, Builtins: config.Builtins, Limits: gateway.Limits{
 		MaxRequests: config.MaxRequests, MaxStreams: config.MaxStreams,
@@ -156,20 +156,20 @@ func NewServer(config Config) (*Server, error) {
 	}})
 	s.admission = s.gateway.Admission()
 	s.register()
-	s.loans.open = map[*borrower]chan struct{}{}
+	s.hijacked.open = map[*hijackHandler]chan struct{}{}
 	files := maxOpenFiles()
 	if s.connections.setLimit(config.MaxConnections, files); s.connections.limit < int64(config.MaxConnections) {
 		s.log.Info("connections are limited by the limit on open files", "max_connections", s.connections.limit, "open_files", files)
 	}
 	s.http = &http.Server{
 		Handler:           http.HandlerFunc(s.serveAccepted),
-		ReadHeaderTimeout: headerPatience,
-		ReadTimeout:       max(config.RequestTimeout, headerPatience), // for requests that net/http answers itself
+		ReadHeaderTimeout: headerTimeout,
+		ReadTimeout:       max(config.RequestTimeout, headerTimeout), // for requests that net/http answers itself
 		MaxHeaderBytes:    maxHeaderBytes,
 		ConnContext:       s.connections.accept,
 		ConnState:         s.connections.change,
 		IdleTimeout:       2 * time.Minute,
-		ErrorLog:          slog.NewLogLogger(s.troubles.Handler(), slog.LevelWarn),
+		ErrorLog:          slog.NewLogLogger(s.clientLog.Handler(), slog.LevelWarn),
 	}
 	return s, nil
 }
@@ -190,8 +190,8 @@ func (s *Server) Close(ctx context.Context) error {
 	s.closeOnce.Do(func() { close(s.closing) })
 	defer s.peers.CloseIdleConnections()
 	defer s.gateway.Close()
-	awaitLoans := s.loans.end()
-	err := cmp.Or(s.http.Shutdown(ctx), awaitLoans(ctx))
+	awaitHijacked := s.hijacked.end()
+	err := cmp.Or(s.http.Shutdown(ctx), awaitHijacked(ctx))
 	if err == nil {
 		return nil
 	}
@@ -201,25 +201,25 @@ func (s *Server) Close(ctx context.Context) error {
 // ServeHTTP answers one request.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.serve(w, r, connectionOf(r)) }
 
-func (s *Server) serve(w http.ResponseWriter, r *http.Request, conn *connection) *tracked {
-	t := &tracked{ResponseWriter: w, server: s, conn: conn, controller: *http.NewResponseController(w), timeout: s.config.RequestTimeout}
+func (s *Server) serve(w http.ResponseWriter, r *http.Request, conn *connection) *responseWriter {
+	t := &responseWriter{ResponseWriter: w, server: s, conn: conn, controller: *http.NewResponseController(w), timeout: s.config.RequestTimeout}
 	r = t.begin(r)
-	s.answer(t, r)
-	s.readRest(r.Context(), t)
+	s.respond(t, r)
+	s.drainBody(r.Context(), t)
 	return t
 }
 
-func (s *Server) answer(t *tracked, r *http.Request) {
-	defer t.let()
-	defer s.contain(t, r)
-	if t.conn.isTooMany() {
+func (s *Server) respond(t *responseWriter, r *http.Request) {
+	defer t.releaseReserved()
+	defer s.recoverPanic(t, r)
+	if t.conn.isOverLimit() {
 		t.Header().Set("Connection", "close")
 	}
 	if err := s.origins.check(r); err != nil {
 		s.fail(t, err)
 		return
 	}
-	if s.origins.share(t, r) {
+	if s.origins.applyCORS(t, r) {
 		return
 	}
 	if table, key, ok := keyPathOf(r.URL); ok {
@@ -237,8 +237,8 @@ func (s *Server) answer(t *tracked, r *http.Request) {
 	s.mux.ServeHTTP(t, r)
 }
 
-// contain keeps a panic of one request away from the others.
-func (s *Server) contain(t *tracked, r *http.Request) {
+// recoverPanic keeps a panic of one request away from the others.
+func (s *Server) recoverPanic(t *responseWriter, r *http.Request) {
 	cause := recover()
 	switch cause {
 	case nil:
@@ -254,8 +254,8 @@ func (s *Server) contain(t *tracked, r *http.Request) {
 }
 
 const (
-	// headerPatience is how long a client may take for the handshake of TLS, and for the headers of a request.
-	headerPatience = 10 * time.Second
+	// headerTimeout is how long a client may take for the handshake of TLS, and for the headers of a request.
+	headerTimeout = 10 * time.Second
 	// maxHeaderBytes bounds these, with path and query.
 	maxHeaderBytes = 1 << 20
 )

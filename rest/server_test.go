@@ -152,7 +152,7 @@ func TestAnUnreadyNodeLetsAReadyPeerAnswer(t *testing.T) {
 	}
 }
 
-func TestTwoUnreadyNodesDoNotPassARequestToAndFro(t *testing.T) {
+func TestTwoUnreadyNodesDoNotForwardARequestInALoop(t *testing.T) {
 	t.Parallel()
 	store, addr := table(t)
 	other, otherAddr := table(t)

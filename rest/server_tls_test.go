@@ -18,24 +18,24 @@ import (
 	"github.com/kvnode/kvnode/rest/resttest"
 )
 
-// authority keeps its own certificate in dir as "ca", and others by their names.
-type authority struct {
+// testCA keeps its own certificate in dir as "ca", and others by their names.
+type testCA struct {
 	*certs.CA
 
 	dir string
 }
 
-func newAuthority(t *testing.T) authority {
+func newTestCA(t *testing.T) testCA {
 	t.Helper()
 	made, err := certs.NewCA("test", time.Now().Add(time.Hour))
 	require.NoError(t, err)
-	a := authority{made, t.TempDir()}
+	a := testCA{made, t.TempDir()}
 	require.NoError(t, os.WriteFile(filepath.Join(a.dir, "ca"), made.Cert, 0o600))
 	return a
 }
 
 // trusting returns a source that trusts the authority and has the pair, if any.
-func (a authority) trusting(t *testing.T, name string, pair certs.Pair) *certs.Source {
+func (a testCA) trusting(t *testing.T, name string, pair certs.Pair) *certs.Source {
 	t.Helper()
 	files := certs.Files{CA: filepath.Join(a.dir, "ca")}
 	if pair.Cert != nil {
@@ -47,14 +47,14 @@ func (a authority) trusting(t *testing.T, name string, pair certs.Pair) *certs.S
 	return source
 }
 
-func (a authority) node(t *testing.T, name string) *certs.Source {
+func (a testCA) node(t *testing.T, name string) *certs.Source {
 	t.Helper()
 	pair, err := a.Node(name, nil, a.Expires())
 	require.NoError(t, err)
 	return a.trusting(t, name, pair)
 }
 
-func (a authority) client(t *testing.T, name string, holds time.Duration) certs.Pair {
+func (a testCA) client(t *testing.T, name string, holds time.Duration) certs.Pair {
 	t.Helper()
 	pair, err := a.Client(name, time.Now().Add(holds))
 	require.NoError(t, err)
@@ -62,7 +62,7 @@ func (a authority) client(t *testing.T, name string, holds time.Duration) certs.
 }
 
 // read asks for a key of the table t over a new connection.
-func (a authority) read(t *testing.T, addr string, pair certs.Pair, token string) error {
+func (a testCA) read(t *testing.T, addr string, pair certs.Pair, token string) error {
 	t.Helper()
 	client, err := rest.NewClientWith(rest.ClientConfig{Addrs: []string{addr}, Token: token, TLS: a.trusting(t, "client", pair).Client()})
 	require.NoError(t, err)
@@ -71,22 +71,22 @@ func (a authority) read(t *testing.T, addr string, pair certs.Pair, token string
 	return err
 }
 
-func TestAClientCertificateLogsInIfItHolds(t *testing.T) {
+func TestAClientCertificateLogsInIfItIsValid(t *testing.T) {
 	t.Parallel()
-	g, ca, log := newGuarded(t, "read: [t]"), newAuthority(t), &syncBuffer{}
+	g, ca, log := newGuarded(t, "read: [t]"), newTestCA(t), &syncBuffer{}
 	addr := start(t, g, g.users, func(c *rest.Config) { c.TLS, c.Logger = ca.node(t, "a"), slog.New(slog.NewTextHandler(log, nil)) })
 	require.NoError(t, ca.read(t, addr, ca.client(t, "root", time.Hour), ""))
 	require.NoError(t, ca.read(t, addr, certs.Pair{}, g.token))
 	require.ErrorIs(t, ca.read(t, addr, ca.client(t, "anna", time.Hour), ""), access.ErrUnauthenticated)
-	for why, pair := range map[string]certs.Pair{"has expired": ca.client(t, "root", -time.Hour), "unknown authority": newAuthority(t).client(t, "root", time.Hour)} {
+	for why, pair := range map[string]certs.Pair{"has expired": ca.client(t, "root", -time.Hour), "unknown authority": newTestCA(t).client(t, "root", time.Hour)} {
 		require.ErrorIs(t, ca.read(t, addr, pair, ""), rest.ErrUnreachable)
 		require.Eventually(t, func() bool { return strings.Contains(log.String(), why) }, time.Minute, time.Millisecond)
 	}
 }
 
-func TestAServerFollowsItsFilesToAnotherAuthority(t *testing.T) {
+func TestAServerFollowsItsFilesToAnotherCA(t *testing.T) {
 	t.Parallel()
-	old, next := newAuthority(t), newAuthority(t)
+	old, next := newTestCA(t), newTestCA(t)
 	addr := start(t, newGuarded(t, "read: []"), func(c *rest.Config) { c.TLS, c.RequireClientCert = old.node(t, "a"), true })
 	require.ErrorIs(t, old.read(t, addr, certs.Pair{}, ""), access.ErrUnauthenticated)
 	require.NoError(t, old.read(t, addr, old.client(t, "any", time.Hour), ""))
@@ -101,7 +101,7 @@ func TestAServerFollowsItsFilesToAnotherAuthority(t *testing.T) {
 
 func TestAPeerChecksTheClientsOwnCredentials(t *testing.T) {
 	t.Parallel()
-	there, here, ca := newGuarded(t, "read: [t]"), newGuarded(t, "read: [t]"), newAuthority(t)
+	there, here, ca := newGuarded(t, "read: [t]"), newGuarded(t, "read: [t]"), newTestCA(t)
 	here.hash = there.hash
 	here.give(t, "read: [t]")
 	own, root := ca.node(t, "root"), ca.client(t, "root", time.Hour)
@@ -118,6 +118,6 @@ func TestAPeerChecksTheClientsOwnCredentials(t *testing.T) {
 
 	unready.SetReady(false, start(t, there))
 	require.ErrorIs(t, ca.read(t, addr, root, there.token), kv.ErrNotReady, "the token would travel in the clear")
-	unready.SetReady(false, "https://"+start(t, there, func(c *rest.Config) { c.TLS = newAuthority(t).node(t, "b") }))
+	unready.SetReady(false, "https://"+start(t, there, func(c *rest.Config) { c.TLS = newTestCA(t).node(t, "b") }))
 	require.ErrorIs(t, ca.read(t, addr, root, there.token), rest.ErrPeerFailed)
 }

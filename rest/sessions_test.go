@@ -17,17 +17,17 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// talker is a store that counts its transactions, and agrees to all.
-type talker struct {
+// countingTransactor is a store that counts its transactions, and agrees to all.
+type countingTransactor struct {
 	kv.Store
 
 	open, committed *atomic.Int32
 }
 
-func (s talker) Converse(_ context.Context, talk func(kv.TxnPart) error) (uint64, error) {
+func (s countingTransactor) Converse(_ context.Context, run func(kv.TxnPart) error) (uint64, error) {
 	s.open.Add(1)
 	defer s.open.Add(-1)
-	if err := talk(func(kv.Txn) (kv.TxnResult, error) { return kv.TxnResult{Succeeded: true}, nil }); err != nil {
+	if err := run(func(kv.Txn) (kv.TxnResult, error) { return kv.TxnResult{Succeeded: true}, nil }); err != nil {
 		return 0, err
 	}
 	return uint64(s.committed.Add(1)), nil
@@ -36,7 +36,7 @@ func (s talker) Converse(_ context.Context, talk func(kv.TxnPart) error) (uint64
 func TestSessionsAreBoundedInTimeAndBytesAndCommitOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store := talker{open: new(atomic.Int32), committed: new(atomic.Int32)}
+		store := countingTransactor{open: new(atomic.Int32), committed: new(atomic.Int32)}
 		server, err := rest.NewServer(rest.Config{Store: store})
 		require.NoError(t, err)
 		post := func(path, body string) (answer struct{ Session, Code, Version string }) {
@@ -73,17 +73,17 @@ func TestSessionsAreBoundedInTimeAndBytesAndCommitOnce(t *testing.T) {
 	})
 }
 
-// late is a store that begins a session only when its time is over.
-type late struct{ kv.Store }
+// lateTransactor is a store that begins a session only when its time is over.
+type lateTransactor struct{ kv.Store }
 
-func (late) Converse(ctx context.Context, talk func(kv.TxnPart) error) (uint64, error) {
+func (lateTransactor) Converse(ctx context.Context, run func(kv.TxnPart) error) (uint64, error) {
 	<-ctx.Done()
-	return 0, talk(nil)
+	return 0, run(nil)
 }
 
 func TestSessionThatExpiresAtOnceIsNotAnInternalError(t *testing.T) {
 	t.Parallel()
-	addr := start(t, late{})
+	addr := start(t, lateTransactor{})
 	for range 20 { // the first turn and the deadline race
 		got := do(t, addr, http.MethodPost, "/v1/txn/sessions?timeout_ms=1", "")
 		require.Equal(t, http.StatusOK, got.status, got.body)
@@ -93,6 +93,6 @@ func TestSessionThatExpiresAtOnceIsNotAnInternalError(t *testing.T) {
 func TestUserWithoutATableCannotBeginASession(t *testing.T) {
 	t.Parallel()
 	g := newGuarded(t, "metrics: true")
-	addr := start(t, talker{open: new(atomic.Int32), committed: new(atomic.Int32)}, g.users)
+	addr := start(t, countingTransactor{open: new(atomic.Int32), committed: new(atomic.Int32)}, g.users)
 	require.Equal(t, http.StatusForbidden, do(t, addr, http.MethodPost, "/v1/txn/sessions", "", "Authorization", "Bearer "+g.token).status)
 }

@@ -84,19 +84,19 @@ func (j OutcomeJSON) outcome() (kv.Outcome, error) {
 }
 
 // putShadow lets a plugin run beside the table's handler.
-func (s *Server) putShadow(w *tracked, r *http.Request) error {
+func (s *Server) putShadow(w *responseWriter, r *http.Request) error {
 	return s.activate(w, r, w.store().ActivateShadow)
 }
 
-func (s *Server) getShadow(w *tracked, r *http.Request) error {
+func (s *Server) getShadow(w *responseWriter, r *http.Request) error {
 	return writeShadow(w, r, w.store().Shadow)
 }
 
-func (s *Server) endShadow(w *tracked, r *http.Request) error {
+func (s *Server) endShadow(w *responseWriter, r *http.Request) error {
 	return writeShadow(w, r, w.store().EndShadow)
 }
 
-func writeShadow(w *tracked, r *http.Request, report func(context.Context, string) (kv.ShadowReport, error)) error {
+func writeShadow(w *responseWriter, r *http.Request, report func(context.Context, string) (kv.ShadowReport, error)) error {
 	found, err := report(r.Context(), r.PathValue("table"))
 	if err != nil {
 		return err

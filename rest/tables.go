@@ -35,7 +35,7 @@ func LacksHandler(t kv.TableInfo) bool {
 	return t.Active == nil && t.Options.Handler != t.Name && t.Options.Consistency != kv.Strong
 }
 
-func (s *Server) listTables(w *tracked, r *http.Request) error {
+func (s *Server) listTables(w *responseWriter, r *http.Request) error {
 	tables, err := w.store().Tables(r.Context())
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func (s *Server) listTables(w *tracked, r *http.Request) error {
 	return writeJSON(w, body)
 }
 
-func (s *Server) getTable(w *tracked, r *http.Request) error {
+func (s *Server) getTable(w *responseWriter, r *http.Request) error {
 	table, err := w.store().Table(r.Context(), r.PathValue("table"))
 	if err != nil {
 		return err
@@ -56,7 +56,7 @@ func (s *Server) getTable(w *tracked, r *http.Request) error {
 }
 
 // putTable creates a table. Asking again for the same is no error.
-func (s *Server) putTable(w *tracked, r *http.Request) error {
+func (s *Server) putTable(w *responseWriter, r *http.Request) error {
 	var options kv.TableOptions
 	if err := readJSON(w, r, maxSmallBytes, true, &options); err != nil {
 		return err
@@ -69,7 +69,7 @@ func (s *Server) putTable(w *tracked, r *http.Request) error {
 }
 
 // alterTable changes the options that the body names.
-func (s *Server) alterTable(w *tracked, r *http.Request) error {
+func (s *Server) alterTable(w *responseWriter, r *http.Request) error {
 	var options kv.TableOptions
 	if err := readJSON(w, r, maxSmallBytes, false, &options); err != nil {
 		return err
@@ -81,15 +81,15 @@ func (s *Server) alterTable(w *tracked, r *http.Request) error {
 	return writeJSON(w, NewTableJSON(table))
 }
 
-func (s *Server) dropTable(w *tracked, r *http.Request) error {
+func (s *Server) dropTable(w *responseWriter, r *http.Request) error {
 	return noContent(w, w.store().DropTable(r.Context(), r.PathValue("table")))
 }
 
-func (s *Server) clearTable(w *tracked, r *http.Request) error {
+func (s *Server) clearTable(w *responseWriter, r *http.Request) error {
 	return noContent(w, w.store().ClearTable(r.Context(), r.PathValue("table")))
 }
 
-func noContent(w *tracked, err error) error {
+func noContent(w *responseWriter, err error) error {
 	if err == nil {
 		w.WriteHeader(http.StatusNoContent)
 	}

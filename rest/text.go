@@ -79,8 +79,8 @@ func hexDigit(c byte) byte {
 	}
 }
 
-// pack splits bytes into the two fields of the JSON rule; nil bytes are in neither.
-func pack(b []byte) (*text, []byte) {
+// splitBytes splits bytes into the two fields of the JSON rule; nil bytes are in neither.
+func splitBytes(b []byte) (*text, []byte) {
 	if b == nil {
 		return nil, nil
 	}
@@ -91,8 +91,8 @@ func pack(b []byte) (*text, []byte) {
 	return &t, nil
 }
 
-// unpack is the inverse of pack. The result is nil when both fields are absent.
-func unpack(field string, t *text, b64 []byte) ([]byte, error) {
+// joinBytes is the inverse of pack. The result is nil when both fields are absent.
+func joinBytes(field string, t *text, b64 []byte) ([]byte, error) {
 	switch {
 	case t != nil && b64 != nil:
 		return nil, fmt.Errorf("%w: give %s or %s_base64, not both", ErrBadRequest, field, field)

@@ -11,40 +11,40 @@ import (
 )
 
 const (
-	// streamPatience is how long the client of a watch or a match may take nothing.
-	streamPatience = 15 * time.Second
-	// lastPatience is how long it may take nothing once the server closes: as what is cut then need not hold up the node, this is less than a node waits for requests.
-	lastPatience = 500 * time.Millisecond
-	// writePiece is how much of an answer has a deadline of its own.
-	writePiece = 64 << 10
+	// streamWriteTimeout is how long the client of a watch or a match may take nothing.
+	streamWriteTimeout = 15 * time.Second
+	// finalWriteTimeout is how long it may take nothing once the server closes: as what is cut then need not hold up the node, this is less than a node waits for requests.
+	finalWriteTimeout = 500 * time.Millisecond
+	// writeChunkBytes is how much of an answer has a deadline of its own.
+	writeChunkBytes = 64 << 10
 )
 
-// tracked knows whether the answer has begun, gives every write its own deadline, and counts the bytes that the request holds.
-type tracked struct {
+// responseWriter knows whether the answer has begun, gives every write its own deadline, and counts the bytes that the request holds.
+type responseWriter struct {
 	http.ResponseWriter
 
-	server     *Server
-	conn       *connection
-	user       access.Session // may do nothing before the login
-	controller http.ResponseController
-	timeout    time.Duration
-	incoming   *incoming // nil for a request without a body
-	wrote      bool
-	isBare     bool // the answer has no body
-	isEarly    bool // the answer is whole before the request is
-	held       int64
-	isHurried  atomic.Bool // the server closes, or the user has lost the right
+	server       *Server
+	conn         *connection
+	user         access.Session // may do nothing before the login
+	controller   http.ResponseController
+	timeout      time.Duration
+	body         *requestBody // nil for a request without a body
+	wrote        bool
+	isBodiless   bool // the answer has no body
+	isFullDuplex bool // the answer is whole before the request is
+	reserved     int64
+	isEnding     atomic.Bool // the server closes, or the user has lost the right
 }
 
 // begin sets the deadlines of a new request, and returns it with a body that knows what is left of it. Writers without deadlines, as in tests, go on
 // without. Without a body the server reads on from the beginning, to notice that the client went away, and a deadline would end the request.
-func (t *tracked) begin(r *http.Request) *http.Request {
+func (t *responseWriter) begin(r *http.Request) *http.Request {
 	if _, hasArrived := t.ResponseWriter.(*plain.Writer); hasArrived {
 		return r
 	}
 	deadline := time.Now().Add(t.timeout)
 	_ = t.controller.SetWriteDeadline(deadline)
-	t.isBare = r.Method == http.MethodHead
+	t.isBodiless = r.Method == http.MethodHead
 	if r.Body == nil || r.Body == http.NoBody {
 		return r
 	}
@@ -52,42 +52,42 @@ func (t *tracked) begin(r *http.Request) *http.Request {
 	if r.ProtoMajor > 1 {
 		return r // a stream of its own can be ended without harm
 	}
-	t.incoming = &incoming{body: r.Body}
+	t.body = &requestBody{body: r.Body}
 	r = r.WithContext(r.Context())
-	r.Body = t.incoming
+	r.Body = t.body
 	return r
 }
 
 // store returns the store as the authenticated user sees it. Before the login it refuses everything.
-func (t *tracked) store() gateway.View { return t.server.gateway.As(t.user) }
+func (t *responseWriter) store() gateway.View { return t.server.gateway.As(t.user) }
 
-// stream lifts the deadline of reading: the server reads on to notice that the client went away. A client that takes nothing is cut soon.
-func (t *tracked) stream() {
-	t.timeout = min(t.timeout, streamPatience)
+// beginStream lifts the deadline of reading: the server reads on to notice that the client went away. A client that takes nothing is cut soon.
+func (t *responseWriter) beginStream() {
+	t.timeout = min(t.timeout, streamWriteTimeout)
 	_ = t.controller.SetReadDeadline(time.Time{})
 }
 
-// prolong gives the next write its time.
-func (t *tracked) prolong() {
+// extendDeadline gives the next write its time.
+func (t *responseWriter) extendDeadline() {
 	_ = t.controller.SetWriteDeadline(time.Now().Add(t.timeout))
-	if t.isHurried.Load() { // looked at last: hurry may come in between
-		_ = t.controller.SetWriteDeadline(time.Now().Add(lastPatience))
+	if t.isEnding.Load() { // looked at last: hurry may come in between
+		_ = t.controller.SetWriteDeadline(time.Now().Add(finalWriteTimeout))
 	}
 }
 
-// hurry lets the client take what is under way, if it does so at once.
-func (t *tracked) hurry() {
-	t.isHurried.Store(true)
-	_ = t.controller.SetWriteDeadline(time.Now().Add(lastPatience))
+// shortenDeadline lets the client take what is under way, if it does so at once.
+func (t *responseWriter) shortenDeadline() {
+	t.isEnding.Store(true)
+	_ = t.controller.SetWriteDeadline(time.Now().Add(finalWriteTimeout))
 }
 
-// takeLong gives each piece of the body its time, and the work on it as much as it needs: with a deadline the server would take the client for gone.
-func (t *tracked) takeLong() {
-	if t.incoming == nil {
+// allowLongBody gives each piece of the body its time, and the work on it as much as it needs: with a deadline the server would take the client for gone.
+func (t *responseWriter) allowLongBody() {
+	if t.body == nil {
 		_ = t.controller.SetReadDeadline(time.Time{})
 		return
 	}
-	t.incoming.extend = func(hasEnded bool) {
+	t.body.extend = func(hasEnded bool) {
 		var deadline time.Time
 		if !hasEnded {
 			deadline = time.Now().Add(t.timeout)
@@ -96,8 +96,8 @@ func (t *tracked) takeLong() {
 	}
 }
 
-// set is Header().Set for a name in canonical form.
-func (t *tracked) set(name, value string) {
+// setHeader is Header().Set for a name in canonical form.
+func (t *responseWriter) setHeader(name, value string) {
 	if w, ok := t.ResponseWriter.(*plain.Writer); ok {
 		w.Set(name, value)
 		return
@@ -106,37 +106,39 @@ func (t *tracked) set(name, value string) {
 }
 
 // isComplete reports whether net/http has nothing more to read of the request, or to add to the answer.
-func (t *tracked) isComplete() bool { return t.wrote && !t.incoming.isLeft() && t.hasLength() }
+func (t *responseWriter) isComplete() bool { return t.wrote && !t.body.isUnread() && t.hasLength() }
 
-func (t *tracked) hasLength() bool { return t.isBare || t.Header().Get("Content-Length") != "" }
+func (t *responseWriter) hasLength() bool {
+	return t.isBodiless || t.Header().Get("Content-Length") != ""
+}
 
-func (t *tracked) WriteHeader(status int) {
+func (t *responseWriter) WriteHeader(status int) {
 	if status >= http.StatusOK {
-		t.isBare = t.isBare || status == http.StatusNoContent || status == http.StatusNotModified
-		t.beginAnswer()
+		t.isBodiless = t.isBodiless || status == http.StatusNoContent || status == http.StatusNotModified
+		t.beginResponse()
 	}
-	t.prolong() // however long the work has taken
+	t.extendDeadline() // however long the work has taken
 	t.ResponseWriter.WriteHeader(status)
 }
 
-// beginAnswer lets the answer go out before the whole body has come.
-func (t *tracked) beginAnswer() {
+// beginResponse lets the answer go out before the whole body has come.
+func (t *responseWriter) beginResponse() {
 	if t.wrote {
 		return
 	}
 	t.wrote = true
-	if t.incoming.isLeft() && t.hasLength() {
-		t.isEarly = t.controller.EnableFullDuplex() == nil
+	if t.body.isUnread() && t.hasLength() {
+		t.isFullDuplex = t.controller.EnableFullDuplex() == nil
 	}
 }
 
 // Write gives the client its time for each piece.
-func (t *tracked) Write(p []byte) (int, error) {
-	t.beginAnswer()
+func (t *responseWriter) Write(p []byte) (int, error) {
+	t.beginResponse()
 	written := 0
 	for {
-		t.prolong()
-		n, err := t.ResponseWriter.Write(p[written:min(len(p), written+writePiece)])
+		t.extendDeadline()
+		n, err := t.ResponseWriter.Write(p[written:min(len(p), written+writeChunkBytes)])
 		written += n
 		if err != nil || written == len(p) {
 			return written, err
@@ -145,4 +147,4 @@ func (t *tracked) Write(p []byte) (int, error) {
 }
 
 // Unwrap gives http.ResponseController the writer below.
-func (t *tracked) Unwrap() http.ResponseWriter { return t.ResponseWriter }
+func (t *responseWriter) Unwrap() http.ResponseWriter { return t.ResponseWriter }

@@ -8,23 +8,23 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// troubleBurst lines about clients are logged at once, and then one a second.
-const troubleBurst = 20
+// logBurst lines about clients are logged at once, and then one a second.
+const logBurst = 20
 
-// sparing is the log of what any stranger can cause, and must not fill a disc with.
-type sparing struct {
+// rateLimitedHandler is the log of what any stranger can cause, and must not fill a disc with.
+type rateLimitedHandler struct {
 	slog.Handler
 
 	lines   *rate.Limiter
 	omitted atomic.Int64
 }
 
-func newSparing(log *slog.Logger) *slog.Logger {
-	return slog.New(&sparing{Handler: log.Handler(), lines: rate.NewLimiter(1, troubleBurst)})
+func newRateLimitedLogger(log *slog.Logger) *slog.Logger {
+	return slog.New(&rateLimitedHandler{Handler: log.Handler(), lines: rate.NewLimiter(1, logBurst)})
 }
 
 // Handle implements slog.Handler. A line says how many were left out before it.
-func (s *sparing) Handle(ctx context.Context, line slog.Record) error {
+func (s *rateLimitedHandler) Handle(ctx context.Context, line slog.Record) error {
 	if !s.lines.AllowN(line.Time, 1) {
 		s.omitted.Add(1)
 		return nil

@@ -7,7 +7,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-func (s *Server) txn(w *tracked, r *http.Request) error {
+func (s *Server) txn(w *responseWriter, r *http.Request) error {
 	t, err := readTxn(w, r)
 	if err != nil {
 		return err
@@ -19,7 +19,7 @@ func (s *Server) txn(w *tracked, r *http.Request) error {
 	return writeJSON(w, NewTxnResultJSON(result))
 }
 
-func readTxn(w *tracked, r *http.Request) (kv.Txn, error) {
+func readTxn(w *responseWriter, r *http.Request) (kv.Txn, error) {
 	var body TxnJSON
 	if err := readJSON(w, r, maxBatchBytes, false, &body); err != nil {
 		return kv.Txn{}, err
@@ -39,7 +39,7 @@ func (c *Client) txnAt(ctx context.Context, path string, t kv.Txn) (kv.TxnResult
 	}
 	var body TxnResultJSON
 	if _, err := c.call(ctx, r, &body); err != nil {
-		return kv.TxnResult{}, ofLaterNodes(err, "it has no transactions")
+		return kv.TxnResult{}, explainOlderNode(err, "it has no transactions")
 	}
 	entries, err := decodeEach("entries", body.Entries, EntryJSON.Entry)
 	return kv.TxnResult{Succeeded: body.Succeeded, Version: body.Version, Entries: entries}, err

@@ -18,8 +18,8 @@ const (
 	sessionsPath = "/v1/txn/sessions"
 	// maxSessionMillis is the greatest value of the parameter timeout_ms.
 	maxSessionMillis = int64(gateway.MaxSessionTimeout / time.Millisecond)
-	// abortPatience is how long a client tries to give a session up, which ends by itself anyway.
-	abortPatience = time.Second
+	// abortTimeout is how long a client tries to give a session up, which ends by itself anyway.
+	abortTimeout = time.Second
 )
 
 type sessionJSON struct {
@@ -30,9 +30,9 @@ type committedJSON struct {
 	Version uint64 `json:"version,string"`
 }
 
-func (s *Server) beginSession(w *tracked, r *http.Request) error {
+func (s *Server) beginSession(w *responseWriter, r *http.Request) error {
 	millis, err := durationParam(r, "timeout_ms", time.Millisecond)
-	if err := cmp.Or(err, refuseOnce(r)); err != nil {
+	if err := cmp.Or(err, refuseIdempotencyKey(r)); err != nil {
 		return err
 	}
 	if millis > uint64(maxSessionMillis) {
@@ -45,17 +45,17 @@ func (s *Server) beginSession(w *tracked, r *http.Request) error {
 	return writeJSON(w, sessionJSON{id})
 }
 
-func (s *Server) playInSession(w *tracked, r *http.Request) (err error) {
+func (s *Server) runInSession(w *responseWriter, r *http.Request) (err error) {
 	defer func() {
 		if err != nil && !errors.Is(err, kv.ErrOverloaded) { // that one is to be sent again
-			s.spoilSession(w, r)
+			s.failSession(w, r)
 		}
 	}()
 	t, err := readTxn(w, r)
 	if err != nil {
 		return err
 	}
-	if err := refuseOnce(r); err != nil {
+	if err := refuseIdempotencyKey(r); err != nil {
 		return cmp.Or(w.store().CheckTxn(t), err) // a missing right is reported first, as on every route
 	}
 	result, err := w.store().RunInSession(r.PathValue("session"), t)
@@ -65,13 +65,13 @@ func (s *Server) playInSession(w *tracked, r *http.Request) (err error) {
 	return writeJSON(w, NewTxnResultJSON(result))
 }
 
-// spoilSession keeps a session from being committed without a part that was refused.
-func (s *Server) spoilSession(w *tracked, r *http.Request) {
+// failSession keeps a session from being committed without a part that was refused.
+func (s *Server) failSession(w *responseWriter, r *http.Request) {
 	w.store().FailSession(r.PathValue("session"))
 }
 
-func (s *Server) commitSession(w *tracked, r *http.Request) error {
-	if err := refuseOnce(r); err != nil {
+func (s *Server) commitSession(w *responseWriter, r *http.Request) error {
+	if err := refuseIdempotencyKey(r); err != nil {
 		return err
 	}
 	version, err := w.store().CommitSession(r.PathValue("session"))
@@ -81,29 +81,29 @@ func (s *Server) commitSession(w *tracked, r *http.Request) error {
 	return writeJSON(w, committedJSON{version})
 }
 
-func (s *Server) abortSession(w *tracked, r *http.Request) error {
+func (s *Server) abortSession(w *responseWriter, r *http.Request) error {
 	return noContent(w, w.store().AbortSession(r.PathValue("session")))
 }
 
-func refuseOnce(r *http.Request) error {
-	if r.Header.Get(headerOnce) != "" {
-		return fmt.Errorf("%w: a session takes no %s: let it write a key that tells whether it was applied", kv.ErrUnsupported, headerOnce)
+func refuseIdempotencyKey(r *http.Request) error {
+	if r.Header.Get(headerIdempotencyKey) != "" {
+		return fmt.Errorf("%w: a session takes no %s: let it write a key that tells whether it was applied", kv.ErrUnsupported, headerIdempotencyKey)
 	}
 	return nil
 }
 
 // Converse runs a transaction as a session at one node; see [kv.Converser]. That lasts until ctx ends, a
 // minute at most, or 5 s if it has no deadline.
-func (c *Client) Converse(ctx context.Context, talk func(kv.TxnPart) error) (uint64, error) {
+func (c *Client) Converse(ctx context.Context, run func(kv.TxnPart) error) (uint64, error) {
 	path, err := c.beginSession(ctx)
 	if err != nil {
-		return 0, ofLaterNodes(err, "it has no transactions")
+		return 0, explainOlderNode(err, "it has no transactions")
 	}
-	err = talk(func(t kv.Txn) (kv.TxnResult, error) { return c.txnAt(ctx, path, t) })
+	err = run(func(t kv.Txn) (kv.TxnResult, error) { return c.txnAt(ctx, path, t) })
 	if err != nil {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortPatience)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
 		defer cancel()
-		_, _ = c.call(ctx, request{method: http.MethodDelete, path: path}, nil) // see abortPatience
+		_, _ = c.call(ctx, request{method: http.MethodDelete, path: path}, nil) // see abortTimeout
 		return 0, err
 	}
 	var body committedJSON

@@ -9,8 +9,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// isPacked says whether bytes begin as gzip does (RFC 1952); no module of WebAssembly does.
-func isPacked(raw []byte) bool { return bytes.HasPrefix(raw, []byte{0x1f, 0x8b}) }
+// isGzip says whether bytes begin as gzip does (RFC 1952); no module of WebAssembly does.
+func isGzip(raw []byte) bool { return bytes.HasPrefix(raw, []byte{0x1f, 0x8b}) }
 
 // UnpackModule returns the module that was packed with gzip, and what is not packed as it is. It unpacks no more than MaxModuleBytes; beyond that the error
 // is kv.ErrModuleTooLarge, and kv.ErrBadModule when the bytes do not unpack.
@@ -20,7 +20,7 @@ func UnpackModule(raw []byte) ([]byte, error) {
 
 // unpackModule is UnpackModule that asks hold for the room. It unpacks twice, to take no more than that: what gzip itself says of the size may be wrong.
 func unpackModule(raw []byte, hold func(size int) error) ([]byte, error) {
-	if !isPacked(raw) {
+	if !isGzip(raw) {
 		return raw, nil
 	}
 	packed, err := gzip.NewReader(bytes.NewReader(raw))

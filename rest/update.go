@@ -42,7 +42,7 @@ func updateOf(r *http.Request) (u update, err error) {
 }
 
 // incr adds to the number at a key.
-func (s *Server) incr(w *tracked, r *http.Request) error {
+func (s *Server) incr(w *responseWriter, r *http.Request) error {
 	u, err := updateOf(r)
 	if err != nil {
 		return err
@@ -62,7 +62,7 @@ func (s *Server) incr(w *tracked, r *http.Request) error {
 }
 
 // expire lets a key end after a time.
-func (s *Server) expire(w *tracked, r *http.Request) error {
+func (s *Server) expire(w *responseWriter, r *http.Request) error {
 	u, err := updateOf(r)
 	if err != nil {
 		return err
@@ -79,7 +79,7 @@ func (s *Server) expire(w *tracked, r *http.Request) error {
 }
 
 // persist lets a key stay for good.
-func (s *Server) persist(w *tracked, r *http.Request) error {
+func (s *Server) persist(w *responseWriter, r *http.Request) error {
 	u, err := updateOf(r)
 	if err != nil {
 		return err

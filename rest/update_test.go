@@ -31,7 +31,7 @@ func TestCountsStayExact(t *testing.T) {
 	require.Contains(t, do(t, addr, http.MethodPost, "/v1/tables/t/incr?key=n", "").body, `"number":"1"`)
 }
 
-func TestReadsTellWhenAKeyEnds(t *testing.T) {
+func TestReadsTellWhenAKeyExpires(t *testing.T) {
 	t.Parallel()
 	_, addr := table(t)
 	client := newClient(t, addr)
@@ -58,18 +58,18 @@ func TestReadsTellWhenAKeyEnds(t *testing.T) {
 	require.Empty(t, header("Kvnode-Expires")+header("Kvnode-Ttl-Ms"))
 }
 
-func TestABatchKeepsTheEndsOfItsEntries(t *testing.T) {
+func TestABatchKeepsTheExpiryOfItsEntries(t *testing.T) {
 	t.Parallel()
 	_, addr := table(t)
 	client := newClient(t, addr)
 	_, err := client.AlterTable(t.Context(), "t", kv.TableOptions{Order: kv.HomeOrder, TTL: "7d"})
 	require.NoError(t, err)
-	moment := time.Date(2100, 1, 2, 3, 4, 5, 0, time.UTC)
+	expiry := time.Date(2100, 1, 2, 3, 4, 5, 0, time.UTC)
 	_, err = client.Put(t.Context(), "t", []kv.KV{
 		{Key: "plain"},
-		{Key: "dated", Expires: moment},
+		{Key: "dated", Expires: expiry},
 		{Key: "kept", Persistent: true},
-		{Key: "both", Siblings: []kv.Version{{Value: []byte("1"), Expires: moment}, {Value: []byte("2")}}},
+		{Key: "both", Siblings: []kv.Version{{Value: []byte("1"), Expires: expiry}, {Value: []byte("2")}}},
 	}, rest.WithTTL(time.Hour))
 	require.NoError(t, err)
 	got := map[string]kv.Entry{}
@@ -78,9 +78,9 @@ func TestABatchKeepsTheEndsOfItsEntries(t *testing.T) {
 		got[e.Key] = e
 	}
 	require.InDelta(t, time.Hour, got["plain"].TTL, float64(time.Minute))
-	require.Equal(t, moment, got["dated"].Expires)
+	require.Equal(t, expiry, got["dated"].Expires)
 	require.True(t, got["kept"].Persistent)
-	require.Equal(t, moment, got["both"].Siblings[0].Expires)
+	require.Equal(t, expiry, got["both"].Siblings[0].Expires)
 	require.InDelta(t, 3_600_000, rest.NewEntryJSON(got["both"]).Siblings[1].TTLMillis, 60_000)
 }
 
@@ -88,7 +88,7 @@ func TestBadUpdatesWriteNothing(t *testing.T) {
 	t.Parallel()
 	store, addr := table(t)
 	plain := start(t, struct{ rest.Store }{store}) // no kv.Updater
-	const moment = "2100-01-01T00:00:00Z"
+	const expiry = "2100-01-01T00:00:00Z"
 	for _, c := range []struct{ addr, method, path, body, code string }{
 		{addr, http.MethodPost, "/incr", "", "bad_request"},
 		{addr, http.MethodPost, "/incr?key=", "", "bad_key"},
@@ -102,13 +102,13 @@ func TestBadUpdatesWriteNothing(t *testing.T) {
 		{addr, http.MethodPut, "/keys/k?ttl=", "", "bad_ttl"},
 		{addr, http.MethodPut, "/keys/k?ttl=0", "", "bad_ttl"},
 		{addr, http.MethodPut, "/keys/k?expires=soon", "", "bad_request"},
-		{addr, http.MethodPut, "/keys/k?ttl=5&expires=" + moment, "", "bad_request"},
+		{addr, http.MethodPut, "/keys/k?ttl=5&expires=" + expiry, "", "bad_request"},
 		{addr, http.MethodPost, "/entries", `{"entries":[{"key":"k","value":"","ttl_ms":5000}]}`, "bad_request"},
-		{addr, http.MethodPost, "/entries", `{"entries":[{"key":"k","value":"","persistent":true,"expires":"` + moment + `"}]}`, "bad_request"},
+		{addr, http.MethodPost, "/entries", `{"entries":[{"key":"k","value":"","persistent":true,"expires":"` + expiry + `"}]}`, "bad_request"},
 		{plain, http.MethodPost, "/incr?key=k", "", "no_resource"},
 		{plain, http.MethodPut, "/keys/k?ttl=5", "", "bad_request"},
-		{plain, http.MethodPut, "/keys/k?expires=" + moment, "", "bad_request"},
-		{plain, http.MethodPost, "/entries", `{"entries":[{"key":"k","siblings":[{"value":"","expires":"` + moment + `"}]}]}`, "bad_request"},
+		{plain, http.MethodPut, "/keys/k?expires=" + expiry, "", "bad_request"},
+		{plain, http.MethodPost, "/entries", `{"entries":[{"key":"k","siblings":[{"value":"","expires":"` + expiry + `"}]}]}`, "bad_request"},
 		{plain, http.MethodPut, "", `{"order":"home"}`, "bad_option"},
 		{plain, http.MethodPut, "", `{"ttl":"1h"}`, "bad_option"},
 	} {

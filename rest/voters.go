@@ -14,12 +14,12 @@ const (
 	maxVotersBytes = 4 << 10
 )
 
-// choiceJSON is a choice of voters.
-type choiceJSON struct {
+// setVotersJSON is a choice of voters.
+type setVotersJSON struct {
 	Nodes []string `json:"nodes"`
 }
 
-func (s *Server) voters(w *tracked, r *http.Request) error {
+func (s *Server) voters(w *responseWriter, r *http.Request) error {
 	voters, err := w.store().Voters(r.Context())
 	if err != nil {
 		return err
@@ -27,8 +27,8 @@ func (s *Server) voters(w *tracked, r *http.Request) error {
 	return writeJSON(w, voters)
 }
 
-func (s *Server) setVoters(w *tracked, r *http.Request) error {
-	var body choiceJSON
+func (s *Server) setVoters(w *responseWriter, r *http.Request) error {
+	var body setVotersJSON
 	if err := readJSON(w, r, maxVotersBytes, false, &body); err != nil {
 		return err
 	}
@@ -45,14 +45,14 @@ func (s *Server) setVoters(w *tracked, r *http.Request) error {
 // Voters says who votes for the consistent tables; see [kv.Electorate].
 func (c *Client) Voters(ctx context.Context) (voters kv.Voters, err error) {
 	_, err = c.call(ctx, request{method: http.MethodGet, path: votersPath}, &voters)
-	return voters, ofLaterNodes(err, "it has no consistent tables")
+	return voters, explainOlderNode(err, "it has no consistent tables")
 }
 
 // SetVoters chooses who votes for the consistent tables; see [kv.Electorate].
 func (c *Client) SetVoters(ctx context.Context, names []string) error {
-	r, err := request{method: http.MethodPut, path: votersPath}.withJSON(choiceJSON{orEmpty(names)})
+	r, err := request{method: http.MethodPut, path: votersPath}.withJSON(setVotersJSON{orEmpty(names)})
 	if err == nil {
 		_, err = c.call(ctx, r, nil)
 	}
-	return ofLaterNodes(err, "it has no consistent tables")
+	return explainOlderNode(err, "it has no consistent tables")
 }

@@ -13,15 +13,15 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// step is a change, or the error that ends the watch.
-type step struct {
+// watchEvent is a change, or the error that ends the watch.
+type watchEvent struct {
 	change kv.Change
 	err    error
 }
 
 // watch streams changes until the client leaves, the store ends the watch, or the server closes: as server-sent events when these are accepted,
 // and otherwise as lines of JSON.
-func (s *Server) watch(w *tracked, r *http.Request) error {
+func (s *Server) watch(w *responseWriter, r *http.Request) error {
 	table := r.PathValue("table")
 	if _, err := w.store().Table(r.Context(), table); err != nil {
 		return err
@@ -37,11 +37,11 @@ func (s *Server) watch(w *tracked, r *http.Request) error {
 		cancel()
 		return err
 	}
-	steps := make(chan step)
+	steps := make(chan watchEvent)
 	var pump sync.WaitGroup
 	pump.Go(func() {
 		defer close(steps)
-		forward(ctx, changes, steps)
+		pumpChanges(ctx, changes, steps)
 	})
 	defer pump.Wait()
 	defer cancel()
@@ -50,7 +50,7 @@ func (s *Server) watch(w *tracked, r *http.Request) error {
 
 // subscribe starts the watch. A browser that reconnects repeats its original URL, so the header
 // Last-Event-Id takes precedence over the parameter since.
-func subscribe(ctx context.Context, w *tracked, r *http.Request) (iter.Seq2[kv.Change, error], error) {
+func subscribe(ctx context.Context, w *responseWriter, r *http.Request) (iter.Seq2[kv.Change, error], error) {
 	since := cmp.Or(r.Header.Get(headerLastEvent), r.URL.Query().Get("since"))
 	if since == "" && r.URL.Query().Has("since") {
 		return nil, fmt.Errorf("%w: since is empty; give the token of a change, now or start", kv.ErrBadToken)
@@ -58,11 +58,11 @@ func subscribe(ctx context.Context, w *tracked, r *http.Request) (iter.Seq2[kv.C
 	return w.store().Subscribe(ctx, r.PathValue("table"), patternOf(r), since)
 }
 
-// forward owns the iteration and ends with it or with ctx.
-func forward(ctx context.Context, changes iter.Seq2[kv.Change, error], steps chan<- step) {
+// pumpChanges owns the iteration and ends with it or with ctx.
+func pumpChanges(ctx context.Context, changes iter.Seq2[kv.Change, error], steps chan<- watchEvent) {
 	for change, err := range changes {
 		select {
-		case steps <- step{change, err}:
+		case steps <- watchEvent{change, err}:
 		case <-ctx.Done():
 			return
 		}
@@ -72,7 +72,7 @@ func forward(ctx context.Context, changes iter.Seq2[kv.Change, error], steps cha
 	}
 }
 
-func (s *Server) writeChanges(ctx context.Context, w changeWriter, steps <-chan step) error {
+func (s *Server) writeChanges(ctx context.Context, w changeWriter, steps <-chan watchEvent) error {
 	if err := w.write(ChangeJSON{Type: "ready"}); err != nil {
 		return err
 	}
@@ -127,11 +127,11 @@ func (s *Server) endOfWatch(ctx context.Context, err error, more bool) error {
 
 // changeWriter sends every line at once.
 type changeWriter struct {
-	w      *tracked
+	w      *responseWriter
 	events bool
 }
 
-func newChangeWriter(w *tracked, r *http.Request) changeWriter {
+func newChangeWriter(w *responseWriter, r *http.Request) changeWriter {
 	c := changeWriter{w: w, events: accepts(r, typeSSE)}
 	contentType := typeNDJSON
 	if c.events {

@@ -105,7 +105,7 @@ func TestCloseEndsTheWatchesAndLetsTheOthersFinish(t *testing.T) {
 	require.ErrorIs(t, err, rest.ErrUnreachable)
 }
 
-func TestAQuietWatchSaysThatItLives(t *testing.T) {
+func TestAnIdleWatchSendsHeartbeats(t *testing.T) {
 	t.Parallel()
 	store, _ := table(t)
 	addr := start(t, store, func(c *rest.Config) { c.Heartbeat = time.Millisecond })

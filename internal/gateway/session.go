@@ -29,7 +29,7 @@ const (
 )
 
 var (
-	errSessionOver  = fmt.Errorf("%w: the session has ended, or is another node's: begin again", kv.ErrConflict)
+	errSessionEnded = fmt.Errorf("%w: the session has ended, or is another node's: begin again", kv.ErrConflict)
 	errCommitLate   = fmt.Errorf("%w: the session has ended, or is another node's; only an earlier commit can have applied it", kv.ErrOutcomeUnknown)
 	errSessionsFull = fmt.Errorf("%w (open sessions hold 64 MiB, and one user's half of what the others leave)", kv.ErrOverloaded)
 	errSessionLarge = fmt.Errorf("%w (the parts of this session exceed the memory that a node keeps for it)", kv.ErrTxnTooLarge)
@@ -57,27 +57,27 @@ type session struct {
 	// hasFailed says that a part was refused, without which the others may be half of something.
 	hasFailed bool
 
-	// turns are taken one at a time. One that reports true commits.
-	turns chan func(kv.TxnPart) (commits bool)
-	// over is closed once version and err say how it has ended.
-	over    chan struct{}
+	// calls are taken one at a time. One that reports true commits.
+	calls chan func(kv.TxnPart) (commits bool)
+	// done is closed once version and err say how it has ended.
+	done    chan struct{}
 	version uint64
 	err     error
 }
 
 // begin returns the ID of a new session once the store runs it.
-func (ss *sessions) begin(store kv.InteractiveTransactor, user string, life time.Duration) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), life)
+func (ss *sessions) begin(store kv.InteractiveTransactor, user string, timeout time.Duration) (string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	s := &session{
 		id: rand.Text(), user: user, cancel: cancel,
-		turns: make(chan func(kv.TxnPart) bool), over: make(chan struct{}),
+		calls: make(chan func(kv.TxnPart) bool), done: make(chan struct{}),
 	}
 	if err := ss.start(s, func() { s.run(ctx, store) }); err != nil {
 		cancel()
 		return "", err
 	}
 	// One that expires before its first turn is like any expired one: the next request learns of it.
-	if !s.take(func(kv.TxnPart) bool { return false }) && !errors.Is(s.err, errAborted) {
+	if !s.call(func(kv.TxnPart) bool { return false }) && !errors.Is(s.err, errAborted) {
 		return "", s.err
 	}
 	return s.id, nil
@@ -97,7 +97,7 @@ func (ss *sessions) start(s *session, run func()) error {
 	}
 	ss.open[s.id] = s
 	ss.running.Go(func() {
-		defer close(s.over)
+		defer close(s.done)
 		defer ss.remove(s)
 		run()
 	})
@@ -116,14 +116,14 @@ func (ss *sessions) remove(s *session) {
 }
 
 func (ss *sessions) chargeLocked(s *session, bytes int) error {
-	own, most, room := ss.byUser[s.user], maxSessionBytes, maxSessionBytes
+	own, limit, available := ss.byUser[s.user], maxSessionBytes, maxSessionBytes
 	if s.user != "" {
-		most, room = maxUserBytes, (maxSessionBytes-(ss.bytes-own))/2
+		limit, available = maxUserBytes, (maxSessionBytes-(ss.bytes-own))/2
 	}
 	switch {
-	case s.bytes+bytes > most:
+	case s.bytes+bytes > limit:
 		return errSessionLarge
-	case own+bytes > room || ss.bytes+bytes > maxSessionBytes:
+	case own+bytes > available || ss.bytes+bytes > maxSessionBytes:
 		return errSessionsFull
 	}
 	ss.byUser[s.user] += bytes
@@ -144,12 +144,12 @@ func (ss *sessions) runPart(id string, user access.Session, t kv.Txn) (result kv
 	if err != nil {
 		return result, err
 	}
-	isTaken := s.take(func(part kv.TxnPart) bool {
+	isTaken := s.call(func(part kv.TxnPart) bool {
 		result, err = part(t)
 		return false
 	})
 	if !isTaken {
-		return result, errSessionOver
+		return result, errSessionEnded
 	}
 	return result, err
 }
@@ -159,16 +159,16 @@ func (ss *sessions) admit(id string, user access.Session, t kv.Txn) (*session, e
 	defer ss.mu.Unlock()
 	s := ss.findLocked(id, user)
 	if s == nil {
-		return nil, errSessionOver
+		return nil, errSessionEnded
 	}
-	if err := ss.chargeLocked(s, weightOf(t)); err != nil {
+	if err := ss.chargeLocked(s, sizeOf(t)); err != nil {
 		return nil, err
 	}
 	s.rights = append(s.rights, rightsOf(t)...)
 	return s, nil
 }
 
-func weightOf(t kv.Txn) (bytes int) {
+func sizeOf(t kv.Txn) (bytes int) {
 	for _, c := range t.If {
 		bytes += stepBytes + len(c.Table) + len(c.Key)
 	}
@@ -186,10 +186,10 @@ func (ss *sessions) commit(id string, user access.Session) (version uint64, err 
 	if err != nil {
 		return 0, err
 	}
-	if !s.take(func(kv.TxnPart) bool { return true }) {
+	if !s.call(func(kv.TxnPart) bool { return true }) {
 		return 0, errCommitLate
 	}
-	<-s.over
+	<-s.done
 	return s.version, s.err
 }
 
@@ -226,7 +226,7 @@ func (ss *sessions) abort(id string, user access.Session) {
 	ss.mu.Unlock()
 	if s != nil {
 		s.cancel()
-		<-s.over
+		<-s.done
 	}
 }
 
@@ -245,8 +245,8 @@ func (s *session) run(ctx context.Context, store kv.InteractiveTransactor) {
 	s.version, s.err = store.Converse(ctx, func(part kv.TxnPart) error {
 		for {
 			select {
-			case turn := <-s.turns:
-				if turn(part) {
+			case fn := <-s.calls:
+				if fn(part) {
 					return nil
 				}
 			case <-ctx.Done():
@@ -256,14 +256,14 @@ func (s *session) run(ctx context.Context, store kv.InteractiveTransactor) {
 	})
 }
 
-// take has the session's goroutine do a turn, and reports false if it has ended without.
-func (s *session) take(turn func(kv.TxnPart) bool) bool {
+// call has the session's goroutine do a turn, and reports false if it has ended without.
+func (s *session) call(fn func(kv.TxnPart) bool) bool {
 	done := make(chan struct{})
 	select {
-	case s.turns <- func(part kv.TxnPart) bool { defer close(done); return turn(part) }:
+	case s.calls <- func(part kv.TxnPart) bool { defer close(done); return fn(part) }:
 		<-done
 		return true
-	case <-s.over:
+	case <-s.done:
 		return false
 	}
 }

@@ -8,12 +8,12 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-func TestOneUserLeavesRoomForTheSessionsOfOthers(t *testing.T) {
+func TestOneUserLeavesMemoryForTheSessionsOfOthers(t *testing.T) {
 	t.Parallel()
 	var ss sessions
 	over := make(chan struct{})
 	begin := func(user string) error {
-		return ss.start(&session{user: user, cancel: func() {}, over: make(chan struct{})}, func() { <-over })
+		return ss.start(&session{user: user, cancel: func() {}, done: make(chan struct{})}, func() { <-over })
 	}
 	for range maxUserBytes / sessionBytes {
 		require.NoError(t, begin("greedy"))
@@ -25,7 +25,7 @@ func TestOneUserLeavesRoomForTheSessionsOfOthers(t *testing.T) {
 	require.Empty(t, ss.byUser)
 }
 
-func TestSeveralUsersLeaveRoomForOneMore(t *testing.T) {
+func TestSeveralUsersLeaveMemoryForOneMore(t *testing.T) {
 	t.Parallel()
 	var ss sessions
 	over := make(chan struct{})
@@ -33,7 +33,7 @@ func TestSeveralUsersLeaveRoomForOneMore(t *testing.T) {
 	defer close(over)
 	for _, user := range []string{"a", "b", "c", "d", "e"} {
 		begun := 0
-		for ss.start(&session{user: user, cancel: func() {}, over: make(chan struct{})}, func() { <-over }) == nil {
+		for ss.start(&session{user: user, cancel: func() {}, done: make(chan struct{})}, func() { <-over }) == nil {
 			begun++
 		}
 		require.Positive(t, begun, user)

@@ -70,8 +70,8 @@ type Member struct {
 
 	// report is nil unless the member has answered.
 	report *Report
-	// mayPass says that waiting may end a problem.
-	mayPass bool
+	// isTransient says that waiting may end a problem.
+	isTransient bool
 }
 
 // Cluster is what was found out about all members.
@@ -117,7 +117,7 @@ func (c Cluster) Err() error {
 
 // MayPass reports whether some problem may end by waiting. The others need an operator.
 func (c Cluster) MayPass() bool {
-	return slices.ContainsFunc(c, func(h *Member) bool { return h.mayPass })
+	return slices.ContainsFunc(c, func(h *Member) bool { return h.isTransient })
 }
 
 func (c Cluster) named(name string) *Member {
@@ -144,19 +144,19 @@ func (c Cluster) noteFewMembers(members []kv.Member) {
 	}
 }
 
-func (h *Member) found(health, problem string) {
+func (h *Member) addProblem(health, problem string) {
 	if h.Health != Unavailable {
 		h.Health = health
 	}
-	if h.mayPass = h.mayPass || health == Unavailable; !slices.Contains(h.Problems, problem) {
+	if h.isTransient = h.isTransient || health == Unavailable; !slices.Contains(h.Problems, problem) {
 		h.Problems = append(h.Problems, problem)
 	}
 }
 
 // waitFor records a problem of a member that serves, which may end by itself.
 func (h *Member) waitFor(problem string) {
-	h.found(Degraded, problem)
-	h.mayPass = true
+	h.addProblem(Degraded, problem)
+	h.isTransient = true
 }
 
 // assess takes the member's answer, and what the first node knows of it.
@@ -165,15 +165,15 @@ func (h *Member) assess(m kv.Member, r Report, err error) {
 	case isUnasked:
 		h.assessUnasked(m, err)
 	case errors.Is(err, context.DeadlineExceeded):
-		h.found(Unavailable, "does not answer in time")
+		h.addProblem(Unavailable, "does not answer in time")
 	case err != nil:
-		h.found(Unavailable, err.Error())
+		h.addProblem(Unavailable, err.Error())
 	case r.Status.Name != h.Name:
-		h.found(Unavailable, "node "+r.Status.Name+" answers at its address")
+		h.addProblem(Unavailable, "node "+r.Status.Name+" answers at its address")
 	default:
 		h.report = &r
 		h.assessService(r.Status)
-		h.assessUpkeep(r.Status)
+		h.assessMaintenance(r.Status)
 	}
 }
 
@@ -185,9 +185,9 @@ func (c Cluster) adviseOnAbsent(members []kv.Member) {
 		switch h := c[i]; {
 		case h.report != nil || m.Connected:
 		case lacksMajority && (m.Disc || m.Seat != nil):
-			h.found(Unavailable, "start it; if it is gone permanently, the strong tables need a majority first: start other voters, or run 'kvnode cluster recover'")
+			h.addProblem(Unavailable, "start it; if it is gone permanently, the strong tables need a majority first: start other voters, or run 'kvnode cluster recover'")
 		default:
-			h.found(Unavailable, stepForAbsent(h.Name))
+			h.addProblem(Unavailable, stepForAbsent(h.Name))
 		}
 	}
 }
@@ -213,13 +213,13 @@ func stepForAbsent(name string) string {
 
 func (h *Member) assessService(s kv.Status) {
 	if !s.Ready {
-		h.found(Unavailable, "is not ready")
+		h.addProblem(Unavailable, "is not ready")
 	}
 	if s.Network != "" {
-		h.found(Unavailable, s.Network)
+		h.addProblem(Unavailable, s.Network)
 	}
 	if s.Consistent != nil && s.Consistent.Problem != "" {
-		h.found(Unavailable, aboutStrongTables(s.Consistent.Problem))
+		h.addProblem(Unavailable, aboutStrongTables(s.Consistent.Problem))
 	}
 	for _, m := range s.Members {
 		if !m.Connected {
@@ -235,12 +235,12 @@ func aboutStrongTables(problem string) string {
 	return "strong tables: " + problem
 }
 
-func (h *Member) assessUpkeep(s kv.Status) {
+func (h *Member) assessMaintenance(s kv.Status) {
 	if s.Disc != "" {
-		h.found(Degraded, s.Disc)
+		h.addProblem(Degraded, s.Disc)
 	}
 	for _, mismatch := range UsersMismatches(s) {
-		h.found(Degraded, mismatch)
+		h.addProblem(Degraded, mismatch)
 	}
 	if s.Exposed {
 		h.Notes = append(h.Notes, ExposedWarning)
@@ -264,9 +264,9 @@ func (h *Member) assessUnasked(m kv.Member, why error) {
 	h.Notes = append(h.Notes, why.Error())
 	switch {
 	case !m.Connected:
-		h.found(Unavailable, "is not connected")
+		h.addProblem(Unavailable, "is not connected")
 	case !m.Ready:
-		h.found(Unavailable, "is not ready")
+		h.addProblem(Unavailable, "is not ready")
 	}
 }
 

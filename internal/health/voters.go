@@ -19,7 +19,7 @@ func (c Cluster) withVoters(members []kv.Member) Cluster {
 	}
 	for _, h := range c {
 		if h.report != nil && h.report.Status.Consistent == nil {
-			h.found(Unavailable, "has not opened its copy of the strong tables yet")
+			h.addProblem(Unavailable, "has not opened its copy of the strong tables yet")
 		}
 	}
 	for _, h := range views {
@@ -75,8 +75,8 @@ func (v voting) checkSeats(c Cluster) Cluster {
 		case !s.Votes:
 		case h == nil:
 			h = &Member{Name: s.Node}
-			h.found(Unavailable, "is a voter, but not a member")
-			h.found(Unavailable, stepForAbsent(s.Node))
+			h.addProblem(Unavailable, "is a voter, but not a member")
+			h.addProblem(Unavailable, stepForAbsent(s.Node))
 			c = append(c, h)
 		case s.Lost && v.hasDisk(s.Node):
 			h.waitFor("has a new data directory, which gets the vote of the old one after ten seconds, or at once with " + command(v.voters()))

@@ -92,8 +92,8 @@ func TestArchiveGivesBackWhatWasWritten(t *testing.T) {
 	}
 }
 
-// TestVersionOneIsReadForEver reads an archive that is never written anew while the major version is 1.
-func TestVersionOneIsReadForEver(t *testing.T) {
+// TestVersionOneStaysReadable reads an archive that is never written anew while the major version is 1.
+func TestVersionOneStaysReadable(t *testing.T) {
 	t.Parallel()
 	name := filepath.Join("testdata", "v1.kvnode")
 	if *rewrite {
@@ -107,7 +107,7 @@ func TestVersionOneIsReadForEver(t *testing.T) {
 	require.Equal(t, sample(), got)
 }
 
-func TestCutArchiveIsRefused(t *testing.T) {
+func TestTruncatedArchiveIsRefused(t *testing.T) {
 	t.Parallel()
 	file, blocks := write(t, large())
 	require.Greater(t, len(blocks), 3)
@@ -159,7 +159,7 @@ func TestArchiveOfLaterVersions(t *testing.T) {
 	}
 }
 
-func TestTroubleOfTheSourceIsNoBadBackup(t *testing.T) {
+func TestReadErrorOfTheSourceIsNotABadBackup(t *testing.T) {
 	t.Parallel()
 	broken := errors.New("the disk is broken")
 	_, err := archive.Check(iotest.ErrReader(broken))

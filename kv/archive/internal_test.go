@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestWhatALaterMinorVersionAddsIsPassedOver writes records and fields that this version does not know.
-func TestWhatALaterMinorVersionAddsIsPassedOver(t *testing.T) {
+// TestWhatALaterMinorVersionAddsIsSkipped writes records and fields that this version does not know.
+func TestWhatALaterMinorVersionAddsIsSkipped(t *testing.T) {
 	t.Parallel()
 	var to bytes.Buffer
 	w, err := NewWriter(&to, Head{Node: "a"})

@@ -36,7 +36,7 @@ func Read(from io.Reader) iter.Seq2[Record, error] {
 			yield(Record{}, err)
 			return
 		}
-		defer r.unpacker.Close()
+		defer r.decompressor.Close()
 		for more := true; more; {
 			if more, err = r.nextBlock(yield); err != nil {
 				yield(Record{}, err)
@@ -47,25 +47,25 @@ func Read(from io.Reader) iter.Seq2[Record, error] {
 }
 
 type reader struct {
-	from     *bufio.Reader
-	sum      *xxh3.Hasher
-	unpacker *zstd.Decoder
-	decoder  cbor.DecMode
-	packed   bytes.Buffer
-	block    []byte
-	// at is how many bytes were read, and blocks how many blocks.
-	at     int64
-	blocks int
-	place  place
+	from         *bufio.Reader
+	sum          *xxh3.Hasher
+	decompressor *zstd.Decoder
+	decoder      cbor.DecMode
+	compressed   bytes.Buffer
+	block        []byte
+	// offset is how many bytes were read, and blocks how many blocks.
+	offset    int64
+	blocks    int
+	validator validator
 }
 
 func newReader(from io.Reader) (*reader, error) {
-	r := &reader{from: bufio.NewReaderSize(from, 64<<10), sum: xxh3.New(), place: place{tables: map[string]struct{}{}}}
+	r := &reader{from: bufio.NewReaderSize(from, 64<<10), sum: xxh3.New(), validator: validator{tables: map[string]struct{}{}}}
 	if err := r.readVersion(); err != nil {
 		return nil, err
 	}
 	var err error
-	if r.unpacker, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxBlock)); err != nil {
+	if r.decompressor, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxBlock)); err != nil {
 		return nil, fmt.Errorf("zstd: %w", err)
 	}
 	if r.decoder, err = (cbor.DecOptions{DupMapKey: cbor.DupMapKeyEnforcedAPF, IndefLength: cbor.IndefLengthForbidden}).DecMode(); err != nil {
@@ -86,7 +86,7 @@ func (r *reader) readVersion() error {
 	case len(begin) == 0:
 		return fmt.Errorf("%w: it is empty", kv.ErrBadBackup)
 	case bytes.HasPrefix([]byte(magic), begin):
-		return r.cut()
+		return r.truncated()
 	case err != nil || !hasEnd:
 		return fmt.Errorf("%w: it does not begin like one that 'kvnode backup' has written", kv.ErrBadBackup)
 	case major != Major:
@@ -110,7 +110,7 @@ func (r *reader) nextBlock(yield func(Record, error) bool) (more bool, err error
 		if rec.End != nil {
 			return false, r.finish(*rec.End, rest)
 		}
-		if err := r.place.take(rec); err != nil {
+		if err := r.validator.accept(rec); err != nil {
 			return false, fmt.Errorf("%w: %w", kv.ErrBadBackup, err)
 		}
 		if !yield(rec, nil) {
@@ -129,22 +129,22 @@ func (r *reader) readBlock() error {
 	}
 	_, _ = r.sum.Write(header)
 	size := binary.BigEndian.Uint32(header)
-	if checkOf(header[:4]) != binary.BigEndian.Uint32(header[4:]) {
+	if lengthChecksum(header[:4]) != binary.BigEndian.Uint32(header[4:]) {
 		return r.bad("is damaged: its length is not what was written")
 	}
-	packed, err := r.read(int64(size) + sumBytes)
+	compressed, err := r.read(int64(size) + sumBytes)
 	if err != nil {
 		return err
 	}
-	_, _ = r.sum.Write(packed[:size])
-	if binary.BigEndian.Uint64(packed[size:]) != r.sum.Sum64() {
+	_, _ = r.sum.Write(compressed[:size])
+	if binary.BigEndian.Uint64(compressed[size:]) != r.sum.Sum64() {
 		return r.bad("is damaged: its checksum is another")
 	}
-	_, _ = r.sum.Write(packed[size:])
+	_, _ = r.sum.Write(compressed[size:])
 	if cap(r.block) > maxIdle {
 		r.block = nil
 	}
-	if r.block, err = r.unpacker.DecodeAll(packed[:size], r.block[:0]); err != nil {
+	if r.block, err = r.decompressor.DecodeAll(compressed[:size], r.block[:0]); err != nil {
 		return r.bad("cannot be unpacked: %s", err)
 	}
 	return nil
@@ -152,12 +152,12 @@ func (r *reader) readBlock() error {
 
 // finish makes sure that nothing is missing, and that nothing follows.
 func (r *reader) finish(e end, rest []byte) error {
-	if e.Records != r.place.records || len(rest) > 0 {
-		return fmt.Errorf("%w: it has %d records, and its end says %d", kv.ErrBadBackup, r.place.records, e.Records)
+	if e.Records != r.validator.records || len(rest) > 0 {
+		return fmt.Errorf("%w: it has %d records, and its end says %d", kv.ErrBadBackup, r.validator.records, e.Records)
 	}
 	switch _, err := r.from.ReadByte(); {
 	case err == nil:
-		return fmt.Errorf("%w: something follows its end, at byte %d", kv.ErrBadBackup, r.at)
+		return fmt.Errorf("%w: something follows its end, at byte %d", kv.ErrBadBackup, r.offset)
 	case !errors.Is(err, io.EOF):
 		return fmt.Errorf("read the backup: %w", err)
 	}
@@ -166,24 +166,24 @@ func (r *reader) finish(e end, rest []byte) error {
 
 // read returns the next bytes, until the next call. Room is taken as they come.
 func (r *reader) read(size int64) ([]byte, error) {
-	if r.packed.Reset(); r.packed.Cap() > maxIdle {
-		r.packed = bytes.Buffer{}
+	if r.compressed.Reset(); r.compressed.Cap() > maxIdle {
+		r.compressed = bytes.Buffer{}
 	}
-	n, err := io.CopyN(&r.packed, r.from, size)
-	r.at += n
+	n, err := io.CopyN(&r.compressed, r.from, size)
+	r.offset += n
 	switch {
 	case errors.Is(err, io.EOF):
-		return nil, r.cut()
+		return nil, r.truncated()
 	case err != nil:
 		return nil, fmt.Errorf("read the backup: %w", err)
 	}
-	return r.packed.Bytes(), nil
+	return r.compressed.Bytes(), nil
 }
 
-func (r *reader) cut() error {
-	return fmt.Errorf("%w: it is cut off after %d bytes", kv.ErrBadBackup, r.at)
+func (r *reader) truncated() error {
+	return fmt.Errorf("%w: it is cut off after %d bytes", kv.ErrBadBackup, r.offset)
 }
 
 func (r *reader) bad(format string, args ...any) error {
-	return fmt.Errorf("%w: block %d, before byte %d, %s", kv.ErrBadBackup, r.blocks, r.at, fmt.Sprintf(format, args...))
+	return fmt.Errorf("%w: block %d, before byte %d, %s", kv.ErrBadBackup, r.blocks, r.offset, fmt.Sprintf(format, args...))
 }

@@ -121,16 +121,16 @@ type end struct {
 	Records uint64 `cbor:"1,keyasint"`
 }
 
-// place is what a reader knows of the records before the next one.
-type place struct {
+// validator is what a reader knows of the records before the next one.
+type validator struct {
 	records uint64
 	tables  map[string]struct{}
 	// One of these says of which kind the last table is.
 	takesEntries, takesRows bool
 }
 
-// take says what is wrong with a record at this place, and goes on behind it.
-func (p *place) take(r Record) error {
+// accept says what is wrong with a record at this place, and goes on behind it.
+func (p *validator) accept(r Record) error {
 	if isFirst := p.records == 0; isFirst != (r.Head != nil) {
 		return errors.New("its head is not where it begins")
 	}
@@ -153,7 +153,7 @@ func (p *place) take(r Record) error {
 	return nil
 }
 
-func (p *place) begin(table string) error {
+func (p *validator) begin(table string) error {
 	if _, twice := p.tables[table]; twice {
 		return fmt.Errorf("the table %.128q comes twice", table)
 	}

@@ -17,18 +17,18 @@ const blockBytes = 1 << 20
 
 // Writer writes an archive. What it has written is one only when Close has returned nil.
 type Writer struct {
-	to      io.Writer
-	sum     *xxh3.Hasher
-	packer  *zstd.Encoder
-	encoder cbor.UserBufferEncMode
-	block   bytes.Buffer
-	packed  []byte
-	records uint64
+	to         io.Writer
+	sum        *xxh3.Hasher
+	compressor *zstd.Encoder
+	encoder    cbor.UserBufferEncMode
+	block      bytes.Buffer
+	compressed []byte
+	records    uint64
 }
 
 // NewWriter begins an archive.
 func NewWriter(to io.Writer, head Head) (*Writer, error) {
-	packer, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(blockBytes))
+	compressor, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(blockBytes))
 	if err != nil {
 		return nil, fmt.Errorf("zstd: %w", err)
 	}
@@ -36,7 +36,7 @@ func NewWriter(to io.Writer, head Head) (*Writer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cbor: %w", err)
 	}
-	w := &Writer{to: to, sum: xxh3.New(), packer: packer, encoder: encoder}
+	w := &Writer{to: to, sum: xxh3.New(), compressor: compressor, encoder: encoder}
 	if err := w.write(fmt.Appendf(nil, "%s%d.%d\n", magic, Major, Minor)); err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func (w *Writer) Write(r Record) error {
 
 // Close ends the archive. It leaves the destination open.
 func (w *Writer) Close() error {
-	defer func() { _ = w.packer.Close() }()
+	defer func() { _ = w.compressor.Close() }()
 	if err := w.encoder.MarshalToBuffer(Record{End: &end{Records: w.records}}, &w.block); err != nil {
 		return fmt.Errorf("encode the end: %w", err)
 	}
@@ -65,20 +65,20 @@ func (w *Writer) Close() error {
 
 // flush writes the block.
 func (w *Writer) flush() error {
-	w.packed = w.packer.EncodeAll(w.block.Bytes(), w.packed[:0])
+	w.compressed = w.compressor.EncodeAll(w.block.Bytes(), w.compressed[:0])
 	w.block.Reset()
 	if w.block.Cap() > maxIdle {
 		w.block = bytes.Buffer{}
 	}
-	size := binary.BigEndian.AppendUint32(nil, uint32(len(w.packed)))
-	if err := w.write(binary.BigEndian.AppendUint32(size, checkOf(size))); err != nil {
+	size := binary.BigEndian.AppendUint32(nil, uint32(len(w.compressed)))
+	if err := w.write(binary.BigEndian.AppendUint32(size, lengthChecksum(size))); err != nil {
 		return err
 	}
-	if err := w.write(w.packed); err != nil {
+	if err := w.write(w.compressed); err != nil {
 		return err
 	}
-	if cap(w.packed) > maxIdle {
-		w.packed = nil
+	if cap(w.compressed) > maxIdle {
+		w.compressed = nil
 	}
 	return w.write(binary.BigEndian.AppendUint64(nil, w.sum.Sum64()))
 }
@@ -86,9 +86,9 @@ func (w *Writer) flush() error {
 // maxIdle is how much room a block may leave for the next one: most are small.
 const maxIdle = 4 * blockBytes
 
-// checkOf guards the length of a block, so that a reader does not wait for bytes that nobody has
+// lengthChecksum guards the length of a block, so that a reader does not wait for bytes that nobody has
 // written.
-func checkOf(size []byte) uint32 { return uint32(xxh3.Hash(size)) }
+func lengthChecksum(size []byte) uint32 { return uint32(xxh3.Hash(size)) }
 
 func (w *Writer) write(b []byte) error {
 	_, _ = w.sum.Write(b)

@@ -18,12 +18,12 @@ func ReadCheck(report []byte, sha256 string, installed, defaults kv.Limits) (kv.
 		Limits *kv.Limits `json:"limits"`
 	}
 	err = json.Unmarshal(report, &r)
-	s.OtherLimits = r.Limits != nil && filled(*r.Limits, defaults) != filled(installed, defaults)
+	s.OtherLimits = r.Limits != nil && withDefaults(*r.Limits, defaults) != withDefaults(installed, defaults)
 	return s, err
 }
 
-// filled are the limits that hold.
-func filled(l, defaults kv.Limits) kv.Limits {
+// withDefaults are the limits that hold.
+func withDefaults(l, defaults kv.Limits) kv.Limits {
 	return kv.Limits{
 		MemoryBytes: cmp.Or(l.MemoryBytes, defaults.MemoryBytes), Fuel: cmp.Or(l.Fuel, defaults.Fuel),
 		OutputBytes: cmp.Or(l.OutputBytes, defaults.OutputBytes), Reset: cmp.Or(l.Reset, defaults.Reset, kv.ResetStrict),

@@ -29,7 +29,7 @@ func TestContextIsSplitIntoWhatItWasMadeOf(t *testing.T) {
 	})
 }
 
-func TestTextThatIsNoContextIsRefusedAndItsOwnTag(t *testing.T) {
+func TestTextThatIsNotAContextIsRefusedAndIsItsOwnTag(t *testing.T) {
 	_, _, err := backend.SplitContext("no token!")
 	require.ErrorIs(t, err, kv.ErrBadContext)
 	require.Equal(t, "no token!", kv.Tag("no token!"))

@@ -52,20 +52,20 @@ func (r Range) After(key string, o Order) Range {
 	case key == "":
 		return r
 	case o == Descending:
-		return r.within(Range{To: key})
+		return r.intersect(Range{To: key})
 	}
-	return r.within(Range{From: key + "\x00"})
+	return r.intersect(Range{From: key + "\x00"})
 }
 
-func (r Range) within(other Range) Range {
+func (r Range) intersect(other Range) Range {
 	if r.To == "" || other.To != "" && other.To < r.To {
 		r.To = other.To
 	}
 	return Range{From: max(r.From, other.From), To: r.To}
 }
 
-// beginningWith returns the range of the keys that have a prefix.
-func beginningWith(prefix string) Range {
+// prefixRange returns the range of the keys that have a prefix.
+func prefixRange(prefix string) Range {
 	for end := []byte(prefix); len(end) > 0; end = end[:len(end)-1] {
 		if end[len(end)-1]++; end[len(end)-1] != 0 {
 			return Range{From: prefix, To: string(end)}
@@ -101,7 +101,7 @@ func Select(table string, q kv.Query) (Selection, error) {
 		q.Limit = math.MaxInt
 	}
 	s := Selection{Matcher: m, Order: orderOf(q), Limit: q.Limit}
-	s.Range = Range{From: q.From, To: q.To}.within(beginningWith(q.Prefix)).within(beginningWith(m.Prefix()))
+	s.Range = Range{From: q.From, To: q.To}.intersect(prefixRange(q.Prefix)).intersect(prefixRange(m.Prefix()))
 	s.Last, err = lastKey(table, q)
 	return s, err
 }

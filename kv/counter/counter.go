@@ -79,14 +79,14 @@ func (c Counter) Number() (int64, error) {
 // Add counts on the line of an incarnation, which begins now unless it is there. The error is
 // ErrRange.
 func (c Counter) Add(origin, now uint64, by int64) error {
-	name, born := "", max(now, c.mark(setPrefix)+1, c.mark(oldPrefix)+1)
-	for _, h := range c.homes() {
-		if born = max(born, h.born+1); h.origin == origin {
+	name, created := "", max(now, c.latestStamp(setPrefix)+1, c.latestStamp(oldPrefix)+1)
+	for _, h := range c.nodeLines() {
+		if created = max(created, h.created+1); h.origin == origin {
 			name = h.name
 		}
 	}
 	if name == "" {
-		name = "@" + digits(born) + "." + digits(origin)
+		name = "@" + digits(created) + "." + digits(origin)
 	}
 	line, fits := c[name].plus(lineOf(by))
 	if !fits {

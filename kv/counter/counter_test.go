@@ -54,7 +54,7 @@ func TestNumberFromWhichBothSidesCountedCountsOnce(t *testing.T) {
 	require.EqualValues(t, 99, merged(t, added(t, from, 1, 10, 2), added(t, from, 2, 10, -3)))
 }
 
-func TestLaterPlainNumberSetsCountingAside(t *testing.T) {
+func TestLaterPlainNumberResetsTheCounter(t *testing.T) {
 	require.EqualValues(t, 7, merged(t, parse(t, "7", 20), added(t, parse(t, "100", 5), 1, 30, 2)))
 	require.EqualValues(t, 7, merged(t, added(t, counter.Counter{}, 1, 10, 2), parse(t, "7", 20)))
 }
@@ -66,16 +66,16 @@ func TestCountingThatBeganFromNothingAfterAPlainNumberIsAdded(t *testing.T) {
 func TestSidesThatFoldDifferentlyMergeExactlyAndStaySmall(t *testing.T) {
 	for seed := range uint64(20) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		c, want, born := counter.Counter{}, int64(0), uint64(1)
+		c, want, created := counter.Counter{}, int64(0), uint64(1)
 		for range 100 {
-			sides, closed := []counter.Counter{c, c}, born
+			sides, closed := []counter.Counter{c, c}, created
 			for range r.IntN(8) {
-				born++
-				side, by, origin := r.IntN(2), r.Int64N(20)-5, born
+				created++
+				side, by, origin := r.IntN(2), r.Int64N(20)-5, created
 				if side == 0 && r.IntN(4) == 0 {
 					origin = 1 // it never ends
 				}
-				sides[side], want = added(t, sides[side], origin, born, by), want+by
+				sides[side], want = added(t, sides[side], origin, created, by), want+by
 				sides[side].Fold(func(origin uint64) bool { return origin > 1 && origin <= closed && r.IntN(4) > 0 })
 			}
 			require.Equal(t, want, merged(t, sides...), "seed %d", seed)

@@ -12,32 +12,32 @@ const (
 	oldPrefix = "@old."
 )
 
-// home is the name of an incarnation's line.
-type home struct {
-	name         string
-	born, origin uint64
+// nodeLine is the name of an incarnation's line.
+type nodeLine struct {
+	name            string
+	created, origin uint64
 }
 
-func homeOf(name string) (h home, ok bool) {
+func parseNodeLine(name string) (h nodeLine, ok bool) {
 	first, second, _ := strings.Cut(name, ".")
-	born, isBorn := numberAfter("@", first)
+	created, hasCreated := numberAfter("@", first)
 	origin, isOrigin := numberAfter("", second)
-	return home{name, born, origin}, isBorn && isOrigin
+	return nodeLine{name, created, origin}, hasCreated && isOrigin
 }
 
-// homes lists the lines of incarnations, the oldest first.
-func (c Counter) homes() (out []home) {
+// nodeLines lists the lines of incarnations, the oldest first.
+func (c Counter) nodeLines() (out []nodeLine) {
 	for name := range c {
-		if h, ok := homeOf(name); ok {
+		if h, ok := parseNodeLine(name); ok {
 			out = append(out, h)
 		}
 	}
-	slices.SortFunc(out, func(a, b home) int { return strings.Compare(a.name, b.name) })
+	slices.SortFunc(out, func(a, b nodeLine) int { return strings.Compare(a.name, b.name) })
 	return out
 }
 
-// mark is the greatest stamp in the names with this prefix, 0 when there is none.
-func (c Counter) mark(prefix string) (stamp uint64) {
+// latestStamp is the greatest stamp in the names with this prefix, 0 when there is none.
+func (c Counter) latestStamp(prefix string) (stamp uint64) {
 	for name := range c {
 		if n, ok := numberAfter(prefix, name); ok {
 			stamp = max(stamp, n)

@@ -41,7 +41,7 @@ func New(t interface{ Cleanup(end func()) }) *Store {
 	cfg := engine.DefaultConfig()
 	cfg.Name, cfg.Actor = "a", clock.ActorFrom([clock.ActorSize]byte{1, 2, 3, 4})
 	cfg.HTTP, cfg.Route = "127.0.0.1:7070", "127.0.0.1:6222"
-	e, err := engine.Open(cfg, nobody{}, resolver{})
+	e, err := engine.Open(cfg, noPeers{}, resolver{})
 	if err == nil {
 		err = e.AwaitReady(context.Background())
 	}
@@ -52,13 +52,13 @@ func New(t interface{ Cleanup(end func()) }) *Store {
 	return &Store{Engine: e, log: engine.NewLog(), watched: make(chan struct{})}
 }
 
-// nobody is the network of a node that is alone.
-type nobody struct{}
+// noPeers is the network of a node that is alone.
+type noPeers struct{}
 
-func (nobody) Broadcast(int, []byte) error                        { return nil }
-func (nobody) Send(string, int, []byte) error                     { return nil }
-func (nobody) Listen(func(from string, lane int, payload []byte)) {}
-func (nobody) SetRoutes([]string) error                           { return nil }
+func (noPeers) Broadcast(int, []byte) error                        { return nil }
+func (noPeers) Send(string, int, []byte) error                     { return nil }
+func (noPeers) Listen(func(from string, lane int, payload []byte)) {}
+func (noPeers) SetRoutes([]string) error                           { return nil }
 
 // SetReady says whether the node is ready and, while it is not, which ready peer it knows; "" means
 // none.

@@ -45,13 +45,13 @@ type Client struct {
 	// Dial connects. What it returns is a syscall.Conn, or has one as its NetConn.
 	Dial func(context.Context) (net.Conn, error)
 
-	// era counts the calls of CloseIdle. It changes under mu.
-	era atomic.Uint64
+	// generation counts the calls of CloseIdle. It changes under mu.
+	generation atomic.Uint64
 
 	mu      sync.Mutex // guards what follows
-	idle    []*line
-	spare   []*dialling // that no request waits for
-	sweeper *time.Timer // nil unless it runs
+	idle    []*clientConn
+	orphans []*pendingDial // that no request waits for
+	sweeper *time.Timer    // nil unless it runs
 }
 
 // Takes reports whether a request needs no encoding, and is so small that it can be written whole
@@ -70,22 +70,22 @@ func (c *Client) Takes(r Request) bool {
 //
 // Only a GET is ever sent twice: when a connection that was kept ends before the answer begins.
 func (c *Client) Do(ctx context.Context, r Request) (_ *http.Response, wasSent bool, _ error) {
-	era := c.era.Load()
+	generation := c.generation.Load()
 	for ctx.Err() == nil {
-		l, err := c.take(ctx, era, wasSent)
+		l, err := c.take(ctx, generation, wasSent)
 		if err != nil {
 			return nil, wasSent, err
 		}
-		err = l.ask(ctx, r)
+		err = l.send(ctx, r)
 		if err == nil {
-			resp, err := l.readAnswer()
+			resp, err := l.readResponse()
 			return resp, true, err
 		}
 		l.release(false)
 		if errors.Is(err, errStale) {
 			continue
 		}
-		if !l.wasKept || r.Method != http.MethodGet {
+		if !l.isReused || r.Method != http.MethodGet {
 			return nil, true, err
 		}
 		wasSent = true
@@ -96,10 +96,10 @@ func (c *Client) Do(ctx context.Context, r Request) (_ *http.Response, wasSent b
 // CloseIdle closes the connections that are not in use, and the others when their requests end.
 func (c *Client) CloseIdle() {
 	c.mu.Lock()
-	c.era.Add(1)
+	c.generation.Add(1)
 	idle := c.idle
 	c.idle = nil
-	for _, d := range c.spare {
+	for _, d := range c.orphans {
 		d.cancel()
 	}
 	c.mu.Unlock()
@@ -109,7 +109,7 @@ func (c *Client) CloseIdle() {
 }
 
 // take dials for a request that is repeated: what broke one kept connection may have broken them all.
-func (c *Client) take(ctx context.Context, era uint64, isRepeated bool) (*line, error) {
+func (c *Client) take(ctx context.Context, generation uint64, isRepeated bool) (*clientConn, error) {
 	if !isRepeated {
 		for l := c.takeIdle(); l != nil; l = c.takeIdle() {
 			if !l.mayGetTickets() || !l.closeIfStale() {
@@ -117,10 +117,10 @@ func (c *Client) take(ctx context.Context, era uint64, isRepeated bool) (*line, 
 			}
 		}
 	}
-	return c.dial(ctx, era)
+	return c.dial(ctx, generation)
 }
 
-func (c *Client) takeIdle() *line {
+func (c *Client) takeIdle() *clientConn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	last := len(c.idle) - 1
@@ -132,14 +132,14 @@ func (c *Client) takeIdle() *line {
 	return l
 }
 
-// keep reports whether the connection is still wanted.
-func (c *Client) keep(l *line) bool {
+// putIdle reports whether the connection is still wanted.
+func (c *Client) putIdle(l *clientConn) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.idle) == MaxIdle || l.era != c.era.Load() {
+	if len(c.idle) == MaxIdle || l.generation != c.generation.Load() {
 		return false
 	}
-	l.wasKept = true
+	l.isReused = true
 	c.idle = append(c.idle, l)
 	if c.sweeper == nil {
 		c.sweeper = time.AfterFunc(sweepEvery, c.sweep)
@@ -150,7 +150,7 @@ func (c *Client) keep(l *line) bool {
 func (c *Client) sweep() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.idle, c.sweeper = slices.DeleteFunc(c.idle, (*line).closeIfStale), nil
+	c.idle, c.sweeper = slices.DeleteFunc(c.idle, (*clientConn).closeIfStale), nil
 	if len(c.idle) > 0 {
 		c.sweeper = time.AfterFunc(sweepEvery, c.sweep)
 	}

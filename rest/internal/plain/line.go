@@ -23,28 +23,28 @@ var errStale = errors.New("stale connection")
 // maxHeadBytes bounds what comes before the body of an answer, as in http.Transport.
 const maxHeadBytes = 10 << 20
 
-// line is a connection of a Client. One request at a time has it, from ask to release.
-type line struct {
-	client  *Client
-	conn    net.Conn
-	socket  syscall.RawConn
-	limited io.LimitedReader
-	in      *bufio.Reader
-	out     []byte
-	header  http.Header // of the latest plain answer
-	era     uint64      // of the client, when the request began that dialled
-	hasTLS  bool
-	wasKept bool
+// clientConn is a connection of a Client. One request at a time has it, from ask to release.
+type clientConn struct {
+	client     *Client
+	conn       net.Conn
+	socket     syscall.RawConn
+	limited    io.LimitedReader
+	in         *bufio.Reader
+	out        []byte
+	header     http.Header // of the latest plain answer
+	generation uint64      // of the client, when the request began that dialled
+	hasTLS     bool
+	isReused   bool
 	// detach frees the connection from the context of the request; false if that has ended.
 	detach func() bool
 }
 
-func newLine(client *Client, conn net.Conn, era uint64) (*line, error) {
+func newClientConn(client *Client, conn net.Conn, generation uint64) (*clientConn, error) {
 	socket, err := socketOf(conn)
 	if err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
-	l := &line{client: client, conn: conn, socket: socket, limited: io.LimitedReader{R: conn, N: maxHeadBytes}, era: era}
+	l := &clientConn{client: client, conn: conn, socket: socket, limited: io.LimitedReader{R: conn, N: maxHeadBytes}, generation: generation}
 	_, l.hasTLS = conn.(*tls.Conn)
 	l.in = bufio.NewReaderSize(&l.limited, MaxBytes)
 	return l, nil
@@ -61,11 +61,11 @@ func socketOf(conn net.Conn) (syscall.RawConn, error) {
 	}
 }
 
-// ask sends a request, and waits until the answer begins.
-func (l *line) ask(ctx context.Context, r Request) error {
+// send sends a request, and waits until the answer begins.
+func (l *clientConn) send(ctx context.Context, r Request) error {
 	l.detach = context.AfterFunc(ctx, func() { interrupt(l.conn.SetDeadline) })
 	l.out, l.limited.N = r.appendTo(l.out[:0], l.client.Host), maxHeadBytes
-	if !l.wasKept {
+	if !l.isReused {
 		_, _ = l.conn.Write(l.out) // the read fails too, and knows more: an alert of TLS, for one
 	} else if err := l.sendIfQuiet(); err != nil {
 		return err
@@ -77,7 +77,7 @@ func (l *line) ask(ctx context.Context, r Request) error {
 // sendIfQuiet writes, and waits until there is something to read. Every wait for a socket begins with a
 // read that finds nothing; here that read comes before the write, and so shows that the server has not
 // closed the connection.
-func (l *line) sendIfQuiet() error {
+func (l *clientConn) sendIfQuiet() error {
 	outcome := errStale
 	err := l.socket.Read(func(fd uintptr) (isDone bool) {
 		if outcome == nil || !isQuiet(fd) {
@@ -89,10 +89,10 @@ func (l *line) sendIfQuiet() error {
 	return cmp.Or(outcome, err)
 }
 
-// readAnswer releases the connection, or leaves that to the body.
-func (l *line) readAnswer() (*http.Response, error) {
+// readResponse releases the connection, or leaves that to the body.
+func (l *clientConn) readResponse() (*http.Response, error) {
 	arrived, _ := l.in.Peek(l.in.Buffered())
-	if contentType, body, isPlain := parseAnswer(arrived); isPlain {
+	if contentType, body, isPlain := parseResponse(arrived); isPlain {
 		resp := &http.Response{StatusCode: http.StatusOK, Header: l.headerOf(contentType), ContentLength: int64(len(body)), Body: newWholeBody(body)}
 		_, _ = l.in.Discard(len(arrived))
 		l.release(true)
@@ -106,14 +106,14 @@ func (l *line) readAnswer() (*http.Response, error) {
 		}
 		if isFinal := resp.StatusCode >= http.StatusOK; isFinal || resp.StatusCode == http.StatusSwitchingProtocols {
 			l.limited.N = math.MaxInt64
-			resp.Body = &arrivingBody{body: resp.Body, line: l, isLast: resp.Close || !isFinal}
+			resp.Body = &streamingBody{body: resp.Body, conn: l, isLast: resp.Close || !isFinal}
 			return resp, nil
 		}
 	}
 }
 
-// parseAnswer returns the body if in is exactly one plain answer with status 200.
-func parseAnswer(in []byte) (contentType string, body []byte, isPlain bool) {
+// parseResponse returns the body if in is exactly one plain answer with status 200.
+func parseResponse(in []byte) (contentType string, body []byte, isPlain bool) {
 	in, isGood := bytes.CutPrefix(in, []byte("HTTP/1.1 200 OK\r\n"))
 	lines, body, isWhole := bytes.Cut(in, []byte(headEnd))
 	if !isGood || !isWhole {
@@ -127,27 +127,27 @@ func parseAnswer(in []byte) (contentType string, body []byte, isPlain bool) {
 	return contentType, body, isPlain && length == len(body)
 }
 
-func (l *line) headerOf(contentType string) http.Header {
+func (l *clientConn) headerOf(contentType string) http.Header {
 	if l.header.Get("Content-Type") != contentType {
 		l.header = http.Header{"Content-Type": {contentType}}
 	}
 	return l.header
 }
 
-func (l *line) release(isReusable bool) {
-	if !l.detach() || !isReusable || l.holdsMore() || !l.client.keep(l) {
+func (l *clientConn) release(isReusable bool) {
+	if !l.detach() || !isReusable || l.hasUnreadData() || !l.client.putIdle(l) {
 		l.close()
 	}
 }
 
-// holdsMore reports whether more than the answer was taken from the socket. TLS has a buffer of its own,
+// hasUnreadData reports whether more than the answer was taken from the socket. TLS has a buffer of its own,
 // which a read past its deadline looks into without a system call.
-func (l *line) holdsMore() bool {
-	return l.in.Buffered() > 0 || l.hasTLS && l.hearsWithin(-time.Second)
+func (l *clientConn) hasUnreadData() bool {
+	return l.in.Buffered() > 0 || l.hasTLS && l.isReadableWithin(-time.Second)
 }
 
-// hearsWithin reports whether data or the end of the connection arrive in time.
-func (l *line) hearsWithin(wait time.Duration) bool {
+// isReadableWithin reports whether data or the end of the connection arrive in time.
+func (l *clientConn) isReadableWithin(wait time.Duration) bool {
 	if l.conn.SetReadDeadline(time.Now().Add(wait)) != nil {
 		return true
 	}
@@ -157,25 +157,25 @@ func (l *line) hearsWithin(wait time.Duration) bool {
 
 // mayGetTickets reports whether TLS has had no request yet. Session tickets that follow its handshake
 // stay in the socket until something is read.
-func (l *line) mayGetTickets() bool { return l.hasTLS && l.out == nil }
+func (l *clientConn) mayGetTickets() bool { return l.hasTLS && l.out == nil }
 
-func (l *line) isQuiet() (quiet bool) {
+func (l *clientConn) isQuiet() (quiet bool) {
 	_ = l.socket.Control(func(fd uintptr) { quiet = isQuiet(fd) })
 	return quiet
 }
 
 // isStale lets TLS read its tickets, in several tries: a short deadline can pass before the read begins.
-func (l *line) isStale() bool {
+func (l *clientConn) isStale() bool {
 	const firstWait, lastWait = 100 * time.Microsecond, 100 * time.Millisecond
 	for wait := firstWait; !l.isQuiet(); wait *= 10 {
-		if !l.mayGetTickets() || wait > lastWait || l.hearsWithin(wait) {
+		if !l.mayGetTickets() || wait > lastWait || l.isReadableWithin(wait) {
 			return true
 		}
 	}
-	return l.holdsMore()
+	return l.hasUnreadData()
 }
 
-func (l *line) closeIfStale() bool {
+func (l *clientConn) closeIfStale() bool {
 	isStale := l.isStale()
 	if isStale {
 		l.close()
@@ -183,17 +183,17 @@ func (l *line) closeIfStale() bool {
 	return isStale
 }
 
-func (l *line) close() { _ = l.conn.Close() }
+func (l *clientConn) close() { _ = l.conn.Close() }
 
-// arrivingBody holds its connection until it is closed.
-type arrivingBody struct {
+// streamingBody holds its connection until it is closed.
+type streamingBody struct {
 	body             io.Reader
-	line             *line // nil once it is closed
+	conn             *clientConn // nil once it is closed
 	isLast, hasEnded bool
 }
 
-func (b *arrivingBody) Read(p []byte) (int, error) {
-	if b.line == nil {
+func (b *streamingBody) Read(p []byte) (int, error) {
+	if b.conn == nil {
 		return 0, http.ErrBodyReadAfterClose
 	}
 	n, err := b.body.Read(p)
@@ -201,10 +201,10 @@ func (b *arrivingBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (b *arrivingBody) Close() error {
-	if b.line != nil {
-		b.line.release(b.hasEnded && !b.isLast)
-		b.line = nil
+func (b *streamingBody) Close() error {
+	if b.conn != nil {
+		b.conn.release(b.hasEnded && !b.isLast)
+		b.conn = nil
 	}
 	return nil
 }

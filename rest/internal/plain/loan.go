@@ -14,9 +14,9 @@ import (
 // firstBytes must have come before a request counts as begun, as in net/http.
 const firstBytes = 4
 
-// Host answers the requests of one borrowed connection. It neither changes nor keeps a request's
+// Handler answers the requests of one borrowed connection. It neither changes nor keeps a request's
 // Header, and does not keep the request. Its context ends with the client, or when it is answered.
-type Host interface {
+type Handler interface {
 	http.Handler
 
 	// Takes reports whether a plain request is to be answered without net/http.
@@ -27,13 +27,13 @@ type Host interface {
 	IsEnded() bool
 }
 
-// Loan is a connection that is borrowed from an http.Server for as long as its requests are plain.
-type Loan struct {
+// Hijacked is a connection that is borrowed from an http.Server for as long as its requests are plain.
+type Hijacked struct {
 	conn    net.Conn
-	host    Host
+	handler Handler
 	parser  requestParser
 	writer  Writer
-	lookout lookout
+	watcher closeWatcher
 	// client ends when that is gone, or with the loan.
 	client context.Context //nolint:containedctx // a loan is one call, in three steps
 	cancel context.CancelFunc
@@ -41,9 +41,9 @@ type Loan struct {
 	unread []byte
 }
 
-// Borrow takes the connection of a request whose body has been read, and whose answer is whole and not
+// Hijack takes the connection of a request whose body has been read, and whose answer is whole and not
 // chunked. Unless it fails, the caller calls Serve, and then Return or Close.
-func Borrow(w http.ResponseWriter, r *http.Request, host Host) (*Loan, error) {
+func Hijack(w http.ResponseWriter, r *http.Request, handler Handler) (*Hijacked, error) {
 	controller := http.NewResponseController(w)
 	if err := controller.Flush(); err != nil {
 		return nil, fmt.Errorf("send answer: %w", err)
@@ -56,25 +56,25 @@ func Borrow(w http.ResponseWriter, r *http.Request, host Host) (*Loan, error) {
 	conn, further := unwrap(conn)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(r.Context()))
 	request := http.Request{Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, RemoteAddr: r.RemoteAddr, TLS: r.TLS}
-	return &Loan{
-		conn: conn, host: host, client: ctx, cancel: cancel, buffer: make([]byte, MaxBytes), unread: slices.Concat(ahead, further),
+	return &Hijacked{
+		conn: conn, handler: handler, client: ctx, cancel: cancel, buffer: make([]byte, MaxBytes), unread: slices.Concat(ahead, further),
 		parser:  requestParser{request: &request},
-		writer:  Writer{conn: conn, out: bufio.NewWriterSize(conn, MaxBytes), host: host},
-		lookout: lookout{conn: conn, gone: cancel},
+		writer:  Writer{conn: conn, out: bufio.NewWriterSize(conn, MaxBytes), handler: handler},
+		watcher: closeWatcher{conn: conn, onClose: cancel},
 	}, nil
 }
 
 // Serve answers requests, and waits for each of them for so long. It returns true at the first that
 // is for net/http, and false when the connection is of no more use.
-func (l *Loan) Serve(patience time.Duration) (goesOn bool) {
+func (l *Hijacked) Serve(idleTimeout time.Duration) (isUsable bool) {
 	defer l.cancel()
-	for l.await(patience) {
+	for l.await(idleTimeout) {
 		size, isPlain := l.parser.parse(l.unread)
-		if !isPlain || !l.host.Takes(l.parser.request) {
+		if !isPlain || !l.handler.Takes(l.parser.request) {
 			return true
 		}
 		l.unread = l.unread[size:]
-		if !l.answer() || !l.writer.finish() {
+		if !l.respond() || !l.writer.finish() {
 			break
 		}
 	}
@@ -82,47 +82,47 @@ func (l *Loan) Serve(patience time.Duration) (goesOn bool) {
 }
 
 // await reports whether a request has begun to arrive, and may be answered.
-func (l *Loan) await(patience time.Duration) bool {
+func (l *Hijacked) await(idleTimeout time.Duration) bool {
 	if len(l.unread) < firstBytes {
-		l.host.SetIdle(true)
+		l.handler.SetIdle(true)
 		if l.parser.request.TLS != nil {
 			_ = l.conn.SetWriteDeadline(time.Time{}) // a read may have to answer a change of keys
 		}
-		_ = l.conn.SetReadDeadline(time.Now().Add(patience))
+		_ = l.conn.SetReadDeadline(time.Now().Add(idleTimeout))
 		kept := copy(l.buffer, l.unread)
 		n, err := io.ReadAtLeast(l.conn, l.buffer[kept:], firstBytes-kept)
 		if err != nil {
 			return false
 		}
 		l.unread = l.buffer[:kept+n]
-		l.host.SetIdle(false)
+		l.handler.SetIdle(false)
 	}
-	return !l.host.IsEnded()
+	return !l.handler.IsEnded()
 }
 
-// answer takes every panic for http.ErrAbortHandler: the host reports its own defects.
-func (l *Loan) answer() (isWhole bool) {
+// respond takes every panic for http.ErrAbortHandler: the host reports its own defects.
+func (l *Hijacked) respond() (isWhole bool) {
 	ctx, cancel := context.WithCancel(l.client)
 	defer cancel()
 	r := l.parser.request
 	*r = *r.WithContext(ctx) // without an allocation
-	l.lookout.begin()
+	l.watcher.begin()
 	defer func() {
 		isWhole = recover() == nil
-		l.unread = append(l.unread, l.lookout.end()...)
+		l.unread = append(l.unread, l.watcher.end()...)
 	}()
-	l.host.ServeHTTP(&l.writer, r)
+	l.handler.ServeHTTP(&l.writer, r)
 	return true
 }
 
 // Return lets the server accept the connection anew, with all that has not been answered. It reports
 // false if the server has closed.
-func (l *Loan) Return(server *http.Server) bool {
+func (l *Hijacked) Return(server *http.Server) bool {
 	_ = l.conn.SetDeadline(time.Time{})
-	door := &door{addr: l.conn.LocalAddr(), waiting: wrap(l.conn, l.unread, l.parser.request.TLS)}
-	_ = server.Serve(door) // it ends when nobody else comes
-	return door.waiting == nil
+	listener := &oneConnListener{addr: l.conn.LocalAddr(), waiting: wrap(l.conn, l.unread, l.parser.request.TLS)}
+	_ = server.Serve(listener) // it ends when nobody else comes
+	return listener.waiting == nil
 }
 
 // Close closes the connection.
-func (l *Loan) Close() { _ = l.conn.Close() }
+func (l *Hijacked) Close() { _ = l.conn.Close() }

@@ -8,67 +8,67 @@ import (
 	"time"
 )
 
-// lookAfter is for how long a request may go on before anybody looks whether its client is gone.
-const lookAfter = 100 * time.Millisecond
+// watchAfter is for how long a request may go on before anybody looks whether its client is gone.
+const watchAfter = 100 * time.Millisecond
 
-// lookout notices that a client leaves while its request is under way. That takes a goroutine which
+// closeWatcher notices that a client leaves while its request is under way. That takes a goroutine which
 // reads, so it is done only for the request that a timer happens to find. The timer is not stopped
 // between requests, since setting one may wake a thread.
-type lookout struct {
-	conn net.Conn
-	gone func()
+type closeWatcher struct {
+	conn    net.Conn
+	onClose func()
 
-	mu     sync.Mutex // guards what follows
-	isBusy bool
-	timer  *time.Timer // nil unless it runs
-	seen   chan []byte // nil unless somebody reads
+	mu        sync.Mutex // guards what follows
+	isBusy    bool
+	timer     *time.Timer // nil unless it runs
+	readAhead chan []byte // nil unless somebody reads
 }
 
-func (l *lookout) begin() {
+func (l *closeWatcher) begin() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.isBusy = true
 	if l.timer == nil {
-		l.timer = time.AfterFunc(lookAfter, l.look)
+		l.timer = time.AfterFunc(watchAfter, l.watch)
 	}
 }
 
 // end returns what was read of the next request. The caller sets the deadline of its own next read.
-func (l *lookout) end() []byte {
+func (l *closeWatcher) end() []byte {
 	l.mu.Lock()
-	seen := l.seen
-	l.isBusy, l.seen = false, nil
+	readAhead := l.readAhead
+	l.isBusy, l.readAhead = false, nil
 	l.mu.Unlock()
-	if seen == nil {
+	if readAhead == nil {
 		return nil
 	}
 	interrupt(l.conn.SetReadDeadline)
-	return <-seen
+	return <-readAhead
 }
 
-func (l *lookout) look() {
-	seen := l.claim()
-	if seen == nil {
+func (l *closeWatcher) watch() {
+	readAhead := l.claim()
+	if readAhead == nil {
 		return
 	}
 	next := make([]byte, 1)
 	n, err := l.conn.Read(next)
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-		l.gone()
+		l.onClose()
 	}
-	seen <- next[:n]
+	readAhead <- next[:n]
 }
 
 // claim takes over the reading, and returns where to report; nil if no request is under way.
-func (l *lookout) claim() chan<- []byte {
+func (l *closeWatcher) claim() chan<- []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.timer = nil
 	if l.isBusy {
-		l.seen = make(chan []byte, 1)
+		l.readAhead = make(chan []byte, 1)
 		_ = l.conn.SetReadDeadline(time.Time{})
 	}
-	return l.seen
+	return l.readAhead
 }
 
 // interrupt ends the calls that wait for a connection, by a deadline that has passed.

@@ -64,16 +64,16 @@ func (c *returned) CloseWrite() error {
 // ConnectionState is where net/http takes Request.TLS from.
 func (c *returnedTLS) ConnectionState() tls.ConnectionState { return *c.state }
 
-// door is a listener for one connection.
-type door struct {
+// oneConnListener is a listener for one connection.
+type oneConnListener struct {
 	addr    net.Addr
 	waiting net.Conn
 }
 
-func (d *door) Addr() net.Addr { return d.addr }
-func (d *door) Close() error   { return nil }
+func (d *oneConnListener) Addr() net.Addr { return d.addr }
+func (d *oneConnListener) Close() error   { return nil }
 
-func (d *door) Accept() (net.Conn, error) {
+func (d *oneConnListener) Accept() (net.Conn, error) {
 	conn := d.waiting
 	if conn == nil {
 		return nil, net.ErrClosed

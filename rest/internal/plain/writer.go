@@ -13,17 +13,17 @@ import (
 // Writer is the http.ResponseWriter of a plain request, whose body has arrived whole. It guesses no
 // Content-Type, and sends neither interim answers nor trailers.
 type Writer struct {
-	conn net.Conn
-	out  *bufio.Writer
-	host Host
-	date date
+	conn    net.Conn
+	out     *bufio.Writer
+	handler Handler
+	date    date
 
-	fields   fields
-	header   http.Header // nil until it is asked for; then it has the fields
-	hasBegun bool
-	isLast   bool           // the connection ends after this answer
-	owed     int            // bytes of a body whose length was announced
-	chunks   io.WriteCloser // takes any other body
+	fields    fields
+	header    http.Header // nil until it is asked for; then it has the fields
+	hasBegun  bool
+	isLast    bool           // the connection ends after this answer
+	remaining int            // bytes of a body whose length was announced
+	chunks    io.WriteCloser // takes any other body
 }
 
 var _ http.ResponseWriter = (*Writer)(nil)
@@ -70,14 +70,14 @@ func (w *Writer) WriteHeader(status int) {
 
 // frame decides how the client finds the end of the answer, and whether it may ask again.
 func (w *Writer) frame(status int) {
-	if w.isLast = w.host.IsEnded(); w.isLast {
+	if w.isLast = w.handler.IsEnded(); w.isLast {
 		w.fields = append(w.fields, field{"Connection", "close"})
 	}
 	if status == http.StatusNoContent || status == http.StatusNotModified {
 		return
 	}
 	if n, err := strconv.Atoi(w.fields.get("Content-Length")); err == nil && n >= 0 {
-		w.owed = n
+		w.remaining = n
 		return
 	}
 	w.fields = append(w.fields.without("Content-Length"), field{"Transfer-Encoding", "chunked"})
@@ -90,10 +90,10 @@ func (w *Writer) Write(p []byte) (int, error) {
 	switch {
 	case w.chunks != nil:
 		return w.chunks.Write(p)
-	case len(p) > w.owed:
+	case len(p) > w.remaining:
 		return 0, http.ErrContentLength
 	}
-	w.owed -= len(p)
+	w.remaining -= len(p)
 	return w.out.Write(p)
 }
 
@@ -106,7 +106,7 @@ func (w *Writer) finish() bool {
 	}
 	w.fields, w.header = w.fields[:0], nil
 	w.hasBegun, w.chunks = false, nil
-	return w.out.Flush() == nil && w.owed == 0 && !w.isLast
+	return w.out.Flush() == nil && w.remaining == 0 && !w.isLast
 }
 
 // date formats each second once.
