@@ -2,6 +2,7 @@ package kv
 
 import (
 	"bytes"
+	"context"
 	"slices"
 	"time"
 )
@@ -134,4 +135,93 @@ type Settlement struct {
 	// Single had no conflict, Changed got another version meanwhile.
 	Single  int `json:"single"`
 	Changed int `json:"changed"`
+}
+
+// JournalOption chooses among the entries of the journal.
+type JournalOption func(*JournalOptions)
+
+// JournalOptions are what the options of one listing say together.
+type JournalOptions struct {
+	// Table is the only table, and Key the only key, empty for all. Open leaves out what is over.
+	Table, Key string
+	Open       bool
+	// Limit bounds the number of entries, 0 for none.
+	Limit int
+}
+
+// OfTable chooses the conflicts of one table.
+func OfTable(name string) JournalOption { return func(o *JournalOptions) { o.Table = name } }
+
+// OfKey chooses the conflicts of one key.
+func OfKey(key string) JournalOption { return func(o *JournalOptions) { o.Key = key } }
+
+// OnlyOpen chooses the conflicts whose keys still have exactly these siblings.
+func OnlyOpen() JournalOption { return func(o *JournalOptions) { o.Open = true } }
+
+// AtMost chooses the newest n; 0 is no bound.
+func AtMost(n int) JournalOption { return func(o *JournalOptions) { o.Limit = n } }
+
+// GatherJournalOptions applies options, the later ones over the earlier ones.
+func GatherJournalOptions(opts ...JournalOption) JournalOptions { return gather(opts) }
+
+// ReplayQuery chooses recorded conflicts, and what is to judge them.
+type ReplayQuery struct {
+	// ID is one conflict, or an unambiguous beginning of its ID. Table is, without an ID, the table
+	// whose conflicts are meant.
+	ID    string
+	Table string
+	// Limit bounds the number of conflicts, the newest first; 0 for none.
+	Limit int
+	// Plugin names a module as Activate takes it, an installed or a built-in one; empty means the
+	// handler in force for the conflict's table.
+	Plugin string
+}
+
+// Replayed is what a module makes of a recorded conflict.
+type Replayed struct {
+	ID    string
+	Table string
+	Key   string
+	// Before is what was recorded, After how the conflict would end now.
+	Before Outcome
+	After  Outcome
+	// Changed says that a verdict was recorded and After is another.
+	Changed bool
+	Fuel    uint64
+	Took    time.Duration
+}
+
+// Explainer is a Store that tells how a key stands in the whole cluster.
+type Explainer interface {
+	// Explain asks the connected members what they have of a key, for a second at most. An absent key
+	// is no error.
+	Explain(ctx context.Context, table, key string) (Explanation, error)
+}
+
+// Explanation is how a key stands.
+type Explanation struct {
+	// Entry is what readers see at the node that was asked.
+	Entry Entry
+	// Options are the table's, and Handler is the one in force; nil when the policy decides.
+	Options TableOptions
+	Handler *Handler
+	// Members are the known nodes by name; of a local table, the one that was asked.
+	Members []MemberVersions
+}
+
+// MemberVersions is what one member has of a key. Versions are named by their Dot.
+type MemberVersions struct {
+	Name string `json:"name"`
+	// Incarnation is what the dots begin with that the member writes now.
+	Incarnation string `json:"incarnation"`
+	Self        bool   `json:"self"`
+	Connected   bool   `json:"connected"`
+	// Answered says that the member has told what it has. Otherwise Has is what it has confirmed
+	// earlier, and Lacks what it has not.
+	Answered bool     `json:"answered"`
+	Has      []string `json:"has"`
+	// Lacks are the versions that stand at other members, and that nobody has replaced.
+	Lacks []string `json:"lacks"`
+	// Outdated are those of Has that another member has replaced or deleted.
+	Outdated []string `json:"outdated"`
 }

@@ -1,9 +1,13 @@
 package kv
 
 import (
+	"encoding/base64"
+	"fmt"
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/kv/counter"
+	"github.com/kvnode/kvnode/kv/internal/pair"
 )
 
 // Limits of what a client may send.
@@ -130,4 +134,34 @@ type Written struct {
 	// Replaced counts the siblings that the write has replaced, in the order of the keys; nil when
 	// no key had siblings.
 	Replaced []int
+}
+
+// Exists says whether readers see a value at the key.
+func (e Entry) Exists() bool { return len(e.Siblings) > 0 && !e.Deleted }
+
+// Number reads the value as a decimal number, or as the lines of a counter. Without a value it is
+// 0. The error is ErrNotNumber.
+func (e Entry) Number() (n int64, err error) {
+	c, err := counter.Parse(e.Value, 0)
+	if err == nil {
+		n, err = c.Number()
+	}
+	if err != nil {
+		return 0, fmt.Errorf("key %.64q: %w: %w", e.Key, ErrNotNumber, err)
+	}
+	return n, nil
+}
+
+// Tag returns what of an Entry's or a Written's context names the versions that stand at the key:
+// it changes with them, and with nothing else. IfUnchanged takes it too. While the cluster has
+// members that do not know tags it is the whole context, which also changes with other keys.
+func Tag(context string) string {
+	b, err := base64.RawURLEncoding.AppendDecode(make([]byte, 0, 192), []byte(context))
+	if err != nil {
+		return context
+	}
+	if tag, _, ok := pair.Split(b); ok {
+		return string(base64.RawURLEncoding.AppendEncode(make([]byte, 0, 64), tag))
+	}
+	return context
 }

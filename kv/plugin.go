@@ -112,3 +112,47 @@ func WithCheck(report []byte) InstallOption {
 
 // GatherInstallOptions applies options in order.
 func GatherInstallOptions(opts ...InstallOption) InstallOptions { return gather(opts) }
+
+// ShadowReport says what a table's shadow has been found to change, as far as this node knows.
+type ShadowReport struct {
+	Table   string
+	Handler Handler
+	// Compared counts conflicts, each once: those that would end equally, and those that would end
+	// differently.
+	Compared  int
+	Equal     int
+	Different int
+	// Errors and Traps count what the shadow answered, among Compared.
+	Errors int
+	Traps  int
+	// Differences are the latest of the different ones, newest first.
+	Differences []Difference
+}
+
+// Difference is a conflict that would end differently under the shadow.
+type Difference struct {
+	// ID names the conflict in the journal.
+	ID     string
+	Key    string
+	Live   Outcome
+	Shadow Outcome
+	Time   time.Time
+}
+
+// LogLine is something that a handler has printed, or why it trapped.
+type LogLine struct {
+	Time time.Time
+	// Node is where the handler ran; empty when the node is of a release that does not tell.
+	Node string
+	// SHA256 is the module's.
+	SHA256 string
+	// Level is debug, info, warn, error, or trap.
+	Level string
+	Text  string
+	// Table and Key say on what it trapped; they are empty for what was printed.
+	Table string
+	Key   string
+}
+
+// LevelTrap is the level of a line that says why a handler trapped.
+const LevelTrap = "trap"

@@ -8,8 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
+	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -176,6 +179,7 @@ type remoteError struct {
 }
 
 func (r *remoteError) Error() string { return r.message }
+
 func (r *remoteError) Unwrap() error { return r.err }
 
 func (e *endpoint) errorOf(r request, resp *http.Response) error {
@@ -268,4 +272,77 @@ func (r request) withJSON(body any) (request, error) {
 	}
 	r.header.Set("Content-Type", "application/json")
 	return r, nil
+}
+
+func (r request) reads() bool { return r.method == http.MethodGet || r.isRead }
+
+// withCallOptions returns the request with those terms that it has a use for.
+func (r request) withCallOptions(t kv.CallOptions) request {
+	r.needsHeaders = t.Report != nil
+	isRead := r.reads()
+	if !isRead && t.IdempotencyKey != "" {
+		header := http.Header{headerIdempotencyKeyLower: {t.IdempotencyKey}}
+		maps.Copy(header, r.header)
+		r.header = header
+	}
+	if isRead && (t.Local || t.AtLeast > 0) {
+		query := url.Values{paramAtLeast: {strconv.FormatUint(t.AtLeast, 10)}}
+		if maps.Copy(query, r.query); t.Local {
+			query.Set(paramRead, "local")
+		}
+		r.query = query
+	}
+	return r
+}
+
+// sendWithCallOptions is send for a context that has terms.
+func (c *Client) sendWithCallOptions(ctx context.Context, r request, options kv.CallOptions) (*http.Response, error) {
+	resp, err := c.send(kv.WithCallOptions(ctx, kv.CallOptions{}), r.withCallOptions(options))
+	if isBadRequestWith(err, `unknown query parameter "`+paramAtLeast+`"`) {
+		err = fmt.Errorf("%w: read and at-least are for reads of keys, at a node that knows consistent tables", kv.ErrUnsupported)
+	}
+	if resp == nil || options.Report == nil {
+		return resp, err
+	}
+	if version, err := strconv.ParseUint(resp.Header.Get(headerVersion), 10, 64); err == nil {
+		options.Report(kv.VersionInfo{Version: version, Staleness: stalenessOf(resp.Header.Get(headerStaleness))})
+	}
+	return resp, err
+}
+
+func stalenessOf(header string) time.Duration {
+	if header == unknownStaleness {
+		return kv.Forever
+	}
+	millis, _ := strconv.ParseInt(header, 10, 64) // it is absent unless the read was local
+	return time.Duration(millis) * time.Millisecond
+}
+
+// explainOlderNode says what a node of an earlier release, which does not know the path, cannot do.
+func explainOlderNode(err error, what string) error {
+	if errors.Is(err, ErrNoResource) {
+		return fmt.Errorf("%w; %s", ErrOlderNode, what)
+	}
+	return err
+}
+
+// explainOlderReader says so when a read was refused because the node is of an earlier release.
+func explainOlderReader(err error) error {
+	const lacks = "it reads one key or all that match a glob, and watches from now on"
+	switch {
+	case isBadRequestWith(err, `unknown query parameter "deleted"`):
+		return fmt.Errorf("%w; it leaves out the conflicts that were decided to be deletes", ErrOlderNode)
+	case isBadRequestWith(err, "unknown query parameter"):
+		return fmt.Errorf("%w; %s", ErrOlderNode, lacks)
+	}
+	return explainOlderNode(err, lacks)
+}
+
+// isBadRequestWith says whether a node has refused a request with one of these phrases, by which an older one is recognised.
+func isBadRequestWith(err error, phrases ...string) bool {
+	return errors.Is(err, ErrBadRequest) && slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(err.Error(), phrase) })
+}
+
+func tablePath(table, rest string) string {
+	return tablesPath + pathSegment(table) + rest
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -121,4 +122,9 @@ func (c ClientConfig) checkRedirect(next *http.Request, via []*http.Request) err
 		return fmt.Errorf("%w to %s://%s", ErrRedirected, next.URL.Scheme, next.URL.Host)
 	}
 	return nil
+}
+
+func validPort(port string) bool {
+	n, err := strconv.ParseUint(port, 10, 16)
+	return port == "" || err == nil && n > 0
 }

@@ -90,3 +90,22 @@ func (c *Client) Settle(ctx context.Context, table string, keys ...string) (kv.S
 	_, err = c.call(ctx, r, &settled)
 	return settled, err
 }
+
+// Replay runs an installed plugin, or the handler in force, again on recorded conflicts of the asked node, without effect.
+func (c *Client) Replay(ctx context.Context, q kv.ReplayQuery) ([]kv.Replayed, error) {
+	r, err := request{method: http.MethodPost, path: "/v1/replay"}.withJSON(ReplayJSON{ID: q.ID, Table: q.Table, Limit: q.Limit, Plugin: q.Plugin})
+	if err != nil {
+		return nil, err
+	}
+	var body ReplaysJSON
+	if _, err := c.call(ctx, r, &body); err != nil {
+		return nil, err
+	}
+	out := make([]kv.Replayed, len(body.Replayed))
+	for i, j := range body.Replayed {
+		if out[i], err = j.replayed(); err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
+}

@@ -41,8 +41,6 @@ func (c *Client) sendToAny(ctx context.Context, r request) (*http.Response, erro
 	return nil, failed
 }
 
-func (r request) reads() bool { return r.method == http.MethodGet || r.isRead }
-
 // isUnavailable says whether a node has answered that it has done nothing, as it is not in service.
 func isUnavailable(err error) bool {
 	if err == nil {

@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
@@ -105,11 +104,6 @@ func putRequest(table string, kvs []kv.KV, o writeOptions) (request, error) {
 	return request{method: http.MethodPut, path: tablePath(table, keySuffix(item.Key)), query: o.query, header: o.header, body: item.Value}, nil
 }
 
-// isBadRequestWith says whether a node has refused a request with one of these phrases, by which an older one is recognised.
-func isBadRequestWith(err error, phrases ...string) bool {
-	return errors.Is(err, ErrBadRequest) && slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(err.Error(), phrase) })
-}
-
 // Delete deletes one key or, atomically at the node, many. An absent key is no error.
 func (c *Client) Delete(ctx context.Context, table string, keys []string, opts ...WriteOption) (kv.Written, error) {
 	o := gather(opts)
@@ -173,4 +167,51 @@ func (v *rawValue) take(body []byte, header http.Header, from string) error {
 	}
 	*v = body
 	return nil
+}
+
+// Incr adds to the number at a key and returns the sum; see [kv.Updater]. The request is sent once. After kv.ErrNotAcknowledged, ErrPeerFailed,
+// ErrUnreachable or the end of ctx it may have counted, so that another call may count twice.
+func (c *Client) Incr(ctx context.Context, table, key string, by int64, opts ...WriteOption) (kv.Counted, error) {
+	r := updateRequest(table, "/incr", key, opts)
+	r.query.Set("by", strconv.FormatInt(by, 10))
+	var body CountedJSON
+	if _, err := c.call(ctx, r, &body); err != nil {
+		return kv.Counted{}, explainOlderNode(err, "it cannot count")
+	}
+	written, err := body.Written()
+	return kv.Counted{Written: written, Number: body.Number}, err
+}
+
+// Expire lets a key end after a time from now; see [kv.Updater].
+func (c *Client) Expire(ctx context.Context, table, key string, ttl time.Duration, opts ...WriteOption) (kv.Written, error) {
+	r := updateRequest(table, "/expire", key, opts)
+	r.query.Set("ttl", string(kv.TTLOf(ttl)))
+	written, err := c.write(ctx, r)
+	return written, explainOlderNode(err, lacksExpiry)
+}
+
+// Persist lets a key stay for good; see [kv.Updater].
+func (c *Client) Persist(ctx context.Context, table, key string, opts ...WriteOption) (kv.Written, error) {
+	written, err := c.write(ctx, updateRequest(table, "/persist", key, opts))
+	return written, explainOlderNode(err, lacksExpiry)
+}
+
+// lacksExpiry is said of an older node.
+const lacksExpiry = "it knows no time to live, and nothing was written"
+
+// updateRequest is a POST, which net/http never sends again once any of it has left.
+func updateRequest(table, verb, key string, opts []WriteOption) request {
+	o := gather(opts)
+	o.query.Set("key", key)
+	return request{method: http.MethodPost, path: tablePath(table, verb), query: o.query, header: o.header}
+}
+
+// Explain tells how a key stands at all members; see [kv.Explainer].
+func (c *Client) Explain(ctx context.Context, table, key string) (kv.Explanation, error) {
+	var j ExplanationJSON
+	if _, err := c.call(ctx, request{method: http.MethodGet, path: tablePath(table, "/explain"), query: url.Values{"key": {key}}}, &j); err != nil {
+		return kv.Explanation{}, explainOlderNode(err, "it cannot explain")
+	}
+	e, err := j.Entry.Entry()
+	return kv.Explanation{Entry: e, Options: j.Options, Handler: j.Handler, Members: j.Members}, err
 }

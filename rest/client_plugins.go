@@ -3,7 +3,11 @@ package rest
 import (
 	"bytes"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
+	"iter"
 	"mime/multipart"
 	"net/http"
 	"net/textproto"
@@ -104,4 +108,95 @@ func (c *Client) handler(ctx context.Context, r request) (kv.Handler, error) {
 	var record kv.Handler
 	_, err := c.call(ctx, r, &record)
 	return record, err
+}
+
+// RemovePlugin removes a module from all nodes; kv.ErrPluginInUse while it judges a table or is a table's shadow.
+func (c *Client) RemovePlugin(ctx context.Context, plugin string) error {
+	_, err := c.call(ctx, request{method: http.MethodDelete, path: pluginPath(plugin)}, nil)
+	return err
+}
+
+// ExportPlugin returns the bytes of an installed module: of the newest one where several have the name.
+func (c *Client) ExportPlugin(ctx context.Context, plugin string) ([]byte, error) {
+	resp, err := c.send(ctx, request{method: http.MethodGet, path: pluginPath(plugin) + "/module"})
+	if err != nil {
+		return nil, explainOlderNode(err, "it gives no modules back")
+	}
+	defer closeBody(resp)
+	module, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return nil, c.unreachable(ctx, err)
+	}
+	return module, nil
+}
+
+// ActivateShadow lets a plugin run beside the table's handler, without effect.
+func (c *Client) ActivateShadow(ctx context.Context, table, plugin string) (kv.Handler, error) {
+	r, err := request{method: http.MethodPut, path: tablePath(table, "/shadow")}.withJSON(ActivateJSON{Plugin: plugin})
+	if err != nil {
+		return kv.Handler{}, err
+	}
+	return c.handler(ctx, r)
+}
+
+// Shadow reports on the table's shadow; kv.ErrNoShadow.
+func (c *Client) Shadow(ctx context.Context, table string) (kv.ShadowReport, error) {
+	return c.shadow(ctx, http.MethodGet, table)
+}
+
+// EndShadow ends the table's shadow and returns the last report; kv.ErrNoShadow.
+func (c *Client) EndShadow(ctx context.Context, table string) (kv.ShadowReport, error) {
+	return c.shadow(ctx, http.MethodDelete, table)
+}
+
+func (c *Client) shadow(ctx context.Context, method, table string) (kv.ShadowReport, error) {
+	var body ShadowJSON
+	if _, err := c.call(ctx, request{method: method, path: tablePath(table, "/shadow")}, &body); err != nil {
+		return kv.ShadowReport{}, err
+	}
+	return body.Report()
+}
+
+// HandlerLog reads what the asked node's handlers have printed and why they trapped; of one plugin, or of all for the empty name. With follow it goes on
+// with what comes, and the last step is the error that ended it: the context's, kv.ErrClosed when the node ends or restarts, ErrUnreachable when it
+// broke off. An error that is kv.ErrOverloaded says that lines were lost, and more may come. The node has answered when HandlerLog returns; the caller
+// must begin the iteration or else end ctx.
+func (c *Client) HandlerLog(ctx context.Context, plugin string, follow bool) (iter.Seq2[kv.LogLine, error], error) {
+	query := url.Values{}
+	if plugin != "" {
+		query.Set("plugin", plugin)
+	}
+	if follow {
+		query.Set("follow", "true")
+	}
+	resp, err := c.send(ctx, request{method: http.MethodGet, path: "/v1/logs", query: query}) //nolint:bodyclose // the iteration closes it
+	if err != nil {
+		return nil, err
+	}
+	lines := json.NewDecoder(resp.Body)
+	return func(yield func(kv.LogLine, error) bool) {
+		defer closeBody(resp)
+		for {
+			line, err := c.nextLogLine(ctx, lines)
+			if errors.Is(err, io.EOF) && follow {
+				err = c.unreachable(ctx, io.ErrUnexpectedEOF)
+			}
+			isLast := err != nil && !errors.Is(err, kv.ErrOverloaded)
+			if errors.Is(err, io.EOF) || !yield(line, err) || isLast {
+				return
+			}
+		}
+	}, nil
+}
+
+// nextLogLine returns io.EOF, unwrapped, only at the end of a whole answer.
+func (c *Client) nextLogLine(ctx context.Context, lines *json.Decoder) (kv.LogLine, error) {
+	var j LogLineJSON
+	switch err := lines.Decode(&j); {
+	case errors.Is(err, io.EOF):
+		return kv.LogLine{}, io.EOF
+	case err != nil:
+		return kv.LogLine{}, c.unreachable(ctx, err)
+	}
+	return j.line()
 }

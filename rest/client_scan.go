@@ -4,12 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"iter"
 	"maps"
 	"net/http"
 	"net/url"
+	"strconv"
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
@@ -115,14 +115,21 @@ func (c *Client) readEntries(ctx context.Context, r request, take func(kv.Entry)
 	}
 }
 
-// explainOlderReader says so when a read was refused because the node is of an earlier release.
-func explainOlderReader(err error) error {
-	const lacks = "it reads one key or all that match a glob, and watches from now on"
-	switch {
-	case isBadRequestWith(err, `unknown query parameter "deleted"`):
-		return fmt.Errorf("%w; it leaves out the conflicts that were decided to be deletes", ErrOlderNode)
-	case isBadRequestWith(err, "unknown query parameter"):
-		return fmt.Errorf("%w; %s", ErrOlderNode, lacks)
+// valuesOf names only what is set: nodes refuse parameters that they do not know.
+func valuesOf(q kv.Query) url.Values {
+	v := url.Values{"key": {q.Key}}
+	for name, text := range map[string]string{"value": q.Value, "json_key": q.JSONKey, "prefix": q.Prefix, "from": q.From, "to": q.To, "after": q.After} {
+		if text != "" {
+			v.Set(name, text)
+		}
 	}
-	return explainOlderNode(err, lacks)
+	for name, isSet := range map[string]bool{"deleted": q.Deleted, "reverse": q.Reverse, "keys_only": q.KeysOnly} {
+		if isSet {
+			v.Set(name, "true")
+		}
+	}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.Itoa(q.Limit))
+	}
+	return v
 }

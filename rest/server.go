@@ -11,7 +11,10 @@ import (
 	"net/http"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/time/rate"
 
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/certs"
@@ -259,3 +262,75 @@ const (
 	// maxHeaderBytes bounds these, with path and query.
 	maxHeaderBytes = 1 << 20
 )
+
+// Load is what a server is doing.
+type Load struct {
+	// Requests are under way, watches and matches included.
+	Requests int
+	// BodyBytes is how much of request bodies is held in memory, StreamBytes how much of what watches and matches answer.
+	BodyBytes, StreamBytes int64
+	// Refused counts the requests that were answered with kv.ErrOverloaded since the server was made.
+	Refused uint64
+	// Connections are open; only those count that Serve has accepted.
+	Connections int
+	// Unauthenticated, Forbidden and Throttled count the requests that were refused with the errors of package access.
+	Unauthenticated, Forbidden, Throttled uint64
+}
+
+// Load returns what the server is doing now. It is safe for concurrent use.
+func (s *Server) Load() Load {
+	stats := s.admission.Stats()
+	return Load{
+		Requests:    stats.Requests,
+		BodyBytes:   stats.BodyBytes,
+		StreamBytes: stats.StreamBytes,
+		Refused:     stats.Overloaded,
+		Connections: int(s.connections.count.Load()),
+
+		Unauthenticated: stats.Unauthenticated,
+		Forbidden:       stats.Forbidden,
+		Throttled:       stats.Throttled,
+	}
+}
+
+// admit takes a slot for the request. Requests about the node itself need none, unless they stream,
+// so that an overloaded node can still be inspected.
+func (s *Server) admit(conn *connection, rt route) (gateway.Slot, error) {
+	switch {
+	case rt.local && !rt.stream:
+		return gateway.Slot{}, nil
+	case conn.isOverLimit():
+		return gateway.Slot{}, s.admission.Refuse(fmt.Sprintf("%d connections are open", s.connections.limit))
+	case rt.stream:
+		return s.admission.AdmitStream()
+	}
+	return s.admission.AdmitRequest()
+}
+
+// logBurst lines about clients are logged at once, and then one a second.
+const logBurst = 20
+
+// rateLimitedHandler is the log of what any stranger can cause, and must not fill a disc with.
+type rateLimitedHandler struct {
+	slog.Handler
+
+	lines   *rate.Limiter
+	omitted atomic.Int64
+}
+
+func newRateLimitedLogger(log *slog.Logger) *slog.Logger {
+	return slog.New(&rateLimitedHandler{Handler: log.Handler(), lines: rate.NewLimiter(1, logBurst)})
+}
+
+// Handle implements slog.Handler. A line says how many were left out before it.
+func (s *rateLimitedHandler) Handle(ctx context.Context, line slog.Record) error {
+	if !s.lines.AllowN(line.Time, 1) {
+		s.omitted.Add(1)
+		return nil
+	}
+	if n := s.omitted.Swap(0); n > 0 {
+		line = line.Clone()
+		line.AddAttrs(slog.Int64("omitted", n))
+	}
+	return s.Handler.Handle(ctx, line)
+}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
@@ -28,4 +29,29 @@ func FuzzATokenIsGoodForItsKindAndTableAlone(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestContextIsSplitIntoWhatItWasMadeOf(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		tag := append([]byte{backend.TagVersion}, rapid.SliceOfN(rapid.Byte(), 0, 254).Draw(t, "tag")...)
+		token := append([]byte{1}, rapid.SliceOf(rapid.Byte()).Draw(t, "token")...)
+		for _, made := range [][2][]byte{{tag, nil}, {nil, token}, {tag, token}} {
+			context := backend.JoinContext(made[0], made[1])
+			gotTag, gotToken, err := backend.SplitContext(context)
+			require.NoError(t, err)
+			require.Equal(t, made[0], gotTag)
+			require.Equal(t, made[1], gotToken)
+			if made[0] != nil {
+				require.Equal(t, backend.JoinContext(tag, nil), kv.Tag(context))
+			} else {
+				require.Equal(t, context, kv.Tag(context))
+			}
+		}
+	})
+}
+
+func TestTextThatIsNotAContextIsRefusedAndIsItsOwnTag(t *testing.T) {
+	_, _, err := backend.SplitContext("no token!")
+	require.ErrorIs(t, err, kv.ErrBadContext)
+	require.Equal(t, "no token!", kv.Tag("no token!"))
 }

@@ -1,0 +1,59 @@
+package rest
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// Status describes the asked node.
+func (c *Client) Status(ctx context.Context) (kv.Status, error) {
+	var status kv.Status
+	_, err := c.call(ctx, request{method: http.MethodGet, path: "/v1/cluster/status"}, &status)
+	return status, err
+}
+
+// Members lists the nodes that the asked one knows.
+func (c *Client) Members(ctx context.Context) ([]kv.Member, error) {
+	var body MembersJSON
+	_, err := c.call(ctx, request{method: http.MethodGet, path: "/v1/cluster/members"}, &body)
+	return body.Members, err
+}
+
+// Forget removes a member that is gone for good; kv.ErrNoMember, kv.ErrMemberConnected.
+func (c *Client) Forget(ctx context.Context, member string) error {
+	_, err := c.call(ctx, request{method: http.MethodDelete, path: "/v1/cluster/members/" + pathSegment(member)}, nil)
+	return err
+}
+
+// Voters says who votes for the consistent tables; see [kv.Electorate].
+func (c *Client) Voters(ctx context.Context) (voters kv.Voters, err error) {
+	_, err = c.call(ctx, request{method: http.MethodGet, path: votersPath}, &voters)
+	return voters, explainOlderNode(err, "it has no consistent tables")
+}
+
+// SetVoters chooses who votes for the consistent tables; see [kv.Electorate].
+func (c *Client) SetVoters(ctx context.Context, names []string) error {
+	r, err := request{method: http.MethodPut, path: votersPath}.withJSON(setVotersJSON{orEmpty(names)})
+	if err == nil {
+		_, err = c.call(ctx, r, nil)
+	}
+	return explainOlderNode(err, "it has no consistent tables")
+}
+
+// Recover lets the consistent tables go on without a majority that is gone for good; see [kv.Rescuer].
+func (c *Client) Recover(ctx context.Context, lost []string) (recovery kv.Recovery, err error) {
+	r, err := request{method: http.MethodPost, path: recoverPath, isRead: len(lost) == 0}.withJSON(recoverJSON{orEmpty(lost)})
+	if err == nil {
+		_, err = c.call(ctx, r, &recovery)
+	}
+	return recovery, explainOlderNode(err, "it has no consistent tables")
+}
+
+// Adopt brings the asked node's consistent tables to another group of voters; see [kv.Rescuer].
+func (c *Client) Adopt(ctx context.Context) ([]kv.RestoredTable, error) {
+	var adoption adoptionJSON
+	_, err := c.call(ctx, request{method: http.MethodPost, path: adoptPath}, &adoption)
+	return adoption.Tables, explainOlderNode(err, "it has no consistent tables")
+}

@@ -1,0 +1,160 @@
+// Package plain carries small requests over kept-alive HTTP/1.1 connections, at either end, with one
+// read, one write and no second goroutine.
+//
+// It refuses nothing and repairs nothing. It recognises messages that have arrived whole and can be
+// read in only one way, and leaves all others, from their first byte, to net/http.
+package plain
+
+import (
+	"bytes"
+	"io"
+	"net/http"
+	"net/textproto"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// MaxBytes bounds a plain message, head and body together.
+const MaxBytes = 8 << 10
+
+const (
+	lineEnd = "\r\n"
+	headEnd = "\r\n\r\n"
+)
+
+// scanFields calls found for each of the header lines, and returns the length of the body: -1 if none
+// is given. The lines are not plain if they ask anything of the protocol itself.
+func scanFields(lines string, found func(name, value string)) (length int, isPlain bool) {
+	length = -1
+	for line := range strings.SplitSeq(lines, lineEnd) {
+		name, value, ok := strings.Cut(line, ":")
+		if !ok || !isWord(name, "-_") || !isPrintable(value) {
+			return 0, false
+		}
+		name, value = http.CanonicalHeaderKey(name), strings.TrimSpace(value)
+		if isForProtocol(name, value) {
+			return 0, false
+		}
+		if name == "Content-Length" {
+			n, err := strconv.ParseUint(value, 10, 16)
+			if err != nil || length >= 0 {
+				return 0, false
+			}
+			length = int(n)
+		}
+		found(name, value)
+	}
+	return length, true
+}
+
+// isForProtocol reports whether net/http would act on a header.
+func isForProtocol(name, value string) bool {
+	switch name {
+	case "Transfer-Encoding", "Trailer", "Expect", "Upgrade", "Pragma":
+		return true
+	case "Connection":
+		return !strings.EqualFold(value, "keep-alive")
+	default:
+		return false
+	}
+}
+
+func isHost(s string) bool { return isWord(s, ".:-_[]") }
+
+func isTarget(s string) bool {
+	return strings.HasPrefix(s, "/") && isPrintable(s) && !strings.Contains(s, " ")
+}
+
+// isWord reports whether s consists of one or more ASCII letters, digits and the given signs.
+func isWord(s, signs string) bool {
+	for _, c := range []byte(s) {
+		isAlphanumeric := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
+		if !isAlphanumeric && strings.IndexByte(signs, c) < 0 {
+			return false
+		}
+	}
+	return s != ""
+}
+
+func isPrintable(s string) bool {
+	for _, c := range []byte(s) {
+		if c < ' ' || c > '~' {
+			return false
+		}
+	}
+	return true
+}
+
+func appendAll(b []byte, parts ...string) []byte {
+	for _, part := range parts {
+		b = append(b, part...)
+	}
+	return b
+}
+
+// wholeBody is a body that has arrived. It shares nothing with the buffer of its connection.
+type wholeBody struct{ bytes.Buffer }
+
+func newWholeBody(content []byte) *wholeBody {
+	return &wholeBody{*bytes.NewBuffer(bytes.Clone(content))}
+}
+
+func (*wholeBody) Close() error { return nil }
+
+// ReadAll is io.ReadAll, and does not copy the body of a plain message.
+func ReadAll(body io.Reader) ([]byte, error) {
+	whole, ok := body.(*wholeBody)
+	if !ok {
+		return io.ReadAll(body)
+	}
+	return slices.Clip(whole.Next(whole.Len())), nil
+}
+
+// fields are header lines to be written, in the order of their names. For the few of a plain message
+// a list is cheaper than a map.
+type fields []field
+
+type field struct{ name, value string }
+
+func (f fields) with(name, value string) fields {
+	f = append(f, field{name, value})
+	for i := len(f) - 1; i > 0 && f[i-1].name > name; i-- {
+		f[i-1], f[i] = f[i], f[i-1]
+	}
+	return f
+}
+
+func (f fields) withAll(h http.Header) fields {
+	for name, values := range h {
+		for _, value := range values {
+			f = f.with(name, value)
+		}
+	}
+	return f
+}
+
+func (f fields) without(name string) fields {
+	return slices.DeleteFunc(f, func(one field) bool { return one.name == name })
+}
+
+func (f fields) get(name string) string {
+	for _, one := range f {
+		if one.name == name {
+			return one.value
+		}
+	}
+	return ""
+}
+
+// appendTo lets no value begin a line.
+func (f fields) appendTo(b []byte) []byte {
+	for _, one := range f {
+		if strings.IndexByte(one.value, '\r') >= 0 || strings.IndexByte(one.value, '\n') >= 0 {
+			one.value = strings.NewReplacer("\r", " ", "\n", " ").Replace(one.value)
+		}
+		b = append(append(b, one.name...), ':', ' ')
+		b = append(append(b, textproto.TrimString(one.value)...), '\r', '\n')
+	}
+	return b
+}

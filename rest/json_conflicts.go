@@ -1,0 +1,175 @@
+package rest
+
+import (
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// ConflictJSON is a kv.Conflict in JSON.
+type ConflictJSON struct {
+	ID    string `json:"id"`
+	Table string `json:"table"`
+	KeyJSON
+	ValueJSON
+
+	Versions []VersionJSON `json:"versions"`
+	// Base is what all versions have overwritten, if it is known.
+	Base *VersionJSON `json:"base,omitempty"`
+	// New says that there never was a base: every side has made the key anew.
+	New       bool          `json:"new,omitempty"`
+	State     kv.State      `json:"state"`
+	Verdict   string        `json:"verdict"`
+	Reason    string        `json:"reason,omitempty"`
+	Recorded  *OutcomeJSON  `json:"recorded,omitempty"`
+	Plugin    string        `json:"plugin,omitempty"`
+	SHA256    string        `json:"sha256,omitempty"`
+	Fuel      uint64        `json:"fuel,omitempty"`
+	Took      time.Duration `json:"took_ns,omitempty"`
+	Merger    string        `json:"merger,omitempty"`
+	Restarted string        `json:"restarted,omitempty"`
+	Time      time.Time     `json:"time"`
+	Open      bool          `json:"open"`
+}
+
+// ConflictsJSON is the journal of conflicts.
+type ConflictsJSON struct {
+	Conflicts []ConflictJSON `json:"conflicts"`
+}
+
+// NewConflictJSON encodes a conflict. It shares the conflict's bytes.
+func NewConflictJSON(c kv.Conflict) ConflictJSON {
+	j := ConflictJSON{
+		ID: c.ID, Table: c.Table, KeyJSON: newKeyJSON(c.Key), ValueJSON: newValueJSON(c.Value), Versions: newVersionsJSON(c.Versions),
+		State: c.State, Verdict: c.Verdict, Reason: c.Reason, Plugin: c.Plugin, SHA256: c.SHA256, Fuel: c.Fuel, Took: c.Took, Merger: c.Merger,
+		Restarted: c.Restarted, Time: c.Time, Open: c.Open, New: c.New,
+	}
+	if c.Base != nil {
+		base := newVersionJSON(*c.Base)
+		j.Base = &base
+	}
+	if c.Recorded != nil {
+		recorded := newOutcomeJSON(*c.Recorded)
+		j.Recorded = &recorded
+	}
+	return j
+}
+
+// Conflict decodes a conflict; the error wraps ErrBadRequest.
+func (j ConflictJSON) Conflict() (kv.Conflict, error) {
+	key, err := j.key()
+	if err != nil {
+		return kv.Conflict{}, err
+	}
+	value, err := j.value()
+	if err != nil {
+		return kv.Conflict{}, err
+	}
+	siblings, err := versions(j.Versions)
+	if err != nil {
+		return kv.Conflict{}, err
+	}
+	c := kv.Conflict{
+		ID: j.ID, Table: j.Table, Key: key, Value: value, Versions: siblings, State: j.State, Verdict: j.Verdict, Reason: j.Reason,
+		Plugin: j.Plugin, SHA256: j.SHA256, Fuel: j.Fuel, Took: j.Took, Merger: j.Merger, Restarted: j.Restarted, Time: j.Time, Open: j.Open, New: j.New,
+	}
+	if j.Base != nil {
+		base, err := j.Base.version()
+		if err != nil {
+			return kv.Conflict{}, err
+		}
+		c.Base = &base
+	}
+	if j.Recorded != nil {
+		recorded, err := j.Recorded.outcome()
+		if err != nil {
+			return kv.Conflict{}, err
+		}
+		c.Recorded = &recorded
+	}
+	return c, nil
+}
+
+// ResolutionJSON is a kv.Resolution in JSON.
+type ResolutionJSON struct {
+	ValueJSON
+
+	// Pick is the number of a version, counted from 1.
+	Pick   int  `json:"pick,omitempty"`
+	Delete bool `json:"delete,omitempty"`
+}
+
+// SettleJSON names the keys whose conflicts are to be settled, or all.
+type SettleJSON struct {
+	Keys []KeyJSON `json:"keys,omitempty"`
+	All  bool      `json:"all,omitempty"`
+}
+
+// OutcomeJSON is a kv.Outcome in JSON.
+type OutcomeJSON struct {
+	ValueJSON
+
+	State   kv.State `json:"state"`
+	Verdict string   `json:"verdict"`
+	Reason  string   `json:"reason,omitempty"`
+}
+
+func newOutcomeJSON(o kv.Outcome) OutcomeJSON {
+	return OutcomeJSON{ValueJSON: newValueJSON(o.Value), State: o.State, Verdict: o.Verdict, Reason: o.Reason}
+}
+
+func (j OutcomeJSON) outcome() (kv.Outcome, error) {
+	value, err := j.value()
+	return kv.Outcome{State: j.State, Verdict: j.Verdict, Value: value, Reason: j.Reason}, err
+}
+
+// ReplayJSON is a kv.ReplayQuery in JSON.
+type ReplayJSON struct {
+	ID     string `json:"id,omitempty"`
+	Table  string `json:"table,omitempty"`
+	Limit  int    `json:"limit,omitempty"`
+	Plugin string `json:"plugin,omitempty"`
+}
+
+// ReplayedJSON is a kv.Replayed in JSON.
+type ReplayedJSON struct {
+	ID    string `json:"id"`
+	Table string `json:"table"`
+	KeyJSON
+
+	Before  OutcomeJSON   `json:"before"`
+	After   OutcomeJSON   `json:"after"`
+	Changed bool          `json:"changed"`
+	Fuel    uint64        `json:"fuel,omitempty"`
+	Took    time.Duration `json:"took_ns,omitempty"`
+}
+
+// ReplaysJSON is the answer of a replay.
+type ReplaysJSON struct {
+	Replayed []ReplayedJSON `json:"replayed"`
+}
+
+// NewReplaysJSON encodes what was replayed. It shares the bytes.
+func NewReplaysJSON(all []kv.Replayed) ReplaysJSON {
+	j := ReplaysJSON{Replayed: make([]ReplayedJSON, len(all))}
+	for i, r := range all {
+		j.Replayed[i] = ReplayedJSON{
+			ID: r.ID, Table: r.Table, KeyJSON: newKeyJSON(r.Key), Before: newOutcomeJSON(r.Before), After: newOutcomeJSON(r.After),
+			Changed: r.Changed, Fuel: r.Fuel, Took: r.Took,
+		}
+	}
+	return j
+}
+
+func (j ReplayedJSON) replayed() (kv.Replayed, error) {
+	key, err := j.key()
+	if err != nil {
+		return kv.Replayed{}, err
+	}
+	before, err := j.Before.outcome()
+	if err != nil {
+		return kv.Replayed{}, err
+	}
+	after, err := j.After.outcome()
+	return kv.Replayed{ID: j.ID, Table: j.Table, Key: key, Before: before, After: after, Changed: j.Changed, Fuel: j.Fuel, Took: j.Took}, err
+}

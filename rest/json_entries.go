@@ -1,0 +1,313 @@
+package rest
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// KeyJSON is a key in JSON.
+type KeyJSON struct {
+	Key       *text  `json:"key,omitempty"`
+	KeyBase64 []byte `json:"key_base64,omitempty"`
+}
+
+// ValueJSON is a value in JSON; both fields are absent when there is none.
+type ValueJSON struct {
+	Value       *text  `json:"value,omitempty"`
+	ValueBase64 []byte `json:"value_base64,omitempty"`
+}
+
+// EntryJSON is a kv.Entry in JSON.
+type EntryJSON struct {
+	KeyJSON
+	ValueJSON
+
+	// Deleted says that the handler, or the policy, decided that the key goes.
+	Deleted bool     `json:"deleted,omitempty"`
+	State   kv.State `json:"state,omitempty"`
+	// Siblings are left out where they would only repeat the value.
+	Siblings []VersionJSON `json:"siblings,omitempty"`
+	// Base is what all siblings have overwritten, where that is asked for.
+	Base *VersionJSON `json:"base,omitempty"`
+	// New says that there never was a base; it is shown where the base is.
+	New     bool   `json:"new,omitempty"`
+	Context string `json:"context,omitempty"`
+	Reason  string `json:"reason,omitempty"`
+	// Conflict is the id of the conflict that the siblings are.
+	Conflict string `json:"conflict,omitempty"`
+	// Expires is when the key ends. TTLMillis is the time that was left at the read, and means nothing to a write.
+	Expires   time.Time `json:"expires,omitzero"`
+	TTLMillis int64     `json:"ttl_ms,omitempty"`
+	// Persistent says that the key stays although its table has a time to live.
+	Persistent bool `json:"persistent,omitempty"`
+	// Absent says that a key which was asked for by name has no version.
+	Absent bool `json:"absent,omitempty"`
+}
+
+// VersionJSON is a kv.Version in JSON; without a value it is a delete.
+type VersionJSON struct {
+	ValueJSON
+
+	// Stamp is a string: it has more digits than a number in JavaScript keeps.
+	Stamp clock.Timestamp `json:"stamp,string"`
+	Time  time.Time       `json:"time"`
+	Actor clock.Actor     `json:"actor"`
+	Dot   string          `json:"dot"`
+	// Deleted says that this version is a delete.
+	Deleted bool `json:"deleted,omitempty"`
+	// Expires is when this version ends. TTLMillis is the time until then, in an entry that ends.
+	Expires   time.Time `json:"expires,omitzero"`
+	TTLMillis int64     `json:"ttl_ms,omitempty"`
+}
+
+// ChangeJSON is one line of a watch.
+type ChangeJSON struct {
+	// Type is ready (once, first), put, delete, heartbeat, or end (the last line, with the reason). A watch
+	// that was given a token has the kv.WatchMark too.
+	Type  string     `json:"type"`
+	Entry *EntryJSON `json:"entry,omitempty"`
+	Error *ErrorJSON `json:"error,omitempty"`
+	// Token lets a watch go on after this line.
+	Token string `json:"token,omitempty"`
+}
+
+// NewEntryJSON encodes an entry. It shares the entry's bytes.
+func NewEntryJSON(e kv.Entry) EntryJSON {
+	j := EntryJSON{KeyJSON: newKeyJSON(e.Key), Deleted: e.Deleted, State: e.State, Context: e.Context, Reason: e.Reason, Conflict: e.Conflict, New: e.New}
+	if !e.Deleted {
+		j.ValueJSON = newValueJSON(e.Value)
+	}
+	j.Expires, j.TTLMillis, j.Persistent = e.Expires, e.TTL.Milliseconds(), e.Persistent
+	j.Siblings = newVersionsJSON(e.Siblings)
+	for i, v := range e.Siblings {
+		j.Siblings[i].TTLMillis = timeLeft(e, v).Milliseconds()
+	}
+	if e.Base != nil {
+		base := newVersionJSON(*e.Base)
+		j.Base = &base
+	}
+	return j
+}
+
+// OrAbsent returns the entry, or what is left to say of a key that has no version.
+func (j EntryJSON) OrAbsent() EntryJSON {
+	if j.Deleted && len(j.Siblings) == 0 {
+		return EntryJSON{KeyJSON: j.KeyJSON, Context: j.Context, Absent: true}
+	}
+	return j
+}
+
+// Entry decodes an entry; the error wraps ErrBadRequest.
+func (j EntryJSON) Entry() (kv.Entry, error) {
+	key, err := j.key()
+	if err != nil {
+		return kv.Entry{}, err
+	}
+	value, err := j.value()
+	if err != nil {
+		return kv.Entry{}, err
+	}
+	siblings, err := versions(j.Siblings)
+	if err != nil {
+		return kv.Entry{}, err
+	}
+	e := kv.Entry{Key: key, Value: value, Deleted: j.Deleted || j.Absent, State: j.State, Siblings: siblings, Context: j.Context, Reason: j.Reason, Conflict: j.Conflict, New: j.New}
+	e.Expires, e.TTL, e.Persistent = j.Expires, time.Duration(j.TTLMillis)*time.Millisecond, j.Persistent
+	if j.Base != nil {
+		base, err := j.Base.version()
+		if err != nil {
+			return kv.Entry{}, err
+		}
+		e.Base = &base
+	}
+	return e, nil
+}
+
+// KV decodes what a write stores: the key with its value or, where that is left out, with its siblings and their base. The error wraps ErrBadRequest.
+func (j EntryJSON) KV() (kv.KV, error) {
+	e, err := j.Entry()
+	if err == nil {
+		err = checkExpiry(e)
+	}
+	switch {
+	case err != nil:
+		return kv.KV{}, err
+	case e.Value != nil:
+		return kv.KV{Key: e.Key, Value: e.Value, Expires: e.Expires, Persistent: e.Persistent}, nil
+	case len(e.Siblings) > 0:
+		if i := slices.IndexFunc(e.Siblings, func(v kv.Version) bool { return v.Value == nil && !v.Deleted }); i >= 0 {
+			return kv.KV{}, fmt.Errorf("%w: key %.64q: siblings[%d] has neither a value nor \"deleted\": true", ErrBadRequest, e.Key, i)
+		}
+		inheritExpiry(e)
+		return kv.KV{Key: e.Key, Siblings: e.Siblings, Base: e.Base, New: e.New, Persistent: e.Persistent}, nil
+	default:
+		return kv.KV{}, fmt.Errorf("%w: key %.64q has neither value nor value_base64", ErrBadRequest, e.Key)
+	}
+}
+
+// newKVJSON is the inverse of EntryJSON.KV.
+func newKVJSON(item kv.KV) EntryJSON {
+	if len(item.Siblings) == 0 {
+		return NewEntryJSON(kv.Entry{Key: item.Key, Value: orEmpty(item.Value), Expires: item.Expires, Persistent: item.Persistent && item.Expires.IsZero()})
+	}
+	siblings := slices.Clone(item.Siblings)
+	for i, v := range siblings {
+		if !v.Deleted {
+			siblings[i].Value = orEmpty(v.Value)
+		}
+	}
+	return NewEntryJSON(kv.Entry{Key: item.Key, Siblings: siblings, Base: item.Base, New: item.New, Persistent: item.Persistent})
+}
+
+// NewChangeJSON encodes a change. It shares the entry's bytes.
+func NewChangeJSON(c kv.Change) ChangeJSON {
+	if c.Mark != "" {
+		return ChangeJSON{Type: string(c.Mark), Token: c.Token}
+	}
+	e := NewEntryJSON(c.Entry)
+	e.Base, e.New = nil, false
+	j := ChangeJSON{Type: "put", Entry: &e, Token: c.Token}
+	if c.Deleted {
+		j.Type = "delete"
+	}
+	return j
+}
+
+func newKeyJSON(key string) KeyJSON {
+	t, b64 := splitBytes([]byte(key))
+	return KeyJSON{Key: t, KeyBase64: b64}
+}
+
+func (j KeyJSON) key() (string, error) {
+	key, err := joinBytes("key", j.Key, j.KeyBase64)
+	if err == nil && key == nil {
+		err = fmt.Errorf("%w: neither key nor key_base64 is given", ErrBadRequest)
+	}
+	return string(key), err
+}
+
+func newKeysJSON(keys []string) []KeyJSON {
+	all := make([]KeyJSON, len(keys))
+	for i, key := range keys {
+		all[i] = newKeyJSON(key)
+	}
+	return all
+}
+
+// keysOf decodes the keys of a request.
+func keysOf(all []KeyJSON) ([]string, error) {
+	keys := make([]string, len(all))
+	for i, j := range all {
+		key, err := j.key()
+		if err != nil {
+			return nil, fmt.Errorf("key %d: %w", i, err)
+		}
+		keys[i] = key
+	}
+	return keys, nil
+}
+
+func newValueJSON(value []byte) ValueJSON {
+	t, b64 := splitBytes(value)
+	return ValueJSON{Value: t, ValueBase64: b64}
+}
+
+func (j ValueJSON) value() ([]byte, error) {
+	return joinBytes("value", j.Value, j.ValueBase64)
+}
+
+func newVersionsJSON(versions []kv.Version) []VersionJSON {
+	js := make([]VersionJSON, len(versions))
+	for i, v := range versions {
+		js[i] = newVersionJSON(v)
+	}
+	return js
+}
+
+func newVersionJSON(v kv.Version) VersionJSON {
+	return VersionJSON{ValueJSON: newValueJSON(v.Value), Stamp: v.Stamp, Time: v.Time, Actor: v.Actor, Dot: v.Dot, Deleted: v.Deleted, Expires: v.Expires}
+}
+
+func versions(js []VersionJSON) ([]kv.Version, error) {
+	var versions []kv.Version
+	for _, j := range js {
+		v, err := j.version()
+		if err != nil {
+			return nil, err
+		}
+		versions = append(versions, v)
+	}
+	return versions, nil
+}
+
+func (j VersionJSON) version() (kv.Version, error) {
+	value, err := j.value()
+	return kv.Version{Value: value, Stamp: j.Stamp, Time: j.Time, Actor: j.Actor, Dot: j.Dot, Deleted: j.Deleted, Expires: j.Expires}, err
+}
+
+// EntriesJSON is the body of a batch of puts, and the answer of a match.
+type EntriesJSON struct {
+	Entries []EntryJSON `json:"entries"`
+}
+
+// KeysJSON is the body of a batch of deletes or reads.
+type KeysJSON struct {
+	Keys []KeyJSON `json:"keys"`
+}
+
+// CountJSON says how many entries are selected, or were deleted.
+type CountJSON struct {
+	Count int `json:"count"`
+}
+
+// NextJSON is the last line of a page that another one follows.
+type NextJSON struct {
+	// Type is "next".
+	Type string `json:"type"`
+	Next string `json:"next"`
+}
+
+// ExplanationJSON is a kv.Explanation in JSON.
+type ExplanationJSON struct {
+	Entry   EntryJSON           `json:"entry"`
+	Options kv.TableOptions     `json:"options"`
+	Handler *kv.Handler         `json:"handler,omitempty"`
+	Members []kv.MemberVersions `json:"members"`
+}
+
+// NewExplanationJSON encodes an explanation. It shares the entry's bytes.
+func NewExplanationJSON(x kv.Explanation) ExplanationJSON {
+	return ExplanationJSON{Entry: NewEntryJSON(x.Entry).OrAbsent(), Options: x.Options, Handler: x.Handler, Members: x.Members}
+}
+
+// checkExpiry refuses an entry to be written whose end is unclear.
+func checkExpiry(e kv.Entry) error {
+	switch {
+	case e.Expires.IsZero() && e.TTL != 0:
+		return fmt.Errorf("%w: key %.64q has ttl_ms without expires: it only tells what was left at a read; leave it out, and write with a ttl (?ttl=60 over HTTP, --ttl 60)", ErrBadRequest, e.Key)
+	case !e.Expires.IsZero() && e.Persistent:
+		return fmt.Errorf("%w: key %.64q: give expires or persistent, not both", ErrBadRequest, e.Key)
+	}
+	return nil
+}
+
+// inheritExpiry gives the moment of an entry to those of its siblings that have none.
+func inheritExpiry(e kv.Entry) {
+	for i, v := range e.Siblings {
+		if v.Expires.IsZero() && !v.Deleted {
+			e.Siblings[i].Expires = e.Expires
+		}
+	}
+}
+
+// timeLeft is that of a version, by the cluster's clock. Only an entry that ends tells what that clock says.
+func timeLeft(e kv.Entry, v kv.Version) time.Duration {
+	if e.Expires.IsZero() || v.Expires.IsZero() {
+		return 0
+	}
+	return max(v.Expires.Sub(e.Expires.Add(-e.TTL)), 0)
+}

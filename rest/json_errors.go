@@ -1,0 +1,59 @@
+package rest
+
+import (
+	"errors"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// ErrorJSON is the body of every answer that is an error.
+type ErrorJSON struct {
+	Code    string `json:"code"`
+	Message string `json:"message"`
+	// Cause is "disk_full" for a no_quorum that is a kv.ErrDiskFull, and otherwise empty.
+	Cause string `json:"cause,omitempty"`
+	// Refused is there when a batch was written in part.
+	Refused *RefusedJSON `json:"refused,omitempty"`
+}
+
+// causeDiskFull is not a code of its own, because clients of release 6 take an unknown code for an internal error.
+const causeDiskFull = "disk_full"
+
+func newErrorJSON(err error) *ErrorJSON {
+	j := &ErrorJSON{Code: ProblemOf(err).Code, Message: err.Error(), Refused: NewRefusedJSON(err)}
+	if j.Refused == nil && errors.Is(err, kv.ErrDiskFull) {
+		j.Cause = causeDiskFull
+	}
+	return j
+}
+
+// RefusedJSON is a kv.RefusedKeysError in JSON: the keys of a batch that were not written, and why.
+type RefusedJSON struct {
+	Keys    []KeyJSON `json:"keys"`
+	Code    string    `json:"code"`
+	Message string    `json:"message"`
+}
+
+// NewRefusedJSON encodes the kv.RefusedKeysError within an error; nil when there is none.
+func NewRefusedJSON(err error) *RefusedJSON {
+	refused, ok := errors.AsType[*kv.RefusedKeysError](err)
+	if !ok {
+		return nil
+	}
+	return &RefusedJSON{Keys: newKeysJSON(refused.Keys), Code: ProblemOf(refused.Err).Code, Message: refused.Err.Error()}
+}
+
+// err is the error that a node has answered.
+func (j ErrorJSON) err() error {
+	out := &remoteError{message: j.Message, err: problemByCode(j.Code).Err}
+	if j.Cause == causeDiskFull {
+		out.err = kv.ErrDiskFull
+	}
+	if j.Refused == nil {
+		return out
+	}
+	if keys, err := keysOf(j.Refused.Keys); err == nil {
+		out.err = &kv.RefusedKeysError{Keys: keys, Err: ErrorJSON{Code: j.Refused.Code, Message: j.Refused.Message}.err()}
+	}
+	return out
+}

@@ -1,0 +1,163 @@
+package rest
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// PluginsJSON is the list of installed plugins.
+type PluginsJSON struct {
+	Plugins []kv.PluginInfo `json:"plugins"`
+}
+
+// ActivateJSON names the plugin that judges a table's conflicts: by name, by SHA-256, or by the beginning of one.
+type ActivateJSON struct {
+	Plugin string `json:"plugin"`
+}
+
+// InstalledJSON is a kv.PluginInfo in JSON, right after its installation.
+type InstalledJSON struct {
+	kv.PluginInfo
+
+	// Warning names the laws that nodes rely on and that the module breaks, as the check report says which came along.
+	Warning string `json:"warning,omitempty"`
+}
+
+// NewInstalledJSON encodes what an installation with this check report came to. It shares the bytes of the info.
+func NewInstalledJSON(info kv.PluginInfo, report []byte) InstalledJSON {
+	return InstalledJSON{PluginInfo: info, Warning: propertyWarning(info, report)}
+}
+
+// propertyWarning is the warning of a module that breaks needed laws, or nothing. Without the report itself it can only say how many.
+func propertyWarning(info kv.PluginInfo, report []byte) string {
+	c := info.Checked
+	if c == nil || c.Needed == c.NeededHeld {
+		return ""
+	}
+	properties := brokenRequired(report)
+	if len(properties) == 0 {
+		properties = []string{fmt.Sprintf("%d of %d", c.Needed-c.NeededHeld, c.Needed)}
+	}
+	return fmt.Sprintf("the module breaks laws that nodes rely on: %s; mend it as 'Check it' in docs/HANDLERS.md says, and install it again; see 'kvnode plugin show %s@%d'",
+		strings.Join(properties, ", "), info.Name, info.Number)
+}
+
+// maxPropertyText bounds how much of a law's name or problem a warning repeats.
+const maxPropertyText = 160
+
+// brokenRequired lists the broken needed laws of a check report that a node has taken, each with how it is broken.
+func brokenRequired(report []byte) []string {
+	var r struct {
+		Laws []struct {
+			Needed               bool
+			State, Name, Problem string
+		}
+	}
+	if json.Unmarshal(report, &r) != nil {
+		return nil // there is none
+	}
+	var properties []string
+	for _, l := range r.Laws {
+		if !l.Needed || l.State != "broken" {
+			continue
+		}
+		property := fmt.Sprintf("%.*s", maxPropertyText, cmp.Or(l.Name, "(unnamed)"))
+		if problem, _, _ := strings.Cut(l.Problem, "\n"); problem != "" {
+			property += fmt.Sprintf(" (%.*s)", maxPropertyText, problem)
+		}
+		properties = append(properties, property)
+	}
+	return properties
+}
+
+// ShadowJSON is a kv.ShadowReport in JSON.
+type ShadowJSON struct {
+	Table       string           `json:"table"`
+	Handler     kv.Handler       `json:"handler"`
+	Compared    int              `json:"compared"`
+	Equal       int              `json:"equal"`
+	Different   int              `json:"different"`
+	Errors      int              `json:"errors"`
+	Traps       int              `json:"traps"`
+	Differences []DifferenceJSON `json:"differences"`
+}
+
+// DifferenceJSON is an kv.Difference in JSON.
+type DifferenceJSON struct {
+	ID string `json:"id"`
+	KeyJSON
+
+	Live   OutcomeJSON `json:"live"`
+	Shadow OutcomeJSON `json:"shadow"`
+	Time   time.Time   `json:"time"`
+}
+
+// NewShadowJSON encodes a report. It shares the report's bytes.
+func NewShadowJSON(r kv.ShadowReport) ShadowJSON {
+	j := ShadowJSON{
+		Table: r.Table, Handler: r.Handler, Compared: r.Compared, Equal: r.Equal, Different: r.Different, Errors: r.Errors, Traps: r.Traps,
+		Differences: make([]DifferenceJSON, len(r.Differences)),
+	}
+	for i, d := range r.Differences {
+		j.Differences[i] = DifferenceJSON{ID: d.ID, KeyJSON: newKeyJSON(d.Key), Live: newOutcomeJSON(d.Live), Shadow: newOutcomeJSON(d.Shadow), Time: d.Time}
+	}
+	return j
+}
+
+// Report decodes a report; the error wraps ErrBadRequest.
+func (j ShadowJSON) Report() (kv.ShadowReport, error) {
+	r := kv.ShadowReport{
+		Table: j.Table, Handler: j.Handler, Compared: j.Compared, Equal: j.Equal, Different: j.Different, Errors: j.Errors, Traps: j.Traps,
+	}
+	for _, d := range j.Differences {
+		key, err := d.key()
+		if err != nil {
+			return kv.ShadowReport{}, err
+		}
+		live, err := d.Live.outcome()
+		if err != nil {
+			return kv.ShadowReport{}, err
+		}
+		shadow, err := d.Shadow.outcome()
+		if err != nil {
+			return kv.ShadowReport{}, err
+		}
+		r.Differences = append(r.Differences, kv.Difference{ID: d.ID, Key: key, Live: live, Shadow: shadow, Time: d.Time})
+	}
+	return r, nil
+}
+
+// LogLineJSON is one line of the log of handlers: a kv.LogLine, or an error, after which more may come.
+type LogLineJSON struct {
+	Time   time.Time `json:"time"`
+	Node   string    `json:"node,omitempty"`
+	SHA256 string    `json:"sha256,omitempty"`
+	Level  string    `json:"level"`
+	Text   string    `json:"text"`
+	Table  string    `json:"table,omitempty"`
+	KeyJSON
+
+	Error *ErrorJSON `json:"error,omitempty"`
+}
+
+// NewLogLineJSON encodes a line.
+func NewLogLineJSON(line kv.LogLine) LogLineJSON {
+	j := LogLineJSON{Time: line.Time, Node: line.Node, SHA256: line.SHA256, Level: line.Level, Text: line.Text, Table: line.Table}
+	if line.Key != "" {
+		j.KeyJSON = newKeyJSON(line.Key)
+	}
+	return j
+}
+
+func (j LogLineJSON) line() (kv.LogLine, error) {
+	if j.Error != nil {
+		return kv.LogLine{}, &remoteError{message: j.Error.Message, err: problemByCode(j.Error.Code).Err}
+	}
+	key, err := joinBytes("key", j.Key, j.KeyBase64)
+	return kv.LogLine{Time: j.Time, Node: j.Node, SHA256: j.SHA256, Level: j.Level, Text: j.Text, Table: j.Table, Key: string(key)}, err
+}

@@ -1,0 +1,209 @@
+package rest
+
+import (
+	"context"
+	_ "embed"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+
+	"github.com/kvnode/kvnode/internal/gateway"
+	"github.com/kvnode/kvnode/internal/health"
+	"github.com/kvnode/kvnode/kv"
+)
+
+func (s *Server) members(w *responseWriter, r *http.Request) error {
+	members, err := w.store().Members(r.Context())
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, MembersJSON{Members: orEmpty(members)})
+}
+
+func (s *Server) forgetMember(w *responseWriter, r *http.Request) error {
+	if err := w.store().Forget(r.Context(), r.PathValue("name")); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+func (s *Server) status(w *responseWriter, r *http.Request) error {
+	status, err := w.store().Status(r.Context())
+	if err != nil {
+		return err
+	}
+	status.Members = orEmpty(status.Members)
+	return writeJSON(w, status)
+}
+
+func (s *Server) metrics(w *responseWriter, r *http.Request) error {
+	s.config.Metrics.ServeHTTP(w, r)
+	return nil
+}
+
+// healthz says that the process answers.
+func (s *Server) healthz(w *responseWriter, _ *http.Request) error {
+	return writeJSON(w, HealthJSON{Status: "ok"})
+}
+
+// readyz says whether the node answers from its own data.
+func (s *Server) readyz(w *responseWriter, _ *http.Request) error {
+	if !s.gateway.Ready() {
+		return kv.ErrNotReady
+	}
+	return writeJSON(w, HealthJSON{Status: "ready"})
+}
+
+//go:embed openapi.yaml
+var openAPIDocument string
+
+// OpenAPI returns the description of the paths, as every node serves it at /v1/openapi.yaml.
+func OpenAPI() string { return openAPIDocument }
+
+func openAPI(w *responseWriter, _ *http.Request) error {
+	return writeBytes(w, "application/yaml", []byte(openAPIDocument))
+}
+
+func (s *Server) voters(w *responseWriter, r *http.Request) error {
+	voters, err := w.store().Voters(r.Context())
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, voters)
+}
+
+func (s *Server) setVoters(w *responseWriter, r *http.Request) error {
+	var body setVotersJSON
+	if err := readJSON(w, r, maxVotersBytes, false, &body); err != nil {
+		return err
+	}
+	if body.Nodes == nil {
+		return fmt.Errorf(`%w: give "nodes": the names of the voters, or [] to let their number grow`, ErrBadRequest)
+	}
+	if err := w.store().SetVoters(r.Context(), body.Nodes); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+func (s *Server) recoverTables(w *responseWriter, r *http.Request) error {
+	var body recoverJSON
+	if err := readJSON(w, r, maxVotersBytes, true, &body); err != nil {
+		return err
+	}
+	recovery, err := w.store().Recover(r.Context(), body.Lost)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, recovery)
+}
+
+func (s *Server) adoptTables(w *responseWriter, r *http.Request) error {
+	tables, err := w.store().Adopt(r.Context())
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, adoptionJSON{orEmpty(tables)})
+}
+
+// maxReportBytes bounds what is read of another member's answer.
+const maxReportBytes = 1 << 20
+
+// clusterHealth does what `kvnode cluster health` does, from this node and with the client's login.
+func (s *Server) clusterHealth(w *responseWriter, r *http.Request) error {
+	own, err := health.Ask(r.Context(), localSource{w.store()})
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), health.Timeout)
+	defer cancel()
+	members := health.Check(own, func(m kv.Member) (health.Report, error) {
+		peer, err := s.peerSourceAt(r, m.HTTP)
+		if err != nil {
+			return health.Report{}, err
+		}
+		return health.Ask(ctx, peer)
+	})
+	answer := clusterHealthJSON{Healthy: true, Members: orEmpty(members)}
+	if err := members.Err(); err != nil {
+		answer.Healthy, answer.ErrorJSON = false, &ErrorJSON{Code: ProblemOf(kv.ErrNotReady).Code, Message: err.Error()}
+		w.setHeader("Retry-After", "1")
+		w.setHeader("Content-Type", "application/json")
+		w.setHeader("X-Content-Type-Options", "nosniff")
+		w.WriteHeader(http.StatusServiceUnavailable)
+	}
+	return writeJSON(w, answer)
+}
+
+// localSource is this node, as far as the user may see it.
+type localSource struct{ gateway.View }
+
+// Voters implements health.Source. A store without strong tables has no voters.
+func (l localSource) Voters(ctx context.Context) (kv.Voters, error) {
+	voters, err := l.View.Voters(ctx)
+	if errors.Is(err, gateway.ErrNotImplemented) {
+		return kv.Voters{}, nil
+	}
+	return voters, err
+}
+
+// peerSource is another member, asked over HTTP.
+type peerSource struct {
+	transport          http.RoundTripper
+	url, authorization string
+}
+
+// peerSourceAt passes a client's credentials on by the same rules as peerFor.
+func (s *Server) peerSourceAt(r *http.Request, addr string) (peerSource, error) {
+	p := peerSource{s.peers, addr, r.Header.Get("Authorization")}
+	isSecure := strings.HasPrefix(addr, "https://")
+	switch {
+	case s.config.Users != nil && p.authorization == "":
+		return p, health.NotAskedError("a login by certificate cannot be passed on")
+	case isSecure != (s.config.TLS != nil):
+		return p, health.NotAskedError("only one of the two nodes has TLS")
+	case !isSecure:
+		p.url = "http://" + addr
+	}
+	return p, nil
+}
+
+func (p peerSource) Status(ctx context.Context) (status kv.Status, err error) {
+	err = p.get(ctx, "/v1/cluster/status", &status)
+	return status, err
+}
+
+func (p peerSource) Voters(ctx context.Context) (voters kv.Voters, err error) {
+	err = p.get(ctx, votersPath, &voters)
+	return voters, err
+}
+
+func (p peerSource) get(ctx context.Context, path string, into any) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, p.url+path, nil)
+	if err != nil {
+		return fmt.Errorf("ask %s: %w", p.url, err)
+	}
+	if p.authorization != "" {
+		request.Header.Set("Authorization", p.authorization)
+	}
+	response, err := p.transport.RoundTrip(request)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrUnreachable, err)
+	}
+	defer func() { _ = response.Body.Close() }()
+	body := json.NewDecoder(io.LimitReader(response.Body, maxReportBytes))
+	if response.StatusCode != http.StatusOK {
+		var refusal ErrorJSON
+		_ = body.Decode(&refusal) // without a message the status says enough
+		return fmt.Errorf("answers %d %s", response.StatusCode, refusal.Message)
+	}
+	if err := body.Decode(into); err != nil {
+		return fmt.Errorf("%w: %w", ErrBadAnswer, err)
+	}
+	return nil
+}

@@ -1,0 +1,112 @@
+package rest
+
+import (
+	"fmt"
+	"net/http"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+func (s *Server) listConflicts(w *responseWriter, r *http.Request) error {
+	opts, err := journalOptions(r)
+	if err != nil {
+		return err
+	}
+	conflicts, err := w.store().Conflicts(r.Context(), opts...)
+	if err != nil {
+		return err
+	}
+	body := ConflictsJSON{Conflicts: make([]ConflictJSON, len(conflicts))}
+	for i, c := range conflicts {
+		body.Conflicts[i] = NewConflictJSON(c)
+	}
+	return writeJSON(w, body)
+}
+
+// maxLimit bounds the parameter limit; the journal is shorter.
+const maxLimit = 1 << 20
+
+func journalOptions(r *http.Request) ([]kv.JournalOption, error) {
+	open, err := boolParam(r, "open")
+	if err != nil {
+		return nil, err
+	}
+	limit, err := uintParam(r, "limit")
+	if err != nil {
+		return nil, err
+	}
+	opts := []kv.JournalOption{kv.OfTable(r.URL.Query().Get("table")), kv.OfKey(r.URL.Query().Get("key")), kv.AtMost(int(min(limit, maxLimit)))}
+	if open {
+		opts = append(opts, kv.OnlyOpen())
+	}
+	return opts, nil
+}
+
+func (s *Server) getConflict(w *responseWriter, r *http.Request) error {
+	conflict, err := w.store().Conflict(r.Context(), r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, NewConflictJSON(conflict))
+}
+
+// resolveConflict ends a conflict by hand.
+func (s *Server) resolveConflict(w *responseWriter, r *http.Request) error {
+	// The right is looked at before the body takes room, and again when that has come.
+	id, err := w.store().CheckResolve(r.Context(), r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	var body ResolutionJSON
+	if err := readJSON(w, r, maxBatchBytes, false, &body); err != nil {
+		return err
+	}
+	value, err := body.value()
+	if err != nil {
+		return err
+	}
+	written, err := w.store().Resolve(r.Context(), id, kv.Resolution{Value: value, Pick: body.Pick, Delete: body.Delete})
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, NewWrittenJSON([]string{written.Previous[0].Key}, written, true))
+}
+
+// settle writes what readers see of keys with conflicts.
+func (s *Server) settle(w *responseWriter, r *http.Request) error {
+	var body SettleJSON
+	if err := readJSON(w, r, maxBatchBytes, false, &body); err != nil {
+		return err
+	}
+	if !body.All && body.Keys != nil && len(body.Keys) == 0 {
+		if _, err := w.store().Table(r.Context(), r.PathValue("table")); err != nil {
+			return err
+		}
+		return writeJSON(w, kv.Settlement{})
+	}
+	if body.All == (len(body.Keys) > 0) {
+		return fmt.Errorf("%w: give either keys or all", ErrBadRequest)
+	}
+	keys, err := keysOf(body.Keys)
+	if err != nil {
+		return err
+	}
+	settled, err := w.store().Settle(r.Context(), r.PathValue("table"), keys...)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, settled)
+}
+
+// replay runs a plugin again on recorded conflicts.
+func (s *Server) replay(w *responseWriter, r *http.Request) error {
+	var body ReplayJSON
+	if err := readJSON(w, r, maxSmallBytes, false, &body); err != nil {
+		return err
+	}
+	replayed, err := w.store().Replay(r.Context(), kv.ReplayQuery{ID: body.ID, Table: body.Table, Limit: body.Limit, Plugin: body.Plugin})
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, NewReplaysJSON(replayed))
+}

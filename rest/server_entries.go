@@ -1,0 +1,310 @@
+package rest
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// withoutSoleSibling drops the siblings of an entry that has only one: they repeat the value.
+func withoutSoleSibling(j EntryJSON) EntryJSON {
+	if len(j.Siblings) < 2 && !j.Deleted {
+		j.Siblings = nil
+	}
+	return j
+}
+
+// entryJSONFor encodes an entry, with its base where that is asked for: nodes of the first release take no entry that has one.
+func entryJSONFor(r *http.Request, e kv.Entry) EntryJSON {
+	if r.Header.Get(headerBase) != "true" {
+		e.Base, e.New = nil, false
+	}
+	return NewEntryJSON(e)
+}
+
+// putEntries stores many entries at once.
+func (s *Server) putEntries(w *responseWriter, r *http.Request) error {
+	var body EntriesJSON
+	if err := readJSON(w, r, maxBatchBytes, false, &body); err != nil {
+		return err
+	}
+	kvs := make([]kv.KV, len(body.Entries))
+	keys := make([]string, len(body.Entries))
+	for i, j := range body.Entries {
+		item, err := j.KV()
+		if err != nil {
+			return fmt.Errorf("entry %d: %w", i, err)
+		}
+		if (j.Deleted || j.Absent) && item.Value != nil {
+			return fmt.Errorf("entry %d: %w: it has a value and is marked as deleted or absent; POST .../entries/delete deletes keys", i, ErrBadRequest)
+		}
+		kvs[i], keys[i] = item, item.Key
+	}
+	return s.writeMany(w, r, keys, func(opts []kv.WriteOption) (kv.Written, error) {
+		return w.store().Put(r.Context(), r.PathValue("table"), kvs, opts...)
+	})
+}
+
+// deleteEntries deletes many keys at once.
+func (s *Server) deleteEntries(w *responseWriter, r *http.Request) error {
+	keys, err := readKeys(w, r)
+	if err != nil {
+		return err
+	}
+	return s.writeMany(w, r, keys, func(opts []kv.WriteOption) (kv.Written, error) {
+		return w.store().Delete(r.Context(), r.PathValue("table"), keys, opts...)
+	})
+}
+
+var errClearsAll = fmt.Errorf("%w: this deletes every key of the table, and takes no body and no query; "+
+	"delete some keys with POST .../entries/delete or POST .../entries/delete-matching", ErrBadRequest)
+
+func readKeys(w *responseWriter, r *http.Request) ([]string, error) {
+	var body KeysJSON
+	if err := readJSON(w, r, maxBatchBytes, false, &body); err != nil {
+		return nil, err
+	}
+	if len(body.Keys) > kv.MaxBatch {
+		return nil, fmt.Errorf("%w: %d keys, at most %d", ErrRequestTooLarge, len(body.Keys), kv.MaxBatch)
+	}
+	return keysOf(body.Keys)
+}
+
+// writeMany is what putting and deleting many keys have in common.
+func (s *Server) writeMany(w *responseWriter, r *http.Request, keys []string, write func([]kv.WriteOption) (kv.Written, error)) error {
+	if len(keys) > kv.MaxBatch {
+		return fmt.Errorf("%w: %d entries, at most %d", ErrRequestTooLarge, len(keys), kv.MaxBatch)
+	}
+	opts, err := optionsOf(r)
+	if err != nil {
+		return err
+	}
+	previous, err := boolParam(r, "previous")
+	if err != nil {
+		return err
+	}
+	written, err := write(opts)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, NewWrittenJSON(keys, written, previous))
+}
+
+// match streams the selected entries in any order, and scan in that of their keys.
+func (s *Server) match(w *responseWriter, r *http.Request) error { return s.page(w, r, true) }
+
+func (s *Server) scan(w *responseWriter, r *http.Request) error { return s.page(w, r, false) }
+
+func (s *Server) page(w *responseWriter, r *http.Request, anyOrder bool) error {
+	q, err := queryOf(r)
+	if err != nil {
+		return err
+	}
+	q.AnyOrder = anyOrder
+	stream := newEntryStream(w, r)
+	return stream.end(w.store().Page(r.Context(), r.PathValue("table"), q, func(e kv.Entry) error { return stream.add(e, withoutSoleSibling(entryJSONFor(r, e))) }))
+}
+
+func (s *Server) count(w *responseWriter, r *http.Request) error {
+	q, err := queryOf(r)
+	if err != nil {
+		return err
+	}
+	n, err := w.store().Count(r.Context(), r.PathValue("table"), q)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, CountJSON{Count: n})
+}
+
+// getEntries streams an entry for each key of the body.
+func (s *Server) getEntries(w *responseWriter, r *http.Request) error {
+	siblings, err := boolParam(r, "siblings")
+	if err != nil {
+		return err
+	}
+	keys, err := readKeys(w, r)
+	if err != nil {
+		return err
+	}
+	entries, err := w.store().GetMany(r.Context(), r.PathValue("table"), keys)
+	stream := newEntryStream(w, r)
+	for i := 0; err == nil && i < len(entries); i++ {
+		j := entryJSONFor(r, entries[i]).OrAbsent()
+		if !siblings {
+			j = withoutSoleSibling(j)
+		}
+		err = stream.add(entries[i], j)
+	}
+	return stream.end("", err)
+}
+
+func (s *Server) deleteMatching(w *responseWriter, r *http.Request) error {
+	if err := refuseEmptyParams(r, "json_key", "value"); err != nil { // it would delete more than was meant
+		return err
+	}
+	opts, err := optionsOf(r)
+	if err != nil {
+		return err
+	}
+	p := patternOf(r)
+	p.Key = r.URL.Query().Get("key") // none does not stand for all here
+	if query := r.URL.Query(); query.Has("prefix") {
+		if query.Get("prefix") == "" || query.Has("key") {
+			return fmt.Errorf("%w: give either key or a prefix that is not empty; key=* deletes all keys", ErrBadRequest)
+		}
+		p.Key = PrefixGlob(query.Get("prefix"))
+	}
+	n, err := w.store().DeleteMatching(r.Context(), r.PathValue("table"), p, opts...)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, CountJSON{Count: n})
+}
+
+// queryParams are the parameters that queryOf reads, with some more.
+func queryParams(more ...string) []string {
+	return append([]string{"key", "json_key", "value", "deleted", "prefix", "from", "to", "limit"}, more...)
+}
+
+func patternOf(r *http.Request) kv.Pattern {
+	query := r.URL.Query()
+	p := kv.Pattern{Key: "*", Value: query.Get("value"), JSONKey: query.Get("json_key")}
+	if query.Has("key") {
+		p.Key = query.Get("key")
+	}
+	return p
+}
+
+// queryOf reads what valuesOf writes.
+func queryOf(r *http.Request) (kv.Query, error) {
+	v := r.URL.Query()
+	q := kv.Query{Pattern: patternOf(r), Prefix: v.Get("prefix"), From: v.Get("from"), To: v.Get("to"), After: v.Get("after")}
+	var errs [4]error
+	q.Deleted, errs[0] = boolParam(r, "deleted")
+	q.Reverse, errs[1] = boolParam(r, "reverse")
+	q.KeysOnly, errs[2] = boolParam(r, "keys_only")
+	if v.Has("limit") {
+		if q.Limit, errs[3] = strconv.Atoi(v.Get("limit")); errs[3] != nil {
+			errs[3] = fmt.Errorf("%w: limit is a whole number, not %.40q", ErrBadRequest, v.Get("limit"))
+		}
+	}
+	return q, errors.Join(errs[:]...)
+}
+
+// errOnlyHead ends the entries of a request that takes none.
+var errOnlyHead = errors.New("only the head is asked for")
+
+// entryStream writes entries as they come: as lines when NDJSON is accepted, and otherwise as one JSON
+// document. Nothing is sent before the first one, so that an early error is still an HTTP status.
+type entryStream struct {
+	w     *responseWriter
+	r     *http.Request
+	buf   *bufio.Writer // keeps its first error
+	lines bool
+	begun bool
+}
+
+func newEntryStream(w *responseWriter, r *http.Request) *entryStream {
+	return &entryStream{w: w, r: r, buf: bufio.NewWriterSize(w, 32<<10), lines: accepts(r, typeNDJSON)}
+}
+
+// add writes an entry as j. It takes room until the client has taken it.
+func (s *entryStream) add(e kv.Entry, j EntryJSON) error {
+	if s.r.Method == http.MethodHead {
+		return errOnlyHead
+	}
+	if err := s.r.Context().Err(); err != nil {
+		return err
+	}
+	size := lineBytes(e)
+	if err := s.w.server.admission.ReserveStream(s.r.Context(), size); err != nil {
+		return err
+	}
+	defer s.w.server.admission.ReleaseStream(size)
+	return s.write(j)
+}
+
+// end ends the stream with the token of the next page, if any, or with an error. Lines say that in a
+// last line; a document cannot, and is cut.
+func (s *entryStream) end(next string, err error) error {
+	if errors.Is(err, context.Canceled) {
+		err = cmp.Or(context.Cause(s.r.Context()), err)
+	}
+	switch {
+	case s.r.Method == http.MethodHead && (err == nil || errors.Is(err, errOnlyHead)):
+		s.begin()
+		s.w.WriteHeader(http.StatusOK)
+		return nil
+	case err != nil && (!s.begun || !s.lines):
+		return err
+	case err != nil:
+		err = s.write(ChangeJSON{Type: "end", Error: newErrorJSON(err)})
+	case next != "" && s.lines:
+		err = s.write(NextJSON{Type: "next", Next: next})
+	case next != "":
+		s.punctuate(fmt.Sprintf("],\"next\":%q}\n", next))
+	default:
+		s.begin()
+		s.punctuate("]}\n")
+	}
+	if err = cmp.Or(err, s.buf.Flush()); err != nil {
+		return fmt.Errorf("write entries: %w", err)
+	}
+	return nil
+}
+
+func (s *entryStream) write(item any) error {
+	line, err := encodeJSON(item)
+	if err != nil {
+		return err
+	}
+	if s.begun {
+		s.punctuate(",")
+	}
+	if s.begin(); !s.lines {
+		line = line[:len(line)-1]
+	}
+	if _, err := s.buf.Write(line); err != nil {
+		return fmt.Errorf("write entry: %w", err)
+	}
+	return nil
+}
+
+func (s *entryStream) begin() {
+	if s.begun {
+		return
+	}
+	s.begun = true
+	s.w.Header().Set("X-Content-Type-Options", "nosniff")
+	s.w.Header().Set("Content-Type", "application/json")
+	if s.lines {
+		s.w.Header().Set("Content-Type", typeNDJSON)
+	}
+	s.punctuate(`{"entries":[`)
+}
+
+// punctuate writes what only a document has.
+func (s *entryStream) punctuate(text string) {
+	if !s.lines {
+		_, _ = s.buf.WriteString(text)
+	}
+}
+
+// lineBytes estimates what an entry takes while it is written as JSON: its values, encoded, and in the writer's buffer.
+func lineBytes(e kv.Entry) int64 {
+	n := len(e.Key) + len(e.Value)
+	for _, v := range e.Siblings {
+		n += len(v.Value)
+	}
+	if e.Base != nil {
+		n += len(e.Base.Value)
+	}
+	return 2 * int64(n)
+}

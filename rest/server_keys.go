@@ -1,0 +1,280 @@
+package rest
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// keyOf is the key in the path, or in the query where the path has none.
+func keyOf(r *http.Request) string {
+	if key, isGiven := param(r, "key"); isGiven {
+		return key
+	}
+	return r.PathValue("key")
+}
+
+// getKey answers with the value, or with the whole entry in JSON when siblings are asked for.
+func (s *Server) getKey(w *responseWriter, r *http.Request) error {
+	siblings, err := boolParam(r, "siblings")
+	if err != nil {
+		return err
+	}
+	e, err := w.store().Get(r.Context(), r.PathValue("table"), keyOf(r))
+	if err != nil && !errors.Is(err, kv.ErrNotFound) {
+		return err
+	}
+	tag := etag(e)
+	setEntryHeaders(w, e, tag)
+	switch mismatch := checkReadMatches(r, tag); {
+	case err != nil && (!siblings || len(e.Siblings) == 0):
+		return err
+	case mismatch != nil:
+		return mismatch
+	case isTagged(headerLines(r, "If-None-Match"), tag):
+		w.WriteHeader(http.StatusNotModified)
+		return nil
+	case siblings:
+		return writeJSON(w, entryJSONFor(r, e))
+	default:
+		return writeBytes(w, valueType, e.Value)
+	}
+}
+
+func setEntryHeaders(w *responseWriter, e kv.Entry, tag string) {
+	if e.Context != "" {
+		w.setHeader(headerContext, e.Context)
+		w.setHeader("Etag", tag)
+	}
+	if e.State != "" {
+		w.setHeader(headerState, string(e.State))
+	}
+	if !e.Expires.IsZero() {
+		w.setHeader(headerExpires, e.Expires.UTC().Format(time.RFC3339Nano))
+		w.setHeader(headerTTL, strconv.FormatInt(e.TTL.Milliseconds(), 10))
+	}
+	w.setHeader(headerSiblings, strconv.Itoa(len(e.Siblings)))
+}
+
+// etag names the versions that were read and, where a verdict stands between them and the value, a hash of what it shows.
+func etag(e kv.Entry) string {
+	if len(e.Siblings) < 2 {
+		return quote(kv.Tag(e.Context))
+	}
+	view := sha256.Sum256(fmt.Appendf(nil, "%s %t %q %q", e.State, e.Deleted, e.Reason, e.Value))
+	return `"` + kv.Tag(e.Context) + "~" + hex.EncodeToString(view[:8]) + `"`
+}
+
+// putKey stores the body as the key's value.
+func (s *Server) putKey(w *responseWriter, r *http.Request) error {
+	expires, err := expiresParam(r)
+	if err != nil {
+		return err
+	}
+	value, err := readBody(w, r, kv.MaxValueBytes, kv.ErrValueTooLarge)
+	if err != nil {
+		return err
+	}
+	table, key := r.PathValue("table"), strings.Clone(keyOf(r)) // a store that keeps it must not keep the request's line
+	return s.writeKey(w, r, key, func(ctx context.Context, opts []kv.WriteOption) (kv.Written, error) {
+		return w.store().Put(ctx, table, []kv.KV{{Key: key, Value: value, Expires: expires}}, opts...)
+	})
+}
+
+func (s *Server) deleteKey(w *responseWriter, r *http.Request) error {
+	table, key := r.PathValue("table"), keyOf(r)
+	return s.writeKey(w, r, key, func(ctx context.Context, opts []kv.WriteOption) (kv.Written, error) {
+		return w.store().Delete(ctx, table, []string{key}, opts...)
+	})
+}
+
+type writeFunc func(ctx context.Context, opts []kv.WriteOption) (kv.Written, error)
+
+// writeKey is what putting and deleting one key have in common.
+func (s *Server) writeKey(w *responseWriter, r *http.Request, key string, write writeFunc) error {
+	opts, err := optionsOf(r)
+	if err != nil {
+		return err
+	}
+	condition, err := conditionOf(r)
+	if err != nil {
+		return err
+	}
+	previous, err := boolParam(r, "previous")
+	if err != nil {
+		return err
+	}
+	written, err := writeIf(r, condition, func(ctx context.Context, more []kv.WriteOption) (kv.Written, error) {
+		return write(ctx, append(slices.Clip(opts), more...))
+	})
+	if err != nil {
+		return err
+	}
+	return writeWritten(w, key, written, previous)
+}
+
+// writeWritten answers with the outcome of writing one key.
+func writeWritten(w *responseWriter, key string, written kv.Written, previous bool) error {
+	setWrittenHeaders(w, written)
+	outcome := NewWrittenJSON([]string{key}, written, previous)
+	if r, ok := shortWrittenOf(outcome); ok {
+		return writeBytes(w, "application/json", r.encode())
+	}
+	return writeJSON(w, outcome)
+}
+
+func setWrittenHeaders(w *responseWriter, written kv.Written) {
+	if len(written.Contexts) == 1 && written.Contexts[0] != "" {
+		w.setHeader(headerContext, written.Contexts[0])
+		w.setHeader("Etag", quote(kv.Tag(written.Contexts[0])))
+	}
+}
+
+// optionsOf are those that the query of a write names.
+func optionsOf(r *http.Request) ([]kv.WriteOption, error) {
+	ack, err := ackOption(r)
+	if err != nil {
+		return nil, err
+	}
+	ttl, err := ttlOption(r)
+	return append(ack, ttl...), err
+}
+
+func ackOption(r *http.Request) ([]kv.WriteOption, error) {
+	name, isGiven := param(r, "ack")
+	level := kv.AckLevel(name)
+	switch {
+	case !isGiven:
+		return nil, nil
+	case !slices.Contains(kv.AckLevels(), level):
+		return nil, fmt.Errorf("%w: ack is local, one, quorum or all, not %q", ErrBadRequest, level)
+	}
+	return []kv.WriteOption{kv.WithAck(level)}, nil
+}
+
+// ttlOption is the time to live of a write, if it names one.
+func ttlOption(r *http.Request) ([]kv.WriteOption, error) {
+	if !hasParam(r, "ttl") {
+		return nil, nil
+	}
+	ttl, err := ttlParam(r)
+	if err != nil {
+		return nil, err
+	}
+	return []kv.WriteOption{kv.WithTTL(ttl)}, nil
+}
+
+// ttlParam refuses an empty time: a variable that nobody has set must not keep a key for good.
+func ttlParam(r *http.Request) (time.Duration, error) {
+	ttl, _ := param(r, "ttl")
+	if ttl == "" {
+		return 0, fmt.Errorf("%w; give it in the query, as in ttl=30m", kv.ErrBadTTL)
+	}
+	return kv.TTL(ttl).Duration()
+}
+
+// expiresParam is the moment at which a value is to end; zero when the request names none.
+func expiresParam(r *http.Request) (time.Time, error) {
+	expires, isGiven := param(r, "expires")
+	switch {
+	case !isGiven:
+		return time.Time{}, nil
+	case hasParam(r, "ttl"):
+		return time.Time{}, fmt.Errorf("%w: give ttl or expires, not both", ErrBadRequest)
+	}
+	expiry, err := time.Parse(time.RFC3339, strings.ReplaceAll(expires, " ", "+")) // in a query + stands for a space
+	if err != nil || expiry.IsZero() {
+		return time.Time{}, fmt.Errorf("%w: expires is a moment such as 2030-01-31T12:00:00Z, not %.40q", ErrBadRequest, expires)
+	}
+	return expiry, nil
+}
+
+// update is what a request for a verb of kv.Updater asks for.
+type update struct {
+	table, key string
+	opts       []kv.WriteOption
+	previous   bool
+}
+
+// updateOf reads a request that says everything in its query.
+func updateOf(r *http.Request) (u update, err error) {
+	if !hasParam(r, "key") {
+		return u, fmt.Errorf("%w: name the key in the query, as in ?key=visits", ErrBadRequest)
+	}
+	u = update{table: r.PathValue("table"), key: keyOf(r)}
+	if u.opts, err = optionsOf(r); err != nil {
+		return u, err
+	}
+	u.previous, err = boolParam(r, "previous")
+	return u, err
+}
+
+// incr adds to the number at a key.
+func (s *Server) incr(w *responseWriter, r *http.Request) error {
+	u, err := updateOf(r)
+	if err != nil {
+		return err
+	}
+	by := int64(1)
+	if query := r.URL.Query(); query.Has("by") {
+		if by, err = strconv.ParseInt(query.Get("by"), 10, 64); err != nil {
+			return fmt.Errorf("%w: by is a whole number of 64 bits, not %.40q", ErrBadRequest, query.Get("by"))
+		}
+	}
+	counted, err := w.store().Incr(r.Context(), u.table, u.key, by, u.opts...)
+	if err != nil {
+		return err
+	}
+	setWrittenHeaders(w, counted.Written)
+	return writeJSON(w, CountedJSON{WrittenJSON: NewWrittenJSON([]string{u.key}, counted.Written, u.previous), Number: counted.Number})
+}
+
+// expire lets a key end after a time.
+func (s *Server) expire(w *responseWriter, r *http.Request) error {
+	u, err := updateOf(r)
+	if err != nil {
+		return err
+	}
+	ttl, err := ttlParam(r)
+	if err != nil {
+		return err
+	}
+	written, err := w.store().Expire(r.Context(), u.table, u.key, ttl, u.opts...)
+	if err != nil {
+		return err
+	}
+	return writeWritten(w, u.key, written, u.previous)
+}
+
+// persist lets a key stay for good.
+func (s *Server) persist(w *responseWriter, r *http.Request) error {
+	u, err := updateOf(r)
+	if err != nil {
+		return err
+	}
+	written, err := w.store().Persist(r.Context(), u.table, u.key, u.opts...)
+	if err != nil {
+		return err
+	}
+	return writeWritten(w, u.key, written, u.previous)
+}
+
+func (s *Server) explain(w *responseWriter, r *http.Request) error {
+	if !r.URL.Query().Has("key") {
+		return fmt.Errorf("%w: name the key in the query, as in ?key=anna", ErrBadRequest)
+	}
+	x, err := w.store().Explain(r.Context(), r.PathValue("table"), keyOf(r))
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, NewExplanationJSON(x))
+}

@@ -1,0 +1,231 @@
+package rest
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/kvnode/kvnode/internal/units"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// param reads one parameter of a query that has passed checkQuery, without making a map of all.
+func param(r *http.Request, name string) (value string, isGiven bool) {
+	for pair := range strings.SplitSeq(r.URL.RawQuery, "&") {
+		key, value, _ := strings.Cut(pair, "=")
+		if key, _ = url.QueryUnescape(key); key == name {
+			value, _ = url.QueryUnescape(value)
+			return value, true
+		}
+	}
+	return "", false
+}
+
+func hasParam(r *http.Request, name string) bool {
+	_, isGiven := param(r, name)
+	return isGiven
+}
+
+// checkQuery refuses parameters that nothing would read: a misspelt ack level must not be a weaker one.
+func checkQuery(raw string, known []string) error {
+	if raw == "" || isPlainQuery(raw, known) {
+		return nil
+	}
+	query, err := url.ParseQuery(raw)
+	if err != nil {
+		return fmt.Errorf("%w: query: %w", ErrBadRequest, err)
+	}
+	var problems []error
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		switch {
+		case !slices.Contains(known, name):
+			problems = append(problems, fmt.Errorf("%w: unknown query parameter %q; known here: %q", ErrBadRequest, name, known))
+		case len(query[name]) > 1:
+			problems = append(problems, fmt.Errorf("%w: query parameter %q is given more than once", ErrBadRequest, name))
+		}
+	}
+	return errors.Join(problems...)
+}
+
+// isPlainQuery recognises the usual good query without making a map of it.
+func isPlainQuery(raw string, known []string) bool {
+	var seen uint64
+	for pair := range strings.SplitSeq(raw, "&") {
+		name, value, _ := strings.Cut(pair, "=")
+		i := slices.Index(known, name)
+		if _, err := url.QueryUnescape(value); err != nil || i < 0 || seen&(1<<i) != 0 || strings.Contains(value, ";") {
+			return false
+		}
+		seen |= 1 << i
+	}
+	return true
+}
+
+// refuseEmptyParams refuses those of the parameters that are given without a value.
+func refuseEmptyParams(r *http.Request, names ...string) error {
+	for _, name := range names {
+		if value, isGiven := param(r, name); isGiven && value == "" {
+			return fmt.Errorf("%w: %s is empty: give it a value, or leave it out", ErrBadRequest, name)
+		}
+	}
+	return nil
+}
+
+// boolParam reads a parameter that is true or false; absent is false.
+func boolParam(r *http.Request, name string) (bool, error) {
+	switch value, isGiven := param(r, name); {
+	case !isGiven:
+		return false, nil
+	case value == "":
+		return false, fmt.Errorf("%w: %s has no value: write %s=true", ErrBadRequest, name, name)
+	case value == "true", value == "false":
+		return value == "true", nil
+	default:
+		return false, fmt.Errorf("%w: %s is true or false, not %q", ErrBadRequest, name, value)
+	}
+}
+
+// uintParam reads a parameter that is a whole number from 0; absent is 0.
+func uintParam(r *http.Request, name string) (uint64, error) {
+	value, isGiven := param(r, name)
+	if !isGiven {
+		return 0, nil
+	}
+	n, err := strconv.ParseUint(value, 10, 64)
+	if err != nil {
+		return 0, fmt.Errorf("%w: %s is a whole number from 0, not %q", ErrBadRequest, name, value)
+	}
+	return n, nil
+}
+
+// durationParam reads a number of units, or a duration such as 90s, which it rounds up to units. Absent is 0.
+func durationParam(r *http.Request, name string, unit time.Duration) (uint64, error) {
+	if n, err := uintParam(r, name); err == nil {
+		return n, nil
+	}
+	value, _ := param(r, name)
+	d, err := units.ParseDuration(value)
+	if err != nil || d < 0 {
+		return 0, fmt.Errorf("%w: %s is a whole number from 0, or a duration such as 30s, not %.40q", ErrBadRequest, name, value)
+	}
+	return (uint64(d) + uint64(unit) - 1) / uint64(unit), nil
+}
+
+// sizeParam reads a number of bytes, or a size such as 64MiB. Absent is 0.
+func sizeParam(r *http.Request, name string) (uint64, error) {
+	if n, err := uintParam(r, name); err == nil {
+		return n, nil
+	}
+	value, _ := param(r, name)
+	n, err := units.ParseBytes(value)
+	if err != nil {
+		return 0, fmt.Errorf("%w: %s %.40q %w", ErrBadRequest, name, value, err)
+	}
+	return uint64(n), nil
+}
+
+// checkHeaders refuses headers that ask for something which the route would not do. Unknown headers
+// pass, since proxies add their own, unless they begin with this API's prefix.
+func checkHeaders(r *http.Request, rt route) error {
+	if r.Method == http.MethodGet || r.Method == http.MethodHead {
+		return refuseRepeated(headerLastEvent, r.Header[headerLastEvent])
+	}
+	for name, lines := range r.Header {
+		if err := checkWriteHeader(r, rt, name, lines); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func checkWriteHeader(r *http.Request, rt route, name string, lines []string) error {
+	switch name {
+	case headerContext, "If-Match", "If-None-Match":
+		if !rt.conditional {
+			return fmt.Errorf("%w: %s is for puts and deletes of one key; the conditions of a transaction are in its body", ErrBadRequest, name)
+		}
+		if name == headerContext { // an empty one is honoured: see conditionOf
+			return refuseRepeated(name, lines)
+		}
+		return refuseEmpty(name, lines)
+	case headerIdempotencyKey:
+		if err := refuseRepeated(name, lines); err != nil {
+			return err
+		}
+		return refuseEmpty(name, lines)
+	case "If-Unmodified-Since":
+		if r.Header["If-Match"] == nil { // which takes its place (RFC 9110, section 13.1.4)
+			return fmt.Errorf("%w: %s is not supported: send the key's ETag as If-Match", ErrBadRequest, name)
+		}
+	case "Content-Range", "Range":
+		return fmt.Errorf("%w: %s is not supported in a write: send the whole value", ErrBadRequest, name)
+	case headerTTL, headerExpires:
+		return fmt.Errorf("%w: %s is a header of answers: write with ?ttl= or ?expires=", ErrBadRequest, name)
+	case headerBase, headerProxied:
+	default:
+		if strings.HasPrefix(name, "Kvnode-") {
+			return fmt.Errorf("%w: %.64s is not a header of requests: see /v1/openapi.yaml", ErrBadRequest, name)
+		}
+	}
+	return nil
+}
+
+func refuseRepeated(name string, lines []string) error {
+	if len(lines) > 1 {
+		return fmt.Errorf("%w: the header %s is given more than once", ErrBadRequest, name)
+	}
+	return nil
+}
+
+// refuseEmpty catches the variable that was never set.
+func refuseEmpty(name string, lines []string) error {
+	if strings.TrimSpace(strings.Join(lines, "")) == "" {
+		return fmt.Errorf("%w: the header %s is empty: give it a value, or leave it out", ErrBadRequest, name)
+	}
+	return nil
+}
+
+// accepts reports whether any line of the Accept header names the media type.
+func accepts(r *http.Request, mediaType string) bool {
+	return strings.Contains(strings.Join(r.Header["Accept"], ","), mediaType)
+}
+
+// readParams adds the parameters of the terms to those of a read.
+func (s *Server) readParams(params ...string) []string {
+	if !s.gateway.HonorsCallOptions() {
+		return params
+	}
+	return append(params, paramRead, paramAtLeast)
+}
+
+// needsCallOptions reports whether a request names any terms, or its answer may have something to report.
+func (s *Server) needsCallOptions(r *http.Request) bool {
+	return s.gateway.HonorsCallOptions() && (s.gateway.HasStrongTables() || r.Header[headerIdempotencyKey] != nil || hasParam(r, paramRead) || hasParam(r, paramAtLeast))
+}
+
+// applyCallOptions puts the terms of a request into its context.
+func applyCallOptions(w *responseWriter, r *http.Request) (*http.Request, error) {
+	read, isGiven := param(r, paramRead)
+	if isGiven && read != "local" && read != "majority" {
+		return nil, fmt.Errorf("%w: read is majority or local, not %.40q", ErrBadRequest, read)
+	}
+	atLeast, err := uintParam(r, paramAtLeast)
+	_, mayWantPrevious := param(r, "previous")
+	options := kv.CallOptions{Local: read == "local", AtLeast: atLeast, OmitPrevious: !mayWantPrevious, IdempotencyKey: r.Header.Get(headerIdempotencyKey)}
+	options.Report = func(b kv.VersionInfo) {
+		w.setHeader(headerVersion, strconv.FormatUint(b.Version, 10))
+		switch {
+		case b.Staleness == kv.Forever:
+			w.Header().Set(headerStaleness, unknownStaleness)
+		case options.Local:
+			w.Header().Set(headerStaleness, strconv.FormatInt(b.Staleness.Milliseconds(), 10))
+		}
+	}
+	return r.WithContext(w.store().WithCallOptions(r.Context(), options)), err
+}

@@ -1,0 +1,271 @@
+package rest
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"mime/multipart"
+	"net/http"
+
+	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/kv"
+)
+
+func (s *Server) listPlugins(w *responseWriter, r *http.Request) error {
+	plugins, err := w.store().Plugins(r.Context())
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, PluginsJSON{Plugins: orEmpty(plugins)})
+}
+
+// getPlugin describes in full the modules that a reference names.
+func (s *Server) getPlugin(w *responseWriter, r *http.Request) error {
+	plugins, err := w.store().Plugin(r.Context(), r.PathValue("name"))
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, PluginsJSON{Plugins: orEmpty(plugins)})
+}
+
+// putPlugin installs the body as a module: the bytes alone, or as a form with a check report beside them; packed with gzip or not.
+func (s *Server) putPlugin(w *responseWriter, r *http.Request) error {
+	limits, err := limitsOf(r)
+	if err != nil {
+		return err
+	}
+	module, check, err := readModule(w, r)
+	if err != nil {
+		return err
+	}
+	if module, err = unpackModule(module, w.reserve); err != nil {
+		return err
+	}
+	plugin, err := w.store().InstallPlugin(r.Context(), r.PathValue("name"), module, limits, kv.WithCheck(check))
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, NewInstalledJSON(plugin, check))
+}
+
+func readModule(w *responseWriter, r *http.Request) (module, check []byte, err error) {
+	mediaType, params, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	if err != nil || mediaType != "multipart/form-data" {
+		module, err = readBody(w, r, MaxModuleBytes, kv.ErrModuleTooLarge)
+		return module, nil, err
+	}
+	body, err := readBody(w, r, MaxModuleBytes+kv.MaxCheckBytes+maxFormBytes, kv.ErrModuleTooLarge)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := w.reserve(len(body)); err != nil { // its parts are copies
+		return nil, nil, err
+	}
+	return splitForm(multipart.NewReader(bytes.NewReader(body), params["boundary"]))
+}
+
+func splitForm(form *multipart.Reader) (module, check []byte, err error) {
+	for {
+		part, err := form.NextPart()
+		if errors.Is(err, io.EOF) && module != nil {
+			return module, check, nil
+		}
+		if err != nil {
+			return nil, nil, fmt.Errorf("%w: form: %w", ErrBadRequest, err)
+		}
+		content, err := io.ReadAll(part)
+		if err != nil {
+			return nil, nil, fmt.Errorf("%w: form: %w", ErrBadRequest, err)
+		}
+		switch name := part.FormName(); {
+		case name == partModule && module != nil, name == partCheck && check != nil:
+			return nil, nil, fmt.Errorf("%w: form: part %q is given more than once", ErrBadRequest, name)
+		case name == partModule:
+			module = content
+		case name == partCheck:
+			if check, err = input.Document(content); err != nil {
+				return nil, nil, fmt.Errorf("%w: %w", kv.ErrBadCheck, err)
+			}
+		default:
+			return nil, nil, fmt.Errorf("%w: form: unknown part %.40q; known are %q and %q", ErrBadRequest, name, partModule, partCheck)
+		}
+	}
+}
+
+func limitsOf(r *http.Request) (kv.Limits, error) {
+	if err := refuseEmptyParams(r, "reset"); err != nil {
+		return kv.Limits{}, err
+	}
+	memory, err := sizeParam(r, "memory_bytes")
+	if err != nil {
+		return kv.Limits{}, err
+	}
+	fuel, err := uintParam(r, "fuel")
+	if err != nil {
+		return kv.Limits{}, err
+	}
+	output, err := sizeParam(r, "output_bytes")
+	reset := kv.Reset(r.URL.Query().Get("reset"))
+	return kv.Limits{MemoryBytes: memory, Fuel: fuel, OutputBytes: output, Reset: reset}, err
+}
+
+// putHandler makes a plugin judge the table's conflicts.
+func (s *Server) putHandler(w *responseWriter, r *http.Request) error {
+	return s.activate(w, r, w.store().Activate)
+}
+
+func (s *Server) activate(w *responseWriter, r *http.Request, activate func(ctx context.Context, table, plugin string) (kv.Handler, error)) error {
+	var body ActivateJSON
+	if err := readJSON(w, r, maxSmallBytes, false, &body); err != nil {
+		return err
+	}
+	record, err := activate(r.Context(), r.PathValue("table"), body.Plugin)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, record)
+}
+
+// rollBack goes back to the handler before the one in force.
+func (s *Server) rollBack(w *responseWriter, r *http.Request) error {
+	record, err := w.store().Rollback(r.Context(), r.PathValue("table"))
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, record)
+}
+
+// disableHandler lets nobody judge the table's conflicts.
+func (s *Server) disableHandler(w *responseWriter, r *http.Request) error {
+	record, err := w.store().Disable(r.Context(), r.PathValue("table"))
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, record)
+}
+
+// removePlugin removes a module that is not in use.
+func (s *Server) removePlugin(w *responseWriter, r *http.Request) error {
+	return noContent(w, w.store().RemovePlugin(r.Context(), r.PathValue("name")))
+}
+
+// getModule answers with the bytes of an installed module.
+func (s *Server) getModule(w *responseWriter, r *http.Request) error {
+	module, err := w.store().ExportPlugin(r.Context(), r.PathValue("name"))
+	if err != nil {
+		return err
+	}
+	return writeBytes(w, "application/wasm", module)
+}
+
+// putShadow lets a plugin run beside the table's handler.
+func (s *Server) putShadow(w *responseWriter, r *http.Request) error {
+	return s.activate(w, r, w.store().ActivateShadow)
+}
+
+func (s *Server) getShadow(w *responseWriter, r *http.Request) error {
+	return writeShadow(w, r, w.store().Shadow)
+}
+
+func (s *Server) endShadow(w *responseWriter, r *http.Request) error {
+	return writeShadow(w, r, w.store().EndShadow)
+}
+
+func writeShadow(w *responseWriter, r *http.Request, report func(context.Context, string) (kv.ShadowReport, error)) error {
+	found, err := report(r.Context(), r.PathValue("table"))
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, NewShadowJSON(found))
+}
+
+// logs streams the log of handlers as lines of JSON.
+func (s *Server) logs(w *responseWriter, r *http.Request) error {
+	follow, err := boolParam(r, "follow")
+	if err != nil {
+		return err
+	}
+	plugin := r.URL.Query().Get("plugin")
+	if plugin != "" {
+		if _, err := w.store().Plugin(r.Context(), plugin); err != nil {
+			return err
+		}
+	}
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.Header().Set("Content-Type", typeNDJSON)
+	w.WriteHeader(http.StatusOK)
+	if err := w.controller.Flush(); err != nil { // who follows shall not wait for the first line
+		return fmt.Errorf("flush log: %w", err)
+	}
+	if r.Method == http.MethodHead {
+		return nil
+	}
+	for line, err := range w.store().HandlerLog(r.Context(), plugin, follow) {
+		if err := s.writeLogLine(r.Context(), w, line, err); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Server) writeLogLine(ctx context.Context, w *responseWriter, line kv.LogLine, cause error) error {
+	j := NewLogLineJSON(line)
+	if cause != nil {
+		j.Error = newErrorJSON(s.endOfWatch(ctx, cause, true))
+	}
+	body, err := encodeJSON(j)
+	if err != nil {
+		return err
+	}
+	if _, err := w.Write(body); err != nil {
+		return fmt.Errorf("write log line: %w", err)
+	}
+	if err := w.controller.Flush(); err != nil {
+		return fmt.Errorf("flush log line: %w", err)
+	}
+	return nil
+}
+
+// isGzip says whether bytes begin as gzip does (RFC 1952); no module of WebAssembly does.
+func isGzip(raw []byte) bool { return bytes.HasPrefix(raw, []byte{0x1f, 0x8b}) }
+
+// UnpackModule returns the module that was packed with gzip, and what is not packed as it is. It unpacks no more than MaxModuleBytes; beyond that the error
+// is kv.ErrModuleTooLarge, and kv.ErrBadModule when the bytes do not unpack.
+func UnpackModule(raw []byte) ([]byte, error) {
+	return unpackModule(raw, func(int) error { return nil })
+}
+
+// unpackModule is UnpackModule that asks hold for the room. It unpacks twice, to take no more than that: what gzip itself says of the size may be wrong.
+func unpackModule(raw []byte, hold func(size int) error) ([]byte, error) {
+	if !isGzip(raw) {
+		return raw, nil
+	}
+	packed, err := gzip.NewReader(bytes.NewReader(raw))
+	if err != nil {
+		return nil, fmt.Errorf("%w: unpack: %w", kv.ErrBadModule, err)
+	}
+	size, err := io.Copy(io.Discard, io.LimitReader(packed, MaxModuleBytes+1))
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("%w: unpack: %w", kv.ErrBadModule, err)
+	case size > MaxModuleBytes:
+		return nil, fmt.Errorf("%w (this one has more when it is unpacked)", kv.ErrModuleTooLarge)
+	}
+	if err := hold(int(size)); err != nil {
+		return nil, err
+	}
+	module := make([]byte, size)
+	err = packed.Reset(bytes.NewReader(raw))
+	if err == nil {
+		_, err = io.ReadFull(packed, module)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: unpack: %w", kv.ErrBadModule, err)
+	}
+	return module, nil
+}

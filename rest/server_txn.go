@@ -1,0 +1,93 @@
+package rest
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+func (s *Server) txn(w *responseWriter, r *http.Request) error {
+	t, err := readTxn(w, r)
+	if err != nil {
+		return err
+	}
+	result, err := w.store().Txn(r.Context(), t)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, NewTxnResultJSON(result))
+}
+
+func readTxn(w *responseWriter, r *http.Request) (kv.Txn, error) {
+	var body TxnJSON
+	if err := readJSON(w, r, maxBatchBytes, false, &body); err != nil {
+		return kv.Txn{}, err
+	}
+	return body.Txn()
+}
+
+func (s *Server) beginSession(w *responseWriter, r *http.Request) error {
+	millis, err := durationParam(r, "timeout_ms", time.Millisecond)
+	if err := cmp.Or(err, refuseIdempotencyKey(r)); err != nil {
+		return err
+	}
+	if millis > uint64(maxSessionMillis) {
+		return fmt.Errorf("%w: timeout_ms is at most %d", ErrBadRequest, maxSessionMillis)
+	}
+	id, err := w.store().BeginSession(time.Duration(millis) * time.Millisecond)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, sessionJSON{id})
+}
+
+func (s *Server) runInSession(w *responseWriter, r *http.Request) (err error) {
+	defer func() {
+		if err != nil && !errors.Is(err, kv.ErrOverloaded) { // that one is to be sent again
+			s.failSession(w, r)
+		}
+	}()
+	t, err := readTxn(w, r)
+	if err != nil {
+		return err
+	}
+	if err := refuseIdempotencyKey(r); err != nil {
+		return cmp.Or(w.store().CheckTxn(t), err) // a missing right is reported first, as on every route
+	}
+	result, err := w.store().RunInSession(r.PathValue("session"), t)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, NewTxnResultJSON(result))
+}
+
+// failSession keeps a session from being committed without a part that was refused.
+func (s *Server) failSession(w *responseWriter, r *http.Request) {
+	w.store().FailSession(r.PathValue("session"))
+}
+
+func (s *Server) commitSession(w *responseWriter, r *http.Request) error {
+	if err := refuseIdempotencyKey(r); err != nil {
+		return err
+	}
+	version, err := w.store().CommitSession(r.PathValue("session"))
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, committedJSON{version})
+}
+
+func (s *Server) abortSession(w *responseWriter, r *http.Request) error {
+	return noContent(w, w.store().AbortSession(r.PathValue("session")))
+}
+
+func refuseIdempotencyKey(r *http.Request) error {
+	if r.Header.Get(headerIdempotencyKey) != "" {
+		return fmt.Errorf("%w: a session takes no %s: let it write a key that tells whether it was applied", kv.ErrUnsupported, headerIdempotencyKey)
+	}
+	return nil
+}
