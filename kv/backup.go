@@ -7,40 +7,43 @@ import (
 	"time"
 )
 
-// BackupRestorer is a Store that gives out what it has as one file, and takes it back.
+// BackupRestorer is a Store that can write its contents to a single file and restore them from it.
 type BackupRestorer interface {
-	// Backup writes tables and handlers, with all that ready, connected members had confirmed when it
-	// began. Nothing is written before that is here. What was written is a backup only if the error is
-	// nil.
+	// Backup writes tables and their handlers to w. For eventual tables the backup includes
+	// everything that the ready, connected members had confirmed when it started; nothing is
+	// written to w until this node has caught up that far. Strong tables are all read at one
+	// version, which needs a majority. The output is a valid backup only if the error is nil.
 	Backup(ctx context.Context, w io.Writer, opts ...BackupOption) error
-	// Restore writes what a backup has as new mutations. It reads the backup to its end, and refuses
-	// one that is damaged, before it writes anything; so it reads it more than once.
+	// Restore applies the contents of a backup as new writes. It verifies the whole backup before
+	// it writes anything, so it reads r more than once. It is not atomic: readers see the tables
+	// fill.
 	Restore(ctx context.Context, r io.ReadSeeker, opts ...RestoreOption) (Restored, error)
 }
 
-// PluginExporter is a Store that gives installed modules back.
+// PluginExporter is a Store that can return installed modules.
 type PluginExporter interface {
-	// ExportPlugin returns a module's bytes: of the newest one where several have the name.
+	// ExportPlugin returns the bytes of a module. If several have the name, it returns the newest.
 	ExportPlugin(ctx context.Context, plugin string) ([]byte, error)
 }
 
-// BackupOption changes one backup.
+// BackupOption configures one backup.
 type BackupOption func(*BackupOptions)
 
-// BackupOptions are what the options of one backup say together.
+// BackupOptions holds the combined effect of a list of BackupOption values.
 type BackupOptions struct {
-	// Tables are those to back up; all when there are none.
+	// Tables are the tables to back up. Empty means all.
 	Tables []string
-	// Wait is how long the node may take until it has what the other members have. 0 means 30 s.
+	// Wait is how long the node may take to catch up with the other members. Zero means 30 s.
 	Wait time.Duration
 }
 
-// BackupTables leaves out all tables but these, and the handlers that none of these uses.
+// BackupTables limits a backup to the named tables and the handlers that they use.
 func BackupTables(names ...string) BackupOption {
 	return func(o *BackupOptions) { o.Tables = append(o.Tables, names...) }
 }
 
-// BackupWait says how long the node may take until it has what the other members have.
+// BackupWait sets how long the node may take to catch up with the other members before the backup
+// starts.
 func BackupWait(d time.Duration) BackupOption {
 	return func(o *BackupOptions) { o.Wait = d }
 }
@@ -48,30 +51,31 @@ func BackupWait(d time.Duration) BackupOption {
 // GatherBackupOptions applies options in order.
 func GatherBackupOptions(opts ...BackupOption) BackupOptions { return gather(opts) }
 
-// RestoreMode says what becomes of tables that have data when they are restored.
+// RestoreMode selects what a restore does with a table that already has data.
 type RestoreMode string
 
 // The modes of a restore.
 const (
-	// RestoreEmpty refuses them with ErrNotEmpty. It is the default.
+	// RestoreEmpty refuses such a table with ErrNotEmpty. It is the default.
 	RestoreEmpty RestoreMode = ""
-	// RestoreMerge adds what is missing, as siblings where a key has something else. Equal values, the
-	// options of the table and its handler stay as they are.
+	// RestoreMerge adds what is missing. Where a key has a different value, an eventual table gets
+	// the backup's value as a sibling, and a strong table keeps its own. The table's options and
+	// handler are not changed.
 	RestoreMerge RestoreMode = "merge"
-	// RestoreReplace drops them, and makes them anew.
+	// RestoreReplace drops the table and creates it again from the backup.
 	RestoreReplace RestoreMode = "replace"
 )
 
-// RestoreOption changes one restore.
+// RestoreOption configures one restore.
 type RestoreOption func(*RestoreOptions)
 
-// RestoreOptions are what the options of one restore say together.
+// RestoreOptions holds the combined effect of a list of RestoreOption values.
 type RestoreOptions struct {
-	// Tables are those to restore; all of the backup when there are none.
+	// Tables are the tables to restore. Empty means all that the backup has.
 	Tables []string
 	Mode   RestoreMode
-	// Storage is where tables are kept that are made, whatever the backup says; empty means as it
-	// says.
+	// Storage overrides the storage of the eventual tables that the restore creates. Empty means as
+	// recorded in the backup.
 	Storage Storage
 }
 
@@ -80,18 +84,19 @@ func (o RestoreOptions) Wants(table string) bool {
 	return len(o.Tables) == 0 || slices.Contains(o.Tables, table)
 }
 
-// RestoreTables leaves out all tables but these, and the handlers that none of these uses.
+// RestoreTables limits a restore to the named tables and the handlers that they use.
 func RestoreTables(names ...string) RestoreOption {
 	return func(o *RestoreOptions) { o.Tables = append(o.Tables, names...) }
 }
 
-// RestoreAs says what becomes of tables that have data.
+// RestoreAs selects what happens to tables that already have data.
 func RestoreAs(mode RestoreMode) RestoreOption {
 	return func(o *RestoreOptions) { o.Mode = mode }
 }
 
-// RestoreStorage says where tables are kept that the restore makes: one that was on disc in memory, or
-// the other way round.
+// RestoreStorage overrides the storage of the eventual tables that the restore creates, for example
+// to restore a table that was on disk into memory. Strong tables are always stored where the voters
+// store theirs.
 func RestoreStorage(where Storage) RestoreOption {
 	return func(o *RestoreOptions) { o.Storage = where.Canonical() }
 }
@@ -99,23 +104,24 @@ func RestoreStorage(where Storage) RestoreOption {
 // GatherRestoreOptions applies options in order.
 func GatherRestoreOptions(opts ...RestoreOption) RestoreOptions { return gather(opts) }
 
-// Restored says what a restore has written.
+// Restored reports what a restore has written.
 type Restored struct {
 	Tables []RestoredTable `json:"tables"`
-	// Plugins are the modules that were not there, as NAME@NUMBER.
+	// Plugins are the modules that were newly installed, as NAME@NUMBER.
 	Plugins []string `json:"plugins"`
 }
 
-// RestoredTable says what a restore has written of one table.
+// RestoredTable reports what a restore has written to one table.
 type RestoredTable struct {
 	Name string `json:"name"`
-	// Written counts the keys that the restore has changed, Beside those of them that had another
-	// value, and Equal those that it has left alone.
+	// Written counts the keys that the restore changed. Beside counts those among them that had a
+	// different value and now have siblings. Equal counts the keys that already had the backup's
+	// value.
 	Written int `json:"written"`
 	Beside  int `json:"beside"`
 	Equal   int `json:"equal"`
-	// Expired counts the keys that were left out because they have ended.
+	// Expired counts the keys that were skipped because they have expired.
 	Expired int `json:"expired,omitempty"`
-	// Kept counts the keys of a consistent table that were left out because they have another value.
+	// Kept counts the keys of a strong table that were skipped because they have a different value.
 	Kept int `json:"kept,omitempty"`
 }

@@ -5,19 +5,20 @@ import (
 	"fmt"
 )
 
-// CheckSummary counts the laws of a check report: those that a handler must hold and those that are
-// merely good, and how many of each were held.
+// CheckSummary counts the properties in a check report. Needed counts the required properties,
+// which nodes rely on, and Good the recommended ones. NeededHeld and GoodHeld count those of each
+// kind that passed.
 type CheckSummary struct {
 	Needed     int `json:"needed"`
 	NeededHeld int `json:"needed_held"`
 	Good       int `json:"good"`
 	GoodHeld   int `json:"good_held"`
-	// OtherLimits says that the report names other limits than those that the module is installed
+	// OtherLimits reports that the module was checked with limits other than those it is installed
 	// with.
 	OtherLimits bool `json:"other_limits,omitempty"`
 }
 
-// String says it in a few words, such as "ok 14/14" or "2 good broken, with other limits".
+// String returns a short summary, such as "ok 14/14" or "2 good broken, with other limits".
 func (s CheckSummary) String() string {
 	if s.OtherLimits {
 		return s.counts() + ", with other limits"
@@ -38,46 +39,47 @@ func (s CheckSummary) counts() string {
 	return fmt.Sprintf("ok %d/%d", s.NeededHeld+s.GoodHeld, s.Needed+s.Good)
 }
 
-// MaxCheckBytes bounds a check report.
+// MaxCheckBytes is the maximum size of a check report.
 const MaxCheckBytes = 16 << 10
 
-// CheckReport is what programs read of a check report, such as that of PluginInfo.Check. What else
-// stands there is for people.
+// CheckReport is the machine-readable part of the report that 'kvnode plugin check' writes after
+// testing a handler. The report's other fields are meant for people. See PluginInfo.Check.
 type CheckReport struct {
 	// SHA256 identifies the module that was checked, in hex.
 	SHA256 string `json:"sha256"`
-	// Limits are those that the module was checked with; when they are not named, they are taken for
-	// those that it is installed with.
+	// Limits are the limits that the module was checked with. If nil, they are assumed to be those
+	// it is installed with.
 	Limits *Limits `json:"limits,omitempty"`
-	// Laws are one or more.
+	// Laws lists the properties that were checked. There is at least one.
 	Laws []CheckedProperty `json:"laws"`
 }
 
-// CheckedProperty is one law of handlers, and what was found of it.
+// CheckedProperty is the result of checking one property of a handler.
 type CheckedProperty struct {
 	Name string `json:"name,omitempty"`
-	// Needed says that a node relies on it; the others are merely good.
+	// Needed reports that nodes rely on the property. The other properties are only recommended.
 	Needed bool          `json:"needed"`
 	State  PropertyState `json:"state"`
-	// Problem says how the law is broken.
+	// Problem describes how the property is violated.
 	Problem string `json:"problem,omitempty"`
 }
 
-// PropertyState is what was found of a law.
+// PropertyState is the outcome of checking a property.
 type PropertyState string
 
-// The states of a law.
+// The outcomes of checking a property.
 const (
-	// PropertyHeld: nothing was found that breaks it. That is no proof.
+	// PropertyHeld means that no counterexample was found, which is not a proof.
 	PropertyHeld PropertyState = "held"
-	// PropertyBroken: there is a counterexample.
+	// PropertyBroken means that a counterexample was found.
 	PropertyBroken PropertyState = "broken"
-	// PropertyNotApplicable: no conflict was found that the law says anything about. It is not counted.
+	// PropertyNotApplicable means that the check found no conflict to which the property applies.
+	// It is not counted in a CheckSummary.
 	PropertyNotApplicable PropertyState = "not applicable"
 )
 
-// ReadCheck reads the summary of a check report for the module with this SHA-256. The error is
-// ErrBadCheck when it is no CheckReport in JSON of at most MaxCheckBytes, or is about another module.
+// ReadCheck summarizes a check report for the module with the given SHA-256. It returns ErrBadCheck
+// if the report is not a CheckReport in JSON, exceeds MaxCheckBytes, or is about another module.
 func ReadCheck(report []byte, sha256 string) (CheckSummary, error) {
 	var r struct {
 		CheckReport
@@ -99,7 +101,8 @@ func ReadCheck(report []byte, sha256 string) (CheckSummary, error) {
 	return countProperties(r.Laws)
 }
 
-// countedProperty is what counts of a CheckedProperty. The rest of it is for people, and keeps no report out.
+// countedProperty has the fields of a CheckedProperty that the summary needs. The others are not
+// decoded, so that a mistake in them does not invalidate the report.
 type countedProperty struct {
 	Needed bool          `json:"needed"`
 	State  PropertyState `json:"state"`

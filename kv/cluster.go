@@ -6,14 +6,15 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// Release numbers what a node understands of what others write and send. Nodes of two releases
-// share a cluster while it is upgraded, one by one. What a release has brought to frames, records
-// and tokens is used only while every known member understands it; until then all goes on as in the
-// release before.
+// Release is the feature level of a node: it numbers the messages, records and tokens that the node
+// understands. Nodes of two releases share a cluster during a rolling upgrade. A feature of a
+// release is used only while every known member understands it; until then the cluster behaves as
+// in the release before.
 type Release int
 
-// Member is one known node of the cluster. Its HTTP is host:port, with https:// before it if the
-// node speaks TLS, and empty if it serves no HTTP.
+// Member describes one known node of the cluster. HTTP is its address as host:port, prefixed with
+// https:// if it uses TLS, or empty if it does not serve HTTP. Route is its address for other
+// nodes. Incarnation identifies the node's current run.
 type Member struct {
 	Name        string      `json:"name"`
 	Incarnation clock.Actor `json:"incarnation"`
@@ -24,18 +25,19 @@ type Member struct {
 	Ready       bool        `json:"ready"`
 	Restarts    int         `json:"restarts"`
 	Uptime      string      `json:"uptime,omitempty"`
-	// Release is what the node understands of what others write and send; 1 also stands for not
-	// known. What a release has brought is used once every known member understands it.
+	// Release is the node's feature level. It is 1 if unknown.
 	Release Release `json:"release"`
-	// Disc says that the node keeps tables on disc, and counts for the levels of their writes.
+	// Disc reports that the node stores tables on disk, and so counts towards the acknowledgement
+	// level of writes to them.
 	Disc bool `json:"disc,omitempty"`
-	// DiskFull says that only the reserve is left on the disk of this connected node.
+	// DiskFull reports that the node is connected and that only the reserve is left on its disk.
 	DiskFull bool `json:"disk_full,omitempty"`
-	// Seat is its copy of the consistent tables, or nil. Status leaves it out.
+	// Seat describes the node's replica of the strong tables, or is nil if it has none. It is
+	// always nil in Status.Members.
 	Seat *Seat `json:"seat,omitempty"`
 }
 
-// Status describes this node.
+// Status describes the local node. Tables and Keys count eventual tables only.
 type Status struct {
 	Name     string        `json:"name"`
 	Cluster  string        `json:"cluster"`
@@ -44,53 +46,58 @@ type Status struct {
 	Uptime   time.Duration `json:"uptime_ns"`
 	Restarts int           `json:"restarts"`
 	Members  []Member      `json:"members"`
-	// Release is the latest that every known member understands.
+	// Release is the highest feature level that every known member understands.
 	Release Release `json:"release"`
 	Tables  int     `json:"tables"`
 	Keys    int     `json:"keys"`
-	// Conflicts counts keys with siblings.
+	// Conflicts counts the keys that have siblings.
 	Conflicts int `json:"conflicts"`
-	// Incarnations is the number of incarnations, dead ones included, that the longest of the
-	// replicas' clocks names, and ClockBytes its size.
+	// Incarnations is the number of entries in the largest vector clock at this node, including
+	// incarnations that have stopped. ClockBytes is the size of that clock.
 	Incarnations int `json:"incarnations"`
 	ClockBytes   int `json:"clock_bytes"`
-	// Network says what is wrong with the external NATS that the node uses; empty when nothing is.
+	// Network describes a problem with the external NATS server that the node uses. It is empty if
+	// there is none.
 	Network string `json:"network,omitempty"`
-	// Disc says what is wrong with the disc of a node that has one, and what may be lost with it; empty
-	// when nothing is. A loss is told until somebody removes the damaged store that was set aside.
+	// Disc describes a problem with the node's disk and the data that may be lost with it. It is
+	// empty if there is none. A loss is reported until an operator removes the damaged store that
+	// the node has set aside.
 	Disc string `json:"disc,omitempty"`
-	// Consistent is nil where there are no consistent tables.
+	// Consistent describes the node's replica of the strong tables. It is nil if there are no
+	// strong tables.
 	Consistent *ReplicaStatus `json:"consistent,omitempty"`
-	// Findings counts what the self-audit has found at this incarnation: keys whose data broke, and
+	// Findings counts what the self-audit has found during this incarnation: corrupt keys, and
 	// partitions that differ from a peer's.
 	Findings int64 `json:"findings"`
-	// Digest is equal on two nodes when they know the same mutations of all tables.
+	// Digest is equal on two nodes that have seen the same writes to all eventual tables.
 	Digest string `json:"digest"`
-	// Routes says how what travels between nodes is protected: "plain", "tls", or "switching" while
-	// routes from before a reload still stand.
+	// Routes says how traffic between nodes is protected: "plain", "tls", or "switching" while
+	// connections from before a reload are still open.
 	Routes string `json:"routes,omitempty"`
-	// CertificatesEnding says when those of the node's certificates expire that have less than a week
-	// left, by their use: "http", "route" or "nats".
+	// CertificatesEnding holds the expiry times of the node's certificates that have less than a
+	// week left, keyed by use: "http", "route" or "nats".
 	CertificatesEnding map[string]time.Time `json:"certificates_ending,omitempty"`
-	// Exposed says that the node lets in everybody at an address beyond loopback: HTTP without users
-	// or required certificates, or plain routes.
+	// Exposed reports that the node accepts anyone on an address other than loopback: HTTP without
+	// users or required client certificates, or plain routes.
 	Exposed bool `json:"exposed,omitempty"`
-	// Users is the fingerprint of the node's users and their rights; empty when it has none.
+	// Users is the fingerprint of the node's users and their rights. It is empty if the node has no
+	// users.
 	Users string `json:"users,omitempty"`
-	// OtherUsers names the connected members whose users are not those of this node. Every member
-	// holds all data, so these let in whom this node refuses, or the reverse.
+	// OtherUsers lists the connected members whose users differ from this node's. Every member
+	// holds all data, so such a member may admit a client that this node refuses, or the reverse.
 	OtherUsers map[string]UsersMismatch `json:"other_users,omitempty"`
 }
 
-// UsersMismatch says how the users of a member differ from those of the asked node.
+// UsersMismatch says how a member's users differ from those of the local node.
 type UsersMismatch string
 
 // The ways in which users differ.
 const (
-	// UsersDifferent is a member with other users, or other rights.
+	// UsersDifferent means that the member has different users or rights.
 	UsersDifferent UsersMismatch = "different"
-	// UsersNone is a member that asks nobody to log in.
+	// UsersNone means that the member has no users and requires no login.
 	UsersNone UsersMismatch = "none"
-	// UsersUnknown is a member that does not say, as nodes of releases without users do not.
+	// UsersUnknown means that the member does not report its users, as with releases that predate
+	// them.
 	UsersUnknown UsersMismatch = "unknown"
 )

@@ -7,46 +7,47 @@ import (
 	"time"
 )
 
-// Conflict is one entry of the journal.
+// Conflict is an entry in a node's journal of conflicts: one set of siblings of a key in an
+// eventual table, and how it was resolved.
 type Conflict struct {
-	// ID is the same on every node: it names table, key and siblings.
+	// ID is derived from the table, the key and the siblings, so it is the same on every node.
 	ID       string    `json:"id"`
 	Table    string    `json:"table"`
 	Key      string    `json:"key"`
 	Versions []Version `json:"versions"`
-	// Base is the version that all of these have overwritten; nil when there is none or it is not
-	// known.
+	// Base is the common ancestor that all Versions have overwritten. It is nil if there is none or
+	// it is unknown.
 	Base *Version `json:"base,omitempty"`
-	// New says that there is no Base because there never was one: every side has made the key anew.
+	// New reports that there never was a Base: each side created the key independently.
 	New bool `json:"new,omitempty"`
-	// State says what readers see of it while it is open, and then how it ended.
+	// State is what readers see while the conflict is open, and afterwards how it ended.
 	State State `json:"state"`
-	// Verdict is value, delete, keep, error, trap, policy, or empty when this node knows of none,
-	// or of none by the handler in force.
+	// Verdict is a [VerdictKind], [VerdictTrap] or [VerdictPolicy]. It is empty if this node knows
+	// of no verdict, or of none from the active handler.
 	Verdict string `json:"verdict"`
 	Value   []byte `json:"value,omitempty"`
 	Reason  string `json:"reason,omitempty"`
-	// Recorded is the verdict that this node has on record, where State, Verdict, Value and Reason
-	// tell of an open conflict that the handler which gave it is disabled, is not in force any
-	// more, or cannot run now; else nil.
+	// Recorded is the verdict on record if it no longer applies: the conflict is open, and the
+	// handler that gave the verdict is disabled, has been replaced or cannot run now. State,
+	// Verdict, Value and Reason then describe the present situation. Otherwise Recorded is nil.
 	Recorded *Outcome `json:"recorded,omitempty"`
-	// Plugin and SHA256 name the module that judged it.
+	// Plugin and SHA256 identify the module that gave the verdict.
 	Plugin string `json:"plugin,omitempty"`
 	SHA256 string `json:"sha256,omitempty"`
 	Fuel   uint64 `json:"fuel,omitempty"`
-	// Took is how long the handler ran at the node that this one knows the verdict of.
+	// Took is how long the handler ran, at the node where the verdict was computed.
 	Took time.Duration `json:"took_ns,omitempty"`
-	// Merger is the node that had to run the handler for it, as far as this node knows.
+	// Merger is the node that was responsible for running the handler, as far as this node knows.
 	Merger string `json:"merger,omitempty"`
-	// Restarted is the node that restarted because of it.
+	// Restarted is the node that restarted because of the conflict, if any.
 	Restarted string    `json:"restarted,omitempty"`
 	Time      time.Time `json:"time"`
-	// Open says whether the key still has exactly these siblings.
+	// Open reports whether the key still has exactly these siblings.
 	Open bool `json:"open"`
 }
 
-// Inputs are the versions that a handler is given of the conflict: those that are not equal to a
-// later one, as several deletes are. They share the entry's bytes.
+// Inputs returns the versions that a handler receives: Versions without those that equal a later
+// one, such as repeated deletes. The result shares its bytes with c.
 func (c Conflict) Inputs() []Version {
 	var out []Version
 	for i, v := range c.Versions {
@@ -60,9 +61,9 @@ func (c Conflict) Inputs() []Version {
 	return out
 }
 
-// Outcome is the verdict on record, in the state in which it left the conflict: also where the
-// handler that gave it is not in force any more, or is disabled, and when the conflict is over. It
-// shares the entry's bytes. Without a Verdict nobody is known to have judged.
+// Outcome returns the verdict on record and the state in which it left the conflict, even if the
+// handler has since been replaced or disabled, or the conflict has ended. An empty Verdict means
+// that no handler is known to have run. The result shares its bytes with c.
 func (c Conflict) Outcome() Outcome {
 	if c.Recorded != nil {
 		return *c.Recorded
@@ -81,20 +82,21 @@ func (c Conflict) Outcome() Outcome {
 	return o
 }
 
-// Outcome is how a conflict ends under one handler.
+// Outcome is the result of one handler for one conflict.
 type Outcome struct {
 	State State
-	// Verdict is as in a Conflict; empty where nobody has judged.
+	// Verdict is as in Conflict. It is empty if no handler has run.
 	Verdict string
-	// Value is what readers see, if it has at most 64 KiB.
+	// Value is the value that readers see. It is omitted if larger than 64 KiB.
 	Value  []byte
 	Reason string
 }
 
-// VerdictKind is what a handler decided.
+// VerdictKind is the kind of decision that a handler returned.
 type VerdictKind string
 
-// The kinds of verdicts.
+// A handler returns a merged value, deletes the key, keeps the siblings undecided, or reports an
+// error.
 const (
 	VerdictValue  VerdictKind = "value"
 	VerdictDelete VerdictKind = "delete"
@@ -102,126 +104,128 @@ const (
 	VerdictError  VerdictKind = "error"
 )
 
-// What else may stand in a Conflict's Verdict.
+// Further values of Conflict.Verdict.
 const (
-	// VerdictTrap says that the handler trapped.
+	// VerdictTrap means that the handler trapped.
 	VerdictTrap = "trap"
-	// VerdictPolicy says that no handler has decided, but the table's policy.
+	// VerdictPolicy means that the table's Policy decided, not a handler.
 	VerdictPolicy = "policy"
 )
 
-// Resolution is how somebody ends a conflict by hand: exactly one of its fields is set.
+// Resolution says how to end a conflict by hand. Set exactly one field.
 type Resolution struct {
-	// Value becomes the key's value; nil when it is not meant, empty for an empty value.
+	// Value becomes the key's value. Nil means unset; use an empty slice for an empty value.
 	Value []byte
-	// Pick is the number, counted from 1, of the version in the journal's entry that becomes the
-	// key's value; one that is a delete makes it absent.
+	// Pick selects one of Conflict.Versions, counting from 1. Picking a delete removes the key.
 	Pick int
-	// Delete makes the key absent.
+	// Delete removes the key.
 	Delete bool
 }
 
-// Settlement counts what became of the keys that Settle was asked to settle.
+// Settlement counts the keys given to Settle by their outcome.
 type Settlement struct {
-	// Settled keys have one version now, or none: what readers saw before.
+	// Settled keys now have what readers saw as their only version, or are absent if readers saw no
+	// value.
 	Settled int `json:"settled"`
-	// Kept, Failed, Quarantined, Disabled and Unavailable were left as they are, because nobody has
-	// decided; the names are those of State.
+	// Kept, Failed, Quarantined, Disabled and Unavailable keys were left unchanged because there is
+	// no verdict to write. The names are those of [State].
 	Kept        int `json:"kept"`
 	Failed      int `json:"failed"`
 	Quarantined int `json:"quarantined"`
 	Disabled    int `json:"disabled"`
 	Unavailable int `json:"unavailable"`
-	// Single had no conflict, Changed got another version meanwhile.
+	// Single keys had no conflict. Changed keys received another version in the meantime.
 	Single  int `json:"single"`
 	Changed int `json:"changed"`
 }
 
-// JournalOption chooses among the entries of the journal.
+// JournalOption filters a listing of the journal of conflicts.
 type JournalOption func(*JournalOptions)
 
-// JournalOptions are what the options of one listing say together.
+// JournalOptions holds the combined effect of a list of JournalOption values.
 type JournalOptions struct {
-	// Table is the only table, and Key the only key, empty for all. Open leaves out what is over.
+	// Table and Key, unless empty, select one table and one key. Open omits conflicts that have
+	// ended.
 	Table, Key string
 	Open       bool
-	// Limit bounds the number of entries, 0 for none.
+	// Limit is the maximum number of conflicts. Zero means no limit.
 	Limit int
 }
 
-// OfTable chooses the conflicts of one table.
+// OfTable selects the conflicts of one table.
 func OfTable(name string) JournalOption { return func(o *JournalOptions) { o.Table = name } }
 
-// OfKey chooses the conflicts of one key.
+// OfKey selects the conflicts of one key.
 func OfKey(key string) JournalOption { return func(o *JournalOptions) { o.Key = key } }
 
-// OnlyOpen chooses the conflicts whose keys still have exactly these siblings.
+// OnlyOpen selects the conflicts whose keys still have exactly the same siblings.
 func OnlyOpen() JournalOption { return func(o *JournalOptions) { o.Open = true } }
 
-// AtMost chooses the newest n; 0 is no bound.
+// AtMost selects the newest n conflicts. Zero means no limit.
 func AtMost(n int) JournalOption { return func(o *JournalOptions) { o.Limit = n } }
 
-// GatherJournalOptions applies options, the later ones over the earlier ones.
+// GatherJournalOptions applies options in order, so later ones override earlier ones.
 func GatherJournalOptions(opts ...JournalOption) JournalOptions { return gather(opts) }
 
-// ReplayQuery chooses recorded conflicts, and what is to judge them.
+// ReplayQuery selects recorded conflicts and the module to run on them.
 type ReplayQuery struct {
-	// ID is one conflict, or an unambiguous beginning of its ID. Table is, without an ID, the table
-	// whose conflicts are meant.
+	// ID selects one conflict by its ID or an unambiguous prefix. Without an ID, Table selects the
+	// conflicts of one table.
 	ID    string
 	Table string
-	// Limit bounds the number of conflicts, the newest first; 0 for none.
+	// Limit is the maximum number of conflicts, newest first. Zero means no limit.
 	Limit int
-	// Plugin names a module as Activate takes it, an installed or a built-in one; empty means the
-	// handler in force for the conflict's table.
+	// Plugin refers to an installed or built-in module, as in Store.Activate. Empty means the
+	// active handler of each conflict's table.
 	Plugin string
 }
 
-// Replayed is what a module makes of a recorded conflict.
+// Replayed is the result of running a module on a recorded conflict.
 type Replayed struct {
 	ID    string
 	Table string
 	Key   string
-	// Before is what was recorded, After how the conflict would end now.
+	// Before is the recorded outcome, and After the outcome of the replay.
 	Before Outcome
 	After  Outcome
-	// Changed says that a verdict was recorded and After is another.
+	// Changed reports that a verdict was recorded and After differs from it.
 	Changed bool
 	Fuel    uint64
 	Took    time.Duration
 }
 
-// Explainer is a Store that tells how a key stands in the whole cluster.
+// Explainer is a Store that can show the state of a key on every member.
 type Explainer interface {
-	// Explain asks the connected members what they have of a key, for a second at most. An absent key
-	// is no error.
+	// Explain asks the connected members which versions of a key they have, and waits at most one
+	// second. An absent key is not an error. A strong table is ErrUnsupported.
 	Explain(ctx context.Context, table, key string) (Explanation, error)
 }
 
-// Explanation is how a key stands.
+// Explanation is the state of a key across the cluster.
 type Explanation struct {
-	// Entry is what readers see at the node that was asked.
+	// Entry is what readers see at the local node.
 	Entry Entry
-	// Options are the table's, and Handler is the one in force; nil when the policy decides.
+	// Options are the table's options. Handler is its active handler, or nil if the Policy decides.
 	Options TableOptions
 	Handler *Handler
-	// Members are the known nodes by name; of a local table, the one that was asked.
+	// Members are the known nodes, sorted by name. For a local table it is only the local node.
 	Members []MemberVersions
 }
 
-// MemberVersions is what one member has of a key. Versions are named by their Dot.
+// MemberVersions lists the versions of a key that one member has. Each is identified by its
+// Version.Dot.
 type MemberVersions struct {
 	Name string `json:"name"`
-	// Incarnation is what the dots begin with that the member writes now.
+	// Incarnation is the prefix of the dots that the member currently writes.
 	Incarnation string `json:"incarnation"`
 	Self        bool   `json:"self"`
 	Connected   bool   `json:"connected"`
-	// Answered says that the member has told what it has. Otherwise Has is what it has confirmed
-	// earlier, and Lacks what it has not.
+	// Answered reports that the member replied. If it did not, Has and Lacks are based on what it
+	// has confirmed earlier.
 	Answered bool     `json:"answered"`
 	Has      []string `json:"has"`
-	// Lacks are the versions that stand at other members, and that nobody has replaced.
+	// Lacks lists the versions that other members have and that no member has replaced.
 	Lacks []string `json:"lacks"`
-	// Outdated are those of Has that another member has replaced or deleted.
+	// Outdated lists the versions in Has that another member has replaced or deleted.
 	Outdated []string `json:"outdated"`
 }

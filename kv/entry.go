@@ -10,7 +10,9 @@ import (
 	"github.com/kvnode/kvnode/kv/internal/pair"
 )
 
-// Limits of what a client may send.
+// Size limits of requests. MaxBatch is the number of keys in one call, and MaxBatchBytes their
+// total size with values. A batch on a strong table is a transaction, and has the lower limit of
+// ErrTxnTooLarge.
 const (
 	MaxKeyBytes    = 1 << 10
 	MaxValueBytes  = 8 << 20
@@ -19,84 +21,93 @@ const (
 	MaxBatchBytes  = 64 << 20
 )
 
-// State says how an entry's value came about.
+// State says how an entry's value was determined. Entries of strong tables are always Single.
 type State string
 
 // The states of an entry.
 const (
-	// Single: one value, no conflict.
+	// Single means that the key has one version and no conflict.
 	Single State = "single"
-	// Resolved: siblings exist, and the handler or the policy decided.
+	// Resolved means that the key has siblings, and the handler or the Policy has decided the
+	// value.
 	Resolved State = "resolved"
-	// Kept: siblings exist, nobody decided; Value is the latest.
+	// Kept means that the key has siblings and nothing has decided between them. Value is the
+	// latest.
 	Kept State = "kept"
-	// Failed: the handler answered with an error; Value is the latest.
+	// Failed means that the handler returned an error. Value is the latest sibling.
 	Failed State = "failed"
-	// Quarantined: the handler trapped on exactly these siblings; Value is the latest.
+	// Quarantined means that the handler trapped on exactly these siblings. Value is the latest.
 	Quarantined State = "quarantined"
-	// Disabled: the handler is out of service, by hand or because it trapped too often; Value is
-	// the latest.
+	// Disabled means that the handler is disabled, by hand or because it trapped too often. Value
+	// is the latest sibling.
 	Disabled State = "disabled"
-	// Unavailable: the handler cannot run here now, it is tried again; Value is the latest.
+	// Unavailable means that the handler cannot run at this node now, and will be retried. Value is
+	// the latest sibling.
 	Unavailable State = "unavailable"
-	// Pending: siblings exist, and this node has not judged them yet. Only in the journal, as are
-	// those that follow.
+	// Pending means that this node has not run the handler on the siblings yet. This state and the
+	// following ones appear only in the journal.
 	Pending State = "pending"
-	// ByHand: the conflict is over, somebody has resolved it.
+	// ByHand means that the conflict was ended with Store.Resolve.
 	ByHand State = "by_hand"
-	// Settled: the conflict is over, somebody has made what readers saw the only version.
+	// Settled means that the conflict was ended with Store.Settle.
 	Settled State = "settled"
-	// Overwritten: the conflict is over, because of another write or the end of its table. So are,
-	// for a node, resolutions that it was not told of.
+	// Overwritten means that the conflict was ended by another write or by dropping the table. A
+	// node also reports this for a resolution that it was not told about.
 	Overwritten State = "overwritten"
 )
 
-// Version is one sibling of a key.
+// Version is one version of a key: its only one, or one of several siblings. In an eventual table,
+// Stamp is the hybrid logical timestamp of the write and Time its wall-clock part, Actor is the
+// incarnation of the node that made it, and Dot identifies the write uniquely.
 type Version struct {
 	Value []byte          `json:"value"`
 	Stamp clock.Timestamp `json:"stamp"`
 	Time  time.Time       `json:"time"`
 	Actor clock.Actor     `json:"actor"`
 	Dot   string          `json:"dot"`
-	// Deleted says that this version is a delete; it has no value then.
+	// Deleted reports that this version is a delete and has no value.
 	Deleted bool `json:"deleted,omitempty"`
-	// Expires is when this version ends; zero for never.
+	// Expires is the expiry time of this version, or zero if it does not expire.
 	Expires time.Time `json:"expires,omitzero"`
 }
 
-// Entry is what a reader sees of a key. The byte slices belong to the store and must not be
-// changed.
+// Entry is a key as a reader sees it. Its byte slices belong to the store and must not be modified.
+// The fields that describe conflicts are set only for eventual tables.
 type Entry struct {
 	Key   string
 	Value []byte
-	// Deleted says that siblings exist and the handler, or the policy, decided that the key goes:
-	// readers see it as absent.
+	// Deleted reports that readers see the key as absent. For a key with siblings it means that the
+	// handler or the Policy resolved them to a delete.
 	Deleted bool
 	State   State
-	// Siblings are the concurrent versions in canonical order; one when there is no conflict.
+	// Siblings are the concurrent versions, in an order that is the same on all nodes. A key
+	// without a conflict has one, and an absent key none.
 	Siblings []Version
-	// Base is what all siblings of a conflict have overwritten, in what Get and Match return; nil
-	// when there is none or it is not known.
+	// Base is the common ancestor that all siblings have overwritten. It is nil if there is none or
+	// it is unknown. Get and Match set it.
 	Base *Version
-	// New says that there is no Base because there never was one: every side has made the key anew.
+	// New reports that there never was a Base: each side created the key independently.
 	New bool
-	// Context is the opaque token of what this read has seen, for WithContext and IfUnchanged.
+	// Context identifies what this read saw, for use with WithContext and IfUnchanged. It is an
+	// opaque causal context for an eventual table. For a strong table it is the key's version in
+	// decimal, and "0" for an absent key.
 	Context string
-	// Reason says why the handler's verdict is missing: its own error text, or the trap.
+	// Reason says why there is no verdict: it is the handler's error message or the cause of its
+	// trap.
 	Reason string
-	// Conflict is the ID in the journal of what these siblings are; empty when there is one, or
-	// none.
+	// Conflict is the ID of these siblings in the journal. It is empty if there is no conflict.
 	Conflict string
-	// Expires is when the key ends, with the last of its versions, and TTL the time that is left by
-	// the cluster's clock. Both are zero for a key that stays.
+	// Expires is when the key expires, which is when the last of its versions does. TTL is the time
+	// remaining by the cluster's clock. Both are zero for a key that does not expire.
 	Expires time.Time
 	TTL     time.Duration
-	// Persistent says that the key stays although its table has a time to live.
+	// Persistent reports that the key does not expire although its table has a default time to
+	// live.
 	Persistent bool
 }
 
-// KV returns what Put takes to bring the entry back as it was read: its value, or the siblings of a
-// conflict with their base.
+// KV returns the argument for Put that recreates the entry: its value or, for a conflict, its
+// siblings and their base.
 func (e Entry) KV() KV {
 	if len(e.Siblings) < 2 {
 		return KV{Key: e.Key, Value: e.Value, Expires: e.Expires, Persistent: e.Persistent}
@@ -104,43 +115,45 @@ func (e Entry) KV() KV {
 	return KV{Key: e.Key, Siblings: e.Siblings, Base: e.Base, New: e.New, Persistent: e.Persistent}
 }
 
-// KV is a key with its new value, or with several.
+// KV is a key and what Put writes to it.
 type KV struct {
 	Key   string
 	Value []byte
-	// Siblings, when there are any, are what the key gets instead of Value: versions that have not
-	// seen each other, for the handler to judge, in the order in which it is to see them. So the
-	// conflicts of an export come back. Only Value, Deleted and Expires of a Version count.
+	// Siblings, if not empty, are written instead of Value as concurrent versions, in the order in
+	// which the handler is to see them. This is how an import recreates the conflicts of an export.
+	// Only Value, Deleted and Expires of each are used. Strong tables have no siblings.
 	Siblings []Version
-	// Base is what all Siblings have overwritten, if that is known.
+	// Base is the common ancestor of Siblings, if known.
 	Base *Version
-	// New says that there never was a Base: every side has made the key anew.
+	// New says that there never was a Base: each side created the key independently.
 	New bool
-	// Expires is when Value ends. What has no such moment gets the time to live of the write or the
-	// table, unless it is Persistent.
+	// Expires is the expiry time of Value. If it is zero, the time to live of the write or else of
+	// the table applies, unless Persistent is set.
 	Expires    time.Time
 	Persistent bool
 }
 
-// Written is the outcome of a write.
+// Written is the result of a write.
 type Written struct {
-	// Previous are the entries that the write replaced, in the order of the keys; a key that was
-	// absent has an entry without siblings.
+	// Previous holds the entries that the write replaced, in the order of the keys. A key that was
+	// absent has an entry without siblings. See also CallOptions.OmitPrevious.
 	Previous []Entry
-	// Contexts are the keys' contexts after the write, in the order of the keys.
+	// Contexts holds the context of each key after the write, in the order of the keys.
 	Contexts []string
-	// Acked counts the nodes, this one included, that had applied the write when it returned.
+	// Acked counts the nodes, including this one, that had applied the write when the call
+	// returned. On a strong table a majority always has the write, but Acked is 1 unless the level
+	// is AckAll.
 	Acked int
-	// Replaced counts the siblings that the write has replaced, in the order of the keys; nil when
-	// no key had siblings.
+	// Replaced holds the number of siblings that the write replaced, in the order of the keys. It
+	// is nil if no key had siblings.
 	Replaced []int
 }
 
-// Exists says whether readers see a value at the key.
+// Exists reports whether readers see a value at the key.
 func (e Entry) Exists() bool { return len(e.Siblings) > 0 && !e.Deleted }
 
-// Number reads the value as a decimal number, or as the lines of a counter. Without a value it is
-// 0. The error is ErrNotNumber.
+// Number parses the value as a decimal integer or as a counter in the format of package counter. An
+// empty or absent value is 0. The error wraps ErrNotNumber.
 func (e Entry) Number() (n int64, err error) {
 	c, err := counter.Parse(e.Value, 0)
 	if err == nil {
@@ -152,9 +165,12 @@ func (e Entry) Number() (n int64, err error) {
 	return n, nil
 }
 
-// Tag returns what of an Entry's or a Written's context names the versions that stand at the key:
-// it changes with them, and with nothing else. IfUnchanged takes it too. While the cluster has
-// members that do not know tags it is the whole context, which also changes with other keys.
+// Tag returns the part of a context, from an Entry or a Written, that identifies the key's current
+// versions. It changes when they change and at no other time, so it can serve as an ETag.
+// IfUnchanged accepts it in place of the context.
+//
+// For a strong table the tag is the whole context. The same is true for an eventual table while
+// some member's release predates tags; it then also changes with writes to other keys.
 func Tag(context string) string {
 	b, err := base64.RawURLEncoding.AppendDecode(make([]byte, 0, 192), []byte(context))
 	if err != nil {

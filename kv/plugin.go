@@ -5,44 +5,45 @@ import (
 	"time"
 )
 
-// Handler is one handler record: what exactly runs for a table's conflicts.
+// Handler records the activation of a module as a table's handler, with everything that determines
+// how it runs.
 type Handler struct {
 	Plugin string `json:"plugin"`
 	// SHA256 identifies the module, in hex.
 	SHA256 string `json:"sha256"`
-	// Number counts the modules of the plugin's name, for people; 0 when the module is not
-	// installed any more.
+	// Number is the module's PluginInfo.Number, or 0 if it is no longer installed.
 	Number int `json:"number,omitempty"`
-	// Epoch orders records: the highest is in force.
+	// Epoch orders the records of a table. The one with the highest epoch is active.
 	Epoch    uint64    `json:"epoch"`
 	Time     time.Time `json:"time"`
 	Limits   Limits    `json:"limits"`
 	Rewriter int       `json:"rewriter"`
-	// Disabled says that the restart intensity of this module was exceeded, or that it was disabled
-	// by hand; siblings are shown instead.
+	// Disabled reports that the handler was disabled by hand or for trapping too often. Readers
+	// then see the unresolved siblings.
 	Disabled bool `json:"disabled,omitempty"`
-	// Reason says why it is disabled.
+	// Reason says why the handler is disabled.
 	Reason string `json:"reason,omitempty"`
 }
 
-// Limits bound a handler. Zero fields mean the host's defaults.
+// Limits bounds the resources of a handler. Fuel limits the instructions of one call. Zero fields
+// mean the node's defaults.
 type Limits struct {
 	MemoryBytes uint64 `json:"memory_bytes,omitempty"`
 	Fuel        uint64 `json:"fuel,omitempty"`
 	OutputBytes uint64 `json:"output_bytes,omitempty"`
-	// Reset says what a call may find of the calls before it; empty means ResetStrict.
+	// Reset selects whether state survives between calls. Empty means ResetStrict.
 	Reset Reset `json:"reset,omitempty"`
 }
 
-// Reset says what a handler's call may find of the calls before it.
+// Reset selects whether a call of a handler can see state left by earlier calls.
 type Reset string
 
 const (
-	// ResetStrict shows nothing of them: the handler is put back into the state after its
-	// initialisation when a call is over.
+	// ResetStrict restores the module to its state after initialization at the end of every call.
 	ResetStrict Reset = "strict"
-	// ResetNone shows what they left, which saves microseconds, for handlers that do not depend on
-	// it. One that is found to do so is reported, and reset at that node from then on.
+	// ResetNone skips that step, which saves microseconds. It is for handlers whose verdicts do not
+	// depend on earlier calls. If a node detects such a dependence, it reports it and resets the
+	// handler from then on.
 	ResetNone Reset = "none"
 )
 
@@ -50,62 +51,63 @@ const (
 type PluginInfo struct {
 	Name   string `json:"name"`
 	SHA256 string `json:"sha256"`
-	// Number counts the modules of this name in the order in which they were installed. It is for
-	// people: two sides of a split may give it twice.
+	// Number numbers the modules of one name in the order of installation. It is meant for people
+	// and is not unique: both sides of a network split may assign the same number.
 	Number    int       `json:"number"`
 	Size      int       `json:"size"`
 	Installed time.Time `json:"installed"`
 	Limits    Limits    `json:"limits"`
 	Rewriter  int       `json:"rewriter"`
-	// Builtin says that it is the handler that this node brings along under the name.
+	// Builtin reports that the module is this node's built-in handler of that name.
 	Builtin bool `json:"builtin,omitempty"`
-	// Here says whether all its bytes have arrived at this node.
+	// Here reports whether the whole module has been replicated to this node.
 	Here bool `json:"here"`
-	// Tables are those whose conflicts it judges now.
+	// Tables lists the tables whose active handler it is.
 	Tables []string `json:"tables"`
-	// CandidateFor are those that go on with another module of this name, or have disabled theirs;
-	// Activate lets this one judge them.
+	// CandidateFor lists the tables that use another module of this name, or whose handler is
+	// disabled. Store.Activate switches them to this module.
 	CandidateFor []string `json:"candidate_for,omitempty"`
-	// Shadows are those in which it runs beside the handler in force, without effect.
+	// Shadows lists the tables whose shadow it is.
 	Shadows []string `json:"shadows,omitempty"`
-	// Checked counts what the module's check report says; nil without a report.
+	// Checked summarizes the module's check report. It is nil if there is none.
 	Checked *CheckSummary `json:"checked,omitempty"`
-	// Check is the whole report, a CheckReport with more in it for people, Imports are the functions
-	// of the host that the module uses, Runs counts what came of it at this node. Only Plugin fills
-	// them.
+	// Check is the full check report, a CheckReport with further fields for people. Imports lists
+	// the host functions that the module uses, and Runs has its statistics at this node. Only
+	// Store.Plugin sets these three.
 	Check   json.RawMessage `json:"check,omitempty"`
 	Imports []string        `json:"imports,omitempty"`
 	Runs    *RunStats       `json:"runs,omitempty"`
 }
 
-// RunStats counts what came of the runs of a module at one node, for readers and as the merger,
-// since its first incarnation in this process.
+// RunStats counts the runs of a module at one node since the process started, both for readers and
+// as the merger.
 type RunStats struct {
 	Runs uint64 `json:"runs"`
-	// Values, Deletes, Keeps and Errors are verdicts.
+	// Values, Deletes, Keeps and Errors count the verdicts of each kind.
 	Values  uint64 `json:"values"`
 	Deletes uint64 `json:"deletes"`
 	Keeps   uint64 `json:"keeps"`
 	Errors  uint64 `json:"errors"`
 	Traps   uint64 `json:"traps"`
-	// Failures are runs that this node could not make.
+	// Failures counts the runs that the node was unable to carry out.
 	Failures uint64 `json:"failures"`
 	Fuel     uint64 `json:"fuel"`
-	// Took is the time that all runs took together, waiting for an instance included, and loading
-	// the module not.
+	// Took is the total time of all runs. It includes waiting for a free instance, but not loading
+	// the module.
 	Took time.Duration `json:"took_ns"`
 }
 
-// InstallOption changes one installation.
+// InstallOption configures one installation.
 type InstallOption func(*InstallOptions)
 
-// InstallOptions is what the options of an installation come to.
+// InstallOptions holds the combined effect of a list of InstallOption values.
 type InstallOptions struct {
-	// Check is the report of WithCheck, empty for none.
+	// Check is the argument of WithCheck, or empty.
 	Check json.RawMessage
 }
 
-// WithCheck lets a check report come along with the module; see ReadCheck. An empty one is none.
+// WithCheck attaches a check report to the module; see [ReadCheck]. An empty report is the same as
+// none.
 func WithCheck(report []byte) InstallOption {
 	return func(o *InstallOptions) { o.Check = report }
 }
@@ -113,25 +115,26 @@ func WithCheck(report []byte) InstallOption {
 // GatherInstallOptions applies options in order.
 func GatherInstallOptions(opts ...InstallOption) InstallOptions { return gather(opts) }
 
-// ShadowReport says what a table's shadow has been found to change, as far as this node knows.
+// ShadowReport compares a table's shadow with its active handler, as far as this node knows.
 type ShadowReport struct {
 	Table   string
 	Handler Handler
-	// Compared counts conflicts, each once: those that would end equally, and those that would end
-	// differently.
+	// Compared counts distinct conflicts. It is the sum of Equal, for which both gave the same
+	// outcome, and Different.
 	Compared  int
 	Equal     int
 	Different int
-	// Errors and Traps count what the shadow answered, among Compared.
+	// Errors and Traps count the compared conflicts on which the shadow returned an error or
+	// trapped.
 	Errors int
 	Traps  int
-	// Differences are the latest of the different ones, newest first.
+	// Differences lists the most recent conflicts with different outcomes, newest first.
 	Differences []Difference
 }
 
-// Difference is a conflict that would end differently under the shadow.
+// Difference is a conflict that the shadow resolves differently from the active handler.
 type Difference struct {
-	// ID names the conflict in the journal.
+	// ID identifies the conflict in the journal.
 	ID     string
 	Key    string
 	Live   Outcome
@@ -139,20 +142,21 @@ type Difference struct {
 	Time   time.Time
 }
 
-// LogLine is something that a handler has printed, or why it trapped.
+// LogLine is a line that a handler printed, or the cause of a trap.
 type LogLine struct {
 	Time time.Time
-	// Node is where the handler ran; empty when the node is of a release that does not tell.
+	// Node is where the handler ran. It is empty if that node's release does not report it.
 	Node string
-	// SHA256 is the module's.
+	// SHA256 identifies the module.
 	SHA256 string
-	// Level is debug, info, warn, error, or trap.
+	// Level is debug, info, warn, error or trap.
 	Level string
 	Text  string
-	// Table and Key say on what it trapped; they are empty for what was printed.
+	// Table and Key identify the conflict on which the handler trapped. They are empty for printed
+	// lines.
 	Table string
 	Key   string
 }
 
-// LevelTrap is the level of a line that says why a handler trapped.
+// LevelTrap is the Level of a line that gives the cause of a trap.
 const LevelTrap = "trap"

@@ -5,59 +5,69 @@ import (
 	"iter"
 )
 
-// Scanner is a Store that reads many keys in one call. Each key is read by itself: writes meanwhile
-// may be seen or not. Errors: ErrBadPattern, ErrBadToken, ErrNoTable, ErrNotReady.
+// Scanner is a Store that reads many keys in one call. On an eventual table each key is read
+// independently, so concurrent writes may or may not be seen. On a strong table each read sees one
+// snapshot. Errors: ErrBadPattern, ErrBadToken, ErrNoTable, ErrNotReady.
 type Scanner interface {
-	// GetMany returns an entry for each of at most MaxBatch keys, in their order. An absent key is no
-	// error: see [Entry.Exists].
+	// GetMany returns one entry for each of at most MaxBatch keys, in the same order. An absent key
+	// is not an error; see [Entry.Exists].
 	GetMany(ctx context.Context, table string, keys []string) ([]Entry, error)
-	// Scan yields the entries that a query selects, in the order of their keys' bytes. An ordered_set
-	// has that order; a set looks at all its keys first.
+	// Scan yields the entries that a query selects, in the byte order of their keys. An eventual
+	// table of type Set has no ordered index, and must look at all its keys first.
 	Scan(ctx context.Context, table string, q Query) iter.Seq2[Entry, error]
-	// Count says how many entries Scan would yield. It takes no After.
+	// Count returns the number of entries that Scan would yield. The query must not have After.
 	Count(ctx context.Context, table string, q Query) (int, error)
-	// DeleteMatching deletes the keys that a pattern selects, a batch at a time, and says how many,
-	// also with an error. The pattern must have a Key or a JSONKey, and no Value.
+	// DeleteMatching deletes the keys that a pattern selects and returns their number, even with an
+	// error. It works in batches and is not atomic. The pattern must have a Key or a JSONKey, and
+	// no Value.
 	DeleteMatching(ctx context.Context, table string, p Pattern, opts ...WriteOption) (int, error)
 }
 
-// Query selects the entries for which all of its fields hold. The zero Query selects all.
+// Query selects the entries that satisfy all of its fields. The zero Query selects all entries.
 type Query struct {
 	Pattern
 
-	// Prefix is what the keys begin with.
+	// Prefix selects the keys that start with these bytes.
 	Prefix string
-	// From is the least key, and To the first that is too great, whichever way the keys are read.
+	// From is the inclusive lower bound of the keys and To the exclusive upper bound, even with
+	// Reverse. Empty means unbounded.
 	From, To string
-	// Reverse begins with the greatest key.
+	// Reverse yields the keys in descending order.
 	Reverse bool
-	// AnyOrder lets a set yield its keys as it has them, unless Reverse is set: a page then costs no
-	// look at the keys of other pages. That order is the same at all nodes.
+	// AnyOrder lets an eventual table of type Set yield keys in the order of its index, so that
+	// reading a page does not have to look at all keys. That order is the same on all nodes.
+	// Reverse overrides it.
 	AnyOrder bool
-	// Limit is the most entries; 0 for all.
+	// Limit is the maximum number of entries. Zero means no limit.
 	Limit int
-	// KeysOnly leaves out everything of an entry but its Key, and Deleted.
+	// KeysOnly omits all fields of an entry except Key and Deleted.
 	KeysOnly bool
-	// After is the Next of a page that any node has returned for the same query.
+	// After continues after an earlier page. It is the Page.Next that any node returned for the
+	// same query.
 	After string
 }
 
-// Page is some of the entries that a query selects.
+// Page is one page of the entries that a query selects.
 type Page struct {
 	Entries []Entry
-	// Next is the After of the following page; empty when this is the last one.
+	// Next is the cursor to pass as Query.After for the next page. It is empty on the last page.
 	Next string
 }
 
-// Pattern selects entries. Key is a glob, all keys when empty ('*', '?', '[a-z]', '\' quotes).
-// Value, when not empty, is a glob too, or a partial JSON value when it begins with '{' or '[': the
-// string "_" in it matches anything. In a glob that is not UTF-8 each byte is a character.
+// Pattern selects entries by key and value. Empty fields match everything.
+//
+// Key is a glob: '*' matches any text, '?' one character and '[a-z]' a class, and '\' escapes the
+// next character. In a glob that is not valid UTF-8, each byte is a character.
+//
+// Value is a JSON pattern if it starts with '{' or is a JSON array, and otherwise a glob. In a JSON
+// pattern an object matches any object that has at least the given members, an array must match
+// element by element, and the string "_" matches anything.
 type Pattern struct {
 	Key   string
 	Value string
-	// Deleted lets Match also yield the conflicts of which the handler, or the policy, decided that
-	// the key goes: an export without them would lose their versions.
+	// Deleted makes Match also yield the conflicts that were resolved to a delete. An export needs
+	// them, or it would lose their siblings.
 	Deleted bool
-	// JSONKey, when not empty, selects the keys that are JSON and match it as a partial JSON value.
+	// JSONKey, if not empty, is a JSON pattern that the key must match as well.
 	JSONKey string
 }

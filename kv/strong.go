@@ -10,99 +10,113 @@ type Consistency string
 
 // The kinds of table.
 const (
-	// Eventual tables are always writable. TableInfo leaves it out.
+	// Eventual tables are eventually consistent: they stay writable during a network split, and
+	// concurrent writes become siblings. This is the default, which TableInfo reports as empty.
 	Eventual Consistency = "eventual"
-	// Strong tables are consistent: a majority agrees on each write, and they have transactions.
+	// Strong tables are strongly consistent: a majority of the voters commits each write, reads are
+	// linearizable, and transactions are serializable across all strong tables.
 	Strong Consistency = "strong"
 )
 
-// CallOptions say how a consistent table is asked.
+// CallOptions adjusts calls on strong tables. Pass it with [WithCallOptions]. Eventual tables
+// refuse AtLeast with ErrUnsupported and ignore the other fields.
 type CallOptions struct {
-	// Local lets a read take the asked node's copy as it is, also without a majority.
+	// Local lets a read use the local node's replica as it is. Such a read works without a
+	// majority, but may be stale.
 	Local bool
-	// AtLeast lets a read wait until the copy has this version.
+	// AtLeast makes a read wait until the replica has reached this version.
 	AtLeast uint64
-	// IdempotencyKey names one write. For an hour the same write with the same key is not applied
-	// again, at any node, and gets the first answer. Tables that are always writable ignore it.
+	// IdempotencyKey identifies one write. For an hour, repeating the write with the same key at
+	// any node does not apply it again, and returns the first result. Use it to retry after
+	// ErrOutcomeUnknown. Dropping a table, clearing it and deleting by pattern refuse a key.
 	IdempotencyKey string
-	// OmitPrevious says that nobody looks at Written.Previous, so that a put need not read its key, nor an idempotency key keep that value.
+	// OmitPrevious declares that the caller does not need Written.Previous. A put then does not
+	// have to read its key, and the old value is not stored with an idempotency key.
 	OmitPrevious bool
-	// Report, unless it is nil, is told what an answer rests on, in the caller's goroutine.
+	// Report, if not nil, receives the version that the call read or wrote. It runs in the caller's
+	// goroutine.
 	Report func(VersionInfo)
 }
 
-// VersionInfo is the state of all consistent tables that was read, or that a write has made.
+// VersionInfo identifies the state of the strong tables that a call read or that its write
+// produced. All strong tables share one Version, which grows with each transaction.
 type VersionInfo struct {
 	Version uint64
-	// Staleness is how long ago the copy of a local read was last known to be up to date. It is
-	// Forever if it has reached no leader since its node started.
+	// Staleness is set for local reads: it is how long ago the replica was last known to be up to
+	// date. It is Forever if the replica has not reached a leader since its node started.
 	Staleness time.Duration
 }
 
 type callOptionsKey struct{}
 
-// WithCallOptions returns a context whose calls have these terms.
+// WithCallOptions returns a context that applies the options to every call made with it.
 func WithCallOptions(ctx context.Context, t CallOptions) context.Context {
 	return context.WithValue(ctx, callOptionsKey{}, t)
 }
 
-// CallOptionsOf returns what WithCallOptions has put into a context, or the zero Terms.
+// CallOptionsOf returns the options set by WithCallOptions, or the zero value.
 func CallOptionsOf(ctx context.Context) CallOptions {
 	t, _ := ctx.Value(callOptionsKey{}).(CallOptions)
 	return t
 }
 
-// StrongTableReporter is a Store that heeds Terms.
+// StrongTableReporter is a Store that honors CallOptions.
 type StrongTableReporter interface {
-	// HasConsistentTables is false while no answer would be reported, so that callers can save the effort. It never waits.
+	// HasConsistentTables reports whether there may be strong tables. While it is false
+	// CallOptions.Report is never called, so callers can skip setting it. It never blocks.
 	HasConsistentTables() bool
 }
 
-// VoterManager is a Store with voters for consistent tables.
+// VoterManager is a Store that manages the Raft membership of its strong tables.
 type VoterManager interface {
-	// Voters says who votes, as far as the asked node knows.
+	// Voters lists the replicas and their roles, as far as the local node knows.
 	Voters(ctx context.Context) (Voters, error)
-	// SetVoters gives the votes to these nodes, which must be there and have data directories, and
-	// fixes their number. Without names the number may grow again. It needs a majority of the present
-	// voters. After ErrOutcomeUnknown the change may still be made, and the call may be repeated.
+	// SetVoters makes the named nodes the voters, and fixes their number. They must be connected
+	// and have data directories. With no names, the number may grow automatically again.
+	//
+	// It needs a majority of the current voters. After ErrOutcomeUnknown the change may still take
+	// effect, and the call is safe to repeat.
 	SetVoters(ctx context.Context, names []string) error
 }
 
-// Voters lists the copies of the consistent tables.
+// Voters lists the replicas of the strong tables, both voters and learners.
 type Voters struct {
-	// Seats are in the order of the nodes' names. A node that has no copy knows none.
+	// Seats are sorted by node name. A node without a replica reports none.
 	Seats []Seat `json:"seats"`
-	// Fixed says that the number of voters was chosen, and does not grow.
+	// Fixed reports that the number of voters was set explicitly and does not grow automatically.
 	Fixed bool `json:"fixed"`
-	// Changing says that a change of the seats is under way.
+	// Changing reports that a membership change is in progress.
 	Changing bool `json:"changing"`
 }
 
-// Seat is one copy of the consistent tables.
+// Seat describes one replica of the strong tables. A seat belongs to a data directory, not to a
+// node name. A replica that does not vote is a learner.
 type Seat struct {
 	Node      string `json:"node"`
 	Votes     bool   `json:"votes"`
 	Leads     bool   `json:"leads"`
 	Connected bool   `json:"connected"`
-	// Lost says that the node has come back with another disc than this one.
+	// Lost reports that the node has come back without the data directory that held this replica.
 	Lost bool `json:"lost"`
-	// Lag is by how many transactions a connected copy is behind the foremost. Nodes tell that four
-	// times a second.
+	// Lag is the number of transactions by which a connected replica trails the most advanced one.
+	// Nodes report their progress four times a second.
 	Lag uint64 `json:"lag"`
-	// Behind says that a connected copy lacks entries that the local node applied seconds ago.
+	// Behind reports that a connected replica lacks entries that the local node applied seconds
+	// ago.
 	Behind bool `json:"behind,omitempty"`
 }
 
-// ReplicaStatus is how a node's copy of the consistent tables is.
+// ReplicaStatus describes a node's replica of the strong tables.
 type ReplicaStatus struct {
 	Version uint64 `json:"version"`
-	// Leader is the node that this one follows, or itself; empty while it knows none.
+	// Leader is the name of the Raft leader, which may be this node. It is empty while none is
+	// known.
 	Leader string `json:"leader,omitempty"`
-	// Problem says why the node cannot serve these tables; empty when it can.
+	// Problem says why the node cannot serve strong tables. It is empty if it can.
 	Problem string `json:"problem,omitempty"`
 }
 
-// Names returns those of the voters. That of a lost disc says so.
+// Names returns the names of the voters for display. A lost seat is marked as such.
 func (v Voters) Names() (names []string) {
 	for _, s := range v.Seats {
 		switch {
@@ -115,26 +129,28 @@ func (v Voters) Names() (names []string) {
 	return names
 }
 
-// Recoverer is a Store that can mend the group of voters of its consistent tables.
+// Recoverer is a Store that can repair the Raft group of its strong tables.
 type Recoverer interface {
-	// Recover goes on from the most advanced copy that can be reached, when a majority of the voters is
-	// gone for good. What only the lost had is gone. They must all be named; without names nothing is
-	// done, and the result says what would be.
+	// Recover forces a new group after a majority of the voters is permanently lost, starting from
+	// the most advanced reachable replica. Writes that only the lost voters had are gone. The
+	// caller must name exactly the lost voters. With no names it is a dry run that reports what
+	// would happen.
 	Recover(ctx context.Context, lost []string) (Recovery, error)
-	// Adopt puts the consistent tables of the asked node beside those of the others, as NAME.GROUP, and
-	// lets its group's nodes join these. It is for the smaller of two groups that have met, and for a
-	// node that a recovery has left behind. If it breaks off, it is to be repeated at the same node.
+	// Adopt copies the local node's strong tables into another group, as NAME.GROUP, and makes the
+	// nodes of its own group join that one. Use it on the smaller of two groups that have met, or
+	// on a node that a recovery has left behind. If it is interrupted, repeat it at the same node.
 	Adopt(ctx context.Context) ([]RestoredTable, error)
 }
 
-// Recovery says how consistent tables go on after the loss of a majority.
+// Recovery is the plan or the result of [Recoverer.Recover].
 type Recovery struct {
-	// Lost are the voters that are away, or back with another disc.
+	// Lost names the voters that are unreachable or have come back with a different disk.
 	Lost []string `json:"lost"`
-	// Node has the most advanced copy, and is the only voter afterwards.
+	// Node has the most advanced replica, and is the only voter afterwards.
 	Node string `json:"node"`
-	// Version is that of its copy: later writes may be gone, though they were answered.
+	// Version is the version of that replica. Later writes may be lost even though they were
+	// acknowledged.
 	Version uint64 `json:"version"`
-	// Done says that the recovery was made.
+	// Done reports that the recovery was carried out. It is false for a dry run.
 	Done bool `json:"done"`
 }

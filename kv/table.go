@@ -7,68 +7,71 @@ import (
 	"time"
 )
 
-// TableType says how a table's keys are indexed.
+// TableType selects how a table's keys are indexed.
 type TableType string
 
 // The table types.
 const (
-	// Set indexes keys by hash: fastest, no order.
+	// Set indexes keys by hash, which is fastest but unordered. A strong table keeps its keys in
+	// order whatever its type.
 	Set TableType = "set"
-	// OrderedSet keeps keys in order: Match with a literal prefix is a range scan.
+	// OrderedSet keeps keys in order, so that a pattern with a literal prefix is a range scan.
 	OrderedSet TableType = "ordered_set"
 )
 
-// AckLevel says how many nodes have applied a write when it returns.
+// AckLevel selects how many nodes must have applied a write before the call returns. A write to a
+// strong table always waits for a majority of the voters, so only AckAll changes anything there.
 type AckLevel string
 
 // The acknowledgement levels.
 const (
 	// AckLocal returns once this node has applied the write.
 	AckLocal AckLevel = "local"
-	// AckOne waits for one node besides this one.
+	// AckOne waits for one other node.
 	AckOne AckLevel = "one"
-	// AckQuorum waits for a majority of the known members, this node included.
+	// AckQuorum waits for a majority of the known members, including this node.
 	AckQuorum AckLevel = "quorum"
-	// AckAll waits for every connected member. A member that leaves meanwhile is not waited for.
+	// AckAll waits for every connected member. It stops waiting for a member that disconnects.
 	AckAll AckLevel = "all"
 )
 
-// AckLevels are all levels, in the order above.
+// AckLevels returns all levels, from AckLocal to AckAll.
 func AckLevels() []AckLevel { return []AckLevel{AckLocal, AckOne, AckQuorum, AckAll} }
 
-// Policy says what a reader sees of a conflict that no handler decides.
+// Policy selects what readers see of a conflict in an eventual table that has no handler.
 type Policy string
 
-// The policies for tables without a handler.
+// The policies.
 const (
-	// Keep shows the latest value and says that there are siblings.
+	// Keep shows the latest value and reports the siblings as unresolved.
 	Keep Policy = "keep"
-	// LWW shows the version with the latest stamp; where that is a delete, the key is absent.
+	// LWW (last writer wins) shows the version with the latest timestamp. If that is a delete, the
+	// key is absent.
 	LWW Policy = "lww"
-	// RestartNode is LWW, and the merging node restarts once for each conflict.
+	// RestartNode is like LWW, and also restarts the merging node once for each conflict.
 	RestartNode Policy = "restart"
 )
 
-// Deletes says what becomes of a delete that a concurrent put has not seen, nor it the put.
+// Deletes selects what happens in an eventual table when a delete and a put are concurrent.
 type Deletes string
 
-// What becomes of deletes.
+// The treatments of concurrent deletes.
 const (
-	// HiddenDeletes lets the put win unseen.
+	// HiddenDeletes lets the put win, without a conflict.
 	HiddenDeletes Deletes = "hidden"
-	// VisibleDeletes keeps the delete as a version without a value beside the put, so that the
-	// handler decides.
+	// VisibleDeletes keeps the delete as a sibling without a value, so that the handler decides.
 	VisibleDeletes Deletes = "visible"
 )
 
-// Storage says where a table is kept.
+// Storage selects where a table is stored.
 type Storage string
 
-// Where tables are kept.
+// The kinds of storage.
 const (
-	// InMemory keeps a table in the memory of its nodes alone. TableInfo leaves it out.
+	// InMemory stores a table only in the memory of its nodes. TableInfo may report it as empty.
 	InMemory Storage = "memory"
-	// OnDisk keeps a table on disc too, so that it outlives the processes.
+	// OnDisk also stores a table on disk, so that it survives when all nodes stop. Its value is
+	// spelled "disc"; see [Storage.Canonical].
 	OnDisk Storage = "disc"
 )
 
@@ -81,19 +84,23 @@ func (s Storage) Canonical() Storage {
 	return s
 }
 
-// Sync says whether writes to a table on disc wait until they are there.
+// Sync selects whether a write to a table on disk waits for the disk. It is one of the constants,
+// or a duration such as "100ms" for which writes may remain only in memory. Strong tables allow
+// only SyncAlways.
 type Sync string
 
-// When a table on disc is written there.
+// The sync modes.
 const (
-	// SyncAlways acknowledges a write once it is on disc at every node that counts for its level.
+	// SyncAlways acknowledges a write once it is on disk at every node that counts towards its
+	// AckLevel.
 	SyncAlways Sync = "always"
-	// SyncNever acknowledges a write once it is in memory there. The disc follows, soon as a rule.
+	// SyncNever acknowledges a write once it is in memory at those nodes. It usually reaches the
+	// disk soon afterwards.
 	SyncNever Sync = "never"
 )
 
-// Patience is for how long changes may wait to be written to disc. It is 0 for SyncAlways, and
-// for what is no Sync.
+// Patience returns how long a write may wait before it is flushed to disk. It is 0 for SyncAlways
+// and for an invalid value.
 func (s Sync) Patience() time.Duration {
 	if s == SyncNever {
 		return MaxSync
@@ -105,66 +112,79 @@ func (s Sync) Patience() time.Duration {
 	return min(max(d, 0), MaxSync)
 }
 
-// MaxSync is the longest time that a Sync may name, and for which changes wait at most.
+// MaxSync is the longest duration that a Sync may specify, and the longest that a write waits to be
+// flushed.
 const MaxSync = 10 * time.Second
 
-// Order says where the writes of a table are decided.
+// Order selects which node orders the writes to a key of an eventual table.
 type Order string
 
-// Where writes are decided.
+// The write orders.
 const (
-	// AnyOrder lets every node take plain writes by itself. TableInfo leaves it out.
+	// AnyOrder lets every node apply unconditional writes by itself. This is the default, which
+	// TableInfo reports as empty.
 	AnyOrder Order = "any"
-	// HomeOrder sends all writes through the homes of their keys, so that connected nodes make no
-	// conflicts. A context is a condition then, and a batch all or nothing for each home.
+	// HomeOrder forwards every write to its key's home node, so that connected nodes create no
+	// conflicts. WithContext then acts as a condition, and a batch is atomic only for the keys of
+	// each home node; see [RefusedKeysError].
 	HomeOrder Order = "home"
 )
 
-// TableAlterer is a Store whose tables can change.
+// TableAlterer is a Store that can change the options of a table.
 type TableAlterer interface {
-	// AlterTable gives a table other options in the whole cluster; zero fields of o stay as they are.
-	// The type and whether it is replicated cannot change: ErrBadOption. With storage OnDisk it returns
-	// once every connected member with a disc has the table there; InMemory drops the sync.
+	// AlterTable changes a table's options in the whole cluster. Zero fields of o are left
+	// unchanged. Changing Type, Local or Consistency is ErrBadOption, and a strong table can change
+	// only Ack and TTL.
+	//
+	// With OnDisk it returns once every connected member that has a disk has stored the table.
+	// InMemory clears Sync.
 	AlterTable(ctx context.Context, name string, o TableOptions) (TableInfo, error)
 }
 
-// TableOptions say what a table is like; see also [TableAlterer]. Zero fields mean the defaults: set, all, keep,
-// hidden, the table's own name.
+// TableOptions configures a table. Zero fields mean the defaults. For an eventual table these are
+// Set, AckAll, Keep, HiddenDeletes and a handler named like the table. For a strong table they are
+// OrderedSet and AckQuorum; it refuses Unresolved, Deletes, Handler, Local and Order with
+// ErrBadOption.
+//
+// When CreateTable finds that the table exists, an empty Storage, Sync, Order or TTL matches
+// whatever the table has.
 type TableOptions struct {
 	Type       TableType `json:"type"`
 	Ack        AckLevel  `json:"ack"`
 	Unresolved Policy    `json:"unresolved"`
 	Deletes    Deletes   `json:"deletes"`
-	// Handler is the plugin that judges this table's conflicts: a built-in one, or one that is
-	// installed, now or later. A name that is misspelt is no error: TableInfo.Active is nil until a
-	// module of that name is there, and meanwhile Unresolved decides.
+	// Handler names the plugin that resolves the table's conflicts. It may be built in, installed
+	// already or installed later, so a misspelled name is not an error. Until a module of that name
+	// exists, TableInfo.Active is nil and Unresolved decides.
 	Handler string `json:"handler"`
 	// Local tables are not replicated.
 	Local bool `json:"local"`
-	// Storage is where the table is kept. For a new table without one the node decides that creates
-	// it; a table that is there agrees with that, also without a Sync.
+	// Storage selects where the table is stored. By default an eventual table follows the
+	// configuration of the node that creates it. A strong table is stored where the voters store
+	// theirs.
 	Storage Storage `json:"storage,omitempty"`
-	// Sync is when a table on disc is written there: SyncAlways, the default, which TableInfo
-	// leaves out; SyncNever; or a time such as "100ms", MaxSync at most.
+	// Sync selects when writes to a table on disk are flushed. The default is SyncAlways, which
+	// TableInfo reports as empty.
 	Sync Sync `json:"sync,omitempty"`
-	// Order is where writes are decided. A table that is there agrees with none.
+	// Order selects which node orders the writes to a key. The default is AnyOrder.
 	Order Order `json:"order,omitempty"`
-	// TTL is the time to live of what is written without one; TableInfo leaves NoTTL out. A table
-	// that is there agrees with the empty one.
+	// TTL is the time to live of keys that are written without one. The default is NoTTL, which
+	// TableInfo reports as empty.
 	TTL TTL `json:"ttl,omitempty"`
-	// Consistency is the kind of table. Only a whole node takes Strong, and no record of the
-	// catalogue or of a backup has it.
+	// Consistency is the kind of table. Strong needs a kvnode.Node, not a bare engine. The field is
+	// not encoded in CBOR, because the catalogue and backups record the kind in other ways.
 	Consistency Consistency `cbor:"-" json:"consistency,omitempty"`
 }
 
-// String names the options as the command line takes them.
+// String formats the options with the names that the command line uses.
 func (o TableOptions) String() string {
 	return fmt.Sprintf("type=%s ack=%s unresolved=%s deletes=%s handler=%s local=%t storage=%s sync=%s order=%s ttl=%s",
 		o.Type, o.Ack, o.Unresolved, o.Deletes, o.Handler, o.Local, cmp.Or(o.Storage, InMemory), cmp.Or(o.Sync, SyncAlways),
 		cmp.Or(o.Order, AnyOrder), cmp.Or(o.TTL, NoTTL))
 }
 
-// TableInfo describes one table at this node.
+// TableInfo describes a table as the local node sees it. Conflicts, Unstable and the handlers apply
+// only to eventual tables.
 type TableInfo struct {
 	Name      string       `json:"name"`
 	Epoch     uint64       `json:"epoch"`
@@ -172,17 +192,18 @@ type TableInfo struct {
 	Keys      int          `json:"keys"`
 	Bytes     int64        `json:"bytes"`
 	Conflicts int          `json:"conflicts"`
-	// Unstable counts the mutations that some known member has not confirmed yet.
+	// Unstable counts the writes that some known member has not confirmed yet.
 	Unstable int `json:"unstable"`
-	// Active is the handler record in force, nil when no handler is installed.
+	// Active is the active handler, or nil if none is installed.
 	Active *Handler `json:"active,omitempty"`
-	// Earlier are the records before it whose modules are installed, the latest last; a bounded
-	// number of them. Rollback goes back to them.
+	// Earlier lists a limited number of previous handlers whose modules are still installed, oldest
+	// first. Store.Rollback returns to them.
 	Earlier []Handler `json:"earlier,omitempty"`
-	// Shadow is the handler that runs beside it without effect, nil when there is none.
+	// Shadow is the table's shadow, or nil; see Store.ActivateShadow.
 	Shadow *Handler `json:"shadow,omitempty"`
-	// RejectedOptions are what another node asked for when both sides of a split created the table.
+	// RejectedOptions holds the options that lost when both sides of a network split created the
+	// table.
 	RejectedOptions []TableOptions `json:"rejected_options,omitempty"`
-	// Voters are the nodes of which a consistent table needs a majority.
+	// Voters names the nodes of which a strong table needs a majority.
 	Voters []string `json:"voters,omitempty"`
 }

@@ -14,20 +14,20 @@ import (
 const (
 	MinTTL = time.Millisecond
 	MaxTTL = 100 * 365 * day
-	// Forever, given to WithTTL, lets a key stay whatever its table says.
+	// Forever, passed to WithTTL, makes a key persistent even if its table has a time to live.
 	Forever time.Duration = math.MaxInt64
 )
 
 const day = units.Day
 
-// TTL is a time to live as people write it: seconds, "90"; a time with units, "1h30m" or "7d"; or
-// NoTTL.
+// TTL is a time to live as text: a number of seconds ("90"), a duration with units ("1h30m", "7d"),
+// or NoTTL.
 type TTL string
 
-// NoTTL lets keys stay for good.
+// NoTTL means that keys do not expire.
 const NoTTL TTL = "none"
 
-// TTLOf writes a time to live in the one way in which tables have it.
+// TTLOf formats a duration in the canonical form that table options use.
 func TTLOf(d time.Duration) TTL {
 	if d == Forever {
 		return NoTTL
@@ -39,7 +39,7 @@ func TTLOf(d time.Duration) TTL {
 	return TTL(strings.Replace(text, "h0m", "h", 1))
 }
 
-// Duration is the time; Forever for NoTTL and for the empty TTL. The error is ErrBadTTL.
+// Duration parses the time to live. NoTTL and the empty TTL are Forever. The error wraps ErrBadTTL.
 func (t TTL) Duration() (time.Duration, error) {
 	if t == "" || t == NoTTL {
 		return Forever, nil
@@ -51,7 +51,7 @@ func (t TTL) Duration() (time.Duration, error) {
 	return d, nil
 }
 
-// parseTime reads a duration, or seconds without a unit.
+// parseTime parses a duration. A number without a unit means seconds.
 func parseTime(text string) (d time.Duration, ok bool) {
 	if strings.Trim(text, "0123456789.") == "" {
 		text += "s"

@@ -2,45 +2,52 @@ package kv
 
 import "context"
 
-// Transactor is a Store with transactions on consistent tables.
+// Transactor is a Store with transactions on strong tables.
 type Transactor interface {
-	// Txn checks the conditions and takes the steps of one branch, all at one moment or none.
+	// Txn evaluates the conditions and runs the steps of one branch, atomically. A condition that
+	// fails is not an error; see TxnResult.Succeeded. An eventual table is ErrUnsupported.
 	Txn(ctx context.Context, t Txn) (TxnResult, error)
 }
 
-// InteractiveTransactor is a Store with transactions in several parts.
+// InteractiveTransactor is a Store with interactive transactions, in which the caller can look at
+// what it has read before it decides what to write.
 type InteractiveTransactor interface {
-	// Converse calls talk once, and commits what its parts have done unless it returns an error. It
-	// returns the version of the writes, or that at which it has read if there were none. After
-	// ErrConflict or ErrLocked nothing is written, and the caller may begin again.
+	// Converse calls talk once, and commits the parts that it ran unless it returns an error. It
+	// returns the version of the commit or, if nothing was written, the version that was read.
+	// After ErrConflict or ErrLocked nothing was written, and the caller may start again.
 	Converse(ctx context.Context, talk func(TxnPart) error) (version uint64, err error)
 }
 
-// TxnPart takes a Txn as a part of a larger transaction. It sees the parts before it; one that fails
-// writes nothing, and its error is for talk to return: over HTTP no commit follows it. Its result has no version, and what the transaction has written has no context.
+// TxnPart runs a Txn as one part of an interactive transaction. A part sees the writes of earlier
+// parts. Its result has no Version, and keys that the transaction has written have no Context yet.
+//
+// A part that fails writes nothing. Return its error from the function given to Converse: over HTTP
+// the transaction can no longer commit.
 type TxnPart func(Txn) (TxnResult, error)
 
-// Txn is a transaction as one request: Then if all conditions hold, otherwise Else.
+// Txn is a transaction in a single request. It runs Then if all conditions in If are true, and
+// otherwise Else. It may span any strong tables.
 type Txn struct {
 	If         []Condition
 	Then, Else []Step
 }
 
-// Condition holds if all hold of its fields that are not nil. It needs one of them.
+// Condition is a test on one key. It is true if all of its non-nil tests pass, and must have at
+// least one.
 type Condition struct {
 	Table, Key string
-	// Version is that of the key's last write, and 0 for an absent key.
+	// Version must equal the version of the key's last write, which is 0 for an absent key.
 	Version *uint64
 	Exists  *bool
 	Value   []byte
-	// Min and Max bound the number at the key, of which an absent one has 0.
+	// Min and Max are inclusive bounds on the integer at the key. An absent key counts as 0.
 	Min, Max *int64
 }
 
-// Op says what a Step does.
+// Op is the operation of a Step.
 type Op string
 
-// What steps do.
+// The operations.
 const (
 	OpGet    Op = "get"
 	OpPut    Op = "put"
@@ -48,22 +55,22 @@ const (
 	OpIncr   Op = "incr"
 )
 
-// Step is one verb on one key. It sees the steps before it.
+// Step is one operation on one key. It sees the effects of the steps before it.
 type Step struct {
 	Op         Op
 	Table, Key string
-	// Value is for OpPut, By for OpIncr, and TTL for both.
+	// Value is used by OpPut, By by OpIncr, and TTL by both.
 	Value []byte
 	By    int64
 	TTL   TTL
 }
 
-// TxnResult is the outcome of a Txn.
+// TxnResult is the result of a Txn.
 type TxnResult struct {
-	// Succeeded says that the conditions held.
+	// Succeeded reports that all conditions were true, so that Then ran.
 	Succeeded bool
-	// Version is that of the writes, or that at which it has read if there were none.
+	// Version is the version of the commit or, if nothing was written, the version that was read.
 	Version uint64
-	// Entries has the key after each OpGet and OpIncr of the branch, in their order.
+	// Entries holds the result of each OpGet and OpIncr of the branch that ran, in order.
 	Entries []Entry
 }

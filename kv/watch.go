@@ -5,45 +5,51 @@ import (
 	"iter"
 )
 
-// Resumer is a Store whose watches go on where an earlier one has ended, at any node.
+// Resumer is a Store whose watches can be resumed, at any node.
 type Resumer interface {
-	// WatchSince is Watch from the Token of a change on. It yields the newest state of each key that
-	// has changed since, deletes included, then [Synced], then what changes. Where that cannot be
-	// told it yields [Restarted] and all entries instead; there is never a gap. Give the pattern with
-	// which the token was got. Errors: ErrBadToken, ErrBadPattern, ErrNoTable, ErrNotReady.
+	// WatchSince is like Watch, but resumes after the change with the given Token. It first yields
+	// what has changed since then, including deletes, then [Synced], then new changes. If the store
+	// can no longer tell what has changed, it yields [Restarted] and all entries instead, so there
+	// is never a gap.
+	//
+	// Use the same pattern as in the watch that returned the token. Errors: ErrBadToken,
+	// ErrBadPattern, ErrNoTable, ErrNotReady.
 	WatchSince(ctx context.Context, table string, p Pattern, since string) (iter.Seq2[Change, error], error)
 }
 
-// What WatchSince takes in place of a token.
+// Values that WatchSince accepts instead of a resume token.
 const (
-	// SinceNow yields what changes from now on.
+	// SinceNow yields only future changes.
 	SinceNow = "now"
-	// SinceStart yields all entries first.
+	// SinceStart yields all current entries first.
 	SinceStart = "start"
 )
 
-// Change is one step of a watched key: its newest state, not every state in between.
+// Change is one event of a watch. A watch on a strong table yields every change once and in order.
+// A watch on an eventual table yields each key's newest state, and may skip the states in between.
 type Change struct {
 	Table string
 	Entry Entry
-	// Deleted says that the key is absent now.
+	// Deleted reports that the key is now absent.
 	Deleted bool
-	// Token lets WatchSince go on after this change.
+	// Token is the resume token with which WatchSince continues after this change.
 	Token string
-	// Mark, unless it is empty, says that this is about the watch and has no Entry. Only WatchSince
-	// yields marks.
+	// Mark, if not empty, makes this an event about the watch itself, without an Entry. Only
+	// WatchSince yields marks.
 	Mark WatchMark
 }
 
-// WatchMark is what a watch says of itself.
+// WatchMark is the kind of an event about the watch itself.
 type WatchMark string
 
 // The marks of a watch.
 const (
-	// Restarted: all entries follow. A key that has not come by the next Synced is absent.
+	// Restarted means that all entries follow. A key that has not been yielded by the next Synced
+	// is absent.
 	Restarted WatchMark = "reset"
-	// Synced: the watch has caught up with the moment at which it began. It comes once.
+	// Synced means that the watch has caught up with the time at which it started. It is yielded
+	// once.
 	Synced WatchMark = "synced"
-	// Progressed: nothing that the pattern selects has changed, and here is a newer token.
+	// Progressed carries a newer token while nothing that the pattern selects has changed.
 	Progressed WatchMark = "progress"
 )

@@ -6,49 +6,54 @@ import (
 	"time"
 )
 
-// WriteOption changes one write.
+// WriteOption configures one write.
 type WriteOption func(*WriteOptions)
 
-// WriteOptions are what the options of one write say together.
+// WriteOptions holds the combined effect of a list of WriteOption values.
 type WriteOptions struct {
-	// Context is the token of WithContext or IfUnchanged, empty for none.
+	// Context is the argument of WithContext or IfUnchanged, or empty.
 	Context string
-	// Unchanged says that the token came from IfUnchanged.
+	// Unchanged reports that Context came from IfUnchanged.
 	Unchanged bool
-	// Ack is the level of WithAck, empty for the table's.
+	// Ack is the argument of WithAck. Empty means the table's level.
 	Ack AckLevel
-	// Exists is what IfPresent or IfAbsent asks for, nil for neither.
+	// Exists is true for IfPresent, false for IfAbsent and nil for neither.
 	Exists *bool
-	// TTL is the time of WithTTL, nil for the table's.
+	// TTL is the argument of WithTTL. Nil means the table's default.
 	TTL *time.Duration
 }
 
-// WithContext makes the write replace only what the read that returned the token has seen; versions
-// unseen by it stay as siblings. Only for writes of one key.
+// WithContext bases a write on an earlier read, given that read's Entry.Context. On an eventual
+// table the write replaces only the versions that the read saw, and any others remain as siblings.
+// On a strong table, or one with [HomeOrder], it is a condition like IfUnchanged. It applies only
+// to writes of one key.
 func WithContext(token string) WriteOption {
 	return func(o *WriteOptions) { o.Context = token }
 }
 
-// IfUnchanged makes the write conditional: ErrConflict unless the key is as the read saw it that
-// returned the token. Several tokens, separated by spaces, ask for one of them to hold. Only for
-// writes of one key.
+// IfUnchanged makes a write a compare-and-swap: it fails with ErrConflict unless the key is still
+// as it was at the read that returned the context. Given several contexts separated by spaces, any
+// one may match. It applies only to writes of one key.
+//
+// On an eventual table the key's home node evaluates the condition, so it is atomic only while the
+// members are connected. Both sides of a network split may succeed, which creates a conflict.
 func IfUnchanged(token string) WriteOption {
 	return func(o *WriteOptions) { o.Context, o.Unchanged = token, true }
 }
 
-// IfAbsent makes the write conditional: ErrConflict when readers see a value at the key. Only for
-// writes of one key, at an [Updater].
+// IfAbsent makes a write fail with ErrConflict if readers see a value at the key. It is as atomic
+// as [IfUnchanged], applies only to writes of one key, and needs an [Updater].
 func IfAbsent() WriteOption {
 	return func(o *WriteOptions) { o.Exists = new(false) }
 }
 
-// IfPresent is the opposite of IfAbsent.
+// IfPresent is the opposite of [IfAbsent]: the write fails if the key is absent.
 func IfPresent() WriteOption {
 	return func(o *WriteOptions) { o.Exists = new(true) }
 }
 
-// WithTTL lets what is written end after a time from MinTTL to MaxTTL, or stay [Forever], whatever
-// the table says. Only at an [Updater].
+// WithTTL sets the time to live of the written keys, overriding the table's default. It is between
+// MinTTL and MaxTTL, or [Forever] for no expiry. It needs an [Updater].
 func WithTTL(ttl time.Duration) WriteOption {
 	return func(o *WriteOptions) { o.TTL = &ttl }
 }
@@ -58,10 +63,10 @@ func WithAck(level AckLevel) WriteOption {
 	return func(o *WriteOptions) { o.Ack = level }
 }
 
-// GatherOptions applies options, the later ones over the earlier ones.
+// GatherOptions applies options in order, so later ones override earlier ones.
 func GatherOptions(opts ...WriteOption) WriteOptions {
 	if len(opts) == 0 {
-		return WriteOptions{} // without an allocation
+		return WriteOptions{} // gather would allocate
 	}
 	return gather(opts)
 }
@@ -74,37 +79,41 @@ func gather[Options any, Option ~func(*Options)](opts []Option) Options {
 	return o
 }
 
-// Updater is a Store whose keys have homes and moments at which they end. Its Put and Delete know
-// [IfAbsent], [IfPresent] and [WithTTL]. While the members see each other these verbs are atomic
-// over the whole cluster.
+// Updater is a Store with atomic updates and expiry. Its Put and Delete also honor [IfAbsent],
+// [IfPresent] and [WithTTL].
+//
+// On a strong table these verbs are always atomic. On an eventual table each runs at the key's home
+// node, so they are atomic across the cluster as long as the members are connected.
 type Updater interface {
-	// Incr adds to the number at a key, of which an absent one has 0; adding 0 writes nothing. The
-	// key ends when it would have; one that had no end gets that of WithTTL. Errors: ErrNotNumber;
-	// ErrConflict for siblings that nobody has decided; and those of Put.
+	// Incr adds to the integer at a key. An absent key counts as 0, and adding 0 writes nothing.
+	// The key keeps its expiry time; a key without one gets that of WithTTL. Errors: ErrNotNumber,
+	// ErrConflict if the key has unresolved siblings, and those of Put.
 	Incr(ctx context.Context, table, key string, by int64, opts ...WriteOption) (Counted, error)
-	// Expire lets a key end after a time from now. Errors: ErrNotFound, ErrBadTTL and those of Put.
+	// Expire sets a key's time to live. Errors: ErrNotFound, ErrBadTTL and those of Put.
 	Expire(ctx context.Context, table, key string, ttl time.Duration, opts ...WriteOption) (Written, error)
-	// Persist lets a key stay for good. Errors: ErrNotFound and those of Put.
+	// Persist removes a key's expiry time. Errors: ErrNotFound and those of Put.
 	Persist(ctx context.Context, table, key string, opts ...WriteOption) (Written, error)
 }
 
-// Counted is the outcome of Incr.
+// Counted is the result of Incr.
 type Counted struct {
 	Written
 
-	// Number is the count after it.
+	// Number is the value after the increment.
 	Number int64
 }
 
-// UpdateFunc returns the next value of a key, given what is there: see [Entry.Exists]. It may be
-// called again, and must not change the entry's bytes. [ErrDeleteKey] and [ErrLeaveKey] are
-// decisions; any other error ends the update and is returned as it is.
+// UpdateFunc computes a key's next value from its current entry, which may be absent (see
+// [Entry.Exists]). It may be called more than once for one update, and must not modify the entry's
+// bytes. It can return [ErrDeleteKey] or [ErrLeaveKey] instead of a value. Any other error aborts
+// the update and is returned unchanged.
 type UpdateFunc func(Entry) ([]byte, error)
 
-// What an UpdateFunc returns in place of a value. Neither comes back as an error.
+// Results that an UpdateFunc can return instead of a value. The update does not report them as
+// errors.
 var (
 	// ErrDeleteKey deletes the key.
 	ErrDeleteKey = errors.New("delete this key")
-	// ErrLeaveKey writes nothing.
+	// ErrLeaveKey leaves the key unchanged.
 	ErrLeaveKey = errors.New("leave this key as it is")
 )

@@ -1,9 +1,9 @@
-// Package health decides whether a cluster is healthy, for `kvnode cluster health` and for
-// GET /v1/cluster/health. The rule is that any one node of a healthy cluster may be taken down. Redundancy
-// that the operator chose not to have is the exception, and is pointed out in notes.
+// Package health decides whether a cluster is healthy, for `kvnode cluster health` and GET
+// /v1/cluster/health. A cluster is healthy if any one node can be taken down. Redundancy that the
+// operator chose not to have is the exception, and is pointed out in notes.
 //
-// Check starts from the report of one node, and asks every member that this node knows. It uses only what
-// all supported releases report, and sends nothing itself.
+// Check starts from the report of one node and queries every member that this node knows. It uses
+// only what all supported releases report, and leaves the I/O to its caller.
 package health
 
 import (
@@ -19,17 +19,17 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// Timeout is how long a member may take to answer, by default.
+// Timeout is the default time that a member has to respond.
 const Timeout = 5 * time.Second
 
-// ExposedWarning is what kv.Status.Exposed means.
+// ExposedWarning is the text shown for kv.Status.Exposed.
 const ExposedWarning = "open beyond loopback: whoever reaches it may do everything; see --users and --cluster-secret-file"
 
-// How healthy a member is.
+// The values of Member.Health.
 const (
 	Healthy     = "healthy"
 	Degraded    = "degraded"    // it serves, but something must be repaired or waited for
-	Unavailable = "unavailable" // it does not answer, or not from the data of the cluster
+	Unavailable = "unavailable" // it does not respond, or cannot serve the cluster's data
 )
 
 // Report is what a node says about itself.
@@ -53,28 +53,29 @@ func Ask(ctx context.Context, node Source) (r Report, err error) {
 	return r, err
 }
 
-// NotAskedError says why a member cannot be asked. It is then assessed by what the others know of it.
+// NotAskedError says why a member cannot be queried. It is then assessed from what the first node
+// knows about it.
 type NotAskedError string
 
 // Error implements error.
 func (e NotAskedError) Error() string { return "not asked: " + string(e) }
 
-// Member is what was found out about one member.
+// Member is the assessment of one member.
 type Member struct {
 	Name     string   `json:"name"`
 	HTTP     string   `json:"http"`
 	Health   string   `json:"health"`
 	Problems []string `json:"problems,omitempty"`
-	// Notes are worth knowing, and change nothing in Health.
+	// Notes are informational and do not affect Health.
 	Notes []string `json:"notes,omitempty"`
 
 	// report is nil unless the member has answered.
 	report *Report
-	// isTransient says that waiting may end a problem.
+	// isTransient reports that some problem may go away by itself.
 	isTransient bool
 }
 
-// Cluster is what was found out about all members.
+// Cluster is the assessment of all members.
 type Cluster []*Member
 
 // Check assesses all members that the first report names. It calls ask concurrently, for each other member that serves HTTP.
@@ -115,7 +116,7 @@ func (c Cluster) Err() error {
 	return errors.New("members that are not healthy: " + strings.Join(names, ", "))
 }
 
-// MayPass reports whether some problem may end by waiting. The others need an operator.
+// MayPass reports whether some problem may go away by itself, so that waiting is worthwhile.
 func (c Cluster) MayPass() bool {
 	return slices.ContainsFunc(c, func(h *Member) bool { return h.isTransient })
 }
@@ -127,7 +128,7 @@ func (c Cluster) named(name string) *Member {
 	return nil
 }
 
-// noteFewMembers says what eventual tables cannot do without a member.
+// noteFewMembers notes which members the eventual tables cannot do without.
 func (c Cluster) noteFewMembers(members []kv.Member) {
 	disks := slices.DeleteFunc(slices.Clone(members), func(m kv.Member) bool { return !m.Disc })
 	for i, m := range members {
@@ -153,13 +154,14 @@ func (h *Member) addProblem(health, problem string) {
 	}
 }
 
-// waitFor records a problem of a member that serves, which may end by itself.
+// waitFor records a problem that may go away by itself, of a member that still serves.
 func (h *Member) waitFor(problem string) {
 	h.addProblem(Degraded, problem)
 	h.isTransient = true
 }
 
-// assess takes the member's answer, and what the first node knows of it.
+// assess evaluates the member's report r, or the error of getting it. m is what the first node
+// knows about the member.
 func (h *Member) assess(m kv.Member, r Report, err error) {
 	switch _, isUnasked := errors.AsType[NotAskedError](err); {
 	case isUnasked:
@@ -177,8 +179,8 @@ func (h *Member) assess(m kv.Member, r Report, err error) {
 	}
 }
 
-// adviseOnAbsent says what to do about each member that is away. One with a disk has a seat in the strong tables, and
-// cannot be forgotten without their majority.
+// adviseOnAbsent says what to do about each unreachable member. A member with a disk has a seat in
+// the strong tables, so forgetting it needs a majority of the voters.
 func (c Cluster) adviseOnAbsent(members []kv.Member) {
 	lacksMajority := c.lacksMajority()
 	for i, m := range members {
@@ -192,7 +194,8 @@ func (c Cluster) adviseOnAbsent(members []kv.Member) {
 	}
 }
 
-// lacksMajority reports whether the strong tables work at no member, and one names recovery as a way out.
+// lacksMajority reports whether no member can serve the strong tables and at least one suggests a
+// recovery.
 func (c Cluster) lacksMajority() (lacks bool) {
 	for _, h := range c {
 		if h.report == nil || h.report.Status.Consistent == nil {

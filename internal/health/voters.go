@@ -10,8 +10,8 @@ import (
 // redundantVoters is the smallest number of voters that can lose one.
 const redundantVoters = 3
 
-// withVoters adds what the strong tables wait for, in the view of any member. It adds a row for a voter
-// that is not a member any more.
+// withVoters adds the problems with voters that any member reports. It adds a row for each voter
+// that is no longer a member.
 func (c Cluster) withVoters(members []kv.Member) Cluster {
 	views := slices.DeleteFunc(slices.Clone(c), func(h *Member) bool { return h.report == nil || len(h.report.Voters.Seats) == 0 })
 	if len(views) == 0 {
@@ -27,7 +27,7 @@ func (c Cluster) withVoters(members []kv.Member) Cluster {
 		c = v.checkSeats(c)
 		v.checkGrowth(c)
 	}
-	if c.Err() == nil { // any other finding says more
+	if c.Err() == nil { // any other problem is more specific
 		for _, h := range views {
 			if h.report.Voters.Changing {
 				h.waitFor("a change of the voters is under way: it ends when the new voters have caught up; see 'kvnode cluster voters'")
@@ -68,7 +68,7 @@ func (v voting) hasDisk(name string) bool {
 	return slices.ContainsFunc(v.members, func(m kv.Member) bool { return m.Name == name && m.Disc })
 }
 
-// checkSeats finds the voters whose vote cannot be counted on.
+// checkSeats reports the voters whose vote cannot be relied on.
 func (v voting) checkSeats(c Cluster) Cluster {
 	for _, s := range v.Seats {
 		switch h := c.named(s.Node); {
@@ -92,7 +92,7 @@ func (v voting) checkSeats(c Cluster) Cluster {
 	return c
 }
 
-// checkGrowth finds the learners whose votes the group needs before it can lose a voter.
+// checkGrowth reports the learners that must be promoted before the group can lose a voter.
 func (v voting) checkGrowth(c Cluster) {
 	voters, spares := v.voters(), v.spares()
 	missing := redundantVoters - len(voters)

@@ -8,7 +8,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// Contents says what is in an archive.
+// Contents summarizes an archive.
 type Contents struct {
 	Made    time.Time        `json:"made"`
 	Release kv.Release       `json:"release"`
@@ -20,11 +20,11 @@ type Contents struct {
 	keys int
 }
 
-// TableContents says what is in an archive of one table.
+// TableContents summarizes one table of an archive.
 type TableContents struct {
 	Name    string          `json:"name"`
 	Options kv.TableOptions `json:"options"`
-	// Handler is the plugin in force, empty when there is none; Disabled says that it does not judge.
+	// Handler is the table's active plugin, or empty. Disabled reports that it is disabled.
 	Handler  string `json:"handler,omitempty"`
 	Disabled bool   `json:"disabled,omitempty"`
 	Keys     int    `json:"keys"`
@@ -34,7 +34,7 @@ type TableContents struct {
 	Bytes int64 `json:"bytes"`
 }
 
-// PluginContents says which module is in an archive.
+// PluginContents describes one module of an archive.
 type PluginContents struct {
 	Name   string `json:"name"`
 	Number int    `json:"number"`
@@ -42,7 +42,7 @@ type PluginContents struct {
 	Size   int    `json:"size"`
 }
 
-// Check reads an archive to its end and says what is in it, or what is wrong with it.
+// Check verifies a whole archive and returns its summary.
 func Check(from io.Reader) (Contents, error) {
 	c := NewContents()
 	for r, err := range Read(from) {
@@ -54,15 +54,15 @@ func Check(from io.Reader) (Contents, error) {
 	return c, nil
 }
 
-// NewContents are those of an archive without records.
+// NewContents returns the summary of an empty archive.
 func NewContents() Contents {
 	return Contents{Tables: []TableContents{}, Plugins: []PluginContents{}}
 }
 
-// Keys counts those of all tables.
+// Keys returns the number of keys in all tables.
 func (c *Contents) Keys() int { return c.keys }
 
-// Add counts a record. Records come in their order.
+// Add adds a record to the summary. Records must be added in the order of the archive.
 func (c *Contents) Add(r Record) {
 	switch {
 	case r.Head != nil:

@@ -18,17 +18,18 @@ import (
 
 const (
 	magic = "kvnode backup "
-	// maxLine bounds the first line.
+	// maxLine is the maximum length of the first line.
 	maxLine = len(magic) + 24
-	// maxBlock bounds what a block unpacks to. One is larger than blockBytes when a single record is.
+	// maxBlock is the maximum decompressed size of a block. A block can far exceed blockBytes if a
+	// single record does.
 	maxBlock = 1 << 30
-	// sumBytes is the size of the checksum behind each block.
+	// sumBytes is the size of the checksum after each block.
 	sumBytes = 8
 )
 
-// Read yields the records of an archive, the head first, and then what is wrong with the archive, if
-// anything: only when nothing is, it was whole. The error is a kv.ErrBadBackup, unless it is the
-// source's own. A record belongs to the caller.
+// Read yields the records of an archive, starting with the head. The archive is known to be
+// complete and intact only if the sequence ends without an error. The error wraps kv.ErrBadBackup
+// unless it comes from the io.Reader. The caller may keep the records.
 func Read(from io.Reader) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		r, err := newReader(from)
@@ -53,7 +54,7 @@ type reader struct {
 	decoder      cbor.DecMode
 	compressed   bytes.Buffer
 	block        []byte
-	// offset is how many bytes were read, and blocks how many blocks.
+	// offset counts the bytes read, and blocks the blocks.
 	offset    int64
 	blocks    int
 	validator validator
@@ -97,7 +98,8 @@ func (r *reader) readVersion() error {
 	return err
 }
 
-// nextBlock reads a block and yields its records. There is no more after the end, or when nobody wants it.
+// nextBlock reads a block and yields its records. It returns false after the final record, or when
+// yield does.
 func (r *reader) nextBlock(yield func(Record, error) bool) (more bool, err error) {
 	if err := r.readBlock(); err != nil {
 		return false, err
@@ -120,7 +122,7 @@ func (r *reader) nextBlock(yield func(Record, error) bool) (more bool, err error
 	return true, nil
 }
 
-// readBlock reads, checks and unpacks the next block.
+// readBlock reads, verifies and decompresses the next block.
 func (r *reader) readBlock() error {
 	r.blocks++
 	header, err := r.read(8)
@@ -150,7 +152,7 @@ func (r *reader) readBlock() error {
 	return nil
 }
 
-// finish makes sure that nothing is missing, and that nothing follows.
+// finish verifies that no record is missing and that nothing follows the final one.
 func (r *reader) finish(e end, rest []byte) error {
 	if e.Records != r.validator.records || len(rest) > 0 {
 		return fmt.Errorf("%w: it has %d records, and its end says %d", kv.ErrBadBackup, r.validator.records, e.Records)
@@ -164,7 +166,8 @@ func (r *reader) finish(e end, rest []byte) error {
 	return nil
 }
 
-// read returns the next bytes, until the next call. Room is taken as they come.
+// read returns the next size bytes, which are valid until the next call. The buffer grows only as
+// data arrives, so a false length cannot exhaust memory.
 func (r *reader) read(size int64) ([]byte, error) {
 	if r.compressed.Reset(); r.compressed.Cap() > maxIdle {
 		r.compressed = bytes.Buffer{}

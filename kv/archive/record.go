@@ -1,11 +1,19 @@
-// Package archive reads and writes backups: a stream of tables with their entries, and of handlers.
+// Package archive reads and writes the backup format: a stream of plugins and of tables with their
+// entries.
 //
-// An archive begins with a line of text, "kvnode backup 1.2". Blocks follow: four bytes that say how
-// long a block is, four bytes that check this length, the block, packed with zstd, and eight bytes
-// that check everything from the first byte of the archive on. A block holds records in CBOR, maps
-// whose keys are small numbers. What a reader does not know in them it passes over, so that a record
-// can get fields, and an archive records, of which it knows nothing; with them the minor version
-// grows. The last record says that it is the last.
+// An archive starts with a line of text, "kvnode backup 1.2", followed by blocks. Each block is:
+//
+//	4 bytes   length of the data, big-endian
+//	4 bytes   checksum of the length
+//	n bytes   data, compressed with zstd
+//	8 bytes   checksum of everything since the start of the archive
+//
+// The data is a sequence of records, each a CBOR map with small integer keys (see [Record]). The
+// head comes first, then the plugins, then each table followed by its entries. A final record holds
+// the number of records, so that truncation is detected.
+//
+// A reader skips fields and records that it does not know. Adding one therefore raises only the
+// minor version.
 package archive
 
 import (
@@ -22,25 +30,25 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// The version of the format that this package writes. It reads all of the same major version.
+// The format version that this package writes. It reads any archive with the same major version.
 const (
 	Major = 1
 	Minor = 2
 )
 
-// Record is one thing in an archive: one of its fields is set, or none when a later minor version has
-// put something there that this one does not know.
+// Record is one item of an archive. One field is set, or none for a kind of record from a later
+// minor version.
 type Record struct {
-	// Head comes first, and once.
+	// Head is the first record, and occurs once.
 	Head *Head `cbor:"1,keyasint,omitempty"`
 	// Plugin is an installed module. All come before the first table.
 	Plugin *Plugin `cbor:"2,keyasint,omitempty"`
-	// Table begins a table; the entries after it are in it.
+	// Table starts an eventual table. The Entry records that follow belong to it.
 	Table *Table `cbor:"3,keyasint,omitempty"`
 	Entry *Entry `cbor:"4,keyasint,omitempty"`
 
-	// Consistent and Row are Table and Entry for a consistent table. They are records of their own, so
-	// that no reader takes it for one that is always writable. Since version 1.2.
+	// Consistent and Row are Table and Entry for a strong table. They are separate kinds of record
+	// so that an older reader skips them instead of restoring an eventual table. Since version 1.2.
 	Consistent *Table `cbor:"6,keyasint,omitempty"`
 	Row        *Entry `cbor:"7,keyasint,omitempty"`
 
@@ -49,14 +57,14 @@ type Record struct {
 
 // Head says where an archive comes from.
 type Head struct {
-	// Made is when it was begun, in milliseconds since 1970.
+	// Made is when the backup started, in Unix milliseconds.
 	Made    int64      `cbor:"1,keyasint"`
 	Release kv.Release `cbor:"2,keyasint"`
 	Cluster string     `cbor:"3,keyasint"`
 	Node    string     `cbor:"4,keyasint"`
 }
 
-// Time is when the archive was begun.
+// Time returns when the backup started.
 func (h Head) Time() time.Time { return time.UnixMilli(h.Made).UTC() }
 
 // Plugin is an installed module with its bytes.
@@ -65,7 +73,7 @@ type Plugin struct {
 	SHA256 string    `cbor:"2,keyasint"`
 	Number int       `cbor:"3,keyasint"`
 	Limits kv.Limits `cbor:"4,keyasint"`
-	// Check is the report that it was installed with, if any.
+	// Check is the check report that the module was installed with, if any.
 	Check  []byte `cbor:"5,keyasint,omitempty"`
 	Module []byte `cbor:"6,keyasint"`
 }
@@ -74,27 +82,28 @@ type Plugin struct {
 type Table struct {
 	Name    string          `cbor:"1,keyasint"`
 	Options kv.TableOptions `cbor:"2,keyasint"`
-	// Handler is in force; nil when there is none. Earlier are those before it, the latest last.
+	// Handler is the active handler, or nil. Earlier lists the previous ones, oldest first.
 	Handler *Handler  `cbor:"3,keyasint,omitempty"`
 	Earlier []Handler `cbor:"4,keyasint,omitempty"`
 }
 
-// Handler names the module that judges, or has judged, a table's conflicts.
+// Handler identifies a module that is or was a table's handler.
 type Handler struct {
 	Plugin   string `cbor:"1,keyasint"`
 	SHA256   string `cbor:"2,keyasint"`
 	Disabled bool   `cbor:"3,keyasint,omitempty"`
-	// ByHand says that somebody has disabled it; else it has trapped too often.
+	// ByHand reports that a user disabled the handler. Otherwise it was disabled for trapping too
+	// often.
 	ByHand bool `cbor:"4,keyasint,omitempty"`
 }
 
 // Entry is a key with all its versions.
 type Entry struct {
 	Key []byte `cbor:"1,keyasint"`
-	// Versions are in canonical order, one of them a value.
+	// Versions are in canonical order. At least one is not a delete.
 	Versions []Version `cbor:"2,keyasint"`
-	// Base is what all of several versions have overwritten, if that is known. New says that there
-	// never was one.
+	// Base is the common ancestor of several versions, if known. New reports that there never was
+	// one.
 	Base *Version `cbor:"3,keyasint,omitempty"`
 	New  bool     `cbor:"4,keyasint,omitempty"`
 }
@@ -104,11 +113,11 @@ type Version struct {
 	Value   []byte          `cbor:"1,keyasint,omitempty"`
 	Stamp   clock.Timestamp `cbor:"2,keyasint"`
 	Deleted bool            `cbor:"3,keyasint,omitempty"`
-	// Expires is when a value ends, in milliseconds since 1970; 0 for never. Since version 1.1.
+	// Expires is the expiry time in Unix milliseconds, or 0 for none. Since version 1.1.
 	Expires int64 `cbor:"4,keyasint,omitempty"`
 }
 
-// End is when the version ends, the zero time for never.
+// End returns the expiry time, or the zero time if there is none.
 func (v Version) End() time.Time {
 	if v.Expires == 0 {
 		return time.Time{}
@@ -121,15 +130,15 @@ type end struct {
 	Records uint64 `cbor:"1,keyasint"`
 }
 
-// validator is what a reader knows of the records before the next one.
+// validator checks that records are valid and come in a valid order.
 type validator struct {
 	records uint64
 	tables  map[string]struct{}
-	// One of these says of which kind the last table is.
+	// takesEntries is set if the current table is eventual, and takesRows if it is strong.
 	takesEntries, takesRows bool
 }
 
-// accept says what is wrong with a record at this place, and goes on behind it.
+// accept validates the next record.
 func (p *validator) accept(r Record) error {
 	if isFirst := p.records == 0; isFirst != (r.Head != nil) {
 		return errors.New("its head is not where it begins")
@@ -181,7 +190,7 @@ func (e *Entry) check() error {
 	return nil
 }
 
-// Equals reports whether readers see the same in both versions.
+// Equals reports whether two versions look the same to a reader.
 func (v Version) Equals(w Version) bool {
 	return v.Deleted == w.Deleted && v.Expires == w.Expires && bytes.Equal(v.Value, w.Value)
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// blockBytes is the size from which on a block is written. Larger ones are packed a little better, and
+// blockBytes is the size at which a block is flushed. Larger blocks compress slightly better and
 // take more memory.
 const blockBytes = 1 << 20
 
-// Writer writes an archive. What it has written is one only when Close has returned nil.
+// Writer writes an archive. The output is valid only after Close has returned nil.
 type Writer struct {
 	to         io.Writer
 	sum        *xxh3.Hasher
@@ -54,7 +54,7 @@ func (w *Writer) Write(r Record) error {
 	return w.flush()
 }
 
-// Close ends the archive. It leaves the destination open.
+// Close finishes the archive. It does not close the destination.
 func (w *Writer) Close() error {
 	defer func() { _ = w.compressor.Close() }()
 	if err := w.encoder.MarshalToBuffer(Record{End: &end{Records: w.records}}, &w.block); err != nil {
@@ -83,11 +83,11 @@ func (w *Writer) flush() error {
 	return w.write(binary.BigEndian.AppendUint64(nil, w.sum.Sum64()))
 }
 
-// maxIdle is how much room a block may leave for the next one: most are small.
+// maxIdle is the largest buffer that is kept for the next block. Most blocks are small.
 const maxIdle = 4 * blockBytes
 
-// lengthChecksum guards the length of a block, so that a reader does not wait for bytes that nobody has
-// written.
+// lengthChecksum protects the length of a block, so that a reader does not wait for bytes that a
+// corrupt length promises.
 func lengthChecksum(size []byte) uint32 { return uint32(xxh3.Hash(size)) }
 
 func (w *Writer) write(b []byte) error {

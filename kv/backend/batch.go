@@ -7,11 +7,11 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// BatchTooLargeError refuses a batch that exceeds a fixed limit, so that sending it again cannot help.
-// It matches kv.ErrOverloaded, which programs that embed a node test for.
+// BatchTooLargeError refuses a batch that exceeds a fixed limit, so retrying it cannot help. It
+// nevertheless wraps kv.ErrOverloaded, because programs that embed a node test for that.
 type BatchTooLargeError struct {
 	Size, Limit int
-	// Unit is what both count, such as "keys".
+	// Unit is the unit of Size and Limit, such as "keys".
 	Unit string
 }
 
@@ -21,14 +21,14 @@ func (e *BatchTooLargeError) Error() string {
 
 func (*BatchTooLargeError) Unwrap() error { return kv.ErrOverloaded }
 
-// RestoreKeys and RestoreBytes are about how much a restore writes at once.
+// RestoreKeys and RestoreBytes are the approximate size of one batch of a restore.
 const (
 	RestoreKeys  = 1024
 	RestoreBytes = 1 << 20
 )
 
-// UpdateAll has update run fn on each key that is still there at its turn, up to the first error. It
-// returns for how many fn has given a value or a delete.
+// UpdateAll calls update with fn for each key, skipping keys that no longer exist when their turn
+// comes. It stops at the first error, and returns the number of keys that were written or deleted.
 func UpdateAll(keys iter.Seq[string], fn kv.UpdateFunc, update func(string, kv.UpdateFunc) (kv.Written, error)) (updated int, err error) {
 	ifThere := func(there kv.Entry) ([]byte, error) {
 		if !there.Exists() {

@@ -7,8 +7,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// ReadCheck is kv.ReadCheck for a module that is installed with these limits: OtherLimits says
-// whether the report names others. Zero fields mean the defaults.
+// ReadCheck is kv.ReadCheck that also sets OtherLimits, by comparing the report's limits with those
+// that the module is installed with. Zero fields of either mean the defaults.
 func ReadCheck(report []byte, sha256 string, installed, defaults kv.Limits) (kv.CheckSummary, error) {
 	s, err := kv.ReadCheck(report, sha256)
 	if err != nil {
@@ -22,7 +22,7 @@ func ReadCheck(report []byte, sha256 string, installed, defaults kv.Limits) (kv.
 	return s, err
 }
 
-// withDefaults are the limits that hold.
+// withDefaults returns the effective limits.
 func withDefaults(l, defaults kv.Limits) kv.Limits {
 	return kv.Limits{
 		MemoryBytes: cmp.Or(l.MemoryBytes, defaults.MemoryBytes), Fuel: cmp.Or(l.Fuel, defaults.Fuel),

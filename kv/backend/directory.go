@@ -1,15 +1,16 @@
 package backend
 
-// Group names a group of voters: a random number from its birth, and how often it was recovered.
+// Group identifies the Raft group of the strong tables. Origin is a random number chosen at
+// bootstrap, and Generation counts the recoveries since then.
 type Group struct{ Origin, Generation uint64 }
 
-// TableDirectory says which consistent tables a group had at one version of its data.
+// TableDirectory lists the strong tables that a group had at one version of its data.
 type TableDirectory struct {
 	Group
 
 	Version uint64
-	// Voters is 0 while the group does not count its tables as its own.
+	// Voters is the number of voters, or 0 while the group does not claim its tables.
 	Voters int
-	// Names are in order.
+	// Names is sorted.
 	Names []string
 }

@@ -1,4 +1,6 @@
-// Package backend has what the engines behind a kv.Store share, and nobody who asks one needs: what
-// the patterns, contexts and check reports mean that package kv hands on. It holds no state and does
-// no I/O. Programs are not to be written against it: it changes with the engines.
+// Package backend holds what the implementations of kv.Store share and their callers do not need:
+// the compilation of patterns and queries, and the encoding of contexts, page cursors and resume
+// tokens. Sharing it makes eventual and strong tables interpret them in the same way.
+//
+// The package holds no state and does no I/O. It is not meant for programs outside this module.
 package backend

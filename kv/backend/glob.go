@@ -7,19 +7,19 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// glob is a compiled pattern: '*' any text, '?' one character, '[a-z]' and '[^a-z]' classes, '\'
-// quotes the next character.
+// glob is a compiled glob: '*' matches any text, '?' one character, '[a-z]' and '[^a-z]' a class,
+// and '\' escapes the next character.
 type glob struct {
 	tokens []globToken
-	// isBinary says that the pattern is not UTF-8. Then each byte of pattern and text is a character, so
-	// that a prefix may end in the middle of what would be one.
+	// isBinary is set if the pattern is not valid UTF-8. Each byte of the pattern and the text is
+	// then a character, so that a prefix may end in the middle of a multi-byte sequence.
 	isBinary bool
 }
 
 type globToken struct {
 	kind globKind
 	char rune
-	// ranges are pairs of a class.
+	// ranges holds the ranges of a class as pairs of low and high.
 	ranges []rune
 }
 
@@ -33,7 +33,7 @@ const (
 	globNotClass
 )
 
-// parseGlob compiles a pattern; kv.ErrBadPattern says where it is wrong.
+// parseGlob compiles a glob. The error wraps kv.ErrBadPattern.
 func parseGlob(s string) (glob, error) {
 	g := glob{isBinary: !utf8.ValidString(s)}
 	for rest := s; rest != ""; {
@@ -112,7 +112,8 @@ func (g glob) classChar(s string) (rune, int, error) {
 	return r, n + 1, nil
 }
 
-// invalidByte keeps bytes that are no UTF-8 apart from all characters.
+// invalidByte is added to a byte that is not valid UTF-8, to make it a rune distinct from all
+// characters.
 const invalidByte = utf8.MaxRune + 1
 
 func (g glob) decodeChar(s string) (rune, int) {
@@ -123,7 +124,8 @@ func (g glob) decodeChar(s string) (rune, int) {
 	return r, n
 }
 
-// match says whether the whole text matches. Time is bounded by len(g.tokens) times len(text).
+// match reports whether the whole text matches. It backtracks only to the last star, so it takes at
+// most len(g.tokens) * len(text) steps.
 func (g glob) match(text string) bool {
 	at, pos := 0, 0
 	star, starPos := -1, 0
@@ -175,7 +177,7 @@ func (t globToken) inClass(r rune) bool {
 	return false
 }
 
-// prefix is the literal beginning: every match starts with it.
+// prefix returns the literal prefix with which every match starts.
 func (g glob) prefix() string {
 	var b []byte
 	for _, t := range g.tokens {

@@ -26,7 +26,7 @@ type Matcher struct {
 	deleted bool
 }
 
-// Compile refuses a bad pattern with kv.ErrBadPattern.
+// Compile compiles a pattern. The error wraps kv.ErrBadPattern.
 func Compile(p kv.Pattern) (Matcher, error) {
 	if p.Key == "" {
 		p.Key = "*"
@@ -42,18 +42,18 @@ func Compile(p kv.Pattern) (Matcher, error) {
 	return m, err
 }
 
-// Prefix is what every key begins with that the pattern selects.
+// Prefix returns a prefix that all selected keys share.
 func (m Matcher) Prefix() string { return m.key.prefix() }
 
-// MatchKey says whether the pattern selects the key.
+// MatchKey reports whether the pattern selects the key.
 func (m Matcher) MatchKey(key string) bool {
 	return m.key.match(key) && (m.jsonKey == nil || m.jsonKey([]byte(key)))
 }
 
-// MatchValue says whether the pattern selects the value.
+// MatchValue reports whether the pattern selects the value.
 func (m Matcher) MatchValue(value []byte) bool { return m.value(value) }
 
-// Deleted is that of the pattern.
+// Deleted returns the pattern's Deleted field.
 func (m Matcher) Deleted() bool { return m.deleted }
 
 func compileValue(pattern string) (func([]byte) bool, error) {
@@ -97,8 +97,8 @@ func parseJSON(b []byte) (any, error) {
 	return v, nil
 }
 
-// jsonMatches says whether have is what the pattern asks for: "_" is anything, an object needs the
-// named members only, a list all its elements.
+// jsonMatches reports whether have matches the pattern want. The string "_" matches anything, an
+// object may have extra members, and an array must match element by element.
 func jsonMatches(want, have any) bool {
 	switch w := want.(type) {
 	case string:
@@ -138,8 +138,8 @@ func listMatches(want, have []any) bool {
 	return true
 }
 
-// maxExponentText bounds what is expanded to compare numbers exactly; longer ones are compared as
-// text.
+// maxExponentText is the length up to which numbers are compared by value. Longer ones are compared
+// as text, to bound the cost.
 const maxExponentText = 40
 
 func sameNumber(a, b json.Number) bool {

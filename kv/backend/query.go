@@ -9,10 +9,11 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// ErrCountOfPage refuses to count behind a page.
+// ErrCountOfPage refuses a count with a page cursor.
 var ErrCountOfPage = fmt.Errorf("%w: a count has no pages; narrow it by from or to", kv.ErrBadToken)
 
-// Order is the way in which a query goes through the keys. A page's token begins with it.
+// Order is the order in which a query visits keys. It is the first byte in the body of a page
+// cursor.
 type Order byte
 
 // The orders.
@@ -22,7 +23,7 @@ const (
 	AnyOrder
 )
 
-// Compare orders two keys: against their bytes when descending, otherwise by them.
+// Compare compares two keys by their bytes, in reverse for Descending.
 func (o Order) Compare(a, b string) int {
 	if o == Descending {
 		a, b = b, a
@@ -40,13 +41,14 @@ func orderOf(q kv.Query) Order {
 	return Ascending
 }
 
-// Range is the keys from From on that are less than To. An empty To is no bound.
+// Range is the half-open interval [From, To) of keys. An empty To means no upper bound.
 type Range struct{ From, To string }
 
-// Has says whether a key is in the range.
+// Has reports whether the range contains the key.
 func (r Range) Has(key string) bool { return key >= r.From && (r.To == "" || key < r.To) }
 
-// After returns what is left of the range behind a key, in the order of the keys or against it.
+// After returns the part of the range that comes after a key in the given order. The empty key
+// returns the whole range.
 func (r Range) After(key string, o Order) Range {
 	switch {
 	case key == "":
@@ -78,12 +80,12 @@ func prefixRange(prefix string) Range {
 type Selection struct {
 	Matcher
 
-	// Range has all keys that are selected.
+	// Range contains all selected keys, and possibly others.
 	Range Range
 	Order Order
-	// Last is the last key of the page before; empty for the first page.
+	// Last is the last key of the previous page. It is empty for the first page.
 	Last string
-	// Limit is the most entries, never 0.
+	// Limit is the maximum number of entries. It is never 0.
 	Limit int
 }
 
@@ -120,8 +122,8 @@ func lastKey(table string, q kv.Query) (string, error) {
 	return string(b[1:]), nil
 }
 
-// EachOfPage hands the entries of one page to take, and returns the token of the next page if there
-// is one.
+// EachOfPage passes each entry of one page to take, and returns the cursor of the next page if
+// there is one.
 func EachOfPage(ctx context.Context, s kv.Scanner, table string, q kv.Query, take func(kv.Entry) error) (next string, err error) {
 	limit, taken, last := q.Limit, 0, ""
 	if limit > 0 && limit < math.MaxInt {

@@ -11,7 +11,8 @@ import (
 	"github.com/kvnode/kvnode/kv/internal/pair"
 )
 
-// TokenKind is the first character of a token. It says what the token is for, and its format.
+// TokenKind is the first character of a page cursor or resume token. It identifies the token's
+// purpose and format.
 type TokenKind byte
 
 // The kinds of tokens.
@@ -20,15 +21,16 @@ const (
 	WatchToken TokenKind = 'w'
 )
 
-// Wrap makes text of bytes, with a checksum that also covers the table's name. It keeps no secret:
-// who makes up such a token misleads nobody else. It may append to body.
+// Wrap encodes body as a token, with a checksum that also covers the table's name. The checksum
+// only catches mistakes: a client that forges a token misleads only itself. Wrap may append to
+// body.
 func (k TokenKind) Wrap(table string, body []byte) string {
 	body = binary.BigEndian.AppendUint32(body, checksum(table, body))
 	return string(base64.RawURLEncoding.AppendEncode([]byte{byte(k)}, body))
 }
 
-// Unwrap is the reverse of Wrap. Quotes and spaces around the token are passed over. The error is
-// kv.ErrBadToken.
+// Unwrap is the inverse of Wrap. It ignores quotes and white space around the token. The error
+// wraps kv.ErrBadToken.
 func (k TokenKind) Unwrap(table, token string) ([]byte, error) {
 	text, isOfKind := strings.CutPrefix(strings.Trim(token, "\" \t\r\n"), string(rune(k)))
 	if !isOfKind {
@@ -52,17 +54,17 @@ func checksum(table string, body []byte) uint32 {
 	return crc32.Update(crc32.ChecksumIEEE([]byte(table)), crc32.IEEETable, body)
 }
 
-// The context of a kv.Entry or a kv.Written is a tag, a token, or both, in base64. The tag names the
-// versions that stand at the key, the token what was seen of it. What either says, only the engine
-// knows that has made it.
+// The context of an entry of an eventual table is a tag, a token or both, in base64. The tag
+// identifies the key's current versions. The token is the causal context: everything that the read
+// had seen of the key. Only the engine interprets their contents.
 const (
 	// TagVersion is the first byte of every tag.
 	TagVersion = 2
-	// maxContextBytes bounds the text.
+	// maxContextBytes is the maximum length of an encoded context.
 	maxContextBytes = 1 << 20
 )
 
-// SplitContext returns the tag and the token of a context, nil for what it lacks. The error is
+// SplitContext returns the tag and the token of a context. Either is nil if absent. The error wraps
 // kv.ErrBadContext.
 func SplitContext(context string) (tag, token []byte, err error) {
 	if len(context) > maxContextBytes {
@@ -81,8 +83,8 @@ func SplitContext(context string) (tag, token []byte, err error) {
 	return nil, b, nil
 }
 
-// JoinContext makes a context of a tag, which begins with TagVersion and has at most 255 bytes, and
-// a token; either may be nil.
+// JoinContext encodes a tag and a token, either of which may be nil. The tag must start with
+// TagVersion and have at most 255 bytes.
 func JoinContext(tag, token []byte) string {
 	b := token
 	switch {

@@ -1,14 +1,19 @@
-// Package counter reads, counts and merges the values of tables whose handler is the built-in one
-// of that name. They are PN-counters (Shapiro, Preguiça, Baquero, Zawirski, INRIA RR-7506, 2011).
+// Package counter parses, increments and merges the values of tables that use the built-in handler
+// "counter". They are PN-counters (Shapiro, Preguiça, Baquero, Zawirski, INRIA RR-7506, 2011).
 //
-// A value is a plain number, or lines "NAME PLUS MINUS": all that NAME has added, and all that it
-// has taken. Only NAME changes its line and both numbers only grow, so of two the larger one is the
-// later. The count is all PLUS less all MINUS. Clients may count on lines of their own. These names
-// are the nodes', with sixteen lower-case hexadecimal digits for each word in capitals:
+// A value is either a plain integer or lines of the form "NAME PLUS MINUS": the totals that the
+// writer NAME has added and subtracted. Only NAME changes its line and both totals only grow, so
+// merging takes the maximum of each. The count is the sum of all PLUS minus the sum of all MINUS.
 //
-//	@BORN.ORIGIN  what the incarnation ORIGIN has counted since the stamp BORN
-//	@set.STAMP    the plain number at which counting began, with the stamp of its version
-//	@old.BORN     the sum of those lines up to BORN that are not listed any more
+// Clients may keep lines under names of their own. The following names are reserved for nodes; each
+// word in capitals is sixteen lower-case hexadecimal digits:
+//
+//	@BORN.ORIGIN  what the incarnation ORIGIN has counted since the timestamp BORN
+//	@set.STAMP    the plain integer from which counting started, and the timestamp of its write
+//	@old.BORN     the sum of the lines up to BORN that were folded away
+//
+// Writing a plain integer resets the counter and starts a new generation, identified by STAMP.
+// Folding keeps values small although every restart of a node adds an incarnation.
 package counter
 
 import (
@@ -29,19 +34,20 @@ var (
 	ErrRange  = errors.New("the count does not fit into 64 bits")
 )
 
-// Counter is the lines of one value, by name.
+// Counter holds the lines of one value, by name.
 type Counter map[string]Line
 
-// Line is what somebody has added and taken.
+// Line holds the totals that one writer has added and subtracted.
 type Line struct{ Plus, Minus uint64 }
 
-// Plain reads a decimal number, which may have a sign, and white space round it.
+// Plain parses a decimal integer with an optional sign and surrounding white space.
 func Plain(value []byte) (n int64, ok bool) {
 	n, err := strconv.ParseInt(string(bytes.Trim(value, " \t\r\n")), 10, 64)
 	return n, err == nil
 }
 
-// Parse reads the value of a version with this stamp. The error is ErrSyntax.
+// Parse parses a value. A plain integer becomes a "@set." line with stamp, the timestamp of its
+// version. The error is ErrSyntax.
 func Parse(value []byte, stamp uint64) (Counter, error) {
 	if n, ok := Plain(value); ok {
 		return Counter{setPrefix + digits(stamp): lineOf(n)}, nil
@@ -63,7 +69,7 @@ func Parse(value []byte, stamp uint64) (Counter, error) {
 	return c, nil
 }
 
-// Number is the count. The error is ErrRange.
+// Number returns the count, or ErrRange if it does not fit in an int64.
 func (c Counter) Number() (int64, error) {
 	var sum, n big.Int
 	for _, line := range c {
@@ -76,7 +82,8 @@ func (c Counter) Number() (int64, error) {
 	return sum.Int64(), nil
 }
 
-// Add counts on the line of an incarnation, which begins now unless it is there. The error is
+// Add adds by to the line of the incarnation origin, creating the line if necessary. A new line
+// gets the timestamp now, or a later one if needed to sort after all existing lines. The error is
 // ErrRange.
 func (c Counter) Add(origin, now uint64, by int64) error {
 	name, created := "", max(now, c.latestStamp(setPrefix)+1, c.latestStamp(oldPrefix)+1)
@@ -96,7 +103,7 @@ func (c Counter) Add(origin, now uint64, by int64) error {
 	return nil
 }
 
-// Bytes is the value: the lines in the order of their names.
+// Bytes encodes the counter, with its lines sorted by name.
 func (c Counter) Bytes() []byte {
 	out := []byte{}
 	for _, name := range slices.Sorted(maps.Keys(c)) {
@@ -105,7 +112,7 @@ func (c Counter) Bytes() []byte {
 	return out
 }
 
-// raise takes the larger numbers for a line.
+// raise merges to into a line by taking the maximum of each total.
 func (c Counter) raise(name string, to Line) {
 	c[name] = Line{max(c[name].Plus, to.Plus), max(c[name].Minus, to.Minus)}
 }

@@ -10,14 +10,15 @@ import (
 )
 
 const (
-	// maxNodeLines is how many lines of incarnations a value may have before they are folded.
+	// maxNodeLines is the number of node lines above which Fold acts.
 	maxNodeLines = 32
-	// keptNodeLines are the youngest of them, which stay: a member that was away may have counted on.
+	// keptNodeLines is the number of newest node lines that are never folded, because a member that
+	// was unreachable may have kept counting on them.
 	keptNodeLines = 16
 )
 
-// Merge joins versions that have not seen each other, given in canonical order, as the handler
-// does. Of their generations the latest counts.
+// Merge merges concurrent versions, given in canonical order, exactly as the built-in handler does.
+// The latest generation wins, and counts made in earlier ones are discarded.
 func Merge(versions []Counter) Counter {
 	var generation uint64
 	for _, c := range versions {
@@ -39,8 +40,9 @@ func Merge(versions []Counter) Counter {
 	return out
 }
 
-// beganAfter says whether nodes have counted from nothing, later than a plain number was written:
-// that number has not set aside what they counted.
+// beganAfter reports whether c consists only of node lines that were created after the given
+// generation. Nodes then counted from zero after the reset, so the reset does not discard their
+// counts.
 func (c Counter) beganAfter(generation uint64) bool {
 	nodeLines := c.nodeLines()
 	return len(nodeLines) == len(c) && !slices.ContainsFunc(nodeLines, func(h nodeLine) bool { return h.created <= generation })
@@ -53,7 +55,8 @@ func compareFolds(c, d Counter) int {
 	return cmp.Or(cmp.Compare(m, n), cmp.Compare(a.Plus, b.Plus), cmp.Compare(a.Minus, b.Minus))
 }
 
-// foldAs takes the fold of one version in place of all others, and of the lines that are in it.
+// foldAs adopts the "@old." line of one version, and removes all other "@old." lines and the node
+// lines that it includes.
 func (c Counter) foldAs(mostFolded Counter) {
 	until := mostFolded.latestStamp(oldPrefix)
 	if until == 0 {
@@ -68,7 +71,8 @@ func (c Counter) foldAs(mostFolded Counter) {
 	c[oldPrefix+digits(until)] = mostFolded[oldPrefix+digits(until)]
 }
 
-// Fold makes one line of the older ones of incarnations that count no more, once there are many.
+// Fold sums the oldest lines of incarnations that will never count again into the "@old." line,
+// once there are many lines.
 func (c Counter) Fold(isRetired func(origin uint64) bool) {
 	nodeLines := c.nodeLines()
 	if len(nodeLines) <= maxNodeLines {
@@ -89,7 +93,7 @@ const (
 	oldPrefix = "@old."
 )
 
-// nodeLine is the name of an incarnation's line.
+// nodeLine is the parsed name of an incarnation's line, "@BORN.ORIGIN".
 type nodeLine struct {
 	name            string
 	created, origin uint64
@@ -102,7 +106,7 @@ func parseNodeLine(name string) (h nodeLine, ok bool) {
 	return nodeLine{name, created, origin}, hasCreated && isOrigin
 }
 
-// nodeLines lists the lines of incarnations, the oldest first.
+// nodeLines lists the lines of incarnations, oldest first.
 func (c Counter) nodeLines() (out []nodeLine) {
 	for name := range c {
 		if h, ok := parseNodeLine(name); ok {
@@ -113,7 +117,8 @@ func (c Counter) nodeLines() (out []nodeLine) {
 	return out
 }
 
-// latestStamp is the greatest stamp in the names with this prefix, 0 when there is none.
+// latestStamp returns the greatest timestamp among the names with the prefix, or 0 if there is
+// none.
 func (c Counter) latestStamp(prefix string) (stamp uint64) {
 	for name := range c {
 		if n, ok := numberAfter(prefix, name); ok {
@@ -125,7 +130,7 @@ func (c Counter) latestStamp(prefix string) (stamp uint64) {
 
 func digits(n uint64) string { return fmt.Sprintf("%016x", n) }
 
-// numberAfter reads what digits has written behind a prefix.
+// numberAfter parses the output of digits after a prefix.
 func numberAfter(prefix, text string) (n uint64, ok bool) {
 	text, ok = strings.CutPrefix(text, prefix)
 	if !ok || len(text) != 16 || strings.ContainsAny(text, "ABCDEF") {

@@ -1,15 +1,15 @@
 // Package pair lays out the bytes of a context that has both a tag and a token.
 package pair
 
-// version begins a pair: the tag's length, the tag, the token.
+// version is the first byte of a pair. The tag's length, the tag and the token follow.
 const version = 3
 
-// Append appends the pair of a tag, which has at most 255 bytes, and a token.
+// Append appends the encoding of a tag of at most 255 bytes and a token to b.
 func Append(b, tag, token []byte) []byte {
 	return append(append(append(b, version, byte(len(tag))), tag...), token...)
 }
 
-// Split returns what a pair was made of. They share its bytes; ok is false when it is none.
+// Split is the inverse of Append. The results alias b. It returns false if b is not a pair.
 func Split(b []byte) (tag, token []byte, ok bool) {
 	if len(b) < 2 || b[0] != version || len(b) < 2+int(b[1]) {
 		return nil, nil, false
