@@ -1,6 +1,15 @@
-// Package access says who may do what. It knows no protocol: a server hands the [Credentials] of a
-// client to [Guard.Login], and asks the [Session] one question, [Session.Check].
+// Package access implements authentication and authorization, independently of any protocol.
 //
-// Users stand in a [File] of YAML, with hashes of their passwords and tokens, and with the patterns of
-// the tables on which they have each [Role].
+// Users are defined in a YAML [File]. It holds hashes of their passwords and tokens and, for each
+// [Role], glob patterns of the tables on which the user has it. A [Guard] loads the file and can
+// reload it while the node runs.
+//
+// A server passes a client's [Credentials] to [Guard.Login] and gets a [Session]. Before each
+// operation it calls [Session.Check] with the [Right] that the operation needs. A session always
+// answers from the current file, so a reload takes effect at once. Operations that last, such as
+// watches, use [Session.OnLoss] to be told when their right is revoked.
+//
+// Passwords are verified with bcrypt, which is slow by design. The results are cached so that a
+// password can be sent with every request, and failed attempts are rate-limited (passwords.go).
+// Tokens are random, so a SHA-256 is enough for them.
 package access

@@ -2,12 +2,13 @@ package access
 
 import "errors"
 
-// Errors with which a client is refused. None of them repeats a password or a token.
+// Errors that refuse a client. None of them includes a password or a token.
 var (
-	// ErrUnauthenticated means that credentials are missing, wrong, or not valid any more.
+	// ErrUnauthenticated means that credentials are missing, wrong or revoked.
 	ErrUnauthenticated = errors.New("not logged in")
-	// ErrForbidden means that the user is known, and lacks the right.
+	// ErrForbidden means that the user is authenticated but lacks the right.
 	ErrForbidden = errors.New("not allowed")
-	// ErrTooManyRequests means that the client asks too often. Nothing was done.
+	// ErrTooManyRequests means that the client exceeded a rate limit. The request was not carried
+	// out.
 	ErrTooManyRequests = errors.New("too many requests")
 )

@@ -15,22 +15,22 @@ import (
 	"github.com/goccy/go-yaml"
 )
 
-// MaxFileBytes bounds a file of users; that is room for some five thousand.
+// MaxFileBytes is the maximum size of a users file, enough for about five thousand users.
 const MaxFileBytes = 1 << 20
 
 var errNoAdmin = errors.New("there has to be an admin: a user who can log in and has the role admin on all tables, as 'kvnode user add NAME --admin \"*\"' makes one")
 
-// File is what a file of users says.
+// File is the contents of a users file.
 type File struct {
-	// RequestsPerSecond bounds each user at each node; 0 is no bound.
+	// RequestsPerSecond is the default rate limit for each user at each node. Zero means no limit.
 	RequestsPerSecond uint32  `yaml:"requests_per_second,omitempty"`
 	Users             []*User `yaml:"users"`
 
-	// comments are those that belong to no user, by their paths.
+	// comments holds the YAML comments that belong to no user, by path.
 	comments yaml.CommentMap
 }
 
-// ReadFile is Parse for the file at a path.
+// ReadFile reads and parses a users file; see [Parse].
 func ReadFile(path string) (*File, error) {
 	in, err := os.Open(path)
 	if err != nil {
@@ -47,7 +47,7 @@ func ReadFile(path string) (*File, error) {
 	return f, nil
 }
 
-// User returns the user of a name, or nil.
+// User returns the user with the given name, or nil.
 func (f *File) User(name string) *User {
 	if i := slices.IndexFunc(f.Users, func(u *User) bool { return u.Name == name }); i >= 0 {
 		return f.Users[i]
@@ -55,12 +55,13 @@ func (f *File) User(name string) *User {
 	return nil
 }
 
-// Encode returns the file as YAML, with the comments that were read. It refuses what Open would.
+// Encode returns the file as YAML, preserving the comments that were parsed. It refuses a file that
+// Open would refuse.
 func (f *File) Encode() ([]byte, error) {
 	if !f.hasAdmin() {
 		return nil, errNoAdmin
 	}
-	// Left alone, the encoder writes the pattern "?" without quotes.
+	// By default the encoder writes the pattern "?" without quotes, which YAML would read differently.
 	quoted := yaml.CustomMarshaler(func(text string) ([]byte, error) { return fmt.Appendf(nil, "%q", text), nil })
 	raw, err := yaml.MarshalWithOptions(f, quoted, yaml.IndentSequence(true), yaml.WithComment(f.gatherComments()))
 	if err != nil {
@@ -76,8 +77,8 @@ func (f *File) Encode() ([]byte, error) {
 	return raw, nil
 }
 
-// Fingerprint is equal for files that differ in layout, comments and order alone. It does not help
-// to guess a password, since the salts go into it.
+// Fingerprint returns a hash that is equal for files that differ only in layout, comments and
+// order. It does not help to guess a password, because the salts are part of its input.
 func (f *File) Fingerprint() string {
 	set := func(list []string) []string { return slices.Compact(slices.Sorted(slices.Values(list))) }
 	lines := make([]string, len(f.Users))
@@ -89,7 +90,7 @@ func (f *File) Fingerprint() string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// RateOf returns how many requests a second the user may send to a node; 0 is no bound.
+// RateOf returns how many requests per second the user may send to each node. Zero means no limit.
 func (f *File) RateOf(u *User) uint32 { return cmp.Or(u.RequestsPerSecond, f.RequestsPerSecond) }
 
 func (f *File) hasAdmin() bool { return slices.ContainsFunc(f.Users, (*User).isAdmin) }
@@ -97,7 +98,8 @@ func (f *File) hasAdmin() bool { return slices.ContainsFunc(f.Users, (*User).isA
 // entryPath is the YAML path of the user at an index.
 const entryPath = "$.users[%d]"
 
-// distributeComments gives users their comments, so that these stay with them when others come and go.
+// distributeComments attaches comments to their users, so that they stay in place when other users
+// are added or removed.
 func (f *File) distributeComments(all yaml.CommentMap) {
 	f.comments = yaml.CommentMap{}
 	for path, comments := range all {

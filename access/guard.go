@@ -11,34 +11,35 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// errWrong does not tell whether there is such a user.
+// errWrong does not reveal whether the user exists.
 var errWrong = fmt.Errorf("%w: wrong name, password or token", ErrUnauthenticated)
 
-// Guard holds the users of a node. It is safe for concurrent use, and starts no goroutine. A nil
-// *Guard is that of a node without users, where everybody may do everything.
+// Guard holds the users of a node. It is safe for concurrent use and starts no goroutines. A nil
+// *Guard stands for a node without users, where everyone may do everything.
 type Guard struct {
 	path      string
 	users     atomic.Pointer[userSet]
 	passwords *passwords
 
-	reloading sync.Mutex // lets the last reader of the file have the last word; taken before mu
+	reloading sync.Mutex // serializes reloads, so that the latest file wins; taken before mu
 
-	mu            sync.Mutex // guards leases
+	mu            sync.Mutex // guards subscriptions
 	subscriptions map[*subscription]struct{}
 }
 
-// Credentials are what a client has shown. Of several, a token counts first and a certificate last.
+// Credentials are what a client has presented. A token takes precedence over a password, and a
+// password over a certificate.
 type Credentials struct {
 	Token string
-	// Password may also be one of User's tokens, for programs that know nothing but passwords.
+	// Password may also be one of User's tokens, for programs that support only passwords.
 	User, Password string
-	// Certified is the name in a certificate that the caller has verified.
+	// Certified is the name in a client certificate that the caller has already verified.
 	Certified string
-	// From is the client's host; wrong passwords are counted by it.
+	// From is the client's host. Failed logins are rate-limited by it.
 	From string
 }
 
-// Open reads a file of users, which must have an admin.
+// Open loads a users file, which must define an admin.
 func Open(path string) (*Guard, error) {
 	g := &Guard{path: path, passwords: newPasswords(), subscriptions: map[*subscription]struct{}{}}
 	if err := g.Reload(); err != nil {
@@ -47,8 +48,8 @@ func Open(path string) (*Guard, error) {
 	return g, nil
 }
 
-// Reload reads the file again. After an error all is as it was. Otherwise those who have lost a right
-// have been told when it returns: see Session.OnLoss.
+// Reload reads the file again. On an error the previous users stay in effect. On success, the
+// callbacks of Session.OnLoss for revoked rights have run when it returns.
 func (g *Guard) Reload() error {
 	if g == nil {
 		return nil
@@ -71,7 +72,7 @@ func (g *Guard) Reload() error {
 	return nil
 }
 
-// Fingerprint is File.Fingerprint of the users in force; empty without users.
+// Fingerprint returns File.Fingerprint of the current users, or "" for a nil Guard.
 func (g *Guard) Fingerprint() string {
 	if g == nil {
 		return ""
@@ -79,8 +80,8 @@ func (g *Guard) Fingerprint() string {
 	return g.users.Load().fingerprint
 }
 
-// Login finds out who a client is. It is cheap enough for every request, but for the first one with
-// each password. Errors: ErrUnauthenticated, ErrTooManyRequests, and that of ctx.
+// Login authenticates a client. It is cheap enough to call for every request; only the first use of
+// each password is slow. Errors: ErrUnauthenticated, ErrTooManyRequests and that of ctx.
 func (g *Guard) Login(ctx context.Context, c Credentials) (Session, error) {
 	if g == nil {
 		return Session{method: noUsers}, nil
@@ -124,7 +125,7 @@ func (g *Guard) byPassword(ctx context.Context, users *userSet, c Credentials) (
 	return Session{guard: g, name: c.User, method: byPassword, hash: try.hash}, nil
 }
 
-// subscription is a right that somebody goes on using.
+// subscription is a registration of Session.OnLoss.
 type subscription struct {
 	session Session
 	right   Right
@@ -150,18 +151,19 @@ func (g *Guard) recheckLocked(l *subscription) {
 	}
 }
 
-// userSet is one reading of the file. It does not change.
+// userSet is an immutable index of one version of the file.
 type userSet struct {
 	byName, byToken map[string]*account
 	fingerprint     string
-	// decoy is a hash that is checked for names without one, so that time does not give them away.
+	// decoy is a hash that is verified for names without a password, so that timing does not reveal
+	// which names exist.
 	decoy string
 }
 
 type account struct {
 	*User
 
-	requests *rate.Limiter // nil without a bound
+	requests *rate.Limiter // nil if there is no limit
 }
 
 func newUserSet(f *File) *userSet {

@@ -13,8 +13,9 @@ import (
 	"github.com/kvnode/kvnode/input"
 )
 
-// Parse reads a file of users, strictly. Its errors name line and column, and show no line of the
-// file, where somebody may have put a password. That there is an admin is left to Open and Encode.
+// Parse parses a users file strictly. Errors give the line and column but never quote the line,
+// which may hold a password that was entered by mistake. Parse does not require an admin; Open and
+// Encode do.
 func Parse(raw []byte) (*File, error) {
 	if len(raw) > MaxFileBytes {
 		return nil, errors.New("the file has more than 1 MiB, which is the limit")
@@ -58,11 +59,11 @@ func syntaxError(err error) error {
 	return fmt.Errorf("line %d, column %d: %s", at.Position.Line, at.Position.Column, message)
 }
 
-// reader walks the tree itself and keeps the first error. A decoder would make the table 1.1 of the
-// pattern 1.10, and would not know where a value stood that turns out to be wrong.
+// reader walks the YAML syntax tree and keeps the first error. A decoder is not used because it
+// would turn the pattern 1.10 into 1.1, and would lose the position of an invalid value.
 type reader struct {
 	err error
-	// seen has the names and the hashes of tokens so far.
+	// seen holds the names and token hashes read so far.
 	seen map[string]bool
 }
 
@@ -161,7 +162,7 @@ func (r *reader) texts(node ast.Node, checks ...func(string) error) (all []strin
 	return all
 }
 
-// text returns a scalar as it is written, also one that looks like a number.
+// text returns a scalar exactly as written, even if it looks like a number.
 func (r *reader) text(node ast.Node, checks ...func(string) error) string {
 	switch node.(type) {
 	case *ast.StringNode, *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode:

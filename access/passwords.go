@@ -16,16 +16,19 @@ import (
 )
 
 const (
-	// maxHashing passwords are hashed at a time, and maxPending wait for that or are hashed.
+	// maxHashing limits concurrent bcrypt runs, and maxPending the logins that are running or
+	// waiting for one.
 	maxHashing = 2
 	maxPending = 128
-	// A host may try maxGuesses different passwords for a name, and then one more each guessEvery.
+	// A host may try maxGuesses different passwords for one name, and then one more every
+	// guessEvery.
 	maxGuesses = 10
 	guessEvery = 5 * time.Second
-	// A host may have maxHostGuesses wrong passwords hashed, under whatever names, and then one more each hostGuessEvery.
+	// A host may have maxHostGuesses wrong passwords hashed across all names, and then one more
+	// every hostGuessEvery.
 	maxHostGuesses = 20
 	hostGuessEvery = 2 * time.Second
-	// maxRemembered bounds each kind of thing that is remembered.
+	// maxRemembered is the maximum size of each cache and each map of rate limiters.
 	maxRemembered = 1 << 14
 )
 
@@ -35,25 +38,25 @@ var (
 	errLogins       = fmt.Errorf("%w: %d passwords wait to be checked; try again in a moment, or use a token", ErrTooManyRequests, maxPending)
 )
 
-// passwords checks each password slowly once, and remembers the outcome under a fast hash whose key
+// passwords verifies each password with bcrypt once, and caches the result under an HMAC whose key
 // never leaves memory. It is safe for concurrent use.
 type passwords struct {
 	key     []byte
 	compare func(hash, password string) bool
 	hashing chan struct{}
 
-	mu sync.Mutex // guards what follows
-	// accepted and wrong are apart, so that guesses cannot push the right ones out.
+	mu sync.Mutex // guards the fields below
+	// accepted and rejected are separate caches, so that guesses cannot evict valid passwords.
 	accepted, rejected, pending map[digest]*outcome
-	// guesses are by host and name. Those under names without a password are apart, so that invented names
-	// cannot push the limit of a real one out.
+	// guesses holds a limiter for each host and name. Names without a password are in decoyGuesses,
+	// so that invented names cannot evict the limiter of a real one.
 	guesses, decoyGuesses map[digest]*rate.Limiter
 	hostGuesses           map[digest]*rate.Limiter
 }
 
 type digest [sha256.Size]byte
 
-// attempt is a password with the hash that it should have. With a decoy it fails in any case.
+// attempt is a password and the hash to verify it against. With a decoy hash it always fails.
 type attempt struct {
 	Credentials
 
@@ -61,7 +64,7 @@ type attempt struct {
 	isDecoy bool
 }
 
-// outcome has its err once done is closed.
+// outcome is the result of one verification. err is valid once done is closed.
 type outcome struct {
 	done chan struct{}
 	err  error
@@ -85,7 +88,7 @@ func (p *passwords) check(ctx context.Context, a attempt, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	if isNew { // to its end, whatever ctx says: others may wait for it
+	if isNew { // runs to completion regardless of ctx, since others may be waiting
 		p.finish(id, o, p.verify(a, p.digest(host), now))
 	}
 	select {
@@ -96,9 +99,12 @@ func (p *passwords) check(ctx context.Context, a attempt, now time.Time) error {
 	}
 }
 
-// find returns the outcome of an attempt; a new one is the caller's to settle. Who has guessed too often
-// is refused the right password too, or the fast hash would answer guesses at full speed. A program that
-// repeats an outdated password guesses only once, and so locks nobody out.
+// find returns the cached or pending outcome of an attempt, or a new one that the caller must
+// finish.
+//
+// A client that has guessed too often is refused even the right password; otherwise the cache would
+// answer guesses at full speed. Repeating a cached wrong password counts only once, so a program
+// with an outdated password locks nobody out.
 func (p *passwords) find(id digest, limits map[digest]*rate.Limiter, guesser digest, now time.Time) (o *outcome, isNew bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -123,8 +129,8 @@ func (p *passwords) find(id digest, limits map[digest]*rate.Limiter, guesser dig
 	return p.pending[id], true, nil
 }
 
-// verify hashes a password, unless its host has sent too many wrong ones. Right ones are not counted, and
-// those that are remembered never get here: many users may share the address of a proxy.
+// verify runs bcrypt, unless the host has sent too many wrong passwords. Only new, wrong passwords
+// count against the host, because many users may share the address of a proxy.
 func (p *passwords) verify(a attempt, host digest, now time.Time) error {
 	guesses := p.guessesOf(host)
 	if guesses.TokensAt(now) < 1 {
@@ -132,7 +138,7 @@ func (p *passwords) verify(a attempt, host digest, now time.Time) error {
 	}
 	p.hashing <- struct{}{}
 	defer func() { <-p.hashing }()
-	if guesses.TokensAt(now) < 1 { // others have used them up meanwhile
+	if guesses.TokensAt(now) < 1 { // concurrent attempts have used up the allowance
 		return errHostGuessing
 	}
 	if p.compare(a.hash, a.Password) && !a.isDecoy {
@@ -182,7 +188,7 @@ func (p *passwords) digest(parts ...string) digest {
 	return digest(mac.Sum(message[:0]))
 }
 
-// remember adds to a map; a full one forgets something at random.
+// remember adds an entry to a map, evicting one at random if it is full.
 func remember[V any](m map[digest]V, id digest, v V) {
 	for other := range m {
 		if len(m) < maxRemembered {

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Role is what a user may do with a table. Each includes those before it.
+// Role is a level of access to a table. Each role includes the lower ones.
 type Role int
 
 // The roles.
@@ -16,7 +16,7 @@ const (
 	Admin
 )
 
-// Roles returns all roles, the least first.
+// Roles returns all roles, lowest first.
 func Roles() []Role { return []Role{Read, Write, Admin} }
 
 // String returns the name that the role has in files and flags.
@@ -32,10 +32,10 @@ func (r Role) String() string {
 	return fmt.Sprintf("role(%d)", int(r))
 }
 
-// AllTables is the pattern that gives a role on every table, and so on the cluster.
+// AllTables is the pattern that grants a role on every table, and with that on the cluster itself.
 const AllTables = "*"
 
-// Right is what it takes to do something. Nobody has the zero Right.
+// Right is the permission that an operation needs. No user has the zero Right.
 type Right struct {
 	scope  scope
 	role   Role
@@ -52,10 +52,10 @@ const (
 	anyTable
 )
 
-// AnyUser is the right of everybody who is logged in.
+// AnyUser returns the right that every authenticated user has.
 func AnyUser() Right { return Right{scope: anyUser} }
 
-// On is the right of those who have the role on each of the tables. Without tables it is Everywhere.
+// On returns the right that needs the role on each of the tables. With no tables it is Everywhere.
 func On(role Role, tables ...string) Right {
 	if len(tables) == 0 {
 		return Everywhere(role)
@@ -63,16 +63,17 @@ func On(role Role, tables ...string) Right {
 	return Right{scope: someTables, role: role, tables: tables}
 }
 
-// OnAny is the right of those who have the role on at least one pattern of tables.
+// OnAny returns the right that needs the role on at least one pattern.
 func OnAny(role Role) Right { return Right{scope: anyTable, role: role} }
 
-// Everywhere is the right of those who have the role on AllTables.
+// Everywhere returns the right that needs the role on the pattern AllTables.
 func Everywhere(role Role) Right { return Right{scope: allTables, role: role} }
 
-// Metrics is the right of users with User.Metrics and, as metrics name all tables, of their readers.
+// Metrics returns the right to see metrics. Users with User.Metrics have it, and so do those who
+// may read all tables, since metrics name every table.
 func Metrics() Right { return Right{scope: metrics} }
 
-// lacks says in words what the user lacks of a right; it is empty when that is nothing.
+// lacks describes what the user is missing for a right, or returns "" if the user has it.
 func (u *User) lacks(r Right) string {
 	switch r.scope {
 	case anyUser:
@@ -103,7 +104,7 @@ func (u *User) lacks(r Right) string {
 	return "a right that nobody has"
 }
 
-// has reports whether a pattern of the role, or of a greater one, fits.
+// has reports whether fits accepts any pattern of the role or of a higher one.
 func (u *User) has(role Role, fits func(pattern string) bool) bool {
 	for ; role >= Read && role <= Admin; role++ {
 		if slices.ContainsFunc(*u.Patterns(role), fits) {

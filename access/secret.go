@@ -14,13 +14,13 @@ import (
 	"golang.org/x/crypto/bcrypt"
 )
 
-// MaxPasswordBytes is as much of a password as bcrypt looks at.
+// MaxPasswordBytes is the maximum length of a password. It is the limit of bcrypt.
 const MaxPasswordBytes = 72
 
-// maxCost keeps the check of one password to about a second.
+// maxCost is the highest bcrypt cost accepted. It keeps one verification to about a second.
 const maxCost = 14
 
-// A token says what it is, so that scanners for leaked secrets can find it.
+// Tokens have a fixed prefix, so that scanners for leaked secrets can recognize them.
 const (
 	tokenPrefix     = "kvn_"
 	tokenHashPrefix = "sha256:"
@@ -31,7 +31,7 @@ var (
 	tokenHashForm    = regexp.MustCompile(`^` + tokenHashPrefix + `[0-9a-f]{64}$`)
 )
 
-// HashPassword returns what a File keeps of a password: its salted hash by bcrypt.
+// HashPassword returns the salted bcrypt hash of a password, as stored in a File.
 func HashPassword(password string) (string, error) {
 	switch {
 	case password == "" || len(password) > MaxPasswordBytes:
@@ -46,13 +46,13 @@ func HashPassword(password string) (string, error) {
 	return string(hash), nil
 }
 
-// NewToken returns a token of 128 random bits or more, and what a File keeps of it.
+// NewToken returns an access token with at least 128 random bits, and the hash to store in a File.
 func NewToken() (token, hash string) {
 	token = tokenPrefix + rand.Text()
 	return token, hashToken(token)
 }
 
-// TokenID is the short name of a token's hash, for people.
+// TokenID returns a short form of a token's hash, for display.
 func TokenID(hash string) string {
 	return fmt.Sprintf("%.8s", strings.TrimPrefix(hash, tokenHashPrefix))
 }
@@ -62,8 +62,8 @@ func hashToken(token string) string {
 	return tokenHashPrefix + hex.EncodeToString(sum[:])
 }
 
-// isPassword refuses what bcrypt would take for another password: it cuts one that is too long, and
-// repeats one with NUL between.
+// isPassword verifies a password. It refuses inputs that bcrypt would confuse with another
+// password: bcrypt truncates long ones, and repeats short ones with NUL in between.
 func isPassword(hash, password string) bool {
 	return len(password) <= MaxPasswordBytes && !strings.Contains(password, "\x00") &&
 		bcrypt.CompareHashAndPassword([]byte(hash), []byte(password)) == nil

@@ -7,16 +7,16 @@ import (
 
 var errRevoked = fmt.Errorf("%w: these credentials are not valid any more", ErrUnauthenticated)
 
-// Session is a client who has logged in. It answers by the users that are in force when it is asked,
-// so it may be kept. Sessions of the same credentials are equal. The zero Session may do nothing.
+// Session is an authenticated client. Its methods consult the current users, so it may be kept
+// across reloads. Sessions with the same credentials compare equal. The zero Session has no rights.
 type Session struct {
 	guard  *Guard
 	name   string
 	method loginMethod
-	hash   string // of the password or token, as the file has it
+	hash   string // of the password or token, as stored in the file
 }
 
-// loginMethod is how somebody got in.
+// loginMethod is how a client authenticated.
 type loginMethod int
 
 const (
@@ -26,11 +26,11 @@ const (
 	byCertificate
 )
 
-// Name is that of the user; empty at a node without users.
+// Name returns the user's name, or "" on a node without users.
 func (s Session) Name() string { return s.name }
 
-// Check returns nil if the user has the right; else ErrForbidden, or ErrUnauthenticated when the
-// credentials were taken away.
+// Check returns nil if the user has the right. Otherwise it returns ErrForbidden, or
+// ErrUnauthenticated if the credentials have been revoked.
 func (s Session) Check(right Right) error {
 	if s.method == noUsers {
 		return nil
@@ -45,7 +45,7 @@ func (s Session) Check(right Right) error {
 	return nil
 }
 
-// Count counts one request, or refuses it with ErrTooManyRequests.
+// Count charges one request to the user's rate limit, or refuses it with ErrTooManyRequests.
 func (s Session) Count() error {
 	a := s.account()
 	if a == nil || a.requests == nil || a.requests.Allow() {
@@ -54,9 +54,9 @@ func (s Session) Count() error {
 	return fmt.Errorf("%w: the user %s may send %d a second; try again in a moment", ErrTooManyRequests, s.name, a.requests.Burst())
 }
 
-// OnLoss calls lost once with the error of Check when the user loses the right, or lacks it already.
-// It is never called after stop has returned. For that it runs under a lock: it must not wait, nor call
-// OnLoss, stop or Reload.
+// OnLoss calls lost once, with the error of Check, when the user loses the right, or immediately if
+// the user lacks it. lost is never called after stop has returned. To guarantee that, it runs under
+// a lock, so it must not block or call OnLoss, stop or Reload.
 func (s Session) OnLoss(right Right, lost func(error)) (stop func()) {
 	if s.guard != nil {
 		return s.guard.subscribe(&subscription{session: s, right: right, lost: lost})
@@ -67,7 +67,7 @@ func (s Session) OnLoss(right Right, lost func(error)) (stop func()) {
 	return func() {}
 }
 
-// account is the user's, as long as it has the credentials of this session.
+// account returns the user's account, or nil if it no longer has this session's credentials.
 func (s Session) account() *account {
 	if s.guard == nil {
 		return nil

@@ -12,30 +12,30 @@ import (
 // User is one entry of a File.
 type User struct {
 	Name string `yaml:"name"`
-	// Password is what HashPassword has returned, empty for none; Tokens are hashes of NewToken.
+	// Password is a result of HashPassword, or empty. Tokens are hashes from NewToken.
 	Password string   `yaml:"password,omitempty"`
 	Tokens   []string `yaml:"tokens,omitempty"`
-	// Certificate lets a client in whose certificate has the user's name.
+	// Certificate allows login with a client certificate whose common name is the user's name.
 	Certificate bool `yaml:"certificate,omitempty"`
 	// Read, Write and Admin are the patterns of the tables on which the user has that role.
 	Read  []string `yaml:"read,omitempty"`
 	Write []string `yaml:"write,omitempty"`
 	Admin []string `yaml:"admin,omitempty"`
-	// Metrics lets the user see a node's metrics without a right to any data.
+	// Metrics lets the user see a node's metrics without access to any data.
 	Metrics bool `yaml:"metrics,omitempty"`
-	// RequestsPerSecond bounds the user at each node; 0 means the bound of the File.
+	// RequestsPerSecond is the user's rate limit at each node. Zero means that of the File.
 	RequestsPerSecond uint32 `yaml:"requests_per_second,omitempty"`
 
-	// comments are those within the entry, by their paths from it.
+	// comments holds the YAML comments inside the entry, by path relative to it.
 	comments yaml.CommentMap
 }
 
-// Patterns returns the user's list for one of Roles.
+// Patterns returns a pointer to the user's patterns for a role, which must be one of Roles.
 func (u *User) Patterns(role Role) *[]string {
 	return [...]*[]string{&u.Read, &u.Write, &u.Admin}[role-Read]
 }
 
-// isAdmin reports whether the user can log in, and may do everything then.
+// isAdmin reports whether the user can log in and has the admin role on all tables.
 func (u *User) isAdmin() bool {
 	return u.has(Admin, isAll) && (u.Password != "" || len(u.Tokens) > 0 || u.Certificate)
 }
@@ -45,7 +45,7 @@ var (
 	patternForm = regexp.MustCompile(`^[A-Za-z0-9._*?\[\]^-]{1,256}$`)
 )
 
-// CheckName refuses what cannot be the name of a user.
+// CheckName returns an error if name is not a valid user name.
 func CheckName(name string) error {
 	if !nameForm.MatchString(name) {
 		return errors.New("bad user name: use 1 to 64 letters, digits, '-', '_', '.' or '@', starting with a letter or digit")
@@ -53,7 +53,7 @@ func CheckName(name string) error {
 	return nil
 }
 
-// CheckPattern refuses what is no glob over the names of tables.
+// CheckPattern returns an error if pattern is not a valid glob over table names.
 func CheckPattern(pattern string) error {
 	if _, err := path.Match(pattern, ""); err != nil || !patternForm.MatchString(pattern) {
 		return fmt.Errorf("bad pattern %.64q: use the name of a table, with '*', '?' or '[a-z]' for parts of it", pattern)

@@ -2,7 +2,7 @@ package rest
 
 import "github.com/kvnode/kvnode/kv"
 
-// The words of package kv, under the names that callers of the client use.
+// Aliases of the types in package kv, so that users of the client need only this package.
 type (
 	// Entry is a kv.Entry.
 	Entry = kv.Entry

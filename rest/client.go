@@ -22,35 +22,39 @@ import (
 	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
-// Errors that say more about an ErrUnreachable or ErrBadAnswer, with which they come.
+// Errors that are wrapped together with ErrUnreachable or ErrBadAnswer to give more detail.
 var (
 	ErrWantsTLS           = errors.New("speaks https, and was asked by http")
 	ErrCertificateRefused = errors.New("the node wants a client certificate that it trusts")
 	ErrRedirected         = errors.New("redirects")
 	ErrNotRepeated        = errors.New("the write may have been applied, so no other node was asked")
 	ErrNotResponding      = errors.New("it has stopped sending and does not answer a health check")
-	// ErrFromProxy comes with ErrUnreachable or ErrRequestTooLarge.
+	// ErrFromProxy accompanies ErrUnreachable or ErrRequestTooLarge.
 	ErrFromProxy = errors.New("a proxy has answered instead of the node")
 )
 
-// Client asks a node. It is safe for concurrent use. Its errors match those of package kv and of this package (errors.Is), and their text is the
-// node's; ErrUnreachable means that no answer came. How long to wait for a node that is alive is for the caller's context to
-// say; one that answers neither the request nor a health check is given up (see ClientConfig.Patience).
+// Client is a client of the HTTP API. It is safe for concurrent use. Its errors carry the node's
+// message, and match the errors of package kv and of this package with errors.Is. ErrUnreachable
+// means that no response came.
 //
-// With several addresses it goes on to the next when a node does not answer, is not ready or closes, and for
-// reads also when it reaches no majority.
-// A write that may have arrived is never sent again, and a stream that breaks off ends with its error.
+// Only the caller's context limits how long the client waits for a live node. A node that responds
+// neither to the request nor to a health check is given up on; see ClientConfig.Patience.
+//
+// Given several addresses, the client fails over to the next when a node does not respond, is not
+// ready or is closing, and for reads also when the node has no majority. A write that may have
+// arrived is never sent again. An interrupted stream ends with an error.
 type Client struct {
 	nodes *endpoints
 	http  *http.Client
 }
 
-// NewClient returns a client of the node at the address: host:port, or a URL with http or https. It connects when it is used.
+// NewClient returns a client for the node at addr, which is host:port or an http or https URL. It
+// connects on first use.
 func NewClient(addr string) (*Client, error) {
 	return NewClientWith(ClientConfig{Addrs: []string{addr}})
 }
 
-// NewClientWith is NewClient for several addresses, a login or certificates.
+// NewClientWith is NewClient with several addresses, credentials or certificates.
 func NewClientWith(config ClientConfig) (*Client, error) {
 	all, err := config.endpoints()
 	if err := cmp.Or(err, config.validateFields()); err != nil {
@@ -67,13 +71,13 @@ func NewClientWith(config ClientConfig) (*Client, error) {
 	return c, nil
 }
 
-// Addr returns the URL of the node that the client asks at present, without any login.
+// Addr returns the URL of the node that the client currently uses, without credentials.
 func (c *Client) Addr() string {
 	node, _ := c.nodes.current()
 	return node.base
 }
 
-// Close drops idle connections. The client can be used again.
+// Close closes idle connections. The client remains usable.
 func (c *Client) Close() {
 	c.http.CloseIdleConnections()
 	for _, node := range c.nodes.all {
@@ -81,25 +85,27 @@ func (c *Client) Close() {
 	}
 }
 
-// request is one request before it has an address.
+// request is a request that is not yet bound to a node.
 type request struct {
 	method, path string
 	query        url.Values
 	header       http.Header
 	body         []byte
-	// stream is the body instead, if it is set.
+	// stream, if set, is sent instead of body.
 	stream io.Reader
-	// isRead says that it changes nothing, though its method is not GET.
+	// isRead marks a request that changes nothing although its method is not GET.
 	isRead bool
-	// answer is what the JSON of a good answer is decoded into, or a *rawValue, if it is set.
+	// answer, if set, receives the body of a successful response: decoded as JSON, or as it is for
+	// a *rawValue.
 	answer any
-	// needsHeaders says that those of a good answer are read, which the plain client leaves out.
+	// needsHeaders is set if the caller reads the headers of a successful response, which the fast
+	// path omits.
 	needsHeaders bool
-	// wasSent, if it is there, is set once the request may have arrived.
+	// wasSent, if not nil, is set once the request may have reached the node.
 	wasSent *atomic.Bool
 }
 
-// target is the path with the query.
+// target returns the path with the query.
 func (r request) target() string {
 	switch {
 	case len(r.query) == 0:
@@ -111,7 +117,8 @@ func (r request) target() string {
 	}
 }
 
-// send returns the answer when it is a good one; the caller closes its body.
+// send sends a request and returns a successful response, whose body the caller must close. For an
+// error response it returns the response too, already closed.
 func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 	if t := kv.CallOptionsOf(ctx); t.Local || t.AtLeast > 0 || t.IdempotencyKey != "" || t.Report != nil {
 		return c.sendWithCallOptions(ctx, r, t)
@@ -138,18 +145,19 @@ func (c *Client) sendUnwatched(ctx context.Context, node *endpoint, r request) (
 	}
 }
 
-// closeBody ends the reading of an answer; all that mattered of it is read.
+// closeBody closes a response's body. The error is irrelevant once the caller has read what it
+// needs.
 func closeBody(resp *http.Response) { _ = resp.Body.Close() }
 
-// unreachable names the failure of the reading of an answer. The node has to show that it lives before
-// it is preferred to the others again.
+// unreachable converts an error from reading a response. The node must pass a probe before it is
+// preferred to the others again.
 func (c *Client) unreachable(ctx context.Context, err error) error {
 	node, _ := c.nodes.current()
 	c.nodes.note(node, false)
 	return node.failure(ctx, err)
 }
 
-// failure names the failure of a request or of the reading of its answer.
+// failure converts an error from sending a request or reading its response.
 func (e *endpoint) failure(ctx context.Context, err error) error {
 	if inner, ok := errors.AsType[*url.Error](err); ok {
 		err = inner.Err
@@ -172,7 +180,7 @@ func (e *endpoint) failure(ctx context.Context, err error) error {
 	}
 }
 
-// remoteError is an error that a node answered: its text, and the error of its code.
+// remoteError is an error with a given message that wraps the error for its code.
 type remoteError struct {
 	message string
 	err     error
@@ -183,7 +191,7 @@ func (r *remoteError) Error() string { return r.message }
 func (r *remoteError) Unwrap() error { return r.err }
 
 func (e *endpoint) errorOf(r request, resp *http.Response) error {
-	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxBatchBytes)) // it may name all keys of a batch
+	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxBatchBytes)) // an error may list all keys of a batch
 	if bytes.HasPrefix(raw, []byte("Client sent an HTTP request to an HTTPS server")) {
 		return &remoteError{message: fmt.Sprintf("the node at %s %s", e.base, ErrWantsTLS), err: errors.Join(ErrBadAnswer, ErrWantsTLS)}
 	}
@@ -197,7 +205,8 @@ func (e *endpoint) errorOf(r request, resp *http.Response) error {
 	return body.err()
 }
 
-// foreignError explains an error page that is not a node's. Some statuses are those of a proxy in front of one.
+// foreignError converts an error page that does not come from a node. Some statuses are typical of
+// a proxy in front of one.
 func (e *endpoint) foreignError(r request, resp *http.Response) error {
 	says := func(err error, meaning string) error {
 		return &remoteError{message: fmt.Sprintf("the proxy at %s says %s: %s", e.base, resp.Status, meaning), err: errors.Join(err, ErrFromProxy)}
@@ -232,7 +241,7 @@ func (e *endpoint) decode(ctx context.Context, resp *http.Response, out any) err
 	return nil
 }
 
-// unmarshal is json.Unmarshal, and quick for a receipt.
+// unmarshal is json.Unmarshal with a fast path for shortWritten.
 func unmarshal(raw []byte, out any) error {
 	if written, ok := out.(*WrittenJSON); ok {
 		if r, ok := parseShortWritten(raw); ok {
@@ -243,7 +252,8 @@ func unmarshal(raw []byte, out any) error {
 	return json.Unmarshal(raw, out)
 }
 
-// call sends a request and decodes the answer into out, unless that is nil. The header is that of a refusal.
+// call sends a request and decodes the response into out, unless that is nil. The returned header
+// is complete only for an error response.
 func (c *Client) call(ctx context.Context, r request, out any) (http.Header, error) {
 	r.answer = out
 	resp, err := c.send(ctx, r)
@@ -260,7 +270,7 @@ func (c *Client) call(ctx context.Context, r request, out any) (http.Header, err
 	return resp.Header, nil
 }
 
-// withJSON puts a body into a request.
+// withJSON returns the request with a JSON body.
 func (r request) withJSON(body any) (request, error) {
 	raw, err := encodeJSON(body)
 	if err != nil {
@@ -276,7 +286,7 @@ func (r request) withJSON(body any) (request, error) {
 
 func (r request) reads() bool { return r.method == http.MethodGet || r.isRead }
 
-// withCallOptions returns the request with those terms that it has a use for.
+// withCallOptions returns the request with those call options that apply to it.
 func (r request) withCallOptions(t kv.CallOptions) request {
 	r.needsHeaders = t.Report != nil
 	isRead := r.reads()
@@ -295,7 +305,7 @@ func (r request) withCallOptions(t kv.CallOptions) request {
 	return r
 }
 
-// sendWithCallOptions is send for a context that has terms.
+// sendWithCallOptions is send for a context that has call options.
 func (c *Client) sendWithCallOptions(ctx context.Context, r request, options kv.CallOptions) (*http.Response, error) {
 	resp, err := c.send(kv.WithCallOptions(ctx, kv.CallOptions{}), r.withCallOptions(options))
 	if isBadRequestWith(err, `unknown query parameter "`+paramAtLeast+`"`) {
@@ -314,11 +324,12 @@ func stalenessOf(header string) time.Duration {
 	if header == unknownStaleness {
 		return kv.Forever
 	}
-	millis, _ := strconv.ParseInt(header, 10, 64) // it is absent unless the read was local
+	millis, _ := strconv.ParseInt(header, 10, 64) // the header is absent unless the read was local
 	return time.Duration(millis) * time.Millisecond
 }
 
-// explainOlderNode says what a node of an earlier release, which does not know the path, cannot do.
+// explainOlderNode turns the error for an unknown path into ErrOlderNode, with what that node
+// cannot do.
 func explainOlderNode(err error, what string) error {
 	if errors.Is(err, ErrNoResource) {
 		return fmt.Errorf("%w; %s", ErrOlderNode, what)
@@ -326,7 +337,8 @@ func explainOlderNode(err error, what string) error {
 	return err
 }
 
-// explainOlderReader says so when a read was refused because the node is of an earlier release.
+// explainOlderReader is explainOlderNode for scans and watches, whose newer parameters an older
+// node refuses.
 func explainOlderReader(err error) error {
 	const lacks = "it reads one key or all that match a glob, and watches from now on"
 	switch {
@@ -338,7 +350,8 @@ func explainOlderReader(err error) error {
 	return explainOlderNode(err, lacks)
 }
 
-// isBadRequestWith says whether a node has refused a request with one of these phrases, by which an older one is recognised.
+// isBadRequestWith reports whether err is an ErrBadRequest that contains one of the phrases. That
+// is how an older node is recognized.
 func isBadRequestWith(err error, phrases ...string) bool {
 	return errors.Is(err, ErrBadRequest) && slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(err.Error(), phrase) })
 }

@@ -7,33 +7,33 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// Status describes the asked node.
+// Status describes the node.
 func (c *Client) Status(ctx context.Context) (kv.Status, error) {
 	var status kv.Status
 	_, err := c.call(ctx, request{method: http.MethodGet, path: "/v1/cluster/status"}, &status)
 	return status, err
 }
 
-// Members lists the nodes that the asked one knows.
+// Members lists the members that the node knows.
 func (c *Client) Members(ctx context.Context) ([]kv.Member, error) {
 	var body MembersJSON
 	_, err := c.call(ctx, request{method: http.MethodGet, path: "/v1/cluster/members"}, &body)
 	return body.Members, err
 }
 
-// Forget removes a member that is gone for good; kv.ErrNoMember, kv.ErrMemberConnected.
+// Forget removes a member that is permanently gone. Errors: kv.ErrNoMember, kv.ErrMemberConnected.
 func (c *Client) Forget(ctx context.Context, member string) error {
 	_, err := c.call(ctx, request{method: http.MethodDelete, path: "/v1/cluster/members/" + pathSegment(member)}, nil)
 	return err
 }
 
-// Voters says who votes for the consistent tables; see [kv.Electorate].
+// Voters lists the voters and learners of the strong tables; see [kv.VoterManager].
 func (c *Client) Voters(ctx context.Context) (voters kv.Voters, err error) {
 	_, err = c.call(ctx, request{method: http.MethodGet, path: votersPath}, &voters)
 	return voters, explainOlderNode(err, "it has no consistent tables")
 }
 
-// SetVoters chooses who votes for the consistent tables; see [kv.Electorate].
+// SetVoters chooses the voters of the strong tables; see [kv.VoterManager].
 func (c *Client) SetVoters(ctx context.Context, names []string) error {
 	r, err := request{method: http.MethodPut, path: votersPath}.withJSON(setVotersJSON{orEmpty(names)})
 	if err == nil {
@@ -42,7 +42,8 @@ func (c *Client) SetVoters(ctx context.Context, names []string) error {
 	return explainOlderNode(err, "it has no consistent tables")
 }
 
-// Recover lets the consistent tables go on without a majority that is gone for good; see [kv.Rescuer].
+// Recover restores the strong tables to service after a majority of the voters is permanently lost;
+// see [kv.Recoverer].
 func (c *Client) Recover(ctx context.Context, lost []string) (recovery kv.Recovery, err error) {
 	r, err := request{method: http.MethodPost, path: recoverPath, isRead: len(lost) == 0}.withJSON(recoverJSON{orEmpty(lost)})
 	if err == nil {
@@ -51,7 +52,7 @@ func (c *Client) Recover(ctx context.Context, lost []string) (recovery kv.Recove
 	return recovery, explainOlderNode(err, "it has no consistent tables")
 }
 
-// Adopt brings the asked node's consistent tables to another group of voters; see [kv.Rescuer].
+// Adopt moves the node's strong tables into another group of voters; see [kv.Recoverer].
 func (c *Client) Adopt(ctx context.Context) ([]kv.RestoredTable, error) {
 	var adoption adoptionJSON
 	_, err := c.call(ctx, request{method: http.MethodPost, path: adoptPath}, &adoption)

@@ -13,25 +13,28 @@ import (
 	"time"
 )
 
-// ClientConfig says which nodes a client asks, and as whom. Zero fields mean the defaults.
+// ClientConfig configures the nodes that a client uses and its credentials. Zero fields mean the
+// defaults.
 type ClientConfig struct {
-	// Addrs are nodes of one cluster, each host:port or a URL with http or https. Required. The client
-	// asks the first that is ready, and stays with it for as long as it answers.
+	// Addrs lists nodes of one cluster, each as host:port or as an http or https URL. Required. The
+	// client uses the first that is ready, and stays with it as long as it responds.
 	Addrs []string
-	// User and Password log in by Basic authentication. Default: those in the address, or no login.
+	// User and Password are for Basic authentication. Default: those in the address, if any.
 	User, Password string
-	// Token logs in as a bearer instead.
+	// Token is an access token, for Bearer authentication instead.
 	Token string
-	// TLS has the authorities to trust and the client's certificate. When it is set, host:port means
-	// https. Default: the system's authorities, and no certificate.
+	// TLS holds the trusted CAs and the client's certificate. If it is set, host:port means https.
+	// Default: the system's CAs and no certificate.
 	TLS *tls.Config
-	// Patience is how long one of several nodes may give no sign of life before the next is tried.
-	// A request that has waited this long has its node's health checked, and fails when that check is not
-	// answered within five times as long. Default 1 s; less leaves nodes that are only busy.
+	// Patience is how long one of several nodes may be silent before the next is tried. A request
+	// that has waited this long also triggers a health check of its node, and fails if that gets no
+	// response within five times as long. Default 1 s. A shorter time may abandon nodes that are
+	// merely busy.
 	Patience time.Duration
 }
 
-// Validate refuses a configuration that cannot work, with an ErrBadRequest that names no secret.
+// Validate returns an ErrBadRequest for a configuration that cannot work. The error never includes
+// a secret.
 func (c ClientConfig) Validate() error {
 	_, err := c.endpoints()
 	return cmp.Or(err, c.validateFields())
@@ -57,7 +60,8 @@ func (c ClientConfig) validateFields() error {
 }
 
 func (c ClientConfig) endpoints() ([]*endpoint, error) {
-	// A list that was split at commas may have the parts of one password in several addresses.
+	// If a list was split at commas, pieces of one password may be in several addresses, so none
+	// may be quoted.
 	hasSecret := slices.ContainsFunc(c.Addrs, func(addr string) bool { return strings.Contains(addr, "@") })
 	var all []*endpoint
 	for i, addr := range c.Addrs {
@@ -93,7 +97,7 @@ func (c ClientConfig) parse(addr string) (*url.URL, error) {
 	return u, nil
 }
 
-// authorization is the value of the header that logs in; empty for no login.
+// authorization returns the Authorization header, or "" if there are no credentials.
 func (c ClientConfig) authorization(inAddress *url.Userinfo) string {
 	r := http.Request{Header: http.Header{}}
 	switch {
@@ -108,12 +112,12 @@ func (c ClientConfig) authorization(inAddress *url.Userinfo) string {
 	return r.Header.Get("Authorization")
 }
 
-// maxRedirects is as many as net/http follows.
+// maxRedirects is the limit of net/http.
 const maxRedirects = 10
 
-// checkRedirect keeps a login or a certificate at the address that it was given for: net/http would
-// take them to any port of the host. With several addresses no redirect is followed, since a failure
-// behind one does not say whether the request has arrived.
+// checkRedirect keeps credentials and certificates from being sent to another address; net/http
+// would send them to any port of the same host. With several addresses no redirect is followed,
+// because after a failure it would be unknown whether the request had arrived.
 func (c ClientConfig) checkRedirect(next *http.Request, via []*http.Request) error {
 	first := via[0]
 	leaves := next.URL.Scheme != first.URL.Scheme || next.URL.Host != first.URL.Host

@@ -28,7 +28,7 @@ func (c *Client) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.
 	}
 	var body ConflictsJSON
 	_, err := c.call(ctx, request{method: http.MethodGet, path: "/v1/conflicts", query: query}, &body)
-	if o.Key != "" && errors.Is(err, ErrBadRequest) { // the first release cannot choose a key
+	if o.Key != "" && errors.Is(err, ErrBadRequest) { // the first release cannot filter by key
 		query = url.Values{"table": query["table"], "open": query["open"]}
 		_, err = c.call(ctx, request{method: http.MethodGet, path: "/v1/conflicts", query: query}, &body)
 	}
@@ -51,7 +51,7 @@ func (c *Client) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.
 	return conflicts, nil
 }
 
-// Conflict finds a conflict by its id or the beginning of it.
+// Conflict returns the conflict with the given ID or ID prefix.
 func (c *Client) Conflict(ctx context.Context, id string) (kv.Conflict, error) {
 	var body ConflictJSON
 	if _, err := c.call(ctx, request{method: http.MethodGet, path: conflictPath(id)}, &body); err != nil {
@@ -62,7 +62,8 @@ func (c *Client) Conflict(ctx context.Context, id string) (kv.Conflict, error) {
 
 func conflictPath(id string) string { return "/v1/conflicts/" + pathSegment(id) }
 
-// Resolve ends a conflict by hand; kv.ErrNotOpen when the key has other versions by now.
+// Resolve ends a conflict by hand. It returns kv.ErrNotOpen if the key's versions have changed
+// since.
 func (c *Client) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Written, error) {
 	body := ResolutionJSON{ValueJSON: newValueJSON(r.Value), Pick: r.Pick, Delete: r.Delete}
 	req, err := request{method: http.MethodPost, path: conflictPath(id) + "/resolve"}.withJSON(body)
@@ -76,7 +77,8 @@ func (c *Client) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Wr
 	return written.Written()
 }
 
-// Settle writes what readers see of keys with conflicts, of all that the node knows of without keys.
+// Settle ends conflicts by writing the values that readers already see. Without keys it settles all
+// that the node knows of.
 func (c *Client) Settle(ctx context.Context, table string, keys ...string) (kv.Settlement, error) {
 	body := SettleJSON{All: len(keys) == 0}
 	for _, key := range keys {
@@ -91,7 +93,8 @@ func (c *Client) Settle(ctx context.Context, table string, keys ...string) (kv.S
 	return settled, err
 }
 
-// Replay runs an installed plugin, or the handler in force, again on recorded conflicts of the asked node, without effect.
+// Replay runs an installed plugin, or the active handler, on the node's recorded conflicts. It
+// changes nothing.
 func (c *Client) Replay(ctx context.Context, q kv.ReplayQuery) ([]kv.Replayed, error) {
 	r, err := request{method: http.MethodPost, path: "/v1/replay"}.withJSON(ReplayJSON{ID: q.ID, Table: q.Table, Limit: q.Limit, Plugin: q.Plugin})
 	if err != nil {

@@ -13,12 +13,13 @@ import (
 	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
-// giveUpAfter is after how many times the client's patience a silent node counts as gone.
+// giveUpAfter is the multiple of ClientConfig.Patience after which a silent node is considered
+// down.
 const giveUpAfter = 5
 
 // endpoint is one address of a client.
 type endpoint struct {
-	// url has no login. Base is its text, and prefix its path, both without a slash at the end.
+	// url has no credentials. base is its text and prefix its path, both without a trailing slash.
 	url           *url.URL
 	base, prefix  string
 	authorization string
@@ -26,28 +27,28 @@ type endpoint struct {
 	health        healthCheck
 }
 
-// endpoints chooses the node to ask. The system accepts connections for a process that is stopped, and
-// a write that was sent there cannot be taken back; so a node that has not answered lately is probed
-// before it gets a request. Safe for concurrent use.
+// endpoints chooses the node for each request. The kernel accepts connections even for a stopped
+// process, and a write sent there cannot be taken back. A node that has not responded recently is
+// therefore probed before it gets a request. It is safe for concurrent use.
 type endpoints struct {
 	all     []*endpoint
 	timeout time.Duration
-	// probe asks whether a node is ready.
+	// probe checks whether a node is ready.
 	probe func(context.Context, *endpoint) error
 
-	mu           sync.Mutex // guards what follows
-	at           int        // the one in use
-	lastResponse time.Time  // when it answered last; zero after a failure
+	mu           sync.Mutex // guards the fields below
+	at           int        // index of the node in use
+	lastResponse time.Time  // of that node; zero after a failure
 }
 
-// current returns the one in use, and whether it has answered lately.
+// current returns the node in use, and whether it has responded recently.
 func (e *endpoints) current() (_ *endpoint, isLive bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.all[e.at], time.Since(e.lastResponse) < e.timeout
 }
 
-// rotated lists all, beginning with the one in use.
+// rotated returns all nodes, starting with the one in use.
 func (e *endpoints) rotated() []*endpoint {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -60,7 +61,8 @@ func (e *endpoints) use(node *endpoint) {
 	e.at, e.lastResponse = slices.Index(e.all, node), time.Now()
 }
 
-// note records how a request ended. The late answer of a node that was left does not lead back to it.
+// note records whether a node responded. A late response from a node that is no longer in use is
+// ignored.
 func (e *endpoints) note(node *endpoint, hasAnswered bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -73,7 +75,7 @@ func (e *endpoints) note(node *endpoint, hasAnswered bool) {
 	}
 }
 
-// skip makes the next request begin with the node after this one, unless another is in use already.
+// skip moves on to the next node, unless another node is already in use.
 func (e *endpoints) skip(node *endpoint) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -82,7 +84,7 @@ func (e *endpoints) skip(node *endpoint) {
 	}
 }
 
-// choose returns the node to ask, out of some candidates.
+// choose returns the candidate to use for a request.
 func (e *endpoints) choose(ctx context.Context, candidates []*endpoint) (*endpoint, error) {
 	if node, isLive := e.current(); isLive && slices.Contains(candidates, node) {
 		return node, nil
@@ -94,8 +96,9 @@ func (e *endpoints) choose(ctx context.Context, candidates []*endpoint) (*endpoi
 	return node, err
 }
 
-// search returns the first candidate that says that it is ready, or else the first that answers as a
-// node does. Each is probed when the one before it has failed, or has used up the patience.
+// search returns the first candidate that is ready or, failing that, the first that responds like a
+// node. The probes are staggered: each starts when the previous one has failed or used up its head
+// start.
 func (e *endpoints) search(ctx context.Context, candidates []*endpoint) (*endpoint, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -124,7 +127,8 @@ func (e *endpoints) search(ctx context.Context, candidates []*endpoint) (*endpoi
 	return nil, errs
 }
 
-// headStart is the patience, or less where the caller's deadline would not leave every node its turn.
+// headStart returns the timeout, shortened if necessary so that every node is probed before the
+// deadline of ctx.
 func (e *endpoints) headStart(ctx context.Context) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok {
 		return min(e.timeout, time.Until(deadline)/time.Duration(len(e.all)+1))
@@ -139,8 +143,8 @@ func (e *endpoints) probeInTime(ctx context.Context, node *endpoint) error {
 	return e.probe(ctx, node)
 }
 
-// onSilence calls leave if awaitSilence finds that, from when the patience is used up until stop is
-// called. Most answers come before it needs a goroutine.
+// onSilence runs awaitSilence once the timeout has passed, and calls leave if that returns true
+// before stop is called. Most responses arrive before a goroutine is needed.
 func (e *endpoints) onSilence(ctx context.Context, node *endpoint, others []*endpoint, leave func()) (stop func()) {
 	begun := make(chan context.CancelFunc, 1)
 	timer := time.AfterFunc(e.timeout, func() {
@@ -161,11 +165,12 @@ func (e *endpoints) onSilence(ctx context.Context, node *endpoint, others []*end
 	}
 }
 
-// awaitSilence returns true when a node gives no sign of life and one of the others does, which is
-// then in use; false when ctx ends. A node that only works for long on a request answers its probes.
+// awaitSilence waits until node is silent while one of the others responds, switches to that one
+// and returns true. It returns false when ctx is done. A node that is merely slow with a request
+// still answers its probes.
 func (e *endpoints) awaitSilence(ctx context.Context, node *endpoint, others []*endpoint) bool {
 	for {
-		found, _ := e.search(ctx, append([]*endpoint{node}, others...)) // when none answers, waiting is all there is
+		found, _ := e.search(ctx, append([]*endpoint{node}, others...)) // if none responds, keep waiting
 		if cmp.Or(found, node) != node && ctx.Err() == nil {
 			e.use(found)
 			return true
@@ -178,13 +183,14 @@ func (e *endpoints) awaitSilence(ctx context.Context, node *endpoint, others []*
 	}
 }
 
-// isFromNode says whether an error is what a node has answered.
+// isFromNode reports whether err is nil or was sent by a node, as opposed to a failure to reach
+// one.
 func isFromNode(err error) bool {
 	others := []error{ErrUnreachable, ErrBadAnswer, context.Canceled, context.DeadlineExceeded}
 	return !slices.ContainsFunc(others, func(other error) bool { return errors.Is(err, other) })
 }
 
-// failures says for each of several nodes why it has not done what was asked.
+// failures holds the error of each node that was tried.
 type failures []error
 
 func (f failures) Unwrap() []error { return f }

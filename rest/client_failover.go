@@ -12,8 +12,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// sendToAny sends a request to one node after the other, each at most once, for as long as it is
-// certain that the request has changed nothing.
+// sendToAny tries the nodes in turn, each at most once, for as long as it is certain that the
+// request has changed nothing.
 func (c *Client) sendToAny(ctx context.Context, r request) (*http.Response, error) {
 	var failed failures
 	for left := c.nodes.rotated(); len(left) > 0; {
@@ -32,7 +32,7 @@ func (c *Client) sendToAny(ctx context.Context, r request) (*http.Response, erro
 		c.nodes.note(node, isFromNode(err) && !isUnavailable(err))
 		switch {
 		case !mayRepeat, ctx.Err() != nil && !r.reads():
-			return resp, err // alone: the earlier failures would say that nothing was written
+			return resp, err // without the earlier failures, which would imply that nothing was written
 		case ctx.Err() != nil:
 			return resp, append(failed, err)
 		}
@@ -41,7 +41,7 @@ func (c *Client) sendToAny(ctx context.Context, r request) (*http.Response, erro
 	return nil, failed
 }
 
-// isUnavailable says whether a node has answered that it has done nothing, as it is not in service.
+// isUnavailable reports whether a node replied that it is out of service and did nothing.
 func isUnavailable(err error) bool {
 	if err == nil {
 		return false
@@ -50,7 +50,8 @@ func isUnavailable(err error) bool {
 	return errors.Is(row, kv.ErrNotReady) || errors.Is(row, kv.ErrClosed)
 }
 
-// tryWrite lets a write be repeated only if it had no connection to travel on, or was turned down.
+// tryWrite sends a write to one node. It may be retried only if it never got a connection, or if
+// the node was out of service.
 func (c *Client) tryWrite(ctx context.Context, node *endpoint, r request) (_ *http.Response, mayRepeat bool, _ error) {
 	r.wasSent = new(atomic.Bool)
 	resp, err := c.sendTo(ctx, node, r)
@@ -64,7 +65,8 @@ func (c *Client) tryWrite(ctx context.Context, node *endpoint, r request) (_ *ht
 	}
 }
 
-// tryRead gives a read up when the node falls silent before its answer and one of the others is there.
+// tryRead sends a read to one node. It abandons the read if the node goes silent before responding
+// and another is available.
 func (c *Client) tryRead(ctx context.Context, node *endpoint, others []*endpoint, r request) (_ *http.Response, mayRepeat bool, _ error) {
 	ctx, end := context.WithCancelCause(ctx)
 	stop := c.nodes.onSilence(ctx, node, others, func() { end(ErrUnreachable) })
@@ -82,7 +84,7 @@ func (c *Client) tryRead(ctx context.Context, node *endpoint, others []*endpoint
 	return resp, false, nil
 }
 
-// cancelingBody ends the context of its request when it is closed.
+// cancelingBody cancels the context of its request when it is closed.
 type cancelingBody struct {
 	io.ReadCloser
 
@@ -94,7 +96,7 @@ func (b cancelingBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// probe asks whether a node is ready.
+// probe checks whether a node is ready.
 func (c *Client) probe(ctx context.Context, node *endpoint) error {
 	resp, err := c.sendUnwatched(ctx, node, request{method: http.MethodGet, path: "/readyz", answer: new(HealthJSON)})
 	if err == nil {

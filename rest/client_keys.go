@@ -13,7 +13,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// WriteOption changes one write of a Client.
+// WriteOption configures one write of a Client.
 type WriteOption func(*writeOptions)
 
 type writeOptions struct {
@@ -21,8 +21,8 @@ type writeOptions struct {
 	header http.Header
 }
 
-// WithContext makes the write replace only what the read that returned the token has seen. Only for writes of one key.
-// An empty token is the same as no option.
+// WithContext bases a write of one key on an earlier read; see [kv.WithContext]. An empty context
+// is the same as no option.
 func WithContext(token string) WriteOption {
 	return func(o *writeOptions) {
 		if o.header.Del(headerContext); token != "" {
@@ -31,12 +31,13 @@ func WithContext(token string) WriteOption {
 	}
 }
 
-// IfUnchanged makes the write conditional: kv.ErrConflict unless the key is as the read saw it that returned the token. Only for writes of one key.
+// IfUnchanged makes a write of one key fail with kv.ErrConflict unless the key is still as it was
+// at the read that returned the context; see [kv.IfUnchanged].
 func IfUnchanged(token string) WriteOption {
 	return func(o *writeOptions) { o.header.Set("If-Match", strconv.Quote(token)) }
 }
 
-// IfAbsent makes the write conditional: kv.ErrConflict when the key is there. Only for writes of one key.
+// IfAbsent makes a write of one key fail with kv.ErrConflict if the key exists.
 func IfAbsent() WriteOption {
 	return func(o *writeOptions) { o.header.Set("If-None-Match", "*") }
 }
@@ -46,7 +47,8 @@ func IfPresent() WriteOption {
 	return func(o *writeOptions) { o.header.Set("If-Match", "*") }
 }
 
-// WithTTL lets what is written end after a time, or stay kv.Forever, whatever the table says. Only for Put and Incr.
+// WithTTL sets the time to live of the written keys, overriding the table's default. kv.Forever
+// means no expiry. It applies only to Put and Incr.
 func WithTTL(ttl time.Duration) WriteOption {
 	return func(o *writeOptions) { o.query.Set("ttl", string(kv.TTLOf(ttl))) }
 }
@@ -60,13 +62,15 @@ func WithAck(level kv.AckLevel) WriteOption {
 	}
 }
 
-// WithPrevious asks for the entries that the write replaced; without it, Written.Previous holds only keys.
+// WithPrevious requests the entries that the write replaced. Without it, Written.Previous holds
+// only keys.
 func WithPrevious() WriteOption {
 	return func(o *writeOptions) { o.query.Set("previous", "true") }
 }
 
-// Put stores one entry or, atomically at the node, many; in a table with kv.HomeOrder a batch may end with a kv.RefusedKeysError. Nodes that know no
-// siblings, or no time to live, refuse a write that has any: ErrOlderNode.
+// Put writes one key, or a batch that the node applies or refuses as a whole. On a table with
+// kv.HomeOrder a batch may instead fail with a kv.RefusedKeysError. A node whose release lacks
+// siblings or expiry refuses a write that uses them with ErrOlderNode.
 func (c *Client) Put(ctx context.Context, table string, kvs []kv.KV, opts ...WriteOption) (kv.Written, error) {
 	r, err := putRequest(table, kvs, gather(opts))
 	if err != nil {
@@ -83,7 +87,9 @@ func (c *Client) Put(ctx context.Context, table string, kvs []kv.KV, opts ...Wri
 	return written, err
 }
 
-// putRequest says when values end in the query or in JSON, never in a header: nodes refuse parameters and fields that they do not know.
+// putRequest builds the request of a put. Expiry goes into the query or the JSON body and never
+// into a header, because an older node refuses unknown parameters and fields but would ignore a
+// header.
 func putRequest(table string, kvs []kv.KV, o writeOptions) (request, error) {
 	if len(kvs) != 1 || len(kvs[0].Siblings) > 0 {
 		body := EntriesJSON{Entries: make([]EntryJSON, len(kvs))}
@@ -104,7 +110,8 @@ func putRequest(table string, kvs []kv.KV, o writeOptions) (request, error) {
 	return request{method: http.MethodPut, path: tablePath(table, keySuffix(item.Key)), query: o.query, header: o.header, body: item.Value}, nil
 }
 
-// Delete deletes one key or, atomically at the node, many. An absent key is no error.
+// Delete deletes one key, or a batch that the node applies or refuses as a whole. An absent key is
+// not an error.
 func (c *Client) Delete(ctx context.Context, table string, keys []string, opts ...WriteOption) (kv.Written, error) {
 	o := gather(opts)
 	if len(keys) == 1 {
@@ -134,7 +141,8 @@ func (c *Client) write(ctx context.Context, r request) (kv.Written, error) {
 	return body.Written()
 }
 
-// Get reads one key with its siblings. kv.ErrNotFound comes with an entry whose Context says what the node has seen of the key.
+// Get reads one key with its siblings. With kv.ErrNotFound it returns an entry whose Context can be
+// used for a conditional write.
 func (c *Client) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 	var body EntryJSON
 	header, err := c.call(ctx, request{method: http.MethodGet, path: tablePath(table, keySuffix(key)), query: url.Values{"siblings": {"true"}}, header: http.Header{headerBase: {"true"}}}, &body)
@@ -151,14 +159,14 @@ func (c *Client) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 	return e, err
 }
 
-// Value reads the value of one key and nothing else, which costs both ends less than Get.
+// Value reads only the value of one key, which is cheaper than Get for both client and server.
 func (c *Client) Value(ctx context.Context, table, key string) ([]byte, error) {
 	var value rawValue
 	_, err := c.call(ctx, request{method: http.MethodGet, path: tablePath(table, keySuffix(key))}, &value)
 	return value, err
 }
 
-// rawValue is an answer that is not JSON.
+// rawValue is a response body that is not JSON.
 type rawValue []byte
 
 func (v *rawValue) take(body []byte, header http.Header, from string) error {
@@ -169,8 +177,9 @@ func (v *rawValue) take(body []byte, header http.Header, from string) error {
 	return nil
 }
 
-// Incr adds to the number at a key and returns the sum; see [kv.Updater]. The request is sent once. After kv.ErrNotAcknowledged, ErrPeerFailed,
-// ErrUnreachable or the end of ctx it may have counted, so that another call may count twice.
+// Incr adds to the integer at a key and returns the sum; see [kv.Updater]. The request is sent only
+// once. After kv.ErrNotAcknowledged, kv.ErrOutcomeUnknown, ErrPeerFailed, ErrUnreachable or the end
+// of ctx it may have been applied, so repeating it may count twice.
 func (c *Client) Incr(ctx context.Context, table, key string, by int64, opts ...WriteOption) (kv.Counted, error) {
 	r := updateRequest(table, "/incr", key, opts)
 	r.query.Set("by", strconv.FormatInt(by, 10))
@@ -182,7 +191,7 @@ func (c *Client) Incr(ctx context.Context, table, key string, by int64, opts ...
 	return kv.Counted{Written: written, Number: body.Number}, err
 }
 
-// Expire lets a key end after a time from now; see [kv.Updater].
+// Expire sets a key's time to live; see [kv.Updater].
 func (c *Client) Expire(ctx context.Context, table, key string, ttl time.Duration, opts ...WriteOption) (kv.Written, error) {
 	r := updateRequest(table, "/expire", key, opts)
 	r.query.Set("ttl", string(kv.TTLOf(ttl)))
@@ -190,23 +199,24 @@ func (c *Client) Expire(ctx context.Context, table, key string, ttl time.Duratio
 	return written, explainOlderNode(err, lacksExpiry)
 }
 
-// Persist lets a key stay for good; see [kv.Updater].
+// Persist removes a key's expiry time; see [kv.Updater].
 func (c *Client) Persist(ctx context.Context, table, key string, opts ...WriteOption) (kv.Written, error) {
 	written, err := c.write(ctx, updateRequest(table, "/persist", key, opts))
 	return written, explainOlderNode(err, lacksExpiry)
 }
 
-// lacksExpiry is said of an older node.
+// lacksExpiry is the detail of ErrOlderNode for a node without expiry.
 const lacksExpiry = "it knows no time to live, and nothing was written"
 
-// updateRequest is a POST, which net/http never sends again once any of it has left.
+// updateRequest builds the request of an update. It is a POST, which net/http never resends once
+// any of it has been written.
 func updateRequest(table, verb, key string, opts []WriteOption) request {
 	o := gather(opts)
 	o.query.Set("key", key)
 	return request{method: http.MethodPost, path: tablePath(table, verb), query: o.query, header: o.header}
 }
 
-// Explain tells how a key stands at all members; see [kv.Explainer].
+// Explain shows the state of a key on every member; see [kv.Explainer].
 func (c *Client) Explain(ctx context.Context, table, key string) (kv.Explanation, error) {
 	var j ExplanationJSON
 	if _, err := c.call(ctx, request{method: http.MethodGet, path: tablePath(table, "/explain"), query: url.Values{"key": {key}}}, &j); err != nil {

@@ -17,7 +17,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// InstallPlugin installs a module under a name on all nodes, with a check report if one is given. Zero limits are the host's defaults.
+// InstallPlugin installs a module under a name on all nodes, optionally with a check report. Zero
+// limits mean the node's defaults.
 func (c *Client) InstallPlugin(ctx context.Context, name string, module []byte, l kv.Limits, opts ...kv.InstallOption) (kv.PluginInfo, error) {
 	var info kv.PluginInfo
 	r, err := upload(module, kv.GatherInstallOptions(opts...).Check)
@@ -37,7 +38,7 @@ func (c *Client) InstallPlugin(ctx context.Context, name string, module []byte, 
 	return info, err
 }
 
-// upload is a request whose body brings a module.
+// upload returns a request whose body carries a module and, if there is one, its check report.
 func upload(module, check []byte) (request, error) {
 	if len(check) == 0 {
 		return request{header: octets(), body: module}, nil
@@ -77,14 +78,15 @@ func (c *Client) Plugins(ctx context.Context) ([]kv.PluginInfo, error) {
 	return body.Plugins, err
 }
 
-// Plugin describes in full the modules that a reference names: all of a name, or one by NAME@NUMBER, SHA-256 or the beginning of one.
+// Plugin describes in full the modules that a reference matches: all modules of a name, or one
+// given as NAME@NUMBER, as a SHA-256 or as a prefix of one.
 func (c *Client) Plugin(ctx context.Context, plugin string) ([]kv.PluginInfo, error) {
 	var body PluginsJSON
 	_, err := c.call(ctx, request{method: http.MethodGet, path: pluginPath(plugin)}, &body)
 	return body.Plugins, err
 }
 
-// Activate makes a plugin judge the table's conflicts: its name, NAME@NUMBER, its SHA-256, or the beginning of one.
+// Activate makes a plugin the table's handler. The reference is as for Plugin.
 func (c *Client) Activate(ctx context.Context, table, plugin string) (kv.Handler, error) {
 	r, err := request{method: http.MethodPut, path: tablePath(table, "/handler")}.withJSON(ActivateJSON{Plugin: plugin})
 	if err != nil {
@@ -93,30 +95,33 @@ func (c *Client) Activate(ctx context.Context, table, plugin string) (kv.Handler
 	return c.handler(ctx, r)
 }
 
-// Rollback goes back to the handler before the one in force; kv.ErrNoEarlier.
+// Rollback reactivates the table's previous handler, or returns kv.ErrNoEarlier.
 func (c *Client) Rollback(ctx context.Context, table string) (kv.Handler, error) {
 	return c.handler(ctx, request{method: http.MethodPost, path: tablePath(table, "/handler/rollback")})
 }
 
-// Disable lets nobody judge the table's conflicts, until a plugin is activated; kv.ErrNoHandler.
+// Disable stops the table's handler until a plugin is activated. It returns kv.ErrNoHandler if
+// there is none.
 func (c *Client) Disable(ctx context.Context, table string) (kv.Handler, error) {
 	return c.handler(ctx, request{method: http.MethodDelete, path: tablePath(table, "/handler")})
 }
 
-// handler sends a request that is answered with a handler record.
+// handler sends a request whose response is a kv.Handler.
 func (c *Client) handler(ctx context.Context, r request) (kv.Handler, error) {
 	var record kv.Handler
 	_, err := c.call(ctx, r, &record)
 	return record, err
 }
 
-// RemovePlugin removes a module from all nodes; kv.ErrPluginInUse while it judges a table or is a table's shadow.
+// RemovePlugin removes a module from all nodes. It returns kv.ErrPluginInUse while the module is a
+// table's handler or shadow.
 func (c *Client) RemovePlugin(ctx context.Context, plugin string) error {
 	_, err := c.call(ctx, request{method: http.MethodDelete, path: pluginPath(plugin)}, nil)
 	return err
 }
 
-// ExportPlugin returns the bytes of an installed module: of the newest one where several have the name.
+// ExportPlugin returns the bytes of an installed module. If several have the name, it returns the
+// newest.
 func (c *Client) ExportPlugin(ctx context.Context, plugin string) ([]byte, error) {
 	resp, err := c.send(ctx, request{method: http.MethodGet, path: pluginPath(plugin) + "/module"})
 	if err != nil {
@@ -130,7 +135,8 @@ func (c *Client) ExportPlugin(ctx context.Context, plugin string) ([]byte, error
 	return module, nil
 }
 
-// ActivateShadow lets a plugin run beside the table's handler, without effect.
+// ActivateShadow runs a plugin alongside the table's handler, to compare their verdicts without
+// applying the shadow's.
 func (c *Client) ActivateShadow(ctx context.Context, table, plugin string) (kv.Handler, error) {
 	r, err := request{method: http.MethodPut, path: tablePath(table, "/shadow")}.withJSON(ActivateJSON{Plugin: plugin})
 	if err != nil {
@@ -139,12 +145,12 @@ func (c *Client) ActivateShadow(ctx context.Context, table, plugin string) (kv.H
 	return c.handler(ctx, r)
 }
 
-// Shadow reports on the table's shadow; kv.ErrNoShadow.
+// Shadow reports on the table's shadow, or returns kv.ErrNoShadow.
 func (c *Client) Shadow(ctx context.Context, table string) (kv.ShadowReport, error) {
 	return c.shadow(ctx, http.MethodGet, table)
 }
 
-// EndShadow ends the table's shadow and returns the last report; kv.ErrNoShadow.
+// EndShadow stops the table's shadow and returns its final report, or kv.ErrNoShadow.
 func (c *Client) EndShadow(ctx context.Context, table string) (kv.ShadowReport, error) {
 	return c.shadow(ctx, http.MethodDelete, table)
 }
@@ -157,10 +163,15 @@ func (c *Client) shadow(ctx context.Context, method, table string) (kv.ShadowRep
 	return body.Report()
 }
 
-// HandlerLog reads what the asked node's handlers have printed and why they trapped; of one plugin, or of all for the empty name. With follow it goes on
-// with what comes, and the last step is the error that ended it: the context's, kv.ErrClosed when the node ends or restarts, ErrUnreachable when it
-// broke off. An error that is kv.ErrOverloaded says that lines were lost, and more may come. The node has answered when HandlerLog returns; the caller
-// must begin the iteration or else end ctx.
+// HandlerLog reads what the node's handlers have printed and why they trapped, for one plugin or,
+// if plugin is empty, for all.
+//
+// With follow it keeps yielding new lines, and finally the error that ended it: that of ctx,
+// kv.ErrClosed if the node stops or restarts, or ErrUnreachable if the connection breaks.
+// kv.ErrOverloaded means that lines were lost, and does not end the sequence.
+//
+// The node has responded when HandlerLog returns. The caller must start the iteration or cancel
+// ctx.
 func (c *Client) HandlerLog(ctx context.Context, plugin string, follow bool) (iter.Seq2[kv.LogLine, error], error) {
 	query := url.Values{}
 	if plugin != "" {
@@ -189,7 +200,7 @@ func (c *Client) HandlerLog(ctx context.Context, plugin string, follow bool) (it
 	}, nil
 }
 
-// nextLogLine returns io.EOF, unwrapped, only at the end of a whole answer.
+// nextLogLine reads one line. It returns a bare io.EOF only at the end of a complete response.
 func (c *Client) nextLogLine(ctx context.Context, lines *json.Decoder) (kv.LogLine, error) {
 	var j LogLineJSON
 	switch err := lines.Decode(&j); {

@@ -15,8 +15,8 @@ import (
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
-// Match reads the matching entries one after the other. An entry without a conflict has no Siblings
-// here. An empty key pattern matches every key, as "*" does.
+// Match yields the entries that a pattern selects. Unlike those of Get, an entry without a conflict
+// has no Siblings. An empty key pattern matches every key.
 func (c *Client) Match(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Entry, error] {
 	return c.Scan(ctx, table, kv.Query{Pattern: p, AnyOrder: true})
 }
@@ -30,7 +30,7 @@ func (c *Client) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[k
 	}
 }
 
-// ScanPage returns what Scan yields, and the token of the next page.
+// ScanPage returns the entries that Scan would yield, and the cursor of the next page.
 func (c *Client) ScanPage(ctx context.Context, table string, q kv.Query) (page kv.Page, err error) {
 	page.Next, err = c.ScanEach(ctx, table, q, func(e kv.Entry) bool {
 		page.Entries = append(page.Entries, e)
@@ -39,7 +39,7 @@ func (c *Client) ScanPage(ctx context.Context, table string, q kv.Query) (page k
 	return page, err
 }
 
-// ScanEach is ScanPage for pages that are too large to be kept. It ends early when take returns false.
+// ScanEach is ScanPage for pages too large to hold in memory. It stops early if take returns false.
 func (c *Client) ScanEach(ctx context.Context, table string, q kv.Query, take func(kv.Entry) bool) (next string, err error) {
 	verb := "/scan"
 	if q.AnyOrder {
@@ -48,7 +48,7 @@ func (c *Client) ScanEach(ctx context.Context, table string, q kv.Query, take fu
 	return c.readEntries(ctx, request{method: http.MethodGet, path: tablePath(table, verb), query: valuesOf(q), header: http.Header{}}, take)
 }
 
-// Count says how many entries a query selects; see [kv.Scanner].
+// Count returns the number of entries that a query selects; see [kv.Scanner].
 func (c *Client) Count(ctx context.Context, table string, q kv.Query) (int, error) {
 	q.Reverse, q.KeysOnly = false, false
 	if q.After != "" {
@@ -59,7 +59,7 @@ func (c *Client) Count(ctx context.Context, table string, q kv.Query) (int, erro
 	return body.Count, explainOlderNode(err, "it cannot count entries")
 }
 
-// GetMany reads several keys, there or not; see [kv.Scanner].
+// GetMany reads several keys, including absent ones; see [kv.Scanner].
 func (c *Client) GetMany(ctx context.Context, table string, keys []string) (entries []kv.Entry, err error) {
 	r := request{method: http.MethodPost, path: tablePath(table, "/entries/get"), query: url.Values{"siblings": {"true"}}, isRead: true}
 	if r, err = r.withJSON(KeysJSON{Keys: newKeysJSON(keys)}); err != nil {
@@ -72,8 +72,8 @@ func (c *Client) GetMany(ctx context.Context, table string, keys []string) (entr
 	return entries, err
 }
 
-// DeleteMatching deletes the keys that a pattern selects, and says how many; see [kv.Scanner]. An
-// error's text says how many were deleted before it.
+// DeleteMatching deletes the keys that a pattern selects and returns their number; see
+// [kv.Scanner]. After an error, only the message says how many were deleted.
 func (c *Client) DeleteMatching(ctx context.Context, table string, p kv.Pattern, opts ...WriteOption) (int, error) {
 	o := gather(opts)
 	p.Deleted = false
@@ -115,7 +115,8 @@ func (c *Client) readEntries(ctx context.Context, r request, take func(kv.Entry)
 	}
 }
 
-// valuesOf names only what is set: nodes refuse parameters that they do not know.
+// valuesOf encodes a query. It omits fields that are not set, because older nodes refuse parameters
+// that they do not know.
 func valuesOf(q kv.Query) url.Values {
 	v := url.Values{"key": {q.Key}}
 	for name, text := range map[string]string{"value": q.Value, "json_key": q.JSONKey, "prefix": q.Prefix, "from": q.From, "to": q.To, "after": q.After} {

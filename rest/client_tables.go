@@ -14,8 +14,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// CreateTable creates a table, or finds it with the same options; kv.ErrTableExists when they differ. The handler need not be installed yet:
-// LacksHandler tells.
+// CreateTable creates a table. It succeeds if the table exists with the same options, and returns
+// kv.ErrTableExists if they differ. The handler need not be installed yet; see [LacksHandler].
 func (c *Client) CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
 	return c.sendTable(ctx, http.MethodPut, name, o)
 }
@@ -37,7 +37,7 @@ func (c *Client) sendTable(ctx context.Context, method, name string, o kv.TableO
 	return info, err
 }
 
-// AlterTable gives a table other options; zero fields of o stay as they are.
+// AlterTable changes a table's options. Zero fields of o are left unchanged.
 func (c *Client) AlterTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
 	return c.sendTable(ctx, http.MethodPatch, name, o)
 }
@@ -72,7 +72,8 @@ func (c *Client) Table(ctx context.Context, name string) (kv.TableInfo, error) {
 	return info, err
 }
 
-// Backup writes a backup that the node makes. What was written is one only if the error is nil.
+// Backup streams a backup from the node to w. The output is a valid backup only if the error is
+// nil.
 func (c *Client) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error {
 	o := kv.GatherBackupOptions(opts...)
 	query := tablesQuery(o.Tables)
@@ -93,7 +94,7 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOptio
 	return nil
 }
 
-// Restore has the node restore a backup.
+// Restore uploads a backup for the node to restore; see [kv.BackupRestorer].
 func (c *Client) Restore(ctx context.Context, from io.Reader, opts ...kv.RestoreOption) (kv.Restored, error) {
 	o := kv.GatherRestoreOptions(opts...)
 	query := tablesQuery(o.Tables)
@@ -119,7 +120,7 @@ func tablesQuery(names []string) url.Values {
 	return url.Values{"tables": {strings.Join(names, ",")}}
 }
 
-// errorRecorder remembers what kept it from being read to its end.
+// errorRecorder remembers a reader's error, to tell it apart from that of the other side of a copy.
 type errorRecorder struct {
 	io.Reader
 

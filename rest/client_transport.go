@@ -17,11 +17,12 @@ import (
 	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
-// errNotHTTP says that what was dialled speaks another protocol: the route address of a node, for example, where NATS listens.
+// errNotHTTP means that the address speaks another protocol. A common cause is dialing a node's
+// route address, where NATS listens.
 var errNotHTTP = errors.New("not HTTP")
 
-// newClientTransport is another transport than the default one: the proxies of the environment are for
-// the web, not for a node.
+// newClientTransport returns a transport that, unlike the default one, ignores the proxy settings
+// in the environment. Those are meant for the web, not for a node.
 func newClientTransport(config ClientConfig) *http.Transport {
 	dialer := new(net.Dialer)
 	if len(config.Addrs) > 1 {
@@ -40,22 +41,23 @@ func newClientTransport(config ClientConfig) *http.Transport {
 	}
 }
 
-// refusesCertificate says whether the other end has sent a TLS alert about the client's certificate.
-// Package tls exports no type for alerts that arrive.
+// refusesCertificate reports whether the peer sent a TLS alert about the client's certificate. It
+// matches text, because package tls exports no type for received alerts.
 func refusesCertificate(err error) bool {
 	_, alert, ok := strings.Cut(err.Error(), "remote error: tls: ")
 	return ok && strings.Contains(alert, "certificate")
 }
 
-// httpConn looks at the first bytes that the other end says: net/http would put those of another protocol into its error, and into the log. Like
-// every connection of a transport it has one reader.
+// httpConn checks that the first bytes from the peer are HTTP. Otherwise net/http would copy the
+// bytes of another protocol into its error and the log. Like every connection of a transport, it
+// has a single reader.
 type httpConn struct {
 	net.Conn
 
 	isChecked bool
 }
 
-// Read implements net.Conn; errNotHTTP when the first bytes do not begin an HTTP answer.
+// Read implements net.Conn. It returns errNotHTTP if the first bytes do not start an HTTP response.
 func (c *httpConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if c.isChecked || n == 0 {
@@ -69,10 +71,11 @@ func (c *httpConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// NetConn returns the connection below, as that of TLS does.
+// NetConn returns the underlying connection, like the method of tls.Conn.
 func (c *httpConn) NetConn() net.Conn { return c.Conn }
 
-// newPlainClient returns a client of the node at a URL that connects as the transport does.
+// newPlainClient returns the fast-path client for the node at u. It dials in the same way as the
+// transport.
 func newPlainClient(u *url.URL, transport *http.Transport) *plain.Client {
 	dial, port := transport.DialContext, "80"
 	if u.Scheme == "https" {
@@ -82,14 +85,14 @@ func newPlainClient(u *url.URL, transport *http.Transport) *plain.Client {
 	return &plain.Client{Host: u.Host, Dial: func(ctx context.Context) (net.Conn, error) {
 		conn, err := dial(ctx, "tcp", addr)
 		if wrong, ok := errors.AsType[tls.RecordHeaderError](err); ok && string(wrong.RecordHeader[:]) == "HTTP/" {
-			return nil, http.ErrSchemeMismatch // as http.Client says
+			return nil, http.ErrSchemeMismatch // as http.Client reports it
 		}
 		return conn, err
 	}}
 }
 
-// exchange returns whatever a node answers. Small requests whose answer is read at once go without
-// net/http's transport, unless the caller traces that.
+// exchange sends a request to one node and returns its response, whatever the status. A small
+// request whose response is decoded at once takes the fast path, unless the caller uses httptrace.
 func (c *Client) exchange(ctx context.Context, node *endpoint, r request) (*http.Response, error) {
 	small := plain.Request{Method: r.method, Target: node.prefix + r.target(), Header: node.withLogin(r.header), Body: r.body}
 	if r.answer == nil || r.stream != nil || r.needsHeaders || httptrace.ContextClientTrace(ctx) != nil || !node.plain.Takes(small) {
@@ -139,7 +142,8 @@ func (e *endpoint) withLogin(header http.Header) http.Header {
 	return all
 }
 
-// replayTransport lets an http.Client follow a redirect without sending the first request again.
+// replayTransport lets an http.Client follow a redirect that the fast path received, without
+// sending the first request again.
 type replayTransport struct {
 	first   *http.Response
 	further http.RoundTripper

@@ -10,7 +10,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// Txn runs a transaction on consistent tables; see [kv.Transactor].
+// Txn runs a transaction on strong tables; see [kv.Transactor].
 func (c *Client) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
 	return c.txnAt(ctx, "/v1/txn", t)
 }
@@ -28,8 +28,9 @@ func (c *Client) txnAt(ctx context.Context, path string, t kv.Txn) (kv.TxnResult
 	return kv.TxnResult{Succeeded: body.Succeeded, Version: body.Version, Entries: entries}, err
 }
 
-// Converse runs a transaction as a session at one node; see [kv.Converser]. That lasts until ctx ends, a
-// minute at most, or 5 s if it has no deadline.
+// Converse runs an interactive transaction as a session at one node; see
+// [kv.InteractiveTransactor]. The session lasts until the deadline of ctx but at most a minute, or
+// 5 s if ctx has no deadline.
 func (c *Client) Converse(ctx context.Context, run func(kv.TxnPart) error) (uint64, error) {
 	path, err := c.beginSession(ctx)
 	if err != nil {

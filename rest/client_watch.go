@@ -14,35 +14,38 @@ import (
 )
 
 const (
-	// maxSilence is how long a watch may say nothing although its node answers health checks: four heartbeats.
+	// maxSilence is how long a watch may be silent although its node answers health checks. It is
+	// four default heartbeats.
 	maxSilence = time.Minute
-	// followPause is the time between two tries of Follow.
+	// followPause is the delay between two attempts of Follow to reconnect.
 	followPause = 200 * time.Millisecond
 )
 
 var _ kv.Resumer = (*Client)(nil)
 
-// Watch subscribes to the changes of the matching keys. It has subscribed when it returns: a write
-// that begins afterwards is seen. The subscription ends with ctx or with the iteration, which the
-// caller must begin or else end ctx; the last step is the error that ended it.
+// Watch subscribes to changes of the keys that a pattern selects. The subscription exists when
+// Watch returns, so any write that starts later is seen. It lasts until ctx is done or the
+// iteration stops, and its last element is the error that ended it. The caller must start the
+// iteration or cancel ctx.
 func (c *Client) Watch(ctx context.Context, table string, p kv.Pattern) (iter.Seq2[kv.Change, error], error) {
 	return c.watch(ctx, table, p, "", maxSilence)
 }
 
-// WatchSince is Watch from a token on; see [kv.Resumer].
+// WatchSince is Watch that resumes from a token; see [kv.Resumer].
 func (c *Client) WatchSince(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error) {
 	return c.watch(ctx, table, p, cmp.Or(since, kv.SinceNow), maxSilence)
 }
 
-// Follow is WatchSince that goes on by itself when the watch breaks off, at whichever of the client's
-// nodes answers, and yields kv.Synced again then. It gives up when none has for patience; 0 is never.
+// Follow is WatchSince that resumes automatically when the watch is interrupted, at whichever node
+// responds, and then yields kv.Synced again. It gives up when no node has responded for the given
+// timeout; zero means never.
 func (c *Client) Follow(ctx context.Context, table string, p kv.Pattern, since string, timeout time.Duration) (iter.Seq2[kv.Change, error], error) {
 	changes, err := c.WatchSince(ctx, table, p, since)
 	if err != nil {
 		return nil, err
 	}
 	if since == "" || since == kv.SinceNow {
-		since = kv.SinceStart // should it break off before its first token
+		since = kv.SinceStart // in case it is interrupted before its first token
 	}
 	return func(yield func(kv.Change, error) bool) {
 		for err == nil {
@@ -62,7 +65,8 @@ func (c *Client) Follow(ctx context.Context, table string, p kv.Pattern, since s
 	}, nil
 }
 
-// retry tries again after an error, for as long as that may help.
+// retry calls try until it succeeds, fails with an error that is not temporary, or the timeout has
+// passed.
 func retry(ctx context.Context, err error, timeout time.Duration, try func() error) error {
 	for began := time.Now(); err != nil && ProblemOf(err).Exit == ExitUnavailable && (timeout == 0 || time.Since(began) < timeout); err = try() {
 		select {
@@ -74,7 +78,7 @@ func retry(ctx context.Context, err error, timeout time.Duration, try func() err
 	return err
 }
 
-// watch gives the node so much time to begin its answer.
+// watch starts a watch. The node must start its response within the timeout.
 func (c *Client) watch(ctx context.Context, table string, p kv.Pattern, since string, timeout time.Duration) (iter.Seq2[kv.Change, error], error) {
 	p.Deleted = false
 	r := request{method: http.MethodGet, path: tablePath(table, "/watch"), query: valuesOf(kv.Query{Pattern: p}), header: http.Header{"Accept": {typeNDJSON}}}
@@ -97,7 +101,7 @@ func (c *Client) watch(ctx context.Context, table string, p kv.Pattern, since st
 		defer giveUp(maxSilence).Stop()
 		change, alive, err := c.nextChange(ctx, table, lines)
 		if errors.Is(err, kv.ErrNoQuorum) {
-			c.nodes.skip(node) // it is cut off, although it is ready
+			c.nodes.skip(node) // it is ready, but cut off from the majority
 		}
 		return change, alive, err
 	}
@@ -117,7 +121,7 @@ func (c *Client) watch(ctx context.Context, table string, p kv.Pattern, since st
 	}, nil
 }
 
-// nextChange reads one line; alive says that it is only a sign of life.
+// nextChange reads one line. alive reports that it is only a sign of life, such as a heartbeat.
 func (c *Client) nextChange(ctx context.Context, table string, lines *json.Decoder) (change kv.Change, alive bool, err error) {
 	var line ChangeJSON
 	if err := lines.Decode(&line); err != nil {

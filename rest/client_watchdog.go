@@ -12,22 +12,24 @@ import (
 	"time"
 )
 
-// watchdog ends a request whose node is frozen or unreachable. The connection cannot tell: the kernel keeps
-// it open for a stopped process, and a live node may be silent for long, as in a count or before a backup.
-// So once a request has waited for the client's patience without a byte moving, the watchdog asks for
-// /healthz on another connection, and ends the request only if that goes unanswered too.
+// watchdog cancels a request whose node is frozen or unreachable. The connection alone cannot show
+// that: the kernel keeps it open for a stopped process, and a live node may be silent for a long
+// time, as during a count or before a backup. So once no byte has moved for ClientConfig.Patience,
+// the watchdog requests /healthz on another connection, and cancels the request only if that gets
+// no response either.
 type watchdog struct {
 	client *Client
 	node   *endpoint
 	cancel context.CancelCauseFunc
 	timer  atomic.Pointer[time.Timer]
-	// progress counts the reads of the request's and the answer's bodies.
+	// progress counts the reads of the request's and the response's bodies.
 	progress atomic.Uint64
-	// isPaused says that the caller has an answer and is not reading it, so nobody waits for the node.
+	// isPaused is set while the caller has a response but is not reading it, so that nobody is
+	// waiting for the node.
 	isPaused atomic.Bool
 }
 
-// sendTo is sendUnwatched under a watchdog, which lasts until the answer is closed.
+// sendTo is sendUnwatched with a watchdog, which lasts until the response is closed.
 func (c *Client) sendTo(ctx context.Context, node *endpoint, r request) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	dog := &watchdog{client: c, node: node, cancel: cancel}
@@ -63,7 +65,7 @@ func (d *watchdog) stop() {
 	d.timer.Load().Stop()
 }
 
-// watchedUpload tells a watchdog that the node takes a request's body.
+// watchedUpload tells a watchdog that the node is consuming the request's body.
 type watchedUpload struct {
 	body io.Reader
 	dog  *watchdog
@@ -74,7 +76,7 @@ func (u watchedUpload) Read(p []byte) (int, error) {
 	return u.body.Read(p)
 }
 
-// watchedBody tells a watchdog when the caller waits for an answer's body.
+// watchedBody tells a watchdog when the caller is waiting for the response's body.
 type watchedBody struct {
 	body io.ReadCloser
 	dog  *watchdog
@@ -92,15 +94,16 @@ func (b watchedBody) Close() error {
 	return b.body.Close()
 }
 
-// healthCheck is the latest one of a node. All requests of a client share it, so that many quiet watches
-// cost the node no more than one.
+// healthCheck is the latest health check of a node. All requests of a client share it, so that many
+// idle watches cause no more checks than one.
 type healthCheck struct {
-	lock     chan struct{} // holds a value while somebody checks; guards what follows
+	lock     chan struct{} // a mutex that can be waited for with a context; guards the fields below
 	ended    time.Time
 	isSilent bool
 }
 
-// isSilent reports whether a node leaves a health check unanswered. It is false when ctx ends.
+// isSilent reports whether a node fails to respond to a health check. It returns false if ctx is
+// done.
 func (c *Client) isSilent(ctx context.Context, node *endpoint) bool {
 	asked, check := time.Now(), &node.health
 	select {
@@ -120,10 +123,10 @@ func (c *Client) isSilent(ctx context.Context, node *endpoint) bool {
 	return isSilent
 }
 
-// checkHealth takes any answer for a sign of life, and a refused connection too: a node that shuts down
-// finishes its requests, and one that has died breaks their connections.
+// checkHealth treats any response as a sign of life, and also a refused connection: a node that is
+// shutting down finishes its requests, and one that has died breaks their connections anyway.
 func (c *Client) checkHealth(ctx context.Context, node *endpoint) (isSilent bool) {
-	checking, cancel := context.WithCancel(context.Background()) // the caller's trace is not for this request
+	checking, cancel := context.WithCancel(context.Background()) // without the caller's httptrace
 	outcome := make(chan error, 1)
 	var check sync.WaitGroup
 	defer check.Wait()
@@ -132,7 +135,8 @@ func (c *Client) checkHealth(ctx context.Context, node *endpoint) (isSilent bool
 		_, err := c.sendUnwatched(checking, node, request{method: http.MethodGet, path: "/healthz", answer: new(HealthJSON)}) //nolint:bodyclose // it was decoded
 		outcome <- err
 	})
-	// Several short waits, and not one deadline: that would pass while this process itself is suspended.
+	// Several short waits are used instead of one deadline, which would expire while this process
+	// itself is suspended.
 	for range giveUpAfter {
 		select {
 		case err := <-outcome:

@@ -13,7 +13,7 @@ import (
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
-// Errors of a request that never reached the store.
+// Errors for requests that are refused before they reach the store.
 var (
 	ErrBadRequest      = errors.New("bad request")
 	ErrBadMediaType    = errors.New("bad media type: send JSON with 'Content-Type: application/json'")
@@ -23,39 +23,44 @@ var (
 	ErrCrossOrigin     = errors.New("refused: the request comes from a web page of another origin")
 )
 
-// Errors on the way between a client and the node that answers.
+// Errors on the path between a client and the node that serves it.
 var (
-	// ErrPeerFailed means that this node is not ready and the ready peer that it passed the request to did not answer; a write may be applied.
+	// ErrPeerFailed means that the node is not ready, and the ready peer to which it forwarded the
+	// request did not respond. If the request was a write, it may have been applied.
 	ErrPeerFailed = errors.New("the ready peer that was asked instead did not answer")
-	// ErrUnreachable is the client's: no node answers at the address. A write whose answer was lost may be applied.
+	// ErrUnreachable is returned by the client when no node responds. A write whose response was
+	// lost may have been applied.
 	ErrUnreachable = errors.New("no node answers")
-	// ErrBadAnswer is the client's: what answers is not a node, or speaks another version.
+	// ErrBadAnswer is returned by the client when the response does not come from a node, or from
+	// an incompatible one.
 	ErrBadAnswer = errors.New("the answer is not a node's")
-	// ErrOlderNode is the client's: the node is of an earlier release, which cannot do what was asked for.
+	// ErrOlderNode is returned by the client when the node's release does not support the request.
 	ErrOlderNode = errors.New("the node is of an earlier release: upgrade it, or ask another one")
-	// ErrInternal is a defect of the node; its log says more.
+	// ErrInternal indicates a bug in the node. Its log has the details.
 	ErrInternal = errors.New("internal error: the node's log says more")
 )
 
 // Exit codes of the command line.
 const (
-	// ExitDone: what was asked for is done.
+	// ExitDone means success.
 	ExitDone = 0
-	// ExitError: it was tried and failed. A file cannot be read or is not what it should be, a test failed, a promise was broken, a node has a defect.
+	// ExitError means that the command ran and failed: a file is unreadable or invalid, a test
+	// failed, a guarantee was violated, or a node has a bug.
 	ExitError = 1
-	// ExitUsage: the command line is wrong, or a name, key, pattern or number on it.
+	// ExitUsage means that the command line is wrong, or a name, key, pattern or number on it.
 	ExitUsage = 2
-	// ExitNotFound: a table, key, plugin, handler, conflict or member is not there.
+	// ExitNotFound means that a table, key, plugin, handler, conflict or member does not exist.
 	ExitNotFound = 3
-	// ExitConflict: what is there stands against it.
+	// ExitConflict means that the request conflicts with the current state.
 	ExitConflict = 4
-	// ExitUnavailable: no node answers, or it cannot do it now. Trying again may help.
+	// ExitUnavailable means that no node responds or can serve the request now. A retry may
+	// succeed.
 	ExitUnavailable = 5
-	// ExitDenied: the credentials are missing or wrong, or the user lacks the right.
+	// ExitDenied means that the credentials are missing or wrong, or that the user lacks the right.
 	ExitDenied = 6
 )
 
-// Problem is one row of the error table.
+// Problem is one row of the error table; see [Problems].
 type Problem struct {
 	Err error
 	// Code is the name of the error in snake case, without "Err".
@@ -66,12 +71,14 @@ type Problem struct {
 	Exit int
 }
 
-// Problems returns the error table. Where an error matches two rows, the first counts: that a write is applied comes before why nobody confirmed it.
+// Problems returns the error table. If an error matches several rows, the first applies. The rows
+// are ordered so that the fact that a write was applied takes precedence over the reason why it was
+// not acknowledged.
 func Problems() []Problem {
 	return slices.Concat(strongProblems(), storeProblems(), httpProblems())
 }
 
-// strongProblems are the rows of what only consistent tables answer.
+// strongProblems returns the rows for the errors of strong tables.
 func strongProblems() []Problem {
 	return []Problem{
 		{kv.ErrOutcomeUnknown, "outcome_unknown", http.StatusGatewayTimeout, ExitUnavailable},
@@ -84,7 +91,7 @@ func strongProblems() []Problem {
 	}
 }
 
-// storeProblems are the rows of what a store refuses.
+// storeProblems returns the rows for the other errors of a store.
 func storeProblems() []Problem {
 	return []Problem{
 		{kv.ErrBadTableName, "bad_table_name", http.StatusBadRequest, ExitUsage},
@@ -135,7 +142,7 @@ func storeProblems() []Problem {
 	}
 }
 
-// httpProblems are the rows of what this package refuses, or meets.
+// httpProblems returns the rows for the errors of this package, of package access and of contexts.
 func httpProblems() []Problem {
 	return []Problem{
 		{ErrBadRequest, "bad_request", http.StatusBadRequest, ExitUsage},
@@ -158,13 +165,13 @@ func httpProblems() []Problem {
 	}
 }
 
-// ProblemOf returns the row of the error; ErrInternal's when no row matches.
+// ProblemOf returns the row for an error, or that of ErrInternal if none matches.
 func ProblemOf(err error) Problem {
 	if _, ok := errors.AsType[*kv.RefusedKeysError](err); ok {
-		err = kv.ErrNotAcknowledged // the row of its reason would say that nothing was written
+		err = kv.ErrNotAcknowledged // the row of its cause would claim that nothing was written
 	}
 	if _, ok := errors.AsType[*backend.BatchTooLargeError](err); ok {
-		err = ErrRequestTooLarge // the row of kv.ErrOverloaded would ask for another try
+		err = ErrRequestTooLarge // the row of kv.ErrOverloaded would invite a retry
 	}
 	problems := Problems()
 	for _, p := range problems {
@@ -179,7 +186,8 @@ func ProblemOf(err error) Problem {
 	return problems[len(problems)-1]
 }
 
-// problemByCode returns the row with the code that a node has sent; ErrInternal's when this version does not know it.
+// problemByCode returns the row for a code that a node has sent, or that of ErrInternal if this
+// release does not know it.
 func problemByCode(code string) Problem {
 	problems := Problems()
 	for _, p := range problems {

@@ -11,7 +11,7 @@ import (
 type TableJSON struct {
 	kv.TableInfo
 
-	// Warning says what is amiss with the table: that the handler which it names is not installed.
+	// Warning is set if the handler that the table names is not installed.
 	Warning string `json:"warning,omitempty"`
 }
 
@@ -30,7 +30,8 @@ func NewTableJSON(t kv.TableInfo) TableJSON {
 	return j
 }
 
-// LacksHandler says whether a table names a handler, other than its namesake, that is not installed.
+// LacksHandler reports whether a table explicitly names a handler that is not installed. The
+// default handler, which has the table's name, does not count.
 func LacksHandler(t kv.TableInfo) bool {
 	return t.Active == nil && t.Options.Handler != t.Name && t.Options.Consistency != kv.Strong
 }
@@ -40,29 +41,30 @@ type MembersJSON struct {
 	Members []kv.Member `json:"members"`
 }
 
-// HealthJSON is the answer of the health checks.
+// HealthJSON is the response of /healthz and /readyz.
 type HealthJSON struct {
 	Status string `json:"status"`
 }
 
-// clusterHealthJSON is the answer of the health check of the whole cluster. With status 503 it is also an ErrorJSON.
+// clusterHealthJSON is the response of the cluster health check. With status 503 it is also an
+// ErrorJSON.
 type clusterHealthJSON struct {
 	*ErrorJSON
 	Healthy bool           `json:"healthy"`
 	Members health.Cluster `json:"members"`
 }
 
-// setVotersJSON is a choice of voters.
+// setVotersJSON names the nodes that are to vote.
 type setVotersJSON struct {
 	Nodes []string `json:"nodes"`
 }
 
-// recoverJSON names the voters that are gone for good.
+// recoverJSON names the voters that are permanently lost.
 type recoverJSON struct {
 	Lost []string `json:"lost"`
 }
 
-// adoptionJSON lists the tables that were adopted, by their new names.
+// adoptionJSON lists the adopted tables under their new names.
 type adoptionJSON struct {
 	Tables []kv.RestoredTable `json:"tables"`
 }

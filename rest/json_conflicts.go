@@ -14,9 +14,9 @@ type ConflictJSON struct {
 	ValueJSON
 
 	Versions []VersionJSON `json:"versions"`
-	// Base is what all versions have overwritten, if it is known.
+	// Base is the common ancestor of the versions, if known.
 	Base *VersionJSON `json:"base,omitempty"`
-	// New says that there never was a base: every side has made the key anew.
+	// New reports that there never was a base: each side created the key independently.
 	New       bool          `json:"new,omitempty"`
 	State     kv.State      `json:"state"`
 	Verdict   string        `json:"verdict"`
@@ -99,7 +99,7 @@ type ResolutionJSON struct {
 	Delete bool `json:"delete,omitempty"`
 }
 
-// SettleJSON names the keys whose conflicts are to be settled, or all.
+// SettleJSON is the body of a request to settle the conflicts of some keys, or of all.
 type SettleJSON struct {
 	Keys []KeyJSON `json:"keys,omitempty"`
 	All  bool      `json:"all,omitempty"`
@@ -144,12 +144,12 @@ type ReplayedJSON struct {
 	Took    time.Duration `json:"took_ns,omitempty"`
 }
 
-// ReplaysJSON is the answer of a replay.
+// ReplaysJSON is the response of a replay.
 type ReplaysJSON struct {
 	Replayed []ReplayedJSON `json:"replayed"`
 }
 
-// NewReplaysJSON encodes what was replayed. It shares the bytes.
+// NewReplaysJSON encodes the results of a replay. The result shares their bytes.
 func NewReplaysJSON(all []kv.Replayed) ReplaysJSON {
 	j := ReplaysJSON{Replayed: make([]ReplayedJSON, len(all))}
 	for i, r := range all {

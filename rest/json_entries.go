@@ -15,7 +15,7 @@ type KeyJSON struct {
 	KeyBase64 []byte `json:"key_base64,omitempty"`
 }
 
-// ValueJSON is a value in JSON; both fields are absent when there is none.
+// ValueJSON is a value in JSON. Both fields are absent if there is no value.
 type ValueJSON struct {
 	Value       *text  `json:"value,omitempty"`
 	ValueBase64 []byte `json:"value_base64,omitempty"`
@@ -26,52 +26,54 @@ type EntryJSON struct {
 	KeyJSON
 	ValueJSON
 
-	// Deleted says that the handler, or the policy, decided that the key goes.
+	// Deleted reports that the handler or the policy resolved the siblings to a delete.
 	Deleted bool     `json:"deleted,omitempty"`
 	State   kv.State `json:"state,omitempty"`
-	// Siblings are left out where they would only repeat the value.
+	// Siblings may be omitted if there is only one.
 	Siblings []VersionJSON `json:"siblings,omitempty"`
-	// Base is what all siblings have overwritten, where that is asked for.
+	// Base is the common ancestor of the siblings. It is present only if requested.
 	Base *VersionJSON `json:"base,omitempty"`
-	// New says that there never was a base; it is shown where the base is.
+	// New reports that there never was a base. It is present under the same condition as Base.
 	New     bool   `json:"new,omitempty"`
 	Context string `json:"context,omitempty"`
 	Reason  string `json:"reason,omitempty"`
-	// Conflict is the id of the conflict that the siblings are.
+	// Conflict is the ID of the siblings in the journal.
 	Conflict string `json:"conflict,omitempty"`
-	// Expires is when the key ends. TTLMillis is the time that was left at the read, and means nothing to a write.
+	// Expires is the key's expiry time. TTLMillis is the time that remained at the read; it does
+	// not set the expiry of a write.
 	Expires   time.Time `json:"expires,omitzero"`
 	TTLMillis int64     `json:"ttl_ms,omitempty"`
-	// Persistent says that the key stays although its table has a time to live.
+	// Persistent reports that the key does not expire although its table has a time to live.
 	Persistent bool `json:"persistent,omitempty"`
-	// Absent says that a key which was asked for by name has no version.
+	// Absent reports that a key requested by name does not exist.
 	Absent bool `json:"absent,omitempty"`
 }
 
-// VersionJSON is a kv.Version in JSON; without a value it is a delete.
+// VersionJSON is a kv.Version in JSON.
 type VersionJSON struct {
 	ValueJSON
 
-	// Stamp is a string: it has more digits than a number in JavaScript keeps.
+	// Stamp is encoded as a string, because it has more digits than a JavaScript number can hold.
 	Stamp clock.Timestamp `json:"stamp,string"`
 	Time  time.Time       `json:"time"`
 	Actor clock.Actor     `json:"actor"`
 	Dot   string          `json:"dot"`
-	// Deleted says that this version is a delete.
+	// Deleted reports that this version is a delete.
 	Deleted bool `json:"deleted,omitempty"`
-	// Expires is when this version ends. TTLMillis is the time until then, in an entry that ends.
+	// Expires is the version's expiry time. TTLMillis is the time remaining, and is present only if
+	// the entry as a whole expires.
 	Expires   time.Time `json:"expires,omitzero"`
 	TTLMillis int64     `json:"ttl_ms,omitempty"`
 }
 
 // ChangeJSON is one line of a watch.
 type ChangeJSON struct {
-	// Type is ready (once, first), put, delete, heartbeat, or end (the last line, with the reason). A watch
-	// that was given a token has the kv.WatchMark too.
+	// Type is "ready" (the first line), "put", "delete", "heartbeat" or "end" (the last line, with
+	// Error). In a watch started with a resume token it can also be a kv.WatchMark.
 	Type  string     `json:"type"`
 	Entry *EntryJSON `json:"entry,omitempty"`
 	Error *ErrorJSON `json:"error,omitempty"`
-	// Token lets a watch go on after this line.
+	// Token resumes the watch after this line.
 	Token string `json:"token,omitempty"`
 }
 
@@ -93,7 +95,7 @@ func NewEntryJSON(e kv.Entry) EntryJSON {
 	return j
 }
 
-// OrAbsent returns the entry, or what is left to say of a key that has no version.
+// OrAbsent returns j, or only its key and context with Absent set if the key has no versions.
 func (j EntryJSON) OrAbsent() EntryJSON {
 	if j.Deleted && len(j.Siblings) == 0 {
 		return EntryJSON{KeyJSON: j.KeyJSON, Context: j.Context, Absent: true}
@@ -127,7 +129,8 @@ func (j EntryJSON) Entry() (kv.Entry, error) {
 	return e, nil
 }
 
-// KV decodes what a write stores: the key with its value or, where that is left out, with its siblings and their base. The error wraps ErrBadRequest.
+// KV decodes an entry to be written: the key with its value or, if there is none, with its siblings
+// and their base. The error wraps ErrBadRequest.
 func (j EntryJSON) KV() (kv.KV, error) {
 	e, err := j.Entry()
 	if err == nil {
@@ -249,7 +252,7 @@ func (j VersionJSON) version() (kv.Version, error) {
 	return kv.Version{Value: value, Stamp: j.Stamp, Time: j.Time, Actor: j.Actor, Dot: j.Dot, Deleted: j.Deleted, Expires: j.Expires}, err
 }
 
-// EntriesJSON is the body of a batch of puts, and the answer of a match.
+// EntriesJSON is the body of a batch of puts, and the response of a match.
 type EntriesJSON struct {
 	Entries []EntryJSON `json:"entries"`
 }
@@ -259,12 +262,12 @@ type KeysJSON struct {
 	Keys []KeyJSON `json:"keys"`
 }
 
-// CountJSON says how many entries are selected, or were deleted.
+// CountJSON is the number of entries that were selected or deleted.
 type CountJSON struct {
 	Count int `json:"count"`
 }
 
-// NextJSON is the last line of a page that another one follows.
+// NextJSON is the last line of a page that is not the last page.
 type NextJSON struct {
 	// Type is "next".
 	Type string `json:"type"`
@@ -279,12 +282,12 @@ type ExplanationJSON struct {
 	Members []kv.MemberVersions `json:"members"`
 }
 
-// NewExplanationJSON encodes an explanation. It shares the entry's bytes.
+// NewExplanationJSON encodes an explanation. The result shares the entry's bytes.
 func NewExplanationJSON(x kv.Explanation) ExplanationJSON {
 	return ExplanationJSON{Entry: NewEntryJSON(x.Entry).OrAbsent(), Options: x.Options, Handler: x.Handler, Members: x.Members}
 }
 
-// checkExpiry refuses an entry to be written whose end is unclear.
+// checkExpiry refuses an entry to be written whose expiry is ambiguous.
 func checkExpiry(e kv.Entry) error {
 	switch {
 	case e.Expires.IsZero() && e.TTL != 0:
@@ -295,7 +298,7 @@ func checkExpiry(e kv.Entry) error {
 	return nil
 }
 
-// inheritExpiry gives the moment of an entry to those of its siblings that have none.
+// inheritExpiry copies an entry's expiry time to those of its siblings that have none.
 func inheritExpiry(e kv.Entry) {
 	for i, v := range e.Siblings {
 		if v.Expires.IsZero() && !v.Deleted {
@@ -304,7 +307,8 @@ func inheritExpiry(e kv.Entry) {
 	}
 }
 
-// timeLeft is that of a version, by the cluster's clock. Only an entry that ends tells what that clock says.
+// timeLeft returns a version's remaining time to live by the cluster's clock. That clock can be
+// derived only from an entry that expires, so the result is 0 for others.
 func timeLeft(e kv.Entry, v kv.Version) time.Duration {
 	if e.Expires.IsZero() || v.Expires.IsZero() {
 		return 0

@@ -6,17 +6,18 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// ErrorJSON is the body of every answer that is an error.
+// ErrorJSON is the body of every error response.
 type ErrorJSON struct {
 	Code    string `json:"code"`
 	Message string `json:"message"`
 	// Cause is "disk_full" for a no_quorum that is a kv.ErrDiskFull, and otherwise empty.
 	Cause string `json:"cause,omitempty"`
-	// Refused is there when a batch was written in part.
+	// Refused is present if only part of a batch was written.
 	Refused *RefusedJSON `json:"refused,omitempty"`
 }
 
-// causeDiskFull is not a code of its own, because clients of release 6 take an unknown code for an internal error.
+// causeDiskFull is not a code of its own, because clients of release 6 treat an unknown code as an
+// internal error.
 const causeDiskFull = "disk_full"
 
 func newErrorJSON(err error) *ErrorJSON {
@@ -34,7 +35,7 @@ type RefusedJSON struct {
 	Message string    `json:"message"`
 }
 
-// NewRefusedJSON encodes the kv.RefusedKeysError within an error; nil when there is none.
+// NewRefusedJSON encodes the kv.RefusedKeysError that err wraps, or returns nil if there is none.
 func NewRefusedJSON(err error) *RefusedJSON {
 	refused, ok := errors.AsType[*kv.RefusedKeysError](err)
 	if !ok {
@@ -43,7 +44,7 @@ func NewRefusedJSON(err error) *RefusedJSON {
 	return &RefusedJSON{Keys: newKeysJSON(refused.Keys), Code: ProblemOf(refused.Err).Code, Message: refused.Err.Error()}
 }
 
-// err is the error that a node has answered.
+// err converts an error response back to an error.
 func (j ErrorJSON) err() error {
 	out := &remoteError{message: j.Message, err: problemByCode(j.Code).Err}
 	if j.Cause == causeDiskFull {

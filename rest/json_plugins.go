@@ -15,25 +15,28 @@ type PluginsJSON struct {
 	Plugins []kv.PluginInfo `json:"plugins"`
 }
 
-// ActivateJSON names the plugin that judges a table's conflicts: by name, by SHA-256, or by the beginning of one.
+// ActivateJSON names the plugin to activate, by name, SHA-256 or SHA-256 prefix.
 type ActivateJSON struct {
 	Plugin string `json:"plugin"`
 }
 
-// InstalledJSON is a kv.PluginInfo in JSON, right after its installation.
+// InstalledJSON is the response to the installation of a module.
 type InstalledJSON struct {
 	kv.PluginInfo
 
-	// Warning names the laws that nodes rely on and that the module breaks, as the check report says which came along.
+	// Warning names the required properties that the module violates, according to its check
+	// report.
 	Warning string `json:"warning,omitempty"`
 }
 
-// NewInstalledJSON encodes what an installation with this check report came to. It shares the bytes of the info.
+// NewInstalledJSON encodes the result of an installation with the given check report. The result
+// shares the bytes of info.
 func NewInstalledJSON(info kv.PluginInfo, report []byte) InstalledJSON {
 	return InstalledJSON{PluginInfo: info, Warning: propertyWarning(info, report)}
 }
 
-// propertyWarning is the warning of a module that breaks needed laws, or nothing. Without the report itself it can only say how many.
+// propertyWarning returns the warning for a module that violates required properties, or "".
+// Without the report it can give only their number.
 func propertyWarning(info kv.PluginInfo, report []byte) string {
 	c := info.Checked
 	if c == nil || c.Needed == c.NeededHeld {
@@ -47,10 +50,11 @@ func propertyWarning(info kv.PluginInfo, report []byte) string {
 		strings.Join(properties, ", "), info.Name, info.Number)
 }
 
-// maxPropertyText bounds how much of a law's name or problem a warning repeats.
+// maxPropertyText limits how much of a property's name or problem a warning quotes.
 const maxPropertyText = 160
 
-// brokenRequired lists the broken needed laws of a check report that a node has taken, each with how it is broken.
+// brokenRequired lists the required properties that a check report shows as violated, each with its
+// problem.
 func brokenRequired(report []byte) []string {
 	var r struct {
 		Laws []struct {
@@ -59,7 +63,7 @@ func brokenRequired(report []byte) []string {
 		}
 	}
 	if json.Unmarshal(report, &r) != nil {
-		return nil // there is none
+		return nil // there is no report
 	}
 	var properties []string
 	for _, l := range r.Laws {
@@ -87,7 +91,7 @@ type ShadowJSON struct {
 	Differences []DifferenceJSON `json:"differences"`
 }
 
-// DifferenceJSON is an kv.Difference in JSON.
+// DifferenceJSON is a kv.Difference in JSON.
 type DifferenceJSON struct {
 	ID string `json:"id"`
 	KeyJSON
@@ -132,7 +136,8 @@ func (j ShadowJSON) Report() (kv.ShadowReport, error) {
 	return r, nil
 }
 
-// LogLineJSON is one line of the log of handlers: a kv.LogLine, or an error, after which more may come.
+// LogLineJSON is one line of the handler log: a kv.LogLine, or an error, which need not be the last
+// line.
 type LogLineJSON struct {
 	Time   time.Time `json:"time"`
 	Node   string    `json:"node,omitempty"`

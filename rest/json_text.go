@@ -10,7 +10,8 @@ import (
 	"unicode/utf8"
 )
 
-// text is a JSON string that is the same bytes after decoding as before encoding. encoding/json would put U+FFFD where the text is not Unicode.
+// text is a JSON string that decodes to exactly the bytes that were sent. encoding/json would
+// silently replace invalid Unicode with U+FFFD.
 type text string
 
 // UnmarshalJSON refuses strings that cannot be decoded without changing them.
@@ -33,7 +34,8 @@ func (t *text) UnmarshalJSON(raw []byte) error {
 	return nil
 }
 
-// hasLoneSurrogate finds a \u escape of half a character in the inside of a JSON string, which is known to be well-formed.
+// hasLoneSurrogate reports whether a well-formed JSON string has a \u escape for half of a
+// surrogate pair.
 func hasLoneSurrogate(s string) bool {
 	for {
 		at := strings.IndexByte(s, '\\')
@@ -80,7 +82,8 @@ func hexDigit(c byte) byte {
 	}
 }
 
-// splitBytes splits bytes into the two fields of the JSON rule; nil bytes are in neither.
+// splitBytes returns b as the text field if it is valid UTF-8, and otherwise as the base64 field.
+// Both are nil for nil.
 func splitBytes(b []byte) (*text, []byte) {
 	if b == nil {
 		return nil, nil
@@ -92,7 +95,7 @@ func splitBytes(b []byte) (*text, []byte) {
 	return &t, nil
 }
 
-// joinBytes is the inverse of pack. The result is nil when both fields are absent.
+// joinBytes is the inverse of splitBytes. The result is nil if both fields are absent.
 func joinBytes(field string, t *text, b64 []byte) ([]byte, error) {
 	switch {
 	case t != nil && b64 != nil:
@@ -104,7 +107,7 @@ func joinBytes(field string, t *text, b64 []byte) ([]byte, error) {
 	}
 }
 
-// needsNoEscape reports whether s is ASCII that stands between quotes as it is, in JSON and in Go.
+// needsNoEscape reports whether s is ASCII that can be quoted without escapes, in both JSON and Go.
 func needsNoEscape(s string) bool {
 	for _, c := range []byte(s) {
 		if c < ' ' || c > '~' || c == '"' || c == '\\' {
@@ -114,7 +117,7 @@ func needsNoEscape(s string) bool {
 	return true
 }
 
-// quote is strconv.Quote, which takes long over each character.
+// quote is strconv.Quote with a fast path.
 func quote(s string) string {
 	if needsNoEscape(s) {
 		return `"` + s + `"`
@@ -122,7 +125,7 @@ func quote(s string) string {
 	return strconv.Quote(s)
 }
 
-// encodeJSON encodes on one line and leaves '<', '>' and '&' as they are.
+// encodeJSON encodes v on one line, without escaping '<', '>' and '&'.
 func encodeJSON(v any) ([]byte, error) {
 	var buf bytes.Buffer
 	encoder := json.NewEncoder(&buf)
@@ -133,7 +136,7 @@ func encodeJSON(v any) ([]byte, error) {
 	return buf.Bytes(), nil
 }
 
-// orEmpty makes an absent list an empty one: [] in JSON, not null.
+// orEmpty turns a nil slice into an empty one, which JSON encodes as [] and not null.
 func orEmpty[T any](list []T) []T {
 	if list == nil {
 		return []T{}

@@ -19,10 +19,10 @@ type TxnJSON struct {
 type conditionJSON struct {
 	Table string `json:"table"`
 	KeyJSON
-	// A test that is null would be dropped, and the condition would be weaker than it reads.
+	// A null test is refused, because dropping it would make the condition weaker than it looks.
 	ValueJSON `strict:"nonnull"`
 
-	// Version may be in quotes, as a context is.
+	// Version may be a string, like the context that it comes from.
 	Version json.Number `json:"version,omitempty" strict:"nonempty"`
 	Exists  *bool       `json:"exists,omitempty" strict:"nonempty"`
 	Min     *int64      `json:"min,omitempty" strict:"nonempty"`
@@ -46,7 +46,7 @@ type TxnResultJSON struct {
 	Entries   []EntryJSON `json:"entries"`
 }
 
-// NewTxnResultJSON encodes the outcome of a transaction.
+// NewTxnResultJSON encodes the result of a transaction.
 func NewTxnResultJSON(r kv.TxnResult) TxnResultJSON {
 	j := TxnResultJSON{Succeeded: r.Succeeded, Version: r.Version, Entries: make([]EntryJSON, len(r.Entries))}
 	for i, e := range r.Entries {

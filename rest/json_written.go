@@ -13,18 +13,19 @@ type WrittenJSON struct {
 	Entries []WrittenEntryJSON `json:"entries"`
 }
 
-// WrittenEntryJSON is what a write did to one key.
+// WrittenEntryJSON is the result of a write for one key.
 type WrittenEntryJSON struct {
 	KeyJSON
 
 	Context string `json:"context"`
 	// Replaced counts the siblings that the write has replaced.
 	Replaced int `json:"replaced,omitempty"`
-	// Previous is there only when asked for, and when the key was there.
+	// Previous is present only if it was requested and the key existed.
 	Previous *EntryJSON `json:"previous,omitempty"`
 }
 
-// NewWrittenJSON encodes the outcome of writing the keys; previous says whether to show what was replaced.
+// NewWrittenJSON encodes the result of writing the keys. If previous is set, it includes the
+// replaced entries.
 func NewWrittenJSON(keys []string, w kv.Written, previous bool) WrittenJSON {
 	j := WrittenJSON{Acked: w.Acked, Entries: make([]WrittenEntryJSON, len(keys))}
 	for i, key := range keys {
@@ -43,7 +44,8 @@ func NewWrittenJSON(keys []string, w kv.Written, previous bool) WrittenJSON {
 	return j
 }
 
-// Written decodes the outcome of a write; Previous is empty when the answer has none.
+// Written decodes the result of a write. If the response has no previous entries, those in Previous
+// have only their keys.
 func (j WrittenJSON) Written() (kv.Written, error) {
 	w := kv.Written{Acked: j.Acked}
 	for i, e := range j.Entries {
@@ -71,23 +73,24 @@ func (j WrittenJSON) Written() (kv.Written, error) {
 type CountedJSON struct {
 	WrittenJSON
 
-	// Number is a string: it may have more digits than a number in JavaScript keeps.
+	// Number is encoded as a string, because it may have more digits than a JavaScript number can
+	// hold.
 	Number int64 `json:"number,string"`
 }
 
-// NewCountedJSON encodes the outcome of counting at a key.
+// NewCountedJSON encodes the result of an increment.
 func NewCountedJSON(key string, c kv.Counted) CountedJSON {
 	return CountedJSON{WrittenJSON: NewWrittenJSON([]string{key}, c.Written, false), Number: c.Number}
 }
 
-// shortWritten is the most common WrittenJSON: of one key, with nothing to escape and no previous entry.
-// It is written and read without reflection, as the very bytes of encoding/json.
+// shortWritten is the most common WrittenJSON: one key, nothing to escape and no previous entry. It
+// is encoded and decoded without reflection, to exactly the bytes of encoding/json.
 type shortWritten struct {
 	acked, replaced int
 	key, context    string
 }
 
-// What stands around the fields of a receipt.
+// The fixed text around the fields of a shortWritten.
 const (
 	beforeAcked    = `{"acked":`
 	beforeKey      = `,"entries":[{"key":"`
@@ -96,7 +99,7 @@ const (
 	afterFields    = "}]}\n"
 )
 
-// shortWrittenOf reports false if the outcome is more than a receipt can say.
+// shortWrittenOf converts j, or returns false if it does not fit the short form.
 func shortWrittenOf(j WrittenJSON) (shortWritten, bool) {
 	if len(j.Entries) != 1 || j.Entries[0].Key == nil || j.Entries[0].Previous != nil {
 		return shortWritten{}, false
@@ -106,7 +109,7 @@ func shortWrittenOf(j WrittenJSON) (shortWritten, bool) {
 	return r, r.needsNoEscape()
 }
 
-// parseShortWritten reports false for all but what appendTo writes.
+// parseShortWritten parses exactly what appendTo writes, and returns false for anything else.
 func parseShortWritten(raw []byte) (r shortWritten, ok bool) {
 	acked, rest, _ := strings.Cut(strings.TrimPrefix(string(raw), beforeAcked), beforeKey)
 	r.acked, _ = strconv.Atoi(acked)

@@ -22,15 +22,16 @@ const (
 
 const headerLastEvent = "Last-Event-Id"
 
-// How kv.Terms and kv.Basis travel.
+// The parameters and headers of kv.CallOptions and kv.VersionInfo.
 const (
 	paramRead            = "read"
 	paramAtLeast         = "at_least"
 	headerVersion        = "Kvnode-Version"
 	headerStaleness      = "Kvnode-Staleness-Ms"
 	headerIdempotencyKey = "Idempotency-Key"
-	// headerIdempotencyKeyLower is headerIdempotencyKey in a spelling at which net/http does not send a request again whose answer
-	// was lost: a table that is always writable would count twice.
+	// headerIdempotencyKeyLower is the spelling used for sending. With the canonical one, net/http
+	// would resend a request whose response was lost, and an eventual table, which ignores the key,
+	// would apply it twice.
 	headerIdempotencyKeyLower = "idempotency-key"
 
 	unknownStaleness = "unknown"
@@ -46,22 +47,23 @@ const typeOctets = "application/octet-stream"
 // valueType is the Content-Type of a value.
 const valueType = "application/octet-stream"
 
-// MaxModuleBytes bounds a plugin's module.
+// MaxModuleBytes is the maximum size of a plugin's module.
 const MaxModuleBytes = kv.MaxModuleBytes
 
-// MaxCheckBytes bounds the check report that comes with a module.
+// MaxCheckBytes is the maximum size of the check report that accompanies a module.
 const MaxCheckBytes = kv.MaxCheckBytes
 
-// maxBatchBytes bounds the JSON body of a batch; a value takes up to six times its size there.
+// maxBatchBytes is the maximum size of the JSON body of a batch. Escaping can make a value up to
+// six times larger.
 const maxBatchBytes = 64 << 20
 
-// maxSmallBytes bounds every other JSON body.
+// maxSmallBytes is the maximum size of other JSON bodies.
 const maxSmallBytes = 64 << 10
 
-// Store is what the server needs of a node.
+// Store is the interface that the server needs from a node.
 type Store = kv.Store
 
-// The parts of a form that brings a module, and how much of it is neither.
+// The parts of the form that uploads a module, and the allowance for the form's own framing.
 const (
 	partModule   = "module"
 	partCheck    = "check"
@@ -70,7 +72,7 @@ const (
 
 const (
 	votersPath = "/v1/cluster/voters"
-	// maxVotersBytes bounds a choice of voters.
+	// maxVotersBytes is the maximum size of a body that lists voters.
 	maxVotersBytes = 4 << 10
 )
 
@@ -83,24 +85,26 @@ const (
 	sessionsPath = "/v1/txn/sessions"
 	// maxSessionMillis is the greatest value of the parameter timeout_ms.
 	maxSessionMillis = int64(gateway.MaxSessionTimeout / time.Millisecond)
-	// abortTimeout is how long a client tries to give a session up, which ends by itself anyway.
+	// abortTimeout is how long a client tries to abort a session. If that fails, the session times
+	// out by itself.
 	abortTimeout = time.Second
 )
 
 const (
 	tablesPath = "/v1/tables/"
 	keysPath   = "/keys/"
-	// keysQueryPath is the path of a key that is in the query.
+	// keysQueryPath is used instead of keysPath when the key is in the query.
 	keysQueryPath = "/keys"
 )
 
-// KeyPath returns the request path, with its query, of one key. It can carry every key. Proxies decode paths,
-// merge slashes and resolve "..", so only keys that survive this stand in the path; the others go into the query.
+// KeyPath returns the path and query that address a key. It works for any key. Proxies decode
+// paths, merge slashes and resolve "..", so a key goes into the path only if it would survive that,
+// and otherwise into the query.
 func KeyPath(table, key string) string {
 	return tablesPath + url.PathEscape(table) + keySuffix(key)
 }
 
-// keySuffix is what follows the table in KeyPath.
+// keySuffix returns the part of KeyPath after the table.
 func keySuffix(key string) string {
 	if survivesInPath(key) {
 		return keysPath + url.PathEscape(key)
@@ -124,8 +128,9 @@ func mayBeRewritten(c rune) bool {
 	return !isAlphanumeric && !strings.ContainsRune("-._~:@,=", c)
 }
 
-// pathSegment escapes the name of a table, plugin or the like. A name that a proxy would turn into another
-// path is never a valid one. It is sent in a form that stays invalid, so that the node refuses it.
+// pathSegment escapes the name of a table, plugin or the like. A name that a proxy would rewrite
+// into another path is never valid, and is sent in a form that stays invalid so that the node
+// refuses it.
 func pathSegment(name string) string {
 	if isSpecialSegment(name) {
 		name = "'" + name + "'"
@@ -133,17 +138,18 @@ func pathSegment(name string) string {
 	return url.PathEscape(strings.ReplaceAll(name, "/", "%2F"))
 }
 
-// keyQueryPathOf returns the table of a request that has its key in the query.
+// keyQueryPathOf returns the table of a request whose key is in the query.
 func keyQueryPathOf(u *url.URL) (table string, ok bool) {
 	rest, isOfTable := strings.CutPrefix(u.Path, tablesPath)
 	table, isOfKey := strings.CutSuffix(rest, keysQueryPath)
 	return table, isOfTable && isOfKey && u.RawPath == "" && !isSpecialSegment(table) && !strings.Contains(table, "/")
 }
 
-// keyPathOf takes a request's path apart. All that follows "/keys/" is the key, decoded once and otherwise as it is: http.ServeMux
-// would redirect "a//b" and "a/../b" to other keys.
+// keyPathOf splits a path into table and key. Everything after "/keys/" is the key, decoded once
+// and not cleaned. http.ServeMux cannot be used, because it would redirect "a//b" and "a/../b" to
+// other keys.
 func keyPathOf(u *url.URL) (table, key string, ok bool) {
-	if u.RawPath == "" { // so no slash was escaped
+	if u.RawPath == "" { // no slash was escaped
 		return cutKeyPath(u.Path)
 	}
 	table, key, ok = cutKeyPath(u.EscapedPath())
@@ -159,7 +165,7 @@ func cutKeyPath(path string) (table, key string, ok bool) {
 	return table, key, isOfTable && isOfKey
 }
 
-// PrefixGlob returns the glob of the keys that begin with these bytes.
+// PrefixGlob returns the glob that matches the keys starting with prefix.
 func PrefixGlob(prefix string) string {
 	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(prefix) + "*"
 }

@@ -21,46 +21,56 @@ import (
 	"github.com/kvnode/kvnode/internal/gateway"
 )
 
-// Config is what a server needs. Zero fields mean the defaults.
+// Config configures a Server. Zero fields mean the defaults.
 type Config struct {
-	// Store answers the requests. Required.
+	// Store serves the requests. Required.
 	Store Store
-	// Metrics answers GET /metrics. Default: there is no such resource.
+	// Metrics serves GET /metrics. Default: the route does not exist.
 	Metrics http.Handler
-	// Logger hears of defects and of HTTP's own troubles. Default: discarded.
+	// Logger receives internal errors and problems with connections. Default: discarded.
 	Logger *slog.Logger
-	// Heartbeat is how often a quiet watch says that it lives. Default 15 s; more saves bytes and finds dead clients later.
+	// Heartbeat is the interval between heartbeats on an idle watch. Default 15 s. A longer one
+	// saves traffic, but detects dead clients later.
 	Heartbeat time.Duration
-	// RequestTimeout bounds the reading of a request's body, and every single write of an answer. Default 1 min; less cuts slow clients off.
+	// RequestTimeout limits reading a request's body, and each write of a response. Default 1 min.
+	// A shorter one disconnects slow clients.
 	RequestTimeout time.Duration
-	// MaxRequests bounds the requests under way, MaxStreams the watches and matches; what exceeds that is answered with kv.ErrOverloaded. Default
-	// 4096 and 16384; each takes some 50 KiB.
+	// MaxRequests limits concurrent requests, and MaxStreams concurrent watches and scans. Any more
+	// get kv.ErrOverloaded. Defaults 4096 and 16384; each takes about 50 KiB.
 	MaxRequests, MaxStreams int
-	// MaxBodyBytes bounds the request bodies in memory, in bytes; a request that needs more is answered with kv.ErrOverloaded. Default 256 MiB. One
-	// that needs more than all of it is ErrRequestTooLarge; the greatest batch needs 128 MiB.
+	// MaxBodyBytes limits the memory of all request bodies together. A request that does not fit
+	// now gets kv.ErrOverloaded, and one that could never fit gets ErrRequestTooLarge. Default 256
+	// MiB; the largest batch needs 128 MiB.
 	MaxBodyBytes int64
-	// MaxStreamBytes bounds what watches and matches hold of entries that are being written, in bytes; beyond it they wait for each other. Default
-	// 256 MiB. A client that takes nothing for 15 s is cut, and gives its part back.
+	// MaxStreamBytes limits the memory of the entries that watches and scans are writing. Above it,
+	// streams wait for each other. Default 256 MiB. A client that reads nothing for 15 s is
+	// disconnected, which frees its share.
 	MaxStreamBytes int64
-	// MaxConnections bounds the connections of Serve; one more is answered with kv.ErrOverloaded, and closed. Default 32768; each takes a file descriptor,
-	// so it is lowered to what RLIMIT_NOFILE leaves after a reserve for the store.
+	// MaxConnections limits the connections that Serve accepts. An excess one gets kv.ErrOverloaded
+	// and is closed. Default 32768. Each takes a file descriptor, so the limit is lowered to what
+	// RLIMIT_NOFILE leaves after a reserve for the store.
 	MaxConnections int
 
-	// Users says who may do what. Default: everybody may do everything.
+	// Users authenticates and authorizes clients. Default: everyone may do everything.
 	Users *access.Guard
-	// Builtins names the handlers that the store installs when they are first asked for; every user may choose them. Default: none.
+	// Builtins names the handlers that the store installs on first use. Every user may choose them.
+	// Default: none.
 	Builtins []string
-	// OpenMetrics lets everybody read the metrics, which name all tables. Default: they take access.Metrics.
+	// OpenMetrics lets anyone read the metrics, which name all tables. Default: they need
+	// access.Metrics.
 	OpenMetrics bool
-	// TLS makes Serve speak HTTPS. Its authorities verify the certificates of clients, and of peers to which requests are passed on. Default: HTTP.
+	// TLS makes Serve use HTTPS. Its CAs verify the certificates of clients, and of peers to which
+	// requests are forwarded. Default: plain HTTP.
 	TLS *certs.Source
-	// RequireClientCert refuses clients without a certificate by one of these authorities, wherever users would have to log in.
+	// RequireClientCert refuses clients without a certificate from one of those CAs, on every route
+	// that needs a login.
 	RequireClientCert bool
-	// AllowOrigins are the web pages that may read and write, such as https://app.example.com. Default: none.
+	// AllowOrigins lists the origins of web pages that may read and write, such as
+	// https://app.example.com. Default: none.
 	AllowOrigins []string
 }
 
-// DefaultConfig returns the defaults; it lacks a Store.
+// DefaultConfig returns the defaults. The caller must set Store.
 func DefaultConfig() Config { return Config{}.withDefaults() }
 
 // Validate refuses a configuration that cannot work.
@@ -118,8 +128,8 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Server answers the HTTP requests of one node. It is safe for concurrent use. It is an http.Handler for embedding; Serve and Close run it as a
-// server of its own.
+// Server serves the HTTP API of one node. It is safe for concurrent use. Use it as an http.Handler
+// in another server, or run it on its own with Serve and Close.
 type Server struct {
 	config      Config
 	gateway     *gateway.Gateway
@@ -131,19 +141,19 @@ type Server struct {
 	http        *http.Server
 	connections connections
 	hijacked    hijackedSet
-	// clientLog is the log of what clients do wrong.
+	// clientLog is the rate-limited log of errors that clients cause.
 	clientLog *slog.Logger
-	// peers carries the requests that are passed on while this node is not ready.
+	// peers carries forwarded requests and health checks to other members.
 	peers *http.Transport
 
-	// closing is closed by Close: it ends what streams, which would otherwise keep it waiting.
+	// closing is closed by Close. It ends the streams, which would otherwise block the shutdown.
 	closing   chan struct{}
 	closeOnce sync.Once
 }
 
 var _ http.Handler = (*Server)(nil)
 
-// NewServer returns a server that has started nothing yet.
+// NewServer returns a server. It starts nothing until Serve is called.
 func NewServer(config Config) (*Server, error) {
 	if err := config.Validate(); err != nil {
 		return nil, err
@@ -177,7 +187,8 @@ func NewServer(config Config) (*Server, error) {
 	return s, nil
 }
 
-// Serve accepts connections until Close, and then returns nil. It owns the listener, and adds Config.TLS to it.
+// Serve accepts connections until Close is called, and then returns nil. It takes ownership of the
+// listener, and wraps it with Config.TLS if that is set.
 func (s *Server) Serve(listener net.Listener) error {
 	if s.config.TLS != nil {
 		listener = tls.NewListener(listener, s.config.TLS.Server())
@@ -188,7 +199,8 @@ func (s *Server) Serve(listener net.Listener) error {
 	return nil
 }
 
-// Close ends watches, matches and backups, lets the other requests finish until ctx ends, and cuts what is left. It may be called more than once.
+// Close shuts the server down. It ends watches, scans and backups at once, lets other requests
+// finish until ctx is done, and then aborts the rest. It may be called more than once.
 func (s *Server) Close(ctx context.Context) error {
 	s.closeOnce.Do(func() { close(s.closing) })
 	defer s.peers.CloseIdleConnections()
@@ -201,7 +213,7 @@ func (s *Server) Close(ctx context.Context) error {
 	return errors.Join(fmt.Errorf("finish http requests: %w", err), s.http.Close())
 }
 
-// ServeHTTP answers one request.
+// ServeHTTP implements http.Handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.serve(w, r, connectionOf(r)) }
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request, conn *connection) *responseWriter {
@@ -231,7 +243,7 @@ func (s *Server) respond(t *responseWriter, r *http.Request) {
 		s.paths[keyPattern].ServeHTTP(t, r)
 		return
 	}
-	if table, ok := keyQueryPathOf(r.URL); ok { // a borrowed connection reuses its request, which the mux would change
+	if table, ok := keyQueryPathOf(r.URL); ok { // the fast path reuses its request, which the mux would modify
 		r.SetPathValue("table", table)
 		r.SetPathValue("key", "")
 		s.paths[keyQueryPattern].ServeHTTP(t, r)
@@ -240,7 +252,7 @@ func (s *Server) respond(t *responseWriter, r *http.Request) {
 	s.mux.ServeHTTP(t, r)
 }
 
-// recoverPanic keeps a panic of one request away from the others.
+// recoverPanic logs a panic of one request and turns it into an error response.
 func (s *Server) recoverPanic(t *responseWriter, r *http.Request) {
 	cause := recover()
 	switch cause {
@@ -257,27 +269,28 @@ func (s *Server) recoverPanic(t *responseWriter, r *http.Request) {
 }
 
 const (
-	// headerTimeout is how long a client may take for the handshake of TLS, and for the headers of a request.
+	// headerTimeout limits the TLS handshake, and reading the headers of a request.
 	headerTimeout = 10 * time.Second
-	// maxHeaderBytes bounds these, with path and query.
+	// maxHeaderBytes limits the headers together with path and query.
 	maxHeaderBytes = 1 << 20
 )
 
-// Load is what a server is doing.
+// Load is a snapshot of a server's activity.
 type Load struct {
-	// Requests are under way, watches and matches included.
+	// Requests counts the requests in progress, including watches and scans.
 	Requests int
-	// BodyBytes is how much of request bodies is held in memory, StreamBytes how much of what watches and matches answer.
+	// BodyBytes is the memory held by request bodies, and StreamBytes that held by streamed
+	// responses.
 	BodyBytes, StreamBytes int64
-	// Refused counts the requests that were answered with kv.ErrOverloaded since the server was made.
+	// Refused counts the requests that admission control has refused with kv.ErrOverloaded.
 	Refused uint64
-	// Connections are open; only those count that Serve has accepted.
+	// Connections counts the open connections that Serve has accepted.
 	Connections int
 	// Unauthenticated, Forbidden and Throttled count the requests that were refused with the errors of package access.
 	Unauthenticated, Forbidden, Throttled uint64
 }
 
-// Load returns what the server is doing now. It is safe for concurrent use.
+// Load returns the server's current activity. It is safe for concurrent use.
 func (s *Server) Load() Load {
 	stats := s.admission.Stats()
 	return Load{
@@ -307,10 +320,11 @@ func (s *Server) admit(conn *connection, rt route) (gateway.Slot, error) {
 	return s.admission.AdmitRequest()
 }
 
-// logBurst lines about clients are logged at once, and then one a second.
+// logBurst is the burst of the client log, which otherwise allows one line per second.
 const logBurst = 20
 
-// rateLimitedHandler is the log of what any stranger can cause, and must not fill a disc with.
+// rateLimitedHandler is a log handler for events that anyone on the network can cause, and must not
+// be able to fill the disk with.
 type rateLimitedHandler struct {
 	slog.Handler
 
@@ -322,7 +336,7 @@ func newRateLimitedLogger(log *slog.Logger) *slog.Logger {
 	return slog.New(&rateLimitedHandler{Handler: log.Handler(), lines: rate.NewLimiter(1, logBurst)})
 }
 
-// Handle implements slog.Handler. A line says how many were left out before it.
+// Handle implements slog.Handler. Each line reports how many were dropped before it.
 func (s *rateLimitedHandler) Handle(ctx context.Context, line slog.Record) error {
 	if !s.lines.AllowN(line.Time, 1) {
 		s.omitted.Add(1)

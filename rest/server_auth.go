@@ -18,7 +18,8 @@ var (
 	errAuthorization = fmt.Errorf("%w: send one header Authorization, with 'Bearer TOKEN' or 'Basic' and NAME:PASSWORD in base64", access.ErrUnauthenticated)
 )
 
-// authorize runs a route if its client has the right, and for as long as that is so.
+// authorize authenticates the client, checks the route's right and runs the route. If a reload
+// revokes the right meanwhile, it cancels the request and closes the connection.
 func (s *Server) authorize(t *responseWriter, r *http.Request, rt route) error {
 	right, needsLogin := rt.need(r)
 	if !needsLogin {
@@ -46,7 +47,7 @@ func (s *Server) authorize(t *responseWriter, r *http.Request, rt route) error {
 		}
 	})()
 	err := s.run(t, r.WithContext(ctx), rt)
-	if err == nil || errors.Is(err, kv.ErrNotAcknowledged) { // what is written is never said to be refused
+	if err == nil || errors.Is(err, kv.ErrNotAcknowledged) { // never report an applied write as refused
 		return err
 	}
 	if why := context.Cause(ctx); isDenial(why) && (rt.stream || t.body.isUnread()) {
@@ -59,7 +60,7 @@ func isDenial(err error) bool {
 	return errors.Is(err, access.ErrUnauthenticated) || errors.Is(err, access.ErrForbidden)
 }
 
-// login finds out who asks, and counts the request.
+// login authenticates the client and charges the request to the user's rate limit.
 func (s *Server) login(t *responseWriter, r *http.Request) (err error) {
 	if s.config.RequireClientCert && !isCertified(r) {
 		return errNoCertificate
@@ -72,7 +73,7 @@ func (s *Server) login(t *responseWriter, r *http.Request) (err error) {
 	}
 	if t.user, err = s.config.Users.Login(r.Context(), shown); err != nil {
 		if shown != (access.Credentials{From: shown.From}) {
-			s.clientLog.Warn("login refused", "from", shown.From, "error", err) // no name: people type passwords there
+			s.clientLog.Warn("login refused", "from", shown.From, "error", err) // not the name, which may be a mistyped password
 		}
 		return err
 	}
@@ -85,7 +86,7 @@ func credentialsOf(r *http.Request) (c access.Credentials, err error) {
 	c.From, _, _ = net.SplitHostPort(r.RemoteAddr)
 	lines := r.Header.Values("Authorization")
 	if len(lines) == 0 {
-		// The certificate on a request that was passed on is a node's, and says nothing of the client.
+		// The certificate of a forwarded request belongs to the forwarding node, not to the client.
 		if isCertified(r) && r.Header.Get(headerProxied) == "" {
 			c.Certified = r.TLS.VerifiedChains[0][0].Subject.CommonName
 		}
@@ -104,7 +105,8 @@ func credentialsOf(r *http.Request) (c access.Credentials, err error) {
 	return c, nil
 }
 
-// noteDenial counts an error of package access, and tells the client how to go on.
+// noteDenial counts an error of package access, and sets the headers that tell the client how to
+// proceed.
 func (s *Server) noteDenial(h http.Header, err error) {
 	s.admission.CountDenial(err)
 	switch {

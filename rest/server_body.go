@@ -20,7 +20,7 @@ import (
 
 var errTakesNoBody = fmt.Errorf("%w: this takes no body: see /v1/openapi.yaml for its query parameters", ErrBadRequest)
 
-// readBody reads at most limit bytes and returns tooLarge when there are more.
+// readBody reads a body of at most limit bytes. For a larger one the error wraps tooLarge.
 func readBody(w *responseWriter, r *http.Request, limit int, tooLarge error) ([]byte, error) {
 	if r.ContentLength > int64(limit) {
 		return nil, fmt.Errorf("%w: got %d bytes", tooLarge, r.ContentLength)
@@ -38,7 +38,8 @@ func readBody(w *responseWriter, r *http.Request, limit int, tooLarge error) ([]
 	return body, nil
 }
 
-// withoutBody makes a handler refuse a body, except for the blank ones that some clients send with every request.
+// withoutBody wraps a handler so that it refuses a body, except the blank ones that some clients
+// send with every request.
 func withoutBody(handle handler, refusal error) handler {
 	const maxBlankBytes = 1 << 10
 	return func(w *responseWriter, r *http.Request) error {
@@ -56,13 +57,15 @@ func withoutBody(handle handler, refusal error) handler {
 	}
 }
 
-// isJSON reports whether a body may be JSON. So may one that says it is a form, or nothing: that is what 'curl -d' and others say of all they send.
+// isJSON reports whether a body of this Content-Type may be JSON. A form type or none is accepted
+// too, because 'curl -d' and similar tools send those by default.
 func isJSON(contentType string) bool {
 	mediaType, _, err := mime.ParseMediaType(contentType)
 	return contentType == "" || err == nil && (mediaType == "application/json" || mediaType == "application/x-www-form-urlencoded")
 }
 
-// readJSON decodes the body, strictly: see package strictjson. An empty body leaves v as it is where that is optional.
+// readJSON decodes the body with package strictjson. If optional is set, an empty body leaves v
+// unchanged.
 func readJSON(w *responseWriter, r *http.Request, limit int, optional bool, v any) error {
 	body, err := readBody(w, r, limit, ErrRequestTooLarge)
 	if err != nil {
@@ -78,7 +81,7 @@ func readJSON(w *responseWriter, r *http.Request, limit int, optional bool, v an
 	if err != nil {
 		return asBadRequest(err)
 	}
-	if err := w.reserve(max(len(body), len(text))); err != nil { // what is decoded from it
+	if err := w.reserve(max(len(body), len(text))); err != nil { // for the decoded values
 		return err
 	}
 	if len(bytes.TrimSpace(text)) == 0 {
@@ -95,7 +98,7 @@ func asBadRequest(err error) error {
 	return fmt.Errorf("%w: %s: %s", ErrBadRequest, what, strings.Replace(err.Error(), ErrBadRequest.Error()+": ", "", 1))
 }
 
-// reserve counts bytes that the request holds until it is over, if there is room for them.
+// reserve charges memory to the request until it ends.
 func (t *responseWriter) reserve(size int) error {
 	s := t.server
 	if t.reserved+int64(size) > s.config.MaxBodyBytes {
@@ -108,24 +111,24 @@ func (t *responseWriter) reserve(size int) error {
 	return nil
 }
 
-// releaseReserved gives back what the request holds.
+// releaseReserved returns all memory charged to the request.
 func (t *responseWriter) releaseReserved() {
 	t.server.admission.ReleaseBody(t.reserved)
 	t.reserved = 0
 }
 
-// initialBufferBytes is the size of the buffer that a body is read into at first; it doubles as the body arrives, so that a client holds no more room than
-// twice what it has sent.
+// initialBufferBytes is the initial size of the buffer for a body. The buffer doubles as data
+// arrives, so a client cannot reserve much more than twice what it has sent.
 const initialBufferBytes = 4 << 10
 
-// readAll reads a body of which the client says how many bytes it has; -1 when it does not say.
+// readAll reads a body, reserving memory as it grows. announced is the Content-Length, or -1.
 func (t *responseWriter) readAll(r io.Reader, announced int64) ([]byte, error) {
 	var body []byte
 	for {
 		if len(body) == cap(body) {
 			size := max(initialBufferBytes, 2*cap(body))
 			if announced >= 0 {
-				size = min(size, max(int(announced), len(body))+1) // with room for the read that finds the end
+				size = min(size, max(int(announced), len(body))+1) // one extra byte for the read that returns EOF
 			}
 			if err := t.reserve(size - cap(body)); err != nil {
 				return nil, err
@@ -143,20 +146,22 @@ func (t *responseWriter) readAll(r io.Reader, announced int64) ([]byte, error) {
 	}
 }
 
-// A refusal may come while the client is still sending its body. Were the connection closed then, the client would find a broken pipe and not the answer
-// (RFC 9112, section 9.6). So the answer goes out at once, and then what still comes is read, and thrown away.
+// An error response may be ready while the client is still sending its body. If the connection were
+// closed then, the client would see a broken pipe instead of the response (RFC 9112, section 9.6).
+// So the response is sent at once, and the rest of the body is read and discarded.
 const (
-	// maxDrainBytes and drainTimeout bound that; the greatest body that is taken has as many bytes.
+	// maxDrainBytes and drainTimeout limit that draining.
 	maxDrainBytes = 128 << 20
 	drainTimeout  = 10 * time.Second
 )
 
-// requestBody is a request's body of which the handler may leave something.
+// requestBody wraps a request's body to track whether the handler has read all of it.
 type requestBody struct {
 	body   io.ReadCloser
 	ended  atomic.Bool
 	closed atomic.Bool
-	// extend, if it is set, gives the client more time for the next piece, or all the time once everything has come.
+	// extend, if set, is called after each read to extend the read deadline, or to lift it at the
+	// end of the body.
 	extend func(hasEnded bool)
 }
 
@@ -177,7 +182,8 @@ func (b *requestBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Close implements io.Closer, for the handler: the server closes the body when it is done with the request.
+// Close makes further reads by the handler fail. The server closes the underlying body when the
+// request ends.
 func (b *requestBody) Close() error {
 	b.closed.Store(true)
 	return nil
@@ -186,7 +192,8 @@ func (b *requestBody) Close() error {
 // isUnread reports whether the client may still be sending.
 func (b *requestBody) isUnread() bool { return b != nil && !b.ended.Load() }
 
-// drainBody reads what the handler has left of the body. A connection on which something remains is cut: it would be taken for the next request.
+// drainBody discards what the handler has left of the body. If it does not reach the end, it aborts
+// the connection, because the remainder would be parsed as the next request.
 func (s *Server) drainBody(ctx context.Context, t *responseWriter) {
 	if !t.isFullDuplex || t.controller.Flush() != nil {
 		return

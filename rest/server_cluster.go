@@ -45,12 +45,12 @@ func (s *Server) metrics(w *responseWriter, r *http.Request) error {
 	return nil
 }
 
-// healthz says that the process answers.
+// healthz is the liveness check.
 func (s *Server) healthz(w *responseWriter, _ *http.Request) error {
 	return writeJSON(w, HealthJSON{Status: "ok"})
 }
 
-// readyz says whether the node answers from its own data.
+// readyz is the readiness check: it succeeds if the node serves from its own data.
 func (s *Server) readyz(w *responseWriter, _ *http.Request) error {
 	if !s.gateway.Ready() {
 		return kv.ErrNotReady
@@ -61,7 +61,7 @@ func (s *Server) readyz(w *responseWriter, _ *http.Request) error {
 //go:embed openapi.yaml
 var openAPIDocument string
 
-// OpenAPI returns the description of the paths, as every node serves it at /v1/openapi.yaml.
+// OpenAPI returns the OpenAPI document that every node serves at /v1/openapi.yaml.
 func OpenAPI() string { return openAPIDocument }
 
 func openAPI(w *responseWriter, _ *http.Request) error {
@@ -111,10 +111,11 @@ func (s *Server) adoptTables(w *responseWriter, r *http.Request) error {
 	return writeJSON(w, adoptionJSON{orEmpty(tables)})
 }
 
-// maxReportBytes bounds what is read of another member's answer.
+// maxReportBytes limits how much of another member's response is read.
 const maxReportBytes = 1 << 20
 
-// clusterHealth does what `kvnode cluster health` does, from this node and with the client's login.
+// clusterHealth runs the check of `kvnode cluster health` from this node, with the client's
+// credentials.
 func (s *Server) clusterHealth(w *responseWriter, r *http.Request) error {
 	own, err := health.Ask(r.Context(), localSource{w.store()})
 	if err != nil {
@@ -140,7 +141,7 @@ func (s *Server) clusterHealth(w *responseWriter, r *http.Request) error {
 	return writeJSON(w, answer)
 }
 
-// localSource is this node, as far as the user may see it.
+// localSource is the health.Source of this node, as the user may see it.
 type localSource struct{ gateway.View }
 
 // Voters implements health.Source. A store without strong tables has no voters.
@@ -152,13 +153,14 @@ func (l localSource) Voters(ctx context.Context) (kv.Voters, error) {
 	return voters, err
 }
 
-// peerSource is another member, asked over HTTP.
+// peerSource is the health.Source of another member, queried over HTTP.
 type peerSource struct {
 	transport          http.RoundTripper
 	url, authorization string
 }
 
-// peerSourceAt passes a client's credentials on by the same rules as peerFor.
+// peerSourceAt returns the source for a member. It forwards the client's credentials under the same
+// rules as peerFor.
 func (s *Server) peerSourceAt(r *http.Request, addr string) (peerSource, error) {
 	p := peerSource{s.peers, addr, r.Header.Get("Authorization")}
 	isSecure := strings.HasPrefix(addr, "https://")
@@ -199,7 +201,7 @@ func (p peerSource) get(ctx context.Context, path string, into any) error {
 	body := json.NewDecoder(io.LimitReader(response.Body, maxReportBytes))
 	if response.StatusCode != http.StatusOK {
 		var refusal ErrorJSON
-		_ = body.Decode(&refusal) // without a message the status says enough
+		_ = body.Decode(&refusal) // the status is enough if there is no message
 		return fmt.Errorf("answers %d %s", response.StatusCode, refusal.Message)
 	}
 	if err := body.Decode(into); err != nil {

@@ -10,15 +10,15 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// condition is what the headers of a write ask for.
+// condition is the precondition in the headers of a write.
 type condition struct {
-	// context is the token of Kvnode-Context.
+	// context is the value of Kvnode-Context.
 	context string
-	// tags are the opaque parts of If-Match, the weak ones left out.
+	// tags holds the strong entity tags of If-Match, without quotes.
 	tags []string
-	// isMatch says that there is an If-Match with tags.
+	// isMatch is set if If-Match lists tags, even if all of them are weak.
 	isMatch bool
-	// exists is what a star asks for: that the key is there, or is not; nil without a star.
+	// exists is true for If-Match: *, false for If-None-Match: *, and nil otherwise.
 	exists *bool
 }
 
@@ -30,7 +30,7 @@ func conditionOf(r *http.Request) (c condition, err error) {
 	switch {
 	case len(contexts) > 0:
 		if c.context = strings.Trim(strings.TrimSpace(contexts[0]), `"`); c.context == "" {
-			c.exists = new(false) // a client that has seen nothing may replace nothing
+			c.exists = new(false) // an empty context has seen no version, so it may replace none
 		}
 	case isStar(match), isStar(noneMatch):
 		c.exists = new(isStar(match))
@@ -43,7 +43,7 @@ func conditionOf(r *http.Request) (c condition, err error) {
 	return c, err
 }
 
-// headerLines returns what a header says, in however many lines. The name is in canonical form.
+// headerLines returns the non-blank lines of a header, whose name must be in canonical form.
 func headerLines(r *http.Request, header string) []string {
 	return slices.DeleteFunc(slices.Clone(r.Header[header]), func(line string) bool { return strings.TrimSpace(line) == "" })
 }
@@ -54,7 +54,7 @@ func moreThanOne(headers ...[]string) bool {
 
 func isStar(lines []string) bool { return len(lines) == 1 && strings.TrimSpace(lines[0]) == "*" }
 
-// writeIf writes if the condition holds.
+// writeIf calls write with the options that express the condition.
 func writeIf(r *http.Request, c condition, write writeFunc) (kv.Written, error) {
 	switch {
 	case c.context != "":
@@ -70,7 +70,8 @@ func writeIf(r *http.Request, c condition, write writeFunc) (kv.Written, error) 
 	}
 }
 
-// unmatchedTagError is a kv.ErrBadContext of If-Match: a tag that nobody here has given is one that does not match (RFC 9110, section 13.1.1).
+// unmatchedTagError wraps a kv.ErrBadContext caused by If-Match. A tag that this store never issued
+// simply does not match, so the status is 412 and not 400 (RFC 9110, section 13.1.1).
 type unmatchedTagError struct{ error }
 
 func (u unmatchedTagError) Unwrap() error { return u.error }
@@ -86,7 +87,8 @@ func writeIfMatch(r *http.Request, tags []string, write writeFunc) (kv.Written, 
 	return written, err
 }
 
-// strongTags returns what the strong ones of some entity tags hold, as the store knows it: without the name of a view.
+// strongTags returns the strong entity tags in the form that the store knows: without quotes and
+// without the "~view" suffix.
 func strongTags(lines []string) ([]string, error) {
 	tags, err := parseTags(lines)
 	if err != nil {
@@ -102,7 +104,7 @@ func strongTags(lines []string) ([]string, error) {
 	return out, nil
 }
 
-// checkReadMatches honours the If-Match of a read.
+// checkReadMatches evaluates the If-Match header of a read.
 func checkReadMatches(r *http.Request, tag string) error {
 	if lines := headerLines(r, "If-Match"); len(lines) > 0 && !isTagged(lines, tag) {
 		return fmt.Errorf("%w: the key's ETag is not one of those in If-Match", kv.ErrConflict)
@@ -110,13 +112,15 @@ func checkReadMatches(r *http.Request, tag string) error {
 	return nil
 }
 
-// isTagged compares weakly (RFC 9110, section 13.1.2): a proxy that compresses turns tags into weak ones. What is no tag matches nothing.
+// isTagged reports whether the header lines match the tag. It uses weak comparison (RFC 9110,
+// section 13.1.2), because a compressing proxy makes tags weak. A malformed header matches nothing.
 func isTagged(lines []string, tag string) bool {
 	tags, err := parseTags(lines)
 	return isStar(lines) || err == nil && slices.ContainsFunc(tags, func(one string) bool { return strings.TrimPrefix(one, "W/") == tag })
 }
 
-// parseTags reads a list of entity tags, which may take several lines (RFC 9110, sections 5.6.1 and 8.8.3). They keep their quotes, and W/ if they are weak.
+// parseTags parses a list of entity tags, which may span several lines (RFC 9110, sections 5.6.1
+// and 8.8.3). The tags keep their quotes and any W/ prefix.
 func parseTags(lines []string) (tags []string, err error) {
 	const space = " \t,"
 	header := strings.Join(lines, ",")

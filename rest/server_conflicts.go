@@ -23,7 +23,7 @@ func (s *Server) listConflicts(w *responseWriter, r *http.Request) error {
 	return writeJSON(w, body)
 }
 
-// maxLimit bounds the parameter limit; the journal is shorter.
+// maxLimit caps the parameter limit. The journal is never that long.
 const maxLimit = 1 << 20
 
 func journalOptions(r *http.Request) ([]kv.JournalOption, error) {
@@ -52,7 +52,7 @@ func (s *Server) getConflict(w *responseWriter, r *http.Request) error {
 
 // resolveConflict ends a conflict by hand.
 func (s *Server) resolveConflict(w *responseWriter, r *http.Request) error {
-	// The right is looked at before the body takes room, and again when that has come.
+	// Authorize before the body takes memory. Resolve checks again once it has arrived.
 	id, err := w.store().CheckResolve(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func (s *Server) resolveConflict(w *responseWriter, r *http.Request) error {
 	return writeJSON(w, NewWrittenJSON([]string{written.Previous[0].Key}, written, true))
 }
 
-// settle writes what readers see of keys with conflicts.
+// settle writes the resolved values of conflicts back to their keys.
 func (s *Server) settle(w *responseWriter, r *http.Request) error {
 	var body SettleJSON
 	if err := readJSON(w, r, maxBatchBytes, false, &body); err != nil {

@@ -13,14 +13,16 @@ import (
 )
 
 const (
-	// maxExcess connections beyond the limit get one answer each; more are closed unheard.
+	// maxExcess connections over the limit get one error response each. Any further ones are closed
+	// at once.
 	maxExcess = 128
-	// reservedFiles are kept from clients, for the stores, the other nodes and the log: so many file
-	// descriptors, or half of all if that is less.
+	// reservedFiles is the number of file descriptors kept for storage, peers and logs, or half of
+	// all if that is less.
 	reservedFiles = 4096
 )
 
-// connections are those that a server has accepted. It is safe for concurrent use.
+// connections tracks and limits the connections that the server has accepted. It is safe for
+// concurrent use.
 type connections struct {
 	limit, excess int64
 	count         atomic.Int64
@@ -29,7 +31,7 @@ type connections struct {
 
 type connectionKey struct{}
 
-// setLimit allows as many of the wanted connections as a process with so many file descriptors can afford.
+// setLimit sets the limit to wanted, or lower if the process has too few file descriptors.
 func (all *connections) setLimit(wanted, files int) {
 	room := files - min(reservedFiles, files/2)
 	all.excess = int64(min(maxExcess, room/8))
@@ -45,7 +47,7 @@ func (all *connections) accept(ctx context.Context, conn net.Conn) context.Conte
 	n := all.count.Add(1)
 	c := &connection{accepted: conn, socket: conn, isExcess: n > all.limit, release: func() {}}
 	if secured, ok := conn.(*tls.Conn); ok {
-		c.socket = secured.NetConn() // to close TLS is to write, which may wait
+		c.socket = secured.NetConn() // closing the TLS layer writes an alert, which may block
 	}
 	all.open.Store(conn, c)
 	if n-all.excess > all.limit {
@@ -78,16 +80,18 @@ func (all *connections) remove(c *connection) {
 	all.count.Add(-1)
 }
 
-// connection is one of a client. It is nil for requests that somebody else's server has accepted.
+// connection is the state of one client connection. It is nil for a request that reaches ServeHTTP
+// through another http.Server, so the methods that handlers call accept nil.
 type connection struct {
 	accepted, socket net.Conn
 	isExcess         bool
 	isIdle, isEnded  atomic.Bool
 
-	// user has sent the latest request. It and what follows belong to the goroutine that serves the connection.
+	// user sent the latest request. This and the following fields belong to the goroutine that
+	// serves the connection.
 	user       access.Session
 	release    func()
-	numPlain   int // requests in a row that could have done without net/http
+	numPlain   int // consecutive requests that were eligible for the fast path
 	isHijacked bool
 }
 
@@ -98,7 +102,7 @@ func connectionOf(r *http.Request) *connection {
 
 func (c *connection) isOverLimit() bool { return c != nil && c.isExcess }
 
-// bindToUser lets the connection end when the user's credentials do.
+// bindToUser arranges for the connection to close when the user's credentials are revoked.
 func (c *connection) bindToUser(user access.Session) {
 	if c == nil || c.user == user {
 		return
@@ -107,7 +111,7 @@ func (c *connection) bindToUser(user access.Session) {
 	c.user, c.release = user, user.OnLoss(access.AnyUser(), func(error) { c.end() })
 }
 
-// end closes the connection as soon as no answer is under way.
+// end closes the connection as soon as no response is in progress.
 func (c *connection) end() {
 	if c != nil {
 		c.isEnded.Store(true)

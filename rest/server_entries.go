@@ -12,7 +12,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// withoutSoleSibling drops the siblings of an entry that has only one: they repeat the value.
+// withoutSoleSibling omits the siblings of an entry that has only one, since it repeats the value.
 func withoutSoleSibling(j EntryJSON) EntryJSON {
 	if len(j.Siblings) < 2 && !j.Deleted {
 		j.Siblings = nil
@@ -20,7 +20,8 @@ func withoutSoleSibling(j EntryJSON) EntryJSON {
 	return j
 }
 
-// entryJSONFor encodes an entry, with its base where that is asked for: nodes of the first release take no entry that has one.
+// entryJSONFor encodes an entry. It includes the base only if the request asks for it, because
+// nodes of the first release refuse an imported entry that has one.
 func entryJSONFor(r *http.Request, e kv.Entry) EntryJSON {
 	if r.Header.Get(headerBase) != "true" {
 		e.Base, e.New = nil, false
@@ -76,7 +77,7 @@ func readKeys(w *responseWriter, r *http.Request) ([]string, error) {
 	return keysOf(body.Keys)
 }
 
-// writeMany is what putting and deleting many keys have in common.
+// writeMany is the common part of putEntries and deleteEntries.
 func (s *Server) writeMany(w *responseWriter, r *http.Request, keys []string, write func([]kv.WriteOption) (kv.Written, error)) error {
 	if len(keys) > kv.MaxBatch {
 		return fmt.Errorf("%w: %d entries, at most %d", ErrRequestTooLarge, len(keys), kv.MaxBatch)
@@ -96,7 +97,7 @@ func (s *Server) writeMany(w *responseWriter, r *http.Request, keys []string, wr
 	return writeJSON(w, NewWrittenJSON(keys, written, previous))
 }
 
-// match streams the selected entries in any order, and scan in that of their keys.
+// match streams the selected entries in any order; scan streams them in key order.
 func (s *Server) match(w *responseWriter, r *http.Request) error { return s.page(w, r, true) }
 
 func (s *Server) scan(w *responseWriter, r *http.Request) error { return s.page(w, r, false) }
@@ -146,7 +147,7 @@ func (s *Server) getEntries(w *responseWriter, r *http.Request) error {
 }
 
 func (s *Server) deleteMatching(w *responseWriter, r *http.Request) error {
-	if err := refuseEmptyParams(r, "json_key", "value"); err != nil { // it would delete more than was meant
+	if err := refuseEmptyParams(r, "json_key", "value"); err != nil { // an empty filter would delete too much
 		return err
 	}
 	opts, err := optionsOf(r)
@@ -154,7 +155,7 @@ func (s *Server) deleteMatching(w *responseWriter, r *http.Request) error {
 		return err
 	}
 	p := patternOf(r)
-	p.Key = r.URL.Query().Get("key") // none does not stand for all here
+	p.Key = r.URL.Query().Get("key") // here a missing key does not mean all keys
 	if query := r.URL.Query(); query.Has("prefix") {
 		if query.Get("prefix") == "" || query.Has("key") {
 			return fmt.Errorf("%w: give either key or a prefix that is not empty; key=* deletes all keys", ErrBadRequest)
@@ -168,7 +169,7 @@ func (s *Server) deleteMatching(w *responseWriter, r *http.Request) error {
 	return writeJSON(w, CountJSON{Count: n})
 }
 
-// queryParams are the parameters that queryOf reads, with some more.
+// queryParams returns the parameters that queryOf reads, followed by more.
 func queryParams(more ...string) []string {
 	return append([]string{"key", "json_key", "value", "deleted", "prefix", "from", "to", "limit"}, more...)
 }
@@ -182,7 +183,7 @@ func patternOf(r *http.Request) kv.Pattern {
 	return p
 }
 
-// queryOf reads what valuesOf writes.
+// queryOf parses the parameters of a query. It is the inverse of valuesOf.
 func queryOf(r *http.Request) (kv.Query, error) {
 	v := r.URL.Query()
 	q := kv.Query{Pattern: patternOf(r), Prefix: v.Get("prefix"), From: v.Get("from"), To: v.Get("to"), After: v.Get("after")}
@@ -198,15 +199,15 @@ func queryOf(r *http.Request) (kv.Query, error) {
 	return q, errors.Join(errs[:]...)
 }
 
-// errOnlyHead ends the entries of a request that takes none.
+// errOnlyHead stops the iteration for a HEAD request.
 var errOnlyHead = errors.New("only the head is asked for")
 
-// entryStream writes entries as they come: as lines when NDJSON is accepted, and otherwise as one JSON
-// document. Nothing is sent before the first one, so that an early error is still an HTTP status.
+// entryStream streams entries, as NDJSON if the client accepts it and otherwise as one JSON
+// document. Nothing is sent before the first entry, so an early error still gets an HTTP status.
 type entryStream struct {
 	w     *responseWriter
 	r     *http.Request
-	buf   *bufio.Writer // keeps its first error
+	buf   *bufio.Writer // errors are sticky
 	lines bool
 	begun bool
 }
@@ -215,7 +216,7 @@ func newEntryStream(w *responseWriter, r *http.Request) *entryStream {
 	return &entryStream{w: w, r: r, buf: bufio.NewWriterSize(w, 32<<10), lines: accepts(r, typeNDJSON)}
 }
 
-// add writes an entry as j. It takes room until the client has taken it.
+// add writes j, the encoding of e. It reserves memory for the entry until the write returns.
 func (s *entryStream) add(e kv.Entry, j EntryJSON) error {
 	if s.r.Method == http.MethodHead {
 		return errOnlyHead
@@ -231,8 +232,9 @@ func (s *entryStream) add(e kv.Entry, j EntryJSON) error {
 	return s.write(j)
 }
 
-// end ends the stream with the token of the next page, if any, or with an error. Lines say that in a
-// last line; a document cannot, and is cut.
+// end finishes the stream with the cursor of the next page, if any, or with an error. NDJSON
+// reports an error in a final line. A JSON document cannot, so the error is returned and the
+// response aborted.
 func (s *entryStream) end(next string, err error) error {
 	if errors.Is(err, context.Canceled) {
 		err = cmp.Or(context.Cause(s.r.Context()), err)
@@ -290,14 +292,15 @@ func (s *entryStream) begin() {
 	s.punctuate(`{"entries":[`)
 }
 
-// punctuate writes what only a document has.
+// punctuate writes text only if the output is a JSON document.
 func (s *entryStream) punctuate(text string) {
 	if !s.lines {
 		_, _ = s.buf.WriteString(text)
 	}
 }
 
-// lineBytes estimates what an entry takes while it is written as JSON: its values, encoded, and in the writer's buffer.
+// lineBytes estimates the memory needed to stream an entry: its encoding, and a copy in the write
+// buffer.
 func lineBytes(e kv.Entry) int64 {
 	n := len(e.Key) + len(e.Value)
 	for _, v := range e.Siblings {

@@ -4,5 +4,5 @@ package rest
 
 import "math"
 
-// maxOpenFiles is no bound where sockets and files do not share one.
+// maxOpenFiles returns no limit on systems where sockets and files do not share one.
 func maxOpenFiles() int { return math.MaxInt32 }

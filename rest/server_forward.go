@@ -18,11 +18,14 @@ import (
 )
 
 const (
-	// readyTimeout is how long a request waits for a node that is not ready and knows nobody who is.
+	// readyTimeout is how long a request waits for this node to become ready if there is no peer to
+	// forward it to.
 	readyTimeout = 5 * time.Second
-	// peerDialTimeout is how long a ready peer may take to be reached. From then on the request ends when its work is done or its client is gone.
+	// peerDialTimeout limits connecting to a ready peer. The forwarded request itself has no
+	// timeout.
 	peerDialTimeout = 2 * time.Second
-	// peerCheckInterval is how often a request that was passed on checks that the peer is still connected.
+	// peerCheckInterval is how often a forwarded request checks that the peer is still connected to
+	// the cluster.
 	peerCheckInterval = time.Second
 )
 
@@ -35,15 +38,17 @@ func newPeerTransport(config Config) *http.Transport {
 	transport.DialTLSContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		secured := tls.Dialer{NetDialer: dialer, Config: config.TLS.Client()}
 		if !config.RequireClientCert {
-			secured.Config.GetClientCertificate = nil // it must not open a peer to clients who have shown none
+			secured.Config.GetClientCertificate = nil // the node's certificate must not admit clients that showed none
 		}
 		return secured.DialContext(ctx, network, addr)
 	}
 	return transport
 }
 
-// peerFor returns the ready peer to which a request can go with its client's own credentials. A certificate cannot be passed on, what came
-// with TLS does not go on without, and a node without TLS has no authority to verify a peer by.
+// peerFor returns a ready peer to which the request can be forwarded with the client's own
+// credentials. There is none if the client logged in by certificate, which cannot be forwarded, or
+// if only one of the two nodes uses TLS: a request that arrived encrypted must not continue in the
+// clear, and a node without TLS has no CA to verify the peer.
 func (s *Server) peerFor(r *http.Request) (scheme, addr string, ok bool) {
 	addr, ok = s.gateway.ReadyPeer()
 	if !ok || s.config.Users != nil && r.Header.Get("Authorization") == "" {
@@ -55,8 +60,9 @@ func (s *Server) peerFor(r *http.Request) (scheme, addr string, ok bool) {
 	return "http", addr, s.config.TLS == nil
 }
 
-// forward lets a ready peer answer while this node is not ready. Without one the request waits for a moment until this node is. A request that was passed
-// on once already ends here: two nodes that each take the other for ready must not play ball with it.
+// forward proxies a request to a ready peer while this node is not ready. Without a suitable peer
+// it waits briefly for this node instead. A request is forwarded at most once, so two nodes that
+// each believe the other is ready cannot loop.
 func (s *Server) forward(w *responseWriter, r *http.Request, rt route) error {
 	if r.Header.Get(headerProxied) != "" {
 		return kv.ErrNotReady
@@ -70,18 +76,20 @@ func (s *Server) forward(w *responseWriter, r *http.Request, rt route) error {
 		}
 		return rt.handle(w, r)
 	}
-	w.Header().Del("Cache-Control") // the peer says it
+	w.Header().Del("Cache-Control") // the peer sets these
 	w.Header().Del("X-Accel-Buffering")
 	proxy := &httputil.ReverseProxy{
 		Rewrite: func(p *httputil.ProxyRequest) {
-			// The path stays as it is, percent-encoding included: keys may hold anything.
+			// Keep the path and its percent-encoding unchanged, because a key may contain anything.
 			p.Out.URL.Scheme, p.Out.URL.Host, p.Out.Host = scheme, addr, ""
 			p.Out.Header.Set(headerProxied, "1")
-			// With one of these net/http would send a POST again whose answer was lost, and so count twice.
+			// With either header in canonical form, net/http would resend a POST whose response was
+			// lost, which could apply it twice.
 			p.Out.Header.Del("Idempotency-Key")
 			p.Out.Header.Del("X-Idempotency-Key")
 			p.Out.Header[headerIdempotencyKeyLower] = p.In.Header[headerIdempotencyKey]
-			// The page was judged here; to the peer, which has another name, every page is foreign.
+			// The origin was checked here. The peer has another host name, so it would see every
+			// page as cross-origin.
 			p.Out.Header.Del("Origin")
 			p.Out.Header.Del("Sec-Fetch-Site")
 			p.SetXForwarded()
@@ -106,8 +114,9 @@ func peerFailed(rt route, addr string, cause error) error {
 	return fmt.Errorf("%w; a write may have been applied (%s: %w)", ErrPeerFailed, addr, cause)
 }
 
-// whileConnected returns a context that ends when the cluster loses the member with this HTTP address. The
-// client cannot notice that the member is frozen, since this node answers its health checks.
+// whileConnected returns a context that is canceled when the member with this HTTP address
+// disconnects from the cluster. The client cannot detect a frozen peer itself, because this node
+// answers its health checks.
 func whileConnected(ctx context.Context, store gateway.View, addr string) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var polling sync.WaitGroup
@@ -129,7 +138,7 @@ func whileConnected(ctx context.Context, store gateway.View, addr string) (conte
 }
 
 func isDisconnected(ctx context.Context, store gateway.View, addr string) bool {
-	members, _ := store.Members(ctx) // without them the request goes on
+	members, _ := store.Members(ctx) // on an error the request continues
 	members = slices.DeleteFunc(slices.Clone(members), func(m kv.Member) bool { return strings.TrimPrefix(m.HTTP, "https://") != addr })
 	return len(members) > 0 && !slices.ContainsFunc(members, func(m kv.Member) bool { return m.Connected })
 }

@@ -9,12 +9,13 @@ import (
 	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
-// hijackAfter is after how many plain requests in a row a connection is borrowed from net/http. To
-// borrow and return one costs about as much as a request.
+// hijackAfter is the number of consecutive plain requests after which a connection moves to the
+// fast path. Hijacking a connection and returning it costs about as much as one request.
 const hijackAfter = 8
 
-// serveAccepted answers a request on a connection of Serve. One that is busy with single keys goes on
-// without net/http, which costs more than all else in such a request, but through the same serve.
+// serveAccepted serves a request on a connection accepted by Serve. A connection that keeps sending
+// small requests for single keys is then hijacked, because net/http costs more than the rest of
+// such a request. The fast path calls the same serve method, so all checks still apply.
 func (s *Server) serveAccepted(w http.ResponseWriter, r *http.Request) {
 	c := connectionOf(r)
 	t := s.serve(w, r, c)
@@ -28,21 +29,21 @@ func (s *Server) serveAccepted(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// isLocalKeyRequest reports whether a request is about one key, and need not be passed on.
+// isLocalKeyRequest reports whether a request is for a single key and does not need forwarding.
 func (s *Server) isLocalKeyRequest(r *http.Request) bool {
 	_, _, isInPath := keyPathOf(r.URL)
 	_, isInQuery := keyQueryPathOf(r.URL)
 	return (isInPath || isInQuery) && s.gateway.Ready()
 }
 
-// hijack starts the goroutine that serves a borrowed connection. Close waits for it.
+// hijack moves a connection to the fast path, in a goroutine that Close waits for.
 func (s *Server) hijack(w http.ResponseWriter, r *http.Request, b *hijackHandler) {
 	if !s.hijacked.add(b) {
 		return
 	}
 	b.conn.isHijacked = true
 	hijacked, err := plain.Hijack(w, r, b)
-	if err != nil { // the connection has broken, and net/http closes it
+	if err != nil { // the connection is broken, and net/http closes it
 		s.hijacked.remove(b)
 		return
 	}
@@ -55,7 +56,7 @@ func (s *Server) hijack(w http.ResponseWriter, r *http.Request, b *hijackHandler
 	}()
 }
 
-// hijackHandler is the server as one borrowed connection sees it.
+// hijackHandler is the plain.Handler of one hijacked connection.
 type hijackHandler struct {
 	server *Server
 	conn   *connection
@@ -73,14 +74,15 @@ func (b *hijackHandler) SetIdle(isIdle bool) { b.conn.setIdle(isIdle) }
 
 func (b *hijackHandler) IsEnded() bool { return b.conn.isEnded.Load() }
 
-// hijackedSet are the borrowed connections, of which net/http's Shutdown knows nothing. Safe for concurrent use.
+// hijackedSet tracks the hijacked connections, which http.Server.Shutdown does not know about. It
+// is safe for concurrent use.
 type hijackedSet struct {
-	mu      sync.Mutex                       // guards what follows
-	open    map[*hijackHandler]chan struct{} // each is closed when its loan is over
+	mu      sync.Mutex                       // guards the fields below
+	open    map[*hijackHandler]chan struct{} // each channel is closed when its connection leaves the set
 	isEnded bool
 }
 
-// add reports false once the server closes.
+// add adds a connection. It returns false if the server is closing.
 func (l *hijackedSet) add(b *hijackHandler) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -97,8 +99,8 @@ func (l *hijackedSet) remove(b *hijackHandler) {
 	delete(l.open, b)
 }
 
-// end lets each connection close as soon as no answer is under way. The function that it returns waits
-// for that, and cuts those that are still busy when ctx ends.
+// end closes each connection as soon as it is idle. The returned function waits for that, and
+// closes the connections that are still busy when ctx is done.
 func (l *hijackedSet) end() (await func(ctx context.Context) error) {
 	l.mu.Lock()
 	l.isEnded = true

@@ -15,7 +15,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// keyOf is the key in the path, or in the query where the path has none.
+// keyOf returns the request's key, from the query or the path.
 func keyOf(r *http.Request) string {
 	if key, isGiven := param(r, "key"); isGiven {
 		return key
@@ -23,7 +23,7 @@ func keyOf(r *http.Request) string {
 	return r.PathValue("key")
 }
 
-// getKey answers with the value, or with the whole entry in JSON when siblings are asked for.
+// getKey responds with the raw value, or with the whole entry as JSON if siblings are requested.
 func (s *Server) getKey(w *responseWriter, r *http.Request) error {
 	siblings, err := boolParam(r, "siblings")
 	if err != nil {
@@ -65,7 +65,8 @@ func setEntryHeaders(w *responseWriter, e kv.Entry, tag string) {
 	w.setHeader(headerSiblings, strconv.Itoa(len(e.Siblings)))
 }
 
-// etag names the versions that were read and, where a verdict stands between them and the value, a hash of what it shows.
+// etag identifies the versions that were read. For a key with siblings it adds a hash of the
+// resolved view, which can change while the versions do not.
 func etag(e kv.Entry) string {
 	if len(e.Siblings) < 2 {
 		return quote(kv.Tag(e.Context))
@@ -84,7 +85,7 @@ func (s *Server) putKey(w *responseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	table, key := r.PathValue("table"), strings.Clone(keyOf(r)) // a store that keeps it must not keep the request's line
+	table, key := r.PathValue("table"), strings.Clone(keyOf(r)) // so that the stored key does not pin the request line
 	return s.writeKey(w, r, key, func(ctx context.Context, opts []kv.WriteOption) (kv.Written, error) {
 		return w.store().Put(ctx, table, []kv.KV{{Key: key, Value: value, Expires: expires}}, opts...)
 	})
@@ -99,7 +100,7 @@ func (s *Server) deleteKey(w *responseWriter, r *http.Request) error {
 
 type writeFunc func(ctx context.Context, opts []kv.WriteOption) (kv.Written, error)
 
-// writeKey is what putting and deleting one key have in common.
+// writeKey is the common part of putKey and deleteKey.
 func (s *Server) writeKey(w *responseWriter, r *http.Request, key string, write writeFunc) error {
 	opts, err := optionsOf(r)
 	if err != nil {
@@ -122,7 +123,7 @@ func (s *Server) writeKey(w *responseWriter, r *http.Request, key string, write 
 	return writeWritten(w, key, written, previous)
 }
 
-// writeWritten answers with the outcome of writing one key.
+// writeWritten responds with the result of writing one key.
 func writeWritten(w *responseWriter, key string, written kv.Written, previous bool) error {
 	setWrittenHeaders(w, written)
 	outcome := NewWrittenJSON([]string{key}, written, previous)
@@ -139,7 +140,7 @@ func setWrittenHeaders(w *responseWriter, written kv.Written) {
 	}
 }
 
-// optionsOf are those that the query of a write names.
+// optionsOf returns the write options in the query.
 func optionsOf(r *http.Request) ([]kv.WriteOption, error) {
 	ack, err := ackOption(r)
 	if err != nil {
@@ -161,7 +162,7 @@ func ackOption(r *http.Request) ([]kv.WriteOption, error) {
 	return []kv.WriteOption{kv.WithAck(level)}, nil
 }
 
-// ttlOption is the time to live of a write, if it names one.
+// ttlOption returns the write option for the parameter ttl, if it is given.
 func ttlOption(r *http.Request) ([]kv.WriteOption, error) {
 	if !hasParam(r, "ttl") {
 		return nil, nil
@@ -173,7 +174,8 @@ func ttlOption(r *http.Request) ([]kv.WriteOption, error) {
 	return []kv.WriteOption{kv.WithTTL(ttl)}, nil
 }
 
-// ttlParam refuses an empty time: a variable that nobody has set must not keep a key for good.
+// ttlParam parses the parameter ttl. It refuses an empty value, so that an unset shell variable
+// does not make a key permanent.
 func ttlParam(r *http.Request) (time.Duration, error) {
 	ttl, _ := param(r, "ttl")
 	if ttl == "" {
@@ -182,7 +184,7 @@ func ttlParam(r *http.Request) (time.Duration, error) {
 	return kv.TTL(ttl).Duration()
 }
 
-// expiresParam is the moment at which a value is to end; zero when the request names none.
+// expiresParam parses the parameter expires. It returns the zero time if it is absent.
 func expiresParam(r *http.Request) (time.Time, error) {
 	expires, isGiven := param(r, "expires")
 	switch {
@@ -191,21 +193,21 @@ func expiresParam(r *http.Request) (time.Time, error) {
 	case hasParam(r, "ttl"):
 		return time.Time{}, fmt.Errorf("%w: give ttl or expires, not both", ErrBadRequest)
 	}
-	expiry, err := time.Parse(time.RFC3339, strings.ReplaceAll(expires, " ", "+")) // in a query + stands for a space
+	expiry, err := time.Parse(time.RFC3339, strings.ReplaceAll(expires, " ", "+")) // an unescaped + in the zone offset arrives as a space
 	if err != nil || expiry.IsZero() {
 		return time.Time{}, fmt.Errorf("%w: expires is a moment such as 2030-01-31T12:00:00Z, not %.40q", ErrBadRequest, expires)
 	}
 	return expiry, nil
 }
 
-// update is what a request for a verb of kv.Updater asks for.
+// update holds the arguments that the verbs of kv.Updater share.
 type update struct {
 	table, key string
 	opts       []kv.WriteOption
 	previous   bool
 }
 
-// updateOf reads a request that says everything in its query.
+// updateOf parses those arguments from the query.
 func updateOf(r *http.Request) (u update, err error) {
 	if !hasParam(r, "key") {
 		return u, fmt.Errorf("%w: name the key in the query, as in ?key=visits", ErrBadRequest)
@@ -238,7 +240,7 @@ func (s *Server) incr(w *responseWriter, r *http.Request) error {
 	return writeJSON(w, CountedJSON{WrittenJSON: NewWrittenJSON([]string{u.key}, counted.Written, u.previous), Number: counted.Number})
 }
 
-// expire lets a key end after a time.
+// expire sets a key's time to live.
 func (s *Server) expire(w *responseWriter, r *http.Request) error {
 	u, err := updateOf(r)
 	if err != nil {
@@ -255,7 +257,7 @@ func (s *Server) expire(w *responseWriter, r *http.Request) error {
 	return writeWritten(w, u.key, written, u.previous)
 }
 
-// persist lets a key stay for good.
+// persist removes a key's expiry time.
 func (s *Server) persist(w *responseWriter, r *http.Request) error {
 	u, err := updateOf(r)
 	if err != nil {

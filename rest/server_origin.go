@@ -11,7 +11,7 @@ import (
 
 var originForm = regexp.MustCompile(`^[a-z][a-z0-9+.-]*://([a-z0-9._-]+|\[[0-9a-f:.]+\])(:[0-9]{1,5})?$`)
 
-// CheckOrigin refuses what cannot stand in Config.AllowOrigins.
+// CheckOrigin returns an error if origin is not valid in Config.AllowOrigins.
 func CheckOrigin(origin string) error {
 	if !originForm.MatchString(normalizeOrigin(origin)) {
 		return fmt.Errorf("bad origin %.80q: use scheme, host and port if any, as in https://app.example.com, without a path or '*'", origin)
@@ -19,7 +19,7 @@ func CheckOrigin(origin string) error {
 	return nil
 }
 
-// normalizeOrigin spells an origin that was copied from an address bar as the header Origin has it.
+// normalizeOrigin converts an origin copied from an address bar to the form of the Origin header.
 func normalizeOrigin(origin string) string {
 	origin = strings.TrimSuffix(strings.ToLower(origin), "/")
 	if strings.HasPrefix(origin, "https://") {
@@ -28,7 +28,7 @@ func normalizeOrigin(origin string) string {
 	return strings.TrimSuffix(origin, ":80")
 }
 
-// origins decides what web pages may do.
+// origins implements the protection against cross-origin requests, and CORS.
 type origins struct {
 	allowed  map[string]bool
 	cross    *http.CrossOriginProtection
@@ -43,12 +43,13 @@ func newOrigins(config Config) origins {
 	return o
 }
 
-// check refuses the writes of foreign pages. By DNS rebinding such a page gives its own name the address
-// of this machine, and is no longer foreign to the browser: but its Origin still has that name. With users
-// it gains nothing, since it has no credentials.
+// check refuses writes from web pages of other origins. With DNS rebinding, such a page points its
+// own name at this machine, so the browser treats it as same-origin. Its Origin header still has
+// that name, so on a loopback connection only loopback origins may write. A node with users does
+// not need this rule, because the page has no credentials.
 func (o origins) check(r *http.Request) error {
 	if r.Header["Origin"] == nil && r.Header["Sec-Fetch-Site"] == nil {
-		return nil // no browser has sent it
+		return nil // not sent by a browser
 	}
 	origin := r.Header.Get("Origin")
 	if o.allowed[origin] {
@@ -62,8 +63,9 @@ func (o origins) check(r *http.Request) error {
 	return nil
 }
 
-// applyCORS lets an allowed page read the answer (CORS). It reports whether the request only asked for that,
-// and is answered. Credentials that the browser keeps are not shared: a page sends its own.
+// applyCORS sets the headers that let an allowed page read the response. It reports whether the
+// request was a preflight, which it has then answered. Credentials stored in the browser are not
+// allowed; a page must send its own.
 func (o origins) applyCORS(w http.ResponseWriter, r *http.Request) (isAnswered bool) {
 	if len(o.allowed) == 0 {
 		return false

@@ -15,7 +15,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// param reads one parameter of a query that has passed checkQuery, without making a map of all.
+// param returns one parameter of a query that has passed checkQuery, without building a map.
 func param(r *http.Request, name string) (value string, isGiven bool) {
 	for pair := range strings.SplitSeq(r.URL.RawQuery, "&") {
 		key, value, _ := strings.Cut(pair, "=")
@@ -32,7 +32,8 @@ func hasParam(r *http.Request, name string) bool {
 	return isGiven
 }
 
-// checkQuery refuses parameters that nothing would read: a misspelt ack level must not be a weaker one.
+// checkQuery refuses unknown and repeated parameters. Ignoring a misspelled "ack", for example,
+// could silently weaken a write.
 func checkQuery(raw string, known []string) error {
 	if raw == "" || isPlainQuery(raw, known) {
 		return nil
@@ -53,7 +54,8 @@ func checkQuery(raw string, known []string) error {
 	return errors.Join(problems...)
 }
 
-// isPlainQuery recognises the usual good query without making a map of it.
+// isPlainQuery is the fast path of checkQuery: it accepts a typical valid query without building a
+// map.
 func isPlainQuery(raw string, known []string) bool {
 	var seen uint64
 	for pair := range strings.SplitSeq(raw, "&") {
@@ -67,7 +69,7 @@ func isPlainQuery(raw string, known []string) bool {
 	return true
 }
 
-// refuseEmptyParams refuses those of the parameters that are given without a value.
+// refuseEmptyParams returns an error if any of the named parameters is given without a value.
 func refuseEmptyParams(r *http.Request, names ...string) error {
 	for _, name := range names {
 		if value, isGiven := param(r, name); isGiven && value == "" {
@@ -77,7 +79,7 @@ func refuseEmptyParams(r *http.Request, names ...string) error {
 	return nil
 }
 
-// boolParam reads a parameter that is true or false; absent is false.
+// boolParam parses a parameter that is "true" or "false". Absent means false.
 func boolParam(r *http.Request, name string) (bool, error) {
 	switch value, isGiven := param(r, name); {
 	case !isGiven:
@@ -91,7 +93,7 @@ func boolParam(r *http.Request, name string) (bool, error) {
 	}
 }
 
-// uintParam reads a parameter that is a whole number from 0; absent is 0.
+// uintParam parses a parameter that is a non-negative integer. Absent means 0.
 func uintParam(r *http.Request, name string) (uint64, error) {
 	value, isGiven := param(r, name)
 	if !isGiven {
@@ -104,7 +106,8 @@ func uintParam(r *http.Request, name string) (uint64, error) {
 	return n, nil
 }
 
-// durationParam reads a number of units, or a duration such as 90s, which it rounds up to units. Absent is 0.
+// durationParam parses a number of units, or a duration such as 90s, which it rounds up to whole
+// units. Absent means 0.
 func durationParam(r *http.Request, name string, unit time.Duration) (uint64, error) {
 	if n, err := uintParam(r, name); err == nil {
 		return n, nil
@@ -117,7 +120,7 @@ func durationParam(r *http.Request, name string, unit time.Duration) (uint64, er
 	return (uint64(d) + uint64(unit) - 1) / uint64(unit), nil
 }
 
-// sizeParam reads a number of bytes, or a size such as 64MiB. Absent is 0.
+// sizeParam parses a number of bytes, or a size such as 64MiB. Absent means 0.
 func sizeParam(r *http.Request, name string) (uint64, error) {
 	if n, err := uintParam(r, name); err == nil {
 		return n, nil
@@ -130,8 +133,8 @@ func sizeParam(r *http.Request, name string) (uint64, error) {
 	return uint64(n), nil
 }
 
-// checkHeaders refuses headers that ask for something which the route would not do. Unknown headers
-// pass, since proxies add their own, unless they begin with this API's prefix.
+// checkHeaders refuses headers that ask for something the route would not do. Unknown headers are
+// allowed, since proxies add their own, unless they start with "Kvnode-".
 func checkHeaders(r *http.Request, rt route) error {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		return refuseRepeated(headerLastEvent, r.Header[headerLastEvent])
@@ -150,7 +153,7 @@ func checkWriteHeader(r *http.Request, rt route, name string, lines []string) er
 		if !rt.conditional {
 			return fmt.Errorf("%w: %s is for puts and deletes of one key; the conditions of a transaction are in its body", ErrBadRequest, name)
 		}
-		if name == headerContext { // an empty one is honoured: see conditionOf
+		if name == headerContext { // an empty one has a meaning; see conditionOf
 			return refuseRepeated(name, lines)
 		}
 		return refuseEmpty(name, lines)
@@ -160,7 +163,7 @@ func checkWriteHeader(r *http.Request, rt route, name string, lines []string) er
 		}
 		return refuseEmpty(name, lines)
 	case "If-Unmodified-Since":
-		if r.Header["If-Match"] == nil { // which takes its place (RFC 9110, section 13.1.4)
+		if r.Header["If-Match"] == nil { // If-Match overrides it (RFC 9110, section 13.1.4)
 			return fmt.Errorf("%w: %s is not supported: send the key's ETag as If-Match", ErrBadRequest, name)
 		}
 	case "Content-Range", "Range":
@@ -183,7 +186,7 @@ func refuseRepeated(name string, lines []string) error {
 	return nil
 }
 
-// refuseEmpty catches the variable that was never set.
+// refuseEmpty refuses an empty header, which is usually an unset shell variable.
 func refuseEmpty(name string, lines []string) error {
 	if strings.TrimSpace(strings.Join(lines, "")) == "" {
 		return fmt.Errorf("%w: the header %s is empty: give it a value, or leave it out", ErrBadRequest, name)
@@ -196,7 +199,7 @@ func accepts(r *http.Request, mediaType string) bool {
 	return strings.Contains(strings.Join(r.Header["Accept"], ","), mediaType)
 }
 
-// readParams adds the parameters of the terms to those of a read.
+// readParams returns params and, if the store honors them, the parameters of the call options.
 func (s *Server) readParams(params ...string) []string {
 	if !s.gateway.HonorsCallOptions() {
 		return params
@@ -204,12 +207,13 @@ func (s *Server) readParams(params ...string) []string {
 	return append(params, paramRead, paramAtLeast)
 }
 
-// needsCallOptions reports whether a request names any terms, or its answer may have something to report.
+// needsCallOptions reports whether a request has call options, or its response may have a version
+// to report. Other requests skip the allocations of applyCallOptions.
 func (s *Server) needsCallOptions(r *http.Request) bool {
 	return s.gateway.HonorsCallOptions() && (s.gateway.HasStrongTables() || r.Header[headerIdempotencyKey] != nil || hasParam(r, paramRead) || hasParam(r, paramAtLeast))
 }
 
-// applyCallOptions puts the terms of a request into its context.
+// applyCallOptions puts the request's call options into its context.
 func applyCallOptions(w *responseWriter, r *http.Request) (*http.Request, error) {
 	read, isGiven := param(r, paramRead)
 	if isGiven && read != "local" && read != "majority" {

@@ -23,7 +23,7 @@ func (s *Server) listPlugins(w *responseWriter, r *http.Request) error {
 	return writeJSON(w, PluginsJSON{Plugins: orEmpty(plugins)})
 }
 
-// getPlugin describes in full the modules that a reference names.
+// getPlugin describes in full the modules that a reference matches.
 func (s *Server) getPlugin(w *responseWriter, r *http.Request) error {
 	plugins, err := w.store().Plugin(r.Context(), r.PathValue("name"))
 	if err != nil {
@@ -32,7 +32,8 @@ func (s *Server) getPlugin(w *responseWriter, r *http.Request) error {
 	return writeJSON(w, PluginsJSON{Plugins: orEmpty(plugins)})
 }
 
-// putPlugin installs the body as a module: the bytes alone, or as a form with a check report beside them; packed with gzip or not.
+// putPlugin installs a module. The body is the module, or a multipart form with the module and a
+// check report. The module may be compressed with gzip.
 func (s *Server) putPlugin(w *responseWriter, r *http.Request) error {
 	limits, err := limitsOf(r)
 	if err != nil {
@@ -62,7 +63,7 @@ func readModule(w *responseWriter, r *http.Request) (module, check []byte, err e
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := w.reserve(len(body)); err != nil { // its parts are copies
+	if err := w.reserve(len(body)); err != nil { // the parts are copied out of the body
 		return nil, nil, err
 	}
 	return splitForm(multipart.NewReader(bytes.NewReader(body), params["boundary"]))
@@ -113,7 +114,7 @@ func limitsOf(r *http.Request) (kv.Limits, error) {
 	return kv.Limits{MemoryBytes: memory, Fuel: fuel, OutputBytes: output, Reset: reset}, err
 }
 
-// putHandler makes a plugin judge the table's conflicts.
+// putHandler activates a plugin as the table's handler.
 func (s *Server) putHandler(w *responseWriter, r *http.Request) error {
 	return s.activate(w, r, w.store().Activate)
 }
@@ -130,7 +131,7 @@ func (s *Server) activate(w *responseWriter, r *http.Request, activate func(ctx 
 	return writeJSON(w, record)
 }
 
-// rollBack goes back to the handler before the one in force.
+// rollBack reactivates the table's previous handler.
 func (s *Server) rollBack(w *responseWriter, r *http.Request) error {
 	record, err := w.store().Rollback(r.Context(), r.PathValue("table"))
 	if err != nil {
@@ -139,7 +140,7 @@ func (s *Server) rollBack(w *responseWriter, r *http.Request) error {
 	return writeJSON(w, record)
 }
 
-// disableHandler lets nobody judge the table's conflicts.
+// disableHandler disables the table's handler.
 func (s *Server) disableHandler(w *responseWriter, r *http.Request) error {
 	record, err := w.store().Disable(r.Context(), r.PathValue("table"))
 	if err != nil {
@@ -153,7 +154,7 @@ func (s *Server) removePlugin(w *responseWriter, r *http.Request) error {
 	return noContent(w, w.store().RemovePlugin(r.Context(), r.PathValue("name")))
 }
 
-// getModule answers with the bytes of an installed module.
+// getModule responds with the bytes of an installed module.
 func (s *Server) getModule(w *responseWriter, r *http.Request) error {
 	module, err := w.store().ExportPlugin(r.Context(), r.PathValue("name"))
 	if err != nil {
@@ -162,7 +163,7 @@ func (s *Server) getModule(w *responseWriter, r *http.Request) error {
 	return writeBytes(w, "application/wasm", module)
 }
 
-// putShadow lets a plugin run beside the table's handler.
+// putShadow activates a plugin as the table's shadow.
 func (s *Server) putShadow(w *responseWriter, r *http.Request) error {
 	return s.activate(w, r, w.store().ActivateShadow)
 }
@@ -183,7 +184,7 @@ func writeShadow(w *responseWriter, r *http.Request, report func(context.Context
 	return writeJSON(w, NewShadowJSON(found))
 }
 
-// logs streams the log of handlers as lines of JSON.
+// logs streams the handler log as NDJSON.
 func (s *Server) logs(w *responseWriter, r *http.Request) error {
 	follow, err := boolParam(r, "follow")
 	if err != nil {
@@ -199,7 +200,7 @@ func (s *Server) logs(w *responseWriter, r *http.Request) error {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Content-Type", typeNDJSON)
 	w.WriteHeader(http.StatusOK)
-	if err := w.controller.Flush(); err != nil { // who follows shall not wait for the first line
+	if err := w.controller.Flush(); err != nil { // send the headers without waiting for the first line
 		return fmt.Errorf("flush log: %w", err)
 	}
 	if r.Method == http.MethodHead {
@@ -231,16 +232,19 @@ func (s *Server) writeLogLine(ctx context.Context, w *responseWriter, line kv.Lo
 	return nil
 }
 
-// isGzip says whether bytes begin as gzip does (RFC 1952); no module of WebAssembly does.
+// isGzip reports whether raw starts with the gzip magic number (RFC 1952), which no WebAssembly
+// module does.
 func isGzip(raw []byte) bool { return bytes.HasPrefix(raw, []byte{0x1f, 0x8b}) }
 
-// UnpackModule returns the module that was packed with gzip, and what is not packed as it is. It unpacks no more than MaxModuleBytes; beyond that the error
-// is kv.ErrModuleTooLarge, and kv.ErrBadModule when the bytes do not unpack.
+// UnpackModule decompresses a module that is compressed with gzip, and returns any other input
+// unchanged. It returns kv.ErrModuleTooLarge if the result would exceed MaxModuleBytes, and
+// kv.ErrBadModule if the data is corrupt.
 func UnpackModule(raw []byte) ([]byte, error) {
 	return unpackModule(raw, func(int) error { return nil })
 }
 
-// unpackModule is UnpackModule that asks hold for the room. It unpacks twice, to take no more than that: what gzip itself says of the size may be wrong.
+// unpackModule is UnpackModule that calls hold to reserve memory for the result. It decompresses
+// twice, first only to measure, because the size that gzip declares may be wrong.
 func unpackModule(raw []byte, hold func(size int) error) ([]byte, error) {
 	if !isGzip(raw) {
 		return raw, nil

@@ -13,33 +13,38 @@ import (
 )
 
 const (
-	// streamWriteTimeout is how long the client of a watch or a match may take nothing.
+	// streamWriteTimeout is how long the client of a watch or scan may stop reading.
 	streamWriteTimeout = 15 * time.Second
-	// finalWriteTimeout is how long it may take nothing once the server closes: as what is cut then need not hold up the node, this is less than a node waits for requests.
+	// finalWriteTimeout replaces the write timeout once the server is closing. It is shorter than
+	// the time a node waits for requests, so that a stalled stream does not delay the shutdown.
 	finalWriteTimeout = 500 * time.Millisecond
-	// writeChunkBytes is how much of an answer has a deadline of its own.
+	// writeChunkBytes is how much of a response is written under one deadline.
 	writeChunkBytes = 64 << 10
 )
 
-// responseWriter knows whether the answer has begun, gives every write its own deadline, and counts the bytes that the request holds.
+// responseWriter is the http.ResponseWriter given to handlers, and holds the state of one request:
+// its user, its deadlines, the memory it has reserved, and whether the response has started.
 type responseWriter struct {
 	http.ResponseWriter
 
 	server       *Server
 	conn         *connection
-	user         access.Session // may do nothing before the login
+	user         access.Session // has no rights before the login
 	controller   http.ResponseController
 	timeout      time.Duration
 	body         *requestBody // nil for a request without a body
 	wrote        bool
-	isBodiless   bool // the answer has no body
-	isFullDuplex bool // the answer is whole before the request is
+	isBodiless   bool // the response has no body
+	isFullDuplex bool // the response is sent before the body is fully read
 	reserved     int64
-	isEnding     atomic.Bool // the server closes, or the user has lost the right
+	isEnding     atomic.Bool // the server is closing, or the user has lost the right
 }
 
-// begin sets the deadlines of a new request, and returns it with a body that knows what is left of it. Writers without deadlines, as in tests, go on
-// without. Without a body the server reads on from the beginning, to notice that the client went away, and a deadline would end the request.
+// begin sets the deadlines of a new request, and returns it with its body wrapped. Errors are
+// ignored, because some writers, as in tests, have no deadlines.
+//
+// A request without a body gets no read deadline. net/http keeps a read pending to detect a
+// disconnect, and its timeout would cancel the request.
 func (t *responseWriter) begin(r *http.Request) *http.Request {
 	if _, hasArrived := t.ResponseWriter.(*plain.Writer); hasArrived {
 		return r
@@ -52,7 +57,7 @@ func (t *responseWriter) begin(r *http.Request) *http.Request {
 	}
 	_ = t.controller.SetReadDeadline(deadline)
 	if r.ProtoMajor > 1 {
-		return r // a stream of its own can be ended without harm
+		return r // an HTTP/2 stream can be reset without draining it
 	}
 	t.body = &requestBody{body: r.Body}
 	r = r.WithContext(r.Context())
@@ -63,27 +68,30 @@ func (t *responseWriter) begin(r *http.Request) *http.Request {
 // store returns the store as the authenticated user sees it. Before the login it refuses everything.
 func (t *responseWriter) store() gateway.View { return t.server.gateway.As(t.user) }
 
-// beginStream lifts the deadline of reading: the server reads on to notice that the client went away. A client that takes nothing is cut soon.
+// beginStream prepares a long response. It lifts the read deadline, for the reason given at begin,
+// and shortens the write timeout so that a stalled client is disconnected soon.
 func (t *responseWriter) beginStream() {
 	t.timeout = min(t.timeout, streamWriteTimeout)
 	_ = t.controller.SetReadDeadline(time.Time{})
 }
 
-// extendDeadline gives the next write its time.
+// extendDeadline sets the deadline for the next write.
 func (t *responseWriter) extendDeadline() {
 	_ = t.controller.SetWriteDeadline(time.Now().Add(t.timeout))
-	if t.isEnding.Load() { // looked at last: hurry may come in between
+	if t.isEnding.Load() { // checked last, since shortenDeadline may run concurrently
 		_ = t.controller.SetWriteDeadline(time.Now().Add(finalWriteTimeout))
 	}
 }
 
-// shortenDeadline lets the client take what is under way, if it does so at once.
+// shortenDeadline leaves the client only finalWriteTimeout for each remaining write. It may be
+// called from another goroutine.
 func (t *responseWriter) shortenDeadline() {
 	t.isEnding.Store(true)
 	_ = t.controller.SetWriteDeadline(time.Now().Add(finalWriteTimeout))
 }
 
-// allowLongBody gives each piece of the body its time, and the work on it as much as it needs: with a deadline the server would take the client for gone.
+// allowLongBody applies the timeout to each read instead of the whole body, and lifts it at the end
+// of the body so that the handler may take as long as it needs.
 func (t *responseWriter) allowLongBody() {
 	if t.body == nil {
 		_ = t.controller.SetReadDeadline(time.Time{})
@@ -98,7 +106,8 @@ func (t *responseWriter) allowLongBody() {
 	}
 }
 
-// setHeader is Header().Set for a name in canonical form.
+// setHeader is Header().Set for a name in canonical form. On the fast path it avoids allocating a
+// map.
 func (t *responseWriter) setHeader(name, value string) {
 	if w, ok := t.ResponseWriter.(*plain.Writer); ok {
 		w.Set(name, value)
@@ -107,7 +116,8 @@ func (t *responseWriter) setHeader(name, value string) {
 	t.Header()[name] = []string{value}
 }
 
-// isComplete reports whether net/http has nothing more to read of the request, or to add to the answer.
+// isComplete reports whether net/http has nothing left to read of the request or to add to the
+// response.
 func (t *responseWriter) isComplete() bool { return t.wrote && !t.body.isUnread() && t.hasLength() }
 
 func (t *responseWriter) hasLength() bool {
@@ -119,11 +129,12 @@ func (t *responseWriter) WriteHeader(status int) {
 		t.isBodiless = t.isBodiless || status == http.StatusNoContent || status == http.StatusNotModified
 		t.beginResponse()
 	}
-	t.extendDeadline() // however long the work has taken
+	t.extendDeadline() // the handler may have outlasted the initial deadline
 	t.ResponseWriter.WriteHeader(status)
 }
 
-// beginResponse lets the answer go out before the whole body has come.
+// beginResponse marks the response as started, and lets it be sent before the whole body has
+// arrived.
 func (t *responseWriter) beginResponse() {
 	if t.wrote {
 		return
@@ -134,7 +145,7 @@ func (t *responseWriter) beginResponse() {
 	}
 }
 
-// Write gives the client its time for each piece.
+// Write writes p in chunks, each with a deadline of its own.
 func (t *responseWriter) Write(p []byte) (int, error) {
 	t.beginResponse()
 	written := 0
@@ -148,10 +159,11 @@ func (t *responseWriter) Write(p []byte) (int, error) {
 	}
 }
 
-// Unwrap gives http.ResponseController the writer below.
+// Unwrap returns the underlying writer for http.ResponseController.
 func (t *responseWriter) Unwrap() http.ResponseWriter { return t.ResponseWriter }
 
-// fail answers with the error. An answer that has begun already is cut, so that the client does not take it for a whole one.
+// fail sends an error response. If the response has already started it aborts the connection, so
+// that the client does not mistake the output for a complete one.
 func (s *Server) fail(t *responseWriter, err error) {
 	if t.wrote {
 		panic(http.ErrAbortHandler)

@@ -15,40 +15,41 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// handler answers a request, or returns an error before it has begun to.
+// handler serves a request. An error that it returns before writing anything becomes the response.
 type handler func(w *responseWriter, r *http.Request) error
 
-// route is what one method does at one path.
+// route describes one method on one path.
 type route struct {
 	handle handler
 	need   requirement
 	// query names the parameters that may be given, each at most once.
 	query []string
-	// badQuery, if set, is the answer to other parameters, and to a body that the route does not take.
+	// badQuery, if set, is the error for an unknown parameter or an unexpected body.
 	badQuery error
-	// conditional routes honour If-Match, If-None-Match and Kvnode-Context; other writes refuse them.
+	// conditional routes honor If-Match, If-None-Match and Kvnode-Context. Other writes refuse
+	// them.
 	conditional bool
 	// readOnly routes change nothing. It is implied for GET.
 	readOnly bool
-	// noBody routes refuse a body, as all routes of GET and DELETE do.
+	// noBody routes refuse a body. It is implied for GET and DELETE.
 	noBody bool
 	// onRefusal, if set, is called when a request is refused for its query or its headers.
 	onRefusal func(w *responseWriter, r *http.Request)
-	// local routes are about this node and are never passed on to a ready one.
+	// local routes concern this node, and are never forwarded to a peer.
 	local bool
-	// stream routes answer until the client leaves or the server closes.
+	// stream routes may respond until the client disconnects or the server closes.
 	stream bool
-	// large routes take bodies of any size, which may be on their way for as long as something comes.
+	// large routes accept bodies of any size, with no deadline as long as data keeps arriving.
 	large bool
 }
 
-// resource is one path: what each HTTP method does there.
+// resource is one path, with its route for each HTTP method.
 type resource struct {
 	server *Server
 	routes map[string]route
 }
 
-// keyPattern is not for the mux, which would clean the key: see keyPathOf.
+// keyPattern is not registered with the mux, which would clean the key; see keyPathOf.
 const keyPattern = "/v1/tables/{table}/keys/{key}"
 
 const keyQueryPattern = "/v1/tables/{table}/keys"
@@ -115,7 +116,8 @@ func (s *Server) registerKey(path string, query ...string) {
 	s.on("DELETE "+path, gateway.Delete, route{handle: s.deleteKey, query: write, conditional: true})
 }
 
-// registerEntries adds the other verbs on data. Those of one key take it in the query, since all that follows "/keys/" in a path is a key.
+// registerEntries adds the other verbs on data. Those on a single key take it in the query, because
+// everything after "/keys/" in a path is the key.
 func (s *Server) registerEntries() {
 	s.on("GET /v1/tables/{table}/entries", gateway.Match, route{handle: s.match, query: queryParams(s.readParams("reverse", "keys_only", "after")...), stream: true})
 	s.on("GET /v1/tables/{table}/scan", gateway.Scan, route{handle: s.scan, query: queryParams(s.readParams("reverse", "keys_only", "after")...), stream: true})
@@ -207,7 +209,7 @@ func (m resource) serve(t *responseWriter, r *http.Request) error {
 		method = http.MethodGet
 	}
 	if method == http.MethodGet {
-		t.setHeader("Cache-Control", "no-cache") // what was read must be asked for again: any node may have changed it
+		t.setHeader("Cache-Control", "no-cache") // caches must revalidate, since any node may change the data
 	}
 	rt, ok := m.routes[method]
 	if !ok {
@@ -216,7 +218,7 @@ func (m resource) serve(t *responseWriter, r *http.Request) error {
 	return m.server.authorize(t, r, rt)
 }
 
-// run answers a request that is allowed.
+// run validates, admits and serves a request that is authorized.
 func (s *Server) run(t *responseWriter, r *http.Request, rt route) (err error) {
 	if err := rt.check(r); err != nil {
 		if rt.onRefusal != nil {
@@ -231,13 +233,13 @@ func (s *Server) run(t *responseWriter, r *http.Request, rt route) (err error) {
 	defer slot.Release()
 	if rt.stream {
 		t.beginStream()
-		t.setHeader("X-Accel-Buffering", "no") // nginx would hold lines back until its buffer is full
+		t.setHeader("X-Accel-Buffering", "no") // or nginx buffers the stream
 		ctx, cancel := s.untilClosing(r.Context(), t.shortenDeadline)
 		defer cancel()
 		r = r.WithContext(ctx)
 		defer func() {
 			if t.isEnding.Load() && errors.Is(err, context.Canceled) {
-				err = kv.ErrClosed // the client has not left: the node does
+				err = kv.ErrClosed // the server canceled the request, not the client
 			}
 		}()
 	}
@@ -255,7 +257,7 @@ func (rt route) check(r *http.Request) error {
 	return checkHeaders(r, rt)
 }
 
-// dispatch hands a request to its route, or to a ready peer.
+// dispatch calls the route's handler, or forwards the request if this node is not ready.
 func (s *Server) dispatch(t *responseWriter, r *http.Request, rt route) (err error) {
 	if !rt.local && s.needsCallOptions(r) {
 		if r, err = applyCallOptions(t, r); err != nil {
@@ -280,7 +282,7 @@ func (m resource) refuse(t *responseWriter, r *http.Request) error {
 	return fmt.Errorf("%w (asked for %s %s)", ErrBadMethod, r.Method, r.URL.Path)
 }
 
-// untilClosing ends the context when the server closes, and says so first.
+// untilClosing returns a context that is canceled when the server closes. It calls say just before.
 func (s *Server) untilClosing(ctx context.Context, say func()) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})

@@ -33,7 +33,7 @@ func (s *Server) getTable(w *responseWriter, r *http.Request) error {
 	return writeJSON(w, NewTableJSON(table))
 }
 
-// putTable creates a table. Asking again for the same is no error.
+// putTable creates a table. It is idempotent.
 func (s *Server) putTable(w *responseWriter, r *http.Request) error {
 	var options kv.TableOptions
 	if err := readJSON(w, r, maxSmallBytes, true, &options); err != nil {
@@ -67,7 +67,8 @@ func (s *Server) clearTable(w *responseWriter, r *http.Request) error {
 	return noContent(w, w.store().ClearTable(r.Context(), r.PathValue("table")))
 }
 
-// backup answers with a file. One that breaks off is cut, so that the client does not take it for a whole one.
+// backup streams a backup. If it fails midway the connection is aborted, so that the client does
+// not mistake the output for a complete backup.
 func (s *Server) backup(w *responseWriter, r *http.Request) error {
 	wait, err := durationParam(r, "wait_seconds", time.Second)
 	if err := cmp.Or(err, checkTablesParam(r)); err != nil {
@@ -82,10 +83,11 @@ func (s *Server) backup(w *responseWriter, r *http.Request) error {
 	return w.store().Backup(r.Context(), answer, kv.BackupTables(tablesParam(r)...), kv.BackupWait(time.Duration(min(wait, maxWaitSeconds))*time.Second))
 }
 
-// maxWaitSeconds is a year, in seconds.
+// maxWaitSeconds is one year. It keeps the conversion to a time.Duration from overflowing.
 const maxWaitSeconds = 365 * 24 * 60 * 60
 
-// backupWriter is an answer that says what it is when it begins; an error before that is still JSON.
+// backupWriter sets the Content-Type at the first write, so that an earlier error can still be sent
+// as JSON.
 type backupWriter struct{ w *responseWriter }
 
 func (f *backupWriter) Write(p []byte) (int, error) {
@@ -95,12 +97,13 @@ func (f *backupWriter) Write(p []byte) (int, error) {
 	return f.w.Write(p)
 }
 
-// tablesParam are the tables of a query; they contain no commas.
+// tablesParam returns the comma-separated names in the parameter tables. Table names cannot contain
+// commas.
 func tablesParam(r *http.Request) []string {
 	return strings.FieldsFunc(r.URL.Query().Get("tables"), func(c rune) bool { return c == ',' })
 }
 
-// checkTablesParam keeps an empty list of tables from standing for all of them.
+// checkTablesParam refuses an empty list, which would otherwise mean all tables.
 func checkTablesParam(r *http.Request) error {
 	if hasParam(r, "tables") && len(tablesParam(r)) == 0 {
 		return fmt.Errorf("%w: tables is empty: name some, or leave it out for all", ErrBadRequest)
@@ -108,7 +111,8 @@ func checkTablesParam(r *http.Request) error {
 	return nil
 }
 
-// restore takes a backup. It is kept in a temporary file until all of it is here, so it may have any size.
+// restore restores a backup of any size. It spools the body to a temporary file, because the store
+// reads it more than once.
 func (s *Server) restore(w *responseWriter, r *http.Request) (err error) {
 	if err := checkTablesParam(r); err != nil {
 		return err
@@ -117,7 +121,8 @@ func (s *Server) restore(w *responseWriter, r *http.Request) (err error) {
 	if err != nil {
 		return fmt.Errorf("keep the backup: %w", err)
 	}
-	// Without a name the file ends with the process, however that ends. Windows removes no open file.
+	// Unlink the file now, so that it disappears even if the process crashes. Windows cannot remove
+	// an open file.
 	isNamed := os.Remove(spool.Name()) != nil
 	defer func() {
 		if err = errors.Join(err, spool.Close()); isNamed {

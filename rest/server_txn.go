@@ -47,7 +47,7 @@ func (s *Server) beginSession(w *responseWriter, r *http.Request) error {
 
 func (s *Server) runInSession(w *responseWriter, r *http.Request) (err error) {
 	defer func() {
-		if err != nil && !errors.Is(err, kv.ErrOverloaded) { // that one is to be sent again
+		if err != nil && !errors.Is(err, kv.ErrOverloaded) { // after that error the client may resend the part
 			s.failSession(w, r)
 		}
 	}()
@@ -65,7 +65,7 @@ func (s *Server) runInSession(w *responseWriter, r *http.Request) (err error) {
 	return writeJSON(w, NewTxnResultJSON(result))
 }
 
-// failSession keeps a session from being committed without a part that was refused.
+// failSession prevents a session from committing after one of its parts was refused.
 func (s *Server) failSession(w *responseWriter, r *http.Request) {
 	w.store().FailSession(r.PathValue("session"))
 }

@@ -19,8 +19,8 @@ type watchEvent struct {
 	err    error
 }
 
-// watch streams changes until the client leaves, the store ends the watch, or the server closes: as server-sent events when these are accepted,
-// and otherwise as lines of JSON.
+// watch streams changes until the client disconnects, the store ends the watch or the server
+// closes. It sends server-sent events if the client accepts them, and otherwise NDJSON.
 func (s *Server) watch(w *responseWriter, r *http.Request) error {
 	table := r.PathValue("table")
 	if _, err := w.store().Table(r.Context(), table); err != nil {
@@ -58,7 +58,8 @@ func subscribe(ctx context.Context, w *responseWriter, r *http.Request) (iter.Se
 	return w.store().Subscribe(ctx, r.PathValue("table"), patternOf(r), since)
 }
 
-// pumpChanges owns the iteration and ends with it or with ctx.
+// pumpChanges copies the changes to a channel, so that the handler can select between them and its
+// heartbeat. It returns when the sequence ends or ctx is done.
 func pumpChanges(ctx context.Context, changes iter.Seq2[kv.Change, error], steps chan<- watchEvent) {
 	for change, err := range changes {
 		select {
@@ -97,7 +98,7 @@ func (s *Server) writeChanges(ctx context.Context, w changeWriter, steps <-chan 
 	}
 }
 
-// writeChange writes a line that holds so many bytes until the client has taken it.
+// writeChange writes one line, reserving size bytes until the write returns.
 func (s *Server) writeChange(ctx context.Context, w changeWriter, line ChangeJSON, size int64) error {
 	if err := s.admission.ReserveStream(ctx, size); err != nil {
 		return w.write(ChangeJSON{Type: "end", Error: newErrorJSON(s.endOfWatch(ctx, err, true))})
@@ -106,7 +107,7 @@ func (s *Server) writeChange(ctx context.Context, w changeWriter, line ChangeJSO
 	return w.write(line)
 }
 
-// endOfWatch names the reason for which a watch ends; nil means that it goes on.
+// endOfWatch returns the reason why a watch ends, or nil if it continues.
 func (s *Server) endOfWatch(ctx context.Context, err error, more bool) error {
 	select {
 	case <-s.closing:
@@ -125,7 +126,7 @@ func (s *Server) endOfWatch(ctx context.Context, err error, more bool) error {
 	}
 }
 
-// changeWriter sends every line at once.
+// changeWriter writes the lines of a watch, flushing each.
 type changeWriter struct {
 	w      *responseWriter
 	events bool

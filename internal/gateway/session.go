@@ -18,13 +18,14 @@ const MaxSessionTimeout = time.Minute
 const defaultSessionTimeout = 5 * time.Second
 
 const (
-	// maxSessionBytes bounds what all open sessions of a node have been asked. Each counts with
-	// sessionBytes more, and each condition and step with stepBytes.
+	// maxSessionBytes limits the memory of all open sessions of a node. A session is charged for
+	// the keys and values that it was sent, plus sessionBytes, plus stepBytes for each condition
+	// and step.
 	maxSessionBytes = 64 << 20
 	sessionBytes    = 64 << 10
 	stepBytes       = 128
-	// maxUserBytes bounds those of one user, where there are users. While others have sessions too, a user
-	// gets half of what they leave, so that a few users cannot take everything.
+	// maxUserBytes limits the sessions of one user, if the node has users. A user gets at most half
+	// of what the others leave, so that a few users cannot take everything.
 	maxUserBytes = maxSessionBytes / 2
 )
 
@@ -37,10 +38,12 @@ var (
 	errAborted      = errors.New("the session was given up")
 )
 
-// sessions are the open transactions of several requests. Each is a goroutine that ends with its
-// deadline at the latest. Safe for concurrent use.
+// sessions holds the open interactive transactions. The store's Converse keeps a transaction open
+// only for the duration of one call, so each session runs that call in a goroutine, and requests
+// hand their parts to it. The goroutine ends at the commit, the abort or the timeout. It is safe
+// for concurrent use.
 type sessions struct {
-	mu       sync.Mutex // guards what follows, and bytes, rights and hasFailed of each session
+	mu       sync.Mutex // guards the fields below, and bytes, rights and hasFailed of each session
 	open     map[string]*session
 	bytes    int
 	byUser   map[string]int
@@ -48,24 +51,26 @@ type sessions struct {
 	running  sync.WaitGroup
 }
 
-// session is one of them. Only the user who has begun it finds it.
+// session is one open transaction. Only the user who began it can find it.
 type session struct {
 	id, user string
 	cancel   context.CancelFunc
 	bytes    int
 	rights   []access.Right
-	// hasFailed says that a part was refused, without which the others may be half of something.
+	// hasFailed is set once a part was refused. Committing the others would apply half of the
+	// transaction.
 	hasFailed bool
 
-	// calls are taken one at a time. One that reports true commits.
+	// calls carries functions to the session's goroutine, which runs them one at a time. A function
+	// that returns true commits.
 	calls chan func(kv.TxnPart) (commits bool)
-	// done is closed once version and err say how it has ended.
+	// done is closed once version and err hold the outcome.
 	done    chan struct{}
 	version uint64
 	err     error
 }
 
-// begin returns the ID of a new session once the store runs it.
+// begin starts a session and returns its ID once the store is running it.
 func (ss *sessions) begin(store kv.InteractiveTransactor, user string, timeout time.Duration) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	s := &session{
@@ -76,7 +81,8 @@ func (ss *sessions) begin(store kv.InteractiveTransactor, user string, timeout t
 		cancel()
 		return "", err
 	}
-	// One that expires before its first turn is like any expired one: the next request learns of it.
+	// A session that times out before this first call is treated like any other that times out: the
+	// next request is told.
 	if !s.call(func(kv.TxnPart) bool { return false }) && !errors.Is(s.err, errAborted) {
 		return "", s.err
 	}
@@ -138,7 +144,7 @@ func (ss *sessions) findLocked(id string, user access.Session) *session {
 	return nil
 }
 
-// runPart takes one part of a session's transaction.
+// runPart runs one part of a session's transaction.
 func (ss *sessions) runPart(id string, user access.Session, t kv.Txn) (result kv.TxnResult, err error) {
 	s, err := ss.admit(id, user, t)
 	if err != nil {
@@ -180,7 +186,7 @@ func sizeOf(t kv.Txn) (bytes int) {
 	return bytes
 }
 
-// commit ends a session, and applies it if the user still has the rights for all its parts.
+// commit commits a session if the user still has the rights for all its parts.
 func (ss *sessions) commit(id string, user access.Session) (version uint64, err error) {
 	s, err := ss.committable(id, user)
 	if err != nil {
@@ -210,7 +216,7 @@ func (ss *sessions) committable(id string, user access.Session) (*session, error
 	return s, nil
 }
 
-// markFailed keeps a session from being committed.
+// markFailed prevents a session from committing.
 func (ss *sessions) markFailed(id string, user access.Session) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
@@ -219,7 +225,7 @@ func (ss *sessions) markFailed(id string, user access.Session) {
 	}
 }
 
-// abort ends a session, if it is there.
+// abort aborts a session if it exists, and waits for its goroutine.
 func (ss *sessions) abort(id string, user access.Session) {
 	ss.mu.Lock()
 	s := ss.findLocked(id, user)
@@ -230,7 +236,7 @@ func (ss *sessions) abort(id string, user access.Session) {
 	}
 }
 
-// close ends all sessions, and waits for that.
+// close aborts all sessions and waits for their goroutines.
 func (ss *sessions) close() {
 	ss.mu.Lock()
 	ss.isClosed = true
@@ -256,7 +262,8 @@ func (s *session) run(ctx context.Context, store kv.InteractiveTransactor) {
 	})
 }
 
-// call has the session's goroutine do a turn, and reports false if it has ended without.
+// call runs fn in the session's goroutine. It returns false if the session ended before fn could
+// run.
 func (s *session) call(fn func(kv.TxnPart) bool) bool {
 	done := make(chan struct{})
 	select {

@@ -10,8 +10,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// AddConflict puts a conflict into a journal that from then on stands in place of the engine's own.
-// A handler that judges it again, or as a shadow, finds the value "new".
+// AddConflict adds a conflict to a fake journal, which from then on replaces the engine's.
+// Replaying such a conflict, or running a shadow on it, gives a fixed new value.
 func (s *Store) AddConflict(c kv.Conflict) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -55,8 +55,8 @@ func (s *Store) Conflict(ctx context.Context, id string) (kv.Conflict, error) {
 	return conflicts[i], nil
 }
 
-// Resolve implements rest.Store. A conflict of AddConflict is over then, and its table, if there is
-// one, has the value.
+// Resolve implements rest.Store. It closes a conflict of AddConflict, and writes the value to its
+// table if that exists.
 func (s *Store) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Written, error) {
 	if _, ok := s.added(); !ok {
 		return s.Engine.Resolve(ctx, id, r)
@@ -129,8 +129,8 @@ func (s *Store) EndShadow(ctx context.Context, table string) (kv.ShadowReport, e
 	return s.compare(s.Engine.EndShadow(ctx, table))
 }
 
-// compare makes the report of a shadow one that finds another outcome for each conflict of
-// AddConflict, if there are any.
+// compare replaces a shadow's report with one in which every conflict of AddConflict differs, if
+// there are any.
 func (s *Store) compare(r kv.ShadowReport, err error) (kv.ShadowReport, error) {
 	conflicts, ok := s.added()
 	if err != nil || !ok {

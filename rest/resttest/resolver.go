@@ -9,8 +9,8 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// resolver takes for a handler whatever begins like WebAssembly. It lets the latest version win,
-// and keeps all where that one is empty.
+// resolver accepts any module that starts with the WebAssembly magic number. Its handler picks the
+// latest version, or keeps all siblings if that one is empty.
 type resolver struct{}
 
 var (

@@ -1,6 +1,6 @@
-// Package resttest has the rest.Store for tests of the HTTP server, its client and the command
-// line: a real engine that is alone, and ready when New returns. What such an engine cannot be
-// brought to say in a moment is said for it, on demand: errors, another node, a journal.
+// Package resttest provides a rest.Store for tests of the HTTP server, its client and the command
+// line. It is a real single-node engine, ready when New returns. States that such an engine cannot
+// reach quickly can be faked: errors, other members and a journal of conflicts.
 package resttest
 
 import (
@@ -16,14 +16,14 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// Store is a whole node but for its network. It is safe for concurrent use.
+// Store is a node without a network. It is safe for concurrent use.
 type Store struct {
 	*engine.Engine
 
 	log *engine.Log
 
-	mu sync.Mutex // guards what follows
-	// unready says that the node shall seem so, and knows a peer that is ready, if any.
+	mu sync.Mutex // guards the fields below
+	// unready makes the node appear not ready. peer is then its ready peer, if any.
 	unready   bool
 	peer      string
 	failure   error
@@ -52,7 +52,7 @@ func New(t interface{ Cleanup(end func()) }) *Store {
 	return &Store{Engine: e, log: engine.NewLog(), watched: make(chan struct{})}
 }
 
-// noPeers is the network of a node that is alone.
+// noPeers is the network of a standalone node.
 type noPeers struct{}
 
 func (noPeers) Broadcast(int, []byte) error                        { return nil }
@@ -60,8 +60,7 @@ func (noPeers) Send(string, int, []byte) error                     { return nil 
 func (noPeers) Listen(func(from string, lane int, payload []byte)) {}
 func (noPeers) SetRoutes([]string) error                           { return nil }
 
-// SetReady says whether the node is ready and, while it is not, which ready peer it knows; "" means
-// none.
+// SetReady sets whether the node appears ready, and which ready peer it names; "" means none.
 func (s *Store) SetReady(ready bool, peer string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -75,7 +74,7 @@ func (s *Store) Ready() bool {
 	return !s.unready
 }
 
-// AwaitReady implements rest.Store: it does not wait.
+// AwaitReady implements rest.Store. It does not wait.
 func (s *Store) AwaitReady(context.Context) error {
 	if !s.Ready() {
 		return kv.ErrNotReady
@@ -90,7 +89,7 @@ func (s *Store) ReadyPeer() (string, bool) {
 	return s.peer, s.peer != ""
 }
 
-// Fail makes Tables and Put return the error until it is nil again.
+// Fail makes Tables and Put return err, until it is called with nil.
 func (s *Store) Fail(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -119,7 +118,7 @@ func (s *Store) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.W
 	return s.Engine.Put(ctx, table, kvs, opts...)
 }
 
-// AddMember makes the store know another node, which is not connected.
+// AddMember adds a fake member to those that the store reports.
 func (s *Store) AddMember(m kv.Member) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -198,7 +197,7 @@ func (s *Store) AwaitWatchers(ctx context.Context, n int) error {
 	}
 }
 
-// Say makes a handler of the store print a line.
+// Say adds a line to the handler log, as if a handler had printed it.
 func (s *Store) Say(line kv.LogLine) { s.log.Add(line) }
 
 // HandlerLog implements rest.Store.

@@ -13,17 +13,18 @@ import (
 )
 
 const (
-	// MaxIdle connections are kept for further requests.
+	// MaxIdle is the maximum number of idle connections that a Client keeps.
 	MaxIdle = 256
-	// sweepEvery is how often those among them are dropped that the server has closed.
+	// sweepEvery is how often idle connections are checked, to drop those that the server has
+	// closed.
 	sweepEvery = 10 * time.Second
 )
 
 // Request is what a Client sends.
 type Request struct {
-	// Target is path and query, escaped.
+	// Target is the escaped path and query.
 	Method, Target string
-	// Header leaves host, agent and framing to the client.
+	// Header must not have Host, User-Agent or framing headers; the client adds them.
 	Header http.Header
 	Body   []byte
 }
@@ -38,24 +39,26 @@ func (r Request) appendTo(b []byte, host string) []byte {
 	return append(append(b, lineEnd...), r.Body...)
 }
 
-// Client asks one server, in the goroutine of its caller. It is safe for concurrent use.
+// Client sends requests to one server, in the caller's goroutine. It is safe for concurrent use.
 type Client struct {
-	// Host is sent as the header of that name.
+	// Host is sent as the Host header.
 	Host string
-	// Dial connects. What it returns is a syscall.Conn, or has one as its NetConn.
+	// Dial opens a connection. The result must be a syscall.Conn, or return one from a NetConn
+	// method.
 	Dial func(context.Context) (net.Conn, error)
 
-	// generation counts the calls of CloseIdle. It changes under mu.
+	// generation counts the calls of CloseIdle. Connections of an earlier generation are not
+	// reused. It is written under mu.
 	generation atomic.Uint64
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	idle    []*clientConn
-	orphans []*pendingDial // that no request waits for
-	sweeper *time.Timer    // nil unless it runs
+	orphans []*pendingDial // dials whose requests have given up
+	sweeper *time.Timer    // nil unless scheduled
 }
 
-// Takes reports whether a request needs no encoding, and is so small that it can be written whole
-// before the answer is read.
+// Takes reports whether Do can send the request: it needs no encoding, and is small enough to be
+// written completely before the response is read.
 func (c *Client) Takes(r Request) bool {
 	for _, values := range r.Header {
 		if slices.ContainsFunc(values, func(value string) bool { return !isPrintable(value) }) {
@@ -65,10 +68,11 @@ func (c *Client) Takes(r Request) bool {
 	return canProbe && len(r.Target)+len(r.Body) < MaxBytes && r.Method != http.MethodHead && isHost(c.Host) && isTarget(r.Target)
 }
 
-// Do sends a request that the client takes, and reports whether it may have arrived. The caller closes
-// the body. The Header of an answer is not to be changed, and with status 200 may have only Content-Type.
+// Do sends a request that Takes has accepted, and reports whether it may have reached the server.
+// The caller must close the response's body and must not modify its Header. With status 200, the
+// Header may hold only Content-Type.
 //
-// Only a GET is ever sent twice: when a connection that was kept ends before the answer begins.
+// Only a GET is ever sent twice, and only if a reused connection closes before the response starts.
 func (c *Client) Do(ctx context.Context, r Request) (_ *http.Response, wasSent bool, _ error) {
 	generation := c.generation.Load()
 	for ctx.Err() == nil {
@@ -93,7 +97,7 @@ func (c *Client) Do(ctx context.Context, r Request) (_ *http.Response, wasSent b
 	return nil, wasSent, ctx.Err()
 }
 
-// CloseIdle closes the connections that are not in use, and the others when their requests end.
+// CloseIdle closes the idle connections now, and the others when their requests end.
 func (c *Client) CloseIdle() {
 	c.mu.Lock()
 	c.generation.Add(1)
@@ -108,7 +112,8 @@ func (c *Client) CloseIdle() {
 	}
 }
 
-// take dials for a request that is repeated: what broke one kept connection may have broken them all.
+// take returns an idle connection or dials one. A retry always dials, because whatever broke one
+// idle connection may have broken them all.
 func (c *Client) take(ctx context.Context, generation uint64, isRepeated bool) (*clientConn, error) {
 	if !isRepeated {
 		for l := c.takeIdle(); l != nil; l = c.takeIdle() {
@@ -132,7 +137,7 @@ func (c *Client) takeIdle() *clientConn {
 	return l
 }
 
-// putIdle reports whether the connection is still wanted.
+// putIdle adds a connection to the pool. It returns false if the caller should close it instead.
 func (c *Client) putIdle(l *clientConn) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -156,20 +161,21 @@ func (c *Client) sweep() {
 	}
 }
 
-// orphanDialTimeout is how long a dial goes on after its request has ended.
+// orphanDialTimeout is how long a dial continues after its request has given up.
 const orphanDialTimeout = 30 * time.Second
 
-// pendingDial is a connection that is being made.
+// pendingDial is a dial in progress.
 type pendingDial struct {
 	generation uint64
 	cancel     context.CancelFunc
-	done       chan struct{} // closed when what follows is set
+	done       chan struct{} // closed once the fields below are set
 	conn       *clientConn
 	err        error
 }
 
-// dial connects. If ctx ends first, the connection is made for a later request: otherwise a caller
-// whose deadlines are shorter than a handshake would never get one.
+// dial opens a connection. If ctx is done first, the dial continues for the benefit of a later
+// request. Otherwise a caller whose deadlines are shorter than a handshake would never get a
+// connection.
 func (c *Client) dial(ctx context.Context, generation uint64) (*clientConn, error) {
 	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	d := &pendingDial{generation: generation, cancel: cancel, done: make(chan struct{})}
@@ -191,7 +197,7 @@ func (c *Client) dial(ctx context.Context, generation uint64) (*clientConn, erro
 	}
 }
 
-// adopt waits for a dial in the place of its request.
+// adopt waits for a dial whose request has given up, and adds the connection to the pool.
 func (c *Client) adopt(d *pendingDial) {
 	defer time.AfterFunc(orphanDialTimeout, d.cancel).Stop()
 	c.addOrphan(d)
@@ -202,7 +208,7 @@ func (c *Client) adopt(d *pendingDial) {
 	}
 }
 
-// addOrphan cancels a dial whose connection would not be kept.
+// addOrphan registers such a dial, or cancels it if its connection would not be kept.
 func (c *Client) addOrphan(d *pendingDial) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -17,13 +17,14 @@ import (
 	"time"
 )
 
-// errStale says that nothing was sent, since the server had closed the connection or spoken unasked.
+// errStale means that nothing was sent, because the server had closed the connection or sent
+// unsolicited data.
 var errStale = errors.New("stale connection")
 
-// maxHeadBytes bounds what comes before the body of an answer, as in http.Transport.
+// maxHeadBytes is the maximum size of a response's headers, as in http.Transport.
 const maxHeadBytes = 10 << 20
 
-// clientConn is a connection of a Client. One request at a time has it, from ask to release.
+// clientConn is a connection of a Client. One request owns it from send to release.
 type clientConn struct {
 	client     *Client
 	conn       net.Conn
@@ -31,11 +32,12 @@ type clientConn struct {
 	limited    io.LimitedReader
 	in         *bufio.Reader
 	out        []byte
-	header     http.Header // of the latest plain answer
-	generation uint64      // of the client, when the request began that dialled
+	header     http.Header // cached from the latest plain response
+	generation uint64      // the client's, at the start of the request that dialed
 	hasTLS     bool
 	isReused   bool
-	// detach frees the connection from the context of the request; false if that has ended.
+	// detach disconnects the request's context from the connection. It returns false if the context
+	// is already done.
 	detach func() bool
 }
 
@@ -61,12 +63,12 @@ func socketOf(conn net.Conn) (syscall.RawConn, error) {
 	}
 }
 
-// send sends a request, and waits until the answer begins.
+// send writes a request and waits for the first byte of the response.
 func (l *clientConn) send(ctx context.Context, r Request) error {
 	l.detach = context.AfterFunc(ctx, func() { interrupt(l.conn.SetDeadline) })
 	l.out, l.limited.N = r.appendTo(l.out[:0], l.client.Host), maxHeadBytes
 	if !l.isReused {
-		_, _ = l.conn.Write(l.out) // the read fails too, and knows more: an alert of TLS, for one
+		_, _ = l.conn.Write(l.out) // the read fails too, with a better error such as a TLS alert
 	} else if err := l.sendIfQuiet(); err != nil {
 		return err
 	}
@@ -74,9 +76,9 @@ func (l *clientConn) send(ctx context.Context, r Request) error {
 	return err
 }
 
-// sendIfQuiet writes, and waits until there is something to read. Every wait for a socket begins with a
-// read that finds nothing; here that read comes before the write, and so shows that the server has not
-// closed the connection.
+// sendIfQuiet writes the request unless the connection is stale, and waits until there is something
+// to read. Waiting on a socket always starts with a read that finds nothing. Here that read is done
+// before the write, so it checks at no extra cost that the server has not closed the connection.
 func (l *clientConn) sendIfQuiet() error {
 	outcome := errStale
 	err := l.socket.Read(func(fd uintptr) (isDone bool) {
@@ -89,7 +91,8 @@ func (l *clientConn) sendIfQuiet() error {
 	return cmp.Or(outcome, err)
 }
 
-// readResponse releases the connection, or leaves that to the body.
+// readResponse reads a response. It releases the connection, or arranges for the body's Close to do
+// so.
 func (l *clientConn) readResponse() (*http.Response, error) {
 	arrived, _ := l.in.Peek(l.in.Buffered())
 	if contentType, body, isPlain := parseResponse(arrived); isPlain {
@@ -112,7 +115,7 @@ func (l *clientConn) readResponse() (*http.Response, error) {
 	}
 }
 
-// parseResponse returns the body if in is exactly one plain answer with status 200.
+// parseResponse returns the body if in is exactly one plain response with status 200.
 func parseResponse(in []byte) (contentType string, body []byte, isPlain bool) {
 	in, isGood := bytes.CutPrefix(in, []byte("HTTP/1.1 200 OK\r\n"))
 	lines, body, isWhole := bytes.Cut(in, []byte(headEnd))
@@ -140,13 +143,13 @@ func (l *clientConn) release(isReusable bool) {
 	}
 }
 
-// hasUnreadData reports whether more than the answer was taken from the socket. TLS has a buffer of its own,
-// which a read past its deadline looks into without a system call.
+// hasUnreadData reports whether more than the response was read from the socket. TLS has a buffer
+// of its own, which a read with an expired deadline inspects without a system call.
 func (l *clientConn) hasUnreadData() bool {
 	return l.in.Buffered() > 0 || l.hasTLS && l.isReadableWithin(-time.Second)
 }
 
-// isReadableWithin reports whether data or the end of the connection arrive in time.
+// isReadableWithin reports whether data or the end of the connection arrives within wait.
 func (l *clientConn) isReadableWithin(wait time.Duration) bool {
 	if l.conn.SetReadDeadline(time.Now().Add(wait)) != nil {
 		return true
@@ -155,8 +158,9 @@ func (l *clientConn) isReadableWithin(wait time.Duration) bool {
 	return !errors.Is(err, os.ErrDeadlineExceeded) || l.conn.SetReadDeadline(time.Time{}) != nil
 }
 
-// mayGetTickets reports whether TLS has had no request yet. Session tickets that follow its handshake
-// stay in the socket until something is read.
+// mayGetTickets reports whether this is a TLS connection that has not carried a request yet. The
+// session tickets that follow the handshake then remain in the socket, and look like unsolicited
+// data.
 func (l *clientConn) mayGetTickets() bool { return l.hasTLS && l.out == nil }
 
 func (l *clientConn) isQuiet() (quiet bool) {
@@ -164,7 +168,9 @@ func (l *clientConn) isQuiet() (quiet bool) {
 	return quiet
 }
 
-// isStale lets TLS read its tickets, in several tries: a short deadline can pass before the read begins.
+// isStale reports whether the server has closed the connection or sent unsolicited data. It lets
+// TLS consume its session tickets, with growing deadlines because a short one can expire before the
+// read starts.
 func (l *clientConn) isStale() bool {
 	const firstWait, lastWait = 100 * time.Microsecond, 100 * time.Millisecond
 	for wait := firstWait; !l.isQuiet(); wait *= 10 {
@@ -185,7 +191,7 @@ func (l *clientConn) closeIfStale() bool {
 
 func (l *clientConn) close() { _ = l.conn.Close() }
 
-// streamingBody holds its connection until it is closed.
+// streamingBody is a body that is still arriving. It holds its connection until it is closed.
 type streamingBody struct {
 	body             io.Reader
 	conn             *clientConn // nil once it is closed

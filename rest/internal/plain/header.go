@@ -1,8 +1,16 @@
-// Package plain carries small requests over kept-alive HTTP/1.1 connections, at either end, with one
-// read, one write and no second goroutine.
+// Package plain is the fast path for small requests on keep-alive HTTP/1.1 connections, for both
+// client and server. For a small request net/http's goroutines, maps and contexts cost more than
+// the store does. This package handles one with one read, one write and no extra goroutine.
 //
-// It refuses nothing and repairs nothing. It recognises messages that have arrived whole and can be
-// read in only one way, and leaves all others, from their first byte, to net/http.
+// A message is plain if it has arrived completely, fits in MaxBytes, can be parsed in only one way,
+// and uses no feature of the protocol such as chunking or Expect. The package never rejects or
+// repairs a message. Anything that is not plain is handed to net/http from its first byte, so the
+// two cannot disagree about where a message ends.
+//
+// On the server, [Hijack] takes a connection over from an http.Server, serves plain requests on it
+// (hijack.go, request.go, writer.go), and gives it back at the first other request
+// (hijack_return.go). On the client, [Client] keeps a pool of connections (client.go,
+// client_conn.go).
 package plain
 
 import (
@@ -15,7 +23,7 @@ import (
 	"strings"
 )
 
-// MaxBytes bounds a plain message, head and body together.
+// MaxBytes is the maximum size of a plain message, including headers and body.
 const MaxBytes = 8 << 10
 
 const (
@@ -23,8 +31,8 @@ const (
 	headEnd = "\r\n\r\n"
 )
 
-// scanFields calls found for each of the header lines, and returns the length of the body: -1 if none
-// is given. The lines are not plain if they ask anything of the protocol itself.
+// scanFields calls found for each header line, and returns the Content-Length, or -1 if there is
+// none. The lines are not plain if one is malformed or needs handling by net/http.
 func scanFields(lines string, found func(name, value string)) (length int, isPlain bool) {
 	length = -1
 	for line := range strings.SplitSeq(lines, lineEnd) {
@@ -66,7 +74,7 @@ func isTarget(s string) bool {
 	return strings.HasPrefix(s, "/") && isPrintable(s) && !strings.Contains(s, " ")
 }
 
-// isWord reports whether s consists of one or more ASCII letters, digits and the given signs.
+// isWord reports whether s is not empty and has only ASCII letters, digits and the given signs.
 func isWord(s, signs string) bool {
 	for _, c := range []byte(s) {
 		isAlphanumeric := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
@@ -93,7 +101,7 @@ func appendAll(b []byte, parts ...string) []byte {
 	return b
 }
 
-// wholeBody is a body that has arrived. It shares nothing with the buffer of its connection.
+// wholeBody is a body that has arrived completely. It does not alias the connection's buffer.
 type wholeBody struct{ bytes.Buffer }
 
 func newWholeBody(content []byte) *wholeBody {
@@ -102,7 +110,7 @@ func newWholeBody(content []byte) *wholeBody {
 
 func (*wholeBody) Close() error { return nil }
 
-// ReadAll is io.ReadAll, and does not copy the body of a plain message.
+// ReadAll is io.ReadAll, but avoids copying the body of a plain message.
 func ReadAll(body io.Reader) ([]byte, error) {
 	whole, ok := body.(*wholeBody)
 	if !ok {
@@ -111,7 +119,7 @@ func ReadAll(body io.Reader) ([]byte, error) {
 	return slices.Clip(whole.Next(whole.Len())), nil
 }
 
-// fields are header lines to be written, in the order of their names. For the few of a plain message
+// fields is a list of header fields to write, sorted by name. For the few fields of a plain message
 // a list is cheaper than a map.
 type fields []field
 
@@ -147,7 +155,7 @@ func (f fields) get(name string) string {
 	return ""
 }
 
-// appendTo lets no value begin a line.
+// appendTo encodes the fields. It replaces line breaks in values, to prevent header injection.
 func (f fields) appendTo(b []byte) []byte {
 	for _, one := range f {
 		if strings.IndexByte(one.value, '\r') >= 0 || strings.IndexByte(one.value, '\n') >= 0 {

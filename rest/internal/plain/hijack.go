@@ -14,38 +14,41 @@ import (
 	"time"
 )
 
-// firstBytes must have come before a request counts as begun, as in net/http.
+// firstBytes is how many bytes must arrive before a connection stops counting as idle, as in
+// net/http.
 const firstBytes = 4
 
-// Handler answers the requests of one borrowed connection. It neither changes nor keeps a request's
-// Header, and does not keep the request. Its context ends with the client, or when it is answered.
+// Handler serves the requests of one hijacked connection. The request is reused, so the handler
+// must not retain it or modify its Header. The request's context is canceled when the client
+// disconnects or the response is complete.
 type Handler interface {
 	http.Handler
 
-	// Takes reports whether a plain request is to be answered without net/http.
+	// Takes reports whether a plain request should be served on the fast path.
 	Takes(r *http.Request) bool
-	// SetIdle is told when the connection begins and ceases to wait for a request.
+	// SetIdle is called when the connection starts and stops waiting for a request.
 	SetIdle(isIdle bool)
-	// IsEnded reports that no further request is to begin.
+	// IsEnded reports that the connection must not start another request.
 	IsEnded() bool
 }
 
-// Hijacked is a connection that is borrowed from an http.Server for as long as its requests are plain.
+// Hijacked is a connection taken over from an http.Server for as long as its requests are plain.
 type Hijacked struct {
 	conn    net.Conn
 	handler Handler
 	parser  requestParser
 	writer  Writer
 	watcher closeWatcher
-	// client ends when that is gone, or with the loan.
-	client context.Context //nolint:containedctx // a loan is one call, in three steps
+	// client is canceled when the client disconnects or Serve returns.
+	client context.Context //nolint:containedctx // Hijack, Serve and Return are one call in three steps
 	cancel context.CancelFunc
 	buffer []byte
 	unread []byte
 }
 
-// Hijack takes the connection of a request whose body has been read, and whose answer is whole and not
-// chunked. Unless it fails, the caller calls Serve, and then Return or Close.
+// Hijack takes over the connection of a request. The request's body must have been read, and its
+// response must be complete and not chunked. On success the caller must call Serve, and then Return
+// or Close.
 func Hijack(w http.ResponseWriter, r *http.Request, handler Handler) (*Hijacked, error) {
 	controller := http.NewResponseController(w)
 	if err := controller.Flush(); err != nil {
@@ -67,8 +70,8 @@ func Hijack(w http.ResponseWriter, r *http.Request, handler Handler) (*Hijacked,
 	}, nil
 }
 
-// Serve answers requests, and waits for each of them for so long. It returns true at the first that
-// is for net/http, and false when the connection is of no more use.
+// Serve serves requests, waiting at most idleTimeout for each. It returns true at the first request
+// that needs net/http, and false when the connection is no longer usable.
 func (l *Hijacked) Serve(idleTimeout time.Duration) (isUsable bool) {
 	defer l.cancel()
 	for l.await(idleTimeout) {
@@ -84,12 +87,12 @@ func (l *Hijacked) Serve(idleTimeout time.Duration) (isUsable bool) {
 	return false
 }
 
-// await reports whether a request has begun to arrive, and may be answered.
+// await waits for the start of a request, and reports whether it may be served.
 func (l *Hijacked) await(idleTimeout time.Duration) bool {
 	if len(l.unread) < firstBytes {
 		l.handler.SetIdle(true)
 		if l.parser.request.TLS != nil {
-			_ = l.conn.SetWriteDeadline(time.Time{}) // a read may have to answer a change of keys
+			_ = l.conn.SetWriteDeadline(time.Time{}) // a read may have to respond to a TLS key update
 		}
 		_ = l.conn.SetReadDeadline(time.Now().Add(idleTimeout))
 		kept := copy(l.buffer, l.unread)
@@ -103,12 +106,13 @@ func (l *Hijacked) await(idleTimeout time.Duration) bool {
 	return !l.handler.IsEnded()
 }
 
-// respond takes every panic for http.ErrAbortHandler: the host reports its own defects.
+// respond runs the handler. It treats any panic as http.ErrAbortHandler, because the handler logs
+// its own bugs.
 func (l *Hijacked) respond() (isWhole bool) {
 	ctx, cancel := context.WithCancel(l.client)
 	defer cancel()
 	r := l.parser.request
-	*r = *r.WithContext(ctx) // without an allocation
+	*r = *r.WithContext(ctx) // inlined, so it does not allocate
 	l.watcher.begin()
 	defer func() {
 		isWhole = recover() == nil
@@ -118,32 +122,32 @@ func (l *Hijacked) respond() (isWhole bool) {
 	return true
 }
 
-// Return lets the server accept the connection anew, with all that has not been answered. It reports
-// false if the server has closed.
+// Return gives the connection back to the server, with the bytes that were read but not served. It
+// returns false if the server has closed.
 func (l *Hijacked) Return(server *http.Server) bool {
 	_ = l.conn.SetDeadline(time.Time{})
 	listener := &oneConnListener{addr: l.conn.LocalAddr(), waiting: wrap(l.conn, l.unread, l.parser.request.TLS)}
-	_ = server.Serve(listener) // it ends when nobody else comes
+	_ = server.Serve(listener) // returns at the second Accept
 	return listener.waiting == nil
 }
 
 // Close closes the connection.
 func (l *Hijacked) Close() { _ = l.conn.Close() }
 
-// watchAfter is for how long a request may go on before anybody looks whether its client is gone.
+// watchAfter is how long a request may run before the connection is watched for a disconnect.
 const watchAfter = 100 * time.Millisecond
 
-// closeWatcher notices that a client leaves while its request is under way. That takes a goroutine which
-// reads, so it is done only for the request that a timer happens to find. The timer is not stopped
-// between requests, since setting one may wake a thread.
+// closeWatcher detects that a client disconnects during a request. That needs a goroutine blocked
+// in a read, so it is done only for a request that happens to be running when a timer fires. The
+// timer is not stopped between requests, because setting one may wake a thread.
 type closeWatcher struct {
 	conn    net.Conn
 	onClose func()
 
-	mu        sync.Mutex // guards what follows
+	mu        sync.Mutex // guards the fields below
 	isBusy    bool
-	timer     *time.Timer // nil unless it runs
-	readAhead chan []byte // nil unless somebody reads
+	timer     *time.Timer // nil unless scheduled
+	readAhead chan []byte // nil unless a read is in progress
 }
 
 func (l *closeWatcher) begin() {
@@ -155,7 +159,8 @@ func (l *closeWatcher) begin() {
 	}
 }
 
-// end returns what was read of the next request. The caller sets the deadline of its own next read.
+// end stops watching, and returns any bytes of the next request that were read. The caller must set
+// the deadline for its own next read.
 func (l *closeWatcher) end() []byte {
 	l.mu.Lock()
 	readAhead := l.readAhead
@@ -181,7 +186,8 @@ func (l *closeWatcher) watch() {
 	readAhead <- next[:n]
 }
 
-// claim takes over the reading, and returns where to report; nil if no request is under way.
+// claim takes over reading from the connection, and returns the channel for the bytes read. It
+// returns nil if no request is running.
 func (l *closeWatcher) claim() chan<- []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -193,5 +199,5 @@ func (l *closeWatcher) claim() chan<- []byte {
 	return l.readAhead
 }
 
-// interrupt ends the calls that wait for a connection, by a deadline that has passed.
+// interrupt unblocks pending I/O on a connection by setting a deadline in the past.
 func interrupt(setDeadline func(time.Time) error) { _ = setDeadline(time.Unix(1, 0)) }

@@ -6,20 +6,22 @@ import (
 	"net"
 )
 
-// Original returns the connection as it was first accepted, however often it was borrowed since.
+// Original returns the connection that was first accepted, however often it has been hijacked and
+// returned.
 func Original(conn net.Conn) net.Conn {
 	conn, _ = unwrap(conn)
 	return conn
 }
 
-// returned is a connection that begins with what a Loan has read and not answered.
+// returned is a connection given back to net/http. Reads first return the bytes that were read but
+// not served.
 type returned struct {
 	net.Conn
 
 	unread []byte
 }
 
-// returnedTLS is one whose handshake is done.
+// returnedTLS is a returned connection whose TLS handshake is already done.
 type returnedTLS struct {
 	returned
 
@@ -53,7 +55,7 @@ func (c *returned) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// CloseWrite lets net/http get a refusal through to a client that is still sending.
+// CloseWrite lets net/http deliver an error response to a client that is still sending.
 func (c *returned) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
@@ -61,10 +63,10 @@ func (c *returned) CloseWrite() error {
 	return errors.ErrUnsupported
 }
 
-// ConnectionState is where net/http takes Request.TLS from.
+// ConnectionState provides Request.TLS to net/http.
 func (c *returnedTLS) ConnectionState() tls.ConnectionState { return *c.state }
 
-// oneConnListener is a listener for one connection.
+// oneConnListener is a listener that yields a single connection.
 type oneConnListener struct {
 	addr    net.Addr
 	waiting net.Conn

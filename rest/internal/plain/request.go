@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Resembles reports whether a request that net/http has read is of the kind that may be plain.
+// Resembles reports whether a request that net/http has parsed could have been plain.
 func Resembles(r *http.Request) bool {
 	return isMethod(r.Method) && r.Proto == "HTTP/1.1" && !r.Close && r.ContentLength >= 0 && r.ContentLength < MaxBytes
 }
@@ -16,14 +16,15 @@ func isMethod(s string) bool {
 	return s == http.MethodGet || s == http.MethodPut || s == http.MethodDelete
 }
 
-// requestParser reads the requests of one connection, each into the same http.Request.
+// requestParser parses the requests of one connection, reusing one http.Request.
 type requestParser struct {
 	request *http.Request
-	// lines are those from which its Header, Host and ContentLength come. Most clients repeat them.
+	// lines holds the header lines that were parsed last. Most clients repeat them, which saves
+	// parsing them again.
 	lines string
 }
 
-// parse reads the request with which in begins, and returns its size.
+// parse parses the request at the start of in, and returns its size.
 func (p *requestParser) parse(in []byte) (size int, isPlain bool) {
 	head, rest, isWhole := bytes.Cut(in, []byte(headEnd))
 	line, lines, hasFields := bytes.Cut(head, []byte(lineEnd))

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// Writer is the http.ResponseWriter of a plain request, whose body has arrived whole. It guesses no
-// Content-Type, and sends neither interim answers nor trailers.
+// Writer is the http.ResponseWriter of a plain request. It does not sniff Content-Type, and sends
+// neither 1xx responses nor trailers.
 type Writer struct {
 	conn    net.Conn
 	out     *bufio.Writer
@@ -19,11 +19,11 @@ type Writer struct {
 	date    date
 
 	fields    fields
-	header    http.Header // nil until it is asked for; then it has the fields
+	header    http.Header // nil until Header is called; it then replaces fields
 	hasBegun  bool
-	isLast    bool           // the connection ends after this answer
-	remaining int            // bytes of a body whose length was announced
-	chunks    io.WriteCloser // takes any other body
+	isLast    bool           // the connection closes after this response
+	remaining int            // bytes still to write, if there is a Content-Length
+	chunks    io.WriteCloser // encodes the body otherwise
 }
 
 var _ http.ResponseWriter = (*Writer)(nil)
@@ -40,7 +40,7 @@ func (w *Writer) Header() http.Header {
 	return w.header
 }
 
-// Set is Header().Set for a name in canonical form, and makes no map.
+// Set is Header().Set for a name in canonical form, without allocating a map.
 func (w *Writer) Set(name, value string) {
 	if w.header != nil {
 		w.header.Set(name, value)
@@ -65,10 +65,10 @@ func (w *Writer) WriteHeader(status int) {
 	w.frame(status)
 	b := strconv.AppendInt(append(w.out.AvailableBuffer(), "HTTP/1.1 "...), int64(status), 10)
 	b = w.fields.appendTo(appendAll(b, " ", http.StatusText(status), lineEnd))
-	_, _ = w.out.Write(append(b, lineEnd...)) // the error stays, for Write and finish
+	_, _ = w.out.Write(append(b, lineEnd...)) // the error is sticky, so Write and finish report it
 }
 
-// frame decides how the client finds the end of the answer, and whether it may ask again.
+// frame chooses between Content-Length and chunking, and decides whether the connection stays open.
 func (w *Writer) frame(status int) {
 	if w.isLast = w.handler.IsEnded(); w.isLast {
 		w.fields = append(w.fields, field{"Connection", "close"})
@@ -97,11 +97,11 @@ func (w *Writer) Write(p []byte) (int, error) {
 	return w.out.Write(p)
 }
 
-// finish sends what is left of the answer, and reports whether another may follow.
+// finish flushes the response, and reports whether the connection can serve another request.
 func (w *Writer) finish() bool {
 	w.WriteHeader(http.StatusOK)
 	if w.chunks != nil {
-		_ = w.chunks.Close() // Flush has the error
+		_ = w.chunks.Close() // Flush reports the error
 		_, _ = w.out.WriteString(lineEnd)
 	}
 	w.fields, w.header = w.fields[:0], nil
@@ -109,7 +109,7 @@ func (w *Writer) finish() bool {
 	return w.out.Flush() == nil && w.remaining == 0 && !w.isLast
 }
 
-// date formats each second once.
+// date caches the Date header for one second.
 type date struct {
 	second int64
 	text   string
