@@ -36,12 +36,12 @@ func parse(t *testing.T, text string) *access.File {
 func TestAMistakeIsNamedWithLineAndColumnAndNoSecret(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]string{
-		"    password: hunter2":       "line 3, column 15: this is no bcrypt hash",
+		"    password: hunter2":       "line 3, column 15: this is not a bcrypt hash",
 		"    password: \"hunter2":     "line 3, column 15",
 		"    tokens: [hunter2]":       "line 3, column 14: this is not 'sha256:'",
 		"    pasword: hunter2":        "line 3, column 5: unknown field",
 		"    name: ben":               "line 3, column 5",
-		"  - name: anna":              "line 3, column 11: this stands further up",
+		"  - name: anna":              "line 3, column 11: this appears earlier",
 		"  - name: a:hunter2":         "line 3, column 11: bad user name",
 		"  - read: [a]":               "has no name",
 		"  -":                         "want fields",

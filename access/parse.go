@@ -131,7 +131,7 @@ func (r *reader) user(entry ast.Node) *User {
 
 func (r *reader) unique(text string) error {
 	if r.seen[text] {
-		return errors.New("this stands further up already: a name or a token belongs to one user")
+		return errors.New("this appears earlier in the file: a name or a token belongs to one user")
 	}
 	r.seen[text] = true
 	return nil

@@ -73,7 +73,7 @@ func checkPasswordHash(hash string) error {
 	cost, err := bcrypt.Cost([]byte(hash))
 	switch {
 	case err != nil || !passwordHashForm.MatchString(hash):
-		return errors.New("this is no bcrypt hash, and the file keeps no password itself: remove it, and use 'kvnode user passwd'")
+		return errors.New("this is not a bcrypt hash, and the file never stores a password itself: remove it, and use 'kvnode user passwd'")
 	case cost > maxCost:
 		return fmt.Errorf("this hash has the cost %d, and a node checks up to %d: remove it, and use 'kvnode user passwd'", cost, maxCost)
 	}
@@ -82,7 +82,7 @@ func checkPasswordHash(hash string) error {
 
 func checkTokenHash(hash string) error {
 	if !tokenHashForm.MatchString(hash) {
-		return errors.New("this is not 'sha256:' and 64 hex digits, and the file keeps no token itself: remove it, and use 'kvnode user token'")
+		return errors.New("this is not 'sha256:' and 64 hex digits, and the file never stores a token itself: remove it, and use 'kvnode user token'")
 	}
 	return nil
 }

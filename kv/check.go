@@ -96,7 +96,7 @@ func ReadCheck(report []byte, sha256 string) (CheckSummary, error) {
 	case r.SHA256 != sha256:
 		return CheckSummary{}, fmt.Errorf("%w (it is about the module %.12q, this one is %.12q)", ErrBadCheck, r.SHA256, sha256)
 	case len(r.Laws) == 0:
-		return CheckSummary{}, fmt.Errorf("%w (it lists no laws)", ErrBadCheck)
+		return CheckSummary{}, fmt.Errorf("%w (it lists no properties)", ErrBadCheck)
 	}
 	return countProperties(r.Laws)
 }
@@ -123,7 +123,7 @@ func countProperties(properties []countedProperty) (CheckSummary, error) {
 			*all++
 		case PropertyNotApplicable:
 		default:
-			return CheckSummary{}, fmt.Errorf("%w (the state %.40q of a law is unknown)", ErrBadCheck, property.State)
+			return CheckSummary{}, fmt.Errorf("%w (the state %.40q of a property is unknown)", ErrBadCheck, property.State)
 		}
 	}
 	return s, nil

@@ -57,9 +57,9 @@ var (
 	ErrNotEmpty = errors.New("a table has data already: restore with --merge to add what is missing and keep the rest, or with --replace to have the table as in the backup")
 	// ErrNotNumber means that a value is not an integer, or that the result would not fit in 64
 	// bits.
-	ErrNotNumber = errors.New("the value is no number to count on")
+	ErrNotNumber = errors.New("the value is not an integer")
 	// ErrOldMembers refuses a feature that some known member's release does not understand.
-	ErrOldMembers = errors.New("not all members understand this yet: upgrade them, or 'kvnode cluster forget' those that are gone for good")
+	ErrOldMembers = errors.New("not all members understand this yet: upgrade them, or 'kvnode cluster forget' those that are permanently gone")
 	// ErrMemberConnected refuses to forget a member that is connected.
 	ErrMemberConnected = errors.New("this member is connected: stop it first")
 )
@@ -110,7 +110,7 @@ var (
 // After any other error it was not applied and never will be.
 var (
 	ErrOutcomeUnknown = errors.New("outcome unknown: the write may have been applied, or may still be")
-	ErrTwoGroups      = errors.New("two groups of voters have kept consistent tables, and 'kvnode cluster adopt' has to join them")
+	ErrTwoGroups      = errors.New("two groups of voters have strong tables, and 'kvnode cluster adopt' has to join them")
 	ErrLocked         = errors.New("locked: another transaction holds what this one needs, try again")
 	ErrTxnTooLarge    = errors.New("transaction too large: it has at most 8 MiB and 10,000 keys; split it")
 	ErrBadTxn         = errors.New("bad transaction")

@@ -121,7 +121,7 @@ func (v Voters) Names() (names []string) {
 	for _, s := range v.Seats {
 		switch {
 		case s.Votes && s.Lost:
-			names = append(names, s.Node+" (an earlier disc)")
+			names = append(names, s.Node+" (an earlier disk)")
 		case s.Votes:
 			names = append(names, s.Node)
 		}

@@ -24,7 +24,7 @@ import (
 
 // Errors that are wrapped together with ErrUnreachable or ErrBadAnswer to give more detail.
 var (
-	ErrWantsTLS           = errors.New("speaks https, and was asked by http")
+	ErrWantsTLS           = errors.New("speaks https, but was contacted with http")
 	ErrCertificateRefused = errors.New("the node wants a client certificate that it trusts")
 	ErrRedirected         = errors.New("redirects")
 	ErrNotRepeated        = errors.New("the write may have been applied, so no other node was asked")
@@ -174,7 +174,7 @@ func (e *endpoint) failure(ctx context.Context, err error) error {
 	case refusesCertificate(err):
 		return fmt.Errorf("%w at %s: %w (%w)", ErrUnreachable, e.base, ErrCertificateRefused, err)
 	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
-		return &remoteError{message: fmt.Sprintf("the answer of %s has broken off: the node ended, or the connection did", e.base), err: ErrUnreachable}
+		return &remoteError{message: fmt.Sprintf("the answer of %s was interrupted: the node stopped, or the connection broke", e.base), err: ErrUnreachable}
 	default:
 		return fmt.Errorf("%w at %s: %w", ErrUnreachable, e.base, err)
 	}
@@ -309,7 +309,7 @@ func (r request) withCallOptions(t kv.CallOptions) request {
 func (c *Client) sendWithCallOptions(ctx context.Context, r request, options kv.CallOptions) (*http.Response, error) {
 	resp, err := c.send(kv.WithCallOptions(ctx, kv.CallOptions{}), r.withCallOptions(options))
 	if isBadRequestWith(err, `unknown query parameter "`+paramAtLeast+`"`) {
-		err = fmt.Errorf("%w: read and at-least are for reads of keys, at a node that knows consistent tables", kv.ErrUnsupported)
+		err = fmt.Errorf("%w: read and at-least are for reads of keys, at a node that supports strong tables", kv.ErrUnsupported)
 	}
 	if resp == nil || options.Report == nil {
 		return resp, err

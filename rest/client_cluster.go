@@ -30,7 +30,7 @@ func (c *Client) Forget(ctx context.Context, member string) error {
 // Voters lists the voters and learners of the strong tables; see [kv.VoterManager].
 func (c *Client) Voters(ctx context.Context) (voters kv.Voters, err error) {
 	_, err = c.call(ctx, request{method: http.MethodGet, path: votersPath}, &voters)
-	return voters, explainOlderNode(err, "it has no consistent tables")
+	return voters, explainOlderNode(err, "it has no strong tables")
 }
 
 // SetVoters chooses the voters of the strong tables; see [kv.VoterManager].
@@ -39,7 +39,7 @@ func (c *Client) SetVoters(ctx context.Context, names []string) error {
 	if err == nil {
 		_, err = c.call(ctx, r, nil)
 	}
-	return explainOlderNode(err, "it has no consistent tables")
+	return explainOlderNode(err, "it has no strong tables")
 }
 
 // Recover restores the strong tables to service after a majority of the voters is permanently lost;
@@ -49,12 +49,12 @@ func (c *Client) Recover(ctx context.Context, lost []string) (recovery kv.Recove
 	if err == nil {
 		_, err = c.call(ctx, r, &recovery)
 	}
-	return recovery, explainOlderNode(err, "it has no consistent tables")
+	return recovery, explainOlderNode(err, "it has no strong tables")
 }
 
 // Adopt moves the node's strong tables into another group of voters; see [kv.Recoverer].
 func (c *Client) Adopt(ctx context.Context) ([]kv.RestoredTable, error) {
 	var adoption adoptionJSON
 	_, err := c.call(ctx, request{method: http.MethodPost, path: adoptPath}, &adoption)
-	return adoption.Tables, explainOlderNode(err, "it has no consistent tables")
+	return adoption.Tables, explainOlderNode(err, "it has no strong tables")
 }

@@ -206,7 +206,7 @@ func (c *Client) Persist(ctx context.Context, table, key string, opts ...WriteOp
 }
 
 // lacksExpiry is the detail of ErrOlderNode for a node without expiry.
-const lacksExpiry = "it knows no time to live, and nothing was written"
+const lacksExpiry = "it does not support a time to live, and nothing was written"
 
 // updateRequest builds the request of an update. It is a POST, which net/http never resends once
 // any of it has been written.

@@ -125,7 +125,7 @@ func (c *Client) RemovePlugin(ctx context.Context, plugin string) error {
 func (c *Client) ExportPlugin(ctx context.Context, plugin string) ([]byte, error) {
 	resp, err := c.send(ctx, request{method: http.MethodGet, path: pluginPath(plugin) + "/module"})
 	if err != nil {
-		return nil, explainOlderNode(err, "it gives no modules back")
+		return nil, explainOlderNode(err, "it cannot export modules")
 	}
 	defer closeBody(resp)
 	module, err := io.ReadAll(resp.Body)

@@ -82,7 +82,7 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOptio
 	}
 	resp, err := c.send(ctx, request{method: http.MethodGet, path: "/v1/backup", query: query})
 	if err != nil {
-		return explainOlderNode(err, "it makes no backups")
+		return explainOlderNode(err, "it cannot make backups")
 	}
 	defer closeBody(resp)
 	from := &errorRecorder{Reader: resp.Body}
@@ -110,7 +110,7 @@ func (c *Client) Restore(ctx context.Context, from io.Reader, opts ...kv.Restore
 	if own.err != nil {
 		return out, fmt.Errorf("read the backup: %w", own.err)
 	}
-	return out, explainOlderNode(err, "it restores no backups")
+	return out, explainOlderNode(err, "it cannot restore backups")
 }
 
 func tablesQuery(names []string) url.Values {

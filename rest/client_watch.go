@@ -127,7 +127,7 @@ func (c *Client) nextChange(ctx context.Context, table string, lines *json.Decod
 	if err := lines.Decode(&line); err != nil {
 		err = c.unreachable(ctx, err)
 		if ctx.Err() == nil && !errors.Is(err, ErrNotResponding) {
-			err = fmt.Errorf("the watch broke off, because the node ended or this reader did not keep up; watch again since the last token: %w", err)
+			err = fmt.Errorf("the watch was interrupted, because the node stopped or this reader did not keep up; watch again since the last token: %w", err)
 		}
 		return change, false, err
 	}

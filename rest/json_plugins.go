@@ -46,7 +46,7 @@ func propertyWarning(info kv.PluginInfo, report []byte) string {
 	if len(properties) == 0 {
 		properties = []string{fmt.Sprintf("%d of %d", c.Needed-c.NeededHeld, c.Needed)}
 	}
-	return fmt.Sprintf("the module breaks laws that nodes rely on: %s; mend it as 'Check it' in docs/HANDLERS.md says, and install it again; see 'kvnode plugin show %s@%d'",
+	return fmt.Sprintf("the module violates properties that nodes rely on: %s; fix it as 'Check it' in docs/HANDLERS.md says, and install it again; see 'kvnode plugin show %s@%d'",
 		strings.Join(properties, ", "), info.Name, info.Number)
 }
 

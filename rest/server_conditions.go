@@ -128,7 +128,7 @@ func parseTags(lines []string) (tags []string, err error) {
 		opaque, opened := strings.CutPrefix(strings.TrimPrefix(rest, "W/"), `"`)
 		end := strings.IndexByte(opaque, '"')
 		if !opened || end < 0 || strings.ContainsAny(opaque[:end], " \t") {
-			return nil, fmt.Errorf("%w: %q is no list of ETags as they were received, in double quotes", ErrBadRequest, header)
+			return nil, fmt.Errorf("%w: %q is not a list of ETags as they were received, in double quotes", ErrBadRequest, header)
 		}
 		size := len(rest) - len(opaque) + end + 1
 		tags, rest = append(tags, rest[:size]), rest[size:]

@@ -195,7 +195,7 @@ func expiresParam(r *http.Request) (time.Time, error) {
 	}
 	expiry, err := time.Parse(time.RFC3339, strings.ReplaceAll(expires, " ", "+")) // an unescaped + in the zone offset arrives as a space
 	if err != nil || expiry.IsZero() {
-		return time.Time{}, fmt.Errorf("%w: expires is a moment such as 2030-01-31T12:00:00Z, not %.40q", ErrBadRequest, expires)
+		return time.Time{}, fmt.Errorf("%w: expires is a time such as 2030-01-31T12:00:00Z, not %.40q", ErrBadRequest, expires)
 	}
 	return expiry, nil
 }

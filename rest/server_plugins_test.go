@@ -90,7 +90,7 @@ func TestAModuleThatBreaksARequiredPropertyIsInstalledWithAWarning(t *testing.T)
 	}
 	require.NotContains(t, install(`{"name":"fuel","needed":true,"state":"held"},{"name":"stamps","state":"broken"}`), "warning")
 	got := install(`{"name":"fuel","needed":true,"state":"broken","problem":"more\nlines"},{"name":"stamps","state":"broken"},{"needed":true,"state":"broken"}`)
-	require.Contains(t, got, `"warning":"the module breaks laws that nodes rely on: fuel (more), (unnamed); mend it`)
+	require.Contains(t, got, `"warning":"the module violates properties that nodes rely on: fuel (more), (unnamed); fix it`)
 	require.Contains(t, got, "kvnode plugin show h@1")
 
 	info := kv.PluginInfo{Name: "h", Number: 3, Checked: &kv.CheckSummary{Needed: 7, NeededHeld: 6}}

@@ -218,7 +218,7 @@ func TestAServerThatClosesDoesNotWaitForSlowClients(t *testing.T) {
 		close(slow.resume)
 		err = <-ended
 		require.ErrorIs(t, err, rest.ErrUnreachable, name)
-		require.ErrorContains(t, err, "has broken off: the node ended, or the connection did", name)
+		require.ErrorContains(t, err, "was interrupted: the node stopped, or the connection broke", name)
 	}
 }
 

@@ -35,7 +35,7 @@ var (
 	errSessionsFull = fmt.Errorf("%w (open sessions hold 64 MiB, and one user's half of what the others leave)", kv.ErrOverloaded)
 	errSessionLarge = fmt.Errorf("%w (the parts of this session exceed the memory that a node keeps for it)", kv.ErrTxnTooLarge)
 	errPartFailed   = fmt.Errorf("%w: a part of the session has failed, so none is applied: begin again", kv.ErrConflict)
-	errAborted      = errors.New("the session was given up")
+	errAborted      = errors.New("the session was aborted")
 )
 
 // sessions holds the open interactive transactions. The store's Converse keeps a transaction open

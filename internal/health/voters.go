@@ -30,7 +30,7 @@ func (c Cluster) withVoters(members []kv.Member) Cluster {
 	if c.Err() == nil { // any other problem is more specific
 		for _, h := range views {
 			if h.report.Voters.Changing {
-				h.waitFor("a change of the voters is under way: it ends when the new voters have caught up; see 'kvnode cluster voters'")
+				h.waitFor("a change of the voters is in progress: it ends when the new voters have caught up; see 'kvnode cluster voters'")
 			}
 		}
 	}

@@ -140,14 +140,14 @@ func (r *reader) readBlock() error {
 	}
 	_, _ = r.sum.Write(compressed[:size])
 	if binary.BigEndian.Uint64(compressed[size:]) != r.sum.Sum64() {
-		return r.bad("is damaged: its checksum is another")
+		return r.bad("is damaged: its checksum does not match")
 	}
 	_, _ = r.sum.Write(compressed[size:])
 	if cap(r.block) > maxIdle {
 		r.block = nil
 	}
 	if r.block, err = r.decompressor.DecodeAll(compressed[:size], r.block[:0]); err != nil {
-		return r.bad("cannot be unpacked: %s", err)
+		return r.bad("cannot be decompressed: %s", err)
 	}
 	return nil
 }

@@ -155,7 +155,7 @@ func (p *validator) accept(r Record) error {
 	case r.Entry != nil && !p.takesEntries, r.Row != nil && !p.takesRows:
 		return errors.New("an entry is in no table")
 	case r.Row != nil && len(r.Row.Versions) > 1:
-		return fmt.Errorf("the key %.64q of a consistent table has several versions", r.Row.Key)
+		return fmt.Errorf("the key %.64q of a strong table has several versions", r.Row.Key)
 	case r.Entry != nil, r.Row != nil:
 		return cmp.Or(r.Entry, r.Row).check()
 	}

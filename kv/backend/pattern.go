@@ -76,7 +76,7 @@ func compileJSON(pattern string) (func([]byte) bool, error) {
 	}
 	want, err := parseJSON([]byte(pattern))
 	if err != nil {
-		return nil, fmt.Errorf("%w %q: no JSON: %w", kv.ErrBadPattern, pattern, err)
+		return nil, fmt.Errorf("%w %q: not JSON: %w", kv.ErrBadPattern, pattern, err)
 	}
 	return func(value []byte) bool {
 		have, err := parseJSON(value)

@@ -117,7 +117,7 @@ func lastKey(table string, q kv.Query) (string, error) {
 	case err != nil:
 		return "", err
 	case len(b) == 0 || Order(b[0]) != orderOf(q):
-		return "", fmt.Errorf("%w: its page was read in another order; ask as for that page", kv.ErrBadToken)
+		return "", fmt.Errorf("%w: its page was read in another order; use the same order as for that page", kv.ErrBadToken)
 	}
 	return string(b[1:]), nil
 }

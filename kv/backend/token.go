@@ -40,7 +40,7 @@ func (k TokenKind) Unwrap(table, token string) ([]byte, error) {
 	if n := len(b) - crc32.Size; err == nil && n >= 0 && binary.BigEndian.Uint32(b[n:]) == checksum(table, b[:n]) {
 		return b[:n], nil
 	}
-	return nil, fmt.Errorf("%w: it is cut, changed or of another table; give %s", kv.ErrBadToken, k.source())
+	return nil, fmt.Errorf("%w: it is truncated, altered or from another table; give %s", kv.ErrBadToken, k.source())
 }
 
 func (k TokenKind) source() string {

@@ -59,7 +59,7 @@ func socketOf(conn net.Conn) (syscall.RawConn, error) {
 	case interface{ NetConn() net.Conn }:
 		return socketOf(c.NetConn())
 	default:
-		return nil, fmt.Errorf("%T is no socket", conn)
+		return nil, fmt.Errorf("%T is not a socket", conn)
 	}
 }
 

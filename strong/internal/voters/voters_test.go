@@ -59,7 +59,7 @@ func TestSeatsShowWhoVotesLeadsLagsAndHasLostItsDisk(t *testing.T) {
 		{Node: "b", Votes: true, Leads: true, Connected: true},
 		{Node: "c", Votes: true},
 	}}, v)
-	require.Equal(t, []string{"a (an earlier disc)", "b", "c"}, v.Names())
+	require.Equal(t, []string{"a (an earlier disk)", "b", "c"}, v.Names())
 }
 
 func TestCopyWhoseLogEndsTooSoonIsBehind(t *testing.T) {
