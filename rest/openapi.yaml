@@ -3,46 +3,54 @@ info:
   title: kvnode
   version: "1"
   description: |
-    A distributed, in-memory key-value store in which the user decides what a conflict means.
+    A distributed key-value store in which the user decides what a conflict means.
 
-    **Bytes.** Keys and values are arbitrary bytes. Raw, a value is the body itself and a key is percent-encoded once in
-    the path. In JSON, a byte string called `x` is the field `x` when it is valid UTF-8, and otherwise the field
-    `x_base64` (RFC 4648 with padding). Answers have exactly one of the two, or none when there is no value; requests
+    **Tables.** An eventual table is eventually consistent: it stays writable during a network split, and keeps
+    concurrent writes as siblings for its handler to resolve. A strong table is strongly consistent: a majority commits
+    each write, and it supports transactions. An operation that does not apply to a kind of table fails with 400
+    `unsupported`.
+
+    **Bytes.** Keys and values are arbitrary bytes. In raw form, a value is the body itself and a key is percent-encoded
+    once in the path. In JSON, a byte string `x` is the field `x` if it is valid UTF-8, and otherwise the field
+    `x_base64` (RFC 4648 with padding). Responses have exactly one of the two, or neither if there is no value. Requests
     may use either.
 
-    **Keys in paths.** All that follows `/keys/` is the key: `%2F`, `//` and `..` included. Many clients and proxies
+    **Keys in paths.** Everything after `/keys/` is the key, including `%2F`, `//` and `..`. Many clients and proxies
     rewrite `//`, `.` and `..` before the node sees them, even when they are encoded. The query form,
     `/v1/tables/{table}/keys?key=..`, is safe for every key.
 
-    **Versions.** The ETag names the versions that stand at the key. It is the same at all nodes, and changes with nothing
-    else. A write with `If-Match` fails with 412 when the key has changed since the read. `Kvnode-Context` is an opaque
-    token of what a read has seen: a write with it is always taken, replaces what the read has seen, and leaves the rest as
-    siblings. A write with neither replaces all that the node knows of the key.
+    **Versions.** The ETag identifies a key's current versions, and is the same at all nodes. A write with `If-Match`
+    fails with 412 if the key has changed since the read. `Kvnode-Context` identifies what a read saw. On an eventual
+    table a write with it is always accepted: it replaces the versions that the read saw, and leaves any others as
+    siblings. On a strong table it is a condition, like `If-Match`. A write with neither header replaces everything that
+    the node knows of the key.
 
-    **Homes.** Conditions, `incr`, `expire` and `persist` are decided at the home of the key, and so are all writes of a
-    table with the order `home`, where `Kvnode-Context` is a condition too. They are atomic over the cluster while its
-    members see each other. For such a write 504 `not_acknowledged` means that it may have been applied.
+    **Home nodes.** On an eventual table, conditional writes, `incr`, `expire` and `persist` run at the key's home node.
+    So do all writes to a table with the order `home`, where `Kvnode-Context` is a condition too. They are atomic across
+    the cluster as long as its members are connected. For such a write, 504 `not_acknowledged` means that it may have
+    been applied.
 
-    **Errors.** Every error has the body `{"code", "message"}`. A node that is not ready passes requests on to a ready
-    one. If it knows none it waits for up to five seconds until it is ready itself, and answers 503 `not_ready` otherwise.
+    **Errors.** Every error has the body `{"code", "message"}`. A node that is not ready forwards requests to a ready
+    one. If it knows none, it waits up to five seconds to become ready itself, and then responds with 503 `not_ready`.
 
-    **Overload.** A node bounds what it holds: requests under way, their bodies, watches, what waits to be sent to other
-    nodes. Beyond a bound it answers 503 `overloaded` with `Retry-After`, and nothing was written. A watch that does not
+    **Overload.** A node limits its concurrent requests, their bodies, its watches, and the data queued for other nodes.
+    Above a limit it responds with 503 `overloaded` and `Retry-After`, and nothing was written. A watch that does not
     keep up ends with a line of type `end` and the code `overloaded`: read the entries, and watch again.
 
-    **Users.** A node with users takes a name and password, a token, or a client certificate. It answers 401
-    `unauthenticated` without valid ones, 403 `forbidden` when the user lacks the role, and 429 `too_many_requests` with
-    `Retry-After` beyond the user's rate. Lists leave out the tables that the user may not read. A watch whose user loses
-    the right ends with a line of type `end` and one of the first two codes. A node without users asks for nothing.
+    **Users.** A node with users accepts a name and password, an access token, or a client certificate. It responds with
+    401 `unauthenticated` without valid credentials, 403 `forbidden` if the user lacks the role, and 429
+    `too_many_requests` with `Retry-After` above the user's rate limit. Lists omit the tables that the user may not
+    read. A watch whose user loses the right ends with a line of type `end` and one of the first two codes. A node
+    without users requires no credentials.
 
-    **Refused with 400**, not ignored: query parameters and JSON fields that are unknown or repeated; switches and numbers
-    without a value; a body where none is taken; and in a write, empty conditions, conditions that the path does not take,
-    `Content-Range`, `Range`, `If-Unmodified-Since` and unknown `Kvnode-` headers.
+    **Refused with 400**, not ignored: unknown or repeated query parameters and JSON fields; Boolean and numeric
+    parameters without a value; a body where none is expected; and, in a write, empty conditions, conditions that the
+    path does not support, `Content-Range`, `Range`, `If-Unmodified-Since` and unknown `Kvnode-` headers.
 
-    **JSON bodies** are taken as `application/json`, and also when they say that they are a form, as `curl -d` does, or
-    say nothing.
+    **JSON bodies** are accepted as `application/json`, with the form media type that `curl -d` sends, or with no media
+    type.
 
-    **HEAD** is answered wherever GET is, at once and with its headers, also where GET answers without end.
+    **HEAD** is supported wherever GET is. It returns the headers at once, even where GET streams without end.
 servers:
   - url: /
     description: any node
@@ -74,7 +82,7 @@ paths:
         default: {$ref: "#/components/responses/Problem"}
     put:
       operationId: createTable
-      summary: Create a table; asking again for the same options is no error
+      summary: Create a table; repeating the request with the same options succeeds
       requestBody:
         required: false
         content:
@@ -85,8 +93,8 @@ paths:
         default: {$ref: "#/components/responses/Problem"}
     patch:
       operationId: alterTable
-      summary: Give a table other options; those that are left out stay as they are
-      description: The type of a table and whether it is replicated cannot change.
+      summary: Change a table's options; omitted ones are left unchanged
+      description: The type, the consistency and whether the table is replicated cannot change. A strong table can change only ack and ttl.
       requestBody:
         required: true
         content:
@@ -97,7 +105,7 @@ paths:
         default: {$ref: "#/components/responses/Problem"}
     delete:
       operationId: dropTable
-      summary: Drop a table on the whole cluster; a drop wins over concurrent writes
+      summary: Drop a table in the whole cluster; a drop wins over concurrent writes
       responses:
         "204": {description: Dropped}
         default: {$ref: "#/components/responses/Problem"}
@@ -120,7 +128,7 @@ paths:
         - {$ref: "#/components/parameters/ifNoneMatch"}
       responses: &getKeyResponses
         "200":
-          description: The value itself, or with siblings=true the entry
+          description: The raw value, or the entry if siblings=true
           headers: &entryHeaders
             ETag: {$ref: "#/components/headers/ETag"}
             Kvnode-Context: {$ref: "#/components/headers/Context"}
@@ -137,7 +145,7 @@ paths:
           description: Nothing changed since the read that returned the ETag
           headers: *entryHeaders
         "404":
-          description: No such table, or the key is absent; then Kvnode-Context says what the node has seen of it
+          description: The table does not exist, or the key is absent; for an absent key Kvnode-Context can be used for a conditional write
           headers: *entryHeaders
           content: &problemContent
             application/json:
@@ -157,7 +165,7 @@ paths:
         - {$ref: "#/components/parameters/ifNoneMatchAny"}
       requestBody:
         required: false
-        description: The value, at most 8 MiB. Whatever media type the request names, the bytes are taken as they are.
+        description: The value, at most 8 MiB. The bytes are stored as they are, whatever the media type.
         content:
           application/octet-stream:
             schema: {type: string, format: binary}
@@ -167,7 +175,7 @@ paths:
         default: {$ref: "#/components/responses/Problem"}
     delete:
       operationId: deleteKey
-      summary: Delete a key; an absent one is no error
+      summary: Delete a key; an absent key is not an error
       parameters: &deleteParameters
         - {$ref: "#/components/parameters/idempotencyKey"}
         - {$ref: "#/components/parameters/ack"}
@@ -187,7 +195,7 @@ paths:
         schema: {type: string}
     get:
       operationId: getKeyByQuery
-      summary: Read a key that no path can carry
+      summary: Read a key given in the query
       parameters:
         - {$ref: "#/components/parameters/read"}
         - {$ref: "#/components/parameters/atLeast"}
@@ -197,7 +205,7 @@ paths:
       responses: *getKeyResponses
     put:
       operationId: putKeyByQuery
-      summary: Write a key that no path can carry
+      summary: Write a key given in the query
       parameters: *putParameters
       requestBody:
         required: false
@@ -208,27 +216,28 @@ paths:
       responses: *writeResponses
     delete:
       operationId: deleteKeyByQuery
-      summary: Delete a key that no path can carry
+      summary: Delete a key given in the query
       parameters: *deleteParameters
       responses: *writeResponses
   /v1/tables/{table}/incr:
     parameters: [{$ref: "#/components/parameters/table"}, {$ref: "#/components/parameters/key"}]
     post:
       operationId: incr
-      summary: Add to the number at a key, of which an absent one has 0
+      summary: Add to the integer at a key; an absent key counts as 0
       description: |
-        Counting prolongs nothing: `ttl` is for a key that has no end yet. The answer is 409 `not_number` when the value is no
-        whole number or the sum would leave 64 bits, and 412 `conflict` for siblings that nobody has decided. After 502, 504 or
-        no answer it may have counted, so that the same request again may count twice.
+        An increment does not extend a key's life: `ttl` applies only to a key without an expiry time. The response is
+        409 `not_number` if the value is not an integer or the sum would overflow 64 bits, and 412 `conflict` if the key
+        has unresolved siblings. After 502, 504 or no response the increment may have been applied, so repeating it may
+        count twice.
       parameters:
         - {$ref: "#/components/parameters/idempotencyKey"}
-        - {name: by, in: query, description: What to add; 0 only reads; absent means 1, schema: {type: integer, format: int64}}
+        - {name: by, in: query, description: The amount to add; 0 only reads; default 1, schema: {type: integer, format: int64}}
         - {$ref: "#/components/parameters/ttl"}
         - {$ref: "#/components/parameters/ack"}
         - {$ref: "#/components/parameters/previous"}
       responses:
         "200":
-          description: Counted
+          description: The increment was applied
           headers:
             ETag: {$ref: "#/components/headers/ETag"}
             Kvnode-Context: {$ref: "#/components/headers/Context"}
@@ -241,7 +250,7 @@ paths:
     parameters: [{$ref: "#/components/parameters/table"}, {$ref: "#/components/parameters/key"}]
     post:
       operationId: expire
-      summary: Let a key that is there end after a time from now
+      summary: Set the time to live of an existing key
       parameters:
         - {$ref: "#/components/parameters/idempotencyKey"}
         - {name: ttl, in: query, required: true, schema: {$ref: "#/components/schemas/TTL"}}
@@ -254,7 +263,7 @@ paths:
     parameters: [{$ref: "#/components/parameters/table"}, {$ref: "#/components/parameters/key"}]
     post:
       operationId: persist
-      summary: Let a key that is there stay for good
+      summary: Remove the expiry time of an existing key
       parameters:
         - {$ref: "#/components/parameters/idempotencyKey"}
         - {$ref: "#/components/parameters/ack"}
@@ -266,10 +275,11 @@ paths:
       operationId: match
       summary: Read the entries whose key and value match
       description: |
-        Entries without a conflict come without `siblings`. With `Accept: application/x-ndjson` the answer is one Entry a
-        line; when it has to end early, the last line is `{"type":"end","error":{...}}`. Otherwise it is one JSON document,
-        which is cut in that case. When `limit` leaves entries out, the document has `next`, and the last line is a Next.
-        An ordered_set comes in the order of its keys, a set in one that is the same at all nodes.
+        Entries without a conflict have no `siblings`. With `Accept: application/x-ndjson` the response has one Entry
+        per line; if it ends early, the last line is `{"type":"end","error":{...}}`. Otherwise it is one JSON document,
+        and the connection is aborted in that case. If `limit` leaves entries out, the document has `next`, or the last
+        line is a Next. A strong table or an ordered_set is returned in key order, and a set in an order that is the
+        same at all nodes.
       parameters: &pageParameters
         - {$ref: "#/components/parameters/read"}
         - {$ref: "#/components/parameters/atLeast"}
@@ -290,13 +300,16 @@ paths:
         default: {$ref: "#/components/responses/Problem"}
     post:
       operationId: putEntries
-      summary: Write up to 10,000 entries, atomically at the node that takes them; of a key that comes twice the last one counts
+      summary: Write up to 10,000 entries, atomically at the receiving node; if a key is repeated, the last entry wins
       description: |
-        An entry with `value` stores that, whatever siblings it has. One with `siblings` and no value stores these, as versions that have not seen each other: so the
-        conflicts of an export come back. Of a sibling only the value, `deleted` and `expires` count, and `base` is what all have overwritten; `new` says that there never was one.
-        What has neither `expires` nor `persistent` gets the `ttl` of the request, or else that of the table.
+        An entry with `value` stores that value, and its siblings are ignored. An entry with `siblings` and no value
+        stores them as concurrent versions, which is how an import recreates the conflicts of an export. Only the value,
+        `deleted` and `expires` of a sibling are used. `base` is their common ancestor, and `new` says that there never
+        was one. An entry with neither `expires` nor `persistent` gets the `ttl` of the request, or else that of the
+        table.
 
-        In a table with the order `home` a batch has at most 24 MiB, and is all or nothing for each home: see `refused` in Error.
+        On a strong table a batch is one transaction. On a table with the order `home` a batch has at most 24 MiB, and
+        is atomic only for the keys of each home node; see `refused` in Error.
       parameters:
         - {$ref: "#/components/parameters/idempotencyKey"}
         - {$ref: "#/components/parameters/ttl"}
@@ -315,7 +328,7 @@ paths:
       responses: *writeResponses
     delete:
       operationId: clearTable
-      summary: Delete every key of the table; a query, or a body that says anything, is refused
+      summary: Delete every key of the table; a query or a non-empty body is refused
       responses:
         "204": {description: Cleared}
         default: {$ref: "#/components/responses/Problem"}
@@ -323,7 +336,7 @@ paths:
     parameters: [{$ref: "#/components/parameters/table"}]
     post:
       operationId: deleteEntries
-      summary: Delete up to 10,000 keys, atomically at the node that takes them
+      summary: Delete up to 10,000 keys, atomically at the receiving node
       parameters:
         - {$ref: "#/components/parameters/idempotencyKey"}
         - {$ref: "#/components/parameters/ack"}
@@ -343,7 +356,7 @@ paths:
     parameters: [{$ref: "#/components/parameters/table"}]
     post:
       operationId: deleteMatching
-      summary: Delete the keys that match, 10,000 at a time; it needs `key`, `prefix` or `json_key`
+      summary: Delete the keys that match, in batches; requires `key`, `prefix` or `json_key`
       parameters:
         - {$ref: "#/components/parameters/prefix"}
         - {$ref: "#/components/parameters/keyPattern"}
@@ -356,7 +369,7 @@ paths:
     parameters: [{$ref: "#/components/parameters/table"}]
     post:
       operationId: getEntries
-      summary: Read up to 10,000 keys; each has an entry, in their order, which may say `absent`
+      summary: Read up to 10,000 keys; the response has one entry for each, in order, which may be marked `absent`
       parameters:
         - {$ref: "#/components/parameters/read"}
         - {$ref: "#/components/parameters/atLeast"}
@@ -370,7 +383,7 @@ paths:
     parameters: [{$ref: "#/components/parameters/table"}]
     get:
       operationId: scan
-      summary: As match, in the order of the keys' bytes; a set looks at all its keys for that
+      summary: Like match, but in the byte order of the keys; an eventual table of type set must look at all its keys for that
       parameters: *pageParameters
       responses:
         "200": {$ref: "#/components/responses/Entries"}
@@ -398,7 +411,7 @@ paths:
     parameters: [{$ref: "#/components/parameters/table"}]
     get:
       operationId: explain
-      summary: Tell which versions of a key the members have and lack; an absent key is no error
+      summary: Show which versions of a key each member has and lacks; an absent key is not an error
       parameters:
         - {$ref: "#/components/parameters/key"}
       responses:
@@ -410,23 +423,25 @@ paths:
       operationId: watch
       summary: Follow the changes of the keys that match
       description: |
-        Endless: one Change a line (NDJSON), or with `Accept: text/event-stream` one event each, named by its type. The first
-        is `ready`: writes that begin after it are seen. `heartbeat` is a sign of life. `end` is the last and says why.
+        An endless stream with one Change per line (NDJSON) or, with `Accept: text/event-stream`, one event per Change,
+        named after its type. The first is `ready`: any write that starts after it is seen. `heartbeat` is a sign of
+        life. `end` is the last, and gives the reason.
 
-        A change has a `token`, which is also the id of its event. With one, any node first sends the newest state of each key that
-        has changed since, and then `synced`. Where it cannot, it sends `reset` and all entries: a key that has not come by `synced`
-        is absent. `progress` only brings a newer token. A watch without `since` or `Last-Event-ID` has none of these three.
+        Each change has a resume `token`, which is also the id of its event. Given a token, any node first sends what
+        has changed since, and then `synced`. If it cannot, it sends `reset` and all entries; a key that has not been
+        sent by `synced` is absent. `progress` only carries a newer token. A watch without `since` or `Last-Event-ID`
+        has none of these three types.
       parameters:
         - {$ref: "#/components/parameters/read"}
         - {$ref: "#/components/parameters/atLeast"}
-        - {name: since, in: query, schema: {type: string}, description: 'A token; `now`; or `start`, for all entries first'}
-        - {name: Last-Event-ID, in: header, schema: {type: string}, description: 'A token; it counts before `since`'}
+        - {name: since, in: query, schema: {type: string}, description: "A resume token, `now`, or `start` to get all entries first"}
+        - {name: Last-Event-ID, in: header, schema: {type: string}, description: A resume token; takes precedence over `since`}
         - {$ref: "#/components/parameters/jsonKey"}
         - {$ref: "#/components/parameters/keyPattern"}
         - {$ref: "#/components/parameters/valuePattern"}
       responses:
         "200":
-          description: The changes, each key's newest state
+          description: The changes. A strong table sends every change; an eventual table sends each key's newest state.
           content:
             application/x-ndjson:
               schema: {type: string}
@@ -437,7 +452,7 @@ paths:
     parameters: [{$ref: "#/components/parameters/table"}]
     put:
       operationId: activate
-      summary: Make a plugin judge the table's conflicts
+      summary: Activate a plugin as the table's handler
       requestBody:
         required: true
         content:
@@ -447,29 +462,29 @@ paths:
               required: [plugin]
               additionalProperties: false
               properties:
-                plugin: {type: string, description: "The plugin's name, NAME@NUMBER, its SHA-256, or the beginning of one"}
+                plugin: {type: string, description: "The plugin's name, NAME@NUMBER, its SHA-256, or a prefix of that"}
       responses: &handlerResponses
         "200":
-          description: The record in force
+          description: The table's handler after the change
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Handler"}
         default: {$ref: "#/components/responses/Problem"}
     delete:
       operationId: disableHandler
-      summary: Let nobody judge the table's conflicts until a plugin is activated
+      summary: Disable the table's handler until a plugin is activated
       responses: *handlerResponses
   /v1/tables/{table}/handler/rollback:
     parameters: [{$ref: "#/components/parameters/table"}]
     post:
       operationId: rollBack
-      summary: Go back to the handler before the one in force; again and again, further back
+      summary: Reactivate the previous handler; repeat to go further back
       responses: *handlerResponses
   /v1/tables/{table}/shadow:
     parameters: [{$ref: "#/components/parameters/table"}]
     put:
       operationId: activateShadow
-      summary: Let a plugin run beside the table's handler, without effect, and count what would end differently
+      summary: Run a plugin alongside the table's handler, without effect, and count the verdicts that differ
       requestBody:
         required: true
         content:
@@ -479,7 +494,7 @@ paths:
               required: [plugin]
               additionalProperties: false
               properties:
-                plugin: {type: string, description: "The plugin's name, NAME@NUMBER, its SHA-256, or the beginning of one"}
+                plugin: {type: string, description: "The plugin's name, NAME@NUMBER, its SHA-256, or a prefix of that"}
       responses: *handlerResponses
     get:
       operationId: getShadow
@@ -493,13 +508,13 @@ paths:
         default: {$ref: "#/components/responses/Problem"}
     delete:
       operationId: endShadow
-      summary: End the table's shadow, and answer with the last report
+      summary: Stop the table's shadow and return its final report
       responses: *shadowResponses
   /v1/txn:
     post:
       operationId: txn
-      summary: Run a transaction on consistent tables
-      description: The steps of `then` are taken if all conditions hold, otherwise those of `else`. The user needs the rights for both.
+      summary: Run a transaction on strong tables
+      description: Runs the steps of `then` if all conditions are true, and otherwise those of `else`. The user needs the rights for both branches.
       parameters: [{$ref: "#/components/parameters/idempotencyKey"}]
       requestBody: &txnBody
         required: true
@@ -514,23 +529,23 @@ paths:
                 else: {type: array, items: {$ref: "#/components/schemas/Step"}}
       responses: &txnResponses
         "200":
-          description: One of the branches was taken
+          description: One of the branches ran
           content:
             application/json:
               schema:
                 type: object
                 required: [succeeded, version, entries]
                 properties:
-                  succeeded: {type: boolean, description: The conditions held}
+                  succeeded: {type: boolean, description: All conditions were true}
                   version: {type: string}
-                  entries: {type: array, description: The key after each get and incr, items: {$ref: "#/components/schemas/Entry"}}
+                  entries: {type: array, description: The result of each get and incr, items: {$ref: "#/components/schemas/Entry"}}
         default: {$ref: "#/components/responses/Problem"}
   /v1/txn/sessions:
     post:
       operationId: beginSession
-      summary: Begin a transaction of several requests at this node
+      summary: Begin an interactive transaction at this node
       parameters:
-        - {name: timeout_ms, in: query, description: 'How long the session lasts, in milliseconds or with a unit, at most 60s; 0 or absent means 5000', schema: {$ref: "#/components/schemas/Quantity"}}
+        - {name: timeout_ms, in: query, description: "How long the session may last, in milliseconds or with a unit, at most 60s; 0 or absent means 5000", schema: {$ref: "#/components/schemas/Quantity"}}
       responses:
         "200":
           description: The session, which only this user can use, and only at this node
@@ -543,24 +558,24 @@ paths:
       - {name: session, in: path, required: true, schema: {type: string}}
     post:
       operationId: playInSession
-      summary: Take conditions and steps as a part of a session
-      description: Others see nothing of it before the commit. The answer's version is "0".
+      summary: Run conditions and steps as one part of a session
+      description: Its writes are invisible to others until the commit. The version in the response is "0".
       requestBody: *txnBody
       responses: *txnResponses
     delete:
       operationId: abortSession
-      summary: Give a session up
+      summary: Abort a session
       responses:
-        "204": {description: It has ended}
+        "204": {description: The session has ended}
         default: {$ref: "#/components/responses/Problem"}
   /v1/txn/sessions/{session}/commit:
     parameters: *sessionParameters
     post:
       operationId: commitSession
-      summary: Apply what a session has written, unless what it has read has changed
+      summary: Commit a session, unless something that it read has changed
       responses:
         "200":
-          description: It is applied
+          description: Committed
           content:
             application/json:
               schema: {type: object, required: [version], properties: {version: {type: string}}}
@@ -586,11 +601,11 @@ paths:
       - {name: name, in: path, required: true, schema: {type: string}}
     get:
       operationId: getPlugin
-      summary: Describe in full all modules of a name, or the one that NAME@NUMBER, a SHA-256 or the beginning of one names
+      summary: Describe in full all modules of a name, or one given as NAME@NUMBER, as a SHA-256 or as a prefix of one
       responses: *pluginsResponses
     delete:
       operationId: removePlugin
-      summary: Remove a module from all nodes, unless it judges a table or is a table's shadow
+      summary: Remove a module from all nodes, unless it is a table's handler or shadow
       responses:
         "204": {description: Removed}
         default: {$ref: "#/components/responses/Problem"}
@@ -601,10 +616,10 @@ paths:
         - {name: memory_bytes, in: query, description: Memory of one instance; absent means the default, schema: {$ref: "#/components/schemas/Quantity"}}
         - {name: fuel, in: query, description: Instructions of one call; absent means the default, schema: {$ref: "#/components/schemas/Uint64"}}
         - {name: output_bytes, in: query, description: Size of a verdict; absent means the default, schema: {$ref: "#/components/schemas/Quantity"}}
-        - {name: reset, in: query, description: 'What a call may find of the calls before it: nothing ("strict", when absent) or what they left ("none")', schema: {$ref: "#/components/schemas/Reset"}}
+        - {name: reset, in: query, description: 'Whether state is reset between calls ("strict", the default) or kept ("none")', schema: {$ref: "#/components/schemas/Reset"}}
       requestBody:
         required: true
-        description: The module, at most 16 MiB, as it is or packed with gzip; as a form, with its check report beside it
+        description: The module, at most 16 MiB, optionally compressed with gzip; or a form with the module and its check report
         content:
           application/octet-stream:
             schema: {type: string, format: binary}
@@ -628,14 +643,14 @@ paths:
                   - {$ref: "#/components/schemas/PluginInfo"}
                   - type: object
                     properties:
-                      warning: {type: string, description: 'What is amiss: the laws that nodes rely on and that the module breaks, says its check report'}
+                      warning: {type: string, description: "The required properties that the module violates, according to its check report"}
         default: {$ref: "#/components/responses/Problem"}
   /v1/plugins/{name}/module:
     parameters:
       - {name: name, in: path, required: true, schema: {type: string}}
     get:
       operationId: exportPlugin
-      summary: Get the bytes of an installed module back, of the newest one where several have the name
+      summary: Download an installed module; if several have the name, the newest
       responses:
         "200":
           description: The module, as it was installed
@@ -648,11 +663,12 @@ paths:
       operationId: backup
       summary: Make a backup of tables and handlers
       description: >-
-        It has all that ready, connected members had confirmed when it began. When this node cannot get that in time it
-        answers 503 `not_ready` and names them. A backup that breaks off is cut: a client sees that the answer is not whole.
+        For eventual tables the backup includes everything that the ready, connected members had confirmed when it
+        started. If this node cannot catch up in time, it responds with 503 `not_ready` and names those members. If a
+        backup fails midway the connection is aborted, so that the client can tell that it is incomplete.
       parameters:
-        - {name: tables, in: query, description: 'Names of tables, separated by commas; all when absent', schema: {type: string}}
-        - {name: wait_seconds, in: query, description: 'How long the node may take until it has what the others have; 0 or absent means 30', schema: {$ref: "#/components/schemas/Quantity"}}
+        - {name: tables, in: query, description: Table names separated by commas; absent means all, schema: {type: string}}
+        - {name: wait_seconds, in: query, description: How long the node may take to catch up with the other members; 0 or absent means 30, schema: {$ref: "#/components/schemas/Quantity"}}
         - $ref: "#/components/parameters/read"
         - $ref: "#/components/parameters/atLeast"
       responses:
@@ -666,16 +682,17 @@ paths:
     post:
       operationId: restore
       summary: Restore a backup
-      description: Nothing is written before all of it has arrived and was found whole. It may have any size.
+      description: Nothing is written until the whole backup has arrived and been verified. It may have any size.
       parameters:
-        - {name: tables, in: query, description: 'Names of tables, separated by commas; all of the backup when absent', schema: {type: string}}
+        - {name: tables, in: query, description: Table names separated by commas; absent means all in the backup, schema: {type: string}}
         - name: mode
           in: query
           description: >-
-            What becomes of tables that have data: absent, they are refused with `not_empty`; merge adds what is missing, as siblings
-            where a key has something else; replace drops them and makes them anew
+            What to do with tables that have data. If absent, they are refused with `not_empty`. merge adds what is
+            missing; where a key has a different value, an eventual table gets a sibling and a strong table keeps its
+            own. replace drops the tables and creates them again.
           schema: {type: string, enum: ["", merge, replace]}
-        - {name: storage, in: query, description: 'Where tables are kept that are made; absent, as the backup says', schema: {type: string, enum: ["", memory, disk, disc]}}
+        - {name: storage, in: query, description: Where to store the eventual tables that are created; absent means as recorded in the backup. disk and disc are the same., schema: {type: string, enum: ["", memory, disk, disc]}}
       requestBody:
         required: true
         content:
@@ -694,25 +711,25 @@ paths:
                   tables:
                     type: array
                     items: {$ref: "#/components/schemas/RestoredTable"}
-                  plugins: {type: array, description: 'The modules that were not there, as NAME@NUMBER', items: {type: string}}
+                  plugins: {type: array, description: "The modules that were newly installed, as NAME@NUMBER", items: {type: string}}
         default: {$ref: "#/components/responses/Problem"}
   /v1/replay:
     post:
       operationId: replay
-      summary: Run an installed plugin again on recorded conflicts of this node, without effect
+      summary: Run an installed plugin on this node's recorded conflicts, without effect
       requestBody:
         required: true
         content:
           application/json:
             schema:
               type: object
-              description: A conflict by its id or the beginning of it, or those of a table
+              description: One conflict by its id or a prefix of it, or the conflicts of a table
               additionalProperties: false
               properties:
                 id: {type: string}
                 table: {type: string}
-                limit: {type: integer, minimum: 0, description: 'At most so many of the table, the newest; 0 or absent means all'}
-                plugin: {type: string, description: "As for the handler of a table; absent means the handler in force"}
+                limit: {type: integer, minimum: 0, description: "The maximum number of the table's conflicts, newest first; 0 or absent means all"}
+                plugin: {type: string, description: "A plugin, named as for activating it; absent means the active handler"}
       responses:
         "200":
           description: What would change
@@ -736,7 +753,7 @@ paths:
                         key_base64: {type: string, format: byte}
                         before: {$ref: "#/components/schemas/Outcome"}
                         after: {$ref: "#/components/schemas/Outcome"}
-                        changed: {type: boolean, description: A verdict was recorded and the new one is another}
+                        changed: {type: boolean, description: A verdict was recorded and the new one differs}
                         fuel: {$ref: "#/components/schemas/Uint64"}
                         took_ns: {type: integer}
         default: {$ref: "#/components/responses/Problem"}
@@ -745,11 +762,12 @@ paths:
       operationId: handlerLog
       summary: Read what this node's handlers have printed, and why they trapped
       description: |
-        One LogLine a line, the latest some thousand, oldest first. With `follow` the answer is endless. A line with an `error` of the code `overloaded`
-        says that lines were lost because the client did not keep up; any other is the last.
+        One LogLine per line: the most recent few thousand, oldest first. With `follow` the response is endless. A line
+        with an `error` of the code `overloaded` means that lines were lost because the client did not keep up. Any
+        other error is the last line.
       parameters:
-        - {name: plugin, in: query, description: "Only of the modules that this names; absent means all", schema: {type: string}}
-        - {name: follow, in: query, description: Go on with what comes, schema: {type: boolean}}
+        - {name: plugin, in: query, description: Only the modules that this reference matches; absent means all, schema: {type: string}}
+        - {name: follow, in: query, description: Keep streaming new lines, schema: {type: boolean}}
       responses:
         "200":
           description: The lines
@@ -765,7 +783,7 @@ paths:
         - {name: table, in: query, description: Only those of this table, schema: {type: string}}
         - {name: key, in: query, description: Only those of this key, schema: {type: string}}
         - {name: open, in: query, description: Only those whose key still has these siblings, schema: {type: boolean}}
-        - {name: limit, in: query, description: At most so many; 0 or absent means all, schema: {$ref: "#/components/schemas/Uint64"}}
+        - {name: limit, in: query, description: The maximum number of conflicts; 0 or absent means all, schema: {$ref: "#/components/schemas/Uint64"}}
       responses:
         "200":
           description: The conflicts
@@ -780,7 +798,7 @@ paths:
         default: {$ref: "#/components/responses/Problem"}
   /v1/conflicts/{id}:
     parameters:
-      - {name: id, in: path, required: true, description: The id or the beginning of it, schema: {type: string}}
+      - {name: id, in: path, required: true, description: The id or a prefix of it, schema: {type: string}}
     get:
       operationId: getConflict
       summary: Show one conflict
@@ -793,11 +811,11 @@ paths:
         default: {$ref: "#/components/responses/Problem"}
   /v1/conflicts/{id}/resolve:
     parameters:
-      - {name: id, in: path, required: true, description: The id or the beginning of it, schema: {type: string}}
+      - {name: id, in: path, required: true, description: The id or a prefix of it, schema: {type: string}}
     post:
       operationId: resolveConflict
-      summary: End a conflict by a write that replaces exactly its siblings
-      description: Answers 409 `not_open`, and writes nothing, when the key has other versions by now.
+      summary: End a conflict with a write that replaces exactly its siblings
+      description: Responds with 409 `not_open`, and writes nothing, if the key's versions have changed since.
       requestBody:
         required: true
         content:
@@ -811,15 +829,15 @@ paths:
               properties:
                 value: {type: string}
                 value_base64: {type: string, format: byte}
-                pick: {type: integer, minimum: 1, description: 'The number of the version whose value the key gets, counted from 1'}
+                pick: {type: integer, minimum: 1, description: "The number of the version whose value to keep, counting from 1"}
                 delete: {type: boolean}
       responses: *writeResponses
   /v1/tables/{table}/settle:
     parameters: [{$ref: "#/components/parameters/table"}]
     post:
       operationId: settle
-      summary: Write what readers see of keys with conflicts, so that the conflicts are over
-      description: Keys whose conflict nobody has decided (kept, failed, quarantined, disabled, unavailable) are left as they are, and counted.
+      summary: End conflicts by writing the values that readers already see
+      description: Keys without a verdict to write (kept, failed, quarantined, disabled, unavailable) are left unchanged, and counted.
       requestBody:
         required: true
         content:
@@ -835,7 +853,7 @@ paths:
                 all: {type: boolean}
       responses:
         "200":
-          description: What became of the keys
+          description: The number of keys with each outcome
           content:
             application/json:
               schema:
@@ -850,7 +868,7 @@ paths:
                   disabled: {type: integer}
                   unavailable: {type: integer}
                   single: {type: integer, description: Keys without a conflict}
-                  changed: {type: integer, description: Keys that got another version meanwhile}
+                  changed: {type: integer, description: Keys that received another version in the meantime}
         default: {$ref: "#/components/responses/Problem"}
   /v1/cluster/members:
     get:
@@ -873,15 +891,15 @@ paths:
       - {name: name, in: path, required: true, description: The member's name, schema: {type: string}}
     delete:
       operationId: forgetMember
-      summary: Forget a member that is gone for good
+      summary: Forget a member that is permanently gone
       responses:
         "204": {description: Nothing waits for the member any more}
         default: {$ref: "#/components/responses/Problem"}
   /v1/cluster/health:
     get:
       operationId: clusterHealth
-      summary: Ask every member whether any one node may be taken down
-      description: The check of `kvnode cluster health`. This node asks the others over HTTP with the request's Authorization header, and gives them 5 seconds.
+      summary: Check with every member whether any one node may be taken down
+      description: The check of `kvnode cluster health`. This node queries the others over HTTP with the request's Authorization header, and waits 5 seconds for them.
       responses:
         "200":
           description: All members are healthy
@@ -897,10 +915,10 @@ paths:
   /v1/cluster/voters:
     get:
       operationId: listVoters
-      summary: List the copies of the consistent tables, and which of them vote
+      summary: List the replicas of the strong tables, and which of them vote
       responses:
         "200":
-          description: What this node knows of them
+          description: The replicas, as far as this node knows
           content:
             application/json:
               schema:
@@ -909,7 +927,7 @@ paths:
                 properties:
                   seats: {type: array, items: {$ref: "#/components/schemas/Seat"}}
                   fixed: {type: boolean, description: The number of voters does not grow}
-                  changing: {type: boolean, description: A change is under way}
+                  changing: {type: boolean, description: A membership change is in progress}
         default: {$ref: "#/components/responses/Problem"}
     put:
       operationId: setVoters
@@ -930,7 +948,7 @@ paths:
   /v1/cluster/recover:
     post:
       operationId: recoverConsistentTables
-      summary: Go on with consistent tables whose majority is gone for good
+      summary: Restore strong tables to service after a majority of the voters is permanently lost
       requestBody:
         content:
           application/json:
@@ -938,7 +956,7 @@ paths:
               type: object
               additionalProperties: false
               properties:
-                lost: {type: array, items: {type: string}, description: All voters that are away; without names nothing is done}
+                lost: {type: array, items: {type: string}, description: All voters that are lost; without names it is a dry run}
       responses:
         "200":
           description: What was done, or would be
@@ -949,14 +967,14 @@ paths:
                 required: [lost, node, version, done]
                 properties:
                   lost: {type: array, items: {type: string}}
-                  node: {type: string, description: Whose copy goes on}
-                  version: {type: integer, description: Later writes may be gone}
+                  node: {type: string, description: The node whose replica becomes the only voter}
+                  version: {type: integer, description: The version of that replica; later writes may be lost}
                   done: {type: boolean}
         default: {$ref: "#/components/responses/Problem"}
   /v1/cluster/adopt:
     post:
       operationId: adoptConsistentTables
-      summary: Put this node's consistent tables beside those of another group of voters, and join that
+      summary: Copy this node's strong tables into another group of voters, and join that group
       responses:
         "200":
           description: The tables, by their new names
@@ -1005,7 +1023,7 @@ paths:
     get:
       operationId: healthz
       security: []
-      summary: Say that the process answers
+      summary: Check that the process responds
       responses:
         "200": {$ref: "#/components/responses/Health"}
         default: {$ref: "#/components/responses/Problem"}
@@ -1013,18 +1031,18 @@ paths:
     get:
       operationId: readyz
       security: []
-      summary: Say whether the node answers from its own data
+      summary: Check that the node serves from its own data
       responses:
         "200": {$ref: "#/components/responses/Health"}
         default: {$ref: "#/components/responses/Problem"}
 components:
   securitySchemes:
     password: {type: http, scheme: basic, description: "A user's name, with the password or one of the user's tokens"}
-    token: {type: http, scheme: bearer, description: "What `kvnode user token` has printed"}
+    token: {type: http, scheme: bearer, description: "An access token, as printed by `kvnode user token`"}
   parameters:
-    read: {name: read, in: query, schema: {type: string, enum: [majority, local]}, description: "For consistent tables: local takes the node's copy as it is, and Kvnode-Staleness-Ms says how old that is"}
-    atLeast: {name: at_least, in: query, schema: {type: integer, minimum: 0}, description: "For consistent tables: wait for this version, as Kvnode-Version of an answer has named it"}
-    idempotencyKey: {name: Idempotency-Key, in: header, schema: {type: string}, description: "For consistent tables: the same write with this key is applied once within an hour; other tables ignore it"}
+    read: {name: read, in: query, schema: {type: string, enum: [majority, local]}, description: "For strong tables: local reads the node's replica as it is, and Kvnode-Staleness-Ms says how stale that may be"}
+    atLeast: {name: at_least, in: query, schema: {type: integer, minimum: 0}, description: "For strong tables: wait for this version, as given in Kvnode-Version of an earlier response"}
+    idempotencyKey: {name: Idempotency-Key, in: header, schema: {type: string}, description: "For strong tables: a write with this key is applied only once within an hour. Eventual tables ignore it."}
     table:
       name: table
       in: path
@@ -1040,48 +1058,48 @@ components:
     ttl:
       name: ttl
       in: query
-      description: After what time the written values end; absent means the table's time to live
+      description: The time to live of the written values; absent means the table's default
       schema: {$ref: "#/components/schemas/TTL"}
     expires:
       name: expires
       in: query
-      description: When the value ends, instead of ttl
+      description: The expiry time of the value, instead of ttl
       schema: {type: string, format: date-time}
     siblings:
       name: siblings
       in: query
-      description: Answer with the entry in JSON, with all its versions
+      description: Respond with the entry as JSON, including all its versions
       schema: {type: boolean}
     base:
       name: Kvnode-Base
       in: header
-      description: '"true" shows beside the siblings of a conflict what all of them have overwritten, where that is known, or `new` where there never was such a version'
+      description: "\"true\" adds the common ancestor of a conflict's siblings as `base` if it is known, or `new` if there never was one"
       schema: {type: string}
     ack:
       name: ack
       in: query
-      description: How many nodes have applied the write when it returns; absent means the table's level
+      description: How many nodes must have applied the write before the response; absent means the table's level
       schema: {$ref: "#/components/schemas/AckLevel"}
     previous:
       name: previous
       in: query
-      description: Answer with what the write replaced
+      description: Respond with the entries that the write replaced
       schema: {type: boolean}
     keyPattern:
       name: key
       in: query
-      description: Glob of keys ('*', '?', '[a-z]', '\' quotes); absent or empty means all
+      description: A glob for keys ('*', '?', '[a-z]'; '\' escapes); absent or empty means all
       allowEmptyValue: true
       schema: {type: string}
-    jsonKey: {name: json_key, in: query, schema: {type: string}, description: 'Only keys that are JSON and fit this partial JSON value, in which "_" is anything'}
-    deleted: {name: deleted, in: query, schema: {type: boolean}, description: 'Also the conflicts of which the handler, or the policy, decided that the key goes'}
+    jsonKey: {name: json_key, in: query, schema: {type: string}, description: 'Only keys that are JSON and match this partial JSON value, in which "_" matches anything'}
+    deleted: {name: deleted, in: query, schema: {type: boolean}, description: Also the conflicts that the handler or the policy resolved to a delete}
     prefix: {name: prefix, in: query, schema: {type: string}, description: 'Only keys that begin with this'}
-    from: {name: from, in: query, schema: {type: string}, description: 'The least key'}
-    to: {name: to, in: query, schema: {type: string}, description: 'Only keys before this one'}
-    limit: {name: limit, in: query, schema: {type: integer}, description: 'The most entries; 0 for all'}
-    reverse: {name: reverse, in: query, schema: {type: boolean}, description: 'Begin with the greatest key'}
-    keysOnly: {name: keys_only, in: query, schema: {type: boolean}, description: 'Entries have nothing but their keys'}
-    after: {name: after, in: query, schema: {type: string}, description: 'The `next` of the page before, from any node'}
+    from: {name: from, in: query, schema: {type: string}, description: The inclusive lower bound of the keys}
+    to: {name: to, in: query, schema: {type: string}, description: The exclusive upper bound of the keys}
+    limit: {name: limit, in: query, schema: {type: integer}, description: The maximum number of entries; 0 means all}
+    reverse: {name: reverse, in: query, schema: {type: boolean}, description: Return the keys in descending order}
+    keysOnly: {name: keys_only, in: query, schema: {type: boolean}, description: Return only the keys}
+    after: {name: after, in: query, schema: {type: string}, description: "The page cursor; `next` of the previous page, from any node"}
     valuePattern:
       name: value
       in: query
@@ -1091,43 +1109,44 @@ components:
     context:
       name: Kvnode-Context
       in: header
-      description: Replace only what the read that returned this token has seen; if it is empty, write only when the key is absent
+      description: The context of an earlier read. On an eventual table the write replaces only what that read saw; on a strong table it is a condition. If it is empty, the key must be absent.
       schema: {type: string}
     ifMatch:
       name: If-Match
       in: header
       description: |
-        Write only while the key is as one of these ETags says; a Kvnode-Context in double quotes will do, too. * means that the key exists.
-        Weak ETags, and those of other keys, never match; when there are no others, the answer is 412 with the code `bad_context`.
+        Write only if the key's ETag is one of these. A Kvnode-Context in double quotes is accepted too, and * means
+        that the key exists. Weak ETags and those of other keys never match; if no others are given, the response is 412
+        with the code `bad_context`.
       schema: {type: string}
     ifNoneMatch:
       name: If-None-Match
       in: header
-      description: Answer 304 when the key's ETag is one of these
+      description: Respond with 304 if the key's ETag is one of these
       schema: {type: string}
     ifNoneMatchAny:
       name: If-None-Match
       in: header
-      description: "*: write only when the key is absent"
+      description: "*: write only if the key is absent"
       schema: {type: string}
   headers:
     ETag:
-      description: Names the versions that stand at the key, and with siblings also what readers see of them
+      description: Identifies the key's current versions and, if it has siblings, the value that they resolve to
       schema: {type: string}
     Context:
-      description: The opaque token of what was seen of the key
+      description: Identifies what the read saw; an opaque causal context for an eventual table, and the key's version for a strong table
       schema: {type: string}
     State:
-      description: How the value came about
+      description: How the value was determined
       schema: {$ref: "#/components/schemas/State"}
     Siblings:
       description: The number of versions
       schema: {type: integer}
     Expires:
-      description: When the key ends; absent for one that stays
+      description: The key's expiry time; absent if it does not expire
       schema: {type: string, format: date-time}
     TimeLeft:
-      description: Milliseconds until the key ends, by the cluster's clock; absent for one that stays
+      description: Milliseconds until the key expires, by the cluster's clock; absent if it does not expire
       schema: {type: integer, format: int64}
   responses:
     Entries:
@@ -1144,12 +1163,12 @@ components:
         application/x-ndjson:
           schema: {type: string}
     Count:
-      description: How many keys
+      description: The number of keys
       content:
         application/json:
           schema: {type: object, required: [count], additionalProperties: false, properties: {count: {type: integer}}}
     Explanation:
-      description: What readers see at this node, who decides conflicts, and what each member has
+      description: What readers see at this node, what resolves conflicts, and which versions each member has
       content:
         application/json:
           schema:
@@ -1162,10 +1181,10 @@ components:
               handler: {$ref: "#/components/schemas/Handler"}
               members: {type: array, items: {$ref: "#/components/schemas/Holding"}}
     Problem:
-      description: An error; code says which
+      description: An error, identified by its code
       content: *problemContent
     Conflict:
-      description: The key is not as the condition says
+      description: The condition failed
       content: *problemContent
     TableInfo:
       description: The table
@@ -1173,7 +1192,7 @@ components:
         application/json:
           schema: {$ref: "#/components/schemas/TableInfo"}
     Written:
-      description: Written, and applied by as many nodes as asked for
+      description: The write was applied by as many nodes as requested
       headers:
         ETag: {$ref: "#/components/headers/ETag"}
         Kvnode-Context: {$ref: "#/components/headers/Context"}
@@ -1181,7 +1200,7 @@ components:
         application/json:
           schema: {$ref: "#/components/schemas/Written"}
     Health:
-      description: Well
+      description: Healthy
       content:
         application/json:
           schema:
@@ -1191,7 +1210,7 @@ components:
               status: {type: string, enum: [ok, ready]}
   schemas:
     Quantity:
-      description: A whole number in the unit that the parameter's name has, or a duration (30s, 7d) or size (64MB, 64MiB) with its own unit
+      description: An integer in the unit that the parameter's name gives, or a duration (30s, 7d) or size (64MB, 64MiB) with its own unit
       anyOf: [{$ref: "#/components/schemas/Uint64"}, {type: string}]
     Uint64: {type: integer, minimum: 0}
     RestoredTable:
@@ -1201,11 +1220,11 @@ components:
       properties:
         name: {type: string}
         written: {type: integer, description: Keys that were changed}
-        beside: {type: integer, description: 'Those of them that had another value, which stays'}
-        equal: {type: integer, description: Keys that were left as they are}
-        expired: {type: integer, description: Keys that were left out because they have ended; absent for none}
-        kept: {type: integer, description: 'Keys of a consistent table that were left out because they have another value; absent for none'}
-    TTL: {type: string, description: 'A time to live: seconds, a time from 1ms to 100 years such as 30m, 12h or 7d, or none'}
+        beside: {type: integer, description: "Changed keys that had a different value, which remains as a sibling"}
+        equal: {type: integer, description: Keys that already had the backup's value}
+        expired: {type: integer, description: Keys that were skipped because they have expired; absent if none}
+        kept: {type: integer, description: Keys of a strong table that were skipped because they have a different value; absent if none}
+    TTL: {type: string, description: "A time to live: a number of seconds, a duration from 1ms to 100 years such as 30m, 12h or 7d, or none"}
     Error:
       type: object
       required: [code, message]
@@ -1281,10 +1300,10 @@ components:
             - canceled
             - internal
         message: {type: string, description: What happened and what to do about it}
-        cause: {type: string, description: 'With no_quorum: disk_full if too few disks have room'}
+        cause: {type: string, description: "With no_quorum: disk_full if too few nodes have free disk space"}
         refused:
           type: object
-          description: With not_acknowledged, for a batch that only some homes have written; all keys that were not written, and why
+          description: With not_acknowledged, for a batch that only some home nodes applied; the keys that were not written, and why
           required: [keys, code, message]
           additionalProperties: false
           properties:
@@ -1297,11 +1316,12 @@ components:
     State:
       type: string
       description: |
-        single: no conflict. resolved: siblings exist, the handler or the policy decided. kept: nobody decided, the value is
-        the latest. failed: the handler answered with an error. quarantined: the handler trapped on exactly these
-        siblings. disabled: the handler is out of service. unavailable: the handler cannot run here now. Only in the journal:
-        pending: not judged yet; by_hand: it was resolved by hand; settled: what readers saw was made the only version;
-        overwritten: another write ended it, or the end of its table.
+        single: no conflict. resolved: the key has siblings, and the handler or the policy has decided. kept: nothing
+        has decided, and the value is the latest. failed: the handler returned an error. quarantined: the handler
+        trapped on exactly these siblings. disabled: the handler is disabled. unavailable: the handler cannot run at
+        this node now. Only in the journal: pending: the handler has not run yet; by_hand: resolved by hand; settled:
+        the resolved value was written back as the only version; overwritten: ended by another write, or by dropping the
+        table.
       enum: [single, resolved, kept, failed, quarantined, disabled, unavailable, pending, by_hand, settled, overwritten]
     Key:
       type: object
@@ -1320,37 +1340,37 @@ components:
       properties:
         value: {type: string}
         value_base64: {type: string, format: byte}
-        stamp: {type: string, pattern: "^[0-9]+$", description: Hybrid time as a decimal number}
+        stamp: {type: string, pattern: "^[0-9]+$", description: "The hybrid logical timestamp, in decimal"}
         time: {type: string, format: date-time}
         actor: {type: string}
-        dot: {type: string, description: Names the write}
-        deleted: {type: boolean, description: This version is a delete that stands beside what it has not seen}
-        expires: {type: string, format: date-time, description: When this version ends; it stands until all versions of its key have ended}
-        ttl_ms: {type: integer, format: int64, description: 'Milliseconds until then, if any are left; only in an entry that ends'}
+        dot: {type: string, description: Identifies the write}
+        deleted: {type: boolean, description: This version is a delete that is concurrent with its siblings}
+        expires: {type: string, format: date-time, description: The expiry time of this version; it remains a sibling until all versions of its key have expired}
+        ttl_ms: {type: integer, format: int64, description: "Milliseconds until then, if any remain; present only if the entry expires"}
     Entry:
       type: object
-      description: A key with what a reader sees of it. For a write key and value count or, without a value, siblings and base; and expires or persistent.
+      description: A key as a reader sees it. A write uses the key, the value (or else siblings and base), and expires or persistent.
       additionalProperties: false
       properties:
         key: {type: string}
         key_base64: {type: string, format: byte}
         value: {type: string}
         value_base64: {type: string, format: byte}
-        deleted: {type: boolean, description: "Siblings exist, and the handler or the policy decided that the key goes"}
+        deleted: {type: boolean, description: "The key has siblings, and the handler or the policy resolved them to a delete"}
         state: {$ref: "#/components/schemas/State"}
         siblings: {type: array, items: {$ref: "#/components/schemas/Version"}}
         base: {$ref: "#/components/schemas/Version"}
-        new: {type: boolean, description: "There is no base because there never was one: every side has made the key anew"}
+        new: {type: boolean, description: "There never was a base: each side created the key independently"}
         context: {type: string}
-        reason: {type: string, description: Why the handler's verdict is missing}
-        conflict: {type: string, description: 'The id of the conflict that the siblings are, where there are several'}
-        expires: {type: string, format: date-time, description: 'When the key ends, with the last of its versions; absent for one that stays'}
-        ttl_ms: {type: integer, format: int64, description: "Milliseconds until then, by the cluster's clock; a write ignores it beside expires, and refuses it alone"}
-        persistent: {type: boolean, description: The key stays although its table has a time to live}
-        absent: {type: boolean, description: 'The key was asked for by name, and has no version'}
+        reason: {type: string, description: Why there is no verdict}
+        conflict: {type: string, description: "The id of the conflict, if there are several siblings"}
+        expires: {type: string, format: date-time, description: "The key's expiry time, which is that of its last version; absent if it does not expire"}
+        ttl_ms: {type: integer, format: int64, description: "Milliseconds until then, by the cluster's clock. A write ignores it if expires is given, and otherwise refuses it."}
+        persistent: {type: boolean, description: The key does not expire although its table has a time to live}
+        absent: {type: boolean, description: The key was requested by name and does not exist}
     Next:
       type: object
-      description: The last line of a page that another one follows
+      description: The last line of a page that is not the last page
       required: [type, next]
       additionalProperties: false
       properties:
@@ -1358,18 +1378,18 @@ components:
         next: {type: string}
     Holding:
       type: object
-      description: What a member has of a key; versions are named by their dots
+      description: The versions of a key that one member has, identified by their dots
       required: [name, incarnation, self, connected, answered, has, lacks, outdated]
       additionalProperties: false
       properties:
         name: {type: string}
-        incarnation: {type: string, description: What the dots begin with that it writes now}
+        incarnation: {type: string, description: The prefix of the dots that the member currently writes}
         self: {type: boolean}
         connected: {type: boolean}
-        answered: {type: boolean, description: 'It has told what it has; otherwise `has` is what it has confirmed earlier'}
+        answered: {type: boolean, description: The member replied; otherwise `has` is what it has confirmed earlier}
         has: {type: array, items: {type: string}}
         lacks: {type: array, items: {type: string}}
-        outdated: {type: array, items: {type: string}, description: 'Those of `has` that another member has replaced or deleted'}
+        outdated: {type: array, items: {type: string}, description: The versions in `has` that another member has replaced or deleted}
     Change:
       type: object
       description: One line of a watch
@@ -1377,7 +1397,7 @@ components:
       additionalProperties: false
       properties:
         type: {type: string, enum: [ready, put, delete, heartbeat, end, reset, synced, progress]}
-        token: {type: string, description: Lets a watch go on after this line}
+        token: {type: string, description: "The resume token, to continue the watch after this line"}
         entry: {$ref: "#/components/schemas/Entry"}
         error: {$ref: "#/components/schemas/Error"}
     Written:
@@ -1397,11 +1417,11 @@ components:
               key: {type: string}
               key_base64: {type: string, format: byte}
               context: {type: string}
-              replaced: {type: integer, description: 'How many siblings the write has replaced, where there were any'}
+              replaced: {type: integer, description: "The number of siblings that the write replaced, if any"}
               previous: {$ref: "#/components/schemas/Entry"}
     Condition:
       type: object
-      description: It holds if all hold that it has of value, version, exists, min and max.
+      description: A test on one key. It is true if all of value, version, exists, min and max that are given match.
       additionalProperties: false
       required: [table]
       properties:
@@ -1410,13 +1430,13 @@ components:
         key_base64: {type: string, format: byte}
         value: {type: string}
         value_base64: {type: string, format: byte}
-        version: {oneOf: [{type: string}, {type: integer}], description: "That of the key's last write; 0 for an absent key"}
+        version: {oneOf: [{type: string}, {type: integer}], description: The version of the key's last write; 0 for an absent key}
         exists: {type: boolean}
-        min: {type: integer, format: int64, description: "The least number at the key; an absent one has 0"}
+        min: {type: integer, format: int64, description: The inclusive lower bound of the integer at the key; an absent key counts as 0}
         max: {type: integer, format: int64}
     Step:
       type: object
-      description: One verb on one key.
+      description: One operation on one key.
       additionalProperties: false
       required: [op, table]
       properties:
@@ -1439,14 +1459,14 @@ components:
         deletes:
           type: string
           enum: ["", hidden, visible]
-          description: "What becomes of a delete that meets a value which it has not seen, nor the value it: hidden lets the value win, visible keeps the delete as a sibling for the handler"
-        handler: {type: string, description: The plugin that judges the table's conflicts; default its namesake}
+          description: "What happens when a delete and a put are concurrent: hidden lets the put win, and visible keeps the delete as a sibling for the handler"
+        handler: {type: string, description: The plugin that resolves the table's conflicts; by default the one named like the table}
         local: {type: boolean, description: Not replicated}
-        storage: {type: string, enum: ["", memory, disk, disc], description: "Where it is kept; a new table without one is kept where the node was told to, and an answer without one means memory"}
-        sync: {type: string, description: "When a table on disc is written there: always, never, or a time such as 100ms, 10s at most; an answer without one means always"}
-        order: {type: string, enum: ["", any, home], description: "Where writes are decided: at any node, or at the home of their key; an answer without one means any"}
-        ttl: {type: string, description: "The time to live of what is written without one, such as 90, 30m or 7d, or none; an answer without one means none"}
-        consistency: {type: string, enum: ["", eventual, strong], description: "With strong a majority agrees on each write; an answer without one means eventual"}
+        storage: {type: string, enum: ["", memory, disk, disc], description: "Where the table is stored. Requests may say disk or disc; responses say disc, and may omit memory. By default the node's configuration decides."}
+        sync: {type: string, description: "When writes to a table on disk are flushed: always, never, or a duration such as 100ms, at most 10s. Responses omit always."}
+        order: {type: string, enum: ["", any, home], description: "Which node orders the writes to a key: any node, or the key's home node. Responses omit any."}
+        ttl: {type: string, description: "The time to live of keys that are written without one, such as 90, 30m or 7d, or none. Responses omit none."}
+        consistency: {type: string, enum: ["", eventual, strong], description: The kind of table. In a strong table a majority of the voters commits each write. Responses omit eventual.}
     TableInfo:
       type: object
       required: [name, epoch, options, keys, bytes, conflicts, unstable]
@@ -1457,13 +1477,13 @@ components:
         keys: {type: integer}
         bytes: {type: integer}
         conflicts: {type: integer}
-        unstable: {type: integer, description: Mutations that some known member has not confirmed}
+        unstable: {type: integer, description: Writes that some known member has not confirmed}
         active: {$ref: "#/components/schemas/Handler"}
         shadow: {$ref: "#/components/schemas/Handler"}
-        earlier: {type: array, description: 'The handlers before the active one that are installed still, the latest last', items: {$ref: "#/components/schemas/Handler"}}
-        voters: {type: array, items: {type: string}, description: "The nodes of which a consistent table needs a majority"}
+        earlier: {type: array, description: "Previous handlers whose modules are still installed, oldest first", items: {$ref: "#/components/schemas/Handler"}}
+        voters: {type: array, items: {type: string}, description: The nodes of which a strong table needs a majority}
         rejected_options: {type: array, items: {$ref: "#/components/schemas/TableOptions"}}
-        warning: {type: string, description: 'What is amiss: the handler that the table names is not installed'}
+        warning: {type: string, description: Present if the handler that the table names is not installed}
     Limits:
       type: object
       properties:
@@ -1480,7 +1500,7 @@ components:
       properties:
         plugin: {type: string}
         sha256: {type: string}
-        number: {type: integer, description: Counts the modules of this name}
+        number: {type: integer, description: The module's number among those of its name}
         epoch: {$ref: "#/components/schemas/Uint64"}
         time: {type: string, format: date-time}
         limits: {$ref: "#/components/schemas/Limits"}
@@ -1499,7 +1519,7 @@ components:
             type: object
             required: [needed, state]
             properties:
-              needed: {type: boolean, description: 'A node relies on it; the others are merely good'}
+              needed: {type: boolean, description: Nodes rely on this property; the others are only recommended}
               state: {type: string, enum: [held, broken, not applicable]}
     LogLine:
       type: object
@@ -1511,13 +1531,13 @@ components:
         sha256: {type: string, description: The module}
         level: {type: string, enum: ["", debug, info, warn, error, trap]}
         text: {type: string}
-        table: {type: string, description: On what it trapped}
+        table: {type: string, description: The table of the conflict on which the handler trapped}
         key: {type: string}
         key_base64: {type: string, format: byte}
         error: {$ref: "#/components/schemas/Error"}
     Outcome:
       type: object
-      description: How a conflict ends; the value is left out when it is long
+      description: The result of a handler for one conflict; a large value is omitted
       required: [state, verdict]
       additionalProperties: false
       properties:
@@ -1529,8 +1549,8 @@ components:
     Shadow:
       type: object
       description: |
-        What a shadow would have changed. Each conflict is compared once: `equal` and `different` add up to `compared`, `errors` and `traps` count what the
-        shadow answered.
+        What a shadow would have changed. Each conflict is compared once, so `equal` and `different` add up to
+        `compared`. `errors` and `traps` count those results of the shadow.
       required: [table, handler, compared, equal, different, errors, traps, differences]
       additionalProperties: false
       properties:
@@ -1543,13 +1563,13 @@ components:
         traps: {type: integer}
         differences:
           type: array
-          description: The latest, newest first
+          description: The most recent, newest first
           items:
             type: object
             required: [id, live, shadow, time]
             additionalProperties: false
             properties:
-              id: {type: string, description: Names the conflict in the journal}
+              id: {type: string, description: Identifies the conflict in the journal}
               key: {type: string}
               key_base64: {type: string, format: byte}
               live: {$ref: "#/components/schemas/Outcome"}
@@ -1557,17 +1577,17 @@ components:
               time: {type: string, format: date-time}
     CheckSummary:
       type: object
-      description: How many laws a handler must hold and how many are merely good, and how many of each were held
+      description: The number of required (needed) and recommended (good) properties, and how many of each passed
       required: [needed, needed_held, good, good_held]
       properties:
         needed: {type: integer}
         needed_held: {type: integer}
         good: {type: integer}
         good_held: {type: integer}
-        other_limits: {type: boolean, description: The report names other limits than those that the module is installed with}
+        other_limits: {type: boolean, description: The module was checked with limits other than those it is installed with}
     RunStats:
       type: object
-      description: What came of a module's runs at this node
+      description: Statistics of a module's runs at this node
       required: [runs, values, deletes, keeps, errors, traps, failures, fuel, took_ns]
       properties:
         runs: {$ref: "#/components/schemas/Uint64"}
@@ -1585,20 +1605,20 @@ components:
       properties:
         name: {type: string}
         sha256: {type: string}
-        number: {type: integer, description: Counts the modules of this name}
+        number: {type: integer, description: The module's number among those of its name}
         limits: {$ref: "#/components/schemas/Limits"}
         rewriter: {type: integer}
         checked: {$ref: "#/components/schemas/CheckSummary"}
         check: {$ref: "#/components/schemas/Check"}
-        imports: {type: array, description: 'Functions of the host that it uses', items: {type: string}}
+        imports: {type: array, description: The host functions that the module uses, items: {type: string}}
         runs: {$ref: "#/components/schemas/RunStats"}
         size: {type: integer}
         installed: {type: string, format: date-time}
-        builtin: {type: boolean, description: The handler that this node brings along under the name}
-        here: {type: boolean, description: All its bytes have arrived at this node}
+        builtin: {type: boolean, description: The module is this node's built-in handler of that name}
+        here: {type: boolean, description: The whole module has been replicated to this node}
         tables: {type: array, nullable: true, items: {type: string}}
-        candidate_for: {type: array, description: 'Tables that go on with another module of this name, or have disabled theirs', items: {type: string}}
-        shadows: {type: array, description: 'Tables in which it runs without effect', items: {type: string}}
+        candidate_for: {type: array, description: "Tables that use another module of this name, or whose handler is disabled", items: {type: string}}
+        shadows: {type: array, description: Tables whose shadow it is, items: {type: string}}
     Conflict:
       type: object
       required: [id, table, versions, state, verdict, time, open]
@@ -1612,16 +1632,16 @@ components:
         value_base64: {type: string, format: byte}
         versions: {type: array, items: {$ref: "#/components/schemas/Version"}}
         base:
-          description: What all versions have overwritten, if there is one and it is known
+          description: The common ancestor of the versions, if there is one and it is known
           allOf: [{$ref: "#/components/schemas/Version"}]
-        new: {type: boolean, description: "There is no base because there never was one: every side has made the key anew"}
+        new: {type: boolean, description: "There never was a base: each side created the key independently"}
         state: {$ref: "#/components/schemas/State"}
         verdict: {type: string, enum: ["", value, delete, keep, error, trap, policy]}
         reason: {type: string}
         recorded:
           description: |
-            The verdict on record, where state, verdict, value and reason tell of an open conflict that the handler which gave it is disabled, is not in force
-            any more, or cannot run now
+            The verdict on record, if it no longer applies: the conflict is open, and the handler that gave the verdict
+            is disabled, has been replaced or cannot run now
           allOf: [{$ref: "#/components/schemas/Outcome"}]
         plugin: {type: string}
         sha256: {type: string}
@@ -1646,22 +1666,22 @@ components:
         uptime: {type: string}
         release:
           type: integer
-          description: What the node understands of what others write and send; 1 also where that is not known. Nodes of the first release leave it out
-        disc: {type: boolean, description: "The node keeps tables on disc, and counts for the levels of their writes"}
+          description: The node's feature level; 1 if unknown. Nodes of the first release omit it.
+        disc: {type: boolean, description: "The node stores tables on disk, and counts towards the acknowledgement level of writes to them"}
         disk_full: {type: boolean, description: Only the reserve is left on the disk of this connected node}
         seat: {$ref: "#/components/schemas/Seat"}
     Seat:
       type: object
-      description: One copy of the consistent tables
+      description: One replica of the strong tables
       required: [node, votes, leads, connected, lost, lag]
       properties:
         node: {type: string}
         votes: {type: boolean}
         leads: {type: boolean}
         connected: {type: boolean}
-        lost: {type: boolean, description: The node has come back with another disc than this one}
-        lag: {type: integer, description: By how many transactions a connected copy is behind the foremost}
-        behind: {type: boolean, description: The copy lacks entries that this node applied seconds ago}
+        lost: {type: boolean, description: The node has come back without the data directory that held this replica}
+        lag: {type: integer, description: The number of transactions by which a connected replica trails the most advanced one}
+        behind: {type: boolean, description: The replica lacks entries that this node applied seconds ago}
     ClusterHealth:
       type: object
       properties:
@@ -1677,8 +1697,8 @@ components:
               name: {type: string}
               http: {type: string}
               health: {type: string, enum: [healthy, degraded, unavailable]}
-              problems: {type: array, items: {type: string}, description: What is wrong or waited for}
-              notes: {type: array, items: {type: string}, description: "What is worth knowing, such as what depends on this one node"}
+              problems: {type: array, items: {type: string}, description: What is wrong or still pending}
+              notes: {type: array, items: {type: string}, description: "Information that does not affect health, such as what depends on this one node"}
     Status:
       type: object
       required:
@@ -1691,32 +1711,32 @@ components:
         uptime_ns: {type: integer}
         restarts: {type: integer}
         members: {type: array, items: {$ref: "#/components/schemas/Member"}}
-        release: {type: integer, description: The latest that every known member understands; what it has brought is in use}
+        release: {type: integer, description: The highest feature level that every known member understands}
         tables: {type: integer}
         keys: {type: integer}
         conflicts: {type: integer}
-        incarnations: {type: integer, description: 'Incarnations, dead ones included, that the longest of the replicas'' clocks names'}
+        incarnations: {type: integer, description: "The number of entries in the largest vector clock, including incarnations that have stopped"}
         clock_bytes: {type: integer, description: Size of that clock in bytes}
-        disc: {type: string, description: 'What is wrong with the disc of the node, and what may be lost with it; absent when nothing is'}
+        disc: {type: string, description: "A problem with the node's disk, and the data that may be lost with it; absent if there is none"}
         consistent:
           type: object
-          description: How the node's copy of the consistent tables is; absent where there are none
+          description: The node's replica of the strong tables; absent if there are none
           required: [version]
           properties:
             version: {type: integer}
-            leader: {type: string, description: The node that this one follows; absent while it knows none}
+            leader: {type: string, description: The Raft leader; absent while none is known}
             problem: {type: string, description: Why the node cannot serve these tables; absent when it can}
-        network: {type: string, description: What is wrong with the external NATS that the node uses; absent when nothing is}
+        network: {type: string, description: A problem with the external NATS server that the node uses; absent if there is none}
         certificates_ending:
           type: object
-          description: When the node's certificates expire that have less than a week left, by their use (http, route or nats)
+          description: The expiry times of the node's certificates that have less than a week left, by use (http, route or nats)
           additionalProperties: {type: string, format: date-time}
-        exposed: {type: boolean, description: The node lets in everybody at an address beyond loopback}
-        routes: {type: string, enum: [plain, switching, tls], description: How what travels between nodes is protected}
+        exposed: {type: boolean, description: The node accepts anyone on an address other than loopback}
+        routes: {type: string, enum: [plain, switching, tls], description: How traffic between nodes is protected}
         users: {type: string, description: Fingerprint of the node's users; absent when it has none}
         other_users:
           type: object
-          description: The connected members whose users are not those of this node, by name
+          description: The connected members whose users differ from this node's, by name
           additionalProperties: {type: string, enum: [different, none, unknown]}
         findings: {type: integer, description: What the self-audit has found since this incarnation began}
-        digest: {type: string, description: Equal on two nodes when they know the same mutations}
+        digest: {type: string, description: Equal on two nodes that have seen the same writes to all eventual tables}
