@@ -91,7 +91,7 @@ func TestCommentsStayWithTheirUsers(t *testing.T) {
 	require.NotContains(t, string(raw), "May")
 }
 
-// FuzzParse holds that a file is refused, or can be written again.
+// FuzzParse checks that any file that parses can be encoded again.
 func FuzzParse(f *testing.F) {
 	f.Add(commented)
 	f.Add(root + `  - {name: "null", read: ["?", "-", ".inf", "[a-z]"]}`)

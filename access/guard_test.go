@@ -17,7 +17,7 @@ import (
 
 const root = "users:\n  - {name: root, certificate: true, admin: ['*']}\n"
 
-// open returns a guard of root and one more user, and what puts another in that one's place.
+// open returns a guard with root and one more user, and a function that replaces that user.
 func open(tb testing.TB, fields string) (g *access.Guard, reload func(fields string) error) {
 	tb.Helper()
 	path := filepath.Join(tb.TempDir(), "users.yaml")

@@ -10,7 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// counting returns passwords whose hashes are themselves, and are done once the gate is closed.
+// counting returns a verifier for which each password is its own hash, and which blocks until the
+// gate is closed.
 func counting() (p *passwords, begun *atomic.Int64, gate chan struct{}) {
 	p, begun, gate = newPasswords(), new(atomic.Int64), make(chan struct{})
 	p.compare = func(hash, password string) bool {

@@ -56,9 +56,11 @@ const (
 	Overwritten State = "overwritten"
 )
 
-// Version is one version of a key: its only one, or one of several siblings. In an eventual table,
-// Stamp is the hybrid logical timestamp of the write and Time its wall-clock part, Actor is the
-// incarnation of the node that made it, and Dot identifies the write uniquely.
+// Version is one version of a key: its only one, or one of several siblings.
+//
+// In an eventual table, Stamp is the hybrid logical timestamp of the write and Time its wall-clock
+// part, Actor is the incarnation of the node that made it, and Dot identifies the write uniquely.
+// In a strong table Dot is the key's version number, and the other three are zero.
 type Version struct {
 	Value []byte          `json:"value"`
 	Stamp clock.Timestamp `json:"stamp"`

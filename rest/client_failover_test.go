@@ -17,7 +17,7 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// fakeNode is a node that does what a test says, and counts what it is asked beside probes.
+// fakeNode is a scripted node that counts the requests other than probes.
 type fakeNode struct {
 	*httptest.Server
 
@@ -62,7 +62,8 @@ func refusesWith(code string) http.HandlerFunc {
 	}
 }
 
-// refusing returns an address at which nobody listens or can begin to: the near end of a connection.
+// refusing returns an address that refuses connections and that no other test can bind: the local
+// end of a connection.
 func refusing(t *testing.T) string {
 	t.Helper()
 	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", newFakeNode(t, accepting, accepting).Listener.Addr().String())
@@ -79,7 +80,7 @@ func clientWith(t *testing.T, config rest.ClientConfig) *rest.Client {
 	return client
 }
 
-// patientClient takes no node for silent, however busy the machine is.
+// patientClient never considers a node silent, however busy the machine is.
 func patientClient(t *testing.T, addrs ...string) *rest.Client {
 	t.Helper()
 	return clientWith(t, rest.ClientConfig{Addrs: addrs, Patience: time.Hour})

@@ -17,8 +17,8 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// scripted starts a server that is ready until it answers a request with answer. With freezes it then says
-// nothing more, to any request.
+// scripted starts a server that is ready until it has responded to a request with answer. If
+// freezes is set, it then stops responding to all requests.
 func scripted(t *testing.T, freezes bool, answer http.HandlerFunc) string {
 	t.Helper()
 	var isFrozen atomic.Bool
@@ -49,7 +49,8 @@ func saying(text string) http.HandlerFunc {
 	}
 }
 
-// impatient returns a client, and a context that only keeps a broken one from hanging.
+// impatient returns a client with a short Patience, and a context whose deadline only keeps a
+// broken client from hanging.
 func impatient(t *testing.T, timeout time.Duration, addrs ...string) (context.Context, *rest.Client) {
 	t.Helper()
 	client, err := rest.NewClientWith(rest.ClientConfig{Addrs: addrs, Patience: timeout})
@@ -112,7 +113,7 @@ func TestSlowNodeThatAnswersHealthChecksIsWaitedFor(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/healthz" {
 			checked <- struct{}{}
-			http.NotFound(w, r) // as a proxy does that passes only /v1 on
+			http.NotFound(w, r) // like a proxy that forwards only /v1
 			return
 		}
 		for range 7 { // more than the five intervals after which a silent node is given up
@@ -156,7 +157,7 @@ func TestFollowMovesOnFromANodeThatIsFrozenOrCutOff(t *testing.T) {
 	}
 }
 
-// disconnectedPeerStore is a node that is not ready, and has lost the peer to which it passes requests on.
+// disconnectedPeerStore is a node that is not ready, and whose ready peer has disconnected.
 type disconnectedPeerStore struct {
 	kv.Store
 

@@ -178,7 +178,8 @@ func TestAnotherProtocolThanHTTPIsNamedSoAndNotShown(t *testing.T) {
 	require.ErrorIs(t, err, rest.ErrUnreachable, "silence is no protocol")
 }
 
-// serveRaw returns an address where every connection is greeted, whatever it asks, and ends when the client leaves.
+// serveRaw returns an address where every connection is greeted, whatever it asks, and ends when
+// the client leaves.
 func serveRaw(t *testing.T, greeting string) string {
 	t.Helper()
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")

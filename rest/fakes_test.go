@@ -17,14 +17,14 @@ import (
 	"github.com/kvnode/kvnode/rest/resttest"
 )
 
-// keyEchoStore answers a read with what was asked for.
+// keyEchoStore responds to a read with the table and key that were requested.
 type keyEchoStore struct{ *resttest.Store }
 
 func (s keyEchoStore) Get(_ context.Context, table, key string) (kv.Entry, error) {
 	return kv.Entry{Key: key, Value: []byte(table + "\x00" + key)}, nil
 }
 
-// resolvedStore shows keys with siblings as a handler decided.
+// resolvedStore shows keys with siblings as if a handler had resolved them.
 type resolvedStore struct {
 	*resttest.Store
 
@@ -66,7 +66,7 @@ func conflict(t *testing.T, store *resttest.Store) {
 	}
 }
 
-// failing breaks every match and every watch off after the first step.
+// failing fails every match and watch after the first element.
 type failing struct{ *resttest.Store }
 
 func (f failing) Match(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Entry, error] {
@@ -80,7 +80,7 @@ func (f failing) Match(ctx context.Context, table string, p kv.Pattern) iter.Seq
 	}
 }
 
-// panicking has a defect.
+// panicking is a store with a bug.
 type panicking struct{ *resttest.Store }
 
 func (panicking) Tables(context.Context) ([]kv.TableInfo, error) { panic("a defect") }
@@ -115,7 +115,7 @@ func serveText(t *testing.T, status int, body string) string {
 	return strings.TrimPrefix(server.URL, "http://")
 }
 
-// newPlainClient returns a client that nobody checks.
+// newPlainClient returns a client whose traffic is not validated against the OpenAPI document.
 func newPlainClient(t *testing.T, addr string) *rest.Client {
 	t.Helper()
 	client, err := rest.NewClient(addr)

@@ -49,7 +49,8 @@ func addRequests(f *testing.F) {
 	}
 }
 
-// serveFuzzed answers what net/http takes for a request; a token replaces the request's credentials.
+// serveFuzzed serves the input if net/http parses it as a request. A token replaces the request's
+// credentials.
 func serveFuzzed(t *testing.T, config rest.Config, token, line, headers, body string) (*http.Request, *httptest.ResponseRecorder) {
 	t.Helper()
 	r, err := http.ReadRequest(bufio.NewReader(strings.NewReader(line + " HTTP/1.1\r\nHost: localhost\r\n" + headers + "\r\n\r\n")))
@@ -118,7 +119,8 @@ func FuzzUnpackModule(f *testing.F) {
 	})
 }
 
-// FuzzAnswerJSON holds that a client refuses an answer, or reads what can be sent and read again.
+// FuzzAnswerJSON checks that the client either refuses a response, or decodes it to something that
+// survives a round trip.
 func FuzzAnswerJSON(f *testing.F) {
 	f.Add([]byte(`{"key":"k","value_base64":"/w==","siblings":[{"value":"a"}],"versions":[{"deleted":true}],"differences":[{"key":"k"}]}`))
 	f.Fuzz(func(t *testing.T, raw []byte) {

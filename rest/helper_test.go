@@ -24,8 +24,8 @@ import (
 	"github.com/kvnode/kvnode/rest/resttest"
 )
 
-// start serves the store and returns the server's address. All traffic of http.DefaultTransport goes unchecked, that of a client from newClient
-// is held against the OpenAPI document.
+// start serves the store and returns the server's address. Only the traffic of a client from
+// newClient is validated against the OpenAPI document.
 func start(tb testing.TB, store rest.Store, change ...func(*rest.Config)) string {
 	tb.Helper()
 	config := rest.Config{Store: store}
@@ -56,7 +56,8 @@ func table(t *testing.T) (*resttest.Store, string) {
 	return store, start(t, store)
 }
 
-// newClient returns a client whose requests and answers are held against the OpenAPI document.
+// newClient returns a client whose requests and responses are validated against the OpenAPI
+// document.
 func newClient(t *testing.T, addr string) *rest.Client {
 	t.Helper()
 	checked := httptest.NewServer(&checker{t: t, addr: addr, router: newRouter(t)})
@@ -82,7 +83,7 @@ func newRouter(t *testing.T) routers.Router {
 	return router
 }
 
-// checker stands between a client and a server and fails the test when either breaks the OpenAPI document.
+// checker is a proxy that fails the test if the client or the server violates the OpenAPI document.
 type checker struct {
 	t      *testing.T
 	addr   string
@@ -155,7 +156,7 @@ func (c *checker) checkResponse(input *openapi3filter.RequestValidationInput, re
 	}
 }
 
-// copy passes streams on line by line, each held against the schema of a change or an entry.
+// copy forwards a stream line by line, and validates each line against its schema.
 func (c *checker) copy(w http.ResponseWriter, body io.Reader, lines bool) {
 	if !lines {
 		_, _ = io.Copy(w, body)
@@ -199,14 +200,14 @@ func (c *checker) document() *openapi3.T {
 	return doc
 }
 
-// answer is what a plain HTTP request brought back.
+// answer is the response to a raw HTTP request.
 type answer struct {
 	status int
 	header http.Header
 	body   string
 }
 
-// do sends a request as it is written: the target is not cleaned, the headers are pairs.
+// do sends a raw request. The target is not cleaned, and the headers are pairs of name and value.
 func do(t *testing.T, addr, method, target, body string, headers ...string) answer {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+addr+target, strings.NewReader(body))

@@ -286,7 +286,8 @@ type Load struct {
 	Refused uint64
 	// Connections counts the open connections that Serve has accepted.
 	Connections int
-	// Unauthenticated, Forbidden and Throttled count the requests that were refused with the errors of package access.
+	// Unauthenticated, Forbidden and Throttled count the requests that were refused with the errors
+	// of package access.
 	Unauthenticated, Forbidden, Throttled uint64
 }
 

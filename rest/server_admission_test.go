@@ -18,7 +18,7 @@ import (
 	"github.com/kvnode/kvnode/rest/resttest"
 )
 
-// stalled takes puts, and answers none until it is released.
+// stalled blocks every put until it is released.
 type stalled struct {
 	*resttest.Store
 
@@ -61,7 +61,7 @@ func serve(t *testing.T, config rest.Config) (*rest.Server, string) {
 	return server, listener.Addr().String()
 }
 
-// putLater puts a value of so many bytes in a goroutine, and waits until it is at the store.
+// putLater puts a value of the given size in a goroutine, and waits until it has reached the store.
 func (s stalled) putLater(t *testing.T, addr, key string, size int) <-chan error {
 	t.Helper()
 	client := newPlainClient(t, addr)
@@ -160,7 +160,7 @@ func TestMoreWatchesThanTheLimitAreRefused(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// watchSilently opens a watch of the table t whose client reads nothing but the first line of the answer, and no more than it must.
+// watchSilently opens a watch on the table t, and reads only the first line of the response.
 func watchSilently(t *testing.T, addr string) {
 	t.Helper()
 	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", addr)
@@ -209,7 +209,7 @@ func TestWatchThatDoesNotKeepUpIsToldSo(t *testing.T) {
 	store, addr := table(t)
 	changes, err := newPlainClient(t, addr).Watch(t.Context(), "t", kv.Pattern{Key: "*"})
 	require.NoError(t, err)
-	for batch := range 14 { // more than sockets take, and the engine remembers for watches
+	for batch := range 14 { // more than the socket buffers and the engine's watch buffer hold
 		kvs := make([]kv.KV, 10_000)
 		for i := range kvs {
 			kvs[i].Key = fmt.Sprintf("%02d%0*d", batch, kv.MaxKeyBytes>>(batch/2)-2, i)

@@ -22,7 +22,8 @@ import (
 	"github.com/kvnode/kvnode/rest/resttest"
 )
 
-// guarded is a store with the tables t and payroll, and the users root, by certificate, and anna, by token.
+// guarded is a store with the tables t and payroll, and the users root, by certificate, and anna,
+// by token.
 type guarded struct {
 	*resttest.Store
 

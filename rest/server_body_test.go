@@ -17,7 +17,7 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// persistentSender is a client that reads nothing before it has sent all.
+// persistentSender is a client that reads nothing until it has sent its whole body.
 type persistentSender struct {
 	t    *testing.T
 	conn net.Conn
@@ -32,7 +32,7 @@ func newPersistentSender(t *testing.T, addr string) persistentSender {
 	return persistentSender{t: t, conn: conn, in: bufio.NewReader(conn)}
 }
 
-// begin sends the head of a request with a body of so many bytes.
+// begin sends the headers of a request with a body of the given size.
 func (s persistentSender) begin(method, target string, size int, headers ...string) {
 	s.t.Helper()
 	_, err := fmt.Fprintf(s.conn, "%s %s HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n%s\r\n", method, target, size, strings.Join(headers, ""))
@@ -108,7 +108,7 @@ func TestServerThatClosesDoesNotWaitForTheRestOfARequest(t *testing.T) {
 	require.NoError(t, server.Close(ctx))
 }
 
-// slow is a store whose deletes take their time, unless the request ends.
+// slow is a store whose deletes block for a while, unless the request is canceled.
 type slow struct {
 	rest.Store
 

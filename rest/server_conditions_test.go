@@ -55,7 +55,8 @@ func TestForeignTagIsABadContextForTheClient(t *testing.T) {
 	require.Equal(t, rest.ExitUsage, rest.ProblemOf(err).Exit)
 }
 
-// busy is a store of which every read is followed by a write of somebody else, for some time. It is no kv.Updater.
+// busy is a store in which, for a while, every read is followed by another client's write. It is
+// not a kv.Updater.
 type busy struct {
 	rest.Store
 
@@ -118,7 +119,7 @@ func TestHeadHasTheHeadersOfGetAndEndsAtOnce(t *testing.T) {
 		get.Header.Del("Date")
 		head.Header.Del("Date")
 		if head.Header.Get("Content-Length") == "" {
-			get.Header.Del("Content-Length") // nobody has counted (RFC 9110, section 9.3.2)
+			get.Header.Del("Content-Length") // the length was not computed (RFC 9110, section 9.3.2)
 		}
 		require.Equal(t, get.Header, head.Header, path)
 	}

@@ -37,7 +37,7 @@ func TestHeadersHaveALimit(t *testing.T) {
 	}
 }
 
-// pipeListener accepts connections in memory, for which time can be made up.
+// pipeListener accepts in-memory connections, which work with the fake clock of synctest.
 type pipeListener chan net.Conn
 
 func (l pipeListener) Addr() net.Addr { return &net.UnixAddr{} }

@@ -131,7 +131,7 @@ func TestSiblingsAreWrittenWhereAnEntryHasNoValue(t *testing.T) {
 		body   string
 		status int
 	}{
-		{`{"key":"k","value":"v","siblings":[{"value":"1"},{"value":"2"}],"base":{"value":"0"}}`, http.StatusOK}, // who writes back what was read means the value
+		{`{"key":"k","value":"v","siblings":[{"value":"1"},{"value":"2"}],"base":{"value":"0"}}`, http.StatusOK}, // an entry that is written back as it was read stores its value
 		{`{"key":"k","siblings":[{"value":"1"},{}]}`, http.StatusBadRequest},
 	} {
 		got := do(t, addr, http.MethodPost, "/v1/tables/t/entries", `{"entries":[`+c.body+`]}`, "Content-Type", "application/json")
@@ -143,7 +143,8 @@ func TestSiblingsAreWrittenWhereAnEntryHasNoValue(t *testing.T) {
 	}
 }
 
-// TestNodesOfTheFirstReleaseAreToldFromLater holds the client against what the first release answers.
+// TestNodesOfTheFirstReleaseAreToldFromLater tests the client against responses of the first
+// release.
 func TestNodesOfTheFirstReleaseAreToldFromLater(t *testing.T) {
 	t.Parallel()
 	for _, message := range []string{
@@ -221,7 +222,7 @@ func keysOf(t *testing.T, client *rest.Client, p kv.Pattern) []string {
 		require.NoError(t, err)
 		keys = append(keys, e.Key)
 	}
-	slices.Sort(keys) // those of a set come as they come
+	slices.Sort(keys) // a set has no order
 	return keys
 }
 

@@ -12,7 +12,8 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// silent returns an address that takes no connection and refuses none: its backlog is full.
+// silent returns an address that neither accepts nor refuses connections, because its backlog is
+// full.
 func silent(t *testing.T) string {
 	t.Helper()
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)

@@ -22,7 +22,7 @@ import (
 
 const keysOfT = "/v1/tables/t/keys/"
 
-// echoStore is a store whose answers tell what it was asked, and depend on nothing else.
+// echoStore is a store whose responses depend only on the request, and echo it.
 type echoStore struct {
 	kv.Store
 
@@ -61,7 +61,7 @@ func (echoStore) Delete(_ context.Context, table string, _ []string, opts ...kv.
 	return kv.Written{Acked: len(opts), Contexts: []string{table}}, nil
 }
 
-// hijackServer is a server of a mirror, in a bubble.
+// hijackServer serves an echoStore inside a synctest bubble.
 type hijackServer struct {
 	*rest.Server
 	echoStore
@@ -91,7 +91,7 @@ func (l hijackServer) dial() wire {
 	return wire{client, bufio.NewReader(client)}
 }
 
-// hijacked returns a connection that net/http has given up.
+// hijacked returns a connection that is on the fast path.
 func (l hijackServer) hijacked(t *testing.T, headers ...string) wire {
 	t.Helper()
 	synctest.Wait()
@@ -110,7 +110,7 @@ func (w wire) warmUp(t *testing.T, headers ...string) {
 	}
 }
 
-// say sends pieces, and returns when the server has done all that it can.
+// say sends the pieces, and returns once the server is idle.
 func (w wire) say(pieces ...string) {
 	go func() {
 		for _, piece := range pieces {
@@ -277,7 +277,8 @@ func TestACertificateStillAppliesAfterItsConnectionIsHijacked(t *testing.T) {
 	}
 }
 
-// flappingStore is a mirror that says so many times more that it is ready, and then names a peer.
+// flappingStore is an echoStore that reports being ready a given number of times, and then names a
+// peer.
 type flappingStore struct {
 	echoStore
 

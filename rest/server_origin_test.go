@@ -18,7 +18,7 @@ func TestOnlyLoopbackPagesWriteToALoopbackNodeWithoutUsers(t *testing.T) {
 		"": 200, "http://localhost:7070": 200, "http://127.0.0.1": 200, "http://[::1]:7070": 200, "https://kv.localhost": 200,
 		"http://page.example:7070": 403, "http://localhost.example": 403, "http://127.0.0.1.example": 403, "null": 403,
 	} {
-		headers := append(g.bearer(), "Origin", origin, "Sec-Fetch-Site", "same-origin") // as a page whose name leads here
+		headers := append(g.bearer(), "Origin", origin, "Sec-Fetch-Site", "same-origin") // like a page whose name resolves to this machine
 		require.Equal(t, want, do(t, open, "PUT", "/v1/tables/t/keys/k", "v", headers...).status, origin)
 		require.Equal(t, http.StatusOK, do(t, closed, "PUT", "/v1/tables/t/keys/k", "v", headers...).status, origin)
 	}

@@ -62,7 +62,7 @@ func TestACheckReportTravelsWithTheModuleAndIsShownWithIt(t *testing.T) {
 
 func TestACheckReportMayHaveBeenSavedAgainByAnEditor(t *testing.T) {
 	t.Parallel()
-	client, err := rest.NewClient(start(t, resttest.New(t))) // the validator of the description takes no marks
+	client, err := rest.NewClient(start(t, resttest.New(t))) // the OpenAPI validator does not accept byte order marks
 	require.NoError(t, err)
 	defer client.Close()
 	module := []byte("\x00asm\x01")
@@ -148,7 +148,7 @@ func TestTheHandlerOfATableIsActivatedRolledBackAndDisabled(t *testing.T) {
 	}
 }
 
-// packed is a module as gzip packs it.
+// packed returns a module compressed with gzip.
 func packed(t *testing.T, module []byte) []byte {
 	t.Helper()
 	var out bytes.Buffer
@@ -265,14 +265,14 @@ func TestTheLogOfHandlersIsReadAndFollowed(t *testing.T) {
 	client := newClient(t, addr)
 	plugin, err := store.InstallPlugin(t.Context(), "h", []byte("\x00asm"), kv.Limits{})
 	require.NoError(t, err)
-	require.Empty(t, headerLines(t, client, "", 1), "nobody has said anything")
+	require.Empty(t, readLines(t, client, "", 1), "nobody has said anything")
 	at := time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC)
 	printed := kv.LogLine{Time: at, SHA256: plugin.SHA256, Level: "info", Text: "hello"}
 	trapped := kv.LogLine{Time: at, Node: "b", SHA256: "ff", Level: kv.LevelTrap, Text: "unreachable", Table: "t", Key: "\xff"}
 	store.Say(printed)
 	store.Say(trapped)
-	require.Equal(t, []kv.LogLine{printed, trapped}, headerLines(t, client, "", 2))
-	require.Equal(t, []kv.LogLine{printed}, headerLines(t, client, "h", 1))
+	require.Equal(t, []kv.LogLine{printed, trapped}, readLines(t, client, "", 2))
+	require.Equal(t, []kv.LogLine{printed}, readLines(t, client, "h", 1))
 	_, err = client.HandlerLog(t.Context(), "nosuch", true)
 	require.ErrorIs(t, err, kv.ErrNoPlugin)
 
@@ -299,8 +299,8 @@ func TestTheLogOfHandlersIsReadAndFollowed(t *testing.T) {
 	require.Equal(t, 3, n)
 }
 
-// headerLines reads so many lines.
-func headerLines(t *testing.T, client *rest.Client, plugin string, n int) []kv.LogLine {
+// readLines reads the given number of lines.
+func readLines(t *testing.T, client *rest.Client, plugin string, n int) []kv.LogLine {
 	t.Helper()
 	var out []kv.LogLine
 	lines, err := client.HandlerLog(t.Context(), plugin, false)

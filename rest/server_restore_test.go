@@ -28,7 +28,7 @@ func (s listingStore) Restore(context.Context, io.ReadSeeker, ...kv.RestoreOptio
 	return kv.Restored{Tables: []kv.RestoredTable{}, Plugins: []string{}}, err
 }
 
-// What has no name during a restore cannot be left behind by a kill.
+// A file that is already unlinked cannot be left behind by a kill.
 func TestRestoreSpoolsToAFileWithoutAName(t *testing.T) {
 	store := listingStore{Store: resttest.New(t), files: make(chan []os.DirEntry, 1)}
 	t.Setenv("TMPDIR", t.TempDir())

@@ -102,7 +102,8 @@ func TestANodeThatIsNotReadyForwardsBackupsAndRestores(t *testing.T) {
 	require.Equal(t, 1, out.Tables[0].Equal)
 }
 
-// TestALargeBodyTakesLongerThanARequestMay sends a backup in pieces, each within the time of a request, and all of them not.
+// TestALargeBodyTakesLongerThanARequestMay sends a backup in pieces. Each arrives within the
+// request timeout, but all together do not.
 func TestALargeBodyTakesLongerThanARequestMay(t *testing.T) {
 	t.Parallel()
 	store, addr := table(t)
@@ -123,7 +124,7 @@ func TestALargeBodyTakesLongerThanARequestMay(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// paused takes its time.
+// paused is a reader that is slow.
 type paused struct{ io.Reader }
 
 func (p paused) Read(b []byte) (int, error) {
@@ -164,7 +165,7 @@ func TestANodeOfAnEarlierReleaseMakesNoBackups(t *testing.T) {
 	require.ErrorIs(t, err, rest.ErrOlderNode)
 }
 
-// blockedWriter keeps the first piece that it is given until it may go on.
+// blockedWriter blocks in its first write until it is resumed.
 type blockedWriter struct {
 	begun  chan struct{}
 	resume chan struct{}
@@ -213,7 +214,7 @@ func TestAServerThatClosesDoesNotWaitForSlowClients(t *testing.T) {
 		<-slow.begun
 		begun := time.Now()
 		require.NoError(t, server.Close(t.Context()), name)
-		require.Less(t, time.Since(begun), 10*time.Second, name) // and not the 15 s that a client may take nothing
+		require.Less(t, time.Since(begun), 10*time.Second, name) // well below the 15 s for which a client may stop reading
 		require.NoError(t, <-served)
 		close(slow.resume)
 		err = <-ended

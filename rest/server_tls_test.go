@@ -34,7 +34,7 @@ func newTestCA(t *testing.T) testCA {
 	return a
 }
 
-// trusting returns a source that trusts the authority and has the pair, if any.
+// trusting returns a source that trusts the CA and has the key pair, if any.
 func (a testCA) trusting(t *testing.T, name string, pair certs.Pair) *certs.Source {
 	t.Helper()
 	files := certs.Files{CA: filepath.Join(a.dir, "ca")}

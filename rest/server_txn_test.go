@@ -17,7 +17,7 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// countingTransactor is a store that counts its transactions, and agrees to all.
+// countingTransactor is a store that accepts and counts transactions.
 type countingTransactor struct {
 	kv.Store
 
@@ -73,7 +73,7 @@ func TestSessionsAreBoundedInTimeAndBytesAndCommitOnce(t *testing.T) {
 	})
 }
 
-// lateTransactor is a store that begins a session only when its time is over.
+// lateTransactor is a store that starts a session only after its timeout.
 type lateTransactor struct{ kv.Store }
 
 func (lateTransactor) Converse(ctx context.Context, run func(kv.TxnPart) error) (uint64, error) {
@@ -84,7 +84,7 @@ func (lateTransactor) Converse(ctx context.Context, run func(kv.TxnPart) error) 
 func TestSessionThatExpiresAtOnceIsNotAnInternalError(t *testing.T) {
 	t.Parallel()
 	addr := start(t, lateTransactor{})
-	for range 20 { // the first turn and the deadline race
+	for range 20 { // the first call races with the deadline
 		got := do(t, addr, http.MethodPost, "/v1/txn/sessions?timeout_ms=1", "")
 		require.Equal(t, http.StatusOK, got.status, got.body)
 	}

@@ -16,8 +16,8 @@ func Elements(array []byte) iter.Seq[[]byte] {
 	}
 }
 
-// Members yields the name and the raw value of each member of an object, repeated ones included. The text
-// must be a valid JSON object. The slices may be parts of it.
+// Members yields the name and the raw value of each member of an object, repeated ones included.
+// The text must be a valid JSON object. The slices may be parts of it.
 func Members(object []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func(name, value []byte) bool) {
 		w := walker{text: object}

@@ -1,9 +1,10 @@
-// Package strictjson decodes JSON like encoding/json, but refuses what that package would silently ignore:
+// Package strictjson decodes JSON like encoding/json, but refuses what that package would silently
+// ignore:
 //
 //   - a field that the target does not have;
 //   - a field that is given twice, also in another letter case (encoding/json keeps the last one);
-//   - null in a field tagged `strict:"nonnull"`, and null or "" in one tagged `strict:"nonempty"`. The tag
-//     of an embedded struct applies to all its fields.
+//   - null in a field tagged `strict:"nonnull"`, and null or "" in one tagged `strict:"nonempty"`.
+//     The tag of an embedded struct applies to all its fields.
 //
 // A single field may be written in any letter case, as in encoding/json. Values that decode themselves
 // (json.Unmarshaler), maps and interfaces are the user's data and are not inspected.
@@ -56,7 +57,8 @@ func Decode(text []byte, v any) error {
 	return nil
 }
 
-// walker reads a text that is known to be valid JSON, side by side with the type that it is decoded into.
+// walker reads a text that is known to be valid JSON, side by side with the type that it is decoded
+// into.
 type walker struct {
 	text          []byte
 	at            int

@@ -20,7 +20,8 @@ var (
 	errAmbiguous = errors.New("is ambiguous: write kB, MB or GB for powers of 1000, or KiB, MiB or GiB for powers of 1024")
 )
 
-// ParseDuration accepts what time.ParseDuration does, and weeks and days in front of that: 2w, 1.5d, 1d12h.
+// ParseDuration accepts what time.ParseDuration does, and weeks and days in front of that: 2w,
+// 1.5d, 1d12h.
 func ParseDuration(text string) (time.Duration, error) {
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil
@@ -53,9 +54,9 @@ func ParseDuration(text string) (time.Duration, error) {
 	return time.Duration(n), nil
 }
 
-// ParseBytes accepts a whole number of bytes, or a number and a unit in any letter case: kB, MB, GB and TB
-// are powers of 1000, and KiB, MiB, GiB and TiB powers of 1024. A bare K, M, G or T is refused, because
-// other tools disagree on its meaning. The result is never negative.
+// ParseBytes accepts a whole number of bytes, or a number and a unit in any letter case: kB, MB, GB
+// and TB are powers of 1000, and KiB, MiB, GiB and TiB powers of 1024. A bare K, M, G or T is
+// refused, because other tools disagree on its meaning. The result is never negative.
 func ParseBytes(text string) (int64, error) {
 	unit := strings.TrimLeft(text, "0123456789.")
 	number := text[:len(text)-len(unit)]

@@ -71,7 +71,7 @@ func read(file []byte) (out []archive.Record, err error) {
 	return out, nil
 }
 
-// large returns the records of an archive of several blocks, with values that cannot be packed.
+// large returns the records of an archive of several blocks, with incompressible values.
 func large() []archive.Record {
 	records, random := sample(), rand.NewChaCha8([32]byte{1})
 	for i := range 30 {
@@ -92,7 +92,8 @@ func TestArchiveGivesBackWhatWasWritten(t *testing.T) {
 	}
 }
 
-// TestVersionOneStaysReadable reads an archive that is never written anew while the major version is 1.
+// TestVersionOneStaysReadable reads a golden archive that must not be regenerated while the major
+// version is 1.
 func TestVersionOneStaysReadable(t *testing.T) {
 	t.Parallel()
 	name := filepath.Join("testdata", "v1.kvnode")
