@@ -106,7 +106,7 @@ func putRequest(table string, kvs []kv.KV, o writeOptions) (request, error) {
 	case item.Persistent:
 		o.query.Set("ttl", string(kv.NoTTL))
 	}
-	o.header.Set("Content-Type", valueType)
+	o.header.Set("Content-Type", typeOctets)
 	return request{method: http.MethodPut, path: tablePath(table, keySuffix(item.Key)), query: o.query, header: o.header, body: item.Value}, nil
 }
 
@@ -170,7 +170,7 @@ func (c *Client) Value(ctx context.Context, table, key string) ([]byte, error) {
 type rawValue []byte
 
 func (v *rawValue) take(body []byte, header http.Header, from string) error {
-	if got := header.Get("Content-Type"); got != valueType {
+	if got := header.Get("Content-Type"); got != typeOctets {
 		return fmt.Errorf("%w: what listens at %s answers with %.40q, and not with a value", ErrBadAnswer, from, got)
 	}
 	*v = body

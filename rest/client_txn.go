@@ -10,6 +10,10 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
+// abortTimeout is how long a client tries to abort a session. If that fails, the session times out
+// by itself.
+const abortTimeout = time.Second
+
 // Txn runs a transaction on strong tables; see [kv.Transactor].
 func (c *Client) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
 	return c.txnAt(ctx, "/v1/txn", t)

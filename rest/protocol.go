@@ -18,9 +18,9 @@ const (
 	headerBase     = "Kvnode-Base"
 	headerExpires  = "Kvnode-Expires"
 	headerTTL      = "Kvnode-Ttl-Ms"
-)
 
-const headerLastEvent = "Last-Event-Id"
+	headerLastEvent = "Last-Event-Id"
+)
 
 // The parameters and headers of kv.CallOptions and kv.VersionInfo.
 const (
@@ -37,15 +37,30 @@ const (
 	unknownStaleness = "unknown"
 )
 
+// Media types.
 const (
 	typeNDJSON = "application/x-ndjson"
 	typeSSE    = "text/event-stream"
+	typeOctets = "application/octet-stream"
 )
 
-const typeOctets = "application/octet-stream"
+// Paths that both the client and the server name.
+const (
+	votersPath   = "/v1/cluster/voters"
+	recoverPath  = "/v1/cluster/recover"
+	adoptPath    = "/v1/cluster/adopt"
+	sessionsPath = "/v1/txn/sessions"
+	tablesPath   = "/v1/tables/"
+	keysPath     = "/keys/"
+	// keysQueryPath is used instead of keysPath when the key is in the query.
+	keysQueryPath = "/keys"
+)
 
-// valueType is the Content-Type of a value.
-const valueType = "application/octet-stream"
+// The parts of the form that uploads a module.
+const (
+	partModule = "module"
+	partCheck  = "check"
+)
 
 // MaxModuleBytes is the maximum size of a plugin's module.
 const MaxModuleBytes = kv.MaxModuleBytes
@@ -53,48 +68,18 @@ const MaxModuleBytes = kv.MaxModuleBytes
 // MaxCheckBytes is the maximum size of the check report that accompanies a module.
 const MaxCheckBytes = kv.MaxCheckBytes
 
-// maxBatchBytes is the maximum size of the JSON body of a batch. Escaping can make a value up to
-// six times larger.
-const maxBatchBytes = 64 << 20
-
-// maxSmallBytes is the maximum size of other JSON bodies.
-const maxSmallBytes = 64 << 10
-
-// Store is the interface that the server needs from a node.
-type Store = kv.Store
-
-// The parts of the form that uploads a module, and the allowance for the form's own framing.
 const (
-	partModule   = "module"
-	partCheck    = "check"
-	maxFormBytes = 4 << 10
-)
-
-const (
-	votersPath = "/v1/cluster/voters"
+	// maxBatchBytes is the maximum size of the JSON body of a batch. Escaping can make a value up to
+	// six times larger.
+	maxBatchBytes = 64 << 20
 	// maxVotersBytes is the maximum size of a body that lists voters.
 	maxVotersBytes = 4 << 10
-)
-
-const (
-	recoverPath = "/v1/cluster/recover"
-	adoptPath   = "/v1/cluster/adopt"
-)
-
-const (
-	sessionsPath = "/v1/txn/sessions"
+	// maxSmallBytes is the maximum size of other JSON bodies.
+	maxSmallBytes = 64 << 10
+	// maxFormBytes is the allowance for the framing of the form that uploads a module.
+	maxFormBytes = 4 << 10
 	// maxSessionMillis is the greatest value of the parameter timeout_ms.
 	maxSessionMillis = int64(gateway.MaxSessionTimeout / time.Millisecond)
-	// abortTimeout is how long a client tries to abort a session. If that fails, the session times
-	// out by itself.
-	abortTimeout = time.Second
-)
-
-const (
-	tablesPath = "/v1/tables/"
-	keysPath   = "/keys/"
-	// keysQueryPath is used instead of keysPath when the key is in the query.
-	keysQueryPath = "/keys"
 )
 
 // KeyPath returns the path and query that address a key. It works for any key. Proxies decode

@@ -19,7 +19,11 @@ import (
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/certs"
 	"github.com/kvnode/kvnode/internal/gateway"
+	"github.com/kvnode/kvnode/kv"
 )
+
+// Store is the interface that the server needs from a node.
+type Store = kv.Store
 
 // Config configures a Server. Zero fields mean the defaults.
 type Config struct {

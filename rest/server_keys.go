@@ -46,7 +46,7 @@ func (s *Server) getKey(w *responseWriter, r *http.Request) error {
 	case siblings:
 		return writeJSON(w, entryJSONFor(r, e))
 	default:
-		return writeBytes(w, valueType, e.Value)
+		return writeBytes(w, typeOctets, e.Value)
 	}
 }
 
