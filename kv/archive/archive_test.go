@@ -19,7 +19,7 @@ import (
 	"github.com/kvnode/kvnode/kv/archive"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the archive under testdata anew")
+var rewrite = flag.Bool("rewrite", false, "regenerate the archive under testdata")
 
 // sample has everything that an archive can have.
 func sample() []archive.Record {
