@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
 )
@@ -118,7 +119,7 @@ func TestTruncatedArchiveIsRefused(t *testing.T) {
 			at[end+near] = true
 		}
 	}
-	for i := 0; i < len(file); i += 50_021 {
+	for i := 0; i < len(file); i += testsize.Pick(500_009, 50_021) {
 		at[i] = true
 	}
 	for i := range 100 {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/kv/counter"
 )
 
@@ -64,7 +65,7 @@ func TestCountingThatBeganFromNothingAfterAPlainNumberIsAdded(t *testing.T) {
 }
 
 func TestSidesThatFoldDifferentlyMergeExactlyAndStaySmall(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range testsize.Pick[uint64](4, 20) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		c, want, created := counter.Counter{}, int64(0), uint64(1)
 		for range 100 {
@@ -73,7 +74,7 @@ func TestSidesThatFoldDifferentlyMergeExactlyAndStaySmall(t *testing.T) {
 				created++
 				side, by, origin := r.IntN(2), r.Int64N(20)-5, created
 				if side == 0 && r.IntN(4) == 0 {
-					origin = 1 // it never ends
+					origin = 1 // an incarnation that is never retired
 				}
 				sides[side], want = added(t, sides[side], origin, created, by), want+by
 				sides[side].Fold(func(origin uint64) bool { return origin > 1 && origin <= closed && r.IntN(4) > 0 })
