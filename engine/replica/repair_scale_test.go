@@ -11,12 +11,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/testsize"
 )
 
-// The receiver lacks half of 200,000 keys, and the log holds 1,000 mutations. The sender writes and
+// The receiver lacks half of the keys, far more than the log of 1,000 mutations. The sender writes and
 // deletes between any two messages, and one in ten of those frames is lost.
 func TestLaggardFarBeyondTheLogConvergesUnderWrites(t *testing.T) {
-	const keys, limit = 200_000, 64 << 10
+	const limit = 64 << 10
+	keys := testsize.Pick(20_000, 200_000)
 	random := rand.New(rand.NewPCG(1, 1))
 	a, b := replica.New(actor(1), replica.Options{MaxDotKeys: 1000}), replica.New(actor(2), replica.Options{MaxDotKeys: 1000})
 	for i := range keys {
@@ -254,7 +256,7 @@ func movedValue(part, i int) []byte {
 // TestRepairMovesLittleMoreThanWhatIsMissing puts a limit on what BenchmarkRepair measures, for one
 // partition. At one in ten thousand there are seven changes, one of them a delete.
 func TestRepairMovesLittleMoreThanWhatIsMissing(t *testing.T) {
-	for _, ratio := range []int{10_000, 100, 10} {
+	for _, ratio := range testsize.Pick([]int{100}, []int{10_000, 100, 10}) {
 		for _, logged := range []bool{true, false} {
 			d := diverge(t, 3, ratio, logged)
 			d.repair(t)

@@ -7,12 +7,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine/sim"
+	"github.com/kvnode/kvnode/internal/testsize"
 )
 
 func TestHistoriesOfClientsWhoUpdateAndCount(t *testing.T) {
 	t.Parallel()
 	counts := sim.Counts{}
-	for seed := uint64(25); seed < 90; seed++ {
+	histories := testsize.Pick(22, 65)
+	for seed := uint64(25); seed < uint64(25+histories); seed++ {
 		r, err := sim.Run(t.Context(), sim.Options{Seed: seed, Updates: true, Discs: seed%4 == 0, Length: 12 * time.Second})
 		require.NoError(t, err)
 		counts.Add(r.Counts)
@@ -21,7 +23,7 @@ func TestHistoriesOfClientsWhoUpdateAndCount(t *testing.T) {
 		sim.CountUpdate: 4000, sim.CountAtHome: 2000, sim.CountTwoHomes: 5, sim.CountUnanswered: 10, sim.CountExpired: 200,
 		sim.CountJoin: 20, sim.CountCrash: 5, sim.CountOrderly: 3, sim.CountSlow: 3,
 	} {
-		require.GreaterOrEqual(t, counts[what], least, "the histories hardly reach: %s", what)
+		require.GreaterOrEqual(t, counts[what], testsize.Pick(max(least/5, 1), least), "the histories hardly reach: %s", what)
 	}
 }
 

@@ -6,11 +6,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/testsize"
 )
 
 func TestHistoriesDropTablesWhileDisksAreFull(t *testing.T) {
 	played, drops, refusals := 0, 0, 0
-	for seed := uint64(1); played < 20 || drops == 0 || refusals == 0; seed++ {
+	for seed := uint64(1); played < testsize.Pick(5, 20) || drops == 0 || refusals == 0; seed++ {
 		require.Less(t, seed, uint64(200), "no history reaches it")
 		o := Options{Seed: seed, Discs: true, Faults: Crash | Drop, Nodes: 2}
 		if drawFull(o) == 0 {

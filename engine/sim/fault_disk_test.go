@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine/sim"
+	"github.com/kvnode/kvnode/internal/testsize"
 )
 
 var seedDisk = flag.Uint64("disk", 0, "replay this history of nodes with disks alone, and trace it")
@@ -19,18 +20,18 @@ func TestHistoriesOfNodesWithDisks(t *testing.T) {
 		return
 	}
 	counts := sim.Counts{}
-	for seed := uint64(1); seed <= 25; seed++ {
+	for seed := uint64(1); seed <= testsize.Pick[uint64](10, 25); seed++ {
 		report, err := sim.Run(t.Context(), sim.Options{Seed: seed, Discs: true})
 		require.NoError(t, err, "replay with -run Disks -disk %d", seed)
 		for what, n := range report.Counts {
 			counts[what] += n
 		}
 	}
-	require.Greater(t, counts[sim.CountReopened], 40)
-	require.Greater(t, counts[sim.CountPowerCut], 2)
-	require.Greater(t, counts[sim.CountDiskFull], 5)
-	require.Greater(t, counts[sim.CountDiskReplaced], 5)
-	require.Greater(t, counts[sim.CountAckedFull], 50)
+	require.Greater(t, counts[sim.CountReopened], testsize.Pick(10, 40))
+	require.Greater(t, counts[sim.CountPowerCut], testsize.Pick(0, 2))
+	require.Greater(t, counts[sim.CountDiskFull], testsize.Pick(0, 5))
+	require.Greater(t, counts[sim.CountDiskReplaced], testsize.Pick(0, 5))
+	require.Greater(t, counts[sim.CountAckedFull], testsize.Pick(0, 50))
 }
 
 func TestDeleteOfNothingInALocalTableThatHasMovedIsNoMutation(t *testing.T) {

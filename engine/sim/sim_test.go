@@ -20,17 +20,15 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/sim"
+	"github.com/kvnode/kvnode/internal/testsize"
 )
 
 //nolint:gochecknoglobals // flags of the test binary.
 var (
 	seedFlag      = flag.Uint64("sim.seed", 0, "replay this history alone, with a trace; 0 for all. The environment variable SIM_SEED does the same")
 	firstFlag     = flag.Uint64("sim.first", 1, "the first seed")
-	historiesFlag = flag.Uint64("sim.histories", defaultHistories, "number of histories")
+	historiesFlag = flag.Uint64("sim.histories", testsize.Pick[uint64](20, 60), "number of histories")
 )
-
-// defaultHistories is the default number of histories.
-const defaultHistories = 60
 
 // enoughHistories is the number of histories that must achieve the coverage in reached. CI runs
 // this many.
@@ -122,7 +120,7 @@ func onlySeed(t *testing.T) uint64 {
 }
 
 func TestSameSeedGivesSameHistory(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range testsize.Pick[uint64](3, 8) {
 		first, err := sim.Run(t.Context(), sim.Options{Seed: seed})
 		require.NoError(t, err)
 		second, err := sim.Run(t.Context(), sim.Options{Seed: seed})
@@ -153,7 +151,7 @@ func TestHistoryHasNoOtherFaultsThanAsked(t *testing.T) {
 	for f, absent := range faults {
 		t.Run(f.String(), func(t *testing.T) {
 			t.Parallel()
-			for seed := range uint64(6) {
+			for seed := range testsize.Pick[uint64](2, 6) {
 				r, err := sim.Run(t.Context(), sim.Options{Seed: seed, Faults: f, Length: 5 * time.Second, Nodes: 3})
 				require.NoError(t, err)
 				for _, what := range absent {

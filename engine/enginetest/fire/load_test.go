@@ -13,16 +13,14 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/engine/enginetest/fire"
+	"github.com/kvnode/kvnode/internal/testsize"
 )
 
-const (
-	// writeRate is the number of keys written per second, over all nodes and levels.
-	writeRate = 2500
-	// writeBatch is the number of keys per call.
-	writeBatch = 100
-	// downtime is how long a stopped node stays down.
-	downtime = 1500 * time.Millisecond
-)
+// downtime is how long a stopped node stays down.
+const downtime = 1500 * time.Millisecond
+
+// callRate is the number of batches written per second, over all nodes and levels.
+const callRate = 25
 
 // loadTest is a cluster under write load. The test's own goroutine restarts nodes that stop.
 type loadTest struct {
@@ -73,9 +71,10 @@ func startLoadWith(t *testing.T, handler string, onTrap engine.TrapAction, names
 	require.NoError(t, err)
 	c.Net().SetFaults(bus.Faults{Delay: time.Millisecond, Jitter: time.Millisecond})
 	levels := []engine.AckLevel{engine.AckLocal, engine.AckOne, engine.AckQuorum, engine.AckAll}
+	batch := testsize.Pick(10, 100)
 	b.began = time.Now()
 	b.crew = fire.Start(t.Context(), fire.Config{
-		Seed: 1, Table: "carts", Nodes: names, Levels: levels, Rate: writeRate, Batch: writeBatch,
+		Seed: 1, Table: "carts", Nodes: names, Levels: levels, Rate: callRate * batch, Batch: batch,
 		Plain: 3000, Forked: 200, ForkEvery: 4, ReadEvery: 3, Exits: onTrap == engine.ExitProcess, Node: b.node,
 	})
 	return b

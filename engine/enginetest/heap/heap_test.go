@@ -18,6 +18,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/changes"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/internal/testsize"
 )
 
 const (
@@ -25,14 +26,14 @@ const (
 	maxLeft = 64 << 10
 	// grace is how long after the retention period of the change log the heap is measured.
 	grace = 20 * time.Second
-	// fewKeys is the default number of keys to put and delete.
+	// fewKeys is the number of keys that a full-size test puts and deletes.
 	fewKeys = 6_000
 	// stay is the number of keys that are never deleted.
 	stay = 64
 )
 
 //nolint:gochecknoglobals // a flag of the test binary.
-var keys = flag.Int("keys", fewKeys, "how many keys are put and deleted")
+var keys = flag.Int("keys", testsize.Pick(fewKeys/4, fewKeys), "how many keys are put and deleted")
 
 // TestMain sets the profiling rate before any relevant allocation: exact for few keys, and one
 // sample per 512 bytes for more.

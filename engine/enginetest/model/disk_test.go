@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
+	"github.com/kvnode/kvnode/internal/testsize"
 )
 
 // diskFaults configures persistence and power cuts. With the zero value, nodes have no disks.
@@ -143,13 +144,14 @@ func withDisks(seed uint64, d diskFaults) *sim {
 
 func TestHistoriesWithPowerCuts(t *testing.T) {
 	stats := map[string]int{}
-	for seed := range uint64(300) {
+	histories := testsize.Pick(100, 300)
+	for seed := range uint64(histories) {
 		s := withDisks(seed+1, diskFaults{damage: 0.1 * float64(seed%2)})
 		require.NoError(t, s.run(), "seed %d", seed+1)
 		for what, n := range s.stats {
 			stats[what] += n
 		}
 	}
-	require.Greater(t, stats["power cut of all"], 50)
-	require.Greater(t, stats["damaged record"], 50)
+	require.Greater(t, stats["power cut of all"], histories/6)
+	require.Greater(t, stats["damaged record"], histories/6)
 }

@@ -77,7 +77,7 @@ func TestOldTextMustBeThereExactlyOnce(t *testing.T) {
 }
 
 // The test runs the mutants of a small module of its own.
-func TestHuntTellsMutantsApart(t *testing.T) {
+func TestRunnerTellsMutantsApart(t *testing.T) {
 	root := t.TempDir()
 	for file, text := range map[string]string{
 		"go.mod": "module small\n\ngo 1.26\n",

@@ -25,7 +25,7 @@ func TestMutantsShareAProgramUnlessTheirCodeForbidsIt(t *testing.T) {
 
 	h := runner{workspace: l}
 	require.NoError(t, h.buildShared(t.Context(), mutants))
-	require.NoError(t, h.checkTests(t.Context(), mutants), "all mutants sleep")
+	require.NoError(t, h.checkTests(t.Context(), mutants), "no mutant is active")
 	for _, m := range mutants {
 		want, _, _ := strings.Cut(m.name, ":")
 		require.Equal(t, want, fate(h.runMutant(t.Context(), m))+", "+h.place(m), m.name)

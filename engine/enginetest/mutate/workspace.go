@@ -183,7 +183,8 @@ func (v *variant) try(ctx context.Context, t test) (finding, error) {
 	return f, nil
 }
 
-// runOnce runs a test binary once, on one processor so that histories run in order.
+// runOnce runs a test binary once, on one processor so that histories run in order. Tests
+// run at their full size, which is what the tables assume.
 func (v *variant) runOnce(ctx context.Context, t test, p program, flags []string) (finding, error) {
 	args := append([]string{"-test.run=^" + t.name + "$", "-test.failfast", "-test.timeout=" + v.limit}, flags...)
 	if p.usesRapid {
@@ -191,7 +192,7 @@ func (v *variant) runOnce(ctx context.Context, t test, p program, flags []string
 	}
 	cmd := exec.CommandContext(ctx, p.path, args...)
 	cmd.Dir = filepath.Join(v.workspace.root, t.pkg)
-	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", activeEnv+"="+strconv.Itoa(v.active))
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "KVNODE_FULL_TESTS=1", activeEnv+"="+strconv.Itoa(v.active))
 	var output bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &output, &output
 	err := cmd.Run()
