@@ -12,19 +12,19 @@ import (
 	"github.com/kvnode/kvnode/cli"
 )
 
-func TestTheExitCodesOfTheHelpAreThoseOfTheReadme(t *testing.T) {
+func TestTheExitCodesOfTheHelpAreThoseOfTheManual(t *testing.T) {
 	t.Parallel()
 	out, _, _ := run(t, []string{"--help"})
 	_, tail, ok := strings.Cut(unwrapped(out), "EXIT CODES:\n")
 	require.True(t, ok, out)
 	table, _, _ := strings.Cut(tail, "\n\n")
-	readme, err := os.ReadFile(filepath.Join("..", "README.md"))
+	page, err := os.ReadFile(filepath.Join("..", "docs", "COMMANDS.md"))
 	require.NoError(t, err)
 	lines := strings.Split(strings.TrimSpace(table), "\n")
 	require.Len(t, lines, 8)
 	for _, line := range lines {
 		code, means, _ := strings.Cut(strings.TrimSpace(line), " ")
-		require.Contains(t, string(readme), "| "+code+" | "+strings.TrimSpace(means)+" |\n")
+		require.Contains(t, string(page), "| "+code+" | "+strings.TrimSpace(means)+" |\n")
 	}
 }
 

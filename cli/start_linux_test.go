@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestTheCommandsOfThePageOnOperationWork(t *testing.T) {
+func TestTheCommandsOfThePageOnConfigurationWork(t *testing.T) {
 	t.Parallel()
-	log := runPage(t, "OPERATE.md")
+	log := runPage(t, "CONFIGURATION.md")
 	require.Contains(t, log, "configuration reloaded; these changes need a restart: forget-after\n")
 }
 

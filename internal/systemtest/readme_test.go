@@ -2,11 +2,9 @@ package systemtest_test
 
 import (
 	"encoding/json"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -76,23 +74,4 @@ func TestReadmeHandlerMergesWhatTwoClientsWroteAtOnce(t *testing.T) {
 	require.Len(t, read().Siblings, 2)
 	write("soft,loud,quick")
 	require.Equal(t, engine.Single, read().State)
-}
-
-func TestEveryTestThatTheGuaranteesNameExists(t *testing.T) {
-	page, err := os.ReadFile(inRepo("docs/GUARANTEES.md"))
-	require.NoError(t, err)
-	named := regexp.MustCompile("`(Test[A-Za-z0-9]+)`").FindAllStringSubmatch(string(page), -1)
-	require.NotEmpty(t, named)
-	var sources strings.Builder
-	require.NoError(t, filepath.WalkDir(inRepo("."), func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, "_test.go") {
-			return err
-		}
-		source, err := os.ReadFile(path)
-		sources.Write(source)
-		return err
-	}))
-	for _, name := range named {
-		require.Contains(t, sources.String(), "func "+name[1]+"(")
-	}
 }

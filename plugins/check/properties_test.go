@@ -168,9 +168,9 @@ func TestTheHandbookExplainsEveryProperty(t *testing.T) {
 	require.NoError(t, err)
 	all := check.Config{Runs: 1, Limits: plugins.Limits{Reset: plugins.ResetNone}}
 	for _, l := range run(t, subject(set(union)), all).Laws {
-		kind := "good"
+		kind := "recommended"
 		if l.Needed {
-			kind = "needed"
+			kind = "required"
 		}
 		require.Contains(t, string(raw), "\n| "+l.Name+" | "+kind+" | ")
 	}
