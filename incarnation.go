@@ -298,8 +298,9 @@ func (i *incarnation) serveHTTP(n *Node, l net.Listener) error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("HTTP: %w", err), l.Close())
 	}
-	i.server, i.served = server, make(chan error, 1)
-	go func() { i.served <- server.Serve(l) }()
+	served := make(chan error, 1) // the goroutine must not read i.served, which stopHTTP clears
+	i.server, i.served = server, served
+	go func() { served <- server.Serve(l) }()
 	return nil
 }
 
