@@ -1,0 +1,461 @@
+package conformance_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// call runs a verb on the fixture's table.
+type call func(f *fixture) (result any, err error)
+
+// verb is one row of the published table.
+type verb struct {
+	name   string
+	method string // of kvnode.Node
+
+	// prepare runs after the table has been seeded. It may fail with ErrUnsupported.
+	prepare func(f *fixture) error
+
+	// shared stands for both library and http, where the node and the client have the same signature.
+	shared        func(f *fixture, s store) (any, error)
+	library, http call
+	command       string // with the placeholders of fixture.expand
+
+	want    string // a regular expression for the result, or for the command's output
+	wantErr error
+	after   string // the table's contents afterwards; empty means unchanged
+	check   func(f *fixture) bool
+	// afterIfIgnored is the contents that show that the kind has ignored the verb's option.
+	afterIfIgnored string
+}
+
+type via struct {
+	name string
+	call call
+}
+
+// interfaces returns the ways in which the verb can be called.
+func (v verb) interfaces() []via {
+	all := []via{{"library", v.library}, {"http", v.http}}
+	if v.shared != nil {
+		all[0].call = func(f *fixture) (any, error) { return v.shared(f, f.node) }
+		all[1].call = func(f *fixture) (any, error) { return v.shared(f, f.client) }
+	}
+	if v.command != "" {
+		all = append(all, via{"command", func(f *fixture) (any, error) {
+			var stdout any
+			var err error
+			for line := range strings.SplitSeq(v.command, ";") {
+				if err == nil {
+					stdout, err = f.command(line)
+				}
+			}
+			return stdout, err
+		}})
+	}
+	return slices.DeleteFunc(all, func(v via) bool { return v.call == nil })
+}
+
+// synopsis returns the command's name and its first flag, without operands.
+func (v verb) synopsis() string {
+	line, _, _ := strings.Cut(v.command, ";")
+	name, _, _ := strings.Cut(line, " $")
+	if strings.HasPrefix(name, "txn ") {
+		return "txn"
+	}
+	if _, flags, ok := strings.Cut(line, " --"); ok && !strings.Contains(name, "--") {
+		name += " --" + strings.Fields(flags)[0]
+	}
+	return name
+}
+
+// store is the methods that *kvnode.Node and *rest.Client have with the same signature.
+type store interface {
+	CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error)
+	AlterTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error)
+	Tables(ctx context.Context) ([]kv.TableInfo, error)
+	Table(ctx context.Context, name string) (kv.TableInfo, error)
+	ClearTable(ctx context.Context, name string) error
+	DropTable(ctx context.Context, name string) error
+	Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error
+
+	Get(ctx context.Context, table, key string) (kv.Entry, error)
+	GetMany(ctx context.Context, table string, keys []string) ([]kv.Entry, error)
+	Match(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Entry, error]
+	Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error]
+	ScanPage(ctx context.Context, table string, q kv.Query) (kv.Page, error)
+	Count(ctx context.Context, table string, q kv.Query) (int, error)
+	WatchSince(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error)
+
+	Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error)
+	Converse(ctx context.Context, run func(kv.TxnPart) error) (uint64, error)
+
+	Explain(ctx context.Context, table, key string) (kv.Explanation, error)
+	Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Conflict, error)
+	Settle(ctx context.Context, table string, keys ...string) (kv.Settlement, error)
+	Replay(ctx context.Context, q kv.ReplayQuery) ([]kv.Replayed, error)
+	Activate(ctx context.Context, table, plugin string) (kv.Handler, error)
+	Rollback(ctx context.Context, table string) (kv.Handler, error)
+	Disable(ctx context.Context, table string) (kv.Handler, error)
+	ActivateShadow(ctx context.Context, table, plugin string) (kv.Handler, error)
+	Shadow(ctx context.Context, table string) (kv.ShadowReport, error)
+	EndShadow(ctx context.Context, table string) (kv.ShadowReport, error)
+}
+
+func verbs() []verb {
+	return slices.Concat(tableVerbs(), writeVerbs(), updateVerbs(), readVerbs(), transactionVerbs(), conflictVerbs(), handlerVerbs())
+}
+
+func tableVerbs() []verb {
+	drop := func(f *fixture) error { return f.node.DropTable(f.ctx, f.table) }
+	backUp := func(f *fixture, s store) (any, error) {
+		var file bytes.Buffer
+		err := s.Backup(f.ctx, &file, kv.BackupTables(f.table))
+		return nil, errors.Join(err, os.WriteFile(f.file, file.Bytes(), 0o600))
+	}
+	restore := func(f *fixture) (any, error) { return f.node.Restore(f.ctx, f.backup()) }
+	hasItsKind := func(f *fixture) bool { // creating is idempotent only with the same options
+		return errOf(f.node.CreateTable(f.ctx, f.table, f.kind.options)) == nil
+	}
+	return []verb{{
+		name: "create a table", method: "CreateTable", command: "table create $TABLE $KIND", prepare: drop, after: "empty", check: hasItsKind,
+		shared: func(f *fixture, s store) (any, error) { return s.CreateTable(f.ctx, f.table, f.kind.options) },
+	}, {
+		name: "list tables", method: "Tables", command: "table ls", want: `$TABLE\b`,
+		shared: func(f *fixture, s store) (any, error) { return s.Tables(f.ctx) },
+	}, {
+		name: "describe a table", method: "Table", command: "table info $TABLE", want: `(?i)$TABLE\b.*keys\W+3\b`,
+		shared: func(f *fixture, s store) (any, error) { return s.Table(f.ctx, f.table) },
+	}, {
+		name: "change a table's options", method: "AlterTable", command: "table alter $TABLE --ttl 1h",
+		shared: func(f *fixture, s store) (any, error) {
+			return s.AlterTable(f.ctx, f.table, kv.TableOptions{TTL: "1h"})
+		},
+		check: func(f *fixture) bool { return f.info().Options.TTL == "1h" },
+	}, {
+		name: "clear a table", method: "ClearTable", command: "table clear $TABLE", after: "empty",
+		shared: func(f *fixture, s store) (any, error) { return nil, s.ClearTable(f.ctx, f.table) },
+	}, {
+		name: "drop a table", method: "DropTable", command: "table drop $TABLE", after: "dropped",
+		shared: func(f *fixture, s store) (any, error) { return nil, s.DropTable(f.ctx, f.table) },
+	}, {
+		name: "back up", method: "Backup", command: "backup $FILE $TABLE", shared: backUp,
+		check: func(f *fixture) bool { return drop(f) == nil && errOf(restore(f)) == nil && f.contents() == seeded },
+	}, {
+		name: "restore", method: "Restore", command: "restore $FILE $TABLE", after: seeded, check: hasItsKind,
+		prepare: func(f *fixture) error { return errors.Join(errOf(backUp(f, f.node)), drop(f)) },
+		library: restore,
+		http:    func(f *fixture) (any, error) { return f.client.Restore(f.ctx, f.backup()) },
+	}}
+}
+
+func writeVerbs() []verb {
+	const changed = "a=avocado b=berry n=41"
+	avocado := []kv.KV{{Key: "a", Value: []byte("avocado")}}
+	put := func(v verb, option func(*fixture) (kv.WriteOption, rest.WriteOption)) verb {
+		v.method = "Put"
+		v.library = func(f *fixture) (any, error) {
+			o, _ := option(f)
+			return f.node.Put(f.ctx, f.table, avocado, o)
+		}
+		v.http = func(f *fixture) (any, error) {
+			_, o := option(f)
+			return f.client.Put(f.ctx, f.table, avocado, o)
+		}
+		return v
+	}
+	return []verb{
+		{
+			name: "write keys", method: "Put", command: "put $TABLE a avocado", after: changed,
+			library: func(f *fixture) (any, error) { return f.node.Put(f.ctx, f.table, avocado) },
+			http:    func(f *fixture) (any, error) { return f.client.Put(f.ctx, f.table, avocado) },
+		},
+		{
+			name: "write one key, without a result", method: "Set", after: changed,
+			library: func(f *fixture) (any, error) { return nil, f.node.Set(f.ctx, f.table, "a", []byte("avocado")) },
+		},
+		put(verb{name: "write if absent", command: "put $TABLE a avocado --if-absent", wantErr: kv.ErrConflict},
+			func(*fixture) (kv.WriteOption, rest.WriteOption) { return kv.IfAbsent(), rest.IfAbsent() }),
+		put(verb{name: "write if unchanged", command: "put $TABLE a avocado --if-unchanged $TOKEN", wantErr: kv.ErrConflict, prepare: overwriteA},
+			func(f *fixture) (kv.WriteOption, rest.WriteOption) {
+				return kv.IfUnchanged(f.token), rest.IfUnchanged(f.token)
+			}),
+		put(verb{name: "write with a causal context", command: "put $TABLE a avocado --context $TOKEN", after: changed},
+			func(f *fixture) (kv.WriteOption, rest.WriteOption) {
+				return kv.WithContext(f.token), rest.WithContext(f.token)
+			}),
+		put(verb{name: "write with a time to live", command: "put $TABLE a avocado --ttl 1h", after: changed, check: aExpires},
+			func(*fixture) (kv.WriteOption, rest.WriteOption) {
+				return kv.WithTTL(time.Hour), rest.WithTTL(time.Hour)
+			}),
+		put(verb{name: "write at an acknowledgement level", command: "put $TABLE a avocado --ack all", after: changed},
+			func(*fixture) (kv.WriteOption, rest.WriteOption) {
+				return kv.WithAck(kv.AckAll), rest.WithAck(kv.AckAll)
+			}),
+		{
+			name: "delete keys", method: "Delete", command: "del $TABLE a b", after: "n=41",
+			library: func(f *fixture) (any, error) { return f.node.Delete(f.ctx, f.table, []string{"a", "b"}) },
+			http:    func(f *fixture) (any, error) { return f.client.Delete(f.ctx, f.table, []string{"a", "b"}) },
+		},
+		{
+			name: "delete by pattern", method: "DeleteMatching", command: "del $TABLE --prefix a --yes", after: "b=berry n=41",
+			library: func(f *fixture) (any, error) { return f.node.DeleteMatching(f.ctx, f.table, kv.Pattern{Key: "a*"}) },
+			http:    func(f *fixture) (any, error) { return f.client.DeleteMatching(f.ctx, f.table, kv.Pattern{Key: "a*"}) },
+		},
+	}
+}
+
+func updateVerbs() []verb {
+	upper := func(e kv.Entry) ([]byte, error) { return bytes.ToUpper(e.Value), nil }
+	twice := func(f *fixture, incr func(context.Context) error) error {
+		ctx := kv.WithCallOptions(f.ctx, kv.CallOptions{IdempotencyKey: f.table})
+		return errors.Join(incr(ctx), incr(ctx))
+	}
+	return []verb{{
+		name: "update a key with a function", method: "Update", after: "a=APPLE b=berry n=41",
+		library: func(f *fixture) (any, error) { return f.node.Update(f.ctx, f.table, "a", upper) },
+	}, {
+		name: "update all keys with a function", method: "UpdateAll", after: "a=APPLE b=BERRY n=41",
+		library: func(f *fixture) (any, error) { return f.node.UpdateAll(f.ctx, f.table, upper) },
+	}, {
+		name: "increment", method: "Incr", command: "incr $TABLE n", want: `\b42\b`, after: "a=apple b=berry n=42",
+		library: func(f *fixture) (any, error) { return f.node.Incr(f.ctx, f.table, "n", 1) },
+		http:    func(f *fixture) (any, error) { return f.client.Incr(f.ctx, f.table, "n", 1) },
+	}, {
+		name: "write once, under an idempotency key", method: "Incr", after: "a=apple b=berry n=42", afterIfIgnored: "a=apple b=berry n=43",
+		command: "incr $TABLE n --idempotency-key $TABLE; incr $TABLE n --idempotency-key $TABLE",
+		library: func(f *fixture) (any, error) {
+			return nil, twice(f, func(ctx context.Context) error { return errOf(f.node.Incr(ctx, f.table, "n", 1)) })
+		},
+		http: func(f *fixture) (any, error) {
+			return nil, twice(f, func(ctx context.Context) error { return errOf(f.client.Incr(ctx, f.table, "n", 1)) })
+		},
+	}, {
+		name: "set a key's time to live", method: "Expire", command: "expire $TABLE a 1h", check: aExpires,
+		library: func(f *fixture) (any, error) { return f.node.Expire(f.ctx, f.table, "a", time.Hour) },
+		http:    func(f *fixture) (any, error) { return f.client.Expire(f.ctx, f.table, "a", time.Hour) },
+	}, {
+		name: "remove a key's time to live", method: "Persist", command: "persist $TABLE a",
+		prepare: func(f *fixture) error { return errOf(f.node.Expire(f.ctx, f.table, "a", time.Hour)) },
+		library: func(f *fixture) (any, error) { return f.node.Persist(f.ctx, f.table, "a") },
+		http:    func(f *fixture) (any, error) { return f.client.Persist(f.ctx, f.table, "a") },
+		check:   func(f *fixture) bool { return !aExpires(f) },
+	}}
+}
+
+func readVerbs() []verb {
+	get := func(o kv.CallOptions) func(*fixture, store) (any, error) {
+		return func(f *fixture, s store) (any, error) {
+			e, err := s.Get(kv.WithCallOptions(f.ctx, o), f.table, "a")
+			return string(e.Value), err
+		}
+	}
+	return []verb{
+		{name: "read a key", method: "Get", command: "get $TABLE a", want: "^apple", shared: get(kv.CallOptions{})},
+		{name: "read the local replica", method: "Get", command: "get $TABLE a --read local", want: "^apple", shared: get(kv.CallOptions{Local: true})},
+		{name: "read at least a version", method: "Get", command: "get $TABLE a --at-least 1", want: "^apple", shared: get(kv.CallOptions{AtLeast: 1})},
+		{
+			name: "read only a value", method: "Value", want: "^apple$",
+			library: func(f *fixture) (any, error) {
+				value, _, err := f.node.Value(f.ctx, f.table, "a")
+				return string(value), err
+			},
+			http: func(f *fixture) (any, error) {
+				value, err := f.client.Value(f.ctx, f.table, "a")
+				return string(value), err
+			},
+		},
+		{
+			name: "read several keys", method: "GetMany", command: "get $TABLE b a", want: "berry.*apple",
+			shared: func(f *fixture, s store) (any, error) {
+				entries, err := s.GetMany(f.ctx, f.table, []string{"b", "a"})
+				return pairs(entries), err
+			},
+		},
+		{
+			name: "read by pattern", method: "Match", command: "match $TABLE b*", want: `\bb\W+berry`,
+			shared: func(f *fixture, s store) (any, error) { return collect(s.Match(f.ctx, f.table, kv.Pattern{Key: "b*"})) },
+		},
+		{
+			name: "scan a range", method: "Scan", command: "scan $TABLE --from b", want: `berry.*\b41\b`,
+			shared: func(f *fixture, s store) (any, error) { return collect(s.Scan(f.ctx, f.table, kv.Query{From: "b"})) },
+		},
+		{
+			name: "scan one page", method: "ScanPage", command: "scan $TABLE --limit 2", want: "apple.*berry",
+			shared: func(f *fixture, s store) (any, error) {
+				page, err := s.ScanPage(f.ctx, f.table, kv.Query{Limit: 2})
+				return pairs(page.Entries), err
+			},
+		},
+		{
+			name: "count keys", method: "Count", command: "scan $TABLE --count", want: `^3\b`,
+			shared: func(f *fixture, s store) (any, error) { return s.Count(f.ctx, f.table, kv.Query{}) },
+		},
+		{
+			name: "watch", method: "Watch", command: "watch $TABLE a --count 1", want: "apple", prepare: keepRewritingA,
+			library: func(f *fixture) (any, error) {
+				return firstChange(f.node.Watch(f.ctx, f.table, kv.Pattern{Key: "a"}), nil)
+			},
+			http: func(f *fixture) (any, error) {
+				return firstChange(f.client.Watch(f.ctx, f.table, kv.Pattern{Key: "a"}))
+			},
+		},
+		{
+			name: "watch from a resume token or the start", method: "WatchSince", command: "watch $TABLE b --since start --count 1", want: "berry",
+			shared: func(f *fixture, s store) (any, error) {
+				return firstChange(s.WatchSince(f.ctx, f.table, kv.Pattern{Key: "b"}, kv.SinceStart))
+			},
+		},
+	}
+}
+
+func transactionVerbs() []verb {
+	const after = "b=berry n=42"
+	txn := func(f *fixture) kv.Txn {
+		return kv.Txn{Then: []kv.Step{{Op: kv.OpDelete, Table: f.table, Key: "a"}, {Op: kv.OpIncr, Table: f.table, Key: "n", By: 1}}}
+	}
+	return []verb{{
+		name: "transaction as a function", method: "Transact", after: after,
+		library: func(f *fixture) (any, error) {
+			return nil, f.node.Transact(f.ctx, func(tx *kvnode.Tx) error {
+				return errors.Join(tx.Delete(f.table, "a"), errOf(tx.Incr(f.table, "n", 1)))
+			})
+		},
+	}, {
+		name: "transaction as one request", method: "Txn", command: "txn del $TABLE a incr $TABLE n 1", after: after,
+		shared: func(f *fixture, s store) (any, error) { return s.Txn(f.ctx, txn(f)) },
+	}, {
+		name: "interactive transaction", method: "Converse", after: after,
+		shared: func(f *fixture, s store) (any, error) {
+			return s.Converse(f.ctx, func(part kv.TxnPart) error { return errOf(part(txn(f))) })
+		},
+	}}
+}
+
+func conflictVerbs() []verb {
+	return []verb{{
+		name: "explain a key", method: "Explain", command: "explain $TABLE a", want: "(?i)single",
+		shared: func(f *fixture, s store) (any, error) { return s.Explain(f.ctx, f.table, "a") },
+	}, {
+		name: "list conflicts", method: "Conflicts", command: "conflict ls --table $TABLE",
+		shared: func(f *fixture, s store) (any, error) { return s.Conflicts(f.ctx, kv.OfTable(f.table)) },
+	}, {
+		name: "settle conflicts", method: "Settle", command: "conflict settle $TABLE --all", prepare: forkA,
+		shared: func(f *fixture, s store) (any, error) { return s.Settle(f.ctx, f.table) },
+		check:  func(f *fixture) bool { return len(f.entry("a").Siblings) == 1 },
+	}, {
+		name: "replay conflicts", method: "Replay", command: "conflict replay --table $TABLE", prepare: forkA,
+		shared: func(f *fixture, s store) (any, error) { return s.Replay(f.ctx, kv.ReplayQuery{Table: f.table}) },
+	}}
+}
+
+func handlerVerbs() []verb {
+	activate := func(f *fixture) error { return errOf(f.node.Activate(f.ctx, f.table, "first")) }
+	isActive := func(f *fixture) bool { return f.info().Active != nil && f.info().Active.Plugin == "first" }
+	shadow := func(f *fixture) error { return errOf(f.node.ActivateShadow(f.ctx, f.table, "second")) }
+	hasShadow := func(f *fixture) bool { return errOf(f.node.Shadow(f.ctx, f.table)) == nil }
+	return []verb{{
+		name: "activate a handler", method: "Activate", command: "plugin activate $TABLE first", check: isActive,
+		shared: func(f *fixture, s store) (any, error) { return s.Activate(f.ctx, f.table, "first") },
+	}, {
+		name: "roll a handler back", method: "Rollback", command: "plugin rollback $TABLE", check: isActive,
+		prepare: func(f *fixture) error {
+			return errors.Join(activate(f), errOf(f.node.Activate(f.ctx, f.table, "second")))
+		},
+		shared: func(f *fixture, s store) (any, error) { return s.Rollback(f.ctx, f.table) },
+	}, {
+		name: "disable a handler", method: "Disable", command: "plugin disable $TABLE", prepare: forkA,
+		shared: func(f *fixture, s store) (any, error) { return s.Disable(f.ctx, f.table) },
+		check:  func(f *fixture) bool { return f.entry("a").State == kv.Disabled },
+	}, {
+		name: "start a shadow handler", method: "ActivateShadow", command: "plugin activate $TABLE second --shadow", check: hasShadow,
+		shared: func(f *fixture, s store) (any, error) { return s.ActivateShadow(f.ctx, f.table, "second") },
+	}, {
+		name: "report on a shadow handler", method: "Shadow", command: "plugin shadow $TABLE", prepare: shadow, want: "second",
+		shared: func(f *fixture, s store) (any, error) { return s.Shadow(f.ctx, f.table) },
+	}, {
+		name: "stop a shadow handler", method: "EndShadow", command: "plugin activate $TABLE --off --shadow", prepare: shadow,
+		shared: func(f *fixture, s store) (any, error) { return s.EndShadow(f.ctx, f.table) },
+		check:  func(f *fixture) bool { return !hasShadow(f) },
+	}}
+}
+
+func aExpires(f *fixture) bool { return f.entry("a").TTL > 0 }
+
+func overwriteA(f *fixture) error { return f.node.Set(f.ctx, f.table, "a", []byte("apricot")) }
+
+// forkA activates a handler and gives the key a two siblings. Both have the same value, so the table's
+// contents do not depend on whether the handler runs.
+func forkA(f *fixture) error {
+	if _, err := f.node.Activate(f.ctx, f.table, "lww"); err != nil {
+		return err
+	}
+	apple := kv.Version{Value: []byte("apple")}
+	return errOf(f.node.Put(f.ctx, f.table, []kv.KV{{Key: "a", Siblings: []kv.Version{apple, apple}}}))
+}
+
+// keepRewritingA changes the key a, but not its value, until the test is over. A watch thus sees a change
+// whenever it starts.
+func keepRewritingA(f *fixture) error {
+	var writer sync.WaitGroup
+	f.Cleanup(writer.Wait)
+	writer.Go(func() {
+		for ttl := time.Hour; f.ctx.Err() == nil; ttl += time.Minute {
+			_ = f.node.Set(f.ctx, f.table, "a", []byte("apple"), kv.WithTTL(ttl)) // fails once the table is dropped
+			<-time.After(10 * time.Millisecond)
+		}
+	})
+	return nil
+}
+
+func (f *fixture) backup() *bytes.Reader {
+	file, _ := os.ReadFile(f.file) // Restore refuses an empty backup
+	return bytes.NewReader(file)
+}
+
+func errOf[T any](_ T, err error) error { return err }
+
+func pairs(entries []kv.Entry) string {
+	var all []string
+	for _, e := range entries {
+		all = append(all, fmt.Sprintf("%s=%s", e.Key, e.Value))
+	}
+	return strings.Join(all, " ")
+}
+
+func collect(entries iter.Seq2[kv.Entry, error]) (string, error) {
+	var all []kv.Entry
+	for e, err := range entries {
+		if err != nil {
+			return "", err
+		}
+		all = append(all, e)
+	}
+	return pairs(all), nil
+}
+
+// firstChange returns the value of a watch's first change.
+func firstChange(changes iter.Seq2[kv.Change, error], err error) (any, error) {
+	if err != nil {
+		return nil, err
+	}
+	for c, err := range changes {
+		if err != nil || c.Mark == "" {
+			return string(c.Entry.Value), err
+		}
+	}
+	return nil, io.ErrUnexpectedEOF
+}
