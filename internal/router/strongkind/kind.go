@@ -69,7 +69,7 @@ func New(cfg Config, host Host) *Kind {
 	return k
 }
 
-func (k *Kind) alarm(err error) { k.host.Alarm(fmt.Errorf("consistent tables: %w", err)) }
+func (k *Kind) alarm(err error) { k.host.Alarm(fmt.Errorf("strong tables: %w", err)) }
 
 // Resume starts the member if an earlier process has left a store.
 func (k *Kind) Resume() { k.slot.Resume() }
