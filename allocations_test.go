@@ -18,7 +18,7 @@ func TestHotPathsStayWithinTheirAllocations(t *testing.T) {
 	ctx, value := t.Context(), make([]byte, 100)
 	n := must(kvnode.Open(ctx, kvnode.Config{Name: "a", HTTP: "-", Route: "127.0.0.1:0"}))
 	t.Cleanup(func() { require.NoError(t, n.Close(context.WithoutCancel(ctx))) })
-	must(n.CreateTable(ctx, "t", kvnode.TableOptions{}))
+	must(n.CreateTable(ctx, "carts", kvnode.TableOptions{}))
 	var err error
 	requireAtMost := func(limit float64, verb string, call func()) {
 		t.Helper()
@@ -29,10 +29,18 @@ func TestHotPathsStayWithinTheirAllocations(t *testing.T) {
 		require.NoError(t, err, verb)
 		require.LessOrEqual(t, allocations, limit, verb)
 	}
-	requireAtMost(4, "Set", func() { err = n.Set(ctx, "t", "k", value, kvnode.WithAck(kvnode.AckLocal)) })
-	requireAtMost(0, "Value", func() { _, _, err = n.Value(ctx, "t", "k") })
-	requireAtMost(16, "Put", func() {
-		_, err = n.Put(ctx, "t", []kvnode.KV{{Key: "k", Value: value}}, kvnode.WithAck(kvnode.AckLocal))
-	})
-	requireAtMost(7, "Get", func() { _, err = n.Get(ctx, "t", "k") })
+	// The name is on the stack, so it costs an allocation if a verb lets it escape.
+	name := []byte("carts")
+	requireAll := func() {
+		t.Helper()
+		requireAtMost(4, "Set", func() { err = n.Set(ctx, string(name), "k", value, kvnode.WithAck(kvnode.AckLocal)) })
+		requireAtMost(0, "Value", func() { _, _, err = n.Value(ctx, string(name), "k") })
+		requireAtMost(16, "Put", func() {
+			_, err = n.Put(ctx, string(name), []kvnode.KV{{Key: "k", Value: value}}, kvnode.WithAck(kvnode.AckLocal))
+		})
+		requireAtMost(7, "Get", func() { _, err = n.Get(ctx, string(name), "k") })
+	}
+	requireAll()
+	must(n.CreateTable(ctx, "bank", kvnode.TableOptions{Consistency: kvnode.Strong}))
+	requireAll() // now the router has to ask the strong tables too
 }

@@ -407,8 +407,8 @@ func forkA(f *fixture) error {
 	return errOf(f.node.Put(f.ctx, f.table, []kv.KV{{Key: "a", Siblings: []kv.Version{apple, apple}}}))
 }
 
-// keepRewritingA changes the key a, but not its value, until the test is over. A watch thus sees a change
-// whenever it starts.
+// keepRewritingA changes the key a, but not its value, until the test is over. A watch thus sees a
+// change whenever it starts.
 func keepRewritingA(f *fixture) error {
 	var writer sync.WaitGroup
 	f.Cleanup(writer.Wait)
