@@ -65,7 +65,7 @@ func (r *Router) Restore(ctx context.Context, backup io.ReadSeeker, opts ...kv.R
 	if err != nil {
 		return kv.Restored{}, err
 	}
-	// Most backups have only eventual tables, and trying the engine alone saves one pass over them. The
+	// Most backups have only eventual tables, and trying the engine alone saves reading them once. The
 	// engine refuses a table of another kind before it writes anything.
 	if !slices.ContainsFunc(r.kinds, func(k Kind) bool { return k.InUse(e) }) {
 		if out, err := e.Restore(ctx, backup, opts...); !errors.Is(err, kv.ErrUnsupported) {

@@ -58,8 +58,8 @@ func TestEventualTableIsRenamedWhenASplitGaveItsNameToAStrongOne(t *testing.T) {
 	require.NoError(t, b.DropTable(ctx, "bank"))
 	require.ErrorIs(t, errOf(a.Get(ctx, "bank", "k")), kvnode.ErrNoTable)
 	must(a.CreateTable(ctx, "bank", kvnode.TableOptions{}))
-	setEventually(t, b, "bank", "anew")
-	awaitValue(t, a, "bank", "anew")
+	setEventually(t, b, "bank", "again")
+	awaitValue(t, a, "bank", "again")
 	awaitValue(t, a, "bank.b", "apart")
 }
 

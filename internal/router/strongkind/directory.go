@@ -12,6 +12,9 @@ import (
 	"github.com/kvnode/kvnode/strong/member"
 )
 
+// The methods of the engine and of the member call a table directory a `Census`. An eventual table
+// whose name is in a directory is `Contested`, and `Displace` renames it.
+
 // majorityTimeout bounds how long an operation that also works without a majority waits for one.
 const majorityTimeout = time.Second
 
