@@ -43,7 +43,7 @@ func readmeHandler(t *testing.T) []byte {
 	return built
 }
 
-func TestReadmeHandlerBreaksNoLaw(t *testing.T) {
+func TestReadmeHandlerBreaksNoProperty(t *testing.T) {
 	t.Parallel()
 	report, err := check.Run(t.Context(), readmeHandler(t), check.Config{Runs: 20})
 	require.NoError(t, err)

@@ -237,7 +237,7 @@ func TestListOfMembersMayBeEmptyOrSavedAgainByAnEditor(t *testing.T) {
 
 func TestReportMayHaveBeenSavedAgainByAnEditor(t *testing.T) {
 	sha := strings.Repeat("ab", 32)
-	report := fmt.Sprintf("\ufeff{\"sha256\":%q,\r\n\"laws\":[{\"needed\":true,\"state\":\"held\"}]}\r\n", sha)
+	report := fmt.Sprintf("\ufeff{\"sha256\":%q,\r\n%s}\r\n", sha, `"laws":[{"needed":true,"state":"held"}]`)
 	summary, err := kvnode.ReadCheck([]byte(report), sha)
 	require.NoError(t, err)
 	require.Equal(t, 1, summary.NeededHeld)
