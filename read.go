@@ -3,6 +3,7 @@ package kvnode
 import (
 	"context"
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/kvnode/kvnode/clock"
@@ -56,7 +57,7 @@ func (n *Node) GetMany(ctx context.Context, table string, keys []string) ([]Entr
 	case err != nil:
 		return nil, err
 	case b != nil:
-		return b.GetMany(ctx, strings.Clone(table), keys)
+		return b.GetMany(ctx, strings.Clone(table), slices.Clone(keys))
 	}
 	return e.GetMany(ctx, table, keys)
 }
