@@ -72,7 +72,13 @@ func (n *Node) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) {
 	if err != nil {
 		return nil, err
 	}
-	return e.Replay(ctx, q)
+	replayed, err := e.Replay(ctx, q)
+	if errors.Is(err, ErrNoTable) && n.router.IsOutsideEngine(ctx, q.Table) {
+		if _, refusal := n.router.EngineFor(ctx, q.Table, hasNoConflicts); refusal != nil {
+			return nil, refusal
+		}
+	}
+	return replayed, err
 }
 
 // ReplayOffline is [Node.Replay] without a node: it runs a module, which need not be installed
