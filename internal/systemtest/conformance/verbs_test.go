@@ -347,7 +347,7 @@ func transactionVerbs() []verb {
 
 func conflictVerbs() []verb {
 	return []verb{{
-		name: "explain a key", method: "Explain", command: "explain $TABLE a", want: "(?i)single",
+		name: "explain a key", method: "Explain", command: "explain $TABLE a", want: "State:single|one version",
 		shared: func(f *fixture, s store) (any, error) { return s.Explain(f.ctx, f.table, "a") },
 	}, {
 		name: "list conflicts", method: "Conflicts", command: "conflict ls --table $TABLE",
@@ -377,9 +377,9 @@ func handlerVerbs() []verb {
 		},
 		shared: func(f *fixture, s store) (any, error) { return s.Rollback(f.ctx, f.table) },
 	}, {
-		name: "disable a handler", method: "Disable", command: "plugin disable $TABLE", prepare: forkA,
+		name: "disable a handler", method: "Disable", command: "plugin disable $TABLE", prepare: activate,
 		shared: func(f *fixture, s store) (any, error) { return s.Disable(f.ctx, f.table) },
-		check:  func(f *fixture) bool { return f.entry("a").State == kv.Disabled },
+		check:  func(f *fixture) bool { return f.info().Active.Disabled },
 	}, {
 		name: "start a shadow handler", method: "ActivateShadow", command: "plugin activate $TABLE second --shadow", check: hasShadow,
 		shared: func(f *fixture, s store) (any, error) { return s.ActivateShadow(f.ctx, f.table, "second") },
