@@ -68,7 +68,8 @@ func TestTheMetricsOfANodeAreThoseOfTheirPage(t *testing.T) {
 	require.NoError(t, err)
 	var documented []string
 	for line := range strings.Lines(string(page)) {
-		if strings.HasPrefix(line, "| `kvnode_") {
+		// The table of alerts names metrics too, but has only two columns.
+		if strings.HasPrefix(line, "| `kvnode_") && strings.Count(line, "|") > 3 {
 			documented = append(documented, strings.TrimSpace(line))
 		}
 	}
