@@ -24,7 +24,8 @@ import (
 // Detection. A drop overwrites the creation records that its node has, so an unknown creation
 // remains as a sibling. A record can also remain because it was reissued under another actor (see
 // takeOverRecords). Therefore a creation is identified by its timestamp, which copies keep, and
-// each drop lists the timestamps that it removed.
+// a drop leaves a tombstone with the timestamp of each creation that it removed. These are siblings
+// under the table's own key, so that they cannot arrive later than the drop itself.
 //
 // Migration. A node whose open table has a surviving creation moves the table to the winning epoch,
 // where it merges with whatever else is there, as independently created tables do. Epochs never
@@ -33,8 +34,8 @@ import (
 // replicas that move at different times still merge exactly, and a node that moves late resurrects
 // nothing that was overwritten or deleted.
 
-// maxRemoved bounds the creations that are remembered as dropped, for each table name.
-const maxRemoved = 64
+// maxRemoved bounds the tombstones that a drop leaves for earlier records of the name.
+const maxRemoved = 32
 
 var errUnseenDrop = errors.New("a node that did not know this table has dropped or replaced one of the same name: " +
 	"this table is kept, and merged with any replacement; check its keys and options, or drop it again")
@@ -99,40 +100,40 @@ func (en *env) carriedCreation(held []replica.Version, o TableOptions, hasKeys b
 	return en.creation(held, o)
 }
 
-// dropRecord overwrites all records of a table with the tombstone that decide returns, and lists
-// the creations that this removes.
+// dropRecord overwrites all records of a table with the tombstone that decide returns. Beside it, it
+// adds one tombstone with the timestamp of each creation that this or an earlier drop has removed.
 func (en *env) dropRecord(name string, decide decision) (dot clock.Dot, events []Event, err error) {
-	key, listKey, now := catalogue.KeyTable+name, catalogue.KeyRemoved+name, en.stamp()
-	events, err = en.changeCatalogue([]string{listKey, key}, func(r *replica.Replica) error {
+	key, now := catalogue.KeyTable+name, en.stamp()
+	events, err = en.changeCatalogue([]string{key}, func(r *replica.Replica) error {
 		held := replica.Canonical(r.Get(key))
 		tombstone, err := decide(held)
 		if err != nil {
 			return err
 		}
-		removed := removedIn(en.codec.Codec, r.Get(listKey))
+		removed := removedIn(en.codec.Codec, held, 0)
 		for _, c := range creationsIn(en.codec.Codec, held) {
 			removed = append(removed, c.stamp)
 		}
-		list := en.codec.Encode(removed[max(0, len(removed)-maxRemoved):])
-		if _, err := r.Write(replica.Write{Key: listKey, Value: list, Now: now}); err != nil {
+		done, err := r.Write(replica.Write{Key: key, Value: tombstone, Now: now})
+		if err != nil {
 			return err
 		}
-		done, err := r.Write(replica.Write{Key: key, Value: tombstone, Now: now})
 		dot = done.Dot
-		return err
+		for _, stamp := range removed[max(0, len(removed)-maxRemoved):] {
+			dot = r.AddSibling(key, replica.Version{Stamp: stamp, Value: tombstone})
+		}
+		return nil
 	})
 	return dot, events, err
 }
 
-// removedIn returns the union of the dropped creations listed in the versions of a
-// catalogue.KeyRemoved record.
-func removedIn(c record.Codec, versions []replica.Version) (all []clock.Timestamp) {
+// removedIn returns the timestamps of the tombstones among a table's records whose epoch is later
+// than the given one.
+func removedIn(c record.Codec, versions []replica.Version, after uint64) (all []clock.Timestamp) {
 	for _, v := range versions {
-		stamps, _ := record.Decode[[]clock.Timestamp](c, v.Value) // an unreadable record lists nothing
-		for _, stamp := range stamps {
-			if !slices.Contains(all, stamp) {
-				all = append(all, stamp)
-			}
+		t, err := record.Decode[catalogue.Table](c, v.Value)
+		if err == nil && !t.Live && t.Epoch > after && !slices.Contains(all, v.Stamp) {
+			all = append(all, v.Stamp)
 		}
 	}
 	return all
@@ -180,7 +181,7 @@ func (s *store) survivorLocked(name string, versions []replica.Version) (_ survi
 	if !isOpen || next.Epoch <= t.epoch {
 		return survivor{}, false
 	}
-	removed := removedIn(s.codec, s.catalogue.versions(catalogue.KeyRemoved+name))
+	removed := removedIn(s.codec, versions, t.epoch)
 	for _, c := range creationsIn(s.codec, versions) {
 		isOurs := slices.ContainsFunc(s.creations[name], func(own creation) bool { return own.stamp == c.stamp })
 		retirement, _ := s.facts.Seal(c.actor) // all that a retired actor wrote has been overwritten

@@ -22,8 +22,6 @@ const (
 	KeyAltered           = "a/" // option/table; ignored before the fourth release
 	KeyTableDirectory    = "c/" // group of voters; ignored before the sixth release
 	KeyRenamed           = "g/" // table; ignored before the sixth release
-	// Table; holds the timestamps of its dropped creations; ignored before the seventh release.
-	KeyRemoved = "e/"
 )
 
 // Handler records which module resolves conflicts for a table in one epoch. Limits and Rewriter are

@@ -50,3 +50,11 @@ func TestDiskOfANodeThatWasDownTooLongIsSetAside(t *testing.T) {
 	}
 	t.Fatal("no history reaches it")
 }
+
+// A node has a reissued copy of a table's creation and misses the drop. The next thing it hears is
+// that the table was created again.
+func TestDroppedTableStaysDroppedAtANodeThatHearsOfItsSuccessorFirst(t *testing.T) {
+	t.Parallel()
+	_, err := sim.Run(t.Context(), sim.Options{Seed: 1070105671, Discs: true})
+	require.NoError(t, err)
+}
