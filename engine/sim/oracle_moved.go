@@ -99,13 +99,18 @@ func (n *node) moveStory(m engine.Moved, from, to *story) {
 	rename := func(d clock.Dot) clock.Dot { return clock.Dot{Actor: m.Actor(d.Actor), Counter: d.Counter} }
 	held, _ := n.driver.Held(m.Table, from.ID.key) // the same step may have dropped it
 	copies := make([]*ghost.Event, len(from.Events))
+	// A write counts as replacing all that was retired in its epoch. If another node had moved such a
+	// write earlier, its copy lives on under another actor, and this node has never seen that.
+	var unseen ghost.Set
 	for i, e := range from.Events {
 		c := ghost.Event{Dot: rename(e.Dot), Deleted: e.Deleted, Visible: e.Visible, Value: e.Value}
-		c.Past, c.Had = copiesOf(copies, e.Past), copiesOf(copies, e.Had)
+		c.Past, c.Had = copiesOf(copies, e.Past.Without(unseen)), copiesOf(copies, e.Had.Without(unseen))
 		isSettled := (e.Lost || e.Over) && !isHeld(&c, held)
 		switch at := slices.IndexFunc(to.Events, func(f *ghost.Event) bool { return f.Dot == c.Dot }); {
 		case at >= 0:
-			copies[i] = to.Events[at]
+			if copies[i] = to.Events[at]; e.Over && !copies[i].Over && !held.Has(c.Dot) {
+				unseen = unseen.With(i)
+			}
 		case isSettled && !n.known[from.ID].Has(i):
 			continue
 		default:

@@ -297,6 +297,7 @@ func TestOracleFollowsWhatComesLateOrFromNodesThatAreGone(t *testing.T) {
 		2455388432: "a token is read at a node that has forgotten all others, and used where a version that it no longer covers is current",
 		2904557701: "a node finds others in vain, who crash or are cut off, and raises its alarm",
 		2967244750: "a home refuses and goes, and the next one refuses too",
+		3106964989: "a write in a rebuilt cluster does not replace the moved copies of retired writes",
 	} {
 		report, err := sim.Run(t.Context(), sim.Options{Seed: seed})
 		require.NoError(t, err, what)
