@@ -37,9 +37,9 @@ func TestHistories(t *testing.T) {
 }
 
 // TestRareHistories replays seeds with cases that thousands of others miss: a client read a version
-// that reached the node after its successor, or never.
+// that reached the node after its successor, or never; a chunk of a stale transfer arrived twice.
 func TestRareHistories(t *testing.T) {
-	for _, seed := range []uint64{5007011, 5010667, 5019831, 5053828, 77003249, 77003700} {
+	for _, seed := range []uint64{5007011, 5010667, 5019831, 5053828, 77003249, 77003700, 1307410259} {
 		require.NoError(t, newSim(seed, bug{}).run(), "replay with -run TestHistories -seed %d", seed)
 	}
 }

@@ -243,6 +243,7 @@ func (s *sim) take(n, peer *node) {
 		if _, err := n.rep.Receive(a.Delta); err != nil {
 			s.fail("repeated chunk at %s: %w", n.name, err)
 		}
+		n.learn(p.packed) // the objects have arrived, even if the transfer turns out to be stale
 	}
 	s.countStage(a)
 	_, done, err := n.rep.Take(p.incoming, a)
