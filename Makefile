@@ -36,7 +36,8 @@ fmt-check: ## Show what `make fmt` would change, and fail if anything.
 
 # The linter itself is built for this machine, hence the two steps for the guests.
 .PHONY: lint
-lint: ## Run golangci-lint, on the host's packages, the guests and bench/; it guards the import picture.
+lint: ## Check for retired words, then run golangci-lint (with the import rules) on the host's packages, the guests and bench/.
+	$(GO) run ./internal/wordlint
 	$(TOOL) golangci-lint config verify
 	$(TOOL) golangci-lint run $(PKG)
 	GOOS=wasip1 GOARCH=wasm $$($(TOOL) -n golangci-lint) run ./plugins/sdk/... ./plugins/examples/...
@@ -125,15 +126,15 @@ torture: ## Trouble a cluster of five real processes for MINUTES (10).
 
 .PHONY: torture-strong
 torture-strong: MINUTES = 30
-torture-strong: ## Trouble consistent tables on five real processes for MINUTES (30): each kind of fault comes 50 times or more.
+torture-strong: ## Inject faults into strong tables on five real processes for MINUTES (30): each kind of fault comes 50 times or more.
 	$(GO) run ./cmd/kvnode torture --real --consistency strong --nodes 5 --minutes $(MINUTES)
 
 .PHONY: torture-defects
-torture-defects: ## Build kvnode with known defects of consistent tables; that torture must find each (MUTANT='reads use a lease' for one).
+torture-defects: ## Build kvnode with known defects of strong tables; the torture test must find each (MUTANT='reads use a lease' for one).
 	scripts/defects.sh $(if $(MUTANT),'$(MUTANT)')
 
 .PHONY: power
-power: ## Kill all three nodes at once, ROUNDS (300) times, while clients write to tables on disc.
+power: ## Kill all three nodes at once, ROUNDS (300) times, while clients write to tables on disk.
 	$(GO) run ./cmd/kvnode torture --real --nodes 3 --storage disc --faults power --episodes $(ROUNDS)
 
 .PHONY: histories
@@ -144,7 +145,7 @@ histories: ## Play HISTORIES (10000) simulated histories that nobody has seen ye
 
 .PHONY: histories-strong
 histories-strong: HISTORIES = 20000
-histories-strong: ## Play HISTORIES (20000) new ones of consistent tables; it fails too if some kind of fault was rare.
+histories-strong: ## Simulate HISTORIES (20000) new histories of strong tables; also fails if some kind of fault was rare.
 	$(GO) run ./cmd/kvnode torture --consistency strong --seeds $(HISTORIES)
 
 .PHONY: split
@@ -160,7 +161,7 @@ switchover: ## Switch three nodes to TLS and then to a new secret, under load (r
 	scripts/switchover.sh
 
 .PHONY: births
-births: ## Play births and losses of consistent tables with real processes (SCENES=guests for the one of five minutes).
+births: ## Test bootstrap and node loss of strong tables with real processes (SCENES=guests for the five-minute scenario).
 	scripts/births.sh $(SCENES)
 
 .PHONY: proxy
@@ -198,7 +199,7 @@ handlers: ## Test SDKs and examples in all languages, and hold what is built fro
 	scripts/handlers.sh
 
 .PHONY: platform
-platform: ## From nothing to a handler that judges conflicts on two nodes, in each language whose tools are here.
+platform: ## From nothing to a handler that resolves conflicts on two nodes, in each language whose tools are here.
 	scripts/platform.sh
 
 .PHONY: ci

@@ -38,7 +38,7 @@ func TestEveryTargetHasItsTrials(t *testing.T) {
 	}
 }
 
-func TestRowsOfConsistentTablesRunOnlyIfNamed(t *testing.T) {
+func TestRowsOfStrongTablesRunOnlyIfNamed(t *testing.T) {
 	for flags, want := range map[string]bool{"": false, "-only targets": false, "-only *-64": false, "-only strong-get-*": true, "-list": true} {
 		_, trials := selected(t, flags)
 		require.Equal(t, want, slices.ContainsFunc(trials, func(tr trial) bool { return tr.System == strongLibSystem }), flags)
@@ -49,7 +49,7 @@ func TestAMisspeltRowIsRefused(t *testing.T) {
 	require.ErrorContains(t, run(t.Context(), []string{"-only", "idle,memroy"}, io.Discard, io.Discard), `"memroy" selects nothing`)
 }
 
-func TestTargetsAreJudgedByMedians(t *testing.T) {
+func TestTargetsAreCheckedAgainstMedians(t *testing.T) {
 	o, trials := selected(t, "-only put-all-1,put-all-64")
 	var samples []sample
 	for system, rounds := range map[string][]float64{httpSystem: {900, 100, 300}, setSystem: {250}, redisSystem: {150, 250}} {

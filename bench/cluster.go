@@ -16,7 +16,7 @@ const (
 	togetherSystem = "kvnode-together"
 	httpSystem     = "kvnode-http"
 	oneCoreSystem  = "kvnode-http-1"
-	discSystem     = "kvnode-disc"
+	diskSystem     = "kvnode-disc"
 	redisSystem    = "redis"
 	etcdSystem     = "etcd"
 	mapSystem      = "map"

@@ -109,7 +109,7 @@ func (c *etcdCluster) promote(ctx context.Context, id uint64) error {
 	})
 }
 
-// put waits until a majority has the write on disc: etcd has no other level.
+// put waits until a majority has the write on disk: etcd has no other level.
 func (c *etcdCluster) put(ctx context.Context, key string, value []byte, _ kv.AckLevel) error {
 	_, err := c.at(0).Put(ctx, key, string(value))
 	return err

@@ -77,7 +77,7 @@ func (c *kvnodeCluster) start(ctx context.Context, cfg kvnode.Config) (err error
 	case system == togetherSystem:
 		_, err = kvnode.Open(context.WithoutCancel(ctx), cfg)
 		return err
-	case system == discSystem:
+	case system == diskSystem:
 		args = append(args, "--data", filepath.Join(c.site.dir, cfg.Name), "--storage", "disc")
 	}
 	return c.site.serve(ctx, cfg.HTTP, c.site.Programs.KVNode, args...)

@@ -11,7 +11,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// redisCluster is a primary and its replicas, without snapshots or a log on disc.
+// redisCluster is a primary and its replicas, without snapshots or a log on disk.
 type redisCluster struct {
 	site    *site
 	clients []*redis.Client

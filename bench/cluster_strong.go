@@ -8,10 +8,10 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// strongMembers is how many nodes there are when the consistent table is made, which makes them its voters.
+// strongMembers is how many nodes there are when the strong table is created, which makes them its voters.
 const strongMembers = 3
 
-// strongCluster has a consistent table. As with etcd, member 0 is the leader: no write is forwarded.
+// strongCluster has a strong table. As with etcd, member 0 is the leader: no write is forwarded.
 type strongCluster struct{ kvnodeCluster }
 
 func (c *strongCluster) grow(ctx context.Context) error {
@@ -21,7 +21,7 @@ func (c *strongCluster) grow(ctx context.Context) error {
 	if _, err := c.clients[0].CreateTable(ctx, table, kv.TableOptions{Consistency: kv.Strong}); err != nil {
 		return err
 	}
-	if err := c.seat(ctx, "n0"); err != nil { // a lone voter leads, and goes on when the others come back
+	if err := c.seat(ctx, "n0"); err != nil { // a lone voter leads, and remains leader when the others come back
 		return err
 	}
 	return c.seat(ctx, "n0", "n1", "n2")
@@ -41,7 +41,7 @@ func (c *strongCluster) seat(ctx context.Context, names ...string) error {
 	})
 }
 
-// put waits until a majority has the write on disc.
+// put waits until a majority has the write on disk.
 func (c *strongCluster) put(ctx context.Context, key string, value []byte, _ kv.AckLevel) error {
 	if c.embedded != nil {
 		return c.embedded.Set(ctx, table, key, value)

@@ -48,7 +48,7 @@ func (h heal) measure(ctx context.Context, s *site) (f figures, err error) {
 		return nil, err
 	}
 	err = s.profiled(func() error {
-		f, err = sp.mend(ctx)
+		f, err = sp.reconnect(ctx)
 		return err
 	})
 	if err != nil {
@@ -118,8 +118,8 @@ func (sp split) write(ctx context.Context, node string, entries []kv.KV) error {
 	return nil
 }
 
-// mend ends the cut, waits until all nodes have everything, and reads every key at one of them.
-func (sp split) mend(ctx context.Context) (figures, error) {
+// reconnect ends the network split, waits until all nodes have everything, and reads every key at one of them.
+func (sp split) reconnect(ctx context.Context) (figures, error) {
 	before, err := processorTime(os.Getpid())
 	if err != nil {
 		return nil, err

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-const legend = `etcd, kvnode-strong and kvnode-disc sync each write to disc before they confirm it, the first two on a majority; all others keep
+const legend = `etcd, kvnode-strong and kvnode-disc sync each write to disk before they acknowledge it, the first two on a majority; all others keep
 data in memory only. CPU time, system calls (all kinds, all threads), context switches and allocations are for one
 operation. *Server* is the sum of the server processes. *Client* is the process that asks, with any node embedded in it:
 one for kvnode-set (Value, Set), kvnode-put (Get, Put) and those that end in -lib, all three for kvnode-together (Value, Set; Get after a split).

@@ -49,7 +49,7 @@ func newReport(o options, trials []trial, samples []sample) report {
 			if theirs := results[trialID{t.Row, t.Peer}]; theirs != nil {
 				peer = theirs.Figures[t.Metric]
 			}
-			r.Targets = append(r.Targets, t.judge(own.Figures[t.Metric], peer))
+			r.Targets = append(r.Targets, t.check(own.Figures[t.Metric], peer))
 		}
 	}
 	return r

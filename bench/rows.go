@@ -76,7 +76,7 @@ func writeSystems(level kv.AckLevel, writers int) []string {
 	if writers <= 64 {
 		systems = append(systems, oneCoreSystem)
 	}
-	return append(systems, redisSystem, discSystem, etcdSystem)
+	return append(systems, redisSystem, diskSystem, etcdSystem)
 }
 
 func readTrials() []trial {
@@ -126,7 +126,7 @@ func lifeTrials(o options) []trial {
 	return slices.Concat(
 		memory.on("memory", httpSystem, redisSystem), memory.on("memory-etcd", etcdSystem),
 		idle.on("idle", httpSystem, redisSystem), idle.on("idle-etcd", etcdSystem),
-		row{section: arriving, title: "one node, start to first put (kvnode with `--ready-wait 1ms`; the default adds 3 s)", measure: firstPut}.on("start", httpSystem, redisSystem, discSystem, etcdSystem),
+		row{section: arriving, title: "one node, start to first put (kvnode with `--ready-wait 1ms`; the default adds 3 s)", measure: firstPut}.on("start", httpSystem, redisSystem, diskSystem, etcdSystem),
 		row{section: arriving, title: "an empty node takes " + some.String() + " from one node", measure: some.join}.on("join", systems...),
 		row{section: arriving, title: "an empty node takes " + many.String() + " from one node", measure: many.join}.on("join-large", httpSystem),
 	)

@@ -7,13 +7,13 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// strongPrefix begins the names of the rows that set consistent tables beside etcd. They take minutes,
+// strongPrefix begins the names of the rows that compare strong tables with etcd. They take minutes,
 // so they run only if a pattern begins with it too.
 const strongPrefix = "strong-"
 
 func isStrong(name string) bool { return strings.HasPrefix(name, strongPrefix) }
 
-// strongLoad is a load on a consistent table, and the multiple of etcd's figure that it is to reach.
+// strongLoad is a load on a strong table, and the multiple of etcd's figure that it is to reach.
 type strongLoad struct {
 	load
 

@@ -63,7 +63,7 @@ type verdict struct {
 	Reached *bool `json:"reached"`
 }
 
-func (t target) judge(own, peer spread) verdict {
+func (t target) check(own, peer spread) verdict {
 	v := verdict{target: t, Figure: own, PeerFigure: peer}
 	if len(own.Rounds) == 0 || t.Relative && peer.Median <= 0 {
 		return v

@@ -34,8 +34,8 @@ func playApart(ctx context.Context, t turn, yield func(sample)) (err error) {
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	patience := t.Options.Timeout + grace
-	watchdog := time.AfterFunc(patience, func() { cancel(fmt.Errorf("no result within %s", patience)) })
+	timeout := t.Options.Timeout + grace
+	watchdog := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("no result within %s", timeout)) })
 	defer watchdog.Stop()
 	cmd := command(ctx, thisProgram, roleTurn, string(order))
 	cmd.Stderr, cmd.Env = os.Stderr, append(cmd.Env, "TMPDIR="+t.Dir)
@@ -53,7 +53,7 @@ func playApart(ctx context.Context, t turn, yield func(sample)) (err error) {
 		} else if err != nil {
 			return errors.Join(err, cmd.Wait())
 		}
-		watchdog.Reset(patience)
+		watchdog.Reset(timeout)
 		yield(got)
 	}
 }

@@ -27,7 +27,7 @@ func TestTheCommandsOfTheReadmeWorkInOneSequence(t *testing.T) {
 		{`(?m)^kvnode start --name a .*`, "$0 --http 127.0.0.1:7070 --route 127.0.0.1:6222"},
 		{`(?m)^kvnode start .*`, "$0 &"},
 		{`(?m)^kvnode watch .*  # `, "timeout 0.5 $0 exit code 124 "},
-		{`kvnode plugin check \S+`, "$0 --runs 1"}, // TestReadmeHandlerBreaksNoLaw does more
+		{`kvnode plugin check \S+`, "$0 --runs 1"}, // TestReadmeHandlerBreaksNoProperty does more
 		{`/path/to/this/repository`, root},
 		{"```go\n", "```yaml\n# main.go\n"},
 		{`(?m)^go mod tidy`, "sed -i 1d main.go && $0"}, // the line that names the file

@@ -49,7 +49,7 @@ func TestMain(m *testing.M) {
 //	fake fail CODE|nothing       let every call of the fake node fail with the error of that code
 //	fake siblings TABLE KEY V... write concurrent values to the fake node
 //	fake conflict                put a conflict into the journal of the fake node
-//	fake judged VERDICT          put a conflict with two versions and this verdict into the journal of the fake node
+//	fake `judged` VERDICT        put a conflict with two versions and this verdict into the journal of the fake node
 //	fake says SHA LEVEL TEXT     let a handler of the fake node print a line
 //	fake disable TABLE           disable the handler of a table of the fake node
 //	fake watched N               wait until the fake node has N watches

@@ -25,7 +25,7 @@ import (
 	"github.com/kvnode/kvnode/rest/resttest"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the tables of docs/RIGHTS.md anew")
+var rewrite = flag.Bool("rewrite", false, "regenerate the tables of docs/RIGHTS.md")
 
 // TestWhoMayDoWhat tries every route and every command as every kind of user. Each try must succeed
 // or be refused, and none may show the table payroll to a user who may not read it.

@@ -244,8 +244,8 @@ func (a *audit) diverged(from clock.Actor, p *partition) {
 }
 
 const (
-	// scrubDuration is how long a pass over all data may take. scrubInterval is the minimum time
-	// between the starts of two passes.
+	// scrubDuration is how long a scan of all data may take. scrubInterval is the minimum time
+	// between the starts of two scans.
 	scrubDuration = 100 * time.Second
 	scrubInterval = 4 * time.Second
 	// These bound the work of one tick, for which acknowledgements have to wait.

@@ -18,7 +18,7 @@ import (
 // Strong and eventual tables share one namespace. The engine stores no strong tables, but the
 // catalogue carries a table directory for each Raft group: a copy of the group's table names, which
 // also reaches members that cannot reach a voter. The router uses it to decide which kind of table
-// serves a name. (In exported names a table directory is called a census.)
+// serves a name. (In exported names a table directory is called a `Census`.)
 
 // Invite permanently enables strong tables on all members, and waits until the connected ones know
 // of it. It fails with kv.ErrOldMembers while a member's release lacks strong tables, and otherwise
@@ -103,7 +103,7 @@ func (s *store) inviteLocked() {
 }
 
 // During a network split an eventual table can be created under the name of a strong table. The
-// strong table keeps the name, and the eventual one is renamed (in exported names, displaced): its
+// strong table keeps the name, and the eventual one is renamed (in exported names, `Displaced`): its
 // keys are moved to a successor called NAME.NODE. The original is hidden but not dropped, because a
 // drop would win over writes that unreachable members have accepted. Keys that those members bring
 // later are moved too.

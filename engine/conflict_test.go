@@ -257,7 +257,7 @@ func TestMergerResolvesOnceItsViewOfTheMembersIsStable(t *testing.T) {
 		require.Less(t, took, 300*time.Millisecond)
 		c.Start("d")
 		fork(t, c.Node("a"), "l", "1", "2")
-		took = c.Await("the next judgement", func() bool { return c.Count(engine.EventResolved) > 1 })
+		took = c.Await("the next resolution", func() bool { return c.Count(engine.EventResolved) > 1 })
 		require.Greater(t, took, 1500*time.Millisecond)
 		c.Pass(5 * time.Second)
 		for _, e := range eventsOf(c, "", engine.EventResolved) {

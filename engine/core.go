@@ -253,7 +253,7 @@ func (c *Core) ageChangeLogs() {
 // applyCatalogueChanges reacts to changes of the catalogue's facts since the last step.
 func (c *Core) applyCatalogueChanges() {
 	c.store.mu.RLock()
-	version, judging, modules := c.store.facts.Version, c.store.facts.Judging, c.store.facts.Modules
+	version, handlers, modules := c.store.facts.Version, c.store.facts.Judging, c.store.facts.Modules
 	c.store.mu.RUnlock()
 	if version == c.factsVersion {
 		return
@@ -266,11 +266,11 @@ func (c *Core) applyCatalogueChanges() {
 	c.retirement.startLogEra()
 	c.updateRoutes()
 	c.announceHandlers()
-	if judging != c.handlersVersion {
+	if handlers != c.handlersVersion {
 		c.conflicts.rescan = true
 	}
-	if judging != c.handlersVersion || modules != c.modulesVersion {
-		c.handlersVersion, c.modulesVersion = judging, modules
+	if handlers != c.handlersVersion || modules != c.modulesVersion {
+		c.handlersVersion, c.modulesVersion = handlers, modules
 		c.do(PrepareHandlers{})
 	}
 	c.members.publish()

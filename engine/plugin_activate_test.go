@@ -230,16 +230,16 @@ func TestDisableAndActivateOnTwoSidesOfASplitConverge(t *testing.T) {
 // checkReport returns a check report of a module with the four required properties and some of the
 // ten recommended ones.
 func checkReport(sha256 string, good int) []byte {
-	var laws []string
+	var properties []string
 	for i := range 14 {
 		state := "held"
 		if i >= 4+good {
 			state = "broken"
 		}
-		laws = append(laws, fmt.Sprintf(`{"needed":%t,"state":%q}`, i < 4, state))
+		properties = append(properties, fmt.Sprintf(`{"needed":%t,"state":%q}`, i < 4, state))
 	}
-	laws = append(laws, `{"needed":true,"state":"not applicable"}`)
-	return fmt.Appendf(nil, `{"sha256":%q,"laws":[%s]}`, sha256, strings.Join(laws, ","))
+	properties = append(properties, `{"needed":true,"state":"not applicable"}`)
+	return fmt.Appendf(nil, `{"sha256":%q,"laws":[%s]}`, sha256, strings.Join(properties, ","))
 }
 
 func TestACheckReportIsKnownEverywhereAndCanBeReplaced(t *testing.T) {
@@ -301,7 +301,7 @@ func TestReportsThatSayNothingAboutTheModuleAreRefused(t *testing.T) {
 	}
 }
 
-func TestReportsOfOtherToolsMayNameLawsInTheirOwnWay(t *testing.T) {
+func TestReportsOfOtherToolsMayNamePropertiesInTheirOwnWay(t *testing.T) {
 	summary, err := engine.ReadCheck([]byte(`{"sha256":"00ff","laws":[{"name":{"en":"order"},"problem":7,"needed":true,"state":"held"}]}`), "00ff")
 	require.NoError(t, err)
 	require.Equal(t, engine.CheckSummary{Needed: 1, NeededHeld: 1}, summary)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Births and losses of consistent tables, each a scene with real processes on the loopback interface.
+# Tests bootstrap and node loss of strong tables. Each scene runs real processes on the loopback interface.
 #
 # Usage: scripts/births.sh [SCENE...]     all scenes but "guests", which takes five minutes, unless some are named
 # KEEP=1 leaves the nodes' logs behind.
@@ -90,7 +90,7 @@ first_restarted() {
 	start a ab
 	put b second
 	shows second a
-	await $PATIENCE "the founder still votes alone" voters_are a a
+	await $PATIENCE "the bootstrapping member still votes alone" voters_are a a
 }
 
 first_disc_lost() {
@@ -99,7 +99,7 @@ first_disc_lost() {
 	rm -r "$here/a"
 	start a
 	shows first a
-	await $PATIENCE "the new disc takes the vote" voters_are b abc
+	await $PATIENCE "the new disk takes the vote" voters_are b abc
 	end b
 	put c second
 }
@@ -187,7 +187,7 @@ copied_disc() {
 	start c abc
 	await $PATIENCE "the copy is put aside" quietly compgen -G "$here/c/consistent.until-*"
 	shows second c
-	await $PATIENCE "the new disc takes the vote" voters_are a abc
+	await $PATIENCE "the new disk takes the vote" voters_are a abc
 }
 
 (($# > 0)) || set -- "${SCENES[@]}"

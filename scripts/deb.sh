@@ -113,7 +113,7 @@ reload_mistake() {
 	if inside systemctl reload kvnode 2>>"$WORK/commands.log"; then fail "a reload succeeds with a mistake in the file"; fi
 	sed -i '$d' "$ROOT/etc/kvnode/kvnode.yaml"
 	has_value 7070 || fail "a reload that fails stops the node"
-	ok "a reload fails with a mistake in the file, and the node serves on"
+	ok "a reload fails with a mistake in the file, and the node keeps serving"
 }
 
 is_back() { [[ "$(unit NRestarts) $(unit ActiveState)" == "1 active" ]] && has_value 7070; }

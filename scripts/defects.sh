@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds kvnode with one known defect of consistent tables at a time, and lets that build torture itself with real processes: it must find a
+# Builds kvnode with one known defect of strong tables at a time, and lets that build torture itself with real processes: it must find a
 # broken promise within MINUTES (20). The defects are mutants of the table below, named without "strong: ". The go command sees them through
 # an overlay, so the files stay as they are.
 #

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# A disc that fills stops nobody. Three nodes keep a table on disc, c on a small one that fills while clients write at all three. Writes at a and b go on
-# without an error, and c goes on without its disc. When that has room again c writes everything anew: after a kill -9 of all three it has, alone, all that
+# A full disk stops no node. Three nodes keep a table on disk, c on a small one that fills while clients write at all three. Writes at a and b continue
+# without an error, and c keeps serving without its disk. When there is space again c rebuilds its store: after a kill -9 of all three it has, alone, all that
 # was ever acknowledged.
 #
 # Usage: scripts/full.sh     root, Linux
@@ -11,7 +11,7 @@ cd "$(dirname "$0")/.."
 readonly SMALL=40m # nodes write what others send until 16 MiB are left
 readonly ROOMY=1g
 readonly VALUE_BYTES=200000
-readonly GOES_ON=3 # seconds for which clients write while the disc is full
+readonly GOES_ON=3 # seconds for which clients write while the disk is full
 
 # shellcheck source=split/run.sh
 . scripts/split/run.sh
@@ -20,8 +20,8 @@ readonly GOES_ON=3 # seconds for which clients write while the disc is full
 # shellcheck source=split/nodes.sh
 . scripts/split/nodes.sh
 
-# start_on_disc NODE FLAG...
-start_on_disc() { start "$@" --data "$WORK/$1" --storage disc; }
+# start_on_disk NODE FLAG...
+start_on_disk() { start "$@" --data "$WORK/$1" --storage disc; }
 
 # write_at NODE: one value after the other, each a line of NODE.writes: the key, the HTTP status, the seconds. It ends when the file "enough" is there.
 write_at() {
@@ -38,7 +38,7 @@ write_at() {
 
 says() { grep -q "$2" "$WORK/$1.log"; }
 
-# is_kept_by COUNT: so many members write to disc what is put at c.
+# is_kept_by COUNT: so many members write to disk what is put at c.
 is_kept_by() { [[ $(kv c put t probe "$RANDOM" --output json 2>/dev/null | jq .acked) == "$1" ]]; }
 
 # summary NODE: how many writes there were, and how long they took.
@@ -58,13 +58,13 @@ holds() {
 fill() {
 	local node
 	for node in a b c; do write_at "$node" & done
-	await 60000 "c says that its disc is full" says c 'disk is full'
+	await 60000 "c says that its disk is full" says c 'disk is full'
 	await 60000 "c takes writes, which a and b keep" is_kept_by 2
 	sleep "$GOES_ON"
 	kv c get t a-1 | cmp -s - <(echo a-1 && cat "$WORK/ballast") || fail "c does not serve what a has written"
 	ok "c serves reads"
 	mount -o "remount,size=$ROOMY" "$WORK/c"
-	await 60000 "c has room, and uses its disc again" is_kept_by 3
+	await 60000 "c has room, and uses its disk again" is_kept_by 3
 	touch "$WORK/enough"
 	wait
 	for node in a b c; do kill -0 "${PIDS[$node]}" || fail "$node has ended"; done
@@ -78,9 +78,9 @@ lose_power() {
 	local node
 	kill -KILL "${PIDS[@]}"
 	stop KILL a b c
-	start_on_disc c --ready-wait 500ms
+	start_on_disk c --ready-wait 500ms
 	await 20000 "c alone has all $(wc -l <"$WORK/acknowledged") acknowledged values" holds c
-	for node in a b; do start_on_disc "$node"; done
+	for node in a b; do start_on_disk "$node"; done
 	for node in a b; do await 20000 "so has $node" holds "$node"; done
 }
 
@@ -104,7 +104,7 @@ main() {
 	net_up
 	go build -o "$KVNODE" ./cmd/kvnode
 	head -c $((VALUE_BYTES * 3 / 4)) /dev/urandom | base64 -w 0 >"$WORK/ballast"
-	for node in a b c; do start_on_disc "$node"; done
+	for node in a b c; do start_on_disk "$node"; done
 	for node in a b c; do await 20000 "$node is ready and sees three" sees "$node" 3; done
 	kv a table create t --storage disc >/dev/null
 	fill

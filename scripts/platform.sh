@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# From nothing to a handler that judges conflicts on two nodes, in each language, and how long that takes: begin it, change it, build it, run its
-# own test, its fixtures and the laws, start two nodes, install it, write on both at once, and read what it makes of both.
+# From nothing to a handler that resolves conflicts on two nodes, in each language, and how long that takes: begin it, change it, build it, run its
+# own test, its fixtures and the property checks, start two nodes, install it, write on both at once, and read what it makes of both.
 #
 # Usage: scripts/platform.sh [LANGUAGE...]     those whose tools are here by default
 # Uses nothing but the kvnode that it builds, the tools of the languages, curl and jq. KEEP=1 leaves projects and logs behind.

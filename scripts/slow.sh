@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Large values over a slow line: three nodes in three network namespaces, b behind a link of so many bits a second. Values of 8 MB are written at a, then b
-# starts anew with empty memory. Each time b has to have them all, and to have received no more than half as much again.
+# restarts with empty memory. Each time b has to have them all, and to have received no more than half as much again.
 #
 # Usage: scripts/slow.sh [RATE...]     20mbit and 48mbit by default; root, Linux
 # KEEP=1 leaves the nodes' logs behind.

@@ -32,7 +32,7 @@ build() {
 	ok "kvnode and the cart handler are built" "$(($(now_ms) - began)) ms"
 }
 
-# with_handler TABLE NAME FILE: a table whose conflicts this module judges, active at all three nodes.
+# with_handler TABLE NAME FILE: a table whose conflicts this module resolves, active at all three nodes.
 with_handler() {
 	local table=$1 name=$2 file=$3 node
 	kv a table create "$table" --handler "$name" >/dev/null

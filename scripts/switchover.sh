@@ -81,7 +81,7 @@ longest_refusal() {
 		END { printf "%d", most * 1000 }' answers-*
 }
 
-judge() {
+check_results() {
 	local refusals slowest longest
 	awk '/^2/ { sub(/.*\//, ""); print }' answers-* | sort >acked
 	[[ -s acked ]] || fail "no write was acknowledged"
@@ -124,7 +124,7 @@ main() {
 
 	touch stop
 	wait "${writers[@]}"
-	judge
+	check_results
 	if grep -qF -f old.secret -f cluster.secret ./*.log; then fail "a log shows a secret"; fi
 }
 

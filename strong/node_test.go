@@ -100,8 +100,8 @@ func TestSingleNodeRestartsGrowsToThreeAndLeaves(t *testing.T) {
 	require.NoError(t, errors.Join(errs...))
 	require.Eventually(t, func() bool {
 		status, _ := b.node.Status(ctx)
-		roster := status.Shards[strong.Data].Roster
-		return len(roster.Voters) == 3 && roster.IsSettled()
+		configuration := status.Shards[strong.Data].Roster
+		return len(configuration.Voters) == 3 && configuration.IsSettled()
 	}, time.Minute, 20*time.Millisecond)
 
 	a.stop()

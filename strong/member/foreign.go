@@ -51,7 +51,7 @@ func (s *Slot) NoteMembers(names []string) {
 	}
 }
 
-// hasMajority reports whether another group can accept writes, judging by hellos: enough of its
+// hasMajority reports whether another group can accept writes, based on hellos: enough of its
 // nodes are connected, and one of them knows a leader. The count alone would mistake learners for
 // voters.
 func (n *network) hasMajority(other *hello) bool {

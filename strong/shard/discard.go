@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// discardInterval is the time between passes over the change log. A table waits for at least
+	// discardInterval is the time between scans of the change log. A table waits for at least
 	// one full interval, during which its watchers can still read its last changes.
 	discardInterval = 15 * time.Second
 	// manyChanges is the number of changes to discarded tables at which a pass also clears the row

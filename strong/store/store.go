@@ -35,7 +35,7 @@ type Frozen interface {
 	Close()
 }
 
-// Store is a map that is written in batches by some other party. Readers see each batch atomically.
+// Store is a map that is written in batches by another component. Readers see each batch atomically.
 type Store interface {
 	Reader
 	Freeze() Frozen

@@ -39,7 +39,7 @@ func TestBenchChargesAStallToEveryRequestThatItDelays(t *testing.T) {
 		require.InEpsilon(t, time.Second, f.All.Latency.P90, 0.04)
 		require.InEpsilon(t, 1900*time.Millisecond, f.All.Latency.P99, 0.04)
 		require.Equal(t, percentiles{Max: 2 * time.Second}, f.All.Service, "what a closed loop would report")
-		require.InDelta(t, 100, reports, 1, "progress goes on during the stall")
+		require.InDelta(t, 100, reports, 1, "progress continues during the stall")
 	})
 }
 

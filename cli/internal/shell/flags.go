@@ -35,7 +35,7 @@ const AckLevels = "local, one (one other node), quorum (a majority of the known 
 // TTLValues describes the values of a time to live.
 const TTLValues = "a number of seconds, a value such as 30m, 12h or 7d, or none"
 
-// StorageFlagValue returns the value of --storage, which may be spelled disk or disc.
+// StorageFlagValue returns the value of --storage, which may be spelled `disk` or `disc`.
 func StorageFlagValue(c *cli.Context) kv.Storage { return kv.Storage(c.String("storage")).Canonical() }
 
 // ForceFlag returns the flag that allows overwriting a file.
