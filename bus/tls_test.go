@@ -58,9 +58,9 @@ func TestTLSMismatchIsExplainedOnBothSides(t *testing.T) {
 		},
 		"foreign certificate": {
 			good, ca.presenting(foreign.issue(t)),
-			`its certificate "CN=node" is from a CA that this node does not trust, "CN=theirs"`, `this node's certificate "CN=node" is from a CA that this node does not trust`,
+			`its certificate "CN=node" is from another CA, "CN=theirs"`, `this node's certificate "CN=node" is from another CA`,
 		},
-		"foreign cluster":     {good, foreign.presenting(foreign.issue(t)), "a CA that this node does not trust", "a CA that this node does not trust"},
+		"foreign cluster":     {good, foreign.presenting(foreign.issue(t)), "another CA", "another CA"},
 		"client certificate":  {good, ca.presenting(ca.issue(t, ofClient)), "serverAuth and clientAuth", "serverAuth and clientAuth"},
 		"secret, certificate": {good, secret, "a cluster secret", "certificate"},
 	} {

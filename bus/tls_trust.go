@@ -94,7 +94,7 @@ func (a caTrust) checkChain(chain []*x509.Certificate) error {
 // the reporter recognises repeated errors by their text.
 func describeVerifyError(leaf *x509.Certificate, err error) error {
 	if _, foreign := errors.AsType[x509.UnknownAuthorityError](err); foreign {
-		return fmt.Errorf("is from a CA that this node does not trust, %.64q", leaf.Issuer)
+		return fmt.Errorf("is from another CA, %.64q, which this node does not trust", leaf.Issuer)
 	}
 	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
 	if !ok || invalid.Reason != x509.Expired {

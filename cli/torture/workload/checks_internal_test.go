@@ -178,7 +178,7 @@ func TestWatcherRefusesAChangeTwiceAlsoInTheNextRound(t *testing.T) {
 
 func TestWatchRestartsOnlyAfterItWasCompacted(t *testing.T) {
 	t.Parallel()
-	for ended, words := range map[error]string{kv.ErrCompacted: "", rest.ErrUnreachable: "begins again"} {
+	for ended, words := range map[error]string{kv.ErrCompacted: "", rest.ErrUnreachable: "restarted midway"} {
 		w := watching(t)
 		require.ErrorIs(t, w.end(ended), ended)
 		w.take(kv.Change{Mark: kv.Restarted})
@@ -188,7 +188,7 @@ func TestWatchRestartsOnlyAfterItWasCompacted(t *testing.T) {
 
 func TestResumedWatchMayRestartOnlyWithItsFirstLine(t *testing.T) {
 	t.Parallel()
-	for first, words := range map[kv.WatchMark]string{kv.Restarted: "", kv.Synced: "begins again"} {
+	for first, words := range map[kv.WatchMark]string{kv.Restarted: "", kv.Synced: "restarted midway"} {
 		w := watching(t)
 		w.isResuming = true
 		w.take(kv.Change{Mark: first, Token: "next"})
