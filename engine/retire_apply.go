@@ -136,7 +136,7 @@ func (rt *retirement) onRetirements(from clock.Actor, f retirementsFrame) error 
 type Reissued struct {
 	Table         string
 	Epoch         uint64
-	replica.Again //nolint:staticcheck // The embedded field keeps its released name.
+	replica.Again // the embedded field keeps its released name
 }
 
 // sendReissued schedules reissued mutations for sending, and processes their keys as changed.

@@ -28,7 +28,7 @@ func main() {
 		os.Exit(2)
 	}
 	for _, f := range findings {
-		fmt.Fprintln(os.Stdout, f)
+		fmt.Fprintln(os.Stderr, f)
 	}
 	if len(findings) > 0 {
 		os.Exit(1)

@@ -124,10 +124,10 @@ const MaxExpires uint64 = 1<<48 - 1
 // FlagDelete marks a version that is a delete: it has no value.
 const FlagDelete = 1
 
-// FlagBase, in the frame's flags, means that the base follows the versions.
+// FlagBase in the frame's flags means that the base follows the versions.
 const FlagBase = 1
 
-// FlagNew, in the frame's flags, means that there never was a base, because every side created the
+// FlagNew in the frame's flags means that there never was a base, because every side created the
 // key independently. Without this flag or FlagBase, the base is unknown.
 const FlagNew = 2
 

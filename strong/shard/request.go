@@ -112,7 +112,7 @@ type Write struct {
 	TTL time.Duration
 }
 
-// KeepTTL, used as the TTL of a write, keeps the key's current expiry time. Its value is stored in
+// KeepTTL as the TTL of a write keeps the key's current expiry time. Its value is stored in
 // the log.
 const KeepTTL = maxTTL + 1
 
