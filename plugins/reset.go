@@ -58,7 +58,7 @@ type ImpureError struct {
 // Error describes both outcomes.
 func (i *ImpureError) Error() string {
 	if i.FuelOnly {
-		return fmt.Sprintf("handler's fuel depends on earlier calls: install it without reset=none: on key %q the verdict is the same but the fuel differs: "+
+		return fmt.Sprintf("handler uses different fuel after earlier calls: install it without reset=none: on key %q the verdict is the same but the fuel differs: "+
 			"a reused instance gave %s, a pristine one %s", i.Key, i.Reused, i.Pristine)
 	}
 	return fmt.Sprintf("%s: on key %q a reused instance gave %s, a pristine one %s", ErrImpure.Error(), i.Key, i.Reused, i.Pristine)

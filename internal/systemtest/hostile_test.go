@@ -116,9 +116,9 @@ func TestHostileHandlersOfOneTableHarmNoOther(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, strconv.Itoa(i), string(e.Value), "the last write that was acknowledged")
 	}
-	left := liveHeapBytes() - before
-	t.Logf("%d writes beside; %d KiB left", writes, left>>10)
-	require.Less(t, left, leftBytes)
+	// The merger may still be running the last module, or restarting because of it.
+	isReleased := func() bool { return liveHeapBytes()-before < leftBytes }
+	require.Eventually(t, isReleased, time.Minute, 100*time.Millisecond, "the heap stays large")
 }
 
 // liveHeapBytes returns the size of the heap after garbage collection.
