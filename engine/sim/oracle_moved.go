@@ -121,8 +121,13 @@ func (n *node) moveStory(m engine.Moved, from, to *story) {
 			n.mustKeep(e, to, copies[i])
 		}
 	}
-	for _, d := range n.w.unfollowed[from.ID] {
-		n.w.unfollowed[to.ID] = append(n.w.unfollowed[to.ID], rename(d))
+	n.w.moveUnfollowed(from, to, rename)
+}
+
+// moveUnfollowed carries the mutations that the oracle could not follow over to the new epoch.
+func (w *world) moveUnfollowed(from, to *story, rename func(clock.Dot) clock.Dot) {
+	for _, d := range w.unfollowed[from.ID] {
+		w.unfollowed[to.ID] = append(w.unfollowed[to.ID], rename(d))
 	}
 }
 
