@@ -111,15 +111,15 @@ func (en *env) checkDisksForAlter(t *table, to Storage) error {
 // are members with disks but none of them can write.
 func (en *env) checkCatalogueDisks() error {
 	v := en.published.Load()
-	usable, corrupt := v.countDisks(diskExhausted|diskFailed, false)
-	if usable > 0 || len(corrupt) == 0 {
+	usable, failed := v.countDisks(diskExhausted|diskFailed, false)
+	if usable > 0 || len(failed) == 0 {
 		return nil
 	}
 	if _, full := v.countDisks(diskExhausted, false); len(full) > 0 {
 		return errNoReserve(full)
 	}
 	return fmt.Errorf("%w (a restart would undo this change, since the disk does not work at %s: see 'kvnode cluster health')",
-		ErrNoQuorum, joinNames(corrupt))
+		ErrNoQuorum, joinNames(failed))
 }
 
 func errNoRoom(members []string) error {
