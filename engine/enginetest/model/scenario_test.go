@@ -37,7 +37,7 @@ func (s *sim) partialTransfer() {
 	if trio == nil {
 		return
 	}
-	s.stats["courier"]++
+	s.stats["partial transfer"]++
 	gone, successor, other := trio[0], trio[1], trio[len(trio)-1]
 	key := pick(s, s.keys)
 	s.putDelivered(pick(s, trio), key, trio)
