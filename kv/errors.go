@@ -121,6 +121,16 @@ var (
 	ErrUnsupported = errors.New("not supported")
 )
 
+// Errors of function calls. Nothing was written.
+var (
+	// ErrBadCall refuses a [FunctionCall] without a plugin, with too few, too many or repeated
+	// keys, or with too large an argument.
+	ErrBadCall = errors.New("bad call")
+	// ErrRefused and ErrTrapped are returned as a [*FunctionError].
+	ErrRefused = errors.New("the function refused")
+	ErrTrapped = errors.New("the function trapped")
+)
+
 // RefusedKeysError reports a batch on a table with [HomeOrder] that some home nodes applied and
 // others refused. It wraps both ErrNotAcknowledged, because part of the batch was written, and Err.
 type RefusedKeysError struct {
