@@ -259,6 +259,7 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/kvnode/kvnode/internal/functions$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/archive$
             - github.com/kvnode/kvnode/kv/backend$

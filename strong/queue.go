@@ -33,9 +33,14 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
-// maxQueued bounds the number of calls in all queues of a client. Further calls fail with
-// kv.ErrOverloaded.
-const maxQueued = 1 << 15
+// Limits on the calls in all queues of a client. Further calls fail with kv.ErrOverloaded.
+const (
+	maxQueued      = 1 << 15
+	maxQueuedBytes = 64 << 20
+)
+
+var errQueuesFull = fmt.Errorf("%w: too many calls are waiting for their keys (at most %d, with %d MiB of arguments): use fewer clients",
+	kv.ErrOverloaded, maxQueued, maxQueuedBytes>>20)
 
 // QueuedCall is a transaction that may share its commit with others.
 type QueuedCall struct {
@@ -44,10 +49,12 @@ type QueuedCall struct {
 	Queue string
 	// Token, if not empty, keeps calls with the same token out of the same series.
 	Token string
+	// Bytes is the memory that the call holds while it waits.
+	Bytes int
 	// Do may get, put and delete. It may run on any goroutine, but never after Transact has
-	// returned, and must not block or panic. As with [TxOptions.Guess], it may run more than once
-	// and may see stale data. The versions of the entries that it reads must be translated by
-	// [AbsoluteVersion] before use.
+	// returned, and must not panic. While it blocks, so does its queue, and Transact cannot return.
+	// As with [TxOptions.Guess], it may run more than once and may see stale data. The versions of
+	// the entries that it reads must be translated by [AbsoluteVersion] before use.
 	Do func(*Tx) error
 }
 
@@ -80,6 +87,7 @@ type Queues struct {
 	mu     sync.Mutex // guards the fields below, and the fields of each queue
 	byName map[string]*queue
 	queued int
+	bytes  int
 }
 
 // NewQueues returns an empty set of queues. A nil scheduler means ordinary goroutines.
@@ -124,7 +132,7 @@ func (qs *Queues) Transact(ctx context.Context, call QueuedCall) (shard.Version,
 	c := &queuedCall{QueuedCall: call, deadline: qs.client.Node.Now() + timeout, done: make(chan struct{})}
 	q, isFirst := qs.join(c)
 	if q == nil {
-		return 0, fmt.Errorf("%w: %d calls are waiting for their keys: use fewer clients", kv.ErrOverloaded, maxQueued)
+		return 0, errQueuesFull
 	}
 	if isFirst {
 		newCommitter(qs, q).begin(ctx, c)
@@ -142,7 +150,7 @@ func (qs *Queues) Transact(ctx context.Context, call QueuedCall) (shard.Version,
 func (qs *Queues) join(c *queuedCall) (q *queue, isFirst bool) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	if qs.queued >= maxQueued {
+	if qs.queued >= maxQueued || qs.bytes+c.Bytes > maxQueuedBytes {
 		return nil, false
 	}
 	if q = qs.byName[c.Queue]; q == nil {
@@ -151,6 +159,7 @@ func (qs *Queues) join(c *queuedCall) (q *queue, isFirst bool) {
 	}
 	q.calls = append(q.calls, c)
 	qs.queued++
+	qs.bytes += c.Bytes
 	return q, len(q.calls) == 1
 }
 
@@ -190,7 +199,13 @@ func (qs *Queues) answer(q *queue, calls []*queuedCall, lastFailure error) {
 
 func (qs *Queues) removeLocked(q *queue, which func(*queuedCall) bool) {
 	before := len(q.calls)
-	q.calls = slices.DeleteFunc(q.calls, which)
+	q.calls = slices.DeleteFunc(q.calls, func(c *queuedCall) bool {
+		if !which(c) {
+			return false
+		}
+		qs.bytes -= c.Bytes
+		return true
+	})
 	qs.queued -= before - len(q.calls)
 	if before > 0 && len(q.calls) == 0 {
 		delete(qs.byName, q.name)

@@ -69,6 +69,14 @@ func found(e kv.Entry) (kv.Entry, error) {
 
 // GetMany reads several keys, all at one version.
 func (s *Store) GetMany(ctx context.Context, table string, keys []string) ([]kv.Entry, error) {
+	rows, err := s.getMany(ctx, table, keys)
+	if err != nil {
+		return nil, err
+	}
+	return s.entries(rows), nil
+}
+
+func (s *Store) getMany(ctx context.Context, table string, keys []string) ([]row, error) {
 	var out outcome
 	err := s.read(ctx, table, func(view *shard.View, t record) error {
 		for _, name := range keys {
@@ -79,10 +87,7 @@ func (s *Store) GetMany(ctx context.Context, table string, keys []string) ([]kv.
 		}
 		return nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	return s.entries(out.rows), nil
+	return out.rows, err
 }
 
 func (s *Store) entries(rows []row) []kv.Entry {

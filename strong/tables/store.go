@@ -19,6 +19,7 @@
 //	transact.go   the path that all transactions share, and idempotency keys
 //	tx.go         Tx, for transactions written as Go functions
 //	txn.go        declarative and interactive transactions
+//	function.go   calls of a plugin's functions
 //	watch.go      watches
 //	backup.go     backup and restore
 //	adoption.go   handing the tables over to another group
@@ -173,8 +174,11 @@ func (c *clock) shardTime() shard.Time { return shard.Time(c.began.Load() + int6
 
 func (c *clock) until(t shard.Time) time.Duration { return time.Duration(t - c.shardTime()) }
 
-// AddsValues reports whether a request stores a value in a user's table. Other requests, such as
-// deletes and drops, take little space and must work on a full disk.
+// AddsValues reports whether a request stores a value in a user's table, or a large answer of a
+// function. Other requests, such as deletes and drops, take little space and must work on a full
+// disk.
 func AddsValues(r *shard.Request) bool {
-	return slices.ContainsFunc(r.Writes, func(w shard.Write) bool { return !w.Delete && w.Key.Table() > lastReserved })
+	return slices.ContainsFunc(r.Writes, func(w shard.Write) bool {
+		return !w.Delete && w.Key.Table() > lastReserved || storesLargeAnswer(w)
+	})
 }

@@ -63,6 +63,10 @@ const (
 	stored effect = iota
 	deleted
 	untouched
+	// The remaining effects are the answers of a command; see outcome.setAnswer.
+	replied
+	refused
+	trapped
 )
 
 func (o *outcome) add(r row) error {
@@ -106,11 +110,17 @@ func (s *Store) unqueued(o strong.TxOptions) runner {
 // that call a user's function.
 func (s *Store) optimistic() runner { return s.unqueued(strong.TxOptions{Guess: true}) }
 
-// queued returns a runner for a transaction that shares its commit with others on the same key.
-func (s *Store) queued(table, key string) runner {
+// queued returns a runner for a transaction that shares its commit with others on the same keys.
+// argBytes is the size of the argument that it holds while it waits.
+func (s *Store) queued(table string, keys []string, argBytes int) runner {
+	// A table name contains neither a slash nor a space, so the queue name is unambiguous.
+	name := table + "/" + keys[0]
+	if len(keys) > 1 {
+		name = fmt.Sprintf("%s %q", table, slices.Sorted(slices.Values(keys)))
+	}
 	return func(ctx context.Context, do func(*strong.Tx) error) (shard.Version, error) {
-		// A table name cannot contain a slash, so the queue name is unambiguous.
-		return s.queues.Transact(ctx, strong.QueuedCall{Queue: table + "/" + key, Token: kv.CallOptionsOf(ctx).IdempotencyKey, Do: do})
+		token := kv.CallOptionsOf(ctx).IdempotencyKey
+		return s.queues.Transact(ctx, strong.QueuedCall{Queue: name, Token: token, Bytes: len(name) + argBytes, Do: do})
 	}
 }
 

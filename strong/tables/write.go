@@ -73,7 +73,7 @@ func (s *Store) Delete(ctx context.Context, table string, keys []string, o kv.Wr
 // Incr adds to the integer stored at a key; see [kv.Updater]. Concurrent unconditional calls for
 // the same key on this node share a commit.
 func (s *Store) Incr(ctx context.Context, table, key string, by int64, o kv.WriteOptions) (kv.Counted, error) {
-	run := s.queued(table, key)
+	run := s.queued(table, []string{key}, 0)
 	if hasCondition(o) { // the versions inside a series are not known before its commit
 		run = s.optimistic()
 	}
@@ -168,7 +168,7 @@ func (s *Store) write(ctx context.Context, run runner, table string, keys []stri
 		w.Contexts = slices.Repeat([]string{contextOf(out.version)}, len(keys))
 	case deleted:
 		w.Contexts = slices.Repeat([]string{absent}, len(keys))
-	case untouched:
+	case untouched, replied, refused, trapped:
 	}
 	w.Acked, err = s.awaitReplicas(ctx, out)
 	return w, err
