@@ -369,6 +369,8 @@ linters:
           files: ["**/plugins/*.go", "!$test"]
           list-mode: lax
           allow:
+            - github.com/kvnode/kvnode/internal/functions$
+            - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/plugins/abi$
             - github.com/kvnode/kvnode/plugins/meter$
           deny:
@@ -386,6 +388,7 @@ linters:
           allow:
             - github.com/kvnode/kvnode/input$
             - github.com/kvnode/kvnode/internal/strictjson$
+            - github.com/kvnode/kvnode/internal/functions$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/plugins$
             - github.com/kvnode/kvnode/plugins/examples$

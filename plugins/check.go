@@ -119,14 +119,26 @@ func checkExports(info *meter.Info) error {
 		{name: abi.ExportAlloc, signature: "i:i"},
 		{name: abi.ExportConflict, signature: "i:i"},
 	} {
-		e, ok := info.Export(want.name)
-		switch {
-		case !ok && want.optional:
-		case !ok || e.Kind != meter.KindFunc:
-			return fmt.Errorf("%w: the function %s%s; handlers that use an SDK get it from there", ErrExport, want.name, typesOf(want.signature))
-		case signatureOf(e.Func) != want.signature:
-			return fmt.Errorf("%w: it exports %s as %s, but the ABI requires %s", ErrSignature, want.name, e.Func, typesOf(want.signature))
+		if _, ok := info.Export(want.name); !ok && want.optional {
+			continue
 		}
+		switch err := checkFunction(info, want.name, want.signature); {
+		case errors.Is(err, ErrExport):
+			return fmt.Errorf("%w; handlers that use an SDK get it from there", err)
+		case err != nil:
+			return err
+		}
+	}
+	return nil
+}
+
+// checkFunction checks that the module exports a function with a hostFunc signature.
+func checkFunction(info *meter.Info, name, signature string) error {
+	switch e, ok := info.Export(name); {
+	case !ok || e.Kind != meter.KindFunc:
+		return fmt.Errorf("%w: the function %s%s", ErrExport, name, typesOf(signature))
+	case signatureOf(e.Func) != signature:
+		return fmt.Errorf("%w: it exports %s as %s, but the ABI requires %s", ErrSignature, name, e.Func, typesOf(signature))
 	}
 	return nil
 }

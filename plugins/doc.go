@@ -1,5 +1,5 @@
-// Package plugins runs untrusted conflict handlers, which are WebAssembly modules, in a sandbox
-// without access to files, the network or a clock.
+// Package plugins runs untrusted conflict handlers and functions, which are WebAssembly modules, in
+// a sandbox without access to files, the network or a clock.
 //
 // Every node must reach the same verdict on the same conflict, so a call has to be deterministic,
 // and that includes its failures. A timeout would not be. Execution is bounded by fuel instead, a
@@ -23,10 +23,16 @@
 // and the input, and is the same on every node. [ErrHost] means that this node could not run the
 // call, and says nothing about the handler.
 //
+// # Functions
+//
+// [Module.Call] runs a module's command or query in the same way, but on instances from a separate
+// pool, so that clients cannot delay conflict resolution.
+//
 // # Files
 //
 //   - host.go, check.go, cache.go: loading, validation, and the on-disk cache of compiled code.
 //   - module.go, pool.go, instance.go: the path of a call. verdict.go has its input and result.
+//   - function.go: the path of a function call.
 //   - image_linux.go, memory*.go: guest memory and its snapshot. reset.go implements ResetNone.
 //   - imports.go, console.go: the host functions that a module may import, and its log output.
 //

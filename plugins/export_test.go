@@ -36,7 +36,7 @@ func (c *Call) Left() int64 { return c.instance.left() }
 // Wait waits for the end of the call and returns its error.
 func (c *Call) Wait() error {
 	err := <-c.ended
-	c.module.release(c.instance, err)
+	c.module.release(c.instance, c.module.pool, err)
 	return err
 }
 

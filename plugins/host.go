@@ -39,9 +39,9 @@ type Config struct {
 	// LinesPerSecond limits the lines per module that reach Logger and Listen. Further lines are
 	// only counted. Default 20; negative is unlimited.
 	LinesPerSecond int
-	// Workers is how many instances of one module may run at once; default GOMAXPROCS. Each uses
-	// the memory that its module touches. It does not affect compilation, which handles one module
-	// at a time on one goroutine.
+	// Workers is how many instances of one module may run its handler at once, and how many more
+	// its functions; default GOMAXPROCS. Each uses the memory that its module touches. It does not
+	// affect compilation, which handles one module at a time on one goroutine.
 	Workers int
 	// Now is the clock of the log's rate limit; default time.Now. Handlers see no clock.
 	Now func() time.Time
@@ -150,6 +150,7 @@ func (h *Host) Load(ctx context.Context, module []byte, l Limits) (*Module, erro
 	m := &Module{
 		limits: l, globals: prepared.Globals, singleUse: prepared.Unrestorable, pool: newPool(h.config.Workers),
 		throttle: &throttle{logger: h.config.Logger, now: h.config.Now, limit: h.config.LinesPerSecond}, info: infoOf(module, prepared),
+		functions: newFunctionState(&prepared.Info, l, h.config),
 	}
 	m.throttle.logger = h.config.Logger.With("module", m.info.SHA256[:12])
 	m.throttle.listen = func(level slog.Level, text string) {
@@ -217,7 +218,7 @@ func (h *Host) markImpure(sha256 string, d *ImpureError) {
 	}
 	h.mu.Unlock()
 	for _, m := range same {
-		m.dropReused()
+		m.dropReused(m.reused, m.pool)
 	}
 }
 

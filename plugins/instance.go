@@ -21,6 +21,8 @@ type instance struct {
 	memory *linear
 	// alloc and handle are the exports kv_alloc and handle_conflict.
 	alloc, handle api.Function
+	// command and query are the exports of those names, or nil until they are first called.
+	command, query api.Function
 	// fuel is the fuel left until the next yield, rest is the fuel beyond that, and depth is the
 	// stack budget left.
 	fuel, rest, depth api.MutableGlobal

@@ -13,8 +13,8 @@ type Limits struct {
 	// InitFuel is what initialisation may use, once for each instance; default 80 million, several
 	// times what a Go handler needs.
 	InitFuel uint64
-	// OutputBytes is the longest value that a handler may set; default 8 MiB, the longest value of
-	// a table.
+	// OutputBytes is the longest value that a handler may set, and the most that a command may set
+	// in all; default 8 MiB, the longest value of a table.
 	OutputBytes uint64
 	// ModuleBytes is the largest module; default 16 MiB.
 	ModuleBytes uint64

@@ -12,7 +12,7 @@ import (
 	"github.com/kvnode/kvnode/plugins/abi"
 )
 
-// Module is a compiled handler with its pool of instances. It is safe for concurrent use.
+// Module is a compiled plugin with its pools of instances. It is safe for concurrent use.
 type Module struct {
 	info     Info
 	limits   Limits
@@ -25,6 +25,8 @@ type Module struct {
 	// loaded.
 	reused *reused
 	impure atomic.Pointer[ImpureError]
+	// functions has the instances of command and query.
+	functions *functionState
 
 	runtime  wazero.Runtime
 	compiled wazero.CompiledModule
@@ -78,7 +80,7 @@ func (m *Module) resolvePristine(ctx context.Context, f *abi.Frame, size uint64,
 		return err
 	}
 	err = i.resolve(f, size, &m.limits, v)
-	m.release(i, err)
+	m.release(i, m.pool, err)
 	return err
 }
 
@@ -129,18 +131,18 @@ func (m *Module) spawn() (*instance, error) {
 	return i, nil
 }
 
-// release restores an instance and returns it to the pool, after a call that returned callErr. It
+// release restores an instance and returns it to p, after a call that returned callErr. It
 // discards an instance that trapped, grew or cannot be restored.
-func (m *Module) release(i *instance, callErr error) {
+func (m *Module) release(i *instance, p *pool, callErr error) {
 	if callErr == nil && !i.broken && !m.singleUse && i.memory.size == m.info.MemoryBytes {
 		err := i.restore(m.image)
 		if err == nil {
-			m.pool.release(i)
+			p.release(i)
 			return
 		}
 		m.throttle.logger.Warn("instance not restored", "error", err)
 	}
-	m.discard(i, m.pool)
+	m.discard(i, p)
 }
 
 // discard closes an instance and frees its slot in p.
@@ -167,7 +169,7 @@ func (m *Module) close(ctx context.Context) error {
 	if m.reused != nil {
 		errs = append(errs, m.reused.pool.close(ctx))
 	}
-	errs = append(errs, m.pool.close(ctx), m.closeRuntime(ctx))
+	errs = append(errs, m.pool.close(ctx), m.functions.close(ctx), m.closeRuntime(ctx))
 	if m.image != nil {
 		errs = append(errs, m.image.close())
 	}

@@ -41,7 +41,7 @@ type reused struct {
 	pool *pool
 	// random draws a number below n.
 	random func(n uint64) uint64
-	// markImpure tells the host that the module is impure.
+	// markImpure tells the host that the handler is impure. It is nil for functions.
 	markImpure func(*ImpureError)
 }
 
@@ -91,7 +91,11 @@ func (m *Module) resolveReused(ctx context.Context, f *abi.Frame, size uint64, v
 		return err
 	}
 	err = i.resolve(f, size, &m.limits, v)
-	if sample := m.releaseReused(i, err); !sample && err == nil && v.Kind != Failed {
+	sample := m.releaseReused(i, m.reused, err)
+	if m.impure.Load() != nil {
+		m.dropReused(m.reused, m.pool) // found impure while this call ran
+	}
+	if !sample && err == nil && v.Kind != Failed {
 		return nil
 	}
 	got := outcome{*v, err}
@@ -102,32 +106,30 @@ func (m *Module) resolveReused(ctx context.Context, f *abi.Frame, size uint64, v
 	return err
 }
 
-// releaseReused releases a reused instance, and reports whether its call is to be verified.
-func (m *Module) releaseReused(i *instance, callErr error) (sample bool) {
+// releaseReused releases an instance of r, and reports whether its call is to be verified.
+func (m *Module) releaseReused(i *instance, r *reused, callErr error) (sample bool) {
 	i.calls++
 	if sample = i.calls == i.sample; sample {
-		i.sample = (i.calls/sampleCalls+1)*sampleCalls + m.reused.random(sampleCalls)
+		i.sample = (i.calls/sampleCalls+1)*sampleCalls + r.random(sampleCalls)
 	}
 	if callErr == nil && !i.broken && i.calls < instanceCalls {
 		i.resetHostState()
-		m.reused.pool.release(i)
-		if m.impure.Load() != nil {
-			m.dropReused() // found impure while this call ran
-		}
+		r.pool.release(i)
 		return sample
 	}
-	m.discard(i, m.reused.pool)
+	m.discard(i, r.pool)
 	return sample
 }
 
-// dropReused closes the idle reused instances.
-func (m *Module) dropReused() {
-	slot, err := m.pool.acquire(context.Background()) // so that Close waits for it
+// dropReused closes the idle instances of r. It holds a slot of pristine meanwhile, so that Close
+// waits for it.
+func (m *Module) dropReused(r *reused, pristine *pool) {
+	slot, err := pristine.acquire(context.Background())
 	if err != nil {
 		return // Close will close them
 	}
-	defer m.pool.release(slot)
-	for i := m.reused.pool.popAny(); i != nil; i = m.reused.pool.popAny() {
+	defer pristine.release(slot)
+	for i := r.pool.popAny(); i != nil; i = r.pool.popAny() {
 		if err := i.close(i.ctx); err != nil {
 			m.throttle.logger.Warn("instance not closed", "error", err)
 		}

@@ -1,12 +1,14 @@
 // Package abi defines the binary interface between a kvnode host and the WebAssembly modules that
-// resolve its conflicts.
+// resolve its conflicts and run its clients' function calls.
 //
-// The host writes one call frame into the guest's memory, calls one function, and reads back at
-// most two pointers. This package encodes and decodes that frame for both sides. It depends only on
+// The host writes one call frame into the guest's memory, calls one function, and reads back the
+// answer. This package encodes and decodes that frame for both sides. It depends only on
 // the standard library, so that a guest can link it too. All numbers are little-endian, and all
 // pointers are absolute guest addresses.
 //
-// The frame, by offset:
+// # Conflicts
+//
+// The frame of handle_conflict, by offset:
 //
 //	 0 u32 size       bytes of the whole frame
 //	 4 u32 n          number of versions
@@ -33,6 +35,25 @@
 // Otherwise it points to a u64 after the values: the expiry time in Unix milliseconds, from 1 to
 // MaxExpires. There is no bit for it in the version's flags, because some existing modules treat
 // any bit there as a delete.
+//
+// # Functions
+//
+// The frame of command and query has the same header. Fields that are not listed here are 0:
+//
+//	 0 u32 size       bytes of the whole frame
+//	 4 u32 n          number of keys
+//	16 u32 arg        pointer        20 u32 arg_len
+//	24 u64 now        the cluster's time in Unix milliseconds
+//	32 u64 seed       random for each call
+//	48 u32 reply      pointer        52 u32 reply_len (written by the guest)
+//	64 record[n], 32 bytes each:
+//	    0 u32 key  4 u32 key_len  8 u32 value  12 u32 value_len  16 u32 flags (bit 0: absent)
+//	   20 u32 action  24 u64 ttl_ms
+//
+// The argument, keys and values come next, each aligned to 8 bytes. On input, action is 0 and
+// ttl_ms is the time left; 0 always means no expiry. A command changes action, value, value_len and
+// ttl_ms in place (see [Action]) and returns 0. A negative result refuses the call: reply then says
+// why, and the records are ignored. A query must leave every action 0.
 //
 // # ABI versions
 //

@@ -8,7 +8,7 @@ import (
 // ErrFrame means that a frame is too short or contains a pointer outside itself.
 var ErrFrame = errors.New("malformed frame")
 
-// Errors in a handler's output. Each is a violation of the ABI.
+// Errors in a guest's output. Each is a violation of the ABI.
 var (
 	// ErrStatus means that the status is not defined by the ABI.
 	ErrStatus = errors.New("unknown status")
@@ -16,6 +16,10 @@ var (
 	ErrPointer = errors.New("output outside memory")
 	// ErrIndex means that the picked version does not exist.
 	ErrIndex = errors.New("picked version does not exist")
+	// ErrAction means that the action of a record is not defined by the ABI.
+	ErrAction = errors.New("unknown action")
+	// ErrTTL means that the time to live of a record exceeds MaxTTL.
+	ErrTTL = errors.New("time to live above 100 years")
 )
 
 // detailed wraps an error with a number. It avoids package fmt, which would add 700 KiB to a guest.

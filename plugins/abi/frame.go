@@ -132,16 +132,12 @@ func (w writer) expiries(versions []Sibling, at int) int {
 // aliases buf. It returns ErrFrame if a pointer leads outside the frame or the versions do not fit
 // in it.
 func Decode(buf []byte, addr uint32) (Frame, error) {
-	if len(buf) < HeaderBytes {
-		return Frame{}, explain(ErrFrame, "bytes", uint64(len(buf)))
+	r, err := newReader(buf, addr)
+	if err != nil {
+		return Frame{}, err
 	}
-	size := binary.LittleEndian.Uint32(buf[OffSize:])
-	if size < HeaderBytes || uint64(size) > uint64(len(buf)) {
-		return Frame{}, explain(ErrFrame, "size", uint64(size))
-	}
-	r := reader{buf: buf[:size], addr: addr}
 	n, flags := r.u32(OffVersions), r.u32(OffFlags)
-	if uint64(n)+uint64(flags&FlagBase) > uint64(size-HeaderBytes)/VersionBytes {
+	if uint64(n)+uint64(flags&FlagBase) > uint64(len(r.buf)-HeaderBytes)/VersionBytes {
 		return Frame{}, explain(ErrFrame, "versions", uint64(n))
 	}
 	f := Frame{
@@ -165,6 +161,18 @@ type reader struct {
 	buf  []byte
 	addr uint32
 	err  error
+}
+
+// newReader returns a reader of the frame at the start of buf, or ErrFrame if its size is wrong.
+func newReader(buf []byte, addr uint32) (reader, error) {
+	if len(buf) < HeaderBytes {
+		return reader{}, explain(ErrFrame, "bytes", uint64(len(buf)))
+	}
+	size := binary.LittleEndian.Uint32(buf[OffSize:])
+	if size < HeaderBytes || uint64(size) > uint64(len(buf)) {
+		return reader{}, explain(ErrFrame, "size", uint64(size))
+	}
+	return reader{buf: buf[:size], addr: addr}, nil
 }
 
 func (r *reader) u32(off int) uint32 { return binary.LittleEndian.Uint32(r.buf[off:]) }

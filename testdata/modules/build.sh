@@ -13,4 +13,5 @@ for wat in *.wat; do
 	wat2wasm --no-check "$wat" -o "${wat%.wat}.wasm"
 done
 ../../plugins/sdk/c/build.sh statics.c statics.wasm
+../../plugins/sdk/c/build.sh functions.c functions.wasm
 wat2wasm ../../plugins/abitest/seed.wat -o ../../plugins/abitest/seed.wasm
