@@ -411,6 +411,8 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/kvnode/kvnode/internal/functions$
+            - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/plugins$
             - github.com/kvnode/kvnode/plugins/abi$
             - github.com/kvnode/kvnode/plugins/abitest$
@@ -419,13 +421,14 @@ linters:
           list-mode: strict
           allow:
             - $gostd
-            - github.com/kvnode/kvnode/plugins/sdk$
+            - github.com/kvnode/kvnode/plugins/sdk
         sdk:
           files: ["**/plugins/sdk/*.go", "**/plugins/sdk/**/*.go", "!$test"]
           list-mode: strict
           allow:
             - $gostd
             - github.com/kvnode/kvnode/plugins/abi$
+            - github.com/kvnode/kvnode/plugins/sdk$
         examples:
           files: ["**/plugins/examples/**/*.go", "**/plugins/examples/*.go", "!**/plugins/examples/rebuild/*.go", "!$test"]
           list-mode: strict
@@ -657,7 +660,7 @@ linters:
       - path: ^plugins/(examples|abitest/probe)/
         linters: [gochecknoglobals, gochecknoinits]
       # Called by the host, through //go:wasmexport.
-      - path: ^plugins/sdk/guest\.go$
+      - path: ^plugins/sdk/((command|query)/.*|guest)\.go$
         linters: [unused]
 
 formatters:

@@ -1,4 +1,8 @@
-// Package sdk is the library for conflict handlers written in Go. A complete handler:
+// Package sdk is the library for plugins written in Go: conflict handlers and functions.
+//
+// # Handlers
+//
+// A complete handler:
 //
 //	package main
 //
@@ -21,6 +25,27 @@
 //
 // The package compiles on every platform, so a handler can be tested with plain "go test": call it
 // with NewConflict, or through Run.
+//
+// # Functions
+//
+// A plugin registers its command with package command, and its query with package query. It needs
+// no handler. This command stores its argument and replies with the old value:
+//
+//	import (
+//		"github.com/kvnode/kvnode/plugins/sdk"
+//		"github.com/kvnode/kvnode/plugins/sdk/command"
+//	)
+//
+//	func init() { command.Handle(swap) }
+//
+//	func swap(c sdk.Call) ([]byte, error) {
+//		old := c.Records[0].Value
+//		c.Records[0].Set(c.Arg)
+//		return old, nil
+//	}
+//
+// A function is built and isolated like a handler, but its panic is only an error for the caller.
+// Test it with NewCall and RunCommand or RunQuery.
 package sdk
 
 import (

@@ -1,0 +1,15 @@
+// Package query gives a plugin written in Go the function "query". Package sdk has an example.
+//
+// It is a package of its own because Go cannot export a function conditionally: only a module that
+// imports it has the export, so a node can tell callers that other modules lack the function.
+package query
+
+import "github.com/kvnode/kvnode/plugins/sdk"
+
+// function is what the export runs.
+//
+//nolint:gochecknoglobals // a module's exports are plain functions
+var function sdk.Function
+
+// Handle makes f this module's query. Call it from init. A query only reads: changing a key is a trap.
+func Handle(f sdk.Function) { function = f }
