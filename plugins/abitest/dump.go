@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/kvnode/kvnode/internal/functions"
 	"github.com/kvnode/kvnode/plugins"
 )
 
@@ -26,6 +27,22 @@ func dump(in plugins.Input, seed uint64) []byte {
 	default:
 		return append(out, "base none\n"...)
 	}
+}
+
+// dumpCall is what a function of the probe replies to echo.
+func dumpCall(kind functions.Kind, in functions.Input) []byte {
+	out := blob([]byte(kind+" "), in.Arg)
+	out = fmt.Appendf(out, "\nnow %d\nseed %d\n", in.Now.UnixMilli(), in.Seed)
+	for _, r := range in.Records {
+		flag := 0
+		if r.IsAbsent {
+			flag = 1
+		}
+		out = blob(append(out, "key "...), []byte(r.Key))
+		out = fmt.Appendf(out, "\nvalue %d %d ", flag, r.TTL.Milliseconds())
+		out = append(blob(out, r.Value), '\n')
+	}
+	return out
 }
 
 // required returns the conflict without the features that an SDK may omit: the New flag and expiry

@@ -1,11 +1,29 @@
 package abitest
 
-import "context"
+import (
+	"context"
 
-// Resolver exposes resolver.
-type Resolver = resolver
+	"github.com/kvnode/kvnode/plugins"
+)
 
-// RunThrough is Run with a wrapper around the probe, with which tests corrupt its input or output.
+type (
+	// Resolver exposes resolver.
+	Resolver = resolver
+	// Caller exposes caller.
+	Caller = caller
+)
+
+// RunThrough makes the checks of the handler through a wrapper around the probe, with which tests
+// corrupt its input or output.
 func RunThrough(ctx context.Context, module []byte, between func(Resolver) Resolver) (Report, error) {
-	return run(ctx, module, between)
+	return run(ctx, module, func(probe, seeds *plugins.Module, log *logLines) ([]Check, error) {
+		return (&suite{probe: between(probe), seeds: seeds, log: log}).run(ctx)
+	})
+}
+
+// RunFunctionsThrough does the same for the checks of the functions.
+func RunFunctionsThrough(ctx context.Context, module []byte, between func(Caller) Caller) (Report, error) {
+	return run(ctx, module, func(probe, _ *plugins.Module, log *logLines) ([]Check, error) {
+		return checkFunctions(ctx, between(probe), log)
+	})
 }

@@ -25,11 +25,18 @@ const repeats = 3
 // refuses the module (plugins.ErrModule, which says what to change) or cannot run it now. The
 // probe's own faults are in the Report.
 func Run(ctx context.Context, module []byte) (Report, error) {
-	return run(ctx, module, func(probe resolver) resolver { return probe })
+	return run(ctx, module, func(probe, seeds *plugins.Module, log *logLines) ([]Check, error) {
+		checks, err := (&suite{probe: probe, seeds: seeds, log: log}).run(ctx)
+		if err != nil {
+			return checks, err
+		}
+		more, err := checkFunctions(ctx, probe, log)
+		return append(checks, more...), err
+	})
 }
 
-// run is Run with a wrapper around the probe.
-func run(ctx context.Context, module []byte, between func(resolver) resolver) (report Report, err error) {
+// run loads the probe and the module that shows seeds, and reports what check finds.
+func run(ctx context.Context, module []byte, check func(probe, seeds *plugins.Module, log *logLines) ([]Check, error)) (report Report, err error) {
 	lines := &logLines{}
 	h, err := plugins.NewHost(plugins.Config{Logger: slog.New(lines), Workers: 1})
 	if err != nil {
@@ -46,7 +53,7 @@ func run(ctx context.Context, module []byte, between func(resolver) resolver) (r
 	}
 	sum := sha256.Sum256(module)
 	report = Report{SHA256: hex.EncodeToString(sum[:])}
-	report.Checks, err = (&suite{probe: between(probe), seeds: seeds, log: lines}).run(ctx)
+	report.Checks, err = check(probe, seeds, lines)
 	return report, err
 }
 
@@ -55,7 +62,7 @@ type resolver interface {
 	Resolve(ctx context.Context, in plugins.Input) (plugins.Verdict, error)
 }
 
-// suite drives one probe.
+// suite drives one probe's handler.
 type suite struct {
 	probe, seeds resolver
 	log          *logLines
@@ -196,6 +203,11 @@ func difference(got, want outcome) string {
 	if got.verdict.Kind != want.verdict.Kind || len(a)+len(b) < 500 {
 		return fmt.Sprintf("it answered %s, want %s", got, want)
 	}
+	return firstDifference(a, b)
+}
+
+// firstDifference shows where the actual bytes a first differ from the expected bytes b.
+func firstDifference(a, b []byte) string {
 	at := 0
 	for at < min(len(a), len(b)) && a[at] == b[at] {
 		at++

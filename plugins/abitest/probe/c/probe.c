@@ -1,11 +1,12 @@
 // The probe of plugins/abitest, in C.
-#include "kvnode.h"
+#include "kvnode_function.h"
 
 // out is where a dump grows; there is room for it.
 static uint8_t *out;
 
 static void bytes(const uint8_t *b, uint32_t n) {
-	for (uint32_t i = 0; i < n; i++) *out++ = b[i];
+	__builtin_memcpy(out, b, n);
+	out += n;
 }
 
 static void text(const char *s) {
@@ -96,3 +97,77 @@ int32_t kv_handle(struct kv_frame *f) {
 	if (!is("error", f->key, n)) return kv_fail(f, "unknown command");
 	return f->reply = arg, f->reply_len = arg_len, -1;
 }
+
+// span is what is left of an instruction.
+struct span {
+	const uint8_t *at;
+	uint32_t n;
+};
+
+// cut removes what is before the first colon from s, and returns it.
+static struct span cut(struct span *s) {
+	struct span before = {s->at, kv_index(s->at, s->n, ':')};
+	uint32_t skip = before.n + (before.n < s->n);
+	s->at += skip, s->n -= skip;
+	return before;
+}
+
+static int32_t echo_call(struct kv_call *c, const char *kind) {
+	uint32_t size = 128 + c->arg_len;
+	for (uint32_t i = 0; i < c->n; i++) size += 128 + c->record[i].key_len + c->record[i].value_len;
+	uint8_t *reply = out = kv_scratch(size);
+	if (!out) return kv_refuse(c, "no memory");
+	text(kind);
+	blob(c->arg, c->arg_len);
+	text("now ");
+	number(c->now);
+	text("\nseed ");
+	number(c->seed);
+	text("\n");
+	for (const struct kv_record *r = c->record; r < c->record + c->n; r++) {
+		text("key ");
+		blob(r->key, r->key_len);
+		text(r->absent ? "value 1 " : "value 0 ");
+		number(r->ttl_ms);
+		text(" ");
+		blob(r->value, r->value_len);
+	}
+	return kv_reply(c, reply, (uint32_t)(out - reply));
+}
+
+// change does to a record what its key says.
+static void change(struct kv_record *r) {
+	struct span rest = {r->key, r->key_len}, action = cut(&rest);
+	if (is("set", action.at, action.n)) kv_record_set(r, rest.at, rest.n);
+	if (is("delete", action.at, action.n)) kv_record_delete(r);
+	if (is("expire", action.at, action.n)) {
+		struct span digits = cut(&rest);
+		uint64_t ttl_ms;
+		if (kv_parse_numbers(digits.at, digits.n, &ttl_ms, 1)) kv_record_set_with_ttl(r, rest.at, rest.n, ttl_ms);
+	}
+	if (is("append", action.at, action.n)) {
+		uint8_t *value = out = kv_scratch(r->value_len + rest.n);
+		if (!out) __builtin_trap();
+		bytes(r->value, r->value_len);
+		bytes(rest.at, rest.n);
+		kv_record_set(r, value, (uint32_t)(out - value));
+	}
+}
+
+static int32_t function(struct kv_call *c, const char *kind) {
+	struct span rest = {c->arg, c->arg_len}, name = cut(&rest);
+	if (is("reply", name.at, name.n)) return kv_reply(c, rest.at, rest.n);
+	if (is("refuse", name.at, name.n)) return kv_reply(c, rest.at, rest.n), -1;
+	if (is("echo", name.at, name.n)) return echo_call(c, kind);
+	if (is("log", name.at, name.n)) return kv_log(1, (const char *)rest.at, rest.n), 0;
+	if (is("trap", name.at, name.n)) __builtin_trap();
+	if (!is("write", name.at, name.n)) return kv_refuse(c, "unknown command");
+	for (uint32_t i = 0; i < c->n; i++) change(&c->record[i]);
+	return echo_call(c, kind);
+}
+
+static int32_t command(struct kv_call *c) { return function(c, "command "); }
+static int32_t query(struct kv_call *c) { return function(c, "query "); }
+
+KVNODE_COMMAND(command)
+KVNODE_QUERY(query)

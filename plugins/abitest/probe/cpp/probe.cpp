@@ -1,7 +1,7 @@
 // The probe of plugins/abitest, in C++.
-#include "kvnode.hpp"
+#include "kvnode_function.hpp"
 
-using kvnode::Buffer, kvnode::Bytes, kvnode::Conflict, kvnode::Verdict, kvnode::Version;
+using kvnode::Answer, kvnode::Buffer, kvnode::Bytes, kvnode::Call, kvnode::Conflict, kvnode::Record, kvnode::Verdict, kvnode::Version;
 
 static void blob(Buffer &out, Bytes bytes) { out << uint64_t(bytes.size) << ":" << bytes << "\n"; }
 
@@ -47,3 +47,44 @@ static Verdict probe(const Conflict &c) {
 }
 
 KVNODE_HANDLER(probe)
+
+static Answer echo(const Call &c, const char *kind) {
+	uint32_t size = 128 + c.arg().size;
+	for (uint32_t i = 0; i < c.size(); i++) size += 128 + c[i].key().size + c[i].value().size;
+	Buffer out(size);
+	blob(out << kind, c.arg());
+	out << "now " << c.now() << "\nseed " << c.seed() << "\n";
+	for (uint32_t i = 0; i < c.size(); i++) {
+		blob(out << "key ", c[i].key());
+		blob(out << (c[i].absent() ? "value 1 " : "value 0 ") << c[i].ttl_ms() << " ", c[i].value());
+	}
+	return out.full() ? kvnode::refuse("no memory") : kvnode::reply(out.bytes());
+}
+
+// change does to a record what its key says.
+static void change(Record r) {
+	Bytes rest = r.key(), action = rest.cut(':');
+	uint64_t ttl_ms;
+	if (action == "set") r.set(rest);
+	if (action == "delete") r.remove();
+	if (action == "expire" && rest.cut(':').number(ttl_ms)) r.set_with_ttl(rest, ttl_ms);
+	if (action == "append") r.set((Buffer(r.value().size + rest.size) << r.value() << rest).bytes());
+}
+
+static Answer function(Call &c, const char *kind) {
+	Bytes rest = c.arg(), name = rest.cut(':');
+	if (name == "reply") return kvnode::reply(rest);
+	if (name == "refuse") return kvnode::refuse(rest);
+	if (name == "echo") return echo(c, kind);
+	if (name == "log") return kv_log(1, reinterpret_cast<const char *>(rest.data), rest.size), kvnode::reply();
+	if (name == "trap") __builtin_trap();
+	if (name != "write") return kvnode::refuse("unknown command");
+	for (uint32_t i = 0; i < c.size(); i++) change(c[i]);
+	return echo(c, kind);
+}
+
+static Answer command(Call &c) { return function(c, "command "); }
+static Answer query(Call &c) { return function(c, "query "); }
+
+KVNODE_COMMAND(command)
+KVNODE_QUERY(query)

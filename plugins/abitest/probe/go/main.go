@@ -11,8 +11,8 @@ import (
 func init() { sdk.Handle(probe) }
 
 func probe(c sdk.Conflict) sdk.Verdict {
-	command, arg, _ := bytes.Cut(c.Key, []byte(":"))
-	switch string(command) {
+	name, arg, _ := bytes.Cut(c.Key, []byte(":"))
+	switch string(name) {
 	case "keep":
 		return sdk.Keep()
 	case "delete":
@@ -33,7 +33,7 @@ func probe(c sdk.Conflict) sdk.Verdict {
 	case "trap":
 		panic("as asked")
 	}
-	return sdk.Fail("unknown command " + strconv.Quote(string(command)))
+	return sdk.Fail("unknown command " + strconv.Quote(string(name)))
 }
 
 // number calls f with the number in arg.
