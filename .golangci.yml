@@ -490,6 +490,16 @@ linters:
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/plugins$
             - github.com/kvnode/kvnode/plugins/builtin$
+        runner:
+          files: ["${config-path}/internal/functions/runner/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/engine$
+            - github.com/kvnode/kvnode/internal/functions$
+            - github.com/kvnode/kvnode/internal/handlers$
+            - github.com/kvnode/kvnode/kv$
+            - github.com/kvnode/kvnode/plugins$
         root:
           files: ["${config-path}/*.go", "!$test"]
           list-mode: lax

@@ -97,7 +97,7 @@ func (i *incarnation) open(ctx context.Context, n *Node, state *engine.CarriedSt
 // openHost starts the WebAssembly host. After a restart it does without its cache if the disk has
 // failed.
 func (i *incarnation) openHost(n *Node) error {
-	cfg := plugins.Config{CacheDir: cmp.Or(n.cfg.CacheDir, n.dir.CacheDir()), Logger: n.cfg.Logger, Listen: n.handlerLog.AddOutput}
+	cfg := n.hostConfig()
 	err := n.dir.Prepare()
 	if err != nil && !i.isRestart {
 		return err
@@ -114,6 +114,11 @@ func (i *incarnation) openHost(n *Node) error {
 		return fmt.Errorf("handlers: %w", err)
 	}
 	return nil
+}
+
+// hostConfig configures the WebAssembly hosts: one for handlers, and one for functions.
+func (n *Node) hostConfig() plugins.Config {
+	return plugins.Config{CacheDir: cmp.Or(n.cfg.CacheDir, n.dir.CacheDir()), Logger: n.cfg.Logger, Listen: n.handlerLog.AddOutput}
 }
 
 func (n *Node) reportDataDirFailure(err error) {
@@ -176,6 +181,7 @@ func (i *incarnation) openEngine(ctx context.Context, n *Node, state *engine.Car
 	i.tasks.Go(func() { n.dir.Watch(e, n.strong.NoteFullDisks) })
 	i.tasks.Go(func() { n.credentials.WarnOfExpiry(e.Done(), n.cfg.Logger.With("node", n.cfg.Name)) })
 	i.tasks.Go(func() { i.userCheck.Run(e) })
+	i.tasks.Go(func() { n.functionSource.Follow(e) })
 	return nil
 }
 

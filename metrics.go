@@ -15,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/datadir"
+	"github.com/kvnode/kvnode/internal/functions/runner"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -22,8 +23,8 @@ import (
 var ErrMetrics = errors.New("metrics cannot be registered: give each node of a process a Registerer of its own, by prometheus.WrapRegistererWith for example")
 
 // metrics is the Prometheus collector of one node. Events are counted as they happen, and
-// everything else is read during a scrape. Table names are the only label values that clients can
-// choose.
+// everything else is read during a scrape. The names of tables and plugins are the only label values
+// that clients can choose.
 type metrics struct {
 	node          *Node
 	registry      *prometheus.Registry // the node's own
@@ -81,6 +82,7 @@ func families() map[string]family {
 	define(gauge, "kvnode_consistent_up", "Whether the node has a working replica of the strong tables and knows their leader; absent without such tables.")
 	define(gauge, "kvnode_consistent_version", "Version of the node's replica of the strong tables.")
 	defineDisk(define)
+	defineFunctions(define)
 	defineAccess(define)
 	return all
 }
@@ -91,6 +93,16 @@ func defineDisk(define func(kind prometheus.ValueType, name, help string, labels
 	define(gauge, "kvnode_disc_works", "Whether the node's disk accepts writes; absent without a data directory.")
 	define(gauge, "kvnode_disc_bytes", "Bytes that tables and the catalogue take on disk.")
 	define(gauge, "kvnode_disc_free_bytes", "Bytes that are free on that disk.")
+}
+
+// defineFunctions defines the metrics of plugins' functions.
+func defineFunctions(define func(kind prometheus.ValueType, name, help string, labels ...string)) {
+	const gauge, counter = prometheus.GaugeValue, prometheus.CounterValue
+	define(counter, "kvnode_function_fuel_total", "Fuel that functions used at this node.", "plugin", "function")
+	define(gauge, "kvnode_function_module_bytes", "Estimated memory of the modules that are loaded for functions.")
+	define(counter, "kvnode_function_runs_total", "Runs of functions at this node, by outcome; one call may need several.", "plugin", "function", "outcome")
+	define(counter, "kvnode_function_seconds_total", "Time that runs of functions took at this node, without waiting.", "plugin", "function")
+	define(gauge, "kvnode_function_waiting_calls", "Function calls that wait for a processor, or for their module to be compiled.")
 }
 
 // defineAccess defines the metrics of the HTTP API and of security.
@@ -189,6 +201,7 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	emit("log_dropped_lines_total", float64(n.logQueue.Dropped()))
 	emit("traps_total", float64(m.traps.Load()))
 	emit("alarms_total", float64(m.alarms.Load()))
+	emitFunctions(emit, n.functionSource.Stats())
 	for use, expiry := range n.credentials.Expiries() {
 		emit("certificate_expiry_timestamp_seconds", float64(expiry.Unix()), use)
 	}
@@ -290,6 +303,18 @@ func emitRuns(emit emitFunc, r engine.RunStats) {
 	}
 	emit("handler_fuel_total", float64(r.Fuel))
 	emit("handler_seconds_total", r.Took.Seconds())
+}
+
+func emitFunctions(emit emitFunc, s runner.Stats) {
+	emit("function_waiting_calls", float64(s.Waiting))
+	emit("function_module_bytes", float64(s.LoadedBytes))
+	for _, f := range s.Functions {
+		for outcome, n := range map[string]uint64{"reply": f.Replies, "refusal": f.Refusals, "trap": f.Traps, "failure": f.Failures} {
+			emit("function_runs_total", float64(n), f.Plugin, string(f.Kind), outcome)
+		}
+		emit("function_fuel_total", float64(f.Fuel), f.Plugin, string(f.Kind))
+		emit("function_seconds_total", f.Took.Seconds(), f.Plugin, string(f.Kind))
+	}
 }
 
 func emitMembers(emit emitFunc, i *incarnation) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/datadir"
+	"github.com/kvnode/kvnode/internal/functions/runner"
 	"github.com/kvnode/kvnode/internal/handlers"
 	"github.com/kvnode/kvnode/internal/logqueue"
 	"github.com/kvnode/kvnode/internal/router"
@@ -24,8 +25,8 @@ import (
 // engine.CarriedState.
 //
 // The fields of Node outlive incarnations: the data directory, the credentials, the metrics, the
-// handler log and the strong tables. Between two incarnations Node.current is nil, and verbs that
-// need the engine wait for the next one.
+// handler log, the loaded functions and the strong tables. Between two incarnations Node.current is
+// nil, and verbs that need the engine wait for the next one.
 
 // Errors of Open and Wait.
 var (
@@ -62,6 +63,8 @@ type Node struct {
 	metrics     *metrics
 	handlerLog  *handlers.Log
 	logQueue    *logqueue.Queue // lines that Config.Logger has not taken yet
+
+	functionSource *runner.Runner
 
 	reloadMu sync.Mutex // held during Reload; taken before all other locks
 
@@ -119,6 +122,7 @@ func newNode(cfg Config) *Node {
 		Path: cfg.DataDir, Node: cfg.Name, Cluster: cfg.Cluster, Logger: cfg.Logger, Alarm: host.Alarm,
 		HasPeers: len(cfg.Join) > 0 || cfg.NATSURL != "", IsRequired: cfg.Storage == OnDisk,
 	})
+	n.functionSource = runner.New(runner.Config{Host: n.hostConfig(), LogTrap: n.handlerLog.AddFunctionTrap}, host)
 	n.strong = strongkind.New(strongkind.Config{Name: cfg.Name, DataDir: cfg.DataDir, Join: cfg.Join, Logger: cfg.Logger}, host)
 	n.router = router.New(host, n.strong)
 	return n
@@ -199,7 +203,7 @@ func (n *Node) bootFirst(ctx context.Context) (*incarnation, error) {
 	n.strong.Resume()
 	first, _, err := boot(ctx, n, state)
 	if err != nil {
-		return nil, errors.Join(err, n.strong.Close(), n.dir.Close())
+		return nil, errors.Join(err, n.strong.Close(), n.functionSource.Close(), n.dir.Close())
 	}
 	if state != nil {
 		first.tasks.Go(func() { n.warnOfEmptyTables(first.engine) })
@@ -212,7 +216,7 @@ func (n *Node) supervise(i *incarnation) {
 	defer close(n.done)
 	defer n.logQueue.Flush()
 	defer n.metrics.unregister()
-	defer func() { n.err = errors.Join(n.err, n.strong.Close(), n.dir.Close()) }()
+	defer func() { n.err = errors.Join(n.err, n.strong.Close(), n.functionSource.Close(), n.dir.Close()) }()
 	for {
 		select {
 		case <-n.closing:

@@ -165,6 +165,9 @@ func (s *store) refresh(keys []string) []Event {
 			continue
 		}
 		name, _ := s.facts.Learn(key, replica.Canonical(s.catalogue.versions(key)))
+		if strings.HasPrefix(key, catalogue.KeyPlugin) {
+			s.notePluginsChanged()
+		}
 		if table, is := strings.CutPrefix(key, catalogue.KeyRenamed); is {
 			events = append(events, s.hideLocked(table)...)
 		}

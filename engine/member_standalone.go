@@ -215,6 +215,7 @@ func (s *store) setAside() *replaySet {
 	defer s.mu.Unlock()
 	l := &replaySet{facts: s.facts, tables: s.sortedTablesLocked(), onDisk: map[*partition]bool{}}
 	s.facts = catalogue.NewFacts()
+	s.notePluginsChanged()
 	s.facts.Version, s.facts.Judging, s.facts.Modules = l.facts.Version+1, l.facts.Judging+1, l.facts.Modules+1
 	for _, t := range l.tables {
 		for _, p := range t.parts {

@@ -233,6 +233,17 @@ func (e *Engine) Plugin(ctx context.Context, plugin string) ([]PluginInfo, error
 	return out, nil
 }
 
+// PluginsChanged returns a channel that is closed when a module is next installed, removed or given
+// other limits. Until then it returns the same channel. It takes no lock.
+func (e *Engine) PluginsChanged() <-chan struct{} { return *e.core.store.pluginsChanged.Load() }
+
+func (s *store) notePluginsChanged() {
+	next := make(chan struct{})
+	if last := s.pluginsChanged.Swap(&next); last != nil {
+		close(*last)
+	}
+}
+
 func (s *store) plugin(key string) (catalogue.Plugin, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -36,6 +36,8 @@ type store struct {
 	opened atomic.Uint64
 	// viewsVersion is incremented whenever some table's conflicts may resolve differently.
 	viewsVersion atomic.Uint64
+	// pluginsChanged is closed and replaced, under mu, whenever a plugin's record changes.
+	pluginsChanged atomic.Pointer[chan struct{}]
 	// retired is the set of actors that were removed from all local clocks. It is replaced, never
 	// modified.
 	retired atomic.Pointer[map[clock.Actor]struct{}]
@@ -88,6 +90,7 @@ func newStore(self clock.Actor) *store {
 		shadows:      newShadowReports(),
 	}
 	s.setRetired(nil)
+	s.notePluginsChanged()
 	return s
 }
 

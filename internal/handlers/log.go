@@ -9,7 +9,7 @@ import (
 	"github.com/kvnode/kvnode/plugins"
 )
 
-// Log keeps the latest lines that a node's handlers have printed, and the reasons for their traps. It
+// Log keeps the latest lines that a node's plugins have printed, and the reasons for their traps. It
 // is safe for concurrent use.
 type Log struct {
 	*engine.Log
@@ -23,6 +23,11 @@ func NewLog(node string) *Log { return &Log{Log: engine.NewLog(), node: node} }
 // AddOutput records a line that a handler has printed.
 func (l *Log) AddOutput(line plugins.Line) {
 	l.Add(kv.LogLine{Time: time.Now().UTC(), Node: l.node, SHA256: line.SHA256, Level: strings.ToLower(line.Level.String()), Text: line.Text})
+}
+
+// AddFunctionTrap records why a function of a module has trapped.
+func (l *Log) AddFunctionTrap(sha256, reason string) {
+	l.Add(kv.LogLine{Time: time.Now().UTC(), Node: l.node, SHA256: sha256, Level: kv.LevelTrap, Text: reason})
 }
 
 // AddTrap records the reason if the event is a trap of an active or a shadow handler. It ignores other

@@ -22,7 +22,7 @@ var _ engine.Resolver = Resolver{}
 
 // Check implements engine.Resolver.
 func (r Resolver) Check(ctx context.Context, module []byte, l engine.Limits) (engine.ModuleInfo, error) {
-	info, err := r.Host.Check(ctx, module, hostLimits(l))
+	info, err := r.Host.Check(ctx, module, HostLimits(l))
 	switch {
 	case errors.Is(err, plugins.ErrModule):
 		return engine.ModuleInfo{}, hostError{error: err, kind: engine.ErrBadModule}
@@ -34,7 +34,7 @@ func (r Resolver) Check(ctx context.Context, module []byte, l engine.Limits) (en
 
 // Load implements engine.Resolver.
 func (r Resolver) Load(ctx context.Context, module []byte, l engine.Limits) (engine.LoadedHandler, error) {
-	m, err := r.Host.Load(ctx, module, hostLimits(l))
+	m, err := r.Host.Load(ctx, module, HostLimits(l))
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +50,8 @@ func (Resolver) Defaults() engine.Limits {
 // Rewriter implements engine.Resolver.
 func (Resolver) Rewriter() int { return plugins.Rewriter }
 
-func hostLimits(l engine.Limits) plugins.Limits {
+// HostLimits translates the limits of an installed plugin for the host.
+func HostLimits(l engine.Limits) plugins.Limits {
 	return plugins.Limits{MemoryBytes: l.MemoryBytes, Fuel: l.Fuel, OutputBytes: l.OutputBytes, Reset: plugins.Reset(l.Reset)}
 }
 

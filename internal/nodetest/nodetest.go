@@ -10,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/datadir"
+	"github.com/kvnode/kvnode/internal/functions/runner"
 	"github.com/kvnode/kvnode/internal/router"
 	"github.com/kvnode/kvnode/internal/router/strongkind"
 )
@@ -19,6 +20,9 @@ func DataDir(n *kvnode.Node) *datadir.Dir { return field[*datadir.Dir](n) }
 
 // Strong returns the node's strong tables.
 func Strong(n *kvnode.Node) *strongkind.Kind { return field[*strongkind.Kind](n) }
+
+// Functions returns the source of the node's functions.
+func Functions(n *kvnode.Node) *runner.Runner { return field[*runner.Runner](n) }
 
 // Engine returns the node's current engine, or nil during a restart.
 func Engine(n *kvnode.Node) *engine.Engine {
