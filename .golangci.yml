@@ -321,6 +321,7 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/kvnode/kvnode/internal/functions$
             - github.com/kvnode/kvnode/internal/health$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/strong$
@@ -328,6 +329,7 @@ linters:
             - github.com/kvnode/kvnode/strong/internal/voters$
             - github.com/kvnode/kvnode/strong/shard$
             - github.com/kvnode/kvnode/strong/store$
+            - github.com/kvnode/kvnode/strong/tables$
             - github.com/zeebo/xxh3$
         raft:
           files: ["$all", "!**/strong/shard/*.go"]

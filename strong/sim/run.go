@@ -17,6 +17,8 @@
 //     (expiry.go).
 //   - When the faults stop, all members converge on the same state, and a new cluster repeats no
 //     version of its predecessor (history.go).
+//   - Function calls on named tables are atomic, take effect at most once, and answer only from
+//     committed values (functions.go).
 //
 // The tests of this package also script specific scenarios on the same machinery. To replay a
 // history with a trace, run
@@ -28,6 +30,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 )
 
@@ -85,11 +88,30 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		h.play(ctx)
 		h.playEpilogue(ctx)
 	})
-	report := Report{Virtual: w.now, Trace: w.hash, Counts: w.counts}
-	if w.err != nil {
-		return report, &Violation{Seed: o.Seed, At: w.now, Err: w.err}
+	report, err := Report{Virtual: w.now, Trace: w.hash, Counts: w.counts}, w.err
+	if err == nil {
+		err = report.addCalls(ctx, o)
+	}
+	if err != nil {
+		return report, &Violation{Seed: o.Seed, At: report.Virtual, Err: err}
 	}
 	return report, nil
+}
+
+// addCalls plays the second part of a history, in which clients call functions, and returns its
+// violation. Its faults are not counted, so that they cannot hide that a fault was rare in the first.
+func (r *Report) addCalls(ctx context.Context, o Options) error {
+	w := newWorld(^o.Seed, o.Trace)
+	w.hash = r.Trace
+	w.tracef("a new cluster for function calls; the clock starts again")
+	w.run(func() { newHistory(w, o).playCalls(ctx) })
+	r.Virtual, r.Trace = r.Virtual+w.now, w.hash
+	for what, n := range w.counts {
+		if strings.HasPrefix(what, callCounts) {
+			r.Counts[what] = n
+		}
+	}
+	return w.err
 }
 
 // playEpilogue extends some histories with procedures whose checks need a cluster that is free of

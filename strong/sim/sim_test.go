@@ -27,6 +27,7 @@ func TestHistories(t *testing.T) {
 		report, err := sim.Run(t.Context(), o)
 		require.NoError(t, err)
 		require.GreaterOrEqual(t, report.Counts[sim.CountOperations], sim.Operations)
+		require.Positive(t, report.Counts["function calls"])
 		for what, n := range report.Counts {
 			counts[what] += n
 		}
