@@ -176,6 +176,7 @@ linters:
             - github.com/kvnode/kvnode/engine/changes$
             - github.com/kvnode/kvnode/engine/record$
             - github.com/kvnode/kvnode/engine/replica$
+            - github.com/kvnode/kvnode/internal/functions$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/archive$
             - github.com/kvnode/kvnode/kv/backend$
