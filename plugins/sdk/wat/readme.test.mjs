@@ -1,4 +1,4 @@
-// Builds the handlers that README.md shows, and asks them. It needs wat2wasm.
+// Builds the plugins that README.md shows, and asks them. It needs wat2wasm.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -8,15 +8,15 @@ import { test } from "node:test";
 import { conflict, load } from "../javascript/testing.mjs";
 
 const page = readFileSync(new URL("README.md", import.meta.url), "utf8");
-const [newest, base, expires] = [...page.matchAll(/```wat\n(.*?)```/gs)].map((m) => m[1]);
+const [newest, base, expires, swap] = [...page.matchAll(/```wat\n(.*?)```/gs)].map((m) => m[1]);
 const frame = newest.slice(0, newest.indexOf("  ;; Takes the frame's address"));
 
-function build(source) {
+function build(source, open = load) {
   const work = mkdtempSync(join(tmpdir(), "kvnode-wat-"));
   try {
     writeFileSync(join(work, "h.wat"), source);
     execFileSync("wat2wasm", [join(work, "h.wat"), "-o", join(work, "h.wasm")]);
-    return load(join(work, "h.wasm"));
+    return open(join(work, "h.wasm"));
   } finally {
     rmSync(work, { recursive: true });
   }
@@ -47,4 +47,16 @@ test("$expires reads the moment of a version", () => {
     const { value } = handler(conflict({ key: "k", versions: [{ value: "a", expires: moment }, { value: "b", expires: 5 }] }));
     assert.equal(new DataView(value.buffer).getBigUint64(0, true), BigInt(moment));
   }
+});
+
+test("the command stores its argument for a minute, and replies with the old value", () => {
+  const { exports } = build(frame + swap + ")", (file) => new WebAssembly.Instance(new WebAssembly.Module(readFileSync(file))));
+  const at = exports.kv_alloc(65536), words = new Uint32Array(exports.memory.buffer, at, 24);
+  const arg = [at + 96, 3], value = [at + 112, 5];
+  words.set(arg, 16 / 4);
+  words.set(value, (64 + 8) / 4);
+  assert.equal(exports.command(at), 0);
+  assert.deepEqual([...words.subarray(48 / 4, 56 / 4)], value);
+  assert.deepEqual([...words.subarray((64 + 8) / 4)], [...arg, 0, 3, 60000, 0]);
+  assert.equal(exports.handle_conflict(at), -1);
 });
