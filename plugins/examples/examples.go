@@ -1,4 +1,4 @@
-// Package examples embeds the example handlers as built modules, so that using them needs no
+// Package examples embeds the example plugins as built modules, so that using them needs no
 // toolchain.
 package examples
 
@@ -30,6 +30,8 @@ var (
 	trap string
 	//go:embed loop/loop.wasm
 	loop string
+	//go:embed register/register.wasm
+	register string
 )
 
 // Cart returns the module of cart: shopping carts in Go, the union of the lines with the larger
@@ -58,6 +60,10 @@ func Trap() []byte { return []byte(trap) }
 
 // Loop returns the module of loop: an endless loop, in WAT.
 func Loop() []byte { return []byte(loop) }
+
+// Register returns the module of register: the commands "set VALUE" and "unset" and a query that
+// replies with the value, in WAT.
+func Register() []byte { return []byte(register) }
 
 // Read returns the module that is committed or built as NAME/NAME.wasm, or packed as
 // NAME/NAME.wasm.gz, in a folder of examples like this one. The caller owns the bytes. Without

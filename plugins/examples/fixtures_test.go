@@ -3,10 +3,12 @@ package examples_test
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/functions"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/examples"
 	"github.com/kvnode/kvnode/plugins/fixture"
@@ -31,6 +33,7 @@ func TestCommittedModulesDoWhatTheirFixturesExpect(t *testing.T) {
 				require.True(t, r.Passed, "%s: %s%s", r.Case, r.Trap, r.Difference)
 			}
 			reusesItsInstance(t, m, cases[0])
+			exportsOnlyWhatItsFixturesCall(t, m, cases)
 		})
 	}
 }
@@ -39,11 +42,49 @@ func TestCommittedModulesDoWhatTheirFixturesExpect(t *testing.T) {
 // next call needs a new instance, which costs a hundred allocations and half a millisecond.
 func reusesItsInstance(t *testing.T, m *plugins.Module, c fixture.Case) {
 	t.Helper()
-	allocs := testing.AllocsPerRun(20, func() {
-		_, err := m.Resolve(t.Context(), c.Input())
+	require.Less(t, testing.AllocsPerRun(20, firstCall(t, m, c)), 20.0)
+}
+
+// firstCall returns a function that resolves a case's conflict, or makes its first call.
+func firstCall(tb testing.TB, m *plugins.Module, c fixture.Case) func() {
+	tb.Helper()
+	if c.Sequence == nil {
+		in := c.Input()
+		return func() {
+			_, err := m.Resolve(tb.Context(), in)
+			require.NoError(tb, err)
+		}
+	}
+	calls, err := c.Sequence.Calls(tb.Context(), m)
+	require.NoError(tb, err)
+	return func() {
+		_, err := m.Call(tb.Context(), calls[0].Kind, calls[0].Input)
+		require.NoError(tb, err)
+	}
+}
+
+// exportsOnlyWhatItsFixturesCall checks that an SDK exports no function that the author did not
+// write, and that the handler which it supplies in place of a missing one answers with an error.
+func exportsOnlyWhatItsFixturesCall(t *testing.T, m *plugins.Module, cases []fixture.Case) {
+	t.Helper()
+	called, hasHandler := map[functions.Kind]bool{}, false
+	for _, c := range cases {
+		if c.Sequence == nil {
+			hasHandler = true
+			continue
+		}
+		calls, err := c.Sequence.Calls(t.Context(), m)
 		require.NoError(t, err)
-	})
-	require.Less(t, allocs, 20.0)
+		for _, call := range calls {
+			called[call.Kind] = true
+		}
+	}
+	for _, kind := range []functions.Kind{functions.Command, functions.Query} {
+		require.Equal(t, called[kind], m.Exports(kind) == nil, kind)
+	}
+	if !hasHandler {
+		require.Regexp(t, `^failed ".*no (conflict )?handler`, resolve(t, m, conflict("k", "a", strings.Repeat("b", 100_000))))
+	}
 }
 
 // BenchmarkFirstFixture is a call of each example on the first of its fixtures.
@@ -57,11 +98,10 @@ func BenchmarkFirstFixture(b *testing.B) {
 			require.NoError(b, err)
 			module, err := examples.Read(os.DirFS("."), name)
 			require.NoError(b, err)
-			m, in := load(b, module), cases[0].Input()
+			call := firstCall(b, load(b, module), cases[0])
 			b.ReportAllocs()
 			for b.Loop() {
-				_, err := m.Resolve(b.Context(), in)
-				require.NoError(b, err)
+				call()
 			}
 		})
 	}

@@ -1,9 +1,11 @@
 package examples_test
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -39,14 +41,27 @@ func readmeRows(t *testing.T) map[string]row {
 	return rows
 }
 
+// functionExamples returns the names in the README's table of functions.
+func functionExamples(t *testing.T) (names []string) {
+	t.Helper()
+	raw, err := os.ReadFile("README.md")
+	require.NoError(t, err)
+	for _, m := range regexp.MustCompile(`(?m)^\| \[(\w+)\]\((\w+)\) \| [^|]+ \| [^|]+ \|$`).FindAllStringSubmatch(string(raw), -1) {
+		require.Equal(t, m[1], m[2])
+		names = append(names, m[1])
+	}
+	require.NotEmpty(t, names)
+	return names
+}
+
 func TestTheReadmeListsEveryExampleAndItsBuiltinName(t *testing.T) {
 	rows := readmeRows(t)
 	folders, err := filepath.Glob("*/README.md")
 	require.NoError(t, err)
-	require.Len(t, rows, len(folders))
-	for _, folder := range folders {
-		require.Contains(t, rows, filepath.Dir(folder))
+	for i := range folders {
+		folders[i] = filepath.Dir(folders[i])
 	}
+	require.ElementsMatch(t, folders, slices.AppendSeq(functionExamples(t), maps.Keys(rows)))
 	named := map[string]string{}
 	for name, r := range rows {
 		if r.builtin != "" {

@@ -11,8 +11,8 @@ import (
 	"github.com/kvnode/kvnode/plugins/fixture"
 )
 
-// errDiffers means that two modules resolve a conflict differently.
-var errDiffers = errors.New("the rebuilt module gives a different verdict")
+// errDiffers means that two modules answer the same input differently.
+var errDiffers = errors.New("the rebuilt module gives a different answer")
 
 // compare returns errDiffers with the first conflict on which the two decide differently.
 func compare(ctx context.Context, committed, rebuilt fixture.Resolver, conflicts []plugins.Input) error {

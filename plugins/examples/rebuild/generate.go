@@ -25,8 +25,10 @@ func conflictsLike(cases []fixture.Case, n int, seed uint64) []plugins.Input {
 	}
 	var all []plugins.Input
 	for _, c := range cases {
-		all = append(all, c.Input())
-		g.learn(c)
+		if c.Sequence == nil {
+			all = append(all, c.Input())
+			g.learn(c)
+		}
 	}
 	for range n {
 		all = append(all, g.conflict())

@@ -1,12 +1,12 @@
-// Command rebuild builds the example handlers from source, and compares their verdicts with those
-// of the committed modules, on their fixtures and on conflicts generated from these. A module's
-// bytes depend on the compiler's version, but its verdicts must not.
+// Command rebuild builds the example plugins from source, and compares their answers with those of
+// the committed modules, on their fixtures and on conflicts and calls generated from these. A
+// module's bytes depend on the compiler's version, but its answers must not.
 //
 //	go run ./plugins/examples/rebuild [-runs 300] [-seed 1] [NAME...]
 //
 // It runs in the root of the repository and needs the toolchains that scripts/toolchains.sh
-// installs. The exit code is 1 if a module cannot be built or gives a different verdict, in which
-// case the conflict is printed as a fixture.
+// installs. The exit code is 1 if a module cannot be built or gives a different answer, in which
+// case the input is printed as a fixture.
 package main
 
 import (
@@ -30,7 +30,8 @@ import (
 type options struct {
 	// folder has the examples and their build.sh.
 	folder string
-	// runs is how many conflicts are generated for each example, seed what they are generated from.
+	// runs is how many conflicts and calls are generated for each example, seed what they are
+	// generated from.
 	runs int
 	seed uint64
 	// names are the examples; all that have a committed module when there are none.
@@ -40,7 +41,7 @@ type options struct {
 func main() {
 	o := options{}
 	flag.StringVar(&o.folder, "folder", "plugins/examples", "the folder of the examples")
-	flag.IntVar(&o.runs, "runs", 300, "how many conflicts to generate for each example")
+	flag.IntVar(&o.runs, "runs", 300, "how many conflicts and calls to generate for each example")
 	flag.Uint64Var(&o.seed, "seed", 1, "what the conflicts are generated from")
 	flag.Parse()
 	o.names = flag.Args()
@@ -127,8 +128,15 @@ func compareExample(ctx context.Context, host *plugins.Host, o options, dir, nam
 	if err := compare(ctx, committed, rebuilt, conflicts); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(out, "%-12s %d conflicts, the same verdicts; committed %d bytes, rebuilt %d\n",
-		name, len(conflicts), committed.Info().Size, rebuilt.Info().Size)
+	calls, err := callsLike(ctx, committed, cases, o.runs, o.seed)
+	if err != nil {
+		return err
+	}
+	if err := compareCalls(ctx, committed, rebuilt, calls); err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(out, "%-12s %d conflicts and %d calls, the same answers; committed %d bytes, rebuilt %d\n",
+		name, len(conflicts), len(calls), committed.Info().Size, rebuilt.Info().Size)
 	return err
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"strings"
@@ -75,6 +76,21 @@ func TestGeneratedConflictsAreThoseOfTheSeedAndValid(t *testing.T) {
 	}
 	require.NotZero(t, deletes)
 	require.NotZero(t, bases)
+}
+
+func TestAFunctionThatAnswersOtherwiseIsFoundWithItsCall(t *testing.T) {
+	cases, err := fixture.ReadFile("../register/fixtures.json")
+	require.NoError(t, err)
+	register := module(t, examples.Register())
+	calls, err := callsLike(t.Context(), register, cases, 100, 1)
+	require.NoError(t, err)
+	require.Greater(t, len(calls), 100)
+	require.NoError(t, compareCalls(t.Context(), register, register, calls))
+
+	shouting := module(t, bytes.Replace(examples.Register(), []byte("ok"), []byte("OK"), 1))
+	err = compareCalls(t.Context(), register, shouting, calls)
+	require.ErrorIs(t, err, errDiffers)
+	require.ErrorContains(t, err, "set bar")
 }
 
 func TestAnUnknownExampleIsRefused(t *testing.T) {

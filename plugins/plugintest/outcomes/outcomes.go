@@ -69,7 +69,7 @@ func (p Printer) Examples(ctx context.Context, folder string) error {
 	}
 	for _, file := range files {
 		name := filepath.Base(filepath.Dir(file))
-		if name == "cart" || name == "document" { // in Go: an emulator compiles each for ten seconds and more
+		if name == "cart" || name == "document" || name == "transfer" { // in Go: an emulator compiles each for ten seconds and more
 			continue
 		}
 		module, err := examples.Read(os.DirFS(folder), name)
@@ -93,7 +93,7 @@ func (p Printer) run(ctx context.Context, name string, module []byte, cases []fi
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	for _, c := range cases {
-		outcome, err := call(ctx, m, c.Input())
+		outcome, err := outcomeOf(ctx, m, c)
 		if err != nil {
 			return fmt.Errorf("%s: %s: %w", name, c.Name, err)
 		}
@@ -102,6 +102,19 @@ func (p Printer) run(ctx context.Context, name string, module []byte, cases []fi
 		}
 	}
 	return m.Close(ctx)
+}
+
+// outcomeOf describes the result of a case. For functions, whose fixtures check the answers, it has
+// the highest fuel of any call and what differed.
+func outcomeOf(ctx context.Context, m *plugins.Module, c fixture.Case) (string, error) {
+	if c.Sequence == nil {
+		return call(ctx, m, c.Input())
+	}
+	results, err := fixture.Run(ctx, m, []fixture.Case{c})
+	if err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("passed %t %q, fuel %d", results[0].Passed, results[0].Trap+results[0].Difference, results[0].Fuel), nil
 }
 
 func call(ctx context.Context, m *plugins.Module, in plugins.Input) (string, error) {
