@@ -212,6 +212,7 @@ linters:
             - github.com/kvnode/kvnode/certs$
             - github.com/kvnode/kvnode/clock$
             - github.com/kvnode/kvnode/input$
+            - github.com/kvnode/kvnode/internal/functions$
             - github.com/kvnode/kvnode/internal/gateway$
             - github.com/kvnode/kvnode/internal/health$
             - github.com/kvnode/kvnode/internal/strictjson$

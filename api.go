@@ -115,6 +115,8 @@ const (
 	MaxBatch       = kv.MaxBatch
 	MaxBatchBytes  = kv.MaxBatchBytes
 	MaxCheckBytes  = kv.MaxCheckBytes
+	MaxCallKeys    = kv.MaxCallKeys
+	MaxCallBytes   = kv.MaxCallBytes
 )
 
 // The table types.
@@ -283,6 +285,23 @@ var (
 	ErrBadTxn         = kv.ErrBadTxn
 	ErrCompacted      = kv.ErrCompacted
 	ErrUnsupported    = kv.ErrUnsupported
+)
+
+// Types of function calls; see [kv.FunctionCaller].
+type (
+	// FunctionCall describes one call of a plugin's command or query.
+	FunctionCall = kv.FunctionCall
+	// FunctionResult is the answer to a call.
+	FunctionResult = kv.FunctionResult
+	// FunctionError reports that a function refused a call or trapped.
+	FunctionError = kv.FunctionError
+)
+
+// Errors of function calls. Nothing was written.
+var (
+	ErrBadCall = kv.ErrBadCall
+	ErrRefused = kv.ErrRefused
+	ErrTrapped = kv.ErrTrapped
 )
 
 // WithContext makes a write replace only the versions that an earlier read has seen. token is the

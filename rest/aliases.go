@@ -54,6 +54,12 @@ type (
 	Resolution = kv.Resolution
 	// Release is a kv.Release.
 	Release = kv.Release
+	// FunctionCall is a kv.FunctionCall.
+	FunctionCall = kv.FunctionCall
+	// FunctionResult is a kv.FunctionResult.
+	FunctionResult = kv.FunctionResult
+	// FunctionError is a kv.FunctionError.
+	FunctionError = kv.FunctionError
 	// Member is a kv.Member.
 	Member = kv.Member
 	// Status is a kv.Status.

@@ -75,7 +75,7 @@ type Problem struct {
 // are ordered so that the fact that a write was applied takes precedence over the reason why it was
 // not acknowledged.
 func Problems() []Problem {
-	return slices.Concat(strongProblems(), storeProblems(), httpProblems())
+	return slices.Concat(strongProblems(), functionProblems(), storeProblems(), httpProblems())
 }
 
 // strongProblems returns the rows for the errors of strong tables.
@@ -88,6 +88,15 @@ func strongProblems() []Problem {
 		{kv.ErrBadTxn, "bad_txn", http.StatusBadRequest, ExitUsage},
 		{kv.ErrCompacted, "compacted", http.StatusGone, ExitConflict},
 		{kv.ErrUnsupported, "unsupported", http.StatusBadRequest, ExitUsage},
+	}
+}
+
+// functionProblems returns the rows for the errors of function calls.
+func functionProblems() []Problem {
+	return []Problem{
+		{kv.ErrBadCall, "bad_call", http.StatusBadRequest, ExitUsage},
+		{kv.ErrRefused, "refused", http.StatusUnprocessableEntity, ExitConflict},
+		{kv.ErrTrapped, "trapped", http.StatusUnprocessableEntity, ExitError},
 	}
 }
 

@@ -14,6 +14,10 @@ type ErrorJSON struct {
 	Cause string `json:"cause,omitempty"`
 	// Refused is present if only part of a batch was written.
 	Refused *RefusedJSON `json:"refused,omitempty"`
+	// Reason and SHA256 are the fields of a kv.FunctionError. Reason is text: bytes that are not
+	// valid UTF-8 are replaced.
+	Reason string `json:"reason,omitempty"`
+	SHA256 string `json:"sha256,omitempty"`
 }
 
 // causeDiskFull is not a code of its own, because clients of release 6 treat an unknown code as an
@@ -24,6 +28,9 @@ func newErrorJSON(err error) *ErrorJSON {
 	j := &ErrorJSON{Code: ProblemOf(err).Code, Message: err.Error(), Refused: NewRefusedJSON(err)}
 	if j.Refused == nil && errors.Is(err, kv.ErrDiskFull) {
 		j.Cause = causeDiskFull
+	}
+	if failure, ok := errors.AsType[*kv.FunctionError](err); ok {
+		j.Reason, j.SHA256 = failure.Reason, failure.SHA256
 	}
 	return j
 }
@@ -49,6 +56,9 @@ func (j ErrorJSON) err() error {
 	out := &remoteError{message: j.Message, err: problemByCode(j.Code).Err}
 	if j.Cause == causeDiskFull {
 		out.err = kv.ErrDiskFull
+	}
+	if trapped := errors.Is(out.err, kv.ErrTrapped); trapped || errors.Is(out.err, kv.ErrRefused) {
+		out.err = &kv.FunctionError{Trapped: trapped, Reason: j.Reason, SHA256: j.SHA256}
 	}
 	if j.Refused == nil {
 		return out

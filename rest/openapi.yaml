@@ -269,6 +269,46 @@ paths:
         - {$ref: "#/components/parameters/ack"}
         - {$ref: "#/components/parameters/previous"}
       responses: *expiryResponses
+  /v1/tables/{table}/call:
+    parameters: [{$ref: "#/components/parameters/table"}]
+    post:
+      operationId: callCommand
+      summary: Run a plugin's command, which may change the named keys atomically
+      description: |
+        The response is 422 `refused` or `trapped` if the function refuses or crashes, and 400 `unsupported` if the plugin
+        has no command. Nothing is written then. After 502, 504 or no response the command may have been applied. On a
+        strong table, repeat it with the same `Idempotency-Key`: 200 or 422 is then the outcome of all attempts.
+      parameters: [{$ref: "#/components/parameters/idempotencyKey"}, {$ref: "#/components/parameters/ack"}]
+      requestBody: &callBody
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/FunctionCall"}
+      responses: &callResponses
+        "200":
+          description: The function has replied
+          headers:
+            Kvnode-Version: {description: "For strong tables: the version that the call wrote or read", schema: {type: integer, minimum: 0}}
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [sha256]
+                additionalProperties: false
+                properties:
+                  reply: {type: string}
+                  reply_base64: {type: string, format: byte}
+                  sha256: {type: string, description: Identifies the module that ran}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/tables/{table}/query:
+    parameters: [{$ref: "#/components/parameters/table"}]
+    post:
+      operationId: callQuery
+      summary: Run a plugin's query, which only reads the named keys
+      description: The response is 404 `not_found` if all keys are absent, and 422 `refused` or `trapped` if the function refuses or crashes.
+      parameters: [{$ref: "#/components/parameters/read"}, {$ref: "#/components/parameters/atLeast"}]
+      requestBody: *callBody
+      responses: *callResponses
   /v1/tables/{table}/entries:
     parameters: [{$ref: "#/components/parameters/table"}]
     get:
@@ -1241,6 +1281,9 @@ components:
             - bad_txn
             - compacted
             - unsupported
+            - bad_call
+            - refused
+            - trapped
             - bad_table_name
             - bad_option
             - bad_key
@@ -1301,6 +1344,8 @@ components:
             - internal
         message: {type: string, description: What happened and what to do about it}
         cause: {type: string, description: "With no_quorum: disk_full if too few nodes have free disk space"}
+        reason: {type: string, description: "With refused: the function's own text. With trapped: the cause"}
+        sha256: {type: string, description: "With refused or trapped: identifies the module that ran"}
         refused:
           type: object
           description: With not_acknowledged, for a batch that only some home nodes applied; the keys that were not written, and why
@@ -1419,6 +1464,21 @@ components:
               context: {type: string}
               replaced: {type: integer, description: "The number of siblings that the write replaced, if any"}
               previous: {$ref: "#/components/schemas/Entry"}
+    FunctionCall:
+      type: object
+      additionalProperties: false
+      required: [plugin, keys]
+      properties:
+        plugin: {type: string, description: "NAME for the newest module of that name, or NAME@NUMBER or a SHA-256 for a particular one"}
+        keys:
+          type: array
+          description: The distinct keys that the function sees, in order; exactly one for an eventual table
+          minItems: 1
+          maxItems: 64
+          items: {oneOf: [{type: string}, {$ref: "#/components/schemas/Key"}]}
+        arg: {type: string, description: The function's argument of at most 1 MiB; absent means empty}
+        arg_base64: {type: string, format: byte}
+        if_exists: {type: boolean, description: "For a command: respond with 404 not_found, without running it, if any key is absent"}
     Condition:
       type: object
       description: A test on one key. It is true if all of value, version, exists, min and max that are given match.

@@ -72,6 +72,9 @@ const (
 	// maxBatchBytes is the maximum size of the JSON body of a batch. Escaping can make a value up to
 	// six times larger.
 	maxBatchBytes = 64 << 20
+	// maxCallBodyBytes is the maximum size of the body of a function call. It fits the largest
+	// argument and keys even if every byte is escaped.
+	maxCallBodyBytes = 7 << 20
 	// maxVotersBytes is the maximum size of a body that lists voters.
 	maxVotersBytes = 4 << 10
 	// maxSmallBytes is the maximum size of other JSON bodies.

@@ -102,6 +102,7 @@ func (s *Server) register() {
 	s.registerKey(keyPattern)
 	s.registerKey(keyQueryPattern, "key")
 	s.registerEntries()
+	s.registerFunctions()
 	s.registerTransactions()
 	s.registerTables()
 	s.registerHandlers()
@@ -132,6 +133,11 @@ func (s *Server) registerEntries() {
 	s.on("POST /v1/tables/{table}/incr", gateway.Incr, route{handle: s.incr, query: []string{"key", "by", "ttl", "ack", "previous"}, noBody: true})
 	s.on("POST /v1/tables/{table}/expire", gateway.Expire, route{handle: s.expire, query: []string{"key", "ttl", "ack", "previous"}, noBody: true})
 	s.on("POST /v1/tables/{table}/persist", gateway.Persist, route{handle: s.persist, query: []string{"key", "ack", "previous"}, noBody: true})
+}
+
+func (s *Server) registerFunctions() {
+	s.on("POST /v1/tables/{table}/call", gateway.CallCommand, route{handle: s.callCommand, query: []string{"ack"}})
+	s.on("POST /v1/tables/{table}/query", gateway.CallQuery, route{handle: s.callQuery, query: s.readParams(), readOnly: true})
 }
 
 // registerTransactions adds routes whose bodies name the tables.

@@ -36,6 +36,7 @@ type fullStore interface {
 	kv.Store
 	kv.BackupRestorer
 	kv.Explainer
+	kv.FunctionCaller
 	kv.InteractiveTransactor
 	kv.PluginExporter
 	kv.Recoverer
@@ -54,6 +55,7 @@ type completeStore struct {
 	kv.Store
 	kv.BackupRestorer
 	kv.Explainer
+	kv.FunctionCaller
 	kv.InteractiveTransactor
 	kv.PluginExporter
 	kv.Recoverer
@@ -71,6 +73,7 @@ func complete(store kv.Store) completeStore {
 		Store:                 store,
 		BackupRestorer:        optional[kv.BackupRestorer](store),
 		Explainer:             optional[kv.Explainer](store),
+		FunctionCaller:        optional[kv.FunctionCaller](store),
 		InteractiveTransactor: optional[kv.InteractiveTransactor](store),
 		PluginExporter:        optional[kv.PluginExporter](store),
 		Recoverer:             optional[kv.Recoverer](store),
@@ -101,7 +104,8 @@ func isImplemented(optional any) bool {
 func (s *completeStore) supports(verb Verb) bool {
 	optional := map[Verb]any{
 		Backup: s.BackupRestorer, Restore: s.BackupRestorer,
-		Explain:      s.Explainer,
+		Explain:     s.Explainer,
+		CallCommand: s.FunctionCaller, CallQuery: s.FunctionCaller,
 		BeginSession: s.InteractiveTransactor,
 		ExportPlugin: s.PluginExporter,
 		Recover:      s.Recoverer, Adopt: s.Recoverer,
@@ -273,6 +277,14 @@ func (notImplemented) Expire(context.Context, string, string, time.Duration, ...
 
 func (notImplemented) Persist(context.Context, string, string, ...kv.WriteOption) (kv.Written, error) {
 	return kv.Written{}, ErrNotImplemented
+}
+
+func (notImplemented) CallCommand(context.Context, string, kv.FunctionCall, ...kv.WriteOption) (kv.FunctionResult, error) {
+	return kv.FunctionResult{}, ErrNotImplemented
+}
+
+func (notImplemented) CallQuery(context.Context, string, kv.FunctionCall) (kv.FunctionResult, error) {
+	return kv.FunctionResult{}, ErrNotImplemented
 }
 
 func (notImplemented) Backup(context.Context, io.Writer, ...kv.BackupOption) error {

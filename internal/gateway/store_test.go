@@ -21,6 +21,7 @@ func TestVerbsOfMissingInterfacesAreUnsupported(t *testing.T) {
 		"BeginSession": gateway.BeginSession, "Converse": gateway.BeginSession, "Txn": gateway.Txn, "AlterTable": gateway.AlterTable,
 		"GetMany": gateway.GetMany, "Scan": gateway.Scan, "Page": gateway.Scan, "Count": gateway.Count, "DeleteMatching": gateway.DeleteMatching,
 		"Incr": gateway.Incr, "Expire": gateway.Expire, "Persist": gateway.Persist,
+		"CallCommand": gateway.CallCommand, "CallQuery": gateway.CallQuery,
 		"Recover": gateway.Recover, "Adopt": gateway.Adopt, "Voters": gateway.Voters, "SetVoters": gateway.SetVoters,
 	} {
 		require.ErrorIs(t, call(t.Context(), view, method), kv.ErrUnsupported, method)

@@ -24,6 +24,8 @@ const (
 	Incr
 	Expire
 	Persist
+	CallCommand
+	CallQuery
 
 	// Verbs on transactions. UseSession covers every call on a session that is already open.
 
@@ -83,9 +85,9 @@ const (
 // or on the result.
 func (v Verb) Right(tables ...string) access.Right {
 	switch v {
-	case Get, GetMany, Match, Scan, Count, Explain, Watch, Table, Shadow, Backup:
+	case Get, GetMany, Match, Scan, Count, Explain, Watch, CallQuery, Table, Shadow, Backup:
 		return access.On(access.Read, tables...)
-	case Put, Delete, DeleteMatching, Incr, Expire, Persist, CreateTable, ClearTable, Settle:
+	case Put, Delete, DeleteMatching, Incr, Expire, Persist, CallCommand, CreateTable, ClearTable, Settle:
 		return access.On(access.Write, tables...)
 	case AlterTable, DropTable, Activate, Rollback, Disable, ActivateShadow, EndShadow:
 		return access.On(access.Admin, tables...)

@@ -174,6 +174,23 @@ func (v View) Persist(ctx context.Context, table, key string, opts ...kv.WriteOp
 	return v.gateway.store.Persist(ctx, table, key, opts...)
 }
 
+// CallCommand implements [kv.FunctionCaller]. The user may name any installed plugin: a function
+// can do nothing to the keys that the user could not do directly, and its module is not revealed.
+func (v View) CallCommand(ctx context.Context, table string, c kv.FunctionCall, opts ...kv.WriteOption) (kv.FunctionResult, error) {
+	if err := v.check(CallCommand, table); err != nil {
+		return kv.FunctionResult{}, err
+	}
+	return v.gateway.store.CallCommand(ctx, table, c, opts...)
+}
+
+// CallQuery implements [kv.FunctionCaller].
+func (v View) CallQuery(ctx context.Context, table string, c kv.FunctionCall) (kv.FunctionResult, error) {
+	if err := v.check(CallQuery, table); err != nil {
+		return kv.FunctionResult{}, err
+	}
+	return v.gateway.store.CallQuery(ctx, table, c)
+}
+
 // Table implements [kv.Store].
 func (v View) Table(ctx context.Context, name string) (kv.TableInfo, error) {
 	if err := v.check(Table, name); err != nil {

@@ -21,6 +21,7 @@ type trapStore struct {
 	kv.Store
 	kv.BackupRestorer
 	kv.Explainer
+	kv.FunctionCaller
 	kv.InteractiveTransactor
 	kv.PluginExporter
 	kv.Recoverer
@@ -95,10 +96,10 @@ type requirement struct {
 func requirements() []requirement {
 	return []requirement{
 		{"read: [t]", []string{"admin: [other]"}, []string{
-			"Get", "GetMany", "Match", "Scan", "Page", "Count", "Explain", "Watch", "WatchSince", "Subscribe", "Table", "Shadow",
+			"Get", "GetMany", "Match", "Scan", "Page", "Count", "Explain", "Watch", "WatchSince", "Subscribe", "CallQuery", "Table", "Shadow",
 		}},
 		{"write: [t]", []string{"read: ['*'], admin: [other]"}, []string{
-			"Put", "Delete", "DeleteMatching", "Incr", "Expire", "Persist", "CreateTable", "ClearTable", "Settle",
+			"Put", "Delete", "DeleteMatching", "Incr", "Expire", "Persist", "CallCommand", "CreateTable", "ClearTable", "Settle",
 		}},
 		{"admin: [t]", []string{"write: ['*'], admin: [other]"}, []string{
 			"AlterTable", "DropTable", "Activate", "Rollback", "Disable", "ActivateShadow", "EndShadow",

@@ -1,0 +1,47 @@
+package rest
+
+import (
+	"fmt"
+	"net/http"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+func (s *Server) callCommand(w *responseWriter, r *http.Request) error {
+	opts, err := ackOption(r)
+	if err != nil {
+		return err
+	}
+	call, err := readFunctionCall(w, r)
+	if err != nil {
+		return err
+	}
+	result, err := w.store().CallCommand(r.Context(), r.PathValue("table"), call, opts...)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, NewFunctionResultJSON(result))
+}
+
+func (s *Server) callQuery(w *responseWriter, r *http.Request) error {
+	call, err := readFunctionCall(w, r)
+	if err != nil {
+		return err
+	}
+	result, err := w.store().CallQuery(r.Context(), r.PathValue("table"), call)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, NewFunctionResultJSON(result))
+}
+
+func readFunctionCall(w *responseWriter, r *http.Request) (kv.FunctionCall, error) {
+	if r.ContentLength > maxCallBodyBytes { // readJSON would advise sending batches
+		return kv.FunctionCall{}, fmt.Errorf("%w: the body has %d bytes: send an argument of at most 1 MiB", kv.ErrBadCall, r.ContentLength)
+	}
+	var body functionCallJSON
+	if err := readJSON(w, r, maxCallBodyBytes, false, &body); err != nil {
+		return kv.FunctionCall{}, err
+	}
+	return body.call()
+}
