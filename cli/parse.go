@@ -77,7 +77,8 @@ func (cl *commandLine) last() *level { return &cl.levels[len(cl.levels)-1] }
 func (cl *commandLine) isNegative(arg string) bool {
 	words, at := strings.Fields(cl.last().usage), len(cl.operands)
 	takesOne := at < len(words) && (words[at] == "[N]" || words[at] == "TIME") || strings.HasPrefix(cl.last().usage, data.TxnOperands)
-	return '0' <= arg[1] && arg[1] <= '9' && takesOne
+	isFunctionArg := at >= 2 && slices.Contains(words, "[ARG]") // it follows TABLE PLUGIN, with or without a key
+	return '0' <= arg[1] && arg[1] <= '9' && (takesOne || isFunctionArg)
 }
 
 func (cl *commandLine) descend(name string) error {

@@ -191,6 +191,14 @@ func (stubbedStore) Recover(context.Context, []string) (kv.Recovery, error) {
 
 func (stubbedStore) Adopt(context.Context) ([]kv.RestoredTable, error) { return nil, nil }
 
+func (stubbedStore) CallCommand(context.Context, string, kv.FunctionCall, ...kv.WriteOption) (kv.FunctionResult, error) {
+	return kv.FunctionResult{}, nil
+}
+
+func (stubbedStore) CallQuery(context.Context, string, kv.FunctionCall) (kv.FunctionResult, error) {
+	return kv.FunctionResult{}, nil
+}
+
 // Txn lets every transaction succeed that the server has let through.
 func (stubbedStore) Txn(context.Context, kv.Txn) (kv.TxnResult, error) {
 	return kv.TxnResult{Succeeded: true}, nil
@@ -249,6 +257,7 @@ func commandTries(t *testing.T, tr *trial) map[string]try {
 	operands := map[string]string{
 		"put": "carts k v", "get": "carts k", "del": "carts k", "del --match": "k* carts --yes", "incr": "carts k", "expire": "carts k 1h", "persist": "carts k",
 		"match": "carts *", "scan": "carts", "watch": "carts", "explain": "carts k", "txn": "put carts k v", "txn get": "carts k",
+		"call": "carts next k", "query": "carts next k",
 		"table create": "carts", "table ls": "", "table info": "carts", "table alter": "carts --ack one", "table clear": "carts", "table drop": "carts",
 		"plugin install": "new " + fileWith(t, "\x00asm\x01\x00\x00\x00"), "plugin ls": "", "plugin show": "merge", "plugin rm": "old", "plugin export": "merge -",
 		"plugin activate": "carts next", "plugin shadow": "carts", "plugin logs": "", "plugin rollback": "carts", "plugin disable": "carts",
@@ -281,11 +290,11 @@ func commandTries(t *testing.T, tr *trial) map[string]try {
 
 func routeTries(t *testing.T, tr *trial) map[string]try {
 	t.Helper()
-	const keys, plugin = `{"keys":[{"key":"k"}]}`, `{"plugin":"next"}`
+	const keys, plugin, call = `{"keys":[{"key":"k"}]}`, `{"plugin":"next"}`, `{"plugin":"next","keys":["k"]}`
 	bodies := map[string]string{
 		"alterTable": `{"ack":"one"}`, "putEntries": `{"entries":[{"key":"k","value":"v"}]}`, "getEntries": keys, "deleteEntries": keys, "settle": keys,
 		"activate": plugin, "activateShadow": plugin, "installPlugin": "\x00asm", "restore": tr.backup.String(), "replay": `{"id":"c0"}`, "resolveConflict": `{"pick":1}`,
-		"txn": `{"then":[{"op":"del","table":"carts","key":"k"}]}`, "setVoters": `{"nodes":["a"]}`,
+		"txn": `{"then":[{"op":"del","table":"carts","key":"k"}]}`, "setVoters": `{"nodes":["a"]}`, "callCommand": call, "callQuery": call,
 	}
 	bodies["playInSession"] = bodies["txn"]
 	queries := map[string]string{"expire": "?key=k&ttl=1h"}

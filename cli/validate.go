@@ -24,11 +24,11 @@ func (l *level) isLayered() bool {
 }
 
 func (l *level) checkRepeated(flag cli.Flag, name, value string) error {
-	earlier, isRepeated := l.values()[name]
-	switch flag.(type) {
-	case *cli.StringSliceFlag:
+	if shell.IsRepeatable(flag) {
 		return nil
-	case *cli.BoolFlag:
+	}
+	earlier, isRepeated := l.values()[name]
+	if _, isSwitch := flag.(*cli.BoolFlag); isSwitch {
 		earlier, value = cmp.Or(earlier, "true"), cmp.Or(value, "true")
 	}
 	switch {

@@ -2,6 +2,7 @@
 //
 //   - write.go has put and del, and update.go has incr, expire and persist.
 //   - get.go, scan.go (also match), watch.go, txn.go and explain.go have the commands of those names.
+//   - call.go has call and query, and call_all.go has 'call --all'.
 //   - printer.go prints a stream of entries as a table, as JSON lines or as CSV.
 //   - The import files implement 'put --from'.
 //
@@ -28,6 +29,6 @@ func Commands(s *shell.Shell) []*cli.Command {
 	sh := &commands{s}
 	return []*cli.Command{
 		sh.putCommand(), sh.getCommand(), sh.delCommand(), sh.incrCommand(), sh.expireCommand(), sh.persistCommand(),
-		sh.matchCommand(), sh.scanCommand(), sh.watchCommand(), sh.txnCommand(), sh.explainCommand(),
+		sh.matchCommand(), sh.scanCommand(), sh.watchCommand(), sh.txnCommand(), sh.callCommand(), sh.queryCommand(), sh.explainCommand(),
 	}
 }

@@ -103,6 +103,9 @@ func (sh *Shell) Report(err error) int {
 	}
 	if sh.JSON {
 		body := rest.ErrorJSON{Code: codeOf(err), Message: err.Error(), Refused: rest.NewRefusedJSON(err)}
+		if failure, ok := errors.AsType[*kvnode.FunctionError](err); ok {
+			body.Reason, body.SHA256 = failure.Reason, failure.SHA256
+		}
 		// A failure cannot be reported anywhere.
 		_ = writeLine(sh.Stderr, errorJSON{ErrorJSON: body, Next: sh.hint(err), Exit: ExitCode(err)})
 		return ExitCode(err)

@@ -66,6 +66,40 @@ func IdempotencyKeyFlag() cli.Flag {
 	}
 }
 
+// RepeatedFlag returns a flag that may be given several times. Unlike a cli.StringSliceFlag, it
+// neither splits its values at commas nor trims them, so they can be keys.
+func RepeatedFlag(name, usage string) cli.Flag {
+	return &cli.GenericFlag{Name: name, Usage: usage, Value: new(repeated)}
+}
+
+// RepeatedValues returns the values of a [RepeatedFlag], in the order given.
+func RepeatedValues(c *cli.Context, name string) []string {
+	if values, ok := c.Generic(name).(*repeated); ok {
+		return *values
+	}
+	return nil
+}
+
+// IsRepeatable reports whether a flag collects all its values.
+func IsRepeatable(flag cli.Flag) bool {
+	if generic, ok := flag.(*cli.GenericFlag); ok {
+		_, ok = generic.Value.(*repeated)
+		return ok
+	}
+	_, ok := flag.(*cli.StringSliceFlag)
+	return ok
+}
+
+// repeated is the value of a RepeatedFlag.
+type repeated []string
+
+func (r *repeated) String() string { return JoinList(*r) }
+
+func (r *repeated) Set(value string) error {
+	*r = append(*r, value)
+	return nil
+}
+
 // Visible returns the flags that are not hidden.
 func Visible(flags []cli.Flag) (shown []cli.DocGenerationFlag) {
 	for _, flag := range (&cli.Command{Flags: flags}).VisibleFlags() {

@@ -1,0 +1,137 @@
+package data
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// callOperands are the operands of a call on named keys.
+const callOperands = "TABLE PLUGIN KEY [ARG]"
+
+// callDescription is the part of the help that call and query share.
+const callDescription = "PLUGIN is a name, which means its newest module, or NAME@NUMBER or a SHA-256. Use '-' as ARG to " +
+	"read it from stdin. The reply is printed as 'kvnode get' prints a value. The exit code is 4 if the function " +
+	"refuses, and 1 if it traps."
+
+func callFlags(more ...cli.Flag) []cli.Flag {
+	return append([]cli.Flag{
+		shell.RepeatedFlag("with-key", "strong tables only: also pass this `KEY` to the function; repeat the flag for more"),
+		&cli.StringFlag{Name: "file", Usage: "read ARG from this `FILE`"},
+	}, more...)
+}
+
+func (sh *commands) callCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name: "call", Usage: "run a plugin's command, which changes keys atomically", ArgsUsage: callOperands + " | TABLE PLUGIN --all [ARG]",
+		Description: callDescription + " Nothing is written then.\n\n" +
+			"--all calls the command on each existing key in turn, and prints a line for each. It is not atomic. " +
+			"It counts refusals and continues; any other error stops it. With --output json it prints one object per line.",
+		Flags: callFlags(
+			&cli.BoolFlag{Name: "if-exists", Usage: "do not run the command if a key is absent, and exit with code 3"},
+			&cli.BoolFlag{Name: "all", Usage: "call the command on every key of the table, in key order"},
+			&cli.StringFlag{Name: "prefix", Usage: "with --all: only the keys that start with this `TEXT`"},
+			&cli.StringFlag{Name: "from", Usage: "with --all: start at this `KEY`"},
+			ackFlag(), shell.IdempotencyKeyFlag(),
+		),
+		Action: sh.call,
+	}, "kvnode call limits ratelimit user:42 '100 60000'", "kvnode call bank transfer anna 30 --with-key ben")
+}
+
+func (sh *commands) queryCommand() *cli.Command {
+	return shell.WithExamples(&cli.Command{
+		Name: "query", Usage: "run a plugin's query, which only reads keys", ArgsUsage: callOperands,
+		Description: callDescription + " It is 3 if all keys are absent.",
+		Flags:       shell.WithReadFlags(callFlags()...),
+		Action:      sh.query,
+	}, "kvnode query bank transfer anna --with-key ben", "kvnode query bank transfer anna --read local")
+}
+
+func (sh *commands) call(c *cli.Context) error {
+	if c.Bool("all") {
+		return sh.callAll(c)
+	}
+	if c.IsSet("prefix") || c.IsSet("from") {
+		return shell.Usagef("--prefix and --from select keys for --all: add it, or omit them")
+	}
+	return sh.callOnce(c, func(ctx context.Context, client *rest.Client, table string, call kv.FunctionCall) (kv.FunctionResult, error) {
+		call.IfExists = c.Bool("if-exists")
+		return client.CallCommand(ctx, table, call, kv.WithAck(kv.AckLevel(c.String("ack"))))
+	})
+}
+
+func (sh *commands) query(c *cli.Context) error {
+	return sh.callOnce(c, func(ctx context.Context, client *rest.Client, table string, call kv.FunctionCall) (kv.FunctionResult, error) {
+		return client.CallQuery(ctx, table, call)
+	})
+}
+
+// callOnce builds a call from the command line, sends it and prints the reply.
+func (sh *commands) callOnce(c *cli.Context, send func(context.Context, *rest.Client, string, kv.FunctionCall) (kv.FunctionResult, error)) error {
+	args, err := shell.Operands(c, callOperands)
+	if err != nil {
+		return err
+	}
+	table, key := args[0], args[2]
+	call := kv.FunctionCall{Plugin: args[1], Keys: append([]string{key}, shell.RepeatedValues(c, "with-key")...)}
+	if call.Arg, err = sh.readArg(c, args[3]); err != nil {
+		return err
+	}
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		result, err := send(ctx, client, table, call)
+		switch {
+		case err != nil:
+			step := fmt.Sprintf("%s %s on %s in %s", c.Command.Name, shell.Quoted(call.Plugin), shell.Quoted(key), shell.Quoted(table))
+			return &shell.KeyError{Step: step, Table: table, Key: key, Hint: callHint(err), Err: err}
+		case sh.JSON:
+			return sh.Show(c, rest.NewFunctionResultJSON(result), nil)
+		case len(result.Reply) == 0:
+			return nil
+		}
+		return sh.showValue(result.Reply)
+	})
+}
+
+// readArg returns the function's argument: the operand, stdin or the content of --file.
+func (sh *commands) readArg(c *cli.Context, operand string) ([]byte, error) {
+	from := sh.Stdin
+	switch {
+	case c.IsSet("file") && operand != "":
+		return nil, shell.Usagef("give ARG or --file, not both")
+	case c.IsSet("file") && c.String("file") != "-":
+		file, err := os.Open(c.String("file"))
+		if err != nil {
+			return nil, fmt.Errorf("read argument: %w", err)
+		}
+		defer func() { _ = file.Close() }() // it was only read
+		from = file
+	case !c.IsSet("file") && operand != "-":
+		return []byte(operand), nil
+	}
+	// One byte more than the limit is enough for the client to refuse the call.
+	arg, err := io.ReadAll(io.LimitReader(shell.Interruptible(c.Context, from), kv.MaxCallBytes+1))
+	if err != nil {
+		return nil, fmt.Errorf("read argument: %w", err)
+	}
+	return arg, nil
+}
+
+// callHint replaces the general hints that do not fit a call.
+func callHint(err error) string {
+	switch {
+	case errors.Is(err, kv.ErrTrapped):
+		return "nothing was written; 'kvnode plugin logs' shows what the function printed"
+	case errors.Is(err, kv.ErrConflict):
+		return "see the key's versions with 'kvnode get TABLE KEY --siblings'"
+	default:
+		return ""
+	}
+}
