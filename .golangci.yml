@@ -446,6 +446,7 @@ linters:
             - $gostd
             - github.com/kvnode/kvnode/clock$
             - github.com/kvnode/kvnode/engine$
+            - github.com/kvnode/kvnode/internal/functions$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/archive$
         strongkind:

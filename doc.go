@@ -62,6 +62,7 @@
 //   - Reading: [Node.Get], [Node.Value], [Node.GetMany], [Node.Match], [Node.Scan], [Node.Count]
 //   - Watching: [Node.Watch], [Node.WatchSince]
 //   - Transactions, on strong tables: [Node.Transact], [Node.Txn]
+//   - Functions of plugins: [Node.CallCommand], [Node.CallQuery]
 //   - Conflicts, in eventual tables: [Node.Explain], [Node.Conflicts], [Node.Resolve], [Node.Settle]
 //   - Handlers, of eventual tables: [Node.InstallPlugin], [Node.Activate], [Node.Rollback]
 //   - The cluster: [Node.Members], [Node.Status], [Node.Voters], [Node.Backup], [Node.Restore]

@@ -29,5 +29,6 @@
 // table.
 //
 // kind.go has the interfaces, router.go the rule above, tables.go and backup.go the operations that
-// span kinds, and eventual.go the engine's part in those operations.
+// span kinds, and eventual.go the engine's part in those operations. functions.go checks and routes
+// function calls.
 package router

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/functions"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
 )
@@ -117,4 +118,8 @@ type Backend interface {
 	UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, o kv.WriteOptions) (int, error)
 	Incr(ctx context.Context, table, key string, by int64, o kv.WriteOptions) (kv.Counted, error)
 	Expire(ctx context.Context, table, key string, ttl time.Duration, o kv.WriteOptions) (kv.Written, error)
+
+	// CallCommand and CallQuery get a call that has been checked, and find its function in source.
+	CallCommand(ctx context.Context, source functions.Source, table string, c kv.FunctionCall, o kv.WriteOptions) (kv.FunctionResult, error)
+	CallQuery(ctx context.Context, source functions.Source, table string, c kv.FunctionCall) (kv.FunctionResult, error)
 }

@@ -112,14 +112,16 @@ func TestEveryMethodOfNodeIsCovered(t *testing.T) {
 	}
 }
 
-// start opens a node with two plugins, and with a table of each kind. Those make sure that a verb is
+// start opens a node with three plugins, and with a table of each kind. Those make sure that a verb is
 // refused for the table that it names, and not because some other kind is not in use yet.
 func start(t *testing.T) (*kvnode.Node, *rest.Client) {
 	t.Helper()
 	node, err := kvnode.Open(t.Context(), kvnode.Config{Name: "a", HTTP: "127.0.0.1:0", Route: "127.0.0.1:0", DataDir: t.TempDir()})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, node.Close(context.WithoutCancel(t.Context()))) })
-	for name, module := range map[string][]byte{"first": examples.Union(), "second": examples.Max()} {
+	calc, err := os.ReadFile(filepath.Join("..", "..", "..", "testdata", "modules", "functions.wasm"))
+	require.NoError(t, err)
+	for name, module := range map[string][]byte{"first": examples.Union(), "second": examples.Max(), "calc": calc} {
 		require.NoError(t, errOf(node.InstallPlugin(t.Context(), name, module, kv.Limits{})))
 	}
 	for i, k := range kinds() {
@@ -213,6 +215,9 @@ func (f *fixture) command(line string) (any, error) {
 	run := func(flags ...string) (code int, stdout, stderr string) {
 		var out, errOut bytes.Buffer
 		args := slices.Concat([]string{"kvnode", "--addr", f.node.HTTPAddr()}, strings.Fields(f.expand(line)), flags)
+		for i := range args {
+			args[i] = strings.ReplaceAll(args[i], "$SPACE", " ")
+		}
 		return cli.Run(f.ctx, args, strings.NewReader(""), &out, &errOut), out.String(), errOut.String()
 	}
 	code, stdout, stderr := run()

@@ -84,6 +84,8 @@ func (v verb) synopsis() string {
 
 // store is the methods that *kvnode.Node and *rest.Client have with the same signature.
 type store interface {
+	kv.FunctionCaller
+
 	CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error)
 	AlterTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error)
 	Tables(ctx context.Context) ([]kv.TableInfo, error)
@@ -116,7 +118,7 @@ type store interface {
 }
 
 func verbs() []verb {
-	return slices.Concat(tableVerbs(), writeVerbs(), updateVerbs(), readVerbs(), transactionVerbs(), conflictVerbs(), handlerVerbs())
+	return slices.Concat(tableVerbs(), writeVerbs(), updateVerbs(), readVerbs(), transactionVerbs(), functionVerbs(), conflictVerbs(), handlerVerbs())
 }
 
 func tableVerbs() []verb {

@@ -1,0 +1,42 @@
+package router
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/kvnode/kvnode/internal/functions"
+	"github.com/kvnode/kvnode/kv"
+)
+
+var errNoFunctions = fmt.Errorf("%w: functions need a table with --consistency strong", kv.ErrUnsupported)
+
+// CallCommand checks a call and runs it on the kind of table that owns the name; see
+// [kv.FunctionCaller].
+func (r *Router) CallCommand(ctx context.Context, source functions.Source, table string, c kv.FunctionCall, o kv.WriteOptions) (kv.FunctionResult, error) {
+	if err := functions.CheckCommand(c, o); err != nil {
+		return kv.FunctionResult{}, err
+	}
+	b, _, err := r.Route(ctx, table)
+	switch {
+	case err != nil:
+		return kv.FunctionResult{}, err
+	case b != nil:
+		return b.CallCommand(ctx, source, table, c, o)
+	}
+	return kv.FunctionResult{}, errNoFunctions
+}
+
+// CallQuery is CallCommand for a query.
+func (r *Router) CallQuery(ctx context.Context, source functions.Source, table string, c kv.FunctionCall) (kv.FunctionResult, error) {
+	if err := functions.CheckQuery(c); err != nil {
+		return kv.FunctionResult{}, err
+	}
+	b, _, err := r.Route(ctx, table)
+	switch {
+	case err != nil:
+		return kv.FunctionResult{}, err
+	case b != nil:
+		return b.CallQuery(ctx, source, table, c)
+	}
+	return kv.FunctionResult{}, errNoFunctions
+}
