@@ -1,0 +1,30 @@
+package cli_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// TestFunctionsCanBeCalledAsTheManualAndTheHelpDescribe runs the introduction of FUNCTIONS.md and its
+// section on calls, and then the examples in the help, which use the same tables and plugins.
+func TestFunctionsCanBeCalledAsTheManualAndTheHelpDescribe(t *testing.T) {
+	t.Parallel()
+	root, err := filepath.Abs("..")
+	require.NoError(t, err)
+	page, err := os.ReadFile(filepath.Join(root, "docs", "FUNCTIONS.md"))
+	require.NoError(t, err)
+	introduction, _, _ := strings.Cut(string(page), "\n## ")
+	var examples strings.Builder
+	for _, command := range []string{"call", "query"} {
+		help, _, _ := run(t, []string{command, "--help"})
+		_, lines, found := strings.Cut(unwrapped(help), "EXAMPLES:\n")
+		require.True(t, found, help)
+		examples.WriteString(lines)
+	}
+	setup := "```sh\nln -s '" + root + "/plugins'\nkvnode start --name a --http 127.0.0.1:7070 --route 127.0.0.1:6222 &\n```\n"
+	runBlocks(t, setup+introduction+task{"FUNCTIONS.md", "Call a function"}.text(t)+"```sh\n"+examples.String()+"```\n")
+}
