@@ -135,13 +135,13 @@ torture-defects: ## Build kvnode with known defects of strong tables; the tortur
 
 .PHONY: power
 power: ## Kill all three nodes at once, ROUNDS (300) times, while clients write to tables on disk.
-	$(GO) run ./cmd/kvnode torture --real --nodes 3 --storage disc --faults power --episodes $(ROUNDS)
+	$(GO) run ./cmd/kvnode torture --real --nodes 3 --storage disk --faults power --episodes $(ROUNDS)
 
 .PHONY: histories
 histories: ## Play HISTORIES (10000) simulated histories that nobody has seen yet; run it before a change of the engine is done.
 	$(GO) test ./engine/enginetest/model -run 'TestHistories' -timeout 1h -first $$(shuf -i 10000000-4000000000 -n 1) -histories $$((4 * $(HISTORIES)))
 	$(GO) run ./cmd/kvnode torture --seeds $(HISTORIES)
-	$(GO) run ./cmd/kvnode torture --storage disc --seeds $$((($(HISTORIES) + 3) / 4))
+	$(GO) run ./cmd/kvnode torture --storage disk --seeds $$((($(HISTORIES) + 3) / 4))
 
 .PHONY: histories-strong
 histories-strong: HISTORIES = 20000

@@ -4,7 +4,7 @@
 
 data: /var/lib/kvnode
 # New tables are kept on disk, unless they are created with --storage memory.
-storage: disc
+storage: disk
 
 # Only this machine reaches these addresses. Before you open them to a network, read
 # SECURITY.md and ROUTES.md in /usr/share/doc/kvnode/docs.

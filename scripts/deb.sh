@@ -77,7 +77,7 @@ join_second() {
 	{
 		inside kvnode table create fruit --handler set-union
 		inside kvnode put fruit apple red
-		inside kvnode table create kept --storage disc
+		inside kvnode table create kept --storage disk
 		inside kvnode put kept pear green
 	} >>"$WORK/commands.log" 2>&1
 	await 30 "a second node joins, and has what was put at the first" has_value 7071

@@ -21,7 +21,7 @@ readonly GOES_ON=3 # seconds for which clients write while the disk is full
 . scripts/split/nodes.sh
 
 # start_on_disk NODE FLAG...
-start_on_disk() { start "$@" --data "$WORK/$1" --storage disc; }
+start_on_disk() { start "$@" --data "$WORK/$1" --storage disk; }
 
 # write_at NODE: one value after the other, each a line of NODE.writes: the key, the HTTP status, the seconds. It ends when the file "enough" is there.
 write_at() {
@@ -106,7 +106,7 @@ main() {
 	head -c $((VALUE_BYTES * 3 / 4)) /dev/urandom | base64 -w 0 >"$WORK/ballast"
 	for node in a b c; do start_on_disk "$node"; done
 	for node in a b c; do await 20000 "$node is ready and sees three" sees "$node" 3; done
-	kv a table create t --storage disc >/dev/null
+	kv a table create t --storage disk >/dev/null
 	fill
 	lose_power
 	printf '\npassed in %d s\n' "$SECONDS"

@@ -36,7 +36,7 @@ start() {
 	local node join=()
 	for node in "${NODES[@]}"; do
 		"$KVNODE" start --name "$node" --http "127.0.0.1:${PORTS[$node]}" --route "127.0.0.1:$((PORTS[$node] + 1))" \
-			--data "$WORK/$node" --storage disc "${join[@]}" 2>>"$WORK/$node.log" &
+			--data "$WORK/$node" --storage disk "${join[@]}" 2>>"$WORK/$node.log" &
 		PIDS[$node]=$!
 		join=(--join "127.0.0.1:$((PORT + 1))")
 	done
