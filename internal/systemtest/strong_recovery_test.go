@@ -156,7 +156,7 @@ func TestNodeWithADamagedReplicaServesItsOtherTablesAndJoinsOnceThatIsRemoved(t 
 	b = open(t, cfg)
 	setEventually(t, b, "carts", "1")
 	require.ErrorIs(t, errOf(b.Get(ctx, "bank", "k")), kvnode.ErrNotReady)
-	require.Contains(t, must(b.Status(ctx)).Consistent.Problem, "remove the folder")
+	require.Contains(t, must(b.Status(ctx)).Consistent.Problem, "remove the directory")
 	require.NoError(t, os.RemoveAll(store))
 	awaitValue(t, b, "bank", "1")
 }

@@ -79,7 +79,7 @@ func (n *network) adviceWithoutMajority(other *hello) string {
 	if n.all()[0].weight == 0 { // this node's group cannot continue
 		return group + " has no majority: " + join
 	}
-	return group + " has no majority: if it is obsolete, stop its nodes, 'kvnode cluster forget' them, and move the folder 'consistent' out of their data directories; otherwise " + join
+	return group + " has no majority: if it is obsolete, stop its nodes, 'kvnode cluster forget' them, and move the directory 'consistent' out of their data directories; otherwise " + join
 }
 
 // nodesOf names the nodes whose latest hello showed a replica of a group, including nodes that are

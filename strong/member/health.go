@@ -52,7 +52,7 @@ func (m *Member) health(ctx context.Context) *kv.ReplicaStatus {
 	switch dominant := m.dominant.Load(); {
 	case h.Problem != "":
 		if nodes := m.network.foreignNodes(); len(nodes) > 0 && status.Err == nil && status.Standing == strong.Current {
-			h.Problem += "; another group of voters runs at " + strings.Join(nodes, ", ") + ": if it replaces this one, stop this node and move the folder 'consistent' out of its data directory instead"
+			h.Problem += "; another group of voters runs at " + strings.Join(nodes, ", ") + ": if it replaces this one, stop this node and move the directory 'consistent' out of its data directory instead"
 		}
 	case dominant != nil:
 		h.Problem = "another group of voters has its own strong tables: " + m.network.adviceAbout(dominant)

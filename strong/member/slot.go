@@ -92,7 +92,7 @@ func (s *Slot) Wake() (*Member, error) {
 	defer s.want.Do(func() { close(s.wanted) })
 	m, err := s.openExisting()
 	if err != nil {
-		err = fmt.Errorf("%w; if this persists and other nodes have a copy, remove the folder %s", err, s.cfg.Dir)
+		err = fmt.Errorf("%w; if this persists and other nodes have a copy, remove the directory %s", err, s.cfg.Dir)
 		s.tried = time.Now()
 		s.failure.Store(&err)
 		return nil, err
