@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/rest"
 )
 
 func TestVotersAreChosenAndAForgottenOneIsReplaced(t *testing.T) {
@@ -42,6 +43,41 @@ func TestVotersAreChosenAndAForgottenOneIsReplaced(t *testing.T) {
 	}
 	require.NoError(t, c.Close(ctx))
 	require.EqualValues(t, 5, must(d.Incr(ctx, "bank", "k", 1)).Number)
+}
+
+func TestForgettingAVoterCanBeRetriedOnceItsReplacementHasJoined(t *testing.T) {
+	t.Parallel()
+	ctx, a := testContext(t), open(t, configWithDir("a", t.TempDir()))
+	require.NoError(t, createBank(ctx, a))
+	join := func(name string) *kvnode.Node { return open(t, configWithDir(name, t.TempDir(), a.RouteAddr())) }
+	join("b")
+	c := join("c")
+	retryUntil(t, nil, func() error { return a.SetVoters(ctx, []string{"a", "b", "c"}) })
+	closeNode(t, c)
+	awaitGone(t, a, "c")
+
+	err := a.Forget(ctx, "c")
+	require.Equal(t, rest.ExitUnavailable, rest.ProblemOf(err).Exit, err)
+	require.ErrorContains(t, err, "try again")
+
+	join("d")
+	retryUntil(t, nil, func() error { return a.Forget(ctx, "c") })
+	require.Equal(t, []string{"a", "b", "d"}, must(a.Voters(ctx)).Names())
+}
+
+func TestNodeThatIsForgottenRightAfterItStopsGetsNoNewSeat(t *testing.T) {
+	t.Parallel()
+	ctx, a := testContext(t), open(t, configWithDir("a", t.TempDir()))
+	require.NoError(t, createBank(ctx, a))
+	b := open(t, configWithDir("b", t.TempDir(), a.RouteAddr()))
+	setEventually(t, b, "bank", "written by a learner")
+	closeNode(t, b)
+	awaitGone(t, a, "b")
+
+	require.NoError(t, a.Forget(ctx, "b"))
+	// Like the autopilot, this gives a seat to every node that still counts as present.
+	require.NoError(t, a.SetVoters(ctx, []string{"a"}))
+	require.Len(t, must(a.Voters(ctx)).Seats, 1)
 }
 
 func TestVotersThatComeBackUnderOtherNamesKeepTheirSeats(t *testing.T) {

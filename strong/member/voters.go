@@ -35,7 +35,19 @@ func (m *Member) SetVoters(ctx context.Context, names []string) error {
 
 // Unseat removes a node from the groups. If it is a voter, a learner takes over its vote.
 func (m *Member) Unseat(ctx context.Context, name string) error {
+	if slices.ContainsFunc(m.nodes(), func(n seats.Node) bool { return n.Node == name }) {
+		awaitPresenceTimeout(ctx) // it has only just stopped
+	}
 	return m.reseat(ctx, func(r shard.Configuration) (shard.Seating, error) { return seats.Without(r, m.nodes(), name) })
+}
+
+// awaitPresenceTimeout waits until the leader has noticed that a node has gone silent. The leader
+// gives a seat to every node that it counts as present, so it would undo an earlier removal.
+func awaitPresenceTimeout(ctx context.Context) {
+	select {
+	case <-time.After(presenceTimeout + taskInterval):
+	case <-ctx.Done():
+	}
 }
 
 // reseat proposes a change of seats, retrying on conflict, and waits until both groups have the new
@@ -109,13 +121,8 @@ func (s *Slot) Leave(ctx context.Context) error {
 	if err != nil || len(status.Shards[strong.Data].Roster.Members) < 2 {
 		return err
 	}
-	// The leader gives a seat to every node that it hears, so go silent first, for long enough that
-	// it notices.
-	s.network.isLeaving.Store(true)
-	select {
-	case <-time.After(presenceTimeout + taskInterval):
-	case <-ctx.Done():
-	}
+	s.network.isLeaving.Store(true) // stops the hellos
+	awaitPresenceTimeout(ctx)
 	// Give up the vote first: a node can learn that this has succeeded only while it still has a
 	// seat.
 	err = m.reseat(ctx, func(r shard.Configuration) (shard.Seating, error) { return withoutVote(r, m.nodes(), status.Address) })
