@@ -177,6 +177,8 @@ linters:
             - github.com/kvnode/kvnode/engine/record$
             - github.com/kvnode/kvnode/engine/replica$
             - github.com/kvnode/kvnode/internal/functions$
+            - github.com/kvnode/kvnode/internal/reword$
+            - github.com/kvnode/kvnode/internal/tablerules$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/archive$
             - github.com/kvnode/kvnode/kv/backend$
@@ -262,6 +264,8 @@ linters:
           allow:
             - $gostd
             - github.com/kvnode/kvnode/internal/functions$
+            - github.com/kvnode/kvnode/internal/reword$
+            - github.com/kvnode/kvnode/internal/tablerules$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/archive$
             - github.com/kvnode/kvnode/kv/backend$
@@ -275,6 +279,7 @@ linters:
           allow:
             - $gostd
             - github.com/kvnode/kvnode/disk$
+            - github.com/kvnode/kvnode/internal/reword$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/archive$
             - github.com/kvnode/kvnode/kv/backend$
@@ -457,6 +462,7 @@ linters:
             - github.com/kvnode/kvnode/bus$
             - github.com/kvnode/kvnode/clock$
             - github.com/kvnode/kvnode/engine$
+            - github.com/kvnode/kvnode/internal/reword$
             - github.com/kvnode/kvnode/internal/router$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/archive$
@@ -492,6 +498,7 @@ linters:
             - $gostd
             - github.com/kvnode/kvnode/engine$
             - github.com/kvnode/kvnode/engine/replica$
+            - github.com/kvnode/kvnode/internal/reword$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/plugins$
             - github.com/kvnode/kvnode/plugins/builtin$
@@ -530,6 +537,7 @@ linters:
             - github.com/kvnode/kvnode/internal/dates$
             - github.com/kvnode/kvnode/internal/health$
             - github.com/kvnode/kvnode/internal/logqueue$
+            - github.com/kvnode/kvnode/internal/reword$
             - github.com/kvnode/kvnode/internal/strictjson$
             - github.com/kvnode/kvnode/internal/units$
             - github.com/kvnode/kvnode/kv$

@@ -104,10 +104,6 @@ func ttlOf(t *table, o WriteOptions) time.Duration {
 	return kv.Forever // a TTL format of a later release
 }
 
-func validTTL(ttl time.Duration) bool {
-	return ttl == kv.Forever || ttl >= kv.MinTTL && ttl <= kv.MaxTTL
-}
-
 // expiryAfter returns the cluster time at which ttl will have passed.
 func (en *env) expiryAfter(ttl time.Duration) replica.Instant {
 	if ttl == kv.Forever {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -15,7 +16,7 @@ var _ kv.Explainer = (*Engine)(nil)
 
 // Explain reports which versions of a key each member has; see [kv.Explainer].
 func (e *Engine) Explain(ctx context.Context, table, key string) (kv.Explanation, error) {
-	if err := validKey(key); err != nil {
+	if err := tablerules.CheckKey(key); err != nil {
 		return kv.Explanation{}, err
 	}
 	t, err := e.readable(ctx, table)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 )
@@ -14,7 +15,7 @@ import (
 // Get reads one key. With ErrNotFound it still returns an entry, whose Context records that the key
 // was seen to be absent.
 func (e *Engine) Get(ctx context.Context, table, key string) (Entry, error) {
-	if err := validKey(key); err != nil {
+	if err := tablerules.CheckKey(key); err != nil {
 		return Entry{}, err
 	}
 	t, err := e.readable(ctx, table)
@@ -32,7 +33,7 @@ func (e *Engine) Get(ctx context.Context, table, key string) (Entry, error) {
 // which the caller must not modify, and the dot of the write that stored it. If the value was
 // resolved from siblings, the dot is zero.
 func (e *Engine) Value(ctx context.Context, table, key string) (value []byte, version clock.Dot, err error) {
-	if err := validKey(key); err != nil {
+	if err := tablerules.CheckKey(key); err != nil {
 		return nil, version, err
 	}
 	t, err := e.readable(ctx, table)
@@ -64,7 +65,7 @@ func (e *Engine) GetMany(ctx context.Context, table string, keys []string) ([]En
 	}
 	entries := make([]Entry, len(keys))
 	for i, key := range keys {
-		if err := validKey(key); err != nil {
+		if err := tablerules.CheckKey(key); err != nil {
 			return nil, err
 		}
 		entries[i] = e.read(ctx, t, key)

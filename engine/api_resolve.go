@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/tablerules"
 )
 
 // Resolve ends a conflict by hand, with an ordinary write that replaces exactly its siblings and is
@@ -104,7 +105,7 @@ const settleBatch = 256
 func (e *Engine) Settle(ctx context.Context, table string, keys ...string) (Settlement, error) {
 	var out Settlement
 	for _, key := range keys {
-		if err := validKey(key); err != nil {
+		if err := tablerules.CheckKey(key); err != nil {
 			return out, err
 		}
 	}

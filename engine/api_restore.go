@@ -13,6 +13,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
 	"github.com/kvnode/kvnode/kv/backend"
@@ -50,8 +51,8 @@ func (e *Engine) RestoreWithout(ctx context.Context, r io.ReadSeeker, external R
 	if !slices.Contains([]kv.RestoreMode{kv.RestoreEmpty, kv.RestoreMerge, kv.RestoreReplace}, o.asked.Mode) {
 		return o.out, fmt.Errorf("%w: mode %.40q: use %s or %s, or none", ErrBadOption, o.asked.Mode, kv.RestoreMerge, kv.RestoreReplace)
 	}
-	if !validStorage(o.asked.Storage) {
-		return o.out, errBadStorage(o.asked.Storage)
+	if err := tablerules.CheckStorage(o.asked.Storage); err != nil {
+		return o.out, err
 	}
 	if err := e.AwaitReady(ctx); err != nil {
 		return o.out, err
@@ -116,7 +117,7 @@ func (o *restoration) inspect(ctx context.Context, r archive.Record) error {
 	case r.Consistent != nil && o.asked.Wants(r.Consistent.Name) && !slices.Contains(o.external, r.Consistent.Name):
 		return fmt.Errorf("%w: %.128q is a strong table: restore it at a full node, or choose only the other tables", kv.ErrUnsupported, r.Consistent.Name)
 	case r.Table != nil && o.asked.Wants(r.Table.Name):
-		if !validName(r.Table.Name) {
+		if !tablerules.IsName(r.Table.Name) {
 			return fmt.Errorf("%w: table %.128q: %w", ErrBadBackup, r.Table.Name, ErrBadTableName)
 		}
 		r.Table.Options = o.optionsFor(r.Table.Options)

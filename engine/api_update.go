@@ -13,6 +13,8 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/reword"
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 	"github.com/kvnode/kvnode/kv/counter"
@@ -22,7 +24,7 @@ var _ kv.Updater = (*Engine)(nil)
 
 // errUnavailable refuses an update of siblings that the handler cannot resolve yet. The update
 // would discard all but one of them.
-var errUnavailable error = &rewordedError{"the key has siblings that its handler cannot resolve right now: nothing was written, try again", []error{ErrNotReady}}
+var errUnavailable = reword.As("the key has siblings that its handler cannot resolve right now: nothing was written, try again", ErrNotReady)
 
 // unavailablePause is the delay before such an update is retried. Retries stop after AckTimeout.
 const unavailablePause = 100 * time.Millisecond
@@ -248,13 +250,14 @@ func (op operation) expiryAfterIncr(given, there replica.Instant, exists bool) r
 
 func addDecimal(value []byte, by int64) (next []byte, sum int64, err error) {
 	n, ok := counter.Plain(value)
-	switch sum = n + by; {
+	switch {
 	case !ok && bytes.HasPrefix(value, []byte("@")):
 		return nil, 0, fmt.Errorf("%.32q may be the lines of a counter, and the table's handler is not %s", value, counterHandler)
 	case !ok:
 		return nil, 0, fmt.Errorf("%.32q is not a 64-bit integer", value)
-	case sum < n != (by < 0):
-		return nil, 0, fmt.Errorf("%d and %d: %w", n, by, counter.ErrRange)
+	}
+	if sum, err = tablerules.Add(n, by); err != nil {
+		return nil, 0, err
 	}
 	return strconv.AppendInt(nil, sum, 10), sum, nil
 }

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/hex"
@@ -10,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 )
@@ -149,11 +151,11 @@ func validWrites(ws []replica.Write, o WriteOptions) error {
 		return err
 	}
 	if len(ws) == 1 {
-		return validKey(ws[0].Key)
+		return tablerules.CheckKey(ws[0].Key)
 	}
 	seen := make(map[string]struct{}, len(ws))
 	for _, w := range ws {
-		if err := validKey(w.Key); err != nil {
+		if err := tablerules.CheckKey(w.Key); err != nil {
 			return err
 		}
 		if _, twice := seen[w.Key]; twice {
@@ -172,12 +174,8 @@ func validOptions(o WriteOptions, keys int) error {
 		return fmt.Errorf("%w: a condition on existence needs exactly one key and no context", ErrBadContext)
 	case o.Unchanged && strings.TrimSpace(o.Context) == "":
 		return fmt.Errorf("%w: the condition has no token", ErrBadContext)
-	case o.Ack != "" && !validAck(o.Ack):
-		return errBadAck(o.Ack)
-	case o.TTL != nil && !validTTL(*o.TTL):
-		return fmt.Errorf("%w, not %v", kv.ErrBadTTL, *o.TTL)
 	}
-	return nil
+	return cmp.Or(tablerules.CheckAck(o.Ack), tablerules.CheckTTL(o.TTL))
 }
 
 // reachable fails if the acknowledgement level cannot be met with the connected members. It is

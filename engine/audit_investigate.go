@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/tablerules"
 )
 
 const (
@@ -131,7 +132,7 @@ func (s surveyed) parse() (replica.Survey, error) {
 	}
 	var out replica.Survey
 	for i, key := range s.Keys {
-		if err := validKey(string(key)); err != nil {
+		if err := tablerules.CheckKey(string(key)); err != nil {
 			return out, fmt.Errorf("%w: %w", errFrame, err)
 		}
 		out.Keys = append(out.Keys, replica.SurveyedKey{Key: string(key), Sum: s.Sums[i]})
@@ -471,7 +472,7 @@ func (a *audit) onDisputed(from clock.Actor, f disputedFrame) error {
 	if p == nil {
 		return nil
 	}
-	if err := validKey(string(f.Key)); err != nil {
+	if err := tablerules.CheckKey(string(f.Key)); err != nil {
 		return fmt.Errorf("%w: %w", errFrame, err)
 	}
 	a.disputed(p, from.Short(), string(f.Key), f.Values)

@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/record"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 )
@@ -154,9 +155,9 @@ func (c *Core) successorOf(t *table) string {
 	}
 	c.store.mu.RLock()
 	defer c.store.mu.RUnlock()
-	node = "." + node[:min(len(node), maxNameBytes/2)]
+	node = "." + node[:min(len(node), tablerules.MaxNameBytes/2)]
 	for i, suffix := 2, node; ; i, suffix = i+1, node+"."+strconv.Itoa(i) {
-		name := t.name[:min(len(t.name), maxNameBytes-len(suffix))] + suffix
+		name := t.name[:min(len(t.name), tablerules.MaxNameBytes-len(suffix))] + suffix
 		if _, isKnown := c.store.facts.Tables[name]; !isKnown && !c.store.facts.Taken[name] {
 			return name
 		}

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/tablerules"
 )
 
 // Config configures one incarnation of a node. Zero fields take the values of DefaultConfig.
@@ -142,7 +143,7 @@ func (c Config) Validate() error {
 	switch {
 	case c.Name == "":
 		return errors.New("config: Name is empty")
-	case !validName(c.Name):
+	case !tablerules.IsName(c.Name):
 		return fmt.Errorf("config: Name %q: use 1 to 128 letters, digits, '-', '_' or '.', starting with a letter or digit", c.Name)
 	case c.Actor.IsZero():
 		return errors.New("config: Actor is zero; mint one with clock.NewActor")

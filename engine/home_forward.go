@@ -10,6 +10,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 )
@@ -106,11 +107,8 @@ func (call *forwardedCall) err() error {
 var (
 	// errUnanswered is the error of a write whose home has stopped answering. The write is never
 	// resent to another home.
-	errUnanswered error = &rewordedError{
-		"not acknowledged: the home of the key has not answered; the write may have been applied: read before you repeat it",
-		[]error{ErrNotAcknowledged},
-	}
-	errNoHome error = &rewordedError{"the home of the key is not ready, or does not answer: nothing was written, try again", []error{ErrNotReady}}
+	errUnanswered = reword.As("not acknowledged: the home of the key has not answered; the write may have been applied: read before you repeat it", ErrNotAcknowledged)
+	errNoHome     = reword.As("the home of the key is not ready, or does not answer: nothing was written, try again", ErrNotReady)
 )
 
 // forwarder sends the calls of this node's clients to the homes of their keys, and tracks the

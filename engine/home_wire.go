@@ -10,6 +10,8 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/reword"
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -151,16 +153,6 @@ func wireErrors() []error {
 	}
 }
 
-// rewordedError has its own text, but matches the given errors.
-type rewordedError struct {
-	text string
-	is   []error
-}
-
-func (e *rewordedError) Error() string { return e.text }
-
-func (e *rewordedError) Unwrap() []error { return e.is }
-
 // sendWrite encodes a write for a sender that has the given versions of the key.
 func sendWrite(w replica.Write, has []replica.Version) sentWrite {
 	out := sentWrite{Key: []byte(w.Key), Has: []byte(replica.VersionTagOf(has))}
@@ -196,7 +188,7 @@ func (s sentWrite) write(at *store) (replica.Write, error) {
 	}
 	if len(s.Versions) == 1 {
 		w.Value, w.Delete, w.Ends = s.Versions[0].Value, s.Versions[0].Deleted, s.Versions[0].Expires
-		return w, cmp.Or(validKey(w.Key), checkValue(w.Key, w.Value))
+		return w, cmp.Or(tablerules.CheckKey(w.Key), checkValue(w.Key, w.Value))
 	}
 	w.Fork = &replica.Fork{New: s.New}
 	for _, v := range s.Versions {
@@ -208,7 +200,7 @@ func (s sentWrite) write(at *store) (replica.Write, error) {
 	if replica.IsAbsent(w.Fork.Siblings) {
 		return w, ErrBadSiblings
 	}
-	return w, validKey(w.Key)
+	return w, tablerules.CheckKey(w.Key)
 }
 
 func (v sentVersion) version() replica.Version {
@@ -275,10 +267,10 @@ func (f answerFrame) err() error {
 	if f.Reason == "" {
 		return nil
 	}
-	err := &rewordedError{text: f.Reason}
+	err := &reword.Error{Text: f.Reason}
 	for bit, known := range wireErrors() {
 		if f.Errors&(1<<bit) != 0 {
-			err.is = append(err.is, known)
+			err.As = append(err.As, known)
 		}
 	}
 	return err

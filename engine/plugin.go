@@ -12,6 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
@@ -47,7 +48,7 @@ func (e *Engine) installAfter(
 	ctx context.Context, after catalogue.Plugin, name string, module []byte, l Limits, opts ...InstallOption,
 ) (PluginInfo, error) {
 	switch {
-	case !validName(name):
+	case !tablerules.IsName(name):
 		return PluginInfo{}, ErrBadPluginName
 	case len(module) > MaxModuleBytes:
 		return PluginInfo{}, fmt.Errorf("%w (this one has %d bytes)", ErrModuleTooLarge, len(module))

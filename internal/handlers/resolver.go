@@ -11,6 +11,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/builtin"
 )
@@ -25,9 +26,9 @@ func (r Resolver) Check(ctx context.Context, module []byte, l engine.Limits) (en
 	info, err := r.Host.Check(ctx, module, HostLimits(l))
 	switch {
 	case errors.Is(err, plugins.ErrModule):
-		return engine.ModuleInfo{}, hostError{error: err, kind: engine.ErrBadModule}
+		return engine.ModuleInfo{}, reword.As(err.Error(), engine.ErrBadModule, err)
 	case errors.Is(err, plugins.ErrConfig):
-		return engine.ModuleInfo{}, hostError{error: err, kind: engine.ErrBadLimits}
+		return engine.ModuleInfo{}, reword.As(err.Error(), engine.ErrBadLimits, err)
 	}
 	return engine.ModuleInfo{Imports: info.Imports}, err
 }
@@ -54,15 +55,6 @@ func (Resolver) Rewriter() int { return plugins.Rewriter }
 func HostLimits(l engine.Limits) plugins.Limits {
 	return plugins.Limits{MemoryBytes: l.MemoryBytes, Fuel: l.Fuel, OutputBytes: l.OutputBytes, Reset: plugins.Reset(l.Reset)}
 }
-
-// hostError has the message of the host's error, and also matches one of the engine's errors.
-type hostError struct {
-	error
-
-	kind error
-}
-
-func (h hostError) Unwrap() []error { return []error{h.kind, h.error} }
 
 // handler adapts one loaded module to the engine.
 type handler struct{ module *plugins.Module }

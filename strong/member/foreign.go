@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 	"github.com/kvnode/kvnode/strong"
@@ -28,7 +29,7 @@ var _ tables.NameChecker = gate{}
 
 func (g gate) CheckName(table string) error {
 	if dominant := g.m.dominant.Load(); dominant != nil && slices.Contains(dominant.tables, table) {
-		return &ExplainedError{Text: "a larger group of voters has a table of this name: " + g.m.network.adviceAbout(dominant), As: []error{kv.ErrTwoGroups}}
+		return reword.As("a larger group of voters has a table of this name: "+g.m.network.adviceAbout(dominant), kv.ErrTwoGroups)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/internal/voters"
@@ -168,5 +169,5 @@ func (m *Member) errNoQuorum(id shard.ID, cause error) error {
 	if !m.network.space.isWaiting.Load() {
 		why = m.viewOf(m.lastView.Load().Status).WhyNoQuorum(id)
 	}
-	return &ExplainedError{Text: kv.ErrNoQuorum.Error() + ": " + why, As: []error{cause}}
+	return reword.As(kv.ErrNoQuorum.Error()+": "+why, cause)
 }

@@ -36,6 +36,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/internal/voters"
@@ -238,7 +239,7 @@ func (g gate) Now() time.Duration { return g.m.node.Now() }
 
 func (g gate) Call(ctx context.Context, call strong.Call) strong.Reply {
 	if failure := g.m.failure.Load(); failure != nil {
-		return strong.Reply{Err: &ExplainedError{Text: "the strong tables of this node have stopped: " + (*failure).Error(), As: []error{kv.ErrNotReady}}}
+		return strong.Reply{Err: reword.As("the strong tables of this node have stopped: "+(*failure).Error(), kv.ErrNotReady)}
 	}
 	if !g.m.hasGroups() {
 		if err := g.m.awaitBootstrap(ctx, !call.Read.Local); err != nil {
@@ -367,20 +368,11 @@ func (m *Member) logFailure(task string, err error) {
 var ErrNoVoters = fmt.Errorf("%w: there are no voters before the first 'kvnode table create --consistency strong'", kv.ErrUnsupported)
 
 // ExplainedError matches the errors in As, but replaces their text, which would be misleading.
-type ExplainedError struct {
-	Text string
-	As   []error
-}
-
-// Error implements error.
-func (e *ExplainedError) Error() string { return e.Text }
-
-// Unwrap returns As.
-func (e *ExplainedError) Unwrap() []error { return e.As }
+type ExplainedError = reword.Error
 
 func errNoCopies(cause error) error {
-	return &ExplainedError{
-		Text: "no reachable node has a copy of the strong tables: start the nodes that have one; if all copies are gone, 'kvnode cluster forget' the members that are down",
-		As:   []error{kv.ErrNotReady, cause},
-	}
+	return reword.As(
+		"no reachable node has a copy of the strong tables: start the nodes that have one; if all copies are gone, 'kvnode cluster forget' the members that are down",
+		kv.ErrNotReady, cause,
+	)
 }

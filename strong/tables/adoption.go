@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/internal/codec"
@@ -17,9 +18,6 @@ import (
 // Adoption merges two groups that were bootstrapped independently; package member drives it. One
 // group cedes its tables, which freezes them permanently. They are then copied into the other group
 // under new names, and that group records the first one's label as adopted.
-
-// maxNameBytes is the maximum length of a table name.
-const maxNameBytes = 128
 
 var errCeded = fmt.Errorf("%w: this node's tables are being handed over; if the adoption was interrupted, repeat it", kv.ErrTwoGroups)
 
@@ -84,7 +82,7 @@ func (s *Store) NoteAdoption(ctx context.Context, label string) error {
 // a hash of it is appended to keep it unique.
 func (b *Backup) Label(label string) {
 	for i, t := range b.tables {
-		if room := maxNameBytes - len(label) - 1; len(t.name) > room {
+		if room := tablerules.MaxNameBytes - len(label) - 1; len(t.name) > room {
 			t.name = fmt.Sprintf("%s%.8x", t.name[:room-16], sha256.Sum256([]byte(t.name)))
 		}
 		b.tables[i].name = t.name + "." + label

@@ -6,12 +6,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
 
 func TestLabelledNamesStayValidAndDistinct(t *testing.T) {
 	t.Parallel()
-	long := strings.Repeat("x", maxNameBytes-1)
+	long := strings.Repeat("x", tablerules.MaxNameBytes-1)
 	b := &Backup{tables: []record{{name: "bank"}, {name: long + "a"}, {name: long + "b"}}}
 	b.Label("0123abcd")
 	names := b.Names()

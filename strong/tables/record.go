@@ -5,10 +5,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
-	"slices"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong/internal/codec"
 	"github.com/kvnode/kvnode/strong/shard"
@@ -48,8 +47,8 @@ func (r *record) code(c *codec.Coder) {
 }
 
 func (r *record) key(name string) (shard.Key, error) {
-	if name == "" || len(name) > kv.MaxKeyBytes {
-		return "", fmt.Errorf("%w, this one has %d", kv.ErrBadKey, len(name))
+	if err := tablerules.CheckKey(name); err != nil {
+		return "", err
 	}
 	return r.number.Key(name), nil
 }
@@ -62,7 +61,7 @@ func (r *record) write(name string, value []byte, ttl *time.Duration) (shard.Wri
 	if w.TTL == kv.Forever {
 		w.TTL = 0
 	}
-	return w, cmp.Or(err, checkTTL(ttl))
+	return w, cmp.Or(err, tablerules.CheckTTL(ttl))
 }
 
 // getter is a view or a transaction.
@@ -161,11 +160,9 @@ func recordsIn(view *shard.View, t shard.Table) (all []record, unreadable error)
 	return all, cmp.Or(err, unreadable)
 }
 
-var validName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$`)
-
 // Check returns an error if the name or the options are not valid for a strong table.
 func Check(name string, o kv.TableOptions) error {
-	if !validName.MatchString(name) {
+	if !tablerules.IsName(name) {
 		return kv.ErrBadTableName
 	}
 	const noConflicts = "a strong table has no conflicts: leave it out"
@@ -173,8 +170,6 @@ func Check(name string, o kv.TableOptions) error {
 		isBroken    bool
 		option, why string
 	}{
-		{!slices.Contains([]kv.TableType{"", kv.Set, kv.OrderedSet}, o.Type), "type", "use set or ordered_set"},
-		{!slices.Contains([]kv.Storage{"", kv.InMemory, kv.OnDisk}, o.Storage.Canonical()), "storage", "use memory or disk"},
 		{o.Unresolved != "", "unresolved", noConflicts},
 		{o.Deletes != "", "deletes", noConflicts},
 		{o.Handler != "", "handler", noConflicts},
@@ -186,17 +181,7 @@ func Check(name string, o kv.TableOptions) error {
 			return fmt.Errorf("%w: %s: %s", kv.ErrBadOption, rule.option, rule.why)
 		}
 	}
-	if _, err := o.TTL.Duration(); err != nil {
-		return fmt.Errorf("%w: %w", kv.ErrBadOption, err)
-	}
-	return checkAck(o.Ack)
-}
-
-func checkAck(level kv.AckLevel) error {
-	if level != "" && !slices.Contains(kv.AckLevels(), level) {
-		return fmt.Errorf("%w: ack %.40q: use quorum or all", kv.ErrBadOption, level)
-	}
-	return nil
+	return tablerules.CheckOptions(o)
 }
 
 // normalize returns validated options in the form in which a record stores them. Unset options are

@@ -33,6 +33,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/shard"
@@ -104,7 +105,7 @@ func (s *Store) view(ctx context.Context) (*shard.View, error) {
 	view, staleness, err := s.data.View(ctx, strong.Read{Local: callOpts.Local, AtLeast: shard.Version(callOpts.AtLeast)})
 	switch {
 	case errors.Is(err, kv.ErrNoQuorum) && callOpts.AtLeast > 0:
-		return nil, &versionTimeoutError{callOpts.AtLeast, err}
+		return nil, errVersionTimeout(callOpts.AtLeast, err)
 	case err != nil:
 		return nil, err
 	case callOpts.Local:
@@ -116,18 +117,11 @@ func (s *Store) view(ctx context.Context) (*shard.View, error) {
 	return view, nil
 }
 
-// versionTimeoutError reports that a read timed out waiting for a minimum version. It is not known
+// errVersionTimeout reports that a read timed out waiting for a minimum version. It is not known
 // whether a majority is reachable.
-type versionTimeoutError struct {
-	version uint64
-	err     error
+func errVersionTimeout(version uint64, cause error) error {
+	return reword.As(fmt.Sprintf("version %d has not reached this node: no write has had such a high version yet, or the node cannot reach a majority", version), cause)
 }
-
-func (e *versionTimeoutError) Error() string {
-	return fmt.Sprintf("version %d has not reached this node: no write has had such a high version yet, or the node cannot reach a majority", e.version)
-}
-
-func (e *versionTimeoutError) Unwrap() error { return e.err }
 
 // read calls do with a view and the record of a table.
 func (s *Store) read(ctx context.Context, table string, do func(*shard.View, record) error) error {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/internal/codec"
@@ -51,7 +52,7 @@ type outcome struct {
 // expect records the acknowledgement level of a write: the given one, or else the table's default.
 func (o *outcome) expect(level kv.AckLevel, t record) error {
 	o.waitsForAll = cmp.Or(level, t.options.Ack) == kv.AckAll
-	return checkAck(level)
+	return tablerules.CheckAck(level)
 }
 
 // effect says what a write did to its keys. For a kv.Txn, stored means that Then was run, and

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/shard"
@@ -167,13 +168,6 @@ func (tx *Tx) put(table, key string, value []byte, ttl *time.Duration) error {
 	return tx.raw.Write(w)
 }
 
-func checkTTL(ttl *time.Duration) error {
-	if ttl != nil && *ttl != kv.Forever && (*ttl < kv.MinTTL || *ttl > kv.MaxTTL) {
-		return fmt.Errorf("%w, not %v", kv.ErrBadTTL, *ttl)
-	}
-	return nil
-}
-
 // replace is like put, but with a nil ttl an existing key keeps its expiry time.
 func (tx *Tx) replace(table string, old row, value []byte, ttl *time.Duration) error {
 	if old.exists && ttl == nil {
@@ -188,15 +182,16 @@ func (tx *Tx) incr(table, key string, by int64, ttl *time.Duration) (int64, erro
 		return 0, err
 	}
 	n, err := old.number()
-	switch {
-	case err != nil || by == 0:
+	if err != nil || by == 0 {
 		return n, err
-	case (n+by > n) != (by > 0):
-		return 0, fmt.Errorf("key %.64q: %w: the sum does not fit into 64 bits", key, kv.ErrNotNumber)
-	case old.Ends != 0:
+	}
+	if n, err = tablerules.Add(n, by); err != nil {
+		return 0, fmt.Errorf("key %.64q: %w: %w", key, kv.ErrNotNumber, err)
+	}
+	if old.Ends != 0 {
 		ttl = nil
 	}
-	return n + by, tx.replace(table, old, strconv.AppendInt(nil, n+by, 10), ttl)
+	return n, tx.replace(table, old, strconv.AppendInt(nil, n, 10), ttl)
 }
 
 func (tx *Tx) scan(sc *scan, table string, q kv.Query) error {

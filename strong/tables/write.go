@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 	"github.com/kvnode/kvnode/strong"
@@ -154,7 +155,7 @@ func (s *Store) write(ctx context.Context, run runner, table string, keys []stri
 		for i := 0; err == nil && i < len(keys); i++ {
 			err = tx.appendRow(out, table, keys[i])
 		}
-		if err := cmp.Or(err, out.expect(o.Ack, t), checkTTL(o.TTL), checkCondition(o, out.rows)); err != nil {
+		if err := cmp.Or(err, out.expect(o.Ack, t), tablerules.CheckTTL(o.TTL), checkCondition(o, out.rows)); err != nil {
 			return err
 		}
 		return do(tx, out)

@@ -15,6 +15,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -93,7 +94,7 @@ func (sh *commands) put(c *cli.Context) error {
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
 		written, err := client.Put(ctx, table, []kv.KV{{Key: key, Value: value}}, opts...)
 		if c.Bool("if-absent") && rest.ProblemOf(err).Code == "conflict" {
-			err = &shell.RewordedError{Message: "conflict: the key already exists", Err: err}
+			err = reword.As("conflict: the key already exists", err)
 		}
 		if err != nil {
 			return &shell.KeyError{Step: fmt.Sprintf("put %s into %s", shell.Quoted(key), shell.Quoted(table)), Table: table, Key: key, Err: err}

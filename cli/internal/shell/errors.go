@@ -57,16 +57,6 @@ func (e *KeyError) ExpandHint(hint string) string {
 	return hint
 }
 
-// RewordedError replaces the message of Err, and keeps its identity.
-type RewordedError struct {
-	Message string
-	Err     error
-}
-
-func (e *RewordedError) Error() string { return e.Message }
-
-func (e *RewordedError) Unwrap() error { return e.Err }
-
 // noTableError is kv.ErrNoTable without the advice to create the table, which would be wrong for a
 // command such as drop.
 type noTableError struct {

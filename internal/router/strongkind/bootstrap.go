@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/internal/router"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
@@ -92,14 +93,14 @@ func (k *Kind) checkParticipants(members []kv.Member) error {
 		return bootstrapError(err, "start it, or continue without it after 'kvnode cluster forget "+members[i].Name+"'")
 	}
 	if len(members) > 1 && k.cfg.DataDir == "" && !slices.ContainsFunc(members, func(m kv.Member) bool { return m.Disc }) {
-		return &member.ExplainedError{Text: strong.ErrNoDisk.Error(), As: []error{kv.ErrUnsupported, strong.ErrNoDisk}}
+		return reword.As(strong.ErrNoDisk.Error(), kv.ErrUnsupported, strong.ErrNoDisk)
 	}
 	return nil
 }
 
 // bootstrapError adds advice to an error, and makes it match ErrNoQuorum.
 func bootstrapError(err error, advice string) error {
-	return &member.ExplainedError{Text: err.Error() + "; " + advice, As: []error{kv.ErrNoQuorum, err}}
+	return reword.As(err.Error()+"; "+advice, kv.ErrNoQuorum, err)
 }
 
 // Waive lets this process bootstrap without a promise from an address of Config.Join. It reports

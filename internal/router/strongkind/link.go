@@ -9,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/internal/router"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong/member"
@@ -43,7 +44,7 @@ func (k *Kind) start(e *engine.Engine) (*member.Member, error) {
 	k.LoadDirectories(e)
 	m, err := k.slot.Wake()
 	if err != nil && !errors.Is(err, kv.ErrClosed) {
-		return nil, &member.ExplainedError{Text: err.Error(), As: []error{kv.ErrNotReady}}
+		return nil, reword.As(err.Error(), kv.ErrNotReady)
 	}
 	return m, err
 }

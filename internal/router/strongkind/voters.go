@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong/member"
 )
@@ -47,7 +48,7 @@ func (k *Kind) unavailableVoterError(ctx context.Context, names []string) error 
 			return nil
 		case !members[i].Connected || members[i].Seat == nil || !members[i].Seat.Connected:
 			text := name + " cannot vote while it is down or starting: try again when it runs"
-			unavailable = cmp.Or(unavailable, error(&member.ExplainedError{Text: text, As: []error{kv.ErrNotReady}}))
+			unavailable = cmp.Or(unavailable, reword.As(text, kv.ErrNotReady))
 		}
 	}
 	return unavailable

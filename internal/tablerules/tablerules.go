@@ -1,0 +1,92 @@
+// Package tablerules has the rules that every kind of table applies to names, keys, options and
+// increments, so that all kinds accept the same input and refuse the rest in the same words.
+package tablerules
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/counter"
+)
+
+// MaxNameBytes is the maximum length of the name of a table, a plugin or a node.
+const MaxNameBytes = 128
+
+// IsName reports whether s has 1 to 128 letters, digits, '-', '_' or '.', and starts with a letter
+// or digit.
+func IsName(s string) bool {
+	if s == "" || len(s) > MaxNameBytes || !isAlphanumeric(s[0]) {
+		return false
+	}
+	for i := range len(s) {
+		if !isAlphanumeric(s[i]) && s[i] != '-' && s[i] != '_' && s[i] != '.' {
+			return false
+		}
+	}
+	return true
+}
+
+func isAlphanumeric(c byte) bool {
+	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
+}
+
+// CheckKey returns kv.ErrBadKey for a key that is empty or too long.
+func CheckKey(key string) error {
+	if key == "" || len(key) > kv.MaxKeyBytes {
+		return fmt.Errorf("%w, this one has %d", kv.ErrBadKey, len(key))
+	}
+	return nil
+}
+
+// CheckOptions returns kv.ErrBadOption if the type, acknowledgement level, storage or time to live
+// is set and invalid. Each kind of table checks the other options itself.
+func CheckOptions(o kv.TableOptions) error {
+	if o.Type != "" && o.Type != kv.Set && o.Type != kv.OrderedSet {
+		return fmt.Errorf("%w: type %.40q: use %s or %s", kv.ErrBadOption, o.Type, kv.Set, kv.OrderedSet)
+	}
+	if err := CheckAck(o.Ack); err != nil {
+		return err
+	}
+	if err := CheckStorage(o.Storage.Canonical()); err != nil {
+		return err
+	}
+	if _, err := o.TTL.Duration(); err != nil {
+		return fmt.Errorf("%w: %w", kv.ErrBadOption, err)
+	}
+	return nil
+}
+
+// CheckAck returns kv.ErrBadOption for a level that is set and unknown.
+func CheckAck(a kv.AckLevel) error {
+	if a != "" && !slices.Contains(kv.AckLevels(), a) {
+		return fmt.Errorf("%w: ack %.40q: use %s, %s, %s or %s", kv.ErrBadOption, a, kv.AckLocal, kv.AckOne, kv.AckQuorum, kv.AckAll)
+	}
+	return nil
+}
+
+// CheckStorage returns kv.ErrBadOption for a storage that is set and unknown. It expects the
+// canonical spelling.
+func CheckStorage(s kv.Storage) error {
+	if s != "" && s != kv.InMemory && s != kv.OnDisk {
+		return fmt.Errorf("%w: storage %.40q: use memory or disk", kv.ErrBadOption, s)
+	}
+	return nil
+}
+
+// CheckTTL returns kv.ErrBadTTL for a write's time to live that is set and out of range.
+func CheckTTL(ttl *time.Duration) error {
+	if ttl != nil && *ttl != kv.Forever && (*ttl < kv.MinTTL || *ttl > kv.MaxTTL) {
+		return fmt.Errorf("%w, not %v", kv.ErrBadTTL, *ttl)
+	}
+	return nil
+}
+
+// Add returns the result of an increment, or counter.ErrRange if it does not fit in 64 bits.
+func Add(n, by int64) (int64, error) {
+	if sum := n + by; sum < n == (by < 0) {
+		return sum, nil
+	}
+	return 0, fmt.Errorf("%d and %d: %w", n, by, counter.ErrRange)
+}
