@@ -127,6 +127,11 @@ func TestDamagedStoreIsRepairedFromAnotherMemberOrNamed(t *testing.T) {
 		_, err = a.Put(t.Context(), "t", []kvnode.KV{{Key: string(rune('a' + i)), Value: make([]byte, 1000)}})
 		require.NoError(t, err)
 	}
+	// The writes did not wait for b if it was still joining, and then the damage might hit no data.
+	require.Eventually(t, func() bool {
+		info, err := b.Table(t.Context(), "t")
+		return err == nil && info.Keys == 200
+	}, testTimeout, 10*time.Millisecond)
 	closeNode(t, b)
 	damage(t, second)
 	b = open(t, cfg)
