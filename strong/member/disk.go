@@ -25,8 +25,10 @@ const (
 	// cacheBytes is the size of the block cache, which serves scans and keys that miss a replica's
 	// row cache.
 	cacheBytes = 32 << 20
-	// bufferBytes holds several of the batches in which the state is written.
-	bufferBytes = 32 << 20
+	// bufferBytes holds a few of the batches in which the state is written. Pebble keeps four
+	// write-ahead logs of this size, and frees the Raft log in files of this size, so it largely
+	// determines how much disk a busy store takes beyond its data.
+	bufferBytes = 20 << 20
 )
 
 // openDisk opens the member's store. The returned function closes it, and may be called more than
