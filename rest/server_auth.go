@@ -29,7 +29,7 @@ func (s *Server) authorize(t *responseWriter, r *http.Request, rt route) error {
 		return err
 	}
 	if err := t.user.Check(right); err != nil {
-		return err
+		return rt.refused(t, r, err)
 	}
 	if s.config.Users == nil {
 		return s.run(t, r, rt)

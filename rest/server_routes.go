@@ -33,7 +33,8 @@ type route struct {
 	readOnly bool
 	// noBody routes refuse a body. It is implied for GET and DELETE.
 	noBody bool
-	// onRefusal, if set, is called when a request is refused for its query or its headers.
+	// onRefusal, if set, is called when a request is refused for lack of a right, or for its query
+	// or its headers.
 	onRefusal func(w *responseWriter, r *http.Request)
 	// local routes concern this node, and are never forwarded to a peer.
 	local bool
@@ -227,10 +228,7 @@ func (m resource) serve(t *responseWriter, r *http.Request) error {
 // run validates, admits and serves a request that is authorized.
 func (s *Server) run(t *responseWriter, r *http.Request, rt route) (err error) {
 	if err := rt.check(r); err != nil {
-		if rt.onRefusal != nil {
-			rt.onRefusal(t, r)
-		}
-		return err
+		return rt.refused(t, r, err)
 	}
 	slot, err := s.admit(t.conn, rt)
 	if err != nil {
@@ -253,6 +251,14 @@ func (s *Server) run(t *responseWriter, r *http.Request, rt route) (err error) {
 		t.allowLongBody()
 	}
 	return fromGateway(s.dispatch(t, r, rt))
+}
+
+// refused tells the route that a request will not reach its handler, and returns the reason.
+func (rt route) refused(w *responseWriter, r *http.Request, reason error) error {
+	if rt.onRefusal != nil {
+		rt.onRefusal(w, r)
+	}
+	return reason
 }
 
 // check refuses parameters and headers that the route would ignore.

@@ -96,3 +96,24 @@ func TestUserWithoutATableCannotBeginASession(t *testing.T) {
 	addr := start(t, countingTransactor{open: new(atomic.Int32), committed: new(atomic.Int32)}, g.users)
 	require.Equal(t, http.StatusForbidden, do(t, addr, http.MethodPost, "/v1/txn/sessions", "", "Authorization", "Bearer "+g.token).status)
 }
+
+func TestSessionCannotCommitAfterAPartWasRefusedForLackOfAnyRight(t *testing.T) {
+	t.Parallel()
+	g := newGuarded(t, "write: [t]")
+	store := countingTransactor{open: new(atomic.Int32), committed: new(atomic.Int32)}
+	addr := start(t, store, g.users)
+	post := func(path, body string) answer {
+		return do(t, addr, http.MethodPost, "/v1/txn/sessions"+path, body, append(g.bearer(), "Content-Type", "application/json")...)
+	}
+	var begun struct{ Session string }
+	require.NoError(t, json.Unmarshal([]byte(post("?timeout_ms=60000", "").body), &begun))
+	session, put := "/"+begun.Session, `{"then":[{"op":"put","table":"t","key":"k","value":"v"}]}`
+	require.Equal(t, http.StatusOK, post(session, put).status)
+
+	g.give(t, "metrics: true")
+	require.Equal(t, http.StatusForbidden, post(session, put).status)
+	g.give(t, "write: [t]")
+	commit := post(session+"/commit", "")
+	require.Zero(t, store.committed.Load())
+	require.Equal(t, "conflict", commit.code(t))
+}
