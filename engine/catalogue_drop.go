@@ -282,19 +282,31 @@ func (c *Core) noteMoved() {
 // that a table has moved. A record that was written after the move has no entries for the old epoch.
 // Applying it would declare all of the actor's mutations there lost, and reissue values that the
 // others have overwritten or deleted since.
-func (rt *retirement) tablesNotCoveredBy(s catalogue.Retirement) (names map[string]bool) {
-	for _, p := range rt.members.sorted {
-		for _, theirs := range p.hello.digests() {
-			t, err := rt.store.table(theirs.Table)
-			if err != nil || t.epoch >= theirs.Epoch {
-				continue
-			}
-			isOfTable := func(e catalogue.RetirementEntry) bool { return e.ID.Table == t.name && e.ID.Epoch == t.epoch }
-			if names == nil {
-				names = map[string]bool{}
-			}
-			names[t.name] = !slices.ContainsFunc(s.Entries, isOfTable)
+func (rt *retirement) tablesNotCoveredBy(s catalogue.Retirement, ofPeers tableEpochs) (names map[string]bool) {
+	for name, epoch := range ofPeers {
+		t, err := rt.store.table(name)
+		if err != nil || t.epoch >= epoch {
+			continue
 		}
+		isOfTable := func(e catalogue.RetirementEntry) bool { return e.ID.Table == t.name && e.ID.Epoch == t.epoch }
+		if names == nil {
+			names = map[string]bool{}
+		}
+		names[t.name] = !slices.ContainsFunc(s.Entries, isOfTable)
 	}
 	return names
+}
+
+// tableEpochs maps the names of tables to epochs.
+type tableEpochs map[string]uint64
+
+// epochsOfPeers returns the latest epoch in which any peer has each table.
+func (rt *retirement) epochsOfPeers() tableEpochs {
+	epochs := tableEpochs{}
+	for _, p := range rt.members.sorted {
+		for _, d := range p.hello.digests() {
+			epochs[d.Table] = max(epochs[d.Table], d.Epoch)
+		}
+	}
+	return epochs
 }

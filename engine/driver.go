@@ -292,9 +292,10 @@ func (d *Driver) Held(table, key string) (Held, error) {
 	}
 	p := t.partition(key)
 	lost := func(dot clock.Dot) bool {
+		rt := &d.engine.core.retirement
 		rec, isRecorded := d.engine.core.store.retirement(dot.Actor)
 		return isRecorded && !t.options.Local && !rec.Of(p.id).Has(dot.Counter) &&
-			!d.engine.core.retirement.tablesNotCoveredBy(rec)[table]
+			!rt.tablesNotCoveredBy(rec, rt.epochsOfPeers())[table]
 	}
 	held := Held{Epoch: t.epoch, retired: d.engine.core.store.isRetired, lost: lost}
 	p.view(func(r *replica.Replica) {

@@ -168,11 +168,12 @@ func (rt *retirement) applyRetirements() {
 	}
 	rt.noteRecords(records)
 	rt.deferred = nil
+	ofPeers := rt.epochsOfPeers()
 	for _, s := range records {
 		if s.Retired {
-			rt.retire(s)
+			rt.retire(s, ofPeers)
 		} else {
-			rt.finalize(s)
+			rt.finalize(s, ofPeers)
 		}
 	}
 	rt.suspendResumption()
@@ -203,9 +204,9 @@ func (rt *retirement) reincarnate(reason string) {
 
 // finalize closes a dead actor's clock entries, including in tables that were opened since, and
 // reissues its lost mutations.
-func (rt *retirement) finalize(s catalogue.Retirement) {
+func (rt *retirement) finalize(s catalogue.Retirement, ofPeers tableEpochs) {
 	keys := 0
-	entries, skipped := s.ByPartition(), rt.tablesNotCoveredBy(s)
+	entries, skipped := s.ByPartition(), rt.tablesNotCoveredBy(s, ofPeers)
 	for _, p := range rt.everyPartition() {
 		if skipped[p.id.Table] {
 			continue
@@ -230,14 +231,14 @@ func (rt *retirement) finalize(s catalogue.Retirement) {
 // retire removes a retired actor. A node that missed the agreement may lack its mutations, or those
 // that replaced its values. It then defers the removal until it has synced in full from a ready
 // member that has removed the actor. Until there is one, it serves what it has.
-func (rt *retirement) retire(s catalogue.Retirement) {
+func (rt *retirement) retire(s catalogue.Retirement, ofPeers tableEpochs) {
 	if _, done := rt.retired[s.Actor]; done {
 		return
 	}
-	missed := rt.missesAnyOf(s)
+	missed := rt.missesAnyOf(s, ofPeers)
 	if at := rt.finalizeStateOf(s); rt.finalizedBy[s.Actor] != at {
 		rt.finalizedBy[s.Actor] = at
-		rt.finalize(s) // reissues the lost mutations
+		rt.finalize(s, ofPeers) // reissues the lost mutations
 	}
 	if missed {
 		rt.deferred = append(rt.deferred, s.Actor)
@@ -250,13 +251,13 @@ func (rt *retirement) retire(s catalogue.Retirement) {
 // that the donor has not removed either, whose versions may exist nowhere else.
 func (rt *retirement) retireDeferred(donor clock.Actor) {
 	rt.deferred = nil
-	named := rt.namedBy(donor)
+	named, ofPeers := rt.namedBy(donor), rt.epochsOfPeers()
 	rt.removeRetired(slices.DeleteFunc(rt.store.retirements(), func(s catalogue.Retirement) bool {
 		if _, done := rt.retired[s.Actor]; done || !s.Retired {
 			return true
 		}
 		_, stays := named[s.Actor]
-		if stays = stays && rt.missesAnyOf(s); stays {
+		if stays = stays && rt.missesAnyOf(s, ofPeers); stays {
 			rt.deferred = append(rt.deferred, s.Actor)
 		}
 		return stays
@@ -287,7 +288,7 @@ func (rt *retirement) removeRetired(records []catalogue.Retirement) {
 
 // missesAnyOf reports whether this node lacks accepted mutations of the actor, or the mutations
 // that replaced its versions.
-func (rt *retirement) missesAnyOf(s catalogue.Retirement) bool {
+func (rt *retirement) missesAnyOf(s catalogue.Retirement, ofPeers tableEpochs) bool {
 	misses := func(p *partition, counts clock.Entry) (misses bool) {
 		p.view(func(r *replica.Replica) { misses = r.NumVersions(s.Actor) > 0 || !r.Entry(s.Actor).Covers(counts) })
 		return misses
@@ -295,7 +296,7 @@ func (rt *retirement) missesAnyOf(s catalogue.Retirement) bool {
 	if misses(rt.store.catalogue, s.Of(rt.store.catalogue.id)) {
 		return true // the usual case: every actor has written to the catalogue
 	}
-	entries, skipped := s.ByPartition(), rt.tablesNotCoveredBy(s)
+	entries, skipped := s.ByPartition(), rt.tablesNotCoveredBy(s, ofPeers)
 	return slices.ContainsFunc(rt.everyPartition(), func(p *partition) bool {
 		return misses(p, entries[p.id]) || skipped[p.id.Table] && !p.entry(s.Actor).IsEmpty()
 	})
