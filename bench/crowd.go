@@ -68,7 +68,7 @@ func (c crowd) timed(s *site, duration time.Duration) (figures, error) {
 	}
 	if len(s.servers) > 0 {
 		f[serverCPU] = micros(after.serverCPU-before.serverCPU) / n
-		f[serverSwitches] = float64(after.switches-before.switches) / n
+		f[serverSwitches] = float64(after.contextSwitches-before.contextSwitches) / n
 	}
 	return f, err
 }

@@ -11,17 +11,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// usage is what this process and the servers have taken so far, in all their threads.
+// usage is the resources that this process (the client) and the servers have consumed so far.
 type usage struct {
 	clientCPU, serverCPU time.Duration
-	allocations          uint64 // here
-	switches             int64  // at the servers
+	allocations          uint64 // heap allocations of the client
+	contextSwitches      int64  // context switches of all threads of the servers
 }
 
 func usageOf(servers []int) (u usage, err error) {
 	err = eachThread(servers, func(thread procfs.Proc) error {
 		status, err := thread.NewStatus()
-		u.switches += int64(status.TotalCtxtSwitches())
+		u.contextSwitches += int64(status.TotalCtxtSwitches())
 		return err
 	})
 	var (

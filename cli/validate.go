@@ -14,11 +14,13 @@ import (
 )
 
 // The checks in this file reject flags that a command would otherwise silently ignore. Examples are
-// an empty flag, which is usually an unset shell variable, and the first of two occurrences.
+// an empty flag, which is usually an unset shell variable, and the first of two occurrences. They
+// run for each level of the command line: the program, the command and any subcommand.
 
-// isLayered reports whether the level's flags override variables or a configuration file. For
-// those, wrappers and unit files rely on the usual conventions: the last flag wins, and an empty
-// one clears a setting.
+// isLayered reports whether the level's flags override environment variables or a configuration
+// file, as the global flags and those of 'kvnode start' do. Such flags may be repeated or empty,
+// because wrapper scripts and unit files expect the last one to win and an empty one to clear a
+// setting.
 func (l *level) isLayered() bool {
 	return l.command == nil || findFlag(l.flags, "config") != nil
 }
@@ -47,13 +49,14 @@ func (l *level) checkEmpty(flag cli.Flag, name, value string) error {
 	return shell.EmptyFlag(name)
 }
 
-// allowsEmpty reports whether the empty string is a meaningful value of a flag: a prefix of all
-// keys, an open range, the first page. del validates its selection itself.
+// allowsEmpty reports whether the empty string is a meaningful value of a flag, as in an empty
+// --prefix (all keys), --from (an open range) or --after (the first page). The command del is
+// exempt because it validates these flags itself.
 func (l *level) allowsEmpty(name string) bool {
-	const ofScans = "prefix from to after"
+	const scanFlags = "prefix from to after"
 	return slices.Contains(strings.Fields(map[string]string{
-		"match":   ofScans,
-		"scan":    ofScans,
+		"match":   scanFlags,
+		"scan":    scanFlags,
 		"watch":   "prefix since",
 		"del":     strings.Join(data.SelectingFlags(), " "),
 		"resolve": "value",

@@ -132,7 +132,7 @@ func (e *Engine) Match(ctx context.Context, table string, p Pattern) iter.Seq2[E
 	return e.Scan(ctx, table, kv.Query{Pattern: p, AnyOrder: true})
 }
 
-// Scan is Match for a query; see [kv.Scanner].
+// Scan is like Match, but a query can also set a range, an order and a limit; see [kv.Scanner].
 func (e *Engine) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		if err := e.scan(ctx, table, q, func(found Entry) bool { return yield(found, nil) }); err != nil {

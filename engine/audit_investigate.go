@@ -345,6 +345,8 @@ func (a *audit) concludeUnrepaired(q *investigation, key string) {
 	}
 }
 
+// acceptAsIs repairs a key with its own versions, because another member has the same ones. Its
+// result is that of repairKey.
 func (a *audit) acceptAsIs(p *partition, from clock.Actor, key string) bool {
 	return a.repairKey(p, from, key, p.versions(key), "as another member has it too")
 }

@@ -419,14 +419,15 @@ func (c *conflictManager) liftedQuarantines() []string {
 	c.store.mu.RUnlock()
 	var out []string
 	for _, key := range slices.Sorted(maps.Keys(quarantines)) {
-		if c.now.Sub(c.quarantineSeen[key]) > intensityWindow && c.lifted(quarantines[key]) {
+		if c.now.Sub(c.quarantineSeen[key]) > intensityWindow && c.mustLift(quarantines[key]) {
 			out = append(out, key)
 		}
 	}
 	return out
 }
 
-func (c *conflictManager) lifted(q catalogue.Quarantine) bool {
+// mustLift reports whether a quarantine no longer applies, and this node is the one to remove it.
+func (c *conflictManager) mustLift(q catalogue.Quarantine) bool {
 	if f, known := c.store.tableFact(q.Table); !known || f.Epoch < q.Epoch {
 		return false // this node may not have heard of the table yet
 	}

@@ -215,8 +215,8 @@ func (c *conflictManager) compareShadow(job Job, have, isQuarantined bool) {
 	}
 	shadow := job
 	shadow.handler, shadow.record, shadow.isShadow = rec, rec.ID(c.codec.Codec), true
-	live, ended := c.liveView(job, have, isQuarantined)
-	if _, running := c.running[job.id()]; running || !ended || c.store.shadows.knows(job.t.name, shadow.record, job.conflict()) {
+	live, isKnown := c.liveView(job, have, isQuarantined)
+	if _, running := c.running[job.id()]; running || !isKnown || c.store.shadows.knows(job.t.name, shadow.record, job.conflict()) {
 		return
 	}
 	c.running[job.id()] = struct{}{}
@@ -224,7 +224,7 @@ func (c *conflictManager) compareShadow(job Job, have, isQuarantined bool) {
 }
 
 // liveView returns what readers see of a conflict, if that is known without running a handler.
-func (c *conflictManager) liveView(job Job, have, isQuarantined bool) (live view, ended bool) {
+func (c *conflictManager) liveView(job Job, have, isQuarantined bool) (live view, isKnown bool) {
 	switch {
 	case !have:
 		return policyView(job.versions, job.t.options.Unresolved), true

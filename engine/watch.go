@@ -242,6 +242,8 @@ func (f *feed) drain(take consumer) (news <-chan struct{}, err error) {
 	return nil, nil
 }
 
+// emit passes a key to take if the watch selects it. Like the other emit methods, it returns false
+// once take wants no more.
 func (f *feed) emit(key string, take consumer) bool {
 	return !f.selection.MatchKey(key) || take(key, "")
 }

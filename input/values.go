@@ -169,26 +169,26 @@ func (s *scanner) explainError(err error) error {
 	case errors.Is(err, errTooLong), errors.Is(err, errSpace):
 		return s.errorAt(s.lines.from, err)
 	}
-	return s.errorAt(s.lines.passed, err)
+	return s.errorAt(s.lines.numRead, err)
 }
 
 func (s *scanner) errorAt(at int64, err error) error { return &Error{Line: s.lines.at(at), Err: err} }
 
 // lineCounter is a reader that maps offsets to line numbers and limits the size of a value.
 type lineCounter struct {
-	r      io.Reader
-	passed int64
-	from   int64   // offset of the current value
-	limit  int64   // maximum size of the current value
-	ends   []int64 // offsets of the line starts not yet counted in line
-	line   int
-	isCR   bool // the last byte was a CR
+	r          io.Reader
+	numRead    int64   // number of bytes read from r
+	from       int64   // offset of the current value
+	limit      int64   // maximum size of the current value
+	lineStarts []int64 // offsets of the line starts not yet counted in line
+	line       int     // line of the offset last given to at
+	isCR       bool    // the last byte was a CR
 	// inSpace is set while the white space before a value is being read.
 	inSpace bool
 }
 
 func (l *lineCounter) Read(p []byte) (int, error) {
-	switch length := l.passed - l.from; {
+	switch length := l.numRead - l.from; {
 	case l.inSpace && length > maxSpaceBytes:
 		return 0, errSpace
 	case length > l.limit:
@@ -196,25 +196,25 @@ func (l *lineCounter) Read(p []byte) (int, error) {
 	}
 	n, err := l.r.Read(p)
 	for i, c := range p[:n] {
-		next := l.passed + int64(i) + 1
+		next := l.numRead + int64(i) + 1
 		switch {
 		case c == '\n' && l.isCR:
-			if last := len(l.ends) - 1; last >= 0 {
-				l.ends[last] = next
+			if last := len(l.lineStarts) - 1; last >= 0 {
+				l.lineStarts[last] = next
 			}
 		case c == '\n' || c == '\r':
-			l.ends = append(l.ends, next)
+			l.lineStarts = append(l.lineStarts, next)
 		}
 		l.isCR = c == '\r'
 	}
-	l.passed += int64(n)
+	l.numRead += int64(n)
 	return n, err
 }
 
 // at returns the line of an offset. Offsets must not decrease between calls.
 func (l *lineCounter) at(offset int64) int {
-	for len(l.ends) > 0 && l.ends[0] <= offset {
-		l.ends = l.ends[1:]
+	for len(l.lineStarts) > 0 && l.lineStarts[0] <= offset {
+		l.lineStarts = l.lineStarts[1:]
 		l.line++
 	}
 	return l.line

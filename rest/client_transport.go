@@ -96,7 +96,7 @@ func newPlainClient(u *url.URL, transport *http.Transport) *plain.Client {
 func (c *Client) exchange(ctx context.Context, node *endpoint, r request) (*http.Response, error) {
 	small := plain.Request{Method: r.method, Target: node.prefix + r.target(), Header: node.withLogin(r.header), Body: r.body}
 	if r.answer == nil || r.stream != nil || r.needsHeaders || httptrace.ContextClientTrace(ctx) != nil || !node.plain.Takes(small) {
-		return node.exchangeBy(ctx, c.http, r)
+		return node.exchangeVia(ctx, c.http, r)
 	}
 	resp, wasSent, err := node.plain.Do(ctx, small)
 	if wasSent && r.wasSent != nil {
@@ -107,14 +107,15 @@ func (c *Client) exchange(ctx context.Context, node *endpoint, r request) (*http
 		return nil, node.failure(ctx, err)
 	case resp.Header["Location"] != nil:
 		follower := *c.http
-		follower.Transport = &replayTransport{first: resp, further: c.http.Transport}
-		return node.exchangeBy(ctx, &follower, r)
+		follower.Transport = &replayTransport{first: resp, next: c.http.Transport}
+		return node.exchangeVia(ctx, &follower, r)
 	default:
 		return resp, nil
 	}
 }
 
-func (e *endpoint) exchangeBy(ctx context.Context, client *http.Client, r request) (*http.Response, error) {
+// exchangeVia is the general path of exchange, which sends the request through net/http.
+func (e *endpoint) exchangeVia(ctx context.Context, client *http.Client, r request) (*http.Response, error) {
 	if r.stream == nil {
 		r.stream = bytes.NewReader(r.body)
 	}
@@ -145,13 +146,13 @@ func (e *endpoint) withLogin(header http.Header) http.Header {
 // replayTransport lets an http.Client follow a redirect that the fast path received, without
 // sending the first request again.
 type replayTransport struct {
-	first   *http.Response
-	further http.RoundTripper
+	first   *http.Response // the redirect
+	next http.RoundTripper
 }
 
 func (a *replayTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if isRedirected := r.Response != nil; isRedirected {
-		return a.further.RoundTrip(r)
+		return a.next.RoundTrip(r)
 	}
 	a.first.Request = r
 	return a.first, nil

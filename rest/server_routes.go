@@ -294,15 +294,15 @@ func (m resource) refuse(t *responseWriter, r *http.Request) error {
 	return fmt.Errorf("%w (asked for %s %s)", ErrBadMethod, r.Method, r.URL.Path)
 }
 
-// untilClosing returns a context that is canceled when the server closes. It calls say just before.
-func (s *Server) untilClosing(ctx context.Context, say func()) (context.Context, context.CancelFunc) {
+// untilClosing returns a context that is canceled when the server closes. It calls onClose first.
+func (s *Server) untilClosing(ctx context.Context, onClose func()) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		select {
 		case <-s.closing:
-			say()
+			onClose()
 			cancel()
 		case <-ctx.Done():
 		}

@@ -92,6 +92,7 @@ func (rs *reads) serve(r *shard.Replica, s *shard.Status, now time.Duration) {
 	})
 }
 
+// replyWithView answers a read from the replica. It returns false if the replica has no view yet.
 func (rs *reads) replyWithView(q *read, r *shard.Replica, now time.Duration) bool {
 	reply := rs.viewOf(r, now)
 	if reply.View != nil {

@@ -107,6 +107,7 @@ func (ws *watches) serve(g *group) {
 	ws.ready = slices.DeleteFunc(ws.ready, func(w *Watch) bool { return w.waiter.id == 0 || ws.answer(w, g) })
 }
 
+// answer replies to a watch's waiting call. It returns false if the local replica has no view yet.
 func (ws *watches) answer(w *Watch, g *group) bool {
 	reply := g.localReply()
 	if reply.View == nil {

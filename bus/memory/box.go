@@ -85,6 +85,7 @@ func (b *Box) Send(to string, frame []byte) bool {
 	return b.sendLocked(frame)
 }
 
+// sendLocked sends a frame to the nodes. It returns false if the sending node is closed.
 func (b *Box) sendLocked(frame []byte, to ...*Node) bool {
 	if b.node.closed {
 		return false

@@ -29,8 +29,8 @@ type token struct {
 	isRevived bool
 }
 
-// isNamed reports whether the token has a version tag. Tokens of the first release do not.
-func (t *token) isNamed() bool { return engine.Tag(t.text) != t.text }
+// hasVersionTag is false for tokens of the first release, which have only a causal context.
+func (t *token) hasVersionTag() bool { return engine.Tag(t.text) != t.text }
 
 // lapsedAt returns the writes that the reader has seen but that the token does not replace on node
 // n. These are the lost writes, and those that n still holds because the reader's node had
@@ -169,7 +169,7 @@ func (c *clients) alter(n *node, table string) {
 
 // watch polls the node's watches, and starts another if there are few.
 func (c *clients) watch(n *node, table string) {
-	n.lookAtWatches()
+	n.pollWatches()
 	if len(n.watches) < maxWatches {
 		n.watch(table)
 	}
@@ -228,7 +228,7 @@ func (c *clients) withToken(n *node, w write) write {
 		return w // a local table's token is valid only on its own node
 	}
 	w.table, w.keys, w.token = t.story.ID.table, []string{t.story.ID.key}, &t
-	w.byTag = w.ifUnchanged && t.isNamed() && c.values%2 == 0
+	w.byTag = w.ifUnchanged && t.hasVersionTag() && c.values%2 == 0
 	return w
 }
 
@@ -242,7 +242,7 @@ func (c *clients) read(n *node, table, key string) {
 		c.tokens = c.tokens[1:]
 	}
 	t := token{story: story, text: entry.Context, seen: n.known[story.ID], isRevived: n.showsRevived(table, story)}
-	if t.lapsed, t.over = n.unnamed(story); n.w.profile.upgrade > 0 || len(t.over.Events()) > 0 {
+	if t.lapsed, t.over = n.omittedFromContext(story); n.w.profile.upgrade > 0 || len(t.over.Events()) > 0 {
 		for _, m := range n.members() {
 			t.members = append(t.members, m.Name)
 		}

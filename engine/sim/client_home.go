@@ -96,7 +96,7 @@ func (n *node) writeAtHome(here *pendingWrite) {
 	r.decides = func(home *node, d engine.Decision) engine.Observer {
 		w := here.write
 		w.keys = d.Keys
-		a := home.ask(w)
+		a := home.newPendingWrite(w)
 		a.level, a.knowsTags, a.isAtHome = d.Level, here.knowsTags, true
 		decided = append(decided, a.parts...)
 		return observer{func(err error) { home.recordOutcome(a, err) }, func(nodes int, err error) { home.onAck(a, nodes, err) }}

@@ -47,18 +47,19 @@ func describe(e engine.Entry) string {
 	return fmt.Sprintf("%.40q deleted %v of %v", e.Value, e.Deleted, dots)
 }
 
-// lookAtWatches polls the node's watches. A watch ends when its table is dropped.
-func (n *node) lookAtWatches() {
+// pollWatches polls each watch of the node. A watch ends when its table is dropped.
+func (n *node) pollWatches() {
 	var left []*watch
 	for _, w := range n.watches {
-		if n.lookAt(w) {
+		if n.pollWatch(w) {
 			left = append(left, w)
 		}
 	}
 	n.watches = left
 }
 
-func (n *node) lookAt(w *watch) bool {
+// pollWatch checks and records the new changes of a watch, and reports whether the watch continues.
+func (n *node) pollWatch(w *watch) bool {
 	changes, err := w.sub.Changes()
 	switch {
 	case errors.Is(err, engine.ErrNoTable) && n.isTableGone(w):
@@ -92,7 +93,7 @@ func (w *world) checkWatches() {
 		if w.err != nil {
 			return
 		}
-		n.lookAtWatches()
+		n.pollWatches()
 		for _, watch := range n.watches {
 			if !n.isTableGone(watch) {
 				n.checkWatch(watch)
@@ -110,8 +111,9 @@ func (n *node) checkWatch(w *watch) {
 	}
 }
 
-// roamingWatcher is a watcher that moves from node to node with its last resume token, even in the
-// middle of a batch, across splits and after crashes. Whenever it has caught up, it must know
+// roamingWatcher is a watcher that keeps moving to another node, where it continues from its last
+// resume token. It may move in the middle of a batch of changes, across a network split, or because
+// its node has crashed. Whenever it has caught up, it must know
 // exactly what its node holds. It has its own random source and runs no handler, so it does not
 // affect the history.
 type roamingWatcher struct {
@@ -147,7 +149,7 @@ func (r *roamingWatcher) step() {
 		r.arrive()
 	}
 	if r.sub != nil && r.rand.IntN(3) == 0 {
-		r.look()
+		r.poll()
 	}
 }
 
@@ -156,6 +158,7 @@ func (r *roamingWatcher) leave() {
 	r.sub = nil
 }
 
+// arrive resumes the watch at a random running node.
 func (r *roamingWatcher) arrive() {
 	up := r.w.up()
 	if len(up) == 0 {
@@ -177,7 +180,9 @@ func (r *roamingWatcher) arrive() {
 	}
 }
 
-func (r *roamingWatcher) look() {
+// poll reads the pending changes. Sometimes it stops early and leaves the node. Otherwise it has
+// caught up, and checks that it knows what the node holds.
+func (r *roamingWatcher) poll() {
 	stays := true
 	err := r.sub.Keys(func(key string, mark kv.WatchMark, token string) bool {
 		if r.token = token; mark == kv.Restarted {

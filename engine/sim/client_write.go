@@ -17,6 +17,14 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
+// The simulated clients' writes.
+//
+// A write takes three steps. newPendingWrite records what the node holds and what the oracle says
+// that it knows. The write is then made on the real engine. Finally, recordApplied adds its
+// mutations to the oracle, or checkRefusal checks that the engine had a valid reason to refuse it.
+// The client's answer may come many steps later, and onAck checks it against the members that the
+// write had to wait for.
+
 // write is one client write: the same value for each key, or their deletion.
 type write struct {
 	table                 string
@@ -84,18 +92,18 @@ func (w write) call(ctx context.Context, e *engine.Engine) error {
 type pendingWrite struct {
 	write
 
-	there bool // whether the table existed
-	level engine.AckLevel
-	parts []*keyWrite
+	tableExists bool // before the write
+	level       engine.AckLevel
+	parts       []*keyWrite
 	// knowsTags is set if all members that the node knows understand version tags.
 	knowsTags bool
 	// awaited are the members that were connected when the wait began.
 	awaited []clock.Actor
-	// left holds the awaited members that have been down since. It is tracked on nodes with a disk,
-	// which answer some time after they know who has the write. isOver is set once the client has
-	// its answer.
-	left   []clock.Actor
-	isOver bool
+	// wentDown holds the awaited members that have been down since the wait began. Only nodes with
+	// a disk track it, because they answer the client some time after they know who has the write.
+	wentDown []clock.Actor
+	// isAnswered is set once the client has its answer.
+	isAnswered bool
 	// isAtHome is set if the node decides the write as the home of its keys.
 	isAtHome bool
 }
@@ -109,8 +117,8 @@ type keyWrite struct {
 	made   *ghost.Event // nil until it is written, and for a no-op
 }
 
-// changes reports whether a blind write has any effect, according to the oracle.
-func (p *keyWrite) changes(w write) bool {
+// hasEffect reports whether a blind write has any effect, according to the oracle.
+func (p *keyWrite) hasEffect(w write) bool {
 	shown := p.story.Shown(p.known)
 	if w.isDelete {
 		return !ghost.IsAbsent(shown)
@@ -118,8 +126,8 @@ func (p *keyWrite) changes(w write) bool {
 	return len(shown) != 1 || shown[0].Deleted || shown[0].Value != w.value
 }
 
-// withoutLost removes the writes that the node knows to be lost. Only a forgotten member has them,
-// and it reissues them on its return, regardless of what their readers have written elsewhere.
+// withoutLost returns seen without the writes that the node knows to be lost. A new write cannot
+// supersede those: only a forgotten member has them, and it reissues them when it returns.
 func (p *keyWrite) withoutLost(seen ghost.Set) ghost.Set {
 	for _, i := range seen.Events() {
 		if p.before.Lost(p.story.Events[i].Dot) {
@@ -129,9 +137,10 @@ func (p *keyWrite) withoutLost(seen ghost.Set) ghost.Set {
 	return seen
 }
 
-// unnamed returns the writes that a context read here does not cover because they are lost or over.
-// A node that has not learned this yet keeps them after a write with that context.
-func (n *node) unnamed(s *story) (lost, over ghost.Set) {
+// omittedFromContext returns the writes that this node knows of but leaves out of a causal context,
+// because they are lost or over. If a client uses that context at a node that still has them, they
+// survive.
+func (n *node) omittedFromContext(s *story) (lost, over ghost.Set) {
 	held, err := n.driver.Held(s.ID.table, s.ID.key)
 	for _, i := range n.known[s.ID].Events() {
 		switch dot := s.Events[i].Dot; {
@@ -145,16 +154,17 @@ func (n *node) unnamed(s *story) (lost, over ghost.Set) {
 	return lost, over
 }
 
-func (w *pendingWrite) hasMade() bool {
+// hasMutations reports whether the write has made any mutation.
+func (w *pendingWrite) hasMutations() bool {
 	return slices.ContainsFunc(w.parts, func(p *keyWrite) bool { return p.made != nil })
 }
 
-// ask records the node's state before a write.
-func (n *node) ask(w write) *pendingWrite {
-	a := &pendingWrite{write: w, there: true, level: n.levelOf(w), knowsTags: w.token != nil && n.driver.Release() > engine.FirstRelease}
+// newPendingWrite records the node's state before a write.
+func (n *node) newPendingWrite(w write) *pendingWrite {
+	a := &pendingWrite{write: w, tableExists: true, level: n.levelOf(w), knowsTags: w.token != nil && n.driver.Release() > engine.FirstRelease}
 	for _, key := range w.keys {
 		before, err := n.driver.Held(w.table, key)
-		a.there = a.there && err == nil
+		a.tableExists = a.tableExists && err == nil
 		s := n.story(w.table, before.Epoch, key)
 		a.parts = append(a.parts, &keyWrite{key: key, story: s, before: before, known: n.known[s.ID]})
 	}
@@ -166,7 +176,7 @@ func (n *node) ask(w write) *pendingWrite {
 func (n *node) write(w write) error {
 	isOrdered := n.table(w.table).Options.Order == kv.HomeOrder
 	w.ifUnchanged = w.ifUnchanged || isOrdered
-	a := n.ask(w)
+	a := n.newPendingWrite(w)
 	if n.goesHome(w, isOrdered) {
 		n.writeAtHome(a)
 		return nil
@@ -185,15 +195,15 @@ func (n *node) recordOutcome(a *pendingWrite, err error) {
 		n.checkRefusal(a, err)
 		return
 	}
-	n.wrote(a)
+	n.recordApplied(a)
 	a.awaited = n.driver.Awaited()
-	n.fresh = append(n.fresh, a)
+	n.newWrites = append(n.newWrites, a)
 	n.observe()
 }
 
-// wrote records an applied write in the oracle. Within a partition, mutations are numbered in the
-// order of the keys.
-func (n *node) wrote(a *pendingWrite) {
+// recordApplied records an applied write in the oracle. Within a partition, mutations are numbered
+// in the order of the keys.
+func (n *node) recordApplied(a *pendingWrite) {
 	last := map[uint64]uint64{}
 	for _, p := range a.parts {
 		at := xxh3.HashString(p.key) % engine.Partitions
@@ -205,8 +215,8 @@ func (n *node) wrote(a *pendingWrite) {
 			n.w.fail("%s took write %v without a table: %w", n.name, a, err)
 			return
 		}
-		n.checkTaken(a, p)
-		changes := p.changes(a.write)
+		n.checkAccepted(a, p)
+		changes := p.hasEffect(a.write)
 		switch {
 		case a.token != nil:
 			changes = held.Made(n.actor) > last[at]
@@ -259,13 +269,13 @@ func (n *node) recordWrite(w write, p *keyWrite, counter uint64) {
 	p.made = p.story.Add(e)
 }
 
-// checkTaken checks that the node was right to accept a write with a token.
-func (n *node) checkTaken(a *pendingWrite, p *keyWrite) {
+// checkAccepted checks that the node was right to accept a write with a token.
+func (n *node) checkAccepted(a *pendingWrite, p *keyWrite) {
 	switch {
 	case a.token == nil:
 	case a.token.story != p.story:
 		n.w.fail("%s took write %v, whose context is of %v", n.name, a, a.token.story.ID)
-	case a.ifUnchanged && p.isRefused(a) && (!n.wasRevived(p) || !p.heldWhatWasRead(a)):
+	case a.ifUnchanged && p.mustRefuse(a) && (!n.wasRevived(p) || !p.heldWhatWasRead(a)):
 		n.w.fail("%s took conditional write %v of a client that has not seen %s", n.name, a, ghost.Dots(p.story.Shown(p.known)))
 	}
 }
@@ -276,12 +286,12 @@ func (p *keyWrite) heldWhatWasRead(a *pendingWrite) bool {
 	return len(read) == len(p.before.Versions) && !slices.ContainsFunc(read, func(e *ghost.Event) bool { return !isHeld(e, p.before) })
 }
 
-// isRefused reports whether a write's condition is false because the versions are not those that
-// were read. A token without a version tag detects only new versions, except that nodes which
-// understand tags also refuse to resurrect a deleted key for it.
-func (p *keyWrite) isRefused(a *pendingWrite) bool {
+// mustRefuse reports whether a conditional write must be refused because the key has changed since
+// it was read. A token with a version tag detects any change. One without detects new versions, and
+// also a deletion if all members understand tags.
+func (p *keyWrite) mustRefuse(a *pendingWrite) bool {
 	isGone := ghost.IsAbsent(p.story.Shown(p.known)) && !ghost.IsAbsent(p.story.Shown(a.token.seen))
-	if a.token.isNamed() {
+	if a.token.hasVersionTag() {
 		return !p.story.ShowsSame(p.known, a.token.seen)
 	}
 	return p.story.ShowsUnseen(p.known, a.token.seen) || a.knowsTags && isGone
@@ -290,7 +300,7 @@ func (p *keyWrite) isRefused(a *pendingWrite) bool {
 // mayRefuse reports whether a conditional write may be refused. That is also allowed for a token
 // without a version tag on an absent key, and for a token that saw a revived version.
 func (p *keyWrite) mayRefuse(a *pendingWrite) bool {
-	return p.isRefused(a) || a.token.isRevived || !a.token.isNamed() && a.knowsTags && ghost.IsAbsent(p.story.Shown(p.known))
+	return p.mustRefuse(a) || a.token.isRevived || !a.token.hasVersionTag() && a.knowsTags && ghost.IsAbsent(p.story.Shown(p.known))
 }
 
 // checkRefusal checks that a write was refused for a valid reason and changed nothing.
@@ -303,14 +313,14 @@ func (n *node) checkRefusal(a *pendingWrite, err error) {
 	}{
 		{engine.ErrNotReady, true},
 		{engine.ErrClosed, n.stopping || n.w.profile.exit}, // a node that is about to exit first hands over its data
-		{engine.ErrNoTable, !a.there},
+		{engine.ErrNoTable, !a.tableExists},
 		{engine.ErrDiskFull, n.mayLackRoom(a)},
-		{engine.ErrNoQuorum, a.there && (!isLocal(a.table) || !n.hasReliableDisk())},
+		{engine.ErrNoQuorum, a.tableExists && (!isLocal(a.table) || !n.hasReliableDisk())},
 		{engine.ErrBadContext, isForeign || !n.w.profile.oneSecret && a.token != nil || n.isLeftBehind(a)},
 		{engine.ErrConflict, a.ifUnchanged && a.token != nil && !isForeign && p.mayRefuse(a)},
 	}
 	if errors.Is(err, replica.ErrBehind) {
-		n.isBehind(a, p)
+		n.checkBehind(a, p)
 	}
 	for _, r := range reasons {
 		if errors.Is(err, r.err) {
@@ -331,18 +341,18 @@ func (n *node) checkRefusal(a *pendingWrite, err error) {
 func (n *node) mayLackRoom(a *pendingWrite) bool {
 	w, v := n.w, n.w.profile
 	mayBeUninformed := v.loss > 0 || v.slows > 0 || v.hidesMembers()
-	return a.there && !a.isDelete && !w.lowUntil.IsZero() && (mayBeUninformed || w.now.Sub(w.lowUntil) < 3*time.Second)
+	return a.tableExists && !a.isDelete && !w.lowUntil.IsZero() && (mayBeUninformed || w.now.Sub(w.lowUntil) < 3*time.Second)
 }
 
 // isLeftBehind reports whether the token comes from a node that did not count this one as a member,
 // and has moved on to a release that this one does not understand.
 func (n *node) isLeftBehind(a *pendingWrite) bool {
-	return n.release == engine.FirstRelease && a.token != nil && a.token.isNamed() && !slices.Contains(a.token.members, n.name)
+	return n.release == engine.FirstRelease && a.token != nil && a.token.hasVersionTag() && !slices.Contains(a.token.members, n.name)
 }
 
-// isBehind checks an ErrBehind and schedules a retry, by which time the node should have fetched
+// checkBehind checks an ErrBehind and schedules a retry, by which time the node should have fetched
 // what the client read. The node cannot tell for a hashed tag or for retired actors.
-func (n *node) isBehind(a *pendingWrite, p *keyWrite) {
+func (n *node) checkBehind(a *pendingWrite, p *keyWrite) {
 	n.w.counts[CountBehind]++
 	read := p.story.Shown(a.token.seen)
 	lacks := !n.known[p.story.ID].Covers(a.token.seen)
@@ -368,10 +378,10 @@ func (n *node) isBehind(a *pendingWrite, p *keyWrite) {
 
 // onAck checks the final result that a client gets.
 func (n *node) onAck(w *pendingWrite, nodes int, err error) {
-	w.isOver = true
+	w.isAnswered = true
 	n.w.answered(n, w.String(), nodes, err)
 	switch {
-	case err == nil && w.hasMade():
+	case err == nil && w.hasMutations():
 		n.w.counts[CountAcked]++
 		n.w.counts[CountAcked+" at "+string(w.level)]++
 		n.acknowledged(w, nodes)
@@ -390,25 +400,25 @@ func (n *node) onAck(w *pendingWrite, nodes int, err error) {
 // beginWaits narrows the awaited members of new writes to those still connected in the step that
 // began the wait.
 func (n *node) beginWaits() {
-	for _, w := range n.fresh {
+	for _, w := range n.newWrites {
 		now := n.driver.Awaited()
 		w.awaited = slices.DeleteFunc(w.awaited, func(a clock.Actor) bool { return !slices.Contains(now, a) })
 	}
-	n.noteLeft()
-	n.fresh = nil
+	n.noteWentDown()
+	n.newWrites = nil
 }
 
-// noteLeft records which awaited members are down.
-func (n *node) noteLeft() {
+// noteWentDown records which awaited members are down.
+func (n *node) noteWentDown() {
 	if n.disk == nil {
 		return
 	}
-	n.unanswered = append(slices.DeleteFunc(n.unanswered, func(w *pendingWrite) bool { return w.isOver }), n.fresh...)
+	n.unanswered = append(slices.DeleteFunc(n.unanswered, func(w *pendingWrite) bool { return w.isAnswered }), n.newWrites...)
 	now := n.driver.Awaited()
 	for _, w := range n.unanswered {
 		for _, a := range w.awaited {
-			if !slices.Contains(now, a) && !slices.Contains(w.left, a) {
-				w.left = append(w.left, a)
+			if !slices.Contains(now, a) && !slices.Contains(w.wentDown, a) {
+				w.wentDown = append(w.wentDown, a)
 			}
 		}
 	}
@@ -420,10 +430,10 @@ func (n *node) noteDown(e engine.Event) {
 	if n.disk == nil || e.Kind != engine.EventMemberDown {
 		return
 	}
-	for _, w := range append(slices.Clone(n.unanswered), n.fresh...) {
+	for _, w := range append(slices.Clone(n.unanswered), n.newWrites...) {
 		for _, a := range w.awaited {
 			if slices.ContainsFunc(e.Attrs, func(at slog.Attr) bool { return at.Equal(slog.String("incarnation", a.Short())) }) {
-				w.left = append(w.left, a)
+				w.wentDown = append(w.wentDown, a)
 			}
 		}
 	}

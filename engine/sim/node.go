@@ -60,8 +60,8 @@ type node struct {
 	trapped      trapRestart
 	isRestarting bool
 
-	// fresh holds the writes that start waiting for acknowledgements in the next step.
-	fresh []*pendingWrite
+	// newWrites holds the writes that start waiting for acknowledgements in the next step.
+	newWrites []*pendingWrite
 	// unanswered holds the waiting writes of a node with a disk.
 	unanswered []*pendingWrite
 
@@ -464,7 +464,7 @@ func (n *node) takeDown() {
 	n.driver.Cancel()
 	n.driver = nil
 	n.generation++
-	n.inbox, n.raised, n.fresh, n.watches = nil, nil, nil, nil
+	n.inbox, n.raised, n.newWrites, n.watches = nil, nil, nil, nil
 	if n.isTwinned() {
 		n.twin.takeDown()
 	}

@@ -140,7 +140,7 @@ func TestMemberThatWasAwayForAMomentNeedNotHaveAWrite(t *testing.T) {
 	write := &pendingWrite{awaited: []clock.Actor{left, stayed}}
 	n := &node{disk: &disk{}, unanswered: []*pendingWrite{write}}
 	n.noteDown(engine.Event{Kind: engine.EventMemberDown, Attrs: []slog.Attr{slog.String("incarnation", left.Short())}})
-	require.Equal(t, []clock.Actor{left}, write.left)
+	require.Equal(t, []clock.Actor{left}, write.wentDown)
 }
 
 // TestOracleDetectsInjectedBugs breaks one rule at a time. Some history must soon detect it.

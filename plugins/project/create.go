@@ -44,17 +44,17 @@ func Create(dir, name, lang string) (Project, []string, error) {
 	if err := makeEmpty(dir); err != nil {
 		return p, nil, err
 	}
-	var authors []string
+	var ownFiles []string
 	for file, content := range files {
 		if err := write(filepath.Join(dir, filepath.FromSlash(file)), content); err != nil {
 			return p, nil, err
 		}
 		if !strings.HasPrefix(file, sdkFolder+"/") {
-			authors = append(authors, file)
+			ownFiles = append(ownFiles, file)
 		}
 	}
-	slices.Sort(authors)
-	return p, authors, nil
+	slices.Sort(ownFiles)
+	return p, ownFiles, nil
 }
 
 // makeEmpty creates the folder, or checks that an existing one is empty.
@@ -83,7 +83,7 @@ func write(file string, content []byte) error {
 	return os.WriteFile(file, content, mode)
 }
 
-// files are all files of the project, by their paths with slashes.
+// files returns the contents of all files of the project, keyed by slash-separated path.
 func (p Project) files(l language) (map[string][]byte, error) {
 	manifest, err := json.MarshalIndent(p, "", "  ")
 	if err != nil {
@@ -98,7 +98,7 @@ func (p Project) files(l language) (map[string][]byte, error) {
 	return files, copySDK(l, files)
 }
 
-// templateData is the input of the templates.
+// templateData is the input of the templates. Most fields are described in the type language.
 type templateData struct {
 	Name, Title, What, Source, Module, Test, Guide, Needs, Breaks string
 	Ignore                                                        []string

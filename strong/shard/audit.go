@@ -81,6 +81,7 @@ func (h *hashes) add(hash uint64) {
 	h.all = append(h.all, hash)
 }
 
+// contradict reports whether another replica had a different state hash after the same entry.
 func (h *hashes) contradict(r Report) bool {
 	return r.applied >= h.first && r.applied-h.first < uint64(len(h.all)) && h.all[r.applied-h.first] != r.hash
 }

@@ -46,12 +46,15 @@ const (
 	Lock
 	// Release releases the owner's locks.
 	Release
-	// Reseat sets the desired membership of the group.
+	// Reseat sets the desired membership of the group: which replicas vote, and which only learn.
 	Reseat
 
-	open  // opens or renews the session of an incarnation
+	// Replicas send the next three themselves. A session tracks the requests of one run of a node;
+	// see sessions.go.
+
+	open  // opens or renews a session
 	evict // releases all locks of a session
-	raise // raises the group's release
+	raise // raises the group's feature level; see group.go
 
 	// Series commits several transactions, each of which builds on the one before. Their reads are
 	// certified once, and they get consecutive versions. See [View.AllowsSeries].
@@ -79,8 +82,8 @@ type Request struct {
 	Ranges []Span
 	Reads  []Read
 	// ReadsCoverExpiry says that Reads includes the key that expires first among those found in
-	// Ranges. The removal of an expired key then does not count as a change to a range. The group's
-	// views must report HidesExpired.
+	// Ranges. That read detects any expiry that matters, so the removal of an expired key does not
+	// count as a change to a range. Set it only if HidesExpired of the View is true.
 	ReadsCoverExpiry bool
 	// Writes is sorted by key, with at most one write per key. In a Series this applies to each
 	// transaction, and the transactions follow one another.
@@ -88,11 +91,12 @@ type Request struct {
 	// Lengths says how many of the Writes belong to each transaction of a Series.
 	Lengths []int
 
+	// Shared and Exclusive are the key ranges that a Lock request locks.
 	Shared, Exclusive []Span
 
-	// Table is for Discard.
+	// Table is the dropped table of a Discard request.
 	Table Table
-	// Seating is for Reseat.
+	// Seating is the desired membership of a Reseat request.
 	Seating
 	releaseRaise releaseRaise
 }
@@ -208,6 +212,7 @@ func (r *Request) liesIn(keys Span) bool {
 		!slices.ContainsFunc(slices.Concat(r.Ranges, r.Shared, r.Exclusive), func(s Span) bool { return !keys.covers(s) })
 }
 
+// code encodes or decodes the request, depending on the direction of c.
 func (r *Request) code(c *codec.Coder) {
 	codec.Number(c, &r.Verb)
 	switch r.Verb {

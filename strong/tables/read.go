@@ -150,6 +150,7 @@ func spanOf(t shard.Table, r backend.Range) shard.Span {
 	return shard.Span{From: t.Key(r.From), To: t.Key(max(r.From, r.To))}
 }
 
+// visit yields an entry if the scan selects it, and reports whether the scan continues.
 func (sc *scan) visit(e shard.Entry) bool {
 	if !sc.MatchKey(e.Key.Name()) || !sc.MatchValue(e.Value) {
 		return true

@@ -237,6 +237,7 @@ func (w *watcher) restart(view *shard.View) error {
 	return view.Scan(spanOf(w.table.number, w.Range), store.Ascending, w.emitEntry)
 }
 
+// change processes one entry of the shard's change log, and reports whether the watch continues.
 func (w *watcher) change(e shard.Entry) bool {
 	switch {
 	case e.Key == published.Key(w.table.name):
@@ -266,6 +267,7 @@ func (w *watcher) follow(e shard.Entry) error {
 	return nil
 }
 
+// emitEntry yields an entry if the watch selects it, and reports whether the watch continues.
 func (w *watcher) emitEntry(e shard.Entry) bool {
 	exists := e.Fate == shard.Stored
 	if !w.MatchKey(e.Key.Name()) || exists && !w.MatchValue(e.Value) {
