@@ -149,26 +149,26 @@ var (
 	errHTTP           = fmt.Errorf("%w: it speaks HTTP", ErrNotNode)
 )
 
-func (a *probeResults) set(i int, err error) {
-	a.mu.Lock()
-	a.errs[i] = err
-	a.mu.Unlock()
+func (r *probeResults) set(i int, err error) {
+	r.mu.Lock()
+	r.errs[i] = err
+	r.mu.Unlock()
 	select {
-	case a.changed <- struct{}{}:
+	case r.changed <- struct{}{}:
 	default:
 	}
 }
 
-func (a *probeResults) get(i int) error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.errs[i]
+func (r *probeResults) get(i int) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.errs[i]
 }
 
-func (a *probeResults) allAre(target error) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return !slices.ContainsFunc(a.errs, func(err error) bool { return !errors.Is(err, target) })
+func (r *probeResults) allAre(target error) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !slices.ContainsFunc(r.errs, func(err error) bool { return !errors.Is(err, target) })
 }
 
 // probeRepeatedly probes addr and passes each result to answer, until ctx is done.

@@ -197,35 +197,35 @@ func newInbox(limit int) *inbox {
 }
 
 // put takes ownership of raw, appends it, and reports whether there was room.
-func (b *inbox) put(raw []byte) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.bytes+len(raw) > b.limit && len(b.queue) > 0 {
+func (box *inbox) put(raw []byte) bool {
+	box.mu.Lock()
+	defer box.mu.Unlock()
+	if box.bytes+len(raw) > box.limit && len(box.queue) > 0 {
 		return false
 	}
-	b.queue = append(b.queue, raw)
-	b.bytes += len(raw)
+	box.queue = append(box.queue, raw)
+	box.bytes += len(raw)
 	return true
 }
 
 // notify wakes the goroutine that empties the inbox.
-func (b *inbox) notify() { signal(b.wake) }
+func (box *inbox) notify() { signal(box.wake) }
 
 // size returns the number of bytes waiting.
-func (b *inbox) size() int {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.bytes
+func (box *inbox) size() int {
+	box.mu.Lock()
+	defer box.mu.Unlock()
+	return box.bytes
 }
 
 // takeAll returns all waiting frames, oldest first. It reuses spent, the result of an earlier call,
 // as the new queue.
-func (b *inbox) takeAll(spent [][]byte) [][]byte {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	taken := b.queue
-	b.queue = spent[:0]
-	b.bytes = 0
+func (box *inbox) takeAll(spent [][]byte) [][]byte {
+	box.mu.Lock()
+	defer box.mu.Unlock()
+	taken := box.queue
+	box.queue = spent[:0]
+	box.bytes = 0
 	return taken
 }
 

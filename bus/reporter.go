@@ -70,41 +70,41 @@ func newReporter(cfg Config, losses <-chan struct{}, diagnose func(context.Conte
 	}
 }
 
-func (w *reporter) start() {
+func (r *reporter) start() {
 	ctx, cancel := context.WithCancel(context.Background())
-	w.cancel = cancel
-	w.wg.Go(func() { w.run(ctx) })
+	r.cancel = cancel
+	r.wg.Go(func() { r.run(ctx) })
 }
 
-func (w *reporter) stop() {
-	w.cancel()
-	w.wg.Wait()
+func (r *reporter) stop() {
+	r.cancel()
+	r.wg.Wait()
 }
 
-func (w *reporter) run(ctx context.Context) {
+func (r *reporter) run(ctx context.Context) {
 	reported := make(map[string]time.Time)
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-w.losses:
-			w.cfg.OnLoss()
-		case err := <-w.errs:
-			w.report(reported, err)
-		case failed := <-w.handshakes:
-			if err := w.policy().explain(failed.err); err != nil {
-				w.report(reported, fmt.Errorf("node at %s: %w", failed.host, err))
+		case <-r.losses:
+			r.cfg.OnLoss()
+		case err := <-r.errs:
+			r.report(reported, err)
+		case failed := <-r.handshakes:
+			if err := r.policy().explain(failed.err); err != nil {
+				r.report(reported, fmt.Errorf("node at %s: %w", failed.host, err))
 			}
-		case <-w.conflict:
-			if err := w.diagnose(ctx); err != nil {
-				w.report(reported, err)
+		case <-r.conflict:
+			if err := r.diagnose(ctx); err != nil {
+				r.report(reported, err)
 			}
 		}
 	}
 }
 
 // report calls OnError, unless the same error was reported within repeatAfter.
-func (w *reporter) report(reported map[string]time.Time, err error) {
+func (r *reporter) report(reported map[string]time.Time, err error) {
 	now := time.Now()
 	for text, at := range reported {
 		if now.Sub(at) >= repeatAfter {
@@ -115,70 +115,70 @@ func (w *reporter) report(reported map[string]time.Time, err error) {
 		return
 	}
 	reported[err.Error()] = now
-	w.cfg.OnError(err)
+	r.cfg.OnError(err)
 }
 
 // recordRefusal records and reports why a route was refused.
-func (w *reporter) recordRefusal(err error) {
-	w.mu.Lock()
-	w.refused = err
-	w.mu.Unlock()
-	w.post(err)
+func (r *reporter) recordRefusal(err error) {
+	r.mu.Lock()
+	r.refused = err
+	r.mu.Unlock()
+	r.post(err)
 }
 
 // post queues an error for OnError.
-func (w *reporter) post(err error) {
+func (r *reporter) post(err error) {
 	select {
-	case w.errs <- err:
+	case r.errs <- err:
 	default: // the queue is full, and one more error adds little
 	}
 }
 
 // refusal returns why a route was last refused, or nil.
-func (w *reporter) refusal() error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.refused
+func (r *reporter) refusal() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.refused
 }
 
 // connectionError logs an asynchronous error of a lane's connection.
-func (w *reporter) connectionError(err error) {
+func (r *reporter) connectionError(err error) {
 	level := slog.LevelWarn
 	if isRefusal(err) || errors.Is(err, nats.ErrPermissionViolation) {
 		level = slog.LevelDebug // it recurs with every attempt, and Health reports it
 	}
-	w.cfg.Logger.Log(context.Background(), level, "nats connection", "node", w.cfg.Name, "error", err)
+	r.cfg.Logger.Log(context.Background(), level, "nats connection", "node", r.cfg.Name, "error", err)
 }
 
 // Noticef detects routes that were closed because the cluster names differ. Any notice also
 // triggers a poll of the routes.
-func (w *reporter) Noticef(format string, v ...any) {
+func (r *reporter) Noticef(format string, v ...any) {
 	if slices.Contains(v, any(server.ClusterNameConflict)) {
-		signal(w.conflict)
+		signal(r.conflict)
 	}
-	signal(w.notices)
-	w.log(slog.LevelDebug, format, v)
+	signal(r.notices)
+	r.log(slog.LevelDebug, format, v)
 }
 
 // Warnf only logs.
-func (w *reporter) Warnf(format string, v ...any) { w.log(slog.LevelDebug, format, v) }
+func (r *reporter) Warnf(format string, v ...any) { r.log(slog.LevelDebug, format, v) }
 
 // Errorf detects refusals by this node and by its peers. It does not report a route that merely
 // fails to connect; Joined does that.
-func (w *reporter) Errorf(format string, v ...any) {
+func (r *reporter) Errorf(format string, v ...any) {
 	if _, rest, ok := strings.Cut(format, "Rejecting connection, cluster name "); ok {
-		w.refuse(rest)
+		r.refuse(rest)
 	}
 	if strings.Contains(format, "Route Error %s") && len(v) == 1 {
-		w.routeError(fmt.Sprint(v[0]))
+		r.routeError(fmt.Sprint(v[0]))
 	}
-	w.routeTLSError(format, v)
-	w.log(slog.LevelDebug, format, v)
+	r.routeTLSError(format, v)
+	r.log(slog.LevelDebug, format, v)
 }
 
 // routeTLSError extracts TLS failures from a log line about a route. Such lines begin with the
 // peer's address.
-func (w *reporter) routeTLSError(format string, v []any) {
+func (r *reporter) routeTLSError(format string, v []any) {
 	addr, _, ofRoute := strings.Cut(format, " - rid:")
 	host, _, err := net.SplitHostPort(addr) // drop the port, which differs with every attempt
 	if !ofRoute || err != nil {
@@ -186,13 +186,13 @@ func (w *reporter) routeTLSError(format string, v []any) {
 	}
 	// Without a password, the server logs this only for a connection that does not begin with
 	// CONNECT.
-	if strings.HasSuffix(format, server.ErrAuthentication.Error()) && w.cfg.Password == "" && w.policy().plain() {
-		w.post(fmt.Errorf("caller at %s: %w", host, tlsError("it uses TLS on routes and this node does not, or it is not a node; "+sameTLSHint)))
+	if strings.HasSuffix(format, server.ErrAuthentication.Error()) && r.cfg.Password == "" && r.policy().plain() {
+		r.post(fmt.Errorf("caller at %s: %w", host, tlsError("it uses TLS on routes and this node does not, or it is not a node; "+sameTLSHint)))
 	}
 	for _, arg := range v {
 		if err, ok := arg.(error); ok {
 			select {
-			case w.handshakes <- failedHandshake{host: host, err: err}:
+			case r.handshakes <- failedHandshake{host: host, err: err}:
 			default: // the peer will retry
 			}
 		}
@@ -201,23 +201,23 @@ func (w *reporter) routeTLSError(format string, v []any) {
 
 // refuse records that a node of another cluster was refused. text begins with that cluster's quoted
 // name.
-func (w *reporter) refuse(text string) {
+func (r *reporter) refuse(text string) {
 	name, err := strconv.QuotedPrefix(text)
 	if err != nil {
 		name = "another name"
 	}
-	w.recordRefusal(fmt.Errorf("%w: a node of cluster %s was refused, this node belongs to cluster %q; give both the same cluster name, "+
-		"or take this node's address out of the other's", ErrClusterName, name, w.cfg.Cluster))
+	r.recordRefusal(fmt.Errorf("%w: a node of cluster %s was refused, this node belongs to cluster %q; give both the same cluster name, "+
+		"or take this node's address out of the other's", ErrClusterName, name, r.cfg.Cluster))
 }
 
-func (w *reporter) routeError(text string) {
+func (r *reporter) routeError(text string) {
 	if strings.Contains(text, "Authorization Violation") {
-		w.recordRefusal(fmt.Errorf("%w by another node; give all nodes the same route password", ErrPassword))
+		r.recordRefusal(fmt.Errorf("%w by another node; give all nodes the same route password", ErrPassword))
 	}
 }
 
 // Fatalf records why the server cannot start. It does not exit.
-func (w *reporter) Fatalf(format string, v ...any) {
+func (r *reporter) Fatalf(format string, v ...any) {
 	err := fmt.Errorf(format, v...)
 	for _, arg := range v {
 		if cause, ok := arg.(error); ok {
@@ -225,21 +225,21 @@ func (w *reporter) Fatalf(format string, v ...any) {
 		}
 	}
 	select {
-	case w.fatal <- err:
+	case r.fatal <- err:
 	default:
 	}
-	w.log(slog.LevelError, format, v)
+	r.log(slog.LevelError, format, v)
 }
 
 // Debugf only logs.
-func (w *reporter) Debugf(format string, v ...any) { w.log(slog.LevelDebug, format, v) }
+func (r *reporter) Debugf(format string, v ...any) { r.log(slog.LevelDebug, format, v) }
 
 // Tracef does nothing: tracing is off.
-func (w *reporter) Tracef(string, ...any) {}
+func (r *reporter) Tracef(string, ...any) {}
 
-func (w *reporter) log(level slog.Level, format string, v []any) {
+func (r *reporter) log(level slog.Level, format string, v []any) {
 	ctx := context.Background()
-	if w.cfg.Logger.Enabled(ctx, level) {
-		w.cfg.Logger.Log(ctx, level, "nats server", "node", w.cfg.Name, "line", fmt.Sprintf(format, v...))
+	if r.cfg.Logger.Enabled(ctx, level) {
+		r.cfg.Logger.Log(ctx, level, "nats server", "node", r.cfg.Name, "line", fmt.Sprintf(format, v...))
 	}
 }

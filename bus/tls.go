@@ -100,54 +100,54 @@ func newTLSPolicy(t RouteTLS) (*tlsPolicy, error) {
 	return &tlsPolicy{setting: t, trust: secrets}, nil
 }
 
-func (g *tlsPolicy) plain() bool { return g.trust == nil }
+func (p *tlsPolicy) plain() bool { return p.trust == nil }
 
 // check returns why nodes with the same setting would refuse this one, or nil.
-func (g *tlsPolicy) check() error {
-	if g.plain() {
+func (p *tlsPolicy) check() error {
+	if p.plain() {
 		return nil
 	}
-	return g.trust.check()
+	return p.trust.check()
 }
 
 // config returns the TLS configuration for both ends of a route, or nil if routes have no TLS.
-func (g *tlsPolicy) config() *tls.Config {
-	if g.plain() {
+func (p *tlsPolicy) config() *tls.Config {
+	if p.plain() {
 		return nil
 	}
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		NextProtos:             []string{routeProtocol},
 		SessionTicketsDisabled: true,
-		GetCertificate:         func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return g.trust.certificate() },
-		GetClientCertificate:   func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return g.trust.certificate() },
+		GetCertificate:         func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return p.trust.certificate() },
+		GetClientCertificate:   func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return p.trust.certificate() },
 		// VerifyConnection replaces the built-in checks at both ends.
 		ClientAuth:         tls.RequireAnyClientCert,
 		InsecureSkipVerify: true,
-		VerifyConnection:   g.verify,
+		VerifyConnection:   p.verify,
 	}
 }
 
-func (g *tlsPolicy) verify(state tls.ConnectionState) error {
+func (p *tlsPolicy) verify(state tls.ConnectionState) error {
 	if len(state.PeerCertificates) == 0 {
 		return tlsError("it presents no certificate")
 	}
-	return g.trust.verify(state.PeerCertificates)
+	return p.trust.verify(state.PeerCertificates)
 }
 
 // explain returns the [ErrTLS] behind a connection error, or nil if the cause was something else.
-func (g *tlsPolicy) explain(err error) error {
+func (p *tlsPolicy) explain(err error) error {
 	header, _ := errors.AsType[tls.RecordHeaderError](err)
 	switch begins := string(header.RecordHeader[:]); {
 	case errors.Is(err, ErrTLS):
 		return err
-	case g.plain():
+	case p.plain():
 		return nil
 	// The first bytes from the accepting and the dialling end of a plain route.
 	case begins == "INFO " || begins == "CONNE":
 		return errPlainPeer
 	case isBadCertificate(err):
-		return g.trust.whyRefused()
+		return p.trust.whyRefused()
 	default:
 		return nil
 	}
@@ -188,43 +188,43 @@ func newRouteAuth(password string, policy func() *tlsPolicy) *routeAuth {
 // Check implements server.Authentication. The server calls it at CONNECT, which may come long after
 // the TLS handshake, and again at every reload. A connection that was admitted once stays admitted
 // until a TLS switch closes it.
-func (g *routeAuth) Check(c server.ClientAuthentication) bool {
+func (a *routeAuth) Check(c server.ClientAuthentication) bool {
 	state := c.GetTLSConnectionState()
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if _, ok := g.admitted[c]; ok {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if _, ok := a.admitted[c]; ok {
 		return true
 	}
 	now := time.Now() // read before the policy, so it precedes any switch that replaces the policy
-	if !g.acceptsTLS(state) || !g.acceptsPassword(c.GetOpts()) {
+	if !a.acceptsTLS(state) || !a.acceptsPassword(c.GetOpts()) {
 		return false
 	}
-	g.admitted[c] = now
+	a.admitted[c] = now
 	return true
 }
 
-func (g *routeAuth) acceptsTLS(state *tls.ConnectionState) bool {
-	present := g.policy()
+func (a *routeAuth) acceptsTLS(state *tls.ConnectionState) bool {
+	present := a.policy()
 	return present.plain() || state != nil && present.verify(*state) == nil
 }
 
-func (g *routeAuth) acceptsPassword(presented *server.ClientOpts) bool {
-	return g.password == "" ||
-		presented.Username == routeUser && subtle.ConstantTimeCompare([]byte(presented.Password), []byte(g.password)) == 1
+func (a *routeAuth) acceptsPassword(presented *server.ClientOpts) bool {
+	return a.password == "" ||
+		presented.Username == routeUser && subtle.ConstantTimeCompare([]byte(presented.Password), []byte(a.password)) == 1
 }
 
 // forgetClosed drops the connections that have closed.
-func (g *routeAuth) forgetClosed() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	maps.DeleteFunc(g.admitted, func(c server.ClientAuthentication, _ time.Time) bool { return c.RemoteAddress() == nil })
+func (a *routeAuth) forgetClosed() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	maps.DeleteFunc(a.admitted, func(c server.ClientAuthentication, _ time.Time) bool { return c.RemoteAddress() == nil })
 }
 
 // admittedUntil returns the open connections that were admitted at or before at.
-func (g *routeAuth) admittedUntil(at time.Time) (old []server.ClientAuthentication) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for c, since := range g.admitted {
+func (a *routeAuth) admittedUntil(at time.Time) (old []server.ClientAuthentication) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for c, since := range a.admitted {
 		if !since.After(at) && c.RemoteAddress() != nil {
 			old = append(old, c)
 		}
@@ -233,8 +233,8 @@ func (g *routeAuth) admittedUntil(at time.Time) (old []server.ClientAuthenticati
 }
 
 // closeAdmitted makes the server close the connections that were admitted at or before at.
-func (g *routeAuth) closeAdmitted(at time.Time) {
-	for _, c := range g.admittedUntil(at) {
+func (a *routeAuth) closeAdmitted(at time.Time) {
+	for _, c := range a.admittedUntil(at) {
 		c.RegisterUser(&server.User{ConnectionDeadline: time.Now()})
 	}
 }

@@ -27,8 +27,8 @@ type caTrust struct {
 	load  func() (*tls.Certificate, error)
 }
 
-func (a caTrust) certificate() (*tls.Certificate, error) {
-	own, err := a.load()
+func (t caTrust) certificate() (*tls.Certificate, error) {
+	own, err := t.load()
 	switch {
 	case err != nil:
 		return nil, tlsError("this node's certificate cannot be read: %w", err)
@@ -39,8 +39,8 @@ func (a caTrust) certificate() (*tls.Certificate, error) {
 	}
 }
 
-func (a caTrust) check() error {
-	own, err := a.certificate()
+func (t caTrust) check() error {
+	own, err := t.certificate()
 	if err != nil {
 		return err
 	}
@@ -48,24 +48,24 @@ func (a caTrust) check() error {
 	if err != nil || len(chain) == 0 {
 		return tlsError("this node's certificate is malformed")
 	}
-	if err := a.checkChain(chain); err != nil {
+	if err := t.checkChain(chain); err != nil {
 		return tlsError("this node's certificate %.64q %w", chain[0].Subject, err)
 	}
 	return nil
 }
 
-func (a caTrust) verify(chain []*x509.Certificate) error {
+func (t caTrust) verify(chain []*x509.Certificate) error {
 	if chain[0].Issuer.CommonName == secretIssuer {
 		return tlsError("it has a cluster secret, and this node uses certificates instead; give all nodes the same")
 	}
-	if err := a.checkChain(chain); err != nil {
+	if err := t.checkChain(chain); err != nil {
 		return tlsError("its certificate %.64q %w", chain[0].Subject, err)
 	}
 	return nil
 }
 
-func (a caTrust) whyRefused() error {
-	if err := a.check(); err != nil {
+func (t caTrust) whyRefused() error {
+	if err := t.check(); err != nil {
 		return err
 	}
 	return tlsError("it refused this node's certificate: it trusts another CA or a cluster secret, or its clock is wrong")
@@ -73,7 +73,7 @@ func (a caTrust) whyRefused() error {
 
 // checkChain returns why chain is not a valid node certificate, or nil. The message is worded to
 // follow "the certificate".
-func (a caTrust) checkChain(chain []*x509.Certificate) error {
+func (t caTrust) checkChain(chain []*x509.Certificate) error {
 	intermediates := x509.NewCertPool()
 	for _, c := range chain[1:] {
 		intermediates.AddCert(c)
@@ -82,7 +82,7 @@ func (a caTrust) checkChain(chain []*x509.Certificate) error {
 		if !slices.Contains(chain[0].ExtKeyUsage, usage) {
 			return errors.New("is not a node certificate: it needs the extended key usages serverAuth and clientAuth")
 		}
-		options := x509.VerifyOptions{Roots: a.roots, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{usage}}
+		options := x509.VerifyOptions{Roots: t.roots, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{usage}}
 		if _, err := chain[0].Verify(options); err != nil {
 			return describeVerifyError(chain[0], err)
 		}

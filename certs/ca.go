@@ -65,11 +65,11 @@ func ReadCA(certFile, keyFile string) (*CA, error) {
 }
 
 // Expires returns when the CA expires, and with it every certificate that it has signed.
-func (a *CA) Expires() time.Time { return a.cert.NotAfter }
+func (c *CA) Expires() time.Time { return c.cert.NotAfter }
 
 // Node issues a certificate with which a node can both accept and open connections. It is valid for
 // hosts (DNS names or IP addresses), for loopback, and for name if that is a valid host name.
-func (a *CA) Node(name string, hosts []string, notAfter time.Time) (Pair, error) {
+func (c *CA) Node(name string, hosts []string, notAfter time.Time) (Pair, error) {
 	cert := template(name, notAfter)
 	cert.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 	hosts = append([]string{"localhost", "127.0.0.1", "::1"}, hosts...)
@@ -87,14 +87,14 @@ func (a *CA) Node(name string, hosts []string, notAfter time.Time) (Pair, error)
 			return Pair{}, fmt.Errorf("bad host %.80q: use a name in ASCII or an IP address, without scheme and port", host)
 		}
 	}
-	return issue(cert, a)
+	return issue(cert, c)
 }
 
 // Client issues a certificate that names a user. It cannot be used to serve or to join a cluster.
-func (a *CA) Client(user string, notAfter time.Time) (Pair, error) {
+func (c *CA) Client(user string, notAfter time.Time) (Pair, error) {
 	cert := template(user, notAfter)
 	cert.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
-	return issue(cert, a)
+	return issue(cert, c)
 }
 
 func parseCA(pair Pair) (*CA, error) {

@@ -150,38 +150,38 @@ func (cl *commandLine) completeOperand(o *completions) {
 	}
 }
 
-func (o *completions) add(words ...string) {
+func (c *completions) add(words ...string) {
 	for _, w := range words {
-		o.words = append(o.words, listItem{term: w})
+		c.words = append(c.words, listItem{term: w})
 	}
 }
 
-func (o *completions) addValues(flags []cli.Flag, name string) {
+func (c *completions) addValues(flags []cli.Flag, name string) {
 	if flag, ok := findFlag(flags, name).(cli.DocGenerationFlag); ok && flag.TakesValue() {
 		if shell.PlaceholderOf(flag) != "PATTERN" { // --read is also a flag of 'user add'
-			o.add(choicesOf(name)...)
+			c.add(choicesOf(name)...)
 		}
-		o.addKind(shell.PlaceholderOf(flag))
+		c.addKind(shell.PlaceholderOf(flag))
 	}
 }
 
 // addKind adds the candidates for a placeholder of the help, such as TABLE.
-func (o *completions) addKind(placeholder string) {
+func (c *completions) addKind(placeholder string) {
 	switch placeholder {
 	case "TABLE":
-		o.fromNode = shell.TableNames
+		c.fromNode = shell.TableNames
 	case "PLUGIN":
-		o.fromNode = shell.PluginNames
+		c.fromNode = shell.PluginNames
 	case "NODE":
-		o.fromNode = shell.MemberNames
+		c.fromNode = shell.MemberNames
 	case "FILE", "REPORT":
-		o.paths = "file"
+		c.paths = "file"
 	case "DIR", "DIRECTORY":
-		o.paths = "directory"
+		c.paths = "directory"
 	case "SHELL":
-		o.add(shells()...)
+		c.add(shells()...)
 	case "LANGUAGE":
-		o.add(project.Languages()...)
+		c.add(project.Languages()...)
 	}
 }
 

@@ -27,24 +27,24 @@ type CarriedState struct {
 	routes []string
 }
 
-// Cluster returns the name of the cluster that the data belongs to, or "" if l is nil.
-func (l *CarriedState) Cluster() string {
-	if l == nil {
+// Cluster returns the name of the cluster that the data belongs to, or "" if s is nil.
+func (s *CarriedState) Cluster() string {
+	if s == nil {
 		return ""
 	}
-	return l.cluster
+	return s.cluster
 }
 
-// Routes returns the route addresses of the other members, sorted. It returns nil if l is nil.
-func (l *CarriedState) Routes() []string {
-	if l == nil {
+// Routes returns the route addresses of the other members, sorted. It returns nil if s is nil.
+func (s *CarriedState) Routes() []string {
+	if s == nil {
 		return nil
 	}
-	l.store.mu.RLock()
-	defer l.store.mu.RUnlock()
-	out := slices.Clone(l.routes)
-	for _, m := range l.store.facts.Members {
-		if m.Actor != l.actor && m.Route != "" {
+	s.store.mu.RLock()
+	defer s.store.mu.RUnlock()
+	out := slices.Clone(s.routes)
+	for _, m := range s.store.facts.Members {
+		if m.Actor != s.actor && m.Route != "" {
 			out = append(out, m.Route)
 		}
 	}
@@ -53,9 +53,9 @@ func (l *CarriedState) Routes() []string {
 }
 
 // boot returns the startup state of the next incarnation.
-func (l *CarriedState) boot() boot {
-	b := l.before
-	b.hasReplicas, b.pulled, b.retirementsKnownUntil = true, newBoot().pulled, l.store.retirementsAppliedUntil()
+func (s *CarriedState) boot() boot {
+	b := s.before
+	b.hasReplicas, b.pulled, b.retirementsKnownUntil = true, newBoot().pulled, s.store.retirementsAppliedUntil()
 	return b
 }
 

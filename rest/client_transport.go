@@ -146,8 +146,8 @@ func (e *endpoint) withLogin(header http.Header) http.Header {
 // replayTransport lets an http.Client follow a redirect that the fast path received, without
 // sending the first request again.
 type replayTransport struct {
-	first   *http.Response // the redirect
-	next http.RoundTripper
+	first *http.Response // the redirect
+	next  http.RoundTripper
 }
 
 func (a *replayTransport) RoundTrip(r *http.Request) (*http.Response, error) {

@@ -121,24 +121,24 @@ func parseShortWritten(raw []byte) (r shortWritten, ok bool) {
 	return r, r.needsNoEscape() && string(r.appendTo(make([]byte, 0, 256))) == string(raw)
 }
 
-func (r shortWritten) needsNoEscape() bool { return needsNoEscape(r.key) && needsNoEscape(r.context) }
+func (w shortWritten) needsNoEscape() bool { return needsNoEscape(w.key) && needsNoEscape(w.context) }
 
-func (r shortWritten) encode() []byte {
-	return r.appendTo(make([]byte, 0, 64+len(r.key)+len(r.context)))
+func (w shortWritten) encode() []byte {
+	return w.appendTo(make([]byte, 0, 64+len(w.key)+len(w.context)))
 }
 
-func (r shortWritten) appendTo(b []byte) []byte {
-	b = strconv.AppendInt(append(b, beforeAcked...), int64(r.acked), 10)
-	for _, part := range []string{beforeKey, r.key, beforeContext, r.context, `"`} {
+func (w shortWritten) appendTo(b []byte) []byte {
+	b = strconv.AppendInt(append(b, beforeAcked...), int64(w.acked), 10)
+	for _, part := range []string{beforeKey, w.key, beforeContext, w.context, `"`} {
 		b = append(b, part...)
 	}
-	if r.replaced != 0 {
-		b = strconv.AppendInt(append(b, beforeReplaced...), int64(r.replaced), 10)
+	if w.replaced != 0 {
+		b = strconv.AppendInt(append(b, beforeReplaced...), int64(w.replaced), 10)
 	}
 	return append(b, afterFields...)
 }
 
-func (r shortWritten) written() WrittenJSON {
-	e := WrittenEntryJSON{KeyJSON: KeyJSON{Key: new(text(r.key))}, Context: r.context, Replaced: r.replaced}
-	return WrittenJSON{Acked: r.acked, Entries: []WrittenEntryJSON{e}}
+func (w shortWritten) written() WrittenJSON {
+	e := WrittenEntryJSON{KeyJSON: KeyJSON{Key: new(text(w.key))}, Context: w.context, Replaced: w.replaced}
+	return WrittenJSON{Acked: w.acked, Entries: []WrittenEntryJSON{e}}
 }

@@ -228,36 +228,36 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, conn *connection)
 	return t
 }
 
-func (s *Server) respond(t *responseWriter, r *http.Request) {
-	defer t.releaseReserved()
-	defer s.recoverPanic(t, r)
-	if t.conn.isOverLimit() {
-		t.Header().Set("Connection", "close")
+func (s *Server) respond(w *responseWriter, r *http.Request) {
+	defer w.releaseReserved()
+	defer s.recoverPanic(w, r)
+	if w.conn.isOverLimit() {
+		w.Header().Set("Connection", "close")
 	}
 	if err := s.origins.check(r); err != nil {
-		s.fail(t, err)
+		s.fail(w, err)
 		return
 	}
-	if s.origins.applyCORS(t, r) {
+	if s.origins.applyCORS(w, r) {
 		return
 	}
 	if table, key, ok := keyPathOf(r.URL); ok {
 		r.SetPathValue("table", table)
 		r.SetPathValue("key", key)
-		s.paths[keyPattern].ServeHTTP(t, r)
+		s.paths[keyPattern].ServeHTTP(w, r)
 		return
 	}
 	if table, ok := keyQueryPathOf(r.URL); ok { // the fast path reuses its request, which the mux would modify
 		r.SetPathValue("table", table)
 		r.SetPathValue("key", "")
-		s.paths[keyQueryPattern].ServeHTTP(t, r)
+		s.paths[keyQueryPattern].ServeHTTP(w, r)
 		return
 	}
-	s.mux.ServeHTTP(t, r)
+	s.mux.ServeHTTP(w, r)
 }
 
 // recoverPanic logs a panic of one request and turns it into an error response.
-func (s *Server) recoverPanic(t *responseWriter, r *http.Request) {
+func (s *Server) recoverPanic(w *responseWriter, r *http.Request) {
 	cause := recover()
 	switch cause {
 	case nil:
@@ -266,10 +266,10 @@ func (s *Server) recoverPanic(t *responseWriter, r *http.Request) {
 		panic(cause)
 	}
 	s.log.Error("request panicked", "method", r.Method, "path", r.URL.Path, "cause", fmt.Sprint(cause), "stack", string(debug.Stack()))
-	if t.wrote {
+	if w.wrote {
 		panic(http.ErrAbortHandler)
 	}
-	s.fail(t, ErrInternal)
+	s.fail(w, ErrInternal)
 }
 
 const (

@@ -20,37 +20,37 @@ var (
 
 // authorize authenticates the client, checks the route's right and runs the route. If a reload
 // revokes the right meanwhile, it cancels the request and closes the connection.
-func (s *Server) authorize(t *responseWriter, r *http.Request, rt route) error {
+func (s *Server) authorize(w *responseWriter, r *http.Request, rt route) error {
 	right, needsLogin := rt.need(r)
 	if !needsLogin {
-		return s.run(t, r, rt)
+		return s.run(w, r, rt)
 	}
-	if err := s.login(t, r); err != nil {
+	if err := s.login(w, r); err != nil {
 		return err
 	}
-	if err := t.user.Check(right); err != nil {
-		return rt.refused(t, r, err)
+	if err := w.user.Check(right); err != nil {
+		return rt.refused(w, r, err)
 	}
 	if s.config.Users == nil {
-		return s.run(t, r, rt)
+		return s.run(w, r, rt)
 	}
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
-	t.conn.bindToUser(t.user)
-	defer t.user.OnLoss(right, func(why error) {
+	w.conn.bindToUser(w.user)
+	defer w.user.OnLoss(right, func(why error) {
 		cancel(why)
-		t.conn.end()
-		t.shortenDeadline()
-		if t.body.isUnread() {
-			_ = t.body.Close()
-			_ = t.controller.SetReadDeadline(time.Now())
+		w.conn.end()
+		w.shortenDeadline()
+		if w.body.isUnread() {
+			_ = w.body.Close()
+			_ = w.controller.SetReadDeadline(time.Now())
 		}
 	})()
-	err := s.run(t, r.WithContext(ctx), rt)
+	err := s.run(w, r.WithContext(ctx), rt)
 	if err == nil || errors.Is(err, kv.ErrNotAcknowledged) { // never report an applied write as refused
 		return err
 	}
-	if why := context.Cause(ctx); isDenial(why) && (rt.stream || t.body.isUnread()) {
+	if why := context.Cause(ctx); isDenial(why) && (rt.stream || w.body.isUnread()) {
 		return why
 	}
 	return err
@@ -61,7 +61,7 @@ func isDenial(err error) bool {
 }
 
 // login authenticates the client and charges the request to the user's rate limit.
-func (s *Server) login(t *responseWriter, r *http.Request) (err error) {
+func (s *Server) login(w *responseWriter, r *http.Request) (err error) {
 	if s.config.RequireClientCert && !isCertified(r) {
 		return errNoCertificate
 	}
@@ -71,13 +71,13 @@ func (s *Server) login(t *responseWriter, r *http.Request) (err error) {
 			return err
 		}
 	}
-	if t.user, err = s.config.Users.Login(r.Context(), shown); err != nil {
+	if w.user, err = s.config.Users.Login(r.Context(), shown); err != nil {
 		if shown != (access.Credentials{From: shown.From}) {
 			s.clientLog.Warn("login refused", "from", shown.From, "error", err) // not the name, which may be a mistyped password
 		}
 		return err
 	}
-	return t.user.Count()
+	return w.user.Count()
 }
 
 func isCertified(r *http.Request) bool { return r.TLS != nil && len(r.TLS.VerifiedChains) > 0 }

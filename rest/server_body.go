@@ -99,22 +99,22 @@ func asBadRequest(err error) error {
 }
 
 // reserve charges memory to the request until it ends.
-func (t *responseWriter) reserve(size int) error {
-	s := t.server
-	if t.reserved+int64(size) > s.config.MaxBodyBytes {
+func (rw *responseWriter) reserve(size int) error {
+	s := rw.server
+	if rw.reserved+int64(size) > s.config.MaxBodyBytes {
 		return fmt.Errorf("%w: this one alone needs more than the %d bytes that are kept for request bodies", ErrRequestTooLarge, s.config.MaxBodyBytes)
 	}
 	if err := s.admission.ReserveBody(int64(size)); err != nil {
 		return err
 	}
-	t.reserved += int64(size)
+	rw.reserved += int64(size)
 	return nil
 }
 
 // releaseReserved returns all memory charged to the request.
-func (t *responseWriter) releaseReserved() {
-	t.server.admission.ReleaseBody(t.reserved)
-	t.reserved = 0
+func (rw *responseWriter) releaseReserved() {
+	rw.server.admission.ReleaseBody(rw.reserved)
+	rw.reserved = 0
 }
 
 // initialBufferBytes is the initial size of the buffer for a body. The buffer doubles as data
@@ -122,7 +122,7 @@ func (t *responseWriter) releaseReserved() {
 const initialBufferBytes = 4 << 10
 
 // readAll reads a body, reserving memory as it grows. announced is the Content-Length, or -1.
-func (t *responseWriter) readAll(r io.Reader, announced int64) ([]byte, error) {
+func (rw *responseWriter) readAll(r io.Reader, announced int64) ([]byte, error) {
 	var body []byte
 	for {
 		if len(body) == cap(body) {
@@ -130,7 +130,7 @@ func (t *responseWriter) readAll(r io.Reader, announced int64) ([]byte, error) {
 			if announced >= 0 {
 				size = min(size, max(int(announced), len(body))+1) // one extra byte for the read that returns EOF
 			}
-			if err := t.reserve(size - cap(body)); err != nil {
+			if err := rw.reserve(size - cap(body)); err != nil {
 				return nil, err
 			}
 			body = append(make([]byte, 0, size), body...)
@@ -194,15 +194,15 @@ func (b *requestBody) isUnread() bool { return b != nil && !b.ended.Load() }
 
 // drainBody discards what the handler has left of the body. If it does not reach the end, it aborts
 // the connection, because the remainder would be parsed as the next request.
-func (s *Server) drainBody(ctx context.Context, t *responseWriter) {
-	if !t.isFullDuplex || t.controller.Flush() != nil {
+func (s *Server) drainBody(ctx context.Context, w *responseWriter) {
+	if !w.isFullDuplex || w.controller.Flush() != nil {
 		return
 	}
-	_ = t.controller.SetReadDeadline(time.Now().Add(drainTimeout))
+	_ = w.controller.SetReadDeadline(time.Now().Add(drainTimeout))
 	ctx, cancel := s.untilClosing(ctx, func() {})
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { _ = t.controller.SetReadDeadline(time.Now()) })()
-	if _, err := io.CopyN(io.Discard, t.body.body, maxDrainBytes); !errors.Is(err, io.EOF) {
+	defer context.AfterFunc(ctx, func() { _ = w.controller.SetReadDeadline(time.Now()) })()
+	if _, err := io.CopyN(io.Discard, w.body.body, maxDrainBytes); !errors.Is(err, io.EOF) {
 		panic(http.ErrAbortHandler)
 	}
 }

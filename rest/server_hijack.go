@@ -64,15 +64,15 @@ type hijackHandler struct {
 
 var _ plain.Handler = (*hijackHandler)(nil)
 
-func (b *hijackHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	b.server.serve(w, r, b.conn)
+func (h *hijackHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	h.server.serve(w, r, h.conn)
 }
 
-func (b *hijackHandler) Takes(r *http.Request) bool { return b.server.isLocalKeyRequest(r) }
+func (h *hijackHandler) Takes(r *http.Request) bool { return h.server.isLocalKeyRequest(r) }
 
-func (b *hijackHandler) SetIdle(isIdle bool) { b.conn.setIdle(isIdle) }
+func (h *hijackHandler) SetIdle(isIdle bool) { h.conn.setIdle(isIdle) }
 
-func (b *hijackHandler) IsEnded() bool { return b.conn.isEnded.Load() }
+func (h *hijackHandler) IsEnded() bool { return h.conn.isEnded.Load() }
 
 // hijackedSet tracks the hijacked connections, which http.Server.Shutdown does not know about. It
 // is safe for concurrent use.
@@ -83,29 +83,29 @@ type hijackedSet struct {
 }
 
 // add adds a connection. It returns false if the server is closing.
-func (l *hijackedSet) add(b *hijackHandler) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !l.isEnded {
-		l.open[b] = make(chan struct{})
+func (s *hijackedSet) add(b *hijackHandler) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.isEnded {
+		s.open[b] = make(chan struct{})
 	}
-	return !l.isEnded
+	return !s.isEnded
 }
 
-func (l *hijackedSet) remove(b *hijackHandler) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	close(l.open[b])
-	delete(l.open, b)
+func (s *hijackedSet) remove(b *hijackHandler) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	close(s.open[b])
+	delete(s.open, b)
 }
 
 // end closes each connection as soon as it is idle. The returned function waits for that, and
 // closes the connections that are still busy when ctx is done.
-func (l *hijackedSet) end() (await func(ctx context.Context) error) {
-	l.mu.Lock()
-	l.isEnded = true
-	open := maps.Clone(l.open)
-	l.mu.Unlock()
+func (s *hijackedSet) end() (await func(ctx context.Context) error) {
+	s.mu.Lock()
+	s.isEnded = true
+	open := maps.Clone(s.open)
+	s.mu.Unlock()
 	for b := range open {
 		b.conn.end()
 	}

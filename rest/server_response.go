@@ -45,113 +45,113 @@ type responseWriter struct {
 //
 // A request without a body gets no read deadline. net/http keeps a read pending to detect a
 // disconnect, and its timeout would cancel the request.
-func (t *responseWriter) begin(r *http.Request) *http.Request {
-	if _, hasArrived := t.ResponseWriter.(*plain.Writer); hasArrived {
+func (rw *responseWriter) begin(r *http.Request) *http.Request {
+	if _, hasArrived := rw.ResponseWriter.(*plain.Writer); hasArrived {
 		return r
 	}
-	deadline := time.Now().Add(t.timeout)
-	_ = t.controller.SetWriteDeadline(deadline)
-	t.isBodiless = r.Method == http.MethodHead
+	deadline := time.Now().Add(rw.timeout)
+	_ = rw.controller.SetWriteDeadline(deadline)
+	rw.isBodiless = r.Method == http.MethodHead
 	if r.Body == nil || r.Body == http.NoBody {
 		return r
 	}
-	_ = t.controller.SetReadDeadline(deadline)
+	_ = rw.controller.SetReadDeadline(deadline)
 	if r.ProtoMajor > 1 {
 		return r // an HTTP/2 stream can be reset without draining it
 	}
-	t.body = &requestBody{body: r.Body}
+	rw.body = &requestBody{body: r.Body}
 	r = r.WithContext(r.Context())
-	r.Body = t.body
+	r.Body = rw.body
 	return r
 }
 
 // store returns the store as the authenticated user sees it. Before the login it refuses everything.
-func (t *responseWriter) store() gateway.View { return t.server.gateway.As(t.user) }
+func (rw *responseWriter) store() gateway.View { return rw.server.gateway.As(rw.user) }
 
 // beginStream prepares a long response. It lifts the read deadline, for the reason given at begin,
 // and shortens the write timeout so that a stalled client is disconnected soon.
-func (t *responseWriter) beginStream() {
-	t.timeout = min(t.timeout, streamWriteTimeout)
-	_ = t.controller.SetReadDeadline(time.Time{})
+func (rw *responseWriter) beginStream() {
+	rw.timeout = min(rw.timeout, streamWriteTimeout)
+	_ = rw.controller.SetReadDeadline(time.Time{})
 }
 
 // extendDeadline sets the deadline for the next write.
-func (t *responseWriter) extendDeadline() {
-	_ = t.controller.SetWriteDeadline(time.Now().Add(t.timeout))
-	if t.isEnding.Load() { // checked last, since shortenDeadline may run concurrently
-		_ = t.controller.SetWriteDeadline(time.Now().Add(finalWriteTimeout))
+func (rw *responseWriter) extendDeadline() {
+	_ = rw.controller.SetWriteDeadline(time.Now().Add(rw.timeout))
+	if rw.isEnding.Load() { // checked last, since shortenDeadline may run concurrently
+		_ = rw.controller.SetWriteDeadline(time.Now().Add(finalWriteTimeout))
 	}
 }
 
 // shortenDeadline leaves the client only finalWriteTimeout for each remaining write. It may be
 // called from another goroutine.
-func (t *responseWriter) shortenDeadline() {
-	t.isEnding.Store(true)
-	_ = t.controller.SetWriteDeadline(time.Now().Add(finalWriteTimeout))
+func (rw *responseWriter) shortenDeadline() {
+	rw.isEnding.Store(true)
+	_ = rw.controller.SetWriteDeadline(time.Now().Add(finalWriteTimeout))
 }
 
 // allowLongBody applies the timeout to each read instead of the whole body, and lifts it at the end
 // of the body so that the handler may take as long as it needs.
-func (t *responseWriter) allowLongBody() {
-	if t.body == nil {
-		_ = t.controller.SetReadDeadline(time.Time{})
+func (rw *responseWriter) allowLongBody() {
+	if rw.body == nil {
+		_ = rw.controller.SetReadDeadline(time.Time{})
 		return
 	}
-	t.body.extend = func(hasEnded bool) {
+	rw.body.extend = func(hasEnded bool) {
 		var deadline time.Time
 		if !hasEnded {
-			deadline = time.Now().Add(t.timeout)
+			deadline = time.Now().Add(rw.timeout)
 		}
-		_ = t.controller.SetReadDeadline(deadline)
+		_ = rw.controller.SetReadDeadline(deadline)
 	}
 }
 
 // setHeader is Header().Set for a name in canonical form. On the fast path it avoids allocating a
 // map.
-func (t *responseWriter) setHeader(name, value string) {
-	if w, ok := t.ResponseWriter.(*plain.Writer); ok {
+func (rw *responseWriter) setHeader(name, value string) {
+	if w, ok := rw.ResponseWriter.(*plain.Writer); ok {
 		w.Set(name, value)
 		return
 	}
-	t.Header()[name] = []string{value}
+	rw.Header()[name] = []string{value}
 }
 
 // isComplete reports whether net/http has nothing left to read of the request or to add to the
 // response.
-func (t *responseWriter) isComplete() bool { return t.wrote && !t.body.isUnread() && t.hasLength() }
+func (rw *responseWriter) isComplete() bool { return rw.wrote && !rw.body.isUnread() && rw.hasLength() }
 
-func (t *responseWriter) hasLength() bool {
-	return t.isBodiless || t.Header().Get("Content-Length") != ""
+func (rw *responseWriter) hasLength() bool {
+	return rw.isBodiless || rw.Header().Get("Content-Length") != ""
 }
 
-func (t *responseWriter) WriteHeader(status int) {
+func (rw *responseWriter) WriteHeader(status int) {
 	if status >= http.StatusOK {
-		t.isBodiless = t.isBodiless || status == http.StatusNoContent || status == http.StatusNotModified
-		t.beginResponse()
+		rw.isBodiless = rw.isBodiless || status == http.StatusNoContent || status == http.StatusNotModified
+		rw.beginResponse()
 	}
-	t.extendDeadline() // the handler may have outlasted the initial deadline
-	t.ResponseWriter.WriteHeader(status)
+	rw.extendDeadline() // the handler may have outlasted the initial deadline
+	rw.ResponseWriter.WriteHeader(status)
 }
 
 // beginResponse marks the response as started, and lets it be sent before the whole body has
 // arrived.
-func (t *responseWriter) beginResponse() {
-	if t.wrote {
+func (rw *responseWriter) beginResponse() {
+	if rw.wrote {
 		return
 	}
-	t.wrote = true
-	if t.body.isUnread() && t.hasLength() {
-		t.isFullDuplex = t.controller.EnableFullDuplex() == nil
+	rw.wrote = true
+	if rw.body.isUnread() && rw.hasLength() {
+		rw.isFullDuplex = rw.controller.EnableFullDuplex() == nil
 	}
 }
 
 // Write writes p in chunks, each with a deadline of its own.
-func (t *responseWriter) Write(p []byte) (int, error) {
-	t.beginResponse()
+func (rw *responseWriter) Write(p []byte) (int, error) {
+	rw.beginResponse()
 	written := 0
 	for {
-		t.extendDeadline()
-		n, err := t.ResponseWriter.Write(p[written:min(len(p), written+writeChunkBytes)])
+		rw.extendDeadline()
+		n, err := rw.ResponseWriter.Write(p[written:min(len(p), written+writeChunkBytes)])
 		written += n
 		if err != nil || written == len(p) {
 			return written, err
@@ -160,12 +160,12 @@ func (t *responseWriter) Write(p []byte) (int, error) {
 }
 
 // Unwrap returns the underlying writer for http.ResponseController.
-func (t *responseWriter) Unwrap() http.ResponseWriter { return t.ResponseWriter }
+func (rw *responseWriter) Unwrap() http.ResponseWriter { return rw.ResponseWriter }
 
 // fail sends an error response. If the response has already started it aborts the connection, so
 // that the client does not mistake the output for a complete one.
-func (s *Server) fail(t *responseWriter, err error) {
-	if t.wrote {
+func (s *Server) fail(w *responseWriter, err error) {
+	if w.wrote {
 		panic(http.ErrAbortHandler)
 	}
 	p := ProblemOf(err)
@@ -173,18 +173,18 @@ func (s *Server) fail(t *responseWriter, err error) {
 		s.log.Error("request failed", "error", err)
 	}
 	if p.Status == http.StatusServiceUnavailable {
-		t.setHeader("Retry-After", "1")
+		w.setHeader("Retry-After", "1")
 	}
-	s.noteDenial(t.Header(), err)
+	s.noteDenial(w.Header(), err)
 	body, encodeErr := encodeJSON(newErrorJSON(err))
 	if encodeErr != nil {
 		panic(http.ErrAbortHandler)
 	}
-	t.setHeader("Content-Type", "application/json")
-	t.setHeader("X-Content-Type-Options", "nosniff")
-	t.setHeader("Content-Length", strconv.Itoa(len(body)))
-	t.WriteHeader(p.Status)
-	if _, writeErr := t.Write(body); writeErr != nil {
+	w.setHeader("Content-Type", "application/json")
+	w.setHeader("X-Content-Type-Options", "nosniff")
+	w.setHeader("Content-Length", strconv.Itoa(len(body)))
+	w.WriteHeader(p.Status)
+	if _, writeErr := w.Write(body); writeErr != nil {
 		s.log.Debug("error not delivered", "error", writeErr)
 	}
 }

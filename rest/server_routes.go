@@ -200,17 +200,17 @@ func (s *Server) registerNode() {
 	}
 }
 
-func (m resource) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (res resource) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	t, ok := w.(*responseWriter)
 	if !ok {
 		panic("rest: the writer is not the server's")
 	}
-	if err := m.serve(t, r); err != nil {
-		m.server.fail(t, err)
+	if err := res.serve(t, r); err != nil {
+		res.server.fail(t, err)
 	}
 }
 
-func (m resource) serve(t *responseWriter, r *http.Request) error {
+func (res resource) serve(t *responseWriter, r *http.Request) error {
 	method := r.Method
 	if method == http.MethodHead {
 		method = http.MethodGet
@@ -218,39 +218,39 @@ func (m resource) serve(t *responseWriter, r *http.Request) error {
 	if method == http.MethodGet {
 		t.setHeader("Cache-Control", "no-cache") // caches must revalidate, since any node may change the data
 	}
-	rt, ok := m.routes[method]
+	rt, ok := res.routes[method]
 	if !ok {
-		return m.refuse(t, r)
+		return res.refuse(t, r)
 	}
-	return m.server.authorize(t, r, rt)
+	return res.server.authorize(t, r, rt)
 }
 
 // run validates, admits and serves a request that is authorized.
-func (s *Server) run(t *responseWriter, r *http.Request, rt route) (err error) {
+func (s *Server) run(w *responseWriter, r *http.Request, rt route) (err error) {
 	if err := rt.check(r); err != nil {
-		return rt.refused(t, r, err)
+		return rt.refused(w, r, err)
 	}
-	slot, err := s.admit(t.conn, rt)
+	slot, err := s.admit(w.conn, rt)
 	if err != nil {
 		return err
 	}
 	defer slot.Release()
 	if rt.stream {
-		t.beginStream()
-		t.setHeader("X-Accel-Buffering", "no") // or nginx buffers the stream
-		ctx, cancel := s.untilClosing(r.Context(), t.shortenDeadline)
+		w.beginStream()
+		w.setHeader("X-Accel-Buffering", "no") // or nginx buffers the stream
+		ctx, cancel := s.untilClosing(r.Context(), w.shortenDeadline)
 		defer cancel()
 		r = r.WithContext(ctx)
 		defer func() {
-			if t.isEnding.Load() && errors.Is(err, context.Canceled) {
+			if w.isEnding.Load() && errors.Is(err, context.Canceled) {
 				err = kv.ErrClosed // the server canceled the request, not the client
 			}
 		}()
 	}
 	if rt.large {
-		t.allowLongBody()
+		w.allowLongBody()
 	}
-	return fromGateway(s.dispatch(t, r, rt))
+	return fromGateway(s.dispatch(w, r, rt))
 }
 
 // refused tells the route that a request will not reach its handler, and returns the reason.
@@ -270,24 +270,24 @@ func (rt route) check(r *http.Request) error {
 }
 
 // dispatch calls the route's handler, or forwards the request if this node is not ready.
-func (s *Server) dispatch(t *responseWriter, r *http.Request, rt route) (err error) {
+func (s *Server) dispatch(w *responseWriter, r *http.Request, rt route) (err error) {
 	if !rt.local && s.needsCallOptions(r) {
-		if r, err = applyCallOptions(t, r); err != nil {
+		if r, err = applyCallOptions(w, r); err != nil {
 			return err
 		}
 	}
 	if !rt.local && !s.gateway.Ready() {
-		return s.forward(t, r, rt)
+		return s.forward(w, r, rt)
 	}
-	return rt.handle(t, r)
+	return rt.handle(w, r)
 }
 
-func (m resource) refuse(t *responseWriter, r *http.Request) error {
-	if len(m.routes) == 0 {
+func (res resource) refuse(t *responseWriter, r *http.Request) error {
+	if len(res.routes) == 0 {
 		return fmt.Errorf("%w (asked for %s)", ErrNoResource, r.URL.Path)
 	}
-	allowed := slices.Collect(maps.Keys(m.routes))
-	if _, ok := m.routes[http.MethodGet]; ok {
+	allowed := slices.Collect(maps.Keys(res.routes))
+	if _, ok := res.routes[http.MethodGet]; ok {
 		allowed = append(allowed, http.MethodHead)
 	}
 	t.Header().Set("Allow", strings.Join(slices.Sorted(slices.Values(allowed)), ", "))

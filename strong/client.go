@@ -64,16 +64,16 @@ func (c Client) WriteByGuess(ctx context.Context, prepare func(*shard.View) (sha
 	return version, e.last.Verdict != shard.Stale, err
 }
 
-func (e *operation) write(ctx context.Context, conditions []shard.Read, writes []shard.Write) (shard.Version, error) {
+func (o *operation) write(ctx context.Context, conditions []shard.Read, writes []shard.Write) (shard.Version, error) {
 	for {
-		err := e.request(ctx, shard.Request{Reads: conditions, Writes: writes})
+		err := o.request(ctx, shard.Request{Reads: conditions, Writes: writes})
 		if err == nil {
-			return e.last.Version, nil
+			return o.last.Version, nil
 		}
-		if e.last.Verdict != shard.Blocked {
+		if o.last.Verdict != shard.Blocked {
 			return 0, err
 		}
-		if err := e.awaitUnlock(ctx); err != nil {
+		if err := o.awaitUnlock(ctx); err != nil {
 			return 0, err
 		}
 	}
@@ -141,31 +141,31 @@ func timeoutOf(ctx context.Context) time.Duration {
 	return DefaultTimeout
 }
 
-func (e *operation) remaining() time.Duration { return e.deadline - e.Node.Now() }
+func (o *operation) remaining() time.Duration { return o.deadline - o.Node.Now() }
 
-func (e *operation) call(ctx context.Context, call Call) Reply {
-	if call.Shard, call.Timeout = e.Shard, e.remaining(); call.Timeout <= 0 {
+func (o *operation) call(ctx context.Context, call Call) Reply {
+	if call.Shard, call.Timeout = o.Shard, o.remaining(); call.Timeout <= 0 {
 		return Reply{Err: context.DeadlineExceeded}
 	}
-	reply := e.Node.Call(ctx, call)
+	reply := o.Node.Call(ctx, call)
 	if reply.View != nil {
-		e.time = reply.Time
+		o.time = reply.Time
 	}
 	return reply
 }
 
 // request submits r and turns its verdict into an error, which is nil for Done.
-func (e *operation) request(ctx context.Context, r shard.Request) error {
-	r.Owner = e.owner
-	reply := e.call(ctx, Call{Request: &r})
-	e.last, e.owner = reply.Answer, max(e.owner, reply.Answer.Owner)
+func (o *operation) request(ctx context.Context, r shard.Request) error {
+	r.Owner = o.owner
+	reply := o.call(ctx, Call{Request: &r})
+	o.last, o.owner = reply.Answer, max(o.owner, reply.Answer.Owner)
 	switch reply.Answer.Verdict {
 	case shard.Stale:
 		return kv.ErrConflict
 	case shard.Blocked, shard.LocksLost:
 		return ErrLocked
 	case shard.Misplaced:
-		return fmt.Errorf("%w: a key does not belong to shard %d", shard.ErrBadRequest, e.Shard)
+		return fmt.Errorf("%w: a key does not belong to shard %d", shard.ErrBadRequest, o.Shard)
 	case shard.Done:
 	}
 	return reply.Err
@@ -173,11 +173,11 @@ func (e *operation) request(ctx context.Context, r shard.Request) error {
 
 // awaitUnlock waits until the transaction that blocked the latest request, if any, has released its
 // locks.
-func (e *operation) awaitUnlock(ctx context.Context) error {
-	if e.last.Blocker == 0 {
+func (o *operation) awaitUnlock(ctx context.Context) error {
+	if o.last.Blocker == 0 {
 		return nil
 	}
-	reply := e.call(ctx, Call{Read: Read{Local: true, Unmarked: e.last.Blocker}})
+	reply := o.call(ctx, Call{Read: Read{Local: true, Unmarked: o.last.Blocker}})
 	switch {
 	case reply.Err == nil:
 		reply.View.Close()

@@ -425,28 +425,28 @@ type viewCache struct {
 }
 
 // set replaces the cached reply and closes the previous view.
-func (s *viewCache) set(r Reply, now time.Duration) {
-	s.mu.Lock()
-	before := s.reply.View
-	s.reply, s.since = r, now
-	s.mu.Unlock()
+func (c *viewCache) set(r Reply, now time.Duration) {
+	c.mu.Lock()
+	before := c.reply.View
+	c.reply, c.since = r, now
+	c.mu.Unlock()
 	if before != nil {
 		before.Close()
 	}
 }
 
 // isOutdated reports whether a view is cached that is not at version v, or is at least a tick old.
-func (s *viewCache) isOutdated(v shard.Version, now time.Duration) bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.reply.View != nil && (s.reply.View.Version() != v || now-s.since >= shard.TickInterval)
+func (c *viewCache) isOutdated(v shard.Version, now time.Duration) bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.reply.View != nil && (c.reply.View.Version() != v || now-c.since >= shard.TickInterval)
 }
 
 // get returns a reply for an optimistic read, if the cached one is recent enough.
-func (s *viewCache) get(now time.Duration) (Reply, bool) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	r, age := s.reply, max(now-s.since, 0)
+func (c *viewCache) get(now time.Duration) (Reply, bool) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	r, age := c.reply, max(now-c.since, 0)
 	if r.View == nil || age >= shard.TickInterval || r.Staleness == NeverConfirmed {
 		return Reply{}, false
 	}

@@ -60,11 +60,11 @@ func (d *readBatcher) join() (p *readBatch, isFirst bool) {
 }
 
 // closeToNewReads makes later reads start a new batch.
-func (p *readBatch) closeToNewReads() {
-	p.batcher.mu.Lock()
-	defer p.batcher.mu.Unlock()
-	if p.batcher.open == p {
-		p.batcher.open = nil
+func (b *readBatch) closeToNewReads() {
+	b.batcher.mu.Lock()
+	defer b.batcher.mu.Unlock()
+	if b.batcher.open == b {
+		b.batcher.open = nil
 	}
 }
 
@@ -82,41 +82,41 @@ func (x batchCall) applyTo(c *Core) {
 }
 
 // finish passes the reply to the waiters, which count as resuming from then on.
-func (p *readBatch) finish(r Reply, cs *callers) {
-	p.closeToNewReads()
-	p.batcher.mu.Lock()
-	p.isFinished = true
-	p.batcher.mu.Unlock()
-	for i := 0; i < p.numWaiters && r.View != nil; i++ {
+func (b *readBatch) finish(r Reply, cs *callers) {
+	b.closeToNewReads()
+	b.batcher.mu.Lock()
+	b.isFinished = true
+	b.batcher.mu.Unlock()
+	for i := 0; i < b.numWaiters && r.View != nil; i++ {
 		r.View.Share()
 	}
-	cs.resuming.Add(int64(p.numWaiters))
-	p.reply = r
-	close(p.done)
+	cs.resuming.Add(int64(b.numWaiters))
+	b.reply = r
+	close(b.done)
 }
 
 // await blocks a waiter until the batch is finished. The reply has no view if the batch's call
 // failed or the context is done.
-func (p *readBatch) await(ctx context.Context, cs *callers) Reply {
+func (b *readBatch) await(ctx context.Context, cs *callers) Reply {
 	select {
-	case <-p.done:
+	case <-b.done:
 	case <-ctx.Done():
-		if p.leave() {
+		if b.leave() {
 			return Reply{}
 		}
-		<-p.done
+		<-b.done
 	}
 	cs.resume()
-	return p.reply
+	return b.reply
 }
 
 // leave removes a waiter from the batch. It returns false if it is too late, and the waiter already
 // holds a reference to the view.
-func (p *readBatch) leave() bool {
-	p.batcher.mu.Lock()
-	defer p.batcher.mu.Unlock()
-	if !p.isFinished {
-		p.numWaiters--
+func (b *readBatch) leave() bool {
+	b.batcher.mu.Lock()
+	defer b.batcher.mu.Unlock()
+	if !b.isFinished {
+		b.numWaiters--
 	}
-	return !p.isFinished
+	return !b.isFinished
 }

@@ -145,8 +145,8 @@ func (t *transaction) view(ctx context.Context) (*shard.View, error) {
 }
 
 // recentView returns a view of the local replica, if it is fresh enough for an optimistic read.
-func (e *operation) recentView(ctx context.Context) (*shard.View, error) {
-	reply := e.call(ctx, Call{Read: Read{Local: true}, IsGuess: true})
+func (o *operation) recentView(ctx context.Context) (*shard.View, error) {
+	reply := o.call(ctx, Call{Read: Read{Local: true}, IsGuess: true})
 	if reply.View != nil && reply.Staleness > maxOptimisticStaleness {
 		reply.View.Close()
 		return nil, errUnconfirmed

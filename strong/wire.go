@@ -118,33 +118,33 @@ func (s *payloadPool) put(f Frame) {
 	}
 }
 
-func (p *outbox) addMessage(e *shard.Envelope) {
+func (o *outbox) addMessage(e *shard.Envelope) {
 	lane := LaneQuick
 	if e.Message.IsBulk() {
 		lane = LaneBulk
 	}
-	p.add(e.To, lane, &part{message: e.Message})
+	o.add(e.To, lane, &part{message: e.Message})
 }
 
-func (p *outbox) add(to shard.Address, lane int, next *part) {
-	f := p.open(to, lane)
+func (o *outbox) add(to shard.Address, lane int, next *part) {
+	f := o.open(to, lane)
 	f.Payload = codec.Append(f.Payload, next.code)
 }
 
-func (p *outbox) open(to shard.Address, lane int) *Frame {
-	for i := range p.frames {
-		if f := &p.frames[i]; p.disks[i] == to.Disc && f.To == to.Node && f.Lane == lane && len(f.Payload) < frameBytes {
+func (o *outbox) open(to shard.Address, lane int) *Frame {
+	for i := range o.frames {
+		if f := &o.frames[i]; o.disks[i] == to.Disc && f.To == to.Node && f.Lane == lane && len(f.Payload) < frameBytes {
 			return f
 		}
 	}
-	head := frame{from: p.from, toDisk: to.Disc}
-	p.frames = append(p.frames, Frame{to.Node, lane, codec.Append(p.pool.get(lane), head.codeHead)})
-	p.disks = append(p.disks, to.Disc)
-	return &p.frames[len(p.frames)-1]
+	head := frame{from: o.from, toDisk: to.Disc}
+	o.frames = append(o.frames, Frame{to.Node, lane, codec.Append(o.pool.get(lane), head.codeHead)})
+	o.disks = append(o.disks, to.Disc)
+	return &o.frames[len(o.frames)-1]
 }
 
-func (p *outbox) take() []Frame {
-	frames := p.frames
-	p.frames, p.disks = p.frames[:0], p.disks[:0]
+func (o *outbox) take() []Frame {
+	frames := o.frames
+	o.frames, o.disks = o.frames[:0], o.disks[:0]
 	return frames
 }

@@ -65,71 +65,71 @@ func New(cfg Config) *Network {
 
 // Join adds a node, replacing any with the same ID. Frames are addressed by ID. Cuts refer to the
 // name, so they also apply to later incarnations.
-func (m *Network) Join(name, id string) *Node {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	node := &Node{net: m, name: name, id: id, done: make(chan struct{}), boxes: make(map[string]*Box)}
-	m.nodes[id] = node
+func (n *Network) Join(name, id string) *Node {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	node := &Node{net: n, name: name, id: id, done: make(chan struct{}), boxes: make(map[string]*Box)}
+	n.nodes[id] = node
 	return node
 }
 
 // forgetLocked drops a node that has left, and its flows.
-func (m *Network) forgetLocked(id string) {
-	delete(m.nodes, id)
-	maps.DeleteFunc(m.flows, func(f flow, _ time.Time) bool { return f.from == id || f.to == id })
+func (n *Network) forgetLocked(id string) {
+	delete(n.nodes, id)
+	maps.DeleteFunc(n.flows, func(f flow, _ time.Time) bool { return f.from == id || f.to == id })
 }
 
 // SetFaults replaces the faults. Frames in flight are not affected.
-func (m *Network) SetFaults(faults Faults) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.faults = faults
+func (n *Network) SetFaults(faults Faults) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.faults = faults
 }
 
 // Cut splits the network: frames between nodes of different groups are lost, including those in
 // flight. Nodes in the same group or in no group are unaffected, and earlier cuts remain.
-func (m *Network) Cut(groups ...[]string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+func (n *Network) Cut(groups ...[]string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	for _, pair := range links.Between(groups) {
-		m.cut[pair] = true
-		m.cut[pair.Reversed()] = true
+		n.cut[pair] = true
+		n.cut[pair.Reversed()] = true
 	}
 }
 
 // CutLink loses frames from one node to another, in that direction only.
-func (m *Network) CutLink(from, to string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.cut[links.Pair{From: from, To: to}] = true
+func (n *Network) CutLink(from, to string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.cut[links.Pair{From: from, To: to}] = true
 }
 
 // Heal undoes every Cut and CutLink. Faults stay.
-func (m *Network) Heal() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	clear(m.cut)
+func (n *Network) Heal() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	clear(n.cut)
 }
 
 // sendLocked sends a copy of frame to the named mailbox of another node, subject to cuts and
 // faults.
-func (m *Network) sendLocked(from, to *Node, name string, frame []byte) {
+func (n *Network) sendLocked(from, to *Node, name string, frame []byte) {
 	box := to.boxes[name]
 	if box == nil {
 		return // it is not open there
 	}
-	if m.cut[links.Pair{From: from.name, To: to.name}] || m.rand.Float64() < m.faults.Drop {
+	if n.cut[links.Pair{From: from.name, To: to.name}] || n.rand.Float64() < n.faults.Drop {
 		return
 	}
 	copies := 1
-	if m.rand.Float64() < m.faults.Duplicate {
+	if n.rand.Float64() < n.faults.Duplicate {
 		copies = 2
 	}
 	for range copies {
-		m.seq++
+		n.seq++
 		box.pushLocked(packet{
-			due:  m.dueLocked(flow{from: from.id, to: to.id, box: name}),
-			seq:  m.seq,
+			due:  n.dueLocked(flow{from: from.id, to: to.id, box: name}),
+			seq:  n.seq,
 			from: from.name,
 			raw:  slices.Clone(frame),
 		})
@@ -137,26 +137,26 @@ func (m *Network) sendLocked(from, to *Node, name string, frame []byte) {
 }
 
 // dueLocked returns when the next frame of f arrives.
-func (m *Network) dueLocked(f flow) time.Time {
-	due := time.Now().Add(m.faults.Delay + m.upToLocked(m.faults.Jitter))
-	if m.rand.Float64() < m.faults.Reorder {
-		by := m.faults.ReorderBy
+func (n *Network) dueLocked(f flow) time.Time {
+	due := time.Now().Add(n.faults.Delay + n.upToLocked(n.faults.Jitter))
+	if n.rand.Float64() < n.faults.Reorder {
+		by := n.faults.ReorderBy
 		if by == 0 {
 			by = 10 * time.Millisecond
 		}
-		return due.Add(m.upToLocked(by)) // later frames do not wait for this one
+		return due.Add(n.upToLocked(by)) // later frames do not wait for this one
 	}
-	if last := m.flows[f]; due.Before(last) {
+	if last := n.flows[f]; due.Before(last) {
 		due = last
 	}
-	m.flows[f] = due
+	n.flows[f] = due
 	return due
 }
 
 // upToLocked returns a random duration from 0 to limit.
-func (m *Network) upToLocked(limit time.Duration) time.Duration {
+func (n *Network) upToLocked(limit time.Duration) time.Duration {
 	if limit <= 0 {
 		return 0
 	}
-	return time.Duration(m.rand.Int64N(int64(limit) + 1))
+	return time.Duration(n.rand.Int64N(int64(limit) + 1))
 }

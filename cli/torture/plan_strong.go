@@ -41,49 +41,49 @@ func newStrongPlanner(p planner) *strongPlanner {
 
 // next draws an episode. It has at most one lost disk, and its checkpoint waits until that node is
 // a voter again.
-func (d *strongPlanner) next() episode {
-	group, _ := d.losses.take(d.rand)
+func (p *strongPlanner) next() episode {
+	group, _ := p.losses.take(p.rand)
 	slots := max(1, len(group))
 	if slices.Contains(group, LostDisk) {
 		slots = replacementSlots
 	}
 	lanes := make([][]action, 3)
 	for i := range slots {
-		for lane, actions := range [][]action{d.loss(group[min(i, len(group)):]), d.cut(), d.stall()} {
+		for lane, actions := range [][]action{p.loss(group[min(i, len(group)):]), p.cut(), p.stall()} {
 			for _, a := range actions {
 				a.at += time.Duration(i) * slot
-				a.isAimed = a.fault != Power && d.rand.Float64() < aimChance
+				a.isAimed = a.fault != Power && p.rand.Float64() < aimChance
 				lanes[lane] = append(lanes[lane], a)
 			}
 		}
 	}
-	if slots == replacementSlots && len(lanes[1]) > 0 && d.rand.IntN(2) == 0 {
+	if slots == replacementSlots && len(lanes[1]) > 0 && p.rand.IntN(2) == 0 {
 		lanes[1] = prolonged(lanes[1])
 	}
 	return episode{lasts: time.Duration(slots) * slot, lanes: slices.DeleteFunc(lanes, func(lane []action) bool { return lane == nil })}
 }
 
 // loss draws the first failure of a group.
-func (d *strongPlanner) loss(group []Fault) []action {
+func (p *strongPlanner) loss(group []Fault) []action {
 	switch {
 	case len(group) == 0:
 		return nil
 	case group[0] == Power:
-		return d.power(slot / 2)
+		return p.power(slot / 2)
 	default:
-		return []action{{fault: group[0], at: d.upTo(slot / 2), lasts: d.upTo(2 * pause), nodes: []int{d.rand.IntN(d.nodes)}}}
+		return []action{{fault: group[0], at: p.upTo(slot / 2), lasts: p.upTo(2 * pause), nodes: []int{p.rand.IntN(p.nodes)}}}
 	}
 }
 
-func (d *strongPlanner) cut() []action {
-	if d.rand.Float64() >= 0.8 {
+func (p *strongPlanner) cut() []action {
+	if p.rand.Float64() >= 0.8 {
 		return nil
 	}
-	fault, ok := d.cuts.take(d.rand)
+	fault, ok := p.cuts.take(p.rand)
 	if !ok {
 		return nil
 	}
-	a := d.networkFault(fault, slot)
+	a := p.networkFault(fault, slot)
 	a.lasts = min(max(a.lasts, pause), slot-a.at)
 	return []action{a}
 }
@@ -98,11 +98,11 @@ func prolonged(lane []action) []action {
 
 // stall draws a suspension. These are rarer than other faults, because combined with one they
 // usually leave no majority.
-func (d *strongPlanner) stall() []action {
-	if d.rand.Float64() >= 0.4 || !slices.Contains(d.faults, Stop) {
+func (p *strongPlanner) stall() []action {
+	if p.rand.Float64() >= 0.4 || !slices.Contains(p.faults, Stop) {
 		return nil
 	}
-	return []action{{fault: Stop, at: d.upTo(slot - 2*pause), lasts: pause + d.upTo(pause), nodes: []int{d.rand.IntN(d.nodes)}}}
+	return []action{{fault: Stop, at: p.upTo(slot - 2*pause), lasts: pause + p.upTo(pause), nodes: []int{p.rand.IntN(p.nodes)}}}
 }
 
 // shuffleBag returns all its items in random order, and then reshuffles.

@@ -40,28 +40,28 @@ func HandlersOf(c record.Codec, versions []replica.Version, tableEpoch uint64) (
 }
 
 // withEarlier appends r to Earlier, unless it is already there or runs the active module.
-func (e Handlers) withEarlier(r Handler) Handlers {
-	if r.SameModule(e.Active) || slices.Contains(e.Earlier, r) {
-		return e
+func (h Handlers) withEarlier(r Handler) Handlers {
+	if r.SameModule(h.Active) || slices.Contains(h.Earlier, r) {
+		return h
 	}
-	earlier := append(slices.Clone(e.Earlier), r)
-	return Handlers{Active: e.Active, Earlier: earlier[max(0, len(earlier)-maxEarlier):]}
+	earlier := append(slices.Clone(h.Earlier), r)
+	return Handlers{Active: h.Active, Earlier: earlier[max(0, len(earlier)-maxEarlier):]}
 }
 
 // SameModule reports whether two records run the same module.
-func (r Handler) SameModule(as Handler) bool {
-	return r.Plugin == as.Plugin && r.SHA256 == as.SHA256
+func (h Handler) SameModule(as Handler) bool {
+	return h.Plugin == as.Plugin && h.SHA256 == as.SHA256
 }
 
 // SameActivation reports whether two records describe the same activation, ignoring later changes
 // to the module's limits and metering.
-func (r Handler) SameActivation(as Handler) bool {
-	r.Limits, r.Rewriter = as.Limits, as.Rewriter
-	return r == as
+func (h Handler) SameActivation(as Handler) bool {
+	h.Limits, h.Rewriter = as.Limits, as.Rewriter
+	return h == as
 }
 
 // Runs reports whether the record runs the module p.
-func (r Handler) Runs(p Plugin) bool { return r.Plugin == p.Name && r.SHA256 == p.SHA256 }
+func (h Handler) Runs(p Plugin) bool { return h.Plugin == p.Name && h.SHA256 == p.SHA256 }
 
 // laterHandler reports whether a wins over b. It compares table epoch, epoch, time and SHA-256, in
 // that order; if all are equal, a disabled record wins.
@@ -122,8 +122,8 @@ func (f *Facts) AsInstalled(r Handler) Handler {
 }
 
 // Handler returns a record that activates the module for a table in the given epoch.
-func (r Plugin) Handler(epoch, now uint64) Handler {
-	return Handler{TableEpoch: epoch, Plugin: r.Name, SHA256: r.SHA256, Time: now, Limits: r.Limits, Rewriter: r.Rewriter}
+func (p Plugin) Handler(epoch, now uint64) Handler {
+	return Handler{TableEpoch: epoch, Plugin: p.Name, SHA256: p.SHA256, Time: now, Limits: p.Limits, Rewriter: p.Rewriter}
 }
 
 // Earlier returns the table's previous handlers whose modules are still installed, oldest first.
@@ -148,11 +148,11 @@ const (
 
 // WhyDisabled returns the reason that readers are given for a disabled handler, or "" if it is
 // enabled.
-func (r Handler) WhyDisabled() string {
+func (h Handler) WhyDisabled() string {
 	switch {
-	case !r.Disabled:
+	case !h.Disabled:
 		return ""
-	case r.ByHand:
+	case h.ByHand:
 		return reasonManual
 	}
 	return reasonTrapped
@@ -167,64 +167,64 @@ func (f *Facts) Public(r Handler) kv.Handler {
 }
 
 // ID returns a hash that identifies exactly this record: module, limits, rewriter and activation.
-func (r Handler) ID(c record.Codec) string {
-	sum := xxh3.Hash128(c.Encode(r)).Bytes()
+func (h Handler) ID(c record.Codec) string {
+	sum := xxh3.Hash128(c.Encode(h)).Bytes()
 	return hex.EncodeToString(sum[:])
 }
 
 // Then returns the record with next as the active handler and the current one added to Earlier.
-func (e Handlers) Then(next Handler) Handlers {
-	next.Epoch = e.Active.Epoch + 1
-	out := Handlers{Active: next, Earlier: e.Earlier}
-	if e.Active.SHA256 == "" {
+func (h Handlers) Then(next Handler) Handlers {
+	next.Epoch = h.Active.Epoch + 1
+	out := Handlers{Active: next, Earlier: h.Earlier}
+	if h.Active.SHA256 == "" {
 		return out
 	}
-	return out.withEarlier(e.Active)
+	return out.withEarlier(h.Active)
 }
 
 // Back rolls back to the latest earlier handler whose module is still installed, and discards the
 // ones after it. If the active handler was disabled manually, Back enables it again instead. It
 // returns kv.ErrNoEarlier if there is nothing to roll back to.
-func (e Handlers) Back(now uint64, installed []Plugin) (Handlers, error) {
-	if e.Active.Disabled && e.Active.ByHand {
-		if r, ok := e.reactivate(e.Active, now, installed); ok {
-			return Handlers{Active: r, Earlier: e.Earlier}, nil
+func (h Handlers) Back(now uint64, installed []Plugin) (Handlers, error) {
+	if h.Active.Disabled && h.Active.ByHand {
+		if r, ok := h.reactivate(h.Active, now, installed); ok {
+			return Handlers{Active: r, Earlier: h.Earlier}, nil
 		}
 	}
-	for i, r := range slices.Backward(e.Earlier) {
-		if r.SameModule(e.Active) {
+	for i, r := range slices.Backward(h.Earlier) {
+		if r.SameModule(h.Active) {
 			continue
 		}
-		if r, ok := e.reactivate(r, now, installed); ok {
-			return Handlers{Active: r, Earlier: slices.Clone(e.Earlier[:i])}, nil
+		if r, ok := h.reactivate(r, now, installed); ok {
+			return Handlers{Active: r, Earlier: slices.Clone(h.Earlier[:i])}, nil
 		}
 	}
-	return e, kv.ErrNoEarlier
+	return h, kv.ErrNoEarlier
 }
 
 // reactivate returns a record that activates r's module again, if that is still installed.
-func (e Handlers) reactivate(r Handler, now uint64, installed []Plugin) (_ Handler, ok bool) {
+func (h Handlers) reactivate(r Handler, now uint64, installed []Plugin) (_ Handler, ok bool) {
 	if !slices.ContainsFunc(installed, r.Runs) {
 		return r, false
 	}
-	r.Epoch, r.Time, r.Disabled, r.ByHand = e.Active.Epoch+1, now, false, false
+	r.Epoch, r.Time, r.Disabled, r.ByHand = h.Active.Epoch+1, now, false, false
 	return r, true
 }
 
 // Disable returns the record that disables the handler.
-func (r Handler) Disable(now uint64) Handler {
-	r.Disabled, r.Epoch, r.Time = true, r.Epoch+1, now
-	return r
+func (h Handler) Disable(now uint64) Handler {
+	h.Disabled, h.Epoch, h.Time = true, h.Epoch+1, now
+	return h
 }
 
 // At returns a copy of the records for another epoch of the table.
-func (e Handlers) At(epoch uint64) Handlers {
-	e.Active.TableEpoch = epoch
-	e.Earlier = slices.Clone(e.Earlier)
-	for i := range e.Earlier {
-		e.Earlier[i].TableEpoch = epoch
+func (h Handlers) At(epoch uint64) Handlers {
+	h.Active.TableEpoch = epoch
+	h.Earlier = slices.Clone(h.Earlier)
+	for i := range h.Earlier {
+		h.Earlier[i].TableEpoch = epoch
 	}
-	return e
+	return h
 }
 
 // ShadowOf picks the winning shadow record of a table in the given epoch. A shadow is a module that

@@ -16,7 +16,7 @@ import (
 func PluginKey(name, sha256 string) string { return KeyPlugin + name + "/" + sha256 }
 
 // Key returns the catalogue key of the record.
-func (r Plugin) Key() string { return PluginKey(r.Name, r.SHA256) }
+func (p Plugin) Key() string { return PluginKey(p.Name, p.SHA256) }
 
 // compareInstalled orders modules with the same name by installation. Numbers come first because
 // they follow causality even if the nodes' clocks are wrong.
@@ -39,30 +39,30 @@ func PluginOf(c record.Codec, versions []replica.Version) (winner Plugin, found 
 	return winner, found
 }
 
-// merged combines r with an earlier concurrent record. It keeps the limits that were set last, and
+// merged combines p with an earlier concurrent record. It keeps the limits that were set last, and
 // a check report if either has one.
-func (r Plugin) merged(before Plugin) Plugin {
-	if before.Given > r.Given {
-		r.Limits, r.Given = before.Limits, before.Given
+func (p Plugin) merged(before Plugin) Plugin {
+	if before.Given > p.Given {
+		p.Limits, p.Given = before.Limits, before.Given
 	}
-	if len(r.Check) == 0 {
-		r.Check = before.Check
+	if len(p.Check) == 0 {
+		p.Check = before.Check
 	}
-	return r
+	return p
 }
 
 // Renewed returns the record after the same module has been installed again. It takes the new
 // installation's check report and limits, if it has any, and its metering version.
-func (r Plugin) Renewed(again Plugin) (_ Plugin, changed bool) {
-	before := r
+func (p Plugin) Renewed(again Plugin) (_ Plugin, changed bool) {
+	before := p
 	if len(again.Check) > 0 {
-		r.Check = again.Check
+		p.Check = again.Check
 	}
-	if again.Given > 0 && again.Limits != r.Limits {
-		r.Limits, r.Given = again.Limits, max(again.Given, r.Given+1)
+	if again.Given > 0 && again.Limits != p.Limits {
+		p.Limits, p.Given = again.Limits, max(again.Given, p.Given+1)
 	}
-	r.Rewriter = again.Rewriter
-	return r, r.Limits != before.Limits || r.Rewriter != before.Rewriter || !bytes.Equal(r.Check, before.Check)
+	p.Rewriter = again.Rewriter
+	return p, p.Limits != before.Limits || p.Rewriter != before.Rewriter || !bytes.Equal(p.Check, before.Check)
 }
 
 // minHashPrefix is the shortest SHA-256 prefix that can identify a module.
@@ -70,11 +70,11 @@ const minHashPrefix = 4
 
 // Is reports whether version identifies the module, either as a prefix of its SHA-256 or, if the
 // caller has also matched its name (named), as its number.
-func (r Plugin) Is(version string, named bool) bool {
-	if named && version == strconv.Itoa(r.Number) {
+func (p Plugin) Is(version string, named bool) bool {
+	if named && version == strconv.Itoa(p.Number) {
 		return true
 	}
-	return len(version) >= minHashPrefix && strings.HasPrefix(r.SHA256, strings.ToLower(version))
+	return len(version) >= minHashPrefix && strings.HasPrefix(p.SHA256, strings.ToLower(version))
 }
 
 // SortedPlugins returns the installed modules grouped by name. The groups, and the modules in each,

@@ -41,21 +41,21 @@ type ReportedRetirement struct {
 
 // ByPartition returns the actor's final entry in each partition. It has no accepted mutations in
 // the partitions that are not listed.
-func (s Retirement) ByPartition() map[PartitionID]clock.Entry {
-	out := make(map[PartitionID]clock.Entry, len(s.Entries))
-	for _, e := range s.Entries {
-		out[e.ID] = e.of(s.Actor)
+func (r Retirement) ByPartition() map[PartitionID]clock.Entry {
+	out := make(map[PartitionID]clock.Entry, len(r.Entries))
+	for _, e := range r.Entries {
+		out[e.ID] = e.of(r.Actor)
 	}
 	return out
 }
 
 // Of returns the actor's final entry in one partition.
-func (s Retirement) Of(id PartitionID) clock.Entry {
-	at := slices.IndexFunc(s.Entries, func(e RetirementEntry) bool { return e.ID == id })
+func (r Retirement) Of(id PartitionID) clock.Entry {
+	at := slices.IndexFunc(r.Entries, func(e RetirementEntry) bool { return e.ID == id })
 	if at < 0 {
 		return clock.Entry{}
 	}
-	return s.Entries[at].of(s.Actor)
+	return r.Entries[at].of(r.Actor)
 }
 
 func (e RetirementEntry) of(a clock.Actor) clock.Entry {
@@ -113,9 +113,9 @@ func RetirementOf(c record.Codec, versions []replica.Version) (winner Retirement
 // other may finalize it differently, each by what its own members have. Only the mutations that
 // both accepted remain accepted. A member that has others reissues them, just as if the actor had
 // been finalized in its absence.
-func (s Retirement) And(other Retirement) Retirement {
-	out := Retirement{Actor: s.Actor, Time: max(s.Time, other.Time), Retired: s.Retired || other.Retired}
-	ours, theirs := s.ByPartition(), other.ByPartition()
+func (r Retirement) And(other Retirement) Retirement {
+	out := Retirement{Actor: r.Actor, Time: max(r.Time, other.Time), Retired: r.Retired || other.Retired}
+	ours, theirs := r.ByPartition(), other.ByPartition()
 	for _, id := range slices.SortedFunc(maps.Keys(ours), ComparePartitions) {
 		if both := ours[id].Intersect(theirs[id]); !both.IsEmpty() {
 			out.Entries = append(out.Entries, NewRetirementEntry(id, both))
@@ -124,16 +124,16 @@ func (s Retirement) And(other Retirement) Retirement {
 	return out
 }
 
-// Says reports whether s implies other: it accepts no mutation that other does not, and is retired
+// Says reports whether r implies other: it accepts no mutation that other does not, and is retired
 // if other is.
-func (s Retirement) Says(other Retirement) bool {
+func (r Retirement) Says(other Retirement) bool {
 	theirs := other.ByPartition()
-	for id, e := range s.ByPartition() {
+	for id, e := range r.ByPartition() {
 		if !theirs[id].Covers(e) {
 			return false
 		}
 	}
-	return s.Retired || !other.Retired
+	return r.Retired || !other.Retired
 }
 
 // NewRetirementEntry encodes the final entry e of a partition.

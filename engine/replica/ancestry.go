@@ -81,13 +81,13 @@ func (v Version) compareAge(w Version) int {
 }
 
 // isForgotten reports whether the version had an ancestry that this replica no longer has.
-func (p *Ancestry) isForgotten() bool {
-	return p != nil && len(p.ancestors) == 0 && !p.fromRoot
+func (anc *Ancestry) isForgotten() bool {
+	return anc != nil && len(anc.ancestors) == 0 && !anc.fromRoot
 }
 
 // isRoot reports whether the version is known to have overwritten nothing.
-func (p *Ancestry) isRoot() bool {
-	return p != nil && len(p.ancestors) == 0 && p.fromRoot
+func (anc *Ancestry) isRoot() bool {
+	return anc != nil && len(anc.ancestors) == 0 && anc.fromRoot
 }
 
 func (v Version) withoutAncestry() Version {
@@ -95,17 +95,17 @@ func (v Version) withoutAncestry() Version {
 	return v
 }
 
-// list returns the entries. p may be nil.
-func (p *Ancestry) list() []ancestorRef {
-	if p == nil {
+// list returns the entries. anc may be nil.
+func (anc *Ancestry) list() []ancestorRef {
+	if anc == nil {
 		return nil
 	}
-	return p.ancestors
+	return anc.ancestors
 }
 
 // search returns the index of v in the list, or its insertion point.
-func (p *Ancestry) search(v Version) (int, bool) {
-	refs := p.list()
+func (anc *Ancestry) search(v Version) (int, bool) {
+	refs := anc.list()
 	i := sort.Search(len(refs), func(i int) bool {
 		e := refs[i]
 		return e.Stamp > v.Stamp || e.Stamp == v.Stamp && e.Dot.Compare(v.Dot) >= 0
@@ -113,9 +113,9 @@ func (p *Ancestry) search(v Version) (int, bool) {
 	return i, i < len(refs) && refs[i].Stamp == v.Stamp && refs[i].Dot == v.Dot
 }
 
-func (p *Ancestry) isLinear(v Version) bool {
-	i, found := p.search(v)
-	return found && p.ancestors[i].linear
+func (anc *Ancestry) isLinear(v Version) bool {
+	i, found := anc.search(v)
+	return found && anc.ancestors[i].linear
 }
 
 // ancestryOf returns the ancestry of a local write over old that leaves the versions kept in place.
@@ -186,10 +186,10 @@ func successorAncestry(v Version, buf []ancestorRef) (p Ancestry) {
 }
 
 // from returns a copy of the ancestry without its n oldest entries.
-func (p *Ancestry) from(n int) *Ancestry {
-	out := newAncestry(len(p.ancestors) - n)
-	out.gap, out.fromRoot = max(p.gap-n, 0), p.fromRoot && n == 0
-	copy(out.ancestors, p.ancestors[n:])
+func (anc *Ancestry) from(n int) *Ancestry {
+	out := newAncestry(len(anc.ancestors) - n)
+	out.gap, out.fromRoot = max(anc.gap-n, 0), anc.fromRoot && n == 0
+	copy(out.ancestors, anc.ancestors[n:])
 	return out
 }
 
@@ -214,14 +214,14 @@ type ancestryWith[Buf any] struct {
 	buf Buf
 }
 
-func (p *Ancestry) in(buf []ancestorRef) *Ancestry {
-	p.ancestors = buf
-	return p
+func (anc *Ancestry) in(buf []ancestorRef) *Ancestry {
+	anc.ancestors = buf
+	return anc
 }
 
 // endsInGap reports whether it is unknown what came between the last entry and the version itself.
-func (p *Ancestry) endsInGap() bool {
-	return p != nil && p.gap > 0 && p.gap == len(p.ancestors)
+func (anc *Ancestry) endsInGap() bool {
+	return anc != nil && anc.gap > 0 && anc.gap == len(anc.ancestors)
 }
 
 // union merges the successor ancestries of several siblings.
@@ -263,13 +263,13 @@ func commonGapStart(lines []Ancestry) (end *Ancestor, gaps bool) {
 }
 
 // insert adds an entry from one of lines. It remains linear only if it is linear in all of them.
-func (p *Ancestry) insert(e ancestorRef, lines []Ancestry) {
-	i, found := p.search(e.Version)
+func (anc *Ancestry) insert(e ancestorRef, lines []Ancestry) {
+	i, found := anc.search(e.Version)
 	if found {
 		return
 	}
 	e.linear = !slices.ContainsFunc(lines, func(line Ancestry) bool { return !line.isLinear(e.Version) })
-	p.ancestors = slices.Insert(p.ancestors, i, e)
+	anc.ancestors = slices.Insert(anc.ancestors, i, e)
 }
 
 // numObsolete returns how many entries precede the newest linear one that is fully replicated.
@@ -283,44 +283,44 @@ func (r *Replica) numObsolete(refs []ancestorRef) int {
 }
 
 // cut drops the n oldest entries.
-func (p *Ancestry) cut(n int) {
-	p.fromRoot = p.fromRoot && n == 0
-	p.ancestors = p.ancestors[n:]
-	p.gap = max(p.gap-n, 0)
+func (anc *Ancestry) cut(n int) {
+	anc.fromRoot = anc.fromRoot && n == 0
+	anc.ancestors = anc.ancestors[n:]
+	anc.gap = max(anc.gap-n, 0)
 }
 
 // limit shrinks the ancestry to maxAncestors and maxAncestryBytes. It opens a gap after a linear
 // entry among the oldest if there is one, and drops the oldest entries otherwise.
-func (p *Ancestry) limit() {
-	for len(p.ancestors) > maxAncestors || p.size() > maxAncestryBytes {
-		for k := min(oldestAncestors, len(p.ancestors)-1); k > 0 && p.gap == 0; k-- {
-			if p.ancestors[k-1].linear {
-				p.gap = k
+func (anc *Ancestry) limit() {
+	for len(anc.ancestors) > maxAncestors || anc.size() > maxAncestryBytes {
+		for k := min(oldestAncestors, len(anc.ancestors)-1); k > 0 && anc.gap == 0; k-- {
+			if anc.ancestors[k-1].linear {
+				anc.gap = k
 			}
 		}
-		switch p.gap {
+		switch anc.gap {
 		case 0:
-			p.cut(1)
-		case len(p.ancestors):
-			p.dropLast()
+			anc.cut(1)
+		case len(anc.ancestors):
+			anc.dropLast()
 		default:
-			p.ancestors = slices.Delete(p.ancestors, p.gap, p.gap+1)
+			anc.ancestors = slices.Delete(anc.ancestors, anc.gap, anc.gap+1)
 		}
 	}
 }
 
 // dropLast shortens an ancestry that ends in a gap, back to its previous linear entry.
-func (p *Ancestry) dropLast() {
-	p.ancestors = p.ancestors[:len(p.ancestors)-1]
-	for len(p.ancestors) > 0 && !p.ancestors[len(p.ancestors)-1].linear {
-		p.ancestors = p.ancestors[:len(p.ancestors)-1]
+func (anc *Ancestry) dropLast() {
+	anc.ancestors = anc.ancestors[:len(anc.ancestors)-1]
+	for len(anc.ancestors) > 0 && !anc.ancestors[len(anc.ancestors)-1].linear {
+		anc.ancestors = anc.ancestors[:len(anc.ancestors)-1]
 	}
-	p.gap = len(p.ancestors)
+	anc.gap = len(anc.ancestors)
 }
 
 // size returns the total size of the values in bytes.
-func (p *Ancestry) size() (bytes int) {
-	for _, e := range p.ancestors {
+func (anc *Ancestry) size() (bytes int) {
+	for _, e := range anc.ancestors {
 		bytes += len(e.Value)
 	}
 	return bytes
@@ -361,14 +361,14 @@ func ancestryOfDot(vs []Version, d clock.Dot) *Ancestry {
 	return nil
 }
 
-func (p *Ancestry) lacksValues() bool {
-	return slices.ContainsFunc(p.overwritten(), func(e ancestorRef) bool { return e.Lacks })
+func (anc *Ancestry) lacksValues() bool {
+	return slices.ContainsFunc(anc.overwritten(), func(e ancestorRef) bool { return e.Lacks })
 }
 
 // withValues returns a copy of the ancestry that shares the values found in old and copies those
 // found in arrived.
-func (p *Ancestry) withValues(old, arrived []Version) *Ancestry {
-	out := p.from(0)
+func (anc *Ancestry) withValues(old, arrived []Version) *Ancestry {
+	out := anc.from(0)
 	for i, e := range out.ancestors {
 		if held := ancestorIn(old, e.Version); held != nil {
 			out.ancestors[i].Ancestor = held

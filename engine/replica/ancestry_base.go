@@ -73,9 +73,9 @@ func isNearest(siblings []Version, a *Ancestor) bool {
 
 // excludes reports whether v is certainly not an ancestor. v must be newer than at least one listed
 // ancestor.
-func (p *Ancestry) excludes(v Version) bool {
-	i, found := p.search(v)
-	return !found && (p.gap == 0 || i != p.gap)
+func (anc *Ancestry) excludes(v Version) bool {
+	i, found := anc.search(v)
+	return !found && (anc.gap == 0 || i != anc.gap)
 }
 
 // maxTrunks limits how many siblings trunkOf tries.
@@ -149,9 +149,9 @@ func (v Version) lastShared(siblings []Version) *Ancestor {
 // here. That requires a complete list since a version that is linear in both. The timestamps of
 // other linear ancestors prove nothing, because a client may have seen versions that the node it
 // wrote to lacked.
-func (p *Ancestry) provablyLacks(v Version, other *Ancestry) bool {
-	i, found := p.search(v)
-	return !found && i > p.gap && slices.ContainsFunc(p.ancestors[p.gap:i], func(e ancestorRef) bool { return e.linear && other.isLinear(e.Version) })
+func (anc *Ancestry) provablyLacks(v Version, other *Ancestry) bool {
+	i, found := anc.search(v)
+	return !found && i > anc.gap && slices.ContainsFunc(anc.ancestors[anc.gap:i], func(e ancestorRef) bool { return e.linear && other.isLinear(e.Version) })
 }
 
 // haveDisjointRoots reports whether it is certain that no two siblings share an ancestor.
@@ -185,8 +185,8 @@ func (v Version) descendsLinearly(other clock.Dot) bool {
 
 // hasSingleRoot reports whether all ancestors descend from one version that itself overwrote
 // nothing.
-func (p *Ancestry) hasSingleRoot() bool {
-	return len(p.list()) > 0 && p.fromRoot && p.ancestors[0].linear
+func (anc *Ancestry) hasSingleRoot() bool {
+	return len(anc.list()) > 0 && anc.fromRoot && anc.ancestors[0].linear
 }
 
 // trunkOf returns the index of a trunk: a sibling for which it is known where every other sibling
@@ -234,15 +234,15 @@ func baseOn(vs []Version, trunk int) *Ancestor {
 	return withValue(first.Ancestor, vs)
 }
 
-// compareOrder orders two ancestors of the version that has the ancestry p. Without a gap, an
+// compareOrder orders two ancestors of the version that has the ancestry anc. Without a gap, an
 // unlisted ancestor is taken to precede the listed ones (but see isCompleteSince). Otherwise
 // timestamps decide, although they can be out of causal order if a client had read versions that
 // its node lacked.
-func (p *Ancestry) compareOrder(a, b ancestorRef) int {
-	_, hasA := p.search(a.Version)
-	_, hasB := p.search(b.Version)
+func (anc *Ancestry) compareOrder(a, b ancestorRef) int {
+	_, hasA := anc.search(a.Version)
+	_, hasB := anc.search(b.Version)
 	switch {
-	case p == nil || p.gap > 0 || hasA == hasB:
+	case anc == nil || anc.gap > 0 || hasA == hasB:
 		return a.compareAge(b.Version)
 	case hasB:
 		return -1
@@ -253,9 +253,9 @@ func (p *Ancestry) compareOrder(a, b ancestorRef) int {
 // isCompleteSince reports whether an ancestry without a gap certainly lists everything after v.
 // Before its first linear entry it may not, because that part is the union of several siblings'
 // ancestries, which can reach back unequally far.
-func (p *Ancestry) isCompleteSince(v Version) bool {
-	i, found := p.search(v)
-	return found && slices.ContainsFunc(p.ancestors[:i+1], func(e ancestorRef) bool { return e.linear })
+func (anc *Ancestry) isCompleteSince(v Version) bool {
+	i, found := anc.search(v)
+	return found && slices.ContainsFunc(anc.ancestors[:i+1], func(e ancestorRef) bool { return e.linear })
 }
 
 // branchPoint returns the last version in trunk's lineage that v had seen, or the zero value if

@@ -55,11 +55,11 @@ func (r *Replica) ForgetTrails(now, before clock.Timestamp, maxBytes int64) {
 // evictionCutoff estimates the time before which history must be dropped to get down to maxBytes,
 // assuming that it accumulated evenly since oldest. It drops at least a quarter of that period, so
 // that a replica at its limit does not trim a history on every write.
-func (ts *histories) evictionCutoff(oldest clock.Timestamp, maxBytes int64) clock.Timestamp {
-	if ts.bytes <= maxBytes {
+func (h *histories) evictionCutoff(oldest clock.Timestamp, maxBytes int64) clock.Timestamp {
+	if h.bytes <= maxBytes {
 		return 0
 	}
-	return oldest + 1 + clock.Timestamp(float64(ts.now-oldest)*max(float64(ts.bytes-maxBytes)/float64(ts.bytes), 0.25))
+	return oldest + 1 + clock.Timestamp(float64(h.now-oldest)*max(float64(h.bytes-maxBytes)/float64(h.bytes), 0.25))
 }
 
 // trimHistory drops the steps of t that were overwritten before the given time. Once none are left,

@@ -59,61 +59,61 @@ type histories struct {
 }
 
 // enqueue adds a history to the queue, registering it if it is new.
-func (ts *histories) enqueue(key hashedKey, t *history) {
-	if ts.queue == nil {
-		ts.queue = btree.NewBTreeGOptions(queued.isBefore, btree.Options{NoLocks: true})
+func (h *histories) enqueue(key hashedKey, t *history) {
+	if h.queue == nil {
+		h.queue = btree.NewBTreeGOptions(queued.isBefore, btree.Options{NoLocks: true})
 	}
 	if t.id == 0 {
-		ts.last++
-		t.id, t.key = ts.last, key
-		ts.account(t, historyBytes)
+		h.last++
+		t.id, t.key = h.last, key
+		h.account(t, historyBytes)
 	}
 	t.since = t.steps[0].replacedAt
-	ts.queue.Load(queued{t.since, t.id, t})
+	h.queue.Load(queued{t.since, t.id, t})
 }
 
 // remove discards the history attached to p, if there is one.
-func (ts *histories) remove(p *Ancestry) {
+func (h *histories) remove(p *Ancestry) {
 	if p == nil || p.history == nil {
 		return
 	}
-	ts.dequeue(p.history)
-	ts.bytes -= p.history.bytes
+	h.dequeue(p.history)
+	h.bytes -= p.history.bytes
 	p.history = nil
 }
 
-func (ts *histories) dequeue(t *history) {
-	if oldest, _ := ts.queue.Min(); oldest.history == t {
-		ts.queue.PopMin() // avoids a search
+func (h *histories) dequeue(t *history) {
+	if oldest, _ := h.queue.Min(); oldest.history == t {
+		h.queue.PopMin() // avoids a search
 	} else {
-		ts.queue.Delete(queued{since: t.since, id: t.id})
+		h.queue.Delete(queued{since: t.since, id: t.id})
 	}
-	if ts.queue.Len() == 0 {
-		ts.queue = nil // an empty tree would keep its memory
+	if h.queue.Len() == 0 {
+		h.queue = nil // an empty tree would keep its memory
 	}
 }
 
 // add appends versions that have just been overwritten.
-func (ts *histories) add(t *history, refs ...ancestorRef) {
+func (h *histories) add(t *history, refs ...ancestorRef) {
 	for _, e := range refs {
-		s := step{ancestorRef: e, replacedAt: ts.now}
+		s := step{ancestorRef: e, replacedAt: h.now}
 		t.steps = append(t.steps, s)
-		ts.account(t, s.size())
+		h.account(t, s.size())
 	}
 	if len(t.steps) > maxSteps {
-		ts.cut(t, maxSteps/2)
+		h.cut(t, maxSteps/2)
 	}
 }
 
-func (ts *histories) account(t *history, bytes int64) {
+func (h *histories) account(t *history, bytes int64) {
 	t.bytes += bytes
-	ts.bytes += bytes
+	h.bytes += bytes
 }
 
 // cut drops the n oldest steps of a history and frees excess capacity.
-func (ts *histories) cut(t *history, n int) {
+func (h *histories) cut(t *history, n int) {
 	for _, s := range t.steps[:n] {
-		ts.account(t, -s.size())
+		h.account(t, -s.size())
 	}
 	left := t.steps[n:]
 	if cap(t.steps) > 4*(len(left)+1) {
@@ -158,7 +158,7 @@ func (r *Replica) buildHistory(key hashedKey, p *Ancestry, old, next []Version) 
 }
 
 // attach gives p a history that consists of the early steps, a hole, and the lineage w.
-func (ts *histories) attach(key hashedKey, p *Ancestry, early []step, w lineage) {
+func (h *histories) attach(key hashedKey, p *Ancestry, early []step, w lineage) {
 	if len(early) > 0 {
 		w.steps, w.fromRoot = append(early, w.steps...), false
 	}
@@ -167,20 +167,20 @@ func (ts *histories) attach(key hashedKey, p *Ancestry, early []step, w lineage)
 	}
 	t := &history{lineage: w, hole: len(early)}
 	for _, s := range t.steps {
-		ts.account(t, s.size())
+		h.account(t, s.size())
 	}
 	p.history = t
-	ts.enqueue(key, t)
+	h.enqueue(key, t)
 }
 
 // since returns the overwritten version v followed by the later entries of the ancestry. It returns
 // nil if those may be incomplete.
-func (p *Ancestry) since(v Version) []ancestorRef {
-	i, found := p.search(v)
+func (anc *Ancestry) since(v Version) []ancestorRef {
+	i, found := anc.search(v)
 	switch {
-	case found && i >= p.gap && p.ancestors[i].linear:
-		return p.ancestors[i:]
-	case p.endsInGap():
+	case found && i >= anc.gap && anc.ancestors[i].linear:
+		return anc.ancestors[i:]
+	case anc.endsInGap():
 		return []ancestorRef{{&Ancestor{Version: v.withoutAncestry()}, true}}
 	}
 	return nil
@@ -197,42 +197,42 @@ func (r *Replica) extendHistory(key hashedKey, p, gone *Ancestry, rest []ancesto
 	}
 }
 
-// takeHistory detaches and returns the history of p, or returns a new one if there is none.
-func (p *Ancestry) takeHistory() *history {
-	if p == nil || p.history == nil {
+// takeHistory detaches and returns the history of anc, or returns a new one if there is none.
+func (anc *Ancestry) takeHistory() *history {
+	if anc == nil || anc.history == nil {
 		t := &history{}
-		t.fromRoot, t.steps = p.isRoot(), t.buf[:0]
+		t.fromRoot, t.steps = anc.isRoot(), t.buf[:0]
 		return t
 	}
-	t := p.history
-	p.history = nil
+	t := anc.history
+	anc.history = nil
 	return t
 }
 
-// branchLineage returns the lineage of a version with the ancestry p that is not simply the
+// branchLineage returns the lineage of a version with the ancestry anc that is not simply the
 // successor of one local version.
-func (p *Ancestry) branchLineage(old, gone []Version, now clock.Timestamp) lineage {
-	if p.isLateWrite() {
-		return p.lateLineage(old)
+func (anc *Ancestry) branchLineage(old, gone []Version, now clock.Timestamp) lineage {
+	if anc.isLateWrite() {
+		return anc.lateLineage(old)
 	}
 	if len(gone) > 1 {
-		if w := joinLineages(gone); len(w.steps) > 0 && w.hasAll(p) {
+		if w := joinLineages(gone); len(w.steps) > 0 && w.hasAll(anc) {
 			return w
 		}
 	}
-	if w := forkLineage(p.ancestors[p.gap:], old, now); len(w.steps) > 0 {
+	if w := forkLineage(anc.ancestors[anc.gap:], old, now); len(w.steps) > 0 {
 		return w
 	}
-	return p.listedLineage(now)
+	return anc.listedLineage(now)
 }
 
 // lateLineage returns the lineage of a late write, taken from that of one of its siblings vs.
-func (p *Ancestry) lateLineage(vs []Version) lineage {
-	if !p.fromRoot || len(p.overwritten()) == 0 {
+func (anc *Ancestry) lateLineage(vs []Version) lineage {
+	if !anc.fromRoot || len(anc.overwritten()) == 0 {
 		return lineage{}
 	}
 	for _, v := range vs {
-		if w := v.lineage().upTo(p.overwritten()); len(w.steps) > 0 {
+		if w := v.lineage().upTo(anc.overwritten()); len(w.steps) > 0 {
 			return w
 		}
 	}
@@ -254,24 +254,24 @@ func (t *history) sinceHole() lineage {
 
 // readBeforeHole returns the version that the client read, if it read exactly one and that lies
 // before the hole in v's history.
-func (a lateWriter) readBeforeHole(v Version) (last []ancestorRef, isSure bool) {
-	if len(a.read) != 1 || v.Past == nil || v.Past.history == nil || v.Past.history.isIncomplete {
+func (lw lateWriter) readBeforeHole(v Version) (last []ancestorRef, isSure bool) {
+	if len(lw.read) != 1 || v.Past == nil || v.Past.history == nil || v.Past.history.isIncomplete {
 		return nil, false
 	}
 	early := v.Past.history.steps[:v.Past.history.hole]
-	if at := slices.IndexFunc(early, func(s step) bool { return s.Dot == a.read[0].Dot }); at >= 0 {
+	if at := slices.IndexFunc(early, func(s step) bool { return s.Dot == lw.read[0].Dot }); at >= 0 {
 		return []ancestorRef{early[at].ancestorRef}, true
 	}
 	return nil, false
 }
 
-// stepsBeforeHole returns the linear ancestors that are older than the lineage w: those that p
+// stepsBeforeHole returns the linear ancestors that are older than the lineage w: those that anc
 // lists, and their own ancestors as far as the histories of vs have them.
-func (p *Ancestry) stepsBeforeHole(w lineage, vs []Version, now clock.Timestamp) (out []step) {
-	if p.isLateWrite() || p.endsInGap() {
+func (anc *Ancestry) stepsBeforeHole(w lineage, vs []Version, now clock.Timestamp) (out []step) {
+	if anc.isLateWrite() || anc.endsInGap() {
 		return nil
 	}
-	known, named := p.findJunction(vs)
+	known, named := anc.findJunction(vs)
 	for _, s := range known[max(len(known)-maxPreHoleSteps, 0):] {
 		if w.reachesBackTo(s.Version) {
 			return out
@@ -288,28 +288,28 @@ func (p *Ancestry) stepsBeforeHole(w lineage, vs []Version, now clock.Timestamp)
 	return out
 }
 
-// findJunction finds the last linear entry of p that is one of vs or in the history of one. It
+// findJunction finds the last linear entry of anc that is one of vs or in the history of one. It
 // returns the steps up to that point and the entries that follow them.
-func (p *Ancestry) findJunction(vs []Version) ([]step, []ancestorRef) {
-	for i, e := range slices.Backward(p.ancestors) {
+func (anc *Ancestry) findJunction(vs []Version) ([]step, []ancestorRef) {
+	for i, e := range slices.Backward(anc.ancestors) {
 		for _, v := range vs {
 			if !e.linear || v.Past == nil || v.Past.history == nil || v.Past.history.isIncomplete {
 				continue
 			}
 			steps := v.Past.history.steps
 			if v.Dot == e.Dot {
-				return steps, p.ancestors[i:]
+				return steps, anc.ancestors[i:]
 			}
 			if at, found := v.Past.history.search(e.Version); found && steps[at].linear {
-				return steps[:at+1], p.ancestors[i+1:]
+				return steps[:at+1], anc.ancestors[i+1:]
 			}
 		}
 	}
-	return nil, p.ancestors
+	return nil, anc.ancestors
 }
 
-func (w lineage) reachesBackTo(v Version) bool {
-	return len(w.steps) > 0 && w.steps[0].compareAge(v) <= 0
+func (l lineage) reachesBackTo(v Version) bool {
+	return len(l.steps) > 0 && l.steps[0].compareAge(v) <= 0
 }
 
 // unseenDots returns the dots that an object carries, that are new here, and that are not among the

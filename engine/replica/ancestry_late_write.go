@@ -21,16 +21,16 @@ import (
 // unknown, and find no base.
 
 // isLateWrite reports whether the ancestry starts with the marker of a late write.
-func (p *Ancestry) isLateWrite() bool {
-	return len(p.list()) > 0 && p.ancestors[0].Stamp == 0
+func (anc *Ancestry) isLateWrite() bool {
+	return len(anc.list()) > 0 && anc.ancestors[0].Stamp == 0
 }
 
 // overwritten returns the ancestors without the late-write marker.
-func (p *Ancestry) overwritten() []ancestorRef {
-	if p.isLateWrite() {
-		return p.ancestors[1:]
+func (anc *Ancestry) overwritten() []ancestorRef {
+	if anc.isLateWrite() {
+		return anc.ancestors[1:]
 	}
-	return p.list()
+	return anc.list()
 }
 
 // lateWriter is what is known about the client of a late write.
@@ -114,14 +114,14 @@ func (w Write) seen() clock.Context {
 
 // ancestry returns the ancestry of a write that leaves the versions kept, out of old, in place.
 // isAhead means that the client has seen mutations that are unknown here.
-func (a lateWriter) ancestry(old, kept []Version, isAhead bool) *Ancestry {
-	if p := a.ancestryOverOne(old, kept); p != nil && !isAhead {
+func (lw lateWriter) ancestry(old, kept []Version, isAhead bool) *Ancestry {
+	if p := lw.ancestryOverOne(old, kept); p != nil && !isAhead {
 		return p
 	}
 	survivor := kept[max(trunkOf(kept), 0)]
 	name := ancestorRef{Ancestor: &Ancestor{Version: Version{Dot: survivor.Dot}, Lacks: true}}
-	last, isSure := a.lastSeen(survivor)
-	isAll := isSure && !isAhead && len(kept) == len(old) && !slices.ContainsFunc(kept, a.hasSeenOutside(survivor))
+	last, isSure := lw.lastSeen(survivor)
+	isAll := isSure && !isAhead && len(kept) == len(old) && !slices.ContainsFunc(kept, lw.hasSeenOutside(survivor))
 	switch {
 	case len(last) == 0:
 		return &Ancestry{ancestors: []ancestorRef{name}, gap: 1, fromRoot: isSure}
@@ -135,17 +135,17 @@ func (a lateWriter) ancestry(old, kept []Version, isAhead bool) *Ancestry {
 
 // hasSeenOutside returns a predicate that reports whether the client may have seen a part of a
 // version's lineage that is not also in the lineage of survivor.
-func (a lateWriter) hasSeenOutside(survivor Version) func(Version) bool {
+func (lw lateWriter) hasSeenOutside(survivor Version) func(Version) bool {
 	w := survivor.lineageThrough()
 	return func(v Version) bool {
-		last, isSure := a.lastSeen(v)
+		last, isSure := lw.lastSeen(v)
 		return !isSure || slices.ContainsFunc(last, func(e ancestorRef) bool { return !w.has(e.Version) })
 	}
 }
 
 // ancestryOverOne returns an ordinary ancestry if the client has seen exactly one of the old
 // versions and nothing outside its lineage. Otherwise it returns nil.
-func (a lateWriter) ancestryOverOne(old, kept []Version) *Ancestry {
+func (lw lateWriter) ancestryOverOne(old, kept []Version) *Ancestry {
 	if len(kept)+1 != len(old) {
 		return nil
 	}
@@ -153,7 +153,7 @@ func (a lateWriter) ancestryOverOne(old, kept []Version) *Ancestry {
 	if one.Past.endsInGap() {
 		return nil
 	}
-	if slices.ContainsFunc(kept, a.hasSeenOutside(one)) {
+	if slices.ContainsFunc(kept, lw.hasSeenOutside(one)) {
 		return nil
 	}
 	out := successorAncestry(one, nil)
@@ -164,16 +164,16 @@ func (a lateWriter) ancestryOverOne(old, kept []Version) *Ancestry {
 // lastSeen returns the latest ancestors of v that the client had seen, oldest first. isSure means
 // that any other ancestor of v that it had seen precedes these. If there are several, they are
 // returned without values.
-func (a lateWriter) lastSeen(v Version) (last []ancestorRef, isSure bool) {
+func (lw lateWriter) lastSeen(v Version) (last []ancestorRef, isSure bool) {
 	line := v.lineage()
-	mayHaveSeenMore := a.mayHaveSeenMore && line.isIncomplete
+	mayHaveSeenMore := lw.mayHaveSeenMore && line.isIncomplete
 	before := dotSet{}
 	hasUnknownParents, isHidden := false, false
 	for _, s := range slices.Backward(line.steps) {
 		isLast := !s.linear && !before.has(s.Dot) || len(last) == 0
 		switch {
-		case !a.seen.Covers(s.Dot):
-			isHidden = isHidden || a.seen[s.Dot.Actor] == 0 && a.hasRetired(s.Dot.Actor)
+		case !lw.seen.Covers(s.Dot):
+			isHidden = isHidden || lw.seen[s.Dot.Actor] == 0 && lw.hasRetired(s.Dot.Actor)
 			continue
 		case isHidden, mayHaveSeenMore, isLast && hasUnknownParents, isLast && len(last) == maxAncestors-1:
 			return nil, false
@@ -181,7 +181,7 @@ func (a lateWriter) lastSeen(v Version) (last []ancestorRef, isSure bool) {
 			last = append(last, s.ancestorRef)
 		}
 		if s.linear {
-			return a.confirm(v, last, true)
+			return lw.confirm(v, last, true)
 		}
 		before.add(s.parents)
 		hasUnknownParents = hasUnknownParents || len(s.parents) == 0
@@ -190,23 +190,23 @@ func (a lateWriter) lastSeen(v Version) (last []ancestorRef, isSure bool) {
 	case isHidden, !line.fromRoot && len(last) > 0:
 		return nil, false
 	case !line.fromRoot:
-		return a.readBeforeHole(v)
+		return lw.readBeforeHole(v)
 	}
-	return a.confirm(v, last, !mayHaveSeenMore)
+	return lw.confirm(v, last, !mayHaveSeenMore)
 }
 
 // confirm checks the result of lastSeen against the versions that the client says it read. Each of
 // those must be in last or lead to another current version, and each entry of last must be
 // explained by one of them. Otherwise the client read an intermediate version that may not be
 // recorded anywhere, and the result is unknown.
-func (a lateWriter) confirm(v Version, last []ancestorRef, isSure bool) ([]ancestorRef, bool) {
+func (lw lateWriter) confirm(v Version, last []ancestorRef, isSure bool) ([]ancestorRef, bool) {
 	switch {
-	case a.isReadInferred:
+	case lw.isReadInferred:
 		return oldestFirst(last), isSure
-	case a.read == nil:
+	case lw.read == nil:
 		return nil, false
 	}
-	for _, r := range a.read {
+	for _, r := range lw.read {
 		isOther := func(descendant Version) bool { return descendant.Dot != v.Dot }
 		if !slices.ContainsFunc(last, func(e ancestorRef) bool { return e.Dot == r.Dot }) && !slices.ContainsFunc(r.descendants, isOther) {
 			return nil, false
@@ -217,7 +217,7 @@ func (a lateWriter) confirm(v Version, last []ancestorRef, isSure bool) ([]ances
 			return descendant.Dot != v.Dot && (descendant.Dot == e.Dot || descendant.lineage().has(e.Version))
 		}
 		isKnown := func(r readVersion) bool { return r.Dot == e.Dot || slices.ContainsFunc(r.descendants, comesFrom) }
-		if !slices.ContainsFunc(a.read, isKnown) {
+		if !slices.ContainsFunc(lw.read, isKnown) {
 			return nil, false
 		}
 	}

@@ -55,12 +55,12 @@ func (v Version) lineage() lineage {
 
 // listedLineage returns the part of the lineage that the ancestry lists completely: from its first
 // linear entry after the gap.
-func (p *Ancestry) listedLineage(now clock.Timestamp) lineage {
-	from := slices.IndexFunc(p.ancestors[p.gap:], func(e ancestorRef) bool { return e.linear })
+func (anc *Ancestry) listedLineage(now clock.Timestamp) lineage {
+	from := slices.IndexFunc(anc.ancestors[anc.gap:], func(e ancestorRef) bool { return e.linear })
 	if from < 0 {
 		return lineage{}
 	}
-	return lineage{steps: stepsOf(p.ancestors[p.gap+from:], now), fromRoot: p.fromRoot && p.gap+from == 0}
+	return lineage{steps: stepsOf(anc.ancestors[anc.gap+from:], now), fromRoot: anc.fromRoot && anc.gap+from == 0}
 }
 
 // lineageThrough returns the version's lineage followed by the version itself.
@@ -84,46 +84,46 @@ func (v Version) lineageTo(e Version) (w lineage, isOn bool) {
 	return w, true
 }
 
-func (w lineage) search(v Version) (int, bool) {
-	return slices.BinarySearchFunc(w.steps, v, func(s step, v Version) int { return s.compareAge(v) })
+func (l lineage) search(v Version) (int, bool) {
+	return slices.BinarySearchFunc(l.steps, v, func(s step, v Version) int { return s.compareAge(v) })
 }
 
-func (w lineage) has(v Version) bool {
-	_, found := w.search(v)
+func (l lineage) has(v Version) bool {
+	_, found := l.search(v)
 	return found
 }
 
 // hasLinear reports whether v is a linear step of the lineage.
-func (w lineage) hasLinear(v Version) bool {
-	at, found := w.search(v)
-	return found && w.steps[at].linear
+func (l lineage) hasLinear(v Version) bool {
+	at, found := l.search(v)
+	return found && l.steps[at].linear
 }
 
 // hasAll reports whether the lineage contains every entry of p that is newer than its first step.
 // It may not, if the writer overwrote versions that have not arrived here.
-func (w lineage) hasAll(p *Ancestry) bool {
+func (l lineage) hasAll(p *Ancestry) bool {
 	later := p.ancestors[p.gap:]
 	isLinear := func(e ancestorRef) bool { return e.linear }
-	isMissing := func(e ancestorRef) bool { return e.compareAge(w.steps[0].Version) > 0 && !w.has(e.Version) }
+	isMissing := func(e ancestorRef) bool { return e.compareAge(l.steps[0].Version) > 0 && !l.has(e.Version) }
 	return (p.gap == 0 || slices.ContainsFunc(later, isLinear)) && !slices.ContainsFunc(later, isMissing)
 }
 
 // upTo returns the part of the lineage that consists of last and their ancestors. The result is
 // empty if that cannot be determined.
-func (w lineage) upTo(last []ancestorRef) lineage {
-	out := lineage{fromRoot: w.fromRoot, isIncomplete: w.isIncomplete}
+func (l lineage) upTo(last []ancestorRef) lineage {
+	out := lineage{fromRoot: l.fromRoot, isIncomplete: l.isIncomplete}
 	part := dotSet{}
 	for _, e := range last {
-		if part.add([]clock.Dot{e.Dot}); !w.has(e.Version) {
+		if part.add([]clock.Dot{e.Dot}); !l.has(e.Version) {
 			return lineage{}
 		}
 	}
-	for i, s := range slices.Backward(w.steps) {
+	for i, s := range slices.Backward(l.steps) {
 		switch {
 		case !part.has(s.Dot):
 			continue
 		case s.linear:
-			out.steps = append(out.steps, reversed(w.steps[:i+1])...)
+			out.steps = append(out.steps, reversed(l.steps[:i+1])...)
 			return out.inOrder(len(last) == 1)
 		case len(s.parents) == 0:
 			return lineage{}
@@ -136,12 +136,12 @@ func (w lineage) upTo(last []ancestorRef) lineage {
 
 // inOrder reverses steps that were collected newest first. If isOne is set, the last step is marked
 // linear.
-func (w lineage) inOrder(isOne bool) lineage {
-	slices.Reverse(w.steps)
+func (l lineage) inOrder(isOne bool) lineage {
+	slices.Reverse(l.steps)
 	if isOne {
-		w.steps[len(w.steps)-1].linear = true
+		l.steps[len(l.steps)-1].linear = true
 	}
-	return w
+	return l
 }
 
 func reversed(steps []step) []step {
@@ -199,12 +199,12 @@ func joinLineages(gone []Version) lineage {
 }
 
 // branch returns the steps after the index root, with their parents set.
-func (w lineage) branch(root int) []step {
-	out := slices.Clone(w.steps[root+1:])
+func (l lineage) branch(root int) []step {
+	out := slices.Clone(l.steps[root+1:])
 	last := root // index of the last linear step
 	for i := range out {
 		if at := root + 1 + i; out[i].linear {
-			out[i].parents = heads(w.steps[last:at])
+			out[i].parents = heads(l.steps[last:at])
 			last = at
 		}
 	}
@@ -241,11 +241,11 @@ func (l dotSet) add(dots []clock.Dot) {
 }
 
 // merge adds steps from a concurrent branch, none of which is linear any more.
-func (w *lineage) merge(steps []step) {
+func (l *lineage) merge(steps []step) {
 	for _, s := range steps {
-		if at, found := w.search(s.Version); !found {
+		if at, found := l.search(s.Version); !found {
 			s.linear = false
-			w.steps = slices.Insert(w.steps, at, s)
+			l.steps = slices.Insert(l.steps, at, s)
 		}
 	}
 }

@@ -183,11 +183,11 @@ func (r *Replica) withMinimalClock() *Replica {
 }
 
 // withoutHistory copies the ancestry for use in another replica.
-func (p *Ancestry) withoutHistory() *Ancestry {
-	if p == nil {
+func (anc *Ancestry) withoutHistory() *Ancestry {
+	if anc == nil {
 		return nil
 	}
-	return &Ancestry{ancestors: p.ancestors, gap: p.gap, fromRoot: p.fromRoot}
+	return &Ancestry{ancestors: anc.ancestors, gap: anc.gap, fromRoot: anc.fromRoot}
 }
 
 // readState decodes the output of appendState into r and returns the audit sum stored in it.

@@ -39,61 +39,61 @@ type stripQueue struct {
 }
 
 // move records that the context of the key with the given hash has changed.
-func (w *stripQueue) move(keyHash uint64, old, next clock.Context) {
+func (q *stripQueue) move(keyHash uint64, old, next clock.Context) {
 	if isSameMap(old, next) {
 		return
 	}
 	if len(next) > 0 {
-		w.join(keyHash, next)
+		q.join(keyHash, next)
 	}
 	if len(old) == 0 {
 		return
 	}
-	if w.keys--; w.keys == 0 {
-		w.lists, w.listed, w.open = nil, 0, contextGroup{id: w.open.id, keyHashes: emptied(w.open.keyHashes)}
+	if q.keys--; q.keys == 0 {
+		q.lists, q.listed, q.open = nil, 0, contextGroup{id: q.open.id, keyHashes: emptied(q.open.keyHashes)}
 	}
 }
 
-func (w *stripQueue) join(keyHash uint64, ctx clock.Context) {
-	if !isSameMap(w.open.context, ctx) {
-		w.close()
+func (q *stripQueue) join(keyHash uint64, ctx clock.Context) {
+	if !isSameMap(q.open.context, ctx) {
+		q.close()
 		a := leastActor(ctx)
-		w.open.context, w.open.until = ctx, clock.Dot{Actor: a, Counter: ctx[a]}
+		q.open.context, q.open.until = ctx, clock.Dot{Actor: a, Counter: ctx[a]}
 	}
-	w.open.keyHashes = append(w.open.keyHashes, keyHash)
-	w.keys++
+	q.open.keyHashes = append(q.open.keyHashes, keyHash)
+	q.keys++
 }
 
 // takeOpen removes and returns the open group.
-func (w *stripQueue) takeOpen() (p contextGroup) {
-	p, w.open = w.open, contextGroup{id: w.open.id + 1}
+func (q *stripQueue) takeOpen() (p contextGroup) {
+	p, q.open = q.open, contextGroup{id: q.open.id + 1}
 	return p
 }
 
 // close moves the open group to its list.
-func (w *stripQueue) close() {
-	if len(w.open.keyHashes) > 0 {
-		w.list(w.takeOpen())
+func (q *stripQueue) close() {
+	if len(q.open.keyHashes) > 0 {
+		q.list(q.takeOpen())
 	}
 }
 
-func (w *stripQueue) list(p contextGroup) {
+func (q *stripQueue) list(p contextGroup) {
 	if len(p.keyHashes) == 0 {
 		return
 	}
-	if w.lists == nil {
-		w.lists = map[clock.Actor]*btree.BTreeG[contextGroup]{}
+	if q.lists == nil {
+		q.lists = map[clock.Actor]*btree.BTreeG[contextGroup]{}
 	}
-	if w.lists[p.until.Actor] == nil {
-		w.lists[p.until.Actor] = btree.NewBTreeGOptions(contextGroup.isBefore, btree.Options{NoLocks: true})
+	if q.lists[p.until.Actor] == nil {
+		q.lists[p.until.Actor] = btree.NewBTreeGOptions(contextGroup.isBefore, btree.Options{NoLocks: true})
 	}
-	w.lists[p.until.Actor].Set(p)
-	w.listed += len(p.keyHashes)
+	q.lists[p.until.Actor].Set(p)
+	q.listed += len(p.keyHashes)
 }
 
 // next removes and returns the first group that is waiting for a, if base satisfies it.
-func (w *stripQueue) next(a clock.Actor, base uint64) (p contextGroup, ok bool) {
-	list := w.lists[a]
+func (q *stripQueue) next(a clock.Actor, base uint64) (p contextGroup, ok bool) {
+	list := q.lists[a]
 	if list == nil {
 		return p, false
 	}
@@ -101,19 +101,19 @@ func (w *stripQueue) next(a clock.Actor, base uint64) (p contextGroup, ok bool) 
 		return p, false
 	}
 	if list.PopMin(); list.Len() == 0 {
-		delete(w.lists, a)
+		delete(q.lists, a)
 	}
-	w.listed -= len(p.keyHashes)
+	q.listed -= len(p.keyHashes)
 	return p, true
 }
 
 // takeAll removes and returns all groups.
-func (w *stripQueue) takeAll() (all []contextGroup) {
-	w.close()
-	for _, a := range clock.SortedActors(w.lists) {
-		all = append(all, w.lists[a].Items()...)
+func (q *stripQueue) takeAll() (all []contextGroup) {
+	q.close()
+	for _, a := range clock.SortedActors(q.lists) {
+		all = append(all, q.lists[a].Items()...)
 	}
-	w.lists, w.listed = nil, 0
+	q.lists, q.listed = nil, 0
 	return all
 }
 

@@ -78,31 +78,31 @@ type hashTrie struct {
 }
 
 // leaf returns the leaf for a hash and the length of its prefix in bits.
-func (p *hashTrie) leaf(keyHash uint64) (leaf *hashTrie, bits int) {
-	for ; p.nodes != nil; bits += trieBits {
-		p = &p.nodes[branch(keyHash, bits)]
+func (t *hashTrie) leaf(keyHash uint64) (leaf *hashTrie, bits int) {
+	for ; t.nodes != nil; bits += trieBits {
+		t = &t.nodes[branch(keyHash, bits)]
 	}
-	return p, bits
+	return t, bits
 }
 
 // updatePath is like leaf, but also adds count and sum to every node on the path.
-func (p *hashTrie) updatePath(keyHash uint64, count int, sum uint64) (leaf *hashTrie, bits int) {
+func (t *hashTrie) updatePath(keyHash uint64, count int, sum uint64) (leaf *hashTrie, bits int) {
 	for ; ; bits += trieBits {
-		p.count += count
-		p.sum += sum
-		if p.nodes != nil && p.count < fewKeys {
-			p.collapse(bits)
+		t.count += count
+		t.sum += sum
+		if t.nodes != nil && t.count < fewKeys {
+			t.collapse(bits)
 		}
-		if p.nodes == nil {
-			return p, bits
+		if t.nodes == nil {
+			return t, bits
 		}
-		p = &p.nodes[branch(keyHash, bits)]
+		t = &t.nodes[branch(keyHash, bits)]
 	}
 }
 
 // find returns the key's cell, or nil.
-func (p *hashTrie) find(k hashedKey) *cell {
-	leaf, bits := p.leaf(k.keyHash)
+func (t *hashTrie) find(k hashedKey) *cell {
+	leaf, bits := t.leaf(k.keyHash)
 	if i, found := leaf.keys.search(k, bits); found {
 		return leaf.keys[i].cell
 	}
@@ -110,8 +110,8 @@ func (p *hashTrie) find(k hashedKey) *cell {
 }
 
 // findWhere returns the first cell with the given hash that satisfies is, or nil.
-func (p *hashTrie) findWhere(keyHash uint64, is func(*cell) bool) *cell {
-	leaf, bits := p.leaf(keyHash)
+func (t *hashTrie) findWhere(keyHash uint64, is func(*cell) bool) *cell {
+	leaf, bits := t.leaf(keyHash)
 	for i := leaf.keys.seek(keyHash, bits); i < len(leaf.keys) && leaf.keys[i].keyHash == keyHash; i++ {
 		if c := leaf.keys[i].cell; c != nil && is(c) {
 			return c
@@ -121,8 +121,8 @@ func (p *hashTrie) findWhere(keyHash uint64, is func(*cell) bool) *cell {
 }
 
 // put adds a new key. See split for actual.
-func (p *hashTrie) put(k slot, actual func(*cell) uint64) {
-	leaf, bits := p.updatePath(k.keyHash, 1, k.sum[1])
+func (t *hashTrie) put(k slot, actual func(*cell) uint64) {
+	leaf, bits := t.updatePath(k.keyHash, 1, k.sum[1])
 	if leaf.keys.isTight(leaf.count) {
 		leaf.keys = spread(leaf.keys, leaf.count, bits)
 	}
@@ -134,29 +134,29 @@ func (p *hashTrie) put(k slot, actual func(*cell) uint64) {
 
 // split turns a leaf into an inner node. If a stored fingerprint is corrupt, the children's sums
 // are computed with actual, which hashes a cell again.
-func (p *hashTrie) split(bits int, actual func(*cell) uint64) {
-	isIntact := p.sumError() == 0
-	keys := slices.DeleteFunc(p.keys, slot.isFree)
-	p.keys, p.nodes = nil, &[trieFanout]hashTrie{}
+func (t *hashTrie) split(bits int, actual func(*cell) uint64) {
+	isIntact := t.sumError() == 0
+	keys := slices.DeleteFunc(t.keys, slot.isFree)
+	t.keys, t.nodes = nil, &[trieFanout]hashTrie{}
 	for _, k := range keys {
-		part, sum := &p.nodes[branch(k.keyHash, bits)], k.sum[1]
+		part, sum := &t.nodes[branch(k.keyHash, bits)], k.sum[1]
 		if !isIntact {
 			sum = actual(k.cell)
 		}
 		part.count++
 		part.sum += sum
 	}
-	for i := range p.nodes {
-		part := &p.nodes[i]
+	for i := range t.nodes {
+		part := &t.nodes[i]
 		part.keys, keys = spread(keys[:part.count], part.count, bits+trieBits), keys[part.count:]
 	}
 }
 
 // sumError returns the difference between a leaf's sum and the sum of its stored fingerprints. It
 // is 0 unless memory is corrupt.
-func (p *hashTrie) sumError() uint64 {
-	sum := p.sum
-	for _, k := range p.keys {
+func (t *hashTrie) sumError() uint64 {
+	sum := t.sum
+	for _, k := range t.keys {
 		if !k.isFree() {
 			sum -= k.sum[1]
 		}
@@ -166,15 +166,15 @@ func (p *hashTrie) sumError() uint64 {
 
 // change replaces the cell of an existing key. by is the difference between the new and the old
 // fingerprint.
-func (p *hashTrie) change(k hashedKey, c *cell, by uint64) {
-	leaf, bits := p.updatePath(k.keyHash, 0, by)
+func (t *hashTrie) change(k hashedKey, c *cell, by uint64) {
+	leaf, bits := t.updatePath(k.keyHash, 0, by)
 	i, _ := leaf.keys.search(k, bits)
 	leaf.keys[i].cell = c
 }
 
 // remove deletes an existing key whose fingerprint was counted as sum.
-func (p *hashTrie) remove(k hashedKey, sum uint64) {
-	leaf, bits := p.updatePath(k.keyHash, -1, -sum)
+func (t *hashTrie) remove(k hashedKey, sum uint64) {
+	leaf, bits := t.updatePath(k.keyHash, -1, -sum)
 	i, _ := leaf.keys.search(k, bits)
 	if leaf.keys[i].cell = nil; leaf.count < len(leaf.keys)/3 {
 		leaf.keys = spread(leaf.keys, leaf.count, bits)
@@ -182,59 +182,59 @@ func (p *hashTrie) remove(k hashedKey, sum uint64) {
 }
 
 // collapse turns an inner node with few keys into a leaf.
-func (p *hashTrie) collapse(bits int) {
+func (t *hashTrie) collapse(bits int) {
 	keys := make([]slot, 0, fewKeys)
-	p.each(func(k slot) bool {
+	t.each(func(k slot) bool {
 		keys = append(keys, k)
 		return true
 	})
-	p.keys, p.nodes = spread(keys, len(keys), bits), nil
+	t.keys, t.nodes = spread(keys, len(keys), bits), nil
 }
 
 // descend returns the span's own node (isExact), or else the leaf that contains the span.
-func (p *hashTrie) descend(s span) (node *hashTrie, isExact bool) {
+func (t *hashTrie) descend(s span) (node *hashTrie, isExact bool) {
 	bits := 0
-	for ; bits < s.bits && p.nodes != nil; bits += trieBits {
-		p = &p.nodes[branch(s.lo, bits)]
+	for ; bits < s.bits && t.nodes != nil; bits += trieBits {
+		t = &t.nodes[branch(s.lo, bits)]
 	}
-	return p, bits == s.bits
+	return t, bits == s.bits
 }
 
 // within yields the keys of the span, in order.
-func (p *hashTrie) within(s span) iter.Seq[slot] {
+func (t *hashTrie) within(s span) iter.Seq[slot] {
 	return func(yield func(slot) bool) {
-		p.ascend(s.lo, func(k slot) bool { return s.has(k.keyHash) && yield(k) })
+		t.ascend(s.lo, func(k slot) bool { return s.has(k.keyHash) && yield(k) })
 	}
 }
 
 // total returns the number of keys in the span and the sum of their fingerprints.
-func (p *hashTrie) total(s span) (count int, sum uint64) {
-	if node, isExact := p.descend(s); isExact {
+func (t *hashTrie) total(s span) (count int, sum uint64) {
+	if node, isExact := t.descend(s); isExact {
 		return node.count, node.sum
 	}
-	for k := range p.within(s) {
+	for k := range t.within(s) {
 		count, sum = count+1, sum+k.sum[1]
 	}
 	return count, sum
 }
 
 // parts returns the sums of the subspans.
-func (p *hashTrie) parts(s span) (sums [trieFanout]uint64) {
-	if node, _ := p.descend(s); node.nodes != nil {
+func (t *hashTrie) parts(s span) (sums [trieFanout]uint64) {
+	if node, _ := t.descend(s); node.nodes != nil {
 		for i := range sums {
 			sums[i] = node.nodes[i].sum
 		}
 		return sums
 	}
-	for k := range p.within(s) {
+	for k := range t.within(s) {
 		sums[branch(k.keyHash, s.bits)] += k.sum[1]
 	}
 	return sums
 }
 
 // withSum returns the key in the span that has the given fingerprint, if there is one.
-func (p *hashTrie) withSum(s span, sum uint64) (key string, found bool) {
-	for k := range p.within(s) {
+func (t *hashTrie) withSum(s span, sum uint64) (key string, found bool) {
+	for k := range t.within(s) {
 		if k.sum[1] == sum {
 			return strings.Clone(k.key()), true
 		}
@@ -243,19 +243,19 @@ func (p *hashTrie) withSum(s span, sum uint64) (key string, found bool) {
 }
 
 // each yields all keys, in order.
-func (p *hashTrie) each(yield func(slot) bool) { p.ascend(0, yield) }
+func (t *hashTrie) each(yield func(slot) bool) { t.ascend(0, yield) }
 
 // ascend yields the keys in order, starting at the hash from, and reports whether it reached the
 // end.
-func (p *hashTrie) ascend(from uint64, yield func(slot) bool) bool { return p.ascendAt(0, from, yield) }
+func (t *hashTrie) ascend(from uint64, yield func(slot) bool) bool { return t.ascendAt(0, from, yield) }
 
-func (p *hashTrie) ascendAt(bits int, from uint64, yield func(slot) bool) bool {
-	if p.nodes == nil {
-		i := p.keys.seek(from, bits)
-		return !slices.ContainsFunc(p.keys[i:], func(k slot) bool { return !k.isFree() && !yield(k) })
+func (t *hashTrie) ascendAt(bits int, from uint64, yield func(slot) bool) bool {
+	if t.nodes == nil {
+		i := t.keys.seek(from, bits)
+		return !slices.ContainsFunc(t.keys[i:], func(k slot) bool { return !k.isFree() && !yield(k) })
 	}
 	for i := branch(from, bits); i < trieFanout; i, from = i+1, 0 {
-		if !p.nodes[i].ascendAt(bits+trieBits, from, yield) {
+		if !t.nodes[i].ascendAt(bits+trieBits, from, yield) {
 			return false
 		}
 	}

@@ -118,8 +118,8 @@ type keyWrite struct {
 }
 
 // hasEffect reports whether a blind write has any effect, according to the oracle.
-func (p *keyWrite) hasEffect(w write) bool {
-	shown := p.story.Shown(p.known)
+func (kw *keyWrite) hasEffect(w write) bool {
+	shown := kw.story.Shown(kw.known)
 	if w.isDelete {
 		return !ghost.IsAbsent(shown)
 	}
@@ -128,9 +128,9 @@ func (p *keyWrite) hasEffect(w write) bool {
 
 // withoutLost returns seen without the writes that the node knows to be lost. A new write cannot
 // supersede those: only a forgotten member has them, and it reissues them when it returns.
-func (p *keyWrite) withoutLost(seen ghost.Set) ghost.Set {
+func (kw *keyWrite) withoutLost(seen ghost.Set) ghost.Set {
 	for _, i := range seen.Events() {
-		if p.before.Lost(p.story.Events[i].Dot) {
+		if kw.before.Lost(kw.story.Events[i].Dot) {
 			seen = seen.Without(ghost.Set{}.With(i))
 		}
 	}
@@ -281,26 +281,26 @@ func (n *node) checkAccepted(a *pendingWrite, p *keyWrite) {
 }
 
 // heldWhatWasRead reports whether the node held exactly the versions that the token's reader saw.
-func (p *keyWrite) heldWhatWasRead(a *pendingWrite) bool {
-	read := p.story.Shown(a.token.seen)
-	return len(read) == len(p.before.Versions) && !slices.ContainsFunc(read, func(e *ghost.Event) bool { return !isHeld(e, p.before) })
+func (kw *keyWrite) heldWhatWasRead(a *pendingWrite) bool {
+	read := kw.story.Shown(a.token.seen)
+	return len(read) == len(kw.before.Versions) && !slices.ContainsFunc(read, func(e *ghost.Event) bool { return !isHeld(e, kw.before) })
 }
 
 // mustRefuse reports whether a conditional write must be refused because the key has changed since
 // it was read. A token with a version tag detects any change. One without detects new versions, and
 // also a deletion if all members understand tags.
-func (p *keyWrite) mustRefuse(a *pendingWrite) bool {
-	isGone := ghost.IsAbsent(p.story.Shown(p.known)) && !ghost.IsAbsent(p.story.Shown(a.token.seen))
+func (kw *keyWrite) mustRefuse(a *pendingWrite) bool {
+	isGone := ghost.IsAbsent(kw.story.Shown(kw.known)) && !ghost.IsAbsent(kw.story.Shown(a.token.seen))
 	if a.token.hasVersionTag() {
-		return !p.story.ShowsSame(p.known, a.token.seen)
+		return !kw.story.ShowsSame(kw.known, a.token.seen)
 	}
-	return p.story.ShowsUnseen(p.known, a.token.seen) || a.knowsTags && isGone
+	return kw.story.ShowsUnseen(kw.known, a.token.seen) || a.knowsTags && isGone
 }
 
 // mayRefuse reports whether a conditional write may be refused. That is also allowed for a token
 // without a version tag on an absent key, and for a token that saw a revived version.
-func (p *keyWrite) mayRefuse(a *pendingWrite) bool {
-	return p.mustRefuse(a) || a.token.isRevived || !a.token.hasVersionTag() && a.knowsTags && ghost.IsAbsent(p.story.Shown(p.known))
+func (kw *keyWrite) mayRefuse(a *pendingWrite) bool {
+	return kw.mustRefuse(a) || a.token.isRevived || !a.token.hasVersionTag() && a.knowsTags && ghost.IsAbsent(kw.story.Shown(kw.known))
 }
 
 // checkRefusal checks that a write was refused for a valid reason and changed nothing.

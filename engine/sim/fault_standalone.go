@@ -71,12 +71,12 @@ func (n *node) useAlone(c *clients) {
 }
 
 // reach restores all connections of a node.
-func (t *network) reach(name string) {
-	for _, m := range t.w.nodes {
-		delete(t.cut, direction{name, m.name})
-		delete(t.cut, direction{m.name, name})
+func (net *network) reach(name string) {
+	for _, m := range net.w.nodes {
+		delete(net.cut, direction{name, m.name})
+		delete(net.cut, direction{m.name, name})
 	}
-	t.changes = append(t.changes, t.w.now)
+	net.changes = append(net.changes, net.w.now)
 }
 
 // noteTables records the epochs of the node's tables before a step that may set them aside.

@@ -33,87 +33,87 @@ func newNetwork(w *world) network {
 }
 
 // transmit carries out a Transmit effect.
-func (t *network) transmit(from *node, f engine.Transmit) {
-	for _, to := range t.w.running() {
+func (net *network) transmit(from *node, f engine.Transmit) {
+	for _, to := range net.w.running() {
 		if to == from || f.To != "" && f.To != to.address {
 			continue
 		}
-		t.send(from, to, f)
-		if !t.w.faultsStopped && t.w.chance(t.w.profile.duplicate) {
-			t.w.counts[CountFrameTwice]++
-			t.send(from, to, f)
+		net.send(from, to, f)
+		if !net.w.faultsStopped && net.w.chance(net.w.profile.duplicate) {
+			net.w.counts[CountFrameTwice]++
+			net.send(from, to, f)
 		}
 	}
 }
 
-func (t *network) send(from, to *node, f engine.Transmit) {
+func (net *network) send(from, to *node, f engine.Transmit) {
 	d := direction{from.name, to.name}
-	if t.cut[d] || !t.w.faultsStopped && t.w.chance(t.w.profile.loss) {
-		t.w.counts[CountFrameLost]++
+	if net.cut[d] || !net.w.faultsStopped && net.w.chance(net.w.profile.loss) {
+		net.w.counts[CountFrameLost]++
 		return
 	}
-	t.remember(f.Payload)
+	net.remember(f.Payload)
 	lane := laneID{d, f.Lane}
-	at := t.w.now.Add(t.delay())
-	if at.Before(t.next[lane]) {
-		at = t.next[lane]
+	at := net.w.now.Add(net.delay())
+	if at.Before(net.next[lane]) {
+		at = net.next[lane]
 	}
-	t.next[lane] = at
+	net.next[lane] = at
 	sender, generation := from.address, to.generation
-	t.w.after(at.Sub(t.w.now), func() {
-		if to.generation == generation && !t.cut[d] {
-			t.w.counts[CountFrame]++
+	net.w.after(at.Sub(net.w.now), func() {
+		if to.generation == generation && !net.cut[d] {
+			net.w.counts[CountFrame]++
 			to.arrive(d.from, engine.Arrived{From: sender, Payload: f.Payload})
 		}
 	})
 }
 
 // remember keeps a frame as material for garbage.
-func (t *network) remember(payload []byte) {
-	if len(t.recent) < maxRecent {
-		t.recent = append(t.recent, payload)
+func (net *network) remember(payload []byte) {
+	if len(net.recent) < maxRecent {
+		net.recent = append(net.recent, payload)
 		return
 	}
-	t.recent[t.w.entries%maxRecent] = payload
+	net.recent[net.w.entries%maxRecent] = payload
 }
 
-func (t *network) delay() time.Duration {
-	v := t.w.profile
-	d := v.latency + t.w.upTo(v.jitter)
-	if !t.w.faultsStopped && t.w.chance(0.01) {
-		d += t.w.upTo(v.tailLatency)
+func (net *network) delay() time.Duration {
+	v := net.w.profile
+	d := v.latency + net.w.upTo(v.jitter)
+	if !net.w.faultsStopped && net.w.chance(0.01) {
+		d += net.w.upTo(v.tailLatency)
 	}
 	return d
 }
 
 // split cuts every connection between nodes on different sides.
-func (t *network) split(sideOf map[string]int) {
-	for _, a := range t.w.nodes {
-		for _, b := range t.w.nodes {
+func (net *network) split(sideOf map[string]int) {
+	for _, a := range net.w.nodes {
+		for _, b := range net.w.nodes {
 			if sideOf[a.name] != sideOf[b.name] {
-				t.cut[direction{a.name, b.name}] = true
+				net.cut[direction{a.name, b.name}] = true
 			}
 		}
 	}
-	t.changes = append(t.changes, t.w.now)
+	net.changes = append(net.changes, net.w.now)
 }
 
 // mute cuts one direction.
-func (t *network) mute(from, to string) {
-	t.cut[direction{from, to}] = true
-	t.changes = append(t.changes, t.w.now)
+func (net *network) mute(from, to string) {
+	net.cut[direction{from, to}] = true
+	net.changes = append(net.changes, net.w.now)
 }
 
-func (t *network) heal() {
-	clear(t.cut)
-	t.changes = append(t.changes, t.w.now)
+func (net *network) heal() {
+	clear(net.cut)
+	net.changes = append(net.changes, net.w.now)
 }
 
 // island returns the running nodes that are connected to n in both directions, including n.
-func (t *network) island(n *node) []holder {
+func (net *network) island(n *node) []holder {
 	var out []holder
-	for _, m := range t.w.up() {
-		if !t.cut[direction{n.name, m.name}] && !t.cut[direction{m.name, n.name}] {
+	for _, m := range net.w.up() {
+		if !net.cut[direction{n.name, m.name}] && !net.cut[direction{m.name, n.name}] {
 			out = append(out, holder{name: m.name, memory: m.memory})
 		}
 	}
@@ -121,6 +121,6 @@ func (t *network) island(n *node) []holder {
 }
 
 // changedWithin reports whether there was a cut or a heal between two times.
-func (t *network) changedWithin(from, to time.Time) bool {
-	return slices.ContainsFunc(t.changes, func(at time.Time) bool { return !at.Before(from) && !at.After(to) })
+func (net *network) changedWithin(from, to time.Time) bool {
+	return slices.ContainsFunc(net.changes, func(at time.Time) bool { return !at.Before(from) && !at.After(to) })
 }

@@ -432,30 +432,30 @@ type recordedHandler struct {
 }
 
 // Judge implements engine.LoadedHandler.
-func (j recordedHandler) Judge(ctx context.Context, key string, versions []replica.Version, base *replica.Version) (engine.Verdict, error) {
-	v, err := j.handler.Judge(ctx, key, versions, base)
-	return j.record(key, v), err //nolint:wrapcheck // the recorder adds nothing
+func (h recordedHandler) Judge(ctx context.Context, key string, versions []replica.Version, base *replica.Version) (engine.Verdict, error) {
+	v, err := h.handler.Judge(ctx, key, versions, base)
+	return h.record(key, v), err //nolint:wrapcheck // the recorder adds nothing
 }
 
 // JudgeNew implements engine.NewKeyHandler.
-func (j recordedHandler) JudgeNew(ctx context.Context, key string, versions []replica.Version) (engine.Verdict, error) {
-	newKeyHandler, ok := j.handler.(engine.NewKeyHandler)
+func (h recordedHandler) JudgeNew(ctx context.Context, key string, versions []replica.Version) (engine.Verdict, error) {
+	newKeyHandler, ok := h.handler.(engine.NewKeyHandler)
 	if !ok {
-		return j.Judge(ctx, key, versions, nil)
+		return h.Judge(ctx, key, versions, nil)
 	}
 	v, err := newKeyHandler.JudgeNew(ctx, key, versions)
-	return j.record(key, v), err //nolint:wrapcheck // the recorder adds nothing
+	return h.record(key, v), err //nolint:wrapcheck // the recorder adds nothing
 }
 
-func (j recordedHandler) record(key string, v engine.Verdict) engine.Verdict {
-	j.n.ran = append(j.n.ran, key)
-	if j.n.w.bug.biased {
-		v.Value = append(v.Value, j.n.name...)
+func (h recordedHandler) record(key string, v engine.Verdict) engine.Verdict {
+	h.n.ran = append(h.n.ran, key)
+	if h.n.w.bug.biased {
+		v.Value = append(v.Value, h.n.name...)
 	}
-	j.n.w.trace.add([]byte(j.n.name + " ran on " + key + ": " + string(v.Kind) + v.Reason))
-	j.n.w.trace.add(v.Value)
+	h.n.w.trace.add([]byte(h.n.name + " ran on " + key + ": " + string(v.Kind) + v.Reason))
+	h.n.w.trace.add(v.Value)
 	return v
 }
 
 // Close implements engine.LoadedHandler.
-func (j recordedHandler) Close() error { return j.handler.Close() } //nolint:wrapcheck // the recorder adds nothing
+func (h recordedHandler) Close() error { return h.handler.Close() } //nolint:wrapcheck // the recorder adds nothing

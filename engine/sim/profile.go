@@ -75,61 +75,61 @@ func drawProfile(w *world, faults Faults) (faultProfile, time.Duration) {
 }
 
 // drawRareFaults draws the less common faults.
-func (v *faultProfile) drawRareFaults(w *world) {
+func (p *faultProfile) drawRareFaults(w *world) {
 	second := time.Second
-	v.skews = pick(w, []time.Duration{0, 0, 5 * second})
-	v.restarts = pick(w, []time.Duration{0, 0, 8 * second})
-	v.slows = pick(w, []time.Duration{0, 0, 6 * second})
-	v.garbage = pick(w, []time.Duration{0, 0, 3 * second})
-	v.absences = pick(w, []time.Duration{0, 0, 8 * second})
-	v.locals = w.chance(0.5) && !v.exit || w.chance(0.1)
-	v.forgetAfter = pick(w, []time.Duration{0, 0, 8 * second})
+	p.skews = pick(w, []time.Duration{0, 0, 5 * second})
+	p.restarts = pick(w, []time.Duration{0, 0, 8 * second})
+	p.slows = pick(w, []time.Duration{0, 0, 6 * second})
+	p.garbage = pick(w, []time.Duration{0, 0, 3 * second})
+	p.absences = pick(w, []time.Duration{0, 0, 8 * second})
+	p.locals = w.chance(0.5) && !p.exit || w.chance(0.1)
+	p.forgetAfter = pick(w, []time.Duration{0, 0, 8 * second})
 	if w.chance(0.1) {
-		v.twins, v.exit = 5*second, false
+		p.twins, p.exit = 5*second, false
 	}
 }
 
 // only turns off all faults that are not in f.
-func (v faultProfile) only(f Faults) faultProfile {
+func (p faultProfile) only(f Faults) faultProfile {
 	for _, off := range []struct {
 		kinds Faults
 		do    func()
 	}{
-		{Loss, func() { v.loss = 0 }},
-		{Duplicate, func() { v.duplicate = 0 }},
-		{Delay, func() { v.jitter, v.tailLatency = time.Microsecond, 0 }},
-		{Cut | Asymmetric, func() { v.cuts = 0 }},
-		{Cut, func() { v.oneWay = 1 }},
-		{Asymmetric, func() { v.oneWay = 0 }},
-		{Pause, func() { v.pauses = 0 }},
-		{Crash, func() { v.crashes, v.standalones = 0, 0 }},
-		{Join, func() { v.joins = 0 }},
-		{Skew, func() { v.skew, v.skews = 0, 0 }},
-		{Drop, func() { v.drops = false }},
-		{Handler, func() { v.handlers = false }},
-		{Trap, func() { v.traps, v.alwaysTrap, v.exit = false, false, false }},
-		{Bulk, func() { v.bulky = false }},
-		{Restart, func() { v.restarts = 0 }},
-		{Slow, func() { v.slows = 0 }},
-		{Forget, func() { v.absences, v.forgetAfter = 0, 0 }},
-		{Garbage, func() { v.garbage = 0 }},
-		{Twin, func() { v.twins = 0 }},
+		{Loss, func() { p.loss = 0 }},
+		{Duplicate, func() { p.duplicate = 0 }},
+		{Delay, func() { p.jitter, p.tailLatency = time.Microsecond, 0 }},
+		{Cut | Asymmetric, func() { p.cuts = 0 }},
+		{Cut, func() { p.oneWay = 1 }},
+		{Asymmetric, func() { p.oneWay = 0 }},
+		{Pause, func() { p.pauses = 0 }},
+		{Crash, func() { p.crashes, p.standalones = 0, 0 }},
+		{Join, func() { p.joins = 0 }},
+		{Skew, func() { p.skew, p.skews = 0, 0 }},
+		{Drop, func() { p.drops = false }},
+		{Handler, func() { p.handlers = false }},
+		{Trap, func() { p.traps, p.alwaysTrap, p.exit = false, false, false }},
+		{Bulk, func() { p.bulky = false }},
+		{Restart, func() { p.restarts = 0 }},
+		{Slow, func() { p.slows = 0 }},
+		{Forget, func() { p.absences, p.forgetAfter = 0, 0 }},
+		{Garbage, func() { p.garbage = 0 }},
+		{Twin, func() { p.twins = 0 }},
 	} {
 		if !f.Has(off.kinds) {
 			off.do()
 		}
 	}
-	return v
+	return p
 }
 
 // isFaultFree reports whether the history has no disruptive faults other than traps.
-func (v faultProfile) isFaultFree() bool {
-	faults := v.cuts + v.crashes + v.pauses + v.restarts + v.slows + v.absences + v.twins + v.upgrade + v.standalones + v.full + v.rebuilds
-	return v.loss == 0 && faults == 0
+func (p faultProfile) isFaultFree() bool {
+	faults := p.cuts + p.crashes + p.pauses + p.restarts + p.slows + p.absences + p.twins + p.upgrade + p.standalones + p.full + p.rebuilds
+	return p.loss == 0 && faults == 0
 }
 
 // hidesMembers reports whether members may repeatedly become unreachable just after a node has
 // found them.
-func (v faultProfile) hidesMembers() bool {
-	return v.cuts+v.pauses+v.absences+v.standalones+v.rebuilds > 0
+func (p faultProfile) hidesMembers() bool {
+	return p.cuts+p.pauses+p.absences+p.standalones+p.rebuilds > 0
 }

@@ -63,40 +63,40 @@ func NewAutopilot(p Timeouts) *Autopilot {
 
 // See records which nodes are present, including the local one. It must be called several times per
 // Short timeout.
-func (s *Autopilot) See(now time.Duration, present []Node) {
-	if now-s.now > s.timeouts.Short {
-		s.began = now
+func (ap *Autopilot) See(now time.Duration, present []Node) {
+	if now-ap.now > ap.timeouts.Short {
+		ap.began = now
 	}
-	s.now, s.present = now, present
+	ap.now, ap.present = now, present
 	for _, n := range present {
-		last, ok := s.presences[n.Disc]
-		if !ok || now-last.to > s.timeouts.Short {
+		last, ok := ap.presences[n.Disc]
+		if !ok || now-last.to > ap.timeouts.Short {
 			last.from = now
 		}
-		s.presences[n.Disc] = presence{last.from, now}
+		ap.presences[n.Disc] = presence{last.from, now}
 	}
-	maps.DeleteFunc(s.presences, func(_ uint64, last presence) bool { return now-last.to > s.timeouts.Long })
+	maps.DeleteFunc(ap.presences, func(_ uint64, last presence) bool { return now-last.to > ap.timeouts.Long })
 }
 
 // Next returns the seating that this node should propose for a shard, if any. Only the shard's
 // leader gets one. Other shards follow the seating of the data shard.
-func (s *Autopilot) Next(status strong.Status, id shard.ID) (shard.Seating, bool) {
+func (ap *Autopilot) Next(status strong.Status, id shard.ID) (shard.Seating, bool) {
 	own, data := status.Shards[id], status.Shards[strong.Data]
 	if !own.Leads() || data.ID == 0 {
 		return shard.Seating{}, false
 	}
 	next := data.Roster.Seating()
 	if id == strong.Data {
-		next = s.improve(data.Roster)
+		next = ap.improve(data.Roster)
 	}
 	next.Epoch = own.Roster.Epoch
 	return next, !next.IsLike(own.Roster.Seating())
 }
 
-func (s *Autopilot) improve(r shard.Configuration) shard.Seating {
+func (ap *Autopilot) improve(r shard.Configuration) shard.Seating {
 	p := plan{r.Seating()}
 	switch {
-	case s.isStuck(r):
+	case ap.isStuck(r):
 		p.Seats = nil
 		for _, m := range r.Members {
 			if m.Votes = slices.Contains(r.Voters, m.ID); m.Votes || !m.IsLeaving {
@@ -104,26 +104,26 @@ func (s *Autopilot) improve(r shard.Configuration) shard.Seating {
 			}
 		}
 	case r.IsSettled():
-		if replaced := s.replace(&p); !replaced && !p.IsFixed {
-			s.grow(&p)
+		if replaced := ap.replace(&p); !replaced && !p.IsFixed {
+			ap.grow(&p)
 		}
 	}
-	p.admit(s.present)
+	p.admit(ap.present)
 	return p.Seating
 }
 
 // isStuck reports whether a change is waiting for a future voter that has disappeared. That would
 // block all further changes.
-func (s *Autopilot) isStuck(r shard.Configuration) bool {
+func (ap *Autopilot) isStuck(r shard.Configuration) bool {
 	return len(r.Outgoing) == 0 && slices.ContainsFunc(r.Members, func(m shard.Member) bool {
-		return m.Votes && !slices.Contains(r.Voters, m.ID) && s.absentFor(m.Address) > s.timeouts.Short
+		return m.Votes && !slices.Contains(r.Voters, m.ID) && ap.absentFor(m.Address) > ap.timeouts.Short
 	})
 }
 
 // replace transfers the vote of one absent disk, and reports whether it did.
-func (s *Autopilot) replace(p *plan) bool {
+func (ap *Autopilot) replace(p *plan) bool {
 	for _, voter := range p.voters() {
-		if p.transferVote(voter, s.successors(p, voter)) {
+		if p.transferVote(voter, ap.successors(p, voter)) {
 			return true
 		}
 	}
@@ -132,29 +132,29 @@ func (s *Autopilot) replace(p *plan) bool {
 
 // successors returns the learners that may take over a vote now. A new disk of the voter's own node
 // comes first.
-func (s *Autopilot) successors(p *plan, voter shard.Address) (all []Node) {
-	if s.absentFor(voter) >= s.timeouts.Short {
-		all = p.candidates(s.present, func(n Node) bool { return n.Node == voter.Node && s.presentFor(n) >= s.timeouts.Short })
+func (ap *Autopilot) successors(p *plan, voter shard.Address) (all []Node) {
+	if ap.absentFor(voter) >= ap.timeouts.Short {
+		all = p.candidates(ap.present, func(n Node) bool { return n.Node == voter.Node && ap.presentFor(n) >= ap.timeouts.Short })
 	}
-	if s.absentFor(voter) >= s.timeouts.Long {
-		all = append(all, p.candidates(s.present, s.isStable)...)
+	if ap.absentFor(voter) >= ap.timeouts.Long {
+		all = append(all, p.candidates(ap.present, ap.isStable)...)
 	}
 	return all
 }
 
 // grow promotes learners to reach three or five voters. An even number would need a larger majority
 // without tolerating more failures.
-func (s *Autopilot) grow(p *plan) {
-	voters, candidates := len(p.voters()), p.candidates(s.present, s.isStable)
+func (ap *Autopilot) grow(p *plan) {
+	voters, candidates := len(p.voters()), p.candidates(ap.present, ap.isStable)
 	for _, n := range candidates[:max(strong.VotersOf(voters+len(candidates))-voters, 0)] {
 		p.seat(n.Address).Votes = true
 	}
 }
 
-func (s *Autopilot) isStable(n Node) bool { return s.presentFor(n) >= s.timeouts.Long }
+func (ap *Autopilot) isStable(n Node) bool { return ap.presentFor(n) >= ap.timeouts.Long }
 
-func (s *Autopilot) presentFor(n Node) time.Duration { return s.now - s.presences[n.Disc].from }
+func (ap *Autopilot) presentFor(n Node) time.Duration { return ap.now - ap.presences[n.Disc].from }
 
-func (s *Autopilot) absentFor(a shard.Address) time.Duration {
-	return s.now - max(s.began, s.presences[a.Disc].to)
+func (ap *Autopilot) absentFor(a shard.Address) time.Duration {
+	return ap.now - max(ap.began, ap.presences[a.Disc].to)
 }

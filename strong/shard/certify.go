@@ -145,25 +145,25 @@ type lockTable struct {
 	sets   []*lockSet
 }
 
-func (m *lockTable) load() (err error) {
-	m.sets, err = readRows(m.disk, m.prefix, (*lockSet).code)
+func (t *lockTable) load() (err error) {
+	t.sets, err = readRows(t.disk, t.prefix, (*lockSet).code)
 	return err
 }
 
-func (m *lockTable) search(owner Age) (int, bool) {
-	return slices.BinarySearchFunc(m.sets, owner, func(c *lockSet, a Age) int { return cmp.Compare(c.owner, a) })
+func (t *lockTable) search(owner Age) (int, bool) {
+	return slices.BinarySearchFunc(t.sets, owner, func(c *lockSet, a Age) int { return cmp.Compare(c.owner, a) })
 }
 
-func (m *lockTable) find(owner Age) *lockSet {
-	if i, ok := m.search(owner); ok {
-		return m.sets[i]
+func (t *lockTable) find(owner Age) *lockSet {
+	if i, ok := t.search(owner); ok {
+		return t.sets[i]
 	}
 	return nil
 }
 
 // olderConflict returns the age of an older transaction whose locks conflict with needs, or 0.
-func (m *lockTable) olderConflict(owner Age, needs footprint) Age {
-	for _, c := range m.sets {
+func (t *lockTable) olderConflict(owner Age, needs footprint) Age {
+	for _, c := range t.sets {
 		if (owner == 0 || c.owner < owner) && c.conflictsWith(needs) {
 			return c.owner
 		}
@@ -173,40 +173,40 @@ func (m *lockTable) olderConflict(owner Age, needs footprint) Age {
 
 // grant adds to a transaction's locks, and preempts conflicting ones. The caller has checked that
 // none of those belongs to an older transaction.
-func (m *lockTable) grant(c *lockSet) {
-	if had := m.find(c.owner); had != nil {
+func (t *lockTable) grant(c *lockSet) {
+	if had := t.find(c.owner); had != nil {
 		c.footprint = footprint{MergeSpans(c.read, had.read), MergeSpans(c.written, had.written)}
 	}
-	m.preempt(c.owner, c.footprint)
-	i, _ := m.search(c.owner)
-	m.sets = slices.Insert(m.sets, i, c)
-	m.disk.Set(m.prefix+ordered(c.owner), codec.Encode(c.code))
+	t.preempt(c.owner, c.footprint)
+	i, _ := t.search(c.owner)
+	t.sets = slices.Insert(t.sets, i, c)
+	t.disk.Set(t.prefix+ordered(c.owner), codec.Encode(c.code))
 }
 
 // preempt releases the owner's locks and all lock sets that conflict with needs.
-func (m *lockTable) preempt(owner Age, needs footprint) {
-	m.dropIf(func(c *lockSet) bool { return c.owner == owner || c.conflictsWith(needs) })
+func (t *lockTable) preempt(owner Age, needs footprint) {
+	t.dropIf(func(c *lockSet) bool { return c.owner == owner || c.conflictsWith(needs) })
 }
 
-func (m *lockTable) drop(owner Age) { m.dropIf(func(c *lockSet) bool { return c.owner == owner }) }
+func (t *lockTable) drop(owner Age) { t.dropIf(func(c *lockSet) bool { return c.owner == owner }) }
 
-func (m *lockTable) dropSession(id uint64) {
-	m.dropIf(func(c *lockSet) bool { return c.session == id })
+func (t *lockTable) dropSession(id uint64) {
+	t.dropIf(func(c *lockSet) bool { return c.session == id })
 }
 
-func (m *lockTable) dropIf(which func(*lockSet) bool) {
-	m.sets = slices.DeleteFunc(m.sets, func(c *lockSet) bool {
+func (t *lockTable) dropIf(which func(*lockSet) bool) {
+	t.sets = slices.DeleteFunc(t.sets, func(c *lockSet) bool {
 		if !which(c) {
 			return false
 		}
-		m.disk.Set(m.prefix+ordered(c.owner), nil)
+		t.disk.Set(t.prefix+ordered(c.owner), nil)
 		return true
 	})
 }
 
-func (m *lockTable) due() Time {
+func (t *lockTable) due() Time {
 	due := never
-	for _, c := range m.sets {
+	for _, c := range t.sets {
 		due = min(due, c.expires)
 	}
 	return due

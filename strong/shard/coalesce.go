@@ -51,106 +51,106 @@ type delayedMessage struct {
 	due     time.Duration
 }
 
-func (t *coalescer) tick() { t.heartbeatSent = t.heartbeatSent[:0] }
+func (c *coalescer) tick() { c.heartbeatSent = c.heartbeatSent[:0] }
 
 // delays is called for each outgoing message, and reports whether it has taken the message to send
 // later.
-func (t *coalescer) delays(m *pb.Message) bool {
+func (c *coalescer) delays(m *pb.Message) bool {
 	switch to, kind := m.GetTo(), m.GetType(); {
 	case kind == pb.MsgApp:
-		isSpare := len(t.fastFollowers) > 0 && !slices.Contains(t.fastFollowers, to) && sizeOf(m.Entries) <= maxLingerBytes
-		return t.queue(m, (len(m.Entries) == 0 || isSpare) && t.r.host.Now.Mono >= t.proposed[to]+TickInterval)
-	case kind == pb.MsgHeartbeat && !slices.Contains(t.heartbeatSent, to):
-		t.heartbeatSent = append(t.heartbeatSent, to)
-		return t.replace(m, false)
+		isSpare := len(c.fastFollowers) > 0 && !slices.Contains(c.fastFollowers, to) && sizeOf(m.Entries) <= maxLingerBytes
+		return c.queue(m, (len(m.Entries) == 0 || isSpare) && c.r.host.Now.Mono >= c.proposed[to]+TickInterval)
+	case kind == pb.MsgHeartbeat && !slices.Contains(c.heartbeatSent, to):
+		c.heartbeatSent = append(c.heartbeatSent, to)
+		return c.replace(m, false)
 	case kind == pb.MsgHeartbeat:
-		return t.replace(m, len(t.readQuorum) > 0 && !slices.Contains(t.readQuorum, to))
+		return c.replace(m, len(c.readQuorum) > 0 && !slices.Contains(c.readQuorum, to))
 	case kind == pb.MsgReadIndexResp:
-		t.readConfirmed()
-		t.release(func(k delayedMessage) bool { return k.message.GetTo() == to })
+		c.readConfirmed()
+		c.release(func(k delayedMessage) bool { return k.message.GetTo() == to })
 	}
 	return false
 }
 
 // queue is the counterpart of replace for MsgApp. The entries for one member stay in order, and are
 // sent together.
-func (t *coalescer) queue(m *pb.Message, mayWait bool) bool {
+func (c *coalescer) queue(m *pb.Message, mayWait bool) bool {
 	isEarlier := func(k delayedMessage) bool { return k.message.GetTo() == m.GetTo() && k.message.GetType() == pb.MsgApp }
-	due := t.r.host.Now.Mono + linger
-	if i := slices.IndexFunc(t.delayed, isEarlier); i >= 0 {
-		due = t.delayed[i].due
+	due := c.r.host.Now.Mono + linger
+	if i := slices.IndexFunc(c.delayed, isEarlier); i >= 0 {
+		due = c.delayed[i].due
 	}
-	t.delayed = slices.DeleteFunc(t.delayed, func(k delayedMessage) bool { return isEarlier(k) && len(k.message.Entries) == 0 })
+	c.delayed = slices.DeleteFunc(c.delayed, func(k delayedMessage) bool { return isEarlier(k) && len(k.message.Entries) == 0 })
 	if mayWait {
-		t.delayed = append(t.delayed, delayedMessage{m, due})
+		c.delayed = append(c.delayed, delayedMessage{m, due})
 	} else {
-		t.release(isEarlier)
+		c.release(isEarlier)
 	}
 	return mayWait
 }
 
 // replace drops the delayed message of the same type to the same member, and delays m instead if it
 // may wait.
-func (t *coalescer) replace(m *pb.Message, mayWait bool) bool {
-	i := slices.IndexFunc(t.delayed, func(k delayedMessage) bool {
+func (c *coalescer) replace(m *pb.Message, mayWait bool) bool {
+	i := slices.IndexFunc(c.delayed, func(k delayedMessage) bool {
 		return k.message.GetTo() == m.GetTo() && k.message.GetType() == m.GetType()
 	})
 	switch {
 	case i >= 0 && mayWait:
-		t.delayed[i].message = m
+		c.delayed[i].message = m
 	case i >= 0:
-		t.delayed = slices.Delete(t.delayed, i, i+1)
+		c.delayed = slices.Delete(c.delayed, i, i+1)
 	case mayWait:
-		t.delayed = append(t.delayed, delayedMessage{m, t.r.host.Now.Mono + linger})
+		c.delayed = append(c.delayed, delayedMessage{m, c.r.host.Now.Mono + linger})
 	}
 	return mayWait
 }
 
 // observe is called for each incoming message.
-func (t *coalescer) observe(m *Message) {
+func (c *coalescer) observe(m *Message) {
 	switch {
 	case m.kind == proposalMessage:
-		t.proposed[m.from] = t.r.host.Now.Mono
-	case m.raft.GetType() == pb.MsgHeartbeatResp && t.r.state.config.Votes(m.from):
-		t.heard = slices.Insert(slices.DeleteFunc(t.heard, func(id uint64) bool { return id == m.from }), 0, m.from)
-	case m.raft.GetType() == pb.MsgAppResp && !m.raft.GetReject() && t.r.state.config.Votes(m.from):
-		t.noteAck(m.from, m.raft.GetIndex())
+		c.proposed[m.from] = c.r.host.Now.Mono
+	case m.raft.GetType() == pb.MsgHeartbeatResp && c.r.state.config.Votes(m.from):
+		c.heard = slices.Insert(slices.DeleteFunc(c.heard, func(id uint64) bool { return id == m.from }), 0, m.from)
+	case m.raft.GetType() == pb.MsgAppResp && !m.raft.GetReject() && c.r.state.config.Votes(m.from):
+		c.noteAck(m.from, m.raft.GetIndex())
 	}
 }
 
 // noteAck records that a voter has acknowledged an entry.
-func (t *coalescer) noteAck(voter, index uint64) {
-	if index > t.latest {
-		t.latest, t.acked = index, t.acked[:0]
+func (c *coalescer) noteAck(voter, index uint64) {
+	if index > c.latest {
+		c.latest, c.acked = index, c.acked[:0]
 	}
-	if index < t.latest || slices.Contains(t.acked, voter) {
+	if index < c.latest || slices.Contains(c.acked, voter) {
 		return
 	}
-	if t.acked = append(t.acked, voter); len(t.acked) == len(t.r.state.config.Voters)/2 {
-		t.fastFollowers = append(t.fastFollowers[:0], t.acked...)
+	if c.acked = append(c.acked, voter); len(c.acked) == len(c.r.state.config.Voters)/2 {
+		c.fastFollowers = append(c.fastFollowers[:0], c.acked...)
 	}
 }
 
 // readConfirmed records that a majority has confirmed a read, which makes the delayed heartbeats
 // unnecessary.
-func (t *coalescer) readConfirmed() {
-	t.readQuorum = append(t.readQuorum[:0], t.heard[:min(len(t.heard), len(t.r.state.config.Voters)/2)]...)
-	t.delayed = slices.DeleteFunc(t.delayed, func(k delayedMessage) bool { return k.message.GetType() == pb.MsgHeartbeat })
+func (c *coalescer) readConfirmed() {
+	c.readQuorum = append(c.readQuorum[:0], c.heard[:min(len(c.heard), len(c.r.state.config.Voters)/2)]...)
+	c.delayed = slices.DeleteFunc(c.delayed, func(k delayedMessage) bool { return k.message.GetType() == pb.MsgHeartbeat })
 }
 
-func (t *coalescer) advance() {
-	t.release(func(k delayedMessage) bool { return k.due <= t.r.host.Now.Mono })
-	for _, k := range t.delayed {
-		t.r.host.WakeAt(k.due)
+func (c *coalescer) advance() {
+	c.release(func(k delayedMessage) bool { return k.due <= c.r.host.Now.Mono })
+	for _, k := range c.delayed {
+		c.r.host.WakeAt(k.due)
 	}
 }
 
-func (t *coalescer) release(which func(delayedMessage) bool) {
-	t.delayed = slices.DeleteFunc(t.delayed, func(k delayedMessage) bool {
+func (c *coalescer) release(which func(delayedMessage) bool) {
+	c.delayed = slices.DeleteFunc(c.delayed, func(k delayedMessage) bool {
 		if !which(k) {
 			return false
 		}
-		t.r.send(Message{to: k.message.GetTo(), raft: k.message})
+		c.r.send(Message{to: k.message.GetTo(), raft: k.message})
 		return true
 	})
 }

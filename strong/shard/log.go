@@ -62,11 +62,11 @@ type hardState struct {
 	hasDiverged bool
 }
 
-func (b *hardState) code(c *codec.Coder) {
+func (s *hardState) code(c *codec.Coder) {
 	c.Format(format)
-	b.group.code(c)
-	c.Numbers(&b.id, &b.term, &b.vote, &b.commit, &b.base.index, &b.base.term)
-	c.Bool(&b.hasDiverged)
+	s.group.code(c)
+	c.Numbers(&s.id, &s.term, &s.vote, &s.commit, &s.base.index, &s.base.term)
+	c.Bool(&s.hasDiverged)
 }
 
 // log stores the Raft log. An entry stays in memory at least until it is applied, by which time it

@@ -115,9 +115,9 @@ func firstConfiguration(seats []Seat) Configuration {
 }
 
 // Seating returns the desired membership.
-func (r *Configuration) Seating() Seating {
-	s := Seating{Epoch: r.Epoch, IsFixed: r.IsFixed}
-	for _, m := range r.Members {
+func (cfg *Configuration) Seating() Seating {
+	s := Seating{Epoch: cfg.Epoch, IsFixed: cfg.IsFixed}
+	for _, m := range cfg.Members {
 		if !m.IsLeaving {
 			s.Seats = append(s.Seats, m.Seat)
 		}
@@ -126,79 +126,81 @@ func (r *Configuration) Seating() Seating {
 }
 
 // IsSettled reports whether the Raft configuration matches the desired membership.
-func (r *Configuration) IsSettled() bool {
-	return len(r.Outgoing) == 0 && !slices.ContainsFunc(r.Members, func(m Member) bool {
-		return m.IsLeaving || !r.has(m.ID) || m.Votes != r.Votes(m.ID)
+func (cfg *Configuration) IsSettled() bool {
+	return len(cfg.Outgoing) == 0 && !slices.ContainsFunc(cfg.Members, func(m Member) bool {
+		return m.IsLeaving || !cfg.has(m.ID) || m.Votes != cfg.Votes(m.ID)
 	})
 }
 
 // Votes reports whether the member is a voter in the current Raft configuration.
-func (r *Configuration) Votes(id uint64) bool {
-	return slices.Contains(r.Voters, id) || slices.Contains(r.Outgoing, id)
+func (cfg *Configuration) Votes(id uint64) bool {
+	return slices.Contains(cfg.Voters, id) || slices.Contains(cfg.Outgoing, id)
 }
 
-func (r *Configuration) has(id uint64) bool { return r.Votes(id) || slices.Contains(r.Learners, id) }
-
-func (r *Configuration) member(id uint64) Member {
-	return first(r.Members, func(m Member) bool { return m.ID == id })
+func (cfg *Configuration) has(id uint64) bool {
+	return cfg.Votes(id) || slices.Contains(cfg.Learners, id)
 }
 
-func (r *Configuration) memberAt(disk uint64) Member {
-	return first(r.Members, func(m Member) bool { return m.Disc == disk })
+func (cfg *Configuration) member(id uint64) Member {
+	return first(cfg.Members, func(m Member) bool { return m.ID == id })
 }
 
-func (r *Configuration) reseat(next Seating) Verdict {
-	if next.Epoch != r.Epoch {
+func (cfg *Configuration) memberAt(disk uint64) Member {
+	return first(cfg.Members, func(m Member) bool { return m.Disc == disk })
+}
+
+func (cfg *Configuration) reseat(next Seating) Verdict {
+	if next.Epoch != cfg.Epoch {
 		return Stale
 	}
-	r.Epoch++
-	r.Members, r.IsFixed = slices.Clone(r.Members), next.IsFixed
-	for i := range r.Members {
-		r.Members[i].Votes, r.Members[i].IsLeaving = false, true
+	cfg.Epoch++
+	cfg.Members, cfg.IsFixed = slices.Clone(cfg.Members), next.IsFixed
+	for i := range cfg.Members {
+		cfg.Members[i].Votes, cfg.Members[i].IsLeaving = false, true
 	}
 	for _, s := range next.Seats {
-		if i := slices.IndexFunc(r.Members, func(m Member) bool { return m.Disc == s.Disc }); i >= 0 {
-			r.Members[i].Seat, r.Members[i].IsLeaving = s, false
+		if i := slices.IndexFunc(cfg.Members, func(m Member) bool { return m.Disc == s.Disc }); i >= 0 {
+			cfg.Members[i].Seat, cfg.Members[i].IsLeaving = s, false
 		} else {
-			r.admit(s)
+			cfg.admit(s)
 		}
 	}
 	return Done
 }
 
-func (r *Configuration) admit(s Seat) {
-	r.lastID++
-	r.Members = append(r.Members, Member{Seat: s, ID: r.lastID})
+func (cfg *Configuration) admit(s Seat) {
+	cfg.lastID++
+	cfg.Members = append(cfg.Members, Member{Seat: s, ID: cfg.lastID})
 }
 
 // adopt records a new Raft configuration, and drops the members that it has removed.
-func (r *Configuration) adopt(conf *pb.ConfState) {
-	before := *r
-	r.Voters, r.Outgoing, r.Learners, r.demoted = conf.Voters, conf.VotersOutgoing, conf.Learners, conf.LearnersNext
-	r.Members = nil
+func (cfg *Configuration) adopt(conf *pb.ConfState) {
+	before := *cfg
+	cfg.Voters, cfg.Outgoing, cfg.Learners, cfg.demoted = conf.Voters, conf.VotersOutgoing, conf.Learners, conf.LearnersNext
+	cfg.Members = nil
 	for _, m := range before.Members {
 		switch {
-		case r.has(m.ID) || !before.has(m.ID):
-			r.Members = append(r.Members, m)
+		case cfg.has(m.ID) || !before.has(m.ID):
+			cfg.Members = append(cfg.Members, m)
 		case !m.IsLeaving: // it regained its seat while its removal was in flight
-			r.admit(m.Seat)
+			cfg.admit(m.Seat)
 		}
 	}
 }
 
-func (r *Configuration) conf() *pb.ConfState {
-	return pb.EnsureConfState(&pb.ConfState{Voters: r.Voters, VotersOutgoing: r.Outgoing, Learners: r.Learners, LearnersNext: r.demoted})
+func (cfg *Configuration) conf() *pb.ConfState {
+	return pb.EnsureConfState(&pb.ConfState{Voters: cfg.Voters, VotersOutgoing: cfg.Outgoing, Learners: cfg.Learners, LearnersNext: cfg.demoted})
 }
 
-func (r *Configuration) code(c *codec.Coder) {
-	c.Numbers(&r.Epoch, &r.lastID, &r.changed.index, &r.changed.term)
-	c.Bool(&r.IsFixed)
-	codec.List(c, &r.Members, func(m *Member, c *codec.Coder) {
+func (cfg *Configuration) code(c *codec.Coder) {
+	c.Numbers(&cfg.Epoch, &cfg.lastID, &cfg.changed.index, &cfg.changed.term)
+	c.Bool(&cfg.IsFixed)
+	codec.List(c, &cfg.Members, func(m *Member, c *codec.Coder) {
 		m.code(c)
 		c.Numbers(&m.ID)
 		c.Bool(&m.IsLeaving)
 	})
-	for _, ids := range []*[]uint64{&r.Voters, &r.Outgoing, &r.Learners, &r.demoted} {
+	for _, ids := range []*[]uint64{&cfg.Voters, &cfg.Outgoing, &cfg.Learners, &cfg.demoted} {
 		c.NumberList(ids)
 	}
 }
@@ -210,36 +212,36 @@ func (s *Seat) code(c *codec.Coder) {
 }
 
 // nextChange returns the next Raft configuration change towards the desired seats, or nil.
-func (r *Configuration) nextChange(isCaughtUp func(id uint64) bool) *pb.ConfChangeV2 {
-	if len(r.Outgoing) > 0 {
+func (cfg *Configuration) nextChange(isCaughtUp func(id uint64) bool) *pb.ConfChangeV2 {
+	if len(cfg.Outgoing) > 0 {
 		return &pb.ConfChangeV2{}
 	}
-	for _, m := range r.Members {
+	for _, m := range cfg.Members {
 		switch {
-		case !r.has(m.ID):
+		case !cfg.has(m.ID):
 			return &pb.ConfChangeV2{Changes: changeOf(pb.ConfChangeAddLearnerNode, m.ID)}
-		case m.IsLeaving && !r.Votes(m.ID):
+		case m.IsLeaving && !cfg.Votes(m.ID):
 			return &pb.ConfChangeV2{Changes: changeOf(pb.ConfChangeRemoveNode, m.ID)}
 		}
 	}
-	return r.jointChange(isCaughtUp)
+	return cfg.jointChange(isCaughtUp)
 }
 
 // jointChange returns the change that promotes and demotes voters. It returns nil until every new
 // voter, and a majority of all future voters, is caught up.
-func (r *Configuration) jointChange(isCaughtUp func(id uint64) bool) *pb.ConfChangeV2 {
+func (cfg *Configuration) jointChange(isCaughtUp func(id uint64) bool) *pb.ConfChangeV2 {
 	var changes []*pb.ConfChangeSingle
 	lead := 0 // future voters that are caught up, minus those that are not
-	for _, m := range r.Members {
+	for _, m := range cfg.Members {
 		switch {
-		case !m.Votes && r.Votes(m.ID):
+		case !m.Votes && cfg.Votes(m.ID):
 			changes = append(changes, changeOf(pb.ConfChangeAddLearnerNode, m.ID)...)
 		case !m.Votes:
-		case !isCaughtUp(m.ID) && !r.Votes(m.ID):
+		case !isCaughtUp(m.ID) && !cfg.Votes(m.ID):
 			return nil
 		case !isCaughtUp(m.ID):
 			lead--
-		case !r.Votes(m.ID):
+		case !cfg.Votes(m.ID):
 			changes = append(changes, changeOf(pb.ConfChangeAddNode, m.ID)...)
 			lead++
 		default:
@@ -316,7 +318,7 @@ func (l *log) discard() {
 }
 
 // isRemoved reports whether the hard state is a tombstone. The base of a live log is at least 1.
-func (b *hardState) isRemoved() bool { return b.id != 0 && b.base.index == 0 }
+func (s *hardState) isRemoved() bool { return s.id != 0 && s.base.index == 0 }
 
 // mayBecome reports whether the replica may accept a snapshot that is addressed to the Raft ID id.
-func (b *hardState) mayBecome(id uint64) bool { return id > b.id || id == b.id && !b.isRemoved() }
+func (s *hardState) mayBecome(id uint64) bool { return id > s.id || id == s.id && !s.isRemoved() }

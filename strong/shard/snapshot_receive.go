@@ -47,96 +47,96 @@ type snapshotReceiver struct {
 	unmoved []extent
 }
 
-func (v *snapshotReceiver) staging() string { return v.r.log.group.Shard.rows(stagedRows) }
+func (sr *snapshotReceiver) staging() string { return sr.r.log.group.Shard.rows(stagedRows) }
 
-func (v *snapshotReceiver) receive(m *Message) {
-	if err := checkRelease(m.chunk.release, v.r.host.release()); err != nil {
+func (sr *snapshotReceiver) receive(m *Message) {
+	if err := checkRelease(m.chunk.release, sr.r.host.release()); err != nil {
 		panic(halt{fmt.Errorf("snapshot: %w", err)})
 	}
 	order := 1
-	if v.last.chunk != nil {
-		order = m.chunk.transfer.compare(v.last.chunk.transfer)
+	if sr.last.chunk != nil {
+		order = m.chunk.transfer.compare(sr.last.chunk.transfer)
 	}
 	switch {
-	case order < 0 || !v.r.log.mayBecome(m.to) || !v.fits(m.chunk):
-	case v.isInstalling:
-		v.acknowledge(m, stillInstalling, 0)
-	case !v.isNeeded(m):
-		v.acknowledge(m, 0, v.r.log.synced)
+	case order < 0 || !sr.r.log.mayBecome(m.to) || !sr.fits(m.chunk):
+	case sr.isInstalling:
+		sr.acknowledge(m, stillInstalling, 0)
+	case !sr.isNeeded(m):
+		sr.acknowledge(m, 0, sr.r.log.synced)
 	default:
-		if order > 0 || v.has == nil {
-			v.drop()
-			v.has = map[uint64]bool{}
+		if order > 0 || sr.has == nil {
+			sr.drop()
+			sr.has = map[uint64]bool{}
 		}
-		v.stage(m)
+		sr.stage(m)
 	}
 }
 
 // fits reports whether all rows of the chunk belong to the shard.
-func (v *snapshotReceiver) fits(k *chunk) bool {
-	extents := extentsOf(v.r.state.prefix, k.keys, 0)
+func (sr *snapshotReceiver) fits(k *chunk) bool {
+	extents := extentsOf(sr.r.state.prefix, k.keys, 0)
 	return !slices.ContainsFunc(k.rows, func(r row) bool {
 		return !slices.ContainsFunc(extents, func(e extent) bool { return e.from <= r.key && r.key < e.to })
 	})
 }
 
-func (v *snapshotReceiver) isNeeded(m *Message) bool {
-	r, index := v.r, m.chunk.at.index
+func (sr *snapshotReceiver) isNeeded(m *Message) bool {
+	r, index := sr.r, m.chunk.at.index
 	return r.hasForked || index > r.state.applied || index == r.state.applied && (r.log.hasDiverged || m.to > r.log.id)
 }
 
-func (v *snapshotReceiver) stage(m *Message) {
-	k, disk := *m.chunk, v.r.host.Disc
-	if !v.has[k.number] {
+func (sr *snapshotReceiver) stage(m *Message) {
+	k, disk := *m.chunk, sr.r.host.Disc
+	if !sr.has[k.number] {
 		for _, r := range k.rows {
-			disk.Queue(store.Op{Key: v.staging() + r.key, Value: r.value})
+			disk.Queue(store.Op{Key: sr.staging() + r.key, Value: r.value})
 		}
-		v.has[k.number], v.written = true, disk.Sync()
+		sr.has[k.number], sr.written = true, disk.Sync()
 	}
 	if k.isLast {
-		v.total = int(k.number)
+		sr.total = int(k.number)
 	}
-	v.last, v.heard = *m, v.r.host.Now.Mono
-	v.last.chunk, k.rows = &k, nil
-	if len(v.has) != v.total { // the completing chunk is not acknowledged, so it is resent until the install is done
-		v.acknowledge(m, k.number, v.written)
+	sr.last, sr.heard = *m, sr.r.host.Now.Mono
+	sr.last.chunk, k.rows = &k, nil
+	if len(sr.has) != sr.total { // the completing chunk is not acknowledged, so it is resent until the install is done
+		sr.acknowledge(m, k.number, sr.written)
 	}
 }
 
-func (v *snapshotReceiver) acknowledge(m *Message, number uint64, after store.Ticket) {
-	v.r.sendAfter(after, Message{from: m.to, to: m.from, kind: ackMessage, ack: &chunkAck{m.chunk.transfer, number}})
+func (sr *snapshotReceiver) acknowledge(m *Message, number uint64, after store.Ticket) {
+	sr.r.sendAfter(after, Message{from: m.to, to: m.from, kind: ackMessage, ack: &chunkAck{m.chunk.transfer, number}})
 }
 
 // advance takes the next step once the previous batch is written. Raft must have been drained.
-func (v *snapshotReceiver) advance() {
+func (sr *snapshotReceiver) advance() {
 	switch {
-	case !v.r.host.Disc.IsWritten(v.written):
-	case len(v.unmoved) > 0:
-		v.move()
-	case v.isInstalling:
-		v.finish()
-	case v.total == 0 || len(v.has) < v.total:
-	case v.isNeeded(&v.last):
-		v.install(v.last.chunk)
+	case !sr.r.host.Disc.IsWritten(sr.written):
+	case len(sr.unmoved) > 0:
+		sr.move()
+	case sr.isInstalling:
+		sr.finish()
+	case sr.total == 0 || len(sr.has) < sr.total:
+	case sr.isNeeded(&sr.last):
+		sr.install(sr.last.chunk)
 	default:
-		v.drop()
+		sr.drop()
 	}
 }
 
-func (v *snapshotReceiver) tick() {
-	if v.has != nil && v.r.host.Now.Mono-v.heard > transferTimeout {
-		v.drop()
+func (sr *snapshotReceiver) tick() {
+	if sr.has != nil && sr.r.host.Now.Mono-sr.heard > transferTimeout {
+		sr.drop()
 	}
 }
 
-func (v *snapshotReceiver) drop() {
-	v.has, v.total = nil, 0
-	v.r.host.Disc.Queue(clearing(v.staging()))
+func (sr *snapshotReceiver) drop() {
+	sr.has, sr.total = nil, 0
+	sr.r.host.Disc.Queue(clearing(sr.staging()))
 }
 
 // install commits the replica to a snapshot whose chunks are all staged.
-func (v *snapshotReceiver) install(k *chunk) {
-	r, disk := v.r, v.r.host.Disc
+func (sr *snapshotReceiver) install(k *chunk) {
+	r, disk := sr.r, sr.r.host.Disc
 	if view := r.View(); view != nil { // the replica retains this view, and serves local reads from it meanwhile
 		view.Close()
 	}
@@ -150,39 +150,39 @@ func (v *snapshotReceiver) install(k *chunk) {
 	if r.hasForked {
 		r.log.discard()
 	}
-	r.log.id, r.log.hasDiverged, r.hasForked = v.last.to, false, false
+	r.log.id, r.log.hasDiverged, r.hasForked = sr.last.to, false, false
 	r.log.beginAfter(k.at)
-	v.beginMoving()
-	v.move()
+	sr.beginMoving()
+	sr.move()
 }
 
 // resume continues an install that a crash interrupted, and reports whether there was one.
-func (v *snapshotReceiver) resume() bool {
-	r, head := v.r, v.r.state.prefix+headRow
+func (sr *snapshotReceiver) resume() bool {
+	r, head := sr.r, sr.r.state.prefix+headRow
 	if row, err := r.host.Disc.Get(head); row != nil || err != nil {
 		return false
 	}
-	if row, err := r.host.Disc.Get(v.staging() + head); row == nil && err == nil {
+	if row, err := r.host.Disc.Get(sr.staging() + head); row == nil && err == nil {
 		return false
 	}
-	v.beginMoving()
+	sr.beginMoving()
 	if err := r.log.load(r.host.Now.Mono); err != nil {
 		r.stop(err)
 	}
 	return true
 }
 
-func (v *snapshotReceiver) beginMoving() {
-	head := v.staging() + v.r.state.prefix + headRow
-	v.unmoved = []extent{{v.staging(), head}, {head + "\x00", v.staging() + prefixEnd}, {head, head + "\x00"}}
-	v.has, v.total, v.isInstalling = nil, 0, true
+func (sr *snapshotReceiver) beginMoving() {
+	head := sr.staging() + sr.r.state.prefix + headRow
+	sr.unmoved = []extent{{sr.staging(), head}, {head + "\x00", sr.staging() + prefixEnd}, {head, head + "\x00"}}
+	sr.has, sr.total, sr.isInstalling = nil, 0, true
 }
 
 // move queues the next batch of the install, which is about the size of the sender's window.
-func (v *snapshotReceiver) move() {
-	disk, staging := v.r.host.Disc, v.staging()
-	for room := window * v.r.chunkBytes(); room > 0 && len(v.unmoved) > 0; {
-		moved := v.unmoved[0]
+func (sr *snapshotReceiver) move() {
+	disk, staging := sr.r.host.Disc, sr.staging()
+	for room := window * sr.r.chunkBytes(); room > 0 && len(sr.unmoved) > 0; {
+		moved := sr.unmoved[0]
 		disk.Fail(disk.Scan(moved.from, moved.to, store.Ascending, func(key string, value []byte) bool {
 			disk.Queue(store.Op{Key: key[len(staging):], Value: value})
 			if room -= len(key) + len(value); room <= 0 {
@@ -191,22 +191,22 @@ func (v *snapshotReceiver) move() {
 			return room > 0
 		}))
 		disk.Queue(store.Op{Kind: store.Clear, Key: moved.from, To: moved.to})
-		if v.unmoved[0].from = moved.to; moved.to == v.unmoved[0].to {
-			v.unmoved = v.unmoved[1:]
+		if sr.unmoved[0].from = moved.to; moved.to == sr.unmoved[0].to {
+			sr.unmoved = sr.unmoved[1:]
 		}
 	}
-	v.written = disk.Sync()
+	sr.written = disk.Sync()
 }
 
 // finish restarts the replica from the state that is now complete on disk.
-func (v *snapshotReceiver) finish() {
-	v.isInstalling = false
-	if v.r.start(); v.r.err != nil {
+func (sr *snapshotReceiver) finish() {
+	sr.isInstalling = false
+	if sr.r.start(); sr.r.err != nil {
 		return
 	}
-	v.r.emit(Installed, nil)
-	if v.last.chunk != nil { // after a crash, the sender finds out when it resends a chunk
-		v.acknowledge(&v.last, 0, 0)
+	sr.r.emit(Installed, nil)
+	if sr.last.chunk != nil { // after a crash, the sender finds out when it resends a chunk
+		sr.acknowledge(&sr.last, 0, 0)
 	}
 }
 

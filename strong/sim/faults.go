@@ -89,22 +89,22 @@ type injector struct {
 	isOver  bool
 }
 
-func (t *injector) among(faults ...Fault) []Fault {
-	return slices.DeleteFunc(faults, func(f Fault) bool { return !slices.Contains(t.allowed, f) })
+func (inj *injector) among(faults ...Fault) []Fault {
+	return slices.DeleteFunc(faults, func(f Fault) bool { return !slices.Contains(inj.allowed, f) })
 }
 
-func (t *injector) setFaultRates() {
+func (inj *injector) setFaultRates() {
 	odds := func(f Fault, most float64) float64 {
-		return float64(len(t.among(f))) * pick(t.w, 0, most/10, most)
+		return float64(len(inj.among(f))) * pick(inj.w, 0, most/10, most)
 	}
-	t.w.net.faultRates = faultRates{odds(Loss, 0.05), odds(Doubling, 0.2), odds(Delay, 0.03), odds(Reordering, 0.2)}
+	inj.w.net.faultRates = faultRates{odds(Loss, 0.05), odds(Doubling, 0.2), odds(Delay, 0.03), odds(Reordering, 0.2)}
 }
 
-func (t *injector) run() {
-	w := t.w
-	kinds := t.among(Cut, Cut, Crash, Crash, Power, Restart, Pause, Clocks, HungDisk, fullDiskFault)
+func (inj *injector) run() {
+	w := inj.w
+	kinds := inj.among(Cut, Cut, Crash, Crash, Power, Restart, Pause, Clocks, HungDisk, fullDiskFault)
 	gap := pick(w, 1500*ms, 3*time.Second)
-	for w.sleep(w.upTo(gap)); !t.isOver && len(kinds) > 0; w.sleep(w.upTo(gap)) {
+	for w.sleep(w.upTo(gap)); !inj.isOver && len(kinds) > 0; w.sleep(w.upTo(gap)) {
 		f, victim := pick(w, kinds...), w.leader()
 		if victim == nil || w.chance(0.4) {
 			victim = pick(w, w.nodes...)
@@ -113,16 +113,16 @@ func (t *injector) run() {
 			duration := w.upTo(pick(w, 200*ms, maxOutage))
 			w.tracef("fault %s at %s for %v", f, victim.name, duration)
 			w.counts[string(f)]++
-			t.inject(f, victim, duration)
+			inj.inject(f, victim, duration)
 		}
 	}
 }
 
-func (t *injector) inject(f Fault, n *node, duration time.Duration) {
-	w := t.w
+func (inj *injector) inject(f Fault, n *node, duration time.Duration) {
+	w := inj.w
 	switch f {
 	case Cut:
-		t.cut(n, duration)
+		inj.cut(n, duration)
 	case Restart:
 		n.enqueue(strong.Leave{})
 		w.within(time.Second, func() bool { return !n.core.IsNeeded() })
@@ -131,13 +131,13 @@ func (t *injector) inject(f Fault, n *node, duration time.Duration) {
 		n.crash()
 		w.after(duration, n.start)
 	case Power:
-		t.cutPower(n)
+		inj.cutPower(n)
 	case Pause:
 		n.paused = w.now + duration
 	case Clocks:
 		n.skew = w.upTo(2*time.Hour) - time.Hour
 	case fullDiskFault:
-		t.fillDisk(n, duration)
+		inj.fillDisk(n, duration)
 	case HungDisk:
 		n.disk.hung = w.now + duration + w.upTo(time.Second)
 	// Injected by the network or the operator.
@@ -146,8 +146,8 @@ func (t *injector) inject(f Fault, n *node, duration time.Duration) {
 	}
 }
 
-func (t *injector) cut(n *node, duration time.Duration) {
-	w := t.w
+func (inj *injector) cut(n *node, duration time.Duration) {
+	w := inj.w
 	if w.chance(0.6) {
 		w.net.isolate(n, duration)
 		return
@@ -163,8 +163,8 @@ func (t *injector) cut(n *node, duration time.Duration) {
 
 // cutPower crashes all nodes. The disks of all but one stop shortly beforehand, and that one
 // restarts last, so the others must manage with what they had really synced.
-func (t *injector) cutPower(last *node) {
-	w := t.w
+func (inj *injector) cutPower(last *node) {
+	w := inj.w
 	for _, n := range w.nodes {
 		if n != last {
 			n.disk.hung = w.now + time.Second
@@ -180,11 +180,11 @@ func (t *injector) cutPower(last *node) {
 	w.after(w.upTo(maxOutage), last.start)
 }
 
-func (t *injector) end() {
-	t.isOver, t.w.net.faultRates = true, faultRates{}
-	for _, n := range t.w.nodes {
+func (inj *injector) end() {
+	inj.isOver, inj.w.net.faultRates = true, faultRates{}
+	for _, n := range inj.w.nodes {
 		n.skew = 2 * time.Hour // the shard's time stands still while most clocks are behind it
-		t.w.net.isolate(n, 0)
+		inj.w.net.isolate(n, 0)
 	}
 }
 
@@ -195,11 +195,11 @@ var errDiskFull = fmt.Errorf("no space left: %w", kv.ErrClosed)
 // fillDisk makes the writes of one node, or of all, fail for a while. Clients keep writing and
 // deleting meanwhile. A node that notices the lack of space in time waits instead, which HungDisk
 // covers.
-func (t *injector) fillDisk(victim *node, duration time.Duration) {
-	isEverywhere := t.w.chance(0.3)
-	for _, n := range t.w.nodes {
+func (inj *injector) fillDisk(victim *node, duration time.Duration) {
+	isEverywhere := inj.w.chance(0.3)
+	for _, n := range inj.w.nodes {
 		if n == victim || isEverywhere {
-			n.disk.fullUntil = t.w.now + duration
+			n.disk.fullUntil = inj.w.now + duration
 		}
 	}
 }
@@ -269,9 +269,9 @@ func (h *history) writeLargeValues(ctx context.Context) {
 	h.expect(err)
 }
 
-func (t *injector) maybeCrashInstall(n *node) {
-	w, p := t.w, n.process
-	if t.isOver || !n.disk.isInstalling() || !w.chance(0.3) {
+func (inj *injector) maybeCrashInstall(n *node) {
+	w, p := inj.w, n.process
+	if inj.isOver || !n.disk.isInstalling() || !w.chance(0.3) {
 		return
 	}
 	w.after(w.upTo(n.disk.latency), func() {

@@ -173,11 +173,11 @@ type requestRecorder struct {
 	latency, service         gauge.Histogram
 }
 
-func (t *benchRecorder) add(isGet bool, latency, service time.Duration, err error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.firstError = cmp.Or(t.firstError, err)
-	for _, r := range t.kindsLocked(isGet) {
+func (br *benchRecorder) add(isGet bool, latency, service time.Duration, err error) {
+	br.mu.Lock()
+	defer br.mu.Unlock()
+	br.firstError = cmp.Or(br.firstError, err)
+	for _, r := range br.kindsLocked(isGet) {
 		r.requests++
 		r.latency.Add(uint64(latency))
 		r.service.Add(uint64(service))
@@ -187,29 +187,29 @@ func (t *benchRecorder) add(isGet bool, latency, service time.Duration, err erro
 	}
 }
 
-func (t *benchRecorder) miss(isGet bool, n int64, waited time.Duration) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, r := range t.kindsLocked(isGet) {
+func (br *benchRecorder) miss(isGet bool, n int64, waited time.Duration) {
+	br.mu.Lock()
+	defer br.mu.Unlock()
+	for _, r := range br.kindsLocked(isGet) {
 		r.requests += n
 		r.missed += n
 		r.latency.AddMany(uint64(waited), uint64(n))
 	}
 }
 
-func (t *benchRecorder) kindsLocked(isGet bool) [2]*requestRecorder {
+func (br *benchRecorder) kindsLocked(isGet bool) [2]*requestRecorder {
 	if isGet {
-		return [2]*requestRecorder{&t.get, &t.all}
+		return [2]*requestRecorder{&br.get, &br.all}
 	}
-	return [2]*requestRecorder{&t.put, &t.all}
+	return [2]*requestRecorder{&br.put, &br.all}
 }
 
-func (t *benchRecorder) stats(elapsed time.Duration) benchStats {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (br *benchRecorder) stats(elapsed time.Duration) benchStats {
+	br.mu.Lock()
+	defer br.mu.Unlock()
 	return benchStats{
-		Elapsed: elapsed, PerSecond: float64(t.all.requests-t.all.failed-t.all.missed) / max(elapsed, 1).Seconds(),
-		Get: t.get.stats(), Put: t.put.stats(), All: t.all.stats(), firstError: t.firstError,
+		Elapsed: elapsed, PerSecond: float64(br.all.requests-br.all.failed-br.all.missed) / max(elapsed, 1).Seconds(),
+		Get: br.get.stats(), Put: br.put.stats(), All: br.all.stats(), firstError: br.firstError,
 	}
 }
 

@@ -230,41 +230,41 @@ func newNarrator(out io.Writer) *narrator {
 	return &narrator{out: out, began: time.Now(), color: ok && !plain && term.IsTerminal(int(f.Fd()))}
 }
 
-func (s *narrator) title(text string) { s.printf("\n%s", s.bold(text)) }
+func (n *narrator) title(text string) { n.printf("\n%s", n.bold(text)) }
 
 // step prints the heading of a step, with the elapsed time.
-func (s *narrator) step(number, text string) {
-	s.printf("\n%s %s %s", s.paint("36;1", number+"."), s.bold(text), s.dim(fmt.Sprintf("(%.1f s)", s.elapsed().Seconds())))
+func (n *narrator) step(number, text string) {
+	n.printf("\n%s %s %s", n.paint("36;1", number+"."), n.bold(text), n.dim(fmt.Sprintf("(%.1f s)", n.elapsed().Seconds())))
 }
 
-func (s *narrator) elapsed() time.Duration { return time.Since(s.began) }
+func (n *narrator) elapsed() time.Duration { return time.Since(n.began) }
 
-func (s *narrator) printf(format string, args ...any) {
-	_, _ = fmt.Fprintf(s.out, format+"\n", args...) // a closed pipe shows in the exit code
+func (n *narrator) printf(format string, args ...any) {
+	_, _ = fmt.Fprintf(n.out, format+"\n", args...) // a closed pipe shows in the exit code
 }
 
 // check prints a claim, and returns an error if it is false.
-func (s *narrator) check(ok bool, format string, args ...any) error {
+func (n *narrator) check(ok bool, format string, args ...any) error {
 	text := fmt.Sprintf(format, args...)
 	if !ok {
-		s.printf("  %s %s", s.red("✗"), text)
+		n.printf("  %s %s", n.red("✗"), text)
 		return fmt.Errorf("this claim is false: %s", text)
 	}
-	s.checks++
-	s.printf("  %s %s", s.green("✓"), text)
+	n.checks++
+	n.printf("  %s %s", n.green("✓"), text)
 	return nil
 }
 
-func (s *narrator) bold(text string) string { return s.paint("1", text) }
+func (n *narrator) bold(text string) string { return n.paint("1", text) }
 
-func (s *narrator) dim(text string) string { return s.paint("2", text) }
+func (n *narrator) dim(text string) string { return n.paint("2", text) }
 
-func (s *narrator) green(text string) string { return s.paint("32", text) }
+func (n *narrator) green(text string) string { return n.paint("32", text) }
 
-func (s *narrator) red(text string) string { return s.paint("31", text) }
+func (n *narrator) red(text string) string { return n.paint("31", text) }
 
-func (s *narrator) paint(code, text string) string {
-	if !s.color {
+func (n *narrator) paint(code, text string) string {
+	if !n.color {
 		return text
 	}
 	return "\x1b[" + code + "m" + text + "\x1b[0m"

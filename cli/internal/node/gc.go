@@ -92,15 +92,15 @@ func isGCConfigured() bool {
 		runtimeMetric("/gc/gogc:percent") != defaultPercent || runtimeMetric("/gc/gomemlimit:bytes") != math.MaxInt64
 }
 
-func (p *gcTuner) run(ctx context.Context) {
+func (t *gcTuner) run(ctx context.Context) {
 	collected, sample := nextCollection(), nextSample()
 	for {
 		select {
 		case <-collected:
 			collected = nextCollection()
-			p.adjust(readHeap())
+			t.adjust(readHeap())
 		case <-sample:
-			if h := readHeap(); p.hasBecomeIdle(h) || p.isOverdue(h) {
+			if h := readHeap(); t.hasBecomeIdle(h) || t.isOverdue(h) {
 				debug.FreeOSMemory()
 			}
 			sample = nextSample()
@@ -123,30 +123,30 @@ func nextSample() <-chan time.Time {
 }
 
 // adjust sets GOGC for this heap. That stops the world, so changes of up to 10 % are skipped.
-func (p *gcTuner) adjust(h heapStats) {
-	if want := h.percent(); max(want-p.percent, p.percent-want) > p.percent/10 {
-		p.percent = want
+func (t *gcTuner) adjust(h heapStats) {
+	if want := h.percent(); max(want-t.percent, t.percent-want) > t.percent/10 {
+		t.percent = want
 		debug.SetGCPercent(want)
 	}
 }
 
 // hasBecomeIdle reports whether the node is idle after allocating enough to make a collection
 // worthwhile.
-func (p *gcTuner) hasBecomeIdle(h heapStats) bool {
-	isIdle := h.allocated-p.lastAllocated < idleBytes
-	p.lastAllocated = h.allocated
-	if !isIdle || h.allocated-p.released < h.headroom()/2 {
+func (t *gcTuner) hasBecomeIdle(h heapStats) bool {
+	isIdle := h.allocated-t.lastAllocated < idleBytes
+	t.lastAllocated = h.allocated
+	if !isIdle || h.allocated-t.released < h.headroom()/2 {
 		return false
 	}
-	p.released, p.numSamples = h.allocated, 0
+	t.released, t.numSamples = h.allocated, 0
 	return true
 }
 
 // isOverdue reports whether the heap is large and has not been released for releaseSamples samples.
-func (p *gcTuner) isOverdue(h heapStats) bool {
-	if p.numSamples++; p.numSamples < releaseSamples || h.held < 2*minHeadroom {
+func (t *gcTuner) isOverdue(h heapStats) bool {
+	if t.numSamples++; t.numSamples < releaseSamples || h.held < 2*minHeadroom {
 		return false
 	}
-	p.numSamples = 0
+	t.numSamples = 0
 	return true
 }

@@ -70,24 +70,24 @@ func NewTableWriter(w io.Writer) *TableWriter {
 }
 
 // Row writes the cells of one line.
-func (g *TableWriter) Row(cells ...any) {
+func (w *TableWriter) Row(cells ...any) {
 	texts := make([]string, len(cells))
 	for i, cell := range cells {
 		texts[i] = escapeCell(fmt.Sprint(cell))
 	}
-	if _, err := fmt.Fprintln(g.w, strings.Join(texts, "	")); g.err == nil {
-		g.err = err
+	if _, err := fmt.Fprintln(w.w, strings.Join(texts, "	")); w.err == nil {
+		w.err = err
 	}
 }
 
 // OptionalRow writes a name and a value, unless the value is empty.
-func (g *TableWriter) OptionalRow(name, value string) {
+func (w *TableWriter) OptionalRow(name, value string) {
 	if value != "" {
-		g.Row(name, value)
+		w.Row(name, value)
 	}
 }
 
 // Flush aligns what was written and prints it.
-func (g *TableWriter) Flush() error {
-	return WrapOutputError(cmp.Or(g.err, g.w.Flush(), g.out.Flush()))
+func (w *TableWriter) Flush() error {
+	return WrapOutputError(cmp.Or(w.err, w.w.Flush(), w.out.Flush()))
 }

@@ -102,35 +102,35 @@ type JSONLineWriter struct {
 }
 
 // Write implements io.Writer.
-func (o *JSONLineWriter) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.rest = append(o.rest, p...)
+func (w *JSONLineWriter) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.rest = append(w.rest, p...)
 	for {
-		line, rest, ended := bytes.Cut(o.rest, []byte("\n"))
+		line, rest, ended := bytes.Cut(w.rest, []byte("\n"))
 		if !ended {
 			return len(p), nil
 		}
-		o.rest = rest
-		if err := o.line(line); err != nil {
+		w.rest = rest
+		if err := w.line(line); err != nil {
 			return 0, err
 		}
 	}
 }
 
-func (o *JSONLineWriter) line(line []byte) error {
+func (w *JSONLineWriter) line(line []byte) error {
 	line = bytes.TrimSpace(line)
 	if len(line) == 0 {
 		return nil
 	}
 	if line[0] == '{' && json.Valid(line) {
-		_, err := EscapingWriter{o.W}.Write(append(line, '\n'))
+		_, err := EscapingWriter{w.W}.Write(append(line, '\n'))
 		return err
 	}
-	return writeLine(o.W, noteJSON{string(line)})
+	return writeLine(w.W, noteJSON{string(line)})
 }
 
 // Flush writes an incomplete last line.
-func (o *JSONLineWriter) Flush() {
-	_, _ = o.Write([]byte("\n")) // a failure cannot be reported anywhere
+func (w *JSONLineWriter) Flush() {
+	_, _ = w.Write([]byte("\n")) // a failure cannot be reported anywhere
 }

@@ -100,42 +100,42 @@ func (sh *commands) showRealResult(c *cli.Context, r torture.Report, logs string
 }
 
 // addEventual adds the counts of a run on eventual tables.
-func (v *runResult) addEventual(r torture.Report, onDisk bool) {
+func (rr *runResult) addEventual(r torture.Report, onDisk bool) {
 	for _, f := range torture.FaultsOnDisk() {
 		if f != torture.Power || onDisk {
-			v.add(string(f), r.Faults[f])
+			rr.add(string(f), r.Faults[f])
 		}
 	}
-	v.add("restarts after traps", r.Restarts)
-	v.add("writes", r.Writes)
-	v.add("writes acknowledged by others", r.Acknowledged)
-	v.add("writes refused", r.Refused)
+	rr.add("restarts after traps", r.Restarts)
+	rr.add("writes", r.Writes)
+	rr.add("writes acknowledged by others", r.Acknowledged)
+	rr.add("writes refused", r.Refused)
 	for _, reason := range slices.Sorted(maps.Keys(r.Refusals)) {
-		v.add("refused: "+reason, r.Refusals[reason])
+		rr.add("refused: "+reason, r.Refusals[reason])
 	}
-	v.add("writes without an answer", r.Unknown)
-	v.add("reads", r.Reads)
-	v.add("reads that saw siblings", r.Conflicts)
-	v.add("checkpoints", r.Checkpoints)
-	v.add("keys compared", r.Keys)
-	v.add("watches compared", r.Watches)
+	rr.add("writes without an answer", r.Unknown)
+	rr.add("reads", r.Reads)
+	rr.add("reads that saw siblings", r.Conflicts)
+	rr.add("checkpoints", r.Checkpoints)
+	rr.add("keys compared", r.Keys)
+	rr.add("watches compared", r.Watches)
 }
 
 // addStrong adds the counts of a run on strong tables.
-func (v *runResult) addStrong(r torture.Report) {
+func (rr *runResult) addStrong(r torture.Report) {
 	for _, f := range torture.StrongTableFaults() {
-		if v.add(string(f), r.Faults[f]); f != torture.Power {
-			v.add(string(f)+", aimed at the leader", r.AtLeader[f])
+		if rr.add(string(f), r.Faults[f]); f != torture.Power {
+			rr.add(string(f)+", aimed at the leader", r.AtLeader[f])
 		}
 	}
-	v.addAll(r.Operations)
-	v.addTakeovers("takeovers", r.Takeovers)
-	v.addTakeovers("takeovers without other faults", r.LoneTakeovers)
+	rr.addAll(r.Operations)
+	rr.addTakeovers("takeovers", r.Takeovers)
+	rr.addTakeovers("takeovers without other faults", r.LoneTakeovers)
 }
 
-func (v *runResult) addTakeovers(what string, t torture.Takeovers) {
-	if v.add(what, t.Count); t.Count > 0 {
-		v.add(what+", longest in ms", int(t.Longest.Milliseconds()))
+func (rr *runResult) addTakeovers(what string, t torture.Takeovers) {
+	if rr.add(what, t.Count); t.Count > 0 {
+		rr.add(what+", longest in ms", int(t.Longest.Milliseconds()))
 	}
 }
 

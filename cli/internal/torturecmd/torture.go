@@ -153,9 +153,9 @@ type resultRow struct {
 }
 
 // add appends a count.
-func (v *runResult) add(what string, count int) {
-	v.Counts[what] = count
-	v.rows = append(v.rows, resultRow{what, count})
+func (rr *runResult) add(what string, count int) {
+	rr.Counts[what] = count
+	rr.rows = append(rr.rows, resultRow{what, count})
 }
 
 // showResult prints the result, and returns errViolation if there were violations.
@@ -221,8 +221,8 @@ func interrupted(ctx context.Context) error {
 }
 
 // addAll adds counts in the order of their names.
-func (v *runResult) addAll(counts map[string]int) {
+func (rr *runResult) addAll(counts map[string]int) {
 	for _, what := range slices.Sorted(maps.Keys(counts)) {
-		v.add(what, counts[what])
+		rr.add(what, counts[what])
 	}
 }

@@ -148,15 +148,15 @@ func (b *bank) checkSum(all []account) {
 	}
 }
 
-func (d *recorder) accountOf(e kv.Entry) account {
+func (r *recorder) accountOf(e kv.Entry) account {
 	a := account{key: e.Key}
 	if e.Deleted {
 		return a
 	}
 	if _, err := fmt.Sscanf(string(e.Value), "%d %d", &a.author, &a.balance); err != nil {
-		d.fail("account %s holds %.40q, which nobody wrote", e.Key, e.Value)
+		r.fail("account %s holds %.40q, which nobody wrote", e.Key, e.Value)
 	}
-	a.version = d.versionOf(e)
+	a.version = r.versionOf(e)
 	return a
 }
 
@@ -178,49 +178,49 @@ type txnLog struct {
 }
 
 // begin records a transaction as uncommitted, and returns its ID.
-func (b *txnLog) begin(began int64, read, written []account) int {
-	r := &run{Began: began, Reads: b.observationsOf(read)}
+func (l *txnLog) begin(began int64, read, written []account) int {
+	r := &run{Began: began, Reads: l.observationsOf(read)}
 	for _, a := range written {
 		r.Writes = append(r.Writes, a.key)
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.runs = append(b.runs, r)
-	return b.first + len(b.runs) - 1
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.runs = append(l.runs, r)
+	return l.first + len(l.runs) - 1
 }
 
-func (b *txnLog) end(id int, ended int64, version uint64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.runs[id-b.first].Ended, b.runs[id-b.first].Version = ended, version
+func (l *txnLog) end(id int, ended int64, version uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.runs[id-l.first].Ended, l.runs[id-l.first].Version = ended, version
 }
 
-func (b *txnLog) abandon(id int, isUnknown bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.runs[id-b.first].IsUnknown = isUnknown
+func (l *txnLog) abandon(id int, isUnknown bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.runs[id-l.first].IsUnknown = isUnknown
 }
 
-func (b *txnLog) observationsOf(read []account) (all []observation) {
+func (l *txnLog) observationsOf(read []account) (all []observation) {
 	for _, a := range read {
-		all = append(all, observation{Key: a.key, Version: a.version, Author: a.author - b.first})
+		all = append(all, observation{Key: a.key, Version: a.version, Author: a.author - l.first})
 	}
 	return all
 }
 
 // closing returns the transaction that closed the round.
-func (b *txnLog) closing() *run { return b.runs[len(b.runs)-1] }
+func (l *txnLog) closing() *run { return l.runs[len(l.runs)-1] }
 
 // check verifies that the transactions are serializable, and that the watcher saw exactly their
 // writes after version since.
-func (b *txnLog) check(watched []account, since uint64) error {
+func (l *txnLog) check(watched []account, since uint64) error {
 	// Model the watcher as an uncommitted transaction: it needs no place in the order, but may see
 	// only committed writes.
-	watcher := &run{Reads: b.observationsOf(watched)}
-	runs := append(slices.Clone(b.runs), watcher)
+	watcher := &run{Reads: l.observationsOf(watched)}
+	runs := append(slices.Clone(l.runs), watcher)
 	for _, r := range runs {
 		for _, s := range r.Reads {
-			if s.Author < 0 || s.Author >= len(b.runs) || s.Version != 0 && !slices.Contains(b.runs[s.Author].Writes, s.Key) {
+			if s.Author < 0 || s.Author >= len(l.runs) || s.Version != 0 && !slices.Contains(l.runs[s.Author].Writes, s.Key) {
 				return fmt.Errorf("version %d of account %s was seen, which was overwritten in an earlier round or never written", s.Version, s.Key)
 			}
 		}
@@ -228,15 +228,15 @@ func (b *txnLog) check(watched []account, since uint64) error {
 	if err := check.Serializable(runs); err != nil {
 		return err
 	}
-	return b.checkWatched(watcher.Reads, since)
+	return l.checkWatched(watcher.Reads, since)
 }
 
-func (b *txnLog) checkWatched(watched []observation, since uint64) error {
+func (l *txnLog) checkWatched(watched []observation, since uint64) error {
 	seen := map[observation]bool{}
 	for _, s := range watched {
 		seen[s] = true
 	}
-	for i, r := range b.runs {
+	for i, r := range l.runs {
 		for _, key := range r.Writes {
 			if r.Version > since && !seen[observation{Key: key, Version: r.Version, Author: i}] {
 				return fmt.Errorf("the watcher was not told of version %d of account %s", r.Version, key)
@@ -247,8 +247,8 @@ func (b *txnLog) checkWatched(watched []observation, since uint64) error {
 }
 
 // forget keeps only the closing transaction.
-func (b *txnLog) forget() {
-	last := b.closing()
+func (l *txnLog) forget() {
+	last := l.closing()
 	last.Reads = nil
-	b.first, b.opened, b.runs = b.first+len(b.runs)-1, last.Version, []*run{last}
+	l.first, l.opened, l.runs = l.first+len(l.runs)-1, last.Version, []*run{last}
 }

@@ -47,55 +47,55 @@ type recorder struct {
 }
 
 // Counts returns how often each kind of call has succeeded, and how the others failed.
-func (d *recorder) Counts() map[string]int {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return maps.Clone(d.counts)
+func (r *recorder) Counts() map[string]int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return maps.Clone(r.counts)
 }
 
 // Broken returns the first violation that was evident from a single response.
-func (d *recorder) Broken() error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.broken
+func (r *recorder) Broken() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.broken
 }
 
 // tick advances the logical clock and returns its time.
-func (d *recorder) tick() int64 { return d.clock.Add(1) }
+func (r *recorder) tick() int64 { return r.clock.Add(1) }
 
-func (d *recorder) count(what string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.counts == nil {
-		d.counts = map[string]int{}
+func (r *recorder) count(what string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.counts == nil {
+		r.counts = map[string]int{}
 	}
-	d.counts[what]++
+	r.counts[what]++
 }
 
-func (d *recorder) fail(format string, args ...any) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.broken = cmp.Or(d.broken, fmt.Errorf(format, args...))
+func (r *recorder) fail(format string, args ...any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.broken = cmp.Or(r.broken, fmt.Errorf(format, args...))
 }
 
 // expect counts a failed call. Errors that no fault can explain are violations.
-func (d *recorder) expect(err error) {
+func (r *recorder) expect(err error) {
 	switch {
 	case err == nil:
-	case errors.Is(err, kv.ErrNoTable) && !d.mayLackTables, errors.Is(err, kv.ErrBadToken):
-		d.fail("a node has forgotten what a majority had agreed on: %w", err)
+	case errors.Is(err, kv.ErrNoTable) && !r.mayLackTables, errors.Is(err, kv.ErrBadToken):
+		r.fail("a node has forgotten what a majority had agreed on: %w", err)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		d.count("calls given up")
+		r.count("calls given up")
 	default:
-		d.count("calls ended as " + rest.ProblemOf(err).Code)
+		r.count("calls ended as " + rest.ProblemOf(err).Code)
 	}
 }
 
 // versionOf reads the version of an entry.
-func (d *recorder) versionOf(e kv.Entry) uint64 {
+func (r *recorder) versionOf(e kv.Entry) uint64 {
 	version, err := strconv.ParseUint(e.Context, 10, 64)
 	if err != nil {
-		d.fail("the version of %s is %q", e.Key, e.Context)
+		r.fail("the version of %s is %q", e.Key, e.Context)
 	}
 	return version
 }

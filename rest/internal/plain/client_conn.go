@@ -64,28 +64,28 @@ func socketOf(conn net.Conn) (syscall.RawConn, error) {
 }
 
 // send writes a request and waits for the first byte of the response.
-func (l *clientConn) send(ctx context.Context, r Request) error {
-	l.detach = context.AfterFunc(ctx, func() { interrupt(l.conn.SetDeadline) })
-	l.out, l.limited.N = r.appendTo(l.out[:0], l.client.Host), maxHeadBytes
-	if !l.isReused {
-		_, _ = l.conn.Write(l.out) // the read fails too, with a better error such as a TLS alert
-	} else if err := l.sendIfQuiet(); err != nil {
+func (c *clientConn) send(ctx context.Context, r Request) error {
+	c.detach = context.AfterFunc(ctx, func() { interrupt(c.conn.SetDeadline) })
+	c.out, c.limited.N = r.appendTo(c.out[:0], c.client.Host), maxHeadBytes
+	if !c.isReused {
+		_, _ = c.conn.Write(c.out) // the read fails too, with a better error such as a TLS alert
+	} else if err := c.sendIfQuiet(); err != nil {
 		return err
 	}
-	_, err := l.in.Peek(1)
+	_, err := c.in.Peek(1)
 	return err
 }
 
 // sendIfQuiet writes the request unless the connection is stale, and waits until there is something
 // to read. Waiting on a socket always starts with a read that finds nothing. Here that read is done
 // before the write, so it checks at no extra cost that the server has not closed the connection.
-func (l *clientConn) sendIfQuiet() error {
+func (c *clientConn) sendIfQuiet() error {
 	outcome := errStale
-	err := l.socket.Read(func(fd uintptr) (isDone bool) {
+	err := c.socket.Read(func(fd uintptr) (isDone bool) {
 		if outcome == nil || !isQuiet(fd) {
 			return true
 		}
-		_, outcome = l.conn.Write(l.out)
+		_, outcome = c.conn.Write(c.out)
 		return outcome != nil
 	})
 	return cmp.Or(outcome, err)
@@ -93,23 +93,23 @@ func (l *clientConn) sendIfQuiet() error {
 
 // readResponse reads a response. It releases the connection, or arranges for the body's Close to do
 // so.
-func (l *clientConn) readResponse() (*http.Response, error) {
-	arrived, _ := l.in.Peek(l.in.Buffered())
+func (c *clientConn) readResponse() (*http.Response, error) {
+	arrived, _ := c.in.Peek(c.in.Buffered())
 	if contentType, body, isPlain := parseResponse(arrived); isPlain {
-		resp := &http.Response{StatusCode: http.StatusOK, Header: l.headerOf(contentType), ContentLength: int64(len(body)), Body: newWholeBody(body)}
-		_, _ = l.in.Discard(len(arrived))
-		l.release(true)
+		resp := &http.Response{StatusCode: http.StatusOK, Header: c.headerOf(contentType), ContentLength: int64(len(body)), Body: newWholeBody(body)}
+		_, _ = c.in.Discard(len(arrived))
+		c.release(true)
 		return resp, nil
 	}
 	for {
-		resp, err := http.ReadResponse(l.in, nil)
+		resp, err := http.ReadResponse(c.in, nil)
 		if err != nil {
-			l.release(false)
+			c.release(false)
 			return nil, err
 		}
 		if isFinal := resp.StatusCode >= http.StatusOK; isFinal || resp.StatusCode == http.StatusSwitchingProtocols {
-			l.limited.N = math.MaxInt64
-			resp.Body = &streamingBody{body: resp.Body, conn: l, isLast: resp.Close || !isFinal}
+			c.limited.N = math.MaxInt64
+			resp.Body = &streamingBody{body: resp.Body, conn: c, isLast: resp.Close || !isFinal}
 			return resp, nil
 		}
 	}
@@ -130,66 +130,66 @@ func parseResponse(in []byte) (contentType string, body []byte, isPlain bool) {
 	return contentType, body, isPlain && length == len(body)
 }
 
-func (l *clientConn) headerOf(contentType string) http.Header {
-	if l.header.Get("Content-Type") != contentType {
-		l.header = http.Header{"Content-Type": {contentType}}
+func (c *clientConn) headerOf(contentType string) http.Header {
+	if c.header.Get("Content-Type") != contentType {
+		c.header = http.Header{"Content-Type": {contentType}}
 	}
-	return l.header
+	return c.header
 }
 
-func (l *clientConn) release(isReusable bool) {
-	if !l.detach() || !isReusable || l.hasUnreadData() || !l.client.putIdle(l) {
-		l.close()
+func (c *clientConn) release(isReusable bool) {
+	if !c.detach() || !isReusable || c.hasUnreadData() || !c.client.putIdle(c) {
+		c.close()
 	}
 }
 
 // hasUnreadData reports whether more than the response was read from the socket. TLS has a buffer
 // of its own, which a read with an expired deadline inspects without a system call.
-func (l *clientConn) hasUnreadData() bool {
-	return l.in.Buffered() > 0 || l.hasTLS && l.isReadableWithin(-time.Second)
+func (c *clientConn) hasUnreadData() bool {
+	return c.in.Buffered() > 0 || c.hasTLS && c.isReadableWithin(-time.Second)
 }
 
 // isReadableWithin reports whether data or the end of the connection arrives within wait.
-func (l *clientConn) isReadableWithin(wait time.Duration) bool {
-	if l.conn.SetReadDeadline(time.Now().Add(wait)) != nil {
+func (c *clientConn) isReadableWithin(wait time.Duration) bool {
+	if c.conn.SetReadDeadline(time.Now().Add(wait)) != nil {
 		return true
 	}
-	_, err := l.in.Peek(1)
-	return !errors.Is(err, os.ErrDeadlineExceeded) || l.conn.SetReadDeadline(time.Time{}) != nil
+	_, err := c.in.Peek(1)
+	return !errors.Is(err, os.ErrDeadlineExceeded) || c.conn.SetReadDeadline(time.Time{}) != nil
 }
 
 // mayGetTickets reports whether this is a TLS connection that has not carried a request yet. The
 // session tickets that follow the handshake then remain in the socket, and look like unsolicited
 // data.
-func (l *clientConn) mayGetTickets() bool { return l.hasTLS && l.out == nil }
+func (c *clientConn) mayGetTickets() bool { return c.hasTLS && c.out == nil }
 
-func (l *clientConn) isQuiet() (quiet bool) {
-	_ = l.socket.Control(func(fd uintptr) { quiet = isQuiet(fd) })
+func (c *clientConn) isQuiet() (quiet bool) {
+	_ = c.socket.Control(func(fd uintptr) { quiet = isQuiet(fd) })
 	return quiet
 }
 
 // isStale reports whether the server has closed the connection or sent unsolicited data. It lets
 // TLS consume its session tickets, with growing deadlines because a short one can expire before the
 // read starts.
-func (l *clientConn) isStale() bool {
+func (c *clientConn) isStale() bool {
 	const firstWait, lastWait = 100 * time.Microsecond, 100 * time.Millisecond
-	for wait := firstWait; !l.isQuiet(); wait *= 10 {
-		if !l.mayGetTickets() || wait > lastWait || l.isReadableWithin(wait) {
+	for wait := firstWait; !c.isQuiet(); wait *= 10 {
+		if !c.mayGetTickets() || wait > lastWait || c.isReadableWithin(wait) {
 			return true
 		}
 	}
-	return l.hasUnreadData()
+	return c.hasUnreadData()
 }
 
-func (l *clientConn) closeIfStale() bool {
-	isStale := l.isStale()
+func (c *clientConn) closeIfStale() bool {
+	isStale := c.isStale()
 	if isStale {
-		l.close()
+		c.close()
 	}
 	return isStale
 }
 
-func (l *clientConn) close() { _ = l.conn.Close() }
+func (c *clientConn) close() { _ = c.conn.Close() }
 
 // streamingBody is a body that is still arriving. It holds its connection until it is closed.
 type streamingBody struct {

@@ -72,15 +72,15 @@ func Hijack(w http.ResponseWriter, r *http.Request, handler Handler) (*Hijacked,
 
 // Serve serves requests, waiting at most idleTimeout for each. It returns true at the first request
 // that needs net/http, and false when the connection is no longer usable.
-func (l *Hijacked) Serve(idleTimeout time.Duration) (isUsable bool) {
-	defer l.cancel()
-	for l.await(idleTimeout) {
-		size, isPlain := l.parser.parse(l.unread)
-		if !isPlain || !l.handler.Takes(l.parser.request) {
+func (h *Hijacked) Serve(idleTimeout time.Duration) (isUsable bool) {
+	defer h.cancel()
+	for h.await(idleTimeout) {
+		size, isPlain := h.parser.parse(h.unread)
+		if !isPlain || !h.handler.Takes(h.parser.request) {
 			return true
 		}
-		l.unread = l.unread[size:]
-		if !l.respond() || !l.writer.finish() {
+		h.unread = h.unread[size:]
+		if !h.respond() || !h.writer.finish() {
 			break
 		}
 	}
@@ -88,51 +88,51 @@ func (l *Hijacked) Serve(idleTimeout time.Duration) (isUsable bool) {
 }
 
 // await waits for the start of a request, and reports whether it may be served.
-func (l *Hijacked) await(idleTimeout time.Duration) bool {
-	if len(l.unread) < firstBytes {
-		l.handler.SetIdle(true)
-		if l.parser.request.TLS != nil {
-			_ = l.conn.SetWriteDeadline(time.Time{}) // a read may have to respond to a TLS key update
+func (h *Hijacked) await(idleTimeout time.Duration) bool {
+	if len(h.unread) < firstBytes {
+		h.handler.SetIdle(true)
+		if h.parser.request.TLS != nil {
+			_ = h.conn.SetWriteDeadline(time.Time{}) // a read may have to respond to a TLS key update
 		}
-		_ = l.conn.SetReadDeadline(time.Now().Add(idleTimeout))
-		kept := copy(l.buffer, l.unread)
-		n, err := io.ReadAtLeast(l.conn, l.buffer[kept:], firstBytes-kept)
+		_ = h.conn.SetReadDeadline(time.Now().Add(idleTimeout))
+		kept := copy(h.buffer, h.unread)
+		n, err := io.ReadAtLeast(h.conn, h.buffer[kept:], firstBytes-kept)
 		if err != nil {
 			return false
 		}
-		l.unread = l.buffer[:kept+n]
-		l.handler.SetIdle(false)
+		h.unread = h.buffer[:kept+n]
+		h.handler.SetIdle(false)
 	}
-	return !l.handler.IsEnded()
+	return !h.handler.IsEnded()
 }
 
 // respond runs the handler. It treats any panic as http.ErrAbortHandler, because the handler logs
 // its own bugs.
-func (l *Hijacked) respond() (isWhole bool) {
-	ctx, cancel := context.WithCancel(l.client)
+func (h *Hijacked) respond() (isWhole bool) {
+	ctx, cancel := context.WithCancel(h.client)
 	defer cancel()
-	r := l.parser.request
+	r := h.parser.request
 	*r = *r.WithContext(ctx) // inlined, so it does not allocate
-	l.watcher.begin()
+	h.watcher.begin()
 	defer func() {
 		isWhole = recover() == nil
-		l.unread = append(l.unread, l.watcher.end()...)
+		h.unread = append(h.unread, h.watcher.end()...)
 	}()
-	l.handler.ServeHTTP(&l.writer, r)
+	h.handler.ServeHTTP(&h.writer, r)
 	return true
 }
 
 // Return gives the connection back to the server, with the bytes that were read but not served. It
 // returns false if the server has closed.
-func (l *Hijacked) Return(server *http.Server) bool {
-	_ = l.conn.SetDeadline(time.Time{})
-	listener := &oneConnListener{addr: l.conn.LocalAddr(), waiting: wrap(l.conn, l.unread, l.parser.request.TLS)}
+func (h *Hijacked) Return(server *http.Server) bool {
+	_ = h.conn.SetDeadline(time.Time{})
+	listener := &oneConnListener{addr: h.conn.LocalAddr(), waiting: wrap(h.conn, h.unread, h.parser.request.TLS)}
 	_ = server.Serve(listener) // returns at the second Accept
 	return listener.waiting == nil
 }
 
 // Close closes the connection.
-func (l *Hijacked) Close() { _ = l.conn.Close() }
+func (h *Hijacked) Close() { _ = h.conn.Close() }
 
 // watchAfter is how long a request may run before the connection is watched for a disconnect.
 const watchAfter = 100 * time.Millisecond
@@ -150,53 +150,53 @@ type closeWatcher struct {
 	readAhead chan []byte // nil unless a read is in progress
 }
 
-func (l *closeWatcher) begin() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.isBusy = true
-	if l.timer == nil {
-		l.timer = time.AfterFunc(watchAfter, l.watch)
+func (w *closeWatcher) begin() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.isBusy = true
+	if w.timer == nil {
+		w.timer = time.AfterFunc(watchAfter, w.watch)
 	}
 }
 
 // end stops watching, and returns any bytes of the next request that were read. The caller must set
 // the deadline for its own next read.
-func (l *closeWatcher) end() []byte {
-	l.mu.Lock()
-	readAhead := l.readAhead
-	l.isBusy, l.readAhead = false, nil
-	l.mu.Unlock()
+func (w *closeWatcher) end() []byte {
+	w.mu.Lock()
+	readAhead := w.readAhead
+	w.isBusy, w.readAhead = false, nil
+	w.mu.Unlock()
 	if readAhead == nil {
 		return nil
 	}
-	interrupt(l.conn.SetReadDeadline)
+	interrupt(w.conn.SetReadDeadline)
 	return <-readAhead
 }
 
-func (l *closeWatcher) watch() {
-	readAhead := l.claim()
+func (w *closeWatcher) watch() {
+	readAhead := w.claim()
 	if readAhead == nil {
 		return
 	}
 	next := make([]byte, 1)
-	n, err := l.conn.Read(next)
+	n, err := w.conn.Read(next)
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-		l.onClose()
+		w.onClose()
 	}
 	readAhead <- next[:n]
 }
 
 // claim takes over reading from the connection, and returns the channel for the bytes read. It
 // returns nil if no request is running.
-func (l *closeWatcher) claim() chan<- []byte {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.timer = nil
-	if l.isBusy {
-		l.readAhead = make(chan []byte, 1)
-		_ = l.conn.SetReadDeadline(time.Time{})
+func (w *closeWatcher) claim() chan<- []byte {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.timer = nil
+	if w.isBusy {
+		w.readAhead = make(chan []byte, 1)
+		_ = w.conn.SetReadDeadline(time.Time{})
 	}
-	return l.readAhead
+	return w.readAhead
 }
 
 // interrupt unblocks pending I/O on a connection by setting a deadline in the past.

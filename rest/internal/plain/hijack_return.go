@@ -72,15 +72,15 @@ type oneConnListener struct {
 	waiting net.Conn
 }
 
-func (d *oneConnListener) Addr() net.Addr { return d.addr }
+func (l *oneConnListener) Addr() net.Addr { return l.addr }
 
-func (d *oneConnListener) Close() error { return nil }
+func (l *oneConnListener) Close() error { return nil }
 
-func (d *oneConnListener) Accept() (net.Conn, error) {
-	conn := d.waiting
+func (l *oneConnListener) Accept() (net.Conn, error) {
+	conn := l.waiting
 	if conn == nil {
 		return nil, net.ErrClosed
 	}
-	d.waiting = nil
+	l.waiting = nil
 	return conn, nil
 }
