@@ -17,8 +17,8 @@ var (
 func (n *Node) Members(ctx context.Context) ([]Member, error) { return n.strong.Members(ctx) }
 
 // Forget removes a member that is permanently gone, so that nothing waits for it any more. It fails
-// with ErrNoMember or ErrMemberConnected, or with ErrNotReady if the member is a voter and no node
-// can take over its vote yet.
+// with ErrNoMember or ErrMemberConnected, or with ErrUnsupported if the member is a voter and no
+// node can take over its vote yet.
 //
 // member may also be an address of Config.Join at which no member is known. This process can then
 // create the first strong table without the consent of the node at that address.

@@ -16,7 +16,8 @@ type Store interface {
 	// Members lists the known nodes, including this one. It works even while the node is not ready.
 	Members(ctx context.Context) ([]Member, error)
 	// Forget removes a member that is permanently gone, so that nothing waits for it any more.
-	// Errors: ErrNoMember, ErrMemberConnected, and ErrNotReady for a voter without a replacement.
+	// Errors: ErrNoMember, ErrMemberConnected, and ErrUnsupported for a voter without a
+	// replacement.
 	Forget(ctx context.Context, member string) error
 	// Ready reports whether this node has caught up with its peers and serves from its own data.
 	Ready() bool

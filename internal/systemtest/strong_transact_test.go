@@ -337,7 +337,7 @@ func (v *voters) restarts(t *testing.T) {
 		return v.at(2).Close(ctx)
 	}))
 	awaitGone(t, v.at(0), "c")
-	require.ErrorIs(t, v.at(0).Forget(ctx, "c"), kvnode.ErrNotReady)
+	require.ErrorIs(t, v.at(0).Forget(ctx, "c"), kvnode.ErrUnsupported)
 	want := make([]string, 100)
 	require.NoError(t, atOnce(len(want), func(i int) (err error) {
 		want[i] = fmt.Sprintf("%02d=30", i)

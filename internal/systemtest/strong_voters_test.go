@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/rest"
 )
 
 func TestVotersAreChosenAndAForgottenOneIsReplaced(t *testing.T) {
@@ -57,7 +56,7 @@ func TestForgettingAVoterCanBeRetriedOnceItsReplacementHasJoined(t *testing.T) {
 	awaitGone(t, a, "c")
 
 	err := a.Forget(ctx, "c")
-	require.Equal(t, rest.ExitUnavailable, rest.ProblemOf(err).Exit, err)
+	require.ErrorIs(t, err, kvnode.ErrUnsupported)
 	require.ErrorContains(t, err, "try again")
 
 	join("d")

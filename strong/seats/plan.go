@@ -69,23 +69,13 @@ func Without(r shard.Configuration, present []Node, name string) (shard.Seating,
 	p := plan{r.Seating()}
 	for _, voter := range p.voters() {
 		if voter.Node == name && !p.transferVote(voter, p.candidates(present, func(n Node) bool { return n.Node != name })) {
-			return p.Seating, noSuccessorError(name)
+			return p.Seating, fmt.Errorf("%w: %s is a voter of the strong tables, and no node can take its place yet: try again once a "+
+				"replacement with --data has joined, or name fewer voters with 'kvnode cluster voters NODE...'", kv.ErrUnsupported, name)
 		}
 	}
 	p.Seats = slices.DeleteFunc(p.Seats, func(s shard.Seat) bool { return s.Node == name })
 	return p.Seating, nil
 }
-
-// noSuccessorError names a voter whose vote no learner can take over. It matches kv.ErrNotReady,
-// because a replacement that is still starting cannot be told from none at all.
-type noSuccessorError string
-
-func (e noSuccessorError) Error() string {
-	return string(e) + " is a voter of the strong tables, and no node can take its place yet: try again once a " +
-		"replacement with --data has joined, or name fewer voters with 'kvnode cluster voters NODE...'"
-}
-
-func (noSuccessorError) Unwrap() error { return kv.ErrNotReady }
 
 // plan is a seating under construction.
 type plan struct{ shard.Seating }
