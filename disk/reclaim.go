@@ -58,16 +58,18 @@ type reclaimer struct {
 	bufferBytes uint64
 	report      func(Notice)
 
-	// These belong to run. lastBytes is pending.bytes at the last check. numRechecks is for how
-	// many more checks the statistics are read, since Pebble computes those of a new table in the
-	// background.
-	lastBytes, numPostponed, numRechecks int
+	// Only run uses the next three fields. lastBytes is pending.bytes at the last check, and
+	// numPostponed counts the checks that were skipped because the store was busy.
+	lastBytes, numPostponed int
+	// numRechecks is the number of further checks that look for garbage. One is not enough, because
+	// Pebble computes the statistics of a new table in the background.
+	numRechecks int
 
 	mu      sync.Mutex // guards pending
 	pending activity
 }
 
-// note describes a batch before it is committed, since Pebble may take its bytes.
+// note describes a batch. Call it before the commit, after which the batch may be empty.
 func (r *reclaimer) note(b *pebble.Batch, numDeletions int) activity {
 	a := activity{bytes: b.Len(), numDeletions: numDeletions}
 	r.mu.Lock()
@@ -262,8 +264,8 @@ func (r *reclaimer) spread(all []region, s Span, garbage uint64) {
 	}
 }
 
-// size estimates the bytes in tables from one key to another. As in all of this file, both ends
-// are included.
+// size estimates the bytes in tables from one key to another. Pebble includes both ends here and
+// in compactions, so a span that ends just after a key covers that key.
 func (r *reclaimer) size(s Span) uint64 {
 	size, _ := r.db.EstimateDiskUsage(s.From, s.To) // it fails only for ends in the wrong order
 	return size
