@@ -7,6 +7,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/functions"
+	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -106,8 +107,8 @@ func errUnresolved(there Entry) error {
 	if there.Reason != "" {
 		why = fmt.Sprintf(" (handler %s: %.200q)", there.State, there.Reason)
 	}
-	return &rewordedError{fmt.Sprintf("conflict: key %.64q has %d unresolved versions%s, so the function was not run: choose a value with 'kvnode conflict resolve %s'",
-		there.Key, len(there.Siblings), why, there.Conflict), []error{ErrConflict}}
+	return reword.As(fmt.Sprintf("conflict: key %.64q has %d unresolved versions%s, so the function was not run: choose a value with 'kvnode conflict resolve %s'",
+		there.Key, len(there.Siblings), why, there.Conflict), ErrConflict)
 }
 
 // commandWrite converts what a command does to a key into the result of a revision.
