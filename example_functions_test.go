@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/plugins/examples"
 )
 
 // withAccounts is withBank with the plugin accounts. Its command "move N" moves N from the first key
@@ -50,4 +51,28 @@ func ExampleNode_CallQuery() {
 	result := must(node.CallQuery(ctx, "bank", kvnode.FunctionCall{Plugin: "accounts", Keys: []string{"anna", "bob"}, Arg: []byte("sum")}))
 	fmt.Printf("together they have %s\n", result.Reply)
 	// Output: together they have 55
+}
+
+// The plugin's command sets or unsets a key, and its query gets it. Its source is in
+// plugins/examples/register.
+func ExampleNode_CallCommand_setUnsetGet() {
+	ctx := context.Background()
+	node := must(kvnode.Open(ctx, kvnode.Config{HTTP: "-", Route: "127.0.0.1:0"}))
+	defer func() { check(node.Close(ctx)) }()
+	must(node.CreateTable(ctx, "settings", kvnode.TableOptions{Consistency: kvnode.Strong}))
+	must(node.InstallPlugin(ctx, "register", examples.Register(), kvnode.Limits{}))
+
+	foo := func(arg string) kvnode.FunctionCall {
+		return kvnode.FunctionCall{Plugin: "register", Keys: []string{"foo"}, Arg: []byte(arg)}
+	}
+	fmt.Printf("set: %s\n", must(node.CallCommand(ctx, "settings", foo("set bar"))).Reply)
+	fmt.Printf("get: %s\n", must(node.CallQuery(ctx, "settings", foo(""))).Reply)
+	fmt.Printf("unset: %s\n", must(node.CallCommand(ctx, "settings", foo("unset"))).Reply)
+	_, err := node.CallQuery(ctx, "settings", foo(""))
+	fmt.Println("not found:", errors.Is(err, kvnode.ErrNotFound))
+	// Output:
+	// set: ok
+	// get: bar
+	// unset: ok
+	// not found: true
 }
