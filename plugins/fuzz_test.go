@@ -1,12 +1,15 @@
 package plugins_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/functions"
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 )
 
@@ -63,6 +66,7 @@ func survives(t *testing.T, h *plugins.Host, module []byte) loadResult {
 	again, againErr := m.Resolve(t.Context(), in)
 	require.Equal(t, v, again)
 	require.Equal(t, err, againErr)
+	survivesCalls(t, m)
 	require.NoError(t, m.Close(t.Context()))
 	if err == nil {
 		require.LessOrEqual(t, v.Fuel, tight().Fuel)
@@ -71,6 +75,25 @@ func survives(t *testing.T, h *plugins.Host, module []byte) loadResult {
 	var trap *plugins.Trap
 	require.ErrorAs(t, err, &trap)
 	return trapped
+}
+
+// survivesCalls calls the functions that a module has. Each must answer, refuse or trap within its
+// fuel.
+func survivesCalls(t *testing.T, m *plugins.Module) {
+	t.Helper()
+	for _, kind := range []functions.Kind{functions.Command, functions.Query} {
+		if m.Exports(kind) != nil {
+			continue
+		}
+		out, err := m.Call(t.Context(), kind, functionInput("move 1", "5", "-"))
+		require.LessOrEqual(t, out.Fuel, m.Limits().Fuel)
+		switch _, isTrap := errors.AsType[*plugins.Trap](err); {
+		case err == nil:
+			require.Len(t, out.Writes, 2)
+		case !isTrap:
+			require.ErrorIs(t, err, kv.ErrRefused)
+		}
+	}
 }
 
 // loadResult is the result of loading and running a module.

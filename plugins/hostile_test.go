@@ -100,6 +100,7 @@ func outcomeOf(t *testing.T, h *plugins.Host, module []byte) hostile.Outcome {
 		require.Equal(t, v, again)
 		require.Equal(t, err, againErr)
 	}
+	survivesCalls(t, m)
 	if err == nil {
 		return hostile.Resolved
 	}

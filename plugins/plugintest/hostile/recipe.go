@@ -80,7 +80,8 @@ func (r *recipe) module() []byte {
 	return wasm.Module(sections...)
 }
 
-// abiExports returns the exports that every handler has.
+// abiExports returns the exports that every handler has. The handler is also exported as a command,
+// so that each misbehaviour is tried as a function too.
 func (r *recipe) abiExports() [][]byte {
 	function := func(name string, index int) []byte {
 		return wasm.Cat(wasm.Text(name), []byte{0}, wasm.Number(len(r.imports)+index))
@@ -88,6 +89,7 @@ func (r *recipe) abiExports() [][]byte {
 	exports := [][]byte{
 		wasm.Cat(wasm.Text(abi.ExportMemory), []byte{2, 0}), function(abi.ExportVersion, funcVersion),
 		function(abi.ExportAlloc, funcAlloc), function(abi.ExportConflict, funcHandle),
+		function(abi.ExportCommand, funcHandle),
 	}
 	if r.initialise {
 		exports = append(exports, function(abi.ExportInitialize, numFuncs))
