@@ -48,6 +48,8 @@ var (
 	// ErrImpure means that the verdict or fuel of a module with ResetNone was found to depend on
 	// earlier calls.
 	ErrImpure = errors.New("handler depends on earlier calls: install it without reset=none")
+	// errImpureFunction is ErrImpure for a function.
+	errImpureFunction = errors.New("a function's answer depends on earlier calls: install the plugin without reset=none")
 	// ErrInput means that there are fewer than two versions, or that they do not ascend by (Time,
 	// Origin).
 	ErrInput = errors.New("bad conflict: it needs two or more versions, ascending by time and origin, none twice")

@@ -107,6 +107,15 @@ func ttlMillis(left time.Duration) uint64 {
 	return uint64((min(max(left, kv.MinTTL), kv.MaxTTL) + time.Millisecond - 1) / time.Millisecond)
 }
 
+// FunctionDoubt is like Doubt, for the functions. They fall back to ResetStrict independently of the
+// handler.
+func (m *Module) FunctionDoubt() error {
+	if m.functions.isImpure.Load() {
+		return errImpureFunction
+	}
+	return nil
+}
+
 // callPristine runs a function in the state after initialisation.
 func (m *Module) callPristine(ctx context.Context, kind functions.Kind, f *abi.FunctionFrame) (functions.Output, error) {
 	i, err := m.take(ctx, m.functions.pool)

@@ -1,5 +1,5 @@
-// Package check runs property-based tests on a conflict handler, and shrinks a counterexample for
-// each property that it violates.
+// Package check runs property-based tests on a plugin's handler and functions, and shrinks a
+// counterexample for each property that it violates.
 //
 // Nodes agree on what readers see as long as the handler is deterministic, because merged values
 // are not written back and every node passes equal siblings in the same order. So only a few
@@ -13,8 +13,13 @@
 // Conflicts are generated from a seed, by mutating the values of fixtures and recorded conflicts.
 // The same module, configuration and seed give the same report, apart from its time.
 //
+// A plugin's functions must repeat their answers too, and must not trap. Their calls are generated
+// from the sequences among the fixtures. If the plugin has only functions, the properties of handlers
+// are replaced by one: that it answers every conflict with an error.
+//
 // properties.go lists the properties. safety.go, algebra.go and scale.go test them. corpus.go,
-// generate.go, mutate.go and hostile.go generate conflicts, and shrink.go minimises them.
+// generate.go, mutate.go and hostile.go generate conflicts, and shrink.go minimises them. function.go
+// and function_inputs.go do the same for functions.
 package check
 
 import (
@@ -67,7 +72,8 @@ type Config struct {
 	Now func() time.Time
 }
 
-// Subject is a handler under test, in each of the ways that it can be run.
+// Subject is a handler under test, in each of the ways that it can be run. If Reused is also a
+// fixture.Caller, its functions are checked, and the other resolvers must be Callers too.
 type Subject struct {
 	Info plugins.Info
 	// Limits are those that it runs with, defaults filled.
@@ -158,19 +164,60 @@ func Examine(ctx context.Context, s Subject, c Config) (Report, error) {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	k := &checker{subject: s, config: c, corpus: newCorpus(c.Fixtures, c.Recorded, c.Runs)}
 	report := Report{
 		SHA256: s.Info.SHA256, Rewriter: plugins.Rewriter, Limits: limitsOf(s.Limits, c.Limits.Reset), Time: c.Now().UTC(), Seed: c.Seed, Runs: c.Runs,
 		Fixtures: len(c.Fixtures), Recorded: len(c.Recorded),
 	}
-	for _, l := range properties(c.Limits) {
-		examined, err := k.examine(ctx, l)
+	for _, kind := range functionsOf(s.Reused) {
+		report.Functions = append(report.Functions, string(kind))
+	}
+	var fixtures, recorded []fixture.Case
+	c.Fixtures, fixtures = separate(c.Fixtures)
+	c.Recorded, recorded = separate(c.Recorded)
+	k := &checker{subject: s, config: c, corpus: newCorpus(c.Fixtures, c.Recorded, c.Runs)}
+	if err := k.examineHandler(ctx, &report); err != nil {
+		return Report{}, err
+	}
+	if len(report.Functions)+len(fixtures)+len(recorded) > 0 {
+		examined, err := k.examineFunctions(ctx, fixtures, recorded)
 		if err != nil {
 			return Report{}, err
 		}
-		report.Laws = append(report.Laws, examined)
+		report.Laws = append(report.Laws, examined...)
 	}
-	return report, k.conclude(ctx, &report)
+	report.Fuel, report.Calls = k.fuelSummary(), k.calls
+	return report, nil
+}
+
+// separate returns the cases for the handler and those for functions. Unnamed ones are named after
+// their place among all cases.
+func separate(cases []fixture.Case) (conflicts, sequences []fixture.Case) {
+	for i, c := range cases {
+		if c.Name = c.Label(i); c.Sequence == nil {
+			conflicts = append(conflicts, c)
+		} else {
+			sequences = append(sequences, c)
+		}
+	}
+	return conflicts, sequences
+}
+
+// examineHandler adds the properties of the handler to the report.
+func (k *checker) examineHandler(ctx context.Context, r *Report) error {
+	if len(r.Functions) > 0 && len(k.corpus.conflicts) == 0 {
+		if none, err := k.examineNoHandler(ctx); err != nil || none.State == Held {
+			r.Laws = append(r.Laws, none)
+			return err
+		}
+	}
+	for _, l := range properties(k.config.Limits) {
+		examined, err := k.examine(ctx, l)
+		if err != nil {
+			return err
+		}
+		r.Laws = append(r.Laws, examined)
+	}
+	return k.conclude(ctx, r)
 }
 
 // checker is the state of one check.

@@ -30,7 +30,7 @@ type corpus struct {
 }
 
 func newCorpus(fixtures, recorded []fixture.Case, runs int) *corpus {
-	c := &corpus{known: map[string]struct{}{}, words: map[byte][]string{}, parts: map[string][]any{}}
+	c := emptyCorpus()
 	for _, cases := range [][]fixture.Case{fixtures, recorded} {
 		for _, one := range cases {
 			c.add(one)
@@ -39,18 +39,28 @@ func newCorpus(fixtures, recorded []fixture.Case, runs int) *corpus {
 	for i := range min(runs, len(c.conflicts)) {
 		c.sample = append(c.sample, c.conflicts[i*len(c.conflicts)/min(runs, len(c.conflicts))])
 	}
-	if len(c.values) == 0 {
-		for _, value := range []string{
-			"apple\npear", "pear\nplum\ncherry", "soft,loud", "quick,loud", "3", "-17", "hello", "good bye",
-			`{"name":"anna","n":1,"tags":["a","b"]}`, `{"name":"berta","n":2,"tags":["b","c"],"more":{"x":true}}`,
-		} {
-			c.learn([]byte(value))
-		}
-	}
+	c.fillIfEmpty()
 	if len(c.keys) == 0 {
 		c.keys = [][]byte{[]byte("key"), []byte("another:key")}
 	}
 	return c
+}
+
+func emptyCorpus() *corpus {
+	return &corpus{known: map[string]struct{}{}, words: map[byte][]string{}, parts: map[string][]any{}}
+}
+
+// fillIfEmpty adds arbitrary values to a corpus that has none.
+func (c *corpus) fillIfEmpty() {
+	if len(c.values) > 0 {
+		return
+	}
+	for _, value := range []string{
+		"apple\npear", "pear\nplum\ncherry", "soft,loud", "quick,loud", "3", "-17", "hello", "good bye",
+		`{"name":"anna","n":1,"tags":["a","b"]}`, `{"name":"berta","n":2,"tags":["b","c"],"more":{"x":true}}`,
+	} {
+		c.learn([]byte(value))
+	}
 }
 
 // add adds a given case.

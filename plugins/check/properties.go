@@ -160,22 +160,27 @@ func (k *checker) conclude(ctx context.Context, r *Report) error {
 			return err
 		}
 	}
-	slices.Sort(k.fuel)
-	if n := len(k.fuel); n > 0 {
-		r.Fuel = Fuel{P99: k.fuel[(99*n+99)/100-1], Max: k.fuel[n-1]}
-	}
 	for i := range r.Laws {
 		switch l := &r.Laws[i]; l.Name {
 		case propFuel:
-			l.Note = k.fuelNote(r.Fuel)
+			l.Note = k.fuelNote(k.fuelSummary())
 		case propGrowth:
 			l.Note = k.growthNote()
 		case propScale:
 			l.Note = k.scaleNote()
 		}
 	}
-	r.Calls = k.calls
 	return nil
+}
+
+// fuelSummary summarises the calls so far.
+func (k *checker) fuelSummary() Fuel {
+	n := len(k.fuel)
+	if n == 0 {
+		return Fuel{}
+	}
+	slices.Sort(k.fuel)
+	return Fuel{P99: k.fuel[(99*n+99)/100-1], Max: k.fuel[n-1]}
 }
 
 // blame marks a property as violated by a trap that was seen while testing another.

@@ -28,6 +28,8 @@ const (
 type Report struct {
 	// SHA256 identifies the module, in hex.
 	SHA256 string `json:"sha256"`
+	// Functions lists the functions that the module exports: "command", "query" or both.
+	Functions []string `json:"functions,omitempty"`
 	// Rewriter is the version of the host's rewriter. The fuel figures are valid only for that
 	// version.
 	Rewriter int `json:"rewriter"`
@@ -36,8 +38,8 @@ type Report struct {
 	// Time is when the check was made, in UTC.
 	Time time.Time `json:"time"`
 	Seed uint64    `json:"seed"`
-	// Runs is the number of conflicts generated per property. Calls is the total number of handler
-	// calls.
+	// Runs is the number of conflicts generated per property. Calls is the total number of calls
+	// of the plugin.
 	Runs  int `json:"runs"`
 	Calls int `json:"calls"`
 	// Fixtures and Recorded are how many cases were given.
@@ -71,7 +73,7 @@ type Property struct {
 	// Rule states the property in one sentence.
 	Rule  string `json:"rule"`
 	State State  `json:"state"`
-	// Count is the number of conflicts on which the property was tested.
+	// Count is the number of conflicts or calls on which the property was tested.
 	Count int `json:"count"`
 	// Problem describes the violation, and Note adds other information.
 	Problem string `json:"problem,omitempty"`

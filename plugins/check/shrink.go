@@ -13,23 +13,27 @@ import (
 // versions, down to least, shorter values, simpler bytes and plain timestamps. It tries large steps
 // first, and stops at a local minimum.
 func shrink(in plugins.Input, least int, fails func(plugins.Input) (bool, error)) (plugins.Input, error) {
+	return descend(in, func(in plugins.Input) iter.Seq[plugins.Input] { return smaller(in, least) }, fails)
+}
+
+// descend moves from in to the first of its smaller inputs that fails, until none does.
+func descend[T any](in T, smaller func(T) iter.Seq[T], fails func(T) (bool, error)) (T, error) {
 	for {
-		smaller, found, err := step(in, least, fails)
+		next, found, err := firstFailing(smaller(in), fails)
 		if err != nil || !found {
 			return in, err
 		}
-		in = smaller
+		in = next
 	}
 }
 
-// step finds the first smaller conflict that fails.
-func step(in plugins.Input, least int, fails func(plugins.Input) (bool, error)) (plugins.Input, bool, error) {
-	for candidate := range smaller(in, least) {
+func firstFailing[T any](candidates iter.Seq[T], fails func(T) (bool, error)) (first T, found bool, err error) {
+	for candidate := range candidates {
 		if bad, err := fails(candidate); bad || err != nil {
 			return candidate, err == nil, err
 		}
 	}
-	return in, false, nil
+	return first, false, nil
 }
 
 // smaller yields the conflicts that are one step simpler.
@@ -129,8 +133,8 @@ func shorter(in plugins.Input) iter.Seq[plugins.Input] {
 }
 
 // changed applies put to each simplification of value.
-func changed(value []byte, put func([]byte) plugins.Input) iter.Seq[plugins.Input] {
-	return func(yield func(plugins.Input) bool) {
+func changed[T any](value []byte, put func([]byte) T) iter.Seq[T] {
+	return func(yield func(T) bool) {
 		for simpler := range shorterValues(value) {
 			if !yield(put(simpler)) {
 				return

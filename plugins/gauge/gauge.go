@@ -1,5 +1,5 @@
-// Package gauge benchmarks a conflict handler as a node runs it: throughput, latency, fuel, memory
-// and compile time.
+// Package gauge benchmarks a plugin's handler or functions as a node runs them: throughput,
+// latency, fuel, memory and compile time.
 package gauge
 
 import (
@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"os"
 	"runtime"
-	"strings"
 	"sync"
 	"time"
 
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/fixture"
 )
@@ -27,7 +27,8 @@ type Config struct {
 	// Limits are those that the handler will be installed with.
 	Limits plugins.Limits
 	// Cases are the conflicts to run, in rotation; default one with two values of 64 bytes.
-	// Expectations are ignored.
+	// Their expectations are ignored. A sequence contributes its calls, up to the first that fails. The
+	// default for a module with functions is a call of each, on one such value and without an argument.
 	Cases []fixture.Case
 	// Time is the duration of the benchmark; default DefaultTime. Each case runs at least once.
 	Time time.Duration
@@ -53,13 +54,17 @@ type Figures struct {
 	InitFuel    uint64 `json:"init_fuel"`
 	// SingleUse says that each call needs a new instance, which is slow.
 	SingleUse bool `json:"single_use"`
-	// Cases and Workers are how many there were.
-	Cases   int `json:"cases"`
-	Workers int `json:"workers"`
+	// Cases, FunctionInputs and Workers are how many conflicts, distinct calls of functions and
+	// workers there were.
+	Cases          int `json:"cases"`
+	FunctionInputs int `json:"function_inputs,omitempty"`
+	Workers        int `json:"workers"`
 	// Calls were made in Elapsed; Traps of them trapped, which costs an instance each.
 	Calls   uint64        `json:"calls"`
 	Traps   uint64        `json:"traps"`
 	Elapsed time.Duration `json:"elapsed_ns"`
+	// Refusals counts the calls that a function refused.
+	Refusals uint64 `json:"refusals,omitempty"`
 	// PerSecond is the throughput of all workers together.
 	PerSecond float64 `json:"calls_per_second"`
 	Latency   Latency `json:"latency"`
@@ -113,11 +118,6 @@ func (c *Config) complete() error {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	if len(c.Cases) == 0 {
-		c.Cases = []fixture.Case{{Key: []byte("key"), Versions: []plugins.Version{
-			{Value: []byte(strings.Repeat("a", 64)), Time: 1, Origin: 1}, {Value: []byte(strings.Repeat("b", 64)), Time: 2, Origin: 2},
-		}}}
-	}
 	return nil
 }
 
@@ -153,6 +153,10 @@ func (c *Config) load(ctx context.Context, module []byte, dir string, do func(*p
 
 // call runs all workers until the time is up.
 func (c *Config) call(ctx context.Context, m *plugins.Module) (Figures, error) {
+	inputs, err := newWorkload(ctx, m, c.Cases)
+	if err != nil {
+		return Figures{}, err
+	}
 	workers := make([]worker, c.Workers)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -160,7 +164,7 @@ func (c *Config) call(ctx context.Context, m *plugins.Module) (Figures, error) {
 	start := c.Now()
 	for i := range workers {
 		wg.Go(func() {
-			if err := workers[i].run(ctx, c, m, i, start.Add(c.Time)); err != nil {
+			if err := workers[i].run(ctx, c, m, inputs, i, start.Add(c.Time)); err != nil {
 				cancel(err)
 			}
 		})
@@ -174,7 +178,8 @@ func (c *Config) call(ctx context.Context, m *plugins.Module) (Figures, error) {
 	info, err := m.Info(), context.Cause(ctx)
 	return Figures{
 		SHA256: info.SHA256, Size: info.Size, MemoryBytes: info.MemoryBytes, InitFuel: info.InitFuel, SingleUse: info.SingleUse,
-		Cases: len(c.Cases), Workers: c.Workers, Calls: all.latency.count, Traps: all.traps, Elapsed: elapsed,
+		Cases: len(inputs.conflicts), FunctionInputs: len(inputs.calls), Workers: c.Workers,
+		Calls: all.latency.count, Traps: all.traps, Refusals: all.refusals, Elapsed: elapsed,
 		PerSecond: float64(all.latency.count) / elapsed.Seconds(),
 		Latency: Latency{
 			P50: time.Duration(all.latency.Quantile(50)), P90: time.Duration(all.latency.Quantile(90)),
@@ -186,28 +191,27 @@ func (c *Config) call(ctx context.Context, m *plugins.Module) (Figures, error) {
 
 // worker is what one goroutine measures.
 type worker struct {
-	latency, fuel Histogram
-	traps         uint64
+	latency, fuel   Histogram
+	traps, refusals uint64
 }
 
-// run calls the handler until end, and at least once for each case. It starts at case first, so
+// run calls the plugin until end, and at least once for each input. It starts at input first, so
 // that the workers are staggered.
-func (w *worker) run(ctx context.Context, c *Config, m *plugins.Module, first int, end time.Time) error {
+func (w *worker) run(ctx context.Context, c *Config, m *plugins.Module, inputs *workload, first int, end time.Time) error {
 	for n, now := first, c.Now(); ; n++ {
-		v, err := m.Resolve(ctx, c.Cases[n%len(c.Cases)].Input())
+		fuel, err := inputs.run(ctx, m, n)
 		after := c.Now()
-		trap, trapped := errors.AsType[*plugins.Trap](err)
-		switch {
+		switch _, trapped := errors.AsType[*plugins.Trap](err); {
 		case trapped:
 			w.traps++
-			w.fuel.Add(trap.Fuel)
+		case errors.Is(err, kv.ErrRefused):
+			w.refusals++
 		case err != nil:
 			return err
-		default:
-			w.fuel.Add(v.Fuel)
 		}
+		w.fuel.Add(fuel)
 		w.latency.Add(uint64(after.Sub(now)))
-		if now = after; !now.Before(end) && n-first >= len(c.Cases)-1 {
+		if now = after; !now.Before(end) && n-first >= inputs.size()-1 {
 			return nil
 		}
 		if err := ctx.Err(); err != nil {
@@ -220,4 +224,5 @@ func (w *worker) add(other *worker) {
 	w.latency.merge(&other.latency)
 	w.fuel.merge(&other.fuel)
 	w.traps += other.traps
+	w.refusals += other.refusals
 }

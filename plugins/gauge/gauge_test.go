@@ -2,6 +2,7 @@ package gauge_test
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -87,4 +88,20 @@ func TestMeasureRefusesWhatMakesNoSense(t *testing.T) {
 	require.ErrorIs(t, err, plugins.ErrModule)
 	_, err = gauge.Measure(t.Context(), examples.Newest(), gauge.Config{Cases: []fixture.Case{{}}, Time: 1})
 	require.ErrorIs(t, err, plugins.ErrInput)
+}
+
+func TestMeasureRepeatsTheCallsOfASequence(t *testing.T) {
+	cases, err := fixture.Read(strings.NewReader(`{"keys": [{"key": "k", "value": "1"}],
+		"calls": [{"command": "take 1"}, {"command": "take 1"}, {"query": "trap"}]}`))
+	require.NoError(t, err)
+	c := gauge.Config{Cases: cases, Time: time.Millisecond, Workers: 1, Now: ticking(10 * time.Microsecond)}
+	f, err := gauge.Measure(t.Context(), plugintest.Module(t, "functions"), c)
+	require.NoError(t, err)
+	require.Equal(t, []int{0, 3}, []int{f.Cases, f.FunctionInputs})
+	require.Equal(t, []uint64{99, 33, 33}, []uint64{f.Calls, f.Refusals, f.Traps})
+
+	c.Cases = nil
+	f, err = gauge.Measure(t.Context(), plugintest.Module(t, "functions"), c)
+	require.NoError(t, err)
+	require.Equal(t, []int{0, 2}, []int{f.Cases, f.FunctionInputs}, "without cases, each function is called")
 }

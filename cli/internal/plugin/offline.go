@@ -29,13 +29,13 @@ func offlineFlags(more ...cli.Flag) []cli.Flag {
 	return append([]cli.Flag{
 		&cli.StringFlag{
 			Name:        "fixtures",
-			Usage:       "`FILE` of conflicts and their expected verdicts",
+			Usage:       "`FILE` of conflicts or function calls, and their expected results",
 			DefaultText: "fixtures.json next to the module",
 		},
 	}, limitFlags(more...)...)
 }
 
-// limitFlags returns the flags for a handler's resource limits.
+// limitFlags returns the flags for a plugin's resource limits.
 func limitFlags(more ...cli.Flag) []cli.Flag {
 	d := plugins.DefaultLimits()
 	return append([]cli.Flag{
@@ -51,7 +51,7 @@ func limitFlags(more ...cli.Flag) []cli.Flag {
 		},
 		&cli.Uint64Flag{
 			Name:        "output-bytes",
-			Usage:       "size limit of a value that the handler returns, in `BYTES`",
+			Usage:       "size limit of the values that one call sets, in `BYTES`",
 			DefaultText: fmt.Sprintf("%d MiB", d.OutputBytes>>20),
 		},
 		&cli.StringFlag{
@@ -145,10 +145,10 @@ func writeBlock(w *shell.TableWriter, text string) {
 
 func (sh *commands) pluginTestCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "test", Usage: "test a module against conflicts with expected verdicts, without a node", ArgsUsage: "[FILE]",
-		Description: "The exit code is 1 if a verdict differs from the expected one or the module traps. " +
-			"docs/HANDLERS.md describes the fixture format, and 'kvnode conflict export' creates fixtures from " +
-			"recorded conflicts.\n\n" +
+		Name: "test", Usage: "test a module against fixtures, without a node", ArgsUsage: "[FILE]",
+		Description: "The exit code is 1 if a verdict or an answer differs from the expected one or the module traps. " +
+			"docs/HANDLERS.md and docs/FUNCTIONS.md describe the fixture format, and 'kvnode conflict export' " +
+			"creates fixtures from recorded conflicts.\n\n" +
 			builtModuleHelp,
 		Flags: offlineFlags(), Action: sh.pluginTest,
 	}, "kvnode plugin test carts.wasm", "kvnode plugin test carts.wasm --fixtures carts.json --output json")
@@ -213,17 +213,17 @@ func fillResults(w *shell.TableWriter, results []fixture.Result) {
 
 func (sh *commands) pluginCheckCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "check", Usage: "check that a module has the properties required of handlers, without a node", ArgsUsage: "[FILE]",
-		Description: "Generates conflicts from the values in the fixtures and in recorded conflicts. For each " +
+		Name: "check", Usage: "check that a module has the properties required of plugins, without a node", ArgsUsage: "[FILE]",
+		Description: "Generates conflicts and function calls from the fixtures and from recorded conflicts. For each " +
 			"violated property it prints a small counterexample as a fixture. The exit code is 1 if a required " +
-			"property is violated. docs/HANDLERS.md explains the properties.\n\n" +
+			"property is violated. docs/HANDLERS.md and docs/FUNCTIONS.md explain the properties.\n\n" +
 			"The report for NAME.wasm is written next to it as NAME.check.json, and 'kvnode plugin install' uploads " +
 			"it with the module.\n\n" +
 			builtModuleHelp,
 		Flags: offlineFlags(
 			&cli.StringFlag{Name: "recorded", Usage: "`FILE` of recorded conflicts, from 'kvnode conflict export'"},
-			&cli.IntFlag{Name: "runs", Value: check.DefaultRuns, Usage: "`NUMBER` of conflicts to generate for each property"},
-			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "random `SEED` for the generated conflicts"},
+			&cli.IntFlag{Name: "runs", Value: check.DefaultRuns, Usage: "`NUMBER` of inputs to generate for each property"},
+			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "random `SEED` for the generated inputs"},
 			&cli.BoolFlag{Name: "no-write", Usage: "do not write a report next to the module"},
 		),
 		Action: sh.pluginCheck,
@@ -277,7 +277,11 @@ func (sh *commands) writeReport(c *cli.Context, module string, report check.Repo
 }
 
 func fillReport(w *shell.TableWriter, report check.Report) {
-	w.Row("PROPERTY", "", "STATE", "CONFLICTS", "RULE")
+	inputs := "CONFLICTS"
+	if len(report.Functions) > 0 {
+		inputs = "INPUTS"
+	}
+	w.Row("PROPERTY", "", "STATE", inputs, "RULE")
 	for _, l := range report.Laws {
 		kind, state := "recommended", string(l.State)
 		if l.Needed {
@@ -310,7 +314,7 @@ func example(c *fixture.Case) string {
 		return ""
 	}
 	if b.Len() > maxExample {
-		return fmt.Sprintf("(a conflict of %d bytes: see --output json)", b.Len())
+		return fmt.Sprintf("(a fixture of %d bytes: see --output json)", b.Len())
 	}
 	return shell.EscapeJSON(b.String())
 }
@@ -318,8 +322,8 @@ func example(c *fixture.Case) string {
 func (sh *commands) pluginBenchCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name: "bench", Usage: "benchmark a module, without a node", ArgsUsage: "[FILE]",
-		Description: "Calls the handler with each fixture in turn or, without fixtures, with a conflict between " +
-			"two 64-byte values. A node runs one call per processor at a time.\n\n" +
+		Description: "Runs the conflicts and function calls of the fixtures in turn. Without fixtures, it calls each " +
+			"function on one 64-byte value or, if there is no function, the handler on two. A node runs one call per processor at a time.\n\n" +
 			builtModuleHelp,
 		Flags: offlineFlags(
 			&cli.DurationFlag{Name: "time", Value: gauge.DefaultTime, Usage: "`DURATION` of the run"},
@@ -356,11 +360,26 @@ func fillMeasurements(w *shell.TableWriter, f gauge.Figures) {
 	if f.SingleUse {
 		w.Row("instances", "a new one for each call: the module changes its tables or drops segments")
 	}
-	w.Row("calls", fmt.Sprintf("%d on %d conflicts in %s by %d workers", f.Calls, f.Cases, shell.Rounded(f.Elapsed), f.Workers))
+	w.Row("calls", fmt.Sprintf("%d on %s in %s by %d workers", f.Calls, inputsOf(f), shell.Rounded(f.Elapsed), f.Workers))
 	if f.Traps > 0 {
 		w.Row("traps", f.Traps)
+	}
+	if f.Refusals > 0 {
+		w.Row("refusals", f.Refusals)
 	}
 	w.Row("calls per second", fmt.Sprintf("%.0f", f.PerSecond))
 	w.Row("latency", fmt.Sprintf("p50 %s, p90 %s, p99 %s, max %s", shell.Rounded(f.Latency.P50), shell.Rounded(f.Latency.P90), shell.Rounded(f.Latency.P99), shell.Rounded(f.Latency.Max)))
 	w.Row("fuel", fmt.Sprintf("p50 %d, p99 %d, max %d, limit %d", f.Fuel.P50, f.Fuel.P99, f.Fuel.Max, f.Fuel.Limit))
+}
+
+// inputsOf says on what a benchmark ran.
+func inputsOf(f gauge.Figures) string {
+	switch {
+	case f.FunctionInputs == 0:
+		return fmt.Sprintf("%d conflicts", f.Cases)
+	case f.Cases == 0:
+		return fmt.Sprintf("%d function inputs", f.FunctionInputs)
+	default:
+		return fmt.Sprintf("%d conflicts and %d function inputs", f.Cases, f.FunctionInputs)
+	}
 }

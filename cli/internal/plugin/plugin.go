@@ -27,7 +27,7 @@ import (
 func (sh *commands) pluginCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name:  "plugin",
-		Usage: "develop, install and activate conflict handlers",
+		Usage: "develop and install functions and conflict handlers",
 		Subcommands: append([]*cli.Command{
 			sh.pluginNewCommand(),
 			sh.pluginBuildCommand(),
@@ -308,6 +308,7 @@ func fillPlugin(w *shell.TableWriter, p kv.PluginInfo) {
 	w.Row("here", shell.YesNo(p.Here))
 	w.Row("tables", shell.OrDash(shell.JoinList(p.Tables)))
 	w.OptionalRow("shadow in", shell.JoinList(p.Shadows))
+	w.OptionalRow("functions", shell.JoinList(checkedFunctions(p.Check)))
 	w.Row("imports", shell.OrDash(shell.JoinList(p.Imports)))
 	w.Row("metering", p.Rewriter)
 	w.Row("memory", orDefault(p.Limits.MemoryBytes))
@@ -330,6 +331,16 @@ func orDefault(limit uint64) any {
 		return "default"
 	}
 	return limit
+}
+
+// checkedFunctions returns the functions that a check report lists. The catalogue does not record a
+// module's exports.
+func checkedFunctions(report json.RawMessage) []string {
+	var r struct{ Functions []string }
+	if json.Unmarshal(report, &r) != nil {
+		return nil // no report
+	}
+	return r.Functions
 }
 
 // checkLines returns the scalar fields of a check report, sorted by name.

@@ -1,0 +1,73 @@
+package gauge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/kvnode/kvnode/internal/functions"
+	"github.com/kvnode/kvnode/plugins"
+	"github.com/kvnode/kvnode/plugins/fixture"
+)
+
+// workload holds the inputs that a benchmark runs in rotation.
+type workload struct {
+	conflicts []plugins.Input
+	calls     []fixture.Call
+}
+
+// newWorkload returns the inputs of the cases. It runs each sequence once, to learn which values its
+// calls find.
+func newWorkload(ctx context.Context, m *plugins.Module, cases []fixture.Case) (*workload, error) {
+	if len(cases) == 0 {
+		return defaultWorkload(m), nil
+	}
+	w := &workload{}
+	for _, c := range cases {
+		if c.Sequence == nil {
+			w.conflicts = append(w.conflicts, c.Input())
+			continue
+		}
+		calls, err := c.Sequence.Calls(ctx, m)
+		if err != nil {
+			return nil, err
+		}
+		w.calls = append(w.calls, calls...)
+	}
+	if w.size() == 0 {
+		return nil, fmt.Errorf("%w: Cases has only queries of absent keys, which run no function", ErrConfig)
+	}
+	return w, nil
+}
+
+// defaultWorkload has a call of each function, or a conflict if the module has no function.
+func defaultWorkload(m *plugins.Module) *workload {
+	a, b := []byte(strings.Repeat("a", 64)), []byte(strings.Repeat("b", 64))
+	w := &workload{}
+	for _, kind := range []functions.Kind{functions.Command, functions.Query} {
+		if m.Exports(kind) == nil {
+			w.calls = append(w.calls, fixture.Call{Kind: kind, Input: functions.Input{Records: []functions.Record{{Key: "key", Value: a}}}})
+		}
+	}
+	if len(w.calls) == 0 {
+		w.conflicts = []plugins.Input{{Key: []byte("key"), Versions: []plugins.Version{{Value: a, Time: 1, Origin: 1}, {Value: b, Time: 2, Origin: 2}}}}
+	}
+	return w
+}
+
+func (w *workload) size() int { return len(w.conflicts) + len(w.calls) }
+
+// run runs the input with the number n in the rotation. It returns the fuel even with an error.
+func (w *workload) run(ctx context.Context, m *plugins.Module, n int) (fuel uint64, err error) {
+	if n %= w.size(); n >= len(w.conflicts) {
+		c := &w.calls[n-len(w.conflicts)]
+		out, err := m.Call(ctx, c.Kind, c.Input)
+		return out.Fuel, err
+	}
+	v, err := m.Resolve(ctx, w.conflicts[n])
+	if trap, ok := errors.AsType[*plugins.Trap](err); ok {
+		return trap.Fuel, err
+	}
+	return v.Fuel, err
+}
