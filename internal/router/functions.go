@@ -2,13 +2,10 @@ package router
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/kvnode/kvnode/internal/functions"
 	"github.com/kvnode/kvnode/kv"
 )
-
-var errNoFunctions = fmt.Errorf("%w: functions need a table with --consistency strong", kv.ErrUnsupported)
 
 // CallCommand checks a call and runs it on the kind of table that owns the name; see
 // [kv.FunctionCaller].
@@ -16,14 +13,14 @@ func (r *Router) CallCommand(ctx context.Context, source functions.Source, table
 	if err := functions.CheckCommand(c, o); err != nil {
 		return kv.FunctionResult{}, err
 	}
-	b, _, err := r.Route(ctx, table)
+	b, e, err := r.Route(ctx, table)
 	switch {
 	case err != nil:
 		return kv.FunctionResult{}, err
 	case b != nil:
 		return b.CallCommand(ctx, source, table, c, o)
 	}
-	return kv.FunctionResult{}, errNoFunctions
+	return e.CallCommand(ctx, source, table, c, o)
 }
 
 // CallQuery is CallCommand for a query.
@@ -31,12 +28,12 @@ func (r *Router) CallQuery(ctx context.Context, source functions.Source, table s
 	if err := functions.CheckQuery(c); err != nil {
 		return kv.FunctionResult{}, err
 	}
-	b, _, err := r.Route(ctx, table)
+	b, e, err := r.Route(ctx, table)
 	switch {
 	case err != nil:
 		return kv.FunctionResult{}, err
 	case b != nil:
 		return b.CallQuery(ctx, source, table, c)
 	}
-	return kv.FunctionResult{}, errNoFunctions
+	return e.CallQuery(ctx, source, table, c)
 }

@@ -16,8 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/internal/functions"
-	"github.com/kvnode/kvnode/internal/nodetest"
 )
 
 // gather collects the metrics that a registry shows, by name.
@@ -63,8 +61,7 @@ func TestTheMetricsOfANodeAreThoseOfTheirPage(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, createBank(testContext(t), n))
 	must(n.InstallPlugin(testContext(t), "calc", must(os.ReadFile(inRepo("testdata/modules/functions.wasm"))), kvnode.Limits{}))
-	query := must(nodetest.Functions(n).Find(testContext(t), "calc", functions.Query))
-	must(query.Run(testContext(t), functions.Input{Arg: []byte("get"), Records: []functions.Record{{Key: "k"}}}))
+	must(n.CallCommand(testContext(t), "t", calcCall("keep", "k")))
 	var shown []string
 	for _, f := range gather(t, registry) {
 		shown = append(shown, row(f))
