@@ -14,7 +14,7 @@ import (
 	"github.com/kvnode/kvnode/plugins"
 )
 
-func TestTheJavaScriptProbeConforms(t *testing.T) { conforms(t, javaScript(t), "functions") }
+func TestTheJavaScriptProbeConforms(t *testing.T) { conforms(t, javaScript(t)) }
 
 // TestWhatJavaScriptThrowsIsTheHandlersError says what becomes of everything that a handler in
 // JavaScript may do wrong.

@@ -1,7 +1,6 @@
 package abitest_test
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -14,14 +13,14 @@ func TestTheGoProbeConforms(t *testing.T) {
 	conforms(t, plugintest.BuildGo(t, "plugins/abitest/probe/go"))
 }
 
-// conforms runs the kit. Every check must pass, and only those named may be unsupported.
-func conforms(t *testing.T, probe []byte, unsupported ...string) {
+// conforms runs the kit. Every check must be supported, and pass.
+func conforms(t *testing.T, probe []byte) {
 	t.Helper()
 	report, err := abitest.Run(t.Context(), probe)
 	require.NoError(t, err)
 	for _, c := range report.Checks {
 		require.Empty(t, c.Failure, c.Name)
-		require.Equal(t, slices.Contains(unsupported, c.Name), c.Unsupported, c.Name)
+		require.False(t, c.Unsupported, c.Name)
 	}
 	require.Greater(t, len(report.Checks), 40)
 }
@@ -30,10 +29,10 @@ func TestTheCProbeConforms(t *testing.T) { conforms(t, readProbe(t, "c")) }
 
 func TestTheCPlusPlusProbeConforms(t *testing.T) { conforms(t, readProbe(t, "cpp")) }
 
-func TestTheRustProbeConforms(t *testing.T) { conforms(t, readProbe(t, "rust"), "functions") }
+func TestTheRustProbeConforms(t *testing.T) { conforms(t, readProbe(t, "rust")) }
 
-func TestTheZigProbeConforms(t *testing.T) { conforms(t, readProbe(t, "zig"), "functions") }
+func TestTheZigProbeConforms(t *testing.T) { conforms(t, readProbe(t, "zig")) }
 
 func TestTheAssemblyScriptProbeConforms(t *testing.T) {
-	conforms(t, readProbe(t, "assemblyscript"), "functions")
+	conforms(t, readProbe(t, "assemblyscript"))
 }

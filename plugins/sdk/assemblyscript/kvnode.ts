@@ -1,4 +1,4 @@
-// What a conflict handler written in AssemblyScript imports. A whole handler:
+// What a plugin written in AssemblyScript imports. For functions, see serve. A whole handler:
 //
 //     import { handle } from "path/to/plugins/sdk/assemblyscript/kvnode";
 //     export { kv_abi_version, kv_alloc } from "path/to/plugins/sdk/assemblyscript/kvnode";
@@ -35,6 +35,26 @@ const VERSION_BYTES: usize = 32;
 const VALUE: usize = 16;
 const VERSION_FLAGS: usize = 24;
 const EXPIRES: usize = 28;
+
+// Answer is the status of a function. Its reply or reason is in the frame.
+export type Answer = i32;
+const DONE: Answer = 0;
+const REFUSED: Answer = -1;
+
+// Offsets in a function's frame, and in each record of it.
+const RECORDS: usize = 4;
+const ARG: usize = 16;
+const RECORD_BYTES: usize = 32;
+const RECORD_VALUE: usize = 8;
+const RECORD_FLAGS: usize = 16;
+const RECORD_ACTION: usize = 20;
+const RECORD_TTL: usize = 24;
+
+// A record's flag, and what a command does to a key.
+const ABSENT: u32 = 1;
+const ACTION_SET: u32 = 1;
+const ACTION_DELETE: u32 = 2;
+const ACTION_SET_WITH_TTL: u32 = 3;
 
 // Bytes is a piece of memory: a key, a value, or an output in the making.
 export class Bytes {
@@ -214,6 +234,110 @@ export class Conflict {
   }
 }
 
+// KeyRecord is one key of a call. If a command changes it several times, the last change counts. A change in a query is a trap.
+export class KeyRecord {
+  constructor(private readonly record: usize) {}
+
+  get key(): Bytes {
+    return bytesAt(this.record);
+  }
+
+  // value is empty if the key is absent.
+  get value(): Bytes {
+    return bytesAt(this.record + RECORD_VALUE);
+  }
+
+  // absent says that the key does not exist, which is different from an empty value.
+  get absent(): bool {
+    return (load<u32>(this.record, RECORD_FLAGS) & ABSENT) != 0;
+  }
+
+  // ttlMillis is the time left until the key expires, or 0 if it never does.
+  get ttlMillis(): u64 {
+    return load<u64>(this.record, RECORD_TTL);
+  }
+
+  // set stores a value. An existing key keeps its expiry time, and a new one gets the table's time to live.
+  set(value: Bytes): void {
+    this.change(ACTION_SET, value, 0);
+  }
+
+  // setText is set for text, in UTF-8.
+  setText(text: string): void {
+    this.set(Bytes.of(text));
+  }
+
+  // setWithTTL stores a value that expires after ttlMillis milliseconds, or never if that is 0. More than 100 years is a trap.
+  setWithTTL(value: Bytes, ttlMillis: u64): void {
+    this.change(ACTION_SET_WITH_TTL, value, 0);
+    store<u64>(this.record, ttlMillis, RECORD_TTL);
+  }
+
+  // delete removes the key.
+  delete(): void {
+    this.change(ACTION_DELETE, new Bytes(0, 0), ABSENT);
+    store<u64>(this.record, 0, RECORD_TTL);
+  }
+
+  private change(action: u32, value: Bytes, flags: u32): void {
+    storeBytes(this.record + RECORD_VALUE, value);
+    store<u32>(this.record, flags, RECORD_FLAGS);
+    store<u32>(this.record, action, RECORD_ACTION);
+  }
+}
+
+// Call is a function's input. One of reply, replyText and refuse makes its answer.
+export class Call {
+  // records are the keys of the call, from 1 to 64, in the caller's order.
+  readonly records: StaticArray<KeyRecord>;
+
+  constructor(private readonly frame: usize) {
+    const n = load<u32>(frame, RECORDS);
+    this.records = new StaticArray<KeyRecord>(n);
+    for (let i: u32 = 0; i < n; i++) {
+      this.records[i] = new KeyRecord(frame + HEADER_BYTES + RECORD_BYTES * i);
+    }
+  }
+
+  // arg is the caller's argument.
+  get arg(): Bytes {
+    return bytesAt(this.frame + ARG);
+  }
+
+  // now is the time in Unix milliseconds. It can step back between calls.
+  get now(): u64 {
+    return load<u64>(this.frame, NOW);
+  }
+
+  // seed is random for each run.
+  get seed(): u64 {
+    return load<u64>(this.frame, SEED);
+  }
+
+  // reply answers the caller, and lets the node store the changes.
+  reply(reply: Bytes): Answer {
+    storeBytes(this.frame + REPLY, reply);
+    return DONE;
+  }
+
+  // replyText is reply for text, in UTF-8.
+  replyText(text: string): Answer {
+    return this.reply(Bytes.of(text));
+  }
+
+  // refuse gives the caller an error with this reason, and discards the changes.
+  refuse(reason: string): Answer {
+    storeBytes(this.frame + REPLY, Bytes.of(reason));
+    return REFUSED;
+  }
+}
+
+// storeBytes writes a pointer and a length.
+function storeBytes(at: usize, bytes: Bytes): void {
+  store<usize>(at, bytes.at);
+  store<i32>(at, bytes.length, 4);
+}
+
 // bytesAt reads a pointer and a length.
 function bytesAt(at: usize): Bytes {
   return new Bytes(load<usize>(at), load<i32>(at, 4));
@@ -228,6 +352,21 @@ export function log(text: string): void {
 // handle asks the handler about the conflict in a frame.
 export function handle(frame: usize, handler: (c: Conflict) => Verdict): Verdict {
   return handler(new Conflict(frame));
+}
+
+// serve runs a function on the call in a frame. It implements the exports command and query:
+//
+//     export function command(frame: usize): i32 {
+//       return serve(frame, (c) => c.reply(c.arg));
+//     }
+export function serve(frame: usize, run: (c: Call) => Answer): Answer {
+  return run(new Call(frame));
+}
+
+// noHandler answers every conflict with an error. A plugin without a handler exports it as handle_conflict, which every module needs.
+export function noHandler(frame: usize): Verdict {
+  storeBytes(frame + REPLY, Bytes.of("the plugin has no conflict handler"));
+  return ERROR;
 }
 
 export function kv_abi_version(): i32 {

@@ -2,7 +2,7 @@
 ;;
 ;; _initialize starts the engine, loads kvnode.js and the handler as modules, and keeps what kvnode.js hands out: attach,
 ;; which takes the host's buffer, and judge, which asks the handler about the frame in it. The host keeps the memory as it is
-;; then, so that a call costs no more than judge.
+;; then, so that a call costs no more than judge. command and query do for functions what judge does for the handler.
 ;;
 ;; A JSValue is an i64 whose upper half is its type: 0 is an int32, 3 undefined, 6 "an exception is pending".
 (module
@@ -45,6 +45,8 @@
   (global $names (mut i32) (i32.const 0))
   (global $attach (mut i64) (i64.const 0))
   (global $judge (mut i64) (i64.const 0))
+  (global $command (mut i64) (i64.const 0))
+  (global $query (mut i64) (i64.const 0))
   ;; The buffer that judge looks at, and the last large one.
   (global $attached (mut i32) (i32.const 0))
   (global $large (mut i32) (i32.const 0))
@@ -84,6 +86,8 @@
       (then (call $complain (call $promise_result (global.get $context) (local.get $promise))) (unreachable)))
     (local.set $kvnode (call $check (call $get (global.get $context) (local.get $global) (call $name (i32.const @AT_KVNODE@)))))
     (global.set $attach (call $check (call $get (global.get $context) (local.get $kvnode) (call $name (i32.const @AT_ATTACH@)))))
+    (global.set $command (call $check (call $get (global.get $context) (local.get $kvnode) (call $name (i32.const @AT_COMMAND@)))))
+    (global.set $query (call $check (call $get (global.get $context) (local.get $kvnode) (call $name (i32.const @AT_QUERY@)))))
     (global.set $judge (call $check (call $get (global.get $context) (local.get $kvnode) (call $name (i32.const @AT_JUDGE@))))))
 
   ;; Makes the host function of a name a property of the object, as __NAME.
@@ -138,15 +142,41 @@
     (call $free_value (global.get $context) (i64.load (local.get $arguments)))
     (global.set $attached (local.get $at)))
 
-  (func (export "handle_conflict") (param $frame i32) (result i32)
+  ;; Calls judge, command or query on a frame, and keeps the result in $answer.
+  (func $ask (param $function i64) (param $frame i32)
     (call $forget)
     (if (i32.ne (local.get $frame) (global.get $attached))
       (then (call $show (local.get $frame) (i32.load (local.get $frame)))))
-    (global.set $answer (call $check (call $call (global.get $context) (global.get $judge) (i64.const 0x300000000) (i32.const 0) (i32.const 0))))
+    (global.set $answer (call $check (call $call (global.get $context) (local.get $function) (i64.const 0x300000000) (i32.const 0) (i32.const 0)))))
+
+  (func (export "handle_conflict") (param $frame i32) (result i32)
+    (call $ask (global.get $judge) (local.get $frame))
     ;; An int is the status; other answers are the value or the error text, and judge has put the status into aux.
     (if (i64.eqz (i64.shr_u (global.get $answer) (i64.const 32)))
       (then (return (i32.wrap_i64 (global.get $answer)))))
     (call $put (local.get $frame) (call $bytes_of (global.get $answer)))
+    (i32.load offset=56 (local.get $frame)))
+
+  ;; build.mjs removes these exports unless the plugin has the function.
+  (func (export "command") (param $frame i32) (result i32) (call $invoke (global.get $command) (local.get $frame)))
+  (func (export "query") (param $frame i32) (result i32) (call $invoke (global.get $query) (local.get $frame)))
+
+  ;; Runs a function, whose result is one array with the reply and then the new values, and turns the offsets in the records into
+  ;; addresses. The host ignores the value of a record that was not set.
+  (func $invoke (param $function i64) (param $frame i32) (result i32)
+    (local $bytes i32) (local $n i32) (local $record i32)
+    (local.set $n (i32.load offset=4 (local.get $frame)))
+    (call $ask (local.get $function) (local.get $frame))
+    (local.set $bytes (call $bytes_of (global.get $answer)))
+    (i32.store offset=48 (local.get $frame) (local.get $bytes))
+    (local.set $record (i32.add (local.get $frame) (i32.const 64)))
+    (block $done
+      (loop $next
+        (br_if $done (i32.eqz (local.get $n)))
+        (i32.store offset=8 (local.get $record) (i32.add (local.get $bytes) (i32.load offset=8 (local.get $record))))
+        (local.set $record (i32.add (local.get $record) (i32.const 32)))
+        (local.set $n (i32.sub (local.get $n) (i32.const 1)))
+        (br $next)))
     (i32.load offset=56 (local.get $frame)))
 
   ;; Frees what the call before answered.

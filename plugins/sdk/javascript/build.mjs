@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// Builds a handler in JavaScript: node build.mjs HANDLER.js OUT.wasm. README.md says what has to be installed.
+// Builds a plugin in JavaScript: node build.mjs HANDLER.js OUT.wasm. README.md says what has to be installed.
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { homedir, tmpdir } from "node:os";
@@ -8,9 +8,9 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 
 const sdk = dirname(fileURLToPath(import.meta.url));
 const packages = join(process.env.KVNODE_TOOLCHAINS ?? join(homedir(), ".cache/kvnode-toolchains"), "javascript/node_modules");
-const main = 'import handler from "handler"; import { serve } from "kvnode"; globalThis.__kvnode = serve(handler);';
+const main = 'import * as plugin from "handler"; import { serve } from "kvnode"; globalThis.__kvnode = serve(plugin);';
 
-// Everything that the node needs of the merged module. The engine exports 450 functions more.
+// What the node needs of every merged module. The engine exports 450 functions more.
 const exported = ["memory", "kv_abi_version", "kv_alloc", "handle_conflict", "_initialize"];
 
 function tool(name, ...args) {
@@ -26,7 +26,7 @@ const terminated = (text) => Buffer.from(text + "\0");
 function names() {
   const texts = {
     TEXT: "__text", UTF8: "__utf8", LOG: "__log", NESTING: "__nesting", DEEP: "calls nest too deep", KVNODE: "__kvnode", ATTACH: "attach", JUDGE: "judge",
-    SDK: "kvnode", HANDLER: "handler", MAIN: main,
+    COMMAND: "command", QUERY: "query", SDK: "kvnode", HANDLER: "handler", MAIN: main,
   };
   const fields = {}, parts = [];
   let at = 0;
@@ -53,7 +53,7 @@ function adapter(handler) {
 }
 
 // reachable is the graph from which wasm-metadce takes what has to stay.
-const reachable = JSON.stringify(exported.map((name) => ({ name: "export-" + name, root: true, export: name })));
+const reachable = (names) => JSON.stringify(names.map((name) => ({ name: "export-" + name, root: true, export: name })));
 
 // sections are the parts of a module: each an id and where its content begins.
 function sections(module) {
@@ -112,12 +112,12 @@ function guard(module, name) {
   ]);
 }
 
-function build(handlerFile, out) {
+function build(handlerFile, functions, out) {
   const work = mkdtempSync(join(tmpdir(), "kvnode-js-"));
   const at = (name) => join(work, name);
   try {
     writeFileSync(at("adapter.wat"), adapter(readFileSync(handlerFile, "utf8")));
-    writeFileSync(at("graph.json"), reachable);
+    writeFileSync(at("graph.json"), reachable([...exported, ...functions]));
     const features = ["--enable-bulk-memory", "--enable-bulk-memory-opt", "--enable-sign-ext", "--enable-mutable-globals",
       "--enable-nontrapping-float-to-int", "--enable-multivalue", "--enable-reference-types"];
     tool("wasm-as", ...features, at("adapter.wat"), "-o", at("adapter.wasm"));
@@ -138,9 +138,10 @@ if (out === undefined || process.argv.length > 4) {
   process.exit(2);
 }
 // What node refuses, the engine refuses as well, and node says where.
-const { default: handler } = await import(pathToFileURL(handlerFile));
-if (typeof handler !== "function") {
-  console.error(`build.mjs: ${basename(handlerFile)} has no function as its default export`);
+const plugin = await import(pathToFileURL(handlerFile));
+const functions = ["command", "query"].filter((name) => typeof plugin[name] === "function");
+if (typeof plugin.default !== "function" && (plugin.default !== undefined || functions.length === 0)) {
+  console.error(`build.mjs: ${basename(handlerFile)} must export a handler function as its default, or else only the functions command or query`);
   process.exit(1);
 }
-build(handlerFile, out);
+build(handlerFile, functions, out);

@@ -1,9 +1,11 @@
-// The SDK for handlers in JavaScript. A handler is a module whose default export takes a Conflict and returns what one of the
+// The SDK for plugins in JavaScript. A handler is a module whose default export takes a Conflict and returns what one of the
 // conflict's methods returns; it imports nothing:
 //
 //     export default function newest(c) {
 //       return c.pick(c.versions.length - 1);
 //     }
+//
+// The module may also, or instead, export the functions command and query, which take a Call and return what one of its methods returns.
 //
 // build.mjs makes a WebAssembly module of it. In node the same file is called with conflicts that testing.mjs makes.
 
@@ -47,6 +49,11 @@ function shallow(parse) {
 const N = 1, KEY = 2, AUX = 14, FLAGS = 15, HEADER = 16, RECORD = 8, VALUE = 4, RECORD_FLAGS = 6, EXPIRES = 7;
 const NOW = 3, SEED = 4, ORIGIN = 1;
 const ERROR = -1, KEEP = 0, SET = 1, DELETE = 2, PICK = 3;
+
+// The same for the frame of a function, whose statuses are DONE and ERROR. TTL counts in 64-bit numbers.
+const ARG = 4, REPLY_LENGTH = 13, KEY_VALUE = 2, KEY_FLAGS = 4, ACTION = 5, TTL = 3;
+const DONE = 0, SET_WITH_TTL = 3;
+const MAX_TTL_MILLIS = 100 * 365 * 24 * 60 * 60 * 1000;
 
 // text reads UTF-8. It throws for bytes that are none: replacing them would change what somebody wrote.
 function text(bytes) {
@@ -173,17 +180,13 @@ export class Conflict {
 
   // set makes a Uint8Array, or a string in UTF-8, what readers see.
   set(value) {
-    if (typeof value === "string") {
-      if (!value.isWellFormed()) throw new TypeError("text with half of a surrogate pair");
-    } else if (!(value instanceof Uint8Array)) {
-      throw new TypeError("set takes a string or a Uint8Array; for anything else there is setJSON");
-    }
+    checkValue("set", value);
     return replaced(value);
   }
 
   // setJSON makes the JSON text of a value what readers see.
   setJSON(value) {
-    return this.set(JSON.stringify(value) ?? invalid("a value that JSON does not have"));
+    return this.set(jsonText(value));
   }
 
   // delete makes the key absent for readers.
@@ -231,8 +234,184 @@ function replaced(value) {
   return v;
 }
 
-function invalid(what) {
-  throw new TypeError(what);
+// checkValue throws unless the argument of a method is a Uint8Array or text that UTF-8 can encode.
+function checkValue(method, value) {
+  if (typeof value === "string") {
+    if (!value.isWellFormed()) throw new TypeError("text with half of a surrogate pair");
+  } else if (!(value instanceof Uint8Array)) {
+    throw new TypeError(`${method} takes a string or a Uint8Array; for anything else there is ${method}JSON`);
+  }
+}
+
+// encoded returns the argument of a method as a Uint8Array.
+function encoded(method, value) {
+  checkValue(method, value);
+  return typeof value === "string" ? __utf8(value) : value;
+}
+
+function jsonText(value) {
+  const json = JSON.stringify(value);
+  if (json === undefined) throw new TypeError("a value that JSON does not have");
+  return json;
+}
+
+// Record is one key of a call. If a command changes it several times, the last change counts.
+export class Record {
+  constructor(frame, at) {
+    this._frame = frame;
+    this._at = at;
+    this._action = KEEP;
+    this._value = undefined;
+  }
+
+  // key is a Uint8Array, valid during the call.
+  get key() {
+    return this._frame.bytes(this._at);
+  }
+
+  // keyText is the key as a string. It throws for a key that is not UTF-8.
+  keyText() {
+    return text(this.key);
+  }
+
+  // absent says that the key does not exist, which is different from an empty value.
+  get absent() {
+    return this._action === KEEP ? (this._frame.u32[this._at + KEY_FLAGS] & 1) !== 0 : this._action === DELETE;
+  }
+
+  // ttlMillis is the time left until the key expires, or 0 if it never does. It is a Number.
+  get ttlMillis() {
+    return Number(this._frame.u64[(this._at >> 1) + TTL]);
+  }
+
+  // value is a Uint8Array, valid during the call. It is empty if the key is absent.
+  get value() {
+    return (this._value ??= this._frame.bytes(this._at + KEY_VALUE));
+  }
+
+  // text is the value as a string. It throws for a value that is not UTF-8.
+  text() {
+    return text(this.value);
+  }
+
+  // json is the parsed value. It throws for an absent key, and for a value that is not JSON.
+  json() {
+    return JSON.parse(this.text());
+  }
+
+  // set stores a Uint8Array, or a string in UTF-8, that expires after ttlMillis milliseconds, or never if that is 0. Without ttlMillis, an existing
+  // key keeps its expiry time, and a new one gets the table's time to live.
+  set(value, ttlMillis) {
+    const expires = ttlMillis !== undefined;
+    if (expires && !(Number.isInteger(ttlMillis) && ttlMillis >= 0 && ttlMillis <= MAX_TTL_MILLIS)) {
+      throw new RangeError("a time to live is a whole Number of milliseconds, from 0 to 100 years");
+    }
+    this._value = encoded("set", value);
+    this._action = expires ? SET_WITH_TTL : SET;
+    if (expires) this._frame.u64[(this._at >> 1) + TTL] = BigInt(ttlMillis);
+  }
+
+  // setJSON is set for the JSON text of a value.
+  setJSON(value, ttlMillis) {
+    this.set(jsonText(value), ttlMillis);
+  }
+
+  // delete removes the key.
+  delete() {
+    this.set("", 0);
+    this._action = DELETE;
+  }
+}
+
+// Call is a function's input. Its methods reply, replyJSON and refuse make answers.
+export class Call {
+  constructor(frame) {
+    this._frame = frame;
+    // records are the keys of the call, from 1 to 64, in the caller's order.
+    this.records = [];
+    for (let i = 0; i < frame.u32[N]; i++) this.records.push(new Record(frame, HEADER + RECORD * i));
+  }
+
+  // arg is the caller's argument, a Uint8Array that is valid during the call.
+  get arg() {
+    return this._frame.bytes(ARG);
+  }
+
+  // argText is the argument as a string. It throws for an argument that is not UTF-8.
+  argText() {
+    return text(this.arg);
+  }
+
+  // argJSON is the parsed argument. It throws for an argument that is not JSON.
+  argJSON() {
+    return JSON.parse(this.argText());
+  }
+
+  // now is the time in Unix milliseconds, a Number. It can step back between calls.
+  get now() {
+    return Number(this._frame.u64[NOW]);
+  }
+
+  // seed is random for each run, a BigInt.
+  get seed() {
+    return this._frame.u64[SEED];
+  }
+
+  // reply answers the caller with a Uint8Array, or a string in UTF-8, and lets the node store the changes.
+  reply(value = "") {
+    return new Answer(DONE, encoded("reply", value));
+  }
+
+  // replyJSON is reply for the JSON text of a value.
+  replyJSON(value) {
+    return this.reply(jsonText(value));
+  }
+
+  // refuse gives the caller an error with this reason, and discards the changes. Throwing does the same.
+  refuse(reason) {
+    return new Answer(ERROR, __utf8(String(reason).toWellFormed()));
+  }
+}
+
+// Answer is a function's result: its status, and the reply or the reason for refusing.
+class Answer {
+  constructor(status, bytes) {
+    this.status = status;
+    this.bytes = bytes;
+  }
+}
+
+// invoke runs a function on a frame, and returns its reply followed by all new values. It leaves in the frame the status (in aux), the length of the
+// reply, and each record's action. In place of a new value's address, which only the adapter can know, it leaves the offset in the result.
+export function invoke(run, frame) {
+  const { u32 } = frame, call = new Call(frame), records = call.records.slice(); // the function may reorder its array
+  const { status, bytes } = answerOf(run, call);
+  const changed = status === DONE ? records.filter((r) => r._action !== KEEP) : [];
+  // One more byte, because an empty array may have no address.
+  const out = new Uint8Array(changed.reduce((n, r) => n + r._value.length, bytes.length + 1));
+  out.set(bytes);
+  u32[AUX] = status;
+  let at = (u32[REPLY_LENGTH] = bytes.length);
+  for (const r of changed) {
+    out.set(r._value, at);
+    u32[r._at + ACTION] = r._action;
+    u32[r._at + KEY_VALUE] = at;
+    at += u32[r._at + KEY_VALUE + 1] = r._value.length;
+  }
+  return out;
+}
+
+// answerOf returns a function's answer. Whatever the function throws is a refusal, except that the engine is out of memory.
+function answerOf(run, call) {
+  try {
+    const answer = run(call);
+    if (answer instanceof Answer) return answer;
+    if (answer instanceof Promise) return call.refuse("the function is asynchronous: it must have its answer when it returns");
+    return call.refuse("the function returned no answer: return the result of c.reply, c.replyJSON or c.refuse");
+  } catch (e) {
+    if (typeof InternalError === "function" && e instanceof InternalError) throw e;
+    return call.refuse(reason(e));
+  }
 }
 
 // ask returns the handler's verdict. What the handler throws is its own error, but for the engine's: out of memory.
@@ -255,8 +434,8 @@ function reason(e) {
 }
 
 // serve is the module's side of the adapter. judge returns an integer, the status, or a value or error text whose status it
-// has written to the frame.
-export function serve(handler) {
+// has written to the frame. command and query return what invoke returns.
+export function serve({ default: handler = noHandler, command, query }) {
   if (typeof handler !== "function") throw new TypeError("the handler's default export is no function");
   let frame, warm;
   return {
@@ -267,7 +446,13 @@ export function serve(handler) {
     judge() {
       return answer(frame.u32, ask(handler, new Conflict(frame)));
     },
+    command: () => invoke(command, frame),
+    query: () => invoke(query, frame),
   };
+}
+
+function noHandler(c) {
+  return c.fail("the plugin has no conflict handler");
 }
 
 // examples are one object of each shape that calls make. The engine keeps what it knows of a shape as long as there is such an
@@ -275,7 +460,7 @@ export function serve(handler) {
 function examples(frame) {
   const c = new Conflict(frame);
   c.versions.push(new Version(frame, HEADER));
-  return [c, new Conflict(frame), picked(0), replaced(""), failed("")];
+  return [c, new Conflict(frame), picked(0), replaced(""), failed(""), new Record(frame, HEADER), new Answer(DONE, null)];
 }
 
 function answer(u32, v) {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { conflict, judge } from "./testing.mjs";
+import { conflict, functions, judge } from "./testing.mjs";
 
 const two = conflict({ key: "k:ä", versions: [{ value: "a", time: "18446744073709551614", origin: 7 }, { deleted: true, time: "18446744073709551615", origin: 8 }] });
 const based = conflict({ key: "k", versions: [{ value: "a" }, { value: { json: [1] } }], base: { value: "o" }, seed: "9007199254740993" });
@@ -65,4 +65,38 @@ test("text is never changed by reading it", () => {
   const read = (value) => judge((c) => c.set(c.versions[0].text()))(conflict({ key: "k", versions: [{ value }, { value: "b" }] }));
   for (const good of ["", "a", "\ufeffa", "\ufffd", "🧀\0"]) assert.equal(read(good).value.length, new TextEncoder().encode(good).length);
   for (const bad of ["/w==", "7aCA", "wIA=", "8J+n"]) assert.equal(read({ base64: bad }).message, "TypeError: not UTF-8");
+});
+
+const keys = [{ key: "a", value: "[1]", ttl_ms: 500 }, { key: "b" }, { key: "c", value: "" }];
+const call = (command) => functions({ command }).command('{"n":2}', keys, { now: 7, seed: "9007199254740993" });
+
+test("a function sees all of the call", () => {
+  const { reply } = call((c) => c.replyJSON([c.argJSON(), c.now, `${c.seed}`, ...c.records.map((r) => [r.keyText(), r.text(), r.absent, r.ttlMillis])]));
+  assert.deepEqual(JSON.parse(reply), [{ n: 2 }, 7, "9007199254740993", ["a", "[1]", false, 500], ["b", "", true, 0], ["c", "", false, 0]]);
+});
+
+test("the last change of each key counts, even if the records are reordered", () => {
+  const got = call((c) => {
+    const [last, middle, first] = c.records.reverse();
+    first.setJSON([...first.json(), "ä"]);
+    middle.delete();
+    middle.set(c.arg, 9);
+    last.set("x");
+    last.delete();
+    return c.reply();
+  });
+  assert.deepEqual(got, { reply: "", writes: [{ key: "a", value: '[1,"ä"]' }, { key: "b", value: '{"n":2}', ttl_ms: 9 }, { key: "c", deleted: true }] });
+});
+
+test("a function's mistake is a refusal", () => {
+  assert.deepEqual(call((c) => { c.records[0].delete(); throw new Error("sold out"); }), { refused: "sold out" });
+  assert.match(call((c) => c.reply(7)).refused, /^TypeError: reply takes/);
+  for (const ttl of [-1, 0.5, NaN, "1", 2 ** 53]) assert.match(call((c) => c.records[0].set("", ttl)).refused, /^RangeError: a time to live/);
+  assert.match(call(async (c) => c.reply()).refused, /^the function is asynchronous/);
+  assert.match(call(() => "ok").refused, /^the function returned no answer/);
+});
+
+test("a query that changes a key fails the test", () => {
+  const query = (c) => (c.records[0].delete(), c.reply());
+  assert.throws(() => functions({ query }).query("", keys), /a query changed a key/);
 });

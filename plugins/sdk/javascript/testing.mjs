@@ -8,10 +8,10 @@
 //     for (const c of fixtures(new URL("fixtures.json", import.meta.url))) test(c.name, () => c.check(judge(handler)));
 //
 // For a module in another language, load(new URL("newest.wasm", import.meta.url)) takes the place of judge(handler). Fuel,
-// memory and time are not limited here; `kvnode plugin test` runs a module as a node does.
+// memory and time are not limited here; `kvnode plugin test` runs a module as a node does. For commands and queries, see functions.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { Conflict, Frame, ask } from "./kvnode.js";
+import { Conflict, Frame, ask, invoke } from "./kvnode.js";
 
 const HEADER = 64, RECORD = 32, MOMENT = 8, BUFFER = 64 << 10;
 const utf8 = new TextEncoder();
@@ -35,17 +35,21 @@ export function load(file) {
   return (conflict) => resolve(module, conflict);
 }
 
-// resolve makes a new instance for each call: nothing is left of earlier ones.
 function resolve(module, conflict) {
+  const { exports, frame, buf } = instantiate(module, frameSize(conflict));
+  encode(buf, frame, conflict);
+  return verdict(exports.handle_conflict(frame), new DataView(exports.memory.buffer), frame, conflict);
+}
+
+// instantiate makes a new instance for one call, so that nothing is left of earlier ones, and allocates a frame in it.
+function instantiate(module, size) {
   const env = { abort: (message, file, line, column) => { throw new Error(`abort at line ${line} column ${column}`); } };
   const { exports } = new WebAssembly.Instance(module, { env, kvnode: { log() {} } });
   exports._initialize?.();
   assert.equal(exports.kv_abi_version(), 1);
-  const size = frameSize(conflict);
   const frame = exports.kv_alloc(Math.max(size, BUFFER));
   assert.ok(frame > 0 && frame % 8 === 0, "kv_alloc refused");
-  encode(new Uint8Array(exports.memory.buffer, frame, size), frame, conflict);
-  return verdict(exports.handle_conflict(frame), new DataView(exports.memory.buffer), frame, conflict);
+  return { exports, frame, buf: new Uint8Array(exports.memory.buffer, frame, size) };
 }
 
 const records = (c) => (c.base ? [...c.versions, c.base] : c.versions);
@@ -54,11 +58,11 @@ function frameSize(c) {
   return records(c).reduce((n, v) => n + RECORD + align(v.value.length) + (v.expires ? MOMENT : 0), HEADER + align(c.key.length));
 }
 
-// encode writes the frame of the contract, which plugins/abi describes.
-function encode(buf, address, c) {
+// frameWriter begins a frame of n records. blob appends bytes to it, and writes their address and length at an offset.
+function frameWriter(buf, address, n) {
   const view = new DataView(buf.buffer, buf.byteOffset, buf.length);
   buf.fill(0);
-  let at = HEADER + RECORD * records(c).length;
+  let at = HEADER + RECORD * n;
   const blob = (off, b) => {
     view.setUint32(off, address + at, true);
     view.setUint32(off + 4, b.length, true);
@@ -66,6 +70,12 @@ function encode(buf, address, c) {
     at = align(at + b.length);
   };
   view.setUint32(0, buf.length, true);
+  return { view, blob, end: () => at };
+}
+
+// encode writes the frame of the contract, which plugins/abi describes.
+function encode(buf, address, c) {
+  const { view, blob, end } = frameWriter(buf, address, records(c).length);
   view.setUint32(4, c.versions.length, true);
   blob(8, c.key);
   view.setBigUint64(24, BigInt(c.versions.at(-1).time), true);
@@ -78,6 +88,7 @@ function encode(buf, address, c) {
     blob(off + 16, v.value);
     view.setUint32(off + 24, v.deleted ? 1 : 0, true);
   });
+  let at = end();
   c.versions.forEach((v, i) => {
     if (!v.expires) return;
     view.setUint32(HEADER + RECORD * i + 28, address + at, true);
@@ -125,9 +136,10 @@ function textOf(file) {
   return new TextDecoder(encoding, { fatal: true }).decode(raw);
 }
 
-// fixtures reads the cases of a file; check asserts that a module answers as the case wants. Times and origins above 2^53 are strings.
+// fixtures reads the conflicts of a file, and leaves calls of functions to `kvnode plugin test`;
+// check asserts that a module answers as the case wants. Times and origins above 2^53 are strings.
 export function fixtures(file) {
-  const cases = [JSON.parse(textOf(file))].flat();
+  const cases = [JSON.parse(textOf(file))].flat().filter((c) => !c.calls);
   return cases.map((c, i) => ({ name: c.name ?? `case ${i + 1}`, check: (module) => check(module(conflict(c)), c.want, conflict(c).versions) }));
 }
 
@@ -144,4 +156,70 @@ function check(got, want, versions) {
   const text = new TextDecoder().decode(got.value);
   if (want.value?.json === undefined) assert.deepEqual(got.value, bytes(want.value));
   else assert.deepEqual(JSON.parse(text), want.value.json);
+}
+
+// functions returns the command and the query of a plugin, which is an imported JavaScript module or the URL of a built one. Each takes an argument,
+// keys as in a fixture, and optionally {now, seed}. It returns {reply, writes} or {refused}, with text for bytes:
+//
+//     functions(plugin).command("take 1", [{ key: "pears", value: "3" }])   // {reply: "2", writes: [{key: "pears", value: "2"}]}
+export function functions(plugin) {
+  const module = plugin instanceof URL && new WebAssembly.Module(readFileSync(plugin));
+  const caller = (name) => (arg, keys, { now = 0, seed = 1 } = {}) => {
+    const call = { arg: bytes(arg), now, seed, keys: keys.map((k) => ({ ...k, key: bytes(k.key), value: bytes(k.value), absent: k.value === undefined })) };
+    const got = module ? callModule(module, name, call) : callSource(plugin[name], call);
+    assert.ok(name === "command" || !got.writes?.length, "a query changed a key, which only a command may do");
+    return got;
+  };
+  return { command: caller("command"), query: caller("query") };
+}
+
+function callSource(run, call) {
+  const address = 4096, buf = new Uint8Array(callSize(call)), view = new DataView(buf.buffer);
+  encodeCall(buf, address, call);
+  const out = invoke(run, new Frame(buf, address));
+  return outcome(view.getInt32(56, true), view, out, call);
+}
+
+function callModule(module, name, call) {
+  const { exports, frame, buf } = instantiate(module, callSize(call));
+  encodeCall(buf, frame, call);
+  const status = exports[name](frame);
+  return outcome(status, new DataView(exports.memory.buffer, frame), new Uint8Array(exports.memory.buffer), call);
+}
+
+function callSize(call) {
+  return call.keys.reduce((n, k) => n + RECORD + align(k.key.length) + align(k.value.length), HEADER + align(call.arg.length));
+}
+
+// encodeCall writes the frame of a function.
+function encodeCall(buf, address, call) {
+  const { view, blob } = frameWriter(buf, address, call.keys.length);
+  view.setUint32(4, call.keys.length, true);
+  blob(16, call.arg);
+  view.setBigUint64(24, BigInt(call.now), true);
+  view.setBigUint64(32, BigInt(call.seed), true);
+  call.keys.forEach((k, i) => {
+    const off = HEADER + RECORD * i;
+    blob(off, k.key);
+    blob(off + 8, k.value);
+    view.setUint32(off + 16, k.absent ? 1 : 0, true);
+    view.setBigUint64(off + 24, BigInt(k.ttl_ms ?? 0), true);
+  });
+}
+
+// outcome reads a function's answer from a view of its frame, whose addresses refer to memory.
+function outcome(status, view, memory, call) {
+  const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+  const text = (off) => decoder.decode(memory.subarray(view.getUint32(off, true)).subarray(0, view.getUint32(off + 4, true)));
+  if (status < 0) return { refused: text(48) };
+  assert.equal(status, 0, "unknown status");
+  const writes = call.keys.flatMap((k, i) => {
+    const off = HEADER + RECORD * i, key = decoder.decode(k.key), action = view.getUint32(off + 20, true);
+    if (action === 0) return [];
+    if (action === 2) return { key, deleted: true };
+    if (action === 1) return { key, value: text(off + 8) };
+    assert.equal(action, 3, "unknown action");
+    return { key, value: text(off + 8), ttl_ms: Number(view.getBigUint64(off + 24, true)) };
+  });
+  return { reply: text(48), writes };
 }

@@ -1,4 +1,4 @@
-//! What a conflict handler written in Zig imports. A whole handler:
+//! What a plugin written in Zig imports. For functions, see plugin. A whole handler:
 //!
 //!     const kvnode = @import("kvnode");
 //!     pub const panic = kvnode.panic;
@@ -124,7 +124,122 @@ pub fn handler(comptime decide: anytype) void {
     }
 }
 
-/// The host's bytes: the versions follow the fixed part, and after them the base, when there is one.
+/// One key of a call. If a command changes it several times, the last change counts. A change in a query is a trap.
+/// In a module it is the host's own record: change it through a pointer, and only with its methods.
+pub const Record = extern struct {
+    key_ptr: [*]const u8,
+    key_len: u32,
+    value_ptr: [*]const u8,
+    value_len: u32,
+    flags: u32 = 0,
+    /// The last change, for a test. A node discards it if the command refuses the call.
+    action: enum(u32) { keep, set, delete, set_with_ttl } = .keep,
+    /// The milliseconds left until the key expires, or 0 if it never does.
+    ttl_ms: u64 = 0,
+
+    const absent: u32 = 1;
+
+    /// Returns the key.
+    pub fn key(r: *const Record) []const u8 {
+        return r.key_ptr[0..r.key_len];
+    }
+
+    /// Returns the value, or null if the key is absent.
+    pub fn value(r: *const Record) ?[]const u8 {
+        return if (r.flags & absent != 0) null else r.value_ptr[0..r.value_len];
+    }
+
+    /// Stores a value, which must not be on the stack. An existing key keeps its expiry time, and a new one gets the
+    /// table's time to live.
+    pub fn set(r: *Record, bytes: []const u8) void {
+        r.value_ptr = bytes.ptr;
+        r.value_len = @intCast(bytes.len);
+        r.flags &= ~absent;
+        r.action = .set;
+    }
+
+    /// Stores a value that expires after ttl_ms milliseconds, or never if that is 0. More than 100 years is a trap.
+    pub fn setWithTtl(r: *Record, bytes: []const u8, ttl_ms: u64) void {
+        r.set(bytes);
+        r.ttl_ms = ttl_ms;
+        r.action = .set_with_ttl;
+    }
+
+    /// Removes the key.
+    pub fn delete(r: *Record) void {
+        r.flags |= absent;
+        r.ttl_ms = 0;
+        r.action = .delete;
+    }
+
+    /// Makes a record for a test. The key is absent if text is null.
+    pub fn init(name: []const u8, text: ?[]const u8) Record {
+        const bytes = text orelse "";
+        return .{
+            .key_ptr = name.ptr,
+            .key_len = @intCast(name.len),
+            .value_ptr = bytes.ptr,
+            .value_len = @intCast(bytes.len),
+            .flags = if (text == null) absent else 0,
+        };
+    }
+};
+
+/// A function's input.
+pub const Call = struct {
+    /// The caller's argument.
+    arg: []const u8,
+    /// The keys of the call, from 1 to 64, in the caller's order. Do not reorder them: the node matches them by position.
+    records: []Record,
+    /// The time in Unix milliseconds. It can step back between calls.
+    now: u64 = 0,
+    /// A random number for each run.
+    seed: u64 = 1,
+    /// Memory for values and the reply, which is freed after the call. The first 60 KiB are cheap.
+    allocator: std.mem.Allocator,
+};
+
+/// A function's result. The node copies the bytes after the function has returned, so they must not be on the stack.
+pub const Answer = union(enum) {
+    /// Answers the caller, and lets the node store the changes.
+    reply: []const u8,
+    /// Gives the caller an error with this reason, and discards the changes.
+    refuse: []const u8,
+};
+
+/// Exports a plugin's command, query and handler, each of which is optional. A module calls it once, in a comptime block,
+/// in place of handler:
+///
+///     kvnode.plugin(.{ .command = take, .query = total });
+///
+/// A command or query takes a Call and returns an Answer, or an error union of it. An error refuses the call with its name.
+pub fn plugin(comptime parts: anytype) void {
+    const Parts = @TypeOf(parts);
+    inline for (std.meta.fields(Parts)) |field| {
+        if (std.mem.eql(u8, field.name, "command") or std.mem.eql(u8, field.name, "query")) {
+            exportFunction(field.name, @field(parts, field.name));
+        } else if (!std.mem.eql(u8, field.name, "handler")) {
+            @compileError("a plugin has no " ++ field.name ++ ": use command, query or handler");
+        }
+    }
+    handler(if (@hasField(Parts, "handler")) parts.handler else noHandler);
+}
+
+fn exportFunction(comptime name: []const u8, comptime function: anytype) void {
+    const exports = struct {
+        fn serve(frame: *Frame) callconv(.C) i32 {
+            return frame.finish(function(frame.call()));
+        }
+    };
+    if (guest) @export(exports.serve, .{ .name = name });
+}
+
+fn noHandler(_: Conflict) Verdict {
+    return .{ .fail = "the plugin has no conflict handler" };
+}
+
+/// The host's bytes: the versions follow the fixed part, and after them the base, when there is one. In the frame of a
+/// function, records follow instead.
 const Frame = extern struct {
     size: u32,
     n: u32,
@@ -145,6 +260,7 @@ const Frame = extern struct {
         if (guest) {
             std.debug.assert(@sizeOf(Frame) == 64);
             std.debug.assert(@sizeOf(Version) == 32);
+            std.debug.assert(@sizeOf(Record) == 32);
         }
     }
 
@@ -160,6 +276,23 @@ const Frame = extern struct {
             .seed = f.seed,
             .allocator = heap.get(),
         };
+    }
+
+    fn call(f: *Frame) Call {
+        const first: [*]Record = @ptrFromInt(@intFromPtr(f) + @sizeOf(Frame));
+        heap.fallback_allocator = std.heap.page_allocator;
+        return .{ .arg = f.arg[0..f.arg_len], .records = first[0..f.n], .now = f.now, .seed = f.seed, .allocator = heap.get() };
+    }
+
+    /// Writes a function's reply or refusal into the frame, and returns the status.
+    fn finish(f: *Frame, outcome: anyerror!Answer) i32 {
+        const result = outcome catch |e| Answer{ .refuse = @errorName(e) };
+        const text = switch (result) {
+            .reply, .refuse => |bytes| bytes,
+        };
+        f.reply = text.ptr;
+        f.reply_len = @intCast(text.len);
+        return if (result == .reply) 0 else -1;
     }
 
     fn answer(f: *Frame, outcome: anytype) i32 {
@@ -254,4 +387,20 @@ test "verdicts and errors are written into the frame" {
     const failed: error{NotANumber}!Verdict = error.NotANumber;
     try std.testing.expectEqual(@as(i32, -1), f.answer(failed));
     try std.testing.expectEqualStrings("NotANumber", f.reply[0..f.reply_len]);
+}
+
+test "a record shows its last change" {
+    var r = Record.init("k", null);
+    try std.testing.expect(r.value() == null and r.action == .keep);
+    r.setWithTtl("a", 7);
+    try std.testing.expectEqualStrings("a", r.value().?);
+    try std.testing.expect(r.ttl_ms == 7 and r.action == .set_with_ttl);
+    r.delete();
+    try std.testing.expect(r.value() == null and r.ttl_ms == 0 and r.action == .delete);
+}
+
+test "a function's error is a refusal" {
+    var f = std.mem.zeroInit(Frame, .{ .key = "", .arg = "", .out = "", .reply = "" });
+    try std.testing.expectEqual(@as(i32, -1), f.finish(error.SoldOut));
+    try std.testing.expectEqualStrings("SoldOut", f.reply[0..f.reply_len]);
 }

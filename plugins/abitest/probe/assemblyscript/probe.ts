@@ -1,5 +1,5 @@
 // The probe of plugins/abitest, in AssemblyScript.
-import { Bytes, Conflict, Verdict, Version, handle, log } from "../../../sdk/assemblyscript/kvnode";
+import { Answer, Bytes, Call, Conflict, KeyRecord, Verdict, Version, handle, log, serve } from "../../../sdk/assemblyscript/kvnode";
 export { kv_abi_version, kv_alloc } from "../../../sdk/assemblyscript/kvnode";
 
 export function handle_conflict(frame: usize): i32 {
@@ -7,9 +7,7 @@ export function handle_conflict(frame: usize): i32 {
 }
 
 function probe(c: Conflict): Verdict {
-  const colon = c.key.indexOf(0x3a);
-  const command = colon < 0 ? c.key.text() : c.key.slice(0, colon).text();
-  const arg = c.key.slice(colon < 0 ? c.key.length : colon + 1);
+  const command = beforeColon(c.key), arg = afterColon(c.key);
   if (command == "keep") return c.keep();
   if (command == "delete") return c.delete();
   if (command == "pick") return c.pick(I32.parseInt(arg.text()));
@@ -21,6 +19,16 @@ function probe(c: Conflict): Verdict {
   if (command != "log") return c.fail("unknown command " + command);
   log(arg.text());
   return c.keep();
+}
+
+function beforeColon(b: Bytes): string {
+  const colon = b.indexOf(0x3a);
+  return (colon < 0 ? b : b.slice(0, colon)).text();
+}
+
+function afterColon(b: Bytes): Bytes {
+  const colon = b.indexOf(0x3a);
+  return b.slice(colon < 0 ? b.length : colon + 1);
 }
 
 function grow(n: i32): Bytes {
@@ -63,5 +71,49 @@ function dump(c: Conflict): Bytes {
   for (let i = 0; i < c.versions.length; i++) out.version("version", c.versions[i]);
   if (base) out.version("base", base);
   else out.text(c.isNew ? "base new\n" : "base none\n");
+  return out.bytes.slice(0, out.length);
+}
+
+export function command(frame: usize): i32 {
+  return serve(frame, (c) => probeCall(c, "command "));
+}
+
+export function query(frame: usize): i32 {
+  return serve(frame, (c) => probeCall(c, "query "));
+}
+
+function probeCall(c: Call, kind: string): Answer {
+  const name = beforeColon(c.arg), rest = afterColon(c.arg);
+  if (name == "reply") return c.reply(rest);
+  if (name == "refuse") return c.refuse(rest.text());
+  if (name == "echo") return c.reply(dumpCall(c, kind));
+  if (name == "write") {
+    for (let i = 0; i < c.records.length; i++) change(c.records[i]);
+    return c.reply(dumpCall(c, kind));
+  }
+  if (name == "trap") throw new Error("as asked");
+  if (name != "log") return c.refuse("unknown command");
+  log(rest.text());
+  return c.replyText("");
+}
+
+// change does to a record what its key says.
+function change(r: KeyRecord): void {
+  const action = beforeColon(r.key), rest = afterColon(r.key);
+  if (action == "set") r.set(rest);
+  if (action == "append") r.set(new Dump(Bytes.alloc(r.value.length + rest.length)).raw(r.value).raw(rest).bytes);
+  if (action == "expire") r.setWithTTL(afterColon(rest), U64.parseInt(beforeColon(rest)));
+  if (action == "delete") r.delete();
+}
+
+function dumpCall(c: Call, kind: string): Bytes {
+  let size = c.arg.length + 128;
+  for (let i = 0; i < c.records.length; i++) size += c.records[i].key.length + c.records[i].value.length + 128;
+  const out = new Dump(Bytes.alloc(size));
+  out.text(kind).blob(c.arg).text("now " + c.now.toString() + "\nseed " + c.seed.toString() + "\n");
+  for (let i = 0; i < c.records.length; i++) {
+    const r = c.records[i];
+    out.text("key ").blob(r.key).text((r.absent ? "value 1 " : "value 0 ") + r.ttlMillis.toString() + " ").blob(r.value);
+  }
   return out.bytes.slice(0, out.length);
 }

@@ -1,8 +1,6 @@
 // The probe of plugins/abitest, in JavaScript.
 export default function probe(c) {
-  const colon = c.key.indexOf(0x3a);
-  const command = String.fromCharCode(...(colon < 0 ? c.key : c.key.subarray(0, colon)));
-  const arg = c.key.subarray(colon < 0 ? c.key.length : colon + 1);
+  const [command, arg] = cut(c.key);
   switch (command) {
     case "keep":
       return c.keep();
@@ -52,6 +50,12 @@ const own = {
 
 const latin1 = (bytes) => String.fromCharCode(...bytes);
 
+// cut returns the text before the first colon, and the bytes after it.
+function cut(bytes) {
+  const colon = bytes.indexOf(0x3a);
+  return [latin1(colon < 0 ? bytes : bytes.subarray(0, colon)), bytes.subarray(colon < 0 ? bytes.length : colon + 1)];
+}
+
 // grow writes the pattern once, and copies it.
 function grow(n) {
   const value = new Uint8Array(n);
@@ -63,12 +67,7 @@ function grow(n) {
 // dump joins blobs with the text that stands before each.
 function dump(c) {
   const encoder = new TextEncoder(), pieces = [];
-  let length = 0;
-  const add = (before, blob) => {
-    const text = encoder.encode(before);
-    pieces.push(text, blob);
-    length += text.length + blob.length;
-  };
+  const add = (before, blob) => pieces.push(encoder.encode(before), blob);
   const version = (before, v) => {
     const value = v.value;
     add(`${before} ${v.time} ${v.origin} ${Number(v.deleted)} ${value.length}:`, value);
@@ -81,7 +80,61 @@ function dump(c) {
   }
   if (c.base) version(before + "\nbase", c.base);
   add(c.base ? "\n" : before + (c.isNew ? "\nbase new\n" : "\nbase none\n"), new Uint8Array());
+  return concat(pieces);
+}
+
+function concat(pieces) {
+  let length = 0;
+  for (let i = 0; i < pieces.length; i++) length += pieces[i].length;
   const out = new Uint8Array(length);
   for (let i = 0, at = 0; i < pieces.length; at += pieces[i++].length) out.set(pieces[i], at);
   return out;
+}
+
+export const command = (c) => probeCall(c, "command");
+export const query = (c) => probeCall(c, "query");
+
+function probeCall(c, kind) {
+  const [name, rest] = cut(c.arg);
+  switch (name) {
+    case "reply":
+      return c.reply(rest);
+    case "refuse":
+      throw new Error(c.argText().slice("refuse:".length));
+    case "echo":
+      return c.reply(dumpCall(c, kind));
+    case "write":
+      c.records.forEach(change);
+      return c.reply(dumpCall(c, kind));
+    case "log":
+      console.log(latin1(rest));
+      return c.reply();
+    case "trap":
+      for (;;);
+  }
+  return c.refuse("unknown command");
+}
+
+// change does to a record what its key says.
+function change(r) {
+  const [action, rest] = cut(r.key);
+  if (action === "set") r.set(rest);
+  if (action === "append") r.set(concat([r.value, rest]));
+  if (action === "delete") r.delete();
+  if (action === "expire") {
+    const [ttl, value] = cut(rest);
+    r.set(value, Number(ttl));
+  }
+}
+
+function dumpCall(c, kind) {
+  const encoder = new TextEncoder(), pieces = [];
+  const add = (before, blob) => pieces.push(encoder.encode(`${before} ${blob.length}:`), blob);
+  add(kind, c.arg);
+  pieces.push(encoder.encode(`\nnow ${c.now}\nseed ${c.seed}`));
+  for (const r of c.records) {
+    add("\nkey", r.key);
+    add(`\nvalue ${Number(r.absent)} ${r.ttlMillis}`, r.value);
+  }
+  return concat([...pieces, encoder.encode("\n")]);
 }

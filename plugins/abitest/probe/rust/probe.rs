@@ -1,17 +1,16 @@
 //! The probe of plugins/abitest, in Rust.
-use kvnode::{Conflict, Verdict, Version};
+use kvnode::{Call, Conflict, Record, Verdict, Version};
 
-kvnode::handler!(probe);
+kvnode::plugin!(command: command, handler: probe, query: query);
 
 fn probe(c: Conflict) -> Result<Verdict, String> {
-    let colon = c.key.iter().position(|&b| b == b':').unwrap_or(c.key.len());
-    let arg = c.key.get(colon + 1..).unwrap_or_default();
-    Ok(match &c.key[..colon] {
+    let (name, arg) = cut(c.key);
+    Ok(match name {
         b"keep" => Verdict::Keep,
         b"delete" => Verdict::Delete,
         b"pick" => Verdict::Pick(number(arg)?),
         b"set" => Verdict::set(arg),
-        b"grow" => Verdict::set((0..number(arg)?).map(|i| (i % 251) as u8).collect::<Vec<_>>()),
+        b"grow" => Verdict::set((0..number::<usize>(arg)?).map(|i| (i % 251) as u8).collect::<Vec<_>>()),
         b"echo" => Verdict::set(echo(&c)),
         b"error" => Verdict::error(arg),
         b"log" => {
@@ -23,7 +22,13 @@ fn probe(c: Conflict) -> Result<Verdict, String> {
     })
 }
 
-fn number(text: &[u8]) -> Result<usize, String> {
+/// Returns what is before and after the first colon.
+fn cut(text: &[u8]) -> (&[u8], &[u8]) {
+    let colon = text.iter().position(|&b| b == b':').unwrap_or(text.len());
+    (&text[..colon], text.get(colon + 1..).unwrap_or_default())
+}
+
+fn number<T: std::str::FromStr>(text: &[u8]) -> Result<T, String> {
     let text = std::str::from_utf8(text).map_err(|e| e.to_string())?;
     text.parse().map_err(|_| format!("{:?} is no number", text))
 }
@@ -55,4 +60,59 @@ fn blob(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend(format!("{}:", bytes.len()).bytes());
     out.extend(bytes);
     out.push(b'\n');
+}
+
+fn command(c: Call) -> Result<Vec<u8>, Vec<u8>> {
+    function(c, "command ")
+}
+
+fn query(c: Call) -> Result<Vec<u8>, Vec<u8>> {
+    function(c, "query ")
+}
+
+fn function(c: Call, kind: &str) -> Result<Vec<u8>, Vec<u8>> {
+    let (name, rest) = cut(c.arg);
+    match name {
+        b"reply" => Ok(rest.into()),
+        b"refuse" => Err(rest.into()),
+        b"echo" => Ok(dump_call(c, kind)),
+        b"write" => {
+            c.records.iter().try_for_each(change)?;
+            Ok(dump_call(c, kind))
+        }
+        b"log" => {
+            kvnode::log(1, &String::from_utf8_lossy(rest));
+            Ok(Vec::new())
+        }
+        b"trap" => panic!("the argument is trap"),
+        _ => Err("unknown command".into()),
+    }
+}
+
+/// Does to a record what its key says.
+fn change(r: &Record) -> Result<(), String> {
+    match cut(r.key()) {
+        (b"set", value) => r.set(value),
+        (b"append", suffix) => r.set([r.value().unwrap_or_default(), suffix].concat()),
+        (b"expire", rest) => {
+            let (ttl, value) = cut(rest);
+            r.set_with_ttl(value, number(ttl)?);
+        }
+        (b"delete", _) => r.delete(),
+        _ => {}
+    }
+    Ok(())
+}
+
+fn dump_call(c: Call, kind: &str) -> Vec<u8> {
+    let mut out = Vec::from(kind);
+    blob(&mut out, c.arg);
+    out.extend(format!("now {}\nseed {}\n", c.now, c.seed).bytes());
+    for r in c.records {
+        out.extend(b"key ");
+        blob(&mut out, r.key());
+        out.extend(format!("value {} {} ", r.value().is_none() as u8, r.ttl_ms()).bytes());
+        blob(&mut out, r.value().unwrap_or_default());
+    }
+    out
 }

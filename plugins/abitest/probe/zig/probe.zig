@@ -5,7 +5,7 @@ const kvnode = @import("kvnode");
 pub const panic = kvnode.panic;
 
 comptime {
-    kvnode.handler(probe);
+    kvnode.plugin(.{ .handler = probe, .command = probeCommand, .query = probeQuery });
 }
 
 const Command = enum { keep, delete, pick, set, grow, echo, @"error", log, trap };
@@ -50,4 +50,57 @@ fn version(out: anytype, name: []const u8, v: *const kvnode.Version) !void {
     try out.writeAll(v.value());
     try out.writeByte('\n');
     if (v.expires() != 0) try out.print("expires {d}\n", .{v.expires()});
+}
+
+fn probeCommand(c: kvnode.Call) !kvnode.Answer {
+    return function(c, "command");
+}
+
+fn probeQuery(c: kvnode.Call) !kvnode.Answer {
+    return function(c, "query");
+}
+
+fn function(c: kvnode.Call, kind: []const u8) !kvnode.Answer {
+    var parts = std.mem.splitScalar(u8, c.arg, ':');
+    const Name = enum { reply, refuse, echo, write, log, trap };
+    switch (std.meta.stringToEnum(Name, parts.first()) orelse return .{ .refuse = "unknown command" }) {
+        .reply => return .{ .reply = parts.rest() },
+        .refuse => return .{ .refuse = parts.rest() },
+        .echo => return dumpCall(c, kind),
+        .write => {
+            for (c.records) |*r| try change(c.allocator, r);
+            return dumpCall(c, kind);
+        },
+        .log => {
+            kvnode.say(1, parts.rest());
+            return .{ .reply = "" };
+        },
+        .trap => @panic("the argument is trap"),
+    }
+}
+
+/// Does to a record what its key says.
+fn change(allocator: std.mem.Allocator, r: *kvnode.Record) !void {
+    var parts = std.mem.splitScalar(u8, r.key(), ':');
+    switch (std.meta.stringToEnum(enum { set, append, expire, delete }, parts.first()) orelse return) {
+        .set => r.set(parts.rest()),
+        .append => r.set(try std.mem.concat(allocator, u8, &.{ r.value() orelse "", parts.rest() })),
+        .expire => {
+            const ttl_ms = try std.fmt.parseInt(u64, parts.next() orelse "", 10);
+            r.setWithTtl(parts.rest(), ttl_ms);
+        },
+        .delete => r.delete(),
+    }
+}
+
+fn dumpCall(c: kvnode.Call, kind: []const u8) !kvnode.Answer {
+    var text = std.ArrayList(u8).init(c.allocator);
+    const out = text.writer();
+    try out.print("{s} {d}:{s}\nnow {d}\nseed {d}\n", .{ kind, c.arg.len, c.arg, c.now, c.seed });
+    for (c.records) |*r| {
+        const value = r.value() orelse "";
+        try out.print("key {d}:{s}\n", .{ r.key().len, r.key() });
+        try out.print("value {d} {d} {d}:{s}\n", .{ @intFromBool(r.value() == null), r.ttl_ms, value.len, value });
+    }
+    return .{ .reply = text.items };
 }

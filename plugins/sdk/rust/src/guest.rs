@@ -1,19 +1,22 @@
-//! The module's side of the contract: what the macro `handler` exports, and the log.
+//! The module's side of the contract: what the macros `handler` and `plugin` export, and the log.
 
 use core::cell::UnsafeCell;
 use core::mem::size_of;
 use core::slice;
 
-use crate::{Conflict, Verdict, Version};
+use crate::function::bytes;
+use crate::{Call, Conflict, Record, Verdict, Version};
 
 /// The fixed part of the call frame; the versions follow it, and after them the base, when there is one.
+/// In the frame of a function, `n` records follow instead.
 #[repr(C)]
 struct Header {
     size: u32,
-    versions: u32,
+    n: u32,
     key: *const u8,
     key_len: u32,
-    arg: [u32; 2],
+    arg: *const u8,
+    arg_len: u32,
     now: u64,
     seed: u64,
     out: *const u8,
@@ -32,6 +35,7 @@ const NEW: u32 = 2;
 
 const _: [(); 64] = [(); size_of::<Header>()];
 const _: [(); 32] = [(); size_of::<Version>()];
+const _: [(); 32] = [(); size_of::<Record>()];
 
 const PAGE: u32 = 65536;
 
@@ -64,7 +68,7 @@ pub fn alloc(n: u32) -> u32 {
 pub unsafe fn serve(frame: u32, handler: fn(Conflict) -> Verdict) -> i32 {
     report_panics();
     let header = &mut *(frame as *mut Header);
-    let (first, n) = ((header as *const Header).add(1) as *const Version, header.versions as usize);
+    let (first, n) = ((header as *const Header).add(1) as *const Version, header.n as usize);
     let base = if header.flags & BASE != 0 { Some(&*first.add(n)) } else { None };
     let verdict = handler(Conflict {
         key: slice::from_raw_parts(header.key, header.key_len as usize),
@@ -92,6 +96,31 @@ pub unsafe fn serve(frame: u32, handler: fn(Conflict) -> Verdict) -> i32 {
             -1
         }
     }
+}
+
+/// Runs a function on the frame at this address, and writes its reply or refusal into the frame. For the macro.
+///
+/// # Safety
+///
+/// As for `serve`.
+#[doc(hidden)]
+pub unsafe fn serve_call(frame: u32, function: fn(Call<'_>) -> Result<&[u8], &[u8]>) -> i32 {
+    report_panics();
+    let first = (frame as *const Header).add(1) as *const Record;
+    let header = &mut *(frame as *mut Header);
+    let answer = function(Call {
+        arg: bytes(header.arg, header.arg_len),
+        records: slice::from_raw_parts(first, header.n as usize),
+        now: header.now,
+        seed: header.seed,
+    });
+    let (status, text) = match answer {
+        Ok(reply) => (0, reply),
+        Err(reason) => (-1, reason),
+    };
+    header.reply = text.as_ptr();
+    header.reply_len = text.len() as u32;
+    status
 }
 
 #[link(wasm_import_module = "kvnode")]

@@ -1,4 +1,4 @@
-//! Conflict handlers for [kvnode](https://github.com/kvnode/kvnode), in Rust. A whole handler:
+//! Plugins for [kvnode](https://github.com/kvnode/kvnode), in Rust. For functions, see [`plugin!`]. A whole handler:
 //!
 //! ```
 //! use kvnode::{Conflict, Verdict};
@@ -19,18 +19,20 @@
 #![deny(missing_docs)]
 
 mod frame;
+mod function;
 #[cfg(target_arch = "wasm32")]
 mod guest;
 #[cfg(all(target_arch = "wasm32", feature = "std"))]
 mod heap;
 
 #[cfg(target_arch = "wasm32")]
-pub use guest::{alloc, log, serve};
+pub use guest::{alloc, log, serve, serve_call};
 
 /// The version of the contract between host and module.
 pub const ABI_VERSION: i32 = 1;
 
 pub use frame::Version;
+pub use function::{no_handler, Action, Call, Record};
 
 /// What a handler decides about.
 #[derive(Clone, Copy, Debug)]
@@ -102,7 +104,7 @@ impl<'a> Verdict<'a> {
     }
 }
 
-/// What a verdict can be made of. Owned values are given to the call: its end frees them.
+/// What a verdict, a value or a reply can be made of. Owned values are given to the call: its end frees them.
 pub trait IntoBytes<'a> {
     /// Returns the bytes, which live as long as the call.
     fn into_bytes(self) -> &'a [u8];
