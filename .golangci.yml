@@ -206,6 +206,12 @@ linters:
             - github.com/kvnode/kvnode/kv/backend$
           deny:
             - {pkg: net/http, desc: "the gateway serves every protocol and knows none"}
+        lock:
+          files: ["${config-path}/internal/lock/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/kv$
         rest:
           files: ["**/rest/*.go", "!$test"]
           list-mode: lax
@@ -217,6 +223,7 @@ linters:
             - github.com/kvnode/kvnode/internal/functions$
             - github.com/kvnode/kvnode/internal/gateway$
             - github.com/kvnode/kvnode/internal/health$
+            - github.com/kvnode/kvnode/internal/lock$
             - github.com/kvnode/kvnode/internal/strictjson$
             - github.com/kvnode/kvnode/internal/units$
             - github.com/kvnode/kvnode/kv$

@@ -276,6 +276,23 @@ const (
 	Strong   = kv.Strong
 )
 
+// Types of locks; see [kv.Locker].
+type (
+	// Lock is a lock that has been acquired.
+	Lock = kv.Lock
+	// LockOptions configures [Node.Lock].
+	LockOptions = kv.LockOptions
+	// LockHolder describes the holder of a lock.
+	LockHolder = kv.LockHolder
+)
+
+// Errors of locks; see package kv.
+var (
+	ErrBadLock  = kv.ErrBadLock
+	ErrLockHeld = kv.ErrLockHeld
+	ErrLockLost = kv.ErrLockLost
+)
+
 // Errors of strong tables, and ErrUnsupported for a verb that a kind of table lacks; see package kv.
 var (
 	ErrOutcomeUnknown = kv.ErrOutcomeUnknown

@@ -33,6 +33,7 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/conflict"
 	"github.com/kvnode/kvnode/cli/internal/data"
 	"github.com/kvnode/kvnode/cli/internal/demo"
+	"github.com/kvnode/kvnode/cli/internal/lock"
 	"github.com/kvnode/kvnode/cli/internal/node"
 	"github.com/kvnode/kvnode/cli/internal/plugin"
 	"github.com/kvnode/kvnode/cli/internal/shell"
@@ -62,7 +63,7 @@ func Main() {
 // Run executes a command line, whose first element is the program's name, and returns the exit
 // code. Cancelling ctx stops the command gracefully: a node shuts down, and a watch returns.
 func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	sh := &program{&shell.Shell{Stdin: stdin, Stdout: stdout, Stderr: stderr}}
+	sh := &program{&shell.Shell{Stdin: stdin, Stdout: stdout, Stderr: stderr, RawStderr: stderr}}
 	if shell.IsTerminal(stderr) {
 		sh.Screen = stderr
 	}
@@ -138,6 +139,7 @@ func (sh *program) commands() []*cli.Command {
 		bench.Commands(sh.Shell),
 		table.Commands(sh.Shell),
 		data.Commands(sh.Shell),
+		lock.Commands(sh.Shell),
 		plugin.Commands(sh.Shell),
 		conflict.Commands(sh.Shell),
 		cluster.Commands(sh.Shell),

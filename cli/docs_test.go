@@ -21,7 +21,7 @@ func TestTheExitCodesOfTheHelpAreThoseOfTheManual(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join("..", "docs", "COMMANDS.md"))
 	require.NoError(t, err)
 	lines := strings.Split(strings.TrimSpace(table), "\n")
-	require.Len(t, lines, 8)
+	require.Len(t, lines, 10)
 	for _, line := range lines {
 		code, means, _ := strings.Cut(strings.TrimSpace(line), " ")
 		require.Contains(t, string(page), "| "+code+" | "+strings.TrimSpace(means)+" |\n")

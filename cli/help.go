@@ -33,7 +33,7 @@ type topic struct{ title, commands string }
 // last one.
 func topics() []topic {
 	return []topic{
-		{"Read and write", "put get del incr expire persist match scan watch txn call query"},
+		{"Read and write", "put get del incr expire persist match scan watch txn call query lock"},
 		{"Tables and backups", "table backup restore"},
 		{"Conflicts and their handlers", "explain conflict plugin"},
 		{"Run a cluster", "start cluster config user cert"},
@@ -159,5 +159,7 @@ func exitCodes() []struct {
 		{rest.ExitUnavailable, "unavailable: no node responds, or it cannot serve the request now; a retry may help"},
 		{rest.ExitDenied, "denied: missing or wrong credentials, or insufficient rights"},
 		{ExitTrap, "trap: a node started with --on-trap exit stopped because a handler trapped; start it again"},
+		{shell.ExitNotAcquired, "not acquired: kvnode lock gave up waiting, and did not run its command"},
+		{shell.ExitLockLost, "lock lost: kvnode lock lost its lock, and stopped its command"},
 	}
 }

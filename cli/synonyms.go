@@ -161,9 +161,8 @@ func alternativeFor(word string) string {
 		return "Read the key, then put the new value with --if-unchanged and the context from the read. "
 	case "multi", "exec", "begin", "commit", "transaction", "txn":
 		return "'kvnode txn' runs a transaction on strong tables, which 'kvnode table create TABLE --consistency strong' creates. "
-	case "lock", "unlock", "elect":
-		return "In a strong table, 'kvnode put TABLE KEY OWNER --if-absent --ttl 30s' takes a lock, and " +
-			"'kvnode txn if TABLE KEY value OWNER del TABLE KEY' releases it. "
+	case "unlock", "elect":
+		return "'kvnode lock TABLE KEY -- COMMAND' holds a lock while the command runs, and 'kvnode lock show TABLE KEY' names the holder. "
 	case "prefix", "from-key", "keys-only", "count-only":
 		return "'kvnode scan TABLE' reads ranges, with --prefix, --from, --to, --limit, --keys-only and --count. "
 	case "pattern", "scan":

@@ -199,9 +199,15 @@ func (stubbedStore) CallQuery(context.Context, string, kv.FunctionCall) (kv.Func
 	return kv.FunctionResult{}, nil
 }
 
-// Txn lets every transaction succeed that the server has let through.
-func (stubbedStore) Txn(context.Context, kv.Txn) (kv.TxnResult, error) {
-	return kv.TxnResult{Succeeded: true}, nil
+// Txn lets every transaction succeed that the server has let through. It returns one entry: the
+// value that the first step puts, or else a lock.
+func (stubbedStore) Txn(_ context.Context, t kv.Txn) (kv.TxnResult, error) {
+	value := []byte(`{"kvnode_lock":"id","token":"1"}`)
+	if len(t.Then) > 0 && t.Then[0].Op == kv.OpPut {
+		value = t.Then[0].Value
+	}
+	e := kv.Entry{Key: "k", Value: value, Context: "1", State: kv.Single, Siblings: []kv.Version{{Value: value}}}
+	return kv.TxnResult{Succeeded: true, Entries: []kv.Entry{e}}, nil
 }
 
 func (f stubbedStore) Converse(ctx context.Context, body func(kv.TxnPart) error) (uint64, error) {
@@ -264,6 +270,7 @@ func commandTries(t *testing.T, tr *trial) map[string]try {
 		"conflict ls": "", "conflict show": "c0", "conflict resolve": "c0 --value 2", "conflict settle": "carts --all", "conflict replay": "--table carts", "conflict export": "",
 		"cluster members": "", "cluster status": "", "cluster health": "", "cluster forget": "b", "cluster voters": "", "cluster voters NODE": "",
 		"cluster recover": "", "cluster adopt": "",
+		"lock": "carts k kvnode version", "lock show": "carts k",
 		"bench":  "--keys 1 --time 1ms",
 		"backup": "-", "backup FILE carts": "", "restore": fileWith(t, tr.backup.String()),
 	}

@@ -131,6 +131,15 @@ var (
 	ErrTrapped = errors.New("the function trapped")
 )
 
+// Errors of locks; see [Locker].
+var (
+	// ErrBadLock refuses invalid LockOptions, and a key that holds something other than a lock.
+	ErrBadLock  = errors.New("bad lock")
+	ErrLockHeld = errors.New("the lock is held")
+	// ErrLockLost means that another may hold the lock, now or soon.
+	ErrLockLost = errors.New("the lock was lost")
+)
+
 // RefusedKeysError reports a batch on a table with [HomeOrder] that some home nodes applied and
 // others refused. It wraps both ErrNotAcknowledged, because part of the batch was written, and Err.
 type RefusedKeysError struct {

@@ -88,6 +88,9 @@ func strongProblems() []Problem {
 		{kv.ErrBadTxn, "bad_txn", http.StatusBadRequest, ExitUsage},
 		{kv.ErrCompacted, "compacted", http.StatusGone, ExitConflict},
 		{kv.ErrUnsupported, "unsupported", http.StatusBadRequest, ExitUsage},
+		{kv.ErrBadLock, "bad_lock", http.StatusBadRequest, ExitUsage},
+		{kv.ErrLockHeld, "lock_held", http.StatusConflict, ExitConflict},
+		{kv.ErrLockLost, "lock_lost", http.StatusConflict, ExitConflict},
 	}
 }
 

@@ -1281,6 +1281,9 @@ components:
             - bad_txn
             - compacted
             - unsupported
+            - bad_lock
+            - lock_held
+            - lock_lost
             - bad_call
             - refused
             - trapped

@@ -57,6 +57,25 @@ func (e *KeyError) ExpandHint(hint string) string {
 	return hint
 }
 
+// ExitError sets the exit code for Err. Without Err it prints no message, which is for passing on the
+// exit code of another program.
+type ExitError struct {
+	Code int
+	Err  error
+}
+
+func (e *ExitError) Error() string {
+	if e.Err == nil {
+		return fmt.Sprintf("exit code %d", e.Code)
+	}
+	return e.Err.Error()
+}
+
+func (e *ExitError) Unwrap() error { return e.Err }
+
+// ExitCode implements cli.ExitCoder.
+func (e *ExitError) ExitCode() int { return e.Code }
+
 // noTableError is kv.ErrNoTable without the advice to create the table, which would be wrong for a
 // command such as drop.
 type noTableError struct {
@@ -90,6 +109,9 @@ func TrimBadRequest(err error) string {
 func (sh *Shell) Report(err error) int {
 	if err == nil {
 		return rest.ExitDone
+	}
+	if exit, ok := errors.AsType[*ExitError](err); ok && exit.Err == nil {
+		return exit.Code
 	}
 	if sh.JSON {
 		body := rest.ErrorJSON{Code: codeOf(err), Message: err.Error(), Refused: rest.NewRefusedJSON(err)}
@@ -160,3 +182,9 @@ func ExitCode(err error) int {
 
 // ExitTrap is the exit code of a node that was started with --on-trap exit and has trapped.
 const ExitTrap = 70
+
+// The exit codes of 'kvnode lock'. They are far from those that the commands it runs commonly use.
+const (
+	ExitNotAcquired = 75
+	ExitLockLost    = 76
+)

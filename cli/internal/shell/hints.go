@@ -94,6 +94,8 @@ func HintForCode(code string) string {
 			"'kvnode cluster members', or choose a lower level if the command has --ack"
 	case "outcome_unknown":
 		return "retry with the same --idempotency-key, on any node; if it had none, first read back what you wrote"
+	case "lock_lost":
+		return "check what the command has left unfinished; a longer --ttl and several nodes in --addr outlast more failures"
 	case "peer_failed":
 		return "use another node with --addr" + writeCaveat
 	case "unreachable":

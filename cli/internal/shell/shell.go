@@ -25,6 +25,8 @@ type Shell struct {
 
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
+	// RawStderr is Stderr without the wrapping of --output json, for programs that kvnode runs.
+	RawStderr io.Writer
 	// Screen is where progress is drawn: stderr if that is a terminal, and otherwise nil.
 	Screen io.Writer
 	// JSON is set by --output json, which makes stderr machine-readable too.

@@ -104,6 +104,7 @@ type store interface {
 
 	Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error)
 	Converse(ctx context.Context, run func(kv.TxnPart) error) (uint64, error)
+	kv.Locker
 
 	Explain(ctx context.Context, table, key string) (kv.Explanation, error)
 	Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Conflict, error)
@@ -118,7 +119,7 @@ type store interface {
 }
 
 func verbs() []verb {
-	return slices.Concat(tableVerbs(), writeVerbs(), updateVerbs(), readVerbs(), transactionVerbs(), functionVerbs(), conflictVerbs(), handlerVerbs())
+	return slices.Concat(tableVerbs(), writeVerbs(), updateVerbs(), readVerbs(), transactionVerbs(), functionVerbs(), lockVerbs(), conflictVerbs(), handlerVerbs())
 }
 
 func tableVerbs() []verb {
@@ -343,6 +344,32 @@ func transactionVerbs() []verb {
 		name: "interactive transaction", method: "Converse", after: after,
 		shared: func(f *fixture, s store) (any, error) {
 			return s.Converse(f.ctx, func(part kv.TxnPart) error { return errOf(part(txn(f))) })
+		},
+	}}
+}
+
+func lockVerbs() []verb {
+	const record = `{"kvnode_lock":"id","name":"anna","token":"7"}`
+	hold := func(f *fixture) error { return f.node.Set(f.ctx, f.table, "l", []byte(record)) }
+	return []verb{{
+		name: "hold a lock", method: "Lock", command: "lock $TABLE l go version",
+		shared: func(f *fixture, s store) (any, error) {
+			l, err := s.Lock(f.ctx, f.table, "l", kv.LockOptions{})
+			if err != nil {
+				return nil, err
+			}
+			return l.Token(), l.Release()
+		},
+	}, {
+		name: "show the holder of a lock", method: "LockHolder", command: "lock show $TABLE l", prepare: hold, want: "anna",
+		shared: func(f *fixture, s store) (any, error) { return s.LockHolder(f.ctx, f.table, "l") },
+	}, {
+		name: "watch the holder of a lock", method: "WatchLock", prepare: hold, want: "anna",
+		shared: func(f *fixture, s store) (any, error) {
+			next, stop := iter.Pull2(s.WatchLock(f.ctx, f.table, "l"))
+			defer stop()
+			holder, err, _ := next()
+			return holder, err
 		},
 	}}
 }

@@ -1,0 +1,8 @@
+//go:build unix && !linux
+
+package lock
+
+import "syscall"
+
+// dieWithParent does nothing: only the guard stops the command when kvnode dies.
+func dieWithParent(*syscall.SysProcAttr) {}
