@@ -24,7 +24,8 @@ func (c *redisCluster) grow(ctx context.Context) error {
 	}
 	args := []string{
 		"--bind", loopback, "--port", portOf(addr), "--dir", c.site.dir, "--save", "", "--appendonly", "no",
-		// A new replica is served at once and from memory, and a slow one is not dropped.
+		// The primary starts syncing a new replica without delay, the replica loads the data
+		// without a temporary file, and a slow replica is never disconnected.
 		"--repl-diskless-sync-delay", "0", "--repl-diskless-load", "on-empty-db", "--client-output-buffer-limit", "replica 0 0 0",
 	}
 	if len(c.clients) > 0 {
@@ -33,8 +34,8 @@ func (c *redisCluster) grow(ctx context.Context) error {
 	if err := c.site.serve(ctx, addr, c.site.Programs.Redis, args...); err != nil {
 		return err
 	}
-	// A connection for each writer, and no retries, which would hide errors. RESP2 spares the client
-	// a look for push messages before each command.
+	// A connection for each writer, and no retries, which would hide errors. With RESP2 the client
+	// does not have to check for push messages before each command.
 	client := redis.NewClient(&redis.Options{Addr: addr, PoolSize: 256, MaxRetries: -1, Protocol: 2, ReadTimeout: c.site.Timeout})
 	c.clients = append(c.clients, client)
 	return c.site.await(ctx, func() error {

@@ -21,6 +21,8 @@
 //   - A member is a node of the cluster. It is known if the catalogue lists it, and connected (a
 //     peer) while its heartbeats arrive. It is ready once it has caught up and serves.
 //   - A frame is a message between nodes. A hello is a full heartbeat.
+//   - The home of a key is the one node that decides its conditional writes and updates. The merger
+//     of a conflict is the one node that runs the handler on it without waiting for a reader.
 //   - The catalogue is a built-in replicated table that holds the cluster's metadata.
 //   - A table's epoch counts how often its name has been dropped.
 //   - A release is a protocol feature level. A feature is used only once all members support it.

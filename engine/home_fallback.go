@@ -11,9 +11,13 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// While some member's release lacks home nodes, a condition is decided by the node that receives
-// it. A client may read a key at one node and write it at another, which lacks the version that was
-// read. That node fetches the key from its peers before it refuses the condition.
+// Conditional writes without home nodes.
+//
+// Normally one node, the key's home, decides all conditional writes to a key (home.go). During a
+// rolling upgrade some members may not support that, and each node then decides the writes that it
+// receives. A client may have read the key on another node, and seen a version that has not arrived
+// here yet. Instead of refusing the write at once, the node fetches the key from its peers and
+// tries again.
 
 // keyFetchTimeout bounds the wait for the peers' answers.
 const keyFetchTimeout = time.Second
@@ -28,8 +32,8 @@ type keyFetch struct {
 	news chan struct{}
 }
 
-// applyConditional is applyBounded for writes that may be conditional. It retries while answers to
-// a keyFetch arrive.
+// applyConditional applies writes that may be conditional. If the node lacks a version that the
+// client has read (replica.ErrBehind), it asks the peers for the key and retries after each answer.
 func (e *Engine) applyConditional(ctx context.Context, t *table, ws []replica.Write) ([]replica.Written, error) {
 	done, err := e.applyBounded(ctx, t, ws)
 	if !errors.Is(err, replica.ErrBehind) || t.options.Local {

@@ -30,7 +30,8 @@ type Member struct {
 	// Disc reports that the node stores tables on disk, and so counts towards the acknowledgement
 	// level of writes to them.
 	Disc bool `json:"disc,omitempty"`
-	// DiskFull reports that the node is connected and that only the reserve is left on its disk.
+	// DiskFull reports that the node is connected and that its disk is nearly full: the free space
+	// is down to the reserve, which ordinary writes may not use.
 	DiskFull bool `json:"disk_full,omitempty"`
 	// Seat describes the node's replica of the strong tables, or is nil if it has none. It is
 	// always nil in Status.Members.

@@ -62,16 +62,17 @@ type Node struct {
 // Ended is like the engine's Ended, but omits the restarts that the cluster handles itself.
 func (n *Node) Ended() <-chan engine.Ending { return n.ended }
 
-// AwaitReady is like the engine's AwaitReady, but also lets the greetings in flight arrive. A node
-// is ready once it has one member's data, and its writes wait only for the members that it has
-// heard from.
+// AwaitReady is like the engine's AwaitReady, but also lets the heartbeats in flight arrive.
+// Without that, a node could be ready before it has heard from all members, and its writes would
+// not wait for the others.
 func (n *Node) AwaitReady(ctx context.Context) error {
 	err := n.Engine.AwaitReady(ctx)
 	settle()
 	return err
 }
 
-// settle waits until all goroutines are blocked, which is when virtual time advances.
+// settle waits until all other goroutines are blocked. In a synctest bubble, time advances only
+// then.
 func settle() { <-time.After(time.Nanosecond) }
 
 // NewCluster returns an empty cluster, which is closed when the test ends.

@@ -76,7 +76,7 @@ func (d *Disk) write(on engine.Records, changes []engine.DiskChange) error {
 	d.mu.Lock()
 	delay := d.delay
 	d.mu.Unlock()
-	if delay > 0 { // in a bubble, timers that fire immediately share one race detector context and crash it
+	if delay > 0 { // under synctest, timers with no delay can crash the race detector
 		<-time.After(delay)
 	}
 	d.mu.Lock()

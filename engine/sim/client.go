@@ -10,19 +10,20 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// token is the result of a client's read: the causal context, and the writes that the oracle says
-// it has seen.
+// token is what a client remembers of a read, so that it can base a later write on it. text is the
+// causal context that the node returned, and seen is the set of writes that the node knew,
+// according to the oracle.
 type token struct {
 	story *story
 	text  string
 	seen  ghost.Set
-	// lapsed are the seen writes that the reader's node considered lost, and left out of the
-	// context.
+	// lapsed holds the writes in seen that the context omits because the node considered them lost.
 	lapsed ghost.Set
-	// over are the seen writes whose actor that node had retired, and left out of the context.
+	// over holds the writes in seen that the context omits because the node had retired their
+	// actor.
 	over ghost.Set
-	// members are those that the reader's node listed. They are recorded only during an upgrade or
-	// if over is not empty.
+	// members is the node's member list at the time of the read. It is recorded only in histories
+	// with an upgrade, or if over is not empty.
 	members []string
 	// isRevived is set if the reader's node was lagging and showed a version of an actor that
 	// others have retired.
@@ -32,9 +33,10 @@ type token struct {
 // hasVersionTag is false for tokens of the first release, which have only a causal context.
 func (t *token) hasVersionTag() bool { return engine.Tag(t.text) != t.text }
 
-// lapsedAt returns the writes that the reader has seen but that the token does not replace on node
-// n. These are the lost writes, and those that n still holds because the reader's node had
-// forgotten n before retiring their actor.
+// lapsedAt returns the writes that the client has seen, but that a write with this token does not
+// replace on node n, because the context omits them. All lost writes are among them. So is a write
+// of a retired actor that n still holds, if the node that served the read had forgotten n and so
+// retired the actor without it.
 func (t *token) lapsedAt(n *node, held engine.Held) ghost.Set {
 	lapsed := t.lapsed
 	for _, i := range t.over.Events() {
@@ -52,7 +54,7 @@ type clients struct {
 	tokens []token
 	values int
 	over   bool
-	// updaters, if not nil, makes the calls instead.
+	// updaters, if not nil, makes all calls in place of the usual reads and writes.
 	updaters *updaters
 }
 
@@ -153,9 +155,9 @@ func (c *clients) alter(n *node, table string) {
 	case x < 0.75:
 		_ = n.install(table, c.module())
 	case x < 0.82:
-		n.rollBack(table)
+		n.activateOlder(table)
 	case x < 0.85:
-		n.stepBack(table)
+		n.rollBackHandler(table)
 	case x < 0.87:
 		n.disable(table)
 	case x < 0.92:

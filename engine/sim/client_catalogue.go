@@ -9,8 +9,9 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// The calls in this file change the catalogue on a node. Each lists the errors that it may return;
-// any other is a violation.
+// The calls in this file change the catalogue on a node. Each passes to alter the errors that it
+// expects; any other error is a violation. The simulation installs a table's plugins under the
+// table's own name.
 
 func (n *node) create(table string, o engine.TableOptions) error {
 	_, existed := n.driver.TableEpoch(table)
@@ -43,8 +44,8 @@ func (n *node) activate(table, plugin string) error {
 	}, engine.ErrNoTable, engine.ErrNoPlugin)
 }
 
-// changeShadow starts a shadow for the table, using any module with its name, or stops the current
-// one.
+// changeShadow either ends the table's shadow, a handler that is tried out beside the active one,
+// or makes a random one of the table's modules its shadow.
 func (n *node) changeShadow(table string) {
 	all := n.versions(table)
 	if len(all) == 0 || n.w.chance(0.2) {
@@ -61,8 +62,8 @@ func (n *node) changeShadow(table string) {
 	}, engine.ErrNoTable, engine.ErrNoPlugin)
 }
 
-// stepBack rolls back to the previous handler.
-func (n *node) stepBack(table string) {
+// rollBackHandler returns the table to its previous handler, with Engine.Rollback.
+func (n *node) rollBackHandler(table string) {
 	err := n.alter("roll back "+table, func(ctx context.Context, e *engine.Engine) error {
 		_, err := e.Rollback(ctx, table)
 		return err
@@ -83,7 +84,7 @@ func (n *node) disable(table string) {
 	}
 }
 
-// remove removes a module with the table's name, unless the node knows that it is in use.
+// remove tries to uninstall a random one of the table's modules. The node refuses if it is in use.
 func (n *node) remove(table string) {
 	all := n.versions(table)
 	if len(all) == 0 {
@@ -102,8 +103,8 @@ func (n *node) versions(table string) []engine.PluginInfo {
 	return slices.DeleteFunc(n.plugins(), func(p engine.PluginInfo) bool { return p.Name != table })
 }
 
-// rollBack activates one of the table's older modules.
-func (n *node) rollBack(table string) {
+// activateOlder activates a random one of the table's modules other than the newest.
+func (n *node) activateOlder(table string) {
 	all := n.versions(table)
 	if len(all) < 2 {
 		return
@@ -126,6 +127,8 @@ func (n *node) plugins() []engine.PluginInfo {
 	return all
 }
 
+// alter makes a call that changes the catalogue, and checks the node afterwards. An error is a
+// violation unless it is in expected, or is explained by the state of the cluster.
 func (n *node) alter(what string, call func(ctx context.Context, e *engine.Engine) error, expected ...error) error {
 	err := n.invoke(what, call, func(nodes int, err error) {
 		n.w.answered(n, what, nodes, err)

@@ -17,13 +17,13 @@ type homeCall struct {
 	what string
 	// decides is called just before a home decides the call.
 	decides func(home *node, d engine.Decision) engine.Observer
-	// applied are the keys that some home has written, and refused those that the client was told
-	// were not written.
+	// applied lists the keys that some home has written. refused lists the keys that, according to
+	// the client's answer, were not written.
 	applied, refused []string
 }
 
-// run makes a call that is decided by home nodes. Whatever the client is told must be true, and
-// stay true.
+// run makes a call that is decided by home nodes, and passes its result to told. A key that the
+// client is told was not written must never be written by this call, not even later.
 func (n *node) run(r *homeCall, keys []string, call func(context.Context, *engine.Engine) error, told func(error)) {
 	n.w.note("%s: %s, at home", n.name, r.what)
 	n.driver.Go(func(ctx context.Context, e *engine.Engine) {
@@ -45,6 +45,7 @@ func (n *node) run(r *homeCall, keys []string, call func(context.Context, *engin
 	n.wake(0)
 }
 
+// checkHomeCall checks that no key of a call was written twice, or both written and refused.
 func (w *world) checkHomeCall(r *homeCall) {
 	for i, key := range r.applied {
 		if slices.Contains(r.applied[:i], key) || slices.Contains(r.refused, key) {
@@ -88,7 +89,8 @@ func (n *node) goesHome(w write, isOrdered bool) bool {
 	return (isOrdered || w.ifUnchanged && w.token != nil) && n.driver.Ready() && !n.driver.Home(w.table, w.keys[0]).IsZero()
 }
 
-// writeAtHome is like write for a forwarded write. The client gets no immediate result.
+// writeAtHome makes a write that the node forwards to the homes of its keys. The oracle records it
+// when a home decides it, and checks the client's answer when that arrives.
 func (n *node) writeAtHome(here *pendingWrite) {
 	var decided []*keyWrite
 	var hasWaited bool
@@ -119,14 +121,15 @@ func (n *node) writeAtHome(here *pendingWrite) {
 	hasWaited = true
 }
 
-// checkJoined checks that the node that answers the client has everything on which the homes based
-// their decisions.
+// checkJoined checks that a client can read its forwarded write: the node that answers it must have
+// what the homes wrote or, if they wrote nothing, the versions that they had.
 func (n *node) checkJoined(decided []*keyWrite) {
 	if n.stopping || n.isRestarting || n.w.profile.exit || n.mayLag() {
-		return // it may no longer accept data
+		return // a node in these states may not accept data
 	}
 	for i, p := range decided {
-		// A dead home's refusal may never have arrived, in which case the next home has decided.
+		// A home may have refused the write and died before its answer arrived. Then only the next
+		// home's decision counts.
 		isAnswer := func(other *keyWrite) bool { return other.key == p.key && n.lacksOf(other) == nil }
 		if e := n.lacksOf(p); e != nil && (p.made != nil || !slices.ContainsFunc(decided[i+1:], isAnswer)) {
 			n.w.fail("%s answers its client, and lacks %v of %v, which the home had", n.name, e.Dot, p.story.ID)
@@ -134,8 +137,9 @@ func (n *node) checkJoined(decided []*keyWrite) {
 	}
 }
 
-// lacksOf returns a write that a home's decision made or depended on and that the node lacks, or
-// nil.
+// lacksOf returns a write that the node should have received with a home's answer but does not
+// know, or nil. It should have the home's new write or, if there is none, the home's versions of
+// the key.
 func (n *node) lacksOf(p *keyWrite) *ghost.Event {
 	if n.w.isDropped(p.story.ID) || slices.ContainsFunc(p.story.Events, func(e *ghost.Event) bool { return e.Lost }) {
 		return nil // the home has nothing left to send, or this node would reject it

@@ -53,10 +53,11 @@ func (n *node) read(table, key string) (engine.Entry, *story, error) {
 	return entry, n.checkEntry(table, entry), nil
 }
 
-// checkEntry checks a read against the node's stored versions, which the oracle has verified, and
-// against what other readers saw.
+// checkEntry checks the result of a read, and returns the key's story. The siblings must match the
+// node's stored versions, which the oracle has verified. The value and the version tag must match
+// what other readers got for the same siblings.
 func (n *node) checkEntry(table string, entry engine.Entry) *story {
-	n.w.ledger.sees(n, table, entry)
+	n.w.ledger.checkView(n, table, entry)
 	held, err := n.driver.Held(table, entry.Key)
 	same := slices.EqualFunc(n.shownOf(table, held.Versions), entry.Siblings, func(v replica.Version, s engine.Version) bool {
 		return v.Dot.String() == s.Dot && v.Deleted == s.Deleted && bytes.Equal(v.Value, s.Value)
@@ -64,7 +65,7 @@ func (n *node) checkEntry(table string, entry engine.Entry) *story {
 	if err != nil || !same {
 		n.w.fail("%s reads siblings %v of %s/%s and holds %v: %w", n.name, entry.Siblings, table, entry.Key, held.Versions, err)
 	}
-	n.w.ledger.names(n, tableKey{table, entry.Key}, held.Epoch, held.Versions, entry.Context)
+	n.w.ledger.checkTag(n, tableKey{table, entry.Key}, held.Epoch, held.Versions, entry.Context)
 	return n.story(table, held.Epoch, entry.Key)
 }
 

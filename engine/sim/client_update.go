@@ -23,14 +23,16 @@ const (
 	sessions = "sessions"
 )
 
-// updaters is those clients, with their own oracle. An update appends a name to the list stored at
-// a key.
+// updaters simulates clients that use Update, Incr and expiring keys, and checks the results
+// without package ghost. Each Update appends a unique name to the list stored at a key, so a lost
+// update shows as a missing name.
 type updaters struct {
 	w        *world
 	updates  []*update
 	sessions expiry
-	// taken holds what each client was granted exclusively: a version to replace, or a counter
-	// value.
+	// taken maps a result to the call that got it. A result is the versions that an Update
+	// replaced, or the value that an Incr returned. Two calls can get the same one only if the key
+	// had two homes.
 	taken map[string]*update
 	// wereApart is set if a home decided while two ready nodes were not connected.
 	wereApart bool
@@ -42,13 +44,15 @@ type update struct {
 
 	name string
 	by   int64
-	// holders are the nodes that must keep it.
+	// holders are the nodes known to have had the update. It must survive if one of them keeps its
+	// data.
 	holders   []holder
 	isApplied bool
 }
 
-// drawUpdaters gives some histories these clients instead of the usual ones, and adapts the
-// profile. Like drawUpgrade, it has its own random source.
+// drawUpdaters decides whether this history uses updaters instead of the usual clients, and returns
+// nil if not. Otherwise it also turns off some faults in the profile. It has its own random source,
+// so that it does not change the other histories.
 func drawUpdaters(w *world) *updaters {
 	r := rand.New(rand.NewPCG(w.options.Seed, 0x686f6d65))
 	if r.Float64() > 0.08 && !w.options.Updates {
@@ -129,7 +133,8 @@ func (u *updaters) decided(home *node, d *update, err error) {
 	}
 }
 
-// told checks that no two clients are granted the same thing while all members are connected.
+// told checks the answer that a client got. In a history without faults, no two calls may get the
+// same result as long as all ready nodes have been connected.
 func (u *updaters) told(n *node, d *update, got string, err error) {
 	isQuiet := u.w.profile.isFaultFree() && !u.wereApart
 	if err != nil {
@@ -149,8 +154,9 @@ func (u *updaters) told(n *node, d *update, got string, err error) {
 	u.taken[got] = d
 }
 
-// check verifies the quiescent cluster: every update that a surviving holder had is present exactly
-// once, and none that no home applied.
+// check verifies the lists and counters once the cluster has converged. An update must be included
+// if one of its holders has kept its data, and must not be if no home applied it. No increment may
+// be counted twice.
 func (u *updaters) check() {
 	for _, n := range u.w.staying() {
 		for _, key := range keys() {

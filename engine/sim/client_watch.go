@@ -68,7 +68,7 @@ func (n *node) pollWatch(w *watch) bool {
 		n.w.fail("%s ends the watch of %s: %w", n.name, w.table, err)
 		return false
 	case n.isTableGone(w):
-		return true // the client has yet to see the end that follows these changes
+		return true // the table was dropped after these changes; a later poll reports that
 	}
 	for _, c := range changes {
 		n.w.counts[CountChange]++

@@ -222,7 +222,8 @@ func (n *node) recordApplied(a *pendingWrite) {
 			changes = held.Made(n.actor) > last[at]
 		case n.wasRevived(p): // the revived version must be replaced
 			changes = true
-		// The node cannot know whether the others have the earlier delete.
+		// Deleting an absent key is normally a no-op. Without a dot log, the node cannot know
+		// whether its peers have the earlier delete, so it may write another.
 		case a.isDelete && !changes && n.lacksLog(a.table, held.Epoch):
 			changes = held.Newest == clock.Dot{Actor: n.actor, Counter: last[at] + 1}
 		}
@@ -344,8 +345,9 @@ func (n *node) mayLackRoom(a *pendingWrite) bool {
 	return a.tableExists && !a.isDelete && !w.lowUntil.IsZero() && (mayBeUninformed || w.now.Sub(w.lowUntil) < 3*time.Second)
 }
 
-// isLeftBehind reports whether the token comes from a node that did not count this one as a member,
-// and has moved on to a release that this one does not understand.
+// isLeftBehind reports whether this node runs the first release and has been given a token in the
+// newer format. That is possible only if the node that issued the token did not count this one as a
+// member.
 func (n *node) isLeftBehind(a *pendingWrite) bool {
 	return n.release == engine.FirstRelease && a.token != nil && a.token.hasVersionTag() && !slices.Contains(a.token.members, n.name)
 }
@@ -397,8 +399,8 @@ func (n *node) onAck(w *pendingWrite, nodes int, err error) {
 	}
 }
 
-// beginWaits narrows the awaited members of new writes to those still connected in the step that
-// began the wait.
+// beginWaits runs after a step, in which the new writes have begun to wait for acknowledgements.
+// They no longer await the members that disconnected between the write and that step.
 func (n *node) beginWaits() {
 	for _, w := range n.newWrites {
 		now := n.driver.Awaited()
@@ -424,8 +426,8 @@ func (n *node) noteWentDown() {
 	}
 }
 
-// noteDown records immediately that a member is down. It may be back before the end of the step in
-// which writes stopped waiting for it.
+// noteDown records that an awaited member is down as soon as the engine reports it. noteWentDown
+// alone would miss a member that goes down and reconnects within one step.
 func (n *node) noteDown(e engine.Event) {
 	if n.disk == nil || e.Kind != engine.EventMemberDown {
 		return

@@ -152,8 +152,8 @@ func (w *world) countDrop() {
 	}
 }
 
-// countCollected counts the return of a forgotten node to a peer that has an empty dot log and
-// writes that the node lacks.
+// countCollected counts a forgotten node's return that will need a full repair: some peer has
+// writes that the node lacks, but has already emptied its dot log.
 func (n *node) countCollected() {
 	for _, m := range n.w.up() {
 		if m == n || m.driver.Unstable() > 0 {

@@ -2,27 +2,38 @@
 // FoundationDB's. It is what `kvnode torture` runs by default.
 //
 // The nodes run the real code of package engine; only its goroutines are replaced, by
-// engine.Driver. A whole cluster runs in one goroutine under virtual time (world.go). A seed
-// determines one history: the clients' calls (client.go), and the faults, such as delayed, lost and
-// duplicated frames, network splits, crashes, pauses, clock skew and full disks (profile.go,
-// fault*.go).
+// engine.Driver. A whole cluster runs in one goroutine under virtual time (world.go). One run of
+// the simulation is called a history. Its seed determines the clients' calls (client*.go) and the
+// faults, such as delayed, lost and duplicated frames, network splits, crashes, pauses, clock skew
+// and full disks (profile.go, fault*.go).
 //
 // # The oracle
 //
-// Package ghost records the true causal history of each key, called its story: for every write,
-// which other writes its client had seen. After every step, a node must hold exactly the writes
-// that it knows of and that no other write known to it supersedes (oracle*.go). When the clients
-// stop and the network heals, the nodes must quiesce, be equal, and have every acknowledged write
-// of which some holder kept its memory (quiesce.go).
+// The oracle knows what really happened, and checks the nodes against that. For each key it keeps a
+// story (package ghost): all writes to the key and, for each, the earlier writes that its client
+// had seen and that it therefore replaces.
 //
-// Actor retirement makes the oracle more lenient in a few cases, for which it uses these terms:
+// A node knows a write once it has received that write or one that replaces it. It holds, or shows,
+// the writes that it stores as the key's current versions. After every step, a node must hold
+// exactly those known writes that no other known write replaces (oracle*.go).
 //
-//   - A write is lost if its actor was finalized without it. A node that still has it must reissue
-//     it.
-//   - A write is over if its actor has been retired. It has been superseded, and no clock refers to
-//     it.
-//   - A node lags if it may have missed a retirement. Until it is repaired, it may show writes that
-//     are over (revived), or drop writes before it learns what replaced them (purged).
+// At the end the clients stop, the network heals, and all nodes must converge (quiesce.go). The
+// nodes that had a write when it was acknowledged are its holders. The write must survive unless
+// all of its holders have since lost their data.
+//
+// # Retired actors
+//
+// The cluster removes a dead actor from its clocks in two phases (engine/retire.go). It finalizes
+// the actor by agreeing on which of its writes exist, and retires it once all of those have been
+// replaced. A member that has been forgotten (removed from the membership) takes no part, but may
+// return with old data. Most of the oracle's special cases follow from this, and use these terms:
+//
+//   - A write is "lost" if its actor was finalized without it. A returning node that still has the
+//     write must reissue it, that is, write it again under its own actor.
+//   - A write is "over" if its actor has been retired. No clock mentions it any more.
+//   - A node "lags" if it may have missed a retirement and has not been repaired since.
+//   - A version is "revived" if a lagging node still shows it although it is over.
+//   - A write is "purged" if a node has dropped it before learning what replaced it.
 //
 // # Running it
 //

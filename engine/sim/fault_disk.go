@@ -22,7 +22,8 @@ type disk struct {
 	recoveredAt time.Time
 	// lacks is set once a write has failed, so that the contents are out of date.
 	lacks bool
-	// isLow is set while only the reserve is left.
+	// isLow is set while the free space is down to the reserve, which the node keeps for changes
+	// such as dropping a table.
 	isLow bool
 }
 
@@ -110,8 +111,8 @@ func (n *node) reopen() *engine.CarriedState {
 	return carried
 }
 
-// startEmpty restarts the node with a new disk, because the others no longer have the retirements
-// that it missed.
+// startEmpty restarts the node with a new disk. The node asks for this when it has been down so
+// long that the others have deleted the records of retirements that it missed.
 func (n *node) startEmpty() {
 	n.w.counts[CountEmptied]++
 	n.takeDown()
@@ -119,8 +120,9 @@ func (n *node) startEmpty() {
 	n.comeBack(50*time.Millisecond, nil)
 }
 
-// resetToDisk makes the oracle relearn what the node knows from its disk. Only the writes that the
-// node itself acknowledged must be there.
+// resetToDisk clears the oracle's record of what the node knows, to be rebuilt from what it loads
+// from disk. The node remains a holder only of the writes that it acknowledged to clients itself,
+// since others may not have reached its disk.
 func (n *node) resetToDisk() {
 	n.purged = nil
 	n.known, n.epochs = map[storyID]ghost.Set{}, map[string]uint64{}
@@ -199,8 +201,9 @@ func (n *node) scheduleDiskRebuild() {
 	})
 }
 
-// hasReliableDisk reports whether acknowledgements wait for the node's disk. They do not while it
-// is full or out of date, nor shortly afterwards, for a write that may have begun then.
+// hasReliableDisk reports whether the oracle may assume that what the node acknowledges is on its
+// disk. It may not while the disk is full or out of date, nor for settleTime afterwards, since a
+// write may have begun before the recovery. It is true for a node without a disk.
 func (n *node) hasReliableDisk() bool {
 	return n.disk == nil || !n.disk.isFull && !n.disk.lacks && (n.disk.recoveredAt.IsZero() || n.w.now.Sub(n.disk.recoveredAt) > settleTime)
 }
@@ -240,6 +243,8 @@ func (h *history) runLow() {
 	})
 }
 
+// dropAndCrash drops a table while disks are short of space, and crashes the node as soon as it
+// acknowledges the drop. By then the drop must be on at least one disk.
 func (h *history) dropAndCrash(n *node, table string) {
 	epoch, _ := n.driver.TableEpoch(table)
 	generation := n.generation

@@ -26,7 +26,7 @@ func (h *history) absence() {
 	case h.chance(0.2) && len(h.staying()) > 2:
 		h.note("%s is gone permanently", n.name)
 		h.counts[CountRetire]++
-		n.isRetired = true
+		n.isRemoved = true
 		n.memory++ // its memory is gone permanently
 		n.crash()
 	case h.chance(0.3):
@@ -71,10 +71,10 @@ func (n *node) forget(other *node) {
 	}
 }
 
-// forgetRetired forgets the permanently removed nodes that are still listed as members.
-func (w *world) forgetRetired() {
+// forgetRemoved forgets the permanently removed nodes that are still listed as members.
+func (w *world) forgetRemoved() {
 	for _, n := range w.nodes {
-		if !n.isRetired {
+		if !n.isRemoved {
 			continue
 		}
 		for _, m := range w.up() {
@@ -94,11 +94,12 @@ func (n *node) returns() {
 	}
 }
 
-// twinMark is the suffix of a twin's name in the simulation. The node itself does not know that it
-// is a twin.
+// twinMark is appended to a name to tell a twin, a second node started under that name, from the
+// first. Only the simulation sees it: the twin's engine is configured with the plain name.
 const twinMark = "'"
 
-// established is how long a node must have been up to count clearly as the older of the two.
+// established is how long a node must have been up before it gets a twin, so that it is clearly the
+// older of the two.
 const established = 10 * time.Second
 
 // twin starts a second node under a name that is in use, which must soon be rejected. If the first
@@ -192,14 +193,14 @@ func (h *history) replace(left []*node) {
 	h.after(3*time.Second, func() { h.replace(left[1:]) })
 }
 
-// isOutdated reports whether the node runs the first release after the upgrade has begun and has
-// never been ready in a cluster. Once the others have upgraded they reject it, and an operator
-// upgrades it.
+// isOutdated reports whether the cluster may reject the node for its release. That is so if the
+// upgrade has begun, and the node still runs the first release and has never been ready in a
+// cluster. If it is rejected, the simulation restarts it with the latest release.
 func (n *node) isOutdated() bool {
 	return n.isUp() && n.release == engine.FirstRelease && (!n.isReady || n.isAlone) && n.restarts == 0 && n.w.now.Sub(n.w.begin) >= n.w.profile.upgrade
 }
 
-// refusesOutdated reports whether an error says that such a node must be upgraded.
+// refusesOutdated reports whether err is the rejection of a node that is outdated, or recently was.
 func (w *world) refusesOutdated(err error) bool {
 	return strings.Contains(err.Error(), "upgrade it") && slices.ContainsFunc(w.nodes, func(n *node) bool {
 		return n.isOutdated() || w.now.Sub(n.outdatedLeft) < 30*time.Second && strings.Contains(err.Error(), n.name+" understands")
@@ -216,9 +217,10 @@ func drawRebuilds(o Options, v faultProfile) time.Duration {
 	return 12 * time.Second
 }
 
-// rebuild restores into a new cluster and lets an old node return. One node may drop or replace a
-// table and stops with its data. All others start empty and create and fill the tables, as a
-// restore does. Then the old node starts.
+// rebuild simulates restoring a backup into a new cluster, which a node of the old cluster then
+// joins. That node first drops a table, perhaps creates it again, and stops with its data. All
+// other nodes restart empty, and the tables are created and filled there. Then the old node starts
+// again.
 func (h *history) rebuild() {
 	old := h.anyNode()
 	if !old.isUp() || !old.isReady || old.stopping || old.paused || old.isTwinned() || len(h.staying()) < 3 {

@@ -93,7 +93,8 @@ func (n *node) noteTables() {
 }
 
 // setsAside records that a standalone node has set its data aside to join a cluster. No other node
-// has those writes, so what clients saw there must be replayed as new writes.
+// has those writes, so the oracle marks them as lost, and expects the node to replay the current
+// ones as new writes.
 func (n *node) setsAside() {
 	n.w.note("%s sets aside what it was given alone", n.name)
 	n.w.counts[CountStandaloneFound]++
@@ -118,8 +119,9 @@ func (n *node) setsAside() {
 	n.known, n.epochs, n.marks, n.purged = map[storyID]ghost.Set{}, map[string]uint64{}, marks{}, nil
 }
 
-// forgetHeld records that no node needs to have the standalone node's writes to a table that it
-// dropped. After a start from disk, the oracle does not know that the node had them.
+// forgetHeld releases the cluster from keeping the writes that this node acknowledged to a table
+// that it then dropped while standalone. setsAside misses them if the node has since restarted from
+// disk, because they are then no longer in n.known.
 func (n *node) forgetHeld(s *story) {
 	for _, e := range s.Events {
 		if slices.Contains(n.w.holders[e], holder{n.name, n.memory, true}) {

@@ -28,8 +28,9 @@ type node struct {
 	// outdatedLeft is when an outdated incarnation stopped (see isOutdated). Its frames may still
 	// be in flight.
 	outdatedLeft time.Time
-	// generation counts starts and stops, and invalidates actions scheduled for an earlier one.
-	// memory counts the losses of memory.
+	// generation counts the node's starts and stops. A scheduled action compares it to find out
+	// whether the incarnation that it was meant for is gone. memory counts how often the node has
+	// lost its data.
 	generation, memory int
 	restarts           int
 	stopping           bool
@@ -38,9 +39,9 @@ type node struct {
 	inbox                                             []engine.Input
 
 	bootedAt time.Time
-	// isRetired is set if the node is gone permanently, isForgotten while some member has forgotten
+	// isRemoved is set if the node is gone permanently, isForgotten while some member has forgotten
 	// it, and isGarbled while it is being sent garbage.
-	isRetired, isForgotten, isGarbled bool
+	isRemoved, isForgotten, isGarbled bool
 	twin                              *node // a second node with this name, or nil
 	// knowsNoPeers makes the node start standalone. toReplay holds the writes that it has set aside
 	// and not yet replayed.
@@ -53,9 +54,9 @@ type node struct {
 	purged       []purged
 	disk         *disk // nil if it has none
 
-	// outcomes holds the keys whose merger results are waiting in the inbox. trapped is the trap
-	// for which this incarnation intends to restart. isRestarting is set from that restart until
-	// the next incarnation is ready.
+	// outcomes holds the keys for which the result of a handler run is waiting in the inbox.
+	// trapped is the trap for which this incarnation intends to restart. isRestarting is set from
+	// that restart until the next incarnation is ready.
 	outcomes     map[tableKey]struct{}
 	trapped      trapRestart
 	isRestarting bool
@@ -65,21 +66,23 @@ type node struct {
 	// unanswered holds the waiting writes of a node with a disk.
 	unanswered []*pendingWrite
 
-	// raised holds the events of the current step, and ran the handler runs of the current call.
+	// raised holds the events that the engine has reported in the current step. ran holds the keys
+	// on which a handler has run during the current API call.
 	raised []engine.Event
 	ran    []string
 
-	// The oracle's view of this memory: the known writes of each story, and the epochs of the
-	// tables.
+	// What the oracle last observed on this node: the writes of each story that it knows, and the
+	// epochs of its tables. They are reset when the node loses its data.
 	known  map[storyID]ghost.Set
 	epochs map[string]uint64
 	marks  marks
 	shown  map[tableKey]bool
-	// present is what the other nodes knew when this incarnation started.
+	// present holds the writes that each running node knew when this incarnation started.
 	present map[holder]map[storyID]ghost.Set
-	// contextOnly is the part of that which they knew only from contexts, by node name.
+	// contextOnly holds, by node name, the writes in present that the node knew only from a causal
+	// context.
 	contextOnly map[string]map[storyID]ghost.Set
-	// catalogue is the mark of the catalogue before the current step.
+	// catalogue is the fingerprint of the catalogue before the current step.
 	catalogue engine.Mark
 }
 
@@ -313,13 +316,13 @@ func (n *node) perform(effect engine.Effect) {
 
 // runHandler runs a handler as the merger does. The outcome arrives some time later.
 func (n *node) runHandler(job engine.Job) {
-	catalogueChanged := n.catalogue != n.driver.Mark("", "") // a quarantine that arrived in the same step came too late
+	catalogueChanged := n.catalogue != n.driver.Mark("", "") // the job may predate a quarantine from the same step
 	if n.driver.Quarantined(job.Table(), job.Key()) && !catalogueChanged {
 		n.w.fail("%s runs a handler on siblings that it knows to be quarantined: %s/%s", n.name, job.Table(), job.Key())
 	}
 	n.w.note("%s resolves %s/%s", n.name, job.Table(), job.Key())
 	n.w.counts[CountMergerRun]++
-	n.w.ledger.merges(n, job.String())
+	n.w.ledger.checkMerger(n, job.String())
 	n.deliverOutcome(n.driver.Judge(job), func() { n.outcomes[tableKey{job.Table(), job.Key()}] = struct{}{} })
 }
 
@@ -357,8 +360,10 @@ func (n *node) handleEvents() {
 			n.returns()
 		case e.Kind == engine.EventTrap:
 			n.traps(e)
-		case e.Kind == engine.EventRestart && e.Table != "": // otherwise the others had finalized its actor
-			n.w.ledger.restarts(n)
+		// A restart without a table is not for a trap, but because the others had finalized the
+		// node's actor.
+		case e.Kind == engine.EventRestart && e.Table != "":
+			n.w.ledger.checkRestart(n)
 		case e.Kind == engine.EventClosed, e.Kind == engine.EventRetired:
 			n.w.note("%s: %s %s", n.name, e.Kind, e.Peer)
 		case e.Kind == engine.EventWritesReplayed:

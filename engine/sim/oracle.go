@@ -16,7 +16,8 @@ func tables() []string { return []string{"carts", "lists", local} }
 
 func keys() []string { return []string{"poison", "k3", "k5", "other"} }
 
-// marks holds the state of a node's partitions at the last observation, by table and key.
+// marks holds the fingerprint of each key's partition when the node was last observed. It is
+// indexed like tables() and keys().
 type marks [3][4]engine.Mark
 
 // observe checks every key that may have changed against the oracle.
@@ -68,9 +69,10 @@ func (n *node) noteStory(s *story) {
 	}
 }
 
-// bringsBack reports whether the only discrepancy is a write that is over, on a node that kept
-// serving in isolation until the retirement record was deleted. Such a write counts as new. It
-// takes more retirements than are remembered, which is a small number in some histories.
+// bringsBack reports whether the node's versions are correct except for writes that are over, and
+// the node was isolated for so long that the cluster has deleted the record of their actor's
+// retirement. Nothing then tells those writes from new ones. Some histories keep so few retirement
+// records that this can happen.
 func (n *node) bringsBack(s *story, held engine.Held) bool {
 	others := slices.DeleteFunc(slices.Clone(held.Versions), func(v replica.Version) bool {
 		return !held.Over(v.Dot) && slices.ContainsFunc(s.Events, func(e *ghost.Event) bool { return e.Dot == v.Dot && e.Over })
@@ -78,8 +80,9 @@ func (n *node) bringsBack(s *story, held engine.Held) bool {
 	return n.driver.HasOutlasted() && s.Check(n.known[s.ID], others) == nil
 }
 
-// inherits reports whether the only discrepancy is a write that is over and that the node got from
-// a lagging one, with no node left that knows better.
+// inherits reports whether the node's versions are correct except for writes that are over, which
+// it may have copied from a lagging node. It requires all other running nodes to lag, since any
+// that does not could have corrected it.
 func (n *node) inherits(s *story, held engine.Held) bool {
 	others := held.Versions
 	for _, other := range n.w.running() {
@@ -97,21 +100,23 @@ func (n *node) inherits(s *story, held engine.Held) bool {
 	return s.Check(n.known[s.ID], others) == nil
 }
 
-// showsUnfollowed reports whether the only discrepancy is a write that another node reissued in the
-// same step in which it lost the table, so that the oracle could not inspect it.
+// showsUnfollowed reports whether the node's versions are correct except for writes that the oracle
+// could not record; see world.unfollowed.
 func (n *node) showsUnfollowed(s *story, held engine.Held) bool {
 	others := slices.DeleteFunc(slices.Clone(held.Versions), func(v replica.Version) bool { return slices.Contains(n.w.unfollowed[s.ID], v.Dot) })
 	return len(others) < len(held.Versions) && s.Check(n.known[s.ID], others) == nil
 }
 
-// learn adds the writes that the node now knows. A node must never forget a write, nor know one
-// without its predecessors.
+// learn updates the set of a key's writes that the node knows, from its clock and versions. It
+// checks that the node forgets no write other than a lost one, and that with each write it also
+// knows those that the write replaced.
 func (n *node) learn(s *story, held engine.Held) {
 	known := n.known[s.ID]
 	for i, e := range s.Events {
 		e.End(held.Lost(e.Dot), held.Over(e.Dot))
-		// The retirement record may have been deleted. A node that joins later gets the write's
-		// successors and never hears of the write itself.
+		// Once the retirement record has been deleted, held.Has is false for a write that is over.
+		// The write still counts as known if the node knew it before, or has a disk and is up to
+		// date.
 		isTaken := known.Has(i) || n.disk != nil && !n.isForgotten && !n.mayLag()
 		switch has := held.Has(e.Dot) || e.Over && isTaken; {
 		case known.Has(i) && !has && e.Lost:
@@ -133,8 +138,10 @@ func (n *node) learn(s *story, held engine.Held) {
 	n.checkPredecessors(s, known)
 }
 
-// withoutUnreceived removes the lost writes that the node would have to show but never received. A
-// context read on a node that has finalized their actor covers the gaps that they left.
+// withoutUnreceived removes from known the lost writes that the node only appears to know. A node
+// that has finalized an actor issues contexts that cover the dots of its lost writes too. Another
+// node that gets such a context seems to know those writes, but has never received them and cannot
+// show them.
 func (n *node) withoutUnreceived(s *story, known ghost.Set, held engine.Held) ghost.Set {
 	for _, e := range s.Shown(known) {
 		if e.Lost && !n.known[s.ID].Has(e.Index) && !isHeld(e, held) && held.Made(e.Dot.Actor) < e.Dot.Counter {
@@ -144,9 +151,9 @@ func (n *node) withoutUnreceived(s *story, known ghost.Set, held engine.Held) gh
 	return known
 }
 
-// noteNameless marks the lost deletes that some node has applied but no longer has in its dot log.
-// That node's objects show their effect without their dots, even before it learns that they are
-// lost.
+// noteNameless sets Nameless on each lost delete that some node has applied and has since removed
+// from its dot log. That node can no longer reissue the delete, but it still spreads its effect
+// through repair, even before it learns that the delete is lost.
 func (w *world) noteNameless(s *story) {
 	for i, e := range s.Events {
 		if e.Lost && e.Deleted && !e.Nameless {
@@ -155,9 +162,9 @@ func (w *world) noteNameless(s *story) {
 	}
 }
 
-// hadNoEffect reports whether a write is lost and a version that it replaced is still current.
-// Either it reached no node before its actor was finalized or, in a local table, whose clock
-// retires no actors, it did not reach the disk before a crash.
+// hadNoEffect reports whether a write has vanished, and the node still holds a version that it
+// would have replaced. A write vanishes if it reached no other node before its actor was finalized.
+// In a local table, it vanishes if the node crashed before saving it.
 func hadNoEffect(s *story, e *ghost.Event, held engine.Held) bool {
 	isLost := e.Lost && !held.Has(e.Dot) || isLocal(s.ID.table) && e.Over && held.Made(e.Dot.Actor) < e.Dot.Counter
 	return isLost && slices.ContainsFunc(e.Past.Events(), func(i int) bool { return isHeld(s.Events[i], held) })
@@ -178,13 +185,15 @@ func (n *node) checkPredecessors(s *story, known ghost.Set) {
 	}
 }
 
-// purge removes from known the writes that the node need not show although it knows no successor.
-// These are the writes that are over: every member had a successor when they agreed, but a later
-// node may never hear of it. A lagging node may also have dropped the predecessors of lost writes
-// and of writes that it has purged; it must know their successors once it is repaired (see
-// checkPurged).
+// purge removes from known the writes that the node may have dropped without knowing what replaced
+// them. There are two kinds:
+//
+//   - A write that is over. All members had replaced it when they retired its actor, but a node
+//     that joins later may never hear of the replacement.
+//   - On a lagging node, a write that was replaced by one that is itself over, lost or purged. Once
+//     the node is repaired, it must know a replacement (see checkPurged).
 func (n *node) purge(s *story, known ghost.Set, held engine.Held) ghost.Set {
-	var past ghost.Set // writes that need not reappear
+	var past ghost.Set // writes that a lagging node may have dropped
 	if n.mayLag() {
 		past = n.replacedByPurged(s)
 	}
@@ -204,8 +213,8 @@ func (n *node) purge(s *story, known ghost.Set, held engine.Held) ghost.Set {
 	}
 }
 
-// replacedByPurged returns the predecessors of the writes that are over, lost, or purged on this
-// node.
+// replacedByPurged returns the writes that were replaced by a write that is over, lost, or purged
+// on this node.
 func (n *node) replacedByPurged(s *story) ghost.Set {
 	return s.ReplacedBy(func(e *ghost.Event) bool { return e.Over || e.Lost || slices.Contains(n.purged, purged{s, e}) })
 }
@@ -220,10 +229,10 @@ type purged struct {
 // repaired. A node that restarts with its data and finds no peers serves what it has.
 func (n *node) mayLag() bool { return !n.isReady || n.isAlone || n.driver.Lags() }
 
-// withoutRevived filters out the versions that the node may show although others have replaced
-// them. After an actor is retired, contexts no longer mention it, so a lagging node keeps its
-// versions as siblings of their successors until it learns of the retirement. The same happens on a
-// forgotten node with writes that the others have declared lost.
+// withoutRevived returns versions without the revived ones, which the oracle tolerates. After an
+// actor is retired, contexts no longer mention it. On a lagging node, new writes therefore fail to
+// replace that actor's versions, which remain as siblings until the node learns of the retirement.
+// The same happens to lost writes on a forgotten node.
 func (n *node) withoutRevived(s *story, versions []replica.Version) []replica.Version {
 	if !n.isForgotten && !n.mayLag() {
 		return versions
@@ -244,8 +253,9 @@ func (n *node) showsRevived(table string, s *story) bool {
 	return err == nil && len(n.withoutRevived(s, held.Versions)) < len(held.Versions)
 }
 
-// checkPurged checks that a newly repaired node knows the successors of the writes that it purged,
-// if its donor knew them when this node started.
+// checkPurged runs when the node has been repaired. For each write that the node purged, it must
+// now know a write that replaced it, provided that the donor (the member that repaired it) knew one
+// when this node started.
 func (n *node) checkPurged(donor map[storyID]ghost.Set) {
 	for _, p := range n.purged {
 		n.w.counts[CountPurged]++
@@ -257,9 +267,9 @@ func (n *node) checkPurged(donor map[storyID]ghost.Set) {
 	n.purged = nil
 }
 
-// learnable removes the writes that a lagging node cannot learn: those that are over, which no
-// clock mentions, and their predecessors. None of them is current, and their successors remain in
-// the set.
+// learnable returns the part of writes that the node can learn by repair. A lagging node cannot
+// learn a write that is over, because no clock mentions it, nor the writes that it replaced. That
+// does no harm, since none of them is a current version.
 func (n *node) learnable(s *story, writes ghost.Set) ghost.Set {
 	for _, i := range writes.Events() {
 		if e := s.Events[i]; e.Over && n.mayLag() {
@@ -279,8 +289,8 @@ func (n *node) knows(id storyID, events ghost.Set) bool {
 	return n.known[id].And(n.w.stories.Story(id).Settled()).Covers(events)
 }
 
-// recordReissued records the node's reissued mutations in the oracle, as new writes that supersede
-// what the node had seen replaced.
+// recordReissued adds the mutations that the node has reissued to the oracle. Each is a new write
+// that replaces everything that was already replaced or lost on this node.
 func (n *node) recordReissued(made []engine.Reissued) {
 	for _, m := range made {
 		held, err := n.driver.Held(m.Table, m.Key)
@@ -293,9 +303,9 @@ func (n *node) recordReissued(made []engine.Reissued) {
 		s := n.story(m.Table, m.Epoch, m.Key)
 		past := n.replaced(s, held)
 		if len(n.toReplay) > 0 {
-			past = nil // replayed writes have seen nothing
+			past = nil // a standalone node's writes are replayed without a context
 		}
-		for _, i := range past.Events() { // their predecessors need not be known any more, but stay replaced
+		for _, i := range past.Events() { // also replace the lost or over writes that these replaced
 			past = past.And(s.Settled().Without(s.Settled().Without(s.Events[i].Past)))
 		}
 		for _, dot := range m.Dots {
@@ -320,11 +330,12 @@ func (n *node) replaced(s *story, held engine.Held) ghost.Set {
 	known := n.known[s.ID]
 	out := known
 	for _, e := range s.Shown(known) {
-		if e.Lost = e.Lost || held.Lost(e.Dot); !e.Lost || isHeld(e, held) { // its actor has not been processed yet
+		// A current version; if lost, it has yet to be reissued.
+		if e.Lost = e.Lost || held.Lost(e.Dot); !e.Lost || isHeld(e, held) {
 			out = out.Without(ghost.Set{}.With(e.Index))
 		}
 	}
-	here := known.And(s.Settled()) // a write that no node remembers is not replaced by anything
+	here := known.And(s.Settled()) // the earlier writes that a reissued write can replace
 	for _, p := range n.purged {
 		if p.story == s {
 			out = out.With(p.event.Index).And(p.event.Past.Without(p.event.Past.Without(here)))
@@ -343,8 +354,9 @@ func (n *node) acknowledged(w *pendingWrite, nodes int) {
 	}
 }
 
-// neverListed counts the awaited members that disappeared from the member list while this node was
-// writing to its disk.
+// neverListed counts the awaited members that are no longer in the member list. They may have
+// confirmed the write and left while this node was still saving it. It returns 0 for a node without
+// a disk.
 func (n *node) neverListed(w *pendingWrite, members []engine.Member) (gone int) {
 	for _, a := range w.awaited {
 		isListed := slices.ContainsFunc(members, func(m engine.Member) bool { return m.Incarnation == a })
@@ -355,6 +367,9 @@ func (n *node) neverListed(w *pendingWrite, members []engine.Member) (gone int) 
 	return gone
 }
 
+// holdersOf returns the nodes that have an acknowledged write of one key. It checks that they are
+// as many as the node claimed and as the level requires. A member that may have confirmed the write
+// and gone down since counts towards that number.
 func (n *node) holdersOf(w *pendingWrite, p *keyWrite, nodes int) []holder {
 	holders := []holder{{n.name, n.memory, n.hasReliableDisk()}}
 	if isLocal(w.table) {
@@ -371,7 +386,7 @@ func (n *node) holdersOf(w *pendingWrite, p *keyWrite, nodes int) []holder {
 		}
 		peer := n.w.node(m.Name)
 		switch {
-		// A standalone node's drops say nothing about the cluster's table.
+		// A peer that is now standalone counts as gone, since its tables are not the cluster's.
 		case !peer.isUp() || peer.actor != m.Incarnation, peer.isAlone:
 			gone++
 		case peer.has(p.story.ID, p.made):

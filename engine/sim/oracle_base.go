@@ -10,9 +10,10 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
-// checkBase checks that the base of siblings is their true common ancestor, and that it is the same
-// on every node at all times. A node that has forgotten an ancestry without waiting for a forgotten
-// or unknown member may temporarily not know the base; see checkBases.
+// checkBase checks the base of siblings, the common ancestor that a handler gets for a three-way
+// merge. It must be their true ancestor, and the same on every node at all times. A node may
+// temporarily not know the base, if it discarded the ancestry while the writer of a sibling was not
+// one of its members; see checkBases.
 func (n *node) checkBase(s *story, siblings []replica.Version) {
 	if len(siblings) < 2 {
 		return
@@ -53,7 +54,8 @@ type origin struct {
 	isNone bool
 }
 
-// checkOrigin is like checkBase for replica.Origin, which also handles late writes.
+// checkOrigin is like checkBase, but checks replica.Origin, which replaces replica.Base from the
+// second release on.
 func (n *node) checkOrigin(s *story, siblings []replica.Version) {
 	base, isSure := replica.Origin(siblings)
 	if err := s.CheckOrigin(siblings, base, isSure); err != nil {

@@ -23,9 +23,10 @@ func (w *world) presence() map[holder]map[storyID]ghost.Set {
 	return out
 }
 
-// contextOnly returns the writes that running nodes know only from a context. An object sent to or
-// from a key's home covers mutations that have left its sender's log, without delivering their
-// dots.
+// contextOnly returns, by node name, the writes that a running node knows only because a causal
+// context covers them. Their dots are not in its clock, so it cannot pass them on by repair. This
+// happens when a key is sent to or from its home after the sender has removed those dots from its
+// log.
 func (w *world) contextOnly() map[string]map[storyID]ghost.Set {
 	out := map[string]map[storyID]ghost.Set{}
 	for _, n := range w.running() {
@@ -42,8 +43,8 @@ func (w *world) contextOnly() map[string]map[storyID]ghost.Set {
 	return out
 }
 
-// becomesReady checks that a node that reports being repaired has everything that its donor had
-// when the node started.
+// becomesReady handles the event that the node is ready. If it was repaired, it must have
+// everything that its donor, the member that repaired it, had when this node started.
 func (n *node) becomesReady(e engine.Event) {
 	n.isRestarting, n.isReady = false, true
 	n.returns()
@@ -77,8 +78,8 @@ func (n *node) hasCaughtUp(s *story, theirs, contextOnly ghost.Set) bool {
 	return n.knows(s.ID, theirs) || n.knows(s.ID, theirs.Without(contextOnly)) && s.ShowsSame(ours, ours.And(theirs))
 }
 
-// among returns the node with this name that the member list refers to. A twin can be a donor until
-// it is rejected.
+// among returns n's twin if that is a connected member in the list, and otherwise n. A twin can be
+// a donor until it is rejected.
 func (n *node) among(members []engine.Member) *node {
 	isSecond := func(m engine.Member) bool { return m.Connected && m.Incarnation == n.twin.actor }
 	if n.isTwinned() && slices.ContainsFunc(members, isSecond) {
@@ -87,8 +88,8 @@ func (n *node) among(members []engine.Member) *node {
 	return n
 }
 
-// presentAt returns what a member knew when this node started, minus the unsynced writes that it
-// has since lost by restarting from disk.
+// presentAt returns what a member knew when this node started. If the member has since restarted
+// from disk, it leaves out the writes that the member had not saved.
 func (n *node) presentAt(member *node) map[storyID]ghost.Set {
 	had := n.present[holder{name: member.name, memory: member.memory}]
 	if member.disk == nil || !member.bootedAt.After(n.bootedAt) {
@@ -150,7 +151,7 @@ func (n *node) isMirroredBy(other snapshot) bool {
 }
 
 // stableWrites returns the writes that a node need not know: those that are lost or over, and those
-// that the latter replaced.
+// that were replaced by a write that is over.
 func stableWrites(s *story) ghost.Set {
 	return s.Settled().And(s.ReplacedBy(func(e *ghost.Event) bool { return e.Over }))
 }

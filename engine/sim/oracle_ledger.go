@@ -19,7 +19,8 @@ const (
 	// One module may cause at most maxRestarts restarts within window.
 	window      = time.Minute
 	maxRestarts = 3
-	// trustedSkew is the age beyond which a node believes the timestamp of a restart.
+	// trustedSkew is how old a restart's timestamp must look before a node treats the restart as
+	// old. A smaller difference could be clock skew.
 	trustedSkew = 10 * time.Minute
 	// settleTime is how long after a start the nodes may still disagree about the membership.
 	settleTime = 10 * time.Second
@@ -29,7 +30,7 @@ const (
 // conflict, and equal results for equal siblings.
 type ledger struct {
 	traps []trapRestart
-	// views holds what readers saw, by siblings and handler record.
+	// views maps a set of siblings and the table's handler to what readers saw of them.
 	views map[string]string
 	// mergers holds the node that ran each job as the merger.
 	mergers map[string]string
@@ -50,9 +51,9 @@ func newLedger() ledger {
 	return ledger{views: map[string]string{}, mergers: map[string]string{}, tags: map[string]string{}, versions: map[string]string{}}
 }
 
-// names checks that version tags, on all nodes and at all times, correspond one to one to sets of
+// checkTag checks that version tags, on all nodes and at all times, correspond one to one to sets of
 // versions.
-func (l *ledger) names(n *node, key tableKey, epoch uint64, versions []replica.Version, context string) {
+func (l *ledger) checkTag(n *node, key tableKey, epoch uint64, versions []replica.Version, context string) {
 	tag := engine.Tag(context)
 	if tag == context {
 		return
@@ -70,8 +71,8 @@ func (l *ledger) names(n *node, key tableKey, epoch uint64, versions []replica.V
 	l.tags[these], l.versions[tag] = tag, these
 }
 
-// traps records a trap for which the node intends to restart. Only a merger whose own run has just
-// trapped may do so.
+// traps records a trap for which the node intends to restart. It checks that the node has itself
+// just run the handler on that key, as the merger.
 func (n *node) traps(e engine.Event) {
 	if !slices.ContainsFunc(e.Attrs, func(a slog.Attr) bool { return a.Equal(slog.Bool("restart", true)) }) {
 		return
@@ -81,16 +82,19 @@ func (n *node) traps(e engine.Event) {
 		what: fmt.Sprintf("%s/%d/%s %s %s", e.Table, info.Epoch, e.Key, n.siblings(e.Table, e.Key), record(info)),
 		node: n.name, module: e.Table + " " + record(info),
 	}
-	catalogueChanged := n.catalogue != n.driver.Mark("", "") // a handler that arrived in the same step came too late
+	catalogueChanged := n.catalogue != n.driver.Mark("", "") // the trap may predate a handler from the same step
 	if _, ran := n.outcomes[tableKey{e.Table, e.Key}]; !ran && info.Active != nil && !catalogueChanged {
 		n.w.fail("%s means to restart for %s, which it has not run as the merger", n.name, n.trapped.what)
 	}
 }
 
-// restarts checks that a node that could have known better does not restart again for the same
-// siblings and handler, that one module does not cause too many restarts, and that no two nodes
-// restart at once.
-func (l *ledger) restarts(n *node) {
+// checkRestart records a restart after a trap, and checks three rules:
+//
+//   - A node does not restart for the same siblings and handler as an earlier restart that it must
+//     have known of.
+//   - Without other faults, no two nodes restart at once.
+//   - Without other faults, one module causes at most maxRestarts restarts within window.
+func (l *ledger) checkRestart(n *node) {
 	r := n.trapped
 	r.island, r.at, r.skew = n.w.net.island(n), n.w.now, n.skew
 	n.w.note("%s restarts because of %s", n.name, r.what)
@@ -109,8 +113,8 @@ func (l *ledger) restarts(n *node) {
 	}
 }
 
-// merges checks that only one node acts as the merger of a conflict while the membership is stable.
-func (l *ledger) merges(n *node, job string) {
+// checkMerger checks that only one node acts as the merger of a conflict while the membership is stable.
+func (l *ledger) checkMerger(n *node, job string) {
 	before, ok := l.mergers[job]
 	isQuiet := n.w.profile.isFaultFree() && n.w.now.Sub(n.w.booted) > settleTime && len(l.traps) == 0
 	if ok && before != n.name && isQuiet {
@@ -122,9 +126,9 @@ func (l *ledger) merges(n *node, job string) {
 	l.mergers[job] = n.name
 }
 
-// recent counts the restarts for r's module in the window that ends with r. A restart from before n
-// started is skipped if the restarting node's clock has since jumped far ahead, since it then looks
-// old to n.
+// recent counts the restarts for r's module in the window that ends with r. It skips a restart that
+// node n would take to be old: one from before n started, on a node whose clock has since jumped
+// far ahead.
 func (l *ledger) recent(n *node, r trapRestart) int {
 	count := 0
 	for _, before := range l.traps {
@@ -136,9 +140,10 @@ func (l *ledger) recent(n *node, r trapRestart) int {
 	return count
 }
 
-// knewOf reports whether the node must have known of a restart: it was the node's own and it has
-// kept its memory, or it was connected at the time, in a lossless and unchanging network. No node
-// need know if all witnesses have since lost their memory.
+// knewOf reports whether node n must have known of the restart r. It must if it restarted itself
+// and has kept its data. It also must if it was connected to the restarting node at least
+// trapNewsDelay ago, while the network was stable and lost no frames. It need not if all nodes that
+// were connected then may have lost their data since.
 func (l *ledger) knewOf(n *node, r trapRestart) bool {
 	v := n.w.profile
 	remembers := func(h holder) bool { return n.w.node(h.name).memory == h.memory }
@@ -154,7 +159,8 @@ func (l *ledger) knewOf(n *node, r trapRestart) bool {
 	return calm && wasThere && n.w.now.Sub(r.at) > trapNewsDelay
 }
 
-// record identifies a table's handler record, or its policy if it has no handler.
+// record returns a string that identifies the activation of a table's handler, or the table's
+// policy if it has no handler.
 func record(info engine.TableInfo) string {
 	if info.Active == nil {
 		return string(info.Options.Unresolved)
@@ -188,9 +194,9 @@ func (n *node) siblings(table, key string) string {
 	return "[" + strings.Join(out, " ") + "]"
 }
 
-// sees checks that equal siblings under an equal handler record always read the same on every node,
-// unless the handler could not be run.
-func (l *ledger) sees(n *node, table string, e engine.Entry) {
+// checkView checks that the same siblings, under the same activation of a handler, always give
+// readers the same result on every node. It skips reads for which the handler could not be run.
+func (l *ledger) checkView(n *node, table string, e engine.Entry) {
 	info := n.table(table)
 	if len(e.Siblings) < 2 || e.State == engine.Quarantined || e.State == engine.Disabled || e.State == engine.Unavailable {
 		return

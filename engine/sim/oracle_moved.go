@@ -9,6 +9,13 @@ import (
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
+// Tables that survive a drop.
+//
+// A drop removes only the tables that its node knew of. A table that was created independently
+// under the same name survives: each node moves it to the epoch that follows the drop, and renames
+// the actors of its writes (engine/catalogue_drop.go). Stories belong to an epoch, so the oracle
+// copies them when a node moves a table. It also checks that the right tables survive.
+
 // creations summarizes how the tables of one name were created.
 type creations struct {
 	// nextEpoch is above the epochs of all creations so far.
@@ -27,7 +34,8 @@ func (w *world) noteCreation(table string, epoch uint64) {
 	w.creations[table] = creations{max(c.nextEpoch, epoch+1), c.areIndependent || epoch < c.nextEpoch}
 }
 
-// noteCreated remembers that the node has created a table that no drop so far can have known.
+// noteCreated records that the node has created a table. None of the drops so far can have known of
+// it, so it must survive them.
 func (n *node) noteCreated(table string) {
 	if n.created == nil {
 		n.created = map[string]uint64{}
@@ -36,7 +44,7 @@ func (n *node) noteCreated(table string) {
 	n.w.noteCreation(table, n.created[table])
 }
 
-// noteDrop records a drop, which may have seen every earlier creation.
+// noteDrop records a drop. It may know of any table created so far, so none of them has to survive.
 func (w *world) noteDrop(table string) {
 	for _, n := range w.running() {
 		delete(n.created, table)
@@ -94,13 +102,16 @@ func (n *node) moved(moves []engine.Moved) {
 	n.checkCreations()
 }
 
-// moveStory gives the writes of a key their counterparts in the new epoch.
+// moveStory copies the writes of a key from its story in the old epoch to that in the new one,
+// unless another node's move has already copied them.
 func (n *node) moveStory(m engine.Moved, from, to *story) {
 	rename := func(d clock.Dot) clock.Dot { return clock.Dot{Actor: m.Actor(d.Actor), Counter: d.Counter} }
 	held, _ := n.driver.Held(m.Table, from.ID.key) // the same step may have dropped it
 	copies := make([]*ghost.Event, len(from.Events))
-	// A write counts as replacing all that was retired in its epoch. If another node had moved such a
-	// write earlier, its copy lives on under another actor, and this node has never seen that.
+	// A write's Past includes every write that was over in its epoch. Another node may have moved
+	// one of those before its actor was retired, so that the copy is still current under the
+	// renamed actor. unseen collects such writes that this node does not know, and they are left
+	// out of the Past of its copies.
 	var unseen ghost.Set
 	for i, e := range from.Events {
 		c := ghost.Event{Dot: rename(e.Dot), Deleted: e.Deleted, Visible: e.Visible, Value: e.Value}
@@ -124,7 +135,7 @@ func (n *node) moveStory(m engine.Moved, from, to *story) {
 	n.w.moveUnfollowed(from, to, rename)
 }
 
-// moveUnfollowed carries the mutations that the oracle could not follow over to the new epoch.
+// moveUnfollowed copies a key's entries in w.unfollowed to the new epoch.
 func (w *world) moveUnfollowed(from, to *story, rename func(clock.Dot) clock.Dot) {
 	for _, d := range w.unfollowed[from.ID] {
 		w.unfollowed[to.ID] = append(w.unfollowed[to.ID], rename(d))
@@ -143,7 +154,7 @@ func (n *node) moveReissued(m engine.Moved, made engine.Reissued) {
 		}
 	}
 	if len(n.toReplay) > 0 {
-		past = nil // replayed writes have seen nothing
+		past = nil // a standalone node's writes are replayed without a context
 	}
 	for _, dot := range made.Dots {
 		e := reissuedEvent(clock.Dot{Actor: m.Actor(dot.Actor), Counter: dot.Counter}, past, n.known[s.ID], held)
@@ -154,8 +165,8 @@ func (n *node) moveReissued(m engine.Moved, made engine.Reissued) {
 	}
 }
 
-// mustKeep records that the node has a write in the new epoch, and is a holder of it if it was
-// before.
+// mustKeep records that the node knows a write's copy in the new epoch. If the node was a holder of
+// the original, it becomes a holder of the copy.
 func (n *node) mustKeep(was *ghost.Event, s *story, is *ghost.Event) {
 	n.known[s.ID] = n.known[s.ID].With(is.Index)
 	for _, h := range n.w.holders[was] {

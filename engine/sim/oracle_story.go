@@ -21,7 +21,8 @@ type storyID struct {
 // story is the causal history of one key.
 type story = ghost.Story[storyID]
 
-// holder identifies a node's memory, which changes whenever the node loses it.
+// holder identifies a node together with the data that it has. It stops matching the node once that
+// loses its data, because node.memory then changes.
 type holder struct {
 	name   string
 	memory int
@@ -34,7 +35,8 @@ const local = "scratch"
 
 func isLocal(table string) bool { return table == local }
 
-// memoryID identifies the node and its current memory.
+// memoryID returns a string that identifies the node, and that changes whenever the node loses its
+// data.
 func (n *node) memoryID() string { return fmt.Sprint(n.name, " ", n.memory) }
 
 // story returns the story of a key on this node.

@@ -13,8 +13,9 @@ func (n *node) isVisible(table string) bool {
 	return n.table(table).Options.Deletes == engine.VisibleDeletes
 }
 
-// reaped records the node's reaping in the oracle. It checks that the keys had only tombstones, and
-// that no concurrent value can still appear.
+// reaped records in the oracle that the node has reaped (removed) tombstones, which is a mutation
+// like any delete. It checks that the keys had only tombstones, and that no concurrent value can
+// still appear.
 func (n *node) reaped(made []engine.Reaped) {
 	for _, m := range made {
 		n.w.counts[CountReaped]++
@@ -31,8 +32,8 @@ func (n *node) reaped(made []engine.Reaped) {
 	}
 }
 
-// covered returns the writes that the node knows or the context covers, and the subset of lost ones
-// that the node does not have.
+// covered returns in past the writes that the node knows or the context covers. gone is the part of
+// past that is lost and that the node does not know.
 func (n *node) covered(s *story, by clock.Context) (past, gone ghost.Set) {
 	past = n.known[s.ID]
 	for i, e := range s.Events {
@@ -47,8 +48,9 @@ func (n *node) covered(s *story, by clock.Context) (past, gone ghost.Set) {
 	return past, gone
 }
 
-// checkNothingUnseen checks that a node that reaps tombstones has every value that live members
-// wrote before seeing them. Writes of dead actors may still be in flight.
+// checkNothingUnseen checks that a node does not reap tombstones too early. It must already have
+// every value that a live member wrote before that member received the tombstones. Writes of dead
+// actors are exempt, since they may still be in flight.
 func (n *node) checkNothingUnseen(s *story, past ghost.Set, ended []*ghost.Event) {
 	var members []clock.Actor
 	for _, m := range n.members() {

@@ -14,8 +14,8 @@ import (
 const (
 	// quiesceTimeout is how long a cluster may take to quiesce.
 	quiesceTimeout = 90 * time.Second
-	// quietPeriod is how long it must stay quiescent: longer than it takes for the membership to
-	// stabilize, a repair round and a restart.
+	// quietPeriod is how long the cluster must then stay idle. It is long enough for the membership
+	// to stabilize, for a round of repair, and for a restart.
 	quietPeriod = 6 * time.Second
 )
 
@@ -41,7 +41,7 @@ func (w *world) quiesce() {
 func (w *world) awaitQuiescence() {
 	since := w.now
 	for end := w.now.Add(quiesceTimeout); w.err == nil; w.run(250 * time.Millisecond) {
-		w.forgetRetired()
+		w.forgetRemoved()
 		w.stepWatchers()
 		switch why := w.pendingWork(); {
 		case why == "" && w.now.Sub(since) >= quietPeriod:
@@ -98,8 +98,8 @@ func (w *world) readAll(n *node) {
 }
 
 // checkResolved checks that the merger has resolved every conflict, even if no client has read it.
-// The exception is a handler whose module no node has, because its only holder died after the
-// records had been replicated but before the bytes had. Installing the module again fixes that.
+// The exception is a handler whose module is missing: the only node with its bytes died after the
+// activation had been replicated. An operator would have to install the module again.
 func (w *world) checkResolved() {
 	seen := map[string]engine.State{}
 	for _, n := range w.staying() {
@@ -194,8 +194,8 @@ func (n *node) visibleState() string {
 	return b.String()
 }
 
-// checkAcknowledged checks durability: an acknowledged write of which some holder has kept its
-// memory must now be known on every node, unless its table was dropped.
+// checkAcknowledged checks durability. Every node must now know every acknowledged write, unless
+// its table was dropped or all of its holders have lost their data.
 func (w *world) checkAcknowledged() {
 	for _, id := range w.storyIDs() {
 		for _, e := range w.stories[id].Events {
@@ -211,14 +211,15 @@ func (w *world) checkAcknowledged() {
 	}
 }
 
-// kept reports whether the node knows a write or, if that is lost, a successor: its reissue or a
-// write that replaced it. For a lost delete it is enough that nothing that it removed is current.
+// kept reports whether a write has survived on the node. Normally the node must know the write
+// itself. For a lost put, it is enough to know its reissue or another write that replaced it. For a
+// lost delete, it is enough that none of the versions that it removed is current.
 func (n *node) kept(s *story, e *ghost.Event) bool {
 	if by, ok := n.w.replayed[e]; ok {
 		return n.kept(by.story, by.event)
 	}
 	if held, err := n.driver.Held(s.ID.table, s.ID.key); err == nil && held.Epoch == s.ID.epoch && held.Lost(e.Dot) {
-		e.Lost = true // no clock change shows this if the write was known only through its successors
+		e.Lost = true // observe misses this if the node knew the write only through later ones
 	}
 	switch {
 	case n.has(s.ID, e), e.Over: // the retirement record may have been deleted
@@ -233,8 +234,8 @@ func (n *node) kept(s *story, e *ghost.Event) bool {
 
 func (w *world) survives(e *ghost.Event) bool { return w.remembers(w.holders[e]) }
 
-// remembers reports whether one of the holders has kept its memory. A twin does not count: it may
-// briefly be a home, but is then rejected.
+// remembers reports whether one of the holders has kept its data. A twin does not count: it may
+// briefly act as a home, but is then rejected and its data is lost.
 func (w *world) remembers(holders []holder) bool {
 	return slices.ContainsFunc(holders, func(h holder) bool { return !isTwin(h.name) && w.node(h.name).memory == h.memory })
 }

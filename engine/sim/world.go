@@ -40,8 +40,9 @@ type world struct {
 	holders map[*ghost.Event][]holder
 	// replayed maps the writes of a standalone node to their replays.
 	replayed map[*ghost.Event]written
-	// unfollowed holds the mutations that were reissued in a table that was gone by the end of the
-	// step.
+	// unfollowed holds the dots of reissued mutations that the oracle could not record. It reads a
+	// mutation's value from the node after the step, which is impossible if the same step removed
+	// the table.
 	unfollowed map[storyID][]clock.Dot
 	// snapshots holds what stopped incarnations knew.
 	snapshots map[clock.Actor]snapshot
@@ -51,7 +52,7 @@ type world struct {
 	trace           *trace
 	ledger          ledger
 	counts          Counts
-	bases           map[string]clock.Dot // of siblings
+	bases           map[string]clock.Dot // the base first seen for each set of siblings
 	origins         map[string]origin
 	// For scenarios, told collects the engines' events and answer is the outcome of the last call
 	// that waited.
@@ -176,7 +177,7 @@ func isShownInScenarios(kind engine.EventKind) bool {
 
 // staying returns the nodes that are not gone permanently, sorted by name.
 func (w *world) staying() []*node {
-	return slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return n.isRetired })
+	return slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return n.isRemoved })
 }
 
 // recordEvent collects a node's event for scenarios.

@@ -31,13 +31,13 @@ type Config struct {
 	// keys per call.
 	Rate, Batch int
 	// Plain is the number of keys that are continually overwritten and deleted. Forked is the
-	// number that get pairs of concurrent writes.
+	// number of other keys, which get pairs of concurrent writes (forks) and so have conflicts.
 	Plain, Forked int
 	// A writer makes a pair of concurrent writes every ForkEvery calls, and reads every ReadEvery
 	// calls.
 	ForkEvery, ReadEvery int
-	// Exits means that nodes may exit and lose their memory. They hand over the writes that they
-	// acknowledged, but may lose those that they only applied.
+	// Exits means that nodes may exit and lose their memory. An exiting node first passes the
+	// writes that it has acknowledged to a peer, but a write whose call failed may be lost.
 	Exits bool
 	// Node returns the running incarnation of a node.
 	Node func(name string) Store

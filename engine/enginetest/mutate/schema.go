@@ -85,9 +85,9 @@ func (s *schema) source(file string) (*source, error) {
 }
 
 // detour returns code that runs the mutant's body if the mutant is active. The body goes into a
-// function literal with the same parameters and results, so that redeclared names, labels and a
-// missing return mean the same as in the real function. The only error that this hides is an import
-// left unused by the mutant. The line directive names the mutant, for blamed.
+// function literal with the same parameters and results, so that it compiles exactly if the mutated
+// function would, except that unused imports go unnoticed. A line directive puts the mutant's
+// number into compiler errors, where the function blamed finds it.
 func (s *source) detour(number int, f *ast.FuncDecl, body string) string {
 	results, before, after := "", "", "; return"
 	if r := f.Type.Results; r != nil {

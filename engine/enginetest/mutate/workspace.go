@@ -118,7 +118,7 @@ func (v *variant) program(ctx context.Context, pkg string) (program, error) {
 	out := filepath.Join(v.dir, strconv.Itoa(len(v.programs))+".test")
 	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-overlay", overlay, compilerFlags, "-ldflags=-s -w", "-o", out, pkg)
 	cmd.Dir = v.workspace.root
-	// A compiler runs for seconds and needs under 400 MB, so collecting only wastes time.
+	// A compiler runs for seconds and needs under 400 MB, so garbage collection only wastes time.
 	cmd.Env = append(os.Environ(), "GOGC=off")
 	if output, err := cmd.CombinedOutput(); err != nil {
 		return program{}, fmt.Errorf("%s %w: %w\n%s", pkg, errBuild, err, output)

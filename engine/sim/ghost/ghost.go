@@ -3,6 +3,10 @@
 // seen. From that it derives which versions a node must hold, given the set of writes that it
 // knows. It follows the definition of causality directly and shares no logic with the clocks that
 // it checks.
+//
+// A delete is either visible, and leaves a tombstone that is a version like any other, or hidden,
+// and leaves nothing. The overview of package sim explains how a write becomes "lost" or "over"
+// when the cluster retires its actor.
 package ghost
 
 import (
@@ -33,8 +37,8 @@ type Event struct {
 	// Lost is set if the write's actor was finalized without it. Any node that had it has reissued
 	// it.
 	Lost bool
-	// Nameless is set for a lost write that a node could not reissue at once, because its key had
-	// left the dot log.
+	// Nameless is set for a lost write that a node has applied but cannot reissue, because the
+	// node's dot log no longer says which key it belongs to.
 	Nameless bool
 	// Over is set if the write's actor has been retired. Every node knows a successor, so none
 	// needs to know the write itself.
@@ -71,15 +75,16 @@ func (s *Story[K]) Add(e Event) *Event {
 	return &e
 }
 
-// End records that a node considers the write lost or over. A write that is declared lost after it
-// was over is nameless, since its holders have kept nothing to reissue it from.
+// End records that a node considers the write lost or over. A write that is declared lost when it
+// is already over becomes Nameless, since the nodes have kept nothing from which to reissue it.
 func (e *Event) End(isLost, isOver bool) {
 	e.Nameless = e.Nameless || e.Over && isLost && !e.Lost
 	e.Lost, e.Over = e.Lost || isLost, e.Over || isOver
 }
 
-// Lapse moves lost writes from Past to Lapsed in all events, if a node that knows the writes in
-// known still shows them. Their successors elsewhere no longer supersede them.
+// Lapse records that lost writes were not replaced after all. It applies to the writes in lost that
+// a node which knows the writes in known still shows. Each is moved from Past to Lapsed in every
+// event.
 func (s *Story[K]) Lapse(lost, known Set) {
 	for _, shown := range s.Shown(known) {
 		if !lost.Has(shown.Index) {
@@ -124,9 +129,10 @@ func (s *Story[K]) Bases(siblings []replica.Version) []*Event {
 	return s.Shown(common)
 }
 
-// CheckBase checks a base, if there is one: the clients of all siblings must have seen it, and no
-// successor of it. The second condition is waived if one of their nodes had a later hidden delete,
-// which leaves no trace of what it removed.
+// CheckBase checks that base, if it is known, is a nearest common ancestor of the siblings. The
+// clients of all siblings must have seen it, and there must be no later write that they had all
+// seen. The second condition is waived if one of their nodes had a later hidden delete, which
+// leaves no trace of what it removed.
 func (s *Story[K]) CheckBase(siblings []replica.Version, base *replica.Ancestor) error {
 	if base == nil || base.Dot.IsZero() && base.Lacks {
 		return nil
@@ -149,9 +155,10 @@ func (s *Story[K]) CheckBase(siblings []replica.Version, base *replica.Ancestor)
 	return fmt.Errorf("%v: siblings come from %s, not from %v", s.ID, Dots(s.Shown(common)), base.Dot)
 }
 
-// CheckOrigin checks a result of replica.Origin. A base is checked by CheckBase. If there is said
-// to be certainly none, no two siblings may share an ancestor. Nothing is checked if a writing node
-// had a hidden delete, because its client may have read elsewhere what that removed.
+// CheckOrigin checks a result of replica.Origin. If that is a base, CheckBase applies. If it says
+// that there never was a base, no two siblings may share an ancestor. Nothing is checked if a
+// sibling was written on a node that had a hidden delete, because the client may have read the
+// deleted version on another node.
 func (s *Story[K]) CheckOrigin(siblings []replica.Version, base *replica.Ancestor, isSure bool) error {
 	hadDelete := slices.ContainsFunc(siblings, func(v replica.Version) bool {
 		e, ok := s.byDot[v.Dot]
@@ -173,9 +180,9 @@ func (s *Story[K]) CheckOrigin(siblings []replica.Version, base *replica.Ancesto
 	return nil
 }
 
-// predecessors returns the writes that the clients of all siblings had seen, and those that any of
-// their nodes had. Of the lapsed writes it includes only base, which may be nil, since a node need
-// not remember them.
+// predecessors returns in common the writes that the clients of all siblings had seen, and in all
+// the writes that any of their nodes had. A node need not remember lapsed writes, so common leaves
+// them out, except for base, which may be nil.
 func (s *Story[K]) predecessors(siblings []replica.Version, base *Event) (common, all Set) {
 	for i, v := range siblings {
 		e, ok := s.byDot[v.Dot]
@@ -206,7 +213,8 @@ func (s *Story[K]) Settled() Set {
 	return out
 }
 
-// ReplacedBy returns the writes that were replaced by an event that satisfies these.
+// ReplacedBy returns the writes that were replaced by any event for which the function returns
+// true.
 func (s *Story[K]) ReplacedBy(these func(*Event) bool) (out Set) {
 	for _, e := range s.Events {
 		if these(e) {
@@ -216,10 +224,10 @@ func (s *Story[K]) ReplacedBy(these func(*Event) bool) (out Set) {
 	return out
 }
 
-// WithNameless adds to known the nameless deletes that have taken effect on a node, as shown by its
-// versions. Their effect spreads through full transfers although no mutation represents them. A
-// delete that has reached a node implies its predecessors; if the node does not know those,
-// something else must explain the missing version.
+// WithNameless returns known plus the Nameless hidden deletes that have evidently reached a node
+// with the given versions. Such a delete has no dot in any clock, but full transfers still spread
+// its effect. It counts as having reached the node if a version that it removed is missing there,
+// and the node knows all the writes that it replaced, apart from those that are lost or over.
 func (s *Story[K]) WithNameless(known Set, versions []replica.Version) Set {
 	for i, e := range s.Events {
 		isRemoved := func(old *Event) bool {
