@@ -14,25 +14,26 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// A drop removes only the tables that its author knew of.
+// A drop removes only the tables that its node knew of.
 //
 // Epochs count the drops of a name, starting from 1 in every cluster, and the highest epoch wins.
 // So a drop can meet a table that was created independently under the same name: on the other side
 // of a network split, or in a cluster that was rebuilt from a backup. That table has the lower
 // epoch, but must survive.
 //
-// Detection. A drop overwrites the creation records that its node has, so an unknown creation
-// remains as a sibling. A record can also remain because it was reissued under another actor (see
-// takeOverRecords). Therefore a creation is identified by its timestamp, which copies keep, and
-// a drop leaves a tombstone with the timestamp of each creation that it removed. These are siblings
-// under the table's own key, so that they cannot arrive later than the drop itself.
+// Detection. A drop overwrites the creation records that its node has, so a creation that it did
+// not know of remains as a sibling. But so does a known creation that some node has meanwhile
+// rewritten under another actor (see takeOverRecords). To tell the two apart, a creation is
+// identified by its timestamp, which rewriting preserves, and a drop leaves one tombstone with the
+// timestamp of each creation that it removed. The tombstones are siblings under the table's own
+// key, so they always arrive together with the drop.
 //
-// Migration. A node whose open table has a surviving creation moves the table to the winning epoch,
-// where it merges with whatever else is there, as independently created tables do. Epochs never
-// decrease, and nodes of earlier releases see an ordinary creation. An actor may have used the same
-// counters in both epochs, so the move renames all actors. Every node computes the same names, so
-// replicas that move at different times still merge exactly, and a node that moves late resurrects
-// nothing that was overwritten or deleted.
+// Migration. If the creation of one of its open tables has survived, a node moves that table to the
+// winning epoch. There it merges with any other table of that name, as independently created tables
+// always do. Epochs never decrease, and to nodes of earlier releases the move looks like an
+// ordinary creation. An actor may have used the same counters in both epochs, so the move renames
+// all actors. Every node computes the same names, so replicas that move at different times still
+// merge exactly, and a node that moves late resurrects nothing that was overwritten or deleted.
 
 // maxRemoved bounds the tombstones that a drop leaves for earlier records of the name.
 const maxRemoved = 32
@@ -74,8 +75,8 @@ func creationsIn(c record.Codec, versions []replica.Version) (out []creation) {
 	return out
 }
 
-// createRecord adds the record that decide returns beside the table's other records: overwriting
-// them would hide a creation whose table has not been moved yet.
+// createRecord adds the record that decide returns as a sibling of the table's other records.
+// Overwriting them could hide a surviving creation before its table has been moved.
 func (en *env) createRecord(name string, decide decision) (dot clock.Dot, events []Event, err error) {
 	key, id, now := catalogue.KeyTable+name, en.cfg.Actor.Bytes(), en.stamp()
 	events, err = en.changeCatalogue([]string{key}, func(r *replica.Replica) error {
@@ -90,9 +91,10 @@ func (en *env) createRecord(name string, decide decision) (dot clock.Dot, events
 	return dot, events, err
 }
 
-// carriedCreation returns the record for a table that this node created while it was standalone. If
-// the cluster has a table of that name, its options apply. Replayed keys still get a creation
-// record of their own, because a drop that knows only the cluster's table may be in flight.
+// carriedCreation returns the record to replay for a table that this node created while it was
+// standalone. If the cluster has a table of that name, the cluster's options apply. If there are
+// keys to replay, a new creation record is written even then, so that they survive a drop of the
+// cluster's table that may be in flight.
 func (en *env) carriedCreation(held []replica.Version, o TableOptions, hasKeys bool) ([]byte, error) {
 	if fact, _ := catalogue.TableOf(en.codec.Codec, held); fact.Live && hasKeys {
 		return en.codec.Encode(fact.Table), nil
@@ -192,9 +194,9 @@ func (s *store) survivorLocked(name string, versions []replica.Version) (_ survi
 	return survivor{}, false
 }
 
-// withHandlersLocked adds the table's handlers and shadow to t. It prefers the facts to the
-// records, because the facts do not yet include what arrived together with the drop, and the
-// dropped table's handlers may have the same epoch.
+// withHandlersLocked adds the table's handlers and shadow to t. It takes them from the facts where
+// it can, because those still show the state before the drop. The records may already include the
+// handlers of the dropped table, which can have the same epoch.
 func (s *store) withHandlersLocked(t survivor) survivor {
 	h, has := s.facts.Handlers[t.name]
 	if h.Active.TableEpoch > t.epoch {
@@ -275,13 +277,14 @@ func (c *Core) noteMoved() {
 	}
 }
 
-// tablesNotCoveredBy returns the names of the tables to which a retirement record must not be applied
-// yet: a member has them in a later epoch, and the record does not mention their epoch here.
+// tablesNotCoveredBy returns the names of the tables to which a retirement record must not be
+// applied yet. These are the tables that a peer has in a later epoch than this node, and for whose
+// local epoch the record has no entries.
 //
-// Retirement records travel ahead of the catalogue, so a returning node can get them before it learns
-// that a table has moved. A record that was written after the move has no entries for the old epoch.
-// Applying it would declare all of the actor's mutations there lost, and reissue values that the
-// others have overwritten or deleted since.
+// Retirement records travel ahead of the catalogue, so a returning node can get them before it
+// learns that a table has moved. A record that was written after the move has no entries for the
+// old epoch. Applying it would declare all of the actor's mutations there lost, and reissue values
+// that the others have overwritten or deleted since.
 func (rt *retirement) tablesNotCoveredBy(s catalogue.Retirement, ofPeers tableEpochs) (names map[string]bool) {
 	for name, epoch := range ofPeers {
 		t, err := rt.store.table(name)

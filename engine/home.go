@@ -188,8 +188,8 @@ func (h *home) serves(t *table, r *request) bool {
 	return isUp && !r.isCanceled && h.members.isConnected(r.Asker) && (!t.options.Local || r.Asker == h.cfg.Actor)
 }
 
-// isLate reports whether a request has waited so long that too little time is left for its
-// acknowledgements.
+// isLate reports whether a request has waited so long that too little time is left to get its write
+// acknowledged.
 func (h *home) isLate(r *request) bool {
 	return h.now.Sub(r.arrived) > max(h.cfg.AckTimeout/2, 2*handoffTimeout)
 }
@@ -214,8 +214,8 @@ func (h *home) decide(t *table, r *request) {
 	}
 }
 
-// write applies a request. It must not wait for backlog room, since the step itself drains the
-// backlog.
+// write applies a request. Unlike a client's write, it must not block while the backlog of unsent
+// mutations is full, because it runs in the step, which is what drains the backlog.
 func (h *home) write(t *table, r *request, a *answer) (err error) {
 	if r.writes() {
 		if err := h.admitWrites(t, r.ws, r.Level); err != nil {
@@ -225,7 +225,8 @@ func (h *home) write(t *table, r *request, a *answer) (err error) {
 	if r.TTL > 0 {
 		r.ws[0].Ends = h.expiryAfter(r.TTL)
 	}
-	// A new version even for an equal value, or the next writer's condition would also pass.
+	// A conditional write creates a new version even if the value is unchanged. Otherwise a second
+	// write with the same condition would succeed too.
 	r.ws[0].Anew = r.ws[0].If != nil
 	parts, isCounter := t.partitionsOf(r.ws), r.Kind == opIncr && h.store.isCounter(t)
 	updateAll(parts, func() {
@@ -309,7 +310,8 @@ func (m *membership) homeOf(t *table, key string) clock.Actor {
 
 func (m *membership) mayBeHome() bool { return m.boot.ready && m.leaving == nil }
 
-// homesView returns a value that changes whenever keys may have, or may have had, other homes.
+// homesView returns a hash of everything that the choice of homes depends on. It also changes if a
+// member has left and come back, since its keys had other homes meanwhile.
 func (m *membership) homesView() uint64 {
 	view := m.generation
 	add := func(facts ...bool) {

@@ -35,8 +35,8 @@ func (e *Engine) writeAtHome(ctx context.Context, t *table, ws []replica.Write, 
 	return e.outcome(ctx, t, r)
 }
 
-// unknownOutcome is the result of writes that no home has answered. With ErrNotAcknowledged,
-// callers expect an element for each key.
+// unknownOutcome is the result of writes that no home has answered. If err is ErrNotAcknowledged,
+// the result has an empty element for each key, because callers index it.
 func unknownOutcome(keys int, err error) Written {
 	if !errors.Is(err, ErrNotAcknowledged) {
 		return Written{}
@@ -139,7 +139,8 @@ type forwardedCall struct {
 	sent  func(Ticket)
 	acked func(nodes int, err error)
 
-	// done and errs hold the outcome of each write. nodes is the lowest number of acks of any.
+	// done and errs hold the outcome of each write. nodes is the smallest number of nodes that have
+	// acknowledged any of the writes.
 	done  []replica.Written
 	errs  []error
 	nodes int
@@ -187,8 +188,8 @@ func (call *forwardedCall) apply(c *Core) {
 	c.forwarder.route(all, nil)
 }
 
-// apply implements Input. It prevents undecided writes as far as this node can, since they would
-// overwrite whatever the client writes next.
+// apply implements Input. It stops the call's undecided writes as far as this node can. If they
+// were applied later, they could overwrite what the client writes next.
 func (g cancelCall) apply(c *Core) {
 	e := g.call
 	if e.Kind == opAcquireLease {
@@ -241,10 +242,11 @@ func (fw *forwarder) route(was *forwardedRequest, named []clock.Actor) {
 	}
 }
 
-// redirect picks the target for a request whose receiver named another home. The new target may
-// redirect it again: if it had to decide, there would be two homes whenever two members become
-// ready in quick succession. Only if this node cannot reach the named home does the previous
-// receiver decide in its place.
+// redirect picks the next target for a request whose receiver has named another node as the home.
+// Normally that is the named node, which may redirect the request again. Forcing it to decide would
+// give a key two homes whenever two members become ready in quick succession. If this node cannot
+// reach the named node, the request goes back to the previous receiver with isFinal set, which
+// makes that one decide it.
 func (fw *forwarder) redirect(was *forwardedRequest, named clock.Actor) (home clock.Actor, isFinal bool) {
 	if fw.canForwardTo(named) {
 		return named, false
@@ -252,8 +254,8 @@ func (fw *forwarder) redirect(was *forwardedRequest, named clock.Actor) (home cl
 	return was.home, true
 }
 
-// canForwardTo reports whether a request can be redirected to a, which may not have announced yet
-// that it is ready or no longer standalone.
+// canForwardTo reports whether a request can be redirected to the member a. It does not require a
+// to be ready, because the hello that says so may still be on its way.
 func (fw *forwarder) canForwardTo(a clock.Actor) bool {
 	if p := fw.members.peers[a]; p != nil {
 		return p.isResponsive() && fw.members.boot.awaits(p)

@@ -20,17 +20,18 @@ const (
 	handoffRetention = time.Minute
 )
 
-// handoffReads reads a key from all peers before its home decides it for the first time after a
-// membership change. A peer answers only once it knows of the new home, so the answer includes
-// everything that it has decided, and it decides nothing later.
+// handoffReads transfers keys to their new home. Before a home first decides a key after a
+// membership change, it reads that key from all peers, one of which was the previous home. A peer
+// answers only once it knows of the new home. So its answer includes everything that it has decided
+// about the key, and it decides nothing afterwards.
 type handoffReads struct {
 	piggyback
 
 	home       *home
 	heartbeats *heartbeats
 
-	// round is incremented with each change of view. known holds the hashes of the keys read in
-	// this round.
+	// view is the last value of homesView, and round is incremented whenever that changes. known
+	// holds the hashes of the keys that have been read in this round.
 	round, view uint64
 	known       map[uint64]struct{}
 	until       time.Time
@@ -100,8 +101,8 @@ func (hr *handoffReads) isCurrent(t *table, r *request, isHome bool) bool {
 	})
 }
 
-// wasPaused reports whether this process was paused long enough for the others to have replaced it
-// as home unnoticed.
+// wasPaused reports whether this process has just been paused for so long that the others may have
+// chosen another home meanwhile.
 func (hr *handoffReads) wasPaused() bool { return hr.now.Sub(hr.lastTick) >= hr.cfg.SuspectAfter/2 }
 
 // newRound discards all completed reads, and makes those in progress stale.

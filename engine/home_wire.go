@@ -23,8 +23,9 @@ const (
 	opWrite opKind = iota
 	// opIncr adds to the number at a key.
 	opIncr
-	// opAcquireLease makes other requests for a key wait until one names the lease. opReleaseLease
-	// names it without writing.
+	// opAcquireLease takes the lease on a key, which makes other requests for it wait. The lease
+	// ends with the request whose Lease field refers to it: a write, or opReleaseLease, which
+	// writes nothing.
 	opAcquireLease
 	opReleaseLease
 )
@@ -38,8 +39,8 @@ type operation struct {
 	Level AckLevel
 	// Lease is the number of the request that acquired the lease that this one releases, or 0.
 	Lease uint64
-	// By is the increment. SetsExpiry gives an existing key without an expiry time that of the
-	// write.
+	// By is the increment. If SetsExpiry is set, an existing key that has no expiry time gets the
+	// write's.
 	By         int64
 	SetsExpiry bool
 	// TTL is the time to live of the only value. If it is 0, the write carries its own expiry time,
@@ -320,7 +321,8 @@ type piggyback struct {
 	audit      *audit
 }
 
-// pack returns the objects of those keys of which a member may lack something.
+// pack encodes the local versions of the keys for the member to. It omits the keys of which that
+// member is known to have everything.
 func (pb piggyback) pack(table string, epoch uint64, keys []string, to clock.Actor) (out []mutationGroup) {
 	t, err := pb.store.tableAt(table, epoch)
 	if err != nil || t.options.Local {

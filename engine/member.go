@@ -55,8 +55,8 @@ type membership struct {
 
 	peers  map[clock.Actor]*peer
 	sorted []*peer // by name, then actor
-	// replaced maps an incarnation to the newer one of the same name. It is ignored while the newer
-	// one is connected.
+	// replaced maps an incarnation to the newer one of the same name. Hellos from the old one are
+	// ignored while the newer one is connected.
 	replaced map[clock.Actor]clock.Actor
 	// foreign holds the nodes whose hello was refused, so that each is reported once.
 	foreign map[clock.Actor]struct{}
@@ -79,17 +79,17 @@ type peer struct {
 	standaloneSince time.Time     // zero unless its hellos say that it is standalone
 	sequence        uint64        // of the last mutation frame received
 	nextSync        time.Time
-	// knownRetirements is the last of the peer's retirement digests whose records this node is
-	// known to have. askedRetirements is when this node last asked for its records, and
-	// hasReportedRetirements is set once it has answered.
+	// knownRetirements is the peer's latest digest of its retirement records for which this node is
+	// known to have all the records. askedRetirements is when this node last asked the peer for
+	// them, and hasReportedRetirements is set once the peer has answered.
 	knownRetirements       uint64
 	askedRetirements       time.Time
 	hasReportedRetirements bool
 	window                 window
 	reachability           reachability
-	// chunks is the window of repair chunks that the peer has not confirmed with a further pull.
-	// answered is the send time of the latest pull that it answered. arriving is when part of a
-	// still incomplete mutation frame last arrived from it.
+	// chunks limits the repair chunks in flight to the peer, which confirms each by pulling the
+	// next. answered is when the latest of this node's pulls that the peer has answered was sent.
+	// arriving is when the peer last delivered a part of a mutation frame that is still incomplete.
 	chunks             window
 	answered, arriving time.Time
 }
@@ -115,8 +115,9 @@ func (m *membership) hear(e Heard) {
 	}
 }
 
-// isArriving reports whether everything that ours lacks of theirs is already in transit from its
-// authors, so that repair need not fetch it.
+// isArriving reports whether the mutations that are in the clock theirs, but not in ours, are
+// probably on their way, so that repair need not fetch them. That is so if each was written by a
+// peer other than from, and a large frame from that peer is being received.
 func (m *membership) isArriving(from clock.Actor, ours, theirs clock.Clock) bool {
 	for author := range theirs.Missing(ours) {
 		if p, connected := m.peers[author]; !connected || author == from || m.now.Sub(p.arriving) > m.cfg.SuspectAfter {
@@ -396,9 +397,10 @@ func (p *peer) noteStandalone(now time.Time) {
 
 func (p *peer) isStandalone() bool { return !p.standaloneSince.IsZero() }
 
-// receiveFenced tells an incarnation that it has been fenced here, and learns whether this one has
-// been fenced there. Both happen when the two sides of a network split have forgotten each other
-// and each has retired the other's actors.
+// receiveFenced handles a frame from an incarnation that this node has fenced, that is, stopped
+// accepting data from in order to retire it. It tells the sender so, and restarts if the sender
+// says the same of this node. Both happen when the two sides of a network split have forgotten each
+// other and each has retired the other's actors.
 func (m *membership) receiveFenced(kind frameKind, from clock.Actor, body []byte) {
 	switch kind { //nolint:exhaustive // nothing else is heard of it
 	case frameHello:

@@ -47,7 +47,8 @@ type boot struct {
 	hasReplicas bool
 	donor       clock.Actor
 	// retirementsKnownUntil is the time of the latest retirement that this node's data reflects. It
-	// is set from the carried state, and advanced when it is compared with a retirement horizon.
+	// starts with the value in the carried state. Comparing it with a peer's retirement horizon
+	// shows whether the data is too old to keep (retire_lag.go).
 	retirementsKnownUntil uint64
 	// pulled records the peer from which each partition was completed.
 	pulled       map[*partition]clock.Actor
@@ -122,7 +123,9 @@ func (b *boot) advance() {
 // complete makes the node ready once it has everything from its donor.
 func (b *boot) complete(donor *peer) {
 	if b.retirement.retireDeferred(donor.actor); len(b.retirement.deferred) == 0 {
-		b.futileRestarts = 0 // otherwise the donor lagged too, which first-release hellos do not reveal
+		// Otherwise the donor had missed retirements too, which a hello of the first release does
+		// not reveal.
+		b.futileRestarts = 0
 	}
 	b.becomeReady("repaired from " + donor.hello.Name)
 }
@@ -166,8 +169,8 @@ func (b *boot) expectsPeers() bool {
 	return b.cfg.ExpectPeers || b.hadPeers || others > 0
 }
 
-// chooseDonor keeps the current donor if it is still ready. Otherwise it picks the candidate with
-// the least retirement lag, and of those the first by name.
+// chooseDonor keeps the current donor if it is still ready. Otherwise it picks the candidate that
+// has missed the fewest retirements, and of those the first by name.
 func (b *boot) chooseDonor() *peer {
 	if p, ok := b.members.peers[b.donor]; ok && p.hello.Ready && !p.hello.Leaving {
 		return p
@@ -356,8 +359,8 @@ func (b *boot) pulledFrom(p *partition) bool {
 }
 
 // forceFullSync makes a node that has kept its replicas pull everything in full, because its clocks
-// no longer show what it lacks. It also forgets the clocks that members reported earlier, which may
-// name actors that they have retired since (see namedBy).
+// no longer show what it lacks. It also forgets the clocks that members have reported, since those
+// may still contain actors that have been retired since (see namedBy).
 func (b *boot) forceFullSync() {
 	if !b.hasReplicas {
 		return

@@ -42,8 +42,8 @@ type beatFrame struct {
 	Ask      bool     // requests a full hello from the receiver
 }
 
-// greetNewPeers sends the hello that new peers are due, before the tick sends them anything else.
-// They drop frames from nodes that they do not know.
+// greetNewPeers sends a pending hello early if the peers have changed. A new peer must get it
+// before any other frame of this tick, because it drops frames from nodes that it does not know.
 func (hb *heartbeats) greetNewPeers() {
 	if hb.generation != hb.members.generation && !hb.now.Before(hb.nextHello) {
 		hb.sendHeartbeat()
@@ -132,7 +132,7 @@ func (hb *heartbeats) noteSequence(p *peer, sequence uint64) {
 	}
 }
 
-// lag returns the sender's lag.
+// lag returns which retirements the sender has missed and not yet applied.
 func (h helloFrame) lag() lag {
 	for _, d := range h.Tables {
 		if d.Table == lagDigest {
@@ -155,7 +155,8 @@ func (h helloFrame) diskState() diskState {
 	return diskState(h.Tables[len(h.Tables)-1].Clocks) & diskStates
 }
 
-// horizon returns the digests in which a hello announces the horizon.
+// horizon returns the pseudo-tables that carry the sender's retirement horizon, the time before
+// which it has deleted retirement records.
 func (h helloFrame) horizon() (horizon []tableDigest) {
 	for _, d := range h.Tables {
 		if d.Table == horizonDigest {

@@ -92,10 +92,10 @@ func (m *membership) isListed(name string, a clock.Actor) bool {
 	return m.store.facts.Members[name].Actor == a
 }
 
-// noteForgotten drops the state of members that the catalogue no longer lists. If this node was
-// itself forgotten while it was down, or the record of an earlier incarnation has won, it registers
-// again. No data is lost: mutations that the others have collected meanwhile are not in their logs,
-// so repair falls back to a full transfer.
+// noteForgotten drops the state of members that the catalogue no longer lists. It registers this
+// node again if the catalogue does not list its current incarnation, as when it was forgotten while
+// it was down. Such a node misses no data: if the others have removed mutations from their logs
+// meanwhile, repair falls back to a full transfer.
 func (m *membership) noteForgotten() {
 	m.store.mu.RLock()
 	current := map[clock.Actor]struct{}{}

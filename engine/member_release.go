@@ -32,9 +32,10 @@ const (
 )
 
 // releaseDigest is the pseudo-table under which a hello announces its sender's release. It is the
-// last digest. Epoch holds the release, and Clocks holds flags. Sum holds the incarnation's start
-// time by its current wall clock (before the fourth release, to the minute), so hellos stay
-// identical unless the clock is set.
+// last digest, and its fields are reused: Epoch holds the release, Clocks holds flags, and Sum
+// holds the incarnation's start time by its wall clock (rounded to a minute before the fourth
+// release). Receivers add the uptime to get the sender's clock. Unlike the current time, the start
+// time does not change with every hello.
 const releaseDigest = "/release"
 
 // refusedFrame tells a node that it cannot join, and why.
@@ -78,8 +79,8 @@ func (m *membership) noteReleases() {
 }
 
 // leastRelease returns the lowest release of any member: from the hellos of peers, and from the
-// catalogue for the others. A peer that uses the name of a listed incarnation does not speak for
-// it, since the peer may yet be refused.
+// catalogue for the others. If a peer has the name of a listed member but another incarnation, both
+// count, since the peer may yet be refused.
 func (m *membership) leastRelease() Release {
 	least := m.cfg.Release
 	for _, p := range m.sorted {
@@ -110,9 +111,9 @@ func (m *membership) registerRelease() {
 	m.reportWritten(events, err)
 }
 
-// dropReleases deletes the release and disk records of forgotten members. It waits until all others
-// know that they were forgotten, because a node that still lists a member without these records
-// assumes the first release for it.
+// dropReleases deletes the release and disk records of forgotten members. It waits until every
+// remaining member has learned that they were forgotten. A node that still listed one of them, and
+// found no release record, would assume the first release.
 func (m *membership) dropReleases() {
 	m.store.mu.RLock()
 	var gone []string
@@ -135,19 +136,22 @@ func (m *membership) dropReleases() {
 	m.deleteRecords(gone)
 }
 
-// isTooOld reports whether a joining node lacks a release that all members support and may be
-// using. Two kinds of node are admitted anyway, and the cluster falls back to their release: a
-// ready one, which has its own cluster or is a member that this node has just found, and one that
-// has restarted in place, which was a member before. A standalone node refuses nobody, since it may
-// be the one that has to join.
+// isTooOld reports whether a joining node must be refused, because it lacks a release that all
+// members support and may be using. There are exceptions, in which the cluster falls back to the
+// older release:
+//
+//   - The other node is ready. It has its own cluster, or is a member that this node has just
+//     found.
+//   - The other node has restarted in place, and so was a member before.
+//   - This node is standalone, and so may be the one that has to join.
 func (m *membership) isTooOld(h helloFrame) bool {
 	return m.boot.ready && !m.boot.standalone && !h.Ready && h.Restarts == 0 && m.store.understands(h.release()+1)
 }
 
 // refuseOld tells a node that it is too old, which stops it. Left running alone, it would accept
-// writes that no other node gets. The first release has no frame for this, so it is sent a hello
-// with the reason in the cluster name, which it logs, and then a bye that says that its name is
-// taken, which stops it.
+// writes that no other node gets. The first release has no frame for this, so such a node gets two
+// others. One is a hello with the reason in place of the cluster name, which it logs. The other is
+// a bye that claims that its name is taken, which stops it.
 func (m *membership) refuseOld(from clock.Actor, h helloFrame) error {
 	reason := fmt.Sprintf("all members of %s understand release %d, and this node release %d: upgrade it", m.cfg.Cluster, m.store.release.Load(), h.release())
 	if h.release() > FirstRelease {

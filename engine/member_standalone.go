@@ -98,9 +98,9 @@ func (b *boot) joinRank() joinRank {
 	return s
 }
 
-// awaits reports whether a write at level AckAll waits for p. No data passes between a standalone
-// node and others. A newly found one gets a grace period, since it may no longer be standalone, or
-// be about to join.
+// awaits reports whether a write at level AckAll waits for p. Normally it does not if either node
+// is standalone, since no data passes between them. But it does wait for a standalone peer that was
+// found within standaloneGrace, which may be about to join, or have joined already.
 func (b *boot) awaits(p *peer) bool {
 	return !b.standalone && (!p.isStandalone() || b.now.Sub(p.standaloneSince) < standaloneGrace)
 }
@@ -140,7 +140,8 @@ func (b *boot) probeOutrankingPeers() {
 	}
 }
 
-// onOutranked handles that answer: it restarts this node so that it joins the peer.
+// onOutranked handles the answer to probeOutrankingPeers: it restarts this node so that it joins
+// the peer.
 func (b *boot) onOutranked(by *peer) {
 	if b.ready && b.isDonor(by) && b.mayRestartToRejoin() {
 		b.restartToRejoin("found " + by.hello.Name + ": this node will sync from the other members before it serves again, and then replay the writes that it accepted while standalone")

@@ -36,7 +36,8 @@ type clusterClock struct {
 	last  atomic.Pointer[clockReading]
 }
 
-// peerClock is a member's wall clock, which showed began (in milliseconds) at local time since.
+// peerClock is a member's wall clock. It showed began, in Unix milliseconds, at the local time
+// since. at is when the member's last hello arrived.
 type peerClock struct {
 	began     int64
 	since, at time.Time
@@ -94,8 +95,8 @@ func (c *clusterClock) update(v *clusterView, now, wall time.Time) {
 	c.last.Store(&clockReading{time: all, at: wall, isReliable: n >= minReliableClocks})
 }
 
-// agreed returns a time that has also been reached by the median of the connected members' clocks.
-// ok is false unless they are a majority of the known members.
+// agreed returns the cluster time or, if that is earlier, the median of the connected members'
+// clocks. ok is false unless those members are a majority of the known ones.
 func (c *clusterClock) agreed(v *clusterView, now, wall time.Time) (at replica.Instant, ok bool) {
 	connected, n := c.median(v, now, wall, v.isConnected)
 	return replica.InstantOf(min(connected, c.last.Load().time)), n >= quorum(len(v.known))

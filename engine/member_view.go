@@ -19,14 +19,14 @@ type clusterView struct {
 	known []catalogue.Member
 	// releases holds the release of each known member, by name.
 	releases map[string]Release
-	// hasDisk is set if this node persists tables. disks says the same of the known
-	// members.
+	// hasDisk is set if this node persists tables. hasDiskByActor says the same of each known
+	// member.
 	hasDisk        bool
 	hasDiskByActor map[clock.Actor]bool
 	// diskState is the state of this node's disk.
 	diskState diskState
-	// upgradesBuiltins is set if this node is the one to activate its release's built-in handlers,
-	// which all members support by now.
+	// upgradesBuiltins is set if all members support this node's release, and this is the node that
+	// must then activate the built-in handlers of that release.
 	upgradesBuiltins bool
 }
 
@@ -127,7 +127,8 @@ func (v *clusterView) membersWithDisks() []catalogue.Member {
 	return slices.DeleteFunc(slices.Clone(v.known), func(m catalogue.Member) bool { return !v.hasDiskByActor[m.Actor] })
 }
 
-// reachableOnDisk is reachable for a table on disk.
+// reachableOnDisk returns an error if too few members with a disk are connected to acknowledge a
+// write to a table on disk at the given level.
 func (v *clusterView) reachableOnDisk(t *table, level AckLevel) error {
 	have := 0
 	if v.hasDisk {

@@ -227,9 +227,9 @@ func (r *repairs) onClocks(from clock.Actor, f clocksFrame) error {
 	return r.catchUps.onClocks(from, f)
 }
 
-// askClocks forces a member to send its full clocks, by probing with hashes that cannot match. An
-// answer that its clock was equal is useless once the local clock has advanced, and under load it
-// always has.
+// askClocks forces a member to send its full clocks, by probing with hashes that cannot match.
+// Otherwise it might answer only that its clock equals the probed one. That says nothing once the
+// local clock has advanced, which under load it always has.
 func (r *repairs) askClocks(member clock.Actor, f probeFrame) {
 	for i, hash := range f.Hashes {
 		f.Hashes[i] = ^hash
@@ -273,9 +273,9 @@ const (
 	// fastSyncInterval.
 	fastSyncPeriod   = 2 * time.Second
 	fastSyncInterval = 2 * TickInterval
-	// lossBurstGap is the quiet time that ends a burst of losses. It is also how long into a burst
-	// transfers are restarted, so that a flapping route cannot starve slow transfers on other
-	// routes.
+	// lossBurstGap is the quiet time that ends a burst of losses. onLoss restarts transfers only
+	// during the first lossBurstGap of a burst, so that one flapping route cannot keep restarting
+	// slow transfers on other routes.
 	lossBurstGap = 10 * time.Second
 )
 

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// questionBytes bounds the size of the question in one pull.
+	// questionBytes bounds the size of the replica.Question that one pull carries.
 	questionBytes = 32 << 10
 	// transferTimeout is how long a transfer may make no progress before it is abandoned.
 	transferTimeout = 5 * time.Second
@@ -138,8 +138,8 @@ func (r *repairs) sendFinalAck(t *transfer) {
 }
 
 // extendTransfers gives the transfers from a peer more time, because it is alive and the link may
-// be slow. Pulls are answered in order, so one that much later ones have overtaken is lost, and is
-// not extended.
+// be slow. It skips a transfer if the peer has already answered a much later pull: pulls are
+// answered in order, so this one must have been lost.
 func (r *repairs) extendTransfers(from clock.Actor) {
 	for _, t := range r.incoming {
 		if t.peer == from && r.now.Sub(t.asked) < maxTransferIdle && r.members.peers[from].answered.Sub(t.asked) < transferTimeout {

@@ -24,19 +24,19 @@ import (
 // write of the actor's retirement record to the catalogue.
 //
 //   - Finalize. The members agree on which of its mutations exist: all must report the same clock
-//     entries, with no transfer in progress. A member that agrees fences the actor, and accepts no
-//     more frames from it. The record lists the accepted mutations, and every replica closes its
-//     entry over the gaps. Anything else that the actor wrote is lost.
+//     entries, with no transfer in progress. A member that agrees fences the actor: it accepts no
+//     more frames from it. The record lists the accepted mutations, and every replica fills the
+//     gaps in its clock entry for the actor. Any other mutation of the actor is called lost.
 //   - Retire. When no member has a version that the actor wrote, the record is marked as retired,
-//     and the actor is removed from all clocks. A live member first takes over the actor's
-//     catalogue records, which would otherwise keep it alive.
+//     and the actor is removed from all clocks. Catalogue records may never be overwritten, so a
+//     live member first rewrites those of the dead actor under its own.
 //
-// A member that was forgotten takes no part, and may return later. It may have lost mutations,
-// which it reissues under its own actor, or versions that all others have replaced. Therefore every
-// frame with data carries a digest of the sender's retirement records, and a node accepts data only
-// once it has applied those records (retire_apply.go). A node that has missed a retirement must
-// sync in full before it removes the actor, and one that was down longer than records are kept must
-// discard its data (retire_lag.go).
+// A member that was forgotten takes no part, and may return later. It may hold mutations that have
+// been declared lost, and must then reissue them: write them again under its own actor. It may also
+// hold versions that all others have replaced. Therefore every frame with data carries a digest of
+// the sender's retirement records, and a node accepts data only once it has applied those records
+// (retire_apply.go). A node that has missed a retirement must sync in full before it removes the
+// actor, and one that was down longer than records are kept must discard its data (retire_lag.go).
 //
 // Two sides of a network split that have forgotten each other can finalize the same actor
 // differently. Only the mutations in both records are then accepted, and the rest are reissued.
@@ -90,8 +90,8 @@ type retirement struct {
 	recorded map[clock.Actor]struct{}
 	// retired holds the actors that were removed from the local clocks.
 	retired map[clock.Actor]struct{}
-	// finalizedBy notes, for retired actors that are not yet removed here, which record was last
-	// applied to their entries.
+	// finalizedBy notes which record has been applied for each actor that the cluster has retired
+	// but this node has not removed yet, so that it is not applied again.
 	finalizedBy map[clock.Actor]finalizeState
 	// digest is the hash of the records, which frames with data carry.
 	digest uint64
@@ -157,8 +157,9 @@ func (rt *retirement) startRound() {
 	rt.concludeRound()
 }
 
-// rewriteLostReports writes to the catalogue those reported records whose own mutations are lost.
-// Otherwise what this node has done because of them would happen nowhere else.
+// rewriteLostReports writes a retirement record to the catalogue if a peer has reported it, but the
+// catalogue mutation that stored it is lost. This node has already acted on the record, and the
+// other nodes might otherwise never do the same.
 func (rt *retirement) rewriteLostReports() {
 	if !rt.boot.ready {
 		return
@@ -256,7 +257,9 @@ func (rt *retirement) agrees(q retireProposal) bool {
 		return false
 	}
 	if rt.store.hasDisk() && rt.store.dirtySet.Load().nextBackfill() != nil {
-		return false // during a backfill, a restart would lose what it agrees to have
+		// Some data has not been written to disk yet, so a restart would lose mutations that the
+		// node had agreed that it has.
+		return false
 	}
 	if q.Retire {
 		return rt.isRetirable(q.Actor)
@@ -342,10 +345,10 @@ func (rt *retirement) writeRetirement(rec catalogue.Retirement) {
 	rt.reportWritten(events, err)
 }
 
-// If all members lose what they had only in memory, nobody may have all the mutations that a record
-// accepts. They would wait for these forever, and the actor would never be retired. So the finalize
-// phase runs again, and if all members report the same, smaller entries, the record is narrowed to
-// them.
+// Narrowing a record. A mutation that a record accepts can still disappear, if it was only in
+// memory and all members lose that. They would wait for it forever, and the actor would never be
+// retired. So the finalize phase runs again, and if all members report the same, smaller entries,
+// the record is narrowed to them.
 
 // lacksAccepted reports whether this node lacks mutations that the record accepts.
 func (rt *retirement) lacksAccepted(rec catalogue.Retirement) bool {

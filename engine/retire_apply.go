@@ -30,13 +30,14 @@ type retirementsFrame struct {
 // retirementsRetry is the time before a member is asked for its records again.
 const retirementsRetry = 200 * time.Millisecond
 
-// retirementsSettleTime is how long after an exchange of records the members may still differ in
-// versions that lost mutations had removed.
+// retirementsSettleTime is how long members may still hold different versions after they have
+// exchanged records, until the lost mutations have been reissued and have spread.
 const retirementsSettleTime = 30 * time.Second
 
-// knowsRetirementsOf reports whether this node has all records behind a member's digest, so that
-// the member's data means the same here. Otherwise it requests them. The member's clocks might
-// claim mutations that only this node has, and that it must reissue first.
+// knowsRetirementsOf reports whether this node has all the retirement records that a member's
+// digest stands for, and requests them if not. Until then it must not take the member's data.
+// Finalizing fills the gaps in a clock, so the member's clocks may claim lost mutations that only
+// this node has. This node would take them to be overwritten instead of reissuing them.
 func (rt *retirement) knowsRetirementsOf(member clock.Actor, digest uint64) bool {
 	p, ok := rt.members.peers[member]
 	switch {
@@ -44,7 +45,8 @@ func (rt *retirement) knowsRetirementsOf(member clock.Actor, digest uint64) bool
 		return false
 	case digest == 0 || digest == p.knownRetirements:
 		return true
-	// Otherwise both may have finalized the same actors differently.
+	// Equal digests alone are not enough. They cover only the actors, which the two nodes may have
+	// finalized differently.
 	case digest == rt.digest && (p.knownRetirements != 0 || rt.hasSameCatalogue(p)):
 		p.knownRetirements = digest
 		return true
@@ -54,9 +56,8 @@ func (rt *retirement) knowsRetirementsOf(member clock.Actor, digest uint64) bool
 	return false
 }
 
-// hasReportFrom reports whether a member has reported its records, and requests them if not. It may
-// have finalized an actor without mutations that this node has, which its clock then claims
-// nevertheless.
+// hasReportFrom reports whether a member has reported its records, and requests them if not. Until
+// then its clocks cannot be trusted; see knowsRetirementsOf.
 func (rt *retirement) hasReportFrom(member clock.Actor) bool {
 	p, ok := rt.members.peers[member]
 	if !ok || p.hasReportedRetirements {
@@ -83,9 +84,10 @@ func (rt *retirement) askRetirements(p *peer) {
 // askRetirementsFrame requests the receiver's retirement records.
 type askRetirementsFrame struct{}
 
-// onAskRetirements reports this node's records, and asks for the requester's in return. That member
-// may have records that this node lacks, and cannot take some data until this node has applied them
-// and reissued it. A standalone node answers with no records, since its own concern nobody else.
+// onAskRetirements reports this node's records, and asks for the requester's in return. The
+// requester may have declared mutations lost that this node has, and can get them only once this
+// node has applied its records and reissued them. A standalone node answers with no records, since
+// its own concern nobody else.
 func (rt *retirement) onAskRetirements(from clock.Actor, _ askRetirementsFrame) error {
 	var records []catalogue.ReportedRetirement
 	if !rt.boot.standalone {
@@ -228,9 +230,10 @@ func (rt *retirement) finalize(s catalogue.Retirement, ofPeers tableEpochs) {
 	}
 }
 
-// retire removes a retired actor. A node that missed the agreement may lack its mutations, or those
-// that replaced its values. It then defers the removal until it has synced in full from a ready
-// member that has removed the actor. Until there is one, it serves what it has.
+// retire removes a retired actor from the clocks. A node that was absent when the others agreed may
+// lack some of the actor's mutations, or still hold versions that they have replaced. It then
+// defers the removal until it has synced in full from a ready member that has removed the actor.
+// Until there is such a member, it serves what it has.
 func (rt *retirement) retire(s catalogue.Retirement, ofPeers tableEpochs) {
 	if _, done := rt.retired[s.Actor]; done {
 		return
@@ -389,15 +392,15 @@ func (s *store) isOutdatedLocked(t catalogue.ReportedRetirement) bool {
 	})
 }
 
-// isLostLocked reports whether a mutation of the catalogue is lost. That of a retired actor may be
-// one that no member here ever had.
+// isLostLocked reports whether a mutation of the catalogue is lost. It is checked even for a
+// retired actor, because no member here may ever have had the mutation.
 func (s *store) isLostLocked(d clock.Dot) bool {
 	rec, isRecorded := s.facts.Seal(d.Actor)
 	return isRecorded && !rec.Of(s.catalogue.id).Has(d.Counter)
 }
 
-// lostReports returns the reported records whose own mutations are lost, so that replication will
-// never bring them into the catalogue.
+// lostReports returns the records that peers have reported, but that replication will never bring
+// into the catalogue, because the mutation that stored them is lost.
 func (s *store) lostReports() (lost []catalogue.Retirement) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -19,10 +19,11 @@ import (
 // Retirement lag.
 //
 // A member that was down may have versions of retired actors that all others have replaced. It
-// syncs in full from a member that has removed those actors, and then removes them too. A member
-// that has missed the same retirements is no help, and if the others are permanently gone, its
-// versions may be the last ones. So every hello announces its sender's lag, and a node removes only
-// the actors that its donor has removed.
+// syncs in full from a member that has removed those actors, and then removes them too. Syncing
+// from a member that has missed the same retirements does not help. Nor can it simply drop the
+// versions: if the other members are permanently gone, they may be the last ones of their keys. So
+// every hello announces its sender's lag, the retirements that it has yet to apply, and a node
+// removes only the actors that its donor has removed.
 
 // lagDigest is the pseudo-table under which a hello announces the lag.
 const lagDigest = "/behind"
@@ -158,8 +159,9 @@ func (rt *retirement) advanceHorizon(at uint64) {
 	rt.reportWritten(events, err)
 }
 
-// withHorizon adds the horizon to the digests of a hello: once for each secret that the cluster had
-// at that time, with the secret's hash.
+// withHorizon adds the horizon to the digests of a hello. The hash of the cluster's secret
+// identifies the cluster to which it applies. If clusters have merged, there are several secrets,
+// and the horizon is added once for each that existed at its time.
 func (b *boot) withHorizon(digests []tableDigest) []tableDigest {
 	b.store.mu.RLock()
 	defer b.store.mu.RUnlock()
@@ -196,10 +198,12 @@ func originsOf(secrets [][]byte) (origins []uint64) {
 	return origins
 }
 
-// isTooStale reports whether this node's data is older than a member's horizon. The horizon of an
-// unrelated cluster, such as the one from whose backup this one was restored, does not apply. The
-// node then adopts that horizon as its own age, because it is about to reach its catalogue (see
-// horizonPassedDuringSync).
+// isTooStale reports whether this node's data is older than a member's horizon.
+//
+// The horizon of an unrelated cluster does not apply, as when this node's cluster was restored from
+// the other's backup. But it will soon be replicated into this node's catalogue, where
+// horizonPassedDuringSync would find it. To prevent that from discarding the data, the node
+// advances retirementsKnownUntil to it.
 func (b *boot) isTooStale(horizon []tableDigest) bool {
 	if len(horizon) == 0 {
 		return false
@@ -222,9 +226,10 @@ func (s *store) latestRetirement() uint64 {
 	return s.facts.Youngest()
 }
 
-// retirementsAppliedUntil returns the time up to which this node has applied all retirements. It
-// may still have versions of an actor whose record it merely knows. The result is never before its
-// own catalogue's horizon, or nodes that return together might all discard their data.
+// retirementsAppliedUntil returns the time up to which this node has applied all retirements.
+// Merely knowing a record does not count, since the node may still have versions of that actor. The
+// result is never before the horizon in its own catalogue, or nodes that return together might all
+// discard their data.
 func (s *store) retirementsAppliedUntil() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -259,9 +264,9 @@ func (b *boot) isOlderThan(horizon uint64) bool {
 	return b.retirementsKnownUntil < horizon && !b.store.catalogue.isBlank()
 }
 
-// horizonPassedDuringSync reports whether the others dropped records while this node was syncing
-// from them. Its catalogue then equals theirs, and no longer names actors that it has yet to
-// remove. It would keep their versions, and pass them on.
+// horizonPassedDuringSync reports whether the others dropped retirement records that this node
+// still needed while it was syncing from them. The records are then gone from its catalogue too. It
+// would never remove those actors, and would keep their outdated versions and pass them on.
 func (b *boot) horizonPassedDuringSync() bool {
 	b.store.mu.RLock()
 	dropped := b.store.facts.Dropped

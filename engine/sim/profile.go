@@ -128,8 +128,8 @@ func (p faultProfile) isFaultFree() bool {
 	return p.loss == 0 && faults == 0
 }
 
-// hidesMembers reports whether the history has faults that can repeatedly make a running member
-// unreachable.
+// hidesMembers reports whether members may repeatedly become unreachable just after a node has
+// found them.
 func (p faultProfile) hidesMembers() bool {
 	return p.cuts+p.pauses+p.absences+p.standalones+p.rebuilds > 0
 }

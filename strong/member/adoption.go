@@ -2,19 +2,21 @@ package member
 
 // Adoption.
 //
-// Adoption moves the tables of a node that cannot continue into the group that does. It applies to
-// a group that is outweighed by a foreign one (foreign.go), and to a replica that a recovery has
-// orphaned. An operator starts it on one such node:
+// Sometimes a node has strong tables that cannot continue in their own group. Either a foreign
+// group with more voters has appeared (foreign.go), or a recovery has orphaned the node's replica.
+// Adoption copies those tables into the group that does continue. An operator starts it on one such
+// node:
 //
-//  1. The node's group cedes its tables, which freezes them. An orphaned replica is frozen already.
-//  2. The node saves the tables to a backup file, renamed to NAME.LABEL, where the label identifies
-//     their source.
+//  1. The node's group cedes its tables: it permanently stops accepting writes to them. An orphaned
+//     replica accepts none anyway.
+//  2. The node saves the tables to a backup file. Each is renamed to NAME.LABEL, where the label is
+//     a hash that identifies the group or replica that it came from.
 //  3. It moves its store aside, and joins the other group as a new disk.
 //  4. It restores the file into that group, and records the label there as adopted.
 //
 // The file is named after the label and is kept until the last step is done, so an interrupted
-// adoption can simply be repeated. The other nodes of the ceded group see the label in the hellos
-// of the adopting group. They then move their own stores aside, and join too.
+// adoption can simply be repeated. The other nodes of the group that ceded its tables see the label
+// in the hellos of the adopting group. They then move their own stores aside, and join too.
 
 import (
 	"bufio"
@@ -61,7 +63,8 @@ func (s *Slot) Adopt(ctx context.Context) ([]kv.RestoredTable, error) {
 	for _, label := range labels {
 		counts, err := s.restore(ctx, label)
 		if all = append(all, counts...); err != nil {
-			// Logged, not returned: it may claim that nothing was written.
+			// The cause is only logged, because its text may wrongly claim that nothing was
+			// written.
 			s.cfg.Alarm(fmt.Errorf("adoption was interrupted: %w", err))
 			return all, fmt.Errorf("%w: the adoption was interrupted, see the log; this node keeps the tables in %s", kv.ErrTwoGroups, s.fileOf(label))
 		}
@@ -69,8 +72,8 @@ func (s *Slot) Adopt(ctx context.Context) ([]kv.RestoredTable, error) {
 	return all, nil
 }
 
-// maybeHandOver freezes and saves the member's tables and replaces it with an empty one, if there
-// is a group that it should yield to.
+// maybeHandOver performs steps 1 to 3 of an adoption, if a present node belongs to a group that
+// must adopt this node's tables.
 func (s *Slot) maybeHandOver(ctx context.Context) error {
 	m := s.Member()
 	m.refresh(ctx)
@@ -93,9 +96,9 @@ func (s *Slot) maybeHandOver(ctx context.Context) error {
 	return s.reset(m, "this node's tables are being adopted")
 }
 
-// awaitMajorityOfOthers fails unless this node can hear a group that it yields to, and every such
-// group has a majority. Without one, the group could neither admit this node nor take its tables.
-// The wait allows for an election.
+// awaitMajorityOfOthers waits until a group that must adopt this node's tables is reachable, and
+// every such group has a majority. Without a majority, the group could neither admit this node nor
+// take its tables. It waits only long enough for an election.
 func (s *Slot) awaitMajorityOfOthers(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, electionGrace)
 	defer cancel()
@@ -224,8 +227,8 @@ func (s *Slot) savedLabels() (labels []string, err error) {
 }
 
 // labelOf returns the label under which a node's tables would be adopted. All replicas of a group
-// that has ceded its tables have the same label. Orphaned replicas may each have reached another
-// version, so their labels include it.
+// that has ceded its tables have the same label. Orphaned replicas may each have stopped at a
+// different version, so their labels also depend on that.
 func labelOf(status strong.Status) string {
 	data := status.Shards[strong.Data]
 	if status.Standing != strong.Orphaned {

@@ -124,9 +124,9 @@ func (n *network) hearsRecovered(origin uint64) bool {
 	return slices.ContainsFunc(n.all(), func(h hello) bool { return h.succeeds(&hello{origin: origin}) })
 }
 
-// dominant returns the latest hello from a foreign group that outweighs ours, or nil. Without a
-// hello it uses such a group's table directory, so that the group's table names stay reserved while
-// it is silent.
+// dominant returns the latest hello from a foreign group that outweighs ours, or nil. If no node of
+// such a group has been heard, it makes up a hello from the group's table directory, so that the
+// group's table names stay reserved while it is unreachable.
 func (n *network) dominant() (latest *hello) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -152,7 +152,8 @@ func (n *network) hasHeardOfAdoption(of strong.Status) bool {
 	return slices.ContainsFunc(all, func(h hello) bool { return h.isIncompatibleWith(&all[0]) && slices.Contains(h.adopted, labelOf(of)) })
 }
 
-// whoIsToAdopt explains why this node has nothing to hand over.
+// whoIsToAdopt returns the error for an adoption that was started on the wrong node, or when there
+// is no other group.
 func (n *network) whoIsToAdopt() error {
 	all := n.all()
 	for _, h := range all {

@@ -115,7 +115,8 @@ type majorityWatch struct {
 	// has been logged.
 	seen   time.Duration
 	isLost bool
-	// applied is the applied index at the time sampled, and due the one at the previous sample.
+	// applied is the applied index in the latest sample, taken at the time sampled. due is the one
+	// in the sample before: a replica that has not reached it counts as behind.
 	applied, due uint64
 	sampled      time.Duration
 }

@@ -3,15 +3,25 @@
 //
 // A [Member] is one node with one store, and serves the tables through the embedded tables.Store. A
 // [Slot] owns the current Member. It starts one only when strong tables are first needed, and
-// replaces it when its store has failed or its disk no longer counts. A slot outlives the bus
-// connections that it is attached to.
+// replaces it when its store has failed or is obsolete. A slot outlives the bus connections that it
+// is attached to.
 //
 // Besides the frames of package strong, nodes broadcast a hello four times a second (network.go).
 // Hellos reach nodes that are not members of the groups, or are members of other groups, and so
 // drive everything that cannot go through Raft: discovering new nodes for the autopilot, waiting
 // for all replicas, requesting a recovery, and detecting independently bootstrapped groups.
 //
-// The files are:
+// # Terms
+//
+//   - A node is present while its hellos keep arriving.
+//   - A seat is the place of one disk in a group, as voter or learner (package seats).
+//   - The origin of a group identifies the bootstrap that created it. A group with another origin
+//     is foreign.
+//   - A recovery restarts the groups from one replica after the majority is lost, and increments
+//     their generation. A replica of an earlier generation is orphaned if it may have writes that
+//     the new one lacks, and otherwise obsolete.
+//
+// # Files
 //
 //	slot.go      starting and replacing the member
 //	member.go    the member, and its background tasks
@@ -45,7 +55,8 @@ import (
 	"github.com/kvnode/kvnode/strong/tables"
 )
 
-// closeTimeout is how long closing waits for a disk write before it closes the store underneath it.
+// closeTimeout is how long close waits for a disk write in progress. It then closes the store
+// anyway.
 const closeTimeout = 5 * time.Second
 
 // Config configures a member.
@@ -209,8 +220,8 @@ func (m *Member) report(e shard.Event) {
 func (m *Member) hasGroups() bool { return m.IsFounded() || m.network.hasDirectories() }
 
 // awaitBootstrap returns nil if the groups exist, and kv.ErrNoTable if they do not. While this node
-// has promised to join a bootstrap either is possible, so it waits for the outcome if mayWait is
-// set.
+// takes part in an unfinished bootstrap, it cannot tell. It then waits for the outcome if mayWait
+// is set, and returns kv.ErrNotReady if there is none yet.
 func (m *Member) awaitBootstrap(ctx context.Context, mayWait bool) error {
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
@@ -315,7 +326,8 @@ func (m *Member) announce(ctx context.Context) {
 	m.network.announce(own)
 }
 
-// weight returns the weight for the member's hellos.
+// weight returns the number of voters in the member's group, or 0 if the group cannot take in
+// another's tables; see hello.weight.
 func (m *Member) weight(status strong.Status) int {
 	data := status.Shards[strong.Data]
 	if m.adoption.Load().IsCeded || status.Standing != strong.Current || data.IsConcluding {
@@ -351,7 +363,7 @@ func (m *Member) findRenamed(ctx context.Context, r shard.Configuration) {
 	}
 }
 
-// sweep calls Tidy if the member is the leader.
+// sweep runs the tables' cleanup (tables.Store.Tidy) if this member leads the data group.
 func (m *Member) sweep(ctx context.Context) {
 	if status, err := m.status(ctx); err == nil && status.Shards[strong.Data].Leads() {
 		m.logFailure("tidy", m.Tidy(ctx))

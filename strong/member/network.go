@@ -102,7 +102,9 @@ func (n *network) deliver(id string, lane int, payload []byte) {
 func (n *network) announce(own hello) {
 	n.mu.Lock()
 	if own.wanted = n.own.wanted; own.origin == n.own.origin && own.logEnd.Generation == n.own.logEnd.Generation {
-		own.recoverer = n.own.recoverer // only within a generation, or it would request a second recovery
+		// A request for a recovery is dropped when the generation changes, or it would cause a
+		// second one.
+		own.recoverer = n.own.recoverer
 	}
 	n.own = own
 	n.wakeLocked()
@@ -189,9 +191,9 @@ func (n *network) hasHeardOfGroups() bool {
 
 const helloFormat = 1
 
-// noLeader is added to the adopted labels in the hello of a node that knows no leader. It is not a
-// valid label, so nodes of release 6 ignore it, whereas they would drop a hello with a new field.
-// Those nodes never send it.
+// noLeader is a flag that travels in hello.adopted: the sender knows no leader. It cannot be a
+// field of its own, because nodes of release 6 would drop such a hello. They never send this flag,
+// and ignore it because it is not a valid label.
 const noLeader = "no leader"
 
 // hello is the status that every node broadcasts on each taskInterval. It maps the sender's bus ID

@@ -48,7 +48,7 @@ func (m *Member) planRecovery(ctx context.Context) (kv.Recovery, shard.Generatio
 	status, err := m.status(ctx)
 	meta, data := status.Shards[strong.Meta], status.Shards[strong.Data]
 	hasMajority := meta.Reign.Leader != 0 && data.Reign.Leader != 0 && m.reachesMajority(ctx)
-	var copies []seats.Copy // after that wait, so that nodes which have just gone are excluded
+	var copies []seats.Copy // list them after that wait, to exclude nodes that have just gone
 	for _, h := range m.network.present() {
 		if h.logEnd.Index > 0 {
 			copies = append(copies, seats.Copy{Node: h.node(), Reach: h.logEnd, Version: h.version})

@@ -18,13 +18,14 @@ import (
 // reopenPause is how long to wait before reopening a store that has failed.
 const reopenPause = 5 * time.Second
 
-// Slot keeps a Member running. It is empty, and uses no resources, until it is woken or finds an
-// existing store.
+// Slot keeps a Member running. It is empty, and uses no resources, until Wake is called or Resume
+// finds an existing store.
 //
-// If the member's store fails, the slot reopens it. If the member's disk no longer counts (it is a
-// copy, obsolete, or adopted), the slot moves the store aside and continues with an empty one.
-// Calls that were started on the previous member fail with kv.ErrClosed. A Slot is safe for
-// concurrent use.
+// If the member's store fails, the slot reopens it. If the store must not be used any more, the
+// slot moves it aside and continues with an empty one. That happens if it is a copy of another
+// node's, if a recovery has made it obsolete, or if another group has adopted its tables. Calls
+// that were started on the previous member fail with kv.ErrClosed. A Slot is safe for concurrent
+// use.
 type Slot struct {
 	cfg     Config
 	network *network
@@ -219,7 +220,8 @@ func (m *Member) whyObsolete(status strong.Status) string {
 	switch {
 	case errors.Is(status.Err, strong.ErrCopiedDisk):
 		return status.Err.Error()
-	// Otherwise this replica may be the last one.
+	// Discard an obsolete replica only while the recovered group is reachable, since it might
+	// otherwise be the last copy.
 	case status.Standing == strong.Obsolete && m.network.hearsRecovered(status.Origin):
 		return "they were recovered from another copy"
 	case status.Origin != 0 && m.network.hasHeardOfAdoption(status):
@@ -232,13 +234,14 @@ func (m *Member) whyObsolete(status strong.Status) string {
 // is presumed lost.
 const promiseTimeout = 15 * time.Second
 
-// MindPromise frees this node from a bootstrap promise that nobody is left to resolve. That is the
-// case if no present node has the promised group, and either all the named nodes are present or
-// another group exists.
+// MindPromise frees this node from a bootstrap that will never finish. A node that has promised to
+// take part in a bootstrap (strong/bootstrap.go) can join no other group until it learns the
+// outcome. It gives up if, for promiseTimeout, no present node has the promised group, although all
+// of the given nodes are present or another group exists.
 //
-// The store is then replaced by an empty one, so that the old disk counts as lost wherever the
-// promise may still have been used. MindPromise must be called periodically, from a single
-// goroutine.
+// It then replaces the store by an empty one, and so becomes a new disk. If the bootstrap did
+// succeed somewhere, that group simply sees the old disk as lost. MindPromise must be called
+// periodically, from a single goroutine.
 func (s *Slot) MindPromise(ctx context.Context, nodes []string) error {
 	m := s.Member()
 	status, _ := m.status(ctx) // on error the zero status does nothing

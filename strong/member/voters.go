@@ -138,8 +138,8 @@ func (s *Slot) Leave(ctx context.Context) error {
 	return nil
 }
 
-// withoutVote turns a voter into a learner. If nobody can take over its vote, a fixed number of
-// voters cannot be maintained, so the number is unfixed.
+// withoutVote turns a voter into a learner. If no other node can take over its vote, the group
+// shrinks, and the number of voters that an operator may have fixed no longer applies.
 func withoutVote(r shard.Configuration, present []seats.Node, self shard.Address) (shard.Seating, error) {
 	if next, err := seats.Without(r, present, self.Node); err == nil {
 		next.Seats = append(next.Seats, shard.Seat{Address: self})
