@@ -237,8 +237,9 @@ func (ps *persister) onSaved(e Saved) {
 	ps.nextHello = ps.now
 }
 
-// restartIfDiskFailed ends this incarnation if its disk has failed while it has tables on disk, for
-// which others may count on it. After that it sends nothing but its bye.
+// restartIfDiskFailed ends this incarnation if its disk has failed and it has tables on disk, since
+// other members would keep counting its acks as durable copies. After that it sends nothing but its
+// bye.
 func (ps *persister) restartIfDiskFailed() bool {
 	set := ps.store.dirtySet.Load()
 	if set == nil || !set.failed.Load() || !ps.store.hasTablesOnDisk() {

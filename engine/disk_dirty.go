@@ -165,9 +165,9 @@ func (s *store) placeTable(t *table) {
 	}
 }
 
-// place starts or stops persisting a partition. Starting writes all of it. That is done by a
-// backfill during a rebuild or a storage change, when nobody relies on this disk until the node
-// says so.
+// place starts or stops persisting a partition. Starting writes all of it, normally in the next
+// batch. During a rebuild or a storage change a backfill spreads that over many batches, which is
+// safe because nobody relies on this disk until the node announces that it is complete.
 func (s *store) place(p *partition, onDisk bool) {
 	switch set := s.dirtySet.Load(); {
 	case !onDisk || set == nil:
@@ -182,15 +182,15 @@ func (s *store) place(p *partition, onDisk bool) {
 
 // A backfill writes the existing keys of a partition to a disk that lacks them: one chunk with each
 // batch, alongside the partition's ongoing changes. Until the last chunk the partition is partial.
-// The disk then has a marker instead of its clock, which would make every missing key look deleted.
-// At startup a partial partition is discarded.
+// Its clock is not written meanwhile, because it would make every missing key look deleted. A
+// marker takes the clock's place, and at startup a partition with that marker is discarded.
 
 const (
 	// backfillBytes is the size of one chunk. backfillKeys bounds the keys read while the
 	// partition's lock is held.
 	backfillBytes = 1 << 20
 	backfillKeys  = 256
-	// partialState is that marker. No encoded replica state is this short.
+	// partialState is the marker of a partial partition. No encoded replica state is this short.
 	partialState = "\x00"
 )
 

@@ -163,8 +163,8 @@ func (s *store) reopen(d Disk, self clock.Actor) (damage error) {
 	return errors.Join(damage, err)
 }
 
-// withoutNamed removes from retired the actors that some partition still names, and returns it. The
-// node has yet to apply their retirement.
+// withoutNamed removes from retired the actors that still have a clock entry or a version in some
+// partition, and returns it. The node has yet to apply their retirement.
 func (s *store) withoutNamed(retired map[clock.Actor]struct{}) map[clock.Actor]struct{} {
 	drop := func(r *replica.Replica) {
 		maps.DeleteFunc(retired, func(a clock.Actor, _ struct{}) bool { return !r.Entry(a).IsEmpty() || r.NumVersions(a) > 0 })

@@ -36,9 +36,9 @@ func (m *membership) registerDisk() {
 	m.reportWritten(events, err)
 }
 
-// reregisterDisk restores that record after a node that had forgotten this member deleted it. It
-// waits for the next batch, since a disk that was just rebuilt may lack the latest acknowledged
-// writes.
+// reregisterDisk writes the record of registerDisk again, if another node has deleted it on
+// forgetting this member. It waits for the next batch first, since a disk that was just rebuilt may
+// lack the latest acknowledged writes.
 func (m *membership) reregisterDisk() {
 	if !m.hasUnregisteredDisk() {
 		return
@@ -91,8 +91,8 @@ func (s *store) knowsOfDisk() bool {
 }
 
 // matchedTo returns the requested options in a form that can be compared with those of an existing
-// table. An unset storage, order, TTL or sync matches any value, and a sync matches one with the
-// same delay.
+// table. If the storage, order, TTL or sync mode is not set, it matches any value. Two sync modes
+// match if they have the same delay.
 func matchedTo(asked, there TableOptions) TableOptions {
 	switch asked.Storage {
 	case "":

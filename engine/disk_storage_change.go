@@ -16,15 +16,16 @@ import (
 
 // Changing a table's storage.
 //
-// A table moves to disk in two stages (catalogue.StorageChange). In the first its options still say
-// memory, so no writer waits while each member backfills it. A member that has the whole table on
-// disk says so in its hellos, and whoever hears that from all connected members writes the second
-// stage. From then on acknowledgement levels count only members that say so, since one that was
-// down may not know of the change yet.
+// A table moves to disk in two stages (catalogue.StorageChange). In the first, its options still
+// say memory, so no writer waits while each member backfills it. A member that has the whole table
+// on disk announces that in its hellos. Any node that has heard this from all connected members
+// with a disk records the second stage, in which the options say disk. Even then a member counts
+// towards acknowledgement levels only if it has made that announcement, since one that was down may
+// not know of the change yet.
 //
-// A table moves to memory at once, but its writers keep waiting for the disk until the change is
-// recorded there. Before that a restart would still find the table on disk, including keys that
-// were deleted since.
+// A table moves to memory at once, but its writers keep waiting for the disk until the change
+// itself has been saved. Before that, a restart would still load the table from disk, and bring
+// back keys that were deleted since.
 
 // onDiskDigest is the pseudo-table under which a hello announces a table that was moved to disk and
 // is complete there.

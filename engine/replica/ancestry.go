@@ -12,19 +12,19 @@ import (
 // and contexts show that versions are concurrent but not what they replaced, so each version also
 // carries its ancestry, a short list of the versions that it overwrote.
 //
-// The writing node fixes the ancestry, and it is replicated with the version. The base is therefore
-// a function of the siblings alone, and every replica computes the same one (see ancestry_base.go).
-// A write takes over the ancestry of the version that it overwrites and appends that version. These
-// rules keep the list short:
+// The writing node determines the ancestry, and it is replicated with the version. The base is
+// therefore a function of the siblings alone, and every replica computes the same one (see
+// ancestry_base.go). A write takes over the ancestry of the version that it overwrites and appends
+// that version. These rules keep the list short:
 //
 //   - Once a version is fully replicated, nothing older can be the base of a later write, so older
 //     entries are dropped.
-//   - Beyond maxAncestors entries, the oldest and the newest are kept, with a gap between them.
-//     They show where a network split began and what has just happened.
+//   - Beyond maxAncestors entries, the oldest and the newest are kept, with a gap between them. The
+//     oldest show where a network split began, and the newest serve writes that race each other.
 //   - The whole ancestry is forgotten once its version has no siblings and is causally stable (see
 //     CollectAged). Replicas do this at different times, which is safe because no concurrent
-//     version can still be in flight. A later write with an old context is made on a node that has
-//     both versions, and its object carries the other version's ancestry too.
+//     version can still be in flight. A client may still write with an old context, but the node
+//     that takes that write sends both siblings to its peers, with their ancestries.
 //   - Stability ignores members that the cluster has forgotten. If one returns with a concurrent
 //     version, only some replicas may still have the other version's ancestry. A forgotten ancestry
 //     is therefore distinct from an empty one: the replica knows that a base may exist, and asks
@@ -32,6 +32,14 @@ import (
 //
 // A client that writes long after it read needs more than this; see ancestry_late_write.go and
 // ancestry_history.go.
+//
+// The ancestry files use three similar words for different things:
+//
+//   - An ancestry is the short list that is replicated with a version. It may have a gap.
+//   - A lineage is the complete list of a version's ancestors since some point in time.
+//   - A history is a lineage that one replica keeps locally for some minutes.
+//
+// An ancestor is called linear if it was not concurrent with any other ancestor in the list.
 
 const (
 	// maxAncestors is the maximum length of an ancestry.
@@ -118,7 +126,8 @@ func (anc *Ancestry) isLinear(v Version) bool {
 	return found && anc.ancestors[i].linear
 }
 
-// ancestryOf returns the ancestry of a local write over old that leaves the versions kept in place.
+// ancestryOf returns the ancestry for a local write. old is the key before the write, and kept is
+// those of its versions that the write does not replace.
 func (r *Replica) ancestryOf(w *Write, old *entry, kept []Version) *Ancestry {
 	isAhead := r.isAheadOfReplica(w, old) // the client may have seen, and overwritten, versions unknown here
 	switch {
@@ -327,10 +336,12 @@ func (anc *Ancestry) size() (bytes int) {
 }
 
 // canOmitValues reports whether an object with these versions may be sent without its ancestors'
-// values. That is so if all ancestors are fully replicated, or if the object carries a single
-// covering write. In the second case a receiver that lacks an ancestor's value also lacks its dot,
-// does not learn that dot from this object, and later gets both through repair (see packFor).
-// Siblings always carry the values, because the conflict needs its base at once.
+// values. It must have only one version, since a conflict needs its base at once. It is then enough
+// that all ancestors are fully replicated.
+//
+// It is also enough that the object carries a single covering write (see pending.covering), because
+// that is sent without the dots of its ancestors. A receiver that lacks an ancestor's value then
+// still lacks its dot, and gets both through repair (see packFor).
 func (r *Replica) canOmitValues(vs []Version, isSingleCovering bool) bool {
 	return len(vs) == 1 && (isSingleCovering || !slices.ContainsFunc(vs[0].Past.list(), func(e ancestorRef) bool { return !r.isFullyReplicated(e.Dot) }))
 }

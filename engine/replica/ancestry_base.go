@@ -54,9 +54,10 @@ func isLinearInAll(siblings []Version, a *Ancestor) bool {
 	return !slices.ContainsFunc(siblings, func(s Version) bool { return !s.Past.isLinear(a.Version) })
 }
 
-// isNearest reports whether no common ancestor descends from a. That is certain if one sibling
-// lists everything that followed a (at least up to its gap, since the gap descends from what
-// precedes it), and some other sibling excludes each of those versions.
+// isNearest reports whether it is certain that no common ancestor descends from a. It looks for a
+// sibling that lists the versions that followed a, none of which is an ancestor of all siblings.
+// Only those before that sibling's gap need checking, since the versions in the gap descend from
+// them.
 func isNearest(siblings []Version, a *Ancestor) bool {
 	isCommon := func(e ancestorRef) bool {
 		return !slices.ContainsFunc(siblings, func(s Version) bool { return s.Past.excludes(e.Version) })
@@ -145,10 +146,10 @@ func (v Version) lastShared(siblings []Version) *Ancestor {
 	return nil
 }
 
-// provablyLacks reports whether v, an entry of the other ancestry, is certainly not an ancestor
-// here. That requires a complete list since a version that is linear in both. The timestamps of
-// other linear ancestors prove nothing, because a client may have seen versions that the node it
-// wrote to lacked.
+// provablyLacks reports whether v, an entry of the other ancestry, is certainly not among anc's
+// ancestors. That needs an older entry that is linear in both ancestries, after which anc has no
+// gap. Merely being older than v is not enough for an entry, because timestamps can be out of
+// causal order if a client has seen versions that the node it wrote to lacked.
 func (anc *Ancestry) provablyLacks(v Version, other *Ancestry) bool {
 	i, found := anc.search(v)
 	return !found && i > anc.gap && slices.ContainsFunc(anc.ancestors[anc.gap:i], func(e ancestorRef) bool { return e.linear && other.isLinear(e.Version) })
@@ -189,8 +190,8 @@ func (anc *Ancestry) hasSingleRoot() bool {
 	return len(anc.list()) > 0 && anc.fromRoot && anc.ancestors[0].linear
 }
 
-// trunkOf returns the index of a trunk: a sibling for which it is known where every other sibling
-// branched off its lineage. It returns -1 if it finds none.
+// trunkOf returns the index of a trunk, or -1 if it finds none. A sibling is a trunk if it is
+// known, for each of the others, at which of the trunk's ancestors that one branched off.
 func trunkOf(vs []Version) int {
 	tried := 0
 	for _, late := range []bool{false, true} {

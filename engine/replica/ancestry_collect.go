@@ -32,10 +32,11 @@ func (r *Replica) TrailBytes() int64 {
 	return r.histories.bytes
 }
 
-// ForgetTrails drops from the histories the versions that were overwritten before the given time,
-// and then the oldest of the rest while they take more than maxBytes. Versions overwritten from
-// here on are dated now. Both times come from the caller's clock, which must never go backwards.
-// Each call does a bounded amount of work, and the next one continues it.
+// ForgetTrails trims the histories. It drops the versions that were overwritten earlier than the
+// time before, and then the oldest of the rest while they take more than maxBytes. Versions that
+// are overwritten after this call are given the time now. Both times come from the caller's clock,
+// which must never go backwards. Each call does a bounded amount of work, and the next one
+// continues it.
 func (r *Replica) ForgetTrails(now, before clock.Timestamp, maxBytes int64) {
 	ts := &r.histories
 	ts.now = now
@@ -71,16 +72,15 @@ func (r *Replica) trimHistory(t *history, before clock.Timestamp) {
 		r.histories.enqueue(t.key, t)
 		return
 	}
-	var maxBytes [1]Version
-	vs := r.objects.load(t.key, &maxBytes).Versions
+	var buf [1]Version
+	vs := r.objects.load(t.key, &buf).Versions
 	i := slices.IndexFunc(vs, func(v Version) bool { return v.Past != nil && v.Past.history == t })
 	r.histories.remove(vs[i].Past)
 	r.trackAncestry(t.key, vs, vs)
 	r.sweep.invalidate()
 }
 
-// CollectPasts drops histories regardless of their age, as far as one call of ForgetTrails does,
-// and then calls CollectAged.
+// CollectPasts is like CollectAged, but first calls ForgetTrails once to drop histories of any age.
 func (r *Replica) CollectPasts(known []clock.Actor) int {
 	r.ForgetTrails(r.histories.now, clock.MaxTimestamp, 0)
 	return r.CollectAged(known)
@@ -122,8 +122,8 @@ func (r *Replica) collectableKeys() (due []hashedKey) {
 			s.next, ended = key, false
 			return false
 		}
-		var maxBytes [1]Version
-		if e := r.objects.load(key, &maxBytes); len(e.Versions) == 1 && r.isStable(e.Versions[0].Dot, r.members) {
+		var buf [1]Version
+		if e := r.objects.load(key, &buf); len(e.Versions) == 1 && r.isStable(e.Versions[0].Dot, r.members) {
 			due = append(due, key)
 		}
 		return true

@@ -186,8 +186,8 @@ func (anc *Ancestry) since(v Version) []ancestorRef {
 	return nil
 }
 
-// extendHistory moves the history of an overwritten version, whose ancestry is gone, to its
-// successor, whose ancestry is p, and appends rest.
+// extendHistory hands the history of an overwritten version on to its successor, and appends rest.
+// gone is the ancestry of the overwritten version, and p that of the successor.
 func (r *Replica) extendHistory(key hashedKey, p, gone *Ancestry, rest []ancestorRef) {
 	t := gone.takeHistory()
 	t.isIncomplete = t.isIncomplete || p.endsInGap()
@@ -312,8 +312,8 @@ func (l lineage) reachesBackTo(v Version) bool {
 	return len(l.steps) > 0 && l.steps[0].compareAge(v) <= 0
 }
 
-// unseenDots returns the dots that an object carries, that are new here, and that are not among the
-// surviving versions. Usually there are none.
+// unseenDots returns the dots of an incoming object that this replica learns only now, and whose
+// versions have already been overwritten: they are not among stay. Usually there are none.
 func (r *Replica) unseenDots(p Packed, stay []Version) (out []clock.Dot) {
 	for _, v := range p.Object.Versions {
 		if !hasDot(stay, v.Dot) && !r.has(v.Dot) {

@@ -36,9 +36,9 @@ func (anc *Ancestry) overwritten() []ancestorRef {
 // lateWriter is what is known about the client of a late write.
 type lateWriter struct {
 	seen clock.Context
-	// read lists the versions that the client read, or is nil if it did not say. Clients never say
-	// while the cluster has members of the first release; isReadInferred is set then, and seen
-	// alone decides.
+	// read lists the versions that the client read, or is nil if its token does not say. No token
+	// does while the cluster has members of the first release. isReadInferred is set in that case,
+	// and what the client read is inferred from seen.
 	read           []readVersion
 	isReadInferred bool
 	// mayHaveSeenMore is set if the client may have seen ancestors of the current versions that
@@ -112,8 +112,9 @@ func (w Write) seen() clock.Context {
 	return all
 }
 
-// ancestry returns the ancestry of a write that leaves the versions kept, out of old, in place.
-// isAhead means that the client has seen mutations that are unknown here.
+// ancestry returns the ancestry of a late write. old is the key's versions before the write, and
+// kept is those that it does not replace. isAhead means that the client has seen mutations that are
+// unknown here.
 func (lw lateWriter) ancestry(old, kept []Version, isAhead bool) *Ancestry {
 	if p := lw.ancestryOverOne(old, kept); p != nil && !isAhead {
 		return p
@@ -196,9 +197,9 @@ func (lw lateWriter) lastSeen(v Version) (last []ancestorRef, isSure bool) {
 }
 
 // confirm checks the result of lastSeen against the versions that the client says it read. Each of
-// those must be in last or lead to another current version, and each entry of last must be
-// explained by one of them. Otherwise the client read an intermediate version that may not be
-// recorded anywhere, and the result is unknown.
+// those must be in last, or lead to a current version other than v. Conversely, each entry of last
+// must have been read, or lead to such another version. Otherwise the client read an intermediate
+// version that may not be recorded anywhere, and the result is unknown.
 func (lw lateWriter) confirm(v Version, last []ancestorRef, isSure bool) ([]ancestorRef, bool) {
 	switch {
 	case lw.isReadInferred:

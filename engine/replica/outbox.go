@@ -24,8 +24,8 @@ type pending struct {
 	first clock.Dot // the first mutation since the key was last sent
 	more  []clock.Dot
 	// covering is true if the key was last changed by a local write whose context covered all of
-	// the key's dots in the log. Only then may the object be sent without those dots, because the
-	// write's own dot subsumes their effect.
+	// the key's dots in the log. Only then may the object be sent without those earlier dots: the
+	// write has replaced whatever they did, so its own dot accounts for the object's state.
 	covering bool
 }
 

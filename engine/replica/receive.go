@@ -49,9 +49,9 @@ func (r *Replica) Receive(d Delta) ([]string, error) {
 	return changed, nil
 }
 
-// aheadOf returns the part of the delta's Base that is ahead of the clock. It leaves out what the
-// delta itself delivers, so that keys are not given a context only to have it stripped in the same
-// call.
+// aheadOf returns the part of the delta's Base that is ahead of the clock. It leaves out an actor
+// whose missing mutations the delta itself delivers. Keys would otherwise be given a context entry,
+// only to have it stripped again in the same call.
 func (r *Replica) aheadOf(d Delta) (ahead clock.Context) {
 	for a, n := range d.Base {
 		if n = r.clampToFinal(a, n); n <= r.clock.Base(a) || r.incoming == nil && n <= r.baseAfter(d, a) {

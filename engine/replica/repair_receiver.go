@@ -114,9 +114,9 @@ func dotsOf(vs []Version) []clock.Dot {
 	return dots
 }
 
-// touch records a key's versions before their first change during the comparison. Any other version
-// of C0 that the key acquires is a delayed message and must be removed at the end: had the sender
-// still held it, the transfer would have delivered it by now.
+// touch records a key's versions before their first change during the comparison. If the key later
+// gains another version that is in C0, a delayed message has brought it, and it must be removed at
+// the end. The sender no longer has that version, or the transfer would have delivered it by now.
 func (in *IncomingTransfer) touch(key string, old []Version) {
 	if in.compared == nil {
 		return
@@ -307,9 +307,10 @@ func (r *Replica) finish(in *IncomingTransfer) []string {
 		}
 	}
 	if !isExplained {
-		// Versions were removed although the sender had no mutation that this replica lacked. The
-		// mutation responsible may have been lost, along with its key. Without a new one, no change
-		// log would tell a watcher that saw those versions here and resumes on another node.
+		// Versions were removed although the sender had no mutation that this replica lacked, so
+		// the mutation that removed them may be lost. A new one must take its place. Otherwise no
+		// change log would list the removal, and a watcher that saw those versions here and resumes
+		// on another node would miss it.
 		for _, key := range sorted(slices.Clone(changed)) {
 			r.reissueRemoval(in, key)
 		}

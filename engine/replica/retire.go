@@ -141,9 +141,10 @@ func (r *Replica) reissueKey(key string, isAbandoned func(clock.Dot) bool) []clo
 	return dots
 }
 
-// IsVague reports whether this replica has applied lost mutations whose keys it no longer knows.
-// The next transfer must then be a full one, requested with an empty clock. Wherever the sender has
-// versions that were removed here, the replica reissues the removal.
+// IsVague reports whether this replica has applied mutations that were later declared lost, and no
+// longer knows which keys they changed. Any versions that they removed are still current on other
+// members. To find them, the next transfer must be a full one, requested with an empty clock.
+// Wherever the sender has versions that were removed here, the replica reissues the removal.
 func (r *Replica) IsVague() bool {
 	return r.unknownLosses
 }
@@ -191,9 +192,9 @@ func (r *Replica) trimLostClaims() {
 	}
 }
 
-// clampToFinal limits the counter n from a context to the actor's final entry, if it has one.
-// Anything beyond refers to lost mutations. The rest of the claim remains valid, which matters
-// until the gaps are closed here.
+// clampToFinal limits the counter n from a context to the end of the actor's final entry, if it has
+// one, since higher counters refer to lost mutations. The context entry cannot simply be dropped:
+// until this replica has closed the actor's gaps, its clock does not imply the lower counters.
 func (r *Replica) clampToFinal(a clock.Actor, n uint64) uint64 {
 	if e, dead := r.final[a]; dead {
 		return min(n, e.Max())

@@ -158,8 +158,8 @@ func (r *Replica) isFullyReplicated(d clock.Dot) bool {
 	return r.members != nil && !slices.ContainsFunc(r.members, func(member clock.Actor) bool { return !r.Knows(member, d) })
 }
 
-// stableClock is what a member is known to have seen, counting only reported clocks that this
-// replica's own clock covers.
+// stableClock is what a member is known to have seen, for deciding causal stability. It includes a
+// clock that the member has reported only once this replica has every mutation in that clock.
 type stableClock struct {
 	clock   clock.Clock
 	pending *clock.Clock // a reported clock that this replica has not caught up with, or nil

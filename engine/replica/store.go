@@ -185,8 +185,8 @@ func (r *Replica) store(was, e *entry) {
 }
 
 // countedSum returns the fingerprint with which a key was counted in the sums. That is the stored
-// one unless memory is corrupt, in which case two out of three decide: the versions, the stored
-// fingerprint and the sum of the key's leaf.
+// one unless memory is corrupt. There are three sources for it, and two that agree win: the stored
+// fingerprint, the one computed from the versions, and the key's share of its trie leaf's sum.
 func (r *Replica) countedSum(e *entry) sum128 {
 	if e.cell.isSumVerified() {
 		return e.sum

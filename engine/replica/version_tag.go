@@ -82,9 +82,9 @@ type Precondition struct {
 	// Standing is the tag of the versions that were read. If it is nil, the condition is weaker:
 	// Context must cover every current version.
 	Standing *VersionTag
-	// Whole tightens the weaker condition for an absent key: Context must then match the clock
-	// exactly. A mutation that Context lacks may have deleted what was read, and one that the clock
-	// lacks may be what was read.
+	// Whole applies if Standing is nil and the key is absent. It requires Context to match the
+	// clock exactly, because otherwise the client may have read a value: one that a later mutation
+	// has deleted, or one that has not arrived here yet.
 	Whole bool
 }
 

@@ -35,7 +35,7 @@ type Write struct {
 	// determine the base of a conflict.
 	Read *VersionTag
 	// IfCovered makes the write fail with ErrConflict unless Context covers every current version.
-	// It does not detect that a version has been deleted; If does.
+	// Unlike the field If, it does not detect that a version has been deleted.
 	IfCovered bool
 	// If makes the write fail with ErrConflict unless one of these preconditions is satisfied. The
 	// write then uses that precondition's context.
@@ -48,8 +48,8 @@ type Write struct {
 	Alone bool
 	// Now is the current time, from which the timestamp is derived.
 	Now clock.Timestamp
-	// Time is the cluster time. If treats a key that has expired by then as absent. With the zero
-	// Instant, no key has expired.
+	// Time is the cluster time. The preconditions in If treat a key that has expired by then as
+	// absent. With the zero Instant, no key has expired.
 	Time Instant
 }
 
