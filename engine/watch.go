@@ -188,8 +188,9 @@ type feed struct {
 	// needsSnapshot is set while the watcher must first be given all entries.
 	needsSnapshot bool
 	isSynced      bool
-	// rulesHash identifies the rules under which the watcher has seen all conflicts, except for the
-	// unresolved ones; see viewRulesHash.
+	// rulesHash identifies the rules (see viewRulesHash) by which the conflicts that the watcher
+	// has seen were resolved. unresolved holds the exceptions: the keys on which the handler could
+	// not be run.
 	rulesHash  uint64
 	unresolved map[string]struct{}
 	// compared is store.viewsVersion plus one at the time when rulesHash was last checked.
@@ -313,8 +314,9 @@ func (f *feed) change(ctx context.Context, key string, mark kv.WatchMark) (c Cha
 	return c, true
 }
 
-// noteUnresolved tracks conflicts that another node might show differently although it has the same
-// versions.
+// noteUnresolved records whether the watcher has been given a conflict that another node might show
+// differently although it has the same versions. That is so if the rules have changed meanwhile, or
+// the handler could not be run. The resume token then makes the next node send all conflicts again.
 func (f *feed) noteUnresolved(e Entry) {
 	delete(f.unresolved, e.Key)
 	if len(e.Siblings) < 2 {

@@ -208,9 +208,10 @@ func (rt *retirement) startLogEra() {
 	}
 }
 
-// suspendResumption prevents watches from resuming between this node and others while it has
-// retirement lag. The mutations that replaced its versions of retired actors no longer name them,
-// so it shows both as siblings, and no mutation would tell a watcher of that.
+// suspendResumption prevents watches from moving between this node and others while it has missed a
+// retirement. It may then show an outdated version of a retired actor as a sibling of the write
+// that replaced it, because that write's context no longer mentions the actor. Other nodes do not
+// show that version, and no mutation would tell a watcher of the difference.
 func (rt *retirement) suspendResumption() {
 	if len(rt.deferred) == 0 {
 		return

@@ -241,8 +241,8 @@ func (o *outgoing) expireSent() {
 // pendingAcks collects the acknowledgements that the current step owes to the senders of mutations.
 // Once a member acknowledges a mutation, others may drop their last copy of what it replaced, so a
 // mutation of a persistent table is acknowledged only when it is on disk. For lazily synced tables
-// the sender also gets an immediate frameApplied, which releases its writers and on which nothing
-// else relies.
+// the sender also gets an immediate frameApplied. That only lets it answer its clients: it drops no
+// data because of it.
 type pendingAcks struct {
 	// The acks are grouped by when they may be sent: volatile ones cover no persistent partition
 	// and go at once, durable ones force a disk write and follow it, and lazy ones follow the next

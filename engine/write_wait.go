@@ -140,8 +140,9 @@ func errUnsaved(failed error) error {
 }
 
 // isAtHome reports whether the home node of each key has the write. Without this, a home could
-// accept a condition that an acknowledged write has invalidated. A home that is behind is exempt:
-// it gets no frames, notices the gap, and reads from the other members before it decides.
+// accept a condition that an acknowledged write has invalidated. A home that has fallen behind (see
+// window.behind) is exempt. It is sent no mutations, so it notices a gap in the sequence numbers,
+// and then reads each key from the other members before it decides.
 func (tr *ackTracker) isAtHome(w *waiter) bool {
 	if w.table == nil || !tr.store.hasHomes(w.table) {
 		return true
@@ -288,7 +289,8 @@ func (tr *ackTracker) weight(member clock.Actor, w *waiter) int {
 	return 1
 }
 
-// checkCatalogueSaved is checkCatalogueDisks for a change that was admitted before the disks failed.
+// checkCatalogueSaved returns an error if a change of the catalogue has reached no disk, because
+// the disks failed after checkCatalogueDisks had admitted it.
 func (tr *ackTracker) checkCatalogueSaved(w *waiter) error {
 	if len(w.dots) == 0 || w.dots[0].p != tr.store.catalogue || tr.store.hasDisk() {
 		return nil

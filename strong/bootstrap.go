@@ -64,8 +64,7 @@ type bootstrapper struct {
 	coordinator shard.Address
 	configs     []shard.InitialConfig // only on a node that took part in the bootstrap
 	status      GenerationStatus
-	// saved is written once the fields above are durable. No message is sent or handled before
-	// that.
+	// saved completes once the fields above are durable. No message is sent or handled before that.
 	saved store.Ticket
 
 	waiters []waiter

@@ -159,7 +159,7 @@ type diskTracker struct {
 		isCopy       bool
 	}
 	peers []peer
-	// started is written once this incarnation is durable, and markedAsCopy once isCopy is.
+	// started completes once this incarnation is durable, and markedAsCopy once isCopy is.
 	started, markedAsCopy store.Ticket
 }
 

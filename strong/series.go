@@ -16,8 +16,9 @@ const (
 	maxSeriesTime  = 10 * time.Millisecond
 )
 
-// relative flags the version of an entry that was written by an earlier call of the same series.
-// Real versions are not known before the commit, so the other bits say how many calls earlier.
+// relative is a flag in the version of an entry that an earlier call of the same series has
+// written. The real version is not known before the commit, so the other bits say how many calls
+// earlier it was written.
 const relative shard.Version = 1 << 63
 
 var errKeysOnly = errors.New("a queued call can neither scan nor lock: use a transaction")

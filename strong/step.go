@@ -71,7 +71,7 @@ type Read struct {
 	Local bool
 	// AtLeast waits until the replica has reached this version.
 	AtLeast shard.Version
-	// Unmarked waits until the transaction with this age holds no locks.
+	// Unmarked waits until a transaction holds no locks. Its age identifies it.
 	Unmarked shard.Age
 }
 

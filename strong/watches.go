@@ -38,8 +38,8 @@ type Watch struct {
 
 	// The remaining fields belong to the event loop.
 	isRegistered bool
-	// isTouched says that a key may have changed since the last reply, but not at or before the
-	// version unchanged.
+	// isTouched says that a watched key may have changed since the last reply. If so, the change
+	// came after the version in unchanged.
 	isTouched bool
 	unchanged shard.Version
 	// waiter is the waiting call, if its id is not 0. due is when that call is answered at the

@@ -25,7 +25,7 @@ type Facts struct {
 	Releases       map[string]Release // by member name
 	Discs          map[string]Disk    // by member name
 	Seals          map[clock.Actor]Retirement
-	Dropped        uint64 // see [RetirementHorizon]
+	Dropped        uint64 // the retirement horizon; see [RetirementHorizon]
 	// Censuses holds the table directories by catalogue key, and Taken the names of all strong
 	// tables in them.
 	Censuses map[string]TableDirectory

@@ -111,9 +111,9 @@ func (f *Facts) Handler(table string, epoch uint64, name string) (Handler, bool)
 	return first.Handler(epoch, first.Time), true
 }
 
-// AsInstalled returns r with the current limits and metering of its module. These belong to the
-// module, and handler records are not rewritten when they change. Cached views and quarantines are
-// keyed by the result, so a change invalidates them.
+// AsInstalled returns r with the limits and the metering version (Rewriter) that its module has
+// now. These can change when the module is installed again, and handler records are not rewritten
+// then. Cached views and quarantines are keyed by the result, so a change invalidates them.
 func (f *Facts) AsInstalled(r Handler) Handler {
 	if p, ok := f.Plugins[PluginKey(r.Plugin, r.SHA256)]; ok {
 		r.Limits, r.Rewriter = p.Limits, p.Rewriter

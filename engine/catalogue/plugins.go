@@ -68,8 +68,9 @@ func (p Plugin) Renewed(again Plugin) (_ Plugin, changed bool) {
 // minHashPrefix is the shortest SHA-256 prefix that can identify a module.
 const minHashPrefix = 4
 
-// Is reports whether version identifies the module, either as a prefix of its SHA-256 or, if the
-// caller has also matched its name (named), as its number.
+// Is reports whether version identifies the module. It may be a prefix of the module's SHA-256. If
+// named is set, because the caller has already matched the module's name, it may also be its
+// number.
 func (p Plugin) Is(version string, named bool) bool {
 	if named && version == strconv.Itoa(p.Number) {
 		return true

@@ -24,8 +24,9 @@ const (
 	KeyRenamed           = "g/" // table; ignored before the sixth release
 )
 
-// Handler records which module resolves conflicts for a table in one epoch. Limits and Rewriter are
-// those at activation; while the module is installed, the ones in its Plugin record apply. See
+// Handler records which module resolves conflicts for a table in the epoch TableEpoch. Epoch is
+// unrelated to that, and counts the changes of the table's handler. Limits and Rewriter are those
+// at activation; while the module is installed, the ones in its Plugin record apply. See
 // [Facts.AsInstalled].
 type Handler struct {
 	_          struct{} `cbor:",toarray"`

@@ -6,10 +6,10 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// TableDirectory is a copy of the list of strong tables that a group of voters has, for nodes that
-// cannot reach a voter. Only the group decides that list, so records are never merged: the highest
-// version wins as a whole. A record with origin 0 has no names, and asks all members to prepare for
-// a group.
+// TableDirectory is a copy of a Raft group's list of strong tables, for nodes that cannot reach a
+// voter. Only the group decides that list, so records are never merged: the highest version wins as
+// a whole. A record with origin 0 and no names is an invitation: it asks all members to start their
+// strong-table replicas, so that a group can be bootstrapped.
 type TableDirectory struct {
 	_                  struct{} `cbor:",toarray"`
 	Origin, Generation uint64

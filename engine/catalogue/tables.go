@@ -89,9 +89,10 @@ func options() []option {
 	}
 }
 
-// Differences returns, by name, the alterable options in which wanted differs from is. Storage is
-// not included; see StorageChange. A table that moves to disk always gets its sync option, because
-// otherwise a value from an earlier period on disk would apply again.
+// Differences returns, by name, the alterable options in wanted that differ from the current
+// options, is. Storage is not included; see StorageChange. For a table that moves to disk the sync
+// option is always included, because otherwise a value from an earlier period on disk would apply
+// again.
 func Differences(is, wanted kv.TableOptions) map[string]string {
 	out := map[string]string{}
 	for _, o := range options() {

@@ -27,8 +27,9 @@ func (c *counters) covers(other *counters) bool {
 	return true
 }
 
-// actorState is what a log knows about one actor. The node has all of its mutations up to base and
-// none above top. The log has the keys of those above floor.
+// actorState is what a log knows about one actor. base, top and floor each hold a counter for every
+// partition. The node has all of the actor's mutations up to base, and none above top. The log has
+// the keys of those above floor.
 type actorState struct {
 	actor            clock.Actor
 	base, top, floor counters

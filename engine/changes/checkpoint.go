@@ -9,9 +9,9 @@ import (
 // reader skips during one hold of the lock.
 const checkpointSlots = 1024
 
-// checkpoint is an upper bound on the mutations recorded before an offset. A reader that has been
-// delivered all of them can start there, so the cost of resuming depends on what has changed since
-// its position and not on the length of the log.
+// checkpoint records each actor's highest counters at an offset of the log. A watcher that has
+// already been given all mutations up to those counters can resume from that offset. So the cost of
+// resuming depends on what has changed since its position, and not on the length of the log.
 type checkpoint struct {
 	offset uint64
 	tops   []actorTop

@@ -46,7 +46,7 @@ type Log struct {
 
 	checkpoints   []checkpoint // sorted by offset
 	checkpointDue uint64       // the offset of the next checkpoint
-	unexplained   []uint64     // the offsets of the records of that kind, sorted
+	unexplained   []uint64     // the offsets of the records of kind unexplained, sorted
 
 	actors  []*actorState
 	eras    []era
@@ -90,7 +90,7 @@ const (
 	visible kind = iota
 	// invisible: a mutation changed nothing here, but may have on a node that received it earlier.
 	invisible
-	// skipped: versions were removed by mutations below some actor's floor.
+	// skipped: a full transfer removed versions, by mutations whose keys the log never learned.
 	skipped
 	// unexplained: the versions changed, but no new mutation came with the change.
 	unexplained

@@ -21,8 +21,9 @@ type Position struct {
 }
 
 // progress is a watcher's position with respect to one actor. The watcher has been given the keys
-// of all mutations up to delivered, except where a later mutation up to seen has the same key. It
-// has seen the effect of no mutation above seen.
+// of all mutations up to delivered, and has seen the effect of no mutation above seen. One
+// exception is allowed: a key may still be outstanding if it has a later mutation up to seen, for
+// which it will be delivered.
 //
 // Invariant: delivered <= seen.
 type progress struct {
@@ -257,8 +258,9 @@ func (g gaps) passed(offset uint64) gaps {
 	return out
 }
 
-// bridge adjusts the counters of r for gaps that this node shares: a mutation that both nodes lack
-// need not be present here, and need not have been delivered.
+// bridge adjusts the counters of r if this node's clock has the same gaps as that of the node that
+// issued the position. A mutation that both nodes lack must not prevent resuming here: the watcher
+// has not seen it, and it need not be delivered.
 func (l *actorState) bridge(r progress) progress {
 	for partition, theirs := range r.gaps {
 		ours, ok := l.gaps[partition]

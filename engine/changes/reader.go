@@ -27,8 +27,9 @@ const pageSteps = 64
 type Reader struct {
 	log        *Log
 	generation int
-	// began is the end of the log when the reader was created. Of the earlier records, it is given
-	// those that the position from lacks. fromEra is the number of that position's era.
+	// began is the end of the log when the reader was created. Of the records before that, the
+	// reader is given only those that a watcher at the position from has not seen. fromEra is the
+	// number of that position's era.
 	began   uint64
 	from    Position
 	fromEra int
@@ -39,8 +40,8 @@ type Reader struct {
 	page   []step
 	taken  int // steps of the page already consumed
 
-	// All keys before the offset passed have been delivered. at says the same in terms of
-	// mutations.
+	// passed is the offset before which all keys have been delivered. at is the same point
+	// expressed in mutations.
 	passed uint64
 	at     Position
 }
@@ -202,9 +203,9 @@ func (r *Reader) fillLocked(end uint64) {
 	}
 }
 
-// replayLocked builds a page of the changes that precede the reader. The last page has, out of
-// order, the keys that have changed again since then; waiting for their records could take forever,
-// as they may keep moving.
+// replayLocked builds a page of the changes from before the reader was created. A key that has
+// changed again since then has moved to a later offset, and may keep moving, so the reader might
+// never reach it. The last page therefore includes those keys, out of order.
 func (r *Reader) replayLocked() {
 	if r.fillLocked(r.began); len(r.page) > 0 {
 		return
