@@ -11,8 +11,8 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3client"
 )
 
-// embedEtcd starts a member in this process, with the flags of one that has its own. The client that it
-// returns calls that member's functions, without gRPC.
+// embedEtcd starts an etcd member inside this process. args are the flags that a separate etcd
+// process would get. The returned client calls that member's functions directly, without gRPC.
 func embedEtcd(ctx context.Context, args []string) (*etcd.Client, error) {
 	cfg, err := etcdConfig(args)
 	if err != nil {

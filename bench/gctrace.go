@@ -6,9 +6,10 @@ import (
 	"regexp"
 )
 
-// liveHeap returns the live heap of a Go process whose log has the lines of GODEBUG=gctrace=1, in
-// bytes and exact to a MiB or two. It calls litter, which makes garbage there, until two more
-// collections have ended: pools keep what they have through the first.
+// liveHeap returns the size in bytes of another Go process's live heap, exact to a MiB or two. log
+// is the file to which that process writes the output of GODEBUG=gctrace=1. To force collections,
+// liveHeap calls litter, which must make the process allocate garbage. It waits for two of them,
+// because the contents of a sync.Pool survive the first.
 func liveHeap(log string, litter func() error) (float64, error) {
 	line := regexp.MustCompile(`\d+->\d+->\d+ MB`)
 	for want := 0; ; {
@@ -21,7 +22,8 @@ func liveHeap(log string, litter func() error) (float64, error) {
 			want = len(collections) + 2
 		}
 		if len(collections) >= want {
-			// What was allocated during the collection counts as marked, although it is litter.
+			// Memory allocated during the collection is reported as marked although it is garbage,
+			// so subtract it.
 			var atStart, atEnd, marked int
 			_, err := fmt.Sscanf(string(collections[want-1]), "%d->%d->%d", &atStart, &atEnd, &marked)
 			return float64((marked - (atEnd - atStart)) << 20), err

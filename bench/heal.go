@@ -18,8 +18,9 @@ import (
 	"github.com/kvnode/kvnode/plugins/examples"
 )
 
-// heal cuts node a off from b and c, writes on both sides, and measures from the end of the cut.
-// With a handler both sides write all keys; without one each writes half of them.
+// heal is the benchmark of recovery from a network split. It cuts node a off from b and c, writes
+// on both sides, and measures the time from when the network is restored. With a handler both sides
+// write all keys; without one each writes half of them.
 type heal struct {
 	handler
 
@@ -76,7 +77,8 @@ func (h heal) split(s *site, lab *kvnode.Lab) split {
 	entries := func(pattern string) []kv.KV {
 		all := make([]kv.KV, h.keys)
 		for i := range all {
-			all[i] = kv.KV{Key: "eu/" + keyOf(i), Value: numbered(pattern, i)} // origin reads the region
+			// The example handler "origin" reads a region from the key.
+			all[i] = kv.KV{Key: "eu/" + keyOf(i), Value: numbered(pattern, i)}
 		}
 		return all
 	}
@@ -95,7 +97,8 @@ type split struct {
 	siblings       int
 }
 
-// diverge writes once the sides have given each other up, so that repair carries all of it.
+// diverge cuts the network and writes on both sides. It first waits until the sides consider each
+// other down, so that all of the writes must later be delivered by repair.
 func (sp split) diverge(ctx context.Context) error {
 	if err := sp.awaitEqual(ctx, "a", "b", "c"); err != nil {
 		return err

@@ -170,9 +170,9 @@ func tlsError(format string, v ...any) error {
 	return fmt.Errorf("%w: %w", ErrTLS, fmt.Errorf(format, v...))
 }
 
-// routeAuth authenticates inbound connections to the route port and tracks the ones it admitted.
-// The server lists only connections that have become routes, but it serves the others too, so a TLS
-// switch needs this list to close them.
+// routeAuth authenticates inbound connections to the route port, and tracks the ones that it has
+// admitted, so that a TLS switch can close them. The NATS server's own list is not enough: it omits
+// connections that have not become routes yet, although it serves them.
 type routeAuth struct {
 	password string
 	policy   func() *tlsPolicy
@@ -195,7 +195,9 @@ func (a *routeAuth) Check(c server.ClientAuthentication) bool {
 	if _, ok := a.admitted[c]; ok {
 		return true
 	}
-	now := time.Now() // read before the policy, so it precedes any switch that replaces the policy
+	// Read the time before the policy. If a switch replaces the policy meanwhile, this connection
+	// then counts as older than the switch, which closes it.
+	now := time.Now()
 	if !a.acceptsTLS(state) || !a.acceptsPassword(c.GetOpts()) {
 		return false
 	}

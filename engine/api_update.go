@@ -29,10 +29,11 @@ var errUnavailable = reword.As("the key has siblings that its handler cannot res
 // unavailablePause is the delay before such an update is retried. Retries stop after AckTimeout.
 const unavailablePause = 100 * time.Millisecond
 
-// Update replaces the value of a key with the result of fn. While the members can reach each other,
-// no other update, increment or conditional write of the key intervenes, whichever node receives
-// it. Those wait while fn runs, for at most a second. fn runs on the caller's goroutine, and runs
-// again if the key has changed nevertheless. The key keeps its expiry time unless WithTTL is given.
+// Update replaces the value of a key with the result of fn, which runs on the caller's goroutine.
+// While the members can reach each other, no other update, increment or conditional write of the
+// key intervenes, whichever node receives it: such calls wait for fn, but for at most a second. If
+// the key has changed by the time fn returns, fn runs again. The key keeps its expiry time unless
+// WithTTL is given.
 //
 // The errors are those of fn and of Put. After ErrNotAcknowledged the value may have been written.
 func (e *Engine) Update(ctx context.Context, table, key string, fn kv.UpdateFunc, opts ...WriteOption) (Written, error) {
@@ -212,7 +213,8 @@ func (e *Engine) incrResolved(ctx context.Context, t *table, key string, op oper
 func isDecided(e Entry) bool { return e.State == Single || e.State == Resolved }
 
 // isCounter reports whether the table uses the counter handler, or will once the handler's record
-// arrives. A table that is merely named "counter" has not asked for it.
+// arrives. The handler option defaults to the table's name, so for a table named "counter" it does
+// not show that the user asked for that handler.
 func (s *store) isCounter(t *table) bool {
 	if rec, ok := s.handler(t); ok {
 		return rec.Plugin == counterHandler
@@ -266,7 +268,8 @@ func addDecimal(value []byte, by int64) (next []byte, sum int64, err error) {
 // lock.
 const maxCounterBytes = 256 << 10
 
-// addLine merges the versions of a counter, and adds by to this incarnation's line.
+// addLine merges the versions of a counter, and adds by to this incarnation's totals in it. A
+// counter has one line of totals for each writer; see package counter.
 func (en *env) addLine(rep *replica.Replica, versions []replica.Version, by int64) (next []byte, sum int64, err error) {
 	var all []counter.Counter
 	room := maxCounterBytes
@@ -290,8 +293,7 @@ func (en *env) addLine(rep *replica.Replica, versions []replica.Version, by int6
 }
 
 // hasCounted reports whether an incarnation is dead and rep has all of its increments, so that its
-//
-//line can be folded.
+// totals in a counter can be folded into those of the other dead incarnations.
 func (en *env) hasCounted(rep *replica.Replica, origin uint64) bool {
 	v := en.published.Load()
 	return origin != en.cfg.Actor.Origin() &&

@@ -17,8 +17,9 @@ type Builtin struct {
 	Check []byte
 }
 
-// installBuiltin installs the built-in handler of that name, if there is one. A different module of
-// that name is from an earlier release, and is left alone until all members run this one.
+// installBuiltin installs the built-in handler of that name, if there is one. If a different module
+// of that name is installed, it comes from an earlier release, and nothing is installed until all
+// members run this node's release.
 func (e *Engine) installBuiltin(ctx context.Context, name string) error {
 	own, ok := e.core.cfg.Builtin(name)
 	if !ok {
@@ -30,7 +31,9 @@ func (e *Engine) installBuiltin(ctx context.Context, name string) error {
 			return nil
 		}
 	}
-	after := catalogue.Plugin{Time: s.lastActivation()} // upgradeBuiltin compares these times
+	// Date the installation after all activations so far. upgradeBuiltin takes an activation that
+	// is later than the installation to be an operator's rollback.
+	after := catalogue.Plugin{Time: s.lastActivation()}
 	if _, err := e.installAfter(ctx, after, name, own.Module, own.Limits, WithCheck(own.Check)); err != nil {
 		return fmt.Errorf("install the built-in handler %s: %w", name, err)
 	}
@@ -114,7 +117,7 @@ func (c *Core) isBuiltinName(name string, module []byte) bool {
 	return ok && !bytes.Equal(own.Module, module)
 }
 
-// isBuiltin reports whether a record is of this node's built-in handler of that name.
+// isBuiltin reports whether a plugin record describes one of this node's built-in handlers.
 func (c *Core) isBuiltin(r catalogue.Plugin) bool {
 	own, ok := c.cfg.Builtin(r.Name)
 	return ok && len(own.Module) == r.Size && hashOf(own.Module) == r.SHA256

@@ -74,7 +74,9 @@ func (c *Core) recover(request Recovery) error {
 		return ErrHasMajority
 	}
 	next := request.From.Next(c.host.Rand)
-	meta.replica.DropRest() // an acknowledged decision has taken effect in the data; any other may have been overruled
+	// Drop the meta group's unapplied entries. An acknowledged table change has already reached the
+	// data group, and any other may have been overruled.
+	meta.replica.DropRest()
 	meta.replica.Refound(next)
 	data.replica.Refound(next)
 	return nil

@@ -22,7 +22,7 @@ type trace struct {
 
 func newTrace(out io.Writer) *trace { return &trace{hash: xxh3.New(), out: out} }
 
-//line hashes and prints a line.
+// line hashes and prints a line.
 func (t *trace) line(at time.Duration, format string, args ...any) {
 	t.text = fmt.Appendf(t.text[:0], format, args...)
 	t.add(binary.BigEndian.AppendUint64(t.text, uint64(at)))

@@ -20,7 +20,7 @@ type importEntry struct {
 
 	// ttl is the row's own time to live, or zero.
 	ttl time.Duration
-	//line is where the row begins, and size is its approximate size in bytes.
+	// line is where the row begins, and size is its approximate size in bytes.
 	line, size int
 	// isAbsent marks an absent key in the output of 'get', and endsPage the cursor line of 'scan'.
 	// Neither stores anything.

@@ -100,9 +100,8 @@ type sourcedValue struct {
 	at     filePosition // set if the source is the file
 }
 
-// locateError rewrites an error that starts with a flag's name so that it points to the variable or
-//
-//line that the value came from.
+// locateError rewrites an error that starts with a flag's name so that it points to the variable
+// or line that the value came from.
 func (v sourcedValue) locateError(s setting, err error) error {
 	switch v.source {
 	case fromFile:

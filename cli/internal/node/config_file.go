@@ -214,9 +214,8 @@ type filePosition struct {
 	line, column int
 }
 
-// errorf returns an error that shows the line, with a caret under the position. Anything in the
-//
-//line that looks like a secret is redacted.
+// errorf returns an error that shows the line, with a caret under the position. Anything in
+// the line that looks like a secret is redacted.
 func (p filePosition) errorf(format string, args ...any) error {
 	line := strings.ReplaceAll(p.file.lines[p.line-1], "\t", " ")
 	line = regexp.MustCompile(`(?i)((?:secret|pass|password|token|key)["']?\s*[:=]\s*)\S.*`).ReplaceAllString(line, "${1}"+redacted)
