@@ -41,7 +41,7 @@ func (r *Router) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOptio
 
 func (r *Router) routesAnyTo(ctx context.Context, k Kind, tables []string) bool {
 	return slices.ContainsFunc(tables, func(table string) bool {
-		kind, b, _, _ := r.route(ctx, table) // the backup itself runs into any error
+		kind, b, _, _ := r.route(ctx, table) // an error can be ignored here, because the backup will hit it again
 		return b != nil && kind == k
 	})
 }
@@ -65,8 +65,9 @@ func (r *Router) Restore(ctx context.Context, backup io.ReadSeeker, opts ...kv.R
 	if err != nil {
 		return kv.Restored{}, err
 	}
-	// Most backups have only eventual tables, and trying the engine alone saves reading them once. The
-	// engine refuses a table of another kind before it writes anything.
+	// Most backups have only eventual tables, so try the engine alone first, which saves one pass
+	// over the backup. That is safe, because the engine refuses a table of another kind before it
+	// writes anything.
 	if !slices.ContainsFunc(r.kinds, func(k Kind) bool { return k.InUse(e) }) {
 		if out, err := e.Restore(ctx, backup, opts...); !errors.Is(err, kv.ErrUnsupported) {
 			return out, err

@@ -42,8 +42,9 @@ func (t eventualTables) Tables(ctx context.Context) ([]kv.TableInfo, error) {
 	return e.Tables(ctx)
 }
 
-// CheckCreate leaves the options to the engine. Creating an existing table again thus waits for no other
-// kind.
+// CheckCreate does not check the options, because the engine's CreateTable does. It reports
+// holdsName if the engine has the table and no strong table is known under that name, so that
+// creating an existing table again does not wait for another kind.
 func (t eventualTables) CheckCreate(ctx context.Context, name string, _ kv.TableOptions) (holdsName bool, err error) {
 	e, err := ReadyEngine(ctx, t.router.host)
 	if err != nil {

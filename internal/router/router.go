@@ -20,8 +20,8 @@ type Router struct {
 	eventual   Namespace
 }
 
-// New returns a router for the host's engine and these kinds. If two kinds have the same name, the
-// earlier one wins; eventual tables come last.
+// New returns a router for the host's engine and these kinds. If two kinds each have a table of the
+// same name, the earlier kind wins; eventual tables come last.
 func New(host Host, kinds ...Kind) *Router {
 	r := &Router{host: host, kinds: kinds}
 	r.eventual = eventualTables{r}
@@ -39,7 +39,7 @@ func (r *Router) Route(ctx context.Context, table string) (Backend, *engine.Engi
 	return b, e, err
 }
 
-// route also returns the kind that the backend belongs to.
+// route is like Route, but also returns the kind that the backend belongs to.
 func (r *Router) route(ctx context.Context, table string) (Kind, Backend, *engine.Engine, error) {
 	e := r.host.Engine()
 	if e == nil || !e.Ready() {
@@ -101,7 +101,7 @@ func (r *Router) IsOutsideEngine(ctx context.Context, table string) bool {
 	return slices.ContainsFunc(r.kinds, func(k Kind) bool { return owns(ctx, k, table) })
 }
 
-// owns is false if the kind cannot tell.
+// owns reports whether a table belongs to a kind. It returns false if the kind cannot tell.
 func owns(ctx context.Context, kind Namespace, table string) bool {
 	owned, _ := kind.Owned(ctx, []string{table})
 	return len(owned) > 0

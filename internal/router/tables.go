@@ -45,8 +45,8 @@ func (r *Router) CreateTable(ctx context.Context, name string, o kv.TableOptions
 	return kind.CreateTable(ctx, name, o)
 }
 
-// checkNames takes table names with the kinds that want them. If one of the names belongs to another
-// kind, it returns that name and ErrTableExists.
+// checkNames checks that no name in wanted, which maps table names to their intended kinds, belongs
+// to another kind. If one does, it returns that name and ErrTableExists.
 func (r *Router) checkNames(ctx context.Context, wanted map[string]Namespace) (taken string, err error) {
 	for _, kind := range r.namespaces {
 		foreign := slices.DeleteFunc(slices.Sorted(maps.Keys(wanted)), func(name string) bool { return wanted[name] == kind })

@@ -14,8 +14,8 @@ import (
 	"github.com/kvnode/kvnode/strong/member"
 )
 
-// bootstrap returns the member. Unless the Raft groups exist already, it first bootstraps them with the
-// promises of all known members.
+// bootstrap returns this node's member, after bootstrapping the Raft groups if they do not exist
+// yet. That needs a promise from every known node; see the package overview.
 func (k *Kind) bootstrap(ctx context.Context) (*member.Member, error) {
 	if m := k.slot.Member(); m != nil && m.IsFounded() {
 		return m, nil
@@ -51,8 +51,9 @@ func (k *Kind) bootstrap(ctx context.Context) (*member.Member, error) {
 	return m, err
 }
 
-// participants returns the known members, provided that every address of Config.Join leads to one of
-// them. A node behind any other address might have groups already, or bootstrap its own.
+// participants returns the known members. It fails if an address of Config.Join that has not been
+// waived leads to none of them, because the node there might have groups already, or bootstrap its
+// own.
 func (k *Kind) participants(ctx context.Context) ([]kv.Member, error) {
 	e, err := k.host.AwaitEngine(ctx)
 	if err != nil {

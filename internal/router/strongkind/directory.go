@@ -80,8 +80,8 @@ func (k *Kind) dropExtinctGroups(ctx context.Context, e *engine.Engine, members 
 	return err
 }
 
-// names lists the strong tables as a majority confirms them. Without a majority it returns all that the
-// local replica and the table directories last had.
+// names lists the strong tables, as confirmed by a majority. Without a majority it falls back to
+// every name in the local replica or in a table directory, which may be out of date.
 func (k *Kind) names(ctx context.Context) (names []string) {
 	m, err := k.Member(ctx)
 	if m == nil && err == nil {

@@ -109,8 +109,9 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// Claim implements router.Kind. It waits for a majority only if the name is known as that of a strong
-// table, and the engine has it too or cannot be asked yet.
+// Claim implements router.Kind. It waits for a majority only if the local replica or a table
+// directory lists the name, and then only in two cases: the engine has a table of that name too, or
+// the engine is not ready.
 func (k *Kind) Claim(ctx context.Context, e *engine.Engine, table string) router.Claim {
 	m := k.slot.Member()
 	inReplica := m != nil && m.Knows(table)

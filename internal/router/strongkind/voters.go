@@ -16,7 +16,8 @@ import (
 // leaveTimeout bounds Leave, so that there is time left for the rest of a graceful stop.
 const leaveTimeout = 7 * time.Second
 
-// Voters lists the seats. There are none while the member is not running.
+// Voters lists the seats, which are the nodes' places in the Raft groups as voters or learners.
+// There are none while the member is not running.
 func (k *Kind) Voters(ctx context.Context) (kv.Voters, error) {
 	m := k.slot.Member()
 	if m == nil {
@@ -40,7 +41,7 @@ func (k *Kind) SetVoters(ctx context.Context, names []string) error {
 // unavailableVoterError returns ErrNotReady if all named nodes are members that could vote, and one of
 // them is down or still starting. The same choice of voters may then succeed later.
 func (k *Kind) unavailableVoterError(ctx context.Context, names []string) error {
-	members, _ := k.Members(ctx) // without them the caller keeps its original error
+	members, _ := k.Members(ctx) // if this fails, the result is nil and the caller keeps its original error
 	var unavailable error
 	for _, name := range names {
 		switch i := slices.IndexFunc(members, func(m kv.Member) bool { return m.Name == name }); {
