@@ -106,7 +106,8 @@ func (c cachedCode) begin() (fresh string, err error) {
 	return os.MkdirTemp(parent, "new-")
 }
 
-// replace writes the checksum into fresh and renames it into place, replacing a corrupt folder.
+// replace writes the checksum into the temporary folder fresh, and renames that folder into place.
+// It replaces an existing folder only if that is corrupt.
 func (c cachedCode) replace(fresh string) error {
 	sum, err := sumFiles(fresh)
 	if err != nil {

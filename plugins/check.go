@@ -190,8 +190,8 @@ func (h *Host) explainLoadError(ctx context.Context, module []byte, l Limits, er
 }
 
 // checkFuel returns ErrTightLimits if a minimal conflict needs more fuel than the module's limit
-// but less than the default. A handler that exhausts the default too is accepted, because the limit
-// is not its problem.
+// but less than the default. A handler that exhausts the default too is accepted, because the
+// lowered limit is not why it fails.
 func (m *Module) checkFuel(ctx context.Context) error {
 	generous := m.limits
 	generous.Fuel = DefaultLimits().Fuel
@@ -207,7 +207,7 @@ func (m *Module) checkFuel(ctx context.Context) error {
 	var f abi.Frame
 	in.fill(&f)
 	var v Verdict
-	_ = i.resolve(&f, f.Size(), &generous, &v) // a trap is not caused by the limit either
+	_ = i.resolve(&f, f.Size(), &generous, &v) // only the fuel matters here, even if the call traps
 	used := i.used()
 	m.discard(i, m.pool)
 	if used <= m.limits.Fuel || used >= generous.Fuel {

@@ -22,7 +22,7 @@ type functionState struct {
 	// commandErr and queryErr say why the function cannot be called, or are nil.
 	commandErr, queryErr error
 	pool                 *pool
-	// reused is nil with ResetStrict.
+	// reused holds the instances that are not reset between calls. It is nil with ResetStrict.
 	reused *reused
 	// isImpure means that a function was found to depend on earlier calls, so reused is not used
 	// any more.
@@ -107,8 +107,9 @@ func ttlMillis(left time.Duration) uint64 {
 	return uint64((min(max(left, kv.MinTTL), kv.MaxTTL) + time.Millisecond - 1) / time.Millisecond)
 }
 
-// FunctionDoubt is like Doubt, for the functions. They fall back to ResetStrict independently of the
-// handler.
+// FunctionDoubt returns an error if a function of a module with ResetNone has been found to depend
+// on earlier calls, as Doubt does for the handler. The functions and the handler fall back to
+// ResetStrict independently.
 func (m *Module) FunctionDoubt() error {
 	if m.functions.isImpure.Load() {
 		return errImpureFunction
@@ -149,7 +150,7 @@ func (m *Module) callReused(ctx context.Context, kind functions.Kind, f *abi.Fun
 	return out, err
 }
 
-// trapOnly returns nil for a refusal, which leaves the instance usable.
+// trapOnly returns err, or nil if err is a function's refusal, which leaves the instance usable.
 func trapOnly(err error) error {
 	if _, isRefusal := errors.AsType[*kv.FunctionError](err); isRefusal {
 		return nil

@@ -39,9 +39,10 @@ type Config struct {
 	// LinesPerSecond limits the lines per module that reach Logger and Listen. Further lines are
 	// only counted. Default 20; negative is unlimited.
 	LinesPerSecond int
-	// Workers is how many instances of one module may run its handler at once, and how many more
-	// its functions; default GOMAXPROCS. Each uses the memory that its module touches. It does not
-	// affect compilation, which handles one module at a time on one goroutine.
+	// Workers is how many instances of one module may run its handler at once; default GOMAXPROCS.
+	// The same number again may run its functions. Each instance uses the memory that its module
+	// touches. Workers does not affect compilation, which handles one module at a time on one
+	// goroutine.
 	Workers int
 	// Now is the clock of the log's rate limit; default time.Now. Handlers see no clock.
 	Now func() time.Time

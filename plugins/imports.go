@@ -113,7 +113,7 @@ func instantiateImports(ctx context.Context, r wazero.Runtime, imports []meter.I
 	return nil
 }
 
-//export adds one host function, under its name.
+// export adds one host function, under its name.
 func export(b wazero.HostModuleBuilder, name string, f hostFunc) {
 	params, results, _ := strings.Cut(f.signature, ":")
 	b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(func(ctx context.Context, m api.Module, stack []uint64) {

@@ -23,8 +23,9 @@ type instance struct {
 	alloc, handle api.Function
 	// command and query are the exports of those names, or nil until they are first called.
 	command, query api.Function
-	// fuel is the fuel left until the next yield, rest is the fuel beyond that, and depth is the
-	// stack budget left.
+	// fuel, rest and depth are the counters that package meter adds to a module. Fuel is handed out
+	// in slices, between which the code yields to the Go runtime. fuel is what is left of the
+	// current slice, rest is the fuel beyond that, and depth is the stack budget left.
 	fuel, rest, depth api.MutableGlobal
 	// budget is the fuel that the running call began with.
 	budget uint64
@@ -179,7 +180,8 @@ func (i *instance) validBuffer(addr uint32, n uint64) bool {
 // bytes returns the current memory. The slice does not cover later growth.
 func (i *instance) bytes() []byte { return i.memory.reserved[:i.memory.size] }
 
-// refuel sets a call's budget. The first slice is available at once, and the rest at its yields.
+// refuel sets a call's fuel budget. The first slice is available at once, and the module takes a
+// further one each time it yields.
 func (i *instance) refuel(budget uint64) {
 	i.budget = budget
 	i.memory.refused = false

@@ -13,8 +13,11 @@ import (
 type pool struct {
 	size int
 	// hot is an idle instance that keeps its slot, so that the next call can take it without the
-	// lock. A goroutine that waits or closes the pool sets slow and then checks hot. One that
-	// stores into hot then checks slow. So at least one of them sees the other.
+	// lock. slow disables this fast path while a goroutine waits or the pool is closed.
+	//
+	// A goroutine that waits or closes the pool first sets slow and then checks hot. A goroutine
+	// that releases an instance first sets hot and then checks slow. So at least one of them sees
+	// the other.
 	hot  atomic.Pointer[instance]
 	slow atomic.Bool
 

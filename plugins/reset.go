@@ -121,8 +121,8 @@ func (m *Module) releaseReused(i *instance, r *reused, callErr error) (sample bo
 	return sample
 }
 
-// dropReused closes the idle instances of r. It holds a slot of pristine meanwhile, so that Close
-// waits for it.
+// dropReused closes the idle instances of r. Meanwhile it holds a slot of the given pool of
+// pristine instances, so that Close waits for it to finish.
 func (m *Module) dropReused(r *reused, pristine *pool) {
 	slot, err := pristine.acquire(context.Background())
 	if err != nil {

@@ -18,8 +18,8 @@ const gap = 16
 // view is what readers see of a conflict.
 type view struct {
 	outcome outcome
-	// decided means that readers see a single version. That is version, with the timestamp that it
-	// would get if a client wrote it back.
+	// decided means that readers see a single version. The field version then holds it, with the
+	// timestamp that it would get if a client wrote it back.
 	decided bool
 	version plugins.Version
 }
@@ -41,7 +41,7 @@ func (v view) same(w view) bool {
 	return v.decided == w.decided && v.version.Deleted == w.version.Deleted && fixture.Equal(v.version.Value, w.version.Value)
 }
 
-// is reports whether readers see this version.
+// is reports whether readers of v see the version w.
 func (v view) is(w plugins.Version) bool { return v.same(view{decided: true, version: w}) }
 
 // expected returns the fixture expectation that corresponds to this view.
@@ -224,7 +224,9 @@ func total(versions []plugins.Version) int {
 	return n
 }
 
-// testThreeWay applies only if the base changes the result, other than by causing a refusal.
+// testThreeWay checks that a side which still equals the base gives way to the side that changed.
+// The property applies only if the handler's result depends on the base, and it refuses the
+// conflict neither with nor without one.
 func testThreeWay(ctx context.Context, k *checker, in plugins.Input) (finding, error) {
 	if in.Base == nil || in.Base.Deleted {
 		return finding{}, nil
@@ -248,8 +250,8 @@ func testThreeWay(ctx context.Context, k *checker, in plugins.Input) (finding, e
 	return tested(""), nil
 }
 
-// testUnchangedSide merges a changed version with one that still has the base's value, written
-// before or after it.
+// testUnchangedSide merges a changed version with one that still has the base's value. If first is
+// true, the unchanged version is the older of the two.
 func (k *checker) testUnchangedSide(ctx context.Context, in plugins.Input, changed plugins.Version, first bool) (finding, error) {
 	side := *in.Base
 	pair := []plugins.Version{side, changed}

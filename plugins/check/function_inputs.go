@@ -59,7 +59,8 @@ func isPossible(c fixture.Call) bool {
 	return len(seen) > 0 && !c.IsNotFound()
 }
 
-// callGenerator generates the calls for one property. Some of them are not possible.
+// callGenerator generates the calls for one property. Some of them are calls that no node would
+// make; see isPossible.
 type callGenerator struct {
 	generator *generator
 	calls     *callCorpus
@@ -74,7 +75,8 @@ func (g *callGenerator) from(c *corpus) *generator {
 	return &other
 }
 
-// after yields given, and then the calls that next generates. It passes next the previous call.
+// after yields the given calls, followed by generated ones. It generates each by applying next to
+// the previous call.
 func (g *callGenerator) after(given []fixture.Call, next func(previous fixture.Call) fixture.Call) iter.Seq[fixture.Call] {
 	return chain(slices.Values(given), func(yield func(fixture.Call) bool) {
 		c := given[len(given)-1]

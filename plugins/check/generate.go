@@ -33,8 +33,8 @@ func pick[T any](r *rand.Rand, from []T) T { return from[r.IntN(len(from))] }
 // oneIn is true once in n times.
 func (g *generator) oneIn(n int) bool { return g.IntN(n) == 0 }
 
-// usual yields ordinary conflicts of least to most versions: the given ones first, then generated
-// ones.
+// usual yields ordinary conflicts: the given ones first, then generated ones. least and most bound
+// their number of versions.
 func usual(least, most int) func(*checker, *generator) iter.Seq[plugins.Input] {
 	return func(_ *checker, g *generator) iter.Seq[plugins.Input] {
 		var given []plugins.Input
@@ -47,8 +47,9 @@ func usual(least, most int) func(*checker, *generator) iter.Seq[plugins.Input] {
 	}
 }
 
-// stripped returns a given conflict without its deletes and base, cut to at most most versions. It
-// returns false if fewer than least remain. If it removes a base, it marks the key as new.
+// stripped returns a given conflict without its deletes and base. If it removes a base, it marks
+// the key as new. least and most bound the number of versions: it cuts off any excess, and returns
+// false if too few remain.
 func stripped(in plugins.Input, least, most int) (plugins.Input, bool) {
 	versions := slices.DeleteFunc(slices.Clone(in.Versions), func(v plugins.Version) bool { return v.Deleted })
 	if len(versions) < least {

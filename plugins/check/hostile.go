@@ -110,9 +110,10 @@ func large(_ *checker, g *generator) iter.Seq[plugins.Input] {
 	}
 }
 
-// grown returns a value of about size bytes that resembles the corpus. It is the first possible of:
-// a long array, an object with many fields, a long list, a long word. Its parts are distinct, and
-// half of them are shared by both sides.
+// grown returns a value of about size bytes that resembles the corpus. It takes the first of these
+// forms that the corpus allows: a long array, an object with many fields, a long list, a long word.
+// The value's parts are distinct. side is 0 or 1, and the values of the two sides share half of
+// their parts.
 func (g *generator) grown(size, side int) []byte {
 	for _, grow := range []func(part any, size, side int) (any, bool){lengthen, widen} {
 		for _, value := range g.corpus.values {

@@ -33,9 +33,9 @@ type finding struct {
 	problem string
 	applies bool
 	// shown is a conflict that demonstrates the problem, with the verdict that the property
-	// expects. It is nil if the tested conflict demonstrates it and there is no single expected
-	// verdict: either any verdict but a trap would do, or two results had to be equal, and problem
-	// gives both.
+	// expects. It is nil if there is no single expected verdict, and the tested conflict is then
+	// the demonstration. That happens when any verdict but a trap would do, or when two results had
+	// to be equal, in which case problem gives both.
 	shown *fixture.Case
 }
 
@@ -51,7 +51,7 @@ func (f finding) expecting(in plugins.Input, want view) finding {
 	return f
 }
 
-// The names of the properties whose results conclude amends.
+// The names of the properties whose results are amended by checker.conclude.
 const (
 	propTraps  = "traps"
 	propFuel   = "fuel"

@@ -79,10 +79,11 @@ type Property struct {
 	Problem string `json:"problem,omitempty"`
 	Note    string `json:"note,omitempty"`
 	// Counterexample is a small conflict that violates the property, for pasting into a fixture
-	// file. If it traps or has an expectation, it fails as a fixture until the handler is fixed.
-	// Otherwise the property requires two results to be equal, and Problem gives both, where f(a,
-	// b) is the handler's result for a and b. It is nil if the violation does not depend on one
-	// conflict, or if it is about size.
+	// file. It is nil if the violation does not depend on one conflict, or if it is about size.
+	//
+	// If it traps or has an expectation, it fails as a fixture until the handler is fixed. If it
+	// does neither, the property requires two results to be equal, and Problem gives both. There,
+	// f(a, b) stands for the handler's result for a and b.
 	Counterexample *fixture.Case `json:"counterexample,omitempty"`
 }
 

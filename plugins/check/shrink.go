@@ -9,14 +9,15 @@ import (
 	"github.com/kvnode/kvnode/plugins"
 )
 
-// shrink returns the simplest conflict that it can find for which fails is still true: fewer
-// versions, down to least, shorter values, simpler bytes and plain timestamps. It tries large steps
-// first, and stops at a local minimum.
+// shrink returns the simplest conflict that it can find for which fails still returns true. Simpler
+// means fewer versions, shorter values, simpler bytes and plain timestamps. least is the minimum
+// number of versions. It tries large steps first, and stops at a local minimum.
 func shrink(in plugins.Input, least int, fails func(plugins.Input) (bool, error)) (plugins.Input, error) {
 	return descend(in, func(in plugins.Input) iter.Seq[plugins.Input] { return smaller(in, least) }, fails)
 }
 
-// descend moves from in to the first of its smaller inputs that fails, until none does.
+// descend repeatedly replaces the input with the first of its simplifications that still fails, and
+// returns it once none does.
 func descend[T any](in T, smaller func(T) iter.Seq[T], fails func(T) (bool, error)) (T, error) {
 	for {
 		next, found, err := firstFailing(smaller(in), fails)

@@ -59,7 +59,8 @@ type Figures struct {
 	Cases          int `json:"cases"`
 	FunctionInputs int `json:"function_inputs,omitempty"`
 	Workers        int `json:"workers"`
-	// Calls were made in Elapsed; Traps of them trapped, which costs an instance each.
+	// Calls is the number of calls, and Elapsed the time that they took. Traps counts those that
+	// trapped, each of which costs an instance.
 	Calls   uint64        `json:"calls"`
 	Traps   uint64        `json:"traps"`
 	Elapsed time.Duration `json:"elapsed_ns"`
@@ -195,8 +196,8 @@ type worker struct {
 	traps, refusals uint64
 }
 
-// run calls the plugin until end, and at least once for each input. It starts at input first, so
-// that the workers are staggered.
+// run calls the plugin until the end time, and at least once for each input. first is the index of
+// the input to start with, so that the workers are staggered.
 func (w *worker) run(ctx context.Context, c *Config, m *plugins.Module, inputs *workload, first int, end time.Time) error {
 	for n, now := first, c.Now(); ; n++ {
 		fuel, err := inputs.run(ctx, m, n)

@@ -244,7 +244,8 @@ func (f *function) account(values uint64) error {
 	return nil
 }
 
-// flush copies the body up to offset to into the current basic block.
+// flush copies the bytes of the body that are not yet copied, up to the given offset, into the
+// current basic block.
 func (f *function) flush(to int) {
 	f.basicBlock = append(f.basicBlock, f.reader.data[f.copied:to]...)
 	f.copied = to

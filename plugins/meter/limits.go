@@ -27,7 +27,7 @@ const (
 	// call.
 	maxReloads     = 1 << 20
 	maxAllReloads  = 1 << 24 // of all functions
-	maxDeclared    = 1 << 26 // functions times globals: a compiler declares all of them in each
+	maxDeclared    = 1 << 26 // functions times globals: a compiler declares every global in every function
 	maxMoved       = 1 << 24 // values that all calls and branches move
 	maxModuleBytes = 1 << 28 // of the rewritten module
 )

@@ -117,8 +117,8 @@ type opInfo struct {
 	hidesNaN bool
 	// miscompiled means that the instruction needs workAround.
 	miscompiled bool
-	// orders means that an integer operand is used in an ordered comparison, or may be later
-	// because it is stored or shifted by 0.
+	// orders means that an integer operand may end up in an ordered comparison: either in this
+	// instruction, or later, because this one stores it or may shift it by 0.
 	orders bool
 	// pops is the number of operands, and pushes is the result type or 0. Both are 0 if they depend
 	// on more than the opcode.

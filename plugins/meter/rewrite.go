@@ -84,10 +84,12 @@ func Inspect(data []byte) (*Info, error) {
 	return &m.Info, nil
 }
 
-// Rewrite returns a module that does what the given one does, metered; the package comment says
-// how. It is a pure function: equal input and configuration give equal bytes. Types, functions,
-// locals and globals are only appended, so no index shifts. Beyond the errors of [Inspect] it
-// returns [ErrConfig]; ErrMalformed and ErrFeature may name places in the code.
+// Rewrite returns a metered module that behaves like the given one; see the package overview. It is
+// a pure function: equal input and configuration give equal bytes. Types, functions, locals and
+// globals are only appended, so no index shifts.
+//
+// It returns [ErrConfig] and the errors of [Inspect]. Unlike those of Inspect, its ErrMalformed and
+// ErrFeature may refer to the code of a function.
 func Rewrite(data []byte, c Config) (*Result, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err

@@ -1,7 +1,8 @@
 package meter
 
-// elementEntry reads an element segment. Its flags are three bits: passive or declarative, explicit
-// table or type, expressions instead of function indices.
+// elementEntry reads an element segment. Bit 0 of its flags means that it is passive or
+// declarative, bit 1 that it has an explicit table or type, and bit 2 that it holds expressions
+// instead of function indices.
 func (m *module) elementEntry(r *reader) error {
 	at := r.pos
 	flags, err := r.u32("element segment")

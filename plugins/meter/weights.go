@@ -14,8 +14,8 @@ const (
 	costChecked    = 2 // charging and checking, at entries and loop heads
 	costFrame      = 2 // charging and releasing stack weight
 
-	// A bulk operation costs its length shifted right by these: one unit per 8 bytes, and one per
-	// table entry or page.
+	// A bulk operation costs its length shifted right by one of these amounts. That makes one unit
+	// per 8 bytes, and one unit per table entry or page.
 	shiftBytes   = 3
 	shiftEntries = 0
 
@@ -24,8 +24,9 @@ const (
 )
 
 // A frame's weight, in bytes, estimates the size of the compiled frame to within a factor of about
-// four. A compiler may keep a slot for each local and for each value that the code produces, and an
-// opcode produces more than a few values only if it refers to a type that says so.
+// four. A compiler may keep a slot for each local and for each value that the code produces. Most
+// opcodes produce only a few values. The exceptions refer to a function type, which gives the
+// number.
 const (
 	weightFrame = 64
 	weightValue = 8

@@ -45,9 +45,9 @@ func BuildGo(tb testing.TB, dir string) []byte {
 	return module
 }
 
-// RunWithCache runs the tests of a package while dir names a cache directory for compiled modules,
-// which it removes afterwards, and returns the exit code. Compiling a module in Go takes a second,
-// the engine of JavaScript several: tests of one process share what was compiled.
+// RunWithCache runs the tests of a package and returns the exit code. It sets *dir to a temporary
+// cache directory for compiled modules, and removes that afterwards. The tests share the cache
+// because a module written in Go takes a second to compile, and a JavaScript engine several.
 func RunWithCache(m *testing.M, dir *string) (code int) {
 	cache, err := os.MkdirTemp("", "plugins-test-")
 	if err != nil {

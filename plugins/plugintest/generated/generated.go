@@ -50,8 +50,9 @@ func number(r *rand.Rand) uint64 {
 	}
 }
 
-// assemble makes a handler of the body of a function (in i32, out i32), which gets the address of
-// the first version's value and sets size bytes.
+// assemble builds a handler around the body of a function (in i32, out i32). That function gets the
+// address of the first version's value as its first parameter, and writes size bytes to the second.
+// The handler returns those bytes as the merged value.
 func assemble(body []byte, size int) []byte {
 	types := [][]byte{wasm.FuncType(nil, []byte{i32}), wasm.FuncType([]byte{i32}, []byte{i32}), wasm.FuncType([]byte{i32, i32}, nil)}
 	bodies := [][]byte{

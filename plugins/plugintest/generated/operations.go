@@ -42,7 +42,7 @@ type operation struct {
 	code  []byte
 	takes []byte
 	gives byte
-	traps bool // with operands that are rare
+	traps bool // it traps on some rare operands
 	cuts  bool // the rewriter follows it with a branch, in case it produces a NaN
 }
 
@@ -94,7 +94,7 @@ func (o operations) integers(t byte, clz int, one []byte, or byte) {
 	o.each(clz+10, clz+17, t, t, t)
 	for op := clz + 6; op <= clz+9; op++ {
 		o.add(wasm.Cat(one, []byte{or, byte(op)}), t, t, t)
-		o[t][len(o[t])-1].traps = op == clz+6 // the smallest number by -1
+		o[t][len(o[t])-1].traps = op == clz+6 // the minimum integer divided by -1
 	}
 }
 

@@ -37,7 +37,8 @@ type pairs struct {
 	done   [][]byte
 }
 
-// pair adds both forms for each operand of outer that inner may be.
+// pair feeds inner's result into each operand of outer that has its type, once with variables and
+// once with constants as the other operands.
 func (p *pairs) pair(inner, outer operation) {
 	for i, t := range outer.takes {
 		if t == inner.gives {
@@ -47,8 +48,8 @@ func (p *pairs) pair(inner, outer operation) {
 	}
 }
 
-// nest stores the result of outer, with inner's result as operand at and the other operands from
-// beside.
+// nest stores the result of outer. The operand with index at is inner's result, and the function
+// beside generates the others.
 func (p *pairs) nest(inner, outer operation, at int, beside func(t byte) []byte) {
 	var code []byte
 	for i, t := range outer.takes {
@@ -75,7 +76,8 @@ func (p *pairs) constant(t byte) []byte {
 	return constant(t, number(p.Rand))
 }
 
-// store keeps a value, and of an i32 also which way a branch goes that depends on it.
+// store adds the value that code computes to the output. For an i32 it also adds which way a branch
+// on that value goes.
 func (p *pairs) store(code []byte, t byte) {
 	if t == i32 {
 		branch := wasm.Cat([]byte{ifElse, i32}, wasm.Const(1), []byte{orElse}, wasm.Const(2), []byte{end})
