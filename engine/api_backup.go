@@ -22,10 +22,10 @@ var (
 // Backup writes all tables, or the chosen ones, with their options, siblings and handlers, in the
 // format of package archive. It includes every write that a ready, connected member had
 // acknowledged before the call. It blocks no writer and is not a snapshot: each key is saved as it
-// was at some time during the call. For a local table it has this node's keys.
+// was at some time during the call. Of a local table, it saves this node's keys.
 //
-// It fails without writing anything with ErrNoTable, or with ErrNotReady if this node cannot catch
-// up with the others.
+// It returns ErrNoTable if a chosen table does not exist, and ErrNotReady if this node cannot catch
+// up with the others. In both cases it writes nothing.
 func (e *Engine) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error {
 	return e.BackupWith(ctx, w, BackupSection{}, opts...)
 }
@@ -111,7 +111,8 @@ func handlersIn(t archive.Table) []archive.Handler {
 // archived returns the backup record of a table.
 func (c *Core) archived(t *table) archive.Table {
 	out := archive.Table{Name: t.name, Options: t.options}
-	out.Options.Storage = orDefault(out.Options.Storage, InMemory) // or the restoring node's default would apply
+	// If left empty, the restoring node's default would apply.
+	out.Options.Storage = orDefault(out.Options.Storage, InMemory)
 	c.store.mu.RLock()
 	defer c.store.mu.RUnlock()
 	if h, ok := c.store.facts.Handler(t.name, t.epoch, t.options.Handler); ok {

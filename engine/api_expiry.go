@@ -169,8 +169,8 @@ type sweeper struct {
 
 	// sweeps counts the sweeps, to rotate the partition that is swept first.
 	sweeps int
-	// carryOver is the number of expiring keys that were added during a backlog and have not been
-	// made up for yet.
+	// carryOver is extra budget for the next sweeps: the number of expiring keys that were added
+	// during a backlog, less those for which a sweep has already had extra budget.
 	carryOver int
 }
 

@@ -44,8 +44,8 @@ func (e *Engine) Explain(ctx context.Context, table, key string) (kv.Explanation
 	return out, nil
 }
 
-// queryMembers asks the connected members for their versions of a key, and returns a reply for each
-// of members.
+// queryMembers asks the connected members for their versions of a key. The result has one reply for
+// each element of members, which is empty if that member did not answer.
 func (e *Engine) queryMembers(ctx context.Context, t *table, key string, members []Member) []replyFrame {
 	replies := make([]replyFrame, len(members))
 	var asking sync.WaitGroup
@@ -94,8 +94,9 @@ const queryTimeout = time.Second
 // stepKeys bounds the changed keys that one step lists for a peer, so that acks are not delayed.
 const stepKeys = 1024
 
-// queryFrame is a read-only request on behalf of a client. It asks for a member's versions of Key
-// (for Explain) or, if Key is empty, for the keys changed Since a position (to resume a watch).
+// queryFrame is a read-only request on behalf of a client. If Key is set, it asks for a member's
+// versions of that key, for Explain. If Key is empty, it asks for the keys that changed after the
+// position in Since, to resume a watch.
 type queryFrame struct {
 	_      struct{} `cbor:",toarray"`
 	Number uint64

@@ -111,7 +111,8 @@ func errUnresolved(there Entry) error {
 		there.Key, len(there.Siblings), why, there.Conflict), ErrConflict)
 }
 
-// commandWrite converts what a command does to a key into the result of a revision.
+// commandWrite converts what a command does to a key into the write for Engine.update. It returns
+// kv.ErrLeaveKey if the command leaves the key unchanged.
 func (en *env) commandWrite(t *table, there Entry, w functions.Write) (replica.Write, error) {
 	ends := instantAt(there.Expires)
 	switch w.Action {

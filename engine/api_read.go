@@ -111,8 +111,8 @@ func (e *Engine) visibleView(ctx context.Context, t *table, key string, versions
 	return e.core.viewOfSiblings(ctx, t, key, versions)
 }
 
-// canonical is replica.Canonical, except that it does not copy a single version, which entry never
-// modifies.
+// canonical is like replica.Canonical, but returns a single version without copying it. That is
+// safe because Engine.entry never modifies a single version.
 func canonical(versions []replica.Version) []replica.Version {
 	if len(versions) < 2 {
 		return versions
@@ -207,8 +207,8 @@ func (e *Engine) scan(ctx context.Context, table string, q kv.Query, yield func(
 	return nil
 }
 
-// pick reads a key if it matches the selection. A key with one version is filtered without building
-// an entry.
+// pick reads a key, and reports whether it matches the selection. A key with one version is
+// filtered without building an entry.
 func (e *Engine) pick(ctx context.Context, t *table, m *backend.Selection, key string, keyOnly bool) (Entry, bool) {
 	if !m.Range.Has(key) || !m.MatchKey(key) {
 		return Entry{}, false

@@ -212,7 +212,7 @@ func (e *Engine) settleKeys(
 }
 
 // settlement returns the write that settles a key, and the ID of its conflict. If the key has no
-// resolved conflict, it counts the reason in out instead.
+// resolved conflict, decided is false, and the reason is counted in the Settlement.
 func (e *Engine) settlement(ctx context.Context, t *table, key string, out *Settlement) (w replica.Write, id string, decided bool) {
 	versions, seen := t.state(key, e.core.time())
 	if len(versions) < 2 {
@@ -272,8 +272,8 @@ func (s *settling) begin(table string, ws ...replica.Write) (end func()) {
 	}
 }
 
-// before returns the settlement that the writes must wait for, or nil. Conditional deletes need not
-// wait, since the home decides them too.
+// before returns the settlement that must finish before the writes are applied, or nil. Only
+// unconditional deletes have to wait, since the home decides conditional ones too.
 func (s *settling) before(table string, ws []replica.Write) *settlement {
 	if len(ws) == 0 || !ws[0].Delete || ws[0].If != nil {
 		return nil

@@ -27,9 +27,9 @@ const restoreTimeout = time.Minute
 // the whole backup before it writes anything. [kv.RestoreMode] says what happens to tables that
 // have data. An interrupted restore can be repeated with kv.RestoreMerge.
 //
-// Nothing was written after ErrBadBackup, ErrNotEmpty, ErrTableExists (an empty table has other
-// options) and ErrNoTable (a chosen table is not in the backup). Other errors are those of
-// CreateTable, InstallPlugin and Put.
+// These errors mean that nothing was written: ErrBadBackup, ErrNotEmpty, ErrTableExists (an empty
+// table has other options) and ErrNoTable (a chosen table is not in the backup). Other errors are
+// those of CreateTable, InstallPlugin and Put.
 func (e *Engine) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.RestoreOption) (kv.Restored, error) {
 	return e.RestoreWithout(ctx, r, RestoreSection{}, opts...)
 }
@@ -41,8 +41,8 @@ type RestoreSection struct {
 	Prepare func(context.Context) error
 }
 
-// RestoreWithout is Restore for a backup of which the caller restores a section. It refuses any
-// other strong table that was chosen.
+// RestoreWithout is like Restore, but skips the tables that external names, which the caller
+// restores. It refuses any other strong table that was chosen.
 func (e *Engine) RestoreWithout(ctx context.Context, r io.ReadSeeker, external RestoreSection, opts ...kv.RestoreOption) (kv.Restored, error) {
 	o := &restoration{
 		Engine: e, asked: kv.GatherRestoreOptions(opts...), external: external.Tables, from: r, tables: map[string]*restored{}, modules: map[string]error{},
@@ -206,9 +206,10 @@ func (o *restoration) checkExisting() error {
 
 func (o *restoration) names() []string { return slices.Sorted(maps.Keys(o.tables)) }
 
-// write performs the restore. Handlers are written last, so that no conflict is resolved and no
-// node restarts before all entries are present. They are written first if a table's policy restarts
-// the node for conflicts without a handler.
+// write performs the restore. Normally it writes the handlers last, so that no conflict is resolved
+// and no node restarts before all entries are present. The exception is a table that has both a
+// handler and the policy RestartNode. Its conflicts would restart a node while the handler is
+// missing, so all handlers are then written first.
 func (o *restoration) write(ctx context.Context) error {
 	isAlarmed := false
 	for _, name := range o.names() {

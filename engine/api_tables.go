@@ -52,8 +52,9 @@ func (e *Engine) CreateTable(ctx context.Context, name string, o TableOptions) (
 	return e.Table(ctx, name)
 }
 
-// creationAsked returns the record for CreateTable, or errUnchanged if an equal table exists. there
-// holds that table's current options, which may have been altered since it was created.
+// creationAsked returns the record for CreateTable, or errUnchanged if an equal table exists. held
+// is the table's record in the catalogue, which has the options that it was created with. The
+// parameter there supplies its current options, which may have been altered since.
 func (en *env) creationAsked(held []replica.Version, there catalogue.TableFact, o TableOptions) ([]byte, error) {
 	fact, known := catalogue.TableOf(en.codec.Codec, held)
 	if there.Live && there.Epoch == fact.Epoch {
@@ -73,7 +74,8 @@ func (en *env) creationAsked(held []replica.Version, there catalogue.TableFact, 
 }
 
 // creatable returns the options of a new table as the catalogue stores them, or an error if the
-// cluster cannot support them; see resolveStorage.
+// cluster cannot support them. The parameter instead is the advice for that error; see
+// resolveStorage.
 func (en *env) creatable(o TableOptions, instead string) (TableOptions, error) {
 	o, err := en.resolveStorage(o, instead)
 	if o = withoutDefaults(o); err == nil && (o.Order != "" || o.TTL != "") {
@@ -282,8 +284,8 @@ func (e *Engine) prepareAltered(ctx context.Context, t *table, o TableOptions) e
 	return nil
 }
 
-// hasOtherHandler reports whether a handler is wanted while a different one is active, or that one
-// is disabled. Changing the option alone would not replace an activated handler.
+// hasOtherHandler reports whether wanted names a handler, and the table's current handler is either
+// a different one or disabled. Changing the option alone would not replace an activated handler.
 func (s *store) hasOtherHandler(t *table, wanted string) bool {
 	rec, ok := s.handler(t)
 	return wanted != "" && ok && (rec.Plugin != wanted || rec.Disabled)
@@ -389,8 +391,8 @@ func normalise(o TableOptions, name string) (TableOptions, error) {
 	return o, nil
 }
 
-// withoutDefaults returns the options as the catalogue stores them: those that the first release
-// lacks are empty if they have their default.
+// withoutDefaults returns the options as the catalogue stores them. The options that the first
+// release did not have are left empty if they have their default value.
 func withoutDefaults(o TableOptions) TableOptions {
 	o.Sync, o.Order, o.TTL = unless(o.Sync, SyncAlways), unless(o.Order, kv.AnyOrder), unless(o.TTL, kv.NoTTL)
 	return o

@@ -31,8 +31,8 @@ const (
 	usualActors = 8
 )
 
-// token encodes the causal context of a read, and a tag of the versions that were current, which
-// must be sorted by dot.
+// token returns the context token of a read. It encodes the causal context seen, and a tag that
+// identifies the versions that were current. versionTag holds those versions, sorted by dot.
 func (c *Core) token(t *table, key string, seen clock.Context, versionTag []replica.Version) string {
 	return c.tokenOf(t, key, appendLastDots(make([]clock.Dot, 0, usualActors), seen), versionTag)
 }

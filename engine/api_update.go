@@ -112,7 +112,8 @@ func (e *Engine) update(ctx context.Context, t *table, key string, op operation,
 }
 
 // tryUpdate is one attempt: it acquires the key's lease, which also fetches the home's versions,
-// calls revise, and writes on condition that the versions are unchanged.
+// calls revise, and writes on condition that the versions are unchanged. The result again tells the
+// caller to retry, because the key was busy or has changed.
 func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, op operation, revise revision) (out Written, again bool, err error) {
 	now, isEnded := e.core.time(), false
 	if e.core.store.understands(releaseFour) {
@@ -213,8 +214,9 @@ func (e *Engine) incrResolved(ctx context.Context, t *table, key string, op oper
 func isDecided(e Entry) bool { return e.State == Single || e.State == Resolved }
 
 // isCounter reports whether the table uses the counter handler, or will once the handler's record
-// arrives. The handler option defaults to the table's name, so for a table named "counter" it does
-// not show that the user asked for that handler.
+// arrives. Until then it relies on the table's handler option, except in a table named "counter".
+// That option defaults to the table's name, so there it does not show that the user asked for the
+// handler.
 func (s *store) isCounter(t *table) bool {
 	if rec, ok := s.handler(t); ok {
 		return rec.Plugin == counterHandler
@@ -241,8 +243,8 @@ func (en *env) countLocked(t *table, r *request, isCounter bool, now replica.Ins
 	return sum, notNumber(w.Key, err)
 }
 
-// expiryAfterIncr returns the expiry time of a key after an increment. An increment never extends
-// an existing expiry time.
+// expiryAfterIncr returns the expiry time of a key after an increment: either the given one, or
+// there, which is the key's current one. An increment never extends an existing expiry time.
 func (op operation) expiryAfterIncr(given, there replica.Instant, exists bool) replica.Instant {
 	if !exists || op.SetsExpiry && there.IsNever() {
 		return given
@@ -268,8 +270,8 @@ func addDecimal(value []byte, by int64) (next []byte, sum int64, err error) {
 // lock.
 const maxCounterBytes = 256 << 10
 
-// addLine merges the versions of a counter, and adds by to this incarnation's totals in it. A
-// counter has one line of totals for each writer; see package counter.
+// addLine merges the versions of a counter, and adds the increment to this incarnation's totals in
+// it. A counter has one line of totals for each writer; see package counter.
 func (en *env) addLine(rep *replica.Replica, versions []replica.Version, by int64) (next []byte, sum int64, err error) {
 	var all []counter.Counter
 	room := maxCounterBytes

@@ -49,9 +49,9 @@ import (
 // Conditional writes, and all writes to a table with kv.HomeOrder, are decided at the key's home
 // node. A batch to such a table may succeed in part and return a kv.RefusedKeysError.
 //
-// After ErrNoTable, ErrBadKey, ErrValueTooLarge, ErrBadContext, ErrBadTTL, ErrOldMembers,
-// ErrConflict, ErrTooManySiblings, ErrNoQuorum, ErrNotReady and ErrOverloaded nothing has changed.
-// After ErrNotAcknowledged the write may have been applied.
+// These errors mean that nothing has changed: ErrNoTable, ErrBadKey, ErrValueTooLarge,
+// ErrBadContext, ErrBadTTL, ErrOldMembers, ErrConflict, ErrTooManySiblings, ErrNoQuorum,
+// ErrNotReady and ErrOverloaded. After ErrNotAcknowledged the write may have been applied.
 func (e *Engine) Put(ctx context.Context, table string, kvs []KV, opts ...WriteOption) (Written, error) {
 	ws := slices.Grow(make([]replica.Write, 0, 1), len(kvs)) // a single write stays on the stack
 	for _, given := range kvs {
@@ -395,7 +395,8 @@ func replacedBy(w replica.Write, d replica.Written) (n int) {
 	return n
 }
 
-// awaitAcks triggers sending, and waits until enough members have applied the writes.
+// awaitAcks triggers sending, and waits until enough members have applied the writes. It returns
+// the number of nodes that are known to have them, including this one.
 func (e *Engine) awaitAcks(ctx context.Context, t *table, ws []replica.Write, done []replica.Written, level AckLevel) (int, error) {
 	isAlone := t.options.Local || len(e.core.published.Load().peers) == 0
 	// A write that met siblings waits for the step even on a single node, so that the conflict is
@@ -544,7 +545,8 @@ func withoutDeletes(ws []replica.Write) error {
 	return nil
 }
 
-// hideBase removes the base of a fork if it is a delete.
+// hideBase removes the base of a fork if it is a delete. A fork is a write of several siblings at
+// once, with their base.
 func hideBase(f *replica.Fork) {
 	if f.Base != nil && f.Base.Deleted {
 		f.Base = nil

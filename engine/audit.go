@@ -228,7 +228,8 @@ func (a *audit) diverged(from clock.Actor, p *partition) {
 	switch {
 	case !known || a.now.Sub(d.fullStarted) > fullRepairGrace:
 		a.diverging[p] = divergence{fullStarted: a.now}
-		// Otherwise one side may just not have applied a retirement yet.
+		// Count a finding only if no retirement is deferred or recent. While one is, the two sides
+		// may differ merely because one of them has not applied it yet.
 		if len(a.retirement.deferred) == 0 && a.now.Sub(a.retirement.compared) >= retirementsSettleTime {
 			a.findings.Add(1)
 			e := a.auditEvent(EventDiverged, p, "", errAudit)
@@ -262,8 +263,9 @@ type scrubPace struct {
 	until time.Time
 }
 
-// adjust measures the data and raises the pace to match. A tick ends when either budget runs out,
-// so the two share the time. Bytes are cheap, and get a tenth of it.
+// adjust measures the data and raises the pace to match. A tick stops scrubbing when either its key
+// budget or its byte budget runs out, so the two must share scrubDuration. Bytes are cheap to
+// check, so they get a tenth of it, and keys the rest.
 func (p *scrubPace) adjust(now time.Time, parts []*partition) {
 	keys, bytes := len(parts), int64(0)
 	for _, part := range parts {
@@ -275,7 +277,7 @@ func (p *scrubPace) adjust(now time.Time, parts []*partition) {
 	p.until = now.Add(scrubInterval)
 }
 
-// budget returns the budget for a tick that comes pause after the previous one.
+// budget returns the budget for a tick. pause is the time since the previous tick.
 func (p *scrubPace) budget(pause time.Duration) (keys int, bytes int64) {
 	ticks := min(max(int(pause.Round(TickInterval)/TickInterval), 1), maxIdleTicks)
 	return min(p.keys*ticks, maxScrubKeys), min(p.bytes*int64(ticks), maxScrubBytes)

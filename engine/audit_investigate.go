@@ -281,7 +281,7 @@ func (a *audit) takeReport(q *investigation, from clock.Actor, key string, o key
 }
 
 // repairKey replaces a corrupt key's versions with a member's, if these have the stored
-// fingerprint.
+// fingerprint. It reports whether it did.
 func (a *audit) repairKey(p *partition, from clock.Actor, key string, theirs []replica.Version, how string) bool {
 	var repaired bool
 	if p.update(func(r *replica.Replica) { repaired = r.Mend(key, theirs) }); repaired {
@@ -345,8 +345,8 @@ func (a *audit) concludeUnrepaired(q *investigation, key string) {
 	}
 }
 
-// acceptAsIs repairs a key with its own versions, because another member has the same ones. Its
-// result is that of repairKey.
+// acceptAsIs repairs a key with its own versions, because another member has the same ones. It
+// reports whether the key was repaired.
 func (a *audit) acceptAsIs(p *partition, from clock.Actor, key string) bool {
 	return a.repairKey(p, from, key, p.versions(key), "as another member has it too")
 }
@@ -387,7 +387,8 @@ func (a *audit) vote(q *investigation, key string, mine []replica.Version) {
 	}
 }
 
-// candidates lists the values that members have for the dot of mine. This node's comes first.
+// candidates lists the values that members have for the dot of the local version, mine. This node's
+// value comes first.
 func (a *audit) candidates(q *investigation, key string, mine replica.Version) []candidate {
 	out := []candidate{{version: mine, holders: []clock.Actor{a.cfg.Actor}}}
 	for _, m := range a.holders(q) {

@@ -85,8 +85,8 @@ type conflictManager struct {
 	// quarantineSeen is when this node learned of each quarantine. Restart intensity is measured by
 	// the local clock.
 	quarantineSeen map[string]time.Time
-	// undated holds the quarantines that were learned during startup, and when, until their authors
-	// are heard from.
+	// undated holds the quarantines that were learned during startup, and whose authors have not
+	// been heard from yet. The value is when this node learned of each; see estimateAge.
 	undated map[string]time.Time
 	// keyFetches lists the keys being fetched for conditional writes; see home_fallback.go.
 	keyFetches []*keyFetch
@@ -219,8 +219,8 @@ func (c *conflictManager) tick() {
 	c.considerPending()
 }
 
-// isBusy reports whether a transfer is running, or readers have run more handlers since the last
-// call than a throttled merger would.
+// isBusy reports whether a transfer is running, or readers have run more than maxConsideredWhenBusy
+// handlers since the last call.
 func (c *conflictManager) isBusy() bool {
 	return c.store.runs.byReaders.Swap(0) > maxConsideredWhenBusy || len(c.repair.incoming) > 0
 }
@@ -298,7 +298,8 @@ func (c *conflictManager) consider(id tableKey) {
 // progress.
 func (c *conflictManager) resolveAsMerger(job Job) {
 	if v, done := c.loader.cached(job); done {
-		// During a split, another handler may have resolved it since.
+		// Record the cached verdict unless the journal already has this module's. During a split,
+		// another handler may have resolved the conflict since.
 		if by, isResolved := c.journal.resolvedBy(job.conflict()); !isResolved || by != job.handler.SHA256 {
 			c.noteVerdict(job, v)
 			c.broadcastVerdict(job, v)
@@ -337,8 +338,8 @@ func (c *conflictManager) onHandlerFinished(e handlerFinished) {
 }
 
 // reconsider examines a conflict that was just resolved, because a shadow may be waiting for that,
-// and the siblings or the handler may have changed. It skips the queue: behind a long one, the
-// journal would drop the verdict and it would be broadcast again.
+// and the siblings or the handler may have changed. It bypasses the queue if it can. During a long
+// wait there, the journal would evict the verdict, which would then be broadcast again.
 func (c *conflictManager) reconsider(id tableKey) {
 	if _, queued := c.queued[id]; queued || c.mustWait() || c.isRescanDue() {
 		c.enqueue(id)

@@ -32,7 +32,8 @@ func (o origin) given() *replica.Version {
 	return &o.base.Version
 }
 
-// public returns the base in its API form, or nil as given does, and whether the key is new.
+// public returns the base in its API form, and whether the key is new. The base is nil if there is
+// none or its value is missing.
 func (o origin) public() (base *Version, isNew bool) {
 	if o.given() == nil {
 		return nil, o.isNew

@@ -98,8 +98,9 @@ func (en *env) viewOfSiblings(ctx context.Context, t *table, key string, version
 	return en.run(ctx, job)
 }
 
-// run runs the handler for a reader. A trap is only cached for this node's other readers. A
-// quarantine would keep the merger from running the handler, and thus from restarting.
+// run runs the handler for a reader. If it traps, that is only cached for this node's other
+// readers, and no quarantine is written. A quarantine would keep the merger from running the
+// handler, and thus from restarting.
 func (en *env) run(ctx context.Context, job Job) view {
 	en.store.runs.byReaders.Add(1)
 	v, err := en.runCounted(ctx, job)

@@ -38,8 +38,8 @@ type journalEntry struct {
 
 func newJournal() *journal { return &journal{m: map[string]*journalEntry{}} }
 
-// note records a conflict, or updates its entry with the fields that are set in c. first reports
-// that the entry is new, or that its merger was not known before.
+// note records a conflict, or updates its entry with the fields that are set in c. It returns true
+// if the entry is new, or if c is the first to name its merger.
 func (j *journal) note(c Conflict) (first bool) { return j.noteOf(nil, c) }
 
 // noteOf is note for a conflict whose versions are these siblings.

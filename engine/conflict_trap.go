@@ -41,8 +41,9 @@ const (
 	// restarts.
 	leaveTimeout = 2 * time.Second
 	// intensityWindow and maxRestarts are the restart intensity of one module over the whole
-	// cluster. It is traps that are counted, and a node goes down up to leaveTimeout after its
-	// trap. The window is longer by that much, so that four nodes never go down within a minute.
+	// cluster. Restarts are counted at the time of the trap, but a node goes down up to
+	// leaveTimeout later. The window exceeds a minute by that much, so that four nodes never go
+	// down within a minute.
 	intensityWindow = time.Minute + leaveTimeout
 	maxRestarts     = 3
 	// trustedSkew is how old a record's own time must be before it is believed.
@@ -97,7 +98,8 @@ func (c *conflictManager) trapped(job Job, reason string) {
 	if _, already := c.store.quarantined(job); already || !c.isCurrent(job) {
 		return
 	}
-	// Then every counted restart really happened: rivals have withdrawn theirs.
+	// While no member is restarting, every counted restart has really happened, because members
+	// that trapped at the same time have withdrawn theirs.
 	noneRestarting := c.leaving == nil && !c.anyRestarting()
 	spent := c.restartsOf(job) >= maxRestarts
 	restart := noneRestarting && !spent
@@ -209,9 +211,10 @@ func (c *conflictManager) goDown(exit bool) {
 	c.do(Restart{Reason: l.reason, Exit: exit})
 }
 
-// rivalRestarts reports whether a member that trapped at the same time restarts instead of this
-// one: one that is already down, or that has a smaller actor. A member sends its own quarantine
-// before it acknowledges another's, so a node that has all acks knows all rivals.
+// rivalRestarts reports whether a rival restarts instead of this node. A rival is a member that
+// trapped at the same time. It takes precedence if it is already down, or has a smaller actor. A
+// member sends its own quarantine before it acknowledges another's, so a node that has all acks
+// knows all rivals.
 func (c *conflictManager) rivalRestarts() bool {
 	c.store.mu.RLock()
 	defer c.store.mu.RUnlock()
@@ -247,8 +250,8 @@ func (c *conflictManager) cancelRestart() {
 }
 
 // freezeAndCheckMirrored reports whether a ready peer that is not leaving has all of this node's
-// data. It first freezes the node against data from clients and peers, since under load that would
-// otherwise never be true. A write in progress holds its partition's lock, and so is included.
+// data. It first stops the node from accepting data from clients and peers, because under load no
+// peer would ever catch up. A write in progress holds its partition's lock, and so is included.
 func (c *conflictManager) freezeAndCheckMirrored() bool {
 	c.frozen.Store(true)
 	c.repair.syncSoon()
@@ -291,9 +294,10 @@ func (c *conflictManager) noteQuarantines() {
 	}
 }
 
-// estimateAge dates a quarantine that this node learned during startup. It compares the record's
-// time with its author's clock, and uses that age only if it exceeds trustedSkew, since clocks may
-// differ by less.
+// estimateAge dates a quarantine that this node learned during startup. It computes the record's
+// age from its time and its author's clock. It uses that age only if it exceeds trustedSkew, since
+// a smaller one may be due to clock skew. Failing that, the quarantine counts from when it was
+// learned.
 func (c *conflictManager) estimateAge(key string, q catalogue.Quarantine, learned time.Time) {
 	wall, isHeard := c.wallOf(q.Who)
 	c.quarantineSeen[key] = learned

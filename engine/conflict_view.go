@@ -104,8 +104,8 @@ type viewRules struct {
 	knowsNew   bool
 }
 
-// looseViews decides when the map is reallocated: once it has had this many views, and has shrunk
-// by this factor.
+// looseViews decides when viewCache.drop reallocates the map: when it has held at least this many
+// views, and has since shrunk by at least this factor.
 const looseViews = 64
 
 type cachedView struct {

@@ -22,7 +22,7 @@ type Driver struct {
 	reaped      []Reaped
 	didSetAside bool
 	moved       []Moved
-	// coroutines holds the calls of Go that are waiting.
+	// coroutines holds the waiting calls that were started with Driver.Go.
 	coroutines []*coroutine
 }
 
@@ -68,8 +68,8 @@ func (d *Driver) step(now time.Time, events ...Input) []Effect {
 //
 // While the node is not ready, Call fails at once with ErrNotReady. A conditional write based on a
 // version that is not here fails at once with replica.ErrBehind, while the peers are asked for it.
-// A write that its home decides is applied or refused in a later Step, as acked reports. Updates
-// need Go.
+// A write that its home decides is applied or refused in a later Step, as acked reports. For
+// updates, use [Driver.Go] instead.
 func (d *Driver) Call(call func(ctx context.Context, e *Engine) error, acked func(nodes int, err error)) (waits bool, err error) {
 	if !d.engine.Ready() {
 		return false, ErrNotReady

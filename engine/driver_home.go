@@ -53,9 +53,10 @@ func (d *Driver) Home(table, key string) clock.Actor {
 	return clock.Actor{}
 }
 
-// Go runs a call that may wait for homes as a coroutine: up to its first wait now, and from there
-// in Resume. sent is called for each request that it makes. If it would wait for acknowledgements
-// at this node, it ends as in Call. The node must be ready.
+// Go runs a call that may wait for homes as a coroutine. The call runs until its first wait now,
+// and Resume continues it from there. The callback sent is called for each request that it makes.
+// If the call would wait for acknowledgements at this node, it ends as in Call. The node must be
+// ready.
 func (d *Driver) Go(call func(ctx context.Context, e *Engine), sent func(Ticket)) {
 	c := &coroutine{parking: parking{d: d, acked: func(int, error) {}}, sent: sent}
 	c.resume, c.stop = iter.Pull(func(yield func(struct{}) bool) {

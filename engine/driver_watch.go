@@ -64,7 +64,7 @@ func (s *Subscription) Changes() (out []Change, err error) {
 	return out, err
 }
 
-// Keys passes the keys that Changes would read, with their marks and tokens, to take until it
+// Keys calls take with each key that Changes would read, and with its mark and token, until take
 // returns false. It runs no handler, and so leaves no trace in a simulated history.
 func (s *Subscription) Keys(take func(key string, mark kv.WatchMark, token string) bool) error {
 	_, err := s.feed.drain(func(key string, mark kv.WatchMark) bool { return take(key, mark, s.feed.token()) })

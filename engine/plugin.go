@@ -42,8 +42,8 @@ func (e *Engine) InstallPlugin(ctx context.Context, name string, module []byte, 
 	return e.installAfter(ctx, catalogue.Plugin{}, name, module, l, opts...)
 }
 
-// installAfter is InstallPlugin with lower bounds: the record is dated later than after.Time,
-// whatever the clock says, and numbered at least after.Number.
+// installAfter is InstallPlugin with lower bounds for the new record. Its time is later than
+// after.Time, whatever the clock says, and its number is at least after.Number.
 func (e *Engine) installAfter(
 	ctx context.Context, after catalogue.Plugin, name string, module []byte, l Limits, opts ...InstallOption,
 ) (PluginInfo, error) {
@@ -190,7 +190,7 @@ func (s *store) hasModule(sha string) bool {
 	_, err := s.module(sha)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.facts.Modules == version { // otherwise the answer may be stale
+	if s.facts.Modules == version { // if modules changed meanwhile, the answer may be stale
 		s.facts.Complete[sha] = err == nil
 	}
 	return err == nil
@@ -309,8 +309,9 @@ func (s *store) namedBy(ref string) []catalogue.Plugin {
 	return slices.DeleteFunc(all, func(r catalogue.Plugin) bool { return named && r.Name != name || !r.Is(version, named) })
 }
 
-// writePlugin writes a module's record, merged with the existing one. An unchanged record is
-// written only if anyway is set. It returns the resulting record, and the mutations to wait for.
+// writePlugin writes a module's record, merged with the existing one. It skips an unchanged record,
+// unless the parameter anyway is true. It returns the resulting record, and the mutations to wait
+// for.
 func (c *Core) writePlugin(rec catalogue.Plugin, anyway bool) (catalogue.Plugin, []waitDot, error) {
 	isRenewed := false
 	dot, events, err := c.decideCatalogue(rec.Key(), c.stamp(), func(held []replica.Version) ([]byte, error) {

@@ -94,10 +94,10 @@ func (e *Engine) Disable(ctx context.Context, table string) (Handler, error) {
 	return e.core.store.publicHandler(rec), nil
 }
 
-// decideHandler replaces a table's handler record with the result of decide, which runs under the
-// catalogue's lock. found tells decide whether a handler is active. It returns the new active
-// handler once all connected members have it. If that module was the table's shadow, the shadow
-// ends.
+// decideHandler replaces a table's handler record with the result of the callback decide, which
+// runs under the catalogue's lock. The callback's parameter found says whether a handler is active.
+// decideHandler returns the new active handler once all connected members have it. If that module
+// was the table's shadow, the shadow ends.
 func (e *Engine) decideHandler(ctx context.Context, t *table, decide func(before catalogue.Handlers, found bool) (catalogue.Handlers, error)) (catalogue.Handler, error) {
 	if err := e.core.checkCatalogueDisks(); err != nil {
 		return catalogue.Handler{}, err

@@ -63,8 +63,8 @@ func (e *Engine) upgradeBuiltins(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// upgradeBuiltin does so for one table, unless an operator has disabled its handler or rolled back
-// to the earlier one.
+// upgradeBuiltin replaces one table's built-in handler with this release's, unless an operator has
+// disabled the handler or rolled back to the earlier one.
 func (e *Engine) upgradeBuiltin(ctx context.Context, t *table) error {
 	s := e.core.store
 	before, ok := s.handler(t)

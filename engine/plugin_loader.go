@@ -179,8 +179,9 @@ func (l *loader) load(ctx context.Context, r catalogue.Handler) (LoadedHandler, 
 	}
 }
 
-// enter returns the latest attempt to load a module. first tells the caller to perform it, if there
-// was none or the last one lacked the bytes.
+// enter returns the latest attempt to load a module. It creates a new attempt if there was none, or
+// if the last one failed because the bytes were missing. In that case first is true, and the caller
+// must perform the attempt.
 func (l *loader) enter(id moduleID) (m *loadedModule, first bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

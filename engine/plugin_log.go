@@ -54,9 +54,9 @@ func (l *Log) Lines(ctx context.Context, follow bool, choose func(LogLine) bool)
 	}
 }
 
-// yield passes the selected lines, starting at number from, to a reader, preceded by an error if
-// some were evicted. It returns the next number, a channel that is closed when a line is added, and
-// whether the reader wants more.
+// yield passes the selected lines to a reader, starting at the given line number. If some of them
+// were evicted, it passes an error first. It returns the next number, a channel that is closed when
+// a line is added, and whether the reader wants more.
 func (l *Log) yield(from uint64, choose func(LogLine) bool, hand func(LogLine, error) bool) (next uint64, news <-chan struct{}, more bool) {
 	lines, first, news := l.from(from)
 	if lost := first - from; from > 0 && lost > 0 && !hand(LogLine{}, fmt.Errorf("%w: %d lines lost", ErrOverloaded, lost)) {
@@ -70,8 +70,8 @@ func (l *Log) yield(from uint64, choose func(LogLine) bool, hand func(LogLine, e
 	return first + uint64(len(lines)), news, true
 }
 
-// from returns a copy of the lines starting at number next, the number of the first, and a channel
-// that is closed when a line is added.
+// from returns a copy of the lines numbered next or higher, the number of the first of them, and a
+// channel that is closed when a line is added.
 func (l *Log) from(next uint64) (lines []LogLine, first uint64, news <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

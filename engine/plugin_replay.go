@@ -51,8 +51,8 @@ func (e *Engine) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) 
 	return out, nil
 }
 
-// replayBuiltin replays with a built-in handler that is not installed yet. It returns none if there
-// is no such handler.
+// replayBuiltin replays with a built-in handler that is not installed yet. If there is no such
+// handler, it returns the error that the caller passed as none.
 func (e *Engine) replayBuiltin(ctx context.Context, name string, chosen []Conflict, none error) ([]Replayed, error) {
 	own, ok := e.core.cfg.Builtin(name)
 	if !ok {
