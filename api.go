@@ -25,6 +25,8 @@ type (
 	Pattern = kv.Pattern
 	// Change is the new state of a watched key.
 	Change = kv.Change
+	// PreviousValue is the state of a watched key before a change.
+	PreviousValue = kv.PreviousValue
 	// WatchMark reports the progress of a watch.
 	WatchMark = kv.WatchMark
 	// Query selects entries by pattern, prefix and range, a page at a time; see [kv.Query].

@@ -36,6 +36,8 @@ type BackupSection struct {
 	Tables []string
 	// Write appends their records. It is not called if Tables is empty.
 	Write func(*archive.Writer) error
+	// HasWatchPrevious reports that one of them has that option; see [archive.Head].
+	HasWatchPrevious bool
 }
 
 // BackupWith is Backup with an additional section.
@@ -52,7 +54,9 @@ func (e *Engine) BackupWith(ctx context.Context, w io.Writer, section BackupSect
 		return err
 	}
 	cfg := e.core.cfg
-	to, err := archive.NewWriter(w, archive.Head{Made: cfg.Now().UnixMilli(), Release: cfg.Release, Cluster: cfg.Cluster, Node: cfg.Name})
+	to, err := archive.NewWriter(w, archive.Head{
+		Made: cfg.Now().UnixMilli(), Release: cfg.Release, Cluster: cfg.Cluster, Node: cfg.Name, HasWatchPrevious: section.HasWatchPrevious,
+	})
 	if err != nil {
 		return err
 	}

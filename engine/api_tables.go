@@ -304,7 +304,7 @@ func altered(is, o TableOptions, name string) (TableOptions, error) {
 	}
 	is.Ack, is.Unresolved, is.Deletes = cmp.Or(o.Ack, is.Ack), cmp.Or(o.Unresolved, is.Unresolved), cmp.Or(o.Deletes, is.Deletes)
 	is.Handler, is.Sync = cmp.Or(o.Handler, is.Handler), cmp.Or(o.Sync, is.Sync)
-	is.Order, is.TTL = cmp.Or(o.Order, is.Order), cmp.Or(o.TTL, is.TTL)
+	is.Order, is.TTL, is.WatchPrevious = cmp.Or(o.Order, is.Order), cmp.Or(o.TTL, is.TTL), o.WatchPrevious
 	wanted, err := normalise(is, name)
 	return withoutDefaults(wanted), err
 }
@@ -357,6 +357,9 @@ func (en *env) dropAltered(table string) {
 func normalise(o TableOptions, name string) (TableOptions, error) {
 	if o.Consistency != "" && o.Consistency != kv.Eventual {
 		return o, fmt.Errorf("%w: consistency %.40q: an engine has only tables that are %s", ErrBadOption, o.Consistency, kv.Eventual)
+	}
+	if o.WatchPrevious {
+		return o, fmt.Errorf("%w: watch_previous: an eventual table has no single order of changes, and its watches skip states: use a strong table", ErrBadOption)
 	}
 	o.Consistency, o.Storage = "", o.Storage.Canonical()
 	o.Type = orDefault(o.Type, Set)

@@ -37,6 +37,15 @@ func (e *Engine) Invite(ctx context.Context, precheck func() error) error {
 	return e.NoteCensus(ctx, backend.TableDirectory{})
 }
 
+// CheckWatchPrevious fails with kv.ErrOldMembers while a member's release lacks the table option
+// WatchPrevious. The engine must be ready.
+func (e *Engine) CheckWatchPrevious() error {
+	if e.core.store.understands(releaseSeven) {
+		return nil
+	}
+	return fmt.Errorf("watch_previous: %w (%s)", kv.ErrOldMembers, e.core.published.Load().membersBelow(releaseSeven))
+}
+
 // Invited returns a channel that is closed once this node knows of an invitation or of any table
 // directory.
 func (e *Engine) Invited() <-chan struct{} { return e.core.store.invited }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // ofRelease starts a node of the given release.
@@ -62,6 +63,7 @@ func TestWhatAReleaseHasBroughtIsUsedOnceEveryKnownMemberUnderstandsIt(t *testin
 		c.Crash("c")
 		c.Pass(time.Minute)
 		require.Equal(t, engine.FirstRelease, agreed(t, c.Node("a")), "who is away is a member")
+		require.ErrorIs(t, c.Node("a").CheckWatchPrevious(), kv.ErrOldMembers)
 		require.Equal(t, engine.FirstRelease, member(t, c.Node("b"), "c").Release)
 
 		require.NoError(t, c.Start("c").AwaitReady(t.Context()))
@@ -72,6 +74,7 @@ func TestWhatAReleaseHasBroughtIsUsedOnceEveryKnownMemberUnderstandsIt(t *testin
 		c.Crash("b")
 		c.Pass(time.Minute)
 		require.Equal(t, engine.LatestRelease, agreed(t, c.Node("a")), "the catalogue says what who is away understands")
+		require.NoError(t, c.Node("a").CheckWatchPrevious())
 	})
 }
 

@@ -174,13 +174,20 @@ type TableOptions struct {
 	// Consistency is the kind of table. Strong needs a kvnode.Node, not a bare engine. The field is
 	// not encoded in CBOR, because the catalogue and backups record the kind in other ways.
 	Consistency Consistency `cbor:"-" json:"consistency,omitempty"`
+	// WatchPrevious makes watches deliver the value that each change replaced; see Change.Previous.
+	// Only a strong table can have it, and it cannot be altered.
+	WatchPrevious bool `json:"watch_previous,omitempty"`
 }
 
 // String formats the options with the names that the command line uses.
 func (o TableOptions) String() string {
-	return fmt.Sprintf("type=%s ack=%s unresolved=%s deletes=%s handler=%s local=%t storage=%s sync=%s order=%s ttl=%s",
+	s := fmt.Sprintf("type=%s ack=%s unresolved=%s deletes=%s handler=%s local=%t storage=%s sync=%s order=%s ttl=%s",
 		o.Type, o.Ack, o.Unresolved, o.Deletes, o.Handler, o.Local, cmp.Or(o.Storage, InMemory), cmp.Or(o.Sync, SyncAlways),
 		cmp.Or(o.Order, AnyOrder), cmp.Or(o.TTL, NoTTL))
+	if o.WatchPrevious {
+		s += " watch_previous=true"
+	}
+	return s
 }
 
 // TableInfo describes a table as the local node sees it. Conflicts, Unstable and the handlers apply

@@ -32,11 +32,25 @@ type Change struct {
 	Entry Entry
 	// Deleted reports that the key is now absent.
 	Deleted bool
+	// Previous is what the change replaced. It is nil unless the table has the option WatchPrevious,
+	// and for the entries that follow Restarted, which are not changes.
+	Previous *PreviousValue
 	// Token is the resume token with which WatchSince continues after this change.
 	Token string
 	// Mark, if not empty, makes this an event about the watch itself, without an Entry. Only
 	// WatchSince yields marks.
 	Mark WatchMark
+}
+
+// PreviousValue is the state of a key before a change. Value is nil exactly if Absent or Omitted is
+// set.
+type PreviousValue struct {
+	Value []byte
+	// Absent reports that the key did not exist.
+	Absent bool
+	// Omitted reports that the key had a value that was not kept. Changes that commit together keep
+	// at most 16 MiB of previous values, and those of a dropped table are soon discarded.
+	Omitted bool
 }
 
 // WatchMark is the kind of an event about the watch itself.

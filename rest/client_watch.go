@@ -137,7 +137,7 @@ func (c *Client) nextChange(ctx context.Context, table string, lines *json.Decod
 	case line.Entry == nil:
 		return kv.Change{Table: table, Token: line.Token, Mark: kv.WatchMark(line.Type)}, line.Token == "", nil
 	default:
-		e, err := line.Entry.Entry()
-		return kv.Change{Table: table, Entry: e, Deleted: line.Type == "delete", Token: line.Token}, false, err
+		change, err = line.change(table)
+		return change, false, err
 	}
 }

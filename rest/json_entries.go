@@ -72,9 +72,19 @@ type ChangeJSON struct {
 	// Error). In a watch started with a resume token it can also be a kv.WatchMark.
 	Type  string     `json:"type"`
 	Entry *EntryJSON `json:"entry,omitempty"`
-	Error *ErrorJSON `json:"error,omitempty"`
+	// Previous is present if the table records what a change replaced.
+	Previous *PreviousJSON `json:"previous,omitempty"`
+	Error    *ErrorJSON    `json:"error,omitempty"`
 	// Token resumes the watch after this line.
 	Token string `json:"token,omitempty"`
+}
+
+// PreviousJSON is a kv.PreviousValue in JSON. Exactly one field is present.
+type PreviousJSON struct {
+	ValueJSON
+
+	Absent  bool `json:"absent,omitempty"`
+	Omitted bool `json:"omitted,omitempty"`
 }
 
 // NewEntryJSON encodes an entry. It shares the entry's bytes.
@@ -177,7 +187,21 @@ func NewChangeJSON(c kv.Change) ChangeJSON {
 	if c.Deleted {
 		j.Type = "delete"
 	}
+	if p := c.Previous; p != nil {
+		j.Previous = &PreviousJSON{ValueJSON: newValueJSON(p.Value), Absent: p.Absent, Omitted: p.Omitted}
+	}
 	return j
+}
+
+// change decodes a line that has an entry.
+func (j ChangeJSON) change(table string) (kv.Change, error) {
+	e, err := j.Entry.Entry()
+	c := kv.Change{Table: table, Entry: e, Deleted: j.Type == "delete", Token: j.Token}
+	if p := j.Previous; p != nil && err == nil {
+		c.Previous = &kv.PreviousValue{Absent: p.Absent, Omitted: p.Omitted}
+		c.Previous.Value, err = p.value()
+	}
+	return c, err
 }
 
 func newKeyJSON(key string) KeyJSON {

@@ -1447,6 +1447,15 @@ components:
         type: {type: string, enum: [ready, put, delete, heartbeat, end, reset, synced, progress]}
         token: {type: string, description: "The resume token, to continue the watch after this line"}
         entry: {$ref: "#/components/schemas/Entry"}
+        previous:
+          type: object
+          description: What a put or delete replaced, as exactly one of these fields. Only in a table with watch_previous, and not for the entries between reset and synced.
+          additionalProperties: false
+          properties:
+            value: {type: string}
+            value_base64: {type: string, format: byte}
+            absent: {type: boolean, description: The key did not exist}
+            omitted: {type: boolean, description: The key had a value that was not kept. Changes that commit together keep at most 16 MiB.}
         error: {$ref: "#/components/schemas/Error"}
     Written:
       type: object
@@ -1530,6 +1539,7 @@ components:
         order: {type: string, enum: ["", any, home], description: "Which node orders the writes to a key: any node, or the key's home node. Responses omit any."}
         ttl: {type: string, description: "The time to live of keys that are written without one, such as 90, 30m or 7d, or none. Responses omit none."}
         consistency: {type: string, enum: ["", eventual, strong], description: The kind of table. In a strong table a majority of the voters commits each write. Responses omit eventual.}
+        watch_previous: {type: boolean, description: Watches deliver the value that each change replaced. Only for a strong table; it cannot be changed. Responses omit false.}
     TableInfo:
       type: object
       required: [name, epoch, options, keys, bytes, conflicts, unstable]

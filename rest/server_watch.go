@@ -86,7 +86,7 @@ func (s *Server) writeChanges(ctx context.Context, w changeWriter, steps <-chan 
 			if err := s.endOfWatch(ctx, next.err, ok); err != nil {
 				return w.write(ChangeJSON{Type: "end", Error: newErrorJSON(err)})
 			}
-			line, size = NewChangeJSON(next.change), lineBytes(next.change.Entry)
+			line, size = NewChangeJSON(next.change), changeBytes(next.change)
 			heartbeat.Reset(s.config.Heartbeat)
 		case <-ctx.Done():
 			return w.write(ChangeJSON{Type: "end", Error: newErrorJSON(s.endOfWatch(ctx, ctx.Err(), true))})
@@ -96,6 +96,14 @@ func (s *Server) writeChanges(ctx context.Context, w changeWriter, steps <-chan 
 			return err
 		}
 	}
+}
+
+// changeBytes is like lineBytes, for a change.
+func changeBytes(c kv.Change) int64 {
+	if c.Previous == nil {
+		return lineBytes(c.Entry)
+	}
+	return lineBytes(c.Entry) + lineBytes(kv.Entry{Value: c.Previous.Value})
 }
 
 // writeChange writes one line, reserving size bytes until the write returns.

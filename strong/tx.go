@@ -87,7 +87,7 @@ func (tx *Tx) Write(w shard.Write) error {
 	if own, ok := tx.writes.Get(string(w.Key)); ok && w.TTL == shard.KeepTTL {
 		w.TTL = own.ttl
 	}
-	d := txEntry{shard.Entry{Key: w.Key, Value: bytes.Clone(w.Value)}, w.TTL}
+	d := txEntry{shard.Entry{Key: w.Key, Value: bytes.Clone(w.Value), RecordsPrevious: w.RecordsPrevious}, w.TTL}
 	if w.Delete {
 		d.Fate = shard.Deleted
 	}
@@ -256,7 +256,7 @@ func (tx *Tx) conditions() shard.Request {
 func (tx *Tx) commit() shard.Request {
 	r := tx.conditions()
 	for _, d := range tx.writes.Scan {
-		r.Writes = append(r.Writes, shard.Write{Key: d.Key, Value: d.Value, Delete: d.Fate == shard.Deleted, TTL: d.ttl})
+		r.Writes = append(r.Writes, shard.Write{Key: d.Key, Value: d.Value, Delete: d.Fate == shard.Deleted, RecordsPrevious: d.RecordsPrevious, TTL: d.ttl})
 	}
 	return r
 }

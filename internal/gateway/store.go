@@ -220,6 +220,8 @@ func (s *completeStore) normalize(o kv.TableOptions) (kv.TableOptions, error) {
 	}
 	switch {
 	case isImplemented(s.Transactor):
+	case o.WatchPrevious:
+		return o, errNoStrongTables
 	case o.Consistency == kv.Eventual:
 		o.Consistency = ""
 	case o.Consistency != "":

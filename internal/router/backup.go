@@ -36,7 +36,8 @@ func (r *Router) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOptio
 		}
 	}
 	write := func(to *archive.Writer) error { return writeSnapshots(ctx, to, snapshots) }
-	return e.BackupWith(ctx, w, engine.BackupSection{Tables: tables, Write: write}, opts...)
+	section := engine.BackupSection{Tables: tables, Write: write, HasWatchPrevious: slices.ContainsFunc(snapshots, Snapshot.HasWatchPrevious)}
+	return e.BackupWith(ctx, w, section, opts...)
 }
 
 func (r *Router) routesAnyTo(ctx context.Context, k Kind, tables []string) bool {

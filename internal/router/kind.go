@@ -88,6 +88,8 @@ func (c Claim) isZero() bool { return c.Backend == nil && c.Err == nil }
 type Snapshot interface {
 	// Names lists the tables in the snapshot.
 	Names() []string
+	// HasWatchPrevious reports whether one of them has that option, which affects the backup's format.
+	HasWatchPrevious() bool
 	// Write appends their records to the backup.
 	Write(ctx context.Context, to *archive.Writer) error
 	// Close releases the snapshot.

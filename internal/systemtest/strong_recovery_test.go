@@ -93,7 +93,7 @@ func TestSmallerOfTwoGroupsRefusesSharedNamesUntilItIsAdopted(t *testing.T) {
 	cfg := configWithDir("x", t.TempDir())
 	x := open(t, cfg)
 	require.NoError(t, createBank(ctx, x))
-	must(x.CreateTable(ctx, "own", kvnode.TableOptions{Consistency: kvnode.Strong}))
+	retryUntil(t, nil, func() error { return errOf(x.CreateTable(ctx, "own", watchingPrevious())) })
 	setEventually(t, x, "bank", "smaller")
 	yCfg := configWithDir("y", t.TempDir(), x.RouteAddr())
 	y := open(t, yCfg)
@@ -116,6 +116,7 @@ func TestSmallerOfTwoGroupsRefusesSharedNamesUntilItIsAdopted(t *testing.T) {
 		awaitValue(t, n, adopted[0].Name, "smaller")
 		awaitValue(t, n, adopted[1].Name, "late")
 	}
+	require.True(t, must(a.Table(kv.WithCallOptions(ctx, kv.CallOptions{Local: true}), adopted[1].Name)).Options.WatchPrevious)
 	require.Empty(t, must(filepath.Glob(filepath.Join(yCfg.DataDir, "*.adopt*"))))
 
 	require.NoError(t, os.WriteFile(filepath.Join(yCfg.DataDir, "0123abcd.adopt"), nil, 0o600))

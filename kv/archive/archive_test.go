@@ -109,6 +109,26 @@ func TestVersionOneStaysReadable(t *testing.T) {
 	require.Equal(t, sample(), got)
 }
 
+// Readers of version 1 refuse this archive by its first line, rather than skip the option.
+func TestVersionTwoStaysReadable(t *testing.T) {
+	t.Parallel()
+	name, records := filepath.Join("testdata", "v2.kvnode"), []archive.Record{
+		{Head: &archive.Head{Made: 1_790_000_000_000, Release: 7, Cluster: "kvnode", Node: "a", HasWatchPrevious: true}},
+		{Consistent: &archive.Table{Name: "p", Options: kv.TableOptions{Type: kv.OrderedSet, Ack: kv.AckQuorum, WatchPrevious: true}}},
+		{Row: &archive.Entry{Key: []byte("k"), Versions: []archive.Version{{Value: []byte("old")}}}},
+	}
+	if *rewrite {
+		file, _ := write(t, records)
+		require.NoError(t, os.WriteFile(name, file, 0o600))
+	}
+	file, err := os.ReadFile(name)
+	require.NoError(t, err)
+	require.True(t, bytes.HasPrefix(file, []byte("kvnode backup 2.0\n")))
+	got, err := read(file)
+	require.NoError(t, err)
+	require.Equal(t, records, got)
+}
+
 func TestTruncatedArchiveIsRefused(t *testing.T) {
 	t.Parallel()
 	file, blocks := write(t, large())
@@ -152,9 +172,9 @@ func TestEveryFlippedByteIsFound(t *testing.T) {
 
 func TestArchiveOfLaterVersions(t *testing.T) {
 	t.Parallel()
-	_, err := archive.Check(bytes.NewReader([]byte("kvnode backup 2.7\nwhatever comes then")))
+	_, err := archive.Check(bytes.NewReader([]byte("kvnode backup 3.7\nwhatever comes then")))
 	require.ErrorIs(t, err, kv.ErrBadBackup)
-	require.ErrorContains(t, err, "version 2.7")
+	require.ErrorContains(t, err, "version 3.7")
 	for _, other := range []string{"", "kvnode", "kvnode backup one\n", "PK\x03\x04", "kvnode backup 1.0"} {
 		_, err := archive.Check(bytes.NewReader([]byte(other)))
 		require.ErrorIs(t, err, kv.ErrBadBackup, "%q", other)

@@ -13,7 +13,8 @@
 // the number of records, so that truncation is detected.
 //
 // A reader skips fields and records that it does not know. Adding one therefore raises only the
-// minor version.
+// minor version. A reader must not skip the table option WatchPrevious, so an archive that has such
+// a table says "kvnode backup 2.0", which older readers refuse. Nothing else differs.
 package archive
 
 import (
@@ -35,6 +36,10 @@ const (
 	Major = 1
 	Minor = 2
 )
+
+// watchPreviousMajor is the major version of an archive with Head.HasWatchPrevious. This package
+// reads and writes it too.
+const watchPreviousMajor = 2
 
 // Record is one item of an archive. One field is set, or none for a kind of record from a later
 // minor version.
@@ -62,6 +67,16 @@ type Head struct {
 	Release kv.Release `cbor:"2,keyasint"`
 	Cluster string     `cbor:"3,keyasint"`
 	Node    string     `cbor:"4,keyasint"`
+	// HasWatchPrevious must be set if a table has the option WatchPrevious. Since version 2.0.
+	HasWatchPrevious bool `cbor:"5,keyasint,omitempty"`
+}
+
+// versionLine returns the first line of an archive with this head.
+func (h Head) versionLine() []byte {
+	if h.HasWatchPrevious {
+		return fmt.Appendf(nil, "%s%d.0\n", magic, watchPreviousMajor)
+	}
+	return fmt.Appendf(nil, "%s%d.%d\n", magic, Major, Minor)
 }
 
 // Time returns when the backup started.

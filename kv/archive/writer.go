@@ -37,7 +37,7 @@ func NewWriter(to io.Writer, head Head) (*Writer, error) {
 		return nil, fmt.Errorf("cbor: %w", err)
 	}
 	w := &Writer{to: to, sum: xxh3.New(), compressor: compressor, encoder: encoder}
-	if err := w.write(fmt.Appendf(nil, "%s%d.%d\n", magic, Major, Minor)); err != nil {
+	if err := w.write(head.versionLine()); err != nil {
 		return nil, err
 	}
 	return w, w.Write(Record{Head: &head})

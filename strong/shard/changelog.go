@@ -30,6 +30,9 @@ func (s *state) appendPage(index uint64) {
 		s.page.index = index
 		s.disk.Set(pageRow(s.prefix, s.version), s.page.encode())
 		s.changeBytes += s.page.bytes
+		if s.page.previousBytes > maxEntryBytes {
+			s.page.changes = nil // too large to keep for reuse
+		}
 		s.page = page{changes: s.page.changes[:0]}
 	}
 }
@@ -84,6 +87,8 @@ type page struct {
 	index uint64
 	// bytes is the accounted size of the changes, including their values.
 	bytes int
+	// previousBytes is the part of bytes that is previous values. It is not stored.
+	previousBytes int
 	// changes are encoded back to back, ordered by version and then by key.
 	changes []byte
 	// values is nil, or has one element for each change.
@@ -97,7 +102,7 @@ func (p *page) code(c *codec.Coder) {
 	codec.List(c, &p.values, func(v *[]byte, c *codec.Coder) { codec.Bytes(c, v) })
 }
 
-// change is an Entry without its value. If the key was stored, source locates the value.
+// change is an Entry without its new value. If the key was stored, source locates the value.
 type change struct {
 	Entry
 	source
@@ -109,11 +114,17 @@ type source struct{ proposal, write uint64 }
 
 func (h *change) code(c *codec.Coder) {
 	codec.Bytes(c, &h.Key)
-	codec.Number(c, &h.Fate)
+	h.codeFate(c)
 	c.Require(h.Fate <= Discarded)
 	codec.Number(c, &h.Version)
 	codec.Number(c, &h.Ends)
 	c.Numbers(&h.proposal, &h.write)
+	if h.RecordsPrevious {
+		if c.Reads() {
+			h.Previous = new(Previous)
+		}
+		h.Previous.code(c)
+	}
 }
 
 func (p *page) add(h change) {

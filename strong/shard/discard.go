@@ -103,7 +103,8 @@ func (s *state) stripPages() (hasMore bool) {
 	return room <= 0
 }
 
-// strip removes the active tables' values from a page, and reports whether it had any.
+// strip removes the active tables' new and previous values from a page, and reports whether it had
+// any.
 func (d *discards) strip(p *page) (isChanged bool, _ error) {
 	all, err := p.decodeChanges()
 	if err != nil {
@@ -112,6 +113,9 @@ func (d *discards) strip(p *page) (isChanged bool, _ error) {
 	for i := range all {
 		if _, isActive := slices.BinarySearch(d.active, all[i].Key.Table()); !isActive {
 			continue
+		}
+		if old := all[i].Previous; old != nil && len(old.Value) > 0 {
+			*old, isChanged = Previous{IsOmitted: true}, true
 		}
 		if d.numChanges++; all[i].Fate != Stored {
 			continue

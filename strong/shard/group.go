@@ -109,7 +109,8 @@ const (
 	// firstRelease is where a new group starts. Its leader raises the release as soon as it has
 	// heard from every member.
 	firstRelease = 1
-	// secondRelease adds hiding keys as soon as they expire, and the Series and Discard requests.
+	// secondRelease adds hiding keys as soon as they expire, the Series and Discard requests, and
+	// previous values.
 	secondRelease = 2
 	// LatestRelease is the highest release that this code understands.
 	LatestRelease = secondRelease

@@ -112,6 +112,9 @@ type Write struct {
 	Key    Key
 	Value  []byte
 	Delete bool
+	// RecordsPrevious adds the replaced value to the change log, now and when the key expires. The
+	// group's views must report AllowsPrevious.
+	RecordsPrevious bool
 	// TTL is the key's time to live, measured in the shard's time; 0 means no expiry.
 	TTL time.Duration
 }
@@ -259,7 +262,7 @@ func (r *Read) code(c *codec.Coder) {
 
 func (w *Write) code(c *codec.Coder) {
 	codec.Bytes(c, &w.Key)
-	c.Bool(&w.Delete)
+	c.Flags(&w.Delete, &w.RecordsPrevious)
 	codec.Number(c, &w.TTL)
 	codec.Bytes(c, &w.Value)
 }

@@ -190,7 +190,7 @@ func (s *state) commit(r *Request) {
 // write applies the writes of one transaction. first is the index of writes[0] within its request.
 func (s *state) write(writes []Write, first int) {
 	for i, w := range writes {
-		e := Entry{Key: w.Key, Value: w.Value}
+		e := Entry{Key: w.Key, Value: w.Value, RecordsPrevious: w.RecordsPrevious}
 		switch {
 		case w.Delete:
 			e.Value, e.Fate = nil, Deleted
@@ -219,6 +219,9 @@ func (s *state) change(e Entry, from source) {
 	if e.Ends != 0 {
 		s.disk.Set(s.expiryRow(e.Ends, e.Key), []byte{format})
 		s.nextExpiry = min(s.nextExpiry, e.Ends)
+	}
+	if e.RecordsPrevious || e.Fate == Expired && old.RecordsPrevious {
+		e.RecordsPrevious, e.Previous = true, s.previousOf(old)
 	}
 	e.Version = s.version
 	key, row := dataRows+string(e.Key), e.encode()

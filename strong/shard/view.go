@@ -18,6 +18,10 @@ type Entry struct {
 	// Ends is the key's expiry time, in the shard's time; 0 means that it does not expire.
 	Ends Time
 	Fate ChangeKind
+	// RecordsPrevious is the flag of the latest write; see previous.go.
+	RecordsPrevious bool
+	// Previous is set only in the change log, and only with RecordsPrevious.
+	Previous *Previous
 }
 
 // ChangeKind says what a change did to its key.
@@ -33,7 +37,7 @@ const (
 )
 
 func (e *Entry) code(c *codec.Coder) {
-	codec.Number(c, &e.Fate)
+	e.codeFate(c)
 	c.Require(e.Fate <= Expired)
 	codec.Number(c, &e.Version)
 	codec.Number(c, &e.Ends)

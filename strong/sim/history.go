@@ -38,6 +38,7 @@ const (
 // history is one simulation run: a cluster, its workloads and its faults.
 type history struct {
 	w         *world
+	seed      uint64
 	injector  injector
 	operator  operator
 	registers registers
@@ -48,7 +49,7 @@ type history struct {
 
 func newHistory(w *world, o Options) *history {
 	h := &history{
-		w: w, injector: injector{w: w, allowed: o.Faults}, operator: operator{w: w},
+		w: w, seed: o.Seed, injector: injector{w: w, allowed: o.Faults}, operator: operator{w: w},
 		registers: newRegisters(w), bank: bank{w: w}, watcher: newWatcher(w),
 	}
 	h.swaps = swaps{w: w, registers: &h.registers, queues: map[*process]*strong.Queues{}}
@@ -74,6 +75,9 @@ func (h *history) play(ctx context.Context) {
 	h.injector.setFaultRates()
 	actors := []*actor{w.spawn(h.injector.run)}
 	rules := shard.Rules{ChangeLogBytes: pick(w, 300, 4000, 0), SessionLife: pick(w, 1500*ms, 0)}
+	if h.seed%previousSeeds == 0 {
+		w.previous, h.watcher.mayOmit = previousTables{registerTable, accountTable, leaseTable}, rules.ChangeLogBytes != 0
+	}
 	h.operator.bootstrap(ctx, rules, pick(w, w.nodes...), pick(w, w.nodes...), pick(w, w.nodes...))
 	if slices.Contains(h.injector.allowed, snapshotsFault) && w.chance(0.4) {
 		h.operator.restoreSnapshots(ctx)

@@ -137,6 +137,7 @@ func (p *process) Call(_ context.Context, call strong.Call) (reply strong.Reply)
 	}
 	w, caller, shown := p.n.w, p.n.w.acting, p.shown[call.Shard]
 	call.ID = uint64(w.nextSeq())
+	w.previous.flag(call.Request)
 	p.calls[call.ID] = func(r strong.Reply) {
 		reply = r
 		w.wake(caller, 0)

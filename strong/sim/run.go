@@ -12,7 +12,8 @@
 //     (registers.go).
 //   - Transactions are strictly serializable, and every read finds the same total in the bank
 //     (bank.go).
-//   - A watcher that moves from node to node sees each change once, and in order (watcher.go).
+//   - A watcher that moves from node to node sees each change once, and in order (watcher.go),
+//     with the value that it replaced if the table records that (previous.go).
 //   - Keys that expire together disappear together, and a rolling restart loses no time
 //     (expiry.go).
 //   - When the faults stop, all members converge on the same state, and a new cluster repeats no

@@ -26,6 +26,8 @@ type watcher struct {
 	// hasBurst says that many keys were set to expire at once. Leases may then be absent before
 	// they are removed.
 	hasBurst bool
+	// mayOmit says that the change log is so small that a page may lack room for previous values.
+	mayOmit bool
 }
 
 type mirrored struct {
@@ -66,6 +68,7 @@ func (wt *watcher) take(e shard.Entry) {
 	if e.Key.Table() == expiryTable {
 		return
 	}
+	wt.checkPrevious(e)
 	old, isThere := wt.mirror[e.Key]
 	change := check.Change[shard.Key]{Key: e.Key, Version: uint64(e.Version), Value: string(e.Value), IsGone: e.Fate != shard.Stored}
 	switch err := wt.feed.Take(change, uint64(wt.at)); {

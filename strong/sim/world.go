@@ -35,6 +35,7 @@ type world struct {
 	ledTerms map[leaderTerm]bool
 	// afterWrite, if not nil, is called whenever a node's disk has written a batch.
 	afterWrite func(*node)
+	previous   previousTables
 
 	trace  io.Writer
 	hash   uint64

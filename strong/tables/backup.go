@@ -152,6 +152,9 @@ func (r *restorer) take(ctx context.Context, record archive.Record) error {
 // begin creates a table, unless it exists and is not to be replaced.
 func (r *restorer) begin(ctx context.Context, t archive.Table) error {
 	r.counts = append(r.counts, kv.RestoredTable{Name: t.Name})
+	if err := r.store.checkRelease(ctx, t.Options); err != nil { // before anything is dropped
+		return fmt.Errorf("create table %s: %w", t.Name, err)
+	}
 	if r.options.Mode == kv.RestoreReplace {
 		if err := r.store.DropTable(ctx, t.Name); err != nil && !errors.Is(err, kv.ErrNoTable) {
 			return fmt.Errorf("drop table %s: %w", t.Name, err)

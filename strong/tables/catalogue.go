@@ -37,6 +37,9 @@ func (s *Store) CreateTable(ctx context.Context, name string, o kv.TableOptions)
 	if err := Check(name, o); err != nil {
 		return err
 	}
+	if err := s.checkRelease(ctx, o); err != nil {
+		return err
+	}
 	r, _, err := s.decide(ctx, name, s.setLive(record{name: name, isLive: true, options: normalize(o, kv.TableOptions{})}))
 	return cmp.Or(err, checkSameOptions(r.options, o))
 }
@@ -52,6 +55,8 @@ func (s *Store) AlterTable(ctx context.Context, name string, o kv.TableOptions) 
 		case !r.isLive || next == r.options:
 		case next.Type != r.options.Type || next.Storage != r.options.Storage:
 			return fmt.Errorf("%w: the type and storage of a strong table cannot be changed; they are %s and %s", kv.ErrBadOption, r.options.Type, r.options.Storage)
+		case next.WatchPrevious != r.options.WatchPrevious:
+			return fmt.Errorf("%w: watch_previous is fixed when a table is created: create another table, and copy the entries there", kv.ErrBadOption)
 		default:
 			r.options, r.revision = next, r.revision+1
 		}

@@ -141,7 +141,7 @@ func (tx *Tx) applyAction(table string, old row, w functions.Write) error {
 	case functions.Set:
 		return tx.replace(table, old, w.Value, nil)
 	case functions.Delete:
-		return tx.raw.Delete(old.Key)
+		return tx.Delete(table, old.Key.Name())
 	case functions.SetWithTTL:
 		return tx.PutFor(table, old.Key.Name(), w.Value, cmp.Or(w.TTL, kv.Forever))
 	}

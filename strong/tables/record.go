@@ -43,7 +43,7 @@ func (r *record) code(c *codec.Coder) {
 	codec.Bytes(c, &r.options.TTL)
 	codec.Bytes(c, &r.options.Ack)
 	c.Numbers(&r.revision)
-	c.Bool(&r.isCeded)
+	c.Flags(&r.isCeded, &r.options.WatchPrevious)
 }
 
 func (r *record) key(name string) (shard.Key, error) {
@@ -57,7 +57,7 @@ func (r *record) key(name string) (shard.Key, error) {
 func (r *record) write(name string, value []byte, ttl *time.Duration) (shard.Write, error) {
 	k, err := r.key(name)
 	defaultTTL, _ := r.options.TTL.Duration() // validated when the table was created
-	w := shard.Write{Key: k, Value: value, TTL: *cmp.Or(ttl, &defaultTTL)}
+	w := shard.Write{Key: k, Value: value, RecordsPrevious: r.options.WatchPrevious, TTL: *cmp.Or(ttl, &defaultTTL)}
 	if w.TTL == kv.Forever {
 		w.TTL = 0
 	}
@@ -188,6 +188,7 @@ func Check(name string, o kv.TableOptions) error {
 // taken from others.
 func normalize(o, others kv.TableOptions) kv.TableOptions {
 	out := kv.TableOptions{Ack: kv.AckQuorum, Type: cmp.Or(o.Type, others.Type, kv.OrderedSet), Storage: cmp.Or(o.Storage.Canonical(), others.Storage, kv.OnDisk)}
+	out.WatchPrevious = o.WatchPrevious || others.WatchPrevious
 	if cmp.Or(o.Ack, others.Ack) == kv.AckAll { // a majority satisfies all other levels
 		out.Ack = kv.AckAll
 	}
@@ -199,6 +200,9 @@ func normalize(o, others kv.TableOptions) kv.TableOptions {
 
 // checkSameOptions returns an error that says how an existing table differs from the requested one.
 func checkSameOptions(existing, req kv.TableOptions) error {
+	if existing.WatchPrevious != req.WatchPrevious {
+		return fmt.Errorf("%w: it has watch_previous=%t", kv.ErrTableExists, existing.WatchPrevious)
+	}
 	switch req = normalize(req, existing); {
 	case existing.Type != req.Type:
 		return fmt.Errorf("%w: it has type=%s", kv.ErrTableExists, existing.Type)

@@ -21,6 +21,7 @@
 //	txn.go        declarative and interactive transactions
 //	function.go   calls of a plugin's functions
 //	watch.go      watches
+//	previous.go   tables whose watches deliver previous values
 //	backup.go     backup and restore
 //	adoption.go   handing the tables over to another group
 package tables

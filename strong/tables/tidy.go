@@ -19,10 +19,10 @@ const (
 )
 
 // batchSize tracks the size of one transaction of a bulk delete.
-type batchSize struct{ keys, bytes int }
+type batchSize struct{ keys, bytes, maxBytes int }
 
 func (b *batchSize) add(value []byte) { b.keys, b.bytes = b.keys+1, b.bytes+len(value) }
-func (b *batchSize) isFull() bool     { return b.keys >= batchKeys || b.bytes >= batchBytes }
+func (b *batchSize) isFull() bool     { return b.keys >= batchKeys || b.bytes >= b.maxBytes }
 
 // Tidy publishes decisions that their node failed to publish, and deletes one batch of keys from
 // each dropped table. At least one node must call it regularly. When there is nothing to do, it
@@ -94,7 +94,7 @@ func (s *Store) sweep(ctx context.Context, data *shard.View) error {
 // sweepBatch deletes the first keys in left, and returns where the rest begins. The last batch also
 // deletes the table's row in droppedTables.
 func (s *Store) sweepBatch(ctx context.Context, data *shard.View, left shard.Span) (rest shard.Key, err error) {
-	var size batchSize
+	size := batchSize{maxBytes: batchBytes}
 	writes := []shard.Write{{Key: droppedKey(left.From.Table()), Delete: true}}
 	err = data.Scan(left, store.Ascending, func(e shard.Entry) bool {
 		writes = append(writes, shard.Write{Key: e.Key, Delete: true})

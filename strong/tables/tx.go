@@ -45,11 +45,11 @@ func (tx *Tx) PutFor(table, key string, value []byte, ttl time.Duration) error {
 
 // Delete removes a key, if it exists.
 func (tx *Tx) Delete(table, key string) error {
-	_, k, err := tx.locate(table, key)
+	t, k, err := tx.locate(table, key)
 	if err != nil {
 		return err
 	}
-	return tx.raw.Delete(k)
+	return tx.raw.Write(shard.Write{Key: k, Delete: true, RecordsPrevious: t.options.WatchPrevious})
 }
 
 // Incr adds to the integer stored at a key, and returns the sum. An absent key counts as 0.
@@ -170,10 +170,14 @@ func (tx *Tx) put(table, key string, value []byte, ttl *time.Duration) error {
 
 // replace is like put, but with a nil ttl an existing key keeps its expiry time.
 func (tx *Tx) replace(table string, old row, value []byte, ttl *time.Duration) error {
-	if old.exists && ttl == nil {
-		return tx.raw.Write(shard.Write{Key: old.Key, Value: value, TTL: shard.KeepTTL})
+	if !old.exists || ttl != nil {
+		return tx.put(table, old.Key.Name(), value, ttl)
 	}
-	return tx.put(table, old.Key.Name(), value, ttl)
+	t, err := tx.table(table)
+	if err != nil {
+		return err
+	}
+	return tx.raw.Write(shard.Write{Key: old.Key, Value: value, RecordsPrevious: t.options.WatchPrevious, TTL: shard.KeepTTL})
 }
 
 func (tx *Tx) incr(table, key string, by int64, ttl *time.Duration) (int64, error) {

@@ -273,7 +273,7 @@ func (w *watcher) emitEntry(e shard.Entry) bool {
 	if !w.MatchKey(e.Key.Name()) || exists && !w.MatchValue(e.Value) {
 		return true
 	}
-	return w.emit(kv.Change{Entry: w.store.entry(w.table.row(e, exists)), Deleted: !exists})
+	return w.emit(kv.Change{Entry: w.store.entry(w.table.row(e, exists)), Deleted: !exists, Previous: previousOf(e)})
 }
 
 // emit yields a change unless the watch has ended, and reports whether it continues.

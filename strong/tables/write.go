@@ -292,10 +292,13 @@ func (s *Store) DeleteMatching(ctx context.Context, table string, p kv.Pattern, 
 
 func (s *Store) deleteBatch(ctx context.Context, table string, q kv.Query, level kv.AckLevel) (size batchSize, last string, out outcome, err error) {
 	out, err = s.transact(ctx, strong.TxOptions{}, nil, func(tx *Tx, out *outcome) error {
-		size = batchSize{}
+		size = batchSize{maxBytes: batchBytes}
 		t, err := tx.table(table)
 		if err := cmp.Or(err, out.expect(level, t)); err != nil {
 			return err
+		}
+		if t.options.WatchPrevious {
+			size.maxBytes = previousBatchBytes
 		}
 		for e, err := range tx.Scan(table, q) {
 			if err := cmp.Or(err, tx.Delete(table, e.Key)); err != nil {

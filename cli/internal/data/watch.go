@@ -23,6 +23,7 @@ func (sh *commands) watchCommand() *cli.Command {
 			"With --since, or with several addresses in --addr, a broken watch resumes automatically if a node " +
 			"responds within --timeout. The line 'synced' means that it has caught up. If the missed changes are no " +
 			"longer available, 'reset' and all current entries are printed first.\n\n" +
+			"If the table was created with --watch-previous, each change is followed by the value that it replaced.\n\n" +
 			"If you poll with --since and --count, only a token from 'synced' or later guarantees progress.",
 		Flags: shell.WithReadFlags(
 			&cli.StringFlag{
@@ -130,6 +131,20 @@ func (sh *commands) showChange(c *cli.Context, change kv.Change) error {
 	if len(change.Entry.Siblings) > 1 {
 		line += fmt.Sprintf(" (%s, %d%s", shell.Cell(change.Entry.State), len(change.Entry.Siblings), siblingsEnd)
 	}
+	if change.Previous != nil {
+		line += "\n  previous " + previousText(*change.Previous)
+	}
 	_, err := fmt.Fprintln(sh.Stdout, line)
 	return shell.WrapOutputError(err)
+}
+
+// previousText quotes a value that starts with a parenthesis, so that it is not taken for a note.
+func previousText(p kv.PreviousValue) string {
+	switch {
+	case p.Absent:
+		return "(absent)"
+	case p.Omitted:
+		return "(omitted)"
+	}
+	return shell.DisplayText(p.Value, func(s string) bool { return shell.IsUnambiguous(s) && !strings.HasPrefix(s, "(") })
 }

@@ -91,6 +91,7 @@ func createFlags() []cli.Flag {
 				"strong (strongly consistent; has transactions, needs a majority)",
 			DefaultText: "eventual",
 		},
+		&cli.BoolFlag{Name: "watch-previous", Usage: "let watches deliver the value that each change replaced; only for strong tables"},
 	}
 }
 
@@ -117,6 +118,7 @@ func tableOptions(c *cli.Context) kv.TableOptions {
 		Type: kv.TableType(c.String("type")), Ack: kv.AckLevel(c.String("ack")), Unresolved: kv.Policy(c.String("unresolved")),
 		Deletes: kv.Deletes(c.String("deletes")), Handler: c.String("handler"), Local: c.Bool("local"), Storage: shell.StorageFlagValue(c), Sync: kv.Sync(c.String("sync")),
 		Order: kv.Order(c.String("order")), TTL: kv.TTL(c.String("ttl")), Consistency: kv.Consistency(c.String("consistency")),
+		WatchPrevious: c.Bool("watch-previous"),
 	}
 }
 
@@ -189,10 +191,19 @@ func (sh *commands) tableList(c *cli.Context) error {
 					w.Row(t.Name, "?", "?", "(strong)", "-", "?", "?", 0, 0, "?")
 					continue
 				}
-				w.Row(t.Name, t.Options.Type, t.Options.Ack, cmp.Or(string(t.Options.Unresolved), "(strong)"), handlerName(t), t.Keys, t.Bytes, t.Conflicts, t.Unstable, shell.StorageName(t.Options.Storage))
+				w.Row(t.Name, t.Options.Type, t.Options.Ack, policyName(t.Options), handlerName(t), t.Keys, t.Bytes, t.Conflicts, t.Unstable, shell.StorageName(t.Options.Storage))
 			}
 		})
 	})
+}
+
+// policyName returns a table's policy for conflicts. A strong table has none, and shows its kind
+// instead.
+func policyName(o kv.TableOptions) string {
+	if o.WatchPrevious {
+		return "(strong,watch-previous)"
+	}
+	return cmp.Or(string(o.Unresolved), "(strong)")
 }
 
 // handlerName describes the active handler. It is normal for a table to have none.
@@ -320,6 +331,7 @@ func (sh *commands) tableAlterCommand() *cli.Command {
 			syncFlag(unchanged),
 			&cli.StringFlag{Name: "type", Hidden: true}, // accepted so that the node can explain the refusal
 			&cli.BoolFlag{Name: "local", Hidden: true},
+			&cli.BoolFlag{Name: "watch-previous", Hidden: true},
 			orderFlag(unchanged),
 			tableTTLFlag(unchanged),
 		},
@@ -361,6 +373,9 @@ func fillStrongTable(w *shell.TableWriter, t kv.TableInfo) {
 	w.Row("ack", t.Options.Ack)
 	w.Row("storage", shell.StorageName(t.Options.Storage))
 	w.Row("ttl", cmp.Or(t.Options.TTL, kv.NoTTL))
+	if t.Options.WatchPrevious {
+		w.Row("watch-previous", shell.YesNo(true))
+	}
 	w.Row("keys", t.Keys)
 	w.Row("bytes", t.Bytes)
 }

@@ -167,6 +167,9 @@ func (*Kind) CheckCreate(_ context.Context, name string, o kv.TableOptions) (hol
 
 // CreateTable implements router.Kind. The first table bootstraps the Raft groups.
 func (k *Kind) CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
+	if err := k.checkRelease(ctx, o); err != nil {
+		return kv.TableInfo{}, err
+	}
 	m, err := k.bootstrap(ctx)
 	if err == nil {
 		err = m.CreateTable(ctx, name, o)
@@ -176,6 +179,19 @@ func (k *Kind) CreateTable(ctx context.Context, name string, o kv.TableOptions) 
 	}
 	k.publishDirectory(ctx, m)
 	return describe(locally(ctx), m, name)
+}
+
+// checkRelease refuses options that some member does not understand. That includes members without a
+// replica, which the Raft groups do not know, but which may get one later.
+func (k *Kind) checkRelease(ctx context.Context, o kv.TableOptions) error {
+	if !o.WatchPrevious {
+		return nil
+	}
+	e, err := router.ReadyEngine(ctx, k.host)
+	if err != nil {
+		return err
+	}
+	return e.CheckWatchPrevious()
 }
 
 // Backup implements router.Kind. All tables of the snapshot are at the same version.
@@ -196,6 +212,9 @@ func (k *Kind) Backup(ctx context.Context, named []string) (router.Snapshot, err
 
 // CheckRestore implements router.Kind.
 func (k *Kind) CheckRestore(ctx context.Context, t archive.TableContents, mode kv.RestoreMode) error {
+	if err := k.checkRelease(ctx, t.Options); err != nil {
+		return err
+	}
 	m, err := k.Member(ctx)
 	if m == nil {
 		return cmp.Or(err, tables.CheckArchived(t.Name, t.Options))

@@ -48,6 +48,7 @@ const (
 	works       outcome = "yes"
 	unsupported outcome = "unsupported"
 	ignored     outcome = "ignored"
+	badOption   outcome = "bad option"
 )
 
 // seeded is what every table contains before a verb is run.
@@ -148,6 +149,9 @@ func (f *fixture) try(v verb, run call) outcome {
 		require.Equal(f, before, f.contents(), "a refused verb must change nothing")
 		return unsupported
 	}
+	if v.isOption && errors.Is(err, kv.ErrBadOption) {
+		return badOption
+	}
 	if v.wantErr != nil {
 		require.ErrorIs(f, err, v.wantErr)
 	} else {
@@ -225,7 +229,7 @@ func (f *fixture) command(line string) (any, error) {
 		return stdout, nil
 	}
 	_, _, asJSON := run("--output", "json")
-	for name, err := range map[string]error{"unsupported": kv.ErrUnsupported, "conflict": kv.ErrConflict} {
+	for name, err := range map[string]error{"unsupported": kv.ErrUnsupported, "conflict": kv.ErrConflict, "bad_option": kv.ErrBadOption} {
 		if strings.Contains(asJSON, strconv.Quote(name)) {
 			return nil, fmt.Errorf("%w: %s", err, stderr)
 		}
@@ -237,7 +241,8 @@ const pageHeader = `# Which verb works on which kind of table
 
 A verb has the same name, flags and errors on every kind of table. Where a kind lacks a verb, the call
 changes nothing and fails with the error ` + "`unsupported`: `ErrUnsupported`" + ` in Go, status 400 over HTTP, and exit
-code 2 on the command line. "Ignored" marks an option that the kind accepts, but that has no effect there.
+code 2 on the command line. "Ignored" marks an option that the kind accepts, but that has no effect there,
+and "bad option" one that it rejects.
 
 The method is that of ` + "`kvnode.Node`" + `. The column HTTP says whether the HTTP API has the verb too.
 

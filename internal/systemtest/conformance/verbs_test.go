@@ -40,6 +40,8 @@ type verb struct {
 	check   func(f *fixture) bool
 	// afterIfIgnored is the contents that show that the kind has ignored the verb's option.
 	afterIfIgnored string
+	// isOption says that the row is about a table option, which a kind may reject with ErrBadOption.
+	isOption bool
 }
 
 type via struct {
@@ -119,7 +121,7 @@ type store interface {
 }
 
 func verbs() []verb {
-	return slices.Concat(tableVerbs(), writeVerbs(), updateVerbs(), readVerbs(), transactionVerbs(), functionVerbs(), lockVerbs(), conflictVerbs(), handlerVerbs())
+	return slices.Concat(tableVerbs(), writeVerbs(), updateVerbs(), readVerbs(), watchPreviousVerbs(), transactionVerbs(), functionVerbs(), lockVerbs(), conflictVerbs(), handlerVerbs())
 }
 
 func tableVerbs() []verb {
@@ -325,6 +327,23 @@ func readVerbs() []verb {
 	}
 }
 
+// watchPreviousVerbs creates a second table, because the option cannot be added to the fixture's.
+func watchPreviousVerbs() []verb {
+	return []verb{{
+		name: "create a table whose watches have previous values", method: "CreateTable", isOption: true, want: "previous apple",
+		command: "table create $TABLE.2 --watch-previous $KIND;watch $TABLE.2 --count 2",
+		prepare: func(f *fixture) error { return keepRewriting(f, f.table+".2") },
+		shared: func(f *fixture, s store) (any, error) {
+			options := f.kind.options
+			options.WatchPrevious = true
+			if _, err := s.CreateTable(f.ctx, f.table+".2", options); err != nil {
+				return nil, err
+			}
+			return firstPrevious(s.WatchSince(f.ctx, f.table+".2", kv.Pattern{}, kv.SinceNow))
+		},
+	}}
+}
+
 func transactionVerbs() []verb {
 	const after = "b=berry n=42"
 	txn := func(f *fixture) kv.Txn {
@@ -438,12 +457,14 @@ func forkA(f *fixture) error {
 
 // keepRewritingA changes the key a, but not its value, until the test is over. A watch thus sees a
 // change whenever it starts.
-func keepRewritingA(f *fixture) error {
+func keepRewritingA(f *fixture) error { return keepRewriting(f, f.table) }
+
+func keepRewriting(f *fixture, table string) error {
 	var writer sync.WaitGroup
 	f.Cleanup(writer.Wait)
 	writer.Go(func() {
 		for ttl := time.Hour; f.ctx.Err() == nil; ttl += time.Minute {
-			_ = f.node.Set(f.ctx, f.table, "a", []byte("apple"), kv.WithTTL(ttl)) // fails once the table is dropped
+			_ = f.node.Set(f.ctx, table, "a", []byte("apple"), kv.WithTTL(ttl)) // fails once the table is dropped
 			<-time.After(10 * time.Millisecond)
 		}
 	})
@@ -474,6 +495,22 @@ func collect(entries iter.Seq2[kv.Entry, error]) (string, error) {
 		all = append(all, e)
 	}
 	return pairs(all), nil
+}
+
+// firstPrevious describes the first value that a watch reports as replaced.
+func firstPrevious(changes iter.Seq2[kv.Change, error], err error) (any, error) {
+	if err != nil {
+		return nil, err
+	}
+	for c, err := range changes {
+		if err != nil {
+			return nil, err
+		}
+		if c.Previous != nil && !c.Previous.Absent {
+			return "previous " + string(c.Previous.Value), nil
+		}
+	}
+	return nil, io.ErrUnexpectedEOF
 }
 
 // firstChange returns the value of a watch's first change.
