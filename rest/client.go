@@ -41,7 +41,7 @@ var (
 // neither to the request nor to a health check is given up on; see ClientConfig.Patience.
 //
 // Given several addresses, the client fails over to the next when a node does not respond, is not
-// ready or is closing, and for reads also when the node has no majority. A write that may have
+// ready or is closing. A read also fails over when the node has no majority. A write that may have
 // arrived is never sent again. An interrupted stream ends with an error.
 type Client struct {
 	nodes *endpoints
@@ -95,8 +95,8 @@ type request struct {
 	stream io.Reader
 	// isRead marks a request that changes nothing although its method is not GET.
 	isRead bool
-	// answer, if set, receives the body of a successful response: decoded as JSON, or as it is for
-	// a *rawValue.
+	// answer, if set, receives the body of a successful response. The body is decoded as JSON,
+	// unless answer is a *rawValue, which gets the raw bytes.
 	answer any
 	// needsHeaders is set if the caller reads the headers of a successful response, which the fast
 	// path omits.
@@ -252,8 +252,8 @@ func unmarshal(raw []byte, out any) error {
 	return json.Unmarshal(raw, out)
 }
 
-// call sends a request and decodes the response into out, unless that is nil. The returned header
-// is complete only for an error response.
+// call sends a request and decodes the response into the parameter out, unless that is nil. The
+// returned header is complete only for an error response.
 func (c *Client) call(ctx context.Context, r request, out any) (http.Header, error) {
 	r.answer = out
 	resp, err := c.send(ctx, r)
@@ -328,8 +328,8 @@ func stalenessOf(header string) time.Duration {
 	return time.Duration(millis) * time.Millisecond
 }
 
-// explainOlderNode turns the error for an unknown path into ErrOlderNode, with what that node
-// cannot do.
+// explainOlderNode turns the error for an unknown path into ErrOlderNode. The parameter what is
+// added to the message, and says what that node cannot do.
 func explainOlderNode(err error, what string) error {
 	if errors.Is(err, ErrNoResource) {
 		return fmt.Errorf("%w; %s", ErrOlderNode, what)

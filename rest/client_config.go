@@ -60,8 +60,8 @@ func (c ClientConfig) validateFields() error {
 }
 
 func (c ClientConfig) endpoints() ([]*endpoint, error) {
-	// If a list was split at commas, pieces of one password may be in several addresses, so none
-	// may be quoted.
+	// If any address has credentials, errors quote no address at all. A list that was split at
+	// commas may have pieces of one password in several addresses.
 	hasSecret := slices.ContainsFunc(c.Addrs, func(addr string) bool { return strings.Contains(addr, "@") })
 	var all []*endpoint
 	for i, addr := range c.Addrs {

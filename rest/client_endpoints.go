@@ -143,8 +143,9 @@ func (e *endpoints) probeInTime(ctx context.Context, node *endpoint) error {
 	return e.probe(ctx, node)
 }
 
-// onSilence runs awaitSilence once the timeout has passed, and calls leave if that returns true
-// before stop is called. Most responses arrive before a goroutine is needed.
+// onSilence watches a node during a request. Once the timeout has passed, it runs awaitSilence in a
+// goroutine, and calls the function leave if that switches to another node. The returned function
+// stops the watch. Most responses arrive within the timeout, and so need no goroutine.
 func (e *endpoints) onSilence(ctx context.Context, node *endpoint, others []*endpoint, leave func()) (stop func()) {
 	begun := make(chan context.CancelFunc, 1)
 	timer := time.AfterFunc(e.timeout, func() {

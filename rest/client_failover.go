@@ -32,7 +32,7 @@ func (c *Client) sendToAny(ctx context.Context, r request) (*http.Response, erro
 		c.nodes.note(node, isFromNode(err) && !isUnavailable(err))
 		switch {
 		case !mayRepeat, ctx.Err() != nil && !r.reads():
-			return resp, err // without the earlier failures, which would imply that nothing was written
+			return resp, err // omit the earlier failures, which would imply that nothing was written
 		case ctx.Err() != nil:
 			return resp, append(failed, err)
 		}
@@ -50,8 +50,8 @@ func isUnavailable(err error) bool {
 	return errors.Is(row, kv.ErrNotReady) || errors.Is(row, kv.ErrClosed)
 }
 
-// tryWrite sends a write to one node. It may be retried only if it never got a connection, or if
-// the node was out of service.
+// tryWrite sends a write to one node. mayRepeat reports that it is safe to send the write to
+// another: either it never got a connection, or the node was out of service.
 func (c *Client) tryWrite(ctx context.Context, node *endpoint, r request) (_ *http.Response, mayRepeat bool, _ error) {
 	r.wasSent = new(atomic.Bool)
 	resp, err := c.sendTo(ctx, node, r)
@@ -66,7 +66,8 @@ func (c *Client) tryWrite(ctx context.Context, node *endpoint, r request) (_ *ht
 }
 
 // tryRead sends a read to one node. It abandons the read if the node goes silent before responding
-// and another is available.
+// and another is available. mayRepeat reports that the read failed in a way that is worth retrying
+// at another node.
 func (c *Client) tryRead(ctx context.Context, node *endpoint, others []*endpoint, r request) (_ *http.Response, mayRepeat bool, _ error) {
 	ctx, end := context.WithCancelCause(ctx)
 	stop := c.nodes.onSilence(ctx, node, others, func() { end(ErrUnreachable) })

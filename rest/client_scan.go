@@ -39,7 +39,8 @@ func (c *Client) ScanPage(ctx context.Context, table string, q kv.Query) (page k
 	return page, err
 }
 
-// ScanEach is ScanPage for pages too large to hold in memory. It stops early if take returns false.
+// ScanEach is ScanPage for pages too large to hold in memory. It passes each entry to the callback
+// take, and stops early if that returns false.
 func (c *Client) ScanEach(ctx context.Context, table string, q kv.Query, take func(kv.Entry) bool) (next string, err error) {
 	verb := "/scan"
 	if q.AnyOrder {

@@ -65,8 +65,9 @@ func (c *Client) Follow(ctx context.Context, table string, p kv.Pattern, since s
 	}, nil
 }
 
-// retry calls try until it succeeds, fails with an error that is not temporary, or the timeout has
-// passed.
+// retry repeats an operation that has failed with err. It calls the function try until that
+// succeeds or fails with an error that is not temporary, or until the timeout has passed. A zero
+// timeout means no limit.
 func retry(ctx context.Context, err error, timeout time.Duration, try func() error) error {
 	for began := time.Now(); err != nil && ProblemOf(err).Exit == ExitUnavailable && (timeout == 0 || time.Since(began) < timeout); err = try() {
 		select {
@@ -121,7 +122,8 @@ func (c *Client) watch(ctx context.Context, table string, p kv.Pattern, since st
 	}, nil
 }
 
-// nextChange reads one line. alive reports that it is only a sign of life, such as a heartbeat.
+// nextChange reads one line. If the result alive is true, the line carries no change and only shows
+// that the node is alive, as a heartbeat does.
 func (c *Client) nextChange(ctx context.Context, table string, lines *json.Decoder) (change kv.Change, alive bool, err error) {
 	var line ChangeJSON
 	if err := lines.Decode(&line); err != nil {

@@ -123,8 +123,9 @@ func (c *Client) isSilent(ctx context.Context, node *endpoint) bool {
 	return isSilent
 }
 
-// checkHealth treats any response as a sign of life, and also a refused connection: a node that is
-// shutting down finishes its requests, and one that has died breaks their connections anyway.
+// checkHealth requests /healthz, and reports whether the node is silent. Any response counts as a
+// sign of life. So does a refused connection, which is no reason to cancel a request: a node that
+// is shutting down finishes its requests, and one that has died breaks their connections anyway.
 func (c *Client) checkHealth(ctx context.Context, node *endpoint) (isSilent bool) {
 	checking, cancel := context.WithCancel(context.Background()) // without the caller's httptrace
 	outcome := make(chan error, 1)

@@ -331,8 +331,8 @@ func inheritExpiry(e kv.Entry) {
 	}
 }
 
-// timeLeft returns a version's remaining time to live by the cluster's clock. That clock can be
-// derived only from an entry that expires, so the result is 0 for others.
+// timeLeft returns a version's remaining time to live by the cluster's clock. The cluster's time is
+// derived from the entry's Expires and TTL, so the result is 0 if the entry does not expire.
 func timeLeft(e kv.Entry, v kv.Version) time.Duration {
 	if e.Expires.IsZero() || v.Expires.IsZero() {
 		return 0

@@ -15,7 +15,7 @@ type functionCallJSON struct {
 	Keys      []callKeyJSON `json:"keys"`
 	Arg       *text         `json:"arg,omitempty"`
 	ArgBase64 []byte        `json:"arg_base64,omitempty"`
-	// A null is refused, because the command could then create a key.
+	// A null is refused rather than read as false, which would let the command create a key.
 	IfExists bool `json:"if_exists,omitempty" strict:"nonnull"`
 }
 
@@ -52,7 +52,8 @@ func (j callKeyJSON) MarshalJSON() ([]byte, error) {
 func (j *callKeyJSON) UnmarshalJSON(raw []byte) error {
 	if bytes.HasPrefix(raw, []byte("{")) {
 		if err := strictjson.Decode(raw, (*KeyJSON)(j)); err != nil {
-			return fmt.Errorf("%w: %s", ErrBadRequest, err.Error()) // its offset is not that of the body
+			// Not wrapped, because its offset is relative to this key and not to the body.
+			return fmt.Errorf("%w: %s", ErrBadRequest, err.Error())
 		}
 		return nil
 	}

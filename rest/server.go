@@ -311,8 +311,8 @@ func (s *Server) Load() Load {
 	}
 }
 
-// admit takes a slot for the request. Requests about the node itself need none, unless they stream,
-// so that an overloaded node can still be inspected.
+// admit takes an admission slot for the request. Requests about the node itself need no slot, so
+// that an overloaded node can still be inspected. Streams always need one.
 func (s *Server) admit(conn *connection, rt route) (gateway.Slot, error) {
 	switch {
 	case rt.local && !rt.stream:

@@ -20,7 +20,8 @@ import (
 
 var errTakesNoBody = fmt.Errorf("%w: this takes no body: see /v1/openapi.yaml for its query parameters", ErrBadRequest)
 
-// readBody reads a body of at most limit bytes. For a larger one the error wraps tooLarge.
+// readBody reads a body of at most limit bytes. If the body is larger, it returns an error that
+// wraps tooLarge.
 func readBody(w *responseWriter, r *http.Request, limit int, tooLarge error) ([]byte, error) {
 	if r.ContentLength > int64(limit) {
 		return nil, fmt.Errorf("%w: got %d bytes", tooLarge, r.ContentLength)

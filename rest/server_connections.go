@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// maxExcess connections over the limit get one error response each. Any further ones are closed
-	// at once.
+	// maxExcess is how many connections over the limit are accepted, in order to send each one
+	// error response. Any further ones are closed at once.
 	maxExcess = 128
 	// reservedFiles is the number of file descriptors kept for storage, peers and logs, or half of
 	// all if that is less.
@@ -31,7 +31,8 @@ type connections struct {
 
 type connectionKey struct{}
 
-// setLimit sets the limit to wanted, or lower if the process has too few file descriptors.
+// setLimit sets the limit to the wanted number of connections, or lower if the process has too few
+// file descriptors. files is how many it may open.
 func (all *connections) setLimit(wanted, files int) {
 	room := files - min(reservedFiles, files/2)
 	all.excess = int64(min(maxExcess, room/8))

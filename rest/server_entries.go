@@ -169,7 +169,7 @@ func (s *Server) deleteMatching(w *responseWriter, r *http.Request) error {
 	return writeJSON(w, CountJSON{Count: n})
 }
 
-// queryParams returns the parameters that queryOf reads, followed by more.
+// queryParams returns the names of the parameters that queryOf reads, followed by the given ones.
 func queryParams(more ...string) []string {
 	return append([]string{"key", "json_key", "value", "deleted", "prefix", "from", "to", "limit"}, more...)
 }

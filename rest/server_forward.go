@@ -46,9 +46,11 @@ func newPeerTransport(config Config) *http.Transport {
 }
 
 // peerFor returns a ready peer to which the request can be forwarded with the client's own
-// credentials. There is none if the client logged in by certificate, which cannot be forwarded, or
-// if only one of the two nodes uses TLS: a request that arrived encrypted must not continue in the
-// clear, and a node without TLS has no CA to verify the peer.
+// credentials. ok is false if no peer is ready, and in two more cases:
+//
+//   - The client logged in by certificate, which cannot be forwarded.
+//   - Only one of the two nodes uses TLS. A request that arrived encrypted must not continue in the
+//     clear, and a node without TLS has no CA to verify the peer.
 func (s *Server) peerFor(r *http.Request) (scheme, addr string, ok bool) {
 	addr, ok = s.gateway.ReadyPeer()
 	if !ok || s.config.Users != nil && r.Header.Get("Authorization") == "" {

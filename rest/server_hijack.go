@@ -9,8 +9,9 @@ import (
 	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
-// hijackAfter is the number of consecutive plain requests after which a connection moves to the
-// fast path. Hijacking a connection and returning it costs about as much as one request.
+// hijackAfter is the number of consecutive plain requests (small and simple ones; see package
+// plain) after which a connection moves to the fast path. Hijacking a connection and returning it
+// costs about as much as one request.
 const hijackAfter = 8
 
 // serveAccepted serves a request on a connection accepted by Serve. A connection that keeps sending

@@ -199,7 +199,8 @@ func accepts(r *http.Request, mediaType string) bool {
 	return strings.Contains(strings.Join(r.Header["Accept"], ","), mediaType)
 }
 
-// readParams returns params and, if the store honors them, the parameters of the call options.
+// readParams returns the query parameters of a read: the given ones, plus those of the call options
+// if the store honors them.
 func (s *Server) readParams(params ...string) []string {
 	if !s.gateway.HonorsCallOptions() {
 		return params

@@ -243,8 +243,8 @@ func UnpackModule(raw []byte) ([]byte, error) {
 	return unpackModule(raw, func(int) error { return nil })
 }
 
-// unpackModule is UnpackModule that calls hold to reserve memory for the result. It decompresses
-// twice, first only to measure, because the size that gzip declares may be wrong.
+// unpackModule is like UnpackModule, but calls the function hold to reserve memory for the result.
+// It decompresses twice, first only to measure, because the size that gzip declares may be wrong.
 func unpackModule(raw []byte, hold func(size int) error) ([]byte, error) {
 	if !isGzip(raw) {
 		return raw, nil

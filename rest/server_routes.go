@@ -66,8 +66,8 @@ func (s *Server) metricsRight(*http.Request) (access.Right, bool) {
 	return access.Metrics(), !s.config.OpenMetrics
 }
 
-// on adds the route, "METHOD /path", of one of the store's verbs. The gateway decides which right
-// the verb requires and whether the store supports it.
+// on adds the route for one of the store's verbs. pattern has the form "METHOD /path". The gateway
+// decides which right the verb requires and whether the store supports it.
 func (s *Server) on(pattern string, verb gateway.Verb, rt route) {
 	if !s.gateway.Supports(verb) {
 		rt.handle = func(*responseWriter, *http.Request) error { return gateway.ErrNotImplemented }
@@ -237,7 +237,7 @@ func (s *Server) run(w *responseWriter, r *http.Request, rt route) (err error) {
 	defer slot.Release()
 	if rt.stream {
 		w.beginStream()
-		w.setHeader("X-Accel-Buffering", "no") // or nginx buffers the stream
+		w.setHeader("X-Accel-Buffering", "no") // without this, nginx buffers the stream
 		ctx, cancel := s.untilClosing(r.Context(), w.shortenDeadline)
 		defer cancel()
 		r = r.WithContext(ctx)

@@ -115,7 +115,8 @@ func (s *Server) writeChange(ctx context.Context, w changeWriter, line ChangeJSO
 	return w.write(line)
 }
 
-// endOfWatch returns the reason why a watch ends, or nil if it continues.
+// endOfWatch returns the reason why a watch ends, or nil if it continues. The parameter more is
+// false if the store's sequence of changes has ended.
 func (s *Server) endOfWatch(ctx context.Context, err error, more bool) error {
 	select {
 	case <-s.closing:

@@ -174,7 +174,7 @@ type pendingDial struct {
 }
 
 // dial opens a connection. If ctx is done first, the dial continues for the benefit of a later
-// request. Otherwise a caller whose deadlines are shorter than a handshake would never get a
+// request. Without that, a caller whose deadlines are shorter than a handshake would never get a
 // connection.
 func (c *Client) dial(ctx context.Context, generation uint64) (*clientConn, error) {
 	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
@@ -208,7 +208,8 @@ func (c *Client) adopt(d *pendingDial) {
 	}
 }
 
-// addOrphan registers such a dial, or cancels it if its connection would not be kept.
+// addOrphan registers a dial whose request has given up, or cancels it if its connection would not
+// be kept.
 func (c *Client) addOrphan(d *pendingDial) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

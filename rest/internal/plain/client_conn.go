@@ -115,7 +115,8 @@ func (c *clientConn) readResponse() (*http.Response, error) {
 	}
 }
 
-// parseResponse returns the body if in is exactly one plain response with status 200.
+// parseResponse parses the bytes that have arrived. isPlain is false unless they are exactly one
+// plain response with status 200.
 func parseResponse(in []byte) (contentType string, body []byte, isPlain bool) {
 	in, isGood := bytes.CutPrefix(in, []byte("HTTP/1.1 200 OK\r\n"))
 	lines, body, isWhole := bytes.Cut(in, []byte(headEnd))

@@ -31,8 +31,8 @@ const (
 	headEnd = "\r\n\r\n"
 )
 
-// scanFields calls found for each header line, and returns the Content-Length, or -1 if there is
-// none. The lines are not plain if one is malformed or needs handling by net/http.
+// scanFields calls the function found for each header line, and returns the Content-Length, or -1
+// if there is none. isPlain is false if a line is malformed or needs handling by net/http.
 func scanFields(lines string, found func(name, value string)) (length int, isPlain bool) {
 	length = -1
 	for line := range strings.SplitSeq(lines, lineEnd) {

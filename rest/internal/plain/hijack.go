@@ -106,8 +106,8 @@ func (h *Hijacked) await(idleTimeout time.Duration) bool {
 	return !h.handler.IsEnded()
 }
 
-// respond runs the handler. It treats any panic as http.ErrAbortHandler, because the handler logs
-// its own bugs.
+// respond runs the handler, and reports whether it returned without a panic. It treats any panic as
+// http.ErrAbortHandler, because the handler logs its own bugs.
 func (h *Hijacked) respond() (isWhole bool) {
 	ctx, cancel := context.WithCancel(h.client)
 	defer cancel()

@@ -24,7 +24,8 @@ type requestParser struct {
 	lines string
 }
 
-// parse parses the request at the start of in, and returns its size.
+// parse parses the request at the start of the input, and returns its size. isPlain is false if the
+// request has to be left to net/http.
 func (p *requestParser) parse(in []byte) (size int, isPlain bool) {
 	head, rest, isWhole := bytes.Cut(in, []byte(headEnd))
 	line, lines, hasFields := bytes.Cut(head, []byte(lineEnd))

@@ -23,7 +23,7 @@ type Writer struct {
 	hasBegun  bool
 	isLast    bool           // the connection closes after this response
 	remaining int            // bytes still to write, if there is a Content-Length
-	chunks    io.WriteCloser // encodes the body otherwise
+	chunks    io.WriteCloser // encodes the body if there is no Content-Length
 }
 
 var _ http.ResponseWriter = (*Writer)(nil)
