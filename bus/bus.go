@@ -62,9 +62,9 @@ func (t *counters) stats() LaneStats {
 // returns. It must not close the bus that called it.
 type Receiver = func(from string, lane int, payload []byte)
 
-// DirectReceiver is a [Receiver] that is also told whether more payloads are waiting. If more is
-// true, the next call for that lane follows immediately, unless the bus closes. Calls for one lane
-// never overlap.
+// DirectReceiver is a [Receiver] that is also told whether further payloads are waiting. If its
+// parameter more is true, the next call for that lane follows immediately, unless the bus closes.
+// Calls for one lane never overlap.
 type DirectReceiver = func(from string, lane int, payload []byte, more bool)
 
 // checkSend validates the arguments of a send.

@@ -179,7 +179,7 @@ func (a *assembler) take(raw []byte) (from string, payload []byte, ok bool) {
 	return from, payload, ok
 }
 
-// name interns from, so that frames from known senders do not allocate.
+// name interns a sender's ID, so that frames from known senders do not allocate.
 func (a *assembler) name(from []byte) string {
 	if name, ok := a.names[string(from)]; ok {
 		return name

@@ -36,7 +36,8 @@ func (n *NATS) Joined(ctx context.Context) error {
 	if n.server == nil || len(addrs) == 0 {
 		return nil
 	}
-	// Ctx's deadline would look like an address that timed out.
+	// The probes do not inherit the deadline of ctx, whose expiry would look like an address that
+	// timed out.
 	probing, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	results := newProbeResults(len(addrs))
 	var wg sync.WaitGroup
@@ -77,7 +78,8 @@ func (n *NATS) Identify(ctx context.Context, addr string) (id string, err error)
 	case err != nil:
 		return "", err
 	default:
-		return url.PathUnescape(strings.ReplaceAll(name, "=", "%")) // see escape
+		// The server's name is the escaped ID; this undoes escape.
+		return url.PathUnescape(strings.ReplaceAll(name, "=", "%"))
 	}
 }
 
@@ -171,7 +173,7 @@ func (r *probeResults) allAre(target error) bool {
 	return !slices.ContainsFunc(r.errs, func(err error) bool { return !errors.Is(err, target) })
 }
 
-// probeRepeatedly probes addr and passes each result to answer, until ctx is done.
+// probeRepeatedly probes addr and passes each result to the callback, until ctx is done.
 func (n *NATS) probeRepeatedly(ctx context.Context, addr string, answer func(error)) {
 	ticker := time.NewTicker(probeInterval)
 	defer ticker.Stop()
@@ -250,7 +252,8 @@ func parseGreeting(line []byte) (name, cluster string, err error) {
 }
 
 // plainGreeting sends the first word of the route protocol to addr and returns the reply. A server
-// that uses TLS disconnects at that, so it is then tried with a handshake to get a better error.
+// that uses TLS disconnects when it reads that word. plainGreeting then tries a TLS handshake, to
+// get a better error.
 func plainGreeting(ctx context.Context, addr string, g *tlsPolicy) ([]byte, error) {
 	line, err := firstLine(ctx, addr, nil, "CONNECT ")
 	if err == nil || isTimeout(err) || errors.Is(err, syscall.ECONNREFUSED) {
@@ -314,7 +317,8 @@ func explainProbeError(ctx context.Context, addr string, g *tlsPolicy, err error
 func speaksHTTP(ctx context.Context, addr string) bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout/2)
 	defer cancel()
-	// A node that is merely slow would report any word but CONNECT as an error.
+	// The request uses the method CONNECT, which is also the first word of the route protocol. If
+	// the server is a node that is merely slow, it would report any other word as an error.
 	line, err := firstLine(ctx, addr, nil, "CONNECT / HTTP/1.0\r\n\r\n")
 	return err == nil && bytes.HasPrefix(line, []byte("HTTP/"))
 }

@@ -218,8 +218,8 @@ func (box *inbox) size() int {
 	return box.bytes
 }
 
-// takeAll returns all waiting frames, oldest first. It reuses spent, the result of an earlier call,
-// as the new queue.
+// takeAll returns all waiting frames, oldest first. The argument is the result of an earlier call,
+// whose memory is reused for the new queue.
 func (box *inbox) takeAll(spent [][]byte) [][]byte {
 	box.mu.Lock()
 	defer box.mu.Unlock()

@@ -189,8 +189,8 @@ func (n *MemoryNode) Broadcast(lane int, payload []byte) error {
 	return n.main.Broadcast(lane, payload)
 }
 
-// Send sends payload to the node whose ID is to. It is not an error if there is no such node. Send
-// does not retain payload, and returns the same errors as Broadcast.
+// Send sends payload to the node with the given ID. It is not an error if there is no such node.
+// Send does not retain payload, and returns the same errors as Broadcast.
 func (n *MemoryNode) Send(to string, lane int, payload []byte) error {
 	return n.main.Send(to, lane, payload)
 }

@@ -84,7 +84,9 @@ func (n *NATS) open(ctx context.Context) error {
 		if !n.cfg.Persist && len(n.joinAddrs()) == 0 {
 			return err
 		}
-		n.reporter.post(err) // Joined fails with it later, so that the peers see the certificate and report it too
+		// Do not fail yet, so that the peers see the certificate and report it too; Joined fails
+		// later.
+		n.reporter.post(err)
 	}
 	if err := n.openPort(n.main); err != nil {
 		return err
@@ -108,8 +110,8 @@ func (n *NATS) Broadcast(lane int, payload []byte) error {
 	return n.main.Broadcast(lane, payload)
 }
 
-// Send sends payload to the node whose ID is to. It is not an error if there is no such node. Send
-// does not retain payload, and returns the same errors as Broadcast.
+// Send sends payload to the node with the given ID. It is not an error if there is no such node.
+// Send does not retain payload, and returns the same errors as Broadcast.
 func (n *NATS) Send(to string, lane int, payload []byte) error {
 	return n.main.Send(to, lane, payload)
 }

@@ -218,9 +218,10 @@ func (n *NATS) embeddedOptions(c *client) []nats.Option {
 	}
 }
 
-// InProcessConn implements nats.InProcessConnProvider. The client library holds its lock while it
-// connects and reads, so messages left by the previous read loop are handed to the delivery
-// goroutine here, rather than to the receiver in Read.
+// InProcessConn implements nats.InProcessConnProvider. It first hands any messages that the
+// previous read loop has left to the delivery goroutine. They must not be left for Read, which
+// would call the receiver while the client library holds its lock: the library does so while it
+// connects, including the reads that this takes.
 func (p pipeDialer) InProcessConn() (net.Conn, error) {
 	if p.client.collect() {
 		p.client.lane.inbox.notify()

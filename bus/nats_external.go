@@ -75,8 +75,8 @@ func (n *NATS) externalSecurity() Security {
 }
 
 // wellFormed reports whether the passwords in a comma-separated list of URLs can be delimited
-// unambiguously. Otherwise the client library would quote the list in its errors, or dial part of a
-// password.
+// unambiguously. If they cannot, the client library would quote the list in its errors, or dial
+// part of a password.
 func wellFormed(urls string) bool {
 	for text := range strings.SplitSeq(urls, ",") {
 		if text = strings.TrimSpace(text); !strings.Contains(text, "://") {

@@ -23,9 +23,10 @@ const (
 	// one.
 	routePoolSize = 2
 
-	// pingsPerStale is how many pings a route sends in Config.StaleAfter. Normally lenientPings may
-	// go unanswered, because pings queue behind all the data in flight to the peer. While a peer is
-	// silent the limit is strictPings, which closes the routes on which it has answered none.
+	// pingsPerStale is how many pings a route sends in Config.StaleAfter. Normally up to
+	// lenientPings of them may go unanswered, because pings queue behind all the data in flight to
+	// the peer. While a peer is silent, the limit drops to strictPings, so that the server closes
+	// the routes on which that peer has answered no ping.
 	pingsPerStale = 4
 	strictPings   = pingsPerStale - 1
 	lenientPings  = 15 * pingsPerStale

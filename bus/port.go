@@ -48,8 +48,9 @@ func (p *Port) Broadcast(lane int, payload []byte) error {
 	return p.lanes[lane].sendAll(payload)
 }
 
-// Send sends payload to the same port on the node whose ID is to. It is not an error if there is no
-// such node or port. Send does not retain payload, and returns the same errors as the node's Send.
+// Send sends payload to the same port on the node with the given ID. It is not an error if there is
+// no such node or port. Send does not retain payload, and returns the same errors as the node's
+// Send.
 func (p *Port) Send(to string, lane int, payload []byte) error {
 	if err := checkSend(lane, payload); err != nil {
 		return err

@@ -237,8 +237,8 @@ func (n *NATS) pollRoutes(before remotes, passed time.Duration) remotes {
 
 // setStrictPings switches the server's ping limit. While a peer is silent, routes close after a few
 // unanswered pings and are dialled again. That is faster than waiting for TCP, which after a
-// network split backs off for about as long as the split lasted. Otherwise the limit is lenient,
-// because pings queue behind data and say nothing about a slow link.
+// network split backs off for about as long as the split lasted. While no peer is silent, the limit
+// is lenient, because pings queue behind data and say nothing about a slow link.
 func (n *NATS) setStrictPings(silent bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -222,7 +222,7 @@ func (a *routeAuth) forgetClosed() {
 	maps.DeleteFunc(a.admitted, func(c server.ClientAuthentication, _ time.Time) bool { return c.RemoteAddress() == nil })
 }
 
-// admittedUntil returns the open connections that were admitted at or before at.
+// admittedUntil returns the open connections that were admitted no later than the given time.
 func (a *routeAuth) admittedUntil(at time.Time) (old []server.ClientAuthentication) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -234,7 +234,8 @@ func (a *routeAuth) admittedUntil(at time.Time) (old []server.ClientAuthenticati
 	return old
 }
 
-// closeAdmitted makes the server close the connections that were admitted at or before at.
+// closeAdmitted makes the server close the connections that were admitted no later than the given
+// time.
 func (a *routeAuth) closeAdmitted(at time.Time) {
 	for _, c := range a.admittedUntil(at) {
 		c.RegisterUser(&server.User{ConnectionDeadline: time.Now()})

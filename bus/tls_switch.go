@@ -272,8 +272,8 @@ func (n *NATS) redial(nodes map[string]string) error {
 	return errors.Join(n.reloadLocked(kept), n.reloadLocked(n.routes))
 }
 
-// sleepJittered waits between least and twice that, to desynchronise the nodes. It returns false if
-// ctx is done first.
+// sleepJittered waits for between one and two times the given duration, to desynchronise the nodes.
+// It returns false if ctx is done first.
 func sleepJittered(ctx context.Context, least time.Duration) bool {
 	select {
 	case <-time.After(least + rand.N(least)):

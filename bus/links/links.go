@@ -83,9 +83,9 @@ func (l *Links) Attach(name, listen string) {
 	l.nodes[l.indexLocked(name)].listen = listen
 }
 
-// Rewrite returns the address of the proxy from the node named from to the node at addr. It returns
-// addr unchanged if that is not a placeholder, or if the proxy cannot listen, in which case nothing
-// connects.
+// Rewrite returns the address of the proxy through which the named node reaches the node at addr.
+// It returns addr unchanged if that is not a placeholder. It does the same if the proxy cannot
+// listen, and then nothing connects.
 func (l *Links) Rewrite(from, addr string) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -19,8 +19,9 @@ type Node struct {
 	boxes  map[string]*Box
 }
 
-// Open opens a mailbox, whose name must be new on this node. At most room bytes can wait in it.
-// lost is called, with the network's lock held, for each frame that is dropped for lack of room.
+// Open opens a mailbox, whose name must be new on this node. room is how many bytes can wait in it.
+// The callback lost is called, with the network's lock held, for each frame that does not fit and
+// is dropped.
 func (n *Node) Open(name string, room int, lost func()) *Box {
 	n.net.mu.Lock()
 	defer n.net.mu.Unlock()
@@ -73,8 +74,8 @@ func (b *Box) SendAll(frame []byte) bool {
 	return b.sendLocked(frame, others...)
 }
 
-// Send sends a frame to the node with the ID to, if there is one. It reports false when its own
-// node is closed.
+// Send sends a frame to the node with the given ID, if there is one. It returns false if the
+// sending node is closed.
 func (b *Box) Send(to string, frame []byte) bool {
 	net := b.node.net
 	net.mu.Lock()
@@ -114,8 +115,8 @@ func (b *Box) Next() ([]byte, bool) {
 	}
 }
 
-// sleep returns after wait, which is indefinite if negative, or when a packet is added. It returns
-// false if the node is closed.
+// sleep waits for the given duration, or until a packet is added. A negative duration means no
+// limit. It returns false if the node is closed.
 func (b *Box) sleep(wait time.Duration) bool {
 	var due <-chan time.Time
 	if wait >= 0 {
