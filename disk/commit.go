@@ -100,7 +100,8 @@ type commit struct {
 // a crash may lose them. The caller keeps the batch, and may change or commit it again.
 //
 // Corruption in the WAL is detected only in data that a later sync has confirmed; anything after
-// that looks like a torn write. So infrequent syncs leave more undetected.
+// that looks like a torn write. So the rarer the syncs, the more data can be corrupted without
+// being detected.
 func (s *Store) Commit(b *Batch, sync bool) error {
 	if err := s.check(b); err != nil {
 		return err
@@ -113,8 +114,9 @@ func (s *Store) Commit(b *Batch, sync bool) error {
 	return s.submit(changes, b.numDeletions, sync)
 }
 
-// Build is like Commit, but avoids the copy: fill adds about size bytes of changes to a batch,
-// which it must not retain. If fill returns an error, nothing is written.
+// Build is like Commit, but avoids the copy. It calls the function fill, which adds about size
+// bytes of changes to a batch and must not retain that batch. If fill returns an error, nothing is
+// written.
 func (s *Store) Build(size int, sync bool, fill func(*Batch) error) error {
 	b := Batch{external: s.db.NewBatchWithSize(min(size, maxBatch), pebble.WithMaxRetainedSizeBytes(keptBatch))}
 	if err := fill(&b); err != nil {
@@ -208,8 +210,8 @@ func (s *Store) sync() {
 	}
 }
 
-// writeSyncMarker writes a marker for sequence number synced to the WAL (see syncMarker). It
-// returns the sequence number that the WAL had reached.
+// writeSyncMarker writes a marker to the WAL which says that all changes below the given sequence
+// number are synced (see syncMarker). It returns the sequence number that the WAL had reached.
 func (s *Store) writeSyncMarker(synced uint64, o *pebble.WriteOptions) (written uint64, err error) {
 	b := s.db.NewBatch()
 	if err := errors.Join(b.LogData(syncMarker(synced), nil), s.write(b, o)); err != nil {

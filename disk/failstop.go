@@ -56,7 +56,8 @@ func (g *failStopFS) drain() {
 	g.writing.Unlock() //nolint:staticcheck // The critical section is empty: acquiring the lock is the wait.
 }
 
-// pass runs change and returns its error. It blocks forever if the file system is stopped.
+// pass runs the given change and returns its error. It blocks forever if the file system is
+// stopped.
 func (g *failStopFS) pass(change func() error) error {
 	g.writing.RLock()
 	if g.isStopped() {
@@ -92,9 +93,10 @@ func (g *failStopFS) Create(name string, use vfs.DiskWriteCategory) (vfs.File, e
 	})
 }
 
-// mustBeNamedFirst reports whether a new file's name has to be durable before Pebble continues. It
-// creates a manifest, creates a marker file that points to it and removes the old marker, and only
-// then syncs the directory. A power cut may keep any of these changes without the earlier ones.
+// mustBeNamedFirst reports whether a new file's name has to be durable before Pebble continues.
+// Pebble creates a manifest, creates a marker file that points to it and removes the old marker,
+// and only then syncs the directory. A power cut may keep any of these changes without the earlier
+// ones.
 func mustBeNamedFirst(name string) bool {
 	name = filepath.Base(name)
 	return strings.HasPrefix(name, "MANIFEST-") || strings.HasPrefix(name, "marker.")

@@ -22,8 +22,9 @@ type manifestState struct {
 }
 
 // checkManifest inspects the end of Pebble's manifest, its list of sstables. Pebble ignores an
-// unreadable tail, assuming a torn write, in which case the data of the missing sstables is still
-// in the WALs. If it is not, the manifest is corrupt, and those sstables would be dropped silently.
+// unreadable tail, because it assumes a torn write. After a real torn write, the data of the
+// missing sstables is still in the WALs. If the WALs do not have it, the manifest is corrupt, and
+// Pebble would silently drop those sstables, so checkManifest returns a *Damage.
 func checkManifest(files vfs.FS, dir string) error {
 	data := filepath.Join(dir, dataFolder)
 	found, _ := pebble.Peek(data, files)

@@ -36,9 +36,9 @@ func (s *Store) Get(key []byte) ([]byte, error) {
 	return value, nil
 }
 
-// Scan calls do for each key in [from, to) in ascending order, on a snapshot. A nil bound is open.
-// The key and value are valid only during the call. An error from do stops the scan and is
-// returned.
+// Scan visits each key in [from, to) in ascending order, on a snapshot. A nil bound is open. The
+// key and value are valid only during the call of the callback. An error from the callback stops
+// the scan and is returned.
 //
 // Scan skips corrupt ranges, and lists them in a *Damage at the end. The store remains usable, but
 // the lost data does not come back, and Pebble keeps trying to compact it. It is best to copy what
@@ -84,8 +84,8 @@ type unreadableError struct{ err error }
 
 func (e *unreadableError) Error() string { return e.err.Error() }
 
-// scanRange calls do for the keys from *next on, and sets *next to the first key that do has not
-// seen.
+// scanRange passes the keys in [*next, to) to the callback. It advances *next past the keys that
+// the callback has seen.
 func (s *Store) scanRange(view *pebble.Iterator, next *[]byte, to []byte, do func(key, value []byte) error) error {
 	keys, err := clone(view, *next, to)
 	if err != nil {
@@ -124,9 +124,9 @@ func unreadable(err error) error {
 	}
 }
 
-// findReadable returns the first readable key after bad, or to if there is none. The lost range
-// ends with an sstable block, but Pebble does not say where, so it does a binary search, treating
-// keys as numbers.
+// findReadable returns the first readable key in the range (bad, to), or the upper bound if there
+// is none. The lost range ends with an sstable block, but Pebble does not say where. findReadable
+// therefore does a binary search, treating keys as numbers.
 func findReadable(view *pebble.Iterator, bad, to []byte) []byte {
 	width := max(len(bad), len(to), 64) + 1
 	number := func(key []byte) *big.Int {
@@ -136,8 +136,8 @@ func findReadable(view *pebble.Iterator, bad, to []byte) []byte {
 	if to != nil {
 		high = number(to)
 	}
-	// Stop at a distance of this many bits, which is too small to hold another key as long as those
-	// at its ends.
+	// The search stops when the distance between low and high has at most this many bits. Such a
+	// gap is too small to hold another key as long as those at its ends.
 	enough := 1
 	found := to
 	for new(big.Int).Sub(high, low).BitLen() > enough {
@@ -157,8 +157,8 @@ func findReadable(view *pebble.Iterator, bad, to []byte) []byte {
 	return found
 }
 
-// firstFrom returns the first key at or after from, or nil. It uses a new iterator, because one
-// that has hit corruption may report it again for keys beyond all sstables.
+// firstFrom returns the first key in [from, to), or nil. It uses a new iterator, because one that
+// has hit corruption may report it again for keys beyond all sstables.
 func firstFrom(view *pebble.Iterator, from, to []byte) (key []byte, err error) {
 	keys, err := clone(view, from, to)
 	if err != nil {

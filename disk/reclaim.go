@@ -136,7 +136,8 @@ func (r *reclaimer) check(ctx context.Context) error {
 	return r.compact(ctx, a.deletions)
 }
 
-// take returns the pending activity if it has deletions and it is time to act on them.
+// take returns the pending activity if it has deletions and it is time to act on them, and the zero
+// activity if not. isQuiet reports that less than quietBytes were committed since the last check.
 func (r *reclaimer) take() (a activity, isQuiet bool) {
 	free := r.space.free()
 	r.mu.Lock()

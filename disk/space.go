@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// The free space is measured again after spaceCheckInterval, or after spaceCheckBytes of
-	// batches, or fewer if the reserve is small.
+	// The free space is measured again after spaceCheckInterval, or once spaceCheckBytes of batches
+	// have been written. With a small reserve, fewer bytes trigger it.
 	spaceCheckInterval = 250 * time.Millisecond
 	spaceCheckBytes    = 16 << 20
 )

@@ -93,7 +93,8 @@ type Store struct {
 	// working tracks the background goroutines, which stop once closing is closed.
 	working sync.WaitGroup
 
-	// reading is read-locked during each read. Close locks it permanently, after closing closing.
+	// reading is read-locked during each read. Close first closes the channel closing, and then
+	// locks reading permanently.
 	reading   sync.RWMutex
 	closeOnce sync.Once
 	closing   chan struct{}

@@ -100,7 +100,7 @@ func (v *View) explain(err error, from, to []byte) error {
 
 // Close releases the view. Later reads return ErrClosed.
 func (v *View) Close() {
-	if v.store.reading.TryRLock() { // otherwise the store is closing, and releases it
+	if v.store.reading.TryRLock() { // this fails if the store is closing, which releases the view itself
 		defer v.store.reading.RUnlock()
 		v.release()
 	}

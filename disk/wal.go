@@ -39,8 +39,8 @@ const (
 	lastKind  = 12
 )
 
-// checkLog inspects the end of the newest WAL. cut describes a torn write, if there is one. err is
-// a *Damage if synced data is missing.
+// checkLog inspects the end of the newest WAL. Its first result describes a torn write, if there is
+// one, and is not a failure. The second is a *Damage if synced data is missing.
 func checkLog(files vfs.FS, dir string) (cut, err error) {
 	logs, err := wal.Scan(wal.Dir{FS: files, Dirname: filepath.Join(dir, dataFolder)})
 	switch {
@@ -120,8 +120,9 @@ func (l rawLog) chunkStartsAt(at int) bool {
 	return kind >= wholeKind && kind <= lastKind && binary.LittleEndian.Uint32(l.text[at+numberAt:]) == l.number
 }
 
-// isSyncedBeyond reports whether any chunk after offset end shows that data was synced beyond that
-// offset, or beyond sequence number next.
+// isSyncedBeyond reports whether the WAL was synced past its readable part, which ends at the given
+// offset and sequence number. The evidence is a valid chunk further on that records a later synced
+// offset, or holds a later sync marker.
 func (l rawLog) isSyncedBeyond(end int, next uint64) bool {
 	for at := end + 1; at+logHead <= len(l.text); at++ {
 		if !l.chunkStartsAt(at) {
@@ -171,7 +172,8 @@ const (
 	logSuffix = ".log"
 	// preallocBytes is how many zeros are appended to a WAL at a time.
 	preallocBytes = 128 << 10
-	// smallSync is the largest sync for which that pays off, since those bytes are written twice.
+	// smallSync is the most bytes in one sync for which padding pays off. The bytes that land in
+	// the padding are written twice, first as zeros.
 	smallSync = preallocBytes / 8
 )
 
