@@ -27,9 +27,10 @@ type Conflict struct {
 	Verdict string `json:"verdict"`
 	Value   []byte `json:"value,omitempty"`
 	Reason  string `json:"reason,omitempty"`
-	// Recorded is the verdict on record if it no longer applies: the conflict is open, and the
-	// handler that gave the verdict is disabled, has been replaced or cannot run now. State,
-	// Verdict, Value and Reason then describe the present situation. Otherwise Recorded is nil.
+	// Recorded is nil unless the verdict on record no longer applies. That is the case when the
+	// conflict is open, and the handler that gave the verdict is disabled, has been replaced or
+	// cannot run now. Recorded then holds that verdict, while State, Verdict, Value and Reason
+	// describe the present situation.
 	Recorded *Outcome `json:"recorded,omitempty"`
 	// Plugin and SHA256 identify the module that gave the verdict.
 	Plugin string `json:"plugin,omitempty"`

@@ -129,8 +129,8 @@ type KV struct {
 	Base *Version
 	// New says that there never was a Base: each side created the key independently.
 	New bool
-	// Expires is the expiry time of Value. If it is zero, the time to live of the write or else of
-	// the table applies, unless Persistent is set.
+	// Expires is the expiry time of Value. If it is zero, the key gets the write's time to live, or
+	// the table's if the write has none. Persistent prevents that, so that the key never expires.
 	Expires    time.Time
 	Persistent bool
 }
@@ -172,7 +172,8 @@ func (e Entry) Number() (n int64, err error) {
 // IfUnchanged accepts it in place of the context.
 //
 // For a strong table the tag is the whole context. The same is true for an eventual table while
-// some member's release predates tags; it then also changes with writes to other keys.
+// some member's release predates tags. Such a tag of an eventual table also changes with writes to
+// other keys.
 func Tag(context string) string {
 	b, err := base64.RawURLEncoding.AppendDecode(make([]byte, 0, 192), []byte(context))
 	if err != nil {

@@ -24,8 +24,8 @@ type RangeCall struct {
 	Arg    []byte
 	// Prefix and From select the keys, as in [Query]. Empty means all.
 	Prefix, From string
-	// Report, if not nil, receives each key with its result, or with its refusal if that is not
-	// nil. It runs in the caller's goroutine.
+	// Report, if not nil, is called for each key whose command has succeeded or was refused.
+	// refusal is nil after a success. Report runs in the caller's goroutine.
 	Report func(key string, result FunctionResult, refusal *FunctionError)
 }
 

@@ -54,7 +54,8 @@ type Lock interface {
 	// Token returns the fencing token. It is constant, and greater than that of every earlier
 	// holder. A resource should refuse a token that is lower than one that it has seen.
 	Token() uint64
-	// Condition returns a condition for a [Txn] that is true only while the cluster has this lock.
+	// Condition returns a condition for a [Txn] that is true only while the cluster still records
+	// this holder as having the lock.
 	Condition() Condition
 	// Context returns a context that is done when the lock is lost or released. Its cause is Err.
 	Context() context.Context

@@ -28,7 +28,8 @@ type CallOptions struct {
 	AtLeast uint64
 	// IdempotencyKey identifies one write. For an hour, repeating the write with the same key at
 	// any node does not apply it again, and returns the first result. Use it to retry after
-	// ErrOutcomeUnknown. Dropping a table, clearing it and deleting by pattern refuse a key.
+	// ErrOutcomeUnknown. Dropping a table, clearing it and deleting by pattern do not accept an
+	// idempotency key.
 	IdempotencyKey string
 	// OmitPrevious declares that the caller does not need Written.Previous. A put then does not
 	// have to read its key, and the old value is not stored with an idempotency key.

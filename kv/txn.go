@@ -12,9 +12,10 @@ type Transactor interface {
 // InteractiveTransactor is a Store with interactive transactions, in which the caller can look at
 // what it has read before it decides what to write.
 type InteractiveTransactor interface {
-	// Converse calls talk once, and commits the parts that it ran unless it returns an error. It
-	// returns the version of the commit or, if nothing was written, the version that was read.
-	// After ErrConflict or ErrLocked nothing was written, and the caller may start again.
+	// Converse calls the function talk once, which may run any number of parts. It commits those
+	// parts unless talk returns an error. It returns the version of the commit or, if nothing was
+	// written, the version that was read. After ErrConflict or ErrLocked nothing was written, and
+	// the caller may start again.
 	Converse(ctx context.Context, talk func(TxnPart) error) (version uint64, err error)
 }
 
@@ -59,7 +60,7 @@ const (
 type Step struct {
 	Op         Op
 	Table, Key string
-	// Value is used by OpPut, By by OpIncr, and TTL by both.
+	// Value is the value of an OpPut, and By is the increment of an OpIncr. TTL applies to both.
 	Value []byte
 	By    int64
 	TTL   TTL

@@ -99,7 +99,7 @@ func (r *reader) readVersion() error {
 }
 
 // nextBlock reads a block and yields its records. It returns false after the final record, or when
-// yield does.
+// yield returns false.
 func (r *reader) nextBlock(yield func(Record, error) bool) (more bool, err error) {
 	if err := r.readBlock(); err != nil {
 		return false, err

@@ -107,8 +107,8 @@ type Handler struct {
 	Plugin   string `cbor:"1,keyasint"`
 	SHA256   string `cbor:"2,keyasint"`
 	Disabled bool   `cbor:"3,keyasint,omitempty"`
-	// ByHand reports that a user disabled the handler. Otherwise it was disabled for trapping too
-	// often.
+	// ByHand reports that a user disabled the handler. If it is false, a disabled handler has
+	// trapped too often.
 	ByHand bool `cbor:"4,keyasint,omitempty"`
 }
 

@@ -122,8 +122,8 @@ func lastKey(table string, q kv.Query) (string, error) {
 	return string(b[1:]), nil
 }
 
-// EachOfPage passes each entry of one page to take, and returns the cursor of the next page if
-// there is one.
+// EachOfPage passes each entry of one page to the callback, and returns the cursor of the next page
+// if there is one.
 func EachOfPage(ctx context.Context, s kv.Scanner, table string, q kv.Query, take func(kv.Entry) error) (next string, err error) {
 	limit, taken, last := q.Limit, 0, ""
 	if limit > 0 && limit < math.MaxInt {

@@ -46,8 +46,8 @@ func Plain(value []byte) (n int64, ok bool) {
 	return n, err == nil
 }
 
-// Parse parses a value. A plain integer becomes a "@set." line with stamp, the timestamp of its
-// version. The error is ErrSyntax.
+// Parse parses a value. stamp is the timestamp of the value's version. It is needed for a plain
+// integer, which becomes the line "@set.STAMP". The error is ErrSyntax.
 func Parse(value []byte, stamp uint64) (Counter, error) {
 	if n, ok := Plain(value); ok {
 		return Counter{setPrefix + digits(stamp): lineOf(n)}, nil
@@ -82,9 +82,9 @@ func (c Counter) Number() (int64, error) {
 	return sum.Int64(), nil
 }
 
-// Add adds by to the line of the incarnation origin, creating the line if necessary. A new line
-// gets the timestamp now, or a later one if needed to sort after all existing lines. The error is
-// ErrRange.
+// Add adds an amount to the line of the incarnation that origin identifies, creating the line if
+// necessary. A new line gets the given timestamp, or a later one if needed to sort after all
+// existing lines. The error is ErrRange.
 func (c Counter) Add(origin, now uint64, by int64) error {
 	name, created := "", max(now, c.latestStamp(setPrefix)+1, c.latestStamp(oldPrefix)+1)
 	for _, h := range c.nodeLines() {
@@ -112,7 +112,7 @@ func (c Counter) Bytes() []byte {
 	return out
 }
 
-// raise merges to into a line by taking the maximum of each total.
+// raise merges the given totals into the named line, by taking the maximum of each.
 func (c Counter) raise(name string, to Line) {
 	c[name] = Line{max(c[name].Plus, to.Plus), max(c[name].Minus, to.Minus)}
 }

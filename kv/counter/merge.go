@@ -71,8 +71,8 @@ func (c Counter) foldAs(mostFolded Counter) {
 	c[oldPrefix+digits(until)] = mostFolded[oldPrefix+digits(until)]
 }
 
-// Fold sums the oldest lines of incarnations that will never count again into the "@old." line,
-// once there are many lines.
+// Fold adds the oldest lines of retired incarnations, which will never count again, to the "@old."
+// line, and removes them. It does nothing until there are many lines.
 func (c Counter) Fold(isRetired func(origin uint64) bool) {
 	nodeLines := c.nodeLines()
 	if len(nodeLines) <= maxNodeLines {
