@@ -33,7 +33,7 @@ func (n *Node) Forget(ctx context.Context, member string) error {
 	}
 	members, _ := e.Members(ctx) // if this fails, so does the next call
 	if err = e.Forget(ctx, member); hadSeat && errors.Is(err, ErrNoMember) {
-		return nil // the engine forgot it after ForgetAfter, which does not apply to seats
+		return nil // the engine had already forgotten it after ForgetAfter; only its seat was left
 	}
 	switch i := slices.IndexFunc(members, func(m Member) bool { return m.Name == member || m.Route == member }); {
 	case i >= 0 && err == nil:

@@ -56,8 +56,8 @@ type incarnation struct {
 }
 
 // boot starts an incarnation: the WebAssembly host, the network, the engine and then the HTTP API.
-// On failure it closes what it had started, and returns the state that the next attempt must begin
-// with.
+// On failure it closes what it had started, and returns the carried state that the next attempt
+// must begin with. On success that result is nil.
 func boot(ctx context.Context, n *Node, state *engine.CarriedState) (*incarnation, *engine.CarriedState, error) {
 	i := &incarnation{isRestart: n.numRestarts() > 0}
 	if err := i.open(ctx, n, state); err != nil {
@@ -94,8 +94,8 @@ func (i *incarnation) open(ctx context.Context, n *Node, state *engine.CarriedSt
 	return i.serveHTTP(n, listener)
 }
 
-// openHost starts the WebAssembly host. After a restart it does without its cache if the disk has
-// failed.
+// openHost starts the WebAssembly host. After a restart, if the disk has failed, it starts the host
+// without a compilation cache.
 func (i *incarnation) openHost(n *Node) error {
 	cfg := n.hostConfig()
 	err := n.dir.Prepare()
@@ -227,7 +227,8 @@ func (i *incarnation) openBus(ctx context.Context, n *Node, actor clock.Actor, k
 	return i.join(ctx, n, len(known) > 0)
 }
 
-// pinRoutePort makes the next incarnation listen on the port that this one was given for port 0.
+// pinRoutePort makes the next incarnation listen on the same route port as this one, if the
+// configured port was 0.
 func (n *Node) pinRoutePort(addr string) {
 	if _, port, err := net.SplitHostPort(n.cfg.Route); err == nil && port != "0" {
 		return

@@ -278,8 +278,8 @@ func (n *Node) reboot(state *engine.CarriedState) (*incarnation, error) {
 	return nil, fmt.Errorf("restart: %w", err)
 }
 
-// stop takes an incarnation out of service and closes it. isLast says that no other will follow,
-// and resign that the node also leaves the cluster permanently.
+// stop takes an incarnation out of service and closes it. If isLast is true, no other incarnation
+// will follow. If resign is true, the node also leaves the cluster permanently.
 func (n *Node) stop(i *incarnation, isLast, resign bool) (*engine.CarriedState, error) {
 	n.mu.Lock()
 	n.past = n.past.plus(i.counters())
@@ -287,7 +287,9 @@ func (n *Node) stop(i *incarnation, isLast, resign bool) (*engine.CarriedState, 
 	n.mu.Unlock()
 	err := i.stopHTTP()
 	if isLast {
-		_ = n.strong.Close() // now, since handing over leadership needs the network; supervise collects the error
+		// Close them now, since handing over leadership needs the network; supervise collects the
+		// error.
+		_ = n.strong.Close()
 	}
 	if resign {
 		n.resign(i.engine)

@@ -31,7 +31,8 @@ func (n *Node) Reload(ctx context.Context, cfg Config) (needRestart []string, er
 	return n.initialCfg.changesNeedingRestart(cfg), err
 }
 
-// reloadRoutes tries again if the node restarts in place while the bus is being switched.
+// reloadRoutes reads the credentials of the routes again and applies them to the bus. It retries if
+// the node restarts in place meanwhile.
 func (n *Node) reloadRoutes(ctx context.Context, cfg Config) error {
 	next, err := security.ReadRoutes(cfg.securityFiles(), n.cfg.Logger)
 	if err != nil {
@@ -48,9 +49,9 @@ func (n *Node) reloadRoutes(ctx context.Context, cfg Config) error {
 	}
 }
 
-// openUserCheck lets the node compare its users with those of the other members. A node without
-// users skips this at an external NATS, where its account may not allow further subjects or
-// connections.
+// openUserCheck lets the node compare its users with those of the other members. It does nothing if
+// the node has no users and uses an external NATS, because the node's account there may not allow
+// further subjects or connections.
 func (i *incarnation) openUserCheck(n *Node) (err error) {
 	if n.cfg.NATSURL != "" && n.credentials.Users == nil {
 		return nil

@@ -33,8 +33,8 @@ func Attempts(n int) TxOption { return func(o *strong.TxOptions) { o.Attempts = 
 // returns an error or panics, nothing is written, and the caller gets that error or panic.
 // ErrOutcomeUnknown is the only error after which the transaction may have been applied.
 //
-// Functions cannot be compared. So once a transaction has been applied under an idempotency key,
-// any other with that key succeeds without being run.
+// The node cannot tell whether two calls pass the same function. So once a transaction has been
+// applied under an idempotency key, any other transaction with that key succeeds without being run.
 func (n *Node) Transact(ctx context.Context, do func(*Tx) error, opts ...TxOption) error {
 	m, err := n.strong.Member(ctx)
 	if m == nil {
