@@ -49,7 +49,8 @@ type Config struct {
 	Node, Cluster string
 	// HasPeers says that the node is configured to connect to others, which may have its data too.
 	HasPeers bool
-	// IsRequired makes Open fail if another process has the store. Otherwise the node runs without it.
+	// IsRequired makes Open fail if another process has the store. If it is false, the node then
+	// runs without a store.
 	IsRequired bool
 	Logger     *slog.Logger
 	// Alarm reports a problem to the operator.
@@ -196,8 +197,8 @@ func (d *Dir) load(ctx context.Context, hasPeers bool) (*engine.CarriedState, er
 	case err != nil:
 		return nil, d.replaceUnreadableLocked(err, hasPeers)
 	}
-	// A partly readable store is rebuilt as soon as the engine runs. Without room for that it stays
-	// in use.
+	// A partly readable store is rebuilt as soon as the engine runs. If there is no room for a
+	// rebuild, it stays in use.
 	d.current.damage = lost
 	d.isUpToDate = d.acceptsWritesLocked() && (lost == nil || d.checkRoomLocked() != nil)
 	d.loss.err = lost
@@ -278,8 +279,9 @@ func (d *Dir) StartEmpty(reason string) {
 	}
 }
 
-// Watch checks the disk every second until the engine stops, and starts a rebuild when one is due. It
-// also passes the names of all members with a full disk to noteFull, even if this node has no store.
+// Watch checks the disk every second until the engine stops, and starts a rebuild when one is due.
+// It also passes the names of all members with a full disk to the callback noteFull, even if this
+// node has no store.
 func (d *Dir) Watch(e *engine.Engine, noteFull func(members []string)) {
 	ctx := context.Background() // calls to the engine return when it stops
 	tick := time.NewTicker(watchInterval)
@@ -322,7 +324,7 @@ type Stats struct {
 	Bytes, FreeBytes uint64
 }
 
-// Stats returns false if the node has no store.
+// Stats describes the store. It returns false if the node has none.
 func (d *Dir) Stats() (Stats, bool) {
 	if d.storePath == "" {
 		return Stats{}, false

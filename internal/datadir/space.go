@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// With less than reserveBytes free the engine refuses new values, and with less than
-	// exhaustedBytes all writes. The store itself refuses a little later, at minFreeBytes, which
-	// leaves it room to flush and to open again.
+	// Three thresholds of free space apply. Below reserveBytes the engine refuses new values, and
+	// below exhaustedBytes it refuses all writes. The store itself refuses writes a little later,
+	// below minFreeBytes, which leaves it room to flush and to open again.
 	reserveBytes   = disk.DefaultReserve
 	exhaustedBytes = minFreeBytes + 4<<20
 	minFreeBytes   = 16 << 20
@@ -103,8 +103,9 @@ func (d *Dir) isOutdated() bool {
 	return !d.isUpToDate && d.current != nil && d.next == nil
 }
 
-// blocksRebuild records the size of a new store, and reports whether that fits only in place of the old
-// one. It is false for a damaged store, which may hold the last copy of something.
+// blocksRebuild records the estimated size of a new store, and reports whether the old store is in
+// its way: the new one fits only once the old one is removed. It returns false for a damaged store,
+// which may hold the last copy of something.
 func (d *Dir) blocksRebuild(liveBytes uint64) bool {
 	d.mu.Lock()
 	defer d.unlock()

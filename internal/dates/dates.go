@@ -153,8 +153,8 @@ func (p Parser) parseZone(text string) (*time.Location, error) {
 	}
 }
 
-// hourOf converts from the 12-hour clock if half begins with a or p. It returns -1 for an
-// impossible hour.
+// hourOf converts an hour to the 24-hour clock. half is the suffix am or pm, or empty if the hour
+// needs no conversion. It returns -1 for an impossible hour.
 func hourOf(hour int, half string) int {
 	switch {
 	case half == "":

@@ -81,8 +81,9 @@ func (ss *sessions) begin(store kv.InteractiveTransactor, user string, timeout t
 		cancel()
 		return "", err
 	}
-	// A session that times out before this first call is treated like any other that times out: the
-	// next request is told.
+	// Wait for the session to start, with a call that does nothing. If the session times out before
+	// that, it is treated like any other that times out: begin succeeds, and the next request gets
+	// the error.
 	if !s.call(func(kv.TxnPart) bool { return false }) && !errors.Is(s.err, errAborted) {
 		return "", s.err
 	}

@@ -119,7 +119,7 @@ func (s *completeStore) supports(verb Verb) bool {
 }
 
 // Put implements kv.Store. A store that is not a kv.Updater would silently ignore expiry and the
-// conditions on existence, so the first is refused and the second emulated.
+// conditions on existence. For such a store, Put refuses expiry and emulates the conditions.
 func (s *completeStore) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
 	if isImplemented(s.Updater) {
 		return s.Store.Put(ctx, table, kvs, opts...)

@@ -84,8 +84,8 @@ func (v View) Count(ctx context.Context, table string, q kv.Query) (int, error) 
 	return v.gateway.store.Count(ctx, table, q)
 }
 
-// Page passes each entry of one page of a query to take, and returns the cursor of the next page,
-// which is empty after the last one. It stops at the first error of take and returns it.
+// Page passes each entry of one page of a query to the callback, and returns the cursor of the next
+// page, which is empty after the last one. It stops at the callback's first error and returns it.
 func (v View) Page(ctx context.Context, table string, q kv.Query, take func(kv.Entry) error) (next string, err error) {
 	if err := v.check(Scan, table); err != nil {
 		return "", err

@@ -169,9 +169,10 @@ func (v View) conflictID(ctx context.Context, verb Verb, id string, role access.
 	return "", fmt.Errorf("%w (%d begin with %.40q, give more of it)", kv.ErrNoConflict, len(found), id)
 }
 
-// checkHandler refuses a handler that the user may not see. Otherwise the user could attach it to a
-// table and obtain its module from that table's backup. A name that is not installed is treated as
-// it would be once installed, and refused with the same message, so the error reveals nothing.
+// checkHandler refuses a handler that the user may not see. Without this check, the user could
+// attach it to a table and obtain its module from that table's backup. A name that is not installed
+// is treated as it would be once installed, and refused with the same message, so the error reveals
+// nothing.
 func (v View) checkHandler(ctx context.Context, table, ref string) error {
 	if ref == "" || v.readsAll() || slices.Contains(v.gateway.builtins, ref) {
 		return nil
@@ -198,8 +199,9 @@ func (v View) namesHandler(ctx context.Context, table, handler string) bool {
 	return err == nil && info.Options.Handler == handler
 }
 
-// visiblePlugins keeps the plugins that are built in, are used by a table that the user may read, or
-// are named like one: by default a table's handler has the table's name.
+// visiblePlugins keeps the plugins that are built in, or are used by a table that the user may
+// read. It also keeps those that are named like such a table, because by default a table's handler
+// has the table's name.
 func (v View) visiblePlugins(all []kv.PluginInfo) (shown []kv.PluginInfo) {
 	for _, p := range all {
 		p.Tables, p.CandidateFor, p.Shadows = without(p.Tables, v.hides), without(p.CandidateFor, v.hides), without(p.Shadows, v.hides)

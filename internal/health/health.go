@@ -78,8 +78,8 @@ type Member struct {
 // Cluster is the assessment of all members.
 type Cluster []*Member
 
-// Check assesses all members that the first report names. It calls ask concurrently, for each other
-// member that serves HTTP.
+// Check assesses all members that the first report names. It queries each other member that serves
+// HTTP through the callback ask, concurrently.
 func Check(first Report, ask func(kv.Member) (Report, error)) Cluster {
 	var c Cluster
 	var asking sync.WaitGroup

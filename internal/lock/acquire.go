@@ -56,7 +56,8 @@ type contender struct {
 	claim   record
 	began   time.Time
 	delays  backoff
-	// mayHaveWritten is set if the key may hold the claim, or else confirmed.
+	// mayHaveWritten is set if the key may hold one of this contender's records: either the claim,
+	// or confirmed, which is the claim with its token.
 	mayHaveWritten bool
 	confirmed      record
 }
@@ -150,7 +151,8 @@ func (c *contender) watch(ctx context.Context, observations chan<- observation) 
 	}
 }
 
-// await returns when it is time for the next try. isHeld says what the last one has found.
+// await returns when it is time for the next try. isHeld says whether the last try found the lock
+// held by another.
 func (c *contender) await(ctx context.Context, observations <-chan observation, isHeld bool) error {
 	for {
 		delay := c.delays.next()

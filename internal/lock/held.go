@@ -27,7 +27,8 @@ type held struct {
 	release func() error
 
 	mu sync.Mutex // guards the fields below
-	// renewed is when the latest successful renewal was sent, and failure why a later one failed.
+	// renewed is when the latest successful renewal was sent. failure is the error of a renewal
+	// that has failed since, if any.
 	renewed time.Time
 	failure error
 	// timer ends ctx when the lock counts as lost, even if a renewal never returns.

@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	// While the cluster is unavailable, a call retries for retryTime, which allows for the election of
-	// a Raft leader, and makes at least minTries, which gets past a minority of five nodes.
+	// While the cluster is unavailable, a call retries for at least retryTime and makes at least
+	// minTries tries. The time allows for the election of a Raft leader. The number gets past the
+	// two nodes that may be down in a cluster of five.
 	retryTime, minTries = 5 * time.Second, 3
 	// maxRequestTime limits one request, so that another node is tried in time.
 	maxRequestTime = 4 * time.Second

@@ -87,7 +87,8 @@ func (q *Queue) drain() {
 	}
 }
 
-// next dequeues the first line. If there is none, the goroutine must exit.
+// next dequeues the first line. It returns false if there is none, and the goroutine must then
+// exit.
 func (q *Queue) next() (line, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

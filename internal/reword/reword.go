@@ -2,7 +2,7 @@
 // well-known error, but that error's text would mislead the reader.
 package reword
 
-// Error has its own text, and matches the errors in As.
+// Error has its own text, and matches the errors in its field As.
 type Error struct {
 	Text string
 	As   []error

@@ -126,7 +126,8 @@ func (ms *modules) load(m *module) {
 	ms.closeAll(evicted)
 }
 
-// compile needs loadMu. Its error wraps kv.ErrBadModule if another attempt would fail too.
+// compile reads and compiles a module. The caller must hold loadMu. The error wraps kv.ErrBadModule
+// if another attempt would fail too.
 func (ms *modules) compile(id moduleID) (*plugins.Module, error) {
 	code, err := ms.read(ms.ctx, id.sha256)
 	if err != nil {
@@ -147,7 +148,8 @@ func (ms *modules) compile(id moduleID) (*plugins.Module, error) {
 	return nil, fmt.Errorf("%w: this node cannot load it: %w", kv.ErrBadModule, err)
 }
 
-// openHost starts the host unless it runs. It does without the cache if the disk has failed.
+// openHost starts the WebAssembly host unless it is running. If the disk has failed, it starts the
+// host without a compilation cache.
 func (ms *modules) openHost() (err error) {
 	if ms.host != nil {
 		return nil
@@ -193,7 +195,8 @@ func memoryOf(m *plugins.Module, slots int) int {
 	return max(minModuleBytes, info.Size*compiledBytesPerByte+int(info.MemoryBytes)+slots*int(perSlot))
 }
 
-// leastRecentLocked returns the loaded module, other than keep, that has been unused the longest.
+// leastRecentLocked returns the loaded module that has been unused the longest, ignoring the given
+// one.
 func (ms *modules) leastRecentLocked(keep *module) (oldest *module) {
 	for _, m := range ms.byID {
 		if m != keep && m.bytes > 0 && (oldest == nil || m.lastUse.Load() < oldest.lastUse.Load()) {

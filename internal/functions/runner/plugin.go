@@ -10,7 +10,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// trapsPerSecond is how many traps of one plugin are logged, as many as lines that it may print.
+// trapsPerSecond is how many traps of one plugin are logged per second. It equals the limit on the
+// lines that a plugin may print.
 const trapsPerSecond = 20
 
 // plugin is the state that all modules of one name share.
