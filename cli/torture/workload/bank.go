@@ -28,6 +28,9 @@ type account struct {
 	balance int64
 }
 
+// valueBy returns the value with which a transaction stores the account.
+func (a account) valueBy(author int) string { return fmt.Sprintf("%d %d", author, a.balance) }
+
 func accountNames() (names []string) {
 	for i := range numAccounts {
 		names = append(names, string(rune('a'+i)))
@@ -45,9 +48,10 @@ func (b *bank) transfer(ctx context.Context, c caller) error {
 		return err
 	}
 	amount := 1 + read[2].balance&7
-	read[0].balance -= amount
-	read[1].balance += amount
-	if err = b.commit(ctx, c, read, read[:2]); err == nil {
+	written := slices.Clone(read[:2])
+	written[0].balance -= amount
+	written[1].balance += amount
+	if err = b.commit(ctx, c, read, written); err == nil {
 		b.count(countTransfers)
 	}
 	return err
@@ -60,6 +64,21 @@ func (b *bank) audit(ctx context.Context, c caller) error {
 		b.checkSum(all)
 	}
 	return err
+}
+
+// query reads all accounts with a function. That shows no versions, so only the sum is checked.
+func (b *bank) query(ctx context.Context, c caller) error {
+	names := accountNames()
+	values, err := b.callList(ctx, c, bankTable, names...)
+	if err != nil {
+		return err
+	}
+	all := make([]account, len(names))
+	for i, value := range values {
+		all[i] = b.accountOf(kv.Entry{Key: names[i], Value: []byte(value), Deleted: value == "", Context: "0"})
+	}
+	b.checkSum(all)
+	return nil
 }
 
 // scan scans the bank, half the time from a node's local replica. That may be stale, but must be a
@@ -115,27 +134,48 @@ func (b *bank) note(began int64, names []string, entries []kv.Entry) []account {
 	return read
 }
 
-// commit writes accounts if those that were read are unchanged.
+// commit writes accounts if those that were read are unchanged. The written accounts must be the
+// first of those, in the same order.
 func (b *bank) commit(ctx context.Context, c caller, read, written []account) error {
-	var txn kv.Txn
 	id, began := b.begin(b.tick(), read, written), time.Now()
+	version, err := pick(c.rand, b.commitByTxn, b.commitByFunction)(ctx, c, id, read, written)
+	if err != nil {
+		b.abandon(id, isUnknown(err))
+		return err
+	}
+	b.end(id, b.tick(), version)
+	b.wrote(began)
+	return nil
+}
+
+func (*bank) commitByTxn(ctx context.Context, c caller, id int, read, written []account) (version uint64, _ error) {
+	var txn kv.Txn
 	for _, a := range read {
 		txn.If = append(txn.If, kv.Condition{Table: bankTable, Key: a.key, Version: &a.version})
 	}
 	for _, a := range written {
-		txn.Then = append(txn.Then, kv.Step{Op: kv.OpPut, Table: bankTable, Key: a.key, Value: fmt.Appendf(nil, "%d %d", id, a.balance)})
+		txn.Then = append(txn.Then, kv.Step{Op: kv.OpPut, Table: bankTable, Key: a.key, Value: []byte(a.valueBy(id))})
 	}
-	switch result, err := c.api.Txn(ctx, txn); {
-	case err != nil:
-		b.abandon(id, isUnknown(err))
-		return err
-	case !result.Succeeded:
-		return kv.ErrConflict
-	default:
-		b.end(id, b.tick(), result.Version)
-		b.wrote(began)
-		return nil
+	result, err := c.api.Txn(ctx, txn)
+	if err == nil && !result.Succeeded {
+		err = kv.ErrConflict
 	}
+	return result.Version, err
+}
+
+// commitByFunction compares values instead of versions, which is the same because none is written
+// twice.
+func (b *bank) commitByFunction(ctx context.Context, c caller, id int, read, written []account) (version uint64, _ error) {
+	swaps := make([]swap, len(read))
+	for i, a := range read {
+		if swaps[i] = (swap{key: a.key, next: wildcard}); a.version != 0 {
+			swaps[i].expected = a.valueBy(a.author)
+		}
+	}
+	for i, a := range written {
+		swaps[i].next = a.valueBy(id)
+	}
+	return b.callSwap(ctx, c, bankTable, swaps...)
 }
 
 func (b *bank) checkSum(all []account) {

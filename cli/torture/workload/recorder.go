@@ -28,6 +28,8 @@ const (
 	countRepeated    = "writes with an idempotency key, answered again"
 	countChanges     = "changes watched"
 	countMoves       = "watches resumed"
+	countCommands    = "function calls, commands"
+	countQueries     = "function calls, queries"
 
 	// minSuccesses is how often each must succeed in a round.
 	minSuccesses = 3
@@ -84,6 +86,8 @@ func (r *recorder) expect(err error) {
 	case err == nil:
 	case errors.Is(err, kv.ErrNoTable) && !r.mayLackTables, errors.Is(err, kv.ErrBadToken):
 		r.fail("a node has forgotten what a majority had agreed on: %w", err)
+	case errors.Is(err, kv.ErrTrapped):
+		r.fail("a function got input that no client has written: %w", err)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		r.count("calls given up")
 	default:
@@ -112,5 +116,6 @@ func isUnknown(err error) bool {
 func lacks(before, now map[string]int) []string {
 	return slices.DeleteFunc([]string{
 		countReads, countWrites, countConditional, countTransfers, countSums, countTickets, countRepeated, countChanges, countMoves,
+		countCommands, countQueries,
 	}, func(what string) bool { return now[what]-before[what] >= minSuccesses })
 }

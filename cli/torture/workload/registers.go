@@ -70,12 +70,30 @@ func (rs *registers) read(ctx context.Context, c caller, r *register) error {
 	return nil
 }
 
+// query reads a register with a function.
+func (rs *registers) query(ctx context.Context, c caller) error {
+	r, began := pick(c.rand, rs.all...), rs.tick()
+	values, err := rs.callList(ctx, c, registerTable, r.key)
+	if err != nil {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.accesses = append(r.accesses, check.Access{Began: began, Ended: rs.tick(), Value: values[0]})
+	return nil
+}
+
 func (rs *registers) write(ctx context.Context, c caller) (err error) {
 	r, began := pick(c.rand, rs.all...), time.Now()
 	a, options := r.plan(rs.tick(), c.rand.Float64())
-	if a.Value == "" {
+	switch byFunction := c.rand.IntN(3) == 0; {
+	case byFunction && a.IsConditional:
+		_, err = rs.callSwap(ctx, c, registerTable, swap{r.key, a.Expects, a.Value})
+	case byFunction:
+		_, err = rs.callSwap(ctx, c, registerTable, swap{r.key, wildcard, a.Value})
+	case a.Value == "":
 		_, err = c.api.Delete(ctx, registerTable, []string{r.key})
-	} else {
+	default:
 		_, err = c.api.Put(ctx, registerTable, []kv.KV{{Key: r.key, Value: []byte(a.Value)}}, options...)
 	}
 	r.note(a, rs.tick(), err)

@@ -42,8 +42,15 @@ func (ts *tickets) draw(ctx context.Context, c caller) error {
 	return ts.send(ctx, c, i)
 }
 
-func (ts *tickets) send(ctx context.Context, c caller, i int) error {
-	counted, err := c.api.Incr(kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: strconv.Itoa(ts.before + i)}), ticketTable, counterKey, 1)
+// send sends a ticket. Every other ticket is a function call.
+func (ts *tickets) send(ctx context.Context, c caller, i int) (err error) {
+	ctx = kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: strconv.Itoa(ts.before + i)})
+	var counted kv.Counted
+	if i%2 == 0 {
+		counted, err = c.api.Incr(ctx, ticketTable, counterKey, 1)
+	} else {
+		counted.Number, err = ts.callIncrement(ctx, c, ticketTable, counterKey)
+	}
 	if err == nil {
 		ts.note(i, counted.Number)
 	}

@@ -2,7 +2,8 @@
 //
 // The clients read and write single keys, which must be linearizable (registers.go). They transfer
 // money between accounts whose sum must stay 0 (bank.go), increment a counter under idempotency
-// keys (tickets.go), and watch the accounts while moving from node to node (watcher.go). They work
+// keys (tickets.go), and watch the accounts while moving from node to node (watcher.go). Some of
+// their reads and writes are calls of a plugin's functions (functions.go). They work
 // in rounds. Each round is checked and then discarded, so a long run needs no more memory than a
 // short one.
 package workload
@@ -65,8 +66,8 @@ func New(cfg Config) *Workload {
 	return w
 }
 
-// Open creates the tables, the first of which bootstraps the Raft group. It retries until ctx is
-// done.
+// Open creates the tables, the first of which bootstraps the Raft group, and installs the plugin.
+// It retries until ctx is done.
 func (w *Workload) Open(ctx context.Context) error {
 	for _, table := range []string{registerTable, bankTable, ticketTable} {
 		err := w.retry(ctx, 0, func(ctx context.Context, c caller) error {
@@ -77,7 +78,10 @@ func (w *Workload) Open(ctx context.Context) error {
 			return fmt.Errorf("create table %s: %w", table, err)
 		}
 	}
-	return nil
+	return w.retry(ctx, 0, func(ctx context.Context, c caller) error {
+		_, err := c.api.InstallPlugin(ctx, pluginName, []byte(pluginModule), kv.Limits{})
+		return err
+	})
 }
 
 // Begin starts a round. The clients work until stop is called, which waits for their last calls.
@@ -114,7 +118,7 @@ func (w *Workload) operate(ctx context.Context, c caller) error {
 	defer cancel()
 	return pick(c.rand,
 		w.registers.get, w.registers.get, w.registers.get, w.registers.write, w.registers.write,
-		w.bank.transfer, w.bank.audit, w.bank.scan, w.tickets.draw,
+		w.bank.transfer, w.bank.audit, w.bank.scan, w.tickets.draw, pick(c.rand, w.registers.query, w.bank.query),
 	)(ctx, c)
 }
 
