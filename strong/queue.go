@@ -39,8 +39,15 @@ const (
 	maxQueuedBytes = 64 << 20
 )
 
-var errQueuesFull = fmt.Errorf("%w: too many calls are waiting for their keys (at most %d, with %d MiB of arguments): use fewer clients",
-	kv.ErrOverloaded, maxQueued, maxQueuedBytes>>20)
+// recentProgress is how long after a queue's latest success a timeout is put down to the calls
+// ahead, and not to a missing majority.
+const recentProgress = time.Second
+
+var (
+	errQueuesFull = fmt.Errorf("%w: too many calls are waiting for their keys (at most %d, with %d MiB of arguments): use fewer clients",
+		kv.ErrOverloaded, maxQueued, maxQueuedBytes>>20)
+	errQueueTooSlow = fmt.Errorf("%w: the call timed out behind others on the same keys: use fewer clients", kv.ErrOverloaded)
+)
 
 // QueuedCall is a transaction that may share its commit with others.
 type QueuedCall struct {
@@ -105,6 +112,8 @@ type queue struct {
 	// lastFailure is why the last attempt made no progress: ErrLocked, a kv.ErrNoQuorum that names
 	// the missing nodes, or nil.
 	lastFailure error
+	// busyUntil is recentProgress after the latest attempt that succeeded, or 0.
+	busyUntil time.Duration
 	// cancel interrupts the queue's goroutine, if it has one.
 	cancel context.CancelFunc
 }
@@ -123,7 +132,8 @@ type queuedCall struct {
 }
 
 // Transact is like [Client.Transact], but waits in the call's queue. If it times out because other
-// transactions kept winning, the error is ErrLocked.
+// transactions kept winning, the error is ErrLocked. If the calls ahead of it took too long, it is
+// kv.ErrOverloaded.
 func (qs *Queues) Transact(ctx context.Context, call QueuedCall) (shard.Version, error) {
 	timeout := timeoutOf(ctx)
 	if err := ctx.Err(); err != nil || timeout <= 0 {
@@ -173,7 +183,7 @@ func (qs *Queues) leave(ctx context.Context, q *queue, c *queuedCall) error {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	qs.removeLocked(q, func(other *queuedCall) bool { return other == c })
-	err := q.timeoutLocked()
+	err := q.timeoutLocked(qs.client.Node.Now())
 	if isInAttempt {
 		err = ErrOutcomeUnknown
 	}
@@ -184,7 +194,12 @@ func (qs *Queues) leave(ctx context.Context, q *queue, c *queuedCall) error {
 }
 
 // timeoutLocked returns the error for a call that timed out without being applied.
-func (q *queue) timeoutLocked() error { return cmp.Or(q.lastFailure, kv.ErrNoQuorum) }
+func (q *queue) timeoutLocked(now time.Duration) error {
+	if q.lastFailure == nil && now < q.busyUntil {
+		return errQueueTooSlow
+	}
+	return cmp.Or(q.lastFailure, kv.ErrNoQuorum)
+}
 
 // answer completes calls whose version and error have been set.
 func (qs *Queues) answer(q *queue, calls []*queuedCall, lastFailure error) {
@@ -309,7 +324,7 @@ func (m *committer) step(ctx context.Context, calls []*queuedCall) {
 	switch {
 	case m.remaining() <= 0:
 		m.queues.mu.Lock()
-		err = m.queue.timeoutLocked()
+		err = m.queue.timeoutLocked(m.Node.Now())
 		m.queues.mu.Unlock()
 	case m.last.Blocker != 0:
 		err = m.awaitUnlock(ctx)
@@ -344,7 +359,7 @@ func (m *committer) attempt(ctx context.Context, calls []*queuedCall) error {
 		for _, c := range calls {
 			c.version = commit.At
 		}
-		m.finish(ctx, calls, nil)
+		m.succeed(ctx, calls)
 	default: // no commit would validate their reads, so retry with a linearizable view
 		m.last = shard.Answer{}
 		withdraw(calls)
@@ -383,8 +398,15 @@ func (m *committer) commit(ctx context.Context, calls []*queuedCall, commit shar
 		for i, c := range calls {
 			c.version = m.last.Version - shard.Version(len(calls)-1-i)
 		}
-		m.finish(ctx, calls, nil)
+		m.succeed(ctx, calls)
 	}
+}
+
+func (m *committer) succeed(ctx context.Context, calls []*queuedCall) {
+	m.queues.mu.Lock()
+	m.queue.busyUntil = m.Node.Now() + recentProgress
+	m.queues.mu.Unlock()
+	m.finish(ctx, calls, nil)
 }
 
 func (m *committer) fail(ctx context.Context, calls []*queuedCall, err error) {

@@ -256,3 +256,24 @@ func TestSeriesEndsAfterTenMillisecondsOfRunning(t *testing.T) {
 		require.Equal(t, []int{1, 3, 3, 1}, node.sizes)
 	})
 }
+
+func TestCallThatTimesOutBehindSlowFunctionsIsOverloaded(t *testing.T) {
+	t.Parallel()
+	withSeries(t, 1, func(ctx context.Context, s *scenario) {
+		node := &slowNode{commits: &commits{process: s.leader().process}}
+		at, slow := tables.New(node), goPlugin{run: func(in functions.Input) (functions.Output, error) {
+			node.spent += strong.DefaultTimeout / 10
+			return stock().run(in)
+		}}
+		errs := make([]error, 12)
+		s.together(len(errs), func(i int) {
+			if i == 0 { // let the others arrive before the clock advances
+				_, errs[i] = at.CallCommand(ctx, stock(), "t", callOf("1", "k"), kv.WriteOptions{})
+			} else {
+				_, errs[i] = at.CallCommand(ctx, slow, "t", callOf("1", "k"), kv.WriteOptions{})
+			}
+		})
+		require.NoError(t, errs[1])
+		require.ErrorIs(t, errs[len(errs)-1], kv.ErrOverloaded)
+	})
+}

@@ -122,6 +122,8 @@ func (s *swaps) swap(ctx context.Context, queues *strong.Queues, r *register) er
 		r.ops = append(r.ops, check.Access{Began: began, Ended: a.Ended, Value: a.Expects})
 	case errors.Is(err, strong.ErrOutcomeUnknown) && !refuses:
 		r.ops = append(r.ops, check.Access{Began: began, Writes: true, Value: value, IsUnknown: true})
+	case errors.Is(err, kv.ErrOverloaded): // it gave up behind other calls, and must not be applied
+		return nil
 	case err == nil:
 		// The extra read tells the check which writes of unknown outcome were observed.
 		r.ops = append(r.ops, check.Access{Began: began, Ended: a.Ended, Value: a.Expects}, a)
