@@ -100,8 +100,8 @@ type completions struct {
 	paths string
 }
 
-// completionsFor returns the candidates for the next word, and the part of the partial word that
-// they replace.
+// completionsFor returns the candidates for the word being typed. It also returns the part of that
+// word which a candidate replaces: the value in --flag=value, or else the whole word.
 func (cl *commandLine) completionsFor(partial string) (o completions, part string) {
 	name, value, hasValue := strings.Cut(strings.TrimLeft(partial, "-"), "=")
 	switch {

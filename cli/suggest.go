@@ -136,8 +136,8 @@ func commandsWithFlag(path string, commands []*cli.Command, name string) (owners
 }
 
 // mayBeOperand reports whether an unknown flag could be a key or a value that starts with a dash.
-// That is likely where the command still needs one, and possible if it has a single dash and there
-// is no better explanation.
+// That is likely if the command still lacks a required operand. It is also possible if the argument
+// has a single dash and no other hint explains it (isExplained is false).
 func (cl *commandLine) mayBeOperand(arg string, isExplained bool) bool {
 	form, _, _ := strings.Cut(cl.last().usage, " | ")
 	if len(cl.operands) == 0 || !strings.Contains(form, "KEY") && form != data.TxnOperands {

@@ -50,8 +50,8 @@ func (l *level) checkEmpty(flag cli.Flag, name, value string) error {
 }
 
 // allowsEmpty reports whether the empty string is a meaningful value of a flag, as in an empty
-// --prefix (all keys), --from (an open range) or --after (the first page). The command del is
-// exempt because it validates these flags itself.
+// --prefix (all keys), --from (an open range) or --after (the first page). It also returns true for
+// the selecting flags of del, which rejects empty values itself.
 func (l *level) allowsEmpty(name string) bool {
 	const scanFlags = "prefix from to after"
 	return slices.Contains(strings.Fields(map[string]string{

@@ -48,7 +48,7 @@ func (r *run) checkpoint(ctx context.Context, e episode) {
 }
 
 // awaitConvergence returns the data on which all nodes agree. If they do not converge in time, it
-// records a violation.
+// records a violation and returns false. It also returns false if the run is interrupted.
 func (r *run) awaitConvergence(ctx context.Context) (map[ledger.Place][]string, bool) {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()

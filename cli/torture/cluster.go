@@ -110,8 +110,8 @@ func (c *cluster) start(ctx context.Context, n *node) error {
 	return nil
 }
 
-// arguments returns a node's command line. It knows its peers by placeholder addresses and dials
-// proxies instead.
+// arguments returns a node's command line. The node knows its peers by placeholder addresses, and
+// dials proxies instead of those.
 func (c *cluster) arguments(n *node) ([]string, error) {
 	args := []string{
 		"--name", n.name, "--cluster", c.name, "--http", "127.0.0.1:0", "--route", n.route, "--advertise", c.links.Addr(n.name),
@@ -238,7 +238,7 @@ func (n *node) awaitReady(ctx context.Context, within time.Duration) bool {
 // pollEvery is the interval at which other processes are polled.
 const pollEvery = 100 * time.Millisecond
 
-// poll calls look until it returns true. It returns false if ctx is done first.
+// poll calls the callback until it returns true. It returns false if ctx is done first.
 func poll(ctx context.Context, look func() bool) bool {
 	ticker := time.NewTicker(pollEvery)
 	defer ticker.Stop()

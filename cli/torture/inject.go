@@ -43,8 +43,8 @@ func sleep(ctx context.Context, d time.Duration) bool {
 // backOff waits before a retry.
 func backOff(ctx context.Context) { sleep(ctx, pollEvery) }
 
-// inject injects one fault and undoes it after its duration. It reports whether the lane can
-// continue.
+// inject injects one fault and undoes it after its duration. It reports whether the remaining
+// actions of its lane (see episode) may run.
 func (r *run) inject(ctx context.Context, a action) bool {
 	a = r.aim(ctx, a)
 	n := r.cluster.nodes[a.nodes[0]]
@@ -106,7 +106,7 @@ func (r *run) restartNode(ctx context.Context, n *node, a action) bool {
 	return sleep(ctx, a.lasts) && r.revive(ctx, n) && (r.o.Consistent || n.awaitReady(ctx, startTimeout))
 }
 
-// revive starts a node again.
+// revive starts a node again, and reports whether that succeeded.
 func (r *run) revive(ctx context.Context, n *node) bool {
 	if err := r.cluster.start(ctx, n); err != nil {
 		if ctx.Err() == nil {
@@ -210,8 +210,8 @@ func (a action) swapped(x, y int) action {
 	return a
 }
 
-// leader returns the first node that claims to be the leader. It asks all concurrently, because
-// some may be suspended.
+// leader returns the first node that claims to be the leader, or false if none does within
+// aimTimeout. It asks all nodes concurrently, because some may be suspended.
 func (c *cluster) leader(ctx context.Context) (int, bool) {
 	var asks sync.WaitGroup
 	defer asks.Wait()

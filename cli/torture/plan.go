@@ -159,8 +159,8 @@ const (
 	// powerOnlyLoad is the longest time that clients write before a power cut, if that is the only
 	// fault.
 	powerOnlyLoad = 700 * time.Millisecond
-	// secondCutChance is the probability of a second power cut within recovery of the first, when
-	// the nodes may not be ready yet.
+	// secondCutChance is the probability of a second power cut. It follows the first by less than
+	// the duration recovery, when the nodes may not be ready yet.
 	secondCutChance = 0.3
 	recovery        = 1500 * time.Millisecond
 )
@@ -193,7 +193,8 @@ func (p *planner) allowed(kinds ...Fault) []Fault {
 	return slices.DeleteFunc(kinds, func(f Fault) bool { return !slices.Contains(p.faults, f) })
 }
 
-// draw picks one of the allowed kinds, with probability faultChance.
+// draw picks one of the allowed kinds with probability faultChance. It returns false if the lane is
+// to have no fault.
 func (p *planner) draw(kinds ...Fault) (Fault, bool) {
 	kinds = p.allowed(kinds...)
 	if wanted := p.rand.Float64() < faultChance; !wanted || len(kinds) == 0 {

@@ -24,7 +24,8 @@ const (
 // that all kinds occur about equally often.
 type strongPlanner struct {
 	planner
-	// losses holds the groups of process failures for one episode, and cuts the network faults.
+	// losses holds groups of process failures, of which each episode takes one. cuts holds the
+	// network faults.
 	losses shuffleBag[[]Fault]
 	cuts   shuffleBag[Fault]
 }

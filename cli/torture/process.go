@@ -23,7 +23,7 @@ const (
 // process is one running node.
 type process struct {
 	cmd *exec.Cmd
-	// http and listens are its HTTP and route addresses.
+	// http is its HTTP address, and listens is its route address.
 	http, listens string
 	// done is closed when the process has exited, after err is set.
 	done chan struct{}

@@ -122,8 +122,8 @@ type run struct {
 	// clientGate is read-locked by each client call, and write-locked by a checkpoint.
 	clientGate sync.RWMutex
 
-	// These fields belong to the goroutine that runs the episodes, except that an episode's trap
-	// lane uses traps.
+	// These fields belong to the goroutine that runs the episodes. The exception is the field
+	// traps, which the lane that injects traps uses too.
 	report    Report
 	snapshots []snapshot
 	before    []int // restarts at the last checkpoint, by node

@@ -87,8 +87,8 @@ func (r *run) playRound(ctx context.Context, w *workload.Workload, e episode) er
 	return w.Judge()
 }
 
-// awaitRecovery waits until every node has its seat, and enough operations have succeeded for the
-// checks to be meaningful.
+// awaitRecovery waits until every node is a connected voter or learner again, and enough operations
+// have succeeded for the checks to be meaningful.
 func (r *run) awaitRecovery(ctx context.Context, w *workload.Workload) error {
 	if err := r.awaitSeats(ctx); err != nil {
 		return err
@@ -123,7 +123,7 @@ func checkSeats(v kv.Voters, nodes int) error {
 	return nil
 }
 
-// awaitAll polls each node in turn until ask succeeds for it, or ctx is done.
+// awaitAll polls each node in turn until the callback succeeds for it, or ctx is done.
 func (r *run) awaitAll(ctx context.Context, ask func(*rest.Client) error) error {
 	for _, n := range r.cluster.nodes {
 		var lastErr error

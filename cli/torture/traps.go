@@ -33,7 +33,7 @@ func (r *run) poison(ctx context.Context, first, second *node) {
 
 // restartLedger remembers which nodes restarted for which trap.
 type restartLedger struct {
-	// by has the nodes, by conflict and module.
+	// by maps a conflict and its module to the nodes that restarted because of it.
 	by map[string][]string
 	// limits has the number of restarts that each conflict may cause.
 	limits map[string]int

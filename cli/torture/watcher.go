@@ -9,8 +9,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// watchedKeys matches all keys but poisonKey. If a reader's call of the handler trapped first,
-// there would be no restart.
+// watchedKeys matches all keys but poisonKey. Watching that key would run the handler for a reader,
+// and if that call trapped first, there would be no restart.
 const watchedKeys = "k*"
 
 // watcher follows the changes of one table at one node.
@@ -72,8 +72,8 @@ func (w *watcher) take(e kv.Entry) {
 	w.last[e.Key] = ids(e)
 }
 
-// differs returns a key whose last watched state is not the agreed one. It finds none if the watch
-// has broken.
+// differs looks for a key whose last watched state is not the agreed one, and reports whether it
+// found one. It finds none if the watch has broken.
 func (w *watcher) differs(agreed map[ledger.Place][]string) (key string, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -67,7 +67,9 @@ func (sh *commands) backup(c *cli.Context) error {
 			return err
 		}
 		total, err := totalKeys(ctx, c, client, tables)
-		if errors.Is(err, rest.ErrNotResponding) { // avoid a second wait; the backup reports any other error
+		// A second request would wait just as long. Any other error is left for the backup to
+		// report.
+		if errors.Is(err, rest.ErrNotResponding) {
 			return fmt.Errorf("back up: %w", err)
 		}
 		var contents archive.Contents
@@ -104,7 +106,9 @@ func checkNotTableName(ctx context.Context, c *cli.Context, client *rest.Client,
 		return fmt.Errorf("back up: %w", err)
 	}
 	if !slices.ContainsFunc(all, func(t kv.TableInfo) bool { return t.Name == file }) {
-		return nil // Not a table, or an error that the backup will report. Listing tables needs no majority.
+		// It is not a table, or the listing failed, which the backup will report. Listing tables
+		// needs no majority.
+		return nil
 	}
 	args := strings.Join(append([]string{file}, tables...), " ")
 	return shell.Usagef("%s is a table, but the first argument is the file: run 'kvnode backup %s.kvnode %s', or write ./%s for a file of that name", shell.Quoted(file), file, args, file)
@@ -113,8 +117,8 @@ func checkNotTableName(ctx context.Context, c *cli.Context, client *rest.Client,
 // progressInterval is the number of keys between updates of the progress bar.
 const progressInterval = 1 << 12
 
-// downloadBackup copies the stream that download produces to the writer and decodes it on the way, so a
-// backup is only reported as written if it is complete and valid.
+// downloadBackup calls download, and copies the stream that it produces to the writer. It decodes
+// the stream on the way, so a backup is only reported as written if it is complete and valid.
 func downloadBackup(to io.Writer, bar *shell.Counter, download func(into io.Writer) error) (archive.Contents, error) {
 	contents, output := archive.NewContents(), &errorRecorder{Writer: to}
 	from, into := io.Pipe()

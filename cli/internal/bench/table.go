@@ -80,8 +80,8 @@ func (t *benchTable) create(ctx context.Context) error {
 	return nil
 }
 
-// undo drops the table if the failed create may have created it. It returns the failure, with
-// advice added unless the table is known to be gone.
+// undo drops the table if a failed create may still have created it. It returns the error of the
+// create. Unless the table is known to be gone, it adds advice on how to remove it.
 func (t *benchTable) undo(ctx context.Context, failure error) error {
 	if code := shell.ExitCode(failure); code == rest.ExitUsage || code == rest.ExitDenied || t.sendDrop(ctx) == nil {
 		return failure

@@ -85,7 +85,7 @@ func (sh *commands) forget(c *cli.Context) error {
 		return err
 	}
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
-		var unknown error // the first such error
+		var unknown error // the first error about an unknown member
 		for _, name := range names {
 			switch err := client.Forget(ctx, name); {
 			case errors.Is(err, kv.ErrNoMember):

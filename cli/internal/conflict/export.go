@@ -33,8 +33,8 @@ func (sh *commands) conflictExport(c *cli.Context) error {
 // fixtureExport collects conflicts as fixtures.
 type fixtureExport struct {
 	cases []fixture.Case
-	// unknown counts the conflicts skipped because the node lacks their versions. without counts,
-	// by reason, those exported without an expected verdict.
+	// unknown counts the conflicts that were skipped because the node lacks their versions. The map
+	// named without counts those that were exported with no expected verdict, by reason.
 	unknown int
 	without map[string]int
 }

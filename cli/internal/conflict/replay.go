@@ -71,7 +71,8 @@ func recorded(ctx context.Context, client *rest.Client, q kv.ReplayQuery) ([]kv.
 	return []kv.Conflict{one}, err
 }
 
-// fillReplayed lists the conflicts whose outcome would change or, if whole is set, all of them.
+// fillReplayed lists the conflicts whose outcome would change. If the parameter whole is true, it
+// lists the unchanged ones too.
 func fillReplayed(w *shell.TableWriter, all []kv.Replayed, whole bool) {
 	changed := 0
 	for _, r := range all {

@@ -113,15 +113,17 @@ type batcher struct {
 	// remove deletes keys that were stored earlier in this import and whose last row has expired.
 	remove func(keys []string) error
 	stored storedKeys
-	// batch has the pending entries, one per key, and at maps each key to its index. They come from
-	// gathered rows, of size bytes in total, on the lines first to last.
+	// batch has the pending entries, one per key, and the map at gives each key's index in it. The
+	// other fields describe the rows that went into the batch: gathered is their number, size their
+	// total bytes, and first and last their range of lines.
 	batch                       []importEntry
 	at                          map[string]int
 	gathered, size, first, last int
 	// live counts the gathered rows that have not expired, and done the rows stored so far.
 	live, done int
-	// expired counts the rows skipped as expired. Of those, cancelling ones repeat an earlier key
-	// of the file, and unchecked ones may do so, but stored is too incomplete to tell.
+	// expired counts the rows that were skipped because they had expired. cancelling counts those
+	// among them that repeat an earlier key of the file. unchecked counts those for which this is
+	// unknown, because the set of stored keys was full.
 	expired, cancelling, unchecked int
 	// isPage is set if the last line was the cursor of a next page.
 	isPage bool
@@ -195,8 +197,8 @@ func (b *batcher) gather(item importEntry) error {
 	return nil
 }
 
-// noteExpired counts an expired row, and reports whether it cancels an earlier row. Keys that this
-// import has not written are never deleted.
+// noteExpired counts an expired row, and reports whether it cancels an earlier row of this import.
+// Only then may its key be deleted: an import never deletes a key that it has not written.
 func (b *batcher) noteExpired(key string) bool {
 	_, isGathered := b.at[key]
 	isStored := b.stored.has(key)
@@ -228,7 +230,7 @@ func (b *batcher) flush() error {
 }
 
 // removeCancelled deletes the keys that an earlier batch stored and this batch cancels. It adds the
-// batch's other keys to stored.
+// batch's unexpired keys to b.stored.
 func (b *batcher) removeCancelled() error {
 	var cancelled []string
 	for _, item := range b.batch {

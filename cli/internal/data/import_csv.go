@@ -39,7 +39,7 @@ type csvTable struct {
 	header
 
 	rows *csvfile.Reader
-	// A row must have at least needed and at most width cells.
+	// width is the most cells that a row may have, and needed is the fewest.
 	width, needed int
 	// isExport is set if the header is that of --output csv, so cells may be escaped by
 	// csvfile.Guard.
@@ -92,7 +92,8 @@ func (l *layout) openTable(text *bufio.Reader) (*csvTable, error) {
 }
 
 // findHeader returns the first row that has a key column and a value column, trying each separator.
-// If there is none, it returns the most header-like row, for the error message.
+// If there is none, it returns false and the row that looks most like a header, for the error
+// message.
 func (l *layout) findHeader(head []byte) (likeliest header, isFound bool) {
 	var best []int
 	for offset, line := 0, 0; offset < len(head) && line < headerLines; line++ {
@@ -114,9 +115,11 @@ func (l *layout) findHeader(head []byte) (likeliest header, isFound bool) {
 	return likeliest, false
 }
 
-// rank scores how much a row looks like the header. In order of importance: how many of the wanted
-// columns it has, allowing for typos; whether most cells have text, unlike in a title row; and its
-// width.
+// rank scores how much a row looks like the header. The criteria, most important first, are:
+//
+//   - how many of the wanted columns it has, allowing for typos
+//   - whether most of its cells have text, unlike those of a title row
+//   - how many cells it has
 func (l *layout) rank(h header) []int {
 	var wanted, filled, mostlyFilled int
 	for _, r := range []role{roleKey, roleValue} {

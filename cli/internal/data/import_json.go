@@ -65,7 +65,8 @@ func (l *layout) checkChosenFields(seen map[role]bool) error {
 	return nil
 }
 
-// parseEntry decodes an entry, and adds the roles of its fields to seen. Its error is an *input.Error.
+// parseEntry decodes an entry, and records the roles of its fields in the map seen. Its error is an
+// *input.Error.
 func (l *layout) parseEntry(v input.Value, seen map[role]bool) (importEntry, error) {
 	if v.Raw[0] != '{' {
 		return importEntry{}, &input.Error{Line: v.Line, Err: fmt.Errorf("%s is not an entry", shell.Truncate(string(v.Raw)))}

@@ -65,8 +65,8 @@ type importRow struct {
 	maybeExpiry string
 }
 
-// set assigns a cell to its role, and retains text. An empty cell is ignored unless it is a key or
-// a value.
+// set assigns a cell to its role. It may keep a reference to the cell's bytes. An empty cell is
+// ignored unless it is a key or a value.
 func (r *importRow) set(name string, as role, text []byte) (err error) {
 	switch as { //nolint:exhaustive // the others are short texts
 	case roleKey, roleKeyBase64:
@@ -139,8 +139,9 @@ func (l *layout) parseTTL(name, text string) (time.Duration, error) {
 	}
 }
 
-// columnFlagHint suggests the flag that gives a column another role. If a flag already names the
-// column, it has to be replaced.
+// columnFlagHint suggests the flag that gives a column another role. The parameter now is its
+// current role, and meaning is the new flag's prefix, such as "skip". If a flag already names the
+// column, the hint says to replace that flag.
 func (l *layout) columnFlagHint(name string, now role, meaning string) string {
 	flag := fmt.Sprintf("--%s-column %s", meaning, shell.QuoteArg(name))
 	if l.chosen[now] != "" {

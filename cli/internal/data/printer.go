@@ -29,7 +29,8 @@ type entryPrinter struct {
 	table          *shell.TableWriter
 	csv            *csvPrinter // nil unless the format is CSV
 	rows           int
-	// deleted includes conflicts that were resolved as deletes. omitted counts those left out.
+	// deleted says whether to print conflicts that were resolved as deletes. If it is false,
+	// omitted counts them.
 	deleted bool
 	omitted int
 }

@@ -261,9 +261,9 @@ func deletePattern(c *cli.Context) (kv.Pattern, error) {
 	return kv.Pattern{Key: glob, JSONKey: c.String("json-key")}, err
 }
 
-// confirm returns nil if --yes is set or the user agrees at the terminal. If nothing would be
-// deleted (needsAnswer is false), the user is not asked. A script always needs --yes, so that it does
-// not start failing on the day a key first matches.
+// confirm returns nil if --yes is set or the user agrees at the terminal. needsAnswer is false if
+// nothing would be deleted, and the user is then not asked. A script needs --yes even in that case,
+// so that it does not start failing on the day a key first matches.
 func (sh *commands) confirm(c *cli.Context, what string, needsAnswer bool) error {
 	switch in, isFile := sh.Stdin.(*os.File); {
 	case c.Bool("yes"):

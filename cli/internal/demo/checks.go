@@ -34,7 +34,8 @@ func (d *demo) value(ctx context.Context, node, key string) (string, error) {
 	return string(e.Value), nil
 }
 
-// awaitValue waits until a node reads the value. The error has the value that it reads instead.
+// awaitValue waits until a node reads the wanted value. On failure, the error says what the node
+// reads instead.
 func (d *demo) awaitValue(ctx context.Context, node, key, want string) error {
 	var last string
 	err := poll(ctx, func() (bool, error) {

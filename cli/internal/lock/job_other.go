@@ -4,5 +4,6 @@ package lock
 
 import "syscall"
 
-// dieWithParent does nothing: only the guard stops the command when kvnode dies.
+// dieWithParent does nothing: only the guard process (see guardScript) stops the command when
+// kvnode dies.
 func dieWithParent(*syscall.SysProcAttr) {}

@@ -26,7 +26,8 @@ type job struct {
 	guard *exec.Cmd
 }
 
-// caughtSignals returns the signals that would otherwise end or suspend kvnode, but not the job.
+// caughtSignals returns the signals that kvnode intercepts. Uncaught, they would affect kvnode
+// alone, for example by ending or suspending it while the job runs on.
 func caughtSignals() []os.Signal {
 	return []os.Signal{
 		syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH,
@@ -53,7 +54,8 @@ func startJob(cmd *exec.Cmd) (*job, error) {
 	return j, nil
 }
 
-// startGuard starts the guard in a session of its own, where signals for kvnode's group miss it.
+// startGuard starts the process that runs guardScript, and returns its input. The guard gets a
+// session of its own, so signals for kvnode's process group do not reach it.
 func (j *job) startGuard() (io.Writer, error) {
 	guard := exec.CommandContext(context.Background(), "/bin/sh", "-c", guardScript)
 	guard.SysProcAttr = &syscall.SysProcAttr{Setsid: true}

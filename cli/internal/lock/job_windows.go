@@ -63,7 +63,7 @@ func (j *job) signal(s os.Signal) {
 	}
 }
 
-// isRunning is asked only after signal has killed the job.
+// isRunning always returns false, because it is called only after signal has killed the job.
 func (j *job) isRunning() bool { return false }
 
 func (j *job) close() { _ = windows.CloseHandle(j.object) }

@@ -17,7 +17,8 @@ const (
 	pollInterval = 20 * time.Millisecond
 	// maxGrace limits the time between SIGTERM and SIGKILL, which is a tenth of the time to live.
 	maxGrace = 10 * time.Second
-	// signalDelay is how long after the end of the context a signal is taken to be its cause.
+	// signalDelay is how long to wait for a signal after the context has ended. A signal within
+	// that time is taken to be the cause, so the job gets no additional SIGTERM.
 	signalDelay = 500 * time.Millisecond
 )
 

@@ -38,7 +38,8 @@ func (t terminal) allowBackgroundUse() {
 	}
 }
 
-// handTo puts a group in the foreground, and reports whether kvnode was in a position to do so.
+// handTo puts a process group in the foreground, and reports whether it did. It does so only if
+// kvnode itself is in the foreground.
 func (t terminal) handTo(group int) bool { return t.isForeground(ownGroup()) && t.setForeground(group) }
 
 // takeBack returns the foreground from a group to kvnode, and closes the terminal.
@@ -46,7 +47,8 @@ func (t terminal) takeBack(group int) {
 	if t.file == nil {
 		return
 	}
-	// A command that failed to start may also have left it to a group that no longer exists.
+	// A command that failed to start may have left the foreground to a group that no longer exists.
+	// Take it back in that case too.
 	if current := t.foreground(); current == group || current > 0 && syscall.Kill(-current, 0) == syscall.ESRCH { //nolint:errorlint // Kill returns a bare Errno
 		t.allowBackgroundUse()
 		t.setForeground(ownGroup())

@@ -172,7 +172,7 @@ func (c configuration) precedence(name string) int {
 // flagValues returns a setting's values from the command line, or else from the environment.
 func flagValues(c *cli.Context, s setting) []sourcedValue {
 	typed := *c
-	typed.Command = nil // otherwise flags set by the environment are listed too
+	typed.Command = nil // with a command, LocalFlagNames would also list flags that the environment set
 	source := fromFlag
 	if !slices.Contains(typed.LocalFlagNames(), s.name) {
 		if source = fromEnvironment; os.Getenv(s.variable()) == "" || !c.IsSet(s.name) {

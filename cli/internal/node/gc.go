@@ -59,7 +59,8 @@ func (h heapStats) percent() int { return int(min(maxPercent, 100*h.headroom()/m
 // mostly keys and values, which are cheap to mark.
 type gcTuner struct {
 	percent int
-	// The total allocation at the last sample, and when an idle node last released memory.
+	// lastAllocated is the total allocation at the last sample. released is the total allocation
+	// when the node last released memory for being idle.
 	lastAllocated, released uint64
 	// numSamples counts the samples since memory was last released.
 	numSamples int

@@ -7,7 +7,8 @@ import (
 	"unsafe"
 )
 
-// natsURL is the only setting whose value may contain a secret. Other secrets are in files.
+// The settings for the NATS URL. natsURL is the only setting whose value may contain a secret.
+// Other secrets are in files.
 const (
 	natsURL     = "nats-url"
 	natsURLFile = "nats-url-file"

@@ -126,7 +126,8 @@ func (sh *commands) pluginDisable(c *cli.Context) error {
 	return sh.handlerOfTable(c, "disable the handler of", (*rest.Client).Disable)
 }
 
-// handlerOfTable runs a change on a table and prints the resulting handler.
+// handlerOfTable calls change for the table named on the command line, and prints the resulting
+// handler.
 func (sh *commands) handlerOfTable(c *cli.Context, what string, change func(*rest.Client, context.Context, string) (kv.Handler, error)) error {
 	args, err := shell.Operands(c, "TABLE")
 	if err != nil {

@@ -46,8 +46,8 @@ type logPrinter struct {
 	sh     *commands
 	c      *cli.Context
 	plugin string
-	// printed has the latest lines, oldest first. again counts those that the node may resend after
-	// a reconnect.
+	// printed has the latest lines, oldest first. After a reconnect the node may resend them, so
+	// the map again says how often each line is still to be skipped.
 	printed []kv.LogLine
 	again   map[kv.LogLine]int
 }

@@ -107,7 +107,8 @@ func readFixtures(file, module string) ([]fixture.Case, error) {
 	return cases, err
 }
 
-// host creates a host like a node's. If printed is set, handler output goes to stderr.
+// host creates a WebAssembly host like a node's. If the parameter printed is true, handler output
+// goes to stderr.
 func (sh *commands) host(printed bool) (*plugins.Host, error) {
 	logger := slog.New(slog.DiscardHandler)
 	if printed {
@@ -123,7 +124,7 @@ func withoutTime(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// load calls do with the loaded module.
+// load loads the module into a temporary host, and passes it to the callback.
 func (sh *commands) load(ctx context.Context, w offlineModule, printed bool, do func(*plugins.Module) error) error {
 	host, err := sh.host(printed)
 	if err != nil {

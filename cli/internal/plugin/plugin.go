@@ -157,8 +157,9 @@ func (sh *commands) noteCheckResult(p rest.InstalledJSON, moduleFile string, out
 	}
 }
 
-// readCheck reads the check report to upload with a module: the given file, or else the report next
-// to the module unless that is outdated.
+// readCheck reads the check report to upload with a module. If no file is named, it reads the
+// report next to the module. If that one is malformed or outdated, it returns no report and sets
+// outdated.
 func readCheck(file, moduleFile string, module []byte) (check []byte, outdated bool, err error) {
 	if file != "" {
 		check, err = os.ReadFile(file)
@@ -210,8 +211,8 @@ func (sh *commands) pluginList(c *cli.Context) error {
 	})
 }
 
-// markDisabled lists under each plugin, with a mark, the tables in which it is the handler but is
-// disabled.
+// markDisabled returns a copy of the plugins for display. Each table whose handler is disabled is
+// listed under that handler as "NAME (disabled)".
 func markDisabled(plugins []kv.PluginInfo, tables []kv.TableInfo) []kv.PluginInfo {
 	marked := slices.Clone(plugins)
 	for i := range marked {

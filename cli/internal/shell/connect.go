@@ -15,7 +15,7 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// Request calls do with a client of the node and a context limited by --timeout.
+// Request runs the callback with a client of the node and a context limited by --timeout.
 func (sh *Shell) Request(c *cli.Context, do func(ctx context.Context, client *rest.Client) error) error {
 	return sh.connect(c, requestStallTimeout(c), func(ctx context.Context, client *rest.Client) error {
 		ctx, cancel := WithTimeout(ctx, c)
@@ -97,9 +97,9 @@ func (sh *Shell) clientWithStallTimeout(c *cli.Context, stallTimeout time.Durati
 	return client, nil
 }
 
-// requestStallTimeout returns the client's timeout for a frozen node, where 0 selects the default.
-// With one address and an explicit --timeout it is practically unlimited, so that --timeout
-// decides.
+// requestStallTimeout returns how long the client waits for a frozen node. With one address and an
+// explicit --timeout, that time is practically unlimited, so that --timeout decides. In all other
+// cases it returns 0, which selects the client's default.
 func requestStallTimeout(c *cli.Context) time.Duration {
 	const forever = 100 * 24 * time.Hour
 	if !globals(c).IsSet("timeout") || len(AddrsOf(c)) > 1 {

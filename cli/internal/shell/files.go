@@ -56,9 +56,9 @@ func (e *FileExistsError) Error() string {
 // ExitCode implements cli.ExitCoder.
 func (e *FileExistsError) ExitCode() int { return rest.ExitConflict }
 
-// WriteFile atomically creates a file from what do writes, or writes to stdout for "-". The file
-// appears under its name only once it is complete and synced. An existing file is replaced only if
-// force is set.
+// WriteFile atomically creates a file from what the callback writes. The name "-" means stdout. The
+// file appears under its name only once it is complete and synced. An existing file is replaced
+// only if force is set.
 func (sh *Shell) WriteFile(name string, force bool, do func(to io.Writer) error) error {
 	if name == "-" {
 		if IsTerminal(sh.Stdout) {
@@ -133,8 +133,8 @@ func IgnoreNotExist(err error) error {
 	return err
 }
 
-// InheritAccess gives next the owner and mode of the file at path, so that a node can still read a
-// file that root has replaced.
+// InheritAccess copies the owner and mode of the file at path to its replacement, next. A node can
+// then still read a file that root has replaced.
 func InheritAccess(next *os.File, path string) error {
 	info, err := os.Stat(path)
 	if err != nil {

@@ -155,7 +155,8 @@ func EmptyFlag(name string) error {
 // Go writes it, so the getters of cli.Context read it like the value of a built-in flag.
 type quantity struct {
 	value any
-	// parse returns an error that continues a sentence which begins with the text.
+	// parse converts the flag's text. Its error is printed directly after that text, so it reads
+	// like "lacks a unit".
 	parse func(text string) (any, error)
 }
 
@@ -225,7 +226,8 @@ func parseDurationFlag(text string) (any, error) {
 	return d, err
 }
 
-// parseSizeFlag reads a bare number as package flag does.
+// parseSizeFlag parses a size such as 64MB. A number without a unit is read as package flag would
+// read it.
 func parseSizeFlag(text string) (any, error) {
 	n, err := units.ParseBytes(text)
 	if bare, notBare := strconv.ParseInt(text, 0, 64); err == nil && notBare == nil {

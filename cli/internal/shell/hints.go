@@ -61,8 +61,9 @@ func hintFor(err error) string {
 	return step
 }
 
-// isBareNoQuorum recognizes a no_quorum error that has no advice of its own: kv.ErrNoQuorum with
-// nothing appended, or any such error from an older node, which alone uses the second wording.
+// isBareNoQuorum reports whether err is a no_quorum error that has no advice of its own. That is
+// either kv.ErrNoQuorum with nothing appended, or an error from an older node. Only older nodes say
+// "too few members are reachable".
 func isBareNoQuorum(err error) bool {
 	return rest.ProblemOf(err).Code == "no_quorum" &&
 		(strings.HasSuffix(err.Error(), "nothing was written") || strings.Contains(err.Error(), "too few members are reachable"))

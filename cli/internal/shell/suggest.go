@@ -216,7 +216,8 @@ func FlagSynonyms() []Synonym {
 	}
 }
 
-// FlagFor returns the one of flags that corresponds to another tool's flag, or "".
+// FlagFor translates a flag of another tool to one of the given flags. It returns "" if none
+// corresponds.
 func FlagFor(flags []string, word string) string {
 	for _, s := range FlagSynonyms() {
 		if !slices.Contains(strings.Fields(s.Theirs), word) {

@@ -133,7 +133,8 @@ func KeyWord(key string) string {
 	return DisplayText(key, func(s string) bool { return IsUnambiguous(s) && !strings.Contains(s, " ") })
 }
 
-// DisplayText truncates text to MaxCell characters, and quotes it unless bare accepts it.
+// DisplayText truncates text to MaxCell characters, and quotes it. The callback bare reports
+// whether a text may be shown without quotes.
 func DisplayText[T ~string | ~[]byte](raw T, bare func(string) bool) string {
 	s := string(raw)
 	cut := ""

@@ -53,15 +53,15 @@ type keyHistory struct {
 }
 
 // Loss is the loss of one node's memory.
-type Loss struct{ ended int } // 0 until the process is gone
+type Loss struct{ ended int } // the logical time when the process was gone, or 0 until then
 
 // Counts counts the events of a run.
 type Counts struct {
 	// Writes counts the applied writes, Refused those that had no effect, and Unknown those with an
 	// unknown outcome.
 	Writes, Refused, Unknown int
-	// Acknowledged counts writes that more than one node confirmed, Reads those that clients made
-	// between checkpoints.
+	// Acknowledged counts the writes that more than one node confirmed. Reads counts the reads that
+	// clients made between checkpoints.
 	Acknowledged, Reads int
 	// Conflicts counts the reads and checkpoints that saw siblings.
 	Conflicts int
@@ -211,7 +211,8 @@ func (l *Ledger) LookAt(node string, p Place) *Observation {
 	return out
 }
 
-// Show records the values that a read returned. where names the source, for reports.
+// Show records the values that a read returned. The parameter where names their source in violation
+// reports.
 func (l *Ledger) Show(r *Observation, where string, values []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -46,8 +46,8 @@ func (l *Ledger) checkUnchangedLocked(w *Write, held []*Write) {
 	}
 }
 
-// Checkpoint checks the data on which all nodes agree, and discards finished history. held has the
-// values of every existing key. No client may be active.
+// Checkpoint checks the data on which all nodes agree, and discards finished history. The argument
+// maps every existing key to its values. No client may be active.
 func (l *Ledger) Checkpoint(held map[Place][]string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -77,8 +77,8 @@ func (l *Ledger) survivesLocked(w *Write) bool {
 	return w.persisted || w.outcome == Written && l.lostSinceLocked(w.begun) < w.acked
 }
 
-// checkLostLocked checks that each durable write exists, or may have been replaced by one that
-// exists or by a delete.
+// checkLostLocked checks that no durable write is lost. A write may be missing only if a delete, or
+// a write that still exists, may have replaced it.
 func (l *Ledger) checkLostLocked(p Place, writes, held []*Write) {
 	excused := excusedBy(held, writes, math.MaxInt)
 	for _, w := range writes {
@@ -104,8 +104,8 @@ func (l *Ledger) checkReplacedLocked(p Place, writes, held []*Write) {
 	}
 }
 
-// checkReadsLocked checks that each read returned the writes that its node had acknowledged, or
-// ones that may have replaced them by then.
+// checkReadsLocked checks that each read returned the writes that its node had acknowledged. A
+// write may be missing only if it may have been replaced by the time the read ended.
 func (l *Ledger) checkReadsLocked(p Place, s *keyHistory) {
 	for _, r := range s.reads {
 		if len(r.must) == 0 || l.lostSinceLocked(r.begun) > 0 {
@@ -144,7 +144,8 @@ func idsOf(writes []*Write) []string {
 }
 
 // excusedBy returns the writes that may have been replaced by logical time t, either by the shown
-// writes or by a delete. A blind write may have replaced any write that began before it ended.
+// writes or by a delete. A blind write (see Write.blind) may have replaced any write that began
+// before it ended.
 func excusedBy(shown, writes []*Write, t int) map[*Write]struct{} {
 	begun := func(w *Write) bool { return w.begun <= t }
 	roots := slices.Clone(shown)
@@ -180,7 +181,7 @@ func (w *Write) revived() []*Write {
 	return w.Read.revived
 }
 
-// blindUntil returns the latest end time of the blind writes for which counts is true.
+// blindUntil returns the latest end time of the blind writes that the predicate accepts.
 func blindUntil(writes iter.Seq[*Write], counts func(*Write) bool) int {
 	end := 0
 	for w := range writes {
@@ -195,7 +196,7 @@ func blindUntil(writes iter.Seq[*Write], counts func(*Write) bool) int {
 func certain(w *Write) bool { return !w.blind }
 
 // covers returns all writes that the given ones replaced, directly or transitively. It follows only
-// writes for which through is true.
+// the writes that the predicate accepts.
 func covers(writes []*Write, through func(*Write) bool) map[*Write]struct{} {
 	covered := map[*Write]struct{}{}
 	var visit func(w *Write)

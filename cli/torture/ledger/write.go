@@ -75,7 +75,8 @@ type Answer struct {
 	Outcome Outcome
 	// Acked counts the nodes that are known to have the write.
 	Acked int
-	// Previous are the values that the node held before, if Told.
+	// Previous has the values that the node held before the write. It is valid only if Told is
+	// true.
 	Previous []string
 	Told     bool
 	// Why is the error of a write that was not acknowledged.
@@ -86,11 +87,12 @@ type Answer struct {
 type Observation struct {
 	place Place
 	where string
-	// must holds the writes that the responding node had acknowledged and not yet replaced.
+	// must holds the writes that the read must return: those that the responding node had
+	// acknowledged and not yet replaced.
 	must []*Write
 	seen []*Write
-	// revived holds writes that this reader may have seen as replaced, by a write that has since
-	// been lost. They are current again, and the reader's context covers them.
+	// revived holds writes that had perhaps been replaced when this read happened, but are current
+	// again because the replacing write was lost. The reader's causal context covers them.
 	revived []*Write
 
 	begun, ended int

@@ -209,7 +209,8 @@ type (
 // begin, end and abandon are safe for concurrent use. The other methods require that no client is
 // active.
 type txnLog struct {
-	// first is the ID of runs[0], and opened its version. Both are 0 in the first round.
+	// first is the ID of runs[0], and opened is the version that it committed. Both are 0 in the
+	// first round.
 	first  int
 	opened uint64
 
@@ -251,8 +252,8 @@ func (l *txnLog) observationsOf(read []account) (all []observation) {
 // closing returns the transaction that closed the round.
 func (l *txnLog) closing() *run { return l.runs[len(l.runs)-1] }
 
-// check verifies that the transactions are serializable, and that the watcher saw exactly their
-// writes after version since.
+// check verifies that the transactions are serializable. It also verifies that the watcher saw
+// exactly those of their writes that are newer than the given version.
 func (l *txnLog) check(watched []account, since uint64) error {
 	// Model the watcher as an uncommitted transaction: it needs no place in the order, but may see
 	// only committed writes.

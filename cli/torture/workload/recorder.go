@@ -40,7 +40,8 @@ const (
 type recorder struct {
 	clock atomic.Int64
 	wrote func(began time.Time)
-	// mayLackTables is set between rounds.
+	// mayLackTables means that a node may lose its disk in this round, and return without the
+	// tables. It changes only between rounds.
 	mayLackTables bool
 
 	mu     sync.Mutex // guards what follows

@@ -18,7 +18,7 @@ const counterKey = "next"
 // on.
 type tickets struct {
 	*recorder
-	// before is how many were drawn in earlier rounds.
+	// before is the number of tickets drawn in earlier rounds.
 	before int
 
 	mu sync.Mutex // guards what follows

@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	// stay is how long the watcher stays on a node once the watch is open. It leaves earlier after
-	// a random number of changes up to maxTaken, even in the middle of a transaction.
+	// stay is how long the watcher stays on a node once the watch is open. It leaves earlier if it
+	// has received a certain number of changes, even in the middle of a transaction. That number is
+	// random, and at most maxTaken.
 	stay     = 300 * time.Millisecond
 	maxTaken = 60
 )
@@ -28,7 +29,8 @@ type watcher struct {
 	token string
 	// isResuming means that the current watch has delivered nothing yet.
 	isResuming bool
-	// The watcher must see every change after version from. changes holds those seen so far.
+	// from is the version after which the watcher must see every change. changes holds those seen
+	// so far.
 	from    uint64
 	changes []account
 	feed    check.Feed[string]

@@ -54,7 +54,7 @@ type Workload struct {
 	bank      *bank
 	tickets   *tickets
 	watcher   *watcher
-	// before are the counts when the round began.
+	// before has the counts as they were when the round began.
 	before map[string]int
 }
 
@@ -111,8 +111,9 @@ func (w *Workload) Begin(ctx context.Context, losesDisk bool) (stop func()) {
 	}
 }
 
-// operate makes one call. Most have short timeouts. Otherwise all clients would soon be stuck on an
-// isolated or suspended node, and none would query it after the others have moved on.
+// operate makes one call. Most calls have short timeouts. With long ones, all clients would soon be
+// stuck on an isolated or suspended node, and none would be left to query it after the other nodes
+// have moved on.
 func (w *Workload) operate(ctx context.Context, c caller) error {
 	ctx, cancel := context.WithTimeout(ctx, pick(c.rand, maxThinkTime, 4*maxThinkTime, 4*maxThinkTime, 4*maxThinkTime, time.Second, time.Second, callTimeout))
 	defer cancel()
@@ -153,7 +154,7 @@ func (w *Workload) Judge() error {
 	return err
 }
 
-// retry calls do on a node until it succeeds or ctx is done.
+// retry runs the callback on a node until it succeeds or ctx is done.
 func (w *Workload) retry(ctx context.Context, node int, do func(context.Context, caller) error) error {
 	err := rest.ErrUnreachable
 	for pause(ctx, w.rand) {
