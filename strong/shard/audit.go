@@ -28,8 +28,8 @@ const (
 // Report is the status that a replica sends to the other members, several times a second.
 type Report struct {
 	Group Group
-	// id is the replica's Raft ID, or 0 to request a snapshot because its state is missing or
-	// wrong.
+	// id is the replica's Raft ID. A replica whose state is missing or wrong sends 0, which
+	// requests a snapshot.
 	id            uint64
 	applied, hash uint64
 	changed       position // the last configuration change applied
@@ -64,7 +64,8 @@ type peerInfo struct {
 	start  uint64
 	wall   Time
 	at     time.Duration
-	// created comes from the member's latest ageMessage.
+	// created says how old the member knows its applied entries to be. It comes from the member's
+	// latest ageMessage; see time.go.
 	created creationBound
 }
 
@@ -119,9 +120,9 @@ func (r *Replica) recent(id uint64) (peerInfo, bool) {
 	return n, ok && now.Mono-n.at < silenceTimeout
 }
 
-// audit stops serving if a majority of the voters, or half of them including the leader, report a
-// different hash for the same applied index. Only the state is suspect, not the log, so the replica
-// keeps voting and storing entries.
+// audit stops serving if other voters report a different hash for the same applied index. They must
+// be a majority of the voters, or half of them including the leader. Only the state is suspect, not
+// the log, so the replica keeps voting and storing entries.
 func (r *Replica) audit() {
 	against := 0 // two points for each voter, and one more for the leader
 	for _, id := range r.state.config.Voters {

@@ -121,8 +121,8 @@ func (f footprint) conflictsWith(g footprint) bool {
 	return f.written.intersects(g.written) || f.written.intersects(g.read) || f.read.intersects(g.written)
 }
 
-// lockSet is all locks of one transaction: shared ones on read, and exclusive ones on written. They
-// are released together.
+// lockSet is all locks of one transaction: shared locks on the keys that its footprint reads, and
+// exclusive locks on those that it writes. They are released together.
 type lockSet struct {
 	footprint
 	owner   Age
@@ -161,7 +161,8 @@ func (t *lockTable) find(owner Age) *lockSet {
 	return nil
 }
 
-// olderConflict returns the age of an older transaction whose locks conflict with needs, or 0.
+// olderConflict returns the age of an older transaction whose locks conflict with the given
+// footprint, or 0.
 func (t *lockTable) olderConflict(owner Age, needs footprint) Age {
 	for _, c := range t.sets {
 		if (owner == 0 || c.owner < owner) && c.conflictsWith(needs) {
@@ -183,7 +184,7 @@ func (t *lockTable) grant(c *lockSet) {
 	t.disk.Set(t.prefix+ordered(c.owner), codec.Encode(c.code))
 }
 
-// preempt releases the owner's locks and all lock sets that conflict with needs.
+// preempt releases the owner's locks and all lock sets that conflict with the given footprint.
 func (t *lockTable) preempt(owner Age, needs footprint) {
 	t.dropIf(func(c *lockSet) bool { return c.owner == owner || c.conflictsWith(needs) })
 }

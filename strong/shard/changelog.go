@@ -53,9 +53,9 @@ func (s *state) compact() {
 }
 
 // inlineValues copies values from the Raft entries up to index upTo into their pages, so that those
-// entries can be truncated. It stops after about room bytes, and returns the index that it has
-// reached. Under heavy load there is nothing to copy, because pages are compacted long before their
-// entries are truncated.
+// entries can be truncated. The parameter room is roughly the most bytes to copy. It returns the
+// index that it has reached. Under heavy load there is nothing to copy, because pages are compacted
+// long before their entries are truncated.
 func (s *state) inlineValues(l *log, upTo uint64, room int) uint64 {
 	var pages []page
 	var lasts []Version
@@ -150,8 +150,8 @@ func (p *page) decodeChanges() (all []change, err error) {
 	return all, err
 }
 
-// visit visits the changes after a version, with their values if the page has them, and reports
-// whether to continue.
+// visit passes the changes after a version to the callback, with their values if the page has them.
+// It returns false if the callback did, or if the page is unreadable.
 func (p *page) visit(after Version, visit func(Entry) bool) (bool, error) {
 	all, err := p.decodeChanges()
 	for i := 0; err == nil && i < len(all); i++ {

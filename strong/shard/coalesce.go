@@ -37,11 +37,13 @@ type coalescer struct {
 	proposed map[uint64]time.Duration
 	// heartbeatSent lists the members that have been sent a heartbeat in this tick.
 	heartbeatSent []uint64
-	// heard lists the voters that have answered a heartbeat, most recent first. readQuorum is the
-	// prefix of it that made a majority with the leader when a read was last confirmed.
+	// heard lists the voters that have answered a heartbeat, most recent first. When a read is
+	// confirmed, readQuorum is set to the first of these: as many as make a majority together with
+	// the leader.
 	heard, readQuorum []uint64
-	// acked lists the voters that have acknowledged index latest, in order of arrival.
-	// fastFollowers are the first ones that, most recently, made a majority with the leader.
+	// latest is the highest index that a voter has acknowledged, and acked lists the voters that
+	// have done so, in order of arrival. As soon as they make a majority together with the leader,
+	// they become the new fastFollowers.
 	latest               uint64
 	acked, fastFollowers []uint64
 }
@@ -72,8 +74,8 @@ func (c *coalescer) delays(m *pb.Message) bool {
 	return false
 }
 
-// queue is the counterpart of replace for MsgApp. The entries for one member stay in order, and are
-// sent together.
+// queue delays a MsgApp if it may wait, and reports whether it did. Unlike replace, it drops no
+// entries: those for one member stay in order, and are sent together.
 func (c *coalescer) queue(m *pb.Message, mayWait bool) bool {
 	isEarlier := func(k delayedMessage) bool { return k.message.GetTo() == m.GetTo() && k.message.GetType() == pb.MsgApp }
 	due := c.r.host.Now.Mono + linger
@@ -89,8 +91,8 @@ func (c *coalescer) queue(m *pb.Message, mayWait bool) bool {
 	return mayWait
 }
 
-// replace drops the delayed message of the same type to the same member, and delays m instead if it
-// may wait.
+// replace drops the delayed message of the same type to the same member. If m may wait, it delays m
+// instead and returns true.
 func (c *coalescer) replace(m *pb.Message, mayWait bool) bool {
 	i := slices.IndexFunc(c.delayed, func(k delayedMessage) bool {
 		return k.message.GetTo() == m.GetTo() && k.message.GetType() == m.GetType()

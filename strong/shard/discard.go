@@ -35,8 +35,8 @@ type discards struct {
 	// A table moves from fresh to waiting to active, one stage per interval.
 	fresh, waiting, active []Table
 	due                    time.Duration
-	// The pass for the active tables has reached version at, and has seen numChanges of their
-	// changes.
+	// The field at is the version that the pass for the active tables has reached. numChanges is
+	// how many of their changes it has seen.
 	at         Version
 	numChanges int
 }

@@ -75,7 +75,7 @@ func (c contents) Size(t Table) (Size, error) {
 	return size, cmp.Or(err, unreadable)
 }
 
-// scanExpiries visits the keys that expire at or after since, earliest first.
+// scanExpiries visits the keys that expire at or after the given time, earliest first.
 func (c contents) scanExpiries(since Time, visit func(Time, Key) bool) error {
 	index := c.prefix + expiryRows
 	return c.rows.Scan(index+ordered(since), index+prefixEnd, store.Ascending, func(row string, _ []byte) bool {
@@ -104,8 +104,8 @@ func (s *state) expireKeys(proposals []Proposal) {
 	}
 }
 
-// expiredKeys returns up to limit keys that expired at or after since, and the expiry time of the
-// next key.
+// expiredKeys returns up to limit keys that have expired, starting at the given expiry time. It
+// also returns the expiry time of the next key.
 func (s *state) expiredKeys(since Time, limit int) (keys []Key, next Time) {
 	next = never
 	s.disk.Fail(s.contents(s.disk).scanExpiries(since, func(t Time, k Key) bool {

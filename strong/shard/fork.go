@@ -70,22 +70,25 @@ func (m *Message) leaderPosition(upTo uint64) (p position, term uint64) {
 	return p, m.raft.GetTerm()
 }
 
-// mayHaveHad is like has, but also accepts a compacted position, unless its term is later than that
-// of the log's base.
+// mayHaveHad reports whether the log has the position, or may have had it before compaction. A
+// compacted position is ruled out only if its term is later than that of the log's base.
 func (l *log) mayHaveHad(p position) bool {
 	return l.has(p) || p.index < l.base.index && p.term <= l.base.term
 }
 
-// interceptAppend reports whether a MsgApp must be withheld from Raft. If a MsgApp ends before the
-// commit index, Raft acknowledges all committed entries without comparing them. That is only
-// certain to be right if they came from the same leader, so any other leader gets an
-// acknowledgement for just what it sent.
+// interceptAppend reports whether a MsgApp must be withheld from Raft. A replica that has forked
+// withholds all of them.
+//
+// If a MsgApp ends before the commit index, Raft acknowledges all committed entries without
+// comparing them. That is only certain to be right if they came from the same leader. For any other
+// leader, this function acknowledges just what was sent.
 func (r *Replica) interceptAppend(m *pb.Message) bool {
 	end, committed := m.GetIndex()+uint64(len(m.Entries)), r.committed()
 	if r.hasForked || end >= committed || r.log.has(position{committed, m.GetTerm()}) {
 		return r.hasForked
 	}
-	if m.GetTerm() == r.log.term { // otherwise a heartbeat will bring the term, and the leader will retry
+	// A leader of a later term gets no answer. A heartbeat will bring its term, and it will retry.
+	if m.GetTerm() == r.log.term {
 		answer := &pb.Message{Type: pb.MsgAppResp.Enum(), Term: m.Term, Index: &end}
 		r.sendAfter(r.log.synced, Message{to: m.GetFrom(), raft: answer})
 	}

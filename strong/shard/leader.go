@@ -18,9 +18,9 @@ const timeInterval = 10 * time.Second
 // expiryInterval is the minimum time between entries that are proposed only to expire keys.
 const expiryInterval = 10 * time.Millisecond
 
-// New proposals wait for the previous entry to commit, but for at most batchDelay after that entry
-// was proposed, and only while less than batchBytes is queued. So a group with a long round trip
-// has several entries in flight.
+// New proposals wait for the previous entry to commit. They stop waiting batchDelay after that
+// entry was proposed, or when batchBytes are queued. So a group with a long round trip has several
+// entries in flight.
 const (
 	batchDelay = 5 * time.Millisecond
 	batchBytes = 1 << 20
@@ -153,7 +153,8 @@ func (ls *leaderState) tick() {
 // evictSilent releases the locks of sessions whose node is down or has restarted.
 func (ls *leaderState) evictSilent() {
 	s := ls.r.state
-	if ls.r.host.Now.Mono-ls.since < silenceTimeout/2 { // it may be the new leader that was out of touch
+	// A new leader waits, because it may itself have been out of touch.
+	if ls.r.host.Now.Mono-ls.since < silenceTimeout/2 {
 		return
 	}
 	for _, session := range s.sessions.all {

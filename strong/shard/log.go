@@ -75,12 +75,14 @@ type log struct {
 	hardState
 	disk  *store.Buffer
 	slots []slot // one for each entry after base
-	// The entries after index uncached are in memory, and their total size is cached.
+	// uncached is the index after which all entries are in memory. cached is the total size of
+	// those entries.
 	uncached uint64
 	cached   int
 	// end is the offset of the next entry.
 	end int64
-	// synced is written once all entries and votes so far are durable.
+	// synced is the ticket of the latest sync. Once the store has written it, all entries and votes
+	// so far are durable.
 	synced store.Ticket
 }
 
@@ -193,7 +195,8 @@ func (l *log) beginAfter(p position) store.Ticket {
 	return l.disk.Sync()
 }
 
-// evict drops entries up to index upTo from memory until at most bytes remain cached.
+// evict drops entries from memory, oldest first, until the cache is no larger than the given size.
+// It keeps the entries after index upTo.
 func (l *log) evict(upTo uint64, bytes int) {
 	for l.uncached < upTo && l.cached > bytes {
 		l.uncached++
@@ -203,8 +206,9 @@ func (l *log) evict(upTo uint64, bytes int) {
 	}
 }
 
-// expired returns the index of the last entry, at most upTo, that is older than keep. To truncate
-// in batches, it returns the base until the oldest entry is a quarter older than that.
+// expired returns the index of the last entry that has outlived the retention time keep, but at
+// most upTo. So that the log is truncated in batches, it returns the base until the oldest entry is
+// a quarter older than the retention time.
 func (l *log) expired(upTo uint64, now, keep time.Duration) uint64 {
 	if upTo <= l.base.index || now-l.slots[0].since < keep+keep/4 {
 		return l.base.index

@@ -44,8 +44,8 @@ type Seat struct {
 	Votes bool
 }
 
-// Seating is the desired membership of a group. It replaces that of the configuration with the same
-// Epoch.
+// Seating is the desired membership of a group. It is accepted only if its Epoch equals that of the
+// current Configuration.
 type Seating struct {
 	Epoch uint64
 	Seats []Seat
@@ -255,9 +255,11 @@ func (cfg *Configuration) jointChange(isCaughtUp func(id uint64) bool) *pb.ConfC
 }
 
 // learnChanges marks a configuration change as committed if there is no leader and another member
-// reports having applied it. Without this the group could be stuck: that member may have been
-// demoted by the change and have the longest log, so it would neither campaign nor vote for the
-// others, who believe that they still need its vote.
+// reports having applied it.
+//
+// Without this the group could be stuck. Suppose that the change demoted that member, and that it
+// has the longest log. It would then neither campaign nor vote for the others, while they believe
+// that they still need its vote.
 func (r *Replica) learnChanges() {
 	if r.election.leader != 0 || !r.host.Disc.IsWritten(r.log.synced) {
 		return
@@ -289,8 +291,8 @@ func decodeChange(data []byte) (*pb.ConfChangeV2, error) {
 // reports whether it did. Nobody needs them: only learners are removed, and a majority that has
 // stored the removal knows that the preceding demotion is committed.
 //
-// The hard state remains as a tombstone. Otherwise a delayed snapshot could revive the old Raft ID
-// without the votes that it had cast.
+// The hard state remains as a tombstone. Without it, a delayed snapshot could revive the old Raft
+// ID, which would have forgotten the votes that it had cast.
 func (r *Replica) maybeDiscard() bool {
 	if r.state.config.memberAt(r.host.Address.Disc).ID != 0 {
 		return false

@@ -163,8 +163,8 @@ func (r *Replica) persist(m *pb.Message) {
 func (r *Replica) transmit(m *pb.Message) {
 	switch kind := m.GetType(); {
 	case kind == pb.MsgVote:
-		// Otherwise a candidate whose term is not on disk could be elected, crash, and be elected
-		// again in the same term.
+		// The request waits until the term is on disk. If it did not, the candidate could be
+		// elected, crash, and be elected again in the same term.
 		r.sendAfter(r.log.synced, Message{to: m.GetTo(), raft: m})
 		return
 	case kind == pb.MsgSnap:

@@ -28,8 +28,9 @@ type Replica struct {
 	election election
 	leading  *leaderState // nil unless this replica is the leader
 	receiver snapshotReceiver
-	// created bounds when the last applied entry with a time was created. arrived is when such an
-	// entry was last appended to the log.
+	// created is the latest time at which the last applied entry can have been created. arrived is
+	// when an entry was last appended to the log. Both consider only entries that carry a time; see
+	// time.go.
 	created creationBound
 	arrived time.Duration
 	hashes  hashes
@@ -41,11 +42,11 @@ type Replica struct {
 	// confirmed is the latest answer to AskIndex.
 	confirmed struct{ round, index uint64 }
 	view      *View // of the current state; created on demand
-	// finalized is written once the result of Conclude is on disk. It is 0 unless the replica is
-	// waiting for that.
+	// finalized is the ticket of the batch that has the result of Conclude. It is 0 unless the
+	// replica is waiting for that batch to be written.
 	finalized store.Ticket
-	// mustSkipTerms is set from a restart until a leader is known, and hasForked from a log
-	// mismatch until the next snapshot; see fork.go.
+	// mustSkipTerms is set from a restart until a leader is known. hasForked is set from a log
+	// mismatch until the next snapshot. See fork.go.
 	mustSkipTerms, hasForked bool
 }
 

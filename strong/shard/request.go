@@ -72,9 +72,9 @@ type Request struct {
 	// HasLocks says that the transaction relies on explicit locks, and must be rejected if it has
 	// lost them.
 	HasLocks bool
-	// Hold is the longest that locks are held. It applies to a Lock, and to a Commit that turns out
-	// to be Stale, which then locks everything that it read and wrote. With 0 such a Commit takes
-	// no locks.
+	// Hold is the longest that locks are held. It applies to a Lock request. It also applies to a
+	// Commit that turns out to be Stale, which then locks everything that it read and wrote. If
+	// Hold is 0, such a Commit takes no locks.
 	Hold time.Duration
 
 	// At is the version at which Ranges were read.

@@ -126,7 +126,7 @@ func (ss *sessions) due() Time {
 	return due
 }
 
-// first returns the first element that satisfies fits, or the zero value.
+// first returns the first element that satisfies the predicate, or the zero value.
 func first[T any](all []T, fits func(T) bool) (found T) {
 	if i := slices.IndexFunc(all, fits); i >= 0 {
 		return all[i]

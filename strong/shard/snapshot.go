@@ -77,8 +77,8 @@ func (r *Replica) chunkBytes() int { return cmp.Or(r.host.Tuning.ChunkBytes, 512
 // from timing out.
 const stillInstalling = math.MaxUint64
 
-// chunkAck says that a chunk is on disk. Number 0 says that the replica has reached the snapshot's
-// index.
+// chunkAck says that the chunk with this number is on disk. The number 0 acknowledges the whole
+// snapshot: the replica has reached its index.
 type chunkAck struct {
 	transfer transferID
 	number   uint64
@@ -100,8 +100,8 @@ func extentsOf(prefix string, keys Span, after Version) []extent {
 const (
 	// window is the number of unacknowledged chunks in flight.
 	window = 8
-	// Without any response, chunks are resent minResends times, plus once for every resendBytes
-	// that giving up would waste, but at most maxResends times.
+	// Without any response, chunks are resent minResends times. Giving up wastes what has been sent
+	// so far, so every resendBytes of that earn one more resend, up to maxResends in total.
 	minResends, maxResends = 3, 20
 	resendBytes            = 64 << 20
 )
@@ -139,8 +139,8 @@ func (s *snapshotSender) request(id uint64) {
 }
 
 // truncationLimit lowers index to the point up to which the log may be truncated. The receiver of a
-// snapshot needs the entries that follow it. These may exceed the log's size limit by the size of
-// the snapshot, because with a fixed limit a large shard under steady writes could never gain a
+// snapshot needs the entries that follow the snapshot. These may exceed the log's size limit by the
+// size of the snapshot. With a fixed limit, a large shard under steady writes could never gain a
 // member.
 func (s *snapshotSender) truncationLimit(index uint64) uint64 {
 	for _, t := range s.recent {

@@ -35,8 +35,8 @@ type snapshotReceiver struct {
 	// last is the latest chunk of the latest transfer, without its rows.
 	last  Message
 	heard time.Duration
-	// has is the set of staged chunks, or nil if no transfer is in progress. total is the number of
-	// chunks, once the last one has arrived.
+	// The map has holds the numbers of the staged chunks, and is nil if no transfer is in progress.
+	// total is the number of chunks, once the last one has arrived.
 	has   map[uint64]bool
 	total int
 	// written is the ticket for the staged chunks or, if isInstalling, for the latest batch of the

@@ -54,7 +54,8 @@ type head struct {
 	time    Time
 	// hash is a running hash of all changes and answers; see audit.go.
 	hash uint64
-	// The change log holds all changes after version compacted, and their size is changeBytes.
+	// compacted is the version after which the change log holds all changes. changeBytes is their
+	// size.
 	compacted   Version
 	changeBytes int
 	lastAge     Age

@@ -59,8 +59,9 @@ func (p timeAnchor) next(clocks []Time, now time.Duration) Time {
 	return max(p.time, min(clocks[(len(clocks)-1)/2], p.timeAt(now)))
 }
 
-// creationBound says that all committed entries with a time, up to index, had been created by the
-// local monotonic time at. That is negative if they were created before the node started.
+// creationBound says that all committed entries up to an index had been created by a certain local
+// monotonic time. Only entries that carry a time count (see hasTime). The field at is negative if
+// they were created before the node started.
 type creationBound struct {
 	index uint64
 	at    time.Duration

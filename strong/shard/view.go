@@ -106,7 +106,7 @@ type contents struct {
 	stateID            uint64
 	// release is the group's release at this version.
 	release uint64
-	// Keys that expire at or before time are absent. No key expires before nextExpiry.
+	// A key is absent if it expires at or before the field time. No key expires before nextExpiry.
 	time, nextExpiry Time
 	// open holds the changes of the entry being applied. It is empty in a View.
 	open []byte
@@ -212,7 +212,8 @@ func (c contents) Confirms(r *Request) (bool, error) {
 	if len(r.Ranges) == 0 {
 		return true, nil
 	}
-	// The change log does not show an expiry until the key is removed.
+	// The change log does not show an expiry until the key is removed, so it cannot confirm a range
+	// while expired keys may remain.
 	if r.At < c.compacted || r.At > c.version || !r.ReadsCoverExpiry && c.mayHaveExpired() {
 		return false, nil
 	}

@@ -161,8 +161,8 @@ func (inj *injector) cut(n *node, duration time.Duration) {
 	}
 }
 
-// cutPower crashes all nodes. The disks of all but one stop shortly beforehand, and that one
-// restarts last, so the others must manage with what they had really synced.
+// cutPower crashes all nodes. The disks of all but the given node stop shortly beforehand. That
+// node restarts last, so the others must manage with what they had really synced.
 func (inj *injector) cutPower(last *node) {
 	w := inj.w
 	for _, n := range w.nodes {

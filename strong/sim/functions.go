@@ -181,7 +181,8 @@ func (cs *callers) end(c *listCall, a *answer, err error) {
 	}
 }
 
-// context returns the context for one attempt of a call, which reports its version to a.
+// context returns the context for one attempt of a call. The attempt's version is stored in the
+// given answer.
 func (c *listCall) context(ctx context.Context, a *answer) context.Context {
 	o := kv.CallOptions{Report: func(v kv.VersionInfo) { a.version = v.Version }}
 	if c.isIdempotent {
@@ -194,7 +195,8 @@ func (c *listCall) request() kv.FunctionCall {
 	return kv.FunctionCall{Plugin: "lists", Keys: c.keys, Arg: []byte(strconv.Itoa(c.id)), IfExists: c.ifExists}
 }
 
-// parse fills in the answer from the result of a call. It returns the error if that is no answer.
+// parse fills in the answer from the result of a call. A refusal, a trap and an absent key count as
+// answers. Any other error is returned.
 func (a *answer) parse(result kv.FunctionResult, err error) error {
 	text := string(result.Reply)
 	a.module = result.SHA256

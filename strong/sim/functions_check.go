@@ -35,7 +35,8 @@ const (
 // answer is what a client was told.
 type answer struct {
 	kind answerKind
-	// caller is the ID of the call that the function ran for, and saw the values that it found.
+	// caller is the ID of the call that the function ran for. The field saw holds the values that
+	// the function found.
 	caller  int
 	saw     []string
 	module  string

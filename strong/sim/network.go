@@ -27,7 +27,8 @@ type network struct {
 type faultRates struct{ loss, doubling, delay, reordering float64 }
 
 type link struct {
-	// The link drops all frames until the time cut, and delays all frames until held.
+	// cut is the time until which the link drops all frames, and held is the time until which it
+	// delays them.
 	cut, held time.Duration
 	// busy is the arrival time of the latest frame on each lane.
 	busy   [2]time.Duration

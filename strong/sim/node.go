@@ -36,7 +36,8 @@ type process struct {
 	isUp  bool
 	began time.Duration
 	rate  float64
-	// inbox holds the inputs for the next step, which does not run before the time paused.
+	// inbox holds the inputs for the next step. paused is the time before which that step does not
+	// run.
 	inbox      []strong.Input
 	paused     time.Duration
 	writing    *store.Batch
@@ -234,7 +235,7 @@ func (p *process) handleEvent(e shard.Event) {
 	}
 	w.counts[string(e.Kind)]++
 	isTooOld := p.n.config.Release != 0 && errors.Is(e.Err, shard.ErrUnknownEntry)
-	// That error is about to stop the whole node.
+	// Any other error is about to stop the whole node.
 	if e.Err != nil && !isTooOld && !errors.Is(e.Err, shard.ErrLostEntries) {
 		p.n.failed(e.Err)
 	}
@@ -252,7 +253,7 @@ type disk struct {
 	*store.Memory
 	// past holds the states that a crash may revert to, starting with the last synced one.
 	past []*store.Memory
-	// A write takes up to latency, and none completes before the time hung.
+	// latency is the longest that a write takes. hung is the time before which no write completes.
 	latency, hung time.Duration
 	// fullUntil is the time before which writes fail.
 	fullUntil time.Duration

@@ -186,8 +186,8 @@ func (h timeoutCaller) Call(ctx context.Context, call strong.Call) strong.Reply 
 }
 
 // replaceInTurn wipes the disks of the voters one after the other, and waits for the health check
-// in between. Whenever that is green, every voter must be present. It reports whether it wiped any
-// disk.
+// to pass in between. It verifies that every voter is present whenever the check passes. It reports
+// whether it wiped any disk.
 func (o *operator) replaceInTurn(ctx context.Context, t *injector) (hasBegun bool) {
 	w := o.w
 	isGreen := func() bool {

@@ -30,7 +30,8 @@ func (wt *watcher) checkPrevious(e shard.Entry) {
 	switch isRecorded := slices.Contains(w.previous, e.Key.Table()); {
 	case isRecorded != (got != nil):
 		w.fail("version %d of %v has the previous value %+v, and its table records them: %t", e.Version, e.Key, got, isRecorded)
-	case !isRecorded, !isThere && wt.hasBurst && e.Fate == shard.Expired: // a scan had already skipped it
+	// An expired key may be missing from the mirror because a scan had already skipped it.
+	case !isRecorded, !isThere && wt.hasBurst && e.Fate == shard.Expired:
 	case got.IsOmitted && isThere && wt.mayOmit && got.Value == nil:
 		w.counts["previous values omitted"]++
 	case got.IsOmitted || got.IsAbsent == isThere || string(got.Value) != old.value:

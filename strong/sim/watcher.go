@@ -21,7 +21,8 @@ type watcher struct {
 	at     shard.Version
 	mirror map[shard.Key]mirrored
 	feed   check.Feed[shard.Key]
-	// leases maps the value of each such key to the earliest time at which it may expire.
+	// leases maps the value of each key with a time to live (a lease) to the earliest time at which
+	// it may expire.
 	leases map[string]time.Duration
 	// hasBurst says that many keys were set to expire at once. Leases may then be absent before
 	// they are removed.
@@ -76,7 +77,7 @@ func (wt *watcher) take(e shard.Entry) {
 		w.fail("%w", err)
 	case e.Fate == shard.Stored:
 		wt.mirror[e.Key] = mirrored{e.Version, string(e.Value)}
-	// A scan had already skipped it.
+	// An expired key may be missing from the mirror because a scan had already skipped it.
 	case !isThere && wt.hasBurst && e.Fate == shard.Expired && e.Key.Table() == leaseTable:
 	case !isThere:
 		w.fail("a watcher sees %v go, and has not seen it come", e.Key)

@@ -125,8 +125,8 @@ func (s *Store) Restore(ctx context.Context, from io.Reader, o kv.RestoreOptions
 type restorer struct {
 	store   *Store
 	options kv.RestoreOptions
-	// If isWanted is set, the last element of counts belongs to the table whose rows are being
-	// read.
+	// counts has one element for each selected table so far. isWanted says that the table whose
+	// rows are being read is selected, and is therefore the last of these.
 	counts   []kv.RestoredTable
 	isWanted bool
 	batch    []kv.KV

@@ -142,8 +142,8 @@ func (s *Store) decide(ctx context.Context, name string, change decision) (r rec
 	if err != nil || r.number == 0 {
 		return r, false, err
 	}
-	// Publish even if the decision was someone else's: a reply must not reveal it before readers
-	// can see it.
+	// Publish even if another call made the decision. This call's reply must not reveal a decision
+	// that readers cannot see yet.
 	if err = s.publish(ctx, r); err != nil && isNew {
 		err = fmt.Errorf("%w: the change is committed, and takes effect when a majority is reachable again", kv.ErrOutcomeUnknown)
 	}
@@ -154,7 +154,8 @@ func (s *Store) decide(ctx context.Context, name string, change decision) (r rec
 // recovery the meta group's log may end earlier than the data group's, and it would otherwise
 // assign a table number twice.
 func (s *Store) reconcileDecisions(ctx context.Context) error {
-	meta, _, err := s.meta.View(ctx, strong.Read{}) // read first: if this is after a recovery, so is the data view
+	// Read the meta group first. If its view is from after a recovery, so is the data view.
+	meta, _, err := s.meta.View(ctx, strong.Read{})
 	if err != nil {
 		return err
 	}

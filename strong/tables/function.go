@@ -35,9 +35,9 @@ func (s *Store) CallCommand(ctx context.Context, source functions.Source, table 
 	if err := checkCondition(o, nil); err != nil {
 		return kv.FunctionResult{}, err
 	}
-	// Find may compile the module, which must not hold up a queue. Its error counts only once it is
-	// known that there is no receipt, because a retry gets the first answer even if the plugin has
-	// been removed.
+	// Find may compile the module, which must not hold up a queue. Its error is returned only once
+	// it is known that the call has no receipt (see transact.go): a retry must get the first answer
+	// even if the plugin has been removed since.
 	fn, unavailable := source.Find(ctx, c.Plugin, functions.Command)
 	var req request
 	if kv.CallOptionsOf(ctx).IdempotencyKey != "" {
@@ -88,8 +88,8 @@ func (s *Store) CallQuery(ctx context.Context, source functions.Source, table st
 }
 
 // requestOfCall returns the request that identifies a command for idempotency. It has the plugin as
-// the client named it, not the module that the name refers to now. The argument is hashed here, so
-// that the attempts of a queue need not.
+// the client named it, not the module that the name refers to now. The argument is hashed once
+// here, rather than in each attempt that the queue makes.
 func requestOfCall(table string, c kv.FunctionCall, level kv.AckLevel) request {
 	arg := sha256.Sum256(c.Arg)
 	req := request{"call", table, []byte(c.Plugin), arg[:], c.IfExists, level}
@@ -170,9 +170,10 @@ func (s *Store) input(arg []byte, rows []row) functions.Input {
 	return in
 }
 
-// setAnswer records a command's answer as the outcome's only row, whose key is the module's hash
-// and whose value is the reply or the reason. Its receipt thus has the same format as any other, so
-// a node that knows no functions can read it, and finds that it belongs to another request.
+// setAnswer records a command's answer as the outcome's only row. The row's key is the module's
+// hash, and its value is the reply or the reason. The receipt thus has the same format as any
+// other. A node whose release has no functions can still read it, and concludes that it belongs to
+// another request.
 func (o *outcome) setAnswer(e effect, module string, text []byte) {
 	o.effect, o.rows = e, []row{{Entry: shard.Entry{Key: shard.Key(module), Value: text}}}
 }

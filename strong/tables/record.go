@@ -184,8 +184,8 @@ func Check(name string, o kv.TableOptions) error {
 	return tablerules.CheckOptions(o)
 }
 
-// normalize returns validated options in the form in which a record stores them. Unset options are
-// taken from others.
+// normalize returns validated options in the form in which a record stores them. Options that are
+// unset in the first argument are taken from the second.
 func normalize(o, others kv.TableOptions) kv.TableOptions {
 	out := kv.TableOptions{Ack: kv.AckQuorum, Type: cmp.Or(o.Type, others.Type, kv.OrderedSet), Storage: cmp.Or(o.Storage.Canonical(), others.Storage, kv.OnDisk)}
 	out.WatchPrevious = o.WatchPrevious || others.WatchPrevious

@@ -73,8 +73,8 @@ type Store struct {
 
 // ReplicaWaiter is optionally implemented by the node passed to [New]. It is needed for kv.AckAll.
 type ReplicaWaiter interface {
-	// AwaitCopies waits until all connected replicas have applied a version, and otherwise returns
-	// kv.ErrNotAcknowledged. It returns how many have, including the local one.
+	// AwaitCopies waits until all connected replicas have applied a version. It returns how many
+	// have, including the local one. If some do not, the error is kv.ErrNotAcknowledged.
 	AwaitCopies(ctx context.Context, v shard.Version) (int, error)
 }
 
@@ -124,12 +124,12 @@ func errVersionTimeout(version uint64, cause error) error {
 	return reword.As(fmt.Sprintf("version %d has not reached this node: no write has had such a high version yet, or the node cannot reach a majority", version), cause)
 }
 
-// read calls do with a view and the record of a table.
+// read runs the callback with a view and the record of a table.
 func (s *Store) read(ctx context.Context, table string, do func(*shard.View, record) error) error {
 	return s.readFound(ctx, table, s.usable, do)
 }
 
-// readFound is like read, but looks up the record with find.
+// readFound is like read, but uses the given function to look up the record.
 func (s *Store) readFound(ctx context.Context, table string, find func(getter, string) (record, error), do func(*shard.View, record) error) error {
 	view, err := s.view(ctx)
 	if err != nil {

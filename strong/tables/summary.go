@@ -33,7 +33,7 @@ type decisions struct {
 	// nil before the first update.
 	unpublished map[string]record
 	// scans counts how often all records were read, which happens after every recovery. reconciled
-	// is the value that it had when reconcileDecisions last succeeded.
+	// is the value of scans when reconcileDecisions last succeeded.
 	scans, reconciled int
 }
 
@@ -85,7 +85,7 @@ func (d *decisions) pending(meta, data *shard.View) ([]record, error) {
 }
 
 // needsReconcile reports whether a recovery may have lost decisions since they were last
-// reconciled. The caller calls done once it has reconciled them.
+// reconciled. The caller calls the returned function once it has reconciled them.
 func (d *decisions) needsReconcile(meta *shard.View) (isNeeded bool, done func(), err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -141,9 +141,9 @@ func (d *directory) takeLocked(r record) {
 	}
 }
 
-// changedRecords passes to take the records written to table t after a version, in order. isDone is
-// false if the change log does not reach back that far, or has more than limit changes of other
-// tables.
+// changedRecords passes the records written to table t after a version to the callback, in order.
+// isDone is false if the change log does not reach back that far, or if the number of other tables'
+// changes in it exceeds the limit.
 func changedRecords(view *shard.View, t shard.Table, after shard.Version, limit int, take func(record)) (isDone bool, unreadable error) {
 	err := view.Changes(after, func(e shard.Entry) bool {
 		if e.Key.Table() != t {

@@ -91,8 +91,8 @@ func (s *Store) sweep(ctx context.Context, data *shard.View) error {
 	return err
 }
 
-// sweepBatch deletes the first keys in left, and returns where the rest begins. The last batch also
-// deletes the table's row in droppedTables.
+// sweepBatch deletes the first keys of a span, and returns where the rest begins. The last batch
+// also deletes the table's row in droppedTables.
 func (s *Store) sweepBatch(ctx context.Context, data *shard.View, left shard.Span) (rest shard.Key, err error) {
 	size := batchSize{maxBytes: batchBytes}
 	writes := []shard.Write{{Key: droppedKey(left.From.Table()), Delete: true}}

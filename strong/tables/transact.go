@@ -55,8 +55,8 @@ func (o *outcome) expect(level kv.AckLevel, t record) error {
 	return tablerules.CheckAck(level)
 }
 
-// effect says what a write did to its keys. For a kv.Txn, stored means that Then was run, and
-// untouched that Else was.
+// effect says what a write did to its keys. For a kv.Txn, the effect is stored if the Then branch
+// ran, and untouched if the Else branch did.
 type effect uint8
 
 // The effects. Their numbers are stored on disk.
@@ -125,7 +125,7 @@ func (s *Store) queued(table string, keys []string, argBytes int) runner {
 	}
 }
 
-// transact runs do in a transaction that has its own commit.
+// transact runs the callback in a transaction that has its own commit.
 func (s *Store) transact(ctx context.Context, o strong.TxOptions, req request, do txFunc) (outcome, error) {
 	return s.transactBy(ctx, s.unqueued(o), req, do)
 }
@@ -147,7 +147,7 @@ func (s *Store) transactBy(ctx context.Context, run runner, req request, do txFu
 		return outcome{}, err
 	}
 	r.version = cmp.Or(r.version, version)
-	for i := range r.rows { // a receipt stores the versions as its call read them
+	for i := range r.rows { // A receipt stores the versions as its call read them, so make them absolute here.
 		r.rows[i].Version = strong.AbsoluteVersion(r.rows[i].Version, r.version)
 	}
 	report(ctx, r.version, 0)
@@ -179,9 +179,9 @@ type receipt struct {
 	refusal error
 }
 
-// refusals lists the errors that depend on the stored data. They get a receipt too, because
-// otherwise an earlier try that is still in flight could commit after a later one was refused.
-// Their indexes are stored on disk.
+// refusals lists the errors that depend on the stored data. They get a receipt too. Without one, an
+// earlier try that is still in flight could commit after a later one was refused. Their indexes are
+// stored on disk.
 func refusals() []error { return []error{nil, kv.ErrConflict, kv.ErrNotFound, kv.ErrNotNumber} }
 
 func refusalCode(refusal error) int {
@@ -202,8 +202,8 @@ func (r *receipt) code(c *codec.Coder) {
 	}
 }
 
-// once fills in the receipt, either from the one stored under the idempotency key or by running do.
-// Without a key it just runs do.
+// once fills in the receipt from the one stored under the idempotency key. If there is none, it
+// runs the callback and stores the receipt. Without a key it only runs the callback.
 func (r *receipt) once(tx *Tx, key string, req request, do txFunc) error {
 	if key == "" {
 		return do(tx, &r.outcome)

@@ -34,9 +34,10 @@ const (
 	watchToken backend.TokenKind = 'c'
 	// progressInterval is how often a watcher is sent a newer token while only other keys change.
 	progressInterval = 5 * time.Second
-	// When the local replica is staler than suspectStaleness, a watcher checks for a majority
-	// itself, and fails at maxStaleness. A replica that can reach the leader is confirmed every
-	// second, and an election takes two or three seconds.
+	// When the local replica is staler than suspectStaleness, a watcher itself checks that a
+	// majority is reachable. It fails if none has answered by maxStaleness. For comparison, a
+	// replica that can reach the leader is confirmed every second, and an election takes two or
+	// three seconds.
 	suspectStaleness, maxStaleness = 2 * time.Second, strong.DefaultTimeout
 )
 
@@ -46,7 +47,8 @@ var errReaderStopped = errors.New("the watcher has left")
 // position is how far a watcher has read. The zero value is before the initial scan.
 type position struct {
 	table shard.Table
-	// The watcher has seen all changes up to version, and those of the next version up to key.
+	// The watcher has seen all changes up to this version. Of the next version's changes, it has
+	// seen those up to this key.
 	version shard.Version
 	key     string
 }
@@ -135,7 +137,8 @@ type watcher struct {
 // seek sets the watcher's starting position from a resume token.
 func (w *watcher) seek(since string, view *shard.View) error {
 	now := view.Version()
-	if view.HidesExpired() { // tokens with an origin came with the same release
+	// HidesExpired serves as a test for the second release, which also added the origin to tokens.
+	if view.HidesExpired() {
 		w.origins = []uint64{view.Origin()}
 	}
 	switch since {
@@ -191,8 +194,8 @@ func (w *watcher) nextCall() strong.Call {
 	return call
 }
 
-// catchUp emits the changes in a view that the watcher has not seen. Nothing relevant has changed
-// up to the version unchanged.
+// catchUp emits the changes in a view that the watcher has not seen. The parameter unchanged is a
+// version up to which nothing relevant has changed.
 func (w *watcher) catchUp(view *shard.View, unchanged shard.Version) {
 	var err error
 	if w.at.table != 0 {
@@ -223,8 +226,8 @@ func (w *watcher) confirm(ctx context.Context, timeout time.Duration) error {
 	return nil
 }
 
-// restart emits all entries. Their tokens lead to another restart, because a scan cannot be resumed
-// on a different view.
+// restart emits all entries. Resuming from one of their tokens causes another restart, because a
+// scan cannot be continued on a different view.
 func (w *watcher) restart(view *shard.View) error {
 	if t, err := w.store.liveRecord(view, w.table.name); err != nil || t.number != w.table.number {
 		return cmp.Or(err, kv.ErrNoTable)

@@ -142,9 +142,9 @@ func (s *Store) UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, o
 }
 
 // write is the common path of single-table writes. It reads the keys into the outcome's rows,
-// checks the condition in the options, and then runs do.
+// checks the condition in the options, and then runs the callback.
 func (s *Store) write(ctx context.Context, run runner, table string, keys []string, o kv.WriteOptions, req request, do txFunc) (kv.Written, error) {
-	if kv.CallOptionsOf(ctx).IdempotencyKey != "" { // otherwise the request is not used
+	if kv.CallOptionsOf(ctx).IdempotencyKey != "" { // the request is used only with an idempotency key
 		req = append(req, table, o)
 		for _, key := range keys {
 			req = append(req, []byte(key))
@@ -227,8 +227,8 @@ func (s *Store) putOne(ctx context.Context, table string, item kv.KV, o kv.Write
 }
 
 // putBlindly is the fast path for a plain put: a write whose only condition is that the table's
-// record is unchanged. It returns isDone == false for anything else, including errors that were
-// derived from the local replica, and the caller then uses a transaction.
+// record is unchanged. If isDone is false, the caller must use a transaction instead. That happens
+// for any other put, and for errors that were derived from the local replica.
 func (s *Store) putBlindly(ctx context.Context, table string, item kv.KV, o kv.WriteOptions) (written kv.Written, isDone bool, err error) {
 	isPlain := !hasCondition(o) && item.Expires.IsZero() && !item.Persistent && len(item.Siblings) == 0
 	if !isPlain || kv.CallOptionsOf(ctx).IdempotencyKey != "" {
