@@ -23,7 +23,7 @@ func (c *Client) CallCommand(ctx context.Context, table string, call kv.Function
 	if err := functions.CheckCommand(call, o); err != nil {
 		return kv.FunctionResult{}, err
 	}
-	r := request{method: http.MethodPost, path: tablePath(table, "/call")}
+	r := request{method: http.MethodPost, path: tablePath(table, commandPath)}
 	if o.Ack != "" {
 		r.query = url.Values{"ack": {string(o.Ack)}}
 	}
@@ -35,7 +35,7 @@ func (c *Client) CallQuery(ctx context.Context, table string, call kv.FunctionCa
 	if err := functions.CheckQuery(call); err != nil {
 		return kv.FunctionResult{}, err
 	}
-	return c.callFunction(ctx, request{method: http.MethodPost, path: tablePath(table, "/query"), isRead: true}, call)
+	return c.callFunction(ctx, request{method: http.MethodPost, path: tablePath(table, queryPath), isRead: true}, call)
 }
 
 func (c *Client) callFunction(ctx context.Context, r request, call kv.FunctionCall) (kv.FunctionResult, error) {

@@ -54,6 +54,8 @@ const (
 	keysPath     = "/keys/"
 	// keysQueryPath is used instead of keysPath when the key is in the query.
 	keysQueryPath = "/keys"
+	commandPath   = "/call"
+	queryPath     = "/query"
 )
 
 // The parts of the form that uploads a module.
@@ -126,11 +128,20 @@ func pathSegment(name string) string {
 	return url.PathEscape(strings.ReplaceAll(name, "/", "%2F"))
 }
 
-// keyQueryPathOf returns the table of a request whose key is in the query.
-func keyQueryPathOf(u *url.URL) (table string, ok bool) {
+// fastPatternOf returns the table and the route pattern of a path that the fast path serves and that
+// contains no key.
+func fastPatternOf(u *url.URL) (table, pattern string, ok bool) {
 	rest, isOfTable := strings.CutPrefix(u.Path, tablesPath)
-	table, isOfKey := strings.CutSuffix(rest, keysQueryPath)
-	return table, isOfTable && isOfKey && u.RawPath == "" && !isSpecialSegment(table) && !strings.Contains(table, "/")
+	table, _, _ = strings.Cut(rest, "/")
+	switch rest[len(table):] {
+	case keysQueryPath:
+		pattern = keyQueryPattern
+	case commandPath:
+		pattern = commandPattern
+	case queryPath:
+		pattern = queryPattern
+	}
+	return table, pattern, isOfTable && pattern != "" && u.RawPath == "" && !isSpecialSegment(table)
 }
 
 // keyPathOf splits a path into table and key. Everything after "/keys/" is the key, decoded once

@@ -247,10 +247,10 @@ func (s *Server) respond(w *responseWriter, r *http.Request) {
 		s.paths[keyPattern].ServeHTTP(w, r)
 		return
 	}
-	if table, ok := keyQueryPathOf(r.URL); ok { // the fast path reuses its request, which the mux would modify
+	if table, pattern, ok := fastPatternOf(r.URL); ok { // the fast path reuses its request, which the mux would modify
 		r.SetPathValue("table", table)
 		r.SetPathValue("key", "")
-		s.paths[keyQueryPattern].ServeHTTP(w, r)
+		s.paths[pattern].ServeHTTP(w, r)
 		return
 	}
 	s.mux.ServeHTTP(w, r)

@@ -15,8 +15,8 @@ import (
 const hijackAfter = 8
 
 // serveAccepted serves a request on a connection accepted by Serve. A connection that keeps sending
-// small requests for single keys is then hijacked, because net/http costs more than the rest of
-// such a request. The fast path calls the same serve method, so all checks still apply.
+// small requests for single keys or functions is then hijacked, because net/http costs more than
+// the rest of such a request. The fast path calls the same serve method, so all checks still apply.
 func (s *Server) serveAccepted(w http.ResponseWriter, r *http.Request) {
 	c := connectionOf(r)
 	t := s.serve(w, r, c)
@@ -30,11 +30,12 @@ func (s *Server) serveAccepted(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// isLocalKeyRequest reports whether a request is for a single key and does not need forwarding.
+// isLocalKeyRequest reports whether a request is for a single key or calls a function, and does not
+// need forwarding.
 func (s *Server) isLocalKeyRequest(r *http.Request) bool {
 	_, _, isInPath := keyPathOf(r.URL)
-	_, isInQuery := keyQueryPathOf(r.URL)
-	return (isInPath || isInQuery) && s.gateway.Ready()
+	_, _, isElsewhere := fastPatternOf(r.URL)
+	return (isInPath || isElsewhere) && s.gateway.Ready()
 }
 
 // hijack moves a connection to the fast path, in a goroutine that Close waits for.

@@ -61,6 +61,14 @@ func (echoStore) Delete(_ context.Context, table string, _ []string, opts ...kv.
 	return kv.Written{Acked: len(opts), Contexts: []string{table}}, nil
 }
 
+func (echoStore) CallCommand(_ context.Context, table string, c kv.FunctionCall, _ ...kv.WriteOption) (kv.FunctionResult, error) {
+	return kv.FunctionResult{Reply: fmt.Appendf(nil, "%s %v", table, c)}, nil
+}
+
+func (echoStore) CallQuery(_ context.Context, table string, _ kv.FunctionCall) (kv.FunctionResult, error) {
+	return kv.FunctionResult{}, &kv.FunctionError{Reason: table}
+}
+
 // hijackServer serves an echoStore inside a synctest bubble.
 type hijackServer struct {
 	*rest.Server
@@ -124,6 +132,29 @@ func head(method, key string, lines ...string) string {
 	return strings.Join(append([]string{method + " " + keysOfT + key + " HTTP/1.1", "Host: a"}, lines...), "\r\n") + "\r\n\r\n"
 }
 
+// callOf returns a request that calls a function.
+func callOf(verb string) string {
+	const body = `{"plugin":"p","keys":["k"]}`
+	return fmt.Sprintf("POST /v1/tables/t/%s HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s", verb, len(body), body)
+}
+
+func TestFunctionCallsUseTheFastPath(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := newHijackServer(t, rest.Config{})
+		w := l.dial()
+		for range rest.HijackAfter + 2 {
+			w.say(callOf("call"))
+			resp, err := http.ReadResponse(w.in, nil)
+			require.NoError(t, err)
+			require.Contains(t, toEnd(t, resp.Body), `"reply":"t {p [k] [] false}"`)
+			require.NoError(t, resp.Body.Close())
+		}
+		synctest.Wait()
+		require.Equal(t, 1, l.NumHijacked())
+	})
+}
+
 // A bar in the input is where one piece ends and the next begins.
 func FuzzAHijackedConnectionAnswersAsNetHTTPDoes(f *testing.F) {
 	get, put := head("GET", "k"), head("PUT", "k?ack=all", "content-length:3 ")+"abc"
@@ -146,6 +177,7 @@ func FuzzAHijackedConnectionAnswersAsNetHTTPDoes(f *testing.F) {
 		head("PUT", "k?refused", fmt.Sprint("Content-Length: ", len(get))) + get + put,
 		head("PUT", "k", "Content-Length: 2000") + strings.Repeat("v", 2000) + get,
 		strings.Repeat(strings.Repeat(put, 20)+head("HEAD", "k"), 8), head("POST", "k"),
+		callOf("call") + callOf("query") + get + callOf("call?ack=all"), callOf("call") + "|\r\n" + get, callOf("query") + "\r\n\r\n\r\n" + get,
 		strings.Replace(get, "1.1", "1.0", 1), strings.Replace(get, "Host", "Guest", 1), strings.Replace(get, ": a", ": a/b", 1),
 		strings.Replace(get, "/v1", "http://b/v1", 1), strings.ReplaceAll(get, "\r", ""), "GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n" + get,
 	} {

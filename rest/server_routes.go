@@ -53,7 +53,12 @@ type resource struct {
 // keyPattern is not registered with the mux, which would clean the key; see keyPathOf.
 const keyPattern = "/v1/tables/{table}/keys/{key}"
 
-const keyQueryPattern = "/v1/tables/{table}/keys"
+// The other patterns that the fast path serves; see fastPatternOf.
+const (
+	keyQueryPattern = "/v1/tables/{table}" + keysQueryPath
+	commandPattern  = "/v1/tables/{table}" + commandPath
+	queryPattern    = "/v1/tables/{table}" + queryPath
+)
 
 // requirement returns the right that a request requires, or false if it requires no login.
 type requirement func(r *http.Request) (access.Right, bool)
@@ -137,8 +142,8 @@ func (s *Server) registerEntries() {
 }
 
 func (s *Server) registerFunctions() {
-	s.on("POST /v1/tables/{table}/call", gateway.CallCommand, route{handle: s.callCommand, query: []string{"ack"}})
-	s.on("POST /v1/tables/{table}/query", gateway.CallQuery, route{handle: s.callQuery, query: s.readParams(), readOnly: true})
+	s.on("POST "+commandPattern, gateway.CallCommand, route{handle: s.callCommand, query: []string{"ack"}})
+	s.on("POST "+queryPattern, gateway.CallQuery, route{handle: s.callQuery, query: s.readParams(), readOnly: true})
 }
 
 // registerTransactions adds routes whose bodies name the tables.

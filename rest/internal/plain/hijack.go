@@ -2,6 +2,7 @@ package plain
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -61,7 +62,7 @@ func Hijack(w http.ResponseWriter, r *http.Request, handler Handler) (*Hijacked,
 	ahead, _ := buffered.Peek(buffered.Reader.Buffered())
 	conn, further := unwrap(conn)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(r.Context()))
-	request := http.Request{Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, RemoteAddr: r.RemoteAddr, TLS: r.TLS}
+	request := http.Request{Method: r.Method, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, RemoteAddr: r.RemoteAddr, TLS: r.TLS}
 	return &Hijacked{
 		conn: conn, handler: handler, client: ctx, cancel: cancel, buffer: make([]byte, MaxBytes), unread: slices.Concat(ahead, further),
 		parser:  requestParser{request: &request},
@@ -75,6 +76,7 @@ func Hijack(w http.ResponseWriter, r *http.Request, handler Handler) (*Hijacked,
 func (h *Hijacked) Serve(idleTimeout time.Duration) (isUsable bool) {
 	defer h.cancel()
 	for h.await(idleTimeout) {
+		h.skipNewlinesAfterPost()
 		size, isPlain := h.parser.parse(h.unread)
 		if !isPlain || !h.handler.Takes(h.parser.request) {
 			return true
@@ -104,6 +106,14 @@ func (h *Hijacked) await(idleTimeout time.Duration) bool {
 		h.handler.SetIdle(false)
 	}
 	return !h.handler.IsEnded()
+}
+
+// skipNewlinesAfterPost discards the empty lines that some clients send after the body of a POST, as
+// far as net/http does (RFC 9112, section 2.2).
+func (h *Hijacked) skipNewlinesAfterPost() {
+	if h.parser.request.Method == http.MethodPost {
+		h.unread = h.unread[firstBytes-len(bytes.TrimLeft(h.unread[:firstBytes], "\r\n")):]
+	}
 }
 
 // respond runs the handler, and reports whether it returned without a panic. It treats any panic as

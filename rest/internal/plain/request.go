@@ -13,7 +13,7 @@ func Resembles(r *http.Request) bool {
 }
 
 func isMethod(s string) bool {
-	return s == http.MethodGet || s == http.MethodPut || s == http.MethodDelete
+	return s == http.MethodGet || s == http.MethodPut || s == http.MethodDelete || s == http.MethodPost
 }
 
 // requestParser parses the requests of one connection, reusing one http.Request.
