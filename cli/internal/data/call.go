@@ -90,7 +90,7 @@ func (sh *commands) callOnce(c *cli.Context, send func(context.Context, *rest.Cl
 		switch {
 		case err != nil:
 			step := fmt.Sprintf("%s %s on %s in %s", c.Command.Name, shell.Quoted(call.Plugin), shell.Quoted(key), shell.Quoted(table))
-			return &shell.KeyError{Step: step, Table: table, Key: key, Hint: callHint(err), Err: err}
+			return &shell.KeyError{Step: step, Table: table, Key: key, Hint: sh.callHint(err), Err: err}
 		case sh.JSON:
 			return sh.Show(c, rest.NewFunctionResultJSON(result), nil)
 		case len(result.Reply) == 0:
@@ -125,12 +125,14 @@ func (sh *commands) readArg(c *cli.Context, operand string) ([]byte, error) {
 }
 
 // callHint replaces the general hints that do not fit a call.
-func callHint(err error) string {
+func (sh *commands) callHint(err error) string {
 	switch {
 	case errors.Is(err, kv.ErrTrapped):
 		return "nothing was written; 'kvnode plugin logs' shows what the function printed"
 	case errors.Is(err, kv.ErrConflict):
 		return "see the key's versions with 'kvnode get TABLE KEY --siblings'"
+	case errors.Is(err, rest.ErrUnreachable) && !sh.ReadOnly && !shell.HasConnectionHint(err):
+		return shell.HintForCode("unreachable") + "; if the connection was lost, the command may have been applied"
 	default:
 		return ""
 	}

@@ -114,6 +114,10 @@ func HintForCode(code string) string {
 	}
 }
 
+// HasConnectionHint reports whether an error is a connection failure with a hint of its own, which a
+// command should not replace.
+func HasConnectionHint(err error) bool { return connectionHint(err) != "" }
+
 // connectionHint returns the hint for a connection failure whose specific cause is known.
 func connectionHint(err error) string {
 	switch {
