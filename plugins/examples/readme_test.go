@@ -2,6 +2,7 @@ package examples_test
 
 import (
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/builtin"
 	"github.com/kvnode/kvnode/plugins/check"
@@ -88,6 +90,23 @@ func TestExamplesBreakThePropertiesThatTheReadmeNamesAndNoOther(t *testing.T) {
 			report, err := check.Run(t.Context(), module, check.Config{Limits: plugins.Limits{Fuel: handler.Fuel}, Fixtures: cases, Runs: 100, Seed: 1})
 			require.NoError(t, err)
 			require.Equal(t, r.breaks, report.Broken(), "%+v", report.Laws)
+		})
+	}
+}
+
+func TestFunctionExamplesHaveAllProperties(t *testing.T) {
+	for _, name := range functionExamples(t) {
+		t.Run(name, func(t *testing.T) {
+			module, err := examples.Read(os.DirFS("."), name)
+			require.NoError(t, err)
+			if len(module) > testsize.Pick(1<<20, math.MaxInt) {
+				t.Skip("checking a large module takes seconds, so it runs only at full test size")
+			}
+			cases, err := fixture.ReadFile(filepath.Join(name, "fixtures.json"))
+			require.NoError(t, err)
+			report, err := check.Run(t.Context(), module, check.Config{Fixtures: cases, Runs: 100, Seed: 1})
+			require.NoError(t, err)
+			require.Empty(t, report.Broken(), "%+v", report.Laws)
 		})
 	}
 }
