@@ -199,7 +199,7 @@ handlers: ## Test SDKs and examples in all languages, and hold what is built fro
 	scripts/handlers.sh
 
 .PHONY: platform
-platform: ## From nothing to a handler that resolves conflicts on two nodes, in each language whose tools are here.
+platform: ## From nothing to a handler and a function that run on two nodes, in each language whose tools are here.
 	scripts/platform.sh
 
 .PHONY: ci

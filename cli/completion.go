@@ -199,6 +199,7 @@ func choicesOf(flag string) []string {
 		"read":        "majority local",
 		"storage":     "memory disk",
 		"order":       "any home",
+		"kind":        "handler function",
 		"since":       "now start",
 		"reset":       "strict none",
 		"on-trap":     "restart exit",

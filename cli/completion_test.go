@@ -33,7 +33,7 @@ func TestCompletionOffersValidCandidates(t *testing.T) {
 		"--key ": "file", "conflict ls --key ": "", "conflict ls --table c": "carts", "start --data ": "directory",
 		"backup ": "file verify", "backup f carts s": "sessions", "conflict show c": "carts",
 		"plugin activate carts ne": "next", "table create t --handler set-": "set-union", "cluster forget b c": "c",
-		"completion ": "bash zsh fish", "plugin new --lang r": "rust", "--user app get ": "",
+		"completion ": "bash zsh fish", "plugin new --lang r": "rust", "plugin new --kind f": "function", "--user app get ": "",
 	} {
 		require.Equal(t, want, completionsOf(t, "--timeout 0 --addr "+addr+" "+line), line)
 	}

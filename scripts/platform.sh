@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # From nothing to a handler that resolves conflicts on two nodes, in each language, and how long that takes: begin it, change it, build it, run its
 # own test, its fixtures and the property checks, start two nodes, install it, write on both at once, and read what it makes of both.
+# Then the same for functions: create them, and run the commands of their README on those nodes.
 #
 # Usage: scripts/platform.sh [LANGUAGE...]     those whose tools are here by default
 # Uses nothing but the kvnode that it builds, the tools of the languages, curl and jq. KEEP=1 leaves projects and logs behind.
@@ -56,8 +57,9 @@ start() {
 	await curl -fsS "http://${HTTP[$node]}/readyz"
 }
 
+# start_pair: a has a data directory, which a strong table needs.
 start_pair() {
-	start a && start b --join "${ROUTE[a]}" && await sees_both
+	start a --data "$WORK/$LANGUAGE-data" && start b --join "${ROUTE[a]}" && await sees_both
 }
 
 sees_both() {
@@ -94,7 +96,7 @@ edit() {
 # own_test: the command that the README names.
 own_test() {
 	local command
-	command=$(sed -n "s/^- \`\(.*\)\` runs the handler's own test.\$/\1/p" README.md)
+	command=$(sed -n "s/^- \`\(.*\)\` runs the [a-z]*'s own test.\$/\1/p" README.md)
 	[[ -n $command || $LANGUAGE == wat ]] && sh -ec "$command"
 }
 
@@ -127,6 +129,41 @@ read_both() {
 
 shows() { [[ $(kv "$1" get fruit basket --output json | jq -r .value) == "$2" ]]; }
 
+# readme PATTERN: run the README's commands that match, on node a. A comment after a command is the output that it must have.
+readme() {
+	local line got
+	local -a lines
+	mapfile -t lines < <(grep -E "^kvnode ($1)" README.md)
+	((${#lines[@]} > 0)) || return
+	for line in "${lines[@]}"; do
+		echo "$line"
+		got=$(eval "kv a ${line#kvnode }") || { echo "$got"; return 1; }
+		[[ $line != *'# '* || $got == "${line##*# }" ]] || { echo "got $got"; return 1; }
+	done
+}
+
+# walk_functions: from nothing to a function that both nodes run. The nodes are those of the handler.
+walk_functions() {
+	local began total
+	printf '%s, functions\n' "$LANGUAGE"
+	began=$(now_ms)
+	step new "$KVNODE" plugin new counts "$WORK/$LANGUAGE-functions" --kind function --lang "$LANGUAGE"
+	cd "$WORK/$LANGUAGE-functions"
+	step build readme 'plugin build'
+	step own own_test
+	step test readme 'plugin test'
+	step check readme 'plugin check'
+	step install readme 'table|plugin install'
+	step call readme 'call|query'
+	step other await other_node_counts
+	total=$(($(now_ms) - began))
+	printf '  %-8s %7s s\n' total "$(seconds $total)"
+	cd - >/dev/null
+	[[ $LANGUAGE != go ]] || ((total < MINUTE_MS)) || fail "functions in go took more than a minute"
+}
+
+other_node_counts() { [[ $(kv b query shop counts pears) == 3 ]]; }
+
 # platform LANGUAGE
 platform() {
 	local began total want=apple,pear,plum
@@ -150,6 +187,7 @@ platform() {
 	total=$(($(now_ms) - began))
 	printf '  %-8s %7s s   %s\n' total "$(seconds $total)" "$want"
 	cd - >/dev/null
+	walk_functions
 	stop_nodes
 	rm -r "$WORK/original"
 	[[ $LANGUAGE != go ]] || ((total < MINUTE_MS)) || fail "go took more than a minute"

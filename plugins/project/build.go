@@ -37,7 +37,7 @@ func (p Project) Build(ctx context.Context, output io.Writer) error {
 	case errors.Is(err, exec.ErrNotFound):
 		return fmt.Errorf("%w: %w", ErrTool, err)
 	case exited && exit.ExitCode() == exitMissing:
-		return fmt.Errorf("%w: handlers in %s need %s", ErrTool, l.title, l.needs)
+		return fmt.Errorf("%w: plugins in %s need %s", ErrTool, l.title, l.needs)
 	}
 	return fmt.Errorf("%w (%w): see the output above", ErrBuild, err)
 }

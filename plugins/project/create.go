@@ -22,13 +22,24 @@ import (
 var templates embed.FS
 
 // sdkFolder is the project's copy of the SDK, laid out like plugins/sdk in this repository. For Go
-// it holds the parts of the kvnode module that a handler needs.
+// it holds the parts of the kvnode module that a plugin needs.
 const sdkFolder = "kvnode"
 
-// Create creates dir and writes a new project into it. It also returns the sorted relative paths of
-// the author's files, which exclude the SDK. Errors: ErrName, ErrLanguage, ErrNotEmpty, or a file
-// system error. After a failure, files already written remain.
+// Create creates dir and writes a new handler project into it. It also returns the sorted relative
+// paths of the author's files, which exclude the SDK. Errors: ErrName, ErrLanguage, ErrNotEmpty, or
+// a file system error. After a failure, files already written remain.
 func Create(dir, name, lang string) (Project, []string, error) {
+	return create(dir, name, lang, nil)
+}
+
+// CreateFunction is like Create, but the project has a command and a query instead of a handler.
+func CreateFunction(dir, name, lang string) (Project, []string, error) {
+	return create(dir, name, lang, []string{"function/common", "function/" + lang})
+}
+
+// create writes a handler project, in which the files of the template folders named by overrides
+// replace those of the same name.
+func create(dir, name, lang string, overrides []string) (Project, []string, error) {
 	if err := checkName(name); err != nil {
 		return Project{}, nil, err
 	}
@@ -36,6 +47,7 @@ func Create(dir, name, lang string) (Project, []string, error) {
 	if err != nil {
 		return Project{}, nil, err
 	}
+	l.templates = slices.Concat(l.templates, overrides)
 	p := Project{Dir: dir, Name: name, Lang: lang, Source: l.source}
 	files, err := p.files(l)
 	if err != nil {
@@ -142,7 +154,7 @@ func copySDK(l language, files map[string][]byte) error {
 	if l.name != "go" {
 		return nil
 	}
-	for _, part := range []string{"guest.go", "native.go", "sdk.go"} {
+	for _, part := range []string{"command", "function.go", "function_guest.go", "guest.go", "native.go", "query", "sdk.go"} {
 		if err := copyFiles(sdk.Sources, part, sdkFolder+"/plugins/sdk", files); err != nil {
 			return err
 		}

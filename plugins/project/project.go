@@ -1,6 +1,6 @@
-// Package project scaffolds and builds handler projects. A new project is a folder with a working
-// handler, its tests and a copy of the SDK, so that nothing has to be downloaded. The SDK's script
-// builds it with the language's own tools.
+// Package project scaffolds and builds plugin projects. A new project is a folder with a working
+// handler or functions, their tests and a copy of the SDK, so that nothing has to be downloaded. The
+// SDK's script builds it with the language's own tools.
 package project
 
 import (
@@ -19,12 +19,12 @@ const manifestFile = "kvnode.json"
 // maxName is how long a name may be.
 const maxName = 128
 
-// Project is a folder with a handler's source. All fields except Dir come from kvnode.json.
+// Project is a folder with a plugin's source. All fields except Dir come from kvnode.json.
 type Project struct {
 	// Dir is the folder.
 	Dir string `json:"-"`
-	// Name is the name of the handler and its module. A table of the same name uses the handler by
-	// default.
+	// Name is the name of the plugin and its module. An eventual table of the same name uses its
+	// handler by default.
 	Name string `json:"name"`
 	// Lang is one of Languages.
 	Lang string `json:"lang"`

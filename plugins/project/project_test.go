@@ -33,22 +33,43 @@ func read(t *testing.T, elements ...string) string {
 	return string(raw)
 }
 
+// forEachTemplate runs a test on a new project of each kind in each language.
+func forEachTemplate(t *testing.T, test func(t *testing.T, p project.Project, files []string)) {
+	t.Helper()
+	for kind, create := range map[string]func(dir, name, lang string) (project.Project, []string, error){
+		"handler": project.Create, "function": project.CreateFunction,
+	} {
+		for _, lang := range project.Languages() {
+			t.Run(kind+" in "+lang, func(t *testing.T) {
+				p, files, err := create(filepath.Join(t.TempDir(), "a", "b"), "fruit-2", lang)
+				require.NoError(t, err)
+				test(t, p, files)
+			})
+		}
+	}
+}
+
 func TestAProjectOfAnyLanguageIsWhatItsManifestSays(t *testing.T) {
+	forEachTemplate(t, func(t *testing.T, p project.Project, files []string) {
+		t.Helper()
+		require.Equal(t, filepath.Join(p.Dir, "fruit-2.wasm"), p.Module())
+		opened, err := project.Open(p.Dir)
+		require.NoError(t, err)
+		require.Equal(t, p, opened)
+		require.Subset(t, files, []string{".gitignore", "README.md", "fixtures.json", "kvnode.json", p.Source})
+		for _, file := range files {
+			require.NotRegexp(t, `\{\{|NAME|\.tmpl`, read(t, p.Dir, file), file)
+		}
+	})
+}
+
+func TestAFunctionProjectHasNothingLeftOfTheHandler(t *testing.T) {
 	for _, lang := range project.Languages() {
-		t.Run(lang, func(t *testing.T) {
-			dir := filepath.Join(t.TempDir(), "a", "b")
-			p, files, err := project.Create(dir, "fruit-2", lang)
-			require.NoError(t, err)
-			require.Equal(t, filepath.Join(dir, "fruit-2.wasm"), p.Module())
-			opened, err := project.Open(dir)
-			require.NoError(t, err)
-			require.Equal(t, p, opened)
-			require.Subset(t, files, []string{".gitignore", "README.md", "fixtures.json", "kvnode.json", p.Source})
-			for _, file := range files {
-				text := read(t, dir, file)
-				require.NotRegexp(t, `\{\{|NAME|\.tmpl`, text, file)
-			}
-		})
+		p, files, err := project.CreateFunction(t.TempDir(), "counts", lang)
+		require.NoError(t, err)
+		for _, file := range files {
+			require.NotRegexp(t, `fruit|A conflict handler`, read(t, p.Dir, file), file)
+		}
 	}
 }
 
@@ -78,14 +99,14 @@ func TestTheFixturesOfAProjectHaveADeleteAndABase(t *testing.T) {
 // links or runs.
 func TestWhatTheReadmeOfAProjectNamesIsThere(t *testing.T) {
 	named := regexp.MustCompile("(?:\\(|`|^)(kvnode/[\\w./-]+)")
-	for _, lang := range project.Languages() {
-		dir := create(t, lang).Dir
-		for _, match := range named.FindAllStringSubmatch(read(t, dir, "README.md"), -1) {
-			info, err := os.Stat(filepath.Join(dir, match[1]))
-			require.NoError(t, err, lang)
+	forEachTemplate(t, func(t *testing.T, p project.Project, _ []string) {
+		t.Helper()
+		for _, match := range named.FindAllStringSubmatch(read(t, p.Dir, "README.md"), -1) {
+			info, err := os.Stat(filepath.Join(p.Dir, match[1]))
+			require.NoError(t, err)
 			require.Equal(t, strings.HasSuffix(match[1], ".sh"), info.Mode()&0o111 != 0 && !info.IsDir(), match[1])
 		}
-	}
+	})
 }
 
 func TestTheSDKIsCopiedWithTheLicenseOfTheRepository(t *testing.T) {
@@ -158,7 +179,18 @@ func TestManifestMayHaveBeenSavedAgainByAnEditor(t *testing.T) {
 }
 
 func TestBuildMakesAModuleThatDecidesAsTheFixturesSayAndBreaksNoProperty(t *testing.T) {
-	p := create(t, "go")
+	buildsAndPassesChecks(t, create(t, "go"))
+}
+
+func TestAFunctionProjectBuildsAndPassesItsChecks(t *testing.T) {
+	p, _, err := project.CreateFunction(t.TempDir(), "counts", "go")
+	require.NoError(t, err)
+	buildsAndPassesChecks(t, p)
+}
+
+// buildsAndPassesChecks builds a project, runs its fixtures and checks its properties.
+func buildsAndPassesChecks(t *testing.T, p project.Project) {
+	t.Helper()
 	var said bytes.Buffer
 	require.NoError(t, p.Build(t.Context(), &said))
 	require.Empty(t, said.String())

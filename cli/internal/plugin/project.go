@@ -14,20 +14,28 @@ import (
 	"github.com/kvnode/kvnode/plugins/project"
 )
 
+// The values of --kind.
+const (
+	kindHandler  = "handler"
+	kindFunction = "function"
+)
+
 func (sh *commands) pluginNewCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "new", Usage: "create a working handler project, with tests and a copy of the SDK", ArgsUsage: "NAME [DIR]",
+		Name: "new", Usage: "create a working plugin project, with tests and a copy of the SDK", ArgsUsage: "NAME [DIR]",
 		Description: "DIR defaults to NAME, and must be empty or not exist yet. Nothing is downloaded.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "lang", Value: "go", Usage: "`LANGUAGE` of the handler: " + shell.JoinList(project.Languages())},
+			&cli.StringFlag{Name: "kind", Value: kindHandler, Usage: "`KIND` of plugin: handler resolves conflicts; function has a command and a query"},
+			&cli.StringFlag{Name: "lang", Value: "go", Usage: "`LANGUAGE` of the plugin: " + shell.JoinList(project.Languages())},
 		},
 		Action: sh.pluginNew,
-	}, "kvnode plugin new carts", "kvnode plugin new carts handlers/carts --lang rust")
+	}, "kvnode plugin new carts", "kvnode plugin new stock plugins/stock --kind function --lang rust")
 }
 
 // newJSON is what `plugin new --output json` prints.
 type newJSON struct {
-	Dir string `json:"dir"`
+	Dir  string `json:"dir"`
+	Kind string `json:"kind"`
 	project.Project
 	Files []string `json:"files"`
 }
@@ -41,26 +49,46 @@ func (sh *commands) pluginNew(c *cli.Context) error {
 	if dir == "" {
 		dir = args[0]
 	}
-	p, files, err := project.Create(dir, args[0], c.String("lang"))
+	kind, create, noteNextSteps := c.String("kind"), project.Create, sh.noteHandlerSteps
+	switch kind {
+	case kindHandler:
+	case kindFunction:
+		create, noteNextSteps = project.CreateFunction, sh.noteFunctionSteps
+	default:
+		return shell.Usagef("unknown kind %s: use handler or function", shell.Quoted(kind))
+	}
+	p, files, err := create(dir, args[0], c.String("lang"))
 	switch {
 	case errors.Is(err, project.ErrName), errors.Is(err, project.ErrLanguage):
 		return shell.Usagef("%s", err)
 	case err != nil:
 		return fmt.Errorf("create %s: %w", shell.Quoted(args[0]), err)
 	}
-	err = sh.Show(c, newJSON{dir, p, files}, func(w *shell.TableWriter) {
+	err = sh.Show(c, newJSON{dir, kind, p, files}, func(w *shell.TableWriter) {
 		for _, file := range files {
 			w.Row(filepath.Join(dir, file))
 		}
 	})
-	sh.Notef("the handler is in %s; next: cd %s && kvnode plugin build", filepath.Join(dir, p.Source), shell.QuoteArg(dir))
+	noteNextSteps(p)
 	return err
+}
+
+func (sh *commands) noteHandlerSteps(p project.Project) {
+	sh.Notef("the handler is in %s; next: cd %s && kvnode plugin build", filepath.Join(p.Dir, p.Source), shell.QuoteArg(p.Dir))
+}
+
+func (sh *commands) noteFunctionSteps(p project.Project) {
+	sh.Notef("the functions are in %s; next: cd %s && kvnode plugin build && kvnode plugin test", filepath.Join(p.Dir, p.Source), shell.QuoteArg(p.Dir))
+	sh.Notef("then, with 'kvnode start' running in another terminal:")
+	sh.Notef("  kvnode table create shop --consistency strong")
+	sh.Notef("  kvnode plugin install")
+	sh.Notef("  kvnode call shop %s pears 'add 5'", p.Name)
 }
 
 func (sh *commands) pluginBuildCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name: "build", Usage: "build a project from 'kvnode plugin new', and check that nodes can load it", ArgsUsage: "[DIR]",
-		Description: "DIR defaults to the current directory. Building needs the toolchain of the handler's " +
+		Description: "DIR defaults to the current directory. Building needs the toolchain of the plugin's " +
 			"language, as described in the README in DIR, but no node.",
 		Action: sh.pluginBuild,
 	}, "kvnode plugin build", "kvnode plugin build handlers/carts --output json")
