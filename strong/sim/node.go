@@ -235,7 +235,8 @@ func (p *process) handleEvent(e shard.Event) {
 	}
 	w.counts[string(e.Kind)]++
 	isTooOld := p.n.config.Release != 0 && errors.Is(e.Err, shard.ErrUnknownEntry)
-	// Any other error is about to stop the whole node.
+	// ErrLostEntries is not handled here, because the node takes it as proof of a copied disk, and
+	// is about to stop as a whole.
 	if e.Err != nil && !isTooOld && !errors.Is(e.Err, shard.ErrLostEntries) {
 		p.n.failed(e.Err)
 	}
