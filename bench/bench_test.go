@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -30,7 +31,7 @@ func selected(t *testing.T, flags string) (options, []trial) {
 }
 
 func TestEveryTargetHasItsTrials(t *testing.T) {
-	_, trials := selected(t, "-only targets,strong-*")
+	_, trials := selected(t, "-only targets,strong-*,function-*")
 	for _, target := range targets() {
 		for system := range strings.FieldsSeq(target.System + " " + target.Peer) {
 			require.True(t, slices.ContainsFunc(trials, func(tr trial) bool { return tr.trialID == trialID{target.Row, system} }), target)
@@ -39,7 +40,7 @@ func TestEveryTargetHasItsTrials(t *testing.T) {
 }
 
 func TestRowsOfStrongTablesRunOnlyIfNamed(t *testing.T) {
-	for flags, want := range map[string]bool{"": false, "-only targets": false, "-only *-64": false, "-only strong-get-*": true, "-list": true} {
+	for flags, want := range map[string]bool{"": false, "-only targets": false, "-only *-64": false, "-only strong-get-*": true, "-only function-*": true, "-list": true} {
 		_, trials := selected(t, flags)
 		require.Equal(t, want, slices.ContainsFunc(trials, func(tr trial) bool { return tr.System == strongLibSystem }), flags)
 	}
@@ -131,6 +132,39 @@ func TestAStoreThatCheatsGetsNoFigures(t *testing.T) {
 		require.Contains(t, got.Error, tc.said)
 		require.Empty(t, got.Figures)
 	}
+}
+
+// miscounting replies to its nth increment with n times replyStep, and stores n times storedStep.
+type miscounting struct {
+	shardedMap
+
+	n, replyStep, storedStep int64
+}
+
+func (*miscounting) install(context.Context) error { return nil }
+
+func (m *miscounting) increment(ctx context.Context, _ int, key string) (int64, error) {
+	m.n++
+	return m.n * m.replyStep, m.put(ctx, key, strconv.AppendInt(nil, m.n*m.storedStep, 10), kv.AckQuorum)
+}
+
+func TestAWrongSumGetsNoFigures(t *testing.T) {
+	for said, store := range map[string]*miscounting{"add up to": {replyStep: 2, storedStep: 1}, `member 0 has "0"`: {replyStep: 1}} {
+		o, trials := selected(t, "-systems redis -duration 1ms -timeout 100ms -only function-own-1")
+		got := (&site{options: o, cluster: store}).try(t.Context(), trials[0])
+		require.Contains(t, got.Error, said)
+		require.Empty(t, got.Figures)
+	}
+}
+
+func TestARatioToPutsIsALowerBound(t *testing.T) {
+	o, trials := selected(t, "-only function-own-64")
+	r := newReport(o, trials, []sample{
+		{trialID: trialID{"function-own-64", strongLibSystem}, Figures: figures{rateToPuts: 0.4}},
+		{trialID: trialID{"function-own-64", strongHTTPSystem}, Figures: figures{rateToPuts: 0.6}},
+	})
+	require.Contains(t, r.markdown(), "| ≥ 0.5 | 0.8 | no |")
+	require.Contains(t, r.markdown(), "| ≥ 0.5 | 1.2 | yes |")
 }
 
 func TestSetFailsOnceAMemberWasMissing(t *testing.T) {

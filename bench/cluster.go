@@ -55,7 +55,7 @@ func newCluster(s *site) cluster {
 	case etcdLibSystem, etcdGRPCSystem:
 		return &etcdCluster{site: s}
 	case strongLibSystem, strongHTTPSystem:
-		return &strongCluster{kvnodeCluster{site: s}}
+		return &strongCluster{kvnodeCluster: kvnodeCluster{site: s}}
 	case mapSystem:
 		return new(shardedMap)
 	default:

@@ -142,3 +142,33 @@ func (c *etcdCluster) count(ctx context.Context, member int) (int, error) {
 	}
 	return int(answer.Count), nil
 }
+
+// install has nothing to do, because the client does the adding.
+func (*etcdCluster) install(context.Context) error { return nil }
+
+// increment is a compare-and-swap loop with the fewest round trips: the first read is local, and a
+// failed swap returns the current value.
+func (c *etcdCluster) increment(ctx context.Context, member int, key string) (int64, error) {
+	read, err := c.at(member).Get(ctx, key, etcd.WithSerializable())
+	if err != nil {
+		return 0, err
+	}
+	for found := read.Kvs; ; {
+		var old, revision int64
+		if len(found) > 0 {
+			revision = found[0].ModRevision
+			if old, err = strconv.ParseInt(string(found[0].Value), 10, 64); err != nil {
+				return 0, err
+			}
+		}
+		swap, err := c.at(member).Txn(ctx).If(etcd.Compare(etcd.ModRevision(key), "=", revision)).
+			Then(etcd.OpPut(key, strconv.FormatInt(old+1, 10))).Else(etcd.OpGet(key)).Commit()
+		if err != nil {
+			return 0, err
+		}
+		if swap.Succeeded {
+			return old + 1, nil
+		}
+		found = swap.Responses[0].GetResponseRange().GetKvs()
+	}
+}

@@ -11,10 +11,17 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
+// incrementScript reads, adds and writes, as kvnode's function does.
+const incrementScript = `
+local sum = (redis.call('GET', KEYS[1]) or 0) + ARGV[1]
+redis.call('SET', KEYS[1], sum)
+return sum`
+
 // redisCluster is a primary and its replicas, without snapshots or a log on disk.
 type redisCluster struct {
 	site    *site
 	clients []*redis.Client
+	script  string // the SHA-1 of incrementScript, once it is loaded
 }
 
 func (c *redisCluster) grow(ctx context.Context) error {
@@ -57,6 +64,25 @@ func (c *redisCluster) put(ctx context.Context, key string, value []byte, level 
 	}
 	pipe := c.clients[0].Pipeline()
 	pipe.Set(ctx, key, value, 0)
+	return execAndWait(ctx, pipe, want)
+}
+
+func (c *redisCluster) install(ctx context.Context) (err error) {
+	c.script, err = c.clients[0].ScriptLoad(ctx, incrementScript).Result()
+	return err
+}
+
+func (c *redisCluster) increment(ctx context.Context, member int, key string) (int64, error) {
+	pipe := c.clients[member].Pipeline()
+	sum := pipe.EvalSha(ctx, c.script, []string{key}, 1)
+	if err := execAndWait(ctx, pipe, copiesAt(kv.AckQuorum, len(c.clients))-1); err != nil {
+		return 0, err
+	}
+	return sum.Int64()
+}
+
+// execAndWait sends a pipeline with a final WAIT for so many replicas.
+func execAndWait(ctx context.Context, pipe redis.Pipeliner, want int) error {
 	wait := pipe.Do(ctx, "wait", want, 0)
 	if _, err := pipe.Exec(ctx); err != nil {
 		return err

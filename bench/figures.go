@@ -12,6 +12,8 @@ type metric string
 
 const (
 	rate           metric = "ops_per_second"
+	rateToPuts     metric = "rate_ratio_to_puts"
+	cpuToPuts      metric = "cpu_ratio_to_puts"
 	p50            metric = "p50_us"
 	p99            metric = "p99_us"
 	clientCPU      metric = "client_cpu_us"
@@ -42,6 +44,8 @@ type column struct {
 func columns() []column {
 	return []column{
 		{rate, "ops/s"},
+		{rateToPuts, "rate / puts"},
+		{cpuToPuts, "CPU / puts"},
 		{p50, "p50 µs"},
 		{p99, "p99 µs"},
 		{clientCPU, "client CPU µs"},
@@ -67,6 +71,9 @@ func (m metric) heading() string {
 	all := columns()
 	return all[slices.IndexFunc(all, func(c column) bool { return c.metric == m })].heading
 }
+
+// isRate reports whether more is better.
+func (m metric) isRate() bool { return m == rate || m == rateToPuts }
 
 // figures are what one round of a trial has measured.
 type figures map[metric]float64

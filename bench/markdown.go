@@ -55,7 +55,7 @@ func (p *page) verdict(v verdict) {
 	if v.OfPeer != 0 {
 		peer, ofPeer = v.Peer+" "+v.PeerFigure.String(), number(v.OfPeer)
 	}
-	if v.Metric == rate {
+	if v.Metric.isRate() {
 		bound = "≥ " + number(v.Bound)
 	}
 	if v.Relative {

@@ -26,7 +26,7 @@ type options struct {
 func parseOptions(args []string, talk io.Writer) (o options, err error) {
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	f.SetOutput(talk)
-	f.StringVar(&o.Only, "only", "*", "`rows` to run, with commas and *; 'targets' is what the table of targets needs; rows of strong tables run only if named, as by 'strong-*'")
+	f.StringVar(&o.Only, "only", "*", "`rows` to run, with commas and *; 'targets' is what the table of targets needs; rows of strong tables run only if named, as by 'strong-*' or 'function-*'")
 	f.StringVar(&o.Systems, "systems", "*", "`systems` to run, with commas and *")
 	f.IntVar(&o.Rounds, "rounds", 3, "how often everything is measured")
 	f.IntVar(&o.Tries, "tries", 1, "how often a trial is played until it has failed; more are for machines that stall")

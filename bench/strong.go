@@ -7,11 +7,14 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// strongPrefix begins the names of the rows that compare strong tables with etcd. They take minutes,
-// so they run only if a pattern begins with it too.
+// strongPrefix begins the names of the rows that compare strong tables with etcd.
 const strongPrefix = "strong-"
 
-func isStrong(name string) bool { return strings.HasPrefix(name, strongPrefix) }
+// isStrong reports whether a row, or a pattern of rows, is about strong tables. These rows take
+// minutes, so only such a pattern selects them.
+func isStrong(name string) bool {
+	return strings.HasPrefix(name, strongPrefix) || strings.HasPrefix(name, functionPrefix)
+}
 
 // strongLoad is a load on a strong table, and the multiple of etcd's figure that it is to reach.
 type strongLoad struct {

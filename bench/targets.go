@@ -26,7 +26,7 @@ func targets() []target {
 		one, many          = "three nodes, one writer, all, ", "three nodes, 64 writers, all, "
 		memory             = "one node, memory beyond key and value, a million keys"
 	)
-	return append([]target{
+	return slices.Concat([]target{
 		{trialID{"core-get", setSystem}, get, rate, mapSystem, 1_000_000, absolute},
 		{trialID{"core-get", setSystem}, get, allocations, "", 1, absolute},
 		{trialID{"core-put", setSystem}, put, rate, mapSystem, 350_000, absolute},
@@ -43,7 +43,7 @@ func targets() []target {
 		{trialID{"memory", httpSystem}, memory, resident, redisSystem, 150, absolute},
 		{trialID{"memory", httpSystem}, memory, residentFilled, redisSystem, 150, absolute},
 		{trialID{"idle", httpSystem}, "each of three idle nodes with 100,000 keys", coreShare, redisSystem, 0.3, absolute},
-	}, strongTargets()...)
+	}, strongTargets(), functionTargets())
 }
 
 func hasTarget(row string) bool {
@@ -80,7 +80,7 @@ func (t target) check(own, peer spread) verdict {
 		v.OfTarget = own.Median / t.Bound
 	}
 	v.Reached = new(v.OfTarget <= 1)
-	if t.Metric == rate {
+	if t.Metric.isRate() {
 		v.Reached = new(v.OfTarget >= 1)
 	}
 	return v
