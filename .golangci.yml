@@ -614,6 +614,7 @@ linters:
             - github.com/kvnode/kvnode/engine/replica$
             - github.com/kvnode/kvnode/engine/sim/ghost$
             - github.com/kvnode/kvnode/engine/sim/handlers$
+            - github.com/kvnode/kvnode/internal/functions$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/counter$
           deny:

@@ -27,6 +27,19 @@ func TestHistoriesOfClientsWhoUpdateAndCount(t *testing.T) {
 	}
 }
 
+func TestHistoriesOfClientsWhoCallFunctions(t *testing.T) {
+	t.Parallel()
+	counts := sim.Counts{}
+	for seed := range testsize.Pick[uint64](8, 30) {
+		r, err := sim.Run(t.Context(), sim.Options{Seed: 1 + seed, Functions: true, Discs: seed%4 == 0, Length: 8 * time.Second})
+		require.NoError(t, err)
+		counts.Add(r.Counts)
+	}
+	for _, what := range []string{sim.CountCommand, sim.CountCommandWithoutWrite, sim.CountCallOnSiblings, sim.CountQuery, sim.CountTwoHomes} {
+		require.Positive(t, counts[what], "the histories do not reach: %s", what)
+	}
+}
+
 // In this history four members become ready within a third of a second.
 func TestRequestIsPassedOnUntilItIsAtHome(t *testing.T) {
 	_, err := sim.Run(t.Context(), sim.Options{Seed: 1259, Discs: true, Length: 5 * time.Second})

@@ -36,9 +36,11 @@ type updaters struct {
 	taken map[string]*update
 	// wereApart is set if a home decided while two ready nodes were not connected.
 	wereApart bool
+	// hasCallers is set if there are also clients that call functions.
+	hasCallers bool
 }
 
-// update is one call of Update or Incr.
+// update is one call of Update, Incr or CallCommand.
 type update struct {
 	tableKey
 
@@ -48,6 +50,8 @@ type update struct {
 	// data.
 	holders   []holder
 	isApplied bool
+	// isAcknowledged is set once its client has been told that it was written.
+	isAcknowledged bool
 }
 
 // drawUpdaters decides whether this history uses updaters instead of the usual clients, and returns
@@ -55,7 +59,7 @@ type update struct {
 // so that it does not change the other histories.
 func drawUpdaters(w *world) *updaters {
 	r := rand.New(rand.NewPCG(w.options.Seed, 0x686f6d65))
-	if r.Float64() > 0.08 && !w.options.Updates {
+	if r.Float64() > 0.08 && !w.options.Updates && !w.options.Functions {
 		return nil
 	}
 	v := &w.profile
@@ -66,7 +70,7 @@ func drawUpdaters(w *world) *updaters {
 			v.joins = 4 * time.Second
 		}
 	}
-	return &updaters{w: w, taken: map[string]*update{}, sessions: expiry{w: w, sure: map[clock.Actor]bool{}}}
+	return &updaters{w: w, hasCallers: hasCallers(w.options), taken: map[string]*update{}, sessions: expiry{w: w, sure: map[clock.Actor]bool{}}}
 }
 
 // call makes one random call.
@@ -82,20 +86,25 @@ func (u *updaters) call(n *node) {
 	default:
 		u.do(n, &update{tableKey: at, name: strconv.Itoa(len(u.updates)), by: 1 + u.w.rand.Int64N(3)})
 	}
+	if u.hasCallers {
+		callers{u}.call(n)
+	}
 }
 
 func (u *updaters) do(n *node, d *update) {
 	u.updates = append(u.updates, d)
-	r := &homeCall{what: fmt.Sprint("update ", d.name, " of ", d.tableKey)}
-	r.decides = func(home *node, _ engine.Decision) engine.Observer {
-		return observer{func(err error) { u.decided(home, d, err) }, func(int, error) {}}
-	}
 	var got string
 	level := engine.WithAck(pick(u.w, kv.AckLevels()))
-	n.run(r, []string{d.key}, func(ctx context.Context, e *engine.Engine) (err error) {
+	n.run(u.homeCallOf(d), []string{d.key}, func(ctx context.Context, e *engine.Engine) (err error) {
 		got, err = d.call(ctx, e, level)
 		return err
 	}, func(err error) { u.told(n, d, got, err) })
+}
+
+func (u *updaters) homeCallOf(d *update) *homeCall {
+	return &homeCall{what: fmt.Sprint("update ", d.name, " of ", d.tableKey), decides: func(home *node, _ engine.Decision) engine.Observer {
+		return observer{func(err error) { u.decided(home, d, err) }, func(int, error) {}}
+	}}
 }
 
 // call makes the call and returns the counter value, or the versions that were replaced.
@@ -126,17 +135,25 @@ func (u *updaters) decided(home *node, d *update, err error) {
 	if d.isApplied = true; home.disk == nil {
 		d.holders = append(d.holders, holder{name: home.name, memory: home.memory})
 	}
-	ready := slices.DeleteFunc(u.w.up(), func(n *node) bool { return !n.driver.Ready() })
-	for _, n := range ready {
-		met := n.driver.Awaited()
-		u.wereApart = u.wereApart || slices.ContainsFunc(ready, func(m *node) bool { return m != n && !slices.Contains(met, m.actor) })
-	}
+	u.wereApart = u.wereApart || u.areApart()
 }
+
+// areApart reports whether two ready nodes are not connected.
+func (u *updaters) areApart() bool {
+	ready := slices.DeleteFunc(u.w.up(), func(n *node) bool { return !n.driver.Ready() })
+	return slices.ContainsFunc(ready, func(n *node) bool {
+		met := n.driver.Awaited()
+		return slices.ContainsFunc(ready, func(m *node) bool { return m != n && !slices.Contains(met, m.actor) })
+	})
+}
+
+// isQuiet reports whether every key has had only one home at a time.
+func (u *updaters) isQuiet() bool { return u.w.profile.isFaultFree() && !u.wereApart }
 
 // told checks the answer that a client got. In a history without faults, no two calls may get the
 // same result as long as all ready nodes have been connected.
 func (u *updaters) told(n *node, d *update, got string, err error) {
-	isQuiet := u.w.profile.isFaultFree() && !u.wereApart
+	isQuiet := u.isQuiet()
 	if err != nil {
 		if isQuiet && !errors.Is(err, engine.ErrNoQuorum) && !errors.Is(err, engine.ErrOverloaded) {
 			u.w.fail("%s: no faults were injected, but update %s fails: %w", n.name, d.name, err)
@@ -144,6 +161,7 @@ func (u *updaters) told(n *node, d *update, got string, err error) {
 		return
 	}
 	u.w.counts[CountUpdate]++
+	d.isAcknowledged = true
 	d.holders = append(d.holders, holder{name: n.name, memory: n.memory})
 	got = fmt.Sprint(d.tableKey, " ", got)
 	if other := u.taken[got]; other != nil {
@@ -162,6 +180,7 @@ func (u *updaters) check() {
 		for _, key := range keys() {
 			if u.w.err == nil {
 				u.checkNames(n, tableKey{seats, key})
+				u.checkNames(n, tableKey{claims, key})
 				u.checkSum(n, tableKey{hits, key})
 			}
 		}

@@ -94,6 +94,11 @@ const (
 	CountTwoHomes   = "update that another home has granted too"
 	CountExpired    = "key seen to have ended"
 
+	CountCommand             = "command that wrote"
+	CountCommandWithoutWrite = "command that kept, refused or trapped"
+	CountCallOnSiblings      = "command on unresolved siblings"
+	CountQuery               = "query"
+
 	CountBase          = "siblings with their base"
 	CountBaseForgotten = "siblings whose base is forgotten"
 	CountBaseLacking   = "siblings whose base is elsewhere"

@@ -28,6 +28,9 @@ type Options struct {
 	// Updates makes the clients use updates, counters and expiring keys. Otherwise they do so only
 	// in some histories.
 	Updates bool
+	// Functions is like Updates, and adds clients that call functions. Without either option, half
+	// of the histories with updates have them.
+	Functions bool
 	// Trace, if not nil, receives a line for everything that happens.
 	Trace io.Writer
 }

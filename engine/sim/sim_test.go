@@ -106,7 +106,7 @@ func reached() map[string]int {
 		sim.CountReaped: 900, sim.CountBoth: 1_000, sim.CountBehind: 50, sim.CountUpgrade: 50,
 		sim.CountRebuild: 10, sim.CountMoved: 20, sim.CountStandalone: 100, sim.CountStandaloneFound: 100, sim.CountStandaloneWrite: 250,
 		sim.CountBase: 3_000, sim.CountLateBase: 500, sim.CountNew: 1_000,
-		sim.CountAtHome: 2_500, sim.CountUnanswered: 50, sim.CountUpdate: 2_500,
+		sim.CountAtHome: 2_500, sim.CountUnanswered: 50, sim.CountUpdate: 2_500, sim.CountCommand: 500, sim.CountCommandWithoutWrite: 500,
 		sim.CountMatch: 1_000, sim.CountWatch: 500, sim.CountChange: 2_500, sim.CountMove: 4_000, sim.CountReset: 1_000,
 	}
 }
