@@ -163,6 +163,7 @@ type forwardedRequest struct {
 	isFinal        bool
 	redirects      int                 // receivers tried since the request was last parked
 	versionsBefore [][]replica.Version // the local versions of the keys when it was created
+	began          time.Time
 	resendAt       time.Time
 	local          *request // set if this node is the home
 }
@@ -265,7 +266,7 @@ func (fw *forwarder) canForwardTo(a clock.Actor) bool {
 
 func (fw *forwarder) begin(r *forwardedRequest) {
 	fw.last++
-	r.number, fw.requests[fw.last] = fw.last, r
+	r.number, r.began, fw.requests[fw.last] = fw.last, fw.now, r
 	r.call.requests = append(r.call.requests, r)
 	if r.call.sent != nil {
 		r.call.sent(Ticket{fw.cfg.Actor, r.number})
@@ -348,6 +349,9 @@ func (fw *forwarder) complete(r *forwardedRequest, a answer) {
 	switch {
 	case !errors.Is(a.err, errNotHome) || r.call.Kind == opReleaseLease:
 		fw.finishWhenDurable(r, a)
+	case len(a.homes) > 0 && r.call.Kind == opAcquireLease && fw.now.Sub(r.began) > leaseDuration:
+		// It has spent its time in the old home's queue. The update starts again with a new deadline.
+		fw.finish(r, answer{err: errBusy})
 	case len(a.homes) > 0 && r.redirects <= len(fw.members.sorted)+1: // the bound breaks redirect loops
 		fw.route(r, a.homes)
 	default:

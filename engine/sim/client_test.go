@@ -40,6 +40,13 @@ func TestHistoriesOfClientsWhoCallFunctions(t *testing.T) {
 	}
 }
 
+// A busy key gets a new home twice while a command waits for its lease.
+func TestUpdateKeepsWaitingForABusyKeyWhoseHomeMoves(t *testing.T) {
+	t.Parallel()
+	_, err := sim.Run(t.Context(), sim.Options{Seed: 1225, Functions: true, Length: 13 * time.Second})
+	require.NoError(t, err)
+}
+
 // In this history four members become ready within a third of a second.
 func TestRequestIsPassedOnUntilItIsAtHome(t *testing.T) {
 	_, err := sim.Run(t.Context(), sim.Options{Seed: 1259, Discs: true, Length: 5 * time.Second})
