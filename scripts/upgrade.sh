@@ -240,6 +240,22 @@ refused() {
 	ok "an older node that joins afterwards is refused, and told why"
 }
 
+create_previous() { kv today a table create previous --consistency strong --watch-previous; }
+
+# previous_refused: while some node is of the release, no table gets --watch-previous.
+previous_refused() {
+	[[ $(code create_previous) == 4 ]] || fail "--watch-previous is not refused in a mixed cluster"
+	ok "--watch-previous is refused in a mixed cluster"
+}
+
+# previous_allowed: afterwards it works, and the release refuses a backup of such a table.
+previous_allowed() {
+	create_previous >/dev/null 2>&1 || fail "--watch-previous is refused after the upgrade"
+	kv today a backup "$WORK/previous.kvnode" previous >/dev/null 2>&1 || fail "a table with --watch-previous is not backed up"
+	[[ $(kv released a backup verify "$WORK/previous.kvnode" 2>&1) == *"version 2.0"* ]] || fail "the release does not refuse that backup by its version"
+	ok "--watch-previous works after the upgrade, and the release refuses a backup that has it"
+}
+
 # restart_all PROGRAM [COMMAND...]: kill all nodes at once, run the command, and start the program in their directories.
 restart_all() {
 	local program=$1 node
@@ -295,6 +311,7 @@ upgrade_under_load() {
 	done
 	upgrade a b a
 	upgrade b c b
+	previous_refused
 	upgrade c a c
 	touch "$WORK/stop"
 	wait "${clients[@]}"
@@ -314,6 +331,7 @@ main() {
 	earlier=$(release)
 	upgrade_under_load
 	if (($(release) > earlier)); then refused; fi
+	previous_allowed
 	restart_all today
 	await 30 "tables on disk and strong tables have all acknowledged writes" nothing_lost durable ledger
 	restart_all today use_saved_directories
