@@ -46,8 +46,12 @@ func propertyWarning(info kv.PluginInfo, report []byte) string {
 	if len(properties) == 0 {
 		properties = []string{fmt.Sprintf("%d of %d", c.Needed-c.NeededHeld, c.Needed)}
 	}
-	return fmt.Sprintf("the module violates properties that nodes rely on: %s; fix it as 'Check it' in docs/HANDLERS.md says, and install it again; see 'kvnode plugin show %s@%d'",
-		strings.Join(properties, ", "), info.Name, info.Number)
+	guide := "'Check it' in docs/HANDLERS.md"
+	if strings.HasPrefix(properties[0], "call-") { // a handler's properties come first
+		guide = "docs/FUNCTIONS.md"
+	}
+	return fmt.Sprintf("the module violates properties that nodes rely on: %s; fix it as %s says, and install it again; see 'kvnode plugin show %s@%d'",
+		strings.Join(properties, ", "), guide, info.Name, info.Number)
 }
 
 // maxPropertyText limits how much of a property's name or problem a warning quotes.

@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -18,9 +21,9 @@ import (
 const callOperands = "TABLE PLUGIN KEY [ARG]"
 
 // callDescription is the part of the help that call and query share.
-const callDescription = "PLUGIN is a name, which means its newest module, or NAME@NUMBER or a SHA-256. Use '-' as ARG to " +
-	"read it from stdin. The reply is printed as 'kvnode get' prints a value. The exit code is 4 if the function " +
-	"refuses, and 1 if it traps."
+const callDescription = "PLUGIN is a name, which means its newest module, or NAME@NUMBER or a SHA-256. Further keys " +
+	"need --with-key. Use '-' as ARG to read it from stdin, including any final newline. The reply is printed " +
+	"as 'kvnode get' prints a value. The exit code is 4 if the function refuses, and 1 if it traps."
 
 func callFlags(more ...cli.Flag) []cli.Flag {
 	return append([]cli.Flag{
@@ -63,7 +66,6 @@ func (sh *commands) call(c *cli.Context) error {
 		return shell.Usagef("--prefix and --from select keys for --all: add it, or omit them")
 	}
 	return sh.callOnce(c, func(ctx context.Context, client *rest.Client, table string, call kv.FunctionCall) (kv.FunctionResult, error) {
-		call.IfExists = c.Bool("if-exists")
 		return client.CallCommand(ctx, table, call, kv.WithAck(kv.AckLevel(c.String("ack"))))
 	})
 }
@@ -81,7 +83,7 @@ func (sh *commands) callOnce(c *cli.Context, send func(context.Context, *rest.Cl
 		return err
 	}
 	table, key := args[0], args[2]
-	call := kv.FunctionCall{Plugin: args[1], Keys: append([]string{key}, shell.RepeatedValues(c, "with-key")...)}
+	call := kv.FunctionCall{Plugin: args[1], Keys: append([]string{key}, shell.RepeatedValues(c, "with-key")...), IfExists: c.Bool("if-exists")}
 	if call.Arg, err = sh.readArg(c, args[3]); err != nil {
 		return err
 	}
@@ -90,7 +92,7 @@ func (sh *commands) callOnce(c *cli.Context, send func(context.Context, *rest.Cl
 		switch {
 		case err != nil:
 			step := fmt.Sprintf("%s %s on %s in %s", c.Command.Name, shell.Quoted(call.Plugin), shell.Quoted(key), shell.Quoted(table))
-			return &shell.KeyError{Step: step, Table: table, Key: key, Hint: sh.callHint(err), Err: err}
+			return &shell.KeyError{Step: step, Table: table, Key: key, Hint: sh.callHint(call, err), Err: err}
 		case sh.JSON:
 			return sh.Show(c, rest.NewFunctionResultJSON(result), nil)
 		case len(result.Reply) == 0:
@@ -125,10 +127,19 @@ func (sh *commands) readArg(c *cli.Context, operand string) ([]byte, error) {
 }
 
 // callHint replaces the general hints that do not fit a call.
-func (sh *commands) callHint(err error) string {
+func (sh *commands) callHint(call kv.FunctionCall, err error) string {
+	failure, _ := errors.AsType[*kv.FunctionError](err)
 	switch {
+	case failure != nil && failure.Trapped && strings.HasPrefix(failure.Reason, "out of fuel"):
+		return "nothing was written; look for an endless loop, or install the module again with a higher --fuel"
 	case errors.Is(err, kv.ErrTrapped):
 		return "nothing was written; 'kvnode plugin logs' shows what the function printed"
+	case errors.Is(err, kv.ErrNoPlugin) && slices.Contains(kvnode.Builtins(), call.Plugin):
+		return "built-in plugins are conflict handlers, and have no functions; 'kvnode plugin ls' lists the installed ones"
+	case errors.Is(err, kv.ErrNoPlugin):
+		return "the plugin comes after the table; 'kvnode plugin ls' lists the names and numbers"
+	case errors.Is(err, kv.ErrNotFound) && call.IfExists && len(call.Keys) > 1:
+		return fmt.Sprintf("at least one of the %d keys is absent; 'kvnode get' with all of them shows which", len(call.Keys))
 	case errors.Is(err, kv.ErrConflict):
 		return "see the key's versions with 'kvnode get TABLE KEY --siblings'"
 	case errors.Is(err, rest.ErrUnreachable) && !sh.ReadOnly && !shell.HasConnectionHint(err):

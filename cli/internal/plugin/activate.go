@@ -34,7 +34,7 @@ func (sh *commands) pluginRunCommands() []*cli.Command {
 			Action:    sh.pluginShadow,
 		}, "kvnode plugin shadow carts", "kvnode plugin shadow carts --output json"),
 		shell.WithExamples(&cli.Command{
-			Name: "logs", Usage: "print the output and traps of the handlers on a node", ArgsUsage: "[PLUGIN]",
+			Name: "logs", Usage: "print the output and traps of the plugins on a node", ArgsUsage: "[PLUGIN]",
 			Description: "The node keeps the most recent lines. " + shell.JSONLines,
 			Flags: []cli.Flag{&cli.BoolFlag{
 				Name:    "follow",
@@ -78,6 +78,9 @@ func (sh *commands) pluginActivate(c *cli.Context) error {
 		record, err := activate(client, ctx, args[0], args[1])
 		if err != nil {
 			return fmt.Errorf("activate %s for %s: %w", shell.Quoted(args[1]), shell.Quoted(args[0]), err)
+		}
+		if !c.Bool("shadow") {
+			sh.WarnIfOnlyFunctions(ctx, client, args[0], &record)
 		}
 		return sh.showHandler(c, args[0], record)
 	})

@@ -59,7 +59,7 @@ func (p *logPrinter) printAll(ctx context.Context, client *rest.Client) error {
 		err = p.print(lines)
 	}
 	if err == nil {
-		p.sh.NoteIfEmpty(p.c, len(p.printed), "no handler on this node has printed anything or trapped")
+		p.sh.NoteIfEmpty(p.c, len(p.printed), "no plugin on this node has printed anything or trapped")
 	}
 	return wrapLogError(err)
 }
@@ -126,7 +126,7 @@ func (p *logPrinter) print(lines iter.Seq2[kv.LogLine, error]) error {
 
 func wrapLogError(err error) error {
 	if err != nil {
-		return fmt.Errorf("read the handler log: %w", err)
+		return fmt.Errorf("read the plugin log: %w", err)
 	}
 	return nil
 }

@@ -36,8 +36,9 @@ func (sh *commands) pluginCommand() *cli.Command {
 			sh.pluginBenchCommand(),
 			shell.WithExamples(&cli.Command{
 				Name: "install", Usage: "install a WebAssembly module on all nodes", ArgsUsage: "[NAME] [FILE]",
-				Description: "Use '-' as FILE for stdin. The module may be compressed with gzip. A table uses the " +
-					"plugin that has the same name as the table, unless 'kvnode plugin activate' chooses another.\n\n" +
+				Description: "Use '-' as FILE for stdin. The module may be compressed with gzip. Its functions can be called " +
+					"at once, on any table. An eventual table uses the plugin of the same name as its conflict handler, " +
+					"unless 'kvnode plugin activate' chooses another.\n\n" +
 					builtModuleHelp + " Without NAME, the name of that project is used.",
 				Flags: limitFlags(
 					&cli.StringFlag{
@@ -98,6 +99,10 @@ func (sh *commands) pluginInstall(c *cli.Context) error {
 		}
 		sh.noteCheckResult(installed, file, outdated)
 		sh.noteNotActive(ctx, client, info)
+		sh.noteNotNewest(ctx, client, info)
+		for _, table := range info.Tables {
+			sh.WarnIfOnlyFunctions(ctx, client, table, &kv.Handler{Plugin: info.Name, SHA256: info.SHA256})
+		}
 		return nil
 	})
 }
@@ -138,6 +143,22 @@ func (sh *commands) noteNotActive(ctx context.Context, client *rest.Client, info
 			status = fmt.Sprintf("the handler of table %s is still disabled", t.Name)
 		}
 		sh.Notef("%s\n  next: kvnode plugin activate %s %s@%d", status, t.Name, info.Name, info.Number)
+	}
+}
+
+// noteNotNewest notes that installing an earlier module again has not changed which one calls run.
+// It leaves out handlers, which tables choose by activation.
+func (sh *commands) noteNotNewest(ctx context.Context, client *rest.Client, info kv.PluginInfo) {
+	if len(info.Tables)+len(info.CandidateFor) > 0 {
+		return
+	}
+	modules, _ := client.Plugin(ctx, info.Name) // only for a note
+	if len(modules) == 0 {
+		return
+	}
+	if newest := modules[len(modules)-1]; newest.Number > info.Number {
+		sh.Notef("the name %[1]s still means its newest module, %[1]s@%[2]d\n  next: use %[1]s@%[3]d, or run: kvnode plugin rm %[1]s@%[2]d",
+			info.Name, newest.Number, info.Number)
 	}
 }
 
@@ -317,7 +338,7 @@ func fillPlugin(w *shell.TableWriter, p kv.PluginInfo) {
 	w.Row("output", orDefault(p.Limits.OutputBytes))
 	w.Row("reset", cmp.Or(string(p.Limits.Reset), "strict"))
 	if r := p.Runs; r != nil {
-		w.Row("runs", fmt.Sprintf("%d on this node: %d values, %d deletes, %d keeps, %d errors, %d traps, %d node failures",
+		w.Row("runs", fmt.Sprintf("%d of the handler on this node: %d values, %d deletes, %d keeps, %d errors, %d traps, %d node failures",
 			r.Runs, r.Values, r.Deletes, r.Keeps, r.Errors, r.Traps, r.Failures))
 		w.Row("used", fmt.Sprintf("%d fuel, %s", r.Fuel, r.Took))
 	}

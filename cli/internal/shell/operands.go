@@ -28,7 +28,8 @@ func OperandsWithFlag(c *cli.Context, usage, flag string) ([]string, error) {
 	case len(given) < required:
 		return nil, Usagef("%s is missing: the usage is '%s'%s", strings.TrimSuffix(words[len(given)], "..."), command, tableFirstHint(usage, given))
 	case len(given) > len(words) && !repeats:
-		return nil, Usagef("unexpected argument %s: the usage is '%s'%s", Quoted(given[len(words)]), command, cmp.Or(quotingHint(usage), flagHintAmong(c, given)))
+		surplus := given[len(words)]
+		return nil, Usagef("unexpected argument %s: the usage is '%s'%s", Quoted(surplus), command, cmp.Or(lateFlagHint(surplus), quotingHint(usage), flagHintAmong(c, given)))
 	}
 	for i, word := range words[:min(len(words), len(given))] {
 		if kind := operandKind(word); kind != "" && given[i] == "" {
@@ -49,13 +50,28 @@ func tableFirstHint(usage string, given []string) string {
 	return "; every key belongs to a table, which comes first"
 }
 
-// quotingHint explains surplus arguments of a command that takes patterns: the shell has probably
-// expanded a glob.
-func quotingHint(usage string) string {
-	if !strings.Contains(usage, "PATTERN") {
+// lateFlagHint explains a surplus argument that looks like a flag, which means that it came after
+// "--".
+func lateFlagHint(surplus string) string {
+	if !strings.HasPrefix(surplus, "--") {
 		return ""
 	}
-	return "; put patterns in quotes, as in '*'"
+	return "; flags must come before '--'"
+}
+
+// quotingHint explains surplus arguments that the shell has probably made, by expanding a pattern
+// or by splitting a function's argument.
+func quotingHint(usage string) string {
+	switch {
+	case strings.Contains(usage, "PATTERN"):
+		return "; put patterns in quotes, as in '*'"
+	case strings.HasSuffix(usage, "KEY [ARG]"):
+		return "; put ARG in quotes if it has spaces, and pass further keys with --with-key"
+	case strings.HasSuffix(usage, "PLUGIN [ARG]"):
+		return "; put ARG in quotes if it has spaces"
+	default:
+		return ""
+	}
 }
 
 // flagHintAmong suggests a flag for a trailing keyword of another tool, as in SET k v EX 60.

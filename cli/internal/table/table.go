@@ -143,6 +143,7 @@ func (sh *commands) tableCreate(c *cli.Context) error {
 		if rest.LacksHandler(info) {
 			sh.warnMissingHandler(ctx, client, info)
 		}
+		sh.WarnIfOnlyFunctions(ctx, client, info.Name, info.Active)
 		return nil
 	})
 }
@@ -359,6 +360,9 @@ func (sh *commands) tableAlter(c *cli.Context) error {
 		}
 		if err := sh.showTable(c, info); err != nil {
 			return err
+		}
+		if options.Handler != "" || options.Unresolved != "" {
+			sh.WarnIfOnlyFunctions(ctx, client, info.Name, info.Active)
 		}
 		if options.Handler != "" && rest.LacksHandler(info) {
 			sh.warnMissingHandler(ctx, client, info)
