@@ -230,10 +230,10 @@ func updateVerbs() []verb {
 		return errors.Join(incr(ctx), incr(ctx))
 	}
 	return []verb{{
-		name: "update a key with a function", method: "Update", after: "a=APPLE b=berry n=41",
+		name: "update a key with a Go function", method: "Update", after: "a=APPLE b=berry n=41",
 		library: func(f *fixture) (any, error) { return f.node.Update(f.ctx, f.table, "a", upper) },
 	}, {
-		name: "update all keys with a function", method: "UpdateAll", after: "a=APPLE b=BERRY n=41",
+		name: "update all keys with a Go function", method: "UpdateAll", after: "a=APPLE b=BERRY n=41",
 		library: func(f *fixture) (any, error) { return f.node.UpdateAll(f.ctx, f.table, upper) },
 	}, {
 		name: "increment", method: "Incr", command: "incr $TABLE n", want: `\b42\b`, after: "a=apple b=berry n=42",
@@ -350,7 +350,7 @@ func transactionVerbs() []verb {
 		return kv.Txn{Then: []kv.Step{{Op: kv.OpDelete, Table: f.table, Key: "a"}, {Op: kv.OpIncr, Table: f.table, Key: "n", By: 1}}}
 	}
 	return []verb{{
-		name: "transaction as a function", method: "Transact", after: after,
+		name: "transaction as a Go function", method: "Transact", after: after,
 		library: func(f *fixture) (any, error) {
 			return nil, f.node.Transact(f.ctx, func(tx *kvnode.Tx) error {
 				return errors.Join(tx.Delete(f.table, "a"), errOf(tx.Incr(f.table, "n", 1)))
