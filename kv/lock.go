@@ -60,7 +60,8 @@ type Lock interface {
 	// Context returns a context that is done when the lock is lost or released. Its cause is Err.
 	Context() context.Context
 	// Err returns nil while the lock is held, ErrLockLost once it is lost, and context.Canceled
-	// once it is released. It reads the clock, so it is correct even directly after a pause.
+	// once it is released. It reads the monotonic clock, so it is correct even directly after a
+	// pause of the process. That clock may stand still while the whole machine is suspended.
 	//
 	// A lock that cannot be renewed counts as lost when a fifth of its time to live is left.
 	Err() error
@@ -68,8 +69,8 @@ type Lock interface {
 	// After a loss, the holder should have stopped its work by then.
 	Expires() time.Time
 	// Release stops renewing the lock and frees it. Call it even if the lock is lost; it then
-	// returns ErrLockLost, and never frees another holder's lock. After an
-	// error the lock expires by itself. Further calls return the same result.
+	// returns ErrLockLost, and never frees another holder's lock. After an error the lock expires by
+	// itself. Further calls return the same result.
 	Release() error
 }
 

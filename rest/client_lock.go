@@ -12,7 +12,8 @@ var _ kv.Locker = (*Client)(nil)
 
 // Lock acquires a lock on a key of a strong table, and renews it until it is released or lost; see
 // [kv.Locker]. Given several addresses, it keeps the lock when one node fails, freezes or is cut
-// off from the others. The user needs the right to write to the table.
+// off from the others. The user needs the right to write to the table. [Client.Close] neither
+// releases a lock nor stops its renewal.
 func (c *Client) Lock(ctx context.Context, table, key string, o kv.LockOptions) (kv.Lock, error) {
 	return c.lockKey(table, key).Acquire(ctx, o)
 }
