@@ -86,6 +86,7 @@ func TestClientKeepsItsLockWhenItsNodeIsCutOff(t *testing.T) {
 	if cut := time.Now(); testsize.Pick(false, true) {
 		require.Eventually(t, func() bool { return l.Expires().After(cut.Add(kv.DefaultLockTTL)) }, testTimeout, 10*time.Millisecond)
 	}
+	c.leader(t, "a") // Release gives up if an election is slow
 	require.NoError(t, l.Release())
 	holder, err := c.Node("b").LockHolder(ctx, "t", "k")
 	require.NoError(t, err)
