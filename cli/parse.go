@@ -58,9 +58,14 @@ func (cl *commandLine) consume(args []string) (int, error) {
 		cl.operands = append(cl.operands, arg)
 	case arg == "--":
 		cl.literal = true
+		if cl.expectsSeparator() {
+			cl.operands = append(cl.operands, arg)
+		}
 	case len(arg) > 1 && arg[0] == '-' && !cl.isNegative(arg):
 		return cl.consumeFlag(args)
-	case len(cl.last().commands) > 0 && arg == "help":
+	case cl.expectsSeparator(): // the command refuses this, and the flags that follow are not kvnode's
+		cl.literal, cl.operands = true, append(cl.operands, arg)
+	case len(cl.operands) == 0 && len(cl.last().commands) > 0 && arg == "help":
 		cl.help = true
 	case len(cl.operands) == 0 && cl.last().isCommandWord(arg):
 		return 1, cl.descend(arg)
@@ -71,6 +76,12 @@ func (cl *commandLine) consume(args []string) (int, error) {
 }
 
 func (cl *commandLine) last() *level { return &cl.levels[len(cl.levels)-1] }
+
+// expectsSeparator reports whether the usage has "--" as its next word, as it does before another
+// program's command line. It is then kept as an operand, so that the command can check its place.
+func (cl *commandLine) expectsSeparator() bool {
+	return slices.Index(strings.Fields(cl.last().usage), "--") == len(cl.operands)
+}
 
 // isNegative reports whether an argument that starts with '-' is a number in a position that takes
 // one.

@@ -270,7 +270,7 @@ func commandTries(t *testing.T, tr *trial) map[string]try {
 		"conflict ls": "", "conflict show": "c0", "conflict resolve": "c0 --value 2", "conflict settle": "carts --all", "conflict replay": "--table carts", "conflict export": "",
 		"cluster members": "", "cluster status": "", "cluster health": "", "cluster forget": "b", "cluster voters": "", "cluster voters NODE": "",
 		"cluster recover": "", "cluster adopt": "",
-		"lock": "carts k kvnode version", "lock show": "carts k",
+		"lock": "carts k -- kvnode version", "lock show": "carts k",
 		"bench":  "--keys 1 --time 1ms",
 		"backup": "-", "backup FILE carts": "", "restore": fileWith(t, tr.backup.String()),
 	}
@@ -285,7 +285,7 @@ func commandTries(t *testing.T, tr *trial) map[string]try {
 		tries[command] = func(ctx context.Context, node *httptest.Server, who candidate) (int, string) {
 			args := strings.Fields("kvnode --output json --addr " + node.URL + " " + strings.Replace(command, "FILE", "-", 1) + " " + more)
 			if who.token != "" {
-				args = append(args, "--token-file", who.tokenFile)
+				args = slices.Insert(args, 1, "--token-file", who.tokenFile)
 			}
 			var out, errOut bytes.Buffer
 			code := cli.Run(ctx, args, strings.NewReader(""), &out, &errOut)

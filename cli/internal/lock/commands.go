@@ -59,10 +59,7 @@ func Commands(s *shell.Shell) []*cli.Command {
 }
 
 func (sh *commands) lock(c *cli.Context) error {
-	if c.NArg() == 2 {
-		return shell.Usagef("COMMAND is missing: the usage is 'kvnode lock %s'; 'kvnode lock show TABLE KEY' shows the holder", c.Command.ArgsUsage)
-	}
-	args, err := shell.Operands(c, "TABLE KEY COMMAND [ARG...]")
+	args, err := operandsOf(c)
 	if err != nil {
 		return err
 	}
@@ -70,7 +67,7 @@ func (sh *commands) lock(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	table, key, command := args[0], args[1], c.Args().Slice()[2:]
+	table, key, command := args[0], args[1], args[3:]
 	if _, err := exec.LookPath(command[0]); err != nil {
 		return cannotRun(err)
 	}
@@ -93,15 +90,31 @@ func (sh *commands) lock(c *cli.Context) error {
 	})
 }
 
+// operandsOf returns the table, the key, "--" and the command. It insists on the "--", or a missing
+// key would make the command's first word the key, and run the rest.
+func operandsOf(c *cli.Context) ([]string, error) {
+	usage := c.Command.ArgsUsage
+	switch {
+	case c.NArg() > 2 && c.Args().Get(2) != "--":
+		return nil, shell.Usagef("'--' must follow the table and the key: the usage is 'kvnode lock %s'", usage)
+	case c.NArg() == 2, c.NArg() == 3:
+		return nil, shell.Usagef("KEY or COMMAND is missing: the usage is 'kvnode lock %s'; 'kvnode lock show TABLE KEY' shows the holder", usage)
+	}
+	return shell.Operands(c, usage)
+}
+
 func optionsOf(c *cli.Context) (kv.LockOptions, error) {
 	ttl, err := kv.TTL(c.String("ttl")).Duration()
 	if err != nil || ttl < kv.MinLockTTL || ttl == kv.Forever {
-		return kv.LockOptions{}, shell.Usagef("--ttl must be a time of at least %v, so that the lock outlasts the election of a leader, not %s",
+		return kv.LockOptions{}, shell.Usagef("--ttl must be a time of at least %v, which outlasts a Raft election, and at most 100 years, not %s",
 			kv.MinLockTTL, shell.Quoted(c.String("ttl")))
 	}
 	o := kv.LockOptions{TTL: ttl, Wait: kv.Forever, Name: c.String("name")}
 	if c.IsSet("wait") {
 		o.Wait = c.Duration("wait")
+	}
+	if o.Wait < 0 {
+		return kv.LockOptions{}, shell.Usagef("--wait must not be negative: omit it to wait without a limit")
 	}
 	if o.Name == "" {
 		host, _ := os.Hostname() // the process ID alone is still of some use
@@ -122,9 +135,13 @@ func (sh *commands) acquire(ctx context.Context, client *rest.Client, table, key
 	case errors.Is(err, kv.ErrLockHeld):
 		return nil, &shell.ExitError{Code: shell.ExitNotAcquired, Err: err}
 	case err != nil && ctx.Err() != nil:
-		return nil, &shell.ExitError{Code: shell.ExitNotAcquired, Err: fmt.Errorf("interrupted before it was acquired: %w", ctx.Err())}
+		return nil, interrupted(ctx)
 	}
 	return l, err
+}
+
+func interrupted(ctx context.Context) error {
+	return &shell.ExitError{Code: shell.ExitNotAcquired, Err: fmt.Errorf("interrupted before the command was started: %w", ctx.Err())}
 }
 
 func stepError(table, key string, err error) error {
@@ -132,9 +149,8 @@ func stepError(table, key string, err error) error {
 }
 
 func cannotRun(err error) error {
-	code := exitCannotRun
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, os.ErrNotExist) {
-		code = exitNoCommand
+		return &shell.ExitError{Code: exitNoCommand, Err: fmt.Errorf("%w; for shell syntax, use sh -c 'LINE' as the command", err)}
 	}
-	return &shell.ExitError{Code: code, Err: fmt.Errorf("%w; for shell syntax, use sh -c 'LINE' as the command", err)}
+	return &shell.ExitError{Code: exitCannotRun, Err: err}
 }

@@ -35,6 +35,9 @@ func supervise(ctx context.Context, cmd *exec.Cmd, l kv.Lock, ttl time.Duration)
 	if err := l.Err(); err != nil {
 		return err
 	}
+	if ctx.Err() != nil {
+		return interrupted(ctx)
+	}
 	cmd.WaitDelay = time.Second // for pipes that a process outside the job keeps open
 	j, err := startJob(cmd)
 	if err != nil {

@@ -74,6 +74,7 @@ func (v verb) interfaces() []via {
 // synopsis returns the command's name and its first flag, without operands.
 func (v verb) synopsis() string {
 	line, _, _ := strings.Cut(v.command, ";")
+	line, _, _ = strings.Cut(line, " -- ")
 	name, _, _ := strings.Cut(line, " $")
 	if strings.HasPrefix(name, "txn ") {
 		return "txn"
@@ -371,7 +372,7 @@ func lockVerbs() []verb {
 	const record = `{"kvnode_lock":"id","name":"anna","token":"7"}`
 	hold := func(f *fixture) error { return f.node.Set(f.ctx, f.table, "l", []byte(record)) }
 	return []verb{{
-		name: "hold a lock", method: "Lock", command: "lock $TABLE l go version",
+		name: "hold a lock", method: "Lock", command: "lock $TABLE l -- go version",
 		shared: func(f *fixture, s store) (any, error) {
 			l, err := s.Lock(f.ctx, f.table, "l", kv.LockOptions{})
 			if err != nil {
