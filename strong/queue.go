@@ -14,7 +14,7 @@ package strong
 //     of its series, or by a linearizable read that started after the call arrived.
 //   - A call that gives up while it is part of an attempt gets ErrOutcomeUnknown, because later
 //     calls have built on it and the commit continues. A call that gives up at any other time is
-//     never applied.
+//     never applied, and neither is one whose latest run has failed with kv.ErrOverloaded.
 //
 // While a call is alone in its queue, its own goroutine makes the attempts. Otherwise the queue
 // starts a goroutine, so that no caller is held up working for the others. That goroutine exits
@@ -125,10 +125,15 @@ type queuedCall struct {
 	done    chan struct{}
 	version shard.Version
 	err     error
+	// commitsAlone keeps the call out of any series with others. Only the committer uses it.
+	commitsAlone bool
 
 	mu sync.Mutex // guards the fields below, and is held while Do runs
 	// isInAttempt says that the call may still commit, even if its caller gives up.
 	isInAttempt, hasLeft bool
+	// overload is the error of the latest run if that is kv.ErrOverloaded. Such a run writes
+	// nothing, and may have used up the call's time, so its error replaces that of a timeout.
+	overload error
 }
 
 // Transact is like [Client.Transact], but waits in the call's queue. If it times out because other
@@ -176,7 +181,7 @@ func (qs *Queues) join(c *queuedCall) (q *queue, isFirst bool) {
 // leave removes a call whose caller has given up, and returns the error for that caller.
 func (qs *Queues) leave(ctx context.Context, q *queue, c *queuedCall) error {
 	c.mu.Lock()
-	isInAttempt := c.isInAttempt
+	isInAttempt, overload := c.isInAttempt, c.overload
 	c.hasLeft = true
 	c.mu.Unlock()
 
@@ -187,6 +192,7 @@ func (qs *Queues) leave(ctx context.Context, q *queue, c *queuedCall) error {
 	if isInAttempt {
 		err = ErrOutcomeUnknown
 	}
+	err = cmp.Or(overload, err)
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return errors.Join(err, ctx.Err())
 	}
@@ -260,6 +266,9 @@ func (c *queuedCall) runIn(s *series) (isAdded, isFull bool) {
 		return false, false
 	}
 	c.isInAttempt, c.err = s.add(c.Do)
+	if c.overload = nil; errors.Is(c.err, kv.ErrOverloaded) {
+		c.overload = c.err
+	}
 	return c.isInAttempt, !c.isInAttempt
 }
 
@@ -379,7 +388,7 @@ func (m *committer) run(s *series, calls []*queuedCall) (added []*queuedCall) {
 		if isAdded {
 			added = append(added, c)
 		}
-		if isFull || isAdded && (!s.view.AllowsSeries() || m.Node.Now()-began >= maxSeriesTime) {
+		if isFull || isAdded && (c.commitsAlone || !s.view.AllowsSeries() || m.Node.Now()-began >= maxSeriesTime) {
 			break
 		}
 	}
@@ -391,6 +400,12 @@ func (m *committer) commit(ctx context.Context, calls []*queuedCall, commit shar
 	case isConflict(err):
 		m.conflicts++
 		m.queues.setContended(m.queue)
+		withdraw(calls)
+	case errors.Is(err, kv.ErrDiskFull) && len(calls) > 1:
+		// Nothing was proposed. The disk may still admit those of the calls that store no value.
+		for _, c := range calls {
+			c.commitsAlone = true
+		}
 		withdraw(calls)
 	case err != nil:
 		m.fail(ctx, calls, err)
@@ -411,7 +426,7 @@ func (m *committer) succeed(ctx context.Context, calls []*queuedCall) {
 
 func (m *committer) fail(ctx context.Context, calls []*queuedCall, err error) {
 	for _, c := range calls {
-		c.err = err
+		c.err = cmp.Or(c.overload, err)
 	}
 	var lastFailure error
 	if errors.Is(err, ErrLocked) {

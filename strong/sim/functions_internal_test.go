@@ -235,6 +235,20 @@ func TestFullDiskAdmitsOnlyCommandsThatStoreLittle(t *testing.T) {
 	})
 }
 
+func TestFullDiskRefusesOnlyThoseCallsOfASeriesThatStoreValues(t *testing.T) {
+	t.Parallel()
+	withSeries(t, 1, func(ctx context.Context, s *scenario) {
+		require.NoError(t, errOf(putOne(ctx, s.at(0), "10")))
+		s.converge()
+		deletes := answering(new(functions.Input), []byte("deleted"), functions.Write{Action: functions.Delete})
+		at, answers := tables.New(fullDisk{s.leader().process}), make([]string, 6)
+		plugins, args := []goPlugin{deletes, stock(), stock(), deletes, stock(), stock()}, []string{"", "5", "-1", "", "5", "-1"}
+		s.together(len(args), func(i int) { answers[i] = command(ctx, at, plugins[i], callOf(args[i], "k")) })
+		full, refusal := kv.ErrDiskFull.Error(), refusalText("only 0")
+		require.Equal(t, []string{"deleted", full, refusal, "deleted", full, refusal}, answers)
+	})
+}
+
 // slowNode is a node whose functions take time. They cannot sleep, because they run with a mutex
 // held, so they advance the clock that the tables see.
 type slowNode struct {
@@ -275,5 +289,38 @@ func TestCallThatTimesOutBehindSlowFunctionsIsOverloaded(t *testing.T) {
 		})
 		require.NoError(t, errs[1])
 		require.ErrorIs(t, errs[len(errs)-1], kv.ErrOverloaded)
+	})
+}
+
+func TestCallThatTimesOutWaitingToRunIsOverloaded(t *testing.T) {
+	t.Parallel()
+	withSeries(t, 1, func(ctx context.Context, s *scenario) {
+		node := &slowNode{commits: &commits{process: s.leader().process}}
+		waiting := goPlugin{run: func(functions.Input) (functions.Output, error) {
+			node.spent += strong.DefaultTimeout
+			return functions.Output{}, kv.ErrOverloaded
+		}}
+		_, err := tables.New(node).CallCommand(ctx, waiting, "t", callOf("1", "k"), kv.WriteOptions{})
+		require.ErrorIs(t, err, kv.ErrOverloaded)
+	})
+}
+
+func TestCallThatGivesUpAfterItCouldNotRunIsOverloaded(t *testing.T) {
+	t.Parallel()
+	withSeries(t, 1, func(ctx context.Context, s *scenario) {
+		impatient, giveUp := context.WithCancel(ctx)
+		defer giveUp()
+		waiting := goPlugin{run: func(functions.Input) (functions.Output, error) {
+			giveUp()
+			return functions.Output{}, kv.ErrOverloaded
+		}}
+		at, errs := s.at(s.leader().index), make([]error, 3)
+		plugins, contexts := []goPlugin{stock(), waiting, stock()}, []context.Context{ctx, impatient, ctx}
+		s.together(len(errs), func(i int) {
+			_, errs[i] = at.CallCommand(contexts[i], plugins[i], "t", callOf("1", "k"), kv.WriteOptions{})
+		})
+		require.ErrorIs(t, errs[1], kv.ErrOverloaded)
+		require.ErrorIs(t, errs[1], context.Canceled)
+		require.EqualValues(t, 2, s.count("k"))
 	})
 }
