@@ -19,6 +19,8 @@ const (
 	// plugin may use half of each.
 	maxWaitingCalls = 4096
 	maxWaitingBytes = 128 << 20
+	// defaultWait is how long a call waits for a slot if its context has no deadline.
+	defaultWait = 5 * time.Second
 )
 
 var errQueueFull = fmt.Errorf("%w: too many function calls are waiting at this node", kv.ErrOverloaded)
@@ -66,6 +68,11 @@ func (s *scheduler) acquire(ctx context.Context, q *queue, bytes int) error {
 	w, err := s.enqueue(q, bytes)
 	if w == nil {
 		return err
+	}
+	if _, hasDeadline := ctx.Deadline(); !hasDeadline {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, defaultWait)
+		defer cancel()
 	}
 	select {
 	case <-w.granted:

@@ -65,6 +65,18 @@ func TestOnePluginCannotFillTheQueuesOfANode(t *testing.T) {
 	}
 }
 
+func TestCallWaitsUntilItsDeadlineOrElseFiveSeconds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		patient, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		s, began := newScheduler(0), time.Now()
+		require.ErrorIs(t, s.acquire(t.Context(), &queue{}, 0), kv.ErrOverloaded)
+		require.Equal(t, 5*time.Second, time.Since(began))
+		require.ErrorIs(t, s.acquire(patient, &queue{}, 0), kv.ErrOverloaded)
+		require.Equal(t, time.Minute, time.Since(began))
+	})
+}
+
 func TestCallerWhoGivesUpLeavesNothingBehind(t *testing.T) {
 	s, q := newScheduler(1), &queue{}
 	require.NoError(t, s.acquire(t.Context(), q, 0))
