@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// maxCacheBytes is the size to which the cache directory is trimmed when a host starts. Evicted
-	// modules are compiled again on demand.
+	// maxCacheBytes is the size to which the cache directory is trimmed when a host starts, and
+	// whenever it adds a module. Evicted modules are compiled again on demand.
 	maxCacheBytes = 256 << 20
 
 	cacheFolder  = "wazero-modules" // in the cache directory; has one folder per module
@@ -66,7 +66,10 @@ func (h *Host) compileInto(ctx context.Context, m *Module, code []byte, cached c
 	if err := h.compileWith(ctx, m, code, fresh); err != nil {
 		return errors.Join(err, m.closeRuntime(ctx))
 	}
-	return cached.replace(fresh)
+	if err := cached.replace(fresh); err != nil {
+		return err
+	}
+	return trimCache(h.config.CacheDir)
 }
 
 // cachedCode is the folder that holds one module's compiled code. wazero writes the code and

@@ -147,6 +147,22 @@ func TestTheCacheEvictsTheLeastRecentlyUsed(t *testing.T) {
 	require.Equal(t, 2, files, "the other module's code is gone")
 }
 
+func TestTheCacheIsTrimmedWhileTheHostRuns(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "cache")
+	h := newHost(t, plugins.Config{CacheDir: dir})
+	large := filepath.Join(dir, "wazero-modules", "large")
+	require.NoError(t, os.Mkdir(filepath.Dir(large), 0o700))
+	require.NoError(t, os.WriteFile(large, nil, 0o600))
+	require.NoError(t, os.Truncate(large, 256<<20))
+	ageByAnHour(t, dir)
+	_, err := h.Load(t.Context(), examples.Union(), plugins.Limits{})
+	require.NoError(t, err)
+	require.NoFileExists(t, large)
+	kept, err := os.ReadDir(filepath.Dir(large))
+	require.NoError(t, err)
+	require.Len(t, kept, 1, "the new module's code stays")
+}
+
 func TestAnUnwritableCacheIsBypassed(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "cache")
 	log := newRecorder()

@@ -28,8 +28,8 @@ const Rewriter = meter.Version
 type Config struct {
 	// CacheDir keeps compiled modules across restarts, which makes loading about ten times faster.
 	// It is created with mode 0700, and is refused if others can write to it, because its contents
-	// are executed. When a host starts, it trims the cache to 256 MiB, least recently used first.
-	// Empty disables the cache.
+	// are executed. The host trims the cache to 256 MiB, least recently used first. Empty disables
+	// the cache.
 	CacheDir string
 	// Logger receives the handlers' output and the host's own messages. Nil discards both.
 	Logger *slog.Logger
