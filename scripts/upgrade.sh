@@ -12,6 +12,7 @@ source scripts/lib.sh
 
 readonly RELEASED=${1:-2381922}
 declare -A PIDS=() HTTP=() ROUTE=()
+declare -a UPGRADED=()
 
 cleanup() {
 	local code=$? log
@@ -106,6 +107,7 @@ prepare() {
 	kv released a table create tags --handler set-union --storage disc >/dev/null
 	kv released a table create counts --handler max --storage disc >/dev/null
 	kv released b table create carts --handler json-merge --deletes visible --storage disc >/dev/null
+	kv released c plugin install calc testdata/modules/functions.wasm >/dev/null 2>&1
 	for ((i = 0; i < 300; i++)); do printf '{"key":"k%03d","value":"value %d"}\n' "$i" "$i"; done | kv released c put plain --from - >/dev/null 2>&1
 	kv released b del plain k007 k100 >/dev/null
 	for i in 1 2 3; do
@@ -175,6 +177,23 @@ conditions() {
 	done
 }
 
+# calls NODE: a node that has just been upgraded runs functions, and repeats the answers that the others gave. No node applies another
+# request that has a call's idempotency key.
+calls() {
+	local node sum=0
+	UPGRADED+=("$1")
+	for node in "${UPGRADED[@]}"; do
+		sum=$((sum + 1))
+		[[ $(kv today "$1" call ledger calc called 'add 1' --idempotency-key "call-$node") == "$sum" ]] || fail "$1 does not answer call-$node with $sum"
+	done
+	for node in a b c; do
+		[[ $(kv released "$node" incr ledger called --idempotency-key "call-$1" 2>&1) == *'used for another request'* ]] ||
+			fail "$node does not know the idempotency key of a call at $1"
+		[[ $(kv released "$node" get ledger called) == "$sum" ]] || fail "$node does not have the sum of $sum calls"
+	done
+	ok "a call at $1 is applied once, and all nodes know its idempotency key"
+}
+
 # write_on TABLE: write until told to stop, at whatever node answers; the keys that were acknowledged go into a file.
 write_on() {
 	local n=0 address
@@ -215,6 +234,7 @@ upgrade() {
 	conditions "$from" "$to"
 	conditions "$to" "$from"
 	ok "what is read at $from is a condition at $to, and the reverse"
+	calls "$node"
 }
 
 # nothing_lost TABLE...
