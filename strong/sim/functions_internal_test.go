@@ -324,3 +324,17 @@ func TestCallThatGivesUpAfterItCouldNotRunIsOverloaded(t *testing.T) {
 		require.EqualValues(t, 2, s.count("k"))
 	})
 }
+
+func TestLargeRepliesInReceiptsAreBoundedInBytes(t *testing.T) {
+	t.Parallel()
+	withSeries(t, 1, func(ctx context.Context, s *scenario) {
+		at, small := s.at(0), answering(new(functions.Input), []byte("small"), functions.Write{})
+		// No module can reply this much, but it exhausts the budget in one call.
+		large := answering(new(functions.Input), make([]byte, 129<<20), functions.Write{Action: functions.Set, Value: []byte("7")})
+		_, err := at.CallCommand(withKey(ctx, "large"), large, "t", callOf("", "k"), kv.WriteOptions{})
+		require.ErrorIs(t, err, kv.ErrOverloaded)
+		require.ErrorContains(t, err, "reply less")
+		require.Equal(t, "1", command(ctx, at, stock(), callOf("1", "k")), "nothing was written")
+		require.Equal(t, "small", command(withKey(ctx, "large"), at, small, callOf("", "k")))
+	})
+}

@@ -42,6 +42,7 @@ func (s *Store) CallCommand(ctx context.Context, source functions.Source, table 
 	var req request
 	if kv.CallOptionsOf(ctx).IdempotencyKey != "" {
 		req = requestOfCall(table, c, o.Ack)
+		fn = &budgetedFunction{Function: fn, store: s}
 	} else if unavailable != nil {
 		return kv.FunctionResult{}, unavailable
 	}

@@ -19,7 +19,7 @@
 //	transact.go   the path that all transactions share, and idempotency keys
 //	tx.go         Tx, for transactions written as Go functions
 //	txn.go        declarative and interactive transactions
-//	function.go   calls of a plugin's functions
+//	function*.go  calls of a plugin's functions, and the bound on their stored replies
 //	watch.go      watches
 //	previous.go   tables whose watches deliver previous values
 //	backup.go     backup and restore
@@ -60,6 +60,7 @@ type Store struct {
 	meta, data strong.Client
 	clock      clock
 	queues     *strong.Queues
+	replies    replyBudget
 	replicas   ReplicaWaiter // nil if the node does not implement it
 	names      NameChecker   // likewise
 	// records caches recently decoded records, because every verb needs one.
