@@ -112,7 +112,7 @@ func TestValuesThatDoNotFitAreATrap(t *testing.T) {
 }
 
 func TestFunctionSeesATimeToLiveThatItMayWriteBack(t *testing.T) {
-	require.EqualValues(t, kv.MaxTTL.Milliseconds(), abi.MaxTTL)
+	require.EqualValues(t, abi.MaxTTL, kv.MaxTTL.Milliseconds())
 	m := load(t, plugintest.Module(t, "functions"), plugins.Limits{})
 	for left, want := range map[time.Duration]uint64{0: 0, 1: 1, -time.Second: 1, time.Second + 1: 1001, kv.MaxTTL + time.Hour: abi.MaxTTL} {
 		in := functionInput("ttl", "v")

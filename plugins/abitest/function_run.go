@@ -53,7 +53,7 @@ func (a answer) String() string {
 // which is unsupported. The error is the host's or ctx's, never the probe's.
 func checkFunctions(ctx context.Context, probe caller, log *logLines) ([]Check, error) {
 	if probe.Exports(functions.Command) != nil && probe.Exports(functions.Query) != nil {
-		return []Check{{Name: "functions", Unsupported: true}}, nil
+		return []Check{{Name: "functions", Unsupported: true}}, nil //nolint:nilerr // a probe need not have functions
 	}
 	var checks []Check
 	for _, kind := range []functions.Kind{functions.Command, functions.Query} {

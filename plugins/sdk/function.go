@@ -119,7 +119,7 @@ func RunCommand(f Function, c Call) (Result, error) {
 	reply, writes, refusal := invoke(f, c)
 	if refusal != nil {
 		result.Refusal = refusal
-		return result, nil
+		return result, nil //nolint:nilerr // a refusal is a result
 	}
 	for i, w := range writes {
 		switch r := result.Records[i]; w.Action {

@@ -49,7 +49,7 @@ func (t terminal) takeBack(group int) {
 	}
 	// A command that failed to start may have left the foreground to a group that no longer exists.
 	// Take it back in that case too.
-	if current := t.foreground(); current == group || current > 0 && syscall.Kill(-current, 0) == syscall.ESRCH { //nolint:errorlint // Kill returns a bare Errno
+	if current := t.foreground(); current == group || current > 0 && syscall.Kill(-current, 0) == syscall.ESRCH {
 		t.allowBackgroundUse()
 		t.setForeground(ownGroup())
 	}
