@@ -212,7 +212,7 @@ func testGrowth(ctx context.Context, k *checker, in plugins.Input) (finding, err
 			return tested(""), nil
 		}
 	}
-	return tested(fmt.Sprintf("merged in again and again, three values of %d bytes become %d", total(v), sizes)), nil
+	return tested(fmt.Sprintf("three values with %d bytes in all are merged repeatedly, and the size in bytes grows: %d", total(v), sizes)), nil
 }
 
 // total returns the combined length of the values.
@@ -269,5 +269,5 @@ func (k *checker) testUnchangedSide(ctx context.Context, in plugins.Input, chang
 		return tested(""), err // the handler's normalised form of that value
 	}
 	want := view{decided: true, version: changed}
-	return tested(fmt.Sprintf("one side still is the base, the other %s: together they are %s", want, v)).expecting(one, want), nil
+	return tested(fmt.Sprintf("one version equals the base and the other is %s, but the result is %s", want, v)).expecting(one, want), nil
 }

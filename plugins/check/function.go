@@ -32,25 +32,25 @@ func callProperties(l plugins.Limits) []callProperty {
 	all := []callProperty{
 		{
 			name: "call-determinism", inputs: (*callGenerator).everyKind, test: (*functionChecker).testDeterminism,
-			rule: "the same call gives the same answer and fuel, again and in a fresh instance",
+			rule: "a call gets the same answer and fuel when it is repeated, and in a new instance",
 		},
 		{
 			name: "call-interpreter", inputs: (*callGenerator).everyKind, test: (*functionChecker).testInterpreter,
-			rule: "compiled and interpreted, a function gives the same answer and fuel",
+			rule: "the compiled and the interpreted function give the same answer and fuel",
 		},
 		{
 			name: propCallTraps, inputs: (*callGenerator).usual, test: (*functionChecker).testTraps,
-			rule: "no call like those of the fixtures traps or runs out of fuel, even on what earlier calls wrote",
+			rule: "calls like the fixtures neither trap nor run out of fuel, even on values that earlier calls wrote",
 		},
 		{
 			name: "call-hostile", inputs: (*callGenerator).hostile, test: (*functionChecker).testTraps,
-			rule: "no argument, value, time or number of keys does either: any bytes, up to 16 KiB",
+			rule: "no call traps or runs out of fuel on any time, any number of keys, or any argument and values up to 16 KiB",
 		},
 	}
 	if l.Reset == plugins.ResetNone {
 		all = append(all, callProperty{
 			name: "call-purity", inputs: (*callGenerator).everyKind, test: (*functionChecker).testPurity, noShrink: true,
-			rule: "without a reset between calls, the answer is the same",
+			rule: "the answer is the same if the instance is not reset between calls",
 		})
 	}
 	return all
@@ -102,7 +102,7 @@ func (k *checker) examineFunctions(ctx context.Context, fixtures, recorded []fix
 
 // examineFixtures runs the sequences, up to the first that fails.
 func (f *functionChecker) examineFixtures(ctx context.Context, cases []fixture.Case) (Property, error) {
-	examined := Property{Name: "call-fixtures", Rule: "the fixtures get the answers that they expect", State: NotApplicable}
+	examined := Property{Name: "call-fixtures", Rule: "each fixture gets its expected answers", State: NotApplicable}
 	results, err := fixture.Run(ctx, f.subject.Reused, cases)
 	for _, r := range results {
 		examined.State = Held
@@ -227,7 +227,7 @@ func (a answer) differsWithFuel(where string, b answer, elsewhere string) string
 	if problem := a.differs(where, b, elsewhere); problem != "" || a.out.Fuel == b.out.Fuel {
 		return problem
 	}
-	return fmt.Sprintf("same answer, other fuel: %s %d units, %s %d", where, a.out.Fuel, elsewhere, b.out.Fuel)
+	return fmt.Sprintf("the answer is the same, but the fuel differs: %s %d units, %s %d", where, a.out.Fuel, elsewhere, b.out.Fuel)
 }
 
 // run calls a function the way a node does.

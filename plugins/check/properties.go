@@ -66,7 +66,7 @@ func properties(l plugins.Limits) []propertySpec {
 	}
 	return slices.Concat(requiredProperties(), []propertySpec{{
 		name: "purity", required: true, inputs: everyKind, test: testPurity, noShrink: true,
-		rule: "without a reset between calls, verdict and fuel are the same",
+		rule: "the verdict and fuel are the same if the instance is not reset between calls",
 	}}, recommendedProperties())
 }
 
@@ -74,27 +74,27 @@ func requiredProperties() []propertySpec {
 	return []propertySpec{
 		{
 			name: "determinism", required: true, inputs: everyKind, test: testDeterminism,
-			rule: "the same conflict gives the same verdict and fuel, again and in a fresh instance",
+			rule: "a conflict gets the same verdict and fuel when it is repeated, and in a new instance",
 		},
 		{
 			name: "interpreter", required: true, inputs: everyKind, test: testInterpreter,
-			rule: "compiled and interpreted, the handler gives the same verdict and fuel",
+			rule: "the compiled and the interpreted handler give the same verdict and fuel",
 		},
 		{
 			name: propTraps, required: true, inputs: usualKinds, test: testTraps,
-			rule: "no conflict of the usual kind traps: fixtures, recorded ones, and what is made of them",
+			rule: "the handler does not trap on fixtures, recorded conflicts or variations of them",
 		},
 		{
 			name: "deletes", required: true, inputs: withDeletes, test: testTrapsUnlike(withoutDeletes),
-			rule: "a version that is a delete does not trap where an empty value does not",
+			rule: "the handler does not trap because a version is a delete",
 		},
 		{
 			name: "base", required: true, inputs: withBase, test: testTrapsUnlike(withoutBase),
-			rule: "a base, be it a delete, does not trap where none does not",
+			rule: "the handler does not trap because a conflict has a base, even a deleted one",
 		},
 		{
 			name: "hostile", required: true, inputs: hostileKinds, test: testTraps,
-			rule: "no value, key or number of versions traps: any bytes, up to 16 KiB",
+			rule: "the handler does not trap on any key, any number of versions, or any values up to 16 KiB",
 		},
 		{
 			name: propFuel, required: true, inputs: everyKind, test: testFuel,
@@ -107,39 +107,39 @@ func recommendedProperties() []propertySpec {
 	return []propertySpec{
 		{
 			name: "fixtures", inputs: fixtures, test: testFixture, noShrink: true,
-			rule: "the fixtures get the verdicts that they expect",
+			rule: "each fixture gets its expected verdict",
 		},
 		{
-			name: "stamps", inputs: usual(2, 4), test: testStamps, exception: "that is right for a handler that prefers a time or an origin",
-			rule: "times and origins do not matter while the order of the versions is the same",
+			name: "stamps", inputs: usual(2, 4), test: testStamps, exception: "this is expected if the handler prefers certain times or origins",
+			rule: "the result depends only on the order of the versions, not on their times or origins",
 		},
 		{
-			name: "commutativity", inputs: usual(2, 4), test: testCommutativity, exception: "that is right for a handler that lets the newest win",
+			name: "commutativity", inputs: usual(2, 4), test: testCommutativity, exception: "this is expected if the newest version wins",
 			rule: "it does not matter which value was written first: f(a, b) = f(b, a)",
 		},
 		{
 			name: "associativity", inputs: usual(3, 3), versions: 3, test: testAssociativity,
-			rule: "merging in steps gives the same: f(f(a, b), c) = f(a, f(b, c))",
+			rule: "it does not matter which values are merged first: f(f(a, b), c) = f(a, f(b, c))",
 		},
 		{
 			name: "idempotence", inputs: usual(2, 2), test: testIdempotence,
-			rule: "a merged value is stable: with x = f(a, b), f(x, x) = x",
+			rule: "merging a result with itself changes nothing: if x = f(a, b), then f(x, x) = x",
 		},
 		{
 			name: "absorption", inputs: usual(2, 2), test: testAbsorption,
-			rule: "what is merged already adds nothing: with x = f(a, b), f(a, x) = x and f(b, x) = x",
+			rule: "merging a value in again changes nothing: if x = f(a, b), then f(a, x) = f(b, x) = x",
 		},
 		{
 			name: propGrowth, inputs: usual(3, 3), versions: 3, test: testGrowth,
-			rule: "merging the same values over and over does not grow without bound",
+			rule: "the result stops growing when the same values are merged repeatedly",
 		},
 		{
-			name: "three-way", inputs: threeWay, test: testThreeWay, exception: "that is right for a handler that removes nothing",
-			rule: "a side that still is the base gives way to the side that has changed",
+			name: "three-way", inputs: threeWay, test: testThreeWay, exception: "this is expected if the handler never removes anything",
+			rule: "if only one version differs from the base, that version wins",
 		},
 		{
 			name: propScale, inputs: large, test: testScale, noShrink: true,
-			rule: "two values of 16 KiB each do not trap, and sixteen times the bytes take at most 64 times the fuel",
+			rule: "the handler does not trap on two 16 KiB values, and 16 times the input takes at most 64 times the fuel",
 		},
 	}
 }
@@ -194,9 +194,9 @@ func (k *checker) blame(ctx context.Context, l propertySpec, examined *Property,
 // fuelNote says how close the calls came to the fuel limit.
 func (k *checker) fuelNote(f Fuel) string {
 	limit := k.subject.Limits.Fuel
-	text := fmt.Sprintf("at most %d, for 99 of 100 calls %d, of %d units", f.Max, f.P99, limit)
+	text := fmt.Sprintf("a call takes at most %d of %d units; the 99th percentile is %d", f.Max, limit, f.P99)
 	if f.Max > limit/2 {
-		text += "; that is more than half: raise the limit, or refuse large values with an error"
+		text += "; the maximum is over half the limit: raise the limit, or refuse large values with an error"
 	}
 	return text
 }
@@ -206,5 +206,5 @@ func (k *checker) growthNote() string {
 	if k.ratio == 0 {
 		return ""
 	}
-	return fmt.Sprintf("a merged value has at most %.2g times the bytes of its versions", k.ratio)
+	return fmt.Sprintf("a merged value is at most %.2g times as large as its versions together", k.ratio)
 }

@@ -213,6 +213,6 @@ func TestTrapsOfMergedValuesBreakThePropertyOfTraps(t *testing.T) {
 
 func TestTheGrowthPropertySaysHowLargeMergedValuesAre(t *testing.T) {
 	twice := set(func(values []string) string { return strings.Repeat(strings.Join(values, ""), 2) })
-	require.Equal(t, "a merged value has at most 2 times the bytes of its versions", property(t, run(t, subject(twice), check.Config{Runs: 1}), "growth").Note)
+	require.Equal(t, "a merged value is at most 2 times as large as its versions together", property(t, run(t, subject(twice), check.Config{Runs: 1}), "growth").Note)
 	require.Empty(t, property(t, run(t, subject(newest), check.Config{Runs: 1}), "growth").Note, "it makes none")
 }
