@@ -124,7 +124,7 @@ func checkExports(info *meter.Info) error {
 		}
 		switch err := checkFunction(info, want.name, want.signature); {
 		case errors.Is(err, ErrExport):
-			return fmt.Errorf("%w; handlers that use an SDK get it from there", err)
+			return fmt.Errorf("%w; plugins that use an SDK get it from there", err)
 		case err != nil:
 			return err
 		}

@@ -14,7 +14,7 @@ import (
 // defaultLines is the default of Config.LinesPerSecond.
 const defaultLines = 20
 
-// Line is a line that a handler has printed.
+// Line is a line that a plugin has printed.
 type Line struct {
 	// SHA256 is the module's, in hex.
 	SHA256 string
@@ -40,12 +40,12 @@ func muted() *throttle {
 	return &throttle{logger: slog.New(slog.DiscardHandler), listen: func(slog.Level, string) {}, now: time.Now}
 }
 
-// logLine logs one line of a handler, or only counts it if it is over the rate. A dropped line is
+// logLine logs one line of a plugin, or only counts it if it is over the rate. A dropped line is
 // not converted to a string, so a flood of them causes no allocations.
 func (t *throttle) logLine(level slog.Level, line []byte) {
 	pass, dropped := t.admit()
 	if dropped > 0 {
-		t.logger.Warn("handler log lines dropped", "lines", dropped)
+		t.logger.Warn("plugin log lines dropped", "lines", dropped)
 		t.listen(slog.LevelWarn, fmt.Sprintf("%d lines dropped", dropped))
 	}
 	if !pass {
@@ -53,7 +53,7 @@ func (t *throttle) logLine(level slog.Level, line []byte) {
 	}
 	if text := printable(line); text != "" {
 		t.listen(level, text)
-		t.logger.Log(context.Background(), level, "handler says", "text", text)
+		t.logger.Log(context.Background(), level, "plugin says", "text", text)
 	}
 }
 

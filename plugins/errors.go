@@ -15,7 +15,7 @@ var (
 	// ErrNotModule means that the bytes are not WebAssembly.
 	ErrNotModule = fmt.Errorf("%w: not WebAssembly", ErrModule)
 	// ErrComponent means that the file is a WebAssembly component rather than a core module.
-	ErrComponent = fmt.Errorf("%w: this is a component, a handler is a core module: build for wasm32-unknown-unknown or wasip1, not wasip2", ErrModule)
+	ErrComponent = fmt.Errorf("%w: this is a component, a plugin is a core module: build for wasm32-unknown-unknown or wasip1, not wasip2", ErrModule)
 	// ErrFeature means that a module uses a nondeterministic or unbounded feature.
 	ErrFeature = fmt.Errorf("%w: feature not allowed", ErrModule)
 	// ErrMalformed means that a module is invalid WebAssembly.
@@ -24,7 +24,7 @@ var (
 	ErrNotReactor = fmt.Errorf("%w: this is a program (it exports _start), build a reactor: "+
 		"Go: -buildmode=c-shared; Rust: --crate-type cdylib; C and C++: -nostdlib -Wl,--no-entry or -mexec-model=reactor", ErrModule)
 	// ErrImport means that a module imports something that the sandbox does not provide.
-	ErrImport = fmt.Errorf("%w: import not allowed, handlers are sandboxed: no file system, network, environment, clock or other module", ErrModule)
+	ErrImport = fmt.Errorf("%w: import not allowed, plugins are sandboxed: no file system, network, environment, clock or other module", ErrModule)
 	// ErrExport means that a module does not export the memory or a function that the ABI requires.
 	ErrExport = fmt.Errorf("%w: export missing", ErrModule)
 	// ErrSignature means that an import or export has the wrong type.
@@ -40,7 +40,7 @@ var (
 // Errors about calls.
 var (
 	// ErrHost means that this node cannot run the call now, for example because it has no memory
-	// for an instance or the module is closed. The handler is not at fault, and the call can be
+	// for an instance or the module is closed. The plugin is not at fault, and the call can be
 	// retried.
 	ErrHost = errors.New("plugin host")
 	// ErrClosed is the ErrHost of a Module or Host that was closed.
@@ -77,4 +77,4 @@ type Trap struct {
 }
 
 // Error implements error.
-func (t *Trap) Error() string { return "handler trapped: " + t.Reason }
+func (t *Trap) Error() string { return "plugin trapped: " + t.Reason }

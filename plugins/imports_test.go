@@ -66,7 +66,7 @@ func TestWhatHandlersSayIsLoggedAtTheirLevel(t *testing.T) {
 	require.NoError(t, err)
 	resolve(t, m, conflict("l", "a", "b"))
 	resolve(t, m, conflict("w", "a", "b"))
-	require.Equal(t, []record{"WARN handler says hello", "INFO handler says hello", "INFO handler says world"}, log.all())
+	require.Equal(t, []record{"WARN plugin says hello", "INFO plugin says hello", "INFO plugin says world"}, log.all())
 }
 
 func TestTheLogIsRateLimited(t *testing.T) {
@@ -80,7 +80,7 @@ func TestTheLogIsRateLimited(t *testing.T) {
 	require.Len(t, log.all(), 20)
 	now = now.Add(time.Second)
 	resolve(t, m, conflict("l", "a", "b"))
-	require.Equal(t, []record{"WARN handler log lines dropped 30", "WARN handler says hello"}, log.all()[20:])
+	require.Equal(t, []record{"WARN plugin log lines dropped 30", "WARN plugin says hello"}, log.all()[20:])
 }
 
 func TestTheLogHasAllLinesWhereTheHostIsToldSo(t *testing.T) {

@@ -143,7 +143,7 @@ func TestAHandlerThatOnlyTakesOtherFuelIsNotPure(t *testing.T) {
 func TestAnInstanceThatIsNotResetServesTenThousandCalls(t *testing.T) {
 	m, log := unreset(t, plugintest.Module(t, "moods"))
 	instances := func() int {
-		ups := slices.DeleteFunc(log.all(), func(r record) bool { return r != "INFO handler says up" })
+		ups := slices.DeleteFunc(log.all(), func(r record) bool { return r != "INFO plugin says up" })
 		return len(ups)
 	}
 	for calls := 1; calls <= 20_001; calls++ {

@@ -36,7 +36,7 @@ func TestTheViolationsOfTheContractAreTraps(t *testing.T) {
 	} {
 		got := trap(t, m, conflict(key, "a", "b"))
 		require.Contains(t, got.Reason, want, key)
-		require.Contains(t, got.Error(), "handler trapped: ")
+		require.Contains(t, got.Error(), "plugin trapped: ")
 		require.Positive(t, got.Fuel)
 		require.LessOrEqual(t, got.Fuel, plugins.DefaultLimits().Fuel)
 		require.Equal(t, got, trap(t, m, conflict(key, "a", "b")), "the same call traps the same way")

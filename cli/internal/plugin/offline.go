@@ -324,7 +324,7 @@ func (sh *commands) pluginBenchCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name: "bench", Usage: "benchmark a module, without a node", ArgsUsage: "[FILE]",
 		Description: "Runs the conflicts and function calls of the fixtures in turn. Without fixtures, it calls each " +
-			"function on one 64-byte value or, if there is no function, the handler on two. A node runs one call per processor at a time.\n\n" +
+			"function on one 64-byte value or, if there is no function, the handler on two. A node runs at most one call per processor at a time.\n\n" +
 			builtModuleHelp,
 		Flags: offlineFlags(
 			&cli.DurationFlag{Name: "time", Value: gauge.DefaultTime, Usage: "`DURATION` of the run"},
