@@ -72,8 +72,8 @@ type Config struct {
 	Now func() time.Time
 }
 
-// Subject is a handler under test, in each of the ways that it can be run. If Reused is also a
-// fixture.Caller, its functions are checked, and the other resolvers must be Callers too.
+// Subject is a handler under test, in each of the ways that it can be run. If Reused also runs
+// functions, as a *plugins.Module does, they are checked, and the other resolvers must run them too.
 type Subject struct {
 	Info plugins.Info
 	// Limits are those that it runs with, defaults filled.

@@ -21,8 +21,8 @@ type callProperty struct {
 	name, rule string
 	// noShrink means that counterexamples are neither shrunk nor shown.
 	noShrink bool
-	inputs   func(g *callGenerator) iter.Seq[fixture.Call]
-	test     func(f *functionChecker, ctx context.Context, c fixture.Call) (finding, error)
+	inputs   func(g *callGenerator) iter.Seq[functions.Call]
+	test     func(f *functionChecker, ctx context.Context, c functions.Call) (finding, error)
 }
 
 const propCallTraps = "call-traps"
@@ -68,7 +68,7 @@ type functionChecker struct {
 
 // functionsOf returns the functions that a plugin exports.
 func functionsOf(r fixture.Resolver) []functions.Kind {
-	f, ok := r.(fixture.Caller)
+	f, ok := r.(functions.Caller)
 	return slices.DeleteFunc([]functions.Kind{functions.Command, functions.Query}, func(kind functions.Kind) bool {
 		return !ok || f.Exports(kind) != nil
 	})
@@ -115,12 +115,12 @@ func (f *functionChecker) examineFixtures(ctx context.Context, cases []fixture.C
 }
 
 // callsOf returns the calls of the sequences, each with the keys that it found.
-func (f *functionChecker) callsOf(ctx context.Context, cases []fixture.Case) ([]fixture.Call, error) {
+func (f *functionChecker) callsOf(ctx context.Context, cases []fixture.Case) ([]functions.Call, error) {
 	caller, err := callerOf(f.subject.Reused)
 	if err != nil {
 		return nil, err
 	}
-	var all []fixture.Call
+	var all []functions.Call
 	for _, c := range cases {
 		calls, err := c.Sequence.Calls(ctx, caller)
 		if err != nil {
@@ -131,10 +131,10 @@ func (f *functionChecker) callsOf(ctx context.Context, cases []fixture.Case) ([]
 	return all, nil
 }
 
-func callerOf(r fixture.Resolver) (fixture.Caller, error) {
-	caller, ok := r.(fixture.Caller)
+func callerOf(r fixture.Resolver) (functions.Caller, error) {
+	caller, ok := r.(functions.Caller)
 	if !ok {
-		return nil, fmt.Errorf("%w: the subject's %T is not a fixture.Caller", ErrConfig, r)
+		return nil, fmt.Errorf("%w: the subject's %T cannot run functions", ErrConfig, r)
 	}
 	return caller, nil
 }
@@ -164,7 +164,7 @@ func (f *functionChecker) examineCalls(ctx context.Context, l callProperty, g *c
 }
 
 // test tests a property on a call, unless no node would pass the call to a function.
-func (f *functionChecker) test(ctx context.Context, l callProperty, c fixture.Call) (finding, error) {
+func (f *functionChecker) test(ctx context.Context, l callProperty, c functions.Call) (finding, error) {
 	if f.lastWrites = nil; !isPossible(c) {
 		return finding{}, nil
 	}
@@ -172,12 +172,12 @@ func (f *functionChecker) test(ctx context.Context, l callProperty, c fixture.Ca
 }
 
 // minimiseCall shrinks a counterexample and adds it to the property.
-func (f *functionChecker) minimiseCall(ctx context.Context, l callProperty, c fixture.Call, examined *Property) error {
+func (f *functionChecker) minimiseCall(ctx context.Context, l callProperty, c functions.Call, examined *Property) error {
 	if l.noShrink {
 		return nil
 	}
 	calls, spent := f.calls+maxShrinkCalls, f.spent+maxShrinkFuel
-	small, err := descend(c, smallerCalls, func(c fixture.Call) (bool, error) {
+	small, err := descend(c, smallerCalls, func(c functions.Call) (bool, error) {
 		if f.calls > calls || f.spent > spent {
 			return false, nil
 		}
@@ -231,7 +231,7 @@ func (a answer) differsWithFuel(where string, b answer, elsewhere string) string
 }
 
 // run calls a function the way a node does.
-func (f *functionChecker) run(ctx context.Context, c fixture.Call) (answer, error) {
+func (f *functionChecker) run(ctx context.Context, c functions.Call) (answer, error) {
 	a, err := f.runOn(ctx, f.subject.Reused, c)
 	if err == nil && a.trap == "" {
 		f.fuel = append(f.fuel, a.out.Fuel)
@@ -241,7 +241,7 @@ func (f *functionChecker) run(ctx context.Context, c fixture.Call) (answer, erro
 }
 
 // runOn calls a function of r.
-func (f *functionChecker) runOn(ctx context.Context, r fixture.Resolver, c fixture.Call) (answer, error) {
+func (f *functionChecker) runOn(ctx context.Context, r fixture.Resolver, c functions.Call) (answer, error) {
 	caller, err := callerOf(r)
 	if err := errors.Join(err, ctx.Err()); err != nil {
 		return answer{}, err
@@ -259,7 +259,7 @@ func (f *functionChecker) runOn(ctx context.Context, r fixture.Resolver, c fixtu
 }
 
 // testDeterminism runs the call twice on the main instance and once on a fresh one.
-func (f *functionChecker) testDeterminism(ctx context.Context, c fixture.Call) (finding, error) {
+func (f *functionChecker) testDeterminism(ctx context.Context, c functions.Call) (finding, error) {
 	first, err := f.run(ctx, c)
 	if err != nil {
 		return finding{}, err
@@ -277,7 +277,7 @@ func (f *functionChecker) testDeterminism(ctx context.Context, c fixture.Call) (
 }
 
 // testInterpreter is like the test of that name for handlers.
-func (f *functionChecker) testInterpreter(ctx context.Context, c fixture.Call) (finding, error) {
+func (f *functionChecker) testInterpreter(ctx context.Context, c functions.Call) (finding, error) {
 	if f.interpreted >= maxInterpreted {
 		return finding{}, nil
 	}
@@ -294,14 +294,14 @@ func (f *functionChecker) testInterpreter(ctx context.Context, c fixture.Call) (
 }
 
 // testTraps requires that the call does not trap, for whatever reason.
-func (f *functionChecker) testTraps(ctx context.Context, c fixture.Call) (finding, error) {
+func (f *functionChecker) testTraps(ctx context.Context, c functions.Call) (finding, error) {
 	a, err := f.run(ctx, c)
 	return tested(a.trap), err
 }
 
 // testPurity compares a run after a reset with one in the state left by all earlier calls. A host
 // that notices a difference itself hides it from the caller, so the test asks the host too.
-func (f *functionChecker) testPurity(ctx context.Context, c fixture.Call) (finding, error) {
+func (f *functionChecker) testPurity(ctx context.Context, c functions.Call) (finding, error) {
 	reset, err := f.run(ctx, c)
 	if err != nil {
 		return finding{}, err

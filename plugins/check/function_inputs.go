@@ -10,20 +10,19 @@ import (
 	"github.com/kvnode/kvnode/internal/functions"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
-	"github.com/kvnode/kvnode/plugins/fixture"
 )
 
 // callCorpus is the material for generated calls.
 type callCorpus struct {
 	// given has at least one call of each function.
-	given []fixture.Call
+	given []functions.Call
 	// args holds each function's arguments, and values the values of keys.
 	args   map[functions.Kind]*corpus
 	values *corpus
 }
 
 // newCallCorpus learns from the given calls. A function that has none gets arbitrary ones.
-func newCallCorpus(given []fixture.Call, kinds []functions.Kind) *callCorpus {
+func newCallCorpus(given []functions.Call, kinds []functions.Kind) *callCorpus {
 	c := &callCorpus{given: given, args: map[functions.Kind]*corpus{}, values: emptyCorpus()}
 	for _, kind := range kinds {
 		c.args[kind] = emptyCorpus()
@@ -40,7 +39,7 @@ func newCallCorpus(given []fixture.Call, kinds []functions.Kind) *callCorpus {
 	for _, kind := range kinds {
 		if len(c.args[kind].values) == 0 {
 			records := []functions.Record{{Key: "key", Value: c.values.values[0]}}
-			c.given = append(c.given, fixture.Call{Kind: kind, Input: functions.Input{Now: time.UnixMilli(0), Records: records}})
+			c.given = append(c.given, functions.Call{Kind: kind, Input: functions.Input{Now: time.UnixMilli(0), Records: records}})
 			c.args[kind].fillIfEmpty()
 		}
 	}
@@ -48,7 +47,7 @@ func newCallCorpus(given []fixture.Call, kinds []functions.Kind) *callCorpus {
 }
 
 // isPossible reports whether a node would pass a call to a function.
-func isPossible(c fixture.Call) bool {
+func isPossible(c functions.Call) bool {
 	seen := map[string]bool{}
 	for _, r := range c.Input.Records {
 		if r.Key == "" || len(r.Key) > kv.MaxKeyBytes || seen[r.Key] {
@@ -77,8 +76,8 @@ func (g *callGenerator) from(c *corpus) *generator {
 
 // after yields the given calls, followed by generated ones. It generates each by applying next to
 // the previous call.
-func (g *callGenerator) after(given []fixture.Call, next func(previous fixture.Call) fixture.Call) iter.Seq[fixture.Call] {
-	return chain(slices.Values(given), func(yield func(fixture.Call) bool) {
+func (g *callGenerator) after(given []functions.Call, next func(previous functions.Call) functions.Call) iter.Seq[functions.Call] {
+	return chain(slices.Values(given), func(yield func(functions.Call) bool) {
 		c := given[len(given)-1]
 		for range g.generator.runs {
 			if c = next(c); !yield(c) {
@@ -93,8 +92,8 @@ const walkLength = 8
 
 // usual yields the given calls, and then random walks. Each walk starts at a variation of a given
 // call, and continues on what the function wrote.
-func (g *callGenerator) usual() iter.Seq[fixture.Call] {
-	return g.after(g.calls.given, func(previous fixture.Call) fixture.Call {
+func (g *callGenerator) usual() iter.Seq[functions.Call] {
+	return g.after(g.calls.given, func(previous functions.Call) functions.Call {
 		c := g.variation()
 		if len(c.Input.Records) == len(previous.Input.Records) && !g.generator.oneIn(walkLength) {
 			c.Input.Now = g.near(previous.Input.Now)
@@ -105,7 +104,7 @@ func (g *callGenerator) usual() iter.Seq[fixture.Call] {
 }
 
 // variation returns a given call with another time and seed, and some mutations.
-func (g *callGenerator) variation() fixture.Call {
+func (g *callGenerator) variation() functions.Call {
 	r := g.generator
 	c := cloneCall(pick(r.Rand, g.calls.given))
 	c.Input.Now, c.Input.Seed = g.near(c.Input.Now), r.Uint64()
@@ -134,8 +133,8 @@ func (g *callGenerator) near(t time.Time) time.Time {
 
 // hostile yields each edge case as an argument and as a value, a call with the fewest and with the
 // most keys, and then calls with one random hostile part.
-func (g *callGenerator) hostile() iter.Seq[fixture.Call] {
-	var given []fixture.Call
+func (g *callGenerator) hostile() iter.Seq[functions.Call] {
+	var given []functions.Call
 	for _, edge := range g.generator.edgeCases() {
 		arg, value := g.variation(), g.variation()
 		arg.Input.Arg = edge
@@ -145,11 +144,11 @@ func (g *callGenerator) hostile() iter.Seq[fixture.Call] {
 	for _, c := range g.calls.given[:min(len(g.calls.given), g.generator.runs)] {
 		given = append(given, withKeys(c, 1), withKeys(c, kv.MaxCallKeys))
 	}
-	return g.after(given, func(fixture.Call) fixture.Call { return g.corrupted(g.variation()) })
+	return g.after(given, func(functions.Call) functions.Call { return g.corrupted(g.variation()) })
 }
 
 // corrupted makes one part of c hostile.
-func (g *callGenerator) corrupted(c fixture.Call) fixture.Call {
+func (g *callGenerator) corrupted(c functions.Call) functions.Call {
 	r, values := g.generator, g.from(g.calls.values)
 	record := &c.Input.Records[r.IntN(len(c.Input.Records))]
 	switch r.IntN(7) {
@@ -173,7 +172,7 @@ func (g *callGenerator) corrupted(c fixture.Call) fixture.Call {
 }
 
 // setValue changes a random key of c in place.
-func (g *callGenerator) setValue(c fixture.Call, value []byte) {
+func (g *callGenerator) setValue(c functions.Call, value []byte) {
 	record := &c.Input.Records[g.generator.IntN(len(c.Input.Records))]
 	record.Value, record.IsAbsent = value, false
 }
@@ -192,7 +191,7 @@ func (g *callGenerator) withEdgeNumber(text []byte) []byte {
 }
 
 // everyKind yields some usual and some hostile calls.
-func (g *callGenerator) everyKind() iter.Seq[fixture.Call] {
+func (g *callGenerator) everyKind() iter.Seq[functions.Call] {
 	half := *g
 	half.generator = g.from(g.generator.corpus)
 	half.generator.runs = max(1, g.generator.runs/2)
@@ -200,13 +199,13 @@ func (g *callGenerator) everyKind() iter.Seq[fixture.Call] {
 }
 
 // cloneCall returns a copy of c whose records can be changed.
-func cloneCall(c fixture.Call) fixture.Call {
+func cloneCall(c functions.Call) functions.Call {
 	c.Input.Records = slices.Clone(c.Input.Records)
 	return c
 }
 
 // withKeys returns c with n keys. Further keys are like its own.
-func withKeys(c fixture.Call, n int) fixture.Call {
+func withKeys(c functions.Call, n int) functions.Call {
 	own := c.Input.Records
 	c.Input.Records = make([]functions.Record, n)
 	for i := range n {
@@ -218,13 +217,13 @@ func withKeys(c fixture.Call, n int) fixture.Call {
 }
 
 // smallerCalls yields the calls that are one step simpler.
-func smallerCalls(c fixture.Call) iter.Seq[fixture.Call] {
-	edited := func(edit func(in *functions.Input)) fixture.Call {
+func smallerCalls(c functions.Call) iter.Seq[functions.Call] {
+	edited := func(edit func(in *functions.Input)) functions.Call {
 		clone := cloneCall(c)
 		edit(&clone.Input)
 		return clone
 	}
-	var plain []fixture.Call
+	var plain []functions.Call
 	for n := 1; n < len(c.Input.Records); n++ {
 		plain = append(plain, withKeys(c, n))
 	}
@@ -234,16 +233,16 @@ func smallerCalls(c fixture.Call) iter.Seq[fixture.Call] {
 	if c.Input.Now.UnixMilli() != 0 {
 		plain = append(plain, edited(func(in *functions.Input) { in.Now = time.UnixMilli(0) }))
 	}
-	shorter := []iter.Seq[fixture.Call]{changed(c.Input.Arg, func(arg []byte) fixture.Call {
+	shorter := []iter.Seq[functions.Call]{changed(c.Input.Arg, func(arg []byte) functions.Call {
 		return edited(func(in *functions.Input) { in.Arg = arg })
 	})}
 	for i, r := range c.Input.Records {
 		if r.TTL != 0 {
 			plain = append(plain, edited(func(in *functions.Input) { in.Records[i].TTL = 0 }))
 		}
-		shorter = append(shorter, changed(r.Value, func(value []byte) fixture.Call {
+		shorter = append(shorter, changed(r.Value, func(value []byte) functions.Call {
 			return edited(func(in *functions.Input) { in.Records[i].Value = value })
-		}), changed([]byte(r.Key), func(key []byte) fixture.Call {
+		}), changed([]byte(r.Key), func(key []byte) functions.Call {
 			return edited(func(in *functions.Input) { in.Records[i].Key = string(key) })
 		}))
 	}

@@ -14,7 +14,7 @@ import (
 // workload holds the inputs that a benchmark runs in rotation.
 type workload struct {
 	conflicts []plugins.Input
-	calls     []fixture.Call
+	calls     []functions.Call
 }
 
 // newWorkload returns the inputs of the cases. It runs each sequence once, to learn which values its
@@ -47,7 +47,7 @@ func defaultWorkload(m *plugins.Module) *workload {
 	w := &workload{}
 	for _, kind := range []functions.Kind{functions.Command, functions.Query} {
 		if m.Exports(kind) == nil {
-			w.calls = append(w.calls, fixture.Call{Kind: kind, Input: functions.Input{Records: []functions.Record{{Key: "key", Value: a}}}})
+			w.calls = append(w.calls, functions.Call{Kind: kind, Input: functions.Input{Records: []functions.Record{{Key: "key", Value: a}}}})
 		}
 	}
 	if len(w.calls) == 0 {

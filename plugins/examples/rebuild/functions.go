@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/functions"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/fixture"
@@ -16,8 +17,8 @@ import (
 
 // callsLike returns the calls that the cases make on m, and n more that resemble them. It returns
 // none if the cases have no calls.
-func callsLike(ctx context.Context, m fixture.Caller, cases []fixture.Case, n int, seed uint64) ([]fixture.Call, error) {
-	var known []fixture.Call
+func callsLike(ctx context.Context, m functions.Caller, cases []fixture.Case, n int, seed uint64) ([]functions.Call, error) {
+	var known []functions.Call
 	for _, c := range cases {
 		if c.Sequence == nil {
 			continue
@@ -41,7 +42,7 @@ func callsLike(ctx context.Context, m fixture.Caller, cases []fixture.Case, n in
 
 // call is a known call with the argument of another, at a later time. Sometimes the argument or a
 // value is damaged.
-func (g *generator) call(known []fixture.Call) fixture.Call {
+func (g *generator) call(known []functions.Call) functions.Call {
 	c := known[g.rng.IntN(len(known))]
 	in := &c.Input
 	in.Arg, in.Records = known[g.rng.IntN(len(known))].Input.Arg, slices.Clone(in.Records)
@@ -56,7 +57,7 @@ func (g *generator) call(known []fixture.Call) fixture.Call {
 }
 
 // compareCalls returns errDiffers with the first call that the two answer differently.
-func compareCalls(ctx context.Context, committed, rebuilt fixture.Caller, calls []fixture.Call) error {
+func compareCalls(ctx context.Context, committed, rebuilt functions.Caller, calls []functions.Call) error {
 	for i, c := range calls {
 		want, err := describeAnswer(ctx, committed, c)
 		if err != nil {
@@ -80,7 +81,7 @@ func compareCalls(ctx context.Context, committed, rebuilt fixture.Caller, calls 
 
 // describeAnswer makes a call and formats its effects. It leaves out the reasons of refusals and
 // traps, which may come from a compiler's library.
-func describeAnswer(ctx context.Context, m fixture.Caller, c fixture.Call) (string, error) {
+func describeAnswer(ctx context.Context, m functions.Caller, c functions.Call) (string, error) {
 	out, err := m.Call(ctx, c.Kind, c.Input)
 	if _, ok := errors.AsType[*plugins.Trap](err); ok {
 		return "trap", nil
