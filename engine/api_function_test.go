@@ -177,3 +177,18 @@ func TestCallsThatAreRefusedBeforeTheFunctionRuns(t *testing.T) {
 		require.Equal(t, before, digest(t, a))
 	})
 }
+
+func TestQueryFailsOnSiblingsEvenIfTheLatestIsADelete(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openWith(t, engine.TableOptions{Deletes: engine.VisibleDeletes})
+		part(t, c, "v")
+		_, err := command(t, c.Node("a"), "k", setting("a"))
+		require.NoError(t, err)
+		c.Pass(time.Second)
+		_, err = command(t, c.Node("b"), "k", writing(functions.Write{Action: functions.Delete}))
+		require.NoError(t, err)
+		c.Converge()
+		_, err = query(t, c.Node("a"), "k")
+		require.ErrorIs(t, err, engine.ErrConflict)
+	})
+}

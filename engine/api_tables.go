@@ -213,13 +213,21 @@ func (en *env) info(t *table) TableInfo {
 // describeDifferences lists the options in which o differs from others, with both values.
 func describeDifferences(o, others TableOptions) string {
 	var out []string
-	theirs := strings.Fields(others.String())
-	for i, ours := range strings.Fields(o.String()) {
+	theirs := optionFields(others)
+	for i, ours := range optionFields(o) {
 		if _, other, _ := strings.Cut(theirs[i], "="); ours != theirs[i] {
 			out = append(out, ours+", not "+other)
 		}
 	}
 	return strings.Join(out, "; ")
+}
+
+// optionFields returns NAME=VALUE for every option, including the one that String omits if it is
+// off. The fields of two results therefore correspond.
+func optionFields(o TableOptions) []string {
+	last := fmt.Sprintf("watch_previous=%t", o.WatchPrevious)
+	o.WatchPrevious = false
+	return append(strings.Fields(o.String()), last)
 }
 
 // AlterTable changes a table's options in the whole cluster. Zero fields of o are left unchanged.
