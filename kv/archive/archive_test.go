@@ -129,6 +129,15 @@ func TestVersionTwoStaysReadable(t *testing.T) {
 	require.Equal(t, records, got)
 }
 
+func TestWriterRefusesWatchPreviousInVersionOne(t *testing.T) {
+	t.Parallel()
+	w, err := archive.NewWriter(new(bytes.Buffer), archive.Head{})
+	require.NoError(t, err)
+	table := archive.Table{Name: "p", Options: kv.TableOptions{WatchPrevious: true}}
+	require.ErrorIs(t, w.Write(archive.Record{Consistent: &table}), kv.ErrBadBackup)
+	require.NoError(t, w.Close())
+}
+
 func TestTruncatedArchiveIsRefused(t *testing.T) {
 	t.Parallel()
 	file, blocks := write(t, large())

@@ -9,6 +9,8 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	"github.com/klauspost/compress/zstd"
 	"github.com/zeebo/xxh3"
+
+	"github.com/kvnode/kvnode/kv"
 )
 
 // blockBytes is the size at which a block is flushed. Larger blocks compress slightly better and
@@ -24,6 +26,7 @@ type Writer struct {
 	block      bytes.Buffer
 	compressed []byte
 	records    uint64
+	head       Head
 }
 
 // NewWriter begins an archive.
@@ -36,15 +39,19 @@ func NewWriter(to io.Writer, head Head) (*Writer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cbor: %w", err)
 	}
-	w := &Writer{to: to, sum: xxh3.New(), compressor: compressor, encoder: encoder}
+	w := &Writer{to: to, sum: xxh3.New(), compressor: compressor, encoder: encoder, head: head}
 	if err := w.write(head.versionLine()); err != nil {
 		return nil, err
 	}
 	return w, w.Write(Record{Head: &head})
 }
 
-// Write adds a record.
+// Write adds a record. A table with the option WatchPrevious needs Head.HasWatchPrevious, or the
+// error is kv.ErrBadBackup.
 func (w *Writer) Write(r Record) error {
+	if t := r.Consistent; t != nil && t.Options.WatchPrevious && !w.head.HasWatchPrevious {
+		return fmt.Errorf("%w: an older release would restore table %s without watch_previous: set Head.HasWatchPrevious", kv.ErrBadBackup, t.Name)
+	}
 	if err := w.encoder.MarshalToBuffer(r, &w.block); err != nil {
 		return fmt.Errorf("encode a record: %w", err)
 	}
