@@ -58,7 +58,8 @@ func (e *CallAllError) Unwrap() error { return e.Err }
 // nothing was called. The counts are valid even then.
 //
 // An idempotency key in ctx is combined with each key. On a strong table the whole run can
-// therefore be repeated for an hour, without applying any command twice.
+// therefore be repeated for an hour, without applying any command twice. A trap is repeated too,
+// even if the plugin has been corrected, so continue after one with a new idempotency key.
 func CallAll(ctx context.Context, store ScanCaller, table string, c RangeCall, opts ...WriteOption) (CallCounts, error) {
 	run := rangeRun{store: store, table: table, call: c, opts: opts}
 	keys, next, err := run.readPage(ctx, c.From)

@@ -40,7 +40,7 @@ func (sh *commands) callAll(c *cli.Context) error {
 		}
 		if err != nil {
 			step := fmt.Sprintf("call %s on the keys of %s", shell.Quoted(call.Plugin), shell.Quoted(table))
-			return &shell.KeyError{Step: step, Hint: continueHint(err), Err: err}
+			return &shell.KeyError{Step: step, Hint: continueHint(err, c.IsSet(shell.IdempotencyKeyName)), Err: err}
 		}
 		return outputErr
 	})
@@ -86,15 +86,18 @@ func (sh *commands) showCalled(key string, result kv.FunctionResult, refusal *kv
 }
 
 // continueHint says how to continue a run that has stopped at a key.
-func continueHint(err error) string {
+func continueHint(err error, hasIdempotencyKey bool) string {
 	stopped, ok := errors.AsType[*kv.CallAllError](err)
 	if !ok {
 		return ""
 	}
 	next := "repeat the command with --from " + shell.QuoteArg(stopped.Key)
+	if hasIdempotencyKey && errors.Is(err, kv.ErrTrapped) {
+		next += " and a new --idempotency-key, because the old one would only repeat this trap"
+	}
 	switch rest.ProblemOf(err).Code {
 	case "outcome_unknown", "not_acknowledged", "peer_failed", "unreachable", "deadline_exceeded", "canceled":
-		return "the call on that key may have been applied: check the key, unless a strong table got an --idempotency-key; then " + next
+		return "the call on that key may have been applied: check its value, which is not necessary on a strong table with --idempotency-key; then " + next
 	default:
 		return "once the cause is fixed, " + next
 	}
