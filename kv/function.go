@@ -52,12 +52,12 @@ type FunctionResult struct {
 }
 
 // FunctionError reports that a function refused a call or trapped. It wraps ErrRefused or
-// ErrTrapped. Either way nothing was written, not even by an earlier attempt with the same
-// idempotency key.
+// ErrTrapped. Either way this call has written nothing. On a strong table, neither has any earlier
+// attempt with the same idempotency key.
 type FunctionError struct {
 	// Trapped is false for a refusal.
 	Trapped bool
-	// Reason is the function's own text for a refusal, and the cause of a trap.
+	// Reason is the function's own text for a refusal, cut to 4 KiB, or the cause of a trap.
 	Reason string
 	// SHA256 identifies the module that ran, in hex.
 	SHA256 string

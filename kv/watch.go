@@ -43,7 +43,7 @@ type Change struct {
 }
 
 // PreviousValue is the state of a key before a change. Value is nil exactly if Absent or Omitted is
-// set.
+// set. Like the slices of an Entry, it must not be modified.
 type PreviousValue struct {
 	Value []byte
 	// Absent reports that the key did not exist.
