@@ -98,8 +98,9 @@ func (c *conflictManager) trapped(job Job, reason string) {
 	if _, already := c.store.quarantined(job); already || !c.isCurrent(job) {
 		return
 	}
-	// While no member is restarting, every counted restart has really happened, because members
-	// that trapped at the same time have withdrawn theirs.
+	// The count of restarts can be too high while a member is restarting: members that trap at the
+	// same time each record a restart, and all but one withdraw it later. So the module is disabled
+	// only when no member is restarting.
 	noneRestarting := c.leaving == nil && !c.anyRestarting()
 	spent := c.restartsOf(job) >= maxRestarts
 	restart := noneRestarting && !spent
@@ -408,8 +409,8 @@ func (c *conflictManager) cameBack(q catalogue.Quarantine) bool {
 
 // sweepQuarantines deletes obsolete quarantines: those whose siblings or handler have changed, or
 // whose table is gone. The key's merger does so, once it has been ready for a whole intensity
-// window. Records that it learned earlier may be dated by a wall clock, which is too unreliable to
-// remove a restart from everyone's count.
+// window. It waits because deleting a record also removes its restart from every member's count,
+// and the age of a record that it learned during startup may come from an unreliable wall clock.
 func (c *conflictManager) sweepQuarantines() {
 	if !c.boot.ready || c.now.Sub(c.boot.readySince) <= intensityWindow {
 		return

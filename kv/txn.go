@@ -22,8 +22,8 @@ type InteractiveTransactor interface {
 // TxnPart runs a Txn as one part of an interactive transaction. A part sees the writes of earlier
 // parts. Its result has no Version, and keys that the transaction has written have no Context yet.
 //
-// A part that fails writes nothing. Return its error from the function given to Converse: over HTTP
-// the transaction can no longer commit.
+// A part that fails writes nothing. The function given to Converse should then return the part's
+// error, because over HTTP a transaction cannot commit once one of its parts has failed.
 type TxnPart func(Txn) (TxnResult, error)
 
 // Txn is a transaction in a single request. It runs Then if all conditions in If are true, and

@@ -21,8 +21,8 @@ type Tx struct {
 	request func(shard.Request) error
 	// checkDeadline returns an error once the transaction has timed out or been cancelled.
 	checkDeadline func() error
-	// series is set if the function runs as part of a series, and sees the writes of those before
-	// it.
+	// series is set if this function is one of several that run in sequence and share a commit
+	// (series.go). The function then sees the writes of the earlier ones.
 	series *series
 
 	// views is empty until the first read. The last view is current; running scans may still use

@@ -22,8 +22,8 @@ type homeCall struct {
 	applied, refused []string
 }
 
-// run makes a call that is decided by home nodes, and passes its result to told. A key that the
-// client is told was not written must never be written by this call, not even later.
+// run makes a call that is decided by home nodes, and passes its result to told. If the answer
+// says that a key was not written, this call must never write that key, not even later.
 func (n *node) run(r *homeCall, keys []string, call func(context.Context, *engine.Engine) error, told func(error)) {
 	n.w.note("%s: %s, at home", n.name, r.what)
 	n.driver.Go(func(ctx context.Context, e *engine.Engine) {

@@ -67,8 +67,8 @@ func (sh *commands) backup(c *cli.Context) error {
 			return err
 		}
 		total, err := totalKeys(ctx, c, client, tables)
-		// A second request would wait just as long. Any other error is left for the backup to
-		// report.
+		// If the node is not responding, stop now rather than wait for it again in the backup.
+		// Other errors are ignored, because the total is only for the progress bar.
 		if errors.Is(err, rest.ErrNotResponding) {
 			return fmt.Errorf("back up: %w", err)
 		}
@@ -106,8 +106,8 @@ func checkNotTableName(ctx context.Context, c *cli.Context, client *rest.Client,
 		return fmt.Errorf("back up: %w", err)
 	}
 	if !slices.ContainsFunc(all, func(t kv.TableInfo) bool { return t.Name == file }) {
-		// It is not a table, or the listing failed, which the backup will report. Listing tables
-		// needs no majority.
+		// Either no table has this name, or the listing failed and the backup is left to report the
+		// problem. The check also works without a majority, because listing tables needs none.
 		return nil
 	}
 	args := strings.Join(append([]string{file}, tables...), " ")

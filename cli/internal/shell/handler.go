@@ -9,8 +9,9 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// WarnIfOnlyFunctions warns if a table's handler, which may be nil, is a plugin with only functions.
-// Every module exports a handler, so only its check report can tell.
+// WarnIfOnlyFunctions warns if a table's handler, which may be nil, is a plugin that has only
+// functions. Such a plugin still exports a handler, which answers every conflict with an error. It
+// is therefore recognized by the stored report of its check, not by its exports.
 func (sh *Shell) WarnIfOnlyFunctions(ctx context.Context, client *rest.Client, table string, h *kv.Handler) {
 	if h == nil || h.Disabled {
 		return

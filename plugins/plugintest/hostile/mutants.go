@@ -37,7 +37,9 @@ func mutate(r *rand.Rand, m []byte) []byte {
 		return m
 	}
 	at := header + r.IntN(len(m)-header)
-	if r.IntN(4) > 0 { // most of what changes the length of a section is refused at once
+	// Overwriting is preferred, because a module is usually refused at once if the length of a
+	// section has changed.
+	if r.IntN(4) > 0 {
 		overwrite(r, m, at)
 		return m
 	}
