@@ -211,6 +211,7 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/kvnode/kvnode/internal/tablerules$
             - github.com/kvnode/kvnode/kv$
         rest:
           files: ["**/rest/*.go", "!$test"]
@@ -225,6 +226,7 @@ linters:
             - github.com/kvnode/kvnode/internal/health$
             - github.com/kvnode/kvnode/internal/lock$
             - github.com/kvnode/kvnode/internal/strictjson$
+            - github.com/kvnode/kvnode/internal/tablerules$
             - github.com/kvnode/kvnode/internal/units$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/backend$

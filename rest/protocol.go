@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/gateway"
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -166,5 +167,5 @@ func cutKeyPath(path string) (table, key string, ok bool) {
 
 // PrefixGlob returns the glob that matches the keys starting with prefix.
 func PrefixGlob(prefix string) string {
-	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(prefix) + "*"
+	return tablerules.QuoteGlob(prefix) + "*"
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -37,8 +38,8 @@ func checkCall(c kv.FunctionCall) error {
 		return fmt.Errorf("%w: the argument is larger than 1 MiB: store large data under a key, and name that", kv.ErrBadCall)
 	}
 	for i, key := range c.Keys {
-		if key == "" || len(key) > kv.MaxKeyBytes {
-			return fmt.Errorf("%w, this one has %d", kv.ErrBadKey, len(key))
+		if err := tablerules.CheckKey(key); err != nil {
+			return err
 		}
 		if slices.Contains(c.Keys[:i], key) {
 			return fmt.Errorf("%w: the key %.64q is given twice: name each key once", kv.ErrBadCall, key)

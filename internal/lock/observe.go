@@ -5,8 +5,8 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"strings"
 
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -57,8 +57,7 @@ func (k Key) follow(ctx context.Context, visit func(record) bool) error {
 func (k Key) followOnce(ctx context.Context, visit func(record) bool) error {
 	ctx, cancel := context.WithCancel(kv.WithCallOptions(ctx, kv.CallOptions{}))
 	defer cancel()
-	glob := strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(k.Name)
-	changes, err := k.Store.WatchSince(ctx, k.Table, kv.Pattern{Key: glob}, kv.SinceStart)
+	changes, err := k.Store.WatchSince(ctx, k.Table, kv.Pattern{Key: tablerules.QuoteGlob(k.Name)}, kv.SinceStart)
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ package tablerules
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
@@ -38,6 +39,11 @@ func CheckKey(key string) error {
 		return fmt.Errorf("%w, this one has %d", kv.ErrBadKey, len(key))
 	}
 	return nil
+}
+
+// QuoteGlob returns the key pattern that matches only the given text.
+func QuoteGlob(text string) string {
+	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(text)
 }
 
 // CheckOptions returns kv.ErrBadOption if the type, acknowledgement level, storage or time to live
