@@ -1,17 +1,43 @@
 package kvnode
 
 import (
+	"context"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/kvnode/kvnode/internal/feed/nodesource"
 	"github.com/kvnode/kvnode/internal/feed/publisher"
+	"github.com/kvnode/kvnode/internal/feed/registry"
+	"github.com/kvnode/kvnode/kv"
 )
 
-// newPublisher returns what serves read replicas during an incarnation. It starts nothing
-// until a replica connects.
-func (i *incarnation) newPublisher(n *Node) *publisher.Publisher {
+var _ kv.ReadReplicaLister = (*Node)(nil)
+
+// ReadReplicas lists the read replicas of this node and of the connected ones; see
+// [kv.ReadReplicaLister].
+func (n *Node) ReadReplicas(ctx context.Context) ([]kv.ReadReplica, error) {
+	i, err := n.incarnation(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return i.replicas.Replicas(ctx)
+}
+
+// openFeed prepares an incarnation to serve and list read replicas. With an external NATS the
+// registry opens its port only on demand, because the node's account there may not allow further
+// subjects or connections.
+func (i *incarnation) openFeed(n *Node) error {
 	source := nodesource.Source{ClusterName: n.cfg.Cluster, Engine: i.engine, StrongView: n.strong.FeedView}
-	return publisher.New(publisher.Config{Source: source, Metrics: &n.metrics.feed})
+	i.publisher = publisher.New(publisher.Config{Source: source, Metrics: &n.metrics.feed})
+	i.replicas = registry.New(registry.Config{
+		Core: n.cfg.Name, Publisher: i.publisher, Members: source.Members,
+		OpenPort: func() (registry.Port, error) { return i.bus.Port(registry.PortName) },
+	})
+	i.tasks.Go(func() { i.replicas.Run(i.engine.Done()) })
+	if n.cfg.NATSURL != "" {
+		return nil
+	}
+	return i.replicas.Listen()
 }
 
 // defineFeed defines the metrics of the feed.

@@ -16,6 +16,8 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/datadir"
+	"github.com/kvnode/kvnode/internal/feed/publisher"
+	"github.com/kvnode/kvnode/internal/feed/registry"
 	"github.com/kvnode/kvnode/internal/handlers"
 	"github.com/kvnode/kvnode/internal/router/strongkind"
 	"github.com/kvnode/kvnode/internal/security"
@@ -48,6 +50,8 @@ type incarnation struct {
 	userCheck  *security.UserCheck // nil if the node does not compare users
 	strongLink *strongkind.Link
 	engine     *engine.Engine
+	publisher  *publisher.Publisher
+	replicas   *registry.Registry
 	tasks      sync.WaitGroup // background tasks, which return when the engine stops
 
 	server   *rest.Server
@@ -182,7 +186,7 @@ func (i *incarnation) openEngine(ctx context.Context, n *Node, state *engine.Car
 	i.tasks.Go(func() { n.credentials.WarnOfExpiry(e.Done(), n.cfg.Logger.With("node", n.cfg.Name)) })
 	i.tasks.Go(func() { i.userCheck.Run(e) })
 	i.tasks.Go(func() { n.functionSource.Follow(e) })
-	return nil
+	return i.openFeed(n)
 }
 
 // knownRoutes returns the addresses of members that the data directory or the previous incarnation
@@ -300,7 +304,7 @@ func (i *incarnation) serveHTTP(n *Node, l net.Listener) error {
 	server, err := rest.NewServer(rest.Config{
 		Store: n, Metrics: n.metrics.handler(), Logger: n.cfg.Logger, Builtins: Builtins(),
 		Users: n.credentials.Users, OpenMetrics: n.cfg.OpenMetrics, TLS: n.credentials.HTTP, RequireClientCert: n.cfg.RequireClientCert,
-		AllowOrigins: n.cfg.AllowOrigins, MaxConnections: n.cfg.MaxConnections, Feed: i.newPublisher(n),
+		AllowOrigins: n.cfg.AllowOrigins, MaxConnections: n.cfg.MaxConnections, Feed: i.publisher,
 	})
 	if err != nil {
 		return errors.Join(fmt.Errorf("HTTP: %w", err), l.Close())

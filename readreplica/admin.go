@@ -18,6 +18,11 @@ func (r *Replica) Forget(ctx context.Context, member string) error {
 	return err
 }
 
+// ReadReplicas lists the cluster's read replicas; see [kv.ReadReplicaLister].
+func (r *Replica) ReadReplicas(ctx context.Context) ([]kv.ReadReplica, error) {
+	return forward(ctx, r, func(c *rest.Client) ([]kv.ReadReplica, error) { return c.ReadReplicas(ctx) })
+}
+
 // CreateTable creates a table.
 func (r *Replica) CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
 	return change(ctx, r, name, func(c *rest.Client) (kv.TableInfo, error) { return c.CreateTable(ctx, name, o) })

@@ -78,7 +78,7 @@ func (c Config) client(addrs ...string) rest.ClientConfig {
 
 func (c Config) follower() follower.Config {
 	return follower.Config{
-		Name: c.Name, Cores: c.Cores, Tables: c.Tables,
+		Name: c.Name, Started: time.Now().UTC().Truncate(time.Microsecond), Cores: c.Cores, Tables: c.Tables,
 		MaxBytes: cmp.Or(c.MaxBytes, defaultMaxBytes), MaxStaleness: c.MaxStaleness, ReadLocal: c.ReadLocal,
 	}
 }

@@ -21,6 +21,13 @@ func (c *Client) Members(ctx context.Context) ([]kv.Member, error) {
 	return body.Members, err
 }
 
+// ReadReplicas lists the cluster's read replicas; see [kv.ReadReplicaLister].
+func (c *Client) ReadReplicas(ctx context.Context) ([]kv.ReadReplica, error) {
+	var body replicasJSON
+	_, err := c.call(ctx, request{method: http.MethodGet, path: replicasPath}, &body)
+	return body.Replicas, explainOlderNode(err, "it serves no read replicas")
+}
+
 // Forget removes a member that is permanently gone. Errors: kv.ErrNoMember, kv.ErrMemberConnected.
 func (c *Client) Forget(ctx context.Context, member string) error {
 	_, err := c.call(ctx, request{method: http.MethodDelete, path: "/v1/cluster/members/" + pathSegment(member)}, nil)

@@ -41,6 +41,11 @@ type MembersJSON struct {
 	Members []kv.Member `json:"members"`
 }
 
+// replicasJSON is the list of read replicas.
+type replicasJSON struct {
+	Replicas []kv.ReadReplica `json:"replicas"`
+}
+
 // HealthJSON is the response of /healthz and /readyz.
 type HealthJSON struct {
 	Status string `json:"status"`

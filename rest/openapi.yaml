@@ -1046,6 +1046,21 @@ paths:
       responses:
         "204": {description: Nothing waits for the member any more}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/cluster/replicas:
+    get:
+      operationId: listReadReplicas
+      summary: List the read replicas of this node and of the connected ones
+      responses:
+        "200":
+          description: The replicas, by name. Tables that the user may not read are left out
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [replicas]
+                properties:
+                  replicas: {type: array, items: {$ref: "#/components/schemas/ReadReplica"}}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/cluster/health:
     get:
       operationId: clusterHealth
@@ -1970,6 +1985,28 @@ components:
         disc: {type: boolean, description: "The node stores tables on disk, and counts towards the acknowledgement level of writes to them"}
         disk_full: {type: boolean, description: Only the reserve is left on the disk of this connected node}
         seat: {$ref: "#/components/schemas/Seat"}
+    ReadReplica:
+      type: object
+      required: [name, started, core, state, tables, lag, silence_ns]
+      properties:
+        name: {type: string, description: It need not be unique}
+        started: {type: string, format: date-time, description: By the replica's clock}
+        user: {type: string, description: The replica's login. Only administrators of all tables see it}
+        core: {type: string, description: The node that it follows}
+        state: {type: string, enum: [copying, following, silent]}
+        tables: {type: array, items: {type: string}}
+        more_tables: {type: boolean, description: The list of tables was cut off at 1 KiB}
+        lag: {type: integer, description: Changes that it has not confirmed. It confirms once a second}
+        silence_ns: {type: integer, description: The time since it last confirmed}
+        last_full_copy:
+          type: object
+          required: [table, finished, duration_ns, keys, bytes]
+          properties:
+            table: {type: string}
+            finished: {type: string, format: date-time}
+            duration_ns: {type: integer}
+            keys: {type: integer}
+            bytes: {type: integer, description: Estimated memory at the replica}
     Seat:
       type: object
       description: One replica of the strong tables

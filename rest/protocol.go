@@ -51,6 +51,7 @@ const (
 // Paths that both the client and the server name.
 const (
 	votersPath   = "/v1/cluster/voters"
+	replicasPath = "/v1/cluster/replicas"
 	recoverPath  = "/v1/cluster/recover"
 	adoptPath    = "/v1/cluster/adopt"
 	sessionsPath = "/v1/txn/sessions"

@@ -23,6 +23,14 @@ func (s *Server) members(w *responseWriter, r *http.Request) error {
 	return writeJSON(w, MembersJSON{Members: orEmpty(members)})
 }
 
+func (s *Server) readReplicas(w *responseWriter, r *http.Request) error {
+	replicas, err := w.store().ReadReplicas(r.Context())
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, replicasJSON{orEmpty(replicas)})
+}
+
 func (s *Server) forgetMember(w *responseWriter, r *http.Request) error {
 	if err := w.store().Forget(r.Context(), r.PathValue("name")); err != nil {
 		return err

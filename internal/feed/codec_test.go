@@ -47,7 +47,7 @@ func goldenFrames() map[string]feed.Frame {
 	strong := &feed.StrongState{Position: feed.Position{History: 9, Version: 300}, Time: goldenTime(), Staleness: kv.Forever}
 	return map[string]feed.Frame{
 		"first":   {Feed: "ID", Cluster: cluster},
-		"answer":  {Time: goldenTime(), Strong: strong, Answered: 5},
+		"answer":  {Time: goldenTime(), Strong: strong, Answered: 5, ShouldMove: true},
 		"refusal": {Refusal: &feed.RefusalError{Reason: feed.Overrun, Message: "too slow"}},
 		"live":    {Time: goldenTime(), Sections: []feed.Section{{Kind: feed.Live, Table: "t", Entries: goldenEntries(), Token: "w1"}}},
 		"tables": {Sections: []feed.Section{
@@ -55,7 +55,7 @@ func goldenFrames() map[string]feed.Frame {
 			{Kind: feed.Alter, Table: "s", ID: 17, Options: kv.TableOptions{Type: kv.Bag, Consistency: kv.Strong}},
 			{Kind: feed.Absent, Table: "a"},
 			{Kind: feed.Forbidden, Table: "f"},
-			{Kind: feed.Local, Table: "l"},
+			{Kind: feed.Local, Table: "l", ID: 3, Options: kv.TableOptions{Local: true}},
 		}},
 		"catch-up": {Sections: []feed.Section{
 			{Kind: feed.Resume, Table: "s"},
@@ -68,12 +68,20 @@ func goldenFrames() map[string]feed.Frame {
 
 func goldenRequest() feed.Request {
 	return feed.Request{
-		Replica: "r", Tables: feed.Selection{"routes*", "s"}, Strong: feed.Position{History: 9, Version: 300},
+		Replica: "r", Started: goldenTime(), Tables: feed.Selection{"routes*", "s"}, Strong: feed.Position{History: 9, Version: 300},
 		Copies: []feed.Copy{{Table: "routes", ID: 1, Token: "w1"}, {Table: "s", ID: 17}},
 	}
 }
 
-func goldenSync() feed.Sync { return feed.Sync{ID: 5, IsUrgent: true, Tables: feed.Selection{"t"}} }
+func goldenSync() feed.Sync {
+	copied := kv.FullCopy{Table: "t", Finished: goldenTime(), Duration: time.Second, Keys: 2, Bytes: 400}
+	return feed.Sync{ID: 5, IsUrgent: true, Tables: feed.Selection{"t"}, Report: feed.Report{Changes: 7, IsCaughtUp: true, LastFullCopy: copied}}
+}
+
+func TestTimeThatTheListOfReplicasCannotShowIsRefused(t *testing.T) {
+	_, err := feed.DecodeRequest(feed.Request{Started: goldenTime().AddDate(10_000, 0, 0)}.Encode())
+	require.ErrorIs(t, err, feed.ErrMalformed)
+}
 
 func goldenMessages() map[string][]byte {
 	all := map[string][]byte{"request": goldenRequest().Encode(), "sync": goldenSync().Encode()}

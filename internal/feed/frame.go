@@ -23,6 +23,8 @@ type Frame struct {
 	Strong *StrongState
 	// Answered is the ID of the sync that this frame answers, once its sections are applied.
 	Answered uint64
+	// ShouldMove asks the replica to look for a core with fewer replicas. It may stay.
+	ShouldMove bool
 	// Refusal says why the feed ends here.
 	Refusal *RefusalError
 	// Sections apply in order. A table may have several.
@@ -81,8 +83,8 @@ func (c *Cluster) Reaches(name string) bool {
 type Section struct {
 	Kind  Kind
 	Table string
-	// ID and Options are set for Begin and Alter. The ID changes when the table is created again or
-	// transformed. Options.Consistency is kv.Strong for a strong table.
+	// ID and Options are set for Begin, Alter and Local. The ID changes when the table is created again
+	// or transformed. Options.Consistency is kv.Strong for a strong table.
 	ID      uint64
 	Options kv.TableOptions
 	// Entries are set for Live and CatchUp, and apply in order. They are as Get returns them, but TTL
@@ -117,7 +119,8 @@ const (
 	Absent
 	// Forbidden says that the user may not read a table of this name. The replica must drop its copy.
 	Forbidden
-	// Local says that the table is a local one, whose keys are never in a feed.
+	// Local says that the table is a local one, whose keys are never in a feed. It is sent even for a
+	// table that is not selected, because a replica must not forward requests for it.
 	Local
 )
 

@@ -32,7 +32,7 @@ func (f *Frame) Append(b []byte) []byte { return f.AppendStart(b, 0) }
 // sections, which are encoded already.
 func (f *Frame) AppendStart(b []byte, moreBytes int) []byte {
 	start := len(b)
-	b = appendFlags(append(b, 0, 0, 0, 0, Version), f.Cluster != nil, f.Strong != nil, f.Refusal != nil, f.Replicas > 0)
+	b = appendFlags(append(b, 0, 0, 0, 0, Version), f.Cluster != nil, f.Strong != nil, f.Refusal != nil, f.Replicas > 0, f.ShouldMove)
 	b = binary.AppendUvarint(appendTime(appendText(b, f.Feed), f.Time), f.Answered)
 	if c := f.Cluster; c != nil {
 		b = appendList(appendText(appendText(b, c.Name), c.Self), c.Cores, func(b []byte, c Core) []byte {
@@ -77,7 +77,7 @@ func StartSection(b []byte, kind Kind, table string) []byte {
 // EndSection appends the end of a section.
 func EndSection(b []byte, token string) []byte { return appendText(append(b, endOfEntries), token) }
 
-func (k Kind) announces() bool { return k == Begin || k == Alter }
+func (k Kind) announces() bool { return k == Begin || k == Alter || k == Local }
 
 // Decoder reads the frames of a feed. Its memory grows with the bytes that arrive, and not with the
 // sizes that they claim.
@@ -118,9 +118,9 @@ func (d *Decoder) Next() (Frame, error) {
 }
 
 func (p *parser) frame() Frame {
-	var hasCluster, hasStrong, hasRefusal, hasReplicas bool
-	p.flags(&hasCluster, &hasStrong, &hasRefusal, &hasReplicas)
-	f := Frame{Feed: p.text(), Time: p.time(), Answered: p.number()}
+	var hasCluster, hasStrong, hasRefusal, hasReplicas, shouldMove bool
+	p.flags(&hasCluster, &hasStrong, &hasRefusal, &hasReplicas, &shouldMove)
+	f := Frame{Feed: p.text(), Time: p.time(), Answered: p.number(), ShouldMove: shouldMove}
 	if hasCluster {
 		f.Cluster = &Cluster{Name: p.text(), Self: p.text(), Cores: parseList(p, p.core)}
 	}

@@ -6,6 +6,9 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
 )
 
 // Limits of requests.
@@ -22,6 +25,8 @@ const (
 type Request struct {
 	// Replica is a label for operators. It need not be unique, and may be empty.
 	Replica string
+	// Started is when the replica started, by its own clock. It tells replicas of one name apart.
+	Started time.Time
 	// Tables selects the tables. It may be empty, because a Sync can select more.
 	Tables Selection
 	// Copies lists the selected tables that the replica has published.
@@ -56,6 +61,17 @@ type Sync struct {
 	IsUrgent bool
 	// Tables selects more tables. They are announced no later than in the frame with the answer.
 	Tables Selection
+	Report Report
+}
+
+// Report is what a replica says about itself, for the list of replicas.
+type Report struct {
+	// Changes counts the entries in the Live sections that it has received from this feed.
+	Changes uint64
+	// IsCaughtUp says that it has published the catch-ups of all announced tables.
+	IsCaughtUp bool
+	// LastFullCopy may have come from another core. It is zero if there has been none.
+	LastFullCopy kv.FullCopy
 }
 
 // Selection is a list of patterns of table names, in the syntax of [path.Match].
@@ -114,7 +130,7 @@ func (r Request) Encode() []byte {
 	b = appendList(b, r.Copies, func(b []byte, c Copy) []byte {
 		return appendText(binary.AppendUvarint(appendText(b, c.Table), c.ID), c.Token)
 	})
-	return r.Strong.append(b)
+	return appendTime(r.Strong.append(b), r.Started)
 }
 
 // DecodeRequest decodes and validates a request. Errors: ErrMalformed, ErrVersion.
@@ -122,7 +138,7 @@ func DecodeRequest(b []byte) (Request, error) {
 	p := newParser(b, MaxRequestBytes)
 	r := Request{Replica: p.text(), Tables: parseList(p, p.text)}
 	r.Copies = parseList(p, func() Copy { return Copy{Table: p.text(), ID: p.number(), Token: p.text()} })
-	r.Strong = p.position()
+	r.Strong, r.Started = p.position(), p.reportedTime()
 	if err := p.end(); err != nil {
 		return Request{}, err
 	}
@@ -139,15 +155,22 @@ func (s Sync) Validate() error {
 
 // Encode returns the bytes that [DecodeSync] reads.
 func (s Sync) Encode() []byte {
-	return appendList(appendFlags(binary.AppendUvarint([]byte{Version}, s.ID), s.IsUrgent), s.Tables, appendText)
+	b := appendList(appendFlags(binary.AppendUvarint([]byte{Version}, s.ID), s.IsUrgent, s.Report.IsCaughtUp), s.Tables, appendText)
+	c := s.Report.LastFullCopy
+	b = appendTime(appendText(binary.AppendUvarint(b, s.Report.Changes), c.Table), c.Finished)
+	return binary.AppendUvarint(binary.AppendUvarint(binary.AppendVarint(b, int64(c.Duration)), c.Keys), c.Bytes)
 }
 
 // DecodeSync decodes and validates a sync. Errors: ErrMalformed, ErrVersion.
 func DecodeSync(b []byte) (Sync, error) {
 	p := newParser(b, MaxRequestBytes)
 	s := Sync{ID: p.number()}
-	p.flags(&s.IsUrgent)
-	s.Tables = parseList(p, p.text)
+	p.flags(&s.IsUrgent, &s.Report.IsCaughtUp)
+	s.Tables, s.Report.Changes = parseList(p, p.text), p.number()
+	s.Report.LastFullCopy = kv.FullCopy{
+		Table: p.text(), Finished: p.reportedTime(), Duration: time.Duration(p.signed()), Keys: p.number(), Bytes: p.number(),
+	}
+	p.need(len(s.Report.LastFullCopy.Table) <= MaxNameBytes)
 	if err := p.end(); err != nil {
 		return Sync{}, err
 	}
@@ -159,3 +182,12 @@ func (at Position) append(b []byte) []byte {
 }
 
 func (p *parser) position() Position { return Position{History: p.number(), Version: p.number()} }
+
+// reportedTime parses a time for the list of replicas. One that JSON cannot represent would make the
+// whole list fail.
+func (p *parser) reportedTime() time.Time {
+	t := p.time()
+	_, err := t.MarshalJSON()
+	p.need(err == nil)
+	return t
+}

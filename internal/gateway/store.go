@@ -41,6 +41,7 @@ type fullStore interface {
 	kv.Indexer
 	kv.InteractiveTransactor
 	kv.PluginExporter
+	kv.ReadReplicaLister
 	kv.Recoverer
 	kv.Remover
 	kv.Resumer
@@ -63,6 +64,7 @@ type completeStore struct {
 	kv.Indexer
 	kv.InteractiveTransactor
 	kv.PluginExporter
+	kv.ReadReplicaLister
 	kv.Recoverer
 	kv.Remover
 	kv.Resumer
@@ -84,6 +86,7 @@ func complete(store kv.Store) completeStore {
 		Indexer:               optional[kv.Indexer](store),
 		InteractiveTransactor: optional[kv.InteractiveTransactor](store),
 		PluginExporter:        optional[kv.PluginExporter](store),
+		ReadReplicaLister:     optional[kv.ReadReplicaLister](store),
 		Recoverer:             optional[kv.Recoverer](store),
 		Remover:               optional[kv.Remover](store),
 		Resumer:               optional[kv.Resumer](store),
@@ -119,6 +122,7 @@ func (s *completeStore) supports(verb Verb) bool {
 		AddIndex: s.Indexer, DropIndex: s.Indexer,
 		BeginSession: s.InteractiveTransactor,
 		ExportPlugin: s.PluginExporter,
+		ReadReplicas: s.ReadReplicaLister,
 		Recover:      s.Recoverer, Adopt: s.Recoverer,
 		Remove:  s.Remover,
 		GetMany: s.Scanner, Scan: s.Scanner, Count: s.Scanner, DeleteMatching: s.Scanner,
@@ -375,6 +379,10 @@ func (notImplemented) ExportPlugin(context.Context, string) ([]byte, error) {
 
 func (notImplemented) Voters(context.Context) (kv.Voters, error) {
 	return kv.Voters{}, ErrNotImplemented
+}
+
+func (notImplemented) ReadReplicas(context.Context) ([]kv.ReadReplica, error) {
+	return nil, ErrNotImplemented
 }
 
 func (notImplemented) SetVoters(context.Context, []string) error {

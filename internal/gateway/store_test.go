@@ -25,6 +25,7 @@ func TestVerbsOfMissingInterfacesAreUnsupported(t *testing.T) {
 		"Remove": gateway.Remove, "AddIndex": gateway.AddIndex, "DropIndex": gateway.DropIndex,
 		"Transform": gateway.Transform, "CancelTransform": gateway.CancelTransform,
 		"Recover": gateway.Recover, "Adopt": gateway.Adopt, "Voters": gateway.Voters, "SetVoters": gateway.SetVoters,
+		"ReadReplicas": gateway.ReadReplicas,
 	} {
 		require.ErrorIs(t, call(t.Context(), view, method), kv.ErrUnsupported, method)
 		require.False(t, minimal.Supports(verb), method)

@@ -79,6 +79,7 @@ const (
 
 	Status
 	Members
+	ReadReplicas
 	Forget
 	Voters
 	SetVoters
@@ -114,7 +115,7 @@ func (v Verb) Right(tables ...string) access.Right {
 	case Restore, InstallPlugin, RemovePlugin, Forget, SetVoters, Recover, Adopt:
 		// A backup contains modules, so restoring one installs code.
 		return access.Everywhere(access.Admin)
-	case Txn, Tables, Plugins, Plugin, Conflicts, Conflict, Resolve, Replay, Status, Members, Voters:
+	case Txn, Tables, Plugins, Plugin, Conflicts, Conflict, Resolve, Replay, Status, Members, ReadReplicas, Voters:
 		return access.AnyUser()
 	}
 	return access.Right{}

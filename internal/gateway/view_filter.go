@@ -48,6 +48,26 @@ func (v View) Status(ctx context.Context) (kv.Status, error) {
 	return status, err
 }
 
+// ReadReplicas implements [kv.ReadReplicaLister]. It names only the tables that the user may read, and
+// shows the replicas' logins only to administrators.
+func (v View) ReadReplicas(ctx context.Context) ([]kv.ReadReplica, error) {
+	if err := v.check(ReadReplicas); err != nil {
+		return nil, err
+	}
+	all, err := v.gateway.store.ReadReplicas(ctx)
+	if v.user.Check(access.Everywhere(access.Admin)) == nil {
+		return all, err
+	}
+	all = slices.Clone(all)
+	for i := range all {
+		r := &all[i]
+		if r.User, r.Tables = "", without(r.Tables, v.hides); v.hides(r.LastFullCopy.Table) {
+			r.LastFullCopy = kv.FullCopy{}
+		}
+	}
+	return all, err
+}
+
 // Conflicts implements [kv.Store]. It lists conflicts of the tables that the user may read, and
 // applies the limit after filtering.
 func (v View) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Conflict, error) {

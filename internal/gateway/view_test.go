@@ -33,6 +33,7 @@ type trapStore struct {
 	kv.Transactor
 	kv.Transformer
 	kv.Updater
+	kv.ReadReplicaLister
 	kv.VoterManager
 }
 
@@ -116,7 +117,7 @@ func requirements() []requirement {
 		// These are checked further by their arguments or results, in the tests below.
 		{noRights, nil, []string{
 			"Txn", "CheckTxn", "Tables", "Status", "Members", "Voters", "Plugins", "Plugin", "Conflicts", "Conflict", "Resolve", "CheckResolve",
-			"Feed", "SyncFeed",
+			"Feed", "SyncFeed", "ReadReplicas",
 		}},
 	}
 }

@@ -32,6 +32,7 @@ func (sh *commands) clusterCommand() *cli.Command {
 			shell.WithExamples(&cli.Command{Name: "status", Usage: "show the status of the node you connect to", Action: sh.status},
 				"kvnode cluster status", "kvnode cluster status --addr 127.0.0.1:7070"),
 			sh.healthCommand(),
+			sh.replicasCommand(),
 			sh.votersCommand(),
 			sh.recoverCommand(),
 			sh.adoptCommand(),

@@ -20,6 +20,8 @@ var (
 type Config struct {
 	// Name is the replica's label.
 	Name string
+	// Started is the wall-clock time at which the machine's clock reads 0.
+	Started time.Time
 	// Cores are addresses from which the other cores are learned.
 	Cores []string
 	// Tables is the initial selection.

@@ -52,7 +52,7 @@ func (m *Machine) wantsCore(now time.Duration) bool {
 
 func (m *Machine) tickSearch(now time.Duration) {
 	switch s := m.search; {
-	case s == nil && now >= m.searchAt && m.wantsCore(now):
+	case s == nil && now >= m.searchAt && (m.wantsCore(now) || m.conn.isAskedToMove):
 		m.search = &search{startedAt: now, results: map[string]error{}, pending: map[uint64]string{}}
 		for _, addr := range m.cfg.Cores {
 			m.probe(addr)
@@ -106,12 +106,16 @@ func (m *Machine) endSearch(now time.Duration) {
 	s := m.search
 	m.out.Closes = append(m.out.Closes, slices.Sorted(maps.Keys(s.pending))...)
 	m.search, m.searchAt = nil, now+searchDelay<<maxDoublings
+	if !m.wantsCore(now) {
+		m.maybeMove(now, s.found)
+		return
+	}
 	if len(s.found) == 0 {
 		m.failSearch(now, s)
 		return
 	}
 	best := m.choose(s.found)
-	if m.conn != nil && m.wantsCore(now) && m.isMajority(best.cluster) && best.cluster.Self != m.conn.name {
+	if m.conn != nil && m.isMajority(best.cluster) && best.cluster.Self != m.conn.name {
 		m.disconnect(now, errMinority)
 	}
 	if m.conn == nil {
@@ -161,6 +165,9 @@ func isMajorityOf(c, known *feed.Cluster) bool {
 
 // checkReplacement returns an error unless the connection's core may replace or remove a table.
 func (m *Machine) checkReplacement(now time.Duration, old *table) error {
+	if old.hasCopy() && m.conn.origin != nil {
+		return errCannotResume
+	}
 	if !old.hasCopy() || m.isMajority(m.conn.cluster) || m.state.isTooStale(now, old.freshAt) {
 		return nil
 	}
@@ -175,7 +182,7 @@ func (m *Machine) assessCore(now time.Duration) {
 	c := m.conn
 	isFollowed := c.answered.id != 0 && !m.state.hasTable(func(t *table) bool { return t.hasCopy() && !c.drafts[t.name].isComplete() })
 	if isFollowed {
-		m.state.Cluster, m.numFailures = c.cluster, 0
+		m.state.Cluster, m.numFailures, c.origin = c.cluster, 0, nil
 		clear(m.failures)
 	}
 	isMajority := m.isMajority(c.cluster)
@@ -185,7 +192,7 @@ func (m *Machine) assessCore(now time.Duration) {
 	case c.minoritySince == never:
 		c.minoritySince = now
 	}
-	if m.state.Core != c.Core && (isFollowed || isMajority) {
+	if m.state.Core != c.Core && (isFollowed || isMajority && c.origin == nil) {
 		m.state.Core, m.state.problem = c.Core, nil
 		m.emit(Event{Kind: Connected, Core: c.name})
 	}

@@ -21,7 +21,7 @@
 // describes the core (cores.go). A majority core is one that reaches a majority of the members known
 // to the core that was last followed. Only such a core may replace or remove a published copy.
 // Otherwise one core that restarts empty during a network split would wipe every replica that finds
-// it.
+// it. A replica also moves when its core asks it to, to even out the load (move.go).
 //
 // Times of the type time.Duration are readings of a monotonic clock.
 package follower

@@ -2,6 +2,7 @@ package follower
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/kvnode/kvnode/internal/feed"
 	"github.com/kvnode/kvnode/kv"
@@ -33,6 +34,8 @@ type draft struct {
 	bufferedBytes int64
 	// sync is the ID of the first sync that is sent after the catch-up.
 	sync uint64
+	// copyStart is when a full copy began to arrive.
+	copyStart time.Duration
 
 	// These describe what has happened since the draft was last published.
 	isFullCopy, isChanged bool

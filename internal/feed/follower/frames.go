@@ -24,7 +24,7 @@ func (m *Machine) applyFrame(now time.Duration, f *feed.Frame) error {
 			return err
 		}
 	}
-	m.publish()
+	m.publish(now)
 	m.limitMemory()
 	m.assessCore(now)
 	m.maybeStart()
@@ -49,6 +49,9 @@ func (m *Machine) applyHeader(now time.Duration, f *feed.Frame) error {
 	if f.Cluster != nil {
 		c.cluster = f.Cluster
 	}
+	if f.ShouldMove {
+		m.considerMove(now)
+	}
 	if !f.Time.IsZero() {
 		m.state.eventualClock = m.state.eventualClock.adjusted(now, f.Time)
 	}
@@ -69,23 +72,36 @@ func (m *Machine) applySection(now time.Duration, s *feed.Section) error {
 	case feed.Begin:
 		c.drafts[s.Table] = newDraft(s)
 		if !old.hasCopy() {
-			m.setTable(s.Table, &table{name: s.Table, status: copying, options: s.Options})
+			m.setTable(s.Table, &table{name: s.Table, status: copying, id: s.ID, options: s.Options})
 		}
 	case feed.Absent:
 		c.drafts[s.Table] = &draft{phase: absent}
 	case feed.Forbidden:
-		m.giveUp(&table{name: s.Table, status: forbidden})
+		if m.giveUp(&table{name: s.Table, status: forbidden}); !m.state.selection.Has(s.Table) {
+			c.drafts[s.Table].phase = absent // it was a local table, of which nothing more will be announced
+		}
 	case feed.Local:
-		m.giveUp(&table{name: s.Table, status: local})
+		m.giveUp(&table{name: s.Table, status: local, id: s.ID, options: s.Options})
 	case feed.Live, feed.Resume, feed.FullCopy, feed.CatchUp, feed.Synced, feed.Alter:
 		d := c.drafts[s.Table]
 		if d == nil {
 			return outOfOrder(s)
 		}
-		c.wantsSync = c.wantsSync || s.Kind == feed.Synced
+		c.note(now, s)
 		return d.apply(s, old, m.lastSync+1)
 	}
 	return nil
+}
+
+// note records what the next sync needs to know about a section of a draft.
+func (c *connection) note(now time.Duration, s *feed.Section) {
+	c.wantsSync = c.wantsSync || s.Kind == feed.Synced
+	if s.Kind == feed.Live {
+		c.changes += uint64(len(s.Entries))
+	}
+	if s.Kind == feed.FullCopy {
+		c.drafts[s.Table].copyStart = now
+	}
 }
 
 // giveUp drops the copy of a table at once, and ignores its sections until it is announced again.
@@ -109,7 +125,8 @@ func (m *Machine) applyAnswer(id uint64) error {
 		d.maybeGoLive(id)
 	}
 	for name, t := range m.state.tables {
-		if !t.hasCopy() && c.drafts[name] == nil { // only an earlier core has announced it
+		// Only an earlier core has announced it. Removing a local table deletes its keys.
+		if !t.hasCopy() && c.drafts[name] == nil && (t.status != local || m.isMajority(c.cluster)) {
 			m.setTable(name, nil)
 		}
 	}

@@ -46,6 +46,10 @@ type Machine struct {
 	// Both start again when a core is followed.
 	failures    map[string]int
 	numFailures int
+	// mayMoveAt is when requests to move are heeded again.
+	mayMoveAt time.Duration
+
+	lastFullCopy kv.FullCopy
 }
 
 // Output is what the caller of a Machine has to do, in the order of the fields.
@@ -82,8 +86,13 @@ type connection struct {
 	cluster *feed.Cluster
 	// minoritySince is when the core ceased to be a majority core, or never if it is one.
 	minoritySince time.Duration
+	isAskedToMove bool
+	// origin is set while the replica is moving to this core, until the core has resumed all copies.
+	origin *origin
 
 	drafts map[string]*draft
+	// changes counts the entries of all Live sections so far.
+	changes uint64
 	// strong is the state in the last frame that had one, and strongClock follows its time.
 	strong      feed.StrongState
 	strongClock coreClock
@@ -214,7 +223,7 @@ func (m *Machine) open(addr string, r feed.Request) Core {
 
 // connect opens a feed that resumes from the published copies.
 func (m *Machine) connect(now time.Duration, name, addr string) {
-	r := feed.Request{Replica: m.cfg.Name, Tables: m.state.selection, Strong: m.state.position}
+	r := feed.Request{Replica: m.cfg.Name, Started: m.cfg.Started, Tables: m.state.selection, Strong: m.state.position}
 	for _, name := range slices.Sorted(maps.Keys(m.state.tables)) {
 		if t := m.state.tables[name]; t.hasCopy() {
 			r.Copies = append(r.Copies, feed.Copy{Table: name, ID: t.id, Token: t.token})
@@ -226,16 +235,26 @@ func (m *Machine) connect(now time.Duration, name, addr string) {
 	}
 }
 
-// disconnect ends the connection and discards its drafts.
+// disconnect ends a connection that has failed, and prepares the next.
 func (m *Machine) disconnect(now time.Duration, cause error) {
+	c := m.conn
+	m.closeConnection(cause)
+	m.scheduleSearch(now)
+	m.failures[c.name]++
+	m.numFailures++
+	if c.origin != nil {
+		m.connect(now, c.origin.name, c.origin.addr)
+		m.mayMoveAt = now + failedMoveBackoff
+	}
+}
+
+// closeConnection ends the connection and discards its drafts.
+func (m *Machine) closeConnection(cause error) {
 	c := m.conn
 	m.out.Closes = append(m.out.Closes, c.Stream)
 	m.conn, m.isChanged = nil, true
 	m.state.Core, m.state.problem = Core{}, fmt.Errorf("core %s: %w", c.name, cause)
 	m.emit(Event{Kind: Disconnected, Core: c.name, Err: m.state.problem})
-	m.scheduleSearch(now)
-	m.failures[c.name]++
-	m.numFailures++
 }
 
 // maybeSync sends a sync if one is due and none is outstanding.
@@ -246,7 +265,18 @@ func (m *Machine) maybeSync(now time.Duration) {
 	}
 	m.lastSync++
 	r := feed.Sync{ID: m.lastSync, IsUrgent: c.wantsUrgent, Tables: m.state.selection[c.sent.numSelected:]}
+	r.Report = feed.Report{Changes: c.changes, IsCaughtUp: c.isCaughtUp(), LastFullCopy: m.lastFullCopy}
 	m.out.Syncs = append(m.out.Syncs, Sync{Core: c.Core, Feed: c.feed, Request: r})
 	c.sent = syncRequest{id: r.ID, sentAt: now, numSelected: len(m.state.selection)}
 	c.wantsSync, c.wantsUrgent = false, false
+}
+
+// isCaughtUp reports whether the tables have been announced, and none is catching up.
+func (c *connection) isCaughtUp() bool {
+	for _, d := range c.drafts {
+		if d.phase < live {
+			return false
+		}
+	}
+	return c.answered.id != 0
 }

@@ -182,6 +182,41 @@ func TestReplicaLeavesAMinorityCoreOnlyForAMajorityCore(t *testing.T) {
 	}
 }
 
+// askToMove makes b, which now has the given number of replicas, ask this one to move.
+func (s *script) askToMove(replicas int) {
+	s.cores["b"] = firstFrame("b", "abc", replicas)
+	s.receive(feed.Frame{ShouldMove: true})
+	s.pass(time.Second)
+}
+
+func TestReplicaMovesOnlyIfThatEvensOutTheCores(t *testing.T) {
+	s := newScript(t, follower.Config{})
+	s.copy("t", kv.TableOptions{}, entry("k", "v"))
+	s.askToMove(3)
+	require.Equal(t, "b", s.conn.Addr, "a has only one fewer")
+	s.pass(5 * time.Second)
+	s.askToMove(4)
+	require.Equal(t, "a", s.conn.Addr)
+	s.receive(feed.Frame{Sections: []feed.Section{{Kind: feed.Begin, Table: "t", ID: 1}, {Kind: feed.Resume, Table: "t"}, {Kind: feed.Synced, Table: "t"}}})
+	s.answer()
+	s.answer()
+	require.Equal(t, "a", s.snapshot.Core.Addr)
+	s.requireGet("t", nil)
+}
+
+func TestMovingReplicaGoesBackInsteadOfTakingAFullCopy(t *testing.T) {
+	s := newScript(t, follower.Config{})
+	s.copy("t", kv.TableOptions{}, entry("k", "v"))
+	s.askToMove(9)
+	require.Zero(t, s.snapshot.Core, "a write there might be missing at b")
+	s.receive(feed.Frame{Sections: []feed.Section{{Kind: feed.Begin, Table: "t", ID: 1}, {Kind: feed.FullCopy, Table: "t"}}})
+	require.Equal(t, "b", s.snapshot.Core.Addr)
+	s.pass(20 * time.Second)
+	s.askToMove(9)
+	require.Equal(t, "b", s.snapshot.Core.Addr)
+	s.requireGet("t", nil)
+}
+
 func TestEmptyCoreWipesOnlyACopyThatIsTooStale(t *testing.T) {
 	s := newScript(t, follower.Config{MaxStaleness: 20 * time.Second})
 	s.copy("t", kv.TableOptions{}, entry("k", "v"))

@@ -4,13 +4,15 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/kvnode/kvnode/internal/feed"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // publish puts the complete drafts into the next snapshot. It holds back all strong tables while one
 // of their copies cannot be replaced, because the others would be at a later version.
-func (m *Machine) publish() {
+func (m *Machine) publish(now time.Duration) {
 	c := m.conn
 	holdsStrong := m.state.hasTable(func(t *table) bool { return t.hasCopy() && t.isStrong() && !c.drafts[t.name].isComplete() })
 	if !holdsStrong {
@@ -24,7 +26,7 @@ func (m *Machine) publish() {
 			m.setTable(name, nil)
 			delete(c.drafts, name)
 		case d.isChanged || old.sync != c.answered.id:
-			m.publishDraft(old, d)
+			m.publishDraft(now, old, d)
 		}
 	}
 }
@@ -38,7 +40,7 @@ func later(known, reported feed.Position) feed.Position {
 	return reported
 }
 
-func (m *Machine) publishDraft(old *table, d *draft) {
+func (m *Machine) publishDraft(now time.Duration, old *table, d *draft) {
 	c := m.conn
 	t := &table{name: old.name, options: d.options, id: d.id, rows: old.rows, token: d.token, sync: c.answered.id, freshAt: c.answered.sentAt}
 	if d.isChanged {
@@ -49,6 +51,10 @@ func (m *Machine) publishDraft(old *table, d *draft) {
 	}
 	if d.isFullCopy {
 		m.emit(Event{Kind: FullCopy, Core: c.name, Table: t.name})
+		m.lastFullCopy = kv.FullCopy{
+			Table: t.name, Finished: m.cfg.Started.Add(now), Duration: now - d.copyStart,
+			Keys: uint64(t.rows.tree.Len()), Bytes: uint64(t.rows.bytes),
+		}
 	} else {
 		t.freshAt = max(t.freshAt, old.freshAt)
 	}
@@ -85,7 +91,7 @@ func (m *Machine) limitMemory() {
 	}) {
 		if bytes := m.bytesOf(t); bytes > 0 && total > m.cfg.MaxBytes {
 			total -= bytes
-			t = &table{name: t.name, status: tooLarge, options: t.options}
+			t = &table{name: t.name, status: tooLarge, id: t.id, options: t.options}
 			m.giveUp(t)
 			m.emit(Event{Kind: TooLarge, Core: m.conn.name, Table: t.name, Err: m.state.refusal(t)})
 		}

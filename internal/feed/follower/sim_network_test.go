@@ -30,7 +30,7 @@ func (w *world) Open(ctx context.Context, addr string, r feed.Request) (io.ReadC
 		return nil, io.ErrClosedPipe
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	l := &link{world: w, ctx: ctx, cancel: cancel, packets: make(chan []byte, 2)}
+	l := &link{world: w, ctx: ctx, cancel: cancel, packets: make(chan []byte, 2), isProbe: len(r.Tables) == 0}
 	c.breaks = append(c.breaks, cancel)
 	p := c.publisher
 	w.goroutines.Go(func() {
@@ -57,11 +57,19 @@ type link struct {
 	cancel  context.CancelFunc
 	packets chan []byte
 	arrived bytes.Buffer
+	isProbe bool
 }
 
+// Write doubles the number of replicas in the answer to a probe, so that a move seems worthwhile.
 func (l *link) Write(p []byte) (int, error) {
+	packet := slices.Clone(p)
+	if l.isProbe {
+		first, _ := feed.NewDecoder(bytes.NewReader(p)).Next()
+		first.Replicas *= 2
+		packet = first.Append(nil)
+	}
 	select {
-	case l.packets <- slices.Clone(p):
+	case l.packets <- packet:
 		return len(p), nil
 	case <-l.ctx.Done():
 		return 0, io.ErrClosedPipe

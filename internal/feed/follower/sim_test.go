@@ -32,12 +32,12 @@ import (
 
 func TestReplicaStaysConsistentUnderFaults(t *testing.T) {
 	var metrics publisher.Metrics
-	var heldCopies, checkedSyncs int
+	var heldCopies, checkedSyncs, moves int
 	for seed := range testsize.Pick[uint64](40, 300) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(seed, &metrics)
 			require.NoError(t, w.play(t.Context()), "seed %d", seed)
-			heldCopies, checkedSyncs = heldCopies+w.heldCopies, checkedSyncs+w.checkedSyncs
+			heldCopies, checkedSyncs, moves = heldCopies+w.heldCopies, checkedSyncs+w.checkedSyncs, moves+w.moves
 		})
 		if t.Failed() {
 			return
@@ -45,7 +45,7 @@ func TestReplicaStaysConsistentUnderFaults(t *testing.T) {
 	}
 	for what, count := range map[string]int{
 		"resumes": int(metrics.Resumes.Load()), "full copies": int(metrics.FullCopies.Load()), "overruns": int(metrics.Overruns.Load()),
-		"minority cores that were left": heldCopies, "checked syncs": checkedSyncs,
+		"minority cores that were left": heldCopies, "checked syncs": checkedSyncs, "moves": moves,
 	} {
 		t.Log(what, count)
 		require.GreaterOrEqual(t, count, 5, "too few %s", what)
@@ -79,7 +79,7 @@ type world struct {
 	checked     *follower.Snapshot
 	violation   error
 
-	heldCopies, checkedSyncs int
+	heldCopies, checkedSyncs, moves int
 }
 
 func oneOf[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
@@ -118,7 +118,7 @@ func (w *world) play(ctx context.Context) error {
 	busy, cancel := context.WithTimeout(ctx, 8*time.Second)
 	defer cancel()
 	var actors sync.WaitGroup
-	for _, act := range []func(context.Context){w.writeBurst, w.replicate, w.injectFault, w.writeThroughReplica} {
+	for _, act := range []func(context.Context){w.writeBurst, w.replicate, w.injectFault, w.askToMove, w.writeThroughReplica} {
 		actors.Go(func() {
 			for busy.Err() == nil {
 				act(busy)
@@ -158,6 +158,10 @@ func (w *world) onEvent(e follower.Event) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.heldCopies++
+	case errors.Is(e.Err, follower.ErrMoving):
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.moves++
 	}
 }
 
@@ -231,6 +235,16 @@ func (w *world) injectFault(ctx context.Context) {
 		if err := w.replica.AwaitTables(done, []string{"e1", "s1"}); errors.Is(err, context.Canceled) || err == nil {
 			w.numSelected = numTables
 		}
+	}
+}
+
+// askToMove makes the replica's core ask it to move. See link.Write for the numbers of replicas.
+func (w *world) askToMove(ctx context.Context) {
+	w.pause(ctx, time.Second)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, c := range w.cores {
+		c.publisher.AskToMove()
 	}
 }
 

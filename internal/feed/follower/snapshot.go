@@ -62,14 +62,14 @@ const (
 	tooLarge
 )
 
-// table is a selected table that a core has announced. It is immutable.
+// table is a selected or local table that a core has announced. It is immutable.
 type table struct {
 	name    string
 	status  status
+	id      uint64
 	options kv.TableOptions
 
 	// The other fields describe a published copy.
-	id    uint64
 	rows  rows
 	token string
 	// sync is the ID of the last sync that the copy covers.
@@ -117,6 +117,15 @@ func (s *Snapshot) Strong(now time.Duration, name string) (Reader, error) {
 	default:
 		return s.reader(now, t)
 	}
+}
+
+// Table describes a table that a core has announced, unless the replica's user may not read it.
+func (s *Snapshot) Table(name string) (feed.Table, bool) {
+	t := s.tables[name]
+	if t == nil || t.status == forbidden {
+		return feed.Table{}, false
+	}
+	return feed.Table{Name: t.name, ID: t.id, Options: t.options}, true
 }
 
 // IsClosed reports whether the replica has stopped.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/feed"
 	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
@@ -38,6 +39,29 @@ func (f *Follower) awaitRead(ctx context.Context, name string, o kv.CallOptions)
 		return waits, err
 	})
 	return r, err
+}
+
+// Describe is [Snapshot.Table], but first waits up to 5 s for the announcements. If a selected table
+// is unknown it syncs, because the table may just have been created.
+func (f *Follower) Describe(ctx context.Context, name string) (t feed.Table, isKnown bool, err error) {
+	s := f.Snapshot()
+	if t, isKnown = s.Table(name); isKnown || s.answered.id != 0 && !s.selection.Has(name) {
+		return t, isKnown, nil
+	}
+	return f.awaitDescription(ctx, name)
+}
+
+func (f *Follower) awaitDescription(ctx context.Context, name string) (t feed.Table, isKnown bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	sync := f.requestSync()
+	err = f.await(ctx, func(s *Snapshot) (bool, error) {
+		if t, isKnown = s.Table(name); isKnown || s.answered.id >= sync || s.answered.id != 0 && s.Core == (Core{}) {
+			return false, nil
+		}
+		return true, s.notReady("no core has said whether table %.128q exists", name)
+	})
+	return t, isKnown, err
 }
 
 // AwaitView returns a snapshot in which the first copies are complete, and the strong tables have at
@@ -116,14 +140,14 @@ func (f *Follower) Sync(ctx context.Context) error {
 
 // SyncWrite waits for a limited time until reads show a write that a core has answered, and reports
 // whether they do. name is the table that was written, or empty for any. Only that core is certain to
-// have the write, so an answer on another connection does not count.
+// have the write. An answer on another connection is worth waiting for, but does not count.
 func (f *Follower) SyncWrite(ctx context.Context, core Core, name string) (isShown bool) {
 	ctx, cancel := context.WithTimeout(ctx, writeSyncTimeout)
 	defer cancel()
 	sync := f.requestSync()
 	err := f.await(ctx, func(s *Snapshot) (bool, error) {
-		isShown = s.Core == core && s.Covers(sync, name)
-		return s.Core == core && !isShown, nil
+		isShown = s.Core == core
+		return !s.Covers(sync, name), nil
 	})
 	return isShown && err == nil
 }

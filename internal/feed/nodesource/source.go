@@ -31,14 +31,19 @@ var _ feed.Source = Source{}
 // Cluster implements feed.Source.
 func (s Source) Cluster() feed.Cluster {
 	c := feed.Cluster{Name: s.ClusterName}
-	members, _ := s.Engine.Members(context.Background()) // never fails
-	for _, m := range members {
+	for _, m := range s.Members() {
 		if m.Self {
 			c.Self = m.Name
 		}
 		c.Cores = append(c.Cores, feed.Core{Name: m.Name, HTTP: m.HTTP, IsReached: m.Self || m.Connected && m.Ready})
 	}
 	return c
+}
+
+// Members lists the known members, including this one.
+func (s Source) Members() []kv.Member {
+	members, _ := s.Engine.Members(context.Background()) // never fails
+	return members
 }
 
 // Now implements feed.Source.

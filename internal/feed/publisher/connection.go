@@ -36,6 +36,7 @@ type connection struct {
 	// Announcements start with the first batch that is complete up to startStep.
 	startStep   uint64
 	heartbeatAt time.Time
+	progress    progress
 
 	out      output
 	tables   subscriptions
@@ -59,7 +60,7 @@ type pendingSync struct {
 type delivery struct {
 	*batch
 	// isLast says that no batch follows yet, and isStarted that announcements may be made.
-	isLast, isStarted, isHeartbeat bool
+	isLast, isStarted, isHeartbeat, shouldMove bool
 	// sync is set if the batch is complete enough to answer it.
 	sync *pendingSync
 }
@@ -68,7 +69,8 @@ func newConnection(p *Publisher, id string, client Client, req feed.Request, sin
 	return &connection{
 		publisher: p, id: id, client: client, wake: make(chan struct{}, 1),
 		wanted: union(req.Tables), startStep: notYet, heartbeatAt: time.Now().Add(heartbeatInterval),
-		out: output{publisher: p, sink: sink}, tables: newSubscriptions(req, client.MayRead), catchUps: newCatchUps(p, req.Strong),
+		progress: progress{name: req.Replica, started: req.Started, heardAt: time.Now()},
+		out:      output{publisher: p, sink: sink}, tables: newSubscriptions(req, client.MayRead), catchUps: newCatchUps(p, req.Strong),
 	}
 }
 
@@ -134,25 +136,13 @@ func (c *connection) run(ctx context.Context) error {
 	}
 }
 
-// numOtherReplicas leaves out the feeds without tables, with which replicas only probe the core.
-func (c *connection) numOtherReplicas() (n int) {
-	c.publisher.mu.Lock()
-	defer c.publisher.mu.Unlock()
-	for _, other := range c.publisher.feeds {
-		if other != c && len(other.wanted) > 0 {
-			n++
-		}
-	}
-	return n
-}
-
 // isDueLocked reports whether the connection should be woken after a step.
 func (c *connection) isDueLocked(b *batch, isRegular bool, now time.Time) bool {
 	if c.sync != nil && b.complete >= c.sync.step && (isRegular || c.sync.isUrgent) {
 		return true
 	}
 	isStarting := c.startStep != 0 && b.complete >= c.startStep
-	return isRegular && (c.next < c.ring.end() || isStarting || !now.Before(c.heartbeatAt))
+	return isRegular && (c.next < c.ring.end() || isStarting || c.progress.mustAsk || !now.Before(c.heartbeatAt))
 }
 
 // take returns the next batch, or else the latest state. Its batch is nil before the first step.
@@ -181,6 +171,7 @@ func (c *connection) take() (delivery, error) {
 	if now := time.Now(); !now.Before(c.heartbeatAt) || d.sync != nil && !d.sync.isUrgent {
 		d.isHeartbeat, c.heartbeatAt = true, now.Add(heartbeatInterval)
 	}
+	d.shouldMove, c.progress.mustAsk = c.progress.mustAsk, false
 	return d, nil
 }
 
@@ -203,7 +194,7 @@ func (c *connection) sendLive(checksRights bool) error {
 
 // deliver writes the frame of a batch, unless it would tell the replica nothing.
 func (c *connection) deliver(d delivery) error {
-	f := feed.Frame{Time: d.time}
+	f := feed.Frame{Time: d.time, ShouldMove: d.shouldMove}
 	if d.isStarted {
 		if err := c.announce(d, &f); err != nil {
 			return err
@@ -216,12 +207,14 @@ func (c *connection) deliver(d delivery) error {
 	if f.Cluster == nil && c.cluster != d.cluster && d.isHeartbeat {
 		f.Cluster, c.cluster = d.cluster, d.cluster
 	}
+	var changes uint64
 	for _, s := range d.sections {
 		if c.tables.has(s.table) {
-			c.sections = append(c.sections, s.encoded)
+			c.sections, changes = append(c.sections, s.encoded), changes+s.changes
 		}
 	}
-	if d.isHeartbeat || f.Answered != 0 || len(f.Sections)+len(c.sections) > 0 {
+	if d.isHeartbeat || f.ShouldMove || f.Answered != 0 || len(f.Sections)+len(c.sections) > 0 {
+		c.noteSent(changes)
 		c.out.write(&f, c.sections...)
 	}
 	clear(c.sections)
@@ -242,7 +235,9 @@ func (c *connection) announce(d delivery, f *feed.Frame) error {
 	if !isStale {
 		return nil
 	}
-	f.Sections, c.directory = c.tables.update(&d.state), d.directory
+	if f.Sections, c.directory = c.tables.update(&d.state), d.directory; len(f.Sections) > 0 {
+		c.noteTables()
+	}
 	if slices.ContainsFunc(f.Sections, func(s feed.Section) bool { return s.Kind == feed.Absent }) {
 		f.Cluster = c.catchUps.peers.clusterOr(d.cluster)
 		c.cluster = f.Cluster

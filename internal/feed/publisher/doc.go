@@ -19,5 +19,7 @@
 // key that changes again moves to the new end. A connection's first announcements wait in the same
 // way, so its tables are being read before their catch-ups start.
 //
+// Each sync also reports the replica's progress, from which the core lists its replicas (replicas.go).
+//
 // All waiting uses channels and timers, so the package runs in the virtual time of testing/synctest.
 package publisher

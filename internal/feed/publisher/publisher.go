@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/kvnode/kvnode/internal/feed"
 	"github.com/kvnode/kvnode/kv"
@@ -134,6 +135,7 @@ func (p *Publisher) Sync(user, id string, s feed.Sync) error {
 		c.wanted, c.ring.isSelectionStale = wanted, true
 	}
 	c.sync = &pendingSync{id: s.ID, isUrgent: s.IsUrgent, step: c.ring.step + 1, selection: c.wanted}
+	c.progress.report, c.progress.heardAt = s.Report, time.Now()
 	if s.IsUrgent {
 		signal(c.ring.urgent)
 	}

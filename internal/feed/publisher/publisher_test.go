@@ -331,6 +331,24 @@ func TestFirstFrameCountsTheOtherFeedsThatSelectTables(t *testing.T) {
 	})
 }
 
+func TestLagGrowsWhileAReplicaIsStoppedAndEndsWithItsReport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		f := r.follow("s1", "t")
+		for i := range 4 {
+			r.write("t k=v")
+			r.write("s1 k=v")
+			r.write("s2 unselected=v")
+			<-time.After(time.Second)
+			require.EqualValues(t, 2*(i+1), r.publisher.Replicas()[0].Lag)
+		}
+		require.Equal(t, kv.ReadReplicaSilent, r.publisher.Replicas()[0].State)
+		require.Len(t, f.Sync(), 8)
+		require.NoError(t, r.publisher.Sync("anna", f.First.Feed, feed.Sync{ID: 9, Report: feed.Report{Changes: 8, IsCaughtUp: true}}))
+		require.Equal(t, []kv.ReadReplica{{User: "anna", State: kv.ReadReplicaFollowing, Tables: []string{"s1", "t"}}}, r.publisher.Replicas())
+	})
+}
+
 func TestChangeIsReadOnceForAllReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)

@@ -40,7 +40,8 @@ type state struct {
 	complete uint64
 }
 
-// directory lists the tables that some connection has selected. It is replaced only if it changes.
+// directory lists the local tables, and those that some connection has selected. It is replaced only
+// if it changes.
 type directory struct {
 	// tables is sorted by name.
 	tables []feed.Table
@@ -52,6 +53,7 @@ type directory struct {
 type section struct {
 	table   identity
 	encoded []byte
+	changes uint64 // the number of its entries
 }
 
 // identity distinguishes a table from earlier and later ones of the same name.
@@ -67,8 +69,8 @@ func identityOf(t feed.Table) identity {
 
 func (b *batch) hasChanges() bool { return len(b.sections) > 0 || len(b.lost) > 0 }
 
-func (b *batch) add(t feed.Table, encoded []byte) {
-	b.sections = append(b.sections, section{identityOf(t), encoded})
+func (b *batch) add(t feed.Table, encoded []byte, changes uint64) {
+	b.sections = append(b.sections, section{identityOf(t), encoded, changes})
 	b.bytes += cap(encoded) + bytesPerSection
 }
 
@@ -108,7 +110,7 @@ func (r *reader) read(ctx context.Context, step uint64) (*batch, error) {
 	b := &batch{bytes: batchBytes}
 	r.strong.read(step, r.selector, b)
 	// A strong table hides an eventual one of the same name.
-	isWanted := func(name string) bool { return r.selector.has(name) && !r.strong.names[name] }
+	isWanted := func(t feed.Table) bool { return (t.Options.Local || r.selector.has(t.Name)) && !r.strong.names[t.Name] }
 	if err := r.eventual.list(step, isWanted, b); err != nil {
 		return nil, err
 	}

@@ -53,14 +53,14 @@ func (r *eventualReader) token(table string) string {
 }
 
 // list opens the logs of the wanted tables, and closes all others.
-func (r *eventualReader) list(step uint64, isWanted func(string) bool, b *batch) error {
+func (r *eventualReader) list(step uint64, isWanted func(feed.Table) bool, b *batch) error {
 	all, err := r.source.Tables()
 	if err != nil {
 		return err
 	}
 	r.tables = r.tables[:0]
 	for _, t := range all {
-		if !isWanted(t.Name) {
+		if !isWanted(t) {
 			continue
 		}
 		switch err := r.follow(step, t, b); {
@@ -113,8 +113,9 @@ func (r *eventualReader) read(ctx context.Context, step uint64, b *batch) (compl
 			continue
 		}
 		if room > 0 {
-			if r.scratch = l.read(ctx, step, now, feed.StartSection(r.scratch[:0], feed.Live, t.Name), room); len(r.scratch) > 0 {
-				b.add(t, slices.Clone(r.scratch))
+			var changes uint64
+			if r.scratch, changes = l.read(ctx, step, now, feed.StartSection(r.scratch[:0], feed.Live, t.Name), room); len(r.scratch) > 0 {
+				b.add(t, slices.Clone(r.scratch), changes)
 			}
 			if room -= len(r.scratch); room <= 0 {
 				r.start, b.isFull = (start+i+1)%len(r.tables), true
@@ -129,26 +130,25 @@ func (r *eventualReader) read(ctx context.Context, step uint64, b *batch) (compl
 }
 
 // read completes a section that has been started. The result is empty if there is nothing to send.
-func (l *tableLog) read(ctx context.Context, step uint64, now time.Time, section []byte, room int) []byte {
-	empty := len(section)
+func (l *tableLog) read(ctx context.Context, step uint64, now time.Time, section []byte, room int) (_ []byte, changes uint64) {
 	isAtEnd, err := l.Read(ctx, func(e *kv.Entry) bool {
-		section = feed.AppendEntry(section, e)
+		section, changes = feed.AppendEntry(section, e), changes+1
 		return len(section) < room
 	})
 	if err != nil { // the next step finds out whether the table was dropped or changes were lost
 		l.hasFailed = true
-		return section[:0]
+		return section[:0], 0
 	}
 	if isAtEnd {
 		l.complete = step
 	}
-	if len(section) == empty && now.Sub(l.tokenAt) < tokenInterval {
-		return section[:0]
+	if changes == 0 && now.Sub(l.tokenAt) < tokenInterval {
+		return section[:0], 0
 	}
 	previous := l.token
 	l.token, l.tokenAt = l.Token(), now // taken after the values were read, so that it covers them
-	if len(section) == empty && l.token == previous {
-		return section[:0]
+	if changes == 0 && l.token == previous {
+		return section[:0], 0
 	}
-	return feed.EndSection(section, l.token)
+	return feed.EndSection(section, l.token), changes
 }

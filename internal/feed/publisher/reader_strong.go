@@ -101,8 +101,8 @@ func (r *strongReader) readChanges(b *batch) (isDone bool, err error) {
 		return false, feed.ErrCannotResume
 	}
 	for _, t := range r.tables {
-		if encoded := sections[t.ID]; encoded != nil {
-			b.add(t, slices.Clone(feed.EndSection(encoded, "")))
+		if s, ok := sections[t.ID]; ok {
+			b.add(t, slices.Clone(feed.EndSection(s.encoded, "")), s.changes)
 		}
 	}
 	r.state = &feed.StrongState{Position: feed.Position{History: end.History, Version: reached}, Time: end.Time, Staleness: r.state.Staleness}
@@ -127,20 +127,20 @@ func (r *strongReader) keptTables() map[uint64]feed.Table {
 // encodeTransactions encodes the changes after a version, and stops before the first transaction
 // that would begin beyond the limit. It returns unfinished sections by table ID, and the version that
 // they reach.
-func encodeTransactions(view feed.StrongView, after uint64, tables map[uint64]feed.Table, limit int) (sections map[uint64][]byte, reached uint64, err error) {
-	sections, reached = map[uint64][]byte{}, view.State().Version
+func encodeTransactions(view feed.StrongView, after uint64, tables map[uint64]feed.Table, limit int) (sections map[uint64]section, reached uint64, err error) {
+	sections, reached = map[uint64]section{}, view.State().Version
 	bytes, current := 0, after
 	err = view.Changes(after, tables, func(table, version uint64, e *kv.Entry) bool {
 		if version != current && bytes >= limit {
 			reached = current
 			return false
 		}
-		section, ok := sections[table]
+		s, ok := sections[table]
 		if !ok {
-			section = feed.StartSection(nil, feed.Live, tables[table].Name)
+			s.encoded = feed.StartSection(nil, feed.Live, tables[table].Name)
 		}
-		sections[table] = feed.AppendEntry(section, e)
-		bytes, current = bytes+len(sections[table])-len(section), version
+		sections[table] = section{encoded: feed.AppendEntry(s.encoded, e), changes: s.changes + 1}
+		bytes, current = bytes+len(sections[table].encoded)-len(s.encoded), version
 		return true
 	})
 	return sections, reached, err

@@ -15,7 +15,7 @@ type subscriptions struct {
 	// active holds the tables that have been announced with Begin.
 	active map[string]*subscription
 	// refused holds the last Absent, Forbidden or Local of the names that would get it again.
-	refused map[string]feed.Kind
+	refused map[string]feed.Section
 	// copies holds what the replica had when it connected, for as long as a catch-up can build on it.
 	copies map[string]feed.Copy
 }
@@ -30,7 +30,7 @@ type subscription struct {
 func newSubscriptions(req feed.Request, mayRead func(string) bool) subscriptions {
 	s := subscriptions{
 		selector: newSelector(req.Tables), mayRead: mayRead,
-		active: map[string]*subscription{}, refused: map[string]feed.Kind{}, copies: map[string]feed.Copy{},
+		active: map[string]*subscription{}, refused: map[string]feed.Section{}, copies: map[string]feed.Copy{},
 	}
 	for _, c := range req.Copies {
 		if req.Tables.Has(c.Table) {
@@ -55,7 +55,7 @@ func (s *subscriptions) waitsFor(d *directory) bool {
 
 // update returns the sections that bring the replica up to date with a state and with its rights.
 func (s *subscriptions) update(at *state) (sections []feed.Section) {
-	refused := map[string]feed.Kind{}
+	refused := map[string]feed.Section{}
 	for _, name := range s.names(at.directory) {
 		section := s.describe(name, at)
 		switch section.Kind {
@@ -66,7 +66,8 @@ func (s *subscriptions) update(at *state) (sections []feed.Section) {
 		case feed.Absent, feed.Forbidden, feed.Local:
 			delete(s.active, name)
 			delete(s.copies, name)
-			if refused[name] = section.Kind; s.refused[name] == section.Kind {
+			refused[name] = section
+			if last := s.refused[name]; last.Kind == section.Kind && last.ID == section.ID && last.Options == section.Options {
 				continue
 			}
 		case feed.Live, feed.Resume, feed.FullCopy, feed.CatchUp, feed.Synced:
@@ -83,12 +84,12 @@ func (s *subscriptions) update(at *state) (sections []feed.Section) {
 func (s *subscriptions) names(d *directory) []string {
 	names := slices.AppendSeq(slices.AppendSeq(s.selector.patterns.Names(), maps.Keys(s.active)), maps.Keys(s.copies))
 	for _, t := range d.tables {
-		if s.selector.has(t.Name) && s.mayRead(t.Name) {
+		if (t.Options.Local || s.selector.has(t.Name)) && s.mayRead(t.Name) {
 			names = append(names, t.Name)
 		}
 	}
-	for name, kind := range s.refused {
-		if kind == feed.Local { // so that its drop is announced
+	for name, last := range s.refused {
+		if last.Kind == feed.Local { // so that its drop is announced
 			names = append(names, name)
 		}
 	}
@@ -110,7 +111,9 @@ func (s *subscriptions) describe(name string, at *state) feed.Section {
 	}
 	switch t := at.directory.tables[i]; {
 	case t.Options.Local:
-		return feed.Section{Kind: feed.Local, Table: name}
+		return feed.Section{Kind: feed.Local, Table: name, ID: t.ID, Options: t.Options}
+	case !s.selector.has(name): // it has replaced a local table, and only another replica selects it
+		return feed.Section{Kind: feed.Absent, Table: name}
 	case !s.has(identityOf(t)):
 		return feed.Section{Kind: feed.Begin, Table: name, ID: t.ID, Options: t.Options, Token: at.tokens[i]}
 	case s.active[name].table.Options != t.Options:

@@ -123,7 +123,7 @@ func checkPage(t *testing.T, outcomes map[[2]string]outcome) {
 func TestEveryMethodOfNodeIsCovered(t *testing.T) {
 	// These do not name a table.
 	covered := strings.Fields(`Adopt AwaitReady Close Conflict ExportPlugin Forget HandlerLog InstallPlugin Members Plugin Plugins
-		Recover Reload RemovePlugin Resolve SetVoters Status Voters`)
+		ReadReplicas Recover Reload RemovePlugin Resolve SetVoters Status Voters`)
 	for _, v := range verbs() {
 		covered = append(covered, v.method)
 	}

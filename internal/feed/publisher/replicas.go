@@ -1,0 +1,134 @@
+package publisher
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/internal/feed"
+	"github.com/kvnode/kvnode/kv"
+)
+
+const (
+	// silentAfter is the time without a sync after which a replica counts as silent.
+	silentAfter = 3 * time.Second
+	// maxListedBytes limits the names of tables in the description of one replica, which is sent to
+	// all other cores every second. Each name counts with its punctuation in JSON.
+	maxListedBytes, bytesPerName = 1 << 10, 3
+)
+
+// progress is what a core knows about the replica of a connection. Publisher.mu guards it.
+type progress struct {
+	name    string
+	started time.Time
+	// tables has the sorted names of the announced tables. It is replaced, never modified.
+	tables []string
+	// sent counts the live changes that have been written to the feed, or are being written.
+	sent uint64
+	// report came with the last sync, at heardAt.
+	report  feed.Report
+	heardAt time.Time
+	// askedAt is when the replica was last asked to move, and mustAsk says that no frame has the
+	// request yet.
+	askedAt time.Time
+	mustAsk bool
+}
+
+// Replicas describes the replicas of this core, in no particular order. It leaves out feeds without
+// tables, with which replicas only probe the core, and does not set the field Core.
+func (p *Publisher) Replicas() (replicas []kv.ReadReplica) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, c := range p.feeds {
+		if len(c.wanted) > 0 {
+			replicas = append(replicas, c.describeLocked())
+		}
+	}
+	return replicas
+}
+
+// AskToMove asks one replica to look for a core with fewer replicas. The replicas take turns, because
+// one may be unable to reach the other cores.
+func (p *Publisher) AskToMove() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var chosen *progress
+	for _, c := range p.feeds {
+		canMove := len(c.wanted) > 0 && c.progress.state() == kv.ReadReplicaFollowing
+		if canMove && (chosen == nil || c.progress.askedAt.Before(chosen.askedAt)) {
+			chosen = &c.progress
+		}
+	}
+	if chosen != nil {
+		chosen.askedAt, chosen.mustAsk = time.Now(), true
+	}
+}
+
+// numOtherReplicas counts the other feeds that Replicas lists.
+func (c *connection) numOtherReplicas() (n int) {
+	c.publisher.mu.Lock()
+	defer c.publisher.mu.Unlock()
+	for _, other := range c.publisher.feeds {
+		if other != c && len(other.wanted) > 0 {
+			n++
+		}
+	}
+	return n
+}
+
+// noteTables records the tables that have been announced.
+func (c *connection) noteTables() {
+	tables := slices.Sorted(maps.Keys(c.tables.active))
+	c.publisher.mu.Lock()
+	defer c.publisher.mu.Unlock()
+	c.progress.tables = tables
+}
+
+// noteSent counts live changes that are about to be written.
+func (c *connection) noteSent(changes uint64) {
+	c.publisher.mu.Lock()
+	defer c.publisher.mu.Unlock()
+	c.progress.sent += changes
+}
+
+func (c *connection) describeLocked() kv.ReadReplica {
+	p := &c.progress
+	r := kv.ReadReplica{
+		Name: p.name, Started: p.started, User: c.client.User, State: p.state(), Tables: []string{},
+		Lag: p.sent - min(p.sent, p.report.Changes) + c.numUnsentLocked(), Silence: time.Since(p.heardAt),
+		LastFullCopy: p.report.LastFullCopy,
+	}
+	room := maxListedBytes
+	for _, name := range p.tables {
+		if room -= len(name) + bytesPerName; room < 0 {
+			r.MoreTables = true
+			break
+		}
+		r.Tables = append(r.Tables, name)
+	}
+	return r
+}
+
+// numUnsentLocked counts the changes that wait for the connection in the ring buffer.
+func (c *connection) numUnsentLocked() (changes uint64) {
+	r := c.ring
+	for position := max(c.next, r.first); position < r.end(); position++ {
+		for _, s := range r.batches[position-r.first].sections {
+			if _, isAnnounced := slices.BinarySearch(c.progress.tables, s.table.name); isAnnounced {
+				changes += s.changes
+			}
+		}
+	}
+	return changes
+}
+
+func (p *progress) state() kv.ReadReplicaState {
+	switch {
+	case time.Since(p.heardAt) > silentAfter:
+		return kv.ReadReplicaSilent
+	case p.report.IsCaughtUp:
+		return kv.ReadReplicaFollowing
+	default:
+		return kv.ReadReplicaCopying
+	}
+}

@@ -1,0 +1,58 @@
+package kv
+
+import (
+	"context"
+	"time"
+)
+
+// ReadReplicaLister is a Store that knows the read replicas of its cluster.
+type ReadReplicaLister interface {
+	// ReadReplicas lists the replicas that follow this node or a connected one, sorted by name. What
+	// other nodes have reported is up to a second old.
+	ReadReplicas(ctx context.Context) ([]ReadReplica, error)
+}
+
+// ReadReplica describes a read replica as its core sees it. The core is the node that it follows.
+type ReadReplica struct {
+	// Name need not be unique. Together with Started, which is by the replica's clock, it identifies
+	// one run of a replica.
+	Name    string    `json:"name"`
+	Started time.Time `json:"started"`
+	// User is the replica's login. Over HTTP only administrators of all tables see it.
+	User  string           `json:"user,omitempty"`
+	Core  string           `json:"core"`
+	State ReadReplicaState `json:"state"`
+	// Tables names the tables that it copies. MoreTables reports that the list was cut off at 1 KiB.
+	Tables     []string `json:"tables"`
+	MoreTables bool     `json:"more_tables,omitempty"`
+	// Lag counts the changes that the replica has not confirmed. It confirms once a second, and
+	// Silence is the time since it last did.
+	Lag     uint64        `json:"lag"`
+	Silence time.Duration `json:"silence_ns"`
+	// LastFullCopy is zero if there has been none.
+	LastFullCopy FullCopy `json:"last_full_copy,omitzero"`
+}
+
+// ReadReplicaState says what a read replica is doing.
+type ReadReplicaState string
+
+// The states of a read replica.
+const (
+	// ReadReplicaCopying means that it is fetching a table, or the changes that it has missed.
+	ReadReplicaCopying ReadReplicaState = "copying"
+	// ReadReplicaFollowing means that it has caught up, and applies changes as they happen.
+	ReadReplicaFollowing ReadReplicaState = "following"
+	// ReadReplicaSilent means that it has confirmed nothing for 3 s: it is paused, slow or cut off.
+	ReadReplicaSilent ReadReplicaState = "silent"
+)
+
+// FullCopy describes the transfer of a whole table to a read replica.
+type FullCopy struct {
+	Table string `json:"table"`
+	// Finished is by the replica's clock.
+	Finished time.Time     `json:"finished"`
+	Duration time.Duration `json:"duration_ns"`
+	Keys     uint64        `json:"keys"`
+	// Bytes estimates the memory that the copy took at the replica.
+	Bytes uint64 `json:"bytes"`
+}
