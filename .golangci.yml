@@ -272,6 +272,7 @@ linters:
             - github.com/kvnode/kvnode/clock$
             - github.com/kvnode/kvnode/input$
             - github.com/kvnode/kvnode/internal/feed$
+            - github.com/kvnode/kvnode/internal/feed/follower$
             - github.com/kvnode/kvnode/internal/feed/publisher$
             - github.com/kvnode/kvnode/internal/functions$
             - github.com/kvnode/kvnode/internal/gateway$

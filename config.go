@@ -188,7 +188,10 @@ func (c Config) withDefaults() Config {
 // noHTTP is the value of Config.HTTP that turns the HTTP API off.
 const noHTTP = "-"
 
-// ConfigError reports an invalid field of Config.
+// maskedSecret takes the place of a secret in a ConfigError.
+const maskedSecret = "xxxxx"
+
+// ConfigError reports an invalid field of Config or ReplicaConfig.
 type ConfigError struct {
 	// Field is the name of the field, Given its value, and Want a description of valid values.
 	Field, Given, Want string
@@ -230,7 +233,11 @@ func (c Config) Validate() error {
 	for addr, instead := range c.Dial {
 		checks = append(checks, configCheck{validDial(addr) && validDial(instead), "Dial", addr + "=" + instead, "two addresses, each " + dialled})
 	}
-	for _, check := range slices.Concat(checks, c.clientChecks(), c.routeChecks()) {
+	return firstFailure(checks, c.clientChecks(), c.routeChecks())
+}
+
+func firstFailure(checks ...[]configCheck) error {
+	for _, check := range slices.Concat(checks...) {
 		if !check.ok {
 			return &ConfigError{Field: check.field, Given: check.given, Want: check.want}
 		}
@@ -294,7 +301,7 @@ func (c Config) routeChecks() []configCheck {
 		{own.CA == "" || own.Cert != "", "RouteTLS.CA", own.CA, "it with --route-cert and --route-key (Config.RouteTLS)"},
 		{own.Cert == "" || secret == "", "RouteTLS.Cert", own.Cert, "either it or --cluster-secret-file (Config.ClusterSecretFile)"},
 		{own.Cert == "" || hasRoutes, "RouteTLS.Cert", own.Cert, embedded},
-		{secret == "" || hasRoutes, "ClusterSecretFile", "xxxxx", embedded}, // masked, in case the secret itself was given instead of a path
+		{secret == "" || hasRoutes, "ClusterSecretFile", maskedSecret, embedded}, // masked, in case the secret itself was given instead of a path
 		{c.NATSTLS.Cert == "" || !hasRoutes, "NATSTLS.Cert", c.NATSTLS.Cert, external},
 		{c.NATSTLS.CA == "" || !hasRoutes, "NATSTLS.CA", c.NATSTLS.CA, external},
 		{c.NATSCredentialsFile == "" || !hasRoutes, "NATSCredentialsFile", c.NATSCredentialsFile, external},
@@ -320,6 +327,14 @@ func (c Config) routesBeyondLoopback() bool {
 		slices.ContainsFunc(c.Join, func(addr string) bool { return security.BeyondLoopback(c.dialAddr(addr)) })
 }
 
+// serverConfig returns the part of the HTTP server's configuration that a node and a replica share.
+func (c Config) serverConfig(credentials *security.Credentials) rest.Config {
+	return rest.Config{
+		Logger: c.Logger, Builtins: Builtins(), Users: credentials.Users, OpenMetrics: c.OpenMetrics, TLS: credentials.HTTP,
+		RequireClientCert: c.RequireClientCert, AllowOrigins: c.AllowOrigins, MaxConnections: c.MaxConnections,
+	}
+}
+
 func (c Config) securityFiles() security.Files {
 	return security.Files{
 		Users: c.UsersFile, ClusterSecret: c.ClusterSecretFile, NATSCredentials: c.NATSCredentialsFile,
@@ -329,7 +344,7 @@ func (c Config) securityFiles() security.Files {
 
 // changesNeedingRestart names the fields that differ in next and that Reload cannot change.
 func (c Config) changesNeedingRestart(next Config) []string {
-	same := map[string]bool{
+	return differingFields(map[string]bool{
 		"Name":                c.Name == next.Name,
 		"HTTP":                c.HTTP == next.HTTP,
 		"Route":               c.Route == next.Route,
@@ -360,7 +375,11 @@ func (c Config) changesNeedingRestart(next Config) []string {
 		"OpenMetrics":         c.OpenMetrics == next.OpenMetrics,
 		"AllowOrigins":        slices.Equal(c.AllowOrigins, next.AllowOrigins),
 		"MaxConnections":      c.MaxConnections == next.MaxConnections,
-	}
+	})
+}
+
+// differingFields returns the sorted names of the fields that are not the same.
+func differingFields(same map[string]bool) []string {
 	maps.DeleteFunc(same, func(_ string, is bool) bool { return is })
 	return slices.Sorted(maps.Keys(same))
 }

@@ -52,6 +52,15 @@ const (
 	EventCorruptionUnrepaired = engine.EventCorruptionUnrepaired
 )
 
+// The events of a node's own life. They alternate, since a restart in place causes both.
+const (
+	// EventStarted means that the node runs. EventReady, which may come first, says that it has caught
+	// up with its peers.
+	EventStarted EventKind = "node started"
+	// EventStopping means that the node is about to stop or to restart.
+	EventStopping EventKind = "node stopping"
+)
+
 // handleEvent passes an event to the parts of the node that react to events, to Config.Events, and
 // to the log. It runs on the engine's goroutines, and must not block.
 func (n *Node) handleEvent(e engine.Event) {
@@ -82,7 +91,7 @@ func (n *Node) handleEvent(e engine.Event) {
 // logLevel lists every kind, so that the linter asks for a level when a kind is added.
 func logLevel(kind EventKind) slog.Level {
 	switch kind {
-	case EventConflict, EventResolved, EventRepaired, EventShadowed:
+	case EventConflict, EventResolved, EventRepaired, EventShadowed, EventStarted, EventStopping:
 		return slog.LevelDebug
 	case EventTrap, EventRestart, EventOptionsDiffer, EventHandlerDisabled, EventCorruptionRepaired, EventDisputed, EventBehind:
 		return slog.LevelWarn

@@ -9,8 +9,7 @@ import (
 	"github.com/kvnode/kvnode/readreplica"
 )
 
-// A read replica usually runs in another program, which then imports only readreplica and kv. The
-// feature is unfinished, and may change.
+// A read replica usually runs in another program, which then imports only readreplica and kv.
 func Example_readReplica() {
 	ctx := context.Background()
 	node := must(kvnode.Open(ctx, kvnode.Config{HTTP: "127.0.0.1:0", Route: "127.0.0.1:0"}))
@@ -30,4 +29,20 @@ func Example_readReplica() {
 	// Output:
 	// before: 30
 	// after: 35
+}
+
+func ExampleNode_ReadReplicas() {
+	ctx := context.Background()
+	node := must(kvnode.Open(ctx, kvnode.Config{Name: "a", HTTP: "127.0.0.1:0", Route: "127.0.0.1:0"}))
+	defer func() { check(node.Close(ctx)) }()
+	must(node.CreateTable(ctx, "prices", kv.TableOptions{}))
+
+	replica := must(kvnode.OpenReplica(ctx, kvnode.ReplicaConfig{Name: "r1", HTTP: "127.0.0.1:0", Follow: []string{node.HTTPAddr()}}))
+	defer func() { check(replica.Close(ctx)) }()
+	check(replica.AwaitReady(ctx))
+
+	for _, r := range must(node.ReadReplicas(ctx)) {
+		fmt.Println(r.Name, "copies", r.Tables, "from", r.Core)
+	}
+	// Output: r1 copies [prices] from a
 }

@@ -132,19 +132,28 @@ func (n *Node) reportDataDirFailure(err error) {
 // listenHTTP runs before the node joins the cluster, so that a start that fails on a busy port has
 // no effect on other nodes. It returns nil if there is no HTTP API.
 func (n *Node) listenHTTP() (net.Listener, error) {
-	if n.cfg.HTTP == noHTTP {
-		return nil, nil
-	}
-	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", n.cfg.HTTP)
-	switch {
-	case errors.Is(err, syscall.EADDRINUSE):
-		return nil, fmt.Errorf("HTTP address %s is in use: stop the process that listens there, or choose another with --http (Config.HTTP): %w", n.cfg.HTTP, err)
-	case err != nil:
-		return nil, fmt.Errorf("listen for HTTP on %s: %w", n.cfg.HTTP, err)
+	l, err := listenHTTP(n.cfg.HTTP)
+	if l == nil {
+		return nil, err
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.cfg.HTTP = l.Addr().String() // the next incarnation takes the same port
+	return l, nil
+}
+
+// listenHTTP returns nil for the address that turns HTTP off.
+func listenHTTP(addr string) (net.Listener, error) {
+	if addr == noHTTP {
+		return nil, nil
+	}
+	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", addr)
+	switch {
+	case errors.Is(err, syscall.EADDRINUSE):
+		return nil, fmt.Errorf("HTTP address %s is in use: stop the process that listens there, or choose another with --http (Config.HTTP): %w", addr, err)
+	case err != nil:
+		return nil, fmt.Errorf("listen for HTTP on %s: %w", addr, err)
+	}
 	return l, nil
 }
 
@@ -301,11 +310,9 @@ func (i *incarnation) serveHTTP(n *Node, l net.Listener) error {
 	if l == nil {
 		return nil
 	}
-	server, err := rest.NewServer(rest.Config{
-		Store: n, Metrics: n.metrics.handler(), Logger: n.cfg.Logger, Builtins: Builtins(),
-		Users: n.credentials.Users, OpenMetrics: n.cfg.OpenMetrics, TLS: n.credentials.HTTP, RequireClientCert: n.cfg.RequireClientCert,
-		AllowOrigins: n.cfg.AllowOrigins, MaxConnections: n.cfg.MaxConnections, Feed: i.publisher,
-	})
+	config := n.initialCfg.serverConfig(n.credentials)
+	config.Store, config.Metrics, config.Feed = n, n.metrics.handler(), i.publisher
+	server, err := rest.NewServer(config)
 	if err != nil {
 		return errors.Join(fmt.Errorf("HTTP: %w", err), l.Close())
 	}
@@ -315,18 +322,22 @@ func (i *incarnation) serveHTTP(n *Node, l net.Listener) error {
 	return nil
 }
 
-// stopHTTP shuts the HTTP API down. Cutting off slow clients does not count as an error of the node.
+// stopHTTP shuts the HTTP API down.
 func (i *incarnation) stopHTTP() error {
 	if i.served == nil {
 		return nil
 	}
 	served := i.served
 	i.served = nil // i.server stays, because a scrape of the metrics may be reading it
-	err := closeWithTimeout(i.server.Close)
-	if errors.Is(err, context.DeadlineExceeded) {
-		err = nil
+	return errors.Join(closeServer(i.server), <-served)
+}
+
+// closeServer does not count cutting off slow clients as an error.
+func closeServer(s *rest.Server) error {
+	if err := closeWithTimeout(s.Close); !errors.Is(err, context.DeadlineExceeded) {
+		return err
 	}
-	return errors.Join(err, <-served)
+	return nil
 }
 
 // close stops the HTTP API, the engine, the WebAssembly host and the network, in that order. It

@@ -18,7 +18,9 @@ import (
 	"github.com/kvnode/kvnode/internal/feed/publisher"
 	"github.com/kvnode/kvnode/internal/functions/runner"
 	"github.com/kvnode/kvnode/internal/router/strongkind"
+	"github.com/kvnode/kvnode/internal/security"
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
 )
 
 // ErrMetrics means that the metrics cannot be registered with Config.Metrics.
@@ -28,11 +30,9 @@ var ErrMetrics = errors.New("metrics cannot be registered: give each node of a p
 // everything else is read during a scrape. The names of tables and plugins are the only label values
 // that clients can choose.
 type metrics struct {
+	metricSet
+
 	node          *Node
-	registry      *prometheus.Registry // the node's own
-	shared        prometheus.Registerer
-	families      map[string]family
-	events        *prometheus.CounterVec
 	traps, alarms atomic.Uint64
 	feed          publisher.Metrics
 }
@@ -46,11 +46,15 @@ type family struct {
 	kind prometheus.ValueType
 }
 
-func families() map[string]family {
-	all := map[string]family{}
-	define := func(kind prometheus.ValueType, name, help string, labels ...string) {
-		all[name] = family{Desc: prometheus.NewDesc(name, help, labels, nil), kind: kind}
-	}
+// families holds the metrics by name.
+type families map[string]family
+
+func (f families) define(kind prometheus.ValueType, name, help string, labels ...string) {
+	f[name] = family{Desc: prometheus.NewDesc(name, help, labels, nil), kind: kind}
+}
+
+// defineNode defines the metrics of a node.
+func defineNode(define func(kind prometheus.ValueType, name, help string, labels ...string)) {
 	const gauge, counter = prometheus.GaugeValue, prometheus.CounterValue
 	define(gauge, "kvnode_ready", "Whether the node has caught up with its peers and serves from its own data.")
 	define(gauge, "kvnode_members", "Members of the cluster, this one included: all that are known, and those that are connected.", "state")
@@ -84,7 +88,6 @@ func families() map[string]family {
 	defineJobs(define)
 	defineAccess(define)
 	defineFeed(define)
-	return all
 }
 
 // defineBus defines the metrics of the network between nodes.
@@ -140,30 +143,61 @@ func defineAccess(define func(kind prometheus.ValueType, name, help string, labe
 
 // newMetrics registers the metrics of a node.
 func newMetrics(n *Node) (*metrics, error) {
-	m := &metrics{
-		node: n, registry: prometheus.NewRegistry(), shared: n.cfg.Metrics, families: families(),
-		events: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "kvnode_events_total", Help: "Events of the engine, by kind."}, []string{"kind"}),
-	}
-	m.registry.MustRegister(m, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	if m.shared == nil {
-		return m, nil
-	}
-	if err := m.shared.Register(m); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrMetrics, err)
-	}
-	return m, nil
+	m := &metrics{metricSet: newMetricSet("kvnode_events_total", "Events of the engine, by kind."), node: n}
+	return m, m.register(m, n.cfg.Metrics)
 }
 
-// unregister removes the metrics from Config.Metrics.
-func (m *metrics) unregister() {
-	if m.shared != nil {
-		m.shared.Unregister(m)
+// metricSet is what the collectors of a node and of a read replica have in common.
+type metricSet struct {
+	registry   *prometheus.Registry // for GET /metrics
+	families   families
+	events     *prometheus.CounterVec
+	unregister func() // undoes register
+}
+
+// newMetricSet returns the metrics of a node, with a counter of events.
+func newMetricSet(eventsName, eventsHelp string) metricSet {
+	s := metricSet{
+		registry: prometheus.NewRegistry(), families: families{}, unregister: func() {},
+		events: prometheus.NewCounterVec(prometheus.CounterOpts{Name: eventsName, Help: eventsHelp}, []string{"kind"}),
 	}
+	defineNode(s.families.define)
+	return s
+}
+
+// register adds the collector to the set's own registry, and to the user's if that is not nil.
+func (s *metricSet) register(c prometheus.Collector, shared prometheus.Registerer) error {
+	s.registry.MustRegister(c, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	if shared == nil {
+		return nil
+	}
+	if err := shared.Register(c); err != nil {
+		return fmt.Errorf("%w: %w", ErrMetrics, err)
+	}
+	s.unregister = func() { shared.Unregister(c) }
+	return nil
 }
 
 // handler answers GET /metrics.
-func (m *metrics) handler() http.Handler {
-	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{})
+func (s *metricSet) handler() http.Handler {
+	return promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{})
+}
+
+// Describe implements prometheus.Collector.
+func (s *metricSet) Describe(ch chan<- *prometheus.Desc) {
+	s.events.Describe(ch)
+	for _, f := range s.families {
+		ch <- f.Desc
+	}
+}
+
+// startScrape emits the counts of events, and returns the function for the other metrics.
+func (s *metricSet) startScrape(ch chan<- prometheus.Metric) emitFunc {
+	s.events.Collect(ch)
+	return func(name string, value float64, labels ...string) {
+		f := s.families["kvnode_"+name]
+		ch <- prometheus.MustNewConstMetric(f.Desc, f.kind, value, labels...)
+	}
 }
 
 // count counts an event.
@@ -196,23 +230,10 @@ func kindLabel(k engine.EventKind) string {
 	return strings.ReplaceAll(label, " ", "_")
 }
 
-// Describe implements prometheus.Collector.
-func (m *metrics) Describe(ch chan<- *prometheus.Desc) {
-	m.events.Describe(ch)
-	for _, f := range m.families {
-		ch <- f.Desc
-	}
-}
-
 // Collect implements prometheus.Collector. During a restart in place it emits only the metrics that
 // outlive incarnations.
 func (m *metrics) Collect(ch chan<- prometheus.Metric) {
-	m.events.Collect(ch)
-	emit := func(name string, value float64, labels ...string) {
-		f := m.families["kvnode_"+name]
-		ch <- prometheus.MustNewConstMetric(f.Desc, f.kind, value, labels...)
-	}
-	n := m.node
+	n, emit := m.node, m.startScrape(ch)
 	n.mu.Lock()
 	restarts, past, now := n.restarts, n.past, n.current.Load()
 	n.mu.Unlock()
@@ -223,9 +244,7 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	emitFunctions(emit, n.functionSource.Stats())
 	emitJobs(emit, n.strong.JobStats(context.Background()))
 	emitFeed(emit, &m.feed)
-	for use, expiry := range n.credentials.Expiries() {
-		emit("certificate_expiry_timestamp_seconds", float64(expiry.Unix()), use)
-	}
+	emitCertificates(emit, n.credentials)
 	if h := n.strong.Health(kv.WithCallOptions(context.Background(), kv.CallOptions{Local: true})); h != nil { // a scrape must not wait for a quorum
 		emit("consistent_up", oneIf(h.Problem == ""))
 		emit("consistent_version", float64(h.Version))
@@ -236,7 +255,7 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	counted := past.plus(now.counters())
 	emitBus(emit, counted, now.bus)
-	emitHTTP(emit, counted, now)
+	emitHTTP(emit, counted, now.server)
 	emit("exposed", oneIf(len(n.exposedAddrs(now)) > 0))
 	emitEngine(emit, now.engine.Stats())
 	emitMembers(emit, now)
@@ -265,14 +284,20 @@ func emitBus(emit emitFunc, t counters, b *bus.NATS) {
 		emit("bus_dropped_frames_total", float64(s.Dropped), name)
 	}
 	emit("bus_held_bytes", float64(b.Held()))
-	emit("overloaded_total", float64(t.refused), "request")
 }
 
-func emitHTTP(emit emitFunc, t counters, i *incarnation) {
-	if i.server == nil {
+func emitCertificates(emit emitFunc, c *security.Credentials) {
+	for use, expiry := range c.Expiries() {
+		emit("certificate_expiry_timestamp_seconds", float64(expiry.Unix()), use)
+	}
+}
+
+func emitHTTP(emit emitFunc, t counters, server *rest.Server) {
+	emit("overloaded_total", float64(t.refused), "request")
+	if server == nil {
 		return
 	}
-	l := i.server.Load()
+	l := server.Load()
 	emit("http_denied_total", float64(t.unauthenticated), "unauthenticated")
 	emit("http_denied_total", float64(t.forbidden), "forbidden")
 	emit("http_denied_total", float64(t.throttled), "too_many_requests")
@@ -383,9 +408,15 @@ func (t counters) plus(u counters) counters {
 
 // counters returns the counts of this incarnation.
 func (i *incarnation) counters() counters {
-	t := counters{bus: i.bus.Stats()}
-	if i.server != nil {
-		l := i.server.Load()
+	t := httpCounters(i.server)
+	t.bus = i.bus.Stats()
+	return t
+}
+
+// httpCounters returns the counts of a server, which may be nil.
+func httpCounters(server *rest.Server) (t counters) {
+	if server != nil {
+		l := server.Load()
 		t.refused, t.unauthenticated, t.forbidden, t.throttled = l.Refused, l.Unauthenticated, l.Forbidden, l.Throttled
 	}
 	return t

@@ -218,14 +218,17 @@ func (n *Node) supervise(i *incarnation) {
 	defer n.metrics.unregister()
 	defer func() { n.err = errors.Join(n.err, n.strong.Close(), n.functionSource.Close(), n.dir.Close()) }()
 	for {
+		n.handleEvent(Event{Kind: EventStarted})
 		select {
 		case <-n.closing:
+			n.handleEvent(Event{Kind: EventStopping})
 			if n.cfg.ForgetOnLeave {
 				n.strong.Leave()
 			}
 			_, n.err = n.stop(i, true, n.cfg.ForgetOnLeave)
 			return
 		case why := <-i.engine.Ended():
+			n.handleEvent(Event{Kind: EventStopping})
 			if i, n.err = n.restart(i, why); i == nil {
 				return
 			}

@@ -88,8 +88,12 @@ func (n *Node) Scan(ctx context.Context, table string, q Query) iter.Seq2[Entry,
 
 // ScanPage returns the entries that Scan yields, and a cursor with which any node can continue
 // after the query's Limit.
-func (n *Node) ScanPage(ctx context.Context, table string, q Query) (page Page, err error) {
-	page.Next, err = backend.EachOfPage(ctx, n, table, q, func(e Entry) error {
+func (n *Node) ScanPage(ctx context.Context, table string, q Query) (Page, error) {
+	return scanPage(ctx, n, table, q)
+}
+
+func scanPage(ctx context.Context, s kv.Scanner, table string, q Query) (page Page, err error) {
+	page.Next, err = backend.EachOfPage(ctx, s, table, q, func(e Entry) error {
 		page.Entries = append(page.Entries, e)
 		return nil
 	})

@@ -86,13 +86,8 @@ func (n *Node) warnOfExposure(i *incarnation) {
 	for _, addr := range n.exposedAddrs(i) {
 		log.Warn("whoever reaches this address may read, write and install code: see --users and --cluster-secret-file", "address", addr)
 	}
-	if n.credentials.Users == nil {
-		return
-	}
-	if n.credentials.HTTP == nil && security.BeyondLoopback(i.httpAddr) {
-		log.Warn("passwords and tokens travel in the clear: see --tls-cert", "address", i.httpAddr)
-	}
-	if n.cfg.NATSURL != "" && i.bus.Security() == bus.SecurityPlain {
+	n.credentials.WarnOfClearText(i.httpAddr, log)
+	if n.credentials.Users != nil && n.cfg.NATSURL != "" && i.bus.Security() == bus.SecurityPlain {
 		log.Warn("all data travels through the external NATS in the clear, and --users does not protect it there: see --nats-ca")
 	}
 }

@@ -27,6 +27,10 @@ func (n *Node) Put(ctx context.Context, table string, kvs []KV, opts ...WriteOpt
 	case b != nil:
 		return b.Put(ctx, strings.Clone(table), slices.Clone(kvs), kv.GatherOptions(opts...))
 	}
+	return putBatch(ctx, e, table, kvs, opts)
+}
+
+func putBatch(ctx context.Context, e *engine.Engine, table string, kvs []KV, opts []WriteOption) (Written, error) {
 	unique, indexes := deduplicate(kvs, func(item KV) string { return item.Key })
 	return writeBatch(ctx, e, table, len(unique), indexes, func() (Written, error) { return e.Put(ctx, table, unique, opts...) })
 }
@@ -53,6 +57,10 @@ func (n *Node) Delete(ctx context.Context, table string, keys []string, opts ...
 	case b != nil:
 		return b.Delete(ctx, strings.Clone(table), keys, kv.GatherOptions(opts...))
 	}
+	return deleteBatch(ctx, e, table, keys, opts)
+}
+
+func deleteBatch(ctx context.Context, e *engine.Engine, table string, keys []string, opts []WriteOption) (Written, error) {
 	unique, indexes := deduplicate(keys, func(key string) string { return key })
 	return writeBatch(ctx, e, table, len(unique), indexes, func() (Written, error) { return e.Delete(ctx, table, unique, opts...) })
 }

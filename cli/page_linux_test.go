@@ -107,7 +107,7 @@ func (p *page) addCommand(t *testing.T, line string) {
 	p.commands = append(p.commands, command)
 	p.script += "echo '$ " + strings.ReplaceAll(command, "'", `'\''`) + "'\n"
 	if node, ok := strings.CutSuffix(command, "&"); ok {
-		require.Regexp(t, `--config|--http.*--route|--route.*--http`, node, "the default ports may be somebody else's")
+		require.Regexp(t, `--config|--follow.*--http|--http.*--route|--route.*--http`, node, "the default ports may be somebody else's")
 		p.starts++
 		p.script += fmt.Sprintf("%s >>\"$PAGE/log\" 2>&1 &\nlogged ': HTTP on ' %d $!\n", node, p.starts)
 		return

@@ -183,8 +183,6 @@ func (f stubbedStore) Forget(ctx context.Context, member string) error {
 
 func (stubbedStore) Voters(context.Context) (kv.Voters, error) { return kv.Voters{}, nil }
 
-func (stubbedStore) ReadReplicas(context.Context) ([]kv.ReadReplica, error) { return nil, nil }
-
 func (stubbedStore) SetVoters(context.Context, []string) error { return nil }
 
 func (stubbedStore) Recover(context.Context, []string) (kv.Recovery, error) {
@@ -288,7 +286,7 @@ func commandTries(t *testing.T, tr *trial) map[string]try {
 		"plugin activate": "carts next", "plugin shadow": "carts", "plugin logs": "", "plugin rollback": "carts", "plugin disable": "carts",
 		"conflict ls": "", "conflict show": "c0", "conflict resolve": "c0 --value 2", "conflict settle": "carts --all", "conflict replay": "--table carts", "conflict export": "",
 		"cluster members": "", "cluster status": "", "cluster health": "", "cluster forget": "b", "cluster voters": "", "cluster voters NODE": "",
-		"cluster recover": "", "cluster adopt": "", "cluster replicas": "",
+		"cluster recover": "", "cluster adopt": "", "cluster replicas": "", "table wait": "carts",
 		"lock": "carts k -- kvnode version", "lock show": "carts k",
 		"bench":  "--keys 1 --time 1ms",
 		"backup": "-", "backup FILE carts": "", "restore": fileWith(t, tr.backup.String()),

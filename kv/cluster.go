@@ -87,6 +87,9 @@ type Status struct {
 	// OtherUsers lists the connected members whose users differ from this node's. Every member
 	// holds all data, so such a member may admit a client that this node refuses, or the reverse.
 	OtherUsers map[string]UsersMismatch `json:"other_users,omitempty"`
+	// ReadReplica is set only by a read replica. Tables and Keys then count its copies, and Members
+	// are the nodes that it knows.
+	ReadReplica *ReadReplicaStatus `json:"read_replica,omitempty"`
 }
 
 // UsersMismatch says how a member's users differ from those of the local node.

@@ -83,6 +83,8 @@ var (
 // a retry may succeed.
 var (
 	ErrNotReady = errors.New("node not ready: it is still catching up with its peers, try again")
+	// ErrStale means that a read replica's copy is older than its limit. It wraps ErrNotReady.
+	ErrStale = reword.As("the replica's copy is too stale", ErrNotReady)
 	// ErrClosed means that the node has stopped or is restarting.
 	ErrClosed = errors.New("node closed: try again when it has restarted, or at another node")
 	// ErrDiskFull refuses a write because too few nodes have free disk space. It wraps ErrNoQuorum.

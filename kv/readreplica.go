@@ -56,3 +56,15 @@ type FullCopy struct {
 	// Bytes estimates the memory that the copy took at the replica.
 	Bytes uint64 `json:"bytes"`
 }
+
+// ReadReplicaStatus is what a read replica says about itself.
+type ReadReplicaStatus struct {
+	// Core names the node that it follows. It is empty while there is none.
+	Core string `json:"core,omitempty"`
+	// Staleness is how long ago all copies were last known to be up to date, or Forever.
+	Staleness time.Duration `json:"staleness_ns"`
+	// Bytes estimates the memory of the copies.
+	Bytes int64 `json:"bytes"`
+	// Problem says why it is not ready, has no core or lacks a table. It is empty if all is well.
+	Problem string `json:"problem,omitempty"`
+}

@@ -14,3 +14,6 @@ route: 127.0.0.1:6222
 # name: a
 # join: [b.example.com:6222, c.example.com:6222]
 # cluster-secret-file: /etc/kvnode/cluster.secret
+
+# For a read replica, remove data, storage and route, and name some nodes instead; see REPLICAS.md.
+# follow: [a.example.com:7070, b.example.com:7070]

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -14,13 +15,14 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-const defaultMaxBytes = 1 << 30
-
 // Config configures a replica. Zero fields mean the defaults.
 type Config struct {
 	// Cores lists nodes of the cluster, each as host:port or as an http or https URL. Required. The
 	// replica learns the other nodes from them, and connects to those directly.
 	Cores []string
+	// Dial maps the host:port that a node advertises to the one to connect to instead, such as a tunnel.
+	// It does not apply to Cores.
+	Dial map[string]string
 	// Tables selects the tables to copy, by name or by a pattern of [path.Match] such as "routes*".
 	// [Replica.AwaitTables] can select more.
 	Tables []string
@@ -60,7 +62,7 @@ func (c Config) Validate() error {
 		return fmt.Errorf("replica: Name is too long: use at most %d bytes", feed.MaxNameBytes)
 	case c.MaxBytes < 0:
 		return errors.New("replica: MaxBytes is negative: give a size, or 0 for the default")
-	case c.MaxStaleness != 0 && c.MaxStaleness < 2*time.Second:
+	case c.MaxStaleness != 0 && c.MaxStaleness < follower.MinMaxStaleness:
 		return fmt.Errorf("replica: MaxStaleness is %s: give at least 2s, or 0 for no limit", c.MaxStaleness)
 	}
 	if err := feed.Selection(c.Tables).Validate(); err != nil {
@@ -77,8 +79,10 @@ func (c Config) client(addrs ...string) rest.ClientConfig {
 }
 
 func (c Config) follower() follower.Config {
+	isHTTPS := func(addr string) bool { return strings.HasPrefix(strings.ToLower(addr), "https://") }
 	return follower.Config{
 		Name: c.Name, Started: time.Now().UTC().Truncate(time.Microsecond), Cores: c.Cores, Tables: c.Tables,
-		MaxBytes: cmp.Or(c.MaxBytes, defaultMaxBytes), MaxStaleness: c.MaxStaleness, ReadLocal: c.ReadLocal,
+		MaxBytes: cmp.Or(c.MaxBytes, follower.DefaultMaxBytes), MaxStaleness: c.MaxStaleness, ReadLocal: c.ReadLocal,
+		NeedsTLS: c.TLS != nil || slices.ContainsFunc(c.Cores, isHTTPS), Dial: maps.Clone(c.Dial),
 	}
 }

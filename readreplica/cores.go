@@ -3,8 +3,6 @@ package readreplica
 import (
 	"context"
 	"io"
-	"slices"
-	"strings"
 	"sync"
 
 	"github.com/kvnode/kvnode/internal/feed"
@@ -17,20 +15,24 @@ var _ follower.Transport = (*cores)(nil)
 // cores makes the clients of the cores. Each has one address, because a client that failed over could
 // write at a core whose feed the replica does not follow.
 type cores struct {
-	cfg Config
-
-	mu sync.Mutex // guards the fields below
+	mu  sync.Mutex // guards the fields below
+	cfg Config     // only its login is used
 	// current is the client of addr, the core that was last used. It may be nil.
 	addr    string
 	current *rest.Client
 }
 
 func (c *cores) newClient(addr string) (*rest.Client, error) {
-	isHTTPS := func(addr string) bool { return strings.HasPrefix(strings.ToLower(addr), "https://") }
-	if !slices.Contains(c.cfg.Cores, addr) && (c.cfg.TLS != nil || slices.ContainsFunc(c.cfg.Cores, isHTTPS)) && !isHTTPS(addr) {
-		addr = "https://" + strings.TrimPrefix(addr, "http://") // a learned address must not expose the login
-	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	return rest.NewClientWith(c.cfg.client(addr))
+}
+
+func (c *cores) setLogin(cfg Config) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closeLocked()
+	c.cfg, c.current = cfg, nil
 }
 
 // client returns the client of a core, and closes that of the previous one.
@@ -43,7 +45,7 @@ func (c *cores) client(addr string) (*rest.Client, error) {
 	c.closeLocked()
 	var err error
 	c.addr = addr
-	c.current, err = c.newClient(addr)
+	c.current, err = rest.NewClientWith(c.cfg.client(addr))
 	return c.current, err
 }
 

@@ -1,9 +1,6 @@
 // Package readreplica keeps chosen tables of a cluster in the memory of a Go program, and reads them
 // there in about a microsecond.
 //
-// This package is unfinished, and may change incompatibly. The nodes must enable the feed that it
-// uses; see docs/REPLICAS.md.
-//
 // A [Replica] is not a member of the cluster, but a client with a cache. It follows one ordinary node,
 // its core, over HTTP, and moves to another when that fails. It joins no quorum and never delays a
 // write. While no core is reachable it keeps serving its copy, and afterwards it fetches only what has
@@ -18,5 +15,6 @@
 // changes, the write still succeeds, with kv.Written.Late set. Without a core, a forwarded call fails
 // with kv.ErrNotReady at its deadline, or after 5 s if it has none.
 //
-// The package links neither NATS, nor the WebAssembly runtime, nor the storage engine.
+// The package links neither NATS, nor the WebAssembly runtime, nor the storage engine. For a replica
+// with an HTTP API, metrics and local tables, see kvnode.OpenReplica.
 package readreplica

@@ -7,7 +7,7 @@ type Event struct {
 	Kind EventKind
 	// Core is the name of the node concerned, and Table that of the table. Either may be empty.
 	Core, Table string
-	// Err is the cause of Disconnected and TooLarge.
+	// Err is the cause of Moving, Disconnected and TooLarge.
 	Err error
 }
 
@@ -25,6 +25,8 @@ const (
 	Started = EventKind(follower.Started)
 	// TooLarge means that a table was given up because of Config.MaxBytes.
 	TooLarge = EventKind(follower.TooLarge)
+	// Moving means that the replica is leaving a core for one with fewer replicas.
+	Moving = EventKind(follower.Moving)
 	// Disconnected means that the replica has lost or left a core, or has found none. It keeps trying.
 	Disconnected = EventKind(follower.Disconnected)
 	// Stopped is the last event. Close waits until it has been handled.

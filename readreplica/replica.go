@@ -13,17 +13,21 @@ import (
 // Errors that only a replica returns.
 var (
 	// ErrStale refuses a read because of Config.MaxStaleness. It wraps kv.ErrNotReady.
-	ErrStale = follower.ErrStale
+	ErrStale = kv.ErrStale
 	// ErrTooLarge refuses a read of a table that was given up because of Config.MaxBytes.
 	ErrTooLarge = follower.ErrTooLarge
 )
 
 var _ kv.Store = (*Replica)(nil)
 
+// internalHandle gives package kvnode access to the follower.
+type internalHandle = follower.Handle
+
 // Replica is a read replica. It is safe for concurrent use. The bytes that its reads return belong to
 // it and must not be modified.
 type Replica struct {
-	name     string
+	internalHandle
+
 	follower *follower.Follower
 	// cores is not embedded, and neither is a client: a method that a client gains would otherwise
 	// write without a sync.
@@ -37,13 +41,14 @@ func Open(cfg Config) (*Replica, error) {
 		return nil, err
 	}
 	cfg.Cores = slices.Clone(cfg.Cores)
-	r := &Replica{name: cfg.Name, cores: &cores{cfg: cfg}}
+	r := &Replica{cores: &cores{cfg: cfg}}
 	random := rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
 	r.follower = follower.Start(cfg.follower(), r.cores, random, func(e follower.Event) {
 		if cfg.OnEvent != nil {
 			cfg.OnEvent(Event{Kind: EventKind(e.Kind), Core: e.Core, Table: e.Table, Err: e.Err})
 		}
 	})
+	r.internalHandle = r.follower.Handle()
 	return r, nil
 }
 
@@ -89,30 +94,23 @@ func (r *Replica) Staleness() time.Duration { return r.follower.Snapshot().Stale
 // Status describes the replica. Tables and Keys count its copies of both kinds, and Members is as for
 // [Replica.Members]. The fields that describe a member of a cluster are zero.
 func (r *Replica) Status(context.Context) (kv.Status, error) {
-	s := r.follower.Snapshot()
-	status := kv.Status{Name: r.name, Ready: r.Ready(), Uptime: r.follower.Now(), Members: membersOf(s)}
-	if s.Cluster != nil {
-		status.Cluster = s.Cluster.Name
-	}
-	status.Tables, status.Keys = s.Size()
-	return status, nil
+	return r.follower.Snapshot().Status(r.follower.Now()), nil
 }
 
 // Members lists the names and addresses of the nodes that the last core knew. They are Connected and
 // Ready if the replica has a core that reaches them.
 func (r *Replica) Members(context.Context) ([]kv.Member, error) {
-	return membersOf(r.follower.Snapshot()), nil
+	return r.follower.Snapshot().Status(r.follower.Now()).Members, nil
 }
 
-func membersOf(s *follower.Snapshot) (members []kv.Member) {
-	if s.Cluster == nil {
-		return nil
+// SetLogin replaces the replica's login with User, Password, Token and TLS of a valid configuration,
+// and ignores its other fields. The copy is kept. An open feed keeps its login until that is revoked.
+func (r *Replica) SetLogin(cfg Config) error {
+	if err := cfg.Validate(); err != nil {
+		return err
 	}
-	for _, core := range s.Cluster.Cores {
-		isUp := core.IsReached && s.Core.Addr != ""
-		members = append(members, kv.Member{Name: core.Name, HTTP: core.HTTP, Connected: isUp, Ready: isUp})
-	}
-	return members
+	r.cores.setLogin(cfg)
+	return nil
 }
 
 // ReadyPeer returns the address of the replica's core, if it has one.

@@ -99,7 +99,7 @@ func TestReplicaHasTheMethodsOfAClient(t *testing.T) {
 func TestEveryWriteSyncsEvenAfterAConflict(t *testing.T) {
 	t.Parallel()
 	reads := strings.Fields(`AwaitReady AwaitTables CallQuery Close Conflict Conflicts Count Get GetMany HandlerLog
-		LockHolder Match Members Plugin Plugins ReadReplicas Ready ReadyPeer Replay Scan ScanPage Shadow Staleness Status Sync
+		LockHolder Match Members Plugin Plugins ReadReplicas Ready ReadyPeer Replay Scan ScanPage SetLogin Shadow Staleness Status Sync
 		Table Tables Value View Watch WatchLock WatchSince`)
 	require.Subset(t, methodNames[*readreplica.Replica](), reads)
 	r, core := openAtFakeCore(t, func(_ *fakeCore, w http.ResponseWriter) {

@@ -140,14 +140,14 @@ func (c *Client) Remove(ctx context.Context, table, key string, value []byte, op
 	r.header.Set("Content-Type", typeOctets)
 	r.body = value
 	var body RemovalJSON
-	if _, err := c.call(ctx, r, &body); err != nil {
+	written, err := c.writeInto(ctx, r, &body)
+	if err != nil {
 		return kv.Removal{}, explainOlderNode(err, "it cannot delete by value, and nothing was deleted")
 	}
-	written, err := body.Written()
 	if !body.Removed {
 		written.Contexts = nil
 	}
-	return kv.Removal{Written: written, Removed: body.Removed}, err
+	return kv.Removal{Written: written, Removed: body.Removed}, nil
 }
 
 // deleteOptionsOf converts those options of package kv that apply to a delete.
@@ -176,11 +176,18 @@ func gather(opts []WriteOption) writeOptions {
 }
 
 func (c *Client) write(ctx context.Context, r request) (kv.Written, error) {
-	var body WrittenJSON
-	if _, err := c.call(ctx, r, &body); err != nil {
+	return c.writeInto(ctx, r, new(WrittenJSON))
+}
+
+// writeInto sends a write, and decodes the response into a body that is or embeds a WrittenJSON.
+func (c *Client) writeInto(ctx context.Context, r request, body interface{ Written() (kv.Written, error) }) (kv.Written, error) {
+	header, err := c.call(ctx, r, body)
+	if err != nil {
 		return kv.Written{}, err
 	}
-	return body.Written()
+	written, err := body.Written()
+	written.Late = header[headerLate] != nil
+	return written, err
 }
 
 // Get reads one key with its siblings. With kv.ErrNotFound it returns an entry whose Context can be
@@ -230,11 +237,8 @@ func (c *Client) Incr(ctx context.Context, table, key string, by int64, opts ...
 	r := updateRequest(table, "/incr", key, opts)
 	r.query.Set("by", strconv.FormatInt(by, 10))
 	var body CountedJSON
-	if _, err := c.call(ctx, r, &body); err != nil {
-		return kv.Counted{}, explainOlderNode(err, "it cannot count")
-	}
-	written, err := body.Written()
-	return kv.Counted{Written: written, Number: body.Number}, err
+	written, err := c.writeInto(ctx, r, &body)
+	return kv.Counted{Written: written, Number: body.Number}, explainOlderNode(err, "it cannot count")
 }
 
 // Expire sets a key's time to live; see [kv.Updater].

@@ -31,9 +31,7 @@ type watchdog struct {
 
 // sendTo is sendUnwatched with a watchdog, which lasts until the response is closed.
 func (c *Client) sendTo(ctx context.Context, node *endpoint, r request) (*http.Response, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	dog := &watchdog{client: c, node: node, cancel: cancel}
-	dog.schedule(ctx)
+	ctx, dog := c.startWatchdog(ctx, node)
 	if r.stream != nil {
 		r.stream = watchedUpload{r.stream, dog}
 	}
@@ -42,9 +40,22 @@ func (c *Client) sendTo(ctx context.Context, node *endpoint, r request) (*http.R
 		dog.stop()
 		return resp, err
 	}
-	dog.isPaused.Store(true)
-	resp.Body = watchedBody{resp.Body, dog}
+	dog.follow(resp)
 	return resp, nil
+}
+
+// startWatchdog returns the context for a request. The caller must call stop or follow.
+func (c *Client) startWatchdog(ctx context.Context, node *endpoint) (context.Context, *watchdog) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	dog := &watchdog{client: c, node: node, cancel: cancel}
+	dog.schedule(ctx)
+	return ctx, dog
+}
+
+// follow keeps the watchdog running until the response is closed.
+func (d *watchdog) follow(resp *http.Response) {
+	d.isPaused.Store(true)
+	resp.Body = watchedBody{resp.Body, d}
 }
 
 func (d *watchdog) schedule(ctx context.Context) {

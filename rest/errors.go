@@ -157,6 +157,7 @@ func storeProblems() []Problem {
 		{kv.ErrTooManySiblings, "too_many_siblings", http.StatusConflict, ExitConflict},
 
 		{kv.ErrNotAcknowledged, "not_acknowledged", http.StatusGatewayTimeout, ExitUnavailable},
+		{kv.ErrStale, "stale", http.StatusServiceUnavailable, ExitUnavailable},
 		{kv.ErrNotReady, "not_ready", http.StatusServiceUnavailable, ExitUnavailable},
 		{kv.ErrClosed, "closed", http.StatusServiceUnavailable, ExitUnavailable},
 		{kv.ErrNoQuorum, "no_quorum", http.StatusServiceUnavailable, ExitUnavailable},

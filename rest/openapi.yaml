@@ -33,6 +33,11 @@ info:
     **Errors.** Every error has the body `{"code", "message"}`. A node that is not ready forwards requests to a ready
     one. If it knows none, it waits up to five seconds to become ready itself, and then responds with 503 `not_ready`.
 
+    **Read replicas** serve this API too. A response from a replica's copy has `Kvnode-Staleness-Ms`, and beyond the
+    replica's limit it is 503 `stale`. Other requests are forwarded with the client's `Authorization`. The response to
+    a write waits until the copy has the write, and has `Kvnode-Late: true` if that could not be confirmed within a
+    second. The parameter `sync=false`, which only replicas accept, skips that wait.
+
     **Overload.** A node limits its concurrent requests, their bodies, its watches, and the data queued for other nodes.
     Above a limit it responds with 503 `overloaded` and `Retry-After`, and nothing was written. A watch that does not
     keep up ends with a line of type `end` and the code `overloaded`: read the entries, and watch again.
@@ -1489,6 +1494,7 @@ components:
             - not_open
             - too_many_siblings
             - not_acknowledged
+            - stale
             - not_ready
             - closed
             - no_quorum
@@ -2046,6 +2052,15 @@ components:
         actor: {type: string}
         ready: {type: boolean}
         uptime_ns: {type: integer}
+        read_replica:
+          type: object
+          description: Present only at a read replica. Then tables and keys count its copies
+          required: [staleness_ns, bytes]
+          properties:
+            core: {type: string, description: The node that it follows. Absent while there is none}
+            staleness_ns: {type: integer, description: How long ago all copies were known to be up to date. The largest 64-bit integer if never}
+            bytes: {type: integer, description: Estimated memory of the copies}
+            problem: {type: string}
         restarts: {type: integer}
         members: {type: array, items: {$ref: "#/components/schemas/Member"}}
         release: {type: integer, description: The highest feature level that every known member understands}

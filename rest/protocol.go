@@ -8,6 +8,7 @@ import (
 	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
 // Headers of this API.
@@ -36,6 +37,12 @@ const (
 	headerIdempotencyKeyLower = "idempotency-key"
 
 	unknownStaleness = "unknown"
+)
+
+// A read replica takes paramSync with a write, and sets headerLate if its copy may still lack the write.
+const (
+	paramSync  = "sync"
+	headerLate = plain.HeaderLate
 )
 
 // paramWait makes a request that starts a job wait for its result.

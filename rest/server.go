@@ -153,6 +153,8 @@ type Server struct {
 	clientLog *slog.Logger
 	// peers carries forwarded requests and health checks to other members.
 	peers *http.Transport
+	// replica is nil unless the store is that of a read replica.
+	replica *replicaServer
 
 	// closing is closed by Close. It ends the streams, which would otherwise block the shutdown.
 	closing   chan struct{}
@@ -175,7 +177,7 @@ func NewServer(config Config) (*Server, error) {
 		MaxRequests: config.MaxRequests, MaxStreams: config.MaxStreams,
 		MaxBodyBytes: config.MaxBodyBytes, MaxStreamBytes: config.MaxStreamBytes,
 	}})
-	s.admission = s.gateway.Admission()
+	s.admission, s.replica = s.gateway.Admission(), newReplicaServer(s)
 	s.register()
 	s.hijacked.open = map[*hijackHandler]chan struct{}{}
 	files := maxOpenFiles()
@@ -213,6 +215,9 @@ func (s *Server) Close(ctx context.Context) error {
 	s.closeOnce.Do(func() { close(s.closing) })
 	defer s.peers.CloseIdleConnections()
 	defer s.gateway.Close()
+	if s.replica != nil {
+		defer s.replica.clients.close()
+	}
 	awaitHijacked := s.hijacked.end()
 	err := cmp.Or(s.http.Shutdown(ctx), awaitHijacked(ctx))
 	if err == nil {

@@ -60,10 +60,13 @@ func (s *Server) healthz(w *responseWriter, _ *http.Request) error {
 
 // readyz is the readiness check: it succeeds if the node serves from its own data.
 func (s *Server) readyz(w *responseWriter, _ *http.Request) error {
-	if !s.gateway.Ready() {
-		return kv.ErrNotReady
+	switch {
+	case s.gateway.Ready():
+		return writeJSON(w, HealthJSON{Status: "ready"})
+	case s.replica != nil:
+		return s.replica.whyNotReady()
 	}
-	return writeJSON(w, HealthJSON{Status: "ready"})
+	return kv.ErrNotReady
 }
 
 //go:embed openapi.yaml

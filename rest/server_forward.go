@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httputil"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -78,12 +79,24 @@ func (s *Server) forward(w *responseWriter, r *http.Request, rt route) error {
 		}
 		return rt.handle(w, r)
 	}
+	ctx, cancel := whileConnected(r.Context(), w.store(), addr)
+	defer cancel()
+	if err := s.proxy(w, r.WithContext(ctx), url.URL{Scheme: scheme, Host: addr}, s.peers, nil); err != nil {
+		s.fail(w, peerFailed(rt, addr, err))
+	}
+	return nil
+}
+
+// proxy passes a request to another node, and its response back. The URL gives the scheme and the
+// host, unless the transport chooses them. inspect may be nil. If it or the transport fails, proxy
+// returns that error and has written nothing.
+func (s *Server) proxy(w *responseWriter, r *http.Request, to url.URL, transport http.RoundTripper, inspect func(*http.Response) error) (err error) {
 	w.Header().Del("Cache-Control") // the peer sets these
 	w.Header().Del("X-Accel-Buffering")
 	proxy := &httputil.ReverseProxy{
 		Rewrite: func(p *httputil.ProxyRequest) {
 			// Keep the path and its percent-encoding unchanged, because a key may contain anything.
-			p.Out.URL.Scheme, p.Out.URL.Host, p.Out.Host = scheme, addr, ""
+			p.Out.URL.Scheme, p.Out.URL.Host, p.Out.Host = to.Scheme, to.Host, ""
 			p.Out.Header.Set(headerProxied, "1")
 			// With either header in canonical form, net/http would resend a POST whose response was
 			// lost, which could apply it twice.
@@ -96,16 +109,13 @@ func (s *Server) forward(w *responseWriter, r *http.Request, rt route) error {
 			p.Out.Header.Del("Sec-Fetch-Site")
 			p.SetXForwarded()
 		},
-		ErrorHandler: func(_ http.ResponseWriter, _ *http.Request, err error) {
-			s.fail(w, peerFailed(rt, addr, err))
-		},
-		Transport: s.peers,
-		ErrorLog:  s.http.ErrorLog,
+		ErrorHandler:   func(_ http.ResponseWriter, _ *http.Request, cause error) { err = cause },
+		ModifyResponse: inspect,
+		Transport:      transport,
+		ErrorLog:       s.http.ErrorLog,
 	}
-	ctx, cancel := whileConnected(r.Context(), w.store(), addr)
-	defer cancel()
-	proxy.ServeHTTP(w, r.WithContext(ctx))
-	return nil
+	proxy.ServeHTTP(w, r)
+	return err
 }
 
 // peerFailed is the error of a forwarded request that got no response. Only a write is left in doubt.

@@ -33,8 +33,11 @@ func (s *Server) serveAccepted(w http.ResponseWriter, r *http.Request) {
 // isLocalKeyRequest reports whether a request is for a single key or calls a function, and does not
 // need forwarding.
 func (s *Server) isLocalKeyRequest(r *http.Request) bool {
-	_, _, isInPath := keyPathOf(r.URL)
+	table, _, isInPath := keyPathOf(r.URL)
 	_, _, isElsewhere := fastPatternOf(r.URL)
+	if s.replica != nil {
+		return (isInPath || isElsewhere) && s.replica.readsCopy(r, table)
+	}
 	return (isInPath || isElsewhere) && s.gateway.Ready()
 }
 

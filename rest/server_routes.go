@@ -79,7 +79,11 @@ func (s *Server) metricsRight(*http.Request) (access.Right, bool) {
 // decides which right the verb requires and whether the store supports it.
 func (s *Server) on(pattern string, verb gateway.Verb, rt route) {
 	if !s.gateway.Supports(verb) {
-		rt.handle = func(*responseWriter, *http.Request) error { return gateway.ErrNotImplemented }
+		rt.handle = refusing(gateway.ErrNotImplemented)
+	}
+	if s.replica != nil {
+		rt.readOnly = rt.readOnly || strings.HasPrefix(pattern, http.MethodGet)
+		rt = s.replica.adapt(verb, rt)
 	}
 	s.add(pattern, func(r *http.Request) (access.Right, bool) {
 		if verb == gateway.Backup {
@@ -301,7 +305,7 @@ func (s *Server) dispatch(w *responseWriter, r *http.Request, rt route) (err err
 			return err
 		}
 	}
-	if !rt.local && !s.gateway.Ready() {
+	if !rt.local && s.replica == nil && !s.gateway.Ready() {
 		return s.forward(w, r, rt)
 	}
 	return rt.handle(w, r)

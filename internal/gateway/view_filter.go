@@ -36,7 +36,13 @@ func (v View) Status(ctx context.Context) (kv.Status, error) {
 	if status.Disc != "" { // the text may name tables
 		status.Disc = "the disk has a problem; a user who may read all tables can see the details"
 	}
-	if !status.Ready {
+	if r := status.ReadReplica; r != nil {
+		status.ReadReplica = &kv.ReadReplicaStatus{Core: r.Core, Staleness: r.Staleness}
+		if r.Problem != "" {
+			status.ReadReplica.Problem = "the replica has a problem; a user who may read all tables can see the details"
+		}
+	}
+	if !status.Ready || status.ReadReplica != nil { // a replica would have to ask its core for the tables
 		return status, nil
 	}
 	tables, err := v.Tables(ctx)

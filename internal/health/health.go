@@ -79,8 +79,12 @@ type Member struct {
 type Cluster []*Member
 
 // Check assesses all members that the first report names. It queries each other member that serves
-// HTTP through the callback ask, concurrently.
+// HTTP through the callback ask, concurrently. If the report is that of a read replica, Check assesses
+// only the replica.
 func Check(first Report, ask func(kv.Member) (Report, error)) Cluster {
+	if first.Status.ReadReplica != nil {
+		return Cluster{assessReadReplica(first.Status)}
+	}
 	var c Cluster
 	var asking sync.WaitGroup
 	for _, m := range first.Status.Members {
@@ -230,6 +234,18 @@ func (h *Member) assessService(s kv.Status) {
 			h.waitFor("is not connected to " + m.Name)
 		}
 	}
+}
+
+func assessReadReplica(s kv.Status) *Member {
+	h := &Member{Name: s.Name, Health: Healthy, Notes: []string{"a read replica: ask a node about the cluster before you stop one"}}
+	switch problem := s.ReadReplica.Problem; {
+	case !s.Ready:
+		h.addProblem(Unavailable, problem)
+	case problem != "":
+		h.waitFor(problem)
+	}
+	h.assessMaintenance(s)
+	return h
 }
 
 func aboutStrongTables(problem string) string {

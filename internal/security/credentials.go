@@ -24,6 +24,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/kvnode/kvnode/access"
@@ -44,7 +45,7 @@ const (
 // Files names the files that hold a node's credentials. Each is optional; see kvnode.Config.
 type Files struct {
 	Users, ClusterSecret, NATSCredentials string
-	HTTP, Route, NATS                     certs.Files
+	HTTP, Route, NATS, Follow             certs.Files
 }
 
 // Credentials are a node's users, certificates and secrets. They are safe for concurrent use.
@@ -56,7 +57,8 @@ type Credentials struct {
 	// External is what the node presents to an external NATS.
 	External bus.External
 
-	nats *certs.Source
+	nats, follow *certs.Source
+	followTLS    atomic.Pointer[tls.Config]
 
 	// mu guards routes. It is held while a bus switches to new credentials, so that the bus of the next
 	// incarnation gets them too.
@@ -84,6 +86,12 @@ func Read(files Files, log *slog.Logger) (*Credentials, error) {
 	if c.nats != nil {
 		c.External.CA, c.External.Certificate = c.nats.Authorities(), certificateOf(c.nats)
 	}
+	if c.follow, err = openCertificates(files.Follow, log); err != nil {
+		return nil, fmt.Errorf("TLS for the nodes to follow: %w", err)
+	}
+	if c.follow != nil {
+		c.followTLS.Store(c.follow.Client())
+	}
 	if c.routes, err = ReadRoutes(files, log); err != nil {
 		return nil, err
 	}
@@ -103,7 +111,22 @@ func (c *Credentials) Reload() error {
 	if c.nats != nil {
 		errs = append(errs, ReloadError("certificates for the external NATS", c.nats.Reload()))
 	}
+	if c.follow != nil {
+		errs = append(errs, ReloadError("certificates for the nodes to follow", c.follow.Reload()))
+		c.followTLS.Store(c.follow.Client())
+	}
 	return errors.Join(errs...)
+}
+
+// FollowTLS returns how a read replica connects to the nodes, or nil for the defaults. The result
+// changes only with Reload.
+func (c *Credentials) FollowTLS() *tls.Config { return c.followTLS.Load() }
+
+// WarnOfClearText logs if clients on other machines log in without TLS.
+func (c *Credentials) WarnOfClearText(httpAddr string, log *slog.Logger) {
+	if c.Users != nil && c.HTTP == nil && BeyondLoopback(httpAddr) {
+		log.Warn("passwords and tokens travel in the clear: see --tls-cert", "address", httpAddr)
+	}
 }
 
 // ReloadError names the part of a reload that has failed. It returns nil if err is nil.
@@ -134,10 +157,10 @@ func (c *Credentials) SetRoutes(b *bus.NATS, next RouteCredentials) error {
 	return nil
 }
 
-// Expiries returns the expiry time of each certificate, keyed by its use: http, nats or route.
+// Expiries returns the expiry time of each certificate, keyed by its use: follow, http, nats or route.
 func (c *Credentials) Expiries() map[string]time.Time {
 	expiries := map[string]time.Time{}
-	for use, source := range map[string]*certs.Source{"http": c.HTTP, "nats": c.nats, "route": c.currentRoutes().source} {
+	for use, source := range map[string]*certs.Source{"follow": c.follow, "http": c.HTTP, "nats": c.nats, "route": c.currentRoutes().source} {
 		if source != nil && source.Certificate() != nil {
 			expiries[use] = source.Expires()
 		}

@@ -170,6 +170,8 @@ func feedFollowsTables(t *testing.T, n *kvnode.Node, c feedClient) {
 		require.NoError(t, n.DropTable(ctx, "new"))
 		require.Equal(t, []string{"absent new"}, f.Sync())
 	}
+	require.NoError(t, n.DropTable(ctx, "newlocal"))
+	require.Equal(t, []string{"absent newlocal"}, f.Sync())
 }
 
 func feedHasStrongTables(t *testing.T, n *kvnode.Node, c feedClient) {

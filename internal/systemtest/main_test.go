@@ -102,7 +102,10 @@ func closeNode(t *testing.T, n *kvnode.Node) {
 	require.NoError(t, n.Close(testContext(t)))
 }
 
-func clientOf(t *testing.T, n *kvnode.Node) *rest.Client {
+// httpServer is a node or a read replica.
+type httpServer interface{ HTTPAddr() string }
+
+func clientOf(t *testing.T, n httpServer) *rest.Client {
 	t.Helper()
 	client := must(rest.NewClient(n.HTTPAddr()))
 	t.Cleanup(client.Close)

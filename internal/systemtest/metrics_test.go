@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/readreplica"
 )
 
 // gather collects the metrics that a registry shows, by name.
@@ -54,6 +55,7 @@ func row(f *dto.MetricFamily) string {
 }
 
 func TestTheMetricsOfANodeAreThoseOfTheirPage(t *testing.T) {
+	t.Parallel()
 	cfg, registry := local("a"), prometheus.NewRegistry()
 	cfg.Metrics, cfg.DataDir, cfg.TLS = registry, t.TempDir(), nodeCertificate(t)
 	n := open(t, cfg)
@@ -65,6 +67,14 @@ func TestTheMetricsOfANodeAreThoseOfTheirPage(t *testing.T) {
 	var shown []string
 	for _, f := range gather(t, registry) {
 		shown = append(shown, row(f))
+	}
+	ofReplica := prometheus.NewRegistry()
+	r := serveReplica(t, kvnode.ReplicaConfig{Follow: []string{n.HTTPAddr()}, FollowTLS: kvnode.TLSFiles{CA: cfg.TLS.CA}, Metrics: ofReplica})
+	r.observed.awaitEvents(t, readreplica.Started, "", 1)
+	for _, f := range gather(t, ofReplica) {
+		if !slices.Contains(shown, row(f)) {
+			shown = append(shown, row(f))
+		}
 	}
 	page, err := os.ReadFile(inRepo("docs/METRICS.md"))
 	require.NoError(t, err)

@@ -32,14 +32,16 @@ type observedReplica struct {
 func openReplica(tb testing.TB, cfg readreplica.Config) *observedReplica {
 	tb.Helper()
 	r := new(observedReplica)
-	cfg.OnEvent = func(e readreplica.Event) {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.events = append(r.events, e)
-	}
+	cfg.OnEvent = r.record
 	r.Replica = must(readreplica.Open(cfg))
 	tb.Cleanup(r.Close)
 	return r
+}
+
+func (r *observedReplica) record(e readreplica.Event) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.events = append(r.events, e)
 }
 
 // eventsOf returns the events of one kind about a table, or about none.

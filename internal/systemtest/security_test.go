@@ -53,7 +53,7 @@ func usersText(users ...tokenUser) string {
 }
 
 // at returns a client of a node that logs in as this user. With a CA it uses HTTPS.
-func (u tokenUser) at(t *testing.T, n *kvnode.Node, ca string) *rest.Client {
+func (u tokenUser) at(t *testing.T, n httpServer, ca string) *rest.Client {
 	t.Helper()
 	cfg := rest.ClientConfig{Addrs: []string{n.HTTPAddr()}, Token: u.token}
 	if ca != "" {

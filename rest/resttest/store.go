@@ -89,6 +89,9 @@ func (s *Store) ReadyPeer() (string, bool) {
 	return s.peer, s.peer != ""
 }
 
+// ReadReplicas implements kv.ReadReplicaLister. The store serves no feed, so it has none.
+func (*Store) ReadReplicas(context.Context) ([]kv.ReadReplica, error) { return nil, nil }
+
 // Fail makes Tables and Put return err, until it is called with nil.
 func (s *Store) Fail(err error) {
 	s.mu.Lock()

@@ -140,6 +140,10 @@ func (sh *commands) status(c *cli.Context) error {
 }
 
 func fillStatus(w *shell.TableWriter, s kv.Status) {
+	if s.ReadReplica != nil {
+		fillReplicaStatus(w, s)
+		return
+	}
 	connected := 0
 	for _, m := range s.Members {
 		if m.Connected {

@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/health"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -54,6 +55,30 @@ func describeFullCopy(c kv.FullCopy) string {
 	if c.Table == "" {
 		return "-"
 	}
-	return fmt.Sprintf("%s at %s: %s, %.1f MiB in %s", shell.Cell(c.Table), c.Finished.UTC().Format(time.RFC3339),
-		shell.Plural(int(c.Keys), "key"), float64(c.Bytes)/(1<<20), c.Duration.Round(time.Millisecond))
+	return fmt.Sprintf("%s at %s: %s, %s in %s", shell.Cell(c.Table), c.Finished.UTC().Format(time.RFC3339),
+		shell.Plural(int(c.Keys), "key"), mebibytes(int64(c.Bytes)), c.Duration.Round(time.Millisecond))
 }
+
+// fillReplicaStatus is fillStatus for a read replica.
+func fillReplicaStatus(w *shell.TableWriter, s kv.Status) {
+	r, staleness := s.ReadReplica, "unknown"
+	if r.Staleness != kv.Forever {
+		staleness = r.Staleness.Round(time.Millisecond).String()
+	}
+	w.Row("replica", s.Name)
+	w.Row("cluster", shell.OrDash(s.Cluster))
+	w.Row("core", shell.OrDash(r.Core))
+	w.Row("ready", shell.YesNo(s.Ready))
+	w.Row("staleness", staleness)
+	w.OptionalRow("problem", shell.Printable(r.Problem))
+	w.Row("uptime", s.Uptime.Round(time.Second))
+	w.OptionalRow("users", s.Users)
+	if s.Exposed {
+		w.Row("warning", health.ExposedWarning)
+	}
+	w.Row("tables", s.Tables)
+	w.Row("keys", s.Keys)
+	w.Row("memory", mebibytes(r.Bytes))
+}
+
+func mebibytes(n int64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }

@@ -166,6 +166,9 @@ func (sh *commands) del(c *cli.Context) error {
 // showWritten prints the result of a write in JSON. The text format is silent, except for a note
 // about siblings that the write replaced without a causal context.
 func (sh *commands) showWritten(c *cli.Context, done string, keys []string, written kv.Written) error {
+	if written.Late {
+		sh.Notef("the write has succeeded, but this read replica may not show it yet")
+	}
 	if c.String("output") != "json" {
 		for i, n := range written.Replaced {
 			if n > 1 && tokenOf(c, "context") == "" && tokenOf(c, "if-unchanged") == "" {

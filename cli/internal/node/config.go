@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -37,7 +38,8 @@ func (sh *commands) checkNodeArgs(c *cli.Context) error {
 	for _, flag := range shell.LoginFlags() {
 		name := flag.Names()[0]
 		if _, typed := sh.Login.Typed[name]; typed {
-			return shell.Usagef("--%s is a client flag: a node takes --tls-cert, --tls-key, --tls-ca and --users", name)
+			return shell.Usagef("--%s is a client flag: a node takes --tls-cert, --tls-key, --tls-ca and --users, "+
+				"and a replica logs in with --follow-token-file, --follow-user or --follow-cert", name)
 		}
 	}
 	if c.IsSet("config") && c.String("config") == "" {
@@ -66,7 +68,7 @@ func (sh *commands) showConfig(c *cli.Context) error {
 	}
 	var all []settingJSON
 	for _, s := range config.settings() {
-		if source, where := config.sourceOf(s); s.usage != "" || source != fromDefault {
+		if source, where := config.sourceOf(s); s.usage != "" && config.whyUnused(s.name) == "" || source != fromDefault {
 			all = append(all, settingJSON{Name: s.name, Value: s.value(), Source: source, Where: where})
 		}
 	}
@@ -137,8 +139,11 @@ func readConfiguration(c *cli.Context) (configuration, error) {
 			}
 		}
 	}
-	if err := config.readNATSURL(); err != nil {
+	if err := cmp.Or(config.checkRole(), config.readNATSURL()); err != nil {
 		return configuration{}, err
+	}
+	if config.isReplica() {
+		return config, config.explain(config.validateReplica())
 	}
 	return config, config.explain(config.Validate())
 }

@@ -23,10 +23,11 @@ type nodeOptions struct {
 
 	logLevel    slog.Level
 	natsURLFile string
+	replica     replicaOptions
 }
 
 func defaultOptions() *nodeOptions {
-	o := &nodeOptions{Config: kvnode.DefaultConfig()}
+	o := &nodeOptions{Config: kvnode.DefaultConfig(), replica: defaultReplicaOptions()}
 	o.AwaitOthers = true
 	return o
 }
@@ -42,7 +43,7 @@ type setting struct {
 
 // settings returns the settings that write to o.
 func (o *nodeOptions) settings() []setting {
-	return []setting{
+	return append([]setting{
 		{"name", "Name", &o.Name, "`NAME` of this node, unique in the cluster"},
 		{"http", "HTTP", &o.HTTP, "`HOST:PORT` of the HTTP API, or '-' to disable it; port 0 picks a free port"},
 		{"route", "Route", &o.Route, "`HOST:PORT` on which to accept connections from other nodes; port 0 picks a free port"},
@@ -83,7 +84,7 @@ func (o *nodeOptions) settings() []setting {
 		{"nats-cert", "NATSTLS.Cert", &o.NATSTLS.Cert, "client certificate `FILE` for the external NATS cluster"},
 		{"nats-key", "NATSTLS.Key", &o.NATSTLS.Key, "private key `FILE` for --nats-cert"},
 		{"nats-ca", "NATSTLS.CA", &o.NATSTLS.CA, "CA `FILE` for verifying the external NATS cluster"},
-	}
+	}, o.replica.settings()...)
 }
 
 // nodeFlags returns the flags of the commands that read a node's configuration.
@@ -132,7 +133,11 @@ func (s setting) flag() cli.Flag {
 	case *bool:
 		return &cli.BoolFlag{Name: s.name, EnvVars: variables, Usage: s.usage}
 	case *time.Duration:
-		return &cli.DurationFlag{Name: s.name, EnvVars: variables, Usage: s.usage, Value: *into}
+		flag := &cli.DurationFlag{Name: s.name, EnvVars: variables, Usage: s.usage, Value: *into}
+		if *into == 0 {
+			flag.DefaultText = "no limit"
+		}
+		return flag
 	case *int64:
 		return &cli.Uint64Flag{
 			Name:        s.name,
@@ -201,7 +206,7 @@ func (s setting) set(text string) error {
 		}
 	case *time.Duration:
 		usual := strings.TrimSuffix(into.String(), "0m0s")
-		if *into, err = units.ParseDuration(text); *into == 0 {
+		if *into, err = units.ParseDuration(text); *into == 0 && usual != "0s" {
 			return shell.Usagef("--%s 0s: use a positive duration such as %s", s.name, usual)
 		}
 	case *slog.Level:

@@ -24,7 +24,7 @@ const closeTimeout = 15 * time.Second
 func (sh *commands) startCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name:  "start",
-		Usage: "run a node until it is interrupted",
+		Usage: "run a node, or with --follow a read replica, until it is interrupted",
 		Description: "SIGINT or SIGTERM stops the node gracefully. SIGHUP reloads its configuration, users, " +
 			"certificates and cluster secret.",
 		Flags:  nodeFlags(),
@@ -54,13 +54,13 @@ func (sh *commands) start(c *cli.Context) error {
 	tasks.Go(func() { s.announceReady(running) })
 	tasks.Go(func() { s.reloadOn(running, hangups, c) })
 	defer context.AfterFunc(c.Context, s.shutdown)()
-	err = s.node.Wait()
+	err = s.process.Wait()
 	ended()
 	tasks.Wait()
 	if err != nil && !errors.Is(err, kvnode.ErrClosed) {
-		return fmt.Errorf("node %s stopped: %w", config.Name, err)
+		return fmt.Errorf("%s %s stopped: %w", s.role, config.Name, err)
 	}
-	sh.Notef("node %s stopped", config.Name)
+	sh.Notef("%s %s stopped", s.role, config.Name)
 	return nil
 }
 
@@ -72,16 +72,49 @@ func (sh *commands) openService(ctx context.Context, config configuration) (*ser
 	if source, _ := config.sourceOf(setting{name: natsURL}); source == fromFlag && len(credentialRanges(config.NATSURL)) > 0 {
 		config.Logger.Warn("other users of this machine may see a password on the command line: use --nats-url-file or KVNODE_NATS_URL")
 	}
-	node, err := kvnode.Open(ctx, config.Config)
+	p, err := openProcess(ctx, config)
 	if err != nil {
-		return nil, fmt.Errorf("start node %s: %w", config.Name, config.explain(err))
+		return nil, fmt.Errorf("start %s %s: %w", config.role(), config.Name, config.explain(err))
 	}
-	http := shell.OrDash(node.HTTPAddr())
-	if config.TLS.Cert != "" && node.HTTPAddr() != "" {
-		http = "https://" + http
+	sh.Notef("%s", p.describe(config))
+	return &service{process: p, role: config.role(), level: level, notef: sh.Notef}, nil
+}
+
+// process is a running node or read replica.
+type process interface {
+	AwaitReady(ctx context.Context) error
+	Wait() error
+	Close(ctx context.Context) error
+	// describe returns the line with its addresses.
+	describe(config configuration) string
+	// reload has the results of kvnode.Node.Reload.
+	reload(ctx context.Context, config configuration) (needRestart []string, err error)
+}
+
+func openProcess(ctx context.Context, config configuration) (process, error) {
+	if config.isReplica() {
+		return openReplica(ctx, config)
 	}
-	sh.Notef("node %s of cluster %s: HTTP on %s, routes on %s", config.Name, config.Cluster, http, routesOf(node))
-	return &service{node: node, level: level, notef: sh.Notef}, nil
+	node, err := kvnode.Open(ctx, config.Config)
+	return nodeProcess{node}, err
+}
+
+type nodeProcess struct{ *kvnode.Node }
+
+func (p nodeProcess) describe(config configuration) string {
+	return fmt.Sprintf("node %s of cluster %s: HTTP on %s, routes on %s", config.Name, config.Cluster, config.httpURL(p.HTTPAddr()), routesOf(p.Node))
+}
+
+func (p nodeProcess) reload(ctx context.Context, config configuration) ([]string, error) {
+	return p.Reload(ctx, config.Config)
+}
+
+// httpURL formats the address of the HTTP API, which may be empty.
+func (c configuration) httpURL(addr string) string {
+	if c.TLS.Cert != "" && addr != "" {
+		return "https://" + addr
+	}
+	return shell.OrDash(addr)
 }
 
 // routesOf returns the route listen address, and the advertised address if that differs.
@@ -96,17 +129,23 @@ func routesOf(node *kvnode.Node) string {
 // service is the lifecycle of a node as its operator and systemd see it: readiness, reload and
 // shutdown.
 type service struct {
-	node  *kvnode.Node
-	level *slog.LevelVar
-	notef func(format string, args ...any)
+	process process
+	role    string
+	level   *slog.LevelVar
+	notef   func(format string, args ...any)
 }
 
 // announceReady notifies systemd when the node is ready. Once is enough, because a restart after a
 // trap keeps the process.
 func (s *service) announceReady(ctx context.Context) {
-	if s.node.AwaitReady(ctx) == nil {
-		s.notify(daemon.SdNotifyReady)
+	for s.process.AwaitReady(ctx) != nil { // a replica does not wait while a table is too large
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(time.Second):
+		}
 	}
+	s.notify(daemon.SdNotifyReady)
 }
 
 // notify sends a state to systemd. It does nothing unless NOTIFY_SOCKET is set.
@@ -140,7 +179,10 @@ func (s *service) reload(ctx context.Context, c *cli.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	waiting, err := s.node.Reload(ctx, config.Config)
+	if config.role() != s.role {
+		return "", errors.New("adding or removing --follow needs a restart")
+	}
+	waiting, err := s.process.reload(ctx, config)
 	if _, invalid := errors.AsType[*kvnode.ConfigError](err); invalid {
 		return "", config.explain(err)
 	}
@@ -164,7 +206,7 @@ func (s *service) shutdown() {
 	s.notify(daemon.SdNotifyStopping)
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	if err := s.node.Close(ctx); err != nil && ctx.Err() != nil {
+	if err := s.process.Close(ctx); err != nil && ctx.Err() != nil {
 		s.notef("still shutting down after %s; interrupt again to stop immediately", closeTimeout)
 	}
 }

@@ -62,11 +62,16 @@ func globals(c *cli.Context) *cli.Context {
 }
 
 // AddrsOf returns the full addresses in --addr, or the default address.
-func AddrsOf(c *cli.Context) (addrs []string) {
+func AddrsOf(c *cli.Context) []string {
 	given := globals(c).StringSlice("addr")
 	if len(given) == 0 {
 		return []string{kvnode.DefaultHTTP}
 	}
+	return CompleteAddrs(given)
+}
+
+// CompleteAddrs adds what people may omit from HTTP addresses, and skips empty ones.
+func CompleteAddrs(given []string) (addrs []string) {
 	for _, addr := range given {
 		if addr = strings.TrimSpace(addr); addr != "" {
 			addrs = append(addrs, fullAddr(addr))

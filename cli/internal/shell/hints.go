@@ -24,7 +24,7 @@ const writeCaveat = "; a write may have been applied: read it back before you re
 
 // IsReadOnly reports whether the commands of this name, at any level, never write.
 func IsReadOnly(command string) bool {
-	return slices.Contains([]string{"get", "match", "scan", "count", "watch", "query", "explain", "ls", "info", "show", "logs", "status", "members", "replicas", "health", "backup"}, command)
+	return slices.Contains([]string{"get", "match", "scan", "count", "watch", "query", "explain", "ls", "info", "show", "logs", "status", "members", "replicas", "wait", "health", "backup"}, command)
 }
 
 // hint is hintFor without the writeCaveat if the command is read-only.
@@ -94,6 +94,8 @@ func HintForCode(code string) string {
 		return "read the key and write it without --context, which replaces all siblings"
 	case "not_ready", "closed", "overloaded":
 		return "try again, or use another node with --addr; 'kvnode cluster members' lists them"
+	case "stale":
+		return "use a node or another replica with --addr; 'kvnode cluster status' shows this replica's core"
 	case "not_acknowledged":
 		return "it may have been applied: read it back before you retry; see which nodes are connected with " +
 			"'kvnode cluster members', or choose a lower level if the command has --ack"

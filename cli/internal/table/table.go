@@ -44,7 +44,7 @@ func (sh *commands) tableCommand() *cli.Command {
 				Action:    sh.tableDo((*rest.Client).DropTable, "dropped"),
 			},
 				"kvnode table drop carts", "kvnode table drop carts --addr 127.0.0.1:7070"),
-			sh.indexCommand(), sh.transformCommand(),
+			sh.indexCommand(), sh.transformCommand(), sh.waitCommand(),
 		},
 	}, "kvnode table create carts", "kvnode table ls")
 }

@@ -1,19 +1,23 @@
 package follower
 
 import (
-	"errors"
+	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/internal/feed"
 	"github.com/kvnode/kvnode/internal/reword"
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
 
-// Errors that only a replica returns.
-var (
-	// ErrStale wraps kv.ErrNotReady.
-	ErrStale    = reword.As("the copy is too stale", kv.ErrNotReady)
-	ErrTooLarge = errors.New("the table does not fit into the replica's memory")
+// ErrTooLarge refuses a read of a table that exceeds Config.MaxBytes.
+var ErrTooLarge = reword.As("the table does not fit into the replica's memory", kv.ErrNotReady)
+
+const (
+	// DefaultMaxBytes is the usual Config.MaxBytes.
+	DefaultMaxBytes = 1 << 30
+	// MinMaxStaleness is the smallest Config.MaxStaleness that normal operation does not exceed.
+	MinMaxStaleness = 2 * syncInterval
 )
 
 // Config configures a Machine. The caller validates it.
@@ -24,6 +28,10 @@ type Config struct {
 	Started time.Time
 	// Cores are addresses from which the other cores are learned.
 	Cores []string
+	// NeedsTLS turns the learned addresses into https URLs, so that they cannot expose a login.
+	NeedsTLS bool
+	// Dial maps the host:port that a core advertises to the one to use instead.
+	Dial map[string]string
 	// Tables is the initial selection.
 	Tables feed.Selection
 	// MaxBytes limits the estimated memory of all copies and drafts.
@@ -32,6 +40,18 @@ type Config struct {
 	MaxStaleness time.Duration
 	// ReadLocal gives every read kv.CallOptions.Local.
 	ReadLocal bool
+}
+
+// IsPattern reports whether a name or pattern is valid, and has only characters that can match the
+// name of a table.
+func IsPattern(pattern string) bool {
+	sample := strings.Map(func(c rune) rune {
+		if strings.ContainsRune(`*?[]^\`, c) {
+			return 'a'
+		}
+		return c
+	}, pattern)
+	return tablerules.IsName(sample) && feed.Selection{pattern}.Validate() == nil
 }
 
 // EventKind says what has happened.
@@ -43,6 +63,7 @@ const (
 	FullCopy     EventKind = "full_copy"
 	Started      EventKind = "started"
 	TooLarge     EventKind = "too_large"
+	Moving       EventKind = "moving"
 	Disconnected EventKind = "disconnected"
 	Stopped      EventKind = "stopped"
 )

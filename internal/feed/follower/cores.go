@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/internal/feed"
@@ -69,7 +70,11 @@ func (m *Machine) probeMembers(c *feed.Cluster) {
 		return
 	}
 	for _, core := range c.Cores {
-		m.probe(core.HTTP)
+		addr, hasTLS := strings.CutPrefix(core.HTTP, "https://")
+		if addr = cmp.Or(m.cfg.Dial[addr], addr); addr != "" && (hasTLS || m.cfg.NeedsTLS) {
+			addr = "https://" + addr
+		}
+		m.probe(addr)
 	}
 }
 
@@ -128,11 +133,11 @@ func (m *Machine) failSearch(now time.Duration, s *search) {
 	if m.conn != nil {
 		return
 	}
-	var errs []error
+	problem, separator := errors.New("no core serves the feed"), ":"
 	for _, addr := range slices.Sorted(maps.Keys(s.results)) {
-		errs = append(errs, fmt.Errorf("%s: %w", addr, s.results[addr]))
+		problem, separator = fmt.Errorf("%w%s %s: %w", problem, separator, addr, s.results[addr]), ";"
 	}
-	if problem := fmt.Errorf("no core serves the feed: %w", errors.Join(errs...)); problem.Error() != m.state.problem.Error() {
+	if problem.Error() != m.state.problem.Error() {
 		m.state.problem, m.isChanged = problem, true
 		m.emit(Event{Kind: Disconnected, Err: problem})
 	}
@@ -193,7 +198,7 @@ func (m *Machine) assessCore(now time.Duration) {
 		c.minoritySince = now
 	}
 	if m.state.Core != c.Core && (isFollowed || isMajority && c.origin == nil) {
-		m.state.Core, m.state.problem = c.Core, nil
+		m.state.Core, m.state.coreName, m.state.problem = c.Core, c.name, nil
 		m.emit(Event{Kind: Connected, Core: c.name})
 	}
 }

@@ -36,6 +36,7 @@ type Follower struct {
 	transport Transport
 	start     time.Time
 	current   atomic.Pointer[publication]
+	numLate   atomic.Uint64
 
 	events              chan Event
 	stop                func()

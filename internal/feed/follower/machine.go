@@ -238,7 +238,7 @@ func (m *Machine) connect(now time.Duration, name, addr string) {
 // disconnect ends a connection that has failed, and prepares the next.
 func (m *Machine) disconnect(now time.Duration, cause error) {
 	c := m.conn
-	m.closeConnection(cause)
+	m.closeConnection(Disconnected, cause)
 	m.scheduleSearch(now)
 	m.failures[c.name]++
 	m.numFailures++
@@ -249,12 +249,12 @@ func (m *Machine) disconnect(now time.Duration, cause error) {
 }
 
 // closeConnection ends the connection and discards its drafts.
-func (m *Machine) closeConnection(cause error) {
+func (m *Machine) closeConnection(kind EventKind, cause error) {
 	c := m.conn
 	m.out.Closes = append(m.out.Closes, c.Stream)
 	m.conn, m.isChanged = nil, true
-	m.state.Core, m.state.problem = Core{}, fmt.Errorf("core %s: %w", c.name, cause)
-	m.emit(Event{Kind: Disconnected, Core: c.name, Err: m.state.problem})
+	m.state.Core, m.state.coreName, m.state.problem = Core{}, "", fmt.Errorf("core %s: %w", c.name, cause)
+	m.emit(Event{Kind: kind, Core: c.name, Err: m.state.problem})
 }
 
 // maybeSync sends a sync if one is due and none is outstanding.

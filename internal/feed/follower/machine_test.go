@@ -231,7 +231,7 @@ func TestEmptyCoreWipesOnlyACopyThatIsTooStale(t *testing.T) {
 		s.requireGet("t", nil)
 	}
 	s.pass(time.Second)
-	s.requireGet("t", follower.ErrStale)
+	s.requireGet("t", kv.ErrStale)
 	s.receive(absent)
 	s.requireGet("t", kv.ErrNoTable)
 }
@@ -257,7 +257,7 @@ func TestStalenessCountsFromWhenTheSyncWasSent(t *testing.T) {
 	s.now += 3 * time.Second
 	s.requireGet("t", nil)
 	s.now++
-	s.requireGet("t", follower.ErrStale) // without a tick
+	s.requireGet("t", kv.ErrStale) // without a tick
 }
 
 func TestStalenessOfAStrongTableIncludesThatOfTheCore(t *testing.T) {
@@ -359,8 +359,7 @@ func TestForbiddenAndLocalTablesAreRefused(t *testing.T) {
 	s.requireGet("t", access.ErrForbidden)
 	s.requireGet("tl", kv.ErrUnsupported)
 	require.ErrorIs(t, s.snapshot.CheckWrite("tl"), kv.ErrUnsupported)
-	tables, _ := s.snapshot.Size()
-	require.Zero(t, tables)
+	require.Empty(t, s.snapshot.Copies())
 }
 
 func TestSectionsOutOfOrderEndTheConnection(t *testing.T) {

@@ -13,8 +13,7 @@ import (
 const moveBackoff, failedMoveBackoff = 5 * time.Second, 30 * time.Second
 
 var (
-	// ErrMoving is the cause of a disconnection that is not a fault.
-	ErrMoving       = errors.New("it has asked the replica to move to a core with fewer replicas")
+	errMoving       = errors.New("it has asked the replica to move to a core with fewer replicas")
 	errCannotResume = errors.New("it cannot resume the copies, so the replica returns to its previous core")
 )
 
@@ -40,7 +39,7 @@ func (m *Machine) maybeMove(now time.Duration, found []candidate) {
 	for _, current := range found {
 		// The current core counts this replica too.
 		if current.cluster.Self == from.name && best.replicas+1 < current.replicas && m.isMajority(best.cluster) {
-			m.closeConnection(ErrMoving)
+			m.closeConnection(Moving, errMoving)
 			m.connect(now, best.cluster.Self, best.addr)
 			m.conn.origin = &origin{from.name, from.Addr}
 		}

@@ -16,6 +16,8 @@ import (
 type Reader struct {
 	// Version is zero for an eventual table.
 	Version kv.VersionInfo
+	// Staleness is how long ago the copy was last known to be up to date, or kv.Forever.
+	Staleness time.Duration
 
 	table *table
 	time  int64 // keys that expire up to this time are hidden

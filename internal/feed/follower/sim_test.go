@@ -158,7 +158,7 @@ func (w *world) onEvent(e follower.Event) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.heldCopies++
-	case errors.Is(e.Err, follower.ErrMoving):
+	case e.Kind == follower.Moving:
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.moves++
@@ -257,7 +257,7 @@ func (w *world) cutLocked() {
 // toggleSplitLocked heals a split, or else leaves a replica that has its copies with one isolated core,
 // which may have restarted empty.
 func (w *world) toggleSplitLocked(c *core) {
-	if tables, _ := w.replica.Snapshot().Size(); w.onlyReachable != nil || tables < 2*numTables {
+	if tables := len(w.replica.Snapshot().Copies()); w.onlyReachable != nil || tables < 2*numTables {
 		w.healLocked()
 		return
 	}

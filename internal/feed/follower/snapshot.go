@@ -28,8 +28,9 @@ type Snapshot struct {
 	// Cluster is the view of the core that was last followed, or nil.
 	Cluster *feed.Cluster
 
-	cfg    *Config
-	tables map[string]*table
+	cfg      *Config
+	coreName string
+	tables   map[string]*table
 	// selection only grows. A core has announced all tables that its first numAnnounced patterns select.
 	selection    feed.Selection
 	numAnnounced int
@@ -138,9 +139,9 @@ func (s *Snapshot) reader(now time.Duration, t *table) (Reader, error) {
 	if s.isTooStale(now, t.freshAt) {
 		return Reader{}, s.stale("table " + t.name)
 	}
-	r := Reader{table: t, time: s.eventualClock.read(now)}
+	r := Reader{Staleness: since(now, t.freshAt), table: t, time: s.eventualClock.read(now)}
 	if t.isStrong() {
-		r.time, r.Version = s.strongClock.read(now), kv.VersionInfo{Version: s.position.Version, Staleness: since(now, t.freshAt)}
+		r.time, r.Version = s.strongClock.read(now), kv.VersionInfo{Version: s.position.Version, Staleness: r.Staleness}
 	}
 	return r, nil
 }
@@ -170,7 +171,7 @@ func (s *Snapshot) refusal(t *table) error {
 	case local:
 		return fmt.Errorf("%w: %s is a local table, which a replica cannot use: connect to a core", kv.ErrUnsupported, t.name)
 	case tooLarge:
-		return fmt.Errorf("%w: with %s the copies would exceed %d bytes: raise MaxBytes, or select fewer tables", ErrTooLarge, t.name, s.cfg.MaxBytes)
+		return fmt.Errorf("%w: with %s the copies would exceed %d bytes: raise --max-bytes (MaxBytes), or select fewer tables", ErrTooLarge, t.name, s.cfg.MaxBytes)
 	case published, copying:
 	}
 	return nil
@@ -249,16 +250,6 @@ func (s *Snapshot) checkStarted() (waits bool, _ error) {
 	return false, nil
 }
 
-// Size counts the published copies and their keys, including expired keys that no core has deleted.
-func (s *Snapshot) Size() (tables, keys int) {
-	for _, t := range s.tables {
-		if t.hasCopy() {
-			tables, keys = tables+1, keys+t.rows.tree.Len()
-		}
-	}
-	return tables, keys
-}
-
 func (s *Snapshot) behind(version uint64) error {
 	return s.notReady("the copy is at version %d, and has not reached %d", s.position.Version, version)
 }
@@ -268,7 +259,7 @@ func (s *Snapshot) notReady(format string, args ...any) error {
 }
 
 func (s *Snapshot) stale(what string) error {
-	return s.withProblem(fmt.Errorf("%w: %s has not been up to date within %s", ErrStale, what, s.cfg.MaxStaleness))
+	return s.withProblem(fmt.Errorf("%w: %s has not been up to date within %s", kv.ErrStale, what, s.cfg.MaxStaleness))
 }
 
 func (s *Snapshot) withProblem(err error) error {

@@ -117,9 +117,12 @@ func (f *Follower) AwaitTables(ctx context.Context, names []string) (err error) 
 }
 
 // AwaitCore waits until there is a core to which requests can be forwarded.
-func (f *Follower) AwaitCore(ctx context.Context) (core Core, err error) {
+func (f *Follower) AwaitCore(ctx context.Context) (Core, error) { return f.AwaitOtherCore(ctx, Core{}) }
+
+// AwaitOtherCore is AwaitCore after a request has failed. It waits for a new connection.
+func (f *Follower) AwaitOtherCore(ctx context.Context, failed Core) (core Core, err error) {
 	err = f.await(ctx, func(s *Snapshot) (bool, error) {
-		if core = s.Core; core == (Core{}) {
+		if core = s.Core; core == (Core{}) || core == failed {
 			return true, s.notReady("there is no core, so nothing was sent")
 		}
 		return false, nil
@@ -149,8 +152,14 @@ func (f *Follower) SyncWrite(ctx context.Context, core Core, name string) (isSho
 		isShown = s.Core == core
 		return !s.Covers(sync, name), nil
 	})
-	return isShown && err == nil
+	if isShown = isShown && err == nil; !isShown {
+		f.numLate.Add(1)
+	}
+	return isShown
 }
+
+// NumLateWrites counts the calls of SyncWrite that have returned false.
+func (f *Follower) NumLateWrites() uint64 { return f.numLate.Load() }
 
 func (f *Follower) requestSync() (id uint64) {
 	f.step(func(now time.Duration) { id = f.machine.RequestSync(now) })

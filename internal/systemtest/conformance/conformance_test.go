@@ -61,13 +61,14 @@ const seeded = "a=apple b=berry n=41"
 type fixture struct {
 	*testing.T
 
-	ctx    context.Context //nolint:containedctx // it is the test's own, and saves every verb a parameter
-	node   *kvnode.Node
-	client *rest.Client
-	kind   kind
-	table  string
-	file   string // a path for backups
-	token  string // the causal context of the key a, as seeded
+	ctx     context.Context //nolint:containedctx // it is the test's own, and saves every verb a parameter
+	node    *kvnode.Node
+	replica *kvnode.Replica
+	client  *rest.Client
+	kind    kind
+	table   string
+	file    string // a path for backups
+	token   string // the causal context of the key a, as seeded
 }
 
 func TestMain(m *testing.M) {
@@ -81,6 +82,9 @@ func TestMain(m *testing.M) {
 func TestEveryVerbWorksOnEveryKindOrIsUnsupported(t *testing.T) {
 	t.Parallel()
 	node, client := start(t)
+	replica, err := kvnode.OpenReplica(t.Context(), kvnode.ReplicaConfig{Follow: []string{node.HTTPAddr()}, HTTP: "127.0.0.1:0", Tables: []string{"*replica"}})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, replica.Close(context.WithoutCancel(t.Context()))) })
 	var mu sync.Mutex // guards outcomes
 	outcomes, numTables := map[[2]string]outcome{}, 0
 	t.Cleanup(func() { checkPage(t, outcomes) }) // runs after the parallel subtests
@@ -88,12 +92,12 @@ func TestEveryVerbWorksOnEveryKindOrIsUnsupported(t *testing.T) {
 		for _, v := range verbs() {
 			for _, via := range v.interfaces() {
 				numTables++
-				table := "table" + strconv.Itoa(numTables)
+				table := "table" + strconv.Itoa(numTables) + via.name
 				t.Run(k.name+"/"+v.name+"/"+via.name, func(t *testing.T) {
 					t.Parallel()
 					ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 					defer cancel()
-					f := &fixture{T: t, ctx: ctx, node: node, client: client, kind: k, table: table}
+					f := &fixture{T: t, ctx: ctx, node: node, replica: replica, client: client, kind: k, table: table}
 					got, cell := f.try(v, via.call), [2]string{v.name, k.name}
 					mu.Lock()
 					defer mu.Unlock()
@@ -149,10 +153,15 @@ func start(t *testing.T) (*kvnode.Node, *rest.Client) {
 	for i, k := range kinds() {
 		require.NoError(t, errOf(node.CreateTable(t.Context(), "other"+strconv.Itoa(i), k.options)))
 	}
-	client, err := rest.NewClient(node.HTTPAddr())
+	return node, clientOf(t, node.HTTPAddr())
+}
+
+func clientOf(t *testing.T, addr string) *rest.Client {
+	t.Helper()
+	client, err := rest.NewClient(addr)
 	require.NoError(t, err)
 	t.Cleanup(client.Close)
-	return node, client
+	return client
 }
 
 // try runs a verb on a new table, checks its effect, and drops the table.
@@ -202,6 +211,12 @@ func (f *fixture) seed() {
 	}
 	require.NoError(f, errOf(f.node.Put(f.ctx, f.table, kvs)))
 	f.token = f.entry("a").Context
+}
+
+// useReplica points the client at a read replica that has caught up with the table.
+func (f *fixture) useReplica() {
+	require.NoError(f, f.replica.Sync(f.ctx))
+	f.client = clientOf(f.T, f.replica.HTTPAddr())
 }
 
 // contents returns the table's entries in the form of seeded, or "empty", or "dropped".

@@ -58,6 +58,12 @@ func (v verb) interfaces() []via {
 		all[0].call = func(f *fixture) (any, error) { return v.shared(f, f.node) }
 		all[1].call = func(f *fixture) (any, error) { return v.shared(f, f.client) }
 	}
+	if overHTTP := all[1].call; overHTTP != nil {
+		all = append(all, via{"replica", func(f *fixture) (any, error) {
+			f.useReplica()
+			return overHTTP(f)
+		}})
+	}
 	if v.command != "" {
 		all = append(all, via{"command", func(f *fixture) (any, error) {
 			var stdout any

@@ -115,6 +115,9 @@ func (c *clientConn) readResponse() (*http.Response, error) {
 	}
 }
 
+// HeaderLate must reach the caller, so a response that has it is not plain.
+const HeaderLate = "Kvnode-Late"
+
 // parseResponse parses the bytes that have arrived. isPlain is false unless they are exactly one
 // plain response with status 200.
 func parseResponse(in []byte) (contentType string, body []byte, isPlain bool) {
@@ -123,12 +126,14 @@ func parseResponse(in []byte) (contentType string, body []byte, isPlain bool) {
 	if !isGood || !isWhole {
 		return "", nil, false
 	}
+	isLate := false
 	length, isPlain := scanFields(string(lines), func(name, value string) {
+		isLate = isLate || name == HeaderLate
 		if name == "Content-Type" {
 			contentType = cmp.Or(contentType, value)
 		}
 	})
-	return contentType, body, isPlain && length == len(body)
+	return contentType, body, isPlain && !isLate && length == len(body)
 }
 
 func (c *clientConn) headerOf(contentType string) http.Header {

@@ -1,0 +1,165 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/cli/internal/shell"
+)
+
+const (
+	followTokenFile    = "follow-token-file"
+	followPasswordFile = "follow-password-file"
+)
+
+// replicaOptions holds the values of the settings that only a read replica has.
+type replicaOptions struct {
+	kvnode.ReplicaConfig
+
+	read, tokenFile, passwordFile string
+}
+
+func defaultReplicaOptions() replicaOptions {
+	return replicaOptions{ReplicaConfig: kvnode.ReplicaConfig{MaxBytes: kvnode.DefaultReplicaConfig().MaxBytes}, read: "majority"}
+}
+
+func (o *replicaOptions) settings() []setting {
+	return []setting{
+		{"follow", "Follow", &o.Follow, "run a read replica of the cluster that has a node at this HTTP address (`HOST:PORT` or URL); " +
+			"repeat the flag or separate with commas"},
+		{"tables", "Tables", &o.Tables, "`TABLE` or pattern, such as 'routes*', for a replica to copy instead of all; repeat the flag or separate with commas"},
+		{"read", "ReadLocal", &o.read, "`MODE` of a replica's reads of strong tables, unless a request has one: majority (forwarded, linearizable), or local (from the copy)"},
+		{"max-staleness", "MaxStaleness", &o.MaxStaleness, "`DURATION` without being up to date after which a replica refuses reads"},
+		{"max-bytes", "MaxBytes", &o.MaxBytes, "`BYTES` of memory for a replica's copies"},
+		{followTokenFile, "FollowToken", &o.tokenFile, "`FILE` with the access token with which a replica logs in to the nodes"},
+		{"follow-user", "FollowUser", &o.FollowUser, "`NAME` with which a replica logs in to the nodes, instead of a token"},
+		{followPasswordFile, "FollowPassword", &o.passwordFile, "`FILE` with the password of --follow-user"},
+		{"follow-ca", "FollowTLS.CA", &o.FollowTLS.CA, "CA `FILE` with which a replica verifies the nodes; enables HTTPS for --follow"},
+		{"follow-cert", "FollowTLS.Cert", &o.FollowTLS.Cert, "client certificate `FILE` that a replica presents to the nodes"},
+		{"follow-key", "FollowTLS.Key", &o.FollowTLS.Key, "private key `FILE` for --follow-cert"},
+	}
+}
+
+// readLogin reads the replica's token and password from their files.
+func (o *replicaOptions) readLogin() error {
+	var errs [2]error
+	if o.tokenFile != "" {
+		o.FollowToken, errs[0] = shell.ReadSecret(followTokenFile, o.tokenFile)
+	}
+	if o.passwordFile != "" {
+		o.FollowPassword, errs[1] = shell.ReadSecret(followPasswordFile, o.passwordFile)
+	}
+	return errors.Join(errs[:]...)
+}
+
+func (c configuration) isReplica() bool { return len(c.replica.Follow) > 0 }
+
+func (c configuration) role() string {
+	if c.isReplica() {
+		return "replica"
+	}
+	return "node"
+}
+
+// whyUnused returns the reason why a setting does not apply to this process, or "" if it applies.
+func (c configuration) whyUnused(name string) string {
+	isForReplicas := slices.ContainsFunc(c.replica.settings(), func(s setting) bool { return s.name == name })
+	switch {
+	case isForReplicas == c.isReplica():
+		return ""
+	case isForReplicas:
+		return "is for a read replica: add --follow, or remove it"
+	}
+	reason := "is not a member of the cluster, and reaches the nodes only over HTTP"
+	switch name {
+	case "name", "http", "dial", "log-level", "users", "open-metrics", "allow-origin", "max-connections",
+		"tls-cert", "tls-key", "tls-ca", "tls-require-client-cert":
+		return ""
+	case "data", "storage":
+		reason = "keeps its copy only in memory"
+	case "on-trap", "late-bytes":
+		reason = "resolves no conflicts"
+	case "stale-after":
+		reason = "limits the age of its copy with --max-staleness"
+	}
+	return "does not apply to a read replica, which " + reason + ": remove either it or --follow"
+}
+
+// checkRole refuses the settings that the process would ignore.
+func (c configuration) checkRole() error {
+	for _, s := range c.settings() {
+		if values, reason := c.given[s.name], c.whyUnused(s.name); len(values) > 0 && reason != "" {
+			return values[0].locateError(s, shell.Usagef("--%s %s", s.name, reason))
+		}
+	}
+	return nil
+}
+
+// validateReplica checks the settings without reading the files of the login.
+func (c configuration) validateReplica() error {
+	if c.replica.read != "majority" && c.replica.read != "local" {
+		return &kvnode.ConfigError{Field: "ReadLocal", Given: c.replica.read, Want: "majority or local"}
+	}
+	const placeholder = "unread"
+	cfg := c.replicaConfig()
+	if c.replica.tokenFile != "" {
+		cfg.FollowToken = placeholder
+	}
+	if c.replica.passwordFile != "" {
+		cfg.FollowPassword = placeholder
+	}
+	return cfg.Validate()
+}
+
+// replicaConfig combines the settings of a replica with those that it shares with a node.
+func (c configuration) replicaConfig() kvnode.ReplicaConfig {
+	cfg := c.replica.ReplicaConfig
+	cfg.ReadLocal, cfg.Name, cfg.HTTP, cfg.Logger = c.replica.read == "local", c.Name, c.HTTP, c.Logger
+	cfg.TLS, cfg.RequireClientCert, cfg.UsersFile = c.TLS, c.RequireClientCert, c.UsersFile
+	cfg.OpenMetrics, cfg.AllowOrigins, cfg.MaxConnections = c.OpenMetrics, c.AllowOrigins, c.MaxConnections
+	cfg.Follow, cfg.Dial = shell.CompleteAddrs(cfg.Follow), c.Dial
+	return cfg
+}
+
+// replicaProcess is a running read replica.
+type replicaProcess struct {
+	*kvnode.Replica
+
+	// last has the login that is in effect.
+	last kvnode.ReplicaConfig
+}
+
+func openReplica(ctx context.Context, config configuration) (*replicaProcess, error) {
+	if err := config.replica.readLogin(); err != nil {
+		return nil, err
+	}
+	cfg := config.replicaConfig()
+	replica, err := kvnode.OpenReplica(ctx, cfg)
+	return &replicaProcess{replica, cfg}, err
+}
+
+func (p *replicaProcess) describe(config configuration) string {
+	return fmt.Sprintf("replica %s: HTTP on %s, following %s", config.Name, config.httpURL(p.HTTPAddr()), strings.Join(p.last.Follow, ","))
+}
+
+// reload keeps the previous login if the new one is broken, so that the users are reloaded regardless.
+func (p *replicaProcess) reload(ctx context.Context, config configuration) ([]string, error) {
+	loginErr := config.replica.readLogin()
+	cfg := config.replicaConfig()
+	if loginErr == nil {
+		loginErr = config.explain(cfg.Validate())
+	}
+	if loginErr != nil {
+		cfg.FollowUser, cfg.FollowPassword, cfg.FollowToken = p.last.FollowUser, p.last.FollowPassword, p.last.FollowToken
+		loginErr = fmt.Errorf("the login was not reloaded: %w", loginErr)
+	}
+	needRestart, err := p.Reload(ctx, cfg)
+	if _, isInvalid := errors.AsType[*kvnode.ConfigError](err); !isInvalid {
+		p.last = cfg
+	}
+	return needRestart, errors.Join(err, loginErr)
+}

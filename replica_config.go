@@ -1,0 +1,136 @@
+package kvnode
+
+import (
+	"cmp"
+	"crypto/tls"
+	"log/slog"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/kvnode/kvnode/internal/feed"
+	"github.com/kvnode/kvnode/internal/feed/follower"
+	"github.com/kvnode/kvnode/internal/security"
+	"github.com/kvnode/kvnode/readreplica"
+	"github.com/kvnode/kvnode/rest"
+)
+
+// ReplicaConfig configures a read replica. A zero field means its default.
+type ReplicaConfig struct {
+	// Follow lists HTTP addresses of the cluster's nodes, each as host:port or as a URL. Required. One
+	// is enough, since the replica learns the others.
+	Follow []string
+	// Tables selects the tables to copy, by name or by a pattern such as "routes*". Default: all.
+	Tables []string
+	// FollowUser and FollowPassword, or FollowToken, are the replica's own login. It is used for the
+	// copy and for the methods of Replica, but never for requests of HTTP clients. Default: none.
+	FollowUser, FollowPassword, FollowToken string
+	// FollowTLS has the CA of the nodes, and a client certificate to present to them. With it host:port
+	// means HTTPS. Default: the system's CAs, and no certificate.
+	FollowTLS TLSFiles
+
+	// These are as in [readreplica.Config]. Local tables may take another MaxBytes.
+	Dial         map[string]string
+	MaxBytes     int64
+	MaxStaleness time.Duration
+	ReadLocal    bool
+	OnEvent      func(readreplica.Event)
+
+	// These are as in [Config], but Name need not be unique. A replica that has a login and no
+	// UsersFile listens only on loopback, because every client can read its copy.
+	Name, HTTP        string
+	TLS               TLSFiles
+	RequireClientCert bool
+	UsersFile         string
+	OpenMetrics       bool
+	AllowOrigins      []string
+	MaxConnections    int
+	Logger            *slog.Logger
+	Metrics           prometheus.Registerer
+}
+
+// DefaultReplicaConfig returns the defaults, with the host name as Name. The caller must set Follow.
+func DefaultReplicaConfig() ReplicaConfig { return ReplicaConfig{}.withDefaults() }
+
+func (c ReplicaConfig) withDefaults() ReplicaConfig {
+	shared := c.shared().withDefaults()
+	c.Name, c.HTTP, c.MaxConnections, c.Logger = shared.Name, shared.HTTP, shared.MaxConnections, shared.Logger
+	if c.MaxBytes = cmp.Or(c.MaxBytes, follower.DefaultMaxBytes); len(c.Tables) == 0 {
+		c.Tables = []string{"*"}
+	}
+	return c
+}
+
+// Validate returns a *ConfigError for the first invalid field. The error never includes a secret.
+func (c ReplicaConfig) Validate() error {
+	c = c.withDefaults()
+	const address = "the HTTP address of a node, such as " + DefaultHTTP
+	checks := []configCheck{
+		{len(c.Follow) > 0, "Follow", "", address},
+		{!strings.Contains(strings.Join(c.Follow, ""), "@"), "Follow", maskedSecret, "addresses without credentials, and --follow-user (FollowUser)"},
+		{len(c.Tables) <= feed.MaxPatterns, "Tables", c.Tables[0], "at most 1024 names, or patterns such as routes*"},
+		{c.MaxBytes > 0, "MaxBytes", strconv.FormatInt(c.MaxBytes, 10), "a positive number of bytes"},
+		{
+			c.MaxStaleness == 0 || c.MaxStaleness >= follower.MinMaxStaleness, "MaxStaleness", c.MaxStaleness.String(),
+			"at least 2s, because staleness reaches 1s in normal operation",
+		},
+	}
+	for _, addr := range c.Follow {
+		checks = append(checks, configCheck{rest.ClientConfig{Addrs: []string{addr}}.Validate() == nil, "Follow", addr, address})
+	}
+	for _, pattern := range c.Tables {
+		checks = append(checks, configCheck{follower.IsPattern(pattern), "Tables", pattern, "the name of a table, or a pattern such as routes*"})
+	}
+	return cmp.Or(c.shared().Validate(), firstFailure(checks, c.loginChecks()))
+}
+
+// loginChecks validates the fields with which the replica logs in.
+func (c ReplicaConfig) loginChecks() []configCheck {
+	user, hasLogin := c.FollowUser, cmp.Or(c.FollowUser, c.FollowToken, c.FollowTLS.Cert) != ""
+	isToken := rest.ClientConfig{Addrs: []string{DefaultHTTP}, Token: c.FollowToken}.Validate() == nil
+	return append(pairChecks(c.FollowTLS, "FollowTLS", "--follow"), []configCheck{
+		{user == "" || c.FollowToken == "", "FollowUser", user, "either it or --follow-token-file (FollowToken)"},
+		{user == "" || c.FollowPassword != "", "FollowUser", user, "it with --follow-password-file (FollowPassword)"},
+		{!strings.Contains(user, ":"), "FollowUser", maskedSecret, "a name without a colon"},
+		{user != "" || c.FollowPassword == "", "FollowPassword", maskedSecret, "it with --follow-user (FollowUser)"},
+		{isToken, "FollowToken", maskedSecret, "an access token, which is one word of ASCII characters"},
+		{
+			!hasLogin || c.UsersFile != "" || c.HTTP == noHTTP || !security.BeyondLoopback(c.HTTP), "HTTP", c.HTTP,
+			"a loopback address, or add --users (UsersFile): whoever reaches the replica could read all that its login may",
+		},
+	}...)
+}
+
+// shared returns the fields that a node has too.
+func (c ReplicaConfig) shared() Config {
+	return Config{
+		Name: c.Name, HTTP: c.HTTP, TLS: c.TLS, RequireClientCert: c.RequireClientCert, UsersFile: c.UsersFile,
+		OpenMetrics: c.OpenMetrics, AllowOrigins: c.AllowOrigins, MaxConnections: c.MaxConnections, Logger: c.Logger, Dial: c.Dial,
+	}
+}
+
+// client returns the configuration of the part that follows the cluster.
+func (c ReplicaConfig) client(coreTLS *tls.Config, onEvent func(readreplica.Event)) readreplica.Config {
+	return readreplica.Config{
+		Name: c.Name, Cores: c.Follow, Dial: c.Dial, Tables: slices.Compact(slices.Sorted(slices.Values(c.Tables))),
+		User: c.FollowUser, Password: c.FollowPassword, Token: c.FollowToken, TLS: coreTLS,
+		MaxBytes: c.MaxBytes, MaxStaleness: c.MaxStaleness, ReadLocal: c.ReadLocal, OnEvent: onEvent,
+	}
+}
+
+// changesNeedingRestart names the fields that differ in next and that Reload cannot change.
+func (c ReplicaConfig) changesNeedingRestart(next ReplicaConfig) []string {
+	return append(c.shared().changesNeedingRestart(next.shared()), differingFields(map[string]bool{
+		"Follow":         slices.Equal(c.Follow, next.Follow),
+		"Tables":         slices.Equal(c.Tables, next.Tables),
+		"FollowTLS.Cert": c.FollowTLS.Cert == next.FollowTLS.Cert,
+		"FollowTLS.Key":  c.FollowTLS.Key == next.FollowTLS.Key,
+		"FollowTLS.CA":   c.FollowTLS.CA == next.FollowTLS.CA,
+		"MaxBytes":       c.MaxBytes == next.MaxBytes,
+		"MaxStaleness":   c.MaxStaleness == next.MaxStaleness,
+		"ReadLocal":      c.ReadLocal == next.ReadLocal,
+	})...)
+}

@@ -1,0 +1,196 @@
+package rest
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/feed/follower"
+	"github.com/kvnode/kvnode/internal/reword"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// maxCoreClients bounds the cached clients, since the addresses of cores change over time.
+const maxCoreClients = 64
+
+var errCertificateLogin = fmt.Errorf("%w: a read replica cannot pass on a login by certificate, so that can only read its copy: "+
+	"use a token or a password, or connect to a node", access.ErrForbidden)
+
+// forwardedRequest is one request on its way from a replica to a core. It is the transport of its
+// proxy.
+type forwardedRequest struct {
+	replica *replicaServer
+	// isRead says that the request changes nothing, and so needs no sync.
+	isRead bool
+	// table is the one that a write changes, or empty for any.
+	table string
+	// core is where the request was sent. If it is set beforehand, no other core is tried.
+	core follower.Core
+	// inspect, if not nil, sees the response before the client does.
+	inspect func(*http.Response) error
+}
+
+// forwarding returns a handler that forwards a route's requests.
+func (s *replicaServer) forwarding(rt route) handler {
+	return func(w *responseWriter, r *http.Request) error {
+		return s.forward(w, r, &forwardedRequest{isRead: rt.readOnly, table: r.PathValue("table")})
+	}
+}
+
+// forward proxies a request with the client's own credentials. Before it passes on the response to a
+// write, it waits until the copy has the write. It also waits after an error: the write may have been
+// applied, and after a conflict the client's retry would read the same old version.
+func (s *replicaServer) forward(w *responseWriter, r *http.Request, f *forwardedRequest) error {
+	wantsSync, err := boolParam(r, paramSync)
+	switch {
+	case err != nil:
+		return err
+	case s.server.config.Users != nil && r.Header.Get("Authorization") == "":
+		return errCertificateLogin
+	}
+	f.replica = s
+	return s.server.proxy(w, r, url.URL{}, f, func(resp *http.Response) error {
+		if !f.isRead && (wantsSync || !hasParam(r, paramSync)) && !s.follower.SyncWrite(r.Context(), f.core, f.table) {
+			resp.Header.Set(headerLate, "true")
+		}
+		if f.inspect == nil {
+			return nil
+		}
+		return f.inspect(resp)
+	})
+}
+
+// RoundTrip implements http.RoundTripper. After a failure it waits for the replica's next core and
+// tries that, but only if the request was never sent, or is a read without a body.
+func (f *forwardedRequest) RoundTrip(r *http.Request) (*http.Response, error) {
+	if f.core != (follower.Core{}) {
+		resp, _, err := f.send(r)
+		return resp, err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), readyTimeout)
+	defer cancel()
+	var err error
+	if f.core, err = f.replica.follower.AwaitCore(ctx); err != nil {
+		return nil, withoutCause(err)
+	}
+	for {
+		resp, wasSent, failure := f.send(r)
+		if mayRepeat := !wasSent || f.isRead && r.Body == nil; failure == nil || !mayRepeat {
+			return resp, failure
+		}
+		if f.core, err = f.replica.follower.AwaitOtherCore(ctx, f.core); err != nil {
+			return nil, failure
+		}
+	}
+}
+
+// send makes one attempt.
+func (f *forwardedRequest) send(r *http.Request) (_ *http.Response, wasSent bool, _ error) {
+	client, err := f.replica.clients.get(f.core.Addr, r.Header.Get("Authorization") != "")
+	if err != nil {
+		return nil, false, err
+	}
+	var hasConnection atomic.Bool
+	ctx := httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { hasConnection.Store(true) }})
+	switch resp, err := client.relay(ctx, r); {
+	case err == nil:
+		return resp, true, nil
+	case !hasConnection.Load():
+		return nil, false, reword.As("replica not ready: it cannot connect to its core, so nothing was sent: "+err.Error(), kv.ErrNotReady)
+	case f.isRead:
+		return nil, true, reword.As("the replica's core did not answer: "+err.Error(), ErrPeerFailed)
+	default:
+		return nil, true, reword.As("the replica's core did not answer, and the write may have been applied: "+err.Error(), ErrPeerFailed)
+	}
+}
+
+// relay sends another client's request to the only node, and returns the response whatever its status.
+// It leaves the request's body open, so that another node can be tried.
+func (c *Client) relay(ctx context.Context, in *http.Request) (*http.Response, error) {
+	node := c.nodes.all[0]
+	target, err := url.Parse(node.base + in.URL.EscapedPath())
+	if err != nil {
+		return nil, err
+	}
+	ctx, dog := c.startWatchdog(ctx, node)
+	out := in.WithContext(ctx)
+	out.URL, target.RawQuery = target, withoutParam(in.URL.RawQuery, paramSync)
+	if in.Body != nil {
+		out.Body = io.NopCloser(watchedUpload{in.Body, dog})
+	}
+	resp, err := c.http.Transport.RoundTrip(out)
+	if err != nil {
+		defer dog.stop()
+		return nil, node.failure(ctx, err)
+	}
+	dog.follow(resp)
+	return resp, nil
+}
+
+func withoutParam(query, name string) string {
+	return strings.Join(slices.DeleteFunc(strings.Split(query, "&"), func(pair string) bool {
+		key, _, _ := strings.Cut(pair, "=")
+		key, _ = url.QueryUnescape(key)
+		return key == name
+	}), "&")
+}
+
+// coreClients caches the clients that carry forwarded requests. They have no login of their own. It is
+// safe for concurrent use.
+type coreClients struct {
+	currentTLS func() *tls.Config
+
+	mu      sync.Mutex  // guards the fields below
+	tls     *tls.Config // with which the clients were made
+	clients map[coreClientKey]*Client
+}
+
+type coreClientKey struct {
+	addr     string
+	hasLogin bool
+}
+
+// get returns a client of a core. The one for requests without a login does not present the replica's
+// certificate, because the core would admit them as the replica.
+func (c *coreClients) get(addr string, hasLogin bool) (*Client, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if current := c.currentTLS(); c.clients == nil || current != c.tls || len(c.clients) > maxCoreClients {
+		c.closeLocked()
+		c.tls, c.clients = current, map[coreClientKey]*Client{}
+	}
+	key := coreClientKey{addr, hasLogin}
+	if client := c.clients[key]; client != nil {
+		return client, nil
+	}
+	config := ClientConfig{Addrs: []string{addr}, TLS: c.tls.Clone()}
+	if config.TLS != nil && !hasLogin {
+		config.TLS.Certificates, config.TLS.GetClientCertificate = nil, nil
+	}
+	client, err := NewClientWith(config)
+	if err == nil {
+		c.clients[key] = client
+	}
+	return client, err
+}
+
+func (c *coreClients) close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closeLocked()
+}
+
+func (c *coreClients) closeLocked() {
+	for _, client := range c.clients {
+		client.Close()
+	}
+}
