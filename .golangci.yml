@@ -180,6 +180,7 @@ linters:
             - github.com/kvnode/kvnode/engine/record$
             - github.com/kvnode/kvnode/engine/replica$
             - github.com/kvnode/kvnode/internal/functions$
+            - github.com/kvnode/kvnode/internal/owned$
             - github.com/kvnode/kvnode/internal/reword$
             - github.com/kvnode/kvnode/internal/tablerules$
             - github.com/kvnode/kvnode/kv$
@@ -209,6 +210,15 @@ linters:
             - github.com/kvnode/kvnode/kv$
           deny:
             - {pkg: net/http, desc: "the feed does not depend on its transport"}
+        owned:
+          files: ["**/internal/owned/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/internal/reword$
+            - github.com/kvnode/kvnode/internal/tablerules$
+            - github.com/kvnode/kvnode/kv$
+            - github.com/kvnode/kvnode/kv/backend$
         follower:
           files: ["**/internal/feed/follower/*.go", "!$test"]
           list-mode: strict
@@ -217,6 +227,7 @@ linters:
             - github.com/kvnode/kvnode/access$
             - github.com/kvnode/kvnode/clock$
             - github.com/kvnode/kvnode/internal/feed$
+            - github.com/kvnode/kvnode/internal/owned$
             - github.com/kvnode/kvnode/internal/reword$
             - github.com/kvnode/kvnode/internal/tablerules$
             - github.com/kvnode/kvnode/kv$
@@ -232,6 +243,8 @@ linters:
             - github.com/kvnode/kvnode/internal/feed$
             - github.com/kvnode/kvnode/internal/feed/follower$
             - github.com/kvnode/kvnode/internal/lock$
+            - github.com/kvnode/kvnode/internal/owned$
+            - github.com/kvnode/kvnode/internal/reword$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/backend$
             - github.com/kvnode/kvnode/rest$
@@ -279,6 +292,7 @@ linters:
             - github.com/kvnode/kvnode/internal/health$
             - github.com/kvnode/kvnode/internal/jsonindex$
             - github.com/kvnode/kvnode/internal/lock$
+            - github.com/kvnode/kvnode/internal/owned$
             - github.com/kvnode/kvnode/internal/reword$
             - github.com/kvnode/kvnode/internal/strictjson$
             - github.com/kvnode/kvnode/internal/tablerules$

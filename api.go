@@ -62,6 +62,8 @@ type (
 	Order = kv.Order
 	// TTL is a time to live as text, such as "90" or "1h30m".
 	TTL = kv.TTL
+	// Grace is how long an owned table keeps the rows of a node that is gone, such as "15s".
+	Grace = kv.Grace
 	// TableInfo describes one table at this node.
 	TableInfo = kv.TableInfo
 
@@ -167,6 +169,9 @@ const (
 	HomeOrder = kv.HomeOrder
 )
 
+// GraceForever makes an owned table keep the rows of a node that is gone.
+const GraceForever = kv.GraceForever
+
 // Times to live. NoTTL is for a table and Forever for a write; MinTTL and MaxTTL bound all others.
 const (
 	NoTTL   = kv.NoTTL
@@ -216,6 +221,7 @@ var (
 	ErrBuiltinName    = kv.ErrBuiltinName
 	ErrBadPluginName  = kv.ErrBadPluginName
 	ErrBadBackup      = kv.ErrBadBackup
+	ErrNotOwner       = kv.ErrNotOwner
 	ErrBadTTL         = kv.ErrBadTTL
 	ErrBadToken       = kv.ErrBadToken
 )

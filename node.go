@@ -58,6 +58,7 @@ type Node struct {
 
 	router      *router.Router
 	strong      *strongkind.Kind
+	owned       ownedTables
 	dir         *datadir.Dir
 	credentials *security.Credentials
 	metrics     *metrics
@@ -100,8 +101,10 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if n.metrics, err = newMetrics(n); err != nil {
 		return nil, err
 	}
+	n.startOwnedTables()
 	first, err := n.bootFirst(ctx)
 	if err != nil {
+		n.owned.close()
 		n.metrics.unregister()
 		return nil, err
 	}
@@ -217,11 +220,13 @@ func (n *Node) supervise(i *incarnation) {
 	defer n.logQueue.Flush()
 	defer n.metrics.unregister()
 	defer func() { n.err = errors.Join(n.err, n.strong.Close(), n.functionSource.Close(), n.dir.Close()) }()
+	defer n.owned.close()
 	for {
 		n.handleEvent(Event{Kind: EventStarted})
 		select {
 		case <-n.closing:
 			n.handleEvent(Event{Kind: EventStopping})
+			n.owned.close()
 			if n.cfg.ForgetOnLeave {
 				n.strong.Leave()
 			}

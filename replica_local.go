@@ -119,7 +119,8 @@ func (r *Replica) Put(ctx context.Context, table string, kvs []KV, opts ...Write
 	case err != nil:
 		return Written{}, err
 	case e != nil:
-		return putBatch(ctx, e, table, kvs, opts)
+		unique, indexes := deduplicate(kvs, func(item KV) string { return item.Key })
+		return writeBatch(ctx, e, table, len(unique), indexes, func() (Written, error) { return e.Put(ctx, table, unique, opts...) })
 	}
 	return r.Replica.Put(ctx, table, kvs, opts...)
 }
@@ -130,7 +131,8 @@ func (r *Replica) Delete(ctx context.Context, table string, keys []string, opts 
 	case err != nil:
 		return Written{}, err
 	case e != nil:
-		return deleteBatch(ctx, e, table, keys, opts)
+		unique, indexes := deduplicate(keys, func(key string) string { return key })
+		return writeBatch(ctx, e, table, len(unique), indexes, func() (Written, error) { return e.Delete(ctx, table, unique, opts...) })
 	}
 	return r.Replica.Delete(ctx, table, keys, opts...)
 }

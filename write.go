@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/owned"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -24,15 +25,18 @@ func (n *Node) Put(ctx context.Context, table string, kvs []KV, opts ...WriteOpt
 	switch {
 	case err != nil:
 		return Written{}, err
-	case b != nil:
+	case b != nil && !isClaimed(ctx):
 		return b.Put(ctx, strings.Clone(table), slices.Clone(kvs), kv.GatherOptions(opts...))
 	}
-	return putBatch(ctx, e, table, kvs, opts)
-}
-
-func putBatch(ctx context.Context, e *engine.Engine, table string, kvs []KV, opts []WriteOption) (Written, error) {
 	unique, indexes := deduplicate(kvs, func(item KV) string { return item.Key })
-	return writeBatch(ctx, e, table, len(unique), indexes, func() (Written, error) { return e.Put(ctx, table, unique, opts...) })
+	return writeBatch(ctx, e, table, len(unique), indexes, func() (Written, error) {
+		if !isClaimed(ctx) {
+			if w, err := e.Put(ctx, table, unique, opts...); !isForOwner(err) {
+				return w, err
+			}
+		}
+		return n.writeOwned(ctx, table, owned.Put(unique, opts...))
+	})
 }
 
 // Set is a faster Put for one key that returns no result.
@@ -44,7 +48,10 @@ func (n *Node) Set(ctx context.Context, table, key string, value []byte, opts ..
 	case b != nil:
 		return b.Set(ctx, strings.Clone(table), key, value, kv.GatherOptions(opts...))
 	}
-	return e.Set(ctx, table, key, value, opts...)
+	if err = e.Set(ctx, table, key, value, opts...); isForOwner(err) {
+		_, err = n.writeOwned(ctx, table, owned.Put([]KV{{Key: key, Value: value}}, opts...))
+	}
+	return err
 }
 
 // Delete removes keys and returns the entries that they had. A key may occur more than once, and
@@ -54,15 +61,18 @@ func (n *Node) Delete(ctx context.Context, table string, keys []string, opts ...
 	switch {
 	case err != nil:
 		return Written{}, err
-	case b != nil:
+	case b != nil && !isClaimed(ctx):
 		return b.Delete(ctx, strings.Clone(table), keys, kv.GatherOptions(opts...))
 	}
-	return deleteBatch(ctx, e, table, keys, opts)
-}
-
-func deleteBatch(ctx context.Context, e *engine.Engine, table string, keys []string, opts []WriteOption) (Written, error) {
 	unique, indexes := deduplicate(keys, func(key string) string { return key })
-	return writeBatch(ctx, e, table, len(unique), indexes, func() (Written, error) { return e.Delete(ctx, table, unique, opts...) })
+	return writeBatch(ctx, e, table, len(unique), indexes, func() (Written, error) {
+		if !isClaimed(ctx) {
+			if w, err := e.Delete(ctx, table, unique, opts...); !isForOwner(err) {
+				return w, err
+			}
+		}
+		return n.writeOwned(ctx, table, owned.Delete(unique, opts...))
+	})
 }
 
 // Remove takes one value out of a key of a bag. In any other strong table it deletes the key only if
@@ -171,7 +181,7 @@ func deduplicate[T any](items []T, key func(T) string) (unique []T, indexes []in
 // writeBatch runs the write of a deduplicated batch, and expands its result to one element for each
 // item that the caller gave. For an empty batch it only checks that the table exists.
 func writeBatch(ctx context.Context, e *engine.Engine, table string, numKeys int, indexes []int, write func() (Written, error)) (Written, error) {
-	if numKeys == 0 {
+	if numKeys == 0 && !isClaimed(ctx) {
 		_, err := e.Table(ctx, table)
 		return Written{Acked: 1}, err
 	}

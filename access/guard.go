@@ -80,6 +80,16 @@ func (g *Guard) Fingerprint() string {
 	return g.users.Load().fingerprint
 }
 
+// Allows reports whether the named user has a right. It authenticates nobody: use it only for a
+// name that has logged in elsewhere. A nil Guard allows everything.
+func (g *Guard) Allows(user string, right Right) bool {
+	if g == nil {
+		return true
+	}
+	a := g.users.Load().byName[user]
+	return a != nil && a.lacks(right) == ""
+}
+
 // Login authenticates a client. It is cheap enough to call for every request; only the first use of
 // each password is slow. Errors: ErrUnauthenticated, ErrTooManyRequests and that of ctx.
 func (g *Guard) Login(ctx context.Context, c Credentials) (Session, error) {

@@ -59,6 +59,7 @@ func (e *Engine) BackupWith(ctx context.Context, w io.Writer, section BackupSect
 	to, err := archive.NewWriter(w, archive.Head{
 		Made: cfg.Now().UnixMilli(), Release: cfg.Release, Cluster: cfg.Cluster, Node: cfg.Name,
 		HasWatchPrevious: section.HasWatchPrevious, HasIndexesOrBags: section.HasIndexesOrBags,
+		HasOwnedTables: slices.ContainsFunc(tables, (*table).isOwned),
 	})
 	if err != nil {
 		return err

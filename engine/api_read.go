@@ -7,6 +7,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/owned"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
@@ -163,6 +164,9 @@ func (e *Engine) DeleteMatching(ctx context.Context, table string, p Pattern, op
 		return 0, fmt.Errorf("%w: a value may change before its key is deleted; select by keys only", ErrBadPattern)
 	case o.Context != "" || o.Unchanged || o.Exists != nil:
 		return 0, fmt.Errorf("%w (contexts and conditions are for writes of one key)", ErrBadContext)
+	}
+	if t, err := e.core.store.table(table); err == nil && t.isOwned() {
+		return 0, owned.ErrPutOrDelete
 	}
 	p.Deleted = false
 	for q := (kv.Query{Pattern: p, AnyOrder: true, KeysOnly: true, Limit: MaxBatch}); ; {

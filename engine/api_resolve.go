@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/owned"
 	"github.com/kvnode/kvnode/internal/tablerules"
 )
 
@@ -27,6 +28,9 @@ func (e *Engine) Resolve(ctx context.Context, id string, r Resolution) (Written,
 	t, err := e.core.store.table(entry.Table)
 	if err != nil {
 		return Written{}, fmt.Errorf("%w: its table was dropped", ErrNotOpen)
+	}
+	if t.isOwned() {
+		return Written{}, owned.ErrPutOrDelete
 	}
 	versions, seen := t.state(entry.Key, e.core.time())
 	if conflictID(t.name, t.epoch, entry.Key, siblingsHash(versions)) != entry.ID {
@@ -109,7 +113,7 @@ func (e *Engine) Settle(ctx context.Context, table string, keys ...string) (Sett
 			return out, err
 		}
 	}
-	t, err := e.readable(ctx, table)
+	t, err := e.unowned(ctx, table)
 	if err != nil {
 		return out, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/owned"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
@@ -84,6 +85,9 @@ func (en *env) creatable(o TableOptions, instead string) (TableOptions, error) {
 	if o = withoutDefaults(o); err == nil && (o.Order != "" || o.TTL != "") {
 		err = en.requireRelease(releaseFour, "a table with an order or a time to live")
 	}
+	if err == nil && o.Owned != "" {
+		err = en.requireRelease(releaseNine, "an owned table")
+	}
 	return o, err
 }
 
@@ -93,7 +97,7 @@ func (en *env) creation(held []replica.Version, o TableOptions) ([]byte, error) 
 	if known && fact.Live {
 		return nil, errUnchanged
 	}
-	return en.codec.Encode(catalogue.Table{Epoch: max(fact.Epoch, 1), Live: true, Options: o}), nil
+	return en.codec.Encode(catalogue.Table{Epoch: firstEpochFrom(max(fact.Epoch, 1), o), Live: true, Options: o}), nil
 }
 
 // DropTable removes a table and all its entries from all nodes. A drop wins over concurrent writes.
@@ -158,7 +162,12 @@ func (e *Engine) ClearTable(ctx context.Context, name string) error {
 		return err
 	}
 	for batch := range slices.Chunk(slices.Collect(t.sortedKeys(backend.Range{}, backend.Ascending)), MaxBatch) {
-		if _, err := e.Delete(ctx, name, batch); err != nil {
+		if t.isOwned() {
+			_, err = e.writeOwned(ctx, t, owned.Delete(batch))
+		} else {
+			_, err = e.Delete(ctx, name, batch)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -225,12 +234,12 @@ func describeDifferences(o, others TableOptions) string {
 	return strings.Join(out, "; ")
 }
 
-// optionFields returns NAME=VALUE for every option, including the one that String omits if it is
+// optionFields returns NAME=VALUE for every option, including those that String omits if they are
 // off. The fields of two results therefore correspond.
 func optionFields(o TableOptions) []string {
-	last := fmt.Sprintf("watch_previous=%t", o.WatchPrevious)
-	o.WatchPrevious = false
-	return append(strings.Fields(o.String()), last)
+	last := []string{fmt.Sprintf("watch_previous=%t", o.WatchPrevious), "owned=" + cmp.Or(string(o.Owned), "no")}
+	o.WatchPrevious, o.Owned = false, ""
+	return append(strings.Fields(o.String()), last...)
 }
 
 // AlterTable changes a table's options in the whole cluster. Zero fields of o are left unchanged.
@@ -310,6 +319,8 @@ func altered(is, o TableOptions, name string) (TableOptions, error) {
 		return is, fmt.Errorf("%w: type %q: it stays what it was created with, %s: create another table, and copy the entries there", ErrBadOption, o.Type, is.Type)
 	case o.Local && !is.Local:
 		return is, fmt.Errorf("%w: a table that is replicated stays so: create another one", ErrBadOption)
+	case o.Owned != "" && o.Owned != is.Owned:
+		return is, fmt.Errorf("%w: owned is fixed when a table is created: create another table", ErrBadOption)
 	case is.Storage == InMemory:
 		is.Sync = ""
 	}
@@ -374,6 +385,10 @@ func normalise(o TableOptions, name string) (TableOptions, error) {
 	}
 	if o.Type == kv.Bag {
 		return o, fmt.Errorf("%w: type: only a strong table can be a bag: add --consistency strong, or use the handler set-union", ErrBadOption)
+	}
+	o, err := normaliseOwned(o)
+	if err != nil {
+		return o, err
 	}
 	o.Consistency, o.Storage = "", o.Storage.Canonical()
 	o.Type = orDefault(o.Type, Set)

@@ -65,7 +65,7 @@ func (e *Engine) Update(ctx context.Context, table, key string, fn kv.UpdateFunc
 // still exists when it is reached. It is not a transaction: updates made before an error remain. It
 // returns the number of keys for which fn returned a value or a delete.
 func (e *Engine) UpdateAll(ctx context.Context, table string, fn kv.UpdateFunc, opts ...WriteOption) (updated int, err error) {
-	t, err := e.readable(ctx, table)
+	t, err := e.unowned(ctx, table)
 	if err != nil {
 		return 0, err
 	}

@@ -113,7 +113,7 @@ func (e *Engine) writable(ctx context.Context, name string, ws []replica.Write, 
 	if err := validWrites(ws, o); err != nil {
 		return nil, err
 	}
-	return e.readable(ctx, name)
+	return e.unowned(ctx, name)
 }
 
 // writeTo applies writes, locally or at their home nodes, and waits for their acknowledgements.

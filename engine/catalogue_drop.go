@@ -94,9 +94,13 @@ func (en *env) createRecord(name string, decide decision) (dot clock.Dot, events
 // carriedCreation returns the record to replay for a table that this node created while it was
 // standalone. If the cluster has a table of that name, the cluster's options apply. If there are
 // keys to replay, a new creation record is written even then, so that they survive a drop of the
-// cluster's table that may be in flight.
+// cluster's table that may be in flight. An owned table becomes an ordinary one before it gets the
+// keys of an ordinary table.
 func (en *env) carriedCreation(held []replica.Version, o TableOptions, hasKeys bool) ([]byte, error) {
 	if fact, _ := catalogue.TableOf(en.codec.Codec, held); fact.Live && hasKeys {
+		if fact.Options.Owned != "" && o.Owned == "" {
+			fact.Epoch, fact.Options = firstEpochFrom(fact.Epoch, o), o
+		}
 		return en.codec.Encode(fact.Table), nil
 	}
 	return en.creation(held, o)
@@ -145,10 +149,27 @@ func removedIn(c record.Codec, versions []replica.Version, after uint64) (all []
 type survivor struct {
 	*table
 
-	to       uint64
+	// to and toOptions are the epoch and the options with which it continues, and cause says why.
+	to        uint64
+	toOptions TableOptions
+	cause     error
+
 	created  clock.Timestamp
 	handlers *catalogue.Handlers
 	shadow   *catalogue.Handler
+}
+
+// newSurvivor returns how a table continues after the record next has won. If only one of the two
+// is owned, the options of the other apply; see api_owned.go.
+func newSurvivor(t *table, created clock.Timestamp, next catalogue.Table) survivor {
+	s := survivor{table: t, toOptions: t.options, cause: errUnseenDrop, created: created}
+	if next.Live && t.isOwned() != (next.Options.Owned != "") {
+		if s.cause = errOwnedClash; t.isOwned() {
+			s.toOptions = next.Options
+		}
+	}
+	s.to = firstEpochFrom(next.Epoch, s.toOptions)
+	return s
 }
 
 // learnTableLocked applies a change of a table's record: it opens, closes or migrates the table.
@@ -172,7 +193,7 @@ func (s *store) learnTableLocked(name string) (events []Event) {
 	s.alignLocked(name)
 	m := s.moveLocked(old.table, s.tables[name])
 	attrs := []slog.Attr{slog.Uint64("from epoch", m.From), slog.Uint64("to epoch", m.To)}
-	return append(events, Event{Kind: EventAlarm, Table: name, Err: errUnseenDrop, Attrs: attrs})
+	return append(events, Event{Kind: EventAlarm, Table: name, Err: old.cause, Attrs: attrs})
 }
 
 // survivorLocked returns the open table if a later epoch has won although one of the table's
@@ -188,7 +209,7 @@ func (s *store) survivorLocked(name string, versions []replica.Version) (_ survi
 		isOurs := slices.ContainsFunc(s.creations[name], func(own creation) bool { return own.stamp == c.stamp })
 		retirement, _ := s.facts.Seal(c.actor) // all that a retired actor wrote has been overwritten
 		if isOurs && !retirement.Retired && !slices.Contains(removed, c.stamp) {
-			return s.withHandlersLocked(survivor{table: t, to: next.Epoch, created: c.stamp}), true
+			return s.withHandlersLocked(newSurvivor(t, c.stamp, next.Table)), true
 		}
 	}
 	return survivor{}, false
@@ -221,7 +242,7 @@ func (s *store) recreateLocked(t survivor) replica.Version {
 	if t.shadow != nil {
 		s.addRecordLocked(catalogue.KeyShadow+t.name, t.created, *t.shadow)
 	}
-	rec := catalogue.Table{Epoch: t.to, Live: true, Options: t.options}
+	rec := catalogue.Table{Epoch: t.to, Live: true, Options: t.toOptions}
 	v := replica.Version{Dot: clock.Dot{Actor: s.self}, Stamp: t.created, Value: s.codec.Encode(rec)}
 	s.catalogue.update(func(r *replica.Replica) { r.Bring(catalogue.KeyTable+t.name, []replica.Version{v}) })
 	s.markToSend(s.catalogue)

@@ -241,6 +241,7 @@ func (e *Engine) move(ctx context.Context, t *table) error {
 		to.Options.Handler = name
 	}
 	to.Name, to.count.Name = name, name
+	to.Options.Owned = "" // the owners have no rows under the new name, and would delete the keys
 	o := &restoration{Engine: e, current: to}
 	err := o.makeSuccessor(ctx)
 	for keys := range slices.Chunk(slices.Collect(t.allKeys()), backend.RestoreKeys) {

@@ -29,8 +29,10 @@ const (
 	releaseSeven Release = 7
 	// releaseEight added the third release of Raft groups: indexes, bags and transforms.
 	releaseEight Release = 8
+	// releaseNine added owned tables.
+	releaseNine Release = 9
 	// LatestRelease is the release that this program implements.
-	LatestRelease = releaseEight
+	LatestRelease = releaseNine
 )
 
 // releaseDigest is the pseudo-table under which a hello announces its sender's release. It is the

@@ -366,6 +366,10 @@ func (b *boot) replayCatalogue(l *replaySet) {
 		if (o.Order != "" || o.TTL != "") && b.members.leastRelease() < releaseFour {
 			o.Order, o.TTL, l.isStripped = "", "", true
 		}
+		if o.Owned != "" && b.members.leastRelease() < releaseNine {
+			o.Owned = ""
+			b.report(Event{Kind: EventAlarm, Table: t.name, Err: errOwnedStripped})
+		}
 		hasKeys := slices.ContainsFunc(t.parts[:], (*partition).hasKeys)
 		_, events, err := b.createRecord(t.name, func(held []replica.Version) ([]byte, error) { return b.carriedCreation(held, o, hasKeys) })
 		if !errors.Is(err, errUnchanged) {

@@ -32,6 +32,9 @@ var (
 	ErrBadTTL = errors.New("bad time to live: use seconds, a time from 1ms to 100 years such as 30m, 12h or 7d, or none")
 	// ErrBadToken refuses a page cursor or the resume token of a watch.
 	ErrBadToken = errors.New("bad token")
+	// ErrNotOwner refuses a key of an owned table that does not start with the name of the node or
+	// read replica and a slash.
+	ErrNotOwner = errors.New("not the owner")
 	// ErrBadBackup refuses a file that is not a backup, is damaged or truncated, or has a newer
 	// format.
 	ErrBadBackup = errors.New("bad backup")
@@ -102,7 +105,8 @@ var (
 	ErrNotAcknowledged = errors.New("not acknowledged in time: written here, it may still spread")
 	// ErrOverloaded refuses work beyond a limit, and ends a watch whose reader does not keep up.
 	ErrOverloaded = errors.New("overloaded: try again later, or ask for less at once")
-	// ErrNameTaken stops a node that joins a cluster in which another live node has its name.
+	// ErrNameTaken stops a node that joins a cluster in which another live node has its name. It
+	// also refuses the writes of such a read replica to owned tables.
 	ErrNameTaken = errors.New("another live node has this name: start this one with another --name")
 	// ErrOldRelease stops a node that joins a cluster which already uses features that the node
 	// does not understand.

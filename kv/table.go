@@ -180,6 +180,10 @@ type TableOptions struct {
 	// WatchPrevious makes watches deliver the value that each change replaced; see Change.Previous.
 	// Only a strong table can have it, and it cannot be altered.
 	WatchPrevious bool `json:"watch_previous,omitempty"`
+	// Owned, if not empty, makes an eventual table an owned one. Each node or read replica can then
+	// only put and delete keys that start with its name and a slash, and its keys are deleted once
+	// it has been gone for this long. The table is an OrderedSet, and the option cannot be altered.
+	Owned Grace `json:"owned,omitempty"`
 }
 
 // String formats the options with the names that the command line uses.
@@ -189,6 +193,9 @@ func (o TableOptions) String() string {
 		cmp.Or(o.Order, AnyOrder), cmp.Or(o.TTL, NoTTL))
 	if o.WatchPrevious {
 		s += " watch_previous=true"
+	}
+	if o.Owned != "" {
+		s += " owned=" + string(o.Owned)
 	}
 	return s
 }

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/owned"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -176,6 +177,9 @@ func gather(opts []WriteOption) writeOptions {
 }
 
 func (c *Client) write(ctx context.Context, r request) (kv.Written, error) {
+	if claim, ok := owned.ClaimOf(ctx); ok {
+		r.header.Set(headerOwner, claim.String())
+	}
 	return c.writeInto(ctx, r, new(WrittenJSON))
 }
 

@@ -150,6 +150,7 @@ func storeProblems() []Problem {
 		{kv.ErrMemberConnected, "member_connected", http.StatusConflict, ExitConflict},
 		{kv.ErrNotEmpty, "not_empty", http.StatusConflict, ExitConflict},
 		{kv.ErrNotNumber, "not_number", http.StatusConflict, ExitConflict},
+		{kv.ErrNotOwner, "not_owner", http.StatusConflict, ExitConflict},
 		{kv.ErrOldMembers, "old_members", http.StatusConflict, ExitConflict},
 
 		{kv.ErrConflict, "conflict", http.StatusPreconditionFailed, ExitConflict},

@@ -163,6 +163,7 @@ paths:
         - {$ref: "#/components/parameters/idempotencyKey"}
         - {$ref: "#/components/parameters/ttl"}
         - {$ref: "#/components/parameters/expires"}
+        - {$ref: "#/components/parameters/owner"}
         - {$ref: "#/components/parameters/ack"}
         - {$ref: "#/components/parameters/previous"}
         - {$ref: "#/components/parameters/context"}
@@ -184,6 +185,7 @@ paths:
       parameters: &deleteParameters
         - {name: value, in: query, allowEmptyValue: true, schema: {type: string}, description: "Remove only this exact value, which may be empty; see the operation remove"}
         - {$ref: "#/components/parameters/idempotencyKey"}
+        - {$ref: "#/components/parameters/owner"}
         - {$ref: "#/components/parameters/ack"}
         - {$ref: "#/components/parameters/previous"}
         - {$ref: "#/components/parameters/context"}
@@ -385,6 +387,7 @@ paths:
       parameters:
         - {$ref: "#/components/parameters/idempotencyKey"}
         - {$ref: "#/components/parameters/ttl"}
+        - {$ref: "#/components/parameters/owner"}
         - {$ref: "#/components/parameters/ack"}
         - {$ref: "#/components/parameters/previous"}
       requestBody:
@@ -411,6 +414,7 @@ paths:
       summary: Delete up to 10,000 keys, atomically at the receiving node
       parameters:
         - {$ref: "#/components/parameters/idempotencyKey"}
+        - {$ref: "#/components/parameters/owner"}
         - {$ref: "#/components/parameters/ack"}
         - {$ref: "#/components/parameters/previous"}
       requestBody: &keysBody
@@ -1250,6 +1254,7 @@ components:
   parameters:
     read: {name: read, in: query, schema: {type: string, enum: [majority, local]}, description: "For strong tables: local reads the node's replica as it is, and Kvnode-Staleness-Ms says how stale that may be"}
     atLeast: {name: at_least, in: query, schema: {type: integer, minimum: 0}, description: "For strong tables: wait for this version, as given in Kvnode-Version of an earlier response"}
+    owner: {name: Kvnode-Owner, in: header, schema: {type: string}, description: "Sent by a read replica that writes its rows of an owned table: its name, optionally followed by '; started=' and its start time in Unix microseconds. Other tables answer not_owner."}
     idempotencyKey: {name: Idempotency-Key, in: header, schema: {type: string}, description: "For strong tables: a write with this key is applied only once within an hour. Eventual tables ignore it."}
     table:
       name: table
@@ -1489,6 +1494,7 @@ components:
             - member_connected
             - not_empty
             - not_number
+            - not_owner
             - old_members
             - conflict
             - not_open
@@ -1784,6 +1790,7 @@ components:
         order: {type: string, enum: ["", any, home], description: "Which node orders the writes to a key: any node, or the key's home node. Responses omit any."}
         ttl: {type: string, description: "The time to live of keys that are written without one, such as 90, 30m or 7d, or none. Responses omit none."}
         consistency: {type: string, enum: ["", eventual, strong], description: The kind of table. In a strong table a majority of the voters commits each write. Responses omit eventual.}
+        owned: {type: string, description: "Makes an eventual table owned: each node writes only keys that start with its name and a slash. They are deleted when it has been gone for this long: a duration of at least 1s, or forever. It cannot be changed."}
         watch_previous: {type: boolean, description: Watches deliver the value that each change replaced. Only for a strong table; it cannot be changed. Responses omit false.}
     TableInfo:
       type: object

@@ -17,6 +17,7 @@ const (
 	headerState    = "Kvnode-State"
 	headerSiblings = "Kvnode-Siblings"
 	headerProxied  = "Kvnode-Proxied"
+	headerOwner    = "Kvnode-Owner"
 	headerBase     = "Kvnode-Base"
 	headerExpires  = "Kvnode-Expires"
 	headerTTL      = "Kvnode-Ttl-Ms"

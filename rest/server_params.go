@@ -170,6 +170,10 @@ func checkWriteHeader(r *http.Request, rt route, name string, lines []string) er
 		return fmt.Errorf("%w: %s is not supported in a write: send the whole value", ErrBadRequest, name)
 	case headerTTL, headerExpires:
 		return fmt.Errorf("%w: %s is a header of answers: write with ?ttl= or ?expires=", ErrBadRequest, name)
+	case headerOwner:
+		if !rt.ownable {
+			return fmt.Errorf("%w: %s is for puts and deletes: leave it out", ErrBadRequest, name)
+		}
 	case headerBase, headerProxied:
 	default:
 		if strings.HasPrefix(name, "Kvnode-") {

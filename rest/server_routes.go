@@ -29,6 +29,8 @@ type route struct {
 	// conditional routes honor If-Match, If-None-Match and Kvnode-Context. Other writes refuse
 	// them.
 	conditional bool
+	// ownable routes honor Kvnode-Owner. Other writes refuse it.
+	ownable bool
 	// readOnly routes change nothing. It is implied for GET.
 	readOnly bool
 	// noBody routes refuse a body. It is implied for GET and DELETE.
@@ -78,6 +80,9 @@ func (s *Server) metricsRight(*http.Request) (access.Right, bool) {
 // on adds the route for one of the store's verbs. pattern has the form "METHOD /path". The gateway
 // decides which right the verb requires and whether the store supports it.
 func (s *Server) on(pattern string, verb gateway.Verb, rt route) {
+	if verb == gateway.Put || verb == gateway.Delete {
+		rt.ownable, rt.handle = true, handleOwnable(rt.handle)
+	}
 	if !s.gateway.Supports(verb) {
 		rt.handle = refusing(gateway.ErrNotImplemented)
 	}

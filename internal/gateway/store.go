@@ -25,6 +25,7 @@ var (
 var (
 	errNoOrderOrTTL   = fmt.Errorf("%w: this server's store supports neither order nor ttl", kv.ErrBadOption)
 	errNoStrongTables = fmt.Errorf("%w: consistency: this server's store has no strong tables", kv.ErrBadOption)
+	errNoOwnedTables  = fmt.Errorf("%w: owned: this server's store has no owned tables", kv.ErrBadOption)
 	errNoBags         = fmt.Errorf("%w: type: this server's store has no bags", kv.ErrBadOption)
 )
 
@@ -296,6 +297,8 @@ func (s *completeStore) normalize(o kv.TableOptions) (kv.TableOptions, error) {
 	case o.Type == kv.Bag && !isImplemented(s.Remover):
 		return o, errNoBags
 	case isImplemented(s.Transactor):
+	case o.Owned != "":
+		return o, errNoOwnedTables
 	case o.WatchPrevious:
 		return o, errNoStrongTables
 	case o.Consistency == kv.Eventual:

@@ -9,6 +9,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
+var errOwnedIsEventual = fmt.Errorf("%w: only an eventual table can be owned: in a strong table, use keys with a time to live", kv.ErrBadOption)
+
 // Tables describes the tables of all kinds, sorted by name. Of two tables with the same name it lists
 // the one whose kind takes precedence.
 func (r *Router) Tables(ctx context.Context) ([]kv.TableInfo, error) {
@@ -34,6 +36,9 @@ func (r *Router) CreateTable(ctx context.Context, name string, o kv.TableOptions
 	kind := r.kindOf(o)
 	if kind == nil {
 		return kv.TableInfo{}, fmt.Errorf("%w: consistency %.40q: use %s or %s", kv.ErrBadOption, o.Consistency, kv.Eventual, kv.Strong)
+	}
+	if o.Owned != "" && kind != r.eventual {
+		return kv.TableInfo{}, errOwnedIsEventual
 	}
 	holdsName, err := kind.CheckCreate(ctx, name, o)
 	if err == nil && !holdsName {
@@ -76,6 +81,8 @@ func (r *Router) AlterTable(ctx context.Context, name string, o kv.TableOptions)
 	switch {
 	case o.Consistency != "" && r.kindOf(o) != kind:
 		return kv.TableInfo{}, fmt.Errorf("%w: consistency cannot be changed: create another table", kv.ErrBadOption)
+	case o.Owned != "" && b != nil:
+		return kv.TableInfo{}, errOwnedIsEventual
 	case b != nil:
 		return b.AlterTable(ctx, name, o)
 	}

@@ -15,7 +15,8 @@
 // A reader skips fields and records that it does not know. Adding one therefore raises only the
 // minor version. A reader must not skip the table option WatchPrevious, so an archive that has such
 // a table says "kvnode backup 2.0", which older readers refuse. Nothing else differs. For the same
-// reason, an archive with an index or a bag says "kvnode backup 3.0".
+// reason, an archive with an index or a bag says "kvnode backup 3.0", and one with an owned table
+// "kvnode backup 4.0".
 package archive
 
 import (
@@ -40,11 +41,12 @@ const (
 	Minor = 2
 )
 
-// The major versions of archives with Head.HasWatchPrevious and Head.HasIndexesOrBags. This package
-// reads and writes them too.
+// The major versions of archives with Head.HasWatchPrevious, Head.HasIndexesOrBags and
+// Head.HasOwnedTables. This package reads and writes them too.
 const (
 	watchPreviousMajor = 2
 	indexesMajor       = 3
+	ownedMajor         = 4
 )
 
 // Record is one item of an archive. One field is set, or none for a kind of record from a later
@@ -77,11 +79,15 @@ type Head struct {
 	HasWatchPrevious bool `cbor:"5,keyasint,omitempty"`
 	// HasIndexesOrBags must be set if a table has an index or is a bag. Since version 3.0.
 	HasIndexesOrBags bool `cbor:"6,keyasint,omitempty"`
+	// HasOwnedTables must be set if a table has the option Owned. Since version 4.0.
+	HasOwnedTables bool `cbor:"7,keyasint,omitempty"`
 }
 
 // versionLine returns the first line of an archive with this head.
 func (h Head) versionLine() []byte {
 	switch {
+	case h.HasOwnedTables:
+		return fmt.Appendf(nil, "%s%d.0\n", magic, ownedMajor)
 	case h.HasIndexesOrBags:
 		return fmt.Appendf(nil, "%s%d.0\n", magic, indexesMajor)
 	case h.HasWatchPrevious:

@@ -46,14 +46,17 @@ func NewWriter(to io.Writer, head Head) (*Writer, error) {
 	return w, w.Write(Record{Head: &head})
 }
 
-// Write adds a record. A table with the option WatchPrevious needs Head.HasWatchPrevious, and a bag or
-// a table with indexes needs Head.HasIndexesOrBags, or the error is kv.ErrBadBackup.
+// Write adds a record. It returns kv.ErrBadBackup for a table that needs Head.HasWatchPrevious,
+// Head.HasIndexesOrBags or Head.HasOwnedTables if that is not set.
 func (w *Writer) Write(r Record) error {
 	if t := r.Consistent; t != nil && t.Options.WatchPrevious && !w.head.HasWatchPrevious {
 		return fmt.Errorf("%w: an older release would restore table %s without watch_previous: set Head.HasWatchPrevious", kv.ErrBadBackup, t.Name)
 	}
 	if t := r.Consistent; t != nil && t.HasIndexesOrIsBag() && !w.head.HasIndexesOrBags {
 		return fmt.Errorf("%w: an older release would not restore table %s as it is: set Head.HasIndexesOrBags", kv.ErrBadBackup, t.Name)
+	}
+	if t := r.Table; t != nil && t.Options.Owned != "" && !w.head.HasOwnedTables {
+		return fmt.Errorf("%w: an older release would restore table %s as an ordinary one: set Head.HasOwnedTables", kv.ErrBadBackup, t.Name)
 	}
 	if err := w.encoder.MarshalToBuffer(r, &w.block); err != nil {
 		return fmt.Errorf("encode a record: %w", err)

@@ -54,7 +54,7 @@ func createFlags() []cli.Flag {
 		&cli.StringFlag{
 			Name:        "type",
 			Usage:       "table `TYPE`: set, ordered_set (efficient range and prefix scans) or bag (several values for each key; only for strong tables)",
-			DefaultText: "set; ordered_set for strong tables",
+			DefaultText: "set; ordered_set for strong and owned tables",
 		},
 		&cli.StringFlag{
 			Name:        "ack",
@@ -93,6 +93,11 @@ func createFlags() []cli.Flag {
 			DefaultText: "eventual",
 		},
 		&cli.BoolFlag{Name: "watch-previous", Usage: "let watches deliver the value that each change replaced; only for strong tables"},
+		&cli.StringFlag{
+			Name: "owned",
+			Usage: "let each node write only keys that start with its name and a slash, and delete them when it has been " +
+				"gone for `GRACE`: a duration such as 15s, or forever",
+		},
 	}
 }
 
@@ -119,7 +124,7 @@ func tableOptions(c *cli.Context) kv.TableOptions {
 		Type: kv.TableType(c.String("type")), Ack: kv.AckLevel(c.String("ack")), Unresolved: kv.Policy(c.String("unresolved")),
 		Deletes: kv.Deletes(c.String("deletes")), Handler: c.String("handler"), Local: c.Bool("local"), Storage: shell.StorageFlagValue(c), Sync: kv.Sync(c.String("sync")),
 		Order: kv.Order(c.String("order")), TTL: kv.TTL(c.String("ttl")), Consistency: kv.Consistency(c.String("consistency")),
-		WatchPrevious: c.Bool("watch-previous"),
+		WatchPrevious: c.Bool("watch-previous"), Owned: kv.Grace(c.String("owned")),
 	}
 }
 
@@ -202,9 +207,12 @@ func (sh *commands) tableList(c *cli.Context) error {
 	})
 }
 
-// policyName returns a table's policy for conflicts. A strong table has none, and shows its kind
-// instead.
+// policyName returns a table's policy for conflicts. A strong or owned table needs none, and shows
+// its kind instead.
 func policyName(o kv.TableOptions) string {
+	if o.Owned != "" {
+		return "(owned," + string(o.Owned) + ")"
+	}
 	if o.WatchPrevious {
 		return "(strong,watch-previous)"
 	}
@@ -254,6 +262,7 @@ func fillTable(w *shell.TableWriter, t kv.TableInfo) {
 	w.Row("ack", t.Options.Ack)
 	w.Row("unresolved", t.Options.Unresolved)
 	w.Row("deletes", t.Options.Deletes)
+	w.OptionalRow("owned", string(t.Options.Owned))
 	w.Row("local", shell.YesNo(t.Options.Local))
 	w.Row("storage", shell.StorageName(t.Options.Storage))
 	if t.Options.Storage == kv.OnDisk {
@@ -335,6 +344,7 @@ func (sh *commands) tableAlterCommand() *cli.Command {
 			&cli.StringFlag{Name: "storage", Usage: "`STORAGE` of the table: memory or disk", DefaultText: unchanged},
 			syncFlag(unchanged),
 			&cli.StringFlag{Name: "type", Hidden: true}, // accepted so that the node can explain the refusal
+			&cli.StringFlag{Name: "owned", Hidden: true},
 			&cli.BoolFlag{Name: "local", Hidden: true},
 			&cli.BoolFlag{Name: "watch-previous", Hidden: true},
 			orderFlag(unchanged),

@@ -1,0 +1,151 @@
+package engine
+
+// Owned tables.
+//
+// The engine stores and replicates an owned table like any other, but refuses its ordinary writes.
+// Package internal/owned decides what to write, and does so through OwnedStore.
+//
+// Owners and the cleanup delete keys that nobody owns, so the keys of an ordinary table must never
+// enter an owned one. That could happen if both sides of a network split create the name, since
+// keys may arrive before the catalogue does. The two kinds therefore never have the same epoch, and
+// so exchange no keys. When a node learns of both, it moves its table to a later, ordinary epoch,
+// where they merge (see catalogue_drop.go).
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/owned"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// ownedEpochs divides the epochs of owned tables, and no others.
+const ownedEpochs = 1_000_000
+
+var errOwnedClash = errors.New("this name was created both as an owned table and as an ordinary one: " +
+	"they are merged into an ordinary table, without repair or cleanup; create the owned table under another name")
+
+var errOwnedStripped = errors.New("members of an earlier release do not support owned tables, so this one was added as an ordinary table: " +
+	"upgrade them, and then drop it and create it again")
+
+// firstEpochFrom returns the first epoch from least on that a table with these options may have.
+func firstEpochFrom(least uint64, o TableOptions) uint64 {
+	switch isOwnedEpoch := least%ownedEpochs == 0; {
+	case o.Owned != "" && !isOwnedEpoch:
+		return (least/ownedEpochs + 1) * ownedEpochs
+	case o.Owned == "" && isOwnedEpoch:
+		return least + 1
+	}
+	return least
+}
+
+// normaliseOwned is the part of normalise for the option Owned.
+func normaliseOwned(o TableOptions) (TableOptions, error) {
+	if o.Owned == "" {
+		return o, nil
+	}
+	grace, err := o.Owned.Duration()
+	if err != nil {
+		return o, err
+	}
+	if o.Type = orDefault(o.Type, OrderedSet); grace != kv.Forever {
+		o.Owned = kv.Grace(kv.TTLOf(grace))
+	}
+	var excluded string
+	switch {
+	case o.Type == Set:
+		excluded = "type set"
+	case o.Local:
+		excluded = "local"
+	case o.Order == kv.HomeOrder:
+		excluded = "order home"
+	case o.Deletes == VisibleDeletes:
+		excluded = "deletes visible"
+	case unless(o.TTL, kv.NoTTL) != "":
+		excluded = "ttl"
+	default:
+		return o, nil
+	}
+	return o, fmt.Errorf("%w: an owned table cannot have the option %s: leave it out", ErrBadOption, excluded)
+}
+
+func (t *table) isOwned() bool { return t.options.Owned != "" }
+
+// unowned is readable for the verbs that write. It refuses an owned table.
+func (e *Engine) unowned(ctx context.Context, name string) (*table, error) {
+	t, err := e.readable(ctx, name)
+	if err == nil && t.isOwned() {
+		return nil, owned.ErrPutOrDelete
+	}
+	return t, err
+}
+
+// writeOwned writes to an owned table without checking ownership.
+func (e *Engine) writeOwned(ctx context.Context, t *table, w owned.Write) (Written, error) {
+	ws := make([]replica.Write, len(w.Rows))
+	for i, row := range w.Rows {
+		ws[i] = replica.Write{Key: row.Key, Value: row.Value, Delete: w.IsDelete}
+	}
+	if err := validWrites(ws, w.Options); err != nil {
+		return Written{}, err
+	}
+	return e.writeTo(ctx, t, ws, operationFor(t, w.Options))
+}
+
+// OwnedStore returns the access to the owned tables of the engine that current returns, which is
+// nil during a restart. It is for package kvnode.
+func OwnedStore(current func() *Engine) owned.Store { return ownedStore(current) }
+
+type ownedStore func() *Engine
+
+func (current ownedStore) Tables() (all []owned.Table, _ error) {
+	e := current()
+	if e == nil || !e.Ready() {
+		return nil, ErrNotReady
+	}
+	for _, t := range e.core.store.tablesWhere((*table).isOwned) {
+		if grace, err := t.options.Owned.Duration(); err == nil && !e.core.store.isRenamed(t) {
+			all = append(all, owned.Table{Name: t.name, ID: t.epoch, Restarts: e.core.cfg.Restarts, Grace: grace})
+		}
+	}
+	if e.ctx.Err() != nil {
+		return nil, ErrClosed // the next incarnation may have set the tables aside
+	}
+	return all, nil
+}
+
+func (current ownedStore) Version(id owned.Table) any {
+	_, t, err := current.find(id)
+	if err != nil {
+		return nil
+	}
+	return digestOf(t.name, t.epoch, t.parts[:])
+}
+
+func (current ownedStore) Scan(ctx context.Context, id owned.Table, q kv.Query, visit func(Entry) bool) error {
+	e, _, err := current.find(id)
+	if err != nil {
+		return err
+	}
+	q.Deleted = true // a conflict that a handler hides has to be removed too
+	return e.scan(ctx, id.Name, q, visit)
+}
+
+func (current ownedStore) Write(ctx context.Context, id owned.Table, w owned.Write) (Written, error) {
+	e, t, err := current.find(id)
+	if err != nil {
+		return Written{}, err
+	}
+	return e.writeOwned(ctx, t, w)
+}
+
+func (current ownedStore) find(id owned.Table) (*Engine, *table, error) {
+	e := current()
+	if e == nil || !e.Ready() {
+		return nil, nil, ErrNotReady
+	}
+	t, err := e.core.store.tableAt(id.Name, id.ID)
+	return e, t, err
+}

@@ -1,0 +1,92 @@
+package kvnode
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/owned"
+)
+
+// ownedTables is a node's part in owned tables. It outlives incarnations, so the node's rows
+// survive a restart in place.
+type ownedTables struct {
+	store       owned.Store
+	owner       *owned.Owner
+	stopCleanup func()
+}
+
+func (n *Node) startOwnedTables() {
+	store, logger := engine.OwnedStore(nodeHost{n}.Engine), n.cfg.Logger.With("node", n.cfg.Name)
+	report := func(err error) { logger.Warn("repair of an owned table failed; retrying", "error", err) }
+	cleaner := &owned.Cleaner{Store: store, Cluster: n.possibleOwners, Logger: logger}
+	n.owned = ownedTables{store: store, owner: owned.StartOwner(n.cfg.Name, store, report), stopCleanup: cleaner.Start()}
+}
+
+// close stops the repair and the cleanup. If the engine is still running, it deletes the node's
+// rows. It is idempotent.
+func (o ownedTables) close() {
+	o.stopCleanup()
+	o.owner.Close()
+}
+
+// isForOwner reports whether the engine has refused a write because its table is owned. Finding out
+// this way costs the writes to other tables nothing.
+func isForOwner(err error) bool { return err != nil && errors.Is(err, owned.ErrPutOrDelete) }
+
+// isClaimed reports whether a write comes from a replica as an owner. It must not reach any other
+// kind of table, where the replica's repair would delete keys that it does not own.
+func isClaimed(ctx context.Context) bool {
+	_, is := owned.ClaimOf(ctx)
+	return is
+}
+
+// writeOwned writes this node's rows or, if ctx has a claim, those of a replica.
+func (n *Node) writeOwned(ctx context.Context, table string, w owned.Write) (Written, error) {
+	name := strings.Clone(table) // keeps the caller's string from escaping
+	claim, isOfReplica := owned.ClaimOf(ctx)
+	if !isOfReplica {
+		return n.owned.owner.Write(ctx, name, w)
+	}
+	tables, err := n.owned.store.Tables()
+	if err != nil {
+		return Written{}, err
+	}
+	t, err := owned.Find(tables, name)
+	if err != nil {
+		return Written{}, err
+	}
+	if err := w.Check(claim.Name); err != nil {
+		return Written{}, err
+	}
+	cluster, err := n.possibleOwners(ctx, name)
+	if err == nil {
+		err = cluster.CheckClaim(claim)
+	}
+	if err != nil {
+		return Written{}, err
+	}
+	return n.owned.store.Write(ctx, t, w)
+}
+
+// possibleOwners returns the members, and the replicas that have selected a table and may write it.
+func (n *Node) possibleOwners(ctx context.Context, table string) (c owned.Cluster, _ error) {
+	e, err := n.engine(ctx)
+	if err != nil {
+		return c, err
+	}
+	if c.Members, err = e.Members(ctx); err != nil {
+		return c, err
+	}
+	replicas, err := n.ReadReplicas(ctx)
+	right := access.On(access.Write, table)
+	for _, r := range replicas {
+		if (r.MoreTables || slices.Contains(r.Tables, table)) && n.credentials.Users.Allows(r.User, right) {
+			c.Replicas = append(c.Replicas, owned.Replica{Claim: owned.Claim{Name: r.Name, Started: r.Started.UnixMicro()}, Silence: r.Silence})
+		}
+	}
+	return c, err
+}
