@@ -26,7 +26,8 @@ type Config struct {
 	// Tables selects the tables to copy, by name or by a pattern of [path.Match] such as "routes*".
 	// [Replica.AwaitTables] can select more.
 	Tables []string
-	// Name is a label for operators. It need not be unique.
+	// Name is a label for operators. It need not be unique, unless the replica writes to owned
+	// tables: there it owns the keys that start with Name and a slash.
 	Name string
 
 	// User and Password, or Token, are the login for the feed and for all forwarded calls.

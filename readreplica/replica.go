@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/feed/follower"
+	"github.com/kvnode/kvnode/internal/owned"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -29,6 +30,7 @@ type Replica struct {
 	internalHandle
 
 	follower *follower.Follower
+	owner    *owned.Owner
 	// cores is not embedded, and neither is a client: a method that a client gains would otherwise
 	// write without a sync.
 	cores *cores
@@ -43,18 +45,22 @@ func Open(cfg Config) (*Replica, error) {
 	cfg.Cores = slices.Clone(cfg.Cores)
 	r := &Replica{cores: &cores{cfg: cfg}}
 	random := rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
-	r.follower = follower.Start(cfg.follower(), r.cores, random, func(e follower.Event) {
+	following := cfg.follower()
+	r.follower = follower.Start(following, r.cores, random, func(e follower.Event) {
 		if cfg.OnEvent != nil {
 			cfg.OnEvent(Event{Kind: EventKind(e.Kind), Core: e.Core, Table: e.Table, Err: e.Err})
 		}
 	})
 	r.internalHandle = r.follower.Handle()
+	r.startOwner(following)
 	return r, nil
 }
 
 // Close stops the replica and releases its copies. Later calls fail with kv.ErrClosed. Forwarded calls
-// that have begun, such as watches, last until their contexts are done.
+// that have begun, such as watches, last until their contexts are done. It first takes up to 2 s to
+// delete its rows from the owned tables that have a grace period.
 func (r *Replica) Close() {
+	r.owner.Close()
 	r.follower.Close()
 	r.cores.close()
 }

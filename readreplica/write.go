@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/owned"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -18,7 +19,16 @@ var (
 )
 
 // Put writes one or more keys at the core, and waits until the copy has them; see [kv.Store].
+//
+// In a selected owned table the keys must start with Config.Name and a slash. A put or delete that
+// reaches no core returns kv.ErrNotAcknowledged, and is delivered later.
 func (r *Replica) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
+	switch isOwned, err := r.isOwned(ctx, table); {
+	case err != nil:
+		return kv.Written{}, err
+	case isOwned && len(kvs) > 0:
+		return r.owner.Write(ctx, table, owned.Put(kvs, opts...))
+	}
 	return r.writeWith(ctx, table, opts, func(c *rest.Client, o []rest.WriteOption) (kv.Written, error) {
 		return c.Put(ctx, table, kvs, o...)
 	})
@@ -26,6 +36,12 @@ func (r *Replica) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv
 
 // Delete removes one or more keys; see [kv.Store].
 func (r *Replica) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
+	switch isOwned, err := r.isOwned(ctx, table); {
+	case err != nil:
+		return kv.Written{}, err
+	case isOwned && len(keys) > 0:
+		return r.owner.Write(ctx, table, owned.Delete(keys, opts...))
+	}
 	return r.writeWith(ctx, table, opts, func(c *rest.Client, o []rest.WriteOption) (kv.Written, error) {
 		return c.Delete(ctx, table, keys, o...)
 	})

@@ -1,0 +1,31 @@
+package follower
+
+import (
+	"github.com/kvnode/kvnode/internal/owned"
+)
+
+// OwnedTables lists the selected tables that are owned or, being forbidden, may be. Those without a
+// copy have the ID 0.
+func (s *Snapshot) OwnedTables() (all []owned.Table) {
+	for _, t := range s.tables {
+		if t.options.Owned == "" && t.status != forbidden {
+			continue
+		}
+		grace, _ := t.options.Owned.Duration() // the core has checked it
+		all = append(all, owned.Table{Name: t.name, ID: t.id, Grace: grace})
+	}
+	return all
+}
+
+// OwnedCopy returns a Reader of an owned table, however stale it is, or the zero Reader if there is
+// no copy. The version is comparable, and changes whenever the copy does.
+func (s *Snapshot) OwnedCopy(id owned.Table) (_ Reader, version any) {
+	t := s.tables[id.Name]
+	if !t.hasCopy() || t.id != id.ID {
+		return Reader{}, nil
+	}
+	return Reader{table: t}, t.rows.tree
+}
+
+// IsSelected reports whether the selection includes a table.
+func (s *Snapshot) IsSelected(name string) bool { return s.selection.Has(name) }

@@ -1,0 +1,84 @@
+package readreplica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/kvnode/kvnode/internal/feed/follower"
+	"github.com/kvnode/kvnode/internal/owned"
+	"github.com/kvnode/kvnode/internal/reword"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+var errNoCore = errors.New("there is no core")
+
+// startOwner starts the repair of the replica's rows. Its errors are not reported: it retries, and
+// a client's next write meets the same ones.
+func (r *Replica) startOwner(cfg follower.Config) {
+	store := ownedStore{r, owned.Claim{Name: cfg.Name, Started: cfg.Started.UnixMicro()}}
+	r.owner = owned.StartOwner(cfg.Name, store, func(error) {})
+}
+
+// isOwned reports whether a table is selected and owned. If so, it waits for the first copy.
+func (r *Replica) isOwned(ctx context.Context, table string) (bool, error) {
+	if !r.follower.Snapshot().IsSelected(table) {
+		return false, nil
+	}
+	t, _, err := r.follower.Describe(ctx, table)
+	if err != nil || t.Options.Owned == "" {
+		return false, err
+	}
+	if _, err := r.follower.Read(ctx, table); err != nil && !errors.Is(err, ErrStale) {
+		return false, err
+	}
+	return true, nil
+}
+
+// ownedStore implements [owned.Store]. It reads the copy and writes at the core.
+type ownedStore struct {
+	replica *Replica
+	claim   owned.Claim
+}
+
+func (s ownedStore) Tables() ([]owned.Table, error) {
+	return s.replica.follower.Snapshot().OwnedTables(), nil
+}
+
+func (s ownedStore) Version(t owned.Table) any {
+	_, version := s.replica.follower.Snapshot().OwnedCopy(t)
+	return version
+}
+
+func (s ownedStore) Scan(ctx context.Context, t owned.Table, q kv.Query, visit func(kv.Entry) bool) error {
+	reader, _ := s.replica.follower.Snapshot().OwnedCopy(t)
+	if !reader.HasCopy() {
+		return kv.ErrNoTable
+	}
+	return reader.Scan(ctx, q, visit)
+}
+
+// Write does not wait for a core, because the repair delivers the write as soon as there is one.
+func (s ownedStore) Write(ctx context.Context, t owned.Table, w owned.Write) (kv.Written, error) {
+	if s.replica.follower.Snapshot().Core == (follower.Core{}) {
+		return kv.Written{}, undelivered(errNoCore)
+	}
+	written, err := s.replica.writeWith(ctx, t.Name, []kv.WriteOption{kv.WithAck(w.Options.Ack)}, func(c *rest.Client, o []rest.WriteOption) (kv.Written, error) {
+		if w.IsDelete {
+			return c.Delete(owned.WithClaim(ctx, s.claim), t.Name, w.Keys(), o...)
+		}
+		return c.Put(owned.WithClaim(ctx, s.claim), t.Name, w.Rows, o...)
+	})
+	unanswered := []error{rest.ErrUnreachable, rest.ErrPeerFailed, rest.ErrBadAnswer, kv.ErrNotReady, kv.ErrClosed, context.DeadlineExceeded, context.Canceled}
+	if slices.ContainsFunc(unanswered, func(target error) bool { return errors.Is(err, target) }) {
+		err = undelivered(err)
+	}
+	return written, err
+}
+
+// undelivered is the error of a write that no core has accepted or refused.
+func undelivered(cause error) error {
+	return reword.As(fmt.Sprintf("not acknowledged: the replica keeps the write, and delivers it once it reaches a core (%v)", cause), kv.ErrNotAcknowledged)
+}
