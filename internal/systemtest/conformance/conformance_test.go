@@ -281,6 +281,7 @@ code 2 on the command line. "Ignored" marks an option that the kind accepts, but
 and "bad option" one that it rejects.
 
 The method is that of ` + "`kvnode.Node`" + `. The column HTTP says whether the HTTP API has the verb too.
+An [owned table](OWNED-TABLES.md#writing) is an eventual table whose keys can only be put and deleted.
 
 `
 
