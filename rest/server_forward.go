@@ -81,7 +81,10 @@ func (s *Server) forward(w *responseWriter, r *http.Request, rt route) error {
 	}
 	ctx, cancel := whileConnected(r.Context(), w.store(), addr)
 	defer cancel()
-	if err := s.proxy(w, r.WithContext(ctx), url.URL{Scheme: scheme, Host: addr}, s.peers, nil); err != nil {
+	switch err := s.proxy(w, r.WithContext(ctx), url.URL{Scheme: scheme, Host: addr}, s.peers, refuseNotOwner); {
+	case errors.Is(err, kv.ErrNotReady):
+		return err
+	case err != nil:
 		s.fail(w, peerFailed(rt, addr, err))
 	}
 	return nil

@@ -1,8 +1,9 @@
 package rest
 
 import (
-	"errors"
+	"bytes"
 	"fmt"
+	"io"
 	"net/http"
 
 	"github.com/kvnode/kvnode/internal/owned"
@@ -10,7 +11,7 @@ import (
 )
 
 // handleOwnable calls the handler of a put or delete, with the claim of the header Kvnode-Owner.
-func handleOwnable(handle func(*responseWriter, *http.Request) error) func(*responseWriter, *http.Request) error {
+func handleOwnable(handle handler) handler {
 	return func(w *responseWriter, r *http.Request) error {
 		if lines := r.Header[headerOwner]; lines != nil {
 			claim, ok := owned.ParseClaim(lines[0])
@@ -19,10 +20,21 @@ func handleOwnable(handle func(*responseWriter, *http.Request) error) func(*resp
 			}
 			return handle(w, r.WithContext(owned.WithClaim(r.Context(), claim)))
 		}
-		err := handle(w, r)
-		if errors.Is(err, kv.ErrNotOwner) && r.Header[headerProxied] != nil {
-			return kv.ErrNotReady // the key may belong to the node that has forwarded the request
-		}
-		return err
+		return handle(w, r)
 	}
+}
+
+// refuseNotOwner inspects the response of a peer to which a node that is not ready has forwarded a
+// request. It turns not_owner into kv.ErrNotReady, because the key may belong to this node.
+func refuseNotOwner(resp *http.Response) error {
+	if resp.StatusCode != http.StatusConflict {
+		return nil
+	}
+	body, err := io.ReadAll(resp.Body)
+	_ = resp.Body.Close() // it has been read
+	resp.Body = io.NopCloser(bytes.NewReader(body))
+	if bytes.Contains(body, []byte(`"code":"not_owner"`)) {
+		return kv.ErrNotReady
+	}
+	return err
 }
