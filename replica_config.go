@@ -26,7 +26,8 @@ type ReplicaConfig struct {
 	// Tables selects the tables to copy, by name or by a pattern such as "routes*". Default: all.
 	Tables []string
 	// FollowUser and FollowPassword, or FollowToken, are the replica's own login. It is used for the
-	// copy and for the methods of Replica, but never for requests of HTTP clients. Default: none.
+	// copy, for its rows in owned tables and for the methods of Replica, but not for other requests of
+	// HTTP clients. Default: none.
 	FollowUser, FollowPassword, FollowToken string
 	// FollowTLS has the CA of the nodes, and a client certificate to present to them. With it host:port
 	// means HTTPS. Default: the system's CAs, and no certificate.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/kvnode/kvnode/internal/feed/follower"
 	"github.com/kvnode/kvnode/internal/owned"
@@ -12,6 +13,9 @@ import (
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
+
+// ownerCoreWait is long enough for a move to another core.
+const ownerCoreWait = 500 * time.Millisecond
 
 var errNoCore = errors.New("there is no core")
 
@@ -60,9 +64,11 @@ func (s ownedStore) Scan(ctx context.Context, t owned.Table, q kv.Query, visit f
 	return reader.Scan(ctx, q, visit)
 }
 
-// Write does not wait for a core, because the repair delivers the write as soon as there is one.
+// Write waits only briefly for a core, because the repair delivers the write as soon as there is one.
 func (s ownedStore) Write(ctx context.Context, t owned.Table, w owned.Write) (kv.Written, error) {
-	if s.replica.follower.Snapshot().Core == (follower.Core{}) {
+	waiting, cancel := context.WithTimeout(ctx, ownerCoreWait)
+	defer cancel()
+	if _, err := s.replica.follower.AwaitCore(waiting); err != nil {
 		return kv.Written{}, undelivered(errNoCore)
 	}
 	written, err := s.replica.writeWith(ctx, t.Name, []kv.WriteOption{kv.WithAck(w.Options.Ack)}, func(c *rest.Client, o []rest.WriteOption) (kv.Written, error) {

@@ -96,6 +96,7 @@ func (s *Server) writeMany(w *responseWriter, r *http.Request, keys []string, wr
 	if err != nil {
 		return err
 	}
+	setLateHeader(w, written)
 	return writeJSON(w, NewWrittenJSON(keys, written, previous))
 }
 

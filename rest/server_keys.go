@@ -171,6 +171,13 @@ func setWrittenHeaders(w *responseWriter, written kv.Written) {
 		w.setHeader(headerContext, written.Contexts[0])
 		w.setHeader("Etag", quote(kv.Tag(written.Contexts[0])))
 	}
+	setLateHeader(w, written)
+}
+
+func setLateHeader(w *responseWriter, written kv.Written) {
+	if written.Late {
+		w.setHeader(headerLate, "true")
+	}
 }
 
 // optionsOf returns the write options in the query.

@@ -1,9 +1,9 @@
 package rest
 
 // At a read replica the server has the same routes, logins and limits as at a node, but serves only
-// some requests from its store: reads of the copy, the keys of local tables, and those about the
-// replica itself. It proxies all others to the replica's core (server_replica_forward.go). The store
-// could forward them too, but would do so with the replica's login instead of the client's.
+// some requests from its store: reads of the copy, its own keys in local and owned tables, and those
+// about the replica itself. It proxies all others to the replica's core (server_replica_forward.go).
+// The store could forward them too, but would do so with the replica's login instead of the client's.
 
 import (
 	"crypto/tls"
@@ -67,8 +67,9 @@ func (s *replicaServer) adapt(verb gateway.Verb, rt route) route {
 		rt = s.adaptSession(rt)
 	case gateway.Get, gateway.GetMany, gateway.Match, gateway.Scan, gateway.Count:
 		rt.handle = s.ifLocal(own, s.ifCopied(verb, own, s.forwarding(rt)))
-	case gateway.Put, gateway.Delete, gateway.DeleteMatching, gateway.Incr, gateway.Expire, gateway.Persist,
-		gateway.Watch, gateway.Table, gateway.ClearTable:
+	case gateway.Put, gateway.Delete:
+		rt.ownable, rt.handle = false, s.ifLocal(own, s.ifOwned(own, s.forwarding(rt)))
+	case gateway.DeleteMatching, gateway.Incr, gateway.Expire, gateway.Persist, gateway.Watch, gateway.Table, gateway.ClearTable:
 		rt.handle = s.ifLocal(own, s.forwarding(rt))
 	case gateway.Explain, gateway.CallCommand, gateway.CallQuery, gateway.Settle:
 		rt.handle = s.ifLocal(refusing(errNotForLocal), s.forwarding(rt))
@@ -93,6 +94,17 @@ func (s *replicaServer) ifLocal(then, otherwise handler) handler {
 			return then(w, r)
 		}
 		return otherwise(w, r)
+	}
+}
+
+// ifOwned chooses a handler by whether the request writes the replica's rows of an owned table. Those
+// go to the core with the replica's own login, because it has to be able to write them again.
+func (s *replicaServer) ifOwned(then, otherwise handler) handler {
+	return func(w *responseWriter, r *http.Request) error {
+		if t, _ := s.follower.Snapshot().Table(r.PathValue("table")); t.Options.Owned == "" || hasParam(r, "value") {
+			return otherwise(w, r)
+		}
+		return withoutCause(then(w, r))
 	}
 }
 
