@@ -240,6 +240,7 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/kvnode/kvnode/access$
             - github.com/kvnode/kvnode/internal/feed$
             - github.com/kvnode/kvnode/internal/feed/follower$
             - github.com/kvnode/kvnode/internal/lock$
@@ -620,6 +621,7 @@ linters:
             - github.com/kvnode/kvnode/input$
             - github.com/kvnode/kvnode/internal/csvfile$
             - github.com/kvnode/kvnode/internal/dates$
+            - github.com/kvnode/kvnode/internal/feed$
             - github.com/kvnode/kvnode/internal/health$
             - github.com/kvnode/kvnode/internal/jsonindex$
             - github.com/kvnode/kvnode/internal/logqueue$

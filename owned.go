@@ -84,7 +84,7 @@ func (n *Node) possibleOwners(ctx context.Context, table string) (c owned.Cluste
 	replicas, err := n.ReadReplicas(ctx)
 	right := access.On(access.Write, table)
 	for _, r := range replicas {
-		if (r.MoreTables || slices.Contains(r.Tables, table)) && n.credentials.Users.Allows(r.User, right) {
+		if slices.Contains(r.Tables, table) && n.credentials.Users.Allows(r.User, right) {
 			c.Replicas = append(c.Replicas, owned.Replica{Claim: owned.Claim{Name: r.Name, Started: r.Started.UnixMicro()}, Silence: r.Silence})
 		}
 	}

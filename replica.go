@@ -9,6 +9,9 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
 
 	"github.com/kvnode/kvnode/internal/feed/follower"
 	"github.com/kvnode/kvnode/internal/feed/localtables"
@@ -33,6 +36,7 @@ type Replica struct {
 	logQueue    *logqueue.Queue
 	server      *rest.Server
 	httpAddr    string
+	outageLog   *rate.Sometimes // used only by handleEvent
 
 	reloadMu sync.Mutex // held during Reload
 
@@ -47,7 +51,7 @@ func OpenReplica(ctx context.Context, cfg ReplicaConfig) (*Replica, error) {
 	if err := cmp.Or(cfg.Validate(), ctx.Err()); err != nil {
 		return nil, err
 	}
-	r := &Replica{cfg: cfg.withDefaults(), done: make(chan struct{})}
+	r := &Replica{cfg: cfg.withDefaults(), outageLog: newOutageLog(), done: make(chan struct{})}
 	r.log, r.logQueue = logqueue.Wrap(r.cfg.Logger.With("replica", r.cfg.Name))
 	defer r.logQueue.Flush()
 	var err error
@@ -159,6 +163,7 @@ func (r *Replica) handleEvent(e readreplica.Event) {
 	r.metrics.events.WithLabelValues(string(e.Kind)).Inc()
 	switch e.Kind {
 	case readreplica.Connected:
+		r.outageLog = newOutageLog()
 		r.log.Info("following a core", "core", e.Core)
 	case readreplica.FullCopy:
 		r.log.Info("table copied in full", "core", e.Core, "table", e.Table)
@@ -166,10 +171,14 @@ func (r *Replica) handleEvent(e readreplica.Event) {
 		r.log.Info("replica started")
 	case readreplica.TooLarge:
 		r.log.Error("table given up", "table", e.Table, "error", e.Err.Error())
+	case readreplica.NoCopy:
+		r.log.Warn("selected table has no copy", "table", e.Table, "error", e.Err.Error())
+	case readreplica.RepairFailed:
+		r.log.Warn("repair of an owned table failed; retrying", "error", e.Err.Error())
 	case readreplica.Moving:
 		r.log.Info("moving to a core with fewer replicas", "from", e.Core)
 	case readreplica.Disconnected:
-		r.log.Warn("replica has no core, and keeps trying", "error", e.Err.Error())
+		r.outageLog.Do(func() { r.log.Warn("replica has no core, and keeps trying", "error", e.Err.Error()) })
 	case readreplica.Stopped:
 		r.log.Info("replica stopped")
 	}
@@ -177,6 +186,9 @@ func (r *Replica) handleEvent(e readreplica.Event) {
 		r.cfg.OnEvent(e)
 	}
 }
+
+// newOutageLog limits the warnings while the replica tries one core after another.
+func newOutageLog() *rate.Sometimes { return &rate.Sometimes{First: 5, Interval: time.Minute} }
 
 func (r *Replica) isExposed() bool {
 	return r.credentials.Users == nil && !r.cfg.RequireClientCert && security.BeyondLoopback(r.httpAddr)
@@ -195,6 +207,7 @@ type replicaStore struct{ *Replica }
 
 func (s replicaStore) Follower() *follower.Follower { return s.follower }
 func (s replicaStore) CoreTLS() *tls.Config         { return s.credentials.FollowTLS() }
+func (s replicaStore) HasCertificate() bool         { return s.cfg.FollowTLS.Cert != "" }
 
 // HasConsistentTables reports whether a read without options may come from the copy of a strong table.
 func (s replicaStore) HasConsistentTables() bool { return s.cfg.ReadLocal }

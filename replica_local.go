@@ -4,10 +4,12 @@ package kvnode
 // own, and package readreplica serves all other tables.
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -135,6 +137,14 @@ func (r *Replica) Delete(ctx context.Context, table string, keys []string, opts 
 		return writeBatch(ctx, e, table, len(unique), indexes, func() (Written, error) { return e.Delete(ctx, table, unique, opts...) })
 	}
 	return r.Replica.Delete(ctx, table, keys, opts...)
+}
+
+// Remove takes one value out of a key of a strong table; see [readreplica.Replica.Remove].
+func (r *Replica) Remove(ctx context.Context, table, key string, value []byte, opts ...WriteOption) (Removal, error) {
+	if e, err := r.local.Route(ctx, table); err != nil || e != nil {
+		return Removal{}, cmp.Or(err, tablerules.NeedsStrongTable("deleting by value", table))
+	}
+	return r.Replica.Remove(ctx, table, key, value, opts...)
 }
 
 // DeleteMatching deletes the keys that a pattern selects; see [readreplica.Replica.DeleteMatching].

@@ -21,7 +21,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// ownedEpochs divides the epochs of owned tables, and no others.
+// The epoch of a table is a multiple of ownedEpochs if and only if the table is owned.
 const ownedEpochs = 1_000_000
 
 var errOwnedClash = errors.New("this name was created both as an owned table and as an ordinary one: " +
@@ -73,7 +73,7 @@ func normaliseOwned(o TableOptions) (TableOptions, error) {
 
 func (t *table) isOwned() bool { return t.options.Owned != "" }
 
-// unowned is readable for the verbs that write. It refuses an owned table.
+// unowned returns the table for a verb that writes. It refuses an owned table.
 func (e *Engine) unowned(ctx context.Context, name string) (*table, error) {
 	t, err := e.readable(ctx, name)
 	if err == nil && t.isOwned() {
@@ -107,7 +107,7 @@ func (current ownedStore) Tables() (all []owned.Table, _ error) {
 	}
 	for _, t := range e.core.store.tablesWhere((*table).isOwned) {
 		if grace, err := t.options.Owned.Duration(); err == nil && !e.core.store.isRenamed(t) {
-			all = append(all, owned.Table{Name: t.name, ID: t.epoch, Restarts: e.core.cfg.Restarts, Grace: grace})
+			all = append(all, owned.Table{Name: t.name, ID: t.epoch, Grace: grace})
 		}
 	}
 	if e.ctx.Err() != nil {

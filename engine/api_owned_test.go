@@ -76,7 +76,7 @@ func TestOwnedRowsAreDeletedAfterTheGracePeriodAndRepaired(t *testing.T) {
 	}
 }
 
-func TestOwnedRowsAreForgottenAfterADropButNotAfterAClear(t *testing.T) {
+func TestOwnedRowsReturnAfterAClearAndAfterADrop(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
@@ -98,7 +98,7 @@ func TestOwnedRowsAreForgottenAfterADropButNotAfterAClear(t *testing.T) {
 		require.NoError(t, a.DropTable(t.Context(), "carts"))
 		startOwner(t, c.Node("b"), "1s")
 		c.Pass(2 * time.Second)
-		requireCarts(t, c, "b/k", "a", "b")
+		requireCarts(t, c, "a/k b/k", "a", "b")
 	})
 }
 

@@ -233,13 +233,10 @@ func (o *restoration) write(ctx context.Context) error {
 
 // makeTable creates a table, unless it exists and is not to be replaced.
 func (o *restoration) makeTable(ctx context.Context, t *restored) error {
-	there, err := o.core.store.table(t.Name)
-	wanted, _ := normalise(t.Options, t.Name) // CreateTable reports the error
+	_, err := o.core.store.table(t.Name)
 	switch isThere := err == nil; {
 	case isThere && o.asked.Mode != kv.RestoreReplace:
 		return nil
-	case isThere && there.isOwned() && matchedTo(wanted, there.options) == there.options:
-		return o.ClearTable(ctx, t.Name) // after a drop, the running owners would forget their rows
 	case isThere:
 		if err := o.DropTable(ctx, t.Name); err != nil {
 			return err

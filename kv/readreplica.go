@@ -22,7 +22,8 @@ type ReadReplica struct {
 	User  string           `json:"user,omitempty"`
 	Core  string           `json:"core"`
 	State ReadReplicaState `json:"state"`
-	// Tables names the tables that it copies. MoreTables reports that the list was cut off at 1 KiB.
+	// Tables names the tables that it copies. MoreTables reports that some, but no owned ones, were left
+	// out because the list had reached 1 KiB.
 	Tables     []string `json:"tables"`
 	MoreTables bool     `json:"more_tables,omitempty"`
 	// Lag counts the changes that the replica has not confirmed. It confirms once a second, and
@@ -63,6 +64,10 @@ type ReadReplicaStatus struct {
 	Core string `json:"core,omitempty"`
 	// Staleness is how long ago all copies were last known to be up to date, or Forever.
 	Staleness time.Duration `json:"staleness_ns"`
+	// Selection has the names and patterns of the selected tables, and Missing those of the names that
+	// no table has.
+	Selection []string `json:"selection,omitempty"`
+	Missing   []string `json:"missing,omitempty"`
 	// Bytes estimates the memory of the copies.
 	Bytes int64 `json:"bytes"`
 	// Problem says why it is not ready, has no core or lacks a table. It is empty if all is well.

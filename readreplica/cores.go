@@ -2,9 +2,14 @@ package readreplica
 
 import (
 	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
 	"io"
+	"net/http"
 	"sync"
 
+	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/internal/feed"
 	"github.com/kvnode/kvnode/internal/feed/follower"
 	"github.com/kvnode/kvnode/rest"
@@ -45,7 +50,9 @@ func (c *cores) client(addr string) (*rest.Client, error) {
 	c.closeLocked()
 	var err error
 	c.addr = addr
-	c.current, err = rest.NewClientWith(c.cfg.client(addr))
+	if c.current, err = rest.NewClientWith(c.cfg.client(addr)); err == nil {
+		c.current.MarkAsReplica()
+	}
 	return c.current, err
 }
 
@@ -68,7 +75,27 @@ func (c *cores) Open(ctx context.Context, addr string, r feed.Request) (io.ReadC
 		return nil, err
 	}
 	defer client.Close() // this leaves an open feed alone
-	return client.OpenFeed(ctx, r)
+	frames, err := client.OpenFeed(ctx, r)
+	if advice := adviceFor(err); advice != "" {
+		err = fmt.Errorf("%w (%s)", err, advice)
+	}
+	return frames, err
+}
+
+// adviceFor names the setting that may have caused an error of a feed, or returns "". The error also
+// reaches the replica's clients, who must not take it for one of their own.
+func adviceFor(err error) string {
+	switch {
+	case errors.Is(err, access.ErrUnauthenticated), errors.Is(err, rest.ErrCertificateRefused):
+		return "this is the replica's own login: check its --follow-token-file, --follow-user or --follow-cert"
+	case errors.Is(err, rest.ErrWantsTLS), errors.As(err, new(x509.UnknownAuthorityError)):
+		return "give the replica the CA of the nodes with --follow-ca"
+	case errors.Is(err, http.ErrSchemeMismatch):
+		return "the node has no TLS: follow it without https:// and --follow-ca"
+	case errors.Is(err, rest.ErrBadAnswer):
+		return "a replica follows a node's --http address, not its --route"
+	}
+	return ""
 }
 
 // Sync implements follower.Transport.

@@ -7,7 +7,7 @@ type Event struct {
 	Kind EventKind
 	// Core is the name of the node concerned, and Table that of the table. Either may be empty.
 	Core, Table string
-	// Err is the cause of Moving, Disconnected and TooLarge.
+	// Err is the cause. It is nil for Connected, FullCopy, Started and Stopped.
 	Err error
 }
 
@@ -25,6 +25,12 @@ const (
 	Started = EventKind(follower.Started)
 	// TooLarge means that a table was given up because of Config.MaxBytes.
 	TooLarge = EventKind(follower.TooLarge)
+	// NoCopy means that a table that had a copy, or is named in Config.Tables, does not exist or may not
+	// be read by the replica's user.
+	NoCopy = EventKind(follower.NoCopy)
+	// RepairFailed means that the replica cannot maintain its rows in an owned table, for example
+	// because another has taken its name. It keeps trying.
+	RepairFailed = EventKind(follower.RepairFailed)
 	// Moving means that the replica is leaving a core for one with fewer replicas.
 	Moving = EventKind(follower.Moving)
 	// Disconnected means that the replica has lost or left a core, or has found none. It keeps trying.

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/feed/follower"
+	"github.com/kvnode/kvnode/internal/owned"
+	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -16,6 +18,8 @@ const defaultTimeout = 5 * time.Second
 // anyTable is the table of a write that may change several, or none.
 const anyTable = ""
 
+var errReplaced = reword.As("replica not ready: the table has just been replaced: try again", kv.ErrNotReady)
+
 func withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
@@ -24,6 +28,9 @@ func withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFun
 }
 
 func (r *Replica) awaitCore(ctx context.Context) (follower.Core, *rest.Client, error) {
+	if _, isOfOwner := owned.ClaimOf(ctx); !isOfOwner && !follower.MayForward(ctx) {
+		return follower.Core{}, nil, errReplaced
+	}
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	core, err := r.follower.AwaitCore(ctx)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/internal/feed/follower"
 	"github.com/kvnode/kvnode/internal/owned"
 	"github.com/kvnode/kvnode/internal/reword"
@@ -19,11 +20,12 @@ const ownerCoreWait = 500 * time.Millisecond
 
 var errNoCore = errors.New("there is no core")
 
-// startOwner starts the repair of the replica's rows. Its errors are not reported: it retries, and
-// a client's next write meets the same ones.
+// startOwner starts the repair of the replica's rows.
 func (r *Replica) startOwner(cfg follower.Config) {
 	store := ownedStore{r, owned.Claim{Name: cfg.Name, Started: cfg.Started.UnixMicro()}}
-	r.owner = owned.StartOwner(cfg.Name, store, func(error) {})
+	r.owner = owned.StartOwner(cfg.Name, store, func(err error) {
+		r.follower.Report(follower.Event{Kind: follower.RepairFailed, Err: err})
+	})
 }
 
 // isOwned reports whether a table is selected and owned. If so, it waits for the first copy.
@@ -71,12 +73,17 @@ func (s ownedStore) Write(ctx context.Context, t owned.Table, w owned.Write) (kv
 	if _, err := s.replica.follower.AwaitCore(waiting); err != nil {
 		return kv.Written{}, undelivered(errNoCore)
 	}
+	// An eventual table ignores the other options, such as a client's idempotency key.
+	ctx = kv.WithCallOptions(owned.WithClaim(ctx, s.claim), kv.CallOptions{OmitPrevious: kv.CallOptionsOf(ctx).OmitPrevious})
 	written, err := s.replica.writeWith(ctx, t.Name, []kv.WriteOption{kv.WithAck(w.Options.Ack)}, func(c *rest.Client, o []rest.WriteOption) (kv.Written, error) {
 		if w.IsDelete {
-			return c.Delete(owned.WithClaim(ctx, s.claim), t.Name, w.Keys(), o...)
+			return c.Delete(ctx, t.Name, w.Keys(), o...)
 		}
-		return c.Put(owned.WithClaim(ctx, s.claim), t.Name, w.Rows, o...)
+		return c.Put(ctx, t.Name, w.Rows, o...)
 	})
+	if errors.Is(err, access.ErrForbidden) {
+		return written, fmt.Errorf("a replica writes its rows with its own login, which needs the right: %w", err)
+	}
 	unanswered := []error{rest.ErrUnreachable, rest.ErrPeerFailed, rest.ErrBadAnswer, kv.ErrNotReady, kv.ErrClosed, context.DeadlineExceeded, context.Canceled}
 	if slices.ContainsFunc(unanswered, func(target error) bool { return errors.Is(err, target) }) {
 		err = undelivered(err)

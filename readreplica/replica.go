@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/internal/feed/follower"
@@ -43,6 +44,11 @@ func Open(cfg Config) (*Replica, error) {
 		return nil, err
 	}
 	cfg.Cores = slices.Clone(cfg.Cores)
+	for i, addr := range cfg.Cores {
+		if cfg.TLS != nil && !strings.Contains(addr, "://") {
+			cfg.Cores[i] = "https://" + addr // as the node advertises it, so that it is probed once
+		}
+	}
 	r := &Replica{cores: &cores{cfg: cfg}}
 	random := rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
 	following := cfg.follower()
@@ -100,7 +106,11 @@ func (r *Replica) Staleness() time.Duration { return r.follower.Snapshot().Stale
 // Status describes the replica. Tables and Keys count its copies of both kinds, and Members is as for
 // [Replica.Members]. The fields that describe a member of a cluster are zero.
 func (r *Replica) Status(context.Context) (kv.Status, error) {
-	return r.follower.Snapshot().Status(r.follower.Now()), nil
+	status := r.follower.Snapshot().Status(r.follower.Now())
+	if err := r.owner.Problem(); err != nil && status.ReadReplica.Problem == "" {
+		status.ReadReplica.Problem = err.Error()
+	}
+	return status, nil
 }
 
 // Members lists the names and addresses of the nodes that the last core knew. They are Connected and

@@ -88,11 +88,15 @@ func TestReplicaHasTheMethodsOfAClient(t *testing.T) {
 	t.Parallel()
 	own := methodNames[*readreplica.Replica]()
 	require.ElementsMatch(t, []string{
-		"Addr", "OpenFeed", "SyncFeed", "Follow", "ScanEach", // they are about one client
+		"Addr", "MarkAsReplica", "OpenFeed", "SyncFeed", "Follow", "ScanEach", // they are about one client
 		"Adopt", "Recover", "Explain", // they are about one core
 		"Backup", "Restore", "ExportPlugin", "Voters", "SetVoters", // they are for operators
 		"AwaitJob", // kv.AwaitJob takes a replica
 	}, slices.DeleteFunc(methodNames[*rest.Client](), func(name string) bool { return slices.Contains(own, name) }))
+}
+
+func TestViewCannotWrite(t *testing.T) {
+	require.Equal(t, []string{"Get", "Scan", "Value", "Version"}, methodNames[*readreplica.View]())
 }
 
 // A new method counts as a write until it is listed as a read.

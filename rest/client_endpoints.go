@@ -19,6 +19,8 @@ const giveUpAfter = 5
 
 // endpoint is one address of a client.
 type endpoint struct {
+	// isCore says that the client belongs to a read replica.
+	isCore bool
 	// url has no credentials. base is its text and prefix its path, both without a trailing slash.
 	url           *url.URL
 	base, prefix  string

@@ -11,11 +11,21 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
+// MarkAsReplica makes the client tell nodes that its requests come through a read replica. It is for
+// package readreplica, which calls it before the first request.
+func (c *Client) MarkAsReplica() {
+	for _, node := range c.nodes.all {
+		node.isCore = true
+	}
+}
+
 // OpenFeed opens the feed of a read replica, and returns its encoded frames. It is for package
 // readreplica.
 func (c *Client) OpenFeed(ctx context.Context, r feed.Request) (io.ReadCloser, error) {
 	resp, err := c.send(ctx, feedRequest("/v1/feed", r.Encode()))
 	switch {
+	case errors.Is(err, ErrNoResource) && c.nodes.all[0].prefix != "":
+		return nil, fmt.Errorf("%w: there is no feed at %s: check the path, or upgrade the node", kv.ErrUnsupported, c.Addr())
 	case errors.Is(err, ErrNoResource):
 		return nil, fmt.Errorf("%w: the node at %s serves no read replicas: upgrade it", kv.ErrUnsupported, c.Addr())
 	case err != nil:

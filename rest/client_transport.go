@@ -135,10 +135,16 @@ func (e *endpoint) exchangeVia(ctx context.Context, client *http.Client, r reque
 }
 
 func (e *endpoint) withLogin(header http.Header) http.Header {
-	if e.authorization == "" {
+	if e.authorization == "" && !e.isCore {
 		return header
 	}
-	all := http.Header{"Authorization": {e.authorization}}
+	all := http.Header{}
+	if e.authorization != "" {
+		all["Authorization"] = []string{e.authorization}
+	}
+	if e.isCore {
+		all[headerReplica] = []string{replicaForwards}
+	}
 	maps.Copy(all, header)
 	return all
 }

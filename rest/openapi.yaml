@@ -2066,6 +2066,8 @@ components:
           properties:
             core: {type: string, description: The node that it follows. Absent while there is none}
             staleness_ns: {type: integer, description: How long ago all copies were known to be up to date. The largest 64-bit integer if never}
+            selection: {type: array, items: {type: string}, description: The names and patterns of the selected tables}
+            missing: {type: array, items: {type: string}, description: Selected names that no table has}
             bytes: {type: integer, description: Estimated memory of the copies}
             problem: {type: string}
         restarts: {type: integer}

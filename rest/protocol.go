@@ -46,6 +46,14 @@ const (
 	headerLate = plain.HeaderLate
 )
 
+// headerReplica marks the requests that a read replica forwards. With the value replicaNeedsUsers, a
+// node without users refuses the request.
+const (
+	headerReplica     = "Kvnode-Replica"
+	replicaForwards   = "true"
+	replicaNeedsUsers = "needs-users"
+)
+
 // paramWait makes a request that starts a job wait for its result.
 const paramWait = "wait"
 

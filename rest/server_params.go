@@ -174,7 +174,7 @@ func checkWriteHeader(r *http.Request, rt route, name string, lines []string) er
 		if !rt.ownable {
 			return fmt.Errorf("%w: %s is for puts and deletes: leave it out", ErrBadRequest, name)
 		}
-	case headerBase, headerProxied:
+	case headerBase, headerProxied, headerReplica:
 	default:
 		if strings.HasPrefix(name, "Kvnode-") {
 			return fmt.Errorf("%w: %.64s is not a header of requests: see /v1/openapi.yaml", ErrBadRequest, name)

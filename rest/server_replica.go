@@ -32,6 +32,7 @@ type replicaStore interface {
 	// CoreTLS returns the CAs of the cores and the replica's certificate, or nil. It returns the same
 	// pointer until they are reloaded.
 	CoreTLS() *tls.Config
+	HasCertificate() bool
 }
 
 // replicaServer is the part of a Server that exists only at a read replica.
@@ -40,6 +41,8 @@ type replicaServer struct {
 	follower *follower.Follower
 	clients  coreClients
 	sessions coreSessions
+	// hasCertificate says that the replica presents one to its cores.
+	hasCertificate bool
 }
 
 // newReplicaServer returns nil unless the server's store is that of a read replica.
@@ -48,12 +51,12 @@ func newReplicaServer(s *Server) *replicaServer {
 	if !ok {
 		return nil
 	}
-	return &replicaServer{server: s, follower: store.Follower(), clients: coreClients{currentTLS: store.CoreTLS}}
+	return &replicaServer{server: s, follower: store.Follower(), clients: coreClients{currentTLS: store.CoreTLS}, hasCertificate: store.HasCertificate()}
 }
 
 // adapt returns the route that a replica has for a verb.
 func (s *replicaServer) adapt(verb gateway.Verb, rt route) route {
-	own := rt.handle
+	own, forward := rt.handle, s.forwarding(verb, rt)
 	switch verb { //nolint:exhaustive // the others are forwarded
 	case gateway.Status:
 		return rt
@@ -66,15 +69,15 @@ func (s *replicaServer) adapt(verb gateway.Verb, rt route) route {
 	case gateway.UseSession:
 		rt = s.adaptSession(rt)
 	case gateway.Get, gateway.GetMany, gateway.Match, gateway.Scan, gateway.Count:
-		rt.handle = s.ifLocal(own, s.ifCopied(verb, own, s.forwarding(rt)))
+		rt.handle = s.ifLocal(own, s.ifCopied(verb, own, forward))
 	case gateway.Put, gateway.Delete:
-		rt.ownable, rt.handle = false, s.ifLocal(own, s.ifOwned(own, s.forwarding(rt)))
-	case gateway.DeleteMatching, gateway.Incr, gateway.Expire, gateway.Persist, gateway.Watch, gateway.Table, gateway.ClearTable:
-		rt.handle = s.ifLocal(own, s.forwarding(rt))
+		rt.ownable, rt.handle = false, s.ifLocal(own, s.ifOwned(own, forward))
+	case gateway.Remove, gateway.DeleteMatching, gateway.Incr, gateway.Expire, gateway.Persist, gateway.Watch, gateway.Table, gateway.ClearTable:
+		rt.handle = s.ifLocal(own, forward)
 	case gateway.Explain, gateway.CallCommand, gateway.CallQuery, gateway.Settle:
-		rt.handle = s.ifLocal(refusing(errNotForLocal), s.forwarding(rt))
+		rt.handle = s.ifLocal(refusing(errNotForLocal), forward)
 	default:
-		rt.handle = s.forwarding(rt)
+		rt.handle = forward
 	}
 	if !rt.readOnly {
 		rt.query = append(slices.Clip(rt.query), paramSync)
@@ -91,7 +94,7 @@ func (s *replicaServer) ifLocal(then, otherwise handler) handler {
 		case err != nil:
 			return withoutCause(err)
 		case t.Options.Local:
-			return then(w, r)
+			return then(w, r.WithContext(follower.WithoutForwarding(r.Context())))
 		}
 		return otherwise(w, r)
 	}
@@ -104,7 +107,7 @@ func (s *replicaServer) ifOwned(then, otherwise handler) handler {
 		if t, _ := s.follower.Snapshot().Table(r.PathValue("table")); t.Options.Owned == "" || hasParam(r, "value") {
 			return otherwise(w, r)
 		}
-		return withoutCause(then(w, r))
+		return withoutCause(then(w, r.WithContext(follower.WithoutForwarding(r.Context()))))
 	}
 }
 

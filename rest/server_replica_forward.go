@@ -15,6 +15,7 @@ import (
 
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/internal/feed/follower"
+	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -29,6 +30,9 @@ var errCertificateLogin = fmt.Errorf("%w: a read replica cannot pass on a login 
 // proxy.
 type forwardedRequest struct {
 	replica *replicaServer
+	verb    gateway.Verb
+	// mark is the value of headerReplica.
+	mark string
 	// isRead says that the request changes nothing, and so needs no sync.
 	isRead bool
 	// table is the one that a write changes, or empty for any.
@@ -40,9 +44,9 @@ type forwardedRequest struct {
 }
 
 // forwarding returns a handler that forwards a route's requests.
-func (s *replicaServer) forwarding(rt route) handler {
+func (s *replicaServer) forwarding(verb gateway.Verb, rt route) handler {
 	return func(w *responseWriter, r *http.Request) error {
-		return s.forward(w, r, &forwardedRequest{isRead: rt.readOnly, table: r.PathValue("table")})
+		return s.forward(w, r, &forwardedRequest{verb: verb, isRead: rt.readOnly, table: r.PathValue("table")})
 	}
 }
 
@@ -57,7 +61,7 @@ func (s *replicaServer) forward(w *responseWriter, r *http.Request, f *forwarded
 	case s.server.config.Users != nil && r.Header.Get("Authorization") == "":
 		return errCertificateLogin
 	}
-	f.replica = s
+	f.replica, f.mark = s, s.markFor(w, r, f.verb)
 	return s.server.proxy(w, r, url.URL{}, f, func(resp *http.Response) error {
 		if !f.isRead && (wantsSync || !hasParam(r, paramSync)) && !s.follower.SyncWrite(r.Context(), f.core, f.table) {
 			resp.Header.Set(headerLate, "true")
@@ -69,9 +73,21 @@ func (s *replicaServer) forward(w *responseWriter, r *http.Request, f *forwarded
 	})
 }
 
+// markFor returns the value of headerReplica. The core has to check the client's login if the replica
+// cannot enforce its own users for the verb, or if it has none and presents its certificate.
+func (s *replicaServer) markFor(w *responseWriter, r *http.Request, verb gateway.Verb) string {
+	isLimited := verb.NeedsView() && w.user.Check(access.Everywhere(access.Admin)) != nil
+	isUnchecked := s.server.config.Users == nil && r.Header.Get("Authorization") != "" && s.hasCertificate
+	if isLimited || isUnchecked {
+		return replicaNeedsUsers
+	}
+	return replicaForwards
+}
+
 // RoundTrip implements http.RoundTripper. After a failure it waits for the replica's next core and
 // tries that, but only if the request was never sent, or is a read without a body.
 func (f *forwardedRequest) RoundTrip(r *http.Request) (*http.Response, error) {
+	r.Header.Set(headerReplica, f.mark) // the request is the proxy's own copy
 	if f.core != (follower.Core{}) {
 		resp, _, err := f.send(r)
 		return resp, err

@@ -24,7 +24,7 @@ import (
 const maxCoreSessions = 16 << 10
 
 func (s *replicaServer) beginSession(w *responseWriter, r *http.Request) error {
-	f := &forwardedRequest{isRead: true}
+	f := &forwardedRequest{verb: gateway.BeginSession, isRead: true}
 	f.inspect = func(resp *http.Response) error {
 		if resp.StatusCode != http.StatusOK {
 			return nil
@@ -50,7 +50,7 @@ func (s *replicaServer) adaptSession(rt route) route {
 			return own(w, r)
 		}
 		isCommit := strings.HasSuffix(r.Pattern, "/commit")
-		return s.forward(w, r, &forwardedRequest{isRead: !isCommit, core: core, inspect: func(resp *http.Response) error {
+		return s.forward(w, r, &forwardedRequest{verb: gateway.UseSession, isRead: !isCommit, core: core, inspect: func(resp *http.Response) error {
 			if (isCommit || r.Method == http.MethodDelete) && !leavesSessionOpen(resp.StatusCode) {
 				s.sessions.remove(r.PathValue("session"))
 			}

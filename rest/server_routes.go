@@ -86,6 +86,9 @@ func (s *Server) on(pattern string, verb gateway.Verb, rt route) {
 	if !s.gateway.Supports(verb) {
 		rt.handle = refusing(gateway.ErrNotImplemented)
 	}
+	if s.config.Feed != nil {
+		rt.handle = s.checkingReplicas(verb, rt.handle)
+	}
 	if s.replica != nil {
 		rt.readOnly = rt.readOnly || strings.HasPrefix(pattern, http.MethodGet)
 		rt = s.replica.adapt(verb, rt)

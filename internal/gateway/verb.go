@@ -1,6 +1,10 @@
 package gateway
 
-import "github.com/kvnode/kvnode/access"
+import (
+	"slices"
+
+	"github.com/kvnode/kvnode/access"
+)
 
 // Verb identifies an operation of the store. Each is named after its method of [View].
 type Verb int
@@ -119,4 +123,13 @@ func (v Verb) Right(tables ...string) access.Right {
 		return access.AnyUser()
 	}
 	return access.Right{}
+}
+
+// IsOnKeys reports whether a verb reads or changes the keys of the one table that it names.
+func (v Verb) IsOnKeys() bool { return v >= Get && v <= CallQuery || v == ClearTable || v == Settle }
+
+// NeedsView reports whether Right is not enough to keep a user from other tables, because the tables
+// are in the verb's arguments or its result.
+func (v Verb) NeedsView() bool {
+	return slices.Contains([]Verb{Txn, BeginSession, UseSession, Tables, Plugins, Plugin, Conflicts, Conflict, Resolve, Replay, ReadReplicas}, v)
 }

@@ -244,6 +244,9 @@ func assessReadReplica(s kv.Status) *Member {
 	case problem != "":
 		h.waitFor(problem)
 	}
+	for _, name := range s.ReadReplica.Missing {
+		h.Notes = append(h.Notes, "selected table "+name+" does not exist")
+	}
 	h.assessMaintenance(s)
 	return h
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -35,7 +36,7 @@ type Replica struct {
 func (c Cluster) CheckClaim(claim Claim) error {
 	isLater := func(r Replica) bool { return r.isLiveAs(claim.Name) && r.Started > claim.Started }
 	if c.hasCore(claim.Name) || slices.ContainsFunc(c.Replicas, isLater) {
-		return fmt.Errorf("%w (a core or a later replica owns the keys of %s)", kv.ErrNameTaken, claim.Name)
+		return reword.As(fmt.Sprintf("a node or a later replica is also named %s, and owns its keys: give each its own --name", claim.Name), kv.ErrNameTaken)
 	}
 	return nil
 }

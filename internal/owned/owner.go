@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
@@ -28,6 +29,8 @@ type Owner struct {
 	// finished is closed and replaced whenever a write finishes.
 	finished chan struct{}
 	isClosed bool
+	// problem is the error of the last repair.
+	problem error
 }
 
 type ownedTable struct {
@@ -61,6 +64,12 @@ func (o *Owner) Write(ctx context.Context, table string, w Write) (kv.Written, e
 	return o.send(ctx, t, w)
 }
 
+// Problem returns the error of the last repair, or nil if the tables have the owner's rows.
+func (o *Owner) Problem() (err error) {
+	o.locked(func() { err = o.problem })
+	return err
+}
+
 // Close refuses further writes, and deletes the rows from the tables that have a grace period. If
 // that fails, the cleanup deletes them later. It is idempotent.
 func (o *Owner) Close() {
@@ -86,30 +95,41 @@ func (o *Owner) beginLocked(table string, w Write) (ownedTable, error) {
 	if err != nil {
 		return ownedTable{}, err
 	}
+	t := o.tables[table]
+	if err = t.rows.Begin(w, o.roomLocked()); errors.Is(err, errFull) {
+		maps.DeleteFunc(o.tables, func(_ string, t ownedTable) bool { return t.ID == 0 })
+		err = t.rows.Begin(w, o.roomLocked())
+	}
+	return t, err
+}
+
+func (o *Owner) roomLocked() int {
 	room := MaxBytes
 	for _, t := range o.tables {
 		room -= t.rows.bytes
 	}
-	return o.tables[table], o.tables[table].rows.Begin(w, room)
+	return room
 }
 
-// refreshLocked lists the tables, and forgets the rows of those that were dropped. Listing them
-// without the lock could miss a table that a concurrent write has just found.
+// refreshLocked lists the tables. It keeps the rows of one that is gone, with the ID 0, because it
+// cannot tell a drop from a cluster that has restarted empty and is about to be restored.
 func (o *Owner) refreshLocked() ([]Table, error) {
 	tables, err := o.store.Tables()
 	if err != nil {
 		return nil, err
 	}
 	next := make(map[string]ownedTable, len(tables))
-	for _, t := range tables {
-		switch old, isKnown := o.tables[t.Name]; {
-		case isKnown && t.ID == 0:
-			next[t.Name] = old
-		case isKnown && (t.ID == old.ID || t.Restarts != old.Restarts):
-			next[t.Name] = ownedTable{t, old.rows}
-		default:
-			next[t.Name] = ownedTable{t, NewRows()}
+	for name, old := range o.tables {
+		if old.rows.bytes > 0 {
+			next[name] = ownedTable{rows: old.rows}
 		}
+	}
+	for _, t := range tables {
+		rows := o.tables[t.Name].rows
+		if rows == nil {
+			rows = NewRows()
+		}
+		next[t.Name] = ownedTable{t, rows}
 	}
 	o.tables = next
 	return tables, nil
@@ -121,7 +141,7 @@ func (o *Owner) copiedTables() (copied []ownedTable) {
 	defer o.mu.Unlock()
 	tables, _ := o.refreshLocked() // none, while the store is not ready
 	for _, t := range tables {
-		if t.ID != 0 && tablerules.IsName(o.name) {
+		if tablerules.IsName(o.name) {
 			copied = append(copied, o.tables[t.Name])
 		}
 	}
@@ -147,6 +167,7 @@ func (o *Owner) repairAll(ctx context.Context) (hasTables bool, err error) {
 			err = errors.Join(err, o.repair(ctx, t, Copy{}, kv.AckLocal))
 		}
 	}
+	o.locked(func() { o.problem = err })
 	return len(tables) > 0, err
 }
 

@@ -14,16 +14,13 @@ import (
 
 // ErrPutOrDelete refuses a write that the owner would undo. The engine returns it for every
 // ordinary write to an owned table, and the node then passes puts and deletes to its [Owner].
-var ErrPutOrDelete = fmt.Errorf("%w: this is an owned table: put or delete the keys at their owner, without a condition or expiry", kv.ErrUnsupported)
+var ErrPutOrDelete = fmt.Errorf("%w: this is an owned table: put or delete each key by name at its owner, without a condition or expiry", kv.ErrUnsupported)
 
 // Table identifies an owned table.
 type Table struct {
 	Name string
-	// ID changes when the table is created again. It is 0 while a replica has no copy of the table.
+	// ID changes when the table is created again.
 	ID uint64
-	// Restarts counts a core's restarts in place. IDs cannot be compared across one, because a
-	// standalone node that joins a cluster gets the cluster's IDs.
-	Restarts int
 	// Grace is kv.Forever for a table without cleanup.
 	Grace time.Duration
 }
@@ -31,7 +28,8 @@ type Table struct {
 // Store gives access to the owned tables, without checking ownership. It must be safe for
 // concurrent use.
 type Store interface {
-	// Tables lists the owned tables. It does not block, and fails if it cannot tell.
+	// Tables lists the owned tables that have a local copy. It does not block, and fails if it cannot
+	// tell.
 	Tables() ([]Table, error)
 	// Version returns a comparable value that changes whenever the local copy of a table does.
 	Version(t Table) any
@@ -99,7 +97,7 @@ func checkRow(owner string, row kv.KV) error {
 	case len(row.Value) > kv.MaxValueBytes:
 		return fmt.Errorf("%w; key %.64q has %d bytes", kv.ErrValueTooLarge, row.Key, len(row.Value))
 	case !strings.HasPrefix(row.Key, prefixOf(owner)):
-		return fmt.Errorf("%w: %s writes only keys that start with %q: write %.64q at the node that it names (a replica must have selected the table)",
+		return fmt.Errorf("%w: %s writes only keys that start with %q: add that prefix to %.64q, or write it at its owner",
 			kv.ErrNotOwner, owner, prefixOf(owner), row.Key)
 	}
 	return tablerules.CheckKey(row.Key)
@@ -109,7 +107,7 @@ func prefixOf(owner string) string { return owner + "/" }
 
 // Find returns the owned table of a name from the result of [Store.Tables].
 func Find(tables []Table, name string) (Table, error) {
-	i := slices.IndexFunc(tables, func(t Table) bool { return t.Name == name && t.ID != 0 })
+	i := slices.IndexFunc(tables, func(t Table) bool { return t.Name == name })
 	if i < 0 {
 		return Table{}, fmt.Errorf("%w: there is no owned table %.128q: see 'kvnode table ls'", kv.ErrNotOwner, name)
 	}

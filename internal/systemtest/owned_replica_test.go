@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/internal/owned"
 	"github.com/kvnode/kvnode/internal/porttest"
@@ -27,6 +28,7 @@ func TestOwnedRowsOfReplicasThatShareAName(t *testing.T) {
 	readOnly, unselected, nameless, likeCore := start("r", reader, services), start("r", root), start("", root, services), start("a", root, services)
 	require.ErrorIs(t, errOf(readOnly.Put(ctx, services, service("r/k", "0"))), access.ErrForbidden)
 	require.ErrorIs(t, errOf(unselected.Put(ctx, services, service("r/k", "0"))), kv.ErrNotOwner)
+	require.ErrorIs(t, errOf(unselected.Put(ctx, services, service("a/k", "0"))), kv.ErrNotOwner)
 	require.ErrorIs(t, errOf(nameless.Put(ctx, services, service("/k", "0"))), kv.ErrNotOwner)
 	require.ErrorIs(t, errOf(likeCore.Put(ctx, services, service("a/k", "0"))), kv.ErrNameTaken)
 	require.ErrorIs(t, errOf(first.Put(ctx, services, service("a/k", "0"))), kv.ErrNotOwner)
@@ -37,6 +39,8 @@ func TestOwnedRowsOfReplicasThatShareAName(t *testing.T) {
 	must(second.Put(ctx, services, service("r/second", "2")))
 	require.ErrorIs(t, errOf(first.Put(ctx, services, service("r/refused", "1"))), kv.ErrNameTaken)
 	awaitServices(t, "r/second=2", n, first)
+	first.awaitEvents(t, readreplica.RepairFailed, "", 1)
+	require.Contains(t, must(first.Status(ctx)).ReadReplica.Problem, "also named r")
 	first.Close()
 	must(n.Get(ctx, services, "r/second"))
 	second.Close()
@@ -62,4 +66,17 @@ func TestOwnedRowsOfAReplicaAreDeliveredLaterAndOutliveTheCleanup(t *testing.T) 
 	must(clientOf(t, n).Put(owned.WithClaim(ctx, owned.Claim{Name: "stopped"}), services, service("stopped/a/b", "3")))
 	awaitServices(t, "r/new=2", n)
 	require.Equal(t, before, must(n.Get(ctx, services, "r/new")).Siblings, "the row of a live replica was never deleted")
+}
+
+func TestOwnedRowsReturnWithTheirTable(t *testing.T) {
+	t.Parallel()
+	ctx, n, o := testContext(t), open(t, local("a")), kv.TableOptions{Owned: "1h"}
+	must(n.CreateTable(ctx, services, o))
+	r := serveReplica(t, kvnode.ReplicaConfig{Name: "r", Follow: []string{n.HTTPAddr()}})
+	must(n.Put(ctx, services, service("a/k", "v")))
+	must(r.client.Put(kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: "import"}), services, service("r/k", "v")))
+	require.NoError(t, n.DropTable(ctx, services))
+	r.observed.awaitEvents(t, readreplica.NoCopy, services, 1)
+	must(n.CreateTable(ctx, services, o))
+	awaitServices(t, "a/k=v r/k=v", n)
 }

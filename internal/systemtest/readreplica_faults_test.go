@@ -128,6 +128,34 @@ func TestReadReplicaServesWithoutCoresAndWritesAfterTheirReturn(t *testing.T) {
 	require.Len(t, r.observed.eventsOf(readreplica.FullCopy, "t"), 1)
 }
 
+func TestReadReplicaShowsOldOrNewKeysWhileItCopiesAgain(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, local("a"))
+	const numKeys = 300 // several frames
+	fill := func(value string) {
+		must(n.CreateTable(ctx, "t", kv.TableOptions{}))
+		for i := range numKeys {
+			setKey(t, n, "t", strconv.Itoa(i), value+strings.Repeat(" ", 10<<10))
+		}
+	}
+	fill("old")
+	var cfg kvnode.ReplicaConfig
+	link := proxyTo(t, n, &cfg)
+	r := serveReplica(t, cfg)
+	link.cut()
+	r.observed.awaitEvents(t, readreplica.Disconnected, "", 1)
+	require.NoError(t, n.DropTable(ctx, "t"))
+	fill("new")
+	link.isCut.Store(false)
+	for counts := map[string]int{}; counts["new"] == 0; <-time.After(time.Millisecond) {
+		clear(counts)
+		for e, err := range r.Scan(ctx, "t", kv.Query{}) {
+			counts[string(must(e, err).Value[:3])]++
+		}
+		require.Equal(t, numKeys, max(counts["old"], counts["new"]))
+	}
+}
+
 func TestReadReplicaShowsWholeTransactionsWhileItCatchesUpOrCopies(t *testing.T) {
 	t.Parallel()
 	ctx, n := testContext(t), open(t, local("a"))

@@ -116,6 +116,29 @@ func TestReadReplicaServesHTTP(t *testing.T) {
 			must(n.Get(ctx, "ts", "k"))
 		}
 	})
+	t.Run("an aborted transaction leaves nothing", func(t *testing.T) {
+		for _, via := range []kv.InteractiveTransactor{r, r.client} {
+			_, err := via.Converse(ctx, func(part kv.TxnPart) error {
+				must(part(kv.Txn{Then: []kv.Step{{Op: kv.OpIncr, Table: "ts", Key: "aborted", By: 1}}}))
+				return io.EOF
+			})
+			require.ErrorIs(t, err, io.EOF)
+			require.Equal(t, "k=core", pairsOf(n.Scan(ctx, "ts", kv.Query{})))
+		}
+	})
+	t.Run("its users apply although the core has none", func(t *testing.T) {
+		root, limited := newTokenUser("root", "admin"), newTokenUser("limited", "write")
+		limited.line = strings.Replace(limited.line, "'*'", "t", 1)
+		guarded := serveReplica(t, kvnode.ReplicaConfig{Follow: r.cfg.Follow, Tables: []string{"typo"}, UsersFile: fileWith(t, usersText(root, limited))})
+		client, read := limited.at(t, guarded, ""), kv.Txn{Then: []kv.Step{{Op: kv.OpGet, Table: "ts", Key: "k"}}}
+		must(client.Put(ctx, "t", oneKey("limited", "v")))
+		must(root.at(t, guarded, "").Txn(ctx, read))
+		for _, err := range []error{errOf(client.Txn(ctx, read)), errOf(client.Converse(ctx, nil)), errOf(client.Tables(ctx)), errOf(client.Conflicts(ctx))} {
+			require.ErrorIs(t, err, access.ErrForbidden)
+		}
+		guarded.observed.awaitEvents(t, readreplica.NoCopy, "typo", 1)
+		require.Equal(t, []string{"typo"}, must(guarded.Status(ctx)).ReadReplica.Missing)
+	})
 	t.Run("local tables", func(t *testing.T) { replicaKeepsLocalKeys(t, n, r) })
 }
 
@@ -135,6 +158,10 @@ func replicaKeepsLocalKeys(t *testing.T, n *kvnode.Node, r *servedReplica) {
 	require.ErrorIs(t, errOf(r.client.Put(ctx, "mine", oneKey("more", "v"))), kv.ErrOverloaded)
 	must(r.client.Delete(ctx, "mine", []string{"large"}))
 	require.Equal(t, 2, must(r.client.Table(ctx, "mine")).Keys)
+
+	must(n.CreateTable(ctx, "unannounced", kv.TableOptions{Local: true}))
+	retryUntil(t, nil, func() error { return errOf(r.client.Put(ctx, "unannounced", oneKey("k", "v"))) })
+	require.Zero(t, must(n.Table(ctx, "unannounced")).Keys)
 
 	for _, o := range []kv.TableOptions{{Local: true}, {}} {
 		require.NoError(t, n.DropTable(ctx, "mine"))

@@ -76,6 +76,8 @@ func fillReplicaStatus(w *shell.TableWriter, s kv.Status) {
 	if s.Exposed {
 		w.Row("warning", health.ExposedWarning)
 	}
+	w.OptionalRow("selected", shell.Printable(shell.JoinList(r.Selection)))
+	w.OptionalRow("missing", shell.Printable(shell.JoinList(r.Missing)))
 	w.Row("tables", s.Tables)
 	w.Row("keys", s.Keys)
 	w.Row("memory", mebibytes(r.Bytes))

@@ -39,7 +39,7 @@ func (sh *commands) checkNodeArgs(c *cli.Context) error {
 		name := flag.Names()[0]
 		if _, typed := sh.Login.Typed[name]; typed {
 			return shell.Usagef("--%s is a client flag: a node takes --tls-cert, --tls-key, --tls-ca and --users, "+
-				"and a replica logs in with --follow-token-file, --follow-user or --follow-cert", name)
+				"and a replica connects with --follow-ca and --follow-token-file, --follow-user or --follow-cert", name)
 		}
 	}
 	if c.IsSet("config") && c.String("config") == "" {

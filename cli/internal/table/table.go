@@ -160,7 +160,7 @@ func (sh *commands) tableCreate(c *cli.Context) error {
 // warnMemoryOnly tells a user who started the node with --data that this alone does not persist the
 // table.
 func (sh *commands) warnMemoryOnly(ctx context.Context, client *rest.Client, t kv.TableInfo) {
-	if t.Options.Consistency == kv.Strong || shell.StorageOf(t.Options) != kv.InMemory {
+	if t.Options.Consistency == kv.Strong || t.Options.Owned != "" || shell.StorageOf(t.Options) != kv.InMemory {
 		return
 	}
 	members, _ := client.Members(ctx) // only for a note; the table exists either way

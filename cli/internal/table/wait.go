@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/feed"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -35,12 +36,22 @@ func (sh *commands) tableWait(c *cli.Context) error {
 			if err := awaitTable(ctx, client, name); err != nil {
 				return fmt.Errorf("wait for table %s: %w", shell.Quoted(name), err)
 			}
+			if isForwarded(ctx, client, name) {
+				sh.Notef("this replica does not copy %s: see its --tables", shell.Quoted(name))
+			}
 			if err := sh.ShowDone(c, "table", name, "ready"); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
+}
+
+// isForwarded reports whether the client is connected to a replica that has not selected a table.
+func isForwarded(ctx context.Context, client *rest.Client, name string) bool {
+	status, _ := client.Status(ctx) // only for a note
+	r := status.ReadReplica
+	return r != nil && len(r.Selection) > 0 && !feed.Selection(r.Selection).Has(name)
 }
 
 // awaitTable reads an arbitrary key until that succeeds, or fails in a way that waiting cannot change.

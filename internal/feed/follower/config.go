@@ -63,6 +63,8 @@ const (
 	FullCopy     EventKind = "full_copy"
 	Started      EventKind = "started"
 	TooLarge     EventKind = "too_large"
+	NoCopy       EventKind = "no_copy"
+	RepairFailed EventKind = "repair_failed"
 	Moving       EventKind = "moving"
 	Disconnected EventKind = "disconnected"
 	Stopped      EventKind = "stopped"

@@ -176,17 +176,31 @@ func (m *Machine) checkReplacement(now time.Duration, old *table) error {
 	if !old.hasCopy() || m.isMajority(m.conn.cluster) || m.state.isTooStale(now, old.freshAt) {
 		return nil
 	}
+	return m.refuseMinority(old)
+}
+
+func (m *Machine) refuseMinority(old *table) error {
+	if theirs, ours := m.conn.cluster.Name, m.state.Cluster.Name; theirs != ours {
+		return fmt.Errorf("it belongs to the cluster %q, but the copy is from %q: check the addresses to follow", theirs, ours)
+	}
 	return fmt.Errorf("it cannot continue the copy of table %s, and does not reach a majority of the %d known members: "+
 		"the replica keeps its copy and waits for a core that does; restart the replica to override this", old.name, len(m.state.Cluster.Cores))
 }
 
+// mayDropLocalKeys reports whether the connection's core may remove or replace a local table, which
+// deletes the keys that the replica has in it.
+func (m *Machine) mayDropLocalKeys(now time.Duration) bool {
+	return m.state.Cluster == nil || m.isMajority(m.conn.cluster) || m.state.isTooStale(now, m.followedAt) || m.conn.isFollowed
+}
+
 // assessCore updates what is known of the connection's core. The core counts as followed once it has
-// continued all copies. Until then its list of members is not trusted, because a core that has
-// restarted empty may know only itself.
+// continued all copies and local tables. Until then its list of members is not trusted, because a core
+// that has restarted empty may know only itself.
 func (m *Machine) assessCore(now time.Duration) {
 	c := m.conn
 	isFollowed := c.answered.id != 0 && !m.state.hasTable(func(t *table) bool { return t.hasCopy() && !c.drafts[t.name].isComplete() })
 	if isFollowed {
+		m.followedAt, c.isFollowed = now, true
 		m.state.Cluster, m.numFailures, c.origin = c.cluster, 0, nil
 		clear(m.failures)
 	}

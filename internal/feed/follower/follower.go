@@ -104,6 +104,9 @@ func (f *Follower) closeLocked(time.Duration) {
 	}
 }
 
+// Report adds an event of the caller's. It must not be called after Close.
+func (f *Follower) Report(e Event) { f.step(func(time.Duration) { f.machine.emit(e) }) }
+
 // Snapshot returns the current snapshot.
 func (f *Follower) Snapshot() *Snapshot { return f.current.Load().Snapshot }
 

@@ -2,6 +2,7 @@ package follower
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/kvnode/kvnode/internal/feed"
@@ -20,7 +21,7 @@ func (m *Machine) applyFrame(now time.Duration, f *feed.Frame) error {
 		}
 	}
 	if f.Answered != 0 {
-		if err := m.applyAnswer(f.Answered); err != nil {
+		if err := m.applyAnswer(now, f.Answered); err != nil {
 			return err
 		}
 	}
@@ -63,11 +64,10 @@ func (m *Machine) applyHeader(now time.Duration, f *feed.Frame) error {
 
 func (m *Machine) applySection(now time.Duration, s *feed.Section) error {
 	c, old := m.conn, m.state.tables[s.Table]
-	if s.Kind == feed.FullCopy || s.Kind == feed.Absent || s.Kind == feed.Local {
-		if err := m.checkReplacement(now, old); err != nil {
-			return err
-		}
+	if err := m.checkSection(now, s, old); err != nil {
+		return err
 	}
+	m.reportNoCopy(s, old)
 	switch s.Kind {
 	case feed.Begin:
 		c.drafts[s.Table] = newDraft(s)
@@ -77,7 +77,8 @@ func (m *Machine) applySection(now time.Duration, s *feed.Section) error {
 	case feed.Absent:
 		c.drafts[s.Table] = &draft{phase: absent}
 	case feed.Forbidden:
-		if m.giveUp(&table{name: s.Table, status: forbidden}); !m.state.selection.Has(s.Table) {
+		m.giveUp(&table{name: s.Table, status: forbidden})
+		if !m.state.selection.Has(s.Table) {
 			c.drafts[s.Table].phase = absent // it was a local table, of which nothing more will be announced
 		}
 	case feed.Local:
@@ -91,6 +92,35 @@ func (m *Machine) applySection(now time.Duration, s *feed.Section) error {
 		return d.apply(s, old, m.lastSync+1)
 	}
 	return nil
+}
+
+// checkSection refuses a section that would discard data, unless its core can be trusted with that.
+func (m *Machine) checkSection(now time.Duration, s *feed.Section, old *table) error {
+	isReplacement := s.Kind == feed.FullCopy || s.Kind == feed.Absent || s.Kind == feed.Local
+	switch {
+	case old == nil, s.Kind == feed.Forbidden:
+	case old.status == local && (s.Kind != feed.Local || s.ID != old.id) && !m.mayDropLocalKeys(now):
+		return m.refuseMinority(old)
+	case isReplacement:
+		return m.checkReplacement(now, old)
+	}
+	return nil
+}
+
+// reportNoCopy reports an absent or forbidden table that had a copy, or is selected by name.
+func (m *Machine) reportNoCopy(s *feed.Section, old *table) {
+	e := Event{Kind: NoCopy, Core: m.conn.name, Table: s.Table}
+	switch {
+	case !old.hasCopy() && !slices.Contains(m.cfg.Tables, s.Table):
+		return
+	case s.Kind == feed.Absent:
+		e.Err = kv.ErrNoTable
+	case s.Kind == feed.Forbidden:
+		e.Err = m.state.refusal(&table{name: s.Table, status: forbidden})
+	default:
+		return
+	}
+	m.emit(e)
 }
 
 // note records what the next sync needs to know about a section of a draft.
@@ -110,7 +140,7 @@ func (m *Machine) giveUp(t *table) {
 	m.setTable(t.name, t)
 }
 
-func (m *Machine) applyAnswer(id uint64) error {
+func (m *Machine) applyAnswer(now time.Duration, id uint64) error {
 	c := m.conn
 	if id != c.sent.id {
 		return fmt.Errorf("%w: it answers sync %d instead of %d", feed.ErrMalformed, id, c.sent.id)
@@ -125,8 +155,11 @@ func (m *Machine) applyAnswer(id uint64) error {
 		d.maybeGoLive(id)
 	}
 	for name, t := range m.state.tables {
-		// Only an earlier core has announced it. Removing a local table deletes its keys.
-		if !t.hasCopy() && c.drafts[name] == nil && (t.status != local || m.isMajority(c.cluster)) {
+		switch {
+		case t.hasCopy() || c.drafts[name] != nil:
+		case t.status == local && !m.mayDropLocalKeys(now):
+			return m.refuseMinority(t)
+		default: // an earlier core has announced the table, but this one lacks it
 			m.setTable(name, nil)
 		}
 	}

@@ -48,6 +48,8 @@ type Machine struct {
 	numFailures int
 	// mayMoveAt is when requests to move are heeded again.
 	mayMoveAt time.Duration
+	// followedAt is when a core was last followed; see assessCore.
+	followedAt time.Duration
 
 	lastFullCopy kv.FullCopy
 }
@@ -85,8 +87,8 @@ type connection struct {
 	feed    string
 	cluster *feed.Cluster
 	// minoritySince is when the core ceased to be a majority core, or never if it is one.
-	minoritySince time.Duration
-	isAskedToMove bool
+	minoritySince             time.Duration
+	isFollowed, isAskedToMove bool
 	// origin is set while the replica is moving to this core, until the core has resumed all copies.
 	origin *origin
 

@@ -236,6 +236,21 @@ func TestEmptyCoreWipesOnlyACopyThatIsTooStale(t *testing.T) {
 	s.requireGet("t", kv.ErrNoTable)
 }
 
+func TestEmptyCoreRemovesNoLocalTable(t *testing.T) {
+	alone := &feed.Cluster{Name: "test", Self: "a", Cores: []feed.Core{{Name: "a", HTTP: "a", IsReached: true}}}
+	for _, sections := range [][]feed.Section{nil, {{Kind: feed.Absent, Table: "t"}}, {{Kind: feed.Begin, Table: "t"}}, {{Kind: feed.Local, Table: "t", ID: 1}}} {
+		s := newScript(t, follower.Config{})
+		s.receive(feed.Frame{Sections: []feed.Section{{Kind: feed.Local, Table: "t", ID: 2}}})
+		s.answer()
+		s.cores = map[string]feed.Frame{"a": {Feed: "feed", Cluster: alone}}
+		s.awaitConnection()
+		s.receive(feed.Frame{Sections: sections, Answered: s.sync.Request.ID})
+		require.ErrorContains(t, s.lastEvent().Err, "does not reach a majority of the 3 known members")
+		kept, _ := s.snapshot.Table("t")
+		require.EqualValues(t, 2, kept.ID)
+	}
+}
+
 func TestFailedSearchesAreReportedOnce(t *testing.T) {
 	s := newScript(t, follower.Config{})
 	s.cores, s.events = nil, nil
@@ -390,7 +405,7 @@ func TestMemoryLimitGivesUpNewTablesFirst(t *testing.T) {
 	s.requireGet("t2", follower.ErrTooLarge)
 	waits, err := s.snapshot.CheckReady(s.now)
 	require.False(t, waits)
-	require.ErrorContains(t, err, "raise MaxBytes")
+	require.ErrorContains(t, err, "raise --max-bytes (MaxBytes)")
 
 	for i := range 10 { // overwritten and deleted values do not count
 		change("t2", sized("k", 5000))

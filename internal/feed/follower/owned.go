@@ -4,15 +4,13 @@ import (
 	"github.com/kvnode/kvnode/internal/owned"
 )
 
-// OwnedTables lists the selected tables that are owned or, being forbidden, may be. Those without a
-// copy have the ID 0.
+// OwnedTables lists the owned tables that have a copy.
 func (s *Snapshot) OwnedTables() (all []owned.Table) {
 	for _, t := range s.tables {
-		if t.options.Owned == "" && t.status != forbidden {
-			continue
+		if t.hasCopy() && t.options.Owned != "" {
+			grace, _ := t.options.Owned.Duration() // the core has checked it
+			all = append(all, owned.Table{Name: t.name, ID: t.id, Grace: grace})
 		}
-		grace, _ := t.options.Owned.Duration() // the core has checked it
-		all = append(all, owned.Table{Name: t.name, ID: t.id, Grace: grace})
 	}
 	return all
 }

@@ -157,7 +157,7 @@ func (s *Snapshot) whyMissing(name string, sync uint64) (waits bool, _ error) {
 	case s.Core != Core{} && s.answered.id < sync:
 		return true, s.notReady("the core has not confirmed that table %.128q is still missing", name)
 	case t == nil:
-		return false, fmt.Errorf("table %.128q: %w", name, kv.ErrNoTable)
+		return false, fmt.Errorf("table %.128q, among those that the replica may read: %w", name, kv.ErrNoTable)
 	default:
 		return false, s.refusal(t)
 	}

@@ -27,7 +27,8 @@ func (s *Snapshot) Copies() (copies []kv.TableInfo) {
 // Status describes the replica.
 func (s *Snapshot) Status(now time.Duration) kv.Status {
 	_, notReady := s.CheckReady(now)
-	own := &kv.ReadReplicaStatus{Core: s.coreName, Staleness: s.Staleness(now)}
+	own := &kv.ReadReplicaStatus{Core: s.coreName, Staleness: s.Staleness(now), Selection: slices.Clone(s.selection)}
+	own.Missing = slices.DeleteFunc(s.selection[:s.numAnnounced].Names(), func(name string) bool { return s.tables[name] != nil })
 	status := kv.Status{Name: s.cfg.Name, Ready: notReady == nil, Uptime: now, ReadReplica: own}
 	if problem := cmp.Or(notReady, s.problem, s.checkTables(now)); problem != nil {
 		own.Problem = problem.Error()

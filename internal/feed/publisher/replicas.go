@@ -21,8 +21,8 @@ const (
 type progress struct {
 	name    string
 	started time.Time
-	// tables has the sorted names of the announced tables. It is replaced, never modified.
-	tables []string
+	// tables has the sorted names of the announced tables, and listed those that the list shows.
+	tables, listed []string
 	// sent counts the live changes that have been written to the feed, or are being written.
 	sent uint64
 	// report came with the last sync, at heardAt.
@@ -45,6 +45,15 @@ func (p *Publisher) Replicas() (replicas []kv.ReadReplica) {
 		}
 	}
 	return replicas
+}
+
+// OptionsOf returns the options of one of the core's eventual tables, or the zero value.
+func (p *Publisher) OptionsOf(name string) kv.TableOptions {
+	tables, _ := p.cfg.Source.Tables() // none, while the core is not ready
+	if i := slices.IndexFunc(tables, func(t feed.Table) bool { return t.Name == name }); i >= 0 {
+		return tables[i].Options
+	}
+	return kv.TableOptions{}
 }
 
 // AskToMove asks one replica to look for a core with fewer replicas. The replicas take turns, because
@@ -76,12 +85,19 @@ func (c *connection) numOtherReplicas() (n int) {
 	return n
 }
 
-// noteTables records the tables that have been announced.
+// noteTables records the tables that have been announced. The list has all owned ones, because cores
+// decide by it whose rows to keep.
 func (c *connection) noteTables() {
-	tables := slices.Sorted(maps.Keys(c.tables.active))
+	tables, room := slices.Sorted(maps.Keys(c.tables.active)), maxListedBytes
+	var listed []string
+	for _, name := range tables {
+		if room -= len(name) + bytesPerName; room >= 0 || c.tables.active[name].table.Options.Owned != "" {
+			listed = append(listed, name)
+		}
+	}
 	c.publisher.mu.Lock()
 	defer c.publisher.mu.Unlock()
-	c.progress.tables = tables
+	c.progress.tables, c.progress.listed = tables, listed
 }
 
 // noteSent counts live changes that are about to be written.
@@ -93,20 +109,11 @@ func (c *connection) noteSent(changes uint64) {
 
 func (c *connection) describeLocked() kv.ReadReplica {
 	p := &c.progress
-	r := kv.ReadReplica{
-		Name: p.name, Started: p.started, User: c.client.User, State: p.state(), Tables: []string{},
+	return kv.ReadReplica{
+		Name: p.name, Started: p.started, User: c.client.User, State: p.state(), Tables: append([]string{}, p.listed...), MoreTables: len(p.listed) < len(p.tables),
 		Lag: p.sent - min(p.sent, p.report.Changes) + c.numUnsentLocked(), Silence: time.Since(p.heardAt),
 		LastFullCopy: p.report.LastFullCopy,
 	}
-	room := maxListedBytes
-	for _, name := range p.tables {
-		if room -= len(name) + bytesPerName; room < 0 {
-			r.MoreTables = true
-			break
-		}
-		r.Tables = append(r.Tables, name)
-	}
-	return r
 }
 
 // numUnsentLocked counts the changes that wait for the connection in the ring buffer.

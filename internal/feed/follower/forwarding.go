@@ -1,0 +1,14 @@
+package follower
+
+import "context"
+
+type noForwardingKey struct{}
+
+// WithoutForwarding marks a client's call that the replica has decided to serve itself. If its table
+// is replaced just then, the call fails instead of reaching the core with the replica's login.
+func WithoutForwarding(ctx context.Context) context.Context {
+	return context.WithValue(ctx, noForwardingKey{}, true)
+}
+
+// MayForward is false for a context from WithoutForwarding.
+func MayForward(ctx context.Context) bool { return ctx.Value(noForwardingKey{}) == nil }
