@@ -307,3 +307,22 @@ func TestKeyWithTooManyIndexRowsCanBeDeletedBeforeTheBuildReachesIt(t *testing.T
 		require.Zero(t, s.info(at).Indexes[0].Rows)
 	})
 }
+
+func TestBuildFinishesWhileKeysKeepBeingAppended(t *testing.T) {
+	t.Parallel()
+	for _, keysPerStep := range []int{1, 600} { // a step reads 500
+		alone(t, kv.OrderedSet, func(ctx context.Context, s *scenario, at *tables.Store) {
+			require.NoError(t, errOf(at.AddIndex(ctx, "t", kv.Index{Field: "x", Unique: true})))
+			const steps = 3
+			for step := range steps {
+				var items []kv.KV
+				for i, value := range numbered(step*keysPerStep, keysPerStep) {
+					items = append(items, kv.KV{Key: fmt.Sprint(step, "/", i), Value: value})
+				}
+				require.NoError(t, errOf(at.Put(ctx, "t", items, kv.WriteOptions{})))
+				require.NoError(t, errOf(at.StepJobs(ctx, goPlugin{})))
+			}
+			require.Len(t, s.keysBy(at, kv.IndexQuery{Field: "x"}), steps*keysPerStep)
+		})
+	}
+}

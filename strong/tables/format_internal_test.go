@@ -43,7 +43,7 @@ func TestEncodingOfLayoutsJobsAndPagesIsStable(t *testing.T) {
 		require.NoError(t, codec.Decode([]byte(want), fields))
 		require.Equal(t, want, string(codec.Encode(fields)))
 	}
-	require.Equal(t, []shard.Table{5, 6, 7, 8}, []shard.Table{counters, runningJobs, transformArgs, jobHistories})
+	require.Equal(t, []shard.Table{5, 6, 7, 8}, []shard.Table{counters, runningJobs, jobArgs, jobHistories})
 	require.EqualValues(t, "\x00\x00\x00\x00\x00\x00\x00\x06\x40\x00\x00\x00\x00\x00\x00\x02", rowFor(runningJobs, failed.fills()))
 }
 

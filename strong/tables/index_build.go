@@ -19,7 +19,10 @@ func (tx *Tx) buildStep(t record, j *job) error {
 	if err != nil {
 		return err
 	}
-	rest := j.rest(t)
+	rest, err := tx.unbuiltKeys(view, t, j)
+	if err != nil {
+		return err
+	}
 	entries, err := nextEntries(view, rest)
 	if err != nil {
 		return err
@@ -40,6 +43,24 @@ func (tx *Tx) buildStep(t record, j *job) error {
 	}
 	_, err = tx.raw.DependOn(shard.Span{From: rest.From, To: j.rest(t).From})
 	return cmp.Or(err, j.save(tx.raw))
+}
+
+// unbuiltKeys returns the keys that a build has yet to read. They end with the key that was the
+// table's last at the first step, which that step stores. Any key beyond it gets its rows from its
+// writer, and a build that followed those keys would not finish while clients keep appending.
+func (tx *Tx) unbuiltKeys(view *shard.View, t record, j *job) (shard.Span, error) {
+	rest := j.rest(t)
+	stored, err := getOrAbsent(tx.raw, rowFor(jobArgs, j.fills()))
+	last := string(stored.Value)
+	if err == nil && last == "" {
+		err = view.Scan(rest, store.Descending, func(e shard.Entry) bool {
+			last = e.Key.Name()
+			return false
+		})
+		err = cmp.Or(err, tx.raw.Put(stored.Key, []byte(last)))
+	}
+	rest.To = max(rest.From, t.rows().Key(last).Next())
+	return rest, err
 }
 
 // buildRows writes the rows of one entry in the index of a field.

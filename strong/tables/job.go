@@ -110,7 +110,7 @@ func (h *history) code(c *codec.Coder) {
 func rowFor(internal, about shard.Table) shard.Key { return internal.Key(string(about.Key(""))) }
 
 func deleteJob(tx *strong.Tx, fills shard.Table) error {
-	return cmp.Or(tx.Delete(rowFor(runningJobs, fills)), tx.Delete(rowFor(transformArgs, fills)))
+	return cmp.Or(tx.Delete(rowFor(runningJobs, fills)), tx.Delete(rowFor(jobArgs, fills)))
 }
 
 // running returns the hidden tables that the table's jobs are filling.

@@ -61,7 +61,7 @@ const (
 	adoptions                        // label of an adopted group, or "ceded" if this group has ceded its tables
 	counters                         // "hidden": the number of the last hidden table
 	runningJobs                      // the hidden table that a job fills: job
-	transformArgs                    // the same, for a transform: its argument
+	jobArgs                          // the same: a transform's argument, or a build's last key
 	jobHistories                     // table number: history
 
 	lastReserved shard.Table = 15

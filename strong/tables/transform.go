@@ -54,7 +54,7 @@ func (s *Store) Transform(ctx context.Context, source functions.Source, table st
 		}
 		t.transform, err = newHiddenTables(tx, 1+len(t.indexes))
 		j = newJob(t, t.transform, kv.Job{Kind: kv.TransformJob, Plugin: tr.Plugin, SHA256: fn.SHA256()})
-		return j, cmp.Or(err, t.save(tx), j.save(tx), tx.Put(rowFor(transformArgs, t.transform), tr.Arg))
+		return j, cmp.Or(err, t.save(tx), j.save(tx), tx.Put(rowFor(jobArgs, t.transform), tr.Arg))
 	})
 }
 
@@ -159,7 +159,7 @@ func (s *Store) readStep(ctx context.Context, j job) (transformer, []shard.Entry
 	if run.table, err = s.usable(view, j.Table); err != nil || run.table.transform != j.fills() {
 		return run, nil, cmp.Or(err, kv.ErrNoTransform)
 	}
-	arg, err := view.Get(rowFor(transformArgs, j.fills()))
+	arg, err := view.Get(rowFor(jobArgs, j.fills()))
 	if run.arg = arg.Value; err != nil {
 		return run, nil, err
 	}
