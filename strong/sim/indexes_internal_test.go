@@ -326,3 +326,18 @@ func TestBuildFinishesWhileKeysKeepBeingAppended(t *testing.T) {
 		})
 	}
 }
+
+func TestMergeKeepsAnIndexThatWasRedefinedAfterTheBackup(t *testing.T) {
+	t.Parallel()
+	for _, isUnique := range []bool{false, true} {
+		alone(t, kv.OrderedSet, func(ctx context.Context, s *scenario, at *tables.Store) {
+			require.NoError(t, errors.Join(setText(ctx, at, "k", `{"x":1}`), s.buildIndex(at, "x", !isUnique)))
+			file := s.backUp(at)
+			require.NoError(t, errOf(at.Delete(ctx, "t", []string{"k"}, kv.WriteOptions{})))
+			require.NoError(t, errors.Join(at.DropIndex(ctx, "t", "x"), s.buildIndex(at, "x", isUnique)))
+			require.NoError(t, errOf(at.Restore(ctx, file, kv.RestoreOptions{Mode: kv.RestoreMerge})))
+			require.Equal(t, isUnique, s.info(at).Indexes[0].Unique)
+			require.Equal(t, []string{"k"}, s.keysBy(at, kv.IndexQuery{Field: "x"}))
+		})
+	}
+}

@@ -219,6 +219,9 @@ func (r *restorer) finishTable(ctx context.Context) error {
 	}
 	for _, x := range r.table.Indexes {
 		j, err := r.store.AddIndex(ctx, r.table.Name, x)
+		if errors.Is(err, kv.ErrIndexExists) && r.options.Mode == kv.RestoreMerge {
+			continue // the table keeps its own definition, as it keeps its options
+		}
 		if err == nil {
 			err = r.store.awaitJob(ctx, j)
 		}
