@@ -172,7 +172,7 @@ func firstFrom(view *pebble.Iterator, from, to []byte) (key []byte, err error) {
 }
 
 func clone(view *pebble.Iterator, from, to []byte) (*pebble.Iterator, error) {
-	return view.Clone(pebble.CloneOptions{IterOptions: &pebble.IterOptions{LowerBound: from, UpperBound: to}})
+	return view.Clone(pebble.CloneOptions{IterOptions: &pebble.IterOptions{LowerBound: from, UpperBound: to, UseL6Filters: true}})
 }
 
 // after returns the immediate successor of key.

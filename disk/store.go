@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -232,11 +233,19 @@ func (s *Store) options(given Options) *pebble.Options {
 	}
 	// Disable read-triggered compactions: reads must not wait for disk writes.
 	o.Experimental.ReadSamplingMultiplier = -1
+	// A store with a cache serves lookups. Without filters, each would read a block at every level,
+	// even for an absent key. The other levels inherit the policy, and files need not have a filter.
+	if given.CacheBytes > 0 {
+		o.Levels[0].FilterPolicy = bloom.FilterPolicy(filterBitsPerKey)
+	}
 	if given.format() == queueFormat {
 		separateValues(given.Queue, o)
 	}
 	return o
 }
+
+// filterBitsPerKey gives Bloom filters about one false positive in a hundred.
+const filterBitsPerKey = 10
 
 // explain turns an error from opening into one that an operator can act on.
 func explain(dir string, err error) error {
