@@ -106,14 +106,20 @@ func (s *Store) sweep(ctx context.Context, data *shard.View) error {
 // also deletes the table's row in droppedTables.
 func (s *Store) sweepBatch(ctx context.Context, data *shard.View, left shard.Span) (rest shard.Key, err error) {
 	size := batchSize{maxBytes: batchBytes}
-	writes := []shard.Write{{Key: droppedKey(left.From.Table()), Delete: true}}
+	var writes []shard.Write
 	err = data.Scan(left, store.Ascending, func(e shard.Entry) bool {
 		writes = append(writes, shard.Write{Key: e.Key, Delete: true})
 		size.add(e.Value)
 		return !size.isFull()
 	})
 	if rest = left.From; size.isFull() {
-		writes, rest = writes[1:], writes[len(writes)-1].Key.Next() // more keys may remain
+		rest = writes[len(writes)-1].Key.Next() // more keys may remain
+	} else {
+		writes = append(writes, shard.Write{Key: droppedKey(left.From.Table()), Delete: true})
+	}
+	// Replicas do nothing else while they apply a transaction, so small ones let clients in between.
+	for ; err == nil && len(writes) > stepKeys; writes = writes[stepKeys:] {
+		_, err = s.data.Write(ctx, nil, writes[:stepKeys]...)
 	}
 	if err == nil && !size.isFull() && data.AllowsDiscard() {
 		err = s.data.Discard(ctx, left.From.Table())
