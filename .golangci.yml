@@ -654,6 +654,7 @@ linters:
           list-mode: lax
           allow:
             - github.com/kvnode/kvnode/bus$
+            - github.com/kvnode/kvnode/cli/torture/internal/replicacheck$
             - github.com/kvnode/kvnode/cli/torture/ledger$
             - github.com/kvnode/kvnode/cli/torture/workload$
             - github.com/kvnode/kvnode/kv$
@@ -664,7 +665,7 @@ linters:
             - {pkg: github.com/nats-io, desc: "only bus speaks NATS"}
             - {pkg: github.com/tetratelabs, desc: "only plugins runs WebAssembly"}
         workload:
-          files: ["**/cli/torture/workload/*.go", "!$test"]
+          files: ["**/cli/torture/workload/*.go", "**/cli/torture/internal/**/*.go", "!$test"]
           list-mode: strict
           allow:
             - $gostd

@@ -35,9 +35,10 @@ type snapshot struct {
 }
 
 // checkpoint pauses the clients, waits until all nodes have converged, and checks their data.
-func (r *run) checkpoint(ctx context.Context, e episode) {
+func (r *run) checkpoint(ctx context.Context, e episode, checkReplicas func()) {
 	r.clientGate.Lock()
 	defer r.clientGate.Unlock()
+	defer checkReplicas()
 	agreed, ok := r.awaitConvergence(ctx)
 	if !ok {
 		return

@@ -149,7 +149,7 @@ func TestNodesAreNotConfiguredByTheEnvironment(t *testing.T) {
 
 func TestOptionsThatDoNotFitAreRefused(t *testing.T) {
 	t.Parallel()
-	for _, o := range []Options{{Nodes: 1}, {Nodes: 10}, {Duration: -1}, {Episodes: -1}, {Clients: -1}, {Faults: []Fault{Power}}} {
+	for _, o := range []Options{{Nodes: 1}, {Nodes: 10}, {Duration: -1}, {Episodes: -1}, {Clients: -1}, {Replicas: -1}, {Faults: []Fault{Power}}} {
 		_, err := Run(t.Context(), o)
 		require.ErrorIs(t, err, ErrOptions)
 	}

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,6 +20,9 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
+// anyPort lets a process choose its port.
+const anyPort = "127.0.0.1:0"
+
 // node is one member of the cluster, across restarts of its process.
 type node struct {
 	name string
@@ -27,6 +31,8 @@ type node struct {
 	// route is the node's route address. Keeping it fixed lets the nodes reconnect sooner after a
 	// power cut.
 	route string
+	// http is its HTTP address, which is fixed if replicas have to map it to their proxies.
+	http string
 
 	mu     sync.Mutex // guards what follows, and the log
 	proc   *process   // nil while it is down
@@ -37,12 +43,13 @@ type node struct {
 
 // cluster is all nodes, with the links between them.
 type cluster struct {
-	program string
-	name    string
-	links   *bus.Links
-	nodes   []*node
-	ledger  *ledger.Ledger
-	watches sync.WaitGroup // the goroutines that wait for the processes to exit
+	program  string
+	name     string
+	links    *bus.Links
+	nodes    []*node
+	replicas []*replica
+	ledger   *ledger.Ledger
+	watches  sync.WaitGroup // the goroutines that wait for the processes to exit
 }
 
 // nodeNames names the nodes of a cluster.
@@ -61,21 +68,27 @@ func newCluster(ctx context.Context, name string, o Options, l *ledger.Ledger) (
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("logs: %w", err), c.close())
 		}
-		n := &node{name: name, log: log, route: "127.0.0.1:0", up: make(chan struct{})}
+		n := &node{name: name, log: log, route: anyPort, http: anyPort, up: make(chan struct{})}
 		c.nodes = append(c.nodes, n)
+		if o.Replicas > 0 {
+			n.http = c.freeAddr(ctx)
+		}
 		if o.OnDisc {
-			n.data, n.route = filepath.Join(o.Logs, name), freeRoute(ctx)
+			n.data, n.route = filepath.Join(o.Logs, name), c.freeAddr(ctx)
 			c.links.Attach(name, n.route)
 		}
 	}
 	return c, nil
 }
 
-// freeRoute returns a free address below the ephemeral port range, so that it stays free while the
+// freeAddr returns a free address below the ephemeral port range, so that it stays free while the
 // node is down.
-func freeRoute(ctx context.Context) string {
+func (c *cluster) freeAddr(ctx context.Context) string {
 	for {
 		addr := "127.0.0.1:" + strconv.Itoa(12_000+rand.IntN(20_000))
+		if slices.ContainsFunc(c.nodes, func(n *node) bool { return n.route == addr || n.http == addr }) {
+			continue
+		}
 		if l, err := new(net.ListenConfig).Listen(ctx, "tcp", addr); err == nil || ctx.Err() != nil {
 			if l != nil {
 				_ = l.Close()
@@ -97,6 +110,11 @@ func (c *cluster) start(ctx context.Context, n *node) error {
 		return fmt.Errorf("node %s: %w", n.name, err)
 	}
 	c.links.Attach(n.name, p.listens)
+	return c.bringUp(ctx, n, p)
+}
+
+// bringUp marks a node or replica as running in a new process.
+func (c *cluster) bringUp(ctx context.Context, n *node, p *process) error {
 	client, err := rest.NewClient(p.http)
 	if err != nil {
 		p.kill()
@@ -114,7 +132,7 @@ func (c *cluster) start(ctx context.Context, n *node) error {
 // dials proxies instead of those.
 func (c *cluster) arguments(n *node) ([]string, error) {
 	args := []string{
-		"--name", n.name, "--cluster", c.name, "--http", "127.0.0.1:0", "--route", n.route, "--advertise", c.links.Addr(n.name),
+		"--name", n.name, "--cluster", c.name, "--http", n.http, "--route", n.route, "--advertise", c.links.Addr(n.name),
 	}
 	if n.data != "" {
 		args = append(args, "--data", n.data, "--storage", string(kv.OnDisk))
@@ -252,9 +270,14 @@ func poll(ctx context.Context, look func() bool) bool {
 	return true
 }
 
-// close kills all nodes and frees what they used.
+// close kills all processes and frees what they used.
 func (c *cluster) close() error {
-	for _, n := range c.nodes {
+	all := slices.Clone(c.nodes)
+	for _, r := range c.replicas {
+		r.links.Close()
+		all = append(all, &r.node)
+	}
+	for _, n := range all {
 		if p := n.takeDown(); p != nil {
 			p.kill()
 		}
@@ -262,7 +285,7 @@ func (c *cluster) close() error {
 	c.watches.Wait()
 	c.links.Close()
 	var errs []error
-	for _, n := range c.nodes {
+	for _, n := range all {
 		errs = append(errs, n.log.Close())
 	}
 	return errors.Join(errs...)

@@ -13,6 +13,9 @@
 // Strong tables get the same faults, many of them aimed at the leader, and also lose disks. Their
 // clients and checks are in package workload.
 //
+// Read replicas can follow the nodes in either kind of run. They are killed, suspended and cut off
+// during the same episodes (replicas.go). Their clients and checks are in package replicacheck.
+//
 // run.go has the main loop, and strong.go its counterpart for strong tables. plan.go and
 // plan_strong.go draw episodes, and inject.go carries them out. cluster.go and process.go manage
 // the nodes. client.go, watcher.go, traps.go and checkpoint.go are the workload and checks for

@@ -20,7 +20,7 @@ const (
 	leaveTimeout = 60 * time.Second
 )
 
-// process is one running node.
+// process is one running node or replica.
 type process struct {
 	cmd *exec.Cmd
 	// http is its HTTP address, and listens is its route address.
@@ -110,7 +110,8 @@ type lineWriter struct {
 
 func newLineWriter(log func(line string)) *lineWriter {
 	return &lineWriter{
-		log: log, announcement: regexp.MustCompile(`^node \S+ of cluster \S+: HTTP on (\S+), routes on ([^,\s]+)`), listens: make(chan [2]string, 1),
+		log: log, listens: make(chan [2]string, 1),
+		announcement: regexp.MustCompile(`^(?:node \S+ of cluster|replica) \S+: HTTP on (\S+), (?:routes on ([^,\s]+)|following)`),
 	}
 }
 

@@ -26,6 +26,8 @@ type Options struct {
 	Logs string
 	// Nodes is the size of the cluster, from 2 to 9. Default 5.
 	Nodes int
+	// Replicas is the number of read replicas, up to MaxReplicas. Default none.
+	Replicas int
 	// Duration is how long to keep starting episodes. The last checkpoint comes after it. Default
 	// one minute.
 	Duration time.Duration
@@ -69,6 +71,8 @@ type Report struct {
 	Restarts, Watches int
 	// Refusals counts the refused writes by the prefix of their error.
 	Refusals map[string]int
+	// Replicas counts the faults of read replicas, and the operations of their clients.
+	Replicas map[string]int
 	// The fields from here to Violations apply to strong tables. AtLeader counts the faults that
 	// hit a leader, and Operations the clients' operations.
 	AtLeader   map[Fault]int
@@ -118,6 +122,7 @@ type run struct {
 	cluster  *cluster
 	ledger   *ledger.Ledger
 	watchers []*watcher
+	replicas *replicaSet // nil if there are none
 	log      *os.File
 	// clientGate is read-locked by each client call, and write-locked by a checkpoint.
 	clientGate sync.RWMutex
@@ -148,6 +153,8 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		return Report{Seed: o.Seed}, fmt.Errorf("%w: injecting faults into real processes needs signals, which this system lacks; leave out --real", ErrOptions)
 	case o.Nodes < 2 || o.Nodes > 9 || o.Duration < 0 || o.Episodes < 0 || o.Clients < 0:
 		return Report{Seed: o.Seed}, fmt.Errorf("%w: use 2 to 9 nodes and a positive duration", ErrOptions)
+	case o.Replicas < 0 || o.Replicas > MaxReplicas:
+		return Report{Seed: o.Seed}, fmt.Errorf("%w: use 0 to %d replicas", ErrOptions, MaxReplicas)
 	case o.Consistent && o.Nodes < minVoters:
 		return Report{Seed: o.Seed}, fmt.Errorf("%w: strong tables need %d nodes to survive the loss of one", ErrOptions, minVoters)
 	case slices.Contains(o.Faults, Power) && !o.OnDisc:
@@ -182,6 +189,9 @@ func (r *run) finish(err error) (Report, error) {
 	r.report.Counts, r.report.Violations = r.ledger.Counts(), r.ledger.Violations()
 	r.report.Refusals, r.report.AtLeader = r.ledger.Refusals(), r.aimed
 	r.report.Seed, r.report.Faults, r.report.Elapsed = r.o.Seed, r.faults, time.Since(r.began)
+	if r.replicas != nil {
+		r.report.Replicas = r.replicas.workload.Counts()
+	}
 	for _, v := range r.report.Violations {
 		r.note("VIOLATION %s", v)
 	}
@@ -233,6 +243,9 @@ func (r *run) setUpTables(ctx context.Context) error {
 	if _, err := api.InstallPlugin(ctx, handlerTable, examples.Trap(), kv.Limits{}); err != nil {
 		return fmt.Errorf("install handler: %w", err)
 	}
+	if err := r.startReplicas(ctx, kv.TableOptions{}); err != nil { // with the nodes' default storage
+		return err
+	}
 	if _, ok := r.awaitConvergence(ctx); !ok {
 		return fmt.Errorf("%w: the nodes did not connect", ErrCluster)
 	}
@@ -254,9 +267,9 @@ func (r *run) torture(ctx context.Context) error {
 		e := plan.next()
 		r.report.Episodes++
 		r.setActivity("%s", e)
-		r.play(ctx, e)
+		checkReplicas := r.playWithReplicas(ctx, e)
 		r.setActivity("heal all faults and compare the nodes")
-		r.checkpoint(ctx, e)
+		r.checkpoint(ctx, e, checkReplicas)
 		r.rearm(ctx)
 		r.endEpisode()
 	}

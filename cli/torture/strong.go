@@ -27,6 +27,9 @@ func (r *run) tortureStrong(ctx context.Context) error {
 	if err := r.bootstrap(ctx, w); err != nil {
 		return errors.Join(fmt.Errorf("%w: %w", ErrCluster, err), ctx.Err())
 	}
+	if err := r.startReplicas(ctx, kv.TableOptions{Consistency: kv.Strong}); err != nil {
+		return err
+	}
 	reporting, stop := context.WithCancel(ctx)
 	var reporter sync.WaitGroup
 	defer reporter.Wait()
@@ -35,9 +38,7 @@ func (r *run) tortureStrong(ctx context.Context) error {
 	plan := newStrongPlanner(planner{rand: rand.New(rand.NewPCG(r.o.Seed, 0)), nodes: r.o.Nodes, faults: r.o.Faults})
 	for ctx.Err() == nil && (r.report.Episodes == 0 || r.hasNextEpisode()) && len(r.ledger.Violations()) == 0 {
 		r.report.Episodes++
-		if err := r.playRound(ctx, w, plan.next()); err != nil && ctx.Err() == nil {
-			r.ledger.Fail("%v", err)
-		}
+		r.playRound(ctx, w, plan.next())
 		r.endEpisode()
 	}
 	r.report.Operations, r.report.Takeovers, r.report.LoneTakeovers = w.Counts(), r.stopwatch.all, r.stopwatch.alone
@@ -68,11 +69,19 @@ func (r *run) bootstrap(ctx context.Context, w *workload.Workload) error {
 	return r.awaitSeats(ctx)
 }
 
-// playRound runs an episode while the clients work. An error is a violation.
-func (r *run) playRound(ctx context.Context, w *workload.Workload, e episode) error {
+// playRound runs an episode while the clients work, and records any violation.
+func (r *run) playRound(ctx context.Context, w *workload.Workload, e episode) {
 	r.setActivity("%s", e)
 	stop := w.Begin(ctx, e.has(LostDisk))
-	r.play(ctx, e)
+	checkReplicas := r.playWithReplicas(ctx, e)
+	if err := r.checkRound(ctx, w, stop); err != nil && ctx.Err() == nil {
+		r.ledger.Fail("%v", err)
+	}
+	checkReplicas()
+}
+
+// checkRound stops the clients once the nodes have recovered. An error is a violation.
+func (r *run) checkRound(ctx context.Context, w *workload.Workload, stop func()) error {
 	r.setActivity("heal all faults and check the clients' history")
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()

@@ -36,7 +36,7 @@ func (sh *commands) tortureReal(c *cli.Context) error {
 	bar := sh.NewProgress("time")
 	o := torture.Options{
 		Program: program, Logs: logs, Nodes: c.Int("nodes"), Seed: seedOf(c), Faults: faults, Duration: realDuration(c),
-		Episodes: c.Int("episodes"), OnDisc: isOnDisk(c), Consistent: isStrong(c),
+		Episodes: c.Int("episodes"), OnDisc: isOnDisk(c), Consistent: isStrong(c), Replicas: c.Int("replicas"),
 		Progress: func(p torture.Progress) {
 			part := float64(p.Elapsed) / float64(p.Of)
 			if episodes := c.Int("episodes"); episodes > 0 {
@@ -95,6 +95,9 @@ func (sh *commands) showRealResult(c *cli.Context, r torture.Report, logs string
 		v.addStrong(r)
 	} else {
 		v.addEventual(r, isOnDisk(c))
+	}
+	for _, what := range slices.Sorted(maps.Keys(r.Replicas)) {
+		v.add("replicas: "+what, r.Replicas[what])
 	}
 	return errors.Join(sh.showResult(c, v), failed)
 }

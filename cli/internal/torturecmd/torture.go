@@ -54,10 +54,15 @@ func (sh *commands) tortureCommand() *cli.Command {
 			"keys, and watch. An episode also fails if too few operations succeed to prove anything. The takeover " +
 			"time, from killing the leader to the next successful write, is reported but has no limit. Faults: " +
 			realFaults(torture.StrongTableFaults()) + ".\n\n" +
+			"With --real and --replicas, read replicas follow the nodes. They too are restarted (kill, leave), suspended " +
+			"(stop), and cut off from their core (cut) or from all nodes (split). No value may go back at a replica, " +
+			"except in a full copy of an eventual table after a fault of the nodes. A client must read its own write " +
+			"unless that was late, and after each episode every replica must have the same data as the nodes.\n\n" +
 			"The exit code is 1 if a guarantee was violated.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "real", Usage: "run real processes instead of a simulation"},
 			&cli.IntFlag{Name: "nodes", Usage: "`NUMBER` of nodes, 2 to 9", DefaultText: "5 with --real, otherwise chosen by the seed"},
+			&cli.IntFlag{Name: "replicas", Usage: "`NUMBER` of read replicas, with --real", DefaultText: "none"},
 			&cli.IntFlag{Name: "seeds", Usage: "`NUMBER` of simulated histories", DefaultText: "1000, or 1 with --seed"},
 			&cli.Float64Flag{
 				Name:        "minutes",
@@ -107,6 +112,9 @@ func (sh *commands) torture(c *cli.Context) error {
 	}
 	if nodes := c.Int("nodes"); c.IsSet("nodes") && (nodes < 2 || nodes > sim.MaxNodes) {
 		return shell.Usagef("--nodes %d: use 2 to %d", nodes, sim.MaxNodes)
+	}
+	if n := c.Int("replicas"); n < 0 || n > torture.MaxReplicas || n > 0 && !c.Bool("real") {
+		return shell.Usagef("--replicas %d: use 0 to %d, with --real", n, torture.MaxReplicas)
 	}
 	switch minutes := c.Float64("minutes"); {
 	case minutes < 0 || c.IsSet("minutes") && minutes == 0:
@@ -187,8 +195,10 @@ func replayCommand(c *cli.Context, seed uint64, flags ...string) string {
 	if isStrong(c) {
 		words = append(words, "--consistency", "strong")
 	}
-	if c.IsSet("nodes") {
-		words = append(words, "--nodes", strconv.Itoa(c.Int("nodes")))
+	for _, name := range []string{"nodes", "replicas"} {
+		if c.IsSet(name) {
+			words = append(words, "--"+name, strconv.Itoa(c.Int(name)))
+		}
 	}
 	if kinds := c.String("faults"); kinds != "" {
 		words = append(words, "--faults", strings.ReplaceAll(kinds, " ", ""))
