@@ -3,6 +3,7 @@
 # tables on disk and strong tables. Values, siblings, verdicts, conditions and exit codes stay the same at every node and with
 # either command line, no acknowledged write is lost, and a counter stays exact. Then today's program opens the data directories
 # and a backup that the release wrote. A program that uses every exported name of the release still compiles.
+# A read replica follows the upgraded nodes from the first one on, and ends with the same data as they have.
 #
 # Usage: scripts/upgrade.sh [COMMIT]     the released one by default
 # KEEP=1 leaves the nodes' logs behind.
@@ -63,11 +64,12 @@ stop() {
 	unset "PIDS[$1]" "HTTP[$1]" "ROUTE[$1]"
 }
 
-# kv PROGRAM NODE ARGUMENTS...: a command line, asked of a node.
+# kv PROGRAM NODE ARGUMENTS...: a command line, asked of a node or of "replica".
 kv() {
-	local program=$1 node=$2
+	local program=$1 node=$2 address
 	shift 2
-	"$WORK/$program" --addr "${HTTP[$node]}" "$@"
+	if [[ $node == replica ]]; then address=$REPLICA_HTTP; else address=${HTTP[$node]}; fi
+	"$WORK/$program" --addr "$address" "$@"
 }
 
 sees_three() {
@@ -295,6 +297,48 @@ index_allowed() {
 	ok "an index works after the upgrade, and the release refuses a backup that has it"
 }
 
+# start_replica: start a read replica that is given nodes of the release too, which have no feed.
+start_replica() {
+	"$WORK/today" start --name replica --http 127.0.0.1:0 --read local --follow "${HTTP[c]},${HTTP[b]},${HTTP[a]}" \
+		>"$WORK/replica.log" 2>&1 </dev/null &
+	REPLICA_PID=$!
+	await 30 "a replica copies all tables in a mixed cluster" replica_started
+}
+
+replica_started() {
+	REPLICA_HTTP=$(sed -n 's/^replica .*HTTP on \([^ ]*\), following.*/\1/p' "$WORK/replica.log" 2>/dev/null)
+	[[ -n $REPLICA_HTTP ]] && grep -q 'replica started' "$WORK/replica.log"
+}
+
+replica_has() { [[ $(kv today replica get "$1" "$2" 2>/dev/null) == "$3" ]]; }
+
+# replica_follows NODE: writes travel both ways between the replica and a node of the release.
+replica_follows() {
+	local table
+	for table in load ledger; do
+		kv released replica put "$table" forwarded "to $1" >/dev/null
+		[[ $(kv released "$1" get "$table" forwarded) == "to $1" ]] || fail "$table: $1 lacks a write at the replica"
+		kv released "$1" put "$table" followed "from $1" >/dev/null
+		await 30 "$table: writes travel between the replica and $1, a node of the release" replica_has "$table" followed "from $1"
+	done
+}
+
+# all_contents NODE: contents, and the tables that were written during the upgrade.
+all_contents() {
+	local table
+	contents today "$1"
+	for table in load durable ledger people; do
+		kv today "$1" match "$table" '*' --output json | jq -c --arg t "$table" '[$t, .key, .value]' | sort || return 1
+	done
+}
+
+replica_equal() { all_contents c >"$WORK/at-node" && all_contents replica >"$WORK/have" && cmp -s "$WORK/at-node" "$WORK/have"; }
+
+stop_replica() {
+	kill -TERM "$REPLICA_PID"
+	wait "$REPLICA_PID" || fail "the replica does not stop gracefully"
+}
+
 # restart_all PROGRAM [COMMAND...]: kill all nodes at once, run the command, and start the program in their directories.
 restart_all() {
 	local program=$1 node
@@ -349,13 +393,18 @@ upgrade_under_load() {
 		clients+=($!)
 	done
 	upgrade a b a
+	start_replica
+	replica_follows b
 	upgrade b c b
+	replica_follows c
 	previous_refused
 	index_refused
 	upgrade c a c
 	touch "$WORK/stop"
 	wait "${clients[@]}"
 	await 30 "all $(cat "$WORK"/acked-* "$WORK/counted" | wc -l) acknowledged writes are at all nodes, and the counter is exact" nothing_lost load durable ledger
+	await 30 "the replica has the same data as the nodes" replica_equal
+	stop_replica
 }
 
 release() { kv today a cluster status --output json | jq .release; }
