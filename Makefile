@@ -102,7 +102,7 @@ bench-peers: ## Run the same work on kvnode, Redis and etcd (Linux, redis-server
 .PHONY: bench-short
 bench-short: ## Test bench/, and run each kind of row briefly: results are checked, times mean nothing.
 	$(GO) test -C bench .
-	$(GO) run -C bench . -rounds 1 -tries 3 -duration 50ms -scale 0.005 -only 'targets,put-local-64,put-quorum-1,ycsb-a,size-65536,floor-1,start,join,function-hot-64' $(ARGS)
+	$(GO) run -C bench . -rounds 1 -tries 3 -duration 50ms -scale 0.005 -only 'targets,put-local-64,put-quorum-1,ycsb-a,size-65536,floor-1,start,join,function-hot-64,replica-feeds,replica-put,replica-copy' $(ARGS)
 
 # The go command fuzzes one target of one package at a time. Without a bound it spends most of the time on making each new input smaller.
 .PHONY: fuzz
@@ -126,13 +126,13 @@ mutate: ## Break the engine's rules one at a time; its tests must notice (MUTANT
 	$(GO) run ./engine/enginetest/mutate $(if $(ALL),-all) -run '$(MUTANT)'
 
 .PHONY: torture
-torture: ## Trouble a cluster of five real processes for MINUTES (10).
-	$(GO) run ./cmd/kvnode torture --real --nodes 5 --minutes $(MINUTES)
+torture: ## Inject faults into five real nodes and three read replicas for MINUTES (10).
+	$(GO) run ./cmd/kvnode torture --real --nodes 5 --replicas 3 --minutes $(MINUTES)
 
 .PHONY: torture-strong
 torture-strong: MINUTES = 30
-torture-strong: ## Inject faults into strong tables on five real processes for MINUTES (30): each kind of fault comes 50 times or more.
-	$(GO) run ./cmd/kvnode torture --real --consistency strong --nodes 5 --minutes $(MINUTES)
+torture-strong: ## Inject faults into strong tables on five real nodes and three read replicas for MINUTES (30): each kind of fault comes 50 times or more.
+	$(GO) run ./cmd/kvnode torture --real --consistency strong --nodes 5 --replicas 3 --minutes $(MINUTES)
 
 .PHONY: torture-defects
 torture-defects: ## Build kvnode with known defects of strong tables; the torture test must find each (MUTANT='reads use a lease' for one).

@@ -31,7 +31,7 @@ func selected(t *testing.T, flags string) (options, []trial) {
 }
 
 func TestEveryTargetHasItsTrials(t *testing.T) {
-	_, trials := selected(t, "-only targets,strong-*,function-*")
+	_, trials := selected(t, "-only targets,strong-*,function-*,replica-*")
 	for _, target := range targets() {
 		for system := range strings.FieldsSeq(target.System + " " + target.Peer) {
 			require.True(t, slices.ContainsFunc(trials, func(tr trial) bool { return tr.trialID == trialID{target.Row, system} }), target)
@@ -108,6 +108,16 @@ func TestATrialHasFailedWhenAllItsTriesHave(t *testing.T) {
 	r := newReport(o, trials, s.run(t.Context(), trials))
 	require.Equal(t, []int{1, 0, 1}, []int{r.Results[0].Rounds, r.Results[1].Rounds, r.Results[2].Rounds})
 	require.Equal(t, map[string]int{"put-one-1": 3, "put-one-64": 3, "put-one-256": 1}, played)
+}
+
+func TestAPacedCrowdKeepsItsRateAndDoesNotTimeItsPauses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slow := func() error { return pause(t.Context(), 3*time.Millisecond) }
+		got, err := crowd{clients: slices.Repeat([]operation{slow}, 8), timeEvery: 1, interval: time.Millisecond}.run(time.Second)
+		require.NoError(t, err)
+		require.InEpsilon(t, 1000, got.figures()[rate], 0.01)
+		require.InDelta(t, 3000, got.figures()[p99], 0)
+	})
 }
 
 // forgetful confirms writes that it drops.
@@ -214,6 +224,9 @@ func TestTheLiveHeapIsOfANewCollectionAndWithoutLitter(t *testing.T) {
 	})
 	require.NoError(t, err)
 	require.Equal(t, 200<<20, int(got))
+	got, err = peakLiveHeap(log)
+	require.NoError(t, err)
+	require.Equal(t, 240<<20, int(got))
 }
 
 func TestSystemCallsOfAnyKindAreCounted(t *testing.T) {

@@ -29,6 +29,10 @@ const (
 	strongHTTPSystem = "kvnode-strong-http"
 	etcdLibSystem    = "etcd-lib"
 	etcdGRPCSystem   = "etcd-grpc"
+
+	// These have three nodes, and read replicas as processes or embedded in the client.
+	replicaSystem    = "kvnode-replica"
+	replicaLibSystem = "kvnode-replica-lib"
 )
 
 // cluster is a system with its client. Writes go to member 0. All but grow is safe for concurrent use.
@@ -56,6 +60,8 @@ func newCluster(s *site) cluster {
 		return &etcdCluster{site: s}
 	case strongLibSystem, strongHTTPSystem:
 		return &strongCluster{kvnodeCluster: kvnodeCluster{site: s}}
+	case replicaSystem, replicaLibSystem:
+		return &replicaCluster{kvnodeCluster: kvnodeCluster{site: s}}
 	case mapSystem:
 		return new(shardedMap)
 	default:

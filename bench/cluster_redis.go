@@ -56,9 +56,10 @@ func (c *redisCluster) grow(ctx context.Context) error {
 
 func portOf(addr string) string { return strings.TrimPrefix(addr, loopback+":") }
 
-// put sends SET and WAIT together, so that they take one round trip.
+// put sends SET and WAIT together, so that they take one round trip. It waits for no more copies
+// than kvnode does with read replicas.
 func (c *redisCluster) put(ctx context.Context, key string, value []byte, level kv.AckLevel) error {
-	want := copiesAt(level, len(c.clients)) - 1
+	want := copiesAt(level, min(len(c.clients), numCores)) - 1
 	if want == 0 {
 		return c.clients[0].Set(ctx, key, value, 0).Err()
 	}

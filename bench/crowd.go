@@ -20,6 +20,9 @@ type crowd struct {
 	// timeEvery says of how many operations one is timed: reading the clock would be a large part
 	// of a call in process.
 	timeEvery int
+	// interval, if set, is the time between the starts of two operations of the whole crowd. A
+	// client that has fallen behind does not pause until it has caught up.
+	interval time.Duration
 }
 
 // tally is what clients have done.
@@ -52,7 +55,7 @@ func (c crowd) measure(s *site) (f figures, err error) {
 }
 
 func (c crowd) timed(s *site, duration time.Duration) (figures, error) {
-	before, err := usageOf(s.pids())
+	before, err := usageOf(s.pids(), s.cores)
 	if err != nil {
 		return nil, err
 	}
@@ -60,10 +63,13 @@ func (c crowd) timed(s *site, duration time.Duration) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	after, err := usageOf(s.pids())
+	after, err := usageOf(s.pids(), s.cores)
 	f, n := t.figures(), float64(t.done)
 	f[clientCPU] = micros(after.clientCPU-before.clientCPU) / n
-	if inProcess(s.System) {
+	if s.cores > 0 {
+		f[coresCPU] = micros(after.coresCPU-before.coresCPU) / n
+	}
+	if inProcess(s.System) || s.System == replicaLibSystem {
 		f[allocations] = float64(after.allocations-before.allocations) / n
 	}
 	if len(s.servers) > 0 {
@@ -103,7 +109,7 @@ func (c crowd) run(duration time.Duration) (all tally, err error) {
 	tallies, began := make([]tally, len(c.clients)), time.Now()
 	time.AfterFunc(duration, func() { over.Store(true) })
 	for i, do := range c.clients {
-		wg.Go(func() { tallies[i] = c.repeat(do, &over) })
+		wg.Go(func() { tallies[i] = c.repeat(do, began.Add(time.Duration(i)*c.interval), &over) })
 	}
 	wg.Wait()
 	all.elapsed = time.Since(began)
@@ -117,8 +123,11 @@ func (c crowd) run(duration time.Duration) (all tally, err error) {
 	return all, nil
 }
 
-func (c crowd) repeat(do operation, over *atomic.Bool) (t tally) {
+func (c crowd) repeat(do operation, first time.Time, over *atomic.Bool) (t tally) {
 	for ; t.done == 0 || !over.Load(); t.done++ {
+		if c.interval > 0 {
+			<-time.After(time.Until(first.Add(time.Duration(t.done*len(c.clients)) * c.interval)))
+		}
 		var err error
 		if t.done%c.timeEvery == 0 {
 			began := time.Now()

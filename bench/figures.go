@@ -32,6 +32,14 @@ const (
 	live           metric = "live_bytes_per_key"
 	coreShare      metric = "percent_of_core"
 	elapsed        metric = "elapsed_ms"
+
+	// These are of the rows about read replicas, each of which measures its own baseline.
+	coresCPU      metric = "core_nodes_cpu_us"
+	cpuToBaseline metric = "cpu_ratio_to_baseline"
+	p99ToBaseline metric = "p99_ratio_to_baseline"
+	extraP50      metric = "extra_p50_us"
+	extraShare    metric = "extra_percent_of_processor"
+	extraHeap     metric = "extra_live_mib"
 )
 
 // column is a metric as people read it.
@@ -50,6 +58,7 @@ func columns() []column {
 		{p99, "p99 µs"},
 		{clientCPU, "client CPU µs"},
 		{serverCPU, "server CPU µs"},
+		{coresCPU, "core nodes' CPU µs"},
 		{clientSyscalls, "client syscalls"},
 		{serverSyscalls, "server syscalls"},
 		{serverSwitches, "server switches"},
@@ -64,6 +73,11 @@ func columns() []column {
 		{live, "live B a key"},
 		{coreShare, "% of a core"},
 		{elapsed, "ms"},
+		{cpuToBaseline, "CPU / baseline"},
+		{p99ToBaseline, "p99 / baseline"},
+		{extraP50, "extra p50 µs"},
+		{extraShare, "extra % of a processor"},
+		{extraHeap, "extra live MiB"},
 	}
 }
 

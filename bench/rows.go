@@ -43,7 +43,10 @@ const usualSize = 100
 
 // allTrials are all that there are, in the order of the report.
 func allTrials(o options) []trial {
-	return slices.Concat(loneTrials(o), writeTrials(), readTrials(), sizeTrials(), floorTrials(), healTrials(o), lifeTrials(o), strongTrials(), functionTrials())
+	return slices.Concat(
+		loneTrials(o), writeTrials(), readTrials(), sizeTrials(), floorTrials(), healTrials(o), lifeTrials(o),
+		strongTrials(), functionTrials(), replicaTrials(),
+	)
 }
 
 func loneTrials(o options) []trial {

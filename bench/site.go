@@ -20,6 +20,7 @@ type site struct {
 	servers []*process
 	cluster cluster
 	members int
+	cores   int  // in rows about replicas, the number of servers before the first replica
 	filled  data // by the last load
 }
 

@@ -2,19 +2,12 @@ package main
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/kvnode/kvnode/kv"
 )
 
 // strongPrefix begins the names of the rows that compare strong tables with etcd.
 const strongPrefix = "strong-"
-
-// isStrong reports whether a row, or a pattern of rows, is about strong tables. These rows take
-// minutes, so only such a pattern selects them.
-func isStrong(name string) bool {
-	return strings.HasPrefix(name, strongPrefix) || strings.HasPrefix(name, functionPrefix)
-}
 
 // strongLoad is a load on a strong table, and the multiple of etcd's figure that it is to reach.
 type strongLoad struct {

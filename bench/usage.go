@@ -14,25 +14,27 @@ import (
 // usage is the resources that this process (the client) and the servers have consumed so far.
 type usage struct {
 	clientCPU, serverCPU time.Duration
-	allocations          uint64 // heap allocations of the client
-	contextSwitches      int64  // context switches of all threads of the servers
+	coresCPU             time.Duration // the part of serverCPU that is not of replicas
+	allocations          uint64        // heap allocations of the client
+	contextSwitches      int64         // context switches of all threads of the servers
 }
 
-func usageOf(servers []int) (u usage, err error) {
+func usageOf(servers []int, cores int) (u usage, err error) {
 	err = eachThread(servers, func(thread procfs.Proc) error {
 		status, err := thread.NewStatus()
 		u.contextSwitches += int64(status.TotalCtxtSwitches())
 		return err
 	})
 	var (
-		memory               runtime.MemStats
-		clientErr, serverErr error
+		memory                         runtime.MemStats
+		clientErr, serverErr, coresErr error
 	)
 	runtime.ReadMemStats(&memory)
 	u.allocations = memory.Mallocs
 	u.clientCPU, clientErr = processorTime(os.Getpid())
 	u.serverCPU, serverErr = processorTime(servers...)
-	return u, errors.Join(err, clientErr, serverErr)
+	u.coresCPU, coresErr = processorTime(servers[:cores]...)
+	return u, errors.Join(err, clientErr, serverErr, coresErr)
 }
 
 func eachThread(pids []int, do func(procfs.Proc) error) error {

@@ -22,7 +22,7 @@ const childVariable = "KVNODE_TEST_CHILD"
 
 // runChild plays the role of a child process, and returns its exit code.
 func runChild(kind string) int {
-	children := map[string]func() error{"node": runChildNode, "full at start": runFullAtStart, "full at run time": runFullAtRunTime, "feeds": runChildFeeds}
+	children := map[string]func() error{"node": runChildNode, "full at start": runFullAtStart, "full at run time": runFullAtRunTime}
 	if err := children[kind](); err != nil {
 		_, _ = fmt.Fprintln(os.Stderr, err)
 		return 1

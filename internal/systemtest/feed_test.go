@@ -318,25 +318,3 @@ func TestFeedWaitsForAStrongReplicaThatIsStillStarting(t *testing.T) {
 		}
 	})
 }
-
-// runChildFeeds opens KVNODE_TEST_FEEDS feeds of all tables at KVNODE_TEST_ADDR. They sync every second
-// and discard their frames, until standard input is closed or one of them ends.
-func runChildFeeds() error {
-	count := must(strconv.Atoi(os.Getenv("KVNODE_TEST_FEEDS")))
-	c := feedClient{http: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: count}}, addr: os.Getenv("KVNODE_TEST_ADDR")}
-	ctx, ended := context.Background(), make(chan error)
-	for i := range count {
-		body := must(c.post(ctx, "/v1/feed", feed.Request{Tables: feed.Selection{"*"}}.Encode()))
-		id := must(feed.NewDecoder(body).Next()).Feed
-		go func() { ended <- errors.Join(errors.New("a feed has ended"), errOf(io.Copy(io.Discard, body))) }()
-		go func() {
-			<-time.After(time.Duration(i) * time.Second / time.Duration(count))
-			for n := uint64(1); ; n++ {
-				_ = c.sync(ctx, id, feed.Sync{ID: n}) // on a busy machine the previous one may be outstanding
-				<-time.After(time.Second)
-			}
-		}()
-	}
-	go func() { ended <- errOf(io.Copy(io.Discard, os.Stdin)) }()
-	return <-ended
-}

@@ -3,9 +3,7 @@ package systemtest_test
 import (
 	"context"
 	"fmt"
-	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -313,41 +311,4 @@ func TestReadReplicaResumesAtAnotherCoreAndOutlivesAll(t *testing.T) {
 	for table := range tables {
 		require.Len(t, r.eventsOf(readreplica.FullCopy, table), 1, table)
 	}
-}
-
-// BenchmarkReadReplicaValue also reports the memory that a key takes beyond its key and value, and the
-// time of the full copy.
-func BenchmarkReadReplicaValue(b *testing.B) {
-	const numKeys, valueBytes = 100_000, 100
-	ctx, cfg := b.Context(), local("a")
-	n := must(kvnode.Open(ctx, cfg))
-	defer func() { require.NoError(b, n.Close(ctx)) }()
-	must(n.CreateTable(ctx, "t", kv.TableOptions{}))
-	keys := make([]string, numKeys)
-	for i := range keys {
-		keys[i] = "key" + strconv.Itoa(numKeys+i*7919%numKeys)
-		require.NoError(b, n.Set(ctx, "t", keys[i], make([]byte, valueBytes)))
-	}
-	r := openReplica(b, readreplica.Config{Cores: []string{n.HTTPAddr()}})
-	defer r.Close()
-	require.NoError(b, r.AwaitReady(ctx))
-	heap := func() float64 {
-		var stats runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&stats)
-		return float64(stats.HeapAlloc)
-	}
-	before, start := heap(), time.Now()
-	require.NoError(b, r.AwaitTables(ctx, "t"))
-	copyTime := time.Since(start)
-	overhead := (heap()-before)/numKeys - float64(len(keys[0])+valueBytes)
-
-	b.ReportAllocs()
-	for i := 0; b.Loop(); i++ {
-		if _, err := r.Value(ctx, "t", keys[i%numKeys]); err != nil {
-			b.Fatal(err)
-		}
-	}
-	b.ReportMetric(overhead, "B/key")
-	b.ReportMetric(copyTime.Seconds(), "s/copy")
 }
