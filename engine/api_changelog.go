@@ -22,8 +22,10 @@ const aheadTimeout = 200 * time.Millisecond
 func (e *Engine) Time() time.Time { return timeOf(e.core.time()) }
 
 // CatchUp waits until this node has every write that a ready, connected member had acknowledged, as
-// Backup does. The error is ErrNotReady or ErrClosed.
-func (e *Engine) CatchUp(ctx context.Context) error { return e.catchUpForBackup(ctx, 0) }
+// Backup does, but raises no alarm if one goes down. The error is ErrNotReady or ErrClosed.
+func (e *Engine) CatchUp(ctx context.Context) error {
+	return e.awaitCatchUp(ctx, &catchUp{skipsDown: true, done: make(chan struct{})}, 0)
+}
 
 // TableDefinitions is like Tables, but sets only Name, Epoch and Options, and never waits.
 func (e *Engine) TableDefinitions() ([]TableInfo, error) {

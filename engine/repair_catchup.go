@@ -47,9 +47,11 @@ type catchUps struct {
 
 // catchUp is one wait until this node has everything that its peers had when the wait began.
 type catchUp struct {
-	// isForBackup lets it finish without a member that stays down. Other callers need every
+	// skipsDown lets it finish without a member that stays down. Other callers need every
 	// member's keys.
-	isForBackup bool
+	skipsDown bool
+	// alarm, if not nil, is raised for each member that is skipped.
+	alarm error
 
 	sources []*catchUpSource
 	// left names the members still waited for, for the timeout error.
@@ -106,7 +108,7 @@ func (cu *catchUps) tick() {
 		}
 		w.sources = slices.DeleteFunc(w.sources, func(a *catchUpSource) bool {
 			if !cu.find(a) {
-				return w.isForBackup && cu.staysDown(a)
+				return w.skipsDown && cu.staysDown(a, w.alarm)
 			}
 			return cu.hasCaughtUp(a)
 		})
@@ -163,7 +165,7 @@ func (cu *catchUps) find(a *catchUpSource) bool {
 
 // staysDown reports whether to give up on a disconnected member. The backup is then like one that
 // began slightly later: it has everything that the remaining members had acknowledged.
-func (cu *catchUps) staysDown(a *catchUpSource) bool {
+func (cu *catchUps) staysDown(a *catchUpSource, alarm error) bool {
 	isRestarting := slices.ContainsFunc(cu.members.sorted, func(p *peer) bool { return p.hello.Name == a.name && p.hello.Restarts > a.restarts })
 	if a.downSince.IsZero() || isRestarting {
 		a.downSince = cu.now
@@ -171,7 +173,9 @@ func (cu *catchUps) staysDown(a *catchUpSource) bool {
 	if cu.now.Sub(a.downSince) < catchUpGrace {
 		return false
 	}
-	cu.report(Event{Kind: EventAlarm, Peer: a.name, Err: errDownDuringBackup})
+	if alarm != nil {
+		cu.report(Event{Kind: EventAlarm, Peer: a.name, Err: alarm})
+	}
 	return true
 }
 
@@ -257,7 +261,7 @@ func (e *Engine) catchUp(ctx context.Context, timeout time.Duration) error {
 
 // catchUpForBackup is catchUp, but continues without a member that goes down meanwhile.
 func (e *Engine) catchUpForBackup(ctx context.Context, timeout time.Duration) error {
-	return e.awaitCatchUp(ctx, &catchUp{isForBackup: true, done: make(chan struct{})}, timeout)
+	return e.awaitCatchUp(ctx, &catchUp{skipsDown: true, alarm: errDownDuringBackup, done: make(chan struct{})}, timeout)
 }
 
 func (e *Engine) awaitCatchUp(ctx context.Context, w *catchUp, timeout time.Duration) error {
