@@ -27,6 +27,8 @@ const (
 	steadyRate    = 2000
 	steadyKeys    = 2000
 	steadyWriters = 32
+	// minRate is a target too: cores that fall behind the load would seem cheap.
+	minRate = 0.95 * steadyRate
 )
 
 // replicaRow is a row that starts with cores that have some keys, and its targets.
@@ -47,8 +49,8 @@ type replicaTrial struct {
 func replicaRows() []replicaRow {
 	const steady = ", 2,000 writes a second"
 	return []replicaRow{
-		{"cpu", "10 replicas" + steady, replicaSystem, steadyKeys, replicaTrial.tenReplicas, figures{cpuToBaseline: 1.25}},
-		{"feeds", "250 feeds" + steady, replicaSystem, steadyKeys, replicaTrial.busyFeeds, figures{extraShare: 25}},
+		{"cpu", "10 replicas" + steady, replicaSystem, steadyKeys, replicaTrial.tenReplicas, figures{rate: minRate, cpuToBaseline: 1.25}},
+		{"feeds", "250 feeds" + steady, replicaSystem, steadyKeys, replicaTrial.busyFeeds, figures{rate: minRate, extraShare: 25}},
 		{"feeds-idle", "250 feeds, idle", replicaSystem, steadyWriters, replicaTrial.idleFeeds, figures{extraShare: 3}},
 		{"stalled", "a feed is not read" + steady, replicaSystem, steadyKeys, replicaTrial.stalledLatency, figures{p99ToBaseline: 1.1}},
 		{"stalled-memory", "a feed is not read, 600,000 writes", replicaSystem, loadKeys, replicaTrial.stalledMemory, figures{extraHeap: 64}},
@@ -174,7 +176,7 @@ func (t replicaTrial) processorShares(work func(time.Duration) error) (shares [n
 		}
 		return times
 	}
-	err = work(t.site.Duration / 2)
+	err = work(t.site.Duration) // during the first second, each feed connects for its syncs
 	before, began := read(), time.Now()
 	err = errors.Join(err, work(t.site.Duration))
 	for i, after := range read() {
@@ -265,7 +267,9 @@ func (t replicaTrial) value(ctx context.Context) (figures, error) {
 		return nil, err
 	}
 	reader := load{clients: 1, reads: 100}.operations(ctx, embeddedReads{replica: r}, t.data)
-	f, err := crowd{clients: reader, timeEvery: 61}.measure(t.site)
+	alone := *t.site
+	alone.servers = nil // reading their usage would count as allocations
+	f, err := crowd{clients: reader, timeEvery: 61}.measure(&alone)
 	return figures{rate: f[rate], p50: f[p50], p99: f[p99], allocations: f[allocations]}, err
 }
 
