@@ -59,29 +59,33 @@ func (sh *commands) tortureCommand() *cli.Command {
 			"except in a full copy of an eventual table after a fault of the nodes. A client must read its own write " +
 			"unless that was late, and after each episode every replica must have the same data as the nodes.\n\n" +
 			"The exit code is 1 if a guarantee was violated.",
-		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "real", Usage: "run real processes instead of a simulation"},
-			&cli.IntFlag{Name: "nodes", Usage: "`NUMBER` of nodes, 2 to 9", DefaultText: "5 with --real, otherwise chosen by the seed"},
-			&cli.IntFlag{Name: "replicas", Usage: "`NUMBER` of read replicas, with --real", DefaultText: "none"},
-			&cli.IntFlag{Name: "seeds", Usage: "`NUMBER` of simulated histories", DefaultText: "1000, or 1 with --seed"},
-			&cli.Float64Flag{
-				Name:        "minutes",
-				Usage:       "run for this many `MINUTES` instead of a number of --seeds",
-				DefaultText: "1 with --real",
-			},
-			&cli.Uint64Flag{Name: "seed", Usage: "`SEED` of the first history; the others count up from it", DefaultText: "random"},
-			&cli.StringFlag{Name: "faults", Usage: "comma-separated `KINDS` of faults", DefaultText: "all"},
-			&cli.StringFlag{
-				Name:        "storage",
-				Usage:       "`STORAGE` of the tables: memory, or disk, which adds power failures of all nodes at once",
-				DefaultText: "memory",
-			},
-			&cli.StringFlag{Name: "consistency", Usage: "`KIND` of tables to test: strong", DefaultText: "eventual tables"},
-			&cli.IntFlag{Name: "episodes", Hidden: true, Usage: "`NUMBER` of episodes of --real, instead of --minutes"},
-			&cli.BoolFlag{Name: "trace", Usage: "print every event of one simulated history"},
-		},
+		Flags:  tortureFlags(),
 		Action: sh.torture,
 	}, "kvnode torture --seeds 20", "kvnode torture --real --nodes 3 --minutes 0.1")
+}
+
+func tortureFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.BoolFlag{Name: "real", Usage: "run real processes instead of a simulation"},
+		&cli.IntFlag{Name: "nodes", Usage: "`NUMBER` of nodes, 2 to 9", DefaultText: "5 with --real, otherwise chosen by the seed"},
+		&cli.IntFlag{Name: "replicas", Usage: "`NUMBER` of read replicas, with --real", DefaultText: "none"},
+		&cli.IntFlag{Name: "seeds", Usage: "`NUMBER` of simulated histories", DefaultText: "1000, or 1 with --seed"},
+		&cli.Float64Flag{
+			Name:        "minutes",
+			Usage:       "run for this many `MINUTES` instead of a number of --seeds",
+			DefaultText: "1 with --real",
+		},
+		&cli.Uint64Flag{Name: "seed", Usage: "`SEED` of the first history; the others count up from it", DefaultText: "random"},
+		&cli.StringFlag{Name: "faults", Usage: "comma-separated `KINDS` of faults", DefaultText: "all"},
+		&cli.StringFlag{
+			Name:        "storage",
+			Usage:       "`STORAGE` of the tables: memory, or disk, which adds power failures of all nodes at once",
+			DefaultText: "memory",
+		},
+		&cli.StringFlag{Name: "consistency", Usage: "`KIND` of tables to test: strong", DefaultText: "eventual tables"},
+		&cli.IntFlag{Name: "episodes", Hidden: true, Usage: "`NUMBER` of episodes of --real, instead of --minutes"},
+		&cli.BoolFlag{Name: "trace", Usage: "print every event of one simulated history"},
+	}
 }
 
 func realFaults(all []torture.Fault) string {
