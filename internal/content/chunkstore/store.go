@@ -1,0 +1,283 @@
+// Package chunkstore keeps the chunks of one node, for all of its content tables.
+//
+// A chunk is named by its SHA-256 and never changes. Every read verifies it, and a corrupt chunk is
+// discarded. The bytes are in [Files], on disk or in memory. The store adds an index in memory, a
+// limit in bytes, and the marks of garbage collection.
+//
+// A good chunk is deleted in two steps: [Store.Mark] makes it a candidate, and [Store.Sweep] deletes
+// it unless [Store.Keep] was called in between. So a chunk that exists after Keep has returned
+// outlives the collection that is running.
+package chunkstore
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+
+	"github.com/kvnode/kvnode/internal/content/ref"
+)
+
+// Errors of a store.
+var (
+	ErrMissing = errors.New("the chunk is not here")
+	ErrFull    = errors.New("the chunk store is full")
+
+	errCorrupt = errors.New("the bytes do not match their hash")
+)
+
+// minChargeBytes is the least that a chunk counts towards the limit, since a file takes a block.
+const minChargeBytes = 4 << 10
+
+// Files stores the bytes of chunks. It must be safe for concurrent use.
+type Files interface {
+	// List visits all chunks. It is called once, before any other method.
+	List(visit func(h ref.Hash, size int)) error
+	// Read returns a chunk, which the caller must not modify, or fs.ErrNotExist.
+	Read(h ref.Hash) ([]byte, error)
+	// Exists reports whether a chunk is there, without reading it.
+	Exists(h ref.Hash) bool
+	// Write stores a chunk durably, or returns an error such as ErrFull. It does not retain data.
+	Write(h ref.Hash, data []byte) error
+	// Remove deletes a chunk. It is not an error if there is none.
+	Remove(h ref.Hash) error
+}
+
+// Store is a node's chunk store. It is safe for concurrent use.
+type Store struct {
+	files    Files
+	maxBytes int64
+	onDamage func(error)
+	// hasLostFiles is set when a file has disappeared, and isFull when a write found no room.
+	hasLostFiles, isFull atomic.Bool
+
+	// stripes serializes the changes to a chunk, by the first byte of its hash. Taken before mu.
+	stripes [256]sync.Mutex
+
+	mu             sync.Mutex // guards the fields below; never held during I/O
+	index          map[ref.Hash]entry
+	bytes, charged int64
+}
+
+type entry struct {
+	size        int32
+	isCandidate bool
+}
+
+// Open indexes the chunks in files. If maxBytes is 0, there is no limit. onDamage is told of each
+// chunk that has become corrupt or has disappeared, and must not call the store.
+func Open(files Files, maxBytes int64, onDamage func(error)) (*Store, error) {
+	s := &Store{files: files, maxBytes: maxBytes, onDamage: onDamage, index: map[ref.Hash]entry{}}
+	err := files.List(func(h ref.Hash, size int) {
+		s.index[h] = entry{size: int32(size)}
+		s.bytes += int64(size)
+		s.charged += chargeOf(size)
+	})
+	return s, err
+}
+
+func chargeOf(size int) int64 { return int64(max(size, minChargeBytes)) }
+
+// Usage describes how much a store holds.
+type Usage struct {
+	Chunks          int
+	Bytes, MaxBytes int64
+	// IsFull reports that the last write found no room, and that nothing was deleted since.
+	IsFull bool
+}
+
+// Usage returns how much the store holds.
+func (s *Store) Usage() Usage {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return Usage{Chunks: len(s.index), Bytes: s.bytes, MaxBytes: s.maxBytes, IsFull: s.isFull.Load()}
+}
+
+// Each visits all chunks in no particular order. visit must not call the store.
+func (s *Store) Each(visit func(h ref.Hash, size int32)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for h, e := range s.index {
+		visit(h, e.size)
+	}
+}
+
+// IsIndexed reports whether the store has a chunk, without any I/O.
+func (s *Store) IsIndexed(h ref.Hash) bool {
+	_, ok := s.lookUp(h)
+	return ok
+}
+
+func (s *Store) lookUp(h ref.Hash) (entry, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e, ok := s.index[h]
+	return e, ok
+}
+
+// Has reports whether a chunk's file exists. It does not verify the bytes.
+func (s *Store) Has(h ref.Hash) bool {
+	if s.IsIndexed(h) && s.files.Exists(h) {
+		return true
+	}
+	_, err := s.Read(h) // corrects the index
+	return err == nil
+}
+
+// Recheck looks for all files if one has disappeared, since others probably have too.
+func (s *Store) Recheck() {
+	if !s.hasLostFiles.Swap(false) {
+		return
+	}
+	for _, h := range s.hashes(func(entry) bool { return true }) {
+		s.Has(h)
+	}
+}
+
+// Read returns a verified chunk, which the caller must not modify, or ErrMissing.
+func (s *Store) Read(h ref.Hash) ([]byte, error) {
+	if !s.IsIndexed(h) {
+		return nil, ErrMissing
+	}
+	if data, err := s.readVerified(h); err == nil {
+		return data, nil
+	}
+	defer s.lock(h).Unlock()
+	return s.readLocked(h) // again, because the chunk may have been deleted or replaced meanwhile
+}
+
+func (s *Store) lock(h ref.Hash) *sync.Mutex {
+	stripe := &s.stripes[h[0]]
+	stripe.Lock()
+	return stripe
+}
+
+func (s *Store) readVerified(h ref.Hash) ([]byte, error) {
+	data, err := s.files.Read(h)
+	if err == nil && ref.Sum(data) != h {
+		return nil, errCorrupt
+	}
+	return data, err
+}
+
+// readLocked discards the chunk if it is damaged. Other errors, such as a lack of file descriptors,
+// say nothing about the chunk.
+func (s *Store) readLocked(h ref.Hash) ([]byte, error) {
+	if !s.IsIndexed(h) {
+		return nil, ErrMissing
+	}
+	data, err := s.readVerified(h)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		s.hasLostFiles.Store(true)
+	case !errors.Is(err, errCorrupt) && !errors.Is(err, syscall.EIO):
+		return data, err
+	}
+	_ = s.files.Remove(h) // if the file stays, the next write replaces it
+	s.unindex(h)
+	s.onDamage(fmt.Errorf("chunk %s: %w", h, err))
+	return nil, ErrMissing
+}
+
+// Ensure leaves a good copy of a chunk in the store: it verifies the one that is there, or else
+// writes data. If it needs data and that is empty, it returns ErrMissing.
+func (s *Store) Ensure(h ref.Hash, data []byte) error {
+	defer s.lock(h).Unlock()
+	if _, err := s.readLocked(h); !errors.Is(err, ErrMissing) || len(data) == 0 {
+		return err
+	}
+	if ref.Sum(data) != h {
+		return errCorrupt
+	}
+	err := s.writeLocked(h, data)
+	s.isFull.Store(errors.Is(err, ErrFull))
+	return err
+}
+
+func (s *Store) writeLocked(h ref.Hash, data []byte) error {
+	if !s.charge(len(data)) {
+		return ErrFull
+	}
+	err := s.files.Write(h, data)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err != nil {
+		s.charged -= chargeOf(len(data))
+		return err
+	}
+	s.index[h] = entry{size: int32(len(data))}
+	s.bytes += int64(len(data))
+	return nil
+}
+
+func (s *Store) charge(size int) (fits bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if fits = s.maxBytes == 0 || s.charged+chargeOf(size) <= s.maxBytes; fits {
+		s.charged += chargeOf(size)
+	}
+	return fits
+}
+
+func (s *Store) unindex(h ref.Hash) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	size := s.index[h].size
+	delete(s.index, h)
+	s.bytes -= int64(size)
+	s.charged -= chargeOf(int(size))
+	s.isFull.Store(false)
+}
+
+// Mark replaces the set of candidates for deletion. isCandidate must not call the store.
+func (s *Store) Mark(isCandidate func(ref.Hash) bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for h, e := range s.index {
+		s.index[h] = entry{size: e.size, isCandidate: isCandidate(h)}
+	}
+}
+
+// Candidates returns the candidates, sorted.
+func (s *Store) Candidates() []ref.Hash {
+	return s.hashes(func(e entry) bool { return e.isCandidate })
+}
+
+func (s *Store) hashes(isWanted func(entry) bool) (all []ref.Hash) {
+	s.mu.Lock()
+	for h, e := range s.index {
+		if isWanted(e) {
+			all = append(all, h)
+		}
+	}
+	s.mu.Unlock()
+	slices.SortFunc(all, ref.Hash.Compare)
+	return all
+}
+
+// Keep removes a chunk from the candidates.
+func (s *Store) Keep(h ref.Hash) {
+	defer s.lock(h).Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.index[h]; e.isCandidate {
+		s.index[h] = entry{size: e.size}
+	}
+}
+
+// Sweep deletes a chunk if it is still a candidate, and returns the number of bytes freed.
+func (s *Store) Sweep(h ref.Hash) (int64, error) {
+	defer s.lock(h).Unlock()
+	e, _ := s.lookUp(h)
+	if !e.isCandidate {
+		return 0, nil
+	}
+	if err := s.files.Remove(h); err != nil {
+		return 0, err
+	}
+	s.unindex(h)
+	return int64(e.size), nil
+}

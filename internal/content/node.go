@@ -1,0 +1,97 @@
+package content
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+	"golang.org/x/time/rate"
+
+	"github.com/kvnode/kvnode/internal/content/chunkstore"
+	"github.com/kvnode/kvnode/internal/content/ref"
+	"github.com/kvnode/kvnode/internal/content/source"
+)
+
+// Network carries requests to other members.
+type Network interface {
+	// Call has the member with this ID serve a request. After an error the request may or may not
+	// have been served. It does not retain the request's data.
+	Call(ctx context.Context, id string, r Request) (Response, error)
+}
+
+// Scheduler provides time and concurrency.
+type Scheduler interface {
+	Now() time.Time
+	// Sleep waits, or returns the error of ctx.
+	Sleep(ctx context.Context, d time.Duration) error
+	// Each calls do with the numbers below n, possibly concurrently, and waits for all calls.
+	Each(n int, do func(i int))
+}
+
+// Config configures a Node. There are no defaults.
+type Config struct {
+	// Name is this member's name.
+	Name      string
+	Store     *chunkstore.Store
+	Cluster   source.Cluster
+	Network   Network
+	Scheduler Scheduler
+	Counters  *Counters
+	// HasLostKeys reports whether this node's tables are incomplete because its disk was damaged.
+	HasLostKeys func() bool
+	// Key is the key of content hashes, or empty.
+	Key []byte
+	// Grace is how long a collection waits before it deletes.
+	Grace time.Duration
+	// ReplaceAfter is how long a holder may be down before the next member replaces it.
+	ReplaceAfter time.Duration
+	// BytesPerSecond limits repair, handoff and scrub together.
+	BytesPerSecond int64
+}
+
+// Counters counts what background work has done. They outlive a Node.
+type Counters struct {
+	// RepairedChunks counts the chunks that were fetched or accepted in a handoff.
+	RepairedChunks atomic.Int64
+	CollectedBytes atomic.Int64
+	ScrubbedBytes  atomic.Int64
+}
+
+// Node runs the protocols for chunks during one incarnation of a member. It is safe for concurrent
+// use, but only one collection and one repair may run at a time.
+type Node struct {
+	cfg       Config
+	store     *chunkstore.Store
+	cluster   source.Cluster
+	limiter   *rate.Limiter
+	memory    *semaphore.Weighted // of the chunks that uploads and downloads hold
+	buffers   sync.Pool
+	isLeaving atomic.Bool
+	// changes counts the events, other than changes of membership, that call for a repair.
+	changes atomic.Int64
+
+	mu        sync.Mutex           // guards the fields below
+	open      map[ref.Hash]int     // how many open puts use each chunk
+	downSince map[string]time.Time // by member name
+	findings  findings
+}
+
+// NewNode returns a node. It starts nothing; see [Node.Run].
+func NewNode(cfg Config) *Node {
+	return &Node{
+		cfg: cfg, store: cfg.Store, cluster: cfg.Cluster, open: map[ref.Hash]int{},
+		limiter: rate.NewLimiter(rate.Limit(cfg.BytesPerSecond), ref.ChunkBytes),
+		memory:  semaphore.NewWeighted(maxStreamBytes),
+	}
+}
+
+// throttle waits until background work may move a chunk of this size.
+func (n *Node) throttle(ctx context.Context, size int) error {
+	now := n.cfg.Scheduler.Now()
+	if delay := n.limiter.ReserveN(now, size).DelayFrom(now); delay > 0 {
+		return n.cfg.Scheduler.Sleep(ctx, delay)
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,208 @@
+package content
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/kvnode/kvnode/internal/content/chunkstore"
+	"github.com/kvnode/kvnode/internal/content/ref"
+	"github.com/kvnode/kvnode/internal/content/source"
+	"github.com/kvnode/kvnode/internal/reword"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// Put is an open put of one or more values. Its user takes three steps, and then calls Close:
+//
+//  1. Store the chunks, with Upload, Add or Reuse. After an error no key has changed, and what was
+//     stored is garbage.
+//  2. Write the references to the table.
+//  3. Confirm. Only then may the put be acknowledged.
+//
+// Every write of a reference takes these steps, even one that only changes its expiry time. It
+// could otherwise revive a reference whose chunks have just been deleted.
+type Put struct {
+	node  *Node
+	table source.Table
+	level kv.AckLevel
+
+	mu sync.Mutex // guards the fields below
+	// needed has the open chunks, and how many confirmations each needs.
+	needed map[ref.Hash]int
+	placed map[ref.Chunk]bool
+	stored map[string][]ref.Hash // by member name
+}
+
+// Begin opens a put.
+func (n *Node) Begin(table source.Table, level kv.AckLevel) *Put {
+	return &Put{
+		node: n, table: table, level: level,
+		needed: map[ref.Hash]int{}, placed: map[ref.Chunk]bool{}, stored: map[string][]ref.Hash{},
+	}
+}
+
+// Close ends the put, whatever its outcome.
+func (p *Put) Close() {
+	n := p.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for h := range p.needed {
+		if n.open[h]--; n.open[h] == 0 {
+			delete(n.open, h)
+		}
+	}
+	clear(p.needed)
+}
+
+// Pin lists a chunk as open, so that collections that start before Close leave it alone.
+func (p *Put) Pin(h ref.Hash) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if _, isOpen := p.needed[h]; isOpen {
+		return
+	}
+	p.needed[h] = 0
+	p.node.mu.Lock()
+	defer p.node.mu.Unlock()
+	p.node.open[h]++
+}
+
+// Reuse stores the chunks of an existing reference. Holders that lack one get it from any member.
+func (p *Put) Reuse(ctx context.Context, r ref.Reference) error {
+	for i := range r.NumChunks() {
+		if err := p.Add(ctx, r.Chunk(i), nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Add stores one chunk at its holders. It replaces a holder that fails by the next member in the
+// chunk's order. If data is nil, it is fetched if necessary. Add is safe for concurrent use.
+func (p *Put) Add(ctx context.Context, c ref.Chunk, data []byte) error {
+	if p.Pin(c.Hash); p.isPlaced(c) {
+		return nil
+	}
+	n := p.node
+	request := Request{Op: OpStore, Hashes: []ref.Hash{c.Hash}, Size: c.Size, Data: data}
+	load := sync.OnceValues(func() ([]byte, error) { return n.Fetch(ctx, c) })
+	order := n.layout().order(nil, c)
+	needed := neededAt(p.level, numHolders(order, p.table.Copies))
+	var stored []string
+	var failures []error
+	for len(order) > 0 && len(stored) < max(p.table.Copies, needed) {
+		errs := make([]error, numHolders(order, max(p.table.Copies, needed)-len(stored)))
+		n.cfg.Scheduler.Each(len(errs), func(i int) { errs[i] = n.storeAt(ctx, order[i].Member, request, load) })
+		for i, err := range errs {
+			if err != nil {
+				failures = append(failures, err)
+			} else {
+				stored = append(stored, order[i].Name)
+			}
+		}
+		order = order[len(errs):]
+	}
+	if len(stored) < needed {
+		return cmp.Or(ctx.Err(), refusal(c, len(stored), needed, failures))
+	}
+	p.noteStored(c, needed, stored)
+	return ctx.Err()
+}
+
+// neededAt returns how many copies of a chunk a level requires.
+func neededAt(level kv.AckLevel, holders int) int {
+	switch {
+	case level == kv.AckOne && holders > 1:
+		return 2
+	case level == kv.AckQuorum:
+		return holders/2 + 1
+	}
+	return 1
+}
+
+// refusal explains why a chunk could not be stored often enough.
+func refusal(c ref.Chunk, stored, needed int, failures []error) error {
+	if len(failures) == 0 {
+		return fmt.Errorf("%w: no member holds slot %d: start one whose --slots include it", kv.ErrNoQuorum, c.Slot)
+	}
+	for _, err := range failures {
+		switch {
+		case errors.Is(err, kv.ErrContentLost), errors.Is(err, kv.ErrContentUnavailable):
+			return err
+		case errors.Is(err, chunkstore.ErrFull):
+			return fmt.Errorf("%w (%s): delete values and wait for the next collection, or add room with another node or a larger --content-max-bytes",
+				kv.ErrDiskFull, err.Error())
+		}
+	}
+	return fmt.Errorf("%w: a chunk was stored on %d nodes and needs %d (%s): see 'kvnode content status'",
+		kv.ErrNoQuorum, stored, needed, failures[0].Error())
+}
+
+func (p *Put) isPlaced(c ref.Chunk) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.placed[c]
+}
+
+func (p *Put) noteStored(c ref.Chunk, needed int, members []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.placed[c], p.needed[c.Hash] = true, max(p.needed[c.Hash], needed)
+	for _, name := range members {
+		p.stored[name] = append(p.stored[name], c.Hash)
+	}
+}
+
+// Confirm has the holders confirm their chunks together with the writes of the keys. It returns the
+// lowest number of confirmed copies of any chunk, or 0 if there are no chunks. The error wraps
+// kv.ErrNotAcknowledged.
+func (p *Put) Confirm(ctx context.Context, keys ...string) (copies int, err error) {
+	if len(p.stored) == 0 {
+		return 0, nil
+	}
+	request := Request{Op: OpConfirm, Position: p.node.cluster.Position(p.table.Name, keys)}
+	counts, failure := p.node.count(ctx, request, p.stored)
+	copies = len(p.stored)
+	isEnough := failure == nil || p.level != kv.AckAll
+	for h, needed := range p.needed {
+		copies, isEnough = min(copies, counts[h]), isEnough && counts[h] >= needed
+	}
+	if isEnough {
+		return copies, nil
+	}
+	const text = "not acknowledged: the key was written, but too few nodes confirmed its chunks (%v): put the value again"
+	return copies, reword.As(fmt.Sprintf(text, cmp.Or(failure, errHolderLost)), kv.ErrNotAcknowledged)
+}
+
+var errHolderLost = errors.New("a node went down or lost a chunk")
+
+// count asks each named member about its chunks, and counts the answers yes by chunk. It also
+// returns the error of some member that failed although it is connected.
+func (n *Node) count(ctx context.Context, r Request, chunks map[string][]ref.Hash) (counts map[ref.Hash]int, failure error) {
+	members := slices.DeleteFunc(n.cluster.Members(), func(m source.Member) bool { return len(chunks[m.Name]) == 0 })
+	answers, errs := make([][]ref.Hash, len(members)), make([]error, len(members))
+	n.cfg.Scheduler.Each(len(members), func(i int) {
+		own := r
+		own.Hashes = slices.Compact(slices.SortedFunc(slices.Values(chunks[members[i].Name]), ref.Hash.Compare))
+		answers[i], errs[i] = n.ask(ctx, members[i], own)
+	})
+	counts = map[ref.Hash]int{}
+	for i, yes := range answers {
+		for _, h := range yes {
+			counts[h]++
+		}
+		if !errors.Is(errs[i], ErrDown) {
+			failure = cmp.Or(failure, errs[i])
+		}
+	}
+	return counts, failure
+}
+
+// sortedHashes returns the keys of a map in a fixed order, which keeps simulations deterministic.
+func sortedHashes[V any](m map[ref.Hash]V) []ref.Hash {
+	return slices.SortedFunc(maps.Keys(m), ref.Hash.Compare)
+}

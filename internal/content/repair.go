@@ -1,0 +1,118 @@
+package content
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+
+	"github.com/kvnode/kvnode/internal/content/chunkstore"
+	"github.com/kvnode/kvnode/internal/content/ref"
+	"github.com/kvnode/kvnode/internal/content/source"
+)
+
+// NoteChange makes [Node.Run] repair soon, for example because a chunk was found to be corrupt.
+func (n *Node) NoteChange() { n.changes.Add(1) }
+
+// situation is what the result of a repair depends on, besides the references.
+type situation struct {
+	layout  layout
+	tables  []source.Table
+	changes int64
+}
+
+func (n *Node) situation() situation {
+	return situation{layout: n.layout(), tables: n.cluster.Tables(), changes: n.changes.Load()}
+}
+
+func (s situation) hasPlacementOf(other situation) bool {
+	return slices.Equal(s.layout, other.layout) && slices.Equal(s.tables, other.tables)
+}
+
+// Repair fetches the chunks that this node should hold and lacks, as far as connected members have
+// them, and updates the status. It deletes nothing, so it needs no particular member.
+func (n *Node) Repair(ctx context.Context) error {
+	n.store.Recheck()
+	now := n.situation()
+	// After a network split, the other side's references may not have arrived yet.
+	isComplete := n.catchUpWithConnected(ctx) == nil
+	numMissing, err := n.repairRange(ctx, now.layout, 0, 255)
+	if err != nil {
+		return err
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.findings.numMissing = numMissing; isComplete {
+		n.findings.repaired = now
+	}
+	return nil
+}
+
+func (n *Node) catchUpWithConnected(ctx context.Context) error {
+	return n.cluster.CatchUp(ctx, slices.DeleteFunc(n.cluster.Members(), func(m source.Member) bool { return !m.IsConnected || !m.IsReady }))
+}
+
+// repairRange repairs the chunks whose hashes start with a byte from first to last, and returns how
+// many are still missing. It halves a range in which more are missing than a scan lists.
+func (n *Node) repairRange(ctx context.Context, l layout, first, last byte) (numMissing int, err error) {
+	v, err := n.takeInventory(ctx, l, func(h ref.Hash) bool { return first <= h[0] && h[0] <= last && !n.store.IsIndexed(h) })
+	if err != nil && !errors.Is(err, source.ErrMoving) {
+		return 0, err
+	}
+	n.noteInventory(v)
+	if len(v.missing) < maxMissing || first == last {
+		return n.fetchAll(ctx, v.missing), ctx.Err()
+	}
+	middle := first + (last-first)/2
+	low, lowErr := n.repairRange(ctx, l, first, middle)
+	high, highErr := n.repairRange(ctx, l, middle+1, last)
+	return low + high, errors.Join(lowErr, highErr)
+}
+
+// fetchAll copies chunks into the local store until it is full, and returns how many are left.
+func (n *Node) fetchAll(ctx context.Context, chunks map[ref.Hash]ref.Chunk) int {
+	var fetched atomic.Int64
+	for batch := range slices.Chunk(sortedHashes(chunks), ChunksInFlight) {
+		errs := make([]error, len(batch))
+		n.cfg.Scheduler.Each(len(batch), func(i int) {
+			if errs[i] = n.fetchOne(ctx, chunks[batch[i]]); errs[i] == nil {
+				fetched.Add(1)
+			}
+		})
+		if ctx.Err() != nil || errors.Is(errors.Join(errs...), chunkstore.ErrFull) {
+			break
+		}
+	}
+	return len(chunks) - int(fetched.Load())
+}
+
+func (n *Node) fetchOne(ctx context.Context, c ref.Chunk) error {
+	data, err := n.Fetch(ctx, c)
+	if err == nil {
+		err = n.store.Ensure(c.Hash, data)
+	}
+	if err != nil {
+		return err
+	}
+	n.cfg.Counters.RepairedChunks.Add(1)
+	n.mu.Lock()
+	n.findings.numMissing--
+	n.mu.Unlock()
+	return n.throttle(ctx, len(data))
+}
+
+// scrub reads the chunks whose hashes start with a byte, so that the store discards corrupt ones.
+func (n *Node) scrub(ctx context.Context, first byte) {
+	var hashes []ref.Hash
+	n.store.Each(func(h ref.Hash, _ int32) {
+		if h[0] == first {
+			hashes = append(hashes, h)
+		}
+	})
+	for _, h := range hashes {
+		data, _ := n.store.Read(h) // the store reports damage itself
+		if n.cfg.Counters.ScrubbedBytes.Add(int64(len(data))); n.throttle(ctx, len(data)) != nil {
+			return
+		}
+	}
+}

@@ -1,0 +1,79 @@
+package content
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// pollInterval is how often a node looks for changes that call for a repair.
+const pollInterval = 500 * time.Millisecond
+
+// Run collects and repairs with a pause of interval between two runs of each, and reads all chunks
+// once in each scrubPeriod. It returns when ctx is done.
+func (n *Node) Run(ctx context.Context, interval, scrubPeriod time.Duration) {
+	var loops sync.WaitGroup
+	defer loops.Wait()
+	loops.Go(func() { n.keepRepairing(ctx, interval) })
+	loops.Go(func() { n.keepScrubbing(ctx, scrubPeriod/256) })
+	for n.cfg.Scheduler.Sleep(ctx, interval) == nil {
+		_ = n.Collect(ctx) // the status reports the error
+	}
+}
+
+// keepRepairing also repairs as soon as the situation changes. While chunks stay missing it retries
+// with a growing pause.
+func (n *Node) keepRepairing(ctx context.Context, interval time.Duration) {
+	clock, poll := n.cfg.Scheduler, min(interval, pollInterval)
+	for due, retry := clock.Now(), poll; ctx.Err() == nil; _ = clock.Sleep(ctx, poll) {
+		now, last := n.situation(), n.lastFindings().repaired
+		if clock.Now().Before(due) && now.hasPlacementOf(last) && now.changes == last.changes {
+			continue
+		}
+		if n.Repair(ctx) == nil && n.lastFindings().numMissing == 0 {
+			due, retry = clock.Now().Add(interval), poll
+		} else {
+			retry = min(4*retry, interval)
+			due = clock.Now().Add(retry)
+		}
+	}
+}
+
+// keepScrubbing reads a 256th of the chunks in each step. The wall clock says which, so that a node
+// that restarts often still reaches all of them.
+func (n *Node) keepScrubbing(ctx context.Context, step time.Duration) {
+	clock := n.cfg.Scheduler
+	for next := clock.Now().UnixNano() / int64(step); ctx.Err() == nil; next++ {
+		n.scrub(ctx, byte(next))
+		_ = clock.Sleep(ctx, min(step, time.Unix(0, (next+1)*int64(step)).Sub(clock.Now())))
+	}
+}
+
+// Goroutines is the Scheduler of a real node.
+type Goroutines struct{}
+
+var _ Scheduler = Goroutines{}
+
+// Now implements [Scheduler].
+func (Goroutines) Now() time.Time { return time.Now() }
+
+// Sleep implements [Scheduler].
+func (Goroutines) Sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}
+
+// Each implements [Scheduler].
+func (Goroutines) Each(n int, do func(int)) {
+	var others sync.WaitGroup
+	defer others.Wait()
+	for i := 1; i < n; i++ {
+		others.Go(func() { do(i) })
+	}
+	if n > 0 {
+		do(0)
+	}
+}

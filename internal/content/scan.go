@@ -1,0 +1,115 @@
+package content
+
+import (
+	"context"
+	"slices"
+
+	"github.com/kvnode/kvnode/internal/content/ref"
+	"github.com/kvnode/kvnode/internal/content/source"
+)
+
+// maxMissing bounds the missing chunks that one scan lists, to about 20 MiB.
+const maxMissing = 1 << 18
+
+// eachChunk visits every chunk of every reference in a table, or in all if table is empty.
+func (n *Node) eachChunk(ctx context.Context, table string, visit func(t source.Table, key string, c ref.Chunk)) error {
+	return n.cluster.Scan(ctx, table, func(t source.Table, key string, stored []byte) {
+		if r, ok := ref.Parse(stored); ok {
+			for i := range r.NumChunks() {
+				visit(t, key, r.Chunk(i))
+			}
+		}
+	})
+}
+
+// inventory compares the local chunks with all references. Its memory grows with the chunks of this
+// node, not with those of the cluster.
+type inventory struct {
+	local map[ref.Hash]use
+	// missing has the chunks that this node should hold and lacks, up to maxMissing.
+	missing map[ref.Hash]ref.Chunk
+	// numUnplaced counts the uses of chunks that have no holder.
+	numUnplaced int
+	// isSoleHolder is set if this node is the only holder according to some reference.
+	isSoleHolder bool
+	tableBytes   map[string]int64
+}
+
+// use says what a local chunk is needed for.
+type use struct {
+	size int32
+	// lastTable numbers the last table that refers to the chunk, from 1. It is 0 for garbage.
+	lastTable int32
+	// isHeld is set if this node is a holder according to any of the references.
+	isHeld bool
+}
+
+// takeInventory scans all references. Of the missing chunks it lists those for which wants is true.
+func (n *Node) takeInventory(ctx context.Context, l layout, wants func(ref.Hash) bool) (*inventory, error) {
+	v := &inventory{local: make(map[ref.Hash]use, n.store.Usage().Chunks), missing: map[ref.Hash]ref.Chunk{}, tableBytes: map[string]int64{}}
+	n.store.Each(func(h ref.Hash, size int32) { v.local[h] = use{size: size} })
+	var holders []*member
+	return v, n.eachChunk(ctx, "", func(t source.Table, _ string, c ref.Chunk) {
+		if holders = l.holders(holders, c, t.Copies); len(holders) == 0 {
+			v.numUnplaced++
+		}
+		v.isSoleHolder = v.isSoleHolder || len(holders) == 1 && holders[0].isSelf
+		switch u, isLocal := v.local[c.Hash]; {
+		case isLocal:
+			u.isHeld = u.isHeld || includesSelf(holders)
+			v.local[c.Hash] = v.countFor(t.Name, u)
+		case includesSelf(holders) && len(v.missing) < maxMissing && wants(c.Hash):
+			v.missing[c.Hash] = c
+		}
+	})
+}
+
+// countFor adds a chunk to the bytes of the table that is being scanned, unless it is counted.
+func (v *inventory) countFor(table string, u use) use {
+	if _, isKnown := v.tableBytes[table]; !isKnown || int(u.lastTable) != len(v.tableBytes) {
+		v.tableBytes[table] += int64(u.size)
+		u.lastTable = int32(len(v.tableBytes))
+	}
+	return u
+}
+
+// isSurplus reports whether a chunk was here during the scan, and this node is not its holder.
+func (v *inventory) isSurplus(h ref.Hash) bool {
+	u, isLocal := v.local[h]
+	return isLocal && !u.isHeld
+}
+
+func (v *inventory) garbageBytes() (sum int64) {
+	for _, u := range v.local {
+		if u.lastTable == 0 {
+			sum += int64(u.size)
+		}
+	}
+	return sum
+}
+
+// destination is where a referenced chunk belongs: at the holders of all its references.
+type destination struct {
+	size    int32
+	holders []*member
+}
+
+// destinations scans all references, and returns where the selected chunks belong. Chunks without a
+// reference are absent from the result.
+func (n *Node) destinations(ctx context.Context, isSelected func(ref.Hash) bool) (map[ref.Hash]destination, error) {
+	l, all := n.layout(), map[ref.Hash]destination{}
+	var holders []*member
+	return all, n.eachChunk(ctx, "", func(t source.Table, _ string, c ref.Chunk) {
+		if !isSelected(c.Hash) {
+			return
+		}
+		d := destination{size: c.Size, holders: all[c.Hash].holders}
+		holders = l.holders(holders, c, t.Copies)
+		for _, m := range holders {
+			if !slices.Contains(d.holders, m) {
+				d.holders = append(d.holders, m)
+			}
+		}
+		all[c.Hash] = d
+	})
+}
