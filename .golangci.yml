@@ -97,6 +97,7 @@ linters:
             - github.com/kvnode/kvnode/internal/jsonindex$
             - github.com/kvnode/kvnode/kv$
             - github.com/zeebo/xxh3$
+            - github.com/kvnode/kvnode/internal/content/ref$
         input:
           files: ["**/input/*.go", "!$test"]
           list-mode: strict
@@ -187,6 +188,9 @@ linters:
             - github.com/kvnode/kvnode/kv/archive$
             - github.com/kvnode/kvnode/kv/backend$
             - github.com/kvnode/kvnode/kv/counter$
+            - github.com/kvnode/kvnode/internal/content/ref$
+            - github.com/kvnode/kvnode/internal/content/source$
+            - github.com/kvnode/kvnode/internal/content/valueio$
           deny:
             - {pkg: github.com/kvnode/kvnode, desc: "the engine knows only its own packages, kv, what engines share of it, and clock"}
             - {pkg: github.com/nats-io, desc: "the engine speaks Peers"}
@@ -249,6 +253,7 @@ linters:
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/backend$
             - github.com/kvnode/kvnode/rest$
+            - github.com/kvnode/kvnode/internal/content/valueio$
         nodesource:
           files: ["**/internal/feed/nodesource/*.go", "!$test"]
           list-mode: strict
@@ -301,6 +306,7 @@ linters:
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/backend$
             - github.com/kvnode/kvnode/rest/internal/plain$
+            - github.com/kvnode/kvnode/internal/content/valueio$
           deny:
             - {pkg: github.com/kvnode/kvnode, desc: "rest asks a kv.Store, whatever is behind it"}
             - {pkg: github.com/nats-io, desc: "only bus speaks NATS"}
@@ -535,6 +541,7 @@ linters:
             - github.com/kvnode/kvnode/clock$
             - github.com/kvnode/kvnode/engine$
             - github.com/kvnode/kvnode/internal/functions$
+            - github.com/kvnode/kvnode/internal/owned$
             - github.com/kvnode/kvnode/internal/tablerules$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/kv/archive$
@@ -556,6 +563,38 @@ linters:
             - github.com/kvnode/kvnode/strong$
             - github.com/kvnode/kvnode/strong/member$
             - github.com/kvnode/kvnode/strong/tables$
+        content:
+          files: ["${config-path}/internal/content/*.go", "${config-path}/internal/content/**/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/engine/record$
+            - github.com/kvnode/kvnode/internal/content
+            - github.com/kvnode/kvnode/internal/reword$
+            - github.com/kvnode/kvnode/kv$
+            - github.com/kvnode/kvnode/kv/archive$
+            - github.com/zeebo/xxh3$
+            - golang.org/x/sync
+            - golang.org/x/time/rate$
+        contentkind:
+          files: ["${config-path}/internal/router/contentkind/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/bus$
+            - github.com/kvnode/kvnode/clock$
+            - github.com/kvnode/kvnode/disk$
+            - github.com/kvnode/kvnode/engine$
+            - github.com/kvnode/kvnode/input$
+            - github.com/kvnode/kvnode/internal/content
+            - github.com/kvnode/kvnode/internal/functions$
+            - github.com/kvnode/kvnode/internal/reword$
+            - github.com/kvnode/kvnode/internal/router$
+            - github.com/kvnode/kvnode/internal/tablerules$
+            - github.com/kvnode/kvnode/kv$
+            - github.com/kvnode/kvnode/kv/archive$
+            - github.com/kvnode/kvnode/kv/backend$
+            - golang.org/x/sync/errgroup$
         datadir:
           files: ["${config-path}/internal/datadir/*.go", "!$test"]
           list-mode: strict
@@ -638,6 +677,7 @@ linters:
             - github.com/kvnode/kvnode/plugins/project$
             - github.com/kvnode/kvnode/rest$
             - github.com/kvnode/kvnode/strong/sim$
+            - github.com/kvnode/kvnode/internal/content/valueio$
           deny:
             - {pkg: github.com/kvnode/kvnode, desc: "the command line talks to a node through kvnode and rest, and to handlers without a node through plugins"}
             - {pkg: github.com/nats-io, desc: "only bus speaks NATS"}

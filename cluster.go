@@ -53,6 +53,7 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 	status, err := e.Status(ctx)
 	if i := n.current.Load(); i != nil {
 		n.addSecurityStatus(i, &status)
+		status.Ready, status.Content = status.Ready && i.contentLink.Ready(), i.contentLink.Status()
 		if problem := i.bus.Health(); problem != nil {
 			status.Network = problem.Error()
 		}

@@ -87,8 +87,10 @@ type Config struct {
 	LateBytes int64
 	// ForgetOnLeave makes Close remove the node from the cluster, so that quorums shrink at once
 	// and nothing waits for it. Use it where nodes are replaced by others with new names. The node
-	// first hands over its vote for strong tables, and makes sure that a ready member has all of
-	// its data. A restart or an exit after a trap does not remove the node. Default: false, and the
+	// first hands over its chunks and its vote for strong tables, and makes sure that a ready member
+	// has all of its data.
+	//
+	// A restart or an exit after a trap does not remove the node. Default: false, and the
 	// node stays a member until it is forgotten.
 	ForgetOnLeave bool
 	// StaleAfter is how long another node may be silent before the connections to it are closed and
@@ -96,6 +98,11 @@ type Config struct {
 	// Each 256 KiB part of a large message counts as a sign of life, so the default needs links of
 	// 2 Mbit/s. A longer time allows slower links, but failures are noticed later. Default: 4 s.
 	StaleAfter time.Duration
+	// Content configures the node's share of content tables.
+	Content ContentConfig
+	// PlainTable names an eventual table that is also served as plain GET, PUT and DELETE of /KEY.
+	// If it is missing, the node creates it as a content table with three copies. Default: none.
+	PlainTable string
 	// ClusterSecretFile holds shared secrets, one on each line. With it routes use TLS, and connect
 	// only nodes that have a secret in common. Default: none, and routes are open to anyone who can
 	// reach them.
@@ -155,7 +162,8 @@ func DefaultConfig() Config {
 	return Config{
 		Name: name, HTTP: DefaultHTTP, Route: DefaultRoute, Cluster: DefaultCluster, OnTrap: OnTrapRestart, Storage: InMemory, ReadyWait: 3 * time.Second,
 		ForgetAfter: 24 * time.Hour, LateBytes: engine.DefaultConfig().LateBytes, StaleAfter: bus.DefaultStaleAfter, MaxConnections: rest.DefaultConfig().MaxConnections,
-		Logger: slog.New(slog.DiscardHandler), Events: func(Event) {}, WrapBus: func(c bus.Config) bus.Config { return c },
+		Content: ContentConfig{}.withDefaults(),
+		Logger:  slog.New(slog.DiscardHandler), Events: func(Event) {}, WrapBus: func(c bus.Config) bus.Config { return c },
 	}
 }
 
@@ -173,6 +181,7 @@ func (c Config) withDefaults() Config {
 	c.ForgetAfter = cmp.Or(c.ForgetAfter, d.ForgetAfter)
 	c.LateBytes = cmp.Or(c.LateBytes, d.LateBytes)
 	c.StaleAfter = cmp.Or(c.StaleAfter, d.StaleAfter)
+	c.Content = c.Content.withDefaults()
 	if c.Logger == nil {
 		c.Logger = d.Logger
 	}
@@ -233,7 +242,7 @@ func (c Config) Validate() error {
 	for addr, instead := range c.Dial {
 		checks = append(checks, configCheck{validDial(addr) && validDial(instead), "Dial", addr + "=" + instead, "two addresses, each " + dialled})
 	}
-	return firstFailure(checks, c.clientChecks(), c.routeChecks())
+	return firstFailure(checks, c.clientChecks(), c.routeChecks(), c.contentChecks())
 }
 
 func firstFailure(checks ...[]configCheck) error {
@@ -363,6 +372,15 @@ func (c Config) changesNeedingRestart(next Config) []string {
 		"LateBytes":           c.LateBytes == next.LateBytes,
 		"ForgetOnLeave":       c.ForgetOnLeave == next.ForgetOnLeave,
 		"StaleAfter":          c.StaleAfter == next.StaleAfter,
+		"Content.Slots":       c.Content.Slots == next.Content.Slots,
+		"Content.Weight":      c.Content.Weight == next.Content.Weight,
+		"Content.MaxBytes":    c.Content.MaxBytes == next.Content.MaxBytes,
+		"Content.KeyFile":     c.Content.KeyFile == next.Content.KeyFile,
+		"Content.Grace":       c.Content.Grace == next.Content.Grace,
+		"Content.Rate":        c.Content.Rate == next.Content.Rate,
+		"Content.Interval":    c.Content.Interval == next.Content.Interval,
+		"Content.ScrubPeriod": c.Content.ScrubPeriod == next.Content.ScrubPeriod,
+		"PlainTable":          c.PlainTable == next.PlainTable,
 		"NATSTLS.Cert":        c.NATSTLS.Cert == next.NATSTLS.Cert,
 		"NATSTLS.Key":         c.NATSTLS.Key == next.NATSTLS.Key,
 		"NATSTLS.CA":          c.NATSTLS.CA == next.NATSTLS.CA,

@@ -16,6 +16,12 @@ var _ kv.Explainer = (*Node)(nil)
 // Explain reports which versions of a key in an eventual table each member has or lacks; see
 // [kv.Explainer].
 func (n *Node) Explain(ctx context.Context, table, key string) (Explanation, error) {
+	switch t, err := n.contentTable(ctx, table); {
+	case err != nil:
+		return Explanation{}, err
+	case t != nil:
+		return t.Explain(ctx, table, key)
+	}
 	e, err := n.router.EngineFor(ctx, table, "has one version of each key, and nothing to explain")
 	if err != nil {
 		return Explanation{}, err
@@ -33,6 +39,9 @@ func (n *Node) Conflicts(ctx context.Context, opts ...JournalOption) ([]Conflict
 	if errors.Is(err, ErrNoTable) && n.router.IsOutsideEngine(ctx, kv.GatherJournalOptions(opts...).Table) {
 		return []Conflict{}, nil
 	}
+	for i, c := range all {
+		all[i] = n.content.HideConflict(c)
+	}
 	return all, err
 }
 
@@ -42,7 +51,8 @@ func (n *Node) Conflict(ctx context.Context, id string) (Conflict, error) {
 	if err != nil {
 		return Conflict{}, err
 	}
-	return e.Conflict(ctx, id)
+	c, err := e.Conflict(ctx, id)
+	return n.content.HideConflict(c), err
 }
 
 // Resolve resolves a conflict by hand, with a write that replaces exactly its siblings; see
@@ -52,12 +62,25 @@ func (n *Node) Resolve(ctx context.Context, id string, r Resolution) (Written, e
 	if err != nil {
 		return Written{}, err
 	}
+	c, err := e.Conflict(ctx, id)
+	if err != nil {
+		return Written{}, err
+	}
+	if t := n.content.Table(c.Table); t != nil {
+		return t.Resolve(ctx, c, r)
+	}
 	return e.Resolve(ctx, id, r)
 }
 
 // Settle writes back the value that readers currently see of keys with conflicts, which removes
 // their siblings. Without keys it settles the whole table; see [engine.Engine.Settle].
 func (n *Node) Settle(ctx context.Context, table string, keys ...string) (Settlement, error) {
+	switch t, err := n.contentTable(ctx, table); {
+	case err != nil:
+		return Settlement{}, err
+	case t != nil:
+		return t.Settle(ctx, table, keys)
+	}
 	e, err := n.router.EngineFor(ctx, table, hasNoConflicts)
 	if err != nil {
 		return Settlement{}, err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log"
 	"time"
 
@@ -217,4 +218,51 @@ func ExampleNode_Persist() {
 	must(node.Persist(ctx, "carts", "anna"))
 	fmt.Println(must(node.Get(ctx, "carts", "anna")).Expires.IsZero())
 	// Output: true
+}
+
+// withMedia opens a node whose content table media has one value of three chunks.
+func withMedia() (ctx context.Context, node *kvnode.Node, done func()) {
+	ctx, node, done = withCarts()
+	must(node.CreateTable(ctx, "media", kvnode.TableOptions{Copies: 1}))
+	check(node.Set(ctx, "media", "film", bytes.Repeat([]byte("frame"), 500_000)))
+	return ctx, node, done
+}
+
+func ExampleNode_PutFrom() {
+	ctx, node, done := withMedia()
+	defer done()
+
+	upload := bytes.NewReader(make([]byte, 9_000_000))
+	fmt.Println("copies:", must(node.PutFrom(ctx, "media", "silence", upload)).Copies)
+	// Output: copies: 1
+}
+
+func ExampleNode_OpenValue() {
+	ctx, node, done := withMedia()
+	defer done()
+
+	film := must(node.OpenValue(ctx, "media", "film"))
+	must(film.Seek(-5, io.SeekEnd))
+	fmt.Printf("%s\n", must(io.ReadAll(film)))
+	check(film.Close())
+	// Output: frame
+}
+
+func ExampleNode_ContentStatus() {
+	ctx, node, done := withMedia()
+	defer done()
+
+	for _, store := range must(node.ContentStatus(ctx)) {
+		fmt.Println(store.Name, "has", store.Chunks, "chunks")
+	}
+	// Output: a has 3 chunks
+}
+
+func ExampleNode_CheckContent() {
+	ctx, node, done := withMedia()
+	defer done()
+
+	result := must(node.CheckContent(ctx, "media"))
+	fmt.Println(result.NumLacking, "of", result.Keys, "keys lack copies")
+	// Output: 0 of 1 keys lack copies
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/kvnode/kvnode/internal/feed/publisher"
 	"github.com/kvnode/kvnode/internal/feed/registry"
 	"github.com/kvnode/kvnode/internal/handlers"
+	"github.com/kvnode/kvnode/internal/router/contentkind"
 	"github.com/kvnode/kvnode/internal/router/strongkind"
 	"github.com/kvnode/kvnode/internal/security"
 	"github.com/kvnode/kvnode/plugins"
@@ -45,14 +46,15 @@ var _ rest.Store = (*Node)(nil)
 type incarnation struct {
 	isRestart bool
 
-	host       *plugins.Host
-	bus        *bus.NATS
-	userCheck  *security.UserCheck // nil if the node does not compare users
-	strongLink *strongkind.Link
-	engine     *engine.Engine
-	publisher  *publisher.Publisher
-	replicas   *registry.Registry
-	tasks      sync.WaitGroup // background tasks, which return when the engine stops
+	host        *plugins.Host
+	bus         *bus.NATS
+	userCheck   *security.UserCheck // nil if the node does not compare users
+	strongLink  *strongkind.Link
+	contentLink *contentkind.Link
+	engine      *engine.Engine
+	publisher   *publisher.Publisher
+	replicas    *registry.Registry
+	tasks       sync.WaitGroup // background tasks, which return when the engine stops
 
 	server   *rest.Server
 	httpAddr string
@@ -176,7 +178,7 @@ func (i *incarnation) openEngine(ctx context.Context, n *Node, state *engine.Car
 		HTTP: i.advertisedHTTP(n), Route: i.bus.RouteAddr(),
 		ReadyWait: n.cfg.ReadyWait, ExpectPeers: n.cfg.AwaitOthers || n.cfg.NATSURL != "" || len(n.cfg.Join)+len(known) > 0,
 		ForgetAfter: n.cfg.ForgetAfter, SuspectAfter: n.cfg.suspectAfter(), LateBytes: n.cfg.LateBytes, Storage: n.cfg.Storage,
-		OnTrap: engine.TrapAction(n.cfg.OnTrap), Events: n.handleEvent, Builtin: handlers.Builtin,
+		OnTrap: engine.TrapAction(n.cfg.OnTrap), Events: n.handleEvent, Builtin: handlers.Builtin, Placement: n.cfg.placement(),
 	}
 	if !i.isRestart { // after a restart the node serves even without the network, as it would in a split
 		cfg.Attached = func() bool { return i.bus.Health() == nil }
@@ -188,6 +190,8 @@ func (i *incarnation) openEngine(ctx context.Context, n *Node, state *engine.Car
 	}
 	e := i.engine
 	n.strong.LoadDirectories(e)
+	i.contentLink = n.content.Connect(i.bus, e)
+	i.tasks.Go(i.contentLink.Run)
 	i.tasks.Go(func() { i.strongLink.Run(e) })
 	i.tasks.Go(func() { signals.forward(e) })
 	i.tasks.Go(func() { network.members.Retry(e.Done()) })
@@ -312,6 +316,7 @@ func (i *incarnation) serveHTTP(n *Node, l net.Listener) error {
 	}
 	config := n.initialCfg.serverConfig(n.credentials)
 	config.Store, config.Metrics, config.Feed = n, n.metrics.handler(), i.publisher
+	config.PlainTable = i.contentLink.PlainTable()
 	server, err := rest.NewServer(config)
 	if err != nil {
 		return errors.Join(fmt.Errorf("HTTP: %w", err), l.Close())

@@ -88,6 +88,7 @@ func defineNode(define func(kind prometheus.ValueType, name, help string, labels
 	defineJobs(define)
 	defineAccess(define)
 	defineFeed(define)
+	defineContent(define)
 }
 
 // defineBus defines the metrics of the network between nodes.
@@ -253,6 +254,7 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 		emit("ready", 0)
 		return
 	}
+	emitContent(emit, n.content, now)
 	counted := past.plus(now.counters())
 	emitBus(emit, counted, now.bus)
 	emitHTTP(emit, counted, now.server)
@@ -384,7 +386,7 @@ func emitMembers(emit emitFunc, i *incarnation) {
 	emit("members", float64(len(members)), "known")
 	emit("members", float64(connected), "connected")
 	emit("members_with_other_users", float64(len(i.userCheck.Mismatches(members))))
-	emit("ready", oneIf(i.engine.Ready()))
+	emit("ready", oneIf(i.contentLink.Ready()))
 }
 
 // counters are the counts that start at zero in each incarnation. The node adds them up, so that

@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/internal/handlers"
 	"github.com/kvnode/kvnode/internal/logqueue"
 	"github.com/kvnode/kvnode/internal/router"
+	"github.com/kvnode/kvnode/internal/router/contentkind"
 	"github.com/kvnode/kvnode/internal/router/strongkind"
 	"github.com/kvnode/kvnode/internal/security"
 )
@@ -58,6 +59,7 @@ type Node struct {
 
 	router      *router.Router
 	strong      *strongkind.Kind
+	content     *contentkind.Kind
 	owned       ownedTables
 	dir         *datadir.Dir
 	credentials *security.Credentials
@@ -98,6 +100,9 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if n.credentials, err = security.Read(cfg.securityFiles(), n.cfg.Logger); err != nil {
 		return nil, err
 	}
+	if err := n.content.ReadKey(cfg.Content.KeyFile); err != nil {
+		return nil, err
+	}
 	if n.metrics, err = newMetrics(n); err != nil {
 		return nil, err
 	}
@@ -127,7 +132,8 @@ func newNode(cfg Config) *Node {
 	})
 	n.functionSource = runner.New(runner.Config{Host: n.hostConfig(), LogTrap: n.handlerLog.AddFunctionTrap}, host)
 	n.strong = strongkind.New(strongkind.Config{Name: cfg.Name, DataDir: cfg.DataDir, Join: cfg.Join, Logger: cfg.Logger, Functions: n.functionSource}, host)
-	n.router = router.New(host, n.strong)
+	n.content = n.newContentKind()
+	n.router = router.New(host, n.strong, n.content)
 	return n
 }
 
@@ -180,17 +186,17 @@ func (n *Node) ListenAddr() string {
 // Ready reports whether the node has caught up with its peers and serves from its own data.
 func (n *Node) Ready() bool {
 	i := n.current.Load()
-	return i != nil && i.engine.Ready()
+	return i != nil && i.contentLink.Ready()
 }
 
 // AwaitReady waits until the node has caught up with its peers.
 func (n *Node) AwaitReady(ctx context.Context) error {
 	for {
-		e, err := n.engine(ctx)
+		i, err := n.incarnation(ctx)
 		if err != nil {
 			return err
 		}
-		err = e.AwaitReady(ctx)
+		err = i.contentLink.AwaitReady(ctx)
 		if err == nil || ctx.Err() != nil || !errors.Is(err, engine.ErrNotReady) && !errors.Is(err, engine.ErrClosed) {
 			return err
 		}
@@ -227,10 +233,11 @@ func (n *Node) supervise(i *incarnation) {
 		case <-n.closing:
 			n.handleEvent(Event{Kind: EventStopping})
 			n.owned.close()
-			if n.cfg.ForgetOnLeave {
+			resigns := n.cfg.ForgetOnLeave && i.contentLink.Leave()
+			if resigns {
 				n.strong.Leave()
 			}
-			_, n.err = n.stop(i, true, n.cfg.ForgetOnLeave)
+			_, n.err = n.stop(i, true, resigns)
 			return
 		case why := <-i.engine.Ended():
 			n.handleEvent(Event{Kind: EventStopping})

@@ -37,13 +37,6 @@ func (o ownedTables) close() {
 // this way costs the writes to other tables nothing.
 func isForOwner(err error) bool { return err != nil && errors.Is(err, owned.ErrPutOrDelete) }
 
-// isClaimed reports whether a write comes from a replica as an owner. It must not reach any other
-// kind of table, where the replica's repair would delete keys that it does not own.
-func isClaimed(ctx context.Context) bool {
-	_, is := owned.ClaimOf(ctx)
-	return is
-}
-
 // writeOwned writes this node's rows or, if ctx has a claim, those of a replica.
 func (n *Node) writeOwned(ctx context.Context, table string, w owned.Write) (Written, error) {
 	name := strings.Clone(table) // keeps the caller's string from escaping

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/handlers"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -64,7 +65,7 @@ func (n *Node) RemovePlugin(ctx context.Context, plugin string) error {
 
 // Activate makes a plugin the conflict handler of an eventual table; see [engine.Engine.Activate].
 func (n *Node) Activate(ctx context.Context, table, plugin string) (Handler, error) {
-	e, err := n.router.EngineFor(ctx, table, hasNoConflicts)
+	e, err := n.engineForHandlers(ctx, table)
 	if err != nil {
 		return Handler{}, err
 	}
@@ -73,7 +74,7 @@ func (n *Node) Activate(ctx context.Context, table, plugin string) (Handler, err
 
 // Rollback reactivates an eventual table's previous handler; see [engine.Engine.Rollback].
 func (n *Node) Rollback(ctx context.Context, table string) (Handler, error) {
-	e, err := n.router.EngineFor(ctx, table, hasNoConflicts)
+	e, err := n.engineForHandlers(ctx, table)
 	if err != nil {
 		return Handler{}, err
 	}
@@ -83,7 +84,7 @@ func (n *Node) Rollback(ctx context.Context, table string) (Handler, error) {
 // Disable switches off an eventual table's handler until the next Activate or Rollback; see
 // [engine.Engine.Disable].
 func (n *Node) Disable(ctx context.Context, table string) (Handler, error) {
-	e, err := n.router.EngineFor(ctx, table, hasNoConflicts)
+	e, err := n.engineForHandlers(ctx, table)
 	if err != nil {
 		return Handler{}, err
 	}
@@ -93,7 +94,7 @@ func (n *Node) Disable(ctx context.Context, table string) (Handler, error) {
 // ActivateShadow runs a plugin on an eventual table's conflicts beside the active handler. Its
 // verdicts are compared but have no effect; see [engine.Engine.ActivateShadow].
 func (n *Node) ActivateShadow(ctx context.Context, table, plugin string) (Handler, error) {
-	e, err := n.router.EngineFor(ctx, table, hasNoConflicts)
+	e, err := n.engineForHandlers(ctx, table)
 	if err != nil {
 		return Handler{}, err
 	}
@@ -102,7 +103,7 @@ func (n *Node) ActivateShadow(ctx context.Context, table, plugin string) (Handle
 
 // Shadow reports how the verdicts of a table's shadow handler differ from those of the active one.
 func (n *Node) Shadow(ctx context.Context, table string) (ShadowReport, error) {
-	e, err := n.router.EngineFor(ctx, table, hasNoConflicts)
+	e, err := n.engineForHandlers(ctx, table)
 	if err != nil {
 		return ShadowReport{}, err
 	}
@@ -111,7 +112,7 @@ func (n *Node) Shadow(ctx context.Context, table string) (ShadowReport, error) {
 
 // EndShadow stops a table's shadow handler on all nodes, and returns its final report.
 func (n *Node) EndShadow(ctx context.Context, table string) (ShadowReport, error) {
-	e, err := n.router.EngineFor(ctx, table, hasNoConflicts)
+	e, err := n.engineForHandlers(ctx, table)
 	if err != nil {
 		return ShadowReport{}, err
 	}
@@ -133,4 +134,12 @@ func (n *Node) HandlerLog(ctx context.Context, plugin string, follow bool) iter.
 	return n.handlerLog.Lines(ctx, follow, func(line LogLine) bool {
 		return slices.ContainsFunc(modules, func(p PluginInfo) bool { return p.SHA256 == line.SHA256 })
 	})
+}
+
+// engineForHandlers returns the engine, unless the table is of a kind that has no handler.
+func (n *Node) engineForHandlers(ctx context.Context, table string) (*engine.Engine, error) {
+	if n.IsContentTable(table) {
+		return n.router.EngineFor(ctx, table, "has no handler: use --unresolved, or 'kvnode conflict resolve'")
+	}
+	return n.router.EngineFor(ctx, table, hasNoConflicts)
 }

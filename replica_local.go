@@ -6,9 +6,12 @@ package kvnode
 import (
 	"cmp"
 	"context"
+	"io"
 	"iter"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/content/valueio"
+	"github.com/kvnode/kvnode/internal/router"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -121,8 +124,8 @@ func (r *Replica) Put(ctx context.Context, table string, kvs []KV, opts ...Write
 	case err != nil:
 		return Written{}, err
 	case e != nil:
-		unique, indexes := deduplicate(kvs, func(item KV) string { return item.Key })
-		return writeBatch(ctx, e, table, len(unique), indexes, func() (Written, error) { return e.Put(ctx, table, unique, opts...) })
+		unique, indexes := router.Deduplicate(kvs, func(item KV) string { return item.Key })
+		return router.WriteBatch(ctx, e, table, len(unique), indexes, func() (Written, error) { return e.Put(ctx, table, unique, opts...) })
 	}
 	return r.Replica.Put(ctx, table, kvs, opts...)
 }
@@ -133,8 +136,8 @@ func (r *Replica) Delete(ctx context.Context, table string, keys []string, opts 
 	case err != nil:
 		return Written{}, err
 	case e != nil:
-		unique, indexes := deduplicate(keys, func(key string) string { return key })
-		return writeBatch(ctx, e, table, len(unique), indexes, func() (Written, error) { return e.Delete(ctx, table, unique, opts...) })
+		unique, indexes := router.Deduplicate(keys, func(key string) string { return key })
+		return router.WriteBatch(ctx, e, table, len(unique), indexes, func() (Written, error) { return e.Delete(ctx, table, unique, opts...) })
 	}
 	return r.Replica.Delete(ctx, table, keys, opts...)
 }
@@ -222,4 +225,24 @@ func (r *Replica) ClearTable(ctx context.Context, table string) error {
 		return e.ClearTable(ctx, table)
 	}
 	return r.Replica.ClearTable(ctx, table)
+}
+
+// PutFrom reads a value to its end and writes it; see [readreplica.Replica.PutFrom].
+func (r *Replica) PutFrom(ctx context.Context, table, key string, value io.Reader, opts ...WriteOption) (Written, error) {
+	if e, err := r.local.Route(ctx, table); err == nil && e == nil {
+		return r.Replica.PutFrom(ctx, table, key, value, opts...)
+	}
+	return putWhole(ctx, r, table, key, value, opts)
+}
+
+// OpenValue opens a value of any size for reading; see [readreplica.Replica.OpenValue].
+func (r *Replica) OpenValue(ctx context.Context, table, key string) (io.ReadSeekCloser, error) {
+	if e, err := r.local.Route(ctx, table); err == nil && e == nil {
+		return r.Replica.OpenValue(ctx, table, key)
+	}
+	value, err := r.Value(ctx, table, key)
+	if err != nil {
+		return nil, err
+	}
+	return valueio.FromBytes(value), nil
 }

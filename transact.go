@@ -79,7 +79,7 @@ func (n *Node) explainMissingTable(ctx context.Context, err error) error {
 	if !ok {
 		return err
 	}
-	if n.router.IsEventual(ctx, missing.Table) {
+	if n.router.IsEventual(ctx, missing.Table) || n.IsContentTable(missing.Table) {
 		return fmt.Errorf("%w: %s is an eventual table: a transaction needs tables with --consistency strong", ErrUnsupported, missing.Table)
 	}
 	return fmt.Errorf("table %.128q: %w", missing.Table, err)

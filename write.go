@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/owned"
+	"github.com/kvnode/kvnode/internal/router"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -25,12 +25,12 @@ func (n *Node) Put(ctx context.Context, table string, kvs []KV, opts ...WriteOpt
 	switch {
 	case err != nil:
 		return Written{}, err
-	case b != nil && !isClaimed(ctx):
+	case b != nil && !router.IsClaimed(ctx):
 		return b.Put(ctx, strings.Clone(table), slices.Clone(kvs), kv.GatherOptions(opts...))
 	}
-	unique, indexes := deduplicate(kvs, func(item KV) string { return item.Key })
-	return writeBatch(ctx, e, table, len(unique), indexes, func() (Written, error) {
-		if !isClaimed(ctx) {
+	unique, indexes := router.Deduplicate(kvs, func(item KV) string { return item.Key })
+	return router.WriteBatch(ctx, e, table, len(unique), indexes, func() (Written, error) {
+		if !router.IsClaimed(ctx) {
 			if w, err := e.Put(ctx, table, unique, opts...); !isForOwner(err) {
 				return w, err
 			}
@@ -61,12 +61,12 @@ func (n *Node) Delete(ctx context.Context, table string, keys []string, opts ...
 	switch {
 	case err != nil:
 		return Written{}, err
-	case b != nil && !isClaimed(ctx):
+	case b != nil && !router.IsClaimed(ctx):
 		return b.Delete(ctx, strings.Clone(table), keys, kv.GatherOptions(opts...))
 	}
-	unique, indexes := deduplicate(keys, func(key string) string { return key })
-	return writeBatch(ctx, e, table, len(unique), indexes, func() (Written, error) {
-		if !isClaimed(ctx) {
+	unique, indexes := router.Deduplicate(keys, func(key string) string { return key })
+	return router.WriteBatch(ctx, e, table, len(unique), indexes, func() (Written, error) {
+		if !router.IsClaimed(ctx) {
 			if w, err := e.Delete(ctx, table, unique, opts...); !isForOwner(err) {
 				return w, err
 			}
@@ -151,54 +151,4 @@ func (n *Node) Expire(ctx context.Context, table, key string, ttl time.Duration,
 // Persist removes a key's time to live.
 func (n *Node) Persist(ctx context.Context, table, key string, opts ...WriteOption) (Written, error) {
 	return n.Expire(ctx, table, key, Forever, opts...)
-}
-
-// deduplicate keeps the last item for each key, in the order in which the keys first occur. indexes
-// maps each of the given items to its key's position in the result; it is nil if there were no
-// duplicates.
-func deduplicate[T any](items []T, key func(T) string) (unique []T, indexes []int) {
-	if len(items) < 2 {
-		return items, nil
-	}
-	indexOf := make(map[string]int, len(items))
-	for _, item := range items {
-		if i, isDuplicate := indexOf[key(item)]; isDuplicate {
-			unique[i] = item
-			continue
-		}
-		indexOf[key(item)] = len(unique)
-		unique = append(unique, item)
-	}
-	if len(unique) == len(items) {
-		return items, nil
-	}
-	for _, item := range items {
-		indexes = append(indexes, indexOf[key(item)])
-	}
-	return unique, indexes
-}
-
-// writeBatch runs the write of a deduplicated batch, and expands its result to one element for each
-// item that the caller gave. For an empty batch it only checks that the table exists.
-func writeBatch(ctx context.Context, e *engine.Engine, table string, numKeys int, indexes []int, write func() (Written, error)) (Written, error) {
-	if numKeys == 0 && !isClaimed(ctx) {
-		_, err := e.Table(ctx, table)
-		return Written{Acked: 1}, err
-	}
-	w, err := write()
-	if indexes == nil || len(w.Contexts) == 0 {
-		return w, err
-	}
-	return Written{Previous: expand(w.Previous, indexes), Contexts: expand(w.Contexts, indexes), Acked: w.Acked, Replaced: expand(w.Replaced, indexes)}, err
-}
-
-// expand returns the results at the indexes, or nil if results is nil.
-func expand[T any](results []T, indexes []int) (out []T) {
-	if results == nil {
-		return nil
-	}
-	for _, i := range indexes {
-		out = append(out, results[i])
-	}
-	return out
 }

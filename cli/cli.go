@@ -31,6 +31,7 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/bench"
 	"github.com/kvnode/kvnode/cli/internal/cluster"
 	"github.com/kvnode/kvnode/cli/internal/conflict"
+	"github.com/kvnode/kvnode/cli/internal/content"
 	"github.com/kvnode/kvnode/cli/internal/data"
 	"github.com/kvnode/kvnode/cli/internal/demo"
 	"github.com/kvnode/kvnode/cli/internal/lock"
@@ -143,6 +144,7 @@ func (sh *program) commands() []*cli.Command {
 		plugin.Commands(sh.Shell),
 		conflict.Commands(sh.Shell),
 		cluster.Commands(sh.Shell),
+		content.Commands(sh.Shell),
 		user.Commands(sh.Shell),
 		backup.Commands(sh.Shell),
 		[]*cli.Command{sh.completionCommand(), sh.versionCommand()},

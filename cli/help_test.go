@@ -121,7 +121,7 @@ func run(t *testing.T, args []string) (out, errOut string, code int) {
 }
 
 // localAckStore accepts every acknowledgement level, although it is a single node.
-type localAckStore struct{ *resttest.Store }
+type localAckStore struct{ chunklessStore }
 
 func (o localAckStore) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
 	return o.Store.Put(ctx, table, kvs, append(opts, kv.WithAck(kv.AckLocal))...)
@@ -135,7 +135,7 @@ func (o localAckStore) Delete(ctx context.Context, table string, keys []string, 
 func startExampleNode(t *testing.T) string {
 	t.Helper()
 	store := resttest.New(t)
-	for _, table := range []string{"carts", "sessions"} {
+	for _, table := range []string{"carts", "sessions", "media"} {
 		_, err := store.CreateTable(t.Context(), table, optionsOf(table))
 		require.NoError(t, err)
 	}
@@ -159,7 +159,7 @@ func startExampleNode(t *testing.T) string {
 			ID: id, Table: "carts", Key: "alice", State: kv.Kept, Open: true, Versions: []kv.Version{{Value: []byte("1"), Stamp: 1}, {Value: []byte("2"), Stamp: 2}},
 		})
 	}
-	server, err := rest.NewServer(rest.Config{Store: localAckStore{store}})
+	server, err := rest.NewServer(rest.Config{Store: localAckStore{chunklessStore{Store: store}}})
 	require.NoError(t, err)
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)

@@ -163,7 +163,7 @@ func (tr *trial) serve(t *testing.T) (*resttest.Store, *httptest.Server) {
 		})
 		store.Say(kv.LogLine{Level: "info", Text: table})
 	}
-	server, err := rest.NewServer(rest.Config{Store: stubbedStore{store}, Users: tr.guard, Metrics: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})})
+	server, err := rest.NewServer(rest.Config{Store: stubbedStore{chunklessStore{Store: store}}, Users: tr.guard, Metrics: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})})
 	require.NoError(t, err)
 	node := httptest.NewServer(server)
 	t.Cleanup(func() {
@@ -174,7 +174,7 @@ func (tr *trial) serve(t *testing.T) (*resttest.Store, *httptest.Server) {
 }
 
 // stubbedStore has a member to forget, and is a healthy cluster until then.
-type stubbedStore struct{ *resttest.Store }
+type stubbedStore struct{ chunklessStore }
 
 func (f stubbedStore) Forget(ctx context.Context, member string) error {
 	f.AddMember(kv.Member{Name: member})
@@ -287,11 +287,12 @@ func commandTries(t *testing.T, tr *trial) map[string]try {
 		"conflict ls": "", "conflict show": "c0", "conflict resolve": "c0 --value 2", "conflict settle": "carts --all", "conflict replay": "--table carts", "conflict export": "",
 		"cluster members": "", "cluster status": "", "cluster health": "", "cluster forget": "b", "cluster voters": "", "cluster voters NODE": "",
 		"cluster recover": "", "cluster adopt": "", "cluster replicas": "", "table wait": "carts",
+		"content status": "", "content check": "carts", "content keys": "carts 00",
 		"lock": "carts k -- kvnode version", "lock show": "carts k",
 		"bench":  "--keys 1 --time 1ms",
 		"backup": "-", "backup FILE carts": "", "restore": fileWith(t, tr.backup.String()),
 	}
-	const asksNoNode = `^(|table( index)?|plugin( (new|build|test|check|bench))?|conflict|cluster|backup verify|(start|demo|torture|config|user|cert|completion|version)\b.*)$`
+	const asksNoNode = `^(|table( index)?|plugin( (new|build|test|check|bench))?|conflict|content|cluster|backup verify|(start|demo|torture|config|user|cert|completion|version)\b.*)$`
 	for _, command := range cli.Commands() {
 		if _, ok := operands[command]; !ok {
 			require.Regexp(t, asksNoNode, command, "a command that asks a node needs its operands here")
@@ -328,7 +329,7 @@ func routeTries(t *testing.T, tr *trial) map[string]try {
 	}
 	tries := map[string]try{}
 	for path, methods := range operationIDs(t) {
-		if strings.HasPrefix(path, "/v1/feed") { // needs a real node; internal/systemtest checks its rights
+		if strings.HasPrefix(path, "/v1/feed") || path == "/" || path == "/{key}" { // these need a real node; internal/systemtest checks their rights
 			continue
 		}
 		for method, id := range methods {

@@ -59,7 +59,8 @@ func (e *Engine) BackupWith(ctx context.Context, w io.Writer, section BackupSect
 	to, err := archive.NewWriter(w, archive.Head{
 		Made: cfg.Now().UnixMilli(), Release: cfg.Release, Cluster: cfg.Cluster, Node: cfg.Name,
 		HasWatchPrevious: section.HasWatchPrevious, HasIndexesOrBags: section.HasIndexesOrBags,
-		HasOwnedTables: slices.ContainsFunc(tables, (*table).isOwned),
+		HasOwnedTables:   slices.ContainsFunc(tables, (*table).isOwned),
+		HasContentTables: len(e.core.store.tablesWhere(func(t *table) bool { return t.isContent() && slices.Contains(section.Tables, t.name) })) > 0,
 	})
 	if err != nil {
 		return err
@@ -159,6 +160,9 @@ func (c *Core) backUpPlugins(to *archive.Writer, wanted func(catalogue.Plugin) b
 // backUpTable writes a table and its entries. It holds a lock only while it reads one key, or lists
 // the keys of a partition.
 func (c *Core) backUpTable(ctx context.Context, to *archive.Writer, t *table) error {
+	if t.isContent() {
+		return fmt.Errorf("back up table %s: %w", t.name, errBecameContent) // or it would be in the section
+	}
 	about := c.archived(t)
 	if err := to.Write(archive.Record{Table: &about}); err != nil {
 		return err
@@ -168,6 +172,9 @@ func (c *Core) backUpTable(ctx context.Context, to *archive.Writer, t *table) er
 			return fmt.Errorf("back up table %s: %w", t.name, err)
 		}
 		versions := t.visible(replica.Canonical(t.partition(key).versions(key)))
+		if c.store.becameContent(t) {
+			return fmt.Errorf("back up table %s: %w", t.name, errBecameContent)
+		}
 		if len(versions) == 0 {
 			continue
 		}

@@ -61,7 +61,7 @@ type ChangeLog struct {
 // Errors: ErrNoTable, kv.ErrBadToken, and kv.ErrCompacted if it cannot resume from the token.
 func (e *Engine) OpenChangeLog(ctx context.Context, table string, epoch uint64, since string) (*ChangeLog, error) {
 	t, err := e.core.store.tableAt(table, epoch)
-	if err != nil {
+	if err != nil || t.isContent() {
 		return nil, ErrNoTable
 	}
 	all, err := backend.Select(table, kv.Query{AnyOrder: true})
@@ -107,9 +107,9 @@ func (l *ChangeLog) Read(ctx context.Context, visit func(*Entry) bool) (isAtEnd 
 		}
 		entry = f.engine.read(ctx, store.current(f.table), key)
 		f.noteUnresolved(entry)
-		switch {
-		case isAbsent(entry) && store.isRenamed(f.table): // the key may only have moved
-			return false, ErrNoTable
+		switch err := f.checkTable(isAbsent(entry)); {
+		case err != nil:
+			return false, err
 		case isAbsent(entry) && f.needsSnapshot:
 		case !visit(&entry):
 			return false, nil

@@ -13,6 +13,11 @@ import (
 func (e *Engine) Expire(ctx context.Context, table, key string, ttl time.Duration, opts ...WriteOption) (Written, error) {
 	o := GatherOptions(opts...)
 	o.TTL = &ttl
+	return e.expire(ctx, table, key, o, func(KV) error { return nil })
+}
+
+// expire gives a key the time to live in o. It calls prepare with what it is about to write again.
+func (e *Engine) expire(ctx context.Context, table, key string, o WriteOptions, prepare func(KV) error) (Written, error) {
 	t, err := e.updatable(ctx, table, key, o, "expiry")
 	if err != nil {
 		return Written{}, err
@@ -21,8 +26,12 @@ func (e *Engine) Expire(ctx context.Context, table, key string, ttl time.Duratio
 		if !there.Exists() {
 			return replica.Write{}, ErrNotFound
 		}
-		w, err := writeOf(e.core.store.rewriteOf(t, there))
-		end := e.core.expiryAfter(ttl)
+		item := e.core.store.rewriteOf(t, there)
+		if err := prepare(item); err != nil {
+			return replica.Write{}, err
+		}
+		w, err := writeOf(item)
+		end := e.core.expiryAfter(*o.TTL)
 		eachExpiry(&w, func(m *replica.Instant) { *m = end })
 		return w, err
 	})

@@ -207,6 +207,9 @@ func (e *Engine) scan(ctx context.Context, table string, q kv.Query, yield func(
 		if !isSelected {
 			continue
 		}
+		if e.core.store.becameContent(t) {
+			return errBecameContent
+		}
 		if s.Limit--; !yield(entry) || s.Limit == 0 {
 			break
 		}

@@ -34,7 +34,7 @@ func (e *Engine) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.Restor
 	return e.RestoreWithout(ctx, r, RestoreSection{}, opts...)
 }
 
-// RestoreSection describes the strong tables of a backup, which the caller restores.
+// RestoreSection describes the strong and content tables of a backup, which the caller restores.
 type RestoreSection struct {
 	Tables []string
 	// Prepare is called after all checks and before the first write, unless Tables is empty.
@@ -116,6 +116,8 @@ func (o *restoration) inspect(ctx context.Context, r archive.Record) error {
 		}
 	case r.Consistent != nil && o.asked.Wants(r.Consistent.Name) && !slices.Contains(o.external, r.Consistent.Name):
 		return fmt.Errorf("%w: %.128q is a strong table: restore it at a full node, or choose only the other tables", kv.ErrUnsupported, r.Consistent.Name)
+	case r.ContentTable != nil:
+		return o.inspectContent(ctx, r.ContentTable)
 	case r.Table != nil && o.asked.Wants(r.Table.Name):
 		if !tablerules.IsName(r.Table.Name) {
 			return fmt.Errorf("%w: table %.128q: %w", ErrBadBackup, r.Table.Name, ErrBadTableName)
@@ -132,6 +134,14 @@ func (o *restoration) inspect(ctx context.Context, r archive.Record) error {
 		return o.core.requireRelease(releaseFour, "expiry")
 	}
 	return nil
+}
+
+// inspectContent treats a content table like any other, except that the caller writes its entries.
+func (o *restoration) inspectContent(ctx context.Context, t *archive.Table) error {
+	if o.asked.Wants(t.Name) && !slices.Contains(o.external, t.Name) {
+		return fmt.Errorf("%w: %.128q is a content table: restore it at a full node, or choose only the other tables", kv.ErrUnsupported, t.Name)
+	}
+	return o.inspect(ctx, archive.Record{Table: t})
 }
 
 // optionsFor returns the options with which a table is created: those in the backup, with the
@@ -261,6 +271,8 @@ func (o *restoration) writeEntries(ctx context.Context) error {
 			o.current = o.tables[r.Table.Name]
 		case r.Entry != nil && o.current != nil:
 			return o.add(ctx, restoredWrite(*r.Entry))
+		case r.ContentTable != nil:
+			return errStopReading // content tables come last
 		}
 		return nil
 	})
@@ -268,7 +280,9 @@ func (o *restoration) writeEntries(ctx context.Context) error {
 		err = o.flush(ctx)
 	}
 	for _, name := range o.names() {
-		o.out.Tables = append(o.out.Tables, o.tables[name].count)
+		if o.tables[name].Options.Copies == 0 {
+			o.out.Tables = append(o.out.Tables, o.tables[name].count)
+		}
 	}
 	return err
 }
@@ -409,7 +423,7 @@ func (c *Core) restoreLocked(t *table, ws []replica.Write, parts []*partition) (
 func (o *restoration) writeHandlers(ctx context.Context) error {
 	err := readBackup(ctx, o.from, func(r archive.Record) error {
 		switch {
-		case r.Table != nil:
+		case r.Table != nil, r.ContentTable != nil:
 			return errStopReading // all modules precede the first table
 		case r.Plugin != nil && o.wants(r.Plugin.SHA256):
 			return o.writePlugin(ctx, r.Plugin)

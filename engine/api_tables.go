@@ -81,7 +81,10 @@ func (en *env) creationAsked(held []replica.Version, there catalogue.TableFact, 
 // cluster cannot support them. The parameter instead is the advice for that error; see
 // resolveStorage.
 func (en *env) creatable(o TableOptions, instead string) (TableOptions, error) {
-	o, err := en.resolveStorage(o, instead)
+	o, err := en.creatableContent(o)
+	if err == nil {
+		o, err = en.resolveStorage(o, instead)
+	}
 	if o = withoutDefaults(o); err == nil && (o.Order != "" || o.TTL != "") {
 		err = en.requireRelease(releaseFour, "a table with an order or a time to live")
 	}
@@ -237,8 +240,8 @@ func describeDifferences(o, others TableOptions) string {
 // optionFields returns NAME=VALUE for every option, including those that String omits if they are
 // off. The fields of two results therefore correspond.
 func optionFields(o TableOptions) []string {
-	last := []string{fmt.Sprintf("watch_previous=%t", o.WatchPrevious), "owned=" + cmp.Or(string(o.Owned), "no")}
-	o.WatchPrevious, o.Owned = false, ""
+	last := []string{fmt.Sprintf("watch_previous=%t", o.WatchPrevious), "owned=" + cmp.Or(string(o.Owned), "no"), fmt.Sprintf("copies=%d", o.Copies)}
+	o.WatchPrevious, o.Owned, o.Copies = false, "", 0
 	return append(strings.Fields(o.String()), last...)
 }
 
@@ -321,11 +324,13 @@ func altered(is, o TableOptions, name string) (TableOptions, error) {
 		return is, fmt.Errorf("%w: a table that is replicated stays so: create another one", ErrBadOption)
 	case o.Owned != "" && o.Owned != is.Owned:
 		return is, fmt.Errorf("%w: owned is fixed when a table is created: create another table", ErrBadOption)
+	case o.Copies != 0 && is.Copies == 0:
+		return is, fmt.Errorf("%w: a table cannot become a content table: create another one with --copies", ErrBadOption)
 	case is.Storage == InMemory:
 		is.Sync = ""
 	}
 	is.Ack, is.Unresolved, is.Deletes = cmp.Or(o.Ack, is.Ack), cmp.Or(o.Unresolved, is.Unresolved), cmp.Or(o.Deletes, is.Deletes)
-	is.Handler, is.Sync = cmp.Or(o.Handler, is.Handler), cmp.Or(o.Sync, is.Sync)
+	is.Handler, is.Sync, is.Copies = cmp.Or(o.Handler, is.Handler), cmp.Or(o.Sync, is.Sync), cmp.Or(o.Copies, is.Copies)
 	is.Order, is.TTL, is.WatchPrevious = cmp.Or(o.Order, is.Order), cmp.Or(o.TTL, is.TTL), o.WatchPrevious
 	wanted, err := normalise(is, name)
 	return withoutDefaults(wanted), err
@@ -396,7 +401,7 @@ func normalise(o TableOptions, name string) (TableOptions, error) {
 	o.Unresolved = orDefault(o.Unresolved, Keep)
 	o.Deletes = orDefault(o.Deletes, HiddenDeletes)
 	o.Handler = orDefault(o.Handler, name)
-	if err := tablerules.CheckOptions(o); err != nil {
+	if err := cmp.Or(tablerules.CheckOptions(o), checkCopies(o, name)); err != nil {
 		return o, err
 	}
 	switch {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
@@ -496,6 +497,8 @@ func writeOf(kv KV) (replica.Write, error) {
 		return w, tablerules.CheckOneValue(kv)
 	case len(kv.Siblings) == 0:
 		return w, checkValue(kv.Key, kv.Value)
+	case slices.ContainsFunc(kv.Siblings, func(v Version) bool { return valueio.IsOmitted(v.Value, v.Content) }):
+		return w, fmt.Errorf("%w: key %.64q: %w", ErrBadSiblings, kv.Key, valueio.ErrOmitted)
 	case len(kv.Siblings) == 1 && !kv.Siblings[0].Deleted:
 		return writeOf(KV{Key: kv.Key, Value: kv.Siblings[0].Value, Expires: kv.Siblings[0].Expires})
 	}
@@ -509,7 +512,7 @@ func writeOf(kv KV) (replica.Write, error) {
 	if replica.IsAbsent(w.Fork.Siblings) {
 		return w, fmt.Errorf("%w: all siblings of key %.64q are deletes", ErrBadSiblings, kv.Key)
 	}
-	if kv.Base == nil {
+	if kv.Base == nil || valueio.IsOmitted(kv.Base.Value, kv.Base.Content) {
 		return w, nil
 	}
 	base := givenVersion(*kv.Base)

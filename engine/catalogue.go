@@ -176,6 +176,7 @@ func (s *store) refresh(keys []string) []Event {
 		}
 	}
 	s.inviteLocked()
+	s.noteContentLocked(len(s.facts.Markers) > 0)
 	return events
 }
 
@@ -185,6 +186,7 @@ func (s *store) alignLocked(name string) []Event {
 	want, known := s.facts.Tables[name]
 	have, open := s.tables[name]
 	live := known && want.Live
+	s.noteContentLocked(live && want.Options.Copies > 0)
 	var events []Event
 	if open && (!live || have.epoch != want.Epoch) {
 		s.closeLocked(have)

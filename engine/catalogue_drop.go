@@ -101,6 +101,7 @@ func (en *env) carriedCreation(held []replica.Version, o TableOptions, hasKeys b
 		if fact.Options.Owned != "" && o.Owned == "" {
 			fact.Epoch, fact.Options = firstEpochFrom(fact.Epoch, o), o
 		}
+		fact.Options = catalogue.WithContentOf(fact.Options, o)
 		return en.codec.Encode(fact.Table), nil
 	}
 	return en.creation(held, o)
@@ -185,6 +186,7 @@ func (s *store) learnTableLocked(name string) (events []Event) {
 	s.creations[name] = creationsIn(s.codec, versions)
 	if _, differ := s.facts.Learn(key, versions); differ {
 		events = append(events, optionsDiffer(name, s.facts.Tables[name]))
+		events = append(events, s.contentClash(name, versions)...)
 	}
 	if !survives {
 		return append(events, s.alignLocked(name)...)

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/content/source"
 	"github.com/kvnode/kvnode/internal/tablerules"
 )
 
@@ -96,6 +97,8 @@ type Config struct {
 	DiskFails bool
 	// Storage is the default storage of tables created at this node. Default InMemory.
 	Storage Storage
+	// Placement says which chunks of content tables this node holds. Only kvnode.Open can set it.
+	Placement source.Placement
 }
 
 // minSecret is the minimum length of a secret, in bytes.

@@ -118,6 +118,7 @@ func (m *membership) noteForgotten() {
 		m.boot.register()
 	} else if m.boot.ready {
 		m.registerRelease()
+		m.registerPlacement()
 		m.reregisterDisk()
 	}
 }

@@ -31,8 +31,10 @@ const (
 	releaseEight Release = 8
 	// releaseNine added owned tables.
 	releaseNine Release = 9
+	// releaseTen added content tables.
+	releaseTen Release = 10
 	// LatestRelease is the release that this program implements.
-	LatestRelease = releaseNine
+	LatestRelease = releaseTen
 )
 
 // releaseDigest is the pseudo-table under which a hello announces its sender's release. It is the
@@ -115,22 +117,14 @@ func (m *membership) registerRelease() {
 	m.reportWritten(events, err)
 }
 
-// dropReleases deletes the release and disk records of forgotten members. It waits until every
-// remaining member has learned that they were forgotten. A node that still listed one of them, and
-// found no release record, would assume the first release.
+// dropReleases deletes the release, disk and placement records of forgotten members. It waits
+// until every remaining member has learned that they were forgotten. A node that still
+// listed one of them, and found no release record, would assume the first release.
 func (m *membership) dropReleases() {
 	m.store.mu.RLock()
-	var gone []string
-	for name := range m.store.facts.Releases {
-		if _, known := m.store.facts.Members[name]; !known {
-			gone = append(gone, catalogue.KeyRelease+name)
-		}
-	}
-	for name := range m.store.facts.Discs {
-		if _, known := m.store.facts.Members[name]; !known {
-			gone = append(gone, catalogue.KeyDisk+name)
-		}
-	}
+	f := m.store.facts
+	gone := slices.Concat(keysOfForgotten(f, catalogue.KeyRelease, f.Releases), keysOfForgotten(f, catalogue.KeyDisk, f.Discs),
+		keysOfForgotten(f, catalogue.KeyPlacement, f.Placements))
 	m.store.mu.RUnlock()
 	mayList := func(p *peer) bool { return !m.retirement.hasSameCatalogue(p) }
 	if len(gone) == 0 || !m.retirement.allConnected() || slices.ContainsFunc(m.sorted, mayList) {
@@ -138,6 +132,16 @@ func (m *membership) dropReleases() {
 	}
 	slices.Sort(gone)
 	m.deleteRecords(gone)
+}
+
+// keysOfForgotten returns the keys of those records, given by member name, that have no member.
+func keysOfForgotten[T any](f *catalogue.Facts, prefix string, records map[string]T) (keys []string) {
+	for name := range records {
+		if _, isKnown := f.Members[name]; !isKnown {
+			keys = append(keys, prefix+name)
+		}
+	}
+	return keys
 }
 
 // isTooOld reports whether a joining node must be refused, because it lacks a release that all

@@ -381,9 +381,9 @@ func (b *boot) replayCatalogue(l *replaySet) {
 	}
 }
 
-// replayPlugins writes the modules and plugins that the cluster lacks.
+// replayPlugins writes the modules, plugins and markers that the cluster lacks.
 func (b *boot) replayPlugins(l *replaySet) {
-	for _, prefix := range []string{catalogue.KeyModule, catalogue.KeyPlugin} {
+	for _, prefix := range []string{catalogue.KeyModule, catalogue.KeyPlugin, catalogue.KeyMarker} {
 		for key, versions := range l.catalogue.Prefix(prefix) {
 			b.replayRecord(key, func(held []replica.Version) ([]byte, error) {
 				if len(held) > 0 {

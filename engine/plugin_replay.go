@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
@@ -20,7 +21,7 @@ func (e *Engine) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) 
 	if err := e.AwaitReady(ctx); err != nil {
 		return nil, err
 	}
-	chosen, err := e.selectConflicts(q)
+	chosen, err := e.replayable(q)
 	if err != nil {
 		return nil, err
 	}
@@ -64,6 +65,16 @@ func (e *Engine) replayBuiltin(ctx context.Context, name string, chosen []Confli
 	}
 	out, err := ReplayOn(ctx, loaded, chosen, e.core.cfg.Now)
 	return out, errors.Join(err, loaded.Close())
+}
+
+// replayable is selectConflicts, but refuses those of content tables: a module could reveal their
+// references.
+func (e *Engine) replayable(q ReplayQuery) ([]Conflict, error) {
+	chosen, err := e.selectConflicts(q)
+	if _, isContent := ContentSource(e).Options(q.Table); isContent || slices.ContainsFunc(chosen, hasReference) {
+		return nil, errContentHandler
+	}
+	return chosen, err
 }
 
 // selectConflicts returns the journal entries that a query selects, with their current state.

@@ -52,6 +52,8 @@ type catchUp struct {
 	skipsDown bool
 	// alarm, if not nil, is raised for each member that is skipped.
 	alarm error
+	// hasFixedSources says that the caller has set sources. Otherwise they are the connected members.
+	hasFixedSources bool
 
 	sources []*catchUpSource
 	// left names the members still waited for, for the timeout error.
@@ -90,7 +92,9 @@ type targetClocks struct {
 // apply implements Input. It starts the catch-up.
 func (w *catchUp) apply(c *Core) {
 	for _, p := range c.members.sorted {
-		w.sources = append(w.sources, newCatchUpSource(p)) // also unready ones, whose hello may be stale
+		if !w.hasFixedSources {
+			w.sources = append(w.sources, newCatchUpSource(p)) // also unready ones, whose hello may be stale
+		}
 	}
 	c.catchUps.waits = append(c.catchUps.waits, w)
 	c.catchUps.tick()

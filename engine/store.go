@@ -32,6 +32,8 @@ type store struct {
 	codec     record.Codec
 	// invited is closed when the first table directory is known.
 	invited chan struct{}
+	// contentInUse is closed when the first content table or marker is known.
+	contentInUse chan struct{}
 	// opened is incremented whenever a table is opened or closed.
 	opened atomic.Uint64
 	// viewsVersion is incremented whenever some table's conflicts may resolve differently.
@@ -82,6 +84,7 @@ func newStore(self clock.Actor) *store {
 		facts:        catalogue.NewFacts(),
 		creations:    map[string][]creation{},
 		codec:        record.NewCodec(),
+		contentInUse: make(chan struct{}),
 		invited:      make(chan struct{}),
 		clusterClock: clusterClock{heard: map[string]peerClock{}},
 		backlog:      newBacklog(),

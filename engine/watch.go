@@ -127,8 +127,8 @@ func (w *watch) deliver(ctx context.Context, key string, mark kv.WatchMark) bool
 		return false
 	}
 	c, isShown := w.change(ctx, key, mark)
-	if c.Deleted && w.engine.core.store.isRenamed(w.table) { // the key may only have moved
-		w.yield(Change{}, ErrNoTable)
+	if err := w.checkTable(c.Deleted); err != nil {
+		w.yield(Change{}, err)
 		w.yield = nil
 		return false
 	}
@@ -312,6 +312,17 @@ func (f *feed) change(ctx context.Context, key string, mark kv.WatchMark) (c Cha
 	}
 	c.Token = f.token()
 	return c, true
+}
+
+// checkTable returns the error that ends a feed instead of the entry that it has just read.
+func (f *feed) checkTable(isAbsent bool) error {
+	switch store := f.engine.core.store; {
+	case isAbsent && store.isRenamed(f.table): // the key may only have moved
+		return ErrNoTable
+	case store.becameContent(f.table):
+		return errBecameContent
+	}
+	return nil
 }
 
 // noteUnresolved records whether the watcher has been given a conflict that another node might show

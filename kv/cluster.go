@@ -67,6 +67,8 @@ type Status struct {
 	// Consistent describes the node's replica of the strong tables. It is nil if there are no
 	// strong tables.
 	Consistent *ReplicaStatus `json:"consistent,omitempty"`
+	// Content describes the node's chunk store. It is nil if there never was a content table.
+	Content *ContentStatus `json:"content,omitempty"`
 	// Findings counts what the self-audit has found during this incarnation: corrupt keys, and
 	// partitions that differ from a peer's.
 	Findings int64 `json:"findings"`

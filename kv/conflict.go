@@ -45,6 +45,8 @@ type Conflict struct {
 	Time      time.Time `json:"time"`
 	// Open reports whether the key still has exactly these siblings.
 	Open bool `json:"open"`
+	// Content replaces a Value of more than 128 bytes in a content table.
+	Content *Content `json:"content,omitempty"`
 }
 
 // Inputs returns the versions that a handler receives: Versions without those that equal a later
@@ -53,7 +55,8 @@ func (c Conflict) Inputs() []Version {
 	var out []Version
 	for i, v := range c.Versions {
 		isEqual := func(later Version) bool {
-			return later.Deleted == v.Deleted && later.Expires.Equal(v.Expires) && bytes.Equal(later.Value, v.Value)
+			isOtherContent := v.Content != nil && later.Content != nil && *v.Content != *later.Content
+			return !isOtherContent && later.Deleted == v.Deleted && later.Expires.Equal(v.Expires) && bytes.Equal(later.Value, v.Value)
 		}
 		if !slices.ContainsFunc(c.Versions[i+1:], isEqual) {
 			out = append(out, v)

@@ -71,6 +71,8 @@ type Version struct {
 	Deleted bool `json:"deleted,omitempty"`
 	// Expires is the expiry time of this version, or zero if it does not expire.
 	Expires time.Time `json:"expires,omitzero"`
+	// Content is set in a content table. Value is then nil if it has more than 128 bytes.
+	Content *Content `json:"content,omitempty"`
 }
 
 // Entry is a key as a reader sees it. Its byte slices belong to the store and must not be modified.
@@ -111,11 +113,17 @@ type Entry struct {
 	// IndexPosition is the entry's place in the index that was read, from which a node makes the
 	// cursor of the next page. It is opaque, and empty over HTTP.
 	IndexPosition string
+	// Content is set for a value of a content table. If that has more than 128 bytes, Value is nil
+	// except in the results of Get and GetMany, which load at most MaxValueBytes in one call.
+	Content *Content
 }
 
 // KV returns the argument for Put that recreates the entry: its value or, for a conflict, its
-// siblings and their base.
+// siblings and their base. Put refuses the result if a Content takes the place of a value.
 func (e Entry) KV() KV {
+	if len(e.Siblings) < 2 && e.Value == nil && e.Content != nil && e.Content.Size > 0 {
+		return KV{Key: e.Key, Siblings: []Version{{Content: e.Content}}}
+	}
 	if len(e.Siblings) < 2 {
 		return KV{Key: e.Key, Value: e.Value, Values: e.Values, Expires: e.Expires, Persistent: e.Persistent}
 	}
@@ -160,6 +168,9 @@ type Written struct {
 	// Late is set by a read replica that could not confirm in time that its copy has the write. The
 	// write is not affected, but the next reads at that replica may not show it yet.
 	Late bool
+	// Copies is the lowest number of nodes that have confirmed any chunk of a write to a content
+	// table. It is 0 if the write has no chunks.
+	Copies int
 }
 
 // Exists reports whether readers see a value at the key.
@@ -170,6 +181,9 @@ func (e Entry) Exists() bool { return len(e.Siblings) > 0 && !e.Deleted }
 func (e Entry) Number() (n int64, err error) {
 	if len(e.Values) > 0 {
 		return 0, fmt.Errorf("key %.64q: %w: it is a key of a bag", e.Key, ErrNotNumber)
+	}
+	if e.Content != nil && e.Content.Size > int64(len(e.Value)) {
+		return 0, fmt.Errorf("key %.64q: %w: it has %d bytes", e.Key, ErrNotNumber, e.Content.Size)
 	}
 	c, err := counter.Parse(e.Value, 0)
 	if err == nil {

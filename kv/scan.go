@@ -49,6 +49,8 @@ type Query struct {
 	// After continues after an earlier page. It is the Page.Next that any node returned for the
 	// same query.
 	After string
+	// Content selects the keys of a content table whose value has this content hash.
+	Content string `json:",omitzero"`
 }
 
 // Page is one page of the entries that a query selects.

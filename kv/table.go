@@ -184,6 +184,10 @@ type TableOptions struct {
 	// only put and delete keys that start with its name and a slash, and its keys are deleted once
 	// it has been gone for this long. The table is an OrderedSet, and the option cannot be altered.
 	Owned Grace `json:"owned,omitempty"`
+	// Copies, if not 0, makes an eventual table a content table, whose values are stored on this many
+	// nodes; see [ContentStore]. It is on disk by default if a member has a disk, and cannot be local
+	// or owned, or have a handler. The number can be altered, but not from or to 0.
+	Copies int `json:"copies,omitempty"`
 }
 
 // String formats the options with the names that the command line uses.
@@ -193,6 +197,9 @@ func (o TableOptions) String() string {
 		cmp.Or(o.Order, AnyOrder), cmp.Or(o.TTL, NoTTL))
 	if o.WatchPrevious {
 		s += " watch_previous=true"
+	}
+	if o.Copies != 0 {
+		s += fmt.Sprintf(" copies=%d", o.Copies)
 	}
 	if o.Owned != "" {
 		s += " owned=" + string(o.Owned)

@@ -102,8 +102,8 @@ func TestViewCannotWrite(t *testing.T) {
 // A new method counts as a write until it is listed as a read.
 func TestEveryWriteSyncsEvenAfterAConflict(t *testing.T) {
 	t.Parallel()
-	reads := strings.Fields(`AwaitReady AwaitTables CallQuery Close Conflict Conflicts Count Get GetMany HandlerLog
-		LockHolder Match Members Plugin Plugins ReadReplicas Ready ReadyPeer Replay Scan ScanPage SetLogin Shadow Staleness Status Sync
+	reads := strings.Fields(`AwaitReady AwaitTables CallQuery CheckContent Close Conflict Conflicts ContentStatus Count Get GetMany HandlerLog
+		LockHolder Match Members OpenValue Plugin Plugins ReadReplicas Ready ReadyPeer Replay Scan ScanPage SetLogin Shadow Staleness Status Sync
 		Table Tables Value View Watch WatchLock WatchSince`)
 	require.Subset(t, methodNames[*readreplica.Replica](), reads)
 	r, core := openAtFakeCore(t, func(_ *fakeCore, w http.ResponseWriter) {
@@ -112,6 +112,7 @@ func TestEveryWriteSyncsEvenAfterAConflict(t *testing.T) {
 	samples := map[reflect.Type]any{
 		reflect.TypeFor[context.Context](): t.Context(),
 		reflect.TypeFor[string]():          "t",
+		reflect.TypeFor[io.Reader]():       strings.NewReader("v"),
 		reflect.TypeFor[kv.FunctionCall](): kv.FunctionCall{Plugin: "p", Keys: []string{"k"}},
 	}
 	for method, call := range reflect.ValueOf(r).Methods() {

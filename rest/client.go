@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest/internal/plain"
 )
@@ -228,6 +229,9 @@ func (e *endpoint) foreignError(r request, resp *http.Response) error {
 }
 
 func (e *endpoint) decode(ctx context.Context, resp *http.Response, out any) error {
+	if _, isValue := out.(*rawValue); isValue && resp.ContentLength > kv.MaxValueBytes && resp.Header[headerContent] != nil {
+		return valueio.ErrNeedsStream
+	}
 	raw, err := plain.ReadAll(resp.Body)
 	if err != nil {
 		return e.failure(ctx, err)
@@ -342,6 +346,8 @@ func explainOlderNode(err error, what string) error {
 func explainOlderReader(err error) error {
 	const lacks = "it reads one key or all that match a glob, and watches from now on"
 	switch {
+	case isBadRequestWith(err, `unknown query parameter "content"`):
+		return fmt.Errorf("%w; %s", ErrOlderNode, lacksContent)
 	case refusesIndex(err):
 		return fmt.Errorf("%w; %s", ErrOlderNode, lacksIndexes)
 	case isBadRequestWith(err, `unknown query parameter "deleted"`):

@@ -79,7 +79,7 @@ func (c *Client) tryRead(ctx context.Context, node *endpoint, others []*endpoint
 	}
 	if err != nil {
 		end(nil)
-		return resp, !isFromNode(err) || isUnavailable(err) || errors.Is(err, ErrPeerFailed) || errors.Is(err, kv.ErrNoQuorum), err
+		return resp, !isFromNode(err) || isUnavailable(err) || errors.Is(err, ErrPeerFailed) || errors.Is(err, kv.ErrNoQuorum) || errors.Is(err, kv.ErrContentUnavailable), err
 	}
 	resp.Body = cancelingBody{resp.Body, end}
 	return resp, false, nil

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/internal/owned"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -195,7 +196,7 @@ func (c *Client) writeInto(ctx context.Context, r request, body interface{ Writt
 }
 
 // Get reads one key with its siblings. With kv.ErrNotFound it returns an entry whose Context can be
-// used for a conditional write.
+// used for a conditional write. With kv.ErrValueTooLarge it returns all but the value.
 func (c *Client) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 	var body EntryJSON
 	header, err := c.call(ctx, request{method: http.MethodGet, path: tablePath(table, keySuffix(key)), query: url.Values{"siblings": {"true"}}, header: http.Header{headerBase: {"true"}}}, &body)
@@ -206,6 +207,9 @@ func (c *Client) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 		return kv.Entry{}, err
 	}
 	e, err := body.Entry()
+	if err == nil && valueio.IsOmitted(e.Value, e.Content) {
+		return e, valueio.ErrNeedsStream
+	}
 	if err == nil && e.Deleted {
 		err = fmt.Errorf("%w: the handler decided to delete it", kv.ErrNotFound)
 	}

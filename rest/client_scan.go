@@ -147,7 +147,7 @@ func refusesIndex(err error) bool { return isBadRequestWith(err, `unknown query 
 // nodes refuse parameters that they do not know.
 func valuesOf(q kv.Query) url.Values {
 	v := url.Values{"key": {q.Key}}
-	for name, text := range map[string]string{"value": q.Value, "json_key": q.JSONKey, "prefix": q.Prefix, "from": q.From, "to": q.To, "after": q.After} {
+	for name, text := range map[string]string{"value": q.Value, "json_key": q.JSONKey, "prefix": q.Prefix, "from": q.From, "to": q.To, "after": q.After, "content": q.Content} {
 		if text != "" {
 			v.Set(name, text)
 		}

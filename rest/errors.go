@@ -75,7 +75,7 @@ type Problem struct {
 // are ordered so that the fact that a write was applied takes precedence over the reason why it was
 // not acknowledged.
 func Problems() []Problem {
-	return slices.Concat(strongProblems(), indexProblems(), functionProblems(), storeProblems(), httpProblems())
+	return slices.Concat(strongProblems(), indexProblems(), contentProblems(), functionProblems(), storeProblems(), httpProblems())
 }
 
 // strongProblems returns the rows for the errors of strong tables.
@@ -103,6 +103,14 @@ func indexProblems() []Problem {
 		{kv.ErrDuplicate, "duplicate", http.StatusConflict, ExitConflict},
 		{kv.ErrNoTransform, "no_transform", http.StatusNotFound, ExitNotFound},
 		{kv.ErrCancelled, "cancelled", http.StatusConflict, ExitConflict},
+	}
+}
+
+// contentProblems returns the rows for the errors of content tables.
+func contentProblems() []Problem {
+	return []Problem{
+		{kv.ErrContentUnavailable, "content_unavailable", http.StatusServiceUnavailable, ExitUnavailable},
+		{kv.ErrContentLost, "content_lost", http.StatusInternalServerError, ExitError},
 	}
 }
 

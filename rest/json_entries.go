@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -50,6 +51,8 @@ type EntryJSON struct {
 	Persistent bool `json:"persistent,omitempty"`
 	// Absent reports that a key requested by name does not exist.
 	Absent bool `json:"absent,omitempty"`
+	// Content is present in a content table, where it may take the place of the value.
+	Content *kv.Content `json:"content,omitempty"`
 }
 
 // VersionJSON is a kv.Version in JSON.
@@ -67,6 +70,8 @@ type VersionJSON struct {
 	// the entry as a whole expires.
 	Expires   time.Time `json:"expires,omitzero"`
 	TTLMillis int64     `json:"ttl_ms,omitempty"`
+	// Content is present in a content table, where it may take the place of the value.
+	Content *kv.Content `json:"content,omitempty"`
 }
 
 // ChangeJSON is one line of a watch.
@@ -95,7 +100,7 @@ type PreviousJSON struct {
 func NewEntryJSON(e kv.Entry) EntryJSON {
 	j := EntryJSON{KeyJSON: newKeyJSON(e.Key), Deleted: e.Deleted, State: e.State, Context: e.Context, Reason: e.Reason, Conflict: e.Conflict, New: e.New}
 	if !e.Deleted {
-		j.ValueJSON, j.Values = newValueJSON(e.Value), newValuesJSON(e.Values)
+		j.ValueJSON, j.Values, j.Content = newValueJSON(e.Value), newValuesJSON(e.Values), e.Content
 	}
 	j.Expires, j.TTLMillis, j.Persistent = e.Expires, e.TTL.Milliseconds(), e.Persistent
 	j.Siblings = newVersionsJSON(e.Siblings)
@@ -137,6 +142,7 @@ func (j EntryJSON) Entry() (kv.Entry, error) {
 	}
 	e := kv.Entry{Key: key, Value: value, Values: values, Deleted: j.Deleted || j.Absent, State: j.State, Siblings: siblings, Context: j.Context, Reason: j.Reason, Conflict: j.Conflict, New: j.New}
 	e.Expires, e.TTL, e.Persistent = j.Expires, time.Duration(j.TTLMillis)*time.Millisecond, j.Persistent
+	e.Content = j.Content
 	if j.Base != nil {
 		base, err := j.Base.version()
 		if err != nil {
@@ -161,6 +167,8 @@ func (j EntryJSON) KV() (kv.KV, error) {
 		return kv.KV{}, fmt.Errorf("%w: key %.64q: give either a value, or values that are not an empty list", ErrBadRequest, e.Key)
 	case e.Value != nil, e.Values != nil:
 		return kv.KV{Key: e.Key, Value: e.Value, Values: e.Values, Expires: e.Expires, Persistent: e.Persistent}, nil
+	case omitsValue(e):
+		return kv.KV{}, fmt.Errorf("%w: key %.64q: %w", ErrBadRequest, e.Key, valueio.ErrOmitted)
 	case len(e.Siblings) > 0:
 		if i := slices.IndexFunc(e.Siblings, func(v kv.Version) bool { return v.Value == nil && !v.Deleted }); i >= 0 {
 			return kv.KV{}, fmt.Errorf("%w: key %.64q: siblings[%d] has neither a value nor \"deleted\": true", ErrBadRequest, e.Key, i)
@@ -170,6 +178,12 @@ func (j EntryJSON) KV() (kv.KV, error) {
 	default:
 		return kv.KV{}, fmt.Errorf("%w: key %.64q has neither value nor value_base64", ErrBadRequest, e.Key)
 	}
+}
+
+// omitsValue reports whether an entry to be written has a hash where it needs a value.
+func omitsValue(e kv.Entry) bool {
+	isOmitted := func(v kv.Version) bool { return valueio.IsOmitted(v.Value, v.Content) }
+	return len(e.Siblings) == 0 && e.Content != nil || slices.ContainsFunc(e.Siblings, isOmitted)
 }
 
 // newKVJSON is the inverse of EntryJSON.KV.
@@ -289,7 +303,7 @@ func newVersionsJSON(versions []kv.Version) []VersionJSON {
 }
 
 func newVersionJSON(v kv.Version) VersionJSON {
-	return VersionJSON{ValueJSON: newValueJSON(v.Value), Stamp: v.Stamp, Time: v.Time, Actor: v.Actor, Dot: v.Dot, Deleted: v.Deleted, Expires: v.Expires}
+	return VersionJSON{ValueJSON: newValueJSON(v.Value), Stamp: v.Stamp, Time: v.Time, Actor: v.Actor, Dot: v.Dot, Deleted: v.Deleted, Expires: v.Expires, Content: v.Content}
 }
 
 func versions(js []VersionJSON) ([]kv.Version, error) {
@@ -306,7 +320,7 @@ func versions(js []VersionJSON) ([]kv.Version, error) {
 
 func (j VersionJSON) version() (kv.Version, error) {
 	value, err := j.value()
-	return kv.Version{Value: value, Stamp: j.Stamp, Time: j.Time, Actor: j.Actor, Dot: j.Dot, Deleted: j.Deleted, Expires: j.Expires}, err
+	return kv.Version{Value: value, Stamp: j.Stamp, Time: j.Time, Actor: j.Actor, Dot: j.Dot, Deleted: j.Deleted, Expires: j.Expires, Content: j.Content}, err
 }
 
 // EntriesJSON is the body of a batch of puts, and the response of a match.

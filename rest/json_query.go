@@ -42,6 +42,9 @@ type queryJSON struct {
 // newQueryJSON encodes a query. It leaves out Deleted and AnyOrder, which change nothing in a strong
 // table.
 func newQueryJSON(q kv.Query) (j *queryJSON, err error) {
+	if q.Content != "" {
+		return nil, fmt.Errorf("%w: a transaction cannot select by content: scan the content table outside it", kv.ErrUnsupported)
+	}
 	j = &queryJSON{
 		KeyJSON: newKeyJSON(q.Key), ValueJSON: newValueJSON([]byte(q.Value)), JSONKey: text(q.JSONKey), Index: text(q.Index.Field),
 		Limit: q.Limit, Reverse: q.Reverse, KeysOnly: q.KeysOnly, After: q.After,

@@ -11,6 +11,8 @@ import (
 type WrittenJSON struct {
 	Acked   int                `json:"acked"`
 	Entries []WrittenEntryJSON `json:"entries"`
+	// Copies is present if the write has stored chunks.
+	Copies int `json:"copies,omitempty"`
 }
 
 // WrittenEntryJSON is the result of a write for one key.
@@ -27,7 +29,7 @@ type WrittenEntryJSON struct {
 // NewWrittenJSON encodes the result of writing the keys. If previous is set, it includes the
 // replaced entries.
 func NewWrittenJSON(keys []string, w kv.Written, previous bool) WrittenJSON {
-	j := WrittenJSON{Acked: w.Acked, Entries: make([]WrittenEntryJSON, len(keys))}
+	j := WrittenJSON{Acked: w.Acked, Copies: w.Copies, Entries: make([]WrittenEntryJSON, len(keys))}
 	for i, key := range keys {
 		j.Entries[i].KeyJSON = newKeyJSON(key)
 		if i < len(w.Contexts) {
@@ -47,7 +49,7 @@ func NewWrittenJSON(keys []string, w kv.Written, previous bool) WrittenJSON {
 // Written decodes the result of a write. If the response has no previous entries, those in Previous
 // have only their keys.
 func (j WrittenJSON) Written() (kv.Written, error) {
-	w := kv.Written{Acked: j.Acked}
+	w := kv.Written{Acked: j.Acked, Copies: j.Copies}
 	for i, e := range j.Entries {
 		w.Contexts = append(w.Contexts, e.Context)
 		if e.Replaced > 0 {
@@ -109,7 +111,7 @@ const (
 
 // shortWrittenOf converts j, or returns false if it does not fit the short form.
 func shortWrittenOf(j WrittenJSON) (shortWritten, bool) {
-	if len(j.Entries) != 1 || j.Entries[0].Key == nil || j.Entries[0].Previous != nil {
+	if len(j.Entries) != 1 || j.Copies != 0 || j.Entries[0].Key == nil || j.Entries[0].Previous != nil {
 		return shortWritten{}, false
 	}
 	e := j.Entries[0]

@@ -131,12 +131,15 @@ paths:
         - {$ref: "#/components/parameters/siblings"}
         - {$ref: "#/components/parameters/base"}
         - {$ref: "#/components/parameters/ifNoneMatch"}
+        - {$ref: "#/components/parameters/range"}
+        - {$ref: "#/components/parameters/ifRange"}
       responses: &getKeyResponses
         "200":
           description: The raw value, the list of values of a bag, or the entry if siblings=true
           headers: &entryHeaders
             ETag: {$ref: "#/components/headers/ETag"}
             Kvnode-Context: {$ref: "#/components/headers/Context"}
+            Kvnode-Content: {schema: {type: string}, description: "For a content table: the content hash of the value"}
             Kvnode-State: {$ref: "#/components/headers/State"}
             Kvnode-Siblings: {$ref: "#/components/headers/Siblings"}
             Kvnode-Expires: {$ref: "#/components/headers/Expires"}
@@ -146,6 +149,12 @@ paths:
               schema: {type: string, format: binary}
             application/json:
               schema: {oneOf: [{$ref: "#/components/schemas/Entry"}, {$ref: "#/components/schemas/Values"}]}
+        "206":
+          description: The requested range of a value of a content table, as Content-Range says
+          headers: *entryHeaders
+          content:
+            application/octet-stream:
+              schema: {type: string, format: binary}
         "304":
           description: Nothing changed since the read that returned the ETag
           headers: *entryHeaders
@@ -171,7 +180,7 @@ paths:
         - {$ref: "#/components/parameters/ifNoneMatchAny"}
       requestBody:
         required: false
-        description: The value, at most 8 MiB. The bytes are stored as they are, whatever the media type.
+        description: The value, at most 8 MiB, or 64 GiB in a content table unless expires is given. The bytes are stored as they are, whatever the media type.
         content:
           application/octet-stream:
             schema: {type: string, format: binary}
@@ -210,6 +219,8 @@ paths:
         - {$ref: "#/components/parameters/siblings"}
         - {$ref: "#/components/parameters/base"}
         - {$ref: "#/components/parameters/ifNoneMatch"}
+        - {$ref: "#/components/parameters/range"}
+        - {$ref: "#/components/parameters/ifRange"}
       responses: *getKeyResponses
     put:
       operationId: putKeyByQuery
@@ -217,7 +228,7 @@ paths:
       parameters: *putParameters
       requestBody:
         required: false
-        description: The value, at most 8 MiB
+        description: The value, at most 8 MiB, or 64 GiB in a content table unless expires is given
         content:
           application/octet-stream:
             schema: {type: string, format: binary}
@@ -360,6 +371,7 @@ paths:
         - {$ref: "#/components/parameters/prefix"}
         - {$ref: "#/components/parameters/index"}
         - {$ref: "#/components/parameters/equal"}
+        - {$ref: "#/components/parameters/content"}
         - {$ref: "#/components/parameters/from"}
         - {$ref: "#/components/parameters/to"}
         - {$ref: "#/components/parameters/limit"}
@@ -479,6 +491,7 @@ paths:
         - {$ref: "#/components/parameters/prefix"}
         - {$ref: "#/components/parameters/index"}
         - {$ref: "#/components/parameters/equal"}
+        - {$ref: "#/components/parameters/content"}
         - {$ref: "#/components/parameters/from"}
         - {$ref: "#/components/parameters/to"}
         - {$ref: "#/components/parameters/limit"}
@@ -526,6 +539,35 @@ paths:
             text/event-stream:
               schema: {type: string}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/tables/{table}/content/check:
+    parameters: [{$ref: "#/components/parameters/table"}]
+    get:
+      operationId: checkContent
+      summary: Find the keys of a content table whose chunks lack copies
+      responses:
+        "200":
+          description: The result
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [keys, num_lacking, lacking]
+                properties:
+                  keys: {type: integer, description: The keys that have chunks}
+                  num_lacking: {type: integer, description: Those of them that lack copies}
+                  lacking:
+                    type: array
+                    maxItems: 10000
+                    items:
+                      type: object
+                      required: [copies, wanted]
+                      properties:
+                        key: {type: string}
+                        key_base64: {type: string, format: byte}
+                        copies: {type: integer, description: The reachable nodes that have the key's rarest chunk}
+                        wanted: {type: integer}
+        default: {$ref: "#/components/responses/Problem"}
+
   /v1/tables/{table}/indexes:
     parameters: [{$ref: "#/components/parameters/table"}]
     get:
@@ -1070,6 +1112,22 @@ paths:
                 properties:
                   replicas: {type: array, items: {$ref: "#/components/schemas/ReadReplica"}}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/cluster/content:
+    get:
+      operationId: contentStatus
+      summary: Describe the chunk store of each member
+      responses:
+        "200":
+          description: The stores, by name. The list is empty if the cluster has never had a content table
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [nodes]
+                properties:
+                  nodes: {type: array, items: {$ref: "#/components/schemas/ContentStatus"}}
+        default: {$ref: "#/components/responses/Problem"}
+
   /v1/cluster/health:
     get:
       operationId: clusterHealth
@@ -1247,6 +1305,66 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/Health"}
         default: {$ref: "#/components/responses/Problem"}
+  /:
+    get:
+      operationId: plainList
+      tags: [plain]
+      summary: List the keys of --plain-table
+      description: |
+        The plain API exists only at a node with --plain-table. Only its responses with status 200 have a body. It ignores the query.
+        Errors rank 405, 406, 412, 415. Other methods get 405 with "Allow: GET" here, and with "Allow: GET, PUT, DELETE" at a key.
+      responses:
+        "200":
+          description: The keys, joined by newlines, without a final one
+          content: &plainContent
+            application/octet-stream:
+              schema: {type: string, format: binary}
+        "406": &plainNotAcceptable {description: Accept excludes application/octet-stream}
+        default: &plainProblem {description: "The status that the error has under /v1, or 503 while the table does not exist"}
+
+  /{key}:
+    parameters:
+      - {name: key, in: path, required: true, schema: {type: string}, description: "One percent-encoded segment. The keys healthz, readyz and metrics need an encoded letter."}
+      - {name: If-Match, in: header, schema: {type: string}, description: "*, or a list of quoted content hashes. A weak or unquoted one gets 400."}
+      - {name: If-None-Match, in: header, schema: {type: string}, description: "*, or a list of quoted content hashes"}
+    get:
+      operationId: plainGet
+      tags: [plain]
+      summary: Read a key of --plain-table
+      responses:
+        "200":
+          description: The value
+          headers: &plainHeaders
+            ETag: {schema: {type: string}, description: "The content hash, quoted"}
+          content: *plainContent
+        "304": {description: If-None-Match matches, headers: *plainHeaders}
+        "404": &plainAbsent {description: The key is absent}
+        "406": *plainNotAcceptable
+        "412": &plainFailed {description: "A condition is false, as If-Match always is for an absent key"}
+        default: *plainProblem
+    put:
+      operationId: plainPut
+      tags: [plain]
+      summary: Write a key of --plain-table
+      requestBody: {required: false, content: *plainContent}
+      responses:
+        "201": {description: The key was absent}
+        "204": {description: The key had a value}
+        "406": *plainNotAcceptable
+        "412": *plainFailed
+        "415": {description: Content-Type is not application/octet-stream without parameters}
+        default: *plainProblem
+    delete:
+      operationId: plainDelete
+      tags: [plain]
+      summary: Delete a key of --plain-table
+      responses:
+        "204": {description: The key had a value}
+        "404": *plainAbsent
+        "406": *plainNotAcceptable
+        "412": *plainFailed
+        default: *plainProblem
+
 components:
   securitySchemes:
     password: {type: http, scheme: basic, description: "A user's name, with the password or one of the user's tokens"}
@@ -1255,6 +1373,9 @@ components:
     read: {name: read, in: query, schema: {type: string, enum: [majority, local]}, description: "For strong tables: local reads the node's replica as it is, and Kvnode-Staleness-Ms says how stale that may be"}
     atLeast: {name: at_least, in: query, schema: {type: integer, minimum: 0}, description: "For strong tables: wait for this version, as given in Kvnode-Version of an earlier response"}
     owner: {name: Kvnode-Owner, in: header, schema: {type: string}, description: "Sent by a read replica that writes its rows of an owned table: its name, optionally followed by '; started=' and its start time in Unix microseconds. Other tables answer not_owner."}
+    content: {name: content, in: query, schema: {type: string}, description: "For content tables: select the keys whose value has this content hash"}
+    range: {name: Range, in: header, schema: {type: string}, description: "For content tables: one range of bytes, such as bytes=0-1023. One that starts after the value gets 416. Other tables ignore it."}
+    ifRange: {name: If-Range, in: header, schema: {type: string}, description: Ignore Range unless this is the key's ETag}
     idempotencyKey: {name: Idempotency-Key, in: header, schema: {type: string}, description: "For strong tables: a write with this key is applied only once within an hour. Eventual tables ignore it."}
     table:
       name: table
@@ -1423,6 +1544,36 @@ components:
       description: An integer in the unit that the parameter's name gives, or a duration (30s, 7d) or size (64MB, 64MiB) with its own unit
       anyOf: [{$ref: "#/components/schemas/Uint64"}, {type: string}]
     Uint64: {type: integer, minimum: 0}
+    Content:
+      type: object
+      description: Identifies a value of a content table. Lists, watches, siblings and previous entries omit a value of more than 128 bytes.
+      required: [hash, size]
+      additionalProperties: false
+      properties:
+        hash: {type: string, description: "The SHA-256 in lower-case hexadecimal, or the HMAC-SHA-256 if the nodes have --content-key-file"}
+        size: {type: integer, format: int64}
+    ContentStatus:
+      type: object
+      description: The chunk store of one node
+      required: [name, chunks, bytes, garbage_bytes, missing]
+      additionalProperties: false
+      properties:
+        name: {type: string}
+        slots: {type: string, description: "A range of slots, or none. Absent if hashing with weight decides"}
+        weight: {type: integer}
+        error: {type: string, description: Why the other fields are unknown}
+        chunks: {type: integer}
+        bytes: {type: integer, format: int64}
+        max_bytes: {type: integer, format: int64, description: Absent if only the disk limits the store}
+        full: {type: boolean, description: There was no room for the last chunk}
+        garbage_bytes: {type: integer, format: int64, description: The chunks without a reference at the last scan}
+        missing: {type: integer, description: The chunks that the node should hold and lacks}
+        unplaced: {type: integer, description: The chunks whose slot no member holds}
+        sole_holder: {type: boolean, description: Some chunks have no other holder}
+        repairing: {type: boolean, description: The members or tables have changed since the last complete repair}
+        collected: {type: string, format: date-time, description: When the last complete garbage collection ended}
+        collection_error: {type: string, description: Why the last collection was abandoned}
+        blocked_by: {type: array, items: {type: string}, description: The members that prevent a collection}
     RestoredTable:
       type: object
       required: [name, written, beside, equal]
@@ -1460,6 +1611,8 @@ components:
             - duplicate
             - no_transform
             - cancelled
+            - content_unavailable
+            - content_lost
             - bad_call
             - refused
             - trapped
@@ -1560,10 +1713,11 @@ components:
         key_base64: {type: string, format: byte}
     Version:
       type: object
-      description: One sibling; without value and value_base64 it is a delete, except in a bag. A strong table keeps no time and no actor, so stamp, time and actor are zero there, and dot is the version.
+      description: One sibling; without value, value_base64 and content it is a delete, except in a bag. A strong table keeps no time and no actor, so stamp, time and actor are zero there, and dot is the version.
       required: [stamp, time, actor, dot]
       additionalProperties: false
       properties:
+        content: {$ref: "#/components/schemas/Content"}
         value: {type: string}
         value_base64: {type: string, format: byte}
         stamp: {type: string, pattern: "^[0-9]+$", description: "The hybrid logical timestamp, in decimal"}
@@ -1590,6 +1744,7 @@ components:
       description: A key as a reader sees it. A write uses the key, the value or values (or else siblings and base), and expires or persistent.
       additionalProperties: false
       properties:
+        content: {$ref: "#/components/schemas/Content"}
         key: {type: string}
         key_base64: {type: string, format: byte}
         value: {type: string}
@@ -1661,6 +1816,7 @@ components:
       required: [acked, entries]
       additionalProperties: false
       properties:
+        copies: {type: integer, description: "For a content table: the lowest number of nodes that have confirmed any chunk. Absent if there are no chunks"}
         acked: {type: integer, description: "The nodes, this one included, that had applied the write when it returned"}
         removed: {type: boolean, description: "Only from the removal of a value: the key had it"}
         number: {type: string, pattern: "^-?[0-9]+$", description: 'Only from incr: the sum, as a string so that all 64 bits stay exact'}
@@ -1776,6 +1932,7 @@ components:
       description: Absent or empty fields mean the defaults
       additionalProperties: false
       properties:
+        copies: {type: integer, minimum: 0, maximum: 255, description: "Makes an eventual table a content table, whose values are stored on this many nodes. It cannot be changed from or to 0."}
         type: {type: string, enum: ["", set, ordered_set, bag], description: A bag is a strong table with several values for each key}
         ack: {type: string, enum: ["", local, one, quorum, all]}
         unresolved: {type: string, enum: ["", keep, lww, restart]}
@@ -1952,6 +2109,7 @@ components:
       required: [id, table, versions, state, verdict, time, open]
       additionalProperties: false
       properties:
+        content: {$ref: "#/components/schemas/Content"}
         id: {type: string}
         table: {type: string}
         key: {type: string}
@@ -2054,6 +2212,7 @@ components:
       required:
         [name, cluster, actor, ready, uptime_ns, restarts, members, tables, keys, conflicts, incarnations, clock_bytes, findings, digest]
       properties:
+        content: {$ref: "#/components/schemas/ContentStatus"}
         name: {type: string}
         cluster: {type: string}
         actor: {type: string}

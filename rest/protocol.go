@@ -14,6 +14,7 @@ import (
 // Headers of this API.
 const (
 	headerContext  = "Kvnode-Context"
+	headerContent  = "Kvnode-Content"
 	headerState    = "Kvnode-State"
 	headerSiblings = "Kvnode-Siblings"
 	headerProxied  = "Kvnode-Proxied"
@@ -80,6 +81,9 @@ const (
 	removePath    = "/remove"
 	indexesPath   = "/indexes"
 	transformPath = "/transform"
+
+	contentStatusPath = "/v1/cluster/content"
+	contentCheckPath  = "/content/check"
 )
 
 // The parts of the form that uploads a module.

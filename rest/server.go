@@ -18,6 +18,7 @@ import (
 
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/certs"
+	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/internal/feed/publisher"
 	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/kv"
@@ -76,6 +77,8 @@ type Config struct {
 	// Feed serves read replicas. Only kvnode.Open can set it. Default: the
 	// routes answer 404.
 	Feed *publisher.Publisher
+	// PlainTable is served as the plain HTTP API. Only kvnode.Open can set it. Default: none.
+	PlainTable valueio.PlainTable
 }
 
 // DefaultConfig returns the defaults. The caller must set Store.
@@ -240,6 +243,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, conn *connection)
 func (s *Server) respond(w *responseWriter, r *http.Request) {
 	defer w.releaseReserved()
 	defer s.recoverPanic(w, r)
+	w.isPlainAPI = s.isPlainAPI(r)
 	if w.conn.isOverLimit() {
 		w.Header().Set("Connection", "close")
 	}
@@ -248,6 +252,10 @@ func (s *Server) respond(w *responseWriter, r *http.Request) {
 		return
 	}
 	if s.origins.applyCORS(w, r) {
+		return
+	}
+	if w.isPlainAPI {
+		s.servePlainAPI(w, r)
 		return
 	}
 	if table, key, ok := keyPathOf(r.URL); ok {

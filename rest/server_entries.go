@@ -174,7 +174,7 @@ func (s *Server) deleteMatching(w *responseWriter, r *http.Request) error {
 
 // queryParams returns the names of the parameters that queryOf reads, followed by the given ones.
 func queryParams(more ...string) []string {
-	return append([]string{"key", "json_key", "value", "deleted", "prefix", "from", "to", "limit", "index", "equal"}, more...)
+	return append([]string{"key", "json_key", "value", "deleted", "prefix", "from", "to", "limit", "index", "equal", "content"}, more...)
 }
 
 func patternOf(r *http.Request) kv.Pattern {
@@ -190,7 +190,8 @@ func patternOf(r *http.Request) kv.Pattern {
 func queryOf(r *http.Request) (kv.Query, error) {
 	v := r.URL.Query()
 	q := kv.Query{Pattern: patternOf(r), Prefix: v.Get("prefix"), From: v.Get("from"), To: v.Get("to"), After: v.Get("after")}
-	var errs [5]error
+	var errs [6]error
+	q.Content, errs[5] = v.Get("content"), refuseEmptyParams(r, "content")
 	q.Deleted, errs[0] = boolParam(r, "deleted")
 	q.Reverse, errs[1] = boolParam(r, "reverse")
 	q.KeysOnly, errs[2] = boolParam(r, "keys_only")

@@ -94,6 +94,9 @@ func (s *Server) forward(w *responseWriter, r *http.Request, rt route) error {
 // host, unless the transport chooses them. inspect may be nil. If it or the transport fails, proxy
 // returns that error and has written nothing.
 func (s *Server) proxy(w *responseWriter, r *http.Request, to url.URL, transport http.RoundTripper, inspect func(*http.Response) error) (err error) {
+	if r.Method == http.MethodPut {
+		w.allowLongBody() // it may be for a content table; otherwise the peer sets a deadline
+	}
 	w.Header().Del("Cache-Control") // the peer sets these
 	w.Header().Del("X-Accel-Buffering")
 	proxy := &httputil.ReverseProxy{

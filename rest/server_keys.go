@@ -31,7 +31,10 @@ func (s *Server) getKey(w *responseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	e, err := w.store().Get(r.Context(), r.PathValue("table"), keyOf(r))
+	e, stream, err := s.readKey(w, r, !siblings)
+	if stream != nil {
+		defer func() { _ = stream.Close() }() // it was only read
+	}
 	if err != nil && !errors.Is(err, kv.ErrNotFound) {
 		return err
 	}
@@ -47,6 +50,8 @@ func (s *Server) getKey(w *responseWriter, r *http.Request) error {
 		return nil
 	case siblings:
 		return writeJSON(w, entryJSONFor(r, e))
+	case stream != nil:
+		return sendRange(w, r, stream, e.Content.Size, tag)
 	case len(e.Values) > 0:
 		return writeJSON(w, newValuesJSON(e.Values))
 	default:
@@ -58,6 +63,9 @@ func setEntryHeaders(w *responseWriter, e kv.Entry, tag string) {
 	if e.Context != "" {
 		w.setHeader(headerContext, e.Context)
 		w.setHeader("Etag", tag)
+	}
+	if e.Content != nil {
+		w.setHeader(headerContent, e.Content.Hash)
 	}
 	if e.State != "" {
 		w.setHeader(headerState, string(e.State))
@@ -75,6 +83,9 @@ func etag(e kv.Entry) string {
 	if len(e.Siblings) < 2 {
 		return quote(kv.Tag(e.Context))
 	}
+	if e.Content != nil {
+		e.Value = []byte(e.Content.Hash) // the value is not always loaded
+	}
 	view := sha256.Sum256(fmt.Appendf(nil, "%s %t %q %q", e.State, e.Deleted, e.Reason, e.Value))
 	return `"` + kv.Tag(e.Context) + "~" + hex.EncodeToString(view[:8]) + `"`
 }
@@ -84,6 +95,9 @@ func (s *Server) putKey(w *responseWriter, r *http.Request) error {
 	expires, err := expiresParam(r)
 	if err != nil {
 		return err
+	}
+	if expires.IsZero() && s.gateway.IsContentTable(r.PathValue("table")) {
+		return s.putStream(w, r)
 	}
 	value, err := readBody(w, r, kv.MaxValueBytes, kv.ErrValueTooLarge)
 	if err != nil {

@@ -35,6 +35,7 @@ type responseWriter struct {
 	body         *requestBody // nil for a request without a body
 	wrote        bool
 	isBodiless   bool // the response has no body
+	isPlainAPI   bool // errors have no body
 	isFullDuplex bool // the response is sent before the body is fully read
 	reserved     int64
 	isEnding     atomic.Bool // the server is closing, or the user has lost the right
@@ -185,6 +186,10 @@ func (s *Server) fail(w *responseWriter, err error) {
 		w.setHeader("Retry-After", "1")
 	}
 	s.noteDenial(w.Header(), err)
+	if w.isPlainAPI {
+		_ = w.writeStatus(p.Status) // it cannot fail
+		return
+	}
 	body, encodeErr := encodeJSON(newErrorJSON(err))
 	if encodeErr != nil {
 		panic(http.ErrAbortHandler)

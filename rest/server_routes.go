@@ -40,6 +40,8 @@ type route struct {
 	onRefusal func(w *responseWriter, r *http.Request)
 	// local routes concern this node, and are never forwarded to a peer.
 	local bool
+	// isNeverForwarded routes check for themselves whether the node is ready, but need admission.
+	isNeverForwarded bool
 	// stream routes may respond until the client disconnects or the server closes.
 	stream bool
 	// startsJob routes are streams if the request waits for the job.
@@ -128,6 +130,7 @@ func (s *Server) register() {
 	s.registerTransactions()
 	s.registerTables()
 	s.registerJobs()
+	s.registerContent()
 	s.registerHandlers()
 	s.registerConflicts()
 	s.registerNode()
@@ -313,7 +316,7 @@ func (s *Server) dispatch(w *responseWriter, r *http.Request, rt route) (err err
 			return err
 		}
 	}
-	if !rt.local && s.replica == nil && !s.gateway.Ready() {
+	if !rt.local && !rt.isNeverForwarded && s.replica == nil && !s.gateway.Ready() {
 		return s.forward(w, r, rt)
 	}
 	return rt.handle(w, r)

@@ -3,6 +3,7 @@ package rest
 import (
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"testing"
 
 	"github.com/getkin/kin-openapi/openapi3"
@@ -24,7 +25,9 @@ func TestTheDocumentHasExactlyTheRoutesAndSaysWhichTakeALogin(t *testing.T) {
 	}
 	for path, item := range doc.Paths.Map() {
 		for method, operation := range item.Operations() {
-			described[method+" "+path] = operation.Security == nil
+			if !slices.Contains(operation.Tags, "plain") { // the plain API does its own routing
+				described[method+" "+path] = operation.Security == nil
+			}
 		}
 	}
 	require.Equal(t, described, served)

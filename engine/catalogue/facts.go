@@ -31,6 +31,9 @@ type Facts struct {
 	Censuses map[string]TableDirectory
 	Taken    map[string]bool
 	renamed  map[string]Renamed // by table
+	// Markers holds the markers of references, sorted, and Placements the members' records by name.
+	Markers    []string
+	Placements map[string]Placement
 	// Told holds retirements that a member has reported ahead of their replication to this
 	// catalogue.
 	Told map[clock.Actor]ReportedRetirement
@@ -64,6 +67,7 @@ func NewFacts() *Facts {
 		Censuses:       map[string]TableDirectory{},
 		Taken:          map[string]bool{},
 		renamed:        map[string]Renamed{},
+		Placements:     map[string]Placement{},
 		Told:           map[clock.Actor]ReportedRetirement{},
 		Complete:       map[string]bool{},
 	}
@@ -110,6 +114,10 @@ func (f *Facts) Learn(key string, versions []replica.Version) (table string, dif
 		f.learnTableDirectory(key, versions)
 	case KeyRenamed:
 		f.learnRenamed(rest, versions)
+	case KeyMarker:
+		f.learnMarker(versions)
+	case KeyPlacement:
+		put(f.Placements, rest, versions, f.codec, latest)
 	}
 	return "", false
 }

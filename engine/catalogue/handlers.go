@@ -96,6 +96,9 @@ func (f *Facts) learnHandler(table string, versions []replica.Version) {
 // Handler returns a table's active handler: the one that was explicitly activated, or else the
 // first module installed under name, the handler name in the table's options.
 func (f *Facts) Handler(table string, epoch uint64, name string) (Handler, bool) {
+	if f.isContent(table) {
+		return Handler{}, false
+	}
 	if e, ok := f.Handlers[table]; ok && e.Active.TableEpoch == epoch {
 		return f.AsInstalled(e.Active), true
 	}
@@ -242,5 +245,5 @@ func ShadowOf(c record.Codec, versions []replica.Version, tableEpoch uint64) (wi
 // Shadow returns the table's shadow record, if it has one.
 func (f *Facts) Shadow(table string, epoch uint64) (Handler, bool) {
 	r, ok := f.Shadows[table]
-	return f.AsInstalled(r), ok && r.TableEpoch == epoch
+	return f.AsInstalled(r), ok && r.TableEpoch == epoch && !f.isContent(table)
 }

@@ -22,6 +22,8 @@ const (
 	KeyAltered           = "a/" // option/table; ignored before the fourth release
 	KeyTableDirectory    = "c/" // group of voters; ignored before the sixth release
 	KeyRenamed           = "g/" // table; ignored before the sixth release
+	KeyMarker            = "b/" // hash of the marker; ignored before the tenth release
+	KeyPlacement         = "l/" // name; ignored before the tenth release
 )
 
 // Handler records which module resolves conflicts for a table in the epoch TableEpoch. Epoch is

@@ -43,7 +43,7 @@ func TableOf(c record.Codec, versions []replica.Version) (winner TableFact, foun
 			winner.Rejected = append(winner.Rejected, r.Options)
 		}
 	}
-	return winner, found
+	return winner.withContent(), found
 }
 
 // learnTable applies a table record and reports whether it reveals a new concurrent creation with
@@ -86,6 +86,7 @@ func options() []option {
 		{"sync", func(o kv.TableOptions) string { return string(o.Sync) }, func(o *kv.TableOptions, v string) { o.Sync = kv.Sync(v) }},
 		{"order", func(o kv.TableOptions) string { return string(o.Order) }, func(o *kv.TableOptions, v string) { o.Order = kv.Order(v) }},
 		{"ttl", func(o kv.TableOptions) string { return string(o.TTL) }, func(o *kv.TableOptions, v string) { o.TTL = kv.TTL(v) }},
+		copiesOption(),
 	}
 }
 
@@ -154,6 +155,9 @@ func (f *Facts) alter(table string) {
 		if a, altered := f.altered[o.name+"/"+table]; altered && a.Epoch == fact.Epoch {
 			o.set(&fact.Options, a.Value)
 		}
+	}
+	if fact.Options.Copies > 0 {
+		fact.Options.Handler = table // it may have merged with a table that named one
 	}
 	f.Tables[table] = fact.withStorageChange(f.storageChanges[table])
 }

@@ -181,7 +181,7 @@ func (p *Put) Confirm(ctx context.Context, keys ...string) (copies int, err erro
 var errHolderLost = errors.New("a node went down or lost a chunk")
 
 // count asks each named member about its chunks, and counts the answers yes by chunk. It also
-// returns the error of some member that failed although it is connected.
+// returns the error of some member that failed although it is connected and ready.
 func (n *Node) count(ctx context.Context, r Request, chunks map[string][]ref.Hash) (counts map[ref.Hash]int, failure error) {
 	members := slices.DeleteFunc(n.cluster.Members(), func(m source.Member) bool { return len(chunks[m.Name]) == 0 })
 	answers, errs := make([][]ref.Hash, len(members)), make([]error, len(members))
@@ -195,7 +195,7 @@ func (n *Node) count(ctx context.Context, r Request, chunks map[string][]ref.Has
 		for _, h := range yes {
 			counts[h]++
 		}
-		if !errors.Is(errs[i], ErrDown) {
+		if members[i].IsReady && !errors.Is(errs[i], ErrDown) {
 			failure = cmp.Or(failure, errs[i])
 		}
 	}

@@ -101,6 +101,17 @@ func (d *Dir) Problems() string {
 	return strings.Join(all, "; ")
 }
 
+// HasLostKeys reports whether Problems says that data may be lost.
+func (d *Dir) HasLostKeys() bool {
+	if d.storePath == "" {
+		return false
+	}
+	d.mu.Lock()
+	defer d.unlock()
+	d.loss.clearIfRecovered()
+	return d.loss.err != nil && d.loss.file == "" || len(d.storesWithLoss()) > 0
+}
+
 // storesWithLoss lists the stores that were set aside and have a lossFile.
 func (d *Dir) storesWithLoss() []string {
 	current, _, _ := d.paths()

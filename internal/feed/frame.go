@@ -83,8 +83,8 @@ func (c *Cluster) Reaches(name string) bool {
 type Section struct {
 	Kind  Kind
 	Table string
-	// ID and Options are set for Begin, Alter and Local. The ID changes when the table is created again
-	// or transformed. Options.Consistency is kv.Strong for a strong table.
+	// ID and Options are set for Begin, Alter, Local and Forwarded. The ID changes when the table is
+	// created again or transformed. Options.Consistency is kv.Strong for a strong table.
 	ID      uint64
 	Options kv.TableOptions
 	// Entries are set for Live and CatchUp, and apply in order. They are as Get returns them, but TTL
@@ -122,6 +122,9 @@ const (
 	// Local says that the table is a local one, whose keys are never in a feed. It is sent even for a
 	// table that is not selected, because a replica must not forward requests for it.
 	Local
+	// Forwarded says that a selected table is a content table. Its keys are never in a feed, and the
+	// replica forwards all requests for it.
+	Forwarded
 )
 
 // RefusalError says why a core ends a feed.

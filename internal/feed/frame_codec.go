@@ -77,7 +77,7 @@ func StartSection(b []byte, kind Kind, table string) []byte {
 // EndSection appends the end of a section.
 func EndSection(b []byte, token string) []byte { return appendText(append(b, endOfEntries), token) }
 
-func (k Kind) announces() bool { return k == Begin || k == Alter || k == Local }
+func (k Kind) announces() bool { return k == Begin || k == Alter || k == Local || k == Forwarded }
 
 // Decoder reads the frames of a feed. Its memory grows with the bytes that arrive, and not with the
 // sizes that they claim.
@@ -147,7 +147,7 @@ func (p *parser) core() Core {
 
 func (p *parser) section() Section {
 	s := Section{Kind: Kind(p.byte()), Table: p.text()}
-	p.need(s.Kind >= Live && s.Kind <= Local && isName(s.Table))
+	p.need(s.Kind >= Live && s.Kind <= Forwarded && isName(s.Table))
 	if s.Kind.announces() {
 		s.ID = p.number()
 		p.need(json.Unmarshal(p.take(p.number()), &s.Options) == nil) // options may grow

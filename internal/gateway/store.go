@@ -26,6 +26,7 @@ var (
 	errNoOrderOrTTL   = fmt.Errorf("%w: this server's store supports neither order nor ttl", kv.ErrBadOption)
 	errNoStrongTables = fmt.Errorf("%w: consistency: this server's store has no strong tables", kv.ErrBadOption)
 	errNoOwnedTables  = fmt.Errorf("%w: owned: this server's store has no owned tables", kv.ErrBadOption)
+	errNoCopies       = fmt.Errorf("%w: copies: this server's store has no content tables", kv.ErrBadOption)
 	errNoBags         = fmt.Errorf("%w: type: this server's store has no bags", kv.ErrBadOption)
 )
 
@@ -37,6 +38,7 @@ const existenceAttempts = 16
 type fullStore interface {
 	kv.Store
 	kv.BackupRestorer
+	kv.ContentStore
 	kv.Explainer
 	kv.FunctionCaller
 	kv.Indexer
@@ -60,6 +62,7 @@ type fullStore interface {
 type completeStore struct {
 	kv.Store
 	kv.BackupRestorer
+	kv.ContentStore
 	kv.Explainer
 	kv.FunctionCaller
 	kv.Indexer
@@ -82,6 +85,7 @@ func complete(store kv.Store) completeStore {
 	return completeStore{
 		Store:                 store,
 		BackupRestorer:        optional[kv.BackupRestorer](store),
+		ContentStore:          optional[kv.ContentStore](store),
 		Explainer:             optional[kv.Explainer](store),
 		FunctionCaller:        optional[kv.FunctionCaller](store),
 		Indexer:               optional[kv.Indexer](store),
@@ -118,6 +122,7 @@ func isImplemented(optional any) bool {
 func (s *completeStore) supports(verb Verb) bool {
 	optional := map[Verb]any{
 		Backup: s.BackupRestorer, Restore: s.BackupRestorer,
+		ContentStatus: s.ContentStore, CheckContent: s.ContentStore,
 		Explain:     s.Explainer,
 		CallCommand: s.FunctionCaller, CallQuery: s.FunctionCaller,
 		AddIndex: s.Indexer, DropIndex: s.Indexer,
@@ -221,9 +226,9 @@ func (s *completeStore) Count(ctx context.Context, table string, q kv.Query) (in
 }
 
 // understands reports whether the store can answer a query. One that is not a kv.Indexer would
-// ignore Query.Index, and select all keys.
+// ignore Query.Index, and select all keys. The same goes for Query.Content.
 func (s *completeStore) understands(q kv.Query) bool {
-	return isImplemented(s.Scanner) && (q.Index.IsZero() || isImplemented(s.Indexer))
+	return isImplemented(s.Scanner) && (q.Index.IsZero() || isImplemented(s.Indexer)) && (q.Content == "" || isImplemented(s.ContentStore))
 }
 
 // Txn implements kv.Transactor.
@@ -296,6 +301,8 @@ func (s *completeStore) normalize(o kv.TableOptions) (kv.TableOptions, error) {
 	switch {
 	case o.Type == kv.Bag && !isImplemented(s.Remover):
 		return o, errNoBags
+	case o.Copies != 0 && !isImplemented(s.ContentStore):
+		return o, errNoCopies
 	case isImplemented(s.Transactor):
 	case o.Owned != "":
 		return o, errNoOwnedTables
@@ -426,4 +433,20 @@ func (notImplemented) Transform(context.Context, string, kv.Transform) (kv.Job, 
 
 func (notImplemented) CancelTransform(context.Context, string) error {
 	return ErrNotImplemented
+}
+
+func (notImplemented) PutFrom(context.Context, string, string, io.Reader, ...kv.WriteOption) (kv.Written, error) {
+	return kv.Written{}, ErrNotImplemented
+}
+
+func (notImplemented) OpenValue(context.Context, string, string) (io.ReadSeekCloser, error) {
+	return nil, ErrNotImplemented
+}
+
+func (notImplemented) ContentStatus(context.Context) ([]kv.ContentStatus, error) {
+	return nil, ErrNotImplemented
+}
+
+func (notImplemented) CheckContent(context.Context, string) (kv.ContentCheck, error) {
+	return kv.ContentCheck{}, ErrNotImplemented
 }

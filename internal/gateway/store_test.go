@@ -25,7 +25,7 @@ func TestVerbsOfMissingInterfacesAreUnsupported(t *testing.T) {
 		"Remove": gateway.Remove, "AddIndex": gateway.AddIndex, "DropIndex": gateway.DropIndex,
 		"Transform": gateway.Transform, "CancelTransform": gateway.CancelTransform,
 		"Recover": gateway.Recover, "Adopt": gateway.Adopt, "Voters": gateway.Voters, "SetVoters": gateway.SetVoters,
-		"ReadReplicas": gateway.ReadReplicas,
+		"ReadReplicas": gateway.ReadReplicas, "ContentStatus": gateway.ContentStatus, "CheckContent": gateway.CheckContent,
 	} {
 		require.ErrorIs(t, call(t.Context(), view, method), kv.ErrUnsupported, method)
 		require.False(t, minimal.Supports(verb), method)
@@ -45,7 +45,7 @@ func TestWhatAMinimalStoreWouldIgnoreIsRefused(t *testing.T) {
 	require.ErrorIs(t, err, gateway.ErrNoExpiry)
 	_, err = view.Subscribe(ctx, "t", kv.Pattern{JSONKey: "[]"}, "")
 	require.ErrorIs(t, err, gateway.ErrNotImplemented)
-	for _, o := range []kv.TableOptions{{TTL: "1h"}, {Order: kv.HomeOrder}, {Consistency: kv.Strong}} {
+	for _, o := range []kv.TableOptions{{TTL: "1h"}, {Order: kv.HomeOrder}, {Consistency: kv.Strong}, {Copies: 2}} {
 		_, err := view.CreateTable(ctx, "t", o)
 		require.ErrorIs(t, err, kv.ErrBadOption, o)
 	}

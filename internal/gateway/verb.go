@@ -56,6 +56,11 @@ const (
 	Transform
 	CancelTransform
 
+	// Verbs on the chunks of content tables.
+
+	ContentStatus
+	CheckContent
+
 	// Verbs on plugins and handlers.
 
 	Plugins
@@ -102,7 +107,7 @@ const (
 // or on the result.
 func (v Verb) Right(tables ...string) access.Right {
 	switch v {
-	case Get, GetMany, Match, Scan, Count, Explain, Watch, CallQuery, Table, Shadow, Backup:
+	case Get, GetMany, Match, Scan, Count, Explain, Watch, CallQuery, Table, Shadow, Backup, CheckContent:
 		return access.On(access.Read, tables...)
 	case Put, Delete, Remove, DeleteMatching, Incr, Expire, Persist, CallCommand, CreateTable, ClearTable, Settle:
 		return access.On(access.Write, tables...)
@@ -113,8 +118,8 @@ func (v Verb) Right(tables ...string) access.Right {
 		return access.AnyUser()
 	case BeginSession, UseSession:
 		return access.OnAny(access.Read)
-	case ExportPlugin, HandlerLog:
-		// Neither a module nor a line that a handler prints belongs to one table.
+	case ExportPlugin, HandlerLog, ContentStatus:
+		// No module, chunk, or line that a handler prints belongs to one table.
 		return access.Everywhere(access.Read)
 	case Restore, InstallPlugin, RemovePlugin, Forget, SetVoters, Recover, Adopt:
 		// A backup contains modules, so restoring one installs code.

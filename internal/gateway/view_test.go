@@ -20,6 +20,7 @@ import (
 type trapStore struct {
 	kv.Store
 	kv.BackupRestorer
+	kv.ContentStore
 	kv.Explainer
 	kv.FunctionCaller
 	kv.Indexer
@@ -101,15 +102,16 @@ func requirements() []requirement {
 	return []requirement{
 		{"read: [t]", []string{"admin: [other]"}, []string{
 			"Get", "GetMany", "Match", "Scan", "Page", "Count", "Explain", "Watch", "WatchSince", "Subscribe", "CallQuery", "Table", "Shadow",
+			"OpenValue", "CheckContent",
 		}},
 		{"write: [t]", []string{"read: ['*'], admin: [other]"}, []string{
-			"Put", "Delete", "Remove", "DeleteMatching", "Incr", "Expire", "Persist", "CallCommand", "CreateTable", "ClearTable", "Settle",
+			"PutFrom", "Put", "Delete", "Remove", "DeleteMatching", "Incr", "Expire", "Persist", "CallCommand", "CreateTable", "ClearTable", "Settle",
 		}},
 		{"admin: [t]", []string{"write: ['*'], admin: [other]"}, []string{
 			"AlterTable", "DropTable", "AddIndex", "DropIndex", "Transform", "CancelTransform",
 			"Activate", "Rollback", "Disable", "ActivateShadow", "EndShadow",
 		}},
-		{"read: ['*']", []string{"admin: [t, '?*']"}, []string{"Backup", "ExportPlugin", "HandlerLog"}},
+		{"read: ['*']", []string{"admin: [t, '?*']"}, []string{"Backup", "ExportPlugin", "HandlerLog", "ContentStatus"}},
 		{allRights, []string{"write: ['*'], admin: [t, '?*']"}, []string{
 			"Restore", "InstallPlugin", "RemovePlugin", "Forget", "SetVoters", "Recover", "Adopt", "Replay",
 		}},

@@ -180,6 +180,7 @@ func (h *Member) assess(m kv.Member, r Report, err error) {
 	default:
 		h.report = &r
 		h.assessService(r.Status)
+		h.assessContent(r.Status.Content)
 		h.assessMaintenance(r.Status)
 	}
 }

@@ -2,7 +2,7 @@
 // all kinds: listing, creating, backing up and restoring tables.
 //
 // All kinds share one namespace. Eventual tables, the default, live in the engine. Every other kind
-// implements [Kind] in a folder below this one; today that is strongkind, for strong tables. To add a
+// implements [Kind] in a folder below this one; today those are strongkind and contentkind. To add a
 // kind, write such a folder, pass the new Kind to [New] in package kvnode, and add a row to the suite
 // in internal/systemtest/conformance.
 //
@@ -30,5 +30,5 @@
 //
 // kind.go has the interfaces, router.go the rule above, tables.go and backup.go the operations that
 // span kinds, and eventual.go the engine's part in those operations. functions.go checks and routes
-// function calls.
+// function calls, and batch.go prepares batches for the engine.
 package router

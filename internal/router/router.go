@@ -11,6 +11,9 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
+// ErrNoVersions refuses kv.CallOptions.AtLeast.
+var ErrNoVersions = fmt.Errorf("%w: at-least: only a strong table has a version: leave it out", kv.ErrUnsupported)
+
 // Router sends each call to the kind of table that owns the name. It is safe for concurrent use.
 type Router struct {
 	host Host
@@ -56,7 +59,7 @@ func (r *Router) route(ctx context.Context, table string) (Kind, Backend, *engin
 		return k, claim.Backend, nil, claim.Err
 	}
 	if kv.CallOptionsOf(ctx).AtLeast > 0 {
-		return nil, nil, nil, fmt.Errorf("%w: at-least: only a strong table has a version: leave it out", kv.ErrUnsupported)
+		return nil, nil, nil, ErrNoVersions
 	}
 	return nil, nil, e, nil
 }

@@ -37,8 +37,8 @@ func (r *Router) CreateTable(ctx context.Context, name string, o kv.TableOptions
 	if kind == nil {
 		return kv.TableInfo{}, fmt.Errorf("%w: consistency %.40q: use %s or %s", kv.ErrBadOption, o.Consistency, kv.Eventual, kv.Strong)
 	}
-	if o.Owned != "" && kind != r.eventual {
-		return kv.TableInfo{}, errOwnedIsEventual
+	if err := checkEventualOptions(kind, o); err != nil {
+		return kv.TableInfo{}, err
 	}
 	holdsName, err := kind.CheckCreate(ctx, name, o)
 	if err == nil && !holdsName {
@@ -78,13 +78,32 @@ func (r *Router) AlterTable(ctx context.Context, name string, o kv.TableOptions)
 	if b != nil {
 		kind = k
 	}
-	switch {
-	case o.Consistency != "" && r.kindOf(o) != kind:
+	switch err := checkEventualOptions(kind, o); {
+	case o.Consistency != "" && o.Consistency != consistencyOf(kind):
 		return kv.TableInfo{}, fmt.Errorf("%w: consistency cannot be changed: create another table", kv.ErrBadOption)
-	case o.Owned != "" && b != nil:
-		return kv.TableInfo{}, errOwnedIsEventual
+	case err != nil:
+		return kv.TableInfo{}, err
 	case b != nil:
 		return b.AlterTable(ctx, name, o)
 	}
 	return e.AlterTable(ctx, name, o)
+}
+
+func consistencyOf(kind Namespace) kv.Consistency {
+	if kind.Matches(kv.TableOptions{Consistency: kv.Strong}) {
+		return kv.Strong
+	}
+	return kv.Eventual
+}
+
+// checkEventualOptions refuses the options that a strong table would ignore.
+func checkEventualOptions(kind Namespace, o kv.TableOptions) error {
+	switch {
+	case consistencyOf(kind) != kv.Strong:
+	case o.Owned != "":
+		return errOwnedIsEventual
+	case o.Copies != 0:
+		return fmt.Errorf("%w: only an eventual table can have copies: leave one of the options out", kv.ErrBadOption)
+	}
+	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -67,14 +68,22 @@ type childNode struct {
 	nodeAddrs
 
 	process *os.Process
+	stop    func() // stops it gracefully
 }
+
+func (n childNode) HTTPAddr() string { return n.HTTP }
 
 // startChild starts a node in its own process, which stops with the test.
 func startChild(t *testing.T, name string, join ...string) childNode {
 	t.Helper()
-	cfg, err := json.Marshal(map[string]any{
-		"Name": name, "HTTP": "127.0.0.1:0", "Route": "127.0.0.1:0", "Cluster": "children", "Join": join,
-	})
+	return startChildWith(t, map[string]any{"Name": name, "Join": join})
+}
+
+// startChildWith is startChild with any fields of kvnode.Config.
+func startChildWith(t *testing.T, fields map[string]any) childNode {
+	t.Helper()
+	fields["HTTP"], fields["Route"], fields["Cluster"] = "127.0.0.1:0", "127.0.0.1:0", "children"
+	cfg, err := json.Marshal(fields)
 	require.NoError(t, err)
 	cmd := childCommand(t, "node", "KVNODE_TEST_NODE="+string(cfg))
 	cmd.Stderr = os.Stderr
@@ -83,13 +92,14 @@ func startChild(t *testing.T, name string, join ...string) childNode {
 	stdout, err := cmd.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
-	t.Cleanup(func() {
+	stop := sync.OnceFunc(func() {
 		_ = stdin.Close()
 		_ = cmd.Wait()
 	})
+	t.Cleanup(stop)
 	line, err := bufio.NewReader(stdout).ReadBytes('\n')
 	require.NoError(t, err)
-	n := childNode{process: cmd.Process}
+	n := childNode{process: cmd.Process, stop: stop}
 	require.NoError(t, json.Unmarshal(line, &n.nodeAddrs))
 	n.Client, err = rest.NewClient(n.HTTP)
 	require.NoError(t, err)

@@ -62,6 +62,7 @@ func TestTheMetricsOfANodeAreThoseOfTheirPage(t *testing.T) {
 	_, err := n.CreateTable(testContext(t), "t", kvnode.TableOptions{})
 	require.NoError(t, err)
 	require.NoError(t, createBank(testContext(t), n))
+	createContent(t, n, "media", 1)
 	must(n.InstallPlugin(testContext(t), "calc", must(os.ReadFile(inRepo("testdata/modules/functions.wasm"))), kvnode.Limits{}))
 	must(n.CallCommand(testContext(t), "t", calcCall("keep", "k")))
 	var shown []string

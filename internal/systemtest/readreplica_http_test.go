@@ -47,11 +47,15 @@ type rawResponse struct {
 }
 
 // sendRaw sends a request, given as "METHOD /path" and an optional body.
-func sendRaw(t *testing.T, to httpServer, request string) rawResponse {
+func sendRaw(t *testing.T, to httpServer, request string, headers ...string) rawResponse {
 	t.Helper()
 	parts := append(strings.SplitN(request, " ", 3), "")
 	r := must(http.NewRequestWithContext(testContext(t), parts[0], "http://"+to.HTTPAddr()+parts[1], strings.NewReader(parts[2])))
 	r.Close = true
+	for _, header := range headers {
+		name, value, _ := strings.Cut(header, ": ")
+		r.Header.Add(name, value)
+	}
 	resp, err := http.DefaultClient.Do(r)
 	require.NoError(t, err)
 	defer func() { _ = resp.Body.Close() }()

@@ -82,9 +82,11 @@ func (c *Contents) Add(r Record) {
 		t := TableContents{Name: r.Consistent.Name, Options: r.Consistent.Options, Indexes: len(r.Consistent.Indexes)}
 		t.Options.Consistency = kv.Strong
 		c.Tables = append(c.Tables, t)
-	case r.Entry != nil, r.Row != nil:
+	case r.ContentTable != nil:
+		c.Tables = append(c.Tables, TableContents{Name: r.ContentTable.Name, Options: r.ContentTable.Options})
+	case r.Entry != nil, r.Row != nil, r.ContentEntry != nil:
 		c.keys++
-		c.Tables[len(c.Tables)-1].add(*cmp.Or(r.Entry, r.Row))
+		c.Tables[len(c.Tables)-1].add(*cmp.Or(r.Entry, r.Row, r.ContentEntry))
 	}
 }
 
@@ -95,6 +97,8 @@ func (t *TableContents) add(e Entry) {
 	}
 	t.Bytes += int64(len(e.Key))
 	for _, v := range e.Versions {
-		t.Bytes += int64(len(v.Value))
+		if t.Bytes += int64(len(v.Value)); v.Chunked != nil {
+			t.Bytes += v.Chunked.Size
+		}
 	}
 }

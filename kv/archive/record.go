@@ -17,6 +17,9 @@
 // a table says "kvnode backup 2.0", which older readers refuse. Nothing else differs. For the same
 // reason, an archive with an index or a bag says "kvnode backup 3.0", and one with an owned table
 // "kvnode backup 4.0".
+//
+// Content tables come last, in records of their own. An archive that has one raises its minor
+// version by one, as in "kvnode backup 1.3".
 package archive
 
 import (
@@ -31,6 +34,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/bag"
+	"github.com/kvnode/kvnode/internal/content/ref"
 	"github.com/kvnode/kvnode/internal/jsonindex"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -65,6 +69,12 @@ type Record struct {
 	Consistent *Table `cbor:"6,keyasint,omitempty"`
 	Row        *Entry `cbor:"7,keyasint,omitempty"`
 
+	// ContentTable and ContentEntry are Table and Entry for a content table, and Chunk holds a part
+	// of its values. Since version 1.3.
+	ContentTable *Table `cbor:"8,keyasint,omitempty"`
+	Chunk        *Chunk `cbor:"9,keyasint,omitempty"`
+	ContentEntry *Entry `cbor:"10,keyasint,omitempty"`
+
 	End *end `cbor:"5,keyasint,omitempty"`
 }
 
@@ -81,19 +91,25 @@ type Head struct {
 	HasIndexesOrBags bool `cbor:"6,keyasint,omitempty"`
 	// HasOwnedTables must be set if a table has the option Owned. Since version 4.0.
 	HasOwnedTables bool `cbor:"7,keyasint,omitempty"`
+	// HasContentTables says that the archive has a content table. Since version 1.3.
+	HasContentTables bool `cbor:"8,keyasint,omitempty"`
 }
 
 // versionLine returns the first line of an archive with this head.
 func (h Head) versionLine() []byte {
+	major, minor := Major, Minor
 	switch {
 	case h.HasOwnedTables:
-		return fmt.Appendf(nil, "%s%d.0\n", magic, ownedMajor)
+		major, minor = ownedMajor, 0
 	case h.HasIndexesOrBags:
-		return fmt.Appendf(nil, "%s%d.0\n", magic, indexesMajor)
+		major, minor = indexesMajor, 0
 	case h.HasWatchPrevious:
-		return fmt.Appendf(nil, "%s%d.0\n", magic, watchPreviousMajor)
+		major, minor = watchPreviousMajor, 0
 	}
-	return fmt.Appendf(nil, "%s%d.%d\n", magic, Major, Minor)
+	if h.HasContentTables {
+		minor++
+	}
+	return fmt.Appendf(nil, "%s%d.%d\n", magic, major, minor)
 }
 
 // Time returns when the backup started.
@@ -168,6 +184,8 @@ type Version struct {
 	Deleted bool            `cbor:"3,keyasint,omitempty"`
 	// Expires is the expiry time in Unix milliseconds, or 0 for none. Since version 1.1.
 	Expires int64 `cbor:"4,keyasint,omitempty"`
+	// Chunked may replace Value in a ContentEntry. Since version 1.3.
+	Chunked *Chunked `cbor:"5,keyasint,omitempty"`
 }
 
 // End returns the expiry time, or the zero time if there is none.
@@ -189,6 +207,8 @@ type validator struct {
 	tables  map[string]struct{}
 	// takesEntries is set if the current table is eventual, and takesRows if it is strong.
 	takesEntries, takesRows, isBag bool
+	// chunks has the sizes of the chunks of the current table. It is nil before the first content table.
+	chunks map[ref.Hash]int32
 }
 
 // accept validates the next record.
@@ -196,7 +216,13 @@ func (p *validator) accept(r Record) error {
 	if isFirst := p.records == 0; isFirst != (r.Head != nil) {
 		return errors.New("its head is not where it begins")
 	}
-	p.records++
+	if p.records++; r.isOfContent() {
+		return p.acceptContent(r)
+	}
+	return cmp.Or(p.checkNoContent(r), p.acceptOther(r))
+}
+
+func (p *validator) acceptOther(r Record) error {
 	switch {
 	case r.Plugin != nil && len(p.tables) > 0:
 		return errors.New("a handler comes after the tables")
@@ -250,5 +276,8 @@ func (e *Entry) check() error {
 
 // Equals reports whether two versions look the same to a reader.
 func (v Version) Equals(w Version) bool {
+	if isChunked(v) != isChunked(w) || isChunked(v) && !bytes.Equal(v.Chunked.Chunks, w.Chunked.Chunks) {
+		return false
+	}
 	return v.Deleted == w.Deleted && v.Expires == w.Expires && bytes.Equal(v.Value, w.Value)
 }

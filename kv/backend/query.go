@@ -97,6 +97,8 @@ func Select(table string, q kv.Query) (Selection, error) {
 	switch {
 	case err != nil:
 		return Selection{}, err
+	case q.Content != "":
+		return Selection{}, fmt.Errorf("%w: only a table with --copies has content hashes: select by a pattern for values", kv.ErrUnsupported)
 	case q.Limit < 0:
 		return Selection{}, fmt.Errorf("%w: the limit is %d: give a positive one, or 0 for all", kv.ErrBadPattern, q.Limit)
 	case !q.Index.IsZero() && q.From+q.To != "":

@@ -157,8 +157,8 @@ func fillConflict(w *shell.TableWriter, f kv.Conflict) {
 	w.Row("key", shell.Cell(f.Key))
 	w.Row("state", f.State)
 	w.OptionalRow("verdict", f.Verdict)
-	if f.Value != nil {
-		w.Row("value", shell.Cell(f.Value))
+	if f.Value != nil || f.Content != nil {
+		w.Row("value", shell.ValueCell(f.Value, f.Content))
 	}
 	if f.Reason != "" {
 		w.Row("reason", shell.Cell(f.Reason))

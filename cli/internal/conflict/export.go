@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/fixture"
@@ -41,7 +42,8 @@ type fixtureExport struct {
 
 func (e *fixtureExport) add(f kv.Conflict, want bool) {
 	in := inputOf(f)
-	if len(in.Versions) < 2 { // the node knows of the conflict, but not its versions
+	isOmitted := func(v kv.Version) bool { return valueio.IsOmitted(v.Value, v.Content) }
+	if len(in.Versions) < 2 || slices.ContainsFunc(f.Versions, isOmitted) { // the node knows of the conflict, but not its versions
 		e.unknown++
 		return
 	}

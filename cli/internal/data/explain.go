@@ -44,7 +44,7 @@ func (x explanation) fill(w *shell.TableWriter) {
 	e := x.Entry
 	w.Row("key", shell.Cell(e.Key))
 	if e.Exists() {
-		w.Row("readers see", shell.Cell(e.Value))
+		w.Row("readers see", shell.ValueCell(e.Value, e.Content))
 	} else {
 		w.Row("readers see", "nothing: the key is absent")
 	}

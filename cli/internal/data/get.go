@@ -14,6 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -23,7 +24,7 @@ func (sh *commands) getCommand() *cli.Command {
 		Name: "get", Usage: "print the value of one or more keys", ArgsUsage: "TABLE KEY...",
 		Description: "If stdout is not a terminal, the value is printed byte for byte, without a trailing " +
 			"newline. Several keys are printed in the order given, in the format of 'kvnode match'. The exit code is " +
-			"3 if a key is absent.\n\n" +
+			"3 if a key is absent. A single value of more than 8 MiB is streamed, with no time limit unless you set --timeout.\n\n" +
 			"The values of a key of a bag are printed one per line. A value is quoted if it is empty, starts with a " +
 			"quote or is not printable text.",
 		Flags: shell.WithReadFlags(
@@ -45,9 +46,15 @@ func (sh *commands) get(c *cli.Context) error {
 	if len(args) > 2 {
 		return sh.getMany(c, args[0], args[1:])
 	}
-	table, key := args[0], args[1]
+	return sh.getOne(c, args[0], args[1])
+}
+
+func (sh *commands) getOne(c *cli.Context, table, key string) error {
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
 		e, err := client.Get(ctx, table, key)
+		if errors.Is(err, valueio.ErrNeedsStream) {
+			err = nil
+		}
 		if err != nil && (len(e.Siblings) == 0 || !c.Bool("siblings")) {
 			failed := &shell.KeyError{Step: fmt.Sprintf("get %s from %s", shell.Quoted(key), shell.Quoted(table)), Table: table, Key: key, Err: err}
 			if e.Deleted {
@@ -98,6 +105,8 @@ func (sh *commands) showEntry(c *cli.Context, e kv.Entry) error {
 		return sh.Show(c, numberJSON{entryJSON: newEntryJSON(e), Number: n}, func(w *shell.TableWriter) { w.Row(n) })
 	case isWhole:
 		return sh.Show(c, newEntryJSON(e), func(w *shell.TableWriter) { fillEntry(w, e) })
+	case valueio.IsOmitted(e.Value, e.Content):
+		return sh.download(c, c.Args().First(), e)
 	case len(e.Values) > 0:
 		return sh.showValues(e.Values)
 	default:
@@ -135,6 +144,9 @@ func fillEntry(w *shell.TableWriter, e kv.Entry) {
 	case e.Persistent:
 		w.Row("ttl", kv.NoTTL)
 	}
+	if e.Content != nil {
+		w.Row("content", e.Content.Hash)
+	}
 	w.Row("context", e.Context)
 	w.OptionalRow("conflict", e.Conflict)
 	if e.Base != nil {
@@ -150,7 +162,7 @@ func shownValue(e kv.Entry, value []byte) string {
 	if e.Deleted {
 		return "(deleted)"
 	}
-	return shell.Cell(value)
+	return shell.ValueCell(value, e.Content)
 }
 
 // entryJSON is an entry as 'get' and 'match' print it in JSON, and as 'put --from' reads it.
@@ -171,7 +183,7 @@ type numberJSON struct {
 
 func newEntryJSON(e kv.Entry) entryJSON {
 	j := entryJSON{EntryJSON: rest.NewEntryJSON(e).OrAbsent()}
-	if len(e.Siblings) > 1 && !e.Deleted {
+	if len(e.Siblings) > 1 && !e.Deleted && !valueio.IsOmitted(e.Value, e.Content) {
 		j.ValueSHA256 = hashOf(e.Value)
 	}
 	return j

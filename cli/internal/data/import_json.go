@@ -103,7 +103,7 @@ func (r *jsonRow) setFields(object []byte, seen map[role]bool) error {
 		switch {
 		case as == roleSkipped:
 			continue
-		case slices.Contains(given, as) && as != roleMaybeExpiry && as != roleType && as != roleValues:
+		case slices.Contains(given, as) && as != roleMaybeExpiry && as != roleType && as != roleValues && as != roleContent:
 			return fmt.Errorf("field %s is given more than once", shell.Quoted(string(name)))
 		}
 		given, seen[as] = append(given, as), true
@@ -149,6 +149,8 @@ func (r *jsonRow) setField(name string, as role, raw []byte) error {
 		return decodeField(name, raw, &r.entry.Siblings)
 	case as == roleHash:
 		return decodeField(name, raw, &r.entry.ValueSHA256)
+	case as == roleContent:
+		r.noteContent(raw)
 	case as == roleBase:
 		r.base = raw
 	case as == roleValues:
@@ -171,6 +173,14 @@ func (r *jsonRow) setField(name string, as role, raw []byte) error {
 		return r.set(name, as, text)
 	}
 	return nil
+}
+
+// noteContent recognizes the hash and size that a content table lists. Anything else of that name is
+// one of the user's own fields.
+func (r *jsonRow) noteContent(raw []byte) {
+	if c := new(kv.Content); strictjson.Decode(raw, c) == nil && c.Hash != "" {
+		r.entry.Content = c
+	}
 }
 
 func decodeField(name string, raw []byte, into any) error {

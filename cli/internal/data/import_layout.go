@@ -48,6 +48,7 @@ const (
 	roleAbsent   role = "absent"
 	roleType     role = "type"
 	roleHash     role = "value_sha256"
+	roleContent  role = "content"
 )
 
 // layout describes how to read the file of an import.
@@ -110,7 +111,7 @@ func defaultLayout(notef func(string, ...any)) *layout {
 	l := &layout{separators: ",;\t|", roles: map[string]role{}, chosen: map[role]string{}, notesZone: true, notef: notef}
 	for _, r := range []role{
 		roleKey, roleKeyBase64, roleValue, roleValueBase64, roleTTL, roleTTLMillis, roleExpires, rolePersistent,
-		roleValues, roleSiblings, roleBase, roleNew, roleDeleted, roleAbsent, roleType, roleHash,
+		roleValues, roleSiblings, roleBase, roleNew, roleDeleted, roleAbsent, roleType, roleHash, roleContent,
 	} {
 		l.roles[foldName(string(r))] = r
 	}

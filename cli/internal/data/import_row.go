@@ -201,7 +201,7 @@ func (r *importRow) toEntry() (item importEntry, err error) {
 	switch {
 	case e.KeyBase64 == nil:
 		return item, fmt.Errorf("%s is missing: use --key-column to choose another field", shell.Quoted(r.columnOf(roleKey)))
-	case e.ValueBase64 == nil && len(e.Values)+len(e.Siblings) == 0:
+	case e.ValueBase64 == nil && len(e.Values)+len(e.Siblings) == 0 && e.Content == nil:
 		return item, fmt.Errorf("key %s: %s is missing or null: use --value-column to choose another field", shell.Quoted(string(e.KeyBase64)), shell.Quoted(r.columnOf(roleValue)))
 	case r.ttl != 0 && hasOwnExpiry:
 		return item, fmt.Errorf("%s and expires or persistent both say when the key expires: drop one with --skip-column", r.columnOf(roleTTL))

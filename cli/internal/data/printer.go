@@ -14,6 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/internal/csvfile"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -158,6 +159,9 @@ func (p *csvPrinter) add(e kv.Entry) error {
 	key, keyBase64 := cellsOf(e.Key)
 	if p.keysOnly {
 		return p.row(key, keyBase64)
+	}
+	if valueio.IsOmitted(e.Value, e.Content) { // an import of an empty cell would empty the key
+		return shell.Usagef("CSV cannot show the large value of %s: use --keys-only or --output json, or 'kvnode backup' to copy a content table", shell.Quoted(e.Key))
 	}
 	if len(e.Siblings) > 1 {
 		p.conflicts++

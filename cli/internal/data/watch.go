@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -126,6 +127,8 @@ func (sh *commands) showChange(c *cli.Context, change kv.Change) error {
 		line = shell.Cell(change.Mark)
 	case change.Deleted:
 		line = "delete " + shell.KeyWord(change.Entry.Key)
+	case valueio.IsOmitted(change.Entry.Value, change.Entry.Content):
+		line = "put " + shell.KeyWord(change.Entry.Key) + " " + shell.ValueCell(nil, change.Entry.Content)
 	case len(change.Entry.Values) > 0:
 		line = fmt.Sprintf("put %s (%s)", shell.KeyWord(change.Entry.Key), shell.Plural(len(change.Entry.Values), "value")) + valueLines("value", change.Entry.Values)
 	default:

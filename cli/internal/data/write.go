@@ -39,7 +39,8 @@ func writeFlags(more ...cli.Flag) []cli.Flag {
 func (sh *commands) putCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name: "put", Usage: "store a value, or import many from a file", ArgsUsage: "TABLE KEY VALUE | TABLE --from FILE",
-		Description: "Use '-' as VALUE to read it from stdin. In a bag, the value is added to those that the key has.\n\n" +
+		Description: "Use '-' as VALUE to read it from stdin. A value of more than 8 MiB needs a table with --copies, and is " +
+			"streamed with no time limit unless you set --timeout. In a bag, the value is added to those that the key has.\n\n" +
 			`--from imports CSV or TSV with a header, or JSON objects like {"key":"k","value":"v"}, in sequence or ` +
 			`in an array, as 'kvnode match' prints them. Binary data goes in "key_base64" and "value_base64". An ` +
 			`entry's "ttl", "expires" or "persistent" sets its expiry; --ttl applies to entries that have none of ` +
@@ -90,13 +91,11 @@ func (sh *commands) put(c *cli.Context) error {
 		return err
 	}
 	table, key := args[0], args[1]
-	value, err := sh.readValue(c, args[2])
-	if err != nil {
-		return err
-	}
-	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
-		written, err := client.Put(ctx, table, []kv.KV{{Key: key, Value: value}}, opts...)
+	return sh.putValue(c, table, key, args[2], opts, func(written kv.Written, err error) error {
 		hint := ""
+		if errors.Is(err, kv.ErrValueTooLarge) {
+			hint = "a table that is created with --copies takes values of up to 64 GiB"
+		}
 		if c.Bool("if-absent") && rest.ProblemOf(err).Code == "conflict" {
 			err = reword.As("conflict: the key already exists", err)
 			hint = "see it with 'kvnode get TABLE KEY', or omit --if-absent to write anyway"

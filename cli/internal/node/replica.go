@@ -83,6 +83,11 @@ func (c configuration) whyUnused(name string) string {
 		reason = "keeps its copy only in memory"
 	case "on-trap", "late-bytes":
 		reason = "resolves no conflicts"
+	case "slots", "content-weight", "content-max-bytes", "content-key-file", "content-grace", "content-rate",
+		"content-interval", "content-scrub-period":
+		reason = "stores no chunks"
+	case "plain-table":
+		reason = "does not serve the plain HTTP API"
 	case "stale-after":
 		reason = "limits the age of its copy with --max-staleness"
 	}

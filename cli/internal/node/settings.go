@@ -51,7 +51,7 @@ func (o *nodeOptions) settings() []setting {
 		{"join", "Join", &o.Join, "route address (`HOST:PORT`) of another node; repeat the flag or separate with commas"},
 		{"dial", "Dial", &o.Dial, ""},
 		{"cluster", "Cluster", &o.Cluster, "`NAME` of the cluster; nodes of other clusters are refused"},
-		{"data", "DataDir", &o.DataDir, "`DIRECTORY` for strong tables, eventual tables on disk (see --storage), plugins and the list of members"},
+		{"data", "DataDir", &o.DataDir, "`DIRECTORY` for strong tables, content tables, eventual tables on disk (see --storage), plugins and the list of members"},
 		{"storage", "Storage", &o.Storage, "`STORAGE` of eventual tables that are created on this node without one: memory, or disk (in --data)"},
 		{natsURL, "NATSURL", &o.NATSURL, "`URL` of an external NATS cluster to use instead of the embedded " +
 			"server; if it contains a password, use --nats-url-file"},
@@ -84,7 +84,23 @@ func (o *nodeOptions) settings() []setting {
 		{"nats-cert", "NATSTLS.Cert", &o.NATSTLS.Cert, "client certificate `FILE` for the external NATS cluster"},
 		{"nats-key", "NATSTLS.Key", &o.NATSTLS.Key, "private key `FILE` for --nats-cert"},
 		{"nats-ca", "NATSTLS.CA", &o.NATSTLS.CA, "CA `FILE` for verifying the external NATS cluster"},
-	}, o.replica.settings()...)
+	}, append(o.contentSettings(), o.replica.settings()...)...)
+}
+
+func (o *nodeOptions) contentSettings() []setting {
+	c := &o.Content
+	return []setting{
+		{"slots", "Content.Slots", &c.Slots, "`RANGE` of slots whose chunks of content tables this node holds, such as 170-84; " +
+			"or none; or from-name, for a name such as a-0-84. Without it, hashing decides"},
+		{"content-weight", "Content.Weight", &c.Weight, "this node's share of the chunks under hashing, as a `NUMBER` relative to other nodes"},
+		{"content-max-bytes", "Content.MaxBytes", &c.MaxBytes, "`BYTES` of chunks to store at most, instead of what fits in --data, or 1 GiB of memory without it"},
+		{"content-key-file", "Content.KeyFile", &c.KeyFile, "`FILE` with a key that makes content hashes HMACs; give all nodes the same"},
+		{"content-grace", "Content.Grace", &c.Grace, "`DURATION` for which the chunks of a replaced value are kept, so that downloads can finish"},
+		{"content-rate", "Content.Rate", &c.Rate, "`BYTES` per second for the repair, handoff and scrub of chunks"},
+		{"content-interval", "Content.Interval", &c.Interval, ""},
+		{"content-scrub-period", "Content.ScrubPeriod", &c.ScrubPeriod, ""},
+		{"plain-table", "PlainTable", &o.PlainTable, "eventual `TABLE` to serve also as plain GET, PUT and DELETE of /KEY; created with three copies if it is missing"},
+	}
 }
 
 // nodeFlags returns the flags of the commands that read a node's configuration.
@@ -134,18 +150,25 @@ func (s setting) flag() cli.Flag {
 		return &cli.BoolFlag{Name: s.name, EnvVars: variables, Usage: s.usage}
 	case *time.Duration:
 		flag := &cli.DurationFlag{Name: s.name, EnvVars: variables, Usage: s.usage, Value: *into}
+		if s.usage == "" {
+			flag.Hidden, flag.EnvVars = true, nil
+		}
 		if *into == 0 {
 			flag.DefaultText = "no limit"
 		}
 		return flag
 	case *int64:
-		return &cli.Uint64Flag{
+		flag := &cli.Uint64Flag{
 			Name:        s.name,
 			EnvVars:     variables,
 			Usage:       s.usage,
 			Value:       uint64(*into),
 			DefaultText: fmt.Sprintf("%d MiB", *into>>20),
 		}
+		if *into == 0 {
+			flag.DefaultText = "automatic"
+		}
+		return flag
 	case *int:
 		return &cli.IntFlag{Name: s.name, EnvVars: variables, Usage: s.usage, Value: *into}
 	default:
@@ -201,11 +224,12 @@ func (s setting) set(text string) error {
 			return shell.Usagef("--%s 0: use a positive number", s.name)
 		}
 	case *int64:
-		if *into, err = units.ParseBytes(text); *into == 0 {
+		usual := *into
+		if *into, err = units.ParseBytes(text); *into == 0 && usual != 0 {
 			return shell.Usagef("--%s 0: use a positive number of bytes", s.name)
 		}
 	case *time.Duration:
-		usual := strings.TrimSuffix(into.String(), "0m0s")
+		usual := strings.Replace(into.String(), "h0m0s", "h", 1)
 		if *into, err = units.ParseDuration(text); *into == 0 && usual != "0s" {
 			return shell.Usagef("--%s 0s: use a positive duration such as %s", s.name, usual)
 		}

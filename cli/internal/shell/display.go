@@ -7,6 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -19,7 +20,7 @@ func FillVersions(w *TableWriter, versions []kv.Version) {
 
 // FillVersion writes the rows of one version.
 func FillVersion(w *TableWriter, name string, v kv.Version) {
-	value := Cell(v.Value)
+	value := ValueCell(v.Value, v.Content)
 	if v.Deleted {
 		value = "(deleted)"
 	}
@@ -30,6 +31,14 @@ func FillVersion(w *TableWriter, name string, v kv.Version) {
 	if !v.Expires.IsZero() {
 		w.Row("", "expires "+v.Expires.Format(time.RFC3339Nano))
 	}
+}
+
+// ValueCell formats a value as a table cell, or its size and hash if a content table has omitted it.
+func ValueCell(value []byte, c *kv.Content) string {
+	if valueio.IsOmitted(value, c) {
+		return fmt.Sprintf("(%d bytes, content %s)", c.Size, Printable(c.Hash))
+	}
+	return Cell(value)
 }
 
 // Outcome describes the outcome of a conflict in one line.

@@ -83,6 +83,7 @@ func createFlags() []cli.Flag {
 			Usage:       "`STORAGE` of the table: memory, or disk to survive a restart of all nodes",
 			DefaultText: "the node's --storage",
 		},
+		copiesFlag("none; every node has every value"),
 		syncFlag(string(kv.SyncAlways)),
 		orderFlag(string(kv.AnyOrder)),
 		tableTTLFlag(string(kv.NoTTL)),
@@ -97,6 +98,19 @@ func createFlags() []cli.Flag {
 			Name: "owned",
 			Usage: "let each node write only keys that start with its name and a slash, and delete them when it has been " +
 				"gone for `GRACE`: a duration such as 15s, or forever",
+		},
+	}
+}
+
+func copiesFlag(byDefault string) cli.Flag {
+	return &cli.IntFlag{
+		Name: "copies", DefaultText: byDefault,
+		Usage: "`NUMBER` of nodes that store each value of a content table, whose values may have up to 64 GiB",
+		Action: func(_ *cli.Context, copies int) error {
+			if copies == 0 { // the node would take it for not given
+				return shell.Usagef("--copies 0: use a number from 1 to %d", kv.MaxCopies)
+			}
+			return nil
 		},
 	}
 }
@@ -124,7 +138,7 @@ func tableOptions(c *cli.Context) kv.TableOptions {
 		Type: kv.TableType(c.String("type")), Ack: kv.AckLevel(c.String("ack")), Unresolved: kv.Policy(c.String("unresolved")),
 		Deletes: kv.Deletes(c.String("deletes")), Handler: c.String("handler"), Local: c.Bool("local"), Storage: shell.StorageFlagValue(c), Sync: kv.Sync(c.String("sync")),
 		Order: kv.Order(c.String("order")), TTL: kv.TTL(c.String("ttl")), Consistency: kv.Consistency(c.String("consistency")),
-		WatchPrevious: c.Bool("watch-previous"), Owned: kv.Grace(c.String("owned")),
+		WatchPrevious: c.Bool("watch-previous"), Copies: c.Int("copies"), Owned: kv.Grace(c.String("owned")),
 	}
 }
 
@@ -201,10 +215,17 @@ func (sh *commands) tableList(c *cli.Context) error {
 					w.Row(t.Name, "?", "?", "(strong)", "-", "?", "?", 0, 0, "?")
 					continue
 				}
-				w.Row(t.Name, t.Options.Type, t.Options.Ack, policyName(t.Options), handlerName(t), t.Keys, t.Bytes, t.Conflicts, t.Unstable, shell.StorageName(t.Options.Storage))
+				w.Row(t.Name, t.Options.Type, t.Options.Ack, policyName(t.Options), handlerName(t), t.Keys, t.Bytes, t.Conflicts, t.Unstable, storageCell(t.Options))
 			}
 		})
 	})
+}
+
+func storageCell(o kv.TableOptions) string {
+	if o.Copies > 0 {
+		return fmt.Sprintf("%s,copies=%d", shell.StorageName(o.Storage), o.Copies)
+	}
+	return shell.StorageName(o.Storage)
 }
 
 // policyName returns a table's policy for conflicts. A strong or owned table needs none, and shows
@@ -263,6 +284,9 @@ func fillTable(w *shell.TableWriter, t kv.TableInfo) {
 	w.Row("unresolved", t.Options.Unresolved)
 	w.Row("deletes", t.Options.Deletes)
 	w.OptionalRow("owned", string(t.Options.Owned))
+	if t.Options.Copies > 0 {
+		w.Row("copies", t.Options.Copies)
+	}
 	w.Row("local", shell.YesNo(t.Options.Local))
 	w.Row("storage", shell.StorageName(t.Options.Storage))
 	if t.Options.Storage == kv.OnDisk {
@@ -342,6 +366,7 @@ func (sh *commands) tableAlterCommand() *cli.Command {
 				DefaultText: unchanged,
 			},
 			&cli.StringFlag{Name: "storage", Usage: "`STORAGE` of the table: memory or disk", DefaultText: unchanged},
+			copiesFlag(unchanged),
 			syncFlag(unchanged),
 			&cli.StringFlag{Name: "type", Hidden: true}, // accepted so that the node can explain the refusal
 			&cli.StringFlag{Name: "owned", Hidden: true},

@@ -4,6 +4,7 @@ package valueio
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 
@@ -54,6 +55,9 @@ func ReadAll(from io.Reader) ([]byte, error) {
 	}
 	return value, err
 }
+
+// ErrOmitted refuses to import an entry of a list, which would empty its key.
+var ErrOmitted = errors.New("it has the hash of a value, but not the value: copy a content table with 'kvnode backup'")
 
 // IsOmitted reports whether a value of a content table is represented only by its hash and size.
 func IsOmitted(value []byte, c *kv.Content) bool { return len(value) == 0 && c != nil && c.Size > 0 }

@@ -83,6 +83,8 @@ func (m *Machine) applySection(now time.Duration, s *feed.Section) error {
 		}
 	case feed.Local:
 		m.giveUp(&table{name: s.Table, status: local, id: s.ID, options: s.Options})
+	case feed.Forwarded:
+		m.giveUp(&table{name: s.Table, status: forwarded, id: s.ID, options: s.Options})
 	case feed.Live, feed.Resume, feed.FullCopy, feed.CatchUp, feed.Synced, feed.Alter:
 		d := c.drafts[s.Table]
 		if d == nil {
@@ -96,7 +98,7 @@ func (m *Machine) applySection(now time.Duration, s *feed.Section) error {
 
 // checkSection refuses a section that would discard data, unless its core can be trusted with that.
 func (m *Machine) checkSection(now time.Duration, s *feed.Section, old *table) error {
-	isReplacement := s.Kind == feed.FullCopy || s.Kind == feed.Absent || s.Kind == feed.Local
+	isReplacement := s.Kind == feed.FullCopy || s.Kind == feed.Absent || s.Kind == feed.Local || s.Kind == feed.Forwarded
 	switch {
 	case old == nil, s.Kind == feed.Forbidden:
 	case old.status == local && (s.Kind != feed.Local || s.ID != old.id) && !m.mayDropLocalKeys(now):

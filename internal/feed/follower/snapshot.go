@@ -61,6 +61,7 @@ const (
 	forbidden
 	local
 	tooLarge
+	forwarded // a content table
 )
 
 // table is a selected or local table that a core has announced. It is immutable.
@@ -79,8 +80,9 @@ type table struct {
 	freshAt time.Duration
 }
 
-func (t *table) hasCopy() bool  { return t != nil && t.status == published }
-func (t *table) isStrong() bool { return t != nil && t.options.Consistency == kv.Strong }
+func (t *table) hasCopy() bool     { return t != nil && t.status == published }
+func (t *table) isForwarded() bool { return t != nil && t.status == forwarded }
+func (t *table) isStrong() bool    { return t != nil && t.options.Consistency == kv.Strong }
 
 // Route decides how a read of a table is served. It returns a Reader of the copy, or the zero Reader
 // if the read must be forwarded. If waits is true the caller should request a sync, and ask later
@@ -90,7 +92,7 @@ func (s *Snapshot) Route(now time.Duration, name string, o kv.CallOptions, sync 
 	switch {
 	case s.isClosed:
 		return Reader{}, false, errClosed
-	case t == nil && !s.selection.Has(name), t.isStrong() && !o.Local && !s.cfg.ReadLocal:
+	case t == nil && !s.selection.Has(name), t.isForwarded(), t.isStrong() && !o.Local && !s.cfg.ReadLocal:
 		return Reader{}, false, nil
 	case !t.hasCopy():
 		// Forwarding the read could return a newer value than the next, local one.
@@ -170,6 +172,8 @@ func (s *Snapshot) refusal(t *table) error {
 		return fmt.Errorf("%w: the replica's user may not read table %s: grant it that right", access.ErrForbidden, t.name)
 	case local:
 		return fmt.Errorf("%w: %s is a local table, which a replica cannot use: connect to a core", kv.ErrUnsupported, t.name)
+	case forwarded:
+		return fmt.Errorf("%w: %s is a content table, of which a replica has no copy: read it outside a view", kv.ErrUnsupported, t.name)
 	case tooLarge:
 		return fmt.Errorf("%w: with %s the copies would exceed %d bytes: raise --max-bytes (MaxBytes), or select fewer tables", ErrTooLarge, t.name, s.cfg.MaxBytes)
 	case published, copying:

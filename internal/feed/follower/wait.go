@@ -89,7 +89,7 @@ func (f *Follower) AwaitReady(ctx context.Context) error {
 }
 
 // AwaitTables selects tables and waits until all have a copy. It keeps waiting for one that does not
-// exist, but fails at once for one that the replica does not copy.
+// exist, but fails at once for one that the replica can neither copy nor forward.
 func (f *Follower) AwaitTables(ctx context.Context, names []string) (err error) {
 	for _, name := range names {
 		if !tablerules.IsName(name) {
@@ -103,7 +103,7 @@ func (f *Follower) AwaitTables(ctx context.Context, names []string) (err error) 
 	return f.await(ctx, func(s *Snapshot) (bool, error) {
 		var missing []error
 		for _, name := range names {
-			if s.tables[name].hasCopy() {
+			if t := s.tables[name]; t.hasCopy() || t.isForwarded() {
 				continue
 			}
 			waits, err := s.whyMissing(name, sync)

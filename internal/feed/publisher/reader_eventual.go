@@ -18,7 +18,7 @@ const tokenInterval = 10 * time.Second
 type eventualReader struct {
 	source feed.Source
 	limit  int
-	// tables lists the selected tables. All but the local ones have a log.
+	// tables lists the selected tables. All but the local and content tables have a log.
 	tables []feed.Table
 	logs   map[string]*tableLog
 	// start is the index of the table that is read first. It moves on when a batch is full, so that a
@@ -79,11 +79,11 @@ func (r *eventualReader) list(step uint64, isWanted func(feed.Table) bool, b *ba
 	return nil
 }
 
-// follow makes sure that a table has a working log, unless it is local.
+// follow makes sure that a table has a working log, unless it is a local or content table.
 func (r *eventualReader) follow(step uint64, t feed.Table, b *batch) error {
 	old := r.logs[t.Name]
 	switch {
-	case t.Options.Local:
+	case t.Options.Local, t.Options.Copies > 0:
 		return nil
 	case old != nil && old.id == t.ID && !old.hasFailed:
 		old.listed = step

@@ -14,7 +14,7 @@ type subscriptions struct {
 	mayRead  func(table string) bool
 	// active holds the tables that have been announced with Begin.
 	active map[string]*subscription
-	// refused holds the last Absent, Forbidden or Local of the names that would get it again.
+	// refused holds the last section about each name without a copy that would get it again.
 	refused map[string]feed.Section
 	// copies holds what the replica had when it connected, for as long as a catch-up can build on it.
 	copies map[string]feed.Copy
@@ -63,7 +63,7 @@ func (s *subscriptions) update(at *state) (sections []feed.Section) {
 			s.active[name] = &subscription{table: feed.Table{Name: name, ID: section.ID, Options: section.Options}}
 		case feed.Alter:
 			s.active[name].table.Options = section.Options
-		case feed.Absent, feed.Forbidden, feed.Local:
+		case feed.Absent, feed.Forbidden, feed.Local, feed.Forwarded:
 			delete(s.active, name)
 			delete(s.copies, name)
 			refused[name] = section
@@ -89,7 +89,7 @@ func (s *subscriptions) names(d *directory) []string {
 		}
 	}
 	for name, last := range s.refused {
-		if last.Kind == feed.Local { // so that its drop is announced
+		if last.Kind == feed.Local || last.Kind == feed.Forwarded { // so that its drop is announced
 			names = append(names, name)
 		}
 	}
@@ -114,6 +114,8 @@ func (s *subscriptions) describe(name string, at *state) feed.Section {
 		return feed.Section{Kind: feed.Local, Table: name, ID: t.ID, Options: t.Options}
 	case !s.selector.has(name): // it has replaced a local table, and only another replica selects it
 		return feed.Section{Kind: feed.Absent, Table: name}
+	case t.Options.Copies > 0:
+		return feed.Section{Kind: feed.Forwarded, Table: name, ID: t.ID, Options: t.Options}
 	case !s.has(identityOf(t)):
 		return feed.Section{Kind: feed.Begin, Table: name, ID: t.ID, Options: t.Options, Token: at.tokens[i]}
 	case s.active[name].table.Options != t.Options:

@@ -39,6 +39,7 @@ func kinds() []kind {
 	return []kind{
 		{"eventual, in memory", kv.TableOptions{}, ""},
 		{"eventual, on disk", kv.TableOptions{Storage: kv.OnDisk}, "--storage disk"},
+		{"content", kv.TableOptions{Copies: 2, Storage: kv.InMemory}, "--copies 2 --storage memory"},
 		{"strong", kv.TableOptions{Consistency: kv.Strong}, "--consistency strong"},
 		{"strong bag", kv.TableOptions{Consistency: kv.Strong, Type: kv.Bag}, "--consistency strong --type bag"},
 	}
@@ -126,7 +127,7 @@ func checkPage(t *testing.T, outcomes map[[2]string]outcome) {
 
 func TestEveryMethodOfNodeIsCovered(t *testing.T) {
 	// These do not name a table.
-	covered := strings.Fields(`Adopt AwaitReady Close Conflict ExportPlugin Forget HandlerLog InstallPlugin Members Plugin Plugins
+	covered := strings.Fields(`Adopt AwaitReady Close Conflict ContentStatus ExportPlugin Forget HandlerLog InstallPlugin Members Plugin Plugins
 		ReadReplicas Recover Reload RemovePlugin Resolve SetVoters Status Voters`)
 	for _, v := range verbs() {
 		covered = append(covered, v.method)

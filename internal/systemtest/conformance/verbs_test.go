@@ -116,6 +116,9 @@ type store interface {
 	Count(ctx context.Context, table string, q kv.Query) (int, error)
 	WatchSince(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error)
 
+	OpenValue(ctx context.Context, table, key string) (io.ReadSeekCloser, error)
+	CheckContent(ctx context.Context, table string) (kv.ContentCheck, error)
+
 	Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error)
 	Converse(ctx context.Context, run func(kv.TxnPart) error) (uint64, error)
 	kv.Locker
@@ -134,7 +137,7 @@ type store interface {
 
 func verbs() []verb {
 	return slices.Concat(tableVerbs(), writeVerbs(), updateVerbs(), readVerbs(), watchPreviousVerbs(), transactionVerbs(),
-		bagVerbs(), indexVerbs(), functionVerbs(), transformVerbs(), lockVerbs(), conflictVerbs(), handlerVerbs())
+		contentVerbs(), bagVerbs(), indexVerbs(), functionVerbs(), transformVerbs(), lockVerbs(), conflictVerbs(), handlerVerbs())
 }
 
 func tableVerbs() []verb {
@@ -253,7 +256,7 @@ func updateVerbs() []verb {
 		library: func(f *fixture) (any, error) { return f.node.Incr(f.ctx, f.table, "n", 1) },
 		http:    func(f *fixture) (any, error) { return f.client.Incr(f.ctx, f.table, "n", 1) },
 	}, {
-		name: "write once, under an idempotency key", method: "Incr", after: "a=apple b=berry n=42", afterIfIgnored: "a=apple b=berry n=43",
+		name: "increment once, under an idempotency key", method: "Incr", after: "a=apple b=berry n=42", afterIfIgnored: "a=apple b=berry n=43",
 		command: "incr $TABLE n --idempotency-key $TABLE; incr $TABLE n --idempotency-key $TABLE",
 		library: func(f *fixture) (any, error) {
 			return nil, twice(f, func(ctx context.Context) error { return errOf(f.node.Incr(ctx, f.table, "n", 1)) })

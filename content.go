@@ -1,0 +1,143 @@
+package kvnode
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/kvnode/kvnode/internal/content/valueio"
+	"github.com/kvnode/kvnode/internal/router"
+	"github.com/kvnode/kvnode/internal/router/contentkind"
+	"github.com/kvnode/kvnode/kv"
+)
+
+var _ kv.ContentStore = (*Node)(nil)
+
+// Types of content tables.
+type (
+	// Content is the hash and the size of a value.
+	Content = kv.Content
+	// ContentStatus describes the chunk store of one node.
+	ContentStatus = kv.ContentStatus
+	// ContentCheck is the result of [Node.CheckContent].
+	ContentCheck = kv.ContentCheck
+	// KeyCopies is a key that lacks copies.
+	KeyCopies = kv.KeyCopies
+)
+
+// Errors of content tables; see package kv.
+var (
+	ErrContentUnavailable = kv.ErrContentUnavailable
+	ErrContentLost        = kv.ErrContentLost
+)
+
+// PutFrom reads a value to its end and writes it. A content table takes up to 64 GiB, without
+// holding them in memory; see [kv.ContentStore].
+func (n *Node) PutFrom(ctx context.Context, table, key string, value io.Reader, opts ...WriteOption) (Written, error) {
+	switch t, err := n.contentTable(ctx, table); {
+	case err != nil:
+		return Written{}, err
+	case t != nil && !router.IsClaimed(ctx):
+		return t.PutFrom(ctx, table, key, value, kv.GatherOptions(opts...))
+	}
+	return putWhole(ctx, n, table, key, value, opts)
+}
+
+// putWhole is PutFrom for a table that is not a content table.
+func putWhole(ctx context.Context, s kv.Store, table, key string, value io.Reader, opts []WriteOption) (Written, error) {
+	whole, err := valueio.ReadAll(value)
+	if err != nil {
+		return Written{}, err
+	}
+	return s.Put(ctx, table, []KV{{Key: key, Value: whole}}, opts...)
+}
+
+// OpenValue opens a value of any size for reading; see [kv.ContentStore].
+func (n *Node) OpenValue(ctx context.Context, table, key string) (io.ReadSeekCloser, error) {
+	switch t, err := n.contentTable(ctx, table); {
+	case err != nil:
+		return nil, err
+	case t != nil:
+		return t.OpenValue(ctx, table, key)
+	}
+	value, _, err := n.Value(ctx, table, key)
+	if err != nil {
+		return nil, err
+	}
+	return valueio.FromBytes(value), nil
+}
+
+// ContentStatus describes the chunk store of each member; see [kv.ContentStore].
+func (n *Node) ContentStatus(ctx context.Context) ([]ContentStatus, error) {
+	return n.content.StatusOfAll(ctx)
+}
+
+// CheckContent finds the keys of a content table whose chunks lack copies.
+func (n *Node) CheckContent(ctx context.Context, table string) (ContentCheck, error) {
+	t, err := n.contentTable(ctx, table)
+	if t != nil {
+		return t.CheckContent(ctx, table)
+	}
+	if err == nil {
+		_, err = n.Table(ctx, table)
+	}
+	if err == nil {
+		err = fmt.Errorf("%w: %s has no chunks: only a table with --copies can be checked", ErrUnsupported, table)
+	}
+	return ContentCheck{}, err
+}
+
+// IsContentTable reports whether this node knows a table to be a content table. It never waits.
+func (n *Node) IsContentTable(table string) bool { return n.content.Has(table) }
+
+// contentTable returns nil for a table of another kind.
+func (n *Node) contentTable(ctx context.Context, table string) (*contentkind.Table, error) {
+	b, _, err := n.router.Route(ctx, table)
+	t, _ := b.(*contentkind.Table)
+	return t, err
+}
+
+// defineContent defines the metrics of content tables.
+func defineContent(define func(kind prometheus.ValueType, name, help string, labels ...string)) {
+	const gauge, counter = prometheus.GaugeValue, prometheus.CounterValue
+	define(gauge, "kvnode_content_chunks", "Chunks in the node's chunk store.")
+	define(gauge, "kvnode_content_bytes", "Bytes of those chunks.")
+	define(gauge, "kvnode_content_garbage_bytes", "Bytes of the chunks that had no reference at the last scan.")
+	define(gauge, "kvnode_content_missing_chunks", "Chunks that the node should hold and lacks, or that no member holds.")
+	define(gauge, "kvnode_content_full", "Whether the chunk store had no room for the last chunk.")
+	define(gauge, "kvnode_content_collection_age_seconds", "Time since the last complete garbage collection, or else since the node started.")
+	define(gauge, "kvnode_content_collection_blocked", "Whether a member prevents garbage collection by being down or not ready.", "member")
+	define(counter, "kvnode_content_collected_bytes_total", "Bytes of the chunks that garbage collection has deleted.")
+	define(counter, "kvnode_content_repaired_chunks_total", "Chunks that the node has received by repair or handoff.")
+	define(counter, "kvnode_content_scrubbed_bytes_total", "Bytes that the scrub has verified.")
+	define(counter, "kvnode_content_damaged_chunks_total", "Chunks that were found to be corrupt or to have disappeared.")
+}
+
+// emitContent emits nothing in a cluster without content tables.
+func emitContent(emit emitFunc, k *contentkind.Kind, i *incarnation) {
+	s := i.contentLink.Status()
+	if s == nil {
+		return
+	}
+	if s.Collected.IsZero() {
+		s.Collected = i.contentLink.Started
+	}
+	emit("content_chunks", float64(s.Chunks))
+	emit("content_bytes", float64(s.Bytes))
+	emit("content_garbage_bytes", float64(s.GarbageBytes))
+	emit("content_missing_chunks", float64(s.Missing+s.Unplaced))
+	emit("content_full", oneIf(s.Full))
+	emit("content_collection_age_seconds", time.Since(s.Collected).Seconds())
+	members, _ := i.engine.Members(context.Background()) // it never fails
+	for _, m := range slices.CompactFunc(members, func(a, b Member) bool { return a.Name == b.Name }) {
+		emit("content_collection_blocked", oneIf(slices.Contains(s.BlockedBy, m.Name)), m.Name)
+	}
+	emit("content_collected_bytes_total", float64(k.Counters.CollectedBytes.Load()))
+	emit("content_repaired_chunks_total", float64(k.Counters.RepairedChunks.Load()))
+	emit("content_scrubbed_bytes_total", float64(k.Counters.ScrubbedBytes.Load()))
+	emit("content_damaged_chunks_total", float64(k.DamagedChunks.Load()))
+}

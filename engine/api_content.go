@@ -1,0 +1,153 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/content/ref"
+	"github.com/kvnode/kvnode/internal/content/source"
+	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/archive"
+)
+
+// ContentSource returns the access to an engine that content tables need. It is for package kvnode.
+func ContentSource(e *Engine) source.Engine { return contentSource{e: e, store: e.core.store} }
+
+// contentSource implements source.Engine, which documents its methods. Those of source.Cluster are
+// in api_content_cluster.go.
+type contentSource struct {
+	e     *Engine
+	store *store
+}
+
+func (s contentSource) InUse() <-chan struct{} { return s.store.contentInUse }
+
+func (s contentSource) Options(name string) (TableOptions, bool) {
+	t, err := s.store.table(name)
+	if err != nil {
+		return TableOptions{}, false
+	}
+	return t.options, t.isContent()
+}
+
+func (s contentSource) Marker(ctx context.Context) (ref.Marker, error) {
+	m, isKnown := s.firstMarker()
+	if isKnown {
+		return m, nil
+	}
+	_, _ = rand.Read(m[:]) // it never fails
+	// The key may appear in the log, so it must not reveal the marker.
+	key := catalogue.KeyMarker + ref.Sum(m[:]).String()
+	err := s.e.decide(ctx, key, func([]replica.Version) ([]byte, error) { return m[:], nil })
+	return m, err
+}
+
+func (s contentSource) firstMarker() (m ref.Marker, isKnown bool) {
+	s.store.mu.RLock()
+	defer s.store.mu.RUnlock()
+	for _, marker := range s.store.facts.Markers {
+		if len(marker) == len(m) {
+			return ref.Marker([]byte(marker)), true
+		}
+	}
+	return m, false
+}
+
+func (s contentSource) HasMarker(m ref.Marker) bool {
+	s.store.mu.RLock()
+	defer s.store.mu.RUnlock()
+	return slices.Contains(s.store.facts.Markers, string(m[:]))
+}
+
+func (s contentSource) CheckCreate(name string, o TableOptions) error {
+	if !tablerules.IsName(name) {
+		return ErrBadTableName
+	}
+	o, err := normalise(o, name)
+	if err == nil {
+		_, err = s.e.core.creatable(o, "create the table with --storage memory")
+	}
+	return err
+}
+
+func (s contentSource) CheckWrite(ctx context.Context, name, key string, o WriteOptions) error {
+	ws := []replica.Write{{Key: key}}
+	t, err := s.e.writable(ctx, name, ws, o)
+	if err != nil {
+		return err
+	}
+	return s.e.core.admitWrites(t, ws, operationFor(t, o).Level)
+}
+
+func (s contentSource) Conflicts(name string) []string {
+	t, err := s.store.table(name)
+	if err != nil {
+		return nil
+	}
+	return t.conflicts()
+}
+
+func (s contentSource) Settle(ctx context.Context, name, key string, out *Settlement, prepare func([]byte) error) error {
+	t, err := s.e.writable(ctx, name, []replica.Write{{Key: key}}, WriteOptions{})
+	if err != nil {
+		return err
+	}
+	w, id, isDecided := s.e.settlement(ctx, t, key, out)
+	if !isDecided {
+		return nil
+	}
+	if err := cmp.Or(s.e.core.reachable(t, t.options.Ack), prepare(w.Value)); err != nil {
+		return err
+	}
+	return s.e.writeSettlements(ctx, t, []replica.Write{w}, []string{id}, out)
+}
+
+func (s contentSource) Export(name string) (archive.Table, iter.Seq[source.ReadEntry], error) {
+	t, err := s.store.table(name)
+	if err != nil {
+		return archive.Table{}, nil, err
+	}
+	about := s.e.core.archived(t)
+	about.Earlier = nil
+	return about, func(yield func(source.ReadEntry) bool) {
+		t.allKeys()(func(key string) bool {
+			return yield(func() *archive.Entry {
+				if versions := t.siblings(key); len(versions) > 0 {
+					return s.e.core.archivedEntry(key, versions)
+				}
+				return nil
+			})
+		})
+	}, nil
+}
+
+func (s contentSource) Import(ctx context.Context, entries []archive.Entry, count *kv.RestoredTable) error {
+	if _, isContent := s.Options(count.Name); !isContent {
+		return fmt.Errorf("it was dropped meanwhile: %w", ErrNoTable)
+	}
+	o := &restoration{Engine: s.e, current: &restored{count: *count}}
+	defer func() { *count = o.current.count }()
+	for _, entry := range entries {
+		if err := o.add(ctx, restoredWrite(entry)); err != nil {
+			return err
+		}
+	}
+	return o.flush(ctx)
+}
+
+func (s contentSource) Expire(ctx context.Context, name, key string, o WriteOptions, prepare func([]byte) error) (Written, error) {
+	return s.e.expire(ctx, name, key, o, func(item KV) error {
+		err := prepare(item.Value)
+		for i := 0; err == nil && i < len(item.Siblings); i++ {
+			err = prepare(item.Siblings[i].Value)
+		}
+		return err
+	})
+}

@@ -1,0 +1,111 @@
+package engine
+
+// Content tables in the catalogue.
+//
+// To the engine a content table is an ordinary table with the option Copies, on which no handler
+// runs. Its values are references, which package internal/content writes and follows. The option is
+// part of the table's own record, so it arrives with the table and follows it through every rename,
+// replay and move. Two further kinds of record hold the markers of references, which all tables of
+// a cluster share, and each member's placement.
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/record"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/content/ref"
+	"github.com/kvnode/kvnode/internal/reword"
+	"github.com/kvnode/kvnode/kv"
+)
+
+var (
+	errContentClash = errors.New("this name was created both as a content table and as an ordinary one: " +
+		"they are merged into a content table, which has no handler; check its keys and options")
+	errBecameContent  = reword.As("the table has just become a content table: try again", ErrNotReady)
+	errContentHandler = fmt.Errorf("%w: a content table has no handler: use --unresolved, or 'kvnode conflict resolve'", kv.ErrUnsupported)
+)
+
+func (t *table) isContent() bool { return t.options.Copies > 0 }
+
+// checkCopies is the part of normalise for the option Copies.
+func checkCopies(o TableOptions, name string) error {
+	switch {
+	case o.Copies == 0:
+	case o.Copies < 0 || o.Copies > kv.MaxCopies:
+		return fmt.Errorf("%w: copies %d: use a number from 1 to %d", ErrBadOption, o.Copies, kv.MaxCopies)
+	case o.Local || o.Owned != "":
+		return fmt.Errorf("%w: a table with copies cannot be local or owned: leave one of the options out", ErrBadOption)
+	case o.Handler != name:
+		return errContentHandler
+	}
+	return nil
+}
+
+// creatableContent is the part of creatable for the option Copies. The table is on disk by default,
+// because losing the references turns all chunks into garbage.
+func (en *env) creatableContent(o TableOptions) (TableOptions, error) {
+	if o.Copies == 0 {
+		return o, nil
+	}
+	if v := en.published.Load(); o.Storage == "" && (v.hasDisk || len(v.membersWithDisks()) > 0) {
+		o.Storage = OnDisk
+	}
+	return o, en.requireRelease(releaseTen, "a content table")
+}
+
+// contentClash returns an alarm if a content table was also created as an ordinary one. The store
+// must be locked.
+func (s *store) contentClash(name string, versions []replica.Version) []Event {
+	fact := s.facts.Tables[name]
+	for _, v := range versions {
+		t, err := record.Decode[catalogue.Table](s.codec, v.Value)
+		if err == nil && t.Live && t.Epoch == fact.Epoch && t.Options.Copies == 0 && fact.Options.Copies > 0 {
+			return []Event{{Kind: EventAlarm, Table: name, Err: errContentClash}}
+		}
+	}
+	return nil
+}
+
+// hasContent reports whether the cluster is known to have, or to have had, a content table.
+func (s *store) hasContent() bool {
+	select {
+	case <-s.contentInUse:
+		return true
+	default:
+		return false
+	}
+}
+
+func (s *store) noteContentLocked(isInUse bool) {
+	if isInUse && !s.hasContent() {
+		close(s.contentInUse)
+	}
+}
+
+// becameContent reports whether t has merged with a content table since a reader looked it up. That
+// reader would not hide the references.
+func (s *store) becameContent(t *table) bool {
+	return s.hasContent() && !t.isContent() && s.current(t).isContent()
+}
+
+// hasReference reports whether a conflict involves a reference. Its table may have been dropped.
+func hasReference(c Conflict) bool {
+	is := func(v Version) bool { return ref.Is(v.Value) }
+	return slices.ContainsFunc(c.Versions, is) || c.Base != nil && is(*c.Base)
+}
+
+// registerPlacement writes this member's placement to the catalogue, unless it is there. The default
+// needs no record.
+func (m *membership) registerPlacement() {
+	own := catalogue.Placement{Slots: m.cfg.Placement.Slots, Weight: m.cfg.Placement.Weight}
+	m.store.mu.RLock()
+	isListed := m.store.facts.Placements[m.cfg.Name] == own
+	m.store.mu.RUnlock()
+	if !isListed {
+		_, events, err := m.putCatalogue(catalogue.KeyPlacement+m.cfg.Name, m.codec.Encode(own), m.stamp())
+		m.reportWritten(events, err)
+	}
+}

@@ -1,0 +1,57 @@
+package gateway
+
+import (
+	"context"
+	"io"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// IsContentTable reports whether a table's values should be streamed. It never blocks.
+func (g *Gateway) IsContentTable(table string) bool {
+	store, ok := g.store.ContentStore.(interface{ IsContentTable(table string) bool })
+	return ok && store.IsContentTable(table)
+}
+
+// PutFrom implements [kv.ContentStore].
+func (v View) PutFrom(ctx context.Context, table, key string, value io.Reader, opts ...kv.WriteOption) (kv.Written, error) {
+	if err := v.check(Put, table); err != nil {
+		return kv.Written{}, err
+	}
+	return v.gateway.store.PutFrom(ctx, table, key, value, opts...)
+}
+
+// OpenValue implements [kv.ContentStore].
+func (v View) OpenValue(ctx context.Context, table, key string) (io.ReadSeekCloser, error) {
+	if err := v.check(Get, table); err != nil {
+		return nil, err
+	}
+	return v.gateway.store.OpenValue(ctx, table, key)
+}
+
+// ContentStatus implements [kv.ContentStore].
+func (v View) ContentStatus(ctx context.Context) ([]kv.ContentStatus, error) {
+	if err := v.check(ContentStatus); err != nil {
+		return nil, err
+	}
+	return v.gateway.store.ContentStatus(ctx)
+}
+
+// CheckContent implements [kv.ContentStore].
+func (v View) CheckContent(ctx context.Context, table string) (kv.ContentCheck, error) {
+	if err := v.check(CheckContent, table); err != nil {
+		return kv.ContentCheck{}, err
+	}
+	return v.gateway.store.CheckContent(ctx, table)
+}
+
+// withoutSizes removes what would tell a user whether a table that the user may not read already
+// has some value.
+func withoutSizes(s *kv.ContentStatus) *kv.ContentStatus {
+	if s == nil {
+		return nil
+	}
+	out := *s
+	out.Chunks, out.Bytes, out.GarbageBytes = 0, 0, 0
+	return &out
+}

@@ -1,0 +1,30 @@
+package health
+
+import (
+	"fmt"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// assessContent evaluates a member's chunk store, which is nil without content tables.
+func (h *Member) assessContent(s *kv.ContentStatus) {
+	switch {
+	case s == nil:
+		return
+	case s.Error != "":
+		h.addProblem(Degraded, s.Error)
+	case s.Missing > 0:
+		h.waitFor(fmt.Sprintf("lacks %d of its chunks: wait for the repair; 'kvnode content check TABLE' lists the keys", s.Missing))
+	case s.Repairing:
+		h.waitFor("is checking whether it has all its chunks")
+	}
+	if s.Full {
+		h.addProblem(Degraded, "its chunk store is full: delete values, add a node, or give it more room")
+	}
+	if s.Unplaced > 0 {
+		h.addProblem(Degraded, "no member holds the slots of some chunks: make the ranges of --slots cover 0 to 255")
+	}
+	if s.SoleHolder {
+		h.Notes = append(h.Notes, "the only holder of some chunks: their values depend on it")
+	}
+}

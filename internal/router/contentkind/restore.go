@@ -1,0 +1,154 @@
+package contentkind
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"iter"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/kvnode/kvnode/internal/content"
+	"github.com/kvnode/kvnode/internal/content/ref"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/archive"
+	"github.com/kvnode/kvnode/kv/backend"
+)
+
+// CheckRestore implements router.Kind. The engine checks and creates content tables like its others.
+func (*Kind) CheckRestore(context.Context, archive.TableContents, kv.RestoreMode) error { return nil }
+
+// PrepareRestore implements router.Kind. It makes sure that the chunk store can be opened.
+func (k *Kind) PrepareRestore(context.Context) error {
+	_, err := k.link.Load().start()
+	return err
+}
+
+// Restore implements router.Kind. It is a series of puts, each of a batch of keys.
+func (k *Kind) Restore(ctx context.Context, backup io.Reader, o kv.RestoreOptions) (all []kv.RestoredTable, err error) {
+	next, stop := iter.Pull2(archive.Read(backup))
+	defer stop()
+	from := &records{next: next}
+	for from.advance(); from.err == nil && from.hasRecord; {
+		about := from.ContentTable
+		if from.advance(); about == nil || !o.Wants(about.Name) {
+			continue
+		}
+		r := tableRestore{from: from, count: kv.RestoredTable{Name: about.Name}}
+		err := r.run(ctx, k.link.Load())
+		if all = append(all, r.count); err != nil {
+			return all, fmt.Errorf("restore table %s: %w", about.Name, err)
+		}
+	}
+	return all, from.err
+}
+
+// records is a cursor in a backup.
+type records struct {
+	archive.Record
+
+	next      func() (archive.Record, error, bool)
+	hasRecord bool
+	err       error
+}
+
+func (r *records) advance() { r.Record, r.err, r.hasRecord = r.next() }
+
+func (r *records) isInTable() bool { return r.hasRecord && r.err == nil && r.ContentTable == nil }
+
+// tableRestore restores one table, which the engine has created.
+type tableRestore struct {
+	from  *records
+	count kv.RestoredTable
+	// pins keeps all chunks of the table open: a later key may need one that came with a key that
+	// has expired or has been overwritten.
+	pins openPut
+}
+
+func (r *tableRestore) run(ctx context.Context, l *Link) (err error) {
+	options, _ := l.source.Options(r.count.Name) // Import fails if the table is gone
+	t := &Table{link: l, options: options}
+	if r.pins, err = t.begin(ctx, r.count.Name, ""); err != nil {
+		return err
+	}
+	defer r.pins.Close()
+	for err == nil && r.from.isInTable() {
+		err = r.putBatch(ctx, t)
+	}
+	return err
+}
+
+func (r *tableRestore) putBatch(ctx context.Context, t *Table) error {
+	p, err := t.begin(ctx, r.count.Name, kv.AckAll)
+	if err != nil {
+		return err
+	}
+	defer p.Close()
+	entries, err := r.readBatch(ctx, p)
+	for i := 0; err == nil && i < len(entries); i++ {
+		err = r.convert(ctx, p, entries[i])
+	}
+	if err == nil {
+		err = t.link.source.Import(ctx, entries, &r.count)
+	}
+	if err == nil {
+		_, err = p.Confirm(ctx)
+	}
+	return err
+}
+
+// readBatch returns the next entries, and stores the chunks that come before them.
+func (r *tableRestore) readBatch(ctx context.Context, p openPut) (entries []archive.Entry, err error) {
+	stores, storing := errgroup.WithContext(ctx)
+	stores.SetLimit(content.ChunksInFlight)
+	for size := 0; r.from.isInTable() && storing.Err() == nil && size < backend.RestoreBytes && len(entries) < backend.RestoreKeys; r.from.advance() {
+		if e := r.from.ContentEntry; e != nil {
+			entries, size = append(entries, *e), size+sizeOf(e)
+		}
+		if chunk := r.from.Chunk; chunk != nil {
+			stores.Go(func() error {
+				c := ref.Chunk{Hash: ref.Sum(chunk.Data), Size: int32(len(chunk.Data)), Slot: chunk.Slot}
+				r.pins.Pin(c.Hash)
+				return p.Add(storing, c, chunk.Data)
+			})
+		}
+	}
+	return entries, cmp.Or(stores.Wait(), ctx.Err())
+}
+
+func sizeOf(e *archive.Entry) (size int) {
+	for _, v := range e.Versions {
+		if size += len(v.Value); v.Chunked != nil {
+			size += len(v.Chunked.Chunks)
+		}
+	}
+	return size
+}
+
+// convert replaces the values of an entry by what the table stores.
+func (r *tableRestore) convert(ctx context.Context, p openPut, e archive.Entry) (err error) {
+	there, _ := p.link.engine.Get(ctx, r.count.Name, string(e.Key)) // usually it is absent
+	for i := 0; err == nil && i < len(e.Versions); i++ {
+		switch v := &e.Versions[i]; {
+		case v.Chunked != nil:
+			v.Value = p.referenceTo(v.Chunked, there.Siblings)
+			err = p.reuse(ctx, v.Value)
+		case ref.Is(v.Value):
+			v.Value, err = p.store(ctx, v.Value)
+		}
+	}
+	return err
+}
+
+// referenceTo prefers a reference that the key has, so that equal content does not become a sibling
+// merely because the marker or the content key has changed.
+func (p openPut) referenceTo(value *archive.Chunked, siblings []kv.Version) []byte {
+	for _, v := range siblings {
+		if r, isChunked, _ := p.link.reference(v.Value); isChunked && bytes.Equal(r.Chunks, value.Chunks) {
+			return v.Value
+		}
+	}
+	return ref.Reference{Marker: p.marker, Hash: value.Hash, Size: value.Size, Chunks: value.Chunks}.Encode()
+}

@@ -1,0 +1,155 @@
+package rest
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/kvnode/kvnode/internal/content/valueio"
+	"github.com/kvnode/kvnode/internal/gateway"
+	"github.com/kvnode/kvnode/kv"
+)
+
+func (s *Server) registerContent() {
+	s.on("GET "+contentStatusPath, gateway.ContentStatus, route{handle: contentStatus})
+	s.on("GET /v1/tables/{table}"+contentCheckPath, gateway.CheckContent, route{handle: checkContent, stream: true})
+}
+
+func contentStatus(w *responseWriter, r *http.Request) error {
+	nodes, err := w.store().ContentStatus(r.Context())
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, contentStatusJSON{Nodes: nodes})
+}
+
+func checkContent(w *responseWriter, r *http.Request) error {
+	check, err := w.store().CheckContent(r.Context(), r.PathValue("table"))
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, NewContentCheckJSON(check))
+}
+
+// putStream is putKey for a content table.
+func (s *Server) putStream(w *responseWriter, r *http.Request) error {
+	body, err := streamedBody(w, r)
+	if err != nil {
+		return err
+	}
+	key := strings.Clone(keyOf(r))
+	return s.writeKey(w, r, key, func(ctx context.Context, opts []kv.WriteOption) (kv.Written, error) {
+		return w.store().PutFrom(ctx, r.PathValue("table"), key, body, opts...)
+	})
+}
+
+// streamedBody returns a body that may take any time, as long as it keeps arriving.
+func streamedBody(w *responseWriter, r *http.Request) (io.Reader, error) {
+	if r.ContentLength > kv.MaxContentBytes {
+		return nil, valueio.ErrTooLarge
+	}
+	w.allowLongBody()
+	return clientBody{r.Body}, nil
+}
+
+// clientBody attributes the errors of reading a body to the client.
+type clientBody struct{ io.Reader }
+
+func (b clientBody) Read(p []byte) (int, error) {
+	n, err := b.Reader.Read(p)
+	if err != nil && !errors.Is(err, io.EOF) {
+		err = fmt.Errorf("%w: %w", ErrBadRequest, err)
+	}
+	return n, err
+}
+
+// readKey is Get. If isStreamed is set and the key has a value in a content table, it opens that
+// value instead of loading it, and the caller must close it.
+func (s *Server) readKey(w *responseWriter, r *http.Request, isStreamed bool) (kv.Entry, io.ReadSeekCloser, error) {
+	table, key := r.PathValue("table"), keyOf(r)
+	if isStreamed && s.gateway.IsContentTable(table) {
+		from, err := w.store().OpenValue(r.Context(), table, key)
+		switch v, isOpened := from.(valueio.Opened); {
+		case isOpened:
+			return v.Entry, v, nil
+		case err == nil:
+			_ = from.Close() // another kind of table has just taken the name
+		case !errors.Is(err, kv.ErrNotFound):
+			return kv.Entry{}, nil, err
+		}
+	}
+	e, err := w.store().Get(r.Context(), table, key)
+	switch isTooLarge := errors.Is(err, kv.ErrValueTooLarge); {
+	case isTooLarge && !isStreamed:
+		return e, nil, nil // the entry has the hash and size
+	case isTooLarge && s.gateway.IsContentTable(table):
+		return s.readKey(w, r, true) // the key has just been created
+	}
+	return e, nil, err
+}
+
+// sendRange sends the part of a value that the request asks for.
+func sendRange(w *responseWriter, r *http.Request, from io.ReadSeeker, size int64, tag string) error {
+	w.setHeader("Accept-Ranges", "bytes")
+	start, end, isPartial := parseRange(r.Header.Get("Range"), size)
+	if ifRange := r.Header.Get("If-Range"); !isPartial || ifRange != "" && ifRange != tag {
+		return sendValue(w, r, from, size, "")
+	}
+	if start >= end {
+		w.setHeader("Content-Range", fmt.Sprintf("bytes */%d", size))
+		err := fmt.Errorf("%w: the range is outside the value: ask for bytes below %d", ErrBadRequest, size)
+		return writeJSONStatus(w, http.StatusRequestedRangeNotSatisfiable, newErrorJSON(err))
+	}
+	if _, err := from.Seek(start, io.SeekStart); err != nil {
+		return err
+	}
+	return sendValue(w, r, from, end-start, fmt.Sprintf("bytes %d-%d/%d", start, end-1, size))
+}
+
+// parseRange returns the half-open interval of a header with one range of bytes. Any other header
+// is to be ignored (RFC 9110, section 14.2).
+func parseRange(header string, size int64) (start, end int64, ok bool) {
+	spec, isBytes := strings.CutPrefix(strings.ToLower(header), "bytes=")
+	from, to, hasDash := strings.Cut(strings.TrimSpace(spec), "-")
+	first, firstErr := strconv.ParseUint(from, 10, 63)
+	last, lastErr := strconv.ParseUint(to, 10, 63)
+	switch {
+	case !isBytes || !hasDash:
+		return 0, 0, false
+	case from == "":
+		return max(size-int64(last), 0), size, lastErr == nil
+	case to == "":
+		return int64(first), size, firstErr == nil
+	}
+	return int64(first), min(int64(last), size-1) + 1, firstErr == nil && lastErr == nil && first <= last
+}
+
+// sendValue sends size bytes. It reads the first of them before it responds, so that a missing chunk
+// there still gets a status. A later error aborts the connection.
+func sendValue(w *responseWriter, r *http.Request, from io.Reader, size int64, contentRange string) error {
+	if r.Method == http.MethodHead {
+		from = http.NoBody
+	}
+	body := bufio.NewReaderSize(io.LimitReader(from, size), int(min(size, writeChunkBytes)))
+	if _, err := body.Peek(1); err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	w.setBodyHeaders(typeOctets, nil)
+	w.setHeader("Content-Length", strconv.FormatInt(size, 10))
+	status := http.StatusOK
+	if contentRange != "" {
+		status = http.StatusPartialContent
+		w.setHeader("Content-Range", contentRange)
+	}
+	w.WriteHeader(status)
+	if _, err := body.WriteTo(w); err != nil {
+		_ = w.controller.Flush() // so that the client can ask for the rest, and learn the reason
+		return fmt.Errorf("send the value: %w", err)
+	}
+	return nil
+}
