@@ -21,7 +21,8 @@ func (n *Node) Check(ctx context.Context, table string) (kv.ContentCheck, error)
 	var order []*member
 	err := n.eachChunk(ctx, table, func(t source.Table, key string, c ref.Chunk) {
 		if len(k.keys) == 0 || k.keys[len(k.keys)-1].Key != key {
-			if k.out.Keys++; len(k.hashes) >= maxHashes {
+			k.out.Keys++
+			if len(k.hashes) >= maxHashes {
 				k.flush(ctx)
 			}
 		}

@@ -28,7 +28,8 @@ func (n *Node) Collect(ctx context.Context) error {
 	err := n.collect(ctx)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.findings.collectionErr = err; err == nil {
+	n.findings.collectionErr = err
+	if err == nil {
 		n.findings.collected = n.cfg.Scheduler.Now()
 	}
 	return err

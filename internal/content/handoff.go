@@ -48,7 +48,8 @@ func (n *Node) offer(ctx context.Context, h ref.Hash, d destination, failed map[
 				return nil, nil
 			}
 			data, err := read()
-			if wasSent = err == nil; wasSent && !n.isLeaving.Load() {
+			wasSent = err == nil
+			if wasSent && !n.isLeaving.Load() {
 				err = n.throttle(ctx, len(data))
 			}
 			return data, err

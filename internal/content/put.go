@@ -84,7 +84,8 @@ func (p *Put) Reuse(ctx context.Context, r ref.Reference) error {
 // Add stores one chunk at its holders. It replaces a holder that fails by the next member in the
 // chunk's order. If data is nil, it is fetched if necessary. Add is safe for concurrent use.
 func (p *Put) Add(ctx context.Context, c ref.Chunk, data []byte) error {
-	if p.Pin(c.Hash); p.isPlaced(c) {
+	p.Pin(c.Hash)
+	if p.isPlaced(c) {
 		return nil
 	}
 	n := p.node

@@ -117,7 +117,8 @@ func (d *download) chunk(index int) ([]byte, error) {
 		d.readAhead()
 	}
 	f := d.fetches[0]
-	if <-f.done; f.err != nil {
+	<-f.done
+	if f.err != nil {
 		d.dropFirst() // so that the next read tries again
 	}
 	return f.data, f.err
@@ -151,7 +152,8 @@ func (d *download) dropFirst() {
 
 func (d *download) Close() error {
 	d.isClosed = true
-	for d.cancel(); len(d.fetches) > 0; {
+	d.cancel()
+	for len(d.fetches) > 0 {
 		d.dropFirst()
 	}
 	return nil

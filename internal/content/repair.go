@@ -42,7 +42,8 @@ func (n *Node) Repair(ctx context.Context) error {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.findings.numMissing = numMissing; isComplete {
+	n.findings.numMissing = numMissing
+	if isComplete {
 		n.findings.repaired = now
 	}
 	return nil
@@ -111,7 +112,8 @@ func (n *Node) scrub(ctx context.Context, first byte) {
 	})
 	for _, h := range hashes {
 		data, _ := n.store.Read(h) // the store reports damage itself
-		if n.cfg.Counters.ScrubbedBytes.Add(int64(len(data))); n.throttle(ctx, len(data)) != nil {
+		n.cfg.Counters.ScrubbedBytes.Add(int64(len(data)))
+		if n.throttle(ctx, len(data)) != nil {
 			return
 		}
 	}

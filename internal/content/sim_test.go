@@ -165,7 +165,8 @@ func (t *task) maybeSuspend() {
 func (w *world) spawn(m *machine, what string, run func(p *process) error) {
 	t := &task{process: m.process, what: what}
 	t.next, _ = iter.Pull(func(yield func(struct{}) bool) {
-		if t.yield = yield; run(t.process) != nil {
+		t.yield = yield
+		if run(t.process) != nil {
 			w.note(m, "fails to "+what)
 		} else {
 			w.note(m, "has finished")
@@ -266,7 +267,8 @@ func (w *world) runPut(ctx context.Context, m *machine, table source.Table, r re
 func (w *world) remove(_ context.Context, m *machine) {
 	table := pick(w, w.tables...)
 	w.note(m, "deletes from "+table.Name)
-	if w.apply(m, &write{table: table}); w.IntN(4) > 0 {
+	w.apply(m, &write{table: table})
+	if w.IntN(4) > 0 {
 		m.synced = m.seen
 	}
 }
@@ -315,7 +317,8 @@ func (w *world) isolate(ctx context.Context, m *machine) {
 	for i := range m.forgot {
 		m.forgot[i], w.hasForgotten = i != m.index, true
 	}
-	if w.collect(ctx, m); w.IntN(8) > 0 {
+	w.collect(ctx, m)
+	if w.IntN(8) > 0 {
 		w.moveTo(m, 0)
 	}
 }

@@ -107,7 +107,8 @@ func (u *upload) next(b *buffer) (ref.Chunk, error) {
 	if err == nil {
 		_, err = u.from.Peek(1)
 	}
-	if u.hasEnded = errors.Is(err, errEnd); err != nil && !u.hasEnded {
+	u.hasEnded = errors.Is(err, errEnd)
+	if err != nil && !u.hasEnded {
 		return ref.Chunk{}, fmt.Errorf("read the value: %w", err)
 	}
 	if u.ref.Size += int64(size); u.ref.Size > kv.MaxContentBytes {
@@ -115,7 +116,8 @@ func (u *upload) next(b *buffer) (ref.Chunk, error) {
 	}
 	_, _ = u.hasher.Write(b[:size]) // a hash never fails
 	sum := ref.Sum(b[:size])
-	if u.ref.Chunks = append(u.ref.Chunks, sum[:]...); !u.hasEnded {
+	u.ref.Chunks = append(u.ref.Chunks, sum[:]...)
+	if !u.hasEnded {
 		return ref.Chunk{Hash: sum, Size: int32(size), Slot: sum[0]}, nil
 	}
 	u.ref.Hash = ref.Hash(u.hasher.Sum(nil))

@@ -58,7 +58,8 @@ func (s *store) Write(changes []engine.DiskChange) error {
 		}
 	}
 	err := s.Commit(&b, true)
-	if s.measureSpace(); err != nil {
+	s.measureSpace()
+	if err != nil {
 		s.dir.writeFailed(s)
 	}
 	return err

@@ -89,7 +89,8 @@ func Check(first Report, ask func(kv.Member) (Report, error)) Cluster {
 	var asking sync.WaitGroup
 	for _, m := range first.Status.Members {
 		h := &Member{Name: m.Name, HTTP: m.HTTP, Health: Healthy}
-		switch c = append(c, h); {
+		c = append(c, h)
+		switch {
 		case m.Self:
 			h.assess(m, first, nil)
 		case m.HTTP == "":
@@ -154,7 +155,8 @@ func (h *Member) addProblem(health, problem string) {
 	if h.Health != Unavailable {
 		h.Health = health
 	}
-	if h.isTransient = h.isTransient || health == Unavailable; !slices.Contains(h.Problems, problem) {
+	h.isTransient = h.isTransient || health == Unavailable
+	if !slices.Contains(h.Problems, problem) {
 		h.Problems = append(h.Problems, problem)
 	}
 }

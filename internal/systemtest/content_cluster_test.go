@@ -72,7 +72,8 @@ func TestBothSidesOfASplitWriteContent(t *testing.T) {
 	t.Parallel()
 	logger, log := captureLog()
 	l := lab(t, func(c *kvnode.Config) {
-		if c.Logger, c.Content = logger, eagerContent(); c.Name == "a" {
+		c.Logger, c.Content = logger, eagerContent()
+		if c.Name == "a" {
 			c.Content.Slots = "0-255"
 		}
 	}, "a", "b")

@@ -93,7 +93,8 @@ func (l *Link) maintain(ctx context.Context) {
 
 // retry calls try until it succeeds or ctx is done, and raises an alarm for each new error.
 func (l *Link) retry(ctx context.Context, try func() error) {
-	for last := ""; ctx.Err() == nil; _ = (content.Goroutines{}).Sleep(ctx, retryInterval) {
+	last := ""
+	for ctx.Err() == nil {
 		switch err := try(); {
 		case err == nil, isClosed(l.engine.Done()):
 			return
@@ -101,6 +102,7 @@ func (l *Link) retry(ctx context.Context, try func() error) {
 			last = err.Error()
 			l.kind.cfg.Alarm(err)
 		}
+		_ = content.Goroutines{}.Sleep(ctx, retryInterval)
 	}
 }
 
