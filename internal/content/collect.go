@@ -51,7 +51,7 @@ func (n *Node) collect(ctx context.Context) error {
 	if err := n.keepReferenced(ctx, n.store.Candidates()); err != nil {
 		return err
 	}
-	defer n.NoteChange() // the next scan updates the status
+	defer n.hasSwept.Store(true)
 	for _, h := range candidates {
 		freed, err := n.store.Sweep(h)
 		if err != nil || ctx.Err() != nil {

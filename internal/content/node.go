@@ -69,8 +69,10 @@ type Node struct {
 	memory    *semaphore.Weighted // of the chunks that uploads and downloads hold
 	buffers   sync.Pool
 	isLeaving atomic.Bool
-	// changes counts the events, other than changes of membership, that call for a repair.
-	changes atomic.Int64
+	// losses counts the calls of NoteLoss.
+	losses atomic.Int64
+	// hasSwept is set when a collection has made the results of the last scan obsolete.
+	hasSwept atomic.Bool
 
 	mu        sync.Mutex           // guards the fields below
 	open      map[ref.Hash]int     // how many open puts use each chunk

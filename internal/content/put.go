@@ -33,15 +33,15 @@ type Put struct {
 	mu sync.Mutex // guards the fields below
 	// needed has the open chunks, and how many confirmations each needs.
 	needed map[ref.Hash]int
-	placed map[ref.Chunk]bool
-	stored map[string][]ref.Hash // by member name
+	placed map[ref.Chunk][]string // the members that stored each chunk
+	stored map[string][]ref.Hash  // by member name
 }
 
 // Begin opens a put.
 func (n *Node) Begin(table source.Table, level kv.AckLevel) *Put {
 	return &Put{
 		node: n, table: table, level: level,
-		needed: map[ref.Hash]int{}, placed: map[ref.Chunk]bool{}, stored: map[string][]ref.Hash{},
+		needed: map[ref.Hash]int{}, placed: map[ref.Chunk][]string{}, stored: map[string][]ref.Hash{},
 	}
 }
 
@@ -146,13 +146,13 @@ func refusal(c ref.Chunk, stored, needed int, failures []error) error {
 func (p *Put) isPlaced(c ref.Chunk) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.placed[c]
+	return len(p.placed[c]) > 0
 }
 
 func (p *Put) noteStored(c ref.Chunk, needed int, members []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.placed[c], p.needed[c.Hash] = true, max(p.needed[c.Hash], needed)
+	p.placed[c], p.needed[c.Hash] = members, max(p.needed[c.Hash], needed)
 	for _, name := range members {
 		p.stored[name] = append(p.stored[name], c.Hash)
 	}
@@ -167,6 +167,7 @@ func (p *Put) Confirm(ctx context.Context, keys ...string) (copies int, err erro
 	}
 	request := Request{Op: OpConfirm, Position: p.node.cluster.Position(p.table.Name, keys)}
 	counts, failure := p.node.count(ctx, request, p.stored)
+	p.notifyOtherHolders(ctx, request)
 	copies = len(p.stored)
 	isEnough := failure == nil || p.level != kv.AckAll
 	for h, needed := range p.needed {
@@ -179,10 +180,28 @@ func (p *Put) Confirm(ctx context.Context, keys ...string) (copies int, err erro
 	return copies, reword.As(fmt.Sprintf(text, cmp.Or(failure, errHolderLost)), kv.ErrNotAcknowledged)
 }
 
+// notifyOtherHolders sends a confirm request to the holders that did not store a chunk, so that
+// they repair at once. One that came up during the upload has found no reference to it yet.
+func (p *Put) notifyOtherHolders(ctx context.Context, confirm Request) {
+	l, lacking := p.node.layout(), map[string][]ref.Hash{}
+	var holders []*member
+	for c, names := range p.placed {
+		holders = l.holders(holders, c, p.table.Copies)
+		for _, m := range holders {
+			if m.IsConnected && !slices.Contains(names, m.Name) {
+				lacking[m.Name] = append(lacking[m.Name], c.Hash)
+			}
+		}
+	}
+	if len(lacking) > 0 {
+		_, _ = p.node.count(ctx, confirm, lacking) // the put does not rely on them
+	}
+}
+
 var errHolderLost = errors.New("a node went down or lost a chunk")
 
 // count asks each named member about its chunks, and counts the answers yes by chunk. It also
-// returns the error of some member that failed although it is connected and ready.
+// returns an error if some member failed or answered no, although it is connected and ready.
 func (n *Node) count(ctx context.Context, r Request, chunks map[string][]ref.Hash) (counts map[ref.Hash]int, failure error) {
 	members := slices.DeleteFunc(n.cluster.Members(), func(m source.Member) bool { return len(chunks[m.Name]) == 0 })
 	answers, errs := make([][]ref.Hash, len(members)), make([]error, len(members))
@@ -190,6 +209,9 @@ func (n *Node) count(ctx context.Context, r Request, chunks map[string][]ref.Has
 		own := r
 		own.Hashes = slices.Compact(slices.SortedFunc(slices.Values(chunks[members[i].Name]), ref.Hash.Compare))
 		answers[i], errs[i] = n.ask(ctx, members[i], own)
+		if errs[i] == nil && len(answers[i]) < len(own.Hashes) {
+			errs[i] = fmt.Errorf("node %s: it has lost a chunk", members[i].Name)
+		}
 	})
 	counts = map[ref.Hash]int{}
 	for i, yes := range answers {

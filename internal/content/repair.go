@@ -11,22 +11,23 @@ import (
 	"github.com/kvnode/kvnode/internal/content/source"
 )
 
-// NoteChange makes [Node.Run] repair soon, for example because a chunk was found to be corrupt.
-func (n *Node) NoteChange() { n.changes.Add(1) }
+// NoteLoss says that this node lacks a chunk. [Node.Run] then repairs soon, and until it has, the
+// status says so.
+func (n *Node) NoteLoss() { n.losses.Add(1) }
 
 // situation is what the result of a repair depends on, besides the references.
 type situation struct {
-	layout  layout
-	tables  []source.Table
-	changes int64
+	layout layout
+	tables []source.Table
+	losses int64
 }
 
 func (n *Node) situation() situation {
-	return situation{layout: n.layout(), tables: n.cluster.Tables(), changes: n.changes.Load()}
+	return situation{layout: n.layout(), tables: n.cluster.Tables(), losses: n.losses.Load()}
 }
 
-func (s situation) hasPlacementOf(other situation) bool {
-	return slices.Equal(s.layout, other.layout) && slices.Equal(s.tables, other.tables)
+func (s situation) equals(other situation) bool {
+	return slices.Equal(s.layout, other.layout) && slices.Equal(s.tables, other.tables) && s.losses == other.losses
 }
 
 // Repair fetches the chunks that this node should hold and lacks, as far as connected members have

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/kvnode/kvnode/internal/content/chunkstore"
 	"github.com/kvnode/kvnode/internal/content/ref"
@@ -140,7 +141,11 @@ func (n *Node) serveConfirm(ctx context.Context, r Request) ([]bool, error) {
 	if err := n.keep(r); err != nil {
 		return nil, err
 	}
-	return answer(r.Hashes, n.store.Has), nil
+	answers := answer(r.Hashes, n.store.Has)
+	if slices.Contains(answers, false) && !n.store.Usage().IsFull {
+		n.NoteLoss()
+	}
+	return answers, nil
 }
 
 // serveOpenPuts refuses while this node's references are incomplete, which stops all collections.

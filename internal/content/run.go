@@ -27,7 +27,8 @@ func (n *Node) keepRepairing(ctx context.Context, interval time.Duration) {
 	clock, poll := n.cfg.Scheduler, min(interval, pollInterval)
 	for due, retry := clock.Now(), poll; ctx.Err() == nil; _ = clock.Sleep(ctx, poll) {
 		now, last := n.situation(), n.lastFindings().repaired
-		if clock.Now().Before(due) && now.hasPlacementOf(last) && now.changes == last.changes {
+		hasSwept := n.hasSwept.Swap(false)
+		if clock.Now().Before(due) && now.equals(last) && !hasSwept {
 			continue
 		}
 		if n.Repair(ctx) == nil && n.lastFindings().numMissing == 0 {

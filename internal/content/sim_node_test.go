@@ -39,6 +39,7 @@ type process struct {
 	m            *machine
 	id           string
 	store        *chunkstore.Store
+	cfg          content.Config
 	isCollecting bool
 	isRepairing  bool
 }
@@ -47,10 +48,11 @@ func (w *world) start(m *machine) {
 	w.numStarts++
 	p := &process{w: w, m: m, id: m.name + strconv.Itoa(w.numStarts)}
 	p.store, _ = chunkstore.Open(m.files, 0, func(error) {})
-	p.Node = content.NewNode(content.Config{
+	p.cfg = content.Config{
 		Name: m.name, Store: p.store, Cluster: p, Network: p, Scheduler: p, Counters: w.counters,
 		HasLostKeys: func() bool { return false }, BytesPerSecond: math.MaxInt64, ReplaceAfter: w.replaceAfter,
-	})
+	}
+	p.Node = content.NewNode(p.cfg)
 	m.process = p
 }
 

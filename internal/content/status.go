@@ -48,7 +48,7 @@ func (n *Node) Status() kv.ContentStatus {
 	s := kv.ContentStatus{
 		Name: n.cfg.Name, Chunks: usage.Chunks, Bytes: usage.Bytes, MaxBytes: usage.MaxBytes, Full: usage.IsFull,
 		GarbageBytes: f.garbageBytes, Missing: f.numMissing, Unplaced: f.numUnplaced, SoleHolder: f.isSoleHolder,
-		Repairing: len(now.tables) > 0 && !now.hasPlacementOf(f.repaired), Collected: f.collected.UTC().Truncate(time.Second),
+		Repairing: len(now.tables) > 0 && !now.equals(f.repaired), Collected: f.collected.UTC().Truncate(time.Second),
 	}
 	if f.collectionErr != nil {
 		s.CollectionError = f.collectionErr.Error()

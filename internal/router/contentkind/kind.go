@@ -219,7 +219,7 @@ func (k *Kind) openStore() (*chunkstore.Store, error) {
 func (k *Kind) noteDamage(cause error) {
 	k.DamagedChunks.Add(1)
 	if n := k.link.Load().node.Load(); n != nil {
-		n.NoteChange()
+		n.NoteLoss()
 	}
 	if now, due := time.Now(), k.nextAlarm.Load(); now.Unix() >= due && k.nextAlarm.CompareAndSwap(due, now.Add(alarmInterval).Unix()) {
 		k.cfg.Alarm(fmt.Errorf("a damaged chunk was discarded, and will be fetched from another node; check the disk: %w", cause))

@@ -1,0 +1,77 @@
+package content_test
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/internal/content"
+	"github.com/kvnode/kvnode/internal/content/chunkstore"
+	"github.com/kvnode/kvnode/internal/content/ref"
+	"github.com/kvnode/kvnode/internal/content/source"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// newPair returns a simulated world without random faults, in which a and b both hold every chunk.
+func newPair() (w *world, a, b *machine) {
+	w = &world{
+		Rand: rand.New(rand.NewPCG(0, 0)), counters: new(content.Counters), replaceAfter: time.Hour,
+		tables: []source.Table{{Name: "t", Copies: 2}}, running: &task{},
+	}
+	for i, name := range []string{"a", "b"} {
+		w.machines = append(w.machines, &machine{
+			index: i, name: name, files: chunkstore.NewMemory(), forgot: make([]bool, 2), placements: make([]source.Placement, 2),
+		})
+		w.start(w.machines[i])
+	}
+	return w, w.machines[0], w.machines[1]
+}
+
+// restartWith restarts a machine without its chunks, and applies changes to its configuration.
+func (m *machine) restartWith(changes ...func(*content.Config)) *process {
+	m.files = chunkstore.NewMemory()
+	m.process.w.start(m)
+	for _, change := range changes {
+		change(&m.process.cfg)
+	}
+	m.process.Node = content.NewNode(m.process.cfg)
+	return m.process
+}
+
+// upload takes the first step of a put at level all, and returns a function that takes the others.
+func (m *machine) upload(t *testing.T, size int) (_ ref.Reference, finish func() error) {
+	t.Helper()
+	w := m.process.w
+	put := m.process.Begin(w.tables[0], kv.AckAll)
+	stored, err := put.Upload(t.Context(), ref.Marker{}, bytes.NewReader(make([]byte, size)))
+	require.NoError(t, err)
+	r, _ := ref.Parse(stored)
+	return r, func() error {
+		defer put.Close()
+		w.apply(m, &write{table: w.tables[0], ref: r})
+		_, err := put.Confirm(t.Context(), "key")
+		return err
+	}
+}
+
+func TestPutAtLevelAllFailsIfAHolderHasLostItsCopy(t *testing.T) {
+	_, a, b := newPair()
+	_, finish := a.upload(t, 200)
+	require.NoError(t, b.restartWith().Repair(t.Context()))
+	require.ErrorIs(t, finish(), kv.ErrNotAcknowledged)
+	require.True(t, b.process.Status().Repairing)
+}
+
+func TestHolderThatReturnsDuringAnUploadLearnsThatItLacksChunks(t *testing.T) {
+	w, a, b := newPair()
+	w.moveTo(b, 1)
+	_, finish := a.upload(t, 200)
+	w.moveTo(b, 0)
+	require.NoError(t, b.process.Repair(t.Context()))
+	require.False(t, b.process.Status().Repairing)
+	require.NoError(t, finish())
+	require.True(t, b.process.Status().Repairing)
+}
