@@ -75,3 +75,10 @@ func TestHolderThatReturnsDuringAnUploadLearnsThatItLacksChunks(t *testing.T) {
 	require.NoError(t, finish())
 	require.True(t, b.process.Status().Repairing)
 }
+
+func TestLeavingHolderDoesNotFailAPut(t *testing.T) {
+	_, a, b := newPair()
+	_, finish := a.upload(t, 200)
+	require.NoError(t, b.process.Leave(t.Context()))
+	require.NoError(t, finish())
+}

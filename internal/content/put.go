@@ -201,7 +201,7 @@ func (p *Put) notifyOtherHolders(ctx context.Context, confirm Request) {
 var errHolderLost = errors.New("a node went down or lost a chunk")
 
 // count asks each named member about its chunks, and counts the answers yes by chunk. It also
-// returns an error if some member failed or answered no, although it is connected and ready.
+// returns an error if some member failed or answered no, unless it is down, unready or leaving.
 func (n *Node) count(ctx context.Context, r Request, chunks map[string][]ref.Hash) (counts map[ref.Hash]int, failure error) {
 	members := slices.DeleteFunc(n.cluster.Members(), func(m source.Member) bool { return len(chunks[m.Name]) == 0 })
 	answers, errs := make([][]ref.Hash, len(members)), make([]error, len(members))
@@ -218,7 +218,7 @@ func (n *Node) count(ctx context.Context, r Request, chunks map[string][]ref.Has
 		for _, h := range yes {
 			counts[h]++
 		}
-		if members[i].IsReady && !errors.Is(errs[i], ErrDown) {
+		if members[i].IsReady && !errors.Is(errs[i], ErrDown) && !errors.Is(errs[i], errLeaving) {
 			failure = cmp.Or(failure, errs[i])
 		}
 	}

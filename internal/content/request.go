@@ -55,7 +55,9 @@ type Response struct {
 	// Answers has one element for each chunk that the request asked about.
 	Answers []bool            `cbor:"4,keyasint,omitempty"`
 	Status  *kv.ContentStatus `cbor:"5,keyasint,omitempty"`
-	Data    []byte            `cbor:"-"`
+	// IsLeaving says that the request failed because the member is leaving the cluster.
+	IsLeaving bool   `cbor:"6,keyasint,omitempty"`
+	Data      []byte `cbor:"-"`
 }
 
 // ErrDown means that a member is not connected.
@@ -72,7 +74,10 @@ var (
 func (n *Node) Serve(ctx context.Context, r Request) Response {
 	out, err := n.serve(ctx, r)
 	if err != nil {
-		return Response{Error: err.Error(), IsMissing: errors.Is(err, chunkstore.ErrMissing), IsFull: errors.Is(err, chunkstore.ErrFull)}
+		return Response{
+			Error: err.Error(), IsLeaving: errors.Is(err, errLeaving),
+			IsMissing: errors.Is(err, chunkstore.ErrMissing), IsFull: errors.Is(err, chunkstore.ErrFull),
+		}
 	}
 	return out
 }
@@ -176,6 +181,8 @@ func (n *Node) call(ctx context.Context, m source.Member, r Request) (out Respon
 		err = chunkstore.ErrMissing
 	case out.IsFull:
 		err = chunkstore.ErrFull
+	case out.IsLeaving:
+		err = errLeaving
 	case out.Error != "":
 		err = errors.New(out.Error)
 	case err == nil:
