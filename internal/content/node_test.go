@@ -2,6 +2,7 @@ package content_test
 
 import (
 	"bytes"
+	"context"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -81,4 +82,40 @@ func TestLeavingHolderDoesNotFailAPut(t *testing.T) {
 	_, finish := a.upload(t, 200)
 	require.NoError(t, b.process.Leave(t.Context()))
 	require.NoError(t, finish())
+}
+
+type networkFunc func(context.Context, string, content.Request) (content.Response, error)
+
+func (f networkFunc) Call(ctx context.Context, id string, r content.Request) (content.Response, error) {
+	return f(ctx, id, r)
+}
+
+// laggingCluster never catches up.
+type laggingCluster struct {
+	source.Cluster
+
+	numAttempts int
+}
+
+func (c *laggingCluster) CatchUp(context.Context, []source.Member) error {
+	c.numAttempts++
+	return errSimulated
+}
+
+func TestRepairFailsWhileAConnectedMemberMayHaveMore(t *testing.T) {
+	w, a, b := newPair()
+	_, finish := a.upload(t, 200)
+	require.NoError(t, finish())
+	p := b.restartWith(func(c *content.Config) { c.Cluster = &laggingCluster{Cluster: c.Cluster} })
+	require.ErrorIs(t, p.Repair(t.Context()), errSimulated)
+
+	p = b.restartWith(func(c *content.Config) {
+		c.Network = networkFunc(func(context.Context, string, content.Request) (content.Response, error) {
+			return content.Response{}, errSimulated
+		})
+	})
+	require.ErrorIs(t, p.Repair(t.Context()), kv.ErrContentUnavailable)
+	w.moveTo(a, 1)
+	require.NoError(t, p.Repair(t.Context()), "it does not wait for a member that is down")
+	require.Equal(t, 1, p.Status().Missing)
 }

@@ -14,6 +14,9 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
+// errMemberFailed is the case of kv.ErrContentUnavailable in which a connected member has failed.
+var errMemberFailed = fmt.Errorf("%w", kv.ErrContentUnavailable)
+
 // Fetch returns a verified chunk, which the caller must not modify. It tries the local store, the
 // members in the chunk's order, and then all others. Errors: kv.ErrContentUnavailable if some
 // member could not be asked, and otherwise kv.ErrContentLost.
@@ -36,7 +39,7 @@ func (n *Node) search(ctx context.Context, c ref.Chunk) ([]byte, error) {
 			order = append(order, &l[i])
 		}
 	}
-	var failure error
+	var failure, absence error
 	for _, m := range order {
 		out, err := n.call(ctx, m.Member, Request{Op: OpFetch, Hashes: []ref.Hash{c.Hash}, Size: c.Size})
 		switch {
@@ -44,12 +47,17 @@ func (n *Node) search(ctx context.Context, c ref.Chunk) ([]byte, error) {
 			return out.Data, nil
 		case ctx.Err() != nil:
 			return nil, fmt.Errorf("fetch a chunk: %w", ctx.Err())
+		case errors.Is(err, ErrDown):
+			absence = cmp.Or(absence, err)
 		case !errors.Is(err, chunkstore.ErrMissing):
 			failure = cmp.Or(failure, err, fmt.Errorf("node %s: it sent wrong bytes", m.Name))
 		}
 	}
-	if failure != nil {
-		return nil, fmt.Errorf("%w (%s)", kv.ErrContentUnavailable, failure.Error())
+	switch {
+	case failure != nil:
+		return nil, fmt.Errorf("%w (%s)", errMemberFailed, failure.Error())
+	case absence != nil:
+		return nil, fmt.Errorf("%w (%s)", kv.ErrContentUnavailable, absence.Error())
 	}
 	return nil, kv.ErrContentLost
 }

@@ -1,10 +1,10 @@
 package content
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
-	"sync/atomic"
 
 	"github.com/kvnode/kvnode/internal/content/chunkstore"
 	"github.com/kvnode/kvnode/internal/content/ref"
@@ -32,22 +32,26 @@ func (s situation) equals(other situation) bool {
 
 // Repair fetches the chunks that this node should hold and lacks, as far as connected members have
 // them, and updates the status. It deletes nothing, so it needs no particular member.
+//
+// It fails if a connected member did not answer, and may have more to give. Chunks that no connected
+// member has, or that this node cannot store, only count as missing.
 func (n *Node) Repair(ctx context.Context) error {
 	n.store.Recheck()
 	now := n.situation()
 	// After a network split, the other side's references may not have arrived yet.
-	isComplete := n.catchUpWithConnected(ctx) == nil
+	catchUpErr := n.catchUpWithConnected(ctx)
 	numMissing, err := n.repairRange(ctx, now.layout, 0, 255)
-	if err != nil {
+	if err != nil && !errors.Is(err, errMemberFailed) {
 		return err
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.findings.numMissing = numMissing
-	if isComplete {
+	err = cmp.Or(catchUpErr, err)
+	if err == nil {
 		n.findings.repaired = now
 	}
-	return nil
+	return err
 }
 
 func (n *Node) catchUpWithConnected(ctx context.Context) error {
@@ -63,7 +67,7 @@ func (n *Node) repairRange(ctx context.Context, l layout, first, last byte) (num
 	}
 	n.noteInventory(v)
 	if len(v.missing) < maxMissing || first == last {
-		return n.fetchAll(ctx, v.missing), ctx.Err()
+		return n.fetchAll(ctx, v.missing)
 	}
 	middle := first + (last-first)/2
 	low, lowErr := n.repairRange(ctx, l, first, middle)
@@ -72,20 +76,24 @@ func (n *Node) repairRange(ctx context.Context, l layout, first, last byte) (num
 }
 
 // fetchAll copies chunks into the local store until it is full, and returns how many are left.
-func (n *Node) fetchAll(ctx context.Context, chunks map[ref.Hash]ref.Chunk) int {
-	var fetched atomic.Int64
+func (n *Node) fetchAll(ctx context.Context, chunks map[ref.Hash]ref.Chunk) (numLeft int, failure error) {
+	numLeft = len(chunks)
 	for batch := range slices.Chunk(sortedHashes(chunks), ChunksInFlight) {
 		errs := make([]error, len(batch))
-		n.cfg.Scheduler.Each(len(batch), func(i int) {
-			if errs[i] = n.fetchOne(ctx, chunks[batch[i]]); errs[i] == nil {
-				fetched.Add(1)
+		n.cfg.Scheduler.Each(len(batch), func(i int) { errs[i] = n.fetchOne(ctx, chunks[batch[i]]) })
+		for _, err := range errs {
+			switch {
+			case err == nil:
+				numLeft--
+			case errors.Is(err, errMemberFailed):
+				failure = err
 			}
-		})
+		}
 		if ctx.Err() != nil || errors.Is(errors.Join(errs...), chunkstore.ErrFull) {
 			break
 		}
 	}
-	return len(chunks) - int(fetched.Load())
+	return numLeft, cmp.Or(ctx.Err(), failure)
 }
 
 func (n *Node) fetchOne(ctx context.Context, c ref.Chunk) error {

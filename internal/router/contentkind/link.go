@@ -128,7 +128,10 @@ func (l *Link) fetchFirstChunks(ctx context.Context) {
 		if err != nil {
 			return err
 		}
-		return n.Repair(ctx)
+		if err := n.Repair(ctx); err != nil {
+			return fmt.Errorf("the node is not ready until it has fetched its chunks, and keeps trying: %w", err)
+		}
+		return nil
 	})
 }
 
