@@ -5,6 +5,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -118,4 +119,23 @@ func TestRepairFailsWhileAConnectedMemberMayHaveMore(t *testing.T) {
 	w.moveTo(a, 1)
 	require.NoError(t, p.Repair(t.Context()), "it does not wait for a member that is down")
 	require.Equal(t, 1, p.Status().Missing)
+}
+
+// runForAMinute runs the background work of a node in virtual time.
+func runForAMinute(t *testing.T, cfg content.Config) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		cfg.Scheduler = content.Goroutines{}
+		content.NewNode(cfg).Run(ctx, time.Hour, time.Hour)
+	})
+}
+
+func TestFailedRepairsBackOff(t *testing.T) {
+	_, a, _ := newPair()
+	cfg, cluster := a.process.cfg, &laggingCluster{Cluster: a.process}
+	cfg.Cluster = cluster
+	runForAMinute(t, cfg)
+	require.Equal(t, 4, cluster.numAttempts, "after 0, 2, 10 and 42 seconds")
 }

@@ -21,22 +21,26 @@ func (n *Node) Run(ctx context.Context, interval, scrubPeriod time.Duration) {
 	}
 }
 
-// keepRepairing also repairs as soon as the situation changes. While chunks stay missing it retries
-// with a growing pause.
+// keepRepairing also repairs as soon as the situation changes. While repairs fail or chunks stay
+// missing, it retries with a growing pause.
 func (n *Node) keepRepairing(ctx context.Context, interval time.Duration) {
 	clock, poll := n.cfg.Scheduler, min(interval, pollInterval)
-	for due, retry := clock.Now(), poll; ctx.Err() == nil; _ = clock.Sleep(ctx, poll) {
-		now, last := n.situation(), n.lastFindings().repaired
-		hasSwept := n.hasSwept.Swap(false)
-		if clock.Now().Before(due) && now.equals(last) && !hasSwept {
-			continue
+	due, retry := clock.Now(), poll
+	var attempted situation
+	for ctx.Err() == nil {
+		if now := n.situation(); !now.equals(attempted) {
+			attempted, due, retry = now, clock.Now(), poll
 		}
-		if n.Repair(ctx) == nil && n.lastFindings().numMissing == 0 {
-			due, retry = clock.Now().Add(interval), poll
-		} else {
+		switch hasSwept := n.hasSwept.Swap(false); {
+		case clock.Now().Before(due) && !hasSwept:
+		case n.Repair(ctx) == nil && n.lastFindings().numMissing == 0:
+			// The situation may have changed just before the repair, and may change back.
+			attempted, due, retry = n.lastFindings().repaired, clock.Now().Add(interval), poll
+		default:
 			retry = min(4*retry, interval)
 			due = clock.Now().Add(retry)
 		}
+		_ = clock.Sleep(ctx, poll)
 	}
 }
 
