@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"math/rand/v2"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -138,4 +139,33 @@ func TestFailedRepairsBackOff(t *testing.T) {
 	cfg.Cluster = cluster
 	runForAMinute(t, cfg)
 	require.Equal(t, 4, cluster.numAttempts, "after 0, 2, 10 and 42 seconds")
+}
+
+func TestReuseVerifiesSeveralChunksAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, a, _ := newPair()
+		a.placements[0].Slots = source.NoSlots
+		var numCalls atomic.Int64
+		gate, done := make(chan struct{}), make(chan error, 1)
+		p := a.restartWith(func(c *content.Config) {
+			c.Scheduler = content.Goroutines{}
+			c.Network = networkFunc(func(context.Context, string, content.Request) (content.Response, error) {
+				numCalls.Add(1)
+				<-gate
+				return content.Response{}, nil
+			})
+		})
+		r := ref.Reference{Size: 6 * ref.ChunkBytes}
+		for i := range byte(6) {
+			h := ref.Hash{i}
+			r.Chunks = append(r.Chunks, h[:]...)
+		}
+		go func() { done <- p.Begin(w.tables[0], kv.AckAll).Reuse(t.Context(), r) }()
+		synctest.Wait()
+		numAtOnce := numCalls.Load()
+		close(gate)
+		require.NoError(t, <-done)
+		require.EqualValues(t, content.ChunksInFlight, numAtOnce)
+		require.EqualValues(t, 6, numCalls.Load())
+	})
 }

@@ -73,8 +73,10 @@ func (p *Put) Pin(h ref.Hash) {
 
 // Reuse stores the chunks of an existing reference. Holders that lack one get it from any member.
 func (p *Put) Reuse(ctx context.Context, r ref.Reference) error {
-	for i := range r.NumChunks() {
-		if err := p.Add(ctx, r.Chunk(i), nil); err != nil {
+	for first := 0; first < r.NumChunks(); first += ChunksInFlight {
+		errs := make([]error, min(ChunksInFlight, r.NumChunks()-first))
+		p.node.cfg.Scheduler.Each(len(errs), func(i int) { errs[i] = p.Add(ctx, r.Chunk(first+i), nil) })
+		if err := cmp.Or(errs...); err != nil {
 			return err
 		}
 	}
