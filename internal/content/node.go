@@ -41,6 +41,8 @@ type Config struct {
 	Counters  *Counters
 	// HasLostKeys reports whether this node's tables are incomplete because its disk was damaged.
 	HasLostKeys func() bool
+	// HasMarker reports whether a marker is one of the cluster's.
+	HasMarker func(ref.Marker) bool
 	// Key is the key of content hashes, or empty.
 	Key []byte
 	// Grace is how long a collection waits before it deletes.

@@ -169,3 +169,21 @@ func TestReuseVerifiesSeveralChunksAtATime(t *testing.T) {
 		require.EqualValues(t, 6, numCalls.Load())
 	})
 }
+
+func TestOnlyCollectionFollowsAReferenceWithAnUnknownMarker(t *testing.T) {
+	_, a, b := newPair()
+	distrust := func(c *content.Config) { c.HasMarker = func(ref.Marker) bool { return false } }
+	a.restartWith(distrust)
+	_, finish := a.upload(t, 200)
+	require.NoError(t, finish())
+	require.NoError(t, a.process.Collect(t.Context()))
+	require.Equal(t, 1, a.process.Status().Chunks)
+	require.Zero(t, a.process.TableBytes(t.Context(), "t", 1))
+
+	p := b.restartWith(distrust)
+	require.NoError(t, p.Repair(t.Context()))
+	require.Zero(t, p.Status().Chunks+p.Status().Missing)
+	check, err := p.Check(t.Context(), "t")
+	require.NoError(t, err)
+	require.Zero(t, check.Keys)
+}

@@ -11,10 +11,17 @@ import (
 // maxMissing bounds the missing chunks that one scan lists, to about 20 MiB.
 const maxMissing = 1 << 18
 
-// eachChunk visits every chunk of every reference in a table, or in all if table is empty.
-func (n *Node) eachChunk(ctx context.Context, table string, visit func(t source.Table, key string, c ref.Chunk)) error {
+type chunkVisitor func(t source.Table, key string, c ref.Chunk)
+
+// eachChunk visits every chunk of every reference in a table, or in all if table is empty. It skips
+// references with unknown markers, which a client may have forged.
+func (n *Node) eachChunk(ctx context.Context, table string, visit chunkVisitor) error {
+	return n.eachChunkWith(ctx, table, n.cfg.HasMarker, visit)
+}
+
+func (n *Node) eachChunkWith(ctx context.Context, table string, accepts func(ref.Marker) bool, visit chunkVisitor) error {
 	return n.cluster.Scan(ctx, table, func(t source.Table, key string, stored []byte) {
-		if r, ok := ref.Parse(stored); ok {
+		if r, ok := ref.Parse(stored); ok && accepts(r.Marker) {
 			for i := range r.NumChunks() {
 				visit(t, key, r.Chunk(i))
 			}
@@ -95,11 +102,13 @@ type destination struct {
 }
 
 // destinations scans all references, and returns where the selected chunks belong. Chunks without a
-// reference are absent from the result.
+// reference are absent from the result. Since those are deleted, any marker counts here: its record
+// may merely be late.
 func (n *Node) destinations(ctx context.Context, isSelected func(ref.Hash) bool) (map[ref.Hash]destination, error) {
 	l, all := n.layout(), map[ref.Hash]destination{}
 	var holders []*member
-	return all, n.eachChunk(ctx, "", func(t source.Table, _ string, c ref.Chunk) {
+	anyMarker := func(ref.Marker) bool { return true }
+	return all, n.eachChunkWith(ctx, "", anyMarker, func(t source.Table, _ string, c ref.Chunk) {
 		if !isSelected(c.Hash) {
 			return
 		}

@@ -51,6 +51,7 @@ func (w *world) start(m *machine) {
 	p.cfg = content.Config{
 		Name: m.name, Store: p.store, Cluster: p, Network: p, Scheduler: p, Counters: w.counters,
 		HasLostKeys: func() bool { return false }, BytesPerSecond: math.MaxInt64, ReplaceAfter: w.replaceAfter,
+		HasMarker: func(ref.Marker) bool { return true },
 	}
 	p.Node = content.NewNode(p.cfg)
 	m.process = p
