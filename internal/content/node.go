@@ -68,9 +68,10 @@ type Node struct {
 	store     *chunkstore.Store
 	cluster   source.Cluster
 	limiter   *rate.Limiter
-	memory    *semaphore.Weighted // of the chunks that uploads and downloads hold
 	buffers   sync.Pool
 	isLeaving atomic.Bool
+	// uploads, downloads and spare are budgets of memory; see memory.go.
+	uploads, downloads, spare *semaphore.Weighted
 	// losses counts the calls of NoteLoss.
 	losses atomic.Int64
 	// hasSwept is set when a collection has made the results of the last scan obsolete.
@@ -87,7 +88,7 @@ func NewNode(cfg Config) *Node {
 	return &Node{
 		cfg: cfg, store: cfg.Store, cluster: cfg.Cluster, open: map[ref.Hash]int{},
 		limiter: rate.NewLimiter(rate.Limit(cfg.BytesPerSecond), ref.ChunkBytes),
-		memory:  semaphore.NewWeighted(maxStreamBytes),
+		uploads: semaphore.NewWeighted(budgetBytes), downloads: semaphore.NewWeighted(budgetBytes), spare: semaphore.NewWeighted(spareBytes),
 	}
 }
 

@@ -3,6 +3,7 @@ package content_test
 import (
 	"bytes"
 	"context"
+	"io"
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
@@ -186,4 +187,29 @@ func TestOnlyCollectionFollowsAReferenceWithAnUnknownMarker(t *testing.T) {
 	check, err := p.Check(t.Context(), "t")
 	require.NoError(t, err)
 	require.Zero(t, check.Keys)
+}
+
+func TestStreamsKeepTheirMemoryAndDownloadsDoNotStarveUploads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, a, _ := newPair()
+		require.True(t, a.process.ExhaustMemory())
+		r, _ := a.upload(t, ref.ChunkBytes+1)
+		first, second := a.process.Open(t.Context(), r), a.process.Open(t.Context(), r)
+		_, err := first.Read(make([]byte, 1))
+		require.NoError(t, err)
+		done := make(chan error, 1)
+		go func() {
+			_, err := second.Read(make([]byte, 1))
+			done <- err
+		}()
+		synctest.Wait()
+
+		a.upload(t, 200)
+		_, err = io.Copy(io.Discard, first)
+		require.NoError(t, err)
+		require.Empty(t, done)
+		require.NoError(t, first.Close())
+		require.NoError(t, <-done)
+		require.NoError(t, second.Close())
+	})
 }

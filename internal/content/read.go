@@ -84,6 +84,8 @@ type download struct {
 	ctx      context.Context //nolint:containedctx // Read cannot take one
 	cancel   context.CancelFunc
 	isClosed bool
+	// reserved is the memory for the first of fetches. The others use spare memory.
+	reserved int64
 	// fetches are those of consecutive chunks, starting with the one that is being read.
 	fetches []*fetch
 }
@@ -98,6 +100,13 @@ type fetch struct {
 func (d *download) readAt(p []byte, offset int64) (n int, err error) {
 	if d.isClosed {
 		return 0, fs.ErrClosed
+	}
+	if d.reserved == 0 {
+		size := min(d.ref.Size, ref.ChunkBytes)
+		if err := reserve(d.ctx, d.node.downloads, size, "downloads"); err != nil {
+			return 0, err
+		}
+		d.reserved = size
 	}
 	for n < len(p) {
 		at := offset + int64(n)
@@ -116,9 +125,6 @@ func (d *download) chunk(index int) ([]byte, error) {
 		d.dropFirst()
 	}
 	if len(d.fetches) == 0 {
-		if err := d.node.reserve(d.ctx, d.ref.Chunk(index).Size); err != nil {
-			return nil, err
-		}
 		d.start(index)
 	}
 	if isSequential {
@@ -136,7 +142,7 @@ func (d *download) chunk(index int) ([]byte, error) {
 func (d *download) readAhead() {
 	for len(d.fetches) < ChunksInFlight {
 		next := d.fetches[0].index + len(d.fetches)
-		if next == d.ref.NumChunks() || !d.node.memory.TryAcquire(int64(d.ref.Chunk(next).Size)) {
+		if next == d.ref.NumChunks() || !d.node.spare.TryAcquire(ref.ChunkBytes) {
 			return
 		}
 		d.start(next)
@@ -154,7 +160,9 @@ func (d *download) start(index int) {
 
 func (d *download) dropFirst() {
 	<-d.fetches[0].done
-	d.node.memory.Release(int64(d.ref.Chunk(d.fetches[0].index).Size))
+	if len(d.fetches) > 1 {
+		d.node.spare.Release(ref.ChunkBytes)
+	}
 	d.fetches = slices.Delete(d.fetches, 0, 1)
 }
 
@@ -164,5 +172,7 @@ func (d *download) Close() error {
 	for len(d.fetches) > 0 {
 		d.dropFirst()
 	}
+	d.node.downloads.Release(d.reserved)
+	d.reserved = 0
 	return nil
 }

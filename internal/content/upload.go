@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
-	"time"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -17,43 +17,29 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-const (
-	// maxStreamBytes bounds the chunks that all uploads and downloads of a node hold in memory.
-	maxStreamBytes = 256 << 20
-	// memoryTimeout is how long one of them waits for its share.
-	memoryTimeout = 10 * time.Second
-	// ChunksInFlight is how many chunks one upload or download moves at a time.
-	ChunksInFlight = 4
-)
-
-// reserve takes memory for a chunk. The caller releases it.
-func (n *Node) reserve(ctx context.Context, size int32) error {
-	if n.memory.TryAcquire(int64(size)) {
-		return nil
-	}
-	waiting, cancel := context.WithTimeout(ctx, memoryTimeout)
-	defer cancel()
-	if n.memory.Acquire(waiting, int64(size)) == nil {
-		return nil
-	}
-	return cmp.Or(ctx.Err(), fmt.Errorf("%w: uploads and downloads hold %d MiB", kv.ErrOverloaded, maxStreamBytes>>20))
-}
-
 type buffer = [ref.ChunkBytes]byte
 
-func (n *Node) takeBuffer(ctx context.Context) (*buffer, error) {
-	if err := n.reserve(ctx, ref.ChunkBytes); err != nil {
-		return nil, err
+// takeBuffer returns a buffer for the next chunk of an upload, and a function that frees it. If
+// there is no spare memory, it waits until the chunk in the upload's reservation is stored.
+func (n *Node) takeBuffer(u *upload) (b *buffer, release func()) {
+	isSpare := false
+	if !u.reservation.TryLock() {
+		if isSpare = n.spare.TryAcquire(ref.ChunkBytes); !isSpare {
+			u.reservation.Lock()
+		}
 	}
-	if b, ok := n.buffers.Get().(*buffer); ok {
-		return b, nil
+	b, ok := n.buffers.Get().(*buffer)
+	if !ok {
+		b = new(buffer)
 	}
-	return new(buffer), nil
-}
-
-func (n *Node) returnBuffer(b *buffer) {
-	n.buffers.Put(b)
-	n.memory.Release(ref.ChunkBytes)
+	return b, func() {
+		n.buffers.Put(b)
+		if isSpare {
+			n.spare.Release(ref.ChunkBytes)
+		} else {
+			u.reservation.Unlock()
+		}
+	}
 }
 
 // Upload reads a value to its end and stores its chunks. It returns what the table is to store:
@@ -63,6 +49,10 @@ func (p *Put) Upload(ctx context.Context, marker ref.Marker, from io.Reader) (st
 	if start, err := u.from.Peek(ref.MaxInlineBytes + 1); errors.Is(err, errEnd) && ref.IsInline(start) {
 		return start, nil
 	}
+	if err := reserve(ctx, p.node.uploads, ref.ChunkBytes, "uploads"); err != nil {
+		return nil, err
+	}
+	defer p.node.uploads.Release(ref.ChunkBytes)
 	u.hasher = ref.NewHasher(p.node.cfg.Key)
 	stores, ctx := errgroup.WithContext(ctx)
 	stores.SetLimit(ChunksInFlight)
@@ -77,17 +67,14 @@ func (p *Put) Upload(ctx context.Context, marker ref.Marker, from io.Reader) (st
 
 // uploadChunk reads the next chunk, and starts to store it.
 func (p *Put) uploadChunk(ctx context.Context, u *upload, stores *errgroup.Group) error {
-	b, err := p.node.takeBuffer(ctx)
-	if err != nil {
-		return err
-	}
+	b, release := p.node.takeBuffer(u)
 	c, err := u.next(b)
 	if err != nil {
-		p.node.returnBuffer(b)
+		release()
 		return err
 	}
 	stores.Go(func() error {
-		defer p.node.returnBuffer(b)
+		defer release()
 		return p.Add(ctx, c, b[:c.Size])
 	})
 	return ctx.Err()
@@ -99,6 +86,8 @@ type upload struct {
 	hasher   hash.Hash
 	ref      ref.Reference
 	hasEnded bool
+	// reservation is locked while a chunk uses the memory that the upload has reserved.
+	reservation sync.Mutex
 }
 
 // next reads a chunk. It looks one byte ahead, because the slot of an only chunk is special.
