@@ -32,6 +32,9 @@ var (
 // minChargeBytes is the least that a chunk counts towards the limit, since a file takes a block.
 const minChargeBytes = 4 << 10
 
+// samplesPerFolder is how many chunks with the same first byte Recheck looks for.
+const samplesPerFolder = 16
+
 // Files stores the bytes of chunks. It must be safe for concurrent use.
 type Files interface {
 	// List visits all chunks. It is called once, before any other method.
@@ -127,14 +130,30 @@ func (s *Store) Has(h ref.Hash) bool {
 	return err == nil
 }
 
-// Recheck looks for all files if one has disappeared, since others probably have too.
+// Recheck looks for a sample of the files. If any file has disappeared, it looks for all, since
+// others probably have too.
 func (s *Store) Recheck() {
+	for _, h := range s.sample() {
+		s.Has(h)
+	}
 	if !s.hasLostFiles.Swap(false) {
 		return
 	}
 	for _, h := range s.hashes(func(entry) bool { return true }) {
 		s.Has(h)
 	}
+}
+
+// sample returns some chunks of each folder. The order of the map varies them from call to call.
+func (s *Store) sample() (hashes []ref.Hash) {
+	var counts [256]uint8
+	s.Each(func(h ref.Hash, _ int32) {
+		if counts[h[0]] < samplesPerFolder {
+			counts[h[0]]++
+			hashes = append(hashes, h)
+		}
+	})
+	return hashes
 }
 
 // Read returns a verified chunk, which the caller must not modify, or ErrMissing.

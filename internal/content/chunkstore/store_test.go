@@ -75,7 +75,6 @@ func TestTheStoreNoticesThatItsDirectoryWasRemoved(t *testing.T) {
 	d := sample(t)
 	s, _ := open(t, d, 0)
 	require.NoError(t, os.RemoveAll(d.Path))
-	require.False(t, s.Has(hashOf(first)))
 	s.Recheck()
 	require.Zero(t, s.Usage())
 	require.NoError(t, s.Ensure(hashOf(third), []byte(third)))
