@@ -101,8 +101,8 @@ func (d Dir) Read(h ref.Hash) ([]byte, error) { return os.ReadFile(d.pathOf(h)) 
 
 // Exists implements [Files].
 func (d Dir) Exists(h ref.Hash) bool {
-	_, err := os.Stat(d.pathOf(h))
-	return err == nil
+	info, err := os.Stat(d.pathOf(h))
+	return err == nil && !info.IsDir()
 }
 
 // Write implements [Files].

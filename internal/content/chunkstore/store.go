@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -54,7 +55,7 @@ type Store struct {
 	files    Files
 	maxBytes int64
 	onDamage func(error)
-	// hasLostFiles is set when a file has disappeared, and isFull when a write found no room.
+	// hasLostFiles is set when a file could not be read, and isFull when a write found no room.
 	hasLostFiles, isFull atomic.Bool
 
 	// stripes serializes the changes to a chunk, by the first byte of its hash. Taken before mu.
@@ -63,6 +64,8 @@ type Store struct {
 	mu             sync.Mutex // guards the fields below; never held during I/O
 	index          map[ref.Hash]entry
 	bytes, charged int64
+	// unreadable has the chunks that left the index although their files may still be good.
+	unreadable map[ref.Hash]bool
 }
 
 type entry struct {
@@ -71,15 +74,20 @@ type entry struct {
 }
 
 // Open indexes the chunks in files. If maxBytes is 0, there is no limit. onDamage is told of each
-// chunk that has become corrupt or has disappeared, and must not call the store.
+// chunk that has become corrupt or unreadable or has disappeared, and must not call the store.
 func Open(files Files, maxBytes int64, onDamage func(error)) (*Store, error) {
-	s := &Store{files: files, maxBytes: maxBytes, onDamage: onDamage, index: map[ref.Hash]entry{}}
-	err := files.List(func(h ref.Hash, size int) {
-		s.index[h] = entry{size: int32(size)}
-		s.bytes += int64(size)
-		s.charged += chargeOf(size)
-	})
+	s := &Store{files: files, maxBytes: maxBytes, onDamage: onDamage, index: map[ref.Hash]entry{}, unreadable: map[ref.Hash]bool{}}
+	err := files.List(s.adopt)
 	return s, err
+}
+
+// adopt indexes a file that exists already.
+func (s *Store) adopt(h ref.Hash, size int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.index[h] = entry{size: int32(size)}
+	s.bytes += int64(size)
+	s.charged += chargeOf(size)
 }
 
 func chargeOf(size int) int64 { return int64(max(size, minChargeBytes)) }
@@ -131,8 +139,14 @@ func (s *Store) Has(h ref.Hash) bool {
 }
 
 // Recheck looks for a sample of the files. If any file has disappeared, it looks for all, since
-// others probably have too.
+// others probably have too. It also takes back the chunks that have become readable again.
 func (s *Store) Recheck() {
+	s.mu.Lock()
+	unreadable := slices.Collect(maps.Keys(s.unreadable))
+	s.mu.Unlock()
+	for _, h := range unreadable {
+		s.retry(h)
+	}
 	for _, h := range s.sample() {
 		s.Has(h)
 	}
@@ -142,6 +156,21 @@ func (s *Store) Recheck() {
 	for _, h := range s.hashes(func(entry) bool { return true }) {
 		s.Has(h)
 	}
+}
+
+func (s *Store) retry(h ref.Hash) {
+	defer s.lock(h).Unlock()
+	if !s.IsIndexed(h) {
+		data, err := s.readVerified(h)
+		if err == nil {
+			s.adopt(h, len(data))
+		} else if !isDestroyed(err) {
+			return
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.unreadable, h)
 }
 
 // sample returns some chunks of each folder. The order of the map varies them from call to call.
@@ -182,23 +211,39 @@ func (s *Store) readVerified(h ref.Hash) ([]byte, error) {
 	return data, err
 }
 
-// readLocked discards the chunk if it is damaged. Other errors, such as a lack of file descriptors,
-// say nothing about the chunk.
+// readLocked counts a chunk that cannot be read as missing. It keeps the file after an error such
+// as a wrong permission, because that may be the last good copy.
 func (s *Store) readLocked(h ref.Hash) ([]byte, error) {
 	if !s.IsIndexed(h) {
 		return nil, ErrMissing
 	}
 	data, err := s.readVerified(h)
 	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		s.hasLostFiles.Store(true)
-	case !errors.Is(err, errCorrupt) && !errors.Is(err, syscall.EIO):
+	case err == nil, isTransient(err):
 		return data, err
+	case isDestroyed(err):
+		_ = s.files.Remove(h) // if the file stays, the next write replaces it
+	default:
+		s.mu.Lock()
+		s.unreadable[h] = true
+		s.mu.Unlock()
 	}
-	_ = s.files.Remove(h) // if the file stays, the next write replaces it
+	if !errors.Is(err, errCorrupt) {
+		s.hasLostFiles.Store(true)
+	}
 	s.unindex(h)
 	s.onDamage(fmt.Errorf("chunk %s: %w", h, err))
 	return nil, ErrMissing
+}
+
+// isTransient reports whether the error of a read says nothing about the file.
+func isTransient(err error) bool {
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
+}
+
+// isDestroyed reports whether the error of a read means that the chunk's bytes are gone.
+func isDestroyed(err error) bool {
+	return errors.Is(err, errCorrupt) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EISDIR)
 }
 
 // Ensure leaves a good copy of a chunk in the store: it verifies the one that is there, or else

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -102,4 +103,34 @@ func TestChunksLeaveAReserveOnTheDisk(t *testing.T) {
 	}
 	s, _ := open(t, chunkstore.Dir{Path: t.TempDir(), ReserveBytes: 1 << 62}, 0)
 	require.ErrorIs(t, s.Ensure(hashOf(first), []byte(first)), chunkstore.ErrFull)
+}
+
+// failingFiles fails all reads while err is set.
+type failingFiles struct {
+	chunkstore.Dir
+
+	err error
+}
+
+func (f *failingFiles) Read(h ref.Hash) ([]byte, error) {
+	if f.err != nil {
+		return nil, f.err
+	}
+	return f.Dir.Read(h)
+}
+
+func TestAnUnreadableChunkIsMissingUntilItCanBeReadAgain(t *testing.T) {
+	files, damaged := &failingFiles{Dir: sample(t), err: syscall.EMFILE}, 0
+	s, err := chunkstore.Open(files, 0, func(error) { damaged++ })
+	require.NoError(t, err)
+	before := s.Usage()
+	require.ErrorIs(t, s.Ensure(hashOf(first), nil), syscall.EMFILE)
+	files.err = syscall.EACCES
+	require.ErrorIs(t, s.Ensure(hashOf(first), nil), chunkstore.ErrMissing)
+	s.Recheck()
+	require.False(t, s.Has(hashOf(first)))
+	require.Equal(t, 1, damaged)
+	files.err = nil
+	s.Recheck()
+	require.Equal(t, before, s.Usage())
 }
