@@ -2,6 +2,7 @@ package content
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +14,9 @@ import (
 	"github.com/kvnode/kvnode/internal/content/ref"
 	"github.com/kvnode/kvnode/internal/content/source"
 )
+
+// alarmInterval is the least time between two alarms about the same problem.
+const alarmInterval = 10 * time.Minute
 
 // Network carries requests to other members.
 type Network interface {
@@ -43,6 +47,8 @@ type Config struct {
 	HasLostKeys func() bool
 	// HasMarker reports whether a marker is one of the cluster's.
 	HasMarker func(ref.Marker) bool
+	// Alarm tells the operator of a problem.
+	Alarm func(error)
 	// Key is the key of content hashes, or empty.
 	Key []byte
 	// Grace is how long a collection waits before it deletes.
@@ -80,13 +86,14 @@ type Node struct {
 	mu        sync.Mutex           // guards the fields below
 	open      map[ref.Hash]int     // how many open puts use each chunk
 	downSince map[string]time.Time // by member name
+	nextAlarm map[string]time.Time // by problem
 	findings  findings
 }
 
 // NewNode returns a node. It starts nothing; see [Node.Run].
 func NewNode(cfg Config) *Node {
 	return &Node{
-		cfg: cfg, store: cfg.Store, cluster: cfg.Cluster, open: map[ref.Hash]int{},
+		cfg: cfg, store: cfg.Store, cluster: cfg.Cluster, open: map[ref.Hash]int{}, nextAlarm: map[string]time.Time{},
 		limiter: rate.NewLimiter(rate.Limit(cfg.BytesPerSecond), ref.ChunkBytes),
 		uploads: semaphore.NewWeighted(budgetBytes), downloads: semaphore.NewWeighted(budgetBytes), spare: semaphore.NewWeighted(spareBytes),
 	}
@@ -99,4 +106,18 @@ func (n *Node) throttle(ctx context.Context, size int) error {
 		return n.cfg.Scheduler.Sleep(ctx, delay)
 	}
 	return ctx.Err()
+}
+
+// alarm reports a problem, unless it has done so recently.
+func (n *Node) alarm(problem string, cause error) {
+	now := n.cfg.Scheduler.Now()
+	n.mu.Lock()
+	isDue := !now.Before(n.nextAlarm[problem])
+	if isDue {
+		n.nextAlarm[problem] = now.Add(alarmInterval)
+	}
+	n.mu.Unlock()
+	if isDue {
+		n.cfg.Alarm(fmt.Errorf("%s: %w", problem, cause))
+	}
 }

@@ -213,3 +213,16 @@ func TestStreamsKeepTheirMemoryAndDownloadsDoNotStarveUploads(t *testing.T) {
 		require.NoError(t, second.Close())
 	})
 }
+
+func TestFailedWritesAndRepairsRaiseOneAlarmEach(t *testing.T) {
+	_, a, b := newPair()
+	p := b.restartWith(func(c *content.Config) { c.Store, _ = chunkstore.Open(b.files, 1, nil) })
+	_, finish := a.upload(t, 200)
+	require.NoError(t, finish())
+	require.NoError(t, p.Repair(t.Context()))
+	a.restartWith()
+	require.NoError(t, p.Repair(t.Context()))
+	require.Len(t, p.alarms, 2)
+	require.ErrorIs(t, p.alarms[0], chunkstore.ErrFull)
+	require.ErrorIs(t, p.alarms[1], kv.ErrContentLost)
+}

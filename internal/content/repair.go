@@ -9,6 +9,7 @@ import (
 	"github.com/kvnode/kvnode/internal/content/chunkstore"
 	"github.com/kvnode/kvnode/internal/content/ref"
 	"github.com/kvnode/kvnode/internal/content/source"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // NoteLoss says that this node lacks a chunk. [Node.Run] then repairs soon, and until it has, the
@@ -98,11 +99,14 @@ func (n *Node) fetchAll(ctx context.Context, chunks map[ref.Hash]ref.Chunk) (num
 
 func (n *Node) fetchOne(ctx context.Context, c ref.Chunk) error {
 	data, err := n.Fetch(ctx, c)
-	if err == nil {
-		err = n.store.Ensure(c.Hash, data)
+	if errors.Is(err, kv.ErrContentLost) || errors.Is(err, errMemberFailed) {
+		n.alarm("a chunk cannot be repaired ('kvnode content check TABLE' lists the keys)", err)
 	}
 	if err != nil {
 		return err
+	}
+	if err := n.ensure(c.Hash, data); err != nil {
+		return errors.Join(err, n.throttle(ctx, len(data))) // the bytes have crossed the network
 	}
 	n.cfg.Counters.RepairedChunks.Add(1)
 	n.mu.Lock()

@@ -128,9 +128,18 @@ func (n *Node) serveStore(r Request) error {
 	if err := n.keep(r); err != nil {
 		return err
 	}
-	err := n.store.Ensure(r.Hashes[0], r.Data)
+	err := n.ensure(r.Hashes[0], r.Data)
 	if err == nil && r.IsHandoff && len(r.Data) > 0 {
 		n.cfg.Counters.RepairedChunks.Add(1)
+	}
+	return err
+}
+
+// ensure is the store's Ensure, with an alarm if it fails.
+func (n *Node) ensure(h ref.Hash, data []byte) error {
+	err := n.store.Ensure(h, data)
+	if err != nil && !errors.Is(err, chunkstore.ErrMissing) {
+		n.alarm("a chunk cannot be stored", err)
 	}
 	return err
 }

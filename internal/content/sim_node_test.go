@@ -40,6 +40,7 @@ type process struct {
 	id           string
 	store        *chunkstore.Store
 	cfg          content.Config
+	alarms       []error
 	isCollecting bool
 	isRepairing  bool
 }
@@ -51,7 +52,7 @@ func (w *world) start(m *machine) {
 	p.cfg = content.Config{
 		Name: m.name, Store: p.store, Cluster: p, Network: p, Scheduler: p, Counters: w.counters,
 		HasLostKeys: func() bool { return false }, BytesPerSecond: math.MaxInt64, ReplaceAfter: w.replaceAfter,
-		HasMarker: func(ref.Marker) bool { return true },
+		HasMarker: func(ref.Marker) bool { return true }, Alarm: func(err error) { p.alarms = append(p.alarms, err) },
 	}
 	p.Node = content.NewNode(p.cfg)
 	m.process = p

@@ -196,7 +196,7 @@ func (l *Link) startLocked() error {
 		l.node.CompareAndSwap(nil, content.NewNode(content.Config{
 			Name: k.cfg.Name, Store: store, Cluster: l.source, Network: l.transport, Scheduler: content.Goroutines{}, Counters: &k.Counters,
 			HasLostKeys: k.cfg.HasLostKeys, Key: k.key, Grace: k.cfg.Grace, ReplaceAfter: 2 * k.cfg.Interval, BytesPerSecond: k.cfg.BytesPerSecond,
-			HasMarker: l.source.HasMarker,
+			HasMarker: l.source.HasMarker, Alarm: k.cfg.Alarm,
 		}))
 	}
 	return err
