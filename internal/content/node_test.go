@@ -226,3 +226,13 @@ func TestFailedWritesAndRepairsRaiseOneAlarmEach(t *testing.T) {
 	require.ErrorIs(t, p.alarms[0], chunkstore.ErrFull)
 	require.ErrorIs(t, p.alarms[1], kv.ErrContentLost)
 }
+
+func TestDifferentContentKeysRaiseAnAlarm(t *testing.T) {
+	_, a, b := newPair()
+	runForAMinute(t, a.process.cfg)
+	require.Empty(t, a.process.alarms)
+	b.restartWith(func(c *content.Config) { c.Key = []byte("other") })
+	runForAMinute(t, a.process.cfg)
+	require.Len(t, a.process.alarms, 1)
+	require.ErrorContains(t, a.process.alarms[0], "node b has another content key")
+}

@@ -29,6 +29,8 @@ const (
 	OpHas Op = 5
 	// OpStatus asks for the member's status.
 	OpStatus Op = 6
+	// OpEmptyHash asks for the content hash of the empty value, which identifies the content key.
+	OpEmptyHash Op = 7
 )
 
 // maxHashes is the number of chunks that one request asks about.
@@ -96,6 +98,8 @@ func (n *Node) serve(ctx context.Context, r Request) (out Response, err error) {
 		out.Answers = answer(r.Hashes, n.store.Has)
 	case r.Op == OpStatus:
 		out.Status = new(n.Status())
+	case r.Op == OpEmptyHash:
+		out.Data = n.emptyHash()
 	default:
 		err = errMalformed
 	}

@@ -15,6 +15,7 @@ func (n *Node) Run(ctx context.Context, interval, scrubPeriod time.Duration) {
 	var loops sync.WaitGroup
 	defer loops.Wait()
 	loops.Go(func() { n.keepRepairing(ctx, interval) })
+	loops.Go(func() { n.keepComparingKeys(ctx, interval) })
 	loops.Go(func() { n.keepScrubbing(ctx, scrubPeriod/256) })
 	for n.cfg.Scheduler.Sleep(ctx, interval) == nil {
 		_ = n.Collect(ctx) // the status reports the error
