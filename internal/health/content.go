@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/kvnode/kvnode/kv"
 )
@@ -14,12 +15,13 @@ func (h *Member) assessContent(s *kv.ContentStatus) {
 	case s.Error != "":
 		h.addProblem(Degraded, s.Error)
 	case s.Missing > 0:
-		h.waitFor(fmt.Sprintf("lacks %d of its chunks: wait for the repair; 'kvnode content check TABLE' lists the keys", s.Missing))
+		h.waitFor(fmt.Sprintf("lacks %d of its chunks: wait for the repair, or see its log for why that fails; "+
+			"'kvnode content check TABLE' lists the keys: put or restore those that no member has", s.Missing))
 	case s.Repairing:
 		h.waitFor("is checking whether it has all its chunks")
 	}
 	if s.Full {
-		h.addProblem(Degraded, "its chunk store is full: delete values, add a node, or give it more room")
+		h.addProblem(Degraded, "its chunk store is full: delete values, give it more room, or move chunks to other nodes with --content-weight or --slots")
 	}
 	if s.Unplaced > 0 {
 		h.addProblem(Degraded, "no member holds the slots of some chunks: make the ranges of --slots cover 0 to 255")
@@ -27,4 +29,9 @@ func (h *Member) assessContent(s *kv.ContentStatus) {
 	if s.SoleHolder {
 		h.Notes = append(h.Notes, "the only holder of some chunks: their values depend on it")
 	}
+}
+
+// hasContent reports whether some member has a chunk store.
+func (c Cluster) hasContent() bool {
+	return slices.ContainsFunc(c, func(h *Member) bool { return h.report != nil && h.report.Status.Content != nil })
 }

@@ -198,6 +198,9 @@ func (c Cluster) adviseOnAbsent(members []kv.Member) {
 			h.addProblem(Unavailable, "start it; if it is gone permanently, the strong tables need a majority first: start other voters, or run 'kvnode cluster recover'")
 		default:
 			h.addProblem(Unavailable, stepForAbsent(h.Name))
+			if c.hasContent() {
+				h.Notes = append(h.Notes, "before you forget it, run 'kvnode content check TABLE': keys with 0 copies would be lost")
+			}
 		}
 	}
 }

@@ -91,3 +91,12 @@ func TestAbsentVoterIsNotToBeForgottenWithoutAMajority(t *testing.T) {
 	require.Contains(t, advice(noMajority, 2), "kvnode cluster forget diskless")
 	require.Contains(t, advice("", 1), "kvnode cluster forget b")
 }
+
+func TestAdviceOnChunksNamesStepsThatHelp(t *testing.T) {
+	t.Parallel()
+	members := []kv.Member{{Name: "a", Self: true, Connected: true}, {Name: "b"}}
+	status := kv.Status{Name: "a", Ready: true, Members: members, Content: &kv.ContentStatus{Missing: 1, Full: true}}
+	c := health.Check(health.Report{Status: status}, nil)
+	require.Regexp(t, "its log.*put or restore.*--content-weight", strings.Join(c[0].Problems, "; "))
+	require.Contains(t, strings.Join(c[1].Notes, "; "), "before you forget it")
+}
