@@ -147,8 +147,14 @@ func (d *Dir) Open(ctx context.Context) (*engine.CarriedState, error) {
 	if cluster := state.Cluster(); err == nil && cluster != "" && cluster != d.cfg.Cluster {
 		err = fmt.Errorf("the data belongs to cluster %q, but this node is configured for cluster %q: choose another directory, or that cluster", cluster, d.cfg.Cluster)
 	}
+	if err == nil && state == nil {
+		err = d.protectChunks()
+	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", ErrStore, err), d.Close())
+	}
+	if d.keepsChunks() {
+		d.cfg.Alarm(errors.New(d.keepAdvice()))
 	}
 	if isNew { // worth a line, because a mistyped path looks like data loss
 		d.cfg.Logger.Info("data directory has no store yet: creating a new one", "node", d.cfg.Node, "directory", absolute(d.cfg.Path))

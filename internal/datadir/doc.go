@@ -8,6 +8,8 @@
 //	store.whole/    a complete replacement that has not been renamed to store yet
 //	store.aside-N/  a damaged store, kept for the operator; see loss.go for its file LOST
 //	members.json    the addresses of the known members
+//	content/        the chunks of content tables (package chunkstore)
+//	content.keep    stops their garbage collection; see chunks.go
 //	cache/          compiled handlers (package plugins)
 //	consistent/     the strong tables (package strong/member), which this package does not touch
 //

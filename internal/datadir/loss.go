@@ -20,18 +20,27 @@ import (
 // therefore reports it, across restarts, until the folder is removed.
 const lossFile = "LOST"
 
-// loss tracks the data that could not be read when the node started. Dir.mu guards err and file.
+// loss tracks the data that could not be read when the node started. Dir.mu guards err and the paths.
 type loss struct {
 	err  error
 	file string // the path of the lossFile, once the store has been set aside
+	// keepFile is the path of the file that protects the chunks, if this process wrote it.
+	keepFile string
 	// isRecovered says that the node caught up from other members when it first became ready. Only the
 	// first time counts: later, the peers may have got all their data from this node.
 	isRecovered atomic.Bool
-	firstReady  sync.Once
+	// hasDonor says that one of those members was ready itself. When a whole cluster starts, all
+	// of them may have lost their stores.
+	hasDonor   atomic.Bool
+	firstReady sync.Once
 }
 
 // clearIfRecovered forgets the loss once other members have supplied the data.
 func (l *loss) clearIfRecovered() {
+	if l.keepFile != "" && l.hasDonor.Load() {
+		_ = os.Remove(l.keepFile) // otherwise the operator is asked to
+		l.keepFile = ""
+	}
 	if l.err == nil || !l.isRecovered.Load() {
 		return
 	}
@@ -58,7 +67,11 @@ func (l *loss) record(aside string) error {
 func (d *Dir) NoteEvent(e engine.Event) {
 	if e.Kind == engine.EventReady {
 		isAlone := slices.ContainsFunc(e.Attrs, func(a slog.Attr) bool { return a.Equal(slog.String("how", "alone")) })
-		d.loss.firstReady.Do(func() { d.loss.isRecovered.Store(!isAlone) })
+		hasDonor := slices.ContainsFunc(e.Attrs, func(a slog.Attr) bool { return a.Key == "how" && strings.HasPrefix(a.Value.String(), "repaired from ") })
+		d.loss.firstReady.Do(func() {
+			d.loss.isRecovered.Store(!isAlone)
+			d.loss.hasDonor.Store(hasDonor)
+		})
 	}
 }
 
@@ -98,18 +111,22 @@ func (d *Dir) Problems() string {
 	for _, dir := range d.storesWithLoss() {
 		all = append(all, "some of the data could not be read when the node started alone, and may be lost: restore a backup with --merge if you have one, then remove "+dir)
 	}
+	if d.keepsChunks() {
+		all = append(all, d.keepAdvice())
+	}
 	return strings.Join(all, "; ")
 }
 
-// HasLostKeys reports whether Problems says that data may be lost.
+// HasLostKeys reports whether Problems says that data may be lost, or another process has the
+// store. Either way, the directory may have chunks whose keys this node lacks.
 func (d *Dir) HasLostKeys() bool {
 	if d.storePath == "" {
-		return false
+		return d.cfg.Path != ""
 	}
 	d.mu.Lock()
 	defer d.unlock()
 	d.loss.clearIfRecovered()
-	return d.loss.err != nil && d.loss.file == "" || len(d.storesWithLoss()) > 0
+	return d.loss.err != nil && d.loss.file == "" || len(d.storesWithLoss()) > 0 || d.keepsChunks()
 }
 
 // storesWithLoss lists the stores that were set aside and have a lossFile.

@@ -189,3 +189,34 @@ func TestContentTablesWaitForOldMembers(t *testing.T) {
 	retryUntil(t, nil, func() error { return errOf(b.Table(ctx, "media")) })
 	require.Equal(t, http.StatusNotFound, sendRaw(t, b, "GET /k").status)
 }
+
+func TestNodeThatLostItsStoreKeepsItsContent(t *testing.T) {
+	t.Parallel()
+	dir, value := t.TempDir(), noise("k", 200)
+	store, keepFile := filepath.Join(dir, "store"), filepath.Join(dir, "content.keep")
+	cfg := configWithDir("a", dir)
+	cfg.Content, cfg.PlainTable, cfg.ReadyWait = eagerContent(), "media", 50*time.Millisecond
+	a := open(t, cfg)
+	awaitStatus(t, a, isReady)
+	setKey(t, a, "media", "k", string(value))
+	closeNode(t, a)
+
+	require.NoError(t, os.Rename(store, store+".moved"))
+	a = open(t, cfg)
+	awaitStatus(t, a, func(s kv.Status) bool {
+		return s.Content != nil && strings.Contains(s.Content.CollectionError, "lost keys")
+	})
+	closeNode(t, a)
+	require.NoError(t, os.RemoveAll(store))
+	require.NoError(t, os.Rename(store+".moved", store))
+	a = open(t, cfg)
+	requireContent(t, a, "media", "k", value)
+	require.Contains(t, awaitStatus(t, a, isReady).Disc, keepFile)
+	require.NoError(t, os.Remove(keepFile))
+	require.NotContains(t, awaitStatus(t, a, isReady).Disc, keepFile)
+
+	other := t.TempDir()
+	require.NoError(t, os.CopyFS(filepath.Join(other, "content"), os.DirFS(filepath.Join(dir, "content"))))
+	b := open(t, configWithDir("b", other, a.RouteAddr()))
+	awaitStatus(t, b, func(s kv.Status) bool { return s.Ready && !strings.Contains(s.Disc, "content.keep") })
+}
