@@ -220,3 +220,13 @@ func TestNodeThatLostItsStoreKeepsItsContent(t *testing.T) {
 	b := open(t, configWithDir("b", other, a.RouteAddr()))
 	awaitStatus(t, b, func(s kv.Status) bool { return s.Ready && !strings.Contains(s.Disc, "content.keep") })
 }
+
+func TestRefusalOfAContentKeyFileNamesItsFlaw(t *testing.T) {
+	t.Parallel()
+	cfg := local("a")
+	cfg.Content.KeyFile = filepath.Join(t.TempDir(), "key")
+	for text, want := range map[string]string{"\n": "is empty", "a\nb": "several lines", "a ": "has spaces", "a\tb": "invisible"} {
+		require.NoError(t, os.WriteFile(cfg.Content.KeyFile, []byte(text), 0o600))
+		require.ErrorContains(t, errOf(kvnode.Open(t.Context(), cfg)), want)
+	}
+}

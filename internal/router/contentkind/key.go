@@ -41,8 +41,25 @@ func readKey(path string) ([]byte, error) {
 	}
 	lines := strings.FieldsFunc(string(text), func(r rune) bool { return r == '\r' || r == '\n' })
 	key := strings.Join(slices.DeleteFunc(lines, func(line string) bool { return strings.TrimSpace(line) == "" }), "\n")
-	if key == "" || len(key) > maxKeyBytes || key != strings.TrimSpace(key) || strings.ContainsFunc(key, func(r rune) bool { return !unicode.IsPrint(r) }) {
-		return nil, fmt.Errorf("%s: %w", path, errBadKey)
+	if flaw := flawOf(key); flaw != "" {
+		return nil, fmt.Errorf("%s %s: %w", path, flaw, errBadKey)
 	}
 	return []byte(key), nil
+}
+
+// flawOf says what is wrong with the file that has this key, or returns "".
+func flawOf(key string) string {
+	switch {
+	case key == "":
+		return "is empty"
+	case len(key) > maxKeyBytes:
+		return "is too long"
+	case strings.Contains(key, "\n"):
+		return "has several lines"
+	case key != strings.TrimSpace(key):
+		return "has spaces around the key"
+	case strings.ContainsFunc(key, func(r rune) bool { return !unicode.IsPrint(r) }):
+		return "has an invisible character"
+	}
+	return ""
 }
