@@ -27,7 +27,7 @@ func TestCompletionOffersValidCandidates(t *testing.T) {
 	addr := startExampleNode(t)
 	for line, want := range map[string]string{
 		"ta": "table", "help ta": "table", "table c": "create clear", "help get ": "", "nosuch ": "",
-		"get ": "carts sessions", "get carts ": "", "get --siblings s": "sessions", "get -- --s": "",
+		"get ": "carts media sessions", "get carts ": "", "get --siblings s": "sessions", "get -- --s": "",
 		"put --if-a": "--if-absent", "get --out": "--output", "start --dia": "", "conflict ls --ke": "--key",
 		"put --ack ": "local one quorum all", "put --ack=q": "quorum", "put t k ": "", "put t --from ": "file",
 		"--key ": "file", "conflict ls --key ": "", "conflict ls --table c": "carts", "start --data ": "directory",

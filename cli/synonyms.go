@@ -85,6 +85,8 @@ func adminSynonyms(path string) []synonym {
 			{"revoke", "revoke-role revoke-permission deny"},
 			{"passwd", "password"},
 		}
+	case "kvnode content":
+		return []synonym{{"status", "info stats usage df"}, {"check", "verify fsck"}, {"keys", "find lookup"}}
 	case "kvnode cert":
 		return []synonym{{"create-ca|create-node|create-client", "create new generate init issue"}}
 	default:
