@@ -14,13 +14,10 @@ import (
 	"github.com/kvnode/kvnode/internal/testsize"
 )
 
-// sharedCache gives the README's nodes one cache, so that only the first compiles the handler.
-const sharedCache = `
-mkdir -m 700 cache data data/{a,b,c} && for n in a b c; do ln -s ../../cache data/$n; done`
-
 // TestTheCommandsOfTheReadmeWorkInOneSequence follows the README from its cluster to its transactions.
 // Then it kills all nodes, starts them again with the same commands, and reads both kinds of table.
 func TestTheCommandsOfTheReadmeWorkInOneSequence(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	t.Parallel()
 	root, err := filepath.Abs("..")
 	require.NoError(t, err)
@@ -47,7 +44,6 @@ func TestTheCommandsOfTheReadmeWorkInOneSequence(t *testing.T) {
 	require.NoError(t, err)
 	values := strings.Split(string(paths), "\n")
 	exports := fmt.Sprintf("export GOCACHE='%s' GOMODCACHE='%s' GOPROXY='%s' GOSUMDB=off", values[0], values[1], values[2])
-	exports += testsize.Pick(sharedCache, "")
 	starts := regexp.MustCompile(`(?m)^kvnode start .*\n`).FindAllString(text, -1)
 	require.Len(t, starts, 3)
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/plugins/check"
 )
 
@@ -44,6 +45,7 @@ func readmeHandler(t *testing.T) []byte {
 }
 
 func TestReadmeHandlerBreaksNoProperty(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	t.Parallel()
 	report, err := check.Run(t.Context(), readmeHandler(t), check.Config{Runs: 20})
 	require.NoError(t, err)
@@ -51,6 +53,7 @@ func TestReadmeHandlerBreaksNoProperty(t *testing.T) {
 }
 
 func TestReadmeHandlerMergesWhatTwoClientsWroteAtOnce(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	t.Parallel()
 	ctx := testContext(t)
 	cfg := local("a")

@@ -11,3 +11,11 @@ func Pick[T any](short, full T) T {
 	}
 	return short
 }
+
+// SkipUnlessFull skips a test that has no small size, such as one that builds and loads a plugin
+// written in Go.
+func SkipUnlessFull(t interface{ Skip(reason ...any) }) {
+	if Pick(true, false) {
+		t.Skip("this test takes long at any size: run it with KVNODE_FULL_TESTS=1")
+	}
+}

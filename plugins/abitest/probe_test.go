@@ -5,11 +5,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/plugins/abitest"
 	"github.com/kvnode/kvnode/plugins/plugintest"
 )
 
 func TestTheGoProbeConforms(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	conforms(t, plugintest.BuildGo(t, "plugins/abitest/probe/go"))
 }
 

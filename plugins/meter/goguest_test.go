@@ -70,8 +70,9 @@ func wasiStub(name string) api.GoModuleFunction {
 // Compiling the guest takes seconds. The default size leaves that to the next test, which finds
 // that the compiler and the interpreter agree.
 func TestGoGuestsRunAsBefore(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	module := buildGo(t)
-	r := newRuntime(t, testsize.Pick(interpreter(), compiler()).WithMemoryLimitPages(1024))
+	r := newRuntime(t, compiler().WithMemoryLimitPages(1024))
 	addWASI(t, r, module)
 	raw := instantiate(t, r, module)
 	metered := instantiate(t, r, rewrite(t, module).Module)
@@ -89,16 +90,17 @@ func TestGoGuestsRunAsBefore(t *testing.T) {
 		require.Equal(t, want, got.Results, name)
 		require.Equal(t, int32(meter.DefaultConfig().StackBudget), got.Stack, name)
 	}
-	require.True(t, metered.call(t, testsize.Pick[int64](1_000_000, 20_000_000), "spin").Trap)
+	require.True(t, metered.call(t, 20_000_000, "spin").Trap)
 	require.Negative(t, metered.fuel())
 }
 
 func TestGoGuestsUseTheSameFuelEverywhere(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	module := buildGo(t)
 	metered := rewrite(t, module).Module
 	var first []outcome
 	engines := []wazero.RuntimeConfig{interpreter(), compiler(), compiler()}
-	for _, c := range engines[:testsize.Pick(2, 3)] {
+	for _, c := range engines {
 		r := newRuntime(t, c)
 		addWASI(t, r, module)
 		g := instantiate(t, r, metered)
