@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"fmt"
 	"iter"
 	"slices"
 
@@ -79,7 +78,7 @@ func (s contentSource) CheckCreate(name string, o TableOptions) error {
 
 func (s contentSource) CheckWrite(ctx context.Context, name, key string, o WriteOptions) error {
 	ws := []replica.Write{{Key: key}}
-	t, err := s.e.writable(ctx, name, ws, o)
+	t, err := s.e.writable(source.WithReferences(ctx), name, ws, o)
 	if err != nil {
 		return err
 	}
@@ -95,7 +94,7 @@ func (s contentSource) Conflicts(name string) []string {
 }
 
 func (s contentSource) Settle(ctx context.Context, name, key string, out *Settlement, prepare func([]byte) error) error {
-	t, err := s.e.writable(ctx, name, []replica.Write{{Key: key}}, WriteOptions{})
+	t, err := s.e.writable(source.WithReferences(ctx), name, []replica.Write{{Key: key}}, WriteOptions{})
 	if err != nil {
 		return err
 	}
@@ -129,10 +128,11 @@ func (s contentSource) Export(name string) (archive.Table, iter.Seq[source.ReadE
 }
 
 func (s contentSource) Import(ctx context.Context, entries []archive.Entry, count *kv.RestoredTable) error {
-	if _, isContent := s.Options(count.Name); !isContent {
-		return fmt.Errorf("it was dropped meanwhile: %w", ErrNoTable)
+	options, isContent := s.Options(count.Name)
+	if !isContent {
+		return errContentDropped
 	}
-	o := &restoration{Engine: s.e, current: &restored{count: *count}}
+	o := &restoration{Engine: s.e, current: &restored{Table: archive.Table{Options: options}, count: *count}}
 	defer func() { *count = o.current.count }()
 	for _, entry := range entries {
 		if err := o.add(ctx, restoredWrite(entry)); err != nil {
@@ -143,7 +143,7 @@ func (s contentSource) Import(ctx context.Context, entries []archive.Entry, coun
 }
 
 func (s contentSource) Expire(ctx context.Context, name, key string, o WriteOptions, prepare func([]byte) error) (Written, error) {
-	return s.e.expire(ctx, name, key, o, func(item KV) error {
+	return s.e.expire(source.WithReferences(ctx), name, key, o, func(item KV) error {
 		err := prepare(item.Value)
 		for i := 0; err == nil && i < len(item.Siblings); i++ {
 			err = prepare(item.Siblings[i].Value)

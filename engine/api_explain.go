@@ -19,7 +19,7 @@ func (e *Engine) Explain(ctx context.Context, table, key string) (kv.Explanation
 	if err := tablerules.CheckKey(key); err != nil {
 		return kv.Explanation{}, err
 	}
-	t, err := e.readable(ctx, table)
+	t, err := e.routedTable(ctx, table)
 	if err != nil {
 		return kv.Explanation{}, err
 	}

@@ -75,7 +75,7 @@ func (t *table) isOwned() bool { return t.options.Owned != "" }
 
 // unowned returns the table for a verb that writes. It refuses an owned table.
 func (e *Engine) unowned(ctx context.Context, name string) (*table, error) {
-	t, err := e.readable(ctx, name)
+	t, err := e.routedTable(ctx, name)
 	if err == nil && t.isOwned() {
 		return nil, owned.ErrPutOrDelete
 	}

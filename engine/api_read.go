@@ -19,7 +19,7 @@ func (e *Engine) Get(ctx context.Context, table, key string) (Entry, error) {
 	if err := tablerules.CheckKey(key); err != nil {
 		return Entry{}, err
 	}
-	t, err := e.readable(ctx, table)
+	t, err := e.routedTable(ctx, table)
 	if err != nil {
 		return Entry{}, err
 	}
@@ -37,7 +37,7 @@ func (e *Engine) Value(ctx context.Context, table, key string) (value []byte, ve
 	if err := tablerules.CheckKey(key); err != nil {
 		return nil, version, err
 	}
-	t, err := e.readable(ctx, table)
+	t, err := e.routedTable(ctx, table)
 	if err != nil {
 		return nil, version, err
 	}
@@ -60,7 +60,7 @@ func (e *Engine) GetMany(ctx context.Context, table string, keys []string) ([]En
 	if len(keys) > MaxBatch {
 		return nil, &backend.BatchTooLargeError{Size: len(keys), Limit: MaxBatch, Unit: "keys"}
 	}
-	t, err := e.readable(ctx, table)
+	t, err := e.routedTable(ctx, table)
 	if err != nil {
 		return nil, err
 	}
@@ -192,7 +192,7 @@ func (e *Engine) scan(ctx context.Context, table string, q kv.Query, yield func(
 	if err != nil {
 		return err
 	}
-	t, err := e.readable(ctx, table)
+	t, err := e.routedTable(ctx, table)
 	if err != nil {
 		return err
 	}

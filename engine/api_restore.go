@@ -330,6 +330,9 @@ func (o *restoration) flush(ctx context.Context) error {
 	ws, count := o.batch, &o.current.count
 	o.batch, o.size = nil, 0
 	t, err := o.core.store.table(count.Name)
+	if err == nil && o.current.Options.Copies > 0 && !t.isContent() {
+		err = ErrNoTable // an ordinary table has taken the name
+	}
 	if err != nil {
 		return fmt.Errorf("restore table %s: it was dropped meanwhile: %w", count.Name, err)
 	}

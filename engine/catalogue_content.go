@@ -9,6 +9,7 @@ package engine
 // a cluster share, and each member's placement.
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"github.com/kvnode/kvnode/engine/record"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/content/ref"
+	"github.com/kvnode/kvnode/internal/content/source"
 	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -25,10 +27,25 @@ var (
 	errContentClash = errors.New("this name was created both as a content table and as an ordinary one: " +
 		"they are merged into a content table, which has no handler; check its keys and options")
 	errBecameContent  = reword.As("the table has just become a content table: try again", ErrNotReady)
+	errContentDropped = fmt.Errorf("the content table was dropped meanwhile: %w", ErrNoTable)
 	errContentHandler = fmt.Errorf("%w: a content table has no handler: use --unresolved, or 'kvnode conflict resolve'", kv.ErrUnsupported)
 )
 
 func (t *table) isContent() bool { return t.options.Copies > 0 }
+
+// routedTable is readable for a verb on keys. It fails if the name has passed to another kind of
+// table since the call was routed, because references would then be taken for values, or values
+// for references.
+func (e *Engine) routedTable(ctx context.Context, name string) (*table, error) {
+	t, err := e.readable(ctx, name)
+	switch {
+	case err != nil, !e.core.store.hasContent(), t.isContent() == source.HasReferences(ctx):
+		return t, err
+	case t.isContent():
+		return nil, errBecameContent
+	}
+	return nil, errContentDropped
+}
 
 // checkCopies is the part of normalise for the option Copies.
 func checkCopies(o TableOptions, name string) error {

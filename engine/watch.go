@@ -75,7 +75,7 @@ func (e *Engine) WatchSince(ctx context.Context, table string, p Pattern, since 
 	if err != nil {
 		return nil, err
 	}
-	t, err := e.readable(ctx, table)
+	t, err := e.routedTable(ctx, table)
 	if err != nil {
 		return nil, err
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/content/source"
 	"github.com/kvnode/kvnode/internal/nodetest"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
@@ -95,6 +96,7 @@ func TestContentTableOnOneNode(t *testing.T) {
 		"sizes": contentOfAnySizeComesBack, "large": largeContentIsStreamed, "ranges": contentIsReadInRanges,
 		"interrupted": interruptedUploadChangesNothing, "hidden": referencesAreHidden, "forged": referencesCannotBeForged,
 		"conflicts": contentConflictsEnd,
+		"replaced":  callsFailIfTheKindChanges,
 	} {
 		t.Run(table, func(t *testing.T) {
 			createContent(t, n, table, 2)
@@ -216,12 +218,12 @@ func referencesAreHidden(t *testing.T, n *kvnode.Node, table string) {
 func referencesCannotBeForged(t *testing.T, n *kvnode.Node, table string) {
 	t.Helper()
 	setKey(t, n, table, "secret", string(noise(table, 200)))
-	reference := bytes.Clone(must(nodetest.Engine(n).Get(t.Context(), table, "secret")).Value)
+	reference := bytes.Clone(must(nodetest.Engine(n).Get(source.WithReferences(t.Context()), table, "secret")).Value)
 	setKey(t, n, table, "k", string(reference))
 	requireContent(t, n, table, "k", reference)
 
 	reference[10]++ // as written to an ordinary table that then merges, without knowing the marker
-	require.NoError(t, nodetest.Engine(n).Set(t.Context(), table, "k", reference))
+	require.NoError(t, nodetest.Engine(n).Set(source.WithReferences(t.Context()), table, "k", reference))
 	require.ErrorIs(t, errOf(n.Get(t.Context(), table, "k")), kv.ErrContentUnavailable)
 }
 
@@ -243,6 +245,28 @@ func contentConflictsEnd(t *testing.T, n *kvnode.Node, table string) {
 	must(n.AlterTable(ctx, table, kv.TableOptions{Unresolved: kv.LWW}))
 	require.Equal(t, kv.Settlement{Settled: 1}, must(n.Settle(ctx, table)))
 	requireContent(t, n, table, "k", right)
+}
+
+func callsFailIfTheKindChanges(t *testing.T, n *kvnode.Node, table string) {
+	t.Helper()
+	ctx := t.Context()
+	ofContent := n.Scan(ctx, table, kv.Query{})
+	require.NoError(t, n.DropTable(ctx, table))
+	must(n.CreateTable(ctx, table, kv.TableOptions{}))
+	setKey(t, n, table, "k", "ordinary")
+	for _, err := range ofContent {
+		require.ErrorIs(t, err, kv.ErrNoTable)
+	}
+	require.ErrorIs(t, nodetest.Engine(n).Set(source.WithReferences(ctx), table, "k", nil), kv.ErrNoTable)
+
+	ofOrdinary := n.Scan(ctx, table, kv.Query{})
+	require.NoError(t, n.DropTable(ctx, table))
+	createContent(t, n, table, 1)
+	setKey(t, n, table, "k", string(noise(table, 200)))
+	for _, err := range ofOrdinary {
+		require.ErrorIs(t, err, kv.ErrNotReady)
+	}
+	require.ErrorIs(t, nodetest.Engine(n).Set(ctx, table, "k", nil), kv.ErrNotReady)
 }
 
 func TestFullChunkStoreRefusesOnlyNewChunks(t *testing.T) {

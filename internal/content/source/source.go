@@ -101,3 +101,14 @@ type Engine interface {
 
 // ReadEntry returns the current backup record of one key, or nil if the key is absent.
 type ReadEntry func() *archive.Entry
+
+type referencesKey struct{}
+
+// WithReferences marks a call of the engine as one that reads and writes references. The engine
+// serves the keys of content tables only to such calls, and those of other tables only to others.
+func WithReferences(ctx context.Context) context.Context {
+	return context.WithValue(ctx, referencesKey{}, true)
+}
+
+// HasReferences reports whether a context comes from WithReferences.
+func HasReferences(ctx context.Context) bool { return ctx.Value(referencesKey{}) != nil }

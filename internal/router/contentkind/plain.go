@@ -7,6 +7,7 @@ import (
 	"io"
 	"sync"
 
+	"github.com/kvnode/kvnode/internal/content/source"
 	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -51,27 +52,37 @@ func (p plainTable) Exists() bool {
 	return isOwn
 }
 
+// route decides the kind of table once for a whole request. The Table is nil for an ordinary one.
+func (p plainTable) route(ctx context.Context) (context.Context, *Table) {
+	if o, isContent := p.link.source.Options(p.name); isContent {
+		return source.WithReferences(ctx), &Table{link: p.link, options: o}
+	}
+	return ctx, nil
+}
+
 func (p plainTable) Open(ctx context.Context, key string) (valueio.Opened, error) {
+	ctx, t := p.route(ctx)
 	e, err := p.link.engine.Get(ctx, p.name, key)
 	if err != nil {
 		return valueio.Opened{}, err
 	}
-	v := valueio.Opened{ReadSeekCloser: valueio.FromBytes(e.Value), Entry: kv.Entry{Key: key, Content: p.contentOf(e)}}
-	if _, isContent := p.link.source.Options(p.name); isContent {
+	v := valueio.Opened{ReadSeekCloser: valueio.FromBytes(e.Value), Entry: kv.Entry{Key: key, Content: p.contentOf(ctx, e)}}
+	if t != nil {
 		v.ReadSeekCloser, err = p.link.open(ctx, e.Value)
 	}
 	return v, err
 }
 
 // contentOf returns nil for an absent key.
-func (p plainTable) contentOf(e kv.Entry) *kv.Content {
-	if _, isContent := p.link.source.Options(p.name); isContent || !e.Exists() {
+func (p plainTable) contentOf(ctx context.Context, e kv.Entry) *kv.Content {
+	if source.HasReferences(ctx) || !e.Exists() {
 		return p.link.kind.hideEntry(e).Content
 	}
 	return p.link.kind.contentOf(e.Value)
 }
 
 func (p plainTable) Check(ctx context.Context, key string, holds valueio.Condition) error {
+	ctx, _ = p.route(ctx)
 	_, err := p.check(ctx, key, holds)
 	return err
 }
@@ -84,7 +95,7 @@ func (p plainTable) check(ctx context.Context, key string, holds valueio.Conditi
 	switch e, err := p.link.engine.Get(ctx, p.name, key); {
 	case err != nil && !errors.Is(err, kv.ErrNotFound):
 		return nil, err
-	case !holds(p.contentOf(e)):
+	case !holds(p.contentOf(ctx, e)):
 		return nil, kv.ErrConflict
 	default:
 		return []kv.WriteOption{kv.IfUnchanged(e.Context)}, nil
@@ -106,13 +117,14 @@ func (p plainTable) writeIf(ctx context.Context, key string, holds valueio.Condi
 }
 
 func (p plainTable) Put(ctx context.Context, key string, value io.Reader, holds valueio.Condition) (bool, error) {
+	ctx, t := p.route(ctx)
 	write := func(stored []byte) (kv.Written, error) {
 		return p.writeIf(ctx, key, holds, func(opts []kv.WriteOption) (kv.Written, error) {
 			return p.link.engine.Put(ctx, p.name, []kv.KV{{Key: key, Value: stored}}, opts...)
 		})
 	}
-	if o, isContent := p.link.source.Options(p.name); isContent {
-		return existed((&Table{link: p.link, options: o}).upload(ctx, p.name, key, value, kv.WriteOptions{}, write))
+	if t != nil {
+		return existed(t.upload(ctx, p.name, key, value, kv.WriteOptions{}, write))
 	}
 	whole, err := valueio.ReadAll(value)
 	if err != nil {
@@ -122,6 +134,7 @@ func (p plainTable) Put(ctx context.Context, key string, value io.Reader, holds 
 }
 
 func (p plainTable) Delete(ctx context.Context, key string, holds valueio.Condition) (bool, error) {
+	ctx, _ = p.route(ctx)
 	return existed(p.writeIf(ctx, key, holds, func(opts []kv.WriteOption) (kv.Written, error) {
 		return p.link.engine.Delete(ctx, p.name, []string{key}, opts...)
 	}))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/content/ref"
+	"github.com/kvnode/kvnode/internal/content/source"
 	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
@@ -72,7 +73,7 @@ func (l *Link) loadEntry(ctx context.Context, stored kv.Entry) (e kv.Entry, err 
 
 // Get implements router.Backend.
 func (t *Table) Get(ctx context.Context, table, key string) (kv.Entry, error) {
-	e, err := t.link.engine.Get(ctx, table, key)
+	e, err := t.link.engine.Get(source.WithReferences(ctx), table, key)
 	if err != nil {
 		return t.link.kind.hideEntry(e), err
 	}
@@ -81,7 +82,7 @@ func (t *Table) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 
 // Value implements router.Backend.
 func (t *Table) Value(ctx context.Context, table, key string) ([]byte, clock.Dot, error) {
-	value, version, err := t.link.engine.Value(ctx, table, key)
+	value, version, err := t.link.engine.Value(source.WithReferences(ctx), table, key)
 	if err == nil {
 		value, err = t.link.load(ctx, value)
 	}
@@ -90,7 +91,7 @@ func (t *Table) Value(ctx context.Context, table, key string) ([]byte, clock.Dot
 
 // OpenValue opens a value of any size. The result is a valueio.Opened.
 func (t *Table) OpenValue(ctx context.Context, table, key string) (io.ReadSeekCloser, error) {
-	e, err := t.link.engine.Get(ctx, table, key)
+	e, err := t.link.engine.Get(source.WithReferences(ctx), table, key)
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +105,7 @@ func (t *Table) OpenValue(ctx context.Context, table, key string) (io.ReadSeekCl
 // GetMany implements router.Backend. It loads chunked values as long as they fit into
 // kv.MaxValueBytes together. The other entries have only their Content.
 func (t *Table) GetMany(ctx context.Context, table string, keys []string) ([]kv.Entry, error) {
-	entries, err := t.link.engine.GetMany(ctx, table, keys)
+	entries, err := t.link.engine.GetMany(source.WithReferences(ctx), table, keys)
 	room := int64(kv.MaxValueBytes)
 	for i, e := range entries {
 		r, isChunked := ref.Parse(e.Value)
@@ -143,7 +144,7 @@ func (t *Table) scan(ctx context.Context, table string, q kv.Query, yield func(k
 	if q.Content != "" {
 		return t.scanByContent(ctx, table, q, yield)
 	}
-	for e, err := range t.link.engine.Scan(ctx, table, q) {
+	for e, err := range t.link.engine.Scan(source.WithReferences(ctx), table, q) {
 		if err != nil || !yield(t.link.kind.hideEntry(e)) {
 			return err
 		}
@@ -187,7 +188,7 @@ func (t *Table) Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2
 	if err := checkPattern(table, p); err != nil {
 		return func(yield func(kv.Change, error) bool) { yield(kv.Change{}, err) }
 	}
-	return t.link.kind.hideChanges(t.link.engine.Watch(ctx, table, p))
+	return t.link.kind.hideChanges(t.link.engine.Watch(source.WithReferences(ctx), table, p))
 }
 
 // WatchSince implements router.Backend.
@@ -195,7 +196,7 @@ func (t *Table) WatchSince(ctx context.Context, table string, p kv.Pattern, sinc
 	if err := checkPattern(table, p); err != nil {
 		return nil, err
 	}
-	changes, err := t.link.engine.WatchSince(ctx, table, p, since)
+	changes, err := t.link.engine.WatchSince(source.WithReferences(ctx), table, p, since)
 	if err != nil {
 		return nil, err
 	}
@@ -204,7 +205,7 @@ func (t *Table) WatchSince(ctx context.Context, table string, p kv.Pattern, sinc
 
 // Explain reports which versions of a key each member has.
 func (t *Table) Explain(ctx context.Context, table, key string) (kv.Explanation, error) {
-	x, err := t.link.engine.Explain(ctx, table, key)
+	x, err := t.link.engine.Explain(source.WithReferences(ctx), table, key)
 	x.Entry = t.link.kind.hideEntry(x.Entry)
 	return x, err
 }

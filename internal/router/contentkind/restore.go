@@ -12,6 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/content"
 	"github.com/kvnode/kvnode/internal/content/ref"
+	"github.com/kvnode/kvnode/internal/content/source"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
 	"github.com/kvnode/kvnode/kv/backend"
@@ -129,7 +130,7 @@ func sizeOf(e *archive.Entry) (size int) {
 
 // convert replaces the values of an entry by what the table stores.
 func (r *tableRestore) convert(ctx context.Context, p openPut, e archive.Entry) (err error) {
-	there, _ := p.link.engine.Get(ctx, r.count.Name, string(e.Key)) // usually it is absent
+	there, _ := p.link.engine.Get(source.WithReferences(ctx), r.count.Name, string(e.Key)) // usually it is absent
 	for i := 0; err == nil && i < len(e.Versions); i++ {
 		switch v := &e.Versions[i]; {
 		case v.Chunked != nil:

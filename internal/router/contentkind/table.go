@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/kvnode/kvnode/internal/content/source"
 	"github.com/kvnode/kvnode/internal/functions"
 	"github.com/kvnode/kvnode/internal/router"
 	"github.com/kvnode/kvnode/internal/tablerules"
@@ -32,7 +33,7 @@ func (t *Table) AlterTable(ctx context.Context, table string, o kv.TableOptions)
 
 // ClearTable implements router.Backend.
 func (t *Table) ClearTable(ctx context.Context, table string) error {
-	return t.link.engine.ClearTable(ctx, table)
+	return t.link.engine.ClearTable(source.WithReferences(ctx), table)
 }
 
 // DropTable implements router.Backend.

@@ -114,7 +114,7 @@ func (t *Table) Put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOp
 		if err := stores.Wait(); err != nil {
 			return kv.Written{}, err
 		}
-		return t.link.engine.Put(ctx, table, kvs, withOptions(o))
+		return t.link.engine.Put(source.WithReferences(ctx), table, kvs, withOptions(o))
 	}
 	return router.WriteBatch(ctx, t.link.engine, table, len(kvs), indexes, func() (kv.Written, error) { return t.put(ctx, table, keys, o, write) })
 }
@@ -128,7 +128,7 @@ func (t *Table) Set(ctx context.Context, table, key string, value []byte, o kv.W
 // PutFrom writes a value of any size.
 func (t *Table) PutFrom(ctx context.Context, table, key string, value io.Reader, o kv.WriteOptions) (kv.Written, error) {
 	return t.upload(ctx, table, key, value, o, func(stored []byte) (kv.Written, error) {
-		return t.link.engine.Put(ctx, table, []kv.KV{{Key: key, Value: stored}}, withOptions(o))
+		return t.link.engine.Put(source.WithReferences(ctx), table, []kv.KV{{Key: key, Value: stored}}, withOptions(o))
 	})
 }
 
@@ -139,9 +139,6 @@ func (t *Table) upload(ctx context.Context, table, key string, value io.Reader, 
 		if err != nil {
 			return kv.Written{}, err
 		}
-		if _, isContent := t.link.source.Options(table); !isContent {
-			return kv.Written{}, fmt.Errorf("the table was dropped during the upload: %w", kv.ErrNoTable)
-		}
 		return write(stored)
 	})
 }
@@ -150,19 +147,19 @@ func (t *Table) upload(ctx context.Context, table, key string, value io.Reader, 
 func (t *Table) Delete(ctx context.Context, table string, keys []string, o kv.WriteOptions) (kv.Written, error) {
 	keys, indexes := router.Deduplicate(keys, func(key string) string { return key })
 	return router.WriteBatch(ctx, t.link.engine, table, len(keys), indexes, func() (kv.Written, error) {
-		return t.link.kind.hideWritten(t.link.engine.Delete(ctx, table, keys, withOptions(o)))
+		return t.link.kind.hideWritten(t.link.engine.Delete(source.WithReferences(ctx), table, keys, withOptions(o)))
 	})
 }
 
 // DeleteMatching implements router.Backend.
 func (t *Table) DeleteMatching(ctx context.Context, table string, p kv.Pattern, opts ...kv.WriteOption) (int, error) {
-	return t.link.engine.DeleteMatching(ctx, table, p, opts...)
+	return t.link.engine.DeleteMatching(source.WithReferences(ctx), table, p, opts...)
 }
 
 // Update implements router.Backend.
 func (t *Table) Update(ctx context.Context, table, key string, fn kv.UpdateFunc, o kv.WriteOptions) (kv.Written, error) {
 	return t.put(ctx, table, []string{key}, o, func(p openPut) (kv.Written, error) {
-		return t.link.engine.Update(ctx, table, key, func(stored kv.Entry) ([]byte, error) {
+		return t.link.engine.Update(source.WithReferences(ctx), table, key, func(stored kv.Entry) ([]byte, error) {
 			e, err := t.link.loadEntry(ctx, stored)
 			if err != nil {
 				return nil, err
@@ -197,7 +194,7 @@ func (t *Table) Expire(ctx context.Context, table, key string, ttl time.Duration
 // Resolve ends a conflict of the engine's journal. The engine writes only if the key still has the
 // versions of that conflict.
 func (t *Table) Resolve(ctx context.Context, c kv.Conflict, r kv.Resolution) (kv.Written, error) {
-	e, _ := t.link.engine.Get(ctx, c.Table, c.Key) // after an error there is no conflict either
+	e, _ := t.link.engine.Get(source.WithReferences(ctx), c.Table, c.Key) // after an error there is no conflict either
 	if e.Conflict != c.ID {
 		return kv.Written{}, kv.ErrNotOpen
 	}
