@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/record"
 	"github.com/kvnode/kvnode/engine/replica"
@@ -84,6 +85,17 @@ func (s *store) contentClash(name string, versions []replica.Version) []Event {
 		}
 	}
 	return nil
+}
+
+// admitReferences turns a table into a content table if it is about to get the keys of one. As
+// after a network split, the two creations are siblings, and every member raises an alarm.
+func (e *Engine) admitReferences(ctx context.Context, name string, from TableOptions) error {
+	if _, isContent := ContentSource(e).Options(name); isContent || from.Copies == 0 {
+		return nil
+	}
+	return e.writeRecord(ctx, func() (clock.Dot, []Event, error) {
+		return e.core.createRecord(name, func(held []replica.Version) ([]byte, error) { return e.core.carriedCreation(held, from, true) })
+	})
 }
 
 // hasContent reports whether the cluster is known to have, or to have had, a content table.

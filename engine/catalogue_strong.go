@@ -260,6 +260,9 @@ func (o *restoration) makeSuccessor(ctx context.Context) error {
 	if err := o.makeTable(ctx, o.current); err != nil {
 		return err
 	}
+	if err := o.admitReferences(ctx, o.current.Name, o.current.Options); err != nil {
+		return err
+	}
 	t, err := o.core.store.table(o.current.Name)
 	if err != nil {
 		return err

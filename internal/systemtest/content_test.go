@@ -97,6 +97,7 @@ func TestContentTableOnOneNode(t *testing.T) {
 		"interrupted": interruptedUploadChangesNothing, "hidden": referencesAreHidden, "forged": referencesCannotBeForged,
 		"conflicts": contentConflictsEnd,
 		"replaced":  callsFailIfTheKindChanges,
+		"renamed":   referencesMoveOnlyIntoAContentTable,
 	} {
 		t.Run(table, func(t *testing.T) {
 			createContent(t, n, table, 2)
@@ -267,6 +268,19 @@ func callsFailIfTheKindChanges(t *testing.T, n *kvnode.Node, table string) {
 		require.ErrorIs(t, err, kv.ErrNotReady)
 	}
 	require.ErrorIs(t, nodetest.Engine(n).Set(ctx, table, "k", nil), kv.ErrNotReady)
+}
+
+func referencesMoveOnlyIntoAContentTable(t *testing.T, n *kvnode.Node, table string) {
+	t.Helper()
+	ctx, e := t.Context(), nodetest.Engine(n)
+	for name, o := range map[string]kv.TableOptions{table + "1": {}, table + "2": {Owned: "1m"}} {
+		createContent(t, n, name, 1)
+		setKey(t, n, name, "k", string(noise(name, 200)))
+		require.NoError(t, e.Displace(ctx, name, func() bool { return true }))
+		must(n.CreateTable(ctx, name+".a", o))
+		require.NoError(t, e.MoveDisplaced(ctx))
+		requireContent(t, n, name+".a", "k", noise(name, 200))
+	}
 }
 
 func TestFullChunkStoreRefusesOnlyNewChunks(t *testing.T) {
