@@ -27,6 +27,8 @@ import (
 var (
 	errContentClash = errors.New("this name was created both as a content table and as an ordinary one: " +
 		"they are merged into a content table, which has no handler; check its keys and options")
+	errContentTooEarly = errors.New("this node has brought a content table, which members of an earlier release do not support: " +
+		"they return and back up wrong values for it, and a handler there can damage it; upgrade or stop them now")
 	errBecameContent  = reword.As("the table has just become a content table: try again", ErrNotReady)
 	errContentDropped = fmt.Errorf("the content table was dropped meanwhile: %w", ErrNoTable)
 	errContentHandler = fmt.Errorf("%w: a content table has no handler: use --unresolved, or 'kvnode conflict resolve'", kv.ErrUnsupported)

@@ -362,14 +362,7 @@ func (b *boot) replayCatalogue(l *replaySet) {
 	}
 	b.replayPlugins(l)
 	for _, t := range l.tables {
-		o := t.options
-		if (o.Order != "" || o.TTL != "") && b.members.leastRelease() < releaseFour {
-			o.Order, o.TTL, l.isStripped = "", "", true
-		}
-		if o.Owned != "" && b.members.leastRelease() < releaseNine {
-			o.Owned = ""
-			b.report(Event{Kind: EventAlarm, Table: t.name, Err: errOwnedStripped})
-		}
+		o := b.downgradedOptions(l, t)
 		hasKeys := slices.ContainsFunc(t.parts[:], (*partition).hasKeys)
 		_, events, err := b.createRecord(t.name, func(held []replica.Version) ([]byte, error) { return b.carriedCreation(held, o, hasKeys) })
 		if !errors.Is(err, errUnchanged) {
@@ -379,6 +372,23 @@ func (b *boot) replayCatalogue(l *replaySet) {
 			b.replayHandlers(l, t)
 		}
 	}
+}
+
+// downgradedOptions strips the options that some member does not support. A content table would
+// lose its values that way, so it only raises an alarm.
+func (b *boot) downgradedOptions(l *replaySet, t *table) TableOptions {
+	o := t.options
+	if (o.Order != "" || o.TTL != "") && b.members.leastRelease() < releaseFour {
+		o.Order, o.TTL, l.isStripped = "", "", true
+	}
+	if o.Owned != "" && b.members.leastRelease() < releaseNine {
+		o.Owned = ""
+		b.report(Event{Kind: EventAlarm, Table: t.name, Err: errOwnedStripped})
+	}
+	if t.isContent() && b.members.leastRelease() < releaseTen {
+		b.report(Event{Kind: EventAlarm, Table: t.name, Err: errContentTooEarly})
+	}
+	return o
 }
 
 // replayPlugins writes the modules, plugins and markers that the cluster lacks.

@@ -364,3 +364,20 @@ func TestDataDirectoryWithAContentTableOpens(t *testing.T) {
 	require.NoError(t, os.CopyFS(cfg.DataDir, os.DirFS(inRepo("testdata/content/1"))))
 	requireContent(t, open(t, cfg), "media", "k", value)
 }
+
+func TestContentTableThatJoinsOldMembersRaisesAnAlarm(t *testing.T) {
+	t.Parallel()
+	logger, log := captureLog()
+	a := open(t, local("a"))
+	must(a.CreateTable(t.Context(), "other", kv.TableOptions{}))
+	setKey(t, a, "other", "k", "so that b joins a")
+	joinAsRelease(t, a, 9)
+	cfg := configWithDir("b", t.TempDir())
+	cfg.Logger, cfg.ReadyWait = logger, 50*time.Millisecond
+	b := open(t, cfg)
+	createContent(t, b, "media", 1)
+	closeNode(t, b)
+	cfg.Join = []string{a.RouteAddr()}
+	open(t, cfg)
+	require.Eventually(t, func() bool { return strings.Contains(log(), "has brought a content table") }, testTimeout, 20*time.Millisecond)
+}
