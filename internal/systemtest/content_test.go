@@ -381,3 +381,30 @@ func TestContentTableThatJoinsOldMembersRaisesAnAlarm(t *testing.T) {
 	open(t, cfg)
 	require.Eventually(t, func() bool { return strings.Contains(log(), "has brought a content table") }, testTimeout, 20*time.Millisecond)
 }
+
+func TestOwnedTableMergesIntoAContentTable(t *testing.T) {
+	t.Parallel()
+	l := lab(t, func(c *kvnode.Config) { c.Content = eagerContent() }, "a", "b")
+	a, b, ctx := l.Node("a"), l.Node("b"), testContext(t)
+	awaitConverged(t, a, b)
+	l.Cut([]string{"a"}, []string{"b"})
+	awaitGone(t, a, "b")
+	awaitGone(t, b, "a")
+	must(a.CreateTable(ctx, "clash", kv.TableOptions{Owned: "1m"}))
+	setKey(t, a, "clash", "a/row", string(noise("row", 200)))
+	createContent(t, b, "clash", 2)
+	setKey(t, b, "clash", "garbage", string(noise("garbage", 200)))
+	setKey(t, b, "clash", "film", string(noise("film", 200)))
+	must(b.Delete(ctx, "clash", []string{"garbage"}))
+
+	l.Heal()
+	require.NoError(t, l.AwaitWhole(ctx))
+	awaitConverged(t, a, b)
+	for _, n := range []*kvnode.Node{a, b} {
+		awaitStatus(t, n, func(s kv.Status) bool { return s.Content != nil && s.Content.Chunks == 1 })
+		requireContent(t, n, "clash", "a/row", noise("row", 200))
+		requireContent(t, n, "clash", "film", noise("film", 200))
+		requireHidden(t, must(n.ScanPage(ctx, "clash", kv.Query{})), noise("film", 200))
+		require.Empty(t, must(n.Table(ctx, "clash")).Options.Owned)
+	}
+}
