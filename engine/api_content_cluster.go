@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -197,25 +198,42 @@ func (s contentSource) Position(name string, keys []string) []byte {
 			keysOf[t.partition(key)] = append(keysOf[t.partition(key)], key)
 		}
 		for _, p := range t.parts {
-			if len(keys) == 0 || keysOf[p] != nil {
-				position = append(position, positionPart{ID: p.id, Clock: clockWith(p, keysOf[p]).AppendBinary(nil)})
+			switch {
+			case len(keys) == 0:
+				position = append(position, positionPart{ID: p.id, Clock: allWritesOf(p).AppendBinary(nil)})
+			case keysOf[p] != nil:
+				position = append(position, positionPart{ID: p.id, Clock: writesOf(p, keysOf[p]).AppendBinary(nil)})
 			}
 		}
 	}
 	return s.store.codec.Encode(position)
 }
 
-// clockWith returns a partition's clock together with the versions of some keys. The answer of a
+// allWritesOf returns a partition's clock together with the versions of its keys. The answer of a
 // home node may have brought a version ahead of the clock.
-func clockWith(p *partition, keys []string) (seen clock.Clock) {
-	p.view(func(r *replica.Replica) {
-		seen = r.Clock()
-		for _, key := range keys {
-			for _, v := range r.Get(key) {
-				seen.Add(v.Dot)
-			}
+func allWritesOf(p *partition) (seen clock.Clock) {
+	var keys []string
+	p.view(func(r *replica.Replica) { seen, keys = r.Clock(), r.Keys("", math.MaxInt) })
+	for _, key := range keys {
+		for _, v := range p.versions(key) {
+			seen.Add(v.Dot)
 		}
-	})
+	}
+	return seen
+}
+
+// writesOf returns only the versions of some keys, so that a put does not wait for a backlog of
+// unrelated writes. If a key has none left, the whole clock stands in for them.
+func writesOf(p *partition, keys []string) (seen clock.Clock) {
+	for _, key := range keys {
+		versions := p.versions(key)
+		if len(versions) == 0 {
+			seen.Join(p.clock())
+		}
+		for _, v := range versions {
+			seen.Add(v.Dot)
+		}
+	}
 	return seen
 }
 

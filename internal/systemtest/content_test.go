@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -19,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/content/source"
 	"github.com/kvnode/kvnode/internal/nodetest"
 	"github.com/kvnode/kvnode/kv"
@@ -98,6 +100,7 @@ func TestContentTableOnOneNode(t *testing.T) {
 		"conflicts": contentConflictsEnd,
 		"replaced":  callsFailIfTheKindChanges,
 		"renamed":   referencesMoveOnlyIntoAContentTable,
+		"position":  putWaitsOnlyForItsOwnKey,
 	} {
 		t.Run(table, func(t *testing.T) {
 			createContent(t, n, table, 2)
@@ -281,6 +284,19 @@ func referencesMoveOnlyIntoAContentTable(t *testing.T, n *kvnode.Node, table str
 		require.NoError(t, e.MoveDisplaced(ctx))
 		requireContent(t, n, name+".a", "k", noise(name, 200))
 	}
+}
+
+func putWaitsOnlyForItsOwnKey(t *testing.T, n *kvnode.Node, table string) {
+	t.Helper()
+	s := engine.ContentSource(nodetest.Engine(n))
+	setKey(t, n, table, "k", "v")
+	before := s.Position(table, []string{"k"})
+	others := make([]kv.KV, 500)
+	for i := range others {
+		others[i].Key = strconv.Itoa(i)
+	}
+	must(n.Put(t.Context(), table, others))
+	require.Equal(t, before, s.Position(table, []string{"k"}))
 }
 
 func TestFullChunkStoreRefusesOnlyNewChunks(t *testing.T) {

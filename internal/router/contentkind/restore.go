@@ -88,14 +88,16 @@ func (r *tableRestore) putBatch(ctx context.Context, t *Table) error {
 	}
 	defer p.Close()
 	entries, err := r.readBatch(ctx, p)
+	keys := make([]string, len(entries))
 	for i := 0; err == nil && i < len(entries); i++ {
+		keys[i] = string(entries[i].Key)
 		err = r.convert(ctx, p, entries[i])
 	}
 	if err == nil {
 		err = t.link.source.Import(ctx, entries, &r.count)
 	}
 	if err == nil {
-		_, err = p.Confirm(ctx)
+		_, err = p.Confirm(ctx, keys...)
 	}
 	return err
 }
