@@ -82,7 +82,24 @@ func (s contentSource) CheckWrite(ctx context.Context, name, key string, o Write
 	if err != nil {
 		return err
 	}
-	return s.e.core.admitWrites(t, ws, operationFor(t, o).Level)
+	if err := s.e.core.admitWrites(t, ws, operationFor(t, o).Level); err != nil {
+		return err
+	}
+	return s.checkCondition(ctx, t, key, o)
+}
+
+// checkCondition refuses an invalid token, and a condition on existence that is false. The local
+// copy may be stale, so it asks the home node before it refuses the latter.
+func (s contentSource) checkCondition(ctx context.Context, t *table, key string, o WriteOptions) (err error) {
+	switch {
+	case o.Unchanged:
+		_, err = s.e.core.readCondition(t, key, o.Context)
+	case o.Exists != nil && s.e.read(ctx, t, key).Exists() != *o.Exists:
+		_, err = s.e.update(ctx, t, key, operationFor(t, o), func(there Entry) (replica.Write, error) {
+			return replica.Write{}, cmp.Or(checkExists(there, *o.Exists), kv.ErrLeaveKey)
+		})
+	}
+	return err
 }
 
 func (s contentSource) Conflicts(name string) []string {

@@ -146,14 +146,18 @@ func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, op operati
 // is false).
 func (e *Engine) writeIfExists(ctx context.Context, t *table, w replica.Write, op operation, wanted bool) (Written, error) {
 	return e.update(ctx, t, w.Key, op, func(there Entry) (replica.Write, error) {
-		switch {
-		case there.Exists() == wanted:
-			return w, nil
-		case wanted:
-			return w, fmt.Errorf("%w: the key does not exist", ErrConflict)
-		}
-		return w, fmt.Errorf("%w: the key exists", ErrConflict)
+		return w, checkExists(there, wanted)
 	})
+}
+
+func checkExists(there Entry, wanted bool) error {
+	switch {
+	case there.Exists() == wanted:
+		return nil
+	case wanted:
+		return fmt.Errorf("%w: the key does not exist", ErrConflict)
+	}
+	return fmt.Errorf("%w: the key exists", ErrConflict)
 }
 
 // counterHandler names the built-in handler whose tables store values in the format of package

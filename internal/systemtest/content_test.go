@@ -188,6 +188,8 @@ func interruptedUploadChangesNothing(t *testing.T, n *kvnode.Node, table string)
 		require.ErrorIs(t, errOf(clientOf(t, n).PutFrom(t.Context(), table, "k", brokenValue(size))), io.ErrUnexpectedEOF)
 		require.ErrorIs(t, errOf(n.PutFrom(t.Context(), table, "k", brokenValue(size))), io.ErrUnexpectedEOF)
 	}
+	require.ErrorIs(t, errOf(n.PutFrom(t.Context(), table, "k", brokenValue(0), kv.IfAbsent())), kv.ErrConflict, "before it reads")
+	require.ErrorIs(t, errOf(n.PutFrom(t.Context(), table, "k", brokenValue(0), kv.IfUnchanged("x"))), kv.ErrBadContext)
 	requireContent(t, n, table, "k", []byte("before"))
 }
 

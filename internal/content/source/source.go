@@ -83,7 +83,7 @@ type Engine interface {
 	// CheckCreate returns the reason why a new table cannot have these options.
 	CheckCreate(name string, o kv.TableOptions) error
 	// CheckWrite returns the reason why a put would be refused now, whatever its value. It does
-	// not evaluate conditions.
+	// not compare versions.
 	CheckWrite(ctx context.Context, table, key string, o kv.WriteOptions) error
 
 	// Expire gives a key the time to live in o. It calls prepare with each value that it rewrites.
