@@ -126,6 +126,7 @@ func (e *endpoint) exchangeVia(ctx context.Context, client *http.Client, r reque
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrBadRequest, err)
 	}
+	req.Header.Set("User-Agent", plain.UserAgent)
 	maps.Copy(req.Header, e.withLogin(r.header))
 	resp, err := client.Do(req)
 	if err != nil {

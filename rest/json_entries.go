@@ -182,7 +182,6 @@ func (j EntryJSON) KV() (kv.KV, error) {
 
 // omitsValue reports whether an entry to be written has a hash where it needs a value.
 func omitsValue(e kv.Entry) bool {
-	isOmitted := func(v kv.Version) bool { return valueio.IsOmitted(v.Value, v.Content) }
 	return len(e.Siblings) == 0 && e.Content != nil || slices.ContainsFunc(e.Siblings, isOmitted)
 }
 

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 
@@ -18,6 +19,9 @@ func (s *Server) listConflicts(w *responseWriter, r *http.Request) error {
 	}
 	body := ConflictsJSON{Conflicts: make([]ConflictJSON, len(conflicts))}
 	for i, c := range conflicts {
+		if err := checkOmittedInConflict(r, c); err != nil {
+			return err
+		}
 		body.Conflicts[i] = NewConflictJSON(c)
 	}
 	return writeJSON(w, body)
@@ -44,7 +48,7 @@ func journalOptions(r *http.Request) ([]kv.JournalOption, error) {
 
 func (s *Server) getConflict(w *responseWriter, r *http.Request) error {
 	conflict, err := w.store().Conflict(r.Context(), r.PathValue("id"))
-	if err != nil {
+	if err := cmp.Or(err, checkOmittedInConflict(r, conflict)); err != nil {
 		return err
 	}
 	return writeJSON(w, NewConflictJSON(conflict))
@@ -62,7 +66,7 @@ func (s *Server) resolveConflict(w *responseWriter, r *http.Request) error {
 		return err
 	}
 	value, err := body.value()
-	if err != nil {
+	if err := cmp.Or(err, checkOmittedResolved(w, r, id)); err != nil {
 		return err
 	}
 	written, err := w.store().Resolve(r.Context(), id, kv.Resolution{Value: value, Pick: body.Pick, Delete: body.Delete})

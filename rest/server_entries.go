@@ -250,7 +250,7 @@ func (s *entryStream) add(e kv.Entry, j EntryJSON) error {
 	if s.r.Method == http.MethodHead {
 		return errOnlyHead
 	}
-	if err := s.r.Context().Err(); err != nil {
+	if err := cmp.Or(s.r.Context().Err(), checkOmitted(s.r, e)); err != nil {
 		return err
 	}
 	size := lineBytes(e)

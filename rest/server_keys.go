@@ -49,7 +49,7 @@ func (s *Server) getKey(w *responseWriter, r *http.Request) error {
 		w.WriteHeader(http.StatusNotModified)
 		return nil
 	case siblings:
-		return writeJSON(w, entryJSONFor(r, e))
+		return writeEntry(w, r, e)
 	case stream != nil:
 		return sendRange(w, r, stream, e.Content.Size, tag)
 	case len(e.Values) > 0:
@@ -329,7 +329,7 @@ func (s *Server) explain(w *responseWriter, r *http.Request) error {
 		return fmt.Errorf("%w: name the key in the query, as in ?key=anna", ErrBadRequest)
 	}
 	x, err := w.store().Explain(r.Context(), r.PathValue("table"), keyOf(r))
-	if err != nil {
+	if err := cmp.Or(err, checkOmitted(r, x.Entry)); err != nil {
 		return err
 	}
 	return writeJSON(w, NewExplanationJSON(x))

@@ -267,7 +267,7 @@ func (res resource) serve(t *responseWriter, r *http.Request) error {
 
 // run validates, admits and serves a request that is authorized.
 func (s *Server) run(w *responseWriter, r *http.Request, rt route) (err error) {
-	if err := rt.check(r); err != nil {
+	if err := cmp.Or(rt.check(r), s.checkOmittedPrevious(r)); err != nil {
 		return rt.refused(w, r, err)
 	}
 	slot, err := s.admit(w.conn, rt)

@@ -41,7 +41,7 @@ func (s *Server) watch(w *responseWriter, r *http.Request) error {
 	var pump sync.WaitGroup
 	pump.Go(func() {
 		defer close(steps)
-		pumpChanges(ctx, changes, steps)
+		pumpChanges(ctx, r, changes, steps)
 	})
 	defer pump.Wait()
 	defer cancel()
@@ -60,8 +60,9 @@ func subscribe(ctx context.Context, w *responseWriter, r *http.Request) (iter.Se
 
 // pumpChanges copies the changes to a channel, so that the handler can select between them and its
 // heartbeat. It returns when the sequence ends or ctx is done.
-func pumpChanges(ctx context.Context, changes iter.Seq2[kv.Change, error], steps chan<- watchEvent) {
+func pumpChanges(ctx context.Context, r *http.Request, changes iter.Seq2[kv.Change, error], steps chan<- watchEvent) {
 	for change, err := range changes {
+		err = cmp.Or(err, checkOmitted(r, change.Entry))
 		select {
 		case steps <- watchEvent{change, err}:
 		case <-ctx.Done():

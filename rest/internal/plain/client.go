@@ -30,7 +30,7 @@ type Request struct {
 }
 
 func (r Request) appendTo(b []byte, host string) []byte {
-	b = appendAll(b, r.Method, " ", r.Target, " HTTP/1.1\r\nHost: ", host, "\r\nUser-Agent: Go-http-client/1.1\r\n")
+	b = appendAll(b, r.Method, " ", r.Target, " HTTP/1.1\r\nHost: ", host, "\r\nUser-Agent: "+UserAgent+"\r\n")
 	if len(r.Body) > 0 || r.Method != http.MethodGet && r.Method != http.MethodDelete {
 		b = strconv.AppendInt(append(b, "Content-Length: "...), int64(len(r.Body)), 10)
 		b = append(b, lineEnd...)

@@ -26,6 +26,9 @@ import (
 // MaxBytes is the maximum size of a plain message, including headers and body.
 const MaxBytes = 8 << 10
 
+// UserAgent names the client. Earlier releases send the default of net/http.
+const UserAgent = "kvnode"
+
 const (
 	lineEnd = "\r\n"
 	headEnd = "\r\n\r\n"
