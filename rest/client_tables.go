@@ -88,10 +88,18 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOptio
 		return explainOlderNode(err, "it cannot make backups")
 	}
 	defer closeBody(resp)
-	from := &errorRecorder{Reader: resp.Body}
-	if _, err := io.Copy(w, from); from.err != nil {
+	from, to := &errorRecorder{Reader: resp.Body}, &tailHolder{to: w}
+	_, err = io.Copy(to, from)
+	if from.err != nil {
+		if reason := to.failure(); reason != nil {
+			return reason
+		}
 		return c.unreachable(ctx, from.err)
-	} else if err != nil {
+	}
+	if err == nil {
+		_, err = w.Write(to.tail)
+	}
+	if err != nil {
 		return fmt.Errorf("write the backup: %w", err)
 	}
 	return nil

@@ -867,7 +867,8 @@ paths:
       description: >-
         For eventual tables the backup includes everything that the ready, connected members had confirmed when it
         started. If this node cannot catch up in time, it responds with 503 `not_ready` and names those members. If a
-        backup fails midway the connection is aborted, so that the client can tell that it is incomplete.
+        backup fails midway the connection is aborted, so that the client can tell that it is incomplete. The body
+        then ends with a line that starts with `kvnode backup failed:` and has the error in JSON.
       parameters:
         - {name: tables, in: query, description: Table names separated by commas; absent means all, schema: {type: string}}
         - {name: wait_seconds, in: query, description: How long the node may take to catch up with the other members; 0 or absent means 30, schema: {$ref: "#/components/schemas/Quantity"}}

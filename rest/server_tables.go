@@ -80,7 +80,12 @@ func (s *Server) backup(w *responseWriter, r *http.Request) error {
 		_, err := answer.Write(nil)
 		return err
 	}
-	return w.store().Backup(r.Context(), answer, kv.BackupTables(tablesParam(r)...), kv.BackupWait(time.Duration(min(wait, maxWaitSeconds))*time.Second))
+	err = w.store().Backup(r.Context(), answer, kv.BackupTables(tablesParam(r)...), kv.BackupWait(time.Duration(min(wait, maxWaitSeconds))*time.Second))
+	if err != nil && w.wrote && r.Context().Err() == nil {
+		s.log.Warn("backup failed", "error", err)
+		writeFailure(w, err)
+	}
+	return err
 }
 
 // maxWaitSeconds is one year. It keeps the conversion to a time.Duration from overflowing.

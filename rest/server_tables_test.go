@@ -84,7 +84,7 @@ func TestAnInterruptedBackupDoesNotLookComplete(t *testing.T) {
 	require.NoError(t, err)
 	defer client.Close()
 	var to bytes.Buffer
-	require.ErrorIs(t, client.Backup(t.Context(), &to), rest.ErrUnreachable)
+	require.ErrorIs(t, client.Backup(t.Context(), &to), kv.ErrClosed)
 }
 
 func TestANodeThatIsNotReadyForwardsBackupsAndRestores(t *testing.T) {

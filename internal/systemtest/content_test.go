@@ -445,3 +445,20 @@ func TestOwnedTableMergesIntoAContentTable(t *testing.T) {
 		require.Empty(t, must(n.Table(ctx, "clash")).Options.Owned)
 	}
 }
+
+func TestLostChunkIsReportedToClients(t *testing.T) {
+	t.Parallel()
+	root, ctx := t.TempDir(), t.Context()
+	n, lost := open(t, configWithDir("a", filepath.Join(root, "a"))), noise("lost", 200)
+	c := clientOf(t, n)
+	createContent(t, n, "media", 1)
+	must(n.Put(ctx, "media", []kv.KV{{Key: "k", Siblings: []kv.Version{{Value: noise("good", chunkBytes)}, {Value: lost}}}}))
+	require.NoError(t, os.Remove(chunkFiles(root, lost)[0]))
+
+	var backup strings.Builder
+	err := c.Backup(ctx, &backup)
+	require.ErrorIs(t, err, kv.ErrContentLost)
+	require.ErrorContains(t, err, `table media: key "k"`)
+	require.Positive(t, backup.Len(), "it failed midway")
+	require.NotContains(t, backup.String(), "backup failed")
+}
