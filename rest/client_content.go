@@ -90,6 +90,17 @@ func (c *Client) OpenValue(ctx context.Context, table, key string) (io.ReadSeekC
 	return valueio.FromBytes(value), nil
 }
 
+// whyOmitted returns the error of a Get whose entry came without its value.
+func (c *Client) whyOmitted(ctx context.Context, table string, e kv.Entry) error {
+	if e.Content.Size > kv.MaxValueBytes {
+		return valueio.ErrNeedsStream
+	}
+	if _, err := c.Value(ctx, table, e.Key); lacksChunk(err) {
+		return err
+	}
+	return kv.ErrContentUnavailable
+}
+
 // download reads a value of a content table.
 type download struct {
 	io.ReadSeeker

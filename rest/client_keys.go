@@ -208,7 +208,7 @@ func (c *Client) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 	}
 	e, err := body.Entry()
 	if err == nil && valueio.IsOmitted(e.Value, e.Content) {
-		return e, valueio.ErrNeedsStream
+		return e, c.whyOmitted(ctx, table, e)
 	}
 	if err == nil && e.Deleted {
 		err = fmt.Errorf("%w: the handler decided to delete it", kv.ErrNotFound)

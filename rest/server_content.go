@@ -85,12 +85,16 @@ func (s *Server) readKey(w *responseWriter, r *http.Request, isStreamed bool) (k
 	}
 	e, err := w.store().Get(r.Context(), table, key)
 	switch isTooLarge := errors.Is(err, kv.ErrValueTooLarge); {
-	case isTooLarge && !isStreamed:
-		return e, nil, nil // the entry has the hash and size
+	case !isStreamed && (isTooLarge || len(e.Siblings) > 1 && lacksChunk(err)):
+		return e, nil, nil // the entry has the hash and size, and its other siblings may be intact
 	case isTooLarge && s.gateway.IsContentTable(table):
 		return s.readKey(w, r, true) // the key has just been created
 	}
 	return e, nil, err
+}
+
+func lacksChunk(err error) bool {
+	return errors.Is(err, kv.ErrContentLost) || errors.Is(err, kv.ErrContentUnavailable)
 }
 
 // sendRange sends the part of a value that the request asks for.

@@ -461,4 +461,8 @@ func TestLostChunkIsReportedToClients(t *testing.T) {
 	require.ErrorContains(t, err, `table media: key "k"`)
 	require.Positive(t, backup.Len(), "it failed midway")
 	require.NotContains(t, backup.String(), "backup failed")
+
+	e, err := c.Get(ctx, "media", "k")
+	require.ErrorIs(t, err, kv.ErrContentLost)
+	require.Len(t, e.Siblings, 2, "so that the intact one can be picked")
 }
