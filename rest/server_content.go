@@ -145,6 +145,9 @@ func sendValue(w *responseWriter, r *http.Request, from io.Reader, size int64, c
 	}
 	w.setBodyHeaders(typeOctets, nil)
 	w.setHeader("Content-Length", strconv.FormatInt(size, 10))
+	if size > kv.MaxValueBytes {
+		w.setHeader("X-Accel-Buffering", "no") // without this, nginx spools the value to its disk
+	}
 	status := http.StatusOK
 	if contentRange != "" {
 		status = http.StatusPartialContent

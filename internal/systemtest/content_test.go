@@ -139,6 +139,7 @@ func largeContentIsStreamed(t *testing.T, n *kvnode.Node, table string) {
 	require.True(t, bytes.Equal(value, must(readAll(r.client.OpenValue(ctx, table, "k")))))
 	must(r.PutFrom(ctx, table, "l", bytes.NewReader(value)))
 	requireContent(t, r, table, "l", value)
+	require.Equal(t, "no", sendRaw(t, n, "HEAD /v1/tables/"+table+"/keys/k").header.Get("X-Accel-Buffering"))
 	require.Zero(t, must(r.client.Status(ctx)).Keys, "the replica has no copy")
 	for _, s := range []kv.Store{n, r} {
 		e, err := s.Get(ctx, table, "k")
