@@ -51,7 +51,7 @@ func (n *Node) PutFrom(ctx context.Context, table, key string, value io.Reader, 
 func putWhole(ctx context.Context, s kv.Store, table, key string, value io.Reader, opts []WriteOption) (Written, error) {
 	whole, err := valueio.ReadAll(value)
 	if err != nil {
-		return Written{}, err
+		return Written{}, valueio.PreferNoTable(ctx, s, table, err)
 	}
 	return s.Put(ctx, table, []KV{{Key: key, Value: whole}}, opts...)
 }

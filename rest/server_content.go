@@ -12,8 +12,11 @@ import (
 
 	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/internal/gateway"
+	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
 )
+
+var errNeedsTTL = reword.As("value too large for ?expires=: above 8 MiB, use ?ttl=", kv.ErrValueTooLarge)
 
 func (s *Server) registerContent() {
 	s.on("GET "+contentStatusPath, gateway.ContentStatus, route{handle: contentStatus})

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -96,12 +97,16 @@ func (s *Server) putKey(w *responseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if expires.IsZero() && s.gateway.IsContentTable(r.PathValue("table")) {
-		return s.putStream(w, r)
+	tooLarge := valueio.ErrNeedsCopies
+	if s.gateway.IsContentTable(r.PathValue("table")) {
+		if expires.IsZero() {
+			return s.putStream(w, r)
+		}
+		tooLarge = errNeedsTTL
 	}
-	value, err := readBody(w, r, kv.MaxValueBytes, kv.ErrValueTooLarge)
+	value, err := readBody(w, r, kv.MaxValueBytes, tooLarge)
 	if err != nil {
-		return err
+		return valueio.PreferNoTable(r.Context(), w.store(), r.PathValue("table"), err)
 	}
 	table, key := r.PathValue("table"), strings.Clone(keyOf(r)) // so that the stored key does not pin the request line
 	return s.writeKey(w, r, key, func(ctx context.Context, opts []kv.WriteOption) (kv.Written, error) {

@@ -147,8 +147,12 @@ func largeContentIsStreamed(t *testing.T, n *kvnode.Node, table string) {
 		requireHidden(t, e, value)
 	}
 	require.ErrorIs(t, errOf(r.Value(ctx, table, "k")), kv.ErrValueTooLarge)
+	require.Contains(t, sendRaw(t, n, "PUT /v1/tables/"+table+"/keys/k?expires=2100-01-01T00:00:00Z "+string(value)).body, "use ?ttl=")
 
 	require.NoError(t, r.DropTable(ctx, table))
+	for _, s := range []kv.ContentStore{n, r} {
+		require.ErrorIs(t, errOf(s.PutFrom(ctx, table, "k", bytes.NewReader(value))), kv.ErrNoTable)
+	}
 	must(r.CreateTable(ctx, table, kv.TableOptions{}))
 	require.ErrorIs(t, errOf(r.PutFrom(ctx, table, "k", bytes.NewReader(value))), kv.ErrValueTooLarge)
 	setKey(t, n, table, "k", "copied")

@@ -16,8 +16,7 @@ import (
 var (
 	ErrTooLarge    = reword.As("value too large: a value of a content table has at most 64 GiB; store larger things in parts", kv.ErrValueTooLarge)
 	ErrNeedsStream = reword.As("value too large: it has more than 8 MiB; stream it with OpenValue", kv.ErrValueTooLarge)
-
-	errNeedsCopies = fmt.Errorf("%w, or use a table with --copies", kv.ErrValueTooLarge)
+	ErrNeedsCopies = fmt.Errorf("%w, or use a table with --copies", kv.ErrValueTooLarge)
 )
 
 // Opened is an open value together with its entry, which has a Content.
@@ -51,9 +50,25 @@ func ReadHead(from io.Reader, limit int) (short []byte, long io.Reader, err erro
 func ReadAll(from io.Reader) ([]byte, error) {
 	value, long, err := ReadHead(from, kv.MaxValueBytes)
 	if long != nil {
-		return nil, errNeedsCopies
+		return nil, ErrNeedsCopies
 	}
 	return value, err
+}
+
+// Tables describes tables.
+type Tables interface {
+	Table(ctx context.Context, name string) (kv.TableInfo, error)
+}
+
+// PreferNoTable replaces kv.ErrValueTooLarge by kv.ErrNoTable if the table does not exist. The
+// limit depends on the table, so the mistake is more likely in the name.
+func PreferNoTable(ctx context.Context, store Tables, table string, err error) error {
+	if errors.Is(err, kv.ErrValueTooLarge) {
+		if _, missing := store.Table(ctx, table); errors.Is(missing, kv.ErrNoTable) {
+			return missing
+		}
+	}
+	return err
 }
 
 // ErrOmitted refuses to import an entry of a list, which would empty its key.
