@@ -161,7 +161,8 @@ func (c *Core) backUpPlugins(to *archive.Writer, wanted func(catalogue.Plugin) b
 // the keys of a partition.
 func (c *Core) backUpTable(ctx context.Context, to *archive.Writer, t *table) error {
 	if t.isContent() {
-		return fmt.Errorf("back up table %s: %w", t.name, errBecameContent) // or it would be in the section
+		// The caller backs up the content tables that it knew of, so this one is newer.
+		return fmt.Errorf("back up table %s: %w", t.name, errBecameContent)
 	}
 	about := c.archived(t)
 	if err := to.Write(archive.Record{Table: &about}); err != nil {

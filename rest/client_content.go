@@ -162,10 +162,12 @@ func (d downloadAt) ReadAt(p []byte, offset int64) (n int, err error) {
 			return n, err
 		}
 		size, err := io.ReadFull(d.body, p[n:])
-		if n, d.offset = n+size, d.offset+int64(size); err == nil {
+		n, d.offset = n+size, d.offset+int64(size)
+		if err == nil {
 			break
 		}
-		if d.dropBody(); d.offset == d.start {
+		d.dropBody()
+		if d.offset == d.start {
 			return n, d.explain(io.ErrUnexpectedEOF)
 		}
 	}

@@ -138,7 +138,8 @@ func (s *Server) getPlain(w *responseWriter, r *http.Request, key string, c plai
 	if !c.matches(v.Entry.Content) {
 		return kv.ErrConflict
 	}
-	if w.setHeader("Etag", quote(v.Entry.Content.Hash)); namesContent(c.noneMatch, v.Entry.Content) {
+	w.setHeader("Etag", quote(v.Entry.Content.Hash))
+	if namesContent(c.noneMatch, v.Entry.Content) {
 		w.WriteHeader(http.StatusNotModified)
 		return nil
 	}

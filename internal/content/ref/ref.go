@@ -134,7 +134,8 @@ func (r Reference) NumChunks() int { return len(r.Chunks) / sha256.Size }
 // only one, of the content hash, which is where seppen stores such a value.
 func (r Reference) Chunk(i int) Chunk {
 	c := Chunk{Hash: Hash(r.Chunks[i*sha256.Size:]), Size: int32(min(r.Size-int64(i)*ChunkBytes, ChunkBytes))}
-	if c.Slot = c.Hash[0]; r.NumChunks() == 1 {
+	c.Slot = c.Hash[0]
+	if r.NumChunks() == 1 {
 		c.Slot = r.Hash[0]
 	}
 	return c

@@ -163,7 +163,8 @@ func (t *Table) scanByContent(ctx context.Context, table string, q kv.Query, yie
 		if e.Content == nil || e.Content.Hash != wanted {
 			return true
 		}
-		if q.Limit--; q.KeysOnly {
+		q.Limit--
+		if q.KeysOnly {
 			e = kv.Entry{Key: e.Key}
 		}
 		return yield(e) && q.Limit != 0

@@ -34,12 +34,14 @@ func (k *Kind) Restore(ctx context.Context, backup io.Reader, o kv.RestoreOption
 	from := &records{next: next}
 	for from.advance(); from.err == nil && from.hasRecord; {
 		about := from.ContentTable
-		if from.advance(); about == nil || !o.Wants(about.Name) {
+		from.advance()
+		if about == nil || !o.Wants(about.Name) {
 			continue
 		}
 		r := tableRestore{from: from, count: kv.RestoredTable{Name: about.Name}}
 		err := r.run(ctx, k.link.Load())
-		if all = append(all, r.count); err != nil {
+		all = append(all, r.count)
+		if err != nil {
 			return all, fmt.Errorf("restore table %s: %w", about.Name, err)
 		}
 	}
@@ -123,7 +125,8 @@ func (r *tableRestore) readBatch(ctx context.Context, p openPut) (entries []arch
 
 func sizeOf(e *archive.Entry) (size int) {
 	for _, v := range e.Versions {
-		if size += len(v.Value); v.Chunked != nil {
+		size += len(v.Value)
+		if v.Chunked != nil {
 			size += len(v.Chunked.Chunks)
 		}
 	}
