@@ -92,6 +92,16 @@ func HintForCode(code string) string {
 		return "see the value with 'kvnode get TABLE KEY', or with --number as a counter; 'kvnode put TABLE KEY N' sets a counter"
 	case "too_many_siblings":
 		return "read the key and write it without --context, which replaces all siblings"
+	default:
+		return hintForNodeCode(code)
+	}
+}
+
+// hintForNodeCode is HintForCode for errors that concern the nodes or the way to them.
+func hintForNodeCode(code string) string {
+	switch code {
+	case "content_lost", "content_unavailable":
+		return "list the affected keys with 'kvnode content check TABLE'"
 	case "not_ready", "closed", "overloaded":
 		return "try again, or use another node with --addr; 'kvnode cluster members' lists them"
 	case "stale":
