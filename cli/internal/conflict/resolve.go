@@ -26,7 +26,7 @@ func (sh *commands) conflictResolve(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.Transfer(c, func(ctx context.Context, client *rest.Client) error {
 		written, err := client.Resolve(ctx, args[0], r)
 		if err != nil {
 			return fmt.Errorf("resolve conflict %s: %w", shell.Quoted(args[0]), err)
@@ -82,7 +82,7 @@ func (sh *commands) conflictSettle(c *cli.Context) error {
 	if c.Bool("all") == (len(keys) > 0) {
 		return shell.Usagef("give either a key or --all")
 	}
-	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.Transfer(c, func(ctx context.Context, client *rest.Client) error {
 		s, err := client.Settle(ctx, args[0], keys...)
 		if err != nil {
 			return shell.StepError("settle conflicts of "+shell.Quoted(args[0]), err)

@@ -15,14 +15,6 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-// transfer is Request without a time limit, unless the user has set one.
-func (sh *commands) transfer(c *cli.Context, do func(context.Context, *rest.Client) error) error {
-	if c.IsSet("timeout") {
-		return sh.Request(c, do)
-	}
-	return sh.Stream(c, do)
-}
-
 // putValue writes an argument, or stdin if that is "-", and passes the outcome to report.
 func (sh *commands) putValue(c *cli.Context, table, key, arg string, opts []rest.WriteOption, report func(kv.Written, error) error) (err error) {
 	var long io.Reader
@@ -37,7 +29,7 @@ func (sh *commands) putValue(c *cli.Context, table, key, arg string, opts []rest
 			return report(client.Put(ctx, table, []kv.KV{{Key: key, Value: short}}, opts...))
 		})
 	}
-	return sh.transfer(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.Transfer(c, func(ctx context.Context, client *rest.Client) error {
 		size, _ := shell.SizeOf(sh.Stdin)
 		bar := sh.NewByteCounter("uploading", size)
 		written, err := client.PutFrom(ctx, table, key, &shell.CountingReader{Reader: long, Bar: bar}, opts...)
@@ -52,7 +44,7 @@ func (sh *commands) download(c *cli.Context, table string, e kv.Entry) error {
 	if shell.IsTerminal(sh.Stdout) {
 		return shell.Usagef("the value has %d bytes, too many for a terminal: redirect the output to a file", e.Content.Size)
 	}
-	return sh.transfer(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.Transfer(c, func(ctx context.Context, client *rest.Client) error {
 		bar := shell.StartCounter(nil, 0, nil)
 		if _, isFile := shell.SizeOf(sh.Stdout); isFile {
 			bar = sh.NewByteCounter("downloading", e.Content.Size)

@@ -116,7 +116,7 @@ func (sh *commands) setTTL(c *cli.Context, table, key string, ttl time.Duration)
 	if err != nil {
 		return err
 	}
-	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.Transfer(c, func(ctx context.Context, client *rest.Client) error {
 		written, err := client.Expire(ctx, table, key, ttl, opts...)
 		if err != nil {
 			return &shell.KeyError{Step: fmt.Sprintf("%s %s in %s", c.Command.Name, shell.Quoted(key), shell.Quoted(table)), Table: table, Key: key, Err: err}

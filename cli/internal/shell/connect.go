@@ -29,6 +29,15 @@ func (sh *Shell) Stream(c *cli.Context, do func(ctx context.Context, client *res
 	return sh.connect(c, 0, do)
 }
 
+// Transfer is for requests whose duration depends on the size of a value. It is Request if the user
+// has set --timeout, and otherwise Stream.
+func (sh *Shell) Transfer(c *cli.Context, do func(ctx context.Context, client *rest.Client) error) error {
+	if c.IsSet("timeout") {
+		return sh.Request(c, do)
+	}
+	return sh.Stream(c, do)
+}
+
 func (sh *Shell) connect(c *cli.Context, stallTimeout time.Duration, do func(ctx context.Context, client *rest.Client) error) error {
 	ctx, err := sh.withCallOptions(c)
 	if err != nil {
