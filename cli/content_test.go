@@ -2,7 +2,13 @@ package cli_test
 
 import (
 	"context"
+	"io"
 	"iter"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest/resttest"
@@ -24,4 +30,25 @@ func (s chunklessStore) CheckContent(ctx context.Context, table string) (kv.Cont
 func (s chunklessStore) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error] {
 	q.Content = ""
 	return s.Store.Scan(ctx, table, q)
+}
+
+func TestForgetRefusesToLoseTheLastCopy(t *testing.T) {
+	t.Parallel()
+	for check, isSafe := range map[string]bool{
+		`{"num_lacking":1,"lacking":[{"key":"k","copies":1,"wanted":2}]}`: true,
+		`{"num_lacking":1,"lacking":[{"key":"k","copies":0,"wanted":2}]}`: false,
+		`{"num_lacking":2,"lacking":[{"key":"k","copies":1,"wanted":2}]}`: false,
+	} {
+		answers := map[string]string{
+			"/v1/cluster/content":            `{"nodes":[{"name":"c","error":"it is down"}]}`,
+			"/v1/tables":                     `{"tables":[{"name":"media","options":{"copies":2}}]}`,
+			"/v1/tables/media/content/check": check,
+		}
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, answers[r.URL.Path]) }))
+		t.Cleanup(node.Close)
+		_, errOut, code := run(t, []string{"cluster", "forget", "c", "--addr", node.URL})
+		require.Equal(t, isSafe, code == 0, errOut)
+		_, errOut, code = run(t, []string{"cluster", "forget", "c", "--force", "--addr", node.URL})
+		require.Zero(t, code, errOut)
+	}
 }

@@ -40,6 +40,7 @@ func (sh *commands) clusterCommand() *cli.Command {
 				Name: "forget", Usage: "remove permanently lost members, so that nothing waits for them", ArgsUsage: "NODE...", Action: sh.forget,
 				Description: "NODE may also be an address from the --join list of the node you connect to. That node " +
 					"then no longer waits for the address before it creates the first strong table.",
+				Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "forget them even if values of content tables are lost with them"}},
 			}, "kvnode cluster forget b", "kvnode cluster forget b c --addr 127.0.0.1:7070"),
 		},
 	}, "kvnode cluster members", "kvnode cluster status")
@@ -85,7 +86,14 @@ func (sh *commands) forget(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+	return sh.Transfer(c, func(ctx context.Context, client *rest.Client) error {
+		if !c.Bool("force") {
+			if err := checkChunksRemain(ctx, client, names); err != nil {
+				return err
+			}
+		}
+		ctx, cancel := shell.WithTimeout(ctx, c)
+		defer cancel()
 		var unknown error // the first error about an unknown member
 		for _, name := range names {
 			switch err := client.Forget(ctx, name); {
@@ -101,6 +109,41 @@ func (sh *commands) forget(c *cli.Context) error {
 		}
 		return unknown
 	})
+}
+
+// checkChunksRemain fails if one of the members is down, and may have the last copy of a chunk.
+func checkChunksRemain(ctx context.Context, client *rest.Client, members []string) error {
+	stores, err := client.ContentStatus(ctx)
+	if errors.Is(err, rest.ErrUnreachable) {
+		return fmt.Errorf("forget %s: %w", shell.Quoted(members[0]), err)
+	}
+	// After any other error, the node has no content tables or will also refuse to forget.
+	if !slices.ContainsFunc(stores, func(s kv.ContentStatus) bool { return s.Error != "" && slices.Contains(members, s.Name) }) {
+		return nil
+	}
+	tables, err := client.Tables(ctx)
+	for i := 0; err == nil && i < len(tables); i++ {
+		if tables[i].Options.Copies > 0 {
+			err = checkReadable(ctx, client, tables[i].Name)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("nothing was forgotten: %w; start the members that are down and move their chunks, or accept the loss with --force", err)
+	}
+	return nil
+}
+
+// checkReadable fails unless every value of a content table is known to have a reachable copy.
+func checkReadable(ctx context.Context, client *rest.Client, table string) error {
+	switch check, err := client.CheckContent(ctx, table); {
+	case err != nil:
+		return shell.TableError("check", table, err)
+	case slices.ContainsFunc(check.Lacking, func(k kv.KeyCopies) bool { return k.Copies == 0 }):
+		return fmt.Errorf("some values are on no reachable node (see 'kvnode content check %s')", table)
+	case check.NumLacking > len(check.Lacking):
+		return fmt.Errorf("too many keys of %s await repair to tell whether each has a copy left", table)
+	}
+	return nil
 }
 
 func fillMembers(w *shell.TableWriter, members []kv.Member) {
