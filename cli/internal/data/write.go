@@ -39,7 +39,8 @@ func writeFlags(more ...cli.Flag) []cli.Flag {
 func (sh *commands) putCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name: "put", Usage: "store a value, or import many from a file", ArgsUsage: "TABLE KEY VALUE | TABLE --from FILE",
-		Description: "Use '-' as VALUE to read it from stdin. A value of more than 8 MiB needs a table with --copies, and is " +
+		Description: "Use '-' as VALUE to read it from stdin: 'kvnode put TABLE KEY - < FILE' stores a file. " +
+			"A value of more than 8 MiB needs a table with --copies, and is " +
 			"streamed with no time limit unless you set --timeout. In a bag, the value is added to those that the key has.\n\n" +
 			`--from imports CSV or TSV with a header, or JSON objects like {"key":"k","value":"v"}, in sequence or ` +
 			`in an array, as 'kvnode match' prints them. Binary data goes in "key_base64" and "value_base64". An ` +
@@ -80,11 +81,11 @@ func (sh *commands) put(c *cli.Context) error {
 	if c.IsSet("from") && c.IsSet(shell.IdempotencyKeyName) {
 		return shell.Usagef("--from sends many writes, but --%s identifies a single one: omit it, or use 'kvnode txn --from'", shell.IdempotencyKeyName)
 	}
+	if err := sh.checkFileOperands(c); err != nil {
+		return err
+	}
 	if c.IsSet("from") {
 		return sh.putFrom(c, opts)
-	}
-	if c.NArg() == 2 && looksLikeFile(c.Args().Get(1)) {
-		return shell.Usagef("VALUE is missing: to import the file, run 'kvnode put %s --from %s'", shell.QuoteArg(c.Args().First()), shell.QuoteArg(c.Args().Get(1)))
 	}
 	args, err := shell.Operands(c, "TABLE KEY VALUE")
 	if err := cmp.Or(refuseImportFlags(c), err); err != nil {
@@ -105,6 +106,24 @@ func (sh *commands) put(c *cli.Context) error {
 		}
 		return sh.showWritten(c, "replaced", []string{key}, written)
 	})
+}
+
+// checkFileOperands explains the wrong ways to store or import a file.
+func (sh *commands) checkFileOperands(c *cli.Context) error {
+	if c.NArg() != 2 {
+		return nil
+	}
+	table, key := shell.QuoteArg(c.Args().First()), shell.QuoteArg(c.Args().Get(1))
+	switch _, isRedirected := shell.SizeOf(sh.Stdin); {
+	case c.IsSet("from"):
+		return shell.Usagef("unexpected argument %s: --from imports many keys; to store a file as one value, run 'kvnode put %s %s - < FILE'",
+			shell.Quoted(c.Args().Get(1)), table, key)
+	case isRedirected:
+		return shell.Usagef("VALUE is missing: to read it from stdin, run 'kvnode put %s %s - < FILE'", table, key)
+	case looksLikeFile(c.Args().Get(1)):
+		return shell.Usagef("VALUE is missing: to import the file, run 'kvnode put %s --from %s'", table, key)
+	}
+	return nil
 }
 
 // readValue returns the bytes of an argument, or of stdin if it is "-".
