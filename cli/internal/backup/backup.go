@@ -243,7 +243,7 @@ func (sh *commands) showContents(c *cli.Context, contents archive.Contents) erro
 			if t.Options.Consistency == kv.Strong {
 				handler = strongKind(t)
 			}
-			w.Row(t.Name, t.Keys, t.Siblings, t.Bytes, handler, shell.StorageName(t.Options.Storage))
+			w.Row(t.Name, t.Keys, t.Siblings, t.Bytes, handler, shell.StorageCell(t.Options))
 		}
 		if len(contents.Plugins) > 0 {
 			w.Row()

@@ -4,6 +4,7 @@ package content
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -106,7 +107,8 @@ func (sh *commands) check(c *cli.Context) error {
 		if err != nil || check.NumLacking == 0 {
 			return err
 		}
-		return fmt.Errorf("copies are missing for %s: start the nodes that are down, and see 'kvnode content status'", shell.Plural(check.NumLacking, "key"))
+		return fmt.Errorf("copies are missing for %s: see 'kvnode content status'; if no member is down, a key with 0 copies is lost: "+
+			"put it again, or restore a backup with --merge", shell.Plural(check.NumLacking, "key"))
 	})
 }
 
@@ -131,14 +133,20 @@ func (sh *commands) keys(c *cli.Context) error {
 		return shell.Usagef("HASH is empty: give the 64 hexadecimal digits of a content hash")
 	}
 	return sh.Stream(c, func(ctx context.Context, client *rest.Client) error {
+		found := 0
 		for e, err := range client.Scan(ctx, args[0], kv.Query{Content: hash, KeysOnly: true}) {
+			if errors.Is(err, kv.ErrBadPattern) {
+				return shell.Usagef("bad HASH %s: give the 64 hexadecimal digits of a content hash", shell.Quoted(hash))
+			}
 			if err != nil {
 				return shell.TableError("search", args[0], err)
 			}
 			if err := sh.showKey(c, e); err != nil {
 				return err
 			}
+			found++
 		}
+		sh.NoteIfEmpty(c, found, "no key has this content; if the nodes have --content-key-file, give the value's HMAC")
 		return nil
 	})
 }

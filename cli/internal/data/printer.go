@@ -36,6 +36,8 @@ type entryPrinter struct {
 	// omitted counts them.
 	deleted bool
 	omitted int
+	// hashOnly counts the entries in JSON that have a hash in place of their value.
+	hashOnly int
 }
 
 func (sh *commands) newEntryPrinter(c *cli.Context) *entryPrinter {
@@ -89,6 +91,9 @@ func (p *entryPrinter) add(e kv.Entry) error {
 	p.header()
 	switch p.rows++; {
 	case p.json:
+		if valueio.IsOmitted(e.Value, e.Content) {
+			p.hashOnly++
+		}
 		return p.sh.ShowLine(newEntryJSON(e))
 	case p.csv != nil:
 		return p.csv.add(e)
@@ -119,8 +124,11 @@ func (p *entryPrinter) header() {
 	}
 }
 
-// flush writes any buffered output.
+// flush writes any buffered output, and notes what the format could not show.
 func (p *entryPrinter) flush() error {
+	if p.hashOnly > 0 {
+		p.sh.Notef("printed only the hash and size of %s; copy a content table with 'kvnode backup'", shell.Plural(p.hashOnly, "value"))
+	}
 	if p.csv == nil {
 		return p.table.Flush()
 	}

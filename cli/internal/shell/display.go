@@ -59,6 +59,14 @@ func Outcome(o kv.Outcome) string {
 // StorageOf returns a table's storage, with the default filled in.
 func StorageOf(o kv.TableOptions) kv.Storage { return cmp.Or(o.Storage, kv.InMemory) }
 
+// StorageCell is a table's storage in a list, with the number of copies if it has any.
+func StorageCell(o kv.TableOptions) string {
+	if o.Copies > 0 {
+		return fmt.Sprintf("%s,copies=%d", StorageName(o.Storage), o.Copies)
+	}
+	return StorageName(o.Storage)
+}
+
 // StorageName spells a storage for people. JSON keeps the value of [kv.OnDisk], which is "disc".
 func StorageName(s kv.Storage) string {
 	if s == kv.OnDisk {

@@ -215,17 +215,10 @@ func (sh *commands) tableList(c *cli.Context) error {
 					w.Row(t.Name, "?", "?", "(strong)", "-", "?", "?", 0, 0, "?")
 					continue
 				}
-				w.Row(t.Name, t.Options.Type, t.Options.Ack, policyName(t.Options), handlerName(t), t.Keys, t.Bytes, t.Conflicts, t.Unstable, storageCell(t.Options))
+				w.Row(t.Name, t.Options.Type, t.Options.Ack, policyName(t.Options), handlerName(t), t.Keys, t.Bytes, t.Conflicts, t.Unstable, shell.StorageCell(t.Options))
 			}
 		})
 	})
-}
-
-func storageCell(o kv.TableOptions) string {
-	if o.Copies > 0 {
-		return fmt.Sprintf("%s,copies=%d", shell.StorageName(o.Storage), o.Copies)
-	}
-	return shell.StorageName(o.Storage)
 }
 
 // policyName returns a table's policy for conflicts. A strong or owned table needs none, and shows
