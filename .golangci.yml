@@ -694,6 +694,7 @@ linters:
           list-mode: lax
           allow:
             - github.com/kvnode/kvnode/bus$
+            - github.com/kvnode/kvnode/cli/torture/internal/contentcheck$
             - github.com/kvnode/kvnode/cli/torture/internal/replicacheck$
             - github.com/kvnode/kvnode/cli/torture/ledger$
             - github.com/kvnode/kvnode/cli/torture/workload$

@@ -126,8 +126,9 @@ mutate: ## Break the engine's rules one at a time; its tests must notice (MUTANT
 	$(GO) run ./engine/enginetest/mutate $(if $(ALL),-all) -run '$(MUTANT)'
 
 .PHONY: torture
-torture: ## Inject faults into five real nodes and three read replicas for MINUTES (10).
+torture: ## Inject faults into five real nodes and three read replicas for MINUTES (10), then as long into nodes on disk with a content table.
 	$(GO) run ./cmd/kvnode torture --real --nodes 5 --replicas 3 --minutes $(MINUTES)
+	$(GO) run ./cmd/kvnode torture --real --nodes 5 --storage disk --content --minutes $(MINUTES)
 
 .PHONY: torture-strong
 torture-strong: MINUTES = 30
@@ -139,8 +140,8 @@ torture-defects: ## Build kvnode with known defects of strong tables; the tortur
 	scripts/defects.sh $(if $(MUTANT),'$(MUTANT)')
 
 .PHONY: power
-power: ## Kill all three nodes at once, ROUNDS (300) times, while clients write to tables on disk.
-	$(GO) run ./cmd/kvnode torture --real --nodes 3 --storage disk --faults power --episodes $(ROUNDS)
+power: ## Kill all three nodes at once, ROUNDS (300) times, while clients write to tables on disk and a content table; damage one disk in between.
+	$(GO) run ./cmd/kvnode torture --real --nodes 3 --storage disk --content --faults power,bit-flip,lost-disk --episodes $(ROUNDS)
 
 .PHONY: histories
 histories: ## Play HISTORIES (10000) simulated histories that nobody has seen yet; run it before a change of the engine is done.

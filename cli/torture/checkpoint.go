@@ -38,14 +38,15 @@ type snapshot struct {
 func (r *run) checkpoint(ctx context.Context, e episode, checkReplicas func()) {
 	r.clientGate.Lock()
 	defer r.clientGate.Unlock()
-	defer checkReplicas()
-	agreed, ok := r.awaitConvergence(ctx)
-	if !ok {
-		return
+	if agreed, ok := r.awaitConvergence(ctx); ok {
+		r.ledger.Checkpoint(agreed)
+		r.checkWatchers(ctx, agreed)
+		r.checkRestarts(ctx, e)
 	}
-	r.ledger.Checkpoint(agreed)
-	r.checkWatchers(ctx, agreed)
-	r.checkRestarts(ctx, e)
+	checkReplicas()
+	if r.content != nil && len(r.ledger.Violations()) == 0 {
+		r.content.checkpoint(ctx)
+	}
 }
 
 // awaitConvergence returns the data on which all nodes agree. If they do not converge in time, it
@@ -109,7 +110,11 @@ func (r *run) snapshotNode(ctx context.Context, n *node) (snapshot, error) {
 		return snapshot{}, err
 	}
 	out := snapshot{digest: status.Digest, restarts: status.Restarts, keys: map[ledger.Place]keyView{}}
-	for _, table := range tableNames() {
+	tables := tableNames()
+	if r.o.Content {
+		tables = append(tables, contentTable)
+	}
+	for _, table := range tables {
 		for entry, err := range api.Match(ctx, table, kv.Pattern{}) {
 			if err != nil {
 				return snapshot{}, fmt.Errorf("match %s: %w", table, err)

@@ -1,6 +1,7 @@
 package torture
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -79,6 +80,10 @@ func (c *client) call(ctx context.Context) {
 	if err != nil {
 		return
 	}
+	if c.run.content != nil && c.rand.Float64() < contentChance {
+		c.callContent(ctx, n, api)
+		return
+	}
 	if c.run.o.OnDisc && c.rand.Float64() < 0.1 {
 		c.write(ctx, n, api, c.batch())
 		return
@@ -130,6 +135,7 @@ func (r *run) read(ctx context.Context, n *node, api *rest.Client, p ledger.Plac
 type write struct {
 	place     ledger.Place
 	others    []string // further keys of a batch
+	content   []byte   // the value, for a put to the content table
 	deleted   bool
 	unchanged bool // conditional on the key being unchanged since the read
 	token     *token
@@ -161,7 +167,11 @@ func (c *client) batch() write {
 func (c *client) write(ctx context.Context, n *node, api *rest.Client, w write) {
 	w.level = pick(c.rand, []kv.AckLevel{"", kv.AckLocal, kv.AckOne, kv.AckQuorum, kv.AckAll})
 	c.writes++
-	c.run.write(ctx, n, api, w, fmt.Sprintf("%s-%d", c.name, c.writes), c.rand.IntN(100) == 0)
+	id := fmt.Sprintf("%s-%d", c.name, c.writes)
+	if w.place.Table == contentTable && !w.deleted {
+		w.content, id = c.run.content.values.Generate(c.rand, w.place.Key)
+	}
+	c.run.write(ctx, n, api, w, id, c.rand.IntN(100) == 0)
 }
 
 // write sends a write and records its outcome in the ledger. The node may forward it to another.
@@ -181,6 +191,9 @@ func (r *run) write(ctx context.Context, n *node, api *rest.Client, w write, id 
 		kvs, entries = append(kvs, kv.KV{Key: key, Value: []byte(valueOf(name, long))}), append(entries, e)
 	}
 	done, err := w.send(ctx, api, kvs)
+	if err == nil && w.content != nil {
+		r.content.count("puts acknowledged")
+	}
 	for i, e := range entries {
 		a := w.classify(err)
 		if err == nil {
@@ -204,6 +217,9 @@ func (w write) send(ctx context.Context, api *rest.Client, kvs []kv.KV) (kv.Writ
 	}
 	if w.deleted {
 		return api.Delete(ctx, w.place.Table, append([]string{w.place.Key}, w.others...), options...)
+	}
+	if w.content != nil {
+		return api.PutFrom(ctx, w.place.Table, w.place.Key, bytes.NewReader(w.content), options...)
 	}
 	return api.Put(ctx, w.place.Table, kvs, options...)
 }

@@ -34,17 +34,19 @@ type node struct {
 	// http is its HTTP address, which is fixed if replicas have to map it to their proxies.
 	http string
 
-	mu     sync.Mutex // guards what follows, and the log
-	proc   *process   // nil while it is down
-	client *rest.Client
-	up     chan struct{} // closed while client is set
-	downs  []string      // peers that it reported as down since the last checkpoint
+	mu      sync.Mutex // guards what follows, and the log
+	proc    *process   // nil while it is down
+	client  *rest.Client
+	up      chan struct{} // closed while client is set
+	downs   []string      // peers that it reported as down since the last checkpoint
+	damaged []string      // the chunks in which bits were flipped
 }
 
 // cluster is all nodes, with the links between them.
 type cluster struct {
 	program  string
 	name     string
+	flags    []string // further flags of every node
 	links    *bus.Links
 	nodes    []*node
 	replicas []*replica
@@ -63,6 +65,9 @@ func nodeNames(size int) []string {
 
 func newCluster(ctx context.Context, name string, o Options, l *ledger.Ledger) (*cluster, error) {
 	c := &cluster{program: o.Program, name: name, links: bus.NewLinks(), ledger: l}
+	if o.Content {
+		c.flags = contentFlags()
+	}
 	for _, name := range nodeNames(o.Nodes) {
 		log, err := os.Create(filepath.Join(o.Logs, name+".log"))
 		if err != nil {
@@ -148,7 +153,7 @@ func (c *cluster) arguments(n *node) ([]string, error) {
 		addr := c.links.Addr(other.name)
 		args = append(args, "--join", addr, "--dial", addr+"="+via)
 	}
-	return args, nil
+	return append(args, c.flags...), nil
 }
 
 // awaitExit waits for a process to exit, and records a violation if that was not requested.
@@ -210,6 +215,8 @@ func (n *node) scanLogLine(line string, l *ledger.Ledger) {
 	if _, peer, ok := strings.Cut(line, `msg="member down"`); ok {
 		n.downs = append(n.downs, field(peer, "peer"))
 	}
+	isInjected := strings.Contains(line, "damaged chunk") &&
+		slices.ContainsFunc(n.damaged, func(chunk string) bool { return strings.Contains(line, chunk) })
 	n.mu.Unlock()
 	if err != nil {
 		l.Fail("the log of node %s cannot be written: %v", n.name, err)
@@ -217,10 +224,17 @@ func (n *node) scanLogLine(line string, l *ledger.Ledger) {
 	// Two alarms are expected: a kill may cut off unacknowledged commits, and a busy machine's disk
 	// may stall for seconds.
 	isExcused := strings.Contains(line, "a crash has cut off the last commits") || strings.Contains(line, " tables: disk does not answer")
-	isAlarm := strings.Contains(line, "msg=alarm") && !isExcused
+	isAlarm := strings.Contains(line, "msg=alarm") && !isExcused && !isInjected
 	if isAlarm || strings.Contains(line, `msg="audit:`) || strings.HasPrefix(line, "panic:") {
 		l.Fail("node %s says: %s", n.name, line)
 	}
+}
+
+// expectDamage excuses the node's alarms about a chunk.
+func (n *node) expectDamage(chunk string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.damaged = append(n.damaged, chunk)
 }
 
 // field returns the value of an attribute in a log line.

@@ -16,6 +16,10 @@
 // Read replicas can follow the nodes in either kind of run. They are killed, suspended and cut off
 // during the same episodes (replicas.go). Their clients and checks are in package replicacheck.
 //
+// A run on eventual tables on disk can include a content table (content.go), whose bytes and chunk
+// files package contentcheck verifies. After each checkpoint, one node then has bits of its chunks
+// flipped or loses its disk.
+//
 // run.go has the main loop, and strong.go its counterpart for strong tables. plan.go and
 // plan_strong.go draw episodes, and inject.go carries them out. cluster.go and process.go manage
 // the nodes. client.go, watcher.go, traps.go and checkpoint.go are the workload and checks for

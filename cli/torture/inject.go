@@ -60,6 +60,8 @@ func (r *run) inject(ctx context.Context, a action) bool {
 		return r.powerCycle(ctx, a)
 	case Stop:
 		r.suspend(ctx, n, a.lasts)
+	case BitFlip:
+		r.content.flipBits(n)
 	case Trap:
 		r.poison(ctx, n, r.cluster.nodes[a.others[0]])
 		sleep(ctx, a.lasts)

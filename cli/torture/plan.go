@@ -32,6 +32,8 @@ const (
 	Power Fault = "power"
 	// LostDisk kills a process, which restarts with an empty data directory.
 	LostDisk Fault = "lost-disc"
+	// BitFlip inverts a bit in some chunk files of a running node.
+	BitFlip Fault = "bit-flip"
 )
 
 // Faults returns the faults that apply to in-memory tables.
@@ -43,6 +45,14 @@ func FaultsOnDisk() []Fault { return append(Faults(), Power) }
 // StrongTableFaults returns the faults that apply to strong tables.
 func StrongTableFaults() []Fault {
 	return []Fault{Kill, Leave, Stop, Cut, Split, OneWay, Power, LostDisk}
+}
+
+// ContentTableFaults returns the faults that apply to a run with a content table.
+func ContentTableFaults() []Fault { return append(FaultsOnDisk(), LostDisk, BitFlip) }
+
+// episodeFaults leaves out the faults that eventual tables only get between episodes.
+func episodeFaults(all []Fault) []Fault {
+	return slices.DeleteFunc(slices.Clone(all), func(f Fault) bool { return f == LostDisk || f == BitFlip })
 }
 
 // ParseFaults parses a comma-separated list of faults. The empty string means [Faults].
@@ -60,6 +70,15 @@ func ParseStrongTableFaults(text string) ([]Fault, error) {
 		return StrongTableFaults(), nil
 	}
 	return parseFaults(text, StrongTableFaults())
+}
+
+// ParseContentTableFaults is ParseFaults for a run with a content table. The empty string means
+// [ContentTableFaults].
+func ParseContentTableFaults(text string) ([]Fault, error) {
+	if text == "" {
+		return ContentTableFaults(), nil
+	}
+	return parseFaults(text, ContentTableFaults())
 }
 
 func parseFaults(text string, known []Fault) ([]Fault, error) {

@@ -41,7 +41,7 @@ func TestEpisodesLeaveWhatMustSurviveAChanceToSurvive(t *testing.T) {
 					losing = append(losing, a.nodes...)
 				case Stop:
 					stopped = append(stopped, a.nodes...)
-				case Power, LostDisk:
+				case Power, LostDisk, BitFlip:
 					require.Fail(t, "nothing in memory survives that")
 				case Cut, OneWay, Trap:
 					require.Len(t, a.others, 1)

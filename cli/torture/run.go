@@ -28,6 +28,8 @@ type Options struct {
 	Nodes int
 	// Replicas is the number of read replicas, up to MaxReplicas. Default none.
 	Replicas int
+	// Content adds a content table. It requires OnDisc, and excludes Consistent.
+	Content bool
 	// Duration is how long to keep starting episodes. The last checkpoint comes after it. Default
 	// one minute.
 	Duration time.Duration
@@ -73,6 +75,8 @@ type Report struct {
 	Refusals map[string]int
 	// Replicas counts the faults of read replicas, and the operations of their clients.
 	Replicas map[string]int
+	// Content counts the operations on the content table, and the damaged chunk files.
+	Content map[string]int
 	// The fields from here to Violations apply to strong tables. AtLeader counts the faults that
 	// hit a leader, and Operations the clients' operations.
 	AtLeader   map[Fault]int
@@ -100,6 +104,8 @@ func (o Options) withDefaults() Options {
 	switch {
 	case o.Faults == nil && o.Consistent:
 		o.Faults = StrongTableFaults()
+	case o.Faults == nil && o.Content:
+		o.Faults = ContentTableFaults()
 	case o.Faults == nil && o.OnDisc:
 		o.Faults = FaultsOnDisk()
 	case o.Faults == nil:
@@ -122,7 +128,8 @@ type run struct {
 	cluster  *cluster
 	ledger   *ledger.Ledger
 	watchers []*watcher
-	replicas *replicaSet // nil if there are none
+	replicas *replicaSet      // nil if there are none
+	content  *contentWorkload // nil without Options.Content
 	log      *os.File
 	// clientGate is read-locked by each client call, and write-locked by a checkpoint.
 	clientGate sync.RWMutex
@@ -157,6 +164,8 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		return Report{Seed: o.Seed}, fmt.Errorf("%w: use 0 to %d replicas", ErrOptions, MaxReplicas)
 	case o.Consistent && o.Nodes < minVoters:
 		return Report{Seed: o.Seed}, fmt.Errorf("%w: strong tables need %d nodes to survive the loss of one", ErrOptions, minVoters)
+	case o.Content && (o.Consistent || !o.OnDisc):
+		return Report{Seed: o.Seed}, fmt.Errorf("%w: a content table is tested with eventual tables on disk", ErrOptions)
 	case slices.Contains(o.Faults, Power) && !o.OnDisc:
 		return Report{Seed: o.Seed}, fmt.Errorf("%w: the fault %q needs tables on disk", ErrOptions, Power)
 	}
@@ -191,6 +200,9 @@ func (r *run) finish(err error) (Report, error) {
 	r.report.Seed, r.report.Faults, r.report.Elapsed = r.o.Seed, r.faults, time.Since(r.began)
 	if r.replicas != nil {
 		r.report.Replicas = r.replicas.workload.Counts()
+	}
+	if r.content != nil {
+		r.report.Content = r.content.counts
 	}
 	for _, v := range r.report.Violations {
 		r.note("VIOLATION %s", v)
@@ -243,6 +255,9 @@ func (r *run) setUpTables(ctx context.Context) error {
 	if _, err := api.InstallPlugin(ctx, handlerTable, examples.Trap(), kv.Limits{}); err != nil {
 		return fmt.Errorf("install handler: %w", err)
 	}
+	if err := r.startContent(ctx, api); err != nil {
+		return err
+	}
 	if err := r.startReplicas(ctx, kv.TableOptions{}); err != nil { // with the nodes' default storage
 		return err
 	}
@@ -262,7 +277,7 @@ func (r *run) torture(ctx context.Context) error {
 	defer work.Wait()
 	defer stop()
 	r.startClients(working, &work)
-	plan := planner{rand: rand.New(rand.NewPCG(r.o.Seed, 0)), nodes: r.o.Nodes, faults: r.o.Faults}
+	plan := planner{rand: rand.New(rand.NewPCG(r.o.Seed, 0)), nodes: r.o.Nodes, faults: episodeFaults(r.o.Faults)}
 	for ctx.Err() == nil && r.hasNextEpisode() && len(r.ledger.Violations()) == 0 {
 		e := plan.next()
 		r.report.Episodes++
@@ -279,6 +294,9 @@ func (r *run) torture(ctx context.Context) error {
 	r.clientGate.Lock() // wait for calls in progress before stopping the clients
 	stop()
 	r.clientGate.Unlock()
+	if r.content != nil && len(r.ledger.Violations()) == 0 {
+		r.content.finish(ctx)
+	}
 	if len(r.ledger.Violations()) == 0 {
 		r.setActivity("wait for confirmed mutations to be dropped")
 		r.checkStable(ctx)

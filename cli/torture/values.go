@@ -61,13 +61,21 @@ func valueOf(id string, long bool) string {
 func ids(e kv.Entry) []string {
 	out := make([]string, 0, len(e.Siblings))
 	for _, v := range e.Siblings {
-		out = append(out, idOf(string(v.Value)))
+		out = append(out, versionID(v.Value, v.Content))
 	}
-	if len(out) == 0 && e.Value != nil {
-		out = append(out, idOf(string(e.Value))) // Siblings is omitted if it would only repeat Value
+	if len(out) == 0 && (e.Value != nil || e.Content != nil) {
+		out = append(out, versionID(e.Value, e.Content)) // Siblings is omitted if it would only repeat Value
 	}
 	slices.Sort(out)
 	return out
+}
+
+// versionID returns the ID of a version, which in a content table is its content hash.
+func versionID(value []byte, content *kv.Content) string {
+	if content != nil {
+		return content.Hash
+	}
+	return idOf(string(value))
 }
 
 func keyOf(i int) string { return "k" + strconv.Itoa(i) }

@@ -37,6 +37,7 @@ func (sh *commands) tortureReal(c *cli.Context) error {
 	o := torture.Options{
 		Program: program, Logs: logs, Nodes: c.Int("nodes"), Seed: seedOf(c), Faults: faults, Duration: realDuration(c),
 		Episodes: c.Int("episodes"), OnDisc: isOnDisk(c), Consistent: isStrong(c), Replicas: c.Int("replicas"),
+		Content: c.Bool("content"),
 		Progress: func(p torture.Progress) {
 			part := float64(p.Elapsed) / float64(p.Of)
 			if episodes := c.Int("episodes"); episodes > 0 {
@@ -60,14 +61,17 @@ func isOnDisk(c *cli.Context) bool { return shell.StorageFlagValue(c) == kv.OnDi
 // faultsOf returns the faults in --faults, by default all that apply.
 func faultsOf(c *cli.Context) ([]torture.Fault, error) {
 	parse := torture.ParseFaults
-	if isStrong(c) {
+	switch {
+	case isStrong(c):
 		parse = torture.ParseStrongTableFaults
+	case c.Bool("content"):
+		parse = torture.ParseContentTableFaults
 	}
 	faults, err := parse(faultNames(c))
 	switch {
 	case err != nil:
 		return nil, badFaults(err)
-	case isStrong(c):
+	case isStrong(c), c.Bool("content"):
 	case isOnDisk(c) && c.String("faults") == "":
 		return torture.FaultsOnDisk(), nil
 	case !isOnDisk(c) && slices.Contains(faults, torture.Power):
@@ -99,6 +103,9 @@ func (sh *commands) showRealResult(c *cli.Context, r torture.Report, logs string
 	for _, what := range slices.Sorted(maps.Keys(r.Replicas)) {
 		v.add("replicas: "+what, r.Replicas[what])
 	}
+	if c.Bool("content") {
+		v.addContent(r)
+	}
 	return errors.Join(sh.showResult(c, v), failed)
 }
 
@@ -122,6 +129,16 @@ func (rr *runResult) addEventual(r torture.Report, onDisk bool) {
 	rr.add("checkpoints", r.Checkpoints)
 	rr.add("keys compared", r.Keys)
 	rr.add("watches compared", r.Watches)
+}
+
+// addContent adds the counts of the content table.
+func (rr *runResult) addContent(r torture.Report) {
+	for _, f := range []torture.Fault{torture.LostDisk, torture.BitFlip} {
+		rr.add(string(f), r.Faults[f])
+	}
+	for _, what := range slices.Sorted(maps.Keys(r.Content)) {
+		rr.add("content: "+what, r.Content[what])
+	}
 }
 
 // addStrong adds the counts of a run on strong tables.

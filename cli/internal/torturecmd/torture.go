@@ -58,6 +58,10 @@ func (sh *commands) tortureCommand() *cli.Command {
 			"(stop), and cut off from their core (cut) or from all nodes (split). No value may go back at a replica, " +
 			"except in a full copy of an eventual table after a fault of the nodes. A client must read its own write " +
 			"unless that was late, and after each episode every replica must have the same data as the nodes.\n\n" +
+			"With --real, --storage disk and --content, clients also use a content table with two copies. After each " +
+			"episode every value must be readable and have both copies. One node then has bits of its chunks flipped " +
+			"(bit-flip) or loses its disk (lost-disk). No download may return a wrong byte, and in the end no " +
+			"unreferenced chunk may be left.\n\n" +
 			"The exit code is 1 if a guarantee was violated.",
 		Flags:  tortureFlags(),
 		Action: sh.torture,
@@ -69,6 +73,7 @@ func tortureFlags() []cli.Flag {
 		&cli.BoolFlag{Name: "real", Usage: "run real processes instead of a simulation"},
 		&cli.IntFlag{Name: "nodes", Usage: "`NUMBER` of nodes, 2 to 9", DefaultText: "5 with --real, otherwise chosen by the seed"},
 		&cli.IntFlag{Name: "replicas", Usage: "`NUMBER` of read replicas, with --real", DefaultText: "none"},
+		&cli.BoolFlag{Name: "content", Usage: "also test a content table, with --real and --storage disk"},
 		&cli.IntFlag{Name: "seeds", Usage: "`NUMBER` of simulated histories", DefaultText: "1000, or 1 with --seed"},
 		&cli.Float64Flag{
 			Name:        "minutes",
@@ -114,11 +119,8 @@ func (sh *commands) torture(c *cli.Context) error {
 	if _, err := shell.Operands(c, ""); err != nil {
 		return err
 	}
-	if nodes := c.Int("nodes"); c.IsSet("nodes") && (nodes < 2 || nodes > sim.MaxNodes) {
-		return shell.Usagef("--nodes %d: use 2 to %d", nodes, sim.MaxNodes)
-	}
-	if n := c.Int("replicas"); n < 0 || n > torture.MaxReplicas || n > 0 && !c.Bool("real") {
-		return shell.Usagef("--replicas %d: use 0 to %d, with --real", n, torture.MaxReplicas)
+	if err := checkClusterFlags(c); err != nil {
+		return err
 	}
 	switch minutes := c.Float64("minutes"); {
 	case minutes < 0 || c.IsSet("minutes") && minutes == 0:
@@ -140,6 +142,20 @@ func (sh *commands) torture(c *cli.Context) error {
 	default:
 		return sh.tortureSimulated(c)
 	}
+}
+
+// checkClusterFlags checks the flags that say what the cluster consists of.
+func checkClusterFlags(c *cli.Context) error {
+	if nodes := c.Int("nodes"); c.IsSet("nodes") && (nodes < 2 || nodes > sim.MaxNodes) {
+		return shell.Usagef("--nodes %d: use 2 to %d", nodes, sim.MaxNodes)
+	}
+	if n := c.Int("replicas"); n < 0 || n > torture.MaxReplicas || n > 0 && !c.Bool("real") {
+		return shell.Usagef("--replicas %d: use 0 to %d, with --real", n, torture.MaxReplicas)
+	}
+	if c.Bool("content") && (!c.Bool("real") || !isOnDisk(c) || isStrong(c)) {
+		return shell.Usagef("--content: use it with --real and --storage disk, and without --consistency")
+	}
+	return nil
 }
 
 // runResult is the result of a run.
@@ -209,6 +225,9 @@ func replayCommand(c *cli.Context, seed uint64, flags ...string) string {
 	}
 	if isOnDisk(c) {
 		words = append(words, "--storage", "disk")
+	}
+	if c.Bool("content") {
+		words = append(words, "--content")
 	}
 	return strings.Join(append(words, "--seed", strconv.FormatUint(seed, 10)), " ")
 }
