@@ -339,6 +339,27 @@ stop_replica() {
 	wait "$REPLICA_PID" || fail "the replica does not stop gracefully"
 }
 
+create_content() { kv today a table create media --copies 2; }
+
+create_owned() { kv today a table create services --owned 15s; }
+
+# kinds_refused: while some node is of the release, content and owned tables fail with old_members.
+kinds_refused() {
+	local kind
+	for kind in content owned; do
+		[[ $("create_$kind" 2>&1) == *'not all members understand'* ]] || fail "$kind tables are not refused in a mixed cluster"
+	done
+	ok "content and owned tables are refused in a mixed cluster"
+}
+
+kinds_allowed() {
+	create_owned >/dev/null || fail "an owned table is refused after the upgrade"
+	create_content >/dev/null || fail "a content table is refused after the upgrade"
+	seq 300000 | kv today a put media numbers - >/dev/null || fail "a content table refuses a value"
+	kv today c get media numbers | cmp -s - <(seq 300000) || fail "a content table does not return its value"
+	ok "content and owned tables work after the upgrade"
+}
+
 # restart_all PROGRAM [COMMAND...]: kill all nodes at once, run the command, and start the program in their directories.
 restart_all() {
 	local program=$1 node
@@ -399,6 +420,7 @@ upgrade_under_load() {
 	replica_follows c
 	previous_refused
 	index_refused
+	kinds_refused
 	upgrade c a c
 	touch "$WORK/stop"
 	wait "${clients[@]}"
@@ -422,6 +444,7 @@ main() {
 	if (($(release) > earlier)); then refused; fi
 	previous_allowed
 	index_allowed
+	kinds_allowed
 	restart_all today
 	await 30 "tables on disk and strong tables have all acknowledged writes" nothing_lost durable ledger
 	restart_all today use_saved_directories
