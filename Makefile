@@ -94,6 +94,11 @@ bench-indexes: KEYS = 1000000
 bench-indexes: ## Measure indexes, their builds and transforms on three nodes, with up to KEYS (1000000) keys (five minutes).
 	$(GO) test ./internal/systemtest -run '^$$' -bench '^BenchmarkIndexes$$' -benchtime 1x -timeout 30m -index-keys $(KEYS)
 
+.PHONY: bench-content
+bench-content: ## Measure content tables on real processes (Linux, 13 GiB of disk, five minutes; BENCH=Scan for one, ARGS='-content-scale 0.01').
+	$(GO) build -o bin/kvnode ./cmd/kvnode
+	$(GO) test -C bench -run '^$$' -bench '^BenchmarkContent($(BENCH))' -benchtime 1x $(ARGS)
+
 .PHONY: bench-peers
 bench-peers: ## Run the same work on kvnode, Redis and etcd (Linux, redis-server; ARGS='-only targets').
 	@mkdir -p bin

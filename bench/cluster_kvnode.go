@@ -20,6 +20,7 @@ var errMemberMissing = errors.New("a member was missing, so writes may have wait
 // kvnodeCluster has nodes that are `kvnode start` processes or, as its system says, embedded.
 type kvnodeCluster struct {
 	site    *site
+	flags   []string // further flags of every process
 	routes  []string
 	clients []*rest.Client
 	// embedded is member 0 if that is in this process; lean says that it is asked by Value and Set.
@@ -38,13 +39,13 @@ func (c *kvnodeCluster) grow(ctx context.Context) error {
 }
 
 // add starts a member, and waits until all know each other.
-func (c *kvnodeCluster) add(ctx context.Context, isConsistent bool) error {
+func (c *kvnodeCluster) add(ctx context.Context, hasDisk bool) error {
 	addr, route, err := c.site.ports.reservePair()
 	if err != nil {
 		return err
 	}
 	cfg := kvnode.Config{Name: fmt.Sprint("n", len(c.routes)), HTTP: addr, Route: route, Join: c.routes}
-	if isConsistent {
+	if hasDisk {
 		cfg.DataDir = filepath.Join(c.site.dir, cfg.Name)
 	}
 	if err := c.start(ctx, cfg); err != nil {
@@ -80,7 +81,7 @@ func (c *kvnodeCluster) start(ctx context.Context, cfg kvnode.Config) (err error
 	case system == diskSystem:
 		args = append(args, "--data", filepath.Join(c.site.dir, cfg.Name), "--storage", "disc")
 	}
-	return c.site.serve(ctx, cfg.HTTP, c.site.Programs.KVNode, args...)
+	return c.site.serve(ctx, cfg.HTTP, c.site.Programs.KVNode, append(args, c.flags...)...)
 }
 
 func (c *kvnodeCluster) note(e kvnode.Event) {
