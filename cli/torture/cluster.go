@@ -215,8 +215,7 @@ func (n *node) scanLogLine(line string, l *ledger.Ledger) {
 	if _, peer, ok := strings.Cut(line, `msg="member down"`); ok {
 		n.downs = append(n.downs, field(peer, "peer"))
 	}
-	isInjected := strings.Contains(line, "damaged chunk") &&
-		slices.ContainsFunc(n.damaged, func(chunk string) bool { return strings.Contains(line, chunk) })
+	isInjected := slices.ContainsFunc(n.damaged, func(chunk string) bool { return strings.Contains(line, chunk) })
 	n.mu.Unlock()
 	if err != nil {
 		l.Fail("the log of node %s cannot be written: %v", n.name, err)
