@@ -3,6 +3,7 @@ package tables
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/shard"
@@ -114,12 +115,13 @@ func (s *Store) sweepBatch(ctx context.Context, data *shard.View, left shard.Spa
 	})
 	if rest = left.From; size.isFull() {
 		rest = writes[len(writes)-1].Key.Next() // more keys may remain
-	} else {
-		writes = append(writes, shard.Write{Key: droppedKey(left.From.Table()), Delete: true})
 	}
 	// Replicas do nothing else while they apply a transaction, so small ones let clients in between.
 	for ; err == nil && len(writes) > stepKeys; writes = writes[stepKeys:] {
 		_, err = s.data.Write(ctx, nil, writes[:stepKeys]...)
+	}
+	if !size.isFull() {
+		writes = slices.Insert(writes, 0, shard.Write{Key: droppedKey(left.From.Table()), Delete: true}) // writes are in key order
 	}
 	if err == nil && !size.isFull() && data.AllowsDiscard() {
 		err = s.data.Discard(ctx, left.From.Table())
