@@ -399,19 +399,25 @@ func TestAReloadNamesEveryFieldThatNeedsARestart(t *testing.T) {
 	t.Parallel()
 	const addr = "127.0.0.1:1"
 	files := kvnode.TLSFiles{Cert: "x", Key: "x", CA: "x"}
-	waiting, err := open(t, local("a")).Reload(testContext(t), kvnode.Config{
+	cfg := local("a")
+	cfg.Content.Slots = "none" // one configuration cannot have both slots and a weight
+	waiting, err := open(t, cfg).Reload(testContext(t), kvnode.Config{
 		Name: "x", HTTP: addr, Route: addr, Advertise: addr, Join: []string{addr}, Dial: map[string]string{addr: addr}, Cluster: "x",
 		DataDir: "x", Storage: kvnode.OnDisk, CacheDir: "x", NATSURL: addr, OnTrap: kvnode.OnTrapExit, ReadyWait: 1, AwaitOthers: true,
 		ForgetAfter: 1, LateBytes: 1, ForgetOnLeave: true, StaleAfter: 1, NATSTLS: files, NATSCredentialsFile: "x", TLS: files,
 		RequireClientCert: true, UsersFile: "x", OpenMetrics: true, AllowOrigins: []string{"https://app.example"}, MaxConnections: 1,
+		PlainTable: "x",
+		Content:    kvnode.ContentConfig{Weight: 2, MaxBytes: 1, KeyFile: "x", Grace: time.Hour, Rate: 1, Interval: time.Hour, ScrubPeriod: time.Hour},
 	})
 	require.NoError(t, err)
 	var want []string
 	for field := range reflect.TypeFor[kvnode.Config]().Fields() {
 		switch field.Name {
 		case "ClusterSecretFile", "RouteTLS", "Logger", "Events", "Metrics", "WrapBus":
-		case "TLS", "NATSTLS":
-			want = append(want, field.Name+".Cert", field.Name+".Key", field.Name+".CA")
+		case "TLS", "NATSTLS", "Content":
+			for inner := range field.Type.Fields() {
+				want = append(want, field.Name+"."+inner.Name)
+			}
 		default:
 			want = append(want, field.Name)
 		}
