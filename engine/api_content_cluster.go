@@ -79,9 +79,7 @@ func (s contentSource) Scan(ctx context.Context, name string, visit func(source.
 			if err := ctx.Err(); err != nil {
 				return fmt.Errorf("scan table %s: %w", t.name, err)
 			}
-			for _, v := range t.partition(key).versions(key) {
-				visit(source.Table{Name: t.name, Copies: t.options.Copies}, key, v.Value)
-			}
+			visitValues(t, key, visit)
 		}
 	}
 	isNew := func(t *table) bool {
@@ -94,6 +92,18 @@ func (s contentSource) Scan(ctx context.Context, name string, visit func(source.
 		return source.ErrMoving
 	}
 	return nil
+}
+
+// visitValues visits the value of each version of a key. It allocates only if there are siblings.
+func visitValues(t *table, key string, visit func(source.Table, string, []byte)) {
+	p, about := t.partition(key), source.Table{Name: t.name, Copies: t.options.Copies}
+	if v, ok := p.sole(key); ok {
+		visit(about, key, v.Value)
+		return
+	}
+	for _, v := range p.versions(key) {
+		visit(about, key, v.Value)
+	}
 }
 
 func (s contentSource) CatchUp(ctx context.Context, members []source.Member) error {

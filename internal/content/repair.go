@@ -105,14 +105,18 @@ func (n *Node) fetchOne(ctx context.Context, c ref.Chunk) error {
 	if err != nil {
 		return err
 	}
+	// Waiting here spreads the syncs of a batch, which would together delay those of the tables.
+	if err := n.throttle(ctx, len(data)); err != nil {
+		return err
+	}
 	if err := n.ensure(c.Hash, data); err != nil {
-		return errors.Join(err, n.throttle(ctx, len(data))) // the bytes have crossed the network
+		return err
 	}
 	n.cfg.Counters.RepairedChunks.Add(1)
 	n.mu.Lock()
 	n.findings.numMissing--
 	n.mu.Unlock()
-	return n.throttle(ctx, len(data))
+	return nil
 }
 
 // scrub reads the chunks whose hashes start with a byte, so that the store discards corrupt ones.

@@ -32,7 +32,7 @@ func (n *Node) eachChunkWith(ctx context.Context, table string, accepts func(ref
 // inventory compares the local chunks with all references. Its memory grows with the chunks of this
 // node, not with those of the cluster.
 type inventory struct {
-	local map[ref.Hash]use
+	local map[shortHash]use
 	// missing has the chunks that this node should hold and lacks, up to maxMissing.
 	missing map[ref.Hash]ref.Chunk
 	// numUnplaced counts the uses of chunks that have no holder.
@@ -41,6 +41,10 @@ type inventory struct {
 	isSoleHolder bool
 	tableBytes   map[string]int64
 }
+
+// shortHash is the first half of a hash, which saves a third of an inventory's memory. A collision
+// could not delete a chunk, because a collection looks for the full hashes before it deletes.
+type shortHash [16]byte
 
 // use says what a local chunk is needed for.
 type use struct {
@@ -53,18 +57,18 @@ type use struct {
 
 // takeInventory scans all references. Of the missing chunks it lists those for which wants is true.
 func (n *Node) takeInventory(ctx context.Context, l layout, wants func(ref.Hash) bool) (*inventory, error) {
-	v := &inventory{local: make(map[ref.Hash]use, n.store.Usage().Chunks), missing: map[ref.Hash]ref.Chunk{}, tableBytes: map[string]int64{}}
-	n.store.Each(func(h ref.Hash, size int32) { v.local[h] = use{size: size} })
+	v := &inventory{local: make(map[shortHash]use, n.store.Usage().Chunks), missing: map[ref.Hash]ref.Chunk{}, tableBytes: map[string]int64{}}
+	n.store.Each(func(h ref.Hash, size int32) { v.local[shortHash(h[:])] = use{size: size} })
 	var holders []*member
 	return v, n.eachChunk(ctx, "", func(t source.Table, _ string, c ref.Chunk) {
 		if holders = l.holders(holders, c, t.Copies); len(holders) == 0 {
 			v.numUnplaced++
 		}
 		v.isSoleHolder = v.isSoleHolder || len(holders) == 1 && holders[0].isSelf
-		switch u, isLocal := v.local[c.Hash]; {
+		switch u, isLocal := v.local[shortHash(c.Hash[:])]; {
 		case isLocal:
 			u.isHeld = u.isHeld || includesSelf(holders)
-			v.local[c.Hash] = v.countFor(t.Name, u)
+			v.local[shortHash(c.Hash[:])] = v.countFor(t.Name, u)
 		case includesSelf(holders) && len(v.missing) < maxMissing && wants(c.Hash):
 			v.missing[c.Hash] = c
 		}
@@ -82,7 +86,7 @@ func (v *inventory) countFor(table string, u use) use {
 
 // isSurplus reports whether a chunk was here during the scan, and this node is not its holder.
 func (v *inventory) isSurplus(h ref.Hash) bool {
-	u, isLocal := v.local[h]
+	u, isLocal := v.local[shortHash(h[:])]
 	return isLocal && !u.isHeld
 }
 
