@@ -34,6 +34,8 @@ type CallOptions struct {
 	// OmitPrevious declares that the caller does not need Written.Previous. A put then does not
 	// have to read its key, and the old value is not stored with an idempotency key.
 	OmitPrevious bool
+	// KeyGroup names the key group of an interactive transaction on a sharded table.
+	KeyGroup KeyGroup
 	// Report, if not nil, receives the version that the call read or wrote. It runs in the caller's
 	// goroutine.
 	Report func(VersionInfo)
@@ -115,6 +117,8 @@ type ReplicaStatus struct {
 	Leader string `json:"leader,omitempty"`
 	// Problem says why the node cannot serve strong tables. It is empty if it can.
 	Problem string `json:"problem,omitempty"`
+	// Shards is nil unless the cluster has had a sharded table.
+	Shards *ShardHealth `json:"shards,omitempty"`
 }
 
 // Names returns the names of the voters for display. A lost seat is marked as such.
@@ -154,4 +158,6 @@ type Recovery struct {
 	Version uint64 `json:"version"`
 	// Done reports that the recovery was carried out. It is false for a dry run.
 	Done bool `json:"done"`
+	// Ranges lists what is recovered of sharded tables. If only they need a recovery, Node is empty.
+	Ranges []RecoveredRange `json:"ranges,omitempty"`
 }

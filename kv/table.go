@@ -188,6 +188,9 @@ type TableOptions struct {
 	// nodes; see [ContentStore]. It is on disk by default if a member has a disk, and cannot be local
 	// or owned, or have a handler. The number can be altered, but not from or to 0.
 	Copies int `json:"copies,omitempty"`
+	// Shards, unless it is zero, spreads a strong table over the cluster. Whether a table is sharded
+	// is fixed when it is created.
+	Shards ShardPolicy `json:"shards,omitzero"`
 }
 
 // String formats the options with the names that the command line uses.
