@@ -48,6 +48,10 @@ func (s *state) decide(p *Proposal) Answer {
 		return Answer{Verdict: Done}
 	case !p.liesIn(s.keys):
 		return s.refuse(p, Misplaced, 0)
+	case p.Verb == Control:
+		return Answer{Verdict: s.control(&p.Request)}
+	case !s.served.hasAll(p.Writes):
+		return s.refuse(p, Stale, 0)
 	case p.HasLocks && s.locks.find(p.Owner) == nil:
 		return s.refuse(p, LocksLost, 0)
 	default:

@@ -16,6 +16,8 @@
 //	discard.go    removing a dropped table's values from the change log
 //	time.go       the shard's replicated clock
 //	expiry.go     keys with a time to live
+//	control.go    rows that move between the shards of a sharded table
+//	remote.go     views of a replica on another node
 //	layout.go     the keys under which all this is stored
 //
 // A [Replica] connects the state machine to Raft:
@@ -29,6 +31,7 @@
 //	snapshot_receive.go  receiving and installing them
 //	membership.go        configuration changes
 //	group.go             a group's identity, initial configuration and feature level
+//	lifecycle.go         creating and deleting the replicas of sharded tables
 //	audit.go             status reports, and comparing state hashes
 //	fork.go              logs that diverge after a restore from volume snapshots
 //	recovery.go          forcing a new generation after a lost majority

@@ -43,9 +43,14 @@ func (v *View) AsOf(t Time) *View {
 	if t <= v.time || t < v.nextExpiry {
 		return v
 	}
-	later := &View{contents: v.contents, frozen: borrowed{v.frozen, v}, origin: v.origin}
-	later.time = t
-	return later.Share()
+	return v.at(t)
+}
+
+// at returns a view of the same rows at another time. It takes over the caller's reference to v.
+func (v *View) at(t Time) *View {
+	other := &View{contents: v.contents, frozen: borrowed{v.frozen, v}, origin: v.origin}
+	other.time = t
+	return other.Share()
 }
 
 // borrowed reads the rows of another view, and closes that view when it is closed.
@@ -109,6 +114,9 @@ func (s *state) expireKeys(proposals []Proposal) {
 func (s *state) expiredKeys(since Time, limit int) (keys []Key, next Time) {
 	next = never
 	s.disk.Fail(s.contents(s.disk).scanExpiries(since, func(t Time, k Key) bool {
+		if !s.served.has(k) {
+			return true
+		}
 		if t > s.time || len(keys) == limit {
 			next = t
 			return false
@@ -125,7 +133,7 @@ func (s *state) expiredAmong(proposals []Proposal) (keys []Key) {
 	c := s.contents(s.disk)
 	for i := 0; i < len(proposals) && c.mayHaveExpired(); i++ {
 		for _, w := range proposals[i].Writes {
-			if !s.keys.Has(w.Key) { // certification will reject it
+			if !s.keys.Has(w.Key) || !s.served.has(w.Key) { // certification will reject it
 				continue
 			}
 			e, err := c.stored(w.Key)

@@ -83,6 +83,7 @@ type metadata struct {
 	config  Configuration
 	// recoveryPoint is the end of the log from which this generation was recovered.
 	recoveryPoint LogPosition
+	served        servedKeys
 }
 
 func metadataOf(ch *InitialConfig) metadata {
@@ -99,6 +100,7 @@ func (k *metadata) code(c *codec.Coder) {
 	k.rules.code(c)
 	k.config.code(c)
 	k.recoveryPoint.Code(c)
+	codec.Rest(c, (*[]Span)(&k.served), (*Span).code)
 }
 
 // A group's release is its feature level, like etcd's cluster version: it says which kinds of entry
@@ -114,8 +116,10 @@ const (
 	secondRelease = 2
 	// thirdRelease adds hidden tables and absolute expiry times.
 	thirdRelease = 3
+	// fourthRelease adds sharded tables. Their own groups start at this release.
+	fourthRelease = 4
 	// LatestRelease is the highest release that this code understands.
-	LatestRelease = thirdRelease
+	LatestRelease = fourthRelease
 )
 
 // releaseRaise states that all members of the configuration with this epoch understand this
@@ -136,7 +140,8 @@ func checkRelease(release, understood uint64) error {
 // reported recently.
 func (ls *leaderState) maybeRaise() {
 	s, common := ls.r.state, uint64(math.MaxUint64)
-	if s.release >= ls.r.host.release() {
+	// The members of a sharded table's group cannot speak for the nodes to which it may move.
+	if s.release >= ls.r.host.release() || s.id >= FirstSharded {
 		return
 	}
 	for _, m := range s.config.Members {

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"time"
 
@@ -22,6 +23,11 @@ type Host struct {
 	Now Now
 	// IsLeaving makes the replicas transfer their leaderships and stop campaigning.
 	IsLeaving bool
+	// NumReplicas, unless it is 0, makes that many replicas share the sizes of the caches and the rate
+	// of snapshots, which otherwise apply to each.
+	NumReplicas int
+	// Clients lists the Start of other nodes that are up. They may hold locks without being members.
+	Clients []uint64
 
 	Outbox []Envelope
 	Events []Event
@@ -30,6 +36,18 @@ type Host struct {
 
 	// numStates counts the state machines created so far; see View.StateID.
 	numStates uint64
+	// numTransfers counts the snapshots that are being sent.
+	numTransfers int
+}
+
+func (h *Host) rowCacheBytes() int {
+	return cmp.Or(h.Tuning.CacheBytes, 32<<20) / max(h.NumReplicas, 1)
+}
+
+func (h *Host) logCacheBytes() int { return cacheBytes / max(h.NumReplicas, 1) }
+
+func (h *Host) snapshotBytesPerTick() int {
+	return cmp.Or(h.Tuning.SnapshotBytesPerSecond, 16e6) / int(time.Second/TickInterval) / max(min(h.numTransfers, h.NumReplicas), 1)
 }
 
 // WakeAt requests an Advance no later than t.
@@ -83,6 +101,7 @@ const (
 	Diverged     EventKind = "replica differs from the others"
 	Forked       EventKind = "replica has writes that the leader lacks, and discards them"
 	Stopped      EventKind = "replica stopped"
+	rangeChanged EventKind = "key range changed"
 )
 
 // RetryTimeout returns how long to wait for a response before resending, given the number of bytes

@@ -12,10 +12,10 @@ import (
 const format = 1
 
 // The key prefixes in the store. Each comment gives the rest of the key, and then the value.
-// Numbers in keys are 8 bytes, big-endian. Data rows do not include their shard, so moving a
-// boundary between shards moves no data. Keys that start with "n" are reserved for the node.
+// Numbers in keys are 8 bytes, big-endian. Keys that start with "n" are reserved for the node.
 const (
-	dataRows    = "d" // table, name: Entry
+	dataRows    = "d" // table, name: Entry of the meta or data group
+	shardRows   = "e" // shard, table, name: Entry of a shard of a sharded table
 	stagedRows  = "i" // shard, key of a row: that row of an incoming snapshot
 	logRows     = "l" // shard, index: Raft log entry
 	replicaRows = "r" // shard: hardState
@@ -55,6 +55,18 @@ func (id ID) rows(kind string) string { return kind + ordered(id) }
 // Log returns the key range of the shard's Raft log, so that the store can treat it specially: it
 // may be large, is only appended to, and is soon deleted.
 func (id ID) Log() (from, to string) { return id.rows(logRows), id.rows(logRows) + prefixEnd }
+
+// AllLogs is like Log, for the logs of all shards.
+func AllLogs() (from, to string) { return logRows, logRows + prefixEnd }
+
+// dataPrefix returns the prefix of the shard's data rows. The shards of a sharded table may store
+// the same key during a handover, so each has its own.
+func (id ID) dataPrefix() string {
+	if id < FirstSharded {
+		return dataRows
+	}
+	return id.rows(shardRows)
+}
 
 func clearing(prefix string) store.Op {
 	return store.Op{Kind: store.Clear, Key: prefix, To: prefix + prefixEnd}

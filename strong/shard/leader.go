@@ -163,7 +163,7 @@ func (ls *leaderState) evictSilent() {
 			n, ok := ls.r.recent(m.ID)
 			return ok && n.start == session.start
 		}
-		if slices.ContainsFunc(s.locks.sets, owns) && !slices.ContainsFunc(s.config.Members, hosts) {
+		if slices.ContainsFunc(s.locks.sets, owns) && !slices.ContainsFunc(s.config.Members, hosts) && !slices.Contains(ls.r.host.Clients, session.start) {
 			p := Proposal{Session: session.id, Request: Request{Verb: evict}}
 			ls.enqueueCoded(p.code)
 		}

@@ -299,7 +299,7 @@ func (r *Replica) maybeDiscard() bool {
 	}
 	r.Close()
 	r.receiver.drop()
-	for _, e := range extentsOf(r.state.prefix, r.state.keys, 0) {
+	for _, e := range extentsOf(r.state.id, r.state.keys, 0) {
 		r.host.Disc.Queue(store.Op{Kind: store.Clear, Key: e.from, To: e.to})
 	}
 	r.log.discard()

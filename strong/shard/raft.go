@@ -212,7 +212,11 @@ func (r *Replica) apply(m *pb.Message) {
 			r.created = creationBound{e.GetIndex(), r.arrived}
 		}
 	}
-	r.log.evict(r.state.applied, cacheBytes)
+	r.log.evict(r.state.applied, r.host.logCacheBytes())
+	if r.state.hasNewRange {
+		r.state.hasNewRange = false
+		r.emit(rangeChanged, nil)
+	}
 	for _, answer := range m.Responses {
 		r.send(Message{to: answer.GetTo(), raft: answer})
 	}

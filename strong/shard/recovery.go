@@ -91,6 +91,9 @@ func (r *Replica) Refound(g Generation) {
 	}
 	s := r.state
 	s.skipVersions(g)
+	if s.id >= FirstSharded {
+		s.served = servedKeys{{}} // suspended; see control.go
+	}
 	s.config, s.recoveryPoint = firstConfiguration([]Seat{{r.host.Address, true}}), r.log.lastPosition()
 	s.saveMetadata()
 	s.save()
@@ -125,7 +128,11 @@ func (r *Replica) applyUncommitted() {
 // identical copies would assign the same versions to different writes.
 func (s *state) skipVersions(g Generation) {
 	s.version += versionGap + Version(g&math.MaxUint32)*(versionGap>>32)
-	s.compacted, s.changeBytes = s.version, 0
+	s.emptyChangeLog()
+}
+
+func (s *state) emptyChangeLog() {
+	s.compacted, s.changeBytes, s.page = s.version, 0, page{}
 	s.disk.Queue(clearing(s.prefix + changeRows))
 }
 

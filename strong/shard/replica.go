@@ -63,7 +63,9 @@ func Empty(h *Host, g Group) *Replica {
 // Bootstrap returns a replica of a new group. The host's disk must never have held a replica of
 // that shard. Once a majority of the voters has bootstrapped, the remaining members are sent a
 // snapshot.
-func Bootstrap(h *Host, ch InitialConfig) (*Replica, error) {
+func Bootstrap(h *Host, ch InitialConfig) (*Replica, error) { return bootstrap(h, ch, func(*state) {}) }
+
+func bootstrap(h *Host, ch InitialConfig, prepare func(*state)) (*Replica, error) {
 	if err := ch.Validate(); err != nil {
 		return nil, err
 	}
@@ -73,6 +75,7 @@ func Bootstrap(h *Host, ch InitialConfig) (*Replica, error) {
 	if r.log.id = s.config.memberAt(h.Address.Disc).ID; r.log.id == 0 {
 		return nil, fmt.Errorf("%w: the initial configuration has no seat for this disk", ErrBadRequest)
 	}
+	prepare(s)
 	s.saveMetadata()
 	s.save()
 	r.log.term, r.log.base = 1, position{1, 1}
@@ -122,9 +125,19 @@ func (r *Replica) Tick() {
 		r.election.tick(r.raft, r.host.Rand, r.mayCampaign())
 	}
 	r.state.tickDiscards(r.host.Now.Mono)
+	r.resizeCaches()
 	r.truncate(needed)
 	if r.IsServing() {
 		r.audit()
+	}
+}
+
+// resizeCaches adapts the caches to the number of replicas that share the host.
+func (r *Replica) resizeCaches() {
+	if s, share := r.state, r.host.rowCacheBytes(); share != s.cacheBytes {
+		s.cacheBytes = share
+		s.cache.Resize(share)
+		r.log.evict(s.applied, r.host.logCacheBytes())
 	}
 }
 
@@ -352,13 +365,19 @@ func (r *Replica) IsServing() bool { return r.raft != nil && !r.log.hasDiverged 
 
 // OpenSession proposes to open a session for this incarnation of the node, or to renew the existing
 // one.
-func (r *Replica) OpenSession() {
-	r.Propose(&Proposal{Session: r.host.Start, Request: Request{Verb: open}})
+func (r *Replica) OpenSession() { r.OpenSessionFor(r.host.Start) }
+
+// OpenSessionFor is like OpenSession, for the incarnation of any node.
+func (r *Replica) OpenSessionFor(start uint64) {
+	r.Propose(&Proposal{Session: start, Request: Request{Verb: open}})
 }
 
 // Session returns the ID of this incarnation's session, or 0.
-func (r *Replica) Session() uint64 {
-	if s := r.state.sessions.of(r.host.Start); s != nil {
+func (r *Replica) Session() uint64 { return r.SessionOf(r.host.Start) }
+
+// SessionOf is like Session, for the incarnation of any node.
+func (r *Replica) SessionOf(start uint64) uint64 {
+	if s := r.state.sessions.of(start); s != nil {
 		return s.id
 	}
 	return 0

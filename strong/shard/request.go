@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"slices"
@@ -64,6 +65,9 @@ const (
 	// Discard declares that Table will never be written again, so the change log need not keep its
 	// values. See [View.AllowsDiscard].
 	Discard
+	// Control applies an Adjustment and then Writes, if Reads are unchanged. It ignores locks. Only
+	// the shards of sharded tables understand it; see control.go.
+	Control
 )
 
 // Request is a command for a shard's state machine.
@@ -98,6 +102,8 @@ type Request struct {
 
 	// Table is the dropped table of a Discard request.
 	Table Table
+	// Adjustment belongs to a Control request.
+	Adjustment *Adjustment
 	// Seating is the desired membership of a Reseat request.
 	Seating
 	releaseRaise releaseRaise
@@ -153,14 +159,14 @@ type Answer struct {
 // Validate returns an error if the request is malformed or exceeds a limit.
 func (r *Request) Validate() error {
 	switch {
-	case r.Verb > Reseat && r.Verb != Series && r.Verb != Discard:
+	case r.Verb > Reseat && r.Verb < Series || r.Verb > Control:
 		return fmt.Errorf("%w: unknown verb %d", ErrBadRequest, r.Verb)
 	case r.Verb == Reseat:
 		return checkSeats(r.Seats)
 	case r.Hold < 0 || r.Hold > maxTTL || r.Verb == Lock && r.Hold == 0:
 		return fmt.Errorf("%w: locks cannot be held for %v", ErrBadRequest, r.Hold)
 	}
-	if err := r.checkLengths(); err != nil {
+	if err := cmp.Or(r.checkLengths(), r.checkControl()); err != nil {
 		return err
 	}
 	for _, writes := range r.transactions() {
@@ -201,7 +207,7 @@ func (w *Write) Validate() error {
 
 // Size returns the total size of the request's keys and values, in bytes.
 func (r *Request) Size() int {
-	size := 0
+	size := r.Adjustment.size()
 	for _, read := range r.Reads {
 		size += len(read.Key)
 	}
@@ -234,6 +240,10 @@ func (r *Request) code(c *codec.Coder) {
 			codec.List(c, &r.Lengths, func(n *int, c *codec.Coder) { codec.Number(c, n) })
 			c.Require(r.checkLengths() == nil)
 		}
+	case Control:
+		codec.List(c, &r.Reads, (*Read).code)
+		codec.List(c, &r.Writes, (*Write).code)
+		codec.Ensure(&r.Adjustment).code(c)
 	case Lock:
 		r.codeOwner(c)
 		codec.List(c, &r.Shared, (*Span).code)
@@ -276,7 +286,8 @@ func (w *Write) code(c *codec.Coder) {
 	codec.Bytes(c, &w.Value)
 }
 
-func (a *Answer) code(c *codec.Coder) {
+// Code encodes or decodes the answer.
+func (a *Answer) Code(c *codec.Coder) {
 	codec.Number(c, &a.Verdict)
 	codec.Number(c, &a.Version)
 	codec.Number(c, &a.Owner)

@@ -18,6 +18,10 @@ type Proposal struct {
 	Request
 }
 
+// Code encodes or decodes the proposal.
+func (p *Proposal) Code(c *codec.Coder) { p.code(c) }
+
+// code hides the method of the embedded Request, which would omit the numbers.
 func (p *Proposal) code(c *codec.Coder) {
 	c.Numbers(&p.Session, &p.Number, &p.Floor)
 	p.Request.code(c)
@@ -43,7 +47,7 @@ func (s *session) code(c *codec.Coder) {
 	codec.Number(c, &s.expires)
 	codec.List(c, &s.answers, func(n *numberedAnswer, c *codec.Coder) {
 		c.Numbers(&n.number)
-		n.answer.code(c)
+		n.answer.Code(c)
 	})
 }
 

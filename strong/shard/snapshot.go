@@ -53,15 +53,17 @@ type row struct {
 	value []byte
 }
 
+func (r *row) code(c *codec.Coder) {
+	codec.Bytes(c, &r.key)
+	codec.Bytes(c, &r.value)
+}
+
 func (k *chunk) code(c *codec.Coder) {
 	c.Format(format)
 	c.Numbers(&k.transfer.term, &k.transfer.number, &k.at.index, &k.at.term, &k.number, &k.release)
 	k.keys.code(c)
 	c.Bool(&k.isLast)
-	codec.List(c, &k.rows, func(r *row, c *codec.Coder) {
-		codec.Bytes(c, &r.key)
-		codec.Bytes(c, &r.value)
-	})
+	codec.List(c, &k.rows, (*row).code)
 }
 
 func (k *chunk) size() (bytes int) {
@@ -90,9 +92,10 @@ func (r *chunkAck) code(c *codec.Coder) { c.Numbers(&r.transfer.term, &r.transfe
 type extent struct{ from, to string }
 
 // extentsOf returns the ranges that hold a shard's state, including the change log after a version.
-func extentsOf(prefix string, keys Span, after Version) []extent {
+func extentsOf(id ID, keys Span, after Version) []extent {
+	prefix, data := id.rows(stateRows), id.dataPrefix()
 	return []extent{
-		{dataRows + string(keys.From), dataRows + string(keys.To)},
+		{data + string(keys.From), data + string(keys.To)},
 		{pageRow(prefix, after+1), prefix + prefixEnd}, // the change log sorts before the other state rows
 	}
 }
@@ -172,7 +175,7 @@ func (s *snapshotSender) isOver(t *transfer) bool {
 func (s *snapshotSender) tick() {
 	r, now := s.r, s.r.host.Now.Mono
 	s.recent = slices.DeleteFunc(s.recent, s.isOver)
-	s.budget = min(s.budget, 0) + cmp.Or(r.host.Tuning.SnapshotBytesPerSecond, 16e6)/int(time.Second/TickInterval)
+	s.budget = min(s.budget, 0) + r.host.snapshotBytesPerTick()
 	s.budget += 2 * int(r.log.end-s.logEnd) // a transfer must outpace the log; see truncationLimit
 	s.logEnd = r.log.end
 	for _, m := range r.state.config.Members {
@@ -201,8 +204,9 @@ func (s *snapshotSender) begin(to uint64, now time.Duration) {
 	state := s.r.state
 	term, _ := s.r.log.Term(state.applied) // the log's base is never past the applied index
 	s.count++
+	s.r.host.numTransfers++
 	s.current = &transfer{
-		to: to, view: s.r.View(), left: extentsOf(state.prefix, state.keys, state.compacted), heard: now,
+		to: to, view: s.r.View(), left: extentsOf(state.id, state.keys, state.compacted), heard: now,
 		head: chunk{transfer: transferID{s.r.log.term, s.count}, at: position{state.applied, term}, keys: state.keys, release: state.release},
 	}
 	s.recent = append(slices.DeleteFunc(s.recent, func(t *transfer) bool { return t.to == to }), s.current)
@@ -279,6 +283,7 @@ func (s *snapshotSender) end(status raft.SnapshotStatus) {
 func (s *snapshotSender) close() {
 	if t := s.current; t != nil {
 		t.view.Close()
+		s.r.host.numTransfers--
 		s.current, t.view, t.unconfirmed = nil, nil, nil
 	}
 }

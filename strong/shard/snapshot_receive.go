@@ -74,7 +74,7 @@ func (sr *snapshotReceiver) receive(m *Message) {
 
 // fits reports whether all rows of the chunk belong to the shard.
 func (sr *snapshotReceiver) fits(k *chunk) bool {
-	extents := extentsOf(sr.r.state.prefix, k.keys, 0)
+	extents := extentsOf(sr.r.state.id, k.keys, 0)
 	return !slices.ContainsFunc(k.rows, func(r row) bool {
 		return !slices.ContainsFunc(extents, func(e extent) bool { return e.from <= r.key && r.key < e.to })
 	})
@@ -141,7 +141,7 @@ func (sr *snapshotReceiver) install(k *chunk) {
 		view.Close()
 	}
 	r.pause()
-	for _, e := range extentsOf(r.state.prefix, k.keys, 0) {
+	for _, e := range extentsOf(r.state.id, k.keys, 0) {
 		disk.Queue(store.Op{Kind: store.Clear, Key: e.from, To: e.to})
 	}
 	if k.transfer.term > r.log.term {

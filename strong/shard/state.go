@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 
@@ -23,6 +22,7 @@ type state struct {
 	disk     *store.Buffer
 	id       ID
 	prefix   string
+	data     string // the prefix of the data rows
 	stateID  uint64 // see View.StateID
 	sessions sessions
 	locks    lockTable
@@ -42,6 +42,8 @@ type state struct {
 	growth map[Table]Size
 	// inlined is a version up to which no page refers to the Raft log.
 	inlined Version
+	// hasNewRange says that the served keys have changed, and that no event has reported it yet.
+	hasNewRange bool
 	// proposals and scratch are buffers that are reused for each entry.
 	proposals []Proposal
 	scratch   [48]byte
@@ -85,10 +87,10 @@ func (a *entryPayload) code(c *codec.Coder) {
 }
 
 func newState(h *Host, id ID) *state {
-	disk, prefix, room := h.Disc, id.rows(stateRows), cmp.Or(h.Tuning.CacheBytes, 32<<20)
+	disk, prefix, room := h.Disc, id.rows(stateRows), h.rowCacheBytes()
 	h.numStates++
 	return &state{
-		disk: disk, id: id, prefix: prefix, stateID: h.numStates, nextExpiry: never, growth: map[Table]Size{},
+		disk: disk, id: id, prefix: prefix, data: id.dataPrefix(), stateID: h.numStates, nextExpiry: never, growth: map[Table]Size{},
 		cache: store.NewCache(room), cacheBytes: room,
 		sessions: sessions{disk: disk, prefix: prefix + sessionRows},
 		locks:    lockTable{disk: disk, prefix: prefix + lockRows},
@@ -97,11 +99,9 @@ func newState(h *Host, id ID) *state {
 
 func loadState(h *Host, id ID) (*state, error) {
 	s, disk := newState(h, id), h.Disc
+	err := errors.Join(readRow(disk, s.prefix+headRow, s.head.code), readRow(disk, s.prefix+metadataRow, s.metadata.code))
 	_, s.nextExpiry = s.expiredKeys(0, 0)
-	return s, errors.Join(
-		readRow(disk, s.prefix+headRow, s.head.code), readRow(disk, s.prefix+metadataRow, s.metadata.code),
-		s.sessions.load(), s.locks.load(), s.loadDiscards(), disk.Err(),
-	)
+	return s, errors.Join(err, s.sessions.load(), s.locks.load(), s.loadDiscards(), disk.Err())
 }
 
 // apply applies one entry. If any part of it is not understood, none of it is applied.
@@ -140,7 +140,7 @@ func (s *state) applyProposal(p *Proposal) {
 	case raise: // already applied, before the rest of its entry
 	case evict:
 		s.locks.dropSession(p.Session)
-	case Commit, Series, Lock, Release, Reseat, Discard:
+	case Commit, Series, Lock, Release, Reseat, Discard, Control:
 		session := s.sessions.find(p.Session)
 		if session == nil || !session.isNew(p.Number) {
 			return
@@ -148,7 +148,7 @@ func (s *state) applyProposal(p *Proposal) {
 		answer := s.decide(p)
 		answer.Version = s.version
 		c := codec.Writer(s.scratch[:0])
-		answer.code(&c)
+		answer.Code(&c)
 		s.hash = xxh3.HashSeed(c.Written(), s.hash)
 		session.remember(p, answer)
 		session.touch(s.time.add(s.rules.SessionLife))
@@ -172,7 +172,7 @@ func (s *state) due() Time { return min(s.nextExpiry, s.locks.due(), s.sessions.
 func (s *state) contents(rows store.Reader) contents {
 	return contents{
 		rows: rows, cache: s.cache, id: s.id, prefix: s.prefix, keys: s.keys, version: s.version, compacted: s.compacted, open: s.page.changes,
-		release: s.release, time: s.time, nextExpiry: s.nextExpiry, stateID: s.stateID,
+		release: s.release, time: s.time, nextExpiry: s.nextExpiry, stateID: s.stateID, data: s.data, served: s.served,
 	}
 }
 
@@ -208,35 +208,43 @@ func (s *state) write(writes []Write, first int) {
 	}
 }
 
-// change is the only function that modifies a key. It keeps the change log, the hash, the table
-// sizes, the expiry index and the cache consistent with the data.
+// change is the only function that modifies a key that the shard serves. It keeps the change log
+// and the cache consistent with the data.
 func (s *state) change(e Entry, from source) {
 	old, err := s.contents(s.disk).stored(e.Key)
 	s.disk.Fail(err)
 	if old.Version == 0 && e.Fate != Stored {
 		return
 	}
-	if old.Ends != 0 {
-		s.disk.Set(s.expiryRow(old.Ends, e.Key), nil)
-	}
 	if e.Ends != 0 {
-		s.disk.Set(s.expiryRow(e.Ends, e.Key), []byte{format})
 		s.nextExpiry = min(s.nextExpiry, e.Ends)
 	}
 	if e.RecordsPrevious || e.Fate == Expired && old.RecordsPrevious {
 		e.RecordsPrevious, e.Previous = true, s.previousOf(old)
 	}
 	e.Version = s.version
-	key, row := dataRows+string(e.Key), e.encode()
-	s.count(&old, &e)
+	key, row := s.replaceRow(&old, &e)
 	s.page.add(change{e, from})
 	s.changed.note(e.Key, e.Version)
+	s.cache.Change(key[len(s.data):], store.Cached{Row: row, Since: uint64(e.Version)})
+}
+
+// replaceRow writes or deletes a data row, and updates the hash, the table sizes and the expiry index.
+func (s *state) replaceRow(old, e *Entry) (key string, row []byte) {
+	if old.Ends != 0 {
+		s.disk.Set(s.expiryRow(old.Ends, e.Key), nil)
+	}
+	if e.Ends != 0 {
+		s.disk.Set(s.expiryRow(e.Ends, e.Key), []byte{format})
+	}
+	key, row = s.data+string(e.Key), e.encode()
+	s.count(old, e)
 	s.hash = xxh3.HashSeed(row, xxh3.HashStringSeed(key, s.hash))
 	if e.Fate != Stored {
 		row = nil
 	}
 	s.disk.Set(key, row)
-	s.cache.Change(key[len(dataRows):], store.Cached{Row: row, Since: uint64(e.Version)})
+	return key, row
 }
 
 // Size is the size of a table within a shard.

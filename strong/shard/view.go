@@ -98,10 +98,11 @@ func (v *View) Close() {
 // contents reads the data and the change log of a shard.
 type contents struct {
 	rows               store.Reader
-	cache              *store.Cache
+	cache              *store.Cache // nil in a remote view
 	id                 ID
-	prefix             string
+	prefix, data       string
 	keys               Span
+	served             servedKeys
 	version, compacted Version
 	stateID            uint64
 	// release is the group's release at this version.
@@ -129,15 +130,18 @@ func (c contents) stored(k Key) (Entry, error) {
 	if !c.keys.Has(k) {
 		return Entry{Key: k}, misplaced(k.Span())
 	}
-	if row, ok := c.cache.Get(string(k), uint64(c.version)); ok {
-		return decodeEntry(k, row)
+	usesCache := c.cache != nil && c.served.has(k)
+	if usesCache {
+		if row, ok := c.cache.Get(string(k), uint64(c.version)); ok {
+			return decodeEntry(k, row)
+		}
 	}
-	row, err := c.rows.Get(dataRows + string(k))
+	row, err := c.rows.Get(c.data + string(k))
 	if err != nil {
 		return Entry{Key: k}, err
 	}
 	e, err := decodeEntry(k, row)
-	if err == nil {
+	if err == nil && usesCache {
 		c.cache.Offer(string(k), store.Cached{Row: row, Since: uint64(cmp.Or(e.Version, c.version))}, uint64(c.version))
 	}
 	return e, err
@@ -148,8 +152,8 @@ func (c contents) Scan(s Span, order store.Order, visit func(Entry) bool) error 
 	if !c.keys.covers(s) {
 		return misplaced(s)
 	}
-	return scanRows(c.rows, dataRows+string(s.From), dataRows+string(s.To), order, (*Entry).code, func(key string, e Entry) bool {
-		e.Key = Key(key[len(dataRows):])
+	return scanRows(c.rows, c.data+string(s.From), c.data+string(s.To), order, (*Entry).code, func(key string, e Entry) bool {
+		e.Key = Key(key[len(c.data):])
 		return c.isExpired(&e) || visit(e)
 	})
 }

@@ -9,9 +9,8 @@ import "sync"
 //
 // Invariant: a row that has changed after version evictedUpTo is in young or old.
 type Cache struct {
+	mu       sync.Mutex // guards the fields below
 	capacity int
-
-	mu sync.Mutex // guards the fields below
 	// When young reaches half the capacity, it replaces old.
 	young, old map[string]Cached
 	bytes      int
@@ -68,6 +67,18 @@ func (c *Cache) Change(key string, next Cached) {
 	delete(c.old, key) // frees the value of a deleted key
 	c.latest = next.Since
 	c.addLocked(key, next)
+}
+
+// Resize changes the capacity. If it shrinks, the cache evicts what may no longer fit.
+func (c *Cache) Resize(capacity int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if capacity < c.capacity {
+		c.old, c.evictedUpTo = map[string]Cached{}, c.youngSince
+	}
+	if c.capacity = capacity; c.bytes > capacity/2 {
+		c.young, c.bytes, c.evictedUpTo, c.youngSince = map[string]Cached{}, 0, c.latest, c.latest
+	}
 }
 
 func (c *Cache) addLocked(key string, row Cached) {
