@@ -122,6 +122,12 @@ func (c Client) Discard(ctx context.Context, t shard.Table) error {
 	return c.newOperation(ctx).request(ctx, shard.Request{Verb: shard.Discard, Table: t})
 }
 
+// Control submits a request of that verb, for the protocols of sharded tables. The error is
+// kv.ErrConflict if the shard has refused it.
+func (c Client) Control(ctx context.Context, conditions []shard.Read, a *shard.Adjustment, writes ...shard.Write) error {
+	return c.newOperation(ctx).request(ctx, shard.Request{Verb: shard.Control, Reads: conditions, Adjustment: a, Writes: writes})
+}
+
 // operation is the state shared by the calls that one Client method makes: a deadline, and the age
 // under which they compete for locks.
 type operation struct {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong/internal/multiraft"
 	"github.com/kvnode/kvnode/strong/shard"
 	"github.com/kvnode/kvnode/strong/store"
 )
@@ -40,6 +41,8 @@ type Config struct {
 	Release uint64
 	// Rand must yield a different sequence on each start; nil means a randomly seeded source.
 	Rand *rand.Rand
+	// Multi, unless it is nil, makes the node host sharded tables; see multi.go. It is for internal use.
+	Multi *multiraft.Config
 }
 
 // Core is the deterministic part of a node, covering all its Raft groups. It reads from its store,
@@ -51,6 +54,7 @@ type Core struct {
 	admission admission
 	bootstrap bootstrapper
 	groups    []*group
+	multi     *multi // nil unless the core hosts sharded tables
 	// arrival is the most recently decoded frame. Its memory is reused for the next one.
 	arrival frame
 	// ticks counts all ticks, and busyTicks those since the disk write in flight began.
@@ -76,6 +80,9 @@ func NewCore(cfg Config, s store.Store) (*Core, error) {
 	}
 	c.outbox.from = c.disks.incarnation()
 	replicas, err := shard.Load(&c.host)
+	if err == nil && cfg.Multi != nil {
+		c.multi, err = newMulti(c, *cfg.Multi)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("start strong tables: %w", err)
 	}
@@ -94,6 +101,9 @@ func (c *Core) Step(now shard.Now, inputs ...Input) Effects {
 	}
 	if c.err == nil {
 		c.advance()
+	}
+	if c.err != nil && c.multi != nil {
+		c.multi.viewServer.stop()
 	}
 	e := Effects{Frames: c.outbox.take(), Replies: c.admission.replies, Events: c.host.Events, Write: c.host.Disc.Take(), Wake: c.host.Wake}
 	c.admission.replies, c.host.Events, c.host.Wake = e.Replies[:0], nil, 0
@@ -154,6 +164,9 @@ func (Tick) applyTo(c *Core) {
 	if c.busyTicks == stallTicks {
 		c.emit(Stalled, nil)
 	}
+	if c.multi != nil {
+		c.multi.tick()
+	}
 	for _, g := range c.groups {
 		g.tick(c.isActive())
 	}
@@ -186,7 +199,13 @@ func (call Call) applyTo(c *Core) {
 		c.admission.reply(w, Reply{Err: c.recover(*call.Recovery)})
 	case call.Birth != nil:
 		c.bootstrap.add(w, *call.Birth)
-	case !isKnown(call.Shard):
+	case call.Command != nil && c.multi != nil:
+		c.admission.reply(w, c.multi.execute(call.Shard, call.Command))
+	case call.fetch != nil:
+		c.multi.viewClient.fetch(w, call.fetch)
+	case c.multi != nil && c.multi.isRetired(call.Shard):
+		c.admission.reply(w, Reply{Err: multiraft.ErrRetired})
+	case c.multi == nil && !isKnown(call.Shard):
 		c.admission.reply(w, Reply{Err: ErrNoReplica})
 	case call.Request != nil:
 		c.group(call.Shard).writes.add(w, call.Request)
@@ -209,9 +228,13 @@ func (c *Core) isActive() bool {
 }
 
 func (c *Core) advance() {
-	c.bootstrap.advance()
-	for _, g := range c.groups {
-		g.advance(c.isActive())
+	if c.multi != nil {
+		c.multi.advance()
+	} else {
+		c.bootstrap.advance()
+		for _, g := range c.groups {
+			g.advance(c.isActive())
+		}
 	}
 	if c.mustGreet && c.isActive() {
 		c.greet()
@@ -228,21 +251,39 @@ func (c *Core) advance() {
 	}
 }
 
-// isKnown reports whether id is one of the cluster's shards. The node keeps no state for other IDs.
+// isKnown reports whether id is the meta or the data shard. Only a host of sharded tables keeps
+// state for other IDs.
 func isKnown(id shard.ID) bool { return id == Meta || id == Data }
 
-// group returns the group of a known shard, creating it if necessary. It may have no local replica.
+// group returns the group of a known shard, creating it if necessary. It may have no local
+// replica. The next advance visits it.
 func (c *Core) group(id shard.ID) *group {
-	i, ok := slices.BinarySearchFunc(c.groups, id, func(g *group, id shard.ID) int { return cmp.Compare(g.id, id) })
+	i, ok := c.searchGroup(id)
 	if !ok {
 		c.groups = slices.Insert(c.groups, i, &group{id: id, host: &c.host, writes: writes{admission: &c.admission}, reads: reads{admission: &c.admission}, watches: watches{admission: &c.admission}})
 	}
+	c.groups[i].isIdle = false
 	return c.groups[i]
+}
+
+// findGroup returns a group, or nil if the node keeps no state for it.
+func (c *Core) findGroup(id shard.ID) *group {
+	if i, ok := c.searchGroup(id); ok {
+		return c.groups[i]
+	}
+	return nil
+}
+
+func (c *Core) searchGroup(id shard.ID) (int, bool) {
+	return slices.BinarySearchFunc(c.groups, id, func(g *group, id shard.ID) int { return cmp.Compare(g.id, id) })
 }
 
 // abandon fails the selected calls with cause, or with a timeout error if cause is nil.
 func (c *Core) abandon(which func(waiter) bool, cause error) {
 	c.bootstrap.abandon(which, cause)
+	if c.multi != nil {
+		c.multi.viewClient.abandon(which, cause)
+	}
 	for _, g := range c.groups {
 		g.abandon(which, cause)
 	}

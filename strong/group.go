@@ -18,6 +18,30 @@ type group struct {
 	watches watches
 	// hasPaused says that the previous step put off its proposals and read round until this one.
 	hasPaused bool
+
+	// The remaining fields are used only for sharded tables. isIdle says that the group has had no input
+	// since it was last advanced, and waits for nothing.
+	isIdle  bool
+	relayed []relayed
+	// summary is the replica's part of the inventory, as of the version summarized.
+	summary    []byte
+	summarized shard.Version
+}
+
+// hasLeader reports whether the local replica can serve linearizable reads and writes.
+func (g *group) hasLeader() bool { return g.isServing() && g.replica.Status().Reign.Leader != 0 }
+
+// isUnused reports whether the group can be forgotten. One that has numbered a request cannot: if
+// the numbers started again, a new request would get the answer to an old one.
+func (g *group) isUnused() bool {
+	return g.replica == nil && g.writes.lastNumber == 0 && len(g.writes.pending)+len(g.reads.pending) == 0
+}
+
+// refuseLocal fails the plain local reads, unless another node's replica may serve them.
+func (g *group) refuseLocal(cause error) {
+	if isKnown(g.id) {
+		g.reads.refuseLocal(cause)
+	}
 }
 
 func (g *group) status() shard.Status {
@@ -62,7 +86,7 @@ func (g *group) tick(isActive bool) {
 func (g *group) advance(isActive bool) {
 	r, now := g.replica, g.host.Now.Mono
 	if r == nil {
-		g.reads.refuseLocal(ErrNoReplica)
+		g.refuseLocal(ErrNoReplica)
 		return
 	}
 	r.Advance()
@@ -92,15 +116,18 @@ func (g *group) needsRound() bool {
 // failed, it fails all calls and returns false.
 func (g *group) collect() (shard.Status, bool) {
 	r, s := g.replica, g.replica.Status()
+	if s.Err != nil && !isKnown(g.id) {
+		return s, false // the other copies serve the calls
+	}
 	if err := cmp.Or(s.Err, g.host.Disc.Err()); err != nil {
 		g.abandon(allWaiters, err)
 		return s, false
 	}
 	if r.IsServing() {
-		g.writes.collect(r, s.Applied)
+		g.writes.collect(r, appliedPosition(s))
 	}
 	g.reads.serve(r, &s, g.host.Now.Mono)
-	g.reads.refuseLocal(kv.ErrNotReady)
+	g.refuseLocal(kv.ErrNotReady)
 	g.watches.serve(g)
 	return s, true
 }
@@ -108,6 +135,8 @@ func (g *group) collect() (shard.Status, bool) {
 func (g *group) abandon(which func(waiter) bool, cause error) {
 	switch {
 	case cause != nil:
+	case !isKnown(g.id):
+		cause = kv.ErrNoQuorum
 	case g.replica == nil:
 		cause = ErrNoReplica
 	case !g.replica.IsServing():

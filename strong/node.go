@@ -320,7 +320,9 @@ func (n *Node) perform(e Effects) {
 		default: // the queue is full: drop the frame, as a congested network would
 		}
 	}
-	n.updateCachedView(e.Replies)
+	if n.core.multi == nil {
+		n.updateCachedView(e.Replies)
+	}
 	for _, r := range e.Replies {
 		n.callers.reply(r)
 	}

@@ -47,7 +47,11 @@ func (a Arrived) applyTo(c *Core) {
 		return
 	}
 	from := shard.Address{Node: a.From, Disc: f.from.disk}
-	switch c.disks.observe(from, f.from, f.recentStarts()) {
+	status := peerOutdated // a disk that a recovery has excluded must stop, just like a copy
+	if !c.multi.isLost(from.Disc) {
+		status = c.disks.observe(from, f.from, f.recentStarts())
+	}
+	switch status {
 	case peerUnverified:
 		return
 	case peerOutdated:
@@ -82,12 +86,16 @@ func (c *Core) handlePart(from shard.Address, start uint64, p *part) {
 		}
 	case bootstrapPart:
 		c.bootstrap.receive(from, p.bootstrap)
+	case multiPart:
+		if c.multi != nil && p.multi.origin == c.multi.Origin {
+			p.multi.body.handle(c.multi, sender{from, start}, p.multi.shard)
+		}
 	}
 }
 
 // deliver passes a message to its replica. The first snapshot chunk creates the replica.
 func (c *Core) deliver(from shard.Address, m *shard.Message) {
-	if !isKnown(m.Group.Shard) {
+	if c.multi == nil && !isKnown(m.Group.Shard) || c.multi != nil && c.multi.tellIfRetired(from, m.Group.Shard) {
 		return
 	}
 	g := c.group(m.Group.Shard)
@@ -114,16 +122,23 @@ func (c *Core) greet() {
 			}
 		}
 	}
-	hello := c.greeting()
+	var hello *part
 	for _, to := range all {
+		if c.multi != nil {
+			hello = c.multi.inventories.greetingFor(to.Disc)
+		} else if hello == nil {
+			hello = c.greeting()
+		}
 		c.outbox.add(to, LaneQuick, hello)
 	}
 }
 
-func (c *Core) greeting() *part {
+func (c *Core) greeting() *part { return c.greetingAbout(func(*group) bool { return true }) }
+
+func (c *Core) greetingAbout(isReported func(*group) bool) *part {
 	hello := &greeting{recentStarts: c.disks.own.recentStarts, wall: c.host.Now.Wall}
 	for _, g := range c.groups {
-		if g.replica != nil {
+		if g.replica != nil && isReported(g) {
 			hello.reports = append(hello.reports, g.replica.Report())
 		}
 	}
@@ -250,6 +265,13 @@ func (d *diskTracker) present() (all []shard.Address) {
 		}
 	}
 	return all
+}
+
+// isUp is stricter than being present: the disk has missed only a few greetings.
+func (d *diskTracker) isUp(disk uint64) bool {
+	return slices.ContainsFunc(d.peers, func(p peer) bool {
+		return p.disk == disk && p.node != "" && d.host.Now.Mono-p.heard < presenceTimeout/2
+	})
 }
 
 func (d *diskTracker) counts() map[uint64]uint64 {

@@ -63,6 +63,9 @@ type QueuedCall struct {
 	// As with [TxOptions.Guess], it may run more than once and may see stale data. The versions of
 	// the entries that it reads must be translated by [AbsoluteVersion] before use.
 	Do func(*Tx) error
+	// Client, unless it is nil, replaces that of the Queues. It must be for the same shard in all calls
+	// of a queue, and its node must have the same clock.
+	Client *Client
 }
 
 // Scheduler starts and blocks goroutines. The simulation supplies one that runs in virtual time.
@@ -72,11 +75,14 @@ type Scheduler interface {
 	Await(ctx context.Context, done <-chan struct{}, timeout time.Duration)
 }
 
-type goScheduler struct{}
+// GoScheduler is the Scheduler that uses goroutines and real time.
+type GoScheduler struct{}
 
-func (goScheduler) Go(do func()) { go do() }
+// Go implements Scheduler.
+func (GoScheduler) Go(do func()) { go do() }
 
-func (goScheduler) Await(ctx context.Context, done <-chan struct{}, timeout time.Duration) {
+// Await implements Scheduler.
+func (GoScheduler) Await(ctx context.Context, done <-chan struct{}, timeout time.Duration) {
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
@@ -100,15 +106,16 @@ type Queues struct {
 // NewQueues returns an empty set of queues. A nil scheduler means ordinary goroutines.
 func NewQueues(c Client, s Scheduler) *Queues {
 	if s == nil {
-		s = goScheduler{}
+		s = GoScheduler{}
 	}
 	return &Queues{client: c, scheduler: s, byName: map[string]*queue{}}
 }
 
 // queue holds unanswered calls in order of arrival. A queue that has become empty is never reused.
 type queue struct {
-	name  string
-	calls []*queuedCall
+	name   string
+	client Client
+	calls  []*queuedCall
 	// lastFailure is why the last attempt made no progress: ErrLocked, a kv.ErrNoQuorum that names
 	// the missing nodes, or nil.
 	lastFailure error
@@ -169,7 +176,7 @@ func (qs *Queues) join(c *queuedCall) (q *queue, isFirst bool) {
 		return nil, false
 	}
 	if q = qs.byName[c.Queue]; q == nil {
-		q = &queue{name: c.Queue}
+		q = &queue{name: c.Queue, client: *cmp.Or(c.Client, &qs.client)}
 		qs.byName[q.name] = q
 	}
 	q.calls = append(q.calls, c)
@@ -296,7 +303,7 @@ func newCommitter(qs *Queues, q *queue) *committer {
 }
 
 func (m *committer) reset() {
-	m.transaction, m.conflicts = transaction{operation: &operation{Client: m.queues.client}, isOptimistic: true}, 0
+	m.transaction, m.conflicts = transaction{operation: &operation{Client: m.queue.client}, isOptimistic: true}, 0
 }
 
 // begin works on the first call's goroutine for as long as that call is alone in the queue. It then

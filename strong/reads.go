@@ -46,6 +46,8 @@ type read struct {
 	// round is the first round that may serve this read. index is the read index from that round or
 	// a later one, or 0 until it is known.
 	round, index uint64
+	// sent is the latest attempt to pass the read to another node.
+	sent attempt
 }
 
 func (rs *reads) add(w waiter, r Read, now time.Duration) {

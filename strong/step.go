@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/kvnode/kvnode/strong/internal/multiraft"
 	"github.com/kvnode/kvnode/strong/shard"
 	"github.com/kvnode/kvnode/strong/store"
 )
@@ -62,6 +63,10 @@ type Call struct {
 	// IsGuess marks an optimistic local Read, which may be served from a cached view that is
 	// slightly behind the local replica.
 	IsGuess bool
+	// Command manages the groups of a host of sharded tables. It is for internal use.
+	Command *multiraft.Command
+
+	fetch *fetch
 }
 
 // Read requests a view. The zero value is a linearizable read: it sees every write that any node
@@ -73,6 +78,8 @@ type Read struct {
 	AtLeast shard.Version
 	// Unmarked waits until a transaction holds no locks. Its age identifies it.
 	Unmarked shard.Age
+	// Prefetch is a key that the caller will read. It saves a round trip if the view is remote.
+	Prefetch shard.Key
 }
 
 // NeverConfirmed is the staleness of a replica that has not reached a leader since the node
@@ -93,6 +100,10 @@ type Reply struct {
 	Unchanged shard.Version
 	// Time accompanies a view, and estimates the shard's current time.
 	Time shard.Time
+	// Survey answers a Command.
+	Survey *multiraft.Survey
+
+	remote *remoteView
 }
 
 // Effects are the actions that the caller of Step must carry out. The slices are valid until the

@@ -61,6 +61,8 @@ type TxOptions struct {
 	// Spent is the part of DefaultTimeout that an earlier attempt has used. It applies only if the
 	// context has no deadline.
 	Spent time.Duration
+	// KeyGroup names the key group of a transaction on a sharded table. Package tables uses it.
+	KeyGroup kv.KeyGroup
 }
 
 // Transact runs do as a strictly serializable transaction. It returns the version of the writes or,

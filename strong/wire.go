@@ -29,6 +29,7 @@ type part struct {
 	greeting  *greeting
 	refused   uint64 // the start that the sender considers a copy
 	bootstrap *bootstrapMessage
+	multi     *multiMessage
 }
 
 type partKind uint8
@@ -39,6 +40,7 @@ const (
 	greetingPart
 	refusalPart
 	bootstrapPart
+	multiPart // only between the hosts of sharded tables
 )
 
 // greeting is the status message that nodes send each other every greetTicks.
@@ -80,6 +82,8 @@ func (p *part) code(c *codec.Coder) {
 		c.Numbers(&p.refused)
 	case bootstrapPart:
 		codec.Ensure(&p.bootstrap).code(c)
+	case multiPart:
+		codec.Ensure(&p.multi).code(c)
 	default:
 		c.Require(false)
 	}

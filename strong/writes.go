@@ -38,10 +38,17 @@ type writes struct {
 	// pending is ordered by sequence number; requests that have none yet come last.
 	pending             []*write
 	session, lastNumber uint64
-	// applied is the replica's applied index when answers were last collected.
-	applied uint64
+	// collected is how far the local replica had applied its log when answers were last collected.
+	// sessionAt is the same for the most advanced replica that has reported on the session.
+	collected, sessionAt shard.LogPosition
 	// opened is the latest attempt to open or renew the session.
 	opened attempt
+}
+
+// proposer is the local replica, or a relay to another one.
+type proposer interface {
+	OpenSession()
+	Propose(p *shard.Proposal)
 }
 
 type write struct {
@@ -65,7 +72,7 @@ func (ws *writes) add(w waiter, r *shard.Request) {
 }
 
 // send proposes the requests that are new or presumed lost.
-func (ws *writes) send(r *shard.Replica, s *shard.Status, now time.Duration) {
+func (ws *writes) send(r proposer, s *shard.Status, now time.Duration) {
 	ws.keepSession(r, s, now)
 	bytes := 0
 	for _, w := range ws.pending {
@@ -96,7 +103,7 @@ func (ws *writes) number(p *shard.Proposal) bool {
 }
 
 // keepSession opens a session for the first write, and then renews it well before it would expire.
-func (ws *writes) keepSession(r *shard.Replica, s *shard.Status, now time.Duration) {
+func (ws *writes) keepSession(r proposer, s *shard.Status, now time.Duration) {
 	isDue := now >= ws.opened.due+s.Rules.SessionLife/4
 	if ws.session == 0 {
 		isDue = len(ws.pending) > 0 && ws.opened.isLost(s.Reign, now)
@@ -109,14 +116,26 @@ func (ws *writes) keepSession(r *shard.Replica, s *shard.Status, now time.Durati
 
 // collect answers the requests whose results are in the session table. It looks there rather than
 // at applied entries, because a snapshot may have delivered the results instead.
-func (ws *writes) collect(r *shard.Replica, applied uint64) {
-	if applied == ws.applied {
-		return
+func (ws *writes) collect(r *shard.Replica, applied shard.LogPosition) {
+	if applied != ws.collected {
+		ws.collected = applied
+		ws.learn(applied, r.Session(), r.Answer)
 	}
-	ws.applied, ws.session = applied, r.Session()
+}
+
+func appliedPosition(s shard.Status) shard.LogPosition {
+	return shard.LogPosition{Generation: s.Group.Generation, Index: s.Applied}
+}
+
+// learn processes what one replica knows of this node's session. Its answers are valid in any case,
+// but a replica that lags behind another cannot say that the session has expired.
+func (ws *writes) learn(at shard.LogPosition, session uint64, answerTo func(session, number uint64) (shard.Answer, bool)) {
+	if at.Compare(ws.sessionAt) >= 0 && (session != 0 || ws.session != 0) {
+		ws.sessionAt, ws.session = at, session
+	}
 	ws.pending = slices.DeleteFunc(ws.pending, func(w *write) bool {
-		switch answer, ok := r.Answer(w.proposal.Session, w.proposal.Number); {
-		case ok:
+		switch answer, ok := answerTo(session, w.proposal.Number); {
+		case ok && w.proposal.Session == session:
 			ws.admission.reply(w.waiter, Reply{Answer: answer})
 		case w.proposal.Number != 0 && w.proposal.Session != ws.session:
 			ws.admission.reply(w.waiter, Reply{Err: w.unknown()})
