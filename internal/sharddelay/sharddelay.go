@@ -1,0 +1,38 @@
+// Package sharddelay has the delays of sharded tables, and lets tests shorten them.
+package sharddelay
+
+import (
+	"context"
+	"time"
+)
+
+// Delays says how long the nodes wait before they change shards. Safety depends on none of them.
+type Delays struct {
+	// Cooldown is how long a shard is left alone after a split or merge. If its table limits the load,
+	// LoadWindow applies instead, which is also the time over which load is averaged.
+	Cooldown, LoadWindow time.Duration
+	// Retire is how long an emptied shard is kept for the clients and watchers that still need it.
+	Retire time.Duration
+	// Long and Short are as in seats.Timeouts.
+	Long, Short time.Duration
+}
+
+// Default returns the delays that nodes use.
+func Default() Delays {
+	return Delays{Cooldown: 10 * time.Second, LoadWindow: time.Minute, Retire: 10 * time.Minute, Long: 10 * time.Minute, Short: 10 * time.Second}
+}
+
+type contextKey struct{}
+
+// With returns a context with which kvnode.Open starts a node that has other delays.
+func With(ctx context.Context, d Delays) context.Context {
+	return context.WithValue(ctx, contextKey{}, d)
+}
+
+// Of returns the delays in a context, or the default ones.
+func Of(ctx context.Context) Delays {
+	if d, ok := ctx.Value(contextKey{}).(Delays); ok {
+		return d
+	}
+	return Default()
+}

@@ -1,0 +1,303 @@
+package sharding
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/kvnode/kvnode/internal/sharddelay"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/internal/codec"
+	"github.com/kvnode/kvnode/strong/internal/multiraft"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+// dropDelay is how long the shards of a dropped table are kept, so that commits in flight get their
+// answers and watchers see the drop.
+const dropDelay = 5 * time.Second
+
+// Config configures a node's part in the sharded tables.
+type Config struct {
+	// Node hosts the shards; see [HostConfig].
+	Node      strong.Caller
+	Scheduler strong.Scheduler
+	// Random must be safe for concurrent use.
+	Random func() uint64
+	Delays sharddelay.Delays
+	// Rules are those of new shards.
+	Rules shard.Rules
+	// StepBytes bounds the rows that one log entry of a handover carries; 0 means 1 MiB.
+	StepBytes int
+	// IsVolatile says that the node has no data directory. It then gets no copies, unless it is a voter
+	// of the main shard.
+	IsVolatile bool
+	// Report receives what this node has done. It must not block.
+	Report func(Event)
+}
+
+// Event is a change that this node has made to a shard, or the failure of a background task.
+type Event struct {
+	Kind  EventKind
+	Table string
+	Shard shard.ID
+	// Detail is for people.
+	Detail string
+}
+
+// EventKind says what has happened.
+type EventKind string
+
+// The kinds of event.
+const (
+	Split     EventKind = "split"
+	Merged    EventKind = "merged"
+	Moving    EventKind = "moving"
+	Withdrawn EventKind = "withdrawn"
+	Recovered EventKind = "recovered"
+	Retried   EventKind = "retried"
+)
+
+// Catalogue reads the table records in a view of the main shard.
+type Catalogue interface {
+	// Sharded lists the sharded tables that exist.
+	Sharded(main *shard.View) ([]Table, error)
+	// IsReplaced reports whether a table was dropped, or another one was published in its place.
+	IsReplaced(main *shard.View, t Definition) bool
+}
+
+// Table is a sharded table, as the main shard has it.
+type Table struct {
+	Definition
+
+	// Policy has no zero fields, apart from the separator.
+	Policy kv.ShardPolicy
+}
+
+// Environment is what a node knows from the main shard's Raft group and from the rest of the cluster.
+type Environment struct {
+	// Peers names the connected nodes, Voters those of the main shard, and Full those that have only
+	// their reserve left on disk.
+	Peers, Voters, Full []string
+	// LeadsMain makes this node the planner.
+	LeadsMain bool
+}
+
+// mainState is what the latest Step has found in the local replica of the main shard.
+type mainState struct {
+	Environment
+
+	version shard.Version
+	tables  []Table
+	byName  map[string]*Table
+	disks   []disk
+}
+
+// Cluster is one node's access to all sharded tables. It is safe for concurrent use.
+type Cluster struct {
+	cfg       Config
+	node      strong.Caller
+	main      strong.Client
+	catalogue Catalogue
+
+	mainState atomic.Pointer[mainState]
+	shards    atomic.Pointer[shardMap]
+	history   atomic.Pointer[history]
+	// looked is when the map was last requested for a retry.
+	looked atomic.Int64
+	// handles maps a shard.ID to its *Shard.
+	handles sync.Map
+	// hasRegistered says that this process has seen its disk listed as usable.
+	hasRegistered atomic.Bool
+	pollers       pollers
+
+	mu       sync.Mutex // guards running and isClosed
+	running  map[any]bool
+	isClosed bool
+	tasks    sync.WaitGroup
+}
+
+// New returns a node's Cluster. Step must have succeeded once before it is used.
+func New(cfg Config, main strong.Caller, catalogue Catalogue) *Cluster {
+	c := &Cluster{cfg: cfg, node: cfg.Node, main: strong.Client{Node: main, Shard: strong.Data}, catalogue: catalogue, running: map[any]bool{}}
+	c.history.Store(new(history))
+	c.pollers.byID = map[shard.ID]*poller{}
+	return c
+}
+
+// Close waits for the background tasks. They end once the node that hosts the shards is closed, and
+// the context of Step is cancelled.
+func (c *Cluster) Close() {
+	c.mu.Lock()
+	c.isClosed = true
+	c.mu.Unlock()
+	c.tasks.Wait()
+}
+
+// Step updates what the node knows, and starts the background tasks that are due. It waits for no
+// other node, and must be called several times a second, by one goroutine. The error is ErrLostDisk if
+// the store must be replaced.
+func (c *Cluster) Step(ctx context.Context, env Environment) error {
+	view, _, err := c.main.View(ctx, strong.Read{Local: true})
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	main, err := c.readMain(view, env)
+	if err != nil {
+		return err
+	}
+	c.mainState.Store(main)
+	lost := lostDisks(main.disks)
+	own := note{numLost: len(lost), loads: c.measureLoads(main)}
+	m, err := c.survey(ctx, 0, multiraft.Command{Op: multiraft.Update, Note: codec.Encode(own.code), Lost: lost, Peers: env.Peers})
+	if err != nil {
+		return err
+	}
+	if slices.Contains(lost, m.self().Disc) {
+		return ErrLostDisk
+	}
+	c.history.Store(c.history.Load().next(m, c.node.Now(), c.cfg.Delays))
+	c.maybeRegister(ctx, main, m.self())
+	for _, s := range m.all {
+		c.maintain(ctx, view, s, s.leader == m.self())
+	}
+	if env.LeadsMain {
+		c.spawn("plan", func() error { return c.plan(ctx) })
+	}
+	return nil
+}
+
+func (c *Cluster) readMain(view *shard.View, env Environment) (main *mainState, err error) {
+	main = &mainState{Environment: env, version: view.Version(), byName: map[string]*Table{}}
+	if main.tables, err = c.catalogue.Sharded(view); err != nil {
+		return nil, err
+	}
+	for i, t := range main.tables {
+		main.byName[t.Name] = &main.tables[i]
+	}
+	main.disks, err = readDisks(view)
+	return main, err
+}
+
+func (main *mainState) has(t Definition) bool {
+	known := main.byName[t.Name]
+	return known != nil && known.ID == t.ID
+}
+
+// maintain retires a shard whose time has come, or continues its handover if this node leads it.
+func (c *Cluster) maintain(ctx context.Context, main *shard.View, s *info, leads bool) {
+	age := c.history.Load().unchangedFor(s)
+	// The first shard of a creation that has lost against another one has never had a key.
+	isUnused := leads && s.Epoch == 0 && s.IsServing && s.size.Keys == 0
+	mayBeObsolete := age >= dropDelay && !c.mainState.Load().has(s.Table) && (s.Table.Revision == Dropped || s.phase == emptied || isUnused)
+	switch {
+	case s.phase == emptied && age >= c.cfg.Delays.Retire, mayBeObsolete && c.catalogue.IsReplaced(main, s.Table):
+		c.retire(ctx, s.id)
+	case leads && s.phase != idle && s.phase != emptied && !s.awaitsRepair():
+		c.spawn(s.id, func() error { return c.drive(ctx, s.id) })
+	}
+}
+
+func (c *Cluster) retire(ctx context.Context, id shard.ID) {
+	_, _ = c.survey(context.WithoutCancel(ctx), id, multiraft.Command{Op: multiraft.Retire}) // it fails only if the node has stopped
+}
+
+// spawn starts a background task, unless the one with this key is still running. It reports
+// whether it did.
+func (c *Cluster) spawn(key any, task func() error) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.running[key] || c.isClosed {
+		return false
+	}
+	c.running[key] = true
+	c.tasks.Add(1)
+	c.cfg.Scheduler.Go(func() {
+		defer c.tasks.Done()
+		if err := task(); err != nil {
+			id, _ := key.(shard.ID)
+			c.cfg.Report(Event{Kind: Retried, Shard: id, Detail: err.Error()})
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.running, key)
+	})
+	return true
+}
+
+// survey gives a command to the local host, and updates the map from its reply.
+func (c *Cluster) survey(ctx context.Context, id shard.ID, cmd multiraft.Command) (*shardMap, error) {
+	reply := c.node.Call(ctx, strong.Call{Shard: id, Timeout: strong.DefaultTimeout, Command: &cmd})
+	if reply.Err != nil {
+		return nil, reply.Err
+	}
+	m := c.shards.Load()
+	if m == nil || !slices.Equal(m.nodes, reply.Survey.Inventories) {
+		m = newMap(reply.Survey.Inventories)
+		c.shards.Store(m)
+	}
+	return m, nil
+}
+
+// errTimeout means that a wait has ended without what it was waiting for.
+var errTimeout = errors.New("timed out")
+
+// await waits until the map satisfies a condition. It returns the latest map, also with an error.
+func (c *Cluster) await(ctx context.Context, timeout time.Duration, isMet func(*shardMap) bool) (*shardMap, error) {
+	for b := (backoff{c: c, deadline: c.node.Now() + min(timeout, remaining(ctx, timeout))}); ; {
+		switch m, err := c.survey(context.WithoutCancel(ctx), 0, multiraft.Command{}); {
+		case err != nil:
+			return c.shards.Load(), err
+		case isMet(m):
+			return m, nil
+		case !b.wait(ctx):
+			return m, errTimeout
+		}
+	}
+}
+
+// freshMap returns a map whose inventories were all made during this call. If a connected node does
+// not answer in time, the error is errTimeout.
+func (c *Cluster) freshMap(ctx context.Context) (*shardMap, error) {
+	m, err := c.survey(ctx, 0, multiraft.Command{Op: multiraft.Refresh})
+	if err != nil {
+		return c.shards.Load(), err
+	}
+	round := m.nodes[0].Round
+	return c.await(ctx, 3*time.Second/2, func(m *shardMap) bool {
+		return !slices.ContainsFunc(m.nodes, func(n *multiraft.Inventory) bool { return n.Round < round })
+	})
+}
+
+// backoff paces the retries of one operation.
+type backoff struct {
+	c               *Cluster
+	deadline, pause time.Duration
+}
+
+const minPause, maxPause = 2 * time.Millisecond, 50 * time.Millisecond
+
+// newBackoff returns a backoff that ends with the context, or after a timeout if that has no deadline.
+func (c *Cluster) newBackoff(ctx context.Context, timeout time.Duration) backoff {
+	return backoff{c: c, deadline: c.node.Now() + remaining(ctx, timeout)}
+}
+
+func remaining(ctx context.Context, otherwise time.Duration) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return time.Until(deadline)
+	}
+	return otherwise
+}
+
+// wait pauses, and reports whether there is time for another attempt.
+func (b *backoff) wait(ctx context.Context) bool {
+	if b.pause = min(max(b.pause*3/2, minPause), maxPause); b.c.node.Now()+2*b.pause >= b.deadline {
+		return false
+	}
+	b.c.cfg.Scheduler.Await(ctx, nil, b.pause)
+	return ctx.Err() == nil
+}

@@ -1,0 +1,38 @@
+// Package sharding spreads a strong table over many Raft groups, so that it can outgrow one node.
+//
+// A sharded table is divided into key ranges. Each range is served by one shard: a Raft group with
+// three copies, which runs in the node's second strong.Core. All other strong tables, and the list of
+// tables, stay in the data group of the first core, which is called the main shard here.
+//
+// Each shard stores a descriptor with its range, its right neighbour and its table's options. Every
+// read checks the descriptor, and every commit is conditional on it. The descriptors alone decide who
+// serves a key. The nodes also tell each other what their replicas contain, and the resulting map is
+// used to route requests and to plan. That map is only a hint: if it is wrong, the request is refused
+// and routed again.
+//
+// Invariant: at any time at most one shard serves a key, and the key's versions only rise.
+//
+// The package reaches the cluster only through a strong.Caller, and waits only through a
+// strong.Scheduler, so the simulation runs it unchanged in virtual time. Package tables implements the
+// verbs on top of it.
+//
+//	cluster.go     a node's Cluster, and its background work
+//	keys.go        key groups, and how a range maps to stored keys
+//	descriptor.go  the two rows in which a shard describes itself
+//	map.go         what a node knows of all shards
+//	history.go     what it has observed over time
+//	route.go       finding the shard of a key, and calling it
+//	subscribe.go   waking watchers
+//	load.go        measuring reads and writes
+//	table.go       creating, altering and dropping a table; splitting and merging by hand
+//	handover.go    the protocol behind splits and merges
+//	copy.go        copying and deleting the rows of a handover
+//	cut.go         choosing where to split
+//	planner.go     carrying out the plans of the next two files
+//	policy.go      when shards split and merge
+//	placement.go   where their copies and leaders are
+//	disks.go       the list of disks that may have copies
+//	recovery.go    recovering shards that have lost their majority
+//	repair.go      making a table's ranges fit together again
+//	describe.go    reports for operators
+package sharding

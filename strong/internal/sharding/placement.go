@@ -1,0 +1,211 @@
+package sharding
+
+// Where the copies and leaders of shards are. These functions are pure. Raft's joint consensus makes
+// any change safe, so the rules are about availability and even use:
+//
+//   - A shard has three voters. With fewer than three eligible nodes it has one, and a learner.
+//   - A node is eligible if it votes in the main shard, or has been present for the Long delay.
+//   - A copy is replaced if its disk is leaving or lost, has been absent for the Long delay, or for
+//     the Short one while its node is back with a new disk.
+//   - Otherwise each table's copies, and then its leaders, are evened out, one move at a time.
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+const (
+	numCopies = 3
+	// maxMoves bounds the shards whose copies are being moved at a time, in the whole cluster.
+	maxMoves = 4
+)
+
+// move is a planned change of a shard's seats or, if those are nil, of its leader.
+type move struct {
+	shard  *info
+	seats  []shard.Seat
+	leader shard.Address
+	why    string
+}
+
+// nextMove returns the move that should begin now, if any.
+func (p *planner) nextMove() (move, bool) {
+	hasRoom := count(p.placed, func(s *info) bool { return s.hasLeader() && !s.config().IsSettled() }) < maxMoves
+	for _, s := range p.placed {
+		if m, ok := p.restore(s, hasRoom); ok {
+			return m, true
+		}
+	}
+	for _, t := range p.tables {
+		all := filter(p.placed, func(s *info) bool { return s.Table.ID == t.ID })
+		if !hasRoom || slices.ContainsFunc(all, func(s *info) bool { return !s.isComplete() }) {
+			continue
+		}
+		if m, ok := p.evenOutCopies(all); ok {
+			return m, true
+		}
+		if m, ok := evenOutLeaders(all); ok {
+			return m, true
+		}
+	}
+	return move{}, false
+}
+
+// restore returns the move that gives a shard the copies that it should have.
+func (p *planner) restore(s *info, hasRoom bool) (move, bool) {
+	config := s.config()
+	now := config.Seating()
+	switch {
+	case !s.hasLeader():
+	case p.isStuck(config):
+		return move{shard: s, seats: presentVoters(config), why: "the node of a new copy is unreachable or full"}, true
+	case config.IsSettled() && hasRoom:
+		seats := p.fill(s.Table.ID, p.replace(s.Table.ID, now.Seats))
+		return move{shard: s, seats: seats, why: "a node has come or gone"}, !now.IsLike(shard.Seating{Seats: seats})
+	}
+	return move{}, false
+}
+
+// isStuck reports whether a change waits for a future voter that cannot catch up.
+func (p *planner) isStuck(config *shard.Configuration) bool {
+	return len(config.Outgoing) == 0 && slices.ContainsFunc(config.Members, func(m shard.Member) bool {
+		return m.Votes && !config.Votes(m.ID) && (p.history.absentFor(m.Disc) > p.delays.Short || slices.Contains(p.Full, m.Node))
+	})
+}
+
+func presentVoters(config *shard.Configuration) (seats []shard.Seat) {
+	for _, m := range config.Members {
+		if config.Votes(m.ID) {
+			seats = append(seats, shard.Seat{Address: m.Address, Votes: true})
+		}
+	}
+	return seats
+}
+
+// replace removes the first seat that must go. A voter stays unless another disk takes its vote, or it
+// is certain not to come back and is not the last one.
+func (p *planner) replace(table uint64, seats []shard.Seat) []shard.Seat {
+	for i, seat := range seats {
+		isLeaving, absence := p.isLeaving(seat.Disc), p.history.absentFor(seat.Disc)
+		if !isLeaving && absence < p.delays.Short {
+			continue
+		}
+		isGone, rest := isLeaving || absence >= p.delays.Long, slices.Concat(seats[:i], seats[i+1:])
+		successors := p.candidates(table, seats, func(d disk) bool {
+			return isLeaving || isGone && p.isEligible(d) || d.Node == seat.Node && p.history.presentFor(d.Disc) >= p.delays.Short
+		})
+		switch {
+		case seat.Votes && len(successors) > 0:
+			return withVoter(rest, successors[0].Address)
+		case !seat.Votes && (isGone || len(successors) > 0), isLeaving && numVoters(rest) > 0:
+			return rest
+		}
+	}
+	return seats
+}
+
+// fill adds the voters or the learner that a shard lacks.
+func (p *planner) fill(table uint64, seats []shard.Seat) []shard.Seat {
+	free := p.candidates(table, seats, p.isEligible)
+	// If the main shard has several voters, so has every shard, even while one of them is down.
+	wanted := 1
+	if len(p.Voters) > 1 || numVoters(seats)+len(free) >= numCopies {
+		wanted = numCopies
+	}
+	for ; numVoters(seats) < wanted && len(free) > 0; free = free[1:] {
+		seats = withVoter(seats, free[0].Address)
+	}
+	switch learners := p.candidates(table, seats, func(disk) bool { return true }); {
+	case numVoters(seats) >= numCopies:
+		return filter(seats, func(s shard.Seat) bool { return s.Votes })
+	case wanted == 1:
+		return p.withOneVoter(seats, learners)
+	}
+	return seats
+}
+
+// withOneVoter returns the seats in a cluster that is too small for three voters. The vote goes to the
+// voter of the main shard, so that one node rather than each of them is indispensable.
+func (p *planner) withOneVoter(seats []shard.Seat, learners []disk) []shard.Seat {
+	if seats = slices.Clone(seats); len(seats) == 1 && len(learners) > 0 {
+		seats = append(seats, shard.Seat{Address: learners[0].Address})
+	}
+	voter := slices.IndexFunc(seats, func(s shard.Seat) bool {
+		return slices.Contains(p.Voters, s.Node) && slices.ContainsFunc(p.usable, func(d disk) bool { return d.Disc == s.Disc })
+	})
+	for i := 0; voter >= 0 && i < len(seats); i++ {
+		seats[i].Votes = i == voter
+	}
+	return seats
+}
+
+func withVoter(seats []shard.Seat, a shard.Address) []shard.Seat {
+	return append(filter(seats, func(s shard.Seat) bool { return s.Disc != a.Disc }), shard.Seat{Address: a, Votes: true})
+}
+
+func numVoters(seats []shard.Seat) int {
+	return count(seats, func(s shard.Seat) bool { return s.Votes })
+}
+
+// candidates returns the usable disks that satisfy fits and do not vote in a shard, the one with the
+// fewest copies first.
+func (p *planner) candidates(table uint64, seats []shard.Seat, fits func(disk) bool) []disk {
+	all := filter(p.usable, func(d disk) bool {
+		return fits(d) && !slices.ContainsFunc(seats, func(s shard.Seat) bool { return s.Votes && s.Disc == d.Disc })
+	})
+	slices.SortStableFunc(all, func(a, b disk) int {
+		ofTable, inAll := p.surplus(table, a.Disc, b.Disc)
+		return cmp.Or(ofTable, inAll)
+	})
+	return all
+}
+
+// surplus returns how many more copies one disk has than another, of one table and of all.
+func (p *planner) surplus(table, a, b uint64) (ofTable, inAll int) {
+	return p.copies[tableAt{table, a}] - p.copies[tableAt{table, b}], p.copies[tableAt{0, a}] - p.copies[tableAt{0, b}]
+}
+
+func (p *planner) isEligible(d disk) bool {
+	return slices.Contains(p.Voters, d.Node) || p.history.presentFor(d.Disc) >= p.delays.Long
+}
+
+func (p *planner) isLeaving(id uint64) bool {
+	return slices.ContainsFunc(p.disks, func(d disk) bool { return d.Disc == id && d.status != usable })
+}
+
+// evenOutCopies returns the move that most reduces the difference between two nodes' copies of a table.
+// A move that leaves that difference at one is made if it evens out their copies of all tables.
+func (p *planner) evenOutCopies(all []*info) (best move, ok bool) {
+	widest := 0
+	for _, s := range all {
+		seats := s.config().Seating().Seats
+		free := p.candidates(s.Table.ID, seats, p.isEligible)
+		if s.phase != idle || len(free) == 0 || numVoters(seats) < numCopies {
+			continue
+		}
+		for i, from := range seats {
+			if gap, inAll := p.surplus(s.Table.ID, from.Disc, free[0].Disc); gap > widest && (gap > 1 || inAll > 1) {
+				next := withVoter(slices.Concat(seats[:i], seats[i+1:]), free[0].Address)
+				best, widest = move{shard: s, seats: next, why: from.Node + " has more copies than " + free[0].Node}, gap
+			}
+		}
+	}
+	return best, widest > 0
+}
+
+func evenOutLeaders(all []*info) (best move, ok bool) {
+	leads, widest := map[uint64]int{}, 1
+	for _, s := range all {
+		leads[s.leader.Disc]++
+	}
+	for _, s := range all {
+		for _, to := range s.config().Members {
+			if gap := leads[s.leader.Disc] - leads[to.Disc]; to.Votes && s.phase == idle && gap > widest {
+				best, widest = move{shard: s, leader: to.Address}, gap
+			}
+		}
+	}
+	return best, widest > 1
+}
