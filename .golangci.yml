@@ -321,6 +321,7 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/kvnode/kvnode/strong/internal/multiraft$
             - github.com/kvnode/kvnode/kv$
             - github.com/kvnode/kvnode/strong/internal/codec$
             - github.com/kvnode/kvnode/strong/shard$
@@ -348,6 +349,8 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/kvnode/kvnode/strong/internal/multiraft$
+            - github.com/kvnode/kvnode/strong/internal/sharding$
             - github.com/kvnode/kvnode/internal/bag$
             - github.com/kvnode/kvnode/internal/feed$
             - github.com/kvnode/kvnode/internal/functions$
@@ -366,6 +369,9 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/kvnode/kvnode/internal/sharddelay$
+            - github.com/kvnode/kvnode/strong/internal/multiraft$
+            - github.com/kvnode/kvnode/strong/internal/sharding$
             - github.com/kvnode/kvnode/disk$
             - github.com/kvnode/kvnode/internal/functions$
             - github.com/kvnode/kvnode/internal/reword$
@@ -380,6 +386,20 @@ linters:
             - github.com/kvnode/kvnode/strong/store$
             - github.com/kvnode/kvnode/strong/store/ondisk$
             - github.com/kvnode/kvnode/strong/tables$
+        sharding:
+          files: ["${config-path}/strong/internal/sharding/*.go", "${config-path}/strong/internal/multiraft/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/internal/reword$
+            - github.com/kvnode/kvnode/internal/sharddelay$
+            - github.com/kvnode/kvnode/kv$
+            - github.com/kvnode/kvnode/kv/backend$
+            - github.com/kvnode/kvnode/strong$
+            - github.com/kvnode/kvnode/strong/internal/codec$
+            - github.com/kvnode/kvnode/strong/internal/multiraft$
+            - github.com/kvnode/kvnode/strong/shard$
+            - github.com/kvnode/kvnode/strong/store$
         strong-seats:
           files: ["${config-path}/strong/seats/*.go", "!$test"]
           list-mode: strict
@@ -417,6 +437,9 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/kvnode/kvnode/internal/sharddelay$
+            - github.com/kvnode/kvnode/strong/internal/multiraft$
+            - github.com/kvnode/kvnode/strong/internal/sharding$
             - github.com/kvnode/kvnode/internal/functions$
             - github.com/kvnode/kvnode/internal/health$
             - github.com/kvnode/kvnode/kv$
@@ -550,6 +573,7 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/kvnode/kvnode/internal/sharddelay$
             - github.com/kvnode/kvnode/bus$
             - github.com/kvnode/kvnode/clock$
             - github.com/kvnode/kvnode/engine$

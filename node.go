@@ -17,6 +17,7 @@ import (
 	"github.com/kvnode/kvnode/internal/router/contentkind"
 	"github.com/kvnode/kvnode/internal/router/strongkind"
 	"github.com/kvnode/kvnode/internal/security"
+	"github.com/kvnode/kvnode/internal/sharddelay"
 )
 
 // A node is a supervisor over a series of incarnations. An incarnation (incarnation.go) is
@@ -94,7 +95,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	n := newNode(cfg)
+	n := newNode(cfg, sharddelay.Of(ctx))
 	defer n.logQueue.Flush()
 	var err error
 	if n.credentials, err = security.Read(cfg.securityFiles(), n.cfg.Logger); err != nil {
@@ -121,7 +122,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 
 // newNode wires up the parts that outlive incarnations. It does no I/O. A new kind of table is
 // added to the router here.
-func newNode(cfg Config) *Node {
+func newNode(cfg Config, shardDelays sharddelay.Delays) *Node {
 	n := &Node{handlerLog: handlers.NewLog(cfg.Name), changed: make(chan struct{}), closing: make(chan struct{}), done: make(chan struct{})}
 	cfg.Logger, n.logQueue = logqueue.Wrap(cfg.Logger)
 	n.cfg, n.initialCfg = cfg, cfg
@@ -131,7 +132,10 @@ func newNode(cfg Config) *Node {
 		HasPeers: len(cfg.Join) > 0 || cfg.NATSURL != "", IsRequired: cfg.Storage == OnDisk,
 	})
 	n.functionSource = runner.New(runner.Config{Host: n.hostConfig(), LogTrap: n.handlerLog.AddFunctionTrap}, host)
-	n.strong = strongkind.New(strongkind.Config{Name: cfg.Name, DataDir: cfg.DataDir, Join: cfg.Join, Logger: cfg.Logger, Functions: n.functionSource}, host)
+	n.strong = strongkind.New(strongkind.Config{
+		Name: cfg.Name, DataDir: cfg.DataDir, Join: cfg.Join, Logger: cfg.Logger, Functions: n.functionSource,
+		ShardDelays: shardDelays,
+	}, host)
 	n.content = n.newContentKind()
 	n.router = router.New(host, n.strong, n.content)
 	return n
@@ -233,7 +237,7 @@ func (n *Node) supervise(i *incarnation) {
 		case <-n.closing:
 			n.handleEvent(Event{Kind: EventStopping})
 			n.owned.close()
-			resigns := n.cfg.ForgetOnLeave && i.contentLink.Leave()
+			resigns := n.cfg.ForgetOnLeave && n.strong.LeaveShards() && i.contentLink.Leave()
 			if resigns {
 				n.strong.Leave()
 			}

@@ -28,6 +28,12 @@ type TxOption func(*strong.TxOptions)
 // error is ErrConflict or ErrLocked. A number below 1 means no limit.
 func Attempts(n int) TxOption { return func(o *strong.TxOptions) { o.Attempts = max(n, 0) } }
 
+// InKeyGroup names the key group of a transaction on a sharded table, by any of its keys. The
+// transaction cannot use other keys or tables. If the table is not sharded, it restricts nothing.
+func InKeyGroup(table, key string) TxOption {
+	return func(o *strong.TxOptions) { o.KeyGroup = kv.KeyGroup{Table: table, Key: key} }
+}
+
 // Transact runs a function as a serializable transaction on strong tables. After a conflict the
 // function is run again, until ctx is done, or for 5 s if ctx has no deadline. If the function
 // returns an error or panics, nothing is written, and the caller gets that error or panic.

@@ -134,6 +134,9 @@ func (s *Slot) save(ctx context.Context, m *Member) (err error) {
 		return err
 	}
 	defer b.Close()
+	if status.Standing == strong.Orphaned {
+		b.SkipSharded() // the recovery has kept them, and this node's copies are incomplete
+	}
 	if s.saved.Load() == nil {
 		folder, err := os.MkdirTemp("", "kvnode-adopt-")
 		if err != nil {

@@ -34,12 +34,17 @@ const (
 // openDisk opens the member's store. The returned function closes it, and may be called more than
 // once.
 func openDisk(cfg Config) (strong.Disk, func() error, error) {
-	if cfg.Dir == "" {
+	from, to := strong.Data.Log() // only this log: one entry of a quiet log would pin a whole file of the busy one
+	return openStore(cfg.Dir, from, to, cfg.Alarm)
+}
+
+// openStore is like openDisk, for any directory. The keys in [from, to) are those of Raft logs.
+func openStore(dir, from, to string, alarm func(error)) (strong.Disk, func() error, error) {
+	if dir == "" {
 		return &volatile{rows: store.NewMemory()}, func() error { return nil }, nil
 	}
-	from, to := strong.Data.Log() // only this log: one entry of a quiet log would pin a whole file of the busy one
-	d, err := disk.Open(cfg.Dir, disk.Options{
-		Report:     func(n disk.Notice) { cfg.Alarm(fmt.Errorf("%s: %w", n.Text, n.Err)) },
+	d, err := disk.Open(dir, disk.Options{
+		Report:     func(n disk.Notice) { alarm(fmt.Errorf("%s: %w", n.Text, n.Err)) },
 		CacheBytes: cacheBytes, BufferBytes: bufferBytes, ReserveBytes: minFreeBytes, GraceBytes: graceBytes,
 		Queue: disk.Span{From: []byte(prefix + from), To: []byte(prefix + to)},
 	})

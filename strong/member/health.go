@@ -50,6 +50,7 @@ func (m *Member) health(ctx context.Context) *kv.ReplicaStatus {
 		return nil
 	}
 	h := healthOf(m.viewOf(status))
+	h.Shards = m.shardHealth(ctx)
 	switch dominant := m.dominant.Load(); {
 	case h.Problem != "":
 		if nodes := m.network.foreignNodes(); len(nodes) > 0 && status.Err == nil && status.Standing == strong.Current {

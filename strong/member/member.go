@@ -27,6 +27,7 @@
 //	member.go    the member, and its background tasks
 //	disk.go      the store, and running out of disk space
 //	network.go   hellos, and routing frames by node name
+//	shards.go    the second node and store, which host sharded tables
 //	voters.go    changing the voters, and leaving the cluster
 //	health.go    health checks, and reporting a lost majority
 //	recovery.go  coordinating a recovery
@@ -48,6 +49,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/functions"
 	"github.com/kvnode/kvnode/internal/reword"
+	"github.com/kvnode/kvnode/internal/sharddelay"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/internal/voters"
@@ -73,6 +75,10 @@ type Config struct {
 	Functions functions.Source
 	// JobFinished, unless it is nil, receives the jobs that this member completes or fails.
 	JobFinished func(kv.Job)
+	// ShardEvent, unless it is nil, is told when this member has "split" or "merged" a shard, or is
+	// "moving" one. ShardDelays is for tests.
+	ShardEvent  func(kind, table, detail string)
+	ShardDelays sharddelay.Delays
 
 	openDisk func(Config) (strong.Disk, func() error, error) // set only by tests
 }
@@ -98,6 +104,9 @@ type Member struct {
 	dominant atomic.Pointer[hello]
 	// lastView is the latest view of the voters.
 	lastView atomic.Pointer[voters.View]
+	// shards is the running host of sharded tables, or nil. shardsFailure is why it has last stopped.
+	shards        atomic.Pointer[shardHost]
+	shardsFailure atomic.Pointer[error]
 
 	stop  context.CancelFunc
 	tasks sync.WaitGroup
@@ -129,6 +138,7 @@ func open(cfg Config, network *network) (*Member, error) {
 	m.tasks.Go(func() { repeat(ctx, m.handleRecovery) })
 	m.tasks.Go(func() { m.reportVersions(ctx) })
 	m.tasks.Go(func() { m.watchMajority(ctx) })
+	m.tasks.Go(func() { (&shardRunner{member: m}).run(ctx) })
 	autopilot := seats.NewAutopilot(seats.DefaultTimeouts())
 	m.tasks.Go(func() { repeat(ctx, func(ctx context.Context) { m.runAutopilot(ctx, autopilot) }) })
 	return m, nil
@@ -137,10 +147,15 @@ func open(cfg Config, network *network) (*Member, error) {
 // close transfers the member's leaderships and stops it. It may be called more than once.
 func (m *Member) close() error {
 	m.stop()
-	defer time.AfterFunc(closeTimeout, func() { _ = m.closeDisk() }).Stop() // the call below returns the error
-	m.node.Close()
-	m.tasks.Wait()
-	return m.closeDisk()
+	return closeNode(m.node, m.closeDisk, m.tasks.Wait)
+}
+
+// closeNode stops a node, waits for the tasks that use it, and closes its store.
+func closeNode(n *strong.Node, closeDisk func() error, awaitTasks func()) error {
+	defer time.AfterFunc(closeTimeout, func() { _ = closeDisk() }).Stop() // the call below returns the error
+	n.Close()
+	awaitTasks()
+	return closeDisk()
 }
 
 // Knows reports whether the local replica recently had a table. It never blocks.

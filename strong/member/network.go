@@ -47,53 +47,80 @@ type network struct {
 	// versionWanted is signalled when a peer waits for a version that this node has not announced.
 	versionWanted chan struct{}
 	space         diskSpace
+	// frames carries the frames of the main shard, and shards those of sharded tables.
+	frames, shards framePort
 	// isLeaving suppresses the hellos of a node that is giving up its seat.
 	isLeaving atomic.Bool
 
-	mu             sync.RWMutex // guards the fields below
-	receive        func(from string, lane int, payload []byte)
-	frames, hellos Port
-	own            hello
-	peers          map[string]peer   // by name
-	names          map[string]string // by bus ID
-	directories    []backend.TableDirectory
-	changed        chan struct{} // closed and replaced on every hello, including our own
+	mu          sync.RWMutex // guards the fields below
+	hellos      Port
+	own         hello
+	peers       map[string]peer   // by name
+	names       map[string]string // by bus ID
+	directories []backend.TableDirectory
+	changed     chan struct{} // closed and replaced on every hello, including our own
 }
 
 func newNetwork(alarm func(error)) *network {
-	return &network{alarm: alarm, versionWanted: make(chan struct{}, 1), peers: map[string]peer{}, names: map[string]string{}, changed: make(chan struct{})}
+	n := &network{alarm: alarm, versionWanted: make(chan struct{}, 1), peers: map[string]peer{}, names: map[string]string{}, changed: make(chan struct{})}
+	n.frames.network, n.shards.network = n, n
+	return n
 }
 
 // Listen connects the network to a new member.
 func (n *network) Listen(receive func(from string, lane int, payload []byte)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.receive, n.own.wanted = receive, 0
+	n.frames.receive, n.own.wanted = receive, 0
 }
 
 func (n *network) Send(to string, lane int, payload []byte) error {
-	n.mu.RLock()
-	port, id := n.frames, n.peers[to].id
-	n.mu.RUnlock()
-	if id == "" {
+	return n.frames.Send(to, lane, payload)
+}
+
+func (n *network) attach(frames, hellos Port) {
+	n.mu.Lock()
+	n.hellos = hellos
+	n.mu.Unlock()
+	n.frames.attach(frames)
+	hellos.Listen(n.receiveHello)
+	n.broadcastHello()
+}
+
+// framePort implements strong.Port on one bus port. The network's mutex guards its fields.
+type framePort struct {
+	network *network
+	port    Port
+	receive func(from string, lane int, payload []byte)
+}
+
+func (p *framePort) Listen(receive func(from string, lane int, payload []byte)) {
+	p.network.mu.Lock()
+	defer p.network.mu.Unlock()
+	p.receive = receive
+}
+
+func (p *framePort) Send(to string, lane int, payload []byte) error {
+	p.network.mu.RLock()
+	port, id := p.port, p.network.peers[to].id
+	p.network.mu.RUnlock()
+	if id == "" || port == nil {
 		return nil
 	}
 	return port.Send(id, lane, payload)
 }
 
-func (n *network) attach(frames, hellos Port) {
-	n.mu.Lock()
-	n.frames, n.hellos = frames, hellos
-	n.mu.Unlock()
-	frames.Listen(n.deliver)
-	hellos.Listen(n.receiveHello)
-	n.broadcastHello()
+func (p *framePort) attach(port Port) {
+	p.network.mu.Lock()
+	p.port = port
+	p.network.mu.Unlock()
+	port.Listen(p.deliver)
 }
 
-func (n *network) deliver(id string, lane int, payload []byte) {
-	n.mu.RLock()
-	name, receive := n.names[id], n.receive
-	n.mu.RUnlock()
+func (p *framePort) deliver(id string, lane int, payload []byte) {
+	p.network.mu.RLock()
+	name, receive := p.network.names[id], p.receive
+	p.network.mu.RUnlock()
 	if name != "" {
 		receive(name, lane, payload)
 	}

@@ -1,13 +1,17 @@
 package member
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/internal/sharding"
 	"github.com/kvnode/kvnode/strong/seats"
 	"github.com/kvnode/kvnode/strong/shard"
 )
@@ -20,27 +24,91 @@ const recoveryTime = 30 * time.Second
 // It picks the most advanced replica among the present nodes. If lost is empty it only returns that
 // plan. Otherwise it asks the chosen node, through hellos, to force a new generation, and waits
 // until that node's hellos show that it has.
+// It then recovers the sharded tables. Either part is skipped if it is not needed.
 func (s *Slot) Recover(ctx context.Context, lost []string) (kv.Recovery, error) {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTime)
 	defer cancel()
 	plan, from, err := s.Member().planRecovery(ctx)
-	if err != nil || len(lost) == 0 {
+	if err != nil && !errors.Is(err, strong.ErrHasMajority) {
 		return plan, err
 	}
-	if err := seats.CheckLost(plan, lost); err != nil {
-		return plan, err
+	shards, failure := s.Member().planShards(ctx)
+	if failure != nil || err != nil && !shards.IsNeeded {
+		return plan, cmp.Or(failure, err)
 	}
+	if plan = joinPlans(plan, err == nil, shards); len(lost) == 0 {
+		return plan, nil
+	}
+	if err = checkLost(plan, lost); err == nil && plan.Node != "" {
+		err = s.recoverMain(ctx, plan, from)
+	}
+	if err == nil && (shards.IsNeeded || len(shards.Lost) > 0) {
+		plan.Ranges, err = s.recoverShards(ctx, shards.Lost)
+	}
+	plan.Done = err == nil
+	return plan, err
+}
+
+func (m *Member) planShards(ctx context.Context) (sharding.RecoveryPlan, error) {
+	h, err := m.host(ctx)
+	if h == nil {
+		return sharding.RecoveryPlan{}, err
+	}
+	return h.PlanRecovery(ctx)
+}
+
+// noLostNode stands for the lost nodes if all nodes answer, as when an earlier recovery is unfinished.
+const noLostNode = "none"
+
+func joinPlans(plan kv.Recovery, mainNeedsIt bool, shards sharding.RecoveryPlan) kv.Recovery {
+	if !mainNeedsIt {
+		plan = kv.Recovery{Lost: []string{}}
+	}
+	for _, disk := range shards.Lost {
+		plan.Lost = append(plan.Lost, disk.Node)
+	}
+	if len(plan.Lost) == 0 { // an operator confirms a recovery by naming something
+		plan.Lost = []string{noLostNode}
+	}
+	slices.Sort(plan.Lost)
+	plan.Lost, plan.Ranges = slices.Compact(plan.Lost), shards.Ranges
+	return plan
+}
+
+// checkLost is like seats.CheckLost. If only shards are left to recover it accepts further names, so
+// that a command that has failed halfway can be repeated as it was.
+func checkLost(plan kv.Recovery, named []string) error {
+	if slices.Equal(plan.Lost, []string{noLostNode}) {
+		return nil
+	}
+	if plan.Node == "" {
+		named = slices.DeleteFunc(slices.Clone(named), func(name string) bool { return !slices.Contains(plan.Lost, name) })
+	}
+	return seats.CheckLost(plan, named)
+}
+
+func (s *Slot) recoverShards(ctx context.Context, lost []shard.Address) (ranges []kv.RecoveredRange, err error) {
+	var h *shardHost
+	if err = errNoHost; s.awaitCopy(ctx) == nil && poll(ctx, func() bool { h = s.Member().shards.Load(); return h != nil }) {
+		ranges, err = h.Recover(ctx, lost)
+	}
+	if err != nil {
+		err = reword.As("the recovery of sharded tables is unfinished: repeat the command ("+err.Error()+")", kv.ErrOutcomeUnknown)
+	}
+	return ranges, err
+}
+
+func (s *Slot) recoverMain(ctx context.Context, plan kv.Recovery, from shard.Generation) error {
 	s.network.requestRecovery(plan.Node)
 	defer s.network.requestRecovery("")
 	hasSucceeded := func(h hello) bool { return h.Node == plan.Node && h.logEnd.Generation > from && h.weight > 0 }
 	if !poll(ctx, func() bool { return slices.ContainsFunc(s.network.all(), hasSucceeded) }) {
-		return plan, fmt.Errorf("%w: %s was asked to recover, but has not confirmed it: see its log, and 'kvnode cluster voters' there", kv.ErrOutcomeUnknown, plan.Node)
+		return fmt.Errorf("%w: %s was asked to recover, but has not confirmed it: see its log, and 'kvnode cluster voters' there", kv.ErrOutcomeUnknown, plan.Node)
 	}
-	plan.Done = true
 	soon, stop := context.WithTimeout(ctx, strong.DefaultTimeout)
 	defer stop()
 	_ = s.awaitCopy(soon) // a large replica takes longer; the recovered node serves meanwhile
-	return plan, nil
+	return nil
 }
 
 func (m *Member) planRecovery(ctx context.Context) (kv.Recovery, shard.Generation, error) {

@@ -115,6 +115,12 @@ func (s *Slot) Member() *Member { return s.member.Load() }
 // Attach connects an awake slot to two bus ports, replacing any previous ones.
 func (s *Slot) Attach(frames, hellos Port) { s.network.attach(frames, hellos) }
 
+// HasShards reports whether the member runs a host of sharded tables, which then needs AttachShards.
+func (s *Slot) HasShards() bool { return s.Member() != nil && s.Member().shards.Load() != nil }
+
+// AttachShards is like Attach, for the port of sharded tables.
+func (s *Slot) AttachShards(frames Port) { s.network.shards.attach(frames) }
+
 // Greet broadcasts a hello now, without waiting for the background task.
 func (s *Slot) Greet() { s.network.broadcastHello() }
 
@@ -203,15 +209,24 @@ func (s *Slot) openExisting() (*Member, error) {
 }
 
 func (s *Slot) openEmpty(why string) (*Member, error) {
-	aside := ""
-	if s.cfg.Dir != "" {
-		aside = s.cfg.Dir + time.Now().UTC().Format(".until-20060102-150405.000")
-		if err := os.Rename(s.cfg.Dir, aside); err != nil {
-			return nil, fmt.Errorf("move the store aside: %w", err)
-		}
+	aside, err := moveAside(s.cfg.Dir)
+	if err != nil {
+		return nil, err
 	}
 	s.cfg.Logger.Warn("strong tables are rejoining with an empty store", "cause", why, "put_aside", aside)
 	return open(s.cfg, s.network)
+}
+
+// moveAside renames the directory of a store, if it has one, and returns the new name.
+func moveAside(dir string) (string, error) {
+	if dir == "" {
+		return "", nil
+	}
+	aside := dir + time.Now().UTC().Format(".until-20060102-150405.000")
+	if err := os.Rename(dir, aside); err != nil {
+		return "", fmt.Errorf("move the store aside: %w", err)
+	}
+	return aside, nil
 }
 
 // whyObsolete returns the reason why the member's store can be replaced without losing anything of

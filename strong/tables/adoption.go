@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
@@ -54,7 +55,7 @@ func (s *Store) Lineage(ctx context.Context) (l AdoptionState, err error) {
 	return l, err
 }
 
-// Cede freezes all tables, atomically and permanently. Afterwards they can only be backed up.
+// Cede freezes all tables permanently. Afterwards they can only be backed up.
 func (s *Store) Cede(ctx context.Context) error {
 	_, err := s.data.Transact(ctx, strong.TxOptions{}, func(tx *strong.Tx) error {
 		for e, err := range tx.Scan(published.Span(), store.Ascending) {
@@ -69,7 +70,10 @@ func (s *Store) Cede(ctx context.Context) error {
 		}
 		return tx.Put(cededKey(), []byte{format})
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	return s.cedeShards(ctx)
 }
 
 // NoteAdoption records that all tables of the group with this label have been copied here.
@@ -87,6 +91,11 @@ func (b *Backup) Label(label string) {
 		}
 		b.tables[i].name = t.name + "." + label
 	}
+}
+
+// SkipSharded leaves the sharded tables out of the backup.
+func (b *Backup) SkipSharded() {
+	b.tables = slices.DeleteFunc(b.tables, func(t record) bool { return t.isSharded() })
 }
 
 func cededKey() shard.Key { return adoptions.Key("ceded") }
@@ -108,6 +117,15 @@ func (s *Store) checkName(table string) error {
 
 // usable returns the record of a table whose keys may be read and written.
 func (s *Store) usable(from getter, table string) (record, error) {
+	r, err := s.unceded(from, table)
+	if err == nil && r.isSharded() && s.scope == nil {
+		return r, &shardedError{r.asSharded()}
+	}
+	return r, err
+}
+
+// unceded is like usable, but also returns the data shard's record of a sharded table.
+func (s *Store) unceded(from getter, table string) (record, error) {
 	r, err := s.liveRecord(from, table)
 	if err == nil && r.isCeded {
 		err = errCeded

@@ -18,7 +18,8 @@ import (
 	"github.com/kvnode/kvnode/strong/store"
 )
 
-// Backup is a snapshot of some tables, all at one version. The caller must close it.
+// Backup is a snapshot of some tables, all at one version. The caller must close it. The rows of
+// sharded tables are read only by Write, shard by shard.
 type Backup struct {
 	store  *Store
 	view   *shard.View
@@ -78,7 +79,7 @@ func (b *Backup) writeTable(ctx context.Context, to *archive.Writer, t record) e
 	if err != nil {
 		return err
 	}
-	unreadable := b.view.Scan(t.rows().Span(), store.Ascending, func(e shard.Entry) bool {
+	unreadable := b.store.eachRow(ctx, b.view, t, func(e shard.Entry) bool {
 		v := archive.Version{Value: e.Value}
 		if e.Ends != 0 {
 			_, end := b.store.expiryOf(e.Ends)
@@ -90,9 +91,21 @@ func (b *Backup) writeTable(ctx context.Context, to *archive.Writer, t record) e
 	return cmp.Or(unreadable, err)
 }
 
+// eachRow visits the rows of a table in a view of the data shard, or those in its own shards.
+func (s *Store) eachRow(ctx context.Context, view *shard.View, r record, visit func(shard.Entry) bool) error {
+	if !r.isSharded() {
+		return view.Scan(r.rows().Span(), store.Ascending, visit)
+	}
+	t, err := s.shardedTable(ctx, r)
+	if err != nil {
+		return err
+	}
+	return (&walk{shardedTable: t, allowsCeded: true}).eachRow(ctx, func(_ *record, e shard.Entry) bool { return visit(e) })
+}
+
 // CheckArchived is like Check, for a table in a backup.
 func CheckArchived(name string, o kv.TableOptions) error {
-	if err := Check(name, o); err != nil {
+	if err := cmp.Or(Check(name, o), checkSharded(normalize(o, kv.TableOptions{}))); err != nil {
 		return fmt.Errorf("%w: %w", kv.ErrBadBackup, err)
 	}
 	return nil
@@ -103,7 +116,7 @@ func (s *Store) CheckRestore(ctx context.Context, name string, o kv.TableOptions
 	if err := CheckArchived(name, o); err != nil {
 		return err
 	}
-	err := s.read(ctx, name, func(view *shard.View, t record) error {
+	err := s.readFound(ctx, name, s.unceded, func(view *shard.View, t record) error {
 		switch mode {
 		case kv.RestoreReplace:
 			return nil
@@ -112,7 +125,7 @@ func (s *Store) CheckRestore(ctx context.Context, name string, o kv.TableOptions
 		case kv.RestoreEmpty:
 		}
 		var full error
-		err := view.Scan(t.rows().Span(), store.Ascending, func(shard.Entry) bool {
+		err := s.eachRow(ctx, view, t, func(shard.Entry) bool {
 			full = kv.ErrNotEmpty
 			return false
 		})
@@ -219,7 +232,7 @@ func (r *restorer) finishTable(ctx context.Context) error {
 	}
 	for _, x := range r.table.Indexes {
 		j, err := r.store.AddIndex(ctx, r.table.Name, x)
-		if errors.Is(err, kv.ErrIndexExists) && r.options.Mode == kv.RestoreMerge {
+		if (errors.Is(err, kv.ErrIndexExists) || errors.Is(err, errShardedIndex)) && r.options.Mode == kv.RestoreMerge {
 			continue // the table keeps its own definition, as it keeps its options
 		}
 		if err == nil {
@@ -232,27 +245,35 @@ func (r *restorer) finishTable(ctx context.Context) error {
 	return nil
 }
 
-// flush writes the batch. That takes several transactions if the table has indexes already.
+// flush writes the batch. That takes several transactions if the table has shards or indexes.
 func (r *restorer) flush(ctx context.Context) error {
 	for len(r.batch) > 0 {
-		before := &r.counts[len(r.counts)-1]
-		var count kv.RestoredTable
-		var n int
-		err := r.store.Transact(ctx, strong.TxOptions{}, func(tx *Tx) error {
-			t, err := tx.table(before.Name)
-			err = cmp.Or(err, t.checkSameRows(r.table.Options))
-			for count, n = *before, 0; err == nil && n < len(r.batch) && tx.hasRoom(t); n++ {
-				err = tx.restore(t, r.batch[n], &count)
-			}
-			return err
-		})
+		n, err := atKey(ctx, r.store, r.table.Name, r.batch[0].Key, func(s *Store) (int, error) { return r.writeFirst(ctx, s) })
 		if err != nil {
-			return fmt.Errorf("write table %s: %w", before.Name, err)
+			return fmt.Errorf("write table %s: %w", r.table.Name, err)
 		}
-		*before, r.batch = count, r.batch[n:]
+		r.batch = r.batch[n:]
 	}
 	r.batch, r.bytes = nil, 0
 	return nil
+}
+
+// writeFirst writes as many items of the batch as one transaction can, and returns their number.
+func (r *restorer) writeFirst(ctx context.Context, s *Store) (n int, err error) {
+	before := &r.counts[len(r.counts)-1]
+	var count kv.RestoredTable
+	_, err = s.transact(ctx, strong.TxOptions{}, request{"transact"}, func(tx *Tx, _ *outcome) error {
+		t, err := tx.table(before.Name)
+		err = cmp.Or(err, t.checkSameRows(r.table.Options))
+		for count, n = *before, 0; err == nil && n < len(r.batch) && tx.hasRoom(t) && t.keys.Has(r.batch[n].Key); n++ {
+			err = tx.restore(t, r.batch[n], &count)
+		}
+		return err
+	})
+	if err == nil {
+		*before = count
+	}
+	return n, err
 }
 
 // restore writes an item whose value is a whole row, unless its key exists.

@@ -24,6 +24,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
@@ -40,7 +41,7 @@ func (s *Store) CreateTable(ctx context.Context, name string, o kv.TableOptions)
 
 // EnsureTable is like CreateTable, and also reports whether the table existed.
 func (s *Store) EnsureTable(ctx context.Context, name string, o kv.TableOptions) (existed bool, err error) {
-	if err := Check(name, o); err != nil {
+	if err := cmp.Or(Check(name, o), checkSharded(normalize(o, kv.TableOptions{}))); err != nil {
 		return false, err
 	}
 	if err := s.checkRelease(ctx, o); err != nil {
@@ -50,8 +51,8 @@ func (s *Store) EnsureTable(ctx context.Context, name string, o kv.TableOptions)
 	return !isNew, cmp.Or(err, checkSameOptions(r.options, o))
 }
 
-// AlterTable atomically changes a table's time to live and acknowledgement level. Zero fields are
-// left unchanged.
+// AlterTable changes a table's time to live, acknowledgement level and shard policy. Zero fields are
+// left unchanged. The change is atomic, except that it reaches a sharded table shard by shard.
 func (s *Store) AlterTable(ctx context.Context, name string, o kv.TableOptions) error {
 	if err := cmp.Or(Check(name, o), refuseIdempotencyKey(ctx, "a change of options")); err != nil {
 		return err
@@ -64,7 +65,9 @@ func (s *Store) AlterTable(ctx context.Context, name string, o kv.TableOptions) 
 		case next.WatchPrevious != r.options.WatchPrevious:
 			return fmt.Errorf("%w: watch_previous is fixed when a table is created: create another table, and copy the entries there", kv.ErrBadOption)
 		default:
+			err := r.checkShardsAltered(next)
 			r.options, r.revision = next, r.revision+1
+			return err
 		}
 		return nil
 	})
@@ -101,7 +104,7 @@ func (s *Store) Names(ctx context.Context) ([]string, error) {
 // group's.
 func (s *Store) Table(ctx context.Context, name string) (info kv.TableInfo, err error) {
 	err = s.readFound(ctx, name, s.liveRecord, func(view *shard.View, t record) error {
-		size, err := view.Size(t.rows())
+		size, err := s.sizeOf(ctx, view, t)
 		info = kv.TableInfo{Name: name, Epoch: uint64(t.number), Options: t.options, Keys: int(size.Keys), Bytes: size.Bytes}
 		info.Options.Consistency = kv.Strong
 		if err == nil {
@@ -113,6 +116,17 @@ func (s *Store) Table(ctx context.Context, name string) (info kv.TableInfo, err 
 		return err
 	})
 	return info, err
+}
+
+func (s *Store) sizeOf(ctx context.Context, view *shard.View, r record) (shard.Size, error) {
+	if !r.isSharded() {
+		return view.Size(r.rows())
+	}
+	t, err := s.shardedTable(ctx, r)
+	if err != nil {
+		return shard.Size{}, err
+	}
+	return t.size(ctx)
 }
 
 // decision modifies the record of a table name, or leaves it unchanged.
@@ -157,9 +171,15 @@ func (s *Store) decide(ctx context.Context, name string, change decision) (r rec
 	// Publish even if another call made the decision. This call's reply must not reveal a decision
 	// that readers cannot see yet.
 	if err = s.publish(ctx, r); err != nil && isNew {
-		err = fmt.Errorf("%w: the change is committed, and takes effect when a majority is reachable again", kv.ErrOutcomeUnknown)
+		err = errUnpublished(err)
 	}
 	return r, isNew, err
+}
+
+// errUnpublished does not wrap its cause, which would claim that nothing was written.
+func errUnpublished(cause error) error {
+	why := strings.NewReplacer(", nothing was written", "", "\n", "; ").Replace(cause.Error())
+	return fmt.Errorf("%w: the change is committed, and takes effect when a majority is reachable again (%s)", kv.ErrOutcomeUnknown, why)
 }
 
 // reconcileDecisions copies published records that the meta group lacks back into it. After a
@@ -230,24 +250,44 @@ func (s *Store) nextNumber(tx *strong.Tx) (shard.Table, error) {
 // publish copies a record to the data shard, unless that already has it or a later one. The table
 // keeps its layout.
 func (s *Store) publish(ctx context.Context, r record) error {
-	_, err := s.data.Transact(ctx, strong.TxOptions{}, func(tx *strong.Tx) error {
-		var old record
-		_, err := load(tx, published.Key(r.name), old.code)
-		if err != nil || !r.isAfter(old) {
+	for p := (&publication{record: r}); ; {
+		if _, err := s.data.Transact(ctx, strong.TxOptions{}, p.write); !errors.Is(err, errShardsFirst) {
 			return err
 		}
-		if err := refuseCeded(tx); err != nil {
+		if err := s.prepareShards(ctx, p); err != nil {
 			return err
 		}
-		next := r
-		if old.number == r.number {
-			next.layout = old.layout
-		} else if old.isLive {
-			err = abandonTable(tx, old)
-		}
-		return cmp.Or(err, next.save(tx))
-	})
-	return err
+	}
+}
+
+// publication is a decision on its way to the data shard.
+type publication struct {
+	record
+
+	// old is the record that it replaces. updated is the ID of the table whose shards have the decision.
+	old     record
+	updated uint64
+}
+
+func (p *publication) write(tx *strong.Tx) error {
+	p.old = record{}
+	_, err := load(tx, published.Key(p.name), p.old.code)
+	if err != nil || !p.isAfter(p.old) {
+		return err
+	}
+	if err := refuseCeded(tx); err != nil {
+		return err
+	}
+	next := p.record
+	switch {
+	case p.mustUpdateShards() || p.mustCreateShard():
+		return errShardsFirst
+	case p.old.number == p.number:
+		next.layout = p.old.layout
+	case p.old.isLive && !p.old.isSharded():
+		err = abandonTable(tx, p.old)
+	}
+	return cmp.Or(err, next.save(tx))
 }
 
 func droppedKey(t shard.Table) shard.Key { return droppedTables.Key(strconv.FormatUint(uint64(t), 10)) }

@@ -7,6 +7,7 @@ package tables
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/kvnode/kvnode/internal/feed"
@@ -27,6 +28,7 @@ func (s *Store) FeedView(ctx context.Context) (feed.StrongView, error) {
 		reply.View.Close()
 		return nil, err
 	}
+	records = slices.DeleteFunc(records, func(r record) bool { return r.isSharded() }) // their rows are elsewhere
 	v := &feedView{store: s, view: reply.View, tables: make([]feed.Table, len(records))}
 	v.state = feed.StrongState{Time: feedTime(reply.Time), Staleness: min(reply.Staleness, kv.Forever)}
 	v.state.History, v.state.Version = v.view.Origin(), uint64(v.view.Version())

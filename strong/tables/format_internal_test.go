@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
 	"github.com/kvnode/kvnode/strong/internal/codec"
 	"github.com/kvnode/kvnode/strong/shard"
 )
@@ -15,8 +16,8 @@ func TestEncodingOfRowsAndTokensIsStable(t *testing.T) {
 	t.Parallel()
 	rows := []row{{shard.Entry{Key: "k", Value: []byte("v"), Version: 7, Ends: 9}, true, false, false}}
 	for want, fields := range map[string]func(*codec.Coder){
-		"\x01\x01t\x10\x01\x03set\x04disc\x021h\x03all\x02\x01": (&record{"t", 16, true, kv.TableOptions{Type: kv.Set, Storage: kv.OnDisk, TTL: "1h", Ack: kv.AckAll}, 2, true, layout{}}).code,
-		"\x01\x01t\x10\x01\x00\x00\x00\x00\x00\x02":             (&record{"t", 16, true, kv.TableOptions{WatchPrevious: true}, 0, false, layout{}}).code,
+		"\x01\x01t\x10\x01\x03set\x04disc\x021h\x03all\x02\x01": (&record{"t", 16, true, kv.TableOptions{Type: kv.Set, Storage: kv.OnDisk, TTL: "1h", Ack: kv.AckAll}, 2, true, backend.Range{}, layout{}}).code,
+		"\x01\x01t\x10\x01\x00\x00\x00\x00\x00\x02":             (&record{"t", 16, true, kv.TableOptions{WatchPrevious: true}, 0, false, backend.Range{}, layout{}}).code,
 		"\x01\x01d\x01\x00\x01\x01k\x01v\x07\x09\x01\x00\x02":   (&receipt{outcome{rows: rows, effect: deleted}, "d", kv.ErrNotFound}).code,
 		"\x01\x10\x07\x01k":     (&resumeToken{position{16, 7, "k"}, nil}).code,
 		"\x01\x10\x07\x01k\x09": (&resumeToken{position{16, 7, "k"}, []uint64{9}}).code,
@@ -33,7 +34,7 @@ func TestEncodingOfLayoutsJobsAndPagesIsStable(t *testing.T) {
 	failed := job{kv.Job{Table: "t", ID: 2, Kind: kv.TransformJob, State: kv.JobFailed, Plugin: "p", SHA256: "s", Code: "refused", Message: "m", Done: 7}, ""}
 	pages := []page{{[]row{{shard.Entry{Key: "k", Version: 7}, true, false, true}}, true, "n"}}
 	for want, fields := range map[string]func(*codec.Coder){
-		"\x01\x01t\x10\x01\x03bag\x00\x00\x00\x00\x04\x11\x02\x03a.b\x12\x01\x01c\x13\x02\x14":   (&record{"t", 16, true, kv.TableOptions{Type: kv.Bag}, 0, false, layout{17, indexes, 20}}).code,
+		"\x01\x01t\x10\x01\x03bag\x00\x00\x00\x00\x04\x11\x02\x03a.b\x12\x01\x01c\x13\x02\x14":   (&record{"t", 16, true, kv.TableOptions{Type: kv.Bag}, 0, false, backend.Range{}, layout{17, indexes, 20, 0}}).code,
 		"\x01\x01\x05index\x07running\x01t\x01f\x00\x00\x00\x00\x01k\x03\x01":                    (&job{kv.Job{Table: "t", ID: 1, Kind: kv.IndexJob, State: kv.JobRunning, Field: "f", Done: 3, Existed: true}, "k"}).code,
 		"\x01\x01\x01\x02\x09transform\x06failed\x01t\x00\x01p\x01s\x07refused\x01m\x00\x07\x00": (&history{failed}).code,
 		"\x01\x01d\x00\x00\x00\x04":                                       (&receipt{outcome{}, "d", kv.ErrDuplicate}).code,

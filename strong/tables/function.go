@@ -48,12 +48,14 @@ func (s *Store) CallCommand(ctx context.Context, source functions.Source, table 
 	}
 	runCtx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	out, err := s.transactBy(ctx, s.queued(table, c.Keys, len(c.Arg)), req, func(tx *Tx, out *outcome) error {
-		t, err := tx.table(table)
-		if err := cmp.Or(err, t.refuseBag("a function"), unavailable, out.expect(o.Ack, t)); err != nil {
-			return err
-		}
-		return tx.runCommand(runCtx, fn, table, c, out)
+	out, err := inGroup(ctx, s, table, c.Keys[0], func(s *Store) (outcome, error) {
+		return s.transactBy(ctx, s.queued(table, c.Keys, len(c.Arg)), req, func(tx *Tx, out *outcome) error {
+			t, err := tx.table(table)
+			if err := cmp.Or(err, t.refuseBag("a function"), unavailable, out.expect(o.Ack, t)); err != nil {
+				return err
+			}
+			return tx.runCommand(runCtx, fn, table, c, out)
+		})
 	})
 	if err != nil {
 		return kv.FunctionResult{}, err
@@ -72,16 +74,19 @@ func (s *Store) CallQuery(ctx context.Context, source functions.Source, table st
 	if err != nil {
 		return kv.FunctionResult{}, err
 	}
-	rows, err := s.getMany(ctx, table, c.Keys, func(t record) error { return t.refuseBag("a function") })
+	in, err := inGroup(ctx, s, table, c.Keys[0], func(s *Store) (functions.Input, error) {
+		rows, err := s.getMany(ctx, table, c.Keys, func(t record) error { return t.refuseBag("a function") })
+		if err == nil && countExisting(rows) == 0 {
+			err = kv.ErrNotFound
+		}
+		return s.input(c.Arg, rows), err
+	})
 	if err != nil {
 		return kv.FunctionResult{}, err
 	}
-	if countExisting(rows) == 0 {
-		return kv.FunctionResult{}, kv.ErrNotFound
-	}
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	output, err := fn.Run(ctx, s.input(c.Arg, rows))
+	output, err := fn.Run(ctx, in)
 	if err != nil {
 		return kv.FunctionResult{}, err
 	}
@@ -195,7 +200,7 @@ const smallReceiptBytes = 4 << 10
 
 // storesLargeAnswer reports whether a write is the receipt of a command, and is not small.
 func storesLargeAnswer(w shard.Write) bool {
-	if w.Key.Table() != receipts || len(w.Value) <= smallReceiptBytes {
+	if !isReceipt(w.Key) || len(w.Value) <= smallReceiptBytes {
 		return false
 	}
 	var r receipt

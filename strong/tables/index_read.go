@@ -15,6 +15,8 @@ import (
 func (r *record) readableIndex(field string) (*index, error) {
 	i := r.findIndex(field)
 	switch {
+	case r.isSharded():
+		return nil, errShardedIndex
 	case i < 0:
 		return nil, errNoIndex(field)
 	case !r.indexes[i].isReady:

@@ -16,6 +16,7 @@ package tables
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/kvnode/kvnode/internal/jsonindex"
@@ -33,6 +34,8 @@ type layout struct {
 	indexes []index
 	// transform is the hidden table that a running transform writes, or 0.
 	transform shard.Table
+	// shardsID is the ID by which the shards of a sharded table know it. It is stored with the policy.
+	shardsID uint64
 }
 
 func (l *layout) isZero() bool { return l.movedTo == 0 && len(l.indexes) == 0 && l.transform == 0 }
@@ -139,6 +142,9 @@ func (s *Store) changeLayout(ctx context.Context, table string, req request, cha
 		out.rows = []row{{Entry: shard.Entry{Value: codec.Encode(j.code)}}}
 		return err
 	})
+	if _, isSharded := errors.AsType[*shardedError](err); isSharded {
+		err = errShardedIndex
+	}
 	if err != nil {
 		return kv.Job{}, err
 	}

@@ -20,16 +20,18 @@ var errLargeAnswer = fmt.Errorf("%w (its answer, with the values that it reads o
 
 // Get reads one key. The entry's Context is the key's version.
 func (s *Store) Get(ctx context.Context, table, key string) (kv.Entry, error) {
-	r, err := s.get(ctx, table, key)
-	if err != nil {
-		return kv.Entry{}, err
-	}
-	return found(s.entry(r))
+	return inGroup(ctx, s, table, key, func(s *Store) (kv.Entry, error) {
+		r, err := s.get(ctx, table, key)
+		if err != nil {
+			return kv.Entry{}, err
+		}
+		return found(s.entry(r))
+	})
 }
 
 // Value is like Get, but builds no entry. The returned bytes must not be modified.
 func (s *Store) Value(ctx context.Context, table, key string) (value []byte, version shard.Version, err error) {
-	r, err := s.get(ctx, table, key)
+	r, err := inGroup(ctx, s, table, key, func(s *Store) (row, error) { return s.get(ctx, table, key) })
 	switch {
 	case err != nil:
 		return nil, 0, err
@@ -68,13 +70,15 @@ func found(e kv.Entry) (kv.Entry, error) {
 	return e, nil
 }
 
-// GetMany reads several keys, all at one version.
+// GetMany reads several keys, all at one version, or in a sharded table at one for each shard.
 func (s *Store) GetMany(ctx context.Context, table string, keys []string) ([]kv.Entry, error) {
-	rows, err := s.getMany(ctx, table, keys, func(record) error { return nil })
-	if err != nil {
-		return nil, err
-	}
-	return s.entries(rows), nil
+	return dispatch(ctx, s, table, func() ([]kv.Entry, error) {
+		rows, err := s.getMany(ctx, table, keys, func(record) error { return nil })
+		if err != nil {
+			return nil, err
+		}
+		return s.entries(rows), nil
+	}, func(t shardedTable) ([]kv.Entry, error) { return t.getMany(ctx, keys) })
 }
 
 // getMany reads rows, unless check refuses the table.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
 	"github.com/kvnode/kvnode/strong/internal/codec"
 	"github.com/kvnode/kvnode/strong/shard"
 	"github.com/kvnode/kvnode/strong/store"
@@ -27,6 +28,8 @@ type record struct {
 	revision uint64
 	// isCeded says that the table is being adopted by another group.
 	isCeded bool
+	// keys is not stored. In a sharded table it is the range that the current request may use.
+	keys backend.Range
 	layout
 }
 
@@ -45,15 +48,21 @@ func (r *record) code(c *codec.Coder) {
 	codec.Bytes(c, &r.options.TTL)
 	codec.Bytes(c, &r.options.Ack)
 	c.Numbers(&r.revision)
-	hasLayout := !r.isZero()
-	if c.Flags(&r.isCeded, &r.options.WatchPrevious, &hasLayout); hasLayout {
+	hasLayout, isSharded := !r.isZero(), r.isSharded()
+	if c.Flags(&r.isCeded, &r.options.WatchPrevious, &hasLayout, &isSharded); hasLayout {
 		r.layout.code(c)
+	}
+	if isSharded {
+		r.codeShards(c)
 	}
 }
 
 func (r *record) key(name string) (shard.Key, error) {
 	if err := tablerules.CheckKey(name); err != nil {
 		return "", err
+	}
+	if !r.keys.Has(name) {
+		return "", errOtherGroup(r, name)
 	}
 	return r.rows().Key(name), nil
 }
@@ -117,6 +126,9 @@ type cachedRecord struct {
 // result if the name and the version are the same. A transaction always reads the record, so that
 // its commit depends on it.
 func (s *Store) liveRecord(from getter, name string) (record, error) {
+	if s.scope != nil {
+		return s.scope.record(from, name)
+	}
 	view, isView := from.(*shard.View)
 	if !isView {
 		return s.lookUp(from, name)
@@ -189,7 +201,7 @@ func Check(name string, o kv.TableOptions) error {
 			return fmt.Errorf("%w: %s: %s", kv.ErrBadOption, rule.option, rule.why)
 		}
 	}
-	return tablerules.CheckOptions(o)
+	return cmp.Or(tablerules.CheckOptions(o), checkPolicy(o.Shards))
 }
 
 // normalize returns validated options in the form in which a record stores them. Options that are
@@ -197,6 +209,7 @@ func Check(name string, o kv.TableOptions) error {
 func normalize(o, others kv.TableOptions) kv.TableOptions {
 	out := kv.TableOptions{Ack: kv.AckQuorum, Type: cmp.Or(o.Type, others.Type, kv.OrderedSet), Storage: cmp.Or(o.Storage.Canonical(), others.Storage, kv.OnDisk)}
 	out.WatchPrevious = o.WatchPrevious || others.WatchPrevious
+	out.Shards = normalizePolicy(o.Shards, others.Shards)
 	if cmp.Or(o.Ack, others.Ack) == kv.AckAll { // a majority satisfies all other levels
 		out.Ack = kv.AckAll
 	}
@@ -214,6 +227,8 @@ func checkSameOptions(existing, req kv.TableOptions) error {
 		return fmt.Errorf("%w: it has type=%s", kv.ErrTableExists, existing.Type)
 	case existing.WatchPrevious != watchPrevious:
 		return fmt.Errorf("%w: it has watch_previous=%t", kv.ErrTableExists, existing.WatchPrevious)
+	case existing.Shards != req.Shards:
+		return fmt.Errorf("%w: it is not sharded in the same way: see 'kvnode table info'", kv.ErrTableExists)
 	case existing.Storage != req.Storage:
 		return fmt.Errorf("%w: it has storage=%s", kv.ErrTableExists, existing.Storage)
 	case existing.Ack != req.Ack:

@@ -2,7 +2,9 @@ package tables
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
@@ -18,6 +20,8 @@ const raiseTimeout, raiseInterval = 3 * time.Second, 20 * time.Millisecond
 // options. The meta group stores its record, and the data group its writes.
 func (s *Store) checkRelease(ctx context.Context, o kv.TableOptions) error {
 	switch {
+	case !o.Shards.IsZero():
+		return s.enableShards(ctx)
 	case o.Type == kv.Bag:
 		return awaitRaise(ctx, "bags", (*shard.View).AllowsHiddenTables, s.meta, s.data)
 	case o.WatchPrevious:
@@ -45,14 +49,18 @@ func awaitView(ctx context.Context, c strong.Client, allows func(*shard.View) bo
 		if err != nil {
 			return false, err
 		}
-		isAllowed, next := allows(view), strong.Read{Local: true, AtLeast: view.Version() + 1}
+		isAllowed := allows(view)
 		if view.Close(); isAllowed {
 			return true, nil
 		}
-		// This read is only a pause, on the node's own clock.
-		if reply := c.Node.Call(ctx, strong.Call{Shard: c.Shard, Timeout: raiseInterval, Read: next}); reply.Err == nil {
-			reply.View.Close()
-		}
+		pause(ctx, c)
 	}
 	return false, nil
+}
+
+// pause waits a moment on the node's own clock, by asking for a version that never comes. It reports
+// whether the node is still running.
+func pause(ctx context.Context, c strong.Client) bool {
+	reply := c.Node.Call(ctx, strong.Call{Shard: c.Shard, Timeout: raiseInterval, Read: strong.Read{Local: true, AtLeast: math.MaxUint64}})
+	return errors.Is(reply.Err, kv.ErrNoQuorum)
 }

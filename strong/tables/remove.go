@@ -9,14 +9,16 @@ import (
 
 // Remove removes one value of a key; see [kv.Remover].
 func (s *Store) Remove(ctx context.Context, table, key string, value []byte, o kv.WriteOptions) (kv.Removal, error) {
-	omit := kv.CallOptionsOf(ctx).OmitPrevious
-	run := s.keyRunner(ctx, table, kv.KV{Key: key, Value: value}, o, s.optimistic())
-	w, err := s.write(ctx, run, table, []string{key}, o, request{"remove", value, omit}, func(tx *Tx, out *outcome) (err error) {
-		out.omitValues(omit)
-		out.effect, err = tx.remove(table, key, value)
-		return err
+	return inGroup(ctx, s, table, key, func(s *Store) (kv.Removal, error) {
+		omit := kv.CallOptionsOf(ctx).OmitPrevious
+		run := s.keyRunner(ctx, table, kv.KV{Key: key, Value: value}, o, s.optimistic())
+		w, err := s.write(ctx, run, table, []string{key}, o, request{"remove", value, omit}, func(tx *Tx, out *outcome) (err error) {
+			out.omitValues(omit)
+			out.effect, err = tx.remove(table, key, value)
+			return err
+		})
+		return kv.Removal{Written: w, Removed: len(w.Contexts) > 0}, err
 	})
-	return kv.Removal{Written: w, Removed: len(w.Contexts) > 0}, err
 }
 
 // Remove takes a value out of a key of a bag, and deletes the key if that was its last. On any other

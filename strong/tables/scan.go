@@ -13,21 +13,29 @@ import (
 
 // Scan yields the entries that match a query, all at one version, and always in the order of their
 // keys or of the query's index.
+// In a sharded table, each shard is read at its own version.
 func (s *Store) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error] {
 	return s.scanEntries(q, func(sc *scan) error {
-		return s.read(ctx, table, func(view *shard.View, t record) error {
-			span, order, err := sc.begin(t, q)
-			if err != nil {
-				return err
+		_, err := dispatch(ctx, s, table,
+			func() (any, error) { return nil, s.scan(ctx, sc, table, q) },
+			func(t shardedTable) (any, error) { return nil, t.scan(ctx, sc, q) })
+		return err
+	})
+}
+
+func (s *Store) scan(ctx context.Context, sc *scan, table string, q kv.Query) error {
+	return s.read(ctx, table, func(view *shard.View, t record) error {
+		span, order, err := sc.begin(t, q)
+		if err != nil {
+			return err
+		}
+		unreadable := view.Scan(span, order, func(e shard.Entry) (continues bool) {
+			if err = ctx.Err(); err == nil {
+				continues, err = sc.visit(view, e)
 			}
-			unreadable := view.Scan(span, order, func(e shard.Entry) (continues bool) {
-				if err = ctx.Err(); err == nil {
-					continues, err = sc.visit(view, e)
-				}
-				return continues
-			})
-			return cmp.Or(unreadable, err, ctx.Err())
+			return continues
 		})
+		return cmp.Or(unreadable, err, ctx.Err())
 	})
 }
 
@@ -87,7 +95,7 @@ type scan struct {
 func (sc *scan) begin(t record, q kv.Query) (span shard.Span, order store.Order, err error) {
 	sc.table, order = t, store.Order(q.Reverse)
 	if sc.Selection, err = backend.Select(t.name, q); err != nil || q.Index.IsZero() {
-		return spanOf(t.rows(), sc.Range.After(sc.Last, sc.Order)), order, err
+		return spanOf(t.rows(), intersect(t.keys, sc.Range.After(sc.Last, sc.Order))), order, err
 	}
 	terms, err := termRange(q.Index)
 	if err == nil {

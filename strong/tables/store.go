@@ -19,6 +19,7 @@
 //	read.go       reads of keys
 //	scan.go       reads of ranges
 //	write.go      single-table writes
+//	delete_matching.go  deleting the keys that match a pattern
 //	remove.go     removing one exact value from a key
 //	transact.go   the path that all transactions share, and idempotency keys
 //	tx.go         Tx, for transactions written as Go functions
@@ -31,6 +32,7 @@
 //	watch.go      watches
 //	feed.go       views for the feed of read replicas
 //	previous.go   tables whose watches deliver previous values
+//	sharded*.go   tables whose rows are in shards of their own
 //	backup.go     backup and restore
 //	adoption.go   handing the tables over to another group
 package tables
@@ -64,26 +66,39 @@ const (
 	jobArgs                          // the same: a transform's argument, or a build's last key
 	jobHistories                     // table number: history
 
+	// Package sharding uses 9 and 10.
 	lastReserved shard.Table = 15
 )
 
 // Store serves the strong tables through one node. Its methods honour the [kv.CallOptions] in their
 // context. It is safe for concurrent use if the node is.
 type Store struct {
-	meta, data strong.Client
-	clock      clock
-	queues     *strong.Queues
-	replies    replyBudget
-	replicas   ReplicaWaiter // nil if the node does not implement it
-	names      NameChecker   // likewise
-	observer   JobObserver   // likewise
+	*shared
+
+	// These are for the data shard, unless the Store has been derived for a scope; see sharded.go.
+	data   strong.Client
+	clock  clock
+	queues *strong.Queues
+	scope  *scope
+}
+
+// shared is what a Store has in common with those that are derived from it.
+type shared struct {
+	meta     strong.Client
+	shards   atomic.Pointer[shards] // nil until the cluster has a sharded table
+	replies  replyBudget
+	replicas ReplicaWaiter // nil if the node does not implement it
+	names    NameChecker   // likewise
+	observer JobObserver   // likewise
 	// records caches recently decoded records, because every verb needs one.
-	records    [16]atomic.Pointer[decoded]
-	lastLookup atomic.Pointer[cachedRecord]
+	records, shardedRecords [16]atomic.Pointer[decoded]
+	lastLookup              atomic.Pointer[cachedRecord]
 
 	decisions *decisions
 	directory *directory
 	swept     atomic.Pointer[sweepProgress]
+	// pendingSince is when Tidy first saw an unpublished decision that involves shards, or 0.
+	pendingSince atomic.Int64
 }
 
 // ReplicaWaiter is optionally implemented by the node passed to [New]. It is needed for kv.AckAll.
@@ -96,7 +111,7 @@ type ReplicaWaiter interface {
 // New returns a Store that uses node. The node may also implement [ReplicaWaiter], [NameChecker],
 // [JobObserver] and [strong.Scheduler].
 func New(node strong.Caller) *Store {
-	s := &Store{meta: strong.Client{Node: node, Shard: strong.Meta}, clock: clock{Caller: node}}
+	s := &Store{shared: &shared{meta: strong.Client{Node: node, Shard: strong.Meta}}, clock: clock{node, new(atomic.Int64)}}
 	s.decisions, s.directory = new(decisions), new(directory)
 	s.data = strong.Client{Node: &s.clock, Shard: strong.Data}
 	scheduler, _ := node.(strong.Scheduler)
@@ -119,6 +134,9 @@ func (s *Store) awaitReplicas(ctx context.Context, out outcome) (acked int, err 
 // close it.
 func (s *Store) view(ctx context.Context) (*shard.View, error) {
 	callOpts := kv.CallOptionsOf(ctx)
+	if s.scope != nil {
+		callOpts.Local, callOpts.AtLeast = isLocalRead(ctx), 0
+	}
 	view, staleness, err := s.data.View(ctx, strong.Read{Local: callOpts.Local, AtLeast: shard.Version(callOpts.AtLeast)})
 	switch {
 	case errors.Is(err, kv.ErrNoQuorum) && callOpts.AtLeast > 0:
@@ -130,7 +148,7 @@ func (s *Store) view(ctx context.Context) (*shard.View, error) {
 	default:
 		staleness = 0
 	}
-	report(ctx, view.Version(), staleness)
+	s.report(ctx, view.Version(), staleness)
 	return view, nil
 }
 
@@ -170,8 +188,19 @@ func (s *Store) awaitRecord(ctx context.Context, table string, changes *strong.W
 	return s.usable(reply.View, table)
 }
 
-func report(ctx context.Context, v shard.Version, staleness time.Duration) {
+// isLocalRead reports whether a read of a sharded table may use any copy. A minimum version is one of
+// the data shard, so only a linearizable read is certain to satisfy it.
+func isLocalRead(ctx context.Context) bool {
+	o := kv.CallOptionsOf(ctx)
+	return o.Local && o.AtLeast == 0
+}
+
+// report tells the caller a version of the data shard, which it may pass to reads of any table.
+func (s *Store) report(ctx context.Context, v shard.Version, staleness time.Duration) {
 	if tell := kv.CallOptionsOf(ctx).Report; tell != nil {
+		if s.scope != nil {
+			v = s.scope.table.shards.MainVersion()
+		}
 		tell(kv.VersionInfo{Version: uint64(v), Staleness: staleness})
 	}
 }
@@ -180,7 +209,7 @@ func report(ctx context.Context, v shard.Version, staleness time.Duration) {
 type clock struct {
 	strong.Caller
 	// began is the shard's time when the node started.
-	began atomic.Int64
+	began *atomic.Int64
 }
 
 func (c *clock) Call(ctx context.Context, call strong.Call) strong.Reply {
@@ -201,6 +230,6 @@ func (c *clock) until(t shard.Time) time.Duration { return time.Duration(t - c.s
 // disk.
 func AddsValues(r *shard.Request) bool {
 	return slices.ContainsFunc(r.Writes, func(w shard.Write) bool {
-		return !w.Delete && w.Key.Table() > lastReserved || storesLargeAnswer(w)
+		return !w.Delete && w.Key.Table() > lastReserved && !isReceipt(w.Key) || storesLargeAnswer(w)
 	})
 }

@@ -55,7 +55,10 @@ func (s *Store) Tidy(ctx context.Context) error {
 
 func (s *Store) publishPending(ctx context.Context, meta, data *shard.View) error {
 	pending, err := s.decisions.pending(meta, data)
-	if err != nil || len(pending) == 0 {
+	if len(pending) == 0 {
+		s.pendingSince.Store(0)
+	}
+	if err != nil || len(slices.DeleteFunc(pending, s.mustPostpone)) == 0 {
 		return err
 	}
 	// Confirm with a linearizable read. After a restart from volume snapshots, the local replica
@@ -67,6 +70,7 @@ func (s *Store) publishPending(ctx context.Context, meta, data *shard.View) erro
 	}
 	defer confirmed.Close()
 	pending, err = s.decisions.pending(confirmed, data)
+	pending = slices.DeleteFunc(pending, s.mustPostpone)
 	for i := 0; err == nil && i < len(pending); i++ {
 		err = s.publish(ctx, pending[i])
 	}

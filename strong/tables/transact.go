@@ -15,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/internal/codec"
+	"github.com/kvnode/kvnode/strong/internal/sharding"
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
@@ -33,8 +34,27 @@ func (e *NoTableError) Unwrap() error { return e.Err }
 
 // Transact is like [strong.Client.Transact], for named tables.
 func (s *Store) Transact(ctx context.Context, o strong.TxOptions, do func(*Tx) error) error {
-	_, err := s.transact(ctx, o, request{"transact"}, func(tx *Tx, _ *outcome) error { return do(tx) })
+	_, err := s.transactInGroup(ctx, o, request{"transact"}, do)
 	return err
+}
+
+// transactInGroup runs a user's function, in the key group that the options or the context name, if any.
+func (s *Store) transactInGroup(ctx context.Context, o strong.TxOptions, req request, do func(*Tx) error) (outcome, error) {
+	group, runs := cmp.Or(o.KeyGroup, kv.CallOptionsOf(ctx).KeyGroup), 0
+	return inGroup(ctx, s, group.Table, group.Key, func(s *Store) (outcome, error) {
+		return s.transact(ctx, o, req, func(tx *Tx, _ *outcome) error {
+			if group.Table != "" {
+				if _, err := tx.table(group.Table); err != nil {
+					return err
+				}
+			}
+			// The attempts at other shards and on lost views count too.
+			if runs++; group.Table != "" && o.Attempts > 0 && runs > o.Attempts {
+				return fmt.Errorf("%w: the key group has moved to another shard or node", kv.ErrConflict)
+			}
+			return do(tx)
+		})
+	})
 }
 
 // txFunc is the body of a transaction. It records its results in the outcome.
@@ -55,6 +75,9 @@ type outcome struct {
 // expect records the acknowledgement level of a write: the given one, or else the table's default.
 func (o *outcome) expect(level kv.AckLevel, t record) error {
 	o.waitsForAll = cmp.Or(level, t.options.Ack) == kv.AckAll
+	if o.waitsForAll && t.isSharded() {
+		return errShardedAck
+	}
 	return tablerules.CheckAck(level)
 }
 
@@ -135,8 +158,11 @@ func (s *Store) queued(table string, keys []string, argBytes int) runner {
 	if len(keys) > 1 {
 		name = fmt.Sprintf("%s %q", table, slices.Sorted(slices.Values(keys)))
 	}
+	if s.scope != nil {
+		name = sharding.FormatID(s.scope.ID) + name
+	}
 	return func(ctx context.Context, do func(*strong.Tx) error) (shard.Version, error) {
-		call := strong.QueuedCall{Queue: name, Token: kv.CallOptionsOf(ctx).IdempotencyKey, Bytes: len(name) + argBytes, Do: do}
+		call := strong.QueuedCall{Queue: name, Token: kv.CallOptionsOf(ctx).IdempotencyKey, Bytes: len(name) + argBytes, Do: do, Client: &s.data}
 		for began := s.clock.Now(); ; {
 			if version, err := s.queues.Transact(ctx, call); !s.awaitWritable(ctx, began, err) {
 				return version, err
@@ -161,15 +187,22 @@ func (s *Store) keyRunner(ctx context.Context, table string, item kv.KV, o kv.Wr
 	if hasCondition(o) || bytes > maxQueuedValueBytes {
 		return other
 	}
-	view := s.data.Guess(ctx)
-	if view == nil {
-		return other
-	}
-	defer view.Close()
-	if t, err := s.usable(view, table); err != nil || !t.isBag() && len(t.indexes) == 0 {
+	if t := s.recentRecord(ctx, table); !t.isBag() && len(t.indexes) == 0 {
 		return other
 	}
 	return s.queued(table, []string{item.Key}, bytes)
+}
+
+// recentRecord returns what a table's record has recently been, or the zero value.
+func (s *Store) recentRecord(ctx context.Context, table string) (t record) {
+	if s.scope != nil {
+		row, _ := s.scope.RecentDescriptor(ctx)
+		t, _ = s.usable(fixedRow(row), table)
+	} else if view := s.data.Guess(ctx); view != nil {
+		defer view.Close()
+		t, _ = s.usable(view, table)
+	}
+	return t
 }
 
 // transact runs the callback in a transaction that has its own commit.
@@ -198,7 +231,7 @@ func (s *Store) transactBy(ctx context.Context, run runner, req request, do txFu
 	for i := range r.rows { // A receipt stores the versions as its call read them, so make them absolute here.
 		r.rows[i].Version = strong.AbsoluteVersion(r.rows[i].Version, r.version)
 	}
-	report(ctx, r.version, 0)
+	s.report(ctx, r.version, 0)
 	return r.outcome, r.refusal
 }
 
@@ -263,8 +296,10 @@ func (r *receipt) once(tx *Tx, key string, req request, do txFunc) error {
 	if err != nil {
 		return err
 	}
-	hash := sha256.Sum256([]byte(key))
-	place := receipts.Key(string(hash[:]))
+	place, err := tx.receiptKey(key)
+	if err != nil {
+		return err
+	}
 	switch r.version, err = load(tx.raw, place, r.code); {
 	case err != nil || r.digest == digest:
 		return err
@@ -281,6 +316,20 @@ func (r *receipt) once(tx *Tx, key string, req request, do txFunc) error {
 	}
 	return err
 }
+
+// receiptKey returns where the receipt of an idempotency key is stored. In a sharded table that is
+// with its key group, and the shard must be known to serve that before the receipt is read.
+func (tx *Tx) receiptKey(key string) (shard.Key, error) {
+	hash, sc := sha256.Sum256([]byte(key)), tx.store.scope
+	if sc == nil {
+		return receipts.Key(string(hash[:])), nil
+	}
+	_, err := tx.table(sc.table.Name)
+	return sharding.ReceiptKey(sc.group.From, string(hash[:])), err
+}
+
+// isReceipt relies on the data shard never using the first hidden table.
+func isReceipt(k shard.Key) bool { return k.Table() == receipts || k.Table() == sharding.Receipts }
 
 // refuseIdempotencyKey rejects an idempotency key, for verbs that consist of several transactions.
 func refuseIdempotencyKey(ctx context.Context, verb string) error {

@@ -105,7 +105,7 @@ func (tx *Tx) Lock(table, key string) error { return tx.lockKey(tx.raw.Lock, tab
 // RLock is like Lock, but takes a shared lock.
 func (tx *Tx) RLock(table, key string) error { return tx.lockKey(tx.raw.RLock, table, key) }
 
-// LockTable is like Lock, for all keys of a table.
+// LockTable is like Lock, for all keys of a table, or in a sharded table of the key group.
 func (tx *Tx) LockTable(table string) error { return tx.lockTable(tx.raw.Lock, table) }
 
 // RLockTable is like RLock, for all keys of a table.
@@ -124,7 +124,7 @@ func (tx *Tx) lockTable(lock func(...shard.Span) error, table string) error {
 	if err != nil {
 		return err
 	}
-	return lock(t.rows().Span())
+	return lock(spanOf(t.rows(), t.keys))
 }
 
 func (tx *Tx) table(name string) (record, error) {

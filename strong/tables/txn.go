@@ -13,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/kv/backend"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/internal/codec"
+	"github.com/kvnode/kvnode/strong/internal/sharding"
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
@@ -31,6 +32,31 @@ func (s *Store) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
 		callOpts.IdempotencyKey = "" // a receipt is a write, which the caller may not be allowed
 		ctx = kv.WithCallOptions(ctx, callOpts)
 	}
+	group := groupOf(t)
+	result, err := inGroup(ctx, s, group.Table, group.Key, func(s *Store) (kv.TxnResult, error) { return s.txn(ctx, t, req) })
+	if errors.Is(err, kv.ErrBadKey) && group.Key == "" && len(t.If) == 0 && !slices.ContainsFunc(slices.Concat(t.Then, t.Else), hasKey) {
+		err = fmt.Errorf("%w: %s is sharded, so a transaction stays within one key group: start the scan at a key of that group", kv.ErrBadTxn, group.Table)
+	}
+	return result, err
+}
+
+func hasKey(s kv.Step) bool { return s.Op != kv.OpScan }
+
+// groupOf returns the first key of a transaction that is not empty. If it only scans, that is where
+// the first scan starts.
+func groupOf(t kv.Txn) kv.KeyGroup {
+	if len(t.If) > 0 {
+		return kv.KeyGroup{Table: t.If[0].Table, Key: t.If[0].Key}
+	}
+	steps := slices.Concat(t.Then, t.Else)
+	if i := slices.IndexFunc(steps, hasKey); i >= 0 {
+		return kv.KeyGroup{Table: steps[i].Table, Key: steps[i].Key}
+	}
+	selection, _ := backend.Select(steps[0].Table, steps[0].Query) // the scan reports a bad query
+	return kv.KeyGroup{Table: steps[0].Table, Key: selection.Range.From}
+}
+
+func (s *Store) txn(ctx context.Context, t kv.Txn, req request) (kv.TxnResult, error) {
 	out, err := s.transact(ctx, strong.TxOptions{Guess: writes(t)}, req, func(tx *Tx, out *outcome) error { return tx.runTxn(t, out) })
 	if err != nil {
 		return kv.TxnResult{}, err
@@ -66,7 +92,7 @@ func (s *Store) Converse(ctx context.Context, session func(kv.TxnPart) error) (u
 	if err := refuseIdempotencyKey(ctx, "an interactive transaction"); err != nil {
 		return 0, err
 	}
-	out, err := s.transact(ctx, strong.TxOptions{Attempts: 1}, nil, func(tx *Tx, _ *outcome) error { return session(tx.part) })
+	out, err := s.transactInGroup(ctx, strong.TxOptions{Attempts: 1}, nil, func(tx *Tx) error { return session(tx.part) })
 	return uint64(out.version), err
 }
 
@@ -77,6 +103,8 @@ func (tx *Tx) part(t kv.Txn) (kv.TxnResult, error) {
 		err = tx.Nest(func(tx *Tx) error { return tx.runTxn(t, &out) })
 	}
 	switch {
+	case sharding.MustReroute(err):
+		return kv.TxnResult{}, fmt.Errorf("%w: %s", kv.ErrConflict, err.Error())
 	case errors.Is(err, kv.ErrNoTable):
 		return kv.TxnResult{}, &NoTableError{tx.missing, err}
 	case err != nil:
@@ -184,6 +212,9 @@ func (tx *Tx) applyStep(s kv.Step, out *outcome) error {
 		_, err := tx.remove(s.Table, s.Key, s.Value)
 		return err
 	case kv.OpScan:
+		if err := tx.checkScanInGroup(s); err != nil {
+			return err
+		}
 		return tx.appendPage(out, s.Table, s.Query)
 	case kv.OpIncr:
 		if _, err := tx.incr(s.Table, s.Key, s.By, ttl); err != nil {
@@ -192,6 +223,20 @@ func (tx *Tx) applyStep(s kv.Step, out *outcome) error {
 	case kv.OpGet:
 	}
 	return tx.appendRow(out, s.Table, s.Key)
+}
+
+// checkScanInGroup refuses a step that scans beyond the transaction's key group. Its caller has not
+// necessarily named that group, and could take part of the result for all of it.
+func (tx *Tx) checkScanInGroup(s kv.Step) error {
+	sc := tx.store.scope
+	if sc == nil {
+		return nil
+	}
+	selection, err := backend.Select(s.Table, s.Query)
+	if err == nil && intersect(selection.Range, sc.group) != selection.Range {
+		return fmt.Errorf("%w: a scan reaches beyond the key group %.64q of the sharded table %s: limit it to that prefix", kv.ErrBadTxn, sc.group.From, s.Table)
+	}
+	return err
 }
 
 // page is the result of a step that scans.

@@ -106,8 +106,15 @@ func (s *Store) WatchSince(ctx context.Context, table string, p kv.Pattern, sinc
 	if err != nil {
 		return nil, err
 	}
+	return dispatch(ctx, s, table,
+		func() (iter.Seq2[kv.Change, error], error) { return s.watch(ctx, table, selection, since) },
+		func(t shardedTable) (iter.Seq2[kv.Change, error], error) { return t.watch(ctx, selection, since) })
+}
+
+func (s *Store) watch(ctx context.Context, table string, selection backend.Selection, since string) (iter.Seq2[kv.Change, error], error) {
 	w := &watcher{store: s, Selection: selection, isLocal: kv.CallOptionsOf(ctx).Local}
-	err = s.read(ctx, table, func(view *shard.View, t record) error {
+	w.token = func() resumeToken { return resumeToken{w.at, w.origins} }
+	err := s.read(ctx, table, func(view *shard.View, t record) error {
 		w.table = t
 		w.keys = strong.NewWatch(spanOf(t.rows(), w.Range), published.Key(t.name).Span())
 		return w.seek(since, view)
@@ -115,17 +122,20 @@ func (s *Store) WatchSince(ctx context.Context, table string, p kv.Pattern, sinc
 	if err != nil {
 		return nil, err
 	}
-	return func(yield func(kv.Change, error) bool) {
-		for w.yield = yield; w.err == nil; {
-			w.fail(w.advance(ctx))
-		}
-		if errors.Is(w.err, kv.ErrCompacted) {
-			w.err = fmt.Errorf("%w; a watch since %q does both", w.err, kv.SinceStart)
-		}
-		if !errors.Is(w.err, errReaderStopped) {
-			yield(kv.Change{}, w.err)
-		}
-	}, nil
+	return func(yield func(kv.Change, error) bool) { w.run(yield, func() error { return w.advance(ctx) }) }, nil
+}
+
+// run calls advance until the watch fails or its consumer leaves.
+func (w *watcher) run(yield func(kv.Change, error) bool, advance func() error) {
+	for w.yield = yield; w.err == nil; {
+		w.fail(advance())
+	}
+	if errors.Is(w.err, kv.ErrCompacted) {
+		w.err = fmt.Errorf("%w; a watch since %q does both", w.err, kv.SinceStart)
+	}
+	if !errors.Is(w.err, errReaderStopped) {
+		yield(kv.Change{}, w.err)
+	}
 }
 
 type watcher struct {
@@ -139,6 +149,7 @@ type watcher struct {
 	// tokenAt is when the latest token was emitted, and tokenVersion the version in it.
 	tokenAt      time.Duration
 	tokenVersion shard.Version
+	token        func() resumeToken
 	yield        func(kv.Change, error) bool
 	err          error
 }
@@ -307,7 +318,7 @@ func (w *watcher) emitEntry(e shard.Entry) bool {
 
 // emit yields a change unless the watch has ended, and reports whether it continues.
 func (w *watcher) emit(c kv.Change) bool {
-	c.Table, c.Token = w.table.name, watchToken.Wrap(w.table.name, codec.Encode((&resumeToken{w.at, w.origins}).code))
+	c.Table, c.Token = w.table.name, watchToken.Wrap(w.table.name, codec.Encode(new(w.token()).code))
 	if w.tokenAt, w.tokenVersion = w.store.clock.Now(), w.at.version; w.err == nil && !w.yield(c, nil) {
 		w.err = errReaderStopped
 	}

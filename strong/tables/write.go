@@ -22,7 +22,14 @@ var errTakesNoCondition = fmt.Errorf("%w (contexts and conditions are for a put 
 
 // Put writes values in one transaction. A context in the options is a condition on the key's
 // version.
+// In a sharded table, the write is atomic only for each key group.
 func (s *Store) Put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
+	return dispatch(ctx, s, table,
+		func() (kv.Written, error) { return s.put(ctx, table, kvs, o) },
+		func(t shardedTable) (kv.Written, error) { return t.put(ctx, kvs, o) })
+}
+
+func (s *Store) put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
 	switch {
 	case len(kvs) != 1:
 		return s.putAll(ctx, s.optimistic(), table, kvs, o)
@@ -32,12 +39,21 @@ func (s *Store) Put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOp
 	return s.putAll(ctx, s.keyRunner(ctx, table, kvs[0], o, s.optimistic()), table, kvs, o)
 }
 
-func (s *Store) putAll(ctx context.Context, run runner, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
+// keysOf returns the keys of a put, or an error if an item has siblings.
+func keysOf(kvs []kv.KV) ([]string, error) {
 	keys := make([]string, len(kvs))
 	for i, item := range kvs {
 		if keys[i] = item.Key; len(item.Siblings) > 0 {
-			return kv.Written{}, fmt.Errorf("%w: key %.64q: a strong table has one value for each key", kv.ErrBadSiblings, item.Key)
+			return nil, fmt.Errorf("%w: key %.64q: a strong table has one value for each key", kv.ErrBadSiblings, item.Key)
 		}
+	}
+	return keys, nil
+}
+
+func (s *Store) putAll(ctx context.Context, run runner, table string, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
+	keys, err := keysOf(kvs)
+	if err != nil {
+		return kv.Written{}, err
 	}
 	omit := kv.CallOptionsOf(ctx).OmitPrevious
 	return s.write(ctx, run, table, keys, o, request{"put", kvs, omit}, func(tx *Tx, out *outcome) error {
@@ -72,8 +88,14 @@ func (tx *Tx) putKV(t record, item kv.KV, ttl *time.Duration) error {
 	return tx.set(t.name, item.Key, item.Value, ttl)
 }
 
-// Delete removes keys in one transaction.
+// Delete removes keys in one transaction, or in a sharded table atomically for each key group.
 func (s *Store) Delete(ctx context.Context, table string, keys []string, o kv.WriteOptions) (kv.Written, error) {
+	return dispatch(ctx, s, table,
+		func() (kv.Written, error) { return s.delete(ctx, table, keys, o) },
+		func(t shardedTable) (kv.Written, error) { return t.delete(ctx, keys, o) })
+}
+
+func (s *Store) delete(ctx context.Context, table string, keys []string, o kv.WriteOptions) (kv.Written, error) {
 	omit := kv.CallOptionsOf(ctx).OmitPrevious
 	return s.write(ctx, s.optimistic(), table, keys, o, request{"delete", omit}, func(tx *Tx, out *outcome) (err error) {
 		out.omitValues(omit)
@@ -88,37 +110,45 @@ func (s *Store) Delete(ctx context.Context, table string, keys []string, o kv.Wr
 // Incr adds to the integer stored at a key; see [kv.Updater]. Concurrent unconditional calls for
 // the same key on this node share a commit.
 func (s *Store) Incr(ctx context.Context, table, key string, by int64, o kv.WriteOptions) (kv.Counted, error) {
-	run := s.queued(table, []string{key}, 0)
-	if hasCondition(o) { // the versions inside a series are not known before its commit
-		run = s.optimistic()
-	}
-	w, err := s.write(ctx, run, table, []string{key}, o, request{"incr", by}, func(tx *Tx, out *outcome) error {
-		if by == 0 {
-			out.effect = untouched
+	return inGroup(ctx, s, table, key, func(s *Store) (kv.Counted, error) {
+		run := s.queued(table, []string{key}, 0)
+		if hasCondition(o) { // the versions inside a series are not known before its commit
+			run = s.optimistic()
 		}
-		_, err := tx.incr(table, key, by, o.TTL)
-		return err
+		w, err := s.write(ctx, run, table, []string{key}, o, request{"incr", by}, func(tx *Tx, out *outcome) error {
+			if by == 0 {
+				out.effect = untouched
+			}
+			_, err := tx.incr(table, key, by, o.TTL)
+			return err
+		})
+		if w.Previous == nil {
+			return kv.Counted{}, err
+		}
+		n, unreadable := w.Previous[0].Number()
+		return kv.Counted{Written: w, Number: n + by}, cmp.Or(err, unreadable)
 	})
-	if w.Previous == nil {
-		return kv.Counted{}, err
-	}
-	n, unreadable := w.Previous[0].Number()
-	return kv.Counted{Written: w, Number: n + by}, cmp.Or(err, unreadable)
 }
 
 // Expire sets a key's time to live; see [kv.Updater].
 func (s *Store) Expire(ctx context.Context, table, key string, ttl time.Duration, o kv.WriteOptions) (kv.Written, error) {
-	o.TTL = &ttl
-	return s.write(ctx, s.optimistic(), table, []string{key}, o, request{"expire"}, func(tx *Tx, out *outcome) error {
-		if !out.rows[0].exists {
-			return kv.ErrNotFound
-		}
-		return tx.set(table, key, out.rows[0].Value, o.TTL)
+	return inGroup(ctx, s, table, key, func(s *Store) (kv.Written, error) {
+		o.TTL = &ttl
+		return s.write(ctx, s.optimistic(), table, []string{key}, o, request{"expire"}, func(tx *Tx, out *outcome) error {
+			if !out.rows[0].exists {
+				return kv.ErrNotFound
+			}
+			return tx.set(table, key, out.rows[0].Value, o.TTL)
+		})
 	})
 }
 
 // Update replaces the value of a key with the result of fn.
 func (s *Store) Update(ctx context.Context, table, key string, fn kv.UpdateFunc, o kv.WriteOptions) (kv.Written, error) {
+	return inGroup(ctx, s, table, key, func(s *Store) (kv.Written, error) { return s.update(ctx, table, key, fn, o) })
+}
+
+func (s *Store) update(ctx context.Context, table, key string, fn kv.UpdateFunc, o kv.WriteOptions) (kv.Written, error) {
 	return s.write(ctx, s.unqueued(strong.TxOptions{}), table, []string{key}, o, request{"update"}, func(tx *Tx, out *outcome) error {
 		if err := tx.refuseBag(table, "an update"); err != nil {
 			return err
@@ -250,7 +280,9 @@ func isVersion(text string) bool {
 // Set is like Put for one key, but returns no previous value. Unless its options require it, it
 // does not read the key, so it is faster and never conflicts with another write to that key.
 func (s *Store) Set(ctx context.Context, table, key string, value []byte, o kv.WriteOptions) error {
-	_, err := s.putOne(ctx, table, kv.KV{Key: key, Value: value}, o)
+	_, err := inGroup(ctx, s, table, key, func(s *Store) (kv.Written, error) {
+		return s.putOne(ctx, table, kv.KV{Key: key, Value: value}, o)
+	})
 	return err
 }
 
@@ -276,21 +308,32 @@ func (s *Store) putBlindly(ctx context.Context, table string, item kv.KV, o kv.W
 		return written, false, nil
 	}
 	var out outcome
-	out.version, isDone, err = s.data.WriteByGuess(ctx, func(view *shard.View) (shard.Read, shard.Write, bool) {
-		from := recordingGetter{view: view}
-		t, err := s.usable(&from, table)
+	out.version, isDone, err = s.writeBlindly(ctx, func(from getter) (shard.Write, bool) {
+		t, err := s.usable(from, table)
 		if err != nil || out.expect(o.Ack, t) != nil || t.isBag() || len(t.indexes) > 0 || t.transform != 0 {
-			return shard.Read{}, shard.Write{}, false
+			return shard.Write{}, false
 		}
 		w, err := t.write(item.Key, bytes.Clone(item.Value), o.TTL)
-		return from.read, w, err == nil
+		return w, err == nil
 	})
 	if isDone && err == nil {
-		report(ctx, out.version, 0)
+		s.report(ctx, out.version, 0)
 		written.Contexts = []string{contextOf(out.version)}
 		written.Acked, err = s.awaitReplicas(ctx, out)
 	}
 	return written, isDone, err
+}
+
+// writeBlindly makes a write conditional on the one row that prepare reads.
+func (s *Store) writeBlindly(ctx context.Context, prepare func(getter) (shard.Write, bool)) (_ shard.Version, isDone bool, _ error) {
+	if s.scope != nil {
+		return s.scope.writeBlindly(ctx, prepare)
+	}
+	return s.data.WriteByGuess(ctx, func(view *shard.View) (shard.Read, shard.Write, bool) {
+		from := recordingGetter{view: view}
+		w, ok := prepare(&from)
+		return from.read, w, ok
+	})
 }
 
 // recordingGetter is a getter that remembers its latest read, for use as a condition.
@@ -303,55 +346,4 @@ func (n *recordingGetter) Get(k shard.Key) (shard.Entry, error) {
 	e, err := n.view.Get(k)
 	n.read = shard.Read{Key: k, Version: e.Version}
 	return e, err
-}
-
-// DeleteMatching deletes the keys that match a pattern, in transactions of up to 5,000 keys; see
-// [kv.Scanner].
-func (s *Store) DeleteMatching(ctx context.Context, table string, p kv.Pattern, opts ...kv.WriteOption) (n int, err error) {
-	if p.Key == "" && p.JSONKey == "" || p.Value != "" {
-		return 0, fmt.Errorf("%w: select by keys alone; '*' deletes all", kv.ErrBadPattern)
-	}
-	o := kv.GatherOptions(opts...)
-	if err := cmp.Or(checkCondition(o, nil), refuseIdempotencyKey(ctx, "a delete of many batches")); err != nil {
-		return 0, err
-	}
-	for q := (kv.Query{Pattern: p}); ; {
-		size, last, out, err := s.deleteBatch(ctx, table, q, o.Ack)
-		switch {
-		case err != nil && n > 0: // not wrapped, because err would claim that nothing was written
-			return n, fmt.Errorf("%w: %d keys were deleted; repeat the call for the rest (%s)", kv.ErrOutcomeUnknown, n, err.Error())
-		case err != nil:
-			return 0, err
-		}
-		if n += size.keys; !size.isFull() {
-			_, err = s.awaitReplicas(ctx, out)
-			return n, err
-		}
-		q.From = last + "\x00"
-	}
-}
-
-func (s *Store) deleteBatch(ctx context.Context, table string, q kv.Query, level kv.AckLevel) (size batchSize, last string, out outcome, err error) {
-	out, err = s.transact(ctx, strong.TxOptions{}, nil, func(tx *Tx, out *outcome) error {
-		size = batchSize{maxBytes: batchBytes}
-		t, err := tx.table(table)
-		if err := cmp.Or(err, out.expect(level, t)); err != nil {
-			return err
-		}
-		if t.options.WatchPrevious {
-			size.maxBytes = previousBatchBytes
-		}
-		for e, err := range tx.Scan(table, q) {
-			if err := cmp.Or(err, tx.Delete(table, e.Key)); err != nil {
-				return err
-			}
-			last = e.Key
-			size.add(append(e.Values, e.Value)...)
-			if size.isCut = !tx.hasRoom(t); size.isFull() {
-				break
-			}
-		}
-		return nil
-	})
-	return size, last, out, err
 }

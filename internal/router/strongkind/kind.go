@@ -15,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/functions"
 	"github.com/kvnode/kvnode/internal/router"
+	"github.com/kvnode/kvnode/internal/sharddelay"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
 	"github.com/kvnode/kvnode/strong/member"
@@ -46,6 +47,9 @@ type Config struct {
 	Logger *slog.Logger
 	// Functions finds the commands of transforms.
 	Functions functions.Source
+	// ShardEvent and ShardDelays are as in member.Config.
+	ShardEvent  func(kind, table, detail string)
+	ShardDelays sharddelay.Delays
 }
 
 // Kind is the strong tables of one node. It is safe for concurrent use.
@@ -58,7 +62,8 @@ type Kind struct {
 	// waived is the set of Config.Join addresses whose promise a bootstrap does not need.
 	waived sync.Map
 	// jobsDone and jobsFailed count the jobs that this node has finished.
-	jobsDone, jobsFailed atomic.Uint64
+	jobsDone, jobsFailed  atomic.Uint64
+	splits, merges, moves atomic.Uint64
 }
 
 var _ router.Kind = (*Kind)(nil)
@@ -67,6 +72,7 @@ var _ router.Kind = (*Kind)(nil)
 func New(cfg Config, host Host) *Kind {
 	k := &Kind{cfg: cfg, host: host}
 	slot := member.Config{Name: cfg.Name, Logger: cfg.Logger.With("node", cfg.Name), Alarm: k.alarm, Functions: cfg.Functions, JobFinished: k.jobFinished}
+	slot.ShardEvent, slot.ShardDelays = k.shardEvent, cfg.ShardDelays
 	if cfg.DataDir != "" {
 		slot.Dir = filepath.Join(cfg.DataDir, storeFolder)
 	}

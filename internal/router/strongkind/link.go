@@ -19,6 +19,8 @@ const (
 	// framesPort and greetingsPort name the two ports of the bus that strong tables use.
 	framesPort    = "strong"
 	greetingsPort = "strong-hello"
+	// shardsPort is opened with the first sharded table.
+	shardsPort = "strong-shards"
 
 	// syncInterval is the time between two comparisons of the table directory with the strong tables.
 	syncInterval = 250 * time.Millisecond
@@ -51,9 +53,9 @@ func (k *Kind) start(e *engine.Engine) (*member.Member, error) {
 
 // Link connects the strong tables to the bus and the engine of one incarnation of the node.
 type Link struct {
-	kind              *Kind
-	bus               *bus.NATS
-	frames, greetings member.Port
+	kind                      *Kind
+	bus                       *bus.NATS
+	frames, greetings, shards member.Port
 }
 
 // Connect returns a link to a new bus. If the member is already running, it moves to that bus at once.
@@ -64,26 +66,34 @@ func (k *Kind) Connect(b *bus.NATS) (*Link, error) {
 
 // attach opens the ports that are not open yet and hands them to the member, if that is running.
 func (l *Link) attach() error {
-	if l.kind.slot.Member() == nil || l.greetings != nil {
-		return nil
-	}
-	open := func(port *member.Port, name string) error {
-		opened, err := l.bus.Port(name)
-		if err != nil {
-			return fmt.Errorf("network of strong tables: %w", err)
-		}
-		*port = directPort{opened}
-		return nil
-	}
-	if l.frames == nil {
-		if err := open(&l.frames, framesPort); err != nil {
+	slot := l.kind.slot
+	if slot.Member() != nil && l.greetings == nil {
+		if err := l.open(&l.frames, framesPort); err != nil {
 			return err
 		}
+		if err := l.open(&l.greetings, greetingsPort); err != nil {
+			return err
+		}
+		slot.Attach(l.frames, l.greetings)
 	}
-	if err := open(&l.greetings, greetingsPort); err != nil {
-		return err
+	if slot.HasShards() && l.shards == nil {
+		if err := l.open(&l.shards, shardsPort); err != nil {
+			return err
+		}
+		slot.AttachShards(l.shards)
 	}
-	l.kind.slot.Attach(l.frames, l.greetings)
+	return nil
+}
+
+func (l *Link) open(port *member.Port, name string) error {
+	if *port != nil {
+		return nil
+	}
+	opened, err := l.bus.Port(name)
+	if err != nil {
+		return fmt.Errorf("network of strong tables: %w", err)
+	}
+	*port = directPort{opened}
 	return nil
 }
 

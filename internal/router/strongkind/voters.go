@@ -72,7 +72,14 @@ func (k *Kind) Members(ctx context.Context) ([]kv.Member, error) {
 }
 
 // RemoveSeat removes the seat of a node that is not connected, and reports whether it had one.
+// It first moves the node's copies of shards away, even if the node is connected.
 func (k *Kind) RemoveSeat(ctx context.Context, name string) (hadSeat bool, err error) {
+	var hadShards bool
+	if m := k.slot.Member(); m != nil {
+		if hadShards, err = m.DrainShards(ctx, name); err != nil {
+			return false, err
+		}
+	}
 	voters, err := k.Voters(ctx)
 	if !slices.ContainsFunc(voters.Seats, func(s kv.Seat) bool { return s.Node == name }) {
 		return false, err
@@ -82,6 +89,9 @@ func (k *Kind) RemoveSeat(ctx context.Context, name string) (hadSeat bool, err e
 	case err != nil:
 		return true, err
 	case slices.ContainsFunc(members, func(m kv.Member) bool { return m.Name == name && m.Connected }):
+		if hadShards {
+			name += "; its shards have moved to other nodes, so stop it now and repeat this command"
+		}
 		return true, fmt.Errorf("%w (%s)", kv.ErrMemberConnected, name)
 	}
 	return true, k.slot.Member().Unseat(ctx, name)

@@ -1,0 +1,278 @@
+package member
+
+// The host of sharded tables.
+//
+// Shards run in a second strong.Node, with its own store and its own port. They cannot share the store
+// of the main shard, because a recovery sets that aside on all nodes but one, which would discard most
+// of them. A member runs the host while its replica of the main shard is current and says that the
+// cluster has had a sharded table. That replica also tells it which disks a recovery has excluded.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"math/rand/v2"
+	"path/filepath"
+	"time"
+
+	"github.com/kvnode/kvnode/internal/reword"
+	"github.com/kvnode/kvnode/internal/sharddelay"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/internal/multiraft"
+	"github.com/kvnode/kvnode/strong/internal/sharding"
+	"github.com/kvnode/kvnode/strong/seats"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+const (
+	// shardsFolder is the store of the shards, beside Config.Dir.
+	shardsFolder = "shards"
+	// These apply to each shard. The Raft log exceeds the change log; see shard.Tuning.
+	shardChangeLogBytes, shardLogBytes, shardChunkBytes = 16 << 20, 20 << 20, 128 << 10
+	// drainInterval is how long Leave waits for at least one more copy to have moved away.
+	drainInterval = 2 * time.Minute
+)
+
+// ShardStats counts shards as one node sees them. It is for internal use.
+type ShardStats = sharding.Stats
+
+// shardHost is an open store of shards with its node.
+type shardHost struct {
+	*sharding.Cluster
+
+	node      *strong.Node
+	closeDisk func() error
+}
+
+// shardRunner is the background task that opens, steps and closes a member's host.
+type shardRunner struct {
+	member *Member
+	// retryAt is when the store may be opened again after a failure.
+	retryAt time.Time
+}
+
+func (r *shardRunner) run(ctx context.Context) {
+	defer r.close()
+	r.step(ctx)
+	repeat(ctx, r.step)
+}
+
+func (r *shardRunner) step(ctx context.Context) {
+	m := r.member
+	status, err := m.status(ctx)
+	switch host := m.shards.Load(); {
+	case err != nil || status.Err != nil || time.Now().Before(r.retryAt):
+	case status.Standing != strong.Current:
+		r.close()
+	case host == nil:
+		r.handle(ctx, r.open(ctx, m.environment(status)))
+	default:
+		r.handle(ctx, host.step(ctx, m.environment(status)))
+	}
+}
+
+// step returns an error only if the host cannot continue.
+func (h *shardHost) step(ctx context.Context, env sharding.Environment) error {
+	err := h.Step(ctx, env)
+	if err == nil || errors.Is(err, sharding.ErrLostDisk) {
+		return err
+	}
+	status, _ := h.node.Status(ctx) // it fails only when the member stops
+	return status.Err
+}
+
+// handle closes a host that has failed, and sets its store aside if that must not be used any more.
+func (r *shardRunner) handle(ctx context.Context, err error) {
+	m := r.member
+	if err == nil || ctx.Err() != nil {
+		return
+	}
+	r.close()
+	if errors.Is(err, sharding.ErrLostDisk) || errors.Is(err, strong.ErrCopiedDisk) || errors.Is(err, multiraft.ErrOtherOrigin) {
+		var aside string
+		if aside, err = moveAside(m.shardsDir()); err == nil {
+			m.cfg.Logger.Warn("sharded tables are rejoining with an empty store", "put_aside", aside,
+				"cause", "the store is an old copy, belongs to other voters, or was named as lost in a recovery")
+			return
+		}
+	}
+	err = fmt.Errorf("the store of shards has stopped, and is retried every few seconds: %w", err)
+	if r.retryAt = time.Now().Add(reopenPause); m.shardsFailure.Swap(&err) == nil {
+		m.cfg.Alarm(err)
+	}
+}
+
+// open starts the host if the cluster needs it.
+func (r *shardRunner) open(ctx context.Context, env sharding.Environment) error {
+	m := r.member
+	multi := m.hostConfig(ctx)
+	if multi == nil {
+		return nil
+	}
+	h, err := m.startHost(multi)
+	if err != nil {
+		return err
+	}
+	h.Cluster, err = m.AttachShards(ctx, sharding.Config{
+		Node: h.node, Scheduler: strong.GoScheduler{}, Random: rand.Uint64, Delays: cmp.Or(m.cfg.ShardDelays, sharddelay.Default()),
+		Rules: shard.Rules{ChangeLogBytes: shardChangeLogBytes}, IsVolatile: m.cfg.Dir == "", Report: m.reportShard,
+	}, env)
+	if err != nil {
+		return errors.Join(err, closeNode(h.node, h.closeDisk, func() {}))
+	}
+	m.shards.Store(h)
+	m.shardsFailure.Store(nil)
+	return nil
+}
+
+// hostConfig returns nil unless the local replica says that the cluster has had a sharded table.
+func (m *Member) hostConfig(ctx context.Context) *multiraft.Config {
+	view, _, err := strong.Client{Node: m.node, Shard: strong.Data}.View(ctx, strong.Read{Local: true})
+	if err != nil {
+		return nil
+	}
+	defer view.Close()
+	if multi, err := sharding.HostConfig(view); err == nil {
+		return multi
+	}
+	return nil
+}
+
+func (m *Member) startHost(multi *multiraft.Config) (*shardHost, error) {
+	from, to := shard.AllLogs()
+	backing, closeDisk, err := openStore(m.shardsDir(), from, to, m.cfg.Alarm)
+	if err != nil {
+		return nil, err
+	}
+	cfg := strong.Config{Name: m.cfg.Name, Multi: multi, Tuning: shard.Tuning{LogBytes: shardLogBytes, ChunkBytes: shardChunkBytes}}
+	node, err := strong.Start(cfg, waitingDisk{backing, &m.network.space, m.cfg.Alarm}, &m.network.shards, m.reportHost)
+	if err != nil {
+		return nil, errors.Join(err, closeDisk())
+	}
+	return &shardHost{node: node, closeDisk: closeDisk}, nil
+}
+
+func (r *shardRunner) close() {
+	if h := r.member.shards.Swap(nil); h != nil {
+		r.member.DetachShards()
+		r.member.logFailure("close the store of shards", closeNode(h.node, h.closeDisk, h.Close))
+	}
+}
+
+func (m *Member) shardsDir() string {
+	if m.cfg.Dir == "" {
+		return ""
+	}
+	return filepath.Join(filepath.Dir(m.cfg.Dir), shardsFolder)
+}
+
+func (m *Member) environment(status strong.Status) sharding.Environment {
+	data := status.Shards[strong.Data]
+	env := sharding.Environment{LeadsMain: data.Leads()}
+	for _, h := range m.network.present() {
+		env.Peers = append(env.Peers, h.Node)
+	}
+	for _, member := range data.Roster.Members {
+		if data.Roster.Votes(member.ID) {
+			env.Voters = append(env.Voters, member.Node)
+		}
+	}
+	if full := m.network.space.full.Load(); full != nil {
+		env.Full = *full
+	}
+	return env
+}
+
+// reportHost is like report. A node has many shards, so their routine events are not worth a line each.
+func (m *Member) reportHost(e shard.Event) {
+	switch {
+	case e.Kind == strong.Failed: // the runner reports it
+	case e.Err != nil || e.Kind == strong.Stalled || e.Kind == shard.Diverged || e.Kind == shard.Forked:
+		m.report(e)
+	default:
+		m.cfg.Logger.Debug("sharded tables", "event", string(e.Kind), "shard", sharding.FormatID(e.Shard))
+	}
+}
+
+func (m *Member) reportShard(e sharding.Event) {
+	level := slog.LevelInfo
+	switch e.Kind {
+	case sharding.Retried:
+		level = slog.LevelDebug
+	case sharding.Withdrawn, sharding.Recovered:
+		level = slog.LevelWarn
+	case sharding.Split, sharding.Merged, sharding.Moving:
+		if m.cfg.ShardEvent != nil {
+			m.cfg.ShardEvent(string(e.Kind), e.Table, "shard "+sharding.FormatID(e.Shard)+": "+e.Detail)
+		}
+	}
+	m.cfg.Logger.Log(context.Background(), level, "sharded tables", "event", string(e.Kind), "table", e.Table, "shard", sharding.FormatID(e.Shard), "detail", e.Detail)
+}
+
+// ShardStats waits for no other node. It is for internal use.
+func (m *Member) ShardStats() ShardStats {
+	if h := m.shards.Load(); h != nil {
+		return h.Stats()
+	}
+	return ShardStats{}
+}
+
+func (m *Member) shardHealth(ctx context.Context) *kv.ShardHealth {
+	switch h, failure := m.shards.Load(), m.shardsFailure.Load(); {
+	case h != nil:
+		return h.Health()
+	case failure != nil:
+		return &kv.ShardHealth{Unavailable: []string{(*failure).Error()}}
+	case m.hostConfig(ctx) != nil:
+		return &kv.ShardHealth{Unavailable: []string{errNoHost.Error()}}
+	}
+	return nil
+}
+
+var errNoHost = reword.As("this node has not opened its store of shards yet: try again", kv.ErrNotReady)
+
+// host returns the running host, or nil if the cluster needs none.
+func (m *Member) host(ctx context.Context) (*shardHost, error) {
+	h := m.shards.Load()
+	if h == nil && m.hostConfig(ctx) != nil {
+		return nil, errNoHost
+	}
+	return h, nil
+}
+
+// DrainShards moves a node's copies of shards to other nodes, and reports whether it had any. It moves
+// nothing if the node could not give up its vote in the main shard afterwards. It is for internal use.
+func (m *Member) DrainShards(ctx context.Context, node string) (hadCopies bool, err error) {
+	h, err := m.host(ctx)
+	if h == nil || !h.HasCopies(node) {
+		return false, err
+	}
+	status, err := m.status(ctx)
+	if err == nil {
+		_, err = seats.Without(status.Shards[strong.Data].Roster, m.nodes(), node)
+	}
+	if err == nil {
+		_, err = h.Drain(ctx, node)
+	}
+	return true, err
+}
+
+// LeaveShards moves this node's copies away, for as long as that makes progress. It is for internal use.
+func (m *Member) LeaveShards(ctx context.Context) error {
+	h, err := m.host(ctx)
+	if h == nil {
+		return err
+	}
+	for before := math.MaxInt; ; {
+		round, cancel := context.WithTimeout(ctx, drainInterval)
+		left, err := h.Drain(round, m.cfg.Name)
+		if cancel(); err == nil || left == 0 || left >= before {
+			return err
+		}
+		before = left
+	}
+}

@@ -1,0 +1,249 @@
+package tables
+
+// Creating, altering and dropping sharded tables.
+//
+// The meta group decides, as for any table. But requests read a sharded table's record from its shards,
+// so a decision is written there before it is published. Otherwise a node could acknowledge a write to a
+// dropped table. For a new table, that step creates the first shard.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+	"unicode/utf8"
+
+	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/internal/codec"
+	"github.com/kvnode/kvnode/strong/internal/sharding"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+var _ kv.ShardManager = (*Store)(nil)
+
+// Shards implements kv.ShardManager.
+func (s *Store) Shards(ctx context.Context, table string) ([]kv.Shard, error) {
+	t, err := s.findSharded(kv.WithCallOptions(ctx, kv.CallOptions{Local: true}), table)
+	if err != nil { // the local replica may be behind
+		t, err = s.findSharded(ctx, table)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return t.shards.Shards(ctx, t.Table), nil
+}
+
+// SplitShard implements kv.ShardManager.
+func (s *Store) SplitShard(ctx context.Context, table, key string) error {
+	t, err := s.findSharded(ctx, table)
+	if err := cmp.Or(err, tablerules.CheckKey(key), refuseIdempotencyKey(ctx, "a shard split")); err != nil {
+		return err
+	}
+	return t.shards.Split(ctx, t.Table, key)
+}
+
+// MergeShard implements kv.ShardManager.
+func (s *Store) MergeShard(ctx context.Context, table, key string) error {
+	t, err := s.findSharded(ctx, table)
+	if err := cmp.Or(err, tablerules.CheckKey(key), refuseIdempotencyKey(ctx, "a merge of shards")); err != nil {
+		return err
+	}
+	return t.shards.Merge(ctx, t.Table, key)
+}
+
+func (s *Store) findSharded(ctx context.Context, table string) (t shardedTable, err error) {
+	err = s.readFound(ctx, table, s.unceded, func(_ *shard.View, r record) error {
+		if !r.isSharded() {
+			return errNotSharded(table)
+		}
+		t, err = s.shardedTable(ctx, r)
+		return err
+	})
+	return t, err
+}
+
+func errNotSharded(table string) error {
+	return fmt.Errorf("%w: %s is not sharded: back it up, create it again with --shards, and restore it with --merge", kv.ErrUnsupported, table)
+}
+
+func (s *Store) shardedTable(ctx context.Context, r record) (shardedTable, error) {
+	attached, err := s.awaitShards(ctx)
+	return shardedTable{new(r.asSharded()), s, attached}, err
+}
+
+func (r *record) isSharded() bool { return r.options.Shards.Max != 0 }
+
+func (r *record) asSharded() sharding.Table {
+	plain := *r
+	plain.layout = layout{}
+	d := sharding.Definition{
+		ID: r.shardsID, Name: r.name, Number: r.number, Separator: r.options.Shards.Separator,
+		Record: string(codec.Encode(plain.code)), Revision: r.revision,
+	}
+	if r.isCeded {
+		d.Revision = sharding.Ceded
+	}
+	return sharding.Table{Definition: d, Policy: r.options.Shards}
+}
+
+func (r *record) codeShards(c *codec.Coder) {
+	p := &r.options.Shards
+	c.Numbers(&r.shardsID)
+	codec.Number(c, &p.Min)
+	codec.Number(c, &p.Max)
+	codec.Bytes(c, &p.Separator)
+	for _, limit := range []*int64{&p.Keys, &p.Bytes, &p.Load} {
+		codec.Number(c, limit)
+	}
+}
+
+// shardCatalogue implements sharding.Catalogue.
+type shardCatalogue struct{ store *Store }
+
+func (c shardCatalogue) Sharded(main *shard.View) (all []sharding.Table, _ error) {
+	records, err := c.store.directory.records(main)
+	for i := range records {
+		if records[i].isSharded() {
+			all = append(all, records[i].asSharded())
+		}
+	}
+	return all, err
+}
+
+func (shardCatalogue) IsReplaced(main *shard.View, t sharding.Definition) bool {
+	var r record
+	_, err := load(main, published.Key(t.Name), r.code)
+	return err == nil && r.number >= t.Number && r.shardsID != t.ID
+}
+
+// enableShards makes the cluster ready for another sharded table.
+func (s *Store) enableShards(ctx context.Context) error {
+	if attached := s.shards.Load(); attached != nil {
+		return attached.CheckRoom()
+	}
+	if err := awaitRaise(ctx, "shards", (*shard.View).AllowsShards, s.meta, s.data); err != nil {
+		return err
+	}
+	return sharding.Enable(ctx, s.data)
+}
+
+// errShardsFirst stops a publication that has to reach some shards first.
+var errShardsFirst = errors.New("the table's shards do not have the change yet")
+
+func (p *publication) mustUpdateShards() bool {
+	return p.old.isSharded() && p.old.shardsID != p.updated
+}
+
+func (p *publication) mustCreateShard() bool {
+	return p.isSharded() && p.number != p.old.number && p.shardsID == 0
+}
+
+// prepareShards takes the step that errShardsFirst has asked for.
+func (s *Store) prepareShards(ctx context.Context, p *publication) error {
+	attached, err := s.awaitShards(ctx)
+	if err != nil {
+		return err
+	}
+	d := p.asSharded().Definition
+	if !p.mustUpdateShards() {
+		p.shardsID, err = attached.Create(ctx, d)
+		return err
+	}
+	if p.number != p.old.number {
+		d = p.old.asSharded().Definition
+		d.Revision = sharding.Dropped
+	}
+	d.ID, p.updated = p.old.shardsID, p.old.shardsID
+	if err := attached.Alter(ctx, d); !errors.Is(err, sharding.ErrDropped) {
+		return err
+	}
+	return nil
+}
+
+// publishDelay is how long Tidy leaves a decision that involves shards to the node that has made it.
+const publishDelay = 3 * time.Second
+
+// mustPostpone reports whether Tidy should leave a decision alone for now. It would create a second
+// first shard in vain, or wait for an unavailable one and keep other tables waiting.
+func (s *Store) mustPostpone(r record) bool {
+	var old *sharding.Table
+	attached := s.shards.Load()
+	if attached != nil {
+		old = attached.Table(r.name)
+	}
+	if old == nil && !r.isSharded() {
+		return false
+	}
+	s.pendingSince.CompareAndSwap(0, int64(s.clock.Now()))
+	return s.clock.Now()-time.Duration(s.pendingSince.Load()) < publishDelay || old != nil && !attached.IsAvailable(old.ID)
+}
+
+// cedeShards closes the shards of all tables, whose records must have been ceded.
+func (s *Store) cedeShards(ctx context.Context) error {
+	view, _, err := s.data.View(ctx, strong.Read{Local: true})
+	if err != nil {
+		return err
+	}
+	all, err := shardCatalogue{s}.Sharded(view)
+	if view.Close(); err != nil || len(all) == 0 {
+		return err
+	}
+	attached, err := s.awaitShards(ctx)
+	for i := 0; err == nil && i < len(all); i++ {
+		err = attached.Alter(ctx, all[i].Definition)
+	}
+	return err
+}
+
+// checkPolicy returns an error if a field that is set is out of range.
+func checkPolicy(p kv.ShardPolicy) error {
+	switch {
+	case min(p.Min, p.Max) < 0 || max(p.Min, p.Max) > kv.MaxShards || p.Max != 0 && p.Min > p.Max:
+		return fmt.Errorf("%w: shards %d..%d: give a minimum and a maximum from 1 to %d, such as 1..16", kv.ErrBadOption, p.Min, p.Max, kv.MaxShards)
+	case len(p.Separator) > 1 || !utf8.ValidString(p.Separator):
+		return fmt.Errorf("%w: key group separator %.40q: use one ASCII character, such as /", kv.ErrBadOption, p.Separator)
+	case min(p.Keys, p.Bytes, p.Load) < kv.NoShardLimit:
+		return fmt.Errorf("%w: the limit of a shard's keys, bytes or load is a positive number, or none (%d)", kv.ErrBadOption, kv.NoShardLimit)
+	}
+	return nil
+}
+
+// checkSharded returns an error if normalized options do not fit together.
+func checkSharded(o kv.TableOptions) error {
+	switch {
+	case o.Shards.IsZero():
+		return nil
+	case o.Shards.Max == 0:
+		return fmt.Errorf("%w: a sharded table needs its maximum number of shards: add --shards 1..16", kv.ErrBadOption)
+	case o.Ack == kv.AckAll:
+		return errShardedAck
+	}
+	return checkPolicy(o.Shards)
+}
+
+// checkShardsAltered returns an error if a table cannot get the given normalized options.
+func (r *record) checkShardsAltered(next kv.TableOptions) error {
+	switch {
+	case !r.isSharded() && !next.Shards.IsZero():
+		return errNotSharded(r.name)
+	case next.Shards.Separator != r.options.Shards.Separator:
+		return fmt.Errorf("%w: the key group separator is fixed when a table is created: create another table, and copy the entries there", kv.ErrBadOption)
+	}
+	return checkSharded(next)
+}
+
+// normalizePolicy is like normalize.
+func normalizePolicy(p, others kv.ShardPolicy) kv.ShardPolicy {
+	if p.IsZero() {
+		return others
+	}
+	return kv.ShardPolicy{
+		Min: cmp.Or(p.Min, others.Min, 1), Max: cmp.Or(p.Max, others.Max), Separator: cmp.Or(p.Separator, others.Separator),
+		Keys:  cmp.Or(p.Keys, others.Keys, kv.NoShardLimit),
+		Bytes: cmp.Or(p.Bytes, others.Bytes, kv.DefaultShardBytes),
+		Load:  cmp.Or(p.Load, others.Load, kv.NoShardLimit),
+	}
+}
