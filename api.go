@@ -357,6 +357,29 @@ var (
 	ErrIndexBuilding = kv.ErrIndexBuilding
 )
 
+// Types of sharded tables; see [kv.ShardManager].
+type (
+	// ShardPolicy spreads a strong table over the cluster.
+	ShardPolicy = kv.ShardPolicy
+	// KeyGroup names a key group by any of its keys.
+	KeyGroup = kv.KeyGroup
+	// Shard describes one key range.
+	Shard = kv.Shard
+	// ShardCopy describes one node's copy of a shard.
+	ShardCopy = kv.ShardCopy
+	// ShardHealth is one node's view of all sharded tables.
+	ShardHealth = kv.ShardHealth
+	// RecoveredRange is a range whose shard has lost its majority.
+	RecoveredRange = kv.RecoveredRange
+)
+
+// Limits and defaults of a [ShardPolicy]; see package kv.
+const (
+	MaxShards         = kv.MaxShards
+	DefaultShardBytes = kv.DefaultShardBytes
+	NoShardLimit      = kv.NoShardLimit
+)
+
 // WithContext makes a write replace only the versions that an earlier read has seen. token is the
 // Context of that read; see [kv.WithContext].
 func WithContext(token string) WriteOption { return kv.WithContext(token) }

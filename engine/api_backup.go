@@ -40,6 +40,8 @@ type BackupSection struct {
 	HasWatchPrevious bool
 	// HasIndexesOrBags reports that one of them has an index or is a bag.
 	HasIndexesOrBags bool
+	// HasShards reports that one of them is sharded.
+	HasShards bool
 }
 
 // BackupWith is Backup with an additional section.
@@ -58,7 +60,7 @@ func (e *Engine) BackupWith(ctx context.Context, w io.Writer, section BackupSect
 	cfg := e.core.cfg
 	to, err := archive.NewWriter(w, archive.Head{
 		Made: cfg.Now().UnixMilli(), Release: cfg.Release, Cluster: cfg.Cluster, Node: cfg.Name,
-		HasWatchPrevious: section.HasWatchPrevious, HasIndexesOrBags: section.HasIndexesOrBags,
+		HasWatchPrevious: section.HasWatchPrevious, HasIndexesOrBags: section.HasIndexesOrBags, HasShards: section.HasShards,
 		HasOwnedTables:   slices.ContainsFunc(tables, (*table).isOwned),
 		HasContentTables: len(e.core.store.tablesWhere(func(t *table) bool { return t.isContent() && slices.Contains(section.Tables, t.name) })) > 0,
 	})

@@ -331,7 +331,7 @@ func altered(is, o TableOptions, name string) (TableOptions, error) {
 	}
 	is.Ack, is.Unresolved, is.Deletes = cmp.Or(o.Ack, is.Ack), cmp.Or(o.Unresolved, is.Unresolved), cmp.Or(o.Deletes, is.Deletes)
 	is.Handler, is.Sync, is.Copies = cmp.Or(o.Handler, is.Handler), cmp.Or(o.Sync, is.Sync), cmp.Or(o.Copies, is.Copies)
-	is.Order, is.TTL, is.WatchPrevious = cmp.Or(o.Order, is.Order), cmp.Or(o.TTL, is.TTL), o.WatchPrevious
+	is.Order, is.TTL, is.WatchPrevious, is.Shards = cmp.Or(o.Order, is.Order), cmp.Or(o.TTL, is.TTL), o.WatchPrevious, o.Shards
 	wanted, err := normalise(is, name)
 	return withoutDefaults(wanted), err
 }
@@ -387,6 +387,9 @@ func normalise(o TableOptions, name string) (TableOptions, error) {
 	}
 	if o.WatchPrevious {
 		return o, fmt.Errorf("%w: watch_previous: an eventual table has no single order of changes, and its watches skip states: use a strong table", ErrBadOption)
+	}
+	if !o.Shards.IsZero() {
+		return o, fmt.Errorf("%w: shards: only a strong table can be sharded: create one with --consistency strong, or spread large values with --copies", ErrBadOption)
 	}
 	if o.Type == kv.Bag {
 		return o, fmt.Errorf("%w: type: only a strong table can be a bag: add --consistency strong, or use the handler set-union", ErrBadOption)

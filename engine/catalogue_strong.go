@@ -48,6 +48,12 @@ func (e *Engine) CheckIndexes() error {
 	return e.core.requireRelease(releaseEight, "indexes, bags and transforms")
 }
 
+// CheckShards fails with kv.ErrOldMembers while a member's release lacks sharded tables. The engine
+// must be ready.
+func (e *Engine) CheckShards() error {
+	return e.core.requireRelease(releaseEleven, "a sharded table")
+}
+
 // Invited returns a channel that is closed once this node knows of an invitation or of any table
 // directory.
 func (e *Engine) Invited() <-chan struct{} { return e.core.store.invited }

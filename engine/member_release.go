@@ -33,8 +33,10 @@ const (
 	releaseNine Release = 9
 	// releaseTen added content tables.
 	releaseTen Release = 10
+	// releaseEleven added sharded tables.
+	releaseEleven Release = 11
 	// LatestRelease is the release that this program implements.
-	LatestRelease = releaseTen
+	LatestRelease = releaseEleven
 )
 
 // releaseDigest is the pseudo-table under which a hello announces its sender's release. It is the

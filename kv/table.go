@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strconv"
 	"time"
 )
 
@@ -137,7 +138,7 @@ const (
 type TableAlterer interface {
 	// AlterTable changes a table's options in the whole cluster. Zero fields of o are left
 	// unchanged. Changing Type, Local or Consistency is ErrBadOption, and a strong table can change
-	// only Ack and TTL.
+	// only Ack, TTL and the numbers in Shards.
 	//
 	// With OnDisk it returns once every connected member that has a disk has stored the table.
 	// InMemory clears Sync.
@@ -207,7 +208,18 @@ func (o TableOptions) String() string {
 	if o.Owned != "" {
 		s += " owned=" + string(o.Owned)
 	}
+	if p := o.Shards; !p.IsZero() {
+		s += fmt.Sprintf(" shards=%d..%d key_group_separator=%q shard_keys=%s shard_bytes=%s shard_load=%s", cmp.Or(p.Min, 1), p.Max,
+			p.Separator, shardLimitText(p.Keys), shardLimitText(cmp.Or(p.Bytes, DefaultShardBytes)), shardLimitText(p.Load))
+	}
 	return s
+}
+
+func shardLimitText(limit int64) string {
+	if limit == 0 || limit == NoShardLimit {
+		return "none"
+	}
+	return strconv.FormatInt(limit, 10)
 }
 
 // TableInfo describes a table as the local node sees it. Conflicts, Unstable and the handlers apply

@@ -14,3 +14,9 @@ func TestStorageAcceptsBothSpellingsOfDisk(t *testing.T) {
 		require.Equal(t, want, kv.GatherRestoreOptions(kv.RestoreStorage(given)).Storage)
 	}
 }
+
+func TestOptionsShowTheShardPolicyWithItsDefaults(t *testing.T) {
+	require.NotContains(t, kv.TableOptions{}.String(), "shard")
+	require.Contains(t, kv.TableOptions{Shards: kv.ShardPolicy{Max: 16, Separator: "/", Keys: 100}}.String(),
+		` shards=1..16 key_group_separator="/" shard_keys=100 shard_bytes=268435456 shard_load=none`)
+}

@@ -92,6 +92,8 @@ type Snapshot interface {
 	HasWatchPrevious() bool
 	// HasIndexesOrBags reports whether one of them has an index or is a bag, which does too.
 	HasIndexesOrBags() bool
+	// HasShards reports whether one of them is sharded, which does too.
+	HasShards() bool
 	// Write appends their records to the backup.
 	Write(ctx context.Context, to *archive.Writer) error
 	// Close releases the snapshot.

@@ -15,8 +15,8 @@
 // A reader skips fields and records that it does not know. Adding one therefore raises only the
 // minor version. A reader must not skip the table option WatchPrevious, so an archive that has such
 // a table says "kvnode backup 2.0", which older readers refuse. Nothing else differs. For the same
-// reason, an archive with an index or a bag says "kvnode backup 3.0", and one with an owned table
-// "kvnode backup 4.0".
+// reason, an archive with an index or a bag says "kvnode backup 3.0", one with an owned table
+// "kvnode backup 4.0", and one with a sharded table "kvnode backup 5.0".
 //
 // Content tables come last, in records of their own. An archive that has one raises its minor
 // version by one, as in "kvnode backup 1.3".
@@ -45,12 +45,13 @@ const (
 	Minor = 2
 )
 
-// The major versions of archives with Head.HasWatchPrevious, Head.HasIndexesOrBags and
-// Head.HasOwnedTables. This package reads and writes them too.
+// The major versions of archives with Head.HasWatchPrevious, Head.HasIndexesOrBags,
+// Head.HasOwnedTables and Head.HasShards. This package reads and writes them too.
 const (
 	watchPreviousMajor = 2
 	indexesMajor       = 3
 	ownedMajor         = 4
+	shardsMajor        = 5
 )
 
 // Record is one item of an archive. One field is set, or none for a kind of record from a later
@@ -93,12 +94,17 @@ type Head struct {
 	HasOwnedTables bool `cbor:"7,keyasint,omitempty"`
 	// HasContentTables says that the archive has a content table. Since version 1.3.
 	HasContentTables bool `cbor:"8,keyasint,omitempty"`
+	// HasShards must be set if a table is sharded. Its policy is stored, but not the boundaries of its
+	// shards. Since version 5.0.
+	HasShards bool `cbor:"9,keyasint,omitempty"`
 }
 
 // versionLine returns the first line of an archive with this head.
 func (h Head) versionLine() []byte {
 	major, minor := Major, Minor
 	switch {
+	case h.HasShards:
+		major, minor = shardsMajor, 0
 	case h.HasOwnedTables:
 		major, minor = ownedMajor, 0
 	case h.HasIndexesOrBags:

@@ -193,6 +193,8 @@ func (k *Kind) CreateTable(ctx context.Context, name string, o kv.TableOptions) 
 // a replica, which the Raft groups do not know, but which may get one later.
 func (k *Kind) checkRelease(ctx context.Context, o kv.TableOptions, hasIndexes bool) error {
 	switch {
+	case !o.Shards.IsZero():
+		return k.checkMembers(ctx, (*engine.Engine).CheckShards)
 	case hasIndexes || o.Type == kv.Bag:
 		return k.checkMembers(ctx, (*engine.Engine).CheckIndexes)
 	case o.WatchPrevious:

@@ -1,0 +1,8 @@
+package tables
+
+import "slices"
+
+// HasShards reports whether one of the tables is sharded; see archive.Head.
+func (b *Backup) HasShards() bool {
+	return slices.ContainsFunc(b.tables, func(t record) bool { return !t.options.Shards.IsZero() })
+}
