@@ -51,12 +51,16 @@ func (c *Client) SetVoters(ctx context.Context, names []string) error {
 
 // Recover restores the strong tables to service after a majority of the voters is permanently lost;
 // see [kv.Recoverer].
-func (c *Client) Recover(ctx context.Context, lost []string) (recovery kv.Recovery, err error) {
+func (c *Client) Recover(ctx context.Context, lost []string) (kv.Recovery, error) {
+	var body RecoveryJSON
 	r, err := request{method: http.MethodPost, path: recoverPath, isRead: len(lost) == 0}.withJSON(recoverJSON{orEmpty(lost)})
 	if err == nil {
-		_, err = c.call(ctx, r, &recovery)
+		_, err = c.call(ctx, r, &body)
 	}
-	return recovery, explainOlderNode(err, "it has no strong tables")
+	if err != nil {
+		return kv.Recovery{}, explainOlderNode(err, "it has no strong tables")
+	}
+	return body.recovery()
 }
 
 // Adopt moves the node's strong tables into another group of voters; see [kv.Recoverer].

@@ -52,7 +52,7 @@ func refusesNewerStep(err error) bool {
 
 // Converse runs an interactive transaction as a session at one node; see
 // [kv.InteractiveTransactor]. The session lasts until the deadline of ctx but at most a minute, or
-// 5 s if ctx has no deadline.
+// 5 s if ctx has no deadline. For a sharded table, set kv.CallOptions.KeyGroup.
 func (c *Client) Converse(ctx context.Context, run func(kv.TxnPart) error) (uint64, error) {
 	path, err := c.beginSession(ctx)
 	if err != nil {
@@ -71,11 +71,16 @@ func (c *Client) Converse(ctx context.Context, run func(kv.TxnPart) error) (uint
 }
 
 func (c *Client) beginSession(ctx context.Context) (path string, err error) {
-	r := request{method: http.MethodPost, path: sessionsPath}
+	r := request{method: http.MethodPost, path: sessionsPath, query: url.Values{}}
+	if group := kv.CallOptionsOf(ctx).KeyGroup; group != (kv.KeyGroup{}) {
+		r.query = url.Values{"table": {group.Table}, "key": {group.Key}}
+	}
 	if deadline, ok := ctx.Deadline(); ok {
-		r.query = url.Values{"timeout_ms": {strconv.FormatInt(min(max(time.Until(deadline).Milliseconds(), 1), maxSessionMillis), 10)}}
+		r.query.Set("timeout_ms", strconv.FormatInt(min(max(time.Until(deadline).Milliseconds(), 1), maxSessionMillis), 10))
 	}
 	var body sessionJSON
-	_, err = c.call(ctx, r, &body)
+	if _, err = c.call(ctx, r, &body); isBadRequestWith(err, `unknown query parameter "table"`) {
+		return "", fmt.Errorf("%w; %s", ErrOlderNode, lacksShards)
+	}
 	return sessionsPath + "/" + url.PathEscape(body.Session), err
 }

@@ -568,6 +568,44 @@ paths:
                         wanted: {type: integer}
         default: {$ref: "#/components/responses/Problem"}
 
+  /v1/tables/{table}/shards:
+    parameters: [{$ref: "#/components/parameters/table"}]
+    get:
+      operationId: listShards
+      summary: List the shards of a sharded table
+      responses:
+        "200":
+          description: The shards in key order, as their copies report them
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [shards]
+                additionalProperties: false
+                properties:
+                  shards: {type: array, items: {$ref: "#/components/schemas/Shard"}}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/tables/{table}/shards/split:
+    parameters: &handoverParameters
+      - {$ref: "#/components/parameters/table"}
+      - {name: key, in: query, required: true, description: "A key, which need not exist", schema: {type: string}}
+      - {name: timeout_ms, in: query, description: "How long to wait, in milliseconds or with a unit; 0 or absent means 60s. After that the error is outcome_unknown, and the work continues", schema: {$ref: "#/components/schemas/Quantity"}}
+    post:
+      operationId: splitShard
+      summary: Make the start of a key's group a shard boundary
+      responses:
+        "204": {description: The boundary exists}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/tables/{table}/shards/merge:
+    parameters: *handoverParameters
+    post:
+      operationId: mergeShard
+      summary: Join a key's shard to its left neighbour
+      description: A second request would merge again, so list the shards before you repeat one that has failed.
+      responses:
+        "204": {description: Merged}
+        default: {$ref: "#/components/responses/Problem"}
+
   /v1/tables/{table}/indexes:
     parameters: [{$ref: "#/components/parameters/table"}]
     get:
@@ -748,6 +786,8 @@ paths:
       summary: Begin an interactive transaction at this node
       parameters:
         - {name: timeout_ms, in: query, description: "How long the session may last, in milliseconds or with a unit, at most 60s; 0 or absent means 5000", schema: {$ref: "#/components/schemas/Quantity"}}
+        - {name: table, in: query, description: The sharded table that the session uses; needs key, schema: {type: string}}
+        - {name: key, in: query, description: Any key of the key group that the session uses; needs table, schema: {type: string}}
       responses:
         "200":
           description: The session, which only this user can use, and only at this node
@@ -1095,6 +1135,7 @@ paths:
     delete:
       operationId: forgetMember
       summary: Forget a member that is permanently gone
+      description: Its copies of shards are moved away first. After `outcome_unknown` they are still moving; repeat the request.
       responses:
         "204": {description: Nothing waits for the member any more}
         default: {$ref: "#/components/responses/Problem"}
@@ -1201,9 +1242,10 @@ paths:
                 required: [lost, node, version, done]
                 properties:
                   lost: {type: array, items: {type: string}}
-                  node: {type: string, description: The node whose replica becomes the only voter}
+                  node: {type: string, description: The node whose replica becomes the only voter; empty if only sharded tables need a recovery}
                   version: {type: integer, description: The version of that replica; later writes may be lost}
                   done: {type: boolean}
+                  ranges: {type: array, items: {$ref: "#/components/schemas/RecoveredRange"}}
         default: {$ref: "#/components/responses/Problem"}
   /v1/cluster/adopt:
     post:
@@ -1928,12 +1970,64 @@ components:
         code: {type: string, description: Why the job has failed}
         message: {type: string}
         existed: {type: boolean, description: An equal index was there already}
+    Shard:
+      type: object
+      required: [id, keys, bytes, load, copies]
+      additionalProperties: false
+      properties:
+        id: {type: string, description: Empty for a range of which no connected node has a copy}
+        from: {type: string, description: The first key of the range; empty means unbounded}
+        from_base64: {type: string, format: byte, description: Replaces from if that is not UTF-8}
+        to: {type: string, description: The first key after the range; empty means unbounded}
+        to_base64: {type: string, format: byte, description: Replaces to if that is not UTF-8}
+        keys: {type: integer}
+        bytes: {type: integer}
+        load: {type: integer, description: "Reads and writes per second, averaged over a minute"}
+        copies:
+          type: array
+          items:
+            type: object
+            required: [node, votes, leads, connected]
+            properties:
+              node: {type: string}
+              votes: {type: boolean}
+              leads: {type: boolean}
+              connected: {type: boolean, description: "False if the node is unreachable, or has not received the copy yet"}
+        activity: {type: string, description: What is in progress and why}
+        problem: {type: string}
+    RecoveredRange:
+      type: object
+      description: A range of a sharded table whose shard has lost its majority
+      required: [table]
+      additionalProperties: false
+      properties:
+        table: {type: string}
+        from: {type: string, description: The first key of the range; empty means unbounded}
+        from_base64: {type: string, format: byte, description: Replaces from if that is not UTF-8}
+        to: {type: string, description: The first key after the range; empty means unbounded}
+        to_base64: {type: string, format: byte, description: Replaces to if that is not UTF-8}
+        node: {type: string, description: "The node whose copy is kept. If absent, the keys are lost and the range starts empty"}
+    ShardPolicy:
+      type: object
+      description: |
+        Spreads a strong table over the cluster; only a new table can become sharded. An absent field gets its default,
+        or is unchanged when the table is altered. No field may be 0, empty or null. A limit of -1 means none.
+      minProperties: 1
+      additionalProperties: false
+      properties:
+        min: {type: integer, minimum: 1, maximum: 64, description: The number of shards below which none merge; 1 by default}
+        max: {type: integer, minimum: 1, maximum: 64, description: The number of shards at which none split; required for a new table}
+        separator: {type: string, minLength: 1, maxLength: 1, description: The ASCII character that ends the prefix of a key group; cannot be altered}
+        keys: {type: integer, minimum: -1, description: A shard with more keys splits; no limit by default}
+        bytes: {type: integer, minimum: -1, description: A larger shard splits; 256 MiB by default}
+        load: {type: integer, minimum: -1, description: A shard with more reads and writes per second splits; no limit by default}
     TableOptions:
       type: object
       description: Absent or empty fields mean the defaults
       additionalProperties: false
       properties:
         copies: {type: integer, minimum: 0, maximum: 255, description: "Makes an eventual table a content table, whose values are stored on this many nodes. It cannot be changed from or to 0."}
+        shards: {$ref: "#/components/schemas/ShardPolicy"}
         type: {type: string, enum: ["", set, ordered_set, bag], description: A bag is a strong table with several values for each key}
         ack: {type: string, enum: ["", local, one, quorum, all]}
         unresolved: {type: string, enum: ["", keep, lww, restart]}
@@ -2247,6 +2341,13 @@ components:
             version: {type: integer}
             leader: {type: string, description: The Raft leader; absent while none is known}
             problem: {type: string, description: Why the node cannot serve these tables; absent when it can}
+            shards:
+              type: object
+              description: Sentences about the sharded tables; absent unless the cluster has had one
+              properties:
+                unavailable: {type: array, items: {type: string}, description: Ranges that cannot be read or written}
+                at_risk: {type: array, items: {type: string}, description: Shards that the loss of one more node could make unavailable}
+                orphaned: {type: array, items: {type: string}, description: Shards whose table was lost in a recovery}
         network: {type: string, description: A problem with the external NATS server that the node uses; absent if there is none}
         certificates_ending:
           type: object

@@ -80,6 +80,7 @@ const (
 	queryPath     = "/query"
 	removePath    = "/remove"
 	indexesPath   = "/indexes"
+	shardsPath    = "/shards"
 	transformPath = "/transform"
 
 	contentStatusPath = "/v1/cluster/content"

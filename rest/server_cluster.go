@@ -111,7 +111,7 @@ func (s *Server) recoverTables(w *responseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, recovery)
+	return writeJSON(w, NewRecoveryJSON(recovery))
 }
 
 func (s *Server) adoptTables(w *responseWriter, r *http.Request) error {

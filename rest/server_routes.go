@@ -130,6 +130,7 @@ func (s *Server) register() {
 	s.registerTransactions()
 	s.registerTables()
 	s.registerJobs()
+	s.registerShards()
 	s.registerContent()
 	s.registerHandlers()
 	s.registerConflicts()
@@ -171,7 +172,7 @@ func (s *Server) registerFunctions() {
 // registerTransactions adds routes whose bodies name the tables.
 func (s *Server) registerTransactions() {
 	s.on("POST /v1/txn", gateway.Txn, route{handle: s.txn})
-	s.on("POST "+sessionsPath, gateway.BeginSession, route{handle: s.beginSession, query: []string{"timeout_ms"}, local: true, noBody: true})
+	s.on("POST "+sessionsPath, gateway.BeginSession, route{handle: s.beginSession, query: []string{"timeout_ms", "table", "key"}, local: true, noBody: true})
 	s.on("POST "+sessionsPath+"/{session}", gateway.UseSession, route{handle: s.runInSession, local: true, onRefusal: s.failSession})
 	s.on("DELETE "+sessionsPath+"/{session}", gateway.UseSession, route{handle: s.abortSession, local: true})
 	s.on("POST "+sessionsPath+"/{session}/commit", gateway.UseSession, route{handle: s.commitSession, local: true, noBody: true})
@@ -194,6 +195,14 @@ func (s *Server) registerJobs() {
 	s.on("DELETE "+indexes+"/{field}", gateway.DropIndex, route{handle: s.dropIndex})
 	s.on("POST "+transform, gateway.Transform, route{handle: s.transform, query: []string{paramWait}, startsJob: true})
 	s.on("DELETE "+transform, gateway.CancelTransform, route{handle: s.cancelTransform})
+}
+
+func (s *Server) registerShards() {
+	const shards = "/v1/tables/{table}" + shardsPath
+	query := []string{"key", "timeout_ms"}
+	s.on("GET "+shards, gateway.Shards, route{handle: s.listShards})
+	s.on("POST "+shards+"/split", gateway.SplitShard, route{handle: handleHandover(gateway.View.SplitShard), query: query, noBody: true, stream: true})
+	s.on("POST "+shards+"/merge", gateway.MergeShard, route{handle: handleHandover(gateway.View.MergeShard), query: query, noBody: true, stream: true})
 }
 
 func (s *Server) registerHandlers() {

@@ -35,8 +35,8 @@ func (s *Server) getTable(w *responseWriter, r *http.Request) error {
 
 // putTable creates a table. It is idempotent.
 func (s *Server) putTable(w *responseWriter, r *http.Request) error {
-	var options kv.TableOptions
-	if err := readJSON(w, r, maxSmallBytes, true, &options); err != nil {
+	options, err := readTableOptions(w, r, true)
+	if err != nil {
 		return err
 	}
 	table, err := w.store().CreateTable(r.Context(), r.PathValue("table"), options)
@@ -48,8 +48,8 @@ func (s *Server) putTable(w *responseWriter, r *http.Request) error {
 
 // alterTable changes the options that the body names.
 func (s *Server) alterTable(w *responseWriter, r *http.Request) error {
-	var options kv.TableOptions
-	if err := readJSON(w, r, maxSmallBytes, false, &options); err != nil {
+	options, err := readTableOptions(w, r, false)
+	if err != nil {
 		return err
 	}
 	table, err := w.store().AlterTable(r.Context(), r.PathValue("table"), options)
@@ -57,6 +57,14 @@ func (s *Server) alterTable(w *responseWriter, r *http.Request) error {
 		return err
 	}
 	return writeJSON(w, NewTableJSON(table))
+}
+
+func readTableOptions(w *responseWriter, r *http.Request, isOptional bool) (_ kv.TableOptions, err error) {
+	var body tableOptionsJSON
+	if err = readJSON(w, r, maxSmallBytes, isOptional, &body); err == nil && body.Shards != nil {
+		body.TableOptions.Shards, err = body.Shards.policy()
+	}
+	return body.TableOptions, err
 }
 
 func (s *Server) dropTable(w *responseWriter, r *http.Request) error {

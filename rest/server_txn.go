@@ -38,7 +38,11 @@ func (s *Server) beginSession(w *responseWriter, r *http.Request) error {
 	if millis > uint64(maxSessionMillis) {
 		return fmt.Errorf("%w: timeout_ms is at most %d", ErrBadRequest, maxSessionMillis)
 	}
-	id, err := w.store().BeginSession(time.Duration(millis) * time.Millisecond)
+	group, err := keyGroupOf(r)
+	if err != nil {
+		return err
+	}
+	id, err := w.store().BeginSession(time.Duration(millis)*time.Millisecond, group)
 	if err != nil {
 		return err
 	}

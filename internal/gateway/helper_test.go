@@ -69,7 +69,8 @@ const (
 type fakeStore struct{ kv.Store }
 
 func (fakeStore) Status(context.Context) (kv.Status, error) {
-	return kv.Status{Ready: true, Tables: 2, Keys: 30, Conflicts: 2, Disc: "secret is damaged"}, nil
+	strong := &kv.ReplicaStatus{Shards: &kv.ShardHealth{AtRisk: []string{"secret has lost a copy"}}}
+	return kv.Status{Ready: true, Tables: 2, Keys: 30, Conflicts: 2, Disc: "secret is damaged", Consistent: strong}, nil
 }
 
 func (fakeStore) Tables(context.Context) ([]kv.TableInfo, error) {

@@ -71,8 +71,8 @@ type session struct {
 }
 
 // begin starts a session and returns its ID once the store is running it.
-func (ss *sessions) begin(store kv.InteractiveTransactor, user string, timeout time.Duration) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+func (ss *sessions) begin(store kv.InteractiveTransactor, user string, timeout time.Duration, group kv.KeyGroup) (string, error) {
+	ctx, cancel := context.WithTimeout(kv.WithCallOptions(context.Background(), kv.CallOptions{KeyGroup: group}), timeout)
 	s := &session{
 		id: rand.Text(), user: user, cancel: cancel,
 		calls: make(chan func(kv.TxnPart) bool), done: make(chan struct{}),

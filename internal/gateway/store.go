@@ -27,6 +27,7 @@ var (
 	errNoStrongTables = fmt.Errorf("%w: consistency: this server's store has no strong tables", kv.ErrBadOption)
 	errNoOwnedTables  = fmt.Errorf("%w: owned: this server's store has no owned tables", kv.ErrBadOption)
 	errNoCopies       = fmt.Errorf("%w: copies: this server's store has no content tables", kv.ErrBadOption)
+	errNoShards       = fmt.Errorf("%w: shards: this server's store has no sharded tables", kv.ErrBadOption)
 	errNoBags         = fmt.Errorf("%w: type: this server's store has no bags", kv.ErrBadOption)
 )
 
@@ -49,6 +50,7 @@ type fullStore interface {
 	kv.Remover
 	kv.Resumer
 	kv.Scanner
+	kv.ShardManager
 	kv.StrongTableReporter
 	kv.TableAlterer
 	kv.Transactor
@@ -73,6 +75,7 @@ type completeStore struct {
 	kv.Remover
 	kv.Resumer
 	kv.Scanner
+	kv.ShardManager
 	kv.StrongTableReporter
 	kv.TableAlterer
 	kv.Transactor
@@ -96,6 +99,7 @@ func complete(store kv.Store) completeStore {
 		Remover:               optional[kv.Remover](store),
 		Resumer:               optional[kv.Resumer](store),
 		Scanner:               optional[kv.Scanner](store),
+		ShardManager:          optional[kv.ShardManager](store),
 		StrongTableReporter:   optional[kv.StrongTableReporter](store),
 		TableAlterer:          optional[kv.TableAlterer](store),
 		Transactor:            optional[kv.Transactor](store),
@@ -132,6 +136,7 @@ func (s *completeStore) supports(verb Verb) bool {
 		Recover:      s.Recoverer, Adopt: s.Recoverer,
 		Remove:  s.Remover,
 		GetMany: s.Scanner, Scan: s.Scanner, Count: s.Scanner, DeleteMatching: s.Scanner,
+		Shards: s.ShardManager, SplitShard: s.ShardManager, MergeShard: s.ShardManager,
 		AlterTable: s.TableAlterer,
 		Txn:        s.Transactor,
 		Transform:  s.Transformer, CancelTransform: s.Transformer,
@@ -303,6 +308,8 @@ func (s *completeStore) normalize(o kv.TableOptions) (kv.TableOptions, error) {
 		return o, errNoBags
 	case o.Copies != 0 && !isImplemented(s.ContentStore):
 		return o, errNoCopies
+	case !o.Shards.IsZero() && !isImplemented(s.ShardManager):
+		return o, errNoShards
 	case isImplemented(s.Transactor):
 	case o.Owned != "":
 		return o, errNoOwnedTables
@@ -449,4 +456,16 @@ func (notImplemented) ContentStatus(context.Context) ([]kv.ContentStatus, error)
 
 func (notImplemented) CheckContent(context.Context, string) (kv.ContentCheck, error) {
 	return kv.ContentCheck{}, ErrNotImplemented
+}
+
+func (notImplemented) Shards(context.Context, string) ([]kv.Shard, error) {
+	return nil, ErrNotImplemented
+}
+
+func (notImplemented) SplitShard(context.Context, string, string) error {
+	return ErrNotImplemented
+}
+
+func (notImplemented) MergeShard(context.Context, string, string) error {
+	return ErrNotImplemented
 }

@@ -26,6 +26,7 @@ func TestVerbsOfMissingInterfacesAreUnsupported(t *testing.T) {
 		"Transform": gateway.Transform, "CancelTransform": gateway.CancelTransform,
 		"Recover": gateway.Recover, "Adopt": gateway.Adopt, "Voters": gateway.Voters, "SetVoters": gateway.SetVoters,
 		"ReadReplicas": gateway.ReadReplicas, "ContentStatus": gateway.ContentStatus, "CheckContent": gateway.CheckContent,
+		"Shards": gateway.Shards, "SplitShard": gateway.SplitShard, "MergeShard": gateway.MergeShard,
 	} {
 		require.ErrorIs(t, call(t.Context(), view, method), kv.ErrUnsupported, method)
 		require.False(t, minimal.Supports(verb), method)
@@ -45,7 +46,7 @@ func TestWhatAMinimalStoreWouldIgnoreIsRefused(t *testing.T) {
 	require.ErrorIs(t, err, gateway.ErrNoExpiry)
 	_, err = view.Subscribe(ctx, "t", kv.Pattern{JSONKey: "[]"}, "")
 	require.ErrorIs(t, err, gateway.ErrNotImplemented)
-	for _, o := range []kv.TableOptions{{TTL: "1h"}, {Order: kv.HomeOrder}, {Consistency: kv.Strong}, {Copies: 2}} {
+	for _, o := range []kv.TableOptions{{TTL: "1h"}, {Order: kv.HomeOrder}, {Consistency: kv.Strong}, {Copies: 2}, {Shards: kv.ShardPolicy{Max: 2}}} {
 		_, err := view.CreateTable(ctx, "t", o)
 		require.ErrorIs(t, err, kv.ErrBadOption, o)
 	}
@@ -78,7 +79,7 @@ func TestWhatAStoreWithoutIndexesAndBagsWouldIgnoreIsRefused(t *testing.T) {
 	for _, op := range []kv.Op{kv.OpScan, kv.OpRemove} {
 		txn := kv.Txn{Else: []kv.Step{{Op: op, Table: "t"}}}
 		_, errs["txn with "+string(op)] = view.Txn(ctx, txn)
-		id, err := view.BeginSession(gateway.MaxSessionTimeout)
+		id, err := view.BeginSession(gateway.MaxSessionTimeout, kv.KeyGroup{})
 		require.NoError(t, err)
 		_, errs["session with "+string(op)] = view.RunInSession(id, txn)
 	}

@@ -56,6 +56,12 @@ const (
 	Transform
 	CancelTransform
 
+	// Verbs on shards. Their boundaries are keys, so listing them is a read of the table.
+
+	Shards
+	SplitShard
+	MergeShard
+
 	// Verbs on the chunks of content tables.
 
 	ContentStatus
@@ -107,11 +113,12 @@ const (
 // or on the result.
 func (v Verb) Right(tables ...string) access.Right {
 	switch v {
-	case Get, GetMany, Match, Scan, Count, Explain, Watch, CallQuery, Table, Shadow, Backup, CheckContent:
+	case Get, GetMany, Match, Scan, Count, Explain, Watch, CallQuery, Table, Shadow, Backup, CheckContent, Shards:
 		return access.On(access.Read, tables...)
 	case Put, Delete, Remove, DeleteMatching, Incr, Expire, Persist, CallCommand, CreateTable, ClearTable, Settle:
 		return access.On(access.Write, tables...)
-	case AlterTable, DropTable, AddIndex, DropIndex, Transform, CancelTransform, Activate, Rollback, Disable, ActivateShadow, EndShadow:
+	case AlterTable, DropTable, AddIndex, DropIndex, Transform, CancelTransform, SplitShard, MergeShard,
+		Activate, Rollback, Disable, ActivateShadow, EndShadow:
 		return access.On(access.Admin, tables...)
 	case Feed:
 		// It stays open when the last right is revoked, so that the replica is told to drop its tables.

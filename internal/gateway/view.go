@@ -285,6 +285,30 @@ func (v View) CancelTransform(ctx context.Context, table string) error {
 	return v.gateway.store.CancelTransform(ctx, table)
 }
 
+// Shards implements [kv.ShardManager].
+func (v View) Shards(ctx context.Context, table string) ([]kv.Shard, error) {
+	if err := v.check(Shards, table); err != nil {
+		return nil, err
+	}
+	return v.gateway.store.Shards(ctx, table)
+}
+
+// SplitShard implements [kv.ShardManager].
+func (v View) SplitShard(ctx context.Context, table, key string) error {
+	if err := v.check(SplitShard, table); err != nil {
+		return err
+	}
+	return v.gateway.store.SplitShard(ctx, table, key)
+}
+
+// MergeShard implements [kv.ShardManager].
+func (v View) MergeShard(ctx context.Context, table, key string) error {
+	if err := v.check(MergeShard, table); err != nil {
+		return err
+	}
+	return v.gateway.store.MergeShard(ctx, table, key)
+}
+
 // Backup implements [kv.BackupRestorer].
 func (v View) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error {
 	if err := v.check(Backup, kv.GatherBackupOptions(opts...).Tables...); err != nil {

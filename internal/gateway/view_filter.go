@@ -33,7 +33,7 @@ func (v View) Status(ctx context.Context) (kv.Status, error) {
 		return status, err
 	}
 	status.Tables, status.Keys, status.Conflicts = 0, 0, 0
-	status.Content = withoutSizes(status.Content)
+	status.Content, status.Consistent = withoutSizes(status.Content), withoutShardDetails(status.Consistent)
 	if status.Disc != "" { // the text may name tables
 		status.Disc = "the disk has a problem; a user who may read all tables can see the details"
 	}
@@ -53,6 +53,26 @@ func (v View) Status(ctx context.Context) (kv.Status, error) {
 		status.Conflicts += t.Conflicts
 	}
 	return status, err
+}
+
+// withoutShardDetails replaces the sentences about shards, which name tables and keys.
+func withoutShardDetails(s *kv.ReplicaStatus) *kv.ReplicaStatus {
+	if s == nil || s.Shards == nil {
+		return s
+	}
+	summarize := func(details []string, summary string) []string {
+		if len(details) == 0 {
+			return nil
+		}
+		return []string{summary + "; a user who may read all tables can see the details"}
+	}
+	shown := *s
+	shown.Shards = &kv.ShardHealth{
+		Unavailable: summarize(s.Shards.Unavailable, "a shard is unavailable"),
+		AtRisk:      summarize(s.Shards.AtRisk, "a shard cannot lose another node"),
+		Orphaned:    summarize(s.Shards.Orphaned, "a shard belongs to no table"),
+	}
+	return &shown
 }
 
 // ReadReplicas implements [kv.ReadReplicaLister]. It names only the tables that the user may read, and

@@ -30,6 +30,7 @@ type trapStore struct {
 	kv.Remover
 	kv.Resumer
 	kv.Scanner
+	kv.ShardManager
 	kv.TableAlterer
 	kv.Transactor
 	kv.Transformer
@@ -102,13 +103,13 @@ func requirements() []requirement {
 	return []requirement{
 		{"read: [t]", []string{"admin: [other]"}, []string{
 			"Get", "GetMany", "Match", "Scan", "Page", "Count", "Explain", "Watch", "WatchSince", "Subscribe", "CallQuery", "Table", "Shadow",
-			"OpenValue", "CheckContent",
+			"OpenValue", "CheckContent", "Shards",
 		}},
 		{"write: [t]", []string{"read: ['*'], admin: [other]"}, []string{
 			"PutFrom", "Put", "Delete", "Remove", "DeleteMatching", "Incr", "Expire", "Persist", "CallCommand", "CreateTable", "ClearTable", "Settle",
 		}},
 		{"admin: [t]", []string{"write: ['*'], admin: [other]"}, []string{
-			"AlterTable", "DropTable", "AddIndex", "DropIndex", "Transform", "CancelTransform",
+			"AlterTable", "DropTable", "AddIndex", "DropIndex", "Transform", "CancelTransform", "SplitShard", "MergeShard",
 			"Activate", "Rollback", "Disable", "ActivateShadow", "EndShadow",
 		}},
 		{"read: ['*']", []string{"admin: [t, '?*']"}, []string{"Backup", "ExportPlugin", "HandlerLog", "ContentStatus"}},
@@ -285,4 +286,26 @@ func TestGetAndPutDoNotAllocate(t *testing.T) {
 		_, _ = g.As(anna).Get(ctx, "t", "k")
 		_, _ = g.As(anna).Put(ctx, "t", kvs, opts...)
 	}))
+}
+
+func TestKeyGroupOfASessionNeedsTheRightToReadItsTable(t *testing.T) {
+	t.Parallel()
+	view := viewWith(t, trapStore{}, "read: [t]")
+	for table, want := range map[string]error{"t": errReached, "other": access.ErrForbidden} {
+		group := kv.KeyGroup{Table: table, Key: "k"}
+		_, err := view.BeginSession(0, group)
+		require.ErrorIs(t, err, want)
+		_, err = view.Converse(kv.WithCallOptions(t.Context(), kv.CallOptions{KeyGroup: group}), nil)
+		require.ErrorIs(t, err, want)
+	}
+}
+
+func TestProblemsOfShardsAreNamedOnlyToUsersWhoReadAllTables(t *testing.T) {
+	t.Parallel()
+	for rights, want := range map[string]string{"read: [t]": "^a shard cannot lose", allRights: "^secret"} {
+		status, err := viewWith(t, fakeStore{}, rights).Status(t.Context())
+		require.NoError(t, err)
+		require.Regexp(t, want, status.Consistent.Shards.AtRisk[0])
+		require.Empty(t, status.Consistent.Shards.Unavailable)
+	}
 }

@@ -32,7 +32,7 @@ func (v View) CheckTxn(t kv.Txn) error {
 // again before the commit. It does not count towards the limits on sessions, so a server that
 // keeps a transaction open while it waits for a client must use BeginSession instead.
 func (v View) Converse(ctx context.Context, run func(kv.TxnPart) error) (version uint64, err error) {
-	if err := v.check(BeginSession); err != nil {
+	if err := v.checkBegin(kv.CallOptionsOf(ctx).KeyGroup); err != nil {
 		return 0, err
 	}
 	return v.gateway.store.Converse(ctx, func(part kv.TxnPart) error {
@@ -51,13 +51,23 @@ func (v View) Converse(ctx context.Context, run func(kv.TxnPart) error) (version
 
 // BeginSession opens an interactive transaction and returns its ID, which only the same user can
 // use. The session is aborted after timeout, which is at most MaxSessionTimeout; zero means 5 s.
+// A session on a sharded table must name its key group.
 // Errors: kv.ErrOverloaded if open sessions hold too much memory, kv.ErrClosed after Close.
-func (v View) BeginSession(timeout time.Duration) (id string, err error) {
-	if err := v.check(BeginSession); err != nil {
+func (v View) BeginSession(timeout time.Duration, group kv.KeyGroup) (id string, err error) {
+	if err := v.checkBegin(group); err != nil {
 		return "", err
 	}
 	timeout = min(cmp.Or(timeout, defaultSessionTimeout), MaxSessionTimeout)
-	return v.gateway.sessions.begin(&v.gateway.store, v.user.Name(), timeout)
+	return v.gateway.sessions.begin(&v.gateway.store, v.user.Name(), timeout, group)
+}
+
+// checkBegin authorizes the start of an interactive transaction. Naming a key group needs the right
+// to read its table, because errors would reveal the table and its ranges.
+func (v View) checkBegin(group kv.KeyGroup) error {
+	if err := v.check(BeginSession); err != nil || group == (kv.KeyGroup{}) {
+		return err
+	}
+	return v.check(Get, group.Table)
 }
 
 // RunInSession runs t as the next part of a session. After kv.ErrOverloaded the part may be sent

@@ -31,7 +31,7 @@ func putTo(table string) kv.Txn { return kv.Txn{Then: []kv.Step{{Op: kv.OpPut, T
 // beginWithPut returns a session that has written to the table t.
 func beginWithPut(t *testing.T, view gateway.View) string {
 	t.Helper()
-	id, err := view.BeginSession(gateway.MaxSessionTimeout)
+	id, err := view.BeginSession(gateway.MaxSessionTimeout, kv.KeyGroup{})
 	require.NoError(t, err)
 	_, err = view.RunInSession(id, putTo("t"))
 	require.NoError(t, err)

@@ -1,0 +1,49 @@
+package rest
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+var _ kv.ShardManager = (*Client)(nil)
+
+// lacksShards is the detail of ErrOlderNode for a node without sharded tables.
+const lacksShards = "it has no sharded tables"
+
+// Shards lists a table's shards in key order; see [kv.ShardManager].
+func (c *Client) Shards(ctx context.Context, table string) ([]kv.Shard, error) {
+	var body ShardsJSON
+	if _, err := c.call(ctx, request{method: http.MethodGet, path: tablePath(table, shardsPath)}, &body); err != nil {
+		return nil, explainOlderNode(err, lacksShards)
+	}
+	return decodeEach("shards", body.Shards, shardJSON.shard)
+}
+
+// SplitShard splits a shard at the start of a key's group; see [kv.ShardManager]. It waits until
+// shortly before the deadline of ctx, or for a minute if there is none.
+func (c *Client) SplitShard(ctx context.Context, table, key string) error {
+	return c.handOver(ctx, tablePath(table, shardsPath+"/split"), key)
+}
+
+// MergeShard joins a key's shard to its left neighbour, and waits like [Client.SplitShard]. A second
+// call would merge again, so list the shards before you repeat one that has failed.
+func (c *Client) MergeShard(ctx context.Context, table, key string) error {
+	return c.handOver(ctx, tablePath(table, shardsPath+"/merge"), key)
+}
+
+func (c *Client) handOver(ctx context.Context, path, key string) error {
+	query := url.Values{"key": {key}}
+	if deadline, ok := ctx.Deadline(); ok {
+		// The node stops waiting first, so that its explanation arrives in time.
+		left := time.Until(deadline)
+		left -= min(left/10, time.Second)
+		query.Set("timeout_ms", strconv.FormatInt(max(left.Milliseconds(), 1), 10))
+	}
+	_, err := c.call(ctx, request{method: http.MethodPost, path: path, query: query}, nil)
+	return explainOlderNode(err, lacksShards)
+}
