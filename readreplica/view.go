@@ -11,8 +11,8 @@ import (
 )
 
 // View is the copy of the selected strong tables at one version, and at one time for expiry. Its reads
-// never wait and are never forwarded. They fail with kv.ErrUnsupported for a table that is eventual or
-// not selected, and with kv.ErrNotReady for a new one whose first copy is not complete.
+// never wait and are never forwarded. They fail with kv.ErrUnsupported for a table that is eventual,
+// sharded or not selected, and with kv.ErrNotReady for a new one whose first copy is not complete.
 type View struct {
 	snapshot *follower.Snapshot
 	now      time.Duration

@@ -139,7 +139,8 @@ func tryUpdate(ctx context.Context, c *rest.Client, table, key string, fn kv.Upd
 }
 
 // Txn runs a transaction on strong tables at the core; see [kv.Transactor]. Its result cannot report a
-// late sync. To be certain to read its writes, give its Version as kv.CallOptions.AtLeast.
+// late sync. To be certain to read its writes, give its Version as kv.CallOptions.AtLeast. The
+// Version of a transaction on a sharded table is valid only for that table.
 func (r *Replica) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
 	return change(ctx, r, anyTable, func(c *rest.Client) (kv.TxnResult, error) { return c.Txn(ctx, t) })
 }

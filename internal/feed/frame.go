@@ -122,8 +122,8 @@ const (
 	// Local says that the table is a local one, whose keys are never in a feed. It is sent even for a
 	// table that is not selected, because a replica must not forward requests for it.
 	Local
-	// Forwarded says that a selected table is a content table. Its keys are never in a feed, and the
-	// replica forwards all requests for it.
+	// Forwarded says that a selected table is a content table or a sharded one. Its keys are never in
+	// a feed, and the replica forwards all requests for it.
 	Forwarded
 )
 

@@ -61,7 +61,7 @@ const (
 	forbidden
 	local
 	tooLarge
-	forwarded // a content table
+	forwarded // a content table or a sharded one
 )
 
 // table is a selected or local table that a core has announced. It is immutable.
@@ -173,7 +173,7 @@ func (s *Snapshot) refusal(t *table) error {
 	case local:
 		return fmt.Errorf("%w: %s is a local table, which a replica cannot use: connect to a core", kv.ErrUnsupported, t.name)
 	case forwarded:
-		return fmt.Errorf("%w: %s is a content table, of which a replica has no copy: read it outside a view", kv.ErrUnsupported, t.name)
+		return fmt.Errorf("%w: %s is a content table or a sharded one, of which a replica has no copy: read it outside a view", kv.ErrUnsupported, t.name)
 	case tooLarge:
 		return fmt.Errorf("%w: with %s the copies would exceed %d bytes: raise --max-bytes (MaxBytes), or select fewer tables", ErrTooLarge, t.name, s.cfg.MaxBytes)
 	case published, copying:

@@ -114,7 +114,7 @@ func (s *subscriptions) describe(name string, at *state) feed.Section {
 		return feed.Section{Kind: feed.Local, Table: name, ID: t.ID, Options: t.Options}
 	case !s.selector.has(name): // it has replaced a local table, and only another replica selects it
 		return feed.Section{Kind: feed.Absent, Table: name}
-	case t.Options.Copies > 0:
+	case t.Options.Copies > 0, !t.Options.Shards.IsZero():
 		return feed.Section{Kind: feed.Forwarded, Table: name, ID: t.ID, Options: t.Options}
 	case !s.has(identityOf(t)):
 		return feed.Section{Kind: feed.Begin, Table: name, ID: t.ID, Options: t.Options, Token: at.tokens[i]}
