@@ -183,6 +183,7 @@ func (h *Member) assess(m kv.Member, r Report, err error) {
 		h.report = &r
 		h.assessService(r.Status)
 		h.assessContent(r.Status.Content)
+		h.assessShards(r.Status.Consistent)
 		h.assessMaintenance(r.Status)
 	}
 }

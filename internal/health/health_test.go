@@ -100,3 +100,19 @@ func TestAdviceOnChunksNamesStepsThatHelp(t *testing.T) {
 	require.Regexp(t, "its log.*put or restore.*--content-weight", strings.Join(c[0].Problems, "; "))
 	require.Contains(t, strings.Join(c[1].Notes, "; "), "before you forget it")
 }
+
+func TestEveryShardMustSurviveTheLossOfANode(t *testing.T) {
+	t.Parallel()
+	with := func(s kv.ShardHealth) health.Cluster {
+		return check("a b c", voting("a b c"), func(r *health.Report) { r.Status.Consistent.Shards = &s })
+	}
+	said := []string{"about table t"}
+	for _, c := range []health.Cluster{with(kv.ShardHealth{Unavailable: said}), with(kv.ShardHealth{AtRisk: said})} {
+		require.Equal(t, health.Degraded, c[1].Health)
+		require.Equal(t, said, c[1].Problems)
+		require.True(t, c.MayPass())
+	}
+	c := with(kv.ShardHealth{Orphaned: said})
+	require.NoError(t, c.Err())
+	require.Equal(t, said, c[1].Notes)
+}
