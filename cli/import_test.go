@@ -87,6 +87,17 @@ func TestImportRetriesAcrossALeaderChange(t *testing.T) {
 	}
 }
 
+func TestImportIntoAShardedTableRetriesOnlyWhatWasNotWritten(t *testing.T) {
+	t.Parallel()
+	file := fileWith(t, `{"key":"a","value":"1"} {"key":"b","value":"2"}`)
+	for failure, isRetried := range map[string]bool{"not_ready": true, "outcome_unknown": false, "peer_failed": false, "unsupported": false} {
+		addr, keys := failDuringElection(t, "strong", "unsupported", failure)
+		_, errOut, code := run(t, []string{"put", "t", "--from", file, "--addr", addr})
+		require.Equal(t, isRetried, code == 0, errOut)
+		require.Equal(t, []string{""}, slices.Compact(keys()[1:]), "only the first attempt has an idempotency key")
+	}
+}
+
 func TestAnOversizedValueIsRefusedWithItsLine(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "entries.csv")

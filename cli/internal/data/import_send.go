@@ -25,14 +25,15 @@ const (
 // batchSender writes the batches of an import. For a strong table it retries a batch, for example
 // after a leader change or on another node. An idempotency key ensures that only one attempt is
 // applied, even if an earlier one arrives late. Eventual tables ignore idempotency keys, so their
-// batches are sent once. It is safe for concurrent use.
+// batches are sent once. A sharded table refuses the key for a batch of several key groups, so its
+// batches go without one, and are retried only if nothing was written. It is safe for concurrent use.
 type batchSender struct {
 	command *cli.Context
 	client  *rest.Client
 	table   string
 	opts    []rest.WriteOption
 
-	isStrong atomic.Bool
+	isStrong, isSharded atomic.Bool
 	// replaced counts the siblings that the batches have replaced.
 	replaced atomic.Int64
 }
@@ -65,9 +66,20 @@ func (s *batchSender) isBag(ctx context.Context) (bool, error) {
 	return info.Options.Type == kv.Bag, err
 }
 
-// send performs a write. If the first attempt fails, all retries share one further --timeout.
+// send performs a write, with an idempotency key unless the table has refused one.
 func (s *batchSender) send(ctx context.Context, write func(context.Context) (kv.Written, error)) error {
-	options := kv.CallOptions{IdempotencyKey: rand.Text(), Report: func(kv.VersionInfo) { s.isStrong.Store(true) }}
+	if !s.isSharded.Load() {
+		if err := s.sendWithKey(ctx, rand.Text(), write); !errors.Is(err, kv.ErrUnsupported) {
+			return err
+		}
+		s.isSharded.Store(true) // if something else is unsupported, the next attempt ends the import
+	}
+	return s.sendWithKey(ctx, "", write)
+}
+
+// sendWithKey performs a write. If the first attempt fails, all retries share one further --timeout.
+func (s *batchSender) sendWithKey(ctx context.Context, key string, write func(context.Context) (kv.Written, error)) error {
+	options := kv.CallOptions{IdempotencyKey: key, Report: func(kv.VersionInfo) { s.isStrong.Store(true) }}
 	attempt := func(ctx context.Context) error {
 		ctx, cancel := shell.WithTimeout(kv.WithCallOptions(ctx, options), s.command)
 		defer cancel()
@@ -107,6 +119,9 @@ func (s *batchSender) retry(ctx context.Context, attempt func(context.Context) e
 func (s *batchSender) mayRetry(ctx context.Context, err error) bool {
 	if errors.Is(err, kv.ErrDiskFull) {
 		return false
+	}
+	if s.isSharded.Load() { // an attempt that is applied late could overwrite a later batch
+		return slices.Contains([]string{"locked", "no_quorum", "not_ready", "overloaded"}, rest.ProblemOf(err).Code)
 	}
 	switch rest.ProblemOf(err).Code {
 	case "outcome_unknown", "locked": // only strong tables return these
