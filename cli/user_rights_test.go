@@ -209,6 +209,12 @@ func (stubbedStore) AddIndex(context.Context, string, kv.Index) (kv.Job, error) 
 
 func (stubbedStore) DropIndex(context.Context, string, string) error { return nil }
 
+func (stubbedStore) Shards(context.Context, string) ([]kv.Shard, error) { return nil, nil }
+
+func (stubbedStore) SplitShard(context.Context, string, string) error { return nil }
+
+func (stubbedStore) MergeShard(context.Context, string, string) error { return nil }
+
 func (stubbedStore) Transform(context.Context, string, kv.Transform) (kv.Job, error) {
 	return kv.Job{State: kv.JobDone}, nil
 }
@@ -287,6 +293,7 @@ func commandTries(t *testing.T, tr *trial) map[string]try {
 		"conflict ls": "", "conflict show": "c0", "conflict resolve": "c0 --value 2", "conflict settle": "carts --all", "conflict replay": "--table carts", "conflict export": "",
 		"cluster members": "", "cluster status": "", "cluster health": "", "cluster forget": "b", "cluster voters": "", "cluster voters NODE": "",
 		"cluster recover": "", "cluster adopt": "", "cluster replicas": "", "table wait": "carts",
+		"table shards": "carts", "table shards carts split": "k", "table shards carts merge": "k",
 		"content status": "", "content check": "carts", "content keys": "carts 00",
 		"lock": "carts k -- kvnode version", "lock show": "carts k",
 		"bench":  "--keys 1 --time 1ms",
@@ -324,7 +331,7 @@ func routeTries(t *testing.T, tr *trial) map[string]try {
 	}
 	bodies["playInSession"] = bodies["txn"]
 	queries := map[string]string{"expire": "?key=k&ttl=1h"}
-	for _, id := range []string{"getKeyByQuery", "putKeyByQuery", "deleteKeyByQuery", "incr", "persist", "explain", "deleteMatching", "remove"} {
+	for _, id := range []string{"getKeyByQuery", "putKeyByQuery", "deleteKeyByQuery", "incr", "persist", "explain", "deleteMatching", "remove", "splitShard", "mergeShard"} {
 		queries[id] = "?key=k"
 	}
 	tries := map[string]try{}

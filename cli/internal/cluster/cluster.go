@@ -39,7 +39,9 @@ func (sh *commands) clusterCommand() *cli.Command {
 			shell.WithExamples(&cli.Command{
 				Name: "forget", Usage: "remove permanently lost members, so that nothing waits for them", ArgsUsage: "NODE...", Action: sh.forget,
 				Description: "NODE may also be an address from the --join list of the node you connect to. That node " +
-					"then no longer waits for the address before it creates the first strong table.",
+					"then no longer waits for the address before it creates the first strong table.\n\n" +
+					"A member's copies of shards are first moved to other nodes. If that takes too long, the moves continue: " +
+					"repeat the command. To remove a running node, forget it to move its copies, stop it, and forget it again.",
 				Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "forget them even if values of content tables are lost with them"}},
 			}, "kvnode cluster forget b", "kvnode cluster forget b c --addr 127.0.0.1:7070"),
 		},
@@ -99,6 +101,8 @@ func (sh *commands) forget(c *cli.Context) error {
 			switch err := client.Forget(ctx, name); {
 			case errors.Is(err, kv.ErrNoMember):
 				unknown = cmp.Or(unknown, fmt.Errorf("forget %s: %w", shell.Quoted(name), err))
+			case errors.Is(err, context.DeadlineExceeded):
+				return fmt.Errorf("forget %s: %w; if it has copies of shards, they may still be moving: repeat the command", shell.Quoted(name), err)
 			case err != nil:
 				return fmt.Errorf("forget %s: %w", shell.Quoted(name), err)
 			default:
@@ -205,6 +209,7 @@ func fillStatus(w *shell.TableWriter, s kv.Status) {
 	w.OptionalRow("network", s.Network)
 	w.OptionalRow("disk", s.Disc)
 	w.OptionalRow("strong tables", describeReplica(s.Consistent))
+	fillShardHealth(w, s.Consistent)
 	w.OptionalRow("users", s.Users)
 	if s.Exposed {
 		w.Row("warning", health.ExposedWarning)
@@ -229,4 +234,13 @@ func describeReplica(c *kv.ReplicaStatus) string {
 		return fmt.Sprintf("version %d; %s", c.Version, c.Problem)
 	}
 	return fmt.Sprintf("version %d, leader %s", c.Version, c.Leader)
+}
+
+func fillShardHealth(w *shell.TableWriter, s *kv.ReplicaStatus) {
+	if s == nil || s.Shards == nil {
+		return
+	}
+	for _, problem := range slices.Concat(s.Shards.Unavailable, s.Shards.AtRisk, s.Shards.Orphaned) {
+		w.Row("shards", shell.Printable(problem))
+	}
 }

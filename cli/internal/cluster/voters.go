@@ -1,9 +1,11 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -96,7 +98,8 @@ func (sh *commands) recoverCommand() *cli.Command {
 		Name: "recover", Usage: "recover strong tables after a majority of voters is permanently lost", ArgsUsage: "[LOST-NODE...]",
 		Description: "The most up-to-date reachable replica becomes the only voter, and the other nodes rebuild " +
 			"their replicas from it. Writes that only the lost voters had are lost. Without arguments, the command " +
-			"changes nothing and shows what it would do.",
+			"changes nothing and shows what it would do.\n\n" +
+			"Each shard without a majority is recovered in the same way. A range of which no copy is left starts empty.",
 		Action: sh.recover,
 	}, "kvnode cluster recover", "kvnode cluster recover b c")
 }
@@ -108,14 +111,45 @@ func (sh *commands) recover(c *cli.Context) error {
 			return fmt.Errorf("recover: %w", err)
 		}
 		sh.noteRecovery(r)
-		return sh.Show(c, r, func(w *shell.TableWriter) {
-			w.Row("LOST", "REPLICA", "VERSION", "DONE")
-			w.Row(strings.Join(r.Lost, ","), r.Node, r.Version, shell.YesNo(r.Done))
-		})
+		return sh.Show(c, rest.NewRecoveryJSON(r), func(w *shell.TableWriter) { fillRecovery(w, r) })
 	})
 }
 
+func fillRecovery(w *shell.TableWriter, r kv.Recovery) {
+	version := "-"
+	if r.Node != "" {
+		version = strconv.FormatUint(r.Version, 10)
+	}
+	w.Row("LOST", "REPLICA", "VERSION", "DONE")
+	w.Row(shell.OrDash(strings.Join(r.Lost, ",")), shell.OrDash(r.Node), version, shell.YesNo(r.Done))
+	if len(r.Ranges) > 0 {
+		w.Row("")
+		w.Row("TABLE", "FROM", "TO", "REPLICA")
+	}
+	for _, part := range r.Ranges {
+		w.Row(part.Table, shell.BoundCell(part.From), shell.BoundCell(part.To), cmp.Or(part.Node, "(none: its keys are lost)"))
+	}
+}
+
+// noteShardRecovery explains a recovery in which only sharded tables take part.
+func (sh *commands) noteShardRecovery(r kv.Recovery) {
+	if !r.Done {
+		sh.Notef("nothing was changed. Only sharded tables need a recovery. The listed ranges may lose writes, even acknowledged "+
+			"ones. If these nodes are permanently lost, and not just unreachable, run: kvnode cluster recover %s", strings.Join(r.Lost, " "))
+		return
+	}
+	sh.Notef("the listed ranges serve again; their writes are lost if only the lost nodes had them. Remove members that " +
+		"will not return with 'kvnode cluster forget NODE...'")
+}
+
 func (sh *commands) noteRecovery(r kv.Recovery) {
+	if slices.ContainsFunc(r.Ranges, func(part kv.RecoveredRange) bool { return part.Node == "" }) {
+		sh.Notef("kvnode: warning: a range without a replica is empty after the recovery: fill it from a backup with 'kvnode restore --merge'")
+	}
+	if r.Node == "" {
+		sh.noteShardRecovery(r)
+		return
+	}
 	lost := strings.Join(r.Lost, " ")
 	if !r.Done {
 		sh.Notef("nothing was changed. A recovery would keep everything up to version %d; later writes may be "+

@@ -59,12 +59,26 @@ func Outcome(o kv.Outcome) string {
 // StorageOf returns a table's storage, with the default filled in.
 func StorageOf(o kv.TableOptions) kv.Storage { return cmp.Or(o.Storage, kv.InMemory) }
 
-// StorageCell is a table's storage in a list, with the number of copies if it has any.
+// StorageCell is a table's storage in a list, with the number of copies or shards if it has any.
 func StorageCell(o kv.TableOptions) string {
 	if o.Copies > 0 {
 		return fmt.Sprintf("%s,copies=%d", StorageName(o.Storage), o.Copies)
 	}
+	if !o.Shards.IsZero() {
+		return fmt.Sprintf("%s,shards=%d..%d", StorageName(o.Storage), o.Shards.Min, o.Shards.Max)
+	}
 	return StorageName(o.Storage)
+}
+
+// BoundCell formats a bound of a key range. It is a dash if the range is unbounded there.
+func BoundCell(key string) string {
+	switch key {
+	case "":
+		return "-"
+	case "-":
+		return `"-"`
+	}
+	return KeyWord(key)
 }
 
 // StorageName spells a storage for people. JSON keeps the value of [kv.OnDisk], which is "disc".

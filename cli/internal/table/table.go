@@ -22,7 +22,7 @@ func (sh *commands) tableCommand() *cli.Command {
 		Subcommands: []*cli.Command{
 			shell.WithExamples(&cli.Command{
 				Name: "create", Usage: "create a table; repeating the same command is not an error", ArgsUsage: "TABLE",
-				Flags:  createFlags(),
+				Flags:  append(createFlags(), shardFlags(false)...),
 				Action: sh.tableCreate,
 			}, "kvnode table create carts", "kvnode table create sessions --type ordered_set --ack one --unresolved lww"),
 			shell.WithExamples(&cli.Command{Name: "ls", Usage: "list tables", Description: shell.JSONArray, Action: sh.tableList},
@@ -44,7 +44,7 @@ func (sh *commands) tableCommand() *cli.Command {
 				Action:    sh.tableDo((*rest.Client).DropTable, "dropped"),
 			},
 				"kvnode table drop carts", "kvnode table drop carts --addr 127.0.0.1:7070"),
-			sh.indexCommand(), sh.transformCommand(), sh.waitCommand(),
+			sh.indexCommand(), sh.transformCommand(), sh.waitCommand(), sh.shardsCommand(),
 		},
 	}, "kvnode table create carts", "kvnode table ls")
 }
@@ -133,13 +133,14 @@ func tableTTLFlag(byDefault string) cli.Flag {
 }
 
 // tableOptions returns the options set by flags. Flags that the command lacks read as zero.
-func tableOptions(c *cli.Context) kv.TableOptions {
+func tableOptions(c *cli.Context) (kv.TableOptions, error) {
+	shards, err := shardPolicy(c)
 	return kv.TableOptions{
 		Type: kv.TableType(c.String("type")), Ack: kv.AckLevel(c.String("ack")), Unresolved: kv.Policy(c.String("unresolved")),
 		Deletes: kv.Deletes(c.String("deletes")), Handler: c.String("handler"), Local: c.Bool("local"), Storage: shell.StorageFlagValue(c), Sync: kv.Sync(c.String("sync")),
 		Order: kv.Order(c.String("order")), TTL: kv.TTL(c.String("ttl")), Consistency: kv.Consistency(c.String("consistency")),
-		WatchPrevious: c.Bool("watch-previous"), Copies: c.Int("copies"), Owned: kv.Grace(c.String("owned")),
-	}
+		WatchPrevious: c.Bool("watch-previous"), Copies: c.Int("copies"), Owned: kv.Grace(c.String("owned")), Shards: shards,
+	}, err
 }
 
 func (sh *commands) tableCreate(c *cli.Context) error {
@@ -147,7 +148,10 @@ func (sh *commands) tableCreate(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	options := tableOptions(c)
+	options, err := tableOptions(c)
+	if err != nil {
+		return err
+	}
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
 		info, err := client.CreateTable(ctx, args[0], options)
 		if err != nil {
@@ -337,11 +341,11 @@ func (sh *commands) tableAlterCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
 		Name: "alter", Usage: "change a table's options", ArgsUsage: "TABLE",
 		Description: "Options that you do not name stay unchanged. A table's type, its consistency and whether it " +
-			"is replicated cannot be changed. In a strong table, only --ack and --ttl can be changed.\n\n" +
+			"is replicated cannot be changed. In a strong table, only --ack, --ttl and the limits of its shards can be changed.\n\n" +
 			"A new --ttl applies to later writes; existing keys keep their expiry times.\n\n" +
 			"With --storage disk, the command returns once the connected members have written the table to disk. It " +
 			"has no time limit unless you set --timeout.",
-		Flags: []cli.Flag{
+		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "ack", Usage: "acknowledgement `LEVEL` of writes: " + shell.AckLevels, DefaultText: unchanged},
 			&cli.StringFlag{
 				Name:        "unresolved",
@@ -367,7 +371,7 @@ func (sh *commands) tableAlterCommand() *cli.Command {
 			&cli.BoolFlag{Name: "watch-previous", Hidden: true},
 			orderFlag(unchanged),
 			tableTTLFlag(unchanged),
-		},
+		}, shardFlags(true)...),
 		Action: sh.tableAlter,
 	}, "kvnode table alter carts --ack quorum", "kvnode table alter carts --unresolved lww --ttl 7d")
 }
@@ -377,7 +381,10 @@ func (sh *commands) tableAlter(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	options := tableOptions(c)
+	options, err := tableOptions(c)
+	if err != nil {
+		return err
+	}
 	if options == (kv.TableOptions{}) {
 		return shell.Usagef("name an option to change, such as --ack quorum")
 	}
@@ -405,7 +412,11 @@ func (sh *commands) tableAlter(c *cli.Context) error {
 
 func fillStrongTable(w *shell.TableWriter, t kv.TableInfo) {
 	w.Row("consistency", t.Options.Consistency)
-	w.Row("voters", shell.Cell(strings.Join(t.Voters, ", ")))
+	if t.Options.Shards.IsZero() {
+		w.Row("voters", shell.Cell(strings.Join(t.Voters, ", ")))
+	} else { // each shard has its own voters
+		fillShardPolicy(w, t.Options.Shards)
+	}
 	w.Row("ack", t.Options.Ack)
 	w.Row("storage", shell.StorageName(t.Options.Storage))
 	w.Row("ttl", cmp.Or(t.Options.TTL, kv.NoTTL))
