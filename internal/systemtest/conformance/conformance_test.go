@@ -42,6 +42,7 @@ func kinds() []kind {
 		{"content", kv.TableOptions{Copies: 2, Storage: kv.InMemory}, "--copies 2 --storage memory"},
 		{"strong", kv.TableOptions{Consistency: kv.Strong}, "--consistency strong"},
 		{"strong bag", kv.TableOptions{Consistency: kv.Strong, Type: kv.Bag}, "--consistency strong --type bag"},
+		{"sharded", shardedOptions(), "--consistency strong --shards 2..4 --key-group-separator /"},
 	}
 }
 
@@ -53,6 +54,7 @@ const (
 	unsupported outcome = "unsupported"
 	ignored     outcome = "ignored"
 	badOption   outcome = "bad option"
+	oneKeyGroup outcome = "one key group"
 )
 
 // seeded is what every table contains before a verb is run.
@@ -180,6 +182,11 @@ func (f *fixture) try(v verb, run call) outcome {
 		require.Equal(f, before, f.contents(), "a refused verb must change nothing")
 		return unsupported
 	}
+	if v.spansKeyGroups && f.isSharded() {
+		require.ErrorIs(f, err, kv.ErrBadTxn)
+		require.Equal(f, before, f.contents(), "a refused verb must change nothing")
+		return oneKeyGroup
+	}
 	if v.isOption && errors.Is(err, kv.ErrBadOption) {
 		return badOption
 	}
@@ -212,6 +219,9 @@ func (f *fixture) seed() {
 	}
 	require.NoError(f, errOf(f.node.Put(f.ctx, f.table, kvs)))
 	f.token = f.entry("a").Context
+	if f.isSharded() {
+		require.NoError(f, f.node.SplitShard(f.ctx, f.table, "b"))
+	}
 }
 
 // useReplica points the client at a read replica that has caught up with the table.
@@ -266,7 +276,7 @@ func (f *fixture) command(line string) (any, error) {
 		return stdout, nil
 	}
 	_, _, asJSON := run("--output", "json")
-	for name, err := range map[string]error{"unsupported": kv.ErrUnsupported, "conflict": kv.ErrConflict, "bad_option": kv.ErrBadOption, "no_transform": kv.ErrNoTransform} {
+	for name, err := range map[string]error{"unsupported": kv.ErrUnsupported, "conflict": kv.ErrConflict, "bad_option": kv.ErrBadOption, "no_transform": kv.ErrNoTransform, "bad_txn": kv.ErrBadTxn} {
 		if strings.Contains(asJSON, strconv.Quote(name)) {
 			return nil, fmt.Errorf("%w: %s", err, stderr)
 		}
@@ -279,7 +289,8 @@ const pageHeader = `# Which verb works on which kind of table
 A verb has the same name, flags and errors on every kind of table. Where a kind lacks a verb, the call
 changes nothing and fails with the error ` + "`unsupported`: `ErrUnsupported`" + ` in Go, status 400 over HTTP, and exit
 code 2 on the command line. "Ignored" marks an option that the kind accepts, but that has no effect there,
-and "bad option" one that it rejects.
+and "bad option" one that it rejects. "One key group" means that all keys of the call must be in the same
+[key group](SHARDS.md), or it fails with ` + "`bad_txn`" + `.
 
 The method is that of ` + "`kvnode.Node`" + `. The column HTTP says whether the HTTP API has the verb too.
 An [owned table](OWNED-TABLES.md#writing) is an eventual table whose keys can only be put and deleted.

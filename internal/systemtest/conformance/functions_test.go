@@ -18,7 +18,7 @@ func functionVerbs() []verb {
 			return reply(s.CallCommand(f.ctx, f.table, calc("add 1", "n")))
 		},
 	}, {
-		name: "call a command on several keys", method: "CallCommand", command: "call $TABLE calc a --with-key b del", want: "^apple$", after: "n=41",
+		name: "call a command on several keys", spansKeyGroups: true, method: "CallCommand", command: "call $TABLE calc a --with-key b del", want: "^apple$", after: "n=41",
 		shared: func(f *fixture, s store) (any, error) {
 			return reply(s.CallCommand(f.ctx, f.table, calc("del", "a", "b")))
 		},
@@ -38,7 +38,7 @@ func functionVerbs() []verb {
 		name: "call a query", method: "CallQuery", command: "query $TABLE calc a get", want: "^apple$",
 		shared: func(f *fixture, s store) (any, error) { return reply(s.CallQuery(f.ctx, f.table, calc("get", "a"))) },
 	}, {
-		name: "call a query on several keys", method: "CallQuery", command: "query $TABLE calc a --with-key b get", want: "^apple,berry$",
+		name: "call a query on several keys", spansKeyGroups: true, method: "CallQuery", command: "query $TABLE calc a --with-key b get", want: "^apple,berry$",
 		shared: func(f *fixture, s store) (any, error) {
 			return reply(s.CallQuery(f.ctx, f.table, calc("get", "a", "b")))
 		},

@@ -44,6 +44,8 @@ type verb struct {
 	afterIfIgnored string
 	// isOption says that the row is about a table option, which a kind may reject with ErrBadOption.
 	isOption bool
+	// spansKeyGroups says that the verb is atomic, and that its keys are in several key groups.
+	spansKeyGroups bool
 }
 
 type via struct {
@@ -98,6 +100,7 @@ type store interface {
 	kv.FunctionCaller
 	kv.Indexer
 	kv.Remover
+	kv.ShardManager
 	kv.Transformer
 
 	CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error)
@@ -137,7 +140,7 @@ type store interface {
 
 func verbs() []verb {
 	return slices.Concat(tableVerbs(), writeVerbs(), updateVerbs(), readVerbs(), watchPreviousVerbs(), transactionVerbs(),
-		contentVerbs(), bagVerbs(), indexVerbs(), functionVerbs(), transformVerbs(), lockVerbs(), conflictVerbs(), handlerVerbs())
+		contentVerbs(), bagVerbs(), indexVerbs(), functionVerbs(), transformVerbs(), shardVerbs(), lockVerbs(), conflictVerbs(), handlerVerbs())
 }
 
 func tableVerbs() []verb {
@@ -222,7 +225,7 @@ func writeVerbs() []verb {
 			func(*fixture) (kv.WriteOption, rest.WriteOption) {
 				return kv.WithTTL(time.Hour), rest.WithTTL(time.Hour)
 			}),
-		put(verb{name: "write at an acknowledgement level", command: "put $TABLE a avocado --ack all", after: changed, afterInBag: added},
+		put(verb{name: "write at the acknowledgement level all", command: "put $TABLE a avocado --ack all", after: changed, afterInBag: added},
 			func(*fixture) (kv.WriteOption, rest.WriteOption) {
 				return kv.WithAck(kv.AckAll), rest.WithAck(kv.AckAll)
 			}),
@@ -366,17 +369,17 @@ func transactionVerbs() []verb {
 		return kv.Txn{Then: []kv.Step{{Op: kv.OpDelete, Table: f.table, Key: "a"}, {Op: kv.OpPut, Table: f.table, Key: "c", Value: []byte("cherry")}}}
 	}
 	return []verb{{
-		name: "transaction as a Go function", method: "Transact", after: after,
+		name: "transaction as a Go function", spansKeyGroups: true, method: "Transact", after: after,
 		library: func(f *fixture) (any, error) {
 			return nil, f.node.Transact(f.ctx, func(tx *kvnode.Tx) error {
 				return errors.Join(tx.Delete(f.table, "a"), tx.Put(f.table, "c", []byte("cherry")))
 			})
 		},
 	}, {
-		name: "transaction as one request", method: "Txn", command: "txn del $TABLE a put $TABLE c cherry", after: after,
+		name: "transaction as one request", spansKeyGroups: true, method: "Txn", command: "txn del $TABLE a put $TABLE c cherry", after: after,
 		shared: func(f *fixture, s store) (any, error) { return s.Txn(f.ctx, txn(f)) },
 	}, {
-		name: "interactive transaction", method: "Converse", after: after,
+		name: "interactive transaction", spansKeyGroups: true, method: "Converse", after: after,
 		shared: func(f *fixture, s store) (any, error) {
 			return s.Converse(f.ctx, func(part kv.TxnPart) error { return errOf(part(txn(f))) })
 		},
