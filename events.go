@@ -61,6 +61,21 @@ const (
 	EventStopping EventKind = "node stopping"
 )
 
+// The events of sharded tables. Only the node that makes a change reports it. The attribute "detail"
+// names the shard and the cause.
+const (
+	EventShardSplit  EventKind = "shard split"
+	EventShardMerged EventKind = "shard merged"
+	EventShardMoving EventKind = "shard moving"
+)
+
+// handleShardEvent implements strongkind.Config.ShardEvent, whose caller also logs the event.
+func (n *Node) handleShardEvent(kind, table, detail string) {
+	e := Event{Kind: EventKind("shard " + kind), Table: table, Attrs: []slog.Attr{slog.String("detail", detail)}}
+	n.metrics.count(e)
+	n.cfg.Events(e)
+}
+
 // handleEvent passes an event to the parts of the node that react to events, to Config.Events, and
 // to the log. It runs on the engine's goroutines, and must not block.
 func (n *Node) handleEvent(e engine.Event) {

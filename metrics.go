@@ -86,6 +86,7 @@ func defineNode(define func(kind prometheus.ValueType, name, help string, labels
 	defineDisk(define)
 	defineFunctions(define)
 	defineJobs(define)
+	defineShards(define)
 	defineAccess(define)
 	defineFeed(define)
 	defineContent(define)
@@ -126,6 +127,19 @@ func defineJobs(define func(kind prometheus.ValueType, name, help string, labels
 	define(gauge, "kvnode_job_remaining_keys", "Estimate of the keys that running index builds and transforms have yet to process.")
 	define(counter, "kvnode_jobs_finished_total", "Index builds and transforms that this node has finished as the leader, without cancelled ones.", "outcome")
 	define(gauge, "kvnode_jobs_running", "Index builds and transforms that run in the cluster, according to this node's replica.")
+}
+
+// defineShards defines the metrics of sharded tables.
+func defineShards(define func(kind prometheus.ValueType, name, help string, labels ...string)) {
+	const gauge, counter = prometheus.GaugeValue, prometheus.CounterValue
+	define(gauge, "kvnode_shard_copies", "Shards of which this node has a copy.")
+	define(gauge, "kvnode_shard_leaderships", "Shards that this node leads.")
+	define(counter, "kvnode_shard_merges_total", "Merges of shards that this node has completed.")
+	define(counter, "kvnode_shard_moves_total", "Moves of shards that this node has begun.")
+	define(counter, "kvnode_shard_splits_total", "Shard splits that this node has completed.")
+	define(gauge, "kvnode_shards", "Ranges of all sharded tables, as this node sees them.")
+	define(gauge, "kvnode_shards_at_risk", "Shards that the loss of one more node could make unavailable.")
+	define(gauge, "kvnode_shards_unavailable", "Ranges of sharded tables that cannot be read or written.")
 }
 
 // defineAccess defines the metrics of the HTTP API and of security.
@@ -244,6 +258,7 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	emit("alarms_total", float64(m.alarms.Load()))
 	emitFunctions(emit, n.functionSource.Stats())
 	emitJobs(emit, n.strong.JobStats(context.Background()))
+	emitShards(emit, n.strong.ShardStats())
 	emitFeed(emit, &m.feed)
 	emitCertificates(emit, n.credentials)
 	if h := n.strong.Health(kv.WithCallOptions(context.Background(), kv.CallOptions{Local: true})); h != nil { // a scrape must not wait for a quorum
@@ -370,6 +385,17 @@ func emitJobs(emit emitFunc, s strongkind.JobStats) {
 	emit("job_remaining_keys", float64(s.RemainingKeys))
 	emit("jobs_finished_total", float64(s.Done), string(kv.JobDone))
 	emit("jobs_finished_total", float64(s.Failed), string(kv.JobFailed))
+}
+
+func emitShards(emit emitFunc, s strongkind.ShardStats) {
+	emit("shard_copies", float64(s.Copies))
+	emit("shard_leaderships", float64(s.Leaderships))
+	emit("shard_merges_total", float64(s.Merges))
+	emit("shard_moves_total", float64(s.Moves))
+	emit("shard_splits_total", float64(s.Splits))
+	emit("shards", float64(s.Shards))
+	emit("shards_at_risk", float64(s.AtRisk))
+	emit("shards_unavailable", float64(s.Unavailable))
 }
 
 func emitMembers(emit emitFunc, i *incarnation) {
