@@ -134,7 +134,7 @@ func newNode(cfg Config, shardDelays sharddelay.Delays) *Node {
 	n.functionSource = runner.New(runner.Config{Host: n.hostConfig(), LogTrap: n.handlerLog.AddFunctionTrap}, host)
 	n.strong = strongkind.New(strongkind.Config{
 		Name: cfg.Name, DataDir: cfg.DataDir, Join: cfg.Join, Logger: cfg.Logger, Functions: n.functionSource,
-		ShardDelays: shardDelays,
+		ShardDelays: shardDelays, ShardEvent: n.handleShardEvent,
 	}, host)
 	n.content = n.newContentKind()
 	n.router = router.New(host, n.strong, n.content)

@@ -2,12 +2,12 @@ package tables
 
 // The strong tables as the feed of read replicas sees them; see package internal/feed. A table's ID
 // there is the number under which its rows are stored, so a transform changes it. Internal and hidden
-// tables have no record, and are therefore never visited.
+// tables have no record, and are therefore never visited. A sharded table has no rows here, but is
+// listed, so that replicas forward its requests instead of taking it for absent.
 
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/kvnode/kvnode/internal/feed"
@@ -28,7 +28,6 @@ func (s *Store) FeedView(ctx context.Context) (feed.StrongView, error) {
 		reply.View.Close()
 		return nil, err
 	}
-	records = slices.DeleteFunc(records, func(r record) bool { return r.isSharded() }) // their rows are elsewhere
 	v := &feedView{store: s, view: reply.View, tables: make([]feed.Table, len(records))}
 	v.state = feed.StrongState{Time: feedTime(reply.Time), Staleness: min(reply.Staleness, kv.Forever)}
 	v.state.History, v.state.Version = v.view.Origin(), uint64(v.view.Version())

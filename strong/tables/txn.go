@@ -35,12 +35,17 @@ func (s *Store) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) {
 	group := groupOf(t)
 	result, err := inGroup(ctx, s, group.Table, group.Key, func(s *Store) (kv.TxnResult, error) { return s.txn(ctx, t, req) })
 	if errors.Is(err, kv.ErrBadKey) && group.Key == "" && len(t.If) == 0 && !slices.ContainsFunc(slices.Concat(t.Then, t.Else), hasKey) {
+		if slices.ContainsFunc(slices.Concat(t.Then, t.Else), readsIndex) {
+			return result, errShardedIndex
+		}
 		err = fmt.Errorf("%w: %s is sharded, so a transaction stays within one key group: start the scan at a key of that group", kv.ErrBadTxn, group.Table)
 	}
 	return result, err
 }
 
 func hasKey(s kv.Step) bool { return s.Op != kv.OpScan }
+
+func readsIndex(s kv.Step) bool { return !s.Query.Index.IsZero() }
 
 // groupOf returns the first key of a transaction that is not empty. If it only scans, that is where
 // the first scan starts.
