@@ -301,8 +301,10 @@ func (r *receipt) once(tx *Tx, key string, req request, do txFunc) error {
 		return err
 	}
 	switch r.version, err = load(tx.raw, place, r.code); {
-	case err != nil || r.digest == digest:
+	case err != nil:
 		return err
+	case r.digest == digest:
+		return r.restoreExpiries(tx, place)
 	case r.version != 0:
 		return fmt.Errorf("%w: its idempotency key was used for another request: give each write a key of its own", kv.ErrBadTxn)
 	}
@@ -310,11 +312,48 @@ func (r *receipt) once(tx *Tx, key string, req request, do txFunc) error {
 	if refusalCode(r.refusal) < 0 {
 		return r.refusal
 	}
-	err = tx.raw.Write(shard.Write{Key: place, Value: codec.Encode(r.code), TTL: receiptTTL})
+	err = tx.raw.Write(shard.Write{Key: place, Value: r.encode(tx.store), TTL: receiptTTL})
 	if errors.Is(err, kv.ErrValueTooLarge) {
 		return fmt.Errorf("%w (with an idempotency key the values that it reads or replaces count too)", kv.ErrTxnTooLarge)
 	}
 	return err
+}
+
+// encode returns the stored form of the receipt. In a sharded table its expiry times count from about
+// an hour before the write, because the receipt may move to a shard with another clock. The hour keeps
+// them above 0, which means that a row does not expire.
+func (r *receipt) encode(s *Store) []byte {
+	if s.scope != nil {
+		origin := s.clock.shardTime() - shard.Time(receiptTTL)
+		r.shiftExpiries(-origin)
+		defer r.shiftExpiries(origin)
+	}
+	return codec.Encode(r.code)
+}
+
+// restoreExpiries undoes encode. The receipt's own expiry time says when it was written, by the clock
+// of the shard that has it now.
+func (r *receipt) restoreExpiries(tx *Tx, place shard.Key) error {
+	if tx.store.scope == nil {
+		return nil
+	}
+	e, err := tx.raw.Get(place)
+	r.shiftExpiries(e.Ends - 2*shard.Time(receiptTTL))
+	return err
+}
+
+func (o *outcome) shiftExpiries(by shard.Time) {
+	shift := func(rows []row) {
+		for i := range rows {
+			if rows[i].Ends != 0 {
+				rows[i].Ends += by
+			}
+		}
+	}
+	shift(o.rows)
+	for _, p := range o.pages {
+		shift(p.rows)
+	}
 }
 
 // receiptKey returns where the receipt of an idempotency key is stored. In a sharded table that is
