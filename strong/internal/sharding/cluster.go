@@ -192,14 +192,25 @@ func (main *mainState) has(t Definition) bool {
 func (c *Cluster) maintain(ctx context.Context, main *shard.View, s *info, leads bool) {
 	age := c.history.Load().unchangedFor(s)
 	// The first shard of a creation that has lost against another one has never had a key.
-	isUnused := leads && s.Epoch == 0 && s.IsServing && s.size.Keys == 0
+	isUnused := s.Epoch == 0 && s.size.Keys == 0 && (leads && s.IsServing || c.isStranded(s))
 	mayBeObsolete := age >= dropDelay && !c.mainState.Load().has(s.Table) && (s.Table.Revision == Dropped || s.phase == emptied || isUnused)
 	switch {
 	case s.phase == emptied && age >= c.cfg.Delays.Retire, mayBeObsolete && c.catalogue.IsReplaced(main, s.Table):
 		c.retire(ctx, s.id)
 	case leads && s.phase != idle && s.phase != emptied && !s.awaitsRepair():
 		c.spawn(s.id, func() error { return c.drive(ctx, s.id) })
+	case s.Epoch == 0 && !s.IsServing && age >= dropDelay && !s.hasMajority() && s.replicas[0].at == c.shards.Load().self():
+		c.spawn(s.id, func() error { return c.retireIfUnwanted(ctx, s) })
 	}
+}
+
+// isStranded reports whether a shard has no majority, and no absent copy that could know more than
+// the connected ones.
+func (c *Cluster) isStranded(s *info) bool {
+	return !s.hasMajority() && !slices.ContainsFunc(c.mainState.Load().disks, func(d disk) bool {
+		n := c.shards.Load().node(d.Disc)
+		return d.status != lost && (n == nil || n.IsIncomplete)
+	})
 }
 
 func (c *Cluster) retire(ctx context.Context, id shard.ID) {

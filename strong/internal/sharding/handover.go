@@ -214,6 +214,22 @@ func (c *Cluster) activate(ctx context.Context, s, dest *snapshot, rows []shard.
 	return err
 }
 
+// retireIfUnwanted retires the destination of a split that cannot give up by itself, because it has
+// no majority. If another shard serves its first key and has not offered it, it will never serve.
+func (c *Cluster) retireIfUnwanted(ctx context.Context, dest *info) error {
+	at := Position{Key: dest.Range.From}
+	other := owner(c.shards.Load().byTable[dest.Table.ID], at)
+	if other == nil || other.id == dest.id {
+		return nil
+	}
+	return c.inspect(ctx, other.id, func(s *snapshot) error {
+		if s.Serves(at) && s.phase == idle && !s.awaitsRepair() {
+			c.retire(ctx, dest.id)
+		}
+		return nil
+	})
+}
+
 // stepReceiving deletes the copied rows if the copy must start again, or the source has withdrawn.
 func (c *Cluster) stepReceiving(ctx context.Context, s *snapshot) error {
 	if s.mustClear {
