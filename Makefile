@@ -159,6 +159,11 @@ histories-strong: HISTORIES = 20000
 histories-strong: ## Simulate HISTORIES (20000) new histories of strong tables; also fails if some kind of fault was rare.
 	$(GO) run ./cmd/kvnode torture --consistency strong --seeds $(HISTORIES)
 
+.PHONY: histories-shards
+histories-shards: HISTORIES = 20000
+histories-shards: ## Simulate HISTORIES (20000) histories of sharded tables on one core, from the seed FIRST (random).
+	GOGC=400 $(GO) test -v -cpu 1 -timeout 6h -run 'TestShardHistories$$' ./strong/sim -sim.first $(or $(FIRST),$$(shuf -i 10000000-4000000000 -n 1)) -sim.histories $(HISTORIES)
+
 .PHONY: sequences
 sequences: SEQUENCES = 20000
 sequences: ## Compare SEQUENCES (20000) random sequences of operations on indexes, bags and transforms with a model.

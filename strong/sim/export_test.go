@@ -8,3 +8,10 @@ func RunDocuments(ctx context.Context, o Options) (Report, error) {
 	err := report.addDocuments(context.WithoutCancel(ctx), o)
 	return report, err
 }
+
+// RunShards plays only the part of a history that has sharded tables.
+func RunShards(ctx context.Context, o Options) (Report, error) {
+	report := Report{Counts: map[string]int{}}
+	err := report.addShards(context.WithoutCancel(ctx), o)
+	return report, err
+}

@@ -70,13 +70,14 @@ func ParseFaults(text string) ([]Fault, error) {
 
 // Rare returns the faults that occurred less than once per 20 histories, given the summed counts. A
 // run in which that happens has not tested enough. With fewer than 200 histories, Rare returns
-// nothing. It applies the same rule to the histories with indexes and transforms, and to the events
-// that these must provoke, such as a cancellation.
+// nothing. It applies the same rule to the histories with indexes and transforms or with shards, and to
+// the events that these must provoke, such as a cancellation.
 func Rare(faults []Fault, counts map[string]int, histories int) []Fault {
 	rare := func(all []Fault, histories int) []Fault {
 		return slices.DeleteFunc(all, func(f Fault) bool { return histories < 200 || 20*counts[string(f)] >= histories })
 	}
-	return append(rare(slices.Clone(faults), histories), rare(documentEvents(), counts[documentCounts+": histories"])...)
+	return slices.Concat(rare(slices.Clone(faults), histories), rare(documentEvents(), counts[documentCounts+": histories"]),
+		rare(shardEvents(faults), counts[shardCounts+": histories"]))
 }
 
 const (
@@ -128,8 +129,7 @@ func (inj *injector) inject(f Fault, n *node, duration time.Duration) {
 	case Cut:
 		inj.cut(n, duration)
 	case Restart:
-		n.enqueue(strong.Leave{})
-		w.within(time.Second, func() bool { return !n.core.IsNeeded() })
+		n.leave()
 		fallthrough
 	case Crash:
 		n.crash()
@@ -148,6 +148,16 @@ func (inj *injector) inject(f Fault, n *node, duration time.Duration) {
 	case Loss, Doubling, Delay, Reordering, LostDisk, CopiedDisk, Members, rollingFault, snapshotsFault:
 	case largeWritesFault, installCrashFault: // see startSpaceFaults
 	}
+}
+
+// leave hands over the node's leaderships.
+func (n *node) leave() {
+	for _, s := range n.stores() {
+		s.enqueue(strong.Leave{})
+	}
+	n.w.within(time.Second, func() bool {
+		return !slices.ContainsFunc(n.stores(), func(s *node) bool { return s.isUp && s.core.IsNeeded() })
+	})
 }
 
 func (inj *injector) cut(n *node, duration time.Duration) {
@@ -212,7 +222,7 @@ func (inj *injector) fillDisk(victim *node, duration time.Duration) {
 // then reopens its store, which has either all of the failed batch or none of it.
 func (p *process) failWrite() bool {
 	n, w := p.n, p.n.w
-	if w.now >= n.disk.fullUntil {
+	if w.now >= n.machine().disk.fullUntil {
 		return false
 	}
 	w.counts["write to a full disk"]++
@@ -220,7 +230,7 @@ func (p *process) failWrite() bool {
 	w.after(w.upTo(time.Second), func() {
 		if p.isUp {
 			n.crash()
-			n.start()
+			n.machine().start() // a store of shards is reopened by its shardHost
 		}
 	})
 	return true

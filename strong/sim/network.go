@@ -38,6 +38,9 @@ type link struct {
 
 func (n *network) send(from *node, f strong.Frame) {
 	w, to := n.w, n.w.named(f.To)
+	if from.main != nil {
+		to = to.shards
+	}
 	w.hash = xxh3.HashSeed(f.Payload, w.hash+uint64(w.now))
 	l := &n.links[from.index][to.index]
 	l.bytes += len(f.Payload)

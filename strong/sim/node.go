@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -27,7 +28,22 @@ type node struct {
 	speed float64
 	// process is the running process, or the most recent one.
 	*process
+	// shards runs the machine's second core, in a cluster with sharded tables. Its main points back.
+	shards, main *node
+	// isGone keeps the node from starting.
+	isGone bool
 }
+
+// stores returns the parts of a machine that have a core and a disk.
+func (n *node) stores() []*node {
+	if n.shards == nil {
+		return []*node{n}
+	}
+	return []*node{n, n.shards}
+}
+
+// machine returns the node whose clock, pauses and disk faults apply.
+func (n *node) machine() *node { return cmp.Or(n.main, n) }
 
 // process is one incarnation of a node. It implements strong.Caller.
 type process struct {
@@ -70,8 +86,16 @@ func (w *world) leader() (found *node) {
 	return found
 }
 
+// String implements fmt.Stringer.
+func (n *node) String() string {
+	if n.main != nil {
+		return n.name + "/shards"
+	}
+	return n.name
+}
+
 func (n *node) start() {
-	if n.isUp {
+	if n.isUp || n.isGone {
 		return
 	}
 	core, err := strong.NewCore(n.config, n.disk)
@@ -79,8 +103,8 @@ func (n *node) start() {
 		n.failed(err)
 		return
 	}
-	n.w.tracef("%s starts", n.name)
-	n.process = &process{n: n, core: core, isUp: true, began: n.w.now, rate: n.speed, calls: map[uint64]func(strong.Reply){}}
+	n.w.tracef("%s starts", n)
+	n.process = &process{n: n, core: core, isUp: true, began: n.w.now, rate: n.machine().speed, calls: map[uint64]func(strong.Reply){}}
 	n.w.after(n.w.upTo(shard.TickInterval), n.tick)
 }
 
@@ -88,7 +112,10 @@ func (n *node) crash() {
 	if !n.isUp {
 		return
 	}
-	n.w.tracef("%s stops", n.name)
+	if n.shards != nil {
+		n.shards.crash()
+	}
+	n.w.tracef("%s stops", n)
 	n.isUp = false
 	n.reply(n.core.Close())
 	n.reply(n.core.Step(shard.Now{}, n.inbox...).Replies)
@@ -102,6 +129,14 @@ func (n *node) swapDisk(contents *store.Memory, isCopy bool) {
 	n.start()
 }
 
+// wipe stops the node and empties its disks.
+func (n *node) wipe() {
+	for _, s := range n.stores() {
+		s.crash()
+		s.disk.Memory, s.disk.isCopy = store.NewMemory(), false
+	}
+}
+
 // failed handles a node's failure. A copied disk is replaced, as an operator would do. Any other
 // failure, except a full disk, is a violation.
 func (n *node) failed(err error) {
@@ -109,7 +144,11 @@ func (n *node) failed(err error) {
 		return // failWrite restarts it
 	}
 	if !n.disk.isCopy || !errors.Is(err, strong.ErrCopiedDisk) {
-		n.w.fail("%s has stopped: %w", n.name, err)
+		n.w.fail("%s has stopped: %w", n, err)
+		return
+	}
+	if n.main != nil {
+		n.wipe() // its shardHost starts it again
 		return
 	}
 	n.swapDisk(store.NewMemory(), false)
@@ -131,12 +170,12 @@ func (p *process) client() strong.Client { return strong.Client{Node: p, Shard: 
 // Now implements strong.Caller.
 func (p *process) Now() time.Duration { return time.Duration(float64(p.n.w.now-p.began) * p.rate) }
 
-// Call implements strong.Caller.
-func (p *process) Call(_ context.Context, call strong.Call) (reply strong.Reply) {
+// submit passes a call to the core, and waits for the reply.
+func (p *process) submit(call strong.Call) (reply strong.Reply) {
 	if !p.isUp {
 		return strong.Reply{Err: kv.ErrClosed}
 	}
-	w, caller, shown := p.n.w, p.n.w.acting, p.shown[call.Shard]
+	w, caller := p.n.w, p.n.w.acting
 	call.ID = uint64(w.nextSeq())
 	w.previous.flag(call.Request)
 	p.calls[call.ID] = func(r strong.Reply) {
@@ -145,6 +184,13 @@ func (p *process) Call(_ context.Context, call strong.Call) (reply strong.Reply)
 	}
 	p.enqueue(call)
 	w.wait()
+	return reply
+}
+
+// Call implements strong.Caller.
+func (p *process) Call(_ context.Context, call strong.Call) strong.Reply {
+	w, shown := p.n.w, p.shown[call.Shard]
+	reply := p.submit(call)
 	if reply.Answer.Verdict == shard.Done && len(call.Request.Writes) > 0 {
 		w.counts["write"]++
 	}
@@ -166,7 +212,7 @@ func (p *process) Call(_ context.Context, call strong.Call) (reply strong.Reply)
 func (p *process) tick() {
 	if w := p.n.w; p.isUp {
 		p.enqueue(strong.Tick{})
-		w.after(max(time.Duration(float64(shard.TickInterval)/p.rate), p.paused-w.now), p.tick)
+		w.after(max(time.Duration(float64(shard.TickInterval)/p.rate), p.n.machine().paused-w.now), p.tick)
 	}
 }
 
@@ -176,7 +222,7 @@ func (p *process) enqueue(in strong.Input) {
 	}
 	if p.inbox = append(p.inbox, in); len(p.inbox) == 1 {
 		w := p.n.w
-		w.after(max(w.upTo(w.net.latency), p.paused-w.now), p.step)
+		w.after(max(w.upTo(w.net.latency), p.n.machine().paused-w.now), p.step)
 	}
 }
 
@@ -185,14 +231,14 @@ func (p *process) step() {
 		return
 	}
 	n, w := p.n, p.n.w
-	e := p.core.Step(shard.Now{Wall: startTime + shard.Time(p.began+p.Now()+n.skew), Mono: p.Now()}, p.inbox...)
+	e := p.core.Step(shard.Now{Wall: startTime + shard.Time(p.began+p.Now()+n.machine().skew), Mono: p.Now()}, p.inbox...)
 	p.inbox = p.inbox[:0]
 	for _, f := range e.Frames {
 		w.net.send(n, f)
 	}
 	if e.Write != nil {
 		p.writing = e.Write
-		w.after(max(w.upTo(n.disk.latency), n.disk.hung-w.now), p.written)
+		w.after(max(w.upTo(n.disk.latency), n.machine().disk.hung-w.now), p.written)
 	}
 	if e.Wake != 0 && (p.wakeAt == 0 || e.Wake < p.wakeAt) {
 		p.wakeAt = e.Wake
@@ -229,7 +275,7 @@ func (p *process) reply(replies []strong.Reply) {
 
 func (p *process) handleEvent(e shard.Event) {
 	w := p.n.w
-	w.tracef("%s shard %d: %s", p.n.name, e.Shard, e.Kind)
+	w.tracef("%s shard %x: %s", p.n.name, e.Shard, e.Kind)
 	if e.Kind == shard.Diverged && p.n.disk.mayBeAhead { // the hashes revealed the fork before a leader's message did
 		e.Kind = shard.Forked
 	}
@@ -242,7 +288,8 @@ func (p *process) handleEvent(e shard.Event) {
 	}
 	if s := p.status(e.Shard); e.Kind == shard.Elected && s.Leads() {
 		r := leaderTerm{s.Group, s.Reign.Term}
-		if w.ledTerms[r] {
+		// A new shard has one voter. A copy of its disk elects itself before any peer can refuse it.
+		if isLoneCopy := p.n.main != nil && p.n.disk.isCopy && len(s.Roster.Voters) == 1; w.ledTerms[r] && !isLoneCopy {
 			w.fail("shard %d has had two leaders in term %d", e.Shard, r.term)
 		}
 		w.ledTerms[r] = true

@@ -96,7 +96,7 @@ func (o *operator) reseat(ctx context.Context, seats []shard.Seat) {
 	w := o.w
 	w.tracef("seats %v", seats)
 	for _, id := range shards() {
-		for !slices.ContainsFunc(w.nodes, func(n *node) bool { return n.status(id).Roster.Epoch > o.epoch }) {
+		for !slices.ContainsFunc(w.nodes, func(n *node) bool { return !n.isGone && n.status(id).Roster.Epoch > o.epoch }) {
 			if clientWithTimeout(o.member(), id, time.Second).Reseat(ctx, shard.Seating{Epoch: o.epoch, Seats: seats}) != nil {
 				w.sleep(50 * ms)
 			}

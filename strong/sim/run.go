@@ -22,6 +22,8 @@
 //     committed values (functions.go).
 //   - Indexes agree with their keys, transforms are atomic, and neither loses a write nor leaves
 //     rows behind (documents.go).
+//   - Sharded tables keep their guarantees while shards split, merge, move and are recovered
+//     (shards.go).
 //
 // The tests of this package also script specific scenarios on the same machinery. To replay a
 // history with a trace, run
@@ -30,9 +32,11 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"strings"
 	"time"
 )
@@ -106,6 +110,12 @@ func Run(ctx context.Context, o Options) (Report, error) {
 
 func (r *Report) addDocuments(ctx context.Context, o Options) error {
 	return r.addPart(o, o.Seed^1<<63, documentCounts, func(h *history) { h.playDocuments(ctx) })
+}
+
+func (r *Report) addShards(ctx context.Context, o Options) error {
+	seed := o.Seed ^ 1<<62
+	o.Nodes = cmp.Or(o.Nodes, 3+rand.New(rand.NewPCG(seed, 1)).IntN(4))
+	return r.addPart(o, seed, shardCounts, func(h *history) { h.playShards(ctx) })
 }
 
 // addPart plays a further part of a history on a new cluster, and returns its violation. Only the

@@ -58,6 +58,52 @@ func TestDocumentHistories(t *testing.T) {
 	require.Empty(t, sim.Rare(nil, counts, *seedCount))
 }
 
+// TestShardHistories is like TestDocumentHistories. It continues after a violation.
+func TestShardHistories(t *testing.T) {
+	t.Parallel()
+	counts := map[string]int{}
+	for i := range *seedCount {
+		o := sim.Options{Seed: *seedFirst + uint64(i)}
+		if *seedCount == 1 && testing.Verbose() {
+			o.Trace = os.Stdout
+		}
+		report, err := sim.RunShards(t.Context(), o)
+		if err != nil {
+			t.Errorf("seed %d after %v: %v", o.Seed, report.Virtual, err)
+		}
+		for what, n := range report.Counts {
+			counts[what] += n
+		}
+		counts["seconds"] += int(report.Virtual.Seconds())
+	}
+	t.Log(counts)
+	require.Empty(t, sim.Rare(sim.AllFaults(), counts, 0))
+}
+
+// These seeds have failed. A change of timing may take them elsewhere.
+func TestShardHistoriesThatHaveFailed(t *testing.T) {
+	t.Parallel()
+	for seed, what := range map[uint64]string{
+		58:  "a receipt moves to a shard with another clock",
+		106: "the destination of a split loses its only voter",
+	} {
+		_, err := sim.RunShards(t.Context(), sim.Options{Seed: seed})
+		require.NoError(t, err, what)
+	}
+}
+
+func TestOneSeedGivesOneShardHistory(t *testing.T) {
+	t.Parallel()
+	for i := range max(*seedCount/3, 1) {
+		o := sim.Options{Seed: *seedFirst + uint64(i)}
+		first, err := sim.RunShards(t.Context(), o)
+		require.NoError(t, err)
+		second, err := sim.RunShards(t.Context(), o)
+		require.NoError(t, err)
+		require.Equal(t, first, second)
+	}
+}
+
 func TestOneSeedGivesOneHistory(t *testing.T) {
 	t.Parallel()
 	first, err := sim.Run(t.Context(), sim.Options{Seed: 8, Nodes: 3})
