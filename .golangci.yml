@@ -689,6 +689,7 @@ linters:
             - github.com/kvnode/kvnode/internal/jsonindex$
             - github.com/kvnode/kvnode/internal/logqueue$
             - github.com/kvnode/kvnode/internal/reword$
+            - github.com/kvnode/kvnode/internal/sharddelay$
             - github.com/kvnode/kvnode/internal/strictjson$
             - github.com/kvnode/kvnode/internal/units$
             - github.com/kvnode/kvnode/kv$

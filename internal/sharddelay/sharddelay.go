@@ -3,6 +3,8 @@ package sharddelay
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"time"
 )
 
@@ -35,4 +37,19 @@ func Of(ctx context.Context) Delays {
 		return d
 	}
 	return Default()
+}
+
+// Parse reads a list such as "cooldown=1s,long=5s". The delays that it leaves out keep their defaults.
+func Parse(list string) (Delays, error) {
+	d := Default()
+	fields := map[string]*time.Duration{"cooldown": &d.Cooldown, "load-window": &d.LoadWindow, "retire": &d.Retire, "long": &d.Long, "short": &d.Short}
+	for item := range strings.SplitSeq(list, ",") {
+		name, text, _ := strings.Cut(item, "=")
+		delay, err := time.ParseDuration(text)
+		if err != nil || delay <= 0 || fields[name] == nil {
+			return d, fmt.Errorf("%q: set cooldown, load-window, retire, long or short to a positive duration, as in long=5s", item)
+		}
+		*fields[name] = delay
+	}
+	return d, nil
 }

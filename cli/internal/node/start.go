@@ -16,10 +16,14 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/sharddelay"
 )
 
 // closeTimeout limits a graceful shutdown.
 const closeTimeout = 15 * time.Second
+
+// shardDelaysFlag is not a setting, so no file or variable can give it by accident.
+const shardDelaysFlag = "test-shard-delays"
 
 func (sh *commands) startCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
@@ -27,7 +31,7 @@ func (sh *commands) startCommand() *cli.Command {
 		Usage: "run a node, or with --follow a read replica, until it is interrupted",
 		Description: "SIGINT or SIGTERM stops the node gracefully. SIGHUP reloads its configuration, users, " +
 			"certificates and cluster secret.",
-		Flags:  nodeFlags(),
+		Flags:  append(nodeFlags(), &cli.StringFlag{Name: shardDelaysFlag, Hidden: true, Usage: "`DELAYS` of sharded tables, for tests only"}),
 		Action: sh.start,
 	}, "kvnode start --name a", "kvnode start --name b --http 127.0.0.1:7071 --route 127.0.0.1:6223 --join 127.0.0.1:6222")
 }
@@ -44,8 +48,12 @@ func (sh *commands) start(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	ctx, err := withShardDelays(c)
+	if err != nil {
+		return err
+	}
 	defer tuneGC()()
-	s, err := sh.openService(c.Context, config)
+	s, err := sh.openService(ctx, config)
 	if err != nil {
 		return err
 	}
@@ -62,6 +70,17 @@ func (sh *commands) start(c *cli.Context) error {
 	}
 	sh.Notef("%s %s stopped", s.role, config.Name)
 	return nil
+}
+
+func withShardDelays(c *cli.Context) (context.Context, error) {
+	if !c.IsSet(shardDelaysFlag) {
+		return c.Context, nil
+	}
+	delays, err := sharddelay.Parse(c.String(shardDelaysFlag))
+	if err != nil {
+		return nil, shell.Usagef("--%s %s", shardDelaysFlag, err)
+	}
+	return sharddelay.With(c.Context, delays), nil
 }
 
 // openService opens a node and prints its addresses.
