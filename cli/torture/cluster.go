@@ -40,6 +40,8 @@ type node struct {
 	up      chan struct{} // closed while client is set
 	downs   []string      // peers that it reported as down since the last checkpoint
 	damaged []string      // the chunks in which bits were flipped
+	// shardChanges has an item for each change of shards in its log.
+	shardChanges []string
 }
 
 // cluster is all nodes, with the links between them.
@@ -65,6 +67,9 @@ func nodeNames(size int) []string {
 
 func newCluster(ctx context.Context, name string, o Options, l *ledger.Ledger) (*cluster, error) {
 	c := &cluster{program: o.Program, name: name, links: bus.NewLinks(), ledger: l}
+	if o.Consistent {
+		c.flags = shardFlags()
+	}
 	if o.Content {
 		c.flags = contentFlags()
 	}
@@ -214,6 +219,9 @@ func (n *node) scanLogLine(line string, l *ledger.Ledger) {
 	_, err := n.log.WriteString(line + "\n")
 	if _, peer, ok := strings.Cut(line, `msg="member down"`); ok {
 		n.downs = append(n.downs, field(peer, "peer"))
+	}
+	if change, ok := shardChangeOf(line); ok {
+		n.shardChanges = append(n.shardChanges, change)
 	}
 	isInjected := slices.ContainsFunc(n.damaged, func(chunk string) bool { return strings.Contains(line, chunk) })
 	n.mu.Unlock()

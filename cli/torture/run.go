@@ -81,6 +81,8 @@ type Report struct {
 	// hit a leader, and Operations the clients' operations.
 	AtLeader   map[Fault]int
 	Operations map[string]int
+	// Shards counts the operations on the sharded table, and its splits, merges and moves.
+	Shards map[string]int
 	// LoneTakeovers are the Takeovers during which no other fault was active.
 	Takeovers, LoneTakeovers Takeovers
 	// Violations are the violated guarantees, each with the history of its key.

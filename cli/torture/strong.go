@@ -17,13 +17,35 @@ import (
 // errSeats means that the set of voters is not yet as expected.
 var errSeats = errors.New("the voters have not settled")
 
-// tortureStrong creates strong tables and runs at least one episode on them.
-func (r *run) tortureStrong(ctx context.Context) error {
-	w := workload.New(workload.Config{
+// strongWorkloads run side by side, under the same faults.
+type strongWorkloads struct{ plain, sharded *workload.Workload }
+
+// both calls do for the two workloads concurrently.
+func (w strongWorkloads) both(do func(*workload.Workload) error) error {
+	plain := make(chan error, 1)
+	go func() { plain <- do(w.plain) }()
+	err := do(w.sharded)
+	if err != nil {
+		err = fmt.Errorf("sharded table: %w", err)
+	}
+	return errors.Join(<-plain, err)
+}
+
+func (r *run) newStrongWorkloads() strongWorkloads {
+	plain := workload.Config{
 		Nodes: r.o.Nodes, Clients: r.o.Nodes * r.o.Clients, Seed: r.o.Seed,
 		Node:  func(i int) *rest.Client { return r.cluster.nodes[i].api() },
 		Wrote: func(began time.Time) { r.stopwatch.wrote(began, time.Now()) },
-	})
+	}
+	sharded := plain
+	sharded.IsSharded, sharded.Seed = true, ^plain.Seed
+	sharded.Wrote = func(time.Time) {} // takeovers are those of the main shard
+	return strongWorkloads{workload.New(plain), workload.New(sharded)}
+}
+
+// tortureStrong creates strong tables and runs at least one episode on them.
+func (r *run) tortureStrong(ctx context.Context) error {
+	w := r.newStrongWorkloads()
 	if err := r.bootstrap(ctx, w); err != nil {
 		return errors.Join(fmt.Errorf("%w: %w", ErrCluster, err), ctx.Err())
 	}
@@ -41,7 +63,8 @@ func (r *run) tortureStrong(ctx context.Context) error {
 		r.playRound(ctx, w, plan.next())
 		r.endEpisode()
 	}
-	r.report.Operations, r.report.Takeovers, r.report.LoneTakeovers = w.Counts(), r.stopwatch.all, r.stopwatch.alone
+	r.report.Operations, r.report.Takeovers, r.report.LoneTakeovers = w.plain.Counts(), r.stopwatch.all, r.stopwatch.alone
+	r.report.Shards = r.shardCounts(w)
 	if ctx.Err() != nil {
 		return fmt.Errorf("interrupted: %w", context.Cause(ctx))
 	}
@@ -50,7 +73,7 @@ func (r *run) tortureStrong(ctx context.Context) error {
 
 // bootstrap creates the tables once all nodes are connected, because only known nodes become
 // voters.
-func (r *run) bootstrap(ctx context.Context, w *workload.Workload) error {
+func (r *run) bootstrap(ctx context.Context, w strongWorkloads) error {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	err := r.awaitAll(ctx, func(api *rest.Client) error {
@@ -63,16 +86,25 @@ func (r *run) bootstrap(ctx context.Context, w *workload.Workload) error {
 	if err != nil {
 		return err
 	}
-	if err := w.Open(ctx); err != nil {
+	if err := w.plain.Open(ctx); err != nil {
+		return err
+	}
+	if err := w.sharded.Open(ctx); err != nil {
 		return err
 	}
 	return r.awaitSeats(ctx)
 }
 
 // playRound runs an episode while the clients work, and records any violation.
-func (r *run) playRound(ctx context.Context, w *workload.Workload, e episode) {
+func (r *run) playRound(ctx context.Context, w strongWorkloads, e episode) {
 	r.setActivity("%s", e)
-	stop := w.Begin(ctx, e.has(LostDisk))
+	stopPlain, stopSharded := w.plain.Begin(ctx, e.has(LostDisk)), w.sharded.Begin(ctx, e.has(LostDisk))
+	stop := func() {
+		var stopping sync.WaitGroup
+		stopping.Go(stopPlain)
+		stopSharded()
+		stopping.Wait()
+	}
 	checkReplicas := r.playWithReplicas(ctx, e)
 	if err := r.checkRound(ctx, w, stop); err != nil && ctx.Err() == nil {
 		r.ledger.Fail("%v", err)
@@ -81,29 +113,29 @@ func (r *run) playRound(ctx context.Context, w *workload.Workload, e episode) {
 }
 
 // checkRound stops the clients once the nodes have recovered. An error is a violation.
-func (r *run) checkRound(ctx context.Context, w *workload.Workload, stop func()) error {
+func (r *run) checkRound(ctx context.Context, w strongWorkloads, stop func()) error {
 	r.setActivity("heal all faults and check the clients' history")
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	err := r.awaitRecovery(ctx, w)
 	stop()
 	if err == nil {
-		err = w.Conclude(ctx)
+		err = w.both(func(w *workload.Workload) error { return w.Conclude(ctx) })
 	}
 	if err != nil {
-		return errors.Join(w.Broken(), fmt.Errorf("after %s without faults: %w", settleTimeout, err))
+		return errors.Join(w.both((*workload.Workload).Broken), fmt.Errorf("after %s without faults: %w", settleTimeout, err))
 	}
-	return w.Judge()
+	return w.both((*workload.Workload).Judge)
 }
 
 // awaitRecovery waits until every node is a connected voter or learner again, and enough operations
 // have succeeded for the checks to be meaningful.
-func (r *run) awaitRecovery(ctx context.Context, w *workload.Workload) error {
+func (r *run) awaitRecovery(ctx context.Context, w strongWorkloads) error {
 	if err := r.awaitSeats(ctx); err != nil {
 		return err
 	}
-	if !poll(ctx, func() bool { return len(w.Lacks()) == 0 }) {
-		return fmt.Errorf("too few operations succeed to prove anything: %s", strings.Join(w.Lacks(), "; "))
+	if !poll(ctx, func() bool { return len(r.lacks(w)) == 0 }) {
+		return fmt.Errorf("too few operations succeed to prove anything: %s", strings.Join(r.lacks(w), "; "))
 	}
 	return nil
 }
@@ -114,7 +146,10 @@ func (r *run) awaitSeats(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return checkSeats(voters, r.o.Nodes)
+		if err := checkSeats(voters, r.o.Nodes); err != nil {
+			return err
+		}
+		return workload.CheckShards(ctx, api)
 	})
 }
 

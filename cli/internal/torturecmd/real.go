@@ -37,7 +37,7 @@ func (sh *commands) tortureReal(c *cli.Context) error {
 	o := torture.Options{
 		Program: program, Logs: logs, Nodes: c.Int("nodes"), Seed: seedOf(c), Faults: faults, Duration: realDuration(c),
 		Episodes: c.Int("episodes"), OnDisc: isOnDisk(c), Consistent: isStrong(c), Replicas: c.Int("replicas"),
-		Content: c.Bool("content"),
+		Content: c.Bool("content"), Clients: c.Int("clients"),
 		Progress: func(p torture.Progress) {
 			part := float64(p.Elapsed) / float64(p.Of)
 			if episodes := c.Int("episodes"); episodes > 0 {
@@ -149,6 +149,9 @@ func (rr *runResult) addStrong(r torture.Report) {
 		}
 	}
 	rr.addAll(r.Operations)
+	for _, what := range slices.Sorted(maps.Keys(r.Shards)) {
+		rr.add("shards: "+what, r.Shards[what])
+	}
 	rr.addTakeovers("takeovers", r.Takeovers)
 	rr.addTakeovers("takeovers without other faults", r.LoneTakeovers)
 }

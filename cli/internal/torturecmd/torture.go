@@ -51,7 +51,8 @@ func (sh *commands) tortureCommand() *cli.Command {
 			withDiskSpelling(strongsim.FormatFaults(strongsim.AllFaults())) + ".\n\n" +
 			"With both --consistency strong and --real, 3 or more processes are used, and many faults target the " +
 			"leader. Clients access single keys, transfer money between accounts, retry writes with idempotency " +
-			"keys, and watch. An episode also fails if too few operations succeed to prove anything. The takeover " +
+			"keys, and watch. They do the same in a sharded table, while its shards split, merge and move. " +
+			"An episode also fails if too few operations succeed to prove anything. The takeover " +
 			"time, from killing the leader to the next successful write, is reported but has no limit. Faults: " +
 			realFaults(torture.StrongTableFaults()) + ".\n\n" +
 			"With --real and --replicas, read replicas follow the nodes. They too are restarted (kill, leave), suspended " +
@@ -89,6 +90,7 @@ func tortureFlags() []cli.Flag {
 		},
 		&cli.StringFlag{Name: "consistency", Usage: "`KIND` of tables to test: strong", DefaultText: "eventual tables"},
 		&cli.IntFlag{Name: "episodes", Hidden: true, Usage: "`NUMBER` of episodes of --real, instead of --minutes"},
+		&cli.IntFlag{Name: "clients", Hidden: true, Usage: "`NUMBER` of clients for each node, with --real", DefaultText: "3"},
 		&cli.BoolFlag{Name: "trace", Usage: "print every event of one simulated history"},
 	}
 }
@@ -151,6 +153,9 @@ func checkClusterFlags(c *cli.Context) error {
 	}
 	if n := c.Int("replicas"); n < 0 || n > torture.MaxReplicas || n > 0 && !c.Bool("real") {
 		return shell.Usagef("--replicas %d: use 0 to %d, with --real", n, torture.MaxReplicas)
+	}
+	if n := c.Int("clients"); c.IsSet("clients") && (n < 1 || !c.Bool("real")) {
+		return shell.Usagef("--clients %d: use 1 or more, with --real", n)
 	}
 	if c.Bool("content") && (!c.Bool("real") || !isOnDisk(c) || isStrong(c)) {
 		return shell.Usagef("--content: use it with --real and --storage disk, and without --consistency")
@@ -215,7 +220,7 @@ func replayCommand(c *cli.Context, seed uint64, flags ...string) string {
 	if isStrong(c) {
 		words = append(words, "--consistency", "strong")
 	}
-	for _, name := range []string{"nodes", "replicas"} {
+	for _, name := range []string{"nodes", "replicas", "clients"} {
 		if c.IsSet(name) {
 			words = append(words, "--"+name, strconv.Itoa(c.Int(name)))
 		}

@@ -31,17 +31,10 @@ type account struct {
 // valueBy returns the value with which a transaction stores the account.
 func (a account) valueBy(author int) string { return fmt.Sprintf("%d %d", author, a.balance) }
 
-func accountNames() (names []string) {
-	for i := range numAccounts {
-		names = append(names, string(rune('a'+i)))
-	}
-	return names
-}
-
 // transfer moves an amount that depends on a third account, on condition that none of the three has
 // changed.
 func (b *bank) transfer(ctx context.Context, c caller) error {
-	names := accountNames()
+	names := b.accountNames()
 	c.rand.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	read, err := b.read(ctx, c, names[:3])
 	if err != nil {
@@ -59,7 +52,7 @@ func (b *bank) transfer(ctx context.Context, c caller) error {
 
 // audit reads all accounts in a transaction.
 func (b *bank) audit(ctx context.Context, c caller) error {
-	all, err := b.read(ctx, c, accountNames())
+	all, err := b.read(ctx, c, b.accountNames())
 	if err == nil {
 		b.checkSum(all)
 	}
@@ -68,8 +61,8 @@ func (b *bank) audit(ctx context.Context, c caller) error {
 
 // query reads all accounts with a function. That shows no versions, so only the sum is checked.
 func (b *bank) query(ctx context.Context, c caller) error {
-	names := accountNames()
-	values, err := b.callList(ctx, c, bankTable, names...)
+	names := b.accountNames()
+	values, err := b.callList(ctx, c, b.table(bankTable), names...)
 	if err != nil {
 		return err
 	}
@@ -86,11 +79,24 @@ func (b *bank) query(ctx context.Context, c caller) error {
 func (b *bank) scan(ctx context.Context, c caller) error {
 	began := b.tick()
 	if c.rand.IntN(2) == 0 {
+		if b.isSharded {
+			return b.scanAnyCopy(ctx, c)
+		}
 		began, ctx = 0, kv.WithCallOptions(ctx, kv.CallOptions{Local: true, AtLeast: b.opened})
 	}
-	page, err := c.api.ScanPage(ctx, bankTable, kv.Query{})
+	page, err := c.api.ScanPage(ctx, b.table(bankTable), kv.Query{})
 	if err == nil {
-		b.checkSum(b.note(began, accountNames(), page.Entries))
+		b.checkSum(b.note(began, b.accountNames(), page.Entries))
+	}
+	return err
+}
+
+// scanAnyCopy checks only the sum, because a local read of a sharded table may be from an earlier
+// round.
+func (b *bank) scanAnyCopy(ctx context.Context, c caller) error {
+	page, err := c.api.ScanPage(kv.WithCallOptions(ctx, kv.CallOptions{Local: true}), shardedTable, kv.Query{})
+	if err == nil {
+		b.checkSum(b.accountsIn(b.accountNames(), page.Entries))
 	}
 	return err
 }
@@ -98,7 +104,7 @@ func (b *bank) scan(ctx context.Context, c caller) error {
 // close rewrites all accounts. No transfer with an unknown outcome can commit after that, so the
 // next round needs to know only this transaction.
 func (b *bank) close(ctx context.Context, c caller) error {
-	all, err := b.read(ctx, c, accountNames())
+	all, err := b.read(ctx, c, b.accountNames())
 	if err != nil {
 		return err
 	}
@@ -109,7 +115,7 @@ func (b *bank) close(ctx context.Context, c caller) error {
 func (b *bank) read(ctx context.Context, c caller, names []string) ([]account, error) {
 	var txn kv.Txn
 	for _, name := range names {
-		txn.Then = append(txn.Then, kv.Step{Op: kv.OpGet, Table: bankTable, Key: name})
+		txn.Then = append(txn.Then, kv.Step{Op: kv.OpGet, Table: b.table(bankTable), Key: name})
 	}
 	began := b.tick()
 	result, err := c.api.Txn(ctx, txn)
@@ -119,18 +125,26 @@ func (b *bank) read(ctx context.Context, c caller, names []string) ([]account, e
 	return b.note(began, names, result.Entries), nil
 }
 
-// note records a read of some accounts. Those without an entry are absent.
+// note records a read of some accounts.
 func (b *bank) note(began int64, names []string, entries []kv.Entry) []account {
+	read := b.accountsIn(names, entries)
+	b.end(b.begin(began, read, nil), b.tick(), 0)
+	return read
+}
+
+// accountsIn returns the named accounts. Those without an entry are absent.
+func (b *bank) accountsIn(names []string, entries []kv.Entry) []account {
 	found := map[string]account{}
 	for _, e := range entries {
-		found[e.Key] = b.accountOf(e)
+		if b.isAccount(e.Key) {
+			found[e.Key] = b.accountOf(e)
+		}
 	}
 	read := make([]account, len(names))
 	for i, name := range names {
 		read[i] = found[name]
 		read[i].key = name
 	}
-	b.end(b.begin(began, read, nil), b.tick(), 0)
 	return read
 }
 
@@ -138,7 +152,11 @@ func (b *bank) note(began int64, names []string, entries []kv.Entry) []account {
 // first of those, in the same order.
 func (b *bank) commit(ctx context.Context, c caller, read, written []account) error {
 	id, began := b.begin(b.tick(), read, written), time.Now()
-	version, err := pick(c.rand, b.commitByTxn, b.commitByFunction)(ctx, c, id, read, written)
+	commit := pick(c.rand, b.commitByTxn, b.commitByFunction)
+	if b.isSharded { // a function call reports the main shard's version, and the checks need the shard's
+		commit = b.commitByTxn
+	}
+	version, err := commit(ctx, c, id, read, written)
 	if err != nil {
 		b.abandon(id, isUnknown(err))
 		return err
@@ -148,13 +166,13 @@ func (b *bank) commit(ctx context.Context, c caller, read, written []account) er
 	return nil
 }
 
-func (*bank) commitByTxn(ctx context.Context, c caller, id int, read, written []account) (version uint64, _ error) {
+func (b *bank) commitByTxn(ctx context.Context, c caller, id int, read, written []account) (version uint64, _ error) {
 	var txn kv.Txn
 	for _, a := range read {
-		txn.If = append(txn.If, kv.Condition{Table: bankTable, Key: a.key, Version: &a.version})
+		txn.If = append(txn.If, kv.Condition{Table: b.table(bankTable), Key: a.key, Version: &a.version})
 	}
 	for _, a := range written {
-		txn.Then = append(txn.Then, kv.Step{Op: kv.OpPut, Table: bankTable, Key: a.key, Value: []byte(a.valueBy(id))})
+		txn.Then = append(txn.Then, kv.Step{Op: kv.OpPut, Table: b.table(bankTable), Key: a.key, Value: []byte(a.valueBy(id))})
 	}
 	result, err := c.api.Txn(ctx, txn)
 	if err == nil && !result.Succeeded {
@@ -175,7 +193,7 @@ func (b *bank) commitByFunction(ctx context.Context, c caller, id int, read, wri
 	for i, a := range written {
 		swaps[i].next = a.valueBy(id)
 	}
-	return b.callSwap(ctx, c, bankTable, swaps...)
+	return b.callSwap(ctx, c, b.table(bankTable), swaps...)
 }
 
 func (b *bank) checkSum(all []account) {

@@ -74,7 +74,7 @@ func TestReadWithAnotherSumOrAStrangeValueIsRefused(t *testing.T) {
 		"version of a": {{Key: "a", Value: []byte("0 0")}},
 	} {
 		b := &bank{recorder: new(recorder)}
-		b.checkSum(b.note(1, accountNames(), entries))
+		b.checkSum(b.note(1, b.accountNames(), entries))
 		requireErrorText(t, words, b.Broken())
 	}
 }
@@ -205,6 +205,28 @@ func TestWatcherHasATransactionWithItsLastKey(t *testing.T) {
 	w.take(kv.Change{Entry: entry("l", 5, "5 0"), Token: "t"})
 	require.True(t, w.has(5))
 	require.False(t, w.has(6))
+}
+
+func TestWatcherOfAShardedTableChecksOnlyTheAccounts(t *testing.T) {
+	t.Parallel()
+	w := &watcher{recorder: &recorder{layout: layout{isSharded: true}}}
+	w.take(kv.Change{Entry: entry(counterKey, 9, "1")})
+	w.take(kv.Change{Mark: kv.Synced, Token: "1"})
+	w.take(kv.Change{Entry: entry("bank/a", 5, "5 0"), Token: "2"})
+	w.take(kv.Change{Entry: entry(counterKey, 10, "2"), Token: "3"})
+	require.NoError(t, w.Broken())
+	require.Equal(t, "3", w.token)
+	w.take(kv.Change{Entry: entry("bank/a", 5, "5 0")})
+	require.ErrorContains(t, w.Broken(), "sees version 5")
+}
+
+func TestShardIsAtRiskWithoutThreeConnectedVoters(t *testing.T) {
+	t.Parallel()
+	voter := kv.ShardCopy{Votes: true, Connected: true}
+	require.False(t, isAtRisk(kv.Shard{Copies: []kv.ShardCopy{voter, voter, voter}}))
+	for _, copies := range [][]kv.ShardCopy{{voter, voter}, {voter, voter, {Votes: true}}, {voter, voter, {Connected: true}}} {
+		require.True(t, isAtRisk(kv.Shard{Copies: copies}), "%+v", copies)
+	}
 }
 
 func TestOnlyANodeThatLostItsDiskMayLackTheTables(t *testing.T) {

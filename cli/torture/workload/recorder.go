@@ -28,6 +28,7 @@ const (
 	countRepeated    = "writes with an idempotency key, answered again"
 	countChanges     = "changes watched"
 	countMoves       = "watches resumed"
+	countRestarts    = "watches restarted"
 	countCommands    = "function calls, commands"
 	countQueries     = "function calls, queries"
 
@@ -38,6 +39,8 @@ const (
 // recorder is the state that all clients share: a logical clock, the counts, and the first
 // violation. It is safe for concurrent use.
 type recorder struct {
+	layout
+
 	clock atomic.Int64
 	wrote func(began time.Time)
 	// mayLackTables means that a node may lose its disk in this round, and return without the

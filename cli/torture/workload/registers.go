@@ -59,7 +59,7 @@ func (rs *registers) getAll(ctx context.Context, c caller) (err error) {
 
 func (rs *registers) read(ctx context.Context, c caller, r *register) error {
 	began := rs.tick()
-	e, err := c.api.Get(ctx, registerTable, r.key)
+	e, err := c.api.Get(ctx, rs.table(registerTable), r.key)
 	if err != nil && !errors.Is(err, kv.ErrNotFound) {
 		return err
 	}
@@ -73,7 +73,7 @@ func (rs *registers) read(ctx context.Context, c caller, r *register) error {
 // query reads a register with a function.
 func (rs *registers) query(ctx context.Context, c caller) error {
 	r, began := pick(c.rand, rs.all...), rs.tick()
-	values, err := rs.callList(ctx, c, registerTable, r.key)
+	values, err := rs.callList(ctx, c, rs.table(registerTable), r.key)
 	if err != nil {
 		return err
 	}
@@ -88,13 +88,13 @@ func (rs *registers) write(ctx context.Context, c caller) (err error) {
 	a, options := r.plan(rs.tick(), c.rand.Float64())
 	switch byFunction := c.rand.IntN(3) == 0; {
 	case byFunction && a.IsConditional:
-		_, err = rs.callSwap(ctx, c, registerTable, swap{r.key, a.Expects, a.Value})
+		_, err = rs.callSwap(ctx, c, rs.table(registerTable), swap{r.key, a.Expects, a.Value})
 	case byFunction:
-		_, err = rs.callSwap(ctx, c, registerTable, swap{r.key, wildcard, a.Value})
+		_, err = rs.callSwap(ctx, c, rs.table(registerTable), swap{r.key, wildcard, a.Value})
 	case a.Value == "":
-		_, err = c.api.Delete(ctx, registerTable, []string{r.key})
+		_, err = c.api.Delete(ctx, rs.table(registerTable), []string{r.key})
 	default:
-		_, err = c.api.Put(ctx, registerTable, []kv.KV{{Key: r.key, Value: []byte(a.Value)}}, options...)
+		_, err = c.api.Put(ctx, rs.table(registerTable), []kv.KV{{Key: r.key, Value: []byte(a.Value)}}, options...)
 	}
 	r.note(a, rs.tick(), err)
 	if err != nil {

@@ -47,9 +47,9 @@ func (ts *tickets) send(ctx context.Context, c caller, i int) (err error) {
 	ctx = kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: strconv.Itoa(ts.before + i)})
 	var counted kv.Counted
 	if i%2 == 0 {
-		counted, err = c.api.Incr(ctx, ticketTable, counterKey, 1)
+		counted, err = c.api.Incr(ctx, ts.table(ticketTable), counterKey, 1)
 	} else {
-		counted.Number, err = ts.callIncrement(ctx, c, ticketTable, counterKey)
+		counted.Number, err = ts.callIncrement(ctx, c, ts.table(ticketTable), counterKey)
 	}
 	if err == nil {
 		ts.note(i, counted.Number)
@@ -81,7 +81,7 @@ func (ts *tickets) settle(ctx context.Context, c caller) error {
 			return err
 		}
 	}
-	e, err := c.api.Get(ctx, ticketTable, counterKey)
+	e, err := c.api.Get(ctx, ts.table(ticketTable), counterKey)
 	if err != nil && !errors.Is(err, kv.ErrNotFound) {
 		return err
 	}

@@ -42,7 +42,7 @@ func (w *watcher) visit(ctx context.Context, c caller) error {
 	defer cancel()
 	leave := time.AfterFunc(pick(c.rand, stay, stay, stay, callTimeout), cancel)
 	defer leave.Stop()
-	changes, err := c.api.WatchSince(ctx, bankTable, kv.Pattern{}, cmp.Or(w.token, kv.SinceStart))
+	changes, err := c.api.WatchSince(ctx, w.table(bankTable), kv.Pattern{}, cmp.Or(w.token, kv.SinceStart))
 	if err != nil {
 		return w.end(err)
 	}
@@ -74,17 +74,20 @@ func (w *watcher) end(err error) error {
 
 func (w *watcher) take(c kv.Change) {
 	if w.isResuming && c.Mark == kv.Restarted { // the change log does not reach back to the token
+		if w.token != "" {
+			w.count(countRestarts)
+		}
 		w.token = ""
 	}
 	switch w.isResuming = false; {
-	case w.token == "" && c.Mark == "":
+	case w.token == "" && c.Mark == "" && w.isAccount(c.Entry.Key):
 		w.from = max(w.from, w.versionOf(c.Entry))
 		return
 	case w.token == "" && c.Mark != kv.Synced:
 		return
 	case c.Mark == kv.Restarted:
 		w.fail("a watch restarted midway without reporting that the change log was compacted")
-	case c.Mark == "":
+	case c.Mark == "" && w.isAccount(c.Entry.Key):
 		a := w.accountOf(c.Entry)
 		if err := w.feed.Take(check.Change[string]{Key: a.key, Version: a.version, Value: string(c.Entry.Value)}, w.from); err != nil {
 			w.fail("%w", err)
@@ -111,7 +114,7 @@ func (w *watcher) has(version uint64) bool {
 		return w.from >= version
 	}
 	last := w.changes[len(w.changes)-1]
-	return last.version >= version && last.key == accountNames()[numAccounts-1]
+	return last.version >= version && last.key == w.accountNames()[numAccounts-1]
 }
 
 // forget drops a round's changes. A change older than them is still detected as out of order.

@@ -6,6 +6,9 @@
 // their reads and writes are calls of a plugin's functions (functions.go). They work
 // in rounds. Each round is checked and then discarded, so a long run needs no more memory than a
 // short one.
+//
+// The same clients and checks apply to a sharded table, while one more client has its shards split
+// and merged (shards.go).
 package workload
 
 import (
@@ -37,6 +40,8 @@ type Config struct {
 	// Nodes is the size of the cluster, and Clients how many call at the same time.
 	Nodes, Clients int
 	Seed           uint64
+	// IsSharded puts all keys into one sharded table.
+	IsSharded bool
 	// Node returns a client of a node, or nil while that is down.
 	Node func(i int) *rest.Client
 	// Wrote is called with the start time of each successful write. It may be called concurrently.
@@ -61,7 +66,7 @@ type Workload struct {
 // New returns a workload. It makes no calls yet.
 func New(cfg Config) *Workload {
 	w := &Workload{cfg: cfg, rand: rand.New(rand.NewPCG(cfg.Seed, 1))}
-	w.wrote = cfg.Wrote
+	w.wrote, w.isSharded = cfg.Wrote, cfg.IsSharded
 	w.bank, w.tickets, w.watcher = &bank{recorder: &w.recorder}, &tickets{recorder: &w.recorder}, &watcher{recorder: &w.recorder}
 	return w
 }
@@ -69,9 +74,10 @@ func New(cfg Config) *Workload {
 // Open creates the tables, the first of which bootstraps the Raft group, and installs the plugin.
 // It retries until ctx is done.
 func (w *Workload) Open(ctx context.Context) error {
-	for _, table := range []string{registerTable, bankTable, ticketTable} {
+	tables, options := w.tables()
+	for _, table := range tables {
 		err := w.retry(ctx, 0, func(ctx context.Context, c caller) error {
-			_, err := c.api.CreateTable(ctx, table, kv.TableOptions{Consistency: kv.Strong})
+			_, err := c.api.CreateTable(ctx, table, options)
 			return err
 		})
 		if err != nil {
@@ -105,6 +111,9 @@ func (w *Workload) Begin(ctx context.Context, losesDisk bool) (stop func()) {
 		startClient(w.operate)
 	}
 	startClient(w.watcher.visit)
+	if w.isSharded {
+		startClient(w.reshard)
+	}
 	return func() {
 		isOver.Store(true)
 		clients.Wait()
