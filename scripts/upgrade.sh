@@ -360,6 +360,32 @@ kinds_allowed() {
 	ok "content and owned tables work after the upgrade"
 }
 
+# shards_refused: while some node is of the release, a sharded table fails with old_members, and that node can still list its tables.
+shards_refused() {
+	local answer
+	answer=$(curl -s --max-time 60 -X PUT -d '{"consistency":"strong","shards":{"max":4}}' "http://${HTTP[a]}/v1/tables/orders")
+	[[ $(jq -r .code <<<"$answer") == old_members ]] || fail "a sharded table is not refused with old_members in a mixed cluster: $answer"
+	answer=$(kv released c table ls) || fail "the release cannot list its tables after a sharded one was refused"
+	[[ $answer != *orders* ]] || fail "a sharded table was refused, but exists"
+	ok "a sharded table is refused in a mixed cluster"
+}
+
+has_orders() {
+	local node
+	for node in a b c; do
+		[[ $(kv today "$node" get orders anna) == 1 && $(kv released "$node" get orders zoe) == 2 ]] || return 1
+	done 2>/dev/null
+}
+
+# shards_allowed: afterwards it works, also with the command line of the release.
+shards_allowed() {
+	kv today a table create orders --consistency strong --shards 2..4 >/dev/null || fail "a sharded table is refused after the upgrade"
+	{ kv today b put orders anna 1 && kv released c put orders zoe 2; } >/dev/null || fail "a sharded table refuses a write"
+	kv today c table shards orders split m >/dev/null || fail "a shard does not split after the upgrade"
+	has_orders || fail "a sharded table does not return its values after a split"
+	ok "a sharded table works after the upgrade"
+}
+
 # restart_all PROGRAM [COMMAND...]: kill all nodes at once, run the command, and start the program in their directories.
 restart_all() {
 	local program=$1 node
@@ -421,6 +447,7 @@ upgrade_under_load() {
 	previous_refused
 	index_refused
 	kinds_refused
+	shards_refused
 	upgrade c a c
 	touch "$WORK/stop"
 	wait "${clients[@]}"
@@ -445,8 +472,10 @@ main() {
 	previous_allowed
 	index_allowed
 	kinds_allowed
+	shards_allowed
 	restart_all today
 	await 30 "tables on disk and strong tables have all acknowledged writes" nothing_lost durable ledger
+	await 30 "the sharded table has its values" has_orders
 	restart_all today use_saved_directories
 	await 30 "data directories that only the release has written open whole" same_contents
 	restart_all today remove_directories
