@@ -101,15 +101,18 @@ func (c crowd) addSyscalls(f figures, s *site, duration time.Duration) error {
 }
 
 // run lets each client work for the duration, and once at least. Any error makes the figures void.
-func (c crowd) run(duration time.Duration) (all tally, err error) {
-	var (
-		over atomic.Bool
-		wg   sync.WaitGroup
-	)
-	tallies, began := make([]tally, len(c.clients)), time.Now()
+func (c crowd) run(duration time.Duration) (tally, error) {
+	var over atomic.Bool
 	time.AfterFunc(duration, func() { over.Store(true) })
+	return c.runUntil(&over)
+}
+
+// runUntil is like run, but ends when over is set.
+func (c crowd) runUntil(over *atomic.Bool) (all tally, err error) {
+	var wg sync.WaitGroup
+	tallies, began := make([]tally, len(c.clients)), time.Now()
 	for i, do := range c.clients {
-		wg.Go(func() { tallies[i] = c.repeat(do, began.Add(time.Duration(i)*c.interval), &over) })
+		wg.Go(func() { tallies[i] = c.repeat(do, began.Add(time.Duration(i)*c.interval), over) })
 	}
 	wg.Wait()
 	all.elapsed = time.Since(began)

@@ -40,6 +40,12 @@ const (
 	extraP50      metric = "extra_p50_us"
 	extraShare    metric = "extra_percent_of_processor"
 	extraHeap     metric = "extra_live_mib"
+
+	// These are of the rows about sharded tables. Each is the highest of any node, or of any call.
+	busiestCPU    metric = "busiest_node_cpu_us"
+	mostCopies    metric = "most_copies_at_a_node"
+	extraResident metric = "extra_resident_mib"
+	slowest       metric = "slowest_call_ms"
 )
 
 // column is a metric as people read it.
@@ -78,6 +84,10 @@ func columns() []column {
 		{extraP50, "extra p50 µs"},
 		{extraShare, "extra % of a processor"},
 		{extraHeap, "extra live MiB"},
+		{busiestCPU, "busiest node's CPU µs"},
+		{mostCopies, "most copies at a node"},
+		{extraResident, "extra resident MiB"},
+		{slowest, "slowest call ms"},
 	}
 }
 

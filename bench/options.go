@@ -26,7 +26,7 @@ type options struct {
 func parseOptions(args []string, talk io.Writer) (o options, err error) {
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	f.SetOutput(talk)
-	f.StringVar(&o.Only, "only", "*", "`rows` to run, with commas and *; 'targets' is what the table of targets needs; rows of strong tables and replicas run only if named, as by 'strong-*', 'function-*' or 'replica-*'")
+	f.StringVar(&o.Only, "only", "*", "`rows` to run, with commas and *; 'targets' is what the table of targets needs; rows of strong tables and replicas run only if named, as by 'strong-*', 'function-*', 'shards-*' or 'replica-*'")
 	f.StringVar(&o.Systems, "systems", "*", "`systems` to run, with commas and *")
 	f.IntVar(&o.Rounds, "rounds", 3, "how often everything is measured")
 	f.IntVar(&o.Tries, "tries", 1, "how often a trial is played until it has failed; more are for machines that stall")
@@ -77,7 +77,9 @@ func (o options) trials() ([]trial, error) {
 // isOptional reports whether a row, or a pattern of rows, is about strong tables or read replicas.
 // These rows take minutes, so only such a pattern selects them.
 func isOptional(name string) bool {
-	return strings.HasPrefix(name, strongPrefix) || strings.HasPrefix(name, functionPrefix) || strings.HasPrefix(name, replicaPrefix)
+	return slices.ContainsFunc([]string{strongPrefix, functionPrefix, replicaPrefix, shardPrefix}, func(prefix string) bool {
+		return strings.HasPrefix(name, prefix)
+	})
 }
 
 // choose keeps the trials that fit a pattern of the list. A pattern that fits none is a mistake.

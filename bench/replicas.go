@@ -85,11 +85,7 @@ func replicaTrials() (trials []trial) {
 
 func replicaTargets() (all []target) {
 	for _, r := range replicaRows() {
-		for _, c := range columns() {
-			if bound, ok := r.bounds[c.metric]; ok {
-				all = append(all, target{trialID{replicaPrefix + r.name, r.system}, "read replicas: " + r.title, c.metric, "", bound, false})
-			}
-		}
+		all = append(all, absoluteTargets(trialID{replicaPrefix + r.name, r.system}, "read replicas: "+r.title, r.bounds)...)
 	}
 	return all
 }

@@ -43,7 +43,17 @@ func targets() []target {
 		{trialID{"memory", httpSystem}, memory, resident, redisSystem, 150, absolute},
 		{trialID{"memory", httpSystem}, memory, residentFilled, redisSystem, 150, absolute},
 		{trialID{"idle", httpSystem}, "each of three idle nodes with 100,000 keys", coreShare, redisSystem, 0.3, absolute},
-	}, strongTargets(), functionTargets(), replicaTargets())
+	}, strongTargets(), functionTargets(), replicaTargets(), shardTargets())
+}
+
+// absoluteTargets returns a target without a peer for each bound.
+func absoluteTargets(id trialID, work string, bounds figures) (all []target) {
+	for _, c := range columns() {
+		if bound, ok := bounds[c.metric]; ok {
+			all = append(all, target{id, work, c.metric, "", bound, false})
+		}
+	}
+	return all
 }
 
 func hasTarget(row string) bool {
