@@ -198,6 +198,10 @@ full: ## Let disks fill: one of three while clients write, then all, and get out
 	scripts/full.sh
 	scripts/space.sh
 
+.PHONY: capacity
+capacity: ## Fill six small disks with a sharded table that none could hold, add a node, lose one, and drop the table (root, Linux, 10 GiB of memory, seven minutes).
+	scripts/capacity.sh
+
 .PHONY: snapshot
 snapshot: MIB = 512
 snapshot: ## Give a new node a strong table of MIB (512) mebibytes, and print its peak memory (Linux; takes four times that on disk).
