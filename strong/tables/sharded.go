@@ -92,6 +92,7 @@ func dispatch[T any](ctx context.Context, s *Store, table string, unsharded func
 			}
 		}
 		result, err := unsharded()
+		err = s.confirmReuse(ctx, table, err)
 		found, ok := errors.AsType[*shardedError](err)
 		switch {
 		case !ok || found.table.Name != table:
@@ -104,6 +105,24 @@ func dispatch[T any](ctx context.Context, s *Store, table string, unsharded func
 			return result, err
 		}
 	}
+}
+
+// confirmReuse replaces an errKeyReused from the data shard if the table is sharded, or may be. A receipt
+// is read before the table's record, and those of the data shard do not apply to sharded tables.
+func (s *Store) confirmReuse(ctx context.Context, table string, err error) error {
+	if table == "" || !errors.Is(err, errKeyReused) {
+		return err
+	}
+	view, _, viewErr := s.data.View(ctx, strong.Read{})
+	if viewErr != nil {
+		return viewErr
+	}
+	defer view.Close()
+	_, lookupErr := s.usable(view, table)
+	if _, isSharded := errors.AsType[*shardedError](lookupErr); isSharded {
+		return lookupErr
+	}
+	return err
 }
 
 // inGroup runs a request that stays within the group of a key. The callback gets the Store to use.

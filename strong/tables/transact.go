@@ -238,6 +238,8 @@ func (s *Store) transactBy(ctx context.Context, run runner, req request, do txFu
 // receiptTTL is how long an idempotency key is remembered.
 const receiptTTL = time.Hour
 
+var errKeyReused = fmt.Errorf("%w: its idempotency key was used for another request: give each write a key of its own", kv.ErrBadTxn)
+
 // request is a verb and its arguments. Its digest detects the reuse of an idempotency key for a
 // different write. Keys are included as bytes, because JSON would alter a string that is not valid
 // UTF-8.
@@ -306,7 +308,7 @@ func (r *receipt) once(tx *Tx, key string, req request, do txFunc) error {
 	case r.digest == digest:
 		return r.restoreExpiries(tx, place)
 	case r.version != 0:
-		return fmt.Errorf("%w: its idempotency key was used for another request: give each write a key of its own", kv.ErrBadTxn)
+		return errKeyReused
 	}
 	r.digest, r.refusal = digest, tx.Nest(func(tx *Tx) error { return do(tx, &r.outcome) })
 	if refusalCode(r.refusal) < 0 {
