@@ -239,6 +239,7 @@ func TestOnlyANodeThatLostItsDiskMayLackTheTables(t *testing.T) {
 		{kv.ErrNoQuorum, false, ""},
 		{kv.ErrNoTable, true, ""},
 		{kv.ErrNoTable, false, "forgotten"},
+		{kv.ErrBadTxn, true, "valid request"},
 		{kv.ErrBadToken, true, "forgotten"},
 	} {
 		d := &recorder{mayLackTables: is.losesDisk}

@@ -90,6 +90,8 @@ func (r *recorder) expect(err error) {
 	case err == nil:
 	case errors.Is(err, kv.ErrNoTable) && !r.mayLackTables, errors.Is(err, kv.ErrBadToken):
 		r.fail("a node has forgotten what a majority had agreed on: %w", err)
+	case errors.Is(err, kv.ErrBadTxn):
+		r.fail("a valid request was refused: %w", err)
 	case errors.Is(err, kv.ErrTrapped):
 		r.fail("a function got input that no client has written: %w", err)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
