@@ -51,8 +51,8 @@ func awaitCopies(ctx context.Context, source feed.Source, peers *peerCatchUp, co
 	if len(copies) == 0 {
 		return nil
 	}
-	known, err := knownNames(source)
-	if err == nil && slices.ContainsFunc(copies, func(c feed.Copy) bool { return !known[c.Table] }) {
+	isLacking, err := lacksTable(source, copies)
+	if err == nil && isLacking {
 		err = peers.run(ctx, source)
 	}
 	if err != nil || !slices.ContainsFunc(copies, func(c feed.Copy) bool { return c.Token == "" }) {
@@ -70,19 +70,24 @@ func awaitPosition(ctx context.Context, source feed.Source, position feed.Positi
 	return nil
 }
 
-func knownNames(source feed.Source) (map[string]bool, error) {
+// lacksTable reports whether the core lacks the table of one of the copies. An eventual table must
+// also have the copy's ID: the core may have an earlier one of that name, whose drop is still to come.
+// For strong tables the position rules that out.
+func lacksTable(source feed.Source, copies []feed.Copy) (bool, error) {
 	tables, err := source.Tables()
 	view, pending := source.Strong()
 	if view != nil {
 		defer view.Close()
 		tables = slices.Concat(tables, view.Tables())
 	}
-	known := map[string]bool{}
+	names, identities := map[string]bool{}, map[identity]bool{}
 	for _, t := range tables {
-		known[t.Name] = true
+		names[t.Name], identities[identityOf(t)] = true, true
 	}
 	for _, name := range pending {
-		known[name] = true
+		names[name] = true
 	}
-	return known, err
+	return slices.ContainsFunc(copies, func(c feed.Copy) bool {
+		return !names[c.Table] || c.Token != "" && !identities[identity{name: c.Table, id: c.ID}]
+	}), err
 }

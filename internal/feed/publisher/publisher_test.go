@@ -132,6 +132,22 @@ func TestReplicaResumesWithOnlyWhatHasChanged(t *testing.T) {
 	})
 }
 
+// Otherwise the core could announce the drop of the earlier table, and the replica would lose its copy.
+func TestCoreWithAnEarlierTableOfTheSameNameCatchesUpBeforeItAnnounces(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.catchUp = func(ctx context.Context) error {
+			r.change(func() { delete(r.tables, "t") })
+			<-time.After(100 * time.Millisecond)
+			r.change(func() { r.version, r.tables["t"] = 4, feed.Table{Name: "t", ID: 4} })
+			return ctx.Err()
+		}
+		f := r.open(feed.Request{Tables: feed.Selection{"t"}, Copies: []feed.Copy{{Table: "t", ID: 4, Token: "4"}}})
+		require.Equal(t, []string{"begin t"}, f.Until("begin t"))
+		require.Equal(t, []string{"resume t"}, feedtest.Lines(f.Next())[:1])
+	})
+}
+
 func TestLaggingCoreCatchesUpBeforeItAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
