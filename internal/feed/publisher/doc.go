@@ -7,6 +7,9 @@
 // connection is only a position in that buffer, so a slow replica delays nobody. If it falls out of
 // the buffer, it is told to reconnect with its tokens.
 //
+// After half a second without changes, a step waits up to 20 ms longer for a replica's periodic sync,
+// so that the process wakes once for both.
+//
 // Each connection turns batches into frames on its own goroutine (connection.go). It compares the
 // batch's tables with those that it has announced and with its user's rights (subscriptions.go), and
 // passes on only the sections of announced tables. A second goroutine runs the catch-ups of newly

@@ -136,9 +136,7 @@ func (p *Publisher) Sync(user, id string, s feed.Sync) error {
 	}
 	c.sync = &pendingSync{id: s.ID, isUrgent: s.IsUrgent, step: c.ring.step + 1, selection: c.wanted}
 	c.progress.report, c.progress.heardAt = s.Report, time.Now()
-	if s.IsUrgent {
-		signal(c.ring.urgent)
-	}
+	c.ring.noteSyncLocked(s.IsUrgent, c.progress.heardAt)
 	return nil
 }
 

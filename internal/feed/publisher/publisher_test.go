@@ -449,3 +449,27 @@ func TestCoreThatIsNotReadyRefuses(t *testing.T) {
 		require.ErrorIs(t, r.publisher.Serve(r.ctx, r.client(), feed.Request{}, nil), kv.ErrNotReady)
 	})
 }
+
+func TestIdlePublisherStepsWithPeriodicSyncsUntilSomethingChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		f := r.follow("t")
+		syncDelayAfter := func(pause time.Duration) time.Duration {
+			<-time.After(pause)
+			began := time.Now()
+			f.Sync()
+			return time.Since(began)
+		}
+		syncDelayAfter(time.Second) // a step of the idle publisher has just ended
+		require.Zero(t, syncDelayAfter(25*time.Millisecond), "a step is due")
+		require.Equal(t, 35*time.Millisecond, syncDelayAfter(5*time.Millisecond), "no step is due")
+
+		for i, want := range []time.Duration{40 * time.Millisecond, 20 * time.Millisecond} {
+			began := time.Now()
+			r.write(fmt.Sprint("t k=", i))
+			f.Until(fmt.Sprint("live t k=", i))
+			require.Equal(t, want, time.Since(began))
+		}
+		require.Equal(t, 15*time.Millisecond, syncDelayAfter(25*time.Millisecond), "it is no longer idle")
+	})
+}

@@ -11,6 +11,12 @@ import (
 const (
 	// stepInterval is the time between regular steps.
 	stepInterval = 20 * time.Millisecond
+	// idleAfter is the time without changes after which the ring is idle. Waking the process then costs
+	// more than a step, so a step that is due waits for a periodic sync, which wakes it anyway.
+	idleAfter = 500 * time.Millisecond
+	// idleStepInterval is the longest time between the steps of an idle ring, and therefore how long
+	// the first change can wait.
+	idleStepInterval = 2 * stepInterval
 	// urgentInterval is the pause after a step for urgent syncs, so that concurrent ones share a step.
 	urgentInterval = time.Millisecond
 )
@@ -20,6 +26,7 @@ const (
 type ring struct {
 	publisher *Publisher
 	urgent    chan struct{}
+	periodic  chan struct{}
 	cancel    context.CancelFunc
 	done      chan struct{}
 
@@ -28,6 +35,10 @@ type ring struct {
 	isSelectionStale bool
 	// step is the number of the last step that has begun.
 	step uint64
+	// changedAt is when the last batch was stored.
+	changedAt time.Time
+	// dueAt is the time from which a periodic sync starts a step. It is zero unless the ring is idle.
+	dueAt time.Time
 	// batches holds those from the position first on, and bytes is their size.
 	batches []*batch
 	first   uint64
@@ -39,7 +50,7 @@ type ring struct {
 }
 
 func startRing(ctx context.Context, p *Publisher) *ring {
-	r := &ring{publisher: p, urgent: make(chan struct{}, 1), done: make(chan struct{})}
+	r := &ring{publisher: p, urgent: make(chan struct{}, 1), periodic: make(chan struct{}, 1), done: make(chan struct{})}
 	ctx, r.cancel = context.WithCancel(ctx)
 	go func() {
 		defer close(r.done)
@@ -62,12 +73,19 @@ func (r *ring) fill(ctx context.Context) error {
 	defer reader.close()
 	ticker := time.NewTicker(stepInterval)
 	defer ticker.Stop()
-	for isRegular := true; ctx.Err() == nil; {
+	for isRegular, wasIdle := true, false; ctx.Err() == nil; {
 		b, err := reader.read(ctx, r.beginStep(reader))
 		if err != nil {
 			return err
 		}
-		if r.add(b, isRegular || b.isFull); !b.isFull {
+		isIdle := r.add(b, isRegular || b.isFull)
+		switch {
+		case isIdle && isRegular:
+			ticker.Reset(idleStepInterval)
+		case wasIdle && !isIdle:
+			ticker.Reset(stepInterval)
+		}
+		if wasIdle = isIdle; !b.isFull {
 			isRegular = r.awaitStep(ctx, ticker.C, !isRegular)
 		}
 	}
@@ -85,10 +103,22 @@ func (r *ring) awaitStep(ctx context.Context, ticks <-chan time.Time, wasUrgent 
 	select {
 	case <-r.urgent:
 		return false
+	case <-r.periodic:
 	case <-ticks:
 	case <-ctx.Done():
 	}
 	return true
+}
+
+// noteSyncLocked starts a step for a sync that is urgent, or that finds a step of an idle ring due.
+func (r *ring) noteSyncLocked(isUrgent bool, now time.Time) {
+	switch {
+	case isUrgent:
+		signal(r.urgent)
+	case !r.dueAt.IsZero() && !now.Before(r.dueAt):
+		r.dueAt = time.Time{}
+		signal(r.periodic)
+	}
 }
 
 // beginStep returns the number of a new step, and tells the reader which tables are wanted in it.
@@ -109,16 +139,17 @@ func (r *ring) beginStep(reader *reader) uint64 {
 }
 
 // add stores the result of a step. A regular step wakes every connection that has something to send,
-// and any other only those with an urgent sync.
-func (r *ring) add(b *batch, isRegular bool) {
+// and any other only those with an urgent sync. It reports whether the ring is idle.
+func (r *ring) add(b *batch, isRegular bool) (isIdle bool) {
 	r.publisher.mu.Lock()
 	defer r.publisher.mu.Unlock()
+	now := time.Now()
 	if b.hasChanges() || r.idle == nil || r.idle.directory != b.directory {
-		r.batches = append(r.batches, b)
+		r.batches, r.changedAt = append(r.batches, b), now
 		r.resizeLocked(b.bytes)
 	}
 	r.idle = &batch{state: b.state}
-	now, needed := time.Now(), r.end()
+	needed := r.end()
 	for _, c := range r.connections {
 		if c.next >= r.first {
 			needed = min(needed, c.next)
@@ -133,6 +164,12 @@ func (r *ring) add(b *batch, isRegular bool) {
 		r.batches[0] = nil
 		r.batches, r.first = r.batches[1:], r.first+1
 	}
+	if isIdle = now.Sub(r.changedAt) >= idleAfter; !isIdle {
+		r.dueAt = time.Time{}
+	} else if isRegular {
+		r.dueAt = now.Add(stepInterval)
+	}
+	return isIdle
 }
 
 func (r *ring) resizeLocked(bytes int) {
