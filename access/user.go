@@ -40,14 +40,18 @@ func (u *User) isAdmin() bool {
 	return u.has(Admin, isAll) && (u.Password != "" || len(u.Tokens) > 0 || u.Certificate)
 }
 
+// The lengths are checked separately, because counted repetitions are slow to compile, and every
+// command would pay for that when it starts.
+const maxNameBytes, maxPatternBytes = 64, 256
+
 var (
-	nameForm    = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$`)
-	patternForm = regexp.MustCompile(`^[A-Za-z0-9._*?\[\]^-]{1,256}$`)
+	nameForm    = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]*$`)
+	patternForm = regexp.MustCompile(`^[A-Za-z0-9._*?\[\]^-]+$`)
 )
 
 // CheckName returns an error if name is not a valid user name.
 func CheckName(name string) error {
-	if !nameForm.MatchString(name) {
+	if len(name) > maxNameBytes || !nameForm.MatchString(name) {
 		return errors.New("bad user name: use 1 to 64 letters, digits, '-', '_', '.' or '@', starting with a letter or digit")
 	}
 	return nil
@@ -55,7 +59,7 @@ func CheckName(name string) error {
 
 // CheckPattern returns an error if pattern is not a valid glob over table names.
 func CheckPattern(pattern string) error {
-	if _, err := path.Match(pattern, ""); err != nil || !patternForm.MatchString(pattern) {
+	if _, err := path.Match(pattern, ""); err != nil || len(pattern) > maxPatternBytes || !patternForm.MatchString(pattern) {
 		return fmt.Errorf("bad pattern %.64q: use the name of a table, with '*', '?' or '[a-z]' for parts of it", pattern)
 	}
 	return nil
