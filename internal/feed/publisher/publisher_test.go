@@ -132,6 +132,22 @@ func TestReplicaResumesWithOnlyWhatHasChanged(t *testing.T) {
 	})
 }
 
+// Otherwise the core could announce the drop of the earlier table, and the replica would lose its copy.
+func TestCoreWithAnEarlierTableOfTheSameNameCatchesUpBeforeItAnnounces(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.catchUp = func(ctx context.Context) error {
+			r.change(func() { delete(r.tables, "t") })
+			<-time.After(100 * time.Millisecond)
+			r.change(func() { r.version, r.tables["t"] = 4, feed.Table{Name: "t", ID: 4} })
+			return ctx.Err()
+		}
+		f := r.open(feed.Request{Tables: feed.Selection{"t"}, Copies: []feed.Copy{{Table: "t", ID: 4, Token: "4"}}})
+		require.Equal(t, []string{"begin t"}, f.Until("begin t"))
+		require.Equal(t, []string{"resume t"}, feedtest.Lines(f.Next())[:1])
+	})
+}
+
 func TestLaggingCoreCatchesUpBeforeItAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
@@ -431,5 +447,29 @@ func TestCoreThatIsNotReadyRefuses(t *testing.T) {
 		r.change(func() { r.tables = nil })
 		require.Equal(t, feed.NotReady, f.Refusal())
 		require.ErrorIs(t, r.publisher.Serve(r.ctx, r.client(), feed.Request{}, nil), kv.ErrNotReady)
+	})
+}
+
+func TestIdlePublisherStepsWithPeriodicSyncsUntilSomethingChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		f := r.follow("t")
+		syncDelayAfter := func(pause time.Duration) time.Duration {
+			<-time.After(pause)
+			began := time.Now()
+			f.Sync()
+			return time.Since(began)
+		}
+		syncDelayAfter(time.Second) // a step of the idle publisher has just ended
+		require.Zero(t, syncDelayAfter(25*time.Millisecond), "a step is due")
+		require.Equal(t, 35*time.Millisecond, syncDelayAfter(5*time.Millisecond), "no step is due")
+
+		for i, want := range []time.Duration{40 * time.Millisecond, 20 * time.Millisecond} {
+			began := time.Now()
+			r.write(fmt.Sprint("t k=", i))
+			f.Until(fmt.Sprint("live t k=", i))
+			require.Equal(t, want, time.Since(began))
+		}
+		require.Equal(t, 15*time.Millisecond, syncDelayAfter(25*time.Millisecond), "it is no longer idle")
 	})
 }
