@@ -43,10 +43,11 @@ func TestOperationsTasksWorkAsTheManualDescribes(t *testing.T) {
 		quorum  = task{"RECOVERY.md", "Recover from a lost majority"}
 		restore = task{"RECOVERY.md", "Restore onto new machines"}
 		upgrade = task{"UPGRADING.md", "Upgrade a cluster"}
+		shards  = []task{{"SHARDS.md", "Create a sharded table"}, {"SHARDS.md", "Choose key groups"}, {"SHARDS.md", "See and steer the shards"}, {"SHARDS.md", "Add and remove nodes"}}
 	)
 	// Starting a cluster takes most of the time, so the short run chains several tasks on one.
 	short := [][]task{{restart, upgrade, shrink, grow, free}}
-	full := [][]task{{restart}, {add}, {remove}, {replace}, {shrink, grow}, {free}, {quorum}, {restore}, {upgrade}}
+	full := [][]task{{restart}, {add}, {remove}, {replace}, {shrink, grow}, {free}, {quorum}, {restore}, {upgrade}, shards}
 	for _, tasks := range testsize.Pick(short, full) {
 		t.Run(tasks[0].heading, func(t *testing.T) {
 			t.Parallel()
