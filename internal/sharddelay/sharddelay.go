@@ -17,6 +17,8 @@ type Delays struct {
 	Retire time.Duration
 	// Long and Short are as in seats.Timeouts.
 	Long, Short time.Duration
+	// Step is a pause before each step of a split or merge, so that a test can interrupt it there.
+	Step time.Duration
 }
 
 // Default returns the delays that nodes use.

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/sharddelay"
 	"github.com/kvnode/kvnode/rest"
 )
 
@@ -36,11 +37,15 @@ type nodeAddrs struct{ HTTP, Route string }
 
 // runChildNode runs the node that KVNODE_TEST_NODE configures, until standard input is closed.
 func runChildNode() error {
-	var cfg kvnode.Config
+	cfg := struct {
+		kvnode.Config
+
+		ShardDelays sharddelay.Delays
+	}{ShardDelays: sharddelay.Default()}
 	if err := json.Unmarshal([]byte(os.Getenv("KVNODE_TEST_NODE")), &cfg); err != nil {
 		return fmt.Errorf("decode configuration: %w", err)
 	}
-	n, err := kvnode.Open(context.Background(), cfg)
+	n, err := kvnode.Open(sharddelay.With(context.Background(), cfg.ShardDelays), cfg.Config)
 	if err != nil {
 		return err
 	}
@@ -79,7 +84,7 @@ func startChild(t *testing.T, name string, join ...string) childNode {
 	return startChildWith(t, map[string]any{"Name": name, "Join": join})
 }
 
-// startChildWith is startChild with any fields of kvnode.Config.
+// startChildWith is startChild with any fields of kvnode.Config, and ShardDelays.
 func startChildWith(t *testing.T, fields map[string]any) childNode {
 	t.Helper()
 	fields["HTTP"], fields["Route"], fields["Cluster"] = "127.0.0.1:0", "127.0.0.1:0", "children"

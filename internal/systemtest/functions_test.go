@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -93,6 +94,13 @@ func TestFunctionsOnAStrongTableOfThreeNodes(t *testing.T) {
 			})
 			run(t, cluster, table)
 		})
+		t.Run(table+"-in-shards", func(t *testing.T) {
+			testsize.SkipUnlessFull(t)
+			s := shardedTable{t, cluster.clients[0], table + "-in-shards"}
+			s.create(kv.ShardPolicy{Min: 2, Max: 2})
+			s.splitAt("c")
+			run(t, cluster, s.name)
+		})
 	}
 }
 
@@ -142,7 +150,9 @@ func queryAnywhereSeesTheLastCommand(t *testing.T, c calcCluster, table string) 
 func callAllReachesOnlyExistingKeys(t *testing.T, c calcCluster, table string) {
 	t.Helper()
 	ctx := testContext(t)
-	must(c.command(ctx, 0, table, "fill", calcCall("set 1", "a", "b", "c", "\xff")))
+	for i, key := range []string{"a", "b", "c", "\xff"} {
+		must(c.command(ctx, 0, table, strconv.Itoa(i), calcCall("set 1", key)))
+	}
 	add := kv.RangeCall{Plugin: "calc", Arg: []byte("add 10"), Report: func(key string, _ kv.FunctionResult, _ *kv.FunctionError) {
 		if key == "a" { // the scan has already seen b
 			must(c.command(ctx, 0, table, "delete", calcCall("del", "b")))
@@ -157,7 +167,9 @@ func callAllReachesOnlyExistingKeys(t *testing.T, c calcCluster, table string) {
 		}))
 		require.Equal(t, 3, counts.Succeeded)
 	}
-	require.Equal(t, "11,-,11,11", replyOrCode(c.query(ctx, 1, table, calcCall("get", "a", "b", "c", "\xff"))))
+	for key, want := range map[string]string{"a": "11", "b": "not_found", "c": "11", "\xff": "11"} {
+		require.Equal(t, want, replyOrCode(c.query(ctx, 1, table, calcCall("get", key))))
+	}
 }
 
 func failingFunctionHarmsOnlyItsCall(t *testing.T, c calcCluster, table string) {

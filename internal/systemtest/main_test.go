@@ -24,6 +24,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/logqueue"
 	"github.com/kvnode/kvnode/internal/nodetest"
+	"github.com/kvnode/kvnode/internal/sharddelay"
 	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/plugins/examples"
 	"github.com/kvnode/kvnode/rest"
@@ -91,7 +92,7 @@ func open(t *testing.T, cfg kvnode.Config) *kvnode.Node {
 
 func lab(t *testing.T, configure func(*kvnode.Config), names ...string) *kvnode.Lab {
 	t.Helper()
-	l, err := kvnode.OpenLab(testContext(t), names, configure)
+	l, err := kvnode.OpenLab(sharddelay.With(testContext(t), shortShardDelays()), names, configure)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, l.Close(context.WithoutCancel(t.Context()))) })
 	return l

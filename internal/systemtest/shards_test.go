@@ -16,7 +16,8 @@ func TestAShardedTableWorksAtEveryNodeAcrossSplitsAndMerges(t *testing.T) {
 	ctx, dir, names := testContext(t), t.TempDir(), []string{"a", "b", "c", "d"}
 	l := lab(t, func(c *kvnode.Config) { c.DataDir = filepath.Join(dir, c.Name) }, names...)
 	a := l.Node("a")
-	options := kv.TableOptions{Consistency: kv.Strong, Shards: kv.ShardPolicy{Max: 4, Separator: "/"}}
+	// With this limit the policy neither splits the four keys nor merges them.
+	options := kv.TableOptions{Consistency: kv.Strong, Shards: kv.ShardPolicy{Max: 4, Separator: "/", Keys: 4}}
 	retryUntil(t, nil, func() error { return errOf(a.CreateTable(ctx, "t", options)) })
 	changes, err := l.Node("d").WatchSince(ctx, "t", kv.Pattern{}, kv.SinceNow)
 	require.NoError(t, err)

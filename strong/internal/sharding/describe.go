@@ -83,6 +83,9 @@ func (m *shardMap) describeHandover(s *info) string {
 	progress := ""
 	if to := m.byID[s.peer]; to != nil && to.phase == receiving {
 		progress = fmt.Sprintf(" (%d keys copied)", to.unserved.Keys)
+		if s.phase == fenced {
+			progress = " (the last step, for which requests wait)"
+		}
 	}
 	switch {
 	case s.phase == splitting:

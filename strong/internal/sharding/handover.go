@@ -47,6 +47,9 @@ var errNothingToDo = errors.New("the handover waits for another node")
 // drive takes a shard's steps for as long as there are any, and this node leads it.
 func (c *Cluster) drive(ctx context.Context, id shard.ID) error {
 	for {
+		if pause := c.cfg.Delays.Step; pause > 0 {
+			c.cfg.Scheduler.Await(ctx, nil, pause)
+		}
 		if m := c.shards.Load(); m.byID[id] == nil || m.byID[id].leader != m.self() {
 			return nil
 		}
