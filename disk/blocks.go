@@ -26,7 +26,7 @@ const (
 
 // Open opens a file for reading.
 func (g *failStopFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
-	f, err := g.FS.Open(name, o...)
+	f, err := g.openReadOnly(name, o...)
 	if err != nil || !strings.HasSuffix(name, tableSuffix) && !strings.HasSuffix(name, queueSuffix) {
 		return f, err
 	}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -17,7 +18,8 @@ import (
 //
 // Writes to a stopped failStopFS block forever. Returning an error would be worse: if Pebble cannot
 // rotate its WAL, it panics without holding a lock that a deferred call then releases, which kills
-// the process. So the database on a stopped failStopFS is abandoned and never closed.
+// the process. So the database on a stopped failStopFS is abandoned and never closed. Only its files
+// are, because they would keep their space even after the store has been deleted.
 type failStopFS struct {
 	vfs.FS
 
@@ -27,6 +29,9 @@ type failStopFS struct {
 	// stopped is closed once err is set.
 	stopped chan struct{}
 	err     error
+	// openFiles has each *failStopFile that is open.
+	openFiles   sync.Map
+	isAbandoned atomic.Bool
 }
 
 func newFailStopFS(files vfs.FS) *failStopFS {
@@ -54,6 +59,29 @@ func (g *failStopFS) isStopped() bool {
 func (g *failStopFS) drain() {
 	g.writing.Lock()
 	g.writing.Unlock() //nolint:staticcheck // The critical section is empty: acquiring the lock is the wait.
+}
+
+// abandon closes the files that are still open. The file system must be stopped and drained, and no
+// caller may be reading: from now on reads block forever too, so that Pebble does not keep retrying.
+func (g *failStopFS) abandon() {
+	g.isAbandoned.Store(true)
+	for f := range g.openFiles.Range {
+		_ = f.(*failStopFile).closeOnce() // nothing more is expected of its contents
+	}
+}
+
+func (g *failStopFS) blockIfAbandoned() {
+	if g.isAbandoned.Load() {
+		g.abandon() // the caller may have just opened a file
+		select {}
+	}
+}
+
+func (g *failStopFS) track(file vfs.File) *failStopFile {
+	f := &failStopFile{File: file, fs: g}
+	g.openFiles.Store(f, nil)
+	g.blockIfAbandoned()
+	return f
 }
 
 // pass runs the given change and returns its error. It blocks forever if the file system is
@@ -123,7 +151,17 @@ func (g *failStopFS) OpenDir(name string) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &failStopFile{File: f, fs: g}, nil
+	return g.track(f), nil
+}
+
+// openReadOnly opens a file for reading, which works even if the file system is stopped.
+func (g *failStopFS) openReadOnly(name string, o ...vfs.OpenOption) (vfs.File, error) {
+	f, err := g.FS.Open(name, o...)
+	if err != nil {
+		g.blockIfAbandoned()
+		return nil, err
+	}
+	return readOnlyFile{g.track(f)}, nil
 }
 
 func (g *failStopFS) open(open func() (vfs.File, error)) (vfs.File, error) {
@@ -132,7 +170,7 @@ func (g *failStopFS) open(open func() (vfs.File, error)) (vfs.File, error) {
 		f, err = open()
 		return err
 	})
-	return &failStopFile{File: f, fs: g}, nil
+	return g.track(f), nil
 }
 
 // Rename, Link, Remove, RemoveAll and MkdirAll change directories. Only a failed Rename stops the
@@ -211,6 +249,24 @@ func (f *failStopFile) Preallocate(at, length int64) error {
 }
 
 func (f *failStopFile) Close() error {
-	f.fs.write(f.File.Close)
+	f.fs.write(f.closeOnce)
 	return nil
 }
+
+func (f *failStopFile) closeOnce() error {
+	if _, isOpen := f.fs.openFiles.LoadAndDelete(f); isOpen {
+		return f.File.Close()
+	}
+	return nil
+}
+
+// readOnlyFile is a file that can be read and closed on a stopped failStopFS.
+type readOnlyFile struct{ *failStopFile }
+
+func (f readOnlyFile) ReadAt(p []byte, at int64) (int, error) {
+	n, err := f.File.ReadAt(p, at)
+	f.fs.blockIfAbandoned()
+	return n, err
+}
+
+func (f readOnlyFile) Close() error { return f.closeOnce() }

@@ -97,6 +97,7 @@ type Store struct {
 	// reading is read-locked during each read. Close first closes the channel closing, and then
 	// locks reading permanently.
 	reading   sync.RWMutex
+	endReads  sync.Once
 	closeOnce sync.Once
 	closing   chan struct{}
 	closeErr  error
@@ -277,7 +278,7 @@ func (s *Store) Close() error {
 func (s *Store) close() error {
 	closed := make(chan error, 1)
 	go func() {
-		s.reading.Lock()
+		s.endReads.Do(s.reading.Lock)
 		s.working.Wait()
 		if !s.files.isStopped() {
 			for v := range s.views.Range {
@@ -328,13 +329,16 @@ func (s *Store) Stats() Stats {
 // not report it. Unlike Stats it is cheap enough to call for every write.
 func (s *Store) FreeBytes() uint64 { return s.space.free() }
 
-// release unlocks the directory, once this store can no longer write to it.
+// release unlocks the directory, once this store can no longer write to it, and closes any files
+// that a failed store has left open.
 func (s *Store) release() error {
 	s.files.stop(ErrClosed)
 	released := make(chan error, 1)
 	go func() {
 		s.files.drain()
 		released <- s.lock.Close()
+		s.endReads.Do(s.reading.Lock)
+		s.files.abandon()
 	}()
 	select {
 	case err := <-released:
