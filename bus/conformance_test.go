@@ -189,7 +189,8 @@ func TestControlLaneDoesNotWaitForBulkReceiver(t *testing.T) {
 		release := make(chan struct{})
 		blocked := make(chan struct{})
 		block := sync.OnceFunc(func() { close(blocked) })
-		control := make(chan string, 1)
+		control := make(chan struct{})
+		hearControl := sync.OnceFunc(func() { close(control) })
 		b.Listen(func(_ string, lane int, payload []byte) {
 			switch {
 			case string(payload) == hello:
@@ -197,19 +198,13 @@ func TestControlLaneDoesNotWaitForBulkReceiver(t *testing.T) {
 				block()
 				<-release
 			default:
-				control <- string(payload)
+				hearControl()
 			}
 		})
 		t.Cleanup(func() { require.NoError(t, b.Close()) })
 		t.Cleanup(func() { close(release) })
 		untilReceived(t, blocked, func() { require.NoError(t, a.Send("b", bus.LaneBulk, []byte("bulk"))) })
-		require.NoError(t, a.Send("b", bus.LaneControl, []byte("control")))
-		select {
-		case got := <-control:
-			require.Equal(t, "control", got)
-		case <-time.After(waitTimeout):
-			require.FailNow(t, "the control lane waits for the bulk lane")
-		}
+		untilReceived(t, control, func() { require.NoError(t, a.Send("b", bus.LaneControl, []byte("control"))) })
 	})
 }
 

@@ -18,8 +18,9 @@ import (
 // waitTimeout is how long a test waits for something that must happen.
 const waitTimeout = 15 * time.Second
 
-// hello is the payload with which awaitConnected tests connectivity. It is not recorded.
-const hello = "hello"
+// awaitConnected tests connectivity with these payloads, which are not recorded. It needs both, because
+// the subscriptions for broadcasts and for direct messages reach the other servers separately.
+const hello, directHello = "hello", "hello, you"
 
 // peer is what all buses offer.
 type peer interface {
@@ -75,7 +76,7 @@ type node struct {
 
 	mu      sync.Mutex
 	got     []message
-	heard   map[string]int // hellos, by sender
+	heard   map[string]int // hellos, by sender and payload
 	changed chan struct{}
 }
 
@@ -90,8 +91,8 @@ func record(t *testing.T, id string, p peer) *node {
 func (n *node) receive(from string, lane int, payload []byte) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if string(payload) == hello {
-		n.heard[from]++
+	if text := string(payload); text == hello || text == directHello {
+		n.heard[from+" "+text]++
 	} else {
 		n.got = append(n.got, message{from: from, lane: lane, payload: string(payload)})
 	}
@@ -140,10 +141,10 @@ func (n *node) forgetHellos() {
 	clear(n.heard)
 }
 
-func (n *node) hears(others ...*node) bool {
+func (n *node) hears(payload string, others ...*node) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return !slices.ContainsFunc(others, func(o *node) bool { return o != n && n.heard[o.id] == 0 })
+	return !slices.ContainsFunc(others, func(o *node) bool { return o != n && n.heard[o.id+" "+payload] == 0 })
 }
 
 // awaitConnected waits until all nodes receive new payloads from each other in both lanes.
@@ -162,9 +163,14 @@ func awaitConnectedInLane(t *testing.T, lane int, nodes []*node) {
 	deadline := time.After(waitTimeout)
 	again := time.NewTicker(10 * time.Millisecond)
 	defer again.Stop()
-	for slices.ContainsFunc(nodes, func(n *node) bool { return !n.hears(nodes...) }) {
+	for slices.ContainsFunc(nodes, func(n *node) bool { return !n.hears(hello, nodes...) || !n.hears(directHello, nodes...) }) {
 		for _, n := range nodes {
 			require.NoError(t, n.Broadcast(lane, []byte(hello)))
+			for _, to := range nodes {
+				if to != n {
+					require.NoError(t, n.Send(to.id, lane, []byte(directHello)))
+				}
+			}
 		}
 		select {
 		case <-again.C:
@@ -178,7 +184,7 @@ func deafness(nodes []*node) string {
 	var b strings.Builder
 	for _, n := range nodes {
 		for _, o := range nodes {
-			if !n.hears(o) {
+			if !n.hears(hello, o) || !n.hears(directHello, o) {
 				fmt.Fprintf(&b, "%s does not hear %s; ", n.id, o.id)
 			}
 		}

@@ -44,7 +44,7 @@ func TestGossipDoesNotBypassTheLinks(t *testing.T) {
 	_, nodes := linked(t, "a", "b", "c")
 	awaitConnected(t, nodes["a"], nodes["b"])
 	awaitConnected(t, nodes["b"], nodes["c"])
-	require.False(t, nodes["a"].hears(nodes["c"]), "a and c know each other by gossip alone")
+	require.False(t, nodes["a"].hears(hello, nodes["c"]), "a and c know each other by gossip alone")
 	setAllRoutes(t, nodes)
 	awaitConnected(t, nodes["a"], nodes["b"], nodes["c"])
 }
