@@ -9,6 +9,10 @@ package strong
 // A view is held under a lease. The reader regularly lists the handles that it still uses and those
 // that it has closed, and a view that is not mentioned for leaseTimeout is closed. If the other node
 // falls silent or no longer has the view, reading fails with multiraft.ErrViewLost.
+//
+// Each fetch says how large its answer may be. If the rows are larger, the other node returns only their
+// size, and the fetch waits until the answers that are on their way leave room for it. So many readers
+// of large values do not fill the network and then repeat their requests.
 
 import (
 	"cmp"
@@ -32,6 +36,9 @@ const (
 	maxLeases = 1 << 16
 	// firstHandle is above the IDs of all local calls, so that a handle can serve as a call's ID.
 	firstHandle = 1 << 63
+	// fetchWindowBytes bounds the answers that a node expects at a time, apart from those of at most
+	// smallFetchBytes. While it is mostly free, a fetch of unknown size may take usualFetchBytes.
+	fetchWindowBytes, usualFetchBytes, smallFetchBytes = 16 << 20, 1 << 20, 32 << 10
 )
 
 // CallShard makes a call to a host of sharded tables. If the reply has a remote view, that view reads
@@ -70,13 +77,19 @@ type fetch struct {
 	query, rows []byte
 	// due is when the query is sent again. The wait doubles, because a large row may be on its way.
 	due, wait time.Duration
+	// size is that of the rows, once it is known. reserved is the fetch's share of the window.
+	size, reserved int
 }
+
+func (f *fetch) awaitsRoom() bool { return f.size > f.reserved }
 
 // viewClient is the reader's side.
 type viewClient struct {
 	multi   *multi
 	views   []*remoteView
 	fetches []*fetch
+	// reserved is the sum over the fetches.
+	reserved int
 }
 
 // open sends a group's reads that are new or presumed lost.
@@ -92,23 +105,45 @@ func (vc *viewClient) open(g *group, to shard.Address, leadership shard.Leadersh
 
 func (vc *viewClient) fetch(w waiter, f *fetch) {
 	f.waiter, vc.fetches = w, append(vc.fetches, f)
+	if vc.reserved < fetchWindowBytes/2 && !slices.ContainsFunc(vc.fetches, (*fetch).awaitsRoom) {
+		vc.reserve(f, usualFetchBytes)
+	}
 	vc.send(f)
 }
 
+func (vc *viewClient) reserve(f *fetch, bytes int) {
+	vc.reserved, f.reserved = vc.reserved+bytes-f.reserved, bytes
+}
+
+// sendWaiting sends the oldest fetches that wait for room, as far as there is some.
+func (vc *viewClient) sendWaiting() {
+	for _, f := range vc.fetches {
+		switch {
+		case !f.awaitsRoom():
+		case vc.reserved > 0 && vc.reserved+f.size > fetchWindowBytes:
+			return
+		default:
+			vc.reserve(f, f.size)
+			vc.send(f)
+		}
+	}
+}
+
 func (vc *viewClient) send(f *fetch) {
-	f.wait = max(2*f.wait, shard.RetryTimeout(0))
+	f.wait = max(2*f.wait, shard.RetryTimeout(f.size))
 	f.due = vc.multi.core.host.Now.Mono + f.wait
-	vc.multi.send(f.view.at, LaneQuick, 0, &fetchRequest{f.id, f.view.handle, f.query})
+	vc.multi.send(f.view.at, LaneQuick, 0, &fetchRequest{f.id, f.view.handle, max(f.reserved, smallFetchBytes), f.query})
 }
 
 func (vc *viewClient) tick() {
 	c := vc.multi.core
 	vc.finish(func(f *fetch) bool { return !c.disks.isUp(f.view.at.Disc) }, nil, multiraft.ErrViewLost)
 	for _, f := range vc.fetches {
-		if f.due <= c.host.Now.Mono {
+		if f.due <= c.host.Now.Mono && !f.awaitsRoom() {
 			vc.send(f)
 		}
 	}
+	vc.sendWaiting()
 	leases := map[uint64]lease{}
 	vc.views = slices.DeleteFunc(vc.views, func(v *remoteView) bool {
 		l, isClosed := leases[v.at.Disc], v.isClosed.Load()
@@ -137,6 +172,7 @@ func (vc *viewClient) finish(which func(*fetch) bool, rows []byte, err error) {
 			return false
 		}
 		f.rows = rows
+		vc.reserve(f, 0)
 		vc.multi.core.admission.reply(f.waiter, Reply{Err: err})
 		return true
 	})
@@ -267,9 +303,10 @@ func (r *viewReply) handle(m *multi, from sender, id shard.ID) {
 	g.reads.pending = slices.Delete(g.reads.pending, i, i+1)
 }
 
-// fetchRequest asks for rows of a view.
+// fetchRequest asks for rows of a view, if they have at most the given size.
 type fetchRequest struct {
 	call, view uint64
+	size       int
 	data       []byte
 }
 
@@ -277,30 +314,42 @@ func (*fetchRequest) kind() multiKind { return fetchRequestKind }
 
 func (r *fetchRequest) code(c *codec.Coder) {
 	c.Numbers(&r.call, &r.view)
+	codec.Number(c, &r.size)
 	codec.Bytes(c, &r.data)
 }
 
 func (r *fetchRequest) handle(m *multi, from sender, _ shard.ID) {
 	reply := &fetchReply{fetchRequest{call: r.call, view: r.view}}
 	if l, ok := m.viewServer.leased[r.view]; ok {
-		if rows, err := l.view.Answer(r.data); err == nil {
+		if rows, err := l.view.Answer(r.data); err == nil && len(rows) <= r.size {
 			reply.data = rows
+		} else if err == nil {
+			reply.size = len(rows)
 		}
 	}
 	m.send(from.Address, laneFor(reply.data), 0, reply)
 }
 
-// fetchReply has the rows as its data, or no data if the view is lost.
+// fetchReply has the rows as its data, or only their size if they are too large, or neither if the
+// view is lost.
 type fetchReply struct{ fetchRequest }
 
 func (*fetchReply) kind() multiKind { return fetchReplyKind }
 
 func (r *fetchReply) handle(m *multi, _ sender, _ shard.ID) {
-	var err error
-	if r.data == nil {
-		err = multiraft.ErrViewLost
+	vc := &m.viewClient
+	isAnswered := func(f *fetch) bool { return f.id == r.call && f.view.handle == r.view }
+	switch i := slices.IndexFunc(vc.fetches, isAnswered); {
+	case i < 0:
+	case r.data != nil:
+		vc.finish(isAnswered, r.data, nil)
+	case r.size <= 0:
+		vc.finish(isAnswered, nil, multiraft.ErrViewLost)
+	case r.size > vc.fetches[i].size: // otherwise it is a duplicate
+		vc.fetches[i].size = r.size
+		vc.reserve(vc.fetches[i], 0)
 	}
-	m.viewClient.finish(func(f *fetch) bool { return f.id == r.call && f.view.handle == r.view }, r.data, err)
+	vc.sendWaiting()
 }
 
 // lease lists the handles that the sender still uses, and those that it has closed.

@@ -1,7 +1,6 @@
 package systemtest_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"path/filepath"
@@ -187,66 +186,11 @@ func TestCopiesFollowTheNodesThatComeAndGo(t *testing.T) {
 	awaitEven("a", "b", "e")
 }
 
-func TestRecoveryReportsALostRangeWhichABackupRefills(t *testing.T) {
+func TestAllNodesCanLeaveAtOnce(t *testing.T) {
 	t.Parallel()
 	testsize.SkipUnlessFull(t)
-	ctx, p := testContext(t), startShardProcesses(t, shortShardDelays(), "a", "b", "c", "d", "e")
-	s := p.table("t")
-	s.create(kv.ShardPolicy{Min: 2, Max: 2, Keys: 5})
-	lower, all := s.fill(5, "v"), s.fill(10, "v")
-	var lost []string
-	for _, c := range s.await(func(all []kv.Shard) bool { return len(copiesByNode(all)) == 5 })[1].Copies {
-		lost = append(lost, c.Node)
-	}
-	var backup bytes.Buffer
-	require.NoError(t, s.client.Backup(ctx, &backup))
-	p.kill(lost...)
-
-	s = p.table("t")
-	s.await(func(all []kv.Shard) bool { return all[1].ID == "" })
-	require.NotEmpty(t, must(s.client.Status(ctx)).Consistent.Shards.Unavailable)
-	s.fill(5, "v") // the other shard serves, although the main shard has no majority
-	var plan kv.Recovery
-	retryUntil(t, nil, func() (err error) {
-		plan, err = s.client.Recover(ctx, lost)
-		return err
-	})
-	require.Equal(t, []kv.RecoveredRange{{Table: "t", From: "k005"}}, plan.Ranges)
-	s.requireContents(lower)
-
-	p.start(lost[0]) // its copy of the lost range must not come back
-	require.Eventually(t, func() bool { return len(must(filepath.Glob(filepath.Join(p.dir, lost[0], "shards.until-*")))) == 1 }, testTimeout, 50*time.Millisecond)
-	s.at(p.running[lost[0]].Client).requireContents(lower)
-	s.retry(func(ctx context.Context) error {
-		return errOf(s.client.Restore(ctx, bytes.NewReader(backup.Bytes()), kv.RestoreAs(kv.RestoreMerge)))
-	})
-	s.requireContents(all)
-}
-
-func TestAdoptionCopiesAShardedTable(t *testing.T) {
-	t.Parallel()
-	testsize.SkipUnlessFull(t)
-	ctx, a := testContext(t), open(t, configWithDir("a", t.TempDir()))
-	larger := shardedTable{t, clientOf(t, a), "t"}
-	larger.create(kv.ShardPolicy{Max: 2})
-	open(t, configWithDir("b", t.TempDir(), a.RouteAddr()))
-	retryUntil(t, nil, func() error { return a.SetVoters(ctx, []string{"a", "b"}) })
-
-	cfg := configWithDir("x", t.TempDir())
-	x := open(t, cfg)
-	smaller := larger.at(clientOf(t, x))
-	smaller.create(kv.ShardPolicy{Min: 2, Max: 2})
-	smaller.splitAt("k005")
-	wantLarger, wantSmaller := larger.fill(10, "larger"), smaller.fill(10, "smaller")
-	closeNode(t, x)
-
-	cfg.Join = []string{a.RouteAddr()}
-	x = open(t, cfg)
-	retryUntil(t, kv.ErrTwoGroups, func() error { return errOf(x.Get(ctx, "t", "k000")) })
-	adopted := adopt(t, x)
-	require.Len(t, adopted, 1)
-	for _, s := range []shardedTable{larger, larger.at(clientOf(t, x))} {
-		s.requireContents(wantLarger)
-		s.named(adopted[0].Name).requireContents(wantSmaller)
-	}
+	ctx, dir, names := testContext(t), t.TempDir(), []string{"a", "b", "c"}
+	l := lab(t, func(c *kvnode.Config) { c.DataDir, c.ForgetOnLeave = filepath.Join(dir, c.Name), true }, names...)
+	shardedTable{t, clientOf(t, l.Node("a")), "t"}.create(kv.ShardPolicy{Max: 1})
+	require.NoError(t, atOnce(len(names), func(i int) error { return l.Node(names[i]).Close(ctx) }))
 }

@@ -33,16 +33,24 @@ func (s *Slot) Recover(ctx context.Context, lost []string) (kv.Recovery, error) 
 		return plan, err
 	}
 	shards, failure := s.Member().planShards(ctx)
-	if failure != nil || err != nil && !shards.IsNeeded {
+	isBroken := s.Member().shardsFailure.Load() != nil // that must not keep the other tables down
+	if failure != nil && !isBroken || err != nil && !shards.IsNeeded {
 		return plan, cmp.Or(failure, err)
 	}
 	if plan = joinPlans(plan, err == nil, shards); len(lost) == 0 {
+		if len(plan.Lost) == 0 { // an operator confirms a recovery by naming something
+			plan.Lost = []string{noLostNode}
+		}
 		return plan, nil
 	}
 	if err = checkLost(plan, lost); err == nil && plan.Node != "" {
 		err = s.recoverMain(ctx, plan, from)
 	}
-	if err == nil && (shards.IsNeeded || len(shards.Lost) > 0) {
+	switch {
+	case err != nil:
+	case failure != nil:
+		err = errShardsUnfinished(failure)
+	case shards.IsNeeded || len(shards.Lost) > 0:
 		plan.Ranges, err = s.recoverShards(ctx, shards.Lost)
 	}
 	plan.Done = err == nil
@@ -67,9 +75,6 @@ func joinPlans(plan kv.Recovery, mainNeedsIt bool, shards sharding.RecoveryPlan)
 	for _, disk := range shards.Lost {
 		plan.Lost = append(plan.Lost, disk.Node)
 	}
-	if len(plan.Lost) == 0 { // an operator confirms a recovery by naming something
-		plan.Lost = []string{noLostNode}
-	}
 	slices.Sort(plan.Lost)
 	plan.Lost, plan.Ranges = slices.Compact(plan.Lost), shards.Ranges
 	return plan
@@ -78,7 +83,7 @@ func joinPlans(plan kv.Recovery, mainNeedsIt bool, shards sharding.RecoveryPlan)
 // checkLost is like seats.CheckLost. If only shards are left to recover it accepts further names, so
 // that a command that has failed halfway can be repeated as it was.
 func checkLost(plan kv.Recovery, named []string) error {
-	if slices.Equal(plan.Lost, []string{noLostNode}) {
+	if len(plan.Lost) == 0 {
 		return nil
 	}
 	if plan.Node == "" {
@@ -92,10 +97,17 @@ func (s *Slot) recoverShards(ctx context.Context, lost []shard.Address) (ranges 
 	if err = errNoHost; s.awaitCopy(ctx) == nil && poll(ctx, func() bool { h = s.Member().shards.Load(); return h != nil }) {
 		ranges, err = h.Recover(ctx, lost)
 	}
+	if err == nil {
+		err = s.Member().RepublishSharded(ctx)
+	}
 	if err != nil {
-		err = reword.As("the recovery of sharded tables is unfinished: repeat the command ("+err.Error()+")", kv.ErrOutcomeUnknown)
+		err = errShardsUnfinished(err)
 	}
 	return ranges, err
+}
+
+func errShardsUnfinished(cause error) error {
+	return reword.As("the recovery of sharded tables is unfinished: repeat the command ("+cause.Error()+")", kv.ErrOutcomeUnknown)
 }
 
 func (s *Slot) recoverMain(ctx context.Context, plan kv.Recovery, from shard.Generation) error {

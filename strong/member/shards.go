@@ -177,6 +177,9 @@ func (m *Member) environment(status strong.Status) sharding.Environment {
 		env.Peers = append(env.Peers, h.Node)
 	}
 	for _, member := range data.Roster.Members {
+		if member.ID == data.Reign.Leader {
+			env.MainLeader = member.Node
+		}
 		if data.Roster.Votes(member.ID) {
 			env.Voters = append(env.Voters, member.Node)
 		}
@@ -222,13 +225,11 @@ func (m *Member) ShardStats() ShardStats {
 }
 
 func (m *Member) shardHealth(ctx context.Context) *kv.ShardHealth {
-	switch h, failure := m.shards.Load(), m.shardsFailure.Load(); {
+	switch h, err := m.host(ctx); {
 	case h != nil:
 		return h.Health()
-	case failure != nil:
-		return &kv.ShardHealth{Unavailable: []string{(*failure).Error()}}
-	case m.hostConfig(ctx) != nil:
-		return &kv.ShardHealth{Unavailable: []string{errNoHost.Error()}}
+	case err != nil:
+		return &kv.ShardHealth{Unavailable: []string{err.Error()}}
 	}
 	return nil
 }
@@ -237,11 +238,13 @@ var errNoHost = reword.As("this node has not opened its store of shards yet: try
 
 // host returns the running host, or nil if the cluster needs none.
 func (m *Member) host(ctx context.Context) (*shardHost, error) {
-	h := m.shards.Load()
-	if h == nil && m.hostConfig(ctx) != nil {
-		return nil, errNoHost
+	switch h, failure := m.shards.Load(), m.shardsFailure.Load(); {
+	case h != nil || m.hostConfig(ctx) == nil:
+		return h, nil
+	case failure != nil:
+		return nil, reword.As((*failure).Error()+"; fix that, or connect to another node", kv.ErrNotReady)
 	}
-	return h, nil
+	return nil, errNoHost
 }
 
 // DrainShards moves a node's copies of shards to other nodes, and reports whether it had any. It moves
@@ -270,7 +273,7 @@ func (m *Member) LeaveShards(ctx context.Context) error {
 	for before := math.MaxInt; ; {
 		round, cancel := context.WithTimeout(ctx, drainInterval)
 		left, err := h.Drain(round, m.cfg.Name)
-		if cancel(); err == nil || left == 0 || left >= before {
+		if cancel(); !errors.Is(err, kv.ErrOutcomeUnknown) || left == 0 || left >= before {
 			return err
 		}
 		before = left

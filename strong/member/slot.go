@@ -115,11 +115,11 @@ func (s *Slot) Member() *Member { return s.member.Load() }
 // Attach connects an awake slot to two bus ports, replacing any previous ones.
 func (s *Slot) Attach(frames, hellos Port) { s.network.attach(frames, hellos) }
 
-// HasShards reports whether the member runs a host of sharded tables, which then needs AttachShards.
+// HasShards reports whether the member runs a host of sharded tables, which then needs AttachShardPort.
 func (s *Slot) HasShards() bool { return s.Member() != nil && s.Member().shards.Load() != nil }
 
-// AttachShards is like Attach, for the port of sharded tables.
-func (s *Slot) AttachShards(frames Port) { s.network.shards.attach(frames) }
+// AttachShardPort is like Attach, for the port of sharded tables.
+func (s *Slot) AttachShardPort(frames Port) { s.network.shards.attach(frames) }
 
 // Greet broadcasts a hello now, without waiting for the background task.
 func (s *Slot) Greet() { s.network.broadcastHello() }

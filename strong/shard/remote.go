@@ -18,6 +18,9 @@ import (
 // is cheap and a long one needs few round trips.
 const minFetchBytes, maxFetchBytes = 8 << 10, 512 << 10
 
+// maxPrefetchBytes is the largest value that is sent with the header of a view.
+const maxPrefetchBytes = 16 << 10
+
 // RemoteSource is the connection to a view on another node.
 type RemoteSource interface {
 	// Fetch returns the result of [View.Answer] at that node.
@@ -26,13 +29,15 @@ type RemoteSource interface {
 }
 
 // Export returns the header from which [OpenRemote] builds a view. It includes the given keys, so
-// that reading them needs no further round trip.
+// that reading them needs no further round trip, unless they are large.
 func (v *View) Export(keys ...Key) []byte {
 	var rows []row
 	for _, k := range keys {
-		if e, err := v.stored(k); err == nil && e.Version != 0 { // after an error, the reader asks again
+		switch e, err := v.stored(k); {
+		case err != nil || len(e.Value) > maxPrefetchBytes: // the reader asks again
+		case e.Version != 0:
 			rows = append(rows, row{v.data + string(k), e.encode()})
-		} else if err == nil {
+		default:
 			rows = append(rows, row{key: v.data + string(k)})
 		}
 	}

@@ -44,6 +44,14 @@ func (s *Store) EnsureTable(ctx context.Context, name string, o kv.TableOptions)
 	if err := cmp.Or(Check(name, o), checkSharded(normalize(o, kv.TableOptions{}))); err != nil {
 		return false, err
 	}
+	if !o.Shards.IsZero() { // a repeated or refused creation needs no room for a shard, and starts no hosts
+		if err := s.readFound(ctx, name, s.unceded, func(_ *shard.View, r record) error {
+			existed = true
+			return checkSameOptions(r.options, o)
+		}); existed {
+			return true, err
+		}
+	}
 	if err := s.checkRelease(ctx, o); err != nil {
 		return false, err
 	}
@@ -81,6 +89,11 @@ func (s *Store) AlterTable(ctx context.Context, name string, o kv.TableOptions) 
 func (s *Store) DropTable(ctx context.Context, name string) error {
 	if err := refuseIdempotencyKey(ctx, "a drop"); err != nil {
 		return err
+	}
+	if attached := s.shards.Load(); attached != nil {
+		if err := attached.RetireOrphans(ctx, name); err != nil {
+			return err
+		}
 	}
 	_, isNew, err := s.decide(ctx, name, s.setLive(record{name: name}))
 	if err == nil && !isNew {
@@ -179,7 +192,7 @@ func (s *Store) decide(ctx context.Context, name string, change decision) (r rec
 // errUnpublished does not wrap its cause, which would claim that nothing was written.
 func errUnpublished(cause error) error {
 	why := strings.NewReplacer(", nothing was written", "", "\n", "; ").Replace(cause.Error())
-	return fmt.Errorf("%w: the change is committed, and takes effect when a majority is reachable again (%s)", kv.ErrOutcomeUnknown, why)
+	return fmt.Errorf("%w: the change is committed, and takes effect as soon as this is resolved: %s", kv.ErrOutcomeUnknown, why)
 }
 
 // reconcileDecisions copies published records that the meta group lacks back into it. After a

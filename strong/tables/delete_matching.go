@@ -54,17 +54,25 @@ func (s *Store) deleteBatch(ctx context.Context, table string, q kv.Query, level
 		if b.batchSize, b.rest = (batchSize{maxBytes: batchBytes}), t.keys.To; t.options.WatchPrevious {
 			b.maxBytes = previousBatchBytes
 		}
-		for e, err := range tx.Scan(table, q) {
-			if err := cmp.Or(err, tx.Delete(table, e.Key)); err != nil {
-				return err
-			}
-			b.add(append(e.Values, e.Value)...)
-			if b.isCut = !tx.hasRoom(t); b.isFull() {
-				b.rest = e.Key + "\x00"
-				break
-			}
-		}
-		return nil
+		return b.fill(tx, t, q)
 	})
 	return b, err
+}
+
+// fill deletes keys until the batch is full. Only its first key may take it over its limit of bytes.
+func (b *deletedBatch) fill(tx *Tx, t record, q kv.Query) error {
+	for e, err := range tx.Scan(t.name, q) {
+		if b.add(append(e.Values, e.Value)...); err == nil && b.keys > 1 && b.bytes > b.maxBytes {
+			b.keys, b.rest = b.keys-1, e.Key
+			break
+		}
+		if err := cmp.Or(err, tx.Delete(t.name, e.Key)); err != nil {
+			return err
+		}
+		if b.isCut = !tx.hasRoom(t); b.isFull() {
+			b.rest = e.Key + "\x00"
+			break
+		}
+	}
+	return nil
 }

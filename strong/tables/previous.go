@@ -13,7 +13,7 @@ import (
 )
 
 // previousBatchBytes replaces batchBytes for such a table, so that the change log has room for all
-// values that a batch deletes, even if the last one has the maximum size.
+// values that a batch deletes.
 const previousBatchBytes = 4 << 20
 
 // previousOf returns the value that a change replaced, or nil if it was not recorded.

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"time"
 
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
@@ -89,8 +90,13 @@ func (t shardedTable) getMany(ctx context.Context, keys []string) ([]kv.Entry, e
 
 func (t shardedTable) put(ctx context.Context, kvs []kv.KV, o kv.WriteOptions) (kv.Written, error) {
 	keys, err := keysOf(kvs)
+	r, unreadable := t.store.recordOf(&sharding.Descriptor{Table: t.Definition})
+	err = cmp.Or(err, unreadable)
 	bytes := 0
-	for _, item := range kvs {
+	for _, item := range kvs { // a bad item must fail the batch before any shard is written
+		if err = cmp.Or(err, r.checkValues(item)); !item.Expires.IsZero() {
+			err = cmp.Or(err, tablerules.CheckTTL(new(min(max(time.Until(item.Expires), kv.MinTTL), kv.MaxTTL+1))))
+		}
 		for _, value := range valuesOf(item) {
 			if bytes += len(value); len(value) > kv.MaxValueBytes {
 				err = cmp.Or(err, kv.ErrValueTooLarge)

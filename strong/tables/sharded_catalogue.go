@@ -181,14 +181,35 @@ func (s *Store) mustPostpone(r record) bool {
 	return s.clock.Now()-time.Duration(s.pendingSince.Load()) < publishDelay || old != nil && !attached.IsAvailable(old.ID)
 }
 
-// cedeShards closes the shards of all tables, whose records must have been ceded.
-func (s *Store) cedeShards(ctx context.Context) error {
+// RepublishSharded writes the options of all sharded tables to their shards again. After a recovery the
+// shards may have alterations that the records have lost, and would ignore later ones. It is for internal use.
+func (s *Store) RepublishSharded(ctx context.Context) error {
+	const revisionGap = 1 << 20
+	all, err := s.shardedTables(ctx)
+	for i := 0; err == nil && i < len(all) && all[i].Revision != sharding.Ceded; i++ {
+		_, _, err = s.decide(ctx, all[i].Name, func(_ *strong.Tx, r *record) error {
+			if r.isSharded() {
+				r.revision += revisionGap
+			}
+			return nil
+		})
+	}
+	return err
+}
+
+func (s *Store) shardedTables(ctx context.Context) ([]sharding.Table, error) {
 	view, _, err := s.data.View(ctx, strong.Read{Local: true})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	all, err := shardCatalogue{s}.Sharded(view)
-	if view.Close(); err != nil || len(all) == 0 {
+	defer view.Close()
+	return shardCatalogue{s}.Sharded(view)
+}
+
+// cedeShards closes the shards of all tables, whose records must have been ceded.
+func (s *Store) cedeShards(ctx context.Context) error {
+	all, err := s.shardedTables(ctx)
+	if err != nil || len(all) == 0 {
 		return err
 	}
 	attached, err := s.awaitShards(ctx)

@@ -80,7 +80,7 @@ func (l *Link) attach() error {
 		if err := l.open(&l.shards, shardsPort); err != nil {
 			return err
 		}
-		slot.AttachShards(l.shards)
+		slot.AttachShardPort(l.shards)
 	}
 	return nil
 }

@@ -84,6 +84,8 @@ type Environment struct {
 	Peers, Voters, Full []string
 	// LeadsMain makes this node the planner.
 	LeadsMain bool
+	// MainLeader names the leader of the main shard, if it is known.
+	MainLeader string
 }
 
 // mainState is what the latest Step has found in the local replica of the main shard.
@@ -165,7 +167,7 @@ func (c *Cluster) Step(ctx context.Context, env Environment) error {
 	for _, s := range m.all {
 		c.maintain(ctx, view, s, s.leader == m.self())
 	}
-	if env.LeadsMain {
+	if env.LeadsMain || m.standsInFor(env.MainLeader) {
 		c.spawn("plan", func() error { return c.plan(ctx) })
 	}
 	return nil

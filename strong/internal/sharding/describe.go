@@ -215,8 +215,9 @@ func (c *Cluster) Health() *kv.ShardHealth {
 		}
 	}
 	for _, s := range m.all {
-		isOrphaned := !main.has(s.Table) && s.Table.Revision != Dropped && s.size.Keys > 0 && c.history.Load().unchangedFor(s) >= dropDelay
-		text := "the shards of table " + s.Table.Name + " are kept on disk, but a recovery has lost the table itself: restore it from a backup"
+		isOrphaned := main.hasLost(s) && c.history.Load().unchangedFor(s) >= dropDelay
+		text := "the shards of table " + s.Table.Name + " are kept on disk, but a recovery has lost the table itself: " +
+			"to delete them, create and drop a strong table of that name, and then restore it from a backup"
 		if isOrphaned && !slices.Contains(h.Orphaned, text) {
 			h.Orphaned = append(h.Orphaned, text)
 		}

@@ -147,6 +147,9 @@ func (main *mainState) disksOf(node string) []disk {
 // Drain moves a node's copies to other nodes, and keeps it from getting new ones until it is started
 // again. At the deadline it returns how many are left, with kv.ErrOutcomeUnknown; the moves continue.
 func (c *Cluster) Drain(ctx context.Context, node string) (left int, err error) {
+	if c.cfg.IsVolatile && len(c.mainState.Load().disksOf(node)) == 0 {
+		return 0, nil
+	}
 	main, err := c.confirmedMain(ctx)
 	if err != nil {
 		return 0, err
@@ -161,14 +164,17 @@ func (c *Cluster) Drain(ctx context.Context, node string) (left int, err error) 
 			return 0, err
 		}
 	}
+	var refusal error
 	_, err = c.await(ctx, remaining(ctx, manualTimeout), func(m *shardMap) bool {
-		left = m.numCopies(main, disks...)
-		return left == 0 && c.areAllAvailable()
+		if left = m.numCopies(main, disks...); left > 0 {
+			refusal = c.checkSuccessor(m, node) // the other nodes may be leaving too
+		}
+		return refusal != nil || left == 0 && c.areAllAvailable()
 	})
 	if errors.Is(err, errTimeout) {
 		err = reword.As(fmt.Sprintf("%s still has copies of %d shards, which are being moved: repeat this command until it succeeds", node, left), kv.ErrOutcomeUnknown)
 	}
-	return left, err
+	return left, cmp.Or(refusal, err)
 }
 
 func (c *Cluster) checkDrain(ctx context.Context, node string) error {
@@ -179,6 +185,10 @@ func (c *Cluster) checkDrain(ctx context.Context, node string) error {
 	if problems := c.Health().Unavailable; len(problems) > 0 {
 		return fmt.Errorf("%w: %s", kv.ErrNoQuorum, problems[0])
 	}
+	return c.checkSuccessor(m, node)
+}
+
+func (c *Cluster) checkSuccessor(m *shardMap, node string) error {
 	if !slices.ContainsFunc(c.newPlanner(m).usable, func(d disk) bool { return d.Node != node }) {
 		return fmt.Errorf("%w: no other node can take the shards of %s: add a node with --data", kv.ErrUnsupported, node)
 	}

@@ -51,6 +51,12 @@ func newPlanner(main *mainState, m *shardMap, h *history, delays sharddelay.Dela
 	return p
 }
 
+// standsInFor reports whether this node plans in place of a leader whose store of shards is not open.
+// That falls to the connected node with the lowest disk ID.
+func (m *shardMap) standsInFor(leader string) bool {
+	return leader != "" && !slices.ContainsFunc(m.nodes, func(n *multiraft.Inventory) bool { return n.Node == leader || n.Disc < m.self().Disc })
+}
+
 // plan makes at most one change of each kind. The leader of the main shard runs it.
 func (c *Cluster) plan(ctx context.Context) error {
 	p := c.newPlanner(c.shards.Load())
@@ -120,7 +126,7 @@ func (c *Cluster) begin(ctx context.Context, h *handover) error {
 }
 
 // catchUpDefinitions alters the shards that a repair has recovered or created while an alteration was
-// passing over them.
+// in progress.
 func (c *Cluster) catchUpDefinitions(ctx context.Context, p *planner) (err error) {
 	for _, t := range p.tables {
 		isBehind := func(s *info) bool { return s.IsServing && s.hasLeader() && s.Table.Revision < t.Revision }

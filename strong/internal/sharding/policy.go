@@ -9,8 +9,13 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// maxHandovers bounds the splits and merges that the policy runs at a time, in the whole cluster.
-const maxHandovers = 4
+const (
+	// maxHandovers bounds the splits and merges that the policy runs at a time, in the whole cluster.
+	maxHandovers = 4
+	// largeShardBytes is the size from which a shard's handover is the only one on its nodes, because the
+	// moving keys are stored twice until it ends.
+	largeShardBytes = 16 << 20
+)
 
 // handover is a planned split or, if into is set, a merge.
 type handover struct {
@@ -65,11 +70,11 @@ func (p *planner) nextHandover() (handover, bool) {
 func (p *planner) nextSplit(t *Table) (h handover) {
 	all, worst := p.shards.byTable[t.ID], 1.0
 	for _, s := range all {
-		if use, why := p.use(t.Policy, s); use > worst && s.size.Keys > 1 && p.isRested(t, s) {
+		if use, why := p.use(t.Policy, s); use > worst && s.size.Keys > 1 && p.isReadyForHandover(t, s) {
 			h, worst = handover{source: s, cause: why, cut: medianOf(s.loads)}, use
 		}
 	}
-	if h.source == nil || countShards(all).most >= t.Policy.Max || len(p.shards.all) >= MaxClusterShards {
+	if h.source == nil || countShards(all).most >= t.Policy.Max || len(p.shards.all) >= maxClusterShards {
 		return handover{}
 	}
 	return h
@@ -82,14 +87,14 @@ func (p *planner) nextMerge(t *Table) (h handover) {
 	n, lowest := countShards(all).least, 0.0
 	for _, left := range all {
 		s := p.shards.byID[left.Next]
-		if n <= t.Policy.Min || s == nil || !p.isRested(t, left) || !p.isRested(t, s) {
+		if n <= t.Policy.Min || s == nil {
 			continue
 		}
 		switch use, _ := p.use(t.Policy, left, s); {
-		case h.source != nil && use >= lowest:
+		case h.source != nil && use >= lowest, use >= 0.5 && n <= t.Policy.Max, !p.isReadyForHandover(t, left), !p.isReadyForHandover(t, s):
 		case use < 0.5:
 			h, lowest = handover{source: s, into: left, cause: byLowUse}, use
-		case n > t.Policy.Max:
+		default:
 			h, lowest = handover{source: s, into: left, cause: byMaximum}, use
 		}
 	}
@@ -113,13 +118,23 @@ func (p *planner) use(policy kv.ShardPolicy, shards ...*info) (share float64, wh
 	return share, which
 }
 
-// isRested reports whether the policy may use a shard in a handover.
-func (p *planner) isRested(t *Table, s *info) bool {
+// isReadyForHandover reports whether the policy may use a shard in a handover.
+func (p *planner) isReadyForHandover(t *Table, s *info) bool {
 	cooldown := p.delays.Cooldown
 	if t.Policy.Load > 0 {
 		cooldown = p.delays.LoadWindow // until then, the load includes keys that have left
 	}
-	isOffered := func(other *info) bool { return other.peer == s.id && other.isSource() }
+	isInTheWay := func(other *info) bool {
+		return other.peer == s.id && other.isSource() || other.isInLargeHandover() && other.sharesDiskWith(s)
+	}
 	return s.mayHandOver() && s.isComplete() && p.history.unchangedFor(s) >= cooldown &&
-		len(s.fullVoters(p.mainState)) == 0 && !slices.ContainsFunc(p.shards.byTable[t.ID], isOffered)
+		len(s.fullVoters(p.mainState)) == 0 && !slices.ContainsFunc(p.shards.all, isInTheWay)
+}
+
+func (s *info) isInLargeHandover() bool {
+	return s.phase != idle && s.size.Bytes+s.unserved.Bytes >= largeShardBytes && s.hasLeader() && !s.awaitsRepair()
+}
+
+func (s *info) sharesDiskWith(other *info) bool {
+	return slices.ContainsFunc(s.replicas, func(r replica) bool { return other.hasMember(r.at.Disc) })
 }

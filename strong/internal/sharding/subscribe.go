@@ -95,7 +95,7 @@ func (s *Subscription) followLocked(ctx context.Context, id shard.ID) *interest 
 	return in
 }
 
-// Wait returns when Next may have news, or after a timeout.
+// Wait returns when Next may have pollResult, or after a timeout.
 func (s *Subscription) Wait(ctx context.Context, timeout time.Duration) {
 	s.cluster.cfg.Scheduler.Await(ctx, s.wake, timeout)
 }
@@ -120,23 +120,23 @@ func (s *Subscription) Close() {
 // poll runs until nobody follows the shard, or it cannot be followed any more.
 func (c *Cluster) poll(ctx context.Context, id shard.ID, p *poller) error {
 	for at := shard.Version(0); ; {
-		news := c.awaitChanges(ctx, id, at)
-		if at = news.version; !c.pollers.publish(id, p, news) {
-			return news.err
+		n := c.awaitChanges(ctx, id, at)
+		if at = n.version; !c.pollers.publish(id, p, n) {
+			return n.err
 		}
 	}
 }
 
-// news is what has happened in a shard up to a version. If isComplete is false, any key may have changed.
-type news struct {
+// pollResult is what has happened in a shard up to a version. If isComplete is false, any key may have changed.
+type pollResult struct {
 	version    shard.Version
 	changed    []shard.Read
 	isComplete bool
 	err        error
 }
 
-func (c *Cluster) awaitChanges(ctx context.Context, id shard.ID, after shard.Version) news {
-	n := news{version: after, isComplete: true}
+func (c *Cluster) awaitChanges(ctx context.Context, id shard.ID, after shard.Version) pollResult {
+	n := pollResult{version: after, isComplete: true}
 	reply := strong.CallShard(ctx, c.node, strong.Call{Shard: id, Timeout: pollTimeout, Read: strong.Read{Local: true, AtLeast: after + 1}})
 	if view := reply.View; view != nil {
 		defer view.Close()
@@ -154,8 +154,8 @@ func (c *Cluster) awaitChanges(ctx context.Context, id shard.ID, after shard.Ver
 	return n
 }
 
-// publish passes news to a poller's watchers, and reports whether the poller continues.
-func (ps *pollers) publish(id shard.ID, p *poller, n news) bool {
+// publish passes a result to a poller's watchers, and reports whether the poller continues.
+func (ps *pollers) publish(id shard.ID, p *poller, n pollResult) bool {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	p.version, p.err = n.version, n.err
@@ -174,7 +174,7 @@ func (ps *pollers) publish(id shard.ID, p *poller, n news) bool {
 	return continues
 }
 
-func (in *interest) take(n news) {
+func (in *interest) take(n pollResult) {
 	if !n.isComplete {
 		in.last, in.isTouched = n.version, true
 		return

@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	// MaxClusterShards bounds the shards of all tables together, and with them the inventories.
-	MaxClusterShards = 1024
+	// maxClusterShards bounds the shards of all tables together, and with them the inventories.
+	maxClusterShards = 1024
 	// manualTimeout is how long a split or merge by hand is waited for, if the caller sets no deadline.
 	manualTimeout = time.Minute
 )
 
-var errTooManyShards = fmt.Errorf("%w: a cluster has at most %d shards: drop a sharded table, or lower its --shards", kv.ErrUnsupported, MaxClusterShards)
+var errTooManyShards = fmt.Errorf("%w: a cluster has at most %d shards: drop a sharded table, or lower its --shards", kv.ErrUnsupported, maxClusterShards)
 
 // CheckRoom returns an error if the cluster may not have another shard.
 func (c *Cluster) CheckRoom() error {
-	if len(c.shards.Load().all) >= MaxClusterShards {
+	if len(c.shards.Load().all) >= maxClusterShards {
 		return errTooManyShards
 	}
 	return nil
@@ -110,6 +110,26 @@ func (s *snapshot) define(ctx context.Context, t Definition) error {
 		return ErrMisplaced
 	}
 	return err
+}
+
+// RetireOrphans deletes the shards of earlier tables with this name, which a recovery of the main shard
+// has lost.
+func (c *Cluster) RetireOrphans(ctx context.Context, name string) error {
+	m, recent := c.shards.Load(), c.mainState.Load()
+	if !slices.ContainsFunc(m.all, func(s *info) bool { return s.Table.Name == name && recent.hasLost(s) }) {
+		return nil
+	}
+	main, err := c.confirmedMain(ctx) // afterwards, so that it has every table whose shards have keys
+	for i := 0; err == nil && i < len(m.all); i++ {
+		if s := m.all[i]; s.Table.Name == name && slices.ContainsFunc(m.byTable[s.Table.ID], main.hasLost) {
+			c.retire(ctx, s.id)
+		}
+	}
+	return err
+}
+
+func (main *mainState) hasLost(s *info) bool {
+	return !main.has(s.Table) && s.Table.Revision != Dropped && s.size.Keys > 0
 }
 
 // Split makes the start of a key's group a boundary. It does nothing if that is one already.
