@@ -3,11 +3,12 @@ package disk_test
 import (
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/disk"
@@ -27,13 +28,15 @@ func TestClosingAFailedStoreClosesItsFiles(t *testing.T) {
 
 	files.fail("write", ".log", syscall.ENOSPC)
 	require.ErrorIs(t, s.Commit(large(0), true), disk.ErrFailed)
+	require.True(t, hasOpenFilesIn(dir))
 	require.ErrorIs(t, s.Close(), disk.ErrFailed)
-	require.EventuallyWithT(t, func(c *assert.CollectT) {
-		descriptors, _ := filepath.Glob("/proc/self/fd/*")
-		assert.NotEmpty(c, descriptors)
-		for _, fd := range descriptors {
-			target, _ := os.Readlink(fd)
-			assert.NotContains(c, target, dir)
-		}
-	}, 10*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return !hasOpenFilesIn(dir) }, 10*time.Second, 10*time.Millisecond)
+}
+
+func hasOpenFilesIn(dir string) bool {
+	descriptors, _ := filepath.Glob("/proc/self/fd/*")
+	return slices.ContainsFunc(descriptors, func(fd string) bool {
+		target, _ := os.Readlink(fd)
+		return strings.Contains(target, dir)
+	})
 }
