@@ -11,7 +11,9 @@ package shard
 // only add writes whose outcome no client was told.
 //
 // The versions then jump far ahead, so that no version that the lost replicas assigned is reused
-// for different contents.
+// for different contents. The writes of the uncommitted entries move with them: a later leader may
+// have replaced those entries, and given their versions to other writes. They cannot be applied after
+// the jump instead, because one may be conditional on the version of another.
 
 import (
 	"cmp"
@@ -22,6 +24,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/kvnode/kvnode/strong/internal/codec"
+	"github.com/kvnode/kvnode/strong/store"
 )
 
 // versionGap is how far versions jump in a recovery. Nobody knows how far the lost replicas got,
@@ -61,16 +64,19 @@ func (l *log) lastPosition() LogPosition {
 // Conclude applies a serving replica's entire log as if it were committed, because a leader may
 // have acknowledged entries that only it and this replica had. The replica must never take part in
 // its group again. It resumes serving once the result is on disk.
-func (r *Replica) Conclude() {
+func (r *Replica) Conclude() { r.conclude() }
+
+func (r *Replica) conclude() (tail uncommitted) {
 	defer r.recoverHalt()
 	r.drain()
 	r.Close()
 	r.receiver.drop()
-	r.applyUncommitted()
+	tail = r.state.track(r.applyUncommitted)
 	r.state.save()
 	end := r.log.lastPosition()
 	r.state.inlineValues(&r.log, end.Index, math.MaxInt)
 	r.finalized = r.log.beginAfter(position{end.Index, end.Term})
+	return tail
 }
 
 // DropRest discards the entries that are not applied yet. It may only be called immediately before
@@ -86,11 +92,13 @@ func (r *Replica) DropRest() {
 // Refound forces a new generation: it does what Conclude does, and makes the replica the only
 // member of generation g of its group.
 func (r *Replica) Refound(g Generation) {
-	if r.Conclude(); r.err != nil {
+	tail := r.conclude()
+	if r.err != nil {
 		return
 	}
 	s := r.state
 	s.skipVersions(g)
+	s.renumber(tail)
 	if s.id >= FirstSharded {
 		s.served = servedKeys{{}} // suspended; see control.go
 	}
@@ -102,6 +110,47 @@ func (r *Replica) Refound(g Generation) {
 	r.log.group.Generation, r.log.id, r.log.vote = g, s.config.Voters[0], 0
 	r.log.save()
 	r.emit(Recovered, nil)
+}
+
+// uncommitted is what the entries that were not known to be committed have done.
+type uncommitted struct {
+	// before and after are the shard's versions.
+	before, after Version
+	changes       []Read
+}
+
+func (s *state) track(apply func()) uncommitted {
+	before, watched := s.version, s.changed
+	s.changed = changedKeys{isWanted: true}
+	apply()
+	tail := uncommitted{before, s.version, s.changed.keys}
+	s.changed = watched
+	for _, c := range tail.changes {
+		s.changed.note(c.Key, c.Version)
+	}
+	return tail
+}
+
+// renumber raises the versions of uncommitted rows and answers by as much as the shard's version has
+// jumped since. If such a write was acknowledged, a condition on its former version now fails.
+func (s *state) renumber(tail uncommitted) {
+	jump := s.version - tail.after
+	for _, c := range tail.changes {
+		old, err := s.contents(s.disk).stored(c.Key)
+		if s.disk.Fail(err); old.Version == c.Version {
+			e := old
+			e.Version += jump
+			s.replaceRow(&old, &e)
+		}
+	}
+	s.cache = store.NewCache(s.cacheBytes)
+	for _, session := range s.sessions.all {
+		for i := range session.answers {
+			if a := &session.answers[i].answer; a.Version > tail.before {
+				a.Version, session.isDirty = a.Version+jump, true
+			}
+		}
+	}
 }
 
 // applyUncommitted applies the entries that are not known to be committed, except configuration

@@ -131,6 +131,34 @@ func TestRecoveryKeepsAWriteThatTheSurvivorHasConfirmedAndNotApplied(t *testing.
 	})
 }
 
+// The survivor is a deposed leader, whose successor has given the same version to another write.
+func TestRecoveryGivesUncommittedWritesVersionsOfTheirOwn(t *testing.T) {
+	t.Parallel()
+	trio(t, func(s *scenario) {
+		recoverer, lost := s.leader(), s.follower(0)
+		client, next := clientWithTimeout(recoverer, strong.Data, time.Minute), recoverer.status(strong.Data).Version+1
+		s.net.isolate(recoverer, time.Hour)
+		var answered shard.Version
+		var err error
+		s.spawn(func() { _ = s.tryPut(recoverer, "k", "first") })
+		s.sleep(10 * ms)
+		dependent := s.spawn(func() {
+			answered, err = client.Write(t.Context(), []shard.Read{{Key: key("k"), Version: next}}, shard.Write{Key: key("k"), Value: []byte("second")})
+		})
+		s.put(lost, "k", "lost")
+		s.put(lost, "k", "lost too")
+		s.recover(recoverer)
+		s.join(dependent)
+		require.NoError(t, err)
+		got := s.local(recoverer)
+		require.Equal(t, "second", string(got.Value))
+		require.Greater(t, got.Version, s.local(lost).Version)
+		require.Equal(t, got.Version, answered)
+		recoverer.swapDisk(recoverer.disk.synced(), false)
+		require.Equal(t, got, s.local(recoverer))
+	})
+}
+
 func TestLostVotersThatLiveStopWhenTheyHearOfARecovery(t *testing.T) {
 	t.Parallel()
 	trio(t, func(s *scenario) {
