@@ -101,6 +101,8 @@ type outbox struct {
 	frames []Frame
 	disks  []uint64 // the receiving disk of each frame
 	pool   payloadPool
+	// coder is reused, because a local one would be allocated for each part.
+	coder codec.Coder
 }
 
 // payloadPool recycles the buffers of bulk frames after they are sent. It is safe for concurrent
@@ -132,7 +134,9 @@ func (o *outbox) addMessage(e *shard.Envelope) {
 
 func (o *outbox) add(to shard.Address, lane int, next *part) {
 	f := o.open(to, lane)
-	f.Payload = codec.Append(f.Payload, next.code)
+	o.coder = codec.Writer(f.Payload)
+	next.code(&o.coder)
+	f.Payload, o.coder = o.coder.Written(), codec.Coder{}
 }
 
 func (o *outbox) open(to shard.Address, lane int) *Frame {
@@ -142,7 +146,9 @@ func (o *outbox) open(to shard.Address, lane int) *Frame {
 		}
 	}
 	head := frame{from: o.from, toDisk: to.Disc}
-	o.frames = append(o.frames, Frame{to.Node, lane, codec.Append(o.pool.get(lane), head.codeHead)})
+	c := codec.Writer(o.pool.get(lane))
+	head.codeHead(&c)
+	o.frames = append(o.frames, Frame{to.Node, lane, c.Written()})
 	o.disks = append(o.disks, to.Disc)
 	return &o.frames[len(o.frames)-1]
 }

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"container/heap"
 	"fmt"
 	"io"
 	"iter"
@@ -73,7 +72,7 @@ func (w *world) run(main func()) {
 	}()
 	defer w.recoverPanic()
 	for a := w.spawn(main); !a.isDone && w.err == nil; {
-		e := heap.Pop(&w.events).(*event)
+		e := w.events.pop()
 		w.now = e.at
 		e.do()
 		if w.now > timeLimit {
@@ -138,7 +137,7 @@ func (w *world) join(actors ...*actor) {
 }
 
 func (w *world) after(d time.Duration, do func()) {
-	heap.Push(&w.events, &event{w.now + d, w.nextSeq(), do})
+	w.events.push(event{w.now + d, w.nextSeq(), do})
 }
 
 func (w *world) nextSeq() int64 {
@@ -172,19 +171,34 @@ type event struct {
 	do  func()
 }
 
-// eventQueue is a min-heap of events.
-type eventQueue []*event
-
-func (q eventQueue) Len() int      { return len(q) }
-func (q eventQueue) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
-func (q *eventQueue) Push(e any)   { *q = append(*q, e.(*event)) }
-
-func (q eventQueue) Less(i, j int) bool {
-	return q[i].at < q[j].at || q[i].at == q[j].at && q[i].seq < q[j].seq
+func (e *event) isBefore(other *event) bool {
+	return e.at < other.at || e.at == other.at && e.seq < other.seq
 }
 
-func (q *eventQueue) Pop() any {
-	last := (*q)[len(*q)-1]
-	*q = (*q)[:len(*q)-1]
-	return last
+// eventQueue is a min-heap of events. Package heap would allocate each of them.
+type eventQueue []event
+
+func (q *eventQueue) push(e event) {
+	*q = append(*q, e)
+	all, i := *q, len(*q)-1
+	for ; i > 0 && e.isBefore(&all[(i-1)/2]); i = (i - 1) / 2 {
+		all[i] = all[(i-1)/2]
+	}
+	all[i] = e
+}
+
+func (q *eventQueue) pop() event {
+	all, n, i := *q, len(*q)-1, 0
+	first, last := all[0], all[n]
+	for child := 1; child < n; i, child = child, 2*child+1 {
+		if all[child+1].isBefore(&all[child]) {
+			child++
+		}
+		if !all[child].isBefore(&last) {
+			break
+		}
+		all[i] = all[child]
+	}
+	all[i], *q = last, all[:n]
+	return first
 }
