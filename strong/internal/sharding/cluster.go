@@ -199,9 +199,16 @@ func (c *Cluster) maintain(ctx context.Context, main *shard.View, s *info, leads
 		c.retire(ctx, s.id)
 	case leads && s.phase != idle && s.phase != emptied && !s.awaitsRepair():
 		c.spawn(s.id, func() error { return c.drive(ctx, s.id) })
-	case s.Epoch == 0 && !s.IsServing && age >= dropDelay && !s.hasMajority() && s.replicas[0].at == c.shards.Load().self():
+	case c.mayBeUnwanted(s, age):
 		c.spawn(s.id, func() error { return c.retireIfUnwanted(ctx, s) })
 	}
+}
+
+// mayBeUnwanted reports whether a shard with a local copy cannot finish a handover for lack of a
+// majority. One that has served is given as long as an emptied one, for its watchers.
+func (c *Cluster) mayBeUnwanted(s *info, age time.Duration) bool {
+	isDue := age >= dropDelay && (s.Epoch == 0 && !s.IsServing || age >= c.cfg.Delays.Retire)
+	return isDue && !s.hasMajority() && s.replicas[0].at == c.shards.Load().self()
 }
 
 // isStranded reports whether a shard has no majority, and no absent copy that could know more than

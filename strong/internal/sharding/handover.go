@@ -214,17 +214,18 @@ func (c *Cluster) activate(ctx context.Context, s, dest *snapshot, rows []shard.
 	return err
 }
 
-// retireIfUnwanted retires the destination of a split that cannot give up by itself, because it has
-// no majority. If another shard serves its first key and has not offered it, it will never serve.
-func (c *Cluster) retireIfUnwanted(ctx context.Context, dest *info) error {
-	at := Position{Key: dest.Range.From}
-	other := owner(c.shards.Load().byTable[dest.Table.ID], at)
-	if other == nil || other.id == dest.id {
+// retireIfUnwanted retires a shard that cannot empty itself, because it has no majority: the destination
+// of a withdrawn split, or the source of a merge. If another shard serves its first key and has not
+// offered it, it will never serve again.
+func (c *Cluster) retireIfUnwanted(ctx context.Context, stuck *info) error {
+	at := Position{Key: stuck.Range.From}
+	other := owner(c.shards.Load().byTable[stuck.Table.ID], at)
+	if other == nil || other.id == stuck.id {
 		return nil
 	}
 	return c.inspect(ctx, other.id, func(s *snapshot) error {
 		if s.Serves(at) && s.phase == idle && !s.awaitsRepair() {
-			c.retire(ctx, dest.id)
+			c.retire(ctx, stuck.id)
 		}
 		return nil
 	})

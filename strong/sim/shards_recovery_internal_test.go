@@ -1,0 +1,74 @@
+package sim
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
+)
+
+func TestCopyFromBeforeASplitTakesNoKeysFromAHealthyShard(t *testing.T) {
+	t.Parallel()
+	withShards(t, 5, func(ctx context.Context, s *shardScenario) {
+		_, copies := s.shardAt(ctx, 0)
+		others := except(s.cluster.all, copies...)
+		s.via = others[0]
+		leader, finish := s.interrupt(isRangeChange, func() { s.split(ctx, "m") })
+		stale := except(copies, leader)[0]
+		s.net.isolate(stale.node, time.Hour)
+		finish()
+		id, _ := s.shardAt(ctx, 1)
+		seating := shard.Seating{Epoch: leader.shards.status(id).Roster.Epoch}
+		for _, h := range append(others, leader) {
+			seating.Seats = append(seating.Seats, shard.Seat{Address: s.address(h.shards), Votes: true})
+		}
+		require.NoError(t, strong.Client{Node: shardCaller{leader.shards.process, leader}, Shard: id}.Reseat(ctx, seating))
+		s.sleep(3 * time.Second)
+		s.set(ctx, "a=1 x=1")
+		s.lose(except(copies, stale)...)
+		s.net.isolate(stale.node, 0)
+		s.repair(ctx)
+		require.Equal(t, "a=0 h=0 x=1", s.dump(ctx))
+	})
+}
+
+func TestOvertakenRepairChangesNothing(t *testing.T) {
+	t.Parallel()
+	withShards(t, 5, func(ctx context.Context, s *shardScenario) {
+		_, copies := s.shardAt(ctx, 0)
+		s.via = copies[0]
+		s.lose(copies[1:]...)
+		s.sleep(3 * time.Second)
+		var err error
+		isResuming := func(*strong.Call) bool { return s.counts["shards: recovered"] > 0 }
+		_, finish := s.interrupt(isResuming, func() { _, err = s.via.recoverShards(ctx) })
+		s.repair(ctx)
+		s.split(ctx, "m")
+		finish()
+		require.Equal(t, "a=0 h=0 x=0", s.dump(ctx))
+		require.ErrorContains(t, err, "another recovery has begun")
+	})
+}
+
+func TestLastCopyOfAMergedShardIsDeleted(t *testing.T) {
+	t.Parallel()
+	withShards(t, 5, func(ctx context.Context, s *shardScenario) {
+		s.split(ctx, "m")
+		s.sleep(5 * time.Second) // until the two shards share only one node
+		_, left := s.shardAt(ctx, 0)
+		id, right := s.shardAt(ctx, 1)
+		stale := except(right, left...)[0]
+		s.via = except(left, right...)[0]
+		s.net.isolate(stale.node, time.Hour)
+		s.sleep(3 * time.Second)
+		s.merge(ctx, "m")
+		s.lose(except(right, stale)...)
+		s.net.isolate(stale.node, 0)
+		require.True(t, s.within(20*time.Second, func() bool { return stale.shards.status(id).Applied == 0 }))
+		require.Equal(t, "a=0 h=0 x=0", s.dump(ctx))
+	})
+}
