@@ -57,7 +57,7 @@ func (s *Store) AlterTable(ctx context.Context, name string, o kv.TableOptions) 
 	if err := cmp.Or(Check(name, o), refuseIdempotencyKey(ctx, "a change of options")); err != nil {
 		return err
 	}
-	r, _, err := s.decide(ctx, name, func(_ *strong.Tx, r *record) error {
+	r, _, err := s.decide(ctx, name, func(tx *strong.Tx, r *record) error {
 		switch next := normalize(o, r.options); {
 		case !r.isLive || next == r.options:
 		case next.Type != r.options.Type || next.Storage != r.options.Storage:
@@ -66,8 +66,8 @@ func (s *Store) AlterTable(ctx context.Context, name string, o kv.TableOptions) 
 			return fmt.Errorf("%w: watch_previous is fixed when a table is created: create another table, and copy the entries there", kv.ErrBadOption)
 		default:
 			err := r.checkShardsAltered(next)
-			r.options, r.revision = next, r.revision+1
-			return err
+			r.options = next
+			return cmp.Or(err, r.revise(tx))
 		}
 		return nil
 	})

@@ -24,7 +24,7 @@ type record struct {
 	number  shard.Table
 	isLive  bool
 	options kv.TableOptions
-	// revision counts the changes of the options.
+	// revision rises with each change of the options.
 	revision uint64
 	// isCeded says that the table is being adopted by another group.
 	isCeded bool

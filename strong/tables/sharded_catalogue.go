@@ -181,6 +181,53 @@ func (s *Store) mustPostpone(r record) bool {
 	return s.clock.Now()-time.Duration(s.pendingSince.Load()) < publishDelay || old != nil && !attached.IsAvailable(old.ID)
 }
 
+// revise raises a record's revision. A table's shards may have revisions that the meta group has lost in
+// a recovery, and ignore lower ones. So theirs follow that group's version, which jumps in a recovery.
+func (r *record) revise(tx *strong.Tx) error {
+	if r.revision++; !r.isSharded() {
+		return nil
+	}
+	view, err := tx.DependOn(decided.Key(r.name).Span())
+	if err == nil {
+		r.revision = max(r.revision, uint64(view.Version()))
+	}
+	return err
+}
+
+// reconcileShards settles the decisions that have reached some shards, and that the meta group has lost
+// in a recovery. It repeats a drop, and replaces an alteration by the options that the table reports.
+func (s *Store) reconcileShards(ctx context.Context, meta *shard.View) (err error) {
+	attached := s.shards.Load()
+	if attached == nil {
+		return nil
+	}
+	for _, d := range attached.UnpublishedDefinitions() {
+		var r record
+		if _, unreadable := load(meta, decided.Key(d.Name), r.code); unreadable == nil && r.isBehind(d) {
+			_, _, failure := s.decide(ctx, d.Name, s.supersede(d))
+			err = errors.Join(err, failure)
+		}
+	}
+	return err
+}
+
+func (r *record) isBehind(d sharding.Definition) bool {
+	return r.isLive && r.number == d.Number && r.revision < d.Revision && d.Revision != sharding.Ceded
+}
+
+func (s *Store) supersede(d sharding.Definition) decision {
+	return func(tx *strong.Tx, r *record) error {
+		switch {
+		case !r.isBehind(d):
+			return nil
+		case d.Revision == sharding.Dropped:
+			return s.setLive(record{name: d.Name})(tx, r)
+		}
+		r.revision = d.Revision
+		return r.revise(tx)
+	}
+}
+
 // cedeShards closes the shards of all tables, whose records must have been ceded.
 func (s *Store) cedeShards(ctx context.Context) error {
 	view, _, err := s.data.View(ctx, strong.Read{Local: true})

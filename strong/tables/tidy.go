@@ -50,7 +50,7 @@ func (s *Store) Tidy(ctx context.Context) error {
 		return err
 	}
 	defer data.Close()
-	return cmp.Or(s.publishPending(ctx, meta, data), s.sweep(ctx, data))
+	return cmp.Or(s.publishPending(ctx, meta, data), s.reconcileShards(ctx, meta), s.sweep(ctx, data))
 }
 
 func (s *Store) publishPending(ctx context.Context, meta, data *shard.View) error {

@@ -117,6 +117,21 @@ func (c *Cluster) Recover(ctx context.Context, gone []shard.Address) (ranges []k
 	return ranges, nil
 }
 
+// UnpublishedDefinitions returns the definitions of available tables that some shard has and the main
+// shard lacks. Each is about to be published, unless a recovery of the main shard has lost it.
+func (c *Cluster) UnpublishedDefinitions() (all []Definition) {
+	for _, t := range c.mainState.Load().tables {
+		latest := t.Definition
+		for _, s := range c.shards.Load().byTable[t.ID] {
+			latest = newer(latest, s.Table)
+		}
+		if latest.Revision > t.Revision && c.IsAvailable(t.ID) {
+			all = append(all, latest)
+		}
+	}
+	return all
+}
+
 func (c *Cluster) recordLost(ctx context.Context, gone []shard.Address) error {
 	main, err := c.confirmedMain(ctx)
 	for i := 0; err == nil && i < len(gone); i++ {

@@ -1,0 +1,54 @@
+package sim
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+// forgetInMain makes a change, and then recovers the main shard from a copy that lacks it. The table's
+// shard is recovered with the change.
+func (s *shardScenario) forgetInMain(ctx context.Context, change func()) {
+	before := s.via.disk.synced()
+	change()
+	s.sleep(time.Second)
+	s.lose(except(s.cluster.all, s.via)...)
+	s.via.swapDisk(before, false)
+	s.recover(s.via.node)
+	s.repair(ctx)
+}
+
+func TestAlterTakesEffectAfterTheMainShardHasLostEarlierOnes(t *testing.T) {
+	t.Parallel()
+	withShards(t, 3, func(ctx context.Context, s *shardScenario) {
+		s.forgetInMain(ctx, func() {
+			s.alterTTL(ctx, time.Hour)
+			s.alterTTL(ctx, 2*time.Hour)
+		})
+		s.alterTTL(ctx, 3*time.Hour)
+		require.Equal(t, 3*time.Hour, s.appliedTTL(ctx))
+	})
+}
+
+func TestShardsGiveUpOptionsThatTheMainShardHasLost(t *testing.T) {
+	t.Parallel()
+	withShards(t, 3, func(ctx context.Context, s *shardScenario) {
+		s.forgetInMain(ctx, func() { s.alterTTL(ctx, time.Hour) })
+		s.sleep(3 * time.Second)
+		require.Zero(t, s.appliedTTL(ctx))
+	})
+}
+
+func TestDropThatTheMainShardHasLostIsRepeated(t *testing.T) {
+	t.Parallel()
+	withShards(t, 3, func(ctx context.Context, s *shardScenario) {
+		s.forgetInMain(ctx, func() { require.NoError(t, s.store().DropTable(ctx, shardedTable)) })
+		s.sleep(3 * time.Second)
+		require.NoError(t, s.store().CreateTable(ctx, shardedTable, kv.TableOptions{Shards: kv.ShardPolicy{Max: 4}}))
+		require.Empty(t, s.dump(ctx))
+	})
+}
