@@ -110,7 +110,9 @@ func (s *state) control(r *Request) Verdict {
 		return Stale
 	}
 	s.adjust(a)
-	s.commit(r)
+	if s.commit(r); len(a.Serves) > 0 {
+		s.expireKeys(nil) // or a watch that starts now would see the removal of keys that it never saw
+	}
 	return Done
 }
 
