@@ -188,6 +188,7 @@ func (s *shardHistory) allows(f Fault) bool { return slices.Contains(s.injector.
 
 func (s *shardHistory) conclude(ctx context.Context, watchers []*shardWatcher) {
 	w, c := s.w, s.cluster
+	s.eventually("agree on the options", func() error { return s.checkOptions(ctx) })
 	still := kv.ShardPolicy{Min: kv.MaxShards, Max: kv.MaxShards, Keys: kv.NoShardLimit, Bytes: kv.NoShardLimit, Load: kv.NoShardLimit}
 	s.eventually("stop the policy", func() error { return c.any().tables().AlterTable(ctx, shardedTable, kv.TableOptions{Shards: still}) })
 	s.eventually("clean up", func() error {

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strconv"
 	"time"
 
@@ -14,7 +15,7 @@ func (s *shardHistory) handOver(ctx context.Context) {
 	if s.splitOrMerge(ctx, shardedTable) == nil {
 		s.cluster.count("handover by hand")
 	}
-	s.w.sleep(s.w.upTo(500 * ms))
+	s.w.sleep(s.w.upTo(pick(s.w, 100*ms, 500*ms)))
 }
 
 func (s *shardHistory) splitOrMerge(ctx context.Context, table string) error {
@@ -44,6 +45,25 @@ func (s *shardHistory) alter(ctx context.Context) {
 			s.cluster.count("altered")
 		}
 	})
+}
+
+// checkOptions verifies that writes get the time to live which the table reports. A recovery of the
+// main shard may have lost alterations that the shards still had.
+func (s *shardHistory) checkOptions(ctx context.Context) error {
+	a, at := s.ledger.begin(0, s.drawPrefix()), s.cluster.any().tables()
+	if err := s.write(ctx, a, kv.WriteOptions{}); err != nil {
+		return err
+	}
+	e, err := s.read(ctx, a.keys[0])
+	if err != nil {
+		return err
+	}
+	info, err := at.Table(ctx, shardedTable)
+	if err == nil && kv.TTLOf(e.TTL.Round(time.Hour)) != info.Options.TTL {
+		s.w.sleep(time.Second)
+		return fmt.Errorf("a new key lives for %v, but the table has %v", e.TTL, info.Options.TTL)
+	}
+	return err
 }
 
 func (s *shardHistory) atOneOrTwoNodes(do func(*tables.Store)) {

@@ -147,7 +147,7 @@ func (l *shardLedger) check() error {
 		k, rolledBackAt := l.byKey[key], l.rolledBackAt(key)
 		err := cmp.Or(l.checkAppliedOnce(k, rolledBackAt), k.checkLinearizable(rolledBackAt), k.checkVersionsRise())
 		for _, s := range l.streams {
-			err = cmp.Or(err, s.check(key, k, rolledBackAt))
+			err = cmp.Or(err, s.check(key, l))
 		}
 		if err != nil {
 			for _, a := range k.accesses {

@@ -105,6 +105,9 @@ func (s *shardHistory) loseNodes(ctx context.Context) {
 	w, hosts := s.w, slices.Clone(s.cluster.all)
 	w.within(timeLimit, s.hasSettledMain)
 	w.rand.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
+	if w.chance(0.6) {
+		s.sortByCopies(ctx, hosts)
+	}
 	numLost := min(pick(w, 2, 3, 3), len(hosts)-1)
 	lost, left := hosts[:numLost], hosts[numLost:]
 	if lag := w.upTo(maxOutage); w.chance(0.5) { // its copies may miss whole handovers
@@ -123,6 +126,19 @@ func (s *shardHistory) loseNodes(ctx context.Context) {
 	hasNewMain := s.maybeRecoverMain(ctx, left)
 	s.recoverShards(ctx)
 	s.bringBack(ctx, lost, hasNewMain)
+}
+
+// sortByCopies moves the hosts of a random shard to the front.
+func (s *shardHistory) sortByCopies(ctx context.Context, hosts []*shardHost) {
+	all, _ := s.cluster.any().tables().Shards(ctx, shardedTable) // without them, the order stays
+	if len(all) == 0 {
+		return
+	}
+	for i, c := range pick(s.w, all...).Copies {
+		if j := slices.IndexFunc(hosts, func(h *shardHost) bool { return h.name == c.Node }); j > i {
+			hosts[i], hosts[j] = hosts[j], hosts[i]
+		}
+	}
 }
 
 // hasSettledMain reports whether every node durably has its seat in the main shard.
@@ -167,7 +183,9 @@ func (s *shardHistory) maybeRecoverMain(ctx context.Context, left []*shardHost) 
 func (s *shardHistory) forgetOptions() {
 	s.defaultTTL = 0
 	for _, a := range s.ledger.writes {
-		a.minTTL = 0
+		if a.IsUnknown { // it may still be applied
+			a.minTTL = 0
+		}
 	}
 }
 

@@ -110,13 +110,14 @@ func (s *changeStream) knows(key string) bool {
 }
 
 // check verifies that the stream has a key's versions once each, in order and without a gap.
-func (s *changeStream) check(key string, k *keyLedger, rolledBackAt int64) error {
-	got, first := s.versions[key], 0
-	if s.hasAll && rolledBackAt != 0 && rolledBackAt < s.from { // the successors of its first entry may be lost
-		first = min(1, len(got))
-	}
-	if got := got[first:]; len(got) > 0 {
-		all := k.versions()
+func (s *changeStream) check(key string, l *shardLedger) error {
+	got, k := s.versions[key], l.byKey[key]
+	if len(got) > 0 {
+		// A stream that begins after a rollback cannot have the lost successors of its first entry.
+		all := slices.DeleteFunc(k.versions(), func(v uint64) bool {
+			at, a := l.rolledBackAt(key), l.writes[k.values[v]]
+			return s.hasAll && a != nil && a.Began < at && at < s.from && !slices.Contains(got, v)
+		})
 		if all = all[slices.Index(all, got[0]):]; !slices.Equal(got, all[:min(len(got), len(all))]) {
 			return fmt.Errorf("a watcher has seen the versions %v of %v", got, all)
 		}

@@ -58,7 +58,7 @@ func TestDocumentHistories(t *testing.T) {
 	require.Empty(t, sim.Rare(nil, counts, *seedCount))
 }
 
-// TestShardHistories is like TestDocumentHistories. It continues after a violation.
+// TestShardHistories is like TestDocumentHistories. It continues after a violation, unless -failfast is set.
 func TestShardHistories(t *testing.T) {
 	t.Parallel()
 	counts := map[string]int{}
@@ -70,6 +70,9 @@ func TestShardHistories(t *testing.T) {
 		report, err := sim.RunShards(t.Context(), o)
 		if err != nil {
 			t.Errorf("seed %d after %v: %v", o.Seed, report.Virtual, err)
+		}
+		if t.Failed() && flag.Lookup("test.failfast").Value.String() == "true" {
+			return
 		}
 		for what, n := range report.Counts {
 			counts[what] += n
