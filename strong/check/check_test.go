@@ -83,3 +83,12 @@ func TestFeedTakesEachChangeOnceAndInOrder(t *testing.T) {
 		}
 	}
 }
+
+func TestConditionObservesAWriteOfUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	unknown := check.Access{Began: 1, Writes: true, Value: "a", IsUnknown: true}
+	swap := check.Access{Began: 2, Ended: 3, Writes: true, Value: "b", IsConditional: true, Expects: "a"}
+	require.True(t, check.IsLinearizable([]check.Access{unknown, swap}))
+	unknown.Began = 4
+	require.False(t, check.IsLinearizable([]check.Access{unknown, swap}))
+}

@@ -45,14 +45,16 @@ func (a Access) step(value string) (isPossible bool, next string) {
 	}
 }
 
-// withoutUnobserved drops the writes of unknown outcome whose value nobody has read, because each
-// one doubles the search space. The only thing such a write can explain is a later failed
+// withoutUnobserved drops the writes of unknown outcome whose value nobody has read or expected, because
+// each one doubles the search space. The only thing such a write can explain is a later failed
 // condition, so those are dropped too.
 func withoutUnobserved(ops []porcupine.Operation) []porcupine.Operation {
 	seen := map[string]bool{"": true}
 	for _, op := range ops {
 		if a := op.Input.(Access); !a.Writes {
 			seen[a.Value] = true
+		} else if a.IsConditional {
+			seen[a.Expects] = true
 		}
 	}
 	firstUnknown := int64(math.MaxInt64)
