@@ -72,3 +72,20 @@ func TestLastCopyOfAMergedShardIsDeleted(t *testing.T) {
 		require.Equal(t, "a=0 h=0 x=0", s.dump(ctx))
 	})
 }
+
+func TestRepeatedRepairCreatesNoFurtherShard(t *testing.T) {
+	t.Parallel()
+	withShards(t, 5, func(ctx context.Context, s *shardScenario) {
+		_, copies := s.shardAt(ctx, 0)
+		s.via = except(s.cluster.all, copies...)[0]
+		s.lose(copies...)
+		s.recover(s.via.node)
+		s.lose(except(s.cluster.all, s.via)...)
+		s.sleep(3 * time.Second)
+		_, finish := s.interrupt(isRangeChange, func() { _, _ = s.via.recoverShards(ctx) })
+		s.repair(ctx)
+		finish()
+		require.Len(t, s.via.shards.core.Status().Shards, 1)
+		require.Empty(t, s.dump(ctx))
+	})
+}

@@ -122,10 +122,14 @@ func (r *repair) stop(ctx context.Context, known info) (*info, error) {
 	})
 }
 
-// fillGaps gives each range without an owner a new shard, which serves nothing yet.
+// fillGaps gives each range without an owner a new shard, which serves nothing yet. It reuses those of
+// earlier attempts, or each attempt would take longer than the one before.
 func (r *repair) fillGaps(ctx context.Context, all []tile) error {
 	for i, t := range all {
-		if t.owner != nil {
+		isSpare := func(s *info) bool {
+			return s.Epoch == 0 && !s.IsServing && s.phase == idle && s.Range.From == t.keys.From
+		}
+		if all[i].owner = cmp.Or(t.owner, first(r.stopped, isSpare)); all[i].owner != nil {
 			continue
 		}
 		id, err := r.cluster.createShard(ctx, Descriptor{Table: r.table, Range: t.keys}, state{repair: r.id}, 0, r.cluster.initialSeats(ctx, r.table))
