@@ -162,7 +162,7 @@ histories-strong: ## Simulate HISTORIES (20000) new histories of strong tables; 
 .PHONY: histories-shards
 histories-shards: HISTORIES = 20000
 histories-shards: ## Simulate HISTORIES (20000) histories of sharded tables on one core, from the seed FIRST (random).
-	GOGC=400 $(GO) test -v -cpu 1 -timeout 6h -run 'TestShardHistories$$' ./strong/sim -sim.first $(or $(FIRST),$$(shuf -i 10000000-4000000000 -n 1)) -sim.histories $(HISTORIES)
+	GOGC=1000 $(GO) test -v -cpu 1 -timeout 6h -run 'TestShardHistories$$' ./strong/sim -sim.first $(or $(FIRST),$$(shuf -i 10000000-4000000000 -n 1)) -sim.histories $(HISTORIES)
 
 .PHONY: sequences
 sequences: SEQUENCES = 20000

@@ -66,8 +66,6 @@ type shardHistory struct {
 	// short time to live.
 	repeatable   []func(context.Context) error
 	unusedLeases []string
-	// numInterruptions makes further crashes during a repair rarer, so that a long one can finish.
-	numInterruptions int
 }
 
 func (h *history) playShards(ctx context.Context) {
@@ -153,8 +151,7 @@ func (s *shardHistory) disturb(ctx context.Context, h *shardHost, call *strong.C
 		if h.shards.status(call.Shard).Applied == 0 {
 			s.cluster.count("write without a copy")
 		}
-	case r.Adjustment.IsRepair && s.allows(Crash) && w.chance(0.1/float64(1+s.numInterruptions)):
-		s.numInterruptions++
+	case r.Adjustment.IsRepair && s.allows(Crash) && w.chance(0.1):
 		s.cluster.count("repair interrupted")
 		s.injector.inject(Crash, h.node, w.upTo(time.Second))
 	case len(r.Adjustment.Serves) > 0:

@@ -109,7 +109,7 @@ func (s *shardHistory) write(ctx context.Context, a *shardAccess, o kv.WriteOpti
 			return nil
 		}
 		written, err := s.cluster.any().tables().Put(kv.WithCallOptions(ctx, options), shardedTable, []kv.KV{{Key: a.keys[0], Value: []byte(a.Value)}}, o)
-		if err == nil && !a.IsUnknown {
+		if a.repeatedUntil = s.w.seq; err == nil && !a.IsUnknown {
 			s.cluster.count("write answered again")
 		}
 		if err == nil && !options.OmitPrevious {

@@ -45,6 +45,8 @@ type shardAccess struct {
 	// minTTL is the table's option when a write began. hasFailed says that it must never take effect.
 	minTTL    time.Duration
 	hasFailed bool
+	// repeatedUntil is when the latest request with its idempotency key ended.
+	repeatedUntil int64
 }
 
 func newShardLedger(w *world) *shardLedger {
@@ -211,15 +213,23 @@ func (k *keyLedger) checkLinearizable(rolledBackAt int64) error {
 		case a.Began >= rolledBackAt:
 			after = append(after, a.Access)
 		case !a.IsUnknown && a.Ended < rolledBackAt:
-			if before = append(before, a.Access); a.Writes && !a.hasFailed && a.Value != "" {
+			if before = append(before, a.Access); a.repeatedUntil > rolledBackAt { // its receipt may be lost
 				after = append(after, unknown)
 			}
 		case a.Writes && !a.hasFailed:
 			before, after = append(before, unknown), append(after, unknown)
 		}
 	}
-	if !check.IsLinearizable(before) || !check.IsLinearizable(after) {
+	if !check.IsLinearizable(before) || !continuesFromAny(before, after) {
 		return errors.New("its accesses are not linearizable")
 	}
 	return nil
+}
+
+// continuesFromAny reports whether the later accesses are linearizable if the key starts out absent, or
+// with the value of one earlier write.
+func continuesFromAny(earlier, later []check.Access) bool {
+	return check.IsLinearizable(later) || slices.ContainsFunc(earlier, func(a check.Access) bool {
+		return a.Writes && !a.IsRefused && check.IsLinearizable(append([]check.Access{{Writes: true, Value: a.Value}}, later...))
+	})
 }

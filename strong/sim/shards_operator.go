@@ -199,7 +199,12 @@ func (s *shardHistory) recoverShards(ctx context.Context) {
 		_ = attempt()
 		w.join(rival)
 	}
-	s.eventually("recover", attempt)
+	// A recovery needs all remaining nodes at once, so it is certain to finish only when the faults stop.
+	if !w.within(convergeTimeout, func() bool { return attempt() == nil }) {
+		s.cluster.count("recovery outlasted the faults")
+		s.injector.end()
+		s.eventually("recover", attempt)
+	}
 }
 
 func (s *shardHistory) recoverAt(ctx context.Context, h *shardHost) error {

@@ -158,7 +158,9 @@ func isCopyStep(c *strong.Call) bool { return isControl(c) && len(c.Request.Adju
 func isRangeChange(c *strong.Call) bool { return isControl(c) && len(c.Request.Adjustment.Serves) > 0 }
 
 // isActivation matches the change of range that follows the fence.
-func isActivation(c *strong.Call) bool { return isRangeChange(c) && c.Request.Adjustment.MinVersion != 0 }
+func isActivation(c *strong.Call) bool {
+	return isRangeChange(c) && c.Request.Adjustment.MinVersion != 0
+}
 
 // lose stops nodes permanently.
 func (s *shardScenario) lose(hosts ...*shardHost) {
