@@ -89,3 +89,18 @@ func TestRepeatedRepairCreatesNoFurtherShard(t *testing.T) {
 		require.Empty(t, s.dump(ctx))
 	})
 }
+
+func TestDropRetiresAShardThatAnUnfinishedRepairHasStopped(t *testing.T) {
+	t.Parallel()
+	withShards(t, 5, func(ctx context.Context, s *shardScenario) {
+		first, copies := s.shardAt(ctx, 0)
+		s.via = copies[0]
+		s.interrupt(isRangeChange, func() { _ = s.store().SplitShard(ctx, shardedTable, "m") })
+		s.lose(copies[1:]...)
+		s.sleep(3 * time.Second)
+		isSecondResume := func(c *strong.Call) bool { return isRangeChange(c) && c.Shard != first }
+		s.interrupt(isSecondResume, func() { _, _ = s.via.recoverShards(ctx) })
+		require.NoError(t, s.store().DropTable(ctx, shardedTable))
+		require.True(t, s.within(20*time.Second, func() bool { return len(s.via.shards.core.Status().Shards) == 0 }))
+	})
+}

@@ -191,16 +191,35 @@ func (main *mainState) has(t Definition) bool {
 // maintain retires a shard whose time has come, or continues its handover if this node leads it.
 func (c *Cluster) maintain(ctx context.Context, main *shard.View, s *info, leads bool) {
 	age := c.history.Load().unchangedFor(s)
-	// The first shard of a creation that has lost against another one has never had a key.
-	isUnused := s.Epoch == 0 && s.size.Keys == 0 && (leads && s.IsServing || c.isStranded(s))
-	mayBeObsolete := age >= dropDelay && !c.mainState.Load().has(s.Table) && (s.Table.Revision == Dropped || s.phase == emptied || isUnused)
+	mayBeObsolete := age >= dropDelay && !c.mainState.Load().has(s.Table) && (s.Table.Revision == Dropped || s.phase == emptied || c.isUnused(s, leads))
 	switch {
 	case s.phase == emptied && age >= c.cfg.Delays.Retire, mayBeObsolete && c.catalogue.IsReplaced(main, s.Table):
+		if mayBeObsolete && s.Table.Revision == Dropped {
+			c.retireLeftovers(ctx, main, s.Table)
+		}
 		c.retire(ctx, s.id)
 	case leads && s.phase != idle && s.phase != emptied && !s.awaitsRepair():
 		c.spawn(s.id, func() error { return c.drive(ctx, s.id) })
 	case c.mayBeUnwanted(s, age):
 		c.spawn(s.id, func() error { return c.retireIfUnwanted(ctx, s) })
+	}
+}
+
+// isUnused reports whether a shard has nothing worth keeping once its table is gone. The first shard of
+// a creation that has lost against another one has never had a key. One that still takes part in a
+// handover is left to finish it.
+func (c *Cluster) isUnused(s *info, leads bool) bool {
+	_, hasClaim := s.claim()
+	return (!hasClaim || s.Epoch == 0 && s.size.Keys == 0) && (leads && (s.IsServing || s.awaitsRepair()) || c.isStranded(s))
+}
+
+// retireLeftovers retires the shards of a dropped table that the drop could not reach. They had lost
+// their keys to others, and no recovery will look at them again.
+func (c *Cluster) retireLeftovers(ctx context.Context, main *shard.View, t Definition) {
+	for _, s := range c.shards.Load().byTable[t.ID] {
+		if s.Table.Revision != Dropped && (s.awaitsRepair() || !s.hasMajority()) && c.catalogue.IsReplaced(main, t) {
+			c.retire(ctx, s.id)
+		}
 	}
 }
 
