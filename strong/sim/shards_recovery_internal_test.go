@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/shard"
 )
@@ -102,5 +103,21 @@ func TestDropRetiresAShardThatAnUnfinishedRepairHasStopped(t *testing.T) {
 		s.interrupt(isSecondResume, func() { _, _ = s.via.recoverShards(ctx) })
 		require.NoError(t, s.store().DropTable(ctx, shardedTable))
 		require.True(t, s.within(20*time.Second, func() bool { return len(s.via.shards.core.Status().Shards) == 0 }))
+	})
+}
+
+func TestWatchStartsAgainIfAMergedShardIsLost(t *testing.T) {
+	t.Parallel()
+	withShards(t, 7, func(ctx context.Context, s *shardScenario) {
+		s.split(ctx, "m")
+		s.sleep(5 * time.Second) // until the two shards share no node
+		_, right := s.shardAt(ctx, 1)
+		s.via = except(s.cluster.all, right...)[0]
+		_, token := s.changesSince(ctx, kv.SinceNow)
+		s.merge(ctx, "m")
+		s.lose(right...)
+		s.repair(ctx)
+		changes, _ := s.changesSince(ctx, token)
+		require.Contains(t, changes, "a=0 h=0 x=0")
 	})
 }

@@ -196,7 +196,11 @@ func (w *shardedWatcher) pass(ctx context.Context) error {
 		if mustRead {
 			err = w.readShard(ctx, p, read)
 		}
-		if err != nil {
+		switch isUnreachable := errors.Is(err, kv.ErrNoQuorum); {
+		case isUnreachable && w.of.shards.IsLost(w.tableID, p.id): // after its merge, so no repair has followed
+			return errShardGone
+		case isUnreachable && w.isLocal && !mustRead:
+		case err != nil:
 			return err
 		}
 		i = slices.Index(w.positions, p) // a merge may have removed an earlier one
@@ -209,9 +213,7 @@ func (w *shardedWatcher) nextRead(ctx context.Context, p *shardPosition) (_ stro
 		return strong.Read{Local: w.isLocal, AtLeast: p.version}, true, nil
 	}
 	from, to, err := w.subscription.Next(ctx, p.id, p.version)
-	if w.moveTo(p, from); w.isLocal && errors.Is(err, kv.ErrNoQuorum) {
-		err = nil
-	}
+	w.moveTo(p, from)
 	return strong.Read{Local: true, AtLeast: to}, to > from, err
 }
 

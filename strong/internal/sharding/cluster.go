@@ -232,8 +232,15 @@ func (c *Cluster) mayBeUnwanted(s *info, age time.Duration) bool {
 
 // isStranded reports whether a shard has no majority, and no absent copy that could know more than
 // the connected ones.
-func (c *Cluster) isStranded(s *info) bool {
-	return !s.hasMajority() && !slices.ContainsFunc(c.mainState.Load().disks, func(d disk) bool {
+func (c *Cluster) isStranded(s *info) bool { return !s.hasMajority() && c.knowsAllCopies() }
+
+// IsLost reports whether no copy of a shard is left, and other shards serve all keys of its table.
+func (c *Cluster) IsLost(table uint64, id shard.ID) bool {
+	return c.shards.Load().byID[id] == nil && c.knowsAllCopies() && c.IsAvailable(table)
+}
+
+func (c *Cluster) knowsAllCopies() bool {
+	return !slices.ContainsFunc(c.mainState.Load().disks, func(d disk) bool {
 		n := c.shards.Load().node(d.Disc)
 		return d.status != lost && (n == nil || n.IsIncomplete)
 	})
