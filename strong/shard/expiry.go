@@ -48,7 +48,7 @@ func (v *View) AsOf(t Time) *View {
 
 // at returns a view of the same rows at another time. It takes over the caller's reference to v.
 func (v *View) at(t Time) *View {
-	other := &View{contents: v.contents, frozen: borrowed{v.frozen, v}, origin: v.origin}
+	other := &View{contents: v.contents, frozen: borrowed{v.frozen, v}, origin: v.origin, generation: v.generation}
 	other.time = t
 	return other.Share()
 }

@@ -435,7 +435,7 @@ func (r *Replica) confirm(answer raft.ReadState) {
 func (r *Replica) View() *View {
 	if r.view == nil && r.IsServing() {
 		frozen := r.host.Disc.Freeze()
-		r.view = (&View{contents: r.state.contents(frozen), frozen: frozen, origin: r.log.group.Origin}).Share()
+		r.view = (&View{contents: r.state.contents(frozen), frozen: frozen, origin: r.log.group.Origin, generation: r.log.group.Generation}).Share()
 	}
 	if r.view == nil {
 		return nil

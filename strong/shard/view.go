@@ -69,13 +69,17 @@ func (e *Entry) size() int { return len(e.Key) + len(e.Value) }
 // receives a view must close it exactly once. It is safe for concurrent use.
 type View struct {
 	contents
-	frozen store.Frozen
-	users  atomic.Int64
-	origin uint64
+	frozen     store.Frozen
+	users      atomic.Int64
+	origin     uint64
+	generation Generation
 }
 
 // Origin returns the origin of the view's group; see [Group].
 func (v *View) Origin() uint64 { return v.origin }
+
+// WasRecovered reports whether the group of a local view has ever been recovered.
+func (v *View) WasRecovered() bool { return v.generation != 0 }
 
 // StateID increases whenever a snapshot or a recovery replaces the state on this node. Anything
 // derived from a view with another ID must be recomputed, because after a fork (see fork.go) the

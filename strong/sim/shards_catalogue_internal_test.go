@@ -52,3 +52,21 @@ func TestDropThatTheMainShardHasLostIsRepeated(t *testing.T) {
 		require.Empty(t, s.dump(ctx))
 	})
 }
+
+func TestLastCopyOfADroppedTableIsDeleted(t *testing.T) {
+	t.Parallel()
+	withShards(t, 5, func(ctx context.Context, s *shardScenario) {
+		id, copies := s.shardAt(ctx, 0)
+		stale := copies[0]
+		s.via = copies[1]
+		s.net.isolate(stale.node, time.Hour)
+		s.sleep(3 * time.Second)
+		require.NoError(t, s.store().DropTable(ctx, shardedTable))
+		s.lose(copies[1:]...)
+		s.sleep(3 * time.Second)
+		s.net.isolate(stale.node, 0)
+		s.via = stale
+		s.repair(ctx)
+		require.True(t, s.within(10*time.Second, func() bool { return stale.shards.status(id).Applied == 0 }))
+	})
+}

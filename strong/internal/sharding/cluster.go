@@ -191,7 +191,7 @@ func (main *mainState) has(t Definition) bool {
 // maintain retires a shard whose time has come, or continues its handover if this node leads it.
 func (c *Cluster) maintain(ctx context.Context, main *shard.View, s *info, leads bool) {
 	age := c.history.Load().unchangedFor(s)
-	mayBeObsolete := age >= dropDelay && !c.mainState.Load().has(s.Table) && (s.Table.Revision == Dropped || s.phase == emptied || c.isUnused(s, leads))
+	mayBeObsolete := age >= dropDelay && !c.mainState.Load().has(s.Table) && (s.Table.Revision == Dropped || s.phase == emptied || c.isUnused(main, s, leads))
 	switch {
 	case s.phase == emptied && age >= c.cfg.Delays.Retire, mayBeObsolete && c.catalogue.IsReplaced(main, s.Table):
 		if mayBeObsolete && s.Table.Revision == Dropped {
@@ -208,7 +208,10 @@ func (c *Cluster) maintain(ctx context.Context, main *shard.View, s *info, leads
 // isUnused reports whether a shard has nothing worth keeping once its table is gone. The first shard of
 // a creation that has lost against another one has never had a key. One that still takes part in a
 // handover is left to finish it.
-func (c *Cluster) isUnused(s *info, leads bool) bool {
+func (c *Cluster) isUnused(main *shard.View, s *info, leads bool) bool {
+	if !main.WasRecovered() && c.isStranded(s) { // no table was forgotten, so this copy has missed the drop
+		return true
+	}
 	_, hasClaim := s.claim()
 	return (!hasClaim || s.Epoch == 0 && s.size.Keys == 0) && (leads && (s.IsServing || s.awaitsRepair()) || c.isStranded(s))
 }
