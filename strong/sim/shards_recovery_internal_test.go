@@ -121,3 +121,20 @@ func TestWatchStartsAgainIfAMergedShardIsLost(t *testing.T) {
 		require.Contains(t, changes, "a=0 h=0 x=0")
 	})
 }
+
+func TestDrainedNodeGetsCopiesAgainWhenItIsStarted(t *testing.T) {
+	t.Parallel()
+	withShards(t, 3, func(ctx context.Context, s *shardScenario) {
+		drained := s.cluster.all[2]
+		s.sleep(3 * time.Second) // until its disk has its registration
+		drained.crash()
+		s.sleep(3 * time.Second)
+		_, err := s.via.cluster.Drain(ctx, drained.name)
+		require.NoError(t, err)
+		s.net.isolate(drained.node, time.Second)
+		drained.start()
+		s.sleep(10 * time.Second)
+		_, copies := s.shardAt(ctx, 0)
+		require.Len(t, copies, 3)
+	})
+}

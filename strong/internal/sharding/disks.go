@@ -108,11 +108,23 @@ func (c *Cluster) maybeRegister(ctx context.Context, main *mainState, self shard
 	d := first(main.disks, func(d disk) bool { return d.Disc == self.Disc })
 	switch {
 	case c.cfg.IsVolatile && !slices.Contains(main.Voters, self.Node):
-	case d.Address == self && (d.status == usable || c.hasRegistered.Load()):
-		c.hasRegistered.Store(true)
-	default:
-		c.spawn("register", func() error { return c.saveDisk(ctx, disk{Address: self, version: d.version}) })
+	case d.Address != self || !c.hasRegistered.Load():
+		c.spawn("register", func() error { return c.register(ctx, self) })
 	}
+}
+
+// register does not trust the local replica, which may have missed that the disk is leaving.
+func (c *Cluster) register(ctx context.Context, self shard.Address) error {
+	main, err := c.confirmedMain(ctx)
+	if err != nil {
+		return err
+	}
+	d := first(main.disks, func(d disk) bool { return d.Disc == self.Disc })
+	if d.status != lost && (d.Address != self || d.status == leaving && !c.hasRegistered.Load()) {
+		err = c.saveDisk(ctx, disk{Address: self, version: d.version})
+	}
+	c.hasRegistered.CompareAndSwap(false, err == nil)
+	return err
 }
 
 // confirmedMain reads the main shard linearizably.
