@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/internal/sharding"
+	"github.com/kvnode/kvnode/strong/shard"
 )
 
 func TestLateCopyStepOfAFormerLeaderChangesNothing(t *testing.T) {
@@ -116,5 +117,42 @@ func TestWatchStartsAcrossAMergeAndASplitAtTheSameKey(t *testing.T) {
 		s.set(ctx, "a=1 x=1")
 		changes, _ := s.changesSince(ctx, token)
 		require.Equal(t, "a=1 x=1", changes)
+	})
+}
+
+func TestReceiptKeepsItsExpiryTimesInAShardWithAnotherClock(t *testing.T) {
+	t.Parallel()
+	withShards(t, 3, func(ctx context.Context, s *shardScenario) {
+		require.NoError(t, s.store().Set(ctx, shardedTable, "x", []byte("1"), kv.WriteOptions{TTL: new(3 * time.Hour)}))
+		once := kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: "once"})
+		replace := func() {
+			written, err := s.store().Put(once, shardedTable, []kv.KV{{Key: "x", Value: []byte("2")}}, kv.WriteOptions{})
+			require.NoError(t, err)
+			require.Equal(t, 3*time.Hour, written.Previous[0].TTL.Round(time.Minute))
+		}
+		replace()
+		for _, n := range s.nodes {
+			n.skew = time.Hour
+		}
+		s.split(ctx, "m")
+		replace()
+	})
+}
+
+func TestDestinationThatLosesItsOnlyVoterRetires(t *testing.T) {
+	t.Parallel()
+	withShards(t, 3, func(ctx context.Context, s *shardScenario) {
+		var id shard.ID
+		creator, finish := s.interrupt(func(c *strong.Call) bool {
+			id = c.Shard
+			return c.Request != nil && c.Request.Verb == shard.Reseat
+		}, func() { _ = s.store().SplitShard(ctx, shardedTable, "m") })
+		s.spawn(finish)
+		learner := except(s.cluster.all, creator)[0].shards
+		for learner.status(id).Applied == 0 {
+			s.sleep(ms)
+		}
+		s.lose(creator)
+		require.True(t, s.within(30*time.Second, func() bool { return learner.status(id).Applied == 0 }))
 	})
 }

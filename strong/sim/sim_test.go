@@ -83,18 +83,6 @@ func TestShardHistories(t *testing.T) {
 	require.Empty(t, sim.Rare(sim.AllFaults(), counts, 0))
 }
 
-// These seeds have failed. A change of timing may take them elsewhere.
-func TestShardHistoriesThatHaveFailed(t *testing.T) {
-	t.Parallel()
-	for seed, what := range map[uint64]string{
-		58:  "a receipt moves to a shard with another clock",
-		106: "the destination of a split loses its only voter",
-	} {
-		_, err := sim.RunShards(t.Context(), sim.Options{Seed: seed})
-		require.NoError(t, err, what)
-	}
-}
-
 func TestOneSeedGivesOneShardHistory(t *testing.T) {
 	t.Parallel()
 	for i := range max(*seedCount/3, 1) {
