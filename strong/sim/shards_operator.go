@@ -33,7 +33,9 @@ func (s *shardHistory) changeNodes(ctx context.Context, end time.Duration) {
 
 func (s *shardHistory) changeNode(ctx context.Context, f Fault, h *shardHost) {
 	w := s.w
-	canSpare := func() bool { return s.cluster.isGreen() && len(h.environment().Voters) >= 3 }
+	canSpare := func() bool {
+		return s.cluster.isGreen() && s.cluster.knowsAllTables() && len(h.environment().Voters) >= 3
+	}
 	switch {
 	case f == Members && w.chance(0.3):
 		s.reseatMain(ctx, s.cluster.all, pick(w, 1, 3, 3, 5))
