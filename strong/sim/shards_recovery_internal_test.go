@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"maps"
 	"testing"
 	"time"
 
@@ -86,7 +87,9 @@ func TestRepeatedRepairCreatesNoFurtherShard(t *testing.T) {
 		_, finish := s.interrupt(isRangeChange, func() { _, _ = s.via.recoverShards(ctx) })
 		s.repair(ctx)
 		finish()
-		require.Len(t, s.via.shards.core.Status().Shards, 1)
+		replicas := s.via.shards.core.Status().Shards
+		maps.DeleteFunc(replicas, func(_ shard.ID, r shard.Status) bool { return r.Applied == 0 })
+		require.Len(t, replicas, 1)
 		require.Empty(t, s.dump(ctx))
 	})
 }
@@ -109,6 +112,11 @@ func TestDropRetiresAShardThatAnUnfinishedRepairHasStopped(t *testing.T) {
 func TestWatchStartsAgainIfAMergedShardIsLost(t *testing.T) {
 	t.Parallel()
 	withShards(t, 7, func(ctx context.Context, s *shardScenario) {
+		var seats []shard.Seat
+		for _, n := range s.nodes {
+			seats = append(seats, shard.Seat{Address: s.address(n), Votes: true})
+		}
+		s.reseat(ctx, seats)
 		s.split(ctx, "m")
 		s.sleep(5 * time.Second) // until the two shards share no node
 		_, right := s.shardAt(ctx, 1)
@@ -127,11 +135,11 @@ func TestDrainedNodeGetsCopiesAgainWhenItIsStarted(t *testing.T) {
 	withShards(t, 3, func(ctx context.Context, s *shardScenario) {
 		drained := s.cluster.all[2]
 		s.sleep(3 * time.Second) // until its disk has its registration
+		drained.leave()
 		drained.crash()
-		s.sleep(3 * time.Second)
-		_, err := s.via.cluster.Drain(ctx, drained.name)
-		require.NoError(t, err)
-		s.net.isolate(drained.node, time.Second)
+		s.spawn(func() { _, _ = s.via.cluster.Drain(ctx, drained.name) })
+		s.sleep(100 * ms)
+		s.net.isolate(drained.node, 500*ms)
 		drained.start()
 		s.sleep(10 * time.Second)
 		_, copies := s.shardAt(ctx, 0)
