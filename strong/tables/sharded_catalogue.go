@@ -181,35 +181,61 @@ func (s *Store) mustPostpone(r record) bool {
 	return s.clock.Now()-time.Duration(s.pendingSince.Load()) < publishDelay || old != nil && !attached.IsAvailable(old.ID)
 }
 
-// RepublishSharded writes the options of all sharded tables to their shards again. After a recovery the
-// shards may have alterations that the records have lost, and would ignore later ones. It is for internal use.
-func (s *Store) RepublishSharded(ctx context.Context) error {
-	const revisionGap = 1 << 20
-	all, err := s.shardedTables(ctx)
-	for i := 0; err == nil && i < len(all) && all[i].Revision != sharding.Ceded; i++ {
-		_, _, err = s.decide(ctx, all[i].Name, func(_ *strong.Tx, r *record) error {
-			if r.isSharded() {
-				r.revision += revisionGap
-			}
-			return nil
-		})
+// revise raises a record's revision. A table's shards may have revisions that the meta group has lost in
+// a recovery, and ignore lower ones. So theirs follow that group's version, which jumps in a recovery.
+func (r *record) revise(tx *strong.Tx) error {
+	if r.revision++; !r.isSharded() {
+		return nil
+	}
+	view, err := tx.DependOn(decided.Key(r.name).Span())
+	if err == nil {
+		r.revision = max(r.revision, uint64(view.Version()))
 	}
 	return err
 }
 
-func (s *Store) shardedTables(ctx context.Context) ([]sharding.Table, error) {
-	view, _, err := s.data.View(ctx, strong.Read{Local: true})
-	if err != nil {
-		return nil, err
+// reconcileShards settles the decisions that have reached some shards, and that the meta group has lost
+// in a recovery. It repeats a drop, and replaces an alteration by the options that the table reports.
+func (s *Store) reconcileShards(ctx context.Context, meta *shard.View) (err error) {
+	attached := s.shards.Load()
+	if attached == nil {
+		return nil
 	}
-	defer view.Close()
-	return shardCatalogue{s}.Sharded(view)
+	for _, d := range attached.UnpublishedDefinitions() {
+		var r record
+		if _, unreadable := load(meta, decided.Key(d.Name), r.code); unreadable == nil && r.isBehind(d) {
+			_, _, failure := s.decide(ctx, d.Name, s.supersede(d))
+			err = errors.Join(err, failure)
+		}
+	}
+	return err
+}
+
+func (r *record) isBehind(d sharding.Definition) bool {
+	return r.isLive && r.number == d.Number && r.revision < d.Revision && d.Revision != sharding.Ceded
+}
+
+func (s *Store) supersede(d sharding.Definition) decision {
+	return func(tx *strong.Tx, r *record) error {
+		switch {
+		case !r.isBehind(d):
+			return nil
+		case d.Revision == sharding.Dropped:
+			return s.setLive(record{name: d.Name})(tx, r)
+		}
+		r.revision = d.Revision
+		return r.revise(tx)
+	}
 }
 
 // cedeShards closes the shards of all tables, whose records must have been ceded.
 func (s *Store) cedeShards(ctx context.Context) error {
-	all, err := s.shardedTables(ctx)
-	if err != nil || len(all) == 0 {
+	view, _, err := s.data.View(ctx, strong.Read{Local: true})
+	if err != nil {
+		return err
+	}
+	all, err := shardCatalogue{s}.Sharded(view)
+	if view.Close(); err != nil || len(all) == 0 {
 		return err
 	}
 	attached, err := s.awaitShards(ctx)

@@ -193,23 +193,59 @@ func (main *mainState) has(t Definition) bool {
 // maintain retires a shard whose time has come, or continues its handover if this node leads it.
 func (c *Cluster) maintain(ctx context.Context, main *shard.View, s *info, leads bool) {
 	age := c.history.Load().unchangedFor(s)
-	// The first shard of a creation that has lost against another one has never had a key.
-	isUnused := s.Epoch == 0 && s.size.Keys == 0 && (leads && s.IsServing || c.isStranded(s))
-	mayBeObsolete := age >= dropDelay && !c.mainState.Load().has(s.Table) && (s.Table.Revision == Dropped || s.phase == emptied || isUnused)
+	mayBeObsolete := age >= dropDelay && !c.mainState.Load().has(s.Table) && (s.Table.Revision == Dropped || s.phase == emptied || c.isUnused(main, s, leads))
 	switch {
 	case s.phase == emptied && age >= c.cfg.Delays.Retire, mayBeObsolete && c.catalogue.IsReplaced(main, s.Table):
+		if mayBeObsolete && s.Table.Revision == Dropped {
+			c.retireLeftovers(ctx, main, s.Table)
+		}
 		c.retire(ctx, s.id)
 	case leads && s.phase != idle && s.phase != emptied && !s.awaitsRepair():
 		c.spawn(s.id, func() error { return c.drive(ctx, s.id) })
-	case s.Epoch == 0 && !s.IsServing && age >= dropDelay && !s.hasMajority() && s.replicas[0].at == c.shards.Load().self():
+	case c.mayBeUnwanted(s, age):
 		c.spawn(s.id, func() error { return c.retireIfUnwanted(ctx, s) })
 	}
 }
 
+// isUnused reports whether a shard has nothing worth keeping once its table is gone. The first shard of
+// a creation that has lost against another one has never had a key. One that still takes part in a
+// handover is left to finish it.
+func (c *Cluster) isUnused(main *shard.View, s *info, leads bool) bool {
+	if !main.WasRecovered() && c.isStranded(s) { // no table was forgotten, so this copy has missed the drop
+		return true
+	}
+	_, hasClaim := s.claim()
+	return (!hasClaim || s.Epoch == 0 && s.size.Keys == 0) && (leads && (s.IsServing || s.awaitsRepair()) || c.isStranded(s))
+}
+
+// retireLeftovers retires the shards of a dropped table that the drop could not reach. They had lost
+// their keys to others, and no recovery will look at them again.
+func (c *Cluster) retireLeftovers(ctx context.Context, main *shard.View, t Definition) {
+	for _, s := range c.shards.Load().byTable[t.ID] {
+		if s.Table.Revision != Dropped && (s.awaitsRepair() || !s.hasMajority()) && c.catalogue.IsReplaced(main, t) {
+			c.retire(ctx, s.id)
+		}
+	}
+}
+
+// mayBeUnwanted reports whether a shard with a local copy cannot finish a handover for lack of a
+// majority. One that has served is given as long as an emptied one, for its watchers.
+func (c *Cluster) mayBeUnwanted(s *info, age time.Duration) bool {
+	isDue := age >= dropDelay && (s.Epoch == 0 && !s.IsServing || age >= c.cfg.Delays.Retire)
+	return isDue && !s.hasMajority() && s.replicas[0].at == c.shards.Load().self()
+}
+
 // isStranded reports whether a shard has no majority, and no absent copy that could know more than
 // the connected ones.
-func (c *Cluster) isStranded(s *info) bool {
-	return !s.hasMajority() && !slices.ContainsFunc(c.mainState.Load().disks, func(d disk) bool {
+func (c *Cluster) isStranded(s *info) bool { return !s.hasMajority() && c.knowsAllCopies() }
+
+// IsLost reports whether no copy of a shard is left, and other shards serve all keys of its table.
+func (c *Cluster) IsLost(table uint64, id shard.ID) bool {
+	return c.shards.Load().byID[id] == nil && c.knowsAllCopies() && c.IsAvailable(table)
+}
+
+func (c *Cluster) knowsAllCopies() bool {
+	return !slices.ContainsFunc(c.mainState.Load().disks, func(d disk) bool {
 		n := c.shards.Load().node(d.Disc)
 		return d.status != lost && (n == nil || n.IsIncomplete)
 	})
