@@ -26,6 +26,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/internal/codec"
@@ -192,7 +193,7 @@ func (s *Store) decide(ctx context.Context, name string, change decision) (r rec
 // errUnpublished does not wrap its cause, which would claim that nothing was written.
 func errUnpublished(cause error) error {
 	why := strings.NewReplacer(", nothing was written", "", "\n", "; ").Replace(cause.Error())
-	return fmt.Errorf("%w: the change is committed, and takes effect as soon as this is resolved: %s", kv.ErrOutcomeUnknown, why)
+	return reword.As("the change is committed, and takes effect as soon as this is resolved: "+why, kv.ErrOutcomeUnknown)
 }
 
 // reconcileDecisions copies published records that the meta group lacks back into it. After a

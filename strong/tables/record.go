@@ -227,6 +227,8 @@ func checkSameOptions(existing, req kv.TableOptions) error {
 		return fmt.Errorf("%w: it has type=%s", kv.ErrTableExists, existing.Type)
 	case existing.WatchPrevious != watchPrevious:
 		return fmt.Errorf("%w: it has watch_previous=%t", kv.ErrTableExists, existing.WatchPrevious)
+	case existing.Shards != req.Shards && existing.Shards.IsZero():
+		return fmt.Errorf("%w: it is not sharded", kv.ErrTableExists)
 	case existing.Shards != req.Shards:
 		return fmt.Errorf("%w: it is not sharded in the same way: see 'kvnode table info'", kv.ErrTableExists)
 	case existing.Storage != req.Storage:

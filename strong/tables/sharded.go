@@ -64,7 +64,7 @@ func (s *Store) awaitShards(ctx context.Context) (*shards, error) {
 type shardedError struct{ table sharding.Table }
 
 func (e *shardedError) Error() string {
-	return fmt.Sprintf("%v: %s is sharded, so a transaction must stay within one of its key groups; "+
+	return fmt.Sprintf("%v: %s is sharded, so a transaction must stay within one of its key groups and use no other table; "+
 		"an interactive one names that group in advance (InKeyGroup, or ?table=&key=)", kv.ErrBadTxn, e.table.Name)
 }
 

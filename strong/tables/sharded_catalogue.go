@@ -66,7 +66,7 @@ func (s *Store) findSharded(ctx context.Context, table string) (t shardedTable, 
 }
 
 func errNotSharded(table string) error {
-	return fmt.Errorf("%w: %s is not sharded: back it up, create it again with --shards, and restore it with --merge", kv.ErrUnsupported, table)
+	return fmt.Errorf("%w: %s is not sharded: back it up, drop it, create it again with --shards, and restore it with --merge", kv.ErrUnsupported, table)
 }
 
 func (s *Store) shardedTable(ctx context.Context, r record) (shardedTable, error) {
@@ -249,7 +249,7 @@ func (s *Store) cedeShards(ctx context.Context) error {
 func checkPolicy(p kv.ShardPolicy) error {
 	switch {
 	case min(p.Min, p.Max) < 0 || max(p.Min, p.Max) > kv.MaxShards || p.Max != 0 && p.Min > p.Max:
-		return fmt.Errorf("%w: shards %d..%d: give a minimum and a maximum from 1 to %d, such as 1..16", kv.ErrBadOption, p.Min, p.Max, kv.MaxShards)
+		return fmt.Errorf("%w: shards %d..%d: give a minimum and a maximum from 1 to %d, such as 1..16", kv.ErrBadOption, cmp.Or(p.Min, 1), p.Max, kv.MaxShards)
 	case len(p.Separator) > 1 || !utf8.ValidString(p.Separator):
 		return fmt.Errorf("%w: key group separator %.40q: use one ASCII character, such as /", kv.ErrBadOption, p.Separator)
 	case min(p.Keys, p.Bytes, p.Load) < kv.NoShardLimit:

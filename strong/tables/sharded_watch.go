@@ -136,7 +136,7 @@ func (w *shardedWatcher) seek(since string) error {
 	return err
 }
 
-// advance makes one pass over the shards, and waits if that has brought nothing.
+// advance visits each shard once, and waits if that has brought nothing.
 func (w *shardedWatcher) advance(ctx context.Context) (err error) {
 	if w.positions == nil {
 		err = w.restart(ctx)

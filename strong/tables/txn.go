@@ -239,7 +239,7 @@ func (tx *Tx) checkScanInGroup(s kv.Step) error {
 	}
 	selection, err := backend.Select(s.Table, s.Query)
 	if err == nil && intersect(selection.Range, sc.group) != selection.Range {
-		return fmt.Errorf("%w: a scan reaches beyond the key group %.64q of the sharded table %s: limit it to that prefix", kv.ErrBadTxn, sc.group.From, s.Table)
+		return fmt.Errorf("%w: a scan reaches beyond the key group %.64q of the sharded table %s: give it a prefix that includes the separator of that group", kv.ErrBadTxn, sc.group.From, s.Table)
 	}
 	return err
 }

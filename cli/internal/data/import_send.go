@@ -108,6 +108,8 @@ func (s *batchSender) retry(ctx context.Context, attempt func(context.Context) e
 		switch again := attempt(retries); {
 		case again == nil:
 			return nil
+		case retries.Err() == nil && s.isSharded.Load(): // it is retried only if nothing was written
+			err = again
 		case retries.Err() == nil: // After a timeout the earlier error is kept, because it names the cause.
 			err = fmt.Errorf("%w; an earlier attempt may have been applied", again)
 		}

@@ -27,8 +27,12 @@ func IsReadOnly(command string) bool {
 	return slices.Contains([]string{"get", "match", "scan", "count", "watch", "query", "explain", "ls", "info", "show", "logs", "status", "members", "replicas", "wait", "health", "backup", "check", "keys"}, command)
 }
 
-// hint is hintFor without the writeCaveat if the command is read-only.
+// hint is hintFor without the writeCaveat if the command is read-only, and without advice on
+// idempotency keys if it takes none.
 func (sh *Shell) hint(err error) string {
+	if sh.IsAdministrative && rest.ProblemOf(err).Code == "outcome_unknown" {
+		return "see 'kvnode cluster health', and check the result before you repeat the command"
+	}
 	if sh.ReadOnly {
 		return strings.TrimSuffix(hintFor(err), writeCaveat)
 	}

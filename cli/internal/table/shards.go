@@ -101,7 +101,7 @@ func fillShardPolicy(w *shell.TableWriter, p kv.ShardPolicy) {
 
 func (sh *commands) shardsCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "shards", Usage: "list, split or merge the shards of a sharded table", ArgsUsage: "TABLE [split KEY | merge KEY]",
+		Name: "shards", Usage: "list, split or merge the shards of a sharded table", ArgsUsage: "TABLE | TABLE split KEY | TABLE merge KEY",
 		Description: "A shard has the keys from FROM up to, but not including, TO. LOAD is its reads and writes per second, " +
 			"averaged over a minute. " + shell.JSONArray + "\n\n" +
 			"'split' makes the start of KEY's key group a boundary, and 'merge' joins KEY's shard to its left neighbour. " +
@@ -154,7 +154,11 @@ func (sh *commands) showShards(ctx context.Context, c *cli.Context, client *rest
 		for _, s := range shards {
 			leader, copies := describeCopies(s.Copies)
 			state := cmp.Or(strings.Trim(s.Problem+"; "+s.Activity, "; "), "ok")
-			w.Row(shell.OrDash(s.ID), shell.BoundCell(s.From), shell.BoundCell(s.To), s.Keys, s.Bytes, s.Load, leader, copies, shell.Printable(state))
+			if s.ID == "" { // no copy is connected, so its size is not known
+				w.Row("-", shell.BoundCell(s.From), shell.BoundCell(s.To), "-", "-", "-", leader, copies, shell.Printable(state))
+				continue
+			}
+			w.Row(s.ID, shell.BoundCell(s.From), shell.BoundCell(s.To), s.Keys, s.Bytes, s.Load, leader, copies, shell.Printable(state))
 		}
 	})
 }
