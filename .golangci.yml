@@ -443,6 +443,7 @@ linters:
             - github.com/kvnode/kvnode/internal/functions$
             - github.com/kvnode/kvnode/internal/health$
             - github.com/kvnode/kvnode/kv$
+            - github.com/kvnode/kvnode/kv/backend$
             - github.com/kvnode/kvnode/strong$
             - github.com/kvnode/kvnode/strong/check$
             - github.com/kvnode/kvnode/strong/internal/voters$

@@ -88,6 +88,8 @@ type ShardHealth struct {
 	AtRisk []string `json:"at_risk,omitempty"`
 	// Orphaned describes the shards whose table was lost in a recovery.
 	Orphaned []string `json:"orphaned,omitempty"`
+	// IsLeaving says that this node is being removed: it gives its copies away until it is restarted.
+	IsLeaving bool `json:"leaving,omitempty"`
 }
 
 // RecoveredRange is a range of a sharded table whose shard has lost its majority.

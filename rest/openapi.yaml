@@ -2348,6 +2348,7 @@ components:
                 unavailable: {type: array, items: {type: string}, description: Ranges that cannot be read or written}
                 at_risk: {type: array, items: {type: string}, description: Shards that the loss of one more node could make unavailable}
                 orphaned: {type: array, items: {type: string}, description: Shards whose table was lost in a recovery}
+                leaving: {type: boolean, description: This node gives its copies away until it is restarted}
         network: {type: string, description: A problem with the external NATS server that the node uses; absent if there is none}
         certificates_ending:
           type: object

@@ -71,6 +71,7 @@ func withoutShardDetails(s *kv.ReplicaStatus) *kv.ReplicaStatus {
 		Unavailable: summarize(s.Shards.Unavailable, "a shard is unavailable"),
 		AtRisk:      summarize(s.Shards.AtRisk, "a shard cannot lose another node"),
 		Orphaned:    summarize(s.Shards.Orphaned, "a shard belongs to no table"),
+		IsLeaving:   s.Shards.IsLeaving,
 	}
 	return &shown
 }

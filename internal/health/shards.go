@@ -16,4 +16,7 @@ func (h *Member) assessShards(s *kv.ReplicaStatus) {
 		h.waitFor(problem)
 	}
 	h.Notes = append(h.Notes, s.Shards.Orphaned...)
+	if s.Shards.IsLeaving {
+		h.Notes = append(h.Notes, "it is being removed, and gives its shards away: finish with 'kvnode cluster forget', or restart it to cancel")
+	}
 }

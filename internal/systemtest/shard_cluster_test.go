@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/internal/sharddelay"
@@ -117,11 +116,12 @@ func (s shardedTable) shards() (all []kv.Shard) {
 // await returns the first list of shards that satisfies a condition.
 func (s shardedTable) await(isMet func([]kv.Shard) bool) (all []kv.Shard) {
 	s.Helper()
-	require.EventuallyWithT(s, func(c *assert.CollectT) {
-		var err error
-		all, err = s.client.Shards(s.Context(), s.name)
-		assert.True(c, err == nil && isMet(all), "%+v, %v", all, err)
-	}, testTimeout, 50*time.Millisecond)
+	retryUntil(s.T, nil, func() (err error) {
+		if all, err = s.client.Shards(s.Context(), s.name); err == nil && !isMet(all) {
+			err = fmt.Errorf("the shards are %+v", all)
+		}
+		return err
+	})
 	return all
 }
 

@@ -184,6 +184,8 @@ func TestCopiesFollowTheNodesThatComeAndGo(t *testing.T) {
 	retryUntil(t, kv.ErrMemberConnected, func() error { return s.client.Forget(t.Context(), "d") })
 	requireNoCopyAt("d")
 	awaitEven("a", "b", "e")
+	require.True(t, must(p.running["d"].Status(t.Context())).Consistent.Shards.IsLeaving)
+	require.ErrorContains(t, s.client.Forget(t.Context(), "e"), "too few other nodes")
 }
 
 func TestAllNodesCanLeaveAtOnce(t *testing.T) {
@@ -193,4 +195,17 @@ func TestAllNodesCanLeaveAtOnce(t *testing.T) {
 	l := lab(t, func(c *kvnode.Config) { c.DataDir, c.ForgetOnLeave = filepath.Join(dir, c.Name), true }, names...)
 	shardedTable{t, clientOf(t, l.Node("a")), "t"}.create(kv.ShardPolicy{Max: 1})
 	require.NoError(t, atOnce(len(names), func(i int) error { return l.Node(names[i]).Close(ctx) }))
+}
+
+func TestTheLogSaysWhenShardsAreUnavailable(t *testing.T) {
+	t.Parallel()
+	testsize.SkipUnlessFull(t)
+	dir := t.TempDir()
+	logger, log := captureLog()
+	l := lab(t, func(c *kvnode.Config) { c.DataDir, c.Logger = map[string]string{"a": dir}[c.Name], logger }, "a", "b")
+	shardedTable{t, clientOf(t, l.Node("b")), "t"}.create(kv.ShardPolicy{Max: 1})
+	l.Cut([]string{"a"}, []string{"b"})
+	require.Eventually(t, func() bool { return strings.Contains(log(), "shards are unavailable") }, testTimeout, 50*time.Millisecond)
+	l.Heal()
+	require.Eventually(t, func() bool { return strings.Contains(log(), "available again") }, testTimeout, 50*time.Millisecond)
 }

@@ -92,6 +92,7 @@ func oneKeyOrGroupDoesNotSplit(s shardedTable) {
 	for _, n := range []int{1, 10} {
 		s.fill(n, "value")
 		s.requireStable(s.awaitSizes(int64(n)))
+		s.await(func(all []kv.Shard) bool { return strings.Contains(all[0].Activity, "in one key group") })
 	}
 }
 

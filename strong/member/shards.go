@@ -45,6 +45,7 @@ type shardHost struct {
 	*sharding.Cluster
 
 	node      *strong.Node
+	disk      strong.Disk
 	closeDisk func() error
 }
 
@@ -53,6 +54,9 @@ type shardRunner struct {
 	member *Member
 	// retryAt is when the store may be opened again after a failure.
 	retryAt time.Time
+	// checkedAt is when the shards' availability was last checked, and numFailed counts the failed checks in a row.
+	checkedAt time.Time
+	numFailed int
 }
 
 func (r *shardRunner) run(ctx context.Context) {
@@ -71,12 +75,35 @@ func (r *shardRunner) step(ctx context.Context) {
 	case host == nil:
 		r.handle(ctx, r.open(ctx, m.environment(status)))
 	default:
+		r.logAvailability(host)
 		r.handle(ctx, host.step(ctx, m.environment(status)))
 	}
 }
 
+// logAvailability warns once when shards stay unavailable for longer than an election takes.
+func (r *shardRunner) logAvailability(h *shardHost) {
+	const interval, checksBeforeWarning = 2 * time.Second, 3
+	if time.Since(r.checkedAt) < interval {
+		return
+	}
+	r.checkedAt = time.Now()
+	if problems := h.Health().Unavailable; len(problems) > 0 {
+		if r.numFailed++; r.numFailed == checksBeforeWarning {
+			r.member.cfg.Logger.Warn("shards are unavailable", "tables", len(problems), "first", problems[0])
+		}
+		return
+	}
+	if r.numFailed >= checksBeforeWarning {
+		r.member.cfg.Logger.Info("all shards are available again")
+	}
+	r.numFailed = 0
+}
+
 // step returns an error only if the host cannot continue.
 func (h *shardHost) step(ctx context.Context, env sharding.Environment) error {
+	if d, ok := h.disk.(measuredDisk); ok {
+		env.FreeBytes = d.FreeBytes()
+	}
 	err := h.Step(ctx, env)
 	if err == nil || errors.Is(err, sharding.ErrLostDisk) {
 		return err
@@ -153,7 +180,7 @@ func (m *Member) startHost(multi *multiraft.Config) (*shardHost, error) {
 	if err != nil {
 		return nil, errors.Join(err, closeDisk())
 	}
-	return &shardHost{node: node, closeDisk: closeDisk}, nil
+	return &shardHost{node: node, disk: backing, closeDisk: closeDisk}, nil
 }
 
 func (r *shardRunner) close() {
@@ -194,7 +221,9 @@ func (m *Member) environment(status strong.Status) sharding.Environment {
 func (m *Member) reportHost(e shard.Event) {
 	switch {
 	case e.Kind == strong.Failed: // the runner reports it
-	case e.Err != nil || e.Kind == strong.Stalled || e.Kind == shard.Diverged || e.Kind == shard.Forked:
+	case e.Kind == shard.Diverged || e.Kind == shard.Forked:
+		m.cfg.Alarm(errors.Join(fmt.Errorf("shard %s: %s", sharding.FormatID(e.Shard), e.Kind), e.Err))
+	case e.Err != nil || e.Kind == strong.Stalled:
 		m.report(e)
 	default:
 		m.cfg.Logger.Debug("sharded tables", "event", string(e.Kind), "shard", sharding.FormatID(e.Shard))
@@ -259,7 +288,7 @@ func (m *Member) DrainShards(ctx context.Context, node string) (hadCopies bool, 
 		_, err = seats.Without(status.Shards[strong.Data].Roster, m.nodes(), node)
 	}
 	if err == nil {
-		_, err = h.Drain(ctx, node)
+		err = h.Remove(ctx, node)
 	}
 	return true, err
 }

@@ -90,7 +90,7 @@ func (k *Kind) RemoveSeat(ctx context.Context, name string) (hadSeat bool, err e
 		return true, err
 	case slices.ContainsFunc(members, func(m kv.Member) bool { return m.Name == name && m.Connected }):
 		if hadShards {
-			name += "; its shards have moved to other nodes, so stop it now and repeat this command"
+			return true, reword.As(name+" has no copies of shards any more, but is still running: stop it now, and repeat this command", kv.ErrMemberConnected)
 		}
 		return true, fmt.Errorf("%w (%s)", kv.ErrMemberConnected, name)
 	}

@@ -86,6 +86,8 @@ type Environment struct {
 	LeadsMain bool
 	// MainLeader names the leader of the main shard, if it is known.
 	MainLeader string
+	// FreeBytes is the free space on the disk of the shards, or 0 if it is not known.
+	FreeBytes uint64
 }
 
 // mainState is what the latest Step has found in the local replica of the main shard.
@@ -154,7 +156,7 @@ func (c *Cluster) Step(ctx context.Context, env Environment) error {
 	}
 	c.mainState.Store(main)
 	lost := lostDisks(main.disks)
-	own := note{numLost: len(lost), loads: c.measureLoads(main)}
+	own := note{numLost: len(lost), loads: c.measureLoads(main), freeBytes: env.FreeBytes &^ (4<<20 - 1)}
 	m, err := c.survey(ctx, 0, multiraft.Command{Op: multiraft.Update, Note: codec.Encode(own.code), Lost: lost, Peers: env.Peers})
 	if err != nil {
 		return err

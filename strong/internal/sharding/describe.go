@@ -23,7 +23,7 @@ func (c *Cluster) Shards(ctx context.Context, t *Table) (all []kv.Shard) {
 		x := kv.Shard{From: at.keys.From, To: at.keys.To, Copies: []kv.ShardCopy{}, Problem: cmp.Or(m.whyUnavailable(at), c.whyAtRisk(at))}
 		if s := at.owner; s != nil {
 			x.ID, x.Keys, x.Bytes, x.Load = FormatID(s.id), at.size().Keys, at.size().Bytes, s.loadOver(c.cfg.Delays.LoadWindow)
-			x.Copies, x.Activity = s.copies(), cmp.Or(m.describeHandover(s), s.describeMove(), p.describeExcess(t, s))
+			x.Copies, x.Activity = s.copies(), cmp.Or(m.describeHandover(s), p.describeMove(s), p.describeExcess(t, s))
 		}
 		all = append(all, x)
 	}
@@ -102,12 +102,17 @@ func (m *shardMap) describeHandover(s *info) string {
 	return ""
 }
 
-func (s *info) describeMove() string {
+func (p *planner) describeMove(s *info) string {
 	if s.config().IsSettled() {
 		return ""
 	}
-	why := "to even out the nodes, or because one is leaving"
-	if len(s.config().Voters) < numCopies || len(s.absentVoters()) > 0 {
+	why := "to even out the nodes"
+	switch {
+	case slices.ContainsFunc(s.config().Members, func(m shard.Member) bool { return p.isLeaving(m.Disc) }):
+		why = "because a node is being removed"
+	case len(s.fullVoters(p.mainState)) > 0:
+		why = "because a disk is full"
+	case len(s.config().Voters) < numCopies || len(s.absentVoters()) > 0:
 		why = "because it lacks a copy"
 	}
 	return "moving to " + describeSeats(s.config().Seating().Seats) + ", " + why
@@ -118,12 +123,14 @@ func (p *planner) describeExcess(t *Table, s *info) string {
 	switch use, why := p.use(t.Policy, s); {
 	case use <= 1:
 		return ""
+	case s.size.Keys <= 1 || s.cause != byOperator:
+		return why.String() + ", but cannot split, because all its keys are in one key group"
 	case countShards(p.shards.byTable[t.ID]).most >= t.Policy.Max:
-		return why.String() + ", but the table has its maximum of shards"
-	case len(s.fullVoters(p.mainState)) > 0 || !s.isComplete():
-		return why.String() + ", and splits when all its voters are connected and have free space"
+		return why.String() + ", but the table has its maximum of shards, counting the splits in progress"
+	case len(s.fullVoters(p.mainState)) > 0 || !s.isComplete() || !p.canReceive(s, s.size.Bytes/2):
+		return why.String() + ", and splits when all its voters are connected and have room for the moving keys"
 	default:
-		return why.String() + ", and splits soon unless it has only one key group"
+		return why.String() + ", and splits soon "
 	}
 }
 
@@ -188,7 +195,7 @@ func (c *Cluster) whyAtRisk(t tile) string {
 	case len(s.config().Voters) >= numCopies:
 		return "a copy is still catching up: wait before you stop a node"
 	case len(c.mainState.Load().Voters) >= numCopies:
-		return "it has fewer than three voters: wait until its copies are made, which needs three nodes with free space"
+		return "it has fewer than three voters: wait until its copies are made, which needs three nodes that have free space and are not being removed"
 	}
 	return ""
 }
@@ -222,6 +229,7 @@ func (c *Cluster) Health() *kv.ShardHealth {
 			h.Orphaned = append(h.Orphaned, text)
 		}
 	}
+	h.IsLeaving = first(main.disks, func(d disk) bool { return d.Disc == m.self().Disc }).status == leaving
 	return h
 }
 

@@ -141,6 +141,7 @@ const (
 // would then conflict with all commits.
 type state struct {
 	phase phase
+	// In an idle shard, a cause other than byOperator says that its last split found only one key group.
 	cause cause
 	// offer is the handover's random ID, and peer the other shard.
 	offer uint64
@@ -252,7 +253,7 @@ func summarize(view *shard.View) []byte {
 		return nil
 	}
 	s.cursor, s.Table.Record = cursor{}, "" // no other node needs them
-	return codec.Encode(s.summary.code)
+	return codec.Encode(s.code)
 }
 
 // SizeOf returns the size of the rows that a shard serves. During a handover it is an estimate.

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
@@ -30,6 +31,9 @@ const (
 	// identifies the latest repair.
 	markerTable shard.Table = 10
 )
+
+// drainTimeout applies if the caller sets no deadline. It is below the command line's own timeout.
+const drainTimeout = 20 * time.Second
 
 // ErrLostDisk means that a recovery has continued without this node's store of shards.
 var ErrLostDisk = errors.New("the sharded tables were recovered without this node's copies")
@@ -162,34 +166,60 @@ func (c *Cluster) Drain(ctx context.Context, node string) (left int, err error) 
 	if c.cfg.IsVolatile && len(c.mainState.Load().disksOf(node)) == 0 {
 		return 0, nil
 	}
-	main, err := c.confirmedMain(ctx)
-	if err != nil {
+	main, err := c.markLeaving(ctx, node, false)
+	if err != nil || len(main.disksOf(node)) == 0 {
 		return 0, err
-	}
-	disks := main.disksOf(node)
-	if err := c.checkDrain(ctx, node); err != nil || len(disks) == 0 {
-		return 0, err
-	}
-	for _, d := range disks {
-		d.status = leaving
-		if err := c.saveDisk(ctx, d); err != nil {
-			return 0, err
-		}
 	}
 	var refusal error
-	_, err = c.await(ctx, remaining(ctx, manualTimeout), func(m *shardMap) bool {
-		if left = m.numCopies(main, disks...); left > 0 {
-			refusal = c.checkSuccessor(m, node) // the other nodes may be leaving too
+	_, err = c.await(ctx, remaining(ctx, drainTimeout), func(m *shardMap) bool {
+		if left = m.numCopies(main, main.disksOf(node)...); left > 0 {
+			refusal = c.newPlanner(m).checkSuccessors(node, 1) // the other nodes may be leaving too
 		}
 		return refusal != nil || left == 0 && c.areAllAvailable()
 	})
 	if errors.Is(err, errTimeout) {
-		err = reword.As(fmt.Sprintf("%s still has copies of %d shards, which are being moved: repeat this command until it succeeds", node, left), kv.ErrOutcomeUnknown)
+		text := fmt.Sprintf("%s still has copies of %d shards, which move as soon as other nodes are connected and have room: "+
+			"see 'kvnode table shards', and repeat this command until it succeeds", node, left)
+		err = reword.As(text, kv.ErrOutcomeUnknown)
 	}
 	return left, cmp.Or(refusal, err)
 }
 
-func (c *Cluster) checkDrain(ctx context.Context, node string) error {
+// Remove is like Drain, but refuses to leave the shards with fewer nodes than the main shard has voters.
+// Only a node that leaves by itself may do that, because it then gives up its vote too.
+func (c *Cluster) Remove(ctx context.Context, node string) error {
+	_, err := c.markLeaving(ctx, node, true)
+	if err == nil {
+		_, err = c.Drain(ctx, node)
+	}
+	return err
+}
+
+// markLeaving is conditional on all disks, so that concurrent calls do not count on each other's nodes.
+func (c *Cluster) markLeaving(ctx context.Context, node string, keepsVoters bool) (*mainState, error) {
+	for {
+		main, err := c.confirmedMain(ctx)
+		if err != nil {
+			return nil, err
+		}
+		var unchanged []shard.Read
+		var writes []shard.Write
+		for _, d := range main.disks {
+			if unchanged = append(unchanged, d.unchanged()...); d.Node == node && d.status == usable {
+				d.status = leaving
+				writes = append(writes, shard.Write{Key: d.unchanged()[0].Key, Value: codec.Encode(d.code)})
+			}
+		}
+		if err = c.checkDrain(ctx, main, node, keepsVoters); err == nil && len(writes) > 0 {
+			_, err = c.main.Write(ctx, unchanged, writes...)
+		}
+		if !errors.Is(err, kv.ErrConflict) {
+			return main, err
+		}
+	}
+}
+
+func (c *Cluster) checkDrain(ctx context.Context, main *mainState, node string, keepsVoters bool) error {
 	if !c.HasCopies(node) {
 		return nil
 	}
@@ -197,12 +227,17 @@ func (c *Cluster) checkDrain(ctx context.Context, node string) error {
 	if problems := c.Health().Unavailable; len(problems) > 0 {
 		return fmt.Errorf("%w: %s", kv.ErrNoQuorum, problems[0])
 	}
-	return c.checkSuccessor(m, node)
+	needed := 1
+	if keepsVoters && slices.Contains(main.Peers, node) {
+		needed = min(len(main.Voters), numCopies)
+	}
+	return newPlanner(main, m, c.history.Load(), c.cfg.Delays).checkSuccessors(node, needed)
 }
 
-func (c *Cluster) checkSuccessor(m *shardMap, node string) error {
-	if !slices.ContainsFunc(c.newPlanner(m).usable, func(d disk) bool { return d.Node != node }) {
-		return fmt.Errorf("%w: no other node can take the shards of %s: add a node with --data", kv.ErrUnsupported, node)
+func (p *planner) checkSuccessors(node string, needed int) error {
+	if n := count(p.usable, func(d disk) bool { return d.Node != node }); n < needed {
+		return fmt.Errorf("%w: too few other nodes can take the shards of %s (%d of %d), not counting those that are down, full or being removed: "+
+			"start a node with --data first", kv.ErrUnsupported, node, n, needed)
 	}
 	return nil
 }

@@ -94,7 +94,7 @@ func (c *Cluster) offerUpperPart(ctx context.Context, s *snapshot) error {
 		return cmp.Or(err, errNothingToDo)
 	}
 	if cut == "" {
-		return s.setState(ctx, state{offer: s.offer})
+		return s.setState(ctx, state{offer: s.offer, cause: s.cause})
 	}
 	next := s.state
 	next.phase, next.moving = offering, backend.Range{From: cut, To: s.Range.To}

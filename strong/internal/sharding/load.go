@@ -25,6 +25,8 @@ type note struct {
 	// numLost is the number of disks that the node knows to be lost, and no longer listens to.
 	numLost int
 	loads   []load
+	// freeBytes is as in Environment, but rounded, so that the note rarely changes.
+	freeBytes uint64
 }
 
 // load is what the clients of one node have asked of one shard within the window.
@@ -38,6 +40,7 @@ type load struct {
 func (n *note) code(c *codec.Coder) {
 	c.Format(format)
 	codec.Number(c, &n.numLost)
+	c.Numbers(&n.freeBytes)
 	codec.List(c, &n.loads, func(l *load, c *codec.Coder) {
 		codec.Number(c, &l.id)
 		codec.Number(c, &l.ops)

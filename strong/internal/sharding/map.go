@@ -75,7 +75,7 @@ func newInfo(id shard.ID, replicas []replica) (*info, error) {
 			s.leader, term = r.at, r.Reign.Term
 		}
 	}
-	return s, codec.Decode(best.Summary, s.summary.code)
+	return s, codec.Decode(best.Summary, s.code)
 }
 
 func (m *shardMap) self() shard.Address { return m.nodes[0].Address }

@@ -7,12 +7,14 @@ package sharding
 //   - A node is eligible if it votes in the main shard, or has been present for the Long delay.
 //   - A copy is replaced if its disk is leaving or lost, has been absent for the Long delay, or for
 //     the Short one while its node is back with a new disk.
+//   - A copy leaves a full disk if another has room. No disk gets a copy for which it lacks the room.
 //   - Otherwise each table's copies, and then its leaders, are evened out, one move at a time.
 
 import (
 	"cmp"
 	"slices"
 
+	"github.com/kvnode/kvnode/strong/internal/multiraft"
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
@@ -20,6 +22,10 @@ const (
 	numCopies = 3
 	// maxMoves bounds the shards whose copies are being moved at a time, in the whole cluster.
 	maxMoves = 4
+	// reserveBytes is the free space below which a node counts as full.
+	reserveBytes = 256 << 20
+	// spareBytes is added to the size of a copy that need not move, so that it does not soon move back.
+	spareBytes = 32 << 20
 )
 
 // move is a planned change of a shard's seats or, if those are nil, of its leader.
@@ -62,8 +68,9 @@ func (p *planner) restore(s *info, hasRoom bool) (move, bool) {
 	case p.isStuck(config):
 		return move{shard: s, seats: presentVoters(config), why: "the node of a new copy is unreachable or full"}, true
 	case config.IsSettled() && hasRoom:
-		seats := p.fill(s.Table.ID, p.replace(s.Table.ID, now.Seats))
-		return move{shard: s, seats: seats, why: "a node has come or gone"}, !now.IsLike(shard.Seating{Seats: seats})
+		fitting := p.withRoomFor(s, 0)
+		seats := fitting.fill(s.Table.ID, fitting.replace(s.Table.ID, now.Seats))
+		return move{shard: s, seats: seats, why: "a disk is new, gone, full or being removed"}, !now.IsLike(shard.Seating{Seats: seats})
 	}
 	return move{}, false
 }
@@ -84,26 +91,55 @@ func presentVoters(config *shard.Configuration) (seats []shard.Seat) {
 	return seats
 }
 
+// withRoomFor returns a planner whose usable disks have a copy of a shard, or room for one.
+func (p *planner) withRoomFor(s *info, extraBytes int64) *planner {
+	fitting := *p
+	fitting.usable = filter(p.usable, func(d disk) bool { return s.hasMember(d.Disc) || p.shards.hasRoom(d.Disc, s.size.Bytes+extraBytes) })
+	return &fitting
+}
+
+// hasRoom reports whether a disk can receive rows without becoming full. Until they are compacted, they
+// are also in a Raft log or a staged snapshot, and in the write-ahead logs.
+func (m *shardMap) hasRoom(disk uint64, bytes int64) bool {
+	i := slices.IndexFunc(m.nodes, func(n *multiraft.Inventory) bool { return n.Disc == disk })
+	return i < 0 || m.notes[i].freeBytes == 0 || m.notes[i].freeBytes >= uint64(reserveBytes+2*bytes+min(bytes, 64<<20))
+}
+
 // replace removes the first seat that must go. A voter stays unless another disk takes its vote, or it
-// is certain not to come back and is not the last one.
+// is leaving and the shard can do without it.
 func (p *planner) replace(table uint64, seats []shard.Seat) []shard.Seat {
 	for i, seat := range seats {
 		isLeaving, absence := p.isLeaving(seat.Disc), p.history.absentFor(seat.Disc)
-		if !isLeaving && absence < p.delays.Short {
+		isFull := seat.Votes && numVoters(seats) >= numCopies && slices.Contains(p.Full, seat.Node)
+		if !isLeaving && !isFull && absence < p.delays.Short {
 			continue
 		}
-		isGone, rest := isLeaving || absence >= p.delays.Long, slices.Concat(seats[:i], seats[i+1:])
-		successors := p.candidates(table, seats, func(d disk) bool {
-			return isLeaving || isGone && p.isEligible(d) || d.Node == seat.Node && p.history.presentFor(d.Disc) >= p.delays.Short
-		})
+		isGone, rest := isLeaving || isFull || absence >= p.delays.Long, slices.Concat(seats[:i], seats[i+1:])
+		successors := p.successors(table, seats, seat, isGone)
 		switch {
 		case seat.Votes && len(successors) > 0:
 			return withVoter(rest, successors[0].Address)
-		case !seat.Votes && (isGone || len(successors) > 0), isLeaving && numVoters(rest) > 0:
+		case !seat.Votes && (isGone || len(successors) > 0), isLeaving && numVoters(rest) >= p.fewestVotersWithout(seat):
 			return rest
 		}
 	}
 	return seats
+}
+
+func (p *planner) successors(table uint64, seats []shard.Seat, of shard.Seat, isGone bool) []disk {
+	return p.candidates(table, seats, func(d disk) bool {
+		isItsNewDisk := d.Node == of.Node && p.history.presentFor(d.Disc) >= p.delays.Short
+		return p.isLeaving(of.Disc) || isGone && p.isEligible(d) || isItsNewDisk
+	})
+}
+
+// fewestVotersWithout returns how many voters a shard must keep when one leaves without a successor. A
+// working copy is given up only if the cluster is shrinking, not because other nodes are down or full.
+func (p *planner) fewestVotersWithout(seat shard.Seat) int {
+	if p.shards.node(seat.Disc) == nil {
+		return 1
+	}
+	return min(max(count(p.disks, func(d disk) bool { return d.status == usable }), 1), numCopies)
 }
 
 // fill adds the voters or the learner that a shard lacks.
@@ -181,7 +217,7 @@ func (p *planner) evenOutCopies(all []*info) (best move, ok bool) {
 	widest := 0
 	for _, s := range all {
 		seats := s.config().Seating().Seats
-		free := p.candidates(s.Table.ID, seats, p.isEligible)
+		free := p.withRoomFor(s, spareBytes).candidates(s.Table.ID, seats, p.isEligible)
 		if s.phase != idle || len(free) == 0 || numVoters(seats) < numCopies {
 			continue
 		}

@@ -19,7 +19,7 @@ func addressOf(node rune) shard.Address { return shard.Address{Node: string(node
 
 // mapOf returns the shards of table 1 on the connected nodes, with the given voters for each.
 func mapOf(connected string, voters ...string) *shardMap {
-	m := &shardMap{byID: map[shard.ID]*info{}}
+	m := &shardMap{notes: make([]note, len(connected)), byID: map[shard.ID]*info{}}
 	for _, node := range connected {
 		m.nodes = append(m.nodes, &multiraft.Inventory{Address: addressOf(node)})
 	}
@@ -94,4 +94,40 @@ func TestOneNodePlansForALeaderWithoutAStoreOfShards(t *testing.T) {
 	require.False(t, mapOf("cb").standsInFor("a"))
 	require.False(t, mapOf("bc").standsInFor("c"))
 	require.False(t, mapOf("bc").standsInFor(""))
+}
+
+func TestNothingIsPlannedThatWouldFillADisk(t *testing.T) {
+	t.Parallel()
+	for freeMiB, fits := range map[uint64]bool{400: false, 700: true} {
+		m := mapOf("abcd", "abc", "bca")
+		for i := range m.notes {
+			m.notes[i].freeBytes = freeMiB << 20
+			m.all[i%2].size = shard.Size{Keys: 10, Bytes: 120 << 20}
+		}
+		for _, limit := range []int64{100 << 20, 1 << 30} { // a split, and a merge
+			p := plannerAfter(10*time.Minute, m, kv.ShardPolicy{Min: 1, Max: 4, Bytes: limit})
+			_, handsOver := p.nextHandover()
+			_, moves := p.nextMove()
+			require.Equal(t, []bool{fits, fits}, []bool{handsOver, moves})
+		}
+	}
+}
+
+func TestACopyLeavesAFullDisk(t *testing.T) {
+	t.Parallel()
+	p := plannerAfter(10*time.Minute, mapOf("abcd", "abc"), kv.ShardPolicy{})
+	p.Full = []string{"b"}
+	next, _ := newPlanner(p.mainState, p.shards, p.history, p.delays).nextMove()
+	require.Equal(t, "a, c, d", describeSeats(next.seats))
+}
+
+func TestALeavingCopyWaitsForANodeThatIsDown(t *testing.T) {
+	t.Parallel()
+	p := plannerAfter(time.Minute, mapOf("abd", "abd"), kv.ShardPolicy{})
+	p.disks[2].status = leaving
+	next, _ := newPlanner(p.mainState, p.shards, p.history, p.delays).nextMove()
+	require.Equal(t, "a, b", describeSeats(next.seats), "the cluster shrinks")
+	p.disks = append(p.disks, disk{Address: addressOf('c')})
+	_, moves := newPlanner(p.mainState, p.shards, p.history, p.delays).nextMove()
+	require.False(t, moves)
 }

@@ -70,7 +70,7 @@ func (p *planner) nextHandover() (handover, bool) {
 func (p *planner) nextSplit(t *Table) (h handover) {
 	all, worst := p.shards.byTable[t.ID], 1.0
 	for _, s := range all {
-		if use, why := p.use(t.Policy, s); use > worst && s.size.Keys > 1 && p.isReadyForHandover(t, s) {
+		if use, why := p.use(t.Policy, s); use > worst && s.size.Keys > 1 && p.canReceive(s, s.size.Bytes/2) && p.isReadyForHandover(t, s) {
 			h, worst = handover{source: s, cause: why, cut: medianOf(s.loads)}, use
 		}
 	}
@@ -91,7 +91,7 @@ func (p *planner) nextMerge(t *Table) (h handover) {
 			continue
 		}
 		switch use, _ := p.use(t.Policy, left, s); {
-		case h.source != nil && use >= lowest, use >= 0.5 && n <= t.Policy.Max, !p.isReadyForHandover(t, left), !p.isReadyForHandover(t, s):
+		case h.source != nil && use >= lowest, use >= 0.5 && n <= t.Policy.Max, !p.canReceive(left, s.size.Bytes), !p.isReadyForHandover(t, left), !p.isReadyForHandover(t, s):
 		case use < 0.5:
 			h, lowest = handover{source: s, into: left, cause: byLowUse}, use
 		default:
@@ -129,6 +129,11 @@ func (p *planner) isReadyForHandover(t *Table, s *info) bool {
 	}
 	return s.mayHandOver() && s.isComplete() && p.history.unchangedFor(s) >= cooldown &&
 		len(s.fullVoters(p.mainState)) == 0 && !slices.ContainsFunc(p.shards.all, isInTheWay)
+}
+
+// canReceive reports whether all disks of a shard have room for the rows of a handover.
+func (p *planner) canReceive(s *info, bytes int64) bool {
+	return !slices.ContainsFunc(s.replicas, func(r replica) bool { return !p.shards.hasRoom(r.at.Disc, bytes) })
 }
 
 func (s *info) isInLargeHandover() bool {

@@ -198,7 +198,7 @@ func (h *Shard) CheckSpace() error {
 	if voters-len(full) > voters/2 {
 		return nil
 	}
-	return fmt.Errorf("%w (at %s): delete keys, drop a table, free space there, or add a node", kv.ErrDiskFull, strings.Join(full, ", "))
+	return fmt.Errorf("%w (at %s): delete keys, drop a table, free space there, or add a node for each full one", kv.ErrDiskFull, strings.Join(full, ", "))
 }
 
 func (s *info) fullVoters(main *mainState) (names []string) {

@@ -199,6 +199,8 @@ func (c *Cluster) awaitHandover(ctx context.Context, h handover) error {
 		case errors.Is(err, multiraft.ErrRetired), errors.Is(err, kv.ErrClosed):
 			b.deadline = 0
 		case err != nil, now.offer == h.offer && now.phase != idle:
+		case now.Table.Revision == Dropped:
+			return kv.ErrNoTable
 		case now.Epoch == h.source.Epoch:
 			return reword.As("the shards are unchanged: the handover was withdrawn, and the log of the shard's leader says why; try again", kv.ErrNotReady)
 		default:
