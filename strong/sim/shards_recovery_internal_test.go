@@ -146,3 +146,20 @@ func TestDrainedNodeGetsCopiesAgainWhenItIsStarted(t *testing.T) {
 		require.Len(t, copies, 3)
 	})
 }
+
+func TestMoveIsGivenUpIfItsRemainingVotersLackAMajority(t *testing.T) {
+	t.Parallel()
+	withShards(t, 3, func(ctx context.Context, s *shardScenario) {
+		others := except(s.cluster.all, s.cluster.all[s.leader().index])
+		drained, lost := others[0], others[1]
+		s.via = drained
+		isMove := func(c *strong.Call) bool { return c.Request != nil && c.Request.Verb == shard.Reseat }
+		_, finish := s.interrupt(isMove, func() { _, _ = s.via.cluster.Drain(ctx, drained.name) })
+		s.lose(lost)
+		s.repair(ctx)
+		finish()
+		s.sleep(10 * time.Second)
+		_, copies := s.shardAt(ctx, 0)
+		require.Len(t, copies, 1)
+	})
+}

@@ -68,11 +68,19 @@ func (p *planner) restore(s *info, hasRoom bool) (move, bool) {
 	return move{}, false
 }
 
-// isStuck reports whether a change waits for a future voter that cannot catch up.
+// isStuck reports whether a change waits for a future voter that cannot catch up, or for a majority of
+// the voters that remain.
 func (p *planner) isStuck(config *shard.Configuration) bool {
+	if !config.IsSettled() && len(config.Outgoing) == 0 && !p.hasPresentMajority(config.Seating().Seats) {
+		return true
+	}
 	return len(config.Outgoing) == 0 && slices.ContainsFunc(config.Members, func(m shard.Member) bool {
 		return m.Votes && !config.Votes(m.ID) && (p.history.absentFor(m.Disc) > p.delays.Short || slices.Contains(p.Full, m.Node))
 	})
+}
+
+func (p *planner) hasPresentMajority(seats []shard.Seat) bool {
+	return count(seats, func(s shard.Seat) bool { return s.Votes && p.history.absentFor(s.Disc) <= p.delays.Short }) > numVoters(seats)/2
 }
 
 func presentVoters(config *shard.Configuration) (seats []shard.Seat) {
@@ -85,7 +93,7 @@ func presentVoters(config *shard.Configuration) (seats []shard.Seat) {
 }
 
 // replace removes the first seat that must go. A voter stays unless another disk takes its vote, or it
-// is certain not to come back and is not the last one.
+// is certain not to come back and a majority of the others is present.
 func (p *planner) replace(table uint64, seats []shard.Seat) []shard.Seat {
 	for i, seat := range seats {
 		isLeaving, absence := p.isLeaving(seat.Disc), p.history.absentFor(seat.Disc)
@@ -99,7 +107,7 @@ func (p *planner) replace(table uint64, seats []shard.Seat) []shard.Seat {
 		switch {
 		case seat.Votes && len(successors) > 0:
 			return withVoter(rest, successors[0].Address)
-		case !seat.Votes && (isGone || len(successors) > 0), isLeaving && numVoters(rest) > 0:
+		case !seat.Votes && (isGone || len(successors) > 0), isLeaving && p.hasPresentMajority(rest):
 			return rest
 		}
 	}
