@@ -113,6 +113,7 @@ func TestWatchStartsAcrossAMergeAndASplitAtTheSameKey(t *testing.T) {
 		_, finish := s.interrupt(isRead, func() { _, token = s.changesSince(ctx, kv.SinceNow) })
 		s.merge(ctx, "m")
 		s.split(ctx, "m")
+		s.sleep(time.Second) // until the node's map has the new shard
 		finish()
 		s.set(ctx, "a=1 x=1")
 		changes, _ := s.changesSince(ctx, token)
