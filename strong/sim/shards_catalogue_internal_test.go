@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
+	"github.com/kvnode/kvnode/strong/shard"
 )
 
 // forgetInMain makes a change, and then recovers the main shard from a copy that lacks it. The table's
@@ -38,6 +40,9 @@ func TestShardsGiveUpOptionsThatTheMainShardHasLost(t *testing.T) {
 	t.Parallel()
 	withShards(t, 3, func(ctx context.Context, s *shardScenario) {
 		s.forgetInMain(ctx, func() { s.alterTTL(ctx, time.Hour) })
+		meta := strong.Client{Node: s.via.process, Shard: strong.Meta} // its log may end before the creation
+		_, err := meta.Write(ctx, nil, shard.Write{Key: shard.Table(0).Key(shardedTable), Delete: true})
+		require.NoError(t, err)
 		s.sleep(3 * time.Second)
 		require.Zero(t, s.appliedTTL(ctx))
 	})

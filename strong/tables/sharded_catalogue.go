@@ -202,8 +202,8 @@ func (s *Store) reconcileShards(ctx context.Context, meta *shard.View) (err erro
 		return nil
 	}
 	for _, d := range attached.UnpublishedDefinitions() {
-		var r record
-		if _, unreadable := load(meta, decided.Key(d.Name), r.code); unreadable == nil && r.isBehind(d) {
+		var r record // the meta group may even lack the creation, which decide restores first
+		if _, unreadable := load(meta, decided.Key(d.Name), r.code); unreadable == nil && (r.number < d.Number || r.isBehind(d)) {
 			_, _, failure := s.decide(ctx, d.Name, s.supersede(d))
 			err = errors.Join(err, failure)
 		}
