@@ -188,6 +188,8 @@ func (s *shardHistory) conclude(ctx context.Context, watchers []*shardWatcher) {
 	s.eventually("agree on the options", func() error { return s.checkOptions(ctx) })
 	still := kv.ShardPolicy{Min: kv.MaxShards, Max: kv.MaxShards, Keys: kv.NoShardLimit, Bytes: kv.NoShardLimit, Load: kv.NoShardLimit}
 	s.eventually("stop the policy", func() error { return c.any().tables().AlterTable(ctx, shardedTable, kv.TableOptions{Shards: still}) })
+	// How many voters a shard needs depends on the main shard, whose last change may still be under way.
+	w.within(timeLimit, func() bool { return w.leader() != nil && new(w.leader().status(strong.Data).Roster).IsSettled() })
 	s.eventually("clean up", func() error {
 		w.sleep(shardStepInterval)
 		return c.checkTidy(ctx)

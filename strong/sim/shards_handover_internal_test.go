@@ -96,7 +96,7 @@ func TestWatchKeepsTheOrderOfAKeyAcrossAMerge(t *testing.T) {
 		s.split(ctx, "m")
 		_, token := s.changesSince(ctx, kv.SinceNow)
 		s.set(ctx, "x=1")
-		s.merge(ctx, "m")
+		s.merge(ctx)
 		s.set(ctx, "x=2")
 		changes, _ := s.changesSince(ctx, token)
 		require.Equal(t, "x=1 x=2", changes)
@@ -111,7 +111,7 @@ func TestWatchStartsAcrossAMergeAndASplitAtTheSameKey(t *testing.T) {
 		right, _ := s.shardAt(ctx, 1)
 		isRead := func(c *strong.Call) bool { return c.Shard == right && c.Command == nil && c.Read.Prefetch == "" }
 		_, finish := s.interrupt(isRead, func() { _, token = s.changesSince(ctx, kv.SinceNow) })
-		s.merge(ctx, "m")
+		s.merge(ctx)
 		s.split(ctx, "m")
 		s.sleep(time.Second) // until the node's map has the new shard
 		finish()

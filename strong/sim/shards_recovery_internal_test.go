@@ -67,7 +67,7 @@ func TestLastCopyOfAMergedShardIsDeleted(t *testing.T) {
 		s.via = except(left, right...)[0]
 		s.net.isolate(stale.node, time.Hour)
 		s.sleep(3 * time.Second)
-		s.merge(ctx, "m")
+		s.merge(ctx)
 		s.lose(except(right, stale)...)
 		s.net.isolate(stale.node, 0)
 		require.True(t, s.within(20*time.Second, func() bool { return stale.shards.status(id).Applied == 0 }))
@@ -122,7 +122,7 @@ func TestWatchStartsAgainIfAMergedShardIsLost(t *testing.T) {
 		_, right := s.shardAt(ctx, 1)
 		s.via = except(s.cluster.all, right...)[0]
 		_, token := s.changesSince(ctx, kv.SinceNow)
-		s.merge(ctx, "m")
+		s.merge(ctx)
 		s.lose(right...)
 		s.repair(ctx)
 		changes, _ := s.changesSince(ctx, token)

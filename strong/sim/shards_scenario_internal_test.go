@@ -98,9 +98,10 @@ func (s *shardScenario) split(ctx context.Context, key string) {
 	require.NoError(s.t, s.store().SplitShard(ctx, shardedTable, key))
 }
 
-func (s *shardScenario) merge(ctx context.Context, key string) {
+// merge joins the shard of x to its left neighbour.
+func (s *shardScenario) merge(ctx context.Context) {
 	s.t.Helper()
-	require.NoError(s.t, s.store().MergeShard(ctx, shardedTable, key))
+	require.NoError(s.t, s.store().MergeShard(ctx, shardedTable, "x"))
 }
 
 func (s *shardScenario) alterTTL(ctx context.Context, ttl time.Duration) {
