@@ -108,6 +108,8 @@ func (s *shardHistory) write(ctx context.Context, a *shardAccess, o kv.WriteOpti
 		if s.ledger.predatesLoss(a.Began) { // its receipt may be lost
 			return nil
 		}
+		a.numInFlight++
+		defer func() { a.numInFlight-- }()
 		written, err := s.cluster.any().tables().Put(kv.WithCallOptions(ctx, options), shardedTable, []kv.KV{{Key: a.keys[0], Value: []byte(a.Value)}}, o)
 		if a.repeatedUntil = s.w.seq; err == nil && !a.IsUnknown {
 			s.cluster.count("write answered again")

@@ -45,8 +45,9 @@ type shardAccess struct {
 	// minTTL is the table's option when a write began. hasFailed says that it must never take effect.
 	minTTL    time.Duration
 	hasFailed bool
-	// repeatedUntil is when the latest request with its idempotency key ended.
+	// repeatedUntil is when the latest request with its idempotency key ended. numInFlight have not.
 	repeatedUntil int64
+	numInFlight   int
 }
 
 func newShardLedger(w *world) *shardLedger {

@@ -196,7 +196,7 @@ func (s *shardHistory) maybeRecoverMain(ctx context.Context, left []*shardHost) 
 func (s *shardHistory) forgetOptions() {
 	s.defaultTTL = 0
 	for _, a := range s.ledger.writes {
-		if a.IsUnknown { // it may still be applied
+		if a.IsUnknown || a.numInFlight > 0 { // it may still be applied, or be repeated without its receipt
 			a.minTTL = 0
 		}
 	}
