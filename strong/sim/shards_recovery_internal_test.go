@@ -67,7 +67,7 @@ func TestLastCopyOfAMergedShardIsDeleted(t *testing.T) {
 		s.via = except(left, right...)[0]
 		s.net.isolate(stale.node, time.Hour)
 		s.sleep(3 * time.Second)
-		s.merge(ctx, "m")
+		s.merge(ctx)
 		s.lose(except(right, stale)...)
 		s.net.isolate(stale.node, 0)
 		require.True(t, s.within(20*time.Second, func() bool { return stale.shards.status(id).Applied == 0 }))
@@ -122,7 +122,7 @@ func TestWatchStartsAgainIfAMergedShardIsLost(t *testing.T) {
 		_, right := s.shardAt(ctx, 1)
 		s.via = except(s.cluster.all, right...)[0]
 		_, token := s.changesSince(ctx, kv.SinceNow)
-		s.merge(ctx, "m")
+		s.merge(ctx)
 		s.lose(right...)
 		s.repair(ctx)
 		changes, _ := s.changesSince(ctx, token)
@@ -144,5 +144,22 @@ func TestDrainedNodeGetsCopiesAgainWhenItIsStarted(t *testing.T) {
 		s.sleep(10 * time.Second)
 		_, copies := s.shardAt(ctx, 0)
 		require.Len(t, copies, 3)
+	})
+}
+
+func TestMoveIsGivenUpIfItsRemainingVotersLackAMajority(t *testing.T) {
+	t.Parallel()
+	withShards(t, 3, func(ctx context.Context, s *shardScenario) {
+		others := except(s.cluster.all, s.cluster.all[s.leader().index])
+		drained, lost := others[0], others[1]
+		s.via = drained
+		isMove := func(c *strong.Call) bool { return c.Request != nil && c.Request.Verb == shard.Reseat }
+		_, finish := s.interrupt(isMove, func() { _, _ = s.via.cluster.Drain(ctx, drained.name) })
+		s.lose(lost)
+		s.repair(ctx)
+		finish()
+		s.sleep(10 * time.Second)
+		_, copies := s.shardAt(ctx, 0)
+		require.Len(t, copies, 1)
 	})
 }
