@@ -89,7 +89,7 @@ func (r *shardRunner) logAvailability(h *shardHost) {
 	r.checkedAt = time.Now()
 	if problems := h.Health().Unavailable; len(problems) > 0 {
 		if r.numFailed++; r.numFailed == checksBeforeWarning {
-			r.member.cfg.Logger.Warn("shards are unavailable", "tables", len(problems), "first", problems[0])
+			r.member.cfg.Logger.Warn("shards are unavailable", "count", len(problems), "first", problems[0])
 		}
 		return
 	}
@@ -226,7 +226,7 @@ func (m *Member) reportHost(e shard.Event) {
 	case e.Err != nil || e.Kind == strong.Stalled:
 		m.report(e)
 	default:
-		m.cfg.Logger.Debug("sharded tables", "event", string(e.Kind), "shard", sharding.FormatID(e.Shard))
+		m.cfg.Logger.Debug("sharded tables", "event", string(e.Kind), "shard_id", sharding.FormatID(e.Shard))
 	}
 }
 
@@ -242,7 +242,7 @@ func (m *Member) reportShard(e sharding.Event) {
 			m.cfg.ShardEvent(string(e.Kind), e.Table, "shard "+sharding.FormatID(e.Shard)+": "+e.Detail)
 		}
 	}
-	m.cfg.Logger.Log(context.Background(), level, "sharded tables", "event", string(e.Kind), "table", e.Table, "shard", sharding.FormatID(e.Shard), "detail", e.Detail)
+	m.cfg.Logger.Log(context.Background(), level, "sharded tables", "event", string(e.Kind), "table", e.Table, "shard_id", sharding.FormatID(e.Shard), "detail", e.Detail)
 }
 
 // ShardStats waits for no other node. It is for internal use.
