@@ -29,7 +29,7 @@ func TestShardsShowTheirCopiesAndProblems(t *testing.T) {
 	const shards = `{"shards":[
 		{"id":"7","to_base64":"/w==","activity":"moving","copies":[{"node":"a","votes":true,"leads":true,"connected":true},{"node":"b"}]},
 		{"from_base64":"/w==","problem":"no copy"}]}`
-	require.Contains(t, outputFor(t, "table shards t", shards), `7 - "\xff" 0 0 0 a a,b(learner)(absent) moving - "\xff" - 0 0 0 - - no copy`)
+	require.Contains(t, outputFor(t, "table shards t", shards), `7 - "\xff" 0 0 0 a a,b(learner)(absent) moving - "\xff" - - - - - - no copy`)
 	require.Contains(t, outputFor(t, "table shards t --output json", shards), `"/w=="`)
 }
 

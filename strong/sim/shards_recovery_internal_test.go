@@ -158,7 +158,7 @@ func TestMoveIsGivenUpIfItsRemainingVotersLackAMajority(t *testing.T) {
 		s.lose(lost)
 		s.repair(ctx)
 		finish()
-		s.sleep(10 * time.Second)
+		s.sleep(70 * time.Second) // a disk counts as absent after a minute
 		_, copies := s.shardAt(ctx, 0)
 		require.Len(t, copies, 1)
 	})
