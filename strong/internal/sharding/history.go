@@ -22,8 +22,9 @@ type history struct {
 	sampled       time.Duration
 }
 
-// presence is the latest interval during which a disk was connected.
-type presence struct{ from, to time.Duration }
+// presence is the latest interval during which a disk was connected. hadRoom is when it was last
+// seen not to be full, or else the start of the interval.
+type presence struct{ from, to, hadRoom time.Duration }
 
 // observation says since when a shard has been in a certain condition.
 type observation struct {
@@ -55,9 +56,12 @@ func (h *history) next(m *shardMap, now time.Duration, delays sharddelay.Delays)
 	for _, n := range m.nodes {
 		last, ok := h.disks[n.Disc]
 		if !ok || now-last.to > delays.Short {
-			last.from = now
+			last.from, last.hadRoom = now, now
 		}
-		next.disks[n.Disc] = presence{last.from, now}
+		if m.hasRoom(n.Disc, 0) {
+			last.hadRoom = now
+		}
+		next.disks[n.Disc] = presence{last.from, now, last.hadRoom}
 	}
 	for _, s := range m.all {
 		seen := observation{conditionOf(s), now}
@@ -75,6 +79,8 @@ func (h *history) presentFor(disk uint64) time.Duration {
 	}
 	return 0
 }
+
+func (h *history) fullFor(disk uint64) time.Duration { return h.disks[disk].to - h.disks[disk].hadRoom }
 
 func (h *history) absentFor(disk uint64) time.Duration { return h.now - max(h.began, h.disks[disk].to) }
 

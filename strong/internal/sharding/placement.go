@@ -13,6 +13,7 @@ package sharding
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/kvnode/kvnode/strong/internal/multiraft"
 	"github.com/kvnode/kvnode/strong/shard"
@@ -26,6 +27,9 @@ const (
 	reserveBytes = 256 << 20
 	// spareBytes is added to the size of a copy that need not move, so that it does not soon move back.
 	spareBytes = 32 << 20
+	// fullDelay is how long a disk must be full before its copies leave. A compaction usually frees space
+	// sooner, and the snapshots of a move would keep it from doing so.
+	fullDelay = 2 * time.Minute
 )
 
 // move is a planned change of a shard's seats or, if those are nil, of its leader.
@@ -118,7 +122,7 @@ func (m *shardMap) hasRoom(disk uint64, bytes int64) bool {
 func (p *planner) replace(table uint64, seats []shard.Seat) []shard.Seat {
 	for i, seat := range seats {
 		isLeaving, absence := p.isLeaving(seat.Disc), p.history.absentFor(seat.Disc)
-		isFull := seat.Votes && numVoters(seats) >= numCopies && slices.Contains(p.Full, seat.Node)
+		isFull := seat.Votes && numVoters(seats) >= numCopies && p.history.fullFor(seat.Disc) >= fullDelay
 		if !isLeaving && !isFull && absence < p.delays.Short {
 			continue
 		}

@@ -113,11 +113,17 @@ func TestNothingIsPlannedThatWouldFillADisk(t *testing.T) {
 	}
 }
 
-func TestACopyLeavesAFullDisk(t *testing.T) {
+func TestACopyLeavesADiskThatStaysFull(t *testing.T) {
 	t.Parallel()
-	p := plannerAfter(10*time.Minute, mapOf("abcd", "abc"), kv.ShardPolicy{})
-	p.Full = []string{"b"}
-	next, _ := newPlanner(p.mainState, p.shards, p.history, p.delays).nextMove()
+	roomy, full := mapOf("abcd", "abc"), mapOf("abcd", "abc")
+	full.notes[1].freeBytes = reserveBytes - 1
+	p := plannerAfter(10*time.Minute, roomy, kv.ShardPolicy{})
+	for range fullDelay / time.Second {
+		_, moves := p.nextMove()
+		require.False(t, moves)
+		p = newPlanner(p.mainState, full, p.history.next(full, p.history.now+time.Second, p.delays), p.delays)
+	}
+	next, _ := p.nextMove()
 	require.Equal(t, "a, c, d", describeSeats(next.seats))
 }
 
