@@ -119,9 +119,7 @@ func fillStrong(t *testing.T, dir string) {
 	must(payOnce(ctx, n))
 	closeNode(t, n)
 	closeNode(t, open(t, configWithDir("a", dir))) // a start flushes the write-ahead log into sorted files
-	for _, name := range []string{"cache", "members.json"} {
-		require.NoError(t, os.RemoveAll(filepath.Join(dir, name)))
-	}
+	trimSample(t, dir)
 }
 
 // This test opens data directories of every format, so that no format changes unnoticed.
@@ -151,5 +149,13 @@ func TestStrongTablesOfAllFormatsOpen(t *testing.T) {
 			joiner := open(t, configWithDir("b", "", n.RouteAddr())) // its snapshot has every row
 			retryUntil(t, nil, func() error { return errOf(joiner.Get(ctx, "bank", "bob")) })
 		})
+	}
+}
+
+// trimSample removes the files of a data directory that are specific to this machine.
+func trimSample(t *testing.T, dir string) {
+	t.Helper()
+	for _, name := range []string{"cache", "members.json"} {
+		require.NoError(t, os.RemoveAll(filepath.Join(dir, name)))
 	}
 }

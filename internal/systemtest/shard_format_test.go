@@ -35,9 +35,7 @@ func fillShards(t *testing.T, dir string) {
 	s.fill(10, "v")
 	s.awaitStep("the last step")
 	closeNode(t, n)
-	for _, name := range []string{"cache", "members.json"} {
-		require.NoError(t, os.RemoveAll(filepath.Join(dir, name)))
-	}
+	trimSample(t, dir)
 }
 
 // This test opens data directories with shards that have split, merged and retired, and with a split

@@ -96,9 +96,7 @@ func fillIndexes(t *testing.T, dir string) {
 	n = open(t, configWithDir("a", dir)) // a start flushes the write-ahead log into sorted files
 	require.True(t, areHalfDone(ctx, n, jobs...))
 	closeNode(t, n)
-	for _, name := range []string{"cache", "members.json"} {
-		require.NoError(t, os.RemoveAll(filepath.Join(dir, name)))
-	}
+	trimSample(t, dir)
 }
 
 // This test opens data directories with indexes, a bag, transformed tables and two unfinished jobs.

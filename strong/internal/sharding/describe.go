@@ -130,7 +130,7 @@ func (p *planner) describeExcess(t *Table, s *info) string {
 	case len(s.fullVoters(p.mainState)) > 0 || !s.isComplete() || !p.canReceive(s, s.size.Bytes/2):
 		return why.String() + ", and splits when all its voters are connected and have room for the moving keys"
 	default:
-		return why.String() + ", and splits soon "
+		return why.String() + ", and splits soon"
 	}
 }
 

@@ -166,7 +166,11 @@ func (c *Cluster) Drain(ctx context.Context, node string) (left int, err error) 
 	if c.cfg.IsVolatile && len(c.mainState.Load().disksOf(node)) == 0 {
 		return 0, nil
 	}
-	main, err := c.markLeaving(ctx, node, false)
+	return c.drain(ctx, node, false)
+}
+
+func (c *Cluster) drain(ctx context.Context, node string, keepsVoters bool) (left int, err error) {
+	main, err := c.markLeaving(ctx, node, keepsVoters)
 	if err != nil || len(main.disksOf(node)) == 0 {
 		return 0, err
 	}
@@ -188,10 +192,7 @@ func (c *Cluster) Drain(ctx context.Context, node string) (left int, err error) 
 // Remove is like Drain, but refuses to leave the shards with fewer nodes than the main shard has voters.
 // Only a node that leaves by itself may do that, because it then gives up its vote too.
 func (c *Cluster) Remove(ctx context.Context, node string) error {
-	_, err := c.markLeaving(ctx, node, true)
-	if err == nil {
-		_, err = c.Drain(ctx, node)
-	}
+	_, err := c.drain(ctx, node, true)
 	return err
 }
 

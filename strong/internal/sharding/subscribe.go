@@ -95,7 +95,7 @@ func (s *Subscription) followLocked(ctx context.Context, id shard.ID) *interest 
 	return in
 }
 
-// Wait returns when Next may have pollResult, or after a timeout.
+// Wait returns when Next may have changes, or after a timeout.
 func (s *Subscription) Wait(ctx context.Context, timeout time.Duration) {
 	s.cluster.cfg.Scheduler.Await(ctx, s.wake, timeout)
 }
