@@ -299,6 +299,7 @@ linters:
             - github.com/kvnode/kvnode/internal/jsonindex$
             - github.com/kvnode/kvnode/internal/lock$
             - github.com/kvnode/kvnode/internal/owned$
+            - github.com/kvnode/kvnode/internal/requeststats$
             - github.com/kvnode/kvnode/internal/reword$
             - github.com/kvnode/kvnode/internal/strictjson$
             - github.com/kvnode/kvnode/internal/tablerules$

@@ -315,7 +315,7 @@ func (i *incarnation) serveHTTP(n *Node, l net.Listener) error {
 		return nil
 	}
 	config := n.initialCfg.serverConfig(n.credentials)
-	config.Store, config.Metrics, config.Feed = n, n.metrics.handler(), i.publisher
+	config.Store, config.Metrics, config.Requests, config.Feed = n, n.metrics.handler(), n.metrics.requests.Set, i.publisher
 	config.PlainTable = i.contentLink.PlainTable()
 	server, err := rest.NewServer(config)
 	if err != nil {

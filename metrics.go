@@ -17,6 +17,7 @@ import (
 	"github.com/kvnode/kvnode/internal/datadir"
 	"github.com/kvnode/kvnode/internal/feed/publisher"
 	"github.com/kvnode/kvnode/internal/functions/runner"
+	"github.com/kvnode/kvnode/internal/requeststats"
 	"github.com/kvnode/kvnode/internal/router/strongkind"
 	"github.com/kvnode/kvnode/internal/security"
 	"github.com/kvnode/kvnode/kv"
@@ -68,7 +69,7 @@ func defineNode(define func(kind prometheus.ValueType, name, help string, labels
 	define(counter, "kvnode_handler_seconds_total", "Time that runs of handlers took at this node.")
 	define(counter, "kvnode_shadow_runs_total", "Conflicts that this node has compared, by whether the shadow handler gave the same result.", "outcome")
 	define(gauge, "kvnode_quarantines", "Conflicts on which a handler trapped, and on which it is not run again.")
-	define(gauge, "kvnode_table_keys", "Keys of a table.", "table")
+	define(gauge, "kvnode_table_keys", "Keys of a table that is not strong.", "table")
 	define(gauge, "kvnode_table_bytes", "Bytes of a table's keys and values.", "table")
 	define(gauge, "kvnode_table_conflicts", "Keys of a table that have siblings.", "table")
 	define(gauge, "kvnode_table_unstable_mutations", "Mutations of a table that some known member is not known to have.", "table")
@@ -82,6 +83,9 @@ func defineNode(define func(kind prometheus.ValueType, name, help string, labels
 	define(counter, "kvnode_overloaded_total", "Writes, HTTP requests and watches that failed with ErrOverloaded.", "what")
 	define(gauge, "kvnode_consistent_up", "Whether the node has a working replica of the strong tables and knows their leader; absent without such tables.")
 	define(gauge, "kvnode_consistent_version", "Version of the node's replica of the strong tables.")
+	define(counter, "kvnode_leader_changes_total", "Times that this node has become the leader of the main shard, or of another shard.", "group")
+	define(gauge, "kvnode_strong_table_keys", "Keys of a strong table, in all its shards.", "table")
+	define(gauge, "kvnode_strong_table_bytes", "Bytes of a strong table's keys and values, in all its shards.", "table")
 	defineBus(define)
 	defineDisk(define)
 	defineFunctions(define)
@@ -158,7 +162,7 @@ func defineAccess(define func(kind prometheus.ValueType, name, help string, labe
 
 // newMetrics registers the metrics of a node.
 func newMetrics(n *Node) (*metrics, error) {
-	m := &metrics{metricSet: newMetricSet("kvnode_events_total", "Events of the engine, by kind."), node: n}
+	m := &metrics{metricSet: newMetricSet("kvnode_events_total", "Events of the engine, by kind.", n.kindOf), node: n}
 	return m, m.register(m, n.cfg.Metrics)
 }
 
@@ -167,13 +171,14 @@ type metricSet struct {
 	registry   *prometheus.Registry // for GET /metrics
 	families   families
 	events     *prometheus.CounterVec
+	requests   requestMetrics
 	unregister func() // undoes register
 }
 
 // newMetricSet returns the metrics of a node, with a counter of events.
-func newMetricSet(eventsName, eventsHelp string) metricSet {
+func newMetricSet(eventsName, eventsHelp string, kindOf func(table string) requeststats.Kind) metricSet {
 	s := metricSet{
-		registry: prometheus.NewRegistry(), families: families{}, unregister: func() {},
+		registry: prometheus.NewRegistry(), families: families{}, unregister: func() {}, requests: newRequestMetrics(kindOf),
 		events: prometheus.NewCounterVec(prometheus.CounterOpts{Name: eventsName, Help: eventsHelp}, []string{"kind"}),
 	}
 	defineNode(s.families.define)
@@ -201,14 +206,16 @@ func (s *metricSet) handler() http.Handler {
 // Describe implements prometheus.Collector.
 func (s *metricSet) Describe(ch chan<- *prometheus.Desc) {
 	s.events.Describe(ch)
+	s.requests.Describe(ch)
 	for _, f := range s.families {
 		ch <- f.Desc
 	}
 }
 
-// startScrape emits the counts of events, and returns the function for the other metrics.
+// startScrape emits the counts of events and requests, and returns the function for the other metrics.
 func (s *metricSet) startScrape(ch chan<- prometheus.Metric) emitFunc {
 	s.events.Collect(ch)
+	s.requests.Collect(ch)
 	return func(name string, value float64, labels ...string) {
 		f := s.families["kvnode_"+name]
 		ch <- prometheus.MustNewConstMetric(f.Desc, f.kind, value, labels...)
@@ -259,6 +266,7 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	emitFunctions(emit, n.functionSource.Stats())
 	emitJobs(emit, n.strong.JobStats(context.Background()))
 	emitShards(emit, n.strong.ShardStats())
+	emitStrong(emit, n.strong.Stats(context.Background()))
 	emitFeed(emit, &m.feed)
 	emitCertificates(emit, n.credentials)
 	if h := n.strong.Health(kv.WithCallOptions(context.Background(), kv.CallOptions{Local: true})); h != nil { // a scrape must not wait for a quorum
@@ -385,6 +393,15 @@ func emitJobs(emit emitFunc, s strongkind.JobStats) {
 	emit("job_remaining_keys", float64(s.RemainingKeys))
 	emit("jobs_finished_total", float64(s.Done), string(kv.JobDone))
 	emit("jobs_finished_total", float64(s.Failed), string(kv.JobFailed))
+}
+
+func emitStrong(emit emitFunc, s strongkind.Stats) {
+	emit("leader_changes_total", float64(s.MainElections), "main")
+	emit("leader_changes_total", float64(s.ShardElections), "shard")
+	for _, t := range s.Tables {
+		emit("strong_table_keys", float64(t.Keys), t.Name)
+		emit("strong_table_bytes", float64(t.Bytes), t.Name)
+	}
 }
 
 func emitShards(emit emitFunc, s strongkind.ShardStats) {

@@ -130,7 +130,7 @@ func (r *Replica) open() (err error) {
 	r.follower = follower.Of(r.Replica)
 	r.local = localtables.New(r.cfg.Name, r.follower, r.cfg.MaxBytes)
 	config := r.cfg.shared().serverConfig(r.credentials)
-	config.Store, config.Metrics, config.Logger = replicaStore{r}, r.metrics.handler(), r.log
+	config.Store, config.Metrics, config.Requests, config.Logger = replicaStore{r}, r.metrics.handler(), r.metrics.requests.Set, r.log
 	if r.server, err = rest.NewServer(config); err == nil {
 		err = r.metrics.register(r.metrics, r.cfg.Metrics)
 	}

@@ -19,7 +19,7 @@ type replicaMetrics struct {
 
 func newReplicaMetrics(r *Replica) *replicaMetrics {
 	const gauge, counter = prometheus.GaugeValue, prometheus.CounterValue
-	m := &replicaMetrics{metricSet: newMetricSet("kvnode_replica_events_total", "Events of a read replica, by kind."), replica: r}
+	m := &replicaMetrics{metricSet: newMetricSet("kvnode_replica_events_total", "Events of a read replica, by kind.", r.kindOf), replica: r}
 	define := m.families.define
 	define(gauge, "kvnode_replica_connected", "Whether the replica follows a core.")
 	define(gauge, "kvnode_replica_staleness_seconds", "How long ago all copies were last known to be up to date; +Inf if never.")

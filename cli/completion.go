@@ -218,5 +218,6 @@ func choicesOf(flag string) []string {
 		"reset":       "strict none",
 		"on-trap":     "restart exit",
 		"log-level":   "debug info warn error",
+		"log-format":  "text json",
 	}[flag])
 }

@@ -1,7 +1,9 @@
 package cli_test
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,13 +18,13 @@ import (
 )
 
 // startLoggingTo starts a node whose standard error is a pipe, and waits until it is ready.
-func startLoggingTo(t *testing.T, pipe *os.File) (node *exec.Cmd, addr string) {
+func startLoggingTo(t *testing.T, pipe *os.File, flags ...string) (node *exec.Cmd, addr string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), scriptTimeout)
 	t.Cleanup(cancel)
 	addr = fmt.Sprint("127.0.0.1:", reservePort(t))
 	node = exec.CommandContext(ctx, "kvnode", "start", "--name", "a", "--http", addr, "--route", "127.0.0.1:0", "--ready-wait", "1ms")
-	node.Stderr = pipe
+	node.Stderr, node.Args = pipe, append(node.Args, flags...)
 	require.NoError(t, node.Start())
 	require.Eventually(t, func() bool {
 		_, _, code := run(t, []string{"table", "create", "t", "--addr", addr, "--timeout", "1s"})
@@ -66,4 +68,20 @@ func TestNodeStartsServesAndStopsWhileNobodyReadsItsLog(t *testing.T) {
 	require.Zero(t, code, said)
 	require.NoError(t, node.Process.Signal(syscall.SIGTERM))
 	require.NoError(t, node.Wait())
+}
+
+func TestEveryLineOfAJSONLogHasATimeALevelAndAMessage(t *testing.T) {
+	t.Parallel()
+	reader, pipe, err := os.Pipe()
+	require.NoError(t, err)
+	node, _ := startLoggingTo(t, pipe, "--log-format", "json")
+	require.NoError(t, errors.Join(node.Process.Signal(syscall.SIGTERM), node.Wait(), pipe.Close()))
+	log, err := io.ReadAll(reader)
+	require.NoError(t, errors.Join(err, reader.Close()))
+	require.Contains(t, string(log), `"msg":"node ready"`)
+	require.Contains(t, string(log), "node a stopped")
+	for line := range bytes.Lines(log) {
+		require.True(t, json.Valid(line), "%s", line)
+		require.Regexp(t, `^\{"time":.*"level":.*"msg":`, string(line))
+	}
 }

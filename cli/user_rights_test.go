@@ -344,7 +344,7 @@ func routeTries(t *testing.T, tr *trial) map[string]try {
 			if method == http.MethodDelete {
 				name = "old"
 			}
-			target := strings.NewReplacer("{table}", "carts", "{key}", "k", "{field}", "city", "{id}", "c0", "{name}", name).Replace(path) + queries[id]
+			target := strings.NewReplacer("{table}", "carts", "{key}", "k", "{field}", "city", "{id}", "c0", "{profile}", "goroutine", "{name}", name).Replace(path) + queries[id]
 			tries[method+" "+path] = func(ctx context.Context, node *httptest.Server, who candidate) (int, string) {
 				own := target
 				if before, after, ok := strings.Cut(target, "{session}"); ok {

@@ -1332,6 +1332,20 @@ paths:
             text/plain:
               schema: {type: string}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/profiles/{profile}:
+    get:
+      operationId: profile
+      summary: Take a profile of this process, for `go tool pprof`
+      parameters:
+        - {name: profile, in: path, required: true, schema: {type: string, enum: [cpu, heap, allocs, goroutine]}}
+        - {name: seconds, in: query, description: The length of a CPU profile; 10 by default, schema: {type: integer, minimum: 1, maximum: 300}}
+      responses:
+        "200":
+          description: The profile
+          content:
+            application/octet-stream:
+              schema: {type: string, format: binary}
+        default: {$ref: "#/components/responses/Problem"}
   /healthz:
     get:
       operationId: healthz

@@ -21,6 +21,7 @@ import (
 	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/internal/feed/publisher"
 	"github.com/kvnode/kvnode/internal/gateway"
+	"github.com/kvnode/kvnode/internal/requeststats"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -33,6 +34,8 @@ type Config struct {
 	Store Store
 	// Metrics serves GET /metrics. Default: the route does not exist.
 	Metrics http.Handler
+	// Requests counts the requests. Only package kvnode can set it. Default: they are not counted.
+	Requests *requeststats.Set
 	// Logger receives internal errors and problems with connections. Default: discarded.
 	Logger *slog.Logger
 	// Heartbeat is the interval between heartbeats on an idle watch. Default 15 s. A longer one
@@ -152,6 +155,9 @@ type Server struct {
 	http        *http.Server
 	connections connections
 	hijacked    hijackedSet
+	// plainStats counts the requests of the plain API by method, and otherStats those without a route.
+	plainStats map[string]*requeststats.Route
+	otherStats *requeststats.Route
 	// clientLog is the rate-limited log of errors that clients cause.
 	clientLog *slog.Logger
 	// peers carries forwarded requests and health checks to other members.

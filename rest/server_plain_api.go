@@ -37,6 +37,7 @@ func (s *Server) isPlainAPI(r *http.Request) bool {
 }
 
 func (s *Server) servePlainAPI(w *responseWriter, r *http.Request) {
+	w.stats = cmp.Or(s.plainStats[r.Method], s.otherStats).Begin(s.config.PlainTable.Name())
 	verb := gateway.Get
 	if r.Method == http.MethodPut || r.Method == http.MethodDelete {
 		verb = gateway.Put

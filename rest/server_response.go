@@ -9,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/internal/gateway"
+	"github.com/kvnode/kvnode/internal/requeststats"
 	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
@@ -32,6 +33,7 @@ type responseWriter struct {
 	user         access.Session // has no rights before the login
 	controller   http.ResponseController
 	timeout      time.Duration
+	stats        requeststats.Request
 	body         *requestBody // nil for a request without a body
 	wrote        bool
 	isBodiless   bool // the response has no body
@@ -137,7 +139,7 @@ func (rw *responseWriter) hasLength() bool {
 func (rw *responseWriter) WriteHeader(status int) {
 	if status >= http.StatusOK {
 		rw.isBodiless = rw.isBodiless || status == http.StatusNoContent || status == http.StatusNotModified
-		rw.beginResponse()
+		rw.beginResponse(status)
 	}
 	rw.extendDeadline() // the handler may have outlasted the initial deadline
 	rw.ResponseWriter.WriteHeader(status)
@@ -145,11 +147,12 @@ func (rw *responseWriter) WriteHeader(status int) {
 
 // beginResponse marks the response as started, and lets it be sent before the whole body has
 // arrived.
-func (rw *responseWriter) beginResponse() {
+func (rw *responseWriter) beginResponse(status int) {
 	if rw.wrote {
 		return
 	}
 	rw.wrote = true
+	rw.stats.End(status)
 	if rw.body.isUnread() && rw.hasLength() {
 		rw.isFullDuplex = rw.controller.EnableFullDuplex() == nil
 	}
@@ -157,7 +160,7 @@ func (rw *responseWriter) beginResponse() {
 
 // Write writes p in chunks, each with a deadline of its own.
 func (rw *responseWriter) Write(p []byte) (int, error) {
-	rw.beginResponse()
+	rw.beginResponse(http.StatusOK)
 	written := 0
 	for {
 		rw.extendDeadline()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/internal/gateway"
+	"github.com/kvnode/kvnode/internal/requeststats"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -22,6 +23,7 @@ type handler func(w *responseWriter, r *http.Request) error
 type route struct {
 	handle handler
 	need   requirement
+	stats  *requeststats.Route
 	// query names the parameters that may be given, each at most once.
 	query []string
 	// badQuery, if set, is the error for an unknown parameter or an unexpected body.
@@ -113,7 +115,7 @@ func (s *Server) add(pattern string, need requirement, rt route) {
 			s.mux.Handle(path, s.paths[path])
 		}
 	}
-	rt.need = need
+	rt.need, rt.stats = need, s.config.Requests.Route(pattern)
 	rt.readOnly = rt.readOnly || method == http.MethodGet
 	if rt.noBody || method == http.MethodGet || method == http.MethodDelete {
 		rt.handle = withoutBody(rt.handle, cmp.Or(rt.badQuery, errTakesNoBody))
@@ -122,6 +124,10 @@ func (s *Server) add(pattern string, need requirement, rt route) {
 }
 
 func (s *Server) register() {
+	s.otherStats, s.plainStats = s.config.Requests.Route("other"), map[string]*requeststats.Route{}
+	for _, method := range []string{http.MethodGet, http.MethodHead, http.MethodPut, http.MethodDelete} {
+		s.plainStats[method] = s.config.Requests.Route(method + " /{key}")
+	}
 	s.mux.Handle("/", resource{server: s})
 	s.registerKey(keyPattern)
 	s.registerKey(keyQueryPattern, "key")
@@ -239,6 +245,7 @@ func (s *Server) registerNode() {
 	s.on("POST "+recoverPath, gateway.Recover, route{handle: s.recoverTables, local: true})
 	s.on("POST "+adoptPath, gateway.Adopt, route{handle: s.adoptTables, local: true, noBody: true})
 	s.add("GET /v1/openapi.yaml", anyUser, route{handle: openAPI, local: true})
+	s.add("GET /v1/profiles/{profile}", adminRight, route{handle: serveProfile, query: []string{"seconds"}, local: true, stream: true})
 	s.add("GET /healthz", noLogin, route{handle: s.healthz, local: true})
 	s.add("GET /readyz", noLogin, route{handle: s.readyz, local: true})
 	if s.config.Metrics != nil {
@@ -265,6 +272,7 @@ func (res resource) serve(t *responseWriter, r *http.Request) error {
 		t.setHeader("Cache-Control", "no-cache") // caches must revalidate, since any node may change the data
 	}
 	rt, ok := res.routes[method]
+	t.stats = cmp.Or(rt.stats, res.server.otherStats).Begin(r.PathValue("table"))
 	if !ok {
 		return res.refuse(t, r)
 	}

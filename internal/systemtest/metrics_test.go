@@ -10,12 +10,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/readreplica"
 )
 
@@ -65,13 +67,14 @@ func TestTheMetricsOfANodeAreThoseOfTheirPage(t *testing.T) {
 	createContent(t, n, "media", 1)
 	must(n.InstallPlugin(testContext(t), "calc", must(os.ReadFile(inRepo("testdata/modules/functions.wasm"))), kvnode.Limits{}))
 	must(n.CallCommand(testContext(t), "t", calcCall("keep", "k")))
+
+	ofReplica := prometheus.NewRegistry()
+	r := serveReplica(t, kvnode.ReplicaConfig{Follow: []string{n.HTTPAddr()}, FollowTLS: kvnode.TLSFiles{CA: cfg.TLS.CA}, Metrics: ofReplica})
+	r.observed.awaitEvents(t, readreplica.Started, "", 1)
 	var shown []string
 	for _, f := range gather(t, registry) {
 		shown = append(shown, row(f))
 	}
-	ofReplica := prometheus.NewRegistry()
-	r := serveReplica(t, kvnode.ReplicaConfig{Follow: []string{n.HTTPAddr()}, FollowTLS: kvnode.TLSFiles{CA: cfg.TLS.CA}, Metrics: ofReplica})
-	r.observed.awaitEvents(t, readreplica.Started, "", 1)
 	for _, f := range gather(t, ofReplica) {
 		if !slices.Contains(shown, row(f)) {
 			shown = append(shown, row(f))
@@ -117,6 +120,34 @@ func TestMetricsFollowWhatTheNodesDo(t *testing.T) {
 	require.InDelta(t, 1, valueOf(got["kvnode_table_keys"], "t"), 0)
 	require.Positive(t, valueOf(got["kvnode_repairs_total"], "full"), "b took what a had when it joined")
 	require.Positive(t, valueOf(got["kvnode_repair_bytes_total"]))
+}
+
+func TestRequestsAreCountedByRouteAndKindOfTable(t *testing.T) {
+	t.Parallel()
+	ctx, cfg, registry := testContext(t), configWithDir("a", t.TempDir()), prometheus.NewRegistry()
+	cfg.Metrics = registry
+	n := open(t, cfg)
+	client := clientOf(t, n)
+	must(n.CreateTable(ctx, "eventual", kv.TableOptions{}))
+	must(n.CreateTable(ctx, "strong", kv.TableOptions{Consistency: kv.Strong}))
+	must(n.CreateTable(ctx, "sharded", sharded(kv.ShardPolicy{Max: 2})))
+	createContent(t, n, "content", 1)
+	require.NoError(t, errors.Join(putPairs(ctx, n, "strong", "a=1"), putPairs(ctx, n, "sharded", "a=1", "b=2")))
+	require.Eventually(t, func() bool {
+		got := gather(t, registry)
+		return valueOf(got["kvnode_shards"]) == 1 && valueOf(got["kvnode_strong_table_keys"], "sharded") == 2
+	}, testTimeout, 20*time.Millisecond)
+
+	for _, kind := range []string{"eventual", "strong", "sharded", "content", "none"} {
+		for range 20 { // the connection moves to the fast path
+			require.Error(t, errOf(client.Get(ctx, kind, "absent")))
+		}
+		require.InDelta(t, 20, valueOf(gather(t, registry)["kvnode_requests_total"], kind, "GET /v1/tables/{table}/keys/{key}", "4xx"), 0, kind)
+	}
+	got := gather(t, registry)
+	require.InDelta(t, 1, valueOf(got["kvnode_strong_table_keys"], "strong"), 0)
+	require.Positive(t, valueOf(got["kvnode_leader_changes_total"], "main"))
+	require.Positive(t, valueOf(got["kvnode_leader_changes_total"], "shard"))
 }
 
 func TestMetricsAreServedOverHTTP(t *testing.T) {

@@ -77,7 +77,10 @@ type Config struct {
 	JobFinished func(kv.Job)
 	// ShardEvent, unless it is nil, is told when this member has "split" or "merged" a shard, or is
 	// "moving" one. ShardDelays is for tests.
-	ShardEvent  func(kind, table, detail string)
+	ShardEvent func(kind, table, detail string)
+	// Elected, if set, is called when this node becomes the leader of the main shard or of another one. It
+	// must not block, and is for internal use.
+	Elected     func(isMain bool)
 	ShardDelays sharddelay.Delays
 
 	openDisk func(Config) (strong.Disk, func() error, error) // set only by tests
@@ -228,6 +231,7 @@ func (m *Member) status(ctx context.Context) (strong.Status, error) {
 }
 
 func (m *Member) report(e shard.Event) {
+	m.countElection(e)
 	switch {
 	case e.Kind == strong.LeftBehind:
 		m.cfg.Alarm(strong.ErrSuperseded)
@@ -241,6 +245,12 @@ func (m *Member) report(e shard.Event) {
 		m.cfg.Alarm(errors.New(string(e.Kind)))
 	default:
 		m.cfg.Logger.Info("strong tables", "event", string(e.Kind), "shard", uint64(e.Shard))
+	}
+}
+
+func (m *Member) countElection(e shard.Event) {
+	if e.Kind == shard.Elected && e.Shard != strong.Meta && m.cfg.Elected != nil {
+		m.cfg.Elected(e.Shard == strong.Data)
 	}
 }
 

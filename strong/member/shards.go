@@ -192,6 +192,7 @@ func (m *Member) environment(status strong.Status) sharding.Environment {
 
 // reportHost is like report. A node has many shards, so their routine events are not worth a line each.
 func (m *Member) reportHost(e shard.Event) {
+	m.countElection(e)
 	switch {
 	case e.Kind == strong.Failed: // the runner reports it
 	case e.Err != nil || e.Kind == strong.Stalled || e.Kind == shard.Diverged || e.Kind == shard.Forked:
@@ -222,6 +223,12 @@ func (m *Member) ShardStats() ShardStats {
 		return h.Stats()
 	}
 	return ShardStats{}
+}
+
+// IsSharded never blocks, and may be out of date. It is for internal use.
+func (m *Member) IsSharded(table string) bool {
+	h := m.shards.Load()
+	return h != nil && h.Table(table) != nil
 }
 
 func (m *Member) shardHealth(ctx context.Context) *kv.ShardHealth {

@@ -131,6 +131,27 @@ func (s *Store) Table(ctx context.Context, name string) (info kv.TableInfo, err 
 	return info, err
 }
 
+// LocalSizes returns the names and sizes of all tables without asking another node. It is for internal use.
+func (s *Store) LocalSizes(ctx context.Context) (sizes []kv.TableInfo, _ error) {
+	view, _, err := s.data.View(ctx, strong.Read{Local: true})
+	if err != nil {
+		return nil, err
+	}
+	defer view.Close()
+	all, err := s.directory.records(view)
+	for _, r := range all {
+		if r.isSharded() && s.shards.Load() == nil {
+			continue
+		}
+		size, err := s.sizeOf(kv.WithCallOptions(ctx, kv.CallOptions{Local: true}), view, r)
+		if err != nil {
+			return nil, err
+		}
+		sizes = append(sizes, kv.TableInfo{Name: r.name, Keys: int(size.Keys), Bytes: size.Bytes})
+	}
+	return sizes, err
+}
+
 func (s *Store) sizeOf(ctx context.Context, view *shard.View, r record) (shard.Size, error) {
 	if !r.isSharded() {
 		return view.Size(r.rows())

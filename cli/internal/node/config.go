@@ -142,6 +142,9 @@ func readConfiguration(c *cli.Context) (configuration, error) {
 	if err := cmp.Or(config.checkRole(), config.readNATSURL()); err != nil {
 		return configuration{}, err
 	}
+	if config.logFormat != "text" && config.logFormat != "json" {
+		return config, config.explain(&kvnode.ConfigError{Field: "LogFormat", Given: config.logFormat, Want: "text or json"})
+	}
 	if config.isReplica() {
 		return config, config.explain(config.validateReplica())
 	}

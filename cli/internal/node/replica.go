@@ -76,7 +76,7 @@ func (c configuration) whyUnused(name string) string {
 	}
 	reason := "is not a member of the cluster, and reaches the nodes only over HTTP"
 	switch name {
-	case "name", "http", "dial", "log-level", "users", "open-metrics", "allow-origin", "max-connections",
+	case "name", "http", "dial", "log-level", "log-format", "users", "open-metrics", "allow-origin", "max-connections",
 		"tls-cert", "tls-key", "tls-ca", "tls-require-client-cert":
 		return ""
 	case "data", "storage":

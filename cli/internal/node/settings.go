@@ -22,12 +22,13 @@ type nodeOptions struct {
 	kvnode.Config
 
 	logLevel    slog.Level
+	logFormat   string
 	natsURLFile string
 	replica     replicaOptions
 }
 
 func defaultOptions() *nodeOptions {
-	o := &nodeOptions{Config: kvnode.DefaultConfig(), replica: defaultReplicaOptions()}
+	o := &nodeOptions{Config: kvnode.DefaultConfig(), logFormat: "text", replica: defaultReplicaOptions()}
 	o.AwaitOthers = true
 	return o
 }
@@ -65,6 +66,7 @@ func (o *nodeOptions) settings() []setting {
 			"(but not on a restart after a trap); for nodes that are replaced under new names"},
 		{"stale-after", "StaleAfter", &o.StaleAfter, "`DURATION` after which a silent connection is reopened; raise it for links slower than 2 Mbit/s"},
 		{"log-level", "", &o.logLevel, "minimum log `LEVEL`: debug, info, warn or error"},
+		{"log-format", "LogFormat", &o.logFormat, "`FORMAT` of the log: text, or json with one object on each line"},
 		{"users", "UsersFile", &o.UsersFile, "`FILE` of users and their rights, created by 'kvnode user add'; without it, anyone can do anything"},
 		{"open-metrics", "OpenMetrics", &o.OpenMetrics, "serve /metrics without authentication"},
 		{"allow-origin", "AllowOrigins", &o.AllowOrigins, "`ORIGIN` of a web page that may read and write through " +

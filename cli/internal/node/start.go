@@ -45,6 +45,9 @@ func (sh *commands) start(c *cli.Context) error {
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer signal.Stop(hangups)
 	config, err := readConfiguration(c)
+	if config.nodeOptions != nil && config.logFormat == "json" {
+		sh.JSON = true
+	}
 	if err != nil {
 		return err
 	}
@@ -68,7 +71,7 @@ func (sh *commands) start(c *cli.Context) error {
 	if err != nil && !errors.Is(err, kvnode.ErrClosed) {
 		return fmt.Errorf("%s %s stopped: %w", s.role, config.Name, err)
 	}
-	sh.Notef("%s %s stopped", s.role, config.Name)
+	s.notef("%s %s stopped", s.role, config.Name)
 	return nil
 }
 
@@ -95,8 +98,15 @@ func (sh *commands) openService(ctx context.Context, config configuration) (*ser
 	if err != nil {
 		return nil, fmt.Errorf("start %s %s: %w", config.role(), config.Name, config.explain(err))
 	}
-	sh.Notef("%s", p.describe(config))
-	return &service{process: p, role: config.role(), level: level, notef: sh.Notef}, nil
+	s := &service{process: p, role: config.role(), level: level, logFormat: config.logFormat, notef: sh.Notef}
+	if config.logFormat == "json" { // notes get the fields of a log line, but appear at every level
+		notes := sh.Logger(nil)
+		s.notef = func(format string, args ...any) {
+			notes.Info("notice", "node", config.Name, "text", fmt.Sprintf(format, args...))
+		}
+	}
+	s.notef("%s", p.describe(config))
+	return s, nil
 }
 
 // process is a running node or read replica.
@@ -148,10 +158,11 @@ func routesOf(node *kvnode.Node) string {
 // service is the lifecycle of a node as its operator and systemd see it: readiness, reload and
 // shutdown.
 type service struct {
-	process process
-	role    string
-	level   *slog.LevelVar
-	notef   func(format string, args ...any)
+	process   process
+	role      string
+	level     *slog.LevelVar
+	logFormat string
+	notef     func(format string, args ...any)
 }
 
 // announceReady notifies systemd when the node is ready. Once is enough, because a restart after a
@@ -209,6 +220,9 @@ func (s *service) reload(ctx context.Context, c *cli.Context) (string, error) {
 	outcome := "reloaded"
 	if err != nil {
 		outcome = "partly reloaded: " + err.Error()
+	}
+	if config.logFormat != s.logFormat {
+		waiting = append(waiting, "LogFormat")
 	}
 	for i, field := range waiting {
 		waiting[i] = settingOf(field)

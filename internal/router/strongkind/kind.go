@@ -62,8 +62,9 @@ type Kind struct {
 	// waived is the set of Config.Join addresses whose promise a bootstrap does not need.
 	waived sync.Map
 	// jobsDone and jobsFailed count the jobs that this node has finished.
-	jobsDone, jobsFailed  atomic.Uint64
-	splits, merges, moves atomic.Uint64
+	jobsDone, jobsFailed          atomic.Uint64
+	splits, merges, moves         atomic.Uint64
+	mainElections, shardElections atomic.Uint64
 }
 
 var _ router.Kind = (*Kind)(nil)
@@ -73,6 +74,7 @@ func New(cfg Config, host Host) *Kind {
 	k := &Kind{cfg: cfg, host: host}
 	slot := member.Config{Name: cfg.Name, Logger: cfg.Logger.With("node", cfg.Name), Alarm: k.alarm, Functions: cfg.Functions, JobFinished: k.jobFinished}
 	slot.ShardEvent, slot.ShardDelays = k.shardEvent, cfg.ShardDelays
+	slot.Elected = k.elected
 	if cfg.DataDir != "" {
 		slot.Dir = filepath.Join(cfg.DataDir, storeFolder)
 	}
