@@ -21,6 +21,9 @@ contents:
   - {src: cli/completion/kvnode.zsh, dst: /usr/share/zsh/vendor-completions/_kvnode, packager: deb}
   - {src: cli/completion/kvnode.zsh, dst: /usr/share/zsh/site-functions/_kvnode, packager: rpm}
   - {src: cli/completion/kvnode.fish, dst: /usr/share/fish/vendor_completions.d/kvnode.fish}
+  - {dst: /usr/share/kvnode, type: dir}
+  - {src: packaging/monitoring/alerts.yaml, dst: /usr/share/kvnode/alerts.yaml}
+  - {src: packaging/monitoring/dashboard.json, dst: /usr/share/kvnode/dashboard.json}
   - {dst: /usr/share/doc/kvnode, type: dir}
   - {src: LICENSE, dst: /usr/share/doc/kvnode/copyright}
   - {src: README.md, dst: /usr/share/doc/kvnode/README.md}

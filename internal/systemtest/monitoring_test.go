@@ -1,0 +1,46 @@
+package systemtest_test
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func monitoringFile(name string) string {
+	return string(must(os.ReadFile(inRepo("packaging/monitoring/" + name))))
+}
+
+// TestTheMetricsOfANodeAreThoseOfTheirPage shows that the page has exactly the metrics that exist.
+func TestTheDashboardAndTheAlertsUseOnlyMetricsThatExist(t *testing.T) {
+	t.Parallel()
+	known := map[string]string{"process_cpu_seconds_total": "", "process_resident_memory_bytes": ""}
+	page := string(must(os.ReadFile(inRepo("docs/METRICS.md"))))
+	for _, row := range regexp.MustCompile("(?m)^\\| `(\\w+)` \\| (gauge|counter|histogram) \\| (.*?) \\|").FindAllStringSubmatch(page, -1) {
+		known[row[1]+map[string]string{"histogram": "_bucket"}[row[2]]] = row[3]
+	}
+	for _, file := range []string{"alerts.yaml", "dashboard.json"} {
+		selectors := regexp.MustCompile(`((?:kvnode|process|go)_\w+)(\{.*?\})?`).FindAllStringSubmatch(monitoringFile(file), -1)
+		require.NotEmpty(t, selectors)
+		for _, selector := range selectors {
+			require.Contains(t, known, selector[1], file)
+			labels := append(strings.Split(known[selector[1]], ", "), "job", "instance")
+			require.Subset(t, labels, captures(`(\w+)[=!]`, selector[2]), selector[0])
+		}
+	}
+}
+
+func TestEveryAlertHasATestAndATaskInTheManual(t *testing.T) {
+	t.Parallel()
+	rules := monitoringFile("alerts.yaml")
+	alerts, links := captures(`alert: (\w+)`, rules), captures(`runbook_url: \S+/(docs/\S+)`, rules)
+	require.NotEmpty(t, alerts)
+	require.ElementsMatch(t, alerts, captures(`alertname="(\w+)"`, monitoringFile("alerts_test.yaml")))
+	require.Len(t, links, len(alerts))
+	for _, link := range links {
+		page, anchor, _ := strings.Cut(link, "#")
+		require.Contains(t, anchors(t, page), anchor, link)
+	}
+}

@@ -1,0 +1,188 @@
+# Alerting rules for Prometheus. Add this file to rule_files; see docs/METRICS.md.
+groups:
+  - name: kvnode
+    rules:
+      - alert: KvnodeMemberDown
+        expr: kvnode_members{state="connected"} < ignoring (state) kvnode_members{state="known"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A member is down, or this node is cut off from it.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/OPERATIONS.md#replace-a-node
+
+      - alert: KvnodeNotScraped
+        expr: up == 0 and on (job, instance) last_over_time(kvnode_ready[1d])
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The process does not answer Prometheus.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/OPERATIONS.md#restart-a-node
+
+      - alert: KvnodeNotReady
+        expr: kvnode_ready == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The node is not catching up with the cluster.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/CLUSTER.md#starting-and-stopping
+
+      - alert: KvnodeNetworkDown
+        expr: kvnode_network_up == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The node has lost its external NATS, and serves alone.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/ROUTES.md#an-external-nats
+
+      - alert: KvnodeStrongTablesDown
+        expr: kvnode_consistent_up == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Strong tables have no leader, or no working copy on this node.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/RECOVERY.md#recover-from-a-lost-majority
+
+      - alert: KvnodeFrequentLeaderChanges
+        expr: increase(kvnode_leader_changes_total{group="main"}[15m]) > 3
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The strong tables keep electing leaders.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/OPERATIONS.md#find-out-why-requests-are-slow-or-fail
+
+      - alert: KvnodeShardsUnavailable
+        expr: kvnode_shards_unavailable > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Some keys of a sharded table cannot be read or written.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/SHARDS.md#recover-lost-shards
+
+      - alert: KvnodeShardsAtRisk
+        expr: kvnode_shards_at_risk > 0
+        for: 20m
+        labels: {severity: warning}
+        annotations:
+          summary: A shard cannot lose another node.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/SHARDS.md#add-and-remove-nodes
+
+      - alert: KvnodeDiskFailed
+        expr: kvnode_disc_works == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: The node serves without its disk.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/STORAGE.md#disk-faults
+
+      - alert: KvnodeDiskNearlyFull
+        expr: kvnode_disc_free_bytes < 1024 * 1024 * 1024
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Less than 1 GiB is free. Below 256 MiB, new values are rejected.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/OPERATIONS.md#free-a-full-disk
+
+      - alert: KvnodeMemberBehind
+        expr: kvnode_members_behind > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A member does not keep up with the writes of this node.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/OPERATIONS.md#find-out-why-requests-are-slow-or-fail
+
+      - alert: KvnodeRequestsFailing
+        expr: |
+          sum without (route, kind, status) (rate(kvnode_requests_total{status="5xx", route!~".*(health|readyz).*"}[5m]))
+          / sum without (route, kind, status) (rate(kvnode_requests_total[5m])) > 0.05
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: More than 5% of the requests fail.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/OPERATIONS.md#find-out-why-requests-are-slow-or-fail
+
+      - alert: KvnodeRequestsSlow
+        expr: |
+          histogram_quantile(0.99, sum without (route, kind) (
+            rate(kvnode_request_duration_seconds_bucket{route=~".*/(keys.*|incr|txn)", kind!="content"}[5m])
+          )) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: More than 1% of the reads, writes and transactions take over a second.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/OPERATIONS.md#find-out-why-requests-are-slow-or-fail
+
+      - alert: KvnodeOverloaded
+        expr: rate(kvnode_overloaded_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Clients are being told to retry later.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/SECURITY.md#limits
+
+      - alert: KvnodeHandlerTrapped
+        expr: increase(kvnode_traps_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A conflict handler has crashed.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/CONFLICTS.md#when-a-handler-traps
+
+      - alert: KvnodeAlarm
+        expr: increase(kvnode_alarms_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The node has raised an alarm, which its log describes.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/METRICS.md#what-to-alert-on
+
+      - alert: KvnodeJobFailed
+        expr: increase(kvnode_jobs_finished_total{outcome="failed"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: An index build or a transform has failed.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/INDEXES.md#follow-a-long-job
+
+      - alert: KvnodeChunksMissing
+        expr: kvnode_content_missing_chunks > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Values of content tables lack copies.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/RECOVERY.md#chunks-are-lost
+
+      - alert: KvnodeChunkStoreFull
+        expr: kvnode_content_full == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The node has no room for the values of content tables.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/OPERATIONS.md#free-a-full-disk
+
+      - alert: KvnodeReplicaStale
+        expr: kvnode_replica_staleness_seconds > 60
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: The copy of a read replica is more than a minute old.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/REPLICAS.md#failures
+
+      - alert: KvnodeCertificateExpiring
+        expr: kvnode_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: A certificate expires within two weeks.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/SECURITY.md#certificates
+
+      - alert: KvnodeExposed
+        expr: kvnode_exposed == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The node accepts connections from the network without authentication.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/SECURITY.md#secure-a-node
+
+      - alert: KvnodeUsersDiffer
+        expr: kvnode_members_with_other_users > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The members have different users.
+          runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/SECURITY.md#users

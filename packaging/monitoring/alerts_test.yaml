@@ -1,0 +1,220 @@
+# Tests of alerts.yaml, for 'promtool test rules'. Each alert must fire for the instance "bad", and nothing else may.
+rule_files: [alerts.yaml]
+evaluation_interval: 1m
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_members{state="connected",instance="bad"}', values: '2x40'}
+      - {series: 'kvnode_members{state="connected",instance="good"}', values: '3x40'}
+      - {series: 'kvnode_members{state="known",instance="bad"}', values: '3x40'}
+      - {series: 'kvnode_members{state="known",instance="good"}', values: '3x40'}
+    promql_expr_test:
+      - expr: &firing count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeMemberDown",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'up{instance="bad"}', values: '1 0x39'}
+      - {series: 'up{instance="good"}', values: '1x40'}
+      - {series: 'kvnode_ready{instance="bad"}', values: '1'}
+      - {series: 'kvnode_ready{instance="good"}', values: '1x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeNotScraped",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_ready{instance="bad"}', values: '0x40'}
+      - {series: 'kvnode_ready{instance="good"}', values: '1x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeNotReady",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_network_up{instance="bad"}', values: '0x40'}
+      - {series: 'kvnode_network_up{instance="good"}', values: '1x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeNetworkDown",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_consistent_up{instance="bad"}', values: '0x40'}
+      - {series: 'kvnode_consistent_up{instance="good"}', values: '1x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeStrongTablesDown",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_leader_changes_total{group="main",instance="bad"}', values: '0+60x40'}
+      - {series: 'kvnode_leader_changes_total{group="main",instance="good"}', values: '7x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeFrequentLeaderChanges",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_shards_unavailable{instance="bad"}', values: '1x40'}
+      - {series: 'kvnode_shards_unavailable{instance="good"}', values: '0x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeShardsUnavailable",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_shards_at_risk{instance="bad"}', values: '1x40'}
+      - {series: 'kvnode_shards_at_risk{instance="good"}', values: '0x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeShardsAtRisk",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_disc_works{instance="bad"}', values: '0x40'}
+      - {series: 'kvnode_disc_works{instance="good"}', values: '1x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeDiskFailed",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_disc_free_bytes{instance="bad"}', values: '1000000000x40'}
+      - {series: 'kvnode_disc_free_bytes{instance="good"}', values: '1100000000x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeDiskNearlyFull",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_members_behind{instance="bad"}', values: '1x40'}
+      - {series: 'kvnode_members_behind{instance="good"}', values: '0x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeMemberBehind",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_requests_total{route="POST /v1/txn",status="5xx",instance="bad"}', values: '0+6x40'}
+      - {series: 'kvnode_requests_total{route="POST /v1/txn",status="5xx",instance="good"}', values: '0+4x40'}
+      - {series: 'kvnode_requests_total{route="POST /v1/txn",status="2xx",instance="bad"}', values: '0+94x40'}
+      - {series: 'kvnode_requests_total{route="POST /v1/txn",status="2xx",instance="good"}', values: '0+96x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeRequestsFailing",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_request_duration_seconds_bucket{route="POST /v1/txn",le="1",instance="bad"}', values: '0+97x40'}
+      - {series: 'kvnode_request_duration_seconds_bucket{route="POST /v1/txn",le="1",instance="good"}', values: '0+100x40'}
+      - {series: 'kvnode_request_duration_seconds_bucket{route="POST /v1/txn",le="10",instance="bad"}', values: '0+100x40'}
+      - {series: 'kvnode_request_duration_seconds_bucket{route="POST /v1/txn",le="10",instance="good"}', values: '0+100x40'}
+      - {series: 'kvnode_request_duration_seconds_bucket{route="POST /v1/txn",le="+Inf",instance="bad"}', values: '0+100x40'}
+      - {series: 'kvnode_request_duration_seconds_bucket{route="POST /v1/txn",le="+Inf",instance="good"}', values: '0+100x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeRequestsSlow",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_overloaded_total{instance="bad"}', values: '0+60x40'}
+      - {series: 'kvnode_overloaded_total{instance="good"}', values: '7x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeOverloaded",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_traps_total{instance="bad"}', values: '0+60x40'}
+      - {series: 'kvnode_traps_total{instance="good"}', values: '7x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeHandlerTrapped",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_alarms_total{instance="bad"}', values: '0+60x40'}
+      - {series: 'kvnode_alarms_total{instance="good"}', values: '7x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeAlarm",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_jobs_finished_total{outcome="failed",instance="bad"}', values: '0+60x40'}
+      - {series: 'kvnode_jobs_finished_total{outcome="failed",instance="good"}', values: '7x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeJobFailed",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_content_missing_chunks{instance="bad"}', values: '1x40'}
+      - {series: 'kvnode_content_missing_chunks{instance="good"}', values: '0x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeChunksMissing",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_content_full{instance="bad"}', values: '1x40'}
+      - {series: 'kvnode_content_full{instance="good"}', values: '0x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeChunkStoreFull",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_replica_staleness_seconds{instance="bad"}', values: '61x40'}
+      - {series: 'kvnode_replica_staleness_seconds{instance="good"}', values: '1x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeReplicaStale",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_certificate_expiry_timestamp_seconds{instance="bad"}', values: '1123200x40'}
+      - {series: 'kvnode_certificate_expiry_timestamp_seconds{instance="good"}', values: '1296000x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeCertificateExpiring",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_exposed{instance="bad"}', values: '1x40'}
+      - {series: 'kvnode_exposed{instance="good"}', values: '0x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeExposed",instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_members_with_other_users{instance="bad"}', values: '1x40'}
+      - {series: 'kvnode_members_with_other_users{instance="good"}', values: '0x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="KvnodeUsersDiffer",instance="bad"}', value: 1}]
