@@ -1,0 +1,117 @@
+// Lossless encodings of bytes and 64-bit integers in URLs and JSON.
+
+/** @import { Data, Params } from "./types.js" */
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+const BASE64_BLOCK_BYTES = 3 * 4096;
+
+/**
+ * @param {Data} data
+ * @returns {Uint8Array}
+ */
+export function toBytes(data) {
+  if (data instanceof Uint8Array) return data;
+  if (typeof data !== "string") throw new TypeError(`expected a string or Uint8Array, got ${typeof data}`);
+  if (/\p{Surrogate}/u.test(data)) throw new TypeError("a string with a lone surrogate has no UTF-8 encoding");
+  return encoder.encode(data);
+}
+
+/** @param {Uint8Array} bytes */
+export function toText(bytes) {
+  return decoder.decode(bytes);
+}
+
+/**
+ * @param {Uint8Array[]} chunks
+ * @returns {Uint8Array}
+ */
+export function concat(chunks) {
+  const bytes = new Uint8Array(chunks.reduce((size, chunk) => size + chunk.length, 0));
+  let offset = 0;
+  for (const chunk of chunks) {
+    bytes.set(chunk, offset);
+    offset += chunk.length;
+  }
+  return bytes;
+}
+
+/** @param {Data} data */
+export function toBase64(data) {
+  const bytes = toBytes(data);
+  let text = "";
+  for (let i = 0; i < bytes.length; i += BASE64_BLOCK_BYTES) {
+    text += btoa(String.fromCharCode(...bytes.subarray(i, i + BASE64_BLOCK_BYTES)));
+  }
+  return text;
+}
+
+/**
+ * Returns the bytes of the field NAME or NAME_base64, or null if there is neither.
+ * @param {Record<string, any>} json
+ * @param {string} name
+ * @returns {Uint8Array | null}
+ */
+export function bytesField(json, name) {
+  if (name in json) return encoder.encode(json[name]);
+  if (!(`${name}_base64` in json)) return null;
+  const binary = atob(json[`${name}_base64`]);
+  return new Uint8Array(binary.length).map((_, i) => binary.charCodeAt(i));
+}
+
+/** @param {Data} data */
+export function percentEncode(data) {
+  return Array.from(toBytes(data), (byte) => {
+    const char = String.fromCharCode(byte);
+    return /[\w.~-]/.test(char) ? char : `%${byte.toString(16).padStart(2, "0")}`;
+  }).join("");
+}
+
+/** @param {Params} params */
+export function queryString(params = {}) {
+  const pairs = definedEntries(params).map(([name, value]) =>
+    `${percentEncode(name)}=${percentEncode(value instanceof Uint8Array ? value : String(value))}`);
+  return pairs.length > 0 ? `?${pairs.join("&")}` : "";
+}
+
+/**
+ * @param {object} object
+ * @returns {[string, any][]}
+ */
+export function definedEntries(object) {
+  return Object.entries(object).filter(([, value]) => value !== undefined);
+}
+
+/**
+ * Refuses a number that may already have been rounded.
+ * @param {number | bigint} number
+ */
+export function toInteger(number) {
+  if (typeof number === "bigint" || Number.isSafeInteger(number)) return BigInt(number);
+  throw new TypeError(`${number} is not a safe integer: use a bigint`);
+}
+
+/**
+ * Is JSON.stringify that writes bigints as numbers.
+ * @param {unknown} value
+ * @returns {string}
+ */
+export function stringifyJSON(value) {
+  if (typeof value === "bigint") return String(value);
+  if (Array.isArray(value)) return `[${value.map(stringifyJSON).join(",")}]`;
+  if (value === null || typeof value !== "object" || "toJSON" in value) return JSON.stringify(value);
+  return `{${definedEntries(value).map(([name, item]) => `${JSON.stringify(name)}:${stringifyJSON(item)}`).join(",")}}`;
+}
+
+/**
+ * Is JSON.parse that returns an integer beyond 2^53 as a decimal string instead of rounding it.
+ * @param {string} text
+ */
+export function parseJSON(text) {
+  if (!/[:,[]\s*-?\d{16}/.test(text)) return JSON.parse(text);
+  let inString = false;
+  return JSON.parse(text.replace(/\\.|"|-?\d[\d.eE+-]*/g, (token) => {
+    if (token === '"') inString = !inString;
+    return !inString && /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token)) ? `"${token}"` : token;
+  }));
+}

@@ -1,0 +1,88 @@
+// Entries and their siblings, decoded from the JSON of the HTTP API.
+
+import { bytesField, toText } from "./encoding.js";
+import { KvnodeError } from "./errors.js";
+
+/** @import { Data, Page } from "./types.js" */
+
+/** StoredValue is what an entry and a sibling have in common. */
+class StoredValue {
+  /** @param {Record<string, any>} json */
+  constructor(json) {
+    /** False for an absent key and for a delete. */
+    this.exists = !json.absent && !json.deleted;
+    /** Null if there is no value, or if the node left it out. */
+    this.value = this.exists ? bytesField(json, "value") : null;
+    /** @type {{hash: string, size: number} | undefined} Identifies a value of a content table. */
+    this.content = json.content;
+    /** @type {string | undefined} The expiry time in RFC 3339. */
+    this.expires = json.expires;
+    /** @type {number | undefined} */
+    this.ttlMs = json.ttl_ms;
+    /** All fields as the node sent them. */
+    this.raw = json;
+  }
+
+  /** Returns the value as text, or null if it does not exist. Throws if it was left out or is not UTF-8. */
+  text() {
+    requireValue(this);
+    return this.value && toText(this.value);
+  }
+
+  /** Is text() followed by JSON.parse. */
+  json() {
+    return JSON.parse(this.text() ?? "null");
+  }
+}
+
+/** Sibling is one of the concurrent versions of a key. */
+export class Sibling extends StoredValue {
+  /** @param {Record<string, any>} json */
+  constructor(json) {
+    super(json);
+    /** @type {string} Identifies the write. */
+    this.dot = json.dot;
+    /** @type {string} */
+    this.actor = json.actor;
+    /** @type {string} The time of the write in RFC 3339. */
+    this.time = json.time;
+  }
+}
+
+/** Entry is a key as a reader sees it. */
+export class Entry extends StoredValue {
+  /** @param {Record<string, any>} json */
+  constructor(json) {
+    super(json);
+    /** @type {Data} A string, unless the key is not UTF-8. */
+    this.key = json.key ?? bytesField(json, "key");
+    /** @type {Uint8Array[]} The values of a key of a bag. */
+    this.values = (json.values ?? []).map((/** @type {object} */ item) => bytesField(item, "value"));
+    /** @type {string} The causal context, for a write that is based on this read. */
+    this.context = json.context ?? "";
+    /** @type {string | undefined} How the value was determined, such as "single", "resolved" or "kept". */
+    this.state = json.state;
+    /** @type {Sibling[]} More than one means a conflict. */
+    this.siblings = (json.siblings ?? []).map((/** @type {object} */ item) => new Sibling(item));
+    /** The common ancestor of the siblings, if it is known. */
+    this.base = json.base ? new Sibling(json.base) : undefined;
+  }
+}
+
+/**
+ * Keeps a value that was left out from being mistaken for an absent one.
+ * @param {StoredValue} stored
+ */
+export function requireValue(stored) {
+  if (!stored.exists || stored.value) return;
+  if (stored.content) throw new KvnodeError("value_too_large", "the node left the value out: use getStream");
+  throw new KvnodeError("unsupported", "there is no single value: it was left out, or the table is a bag");
+}
+
+/**
+ * @param {{entries: object[], next?: string}} json
+ * @returns {Page}
+ */
+export function decodePage({ entries, next }) {
+  return { entries: entries.map((json) => new Entry(json)), next };
+}

@@ -1,0 +1,91 @@
+// The errors of the client. The class says what to do, and `code` says what happened.
+
+/** KvnodeError is an error from a node, or a failure to reach one. */
+export class KvnodeError extends Error {
+  /**
+   * @param {string} code
+   * @param {string} message
+   * @param {{status?: number, headers?: Headers, details?: Record<string, any>, cause?: unknown}} [options]
+   */
+  constructor(code, message, options = {}) {
+    super(message, options);
+    this.name = new.target.name;
+    /** The code of the HTTP API, such as "no_table". */
+    this.code = code;
+    /** The HTTP status, or 0 if there was no error response. */
+    this.status = options.status ?? 0;
+    /** @type {Headers} */
+    this.headers = options.headers ?? new Headers();
+    /** All fields of the node's error, such as `reason`. */
+    this.details = options.details ?? {};
+  }
+}
+
+/** AccessError means that the login is wrong or lacks the right. */
+export class AccessError extends KvnodeError {}
+
+/** ConflictError means that the request conflicts with the current state. Read again. */
+export class ConflictError extends KvnodeError {}
+
+/** FunctionError means that a function refused the call or trapped; see `details.reason`. */
+export class FunctionError extends KvnodeError {}
+
+/** NotFoundError means that a key, table or other object does not exist. */
+export class NotFoundError extends KvnodeError {}
+
+/** OutcomeUnknownError means that a write may have been applied, or may still be. */
+export class OutcomeUnknownError extends KvnodeError {}
+
+/** UnavailableError means that nothing was written, and that a later attempt may succeed. */
+export class UnavailableError extends KvnodeError {}
+
+/** @type {[typeof KvnodeError, string[]][]} */
+const CLASSES = [
+  [AccessError, ["unauthenticated", "forbidden", "cross_origin", "too_many_requests"]],
+  [ConflictError, ["conflict", "duplicate", "table_exists", "index_exists"]],
+  [FunctionError, ["refused", "trapped"]],
+  [UnavailableError, [
+    "not_ready", "closed", "no_quorum", "overloaded", "locked", "stale", "content_unavailable",
+    "unreachable", "peer_failed", "deadline_exceeded", "canceled",
+  ]],
+];
+
+const AMBIGUOUS_CODES = [
+  "outcome_unknown", "not_acknowledged", "unreachable", "peer_failed", "deadline_exceeded", "canceled",
+  "internal", "bad_answer",
+];
+
+/**
+ * Converts a node's error object.
+ * @param {Record<string, any>} details
+ * @param {{status?: number, headers?: Headers}} [response]
+ */
+export function nodeError(details, { status, headers } = {}) {
+  const fallback = status === 404 ? NotFoundError : KvnodeError;
+  const Class = CLASSES.find(([, codes]) => codes.includes(details.code))?.[0] ?? fallback;
+  return new Class(details.code, details.message, { status, headers, details });
+}
+
+/**
+ * Converts an error response that does not come from a node, but perhaps from a proxy.
+ * @param {string} address
+ * @param {number} status
+ */
+export function proxyError(address, status) {
+  const message = `status ${status} from ${address}, which is not a node's response`;
+  if ([502, 503, 504].includes(status)) return new UnavailableError("unreachable", message, { status });
+  return new KvnodeError([413, 414].includes(status) ? "request_too_large" : "bad_answer", message, { status });
+}
+
+/**
+ * Reports whether a write that was sent and failed with this error may have been applied.
+ * @param {KvnodeError} error
+ */
+export function isAmbiguous(error) {
+  return AMBIGUOUS_CODES.includes(error.code);
+}
+
+/** @param {KvnodeError} cause */
+export function outcomeUnknown(cause) {
+  return new OutcomeUnknownError(cause.code, `the write may have been applied: ${cause.message}`, { ...cause, cause });
+}

@@ -1,0 +1,11 @@
+// A client of kvnode's HTTP API for browsers and Node.js. Start with Client.
+
+export { Client } from "./client.js";
+export { Entry, Sibling } from "./entry.js";
+export {
+  AccessError, ConflictError, FunctionError, KvnodeError, NotFoundError, OutcomeUnknownError, UnavailableError,
+} from "./errors.js";
+export { Reply } from "./reply.js";
+export { Table } from "./table.js";
+export * from "./types.js";
+export { Watch } from "./watch.js";

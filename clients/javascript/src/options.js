@@ -1,0 +1,42 @@
+// Converts options to parameters and headers. An unknown option is sent too, so that the node refuses
+// a misspelled condition instead of writing without it.
+
+import { definedEntries, stringifyJSON } from "./encoding.js";
+
+/** @import { Query, ReadOptions, RequestOptions, WriteOptions } from "./types.js" */
+
+/**
+ * @param {Query & ReadOptions & {siblings?: boolean, since?: string}} options
+ * @returns {RequestOptions}
+ */
+export function readRequest({ signal, ...params }) {
+  const query = snakeCase(params);
+  for (const name of ["equal", "from", "to"]) {
+    if (params.index && name in query) query[name] = stringifyJSON(query[name]);
+  }
+  return { query, headers: { "Kvnode-Base": "true" }, readOnly: true, signal };
+}
+
+/**
+ * @param {WriteOptions} options
+ * @returns {RequestOptions}
+ */
+export function writeRequest({ context, ifUnchanged, ifExists, idempotencyKey, signal, ...query }) {
+  /** @type {RequestOptions["headers"]} */
+  const headers = { "Kvnode-Context": context, "Idempotency-Key": idempotencyKey };
+  if (ifUnchanged !== undefined && ifExists !== undefined) throw new TypeError("give ifUnchanged or ifExists, not both");
+  if (ifUnchanged !== undefined) headers["If-Match"] = `"${ifUnchanged}"`;
+  if (ifExists !== undefined) headers[ifExists ? "If-Match" : "If-None-Match"] = "*";
+  return { query, headers, signal };
+}
+
+/** @param {object} options */
+export function snakeCase(options) {
+  return Object.fromEntries(definedEntries(options).map(([name, value]) =>
+    [name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`), value]));
+}
+
+/** Avoids crypto.randomUUID, which a page served over plain HTTP does not have. */
+export function newIdempotencyKey() {
+  return crypto.getRandomValues(new Uint32Array(4)).join("-");
+}

@@ -1,0 +1,312 @@
+import { bytesField, percentEncode, toBase64, toBytes, toInteger } from "./encoding.js";
+import { decodePage, Entry, requireValue } from "./entry.js";
+import { ConflictError, NotFoundError, UnavailableError } from "./errors.js";
+import { newIdempotencyKey, readRequest, snakeCase, writeRequest } from "./options.js";
+import { download, upload } from "./streams.js";
+import { backoff, sleep } from "./wait.js";
+import { Watch } from "./watch.js";
+
+/** @import { Transport } from "./transport.js" */
+/** @import { Abortable, Data, Query, ReadOptions, RequestOptions, TTL } from "./types.js" */
+/** @import { WatchOptions, WriteOptions, Written } from "./types.js" */
+
+/** Table reads and writes one table of any kind. Get one from Client.table. */
+export class Table {
+  #transport;
+  #path;
+
+  /**
+   * @param {Transport} transport
+   * @param {string} name
+   */
+  constructor(transport, name) {
+    if (["", ".", ".."].includes(name)) throw new TypeError(`"${name}" is not a table name`);
+    this.name = name;
+    this.#transport = transport;
+    this.#path = `/v1/tables/${percentEncode(name)}`;
+  }
+
+  /**
+   * Creates the table and returns it. An equal table that exists already is not an error.
+   * @param {Record<string, unknown> & Abortable} [options] As in the HTTP API, such as `{consistency: "strong"}`.
+   */
+  async create({ signal, ...options } = {}) {
+    await this.#send("PUT", "", { json: snakeCase(options), signal });
+    return this;
+  }
+
+  /**
+   * Returns the table's options and sizes, as in the HTTP API.
+   * @param {Abortable} [options]
+   * @returns {Promise<Record<string, any>>}
+   */
+  async info({ signal } = {}) {
+    return this.#send("GET", "", { signal });
+  }
+
+  /** @param {Abortable} [options] */
+  async drop({ signal } = {}) {
+    await this.#transport.request("DELETE", this.#path, { signal });
+  }
+
+  /**
+   * Reads a key with its siblings. An absent key has an entry too, whose `exists` is false.
+   * @param {Data} key
+   * @param {ReadOptions} [options]
+   */
+  async get(key, options) {
+    const request = readRequest({ ...options, key: toBytes(key), siblings: true });
+    try {
+      return new Entry(await this.#send("GET", "/keys", request));
+    } catch (error) {
+      if (!(error instanceof NotFoundError) || error.code !== "not_found") throw error;
+      return new Entry({ key, absent: true, context: error.headers.get("Kvnode-Context") });
+    }
+  }
+
+  /**
+   * Returns one entry for each key, in order.
+   * @param {Data[]} keys
+   * @param {ReadOptions} [options]
+   */
+  async getMany(keys, options) {
+    const request = { ...readRequest({ ...options, siblings: true }), json: { keys: encodeKeys(keys) } };
+    return decodePage(await this.#send("POST", "/entries/get", request)).entries;
+  }
+
+  /**
+   * Yields a value of any size in chunks, and resumes after an interruption. Throws NotFoundError for an
+   * absent key, and ConflictError if the value was replaced before it could be resumed.
+   * @param {Data} key
+   * @param {ReadOptions} [options]
+   */
+  getStream(key, options) {
+    return download(this.#transport, `${this.#path}/keys`, readRequest({ ...options, key: toBytes(key) }));
+  }
+
+  /**
+   * Writes a key, or adds a value to a key of a bag.
+   * @param {Data} key
+   * @param {Data} value
+   * @param {WriteOptions} [options]
+   */
+  async put(key, value, options) {
+    return written(await this.#write("PUT", "/keys", { ...options, key: toBytes(key) }, { body: toBytes(value) }));
+  }
+
+  /**
+   * Writes pairs of key and value as one batch.
+   * @param {Iterable<[Data, Data]>} pairs
+   * @param {WriteOptions} [options]
+   */
+  async putMany(pairs, options = {}) {
+    const entries = Array.from(pairs, ([key, value]) => ({ key_base64: toBase64(key), value_base64: toBase64(value) }));
+    await this.#write("POST", "/entries", options, { json: { entries } });
+  }
+
+  /**
+   * Writes a value of any size. In a browser, use a Blob or File.
+   * @param {Data} key
+   * @param {Blob | AsyncIterable<Data> | Iterable<Data>} source
+   * @param {WriteOptions} [options]
+   */
+  async putStream(key, source, options) {
+    const send = (/** @type {RequestOptions["body"]} */ body) =>
+      this.#write("PUT", "/keys", { ...options, key: toBytes(key) }, { body });
+    return written(await (source instanceof Blob ? send(source) : upload(source, send)));
+  }
+
+  /**
+   * Deletes a key. An absent key is not an error.
+   * @param {Data} key
+   * @param {WriteOptions} [options]
+   */
+  async delete(key, options) {
+    return written(await this.#write("DELETE", "/keys", { ...options, key: toBytes(key) }));
+  }
+
+  /**
+   * Removes one value from a key of a bag or other strong table, and reports whether it was there.
+   * @param {Data} key
+   * @param {Data} value
+   * @param {WriteOptions} [options]
+   */
+  async remove(key, value, options) {
+    const result = await this.#write("POST", "/remove", { ...options, key: toBytes(key) }, { body: toBytes(value) });
+    return result.removed === true;
+  }
+
+  /**
+   * Adds to the integer at a key, and returns the sum.
+   * @param {Data} key
+   * @param {number | bigint} [by]
+   * @param {WriteOptions} [options]
+   */
+  async incr(key, by = 1, options = {}) {
+    return BigInt((await this.#write("POST", "/incr", { ...options, key: toBytes(key), by: toInteger(by) })).number);
+  }
+
+  /**
+   * Sets a key's time to live.
+   * @param {Data} key
+   * @param {TTL} ttl
+   * @param {WriteOptions} [options]
+   */
+  async expire(key, ttl, options) {
+    return written(await this.#write("POST", "/expire", { ...options, key: toBytes(key), ttl }));
+  }
+
+  /**
+   * Removes a key's time to live.
+   * @param {Data} key
+   * @param {WriteOptions} [options]
+   */
+  async persist(key, options) {
+    return written(await this.#write("POST", "/persist", { ...options, key: toBytes(key) }));
+  }
+
+  /**
+   * Replaces a key and all its siblings with the result of `change`, and returns that result. Null
+   * deletes the key. If the key changes meanwhile, `change` runs again, up to `attempts` times in all.
+   * The key keeps its expiry time unless `ttl` is given.
+   * @template {Data | null} T
+   * @param {Data} key
+   * @param {(entry: Entry) => T | Promise<T>} change
+   * @param {Pick<WriteOptions, "ttl" | "ack" | "signal"> & {attempts?: number}} [options]
+   * @returns {Promise<T>}
+   */
+  async update(key, change, { attempts = 50, ...options } = {}) {
+    for (let attempt = 1; ; attempt++) {
+      const entry = await this.get(key, { signal: options.signal });
+      requireValue(entry);
+      if (entry.state === "unavailable") throw new UnavailableError("not_ready", "the table's handler cannot run yet");
+      const value = await change(entry);
+      try {
+        await this.#replace(entry, value, options);
+        return value;
+      } catch (error) {
+        if (!(error instanceof ConflictError) || error.code !== "conflict" || attempt >= attempts) throw error;
+      }
+      await sleep(backoff(attempt), options.signal);
+    }
+  }
+
+  /**
+   * Reads one page in key order, of 100 entries by default.
+   * @param {Query & ReadOptions} [options]
+   */
+  async page({ limit = 100, ...options } = {}) {
+    return decodePage(await this.#send("GET", "/scan", readRequest({ ...options, limit })));
+  }
+
+  /**
+   * Yields entries in key order, holding one page at a time. The pages are not one snapshot.
+   * @param {Query & ReadOptions & {pageSize?: number}} [options]
+   * @returns {AsyncGenerator<Entry, void>}
+   */
+  async *scan({ pageSize = 1000, limit, after, ...options } = {}) {
+    let left = limit || Infinity;
+    do {
+      const page = await this.page({ ...options, after, limit: Math.min(pageSize, left) });
+      left -= page.entries.length;
+      after = page.next;
+      yield* page.entries;
+    } while (after && left > 0);
+  }
+
+  /**
+   * @param {Query & ReadOptions} [options]
+   * @returns {Promise<number>}
+   */
+  async count(options = {}) {
+    return (await this.#send("GET", "/count", readRequest(options))).count;
+  }
+
+  /**
+   * Subscribes to changes. Every write that starts after the promise resolves is seen. `since` is a
+   * resume token, "now" (the default), or "start" to get all entries first.
+   * @param {WatchOptions} [options]
+   */
+  watch(options = {}) {
+    return Watch.open(this.#transport, `${this.#path}/watch`, options);
+  }
+
+  /**
+   * Runs a plugin's command, and returns its reply.
+   * @param {string} plugin
+   * @param {Data[]} keys
+   * @param {Data} [arg]
+   * @param {Pick<WriteOptions, "ack" | "idempotencyKey" | "signal"> & {ifExists?: true}} [options]
+   */
+  async call(plugin, keys, arg = "", { ifExists, ...options } = {}) {
+    const json = { plugin, keys: encodeKeys(keys), arg_base64: toBase64(arg), if_exists: ifExists };
+    return bytesField(await this.#write("POST", "/call", options, { json }), "reply") ?? new Uint8Array();
+  }
+
+  /**
+   * Runs a plugin's query, and returns its reply.
+   * @param {string} plugin
+   * @param {Data[]} keys
+   * @param {Data} [arg]
+   * @param {ReadOptions} [options]
+   */
+  async query(plugin, keys, arg = "", options = {}) {
+    const json = { plugin, keys: encodeKeys(keys), arg_base64: toBase64(arg) };
+    const result = await this.#send("POST", "/query", { ...readRequest(options), headers: {}, json });
+    return bytesField(result, "reply") ?? new Uint8Array();
+  }
+
+  /**
+   * @param {Entry} entry
+   * @param {Data | null} value
+   * @param {WriteOptions} options
+   */
+  #replace(entry, value, { ttl, ...options }) {
+    const conditional = { ...options, ifUnchanged: entry.context, idempotencyKey: newIdempotencyKey() };
+    if (value === null) return this.delete(entry.key, conditional);
+    ttl ??= entry.raw.persistent ? "none" : undefined;
+    const expires = ttl === undefined && entry.exists ? entry.expires : undefined;
+    return this.put(entry.key, value, { ...conditional, ttl, expires });
+  }
+
+  /**
+   * @param {string} method
+   * @param {string} route
+   * @param {WriteOptions & {key?: Data, by?: bigint}} options
+   * @param {RequestOptions} [payload]
+   */
+  #write(method, route, options, payload) {
+    const isIdempotent = () => Boolean(options.idempotencyKey) && this.#isStrong(options.signal);
+    return this.#send(method, route, { ...writeRequest(options), ...payload, isIdempotent });
+  }
+
+  /**
+   * Eventual tables ignore idempotency keys, so a key alone does not make a retry safe.
+   * @param {AbortSignal} [signal]
+   */
+  #isStrong(signal) {
+    return this.info({ signal }).then((info) => info.options.consistency === "strong", () => false);
+  }
+
+  /**
+   * @param {string} method
+   * @param {string} route
+   * @param {RequestOptions} request
+   */
+  async #send(method, route, request) {
+    return (await this.#transport.request(method, this.#path + route, request)).json();
+  }
+}
+
+/** @param {Data[]} keys */
+function encodeKeys(keys) {
+  return keys.map((key) => ({ key_base64: toBase64(key) }));
+}
+
+/**
+ * @param {Record<string, any>} json
+ * @returns {Written}
+ */
+function written(json) {
+  return { context: json.entries[0]?.context ?? "", acked: json.acked };
+}

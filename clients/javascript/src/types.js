@@ -1,0 +1,116 @@
+// The types of options and results. Durations are in milliseconds, except for a time to live.
+
+/** @import { Entry } from "./entry.js" */
+
+/** @typedef {string | Uint8Array} Data A key or value. A string stands for its UTF-8 bytes. */
+/** @typedef {string | number} TTL A number of seconds, a duration such as "30m", or "none". */
+/** @typedef {string | number | bigint | boolean | null} Scalar */
+/** @typedef {Record<string, Data | Scalar | undefined>} Params Undefined parameters are left out. */
+/** @typedef {{signal?: AbortSignal}} Abortable An aborted write may still be applied. */
+
+/**
+ * @typedef {object} ClientOptions
+ * @property {string} [token] An access token.
+ * @property {string} [user]
+ * @property {string} [password]
+ * @property {number} [probeInterval] How long a node may be silent before it gets a health check;
+ *   1000 by default. It counts as frozen if that takes five times as long.
+ * @property {number} [retryTimeout] How long to retry after the first failure; 10000 by default.
+ *   With 0, each address is tried once.
+ * @property {typeof fetch} [fetch] Replaces the global fetch.
+ */
+
+/**
+ * @typedef {object} RequestOptions
+ * @property {Params} [query]
+ * @property {Record<string, string | undefined>} [headers]
+ * @property {Data | Blob | ReadableStream<Uint8Array>} [body] A stream is never sent twice.
+ * @property {unknown} [json] A body to send as JSON. It may contain bigints.
+ * @property {boolean} [readOnly] The request changes nothing; by default true for GET and HEAD.
+ * @property {() => boolean | Promise<boolean>} [isIdempotent] Decides whether a write whose outcome
+ *   is unknown may be repeated; by default it may not.
+ * @property {boolean} [stream] Return before the body has arrived. The caller must read or close it.
+ * @property {AbortSignal} [signal]
+ */
+
+/**
+ * @typedef {object} ReadOptions
+ * @property {"majority" | "local"} [read]
+ * @property {bigint | number | string} [atLeast] The version of a strong table to wait for.
+ * @property {AbortSignal} [signal]
+ */
+
+/**
+ * @typedef {object} WriteOptions
+ * @property {string} [context] Replace what this read saw, and keep concurrent writes as siblings.
+ * @property {string} [ifUnchanged] Fail if the key has changed since the read with this context.
+ * @property {boolean} [ifExists] Fail unless the key exists (true) or is absent (false).
+ * @property {TTL} [ttl]
+ * @property {string} [expires] The expiry time in RFC 3339, instead of ttl.
+ * @property {"local" | "one" | "quorum" | "all"} [ack]
+ * @property {string} [idempotencyKey] Lets the client repeat a write to a strong table.
+ * @property {AbortSignal} [signal]
+ */
+
+/**
+ * @typedef {object} Pattern
+ * @property {Data} [key] A glob.
+ * @property {Data} [value] A glob or a partial JSON value.
+ * @property {string} [jsonKey] A partial JSON value.
+ */
+
+/**
+ * @typedef {object} Selection
+ * @property {Data} [prefix]
+ * @property {string} [index] The indexed field to which equal, from and to apply.
+ * @property {Scalar} [equal]
+ * @property {Data | Scalar} [from] The inclusive lower bound.
+ * @property {Data | Scalar} [to] The exclusive upper bound.
+ * @property {string} [content] A content hash.
+ * @property {boolean} [deleted] Include conflicts that were resolved to a delete.
+ * @property {boolean} [reverse]
+ * @property {boolean} [keysOnly]
+ * @property {number} [limit]
+ * @property {string} [after] The page cursor: `next` of the previous page.
+ */
+
+/** @typedef {Pattern & Selection} Query */
+/** @typedef {{entries: Entry[], next?: string}} Page */
+/** @typedef {{context: string, acked: number}} Written */
+/** @typedef {Pattern & ReadOptions & {since?: string, onRetry?: (error: Error) => void}} WatchOptions */
+
+/**
+ * An event of a watch. After "reset", discard your state: all entries follow, up to "synced".
+ * @typedef {object} Change
+ * @property {"put" | "delete" | "reset" | "synced" | "progress"} type
+ * @property {string} token The resume token.
+ * @property {Entry} [entry]
+ * @property {Entry} [previous] Only in a table with watch_previous.
+ */
+
+/**
+ * @typedef {object} Condition
+ * @property {string} table
+ * @property {Data} key
+ * @property {Data} [value]
+ * @property {bigint | number | string} [version]
+ * @property {boolean} [exists]
+ * @property {bigint | number} [min]
+ * @property {bigint | number} [max]
+ */
+
+/**
+ * @typedef {object} Step
+ * @property {"get" | "put" | "del" | "incr" | "remove" | "scan"} op
+ * @property {string} table
+ * @property {Data} [key]
+ * @property {Data} [value]
+ * @property {bigint | number} [by]
+ * @property {TTL} [ttl]
+ * @property {Query} [query]
+ */
+
+/** @typedef {{if?: Condition[], then?: Step[], else?: Step[]}} Txn */
+/** @typedef {{succeeded: boolean, version: bigint, entries: Entry[], pages: Page[]}} TxnResult */
+
+export {};

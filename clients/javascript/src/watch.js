@@ -1,0 +1,135 @@
+import { Entry } from "./entry.js";
+import { KvnodeError, nodeError, UnavailableError } from "./errors.js";
+import { readRequest } from "./options.js";
+import { onAbort, sleep } from "./wait.js";
+
+/** @import { Transport } from "./transport.js" */
+/** @import { Change, WatchOptions } from "./types.js" */
+
+const RESUME_DELAY_MS = 200;
+/** Four default heartbeats. A connection can be lost although its node answers health checks. */
+const MAX_SILENCE_MS = 60_000;
+
+/**
+ * Watch is a subscription to changes, for use with `for await`. When it is interrupted, it resumes
+ * from its last token at any address, for as long as that takes. Leaving the loop closes it.
+ */
+export class Watch {
+  #controller = new AbortController();
+  #transport;
+  #path;
+  #options;
+  #onRetry;
+  #signal;
+  #unlink;
+  #since;
+  #lines;
+
+  /**
+   * Use Table.watch instead.
+   * @param {Transport} transport
+   * @param {string} path
+   * @param {WatchOptions} options
+   */
+  static async open(transport, path, options) {
+    const watch = new Watch(transport, path, options);
+    try {
+      await watch.#lines.next();
+    } catch (error) {
+      watch.close();
+      throw error;
+    }
+    if (watch.#since === "now") watch.#since = "start"; // leaves no gap if no token arrives
+    return watch;
+  }
+
+  /**
+   * @private
+   * @param {Transport} transport
+   * @param {string} path
+   * @param {WatchOptions} options
+   */
+  constructor(transport, path, { since = "now", onRetry, signal, ...options }) {
+    this.#transport = transport;
+    this.#path = path;
+    this.#options = { ...options, signal: this.#controller.signal };
+    this.#onRetry = onRetry;
+    this.#signal = signal;
+    this.#unlink = onAbort(signal, (reason) => this.#controller.abort(reason));
+    this.#since = since;
+    this.#lines = this.#subscribe();
+  }
+
+  /** Ends the iteration without an error. */
+  close() {
+    this.#unlink();
+    this.#controller.abort();
+  }
+
+  /** @returns {AsyncGenerator<Change, void>} */
+  async *[Symbol.asyncIterator]() {
+    try {
+      for (;;) yield* this.#follow();
+    } catch (error) {
+      if (!this.#controller.signal.aborted || this.#signal?.aborted) throw error;
+    } finally {
+      this.close();
+    }
+  }
+
+  /** Yields the changes of one subscription, and prepares the next. */
+  async *#follow() {
+    try {
+      for await (const line of this.#lines) {
+        this.#controller.signal.throwIfAborted();
+        this.#since = line.token ?? this.#since;
+        if (line.type !== "ready" && line.type !== "heartbeat") yield decodeChange(line, this.#since);
+      }
+    } catch (error) {
+      if (!isResumable(error)) throw error;
+      this.#onRetry?.(error);
+    }
+    await sleep(RESUME_DELAY_MS, this.#controller.signal);
+    this.#lines = this.#subscribe();
+  }
+
+  /** Yields the lines of one response, of which the first is "ready". */
+  async *#subscribe() {
+    const request = { ...readRequest({ ...this.#options, since: this.#since }), stream: true };
+    const reply = await this.#transport.request("GET", this.#path, request);
+    const endpoint = this.#transport.current;
+    try {
+      for (const lines = reply.lines(); ;) {
+        const timer = setTimeout(() => reply.close(), MAX_SILENCE_MS);
+        const { done, value } = await lines.next().finally(() => clearTimeout(timer));
+        if (done) throw new UnavailableError("unreachable", `the watch at ${endpoint.address} was interrupted`);
+        if (value.error) throw nodeError(value.error);
+        yield value;
+      }
+    } catch (error) {
+      if (error instanceof UnavailableError) this.#transport.skip(endpoint);
+      throw error;
+    } finally {
+      reply.close();
+    }
+  }
+}
+
+/**
+ * @param {unknown} error
+ * @returns {error is KvnodeError}
+ */
+function isResumable(error) {
+  return error instanceof KvnodeError && (error.code === "compacted" || error instanceof UnavailableError);
+}
+
+/**
+ * @param {Record<string, any>} line
+ * @param {string} token
+ * @returns {Change}
+ */
+function decodeChange(line, token) {
+  const entry = line.entry && new Entry({ ...line.entry, absent: line.type === "delete" });
+  const previous = line.previous && new Entry({ ...line.previous, key: entry.key });
+  return { type: line.type, token, entry, previous };
+}
