@@ -52,21 +52,18 @@ export class Transport {
    * @param {RequestOptions} options
    */
   async request(method, path, options) {
-    const call = new Call(method, path, options, this.#authorization);
-    let deadline;
-    for (let attempt = 1; ; attempt++) {
-      const endpoint = this.current;
-      try {
-        return await call.attempt(endpoint);
-      } catch (error) {
-        if (!(error instanceof KvnodeError)) throw error;
-        if (error instanceof UnavailableError || isAmbiguous(error)) this.skip(endpoint);
-        deadline ??= performance.now() + this.#retryTimeout;
-        if (!await call.mayRepeat(error)) throw call.outcome(error);
-        if (attempt % this.#endpoints.length !== 0) continue;
-        const delay = 1000 * Number(error.headers.get("Retry-After")) || backoff(attempt);
-        if (performance.now() + delay >= deadline) throw call.outcome(error);
-        await sleep(delay, options.signal);
+    const call = new Call(method, path, options, this.#authorization, this.#retryTimeout);
+    for (;;) {
+      const round = this.#endpoints;
+      for (const endpoint of round) {
+        try {
+          return await call.attempt(endpoint);
+        } catch (error) {
+          if (!(error instanceof KvnodeError)) throw error;
+          if (error instanceof UnavailableError || isAmbiguous(error)) this.skip(endpoint);
+          await call.failUnlessRepeatable(error);
+          if (endpoint === round.at(-1)) await call.backOff(error);
+        }
       }
     }
   }
@@ -78,6 +75,9 @@ class Call {
   #init;
   #options;
   #isWrite;
+  #retryTimeout;
+  #deadline = Infinity;
+  #rounds = 0;
   #isBodySpent = false;
   /** @type {boolean | undefined} */
   #isIdempotent;
@@ -88,9 +88,10 @@ class Call {
    * @param {string} method
    * @param {string} path
    * @param {RequestOptions} options
-   * @param {string} [authorization]
+   * @param {string | undefined} authorization
+   * @param {number} retryTimeout
    */
-  constructor(method, path, options, authorization) {
+  constructor(method, path, options, authorization, retryTimeout) {
     if (!path.startsWith("/")) throw new TypeError("a path starts with a slash");
     const headers = new Headers(definedEntries({ authorization, ...options.headers }));
     if (options.json !== undefined) headers.set("Content-Type", "application/json");
@@ -98,6 +99,7 @@ class Call {
     this.#target = path + queryString(options.query);
     this.#init = { method, headers, body: /** @type {BodyInit | undefined} */ (body) };
     this.#options = options;
+    this.#retryTimeout = retryTimeout;
     this.#isWrite = !(options.readOnly ?? ["GET", "HEAD"].includes(method));
   }
 
@@ -120,16 +122,30 @@ class Call {
   }
 
   /** @param {KvnodeError} error */
-  async mayRepeat(error) {
-    if (this.#isBodySpent || !(error instanceof UnavailableError || error.code === "outcome_unknown")) return false;
-    return !this.#ambiguous || (this.#isIdempotent ??= await this.#options.isIdempotent?.());
+  async failUnlessRepeatable(error) {
+    this.#deadline = Math.min(this.#deadline, performance.now() + this.#retryTimeout);
+    const isTemporary = error instanceof UnavailableError || error.code === "outcome_unknown";
+    if (!isTemporary || this.#isBodySpent) throw this.#outcome(error);
+    if (!this.#ambiguous) return;
+    this.#isIdempotent ??= await this.#options.isIdempotent?.();
+    if (!this.#isIdempotent) throw this.#outcome(error);
+  }
+
+  /**
+   * Waits after all addresses have failed, or throws if no time is left.
+   * @param {KvnodeError} last
+   */
+  async backOff(last) {
+    const delay = 1000 * Number(last.headers.get("Retry-After")) || backoff(++this.#rounds);
+    if (performance.now() + delay >= this.#deadline) throw this.#outcome(last);
+    await sleep(delay, this.#options.signal);
   }
 
   /**
    * Returns the error for all attempts together.
    * @param {KvnodeError} last
    */
-  outcome(last) {
+  #outcome(last) {
     return this.#ambiguous && !DEFINITIVE_CODES.includes(last.code) ? outcomeUnknown(this.#ambiguous) : last;
   }
 }
