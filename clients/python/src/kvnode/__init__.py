@@ -1,0 +1,18 @@
+"""A client of kvnode's HTTP API. Start with Client."""
+
+from ._client import Client
+from ._encoding import Data
+from ._errors import (
+    AccessError, ConflictError, FunctionError, KvnodeError, NotFoundError, OutcomeUnknownError, UnavailableError,
+)
+from ._options import Condition, Query, ReadOptions, Step, Txn, WriteOptions
+from ._reply import Reply
+from ._results import Change, Content, Entry, Page, Sibling, TxnResult, Written
+from ._table import Table
+from ._watch import Watch
+
+__all__ = [
+    "AccessError", "Change", "Client", "Condition", "ConflictError", "Content", "Data", "Entry", "FunctionError",
+    "KvnodeError", "NotFoundError", "OutcomeUnknownError", "Page", "Query", "ReadOptions", "Reply", "Sibling",
+    "Step", "Table", "Txn", "TxnResult", "UnavailableError", "Watch", "WriteOptions", "Written",
+]

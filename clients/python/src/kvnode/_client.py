@@ -1,0 +1,95 @@
+"""The entry point of the package."""
+
+import ssl
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from ._encoding import Data, to_base64, to_bytes
+from ._endpoint import Endpoint
+from ._options import Txn
+from ._reply import Reply
+from ._request import Request
+from ._results import TxnResult
+from ._table import Table
+from ._transport import Transport
+from ._txn import run_txn
+
+
+class Client:
+    """Talks to a cluster, and fails over between its addresses. Threads may share a client.
+
+    Args:
+        addresses: Each is host:port or a URL. A string may list several, with commas.
+        token: An access token. Alternatively, give `user` and `password`.
+        ssl_context: For a private CA or a client certificate. It implies HTTPS.
+        probe_interval: The seconds that a node may be silent before it gets a health check. It counts as
+            frozen if that takes five times as long.
+        retry_timeout: The seconds to retry after the first failure. With 0, each address is tried once.
+        timeout: The seconds of silence after which an attempt fails even if the node is alive, rounded up
+            to probe intervals. By default there is no limit. Watches ignore it.
+    """
+
+    def __init__(
+        self, addresses: str | Iterable[str] = "127.0.0.1:7070", *,
+        token: str | None = None, user: str | None = None, password: str | None = None,
+        ssl_context: ssl.SSLContext | None = None,
+        probe_interval: float = 1, retry_timeout: float = 10, timeout: float | None = None,
+    ) -> None:
+        listed = addresses.split(",") if isinstance(addresses, str) else addresses
+        endpoints = [Endpoint(address.strip(), ssl_context, probe_interval) for address in listed]
+        self._transport = Transport(endpoints, _authorization(token, user, password), retry_timeout, timeout)
+
+    def __enter__(self) -> "Client":
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    @property
+    def address(self) -> str:
+        """The URL of the node in use."""
+        return self._transport.current.address
+
+    def close(self) -> None:
+        """Close idle connections. The client remains usable."""
+        self._transport.close()
+
+    def table(self, name: str) -> Table:
+        """Return a handle for a table, without contacting a node."""
+        return Table(self._transport, name)
+
+    def tables(self) -> list[dict[str, Any]]:
+        """Describe all tables, as in the HTTP API."""
+        return list(self.request("GET", "/v1/tables").json()["tables"])
+
+    def txn(self, txn: Txn, *, idempotency_key: str | None = None) -> TxnResult:
+        """Run a transaction on strong tables.
+
+        It is retried under one idempotency key, which is random unless given, so it is applied at most once.
+        """
+        return run_txn(self._transport, txn, idempotency_key)
+
+    def request(
+        self, method: str, path: str, *,
+        query: Mapping[str, object] | None = None, headers: Mapping[str, str] | None = None,
+        body: Data | None = None, json: object = None, read_only: bool = False, stream: bool = False,
+    ) -> Reply:
+        """Send any request of the HTTP API, with the client's login, failover and errors.
+
+        `path` is percent-encoded. `read_only` lets the client repeat a request other than GET or HEAD.
+        With `stream`, this returns before the body has arrived, and the caller must read or close it.
+        """
+        if not path.startswith("/"):
+            raise ValueError("a path starts with a slash")
+        request = Request(method, path, dict(query or {}), dict(headers or {}), stream=stream)
+        request.body = None if body is None else to_bytes(body)
+        request.read_only = read_only or method in ("GET", "HEAD")
+        return self._transport.send(request if json is None else request.with_json(json))
+
+
+def _authorization(token: str | None, user: str | None, password: str | None) -> str | None:
+    if (token and (user or password)) or (password and not user):
+        raise ValueError("give a token, or a user and a password")
+    if token:
+        return f"Bearer {token.strip()}"
+    return "Basic " + to_base64(f"{user}:{password or ''}") if user else None

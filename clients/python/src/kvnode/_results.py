@@ -1,0 +1,134 @@
+"""Entries and other results, decoded from the JSON of the HTTP API."""
+
+import json
+from dataclasses import dataclass
+from typing import Any, Literal
+
+from ._encoding import Data, bytes_field
+from ._errors import KvnodeError
+
+
+@dataclass(frozen=True)
+class Content:
+    """Identifies a value of a content table."""
+
+    hash: str
+    size: int
+
+
+class StoredValue:
+    """What an entry and a sibling have in common.
+
+    `exists` is false for an absent key and for a delete. `value` is None then, and if the node left it out.
+    `expires` is in RFC 3339, and `raw` has all fields as the node sent them.
+    """
+
+    def __init__(self, raw: dict[str, Any]) -> None:
+        self.exists = not raw.get("absent") and not raw.get("deleted")
+        self.value = bytes_field(raw, "value") if self.exists else None
+        self.content = Content(raw["content"]["hash"], raw["content"]["size"]) if "content" in raw else None
+        self.expires: str | None = raw.get("expires")
+        self.ttl_ms: int | None = raw.get("ttl_ms")
+        self.raw = raw
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({self.raw!r})"
+
+    def text(self) -> str | None:
+        """Return the value as text, or None if it does not exist. Raise if it was left out or is not UTF-8."""
+        require_value(self)
+        return None if self.value is None else self.value.decode()
+
+    def json(self) -> Any:
+        """Return text(), parsed as JSON."""
+        text = self.text()
+        return None if text is None else json.loads(text)
+
+
+class Sibling(StoredValue):
+    """One of the concurrent versions of a key. `dot` identifies the write."""
+
+    def __init__(self, raw: dict[str, Any]) -> None:
+        super().__init__(raw)
+        self.dot: str = raw["dot"]
+        self.actor: str = raw["actor"]
+        self.time: str = raw["time"]
+
+
+class Entry(StoredValue):
+    """A key as a reader sees it.
+
+    `key` is a string unless it is not UTF-8. A bag has `values` instead of `value`. `context` is the causal
+    context, for a write that is based on this read. Several `siblings` are a conflict: `base` is their
+    common ancestor if it is known, and `state` says how the value was determined.
+    """
+
+    def __init__(self, raw: dict[str, Any]) -> None:
+        super().__init__(raw)
+        self.key: Data = raw.get("key") or bytes_field(raw, "key") or ""
+        self.values = [bytes_field(item, "value") or b"" for item in raw.get("values", [])]
+        self.context: str = raw.get("context") or ""
+        self.state: str | None = raw.get("state")
+        self.siblings = [Sibling(item) for item in raw.get("siblings", [])]
+        self.base = Sibling(raw["base"]) if "base" in raw else None
+
+
+@dataclass(frozen=True)
+class Page:
+    """A page of a scan. `next` is the page cursor to pass as `after`, or None on the last page."""
+
+    entries: list[Entry]
+    next: str | None
+
+
+@dataclass(frozen=True)
+class Written:
+    """The key's new causal context, and the number of nodes that had applied the write."""
+
+    context: str
+    acked: int
+
+
+@dataclass(frozen=True)
+class TxnResult:
+    """Whether the conditions were true, with an entry for each get and incr, and a page for each scan."""
+
+    succeeded: bool
+    version: int
+    entries: list[Entry]
+    pages: list[Page]
+
+
+@dataclass(frozen=True)
+class Change:
+    """An event of a watch, with its resume token. After "reset", discard your state: all entries follow."""
+
+    type: Literal["put", "delete", "reset", "synced", "progress"]
+    token: str
+    entry: Entry | None = None
+    previous: Entry | None = None
+
+
+def require_value(stored: StoredValue) -> None:
+    """Keep a value that was left out from being mistaken for an absent one."""
+    if not stored.exists or stored.value is not None:
+        return
+    if stored.content:
+        raise KvnodeError("value_too_large", "the node left the value out: use get_stream")
+    raise KvnodeError("unsupported", "there is no single value: it was left out, or the table is a bag")
+
+
+def decode_page(raw: dict[str, Any]) -> Page:
+    return Page([Entry(item) for item in raw["entries"]], raw.get("next"))
+
+
+def decode_written(raw: dict[str, Any]) -> Written:
+    return Written(raw["entries"][0]["context"] if raw["entries"] else "", raw["acked"])
+
+
+def decode_change(raw: dict[str, Any], token: str) -> Change:
+    if "entry" not in raw:
+        return Change(raw["type"], token)
+    entry = Entry(raw["entry"] | {"absent": raw["type"] == "delete"})
+    previous = Entry(raw["previous"] | {"key": entry.key}) if "previous" in raw else None
+    return Change(raw["type"], token, entry, previous)

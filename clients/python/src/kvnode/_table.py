@@ -1,0 +1,213 @@
+"""The operations on one table."""
+
+import sys
+import time
+import uuid
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
+from typing import Any, TypeVar, Unpack
+from urllib.parse import quote
+
+from ._encoding import Data, bytes_field, to_base64, to_bytes
+from ._errors import ConflictError, KvnodeError, NotFoundError, UnavailableError
+from ._options import TTL, Ack, Pattern, Query, ReadOptions, WriteOptions
+from ._request import Request, read_request, write_request
+from ._results import Entry, Page, Written, decode_page, decode_written, require_value
+from ._streams import Readable, download, upload
+from ._transport import Transport, backoff
+from ._watch import Watch
+
+_Value = TypeVar("_Value", bound=Data | None)
+
+
+class Table:
+    """Reads and writes one table of any kind. Get one from Client.table."""
+
+    def __init__(self, transport: Transport, name: str) -> None:
+        if name in ("", ".", ".."):
+            raise ValueError(f"{name!r} is not a table name")
+        self.name = name
+        self._transport = transport
+        self._path = "/v1/tables/" + quote(name, safe="")
+
+    def create(self, **options: object) -> "Table":
+        """Create the table, unless an equal one exists, and return it. The options are those of the HTTP API."""
+        self._send(Request("PUT", self._path).with_json(options))
+        return self
+
+    def info(self) -> dict[str, Any]:
+        """Return the table's options and sizes, as in the HTTP API."""
+        return self._send(Request("GET", self._path, read_only=True))
+
+    def drop(self) -> None:
+        """Delete the table with all its keys."""
+        self._transport.send(Request("DELETE", self._path))
+
+    def get(self, key: Data, **options: Unpack[ReadOptions]) -> Entry:
+        """Read a key with its siblings. An absent key has an entry too, whose `exists` is false."""
+        request = read_request("GET", self._path + "/keys", options, key=to_bytes(key), siblings=True)
+        try:
+            return Entry(self._send(request))
+        except NotFoundError as error:
+            if error.code != "not_found":
+                raise
+            return Entry({"key": key, "absent": True, "context": error.headers["Kvnode-Context"]})
+
+    def get_many(self, keys: Iterable[Data], **options: Unpack[ReadOptions]) -> list[Entry]:
+        """Return one entry for each key, in order."""
+        request = read_request("POST", self._path + "/entries/get", options, siblings=True)
+        return decode_page(self._send(request.with_json({"keys": _encode_keys(keys)}))).entries
+
+    def get_stream(self, key: Data, **options: Unpack[ReadOptions]) -> Generator[bytes, None, None]:
+        """Yield a value of any size in chunks, and resume after an interruption.
+
+        Raise NotFoundError for an absent key, and ConflictError if the value was replaced before it could be resumed.
+        """
+        return download(self._transport, read_request("GET", self._path + "/keys", options, key=to_bytes(key)))
+
+    def put(self, key: Data, value: Data, **options: Unpack[WriteOptions]) -> Written:
+        """Write a key, or add a value to a key of a bag."""
+        request = self._write_request("PUT", "/keys", options, key=to_bytes(key))
+        request.body = to_bytes(value)
+        return decode_written(self._send(request))
+
+    def put_many(self, pairs: Iterable[tuple[Data, Data]], **options: Unpack[WriteOptions]) -> None:
+        """Write pairs of key and value as one batch."""
+        items = pairs.items() if isinstance(pairs, Mapping) else pairs
+        entries = [{"key_base64": to_base64(key), "value_base64": to_base64(value)} for key, value in items]
+        self._send(self._write_request("POST", "/entries", options).with_json({"entries": entries}))
+
+    def put_stream(self, key: Data, source: Readable | Iterable[Data], **options: Unpack[WriteOptions]) -> Written:
+        """Write a value of any size from a file or from chunks."""
+        request = self._write_request("PUT", "/keys", options, key=to_bytes(key))
+        return decode_written(upload(self._transport, request, source).json())
+
+    def delete(self, key: Data, **options: Unpack[WriteOptions]) -> Written:
+        """Delete a key. An absent key is not an error."""
+        return decode_written(self._send(self._write_request("DELETE", "/keys", options, key=to_bytes(key))))
+
+    def remove(self, key: Data, value: Data, **options: Unpack[WriteOptions]) -> bool:
+        """Remove one value from a key of a bag or other strong table, and report whether it was there."""
+        request = self._write_request("POST", "/remove", options, key=to_bytes(key))
+        request.body = to_bytes(value)
+        return bool(self._send(request).get("removed"))
+
+    def incr(self, key: Data, by: int = 1, **options: Unpack[WriteOptions]) -> int:
+        """Add to the integer at a key, and return the sum."""
+        return int(self._send(self._write_request("POST", "/incr", options, key=to_bytes(key), by=str(by)))["number"])
+
+    def expire(self, key: Data, ttl: TTL, *, ack: Ack | None = None, idempotency_key: str | None = None) -> Written:
+        """Set a key's time to live."""
+        options = {"ttl": ttl, "ack": ack, "idempotency_key": idempotency_key}
+        return decode_written(self._send(self._write_request("POST", "/expire", options, key=to_bytes(key))))
+
+    def persist(self, key: Data, **options: Unpack[WriteOptions]) -> Written:
+        """Remove a key's time to live."""
+        return decode_written(self._send(self._write_request("POST", "/persist", options, key=to_bytes(key))))
+
+    def update(
+        self, key: Data, change: Callable[[Entry], _Value], *,
+        attempts: int = 50, ttl: TTL | None = None, ack: Ack | None = None,
+    ) -> _Value:
+        """Replace a key and all its siblings with the result of `change`, and return that result.
+
+        None deletes the key. If the key changes meanwhile, `change` runs again, up to `attempts` times in all.
+        The key keeps its expiry time unless `ttl` is given.
+        """
+        attempt = 1
+        while True:
+            entry = self._get_for_update(key)
+            value = change(entry)
+            try:
+                self._replace(entry, value, ttl, ack)
+                return value
+            except ConflictError as error:
+                if error.code != "conflict" or attempt >= attempts:
+                    raise
+            time.sleep(backoff(attempt))
+            attempt += 1
+
+    def page(self, **query: Unpack[Query]) -> Page:
+        """Read one page in key order, of 100 entries by default."""
+        query.setdefault("limit", 100)
+        return decode_page(self._send(read_request("GET", self._path + "/scan", query)))
+
+    def scan(self, *, page_size: int = 1000, **query: Unpack[Query]) -> Iterator[Entry]:
+        """Yield entries in key order, holding one page at a time. The pages are not one snapshot."""
+        left = query.get("limit") or sys.maxsize
+        while True:
+            query["limit"] = min(page_size, left)
+            page = self.page(**query)
+            yield from page.entries
+            left -= len(page.entries)
+            if not page.next or left <= 0:
+                return
+            query["after"] = page.next
+
+    def count(self, **query: Unpack[Query]) -> int:
+        """Count the entries that a scan would yield."""
+        return int(self._send(read_request("GET", self._path + "/count", query))["count"])
+
+    def watch(
+        self, *, since: str = "now", on_retry: Callable[[KvnodeError], object] | None = None,
+        **pattern: Unpack[Pattern],
+    ) -> Watch:
+        """Subscribe to changes. Every write that starts after this returns is seen.
+
+        `since` is a resume token, "now", or "start" to get all entries first.
+        """
+        return Watch(self._transport, read_request("GET", self._path + "/watch", pattern), since or "now", on_retry)
+
+    def call(
+        self, plugin: str, keys: Iterable[Data], arg: Data = b"", *,
+        if_exists: bool = False, ack: Ack | None = None, idempotency_key: str | None = None,
+    ) -> bytes:
+        """Run a plugin's command, and return its reply."""
+        body = {"plugin": plugin, "keys": _encode_keys(keys), "arg_base64": to_base64(arg), "if_exists": if_exists}
+        request = self._write_request("POST", "/call", {"ack": ack, "idempotency_key": idempotency_key})
+        return bytes_field(self._send(request.with_json(body)), "reply") or b""
+
+    def query(self, plugin: str, keys: Iterable[Data], arg: Data = b"", **options: Unpack[ReadOptions]) -> bytes:
+        """Run a plugin's query, and return its reply."""
+        body = {"plugin": plugin, "keys": _encode_keys(keys), "arg_base64": to_base64(arg)}
+        request = Request("POST", self._path + "/query", dict(options), read_only=True)
+        return bytes_field(self._send(request.with_json(body)), "reply") or b""
+
+    def _get_for_update(self, key: Data) -> Entry:
+        entry = self.get(key)
+        require_value(entry)
+        if entry.state == "unavailable":
+            raise UnavailableError("not_ready", "the table's handler cannot run yet")
+        return entry
+
+    def _replace(self, entry: Entry, value: Data | None, ttl: TTL | None, ack: Ack | None) -> Written:
+        options = WriteOptions(if_unchanged=entry.context, ack=ack, idempotency_key=uuid.uuid4().hex)
+        if value is None:
+            return self.delete(entry.key, **options)
+        if ttl is not None or not entry.exists:
+            options["ttl"] = ttl
+        elif entry.raw.get("persistent"):
+            options["ttl"] = "none"
+        else:
+            options["expires"] = entry.expires
+        return self.put(entry.key, value, **options)
+
+    def _write_request(self, method: str, route: str, options: Mapping[str, Any], **params: Any) -> Request:
+        request = write_request(method, self._path + route, options, **params)
+        if options.get("idempotency_key"):
+            request.is_idempotent = self._is_strong  # eventual tables ignore idempotency keys
+        return request
+
+    def _is_strong(self) -> bool:
+        try:
+            return bool(self.info()["options"].get("consistency") == "strong")
+        except KvnodeError:
+            return False
+
+    def _send(self, request: Request) -> dict[str, Any]:
+        return dict(self._transport.send(request).json())
+
+
+def _encode_keys(keys: Iterable[Data]) -> list[dict[str, str]]:
+    if isinstance(keys, str):
+        raise TypeError("expected a list of keys, got one string")
+    return [{"key_base64": to_base64(key)} for key in keys]

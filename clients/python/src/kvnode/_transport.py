@@ -1,0 +1,120 @@
+"""Failover and retries.
+
+A request goes to the address that worked last. A write sent to a frozen node cannot be taken back, so a
+node that has not responded recently must pass a health check first.
+
+A request is repeated at the next address if it certainly changed nothing, or if it is idempotent. Once an
+attempt may have been applied, only a definitive response settles the outcome: "no_quorum" from a second
+node says nothing about what the first one did.
+"""
+
+import functools
+import math
+import random
+import time
+from typing import NoReturn
+
+from ._endpoint import Endpoint
+from ._errors import AMBIGUOUS_CODES, KvnodeError, UnavailableError, outcome_unknown
+from ._reply import Reply
+from ._request import Request
+
+_DEFINITIVE_CODES = {"conflict", "duplicate", "not_found", "not_number", "refused", "trapped"}
+
+
+class Transport:
+    """Sends each request to one of a client's addresses. It is safe for concurrent use."""
+
+    def __init__(
+        self, endpoints: list[Endpoint], authorization: str | None, retry_timeout: float, timeout: float | None,
+    ) -> None:
+        if not endpoints:
+            raise ValueError("a client needs an address")
+        self._endpoints = endpoints  # starts with the one in use; replaced but never modified
+        self._authorization = authorization
+        self._retry_timeout = retry_timeout
+        self._timeout = timeout
+
+    @property
+    def current(self) -> Endpoint:
+        return self._endpoints[0]
+
+    def skip(self, endpoint: Endpoint) -> None:
+        """Move on to the next address, unless another request has done so already."""
+        endpoint.mark_failed()
+        first, *others = self._endpoints
+        if endpoint is first:
+            self._endpoints = [*others, first]
+
+    def close(self) -> None:
+        for endpoint in self._endpoints:
+            endpoint.close()
+
+    def send(self, request: Request) -> Reply:
+        request.headers.setdefault("Authorization", self._authorization)
+        request.timeout = request.timeout or self._timeout
+        call = _Call(request, self._retry_timeout)
+        while True:
+            for endpoint in self._endpoints:
+                try:
+                    return call.attempt(endpoint)
+                except KvnodeError as error:
+                    if isinstance(error, UnavailableError) or error.code in AMBIGUOUS_CODES:
+                        self.skip(endpoint)
+                    call.fail_unless_repeatable(error)
+                    last = error
+            call.back_off(last)
+
+
+class _Call:
+    """One request, and what is known about its attempts."""
+
+    def __init__(self, request: Request, retry_timeout: float) -> None:
+        self._request = request
+        self._retry_timeout = retry_timeout
+        self._is_idempotent = functools.cache(request.is_idempotent)
+        self._deadline = math.inf
+        self._rounds = 0
+        self._is_body_spent = False
+        self._ambiguous: KvnodeError | None = None  # the error of an attempt that may have been applied
+
+    def attempt(self, endpoint: Endpoint) -> Reply:
+        request = self._request
+        if not request.read_only and not endpoint.is_live:
+            endpoint.probe()
+        connection = endpoint.connect()
+        self._is_body_spent = request.is_upload
+        try:
+            reply = endpoint.send(connection, request)
+            if not request.stream:
+                reply.bytes()
+            return reply
+        except KvnodeError as error:
+            if not request.read_only and error.code in AMBIGUOUS_CODES:
+                self._ambiguous = error
+            raise
+
+    def fail_unless_repeatable(self, error: KvnodeError) -> None:
+        self._deadline = min(self._deadline, time.monotonic() + self._retry_timeout)
+        is_temporary = isinstance(error, UnavailableError) or error.code == "outcome_unknown"
+        if not is_temporary or self._is_body_spent or (self._ambiguous and not self._is_idempotent()):
+            self._fail(error)
+
+    def back_off(self, last: KvnodeError) -> None:
+        """Wait after all addresses have failed, or raise if no time is left."""
+        self._rounds += 1
+        retry_after = last.headers.get("Retry-After", "")
+        delay = max(int(retry_after) if retry_after.isdecimal() else 0, backoff(self._rounds))
+        if time.monotonic() + delay >= self._deadline:
+            self._fail(last)
+        time.sleep(delay)
+
+    def _fail(self, last: KvnodeError) -> NoReturn:
+        if self._ambiguous and last.code not in _DEFINITIVE_CODES:
+            raise outcome_unknown(self._ambiguous) from last
+        raise last
+
+
+def backoff(attempt: int) -> float:
+    """Return a random delay in seconds, whose bound doubles with each attempt up to a second."""
+    return random.uniform(0, min(10 << attempt, 1000) / 1000)

@@ -1,0 +1,46 @@
+"""What is particular to Python. Needs a node at KVNODE_ADDR."""
+
+import os
+import tempfile
+import tracemalloc
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+
+from kvnode import Client, NotFoundError, UnavailableError
+
+MIB = 1 << 20
+
+
+class ClientTest(unittest.TestCase):
+    def setUp(self):
+        self.client = self.enterContext(Client(os.environ["KVNODE_ADDR"]))
+        self.table = self.client.table("python").create(copies=1)
+
+    def test_threads_share_a_client(self):
+        with ThreadPoolExecutor(4) as pool:
+            list(pool.map(lambda _: self.table.update("n", lambda entry: str((entry.json() or 0) + 1)), range(12)))
+        self.assertEqual(self.table.get("n").json(), 12)
+
+    def test_another_thread_closes_a_watch(self):
+        with ThreadPoolExecutor() as pool, self.table.watch(key="none") as watch:
+            entries = pool.submit(lambda: [change.entry for change in watch if change.entry])
+            self.table.put("other", "")
+        self.assertEqual(entries.result(), [])
+
+    def test_timeout_applies_to_a_live_node(self):
+        client = Client(self.client.address, timeout=0.1, probe_interval=0.1, retry_timeout=0)
+        with self.assertRaisesRegex(UnavailableError, "silent"):
+            client.request("GET", "/v1/tables/python/watch")
+
+    def test_refused_upload_says_why(self):
+        with self.assertRaises(NotFoundError):
+            self.client.table("missing").put_stream("k", [bytes(MIB)] * 4)
+
+    def test_streams_do_not_keep_the_value_in_memory(self):
+        file = self.enterContext(tempfile.TemporaryFile())
+        file.truncate(64 * MIB)
+        tracemalloc.start()
+        self.addCleanup(tracemalloc.stop)
+        self.table.put_stream("large", file)
+        self.assertEqual(sum(map(len, self.table.get_stream("large"))), 64 * MIB)
+        self.assertLess(tracemalloc.get_traced_memory()[1], 2 * MIB)

@@ -1,0 +1,45 @@
+"""Starts real nodes on free loopback ports. KVNODE names the binary."""
+
+import os
+import re
+import subprocess
+import tempfile
+import time
+from pathlib import Path
+
+
+def command(*args, **options):
+    return subprocess.check_output([os.environ["KVNODE"], *args], text=True, **options).strip()
+
+
+class Node:
+    """A running node, which leaving a `with` statement kills."""
+
+    def __init__(self, name, *flags):
+        self._directory = tempfile.TemporaryDirectory()
+        log = Path(self._directory.name, "log")
+        args = ["start", "--name", name, "--http=127.0.0.1:0", "--route=127.0.0.1:0", "--data", log.with_name("data")]
+        if "--join" not in flags:
+            args.append("--ready-wait=10ms")
+        with log.open("w") as output:
+            self.process = subprocess.Popen([os.environ["KVNODE"], *args, *flags], stdout=output, stderr=output)
+        while not (match := re.search(r"HTTPS? on (\S+), routes.* on ([\d.:]+)", log.read_text())):
+            assert self.process.poll() is None, log.read_text()
+            time.sleep(0.02)
+        self.address, self.route = match.groups()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *exception):
+        self.process.kill()
+        self.process.wait()
+        self._directory.cleanup()
+
+
+def start_cluster(enter_context):
+    first = enter_context(Node("a"))
+    nodes = [first] + [enter_context(Node(name, "--join", first.route)) for name in "bc"]
+    for node in reversed(nodes):
+        command("cluster", "health", "--wait=1m", "--addr", node.address, stderr=subprocess.STDOUT)
+    return nodes

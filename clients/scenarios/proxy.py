@@ -1,0 +1,60 @@
+"""A proxy that injects faults between a client and a node."""
+
+import json
+import threading
+from contextlib import closing, suppress
+from http.client import HTTPConnection
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+
+class Proxy(ThreadingHTTPServer):
+    """Applies the next of `faults` to each request other than a health check, and then only forwards."""
+
+    def __init__(self, node, faults):
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.node, self.faults = node, list(faults)
+        self.address = f"127.0.0.1:{self.server_port}"
+        threading.Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()
+
+    def __exit__(self, *exception):
+        self.shutdown()
+        self.server_close()
+
+
+class Handler(BaseHTTPRequestHandler):
+    def serve(self):
+        self.body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        faults = self.server.faults
+        action = faults.pop(0) if faults and self.path != "/healthz" else cut_after(None)
+        with suppress(ConnectionError):
+            action(self)
+
+    do_GET = do_PUT = do_POST = do_DELETE = serve
+
+    def forward(self):
+        with closing(HTTPConnection(self.server.node.address)) as connection:
+            connection.request(self.command, self.path, self.body, dict(self.headers))
+            response = connection.getresponse()
+            return response.status, dict(response.headers), response.read()
+
+    def respond(self, status, headers, body, limit=None):
+        headers.pop("Transfer-Encoding", None)
+        self.send_response_only(status)
+        for name, value in (headers | {"Content-Length": len(body), "Connection": "close"}).items():
+            self.send_header(name, value)
+        self.end_headers()
+        self.wfile.write(body[:limit])
+
+
+def lose_response(handler):
+    handler.forward()
+
+
+def cut_after(size):
+    return lambda handler: handler.respond(*handler.forward(), size)
+
+
+def refuse(status, code=None):
+    """Respond with a node's error or, without a code, with a proxy's."""
+    body = json.dumps({"code": code, "message": "injected"}) if code else "<html>"
+    return lambda handler: handler.respond(status, {}, body.encode())

@@ -1,0 +1,40 @@
+"""What the clients do when a node dies or freezes."""
+
+import os
+import signal
+
+from kvnode import UnavailableError
+from nodes import Node, start_cluster
+from scenario import STRONG, Scenario
+
+
+def stop(node, signal_number):
+    node.process.send_signal(signal_number)
+    os.waitid(os.P_PID, node.process.pid, os.WEXITED | os.WSTOPPED | os.WNOWAIT)
+
+
+class Failover(Scenario):
+    def test_dead_node(self):
+        self.check_failover(signal.SIGKILL)
+
+    def test_frozen_node(self):
+        self.check_failover(signal.SIGSTOP)
+
+    def test_write_is_not_sent_to_a_frozen_node(self):
+        node = self.enterContext(Node("a"))
+        stop(node, signal.SIGSTOP)
+        with self.fails(UnavailableError, "unreachable"):
+            self.connector()(node.address, probe_interval=0.02, retry_timeout=0).table("t").incr("k")
+
+    def check_failover(self, signal_number):
+        connect, (a, b, c) = self.connector(), start_cluster(self.enterContext)
+        connect(a.address, retry_timeout=60).table("t").create(**STRONG)
+        client = connect([c.address, b.address, a.address], probe_interval=0.2, retry_timeout=60)
+        txn = {"then": [{"op": "incr", "table": "t", "key": "k"}]}
+        changes = self.changes(client.table("t"))
+        client.txn(txn)
+        self.assertEqual(next(changes).entry.text(), "1")
+        stop(c, signal_number)
+        self.assertEqual([client.txn(txn).entries[0].text() for _ in range(2)], ["2", "3"])
+        self.assertEqual([next(changes).entry.text() for _ in range(2)], ["2", "3"])
+        self.assertNotIn(c.address, client.address)

@@ -1,0 +1,82 @@
+"""What the clients repeat, and what they must not, when a response is lost or is an error."""
+
+import random
+
+from kvnode import ConflictError, OutcomeUnknownError, UnavailableError
+from nodes import Node
+from proxy import Proxy, cut_after, lose_response, refuse
+from scenario import CONTENT, STRONG, Scenario
+
+
+class Retries(Scenario):
+    @classmethod
+    def setUpClass(cls):
+        cls.node = cls.enterClassContext(Node("a"))
+        cls.connect = staticmethod(cls.connector())
+        cls.client = cls.connect(cls.node.address)
+
+    def faulty(self, *faults, **options):
+        """Return a client with two addresses, whose requests meet all these faults in turn."""
+        proxy = self.enterContext(Proxy(self.node, faults))
+        self.addCleanup(lambda: self.assertEqual(proxy.faults, []))
+        return self.connect([proxy.address] * 2, **options)
+
+    def test_read_is_repeated(self):
+        table = self.new_table()
+        table.put("k", "v")
+        client = self.faulty(lose_response, cut_after(5), refuse(502), refuse(502, "peer_failed"))
+        self.assertEqual(client.table(table.name).get("k").text(), "v")
+
+    def test_refused_write_is_repeated(self):
+        client = self.faulty(*[refuse(503, code) for code in ("not_ready", "no_quorum", "overloaded")])
+        self.assertEqual(client.table(self.new_table().name).incr("k"), 1)
+
+    def test_retries_end(self):
+        with self.fails(UnavailableError, "no_quorum"):
+            self.faulty(*[refuse(503, "no_quorum")] * 2, retry_timeout=0).table("t").incr("k")
+
+    def test_write_with_unknown_outcome_is_not_repeated(self):
+        table = self.new_table(**STRONG)
+        for fault in (lose_response, cut_after(5), refuse(503), refuse(502, "peer_failed")):
+            with self.assertRaises(OutcomeUnknownError):
+                self.faulty(fault).table(table.name).incr("k")
+        self.assertEqual(table.get("k").text(), "2")
+
+    def test_idempotency_key_counts_only_in_a_strong_table(self):
+        strong, eventual = self.new_table(**STRONG), self.new_table()
+        self.assertEqual(self.faulty(lose_response).table(strong.name).incr("k", 1, idempotency_key="a"), 1)
+        with self.assertRaises(OutcomeUnknownError):
+            self.faulty(lose_response).table(eventual.name).incr("k", 1, idempotency_key="b")
+        self.assertEqual([table.get("k").text() for table in (strong, eventual)], ["1", "1"])
+
+    def test_update_is_applied_once(self):
+        def update(table):
+            client = self.faulty(cut_after(None), lose_response)
+            client.table(table.name).update("k", lambda entry: (entry.text() or "") + "x")
+
+        strong, eventual = self.new_table(**STRONG), self.new_table()
+        update(strong)
+        self.assertRaises(OutcomeUnknownError, update, eventual)
+        self.assertEqual([table.get("k").text() for table in (strong, eventual)], ["x", "x"])
+
+    def test_transaction_is_applied_once(self):
+        table = self.new_table(**STRONG)
+        client = self.faulty(lose_response, refuse(504, "outcome_unknown"), lose_response)
+        client.txn({"then": [{"op": "incr", "table": table.name, "key": "k"}]})
+        self.assertEqual(table.get("k").text(), "1")
+
+    def test_later_refusal_leaves_the_outcome_unknown(self):
+        client = self.faulty(lose_response, refuse(503, "no_quorum"), retry_timeout=0)
+        with self.assertRaises(OutcomeUnknownError):
+            client.txn({"then": [{"op": "incr", "table": self.new_table(**STRONG).name, "key": "k"}]})
+
+    def test_download_resumes_unless_the_value_was_replaced(self):
+        value = random.randbytes(2_000_000)
+        for table in (self.new_table(), self.new_table(**CONTENT)):
+            table.put("k", value)
+            self.assertTrue(b"".join(self.faulty(cut_after(1_000_000)).table(table.name).get_stream("k")) == value)
+            chunks = iter(self.faulty(cut_after(1_000_000)).table(table.name).get_stream("k"))
+            next(chunks)
+            table.put("k", value[::-1])
+            with self.fails(ConflictError, "conflict"):
+                list(chunks)

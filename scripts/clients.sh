@@ -1,0 +1,95 @@
+#!/usr/bin/env bash
+# Lints, type-checks, builds and installs the JavaScript and Python clients, and tests the installed packages against real nodes.
+#
+# Usage: scripts/clients.sh
+# KVNODE names a binary to test; by default one is built. PYTHON (/usr/bin/python3) needs these Debian packages or their equivalents:
+# flake8 mypy python3-build python3-pip python3-setuptools python3-wheel.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+# shellcheck source=lib.sh
+. scripts/lib.sh
+
+readonly PYTHON=${PYTHON:-/usr/bin/python3}
+need node npm "$PYTHON"
+WORK=$(mktemp -d)
+finish() {
+	local pid
+	for pid in $(jobs -p); do kill "$pid" 2>/dev/null || true; done
+	wait
+	rm -rf "$WORK"
+}
+trap finish EXIT
+if [[ -z ${KVNODE:-} ]]; then
+	KVNODE=$WORK/kvnode
+	go build -o "$KVNODE" ./cmd/kvnode
+fi
+KVNODE=$(realpath "$(command -v "$KVNODE")")
+export KVNODE PYTHONPATH=$WORK/site PYTHONDONTWRITEBYTECODE=1
+export npm_config_audit=false npm_config_fund=false npm_config_update_notifier=false
+
+# check WHAT COMMAND...: run a command, and show its output only if it fails. The timeout also stops the nodes of a test that hangs.
+check() {
+	local output
+	output=$(timeout 240 "${@:2}" 2>&1 </dev/null) || fail "$1"$'\n'"$output"
+	ok "$1"
+}
+
+# together FIRST SECOND: run two functions at the same time.
+together() {
+	local first second status=0
+	"$1" &
+	first=$!
+	"$2" &
+	second=$!
+	wait "$first" || status=1
+	wait "$second" && return "$status"
+}
+
+# example HEADING LANGUAGE FILE INTERPRETER: run a program of the manual, and compare its output with what the manual shows.
+example() {
+	blocks docs/CLIENTS.md "$1" "$2" >"$3"
+	timeout 60 "$4" "$3" | diff - <(blocks docs/CLIENTS.md "$1" text) || fail "$1: the manual's program"
+	ok "$1: the manual's program"
+}
+
+build_javascript() {
+	cd "$WORK/javascript"
+	check "JavaScript: install the tools" npm ci --prefer-offline --ignore-scripts
+	check "JavaScript: lint" npm run lint
+	check "JavaScript: check types and build" npm pack
+	cp -r test "$WORK/app"
+	echo '{"type": "module"}' >"$WORK/app/package.json"
+	check "JavaScript: install" npm install --offline --prefix "$WORK/app" "$PWD"/kvnode-*.tgz
+	check "JavaScript: the package has declarations" test -s "$WORK/app/node_modules/kvnode/types/index.d.ts"
+}
+
+build_python() {
+	cd "$WORK"
+	check "Python: lint" "$PYTHON" -m flake8 python scenarios
+	# Debian 12 has mypy 1.0, which needs a flag for Unpack.
+	check "Python: check types" "$PYTHON" -m mypy --strict --enable-incomplete-feature=Unpack python/src
+	check "Python: build" "$PYTHON" -m build --no-isolation --outdir dist python
+	check "Python: install" "$PYTHON" -m pip install --no-index --target site dist/*.whl
+	check "Python: the package is marked as typed" test -f site/kvnode/py.typed
+}
+
+test_javascript() {
+	example JavaScript js "$WORK/app/example.js" node
+	check "JavaScript: shared scenarios" env BRIDGE="$WORK/app/bridge.js" "$PYTHON" -m unittest discover -v clients/scenarios
+	check "JavaScript: its own tests" node --expose-gc "$WORK/app/client.test.js"
+}
+
+test_python() {
+	example Python python "$WORK/example.py" "$PYTHON"
+	check "Python: shared scenarios" env -u BRIDGE "$PYTHON" -m unittest discover -v clients/scenarios
+	check "Python: its own tests" "$PYTHON" -m unittest discover -v clients/python/tests
+}
+
+tar -c -C clients --exclude node_modules --exclude types --exclude '*.tgz' . | tar -x -C "$WORK"
+together build_javascript build_python
+
+"$KVNODE" start --ready-wait 10ms --http 127.0.0.1:0 --route 127.0.0.1:0 --data "$WORK/data" >"$WORK/node.log" 2>&1 &
+await 60 "a node starts" grep -qs 'HTTP on' "$WORK/node.log"
+KVNODE_ADDR=$(sed -n 's/.*HTTP on \([^,]*\),.*/\1/p' "$WORK/node.log")
+export KVNODE_ADDR
+together test_javascript test_python
