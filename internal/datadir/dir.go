@@ -92,7 +92,8 @@ type Dir struct {
 // New returns a data directory that is not open yet.
 func New(cfg Config) *Dir { return &Dir{cfg: cfg, backoff: minBackoff} }
 
-// Prepare creates the directory if necessary, and checks that a file can be written there.
+// Prepare creates the directory if necessary, and checks that a file can be written there. It
+// discards a cache that others could have changed.
 func (d *Dir) Prepare() error {
 	if d.cfg.Path == "" {
 		return nil
@@ -102,6 +103,20 @@ func (d *Dir) Prepare() error {
 	}
 	if err := probe(d.cfg.Path); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnwritable, err)
+	}
+	return d.discardSharedCache()
+}
+
+// discardSharedCache removes the cache if other users can write to it. The plugin host refuses such
+// a folder, because it holds executable code, and the node could not start. That would happen
+// routinely in Kubernetes, which makes everything in a volume group-writable when it mounts it.
+func (d *Dir) discardSharedCache() error {
+	dir := d.CacheDir()
+	if info, err := os.Lstat(dir); err == nil && info.IsDir() && info.Mode().Perm()&0o022 != 0 {
+		d.cfg.Logger.Warn("discarding compiled plugins, because other users can write to them", "directory", dir)
+		if err := os.RemoveAll(dir); err != nil {
+			return fmt.Errorf("%w: %w", ErrUnwritable, err)
+		}
 	}
 	return nil
 }
