@@ -1,0 +1,24 @@
+# The image has the static binary and two empty directories. Its build context is dist/:
+#
+#   make dist TARGETS=linux/amd64
+#   docker build -f packaging/Dockerfile -t kvnode:local dist
+
+# There is no mkdir to run, so WORKDIR creates the directories. A restore needs /tmp.
+FROM scratch AS files
+WORKDIR /image/data
+WORKDIR /image/tmp
+
+FROM scratch
+ARG TARGETARCH
+LABEL org.opencontainers.image.title="kvnode" \
+      org.opencontainers.image.description="A distributed key-value store" \
+      org.opencontainers.image.licenses="MIT"
+COPY --from=files --chown=65532:65532 /image/ /
+COPY --chmod=755 kvnode-linux-${TARGETARCH} /usr/bin/kvnode
+ENV PATH=/usr/bin
+# Kubernetes can check runAsNonRoot only if the user is a number.
+USER 65532:65532
+EXPOSE 7070 6222
+ENTRYPOINT ["kvnode"]
+# The name is fixed because the default, the host name, changes with each container.
+CMD ["start", "--name=kvnode", "--http=0.0.0.0:7070", "--data=/data", "--storage=disk"]

@@ -1,0 +1,75 @@
+#!/usr/bin/env bash
+# Builds the image with buildah, and runs its root filesystem as the Compose file and the Kubernetes manifests describe.
+# docs/CONTAINERS.md lists the scenarios, and what this imitation leaves out.
+#
+# Everything runs in new network, mount and PID namespaces, so nothing outlives the script or can reach the host's network.
+#
+# Usage: scripts/containers.sh [short | SCENARIO...]     all scenarios by default; root, Linux
+# KVNODE names a static binary to use instead of building one. KEEP=1 leaves the logs and volumes behind.
+set -euo pipefail
+[[ -z ${KVNODE:-} ]] || KVNODE=$(realpath "$KVNODE")
+cd "$(dirname "$0")/.."
+source scripts/lib.sh
+source scripts/containers/network.sh
+source scripts/containers/runtime.sh
+source scripts/containers/compose.sh
+source scripts/containers/kubernetes.sh
+source scripts/containers/workload.sh
+source scripts/containers/scenarios.sh
+
+readonly SHORT=(image compose update volume replicas)
+readonly ALL=("${SHORT[@]}" recreate failover volumes dns outage defaults scale mistakes)
+
+# isolate SCENARIO...: get the binary, and run this script again as the first process of the new namespaces.
+isolate() {
+	local scenario
+	for scenario; do
+		declare -F "scenario_$scenario" >/dev/null || fail "no scenario $scenario: use short, or some of ${ALL[*]}"
+	done
+	((EUID == 0)) || fail "namespaces need root"
+	need buildah curl dnsmasq ip jq nsenter pgrep setpriv unshare
+	/usr/bin/python3 -c 'import yaml' || fail "python3-yaml is missing"
+	WORK=$(mktemp -d "${TMPDIR:-/tmp}/kvnode-containers.XXXXXX")
+	trap clean_up EXIT
+	mkdir "$WORK"/{bin,containers,logs,volumes}
+	if [[ -n ${KVNODE:-} ]]; then
+		cp "$KVNODE" "$WORK/bin/kvnode"
+	else
+		CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o "$WORK/bin/kvnode" ./cmd/kvnode
+	fi
+	env -i PATH="$WORK/bin:$PATH" HOME="$WORK" WORK="$WORK" \
+		unshare --net --pid --mount-proc --kill-child scripts/containers.sh --isolated "$@" &
+	wait $! || {
+		find "$WORK/logs" -type f -exec tail -v -n 12 {} + >&2
+		exit 1
+	}
+}
+
+clean_up() {
+	jobs -pr | xargs -r kill -KILL
+	wait
+	if [[ -n ${KEEP:-} ]]; then echo "kept $WORK"; else rm -rf "$WORK"; fi
+}
+
+play() {
+	local scenario
+	(($$ == 1)) || fail "--isolated is only for the script's own use"
+	umask 022
+	# The loops in the manual have no time limit of their own.
+	trap 'fail "the scenarios hang"' ALRM
+	(sleep 1800 && kill -ALRM $$) &
+	create_network
+	build_image
+	for scenario; do
+		printf '\n%s\n' "$scenario"
+		"scenario_$scenario"
+	done
+	printf '\n%d scenarios passed in %d s\n' $# "$SECONDS"
+}
+
+case $* in
+'') isolate "${ALL[@]}" ;;
+short) isolate "${SHORT[@]}" ;;
+--isolated*) play "${@:2}" ;;
+*) isolate "$@" ;;
+esac
