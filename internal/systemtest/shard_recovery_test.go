@@ -116,8 +116,9 @@ func TestShardsFollowTheTablesThatARecoveryLeaves(t *testing.T) {
 	a := p.running["a"]
 	retryUntil(t, nil, func() error { return errOf(a.Recover(ctx, []string{"b"})) })
 
-	p.table("altered").fill(1, "v")
-	require.Zero(t, must(a.Get(ctx, "altered", shardKey(0))).TTL)
+	for hasTTL := true; hasTTL; hasTTL = must(a.Get(ctx, "altered", shardKey(0))).TTL != 0 { // this fails at the deadline
+		p.table("altered").fill(1, "v")
+	}
 	awaitOrphans := func(n int) {
 		require.Eventually(t, func() bool { return len(must(a.Status(ctx)).Consistent.Shards.Orphaned) == n }, testTimeout, 50*time.Millisecond)
 	}

@@ -97,9 +97,6 @@ func (s *Slot) recoverShards(ctx context.Context, lost []shard.Address) (ranges 
 	if err = errNoHost; s.awaitCopy(ctx) == nil && poll(ctx, func() bool { h = s.Member().shards.Load(); return h != nil }) {
 		ranges, err = h.Recover(ctx, lost)
 	}
-	if err == nil {
-		err = s.Member().RepublishSharded(ctx)
-	}
 	if err != nil {
 		err = errShardsUnfinished(err)
 	}

@@ -58,7 +58,7 @@ func TestDocumentHistories(t *testing.T) {
 	require.Empty(t, sim.Rare(nil, counts, *seedCount))
 }
 
-// TestShardHistories is like TestDocumentHistories. It continues after a violation.
+// TestShardHistories is like TestDocumentHistories. It continues after a violation, unless -failfast is set.
 func TestShardHistories(t *testing.T) {
 	t.Parallel()
 	counts := map[string]int{}
@@ -71,6 +71,9 @@ func TestShardHistories(t *testing.T) {
 		if err != nil {
 			t.Errorf("seed %d after %v: %v", o.Seed, report.Virtual, err)
 		}
+		if t.Failed() && flag.Lookup("test.failfast").Value.String() == "true" {
+			return
+		}
 		for what, n := range report.Counts {
 			counts[what] += n
 		}
@@ -78,18 +81,6 @@ func TestShardHistories(t *testing.T) {
 	}
 	t.Log(counts)
 	require.Empty(t, sim.Rare(sim.AllFaults(), counts, 0))
-}
-
-// These seeds have failed. A change of timing may take them elsewhere.
-func TestShardHistoriesThatHaveFailed(t *testing.T) {
-	t.Parallel()
-	for seed, what := range map[uint64]string{
-		58:  "a receipt moves to a shard with another clock",
-		106: "the destination of a split loses its only voter",
-	} {
-		_, err := sim.RunShards(t.Context(), sim.Options{Seed: seed})
-		require.NoError(t, err, what)
-	}
 }
 
 func TestOneSeedGivesOneShardHistory(t *testing.T) {

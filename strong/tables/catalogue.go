@@ -26,6 +26,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/internal/codec"
@@ -65,7 +66,7 @@ func (s *Store) AlterTable(ctx context.Context, name string, o kv.TableOptions) 
 	if err := cmp.Or(Check(name, o), refuseIdempotencyKey(ctx, "a change of options")); err != nil {
 		return err
 	}
-	r, _, err := s.decide(ctx, name, func(_ *strong.Tx, r *record) error {
+	r, _, err := s.decide(ctx, name, func(tx *strong.Tx, r *record) error {
 		switch next := normalize(o, r.options); {
 		case !r.isLive || next == r.options:
 		case next.Type != r.options.Type || next.Storage != r.options.Storage:
@@ -74,8 +75,8 @@ func (s *Store) AlterTable(ctx context.Context, name string, o kv.TableOptions) 
 			return fmt.Errorf("%w: watch_previous is fixed when a table is created: create another table, and copy the entries there", kv.ErrBadOption)
 		default:
 			err := r.checkShardsAltered(next)
-			r.options, r.revision = next, r.revision+1
-			return err
+			r.options = next
+			return cmp.Or(err, r.revise(tx))
 		}
 		return nil
 	})
@@ -213,7 +214,7 @@ func (s *Store) decide(ctx context.Context, name string, change decision) (r rec
 // errUnpublished does not wrap its cause, which would claim that nothing was written.
 func errUnpublished(cause error) error {
 	why := strings.NewReplacer(", nothing was written", "", "\n", "; ").Replace(cause.Error())
-	return fmt.Errorf("%w: the change is committed, and takes effect as soon as this is resolved: %s", kv.ErrOutcomeUnknown, why)
+	return reword.As("the change is committed, and takes effect as soon as this is resolved: "+why, kv.ErrOutcomeUnknown)
 }
 
 // reconcileDecisions copies published records that the meta group lacks back into it. After a

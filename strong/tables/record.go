@@ -24,7 +24,7 @@ type record struct {
 	number  shard.Table
 	isLive  bool
 	options kv.TableOptions
-	// revision counts the changes of the options.
+	// revision rises with each change of the options.
 	revision uint64
 	// isCeded says that the table is being adopted by another group.
 	isCeded bool
@@ -227,6 +227,8 @@ func checkSameOptions(existing, req kv.TableOptions) error {
 		return fmt.Errorf("%w: it has type=%s", kv.ErrTableExists, existing.Type)
 	case existing.WatchPrevious != watchPrevious:
 		return fmt.Errorf("%w: it has watch_previous=%t", kv.ErrTableExists, existing.WatchPrevious)
+	case existing.Shards != req.Shards && existing.Shards.IsZero():
+		return fmt.Errorf("%w: it is not sharded", kv.ErrTableExists)
 	case existing.Shards != req.Shards:
 		return fmt.Errorf("%w: it is not sharded in the same way: see 'kvnode table info'", kv.ErrTableExists)
 	case existing.Storage != req.Storage:
