@@ -119,7 +119,7 @@ func prepareCacheDir(dir string) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrCacheDir, err)
 	}
-	if mode := stat.Mode().Perm(); mode&0o022 != 0 {
+	if mode := stat.Mode().Perm(); mode&0o022 != 0 && runtime.GOOS != "windows" { // there, Go reports 0777 for any writable directory
 		return fmt.Errorf("%w: %s has mode %#o and holds executable code: chmod 700 it", ErrCacheDir, dir, mode)
 	}
 	probe, err := os.CreateTemp(dir, "probe-")

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -111,6 +112,9 @@ func (d *Dir) Prepare() error {
 // a folder, because it holds executable code, and the node could not start. That would happen
 // routinely in Kubernetes, which makes everything in a volume group-writable when it mounts it.
 func (d *Dir) discardSharedCache() error {
+	if runtime.GOOS == "windows" { // modes say nothing about other users there
+		return nil
+	}
 	dir := d.CacheDir()
 	if info, err := os.Lstat(dir); err == nil && info.IsDir() && info.Mode().Perm()&0o022 != 0 {
 		d.cfg.Logger.Warn("discarding compiled plugins, because other users can write to them", "directory", dir)
