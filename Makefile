@@ -198,6 +198,18 @@ full: ## Let disks fill: one of three while clients write, then all, and get out
 	scripts/full.sh
 	scripts/space.sh
 
+.PHONY: clients
+clients: ## Lint, type-check, package and test the JavaScript and Python clients (Node.js 20, Python 3.11).
+	scripts/clients.sh
+
+.PHONY: monitoring
+monitoring: ## Test the alerting rules and the dashboard's queries (promtool).
+	scripts/monitoring.sh
+
+.PHONY: containers
+containers: ## Build the image, and run the Compose file and the Kubernetes manifests in namespaces (root, Linux, four minutes).
+	scripts/containers.sh
+
 .PHONY: capacity
 capacity: ## Fill six small disks with a sharded table that none could hold, add a node, lose one, and drop the table (root, Linux, 10 GiB of memory, seven minutes).
 	scripts/capacity.sh

@@ -25,6 +25,8 @@ cleanup() {
 	exit "$code"
 }
 
+keys() { find "$WORK/values" -type f -printf '%f\n' | sort; }
+
 address() { echo "127.0.0.1:$((PORT + 2 * $1))"; }
 
 kv() { "$KVNODE" --addr "$(address 0)" "$@"; }
@@ -70,7 +72,7 @@ fill() {
 	local part key
 	mkdir "$WORK/values"
 	head -c "${TABLE_MIB}M" /dev/urandom | split --bytes 256K --numeric-suffixes --suffix-length 6 - "$WORK/values/"
-	ls "$WORK/values" | shuf | split --number r/8 --numeric-suffixes=1 --suffix-length 1 - "$WORK/part"
+	keys | shuf | split --number r/8 --numeric-suffixes=1 --suffix-length 1 - "$WORK/part"
 	for part in {1..8}; do
 		while read -r key; do
 			printf 'upload-file = "%s"\nurl = "%s"\n' "$WORK/values/$key" "http://$(address $((RANDOM % 6)))/v1/tables/big/keys/$key"
@@ -82,7 +84,7 @@ fill() {
 
 # verify NUMBER
 verify() {
-	ls "$WORK/values" | sed "s|^|url = http://$(address "$1")/v1/tables/big/keys/|" | curl -sSf --fail-early --max-time 60 --config - |
+	keys | sed "s|^|url = http://$(address "$1")/v1/tables/big/keys/|" | curl -sSf --fail-early --max-time 60 --config - |
 		cmp - <(cd "$WORK/values" && cat ./*) || fail "n$1 does not return the values that were written"
 	ok "n$1 returns all values"
 }
