@@ -102,7 +102,8 @@ export async function upload(source, send) {
  */
 async function* encodeChunks(source, onError) {
   try {
-    for await (const chunk of source) if (chunk.length !== 0) yield toBytes(chunk);
+    // Each chunk is copied, because the source may refill its buffer before fetch has sent it.
+    for await (const chunk of source) if (chunk.length !== 0) yield new Uint8Array(toBytes(chunk));
     return true;
   } catch (error) {
     onError(error);

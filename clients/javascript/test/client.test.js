@@ -39,6 +39,14 @@ test("a reply keeps large integers", async () => {
   assert.deepEqual(await reply.json(), ["18446744073709551615", '":18446744073709551615', 1.5]);
 });
 
+test("the source of an upload may reuse its buffer", async () => {
+  function* source(buffer) {
+    for (const letter of "abc") yield buffer.fill(letter.charCodeAt(0));
+  }
+  await table.putStream("reused", source(new Uint8Array(2)));
+  assert.equal((await table.get("reused")).text(), "aabbcc");
+});
+
 test("streams do not keep the value in memory", async () => {
   function checkMemory() {
     globalThis.gc();
