@@ -46,6 +46,17 @@ class Tables(Scenario):
         table.delete("k", if_exists=True)
         self.assertIsNone(table.get("k").text())
 
+    def test_null_options_are_left_out(self):
+        table = self.new_table(**STRONG)
+        self.assertEqual([table.incr("k", 1, idempotency_key=None) for _ in range(2)], [1, 2])
+        changes = self.changes(table, since=None, key=None)
+        table.put("k", "v", if_unchanged=table.get("k").context, if_exists=None, context=None, ttl=None)
+        self.assertEqual(next(changes).entry.text(), "v")
+        table.put_many([(str(n), "") for n in range(100)])
+        self.assertEqual(len(table.page(prefix=None, after=None, limit=None).entries), 100)
+        with self.fails(KvnodeError, "bad_context"):
+            table.put("k", "w", if_unchanged=None)
+
     def test_update_merges_the_siblings_of_concurrent_writes(self):
         table = self.new_table()
         context = table.put("k", "base").context

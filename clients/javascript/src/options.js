@@ -14,7 +14,7 @@ export function readRequest({ signal, ...params }) {
   for (const name of ["equal", "from", "to"]) {
     if (params.index && name in query) query[name] = stringifyJSON(query[name]);
   }
-  return { query, headers: { "Kvnode-Base": "true" }, readOnly: true, signal };
+  return { query: withoutNull(query), headers: { "Kvnode-Base": "true" }, readOnly: true, signal };
 }
 
 /**
@@ -22,12 +22,12 @@ export function readRequest({ signal, ...params }) {
  * @returns {RequestOptions}
  */
 export function writeRequest({ context, ifUnchanged, ifExists, idempotencyKey, signal, ...query }) {
-  /** @type {RequestOptions["headers"]} */
-  const headers = { "Kvnode-Context": context, "Idempotency-Key": idempotencyKey };
+  const headers = withoutNull({ "Kvnode-Context": context, "Idempotency-Key": idempotencyKey });
+  ifExists ??= undefined;
   if (ifUnchanged !== undefined && ifExists !== undefined) throw new TypeError("give ifUnchanged or ifExists, not both");
   if (ifUnchanged !== undefined) headers["If-Match"] = `"${ifUnchanged}"`;
   if (ifExists !== undefined) headers[ifExists ? "If-Match" : "If-None-Match"] = "*";
-  return { query, headers, signal };
+  return { query: withoutNull(query), headers, signal };
 }
 
 /** @param {object} options */
@@ -39,4 +39,12 @@ export function snakeCase(options) {
 /** Avoids crypto.randomUUID, which a page served over plain HTTP does not have. */
 export function newIdempotencyKey() {
   return crypto.getRandomValues(new Uint32Array(4)).join("-");
+}
+
+/**
+ * Leaves out the options that are null, which would otherwise be sent as the text "null".
+ * @param {object} options
+ */
+function withoutNull(options) {
+  return Object.fromEntries(definedEntries(options).filter(([, value]) => value !== null));
 }

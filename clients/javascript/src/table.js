@@ -195,8 +195,8 @@ export class Table {
    * Reads one page in key order, of 100 entries by default.
    * @param {Query & ReadOptions} [options]
    */
-  async page({ limit = 100, ...options } = {}) {
-    return decodePage(await this.#send("GET", "/scan", readRequest({ ...options, limit })));
+  async page({ limit, ...options } = {}) {
+    return decodePage(await this.#send("GET", "/scan", readRequest({ ...options, limit: limit ?? 100 })));
   }
 
   /**

@@ -49,14 +49,14 @@ export class Watch {
    * @param {string} path
    * @param {WatchOptions} options
    */
-  constructor(transport, path, { since = "now", onRetry, signal, ...options }) {
+  constructor(transport, path, { since, onRetry, signal, ...options }) {
     this.#transport = transport;
     this.#path = path;
     this.#options = { ...options, signal: this.#controller.signal };
     this.#onRetry = onRetry;
     this.#signal = signal;
     this.#unlink = onAbort(signal, (reason) => this.#controller.abort(reason));
-    this.#since = since;
+    this.#since = since || "now";
     this.#lines = this.#subscribe();
   }
 

@@ -44,7 +44,7 @@ def read_request(method: str, path: str, options: Mapping[str, Any], **params: A
 def write_request(method: str, path: str, options: Mapping[str, Any], **params: Any) -> Request:
     query = {**options, **params}
     headers = {"Kvnode-Context": query.pop("context", None), "Idempotency-Key": query.pop("idempotency_key", None)}
-    if "if_unchanged" in query and "if_exists" in query:
+    if "if_unchanged" in query and query.get("if_exists") is not None:
         raise TypeError("give if_unchanged or if_exists, not both")
     if "if_unchanged" in query:
         headers["If-Match"] = f'"{query.pop("if_unchanged")}"'

@@ -128,7 +128,8 @@ class Table:
 
     def page(self, **query: Unpack[Query]) -> Page:
         """Read one page in key order, of 100 entries by default."""
-        query.setdefault("limit", 100)
+        if query.get("limit") is None:
+            query["limit"] = 100
         return decode_page(self._send(read_request("GET", self._path + "/scan", query)))
 
     def scan(self, *, page_size: int = 1000, **query: Unpack[Query]) -> Iterator[Entry]:
