@@ -57,6 +57,9 @@ class Tables(Scenario):
         with self.fails(KvnodeError, "bad_context"):
             table.put("k", "w", if_unchanged=None)
 
+    def test_strings_are_not_taken_for_pairs(self):
+        self.assertRaises(TypeError, self.new_table().put_many, ["id", "42"])
+
     def test_update_merges_the_siblings_of_concurrent_writes(self):
         table = self.new_table()
         context = table.put("k", "base").context

@@ -92,19 +92,20 @@ export function toInteger(number) {
 }
 
 /**
- * Is JSON.stringify that writes bigints as numbers.
+ * Works like JSON.stringify, but writes bigints as numbers, and refuses numbers that would become null.
  * @param {unknown} value
  * @returns {string}
  */
 export function stringifyJSON(value) {
   if (typeof value === "bigint") return String(value);
+  if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`${value} is not a JSON number`);
   if (Array.isArray(value)) return `[${value.map(stringifyJSON).join(",")}]`;
   if (value === null || typeof value !== "object" || "toJSON" in value) return JSON.stringify(value);
   return `{${definedEntries(value).map(([name, item]) => `${JSON.stringify(name)}:${stringifyJSON(item)}`).join(",")}}`;
 }
 
 /**
- * Is JSON.parse that returns an integer beyond 2^53 as a decimal string instead of rounding it.
+ * Works like JSON.parse, but returns an integer beyond 2^53 as a decimal string instead of rounding it.
  * @param {string} text
  */
 export function parseJSON(text) {

@@ -29,7 +29,7 @@ class StoredValue {
     return this.value && toText(this.value);
   }
 
-  /** Is text() followed by JSON.parse. */
+  /** Returns text(), parsed with JSON.parse, which rounds integers beyond 2^53. */
   json() {
     return JSON.parse(this.text() ?? "null");
   }

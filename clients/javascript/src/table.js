@@ -100,7 +100,7 @@ export class Table {
    * @param {WriteOptions} [options]
    */
   async putMany(pairs, options = {}) {
-    const entries = Array.from(pairs, ([key, value]) => ({ key_base64: toBase64(key), value_base64: toBase64(value) }));
+    const entries = [...pairs].map(encodePair); // Array.from would take a plain object for an empty list
     await this.#write("POST", "/entries", options, { json: { entries } });
   }
 
@@ -296,6 +296,12 @@ export class Table {
   async #send(method, route, request) {
     return (await this.#transport.request(method, this.#path + route, request)).json();
   }
+}
+
+/** @param {[Data, Data]} pair */
+function encodePair(pair) {
+  if (!Array.isArray(pair) || pair.length !== 2) throw new TypeError("expected pairs of key and value");
+  return { key_base64: toBase64(pair[0]), value_base64: toBase64(pair[1]) };
 }
 
 /** @param {Data[]} keys */

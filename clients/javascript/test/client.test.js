@@ -30,6 +30,8 @@ test("concurrent updates lose nothing", async () => {
 test("input that would be altered is refused", async () => {
   await assert.rejects(table.incr("n", 2 ** 53), TypeError);
   await assert.rejects(table.put("\ud800", ""), TypeError);
+  await assert.rejects(table.putMany({ key: "value" }), TypeError);
+  await assert.rejects(table.count({ index: "n", equal: NaN }), TypeError);
   await assert.rejects(table.update("n", () => undefined), TypeError);
 });
 

@@ -32,6 +32,10 @@ class ClientTest(unittest.TestCase):
         with self.assertRaisesRegex(UnavailableError, "silent"):
             client.request("GET", "/v1/tables/python/watch")
 
+    def test_input_that_cannot_be_sent_is_refused(self):
+        self.assertRaises(ValueError, self.client.request, "PUT", "/v1/tables/python/keys/a b")
+        self.assertRaises(ValueError, self.table.count, index="n", equal=float("nan"))
+
     def test_refused_upload_says_why(self):
         with self.assertRaises(NotFoundError):
             self.client.table("missing").put_stream("k", [bytes(MIB)] * 4)

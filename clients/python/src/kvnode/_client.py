@@ -1,5 +1,6 @@
 """The entry point of the package."""
 
+import re
 import ssl
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -79,8 +80,8 @@ class Client:
         `path` is percent-encoded. `read_only` lets the client repeat a request other than GET or HEAD.
         With `stream`, this returns before the body has arrived, and the caller must read or close it.
         """
-        if not path.startswith("/"):
-            raise ValueError("a path starts with a slash")
+        if not re.fullmatch(r"/[!-~]*", path):
+            raise ValueError("a path starts with a slash, and is percent-encoded")
         request = Request(method, path, dict(query or {}), dict(headers or {}), stream=stream)
         request.body = None if body is None else to_bytes(body)
         request.read_only = read_only or method in ("GET", "HEAD")

@@ -37,7 +37,7 @@ class Request:
 def read_request(method: str, path: str, options: Mapping[str, Any], **params: Any) -> Request:
     query = {name.removesuffix("_"): value for name, value in options.items()} | params
     if query.get("index"):
-        query |= {name: json.dumps(query[name]) for name in ("equal", "from", "to") if name in query}
+        query |= {name: json.dumps(query[name], allow_nan=False) for name in ("equal", "from", "to") if name in query}
     return Request(method, path, query, {"Kvnode-Base": "true"}, read_only=True)
 
 

@@ -73,7 +73,7 @@ class Table:
     def put_many(self, pairs: Iterable[tuple[Data, Data]], **options: Unpack[WriteOptions]) -> None:
         """Write pairs of key and value as one batch."""
         items = pairs.items() if isinstance(pairs, Mapping) else pairs
-        entries = [{"key_base64": to_base64(key), "value_base64": to_base64(value)} for key, value in items]
+        entries = [_encode_pair(pair) for pair in items]
         self._send(self._write_request("POST", "/entries", options).with_json({"entries": entries}))
 
     def put_stream(self, key: Data, source: Readable | Iterable[Data], **options: Unpack[WriteOptions]) -> Written:
@@ -206,6 +206,12 @@ class Table:
 
     def _send(self, request: Request) -> dict[str, Any]:
         return dict(self._transport.send(request).json())
+
+
+def _encode_pair(pair: tuple[Data, Data]) -> dict[str, str]:
+    if isinstance(pair, str) or len(pair) != 2:
+        raise TypeError("expected pairs of key and value")
+    return {"key_base64": to_base64(pair[0]), "value_base64": to_base64(pair[1])}
 
 
 def _encode_keys(keys: Iterable[Data]) -> list[dict[str, str]]:
