@@ -41,3 +41,16 @@ class Security(Scenario):
     def test_unknown_ca_is_refused(self):
         with self.assertRaisesRegex(UnavailableError, "certificate"):
             self.connector()(self.address, token=self.token, retry_timeout=0).table("t").put("k", "v")
+
+    def test_address_without_a_scheme_uses_https_if_another_does(self):
+        self.assertEqual(self.connector()([self.address.removeprefix("https://"), self.address]).address, self.address)
+
+    def test_malformed_token_is_not_quoted(self):
+        with self.assertRaises((TypeError, ValueError)) as caught:
+            self.connect(self.address, token=f"{self.token}\nsecond line").tables()
+        self.assertNotIn(self.token, str(caught.exception))
+
+    def test_header_replaces_the_login(self):
+        client = self.connect(self.address, user="anna", password=PASSWORD)
+        for name in ("Authorization", "authorization"):
+            client.request("PUT", "/v1/tables/header", json={}, headers={name: f"Bearer {self.token}"})

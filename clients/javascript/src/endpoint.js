@@ -113,7 +113,7 @@ function isUnroutable(error) {
 
 /** @param {string} address */
 function parseAddress(address) {
-  const url = new URL(address.includes("://") ? address : `http://${address}`);
+  const url = new URL(address);
   if (!["http:", "https:"].includes(url.protocol) || url.username || url.password || url.search || url.hash) {
     throw new TypeError("an address is host:port, or an http or https URL without a login or query");
   }

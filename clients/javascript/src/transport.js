@@ -28,7 +28,7 @@ export class Transport {
    */
   constructor(addresses, options) {
     if (addresses.length === 0) throw new TypeError("a client needs an address");
-    this.#endpoints = addresses.map((address) => new Endpoint(address.trim(), options));
+    this.#endpoints = withSchemes(addresses.map((address) => address.trim())).map((url) => new Endpoint(url, options));
     this.#authorization = authorization(options);
     this.#retryTimeout = options.retryTimeout ?? 10_000;
   }
@@ -93,7 +93,8 @@ class Call {
    */
   constructor(method, path, options, authorization, retryTimeout) {
     if (!path.startsWith("/")) throw new TypeError("a path starts with a slash");
-    const headers = new Headers(definedEntries({ authorization, ...options.headers }));
+    const headers = new Headers(definedEntries(options.headers ?? {}));
+    if (authorization && !headers.has("Authorization")) headers.set("Authorization", authorization);
     if (options.json !== undefined) headers.set("Content-Type", "application/json");
     const body = options.json === undefined ? options.body : stringifyJSON(options.json);
     this.#target = path + queryString(options.query);
@@ -150,9 +151,20 @@ class Call {
   }
 }
 
+/**
+ * Takes host:port for HTTPS if another address uses it, so that a failover does not expose the login.
+ * @param {string[]} addresses
+ */
+function withSchemes(addresses) {
+  const scheme = addresses.some((address) => /^https:\/\//i.test(address)) ? "https" : "http";
+  return addresses.map((address) => address.includes("://") ? address : `${scheme}://${address}`);
+}
+
 /** @param {ClientOptions} options */
 function authorization({ token, user, password }) {
   if (token && (user || password) || password && !user) throw new TypeError("give a token, or a user and a password");
-  if (token) return `Bearer ${token}`;
+  // The error of Headers would quote the token.
+  if (token && !/^[!-~]+$/.test(token.trim())) throw new TypeError("an access token is one word of ASCII characters");
+  if (token) return `Bearer ${token.trim()}`;
   return user ? `Basic ${toBase64(`${user}:${password ?? ""}`)}` : undefined;
 }

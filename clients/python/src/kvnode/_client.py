@@ -37,7 +37,8 @@ class Client:
         probe_interval: float = 1, retry_timeout: float = 10, timeout: float | None = None,
     ) -> None:
         listed = addresses.split(",") if isinstance(addresses, str) else addresses
-        endpoints = [Endpoint(address.strip(), ssl_context, probe_interval) for address in listed]
+        urls = _with_schemes([address.strip() for address in listed], ssl_context)
+        endpoints = [Endpoint(url, ssl_context, probe_interval) for url in urls]
         self._transport = Transport(endpoints, _authorization(token, user, password), retry_timeout, timeout)
 
     def __enter__(self) -> "Client":
@@ -82,15 +83,24 @@ class Client:
         """
         if not re.fullmatch(r"/[!-~]*", path):
             raise ValueError("a path starts with a slash, and is percent-encoded")
-        request = Request(method, path, dict(query or {}), dict(headers or {}), stream=stream)
+        request = Request(method, path, dict(query or {}), stream=stream)
+        request.headers = {name.title(): value for name, value in (headers or {}).items()}
         request.body = None if body is None else to_bytes(body)
         request.read_only = read_only or method in ("GET", "HEAD")
         return self._transport.send(request if json is None else request.with_json(json))
 
 
+def _with_schemes(addresses: list[str], tls: ssl.SSLContext | None) -> list[str]:
+    """Take host:port for HTTPS if another address uses it, so that a failover does not expose the login."""
+    scheme = "https" if tls or any(address.lower().startswith("https://") for address in addresses) else "http"
+    return [address if "://" in address else f"{scheme}://{address}" for address in addresses]
+
+
 def _authorization(token: str | None, user: str | None, password: str | None) -> str | None:
     if (token and (user or password)) or (password and not user):
         raise ValueError("give a token, or a user and a password")
+    if token and not re.fullmatch(r"[!-~]+", token.strip()):  # the error of http.client would quote the token
+        raise ValueError("an access token is one word of ASCII characters")
     if token:
         return f"Bearer {token.strip()}"
     return "Basic " + to_base64(f"{user}:{password or ''}") if user else None

@@ -135,7 +135,7 @@ class Endpoint:
 
 
 def _parse_address(address: str, scheme: str) -> SplitResult:
-    url = urlsplit((address if "://" in address else f"{scheme}://{address}").rstrip("/"))
+    url = urlsplit(address.rstrip("/"))
     if url.scheme not in ("https", scheme):
         raise ValueError("the scheme of an address must be https, or http if there is no ssl_context")
     if not url.hostname or "@" in url.netloc or url.query or url.fragment:
