@@ -3,7 +3,7 @@
 import json
 import threading
 from contextlib import closing, suppress
-from http.client import HTTPConnection
+from http.client import HTTPConnection, HTTPResponse
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 
@@ -31,11 +31,11 @@ class Handler(BaseHTTPRequestHandler):
 
     do_GET = do_PUT = do_POST = do_DELETE = serve
 
-    def forward(self):
+    def forward(self, read=HTTPResponse.read):
         with closing(HTTPConnection(self.server.node.address)) as connection:
             connection.request(self.command, self.path, self.body, dict(self.headers))
             response = connection.getresponse()
-            return response.status, dict(response.headers), response.read()
+            return response.status, dict(response.headers), read(response)
 
     def respond(self, status, headers, body, limit=None):
         headers.pop("Transfer-Encoding", None)
@@ -52,6 +52,13 @@ def lose_response(handler):
 
 def cut_after(size):
     return lambda handler: handler.respond(*handler.forward(), size)
+
+
+def cut_watch(lines):
+    """End a watch in the middle of the line that follows "ready" and this many events."""
+    def read(response):
+        return b"".join(response.readline() for _ in range(1 + lines)) + b'{"type":'
+    return lambda handler: handler.respond(*handler.forward(read))
 
 
 def refuse(status, code=None):

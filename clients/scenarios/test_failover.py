@@ -2,6 +2,9 @@
 
 import os
 import signal
+import threading
+import time
+import unittest
 
 from kvnode import UnavailableError
 from nodes import Node, start_cluster
@@ -25,6 +28,16 @@ class Failover(Scenario):
         stop(node, signal.SIGSTOP)
         with self.fails(UnavailableError, "unreachable"):
             self.connector()(node.address, probe_interval=0.02, retry_timeout=0).table("t").incr("k")
+
+    @unittest.skipIf("BRIDGE" in os.environ, "the bridge carries one call at a time")
+    def test_closing_a_watch_ends_its_retries(self):
+        node = self.enterContext(Node("a"))
+        table = self.connector()(node.address, retry_timeout=60).table("t").create()
+        watch = table.watch(on_retry=lambda error: threading.Timer(0.5, watch.close).start())
+        stop(node, signal.SIGKILL)
+        start = time.monotonic()
+        list(watch)
+        self.assertLess(time.monotonic() - start, 30)
 
     def check_failover(self, signal_number):
         connect, (a, b, c) = self.connector(), start_cluster(self.enterContext)

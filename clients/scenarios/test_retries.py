@@ -4,8 +4,8 @@ import random
 
 from kvnode import ConflictError, OutcomeUnknownError, UnavailableError
 from nodes import Node
-from proxy import Proxy, cut_after, lose_response, refuse
-from scenario import CONTENT, STRONG, Scenario
+from proxy import Proxy, cut_after, cut_watch, lose_response, refuse
+from scenario import CONTENT, KINDS, STRONG, Scenario
 
 
 class Retries(Scenario):
@@ -69,6 +69,16 @@ class Retries(Scenario):
         client = self.faulty(lose_response, refuse(503, "no_quorum"), retry_timeout=0)
         with self.assertRaises(OutcomeUnknownError):
             client.txn({"then": [{"op": "incr", "table": self.new_table(**STRONG).name, "key": "k"}]})
+
+    def test_watch_resumes_within_a_batch_and_after_a_rate_limit(self):
+        for kind in ("strong", "sharded"):
+            table = self.new_table(**KINDS[kind])
+            changes = self.changes(table)
+            table.put_many([(key, "") for key in "abcd"])
+            keys = [(first := next(changes)).entry.key]
+            client = self.faulty(cut_watch(1), refuse(429, "too_many_requests"), cut_watch(0), cut_watch(2))
+            resumed = self.changes(client.table(table.name), since=first.token)
+            self.assertCountEqual(keys + [next(resumed).entry.key for _ in range(3)], "abcd")
 
     def test_download_resumes_unless_the_value_was_replaced(self):
         value = random.randbytes(2_000_000)

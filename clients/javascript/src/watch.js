@@ -6,6 +6,7 @@ import { onAbort, sleep } from "./wait.js";
 /** @import { Transport } from "./transport.js" */
 /** @import { Change, WatchOptions } from "./types.js" */
 
+const RESUMABLE_CODES = ["compacted", "too_many_requests"];
 const RESUME_DELAY_MS = 200;
 /** Four default heartbeats. A connection can be lost although its node answers health checks. */
 const MAX_SILENCE_MS = 60_000;
@@ -120,7 +121,7 @@ export class Watch {
  * @returns {error is KvnodeError}
  */
 function isResumable(error) {
-  return error instanceof KvnodeError && (error.code === "compacted" || error instanceof UnavailableError);
+  return error instanceof KvnodeError && (RESUMABLE_CODES.includes(error.code) || error instanceof UnavailableError);
 }
 
 /**

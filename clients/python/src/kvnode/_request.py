@@ -20,6 +20,7 @@ class Request:
     body: bytes | Iterable[bytes] | None = None
     read_only: bool = False
     is_idempotent: Callable[[], bool] = lambda: False  # asked when the outcome of a write is unknown
+    is_canceled: Callable[[], bool] = lambda: False  # asked before each retry
     stream: bool = False  # return before the response's body has arrived
     timeout: float | None = None  # overrides the client's
 

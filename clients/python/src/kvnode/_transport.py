@@ -97,7 +97,9 @@ class _Call:
     def fail_unless_repeatable(self, error: KvnodeError) -> None:
         self._deadline = min(self._deadline, time.monotonic() + self._retry_timeout)
         is_temporary = isinstance(error, UnavailableError) or error.code == "outcome_unknown"
-        if not is_temporary or self._is_body_spent or (self._ambiguous and not self._is_idempotent()):
+        if not is_temporary or self._is_body_spent or self._request.is_canceled():
+            self._fail(error)
+        if self._ambiguous and not self._is_idempotent():
             self._fail(error)
 
     def back_off(self, last: KvnodeError) -> None:

@@ -10,6 +10,7 @@ from ._request import Request
 from ._results import Change, decode_change
 from ._transport import Transport
 
+_RESUMABLE_CODES = {"compacted", "too_many_requests"}
 _RESUME_DELAY_SECONDS = 0.2
 # Four default heartbeats. A connection can be lost although its node answers health checks.
 _MAX_SILENCE_SECONDS = 60
@@ -30,6 +31,7 @@ class Watch:
         self._since = since
         self._on_retry = on_retry
         self._closed = threading.Event()
+        request.is_canceled = self._closed.is_set
         self._subscribe()
         if since == "now":
             self._since = "start"  # leaves no gap if no token arrives
@@ -84,7 +86,7 @@ class Watch:
             return
         if isinstance(error, UnavailableError):
             self._transport.skip(self._endpoint)
-        elif error.code != "compacted":
+        elif error.code not in _RESUMABLE_CODES:
             raise error
         if self._on_retry:
             self._on_retry(error)
