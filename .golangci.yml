@@ -98,6 +98,14 @@ linters:
             - github.com/kvnode/kvnode/kv$
             - github.com/zeebo/xxh3$
             - github.com/kvnode/kvnode/internal/content/ref$
+        console:
+          files: ["**/internal/console/*.go", "!$test"]
+          list-mode: strict
+          allow: [$gostd]
+        keytree:
+          files: ["**/internal/keytree/*.go", "!$test"]
+          list-mode: strict
+          allow: [$gostd, github.com/kvnode/kvnode/kv$]
         input:
           files: ["**/input/*.go", "!$test"]
           list-mode: strict
@@ -297,6 +305,7 @@ linters:
             - github.com/kvnode/kvnode/internal/gateway$
             - github.com/kvnode/kvnode/internal/health$
             - github.com/kvnode/kvnode/internal/jsonindex$
+            - github.com/kvnode/kvnode/internal/keytree$
             - github.com/kvnode/kvnode/internal/lock$
             - github.com/kvnode/kvnode/internal/owned$
             - github.com/kvnode/kvnode/internal/requeststats$

@@ -3,6 +3,7 @@ package kvnode
 import (
 	"context"
 	"errors"
+	runtimemetrics "runtime/metrics"
 	"slices"
 
 	"github.com/kvnode/kvnode/kv"
@@ -59,7 +60,16 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 		}
 	}
 	status.Disc, status.Consistent = n.dir.Problems(), n.strong.Health(ctx)
+	disk, _ := n.dir.Stats()
+	status.MemoryBytes, status.DiskFreeBytes = memoryBytes(), disk.FreeBytes
 	return status, err
+}
+
+// memoryBytes returns the memory that the Go runtime has taken from the system and not given back.
+func memoryBytes() uint64 {
+	samples := []runtimemetrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	runtimemetrics.Read(samples)
+	return samples[0].Value.Uint64() - samples[1].Value.Uint64()
 }
 
 // ReadyPeer returns the HTTP address of another member that is ready. A node with users returns

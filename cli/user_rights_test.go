@@ -163,7 +163,10 @@ func (tr *trial) serve(t *testing.T) (*resttest.Store, *httptest.Server) {
 		})
 		store.Say(kv.LogLine{Level: "info", Text: table})
 	}
-	server, err := rest.NewServer(rest.Config{Store: stubbedStore{chunklessStore{Store: store}}, Users: tr.guard, Metrics: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})})
+	server, err := rest.NewServer(rest.Config{
+		Store: stubbedStore{chunklessStore{Store: store}}, Users: tr.guard, Metrics: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}),
+		ReplayModule: func(context.Context, []byte, kv.Limits, []kv.Conflict) ([]kv.Replayed, error) { return nil, nil },
+	})
 	require.NoError(t, err)
 	node := httptest.NewServer(server)
 	t.Cleanup(func() {

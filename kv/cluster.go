@@ -57,6 +57,10 @@ type Status struct {
 	// incarnations that have stopped. ClockBytes is the size of that clock.
 	Incarnations int `json:"incarnations"`
 	ClockBytes   int `json:"clock_bytes"`
+	// MemoryBytes is the memory that the process's Go runtime holds. DiskFreeBytes is the free space on
+	// the disk of the data directory, or zero without one.
+	MemoryBytes   uint64 `json:"memory_bytes,omitempty"`
+	DiskFreeBytes uint64 `json:"disk_free_bytes,omitempty"`
 	// Network describes a problem with the external NATS server that the node uses. It is empty if
 	// there is none.
 	Network string `json:"network,omitempty"`

@@ -55,8 +55,26 @@ type HealthJSON struct {
 // ErrorJSON.
 type clusterHealthJSON struct {
 	*ErrorJSON
-	Healthy bool           `json:"healthy"`
-	Members health.Cluster `json:"members"`
+	Healthy bool               `json:"healthy"`
+	Members []memberHealthJSON `json:"members"`
+}
+
+// memberHealthJSON is the assessment of one member, with its own status if that was requested.
+type memberHealthJSON struct {
+	*health.Member
+	Status *kv.Status `json:"status,omitempty"`
+}
+
+func newClusterHealthJSON(members health.Cluster, withStatus bool) clusterHealthJSON {
+	j := clusterHealthJSON{Healthy: true, Members: make([]memberHealthJSON, len(members))}
+	for i, m := range members {
+		j.Members[i].Member = m
+		if status := m.Status(); withStatus && status != nil {
+			status.Members = orEmpty(status.Members)
+			j.Members[i].Status = status
+		}
+	}
+	return j
 }
 
 // setVotersJSON names the nodes that are to vote.

@@ -46,7 +46,8 @@ info:
     401 `unauthenticated` without valid credentials, 403 `forbidden` if the user lacks the role, and 429
     `too_many_requests` with `Retry-After` above the user's rate limit. Lists omit the tables that the user may not
     read. A watch whose user loses the right ends with a line of type `end` and one of the first two codes. A node
-    without users requires no credentials.
+    without users requires no credentials. A request with `X-Requested-With` gets no Basic challenge, so that a
+    browser does not open its login dialog.
 
     **Refused with 400**, not ignored: unknown or repeated query parameters and JSON fields; Boolean and numeric
     parameters without a value; a body where none is expected; and, in a write, empty conditions, conditions that the
@@ -497,6 +498,37 @@ paths:
         - {$ref: "#/components/parameters/limit"}
       responses:
         "200": {$ref: "#/components/responses/Count"}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/tables/{table}/tree:
+    parameters: [{$ref: "#/components/parameters/table"}]
+    get:
+      operationId: tree
+      summary: List one level of the keys as a tree, by cutting each after the first ':' or '/' that follows the prefix
+      description: An eventual table of type set must look at all its keys for that. Other tables seek once for each folder.
+      parameters:
+        - {$ref: "#/components/parameters/read"}
+        - {$ref: "#/components/parameters/atLeast"}
+        - {$ref: "#/components/parameters/prefix"}
+        - {name: from, in: query, schema: {type: string}, description: "The inclusive lower bound of the keys; `next` of the previous page"}
+        - {name: limit, in: query, schema: {type: integer, minimum: 0}, description: "The maximum number of children; 0, absent or more than 1000 means 1000"}
+      responses:
+        "200":
+          description: The children in byte order, each including the prefix
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [children]
+                properties:
+                  children:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        key: {type: string}
+                        key_base64: {type: string, format: byte}
+                        folder: {type: boolean, description: This is the prefix of a further level}
+                  next: {$ref: "#/components/schemas/Key"}
         default: {$ref: "#/components/responses/Problem"}
   /v1/tables/{table}/explain:
     parameters: [{$ref: "#/components/parameters/table"}]
@@ -973,7 +1005,7 @@ paths:
                 table: {type: string}
                 limit: {type: integer, minimum: 0, description: "The maximum number of the table's conflicts, newest first; 0 or absent means all"}
                 plugin: {type: string, description: "A plugin, named as for activating it; absent means the active handler"}
-      responses:
+      responses: &replayResponses
         "200":
           description: What would change
           content:
@@ -1000,6 +1032,20 @@ paths:
                         fuel: {$ref: "#/components/schemas/Uint64"}
                         took_ns: {type: integer}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/tables/{table}/replay:
+    parameters: [{$ref: "#/components/parameters/table"}]
+    post:
+      operationId: replayModule
+      summary: Run a module on the table's recorded conflicts, with the default limits and without installing it
+      parameters:
+        - {name: limit, in: query, description: "The maximum number of conflicts, newest first; 0 or absent means all", schema: {$ref: "#/components/schemas/Uint64"}}
+      requestBody:
+        required: true
+        description: The module, at most 16 MiB, optionally compressed with gzip
+        content:
+          application/octet-stream:
+            schema: {type: string, format: binary}
+      responses: *replayResponses
   /v1/logs:
     get:
       operationId: handlerLog
@@ -1025,6 +1071,7 @@ paths:
       parameters:
         - {name: table, in: query, description: Only those of this table, schema: {type: string}}
         - {name: key, in: query, description: Only those of this key, schema: {type: string}}
+        - {name: brief, in: query, description: "Leave out the versions, the base and all values", schema: {type: boolean}}
         - {name: open, in: query, description: Only those whose key still has these siblings, schema: {type: boolean}}
         - {name: limit, in: query, description: The maximum number of conflicts; 0 or absent means all, schema: {$ref: "#/components/schemas/Uint64"}}
       responses:
@@ -1175,6 +1222,8 @@ paths:
       operationId: clusterHealth
       summary: Check with every member whether any one node may be taken down
       description: The check of `kvnode cluster health`. This node queries the others over HTTP with the request's Authorization header, and waits 5 seconds for them.
+      parameters:
+        - {name: status, in: query, description: Add the status of each member that has answered, schema: {type: boolean}}
       responses:
         "200":
           description: All members are healthy
@@ -1309,6 +1358,25 @@ paths:
       responses:
         "204":
           description: The answer will follow in the feed
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/user:
+    get:
+      operationId: getUser
+      summary: Describe the client's own login and rights
+      parameters:
+        - {name: table, in: query, description: "The table to report the role on, which need not exist; absent means all tables", schema: {type: string}}
+      responses:
+        "200":
+          description: The user
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [metrics]
+                properties:
+                  name: {type: string, description: Absent if the node has no users}
+                  role: {type: string, enum: [read, write, admin], description: The highest role; absent if there is none}
+                  metrics: {type: boolean, description: The user may read /metrics}
         default: {$ref: "#/components/responses/Problem"}
   /v1/openapi.yaml:
     get:
@@ -2314,6 +2382,7 @@ components:
               name: {type: string}
               http: {type: string}
               health: {type: string, enum: [healthy, degraded, unavailable]}
+              status: {$ref: "#/components/schemas/Status"}
               problems: {type: array, items: {type: string}, description: What is wrong or still pending}
               notes: {type: array, items: {type: string}, description: "Information that does not affect health, such as what depends on this one node"}
     Status:
@@ -2345,6 +2414,8 @@ components:
         keys: {type: integer}
         conflicts: {type: integer}
         incarnations: {type: integer, description: "The number of entries in the largest vector clock, including incarnations that have stopped"}
+        memory_bytes: {type: integer, description: "The memory that the process's Go runtime holds. Only for users who may read all tables"}
+        disk_free_bytes: {type: integer, description: "The free space on the disk of the data directory, if there is one. Only for users who may read all tables"}
         clock_bytes: {type: integer, description: Size of that clock in bytes}
         disc: {type: string, description: "A problem with the node's disk, and the data that may be lost with it; absent if there is none"}
         consistent:

@@ -82,6 +82,11 @@ type Config struct {
 	Feed *publisher.Publisher
 	// PlainTable is served as the plain HTTP API. Only kvnode.Open can set it. Default: none.
 	PlainTable valueio.PlainTable
+	// Console serves GET requests under /ui/, without a login. Default: those paths do not exist.
+	Console http.Handler
+	// ReplayModule runs uploaded modules on recorded conflicts; see kvnode.ReplayOffline. Default: the
+	// route answers 404.
+	ReplayModule gateway.ModuleReplayer
 }
 
 // DefaultConfig returns the defaults. The caller must set Store.
@@ -182,7 +187,7 @@ func NewServer(config Config) (*Server, error) {
 		config: config, log: config.Logger, clientLog: newRateLimitedLogger(config.Logger),
 		mux: http.NewServeMux(), paths: map[string]resource{}, origins: newOrigins(config), peers: newPeerTransport(config), closing: make(chan struct{}),
 	}
-	s.gateway = gateway.New(gateway.Config{Store: config.Store, Builtins: config.Builtins, Feed: config.Feed, Limits: gateway.Limits{
+	s.gateway = gateway.New(gateway.Config{Store: config.Store, Builtins: config.Builtins, Feed: config.Feed, ReplayModule: config.ReplayModule, Limits: gateway.Limits{
 		MaxRequests: config.MaxRequests, MaxStreams: config.MaxStreams,
 		MaxBodyBytes: config.MaxBodyBytes, MaxStreamBytes: config.MaxStreamBytes,
 	}})
@@ -257,7 +262,7 @@ func (s *Server) respond(w *responseWriter, r *http.Request) {
 		s.fail(w, err)
 		return
 	}
-	if s.origins.applyCORS(w, r) {
+	if s.origins.applyCORS(w, r) || s.serveConsole(w, r) {
 		return
 	}
 	if w.isPlainAPI {

@@ -26,6 +26,7 @@ func (s *Server) authorize(w *responseWriter, r *http.Request, rt route) error {
 		return s.run(w, r, rt)
 	}
 	if err := s.login(w, r, rt); err != nil {
+		w.hasLoginForm = r.Header.Get("X-Requested-With") != ""
 		return err
 	}
 	if err := w.user.Check(right); err != nil {
@@ -110,11 +111,14 @@ func credentialsOf(r *http.Request) (c access.Credentials, err error) {
 
 // noteDenial counts an error of package access, and sets the headers that tell the client how to
 // proceed.
-func (s *Server) noteDenial(h http.Header, err error) {
+func (s *Server) noteDenial(w *responseWriter, err error) {
+	h := w.Header()
 	s.admission.CountDenial(err)
 	switch {
 	case errors.Is(err, access.ErrUnauthenticated):
-		h.Add("WWW-Authenticate", `Basic realm="kvnode", charset="UTF-8"`)
+		if !w.hasLoginForm {
+			h.Add("WWW-Authenticate", `Basic realm="kvnode", charset="UTF-8"`)
+		}
 		h.Add("WWW-Authenticate", `Bearer realm="kvnode"`)
 	case errors.Is(err, access.ErrTooManyRequests):
 		h.Set("Retry-After", "1")

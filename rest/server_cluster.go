@@ -128,6 +128,10 @@ const maxReportBytes = 1 << 20
 // clusterHealth runs the check of `kvnode cluster health` from this node, with the client's
 // credentials.
 func (s *Server) clusterHealth(w *responseWriter, r *http.Request) error {
+	withStatus, err := boolParam(r, "status")
+	if err != nil {
+		return err
+	}
 	own, err := health.Ask(r.Context(), localSource{w.store()})
 	if err != nil {
 		return err
@@ -141,7 +145,7 @@ func (s *Server) clusterHealth(w *responseWriter, r *http.Request) error {
 		}
 		return health.Ask(ctx, peer)
 	})
-	answer := clusterHealthJSON{Healthy: true, Members: orEmpty(members)}
+	answer := newClusterHealthJSON(members, withStatus)
 	if err := members.Err(); err != nil {
 		answer.Healthy, answer.ErrorJSON = false, &ErrorJSON{Code: ProblemOf(kv.ErrNotReady).Code, Message: err.Error()}
 		w.setHeader("Retry-After", "1")

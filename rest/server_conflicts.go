@@ -13,12 +13,19 @@ func (s *Server) listConflicts(w *responseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	isBrief, err := boolParam(r, "brief")
+	if err != nil {
+		return err
+	}
 	conflicts, err := w.store().Conflicts(r.Context(), opts...)
 	if err != nil {
 		return err
 	}
 	body := ConflictsJSON{Conflicts: make([]ConflictJSON, len(conflicts))}
 	for i, c := range conflicts {
+		if isBrief {
+			c.Versions, c.Base, c.Value, c.Recorded = nil, nil, nil, nil
+		}
 		if err := checkOmittedInConflict(r, c); err != nil {
 			return err
 		}
@@ -109,6 +116,26 @@ func (s *Server) replay(w *responseWriter, r *http.Request) error {
 		return err
 	}
 	replayed, err := w.store().Replay(r.Context(), kv.ReplayQuery{ID: body.ID, Table: body.Table, Limit: body.Limit, Plugin: body.Plugin})
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, NewReplaysJSON(replayed))
+}
+
+// replayModule runs the module in the body on a table's recorded conflicts, without installing it.
+func (s *Server) replayModule(w *responseWriter, r *http.Request) error {
+	limit, err := uintParam(r, "limit")
+	if err != nil {
+		return err
+	}
+	module, err := readBody(w, r, MaxModuleBytes, kv.ErrModuleTooLarge)
+	if err != nil {
+		return err
+	}
+	if module, err = unpackModule(module, w.reserve); err != nil {
+		return err
+	}
+	replayed, err := w.store().ReplayModule(r.Context(), r.PathValue("table"), module, int(min(limit, maxLimit)))
 	if err != nil {
 		return err
 	}

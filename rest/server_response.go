@@ -38,6 +38,7 @@ type responseWriter struct {
 	wrote        bool
 	isBodiless   bool // the response has no body
 	isPlainAPI   bool // errors have no body
+	hasLoginForm bool // omits the Basic challenge, for which a browser would open its own login dialog
 	isFullDuplex bool // the response is sent before the body is fully read
 	reserved     int64
 	isEnding     atomic.Bool // the server is closing, or the user has lost the right
@@ -188,7 +189,7 @@ func (s *Server) fail(w *responseWriter, err error) {
 	if p.Status == http.StatusServiceUnavailable {
 		w.setHeader("Retry-After", "1")
 	}
-	s.noteDenial(w.Header(), err)
+	s.noteDenial(w, err)
 	if w.isPlainAPI {
 		_ = w.writeStatus(p.Status) // it cannot fail
 		return

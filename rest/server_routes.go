@@ -157,6 +157,7 @@ func (s *Server) registerEntries() {
 	s.on("GET /v1/tables/{table}/entries", gateway.Match, route{handle: s.match, query: queryParams(s.readParams("reverse", "keys_only", "after")...), stream: true})
 	s.on("GET /v1/tables/{table}/scan", gateway.Scan, route{handle: s.scan, query: queryParams(s.readParams("reverse", "keys_only", "after")...), stream: true})
 	s.on("GET /v1/tables/{table}/count", gateway.Count, route{handle: s.count, query: queryParams(s.readParams()...), stream: true})
+	s.on("GET /v1/tables/{table}/tree", gateway.Scan, route{handle: s.tree, query: s.readParams("prefix", "from", "limit"), stream: true})
 	s.on("GET /v1/tables/{table}/explain", gateway.Explain, route{handle: s.explain, query: []string{"key"}})
 	s.on("POST /v1/tables/{table}/entries/get", gateway.GetMany, route{handle: s.getEntries, query: s.readParams("siblings"), readOnly: true})
 	s.on("GET /v1/tables/{table}/watch", gateway.Watch, route{handle: s.watch, query: s.readParams("key", "json_key", "value", "since"), stream: true})
@@ -227,16 +228,17 @@ func (s *Server) registerHandlers() {
 }
 
 func (s *Server) registerConflicts() {
-	s.on("GET /v1/conflicts", gateway.Conflicts, route{handle: s.listConflicts, query: []string{"table", "key", "open", "limit"}})
+	s.on("GET /v1/conflicts", gateway.Conflicts, route{handle: s.listConflicts, query: []string{"table", "key", "open", "limit", "brief"}})
 	s.on("GET /v1/conflicts/{id}", gateway.Conflict, route{handle: s.getConflict})
 	s.on("POST /v1/conflicts/{id}/resolve", gateway.Resolve, route{handle: s.resolveConflict})
 	s.on("POST /v1/replay", gateway.Replay, route{handle: s.replay, readOnly: true})
+	s.on("POST /v1/tables/{table}/replay", gateway.ReplayModule, route{handle: s.replayModule, query: []string{"limit"}, readOnly: true})
 	s.on("POST /v1/tables/{table}/settle", gateway.Settle, route{handle: s.settle})
 }
 
 func (s *Server) registerNode() {
 	s.on("GET /v1/cluster/status", gateway.Status, route{handle: s.status, local: true})
-	s.on("GET /v1/cluster/health", gateway.Status, route{handle: s.clusterHealth, local: true})
+	s.on("GET /v1/cluster/health", gateway.Status, route{handle: s.clusterHealth, query: []string{"status"}, local: true})
 	s.on("GET /v1/cluster/members", gateway.Members, route{handle: s.members, local: true})
 	s.on("DELETE /v1/cluster/members/{name}", gateway.Forget, route{handle: s.forgetMember})
 	s.on("GET "+replicasPath, gateway.ReadReplicas, route{handle: s.readReplicas, local: true})
@@ -244,6 +246,7 @@ func (s *Server) registerNode() {
 	s.on("PUT "+votersPath, gateway.SetVoters, route{handle: s.setVoters})
 	s.on("POST "+recoverPath, gateway.Recover, route{handle: s.recoverTables, local: true})
 	s.on("POST "+adoptPath, gateway.Adopt, route{handle: s.adoptTables, local: true, noBody: true})
+	s.add("GET /v1/user", anyUser, route{handle: s.getUser, query: []string{"table"}, local: true})
 	s.add("GET /v1/openapi.yaml", anyUser, route{handle: openAPI, local: true})
 	s.add("GET /v1/profiles/{profile}", adminRight, route{handle: serveProfile, query: []string{"seconds"}, local: true, stream: true})
 	s.add("GET /healthz", noLogin, route{handle: s.healthz, local: true})

@@ -18,6 +18,8 @@ type Config struct {
 	Limits Limits
 	// Feed serves read replicas. Without it, the verb Feed is not supported.
 	Feed *publisher.Publisher
+	// ReplayModule implements the verb of that name, which is not supported without it.
+	ReplayModule ModuleReplayer
 }
 
 // Gateway is the entry point of a protocol server to one store. It is safe for concurrent use.
@@ -27,6 +29,9 @@ type Gateway struct {
 	admission *Admission
 	sessions  sessions
 	feeds     *publisher.Publisher
+
+	replayModule ModuleReplayer
+	replaying    chan struct{} // a semaphore for replayModule
 }
 
 // New returns a gateway to config.Store. It does not call the store.
@@ -36,6 +41,9 @@ func New(config Config) *Gateway {
 		builtins:  config.Builtins,
 		admission: newAdmission(config.Limits),
 		feeds:     config.Feed,
+
+		replayModule: config.ReplayModule,
+		replaying:    make(chan struct{}, 1),
 	}
 }
 
@@ -54,6 +62,9 @@ func (g *Gateway) Admission() *Admission { return g.admission }
 func (g *Gateway) Supports(verb Verb) bool {
 	if verb == Feed {
 		return g.feeds != nil
+	}
+	if verb == ReplayModule {
+		return g.replayModule != nil
 	}
 	return g.store.supports(verb)
 }

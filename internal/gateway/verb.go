@@ -88,6 +88,7 @@ const (
 	Conflict
 	Resolve
 	Replay
+	ReplayModule
 	Settle
 
 	// Verbs on the cluster.
@@ -128,8 +129,8 @@ func (v Verb) Right(tables ...string) access.Right {
 	case ExportPlugin, HandlerLog, ContentStatus:
 		// No module, chunk, or line that a handler prints belongs to one table.
 		return access.Everywhere(access.Read)
-	case Restore, InstallPlugin, RemovePlugin, Forget, SetVoters, Recover, Adopt:
-		// A backup contains modules, so restoring one installs code.
+	case Restore, InstallPlugin, ReplayModule, RemovePlugin, Forget, SetVoters, Recover, Adopt:
+		// A backup contains modules, so restoring one installs code. ReplayModule runs uploaded code.
 		return access.Everywhere(access.Admin)
 	case Txn, Tables, Plugins, Plugin, Conflicts, Conflict, Resolve, Replay, Status, Members, ReadReplicas, Voters:
 		return access.AnyUser()

@@ -33,6 +33,7 @@ func (v View) Status(ctx context.Context) (kv.Status, error) {
 		return status, err
 	}
 	status.Tables, status.Keys, status.Conflicts = 0, 0, 0
+	status.MemoryBytes, status.DiskFreeBytes = 0, 0
 	status.Content, status.Consistent = withoutSizes(status.Content), withoutShardDetails(status.Consistent)
 	if status.Disc != "" { // the text may name tables
 		status.Disc = "the disk has a problem; a user who may read all tables can see the details"

@@ -75,6 +75,14 @@ type Member struct {
 	isTransient bool
 }
 
+// Status returns what the member has said about itself, or nil if it has not answered.
+func (h *Member) Status() *kv.Status {
+	if h.report == nil {
+		return nil
+	}
+	return &h.report.Status
+}
+
 // Cluster is the assessment of all members.
 type Cluster []*Member
 
@@ -245,6 +253,7 @@ func (h *Member) assessService(s kv.Status) {
 
 func assessReadReplica(s kv.Status) *Member {
 	h := &Member{Name: s.Name, Health: Healthy, Notes: []string{"a read replica: ask a node about the cluster before you stop one"}}
+	h.report = &Report{Status: s}
 	switch problem := s.ReadReplica.Problem; {
 	case !s.Ready:
 		h.addProblem(Unavailable, problem)

@@ -1,0 +1,96 @@
+// Package keytree lists the keys of a table as a tree, one level at a time.
+//
+// The children of a prefix are the keys that start with it, each cut after the next ':' or '/'. A child
+// that ends in such a separator is a folder, and is the prefix of the next level.
+//
+// A table that keeps its keys in order is read with one seek for each folder, whatever the folder's
+// size. In any other table each seek would look at all keys, so it is read in a single pass that keeps
+// only the smallest children. Both take memory in proportion to the page.
+package keytree
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+const separators = ":/"
+
+// Store is what a listing needs from a node.
+type Store interface {
+	Table(ctx context.Context, name string) (kv.TableInfo, error)
+	Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error]
+}
+
+// Level selects a page of the children of Prefix.
+type Level struct {
+	Table, Prefix string
+	// From is the inclusive lower bound of the keys.
+	From string
+	// Limit is the maximum number of children. It must be positive.
+	Limit int
+}
+
+// List returns the children in byte order. Each includes the prefix.
+func (l Level) List(ctx context.Context, store Store) ([]string, error) {
+	// A read replica without a core cannot describe a table, but can scan it. Other errors recur.
+	t, err := store.Table(ctx, l.Table)
+	if err == nil && (t.Options.Consistency == kv.Strong || t.Options.Type == kv.OrderedSet) {
+		return l.listOrdered(ctx, store)
+	}
+	return l.listUnordered(ctx, store)
+}
+
+// IsFolder reports whether a child is the prefix of a further level.
+func (l Level) IsFolder(child string) bool {
+	return strings.ContainsAny(child[len(l.Prefix):], separators)
+}
+
+func (l Level) listOrdered(ctx context.Context, store Store) (children []string, _ error) {
+	q := kv.Query{Prefix: l.Prefix, From: l.From, KeysOnly: true}
+	for hasMore := true; hasMore && len(children) < l.Limit; {
+		hasMore, q.Limit = false, l.Limit-len(children)
+		for e, err := range store.Scan(ctx, l.Table, q) {
+			if err != nil {
+				return nil, err
+			}
+			child := l.childOf(e.Key)
+			children = append(children, child)
+			if l.IsFolder(child) {
+				hasMore, q.From = true, keyAfter(child)
+				break
+			}
+		}
+	}
+	return children, nil
+}
+
+func (l Level) listUnordered(ctx context.Context, store Store) (children []string, _ error) {
+	for e, err := range store.Scan(ctx, l.Table, kv.Query{Prefix: l.Prefix, From: l.From, KeysOnly: true, AnyOrder: true}) {
+		if err != nil {
+			return nil, err
+		}
+		child := l.childOf(e.Key)
+		if i, found := slices.BinarySearch(children, child); !found && i < l.Limit {
+			children = slices.Insert(children[:min(len(children), l.Limit-1)], i, child)
+		}
+	}
+	return children, nil
+}
+
+func (l Level) childOf(key string) string {
+	if i := strings.IndexAny(key[len(l.Prefix):], separators); i >= 0 {
+		return key[:len(l.Prefix)+i+1]
+	}
+	return key
+}
+
+// keyAfter returns the smallest key that follows all keys of a folder.
+func keyAfter(folder string) string {
+	key := []byte(folder)
+	key[len(key)-1]++
+	return string(key)
+}

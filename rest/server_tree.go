@@ -1,0 +1,47 @@
+package rest
+
+import (
+	"cmp"
+	"net/http"
+
+	"github.com/kvnode/kvnode/internal/keytree"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// maxChildren is the default and the maximum size of a page of the key tree.
+const maxChildren = 1000
+
+// treeJSON is one page of one level of the key tree.
+type treeJSON struct {
+	Children []childJSON `json:"children"`
+	Next     *KeyJSON    `json:"next,omitempty"`
+}
+
+type childJSON struct {
+	KeyJSON
+
+	Folder bool `json:"folder,omitempty"`
+}
+
+func (s *Server) tree(w *responseWriter, r *http.Request) error {
+	wanted, err := uintParam(r, "limit")
+	if err != nil {
+		return err
+	}
+	limit, query := int(min(cmp.Or(wanted, maxChildren), maxChildren)), r.URL.Query()
+	level := keytree.Level{Table: r.PathValue("table"), Prefix: query.Get("prefix"), From: query.Get("from"), Limit: limit + 1}
+	names, err := level.List(r.Context(), w.store())
+	if err != nil {
+		return err
+	}
+	page := treeJSON{Children: []childJSON{}}
+	for i, name := range names {
+		key := NewEntryJSON(kv.Entry{Key: name}).KeyJSON
+		if i == limit {
+			page.Next = &key
+			break
+		}
+		page.Children = append(page.Children, childJSON{KeyJSON: key, Folder: level.IsFolder(name)})
+	}
+	return writeJSON(w, page)
+}
