@@ -119,7 +119,7 @@ type Config struct {
 	// are forwarded. The files are reloaded when they change. Default: plain HTTP.
 	TLS TLSFiles
 	// RequireClientCert rejects requests without a certificate from TLS.CA with status 401, except
-	// those for /healthz, /readyz and, with OpenMetrics, /metrics. Default: false.
+	// those for /healthz, /readyz, /ui/ and, with OpenMetrics, /metrics. Default: false.
 	RequireClientCert bool
 	// UsersFile defines the users of the HTTP API and their rights. It does not apply to the
 	// methods of Node. With it, routes beyond loopback need ClusterSecretFile or RouteTLS. Default:
@@ -127,6 +127,8 @@ type Config struct {
 	UsersFile string
 	// OpenMetrics serves GET /metrics without a login even if there are users. Default: false.
 	OpenMetrics bool
+	// DisableConsole turns off the web console at /ui/. Default: false.
+	DisableConsole bool
 	// AllowOrigins lists web origins, such as https://app.example, whose pages may send any request
 	// and read the response (CORS), at any address of the node. If there are users, such pages log
 	// in like other clients. Default: none, and pages of other origins can neither write nor read.
@@ -341,6 +343,7 @@ func (c Config) serverConfig(credentials *security.Credentials) rest.Config {
 	return rest.Config{
 		Logger: c.Logger, Builtins: Builtins(), Users: credentials.Users, OpenMetrics: c.OpenMetrics, TLS: credentials.HTTP,
 		RequireClientCert: c.RequireClientCert, AllowOrigins: c.AllowOrigins, MaxConnections: c.MaxConnections,
+		Console: c.consoleHandler(), ReplayModule: ReplayOffline,
 	}
 }
 
@@ -391,6 +394,7 @@ func (c Config) changesNeedingRestart(next Config) []string {
 		"RequireClientCert":   c.RequireClientCert == next.RequireClientCert,
 		"UsersFile":           c.UsersFile == next.UsersFile,
 		"OpenMetrics":         c.OpenMetrics == next.OpenMetrics,
+		"DisableConsole":      c.DisableConsole == next.DisableConsole,
 		"AllowOrigins":        slices.Equal(c.AllowOrigins, next.AllowOrigins),
 		"MaxConnections":      c.MaxConnections == next.MaxConnections,
 	})

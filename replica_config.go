@@ -47,6 +47,7 @@ type ReplicaConfig struct {
 	RequireClientCert bool
 	UsersFile         string
 	OpenMetrics       bool
+	DisableConsole    bool
 	AllowOrigins      []string
 	MaxConnections    int
 	Logger            *slog.Logger
@@ -110,6 +111,7 @@ func (c ReplicaConfig) shared() Config {
 	return Config{
 		Name: c.Name, HTTP: c.HTTP, TLS: c.TLS, RequireClientCert: c.RequireClientCert, UsersFile: c.UsersFile,
 		OpenMetrics: c.OpenMetrics, AllowOrigins: c.AllowOrigins, MaxConnections: c.MaxConnections, Logger: c.Logger, Dial: c.Dial,
+		DisableConsole: c.DisableConsole,
 	}
 }
 

@@ -51,6 +51,20 @@ func TestConfigTakesFlagsOverTheEnvironmentOverTheFile(t *testing.T) {
 	}
 }
 
+func TestConfigTurnsTheConsoleOff(t *testing.T) {
+	t.Parallel()
+	file := configWith(t, "console: false\n")
+	for want, lines := range map[bool][][]string{
+		true:  {{}, {"--config", file, "--console"}},
+		false: {{"--console=false"}, {"--config", file}, {"--config", file, "--follow", "127.0.0.1:34000"}},
+	} {
+		for _, args := range lines {
+			values, _ := shownConfig(t, args...)
+			require.Equal(t, want, values["console"], args)
+		}
+	}
+}
+
 func TestConfigFileTakesTheDefaultsAsTheyAreShown(t *testing.T) {
 	t.Parallel()
 	defaults, _ := shownConfig(t)

@@ -406,8 +406,8 @@ func TestAReloadNamesEveryFieldThatNeedsARestart(t *testing.T) {
 		DataDir: "x", Storage: kvnode.OnDisk, CacheDir: "x", NATSURL: addr, OnTrap: kvnode.OnTrapExit, ReadyWait: 1, AwaitOthers: true,
 		ForgetAfter: 1, LateBytes: 1, ForgetOnLeave: true, StaleAfter: 1, NATSTLS: files, NATSCredentialsFile: "x", TLS: files,
 		RequireClientCert: true, UsersFile: "x", OpenMetrics: true, AllowOrigins: []string{"https://app.example"}, MaxConnections: 1,
-		PlainTable: "x",
-		Content:    kvnode.ContentConfig{Weight: 2, MaxBytes: 1, KeyFile: "x", Grace: time.Hour, Rate: 1, Interval: time.Hour, ScrubPeriod: time.Hour},
+		PlainTable: "x", DisableConsole: true,
+		Content: kvnode.ContentConfig{Weight: 2, MaxBytes: 1, KeyFile: "x", Grace: time.Hour, Rate: 1, Interval: time.Hour, ScrubPeriod: time.Hour},
 	})
 	require.NoError(t, err)
 	var want []string

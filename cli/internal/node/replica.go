@@ -77,7 +77,7 @@ func (c configuration) whyUnused(name string) string {
 	reason := "is not a member of the cluster, and reaches the nodes only over HTTP"
 	switch name {
 	case "name", "http", "dial", "log-level", "log-format", "users", "open-metrics", "allow-origin", "max-connections",
-		"tls-cert", "tls-key", "tls-ca", "tls-require-client-cert":
+		"tls-cert", "tls-key", "tls-ca", "tls-require-client-cert", "console":
 		return ""
 	case "data", "storage":
 		reason = "keeps its copy only in memory"
@@ -126,6 +126,7 @@ func (c configuration) replicaConfig() kvnode.ReplicaConfig {
 	cfg.ReadLocal, cfg.Name, cfg.HTTP, cfg.Logger = c.replica.read == "local", c.Name, c.HTTP, c.Logger
 	cfg.TLS, cfg.RequireClientCert, cfg.UsersFile = c.TLS, c.RequireClientCert, c.UsersFile
 	cfg.OpenMetrics, cfg.AllowOrigins, cfg.MaxConnections = c.OpenMetrics, c.AllowOrigins, c.MaxConnections
+	cfg.DisableConsole = c.DisableConsole
 	cfg.Follow, cfg.Dial = shell.CompleteAddrs(cfg.Follow), c.Dial
 	return cfg
 }

@@ -42,6 +42,9 @@ type setting struct {
 	usage string // if empty, the setting is hidden and has no variable
 }
 
+// negated is a switch that is on by default, and whose field says whether it is off.
+type negated struct{ isOff *bool }
+
 // settings returns the settings that write to o.
 func (o *nodeOptions) settings() []setting {
 	return append([]setting{
@@ -72,6 +75,7 @@ func (o *nodeOptions) settings() []setting {
 		{"allow-origin", "AllowOrigins", &o.AllowOrigins, "`ORIGIN` of a web page that may read and write through " +
 			"a loopback node without users; repeat the flag or separate with commas"},
 		{"max-connections", "MaxConnections", &o.MaxConnections, "maximum `NUMBER` of open connections to the HTTP API"},
+		{"console", "DisableConsole", negated{&o.DisableConsole}, "serve the web console at /ui/; --console=false turns it off"},
 		{"tls-cert", "TLS.Cert", &o.TLS.Cert, "certificate `FILE` for the HTTP API; enables HTTPS"},
 		{"tls-key", "TLS.Key", &o.TLS.Key, "private key `FILE` for --tls-cert"},
 		{"tls-ca", "TLS.CA", &o.TLS.CA, "CA `FILE` for verifying client certificates and the --tls-cert of other nodes"},
@@ -150,6 +154,8 @@ func (s setting) flag() cli.Flag {
 		return &cli.StringSliceFlag{Name: s.name, Hidden: true}
 	case *bool:
 		return &cli.BoolFlag{Name: s.name, EnvVars: variables, Usage: s.usage}
+	case negated:
+		return &cli.BoolFlag{Name: s.name, EnvVars: variables, Usage: s.usage, Value: true}
 	case *time.Duration:
 		flag := &cli.DurationFlag{Name: s.name, EnvVars: variables, Usage: s.usage, Value: *into}
 		if s.usage == "" {
@@ -194,6 +200,8 @@ func (s setting) value() any {
 		return *into
 	case *bool:
 		return *into
+	case negated:
+		return !*into.isOff
 	case *int64:
 		return *into
 	case *int:
@@ -205,8 +213,11 @@ func (s setting) value() any {
 
 // set parses a value, or appends an element to a list. Its errors start with the flag's name.
 func (s setting) set(text string) error {
-	if on, ok := s.into.(*bool); ok {
-		return s.setSwitch(on, text)
+	switch into := s.into.(type) {
+	case *bool:
+		return s.setSwitch(into, true, text)
+	case negated:
+		return s.setSwitch(into.isOff, false, text)
 	}
 	err := cmp.Or(shell.CheckValue(shell.WithUnits(s.flag()), s.name, text), s.checkFileName(text))
 	if err != nil {
@@ -260,12 +271,12 @@ func emptyFileFlag(name string) error {
 	return shell.Usagef("--%s is empty: name a file, or omit the flag", name)
 }
 
-func (s setting) setSwitch(on *bool, text string) error {
+func (s setting) setSwitch(field *bool, whenOn bool, text string) error {
 	switch strings.ToLower(text) {
 	case "true", "yes", "on", "1":
-		*on = true
+		*field = whenOn
 	case "false", "no", "off", "0":
-		*on = false
+		*field = !whenOn
 	default:
 		return shell.Usagef("--%s must be true or false, not %s", s.name, shell.Quoted(text))
 	}

@@ -1,0 +1,76 @@
+// The entry point: it finds out who the user is, and shows the view that the URL names.
+//
+// A view is a function that returns elements. It gets an AbortSignal, which ends its requests and
+// listeners when the user leaves. Two helpers replace parts of a page: `region` when the URL changes,
+// and `live` when a node's response changes. All elements come from `h`, which never parses markup.
+//
+//   lib/    the API, and logic that needs no page
+//   ui/     elements that several views use
+//   views/  one file for each page or large panel
+
+import { demoBar } from "./demo.js";
+import { currentUser, logOut, session } from "./lib/api.js";
+import { isDemo } from "./settings.js";
+import { fill, h } from "./ui/dom.js";
+import { listenToKeyboard } from "./ui/keyboard.js";
+import { live } from "./ui/live.js";
+import { region } from "./ui/router.js";
+import { applyTheme } from "./ui/theme.js";
+import { empty, keepTimesCurrent } from "./ui/widgets.js";
+import { clusterView } from "./views/cluster.js";
+import { header } from "./views/header.js";
+import { inboxView } from "./views/inbox.js";
+import { loginView } from "./views/login.js";
+import { pluginView } from "./views/plugin.js";
+import { pluginsView } from "./views/plugins.js";
+import { acceptDroppedModules, replayView } from "./views/replay.js";
+import { tableView } from "./views/table.js";
+import { tablesView } from "./views/tables.js";
+
+let lifetime = new AbortController();
+
+/** @param {(signal: AbortSignal) => Child} render */
+function replacePage(render) {
+  lifetime.abort();
+  lifetime = new AbortController();
+  fill(document.body, render(lifetime.signal));
+}
+
+function start() {
+  replacePage((signal) => live(signal, () => currentUser(signal), (user) => frame(signal, user), { once: true }));
+}
+
+/**
+ * @param {AbortSignal} signal
+ * @param {User} user
+ */
+function frame(signal, user) {
+  const content = region(signal, ({ path }) => path.slice(0, 2), (signal, route) => view(signal, route, user));
+  acceptDroppedModules(signal);
+  return [header(signal, user), isDemo && demoBar(signal), h("main", content), h("div.toasts", { role: "status" })];
+}
+
+/**
+ * @param {AbortSignal} signal
+ * @param {Route} route
+ * @param {User} user
+ */
+function view(signal, { path: [section, name] }, user) {
+  switch (section) {
+    case "cluster": return clusterView(signal, user);
+    case "tables": return name ? tableView(signal, name) : tablesView(signal);
+    case "conflicts": return inboxView(signal);
+    case "plugins": return name ? pluginView(signal, name, user) : pluginsView(signal);
+    case "replay": return replayView(signal, user);
+    default: return empty("There is no such page", h("a", { href: "#/cluster" }, "Go to the cluster"));
+  }
+}
+
+session.addEventListener("ended", () => {
+  logOut();
+  replacePage(() => loginView(start));
+});
+applyTheme();
+listenToKeyboard();
+keepTimesCurrent();
+start();

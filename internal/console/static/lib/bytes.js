@@ -1,0 +1,134 @@
+// Keys and values as text, JSON and hexadecimal.
+
+import { indentJSON } from "./json.js";
+
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+/** How much of a value the page shows. */
+export const MAX_SHOWN_BYTES = 128 * 1024;
+
+/** @param {Data} data */
+export function toBytes(data) {
+  return typeof data === "string" ? new TextEncoder().encode(data) : data;
+}
+
+/**
+ * Returns a string if the bytes are UTF-8.
+ * @param {Uint8Array} bytes
+ */
+export function toData(bytes) {
+  try {
+    return decoder.decode(bytes);
+  } catch {
+    return bytes;
+  }
+}
+
+/**
+ * Returns the field NAME or NAME_base64 of a response.
+ * @param {Record<string, any>} json
+ * @param {string} name
+ * @returns {Data | undefined}
+ */
+export function field(json, name) {
+  const base64 = json[`${name}_base64`];
+  return base64 === undefined ? json[name] : Uint8Array.from(atob(base64), (char) => char.charCodeAt(0));
+}
+
+/** @param {Keyed} json */
+export function keyOf(json) {
+  return field(json, "key") ?? "";
+}
+
+/** @param {Data} data */
+export function toBase64(data) {
+  return btoa(Array.from(toBytes(data), (byte) => String.fromCharCode(byte)).join(""));
+}
+
+/** @param {number} byte */
+function hex(byte) {
+  return byte.toString(16).padStart(2, "0");
+}
+
+/**
+ * Writes each byte that is not a safe character as a prefix and two hexadecimal digits.
+ * @param {Data} data
+ * @param {RegExp} safe
+ * @param {string} prefix
+ */
+export function escapeBytes(data, safe, prefix) {
+  return Array.from(toBytes(data), (byte) => {
+    const char = String.fromCharCode(byte);
+    return safe.test(char) ? char : prefix + hex(byte);
+  }).join("");
+}
+
+/**
+ * Returns one line in which control characters are visible, and cannot reorder the text around them.
+ * @param {Data} data
+ * @returns {string}
+ */
+export function printable(data) {
+  if (typeof data !== "string") return escapeBytes(data, /[ -~]/, "\\x");
+  return data.replace(/[\p{Cc}\p{Bidi_Control}]/gu, (char) => char === "\n" ? "\\n" : printable(toBytes(char)));
+}
+
+/**
+ * Returns the formats that suit all the values, the best first.
+ * @param {Data[]} values
+ * @returns {Format[]}
+ */
+export function formatsOf(values) {
+  if (!values.every((value) => typeof value === "string")) return ["Hex", "Text"];
+  return values.every(isDocument) ? ["JSON", "Text", "Hex"] : ["Text", "Hex"];
+}
+
+/** @param {string} text */
+function isDocument(text) {
+  try {
+    return text.length <= MAX_SHOWN_BYTES && JSON.parse(text) instanceof Object;
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * @param {Data} value
+ * @param {Format} format
+ */
+export function toLines(value, format) {
+  const shown = value.slice(0, MAX_SHOWN_BYTES);
+  if (format === "Hex") return hexLines(shown, 8);
+  if (typeof shown !== "string") return [printable(shown)];
+  const lines = (format === "JSON" ? indentJSON(shown) : shown).split("\n");
+  return lines.map((line) => line.split("\t").map(printable).join("\t"));
+}
+
+/**
+ * @param {Data} data
+ * @param {number} width The bytes in a line.
+ */
+export function hexLines(data, width) {
+  const bytes = toBytes(data);
+  return Array.from({ length: Math.ceil(bytes.length / width) }, (_, line) =>
+    Array.from(bytes.subarray(line * width, (line + 1) * width), hex).join(" "));
+}
+
+/**
+ * Returns lines with an offset, sixteen bytes, and those bytes as ASCII.
+ * @param {Data} data
+ */
+export function hexDump(data) {
+  const bytes = toBytes(data).subarray(0, MAX_SHOWN_BYTES);
+  return hexLines(bytes, 16).map((line, i) => {
+    const text = String.fromCharCode(...bytes.subarray(16 * i, 16 * (i + 1))).replace(/[^ -~]/g, ".");
+    return `${(16 * i).toString(16).padStart(6, "0")}  ${line.padEnd(47)}  ${text}`;
+  });
+}
+
+/** @param {string} text */
+export function parseHex(text) {
+  const digits = text.replace(/\s/g, "");
+  if (digits.length % 2 || /[^\da-f]/i.test(digits)) throw new Error("write each byte as two hexadecimal digits");
+  return Uint8Array.from(digits.match(/../g) ?? [], (pair) => parseInt(pair, 16));
+}

@@ -1,0 +1,73 @@
+// Numbers, sizes, times and names as people read them.
+
+import { escapeBytes, printable } from "./bytes.js";
+
+const numbers = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
+/** @type {[string, number][]} */
+const TIME_UNITS = [["d", 86_400_000], ["h", 3_600_000], ["min", 60_000], ["s", 1000], ["ms", 1]];
+
+/** Stands for a figure that is unknown or does not apply. */
+export const NONE = "–";
+
+/** @param {number} [n] */
+export function count(n) {
+  return n === undefined ? NONE : numbers.format(n);
+}
+
+/**
+ * @param {number} n
+ * @param {string} noun
+ */
+export function plural(n, noun) {
+  return `${count(n)} ${noun}${n === 1 ? "" : "s"}`;
+}
+
+/** @param {number} [bytes] */
+export function size(bytes) {
+  if (bytes === undefined) return NONE;
+  const power = Math.min(4, Math.floor(Math.log2(bytes || 1) / 10));
+  return `${count(bytes / 1024 ** power)} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
+}
+
+/** @param {number} [ms] */
+export function duration(ms) {
+  if (ms === undefined) return NONE;
+  const [unit, length] = TIME_UNITS.find(([, length]) => ms >= length) ?? ["µs", 0.001];
+  return `${count(unit === "ms" ? ms : Math.round(ms / length))} ${unit}`;
+}
+
+/** @param {string} time */
+export function relativeTime(time) {
+  const age = Date.now() - Date.parse(time);
+  if (Math.abs(age) < 1000) return "just now";
+  return age > 0 ? `${duration(age)} ago` : `in ${duration(-age)}`;
+}
+
+/** @param {string | number} time */
+export function clockTime(time) {
+  return new Date(time).toLocaleTimeString("en-GB");
+}
+
+/** @param {string[]} names */
+export function list(names) {
+  return new Intl.ListFormat("en-GB").format(names);
+}
+
+/** @param {string} text */
+export function sentence(text) {
+  return text.charAt(0).toUpperCase() + text.slice(1) + (text.endsWith(".") ? "" : ".");
+}
+
+/** @param {Handler} handler */
+export function handlerName({ plugin, number }) {
+  return number ? `${plugin}@${number}` : plugin;
+}
+
+/**
+ * Quotes an argument for a shell, so that pasting a command never runs part of a key.
+ * @param {Data} word
+ */
+export function shellQuote(word) {
+  if (printable(word) !== word) return `$'${escapeBytes(word, /[\w :/.-]/, "\\x")}'`;
+  return /^[\w@:/.,-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+}

@@ -1,0 +1,131 @@
+// Buttons, fields, forms and dialogs. They run one action at a time, and show its error.
+
+import { toBytes } from "../lib/bytes.js";
+import { fill, h } from "./dom.js";
+import { refresh } from "./live.js";
+import { errorNotice, notice } from "./widgets.js";
+
+const TOAST_MS = 6000;
+
+/**
+ * @param {string} label
+ * @param {() => unknown} action
+ * @param {"plain" | "primary" | "danger" | "quiet"} [look]
+ */
+export function button(label, action, look = "plain") {
+  const element = h(`button.${look}`, { type: "button" }, label);
+  element.addEventListener("click", () => whileBusy(element, action).catch((error) => toast(errorNotice(error))));
+  return element;
+}
+
+/**
+ * @param {HTMLElement} control It is not disabled, because it would lose the focus.
+ * @param {() => unknown} action
+ */
+async function whileBusy(control, action) {
+  if (control.ariaBusy) return;
+  control.ariaBusy = "true";
+  try {
+    await action();
+  } finally {
+    control.ariaBusy = null;
+  }
+}
+
+/**
+ * Reports a successful change, and reloads what the page shows.
+ * @param {string} message
+ */
+export function announce(message) {
+  toast(notice("good", message));
+  refresh();
+}
+
+/** @param {HTMLElement} message */
+function toast(message) {
+  document.querySelector(".toasts")?.replaceChildren(message);
+  setTimeout(() => message.remove(), TOAST_MS);
+}
+
+/**
+ * @param {string} label
+ * @param {HTMLElement} control
+ */
+export function labelled(label, control) {
+  control.ariaLabel = label;
+  return h("label", h("span", label), control);
+}
+
+/**
+ * @param {string[]} choices
+ * @param {Data} [chosen]
+ */
+export function select(choices, chosen) {
+  return h("select", choices.map((choice) => h("option", { selected: choice === chosen }, choice)));
+}
+
+/**
+ * Returns a group of buttons of which one is pressed, at first the first.
+ * @template {string} T
+ * @param {T[]} choices
+ * @param {(choice: T) => void} choose If it throws, the choice does not change.
+ */
+export function segmented(choices, choose) {
+  const buttons = choices.map((choice) => button(choice, () => press(choice), "quiet"));
+  /** @param {T} choice */
+  function press(choice) {
+    choose(choice);
+    buttons.forEach((element, i) => { element.ariaPressed = String(choices[i] === choice); });
+  }
+  press(choices[0]);
+  return h("div.segmented", { "role": "group", "aria-label": "Format" }, buttons);
+}
+
+/**
+ * @param {Child} fields
+ * @param {string} label
+ * @param {() => unknown} action
+ * @param {Child} [otherButtons]
+ */
+export function form(fields, label, action, otherButtons) {
+  const problem = h("div.contents");
+  const submit = h("button.primary", label);
+  const onsubmit = (/** @type {Event} */ event) => {
+    event.preventDefault();
+    fill(problem);
+    whileBusy(submit, action).catch((error) => fill(problem, errorNotice(error)));
+  };
+  return h("form.stack", { onsubmit }, fields, problem, h("div.row.end", otherButtons, submit));
+}
+
+/**
+ * Opens a form in a modal dialog.
+ * @param {string} title
+ * @param {Child} fields
+ * @param {string} label
+ * @param {() => Promise<string | undefined>} action Returns a message, or nothing to stay open.
+ */
+export function openDialog(title, fields, label, action) {
+  const dialog = h("dialog", { "aria-label": title }, h("h2", title));
+  const submit = async () => {
+    const message = await action();
+    if (!message) return;
+    dialog.close();
+    announce(message);
+  };
+  dialog.append(form(fields, label, submit, button("Cancel", () => dialog.close())));
+  dialog.addEventListener("close", () => dialog.remove());
+  document.body.append(dialog);
+  dialog.showModal();
+}
+
+/**
+ * Saves data as a file. Its media type keeps the browser from opening it as a page of this origin.
+ * @param {string} name
+ * @param {Data} data
+ */
+export function download(name, data) {
+  const href = URL.createObjectURL(new Blob([toBytes(data).slice()], { type: "application/octet-stream" }));
+  h("a", { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}

@@ -1,0 +1,67 @@
+// Shows and edits one value.
+
+import {
+  field, formatsOf, hexDump, hexLines, MAX_SHOWN_BYTES, parseHex, printable, toData, toLines,
+} from "../lib/bytes.js";
+import { plural, size } from "../lib/format.js";
+import { labelled, segmented } from "./controls.js";
+import { fill, h } from "./dom.js";
+import { notice } from "./widgets.js";
+
+/** A text area becomes too slow beyond this. */
+const MAX_EDITED_BYTES = 1 << 20;
+const PREVIEW_LENGTH = 120;
+
+/**
+ * @param {Data} value
+ * @param {...Child} actions
+ */
+export function valueViewer(value, ...actions) {
+  const text = h("pre.value");
+  const formats = segmented(formatsOf([value]), (format) => {
+    text.dataset.format = format;
+    fill(text, (format === "Hex" ? hexDump(value) : toLines(value, format)).join("\n"));
+  });
+  return h("div.stack", h("div.row", formats, h("span.grow"), actions), text, truncationNotice([value]));
+}
+
+/** @param {Data[]} values */
+export function truncationNotice(values) {
+  return values.some(({ length }) => length > MAX_SHOWN_BYTES)
+    && notice("warn", `Only the first ${size(MAX_SHOWN_BYTES)} of a value are shown.`);
+}
+
+/**
+ * Returns the start of a value, or says why there is none.
+ * @param {Valued} json
+ */
+export function preview(json) {
+  const value = field(json, "value");
+  if (json.deleted || json.absent) return "Deleted";
+  if (value && value.length > PREVIEW_LENGTH) return `${printable(value.slice(0, PREVIEW_LENGTH))}…`;
+  if (value !== undefined) return printable(value);
+  if (json.values) return plural(json.values.length, "value");
+  return json.content ? `${size(json.content.size)} with the hash ${json.content.hash}` : "Value not recorded";
+}
+
+/**
+ * Returns a field for a value. It uses hexadecimal for bytes that a text area would alter.
+ * @param {Data} value
+ */
+export function valueEditor(value) {
+  if (value.length > MAX_EDITED_BYTES) throw new Error("this value is too large to edit here: use 'kvnode put'");
+  const area = h("textarea", { rows: 7, spellcheck: "false" });
+  let read = () => value;
+  const formats = segmented(isEditableText(value) ? ["Text", "Hex"] : ["Hex", "Text"], (format) => {
+    const current = read();
+    if (format === "Text" && !isEditableText(current)) throw new Error("these bytes can be edited only as hex");
+    area.value = format === "Text" ? String(current) : hexLines(current, 16).join("\n");
+    read = () => format === "Text" ? area.value : toData(parseHex(area.value));
+  });
+  return { element: [labelled("Value", area), h("div.row", formats)], read: () => read() };
+}
+
+/** @param {Data} value */
+function isEditableText(value) {
+  return typeof value === "string" && !/[\r\0]/.test(value);
+}

@@ -1,0 +1,35 @@
+// The form that calls a plugin's command or query.
+
+import { client, listTables } from "../lib/api.js";
+import { toData } from "../lib/bytes.js";
+import { form, labelled, select } from "../ui/controls.js";
+import { fill, h } from "../ui/dom.js";
+import { live, refresh } from "../ui/live.js";
+import { valueViewer } from "../ui/value.js";
+import { empty } from "../ui/widgets.js";
+
+/**
+ * @param {AbortSignal} signal
+ * @param {string} plugin
+ */
+export function callForm(signal, plugin) {
+  return live(signal, () => listTables(signal), (tables) => {
+    if (tables.length === 0) return empty("No tables yet", "A function runs on the keys of a table.");
+    const [table, kind] = [select(tables.map(({ name }) => name)), select(["query", "command"])];
+    const [keys, argument] = [h("textarea", { rows: 2, required: true }), h("input.mono")];
+    const result = h("div.contents");
+    const call = async () => {
+      fill(result);
+      const method = kind.value === "query" ? "query" : "call";
+      const names = keys.value.split("\n").filter(Boolean);
+      const reply = await client.table(table.value)[method](plugin, names, argument.value).finally(refresh);
+      fill(result, h("h3", "Reply"), valueViewer(toData(reply)));
+    };
+    const fields = [
+      h("div.row", labelled("Table", table), labelled("Function", kind)),
+      labelled("Keys, one on each line", keys),
+      labelled("Argument", argument),
+    ];
+    return h("div.padded.stack", form(fields, "Call", call), result);
+  }, { once: true });
+}

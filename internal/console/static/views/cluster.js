@@ -1,0 +1,120 @@
+// The cluster: its health, members, connections and read replicas.
+
+import { get, hasCode, listTables } from "../lib/api.js";
+import { count, duration, NONE, plural, size } from "../lib/format.js";
+import { sees, sidesOf, summarize } from "../lib/health.js";
+import { command } from "../ui/command.js";
+import { h } from "../ui/dom.js";
+import { live } from "../ui/live.js";
+import { badge, card, dataTable, empty, pageHeading } from "../ui/widgets.js";
+import { trafficPanel } from "./traffic.js";
+
+/** @type {Record<string, Tone>} */
+const TONES = {
+  healthy: "good", degraded: "warn", unavailable: "bad", following: "good", copying: "info", silent: "bad",
+};
+
+/**
+ * @param {AbortSignal} signal
+ * @param {User} user
+ */
+export function clusterView(signal, user) {
+  const unconfirmed = live(signal, () => countUnconfirmed(signal), (n) =>
+    n > 0 && h("span.muted", `${plural(n, "eventual write")} not yet on every member`));
+  return [
+    pageHeading("Cluster", command("cluster health")),
+    live(signal, () => loadMembers(signal), (members) => [
+      summary(members),
+      h("div.with-aside", card("Members", memberTable(members), unconfirmed), card("Who sees whom", matrix(members))),
+      problems(members),
+    ]),
+    card("Traffic at this node", trafficPanel(signal, user), h("span.muted", "Requests on keys and transactions")),
+    card("Read replicas", live(signal, () => get(signal, ["cluster", "replicas"]), replicaTable)),
+  ];
+}
+
+/** @param {AbortSignal} signal */
+async function countUnconfirmed(signal) {
+  return (await listTables(signal)).reduce((sum, { unstable }) => sum + unstable, 0);
+}
+
+/**
+ * @param {AbortSignal} signal
+ * @returns {Promise<(MemberHealth & {seat?: Seat})[]>}
+ */
+async function loadMembers(signal) {
+  /** @type {{members: MemberHealth[]}} */
+  const { members } = await get(signal, ["cluster", "health"], { status: true }).catch((error) => {
+    if (hasCode(error, "not_ready") && error.details.members) return error.details;
+    throw error;
+  });
+  if (members[0].status?.read_replica) return members;
+  /** @type {Member[]} */
+  const known = (await get(signal, ["cluster", "members"])).members;
+  return members.map((member) => ({ ...member, seat: known.find(({ name }) => name === member.name)?.seat }));
+}
+
+/** @param {MemberHealth[]} members */
+function summary(members) {
+  const { tone, title, next } = summarize(members);
+  return h(`section.health.${tone}`, h("div", h("h2", title), h("p", next)));
+}
+
+/** @param {(MemberHealth & {seat?: Seat})[]} members */
+function memberTable(members) {
+  const columns = ["Node", "Health", "Strong tables", "#Lag", "#Memory", "#Free disk", "#Uptime", "#Restarts"];
+  return dataTable(columns, members.map(({ name, http, health, seat, status }) => [
+    [h("strong", name), h("div.muted.mono", http)],
+    badge(TONES[health], health),
+    seat ? roleOf(seat) : NONE,
+    seat?.connected ? count(seat.lag) : NONE,
+    size(status?.memory_bytes),
+    size(status?.disk_free_bytes),
+    duration(status && status.uptime_ns / 1e6),
+    count(status?.restarts),
+  ]));
+}
+
+/** @param {Seat} seat */
+function roleOf({ leads, votes }) {
+  if (leads) return "leader";
+  return votes ? "voter" : "learner";
+}
+
+/**
+ * Orders the members by side, so that a network split appears as separate blocks.
+ * @param {MemberHealth[]} members
+ */
+function matrix(members) {
+  if (members.length === 1) return empty("No other nodes");
+  const ordered = [...sidesOf(members).flat(), ...members.filter(({ status }) => !status)];
+  return h("div.scroll", h("table.matrix",
+    h("tr", h("td"), ordered.map(({ name }) => h("th", { scope: "col" }, name))),
+    ordered.map((from) => h("tr",
+      h("th", { scope: "row" }, `${from.name} sees`), ordered.map((to) => matrixCell(from, to))))));
+}
+
+/**
+ * @param {MemberHealth} from
+ * @param {MemberHealth} to
+ */
+function matrixCell(from, to) {
+  if (!from.status) return h("td.neutral", { title: `${from.name} has not answered` }, "?");
+  if (sees(from, to)) return h("td.good", { title: `${from.name} sees ${to.name}` }, "✓");
+  return h("td.bad", { title: `${from.name} does not see ${to.name}` }, "✕");
+}
+
+/** @param {MemberHealth[]} members */
+function problems(members) {
+  const rows = members.filter(({ problems, notes }) => problems || notes).map(({ name, problems, notes }) =>
+    [h("strong", name), [problems?.map((text) => h("p.wrap", text)), notes?.map((text) => h("p.wrap.muted", text))]]);
+  return rows.length > 0 && card("Problems and notes", dataTable(["Node", "Details"], rows));
+}
+
+/** @param {{replicas: ReadReplica[]}} response */
+function replicaTable({ replicas }) {
+  if (replicas.length === 0) return empty("No read replicas", ["Start one with ", h("code", "kvnode start --follow")]);
+  const columns = ["Replica", "State", "Follows", "Tables", "#Lag"];
+  return dataTable(columns, replicas.map(({ name, state, core, tables, lag }) =>
+    [h("strong", name), badge(TONES[state], state), core, h("p.wrap", tables.join(", ")), plural(lag, "change")]));
+}

@@ -1,0 +1,96 @@
+// A table's handler: activation, rollback, and the differences of its shadow.
+
+import { get, may, send } from "../lib/api.js";
+import { count, handlerName, sentence } from "../lib/format.js";
+import { command } from "../ui/command.js";
+import { announce, button, labelled, openDialog } from "../ui/controls.js";
+import { h } from "../ui/dom.js";
+import { live } from "../ui/live.js";
+import { differenceList } from "../ui/outcome.js";
+import { url } from "../ui/router.js";
+import { card, empty, facts, notice, timeAgo } from "../ui/widgets.js";
+
+/**
+ * @param {AbortSignal} signal
+ * @param {TableInfo} table
+ * @param {User} user
+ */
+export function handlerTab(signal, { name }, user) {
+  const load = async () => {
+    const { active, earlier, shadow } = await get(signal, ["tables", name]);
+    return { active, previous: earlier?.at(-1), shadow: shadow && await get(signal, ["tables", name, "shadow"]) };
+  };
+  return live(signal, load, ({ active, previous, shadow }) => [
+    card("Active handler", describeHandler(active, previous), may(user, "admin") && [
+      (previous || active?.disabled) && button("Roll back", () => rollBack(name)),
+      button("Activate a plugin", () => choosePlugin(signal, name, "handler")),
+    ]),
+    card("Shadow", describeShadow(name, shadow), command("plugin shadow", [name]), may(user, "admin") && (shadow
+      ? button("Stop the shadow", () => stopShadow(name))
+      : button("Start a shadow", () => choosePlugin(signal, name, "shadow")))),
+  ]);
+}
+
+/**
+ * @param {Handler} [active]
+ * @param {Handler} [previous]
+ */
+function describeHandler(active, previous) {
+  if (!active) return empty("No handler", "The table's policy decides what readers see of a conflict.");
+  return h("div.padded.stack",
+    active.disabled && notice("bad", "The handler is disabled. ", active.reason && sentence(active.reason)),
+    facts({
+      "Plugin": h("a", { href: url(["plugins", active.plugin]) }, handlerName(active)),
+      "SHA-256": h("code", active.sha256.slice(0, 12)),
+      "Activated": timeAgo(active.time),
+      "Previous": previous && handlerName(previous),
+    }));
+}
+
+/**
+ * @param {string} table
+ * @param {Shadow} [report]
+ */
+function describeShadow(table, report) {
+  if (!report) return empty("No shadow", "A shadow runs beside the handler without effect, to compare verdicts.");
+  const { handler, compared, different, errors, traps, differences } = report;
+  return [
+    facts({
+      Plugin: handlerName(handler),
+      Compared: count(compared),
+      Different: count(different),
+      Errors: count(errors),
+      Traps: count(traps),
+    }, "tiles"),
+    differenceList(table, differences.map((d) => ({ ...d, before: d.live, after: d.shadow })), "Shadow's verdict"),
+  ];
+}
+
+/**
+ * @param {AbortSignal} signal
+ * @param {string} table
+ * @param {"handler" | "shadow"} use
+ */
+async function choosePlugin(signal, table, use) {
+  /** @type {{plugins: PluginInfo[]}} */
+  const { plugins } = await get(signal, ["plugins"]);
+  const input = h("input", { list: "plugins", required: true, placeholder: "NAME, NAME@NUMBER or a built-in handler" });
+  const choices = h("datalist", { id: "plugins" }, plugins.map(({ name, number }) => h("option", `${name}@${number}`)));
+  openDialog(`Choose the ${use} of ${table}`, [labelled("Plugin", input), choices], "Activate", async () => {
+    const handler = await send("PUT", ["tables", table, use], { json: { plugin: input.value } });
+    return `The ${use} is now ${handlerName(handler)}.`;
+  });
+}
+
+/** @param {string} table */
+function rollBack(table) {
+  const text = [h("p", "Open conflicts are resolved again, on every node."), command("plugin rollback", [table])];
+  openDialog(`Roll back the handler of ${table}?`, text, "Roll back", async () =>
+    `The handler is now ${handlerName(await send("POST", ["tables", table, "handler", "rollback"]))}.`);
+}
+
+/** @param {string} table */
+async function stopShadow(table) {
+  await send("DELETE", ["tables", table, "shadow"]);
+  announce("The shadow has stopped.");
+}

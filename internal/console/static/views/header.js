@@ -1,0 +1,60 @@
+// The navigation bar. It also tells the user when the node stops answering.
+
+import { get, hasCode, session } from "../lib/api.js";
+import { clockTime, count } from "../lib/format.js";
+import { button } from "../ui/controls.js";
+import { fill, h } from "../ui/dom.js";
+import { poll } from "../ui/live.js";
+import { region } from "../ui/router.js";
+import { toggleTheme } from "../ui/theme.js";
+import { badge, navLink, notice } from "../ui/widgets.js";
+
+export function brand() {
+  return h("span.brand", h("img", { src: "logo.svg", alt: "" }), "kvnode");
+}
+
+/**
+ * @param {AbortSignal} signal
+ * @param {User} user
+ */
+export function header(signal, user) {
+  const [conflicts, node, outage] = [h("span.contents"), h("span.contents"), h("div.outage")];
+  /** @type {Status | undefined} */
+  let status;
+  poll(signal, async () => {
+    try {
+      status = /** @type {Status} */ (await get(signal, ["cluster", "status"]));
+      fill(conflicts, status.conflicts > 0 && badge("info", count(status.conflicts)));
+      fill(node, status.ready ? badge("good", `● ${status.name}`) : badge("warn", `${status.name} is not ready`));
+      fill(outage);
+    } catch (error) {
+      if (hasCode(error, "unreachable", "closed") && !outage.hasChildNodes()) {
+        fill(node, badge("bad", "offline"));
+        fill(outage, outageNotice(status));
+      }
+    }
+    return 2000;
+  });
+  const links = region(signal, ({ path }) => path[0], (_, { path: [section] }) => [
+    navLink("#/cluster", section === "cluster", "Cluster"),
+    navLink("#/tables", section === "tables", "Tables"),
+    navLink("#/conflicts", section === "conflicts", "Conflicts", conflicts),
+    navLink("#/plugins", section === "plugins" || section === "replay", "Plugins"),
+  ]);
+  const logOut = user.name && button(`Log out ${user.name}`, () => session.dispatchEvent(new Event("ended")), "quiet");
+  return [
+    h("header.top", brand(), h("nav.tabs", { "aria-label": "Sections" }, links),
+      h("div.row.end.grow", node, button("Theme", toggleTheme, "quiet"), logOut)),
+    outage,
+  ];
+}
+
+/** @param {Status} [status] The last that the node has sent. */
+function outageNotice(status) {
+  const others = status?.members.filter(({ name, http }) => http && name !== status.name) ?? [];
+  const links = others.map(({ name, http }) =>
+    [" ", h("a", { href: `${http.startsWith("https://") ? "" : "http://"}${http}/ui/${location.hash}` }, name)]);
+  return notice("bad", h("strong", "This node is not answering. "),
+    `The page shows what it knew at ${clockTime(Date.now())}, and keeps trying.`,
+    links.length > 0 && [" Other nodes:", links]);
+}

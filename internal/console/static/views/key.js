@@ -1,0 +1,96 @@
+// One key, with its value and time to live.
+
+import { apiPath, client, hasCode, may } from "../lib/api.js";
+import { field, printable, toBytes } from "../lib/bytes.js";
+import { plural, size } from "../lib/format.js";
+import { command } from "../ui/command.js";
+import { button, download } from "../ui/controls.js";
+import { h } from "../ui/dom.js";
+import { live } from "../ui/live.js";
+import { stateBadge } from "../ui/outcome.js";
+import { url } from "../ui/router.js";
+import { preview, valueViewer } from "../ui/value.js";
+import { empty, facts, notice, timeAgo } from "../ui/widgets.js";
+import { createKey, deleteKey, editKey, removeValue } from "./edit.js";
+
+const MAX_BAG_VALUES = 100;
+
+/**
+ * @param {AbortSignal} signal
+ * @param {TableInfo} table
+ * @param {User} user
+ * @param {Data} key
+ */
+export function keyPane(signal, table, user, key) {
+  const canWrite = may(user, "write");
+  const render = (/** @type {Entry | undefined} */ entry) => [
+    h("div.row", h("h2.key.grow", printable(key)), entry && canWrite && actions(table, key, entry)),
+    entry ? [details(table, key, entry), values(table, entry, canWrite)] : empty("This key does not exist"),
+  ];
+  return h("div.stack.padded", live(signal, reader(signal, table, key), render), command("get", [table.name, key]));
+}
+
+/**
+ * Returns a function that reads the key, and transfers its value only if it has changed.
+ * @param {AbortSignal} signal
+ * @param {TableInfo} table
+ * @param {Data} key
+ */
+function reader(signal, { name }, key) {
+  /** @type {{tag?: string, entry?: Entry}} */
+  let last = {};
+  return async () => {
+    try {
+      const options = { query: { key, siblings: true }, headers: { "If-None-Match": last.tag }, signal };
+      const reply = await client.request("GET", apiPath(["tables", name, "keys"]), options);
+      if (reply.status !== 304) last = { tag: reply.headers.get("ETag") ?? undefined, entry: await reply.json() };
+    } catch (error) {
+      if (!hasCode(error, "not_found")) throw error;
+      last = {};
+    }
+    return last.entry;
+  };
+}
+
+/** @type {(table: TableInfo, key: Data, entry: Entry) => Child} */
+function actions(table, key, entry) {
+  return [
+    field(entry, "value") !== undefined && button("Edit", () => editKey(table, entry), "primary"),
+    entry.values && button("Add value", () => createKey(table, key), "primary"),
+    button("Delete", () => deleteKey(table, entry), "danger"),
+  ];
+}
+
+/** @type {typeof actions} */
+function details(table, key, entry) {
+  const { siblings = [], conflict, ttl_ms: ttl } = entry;
+  const [value, newest] = [field(entry, "value"), siblings.at(-1)];
+  const isStrong = table.options.consistency === "strong";
+  return [
+    conflict && notice("info", `This key has ${plural(siblings.length, "sibling")}. `,
+      h("a", { href: url(["conflicts"], { table: table.name, key, id: conflict }) }, "Compare them")),
+    facts({
+      Size: value !== undefined && size(toBytes(value).length),
+      Expires: ttl === undefined ? "never" : timeAgo(new Date(Date.now() + ttl).toISOString()),
+      Written: !isStrong && newest && timeAgo(newest.time),
+      Version: newest?.dot,
+      State: conflict && stateBadge(entry.state),
+    }),
+  ];
+}
+
+/**
+ * @param {TableInfo} table
+ * @param {Entry} entry
+ * @param {boolean} canWrite
+ */
+function values(table, entry, canWrite) {
+  const all = entry.values ?? [entry];
+  const viewers = all.slice(0, MAX_BAG_VALUES).map((item) => {
+    const value = field(item, "value");
+    if (value === undefined) return notice("neutral", preview(item));
+    return valueViewer(value, button("Download", () => download("value", value), "quiet"),
+      entry.values && canWrite && button("Remove", () => removeValue(table, entry, value), "quiet"));
+  });
+  return [viewers, all.length > viewers.length && notice("warn", `Only the first ${MAX_BAG_VALUES} values are shown.`)];
+}

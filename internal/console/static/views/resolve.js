@@ -1,0 +1,78 @@
+// The ways to end a conflict.
+
+import { client, send } from "../lib/api.js";
+import { field, keyOf, printable, toBase64 } from "../lib/bytes.js";
+import { count, list, plural } from "../lib/format.js";
+import { command } from "../ui/command.js";
+import { announce, openDialog } from "../ui/controls.js";
+import { h } from "../ui/dom.js";
+import { preview, valueEditor } from "../ui/value.js";
+
+/**
+ * @param {Conflict} conflict
+ * @param {number} index
+ */
+export function pickSibling(conflict, index) {
+  const version = conflict.versions[index];
+  const text = [h("p", "It replaces all siblings, on every node."), h("pre.value", preview(version))];
+  openDialog(`Keep only sibling ${index + 1}?`, text, "Resolve", () => resolve(conflict, { pick: index + 1 }, version));
+}
+
+/** @param {Conflict} conflict */
+export function editSiblings(conflict) {
+  const editor = valueEditor(field(conflict, "value") ?? "");
+  const fields = [h("p", "This value replaces all siblings, on every node."), editor.element];
+  openDialog(`Resolve ${printable(keyOf(conflict))}`, fields, "Resolve", () => {
+    const value = { value_base64: toBase64(editor.read()) };
+    return resolve(conflict, value, value);
+  });
+}
+
+/** @param {Conflict} conflict */
+export function deleteSiblings(conflict) {
+  openDialog(`Delete ${printable(keyOf(conflict))}?`, h("p", "This deletes the key with all its siblings."), "Delete",
+    () => resolve(conflict, { delete: true }, { deleted: true }));
+}
+
+/**
+ * Replaces exactly the siblings that the user has seen, or fails.
+ * @param {Conflict} conflict
+ * @param {object} resolution The request for a conflict in the journal.
+ * @param {Partial<Version>} result What to write for any other.
+ */
+async function resolve(conflict, resolution, result) {
+  const { id, table, context: ifUnchanged } = conflict;
+  const [key, value] = [keyOf(conflict), field(result, "value")];
+  if (!ifUnchanged) await send("POST", ["conflicts", id, "resolve"], { json: resolution });
+  else if (result.deleted) await client.table(table).delete(key, { ifUnchanged });
+  else if (value === undefined) throw new Error("this value is too large to write from here: use 'kvnode put'");
+  else await client.table(table).put(key, value, { ifUnchanged, expires: result.expires });
+  return "The conflict is resolved.";
+}
+
+/** @param {Conflict} conflict */
+export async function settleKey(conflict) {
+  announce(await settle(conflict.table, { keys: [{ key_base64: toBase64(keyOf(conflict)) }] }));
+}
+
+/** @param {string} table */
+export function settleTable(table) {
+  const text = [
+    h("p", "Each verdict becomes the only version of its key. Conflicts without a verdict stay open."),
+    command("conflict settle", [table], { all: true }),
+  ];
+  openDialog(`Settle all conflicts of ${table}?`, text, "Settle", () => settle(table, { all: true }));
+}
+
+/**
+ * @param {string} table
+ * @param {object} json
+ */
+async function settle(table, json) {
+  /** @type {Record<string, number>} */
+  const { settled, ...others } = await send("POST", ["tables", table, "settle"], { json });
+  const skipped = Object.entries(others).filter(([, n]) => n > 0).map(([state, n]) => `${count(n)} ${state}`);
+  const message = `Settled ${plural(settled, "conflict")}${skipped.length > 0 ? `; skipped ${list(skipped)}` : ""}.`;
+  if (settled === 0) throw new Error(message);
+  return message;
+}

@@ -1,0 +1,57 @@
+// The list of tables.
+
+import { client, listTables } from "../lib/api.js";
+import { count, handlerName, NONE, size } from "../lib/format.js";
+import { command } from "../ui/command.js";
+import { button, labelled, openDialog, select } from "../ui/controls.js";
+import { h } from "../ui/dom.js";
+import { live } from "../ui/live.js";
+import { url } from "../ui/router.js";
+import { badge, dataTable, empty, pageHeading } from "../ui/widgets.js";
+
+/** @param {AbortSignal} signal */
+export function tablesView(signal) {
+  return [
+    pageHeading("Tables", command("table ls"), button("New table", createTable, "primary")),
+    h("div.card", live(signal, () => listTables(signal), tableList)),
+  ];
+}
+
+/** @param {TableInfo} table */
+export function kindBadges({ options }) {
+  const traits = [
+    options.shards && "sharded", options.copies && "content", options.owned && "owned", options.local && "local",
+    options.type === "bag" && "bag",
+  ];
+  return h("span.badges",
+    options.consistency === "strong" ? badge("info", "strong") : badge("neutral", "eventual"),
+    traits.filter(Boolean).map((trait) => badge("neutral", trait)));
+}
+
+/** @param {TableInfo} table */
+export function takesHandler({ options }) {
+  return options.consistency !== "strong" && !options.copies;
+}
+
+/** @param {TableInfo[]} tables */
+function tableList(tables) {
+  if (tables.length === 0) return empty("No tables yet", "Tables that you may read appear here.");
+  return dataTable(["Table", "Kind", "Handler", "#Keys", "#Size", "#Conflicts"], tables.map((table) => [
+    h("a.name", { href: url(["tables", table.name]) }, table.name),
+    kindBadges(table),
+    table.active ? handlerName(table.active) : NONE,
+    count(table.keys),
+    size(table.bytes),
+    table.conflicts ? h("a.name", { href: url(["conflicts"], { table: table.name }) }, count(table.conflicts)) : NONE,
+  ]));
+}
+
+function createTable() {
+  const name = h("input", { required: true });
+  const consistency = select(["eventual", "strong"]);
+  openDialog("New table", [labelled("Name", name), labelled("Consistency", consistency)], "Create", async () => {
+    await client.table(name.value).create({ consistency: consistency.value });
+    location.hash = url(["tables", name.value]);
+    return `Table ${name.value} is ready.`;
+  });
+}

@@ -1,0 +1,60 @@
+package systemtest_test
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/plugins/examples"
+)
+
+func TestConsoleAPIListsKeysAsATree(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, local("a"))
+	for table, o := range map[string]kv.TableOptions{"set": {}, "ordered": {Type: kv.OrderedSet}} {
+		must(n.CreateTable(ctx, table, o))
+		for _, key := range []string{"a", "a/1", "a/2", "a0", "a:", "a:b/c", "\xff"} {
+			must(n.Put(ctx, table, oneKey(key, "v")))
+		}
+		for query, want := range map[string]string{
+			"limit=2":   `{"children":[{"key":"a"},{"key":"a/","folder":true}],"next":{"key":"a0"}}`,
+			"from=a0":   `{"children":[{"key":"a0"},{"key":"a:","folder":true},{"key_base64":"/w=="}]}`,
+			"prefix=a:": `{"children":[{"key":"a:"},{"key":"a:b/","folder":true}]}`,
+			"prefix=a/": `{"children":[{"key":"a/1"},{"key":"a/2"}]}`,
+			"prefix=b":  `{"children":[]}`,
+		} {
+			require.JSONEq(t, want, sendRaw(t, n, "GET /v1/tables/"+table+"/tree?"+query).body, "%s %s", table, query)
+		}
+	}
+	require.Equal(t, http.StatusNotFound, sendRaw(t, n, "GET /v1/tables/none/tree").status)
+}
+
+func TestConsoleAPIReplaysAModuleWithoutInstallingIt(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, local("a"))
+	must(n.CreateTable(ctx, "t", kv.TableOptions{Handler: "lww"}))
+	sendRaw(t, n, `POST /v1/tables/t/entries {"entries":[{"key":"poison","siblings":[{"value":"left"},{"value":"right"}]}]}`)
+	must(n.Get(ctx, "t", "poison"))
+
+	require.Contains(t, sendRaw(t, n, "POST /v1/tables/t/replay "+string(examples.Trap())).body, `"verdict":"trap"`)
+	require.Equal(t, kv.Resolved, must(n.Get(ctx, "t", "poison")).State)
+	require.Len(t, must(n.Plugins(ctx)), 1)
+	require.Contains(t, sendRaw(t, n, "POST /v1/tables/t/replay text").body, "bad_module")
+
+	brief := sendRaw(t, n, "GET /v1/conflicts?brief=true").body
+	require.Contains(t, brief, `"versions":[]`)
+	require.NotContains(t, brief, `"value":`)
+}
+
+func TestConsoleAPIDescribesTheUserAndTheMembers(t *testing.T) {
+	t.Parallel()
+	cfg, writer := local("a"), newTokenUser("anna", "write")
+	cfg.UsersFile = fileWith(t, usersText(newTokenUser("root", "admin"), writer))
+	n, login := open(t, cfg), "Authorization: Bearer "+writer.token
+	require.JSONEq(t, `{"name":"anna","role":"write","metrics":true}`, sendRaw(t, n, "GET /v1/user", login).body)
+	require.Equal(t, []string{`Bearer realm="kvnode"`}, sendRaw(t, n, "GET /v1/user", "X-Requested-With: x").header.Values("WWW-Authenticate"))
+	require.Contains(t, sendRaw(t, n, "GET /v1/cluster/health?status=true", login).body, "memory_bytes")
+	require.NotContains(t, sendRaw(t, n, "GET /v1/cluster/health", login).body, "memory_bytes")
+}
