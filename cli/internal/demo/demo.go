@@ -1,5 +1,5 @@
 // Package demo implements 'kvnode demo', a narrated tour of a three-node cluster that runs in this
-// process and checks each claim that it prints.
+// process and checks each claim that it prints. With --console, the visitor leads the tour in a browser.
 package demo
 
 import (
@@ -26,16 +26,26 @@ func Command() *cli.Command {
 		Usage:     "watch three nodes handle a network split, a conflict and a failing handler",
 		ArgsUsage: " ",
 		Description: "Starts three nodes in this process, connected by real NATS routes on loopback, and checks " +
-			"every claim that it prints. It leaves nothing behind.",
+			"every claim that it prints. With --console, the nodes keep running, and you cut and heal the network " +
+			"yourself in the web console. It leaves nothing behind.",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "console", Usage: "keep the nodes running until Ctrl-C, and print the address of their web console"},
+			&cli.IntFlag{Name: "port", Usage: "loopback `PORT` for --console", DefaultText: "a free port"},
+		},
 		Action: func(c *cli.Context) error {
-			if c.Args().Present() {
+			switch {
+			case c.Args().Present():
 				return cli.Exit("demo takes no arguments", 2)
+			case c.Bool("console"):
+				return runConsole(c.Context, c.App.Writer, c.Int("port"))
+			case c.IsSet("port"):
+				return shell.Usagef("--port needs --console")
 			}
 			ctx, cancel := context.WithTimeout(c.Context, demoTimeout)
 			defer cancel()
 			return runDemo(ctx, c.App.Writer)
 		},
-	}, "kvnode demo", "kvnode demo > demo.txt")
+	}, "kvnode demo", "kvnode demo --console")
 }
 
 // demoNames returns the names of the nodes.

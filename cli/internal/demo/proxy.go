@@ -1,0 +1,82 @@
+package demo
+
+import (
+	"encoding/json"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"sync"
+
+	"github.com/kvnode/kvnode"
+)
+
+// cluster is the part of kvnode.Lab that the proxy uses.
+type cluster interface {
+	Node(name string) *kvnode.Node
+	Cut(groups ...[]string)
+	Heal()
+}
+
+// newProxy serves each node under /NAME/, so that one page can write on both sides of a network split.
+// It adds /split, which cuts and heals the network. No node has such a route.
+func newProxy(lab cluster) http.Handler {
+	mux, split := http.NewServeMux(), &networkSplit{lab: lab}
+	mux.Handle("GET /{$}", http.RedirectHandler("/ada/ui/", http.StatusFound))
+	for _, method := range []string{http.MethodGet, http.MethodPut, http.MethodDelete} {
+		mux.Handle(method+" /split", split)
+	}
+	for _, name := range demoNames() {
+		mux.HandleFunc("GET /"+name+"/ui/settings.js", serveSettings)
+		mux.Handle("/"+name+"/", http.StripPrefix("/"+name, &httputil.ReverseProxy{
+			Rewrite: func(r *httputil.ProxyRequest) {
+				r.SetURL(&url.URL{Scheme: "http", Host: lab.Node(name).HTTPAddr()})
+				r.Out.Host = r.In.Host
+			},
+			ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError), // a node is unreachable while it restarts
+		}))
+	}
+	return onlyLoopback(http.NewCrossOriginProtection().Handler(mux))
+}
+
+// serveSettings replaces the console's file of that name.
+func serveSettings(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Content-Type", "text/javascript")
+	_, _ = io.WriteString(w, "export const isDemo = true;\n")
+}
+
+// onlyLoopback refuses other host names, to defeat DNS rebinding.
+func onlyLoopback(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if host := (&url.URL{Host: r.Host}).Hostname(); host != "127.0.0.1" && host != "localhost" {
+			http.Error(w, "open the demo as 127.0.0.1 or localhost", http.StatusForbidden)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// networkSplit isolates the first node on PUT, and reconnects it on DELETE.
+type networkSplit struct {
+	lab cluster
+
+	mu    sync.Mutex
+	isCut bool
+}
+
+// ServeHTTP implements http.Handler.
+func (s *networkSplit) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch r.Method {
+	case http.MethodPut:
+		s.lab.Cut(demoNames()[:1], demoNames()[1:])
+		s.isCut = true
+	case http.MethodDelete:
+		s.lab.Heal()
+		s.isCut = false
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(map[string]bool{"cut": s.isCut})
+}
