@@ -1,0 +1,113 @@
+// Tests that need a cluster or a configuration of their own.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { readdirSync } from "node:fs";
+import { after, test } from "node:test";
+import { setTimeout } from "node:timers/promises";
+import { Client } from "../../../clients/javascript/src/index.js";
+import { makeConflict, press, scratch, section, see, shell, startDemo, startNode, stopAll, visit } from "./harness.js";
+
+after(stopAll);
+
+async function awaitRestart(client) {
+  for (;; await setTimeout(100)) {
+    const { restarts, ready } = await (await client.request("GET", "/v1/cluster/status")).json();
+    if (restarts > 0 && ready) return;
+  }
+}
+
+test("the demo's story: a split, a conflict, its merge, a trap and a rollback", async (t) => {
+  const demo = await startDemo();
+  const page = await visit(t, demo.url);
+  await see(page, "All 3 nodes are healthy.");
+  await press(page, "Cut the network");
+  await see(page, "The network is split: ada cannot reach bob and cyd.");
+  await see(page.getByTitle("bob does not see ada"), "✕");
+  await see(page.getByTitle("ada does not see bob"), "✕");
+  await see(page.getByTitle("bob sees cyd"), "✓");
+
+  await press(page, "Write on both sides");
+  await see(page, '"apples": 3');
+  await page.getByRole("link", { name: "bob" }).click();
+  await see(page, /"apples": 1[^]*"pears": 2/);
+
+  await press(page, "Heal the network");
+  const verdict = section(page, "Verdict");
+  await see(verdict.locator("ins"), '"pears": 2');
+  await see(verdict.locator("del"), "SPRING");
+  assert.deepEqual(await verdict.locator("mark").allTextContents(), ["3", "express"]);
+  await page.getByText("has it").nth(5).waitFor();
+
+  await press(page, "Make a handler trap");
+  await see(page, "The handler trapped");
+  await see(section(page, "Details"), "Restarted");
+  const [, merger] = /Restarted(ada|bob|cyd)/.exec(await section(page, "Details").textContent());
+  await page.goto(`${demo.url}/bob/ui/#/plugins/faulty`);
+  await see(section(page, "Quarantined conflicts"), merger);
+  await awaitRestart(new Client(`${demo.url}/${merger}`));
+  await page.goto(`${demo.url}/${merger}/ui/#/plugins/faulty`);
+  await see(section(page, "Log at this node"), "tags / poison");
+  await press(page, "Roll it back");
+  await see(verdict, /bitter.*green.*rare/);
+
+  demo.process.kill("SIGINT");
+  assert.deepEqual(await once(demo.process, "exit"), [0, null]);
+  assert.deepEqual(readdirSync(scratch).filter((name) => name.startsWith("kvnode-")), []);
+});
+
+test("a reader sees only her tables, cannot write, and is logged out when revoked", async (t) => {
+  const token = await shell("kvnode user add root --admin '*' --token --users users.yaml");
+  await shell("echo 'correct horse' >secret; kvnode user add anna --read t --password-file secret --users users.yaml");
+  const node = await startNode("a", ["--users", "users.yaml"], { token });
+  await node.client.table("payroll").create();
+  await makeConflict(await node.client.table("t").create(), "k", "base", "left", "right");
+
+  const page = await visit(t, `${node.url}/ui/#/tables/t?key=k`);
+  await page.getByLabel("User").fill("anna");
+  for (const [password, result] of [["wrong", "did not accept"], ["correct horse", "2 siblings"]]) {
+    await page.getByLabel("Password").fill(password);
+    await page.keyboard.press("Enter");
+    await see(page, result);
+  }
+  const writes = page.getByRole("button", { name: /Edit|Delete|New|Pick|Settle/ });
+  assert.equal(await writes.count(), 0);
+  await page.getByText("Compare them").click();
+  await see(section(page, "Sibling 2"), "right");
+  assert.equal(await writes.count(), 0);
+  const put = page.evaluate(async () => (await import("/ui/lib/api.js")).client.table("t").put("k", "x"));
+  await assert.rejects(put, /not allowed/);
+  assert.equal(await page.evaluate(() => sessionStorage.length + localStorage.length + document.cookie.length), 0);
+  await page.goto(`${node.url}/ui/#/tables/payroll`);
+  await see(page, "Not allowed");
+
+  await shell("kvnode user rm anna --users users.yaml");
+  node.process.kill("SIGHUP");
+  await page.getByLabel("Password").fill(token);
+  await press(page, "Log in");
+  await see(page, "No keys yet");
+  await page.reload();
+  await press(page, "Log out root");
+  assert.equal(await page.evaluate(() => sessionStorage.length), 0);
+});
+
+test("a page outlives its node, which the other nodes report", async (t) => {
+  const a = await startNode("a");
+  const b = await startNode("b", ["--join", a.route]);
+  const [atA, atB] = await Promise.all([visit(t, a.url), visit(t, b.url)]);
+  await see(atB, "All 2 nodes are healthy.");
+  b.process.kill("SIGKILL");
+  await see(atB, "This node is not answering.");
+  await see(atB.locator(".stale"), "Members");
+  await see(atA, "Node b is unavailable.");
+  await b.start();
+  await atB.locator(".stale, .outage .notice").first().waitFor({ state: "detached" });
+  await see(atA, "All 2 nodes are healthy.");
+
+  const replica = await startNode("edge", ["--follow", a.http]);
+  await atB.goto(replica.url);
+  await see(atB, "This read replica follows");
+  await see(section(atA, "Read replicas"), "edge");
+  const without = await startNode("bare", ["--follow", a.http, "--console=false"]);
+  assert.equal((await fetch(`${without.url}/ui/`)).status, 404);
+});

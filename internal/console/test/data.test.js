@@ -1,0 +1,153 @@
+// Tests of keys, conflicts and plugins. They share one node.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { after, test } from "node:test";
+import {
+  confirm, exampleModule, makeConflict, press, section, see, shell, startNode, stopAll, visit,
+} from "./harness.js";
+
+const { client, url } = await startNode("a", ["--data", "data"]);
+const ui = `${url}/ui/#`;
+after(stopAll);
+
+test("markup in keys and values stays text", async (t) => {
+  const markup = `-<img src=x onerror="alert('$(echo x)')"><b>&amp;#?%`;
+  const table = await client.table("markup").create();
+  const page = await visit(t, `${ui}/tables/markup/changes`);
+  const seeAsText = async (scope) => {
+    await see(page.locator(scope), markup);
+    assert.equal(await page.locator("main :is(img, b, script)").count(), 0);
+  };
+  await see(page, "watching");
+  await makeConflict(table, markup, "<b>", "<script>alert(1)</script>", markup);
+  await seeAsText("tbody");
+  await page.getByRole("link", { name: markup }).first().dispatchEvent("click");
+  await seeAsText(".value");
+  await seeAsText(".items");
+  assert.equal(await shell(await page.locator(".command code").textContent()), markup);
+  await page.getByText("Compare them").click();
+  await seeAsText(".columns");
+});
+
+test("keys are paged, filtered and reached by keyboard", async (t) => {
+  const table = await client.table("many").create();
+  await table.putMany(Array.from({ length: 150 }, (_, i) => [`user:eu/${100 + i}`, `value ${i}`]));
+  const page = await visit(t, `${ui}/tables/many`);
+  for (const name of ["user:", "eu/", "Next page"]) await page.getByRole("link", { name }).press("Enter");
+  await see(page.locator(".items"), "249");
+  assert.equal(await page.locator(".items a").count(), 50);
+  await page.keyboard.type("jj");
+  await see(page, "value 101");
+  await page.keyboard.type("/123\n");
+  await see(page, "user:eu/123");
+  assert.equal(await page.locator(".items a").count(), 1);
+  assert.match(await shell(await page.locator(".command code").textContent()), /user:eu\/123/);
+});
+
+for (const consistency of ["eventual", "strong"]) {
+  test(`a clashing edit shows a diff, and keeps bytes and expiry: ${consistency}`, async (t) => {
+    const [table, key] = [await client.table(consistency).create({ consistency }), Uint8Array.of(255)];
+    await table.put(key, "a\r\n");
+    const page = await visit(t, `${ui}/tables/${consistency}?key=%ff`);
+    await press(page, "Edit");
+    assert.equal(await page.getByLabel("Value").inputValue(), "61 0d 0a");
+    await page.getByLabel("Value").fill("62 0d 0a");
+    await table.put(key, "other\r\n", { ttl: "1h" });
+    await press(page, "Save");
+    await see(section(page, "Theirs").locator("mark"), "other");
+    assert.equal((await table.get(key)).text(), "other\r\n");
+    await confirm(page, "Save");
+    await see(page.locator(".value"), "b\\x0d");
+    await see(page, /in (\d+ min|1 h)/);
+    await press(page, "Delete");
+    await confirm(page, "Delete");
+    await see(page, "This key does not exist");
+  });
+}
+
+test("bags and content tables show what was written", async (t) => {
+  const page = await visit(t, url);
+  for (const [name, options] of [["bag", { consistency: "strong", type: "bag" }], ["files", { copies: 1 }]]) {
+    await client.table(name).create(options);
+    await page.goto(`${ui}/tables/${name}`);
+    await see(page, "No keys yet");
+    await press(page, "New key");
+    await page.getByLabel("Key", { exact: true }).fill("k");
+    await page.getByLabel("Value", { exact: true }).fill(name.repeat(50));
+    await confirm(page, "Save");
+    await see(page.locator(".value"), name.repeat(50));
+  }
+});
+
+test("conflicts are exported, settled, picked and edited", async (t) => {
+  const table = await client.table("scores").create({ handler: "max" });
+  const page = await visit(t, url);
+  const open = async (key) => {
+    await page.goto(`${ui}/conflicts?table=scores&id=${await makeConflict(table, key, "1", "7", "3")}`);
+    await see(page, `scores / ${key}`);
+  };
+  await open("a");
+  const [file] = await Promise.all([page.waitForEvent("download"), press(page, "Export as fixture")]);
+  const check = async (name) => shell(`kvnode plugin test '${exampleModule(name)}' --fixtures '${await file.path()}'`);
+  await check("max");
+  await assert.rejects(check("newest"), { code: 1 });
+  await press(page, "Settle");
+  await see(page, "stored as the only version");
+  await open("b");
+  await press(page, "Pick sibling 2");
+  await confirm(page, "Resolve");
+  await open("c");
+  await press(page, "Edit");
+  await page.getByLabel("Value").fill("5");
+  await confirm(page, "Resolve");
+  const entries = await table.getMany(["a", "b", "c"]);
+  assert.deepEqual(entries.map(({ siblings }) => siblings.map((one) => one.text())), [["7"], ["3"], ["5"]]);
+
+  await makeConflict(table, "d", "1", "2", "4");
+  await page.goto(`${ui}/conflicts?table=scores&key=d&id=not-in-the-journal`);
+  await see(page, "scores / d");
+  await see(section(page, "Base").locator(".line"), "1");
+  await press(page, "Pick sibling 1");
+  await confirm(page, "Resolve");
+  assert.equal((await table.get("d")).text(), "2");
+});
+
+test("a dropped module is tried, installed, shadowed, activated and rolled back", async (t) => {
+  await makeConflict(await client.table("tried").create({ handler: "max" }), "k", "1", "7", "3");
+  const page = await visit(t, `${ui}/tables/tried`);
+  await page.locator("main").evaluate((main, bytes) => {
+    const dataTransfer = new DataTransfer();
+    dataTransfer.items.add(new File([Uint8Array.from(bytes)], "newest.wasm"));
+    main.dispatchEvent(new DragEvent("drop", { dataTransfer, bubbles: true }));
+  }, [...readFileSync(exampleModule("newest"))]);
+  await see(section(page, "New verdict").locator("mark"), "3");
+  await assert.rejects(client.request("GET", "/v1/plugins/newest"), { code: "no_plugin" });
+  await press(page, "Install");
+  await confirm(page, "Install");
+
+  await page.goto(`${ui}/tables/tried/handler`);
+  for (const [action, result] of [["Start a shadow", "Shadow's verdict"], ["Activate a plugin", "Previous"]]) {
+    await press(page, action);
+    await page.getByLabel("Plugin").fill("newest");
+    await confirm(page, "Activate");
+    await see(page, result);
+  }
+  await press(page, "Roll back");
+  await confirm(page, "Roll back");
+  assert.equal((await client.table("tried").info()).active.plugin, "max");
+});
+
+test("a function is called and counted", async (t) => {
+  const table = await client.table("cells").create();
+  await client.request("PUT", "/v1/plugins/register", { body: readFileSync(exampleModule("register")) });
+  const page = await visit(t, `${ui}/plugins/register`);
+  await page.getByLabel("Table").selectOption("cells");
+  await page.getByLabel("Function", { exact: true }).selectOption("command");
+  await page.getByLabel("Keys").fill("k");
+  await page.getByLabel("Argument").fill("set blue");
+  await press(page, "Call");
+  await see(page.locator(".value"), "ok");
+  await see(page, /Function calls1/);
+  assert.equal((await table.get("k")).text(), "blue");
+});

@@ -1,0 +1,38 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { align } from "../static/lib/diff.js";
+import { indentJSON, sortFields } from "../static/lib/json.js";
+import { parseMetrics, trafficBetween } from "../static/lib/metrics.js";
+
+test("indenting JSON keeps large numbers and the inside of strings", () => {
+  assert.equal(indentJSON('{"a": 9007199254740993,"b":"\\", {"}'), '{\n  "a": 9007199254740993,\n  "b": "\\", {"\n}');
+});
+
+test("fields are sorted, and elements are not", () => {
+  assert.equal(sortFields('{"b": [2, 1.0, {"z":"}", "y":{}}], "a":[]}'), '{"a":[],"b":[2,1.0,{"y":{},"z":"}"}]}');
+});
+
+test("an alignment has all lines of the version and of the reference, in order", () => {
+  const lines = ["x", '"a": 1', '"a": 2'];
+  const texts = Array.from({ length: 81 }, (_, n) => [...n.toString(3).slice(1)].map((digit) => lines[digit]));
+  for (const [base, version] of texts.flatMap((a) => texts.map((b) => [a, b]))) {
+    for (const isJSON of [false, true]) {
+      const cells = align(base, [version], isJSON).flat();
+      assert.deepEqual(cells.filter(({ kind }) => kind !== "removed").map(({ text }) => text), version);
+      assert.deepEqual(cells.filter(({ kind }) => kind !== "added").map(({ was, text }) => was ?? text), base);
+    }
+  }
+});
+
+test("traffic counts requests on data between two readings", () => {
+  const route = 'route="PUT /v1/tables/{table}/keys"';
+  const reading = (n) => parseMetrics([
+    `kvnode_requests_total{route="GET /metrics",status="2xx"} ${n}`,
+    `kvnode_requests_total{${route},status="2xx"} ${n}`,
+    `kvnode_request_duration_seconds_bucket{${route},le="0.001"} 0`,
+    `kvnode_request_duration_seconds_bucket{${route},le="0.002"} ${n}`,
+    `kvnode_request_duration_seconds_bucket{${route},le="+Inf"} ${n}`,
+  ].join("\n"));
+  const traffic = trafficBetween(reading(100), reading(300), 2);
+  assert.deepEqual(traffic, { reads: 0, writes: 100, errors: 0, median: 1.5, p99: 1.99 });
+});

@@ -1,0 +1,72 @@
+// The types that the console's modules share. Most are the parts of rest/openapi.yaml that it reads.
+
+/** A key or value. A string stands for its UTF-8 bytes. */
+type Data = string | Uint8Array;
+type Child = Node | string | number | boolean | null | undefined | Child[];
+type Tone = "good" | "warn" | "bad" | "info" | "neutral";
+type Format = "Text" | "JSON" | "Hex";
+type Role = "read" | "write" | "admin";
+type Query = Record<string, Data | undefined>;
+
+interface Route { path: string[]; query: Query }
+interface Login { token?: string; user?: string; password?: string }
+interface User { name?: string; role?: Role; metrics: boolean }
+
+interface Keyed { key?: string; key_base64?: string }
+interface Valued {
+  value?: string; value_base64?: string; values?: Valued[]; content?: { hash: string; size: number };
+  deleted?: boolean; absent?: boolean;
+}
+interface Version extends Valued { stamp: string; time: string; actor: string; dot: string; expires?: string }
+interface Entry extends Keyed, Valued {
+  state: string; context: string; siblings?: Version[]; base?: Version; new?: boolean; conflict?: string;
+  reason?: string; expires?: string; ttl_ms?: number; persistent?: boolean;
+}
+
+interface Outcome extends Valued { state: string; verdict: string; reason?: string }
+interface Conflict extends Keyed, Outcome {
+  id: string; table: string; time: string; open: boolean; versions: Version[]; base?: Version; new?: boolean;
+  recorded?: Outcome; plugin?: string; fuel?: number; took_ns?: number; merger?: string; restarted?: string;
+  /** Set by the console for a conflict that it has read from its key, because the journal lacks it. */
+  context?: string;
+}
+interface Holding {
+  name: string; incarnation: string; self: boolean; answered: boolean; has: string[]; outdated: string[];
+}
+interface Explanation { entry: Entry; handler?: Handler; members: Holding[] }
+interface Replayed extends Keyed { id: string; before: Outcome; after: Outcome; changed: boolean }
+
+interface Handler { plugin: string; number?: number; sha256: string; time: string; disabled?: boolean; reason?: string }
+interface Shadow {
+  handler: Handler; compared: number; different: number; errors: number; traps: number;
+  differences: (Keyed & { id: string; live: Outcome; shadow: Outcome })[];
+}
+interface PluginInfo {
+  name: string; number: number; sha256: string; size: number; installed: string; builtin?: boolean;
+  tables?: string[] | null; shadows?: string[]; checked?: { needed: number; needed_held: number };
+  runs?: { runs: number; errors: number; traps: number; fuel: number };
+}
+interface LogLine extends Keyed { time: string; level: string; text: string; table?: string }
+
+interface TableInfo {
+  name: string; keys: number; bytes: number; conflicts: number; unstable: number; warning?: string;
+  options: { consistency?: string; type?: string; copies?: number; shards?: object; local?: boolean; owned?: string };
+  active?: Handler; shadow?: Handler; earlier?: Handler[];
+  indexes?: { field: string; unique: boolean; ready: boolean; rows: number; bytes: number }[];
+}
+interface Shard {
+  keys: number; bytes: number; load: number; activity?: string; problem?: string;
+  copies: { node: string; leads: boolean; connected: boolean }[];
+}
+
+interface Seat { votes: boolean; leads: boolean; connected: boolean; lag: number }
+interface Member { name: string; http: string; connected: boolean; seat?: Seat }
+interface Status {
+  name: string; cluster: string; ready: boolean; uptime_ns: number; restarts: number; members: Member[];
+  conflicts: number; memory_bytes?: number; disk_free_bytes?: number; read_replica?: { core?: string };
+}
+interface MemberHealth {
+  name: string; http: string; health: string; problems?: string[]; notes?: string[]; status?: Status;
+}
+interface ReadReplica { name: string; core: string; state: string; tables: string[]; lag: number }
+interface Sample { name: string; labels: Record<string, string>; value: number }

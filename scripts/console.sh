@@ -1,0 +1,43 @@
+#!/usr/bin/env bash
+# Checks the web console, in headless Chromium against real nodes.
+#
+# Usage: scripts/console.sh                   the linter, the type checker and the tests
+#        scripts/console.sh picture           takes docs/images/conflict.png again
+#        scripts/console.sh screenshots DIR   every view, in both themes and in a narrow window
+#        scripts/console.sh scale             times the views with a million keys and 100,000 conflicts
+#
+# KVNODE names a binary to test; by default one is built. CHROMIUM names the browser. With FROM_DISK=1,
+# the browser gets the console's scripts and styles from the working tree instead of from the binary.
+set -euo pipefail
+[[ -z ${KVNODE:-} ]] || KVNODE=$(realpath "$(command -v "$KVNODE")")
+[[ ${1:-} != screenshots ]] || { mkdir -p "${2:?name a directory}" && PICTURES=$(realpath "$2"); }
+cd "$(dirname "$0")/.."
+# shellcheck source=lib.sh
+. scripts/lib.sh
+
+need node npm "${CHROMIUM:=chromium}"
+CHROMIUM=$(command -v "$CHROMIUM")
+if [[ -z ${KVNODE:-} ]]; then
+	WORK=$(mktemp -d)
+	trap 'rm -rf "$WORK"' EXIT
+	KVNODE=$WORK/kvnode
+	go build -o "$KVNODE" ./cmd/kvnode
+fi
+export KVNODE CHROMIUM
+
+cd internal/console
+[[ node_modules/.package-lock.json -nt package-lock.json ]] || npm ci --ignore-scripts --no-audit --no-fund
+
+case ${1:-check} in
+check)
+	node_modules/.bin/eslint --max-warnings 0 .
+	ok "ESLint"
+	node_modules/.bin/tsc
+	ok "tsc"
+	node --test --test-concurrency 2 --test-timeout 300000 --test-reporter spec test/*.test.js
+	ok "tests"
+	;;
+picture | scale) node "test/$1.js" ;;
+screenshots) node test/screenshots.js "$PICTURES" ;;
+*) fail "unknown argument $1: use picture, screenshots or scale" ;;
+esac
