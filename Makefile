@@ -198,6 +198,14 @@ full: ## Let disks fill: one of three while clients write, then all, and get out
 	scripts/full.sh
 	scripts/space.sh
 
+.PHONY: console
+console: ## Lint, type-check and test the web console (Node.js 20, Chromium).
+	scripts/console.sh
+
+.PHONY: console-picture
+console-picture: ## Take README's picture of the console again (the same, and the font Inter).
+	scripts/console.sh picture
+
 .PHONY: clients
 clients: ## Lint, type-check, package and test the JavaScript and Python clients (Node.js 20, Python 3.11).
 	scripts/clients.sh
