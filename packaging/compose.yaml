@@ -33,12 +33,12 @@ services:
   b:
     <<: *node
     command: [start, --name=b, "--advertise=b:6222"]
-    ports: ["127.0.0.1:7070:7070"]
+    ports: ["127.0.0.1:7071:7070"]
     volumes: ["b:/data"]
   c:
     <<: *node
     command: [start, --name=c, "--advertise=c:6222"]
-    ports: ["127.0.0.1:7070:7070"]
+    ports: ["127.0.0.1:7072:7070"]
     volumes: ["c:/data"]
 
 volumes:

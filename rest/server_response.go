@@ -1,6 +1,8 @@
 package rest
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -181,6 +183,9 @@ func (rw *responseWriter) Unwrap() http.ResponseWriter { return rw.ResponseWrite
 func (s *Server) fail(w *responseWriter, err error) {
 	if w.wrote {
 		panic(http.ErrAbortHandler)
+	}
+	if errors.Is(err, context.Canceled) && !w.isEnding.Load() {
+		w.stats.End(http.StatusRequestTimeout) // the client has hung up, which is not a failure of the node
 	}
 	p := ProblemOf(err)
 	if p.Status == http.StatusInternalServerError {

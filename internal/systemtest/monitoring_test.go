@@ -13,7 +13,7 @@ func monitoringFile(name string) string {
 	return string(must(os.ReadFile(inRepo("packaging/monitoring/" + name))))
 }
 
-// TestTheMetricsOfANodeAreThoseOfTheirPage shows that the page has exactly the metrics that exist.
+// This test relies on the manual's list of metrics, which another test compares with those of a node.
 func TestTheDashboardAndTheAlertsUseOnlyMetricsThatExist(t *testing.T) {
 	t.Parallel()
 	known := map[string]string{"process_cpu_seconds_total": "", "process_resident_memory_bytes": ""}

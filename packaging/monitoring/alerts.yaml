@@ -11,7 +11,7 @@ groups:
           runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/OPERATIONS.md#replace-a-node
 
       - alert: KvnodeNotScraped
-        expr: up == 0 and on (job, instance) last_over_time(kvnode_ready[1d])
+        expr: up{job=~"kvnode.*"} == 0
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -43,7 +43,7 @@ groups:
           runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/RECOVERY.md#recover-from-a-lost-majority
 
       - alert: KvnodeFrequentLeaderChanges
-        expr: increase(kvnode_leader_changes_total{group="main"}[15m]) > 3
+        expr: sum without (instance, pod) (increase(kvnode_leader_changes_total{group="main"}[15m])) > 3
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -92,8 +92,8 @@ groups:
 
       - alert: KvnodeRequestsFailing
         expr: |
-          sum without (route, kind, status) (rate(kvnode_requests_total{status="5xx", route!~".*(health|readyz).*"}[5m]))
-          / sum without (route, kind, status) (rate(kvnode_requests_total[5m])) > 0.05
+          sum without (route, kind, status) (rate(kvnode_requests_total{status="5xx", route!~".*(health|readyz|metrics|feed).*"}[5m]))
+          / sum without (route, kind, status) (rate(kvnode_requests_total{route!~".*(health|readyz|metrics|feed).*"}[5m])) > 0.05
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -103,12 +103,12 @@ groups:
       - alert: KvnodeRequestsSlow
         expr: |
           histogram_quantile(0.99, sum without (route, kind) (
-            rate(kvnode_request_duration_seconds_bucket{route=~".*/(keys.*|incr|txn)", kind!="content"}[5m])
+            rate(kvnode_request_duration_seconds_bucket{route=~".*/(keys.*|incr|call|query|txn)", kind!="content"}[5m])
           )) > 1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: More than 1% of the reads, writes and transactions take over a second.
+          summary: More than 1% of the requests for one key, calls and transactions take over a second.
           runbook_url: https://github.com/kvnode/kvnode/blob/main/docs/OPERATIONS.md#find-out-why-requests-are-slow-or-fail
 
       - alert: KvnodeOverloaded

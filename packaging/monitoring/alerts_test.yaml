@@ -1,4 +1,4 @@
-# Tests of alerts.yaml, for 'promtool test rules'. Each alert must fire for the instance "bad", and nothing else may.
+# Tests of alerts.yaml, for 'promtool test rules'. Each alert must fire for the instance "bad" or the whole cluster, and nothing else may.
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 tests:
@@ -15,10 +15,8 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'up{instance="bad"}', values: '1 0x39'}
-      - {series: 'up{instance="good"}', values: '1x40'}
-      - {series: 'kvnode_ready{instance="bad"}', values: '1'}
-      - {series: 'kvnode_ready{instance="good"}', values: '1x40'}
+      - {series: 'up{job="kvnode",instance="bad"}', values: '0x40'}
+      - {series: 'up{job="kvnode",instance="good"}', values: '1x40'}
     promql_expr_test:
       - expr: *firing
         eval_time: 40m
@@ -53,12 +51,12 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'kvnode_leader_changes_total{group="main",instance="bad"}', values: '0+60x40'}
-      - {series: 'kvnode_leader_changes_total{group="main",instance="good"}', values: '7x40'}
+      - {series: 'kvnode_leader_changes_total{group="main",instance="bad"}', values: '0+0.15x40'}
+      - {series: 'kvnode_leader_changes_total{group="main",instance="good"}', values: '0+0.15x40'}
     promql_expr_test:
       - expr: *firing
         eval_time: 40m
-        exp_samples: [{labels: '{alertname="KvnodeFrequentLeaderChanges",instance="bad"}', value: 1}]
+        exp_samples: [{labels: '{alertname="KvnodeFrequentLeaderChanges"}', value: 1}]
 
   - interval: 1m
     input_series:
@@ -111,6 +109,8 @@ tests:
       - {series: 'kvnode_requests_total{route="POST /v1/txn",status="5xx",instance="good"}', values: '0+4x40'}
       - {series: 'kvnode_requests_total{route="POST /v1/txn",status="2xx",instance="bad"}', values: '0+94x40'}
       - {series: 'kvnode_requests_total{route="POST /v1/txn",status="2xx",instance="good"}', values: '0+96x40'}
+      - {series: 'kvnode_requests_total{route="GET /readyz",status="2xx",instance="bad"}', values: '0+900x40'}
+      - {series: 'kvnode_requests_total{route="GET /readyz",status="2xx",instance="good"}', values: '0+900x40'}
     promql_expr_test:
       - expr: *firing
         eval_time: 40m

@@ -4,6 +4,7 @@
 compose_up() {
 	local services name
 	services=$(read_yaml packaging/compose.yaml | jq '.[0].services')
+	jq -e '[.[].ports[]] | length == (unique | length)' <<<"$services" >/dev/null || fail "two services publish the same port"
 	mapfile -t SERVICES < <(jq -r 'keys[]' <<<"$services")
 	for name in "${SERVICES[@]}"; do
 		start_service "$name" "$(jq --arg name "$name" '.[$name] |

@@ -42,6 +42,10 @@ start_writer() {
 }
 
 stop_writer() {
+	local table
+	for table in "${TABLES[@]}"; do
+		[[ $WORK/acknowledged/$table -nt $WORK/writing ]] || fail "no write to $table has succeeded meanwhile"
+	done
 	rm "$WORK/writing"
 	wait "$WRITER"
 }

@@ -76,11 +76,12 @@ type Config struct {
 	// JobFinished, unless it is nil, receives the jobs that this member completes or fails.
 	JobFinished func(kv.Job)
 	// ShardEvent, unless it is nil, is told when this member has "split" or "merged" a shard, or is
-	// "moving" one. ShardDelays is for tests.
+	// "moving" one.
 	ShardEvent func(kind, table, detail string)
 	// Elected, if set, is called when this node becomes the leader of the main shard or of another one. It
 	// must not block, and is for internal use.
-	Elected     func(isMain bool)
+	Elected func(isMain bool)
+	// ShardDelays is for tests.
 	ShardDelays sharddelay.Delays
 
 	openDisk func(Config) (strong.Disk, func() error, error) // set only by tests

@@ -98,9 +98,12 @@ func (sh *commands) openService(ctx context.Context, config configuration) (*ser
 	if err != nil {
 		return nil, fmt.Errorf("start %s %s: %w", config.role(), config.Name, config.explain(err))
 	}
-	s := &service{process: p, role: config.role(), level: level, logFormat: config.logFormat, notef: sh.Notef}
+	s := &service{process: p, role: config.role(), level: level, logFormat: config.logFormat, notef: sh.Notef, errorf: sh.Notef}
 	if config.logFormat == "json" { // notes get the fields of a log line, but appear at every level
 		notes := sh.Logger(nil)
+		s.errorf = func(format string, args ...any) {
+			notes.Error("reload failed", "node", config.Name, "text", fmt.Sprintf(format, args...))
+		}
 		s.notef = func(format string, args ...any) {
 			notes.Info("notice", "node", config.Name, "text", fmt.Sprintf(format, args...))
 		}
@@ -158,11 +161,11 @@ func routesOf(node *kvnode.Node) string {
 // service is the lifecycle of a node as its operator and systemd see it: readiness, reload and
 // shutdown.
 type service struct {
-	process   process
-	role      string
-	level     *slog.LevelVar
-	logFormat string
-	notef     func(format string, args ...any)
+	process       process
+	role          string
+	level         *slog.LevelVar
+	logFormat     string
+	notef, errorf func(format string, args ...any)
 }
 
 // announceReady notifies systemd when the node is ready. Once is enough, because a restart after a
@@ -195,7 +198,7 @@ func (s *service) reloadOn(ctx context.Context, signals <-chan os.Signal, c *cli
 		case <-signals:
 		}
 		if outcome, err := s.reload(ctx, c); err != nil {
-			s.notef("configuration not reloaded: %s", err)
+			s.errorf("configuration not reloaded: %s", err)
 		} else {
 			s.notef("configuration %s", outcome)
 		}
