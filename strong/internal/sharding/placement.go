@@ -13,6 +13,7 @@ package sharding
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/kvnode/kvnode/strong/internal/multiraft"
 	"github.com/kvnode/kvnode/strong/shard"
@@ -26,6 +27,9 @@ const (
 	reserveBytes = 256 << 20
 	// spareBytes is added to the size of a copy that need not move, so that it does not soon move back.
 	spareBytes = 32 << 20
+	// fullDelay is how long a disk must be full before its copies leave. A compaction usually frees space
+	// sooner, and the snapshots of a move would keep it from doing so.
+	fullDelay = 2 * time.Minute
 )
 
 // move is a planned change of a shard's seats or, if those are nil, of its leader.
@@ -75,11 +79,19 @@ func (p *planner) restore(s *info, hasRoom bool) (move, bool) {
 	return move{}, false
 }
 
-// isStuck reports whether a change waits for a future voter that cannot catch up.
+// isStuck reports whether a change waits for a future voter that cannot catch up, or for a majority of
+// the voters that remain.
 func (p *planner) isStuck(config *shard.Configuration) bool {
+	if !config.IsSettled() && len(config.Outgoing) == 0 && !p.hasPresentMajority(config.Seating().Seats) {
+		return true
+	}
 	return len(config.Outgoing) == 0 && slices.ContainsFunc(config.Members, func(m shard.Member) bool {
 		return m.Votes && !config.Votes(m.ID) && (p.history.absentFor(m.Disc) > p.delays.Short || slices.Contains(p.Full, m.Node))
 	})
+}
+
+func (p *planner) hasPresentMajority(seats []shard.Seat) bool {
+	return count(seats, func(s shard.Seat) bool { return s.Votes && p.history.absentFor(s.Disc) <= p.delays.Short }) > numVoters(seats)/2
 }
 
 func presentVoters(config *shard.Configuration) (seats []shard.Seat) {
@@ -110,7 +122,7 @@ func (m *shardMap) hasRoom(disk uint64, bytes int64) bool {
 func (p *planner) replace(table uint64, seats []shard.Seat) []shard.Seat {
 	for i, seat := range seats {
 		isLeaving, absence := p.isLeaving(seat.Disc), p.history.absentFor(seat.Disc)
-		isFull := seat.Votes && numVoters(seats) >= numCopies && slices.Contains(p.Full, seat.Node)
+		isFull := seat.Votes && numVoters(seats) >= numCopies && p.history.fullFor(seat.Disc) >= fullDelay
 		if !isLeaving && !isFull && absence < p.delays.Short {
 			continue
 		}
@@ -119,7 +131,7 @@ func (p *planner) replace(table uint64, seats []shard.Seat) []shard.Seat {
 		switch {
 		case seat.Votes && len(successors) > 0:
 			return withVoter(rest, successors[0].Address)
-		case !seat.Votes && (isGone || len(successors) > 0), isLeaving && numVoters(rest) >= p.fewestVotersWithout(seat):
+		case !seat.Votes && (isGone || len(successors) > 0), isLeaving && numVoters(rest) >= p.fewestVotersWithout(seat) && p.hasPresentMajority(rest):
 			return rest
 		}
 	}
