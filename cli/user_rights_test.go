@@ -163,7 +163,10 @@ func (tr *trial) serve(t *testing.T) (*resttest.Store, *httptest.Server) {
 		})
 		store.Say(kv.LogLine{Level: "info", Text: table})
 	}
-	server, err := rest.NewServer(rest.Config{Store: stubbedStore{chunklessStore{Store: store}}, Users: tr.guard, Metrics: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})})
+	server, err := rest.NewServer(rest.Config{
+		Store: stubbedStore{chunklessStore{Store: store}}, Users: tr.guard, Metrics: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}),
+		ReplayModule: func(context.Context, []byte, kv.Limits, []kv.Conflict) ([]kv.Replayed, error) { return nil, nil },
+	})
 	require.NoError(t, err)
 	node := httptest.NewServer(server)
 	t.Cleanup(func() {
@@ -344,7 +347,7 @@ func routeTries(t *testing.T, tr *trial) map[string]try {
 			if method == http.MethodDelete {
 				name = "old"
 			}
-			target := strings.NewReplacer("{table}", "carts", "{key}", "k", "{field}", "city", "{id}", "c0", "{name}", name).Replace(path) + queries[id]
+			target := strings.NewReplacer("{table}", "carts", "{key}", "k", "{field}", "city", "{id}", "c0", "{profile}", "goroutine", "{name}", name).Replace(path) + queries[id]
 			tries[method+" "+path] = func(ctx context.Context, node *httptest.Server, who candidate) (int, string) {
 				own := target
 				if before, after, ok := strings.Cut(target, "{session}"); ok {

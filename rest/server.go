@@ -21,6 +21,7 @@ import (
 	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/internal/feed/publisher"
 	"github.com/kvnode/kvnode/internal/gateway"
+	"github.com/kvnode/kvnode/internal/requeststats"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -33,6 +34,8 @@ type Config struct {
 	Store Store
 	// Metrics serves GET /metrics. Default: the route does not exist.
 	Metrics http.Handler
+	// Requests counts the requests. Only package kvnode can set it. Default: they are not counted.
+	Requests *requeststats.Set
 	// Logger receives internal errors and problems with connections. Default: discarded.
 	Logger *slog.Logger
 	// Heartbeat is the interval between heartbeats on an idle watch. Default 15 s. A longer one
@@ -79,6 +82,11 @@ type Config struct {
 	Feed *publisher.Publisher
 	// PlainTable is served as the plain HTTP API. Only kvnode.Open can set it. Default: none.
 	PlainTable valueio.PlainTable
+	// Console serves GET requests under /ui/, without a login. Default: those paths do not exist.
+	Console http.Handler
+	// ReplayModule runs uploaded modules on recorded conflicts; see kvnode.ReplayOffline. Default: the
+	// route answers 404.
+	ReplayModule gateway.ModuleReplayer
 }
 
 // DefaultConfig returns the defaults. The caller must set Store.
@@ -152,6 +160,9 @@ type Server struct {
 	http        *http.Server
 	connections connections
 	hijacked    hijackedSet
+	// plainStats counts the requests of the plain API by method, and otherStats those without a route.
+	plainStats map[string]*requeststats.Route
+	otherStats *requeststats.Route
 	// clientLog is the rate-limited log of errors that clients cause.
 	clientLog *slog.Logger
 	// peers carries forwarded requests and health checks to other members.
@@ -176,7 +187,7 @@ func NewServer(config Config) (*Server, error) {
 		config: config, log: config.Logger, clientLog: newRateLimitedLogger(config.Logger),
 		mux: http.NewServeMux(), paths: map[string]resource{}, origins: newOrigins(config), peers: newPeerTransport(config), closing: make(chan struct{}),
 	}
-	s.gateway = gateway.New(gateway.Config{Store: config.Store, Builtins: config.Builtins, Feed: config.Feed, Limits: gateway.Limits{
+	s.gateway = gateway.New(gateway.Config{Store: config.Store, Builtins: config.Builtins, Feed: config.Feed, ReplayModule: config.ReplayModule, Limits: gateway.Limits{
 		MaxRequests: config.MaxRequests, MaxStreams: config.MaxStreams,
 		MaxBodyBytes: config.MaxBodyBytes, MaxStreamBytes: config.MaxStreamBytes,
 	}})
@@ -251,7 +262,7 @@ func (s *Server) respond(w *responseWriter, r *http.Request) {
 		s.fail(w, err)
 		return
 	}
-	if s.origins.applyCORS(w, r) {
+	if s.origins.applyCORS(w, r) || s.serveConsole(w, r) {
 		return
 	}
 	if w.isPlainAPI {

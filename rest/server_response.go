@@ -1,6 +1,8 @@
 package rest
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -9,6 +11,7 @@ import (
 
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/internal/gateway"
+	"github.com/kvnode/kvnode/internal/requeststats"
 	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
@@ -32,10 +35,12 @@ type responseWriter struct {
 	user         access.Session // has no rights before the login
 	controller   http.ResponseController
 	timeout      time.Duration
+	stats        requeststats.Request
 	body         *requestBody // nil for a request without a body
 	wrote        bool
 	isBodiless   bool // the response has no body
 	isPlainAPI   bool // errors have no body
+	hasLoginForm bool // omits the Basic challenge, for which a browser would open its own login dialog
 	isFullDuplex bool // the response is sent before the body is fully read
 	reserved     int64
 	isEnding     atomic.Bool // the server is closing, or the user has lost the right
@@ -137,7 +142,7 @@ func (rw *responseWriter) hasLength() bool {
 func (rw *responseWriter) WriteHeader(status int) {
 	if status >= http.StatusOK {
 		rw.isBodiless = rw.isBodiless || status == http.StatusNoContent || status == http.StatusNotModified
-		rw.beginResponse()
+		rw.beginResponse(status)
 	}
 	rw.extendDeadline() // the handler may have outlasted the initial deadline
 	rw.ResponseWriter.WriteHeader(status)
@@ -145,11 +150,12 @@ func (rw *responseWriter) WriteHeader(status int) {
 
 // beginResponse marks the response as started, and lets it be sent before the whole body has
 // arrived.
-func (rw *responseWriter) beginResponse() {
+func (rw *responseWriter) beginResponse(status int) {
 	if rw.wrote {
 		return
 	}
 	rw.wrote = true
+	rw.stats.End(status)
 	if rw.body.isUnread() && rw.hasLength() {
 		rw.isFullDuplex = rw.controller.EnableFullDuplex() == nil
 	}
@@ -157,7 +163,7 @@ func (rw *responseWriter) beginResponse() {
 
 // Write writes p in chunks, each with a deadline of its own.
 func (rw *responseWriter) Write(p []byte) (int, error) {
-	rw.beginResponse()
+	rw.beginResponse(http.StatusOK)
 	written := 0
 	for {
 		rw.extendDeadline()
@@ -178,6 +184,9 @@ func (s *Server) fail(w *responseWriter, err error) {
 	if w.wrote {
 		panic(http.ErrAbortHandler)
 	}
+	if errors.Is(err, context.Canceled) && !w.isEnding.Load() {
+		w.stats.End(http.StatusRequestTimeout) // the client has hung up, which is not a failure of the node
+	}
 	p := ProblemOf(err)
 	if p.Status == http.StatusInternalServerError {
 		s.log.Error("request failed", "error", err)
@@ -185,7 +194,7 @@ func (s *Server) fail(w *responseWriter, err error) {
 	if p.Status == http.StatusServiceUnavailable {
 		w.setHeader("Retry-After", "1")
 	}
-	s.noteDenial(w.Header(), err)
+	s.noteDenial(w, err)
 	if w.isPlainAPI {
 		_ = w.writeStatus(p.Status) // it cannot fail
 		return

@@ -22,12 +22,13 @@ type nodeOptions struct {
 	kvnode.Config
 
 	logLevel    slog.Level
+	logFormat   string
 	natsURLFile string
 	replica     replicaOptions
 }
 
 func defaultOptions() *nodeOptions {
-	o := &nodeOptions{Config: kvnode.DefaultConfig(), replica: defaultReplicaOptions()}
+	o := &nodeOptions{Config: kvnode.DefaultConfig(), logFormat: "text", replica: defaultReplicaOptions()}
 	o.AwaitOthers = true
 	return o
 }
@@ -40,6 +41,9 @@ type setting struct {
 	into  any    // points to the value
 	usage string // if empty, the setting is hidden and has no variable
 }
+
+// negated is a switch that is on by default, and whose field says whether it is off.
+type negated struct{ isOff *bool }
 
 // settings returns the settings that write to o.
 func (o *nodeOptions) settings() []setting {
@@ -65,11 +69,13 @@ func (o *nodeOptions) settings() []setting {
 			"(but not on a restart after a trap); for nodes that are replaced under new names"},
 		{"stale-after", "StaleAfter", &o.StaleAfter, "`DURATION` after which a silent connection is reopened; raise it for links slower than 2 Mbit/s"},
 		{"log-level", "", &o.logLevel, "minimum log `LEVEL`: debug, info, warn or error"},
+		{"log-format", "LogFormat", &o.logFormat, "`FORMAT` of the log: text, or json with one object on each line"},
 		{"users", "UsersFile", &o.UsersFile, "`FILE` of users and their rights, created by 'kvnode user add'; without it, anyone can do anything"},
 		{"open-metrics", "OpenMetrics", &o.OpenMetrics, "serve /metrics without authentication"},
 		{"allow-origin", "AllowOrigins", &o.AllowOrigins, "`ORIGIN` of a web page that may read and write through " +
 			"a loopback node without users; repeat the flag or separate with commas"},
 		{"max-connections", "MaxConnections", &o.MaxConnections, "maximum `NUMBER` of open connections to the HTTP API"},
+		{"console", "DisableConsole", negated{&o.DisableConsole}, "serve the web console at /ui/; --console=false turns it off"},
 		{"tls-cert", "TLS.Cert", &o.TLS.Cert, "certificate `FILE` for the HTTP API; enables HTTPS"},
 		{"tls-key", "TLS.Key", &o.TLS.Key, "private key `FILE` for --tls-cert"},
 		{"tls-ca", "TLS.CA", &o.TLS.CA, "CA `FILE` for verifying client certificates and the --tls-cert of other nodes"},
@@ -148,6 +154,8 @@ func (s setting) flag() cli.Flag {
 		return &cli.StringSliceFlag{Name: s.name, Hidden: true}
 	case *bool:
 		return &cli.BoolFlag{Name: s.name, EnvVars: variables, Usage: s.usage}
+	case negated:
+		return &cli.BoolFlag{Name: s.name, EnvVars: variables, Usage: s.usage, Value: true}
 	case *time.Duration:
 		flag := &cli.DurationFlag{Name: s.name, EnvVars: variables, Usage: s.usage, Value: *into}
 		if s.usage == "" {
@@ -192,6 +200,8 @@ func (s setting) value() any {
 		return *into
 	case *bool:
 		return *into
+	case negated:
+		return !*into.isOff
 	case *int64:
 		return *into
 	case *int:
@@ -203,8 +213,11 @@ func (s setting) value() any {
 
 // set parses a value, or appends an element to a list. Its errors start with the flag's name.
 func (s setting) set(text string) error {
-	if on, ok := s.into.(*bool); ok {
-		return s.setSwitch(on, text)
+	switch into := s.into.(type) {
+	case *bool:
+		return s.setSwitch(into, true, text)
+	case negated:
+		return s.setSwitch(into.isOff, false, text)
 	}
 	err := cmp.Or(shell.CheckValue(shell.WithUnits(s.flag()), s.name, text), s.checkFileName(text))
 	if err != nil {
@@ -258,12 +271,12 @@ func emptyFileFlag(name string) error {
 	return shell.Usagef("--%s is empty: name a file, or omit the flag", name)
 }
 
-func (s setting) setSwitch(on *bool, text string) error {
+func (s setting) setSwitch(field *bool, whenOn bool, text string) error {
 	switch strings.ToLower(text) {
 	case "true", "yes", "on", "1":
-		*on = true
+		*field = whenOn
 	case "false", "no", "off", "0":
-		*on = false
+		*field = !whenOn
 	default:
 		return shell.Usagef("--%s must be true or false, not %s", s.name, shell.Quoted(text))
 	}
