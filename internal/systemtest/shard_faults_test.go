@@ -209,3 +209,14 @@ func TestTheLogSaysWhenShardsAreUnavailable(t *testing.T) {
 	l.Heal()
 	require.Eventually(t, func() bool { return strings.Contains(log(), "available again") }, testTimeout, 50*time.Millisecond)
 }
+
+func TestANodeCanBeRemovedAsSoonAsFewerVotersAreNamed(t *testing.T) {
+	t.Parallel()
+	testsize.SkipUnlessFull(t)
+	ctx, dir := testContext(t), t.TempDir()
+	l := lab(t, func(c *kvnode.Config) { c.DataDir = filepath.Join(dir, c.Name) }, "a", "b", "c")
+	a := l.Node("a")
+	shardedTable{t, clientOf(t, a), "t"}.create(kv.ShardPolicy{Max: 1})
+	retryUntil(t, nil, func() error { return a.SetVoters(ctx, []string{"a"}) })
+	require.ErrorIs(t, a.Forget(ctx, "c"), kv.ErrMemberConnected, "its copies have moved away")
+}

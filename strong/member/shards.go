@@ -295,7 +295,7 @@ func (m *Member) DrainShards(ctx context.Context, node string) (hadCopies bool, 
 		_, err = seats.Without(status.Shards[strong.Data].Roster, m.nodes(), node)
 	}
 	if err == nil {
-		err = h.Remove(ctx, node)
+		err = h.Remove(ctx, node, len(m.environment(status).Voters))
 	}
 	return true, err
 }

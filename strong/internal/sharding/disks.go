@@ -166,11 +166,11 @@ func (c *Cluster) Drain(ctx context.Context, node string) (left int, err error) 
 	if c.cfg.IsVolatile && len(c.mainState.Load().disksOf(node)) == 0 {
 		return 0, nil
 	}
-	return c.drain(ctx, node, false)
+	return c.drain(ctx, node, 1)
 }
 
-func (c *Cluster) drain(ctx context.Context, node string, keepsVoters bool) (left int, err error) {
-	main, err := c.markLeaving(ctx, node, keepsVoters)
+func (c *Cluster) drain(ctx context.Context, node string, mainVoters int) (left int, err error) {
+	main, err := c.markLeaving(ctx, node, mainVoters)
 	if err != nil || len(main.disksOf(node)) == 0 {
 		return 0, err
 	}
@@ -190,14 +190,15 @@ func (c *Cluster) drain(ctx context.Context, node string, keepsVoters bool) (lef
 }
 
 // Remove is like Drain, but refuses to leave the shards with fewer nodes than the main shard has voters.
-// Only a node that leaves by itself may do that, because it then gives up its vote too.
-func (c *Cluster) Remove(ctx context.Context, node string) error {
-	_, err := c.drain(ctx, node, true)
+// Only a node that leaves by itself may do that, because it then gives up its vote too. The caller
+// counts the voters, because they may have changed since the latest Step.
+func (c *Cluster) Remove(ctx context.Context, node string, mainVoters int) error {
+	_, err := c.drain(ctx, node, mainVoters)
 	return err
 }
 
 // markLeaving is conditional on all disks, so that concurrent calls do not count on each other's nodes.
-func (c *Cluster) markLeaving(ctx context.Context, node string, keepsVoters bool) (*mainState, error) {
+func (c *Cluster) markLeaving(ctx context.Context, node string, mainVoters int) (*mainState, error) {
 	for {
 		main, err := c.confirmedMain(ctx)
 		if err != nil {
@@ -211,7 +212,7 @@ func (c *Cluster) markLeaving(ctx context.Context, node string, keepsVoters bool
 				writes = append(writes, shard.Write{Key: d.unchanged()[0].Key, Value: codec.Encode(d.code)})
 			}
 		}
-		if err = c.checkDrain(ctx, main, node, keepsVoters); err == nil && len(writes) > 0 {
+		if err = c.checkDrain(ctx, main, node, mainVoters); err == nil && len(writes) > 0 {
 			_, err = c.main.Write(ctx, unchanged, writes...)
 		}
 		if !errors.Is(err, kv.ErrConflict) {
@@ -220,7 +221,7 @@ func (c *Cluster) markLeaving(ctx context.Context, node string, keepsVoters bool
 	}
 }
 
-func (c *Cluster) checkDrain(ctx context.Context, main *mainState, node string, keepsVoters bool) error {
+func (c *Cluster) checkDrain(ctx context.Context, main *mainState, node string, mainVoters int) error {
 	if !c.HasCopies(node) {
 		return nil
 	}
@@ -229,8 +230,8 @@ func (c *Cluster) checkDrain(ctx context.Context, main *mainState, node string, 
 		return fmt.Errorf("%w: %s", kv.ErrNoQuorum, problems[0])
 	}
 	needed := 1
-	if keepsVoters && slices.Contains(main.Peers, node) {
-		needed = min(len(main.Voters), numCopies)
+	if slices.Contains(main.Peers, node) {
+		needed = min(mainVoters, numCopies)
 	}
 	return newPlanner(main, m, c.history.Load(), c.cfg.Delays).checkSuccessors(node, needed)
 }
