@@ -98,6 +98,10 @@ type mainState struct {
 	tables  []Table
 	byName  map[string]*Table
 	disks   []disk
+	// replaced has the IDs of the tables that still have shards, but were dropped or lost against another
+	// creation.
+	replaced     map[uint64]bool
+	wasRecovered bool
 }
 
 // Cluster is one node's access to all sharded tables. It is safe for concurrent use.
@@ -183,8 +187,21 @@ func (c *Cluster) readMain(view *shard.View, env Environment) (main *mainState, 
 	for i, t := range main.tables {
 		main.byName[t.Name] = &main.tables[i]
 	}
+	main.replaced, main.wasRecovered = c.replacedTables(view, main), view.WasRecovered()
 	main.disks, err = readDisks(view)
 	return main, err
+}
+
+func (c *Cluster) replacedTables(view *shard.View, main *mainState) map[uint64]bool {
+	replaced := map[uint64]bool{}
+	if m := c.shards.Load(); m != nil {
+		for _, s := range m.all {
+			if !main.has(s.Table) && c.catalogue.IsReplaced(view, s.Table) {
+				replaced[s.Table.ID] = true
+			}
+		}
+	}
+	return replaced
 }
 
 func (main *mainState) has(t Definition) bool {

@@ -15,6 +15,10 @@ import (
 
 const orRecover = ", or run 'kvnode cluster recover' if they are gone permanently"
 
+// publishTimeout is how long health waits for a table to appear in a main shard that was once recovered.
+// It allows for a creation that times out and is repeated by another node.
+const publishTimeout = 3 * seatTimeout
+
 // Shards describes the shards of a table, after asking the connected nodes.
 func (c *Cluster) Shards(ctx context.Context, t *Table) (all []kv.Shard) {
 	m, _ := c.freshMap(ctx) // a node that does not answer is shown as it last was
@@ -221,16 +225,43 @@ func (c *Cluster) Health() *kv.ShardHealth {
 			h.AtRisk = append(h.AtRisk, problem)
 		}
 	}
+	for _, s := range c.newShardsAtRisk(m, main) {
+		text := "a shard of the new table " + s.Table.Name + " lacks a copy: wait until the table has been created and this node has caught up"
+		if !slices.Contains(h.AtRisk, text) {
+			h.AtRisk = append(h.AtRisk, text)
+		}
+	}
 	for _, s := range m.all {
-		isOrphaned := main.hasLost(s) && c.history.Load().unchangedFor(s) >= dropDelay
 		text := "the shards of table " + s.Table.Name + " are kept on disk, but a recovery has lost the table itself: " +
 			"to delete them, create and drop a strong table of that name, and then restore it from a backup"
-		if isOrphaned && !slices.Contains(h.Orphaned, text) {
+		if c.isOrphaned(main, s) && !slices.Contains(h.Orphaned, text) {
 			h.Orphaned = append(h.Orphaned, text)
 		}
 	}
 	h.IsLeaving = first(main.disks, func(d disk) bool { return d.Disc == m.self().Disc }).status == leaving
 	return h
+}
+
+// newShardsAtRisk returns the shards that cannot lose a node, and whose table may yet appear in main: it
+// is not published yet, or the local replica of the main shard is behind.
+func (c *Cluster) newShardsAtRisk(m *shardMap, main *mainState) []*info {
+	return filter(m.all, func(s *info) bool {
+		keys, hasClaim := s.claim()
+		return hasClaim && c.awaitsTable(main, s) && cmp.Or(m.whyUnavailable(tile{keys, s}), c.whyAtRisk(tile{keys, s})) != ""
+	})
+}
+
+// awaitsTable reports whether a shard's table may yet appear in main. A table that a recovery has lost
+// differs from a new one only in its age. Its shards get no new copies, so waiting would never end.
+func (c *Cluster) awaitsTable(main *mainState, s *info) bool {
+	if main.has(s.Table) || main.replaced[s.Table.ID] {
+		return false
+	}
+	return !main.wasRecovered || !c.isOrphaned(main, s) && c.history.Load().unchangedFor(s) < publishTimeout
+}
+
+func (c *Cluster) isOrphaned(main *mainState, s *info) bool {
+	return main.hasLost(s) && c.history.Load().unchangedFor(s) >= dropDelay
 }
 
 func firstProblem(table string, all []tile, why func(tile) string) string {
@@ -254,8 +285,9 @@ type Stats struct {
 
 // Stats asks no node.
 func (c *Cluster) Stats() (s Stats) {
-	m := c.shards.Load()
-	for _, t := range c.mainState.Load().tables {
+	m, main := c.shards.Load(), c.mainState.Load()
+	s.AtRisk = len(c.newShardsAtRisk(m, main))
+	for _, t := range main.tables {
 		all := tiles(m.byTable[t.ID])
 		s.Shards += len(all)
 		s.Unavailable += count(all, func(t tile) bool { return m.whyUnavailable(t) != "" })
