@@ -85,12 +85,6 @@ func (c *shardCluster) isGreen() bool {
 	})
 }
 
-// knowsAllTables reports whether the health of an open leader covers even the newest table.
-func (c *shardCluster) knowsAllTables() bool {
-	n := c.w.leader()
-	return n != nil && c.all[n.index].cluster.MainVersion() == n.status(strong.Data).Version
-}
-
 // tables returns the Store of the node's latest process.
 func (h *shardHost) tables() *tables.Store {
 	if h.storeOf != h.process {

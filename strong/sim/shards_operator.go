@@ -33,9 +33,7 @@ func (s *shardHistory) changeNodes(ctx context.Context, end time.Duration) {
 
 func (s *shardHistory) changeNode(ctx context.Context, f Fault, h *shardHost) {
 	w := s.w
-	canSpare := func() bool {
-		return s.cluster.isGreen() && s.cluster.knowsAllTables() && len(h.environment().Voters) >= 3 && !h.isOneOfTwoVoters()
-	}
+	canSpare := func() bool { return s.cluster.isGreen() && len(h.environment().Voters) >= 3 }
 	switch {
 	case f == Members && w.chance(0.3):
 		s.reseatMain(ctx, s.cluster.all, pick(w, 1, 3, 3, 5))
@@ -51,17 +49,6 @@ func (s *shardHistory) changeNode(ctx context.Context, f Fault, h *shardHost) {
 	default:
 		s.restoreCopy(h, canSpare)
 	}
-}
-
-// isOneOfTwoVoters covers what health cannot: the first shard of a table that is not published yet, and
-// was created while a node was down. Without this disk it would need a recovery.
-func (h *shardHost) isOneOfTwoVoters() bool {
-	for _, s := range h.shards.core.Status().Shards {
-		if len(s.Roster.Voters) == 2 && s.Roster.Votes(s.ID) {
-			return true
-		}
-	}
-	return false
 }
 
 // reseatMain gives each host a seat in the main shard.
