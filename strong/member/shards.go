@@ -18,6 +18,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/kvnode/kvnode/disk"
 	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/internal/sharddelay"
 	"github.com/kvnode/kvnode/kv"
@@ -147,6 +148,7 @@ func (r *shardRunner) open(ctx context.Context, env sharding.Environment) error 
 	h.Cluster, err = m.AttachShards(ctx, sharding.Config{
 		Node: h.node, Scheduler: strong.GoScheduler{}, Random: rand.Uint64, Delays: cmp.Or(m.cfg.ShardDelays, sharddelay.Default()),
 		Rules: shard.Rules{ChangeLogBytes: shardChangeLogBytes}, IsVolatile: m.cfg.Dir == "", Report: m.reportShard,
+		ReserveBytes: disk.DefaultReserve,
 	}, env)
 	if err != nil {
 		return errors.Join(err, closeNode(h.node, h.closeDisk, func() {}))

@@ -32,6 +32,8 @@ type Config struct {
 	Rules shard.Rules
 	// StepBytes bounds the rows that one log entry of a handover carries; 0 means 1 MiB.
 	StepBytes int
+	// ReserveBytes is the free space below which a node counts as full.
+	ReserveBytes uint64
 	// IsVolatile says that the node has no data directory. It then gets no copies, unless it is a voter
 	// of the main shard.
 	IsVolatile bool
@@ -305,7 +307,7 @@ func (c *Cluster) survey(ctx context.Context, id shard.ID, cmd multiraft.Command
 	}
 	m := c.shards.Load()
 	if m == nil || !slices.Equal(m.nodes, reply.Survey.Inventories) {
-		m = newMap(reply.Survey.Inventories)
+		m = newMap(reply.Survey.Inventories, c.cfg.ReserveBytes)
 		c.shards.Store(m)
 	}
 	return m, nil

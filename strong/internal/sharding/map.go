@@ -16,6 +16,8 @@ type shardMap struct {
 	// nodes starts with the local node, and notes has an element for each.
 	nodes []*multiraft.Inventory
 	notes []note
+	// reserveBytes is as in Config.
+	reserveBytes uint64
 	// all is sorted by lower bound, and so is each list in byTable.
 	all     []*info
 	byID    map[shard.ID]*info
@@ -39,8 +41,8 @@ type replica struct {
 	*multiraft.Replica
 }
 
-func newMap(nodes []*multiraft.Inventory) *shardMap {
-	m := &shardMap{nodes: nodes, notes: make([]note, len(nodes)), byID: map[shard.ID]*info{}, byTable: map[uint64][]*info{}}
+func newMap(nodes []*multiraft.Inventory, reserveBytes uint64) *shardMap {
+	m := &shardMap{nodes: nodes, notes: make([]note, len(nodes)), reserveBytes: reserveBytes, byID: map[shard.ID]*info{}, byTable: map[uint64][]*info{}}
 	replicas, loads := map[shard.ID][]replica{}, map[shard.ID][]load{}
 	for i, n := range nodes {
 		for j := range n.Replicas {

@@ -23,8 +23,6 @@ const (
 	numCopies = 3
 	// maxMoves bounds the shards whose copies are being moved at a time, in the whole cluster.
 	maxMoves = 4
-	// reserveBytes is the free space below which a node counts as full.
-	reserveBytes = 256 << 20
 	// spareBytes is added to the size of a copy that need not move, so that it does not soon move back.
 	spareBytes = 32 << 20
 	// fullDelay is how long a disk must be full before its copies leave. A compaction usually frees space
@@ -114,7 +112,7 @@ func (p *planner) withRoomFor(s *info, extraBytes int64) *planner {
 // are also in a Raft log or a staged snapshot, and in the write-ahead logs.
 func (m *shardMap) hasRoom(disk uint64, bytes int64) bool {
 	i := slices.IndexFunc(m.nodes, func(n *multiraft.Inventory) bool { return n.Disc == disk })
-	return i < 0 || m.notes[i].freeBytes == 0 || m.notes[i].freeBytes >= uint64(reserveBytes+2*bytes+min(bytes, 64<<20))
+	return i < 0 || m.notes[i].freeBytes == 0 || m.notes[i].freeBytes >= m.reserveBytes+uint64(2*bytes+min(bytes, 64<<20))
 }
 
 // replace removes the first seat that must go. A voter stays unless another disk takes its vote, or it

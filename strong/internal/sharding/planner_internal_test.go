@@ -14,12 +14,14 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
+const reserveBytes = 256 << 20
+
 // addressOf returns the disk of a node whose name is one letter.
 func addressOf(node rune) shard.Address { return shard.Address{Node: string(node), Disc: uint64(node)} }
 
 // mapOf returns the shards of table 1 on the connected nodes, with the given voters for each.
 func mapOf(connected string, voters ...string) *shardMap {
-	m := &shardMap{notes: make([]note, len(connected)), byID: map[shard.ID]*info{}}
+	m := &shardMap{notes: make([]note, len(connected)), reserveBytes: reserveBytes, byID: map[shard.ID]*info{}}
 	for _, node := range connected {
 		m.nodes = append(m.nodes, &multiraft.Inventory{Address: addressOf(node)})
 	}
