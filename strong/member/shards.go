@@ -103,7 +103,7 @@ func (r *shardRunner) logAvailability(h *shardHost) {
 // step returns an error only if the host cannot continue.
 func (h *shardHost) step(ctx context.Context, env sharding.Environment) error {
 	if d, ok := h.disk.(measuredDisk); ok {
-		env.FreeBytes = d.FreeBytes()
+		env.FreeBytes = max(d.FreeBytes(), 1) // 0 would mean unknown
 	}
 	err := h.Step(ctx, env)
 	if err == nil || errors.Is(err, sharding.ErrLostDisk) {

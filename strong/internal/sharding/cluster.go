@@ -162,7 +162,7 @@ func (c *Cluster) Step(ctx context.Context, env Environment) error {
 	}
 	c.mainState.Store(main)
 	lost := lostDisks(main.disks)
-	own := note{numLost: len(lost), loads: c.measureLoads(main), freeBytes: env.FreeBytes &^ (4<<20 - 1)}
+	own := note{numLost: len(lost), loads: c.measureLoads(main), freeBytes: roundFreeBytes(env.FreeBytes)}
 	m, err := c.survey(ctx, 0, multiraft.Command{Op: multiraft.Update, Note: codec.Encode(own.code), Lost: lost, Peers: env.Peers})
 	if err != nil {
 		return err

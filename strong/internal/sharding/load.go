@@ -29,6 +29,14 @@ type note struct {
 	freeBytes uint64
 }
 
+// roundFreeBytes rounds down to a multiple of 4 MiB, but not to 0, which means unknown.
+func roundFreeBytes(n uint64) uint64 {
+	if n == 0 {
+		return 0
+	}
+	return max(n&^(4<<20-1), 1)
+}
+
 // load is what the clients of one node have asked of one shard within the window.
 type load struct {
 	id  shard.ID

@@ -115,6 +115,15 @@ func TestNothingIsPlannedThatWouldFillADisk(t *testing.T) {
 	}
 }
 
+func TestAnAlmostExhaustedDiskHasNoRoom(t *testing.T) {
+	t.Parallel()
+	for free, hasRoom := range map[uint64]bool{0: true, 1: false, 4<<20 - 1: false, reserveBytes - 1: false, reserveBytes: true} {
+		m := mapOf("a")
+		m.notes[0].freeBytes = roundFreeBytes(free)
+		require.Equal(t, hasRoom, m.hasRoom('a', 0), "%d bytes free", free)
+	}
+}
+
 func TestACopyLeavesADiskThatStaysFull(t *testing.T) {
 	t.Parallel()
 	roomy, full := mapOf("abcd", "abc"), mapOf("abcd", "abc")
