@@ -74,7 +74,7 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	}
 	line, err := parseCommandLine(app, args)
 	sh.ReadOnly = len(line.levels) > 1 && shell.IsReadOnly(line.levels[len(line.levels)-1].command.Name)
-	sh.IsAdministrative = len(line.levels) > 2 && slices.Contains([]string{"alter", "drop", "shards", "forget", "recover"}, line.levels[2].command.Name)
+	sh.TakesIdempotencyKey = findFlag(line.last().flags, shell.IdempotencyKeyName) != nil
 	sh.Login.Typed = line.levels[0].values()
 	if len(line.levels) > 1 && line.levels[1].command.Name == "start" {
 		var flush func()

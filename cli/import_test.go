@@ -66,6 +66,20 @@ func failDuringElection(t *testing.T, consistency string, codes ...string) (addr
 	}
 }
 
+func TestOnlyACommandWithAnIdempotencyKeySuggestsOne(t *testing.T) {
+	t.Parallel()
+	for command, want := range map[string]string{
+		"put t k v":        "retry with the same --idempotency-key",
+		"table create t":   "check the result before you repeat",
+		"table drop t":     "check the result before you repeat",
+		"cluster voters a": "check the result before you repeat",
+	} {
+		addr, _ := failDuringElection(t, "strong", "outcome_unknown")
+		_, errOut, _ := run(t, append(strings.Fields(command), "--addr", addr))
+		require.Contains(t, errOut, want, command)
+	}
+}
+
 func TestImportRetriesAcrossALeaderChange(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "entries")

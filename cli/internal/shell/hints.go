@@ -30,13 +30,14 @@ func IsReadOnly(command string) bool {
 // hint is hintFor without the writeCaveat if the command is read-only, and without advice on
 // idempotency keys if it takes none.
 func (sh *Shell) hint(err error) string {
-	if sh.IsAdministrative && rest.ProblemOf(err).Code == "outcome_unknown" {
+	hint := hintFor(err)
+	if !sh.TakesIdempotencyKey && hint == HintForCode("outcome_unknown") {
 		return "see 'kvnode cluster health', and check the result before you repeat the command"
 	}
 	if sh.ReadOnly {
-		return strings.TrimSuffix(hintFor(err), writeCaveat)
+		return strings.TrimSuffix(hint, writeCaveat)
 	}
-	return hintFor(err)
+	return hint
 }
 
 // hintFor returns advice on what to do about an error, or "" if its message already has some.

@@ -22,8 +22,8 @@ import (
 type Shell struct {
 	// ReadOnly is set if the command never writes to the cluster.
 	ReadOnly bool
-	// IsAdministrative says that the command changes a table or the cluster, and takes no idempotency key.
-	IsAdministrative bool
+	// TakesIdempotencyKey says that the command has the flag --idempotency-key.
+	TakesIdempotencyKey bool
 
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
