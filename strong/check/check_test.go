@@ -92,3 +92,19 @@ func TestConditionObservesAWriteOfUnknownOutcome(t *testing.T) {
 	unknown.Began = 4
 	require.False(t, check.IsLinearizable([]check.Access{unknown, swap}))
 }
+
+func TestExpectedWriteOfUnknownOutcomeExcusesNoFault(t *testing.T) {
+	t.Parallel()
+	unknown := check.Access{Began: 1, Writes: true, Value: "a", IsUnknown: true}
+	swap := check.Access{Began: 2, Ended: 3, Writes: true, Value: "b", IsConditional: true, Expects: "a"}
+	for fault, last := range map[string]check.Access{
+		"two swaps of one value succeed":       {Writes: true, Value: "c", IsConditional: true, Expects: "a"},
+		"a value that nobody wrote is swapped": {Writes: true, Value: "c", IsConditional: true, Expects: "x"},
+		"a true condition is refused":          {Writes: true, Value: "c", IsConditional: true, Expects: "b", IsRefused: true},
+		"the write is applied again":           {Value: "a"},
+		"both writes are lost":                 {},
+	} {
+		last.Began, last.Ended = 4, 5
+		require.False(t, check.IsLinearizable([]check.Access{unknown, swap, last}), fault)
+	}
+}
