@@ -220,6 +220,16 @@ func TestWatcherOfAShardedTableChecksOnlyTheAccounts(t *testing.T) {
 	require.ErrorContains(t, w.Broken(), "sees version 5")
 }
 
+func TestScanOfAShardedTableIsRefusedIfItsAccountsAreTorn(t *testing.T) {
+	t.Parallel()
+	b := &bank{recorder: &recorder{layout: layout{isSharded: true}}}
+	entries := []kv.Entry{entry(counterKey, 9, "1"), entry("bank/a", 5, "5 3"), entry("bank/b", 5, "5 -3")}
+	b.checkSum(b.accountsIn(b.accountNames(), entries))
+	require.NoError(t, b.Broken())
+	b.checkSum(b.accountsIn(b.accountNames(), entries[:2]))
+	require.Error(t, b.Broken())
+}
+
 func TestShardIsAtRiskWithoutThreeConnectedVoters(t *testing.T) {
 	t.Parallel()
 	voter := kv.ShardCopy{Votes: true, Connected: true}
