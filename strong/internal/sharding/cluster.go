@@ -32,6 +32,8 @@ type Config struct {
 	Rules shard.Rules
 	// StepBytes bounds the rows that one log entry of a handover carries; 0 means 1 MiB.
 	StepBytes int
+	// ReserveBytes is the free space below which a node counts as full.
+	ReserveBytes uint64
 	// IsVolatile says that the node has no data directory. It then gets no copies, unless it is a voter
 	// of the main shard.
 	IsVolatile bool
@@ -98,6 +100,10 @@ type mainState struct {
 	tables  []Table
 	byName  map[string]*Table
 	disks   []disk
+	// replaced has the IDs of the tables that still have shards, but were dropped or lost against another
+	// creation.
+	replaced     map[uint64]bool
+	wasRecovered bool
 }
 
 // Cluster is one node's access to all sharded tables. It is safe for concurrent use.
@@ -156,7 +162,7 @@ func (c *Cluster) Step(ctx context.Context, env Environment) error {
 	}
 	c.mainState.Store(main)
 	lost := lostDisks(main.disks)
-	own := note{numLost: len(lost), loads: c.measureLoads(main), freeBytes: env.FreeBytes &^ (4<<20 - 1)}
+	own := note{numLost: len(lost), loads: c.measureLoads(main), freeBytes: roundFreeBytes(env.FreeBytes)}
 	m, err := c.survey(ctx, 0, multiraft.Command{Op: multiraft.Update, Note: codec.Encode(own.code), Lost: lost, Peers: env.Peers})
 	if err != nil {
 		return err
@@ -183,8 +189,21 @@ func (c *Cluster) readMain(view *shard.View, env Environment) (main *mainState, 
 	for i, t := range main.tables {
 		main.byName[t.Name] = &main.tables[i]
 	}
+	main.replaced, main.wasRecovered = c.replacedTables(view, main), view.WasRecovered()
 	main.disks, err = readDisks(view)
 	return main, err
+}
+
+func (c *Cluster) replacedTables(view *shard.View, main *mainState) map[uint64]bool {
+	replaced := map[uint64]bool{}
+	if m := c.shards.Load(); m != nil {
+		for _, s := range m.all {
+			if !main.has(s.Table) && c.catalogue.IsReplaced(view, s.Table) {
+				replaced[s.Table.ID] = true
+			}
+		}
+	}
+	return replaced
 }
 
 func (main *mainState) has(t Definition) bool {
@@ -288,7 +307,7 @@ func (c *Cluster) survey(ctx context.Context, id shard.ID, cmd multiraft.Command
 	}
 	m := c.shards.Load()
 	if m == nil || !slices.Equal(m.nodes, reply.Survey.Inventories) {
-		m = newMap(reply.Survey.Inventories)
+		m = newMap(reply.Survey.Inventories, c.cfg.ReserveBytes)
 		c.shards.Store(m)
 	}
 	return m, nil

@@ -14,12 +14,14 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 )
 
+const reserveBytes = 256 << 20
+
 // addressOf returns the disk of a node whose name is one letter.
 func addressOf(node rune) shard.Address { return shard.Address{Node: string(node), Disc: uint64(node)} }
 
 // mapOf returns the shards of table 1 on the connected nodes, with the given voters for each.
 func mapOf(connected string, voters ...string) *shardMap {
-	m := &shardMap{notes: make([]note, len(connected)), byID: map[shard.ID]*info{}}
+	m := &shardMap{notes: make([]note, len(connected)), reserveBytes: reserveBytes, byID: map[shard.ID]*info{}}
 	for _, node := range connected {
 		m.nodes = append(m.nodes, &multiraft.Inventory{Address: addressOf(node)})
 	}
@@ -110,6 +112,15 @@ func TestNothingIsPlannedThatWouldFillADisk(t *testing.T) {
 			_, moves := p.nextMove()
 			require.Equal(t, []bool{fits, fits}, []bool{handsOver, moves})
 		}
+	}
+}
+
+func TestAnAlmostExhaustedDiskHasNoRoom(t *testing.T) {
+	t.Parallel()
+	for free, hasRoom := range map[uint64]bool{0: true, 1: false, 4<<20 - 1: false, reserveBytes - 1: false, reserveBytes: true} {
+		m := mapOf("a")
+		m.notes[0].freeBytes = roundFreeBytes(free)
+		require.Equal(t, hasRoom, m.hasRoom('a', 0), "%d bytes free", free)
 	}
 }
 
