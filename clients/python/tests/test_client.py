@@ -1,7 +1,10 @@
 """What is particular to Python. Needs a node at KVNODE_ADDR."""
 
+import multiprocessing
 import os
+import pickle
 import tempfile
+import time
 import tracemalloc
 import unittest
 from concurrent.futures import ThreadPoolExecutor
@@ -9,6 +12,14 @@ from concurrent.futures import ThreadPoolExecutor
 from kvnode import Client, NotFoundError, UnavailableError
 
 MIB = 1 << 20
+
+
+def next_value(watch):
+    return next(change.entry.text() for change in watch if change.entry)
+
+
+def pickled(value):
+    return pickle.loads(pickle.dumps(value))
 
 
 class ClientTest(unittest.TestCase):
@@ -26,6 +37,51 @@ class ClientTest(unittest.TestCase):
             entries = pool.submit(lambda: [change.entry for change in watch if change.entry])
             self.table.put("other", "")
         self.assertEqual(entries.result(), [])
+
+    def run_in_child(self, function):
+        child = multiprocessing.get_context("fork").Process(target=function)
+        child.start()
+        self.addCleanup(child.kill)
+        child.join(20)
+        self.assertEqual(child.exitcode, 0)
+
+    def test_child_closes_a_watch_that_its_parent_is_reading(self):
+        with ThreadPoolExecutor() as pool, self.table.watch(key="closed", on_retry=self.fail) as watch:
+            value = pool.submit(next_value, watch)
+            time.sleep(0.2)  # lets the thread block on the socket
+            self.run_in_child(watch.close)
+            self.table.put("closed", "v")
+            self.assertEqual(value.result(20), "v")
+
+    def test_child_takes_no_changes_from_its_parent(self):
+        with ThreadPoolExecutor() as pool, self.table.watch(key="shared") as watch:
+            self.table.put("shared", "v")
+            self.run_in_child(lambda: self.assertEqual(next_value(watch), "v"))
+            self.assertEqual(pool.submit(next_value, watch).result(20), "v")
+
+    def test_child_takes_no_chunks_from_its_parent(self):
+        value = os.urandom(MIB)
+        self.table.put("download", value)
+        chunks = self.table.get_stream("download")
+        first = next(chunks)
+
+        def finish():
+            self.assertTrue(first + b"".join(chunks) == value)
+        self.run_in_child(finish)
+        finish()
+
+    def test_tables_entries_and_errors_can_be_pickled(self):
+        self.table.put("pickled", "v")
+        client, table = pickled((self.client, self.table))
+        self.addCleanup(client.close)
+        self.assertEqual(pickled(table.get("pickled")).text(), "v")
+        with self.assertRaises(NotFoundError) as caught:
+            client.table("missing").info()
+        self.assertEqual(pickled(caught.exception).status, 404)
+
+    def test_https_client_can_be_pickled(self):
+        address = self.client.address.replace("http", "https")
+        self.assertEqual(pickled(Client(address)).address, address)
 
     def test_timeout_applies_to_a_live_node(self):
         client = Client(self.client.address, timeout=0.1, probe_interval=0.1, retry_timeout=0)

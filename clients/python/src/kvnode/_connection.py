@@ -5,6 +5,7 @@ http.client only formats and parses here, and Connection does the waiting.
 """
 
 import io
+import os
 import socket
 import ssl
 import threading
@@ -19,10 +20,15 @@ from ._request import Request
 
 
 class Connection:
-    """Carries one request at a time. Only close may be called from another thread."""
+    """Carries one request at a time. Only close may be called from another thread.
+
+    A forked child shares the socket with its parent, so it must not read, write or shut it down. Nor may it
+    take the lock, whose holder may be a thread that exists only in the parent.
+    """
 
     def __init__(self, sock: socket.socket, host: str, path_prefix: str) -> None:
         self._socket = sock
+        self._pid = os.getpid()
         self._host = host
         self._path_prefix = path_prefix
         self._lock = threading.RLock()  # keeps close from freeing a descriptor that is in use
@@ -47,6 +53,8 @@ class Connection:
 
     def is_reusable(self) -> bool:
         """Report whether an idle connection is still open, and has nothing to read."""
+        if self._is_inherited():
+            return False
         timeout = self._socket.gettimeout()
         self._socket.settimeout(0)
         try:
@@ -58,14 +66,20 @@ class Connection:
         return False
 
     def discard(self) -> None:
-        """Close an idle connection, without disturbing a parent process that still uses it."""
+        """Close a connection that no thread of this process uses, without disturbing other processes."""
         self._socket.close()
 
     def close(self) -> None:
+        if self._is_inherited():
+            self.discard()
+            return
         with suppress(OSError):
             socket.socket.shutdown(self._socket, socket.SHUT_RDWR)  # wakes a reader, and leaves TLS in place
         with self._lock:
             self._socket.close()
+
+    def _is_inherited(self) -> bool:
+        return self._pid != os.getpid()
 
     def _send(self, data: bytes) -> None:
         rest = memoryview(data)
@@ -79,6 +93,8 @@ class Connection:
         return size
 
     def _wait(self, operation: Callable[[memoryview], int], buffer: memoryview) -> int:
+        if self._is_inherited():
+            raise ConnectionAbortedError("the connection belongs to the parent process")
         start = time.monotonic()
         while True:
             with suppress(TimeoutError), self._lock:

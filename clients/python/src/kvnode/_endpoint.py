@@ -2,7 +2,6 @@
 
 import errno
 import math
-import os
 import socket
 import ssl
 import time
@@ -30,12 +29,17 @@ class Endpoint:
         if probe_interval <= 0:
             raise ValueError("probe_interval must be positive")
         self._url = _parse_address(address, "https" if tls else "http")
+        self._given_tls = tls
         self._tls = (tls or ssl.create_default_context()) if self._url.scheme == "https" else None
         self._port = self._url.port or (443 if self._tls else 80)
         self._probe_interval = probe_interval
         self._last_response = -math.inf
-        self._idle: deque[tuple[Connection, int, float]] = deque(maxlen=_MAX_IDLE_CONNECTIONS)
+        self._idle: deque[tuple[Connection, float]] = deque(maxlen=_MAX_IDLE_CONNECTIONS)
         self.address = self._url.geturl()
+
+    def __reduce__(self) -> tuple[object, ...]:
+        """Pickle only the settings. Sockets, the default TLS context and clock readings belong to one process."""
+        return Endpoint, (self.address, self._given_tls, self._probe_interval)
 
     @property
     def is_live(self) -> bool:
@@ -49,15 +53,15 @@ class Endpoint:
         """Return an idle connection or a new one. A forked process does not use those of its parent."""
         with suppress(IndexError):
             while True:
-                connection, pid, expiry = self._idle.pop()
-                if pid == os.getpid() and time.monotonic() < expiry and connection.is_reusable():
+                connection, expiry = self._idle.pop()
+                if time.monotonic() < expiry and connection.is_reusable():
                     return connection
                 connection.discard()
         with self.network_errors():
             return Connection(self._dial(), self._url.netloc, self._url.path)
 
     def release(self, connection: Connection) -> None:
-        self._idle.append((connection, os.getpid(), time.monotonic() + _MAX_IDLE_SECONDS))
+        self._idle.append((connection, time.monotonic() + _MAX_IDLE_SECONDS))
 
     def close(self) -> None:
         with suppress(IndexError):
