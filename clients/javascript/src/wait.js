@@ -1,6 +1,12 @@
 // Waits that an AbortSignal can end.
 
 /**
+ * All waits on a signal share one event listener, because Node.js warns of a leak if it has more than ten.
+ * @type {WeakMap<AbortSignal, Set<(reason: unknown) => void>>}
+ */
+const listenersOf = new WeakMap();
+
+/**
  * Returns a random delay in milliseconds, whose bound doubles with each attempt up to a second.
  * @param {number} attempt
  */
@@ -40,8 +46,19 @@ export function abortable(promise, signal) {
  * @param {(reason: unknown) => void} listener
  */
 export function onAbort(signal, listener) {
-  const notify = () => listener(signal?.reason);
-  if (signal?.aborted) notify();
-  signal?.addEventListener("abort", notify, { once: true });
-  return () => signal?.removeEventListener("abort", notify);
+  if (signal?.aborted) listener(signal.reason);
+  if (!signal || signal.aborted) return () => {};
+  const listeners = listenersOf.get(signal) ?? new Set();
+  listenersOf.set(signal, listeners);
+  if (listeners.size === 0) signal.addEventListener("abort", notifyAll);
+  listeners.add(listener);
+  return () => {
+    listeners.delete(listener);
+    if (listeners.size === 0) signal.removeEventListener("abort", notifyAll);
+  };
+}
+
+/** @this {AbortSignal} */
+function notifyAll() {
+  for (const listener of listenersOf.get(this) ?? []) listener(this.reason);
 }

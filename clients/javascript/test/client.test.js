@@ -1,6 +1,7 @@
 // What is particular to JavaScript. Needs --expose-gc, and a node at KVNODE_ADDR.
 
 import assert from "node:assert/strict";
+import { getEventListeners } from "node:events";
 import process from "node:process";
 import test from "node:test";
 import { Client } from "kvnode";
@@ -20,6 +21,22 @@ test("a signal ends a waiting watch", async () => {
   await assert.rejects(async () => {
     for await (const { type } of watch) if (type === "synced") setTimeout(() => controller.abort());
   }, { name: "AbortError" });
+});
+
+test("requests that share a signal add one listener, and leave none behind", async () => {
+  const controller = new AbortController();
+  const { signal } = controller;
+  const many = (start) => Promise.all(Array.from({ length: 20 }, start));
+  await many(() => table.get("k", { signal }));
+  assert.equal(getEventListeners(signal, "abort").length, 0);
+
+  const [closed, ...watches] = await many(() => table.watch({ signal }));
+  closed.close();
+  const listeners = getEventListeners(signal, "abort").length;
+  controller.abort();
+  assert.equal(listeners, 1);
+  for (const watch of watches) await assert.rejects(watch[Symbol.asyncIterator]().next(), { name: "AbortError" });
+  assert.equal(getEventListeners(signal, "abort").length, 0);
 });
 
 test("concurrent updates lose nothing", async () => {
