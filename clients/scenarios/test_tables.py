@@ -57,6 +57,19 @@ class Tables(Scenario):
         with self.fails(KvnodeError, "bad_context"):
             table.put("k", "w", if_unchanged=None)
 
+    def test_limit_of_zero_never_means_everything(self):
+        table = self.new_table(**STRONG)
+        table.put("k", "v")
+        self.assertEqual([len(list(table.scan(limit=limit))) for limit in (0, None)], [0, 1])
+        self.assertEqual([table.count(limit=limit) for limit in (0, None)], [0, 1])
+        for refused in (
+            lambda: table.page(limit=0),
+            lambda: list(table.scan(page_size=0)),
+            lambda: list(table.scan(limit=-1)),
+            lambda: self.client.txn({"then": [{"op": "scan", "table": table.name, "query": {"limit": 0}}]}),
+        ):
+            self.assertRaisesRegex((TypeError, ValueError), "must be positive", refused)
+
     def test_strings_are_not_taken_for_pairs(self):
         self.assertRaises(TypeError, self.new_table().put_many, ["id", "42"])
 

@@ -10,6 +10,7 @@ import { definedEntries, stringifyJSON } from "./encoding.js";
  * @returns {RequestOptions}
  */
 export function readRequest({ signal, ...params }) {
+  checkLimit(params.limit);
   const query = snakeCase(params);
   for (const name of ["equal", "from", "to"]) {
     if (params.index && name in query) query[name] = stringifyJSON(query[name]);
@@ -28,6 +29,14 @@ export function writeRequest({ context, ifUnchanged, ifExists, idempotencyKey, s
   if (ifUnchanged !== undefined) headers["If-Match"] = `"${ifUnchanged}"`;
   if (ifExists !== undefined) headers[ifExists ? "If-Match" : "If-None-Match"] = "*";
   return { query: withoutNull(query), headers, signal };
+}
+
+/**
+ * Refuses a limit of 0, which a node would take for no limit.
+ * @param {number} [limit]
+ */
+export function checkLimit(limit) {
+  if (!((limit ?? Infinity) > 0)) throw new TypeError(`a limit or page size must be positive, not ${limit}`);
 }
 
 /** @param {object} options */

@@ -205,7 +205,8 @@ export class Table {
    * @returns {AsyncGenerator<Entry, void>}
    */
   async *scan({ pageSize = 1000, limit, after, ...options } = {}) {
-    let left = limit || Infinity;
+    if (limit === 0) return;
+    let left = limit ?? Infinity;
     do {
       const page = await this.page({ ...options, after, limit: Math.min(pageSize, left) });
       left -= page.entries.length;
@@ -219,6 +220,7 @@ export class Table {
    * @returns {Promise<number>}
    */
   async count(options = {}) {
+    if (options.limit === 0) return 0;
     return (await this.#send("GET", "/count", readRequest(options))).count;
   }
 

@@ -2,7 +2,7 @@
 
 import { definedEntries, toBase64, toInteger } from "./encoding.js";
 import { decodePage } from "./entry.js";
-import { newIdempotencyKey, snakeCase, writeRequest } from "./options.js";
+import { checkLimit, newIdempotencyKey, snakeCase, writeRequest } from "./options.js";
 
 /** @import { Transport } from "./transport.js" */
 /** @import { Abortable, Txn, TxnResult } from "./types.js" */
@@ -33,6 +33,7 @@ export async function runTxn(transport, txn, options) {
  * @returns {object}
  */
 function encode(item) {
+  checkLimit(item.limit);
   const binary = ["key", "value", "prefix", ...item.index ? [] : ["from", "to"]];
   return Object.fromEntries(Object.entries(snakeCase(item)).map(([name, value]) => {
     if (binary.includes(name)) return [`${name}_base64`, toBase64(value)];

@@ -88,6 +88,9 @@ class ClientTest(unittest.TestCase):
         with self.assertRaisesRegex(UnavailableError, "silent"):
             client.request("GET", "/v1/tables/python/watch")
 
+    def test_timeout_of_zero_is_refused(self):
+        self.assertRaises(ValueError, Client, self.client.address, timeout=0)
+
     def test_input_that_cannot_be_sent_is_refused(self):
         self.assertRaises(ValueError, self.client.request, "PUT", "/v1/tables/python/keys/a b")
         self.assertRaises(ValueError, self.table.count, index="n", equal=float("nan"))

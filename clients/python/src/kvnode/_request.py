@@ -35,7 +35,14 @@ class Request:
         return self
 
 
+def check_limit(limit: int | None) -> None:
+    """Refuse a limit of 0, which a node would take for no limit."""
+    if limit is not None and limit <= 0:
+        raise ValueError(f"a limit or page size must be positive, not {limit}")
+
+
 def read_request(method: str, path: str, options: Mapping[str, Any], **params: Any) -> Request:
+    check_limit(options.get("limit"))
     query = {name.removesuffix("_"): value for name, value in options.items()} | params
     if query.get("index"):
         query |= {name: json.dumps(query[name], allow_nan=False) for name in ("equal", "from", "to") if name in query}

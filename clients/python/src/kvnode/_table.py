@@ -134,18 +134,21 @@ class Table:
 
     def scan(self, *, page_size: int = 1000, **query: Unpack[Query]) -> Iterator[Entry]:
         """Yield entries in key order, holding one page at a time. The pages are not one snapshot."""
-        left = query.get("limit") or sys.maxsize
-        while True:
+        limit = query.get("limit")
+        left = sys.maxsize if limit is None else limit
+        while left != 0:
             query["limit"] = min(page_size, left)
             page = self.page(**query)
             yield from page.entries
             left -= len(page.entries)
-            if not page.next or left <= 0:
+            if not page.next:
                 return
             query["after"] = page.next
 
     def count(self, **query: Unpack[Query]) -> int:
         """Count the entries that a scan would yield."""
+        if query.get("limit") == 0:
+            return 0
         return int(self._send(read_request("GET", self._path + "/count", query))["count"])
 
     def watch(

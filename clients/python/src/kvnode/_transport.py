@@ -30,6 +30,8 @@ class Transport:
     ) -> None:
         if not endpoints:
             raise ValueError("a client needs an address")
+        if timeout is not None and timeout <= 0:
+            raise ValueError("timeout must be positive, or None for no limit")
         self._endpoints = endpoints  # starts with the one in use; replaced but never modified
         self._authorization = authorization
         self._retry_timeout = retry_timeout

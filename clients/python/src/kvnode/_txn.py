@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ._encoding import to_base64
-from ._request import write_request
+from ._request import check_limit, write_request
 from ._results import TxnResult, decode_page
 from ._transport import Transport
 
@@ -25,6 +25,7 @@ def run_txn(transport: Transport, txn: Mapping[str, Any], idempotency_key: str |
 
 def _encode(item: Mapping[str, Any]) -> dict[str, Any]:
     """Encode a condition, a step or a query."""
+    check_limit(item.get("limit"))
     fields = {name.removesuffix("_"): value for name, value in item.items()}
     binary = {"key", "value", "prefix"} | (set() if fields.get("index") else {"from", "to"})
     for name in binary.intersection(fields):
