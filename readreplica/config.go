@@ -33,7 +33,7 @@ type Config struct {
 	// User and Password, or Token, are the login for the feed and for all forwarded calls.
 	User, Password, Token string
 	// TLS is as in [rest.ClientConfig]. If it is set or one of Cores is an https URL, the replica also
-	// uses https for the nodes that it learns of.
+	// uses https for Cores without a scheme, and for the nodes that it learns of.
 	TLS *tls.Config
 
 	// MaxBytes limits the estimated memory of the copies. Default 1 GiB. A new full copy of a table
@@ -79,11 +79,15 @@ func (c Config) client(addrs ...string) rest.ClientConfig {
 	return rest.ClientConfig{Addrs: addrs, User: c.User, Password: c.Password, Token: c.Token, TLS: c.TLS}
 }
 
-func (c Config) follower() follower.Config {
+func (c Config) needsTLS() bool {
 	isHTTPS := func(addr string) bool { return strings.HasPrefix(strings.ToLower(addr), "https://") }
+	return c.TLS != nil || slices.ContainsFunc(c.Cores, isHTTPS)
+}
+
+func (c Config) follower() follower.Config {
 	return follower.Config{
 		Name: c.Name, Started: time.Now().UTC().Truncate(time.Microsecond), Cores: c.Cores, Tables: c.Tables,
 		MaxBytes: cmp.Or(c.MaxBytes, follower.DefaultMaxBytes), MaxStaleness: c.MaxStaleness, ReadLocal: c.ReadLocal,
-		NeedsTLS: c.TLS != nil || slices.ContainsFunc(c.Cores, isHTTPS), Dial: maps.Clone(c.Dial),
+		NeedsTLS: c.needsTLS(), Dial: maps.Clone(c.Dial),
 	}
 }

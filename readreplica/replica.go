@@ -45,7 +45,7 @@ func Open(cfg Config) (*Replica, error) {
 	}
 	cfg.Cores = slices.Clone(cfg.Cores)
 	for i, addr := range cfg.Cores {
-		if cfg.TLS != nil && !strings.Contains(addr, "://") {
+		if cfg.needsTLS() && !strings.Contains(addr, "://") {
 			cfg.Cores[i] = "https://" + addr // as the node advertises it, so that it is probed once
 		}
 	}

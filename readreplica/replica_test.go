@@ -3,6 +3,7 @@ package readreplica_test
 import (
 	"context"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os/exec"
@@ -232,4 +233,24 @@ func TestPackageLinksNoPartOfANode(t *testing.T) {
 	for _, heavy := range []string{"github.com/nats-io/", "github.com/tetratelabs/wazero", "github.com/cockroachdb/pebble", "go.etcd.io/raft"} {
 		require.NotContains(t, string(out), heavy)
 	}
+}
+
+func TestACoreWithoutASchemeUsesHTTPSIfAnotherDoes(t *testing.T) {
+	t.Parallel()
+	other := httptest.NewServer(http.NotFoundHandler())
+	defer other.Close()
+	core, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer func() { require.NoError(t, core.Close()) }()
+	r, err := readreplica.Open(readreplica.Config{Cores: []string{"https://" + other.Listener.Addr().String(), core.Addr().String()}, Token: "sesame"})
+	require.NoError(t, err)
+	defer r.Close()
+
+	conn, err := core.Accept()
+	require.NoError(t, err)
+	defer func() { require.NoError(t, conn.Close()) }()
+	first, err := io.ReadAll(io.LimitReader(conn, 1))
+	require.NoError(t, err)
+	const tlsHandshake = 22
+	require.Equal(t, []byte{tlsHandshake}, first)
 }

@@ -17,7 +17,8 @@ import (
 // defaults.
 type ClientConfig struct {
 	// Addrs lists nodes of one cluster, each as host:port or as an http or https URL. Required. The
-	// client uses the first that is ready, and stays with it as long as it responds.
+	// client uses the first that is ready, and stays with it as long as it responds. If one address
+	// is an https URL and there is a login, host:port means https too.
 	Addrs []string
 	// User and Password are for Basic authentication. Default: those in the address, if any.
 	User, Password string
@@ -82,7 +83,7 @@ func (c ClientConfig) endpoints() ([]*endpoint, error) {
 func (c ClientConfig) parse(addr string) (*url.URL, error) {
 	switch {
 	case strings.Contains(addr, "://"):
-	case c.TLS != nil:
+	case c.impliesHTTPS(addr):
 		addr = "https://" + addr
 	default:
 		addr = "http://" + addr
@@ -95,6 +96,14 @@ func (c ClientConfig) parse(addr string) (*url.URL, error) {
 		return nil, errors.New("the port is a number from 1 to 65535")
 	}
 	return u, nil
+}
+
+// impliesHTTPS reports whether an address without a scheme uses HTTPS. A failover must not expose a
+// login that another address protects. Without a login, a list may mix https URLs with plain nodes.
+func (c ClientConfig) impliesHTTPS(addr string) bool {
+	hasLogin := c.Token != "" || c.User != "" || strings.Contains(addr, "@")
+	isHTTPS := func(other string) bool { return strings.HasPrefix(strings.ToLower(other), "https://") }
+	return c.TLS != nil || hasLogin && slices.ContainsFunc(c.Addrs, isHTTPS)
 }
 
 // authorization returns the Authorization header, or "" if there are no credentials.

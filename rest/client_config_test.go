@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -27,6 +28,29 @@ func TestOnlyAClientWithoutCredentialsFollowsARedirectElsewhere(t *testing.T) {
 	}
 	require.Zero(t, elsewhere.asked.Load())
 	require.NoError(t, putOne(t.Context(), patientClient(t, addr)))
+}
+
+func TestAFailoverFromHTTPSSendsNoLoginUnencrypted(t *testing.T) {
+	t.Parallel()
+	failing := "HTTPS://" + newFakeNode(t, accepting, accepting).Listener.Addr().String() // it has no TLS
+	plain := newFakeNode(t, accepting, accepting)
+	bare := plain.Listener.Addr().String()
+	for _, config := range []rest.ClientConfig{
+		{Addrs: []string{failing, bare}, Token: "sesame"},
+		{Addrs: []string{bare, failing}, User: "app", Password: "sesame"},
+		{Addrs: []string{failing, "app:sesame@" + bare}},
+	} {
+		require.Error(t, putOne(t.Context(), clientWith(t, config)), config.Addrs)
+	}
+	require.Zero(t, plain.asked.Load())
+	for _, config := range []rest.ClientConfig{
+		{Addrs: []string{failing, bare}},
+		{Addrs: []string{failing, plain.URL}, Token: "sesame"},
+		{Addrs: []string{bare}, Token: "sesame"},
+	} {
+		config.Patience = time.Hour
+		require.NoError(t, putOne(t.Context(), clientWith(t, config)), config.Addrs)
+	}
 }
 
 func TestABadClientConfigIsRefusedWithoutItsSecret(t *testing.T) {
