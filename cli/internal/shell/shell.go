@@ -93,7 +93,19 @@ func (sh *Shell) QueueStderr(stderr io.Writer) (queued io.Writer, flush func()) 
 
 // NodeLogger returns a logger for the queued stderr. QueueStderr must have been called.
 func (sh *Shell) NodeLogger(level slog.Leveler) *slog.Logger {
-	return sh.logQueue.Logger(sh.Logger(&slog.HandlerOptions{Level: level}).Handler())
+	options := &slog.HandlerOptions{Level: level}
+	if sh.JSON {
+		options.ReplaceAttr = durationInSeconds
+	}
+	return sh.logQueue.Logger(sh.Logger(options).Handler())
+}
+
+// durationInSeconds puts a duration's unit in its key. In JSON, slog would write bare nanoseconds.
+func durationInSeconds(_ []string, a slog.Attr) slog.Attr {
+	if a.Value.Kind() != slog.KindDuration {
+		return a
+	}
+	return slog.Float64(a.Key+"_seconds", a.Value.Duration().Seconds())
 }
 
 // JSONLineWriter wraps each line in a JSON object unless it already is one, so that programs can
