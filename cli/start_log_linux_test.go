@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -10,6 +11,8 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -84,4 +87,36 @@ func TestEveryLineOfAJSONLogHasATimeALevelAndAMessage(t *testing.T) {
 		require.True(t, json.Valid(line), "%s", line)
 		require.Regexp(t, `^\{"time":.*"level":.*"msg":`, string(line))
 	}
+}
+
+func TestAFailedReloadIsAnErrorInAJSONLog(t *testing.T) {
+	t.Parallel()
+	config, users := filepath.Join(t.TempDir(), "kvnode.yaml"), filepath.Join(t.TempDir(), "users.yaml")
+	require.NoError(t, os.WriteFile(config, []byte("log-level: info"), 0o600))
+	_, said, code := run(t, []string{"user", "add", "root", "--admin", "*", "--token", "--users", users})
+	require.Zero(t, code, said)
+	ctx, cancel := context.WithTimeout(t.Context(), scriptTimeout)
+	defer cancel()
+	node := exec.CommandContext(ctx, "kvnode", "start", "--http", "127.0.0.1:0", "--route", "127.0.0.1:0",
+		"--log-format", "json", "--config", config, "--users", users)
+	log, err := node.StderrPipe()
+	require.NoError(t, errors.Join(err, node.Start()))
+	lines := bufio.NewScanner(log)
+	await := func(text string) string {
+		for !strings.Contains(lines.Text(), text) {
+			require.True(t, lines.Scan(), "no line has %q", text)
+		}
+		return lines.Text()
+	}
+	await("HTTP on")
+
+	for _, step := range []struct{ file, content, outcome, level string }{
+		{config, "log-level: warn", "reloaded", "INFO"},
+		{users, "[", "partly reloaded", "ERROR"},
+		{config, "[", "not reloaded", "ERROR"},
+	} {
+		require.NoError(t, errors.Join(os.WriteFile(step.file, []byte(step.content), 0o600), node.Process.Signal(syscall.SIGHUP)))
+		require.Contains(t, await(`"text":"configuration `+step.outcome), `"level":"`+step.level)
+	}
+	require.NoError(t, errors.Join(node.Process.Signal(syscall.SIGTERM), node.Wait()))
 }

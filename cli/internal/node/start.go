@@ -197,30 +197,30 @@ func (s *service) reloadOn(ctx context.Context, signals <-chan os.Signal, c *cli
 			return
 		case <-signals:
 		}
-		if outcome, err := s.reload(ctx, c); err != nil {
-			s.errorf("configuration not reloaded: %s", err)
-		} else {
+		if outcome, ok := s.reload(ctx, c); ok {
 			s.notef("configuration %s", outcome)
+		} else {
+			s.errorf("configuration %s", outcome)
 		}
 	}
 }
 
 // reload applies the configuration, and describes the result, including changes that need a
-// restart. If it returns an error, nothing has changed.
-func (s *service) reload(ctx context.Context, c *cli.Context) (string, error) {
+// restart. If ok is false, some or all of the configuration could not be applied.
+func (s *service) reload(ctx context.Context, c *cli.Context) (outcome string, ok bool) {
 	config, err := readConfiguration(c)
 	if err != nil {
-		return "", err
+		return "not reloaded: " + err.Error(), false
 	}
 	if config.role() != s.role {
-		return "", errors.New("adding or removing --follow needs a restart")
+		return "not reloaded: adding or removing --follow needs a restart", false
 	}
 	waiting, err := s.process.reload(ctx, config)
 	if _, invalid := errors.AsType[*kvnode.ConfigError](err); invalid {
-		return "", config.explain(err)
+		return "not reloaded: " + config.explain(err).Error(), false
 	}
 	s.level.Set(config.logLevel)
-	outcome := "reloaded"
+	outcome = "reloaded"
 	if err != nil {
 		outcome = "partly reloaded: " + err.Error()
 	}
@@ -233,7 +233,7 @@ func (s *service) reload(ctx context.Context, c *cli.Context) (string, error) {
 	if len(waiting) > 0 {
 		outcome += "; these changes need a restart: " + shell.JoinList(waiting)
 	}
-	return outcome, nil
+	return outcome, err == nil
 }
 
 // shutdown stops the node gracefully, which makes its Wait return. If that times out, it tells the
