@@ -259,7 +259,7 @@ func (s *Server) respond(w *responseWriter, r *http.Request) {
 		w.Header().Set("Connection", "close")
 	}
 	if err := s.origins.check(r); err != nil {
-		s.fail(w, err)
+		s.fail(r.Context(), w, err)
 		return
 	}
 	if s.origins.applyCORS(w, r) || s.serveConsole(w, r) {
@@ -297,7 +297,7 @@ func (s *Server) recoverPanic(w *responseWriter, r *http.Request) {
 	if w.wrote {
 		panic(http.ErrAbortHandler)
 	}
-	s.fail(w, ErrInternal)
+	s.fail(r.Context(), w, ErrInternal)
 }
 
 const (

@@ -85,7 +85,7 @@ func (s *Server) forward(w *responseWriter, r *http.Request, rt route) error {
 	case errors.Is(err, kv.ErrNotReady):
 		return err
 	case err != nil:
-		s.fail(w, peerFailed(rt, addr, err))
+		s.fail(r.Context(), w, peerFailed(rt, addr, err))
 	}
 	return nil
 }

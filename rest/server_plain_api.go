@@ -50,9 +50,9 @@ func (s *Server) servePlainAPI(w *responseWriter, r *http.Request) {
 	}
 	switch err := s.authorize(w, r, rt); {
 	case errors.Is(err, kv.ErrNoTable):
-		s.fail(w, kv.ErrNotReady) // 404 would claim that the key is absent
+		s.fail(r.Context(), w, kv.ErrNotReady) // 404 would claim that the key is absent
 	case err != nil:
-		s.fail(w, err)
+		s.fail(r.Context(), w, err)
 	}
 }
 

@@ -179,12 +179,12 @@ func (rw *responseWriter) Write(p []byte) (int, error) {
 func (rw *responseWriter) Unwrap() http.ResponseWriter { return rw.ResponseWriter }
 
 // fail sends an error response. If the response has already started it aborts the connection, so
-// that the client does not mistake the output for a complete one.
-func (s *Server) fail(w *responseWriter, err error) {
+// that the client does not mistake the output for a complete one. ctx is that of the request.
+func (s *Server) fail(ctx context.Context, w *responseWriter, err error) {
 	if w.wrote {
 		panic(http.ErrAbortHandler)
 	}
-	if errors.Is(err, context.Canceled) && !w.isEnding.Load() {
+	if errors.Is(err, context.Canceled) && ctx.Err() != nil && !w.isEnding.Load() {
 		w.stats.End(http.StatusRequestTimeout) // the client has hung up, which is not a failure of the node
 	}
 	p := ProblemOf(err)

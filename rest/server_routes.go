@@ -262,7 +262,7 @@ func (res resource) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		panic("rest: the writer is not the server's")
 	}
 	if err := res.serve(t, r); err != nil {
-		res.server.fail(t, err)
+		res.server.fail(r.Context(), t, err)
 	}
 }
 
