@@ -68,7 +68,8 @@ class ClientTest(unittest.TestCase):
         def finish():
             self.assertTrue(first + b"".join(chunks) == value)
         self.run_in_child(finish)
-        finish()
+        with ThreadPoolExecutor() as pool:
+            pool.submit(finish).result(20)
 
     def test_tables_entries_and_errors_can_be_pickled(self):
         self.table.put("pickled", "v")
