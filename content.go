@@ -105,7 +105,7 @@ func (n *Node) contentTable(ctx context.Context, table string) (*contentkind.Tab
 func defineContent(define func(kind prometheus.ValueType, name, help string, labels ...string)) {
 	const gauge, counter = prometheus.GaugeValue, prometheus.CounterValue
 	define(gauge, "kvnode_content_chunks", "Chunks in the node's chunk store.")
-	define(gauge, "kvnode_content_bytes", "Bytes of those chunks.")
+	define(gauge, "kvnode_content_bytes", "Bytes in the node's chunk store, which holds the values of content tables.")
 	define(gauge, "kvnode_content_garbage_bytes", "Bytes of the chunks that had no reference at the last scan.")
 	define(gauge, "kvnode_content_missing_chunks", "Chunks that the node should hold and lacks, or that no member holds.")
 	define(gauge, "kvnode_content_full", "Whether the chunk store had no room for the last chunk.")
@@ -113,7 +113,7 @@ func defineContent(define func(kind prometheus.ValueType, name, help string, lab
 	define(gauge, "kvnode_content_collection_blocked", "Whether a member prevents garbage collection by being down or not ready.", "member")
 	define(counter, "kvnode_content_collected_bytes_total", "Bytes of the chunks that garbage collection has deleted.")
 	define(counter, "kvnode_content_repaired_chunks_total", "Chunks that the node has received by repair or handoff.")
-	define(counter, "kvnode_content_scrubbed_bytes_total", "Bytes that the scrub has verified.")
+	define(counter, "kvnode_content_scrubbed_bytes_total", "Bytes of chunks that the background check for corruption (the scrub) has verified.")
 	define(counter, "kvnode_content_damaged_chunks_total", "Chunks that were found to be corrupt or to have disappeared.")
 }
 

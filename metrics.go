@@ -59,11 +59,11 @@ func defineNode(define func(kind prometheus.ValueType, name, help string, labels
 	const gauge, counter = prometheus.GaugeValue, prometheus.CounterValue
 	define(gauge, "kvnode_ready", "Whether the node has caught up with its peers and serves from its own data.")
 	define(gauge, "kvnode_members", "Members of the cluster, this one included: all that are known, and those that are connected.", "state")
-	define(gauge, "kvnode_network_up", "Whether the network carries what the node sends: 0 while its external NATS is down or refuses it.")
+	define(gauge, "kvnode_network_up", "Whether the node can send messages: 0 while its external NATS is down or rejects them.")
 	define(counter, "kvnode_restarts_total", "Restarts of the node within its process.")
 	define(counter, "kvnode_log_dropped_lines_total", "Log lines that were dropped because the log was blocked or failed.")
 	define(counter, "kvnode_traps_total", "Traps of handlers at this node.")
-	define(counter, "kvnode_alarms_total", "Alarms: of the self-audit, and handlers that depend on earlier calls.")
+	define(counter, "kvnode_alarms_total", "Problems that need an operator's attention, such as a failed disk, corrupt data or a handler that depends on earlier calls. The log describes each.")
 	define(counter, "kvnode_handler_runs_total", "Runs of handlers at this node, by outcome.", "outcome")
 	define(counter, "kvnode_handler_fuel_total", "Fuel that handlers used at this node.")
 	define(counter, "kvnode_handler_seconds_total", "Time that runs of handlers took at this node.")
@@ -72,15 +72,15 @@ func defineNode(define func(kind prometheus.ValueType, name, help string, labels
 	define(gauge, "kvnode_table_keys", "Keys of a table that is not strong.", "table")
 	define(gauge, "kvnode_table_bytes", "Bytes of a table's keys and values.", "table")
 	define(gauge, "kvnode_table_conflicts", "Keys of a table that have siblings.", "table")
-	define(gauge, "kvnode_table_unstable_mutations", "Mutations of a table that some known member is not known to have.", "table")
+	define(gauge, "kvnode_table_unstable_mutations", "Writes to a table that at least one member has not confirmed yet.", "table")
 	define(counter, "kvnode_repairs_total", "Partitions brought up to date by a transfer: incremental (log) or full.", "kind")
-	define(counter, "kvnode_repair_bytes_total", "Bytes received in transfers.")
+	define(counter, "kvnode_repair_bytes_total", "Bytes received from other nodes to repair eventual tables.")
 	define(gauge, "kvnode_window_bytes", "Bytes of mutations sent but not yet confirmed, for the member with the largest backlog.")
 	define(gauge, "kvnode_members_behind", "Members that do not keep up with the mutations, and get what they miss by repair.")
 	define(gauge, "kvnode_queue_bytes", "Bytes written at this node that wait to be sent to other nodes.")
 	define(gauge, "kvnode_late_bytes", "Bytes of overwritten values that are remembered for writes which build on an old read.")
 	define(gauge, "kvnode_watchers", "Open watches.")
-	define(counter, "kvnode_overloaded_total", "Writes, HTTP requests and watches that failed with ErrOverloaded.", "what")
+	define(counter, "kvnode_overloaded_total", "Writes, HTTP requests and watches that failed because the node was overloaded.", "what")
 	define(gauge, "kvnode_consistent_up", "Whether the node has a working replica of the strong tables and knows their leader; absent without such tables.")
 	define(gauge, "kvnode_consistent_version", "Version of the node's replica of the strong tables.")
 	define(counter, "kvnode_leader_changes_total", "Times that this node has become the leader of the main shard, or of another shard.", "group")
@@ -104,7 +104,7 @@ func defineBus(define func(kind prometheus.ValueType, name, help string, labels 
 	define(counter, "kvnode_bus_received_frames_total", "Frames received from the network.", "lane")
 	define(counter, "kvnode_bus_received_bytes_total", "Bytes of the frames received from the network.", "lane")
 	define(counter, "kvnode_bus_dropped_frames_total", "Frames dropped on arrival because they were malformed or incomplete, or the buffer was full.", "lane")
-	define(gauge, "kvnode_bus_held_bytes", "Bytes that wait in this process to leave for other nodes, or for the engine.")
+	define(gauge, "kvnode_bus_held_bytes", "Bytes of messages that are queued for other nodes, or received but not yet processed.")
 }
 
 // defineDisk defines the metrics of the data directory.
@@ -112,7 +112,7 @@ func defineDisk(define func(kind prometheus.ValueType, name, help string, labels
 	const gauge = prometheus.GaugeValue
 	define(gauge, "kvnode_disc_works", "Whether the node's disk accepts writes; absent without a data directory.")
 	define(gauge, "kvnode_disc_bytes", "Bytes that tables and the catalogue take on disk.")
-	define(gauge, "kvnode_disc_free_bytes", "Bytes that are free on that disk.")
+	define(gauge, "kvnode_disc_free_bytes", "Free bytes on the disk of the data directory.")
 }
 
 // defineFunctions defines the metrics of plugins' functions.
@@ -141,28 +141,28 @@ func defineShards(define func(kind prometheus.ValueType, name, help string, labe
 	define(counter, "kvnode_shard_merges_total", "Merges of shards that this node has completed.")
 	define(counter, "kvnode_shard_moves_total", "Moves of shards that this node has begun.")
 	define(counter, "kvnode_shard_splits_total", "Shard splits that this node has completed.")
-	define(gauge, "kvnode_shards", "Ranges of all sharded tables, as this node sees them.")
+	define(gauge, "kvnode_shards", "Shards of all sharded tables, as this node sees them.")
 	define(gauge, "kvnode_shards_at_risk", "Shards that the loss of one more node could make unavailable.")
-	define(gauge, "kvnode_shards_unavailable", "Ranges of sharded tables that cannot be read or written.")
+	define(gauge, "kvnode_shards_unavailable", "Shards that cannot be read or written.")
 }
 
 // defineAccess defines the metrics of the HTTP API and of security.
 func defineAccess(define func(kind prometheus.ValueType, name, help string, labels ...string)) {
 	const gauge, counter = prometheus.GaugeValue, prometheus.CounterValue
 	define(gauge, "kvnode_exposed", "Whether the node requires no authentication at an address beyond loopback.")
-	define(gauge, "kvnode_routes_encrypted", "Whether all that the node sends to other nodes has TLS.")
+	define(gauge, "kvnode_routes_encrypted", "Whether all of the node's traffic to other nodes uses TLS.")
 	define(gauge, "kvnode_members_with_other_users", "Connected members whose users differ from this node's, or that do not report them.")
 	define(gauge, "kvnode_certificate_expiry_timestamp_seconds", "When a certificate of this node expires, in Unix time; absent without one.", "use")
 	define(gauge, "kvnode_http_requests", "HTTP requests under way, watches included.")
 	define(gauge, "kvnode_http_body_bytes", "Bytes of request bodies that the HTTP API holds.")
-	define(gauge, "kvnode_http_stream_bytes", "Bytes of entries that watches and matches are writing.")
+	define(gauge, "kvnode_http_stream_bytes", "Bytes of entries that watches and matches are sending to clients.")
 	define(gauge, "kvnode_http_connections", "Open connections of the HTTP API.")
 	define(counter, "kvnode_http_denied_total", "HTTP requests that were refused for their login, their user's rights or their user's rate.", "reason")
 }
 
 // newMetrics registers the metrics of a node.
 func newMetrics(n *Node) (*metrics, error) {
-	m := &metrics{metricSet: newMetricSet("kvnode_events_total", "Events of the engine, by kind.", n.kindOf), node: n}
+	m := &metrics{metricSet: newMetricSet("kvnode_events_total", "Events at this node, such as a member going down, by kind.", n.kindOf), node: n}
 	return m, m.register(m, n.cfg.Metrics)
 }
 

@@ -21,12 +21,12 @@ func newReplicaMetrics(r *Replica) *replicaMetrics {
 	const gauge, counter = prometheus.GaugeValue, prometheus.CounterValue
 	m := &replicaMetrics{metricSet: newMetricSet("kvnode_replica_events_total", "Events of a read replica, by kind.", r.kindOf), replica: r}
 	define := m.families.define
-	define(gauge, "kvnode_replica_connected", "Whether the replica follows a core.")
+	define(gauge, "kvnode_replica_connected", "Whether the replica is connected to a node of the cluster.")
 	define(gauge, "kvnode_replica_staleness_seconds", "How long ago all copies were last known to be up to date; +Inf if never.")
 	define(gauge, "kvnode_replica_table_bytes", "Estimated memory of a table's copy.", "table")
 	define(gauge, "kvnode_replica_table_keys", "Keys in a table's copy.", "table")
 	define(gauge, "kvnode_replica_max_bytes", "The limit on the memory of all copies.")
-	define(counter, "kvnode_replica_late_writes_total", "Writes that were answered before the copy was known to have them.")
+	define(counter, "kvnode_replica_late_writes_total", "Forwarded writes that the replica answered before its own copy was known to have them.")
 	return m
 }
 
