@@ -43,14 +43,14 @@ func (n *Node) kindOf(table string) requeststats.Kind {
 	if i == nil {
 		return requeststats.None
 	}
-	switch inEngine, isStrong := i.engine.Whose(table); {
+	switch inEngine, isContent, isStrong := i.engine.Classify(table); {
 	case isStrong && n.strong.IsSharded(table):
 		return requeststats.Sharded
 	case isStrong:
 		return requeststats.Strong
 	case !inEngine:
 		return requeststats.None
-	case n.content.InUse(i.engine) && n.content.Has(table):
+	case isContent:
 		return requeststats.Content
 	}
 	return requeststats.Eventual

@@ -102,11 +102,19 @@ func (e *Engine) DropCensus(ctx context.Context, g backend.Group) error {
 // Whose reports whether the engine serves a table of this name, and whether a table directory lists
 // the name. It never waits, so a node that is not ready may report neither.
 func (e *Engine) Whose(name string) (isOwn, isTaken bool) {
+	isOwn, _, isTaken = e.Classify(name)
+	return isOwn, isTaken
+}
+
+// Classify is like Whose, and also reports whether the engine's own table is a content table. It takes
+// the lock only once, because it runs for every request.
+func (e *Engine) Classify(name string) (isOwn, isContent, isTaken bool) {
 	s := e.core.store
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	t, isOpen := s.tables[name]
-	return isOpen && !s.isRenamedLocked(t), s.facts.Taken[name]
+	isOwn = isOpen && !s.isRenamedLocked(t)
+	return isOwn, isOwn && t.isContent(), s.facts.Taken[name]
 }
 
 // inviteLocked closes the invited channel once the first table directory is known.

@@ -93,10 +93,8 @@ func (k *Kind) Has(table string) bool {
 	if !k.InUse(nil) {
 		return false
 	}
-	l := k.link.Load()
-	_, isContent := l.source.Options(table)
-	isOwn, _ := l.engine.Whose(table)
-	return isContent && isOwn
+	_, isContent, _ := k.link.Load().engine.Classify(table)
+	return isContent
 }
 
 // Claim implements router.Kind. It also claims a table that has lost its name, so that the engine
