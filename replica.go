@@ -84,6 +84,7 @@ func (r *Replica) HTTPAddr() string { return r.httpAddr }
 func (r *Replica) Status(ctx context.Context) (Status, error) {
 	s, err := r.Replica.Status(ctx)
 	s.Exposed, s.CertificatesEnding, s.Users = r.isExposed(), r.credentials.Expiring(), r.credentials.Users.Fingerprint()
+	s.MemoryBytes = memoryBytes()
 	return s, err
 }
 

@@ -32,6 +32,9 @@ type ReadReplica struct {
 	Silence time.Duration `json:"silence_ns"`
 	// LastFullCopy is zero if there has been none.
 	LastFullCopy FullCopy `json:"last_full_copy,omitzero"`
+	// Bytes estimates the memory of its copies. It is zero if the replica or its core is too old to report
+	// it. Over HTTP only users who may read all tables see it.
+	Bytes int64 `json:"bytes,omitempty"`
 }
 
 // ReadReplicaState says what a read replica is doing.

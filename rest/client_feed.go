@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 
 	"github.com/kvnode/kvnode/internal/feed"
 	"github.com/kvnode/kvnode/kv"
@@ -36,7 +37,9 @@ func (c *Client) OpenFeed(ctx context.Context, r feed.Request) (io.ReadCloser, e
 
 // SyncFeed sends a sync, whose answer arrives in the feed; see [Client.OpenFeed].
 func (c *Client) SyncFeed(ctx context.Context, id string, s feed.Sync) error {
-	_, err := c.call(ctx, feedRequest("/v1/feed/"+pathSegment(id)+"/sync", s.Encode()), nil)
+	r := feedRequest("/v1/feed/"+pathSegment(id)+"/sync", s.Encode())
+	r.header.Set(headerReplicaBytes, strconv.FormatInt(s.Report.Bytes, 10))
+	_, err := c.call(ctx, r, nil)
 	return err
 }
 

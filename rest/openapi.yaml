@@ -1350,6 +1350,7 @@ paths:
         user's request rate.
       parameters:
         - {name: id, in: path, required: true, description: The ID in the feed's first frame, schema: {type: string}}
+        - {name: Replica-Bytes, in: header, description: The estimated memory of the replica's copies, schema: {type: integer}}
       requestBody:
         required: true
         content:
@@ -2346,6 +2347,7 @@ components:
         more_tables: {type: boolean, description: The list of tables was cut off at 1 KiB}
         lag: {type: integer, description: Changes that it has not confirmed. It confirms once a second}
         silence_ns: {type: integer, description: The time since it last confirmed}
+        bytes: {type: integer, description: The estimated memory of its copies. Only for users who may read all tables}
         last_full_copy:
           type: object
           required: [table, finished, duration_ns, keys, bytes]

@@ -55,6 +55,10 @@ const (
 	replicaNeedsUsers = "needs-users"
 )
 
+// headerReplicaBytes carries feed.Report.Bytes with a sync. Older nodes ignore it, but would refuse a name
+// that starts with "Kvnode-".
+const headerReplicaBytes = "Replica-Bytes"
+
 // paramWait makes a request that starts a job wait for its result.
 const paramWait = "wait"
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/kvnode/kvnode/internal/feed"
@@ -46,6 +47,8 @@ func (s *Server) syncFeed(w *responseWriter, r *http.Request) error {
 		sync, err = feed.DecodeSync(body)
 	}
 	if err == nil {
+		reported, _ := strconv.ParseInt(r.Header.Get(headerReplicaBytes), 10, 64) // older replicas send none
+		sync.Report.Bytes = max(0, reported)
 		err = w.store().SyncFeed(r.PathValue("id"), sync)
 	}
 	if err != nil {

@@ -68,5 +68,7 @@ interface Status {
 interface MemberHealth {
   name: string; http: string; health: string; problems?: string[]; notes?: string[]; status?: Status;
 }
-interface ReadReplica { name: string; core: string; state: string; tables: string[]; lag: number }
+interface ReadReplica {
+  name: string; core: string; state: string; tables: string[]; more_tables?: boolean; lag: number; bytes?: number;
+}
 interface Sample { name: string; labels: Record<string, string>; value: number }

@@ -72,6 +72,9 @@ type Report struct {
 	IsCaughtUp bool
 	// LastFullCopy may have come from another core. It is zero if there has been none.
 	LastFullCopy kv.FullCopy
+	// Bytes estimates the memory of its copies. Sync.Encode leaves it out, because older cores would
+	// refuse the longer message; the transport sends it separately.
+	Bytes int64
 }
 
 // Selection is a list of patterns of table names, in the syntax of [path.Match].

@@ -93,6 +93,9 @@ func (v View) ReadReplicas(ctx context.Context) ([]kv.ReadReplica, error) {
 		if r.User, r.Tables = "", without(r.Tables, v.hides); v.hides(r.LastFullCopy.Table) {
 			r.LastFullCopy = kv.FullCopy{}
 		}
+		if !v.readsAll() {
+			r.Bytes = 0
+		}
 	}
 	return all, err
 }

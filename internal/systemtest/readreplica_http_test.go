@@ -197,7 +197,9 @@ func TestReadReplicaLendsItsLoginToNobody(t *testing.T) {
 	require.ErrorIs(t, errOf(open.client.Put(ctx, "t", oneKey("k", "x"))), access.ErrUnauthenticated)
 	require.ErrorIs(t, errOf(open.client.Get(ctx, "unselected", "k")), access.ErrUnauthenticated)
 	require.ErrorIs(t, errOf(reader.at(t, open, "").Put(ctx, "t", oneKey("k", "x"))), access.ErrForbidden)
+	awaitListed(t, n, func(all []kv.ReadReplica) bool { return all[0].Bytes > 0 })
 	listed := must(reader.at(t, open, "").ReadReplicas(ctx))[0]
+	require.Zero(t, listed.Bytes, "it includes a table that the user may not read")
 	require.Equal(t, []any{"r", "", []string{"t"}}, []any{listed.Name, listed.User, listed.Tables})
 	require.Equal(t, "node", must(own.at(t, n, ca).ReadReplicas(ctx))[0].User)
 

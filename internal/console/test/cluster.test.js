@@ -104,10 +104,12 @@ test("a page outlives its node, which the other nodes report", async (t) => {
   await atB.locator(".stale, .outage .notice").first().waitFor({ state: "detached" });
   await see(atA, "All 2 nodes are healthy.");
 
+  await (await a.client.table("t").create()).put("k", "v".repeat(2000), { ack: "local" });
   const replica = await startNode("edge", ["--follow", a.http]);
   await atB.goto(replica.url);
   await see(atB, "This read replica follows");
-  await see(section(atA, "Read replicas"), "edge");
+  await see(section(atB, "Members"), "MiB");
+  await see(section(atA, "Read replicas"), /edge.*KiB/);
   const without = await startNode("bare", ["--follow", a.http, "--console=false"]);
   assert.equal((await fetch(`${without.url}/ui/`)).status, 404);
 });

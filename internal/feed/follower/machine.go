@@ -267,7 +267,7 @@ func (m *Machine) maybeSync(now time.Duration) {
 	}
 	m.lastSync++
 	r := feed.Sync{ID: m.lastSync, IsUrgent: c.wantsUrgent, Tables: m.state.selection[c.sent.numSelected:]}
-	r.Report = feed.Report{Changes: c.changes, IsCaughtUp: c.isCaughtUp(), LastFullCopy: m.lastFullCopy}
+	r.Report = feed.Report{Changes: c.changes, IsCaughtUp: c.isCaughtUp(), LastFullCopy: m.lastFullCopy, Bytes: m.state.copiedBytes()}
 	m.out.Syncs = append(m.out.Syncs, Sync{Core: c.Core, Feed: c.feed, Request: r})
 	c.sent = syncRequest{id: r.ID, sentAt: now, numSelected: len(m.state.selection)}
 	c.wantsSync, c.wantsUrgent = false, false

@@ -24,17 +24,27 @@ func (s *Snapshot) Copies() (copies []kv.TableInfo) {
 	return copies
 }
 
+// copiedBytes estimates the memory of the published copies.
+func (s *Snapshot) copiedBytes() (n int64) {
+	for _, t := range s.tables {
+		if t.hasCopy() {
+			n += t.rows.bytes
+		}
+	}
+	return n
+}
+
 // Status describes the replica.
 func (s *Snapshot) Status(now time.Duration) kv.Status {
 	_, notReady := s.CheckReady(now)
-	own := &kv.ReadReplicaStatus{Core: s.coreName, Staleness: s.Staleness(now), Selection: slices.Clone(s.selection)}
+	own := &kv.ReadReplicaStatus{Core: s.coreName, Staleness: s.Staleness(now), Selection: slices.Clone(s.selection), Bytes: s.copiedBytes()}
 	own.Missing = slices.DeleteFunc(s.selection[:s.numAnnounced].Names(), func(name string) bool { return s.tables[name] != nil })
 	status := kv.Status{Name: s.cfg.Name, Ready: notReady == nil, Uptime: now, ReadReplica: own}
 	if problem := cmp.Or(notReady, s.problem, s.checkTables(now)); problem != nil {
 		own.Problem = problem.Error()
 	}
 	for _, t := range s.Copies() {
-		status.Tables, status.Keys, own.Bytes = status.Tables+1, status.Keys+t.Keys, own.Bytes+t.Bytes
+		status.Tables, status.Keys = status.Tables+1, status.Keys+t.Keys
 	}
 	if s.Cluster == nil {
 		return status

@@ -112,7 +112,7 @@ func (c *connection) describeLocked() kv.ReadReplica {
 	return kv.ReadReplica{
 		Name: p.name, Started: p.started, User: c.client.User, State: p.state(), Tables: append([]string{}, p.listed...), MoreTables: len(p.listed) < len(p.tables),
 		Lag: p.sent - min(p.sent, p.report.Changes) + c.numUnsentLocked(), Silence: time.Since(p.heardAt),
-		LastFullCopy: p.report.LastFullCopy,
+		LastFullCopy: p.report.LastFullCopy, Bytes: p.report.Bytes,
 	}
 }
 

@@ -114,7 +114,13 @@ function problems(members) {
 /** @param {{replicas: ReadReplica[]}} response */
 function replicaTable({ replicas }) {
   if (replicas.length === 0) return empty("No read replicas", ["Start one with ", h("code", "kvnode start --follow")]);
-  const columns = ["Replica", "State", "Follows", "Tables", "#Lag"];
-  return dataTable(columns, replicas.map(({ name, state, core, tables, lag }) =>
-    [h("strong", name), badge(TONES[state], state), core, h("p.wrap", tables.join(", ")), plural(lag, "change")]));
+  const columns = ["Replica", "State", "Follows", "Tables", "#Lag", "#Memory of copies"];
+  return dataTable(columns, replicas.map(({ name, state, core, tables, more_tables: hasMore, lag, bytes }) => [
+    h("strong", name),
+    badge(TONES[state], state),
+    core,
+    h("p.wrap", tables.join(", "), hasMore && " and more"),
+    plural(lag, "change"),
+    size(bytes),
+  ]));
 }
