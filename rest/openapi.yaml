@@ -530,6 +530,37 @@ paths:
                         folder: {type: boolean, description: This is the prefix of a further level}
                   next: {$ref: "#/components/schemas/Key"}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/tables/{table}/conflicts:
+    parameters: [{$ref: "#/components/parameters/table"}]
+    get:
+      operationId: scanConflicts
+      summary: List a table's open conflicts, including those that the journal has evicted
+      description: It reads keys, in the order of match, until the page is full. Like any read, it may run the handler.
+      parameters:
+        - {name: after, in: query, schema: {type: string}, description: "`next` of the previous page"}
+        - {name: limit, in: query, schema: {type: integer, minimum: 0}, description: "The maximum number of conflicts; 0, absent or more than 1000 means 1000"}
+      responses:
+        "200":
+          description: One page of conflicts, without their values
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [conflicts]
+                properties:
+                  conflicts:
+                    type: array
+                    items:
+                      type: object
+                      required: [id, state, time]
+                      properties:
+                        id: {type: string}
+                        key: {type: string}
+                        key_base64: {type: string, format: byte}
+                        state: {type: string}
+                        time: {type: string, format: date-time, description: When the newest sibling was written}
+                  next: {type: string, description: The page cursor. It is absent on the last page}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/tables/{table}/explain:
     parameters: [{$ref: "#/components/parameters/table"}]
     get:

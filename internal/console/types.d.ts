@@ -18,13 +18,14 @@ interface Valued {
   deleted?: boolean; absent?: boolean;
 }
 interface Version extends Valued { stamp: string; time: string; actor: string; dot: string; expires?: string }
-interface Entry extends Keyed, Valued {
+interface Expiring { expires?: string; persistent?: boolean }
+interface Entry extends Keyed, Valued, Expiring {
   state: string; context: string; siblings?: Version[]; base?: Version; new?: boolean; conflict?: string;
-  reason?: string; expires?: string; ttl_ms?: number; persistent?: boolean;
+  reason?: string; ttl_ms?: number;
 }
 
 interface Outcome extends Valued { state: string; verdict: string; reason?: string }
-interface Conflict extends Keyed, Outcome {
+interface Conflict extends Keyed, Outcome, Expiring {
   id: string; table: string; time: string; open: boolean; versions: Version[]; base?: Version; new?: boolean;
   recorded?: Outcome; plugin?: string; fuel?: number; took_ns?: number; merger?: string; restarted?: string;
   /** Set by the console for a conflict that it has read from its key, because the journal lacks it. */

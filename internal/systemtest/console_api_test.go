@@ -1,6 +1,7 @@
 package systemtest_test
 
 import (
+	"encoding/json"
 	"net/http"
 	"testing"
 
@@ -57,4 +58,39 @@ func TestConsoleAPIDescribesTheUserAndTheMembers(t *testing.T) {
 	require.Equal(t, []string{`Bearer realm="kvnode"`}, sendRaw(t, n, "GET /v1/user", "X-Requested-With: x").header.Values("WWW-Authenticate"))
 	require.Contains(t, sendRaw(t, n, "GET /v1/cluster/health?status=true", login).body, "memory_bytes")
 	require.NotContains(t, sendRaw(t, n, "GET /v1/cluster/health", login).body, "memory_bytes")
+}
+
+func TestConsoleAPIListsOpenConflictsInPages(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, local("a"))
+	for table, o := range map[string]kv.TableOptions{"set": {Handler: "lww"}, "ordered": {Type: kv.OrderedSet}, "files": {Copies: 1}} {
+		o.Deletes = kv.VisibleDeletes
+		must(n.CreateTable(ctx, table, o))
+		request := "GET /v1/tables/" + table + "/conflicts?limit=2"
+		require.JSONEq(t, `{"conflicts":[]}`, sendRaw(t, n, request).body)
+		for _, key := range []string{"a", "b", "c", "deleted"} {
+			must(n.Put(ctx, table, oneKey(key, "base")))
+			base := kv.WithContext(must(n.Get(ctx, table, key)).Context)
+			must(n.Put(ctx, table, oneKey(key, "left"), base))
+			switch key {
+			case "a", "c":
+				must(n.Put(ctx, table, oneKey(key, "right"), base))
+			case "deleted":
+				must(n.Delete(ctx, table, []string{key}, base))
+			}
+		}
+
+		type conflict struct {
+			Key string `json:"key"`
+		}
+		var first, second struct {
+			Conflicts []conflict `json:"conflicts"`
+			Next      string     `json:"next"`
+		}
+		require.NoError(t, json.Unmarshal([]byte(sendRaw(t, n, request).body), &first))
+		require.NoError(t, json.Unmarshal([]byte(sendRaw(t, n, request+"&after="+first.Next).body), &second))
+		require.ElementsMatch(t, []conflict{{"a"}, {"c"}, {"deleted"}}, append(first.Conflicts, second.Conflicts...), table)
+		require.Empty(t, second.Next)
+		require.Equal(t, http.StatusBadRequest, sendRaw(t, n, request+"&after=x").status)
+	}
 }

@@ -6,7 +6,9 @@ import { readdirSync } from "node:fs";
 import { after, test } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import { Client } from "../../../clients/javascript/src/index.js";
-import { makeConflict, press, scratch, section, see, shell, startDemo, startNode, stopAll, visit } from "./harness.js";
+import {
+  confirm, makeConflict, press, scratch, section, see, shell, startDemo, startNode, stopAll, visit,
+} from "./harness.js";
 
 after(stopAll);
 
@@ -112,4 +114,28 @@ test("a page outlives its node, which the other nodes report", async (t) => {
   await see(section(atA, "Read replicas"), /edge.*KiB/);
   const without = await startNode("bare", ["--follow", a.http, "--console=false"]);
   assert.equal((await fetch(`${without.url}/ui/`)).status, 404);
+});
+
+test("open conflicts that the journal has evicted are found, and keep their expiry when resolved", async (t) => {
+  const { client, url } = await startNode("a");
+  const old = await client.table("old").create();
+  const { context } = await old.put("k", "base");
+  for (const value of ["left", "right"]) await old.put("k", value, { context, ttl: "1h" });
+  await client.table("busy").create({ type: "ordered_set" });
+  const siblings = [{ value: "1" }, { value: "2" }];
+  const entries = Array.from({ length: 4200 }, (_, i) => ({ key: `k${1000 + i}`, siblings }));
+  await client.request("POST", "/v1/tables/busy/entries", { json: { entries } });
+
+  const page = await visit(t, `${url}/ui/#/conflicts`);
+  await page.getByText("Find all open ones").click();
+  await page.getByRole("link", { name: "busy 4,200" }).click();
+  await see(page, "busy / k1000");
+  await page.getByRole("link", { name: "Next" }).click();
+  await see(page, "busy / k1100");
+  await page.getByLabel("Table").selectOption("old");
+  await see(page, "old / k");
+  await press(page, "Edit");
+  await confirm(page, "Resolve");
+  await see(page, "No open conflicts");
+  assert.ok((await old.get("k")).raw.expires);
 });

@@ -42,6 +42,7 @@ for (const [name, ...view] of [
   ["tree, level with 1000 keys", "tables/big?view=tree&prefix=user:500:", ".items a"],
   ["inbox and first conflict", "conflicts", ".column"],
   ["40th page of the inbox", "conflicts?page=39", ".column"],
+  ["page of all open conflicts", "conflicts?show=scan&table=big", ".column"],
 ]) {
   const times = [];
   for (let i = 0; i < ROUNDS; i++) times.push(await page.evaluate(timeInPage, view));

@@ -24,7 +24,7 @@ import { deleteSiblings, editSiblings, pickSibling, settleKey } from "./resolve.
  */
 export function conflictPane(signal, query) {
   return live(signal, () => load(signal, query), (loaded) => {
-    if (!loaded) return h("div.card", empty("This conflict is not in this node's journal", "It may have ended."));
+    if (!loaded) return h("div.card", empty("This conflict has ended, or this node does not know it"));
     const { conflict, members } = loaded;
     return [
       h("article.card.padded.stack", heading(loaded), comparison(columns(loaded))),
@@ -38,7 +38,7 @@ export function conflictPane(signal, query) {
  * @param {Query} query
  * @returns {Promise<Loaded | undefined>}
  */
-async function load(signal, { id, table, key }) {
+async function load(signal, { id, of, table = of, key }) {
   /** @type {Conflict | undefined} */
   let conflict = await get(signal, ["conflicts", String(id)]).catch(ignore("no_conflict"));
   if (conflict) [table, key] = [conflict.table, keyOf(conflict)];

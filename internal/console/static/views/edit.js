@@ -54,10 +54,10 @@ export function editKey({ name }, opened) {
 
 /**
  * Keeps the key's expiry time, unless the user has given a time to live.
- * @param {Entry} entry
- * @param {string} ttl
+ * @param {Expiring} entry
+ * @param {string} [ttl]
  */
-function expiry({ persistent, expires }, ttl) {
+export function expiry({ persistent, expires }, ttl) {
   return ttl || persistent ? { ttl: ttl || "none" } : { expires };
 }
 

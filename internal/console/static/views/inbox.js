@@ -1,4 +1,7 @@
 // The inbox of conflicts, with the selected one beside it.
+//
+// It lists the node's journal, which is bounded. With show=scan, it finds a table's open conflicts by
+// reading its keys instead. That reaches all of them, but costs too much to poll.
 
 import { currentUser, get, listTables, may } from "../lib/api.js";
 import { keyOf, printable } from "../lib/bytes.js";
@@ -10,11 +13,12 @@ import { itemList } from "../ui/items.js";
 import { live } from "../ui/live.js";
 import { stateBadge } from "../ui/outcome.js";
 import { currentRoute, region, url, urlWith } from "../ui/router.js";
-import { empty, navLink, pageHeading, timeAgo } from "../ui/widgets.js";
+import { badge, empty, navLink, pageHeading, timeAgo } from "../ui/widgets.js";
 import { conflictPane } from "./conflict.js";
 import { settleTable } from "./resolve.js";
 
 const PAGE_SIZE = 100;
+const JOURNAL_SIZE = 4096;
 const ALL_TABLES = "All tables";
 
 /** @param {AbortSignal} signal */
@@ -26,7 +30,7 @@ export function inboxView(signal) {
         "A conflict arises when two clients write a key without having seen each other's write.")));
     return [
       pageHeading("Conflicts",
-        command("conflict ls", [], { open: !query.show, table }), table && settleAll(signal, table)),
+        command("conflict ls", [], { open: query.show !== "all", table }), table && settleAll(signal, table)),
       h("div.split", inbox(signal, query), h("div.stack", detail)),
     ];
   });
@@ -47,20 +51,44 @@ function settleAll(signal, table) {
  */
 function inbox(signal, query) {
   const { table, show } = query;
-  const page = Math.max(0, parseInt(String(query.page)) || 0);
   const footer = h("footer.row");
-  const links = live(signal, () => loadPage(signal, query, page), (loaded) => {
-    const { conflicts } = loaded;
-    fill(footer, pager(page, loaded, !show));
-    if (conflicts.length === 0) return empty(show ? "The journal is empty" : "No open conflicts in the journal");
-    if (!currentRoute().query.id) location.replace(urlWith({ id: conflicts[0].id }));
-    return conflicts.map(conflictLink);
-  });
+  const links = (show === "scan" ? scanList : journalList)(signal, query, footer);
   const states = h("div.segmented",
-    navLink(url(["conflicts"], { table }), !show, "Open"),
-    navLink(url(["conflicts"], { table, show: "all" }), Boolean(show), "All"));
+    navLink(url(["conflicts"], { table }), show !== "all", "Open"),
+    navLink(url(["conflicts"], { table, show: "all" }), show === "all", "All"));
   return h("section.card.inbox", { "aria-label": "Inbox" },
     h("header.row", states, tableFilter(signal, query)), itemList(signal, "id", links), footer);
+}
+
+/** @type {(signal: AbortSignal, query: Query, footer: HTMLElement) => Child} */
+function journalList(signal, query, footer) {
+  const page = Math.max(0, parseInt(String(query.page)) || 0);
+  return live(signal, () => loadPage(signal, query, page), (loaded) => {
+    fill(footer, pager(page, loaded, query));
+    if (loaded.conflicts.length === 0) return empty(`No ${query.show ? "" : "open "}conflicts in the journal`);
+    return conflictLinks(loaded.conflicts);
+  });
+}
+
+/** @type {typeof journalList} */
+function scanList(signal, { table: name, page }, footer) {
+  if (!name) return live(signal, () => listTables(signal), tableLinks);
+  const table = String(name);
+  /** @type {() => Promise<{conflicts: Conflict[], next?: string}>} */
+  const load = () => get(signal, ["tables", table, "conflicts"], { after: page, limit: PAGE_SIZE });
+  return live(signal, load, ({ conflicts, next }) => {
+    fill(footer, h("span.muted.grow", "Not sorted by time"),
+      page && pageLink("First", ""), next && pageLink("Next", next));
+    if (conflicts.length === 0) return empty(page ? "No more open conflicts" : "No open conflicts");
+    return conflictLinks(conflicts.map((conflict) => ({ ...conflict, table })));
+  }, { every: Infinity });
+}
+
+/** @param {TableInfo[]} tables */
+function tableLinks(tables) {
+  const links = tables.filter(({ conflicts }) => conflicts > 0).map(({ name, conflicts }) =>
+    h("a.folder", { href: urlWith({ table: name }) }, h("span.name.clip", name), badge("info", count(conflicts))));
+  return links.length > 0 ? links : empty("No open conflicts");
 }
 
 /**
@@ -81,17 +109,25 @@ async function loadPage(signal, { table, show }, page) {
 /**
  * @param {number} page
  * @param {Awaited<ReturnType<typeof loadPage>>} loaded
- * @param {boolean} isOnlyOpen
+ * @param {Query} query
  */
-function pager(page, { conflicts, hasMore, numOpen }, isOnlyOpen) {
-  const unlisted = numOpen - page * PAGE_SIZE - conflicts.length;
+function pager(page, { conflicts, hasMore, numOpen }, { table }) {
+  const maxListed = hasMore ? JOURNAL_SIZE : page * PAGE_SIZE + conflicts.length;
   return [
     h("span.muted.grow", `${count(numOpen)} open`),
-    page > 0 && h("a", { href: urlWith({ page: String(page - 1), id: "" }) }, "Newer"),
-    hasMore && h("a", { href: urlWith({ page: String(page + 1), id: "" }) }, "Older"),
-    isOnlyOpen && !hasMore && unlisted > 0
-      && h("p.muted", `The journal lacks ${count(unlisted)} of them. Open those from their keys, or settle the table.`),
+    page > 0 && pageLink("Newer", String(page - 1)),
+    hasMore && pageLink("Older", String(page + 1)),
+    numOpen > maxListed && h("p.muted", `The journal keeps at most the newest ${count(JOURNAL_SIZE)} conflicts. `,
+      h("a", { href: url(["conflicts"], { table, show: "scan" }) }, "Find all open ones")),
   ];
+}
+
+/**
+ * @param {string} text
+ * @param {string} page
+ */
+function pageLink(text, page) {
+  return h("a", { href: urlWith({ page, id: "", key: "", of: "" }) }, text);
 }
 
 /**
@@ -108,10 +144,23 @@ function tableFilter(signal, { table, show }) {
   }, { once: true });
 }
 
-/** @param {Conflict} conflict */
+/**
+ * Also selects the first conflict, if none is selected.
+ * @param {Conflict[]} conflicts
+ */
+function conflictLinks(conflicts) {
+  const links = conflicts.map(conflictLink);
+  if (!currentRoute().query.id) location.replace(links[0].hash);
+  return links;
+}
+
+/**
+ * The URL names the key and its table, so that it works whether or not the journal has the conflict.
+ * @param {Conflict} conflict
+ */
 function conflictLink(conflict) {
   const { id, table, state, time } = conflict;
-  return h("a", { href: urlWith({ id, key: "" }) },
+  return h("a", { href: urlWith({ id, key: keyOf(conflict), of: currentRoute().query.table ? "" : table }) },
     h("div.grow",
       h("div.mono.name.clip", printable(keyOf(conflict))), h("div.muted.clip", table, " · ", timeAgo(time))),
     stateBadge(state));

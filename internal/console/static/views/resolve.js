@@ -7,6 +7,7 @@ import { command } from "../ui/command.js";
 import { announce, openDialog } from "../ui/controls.js";
 import { h } from "../ui/dom.js";
 import { preview, valueEditor } from "../ui/value.js";
+import { expiry } from "./edit.js";
 
 /**
  * @param {Conflict} conflict
@@ -46,7 +47,7 @@ async function resolve(conflict, resolution, result) {
   if (!ifUnchanged) await send("POST", ["conflicts", id, "resolve"], { json: resolution });
   else if (result.deleted) await client.table(table).delete(key, { ifUnchanged });
   else if (value === undefined) throw new Error("this value is too large to write from here: use 'kvnode put'");
-  else await client.table(table).put(key, value, { ifUnchanged, expires: result.expires });
+  else await client.table(table).put(key, value, { ifUnchanged, ...expiry(conflict) });
   return "The conflict is resolved.";
 }
 
