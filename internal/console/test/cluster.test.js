@@ -66,6 +66,9 @@ test("a reader sees only her tables, cannot write, and is logged out when revoke
   await makeConflict(await node.client.table("t").create(), "k", "base", "left", "right");
 
   const page = await visit(t, `${node.url}/ui/#/tables/t?key=k`);
+  await page.getByLabel("Password").fill("correct horse");
+  await press(page, "Log in");
+  await see(page, "This is not an access token");
   await page.getByLabel("User").fill("anna");
   for (const [password, result] of [["wrong", "did not accept"], ["correct horse", "2 siblings"]]) {
     await page.getByLabel("Password").fill(password);

@@ -14,6 +14,7 @@ export function loginView(onLogin) {
     try {
       await logIn(user.value ? { user: user.value.trim(), password: secret.value } : { token: secret.value.trim() });
     } catch (error) {
+      if (error instanceof TypeError) throw new Error("this is not an access token: for a password, enter the user");
       throw hasCode(error, "unauthenticated") ? new Error("the node did not accept this login") : error;
     }
     onLogin();
