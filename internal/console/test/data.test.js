@@ -151,3 +151,13 @@ test("a function is called and counted", async (t) => {
   await see(page, /Function calls1/);
   assert.equal((await table.get("k")).text(), "blue");
 });
+
+test("a new key keeps the bytes of its folder", async (t) => {
+  const table = await client.table("binary").create();
+  const page = await visit(t, `${ui}/tables/binary?prefix=%00%ff:`);
+  await press(page, "New key");
+  await page.getByLabel("Key", { exact: true }).fill("\\x00\\xff:a");
+  await confirm(page, "Save");
+  assert.ok((await table.get(Uint8Array.of(0, 255, 58, 97))).exists);
+  await see(page, "A command line cannot hold a zero byte.");
+});

@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
 import { test } from "node:test";
+import { MAX_SHOWN_BYTES, printable, toLines } from "../static/lib/bytes.js";
 import { align } from "../static/lib/diff.js";
+import { shellQuote } from "../static/lib/format.js";
 import { indentJSON, sortFields } from "../static/lib/json.js";
 import { parseMetrics, trafficBetween } from "../static/lib/metrics.js";
 
@@ -35,4 +38,18 @@ test("traffic counts requests on data between two readings", () => {
   ].join("\n"));
   const traffic = trafficBetween(reading(100), reading(300), 2);
   assert.deepEqual(traffic, { reads: 0, writes: 100, errors: 0, median: 1.5, p99: 1.99 });
+});
+
+for (const [shell, ...flags] of [["sh"], ["bash"], ["zsh", "-f"], ["fish", "--no-config"]]) {
+  const skip = Boolean(spawnSync(shell, [...flags, "-c", "true"]).error);
+  test(`a quoted key is one literal argument in ${shell}`, { skip }, () => {
+    const keys = ["\\'; echo ran; #", "a\\\\b\\", "$(echo ran) `echo ran` (echo ran)", "~ * {a,b} !! é"];
+    const output = execFileSync(shell, [...flags, "-c", `printf '%s|' ${keys.map(shellQuote).join(" ")}`]);
+    assert.equal(String(output), `${keys.join("|")}|`);
+  });
+}
+
+test("invisible characters are shown, and long values are cut by bytes", () => {
+  assert.equal(printable("a\u200bb"), "a\\xe2\\x80\\x8bb");
+  assert.equal(toLines("€".repeat(100_000), "Text")[0].length, Math.floor(MAX_SHOWN_BYTES / 3));
 });

@@ -4,6 +4,9 @@ import { indentJSON } from "./json.js";
 
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
+/** Characters that reorder text, break a line or have no width. Joiners are left to emoji and scripts. */
+const UNPRINTABLE = /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}\u00ad\u200b\u2060\ufeff]/gu;
+
 /** How much of a value the page shows. */
 export const MAX_SHOWN_BYTES = 128 * 1024;
 
@@ -70,7 +73,7 @@ export function escapeBytes(data, safe, prefix) {
  */
 export function printable(data) {
   if (typeof data !== "string") return escapeBytes(data, /[ -~]/, "\\x");
-  return data.replace(/[\p{Cc}\p{Bidi_Control}]/gu, (char) => char === "\n" ? "\\n" : printable(toBytes(char)));
+  return data.replace(UNPRINTABLE, (char) => char === "\n" ? "\\n" : printable(toBytes(char)));
 }
 
 /**
@@ -86,7 +89,7 @@ export function formatsOf(values) {
 /** @param {string} text */
 function isDocument(text) {
   try {
-    return text.length <= MAX_SHOWN_BYTES && JSON.parse(text) instanceof Object;
+    return shownPart(text) === text && JSON.parse(text) instanceof Object;
   } catch {
     return false;
   }
@@ -97,11 +100,20 @@ function isDocument(text) {
  * @param {Format} format
  */
 export function toLines(value, format) {
-  const shown = value.slice(0, MAX_SHOWN_BYTES);
+  const shown = shownPart(value);
   if (format === "Hex") return hexLines(shown, 8);
   if (typeof shown !== "string") return [printable(shown)];
   const lines = (format === "JSON" ? indentJSON(shown) : shown).split("\n");
   return lines.map((line) => line.split("\t").map(printable).join("\t"));
+}
+
+/**
+ * Cuts a value after MAX_SHOWN_BYTES, but not within a character.
+ * @param {Data} value
+ */
+function shownPart(value) {
+  if (typeof value !== "string") return value.subarray(0, MAX_SHOWN_BYTES);
+  return value.slice(0, new TextEncoder().encodeInto(value, new Uint8Array(MAX_SHOWN_BYTES)).read);
 }
 
 /**

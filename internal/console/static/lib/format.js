@@ -64,10 +64,11 @@ export function handlerName({ plugin, number }) {
 }
 
 /**
- * Quotes an argument for a shell, so that pasting a command never runs part of a key.
+ * Quotes an argument for a shell, so that pasting a command never runs part of a key. Backslashes go
+ * outside the quotes, because fish treats them as escapes even inside.
  * @param {Data} word
  */
 export function shellQuote(word) {
   if (printable(word) !== word) return `$'${escapeBytes(word, /[\w :/.-]/, "\\x")}'`;
-  return /^[\w@:/.,-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+  return /^[\w@:/.,-]+$/.test(word) ? word : `'${word.replace(/['\\]/g, "'\\$&'")}'`;
 }

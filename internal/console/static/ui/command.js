@@ -1,7 +1,7 @@
 // Shows the command line that matches a view.
 
 import { address } from "../lib/api.js";
-import { printable } from "../lib/bytes.js";
+import { printable, toBytes } from "../lib/bytes.js";
 import { shellQuote } from "../lib/format.js";
 import { button } from "./controls.js";
 import { h } from "./dom.js";
@@ -17,6 +17,7 @@ export function command(name, operands = [], flags = {}) {
   const options = Object.entries({ ...flags, addr: !DEFAULT_ADDRESS.test(address) && address }).flatMap(flagWords);
   const needsSeparator = operands.some((operand) => printable(operand).startsWith("-"));
   const words = needsSeparator ? [...options, "--", ...operands] : [...operands, ...options];
+  if (words.some((word) => toBytes(word).includes(0))) return h("p.muted", "A command line cannot hold a zero byte.");
   const code = h("code", ["kvnode", name, ...words.map(shellQuote)].join(" "));
   const copy = button("Copy", async () => {
     getSelection()?.selectAllChildren(code);

@@ -1,7 +1,7 @@
 // Shows and edits one value.
 
 import {
-  field, formatsOf, hexDump, hexLines, MAX_SHOWN_BYTES, parseHex, printable, toData, toLines,
+  field, formatsOf, hexDump, hexLines, MAX_SHOWN_BYTES, parseHex, printable, toBytes, toData, toLines,
 } from "../lib/bytes.js";
 import { plural, size } from "../lib/format.js";
 import { labelled, segmented } from "./controls.js";
@@ -27,7 +27,7 @@ export function valueViewer(value, ...actions) {
 
 /** @param {Data[]} values */
 export function truncationNotice(values) {
-  return values.some(({ length }) => length > MAX_SHOWN_BYTES)
+  return values.some((value) => toBytes(value).length > MAX_SHOWN_BYTES)
     && notice("warn", `Only the first ${size(MAX_SHOWN_BYTES)} of a value are shown.`);
 }
 

@@ -1,7 +1,7 @@
 // The dialogs that write a key. Each write is conditional on what the user has seen.
 
 import { client, hasCode } from "../lib/api.js";
-import { field, keyOf, printable } from "../lib/bytes.js";
+import { field, keyOf, printable, toBytes } from "../lib/bytes.js";
 import { comparison } from "../ui/comparison.js";
 import { labelled, openDialog } from "../ui/controls.js";
 import { fill, h } from "../ui/dom.js";
@@ -20,12 +20,22 @@ export function createKey({ name, options }, prefix) {
   const isBag = options.type === "bag";
   const fields = [labelled("Key", input), editor.element, labelled("Time to live", ttl)];
   openDialog(isBag ? "Add a value" : "New key", fields, "Save", async () => {
-    const key = input.value === printable(prefix) ? prefix : input.value;
+    const key = typedKey(input.value, prefix);
     const ifExists = isBag ? undefined : false;
     await client.table(name).put(key, editor.read(), { ifExists, ttl: ttl.value || undefined });
     location.hash = urlWith({ key });
     return "Saved.";
   });
+}
+
+/**
+ * Restores the bytes of the prefix, which the field may show as escapes.
+ * @param {string} text
+ * @param {Data} prefix
+ */
+function typedKey(text, prefix) {
+  const shown = printable(prefix);
+  return text.startsWith(shown) ? Uint8Array.from([...toBytes(prefix), ...toBytes(text.slice(shown.length))]) : text;
 }
 
 /**
