@@ -13,7 +13,7 @@ import { currentUser, logOut, session } from "./lib/api.js";
 import { isDemo } from "./settings.js";
 import { fill, h } from "./ui/dom.js";
 import { listenToKeyboard } from "./ui/keyboard.js";
-import { live } from "./ui/live.js";
+import { live, protectClicks } from "./ui/live.js";
 import { region } from "./ui/router.js";
 import { applyTheme } from "./ui/theme.js";
 import { empty, keepTimesCurrent } from "./ui/widgets.js";
@@ -72,5 +72,6 @@ session.addEventListener("ended", () => {
 });
 applyTheme();
 listenToKeyboard();
+protectClicks();
 keepTimesCurrent();
 start();

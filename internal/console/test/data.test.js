@@ -161,3 +161,31 @@ test("a new key keeps the bytes of its folder", async (t) => {
   assert.ok((await table.get(Uint8Array.of(0, 255, 58, 97))).exists);
   await see(page, "A command line cannot hold a zero byte.");
 });
+
+test("a change of the data loses neither the chosen format nor a click", async (t) => {
+  const table = await client.table("hot").create();
+  await table.put("k", "a");
+  const page = await visit(t, `${ui}/tables/hot?key=k`);
+  await press(page, "Hex");
+  await table.put("k", "bb");
+  await see(page.locator(".value"), "62 62");
+
+  await page.clock.install({ time: 0 });
+  await page.clock.pauseAt(3_600_000); // however slow the machine is, the click takes no time
+  await page.getByRole("button", { name: "Edit" }).hover();
+  await page.mouse.down();
+  const reloaded = page.waitForResponse((response) => response.url().includes("/keys?") && response.ok());
+  await table.put("k", "c");
+  await page.evaluate(async () => (await import("/ui/ui/live.js")).refresh());
+  await reloaded;
+  await page.mouse.up();
+  await see(page.getByRole("dialog"), "Edit k");
+});
+
+test("a dialog shows the errors of its buttons", async (t) => {
+  await (await client.table("bytes").create()).put("k", Uint8Array.of(255));
+  const page = await visit(t, `${ui}/tables/bytes?key=k`);
+  await press(page, "Edit");
+  await press(page.getByRole("dialog"), "Text");
+  await see(page.getByRole("dialog"), "only as hex");
+});

@@ -1,12 +1,11 @@
 // Shows values side by side, with their differences from the first marked.
 
-import { formatsOf, toLines } from "../lib/bytes.js";
+import { toLines } from "../lib/bytes.js";
 import { align, changedWords } from "../lib/diff.js";
 import { plural } from "../lib/format.js";
 import { sortFields } from "../lib/json.js";
-import { segmented } from "./controls.js";
 import { fill, h } from "./dom.js";
-import { truncationNotice } from "./value.js";
+import { formatSwitch, truncationNotice } from "./value.js";
 import { badge, notice } from "./widgets.js";
 
 /** @import { Cell, Row } from "../lib/diff.js" */
@@ -30,7 +29,7 @@ export function comparison(columns) {
   const values = columns.flatMap(({ value }) => value === undefined ? [] : [value]);
   const reference = columns.find(({ value }) => value !== undefined);
   const body = h("div.contents");
-  const formats = segmented(formatsOf(values), (format) => fill(body, grid(columns, format)));
+  const formats = formatSwitch(values, (format) => fill(body, grid(columns, format)));
   const legend = reference && h("div.row.legend",
     formats, h("span.grow"), h("span.muted", `Compared with ${reference.title.toLowerCase()}:`),
     h("span.row", badge("good", "+ added"), badge("warn", "~ changed"), badge("bad", "− removed")));

@@ -14,7 +14,11 @@ const TOAST_MS = 6000;
  */
 export function button(label, action, look = "plain") {
   const element = h(`button.${look}`, { type: "button" }, label);
-  element.addEventListener("click", () => whileBusy(element, action).catch((error) => toast(errorNotice(error))));
+  element.addEventListener("click", () => whileBusy(element, action).catch((error) => {
+    const problem = element.form?.querySelector(".problem"); // a modal dialog would cover a toast
+    if (problem) problem.replaceChildren(errorNotice(error));
+    else toast(errorNotice(error));
+  }));
   return element;
 }
 
@@ -65,19 +69,20 @@ export function select(choices, chosen) {
 }
 
 /**
- * Returns a group of buttons of which one is pressed, at first the first.
+ * Returns a group of buttons of which one is pressed.
  * @template {string} T
  * @param {T[]} choices
  * @param {(choice: T) => void} choose If it throws, the choice does not change.
+ * @param {T} [initial]
  */
-export function segmented(choices, choose) {
+export function segmented(choices, choose, initial = choices[0]) {
   const buttons = choices.map((choice) => button(choice, () => press(choice), "quiet"));
   /** @param {T} choice */
   function press(choice) {
     choose(choice);
     buttons.forEach((element, i) => { element.ariaPressed = String(choices[i] === choice); });
   }
-  press(choices[0]);
+  press(initial);
   return h("div.segmented", { "role": "group", "aria-label": "Format" }, buttons);
 }
 
@@ -88,7 +93,7 @@ export function segmented(choices, choose) {
  * @param {Child} [otherButtons]
  */
 export function form(fields, label, action, otherButtons) {
-  const problem = h("div.contents");
+  const problem = h("div.contents.problem");
   const submit = h("button.primary", label);
   const onsubmit = (/** @type {Event} */ event) => {
     event.preventDefault();

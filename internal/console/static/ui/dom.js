@@ -1,6 +1,6 @@
 // Creates and replaces elements. A string always becomes a text node.
 
-const FOCUSABLE = "a, button, input, select, [tabindex]";
+const FOCUSABLE = "a, button, input, select, summary, [tabindex]";
 
 /** @typedef {Record<string, string | number | boolean | undefined | ((event: Event) => unknown)>} Attributes */
 
@@ -34,13 +34,15 @@ export function svg(tag, attributes, ...children) {
 }
 
 /**
- * Replaces an element's children, and keeps the keyboard focus on the equivalent control.
+ * Replaces an element's children, and carries over the keyboard focus and which details are open.
  * @param {HTMLElement} parent
  * @param {...Child} children
  */
 export function fill(parent, ...children) {
   const focused = parent.contains(document.activeElement) && document.activeElement;
+  const wasOpen = new Map(Array.from(parent.querySelectorAll("details"), ({ id, open }) => [id, open]));
   parent.replaceChildren(...nodesOf(children));
+  for (const details of parent.querySelectorAll("details")) details.open = wasOpen.get(details.id) ?? details.open;
   if (!focused) return;
   const successor = [...parent.querySelectorAll(FOCUSABLE)].find((other) => identity(other) === identity(focused));
   if (successor instanceof HTMLElement) successor.focus({ preventScroll: true });

@@ -8,8 +8,21 @@ import { fill, h } from "./dom.js";
 import { errorNotice } from "./widgets.js";
 
 const INTERVAL_MS = 2000;
+const MAX_CLICK_MS = 3000;
 const refreshes = new EventTarget();
 let numRefreshes = 0;
+/** @type {Promise<unknown> | undefined} */
+let clickEnded;
+
+/** Delays rendering during a click, which is lost if its target is replaced between press and release. */
+export function protectClicks() {
+  addEventListener("pointerdown", () => {
+    clickEnded = new Promise((resolve) => {
+      addEventListener("pointerup", () => setTimeout(resolve), { once: true });
+      setTimeout(resolve, MAX_CLICK_MS); // a menu or a drag swallows the release
+    });
+  });
+}
 
 /** Reloads all live parts now, as is needed after a write. */
 export function refresh() {
@@ -33,6 +46,7 @@ export function live(signal, load, render, { once = false, every = INTERVAL_MS }
   poll(signal, async () => {
     try {
       const data = await load();
+      await clickEnded;
       signal.throwIfAborted();
       const version = JSON.stringify([data], (name, value) => name === "ttl_ms" ? undefined : value);
       if (version !== shown) fill(content, render(data));

@@ -63,6 +63,6 @@ export function differenceList(table, differences, title) {
     const ontoggle = () => fill(body,
       comparison([{ ...outcomeColumn("Recorded verdict", before), tone: "neutral" }, outcomeColumn(title, after)]),
       h("a", { href: url(["conflicts"], { table, id, show: "all" }) }, "Open the conflict"));
-    return h("details", { ontoggle, open: i === 0 }, h("summary.mono", printable(keyOf(key))), body);
+    return h("details", { id, ontoggle, open: i === 0 }, h("summary.mono", printable(keyOf(key))), body);
   });
 }

@@ -12,13 +12,30 @@ import { notice } from "./widgets.js";
 const MAX_EDITED_BYTES = 1 << 20;
 const PREVIEW_LENGTH = 120;
 
+/** The format that the user has last chosen, and the URL at which that was. */
+let chosen = { hash: "", format: "" };
+
+/**
+ * Returns the buttons that choose a format. The choice survives when a change renders the values again.
+ * @param {Data[]} values
+ * @param {(format: Format) => void} show
+ */
+export function formatSwitch(values, show) {
+  const [formats, { hash }] = [formatsOf(values), location];
+  const element = segmented(formats, show, formats.find((format) => format === chosen.format && hash === chosen.hash));
+  element.addEventListener("click", () => {
+    chosen = { hash, format: element.querySelector("[aria-pressed=true]")?.textContent ?? "" };
+  });
+  return element;
+}
+
 /**
  * @param {Data} value
  * @param {...Child} actions
  */
 export function valueViewer(value, ...actions) {
   const text = h("pre.value");
-  const formats = segmented(formatsOf([value]), (format) => {
+  const formats = formatSwitch([value], (format) => {
     text.dataset.format = format;
     fill(text, (format === "Hex" ? hexDump(value) : toLines(value, format)).join("\n"));
   });
