@@ -150,6 +150,9 @@ test("a function is called and counted", async (t) => {
   await see(page.locator(".value"), "ok");
   await see(page, /Function calls1/);
   assert.equal((await table.get("k")).text(), "blue");
+  await page.getByLabel("Argument").fill("set red");
+  await shell(await page.locator("form .command code").textContent());
+  assert.equal((await table.get("k")).text(), "red");
 });
 
 test("a new key keeps the bytes of its folder", async (t) => {

@@ -6,12 +6,14 @@ import { shellQuote } from "../lib/format.js";
 import { button } from "./controls.js";
 import { h } from "./dom.js";
 
+/** @typedef {Data | Data[] | boolean | undefined} FlagValue */
+
 const DEFAULT_ADDRESS = /^http:\/\/(127\.0\.0\.1|localhost):7070$/;
 
 /**
  * @param {string} name Such as "table info".
  * @param {Data[]} [operands]
- * @param {Record<string, Data | boolean | undefined>} [flags]
+ * @param {Record<string, FlagValue>} [flags]
  */
 export function command(name, operands = [], flags = {}) {
   const options = Object.entries({ ...flags, addr: !DEFAULT_ADDRESS.test(address) && address }).flatMap(flagWords);
@@ -29,8 +31,9 @@ export function command(name, operands = [], flags = {}) {
   return h("div.command", code, copy);
 }
 
-/** @param {[string, Data | boolean | undefined]} flag */
+/** @param {[string, FlagValue]} flag */
 function flagWords([name, value]) {
   if (!value) return [];
+  if (Array.isArray(value)) return value.flatMap((one) => [`--${name}`, one]);
   return value === true ? [`--${name}`] : [`--${name}`, value];
 }

@@ -2,6 +2,7 @@
 
 import { client, listTables } from "../lib/api.js";
 import { toData } from "../lib/bytes.js";
+import { command } from "../ui/command.js";
 import { form, labelled, select } from "../ui/controls.js";
 import { fill, h } from "../ui/dom.js";
 import { live, refresh } from "../ui/live.js";
@@ -17,19 +18,26 @@ export function callForm(signal, plugin) {
     if (tables.length === 0) return empty("No tables yet", "A function runs on the keys of a table.");
     const [table, kind] = [select(tables.map(({ name }) => name)), select(["query", "command"])];
     const [keys, argument] = [h("textarea", { rows: 2, required: true }), h("input.mono")];
-    const result = h("div.contents");
+    const [result, commandLine] = [h("div.contents"), h("div.contents")];
+    const method = () => kind.value === "query" ? "query" : "call";
+    const names = () => keys.value.split("\n").filter(Boolean);
+    const oninput = () => {
+      const [first = "KEY", ...others] = names();
+      const operands = [table.value, plugin, first, argument.value].filter(Boolean);
+      fill(commandLine, command(method(), operands, { "with-key": others }));
+    };
     const call = async () => {
       fill(result);
-      const method = kind.value === "query" ? "query" : "call";
-      const names = keys.value.split("\n").filter(Boolean);
-      const reply = await client.table(table.value)[method](plugin, names, argument.value).finally(refresh);
+      const reply = await client.table(table.value)[method()](plugin, names(), argument.value).finally(refresh);
       fill(result, h("h3", "Reply"), valueViewer(toData(reply)));
     };
     const fields = [
       h("div.row", labelled("Table", table), labelled("Function", kind)),
       labelled("Keys, one on each line", keys),
       labelled("Argument", argument),
+      commandLine,
     ];
-    return h("div.padded.stack", form(fields, "Call", call), result);
+    oninput();
+    return h("div.padded.stack", { oninput }, form(fields, "Call", call), result);
   }, { once: true });
 }
