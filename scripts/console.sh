@@ -34,7 +34,8 @@ check)
 	ok "ESLint"
 	node_modules/.bin/tsc
 	ok "tsc"
-	node --test --test-concurrency 2 --test-timeout 300000 --test-reporter spec test/*.test.js
+	# The timeout applies to a whole file. Each step has its own, in harness.js.
+	node --test --test-concurrency 2 --test-timeout 900000 --test-reporter spec test/*.test.js
 	ok "tests"
 	;;
 picture | scale) node "test/$1.js" ;;

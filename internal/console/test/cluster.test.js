@@ -5,9 +5,8 @@ import { once } from "node:events";
 import { readdirSync } from "node:fs";
 import { after, test } from "node:test";
 import { setTimeout } from "node:timers/promises";
-import { Client } from "../../../clients/javascript/src/index.js";
 import {
-  confirm, makeConflict, press, scratch, section, see, shell, startDemo, startNode, stopAll, visit,
+  confirm, connect, makeConflict, press, scratch, section, see, shell, startDemo, startNode, stopAll, visit,
 } from "./harness.js";
 
 after(stopAll);
@@ -47,7 +46,7 @@ test("the demo's story: a split, a conflict, its merge, a trap and a rollback", 
   const [, merger] = /Restarted(ada|bob|cyd)/.exec(await section(page, "Details").textContent());
   await page.goto(`${demo.url}/bob/ui/#/plugins/faulty`);
   await see(section(page, "Quarantined conflicts"), merger);
-  await awaitRestart(new Client(`${demo.url}/${merger}`));
+  await awaitRestart(connect(`${demo.url}/${merger}`));
   await page.goto(`${demo.url}/${merger}/ui/#/plugins/faulty`);
   await see(section(page, "Log at this node"), "tags / poison");
   await press(page, "Roll it back");

@@ -71,6 +71,7 @@ test("bags and content tables show what was written", async (t) => {
   for (const [name, options] of [["bag", { consistency: "strong", type: "bag" }], ["files", { copies: 1 }]]) {
     await client.table(name).create(options);
     await page.goto(`${ui}/tables/${name}`);
+    await see(page.locator("h1"), name);
     await see(page, "No keys yet");
     await press(page, "New key");
     await page.getByLabel("Key", { exact: true }).fill("k");

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
+import { randomInt } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
@@ -47,19 +48,41 @@ function launch(args, stdio) {
   return child;
 }
 
+/**
+ * Returns a port below the system's ephemeral range, so that no outgoing connection takes it before a
+ * node listens, or while it is down. This process keeps the next port open, which reserves the pair
+ * against other test files.
+ */
 async function freeAddress() {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address();
-  await once(server.close(), "close");
-  return `127.0.0.1:${port}`;
+  for (;;) {
+    const port = 2 * randomInt(10_000, 16_000);
+    const server = await listen(port + 1) && await listen(port);
+    if (!server) continue;
+    await once(server.close(), "close");
+    return `127.0.0.1:${port}`;
+  }
+}
+
+async function listen(port) {
+  const server = createServer().listen(port, "127.0.0.1").unref();
+  try {
+    await once(server, "listening");
+    return server;
+  } catch (error) {
+    if (error.code !== "EADDRINUSE") throw error;
+  }
+}
+
+/** Returns a client that waits for a slow or restarting node. */
+export function connect(address, login = {}) {
+  return new Client(address, { ...login, retryTimeout: TIMEOUT_MS, probeInterval: TIMEOUT_MS / 5 });
 }
 
 /** Starts a node or a read replica, and waits until it is ready. */
 export async function startNode(name, flags = [], login = {}) {
   const [http, route] = await Promise.all([freeAddress(), freeAddress()]);
   const memberFlags = flags.includes("--follow") ? [] : ["--route", route, "--ready-wait", "100ms"];
-  const node = { http, route, url: `http://${http}`, client: new Client(http, { ...login, retryTimeout: TIMEOUT_MS }) };
+  const node = { http, route, url: `http://${http}`, client: connect(http, login) };
   node.start = async () => {
     const args = ["start", "--name", name, "--http", http, "--log-level", "error", ...memberFlags, ...flags];
     node.process = launch(args, ["ignore", "ignore", "inherit"]);
@@ -73,7 +96,7 @@ export async function startDemo() {
   const child = launch(["demo", "--console"], ["ignore", "pipe", "inherit"]);
   for await (const line of createInterface(child.stdout)) {
     const url = /http:\/\/[\d.:]+/.exec(line)?.[0];
-    if (url) return { url, process: child, client: new Client(`${url}/ada`) };
+    if (url) return { url, process: child, client: connect(`${url}/ada`) };
   }
   throw new Error("the demo did not start");
 }
