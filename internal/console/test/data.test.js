@@ -57,7 +57,7 @@ for (const consistency of ["eventual", "strong"]) {
     await press(page, "Save");
     await see(section(page, "Theirs").locator("mark"), "other");
     assert.equal((await table.get(key)).text(), "other\r\n");
-    await confirm(page, "Save");
+    await confirm(page, "Overwrite");
     await see(page.locator(".value"), "b\\x0d");
     await see(page, /in (\d+ min|1 h)/);
     await press(page, "Delete");
@@ -192,4 +192,21 @@ test("a dialog shows the errors of its buttons", async (t) => {
   await press(page, "Edit");
   await press(page.getByRole("dialog"), "Text");
   await see(page.getByRole("dialog"), "only as hex");
+});
+
+test("the owner adds, edits and deletes a key of an owned table", async (t) => {
+  await shell(`kvnode table create own --owned forever --addr ${url}`);
+  const page = await visit(t, `${ui}/tables/own`);
+  await press(page, "New key");
+  await page.getByLabel("Key", { exact: true }).fill("a/k");
+  await confirm(page, "Save");
+  await press(page, "Edit");
+  await page.getByLabel("Value").fill("mine");
+  await client.table("own").put("a/k", "theirs");
+  await press(page, "Save");
+  await confirm(page, "Overwrite");
+  await see(page.locator(".value"), "mine");
+  await press(page, "Delete");
+  await confirm(page, "Delete");
+  await see(page, "This key does not exist");
 });

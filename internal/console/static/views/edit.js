@@ -1,7 +1,10 @@
 // The dialogs that write a key. Each write is conditional on what the user has seen.
+//
+// An owned table takes neither conditions nor a time to live. There, the dialogs read the key again just
+// before they write, which is not atomic.
 
-import { client, hasCode } from "../lib/api.js";
-import { field, keyOf, printable, toBytes } from "../lib/bytes.js";
+import { client, hasCode, KvnodeError } from "../lib/api.js";
+import { field, keyOf, printable, toBase64, toBytes } from "../lib/bytes.js";
 import { comparison } from "../ui/comparison.js";
 import { labelled, openDialog } from "../ui/controls.js";
 import { fill, h } from "../ui/dom.js";
@@ -14,15 +17,17 @@ import { notice } from "../ui/widgets.js";
  * @param {Data} prefix
  */
 export function createKey({ name, options }, prefix) {
+  const table = client.table(name);
   const input = h("input.mono", { required: true, value: printable(prefix) });
   const ttl = h("input", { placeholder: "The table's default; or 30m, 7d, none" });
   const editor = valueEditor("");
   const isBag = options.type === "bag";
-  const fields = [labelled("Key", input), editor.element, labelled("Time to live", ttl)];
+  const fields = [labelled("Key", input), editor.element, !options.owned && labelled("Time to live", ttl)];
   openDialog(isBag ? "Add a value" : "New key", fields, "Save", async () => {
     const key = typedKey(input.value, prefix);
-    const ifExists = isBag ? undefined : false;
-    await client.table(name).put(key, editor.read(), { ifExists, ttl: ttl.value || undefined });
+    const ifExists = isBag || options.owned ? undefined : false;
+    if (options.owned && (await table.get(key)).exists) throw new Error("this key exists already");
+    await table.put(key, editor.read(), { ifExists, ttl: ttl.value || undefined });
     location.hash = urlWith({ key });
     return "Saved.";
   });
@@ -39,27 +44,42 @@ function typedKey(text, prefix) {
 }
 
 /**
- * @param {TableInfo} table
+ * @param {TableInfo} info
  * @param {Entry} opened
  */
-export function editKey({ name }, opened) {
-  const [table, key] = [client.table(name), keyOf(opened)];
+export function editKey(info, opened) {
+  const [table, key] = [client.table(info.name), keyOf(opened)];
   const ttl = h("input", { placeholder: "Unchanged; or 30m, 7d, none" });
   const editor = valueEditor(field(opened, "value") ?? "");
   const clash = h("div.contents");
   let seen = opened;
-  openDialog(`Edit ${printable(key)}`, [clash, editor.element, labelled("Time to live", ttl)], "Save", async () => {
+  const fields = [clash, editor.element, !info.options.owned && labelled("Time to live", ttl)];
+  openDialog(`Edit ${printable(key)}`, fields, "Save", async () => {
     try {
-      await table.put(key, editor.read(), { ifUnchanged: seen.context, ...expiry(seen, ttl.value) });
+      await table.put(key, editor.read(), { ...await unchanged(info, seen), ...expiry(seen, ttl.value) });
       return "Saved.";
     } catch (error) {
       if (!hasCode(error, "conflict")) throw error;
       seen = /** @type {Entry} */ ((await table.get(key)).raw);
       fill(clash, clashReport(opened, seen, editor.read()));
+      clash.closest("form")?.querySelector("button.primary")?.replaceChildren("Overwrite");
       clash.firstElementChild?.scrollIntoView({ block: "nearest" });
       return undefined;
     }
   });
+}
+
+/**
+ * Returns the condition that a key is as the user has seen it. In an owned table it checks that instead.
+ * @param {TableInfo} table
+ * @param {Entry} seen
+ */
+async function unchanged({ name, options }, seen) {
+  if (!options.owned) return { ifUnchanged: seen.context };
+  const current = (await client.table(name).get(keyOf(seen))).raw;
+  const [before, after] = [seen, current].map((entry) => toBase64(field(entry, "value") ?? ""));
+  if (before !== after) throw new KvnodeError("conflict", "someone else has changed this key");
+  return {};
 }
 
 /**
@@ -78,7 +98,7 @@ export function expiry({ persistent, expires }, ttl) {
  */
 function clashReport(opened, current, edited) {
   return [
-    notice("bad", h("strong", "Not saved: someone else has changed this key. "), "Saving again replaces their value."),
+    notice("bad", h("strong", "Not saved: someone else has changed this key. "), "Overwrite replaces their value."),
     comparison([
       { title: "Original", detail: "when you began", value: field(opened, "value") },
       { title: "Theirs", detail: "stored now", value: field(current, "value"), placeholder: preview(current) },
@@ -91,9 +111,9 @@ function clashReport(opened, current, edited) {
  * @param {TableInfo} table
  * @param {Entry} entry
  */
-export function deleteKey({ name }, entry) {
+export function deleteKey(table, entry) {
   openDialog(`Delete ${printable(keyOf(entry))}?`, h("p", "This cannot be undone."), "Delete", async () => {
-    await client.table(name).delete(keyOf(entry), { ifUnchanged: entry.context });
+    await client.table(table.name).delete(keyOf(entry), await unchanged(table, entry));
     return "Deleted.";
   });
 }
