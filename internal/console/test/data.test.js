@@ -94,16 +94,22 @@ test("conflicts are exported, settled, picked and edited", async (t) => {
   await check("max");
   await assert.rejects(check("newest"), { code: 1 });
   await press(page, "Settle");
+  await confirm(page, "Settle");
   await see(page, "stored as the only version");
   await open("b");
   await press(page, "Pick sibling 2");
   await confirm(page, "Resolve");
+  await see(section(page, "Stored now"), "3");
   await open("c");
   await press(page, "Edit");
   await page.getByLabel("Value").fill("5");
   await confirm(page, "Resolve");
   const entries = await table.getMany(["a", "b", "c"]);
   assert.deepEqual(entries.map(({ siblings }) => siblings.map((one) => one.text())), [["7"], ["3"], ["5"]]);
+  await open("gone");
+  await press(page, "Delete");
+  await confirm(page, "Delete");
+  await see(section(page, "Stored now"), "Deleted");
 
   await makeConflict(table, "d", "1", "2", "4");
   await page.goto(`${ui}/conflicts?table=scores&key=d&id=not-in-the-journal`);

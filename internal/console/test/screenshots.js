@@ -44,6 +44,11 @@ async function story() {
   await shoot("plugin", "Handler calls");
   await open("conflicts?table=notes");
   await shoot("kept", "All siblings kept");
+  await press(page, "Pick sibling 1");
+  await press(page, "Resolve");
+  await shoot("picked", "Stored now");
+  await open("conflicts?show=scan");
+  await shoot("scan", "No conflict selected");
 }
 
 async function tables() {

@@ -32,7 +32,7 @@ export function comparison(columns) {
   const formats = formatSwitch(values, (format) => fill(body, grid(columns, format)));
   const legend = reference && h("div.row.legend",
     formats, h("span.grow"), h("span.muted", `Compared with ${reference.title.toLowerCase()}:`),
-    h("span.row", badge("good", "+ added"), badge("warn", "~ changed"), badge("bad", "− removed")));
+    h("span.row", badge("good", "+ added"), badge("warn", "≠ changed"), badge("bad", "− removed")));
   return h("div.stack.comparison", legend, body, truncationNotice(values));
 }
 

@@ -10,7 +10,7 @@ import { badge } from "./widgets.js";
 /** @type {Record<string, [Tone, string] | undefined>} */
 const STATES = {
   pending: ["info", "The handler has not run yet."],
-  resolved: ["good", "Readers get the verdict. The siblings remain until a write replaces them."],
+  resolved: ["good", "Readers get the verdict. The conflict stays open until you settle it or a write replaces it."],
   kept: ["warn", "No handler has decided, so readers get the newest sibling. Pick one, or write another value."],
   failed: ["bad", "The handler returned an error, so readers get the newest sibling."],
   quarantined: ["bad", "The handler trapped, so readers get the newest sibling. Roll it back, or resolve by hand."],
@@ -23,7 +23,7 @@ const STATES = {
 
 /** @type {Record<string, string | undefined>} */
 const VERDICTS = {
-  "delete": "Deleted", "keep": "All siblings kept", "error": "Error", "trap": "Trap", "": "No verdict",
+  "delete": "Deleted", "keep": "All siblings kept", "error": "Error", "trap": "Trapped (crashed)", "": "No verdict",
 };
 
 /** @param {string} state */

@@ -16,7 +16,7 @@ import { badge, card, dataTable, empty, facts, timeAgo } from "../ui/widgets.js"
 import { deleteSiblings, editSiblings, pickSibling, settleKey } from "./resolve.js";
 
 /** @import { Column } from "../ui/comparison.js" */
-/** @typedef {{conflict: Conflict, members: Holding[], canResolve: boolean}} Loaded */
+/** @typedef {{conflict: Conflict, current?: Entry, members: Holding[], canResolve: boolean}} Loaded */
 
 /**
  * @param {AbortSignal} signal
@@ -50,7 +50,8 @@ async function load(signal, { id, of, table = of, key }) {
     currentUser(signal, table),
   ]);
   conflict ??= explanation && fromKey(table, explanation);
-  return conflict && { conflict, members: explanation?.members ?? [], canResolve: conflict.open && may(user, "write") };
+  const { entry: current, members = [] } = explanation ?? {};
+  return conflict && { conflict, current, members, canResolve: conflict.open && may(user, "write") };
 }
 
 /** @param {string} code */
@@ -96,8 +97,8 @@ function heading({ conflict, canResolve }) {
  * @param {Loaded} loaded
  * @returns {Column[]}
  */
-function columns({ conflict, members, canResolve }) {
-  const { base, versions, plugin, verdict, state } = conflict;
+function columns({ conflict, current, members, canResolve }) {
+  const { base, versions, plugin, verdict, state, open } = conflict;
   const noBase = conflict.new ? "None: each side created the key." : "The common ancestor is not known.";
   return [
     base ? versionColumn("Base", base, members) : { title: "Base", placeholder: noBase },
@@ -107,10 +108,26 @@ function columns({ conflict, members, canResolve }) {
     })),
     {
       ...outcomeColumn("Verdict", conflict),
+      ...!open && { tone: "neutral" },
       detail: verdict === "policy" ? "by the table's policy" : plugin && `by ${plugin}`,
       action: canResolve && state === "resolved" && button("Settle", () => settleKey(conflict), "primary"),
     },
+    ...current && !open ? [currentColumn(current)] : [],
   ];
+}
+
+/**
+ * @param {Entry} entry
+ * @returns {Column}
+ */
+function currentColumn(entry) {
+  return {
+    title: "Stored now",
+    detail: "what readers get",
+    tone: "info",
+    value: entry.deleted || entry.absent ? undefined : field(entry, "value"),
+    placeholder: h("strong", preview(entry)),
+  };
 }
 
 /**
@@ -121,7 +138,8 @@ function columns({ conflict, members, canResolve }) {
  */
 function versionColumn(title, version, members) {
   const { actor, time, expires, deleted } = version;
-  const author = members.find(({ incarnation }) => actor.startsWith(incarnation))?.name ?? actor.slice(0, 8);
+  const author = members.find(({ incarnation }) => actor.startsWith(incarnation))?.name
+    ?? `actor ${actor.slice(0, 8)}`;
   return {
     title,
     detail: h("span", { title: time }, `${author} at ${clockTime(time)}`, expires && [", expires ", timeAgo(expires)]),

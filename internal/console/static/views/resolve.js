@@ -4,7 +4,7 @@ import { client, send } from "../lib/api.js";
 import { field, keyOf, printable, toBase64 } from "../lib/bytes.js";
 import { count, list, plural } from "../lib/format.js";
 import { command } from "../ui/command.js";
-import { announce, openDialog } from "../ui/controls.js";
+import { openDialog } from "../ui/controls.js";
 import { h } from "../ui/dom.js";
 import { preview, valueEditor } from "../ui/value.js";
 import { expiry } from "./edit.js";
@@ -48,12 +48,14 @@ async function resolve(conflict, resolution, result) {
   else if (result.deleted) await client.table(table).delete(key, { ifUnchanged });
   else if (value === undefined) throw new Error("this value is too large to write from here: use 'kvnode put'");
   else await client.table(table).put(key, value, { ifUnchanged, ...expiry(conflict) });
-  return "The conflict is resolved.";
+  return "The conflict has ended.";
 }
 
 /** @param {Conflict} conflict */
-export async function settleKey(conflict) {
-  announce(await settle(conflict.table, { keys: [{ key_base64: toBase64(keyOf(conflict)) }] }));
+export function settleKey(conflict) {
+  const key = keyOf(conflict);
+  openDialog(`Settle ${printable(key)}?`, h("p", "The verdict replaces all siblings, on every node."), "Settle",
+    () => settle(conflict.table, { keys: [{ key_base64: toBase64(key) }] }));
 }
 
 /** @param {string} table */
@@ -74,6 +76,6 @@ async function settle(table, json) {
   const { settled, ...others } = await send("POST", ["tables", table, "settle"], { json });
   const skipped = Object.entries(others).filter(([, n]) => n > 0).map(([state, n]) => `${count(n)} ${state}`);
   const message = `Settled ${plural(settled, "conflict")}${skipped.length > 0 ? `; skipped ${list(skipped)}` : ""}.`;
-  if (settled === 0) throw new Error(message);
+  if (settled === 0) throw new Error(`${message} Settling needs a verdict: activate a handler, or pick siblings`);
   return message;
 }
