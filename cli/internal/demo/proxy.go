@@ -23,7 +23,9 @@ type cluster interface {
 // It adds /split, which cuts and heals the network. No node has such a route.
 func newProxy(lab cluster) http.Handler {
 	mux, split := http.NewServeMux(), &networkSplit{lab: lab}
-	mux.Handle("GET /{$}", http.RedirectHandler("/ada/ui/", http.StatusFound))
+	for _, pattern := range []string{"GET /{$}", "GET /ui/{$}"} {
+		mux.Handle(pattern, http.RedirectHandler("/ada/ui/", http.StatusFound))
+	}
 	for _, method := range []string{http.MethodGet, http.MethodPut, http.MethodDelete} {
 		mux.Handle(method+" /split", split)
 	}

@@ -36,3 +36,9 @@ func TestOnlyTheDemosOwnPageCutsTheNetwork(t *testing.T) {
 	send(http.MethodDelete, "localhost", "same-origin")
 	require.Empty(t, lab.groups)
 }
+
+func TestTheConsolesUsualPathLeadsToTheFirstNode(t *testing.T) {
+	w := httptest.NewRecorder()
+	newProxy(nil).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/ui/", nil))
+	require.Equal(t, "/ada/ui/", w.Header().Get("Location"))
+}

@@ -6,7 +6,7 @@ import { sees, sidesOf, summarize } from "../lib/health.js";
 import { command } from "../ui/command.js";
 import { h } from "../ui/dom.js";
 import { live } from "../ui/live.js";
-import { badge, card, dataTable, empty, pageHeading } from "../ui/widgets.js";
+import { badge, card, dataTable, empty, notice, pageHeading } from "../ui/widgets.js";
 import { trafficPanel } from "./traffic.js";
 
 /** @type {Record<string, Tone>} */
@@ -108,7 +108,9 @@ function matrixCell(from, to) {
 function problems(members) {
   const rows = members.filter(({ problems, notes }) => problems || notes).map(({ name, problems, notes }) =>
     [h("strong", name), [problems?.map((text) => h("p.wrap", text)), notes?.map((text) => h("p.wrap.muted", text))]]);
-  return rows.length > 0 && card("Problems and notes", dataTable(["Node", "Details"], rows));
+  const caution = sidesOf(members).length > 1 && h("div.padded", notice("warn",
+    "Each side reports the other as down, but both are running. Do not recover the cluster or forget a node."));
+  return rows.length > 0 && card("Problems and notes", [caution, dataTable(["Node", "Details"], rows)]);
 }
 
 /** @param {{replicas: ReadReplica[]}} response */

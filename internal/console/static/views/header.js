@@ -25,7 +25,7 @@ export function header(signal, user) {
     try {
       status = /** @type {Status} */ (await get(signal, ["cluster", "status"]));
       fill(conflicts, status.conflicts > 0 && badge("info", count(status.conflicts)));
-      fill(node, status.ready ? badge("good", `● ${status.name}`) : badge("warn", `${status.name} is not ready`));
+      fill(node, status.ready ? badge("neutral", `at ${status.name}`) : badge("warn", `${status.name} is not ready`));
       fill(outage);
     } catch (error) {
       if (hasCode(error, "unreachable", "closed") && !outage.hasChildNodes()) {
