@@ -44,7 +44,8 @@ interface Shadow {
 }
 interface PluginInfo {
   name: string; number: number; sha256: string; size: number; installed: string; builtin?: boolean;
-  tables?: string[] | null; shadows?: string[]; checked?: { needed: number; needed_held: number };
+  tables?: string[] | null; shadows?: string[];
+  checked?: { needed: number; needed_held: number; good: number; good_held: number; other_limits?: boolean };
   runs?: { runs: number; errors: number; traps: number; fuel: number };
 }
 interface LogLine extends Keyed { time: string; level: string; text: string; table?: string }

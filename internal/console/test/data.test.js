@@ -216,3 +216,18 @@ test("the owner adds, edits and deletes a key of an owned table", async (t) => {
   await confirm(page, "Delete");
   await see(page, "This key does not exist");
 });
+
+test("the views of plugins agree with the commands that they show", async (t) => {
+  await client.table("checked").create({ handler: "counter" });
+  const page = await visit(t, `${ui}/plugins`);
+  const listed = await shell(await page.locator(".command code").textContent());
+  await see(page.getByRole("row", { name: /^counter@/ }), /^counter.*(breaks \d+ recommended)/m.exec(listed)[1]);
+  await page.goto(`${ui}/tables/checked/handler`);
+  await shell((await section(page, "Shadow").locator(".command code").textContent()).replace("PLUGIN", "max"));
+  await see(page, "Stop the shadow");
+  await page.goto(`${ui}/plugins/counter`);
+  await page.getByLabel("Table").selectOption("checked");
+  await page.getByLabel("Keys").fill("k");
+  await press(page, "Call");
+  await see(page, "This plugin has no such function");
+});

@@ -1,6 +1,6 @@
 // The form that calls a plugin's command or query.
 
-import { client, listTables } from "../lib/api.js";
+import { client, hasCode, listTables } from "../lib/api.js";
 import { toData } from "../lib/bytes.js";
 import { command } from "../ui/command.js";
 import { form, labelled, select } from "../ui/controls.js";
@@ -16,7 +16,7 @@ import { empty } from "../ui/widgets.js";
 export function callForm(signal, plugin) {
   return live(signal, () => listTables(signal), (tables) => {
     if (tables.length === 0) return empty("No tables yet", "A function runs on the keys of a table.");
-    const [table, kind] = [select(tables.map(({ name }) => name)), select(["query", "command"])];
+    const [table, kind] = [select(tables.map(({ name }) => name)), select(["command", "query"])];
     const [keys, argument] = [h("textarea", { rows: 2, required: true }), h("input.mono")];
     const [result, commandLine] = [h("div.contents"), h("div.contents")];
     const method = () => kind.value === "query" ? "query" : "call";
@@ -28,7 +28,8 @@ export function callForm(signal, plugin) {
     };
     const call = async () => {
       fill(result);
-      const reply = await client.table(table.value)[method()](plugin, names(), argument.value).finally(refresh);
+      const reply = await client.table(table.value)[method()](plugin, names(), argument.value)
+        .catch(explainMissingExport).finally(refresh);
       fill(result, h("h3", "Reply"), valueViewer(toData(reply)));
     };
     const fields = [
@@ -40,4 +41,14 @@ export function callForm(signal, plugin) {
     oninput();
     return h("div.padded.stack", { oninput }, form(fields, "Call", call), result);
   }, { once: true });
+}
+
+/**
+ * The API does not list a module's exports, and its error advises the plugin's author.
+ * @param {unknown} error
+ * @returns {never}
+ */
+function explainMissingExport(error) {
+  const isMissing = hasCode(error, "unsupported") && error.message.includes("does not export");
+  throw isMissing ? new Error("this plugin has no such function: try the other, unless it is only a handler") : error;
 }

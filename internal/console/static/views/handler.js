@@ -21,14 +21,22 @@ export function handlerTab(signal, { name }, user) {
     return { active, previous: earlier?.at(-1), shadow: shadow && await get(signal, ["tables", name, "shadow"]) };
   };
   return live(signal, load, ({ active, previous, shadow }) => [
-    card("Active handler", describeHandler(active, previous), may(user, "admin") && [
+    card("Active handler", describeHandler(active, previous), command("table info", [name]), may(user, "admin") && [
       (previous || active?.disabled) && button("Roll back", () => rollBack(name)),
       button("Activate a plugin", () => choosePlugin(signal, name, "handler")),
     ]),
-    card("Shadow", describeShadow(name, shadow), command("plugin shadow", [name]), may(user, "admin") && (shadow
+    card("Shadow", describeShadow(name, shadow), shadowCommand(name, shadow), may(user, "admin") && (shadow
       ? button("Stop the shadow", () => stopShadow(name))
       : button("Start a shadow", () => choosePlugin(signal, name, "shadow")))),
   ]);
+}
+
+/**
+ * @param {string} table
+ * @param {Shadow} [report]
+ */
+function shadowCommand(table, report) {
+  return report ? command("plugin shadow", [table]) : command("plugin activate", [table, "PLUGIN"], { shadow: true });
 }
 
 /**

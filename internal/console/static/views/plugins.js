@@ -52,8 +52,13 @@ function handlerLink(table, text) {
 
 /** @param {PluginInfo} plugin */
 function checkBadge({ checked }) {
-  if (!checked) return NONE;
-  return checked.needed_held === checked.needed ? badge("good", "passed") : badge("bad", "failed");
+  if (!checked) return h("span.muted", "unchecked");
+  const [required, recommended] = [checked.needed - checked.needed_held, checked.good - checked.good_held];
+  return h("span.badges",
+    required > 0 && badge("bad", `breaks ${required} required`),
+    recommended > 0 && badge("warn", `breaks ${recommended} recommended`),
+    required + recommended === 0 && badge("good", "ok"),
+    checked.other_limits && badge("warn", "with other limits"));
 }
 
 /** @param {TableInfo[]} tables */
@@ -62,7 +67,7 @@ function handlerCard(tables) {
     h("strong", name),
     active ? h("span.badges", handlerName(active), active.disabled && badge("bad", "disabled")) : NONE,
     shadow ? handlerLink(name, `Differences of ${handlerName(shadow)}`) : NONE,
-    handlerLink(name, "Change or roll back"),
+    handlerLink(name, "Manage"),
   ]);
   return rows.length > 0 && card("Handlers", dataTable(["Table", "Active", "Shadow", "#Actions"], rows));
 }
