@@ -231,3 +231,11 @@ test("the views of plugins agree with the commands that they show", async (t) =>
   await press(page, "Call");
   await see(page, "This plugin has no such function");
 });
+
+test("a link to a counter opens its folder, and shows its total", async (t) => {
+  const table = await client.table("counts").create({ handler: "counter" });
+  for (const by of [5, -2]) await table.incr("page:home/views", by);
+  const page = await visit(t, `${ui}/tables/counts?key=page:home/views`);
+  await see(page.locator(".items [aria-current]"), "views");
+  await see(page, /^Count3$/);
+});

@@ -72,3 +72,18 @@ export function shellQuote(word) {
   if (printable(word) !== word) return `$'${escapeBytes(word, /[\w :/.-]/, "\\x")}'`;
   return /^[\w@:/.,-]+$/.test(word) ? word : `'${word.replace(/['\\]/g, "'\\$&'")}'`;
 }
+
+/**
+ * Adds up the lines "NAME PLUS MINUS" of a counter; see package kv/counter.
+ * @param {Data} [value]
+ */
+export function counterTotal(value) {
+  if (typeof value !== "string") return undefined;
+  let total = 0n;
+  for (const line of value.trim().split("\n")) {
+    const match = /^\S+ (\d{1,20}) (\d{1,20})$/.exec(line);
+    if (!match) return undefined;
+    total += BigInt(match[1]) - BigInt(match[2]);
+  }
+  return numbers.format(total);
+}

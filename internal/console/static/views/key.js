@@ -2,7 +2,7 @@
 
 import { apiPath, client, hasCode, may } from "../lib/api.js";
 import { field, printable, toBytes } from "../lib/bytes.js";
-import { plural, size } from "../lib/format.js";
+import { counterTotal, plural, size } from "../lib/format.js";
 import { command } from "../ui/command.js";
 import { button, download } from "../ui/controls.js";
 import { h } from "../ui/dom.js";
@@ -70,6 +70,7 @@ function details(table, key, entry) {
     conflict && notice("info", `This key has ${plural(siblings.length, "sibling")}. `,
       h("a", { href: url(["conflicts"], { table: table.name, key, id: conflict }) }, "Compare them")),
     facts({
+      Count: table.active?.plugin === "counter" && counterTotal(value),
       Size: value !== undefined && size(toBytes(value).length),
       Expires: ttl === undefined ? "never" : timeAgo(new Date(Date.now() + ttl).toISOString()),
       Written: !isStrong && newest && timeAgo(newest.time),

@@ -7,7 +7,7 @@ import { button } from "../ui/controls.js";
 import { fill, h } from "../ui/dom.js";
 import { itemList } from "../ui/items.js";
 import { live } from "../ui/live.js";
-import { region, urlWith } from "../ui/router.js";
+import { currentRoute, region, urlWith } from "../ui/router.js";
 import { empty, navLink } from "../ui/widgets.js";
 import { createKey } from "./edit.js";
 import { keyPane } from "./key.js";
@@ -26,11 +26,38 @@ const MAX_POLLED_KEYS = 10_000;
  * @param {User} user
  */
 export function keysTab(signal, table, user) {
+  openFolderOfKey(table);
+  addEventListener("hashchange", () => openFolderOfKey(table), { signal });
   const browser = region(signal, ({ query }) => [query.prefix, query.filter, query.view, query.page],
     (signal, { query }) => keyBrowser(signal, table, user, query));
   const detail = region(signal, ({ query }) => query.key ?? query, (signal, { query }) =>
     query.key ? keyPane(signal, table, user, query.key) : empty("Select a key", listCommand(table, query)));
   return h("div.split", h("section.card", { "aria-label": "Keys" }, browser), h("div.card", detail));
+}
+
+/** @param {TableInfo} table */
+function openFolderOfKey(table) {
+  const { query } = currentRoute();
+  if (!query.key || !showsTree(table, query)) return;
+  const key = toBytes(query.key);
+  const prefix = key.slice(0, folderEnds(key).at(-1) ?? 0);
+  if (urlWith({ prefix }) !== urlWith({})) location.replace(urlWith({ prefix, page: "" }));
+}
+
+/**
+ * @param {TableInfo} table
+ * @param {Query} query
+ */
+function showsTree(table, { filter, view }) {
+  return !filter && (view ? view === "tree" : isCheapToSort(table));
+}
+
+/**
+ * Returns the offsets that follow the separators.
+ * @param {Uint8Array} key
+ */
+function folderEnds(key) {
+  return [...key].flatMap((byte, i) => ":/".includes(String.fromCharCode(byte)) ? i + 1 : []);
 }
 
 /**
@@ -59,8 +86,8 @@ function isCheapToSort({ keys, options }) {
  * @param {Query} query
  */
 function keyBrowser(signal, table, user, query) {
-  const { prefix = "", filter = "", view } = query;
-  const isTree = !filter && (view ? view === "tree" : isCheapToSort(table));
+  const { prefix = "", filter = "" } = query;
+  const isTree = showsTree(table, query);
   const pager = h("footer.row");
   const links = live(signal, () => (isTree ? loadTree : loadList)(signal, table, query), ({ children, next }) => {
     fill(pager, query.page && h("a", { href: browseURL({}) }, "First page"),
@@ -113,7 +140,7 @@ function filterField(filter) {
 /** @param {Data} prefix */
 function breadcrumbs(prefix) {
   const bytes = toBytes(prefix);
-  const ends = [...bytes].flatMap((byte, i) => ":/".includes(String.fromCharCode(byte)) ? i + 1 : []);
+  const ends = folderEnds(bytes);
   return h("nav.breadcrumbs", { "aria-label": "Prefix" }, h("a", { href: browseURL({ prefix: "" }) }, "All keys"),
     ends.map((end, i) => h("a.mono", { href: browseURL({ prefix: bytes.slice(0, end) }) },
       printable(toData(bytes.slice(ends[i - 1], end))))));

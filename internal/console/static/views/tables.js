@@ -49,7 +49,13 @@ function tableList(tables) {
 function createTable() {
   const name = h("input", { required: true });
   const consistency = select(["eventual", "strong"]);
-  openDialog("New table", [labelled("Name", name), labelled("Consistency", consistency)], "Create", async () => {
+  const fields = [
+    labelled("Name", name),
+    labelled("Consistency", consistency),
+    h("p.muted", "An eventual table stays writable in a network split, and may have conflicts. A strong table needs a ",
+      "majority of the voters, and has transactions. For more options, see ", h("code", "kvnode table create --help")),
+  ];
+  openDialog("New table", fields, "Create", async () => {
     await client.table(name.value).create({ consistency: consistency.value });
     location.hash = url(["tables", name.value]);
     return `Table ${name.value} is ready.`;
