@@ -16,6 +16,7 @@ import (
 	"github.com/kvnode/kvnode/certs"
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/handlers"
 	"github.com/kvnode/kvnode/internal/security"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -343,7 +344,7 @@ func (c Config) serverConfig(credentials *security.Credentials) rest.Config {
 	return rest.Config{
 		Logger: c.Logger, Builtins: Builtins(), Users: credentials.Users, OpenMetrics: c.OpenMetrics, TLS: credentials.HTTP,
 		RequireClientCert: c.RequireClientCert, AllowOrigins: c.AllowOrigins, MaxConnections: c.MaxConnections,
-		Console: c.consoleHandler(), ReplayModule: ReplayOffline,
+		Console: c.consoleHandler(), ReplayModule: handlers.ReplayBounded,
 	}
 }
 

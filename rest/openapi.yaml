@@ -1068,6 +1068,7 @@ paths:
     post:
       operationId: replayModule
       summary: Run a module on the table's recorded conflicts, with the default limits and without installing it
+      description: Only the verdicts that change have their values, up to 4 MiB in all. Reasons are cut after 500 characters.
       parameters:
         - {name: limit, in: query, description: "The maximum number of conflicts, newest first; 0 or absent means all", schema: {$ref: "#/components/schemas/Uint64"}}
       requestBody:

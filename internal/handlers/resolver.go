@@ -145,7 +145,26 @@ func BuiltinNames() []string {
 }
 
 // Replay runs a module on recorded conflicts, in a temporary host.
-func Replay(ctx context.Context, module []byte, l engine.Limits, conflicts []engine.Conflict) (replayed []engine.Replayed, err error) {
+func Replay(ctx context.Context, module []byte, l engine.Limits, conflicts []engine.Conflict) ([]engine.Replayed, error) {
+	return replay(ctx, module, l, conflicts, func(*engine.Replayed) {})
+}
+
+// ReplayBounded is Replay for a server, whose memory must not grow with the size of the values. It keeps
+// the values only of verdicts that change, up to 4 MiB in all, and shortens long reasons.
+func ReplayBounded(ctx context.Context, module []byte, l engine.Limits, conflicts []engine.Conflict) ([]engine.Replayed, error) {
+	room := 4 << 20
+	return replay(ctx, module, l, conflicts, func(r *engine.Replayed) {
+		r.Before.Reason, r.After.Reason = fmt.Sprintf("%.500s", r.Before.Reason), fmt.Sprintf("%.500s", r.After.Reason)
+		if size := len(r.Before.Value) + len(r.After.Value); r.Changed && size <= room {
+			room -= size
+		} else {
+			r.Before.Value, r.After.Value = nil, nil
+		}
+	})
+}
+
+// replay passes each result to trim before it computes the next.
+func replay(ctx context.Context, module []byte, l engine.Limits, conflicts []engine.Conflict, trim func(*engine.Replayed)) (_ []engine.Replayed, err error) {
 	host, err := plugins.NewHost(plugins.Config{})
 	if err != nil {
 		return nil, fmt.Errorf("handlers: %w", err)
@@ -159,5 +178,16 @@ func Replay(ctx context.Context, module []byte, l engine.Limits, conflicts []eng
 	if err != nil {
 		return nil, err
 	}
-	return engine.ReplayOn(ctx, loaded, conflicts, time.Now)
+	all := []engine.Replayed{}
+	for i := range conflicts {
+		results, err := engine.ReplayOn(ctx, loaded, conflicts[i:i+1], time.Now)
+		if err != nil {
+			return nil, err
+		}
+		for _, result := range results {
+			trim(&result)
+			all = append(all, result)
+		}
+	}
+	return all, nil
 }

@@ -3,6 +3,8 @@ package systemtest_test
 import (
 	"encoding/json"
 	"net/http"
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -93,4 +95,22 @@ func TestConsoleAPIListsOpenConflictsInPages(t *testing.T) {
 		require.Empty(t, second.Next)
 		require.Equal(t, http.StatusBadRequest, sendRaw(t, n, request+"&after=x").status)
 	}
+}
+
+func TestConsoleAPIBoundsTheValuesOfAReplay(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, local("a"))
+	must(n.CreateTable(ctx, "t", kv.TableOptions{Handler: "lww"}))
+	for i := range 40 {
+		key := strconv.Itoa(i)
+		must(n.Put(ctx, "t", oneKey(key, "base")))
+		base := kv.WithContext(must(n.Get(ctx, "t", key)).Context)
+		for _, letter := range []string{"a", "b"} {
+			must(n.Put(ctx, "t", oneKey(key, strings.Repeat(letter, 60_000)), base))
+		}
+		must(n.Get(ctx, "t", key))
+	}
+	body := sendRaw(t, n, "POST /v1/tables/t/replay "+string(examples.Union())).body
+	require.Equal(t, 40, strings.Count(body, `"changed":true`))
+	require.InDelta(t, 4<<20, len(body), 200_000)
 }

@@ -58,7 +58,7 @@ export function preview(json) {
   if (value && value.length > PREVIEW_LENGTH) return `${printable(value.slice(0, PREVIEW_LENGTH))}…`;
   if (value !== undefined) return printable(value);
   if (json.values) return plural(json.values.length, "value");
-  return json.content ? `${size(json.content.size)} with the hash ${json.content.hash}` : "Value not recorded";
+  return json.content ? `${size(json.content.size)} with the hash ${json.content.hash}` : "Value left out";
 }
 
 /**
