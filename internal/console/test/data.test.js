@@ -239,3 +239,27 @@ test("a link to a counter opens its folder, and shows its total", async (t) => {
   await see(page.locator(".items [aria-current]"), "views");
   await see(page, /^Count3$/);
 });
+
+test("a key that disappears during an edit does not come back without a time to live", async (t) => {
+  const table = await client.table("brief").create();
+  await table.put("k", "v", { ttl: "1h" });
+  const page = await visit(t, `${ui}/tables/brief?key=k`);
+  await press(page, "Edit");
+  await table.delete("k");
+  await press(page, "Save");
+  await see(page, "this key has expired or been deleted");
+  await page.locator("input:invalid").fill("2h");
+  await confirm(page, "Overwrite");
+  assert.ok((await table.get("k")).raw.expires);
+});
+
+test("an edit that outlives its table shows a diff", async (t) => {
+  const table = await client.table("again").create();
+  await table.put("k", "old");
+  const page = await visit(t, `${ui}/tables/again?key=k`);
+  await press(page, "Edit");
+  await client.request("DELETE", "/v1/tables/again");
+  await (await table.create()).put("k", "new");
+  await press(page, "Save");
+  await see(section(page, "Theirs"), "new");
+});

@@ -48,13 +48,18 @@ export function truncationNotice(values) {
     && notice("warn", `Only the first ${size(MAX_SHOWN_BYTES)} of a value are shown.`);
 }
 
+/** @param {Valued} json */
+export function isGone({ deleted, absent }) {
+  return deleted || absent;
+}
+
 /**
  * Returns the start of a value, or says why there is none.
  * @param {Valued} json
  */
 export function preview(json) {
   const value = field(json, "value");
-  if (json.deleted || json.absent) return "Deleted";
+  if (isGone(json)) return "Deleted";
   if (value && value.length > PREVIEW_LENGTH) return `${printable(value.slice(0, PREVIEW_LENGTH))}…`;
   if (value !== undefined) return printable(value);
   if (json.values) return plural(json.values.length, "value");

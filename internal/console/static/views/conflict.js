@@ -11,7 +11,7 @@ import { h } from "../ui/dom.js";
 import { live } from "../ui/live.js";
 import { explainState, outcomeColumn, stateBadge } from "../ui/outcome.js";
 import { url } from "../ui/router.js";
-import { preview } from "../ui/value.js";
+import { isGone, preview } from "../ui/value.js";
 import { badge, card, dataTable, empty, facts, timeAgo } from "../ui/widgets.js";
 import { deleteSiblings, editSiblings, pickSibling, settleKey } from "./resolve.js";
 
@@ -125,7 +125,7 @@ function currentColumn(entry) {
     title: "Stored now",
     detail: "what readers get",
     tone: "info",
-    value: entry.deleted || entry.absent ? undefined : field(entry, "value"),
+    value: isGone(entry) ? undefined : field(entry, "value"),
     placeholder: h("strong", preview(entry)),
   };
 }

@@ -9,7 +9,7 @@ import { comparison } from "../ui/comparison.js";
 import { labelled, openDialog } from "../ui/controls.js";
 import { fill, h } from "../ui/dom.js";
 import { urlWith } from "../ui/router.js";
-import { preview, valueEditor } from "../ui/value.js";
+import { isGone, preview, valueEditor } from "../ui/value.js";
 import { notice } from "../ui/widgets.js";
 
 /**
@@ -59,8 +59,10 @@ export function editKey(info, opened) {
       await table.put(key, editor.read(), { ...await unchanged(info, seen), ...expiry(seen, ttl.value) });
       return "Saved.";
     } catch (error) {
-      if (!hasCode(error, "conflict")) throw error;
+      if (!hasCode(error, "conflict", "bad_context")) throw error; // a restore invalidates causal contexts
       seen = /** @type {Entry} */ ((await table.get(key)).raw);
+      ttl.required = Boolean(isGone(seen) && (opened.expires || opened.persistent)); // there is none left to keep
+      if (ttl.required) ttl.placeholder = "Required: 30m, 7d or none";
       fill(clash, clashReport(opened, seen, editor.read()));
       clash.closest("form")?.querySelector("button.primary")?.replaceChildren("Overwrite");
       clash.firstElementChild?.scrollIntoView({ block: "nearest" });
@@ -97,8 +99,11 @@ export function expiry({ persistent, expires }, ttl) {
  * @param {Data} edited
  */
 function clashReport(opened, current, edited) {
+  const [cause, effect] = isGone(current)
+    ? ["this key has expired or been deleted", "creates it again"]
+    : ["someone else has changed this key", "replaces their value"];
   return [
-    notice("bad", h("strong", "Not saved: someone else has changed this key. "), "Overwrite replaces their value."),
+    notice("bad", h("strong", `Not saved: ${cause}. `), `Overwrite ${effect}.`),
     comparison([
       { title: "Original", detail: "when you began", value: field(opened, "value") },
       { title: "Theirs", detail: "stored now", value: field(current, "value"), placeholder: preview(current) },
