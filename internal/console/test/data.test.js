@@ -263,3 +263,12 @@ test("an edit that outlives its table shows a diff", async (t) => {
   await press(page, "Save");
   await see(section(page, "Theirs"), "new");
 });
+
+test("a large binary value is shown in part and not edited, and a glob is explained", async (t) => {
+  await (await client.table("large").create()).put("u[1]", new Uint8Array(1_000_000).fill(255));
+  const page = await visit(t, `${ui}/tables/large?key=u[1]&filter=u[1]`);
+  await see(page, "This filter is a glob");
+  await see(page, "Only the first 128 KiB");
+  await press(page, "Edit");
+  await see(page, "too large to edit as hex");
+});

@@ -35,7 +35,18 @@ export function toData(bytes) {
  */
 export function field(json, name) {
   const base64 = json[`${name}_base64`];
-  return base64 === undefined ? json[name] : Uint8Array.from(atob(base64), (char) => char.charCodeAt(0));
+  return base64 === undefined ? json[name] : fromBase64(base64);
+}
+
+/**
+ * Avoids Uint8Array.from, which takes seconds for a large value.
+ * @param {string} base64
+ */
+function fromBase64(base64) {
+  const text = atob(base64);
+  const bytes = new Uint8Array(text.length);
+  for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i);
+  return bytes;
 }
 
 /** @param {Keyed} json */

@@ -9,7 +9,7 @@ import { fill, h } from "./dom.js";
 import { notice } from "./widgets.js";
 
 /** A text area becomes too slow beyond this. */
-const MAX_EDITED_BYTES = 1 << 20;
+const MAX_EDITED_BYTES = { Text: 1 << 20, Hex: 64 << 10 };
 const PREVIEW_LENGTH = 120;
 
 /** The format that the user has last chosen, and the URL at which that was. */
@@ -71,12 +71,14 @@ export function preview(json) {
  * @param {Data} value
  */
 export function valueEditor(value) {
-  if (value.length > MAX_EDITED_BYTES) throw new Error("this value is too large to edit here: use 'kvnode put'");
   const area = h("textarea", { rows: 7, spellcheck: "false" });
   let read = () => value;
   const formats = segmented(isEditableText(value) ? ["Text", "Hex"] : ["Hex", "Text"], (format) => {
     const current = read();
     if (format === "Text" && !isEditableText(current)) throw new Error("these bytes can be edited only as hex");
+    if (toBytes(current).length > MAX_EDITED_BYTES[format]) {
+      throw new Error(`this value is too large to edit as ${format.toLowerCase()}: use 'kvnode put'`);
+    }
     area.value = format === "Text" ? String(current) : hexLines(current, 16).join("\n");
     read = () => format === "Text" ? area.value : toData(parseHex(area.value));
   });

@@ -89,7 +89,7 @@ function values(table, entry, canWrite) {
   const all = entry.values ?? [entry];
   const viewers = all.slice(0, MAX_BAG_VALUES).map((item) => {
     const value = field(item, "value");
-    if (value === undefined) return notice("neutral", preview(item));
+    if (value === undefined) return notice("neutral", preview(item), item.content && ". Use the command below.");
     return valueViewer(value, button("Download", () => download("value", value), "quiet"),
       entry.values && canWrite && button("Remove", () => removeValue(table, entry, value), "quiet"));
   });

@@ -92,7 +92,7 @@ function keyBrowser(signal, table, user, query) {
   const links = live(signal, () => (isTree ? loadTree : loadList)(signal, table, query), ({ children, next }) => {
     fill(pager, query.page && h("a", { href: browseURL({}) }, "First page"),
       next && [h("span.grow"), h("a", { href: browseURL({ page: next }) }, "Next page")]);
-    if (children.length === 0) return empty(filter || prefix ? "No keys match" : "No keys yet");
+    if (children.length === 0) return noKeys(filter, prefix);
     return children.map((child) => keyLink(child, isTree ? prefix : ""));
   }, table.keys > MAX_POLLED_KEYS ? { every: Infinity } : {});
   const views = h("div.segmented",
@@ -105,6 +105,15 @@ function keyBrowser(signal, table, user, query) {
     itemList(signal, "key", links),
     pager,
   ];
+}
+
+/**
+ * @param {Data} filter
+ * @param {Data} prefix
+ */
+function noKeys(filter, prefix) {
+  const hint = globOf(filter) === filter && "This filter is a glob. Put \\ before a literal *, ?, [ or \\.";
+  return empty(filter || prefix ? "No keys match" : "No keys yet", hint);
 }
 
 /** @param {Query} changes */
