@@ -62,7 +62,7 @@ interface Shard {
 }
 
 interface Seat { votes: boolean; leads: boolean; connected: boolean; lag: number }
-interface Member { name: string; http: string; connected: boolean; seat?: Seat }
+interface Member { name: string; http: string; connected: boolean; seat?: Seat; disk_full?: boolean }
 interface Status {
   name: string; cluster: string; ready: boolean; uptime_ns: number; restarts: number; members: Member[];
   conflicts: number; memory_bytes?: number; disk_free_bytes?: number; read_replica?: { core?: string };

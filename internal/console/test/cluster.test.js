@@ -115,6 +115,9 @@ test("a page outlives its node, which the other nodes report", async (t) => {
   await see(atB, "This read replica follows");
   await see(section(atB, "Members"), "MiB");
   await see(section(atA, "Read replicas"), /edge.*KiB/);
+  await makeConflict(a.client.table("t"), "c", "base", "left", "right");
+  await atB.getByRole("link", { name: "Conflicts 1" }).click();
+  await see(atB, "1 open");
   const without = await startNode("bare", ["--follow", a.http, "--console=false"]);
   assert.equal((await fetch(`${without.url}/ui/`)).status, 404);
 });
@@ -141,4 +144,15 @@ test("open conflicts that the journal has evicted are found, and keep their expi
   await confirm(page, "Resolve");
   await see(page, "No open conflicts");
   assert.ok((await old.get("k")).raw.expires);
+});
+
+test("a user with a low request rate gets a whole view", async (t) => {
+  const token = await shell("kvnode user add root --admin '*' --token --users rate.yaml");
+  const slow = await shell("kvnode user add slow --read t --token --requests-per-second 2 --users rate.yaml");
+  const { client, url } = await startNode("a", ["--users", "rate.yaml"], { token });
+  await makeConflict(await client.table("t").create(), "k", "base", "left", "right");
+  const page = await visit(t, `${url}/ui/#/conflicts`);
+  await page.getByLabel("Password").fill(slow);
+  await press(page, "Log in");
+  await see(section(page, "Sibling 2"), "right");
 });

@@ -272,3 +272,10 @@ test("a large binary value is shown in part and not edited, and a glob is explai
   await press(page, "Edit");
   await see(page, "too large to edit as hex");
 });
+
+test("a health check that is overdue is marked as stale", async (t) => {
+  const page = await visit(t, url);
+  await page.locator(".health").waitFor();
+  await page.route(/cluster\/health/, () => {});
+  await page.locator(".stale > .health").waitFor();
+});

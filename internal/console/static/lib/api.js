@@ -13,6 +13,7 @@ export { KvnodeError };
 export const address = new URL("../..", import.meta.url).href.slice(0, -1);
 
 const TOKEN_ITEM = `kvnode token ${address}`;
+const MAX_ATTEMPTS = 5;
 const ROLES = [undefined, "read", "write", "admin"];
 
 /** Dispatches "ended" when a login is needed. */
@@ -21,12 +22,26 @@ export const session = new EventTarget();
 export let client = connect(address, { token: sessionStorage.getItem(TOKEN_ITEM) ?? undefined });
 
 /**
- * Returns a client that does not retry, because the page shows failures and retries by itself.
+ * Returns a client that does not retry an outage, because the page shows it and retries by itself.
  * @param {string} url
  * @param {Login} [login]
  */
 export function connect(url, login) {
-  return new Client([url], { ...login, retryTimeout: 0, fetch: fetchWithoutDialog });
+  return new Client([url], { ...login, retryTimeout: 0, fetch: fetchWithinRate });
+}
+
+/**
+ * Repeats a request that exceeded the user's rate, which a view's own requests can do. The pause is random,
+ * so that the same request does not lose every time.
+ * @type {typeof fetch}
+ */
+async function fetchWithinRate(url, init) {
+  for (let attempt = 1; ; attempt++) {
+    const response = await fetchWithoutDialog(url, init);
+    if (response.status !== 429 || attempt === MAX_ATTEMPTS) return response;
+    await response.body?.cancel();
+    await new Promise((resolve) => setTimeout(resolve, 500 + 1000 * Math.random()));
+  }
 }
 
 /** @type {typeof fetch} */
@@ -85,6 +100,18 @@ export function get(signal, path, query) {
  */
 export async function listTables(signal) {
   return (await get(signal, ["tables"])).tables;
+}
+
+/**
+ * Returns the node's status. A read replica has no conflicts of its own, so it gets its core's count.
+ * @param {AbortSignal} signal
+ * @returns {Promise<Status>}
+ */
+export async function getStatus(signal) {
+  const status = await get(signal, ["cluster", "status"]);
+  if (!status.read_replica?.core) return status;
+  const tables = await listTables(signal).catch(() => []); // the replica is up even if its core is not
+  return { ...status, conflicts: tables.reduce((sum, { conflicts }) => sum + conflicts, 0) };
 }
 
 /**

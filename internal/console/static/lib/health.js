@@ -49,7 +49,7 @@ export function summarize(members) {
     title: `${worst.length > 1 ? `Nodes ${namesOf(worst)} are` : `Node ${first.name} is`} ${first.health}.`,
     next: first.status
       ? sentence(`node ${first.name}: ${step}`)
-      : `Check the network to ${first.name}. If that works: ${step}.`,
+      : `Check that ${first.name} is running and reachable. The health check says: ${step}.`,
   };
 }
 

@@ -8,6 +8,8 @@ import { fill, h } from "./dom.js";
 import { errorNotice } from "./widgets.js";
 
 const INTERVAL_MS = 2000;
+/** Data is marked as stale when its reload takes this long. */
+const OVERDUE_MS = 2000;
 const MAX_CLICK_MS = 3000;
 const refreshes = new EventTarget();
 let numRefreshes = 0;
@@ -44,8 +46,9 @@ export function live(signal, load, render, { once = false, every = INTERVAL_MS }
   const content = h("div.contents", h("div.loading", { "role": "progressbar", "aria-label": "Loading" }));
   let shown = "";
   poll(signal, async () => {
+    const overdue = setTimeout(() => content.classList.add("stale"), OVERDUE_MS);
     try {
-      const data = await load();
+      const data = await load().finally(() => clearTimeout(overdue));
       await clickEnded;
       signal.throwIfAborted();
       const version = JSON.stringify([data], (name, value) => name === "ttl_ms" ? undefined : value);

@@ -40,7 +40,7 @@ async function countUnconfirmed(signal) {
 
 /**
  * @param {AbortSignal} signal
- * @returns {Promise<(MemberHealth & {seat?: Seat})[]>}
+ * @returns {Promise<(MemberHealth & Partial<Member>)[]>}
  */
 async function loadMembers(signal) {
   /** @type {{members: MemberHealth[]}} */
@@ -51,7 +51,7 @@ async function loadMembers(signal) {
   if (members[0].status?.read_replica) return members;
   /** @type {Member[]} */
   const known = (await get(signal, ["cluster", "members"])).members;
-  return members.map((member) => ({ ...member, seat: known.find(({ name }) => name === member.name)?.seat }));
+  return members.map((member) => ({ ...known.find(({ name }) => name === member.name), ...member }));
 }
 
 /** @param {MemberHealth[]} members */
@@ -60,16 +60,16 @@ function summary(members) {
   return h(`section.health.${tone}`, h("div", h("h2", title), h("p", next)));
 }
 
-/** @param {(MemberHealth & {seat?: Seat})[]} members */
+/** @param {(MemberHealth & Partial<Member>)[]} members */
 function memberTable(members) {
   const columns = ["Node", "Health", "Strong tables", "#Lag", "#Memory", "#Free disk", "#Uptime", "#Restarts"];
-  return dataTable(columns, members.map(({ name, http, health, seat, status }) => [
+  return dataTable(columns, members.map(({ name, http, health, seat, status, disk_full: isFull }) => [
     [h("strong", name), h("div.muted.mono", http)],
     badge(TONES[health], health),
     seat ? roleOf(seat) : NONE,
     seat?.connected ? count(seat.lag) : NONE,
     size(status?.memory_bytes),
-    size(status?.disk_free_bytes),
+    isFull ? badge("bad", "full") : size(status?.disk_free_bytes),
     duration(status && status.uptime_ns / 1e6),
     count(status?.restarts),
   ]));

@@ -1,6 +1,6 @@
 // The navigation bar. It also tells the user when the node stops answering.
 
-import { get, hasCode, session } from "../lib/api.js";
+import { getStatus, hasCode, session } from "../lib/api.js";
 import { clockTime, count } from "../lib/format.js";
 import { button } from "../ui/controls.js";
 import { fill, h } from "../ui/dom.js";
@@ -21,16 +21,18 @@ export function header(signal, user) {
   const [conflicts, node, outage] = [h("span.contents"), h("span.contents"), h("div.outage")];
   /** @type {Status | undefined} */
   let status;
+  let answeredAt = Date.now();
   poll(signal, async () => {
     try {
-      status = /** @type {Status} */ (await get(signal, ["cluster", "status"]));
+      status = await getStatus(signal);
+      answeredAt = Date.now();
       fill(conflicts, status.conflicts > 0 && badge("info", count(status.conflicts)));
       fill(node, status.ready ? badge("neutral", `at ${status.name}`) : badge("warn", `${status.name} is not ready`));
       fill(outage);
     } catch (error) {
       if (hasCode(error, "unreachable", "closed") && !outage.hasChildNodes()) {
         fill(node, badge("bad", "offline"));
-        fill(outage, outageNotice(status));
+        fill(outage, outageNotice(answeredAt, status));
       }
     }
     return 2000;
@@ -49,12 +51,15 @@ export function header(signal, user) {
   ];
 }
 
-/** @param {Status} [status] The last that the node has sent. */
-function outageNotice(status) {
+/**
+ * @param {number} answeredAt
+ * @param {Status} [status] The last that the node has sent.
+ */
+function outageNotice(answeredAt, status) {
   const others = status?.members.filter(({ name, http }) => http && name !== status.name) ?? [];
   const links = others.map(({ name, http }) =>
     [" ", h("a", { href: `${http.startsWith("https://") ? "" : "http://"}${http}/ui/${location.hash}` }, name)]);
   return notice("bad", h("strong", "This node is not answering. "),
-    `The page shows what it knew at ${clockTime(Date.now())}, and keeps trying.`,
+    `The page shows what it knew at ${clockTime(answeredAt)}, and keeps trying.`,
     links.length > 0 && [" Other nodes:", links]);
 }

@@ -3,7 +3,7 @@
 // It lists the node's journal, which is bounded. With show=scan, it finds a table's open conflicts by
 // reading its keys instead. That reaches all of them, but costs too much to poll.
 
-import { currentUser, get, listTables, may } from "../lib/api.js";
+import { currentUser, get, getStatus, listTables, may } from "../lib/api.js";
 import { keyOf, printable } from "../lib/bytes.js";
 import { count } from "../lib/format.js";
 import { command } from "../ui/command.js";
@@ -101,7 +101,7 @@ async function loadPage(signal, { table, show }, page) {
   /** @type {[{conflicts: Conflict[]}, {conflicts: number}]} */
   const [{ conflicts }, { conflicts: numOpen }] = await Promise.all([
     get(signal, ["conflicts"], { table, open: !show, brief: true, limit: end + 1 }),
-    get(signal, table ? ["tables", String(table)] : ["cluster", "status"]),
+    table ? get(signal, ["tables", String(table)]) : getStatus(signal),
   ]);
   return { conflicts: conflicts.slice(end - PAGE_SIZE, end), hasMore: conflicts.length > end, numOpen };
 }
