@@ -16,6 +16,9 @@ type userJSON struct {
 // getUser reports the client's role on one table, or on all. It does not consult the store, so it
 // does not reveal whether the table exists.
 func (s *Server) getUser(w *responseWriter, r *http.Request) error {
+	if err := refuseEmptyParams(r, "table"); err != nil {
+		return err
+	}
 	var tables []string
 	if table, _ := param(r, "table"); table != "" {
 		tables = []string{table}
