@@ -41,14 +41,16 @@ async function whileBusy(control, action) {
  * @param {string} message
  */
 export function announce(message) {
-  toast(notice("good", message));
+  const element = notice("good", message);
+  toast(element);
+  setTimeout(() => element.remove(), TOAST_MS);
   refresh();
 }
 
-/** @param {HTMLElement} message */
+/** @param {HTMLElement} message It stays until the user's next click. */
 function toast(message) {
   document.querySelector(".toasts")?.replaceChildren(message);
-  setTimeout(() => message.remove(), TOAST_MS);
+  addEventListener("click", () => message.remove(), { once: true, capture: true });
 }
 
 /**

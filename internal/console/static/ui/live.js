@@ -49,9 +49,9 @@ export function live(signal, load, render, { once = false, every = INTERVAL_MS }
     const overdue = setTimeout(() => content.classList.add("stale"), OVERDUE_MS);
     try {
       const data = await load().finally(() => clearTimeout(overdue));
-      await clickEnded;
-      signal.throwIfAborted();
       const version = JSON.stringify([data], (name, value) => name === "ttl_ms" ? undefined : value);
+      if (version !== shown) await clickEnded;
+      signal.throwIfAborted();
       if (version !== shown) fill(content, render(data));
       shown = version;
       fill(problem);
