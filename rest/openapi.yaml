@@ -530,6 +530,37 @@ paths:
                         folder: {type: boolean, description: This is the prefix of a further level}
                   next: {$ref: "#/components/schemas/Key"}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/tables/{table}/conflicts:
+    parameters: [{$ref: "#/components/parameters/table"}]
+    get:
+      operationId: scanConflicts
+      summary: List a table's open conflicts, including those that the journal has evicted
+      description: It reads keys, in the order of match, until the page is full. Like any read, it may run the handler.
+      parameters:
+        - {name: after, in: query, schema: {type: string}, description: "`next` of the previous page"}
+        - {name: limit, in: query, schema: {type: integer, minimum: 0}, description: "The maximum number of conflicts; 0, absent or more than 1000 means 1000"}
+      responses:
+        "200":
+          description: One page of conflicts, without their values
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [conflicts]
+                properties:
+                  conflicts:
+                    type: array
+                    items:
+                      type: object
+                      required: [id, state, time]
+                      properties:
+                        id: {type: string}
+                        key: {type: string}
+                        key_base64: {type: string, format: byte}
+                        state: {type: string}
+                        time: {type: string, format: date-time, description: When the newest sibling was written}
+                  next: {type: string, description: The page cursor. It is absent on the last page}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/tables/{table}/explain:
     parameters: [{$ref: "#/components/parameters/table"}]
     get:
@@ -1037,6 +1068,7 @@ paths:
     post:
       operationId: replayModule
       summary: Run a module on the table's recorded conflicts, with the default limits and without installing it
+      description: Only the verdicts that change have their values, up to 4 MiB in all. Reasons are cut after 500 characters.
       parameters:
         - {name: limit, in: query, description: "The maximum number of conflicts, newest first; 0 or absent means all", schema: {$ref: "#/components/schemas/Uint64"}}
       requestBody:
@@ -1350,6 +1382,7 @@ paths:
         user's request rate.
       parameters:
         - {name: id, in: path, required: true, description: The ID in the feed's first frame, schema: {type: string}}
+        - {name: Replica-Bytes, in: header, description: The estimated memory of the replica's copies, schema: {type: integer}}
       requestBody:
         required: true
         content:
@@ -2346,6 +2379,7 @@ components:
         more_tables: {type: boolean, description: The list of tables was cut off at 1 KiB}
         lag: {type: integer, description: Changes that it has not confirmed. It confirms once a second}
         silence_ns: {type: integer, description: The time since it last confirmed}
+        bytes: {type: integer, description: The estimated memory of its copies. Only for users who may read all tables}
         last_full_copy:
           type: object
           required: [table, finished, duration_ns, keys, bytes]

@@ -18,13 +18,14 @@ interface Valued {
   deleted?: boolean; absent?: boolean;
 }
 interface Version extends Valued { stamp: string; time: string; actor: string; dot: string; expires?: string }
-interface Entry extends Keyed, Valued {
+interface Expiring { expires?: string; persistent?: boolean }
+interface Entry extends Keyed, Valued, Expiring {
   state: string; context: string; siblings?: Version[]; base?: Version; new?: boolean; conflict?: string;
-  reason?: string; expires?: string; ttl_ms?: number; persistent?: boolean;
+  reason?: string; ttl_ms?: number;
 }
 
 interface Outcome extends Valued { state: string; verdict: string; reason?: string }
-interface Conflict extends Keyed, Outcome {
+interface Conflict extends Keyed, Outcome, Expiring {
   id: string; table: string; time: string; open: boolean; versions: Version[]; base?: Version; new?: boolean;
   recorded?: Outcome; plugin?: string; fuel?: number; took_ns?: number; merger?: string; restarted?: string;
   /** Set by the console for a conflict that it has read from its key, because the journal lacks it. */
@@ -43,7 +44,8 @@ interface Shadow {
 }
 interface PluginInfo {
   name: string; number: number; sha256: string; size: number; installed: string; builtin?: boolean;
-  tables?: string[] | null; shadows?: string[]; checked?: { needed: number; needed_held: number };
+  tables?: string[] | null; shadows?: string[];
+  checked?: { needed: number; needed_held: number; good: number; good_held: number; other_limits?: boolean };
   runs?: { runs: number; errors: number; traps: number; fuel: number };
 }
 interface LogLine extends Keyed { time: string; level: string; text: string; table?: string }
@@ -60,7 +62,7 @@ interface Shard {
 }
 
 interface Seat { votes: boolean; leads: boolean; connected: boolean; lag: number }
-interface Member { name: string; http: string; connected: boolean; seat?: Seat }
+interface Member { name: string; http: string; connected: boolean; seat?: Seat; disk_full?: boolean }
 interface Status {
   name: string; cluster: string; ready: boolean; uptime_ns: number; restarts: number; members: Member[];
   conflicts: number; memory_bytes?: number; disk_free_bytes?: number; read_replica?: { core?: string };
@@ -68,5 +70,7 @@ interface Status {
 interface MemberHealth {
   name: string; http: string; health: string; problems?: string[]; notes?: string[]; status?: Status;
 }
-interface ReadReplica { name: string; core: string; state: string; tables: string[]; lag: number }
+interface ReadReplica {
+  name: string; core: string; state: string; tables: string[]; more_tables?: boolean; lag: number; bytes?: number;
+}
 interface Sample { name: string; labels: Record<string, string>; value: number }

@@ -5,8 +5,9 @@ import { once } from "node:events";
 import { readdirSync } from "node:fs";
 import { after, test } from "node:test";
 import { setTimeout } from "node:timers/promises";
-import { Client } from "../../../clients/javascript/src/index.js";
-import { makeConflict, press, scratch, section, see, shell, startDemo, startNode, stopAll, visit } from "./harness.js";
+import {
+  confirm, connect, makeConflict, press, scratch, section, see, shell, startDemo, startNode, stopAll, visit,
+} from "./harness.js";
 
 after(stopAll);
 
@@ -26,6 +27,7 @@ test("the demo's story: a split, a conflict, its merge, a trap and a rollback", 
   await see(page.getByTitle("bob does not see ada"), "✕");
   await see(page.getByTitle("ada does not see bob"), "✕");
   await see(page.getByTitle("bob sees cyd"), "✓");
+  await see(page, "Do not recover the cluster");
 
   await press(page, "Write on both sides");
   await see(page, '"apples": 3');
@@ -45,7 +47,7 @@ test("the demo's story: a split, a conflict, its merge, a trap and a rollback", 
   const [, merger] = /Restarted(ada|bob|cyd)/.exec(await section(page, "Details").textContent());
   await page.goto(`${demo.url}/bob/ui/#/plugins/faulty`);
   await see(section(page, "Quarantined conflicts"), merger);
-  await awaitRestart(new Client(`${demo.url}/${merger}`));
+  await awaitRestart(connect(`${demo.url}/${merger}`));
   await page.goto(`${demo.url}/${merger}/ui/#/plugins/faulty`);
   await see(section(page, "Log at this node"), "tags / poison");
   await press(page, "Roll it back");
@@ -64,6 +66,9 @@ test("a reader sees only her tables, cannot write, and is logged out when revoke
   await makeConflict(await node.client.table("t").create(), "k", "base", "left", "right");
 
   const page = await visit(t, `${node.url}/ui/#/tables/t?key=k`);
+  await page.getByLabel("Password").fill("correct horse");
+  await press(page, "Log in");
+  await see(page, "This is not an access token");
   await page.getByLabel("User").fill("anna");
   for (const [password, result] of [["wrong", "did not accept"], ["correct horse", "2 siblings"]]) {
     await page.getByLabel("Password").fill(password);
@@ -104,10 +109,50 @@ test("a page outlives its node, which the other nodes report", async (t) => {
   await atB.locator(".stale, .outage .notice").first().waitFor({ state: "detached" });
   await see(atA, "All 2 nodes are healthy.");
 
+  await (await a.client.table("t").create()).put("k", "v".repeat(2000), { ack: "local" });
   const replica = await startNode("edge", ["--follow", a.http]);
   await atB.goto(replica.url);
   await see(atB, "This read replica follows");
-  await see(section(atA, "Read replicas"), "edge");
+  await see(section(atB, "Members"), "MiB");
+  await see(section(atA, "Read replicas"), /edge.*KiB/);
+  await makeConflict(a.client.table("t"), "c", "base", "left", "right");
+  await atB.getByRole("link", { name: "Conflicts 1" }).click();
+  await see(atB, "1 open");
   const without = await startNode("bare", ["--follow", a.http, "--console=false"]);
   assert.equal((await fetch(`${without.url}/ui/`)).status, 404);
+});
+
+test("open conflicts that the journal has evicted are found, and keep their expiry when resolved", async (t) => {
+  const { client, url } = await startNode("a");
+  const old = await client.table("old").create();
+  const { context } = await old.put("k", "base");
+  for (const value of ["left", "right"]) await old.put("k", value, { context, ttl: "1h" });
+  await client.table("busy").create({ type: "ordered_set" });
+  const siblings = [{ value: "1" }, { value: "2" }];
+  const entries = Array.from({ length: 4200 }, (_, i) => ({ key: `k${1000 + i}`, siblings }));
+  await client.request("POST", "/v1/tables/busy/entries", { json: { entries } });
+
+  const page = await visit(t, `${url}/ui/#/conflicts`);
+  await page.getByText("Find all open ones").click();
+  await page.getByRole("link", { name: "busy 4,200" }).click();
+  await see(page, "busy / k1000");
+  await page.getByRole("link", { name: "Next" }).click();
+  await see(page, "busy / k1100");
+  await page.getByLabel("Table").selectOption("old");
+  await see(page, "old / k");
+  await press(page, "Edit");
+  await confirm(page, "Resolve");
+  await see(page, "No open conflicts");
+  assert.ok((await old.get("k")).raw.expires);
+});
+
+test("a user with a low request rate gets a whole view", async (t) => {
+  const token = await shell("kvnode user add root --admin '*' --token --users rate.yaml");
+  const slow = await shell("kvnode user add slow --read t --token --requests-per-second 2 --users rate.yaml");
+  const { client, url } = await startNode("a", ["--users", "rate.yaml"], { token });
+  await makeConflict(await client.table("t").create(), "k", "base", "left", "right");
+  const page = await visit(t, `${url}/ui/#/conflicts`);
+  await page.getByLabel("Password").fill(slow);
+  await press(page, "Log in");
+  await see(section(page, "Sibling 2"), "right");
 });

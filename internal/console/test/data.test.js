@@ -57,7 +57,7 @@ for (const consistency of ["eventual", "strong"]) {
     await press(page, "Save");
     await see(section(page, "Theirs").locator("mark"), "other");
     assert.equal((await table.get(key)).text(), "other\r\n");
-    await confirm(page, "Save");
+    await confirm(page, "Overwrite");
     await see(page.locator(".value"), "b\\x0d");
     await see(page, /in (\d+ min|1 h)/);
     await press(page, "Delete");
@@ -71,6 +71,7 @@ test("bags and content tables show what was written", async (t) => {
   for (const [name, options] of [["bag", { consistency: "strong", type: "bag" }], ["files", { copies: 1 }]]) {
     await client.table(name).create(options);
     await page.goto(`${ui}/tables/${name}`);
+    await see(page.locator("h1"), name);
     await see(page, "No keys yet");
     await press(page, "New key");
     await page.getByLabel("Key", { exact: true }).fill("k");
@@ -93,16 +94,22 @@ test("conflicts are exported, settled, picked and edited", async (t) => {
   await check("max");
   await assert.rejects(check("newest"), { code: 1 });
   await press(page, "Settle");
+  await confirm(page, "Settle");
   await see(page, "stored as the only version");
   await open("b");
   await press(page, "Pick sibling 2");
   await confirm(page, "Resolve");
+  await see(section(page, "Stored now"), "3");
   await open("c");
   await press(page, "Edit");
   await page.getByLabel("Value").fill("5");
   await confirm(page, "Resolve");
   const entries = await table.getMany(["a", "b", "c"]);
   assert.deepEqual(entries.map(({ siblings }) => siblings.map((one) => one.text())), [["7"], ["3"], ["5"]]);
+  await open("gone");
+  await press(page, "Delete");
+  await confirm(page, "Delete");
+  await see(section(page, "Stored now"), "Deleted");
 
   await makeConflict(table, "d", "1", "2", "4");
   await page.goto(`${ui}/conflicts?table=scores&key=d&id=not-in-the-journal`);
@@ -150,4 +157,125 @@ test("a function is called and counted", async (t) => {
   await see(page.locator(".value"), "ok");
   await see(page, /Function calls1/);
   assert.equal((await table.get("k")).text(), "blue");
+  await page.getByLabel("Argument").fill("set red");
+  await shell(await page.locator("form .command code").textContent());
+  assert.equal((await table.get("k")).text(), "red");
+});
+
+test("a new key keeps the bytes of its folder", async (t) => {
+  const table = await client.table("binary").create();
+  const page = await visit(t, `${ui}/tables/binary?prefix=%00%ff:`);
+  await press(page, "New key");
+  await page.getByLabel("Key", { exact: true }).fill("\\x00\\xff:a");
+  await confirm(page, "Save");
+  assert.ok((await table.get(Uint8Array.of(0, 255, 58, 97))).exists);
+  await see(page, "A command line cannot hold a zero byte.");
+});
+
+test("a change of the data loses neither the chosen format nor a click", async (t) => {
+  const table = await client.table("hot").create();
+  await table.put("k", "a");
+  const page = await visit(t, `${ui}/tables/hot?key=k`);
+  await press(page, "Hex");
+  await table.put("k", "bb");
+  await see(page.locator(".value"), "62 62");
+
+  await page.clock.install({ time: 0 });
+  await page.clock.pauseAt(3_600_000); // however slow the machine is, the click takes no time
+  await page.getByRole("button", { name: "Edit" }).hover();
+  await page.mouse.down();
+  const reloaded = page.waitForResponse((response) => response.url().includes("/keys?") && response.ok());
+  await table.put("k", "c");
+  await page.evaluate(async () => (await import("/ui/ui/live.js")).refresh());
+  await reloaded;
+  await page.mouse.up();
+  await see(page.getByRole("dialog"), "Edit k");
+});
+
+test("a dialog shows the errors of its buttons", async (t) => {
+  await (await client.table("bytes").create()).put("k", Uint8Array.of(255));
+  const page = await visit(t, `${ui}/tables/bytes?key=k`);
+  await press(page, "Edit");
+  await press(page.getByRole("dialog"), "Text");
+  await see(page.getByRole("dialog"), "only as hex");
+});
+
+test("the owner adds, edits and deletes a key of an owned table", async (t) => {
+  await shell(`kvnode table create own --owned forever --addr ${url}`);
+  const page = await visit(t, `${ui}/tables/own`);
+  await press(page, "New key");
+  await page.getByLabel("Key", { exact: true }).fill("a/k");
+  await confirm(page, "Save");
+  await press(page, "Edit");
+  await page.getByLabel("Value").fill("mine");
+  await client.table("own").put("a/k", "theirs");
+  await press(page, "Save");
+  await confirm(page, "Overwrite");
+  await see(page.locator(".value"), "mine");
+  await press(page, "Delete");
+  await confirm(page, "Delete");
+  await see(page, "This key does not exist");
+});
+
+test("the views of plugins agree with the commands that they show", async (t) => {
+  await client.table("checked").create({ handler: "counter" });
+  const page = await visit(t, `${ui}/plugins`);
+  const listed = await shell(await page.locator(".command code").textContent());
+  await see(page.getByRole("row", { name: /^counter@/ }), /^counter.*(breaks \d+ recommended)/m.exec(listed)[1]);
+  await page.goto(`${ui}/tables/checked/handler`);
+  await shell((await section(page, "Shadow").locator(".command code").textContent()).replace("PLUGIN", "max"));
+  await see(page, "Stop the shadow");
+  await page.goto(`${ui}/plugins/counter`);
+  await page.getByLabel("Table").selectOption("checked");
+  await page.getByLabel("Keys").fill("k");
+  await press(page, "Call");
+  await see(page, "This plugin has no such function");
+});
+
+test("a link to a counter opens its folder, and shows its total", async (t) => {
+  const table = await client.table("counts").create({ handler: "counter" });
+  for (const by of [5, -2]) await table.incr("page:home/views", by);
+  const page = await visit(t, `${ui}/tables/counts?key=page:home/views`);
+  await see(page.locator(".items [aria-current]"), "views");
+  await see(page, /^Count3$/);
+});
+
+test("a key that disappears during an edit does not come back without a time to live", async (t) => {
+  const table = await client.table("brief").create();
+  await table.put("k", "v", { ttl: "1h" });
+  const page = await visit(t, `${ui}/tables/brief?key=k`);
+  await press(page, "Edit");
+  await table.delete("k");
+  await press(page, "Save");
+  await see(page, "this key has expired or been deleted");
+  await page.locator("input:invalid").fill("2h");
+  await confirm(page, "Overwrite");
+  assert.ok((await table.get("k")).raw.expires);
+});
+
+test("an edit that outlives its table shows a diff", async (t) => {
+  const table = await client.table("again").create();
+  await table.put("k", "old");
+  const page = await visit(t, `${ui}/tables/again?key=k`);
+  await press(page, "Edit");
+  await client.request("DELETE", "/v1/tables/again");
+  await (await table.create()).put("k", "new");
+  await press(page, "Save");
+  await see(section(page, "Theirs"), "new");
+});
+
+test("a large binary value is shown in part and not edited, and a glob is explained", async (t) => {
+  await (await client.table("large").create()).put("u[1]", new Uint8Array(1_000_000).fill(255));
+  const page = await visit(t, `${ui}/tables/large?key=u[1]&filter=u[1]`);
+  await see(page, "This filter is a glob");
+  await see(page, "Only the first 128 KiB");
+  await press(page, "Edit");
+  await see(page, "too large to edit as hex");
+});
+
+test("a health check that is overdue is marked as stale", async (t) => {
+  const page = await visit(t, url);
+  await page.locator(".health").waitFor();
+  await page.route(/cluster\/health/, () => {});
+  await page.locator(".stale > .health").waitFor();
 });

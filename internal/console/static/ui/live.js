@@ -8,8 +8,23 @@ import { fill, h } from "./dom.js";
 import { errorNotice } from "./widgets.js";
 
 const INTERVAL_MS = 2000;
+/** Data is marked as stale when its reload takes this long. */
+const OVERDUE_MS = 2000;
+const MAX_CLICK_MS = 3000;
 const refreshes = new EventTarget();
 let numRefreshes = 0;
+/** @type {Promise<unknown> | undefined} */
+let clickEnded;
+
+/** Delays rendering during a click, which is lost if its target is replaced between press and release. */
+export function protectClicks() {
+  addEventListener("pointerdown", () => {
+    clickEnded = new Promise((resolve) => {
+      addEventListener("pointerup", () => setTimeout(resolve), { once: true });
+      setTimeout(resolve, MAX_CLICK_MS); // a menu or a drag swallows the release
+    });
+  });
+}
 
 /** Reloads all live parts now, as is needed after a write. */
 export function refresh() {
@@ -31,10 +46,12 @@ export function live(signal, load, render, { once = false, every = INTERVAL_MS }
   const content = h("div.contents", h("div.loading", { "role": "progressbar", "aria-label": "Loading" }));
   let shown = "";
   poll(signal, async () => {
+    const overdue = setTimeout(() => content.classList.add("stale"), OVERDUE_MS);
     try {
-      const data = await load();
-      signal.throwIfAborted();
+      const data = await load().finally(() => clearTimeout(overdue));
       const version = JSON.stringify([data], (name, value) => name === "ttl_ms" ? undefined : value);
+      if (version !== shown) await clickEnded;
+      signal.throwIfAborted();
       if (version !== shown) fill(content, render(data));
       shown = version;
       fill(problem);

@@ -6,7 +6,7 @@ import { sees, sidesOf, summarize } from "../lib/health.js";
 import { command } from "../ui/command.js";
 import { h } from "../ui/dom.js";
 import { live } from "../ui/live.js";
-import { badge, card, dataTable, empty, pageHeading } from "../ui/widgets.js";
+import { badge, card, dataTable, empty, notice, pageHeading } from "../ui/widgets.js";
 import { trafficPanel } from "./traffic.js";
 
 /** @type {Record<string, Tone>} */
@@ -40,7 +40,7 @@ async function countUnconfirmed(signal) {
 
 /**
  * @param {AbortSignal} signal
- * @returns {Promise<(MemberHealth & {seat?: Seat})[]>}
+ * @returns {Promise<(MemberHealth & Partial<Member>)[]>}
  */
 async function loadMembers(signal) {
   /** @type {{members: MemberHealth[]}} */
@@ -51,7 +51,7 @@ async function loadMembers(signal) {
   if (members[0].status?.read_replica) return members;
   /** @type {Member[]} */
   const known = (await get(signal, ["cluster", "members"])).members;
-  return members.map((member) => ({ ...member, seat: known.find(({ name }) => name === member.name)?.seat }));
+  return members.map((member) => ({ ...known.find(({ name }) => name === member.name), ...member }));
 }
 
 /** @param {MemberHealth[]} members */
@@ -60,16 +60,16 @@ function summary(members) {
   return h(`section.health.${tone}`, h("div", h("h2", title), h("p", next)));
 }
 
-/** @param {(MemberHealth & {seat?: Seat})[]} members */
+/** @param {(MemberHealth & Partial<Member>)[]} members */
 function memberTable(members) {
   const columns = ["Node", "Health", "Strong tables", "#Lag", "#Memory", "#Free disk", "#Uptime", "#Restarts"];
-  return dataTable(columns, members.map(({ name, http, health, seat, status }) => [
+  return dataTable(columns, members.map(({ name, http, health, seat, status, disk_full: isFull }) => [
     [h("strong", name), h("div.muted.mono", http)],
     badge(TONES[health], health),
     seat ? roleOf(seat) : NONE,
     seat?.connected ? count(seat.lag) : NONE,
     size(status?.memory_bytes),
-    size(status?.disk_free_bytes),
+    isFull ? badge("bad", "full") : size(status?.disk_free_bytes),
     duration(status && status.uptime_ns / 1e6),
     count(status?.restarts),
   ]));
@@ -108,13 +108,21 @@ function matrixCell(from, to) {
 function problems(members) {
   const rows = members.filter(({ problems, notes }) => problems || notes).map(({ name, problems, notes }) =>
     [h("strong", name), [problems?.map((text) => h("p.wrap", text)), notes?.map((text) => h("p.wrap.muted", text))]]);
-  return rows.length > 0 && card("Problems and notes", dataTable(["Node", "Details"], rows));
+  const caution = sidesOf(members).length > 1 && h("div.padded", notice("warn",
+    "Each side reports the other as down, but both are running. Do not recover the cluster or forget a node."));
+  return rows.length > 0 && card("Problems and notes", [caution, dataTable(["Node", "Details"], rows)]);
 }
 
 /** @param {{replicas: ReadReplica[]}} response */
 function replicaTable({ replicas }) {
   if (replicas.length === 0) return empty("No read replicas", ["Start one with ", h("code", "kvnode start --follow")]);
-  const columns = ["Replica", "State", "Follows", "Tables", "#Lag"];
-  return dataTable(columns, replicas.map(({ name, state, core, tables, lag }) =>
-    [h("strong", name), badge(TONES[state], state), core, h("p.wrap", tables.join(", ")), plural(lag, "change")]));
+  const columns = ["Replica", "State", "Follows", "Tables", "#Lag", "#Memory of copies"];
+  return dataTable(columns, replicas.map(({ name, state, core, tables, more_tables: hasMore, lag, bytes }) => [
+    h("strong", name),
+    badge(TONES[state], state),
+    core,
+    h("p.wrap", tables.join(", "), hasMore && " and more"),
+    plural(lag, "change"),
+    size(bytes),
+  ]));
 }

@@ -11,12 +11,12 @@ import { h } from "../ui/dom.js";
 import { live } from "../ui/live.js";
 import { explainState, outcomeColumn, stateBadge } from "../ui/outcome.js";
 import { url } from "../ui/router.js";
-import { preview } from "../ui/value.js";
+import { isGone, preview } from "../ui/value.js";
 import { badge, card, dataTable, empty, facts, timeAgo } from "../ui/widgets.js";
 import { deleteSiblings, editSiblings, pickSibling, settleKey } from "./resolve.js";
 
 /** @import { Column } from "../ui/comparison.js" */
-/** @typedef {{conflict: Conflict, members: Holding[], canResolve: boolean}} Loaded */
+/** @typedef {{conflict: Conflict, current?: Entry, members: Holding[], canResolve: boolean}} Loaded */
 
 /**
  * @param {AbortSignal} signal
@@ -24,7 +24,7 @@ import { deleteSiblings, editSiblings, pickSibling, settleKey } from "./resolve.
  */
 export function conflictPane(signal, query) {
   return live(signal, () => load(signal, query), (loaded) => {
-    if (!loaded) return h("div.card", empty("This conflict is not in this node's journal", "It may have ended."));
+    if (!loaded) return h("div.card", empty("This conflict has ended, or this node does not know it"));
     const { conflict, members } = loaded;
     return [
       h("article.card.padded.stack", heading(loaded), comparison(columns(loaded))),
@@ -38,7 +38,7 @@ export function conflictPane(signal, query) {
  * @param {Query} query
  * @returns {Promise<Loaded | undefined>}
  */
-async function load(signal, { id, table, key }) {
+async function load(signal, { id, of, table = of, key }) {
   /** @type {Conflict | undefined} */
   let conflict = await get(signal, ["conflicts", String(id)]).catch(ignore("no_conflict"));
   if (conflict) [table, key] = [conflict.table, keyOf(conflict)];
@@ -50,7 +50,8 @@ async function load(signal, { id, table, key }) {
     currentUser(signal, table),
   ]);
   conflict ??= explanation && fromKey(table, explanation);
-  return conflict && { conflict, members: explanation?.members ?? [], canResolve: conflict.open && may(user, "write") };
+  const { entry: current, members = [] } = explanation ?? {};
+  return conflict && { conflict, current, members, canResolve: conflict.open && may(user, "write") };
 }
 
 /** @param {string} code */
@@ -96,8 +97,8 @@ function heading({ conflict, canResolve }) {
  * @param {Loaded} loaded
  * @returns {Column[]}
  */
-function columns({ conflict, members, canResolve }) {
-  const { base, versions, plugin, verdict, state } = conflict;
+function columns({ conflict, current, members, canResolve }) {
+  const { base, versions, plugin, verdict, state, open } = conflict;
   const noBase = conflict.new ? "None: each side created the key." : "The common ancestor is not known.";
   return [
     base ? versionColumn("Base", base, members) : { title: "Base", placeholder: noBase },
@@ -107,10 +108,26 @@ function columns({ conflict, members, canResolve }) {
     })),
     {
       ...outcomeColumn("Verdict", conflict),
+      ...!open && { tone: "neutral" },
       detail: verdict === "policy" ? "by the table's policy" : plugin && `by ${plugin}`,
       action: canResolve && state === "resolved" && button("Settle", () => settleKey(conflict), "primary"),
     },
+    ...current && !open ? [currentColumn(current)] : [],
   ];
+}
+
+/**
+ * @param {Entry} entry
+ * @returns {Column}
+ */
+function currentColumn(entry) {
+  return {
+    title: "Stored now",
+    detail: "what readers get",
+    tone: "info",
+    value: isGone(entry) ? undefined : field(entry, "value"),
+    placeholder: h("strong", preview(entry)),
+  };
 }
 
 /**
@@ -121,7 +138,8 @@ function columns({ conflict, members, canResolve }) {
  */
 function versionColumn(title, version, members) {
   const { actor, time, expires, deleted } = version;
-  const author = members.find(({ incarnation }) => actor.startsWith(incarnation))?.name ?? actor.slice(0, 8);
+  const author = members.find(({ incarnation }) => actor.startsWith(incarnation))?.name
+    ?? `actor ${actor.slice(0, 8)}`;
   return {
     title,
     detail: h("span", { title: time }, `${author} at ${clockTime(time)}`, expires && [", expires ", timeAgo(expires)]),
