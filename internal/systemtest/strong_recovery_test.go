@@ -64,6 +64,11 @@ func TestRecoveryWhileTheLostVotersStillRunLosesNoneOfTheirData(t *testing.T) {
 	require.Eventually(t, func() bool { return strings.Contains(must(b.Status(ctx)).Consistent.Problem, "cluster adopt") }, testTimeout, 20*time.Millisecond)
 	adopted := adopt(t, b)
 	require.Regexp(t, `^bank\.[0-9a-f]{8}$`, adopted[0].Name)
+	for began := time.Now(); errors.Is(errOf(c.Get(ctx, "bank", "k")), kv.ErrTwoGroups); <-time.After(20 * time.Millisecond) {
+		if time.Since(began) > testTimeout/4 {
+			require.NotEqual(t, adopted[0].Name, adopt(t, c)[0].Name, "only a node that stopped at another entry needs its own adoption")
+		}
+	}
 	for _, n := range []*kvnode.Node{a, b, c, learner} {
 		awaitValue(t, n, "bank", "recovered")
 		awaitValue(t, n, adopted[0].Name, "lost")
