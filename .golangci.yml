@@ -102,6 +102,13 @@ linters:
           files: ["**/internal/console/*.go", "!$test"]
           list-mode: strict
           allow: [$gostd]
+        script:
+          files: ["**/internal/redis/script/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/internal/resp$
+            - github.com/yuin/gopher-lua
         keytree:
           files: ["**/internal/keytree/*.go", "!$test"]
           list-mode: strict

@@ -1,0 +1,133 @@
+package script
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	lua "github.com/yuin/gopher-lua"
+)
+
+// maxResults is Lua's limit on the values that a library function returns.
+const maxResults = 8000
+
+func (s *state) baseFunctions(l *lua.LState) functions {
+	next, nextIndex := l.NewFunction(baseNext), l.NewFunction(ipairsNext)
+	return functions{
+		"assert":   baseAssert,
+		"error":    baseError,
+		"ipairs":   func(l *lua.LState) int { return push(l, nextIndex, l.CheckTable(1), lua.LNumber(0)) },
+		"next":     baseNext,
+		"pairs":    func(l *lua.LState) int { return push(l, next, l.CheckTable(1), lua.LNil) },
+		"pcall":    s.pcall,
+		"select":   baseSelect,
+		"tonumber": baseToNumber,
+		"tostring": func(l *lua.LState) int { return push(l, lua.LString(display(l.CheckAny(1)))) },
+		"type":     func(l *lua.LState) int { return push(l, lua.LString(l.CheckAny(1).Type().String())) },
+		"unpack":   baseUnpack,
+	}
+}
+
+func baseAssert(l *lua.LState) int {
+	if lua.LVIsFalse(l.CheckAny(1)) {
+		if l.Get(2) == lua.LNil {
+			l.RaiseError("assertion failed!")
+		}
+		l.RaiseError("%s", checkString(l, 2))
+	}
+	return l.GetTop()
+}
+
+func baseError(l *lua.LState) int {
+	value, level := l.Get(1), optionalInt(l, 2, 1)
+	if text, ok := toString(value); ok && level > 0 {
+		if line := currentLine(l, level); line > 0 {
+			value = lua.LString(fmt.Sprintf("%s:%d: %s", chunkName, line, text))
+		}
+	}
+	l.Error(value, 0)
+	return 0
+}
+
+func baseNext(l *lua.LState) int {
+	t := l.CheckTable(1)
+	if library, ok := l.GetMetaField(t, "__index").(*lua.LTable); ok {
+		t = library
+	}
+	if key, value := t.Next(l.Get(2)); key != lua.LNil {
+		return push(l, key, value)
+	}
+	return push(l, lua.LNil)
+}
+
+func ipairsNext(l *lua.LState) int {
+	i := checkInt(l, 2) + 1
+	if value := l.CheckTable(1).RawGetInt(i); value != lua.LNil {
+		return push(l, lua.LNumber(i), value)
+	}
+	return 0
+}
+
+// pcall returns the text of an error reply instead of its table, as in Redis.
+func (s *state) pcall(l *lua.LState) int {
+	l.CheckAny(1)
+	inner := s.thread()
+	l.XMoveTo(inner, l.GetTop())
+	if thrown := s.protect(inner); thrown != nil {
+		if text, ok := stringField(thrown, "err"); ok {
+			thrown = lua.LString(text)
+		}
+		return push(l, lua.LFalse, thrown)
+	}
+	l.Push(lua.LTrue)
+	inner.XMoveTo(l, inner.GetTop())
+	return l.GetTop()
+}
+
+func baseSelect(l *lua.LState) int {
+	top := l.GetTop()
+	if l.Get(1) == lua.LString("#") {
+		return push(l, lua.LNumber(top-1))
+	}
+	i := checkInt(l, 1)
+	if i < 0 {
+		i += top
+	}
+	if i < 1 {
+		l.ArgError(1, "index out of range")
+	}
+	return max(top-i, 0)
+}
+
+func baseToNumber(l *lua.LState) int {
+	base := optionalInt(l, 2, 10)
+	if base == 10 {
+		if n, ok := toNumber(l.CheckAny(1)); ok {
+			return push(l, lua.LNumber(n))
+		}
+		return push(l, lua.LNil)
+	}
+	if base < 2 || base > 36 {
+		l.ArgError(2, "base out of range")
+	}
+	text := strings.Trim(checkString(l, 1), spaces)
+	if base == 16 {
+		text = strings.TrimPrefix(strings.ToLower(text), "0x")
+	}
+	if n, err := strconv.ParseUint(text, base, 64); err == nil {
+		return push(l, lua.LNumber(n))
+	}
+	return push(l, lua.LNil)
+}
+
+func baseUnpack(l *lua.LState) int {
+	t := l.CheckTable(1)
+	first, last := optionalInt(l, 2, 1), optionalInt(l, 3, t.Len())
+	if last-first >= maxResults {
+		l.RaiseError("too many results to unpack")
+	}
+	for i := first; i <= last; i++ {
+		l.Push(element(t, i))
+	}
+	return max(last-first+1, 0)
+}

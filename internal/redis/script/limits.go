@@ -1,0 +1,86 @@
+package script
+
+import (
+	"time"
+
+	lua "github.com/yuin/gopher-lua"
+)
+
+// LimitError reports that a script exceeded a limit. Its text has no error code.
+type LimitError string
+
+// Error implements error.
+func (e LimitError) Error() string { return string(e) }
+
+const (
+	maxSourceBytes  = 64 << 10
+	maxInstructions = 250_000
+	maxDuration     = 250 * time.Millisecond
+	maxMemoryBytes  = 64 << 20
+	maxArrayLength  = 1 << 17
+	maxReplyDepth   = 32
+	maxReplyBytes   = 24 << 20
+	maxCallDepth    = 256
+	maxStackValues  = 1 << 15
+	maxPcallDepth   = 32
+
+	errSource       = LimitError("script exceeds the limit of 64 KiB of source")
+	errInstructions = LimitError("script exceeded the limit of 250000 instructions")
+	errDuration     = LimitError("script exceeded the limit of 250 ms")
+	errMemory       = LimitError("script exceeded the limit of 64 MiB of strings and tables")
+	errArray        = LimitError("script exceeded the limit of 131072 elements in an array")
+	errReplyDepth   = LimitError("script exceeded the limit of 32 levels in a reply")
+	errReplyBytes   = LimitError("script exceeded the limit of 24 MiB in a reply")
+	errStack        = LimitError("script exceeded the stack limit of 256 calls, 32 pcalls or 32768 values")
+)
+
+// These are rough sizes in gopher-lua, which reserves room for 32 fields at a table's first.
+const (
+	valueBytes  = 16
+	tableBytes  = 2 << 10
+	threadBytes = 4 << 10
+)
+
+//nolint:gochecknoinits // gopher-lua has only this global setting, and a later write would be a data race.
+func init() { lua.MaxArrayIndex = maxArrayLength + 1 }
+
+// abort is the panic that ends a run. pcall does not catch it.
+type abort struct{ err error }
+
+// budget tracks what a run has used, and aborts it at a limit. It implements context.Context because
+// the call of Done before each instruction is the only hook that gopher-lua offers.
+type budget struct {
+	now                        func() time.Time
+	start                      time.Time
+	instructions, polls, bytes int
+}
+
+func (*budget) Deadline() (time.Time, bool) { return time.Time{}, false }
+func (*budget) Err() error                  { return nil }
+func (*budget) Value(any) any               { return nil }
+
+func (b *budget) Done() <-chan struct{} {
+	if b.instructions++; b.instructions > maxInstructions {
+		panic(abort{errInstructions})
+	}
+	b.poll()
+	return nil
+}
+
+// poll enforces the time limit. It reads the clock rarely, unless the script may have values so
+// large that a single comparison is slow.
+func (b *budget) poll() {
+	const interval = 64
+	if b.polls++; (b.polls%interval == 0 || b.isLarge()) && b.now().Sub(b.start) > maxDuration {
+		panic(abort{errDuration})
+	}
+}
+
+func (b *budget) isLarge() bool { return b.bytes > 1<<20 }
+
+// charge counts an allocation. Garbage is never refunded.
+func (b *budget) charge(bytes int) {
+	if b.bytes += bytes; b.bytes > maxMemoryBytes {
+		panic(abort{errMemory})
+	}
+}

@@ -1,0 +1,119 @@
+// Package script runs the Lua 5.1 scripts of the Redis commands EVAL and EVALSHA, on gopher-lua.
+//
+// A [Runner] compiles each script once, caches it, and runs it in a pooled state. The package knows
+// nothing about keys: redis.call passes each command to the caller and decodes its reply.
+//
+// Nothing survives a run. Scripts see the globals and libraries only through read-only proxies,
+// and have no access to metatables. KEYS, ARGV and the seed of math.random are reset each time.
+//
+// gopher-lua has no limits of its own, so each run has a budget of instructions, time and allocated
+// bytes. The libraries charge it before they allocate. The syntax tree is rewritten so that
+// concatenations and tables charge it too. This stops ordinary mistakes, though not a hostile user.
+//
+// A script can fail in two ways. A Lua error can be caught by pcall, and otherwise becomes an error
+// reply, as in Redis. An exceeded limit, or a Go error from a command, aborts the run: it cannot be
+// caught, and the caller must discard the script's writes.
+package script
+
+import (
+	"errors"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/kvnode/kvnode/internal/resp"
+)
+
+// Runner caches and runs scripts. It is safe for concurrent use.
+type Runner struct {
+	cache cache
+	now   func() time.Time
+	// running is a semaphore that bounds the number of states, and thereby their memory.
+	running chan struct{}
+
+	mu   sync.Mutex
+	idle []*state
+}
+
+// NewRunner returns a Runner that creates states on demand, at most one for each processor.
+func NewRunner() *Runner {
+	return &Runner{now: time.Now, running: make(chan struct{}, runtime.GOMAXPROCS(0))}
+}
+
+// Load compiles and caches a script, and returns its SHA-1 in lower-case hex. The error's text is a
+// complete Redis error.
+func (r *Runner) Load(source []byte) (sha string, err error) {
+	p, err := r.load(source)
+	if err != nil {
+		return "", err
+	}
+	return p.sha, nil
+}
+
+// Source returns a cached script, which the caller must not modify. sha may be in either case.
+func (r *Runner) Source(sha []byte) (source []byte, ok bool) {
+	if p := r.cache.findSHA(sha); p != nil {
+		return p.source, true
+	}
+	return nil, false
+}
+
+// Flush empties the cache.
+func (r *Runner) Flush() { r.cache.flush() }
+
+// Run runs a script, loading it if needed, and appends one reply to out, which may be an error
+// reply. It waits while all states are in use. It does not retain source, keys or argv.
+//
+// call runs one command and returns its RESP2 reply, which must be valid until the next call. It may
+// retain the arguments, but not the slice that lists them. It must not call Run.
+//
+// The error is a [LimitError] or one that call returned. The caller must then discard the script's
+// writes, and whatever was appended to out.
+func (r *Runner) Run(
+	out *resp.Writer, source []byte, keys, argv [][]byte, call func(args [][]byte) ([]byte, error),
+) error {
+	p, err := r.load(source)
+	if err != nil {
+		if limit, ok := errors.AsType[LimitError](err); ok {
+			return limit
+		}
+		out.Error(err.Error())
+		return nil
+	}
+	s := r.acquire()
+	defer r.release(s)
+	s.call, s.budget = call, budget{now: r.now, start: r.now()}
+	return s.run(out, p, keys, argv)
+}
+
+func (r *Runner) load(source []byte) (*program, error) {
+	if p := r.cache.findSource(source); p != nil {
+		return p, nil
+	}
+	p, err := compile(source)
+	if err == nil {
+		r.cache.add(p)
+	}
+	return p, err
+}
+
+func (r *Runner) acquire() *state {
+	r.running <- struct{}{}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	last := len(r.idle) - 1
+	if last < 0 {
+		return newState()
+	}
+	s := r.idle[last]
+	r.idle = r.idle[:last]
+	return s
+}
+
+func (r *Runner) release(s *state) {
+	s.reset()
+	r.mu.Lock()
+	r.idle = append(r.idle, s)
+	r.mu.Unlock()
+	<-r.running
+}
