@@ -47,6 +47,8 @@ type Conflict struct {
 	Open bool `json:"open"`
 	// Content replaces a Value of more than 128 bytes in a content table.
 	Content *Content `json:"content,omitempty"`
+	// Type is set in a Redis table. It is that of the built-in merge, or StringValue if that is a delete.
+	Type ValueType `json:"type,omitempty"`
 }
 
 // Inputs returns the versions that a handler receives: Versions without those that equal a later

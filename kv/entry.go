@@ -56,6 +56,21 @@ const (
 	Overwritten State = "overwritten"
 )
 
+// ValueType is the data type of a key of a [Redis] table. It is empty in other tables.
+type ValueType string
+
+// The value types. A counter is shown as a decimal number, a hash as a JSON object and a set as a JSON
+// array. Only Redis clients can write hashes and sets.
+const (
+	StringValue  ValueType = "string"
+	CounterValue ValueType = "counter"
+	HashValue    ValueType = "hash"
+	SetValue     ValueType = "set"
+)
+
+// IsCollection reports whether t is a hash or a set.
+func (t ValueType) IsCollection() bool { return t == HashValue || t == SetValue }
+
 // Version is one version of a key: its only one, or one of several siblings.
 //
 // In an eventual table, Stamp is the hybrid logical timestamp of the write and Time its wall-clock
@@ -73,6 +88,8 @@ type Version struct {
 	Expires time.Time `json:"expires,omitzero"`
 	// Content is set in a content table. Value is then nil if it has more than 128 bytes.
 	Content *Content `json:"content,omitempty"`
+	// Type is set for a value of a Redis table.
+	Type ValueType `json:"type,omitempty"`
 }
 
 // Entry is a key as a reader sees it. Its byte slices belong to the store and must not be modified.
@@ -116,6 +133,8 @@ type Entry struct {
 	// Content is set for a value of a content table. If that has more than 128 bytes, Value is nil
 	// except in the results of Get and GetMany, which load at most MaxValueBytes in one call.
 	Content *Content
+	// Type is set for a value of a Redis table.
+	Type ValueType
 }
 
 // KV returns the argument for Put that recreates the entry: its value or, for a conflict, its
@@ -125,7 +144,7 @@ func (e Entry) KV() KV {
 		return KV{Key: e.Key, Siblings: []Version{{Content: e.Content}}}
 	}
 	if len(e.Siblings) < 2 {
-		return KV{Key: e.Key, Value: e.Value, Values: e.Values, Expires: e.Expires, Persistent: e.Persistent}
+		return KV{Key: e.Key, Value: e.Value, Values: e.Values, Expires: e.Expires, Persistent: e.Persistent, Type: e.Type}
 	}
 	return KV{Key: e.Key, Siblings: e.Siblings, Base: e.Base, New: e.New, Persistent: e.Persistent}
 }
@@ -149,6 +168,9 @@ type KV struct {
 	// the table's if the write has none. Persistent prevents that, so that the key never expires.
 	Expires    time.Time
 	Persistent bool
+	// Type is that of the entry from which Value comes. A Redis table refuses a hash or a set with
+	// ErrUnsupported, because it would become a string. Other tables ignore it.
+	Type ValueType `json:",omitzero"`
 }
 
 // Written is the result of a write.

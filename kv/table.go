@@ -21,6 +21,10 @@ const (
 	// Bag gives each key a set of values. Put adds to them, [Remover] removes one, and readers get
 	// Entry.Values. Only a strong table can be a bag.
 	Bag TableType = "bag"
+	// Redis is the type of the tables that Redis clients use. A key holds a string, a counter, a hash or
+	// a set; see [ValueType]. The table cannot have the options Unresolved, Deletes, Local, Order, TTL,
+	// Owned, Copies or Shards.
+	Redis TableType = "redis"
 )
 
 // AckLevel selects how many nodes must have applied a write before the call returns. A write to a

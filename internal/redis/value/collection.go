@@ -1,0 +1,258 @@
+package value
+
+// Hashes and sets.
+//
+// Both are maps from names to values; those of a set are empty. Each write of a field is identified by
+// a dot, and the collection's writers form a version vector of all dots that it has seen. A dot that
+// the vector covers and no field has was removed, so removals need no tombstones. This is the optimized
+// observed-remove set of Bieniusa et al. (INRIA RR-8083, 2012), known as ORSWOT in Riak.
+//
+// Fields are read from the stored bytes by binary search, and changes are kept beside them until the
+// value is encoded. So a batch of commands copies a collection once, however many fields it changes.
+
+import (
+	"cmp"
+	"encoding/binary"
+	"iter"
+	"slices"
+	"sort"
+
+	"github.com/kvnode/kvnode/clock"
+)
+
+// maxUnusedWriters bounds the writers of which no field remains. Once one is dropped, its removed
+// fields can return from a member that has been away since before their removal.
+const maxUnusedWriters = 16
+
+type collection struct {
+	writers []writer
+	// ends and records are the stored fields; see format.go.
+	ends, records []byte
+	// changes holds the new record of each changed field, which is nil if it was removed.
+	changes map[string][]byte
+	// count and recordBytes include the changes.
+	count, recordBytes int
+}
+
+type dot struct {
+	writerID
+
+	stamp clock.Timestamp
+}
+
+// entry is one write of a field. After a merge, a field can have several concurrent ones.
+type entry struct {
+	dot
+
+	created clock.Timestamp // the generation that it was written to
+	stored  []byte
+}
+
+func (e entry) value() Value { return Decode(Stored{Bytes: e.stored, Stamp: e.stamp}) }
+
+// Len returns the number of fields of a hash or set, and otherwise 0.
+func (v *Value) Len() int {
+	if v.fields == nil {
+		return 0
+	}
+	return v.fields.count
+}
+
+// Field returns the string or counter in a field, or the zero Value.
+func (v *Value) Field(name []byte) Value {
+	if v.fields == nil {
+		return Value{}
+	}
+	return v.fields.valueOf(v.fields.find(name))
+}
+
+// Fields yields the names and texts of all fields, sorted by name.
+func (v *Value) Fields() iter.Seq2[[]byte, []byte] {
+	c := v.fields
+	return func(yield func(name, text []byte) bool) {
+		c.each(func(record []byte) bool { return yield(nameOf(record), new(c.valueOf(record)).Text()) })
+	}
+}
+
+// SetField writes a field of a key that is of the given kind or does not exist.
+func (v *Value) SetField(by Author, kind Kind, name []byte, field Value) (isNew bool) {
+	if !v.Exists() {
+		v.beginGeneration(by, kind)
+	}
+	written := entry{v.fields.nextDot(by), v.Created, field.Encode().Bytes}
+	return !v.fields.replace(name, v.fields.encodeField(name, written))
+}
+
+// RemoveField removes a field, and reports whether it existed.
+func (v *Value) RemoveField(name []byte) bool { return v.fields != nil && v.fields.replace(name, nil) }
+
+func (c *collection) valueOf(record []byte) Value {
+	entries := c.decodeField(record, make([]entry, 0, 1))
+	if len(entries) == 1 {
+		return entries[0].value()
+	}
+	siblings := make([]Value, len(entries))
+	for i, e := range entries {
+		siblings[i] = e.value()
+	}
+	return Merge(siblings)
+}
+
+func (c *collection) nextDot(by Author) dot {
+	i := slices.IndexFunc(c.writers, func(w writer) bool { return w.origin == by.Origin })
+	if i < 0 {
+		c.dropUnusedWriters()
+		i, c.writers = len(c.writers), append(c.writers, newWriter(by))
+	}
+	c.writers[i].last = by.Stamp
+	return dot{c.writers[i].writerID, by.Stamp}
+}
+
+func (c *collection) dropUnusedWriters() {
+	if len(c.writers) <= maxUnusedWriters {
+		return
+	}
+	isUsed := map[writerID]bool{}
+	for record := range c.each {
+		for _, e := range c.decodeField(record, nil) {
+			isUsed[e.writerID] = true
+		}
+	}
+	var next collection
+	room := maxUnusedWriters
+	for _, w := range slices.SortedStableFunc(slices.Values(c.writers), func(a, b writer) int { return cmp.Compare(b.last, a.last) }) {
+		if !isUsed[w.writerID] {
+			room--
+		}
+		if isUsed[w.writerID] || room >= 0 {
+			next.writers = append(next.writers, w)
+		}
+	}
+	for record := range c.each {
+		next.add(nameOf(record), c.decodeField(record, nil))
+	}
+	*c = next
+}
+
+func (c *collection) indexOf(id writerID) int {
+	return slices.IndexFunc(c.writers, func(w writer) bool { return w.writerID == id })
+}
+
+// add writes a field, unless it has no entries.
+func (c *collection) add(name []byte, entries []entry) {
+	if len(entries) > 0 {
+		c.replace(name, c.encodeField(name, entries...))
+	}
+}
+
+func (c *collection) replace(name, record []byte) (existed bool) {
+	old := c.find(name)
+	switch {
+	case old == nil && record == nil:
+		return false
+	case old == nil:
+		c.count++
+	case record == nil:
+		c.count--
+	}
+	if c.recordBytes += len(record) - len(old); c.changes == nil {
+		c.changes = map[string][]byte{}
+	}
+	c.changes[string(name)] = record
+	return old != nil
+}
+
+// find returns the record of a field, or nil.
+func (c *collection) find(name []byte) []byte {
+	if record, isChanged := c.changes[string(name)]; isChanged {
+		return record
+	}
+	if i, found := search(c, name); found {
+		return c.stored(i, i+1)
+	}
+	return nil
+}
+
+// search finds the position of a name among the stored fields.
+func search[T string | []byte](c *collection, name T) (i int, found bool) {
+	i = sort.Search(c.numStored(), func(i int) bool { return string(nameOf(c.stored(i, i+1))) >= string(name) })
+	return i, i < c.numStored() && string(nameOf(c.stored(i, i+1))) == string(name)
+}
+
+func (c *collection) numStored() int { return len(c.ends) / offsetBytes }
+
+// stored returns the stored records from one position up to another.
+func (c *collection) stored(from, to int) []byte {
+	end := c.offset(to)
+	return c.records[min(c.offset(from), end):end]
+}
+
+func (c *collection) offset(i int) uint32 {
+	if i == 0 {
+		return 0
+	}
+	return min(binary.LittleEndian.Uint32(c.ends[(i-1)*offsetBytes:]), uint32(len(c.records)))
+}
+
+// each yields the current records, sorted by name. The collection may be nil.
+func (c *collection) each(yield func(record []byte) bool) {
+	if c == nil {
+		return
+	}
+	if len(c.changes) > 0 {
+		all := c.appendFields(nil)
+		c.ends, c.records, c.changes = all[:c.count*offsetBytes], all[c.count*offsetBytes:], nil
+	}
+	for i := range c.count {
+		if !yield(c.stored(i, i+1)) {
+			return
+		}
+	}
+}
+
+// appendFields appends the offsets and records, with the changes applied.
+func (c *collection) appendFields(b []byte) []byte {
+	names := make([]string, 0, len(c.changes))
+	for name := range c.changes {
+		names = append(names, name)
+	}
+	slices.Sort(names)
+
+	out := fieldsBuilder{bytes: append(b, make([]byte, c.count*offsetBytes)...), nextEnd: len(b)}
+	out.start = len(out.bytes)
+	next := 0
+	for _, name := range names {
+		i, found := search(c, name)
+		out.copyStored(c, next, i)
+		if next = max(next, i); found {
+			next = max(next, i+1)
+		}
+		if record := c.changes[name]; record != nil {
+			out.endAfter(uint32(len(record)))
+			out.bytes = append(out.bytes, record...)
+		}
+	}
+	out.copyStored(c, next, c.numStored())
+	return out.bytes
+}
+
+// fieldsBuilder fills in the offsets of records, which precede them, as the records are appended.
+type fieldsBuilder struct {
+	bytes          []byte
+	nextEnd, start int // the positions of the next offset, and of the first record
+}
+
+func (b *fieldsBuilder) copyStored(c *collection, from, to int) {
+	for i, first := from, c.offset(from); i < to; i++ {
+		b.endAfter(c.offset(i+1) - first)
+	}
+	b.bytes = append(b.bytes, c.stored(from, to)...)
+}
+
+// endAfter notes that the next record ends n bytes after those that have been appended.
+func (b *fieldsBuilder) endAfter(n uint32) {
+	if b.nextEnd < b.start { // a damaged value may have more records than were counted
+		binary.LittleEndian.PutUint32(b.bytes[b.nextEnd:], uint32(len(b.bytes)-b.start)+n)
+		b.nextEnd += offsetBytes
+	}
+}

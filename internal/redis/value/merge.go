@@ -1,0 +1,111 @@
+package value
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	"github.com/kvnode/kvnode/clock"
+)
+
+// Merge returns what readers see of concurrent versions, if no handler decides.
+//
+//  1. The latest generation decides the type. It clears every generation up to the latest one of
+//     another type, just as a SET or DEL clears all earlier ones.
+//  2. Cleared generations are dropped, and so are siblings that had expired before the latest began.
+//  3. The remaining ones are combined, and live as long as the longest-lived of them.
+//
+// Lines and fields keep their own generation in the result. So a DEL from a third side has the same
+// effect whether it arrives before or after the result has been stored.
+func Merge(siblings []Value) Value {
+	if len(siblings) == 0 {
+		return Value{}
+	}
+	out := slices.MaxFunc(siblings, compareAge)
+	for i := range siblings {
+		out.Cleared = max(out.Cleared, out.clearedBeside(&siblings[i]))
+	}
+	kept := slices.DeleteFunc(slices.Clone(siblings), func(s Value) bool {
+		return s.mergesAs() != out.mergesAs() || s.Created < out.Cleared || s.hasExpiredBefore(&out)
+	})
+	out.Expires = latestExpiry(kept)
+	if out.fields != nil {
+		out.fields = mergeFields(kept, out.Cleared)
+	} else if slices.ContainsFunc(kept, func(s Value) bool { return s.Kind == Counter }) {
+		out.Kind, out.lines, out.text = Counter, mergeLines(kept, out.Cleared), nil
+	}
+	return out
+}
+
+// mergesAs returns the kind, except that a string that is an integer merges with counters.
+func (v *Value) mergesAs() Kind {
+	if _, isNumber := v.Number(); isNumber {
+		return Counter
+	}
+	return v.Kind
+}
+
+// compareAge orders by generation. Nodes can issue equal timestamps, and then the content decides.
+func compareAge(a, b Value) int {
+	m, _ := a.Number()
+	n, _ := b.Number()
+	return cmp.Or(cmp.Compare(a.Created, b.Created), cmp.Compare(a.mergesAs(), b.mergesAs()), cmp.Compare(m, n), bytes.Compare(a.text, b.text))
+}
+
+// clearedBeside returns the least Cleared that v must have once it has been merged with an older value.
+func (v *Value) clearedBeside(older *Value) clock.Timestamp {
+	switch cmp.Compare(older.mergesAs(), v.mergesAs()) {
+	case 0:
+		return older.Cleared
+	case 1: // it would also win against a generation of v's type with an equal timestamp
+		return older.Created + 1
+	}
+	return max(older.Created, older.Cleared)
+}
+
+func (v *Value) hasExpiredBefore(later *Value) bool {
+	return v.Created < later.Created && v.Expires != 0 && v.Expires <= later.Created.Time().UnixMilli()
+}
+
+func latestExpiry(siblings []Value) (latest int64) {
+	for _, s := range siblings {
+		if s.Expires == 0 && s.Kind != Tombstone {
+			return 0
+		}
+		latest = max(latest, s.Expires)
+	}
+	return latest
+}
+
+// mergeFields keeps each entry that no sibling has removed, unless its generation has been cleared.
+func mergeFields(siblings []Value, cleared clock.Timestamp) *collection {
+	out, byName := &collection{}, map[string][]entry{}
+	for _, s := range siblings {
+		out.writers = append(out.writers, s.fields.writers...)
+		for record := range s.fields.each {
+			name := string(nameOf(record))
+			byName[name] = s.fields.decodeField(record, byName[name])
+		}
+	}
+	slices.SortFunc(out.writers, func(a, b writer) int { return cmp.Or(a.compare(b.writerID), cmp.Compare(b.last, a.last)) })
+	out.writers = slices.CompactFunc(out.writers, func(a, b writer) bool { return a.writerID == b.writerID })
+	for name, entries := range byName {
+		name := []byte(name)
+		slices.SortFunc(entries, func(a, b entry) int { return cmp.Or(cmp.Compare(a.stamp, b.stamp), a.compare(b.writerID)) })
+		entries = slices.CompactFunc(entries, func(a, b entry) bool { return a.dot == b.dot })
+		out.add(name, slices.DeleteFunc(entries, func(e entry) bool {
+			return e.created < cleared || slices.ContainsFunc(siblings, func(s Value) bool { return s.fields.hasSeen(e.dot) && !s.fields.has(name, e.dot) })
+		}))
+	}
+	return out
+}
+
+func (c *collection) hasSeen(d dot) bool {
+	i := c.indexOf(d.writerID)
+	return i >= 0 && c.writers[i].last >= d.stamp
+}
+
+// has reports whether a field has the entry with a dot. The collection may be nil.
+func (c *collection) has(name []byte, d dot) bool {
+	return c != nil && slices.ContainsFunc(c.decodeField(c.find(name), make([]entry, 0, 1)), func(e entry) bool { return e.dot == d })
+}
