@@ -62,8 +62,8 @@ func QuoteGlob(text string) string {
 // CheckOptions returns kv.ErrBadOption if the type, acknowledgement level, storage or time to live
 // is set and invalid. Each kind of table checks the other options itself.
 func CheckOptions(o kv.TableOptions) error {
-	if o.Type != "" && o.Type != kv.Set && o.Type != kv.OrderedSet && o.Type != kv.Bag {
-		return fmt.Errorf("%w: type %.40q: use %s, %s or %s", kv.ErrBadOption, o.Type, kv.Set, kv.OrderedSet, kv.Bag)
+	if o.Type != "" && o.Type != kv.Set && o.Type != kv.OrderedSet && o.Type != kv.Bag && o.Type != kv.Redis {
+		return fmt.Errorf("%w: type %.40q: use %s, %s, %s or %s", kv.ErrBadOption, o.Type, kv.Set, kv.OrderedSet, kv.Bag, kv.Redis)
 	}
 	if err := CheckAck(o.Ack); err != nil {
 		return err

@@ -1,0 +1,178 @@
+package redis
+
+import (
+	"errors"
+	"fmt"
+	"unsafe"
+
+	"github.com/kvnode/kvnode/internal/redis/value"
+	"github.com/kvnode/kvnode/kv"
+)
+
+const (
+	// maxUsedKeys bounds the keys that a batch with writes has read or written.
+	maxUsedKeys = 100_000
+	// fewKeys is the number of keys up to which a search is faster than a map.
+	fewKeys = 32
+	// keyOverheadBytes is what a write costs beyond its key and the size of its value.
+	keyOverheadBytes = 64
+	// largeValueBytes is the size from which a command on a value may take long.
+	largeValueBytes = 16 << 10
+)
+
+// workingSet holds the keys that a batch has used.
+type workingSet struct {
+	keyspace   Keyspace
+	isReadOnly bool
+	// now is the same for the whole batch, so no key expires during a transaction or script.
+	now int64
+	// failure stops the batch after the current command. It is a limitError, or one of the keyspace.
+	failure   error
+	mayBeLate bool
+
+	items []*item
+	index map[string]*item // nil while there are few
+	// transient is the only item of a batch that only reads.
+	transient                item
+	numWritten, writtenBytes int
+}
+
+// item is the current state of one key.
+type item struct {
+	Row
+
+	key       string
+	isLoaded  bool
+	author    value.Author
+	hasAuthor bool
+	// size is its share of writtenBytes, or 0 if it has not been written.
+	size int
+}
+
+// Writes yields the keys that the last Run has written, each once, with their final state.
+func (s *workingSet) Writes(yield func(key string, row *Row) bool) {
+	for _, it := range s.items {
+		if it.size > 0 && !yield(it.key, &it.Row) {
+			return
+		}
+	}
+}
+
+func (s *workingSet) reset() {
+	for _, it := range s.items {
+		*it = item{}
+	}
+	if len(s.items) > 8*fewKeys {
+		s.items = nil
+	}
+	*s = workingSet{keyspace: s.keyspace, items: s.items[:0]}
+}
+
+func (s *workingSet) fail(err error) {
+	if errors.Is(err, kv.ErrTxnTooLarge) {
+		err = limitError(err.Error())
+	}
+	if s.failure == nil {
+		s.failure = err
+	}
+}
+
+// read returns the state of a key. In a batch that only reads, it is valid until the next call.
+func (s *workingSet) read(key []byte) *item {
+	it := s.item(key)
+	if !it.isLoaded && it.size == 0 {
+		it.Row = s.load(it)
+	}
+	s.mayBeLate = s.mayBeLate || it.Size() >= largeValueBytes
+	return it
+}
+
+func (s *workingSet) load(it *item) Row {
+	if s.failure != nil {
+		return Row{}
+	}
+	row, err := s.keyspace.Load(it.key)
+	if it.isLoaded = true; err != nil {
+		s.fail(err)
+	}
+	row.ExpireAt(s.now)
+	return row
+}
+
+// item returns the place for a key, without loading it.
+func (s *workingSet) item(key []byte) *item {
+	if s.isReadOnly || s.failure != nil {
+		// The key is not copied, so that a GET allocates nothing; see Keyspace.
+		s.transient = item{key: unsafe.String(unsafe.SliceData(key), len(key))}
+		return &s.transient
+	}
+	if it := s.index[string(key)]; it != nil {
+		return it
+	}
+	for i := 0; s.index == nil && i < len(s.items); i++ {
+		if s.items[i].key == string(key) {
+			return s.items[i]
+		}
+	}
+	return s.addItem(string(key))
+}
+
+func (s *workingSet) addItem(key string) *item {
+	n := len(s.items)
+	if n < cap(s.items) && s.items[:n+1][n] != nil {
+		s.items = s.items[:n+1] // left by an earlier batch
+	} else {
+		s.items = append(s.items, &item{})
+	}
+	s.items[n].key = key
+	if n == fewKeys {
+		s.index = map[string]*item{}
+	}
+	for i := len(s.index); s.index != nil && i <= n; i++ {
+		s.index[s.items[i].key] = s.items[i]
+	}
+	if n == maxUsedKeys {
+		s.fail(limitError(fmt.Sprintf("a command, transaction or script that writes may use at most %d keys", maxUsedKeys)))
+	}
+	return s.items[n]
+}
+
+// version returns what WATCH compares, which is 0 for every key that does not exist.
+func (s *workingSet) version(key []byte) uint64 {
+	if it := s.read(key); it.Exists() {
+		return s.keyspace.Version(it.key)
+	}
+	return 0
+}
+
+func (s *workingSet) authorOf(it *item) value.Author {
+	if !it.isLoaded { // it was overwritten without being read
+		it.Handle = s.load(it).Handle
+	}
+	if !it.hasAuthor && s.failure == nil {
+		it.author, it.hasAuthor = s.keyspace.Author(it.key, &it.Row), true
+	}
+	return it.author
+}
+
+// replace writes a value that does not depend on the previous one.
+func (s *workingSet) replace(it *item, v value.Value) {
+	it.Value, it.IsUndecided = v, false
+	s.changed(it)
+}
+
+// changed must be called after each change of a value.
+func (s *workingSet) changed(it *item) {
+	if it.size == 0 {
+		s.numWritten++
+	}
+	size := keyOverheadBytes + len(it.key) + it.Size()
+	s.writtenBytes, it.size = s.writtenBytes+size-it.size, size
+	switch limit := s.keyspace.MaxWriteBytes(); {
+	case s.failure != nil:
+	case it.Size() > MaxValueBytes:
+		s.fail(limitError(fmt.Sprintf("a string, hash or set has at most %d bytes: spread it over several keys", MaxValueBytes)))
+	case s.numWritten > kv.MaxBatch || s.writtenBytes > limit:
+		s.fail(limitError(fmt.Sprintf("a command, transaction or script writes at most %d keys and %d MiB: split it", kv.MaxBatch, limit>>20)))
+	}
+}
