@@ -22,6 +22,9 @@ func (e *Engine) expire(ctx context.Context, table, key string, o WriteOptions, 
 	if err != nil {
 		return Written{}, err
 	}
+	if t.isRedis() {
+		return e.rewriteRedis(ctx, t, key, operationFor(t, o), o.TTL)
+	}
 	return e.update(ctx, t, key, operationFor(t, o), func(there Entry) (replica.Write, error) {
 		if !there.Exists() {
 			return replica.Write{}, ErrNotFound

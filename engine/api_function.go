@@ -7,6 +7,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/functions"
+	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -73,8 +74,11 @@ func (e *Engine) CallQuery(ctx context.Context, source functions.Source, table s
 
 // soleKey returns the key of a call, if the table exists and the call has exactly one.
 func (e *Engine) soleKey(ctx context.Context, table string, c kv.FunctionCall) (string, error) {
-	if _, err := e.readable(ctx, table); err != nil {
+	switch t, err := e.readable(ctx, table); {
+	case err != nil:
 		return "", err
+	case t.isRedis():
+		return "", redis.ErrNoFunctions
 	}
 	if len(c.Keys) != 1 {
 		return "", fmt.Errorf("%w: %s is an eventual table, where a call names one key, not %d: use a strong table (--consistency strong) for several",

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"strings"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
@@ -40,6 +41,9 @@ func (e *Engine) Value(ctx context.Context, table, key string) (value []byte, ve
 	t, err := e.routedTable(ctx, table)
 	if err != nil {
 		return nil, version, err
+	}
+	if t.isRedis() {
+		return e.redisValueOf(ctx, t, strings.Clone(key))
 	}
 	p := t.partition(key)
 	if v, isSole := p.sole(key); isSole && !v.Deleted && len(e.core.unexpired([]replica.Version{v})) > 0 {
@@ -100,6 +104,9 @@ func (e *Engine) entry(ctx context.Context, t *table, key string, versions []rep
 	if len(versions) > 1 {
 		out.Conflict = conflictID(t.name, t.epoch, key, siblingsHash(versions))
 		out.Base, out.New = e.core.store.originOf(versions).public()
+	}
+	if t.isRedis() {
+		e.core.showRedisEntry(&out, t, v)
 	}
 	return out
 }
@@ -224,6 +231,7 @@ func (e *Engine) pick(ctx context.Context, t *table, m *backend.Selection, key s
 		return Entry{}, false
 	}
 	switch versions := e.core.unexpired(t.partition(key).versions(key)); {
+	case t.isRedis(): // the stored value may not be what readers see
 	case replica.IsAbsent(versions), len(versions) == 1 && !m.MatchValue(versions[0].Value):
 		return Entry{}, false
 	case len(versions) == 1 && keyOnly:

@@ -10,6 +10,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/owned"
+	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/internal/tablerules"
 )
 
@@ -40,6 +41,9 @@ func (e *Engine) Resolve(ctx context.Context, id string, r Resolution) (Written,
 		entry.Versions = publicVersions(versions)
 	}
 	w, err := resolving(r, &entry)
+	if err == nil && t.isRedis() && r.Value != nil {
+		w.Value, err = redis.StoredString(w.Key, w.Value, t.conflictType(versions))
+	}
 	if err != nil {
 		return Written{}, err
 	}
@@ -237,7 +241,13 @@ func (e *Engine) settlement(ctx context.Context, t *table, key string, out *Sett
 		out.Unavailable++
 	case Single, Resolved, Pending, ByHand, Settled, Overwritten:
 		id = conflictID(t.name, t.epoch, key, siblingsHash(versions))
-		return replica.Write{Key: key, Value: v.value, Ends: replica.ExpiryOf(versions), Delete: v.absent, If: seen}, id, true
+		if w = (replica.Write{Key: key, Value: v.value, Ends: replica.ExpiryOf(versions), Delete: v.absent}); t.isRedis() {
+			w = redisWrite(key, v.redis.stored)
+		}
+		if w.If = seen; len(w.Value) <= MaxValueBytes {
+			return w, id, true
+		}
+		out.Failed++ // two hashes or sets are too large together
 	}
 	return w, "", false
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/owned"
+	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
@@ -90,6 +91,9 @@ func (en *env) creatable(o TableOptions, instead string) (TableOptions, error) {
 	}
 	if err == nil && o.Owned != "" {
 		err = en.requireRelease(releaseNine, "an owned table")
+	}
+	if err == nil && o.Type == kv.Redis {
+		err = en.requireRelease(releaseTwelve, "a Redis table")
 	}
 	return o, err
 }
@@ -394,8 +398,8 @@ func normalise(o TableOptions, name string) (TableOptions, error) {
 	if o.Type == kv.Bag {
 		return o, fmt.Errorf("%w: type: only a strong table can be a bag: add --consistency strong, or use the handler set-union", ErrBadOption)
 	}
-	o, err := normaliseOwned(o)
-	if err != nil {
+	o, err := normaliseOwned(withRedisDefaults(o))
+	if err = cmp.Or(redis.CheckOptions(o), err); err != nil {
 		return o, err
 	}
 	o.Consistency, o.Storage = "", o.Storage.Canonical()

@@ -42,6 +42,9 @@ func (e *Engine) Update(ctx context.Context, table, key string, fn kv.UpdateFunc
 	if err != nil {
 		return Written{}, err
 	}
+	if t.isRedis() {
+		fn = storingStrings(fn)
+	}
 	return e.update(ctx, t, key, operationFor(t, o), func(there Entry) (replica.Write, error) {
 		if there.State == Unavailable {
 			return replica.Write{}, errUnavailable
@@ -184,6 +187,12 @@ func (e *Engine) Incr(ctx context.Context, table, key string, by int64, opts ...
 	if err := e.forward(ctx, r); err != nil {
 		return kv.Counted{}, err
 	}
+	if errors.Is(r.lastAnswer.err, errHasSiblings) && t.isRedis() {
+		if _, err := e.rewriteRedis(ctx, t, key, operation{Level: AckLocal}, nil); err != nil {
+			return kv.Counted{}, err
+		}
+		return e.Incr(ctx, table, key, by, opts...)
+	}
 	if errors.Is(r.lastAnswer.err, errHasSiblings) {
 		return e.incrResolved(ctx, t, key, op)
 	}
@@ -230,6 +239,9 @@ func (s *store) isCounter(t *table) bool {
 
 // countLocked computes the sum for an increment request, and stores it in the request's write.
 func (en *env) countLocked(t *table, r *request, isCounter bool, now replica.Instant) (sum int64, err error) {
+	if t.isRedis() {
+		return en.countRedisLocked(t, r, now)
+	}
 	w := &r.ws[0]
 	rep := t.partition(w.Key).rep
 	versions := collapse(t.visible(replica.Canonical(replica.Unexpired(rep.Get(w.Key), now))))

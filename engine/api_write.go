@@ -13,7 +13,6 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/internal/tablerules"
-	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
@@ -84,10 +83,13 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 	if err := e.core.applyTTL(t, ws, kvs, o); err != nil {
 		return Written{}, err
 	}
-	if t.options.Deletes != VisibleDeletes {
-		if err := withoutDeletes(ws); err != nil {
-			return Written{}, err
-		}
+	if t.isRedis() {
+		err = storeAsStrings(ws, kvs)
+	} else if t.options.Deletes != VisibleDeletes {
+		err = withoutDeletes(ws)
+	}
+	if err != nil {
+		return Written{}, err
 	}
 	op := operationFor(t, o)
 	if isPlain(kvs) {
@@ -96,7 +98,7 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 	switch {
 	case o.Exists != nil:
 		return e.writeIfExists(ctx, t, ws[0], op, *o.Exists)
-	case o.Unchanged, t.options.Order == kv.HomeOrder && strings.TrimSpace(o.Context) != "":
+	case o.Unchanged, t.ordersAtHome() && strings.TrimSpace(o.Context) != "":
 		ws[0].If, err = e.core.readCondition(t, ws[0].Key, o.Context)
 	case o.Context != "":
 		var seen replica.Precondition
@@ -303,6 +305,7 @@ func (en *env) prepareWrites(t *table, ws []replica.Write) {
 			ws[i].Time = en.time()
 		}
 		ws[i].Now, ws[i].Visible = now, t.options.Deletes == VisibleDeletes
+		ws[i].Anew = ws[i].Anew || t.isRedis() // WATCH must notice a write of an equal value
 	}
 }
 
@@ -399,17 +402,25 @@ func replacedBy(w replica.Write, d replica.Written) (n int) {
 // awaitAcks triggers sending, and waits until enough members have applied the writes. It returns
 // the number of nodes that are known to have them, including this one.
 func (e *Engine) awaitAcks(ctx context.Context, t *table, ws []replica.Write, done []replica.Written, level AckLevel) (int, error) {
+	if e.sendWithoutAcks(t, done, level) {
+		return 1, nil
+	}
+	return e.awaitWaiter(ctx, newWaiter(t, ws, done, level, e.core.cfg.AckTimeout))
+}
+
+// sendWithoutAcks triggers sending if writes need no waiter, and reports whether that is so.
+func (e *Engine) sendWithoutAcks(t *table, done []replica.Written, level AckLevel) bool {
 	isAlone := t.options.Local || len(e.core.published.Load().peers) == 0
 	// A write that met siblings waits for the step even on a single node, so that the conflict is
 	// in the journal when the call returns.
 	isEnough := level == AckLocal || t.options.Local || level == AckAll && isAlone && !slices.ContainsFunc(done, metSiblings)
 	if !isEnough || t.options.Storage == OnDisk || t.parts[0].isPersistent() {
-		return e.awaitWaiter(ctx, newWaiter(t, ws, done, level, e.core.cfg.AckTimeout))
+		return false
 	}
 	if !isAlone { // without peers, the next tick empties the outbox
 		e.wakeLoop()
 	}
-	return 1, nil
+	return true
 }
 
 func metSiblings(d replica.Written) bool { return len(d.Previous) > 1 || len(d.Versions) > 1 }
@@ -445,7 +456,7 @@ func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts 
 	if err != nil {
 		return err
 	}
-	if o.Context != "" || o.Exists != nil || t.options.Order == kv.HomeOrder {
+	if o.Context != "" || o.Exists != nil || t.ordersAtHome() {
 		_, err := e.Put(ctx, table, kvs, opts...)
 		return err
 	}

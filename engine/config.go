@@ -10,6 +10,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/content/source"
+	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/internal/tablerules"
 )
 
@@ -99,6 +100,8 @@ type Config struct {
 	Storage Storage
 	// Placement says which chunks of content tables this node holds. Only kvnode.Open can set it.
 	Placement source.Placement
+	// Scripts runs the Lua scripts of Redis tables. Only kvnode.Open can set it.
+	Scripts redis.Scripts
 }
 
 // minSecret is the minimum length of a secret, in bytes.

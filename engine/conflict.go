@@ -130,12 +130,13 @@ func (c *conflictManager) noticeConflict(t *table, key string) {
 		t.views.drop(key)
 		return
 	}
+	t.batches.newGarbage.Add(1)
 	if len(collapse(versions)) < 2 {
 		return
 	}
 	first := c.journal.noteOf(versions, withOrigin(Conflict{
 		ID: conflictID(t.name, t.epoch, key, siblingsHash(versions)), Table: t.name, Key: key,
-		Merger: c.merger(t, key), Time: c.now.UTC(),
+		Merger: c.merger(t, key), Time: c.now.UTC(), Type: t.conflictType(versions),
 	}, c.store.originOf(versions)))
 	if first {
 		c.report(Event{Kind: EventConflict, Table: t.name, Key: key, Attrs: []slog.Attr{slog.Int("siblings", len(versions))}})

@@ -6,6 +6,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/redis/value"
 )
 
 // Job is one run of a handler: a specific handler record on a specific set of siblings.
@@ -59,10 +60,22 @@ func (j Job) awaitsBase() bool {
 	return j.base != nil && j.base.Lacks && !j.t.views.isWaived(j.key, j.siblings)
 }
 
+// resolveWith runs a handler.
+func (j Job) resolveWith(ctx context.Context, loaded LoadedHandler) (view, error) {
+	if j.t.isRedis() {
+		return resolveRedis(ctx, loaded, j.key, j.versions, j.origin)
+	}
+	verdict, err := runHandler(ctx, loaded, j.key, j.versions, j.given(), j.isNew)
+	return viewOf(j.versions, verdict), err
+}
+
 // job builds the run of the active handler on versions, which must be in canonical order. If the
 // table has no handler, have is false and the job has the zero record.
 func (en *env) job(t *table, key string, versions []replica.Version) (job Job, have bool) {
 	rec, have := en.store.handler(t)
+	if have && t.isRedis() && !value.NeedsHandler(redisValues(versions), en.store.originOf(versions).redisBase()) {
+		rec, have = catalogue.Handler{}, false
+	}
 	return Job{
 		t: t, key: key, versions: collapse(versions), siblings: siblingsHash(versions), origin: en.store.originOf(versions), handler: rec,
 		record: t.views.record.of(rec, func() string { return rec.ID(en.codec.Codec) }),
@@ -72,6 +85,10 @@ func (en *env) job(t *table, key string, versions []replica.Version) (job Job, h
 // viewOfSiblings returns what a reader sees of a key's visible versions. It may run the handler, on
 // the caller's goroutine, so no lock may be held.
 func (en *env) viewOfSiblings(ctx context.Context, t *table, key string, versions []replica.Version) view {
+	return t.orMerged(en.resolve(ctx, t, key, versions), versions)
+}
+
+func (en *env) resolve(ctx context.Context, t *table, key string, versions []replica.Version) view {
 	distinct := collapse(versions)
 	switch len(distinct) {
 	case 0:
@@ -126,7 +143,7 @@ func (en *env) runCounted(ctx context.Context, job Job) (view, error) {
 // noteVerdict records a verdict in the journal.
 func (en *env) noteVerdict(job Job, v view) {
 	en.journal.noteOf(job.versions, withOrigin(Conflict{
-		ID: job.conflict(), Table: job.t.name, Key: job.key,
+		ID: job.conflict(), Table: job.t.name, Key: job.key, Type: job.t.conflictType(job.versions),
 		State: v.state, Verdict: v.verdict, Value: v.value, Reason: v.reason, Plugin: job.handler.Plugin, SHA256: job.handler.SHA256, Fuel: v.fuel,
 		Took: v.took, Time: en.cfg.Now().UTC(),
 	}, job.origin))

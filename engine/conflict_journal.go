@@ -72,6 +72,7 @@ func (e *journalEntry) amend(c Conflict) {
 	}
 	addVerdict(&e.Conflict, c)
 	e.Merger = orDefault(c.Merger, e.Merger)
+	e.Type = orDefault(c.Type, e.Type)
 	e.Restarted = orDefault(c.Restarted, e.Restarted)
 }
 
@@ -210,6 +211,9 @@ func (c *Core) listed(o JournalOptions) []Conflict {
 // readers see of it.
 func (c *Core) refreshEntry(entry *Conflict) {
 	t, versions := c.refreshOpen(entry)
+	if entry.Type != "" {
+		entry.Versions, entry.Base = showRedisVersions(entry.Versions, entry.Base)
+	}
 	if !entry.Open {
 		entry.State = orDefault(c.journal.ending(entry.ID), Overwritten)
 		return
@@ -232,6 +236,7 @@ func (c *Core) refreshOpen(entry *Conflict) (*table, []replica.Version) {
 	if len(entry.Versions) == 0 {
 		entry.Versions = publicVersions(versions)
 	}
+	entry.Type = t.conflictType(versions)
 	base, isNew := c.store.originOf(versions).public()
 	addOrigin(entry, base, isNew)
 	return t, versions
@@ -245,7 +250,7 @@ func (c *Core) refreshState(t *table, entry *Conflict, versions []replica.Versio
 	isOfAnother := entry.State == Quarantined && !quarantined || entry.SHA256 != "" && entry.SHA256 != job.handler.SHA256
 	switch {
 	case !have:
-		v = policyView(job.versions, t.options.Unresolved)
+		v = t.orMerged(policyView(job.versions, t.options.Unresolved), job.versions)
 		keepRecordedVerdict(entry)
 		entry.State, entry.Verdict, entry.Value = v.state, kv.VerdictPolicy, v.value
 	case job.handler.Disabled:
@@ -310,6 +315,7 @@ func (e *Engine) resolveNow(ctx context.Context, entry *Conflict) {
 	}
 	seen := e.read(ctx, t, entry.Key)
 	if now, err := e.core.findConflict(entry.ID); err == nil && entry.Verdict == "" && now.State == seen.State {
+		now.Base = entry.Base  // which is in its displayed form
 		addVerdict(entry, now) // adds the module and the cost
 	}
 	if seen.State == Unavailable {

@@ -92,7 +92,7 @@ func (s *store) quarantined(j Job) (catalogue.Quarantine, bool) {
 // latter case it disables the module for the table.
 func (c *conflictManager) trapped(job Job, reason string) {
 	c.journal.note(withOrigin(Conflict{
-		ID: job.conflict(), Table: job.t.name, Key: job.key, Versions: publicVersions(job.versions),
+		ID: job.conflict(), Table: job.t.name, Key: job.key, Versions: publicVersions(job.versions), Type: job.t.conflictType(job.versions),
 		State: Quarantined, Verdict: kv.VerdictTrap, Reason: reason, Plugin: job.handler.Plugin, SHA256: job.handler.SHA256, Time: c.now.UTC(),
 	}, job.origin))
 	if _, already := c.store.quarantined(job); already || !c.isCurrent(job) {
@@ -360,7 +360,7 @@ func (c *conflictManager) quarantinedConflictLocked(q catalogue.Quarantine) Conf
 	}
 	if t, ok := c.store.tables[q.Table]; ok {
 		if versions := t.siblings(string(q.Key)); siblingsHash(versions) == q.Siblings {
-			entry.Versions = publicVersions(versions)
+			entry.Versions, entry.Type = publicVersions(versions), t.conflictType(versions)
 			entry = withOrigin(entry, c.store.originOf(versions))
 		}
 	}

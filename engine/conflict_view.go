@@ -22,6 +22,8 @@ type view struct {
 	verdict string
 	fuel    uint64
 	took    time.Duration
+	// redis is set in a Redis table, where value is the displayed form.
+	redis *redisResult
 }
 
 // latest returns a view of the newest value, with the given state and reason. A value exists, since
@@ -66,7 +68,7 @@ func viewOf(versions []replica.Version, v Verdict) view {
 	if v.Kind == VerdictError {
 		state = Failed
 	}
-	w := latest(versions, state, v.Reason)
+	w := latest(versions, state, validText(v.Reason))
 	w.verdict, w.fuel = string(v.Kind), v.Fuel
 	return w
 }

@@ -124,6 +124,8 @@ func (c *Core) wireHome(by piggyback) {
 	h.piggyback, h.ackTracker, h.conflicts, c.members.home = by, &c.ackTracker, &c.conflicts, h
 	h.requesters.piggyback, h.requesters.home = by, h
 	h.handoff.piggyback, h.handoff.home, h.handoff.heartbeats = by, h, &c.heartbeats
+	h.tables.piggyback, h.tables.home, h.tables.catchUps = by, h, &c.catchUps
+	h.cleaner.piggyback, h.cleaner.home = by, h
 	c.forwarder.piggyback, c.forwarder.home, c.forwarder.persister = by, h, &c.persister
 }
 
@@ -223,6 +225,7 @@ func (c *Core) tickHomes() {
 func (c *Core) cleanUp() {
 	c.store.clusterClock.update(c.published.Load(), c.now, c.wall)
 	c.sweeper.sweep()
+	c.home.cleaner.tick()
 	c.pruneHistory()
 	c.queries.expire()
 	c.retirement.startLogEra()

@@ -43,6 +43,7 @@
 //     handler traps.
 //   - plugin.go, plugin_*.go: installing, activating and loading handlers.
 //   - home.go, home_*.go: conditional writes, updates and counters at a key's home node.
+//   - redis.go, redis_*.go: Redis tables.
 //   - disk.go, disk_*.go: persistence.
 //   - retire.go, retire_*.go: removing dead actors from the clocks.
 //   - audit.go, audit_investigate.go: detecting and repairing corruption.

@@ -26,8 +26,9 @@ type Engine struct {
 	ended  chan Ending
 	opened time.Time
 
-	stepState stepState
-	settling  settling
+	stepState    stepState
+	settling     settling
+	redisReaders sync.Pool
 
 	ctx    context.Context //nolint:containedctx // the engine's own lifetime, which its goroutines share
 	cancel context.CancelFunc
@@ -133,6 +134,8 @@ func (e *Engine) perform(effect Effect) {
 		e.jobs <- f.Job
 	case ShadowConflict:
 		e.work.Go(func() { e.shadow(f) })
+	case *runBatches:
+		e.work.Go(func() { e.runJobs(f.jobs) })
 	case PrepareHandlers:
 		e.work.Go(e.prepare)
 	case SetRoutes:

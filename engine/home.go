@@ -11,6 +11,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/redis"
 )
 
 // Home nodes.
@@ -65,6 +66,8 @@ type home struct {
 
 	requesters requesters
 	handoff    handoffReads
+	tables     tableHandoffs
+	cleaner    redisCleaner
 	leases     leases
 	// due holds the requests to consider at the end of the step. bytes is the size of all undecided
 	// ones.
@@ -111,11 +114,15 @@ type answer struct {
 	count int64
 	// time is the cluster time at the home.
 	time replica.Instant
+	// result is that of a batch, and keys are those that it has used.
+	result *redis.Result
+	keys   []string
 }
 
 func newHome() home {
 	return home{
 		requesters: requesters{by: map[clock.Actor]*requester{}}, handoff: handoffReads{round: 1, open: map[uint64]*handoffRead{}}, leases: leases{},
+		tables:  tableHandoffs{byTable: map[string]*tableHandoff{}},
 		observe: func(*request) Observer { return noObserver{} },
 	}
 }
@@ -130,6 +137,9 @@ func (h *home) admit(r *request) {
 		return
 	}
 	r.arrived, r.size = h.now, requestBytes+sizeOf(r.ws)
+	if r.batch != nil {
+		r.size += len(r.batch.Commands)
+	}
 	h.bytes += r.size
 	h.due = append(h.due, r)
 }
@@ -137,6 +147,7 @@ func (h *home) admit(r *request) {
 // tick expires handoff reads, answers and leases.
 func (h *home) tick() {
 	h.handoff.tick()
+	h.tables.tick()
 	h.requesters.expire()
 	h.due = append(h.due, h.leases.expire(h.now, h.members.isConnected, h.isLate)...)
 }
@@ -144,6 +155,9 @@ func (h *home) tick() {
 // decideDue considers every due request, and those that were queued behind a lease that it
 // releases.
 func (h *home) decideDue() {
+	if len(h.tables.byTable) > 0 {
+		h.handoff.noteView() // clients use a grant without asking the step
+	}
 	for len(h.due) > 0 {
 		due := h.due
 		h.due = nil
@@ -158,7 +172,7 @@ func (h *home) decideDue() {
 // consider decides a request, refuses it, or leaves it waiting for a lease or a handoff read.
 func (h *home) consider(r *request) {
 	t, err := h.store.tableAt(r.Table, r.Epoch)
-	if err != nil || !h.serves(t, r) || r.Kind == opReleaseLease {
+	if err != nil || !h.serves(t, r) || r.Kind == opReleaseLease || r.batch != nil && !t.isRedis() {
 		h.answerUnwritten(r, answer{err: errNotHome})
 		return
 	}
@@ -172,9 +186,13 @@ func (h *home) consider(r *request) {
 		h.answerUnwritten(r, answer{err: errNotHome, homes: homes})
 	case !isHome && h.leaving != nil:
 		h.answerUnwritten(r, answer{err: errNotHome})
+	case h.isLate(r) && t.isRedis():
+		h.answerUnwritten(r, answer{err: errBatchLate})
 	case h.isLate(r):
 		h.answerUnwritten(r, answer{err: errBusy})
 	case h.leases.maybeQueue(r):
+	case t.isRedis():
+		h.considerInTable(t, r)
 	case h.handoff.isCurrent(t, r, isHome):
 		h.decide(t, r)
 	default:
@@ -191,7 +209,14 @@ func (h *home) serves(t *table, r *request) bool {
 // isLate reports whether a request has waited so long that too little time is left to get its write
 // acknowledged.
 func (h *home) isLate(r *request) bool {
-	return h.now.Sub(r.arrived) > max(h.cfg.AckTimeout/2, 2*handoffTimeout)
+	return h.timeToDecide(r) < 0
+}
+
+func (h *home) timeToDecide(r *request) time.Duration {
+	if r.batch != nil {
+		return r.timeout*3/4 - h.now.Sub(r.arrived)
+	}
+	return max(h.cfg.AckTimeout/2, 2*handoffTimeout) - h.now.Sub(r.arrived)
 }
 
 func (h *home) decide(t *table, r *request) {
@@ -268,6 +293,7 @@ func (h *home) release(r *request) {
 
 // close stops deciding, and tells the members so that they can resend their requests elsewhere.
 func (h *home) close() {
+	h.tables.revokeAll()
 	if h.isClosed || h.members.boot.standalone || !h.store.understands(releaseFour) {
 		return
 	}
@@ -286,6 +312,9 @@ func (m *membership) homeOf(t *table, key string) clock.Actor {
 	best := m.cfg.Actor
 	if t.options.Local || m.boot.standalone {
 		return best
+	}
+	if t.isRedis() {
+		key = ""
 	}
 	seed, weight := xxh3.HashStringSeed(key, xxh3.HashString(t.name)), uint64(0)
 	vote := func(name string, actor clock.Actor, hasDisk bool) {

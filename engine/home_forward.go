@@ -17,7 +17,7 @@ import (
 
 // needsHome reports whether writes must be decided by the homes of their keys.
 func (s *store) needsHome(t *table, ws []replica.Write, op operation) bool {
-	return op.Lease != 0 || (ws[0].If != nil || t.options.Order == kv.HomeOrder) && s.hasHomes(t)
+	return op.Lease != 0 || (ws[0].If != nil || t.ordersAtHome()) && s.hasHomes(t)
 }
 
 // writeAtHome forwards writes to the homes of their keys, and waits for the answers.
@@ -181,7 +181,9 @@ func newForwardedCall(t *table, op operation, ws ...replica.Write) *forwardedCal
 
 // apply implements Input. It starts the call.
 func (call *forwardedCall) apply(c *Core) {
-	call.deadline = c.now.Add(c.cfg.AckTimeout + handoffTimeout)
+	if call.deadline = c.now.Add(c.cfg.AckTimeout + handoffTimeout); call.batch != nil {
+		call.deadline = c.now.Add(call.timeout)
+	}
 	all := &forwardedRequest{call: call, indexes: make([]int, len(call.ws))}
 	for i := range all.indexes {
 		all.indexes[i] = i
@@ -279,6 +281,7 @@ func (fw *forwarder) begin(r *forwardedRequest) {
 		operation: r.call.operation, Ticket: Ticket{r.home, r.number}, ws: r.writes(), isFinal: r.isFinal,
 		reply: func(a answer) { fw.complete(r, a) },
 	}
+	r.local.timeout = r.call.deadline.Sub(fw.now)
 	fw.home.admit(r.local)
 }
 
@@ -295,7 +298,6 @@ func (fw *forwarder) sendRequest(r *forwardedRequest) {
 	e, ws := r.call, r.writes()
 	f := requestFrame{
 		Number: r.number, Floor: fw.floor, Retirements: fw.retirement.digest, View: fw.members.homesView(), Final: r.isFinal, Operation: e.operation,
-		Objects: fw.pack(e.Table, e.Epoch, keysOf(ws), r.home),
 	}
 	for i, w := range ws {
 		f.Writes = append(f.Writes, sendWrite(w, r.versionsBefore[i]))
@@ -303,6 +305,11 @@ func (fw *forwarder) sendRequest(r *forwardedRequest) {
 	if p := fw.members.peers[r.home]; p != nil {
 		p.reachability.expect(fw.now)
 	}
+	if e.batch != nil {
+		r.resendAt = fw.now.Add(resendAfter + fw.transmit(r.home, frameBatch, batchFrame{Request: f, Timeout: e.deadline.Sub(fw.now), Batch: *e.batch}))
+		return
+	}
+	f.Objects = fw.pack(e.Table, e.Epoch, keysOf(ws), r.home)
 	r.resendAt = fw.now.Add(resendAfter + fw.transmit(r.home, frameRequest, f))
 }
 
@@ -316,7 +323,7 @@ func (fw *forwarder) onAnswer(from clock.Actor, f answerFrame) error {
 	if err != nil {
 		return err
 	}
-	if a.err == nil && a.done == nil && r.call.writes() {
+	if a.err == nil && !r.call.isAnsweredBy(a) {
 		return fmt.Errorf("%w: an answer without what was written", errFrame)
 	}
 	if joined, err := fw.join(from, f.Retirements, f.Objects); !joined {
@@ -324,6 +331,14 @@ func (fw *forwarder) onAnswer(from clock.Actor, f answerFrame) error {
 	}
 	fw.complete(r, a)
 	return nil
+}
+
+// isAnsweredBy reports whether a successful answer has everything that the call needs.
+func (call *forwardedCall) isAnsweredBy(a answer) bool {
+	if call.batch != nil {
+		return a.result != nil && a.result.IsValidFor(call.batch)
+	}
+	return a.done != nil || !call.writes()
 }
 
 // onHomeShutdown reroutes the requests that a home that is shutting down has not decided.

@@ -82,10 +82,7 @@ func (q *handoffRead) noteReceived(from clock.Actor, objects []mutationGroup) (i
 
 // isCurrent reports whether this node has the peers' versions of a request's keys.
 func (hr *handoffReads) isCurrent(t *table, r *request, isHome bool) bool {
-	if view := hr.members.homesView(); view != hr.view {
-		hr.view = view
-		hr.newRound()
-	}
+	hr.noteView()
 	if t.options.Local || hr.members.boot.standalone {
 		return true
 	}
@@ -101,15 +98,29 @@ func (hr *handoffReads) isCurrent(t *table, r *request, isHome bool) bool {
 	})
 }
 
+// noteView starts a new round if the choice of homes may have changed.
+func (hr *handoffReads) noteView() {
+	if view := hr.members.homesView(); view != hr.view {
+		hr.view = view
+		hr.newRound()
+	}
+}
+
 // wasPaused reports whether this process has just been paused for so long that the others may have
 // chosen another home meanwhile.
 func (hr *handoffReads) wasPaused() bool { return hr.now.Sub(hr.lastTick) >= hr.cfg.SuspectAfter/2 }
 
 // newRound discards all completed reads, and makes those in progress stale.
-func (hr *handoffReads) newRound() { hr.round, hr.known = hr.round+1, nil }
+func (hr *handoffReads) newRound() {
+	hr.round, hr.known = hr.round+1, nil
+	hr.home.tables.revokeAll()
+}
 
 // invalidate makes each key be read again, because mutations may have been lost on their way here.
-func (hr *handoffReads) invalidate() { hr.known = nil }
+func (hr *handoffReads) invalidate() {
+	hr.known = nil
+	hr.home.tables.noteLostFrames()
+}
 
 func (hr *handoffReads) remember(t *table, r *request) {
 	if hr.known == nil || len(hr.known) >= maxHandoffKeys {
@@ -172,7 +183,7 @@ func (hr *handoffReads) tick() {
 		hr.newRound()
 	}
 	if hr.now.After(hr.until) {
-		hr.invalidate()
+		hr.known = nil
 	}
 	for _, q := range inOrder(hr.open) {
 		hr.advance(q)
@@ -240,7 +251,7 @@ func (h *reachability) expect(now time.Time) {
 
 // note resets the state if a frame from the peer is an answer.
 func (h *reachability) note(kind frameKind) {
-	if kind == frameAck || kind == frameApplied || kind == frameAnswer || kind == frameHandoffReply {
+	if kind == frameAck || kind == frameApplied || kind == frameAnswer || kind == frameHandoffReply || kind == frameBatchAnswer || kind == frameTableHandoffReply {
 		*h = reachability{}
 	}
 }

@@ -22,6 +22,8 @@ type requesters struct {
 	home *home
 
 	by map[clock.Actor]*requester
+	// retainedBytes is the size of the results of batches among the answers.
+	retainedBytes int
 }
 
 // requester is what a home remembers of one member's requests.
@@ -41,6 +43,7 @@ type receivedRequest struct {
 	answer *answerFrame // nil until it is decided
 	// resendAt is the earliest time to send the answer again, and until is when it is dropped.
 	resendAt, until time.Time
+	retainedBytes   int
 }
 
 func (rs *requesters) onRequest(from clock.Actor, f requestFrame) error {
@@ -49,7 +52,7 @@ func (rs *requesters) onRequest(from clock.Actor, f requestFrame) error {
 		a = &requester{}
 		rs.by[from] = a
 	}
-	a.raiseFloor(f.Floor)
+	rs.raiseFloor(a, f.Floor)
 	at, known := a.find(f.Number)
 	if known {
 		rs.maybeAnswer(a.requests[at])
@@ -90,8 +93,11 @@ func (rs *requesters) read(from clock.Actor, f requestFrame) (*receivedRequest, 
 	}
 	one := &receivedRequest{request: r, keys: keysOf(r.ws), until: rs.now.Add(answerRetention)}
 	r.reply = func(a answer) {
-		one.answer, r.ws = sendAnswer(a, has), nil
+		if one.answer, r.ws = sendAnswer(a, has), nil; r.batch != nil {
+			one.keys, r.batch = a.keys, nil
+		}
 		rs.maybeAnswer(one)
+		rs.retain(one)
 	}
 	return one, nil
 }
@@ -104,6 +110,10 @@ func (rs *requesters) maybeAnswer(one *receivedRequest) {
 	}
 	f := *one.answer
 	f.Number, f.Retirements, f.Objects = one.Number, rs.retirement.digest, rs.pack(one.Table, one.Epoch, one.keys, one.Asker)
+	if f.result != nil {
+		one.resendAt = rs.now.Add(rs.transmit(one.Asker, frameBatchAnswer, batchAnswerFrame{Answer: f, Result: *f.result}))
+		return
+	}
 	one.resendAt = rs.now.Add(rs.transmit(one.Asker, frameAnswer, f))
 }
 
@@ -126,9 +136,10 @@ func (rs *requesters) shutdownNotice(to clock.Actor) (f homeShutdownFrame) {
 func (rs *requesters) expire() {
 	for actor, a := range rs.by {
 		for len(a.requests) > 0 && rs.now.After(a.requests[0].until) {
-			a.raiseFloor(a.requests[0].Number + 1)
+			rs.raiseFloor(a, a.requests[0].Number+1)
 		}
 		if rs.retirement.isFenced(actor) {
+			rs.raiseFloor(a, math.MaxUint64)
 			delete(rs.by, actor)
 		}
 	}
@@ -139,11 +150,12 @@ func (a *requester) find(number uint64) (at int, found bool) {
 }
 
 // raiseFloor forgets the requests below a number, and ignores them from then on.
-func (a *requester) raiseFloor(floor uint64) {
+func (rs *requesters) raiseFloor(a *requester, floor uint64) {
 	a.floor = max(a.floor, floor)
 	at, _ := a.find(a.floor)
 	for _, one := range a.requests[:at] {
 		one.isCanceled = true
+		rs.retainedBytes -= one.retainedBytes
 	}
 	clear(a.requests[:at])
 	if a.requests = a.requests[at:]; len(a.requests) == 0 {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
@@ -46,6 +47,10 @@ type operation struct {
 	// TTL is the time to live of the only value. If it is 0, the write carries its own expiry time,
 	// or none.
 	TTL time.Duration
+
+	// batch replaces the writes, and must be answered within timeout. Both travel in a batchFrame.
+	batch   *redis.Batch
+	timeout time.Duration
 }
 
 // operationFor returns a write operation with the given options.
@@ -110,6 +115,9 @@ type answerFrame struct {
 	Time    replica.Instant
 	Results []sentResult
 	Objects []mutationGroup
+
+	// result travels in a batchAnswerFrame.
+	result *redis.Result
 }
 
 // sentResult is the wire form of a replica.Written. Previous is an encoded delta, or nil if the
@@ -213,7 +221,7 @@ func (v sentVersion) version() replica.Version {
 
 // sendAnswer encodes an answer for a requester whose versions of the keys have the given tags.
 func sendAnswer(a answer, has []replica.VersionTag) *answerFrame {
-	f := &answerFrame{Homes: a.homes, Acked: a.acked, Count: a.count, Time: a.time}
+	f := &answerFrame{Homes: a.homes, Acked: a.acked, Count: a.count, Time: a.time, result: a.result}
 	if a.err != nil {
 		f.Reason = strings.ToValidUTF8(a.err.Error(), "?")
 		for bit, known := range wireErrors() {
@@ -243,7 +251,7 @@ func sendResult(d replica.Written, has replica.VersionTag) sentResult {
 
 // answer is the inverse of sendAnswer. Of the current versions it has only the dots.
 func (f answerFrame) answer(had [][]replica.Version) (answer, error) {
-	a := answer{homes: f.Homes, acked: f.Acked, count: f.Count, time: f.Time, err: f.err()}
+	a := answer{homes: f.Homes, acked: f.Acked, count: f.Count, time: f.Time, err: f.err(), result: f.result}
 	if len(f.Results) > 0 && len(f.Results) != len(had) || len(f.Homes) > 0 && len(f.Homes) != len(had) {
 		return a, fmt.Errorf("%w: an answer about other keys than were asked for", errFrame)
 	}

@@ -35,8 +35,10 @@ const (
 	releaseTen Release = 10
 	// releaseEleven added sharded tables.
 	releaseEleven Release = 11
+	// releaseTwelve added Redis tables.
+	releaseTwelve Release = 12
 	// LatestRelease is the release that this program implements.
-	LatestRelease = releaseEleven
+	LatestRelease = releaseTwelve
 )
 
 // releaseDigest is the pseudo-table under which a hello announces its sender's release. It is the

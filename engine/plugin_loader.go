@@ -88,7 +88,7 @@ func (l *loader) run(ctx context.Context, job Job) (view, error) {
 // call runs the job once. The view has the duration even if there is an error.
 func (l *loader) call(ctx context.Context, loaded LoadedHandler, job Job) (view, error) {
 	begin := l.now()
-	v, err := runHandler(ctx, loaded, job.key, job.versions, job.given(), job.isNew)
+	w, err := job.resolveWith(ctx, loaded)
 	took := l.now().Sub(begin)
 	if trap, ok := asTrap(err); ok {
 		return view{took: took}, &Trap{Reason: validText(trap.Reason), Fuel: trap.Fuel}
@@ -96,8 +96,6 @@ func (l *loader) call(ctx context.Context, loaded LoadedHandler, job Job) (view,
 	if err != nil {
 		return view{took: took}, fmt.Errorf("run the handler: %w", err)
 	}
-	v.Reason = validText(v.Reason)
-	w := viewOf(job.versions, v)
 	w.took = took
 	if !job.isShadow {
 		job.cache(w)

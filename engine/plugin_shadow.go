@@ -220,7 +220,7 @@ func (c *conflictManager) compareShadow(job Job, have, isQuarantined bool) {
 		return
 	}
 	c.running[job.id()] = struct{}{}
-	c.do(ShadowConflict{Job: shadow, live: live})
+	c.do(ShadowConflict{Job: shadow, live: job.t.orMerged(live, job.versions)})
 }
 
 // liveView returns what readers see of a conflict, if that is known without running a handler.
@@ -244,7 +244,7 @@ func (c *conflictManager) onShadowFinished(e shadowFinished) {
 	trap, isTrap := asTrap(e.err)
 	switch {
 	case isTrap:
-		e.view = latest(e.job.versions, Quarantined, trap.Reason)
+		e.view = e.job.t.orMerged(latest(e.job.versions, Quarantined, trap.Reason), e.job.versions)
 		e.view.verdict = kv.VerdictTrap
 	case e.err != nil:
 		c.deferred = append(c.deferred, e.job.id())

@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/changes"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
@@ -26,6 +27,8 @@ type table struct {
 	parts   [Partitions]*partition
 	views   *viewCache
 	log     *changes.Log
+	// batches is used only by a Redis table.
+	batches *batchRunner
 	// storageChange is the last change of the table's storage. isPersistent is set if the table is
 	// on disk or being moved there.
 	storageChange catalogue.StorageChange
@@ -33,7 +36,7 @@ type table struct {
 }
 
 func newTable(name string, epoch uint64, o TableOptions, self clock.Actor) *table {
-	t := &table{name: name, epoch: epoch, options: o, views: newViewCache(), log: &changes.Log{}}
+	t := &table{name: name, epoch: epoch, options: o, views: newViewCache(), log: &changes.Log{}, batches: &batchRunner{}}
 	for i := range t.parts {
 		t.parts[i] = &partition{
 			id:       catalogue.PartitionID{Table: name, Epoch: epoch, Index: i},
@@ -49,6 +52,9 @@ func newTable(name string, epoch uint64, o TableOptions, self clock.Actor) *tabl
 func replicaOptions(o TableOptions) replica.Options {
 	return replica.Options{Ordered: o.Type == OrderedSet}
 }
+
+// ordersAtHome reports whether every write goes to a home node.
+func (t *table) ordersAtHome() bool { return t.options.Order == kv.HomeOrder || t.isRedis() }
 
 func (t *table) partition(key string) *partition {
 	return t.parts[xxh3.HashString(key)%Partitions]

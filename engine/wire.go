@@ -50,6 +50,10 @@ const (
 	frameHandoffReply
 	frameQuery
 	frameReply
+	frameBatch
+	frameBatchAnswer
+	frameTableHandoff
+	frameTableHandoffReply
 )
 
 // frames gives each kind of frame its name in traces, and its receiver. No receiver may call
@@ -92,6 +96,11 @@ var frames = [...]struct {
 	frameHandoffReply:   {"canvassed", func(c *Core) receiver { return on(c, c.home.handoff.onHandoffReply) }},
 	frameQuery:          {"question", func(c *Core) receiver { return on(c, c.queries.onQuery) }},
 	frameReply:          {"reply", func(c *Core) receiver { return on(c, c.queries.onReply) }},
+
+	frameBatch:             {"batch", func(c *Core) receiver { return on(c, c.home.requesters.onBatch) }},
+	frameBatchAnswer:       {"batch answer", func(c *Core) receiver { return on(c, c.forwarder.onBatchAnswer) }},
+	frameTableHandoff:      {"table handoff", func(c *Core) receiver { return on(c, c.home.tables.onHandoff) }},
+	frameTableHandoffReply: {"table handoff reply", func(c *Core) receiver { return on(c, c.home.tables.onReply) }},
 }
 
 // FrameName names the kind of a payload, for traces.

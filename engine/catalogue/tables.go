@@ -43,7 +43,7 @@ func TableOf(c record.Codec, versions []replica.Version) (winner TableFact, foun
 			winner.Rejected = append(winner.Rejected, r.Options)
 		}
 	}
-	return winner.withContent(), found
+	return winner.withRedis().withContent(), found
 }
 
 // learnTable applies a table record and reports whether it reveals a new concurrent creation with
@@ -159,7 +159,7 @@ func (f *Facts) alter(table string) {
 	if fact.Options.Copies > 0 {
 		fact.Options.Handler = table // it may have merged with a table that named one
 	}
-	f.Tables[table] = fact.withStorageChange(f.storageChanges[table])
+	f.Tables[table] = fact.withRedis().withStorageChange(f.storageChanges[table])
 }
 
 // storageOption is the option whose record is a StorageChange instead of an Altered.

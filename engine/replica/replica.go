@@ -352,7 +352,17 @@ func (r *Replica) Between(from, to string, reverse bool) iter.Seq[string] {
 	}
 }
 
-// Behind yields the keys that follow last in hash order, which is the same on all replicas. last
+// FromHash visits the stored keys in the order of their hashes, from the given one on, until visit
+// returns false. The hashes are the same at all replicas.
+func (r *Replica) FromHash(from uint64, visit func(hash uint64, key string, versions []Version) bool) {
+	var rooms slab[[1]Version]
+	r.objects.trie.ascend(from, func(k slot) bool {
+		at := k.hashedKey()
+		return at.keyHash < from || visit(at.keyHash, at.key, r.objects.versions(k.cell, rooms.one()))
+	})
+}
+
+// Behind  yields the keys that follow last in hash order, which is the same on all replicas. last
 // need not exist; if it is empty, all keys are yielded. Keys without a value are included.
 func (r *Replica) Behind(last string) iter.Seq[string] {
 	var from hashedKey

@@ -250,6 +250,11 @@ func (r *Replica) stamp(w *Write, old *entry, ancestry *Ancestry) clock.Timestam
 	return r.hybrid.Next(w.Now, floor)
 }
 
+// NextStamp issues a timestamp after floor, for use inside a value. Later versions get later ones.
+func (r *Replica) NextStamp(now, floor clock.Timestamp) clock.Timestamp {
+	return r.hybrid.Next(now, floor)
+}
+
 // withSole is like withVersion but does not allocate if vs is empty.
 func withSole(vs []Version, v *[1]Version) []Version {
 	if len(vs) == 0 {

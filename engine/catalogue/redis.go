@@ -1,0 +1,16 @@
+package catalogue
+
+import "github.com/kvnode/kvnode/kv"
+
+// withRedis makes a table a Redis table if any of its concurrent creations was one, since every plain
+// value is a valid string. It also undoes alterations of the options that such a table cannot have.
+func (f TableFact) withRedis() TableFact {
+	isRedis := f.Options.Type == kv.Redis
+	for _, o := range f.Rejected {
+		isRedis = isRedis || o.Type == kv.Redis
+	}
+	if o := &f.Options; isRedis {
+		o.Type, o.Deletes, o.Unresolved, o.Order, o.TTL, o.Local = kv.Redis, kv.VisibleDeletes, kv.LWW, "", "", false
+	}
+	return f
+}

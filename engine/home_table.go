@@ -1,0 +1,278 @@
+package engine
+
+// The home of a whole table.
+//
+// A Redis transaction or script may use any keys, so all keys of a Redis table have the same home.
+// Instead of a handoff read for each key, it makes one handoff for the table:
+//
+//  1. It asks all connected members for their clocks of the table.
+//  2. A member first gives up its own grant and any handoff of its own, and then answers. So the clocks
+//     include everything that it has committed, and it commits nothing more without a new handoff.
+//  3. The node fetches what it lacks by ordinary repair. Once its clocks cover all answers, it has a
+//     grant: the permission to commit.
+//
+// The grant is also revoked whenever another node may have acted as the home: after a change of the
+// members, in this node's view or in a requester's, after lost frames, and after a pause.
+//
+// Requests wait for the handoff. A repair after a long network split can take minutes, however, so
+// after tableHandoffTimeout the node takes the grant anyway and raises an alarm.
+//
+// Invariant: of two nodes that hear each other, at most one has a grant that was not forced.
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/kvnode/kvnode/clock"
+)
+
+const (
+	tableHandoffTimeout = 10 * time.Second
+	// For forcedPeriod after that timeout, further handoffs wait only for handoffTimeout.
+	forcedPeriod = time.Minute
+)
+
+var errForcedGrant = errors.New("this node is the table's home node, and accepts writes although it has not caught up with all members: " +
+	"until it has, a lock in the table may have two holders")
+
+// grant lets one incarnation commit to a table. Its identity matters: a batch commits only under the
+// grant under which it began.
+type grant struct {
+	holder   clock.Actor
+	isForced bool
+	// until is extended by every tick. A goroutine that resumes after a pause of the process thus finds
+	// the grant expired, even if the step has not run yet.
+	until atomic.Pointer[time.Time]
+}
+
+// validGrant returns this node's grant for a table, or nil. Safe for concurrent use.
+func (en *env) validGrant(t *table, now time.Time) *grant {
+	if g := t.batches.grant.Load(); g != nil && g.holder == en.cfg.Actor && now.Before(*g.until.Load()) {
+		return g
+	}
+	return nil
+}
+
+// tableHandoffFrame asks for the clocks of a table. It is resent until it is answered.
+type tableHandoffFrame struct {
+	_      struct{} `cbor:",toarray"`
+	Number uint64
+	Table  string
+	Epoch  uint64
+}
+
+// tableHandoffReplyFrame has no clocks if the sender lacks the table. It lists the sender's peers,
+// because two nodes that join at once may not have heard of each other.
+type tableHandoffReplyFrame struct {
+	_      struct{} `cbor:",toarray"`
+	Number uint64
+	Table  string
+	Clocks [][]byte
+	Peers  []clock.Actor
+}
+
+// tableHandoffs obtains and revokes this node's grants.
+type tableHandoffs struct {
+	piggyback
+	home     *home
+	catchUps *catchUps
+
+	byTable map[string]*tableHandoff
+	last    uint64
+}
+
+// tableHandoff is the state of a table for which this node has wanted a grant.
+type tableHandoff struct {
+	t       *table
+	waiting []*request
+	// number is that of the attempt in progress, or 0. targets has the clocks of its members.
+	number  uint64
+	targets map[clock.Actor]*targetClocks
+	// since is when the first attempt began, or zero if no grant is wanted.
+	since, notBefore, forcedAt time.Time
+}
+
+// acquire returns the grant for a table. If there is none, it begins a handoff, after which the
+// waiting requests are due again.
+func (hs *tableHandoffs) acquire(t *table, waiting ...*request) *grant {
+	hs.home.handoff.noteView()
+	if g := hs.validGrant(t, hs.wall); g != nil {
+		return g
+	}
+	h := hs.byTable[t.name]
+	if h != nil && h.t.batches != t.batches {
+		hs.abandon(h) // it is for an earlier table of this name
+		h = nil
+	}
+	if h == nil {
+		h = &tableHandoff{t: t}
+		hs.byTable[t.name] = h
+	}
+	if h.waiting = append(h.waiting, waiting...); h.since.IsZero() {
+		h.since = hs.now
+		h.revoke()
+		hs.advance(h)
+	}
+	return nil
+}
+
+// revoke ends the grant, and makes the answers to the current attempt void.
+func (h *tableHandoff) revoke() {
+	h.t.batches.grant.Store(nil)
+	h.number, h.targets = 0, nil
+}
+
+func (hs *tableHandoffs) revokeAll() {
+	for _, h := range hs.byTable {
+		h.revoke()
+	}
+}
+
+// noteLostFrames lets handoffs in progress continue, since they fetch what was lost.
+func (hs *tableHandoffs) noteLostFrames() {
+	for _, h := range hs.byTable {
+		h.t.batches.grant.Store(nil)
+	}
+}
+
+// abandon stops wanting a grant, until a request asks for one again.
+func (hs *tableHandoffs) abandon(h *tableHandoff) {
+	h.revoke()
+	h.since = time.Time{}
+	hs.wake(h)
+}
+
+func (hs *tableHandoffs) wake(h *tableHandoff) {
+	hs.home.due, h.waiting = append(hs.home.due, h.waiting...), nil
+}
+
+func (hs *tableHandoffs) tick() {
+	for _, h := range inOrder(hs.byTable) {
+		t, err := hs.store.table(h.t.name)
+		switch g := h.t.batches.grant.Load(); {
+		case err != nil || t.batches != h.t.batches || hs.stopped || hs.home.isClosed:
+			hs.abandon(h)
+			delete(hs.byTable, h.t.name)
+		case g != nil:
+			hs.extend(g)
+		case len(h.waiting) == 0 && hs.members.homeOf(t, "") != hs.cfg.Actor && h.number == 0:
+			hs.abandon(h)
+		case !h.since.IsZero():
+			hs.advance(h)
+			hs.wake(h) // some may be late by now, or have another home
+		}
+	}
+}
+
+func (hs *tableHandoffs) extend(g *grant) { g.until.Store(new(hs.wall.Add(hs.cfg.SuspectAfter / 2))) }
+
+// advance sends what is due, and takes the grant once no member is left to wait for.
+func (hs *tableHandoffs) advance(h *tableHandoff) {
+	if hs.noteActivity(); hs.now.Before(h.notBefore) || hs.home.handoff.wasPaused() {
+		return
+	}
+	if h.number == 0 {
+		hs.last++
+		h.number, h.targets = hs.last, map[clock.Actor]*targetClocks{}
+		h.include(clock.SortedActors(hs.members.liveActors()))
+	}
+	isComplete := true
+	for _, a := range clock.SortedActors(h.targets) {
+		if !hs.members.boot.standalone && hs.home.handoff.isAwaited(a) && !hs.catchUps.isReached(h.targets[a]) {
+			isComplete = false
+			hs.ask(h, a)
+		}
+	}
+	if isComplete || hs.giveUpWaiting(h) {
+		hs.abandon(h)
+		g := &grant{holder: hs.cfg.Actor, isForced: !isComplete}
+		hs.extend(g)
+		h.t.batches.grant.Store(g)
+	}
+}
+
+func (h *tableHandoff) include(members []clock.Actor) {
+	for _, a := range members {
+		if h.targets[a] == nil {
+			h.targets[a] = &targetClocks{table: h.t.name, epoch: h.t.epoch}
+		}
+	}
+}
+
+// ask requests a member's clocks or, once they are known, starts a repair from it.
+func (hs *tableHandoffs) ask(h *tableHandoff, member clock.Actor) {
+	target := h.targets[member]
+	if hs.now.Before(target.due) {
+		return
+	}
+	if target.due = hs.now.Add(resendAfter); target.known {
+		hs.send(member, LaneFast, hs.codec.frame(frameProbe, probeOf(h.t.name, h.t.epoch, h.t.parts[:])))
+		return
+	}
+	if p := hs.members.peers[member]; p != nil {
+		p.reachability.expect(hs.now)
+	}
+	hs.transmit(member, frameTableHandoff, tableHandoffFrame{Number: h.number, Table: h.t.name, Epoch: h.t.epoch})
+}
+
+// giveUpWaiting reports whether a handoff has taken too long, and raises the alarm for that.
+func (hs *tableHandoffs) giveUpWaiting(h *tableHandoff) bool {
+	waited := hs.now.Sub(h.since)
+	if hs.now.Sub(h.forcedAt) < forcedPeriod {
+		return waited >= handoffTimeout
+	}
+	if waited >= tableHandoffTimeout {
+		h.forcedAt = hs.now
+		hs.report(Event{Kind: EventAlarm, Table: h.t.name, Err: errForcedGrant})
+	}
+	return waited >= tableHandoffTimeout
+}
+
+func (hs *tableHandoffs) onHandoff(from clock.Actor, f tableHandoffFrame) error {
+	if !hs.members.peers[from].hello.Ready {
+		hs.home.handoff.heartbeats.askHello(from) // or this node would take the grant back at once
+		return nil
+	}
+	if h := hs.byTable[f.Table]; h != nil {
+		hs.yield(h, from)
+	}
+	reply := tableHandoffReplyFrame{Number: f.Number, Table: f.Table, Peers: clock.SortedActors(hs.members.peers)}
+	for _, p := range hs.store.replicated(f.Table, f.Epoch) {
+		reply.Clocks = append(reply.Clocks, p.clock().AppendBinary(nil)) // waits for a commit in progress
+	}
+	hs.transmit(from, frameTableHandoffReply, reply)
+	return nil
+}
+
+// yield lets another node have the grant. If both keep wanting it, because their views differ, they
+// take turns. Their pauses differ, so that they do not interrupt each other's every attempt.
+func (hs *tableHandoffs) yield(h *tableHandoff, to clock.Actor) {
+	h.revoke()
+	if h.notBefore = hs.now.Add(resendAfter / 2); to.Compare(hs.cfg.Actor) < 0 {
+		h.notBefore = hs.now.Add(2 * resendAfter)
+	}
+}
+
+func (hs *tableHandoffs) onReply(from clock.Actor, f tableHandoffReplyFrame) (err error) {
+	hs.home.handoff.noteView()
+	h := hs.byTable[f.Table]
+	if h == nil || h.number != f.Number || h.targets[from] == nil || h.targets[from].known {
+		return nil
+	}
+	if len(f.Clocks) > Partitions || slices.ContainsFunc(f.Peers, clock.Actor.IsZero) {
+		return fmt.Errorf("%w: a handoff with %d clocks from the peers %v", errFrame, len(f.Clocks), f.Peers)
+	}
+	target := &targetClocks{table: h.t.name, epoch: h.t.epoch, known: true, clocks: map[int]clock.Clock{}}
+	for i, encoded := range f.Clocks {
+		if target.clocks[i], err = hs.retirement.parseClock(encoded); err != nil {
+			return err
+		}
+	}
+	h.targets[from] = target
+	h.include(f.Peers)
+	hs.advance(h)
+	return nil
+}

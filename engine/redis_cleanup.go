@@ -1,0 +1,138 @@
+package engine
+
+// Cleanup of Redis tables.
+//
+// Two kinds of key read as absent and would still be stored for ever: an empty hash or set, which
+// remembers which fields were removed, and siblings that merge to something deleted or expired. The
+// table's home walks through the keys, and removes these without a tombstone.
+//
+// That is safe once no concurrent version can arrive any more. So all known members must be connected
+// and have the key's versions, and the home must have a grant, which shows that it has all of theirs.
+
+import (
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/redis/value"
+)
+
+const (
+	// A tick examines cleanupKeys keys, and keysPerGarbage more for each that has become empty or a conflict
+	// since the last one. So at any rate of writes, only about one key in keysPerGarbage is garbage.
+	cleanupKeys, keysPerGarbage, maxCleanupKeys = 256, 8, 16 << 10
+	// cleanupMergeBytes bounds the siblings that one tick merges.
+	cleanupMergeBytes = 1 << 20
+	// The pause between two walks is short if there may be garbage.
+	shortCleanupPause, longCleanupPause = 2 * time.Second, 10 * time.Minute
+)
+
+// redisCleaner holds the walks of the tables whose home this node is.
+type redisCleaner struct {
+	piggyback
+	home *home
+
+	walks map[*batchRunner]*cleanupWalk
+}
+
+type cleanupWalk struct {
+	// cursor is 0 between two walks.
+	cursor uint64
+	nextAt time.Time
+}
+
+func (w *cleanupWalk) dueBy(at time.Time) {
+	if at.Before(w.nextAt) {
+		w.nextAt = at
+	}
+}
+
+// tick continues the walks. They start again whenever a member has been away.
+func (c *redisCleaner) tick() {
+	before := c.walks
+	c.walks = nil
+	for _, t := range c.store.tablesWhere((*table).isRedis) {
+		if !c.members.mayBeHome() || c.frozen.Load() || c.members.homeOf(t, "") != c.cfg.Actor || !c.retirement.allConnected() {
+			continue
+		}
+		w := before[t.batches]
+		if w == nil {
+			w = &cleanupWalk{nextAt: c.now.Add(shortCleanupPause)}
+		}
+		if c.walks == nil {
+			c.walks = map[*batchRunner]*cleanupWalk{}
+		}
+		c.walks[t.batches] = w
+		c.advance(t, w)
+	}
+}
+
+func (c *redisCleaner) advance(t *table, w *cleanupWalk) {
+	newGarbage := int(t.batches.newGarbage.Swap(0))
+	if newGarbage > 0 {
+		w.dueBy(c.now.Add(shortCleanupPause))
+	}
+	if w.cursor == 0 && c.now.Before(w.nextAt) || !c.mayRemove(t) {
+		return
+	}
+	if w.cursor == 0 {
+		w.nextAt = c.now.Add(longCleanupPause)
+	}
+	const pageKeys = 16
+	keys, bytes := min(cleanupKeys+keysPerGarbage*newGarbage, maxCleanupKeys), cleanupMergeBytes
+	for page := []storedKey{}; keys > 0 && bytes > 0 && w.cursor < endOfKeys; keys -= len(page) {
+		page, w.cursor = t.pageAt(w.cursor, pageKeys, page[:0])
+		for _, s := range page {
+			bytes -= c.examine(t, w, s)
+		}
+	}
+	w.cursor %= endOfKeys
+}
+
+func (c *redisCleaner) mayRemove(t *table) bool {
+	if !c.store.understands(releaseTwelve) || c.outgoing.isWindowFull() {
+		return false
+	}
+	g := c.home.tables.acquire(t)
+	return g != nil && !g.isForced
+}
+
+// examine removes a key if it is garbage, and returns how many bytes it had to merge.
+func (c *redisCleaner) examine(t *table, w *cleanupWalk, s storedKey) (mergedBytes int) {
+	if replica.IsAbsent(s.versions) || len(s.versions) == 1 && new(redisValue(s.versions[0])).Exists() {
+		return 0 // tombstones and expired keys are removed as in any table
+	}
+	for _, v := range s.versions {
+		mergedBytes += len(v.Value)
+	}
+	if _, hasHandler := c.job(t, s.key, replica.Canonical(s.versions)); hasHandler {
+		return mergedBytes // it may decide otherwise
+	}
+	merged := value.Merge(redisValues(s.versions))
+	now, isAgreed := c.store.clusterClock.agreed(c.published.Load(), c.now, c.wall)
+	if isAgreed {
+		merged.ExpireAt(now.UnixMilli())
+	}
+	if !merged.Exists() && !c.remove(t, s) || merged.RemainingExpiry() != 0 {
+		left := time.Duration(max(merged.RemainingExpiry()-c.time().UnixMilli(), 0)) * time.Millisecond
+		w.dueBy(c.now.Add(left + shortCleanupPause))
+	}
+	return mergedBytes
+}
+
+func (c *redisCleaner) remove(t *table, s storedKey) (isRemoved bool) {
+	p, members := t.partition(s.key), c.members.knownActors()
+	p.update(func(r *replica.Replica) {
+		lacks := func(member clock.Actor) bool { return !r.KnowsKey(member, s.key) }
+		if !(keyRead{s.key, p, s.versions}).hasChangedLocked() && !slices.ContainsFunc(members, lacks) {
+			_, err := r.Set(replica.Write{Key: s.key, Delete: true, Now: c.stamp()})
+			isRemoved = err == nil
+		}
+	})
+	if isRemoved {
+		c.store.markToSend(p)
+		t.views.drop(s.key)
+	}
+	return isRemoved
+}

@@ -1,0 +1,156 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/redis"
+)
+
+// errStaleBatch means that a batch was not committed, and must be routed and run again.
+var errStaleBatch = errors.New("the grant or a key has changed")
+
+// minBatchTime is what must be left of its timeout for a batch to start after it has waited.
+const minBatchTime = 400 * time.Millisecond
+
+// batchRunner runs the batches that write to one table, one at a time, and reuses their buffers.
+type batchRunner struct {
+	// grant is changed only by the step.
+	grant atomic.Pointer[grant]
+	// newGarbage counts the keys that may have become garbage; see redis_cleanup.go.
+	newGarbage atomic.Int64
+
+	mu       sync.Mutex // guards what follows; taken before the partitions' locks, and never by the step
+	tx       redis.Tx
+	keyspace keyspace
+	parts    []*partition
+	writes   []replica.Write
+	done     []replica.Written
+}
+
+// runGranted runs a batch on its client's goroutine, and waits for the acknowledgements.
+func (e *Engine) runGranted(ctx context.Context, t *table, g *grant, b *redis.Batch, r *redis.Result) (err error) {
+	run := t.batches
+	if !run.mu.TryLock() {
+		run.mu.Lock()
+		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < minBatchTime {
+			run.unlock()
+			return errBatchLate
+		}
+	}
+	var acks *waiter
+	if err = e.runLocked(ctx, t, g, b, r); err == nil && !e.sendWithoutAcks(t, run.done, t.options.Ack) {
+		acks = run.newWaiter(t)
+	}
+	if run.unlock(); acks != nil {
+		_, err = e.awaitWaiter(ctx, acks)
+	}
+	return err
+}
+
+// runLocked runs a batch and commits it. After an error nothing was written.
+func (e *Engine) runLocked(ctx context.Context, t *table, g *grant, b *redis.Batch, r *redis.Result) (err error) {
+	run := t.batches
+	run.keyspace.begin(ctx, e, t, true)
+	run.tx.Scripts = e.core.cfg.Scripts
+	if err := run.tx.Run(&run.keyspace, b, r); err != nil {
+		return err
+	}
+	run.collect(t)
+	size := sizeOf(run.writes)
+	if size > 0 {
+		if err = e.core.admitWrites(t, run.writes, t.options.Ack); err == nil {
+			err = e.awaitRoom(ctx, size)
+		}
+	}
+	if err != nil || len(run.parts) == 0 {
+		return err
+	}
+	var overwritten []string
+	if updateAll(run.parts, func() { overwritten, err = e.core.commitLocked(t, g) }); err != nil {
+		e.core.store.backlog.release(size)
+	}
+	for _, key := range overwritten {
+		e.post(conflictNoticed{t: t, key: key})
+	}
+	return err
+}
+
+// collect encodes the writes, and lists the partitions that were read or will be written.
+func (run *batchRunner) collect(t *table) {
+	var isUsed [Partitions]bool
+	for key, row := range run.tx.Writes {
+		w := redisWrite(key, row.Encode())
+		if !w.Delete && !row.Exists() {
+			run.newGarbage.Add(1)
+		}
+		run.writes, isUsed[t.partition(key).id.Index] = append(run.writes, w), true
+	}
+	for _, read := range run.keyspace.reads {
+		isUsed[read.p.id.Index] = true
+	}
+	for i, p := range t.parts {
+		if isUsed[i] {
+			run.parts = append(run.parts, p)
+		}
+	}
+}
+
+// commitLocked validates a batch and applies its writes. It returns the keys that had siblings.
+func (en *env) commitLocked(t *table, g *grant) (overwritten []string, _ error) {
+	run := t.batches
+	if en.validGrant(t, en.cfg.Now()) != g || slices.ContainsFunc(run.keyspace.reads, keyRead.hasChangedLocked) {
+		return nil, errStaleBatch
+	}
+	if err := en.checkWritableLocked(run.parts); err != nil || len(run.writes) == 0 {
+		return nil, err
+	}
+	en.prepareWrites(t, run.writes)
+	for _, w := range run.writes {
+		done, _ := t.partition(w.Key).rep.Set(w) // a write without a context cannot be refused
+		if run.done = append(run.done, replica.Written{Dot: done.Dot}); done.NumPrevious > 1 {
+			overwritten = append(overwritten, w.Key)
+		}
+	}
+	en.queue(t, run.writes, run.parts)
+	return overwritten, nil
+}
+
+// newWaiter returns nil if the last batch wrote nothing.
+func (run *batchRunner) newWaiter(t *table) *waiter {
+	if len(run.writes) == 0 {
+		return nil
+	}
+	return newWaiter(t, run.writes, run.done, t.options.Ack, redis.Timeout)
+}
+
+// usedKeys returns the keys that the last batch has read or written, sorted.
+func (run *batchRunner) usedKeys() []string {
+	keys := keysOf(run.writes)
+	for _, read := range run.keyspace.reads {
+		keys = append(keys, read.key)
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+func (run *batchRunner) unlock() {
+	run.tx.Release()
+	run.keyspace.end()
+	run.parts, run.writes, run.done = run.parts[:0], emptied(run.writes), emptied(run.done)
+	run.mu.Unlock()
+}
+
+// emptied returns a buffer for reuse, without its references, or nil if it has grown large.
+func emptied[T any](buffer []T) []T {
+	const maxKept = 256
+	if clear(buffer); cap(buffer) > maxKept {
+		return nil
+	}
+	return buffer[:0]
+}

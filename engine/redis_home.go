@@ -1,0 +1,168 @@
+package engine
+
+// Batches that pass through the step: those from other members, and those that find no grant. They
+// are requests of the home protocol (home.go), which routes them and applies each at most once.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/redis"
+)
+
+// batchKey stands for the keys of a batch in its request, since they are known only once it has run.
+const batchKey = "\x00"
+
+// maxRetainedResultBytes bounds the results that a home keeps in case their frames are lost.
+const maxRetainedResultBytes = 64 << 20
+
+var errBatchLate = fmt.Errorf("%w: the table's home node is busy, or is catching up with the other members; nothing was written", ErrOverloaded)
+
+// batchFrame is a request with a batch. Timeout is how long its sender still waits.
+type batchFrame struct {
+	_       struct{} `cbor:",toarray"`
+	Request requestFrame
+	Timeout time.Duration
+	Batch   redis.Batch
+}
+
+// batchAnswerFrame answers a batch that has succeeded. Any other gets an answerFrame.
+type batchAnswerFrame struct {
+	_      struct{} `cbor:",toarray"`
+	Answer answerFrame
+	Result redis.Result
+}
+
+// forwardBatch has the table's home run a batch, which may be this node.
+func (e *Engine) forwardBatch(ctx context.Context, t *table, b *redis.Batch, r *redis.Result) error {
+	op := operation{Level: t.options.Ack, batch: new(*b), timeout: redis.Timeout}
+	op.batch.Commands, op.batch.Watches = slices.Clone(b.Commands), slices.Clone(b.Watches) // the request may outlive the call
+	if deadline, ok := ctx.Deadline(); ok {
+		// The step should time out first, because it knows whether the batch can still be applied.
+		op.timeout = time.Until(deadline) - 2*TickInterval
+	}
+	call := newForwardedCall(t, op, replica.Write{Key: batchKey})
+	if err := e.forward(ctx, call); err != nil {
+		return err
+	}
+	if call.lastAnswer.err == nil {
+		*r = *call.lastAnswer.result
+	}
+	return call.lastAnswer.err
+}
+
+func (rs *requesters) onBatch(from clock.Actor, f batchFrame) error {
+	if f.Request.Operation.Kind != opWrite {
+		return fmt.Errorf("%w: a batch with the verb %d", errFrame, f.Request.Operation.Kind)
+	}
+	f.Request.Operation.batch, f.Request.Operation.timeout = &f.Batch, min(f.Timeout, answerRetention)
+	return rs.onRequest(from, f.Request)
+}
+
+func (fw *forwarder) onBatchAnswer(from clock.Actor, f batchAnswerFrame) error {
+	f.Answer.result = &f.Result
+	return fw.onAnswer(from, f.Answer)
+}
+
+// retain accounts for an answer that has just been sent. If there is no room for its result, a
+// requester that has missed it learns only that the outcome is unknown.
+func (rs *requesters) retain(one *receivedRequest) {
+	if one.answer.result == nil || one.isCanceled {
+		return
+	}
+	size := one.answer.result.Size()
+	if rs.retainedBytes+size > maxRetainedResultBytes {
+		one.answer, one.keys = sendAnswer(answer{err: errUnanswered}, nil), nil
+		return
+	}
+	one.retainedBytes, rs.retainedBytes = size, rs.retainedBytes+size
+}
+
+// runBatches is the effect that runs batches of one table in order. Each comes back as an input.
+type runBatches struct{ jobs []*batchJob }
+
+func (*runBatches) effect() {}
+
+// batchJob belongs to the goroutine that runs it, until it returns to the step.
+type batchJob struct {
+	request *request // only for the step
+	t       *table
+	grant   *grant
+	batch   *redis.Batch
+	lateAt  time.Time
+
+	result redis.Result
+	keys   []string
+	acks   *waiter
+	err    error
+}
+
+// considerInTable decides a request to a Redis table, or leaves it waiting for the handoff.
+func (h *home) considerInTable(t *table, r *request) {
+	g := h.tables.acquire(t, r)
+	switch {
+	case g == nil:
+		return
+	case r.batch == nil:
+		h.decide(t, r) // a batch that has read these keys meanwhile fails its validation
+		return
+	}
+	r.isDecided = true // from now on it must not be sent to another home
+	job := &batchJob{request: r, t: t, grant: g, batch: r.batch, lateAt: h.wall.Add(h.timeToDecide(r))}
+	if len(h.out) > 0 {
+		if last, ok := h.out[len(h.out)-1].(*runBatches); ok && last.jobs[0].t == t {
+			last.jobs = append(last.jobs, job)
+			return
+		}
+	}
+	h.do(&runBatches{[]*batchJob{job}})
+}
+
+func (e *Engine) runJobs(jobs []*batchJob) {
+	ctx, cancel := context.WithTimeout(e.ctx, redis.Timeout/2)
+	defer cancel()
+	for _, job := range jobs {
+		e.runJob(ctx, job)
+		e.post(job)
+	}
+}
+
+func (e *Engine) runJob(ctx context.Context, job *batchJob) {
+	run := job.t.batches
+	run.mu.Lock()
+	defer run.unlock()
+	if job.err = errBatchLate; e.core.cfg.Now().Before(job.lateAt) {
+		job.err = e.runLocked(ctx, job.t, job.grant, job.batch, &job.result)
+	}
+	if job.err == nil {
+		job.keys, job.acks = run.usedKeys(), run.newWaiter(job.t)
+	}
+}
+
+// apply implements Input. It answers the request once its writes are acknowledged.
+func (job *batchJob) apply(c *Core) {
+	h, r, a := &c.home, job.request, answer{result: &job.result, keys: job.keys}
+	switch r.isDecided = job.err == nil; {
+	case errors.Is(job.err, errStaleBatch):
+		h.due = append(h.due, r)
+	case job.err != nil:
+		h.answerUnwritten(r, answer{err: job.err})
+	case job.acks == nil:
+		h.answerUnwritten(r, a)
+	default:
+		h.release(r)
+		job.acks.timeout = r.timeout - h.now.Sub(r.arrived)
+		job.acks.done = func(_ int, err error) {
+			if a.err = err; err != nil {
+				a.result = nil
+			}
+			r.reply(a)
+		}
+		h.ackTracker.await(job.acks)
+	}
+}

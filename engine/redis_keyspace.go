@@ -1,0 +1,105 @@
+package engine
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/internal/redis/value"
+)
+
+// keyspace implements redis.Keyspace on this node's copy of a table.
+type keyspace struct {
+	ctx context.Context //nolint:containedctx // it lives for one batch
+	en  *env
+	now int64
+	t   *table
+	// reads is filled only for a batch that will be validated.
+	isValidated bool
+	reads       []keyRead
+}
+
+// keyRead is the versions that a batch has read of a key.
+type keyRead struct {
+	key      string
+	p        *partition
+	versions []replica.Version
+}
+
+func (r keyRead) hasChangedLocked() bool {
+	if len(r.versions) == 1 {
+		v, isSole := r.p.rep.Sole(r.key)
+		return !isSole || v.Dot != r.versions[0].Dot
+	}
+	return !slices.EqualFunc(r.p.rep.Get(r.key), r.versions, func(a, b replica.Version) bool { return a.Dot == b.Dot })
+}
+
+func (k *keyspace) begin(ctx context.Context, e *Engine, t *table, isValidated bool) {
+	k.ctx, k.en, k.t, k.isValidated = ctx, &e.core.env, t, isValidated
+	k.now = k.en.time().UnixMilli()
+}
+
+func (k *keyspace) end() { *k = keyspace{reads: emptied(k.reads)} }
+
+func (k *keyspace) Now() int64 { return k.now }
+
+func (k *keyspace) Elapsed() time.Duration {
+	return time.Duration(k.en.time().UnixMilli()-k.now) * time.Millisecond
+}
+
+func (k *keyspace) MaxWriteBytes() int { return redis.MaxBytes }
+
+func (k *keyspace) Load(key string) (redis.Row, error) {
+	p := k.t.partition(key)
+	if !k.isValidated {
+		if v, isSole := p.sole(key); isSole {
+			return redis.Row{Value: redisValue(v)}, nil
+		}
+	}
+	versions := p.versions(key)
+	row := k.rowOf(key, versions)
+	if k.isValidated {
+		row.Handle, k.reads = len(k.reads), append(k.reads, keyRead{key, p, versions})
+	}
+	return row, nil
+}
+
+func (k *keyspace) rowOf(key string, versions []replica.Version) redis.Row {
+	switch {
+	case len(versions) == 0:
+		return redis.Row{}
+	case len(versions) == 1:
+		return redis.Row{Value: redisValue(versions[0])}
+	case replica.IsAbsent(k.en.unexpired(versions)):
+		return redis.Row{Value: value.Merge(redisValues(versions))}
+	}
+	v := k.en.viewOfSiblings(k.ctx, k.t, strings.Clone(key), replica.Canonical(versions))
+	return redis.Row{Value: value.Decode(v.redis.stored), IsUndecided: v.state != Single && v.state != Resolved}
+}
+
+func (k *keyspace) Version(key string) uint64 {
+	return xxh3.HashStringSeed(string(replica.VersionTagOf(k.t.partition(key).versions(key))), k.t.epoch)
+}
+
+func (k *keyspace) Author(_ string, loaded *redis.Row) value.Author {
+	read := k.reads[loaded.Handle]
+	read.p.mu.Lock()
+	defer read.p.mu.Unlock()
+	return k.en.authorLocked(read.p, read.versions, loaded.Created)
+}
+
+// authorLocked returns the author of a change to a key with these versions. A handler's verdict is
+// created after all of them.
+func (en *env) authorLocked(p *partition, versions []replica.Version, created clock.Timestamp) value.Author {
+	floor := created
+	for _, v := range versions {
+		floor = max(floor, v.Stamp)
+	}
+	return value.Author{Origin: en.cfg.Actor.Origin(), Stamp: p.rep.NextStamp(en.stamp(), floor)}
+}

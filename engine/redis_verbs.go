@@ -1,0 +1,104 @@
+package engine
+
+// The ordinary verbs on a Redis table. A put is a SET, and a delete is a DEL. They go to the table's
+// home like the writes of a table with kv.HomeOrder.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/internal/redis/value"
+	"github.com/kvnode/kvnode/kv"
+)
+
+var errNoVerdict = fmt.Errorf("%w: the table's handler has no verdict on the key: put a value, or resolve the conflict", ErrConflict)
+
+// storeAsStrings converts the writes that were built from the arguments of a put. Of an exported
+// conflict between strings it keeps the siblings. Those of a counter would lose their lines.
+func storeAsStrings(ws []replica.Write, kvs []KV) (err error) {
+	for i, given := range kvs {
+		if ws[i].Value, err = redis.StoredString(given.Key, ws[i].Value, given.Type); err != nil {
+			return err
+		}
+		if err = storeSiblingsAsStrings(ws[i].Fork, given); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func storeSiblingsAsStrings(f *replica.Fork, given KV) error {
+	for i, s := range given.Siblings {
+		stored, err := redis.StoredString(given.Key, s.Value, s.Type)
+		switch {
+		case err != nil || f == nil:
+			return err
+		case s.Type == kv.CounterValue:
+			return fmt.Errorf("%w: key %.64q has siblings of a counter: settle it before the export, or use a backup", kv.ErrUnsupported, given.Key)
+		case !s.Deleted:
+			f.Siblings[i].Value = stored
+		}
+	}
+	if f != nil && f.Base != nil {
+		f.Base.Value = value.Escape(f.Base.Value)
+	}
+	return nil
+}
+
+// storingStrings adapts the function of an Update.
+func storingStrings(fn kv.UpdateFunc) kv.UpdateFunc {
+	return func(there Entry) ([]byte, error) {
+		next, err := fn(there)
+		if err != nil {
+			return nil, err
+		}
+		return redis.StoredString(there.Key, next, there.Type)
+	}
+}
+
+// rewriteRedis writes a key's merged value back, with a new time to live unless ttl is nil.
+func (e *Engine) rewriteRedis(ctx context.Context, t *table, key string, op operation, ttl *time.Duration) (Written, error) {
+	return e.update(ctx, t, key, op, func(there Entry) (replica.Write, error) {
+		switch {
+		case there.State == Unavailable:
+			return replica.Write{}, errUnavailable
+		case !isDecided(there):
+			return replica.Write{}, errNoVerdict
+		case ttl != nil && !there.Exists():
+			return replica.Write{}, ErrNotFound
+		}
+		// If these are not the versions of the entry any more, the write's condition fails.
+		w := redisWrite(key, e.core.viewOfSiblings(ctx, t, key, t.siblings(key)).redis.stored)
+		if ttl != nil {
+			w.Ends = e.core.expiryAfter(*ttl)
+		}
+		return w, checkValue(key, w.Value)
+	})
+
+}
+
+// countRedisLocked is countLocked as INCRBY does it. The requester merges any siblings first.
+func (en *env) countRedisLocked(t *table, r *request, now replica.Instant) (int64, error) {
+	w := &r.ws[0]
+	p := t.partition(w.Key)
+	versions := p.rep.Get(w.Key)
+	if len(versions) > 1 && !replica.IsAbsent(replica.Unexpired(versions, now)) {
+		return 0, errHasSiblings
+	}
+	v := value.Merge(redisValues(versions))
+	v.ExpireAt(now.UnixMilli())
+	w.Ends = r.expiryAfterIncr(w.Ends, redisExpiry(v.Expires), v.Exists())
+	if _, isNumber := v.Number(); v.Exists() && !isNumber {
+		return 0, notNumber(w.Key, errors.New("it is not a 64-bit integer"))
+	}
+	sum, fits := v.Add(en.authorLocked(p, versions, v.Created), r.By)
+	if !fits {
+		return 0, notNumber(w.Key, errors.New("the sum does not fit into 64 bits"))
+	}
+	w.Value = v.Encode().Bytes
+	return sum, nil
+}
