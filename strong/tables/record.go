@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
@@ -201,7 +202,7 @@ func Check(name string, o kv.TableOptions) error {
 			return fmt.Errorf("%w: %s: %s", kv.ErrBadOption, rule.option, rule.why)
 		}
 	}
-	return cmp.Or(tablerules.CheckOptions(o), checkPolicy(o.Shards))
+	return cmp.Or(tablerules.CheckOptions(o), redis.CheckOptions(o), checkPolicy(o.Shards))
 }
 
 // normalize returns validated options in the form in which a record stores them. Options that are

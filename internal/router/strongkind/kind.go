@@ -201,6 +201,8 @@ func (k *Kind) CreateTable(ctx context.Context, name string, o kv.TableOptions) 
 // a replica, which the Raft groups do not know, but which may get one later.
 func (k *Kind) checkRelease(ctx context.Context, o kv.TableOptions, hasIndexes bool) error {
 	switch {
+	case o.Type == kv.Redis:
+		return k.checkMembers(ctx, (*engine.Engine).CheckRedis)
 	case !o.Shards.IsZero():
 		return k.checkMembers(ctx, (*engine.Engine).CheckShards)
 	case hasIndexes || o.Type == kv.Bag:

@@ -1,0 +1,136 @@
+package tables
+
+// Redis commands on strong tables.
+//
+// A batch that only reads runs on one linearizable view. Any other is one transaction. The keys of a
+// script are not known in advance, so all batches of a table that a node receives wait in one queue,
+// and share commits.
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/internal/redis/value"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong/shard"
+	"github.com/kvnode/kvnode/strong/store"
+)
+
+// RedisTables returns the access to the tables of type kv.Redis. It is for internal use.
+func (s *Store) RedisTables(scripts redis.Scripts) redis.Tables { return redisTables{s, scripts} }
+
+func (r *record) isRedis() bool { return r.options.Type == kv.Redis }
+
+type redisTables struct {
+	store   *Store
+	scripts redis.Scripts
+}
+
+func (s *Store) redisRecord(from getter, table string) (record, error) {
+	if t, err := s.liveRecord(from, table); err == nil && !t.isRedis() {
+		return t, redis.ErrNotRedis
+	}
+	return s.usable(from, table)
+}
+
+func (all redisTables) Run(ctx context.Context, table string, b *redis.Batch, r *redis.Result) error {
+	s, commands := all.store, &redis.Tx{Scripts: all.scripts}
+	if !b.Writes {
+		return s.readFound(ctx, table, s.redisRecord, func(view *shard.View, t record) error {
+			return commands.Run(s.newKeyspace(view, t), b, r)
+		})
+	}
+	out, err := s.transactBy(ctx, s.queued(table, []string{""}, len(b.Commands)), nil, func(tx *Tx, out *outcome) error {
+		t, err := s.redisRecord(tx.raw, table)
+		if err != nil {
+			return err
+		}
+		k := s.newKeyspace(tx.raw, t)
+		if err := commands.Run(k, b, r); err != nil {
+			return err
+		}
+		for key, row := range commands.Writes {
+			if err := tx.apply(t, k.write(key, row)); err != nil {
+				return err
+			}
+		}
+		return out.expect("", t)
+	})
+	if err == nil {
+		_, err = s.awaitReplicas(ctx, out)
+	}
+	return err
+}
+
+// Scan returns everything at once, because a position in key order does not fit into a cursor.
+func (all redisTables) Scan(ctx context.Context, table string, _ uint64, _ int, visit func(string, value.Kind) bool) (uint64, error) {
+	return 0, all.store.readFound(ctx, table, all.store.redisRecord, func(view *shard.View, t record) error {
+		err := view.Scan(t.rows().Span(), store.Ascending, func(e shard.Entry) bool {
+			return ctx.Err() == nil && visit(e.Key.Name(), value.Decode(value.Stored{Bytes: e.Value}).Kind)
+		})
+		return cmp.Or(err, ctx.Err())
+	})
+}
+
+// keyspace implements redis.Keyspace on a view or a transaction. Whether a key has expired is decided
+// by the shard's time. The node's clock only converts between that and the times in commands.
+type keyspace struct {
+	from  getter
+	table record
+	clock *clock
+	// The wall clock showed beganUnix at began on the node's own clock, and beganShard on the shard's.
+	beganUnix  int64
+	began      time.Duration
+	beganShard shard.Time
+	// expiries holds the expiry time of each loaded key, by its handle. The first is a placeholder.
+	expiries []int64
+}
+
+func (s *Store) newKeyspace(from getter, t record) *keyspace {
+	return &keyspace{from: from, table: t, clock: &s.clock, beganUnix: time.Now().UnixMilli(), began: s.clock.Now(), beganShard: s.clock.shardTime(), expiries: []int64{0}}
+}
+
+func (k *keyspace) Now() int64 { return k.beganUnix }
+
+func (k *keyspace) Elapsed() time.Duration { return k.clock.Now() - k.began }
+
+func (k *keyspace) Load(key string) (redis.Row, error) {
+	e, err := getOrAbsent(k.from, k.table.rows().Key(key))
+	if err != nil || e.Version == 0 {
+		return redis.Row{}, err
+	}
+	stored := value.Stored{Bytes: e.Value}
+	if e.Ends != 0 {
+		stored.Expires = k.beganUnix + max(time.Duration(e.Ends-k.beganShard).Milliseconds(), 1)
+	}
+	k.expiries = append(k.expiries, stored.Expires)
+	return redis.Row{Value: value.Decode(stored), Handle: len(k.expiries) - 1}, nil
+}
+
+// Version is relative for a key that an earlier batch of the same commit has written, and then differs
+// from every watched one, as it should.
+func (k *keyspace) Version(key string) uint64 {
+	e, _ := getOrAbsent(k.from, k.table.rows().Key(key)) // Load has reported any error
+	return uint64(e.Version)
+}
+
+func (*keyspace) Author(string, *redis.Row) value.Author { return value.Author{} }
+
+func (*keyspace) MaxWriteBytes() int { return kv.MaxValueBytes }
+
+func (k *keyspace) write(key string, row *redis.Row) shard.Write {
+	w := shard.Write{Key: k.table.rows().Key(key), Delete: !row.Exists(), RecordsPrevious: k.table.options.WatchPrevious}
+	if w.Delete {
+		return w
+	}
+	switch w.Value = row.Encode().Bytes; row.Expires {
+	case 0:
+	case k.expiries[row.Handle]:
+		w.TTL = shard.KeepTTL
+	default:
+		w.TTL = time.Duration(row.Expires-k.beganUnix) * time.Millisecond
+	}
+	return w
+}
