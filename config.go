@@ -45,6 +45,9 @@ type Config struct {
 	// HTTP is the address (host:port) of the HTTP API. Port 0 picks a free port, and "-" turns HTTP
 	// off. Default: 127.0.0.1:7070.
 	HTTP string
+	// RESP is the address (host:port) at which the node serves Redis clients, with the users, TLS and
+	// connection limit of HTTP. Port 0 picks a free port. Default: none.
+	RESP string
 	// Route is the address on which the node accepts connections from other nodes. Port 0 picks a
 	// free port. Default: 127.0.0.1:6222.
 	Route string
@@ -228,6 +231,7 @@ func (c Config) Validate() error {
 	checks := []configCheck{
 		{validName(c.Name), "Name", c.Name, "1 to 128 letters, digits, '-', '_' or '.', starting with a letter or digit"},
 		{c.HTTP == noHTTP || validListen(c.HTTP), "HTTP", c.HTTP, "host:port such as " + DefaultHTTP + ", or '-' for no HTTP"},
+		{c.RESP == "" || validListen(c.RESP), "RESP", c.RESP, "host:port such as 127.0.0.1:6379"},
 		{validListen(c.Route), "Route", c.Route, "host:port such as " + DefaultRoute},
 		{c.Advertise == "" || validDial(c.Advertise), "Advertise", c.Advertise, dialled},
 		{validCluster(c.Cluster), "Cluster", c.Cluster, "1 to 128 printable bytes without spaces"},
@@ -360,6 +364,7 @@ func (c Config) changesNeedingRestart(next Config) []string {
 	return differingFields(map[string]bool{
 		"Name":                c.Name == next.Name,
 		"HTTP":                c.HTTP == next.HTTP,
+		"RESP":                c.RESP == next.RESP,
 		"Route":               c.Route == next.Route,
 		"Advertise":           c.Advertise == next.Advertise,
 		"Join":                slices.Equal(c.Join, next.Join),

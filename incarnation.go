@@ -178,7 +178,7 @@ func (i *incarnation) openEngine(ctx context.Context, n *Node, state *engine.Car
 		HTTP: i.advertisedHTTP(n), Route: i.bus.RouteAddr(),
 		ReadyWait: n.cfg.ReadyWait, ExpectPeers: n.cfg.AwaitOthers || n.cfg.NATSURL != "" || len(n.cfg.Join)+len(known) > 0,
 		ForgetAfter: n.cfg.ForgetAfter, SuspectAfter: n.cfg.suspectAfter(), LateBytes: n.cfg.LateBytes, Storage: n.cfg.Storage,
-		OnTrap: engine.TrapAction(n.cfg.OnTrap), Events: n.handleEvent, Builtin: handlers.Builtin, Placement: n.cfg.placement(),
+		OnTrap: engine.TrapAction(n.cfg.OnTrap), Events: n.handleEvent, Builtin: handlers.Builtin, Placement: n.cfg.placement(), Scripts: n.scripts,
 	}
 	if !i.isRestart { // after a restart the node serves even without the network, as it would in a split
 		cfg.Attached = func() bool { return i.bus.Health() == nil }
@@ -199,7 +199,7 @@ func (i *incarnation) openEngine(ctx context.Context, n *Node, state *engine.Car
 	i.tasks.Go(func() { n.credentials.WarnOfExpiry(e.Done(), n.cfg.Logger.With("node", n.cfg.Name)) })
 	i.tasks.Go(func() { i.userCheck.Run(e) })
 	i.tasks.Go(func() { n.functionSource.Follow(e) })
-	return i.openFeed(n)
+	return errors.Join(i.openFeed(n), n.redis.connect(i))
 }
 
 // knownRoutes returns the addresses of members that the data directory or the previous incarnation
@@ -316,7 +316,7 @@ func (i *incarnation) serveHTTP(n *Node, l net.Listener) error {
 	}
 	config := n.initialCfg.serverConfig(n.credentials)
 	config.Store, config.Metrics, config.Requests, config.Feed = n, n.metrics.handler(), n.metrics.requests.Set, i.publisher
-	config.PlainTable = i.contentLink.PlainTable()
+	config.PlainTable, config.Connections = i.contentLink.PlainTable(), n.connections
 	server, err := rest.NewServer(config)
 	if err != nil {
 		return errors.Join(fmt.Errorf("HTTP: %w", err), l.Close())

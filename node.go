@@ -11,8 +11,10 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/datadir"
 	"github.com/kvnode/kvnode/internal/functions/runner"
+	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/internal/handlers"
 	"github.com/kvnode/kvnode/internal/logqueue"
+	"github.com/kvnode/kvnode/internal/redis/script"
 	"github.com/kvnode/kvnode/internal/router"
 	"github.com/kvnode/kvnode/internal/router/contentkind"
 	"github.com/kvnode/kvnode/internal/router/strongkind"
@@ -69,6 +71,9 @@ type Node struct {
 	logQueue    *logqueue.Queue // lines that Config.Logger has not taken yet
 
 	functionSource *runner.Runner
+	scripts        *script.Runner
+	redis          redisPort
+	connections    *gateway.Connections
 
 	reloadMu sync.Mutex // held during Reload; taken before all other locks
 
@@ -104,18 +109,24 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if err := n.content.ReadKey(cfg.Content.KeyFile); err != nil {
 		return nil, err
 	}
+	if err := n.prepareRedis(ctx); err != nil {
+		return nil, err
+	}
 	if n.metrics, err = newMetrics(n); err != nil {
+		n.redis.close()
 		return nil, err
 	}
 	n.startOwnedTables()
 	first, err := n.bootFirst(ctx)
 	if err != nil {
+		n.redis.close()
 		n.owned.close()
 		n.metrics.unregister()
 		return nil, err
 	}
 	n.setCurrent(first)
 	n.warnOfExposure(first)
+	n.serveRedis()
 	go n.supervise(first)
 	return n, nil
 }
@@ -137,6 +148,7 @@ func newNode(cfg Config, shardDelays sharddelay.Delays) *Node {
 		ShardDelays: shardDelays, ShardEvent: n.handleShardEvent,
 	}, host)
 	n.content = n.newContentKind()
+	n.scripts, n.connections = script.NewRunner(), gateway.NewConnections(cfg.MaxConnections, cfg.Logger)
 	n.router = router.New(host, n.strong, n.content)
 	return n
 }
@@ -231,11 +243,13 @@ func (n *Node) supervise(i *incarnation) {
 	defer n.metrics.unregister()
 	defer func() { n.err = errors.Join(n.err, n.strong.Close(), n.functionSource.Close(), n.dir.Close()) }()
 	defer n.owned.close()
+	defer n.redis.close()
 	for {
 		n.handleEvent(Event{Kind: EventStarted})
 		select {
 		case <-n.closing:
 			n.handleEvent(Event{Kind: EventStopping})
+			n.redis.close()
 			n.owned.close()
 			resigns := n.cfg.ForgetOnLeave && n.strong.LeaveShards() && i.contentLink.Leave()
 			if resigns {

@@ -71,8 +71,10 @@ func (n *Node) compareUsers() {
 
 // exposedAddrs returns the addresses beyond loopback at which the node requires no authentication.
 func (n *Node) exposedAddrs(i *incarnation) (addrs []string) {
-	if n.credentials.Users == nil && !n.cfg.RequireClientCert && security.BeyondLoopback(i.httpAddr) {
-		addrs = append(addrs, i.httpAddr)
+	for _, addr := range []string{i.httpAddr, n.redis.addr} {
+		if n.credentials.Users == nil && !n.cfg.RequireClientCert && security.BeyondLoopback(addr) {
+			addrs = append(addrs, addr)
+		}
 	}
 	if route := i.bus.ListenAddr(); security.BeyondLoopback(route) && i.bus.Security() == bus.SecurityPlain {
 		addrs = append(addrs, route)
@@ -87,6 +89,7 @@ func (n *Node) warnOfExposure(i *incarnation) {
 		log.Warn("whoever reaches this address may read, write and install code: see --users and --cluster-secret-file", "address", addr)
 	}
 	n.credentials.WarnOfClearText(i.httpAddr, log)
+	n.credentials.WarnOfClearText(n.redis.addr, log)
 	if n.credentials.Users != nil && n.cfg.NATSURL != "" && i.bus.Security() == bus.SecurityPlain {
 		log.Warn("all data travels through the external NATS in the clear, and --users does not protect it there: see --nats-ca")
 	}

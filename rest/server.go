@@ -59,6 +59,9 @@ type Config struct {
 	// and is closed. Default 32768. Each takes a file descriptor, so the limit is lowered to what
 	// RLIMIT_NOFILE leaves after a reserve for the store.
 	MaxConnections int
+	// Connections replaces MaxConnections with a limit that other servers share. Only kvnode.Open can
+	// set it.
+	Connections *gateway.Connections
 
 	// Users authenticates and authorizes clients. Default: everyone may do everything.
 	Users *access.Guard
@@ -194,9 +197,8 @@ func NewServer(config Config) (*Server, error) {
 	s.admission, s.replica = s.gateway.Admission(), newReplicaServer(s)
 	s.register()
 	s.hijacked.open = map[*hijackHandler]chan struct{}{}
-	files := maxOpenFiles()
-	if s.connections.setLimit(config.MaxConnections, files); s.connections.limit < int64(config.MaxConnections) {
-		s.log.Info("connections are limited by the limit on open files", "max_connections", s.connections.limit, "open_files", files)
+	if s.connections.limit = config.Connections; config.Connections == nil {
+		s.connections.limit = gateway.NewConnections(config.MaxConnections, s.log)
 	}
 	s.http = &http.Server{
 		Handler:           http.HandlerFunc(s.serveAccepted),
@@ -346,7 +348,7 @@ func (s *Server) admit(conn *connection, rt route) (gateway.Slot, error) {
 	case rt.local && !rt.stream:
 		return gateway.Slot{}, nil
 	case conn.isOverLimit():
-		return gateway.Slot{}, s.admission.Refuse(fmt.Sprintf("%d connections are open", s.connections.limit))
+		return gateway.Slot{}, s.admission.Refuse(fmt.Sprintf("%d connections are open", s.connections.limit.Limit()))
 	case rt.stream:
 		return s.admission.AdmitStream()
 	}

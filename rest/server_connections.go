@@ -9,35 +9,19 @@ import (
 	"sync/atomic"
 
 	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/rest/internal/plain"
-)
-
-const (
-	// maxExcess is how many connections over the limit are accepted, in order to send each one
-	// error response. Any further ones are closed at once.
-	maxExcess = 128
-	// reservedFiles is the number of file descriptors kept for storage, peers and logs, or half of
-	// all if that is less.
-	reservedFiles = 4096
 )
 
 // connections tracks and limits the connections that the server has accepted. It is safe for
 // concurrent use.
 type connections struct {
-	limit, excess int64
-	count         atomic.Int64
-	open          sync.Map // net.Conn to *connection
+	limit *gateway.Connections
+	count atomic.Int64 // of this server alone
+	open  sync.Map     // net.Conn to *connection
 }
 
 type connectionKey struct{}
-
-// setLimit sets the limit to the wanted number of connections, or lower if the process has too few
-// file descriptors. files is how many it may open.
-func (all *connections) setLimit(wanted, files int) {
-	room := files - min(reservedFiles, files/2)
-	all.excess = int64(min(maxExcess, room/8))
-	all.limit = min(int64(wanted), int64(room)-all.excess)
-}
 
 // accept is the server's ConnContext.
 func (all *connections) accept(ctx context.Context, conn net.Conn) context.Context {
@@ -45,13 +29,14 @@ func (all *connections) accept(ctx context.Context, conn net.Conn) context.Conte
 		c.isHijacked = false
 		return context.WithValue(ctx, connectionKey{}, c)
 	}
-	n := all.count.Add(1)
-	c := &connection{accepted: conn, socket: conn, isExcess: n > all.limit, release: func() {}}
+	all.count.Add(1)
+	isWithinLimit, mayAnswer := all.limit.Add()
+	c := &connection{accepted: conn, socket: conn, isExcess: !isWithinLimit, release: func() {}}
 	if secured, ok := conn.(*tls.Conn); ok {
 		c.socket = secured.NetConn() // closing the TLS layer writes an alert, which may block
 	}
 	all.open.Store(conn, c)
-	if n-all.excess > all.limit {
+	if !mayAnswer {
 		_ = c.socket.Close()
 	}
 	return context.WithValue(ctx, connectionKey{}, c)
@@ -78,6 +63,7 @@ func (all *connections) find(conn net.Conn) (*connection, bool) {
 func (all *connections) remove(c *connection) {
 	c.release()
 	all.open.Delete(c.accepted)
+	all.limit.Remove()
 	all.count.Add(-1)
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/internal/feed/publisher"
+	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -20,6 +21,8 @@ type Config struct {
 	Feed *publisher.Publisher
 	// ReplayModule implements the verb of that name, which is not supported without it.
 	ReplayModule ModuleReplayer
+	// Redis runs the commands of Redis clients, which are not supported without it.
+	Redis redis.Tables
 }
 
 // Gateway is the entry point of a protocol server to one store. It is safe for concurrent use.
@@ -28,6 +31,7 @@ type Gateway struct {
 	builtins  []string
 	admission *Admission
 	sessions  sessions
+	redis     redis.Tables
 	feeds     *publisher.Publisher
 
 	replayModule ModuleReplayer
@@ -41,6 +45,7 @@ func New(config Config) *Gateway {
 		builtins:  config.Builtins,
 		admission: newAdmission(config.Limits),
 		feeds:     config.Feed,
+		redis:     config.Redis,
 
 		replayModule: config.ReplayModule,
 		replaying:    make(chan struct{}, 1),

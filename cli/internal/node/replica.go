@@ -86,6 +86,8 @@ func (c configuration) whyUnused(name string) string {
 	case "slots", "content-weight", "content-max-bytes", "content-key-file", "content-grace", "content-rate",
 		"content-interval", "content-scrub-period":
 		reason = "stores no chunks"
+	case "resp":
+		reason = "does not serve Redis clients"
 	case "plain-table":
 		reason = "does not serve the plain HTTP API"
 	case "stale-after":

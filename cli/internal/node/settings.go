@@ -50,6 +50,7 @@ func (o *nodeOptions) settings() []setting {
 	return append([]setting{
 		{"name", "Name", &o.Name, "`NAME` of this node, unique in the cluster"},
 		{"http", "HTTP", &o.HTTP, "`HOST:PORT` of the HTTP API, or '-' to disable it; port 0 picks a free port"},
+		{"resp", "RESP", &o.RESP, "`HOST:PORT` at which to serve Redis clients; off by default"},
 		{"route", "Route", &o.Route, "`HOST:PORT` on which to accept connections from other nodes; port 0 picks a free port"},
 		{"advertise", "Advertise", &o.Advertise, "`HOST:PORT` to announce to other nodes instead of --route"},
 		{"join", "Join", &o.Join, "route address (`HOST:PORT`) of another node; repeat the flag or separate with commas"},
@@ -74,7 +75,7 @@ func (o *nodeOptions) settings() []setting {
 		{"open-metrics", "OpenMetrics", &o.OpenMetrics, "serve /metrics without authentication"},
 		{"allow-origin", "AllowOrigins", &o.AllowOrigins, "`ORIGIN` of a web page that may read and write through " +
 			"a loopback node without users; repeat the flag or separate with commas"},
-		{"max-connections", "MaxConnections", &o.MaxConnections, "maximum `NUMBER` of open connections to the HTTP API"},
+		{"max-connections", "MaxConnections", &o.MaxConnections, "maximum `NUMBER` of open connections of HTTP and Redis clients"},
 		{"console", "DisableConsole", negated{&o.DisableConsole}, "serve the web console at /ui/; --console=false turns it off"},
 		{"tls-cert", "TLS.Cert", &o.TLS.Cert, "certificate `FILE` for the HTTP API; enables HTTPS"},
 		{"tls-key", "TLS.Key", &o.TLS.Key, "private key `FILE` for --tls-cert"},

@@ -134,7 +134,11 @@ func openProcess(ctx context.Context, config configuration) (process, error) {
 type nodeProcess struct{ *kvnode.Node }
 
 func (p nodeProcess) describe(config configuration) string {
-	return fmt.Sprintf("node %s of cluster %s: HTTP on %s, routes on %s", config.Name, config.Cluster, config.httpURL(p.HTTPAddr()), routesOf(p.Node))
+	line := fmt.Sprintf("node %s of cluster %s: HTTP on %s, routes on %s", config.Name, config.Cluster, config.httpURL(p.HTTPAddr()), routesOf(p.Node))
+	if p.RESPAddr() != "" {
+		line += ", Redis clients on " + p.RESPAddr()
+	}
+	return line
 }
 
 func (p nodeProcess) reload(ctx context.Context, config configuration) ([]string, error) {

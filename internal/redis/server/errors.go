@@ -1,0 +1,63 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// The codes of failures. LOADING and TRYAGAIN must never be used: if the first command of a pipeline
+// gets one, go-redis resends all of it.
+const (
+	// unavailable means that nothing was written, and nothing will be.
+	unavailable = "UNAVAILABLE "
+	// inDoubt means that the command may have been applied, or may be yet.
+	inDoubt = "INDOUBT "
+)
+
+// replyTo converts an error of the gateway, which may be nil.
+func replyTo(err error) redis.Error {
+	is := func(causes ...error) bool {
+		return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
+	}
+	code := "ERR "
+	switch {
+	case err == nil:
+		return ""
+	case is(kv.ErrNotAcknowledged, kv.ErrOutcomeUnknown):
+		code = inDoubt
+	case is(access.ErrForbidden):
+		code = "NOPERM "
+	case is(access.ErrUnauthenticated):
+		code = "NOAUTH "
+	case is(kv.ErrNotReady, kv.ErrNoQuorum, kv.ErrOverloaded, kv.ErrLocked, kv.ErrClosed, kv.ErrDiskFull, kv.ErrOldMembers, access.ErrTooManyRequests):
+		code = unavailable
+	case is(context.DeadlineExceeded, context.Canceled):
+		return unavailable + "the command could not be run in time, and has written nothing: try again"
+	}
+	return redis.Error(code + err.Error())
+}
+
+func (c *conn) writeError(err redis.Error) {
+	if strings.HasPrefix(string(err), unavailable) {
+		c.server.unavailable.Add(1)
+	} else if strings.HasPrefix(string(err), inDoubt) {
+		c.server.inDoubt.Add(1)
+	}
+	c.out.Error(string(err))
+}
+
+func errUnknown(args [][]byte) redis.Error {
+	const maxQuoted = 128
+	var quoted []byte
+	for i := 1; i < len(args) && len(quoted) < maxQuoted; i++ {
+		quoted = fmt.Appendf(quoted, "'%.*s' ", maxQuoted-len(quoted), args[i])
+	}
+	return redis.Error(fmt.Sprintf("ERR unknown command '%.*s', with args beginning with: %s", maxQuoted, args[0], quoted))
+}

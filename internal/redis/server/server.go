@@ -1,0 +1,221 @@
+// Package server serves Redis clients over TCP or TLS.
+//
+// Each connection has one goroutine. It parses the commands that have arrived, collects them into a
+// batch, has the gateway run that, and writes all replies at once (conn.go, batch.go). Commands that
+// concern the connection or a whole table end the batch, and are handled here (dispatch.go).
+//
+// A client resends its commands after a timeout or a closed connection, and a repeated INCR counts
+// twice. So the server avoids both:
+//
+//   - Every command but a flush is answered within redis.Timeout of being read. The first word of an
+//     error says whether it may have been applied (errors.go).
+//   - The server outlives the node's restarts in place, and Close lets it answer what it has read.
+//   - It keeps reading while replies wait for a client that is still sending (outbox.go).
+//
+// The buffers of all connections share one limit, above which the largest connection is closed.
+package server
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/gateway"
+	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/internal/redis/script"
+)
+
+const (
+	maxBufferedBytes = 512 << 20
+	// deadlineStep is the time during which commands share one deadline, and so one timer.
+	deadlineStep = 100 * time.Millisecond
+	acceptPause  = 50 * time.Millisecond
+)
+
+// Config configures a Server.
+type Config struct {
+	Gateway *gateway.Gateway
+	Scripts *script.Runner
+	// Users is nil if there is no login, and TLS for plain TCP.
+	Users             *access.Guard
+	TLS               *tls.Config
+	RequireClientCert bool
+	// Connections may be shared with other servers.
+	Connections *gateway.Connections
+	// Node is the node's name, for INFO.
+	Node   string
+	Logger *slog.Logger
+}
+
+// Stats is a snapshot of a server's counters.
+type Stats struct {
+	Connections   int
+	BufferedBytes int64
+	// Unavailable and InDoubt count the commands that got these errors.
+	Commands, Unavailable, InDoubt uint64
+	// Dropped counts the connections that were refused or closed because of a limit.
+	Dropped uint64
+}
+
+// Server is safe for concurrent use.
+type Server struct {
+	cfg      Config
+	handlers map[string]handler
+	channels channels
+	started  time.Time
+	warnings rate.Sometimes
+
+	ctx       context.Context //nolint:containedctx // it ends when Close stops waiting
+	cancel    context.CancelFunc
+	deadline  atomic.Pointer[deadline]
+	isClosing atomic.Bool
+	tasks     sync.WaitGroup
+
+	lastID, bufferedBytes                   atomic.Int64
+	commands, unavailable, inDoubt, dropped atomic.Uint64
+
+	mu       sync.Mutex // guards what follows
+	listener net.Listener
+	conns    map[*conn]struct{}
+}
+
+// New returns a server. It starts nothing.
+func New(cfg Config) *Server {
+	s := &Server{cfg: cfg, handlers: handlers(), started: time.Now(), conns: map[*conn]struct{}{}}
+	s.warnings.Interval = time.Second
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	return s
+}
+
+// Start accepts connections until Close, which also closes the listener.
+func (s *Server) Start(listener net.Listener) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.listener = listener; s.isClosing.Load() {
+		_ = listener.Close()
+		return
+	}
+	s.tasks.Go(func() {
+		for {
+			switch socket, err := listener.Accept(); {
+			case errors.Is(err, net.ErrClosed):
+				return
+			case err != nil:
+				s.warn("cannot accept a Redis client", "error", err)
+				time.Sleep(acceptPause)
+			default:
+				s.accept(socket)
+			}
+		}
+	})
+}
+
+// Close stops reading, and waits until the commands that were read are answered.
+func (s *Server) Close() {
+	s.mu.Lock()
+	if s.isClosing.Store(true); s.listener != nil {
+		_ = s.listener.Close()
+	}
+	s.mu.Unlock()
+	s.eachConn(func(c *conn) { _ = c.socket.SetReadDeadline(time.Now()) })
+	cutOff := time.AfterFunc(redis.Timeout+time.Second/2, func() {
+		s.cancel()
+		s.eachConn(func(c *conn) { c.outbox.close() })
+	})
+	s.tasks.Wait()
+	cutOff.Stop()
+	s.cancel()
+}
+
+// Stats returns the current counters.
+func (s *Server) Stats() Stats {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return Stats{
+		Connections: len(s.conns), BufferedBytes: s.bufferedBytes.Load(),
+		Commands: s.commands.Load(), Unavailable: s.unavailable.Load(), InDoubt: s.inDoubt.Load(), Dropped: s.dropped.Load(),
+	}
+}
+
+func (s *Server) accept(socket net.Conn) {
+	isWithinLimit, mayAnswer := s.cfg.Connections.Add()
+	c := newConn(s, socket)
+	if !mayAnswer {
+		c.outbox.close()
+	}
+	s.mu.Lock()
+	s.conns[c] = struct{}{}
+	s.mu.Unlock()
+	s.tasks.Go(func() {
+		defer s.cfg.Connections.Remove()
+		if isWithinLimit {
+			c.serve()
+		} else {
+			c.refuse()
+		}
+		c.close()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.conns, c)
+	})
+}
+
+func (s *Server) eachConn(do func(*conn)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.conns {
+		do(c)
+	}
+}
+
+// limitMemory closes the largest connections until the buffers are within their limit.
+func (s *Server) limitMemory() {
+	if s.bufferedBytes.Load() <= maxBufferedBytes {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for s.bufferedBytes.Load() > maxBufferedBytes {
+		var largest *conn
+		most := 0
+		for c := range s.conns {
+			if size := c.outbox.heldBytes(); size > most {
+				largest, most = c, size
+			}
+		}
+		if largest == nil {
+			return
+		}
+		largest.drop("all connections together buffer more than 512 MiB, and this one the most")
+	}
+}
+
+// warn logs something that a client can cause at any rate.
+func (s *Server) warn(message string, args ...any) {
+	s.warnings.Do(func() { s.cfg.Logger.Warn(message, args...) })
+}
+
+type deadline struct {
+	ctx     context.Context //nolint:containedctx // it is shared to save a timer for each command
+	cancel  context.CancelFunc
+	renewAt time.Time
+}
+
+// contextAt returns the context for commands that were read at a time.
+func (s *Server) contextAt(now time.Time) context.Context {
+	d := s.deadline.Load()
+	if d == nil || now.After(d.renewAt) {
+		d = &deadline{renewAt: now.Add(deadlineStep)}
+		d.ctx, d.cancel = context.WithDeadline(s.ctx, now.Add(redis.Timeout)) // its timer releases it
+		s.deadline.Store(d)
+	}
+	return d.ctx
+}

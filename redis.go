@@ -1,0 +1,106 @@
+package kvnode
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+
+	"github.com/kvnode/kvnode/internal/gateway"
+	"github.com/kvnode/kvnode/internal/redis/server"
+)
+
+// redisPort is the part of a node that serves Redis clients. It outlives incarnations, so that their
+// connections survive a restart in place. The zero value is that of a node without Config.RESP.
+type redisPort struct {
+	server *server.Server
+	addr   string
+	// listener is open before the node is ready only if the system has picked its port.
+	listener net.Listener
+	// stopWaiting cancels the wait for readiness, and returns once it has ended.
+	stopWaiting func()
+}
+
+// RESPAddr returns the address at which the node serves Redis clients once it is ready, or "" if it
+// does not.
+func (n *Node) RESPAddr() string { return n.redis.addr }
+
+// prepareRedis checks that the address is free, before the node joins its cluster.
+func (n *Node) prepareRedis(ctx context.Context) error {
+	if n.cfg.RESP == "" {
+		return nil
+	}
+	listener, err := listenForRedis(ctx, n.cfg.RESP)
+	if err != nil {
+		return err
+	}
+	cfg := server.Config{
+		Gateway: gateway.New(gateway.Config{Store: n, Builtins: Builtins(), Redis: n.router.RedisTables(n.scripts)}),
+		Scripts: n.scripts, Users: n.credentials.Users, RequireClientCert: n.cfg.RequireClientCert,
+		Connections: n.connections, Node: n.cfg.Name, Logger: n.cfg.Logger,
+	}
+	if n.credentials.HTTP != nil {
+		cfg.TLS = n.credentials.HTTP.Server()
+	}
+	n.redis = redisPort{server: server.New(cfg), addr: listener.Addr().String(), listener: listener, stopWaiting: func() {}}
+	if !strings.HasSuffix(n.cfg.RESP, ":0") {
+		n.redis.listener, _ = nil, listener.Close()
+	}
+	return nil
+}
+
+func listenForRedis(ctx context.Context, addr string) (net.Listener, error) {
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
+	if err != nil {
+		return nil, fmt.Errorf("listen for Redis clients: %w; choose another address with --resp (Config.RESP)", err)
+	}
+	return listener, nil
+}
+
+// serveRedis opens the port once the node is ready. Until then, clients try another node.
+func (n *Node) serveRedis() {
+	p := &n.redis
+	if p.server == nil {
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	p.stopWaiting = func() { cancel(); <-done }
+	go func() {
+		defer close(done)
+		err := n.AwaitReady(ctx)
+		if err == nil && p.listener == nil {
+			p.listener, err = listenForRedis(ctx, n.cfg.RESP)
+		}
+		if err == nil {
+			p.server.Start(p.listener)
+		} else if ctx.Err() == nil {
+			nodeHost{n}.Alarm(err)
+		}
+	}()
+}
+
+// connect relays pub/sub over an incarnation's network.
+func (p *redisPort) connect(i *incarnation) error {
+	if p.server == nil {
+		return nil
+	}
+	port, err := i.bus.Port(server.PortName)
+	if err != nil {
+		return fmt.Errorf("network: %w", err)
+	}
+	relay, done := p.server.Connect(port), i.engine.Done()
+	i.tasks.Go(func() { relay.Run(done) })
+	return nil
+}
+
+// close answers the commands that have been read. It may be called more than once.
+func (p *redisPort) close() {
+	if p.server == nil {
+		return
+	}
+	p.stopWaiting()
+	if p.server.Close(); p.listener != nil {
+		_ = p.listener.Close() // in case the server never got it
+	}
+}
