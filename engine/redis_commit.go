@@ -31,6 +31,7 @@ type batchRunner struct {
 	parts    []*partition
 	writes   []replica.Write
 	done     []replica.Written
+	encoded  []byte // the typed values of writes, which the replicas copy
 }
 
 // runGranted runs a batch on its client's goroutine, and waits for the acknowledgements.
@@ -61,7 +62,8 @@ func (e *Engine) runLocked(ctx context.Context, t *table, g *grant, b *redis.Bat
 	if err := run.tx.Run(&run.keyspace, b, r); err != nil {
 		return err
 	}
-	run.collect(t)
+	_, hasHandler := e.core.store.handler(t)
+	run.collect(t, hasHandler)
 	size := sizeOf(run.writes)
 	if size > 0 {
 		if err = e.core.admitWrites(t, run.writes, t.options.Ack); err == nil {
@@ -82,10 +84,11 @@ func (e *Engine) runLocked(ctx context.Context, t *table, g *grant, b *redis.Bat
 }
 
 // collect encodes the writes, and lists the partitions that were read or will be written.
-func (run *batchRunner) collect(t *table) {
+func (run *batchRunner) collect(t *table, hasHandler bool) {
 	var isUsed [Partitions]bool
 	for key, row := range run.tx.Writes {
-		w := redisWrite(key, row.Encode())
+		w := redisWrite(key, row.EncodeIn(&run.encoded))
+		w.OmitsAncestry = !hasHandler // only a handler needs a base
 		if !w.Delete && !row.Exists() {
 			run.newGarbage.Add(1)
 		}
@@ -143,6 +146,9 @@ func (run *batchRunner) unlock() {
 	run.tx.Release()
 	run.keyspace.end()
 	run.parts, run.writes, run.done = run.parts[:0], emptied(run.writes), emptied(run.done)
+	if run.encoded = run.encoded[:0]; cap(run.encoded) > frameBytes {
+		run.encoded = nil
+	}
 	run.mu.Unlock()
 }
 

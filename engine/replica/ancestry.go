@@ -131,6 +131,8 @@ func (anc *Ancestry) isLinear(v Version) bool {
 func (r *Replica) ancestryOf(w *Write, old *entry, kept []Version) *Ancestry {
 	isAhead := r.isAheadOfReplica(w, old) // the client may have seen, and overwritten, versions unknown here
 	switch {
+	case w.OmitsAncestry:
+		return nil
 	case len(kept) > 0 && len(w.Context)+len(w.Over) == 0:
 		return r.rootAncestry
 	case len(kept) > 0:

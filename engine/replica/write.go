@@ -43,6 +43,8 @@ type Write struct {
 	// Origin lets the new version record that it overwrote nothing, which the function [Origin]
 	// uses. Set it only if no member runs the first release, which does not pass that on.
 	Origin bool
+	// OmitsAncestry saves the cost of remembering what the write replaces. Its conflicts have no base.
+	OmitsAncestry bool
 	// Alone means that no other member is known. The mutation then bypasses the outbox and the dot
 	// log, unless they have earlier mutations of the key.
 	Alone bool

@@ -83,14 +83,18 @@ func decodeTyped(stored []byte) (_ Value, ok bool) {
 }
 
 // Encode is the inverse of Decode.
-func (v *Value) Encode() Stored {
+func (v *Value) Encode() Stored { return v.EncodeIn(new([]byte)) }
+
+// EncodeIn is like Encode, but appends a typed value to a buffer, and returns that part of it.
+func (v *Value) EncodeIn(buffer *[]byte) Stored {
 	switch {
 	case v.Kind <= Tombstone:
 		return Stored{IsDeleted: true, Stamp: v.Cleared}
 	case v.Kind == String && v.Created == 0 && !IsTyped(v.text):
 		return Stored{Bytes: v.text, Expires: v.Expires}
 	}
-	b := append(append(make([]byte, 0, headerBytes+v.Size()), prefix...), byte(v.Kind))
+	start := len(*buffer)
+	b := append(append(slices.Grow(*buffer, headerBytes+v.Size()), prefix...), byte(v.Kind))
 	b = append(appendFixed(b, v.Created, v.Cleared), v.text...)
 	for _, l := range v.lines {
 		b = appendFixed(l.appendTo(b), uint64(l.created), uint64(l.sum))
@@ -102,7 +106,8 @@ func (v *Value) Encode() Stored {
 		}
 		b = c.appendFields(binary.AppendUvarint(b, uint64(c.count)))
 	}
-	return Stored{Bytes: b, Expires: v.Expires}
+	*buffer = b
+	return Stored{Bytes: slices.Clip(b[start:]), Expires: v.Expires}
 }
 
 // Size returns the length of a string, or about that of another value's stored form.
