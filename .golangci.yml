@@ -190,6 +190,8 @@ linters:
           files: ["**/engine/*.go", "!$test"]
           list-mode: lax
           allow:
+            - github.com/kvnode/kvnode/internal/redis$
+            - github.com/kvnode/kvnode/internal/redis/value$
             - github.com/kvnode/kvnode/clock$
             - github.com/kvnode/kvnode/engine/catalogue$
             - github.com/kvnode/kvnode/engine/changes$
@@ -283,6 +285,8 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/kvnode/kvnode/internal/redis$
+            - github.com/kvnode/kvnode/internal/redis/value$
             - github.com/kvnode/kvnode/access$
             - github.com/kvnode/kvnode/internal/feed$
             - github.com/kvnode/kvnode/internal/feed/publisher$
@@ -290,6 +294,19 @@ linters:
             - github.com/kvnode/kvnode/kv/backend$
           deny:
             - {pkg: net/http, desc: "the gateway serves every protocol and knows none"}
+        redis:
+          files: ["${config-path}/internal/redis/*.go", "**/internal/redis/value/*.go", "**/internal/resp/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/kvnode/kvnode/clock$
+            - github.com/kvnode/kvnode/internal/redis/value$
+            - github.com/kvnode/kvnode/internal/resp$
+            - github.com/kvnode/kvnode/kv$
+            - github.com/zeebo/xxh3$
+          deny:
+            - {pkg: net$, desc: "commands are functions of values and a time"}
+            - {pkg: sync$, desc: "commands are functions of values and a time"}
         lock:
           files: ["${config-path}/internal/lock/*.go", "!$test"]
           list-mode: strict
@@ -366,6 +383,8 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/kvnode/kvnode/internal/redis$
+            - github.com/kvnode/kvnode/internal/redis/value$
             - github.com/kvnode/kvnode/strong/internal/multiraft$
             - github.com/kvnode/kvnode/strong/internal/sharding$
             - github.com/kvnode/kvnode/internal/bag$
@@ -579,6 +598,8 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/kvnode/kvnode/internal/redis$
+            - github.com/kvnode/kvnode/internal/redis/value$
             - github.com/kvnode/kvnode/clock$
             - github.com/kvnode/kvnode/engine$
             - github.com/kvnode/kvnode/internal/functions$
@@ -693,6 +714,7 @@ linters:
           files: ["**/cli/*.go", "**/cli/internal/**/*.go", "!$test"]
           list-mode: lax
           allow:
+            - github.com/kvnode/kvnode/internal/resp/client$
             - github.com/kvnode/kvnode$
             - github.com/kvnode/kvnode/access$
             - github.com/kvnode/kvnode/certs$
