@@ -94,6 +94,7 @@ func defineNode(define func(kind prometheus.ValueType, name, help string, labels
 	defineAccess(define)
 	defineFeed(define)
 	defineContent(define)
+	defineRedis(define)
 }
 
 // defineBus defines the metrics of the network between nodes.
@@ -268,6 +269,7 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	emitShards(emit, n.strong.ShardStats())
 	emitStrong(emit, n.strong.Stats(context.Background()))
 	emitFeed(emit, &m.feed)
+	emitRedis(emit, n.redis.server)
 	emitCertificates(emit, n.credentials)
 	if h := n.strong.Health(kv.WithCallOptions(context.Background(), kv.CallOptions{Local: true})); h != nil { // a scrape must not wait for a quorum
 		emit("consistent_up", oneIf(h.Problem == ""))
