@@ -30,7 +30,7 @@ func runConsole(ctx context.Context, out io.Writer, port int) (err error) {
 
 	n := newNarrator(out)
 	n.printf("Starting three nodes with sample data.")
-	lab, err := kvnode.OpenLab(ctx, demoNames(), func(c *kvnode.Config) { c.DataDir = filepath.Join(dir, c.Name) })
+	lab, err := kvnode.OpenLab(ctx, demoNames(), func(c *kvnode.Config) { c.DataDir, c.RESP = filepath.Join(dir, c.Name), anyLoopbackPort })
 	if err != nil {
 		return fmt.Errorf("start the cluster: %w", err)
 	}
@@ -44,6 +44,7 @@ func runConsole(ctx context.Context, out io.Writer, port int) (err error) {
 
 	n.printf("\nOpen %s in a browser.\n", n.bold("http://"+listener.Addr().String()+"/"))
 	n.printf("For the command line: export KVNODE_ADDR=%s", lab.Node("ada").HTTPAddr())
+	n.printf("For redis-cli -u: redis://%s is ada, and redis://%s is bob.", lab.Node("ada").RESPAddr(), lab.Node("bob").RESPAddr())
 	n.printf("Press Ctrl-C to stop the nodes and delete their data.")
 	server := &http.Server{Handler: newProxy(lab), ReadHeaderTimeout: 10 * time.Second}
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()

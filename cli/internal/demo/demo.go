@@ -30,12 +30,15 @@ func Command() *cli.Command {
 			"yourself in the web console. It leaves nothing behind.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "console", Usage: "keep the nodes running until Ctrl-C, and print the address of their web console"},
+			&cli.BoolFlag{Name: "redis", Usage: "show two Redis clients that count and fill a cart across a network split"},
 			&cli.IntFlag{Name: "port", Usage: "loopback `PORT` for --console", DefaultText: "a free port"},
 		},
 		Action: func(c *cli.Context) error {
 			switch {
 			case c.Args().Present():
 				return cli.Exit("demo takes no arguments", 2)
+			case c.Bool("console") && c.Bool("redis"):
+				return shell.Usagef("leave out --redis: with --console, the nodes serve your own Redis clients")
 			case c.Bool("console"):
 				return runConsole(c.Context, c.App.Writer, c.Int("port"))
 			case c.IsSet("port"):
@@ -43,6 +46,9 @@ func Command() *cli.Command {
 			}
 			ctx, cancel := context.WithTimeout(c.Context, demoTimeout)
 			defer cancel()
+			if c.Bool("redis") {
+				return runRedisDemo(ctx, c.App.Writer)
+			}
 			return runDemo(ctx, c.App.Writer)
 		},
 	}, "kvnode demo", "kvnode demo --console")
@@ -78,7 +84,11 @@ func runDemo(ctx context.Context, out io.Writer) (err error) {
 		return fmt.Errorf("start the cluster: %w", err)
 	}
 	defer func() { err = errors.Join(err, d.lab.Close(context.WithoutCancel(ctx))) }()
-	for _, act := range []func(context.Context) error{d.write, d.split, d.heal, d.agree, d.trap, d.recover} {
+	return d.runSteps(ctx, d.write, d.split, d.heal, d.agree, d.trap, d.recover)
+}
+
+func (d *demo) runSteps(ctx context.Context, steps ...func(context.Context) error) error {
+	for _, act := range steps {
 		if err := act(ctx); err != nil {
 			return err
 		}
@@ -114,7 +124,7 @@ func (d *demo) write(ctx context.Context) error {
 	return nil
 }
 
-func (d *demo) split(ctx context.Context) error {
+func (d *demo) cut(ctx context.Context) error {
 	d.step("2", "The network splits: {ada} | {bob, cyd}; both sides keep writing")
 	d.lab.Cut([]string{"ada"}, []string{"bob", "cyd"})
 	for name, peers := range map[string]int{"ada": 0, "bob": 1, "cyd": 1} {
@@ -123,6 +133,13 @@ func (d *demo) split(ctx context.Context) error {
 		}
 	}
 	d.printf("The routes are cut: ada is isolated, while bob and cyd can still reach each other.")
+	return nil
+}
+
+func (d *demo) split(ctx context.Context) error {
+	if err := d.cut(ctx); err != nil {
+		return err
+	}
 	if err := d.put(ctx, "ada", demoKey, `{"lines":[{"sku":"apple","qty":3}]}`); err != nil {
 		return err
 	}

@@ -8,9 +8,17 @@ import (
 )
 
 func TestDemoChecksEveryClaimThatItMakes(t *testing.T) {
+	t.Parallel()
 	var out bytes.Buffer
 	err := runDemo(t.Context(), &out)
 	require.NoError(t, err, "%s", &out)
 	t.Log(out.String())
 	require.Contains(t, out.String(), "claims checked")
+}
+
+func TestRedisDemoEndsWithTheExactSum(t *testing.T) {
+	t.Parallel()
+	var out bytes.Buffer
+	require.NoError(t, runRedisDemo(t.Context(), &out), "%s", &out)
+	require.Regexp(t, `bob> GET visits +17`, out.String())
 }
