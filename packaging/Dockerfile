@@ -18,7 +18,7 @@ COPY --chmod=755 kvnode-linux-${TARGETARCH} /usr/bin/kvnode
 ENV PATH=/usr/bin
 # Kubernetes can check runAsNonRoot only if the user is a number.
 USER 65532:65532
-EXPOSE 7070 6222
+EXPOSE 7070 6222 6379
 ENTRYPOINT ["kvnode"]
 # The name is fixed because the default, the host name, changes with each container.
 CMD ["start", "--name=kvnode", "--http=0.0.0.0:7070", "--data=/data", "--storage=disk"]

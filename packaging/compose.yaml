@@ -7,6 +7,7 @@ x-node: &node
   pull_policy: never
   environment:
     KVNODE_HTTP: 0.0.0.0:7070
+    KVNODE_RESP: 0.0.0.0:6379
     KVNODE_ROUTE: 0.0.0.0:6222
     KVNODE_JOIN: a:6222,b:6222,c:6222
     KVNODE_DATA: /data
@@ -28,17 +29,17 @@ services:
   a:
     <<: *node
     command: [start, --name=a, "--advertise=a:6222"]
-    ports: ["127.0.0.1:7070:7070"]
+    ports: ["127.0.0.1:7070:7070", "127.0.0.1:6380:6379"]
     volumes: ["a:/data"]
   b:
     <<: *node
     command: [start, --name=b, "--advertise=b:6222"]
-    ports: ["127.0.0.1:7071:7070"]
+    ports: ["127.0.0.1:7071:7070", "127.0.0.1:6381:6379"]
     volumes: ["b:/data"]
   c:
     <<: *node
     command: [start, --name=c, "--advertise=c:6222"]
-    ports: ["127.0.0.1:7072:7070"]
+    ports: ["127.0.0.1:7072:7070", "127.0.0.1:6382:6379"]
     volumes: ["c:/data"]
 
 volumes:

@@ -10,6 +10,7 @@ storage: disk
 # SECURITY.md and ROUTES.md in /usr/share/doc/kvnode/docs.
 http: 127.0.0.1:7070
 route: 127.0.0.1:6222
+# resp: 127.0.0.1:6379
 
 # name: a
 # join: [b.example.com:6222, c.example.com:6222]

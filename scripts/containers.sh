@@ -27,7 +27,7 @@ isolate() {
 		declare -F "scenario_$scenario" >/dev/null || fail "no scenario $scenario: use short, or some of ${ALL[*]}"
 	done
 	((EUID == 0)) || fail "namespaces need root"
-	need buildah curl dnsmasq ip jq nsenter pgrep setpriv unshare
+	need buildah curl dnsmasq ip jq nsenter pgrep redis-cli setpriv unshare
 	/usr/bin/python3 -c 'import yaml' || fail "python3-yaml is missing"
 	WORK=$(mktemp -d "${TMPDIR:-/tmp}/kvnode-containers.XXXXXX")
 	trap clean_up EXIT

@@ -9,6 +9,7 @@ spec:
     app.kubernetes.io/component: node
   ports:
     - {name: https, port: 7070, targetPort: https}
+    - {name: redis, port: 6379, targetPort: redis}
 ---
 # This gives each node a stable name. Nodes must find each other before they can become ready.
 apiVersion: v1
@@ -96,6 +97,7 @@ spec:
             - start
             - --name=$(POD)
             - --http=0.0.0.0:7070
+            - --resp=0.0.0.0:6379
             - --route=0.0.0.0:6222
             - --advertise=$(POD).$(DOMAIN):6222
             # Further pods join through these three, so scaling does not change the list.
@@ -111,6 +113,7 @@ spec:
             - --tls-ca=/etc/kvnode/ca.crt
           ports:
             - {name: https, containerPort: 7070}
+            - {name: redis, containerPort: 6379}
             - {name: route, containerPort: 6222}
           # A node answers only after it has loaded its tables and looked for the others.
           startupProbe:

@@ -43,6 +43,7 @@ scenario_compose() {
 	compose_up
 	restores anonymous --addr "$(published a)"
 	[[ $(anonymous get pets cat --addr "$(published c)") == soft ]] || fail "c lacks what was written at a"
+	await 30 "b answers a Redis client" redis-cli -e -h "${ADDRESS[b]}" -p "$(describe b '.ports[1] | split(":")[-1]')" PING
 	compose_down
 }
 
