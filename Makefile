@@ -107,7 +107,7 @@ bench-peers: ## Run the same work on kvnode, Redis and etcd (Linux, redis-server
 .PHONY: bench-short
 bench-short: ## Test bench/, and run each kind of row briefly: results are checked, times mean nothing.
 	$(GO) test -C bench .
-	$(GO) run -C bench . -rounds 1 -tries 3 -duration 50ms -scale 0.005 -only 'targets,put-local-64,put-quorum-1,ycsb-a,size-65536,floor-1,start,join,function-hot-64,replica-feeds,replica-put,replica-copy,shards-exact' $(ARGS)
+	$(GO) run -C bench . -rounds 1 -tries 3 -duration 50ms -scale 0.005 -only 'targets,put-local-64,put-quorum-1,ycsb-a,size-65536,floor-1,start,join,function-hot-64,replica-feeds,replica-put,replica-copy,shards-exact,resp-script-16,resp-all-1' $(ARGS)
 
 # The go command fuzzes one target of one package at a time. Without a bound it spends most of the time on making each new input smaller.
 .PHONY: fuzz

@@ -31,7 +31,7 @@ func selected(t *testing.T, flags string) (options, []trial) {
 }
 
 func TestEveryTargetHasItsTrials(t *testing.T) {
-	_, trials := selected(t, "-only targets,strong-*,function-*,replica-*,shards-*")
+	_, trials := selected(t, "-only targets,strong-*,function-*,replica-*,shards-*,resp-*")
 	for _, target := range targets() {
 		for system := range strings.FieldsSeq(target.System + " " + target.Peer) {
 			require.True(t, slices.ContainsFunc(trials, func(tr trial) bool { return tr.trialID == trialID{target.Row, system} }), target)

@@ -17,6 +17,7 @@ const (
 	httpSystem     = "kvnode-http"
 	oneCoreSystem  = "kvnode-http-1"
 	diskSystem     = "kvnode-disc"
+	respSystem     = "kvnode-resp"
 	redisSystem    = "redis"
 	etcdSystem     = "etcd"
 	mapSystem      = "map"
@@ -62,6 +63,8 @@ func newCluster(s *site) cluster {
 		return &strongCluster{kvnodeCluster: kvnodeCluster{site: s}}
 	case replicaSystem, replicaLibSystem:
 		return &replicaCluster{kvnodeCluster: kvnodeCluster{site: s}}
+	case respSystem:
+		return &respCluster{kvnodeCluster: kvnodeCluster{site: s}}
 	case mapSystem:
 		return new(shardedMap)
 	default:

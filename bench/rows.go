@@ -45,7 +45,7 @@ const usualSize = 100
 func allTrials(o options) []trial {
 	return slices.Concat(
 		loneTrials(o), writeTrials(), readTrials(), sizeTrials(), floorTrials(), healTrials(o), lifeTrials(o),
-		strongTrials(), functionTrials(), replicaTrials(), shardTrials(),
+		strongTrials(), functionTrials(), replicaTrials(), shardTrials(), respTrials(),
 	)
 }
 

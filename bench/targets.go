@@ -43,7 +43,7 @@ func targets() []target {
 		{trialID{"memory", httpSystem}, memory, resident, redisSystem, 150, absolute},
 		{trialID{"memory", httpSystem}, memory, residentFilled, redisSystem, 150, absolute},
 		{trialID{"idle", httpSystem}, "each of three idle nodes with 100,000 keys", coreShare, redisSystem, 0.3, absolute},
-	}, strongTargets(), functionTargets(), replicaTargets(), shardTargets())
+	}, strongTargets(), functionTargets(), replicaTargets(), shardTargets(), respTargets())
 }
 
 // absoluteTargets returns a target without a peer for each bound.
