@@ -59,3 +59,9 @@ func TestOperationsTasksWorkAsTheManualDescribes(t *testing.T) {
 		})
 	}
 }
+
+func TestTheRedisPageWorksWithRedisCLI(t *testing.T) {
+	t.Parallel()
+	testsize.SkipUnlessFull(t)
+	runPage(t, "REDIS.md")
+}

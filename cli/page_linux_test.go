@@ -24,7 +24,7 @@ import (
 //
 // A command must end with 0, or with N if its comment says "exit code N". One that ends in "&"
 // starts a node, and the next waits until that listens; after "kill -HUP" the next waits until each
-// node has answered. Free ports take the place of 7070 to 7079 and 6220 to 6229.
+// node has answered. Free ports take the place of 7070 to 7079, 6220 to 6229 and 6380 to 6389.
 func runPage(t *testing.T, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "docs", name))
@@ -123,11 +123,12 @@ func (p *page) addCommand(t *testing.T, line string) {
 func withFreePorts(t *testing.T, text string) string {
 	t.Helper()
 	ports := map[string]string{}
-	return regexp.MustCompile(`:(707|622)\d\b`).ReplaceAllStringFunc(text, func(port string) string {
+	return regexp.MustCompile(`(:|-p )(707|622|638)\d\b`).ReplaceAllStringFunc(text, func(match string) string {
+		before, port := match[:len(match)-4], match[len(match)-4:]
 		if ports[port] == "" {
-			ports[port] = ":" + strconv.Itoa(reservePort(t))
+			ports[port] = strconv.Itoa(reservePort(t))
 		}
-		return ports[port]
+		return before + ports[port]
 	})
 }
 
