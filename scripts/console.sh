@@ -15,7 +15,7 @@ cd "$(dirname "$0")/.."
 # shellcheck source=lib.sh
 . scripts/lib.sh
 
-need node npm "${CHROMIUM:=chromium}"
+need node npm redis-cli "${CHROMIUM:=chromium}"
 CHROMIUM=$(command -v "$CHROMIUM")
 if [[ -z ${KVNODE:-} ]]; then
 	WORK=$(mktemp -d)

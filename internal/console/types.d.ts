@@ -15,7 +15,7 @@ interface User { name?: string; role?: Role; metrics: boolean }
 interface Keyed { key?: string; key_base64?: string }
 interface Valued {
   value?: string; value_base64?: string; values?: Valued[]; content?: { hash: string; size: number };
-  deleted?: boolean; absent?: boolean;
+  deleted?: boolean; absent?: boolean; type?: string;
 }
 interface Version extends Valued { stamp: string; time: string; actor: string; dot: string; expires?: string }
 interface Expiring { expires?: string; persistent?: boolean }

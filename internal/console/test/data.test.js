@@ -4,10 +4,11 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, test } from "node:test";
 import {
-  confirm, exampleModule, makeConflict, press, section, see, shell, startNode, stopAll, visit,
+  confirm, exampleModule, freeAddress, makeConflict, press, section, see, shell, startNode, stopAll, visit,
 } from "./harness.js";
 
-const { client, url } = await startNode("a", ["--data", "data"]);
+const resp = await freeAddress();
+const { client, url } = await startNode("a", ["--data", "data", "--resp", resp]);
 const ui = `${url}/ui/#`;
 after(stopAll);
 
@@ -28,6 +29,20 @@ test("markup in keys and values stays text", async (t) => {
   assert.equal(await shell(await page.locator(".command code").textContent()), markup);
   await page.getByText("Compare them").click();
   await seeAsText(".columns");
+});
+
+test("hashes, sets and counters are shown as such", async (t) => {
+  for (const command of ["HSET cart '<b>tea' 2", "SADD tags soft", "INCRBY visits 17"]) {
+    await shell(`until redis-cli -e -u redis://${resp} ${command}; do sleep 0.1; done`);
+  }
+  const page = await visit(t, `${ui}/tables/0?key=cart`);
+  await see(page.locator("tbody"), "<b>tea");
+  assert.equal(await page.getByRole("button", { name: "Edit" }).count(), 0);
+  await page.getByRole("link", { name: "tags" }).click();
+  await see(page, "1 member");
+  await page.getByRole("link", { name: "visits" }).click();
+  await see(page, "counter");
+  await see(page.locator(".value"), "17");
 });
 
 test("keys are paged, filtered and reached by keyboard", async (t) => {

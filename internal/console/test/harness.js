@@ -53,7 +53,7 @@ function launch(args, stdio) {
  * node listens, or while it is down. This process keeps the next port open, which reserves the pair
  * against other test files.
  */
-async function freeAddress() {
+export async function freeAddress() {
   for (;;) {
     const port = 2 * randomInt(10_000, 16_000);
     const server = await listen(port + 1) && await listen(port);

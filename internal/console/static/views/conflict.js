@@ -4,6 +4,7 @@ import { currentUser, get, hasCode, may, send } from "../lib/api.js";
 import { field, keyOf, printable } from "../lib/bytes.js";
 import { toFixture } from "../lib/fixture.js";
 import { clockTime, count, duration } from "../lib/format.js";
+import { isCollection } from "../ui/collection.js";
 import { command } from "../ui/command.js";
 import { comparison } from "../ui/comparison.js";
 import { button, download } from "../ui/controls.js";
@@ -80,14 +81,14 @@ function fromKey(table, { entry, handler }) {
 function heading({ conflict, canResolve }) {
   const { id, table, state, versions } = conflict;
   const key = keyOf(conflict);
-  const canExport = versions.length > 1 && !versions.some(({ content }) => content);
+  const canExport = versions.length > 1 && !versions.some(({ content, type = "string" }) => content || type !== "string");
   const exportFixture = () => download(`conflict-${id}.json`, `${JSON.stringify([toFixture(conflict)], null, 2)}\n`);
   return h("div",
     h("div.row",
       h("h2.key", h("span.muted", `${table} / `), h("a", { href: url(["tables", table], { key }) }, printable(key))),
       stateBadge(state), h("span.grow"),
       h("div.row",
-        canResolve && button("Edit", () => editSiblings(conflict)),
+        canResolve && !isCollection(conflict) && button("Edit", () => editSiblings(conflict)),
         canExport && button("Export as fixture", exportFixture),
         canResolve && button("Delete", () => deleteSiblings(conflict), "danger"))),
     h("p.muted.subtitle", explainState(state)));

@@ -3,6 +3,7 @@
 import { apiPath, client, hasCode, may } from "../lib/api.js";
 import { field, printable, toBytes } from "../lib/bytes.js";
 import { counterTotal, plural, size } from "../lib/format.js";
+import { collectionViewer, isCollection } from "../ui/collection.js";
 import { command } from "../ui/command.js";
 import { button, download } from "../ui/controls.js";
 import { h } from "../ui/dom.js";
@@ -55,7 +56,7 @@ function reader(signal, { name }, key) {
 /** @type {(table: TableInfo, key: Data, entry: Entry) => Child} */
 function actions(table, key, entry) {
   return [
-    field(entry, "value") !== undefined && button("Edit", () => editKey(table, entry), "primary"),
+    field(entry, "value") !== undefined && !isCollection(entry) && button("Edit", () => editKey(table, entry), "primary"),
     entry.values && button("Add value", () => createKey(table, key), "primary"),
     button("Delete", () => deleteKey(table, entry), "danger"),
   ];
@@ -70,6 +71,7 @@ function details(table, key, entry) {
     conflict && notice("info", `This key has ${plural(siblings.length, "sibling")}. `,
       h("a", { href: url(["conflicts"], { table: table.name, key, id: conflict }) }, "Compare them")),
     facts({
+      Type: entry.type,
       Count: table.active?.plugin === "counter" && counterTotal(value),
       Size: value !== undefined && size(toBytes(value).length),
       Expires: ttl === undefined ? "never" : timeAgo(new Date(Date.now() + ttl).toISOString()),
@@ -86,6 +88,7 @@ function details(table, key, entry) {
  * @param {boolean} canWrite
  */
 function values(table, entry, canWrite) {
+  if (isCollection(entry)) return collectionViewer(entry);
   const all = entry.values ?? [entry];
   const viewers = all.slice(0, MAX_BAG_VALUES).map((item) => {
     const value = field(item, "value");

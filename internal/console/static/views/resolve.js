@@ -3,6 +3,7 @@
 import { client, send } from "../lib/api.js";
 import { field, keyOf, printable, toBase64 } from "../lib/bytes.js";
 import { count, list, plural } from "../lib/format.js";
+import { isCollection } from "../ui/collection.js";
 import { command } from "../ui/command.js";
 import { openDialog } from "../ui/controls.js";
 import { h } from "../ui/dom.js";
@@ -46,6 +47,7 @@ async function resolve(conflict, resolution, result) {
   const [key, value] = [keyOf(conflict), field(result, "value")];
   if (!ifUnchanged) await send("POST", ["conflicts", id, "resolve"], { json: resolution });
   else if (result.deleted) await client.table(table).delete(key, { ifUnchanged });
+  else if (isCollection(result)) throw new Error(`the journal lacks this conflict: settle it, or change the ${result.type} with a Redis client`);
   else if (value === undefined) throw new Error("this value is too large to write from here: use 'kvnode put'");
   else await client.table(table).put(key, value, { ifUnchanged, ...expiry(conflict) });
   return "The conflict has ended.";

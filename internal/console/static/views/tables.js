@@ -21,7 +21,7 @@ export function tablesView(signal) {
 export function kindBadges({ options }) {
   const traits = [
     options.shards && "sharded", options.copies && "content", options.owned && "owned", options.local && "local",
-    options.type === "bag" && "bag",
+    (options.type === "bag" || options.type === "redis") && options.type,
   ];
   return h("span.badges",
     options.consistency === "strong" ? badge("info", "strong") : badge("neutral", "eventual"),
