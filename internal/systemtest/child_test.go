@@ -87,7 +87,9 @@ func startChild(t *testing.T, name string, join ...string) childNode {
 // startChildWith is startChild with any fields of kvnode.Config, and ShardDelays.
 func startChildWith(t *testing.T, fields map[string]any) childNode {
 	t.Helper()
-	fields["HTTP"], fields["Route"], fields["Cluster"] = "127.0.0.1:0", "127.0.0.1:0", "children"
+	if fields["HTTP"], fields["Cluster"] = "127.0.0.1:0", "children"; fields["Route"] == nil {
+		fields["Route"] = "127.0.0.1:0"
+	}
 	cfg, err := json.Marshal(fields)
 	require.NoError(t, err)
 	cmd := childCommand(t, "node", "KVNODE_TEST_NODE="+string(cfg))
