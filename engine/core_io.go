@@ -72,6 +72,7 @@ func (Flush) apply(*Core) {}
 func (Lost) apply(c *Core) { c.repair.onLoss() }
 
 func (Leave) apply(c *Core) {
+	c.home.tables.close()
 	c.members.sendBye()
 	c.persister.isClosing = true
 }

@@ -183,3 +183,10 @@ func WriteUnsent(e *Engine, table, key string, value []byte) (err error) {
 	})
 	return err
 }
+
+// MaybeRunBatches performs an effect if it runs Redis commands. The next Step takes the results.
+func MaybeRunBatches(d *Driver, effect Effect) {
+	if f, ok := effect.(*runBatches); ok {
+		d.engine.runJobs(f.jobs)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -74,6 +75,8 @@ type home struct {
 	due      []*request
 	bytes    int
 	isClosed bool
+	// unsentBytes is what the batches hold that have run and are not answered yet.
+	unsentBytes atomic.Int64
 	// observe is called before each decision; see Driver.WatchDecisions.
 	observe func(*request) Observer
 }
@@ -114,9 +117,10 @@ type answer struct {
 	count int64
 	// time is the cluster time at the home.
 	time replica.Instant
-	// result is that of a batch, and keys are those that it has used.
+	// result is that of a batch, and keys are those that it has used. size is the memory of both.
 	result *redis.Result
 	keys   []string
+	size   int
 }
 
 func newHome() home {
@@ -138,7 +142,7 @@ func (h *home) admit(r *request) {
 	}
 	r.arrived, r.size = h.now, requestBytes+sizeOf(r.ws)
 	if r.batch != nil {
-		r.size += len(r.batch.Commands)
+		r.size += len(r.batch.Commands) + sizeOfWatches(r.batch.Watches)
 	}
 	h.bytes += r.size
 	h.due = append(h.due, r)
@@ -155,7 +159,7 @@ func (h *home) tick() {
 // decideDue considers every due request, and those that were queued behind a lease that it
 // releases.
 func (h *home) decideDue() {
-	if len(h.tables.byTable) > 0 {
+	if h.tables.isInUse() {
 		h.handoff.noteView() // clients use a grant without asking the step
 	}
 	for len(h.due) > 0 {

@@ -326,6 +326,9 @@ func (fw *forwarder) onAnswer(from clock.Actor, f answerFrame) error {
 	if a.err == nil && !r.call.isAnsweredBy(a) {
 		return fmt.Errorf("%w: an answer without what was written", errFrame)
 	}
+	if a.err == nil && len(f.Objects) > 0 && fw.isFrozenRedisTable(r.call.Table) {
+		return nil // the objects would be dropped, so the client could not read its own write
+	}
 	if joined, err := fw.join(from, f.Retirements, f.Objects); !joined {
 		return err
 	}

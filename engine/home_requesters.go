@@ -97,7 +97,7 @@ func (rs *requesters) read(from clock.Actor, f requestFrame) (*receivedRequest, 
 			one.keys, r.batch = a.keys, nil
 		}
 		rs.maybeAnswer(one)
-		rs.retain(one)
+		rs.retain(one, a.size)
 	}
 	return one, nil
 }

@@ -15,7 +15,8 @@ package engine
 // members, in this node's view or in a requester's, after lost frames, and after a pause.
 //
 // Requests wait for the handoff. A repair after a long network split can take minutes, however, so
-// after tableHandoffTimeout the node takes the grant anyway and raises an alarm.
+// after tableHandoffTimeout the node takes the grant anyway and raises an alarm. The handoff continues,
+// and the grant counts as forced until it is complete.
 //
 // Invariant: of two nodes that hear each other, at most one has a grant that was not forced.
 
@@ -31,7 +32,7 @@ import (
 
 const (
 	tableHandoffTimeout = 10 * time.Second
-	// For forcedPeriod after that timeout, further handoffs wait only for handoffTimeout.
+	// For forcedPeriod after that timeout, or until one is complete, handoffs wait only for handoffTimeout.
 	forcedPeriod = time.Minute
 )
 
@@ -42,7 +43,7 @@ var errForcedGrant = errors.New("this node is the table's home node, and accepts
 // grant under which it began.
 type grant struct {
 	holder   clock.Actor
-	isForced bool
+	isForced bool // only for the step
 	// until is extended by every tick. A goroutine that resumes after a pause of the process thus finds
 	// the grant expired, even if the step has not run yet.
 	until atomic.Pointer[time.Time]
@@ -80,8 +81,9 @@ type tableHandoffs struct {
 	home     *home
 	catchUps *catchUps
 
-	byTable map[string]*tableHandoff
-	last    uint64
+	byTable  map[string]*tableHandoff
+	last     uint64
+	isClosed bool
 }
 
 // tableHandoff is the state of a table for which this node has wanted a grant.
@@ -91,7 +93,7 @@ type tableHandoff struct {
 	// number is that of the attempt in progress, or 0. targets has the clocks of its members.
 	number  uint64
 	targets map[clock.Actor]*targetClocks
-	// since is when the first attempt began, or zero if no grant is wanted.
+	// since is when the first attempt began, or zero unless the node is waiting for a grant.
 	since, notBefore, forcedAt time.Time
 }
 
@@ -134,7 +136,25 @@ func (hs *tableHandoffs) revokeAll() {
 // noteLostFrames lets handoffs in progress continue, since they fetch what was lost.
 func (hs *tableHandoffs) noteLostFrames() {
 	for _, h := range hs.byTable {
-		h.t.batches.grant.Store(nil)
+		if h.since.IsZero() {
+			h.revoke()
+		}
+	}
+}
+
+// isInUse reports whether this node has acted as the home of any table.
+func (hs *tableHandoffs) isInUse() bool { return len(hs.byTable) > 0 }
+
+// close ends all commits, and sends the last ones. The members ignore what arrives after this node's
+// bye, so the next home would decide without them, and they would return later as siblings.
+func (hs *tableHandoffs) close() {
+	hs.isClosed = true
+	for _, h := range hs.byTable {
+		h.revoke()
+		updateAll(h.t.parts[:], func() {}) // waits for a commit in progress
+	}
+	if hs.isInUse() {
+		hs.outgoing.flush()
 	}
 }
 
@@ -157,21 +177,41 @@ func (hs *tableHandoffs) tick() {
 			hs.abandon(h)
 			delete(hs.byTable, h.t.name)
 		case g != nil:
-			hs.extend(g)
+			if hs.extend(g); g.isForced {
+				hs.advance(h)
+			}
 		case len(h.waiting) == 0 && hs.members.homeOf(t, "") != hs.cfg.Actor && h.number == 0:
 			hs.abandon(h)
 		case !h.since.IsZero():
+			hs.excusePause(h)
+			hs.dropStalledTransfers(h)
 			hs.advance(h)
 			hs.wake(h) // some may be late by now, or have another home
 		}
 	}
 }
 
+// excusePause keeps a pause of this process from counting as time that the members had to answer.
+func (hs *tableHandoffs) excusePause(h *tableHandoff) {
+	if hs.home.handoff.wasPaused() {
+		h.since = hs.now.Add(-max(hs.lastTick.Sub(h.since), 0))
+	}
+}
+
+// dropStalledTransfers lets repairs start again whose first pull has no answer. By their own timeout,
+// two lost frames would be enough to force the grant. This one grows, in case the link is only slow.
+func (hs *tableHandoffs) dropStalledTransfers(h *tableHandoff) {
+	timeout := max(2*resendAfter, hs.now.Sub(h.since)/3)
+	hs.members.repair.forgetTransfers(func(t *transfer) bool {
+		return t.p.id.Table == h.t.name && t.step == 1 && t.chunk == nil && hs.now.Sub(t.alive) > timeout
+	})
+}
+
 func (hs *tableHandoffs) extend(g *grant) { g.until.Store(new(hs.wall.Add(hs.cfg.SuspectAfter / 2))) }
 
 // advance sends what is due, and takes the grant once no member is left to wait for.
 func (hs *tableHandoffs) advance(h *tableHandoff) {
-	if hs.noteActivity(); hs.now.Before(h.notBefore) || hs.home.handoff.wasPaused() {
+	if hs.noteActivity(); hs.isClosed || hs.now.Before(h.notBefore) || hs.home.handoff.wasPaused() {
 		return
 	}
 	if h.number == 0 {
@@ -186,12 +226,20 @@ func (hs *tableHandoffs) advance(h *tableHandoff) {
 			hs.ask(h, a)
 		}
 	}
-	if isComplete || hs.giveUpWaiting(h) {
-		hs.abandon(h)
-		g := &grant{holder: hs.cfg.Actor, isForced: !isComplete}
-		hs.extend(g)
-		h.t.batches.grant.Store(g)
+	if !h.since.IsZero() && (isComplete || hs.giveUpWaiting(h)) {
+		hs.takeGrant(h)
 	}
+	if g := h.t.batches.grant.Load(); g != nil && isComplete {
+		g.isForced, h.number, h.targets, h.forcedAt = false, 0, nil, time.Time{}
+	}
+}
+
+func (hs *tableHandoffs) takeGrant(h *tableHandoff) {
+	g := &grant{holder: hs.cfg.Actor, isForced: true}
+	hs.extend(g)
+	h.t.batches.grant.Store(g)
+	h.since = time.Time{}
+	hs.wake(h)
 }
 
 func (h *tableHandoff) include(members []clock.Actor) {

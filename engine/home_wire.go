@@ -158,7 +158,7 @@ type handoffReplyFrame struct {
 func wireErrors() []error {
 	return []error{
 		errNotHome, errBusy, errHasSiblings, ErrConflict, replica.ErrBehind, ErrBadContext, ErrTooManySiblings, ErrNoQuorum,
-		ErrOverloaded, ErrNotAcknowledged, ErrClosed, kv.ErrNotNumber, ErrValueTooLarge, ErrDiskFull,
+		ErrOverloaded, ErrNotAcknowledged, ErrClosed, kv.ErrNotNumber, ErrValueTooLarge, ErrDiskFull, ErrNotReady,
 	}
 }
 

@@ -40,6 +40,8 @@ type cleanupWalk struct {
 	// cursor is 0 between two walks.
 	cursor uint64
 	nextAt time.Time
+	// grant is the one under which the last walk began. Once it is lost, another node may leave garbage.
+	grant *grant
 }
 
 func (w *cleanupWalk) dueBy(at time.Time) {
@@ -53,7 +55,7 @@ func (c *redisCleaner) tick() {
 	before := c.walks
 	c.walks = nil
 	for _, t := range c.store.tablesWhere((*table).isRedis) {
-		if !c.members.mayBeHome() || c.frozen.Load() || c.members.homeOf(t, "") != c.cfg.Actor || !c.retirement.allConnected() {
+		if !c.members.mayBeHome() || c.frozen.Load() || c.members.homeOf(t, "") != c.cfg.Actor || !c.reachesAllMembers() {
 			continue
 		}
 		w := before[t.batches]
@@ -68,16 +70,23 @@ func (c *redisCleaner) tick() {
 	}
 }
 
+// reachesAllMembers needs both directions, because a handoff leaves out a member that does not hear this node.
+func (c *redisCleaner) reachesAllMembers() bool {
+	return !slices.ContainsFunc(c.members.knownActors(), func(a clock.Actor) bool { return !c.members.isReachable(a) })
+}
+
 func (c *redisCleaner) advance(t *table, w *cleanupWalk) {
 	newGarbage := int(t.batches.newGarbage.Swap(0))
-	if newGarbage > 0 {
+	if newGarbage > 0 || t.batches.grant.Load() != w.grant {
 		w.dueBy(c.now.Add(shortCleanupPause))
 	}
 	if w.cursor == 0 && c.now.Before(w.nextAt) || !c.mayRemove(t) {
 		return
 	}
 	if w.cursor == 0 {
-		w.nextAt = c.now.Add(longCleanupPause)
+		w.nextAt, w.grant = c.now.Add(longCleanupPause), t.batches.grant.Load()
+		// The answers show what the members have. For an idle table, repair may never find that out.
+		c.members.broadcast(c.codec.frame(frameProbe, probeOf(t.name, t.epoch, t.parts[:])))
 	}
 	const pageKeys = 16
 	keys, bytes := min(cleanupKeys+keysPerGarbage*newGarbage, maxCleanupKeys), cleanupMergeBytes

@@ -18,8 +18,15 @@ import (
 // batchKey stands for the keys of a batch in its request, since they are known only once it has run.
 const batchKey = "\x00"
 
-// maxRetainedResultBytes bounds the results that a home keeps in case their frames are lost.
-const maxRetainedResultBytes = 64 << 20
+const (
+	// maxRetainedResultBytes bounds the results that a home keeps in case their frames are lost.
+	maxRetainedResultBytes = 64 << 20
+	// maxUnsentBytes bounds the batches and results that wait for acknowledgements. A small request may
+	// have a large result, so maxRequestBytes does not.
+	maxUnsentBytes = 256 << 20
+	// keyOverheadBytes is about what a key in a list takes besides its own bytes.
+	keyOverheadBytes = 32
+)
 
 var errBatchLate = fmt.Errorf("%w: the table's home node is busy, or is catching up with the other members; nothing was written", ErrOverloaded)
 
@@ -69,13 +76,22 @@ func (fw *forwarder) onBatchAnswer(from clock.Actor, f batchAnswerFrame) error {
 	return fw.onAnswer(from, f.Answer)
 }
 
+// isFrozenRedisTable reports whether a Redis table takes no more mutations, because this node is about
+// to stop or restart.
+func (fw *forwarder) isFrozenRedisTable(name string) bool {
+	if !fw.frozen.Load() {
+		return false
+	}
+	t, err := fw.store.table(name)
+	return err == nil && t.isRedis()
+}
+
 // retain accounts for an answer that has just been sent. If there is no room for its result, a
 // requester that has missed it learns only that the outcome is unknown.
-func (rs *requesters) retain(one *receivedRequest) {
-	if one.answer.result == nil || one.isCanceled {
+func (rs *requesters) retain(one *receivedRequest, size int) {
+	if one.isCanceled {
 		return
 	}
-	size := one.answer.result.Size()
 	if rs.retainedBytes+size > maxRetainedResultBytes {
 		one.answer, one.keys = sendAnswer(answer{err: errUnanswered}, nil), nil
 		return
@@ -96,10 +112,11 @@ type batchJob struct {
 	batch   *redis.Batch
 	lateAt  time.Time
 
-	result redis.Result
-	keys   []string
-	acks   *waiter
-	err    error
+	result      redis.Result
+	keys        []string
+	resultBytes int
+	acks        *waiter
+	err         error
 }
 
 // considerInTable decides a request to a Redis table, or leaves it waiting for the handoff.
@@ -136,23 +153,52 @@ func (e *Engine) runJob(ctx context.Context, job *batchJob) {
 	run := job.t.batches
 	run.mu.Lock()
 	defer run.unlock()
-	if job.err = errBatchLate; e.core.cfg.Now().Before(job.lateAt) {
+	switch {
+	case !e.core.cfg.Now().Before(job.lateAt):
+		job.err = errBatchLate
+	case e.core.home.unsentBytes.Load() >= maxUnsentBytes:
+		job.err = errFull
+	default:
 		job.err = e.runLocked(ctx, job.t, job.grant, job.batch, &job.result)
 	}
 	if job.err == nil {
 		job.keys, job.acks = run.usedKeys(), run.newWaiter(job.t)
+		job.resultBytes = job.measureResult()
+		e.core.home.unsentBytes.Add(job.heldBytes())
 	}
 }
 
-// apply implements Input. It answers the request once its writes are acknowledged.
+func (job *batchJob) heldBytes() int64 { return int64(len(job.batch.Commands) + job.resultBytes) }
+
+func (job *batchJob) measureResult() int {
+	size := job.result.Size() + sizeOfWatches(job.result.Watches)
+	if len(job.result.Messages)+len(job.result.Watches) > 0 {
+		size += len(job.batch.Commands) // they point into it
+	}
+	for _, key := range job.keys {
+		size += keyOverheadBytes + len(key)
+	}
+	return size
+}
+
+func sizeOfWatches(watches []redis.Watch) (size int) {
+	for _, w := range watches {
+		size += keyOverheadBytes + len(w.Key)
+	}
+	return size
+}
+
+// apply implements Input. It answers the request once its writes are acknowledged. The answer has a
+// copy of the result, so that retaining it does not retain the job with its batch.
 func (job *batchJob) apply(c *Core) {
-	h, r, a := &c.home, job.request, answer{result: &job.result, keys: job.keys}
+	h, r, a := &c.home, job.request, answer{result: new(job.result), keys: job.keys, size: job.resultBytes}
 	switch r.isDecided = job.err == nil; {
 	case errors.Is(job.err, errStaleBatch):
 		h.due = append(h.due, r)
 	case job.err != nil:
 		h.answerUnwritten(r, answer{err: job.err})
 	case job.acks == nil:
+		h.unsentBytes.Add(-job.heldBytes())
 		h.answerUnwritten(r, a)
 	default:
 		h.release(r)
@@ -161,6 +207,7 @@ func (job *batchJob) apply(c *Core) {
 			if a.err = err; err != nil {
 				a.result = nil
 			}
+			h.unsentBytes.Add(-job.heldBytes())
 			r.reply(a)
 		}
 		h.ackTracker.await(job.acks)

@@ -10,6 +10,9 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/internal/resp"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // pair is two nodes whose frames the test intercepts.
@@ -47,6 +50,7 @@ func (p *pair) run(d time.Duration) (sent [][]byte) {
 	for end := p.now.Add(d); p.now.Before(end); p.now = p.now.Add(engine.TickInterval) {
 		for i, id := range p.ids {
 			for _, effect := range p.nodes[id].Step(p.now, engine.Tick{}) {
+				engine.MaybeRunBatches(p.nodes[id], effect)
 				f, ok := effect.(engine.Transmit)
 				if !ok {
 					continue
@@ -68,6 +72,7 @@ func (p *pair) deliver(from, to string, payload []byte) {
 		return
 	}
 	for _, effect := range p.nodes[to].Step(p.now, engine.Arrived{From: from, Payload: payload}) {
+		engine.MaybeRunBatches(p.nodes[to], effect)
 		if f, ok := effect.(engine.Transmit); ok {
 			p.kinds[engine.FrameName(f.Payload)] = f.Payload
 			p.deliver(to, from, f.Payload)
@@ -150,8 +155,38 @@ func TestGarbageIsReportedAndChangesNothing(t *testing.T) {
 	require.Equal(t, before, p.first().Digests())
 }
 
+// createRedisTable creates a Redis table whose home is the first node, and returns its name.
+func (p *pair) createRedisTable() string {
+	p.tb.Helper()
+	for name := "r"; ; name += "r" {
+		require.NoError(p.tb, p.do(func(ctx context.Context, e *engine.Engine) error {
+			_, err := e.CreateTable(ctx, name, engine.TableOptions{Type: kv.Redis})
+			return err
+		}))
+		if p.first().Home(name, "").String() == p.ids[0] {
+			p.run(time.Second)
+			return name
+		}
+	}
+}
+
+// forwardBatch has the second node send a Redis command to the first.
+func (p *pair) forwardBatch(table string) {
+	p.tb.Helper()
+	_, err := p.nodes[p.ids[1]].Call(func(ctx context.Context, e *engine.Engine) error {
+		b := redis.Batch{Commands: resp.AppendCommand(nil, "HINCRBY", "k", "field", "1"), Writes: true}
+		return engine.RedisTables(e).Run(ctx, table, &b, &redis.Result{})
+	}, func(int, error) {})
+	require.NoError(p.tb, err)
+	p.run(time.Second)
+	for _, kind := range []string{"batch", "batch answer", "table handoff", "table handoff reply"} {
+		require.Contains(p.tb, p.kinds, kind)
+	}
+}
+
 func FuzzFramesNeverEndTheNode(f *testing.F) {
 	seeds := audited(f)
+	seeds.forwardBatch(seeds.createRedisTable())
 	for _, payload := range seeds.kinds {
 		f.Add(payload, true)
 	}
@@ -162,6 +197,7 @@ func FuzzFramesNeverEndTheNode(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, payload []byte, known bool) {
 		p := talked(t)
+		p.createRedisTable()
 		from := p.ids[1]
 		if !known {
 			from = clock.ActorFrom([16]byte{9}).String()

@@ -17,6 +17,7 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/record"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/redis"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the golden files again")
@@ -30,6 +31,7 @@ func goldenFrames() []struct {
 	one, two := clock.ActorFrom([16]byte{1}), clock.ActorFrom([16]byte{2})
 	id := catalogue.PartitionID{Table: "carts", Epoch: 2, Index: 3}
 	dots, objects := []clock.Dot{{Actor: one, Counter: 3}}, []mutationGroup{{ID: id, Delta: []byte("delta")}}
+	watches := []redis.Watch{{Key: []byte{'k', 0xff}, Version: 12}}
 	return []struct {
 		name string
 		kind frameKind
@@ -96,6 +98,21 @@ func goldenFrames() []struct {
 		{"question", frameQuery, queryFrame{Number: 7, Table: "carts", Epoch: 2, Key: []byte{'k', 0xff}, Since: []byte("since")}},
 		{"reply", frameReply, replyFrame{Number: 7, Knows: true, Versions: dots, Seen: dots, Keys: [][]byte{{'k', 0xff}}, Position: []byte("at")}},
 		{"chunk", frameChunk, chunkFrame{ID: id, Xfer: 9, Step: 11, Retirements: 8, Gone: true, Same: true, Answer: []byte("answer")}},
+		{"batch", frameBatch, batchFrame{
+			Request: requestFrame{Number: 7, Operation: operation{Table: "0", Epoch: 2}}, Timeout: 11,
+			Batch: redis.Batch{Commands: encodeCommands("INCR k"), Writes: true, IsRESP3: true, IsTransaction: true, Watches: watches, MayPublish: true},
+		}},
+		{"batch answer", frameBatchAnswer, batchAnswerFrame{
+			Answer: answerFrame{Number: 7, Retirements: 8, Objects: objects},
+			Result: redis.Result{
+				Consumed: 9, Replies: []byte(":1\r\n"), Watches: watches,
+				Messages: []redis.Message{{Channel: []byte("news"), Payload: []byte("v"), ReplyAt: -1}},
+			},
+		}},
+		{"table handoff", frameTableHandoff, tableHandoffFrame{Number: 7, Table: "0", Epoch: 2}},
+		{"table handoff reply", frameTableHandoffReply, tableHandoffReplyFrame{
+			Number: 7, Table: "0", Clocks: [][]byte{[]byte("clock")}, Peers: []clock.Actor{two},
+		}},
 	}
 }
 
@@ -134,6 +151,14 @@ func TestFramesReadBackAreWhatWasSent(t *testing.T) {
 			back, err = decode[handoffFrame](c, body)
 		case frameHandoffReply:
 			back, err = decode[handoffReplyFrame](c, body)
+		case frameBatch:
+			back, err = decode[batchFrame](c, body)
+		case frameBatchAnswer:
+			back, err = decode[batchAnswerFrame](c, body)
+		case frameTableHandoff:
+			back, err = decode[tableHandoffFrame](c, body)
+		case frameTableHandoffReply:
+			back, err = decode[tableHandoffReplyFrame](c, body)
 		case frameBye:
 			back, err = decode[byeFrame](c, body)
 		case frameMutations:

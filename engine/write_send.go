@@ -64,6 +64,9 @@ func (o *outgoing) flush() {
 		o.noteActivity()
 		if len(o.members.sorted) == 0 || o.boot.standalone {
 			o.store.discard(toSend) // peers that connect later catch up by repair
+			if o.members.home.tables.isInUse() {
+				o.sequence++ // a home that still hears this node must notice a gap, and repeat its handoff
+			}
 			return
 		}
 		o.flushPartitions(toSend)
