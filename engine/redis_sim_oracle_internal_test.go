@@ -65,9 +65,20 @@ func (w *simWorld) checkGrants(n *simNode) {
 	n.checkedGrant = n.grant()
 }
 
+// hasAllOf compares versions rather than clocks, because any member may reap a tombstone.
 func (n *simNode) hasAllOf(other *simNode) bool {
-	theirs := other.core.store.tables[simTable]
-	return theirs == nil || !slices.ContainsFunc(theirs.parts[:], func(p *partition) bool { return !n.core.store.find(p.id).clock().Covers(p.clock()) })
+	return !slices.ContainsFunc(other.storedKeys(), func(s storedKey) bool {
+		rep := n.core.store.tables[simTable].partition(s.key).rep
+		return slices.ContainsFunc(s.versions, func(v replica.Version) bool { return !rep.Knows(n.core.cfg.Actor, v.Dot) })
+	})
+}
+
+func (n *simNode) storedKeys() (keys []storedKey) {
+	t := n.core.store.tables[simTable]
+	for cursor := uint64(0); t != nil && cursor < endOfKeys; {
+		keys, cursor = t.pageAt(cursor, 1<<20, keys)
+	}
+	return keys
 }
 
 // isDisconnectedByChance reports whether losses and delays have added up to a network split. A run
@@ -91,11 +102,7 @@ func (w *simWorld) isConverged() bool {
 
 // survey counts the keys with siblings, and those that only the cleanup removes.
 func (n *simNode) survey() (siblings, garbage int) {
-	var keys []storedKey
-	for cursor := uint64(0); cursor < endOfKeys; {
-		keys, cursor = n.core.store.tables[simTable].pageAt(cursor, 1<<20, keys)
-	}
-	for _, s := range keys {
+	for _, s := range n.storedKeys() {
 		if replica.IsAbsent(s.versions) {
 			continue
 		}
