@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -16,13 +17,13 @@ import (
 	"github.com/kvnode/kvnode/internal/redis"
 )
 
-func runRedisScenario(t *testing.T, scenario func(t *testing.T, w *simWorld, home, other *simNode)) {
+func runRedisScenario(t *testing.T, scenario func(w *simWorld, home, other *simNode)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimWorld(t, 1, simProfile{}, map[string]int{})
 		defer w.close()
 		w.startCluster()
-		scenario(t, w, w.nodes[2], w.nodes[0])
+		scenario(w, w.nodes[2], w.nodes[0])
 	})
 }
 
@@ -35,8 +36,9 @@ func (n *simNode) submit(commands ...string) (err error) {
 	return err
 }
 
-func (n *simNode) get(key string) (text string) {
-	n.w.asClient(n, func(c *simClient) { text = c.read("GET " + key)[0] })
+// counter reads the key n.
+func (n *simNode) counter() (text string) {
+	n.w.asClient(n, func(c *simClient) { text = c.read("GET n")[0] })
 	return text
 }
 
@@ -59,14 +61,14 @@ func (n *simNode) timeUntilAccepted(command string) time.Duration {
 }
 
 func TestWritesWaitTenSecondsForTheHandoffAndThenRaiseAnAlarm(t *testing.T) {
-	runRedisScenario(t, func(t *testing.T, w *simWorld, home, other *simNode) {
+	runRedisScenario(t, func(w *simWorld, home, other *simNode) {
 		for round := 1; round <= 2; round++ { // a complete handoff in between restores the full wait
 			w.stallHandoffs(home)
-			require.InDelta(t, 10.5, other.timeUntilAccepted("INCR n").Seconds(), 0.5)
-			require.Equal(t, round, w.counts["forced grant"])
-			require.Equal(t, fmt.Sprint(round), home.get("n"), "a refused write was applied")
+			require.InDelta(w.t, 10.5, other.timeUntilAccepted("INCR n").Seconds(), 0.5)
+			require.Equal(w.t, round, w.counts["forced grant"])
+			require.Equal(w.t, strconv.Itoa(round), home.counter(), "a refused write was applied")
 			w.stallHandoffs(home)
-			require.NoError(t, other.submit("INCR m"), "the table must stay writable during the same repair")
+			require.NoError(w.t, other.submit("INCR m"), "the table must stay writable during the same repair")
 			w.dropped = 0
 			w.run(time.Second)
 		}
@@ -74,53 +76,53 @@ func TestWritesWaitTenSecondsForTheHandoffAndThenRaiseAnAlarm(t *testing.T) {
 }
 
 func TestPauseDoesNotCountAsWaitingForTheHandoff(t *testing.T) {
-	runRedisScenario(t, func(t *testing.T, w *simWorld, home, _ *simNode) {
+	runRedisScenario(t, func(w *simWorld, home, _ *simNode) {
 		w.stallHandoffs(home)
-		require.ErrorIs(t, home.submit("INCR n"), ErrOverloaded)
+		require.ErrorIs(w.t, home.submit("INCR n"), ErrOverloaded)
 		home.isPaused, w.dropped = true, 0
 		w.run(tableHandoffTimeout)
 		home.resume()
-		require.NoError(t, home.submit("INCR n"))
-		require.Zero(t, w.counts["forced grant"])
+		require.NoError(w.t, home.submit("INCR n"))
+		require.Zero(w.t, w.counts["forced grant"])
 	})
 }
 
 func TestCleanupWaitsUntilAForcedHandoffIsComplete(t *testing.T) {
-	runRedisScenario(t, func(t *testing.T, w *simWorld, home, _ *simNode) {
+	runRedisScenario(t, func(w *simWorld, home, _ *simNode) {
 		w.stallHandoffs(home)
 		home.timeUntilAccepted("SADD s x")
-		require.NoError(t, home.submit("SREM s x"))
+		require.NoError(w.t, home.submit("SREM s x"))
 		w.run(3 * shortCleanupPause)
-		require.False(t, home.isClean())
+		require.False(w.t, home.isClean())
 		w.dropped = 0
 		w.await("the empty set is gone", home.isClean)
 	})
 }
 
 func TestCleanupWaitsForAMemberThatDoesNotHearTheHome(t *testing.T) {
-	runRedisScenario(t, func(t *testing.T, w *simWorld, home, other *simNode) {
-		require.NoError(t, home.submit("SADD s x", "SREM s x"))
+	runRedisScenario(t, func(w *simWorld, home, other *simNode) {
+		require.NoError(w.t, home.submit("SADD s x", "SREM s x"))
 		w.cutUntil[simLink{home.name, other.name}] = w.now + 4*shortCleanupPause
 		home.core.home.handoff.newRound()
 		w.run(4 * shortCleanupPause)
-		require.False(t, home.isClean(), "the handoff has left that member out")
+		require.False(w.t, home.isClean(), "the handoff has left that member out")
 		w.await("the empty set is gone", home.isClean)
 	})
 }
 
 func TestHomeThatStopsSendsItsLastWritesBeforeItsBye(t *testing.T) {
-	runRedisScenario(t, func(t *testing.T, w *simWorld, home, other *simNode) {
-		require.NoError(t, home.submit("INCR n"))
+	runRedisScenario(t, func(w *simWorld, home, other *simNode) {
+		require.NoError(w.t, home.submit("INCR n"))
 		home.spawn(func(task *simTask) { _ = (&simClient{simTask: task}).submit("INCR n") })
 		home.continueTasks()
 		home.stop()
 		w.run(time.Second)
-		require.Equal(t, "2", other.get("n"))
+		require.Equal(w.t, "2", other.counter())
 	})
 }
 
 func TestResultThatTheHomeCannotRetainIsInDoubtIfItsFrameIsLost(t *testing.T) {
-	runRedisScenario(t, func(t *testing.T, w *simWorld, home, other *simNode) {
+	runRedisScenario(t, func(w *simWorld, home, other *simNode) {
 		const room = 4 << 10
 		retained, long := &home.core.home.requesters.retainedBytes, strings.Repeat("k", 1000)
 		*retained = maxRetainedResultBytes - room
@@ -129,73 +131,73 @@ func TestResultThatTheHomeCannotRetainIsInDoubtIfItsFrameIsLost(t *testing.T) {
 			w.after(2*resendAfter, func() { w.dropped = 0 })
 			return other.submit("INCR n", command)
 		}
-		require.NoError(t, other.submit("SET large "+strings.Repeat("v", room), "GET large"))
-		require.NoError(t, loseFirstAnswer("GET n"))
-		require.ErrorIs(t, loseFirstAnswer("GET large"), ErrNotAcknowledged)
-		require.ErrorIs(t, loseFirstAnswer(fmt.Sprintf("EXISTS %[1]s1 %[1]s2 %[1]s3 %[1]s4 %[1]s5", long)), ErrNotAcknowledged)
-		require.NoError(t, loseFirstAnswer("GET n"))
-		require.Equal(t, "4", home.get("n"))
+		require.NoError(w.t, other.submit("SET large "+strings.Repeat("v", room), "GET large"))
+		require.NoError(w.t, loseFirstAnswer("GET n"))
+		require.ErrorIs(w.t, loseFirstAnswer("GET large"), ErrNotAcknowledged)
+		require.ErrorIs(w.t, loseFirstAnswer(fmt.Sprintf("EXISTS %[1]s1 %[1]s2 %[1]s3 %[1]s4 %[1]s5", long)), ErrNotAcknowledged)
+		require.NoError(w.t, loseFirstAnswer("GET n"))
+		require.Equal(w.t, "4", home.counter())
 		w.run(answerRetention + time.Second)
-		require.Equal(t, maxRetainedResultBytes-room, *retained)
+		require.Equal(w.t, maxRetainedResultBytes-room, *retained)
 	})
 }
 
 func TestHomeRefusesBatchesWhileTooManyResultsAwaitAcknowledgements(t *testing.T) {
-	runRedisScenario(t, func(t *testing.T, w *simWorld, home, other *simNode) {
+	runRedisScenario(t, func(w *simWorld, home, other *simNode) {
 		home.core.home.unsentBytes.Store(maxUnsentBytes - 1)
 		w.nodes[1].isPaused = true
 		other.spawn(func(task *simTask) { _ = (&simClient{simTask: task}).submit("INCR n") })
 		w.after(resendAfter, w.nodes[1].resume) // then both run at once
-		require.ErrorIs(t, other.submit("INCR n"), ErrOverloaded)
+		require.ErrorIs(w.t, other.submit("INCR n"), ErrOverloaded)
 		w.run(time.Second)
-		require.NoError(t, other.submit("INCR n"))
-		require.Equal(t, "2", other.get("n"))
+		require.NoError(w.t, other.submit("INCR n"))
+		require.Equal(w.t, "2", other.counter())
 	})
 }
 
 func TestHandoffSoonRepeatsARepairWhoseFrameIsLost(t *testing.T) {
-	runRedisScenario(t, func(t *testing.T, w *simWorld, home, other *simNode) {
+	runRedisScenario(t, func(w *simWorld, home, other *simNode) {
 		w.cutBothWays(home, other, 3*time.Second)
 		w.cutBothWays(home, w.nodes[1], 3*time.Second)
 		w.run(2 * time.Second)
-		require.NoError(t, other.submit("INCR n"))
+		require.NoError(w.t, other.submit("INCR n"))
 		w.dropped = frameChunk
 		w.await("the repair has begun", func() bool { return len(home.Transfers()) > 0 })
 		w.run(resendAfter)
 		w.dropped = 0
-		require.NoError(t, home.submit("INCR n"))
-		require.Equal(t, "2", home.get("n"))
+		require.NoError(w.t, home.submit("INCR n"))
+		require.Equal(w.t, "2", home.counter())
 	})
 }
 
 func TestHomeGivesUpItsGrantWhenAMemberThatHearsNobodyWrites(t *testing.T) {
-	runRedisScenario(t, func(t *testing.T, w *simWorld, home, other *simNode) {
+	runRedisScenario(t, func(w *simWorld, home, other *simNode) {
 		w.run(2 * shortCleanupPause)
 		for _, n := range w.nodes {
 			w.cutUntil[simLink{n.name, other.name}] = w.now + time.Minute
 		}
 		w.run(2 * time.Second)
-		require.True(t, home.hasValidGrant())
-		require.NoError(t, other.submit("INCR n"))
+		require.True(w.t, home.hasValidGrant())
+		require.NoError(w.t, other.submit("INCR n"))
 		w.run(2 * home.core.cfg.HelloInterval)
-		require.False(t, home.hasValidGrant())
+		require.False(w.t, home.hasValidGrant())
 	})
 }
 
 func TestNodeThatIsAboutToRestartConfirmsOnlyWritesThatItCanRead(t *testing.T) {
-	runRedisScenario(t, func(t *testing.T, w *simWorld, home, other *simNode) {
+	runRedisScenario(t, func(w *simWorld, home, other *simNode) {
 		_, err := home.Call(func(ctx context.Context, e *Engine) error {
 			_, err := e.AlterTable(ctx, simTable, TableOptions{Ack: AckLocal})
 			return err
 		}, func(int, error) {})
-		require.NoError(t, err)
+		require.NoError(w.t, err)
 		w.await("all have the new level", w.isConverged)
 		home.isPaused = true
 		w.after(resendAfter, func() {
 			other.core.frozen.Store(true)
 			home.resume()
 		})
-		require.ErrorIs(t, other.submit("INCR n"), ErrNotAcknowledged)
-		require.Equal(t, "1", home.get("n"))
+		require.ErrorIs(w.t, other.submit("INCR n"), ErrNotAcknowledged)
+		require.Equal(w.t, "1", home.counter())
 	})
 }
