@@ -39,7 +39,7 @@ func (c *simClient) work(isCounting bool) {
 		actions, pause = []func(){c.increment}, 100*time.Millisecond
 	}
 	for ; ; c.sleep(c.w.upTo(pause)) {
-		if c.await(func() bool { return c.n.isDown || c.w.isBusy && c.n.Ready() }); c.n.isDown {
+		if c.await(func() bool { return c.n.isDown || c.w.isBusy && c.n.servesTable() }); c.n.isDown {
 			return
 		}
 		c.w.numWorking++

@@ -155,6 +155,9 @@ func (n *simNode) kill() {
 	n.continueTasks()
 }
 
+// servesTable is false for a new node that a network split has cut off before it had the catalogue.
+func (n *simNode) servesTable() bool { return n.Ready() && n.core.store.tables[simTable] != nil }
+
 // grant returns the grant that a client would try, even if it has expired.
 func (n *simNode) grant() *grant {
 	if t := n.core.store.tables[simTable]; t != nil {
