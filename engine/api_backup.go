@@ -42,6 +42,8 @@ type BackupSection struct {
 	HasIndexesOrBags bool
 	// HasShards reports that one of them is sharded.
 	HasShards bool
+	// HasRedisTables reports that one of them is a Redis table.
+	HasRedisTables bool
 }
 
 // BackupWith is Backup with an additional section.
@@ -61,6 +63,7 @@ func (e *Engine) BackupWith(ctx context.Context, w io.Writer, section BackupSect
 	to, err := archive.NewWriter(w, archive.Head{
 		Made: cfg.Now().UnixMilli(), Release: cfg.Release, Cluster: cfg.Cluster, Node: cfg.Name,
 		HasWatchPrevious: section.HasWatchPrevious, HasIndexesOrBags: section.HasIndexesOrBags, HasShards: section.HasShards,
+		HasRedisTables:   section.HasRedisTables || slices.ContainsFunc(tables, (*table).isRedis),
 		HasOwnedTables:   slices.ContainsFunc(tables, (*table).isOwned),
 		HasContentTables: len(e.core.store.tablesWhere(func(t *table) bool { return t.isContent() && slices.Contains(section.Tables, t.name) })) > 0,
 	})
@@ -122,6 +125,9 @@ func handlersIn(t archive.Table) []archive.Handler {
 // archived returns the backup record of a table.
 func (c *Core) archived(t *table) archive.Table {
 	out := archive.Table{Name: t.name, Options: t.options}
+	if t.isContent() {
+		out.Options = withoutRedis(out.Options)
+	}
 	// If left empty, the restoring node's default would apply.
 	out.Options.Storage = orDefault(out.Options.Storage, InMemory)
 	c.store.mu.RLock()
@@ -175,6 +181,9 @@ func (c *Core) backUpTable(ctx context.Context, to *archive.Writer, t *table) er
 			return fmt.Errorf("back up table %s: %w", t.name, err)
 		}
 		versions := t.visible(replica.Canonical(t.partition(key).versions(key)))
+		if c.store.becameRedis(t, versions) {
+			return fmt.Errorf("back up table %s: %w", t.name, errBecameRedis)
+		}
 		if c.store.becameContent(t) {
 			return fmt.Errorf("back up table %s: %w", t.name, errBecameContent)
 		}

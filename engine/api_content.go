@@ -135,7 +135,7 @@ func (s contentSource) Export(name string) (archive.Table, iter.Seq[source.ReadE
 	return about, func(yield func(source.ReadEntry) bool) {
 		t.allKeys()(func(key string) bool {
 			return yield(func() *archive.Entry {
-				if versions := t.siblings(key); len(versions) > 0 {
+				if versions := t.archivable(t.siblings(key)); len(versions) > 0 {
 					return s.e.core.archivedEntry(key, versions)
 				}
 				return nil

@@ -97,6 +97,9 @@ func (e *Engine) read(ctx context.Context, t *table, key string) Entry {
 // entry builds the Entry that a reader sees of versions, which must be in canonical order. It may
 // modify the slice.
 func (e *Engine) entry(ctx context.Context, t *table, key string, versions []replica.Version) Entry {
+	if e.core.store.becameRedis(t, versions) {
+		t = e.core.store.current(t)
+	}
 	versions = t.visible(versions)
 	v := e.visibleView(ctx, t, key, versions)
 	out := Entry{Key: key, Value: v.value, Deleted: v.absent, State: v.state, Siblings: publicVersions(versions), Reason: v.reason}

@@ -242,7 +242,7 @@ func (e *Engine) settlement(ctx context.Context, t *table, key string, out *Sett
 	case Single, Resolved, Pending, ByHand, Settled, Overwritten:
 		id = conflictID(t.name, t.epoch, key, siblingsHash(versions))
 		if w = (replica.Write{Key: key, Value: v.value, Ends: replica.ExpiryOf(versions), Delete: v.absent}); t.isRedis() {
-			w = redisWrite(key, v.redis.stored)
+			w = t.mergedWrite(key, v)
 		}
 		if w.If = seen; len(w.Value) <= MaxValueBytes {
 			return w, id, true

@@ -201,6 +201,8 @@ func (o *restoration) checkExisting() error {
 		_, o.tables[name].hasHandler = o.core.store.handler(t)
 		want, _ := normalise(o.tables[name].Options, name)
 		switch want = matchedTo(want, t.options); {
+		case (t.isRedis() && !t.isContent()) != (o.tables[name].Options.Type == kv.Redis):
+			return fmt.Errorf("%w: %s has type=%s, and type=%s in the backup: drop it, or restore with --replace", ErrTableExists, name, t.options.Type, want.Type)
 		case o.asked.Mode == kv.RestoreMerge:
 		case o.core.info(t).Keys > 0:
 			full = append(full, name)
@@ -330,7 +332,7 @@ func (o *restoration) flush(ctx context.Context) error {
 	ws, count := o.batch, &o.current.count
 	o.batch, o.size = nil, 0
 	t, err := o.core.store.table(count.Name)
-	if err == nil && o.current.Options.Copies > 0 && !t.isContent() {
+	if err == nil && !t.understandsValuesOf(o.current.Options) {
 		err = ErrNoTable // an ordinary table has taken the name
 	}
 	if err != nil {

@@ -336,7 +336,7 @@ func altered(is, o TableOptions, name string) (TableOptions, error) {
 	is.Ack, is.Unresolved, is.Deletes = cmp.Or(o.Ack, is.Ack), cmp.Or(o.Unresolved, is.Unresolved), cmp.Or(o.Deletes, is.Deletes)
 	is.Handler, is.Sync, is.Copies = cmp.Or(o.Handler, is.Handler), cmp.Or(o.Sync, is.Sync), cmp.Or(o.Copies, is.Copies)
 	is.Order, is.TTL, is.WatchPrevious, is.Shards = cmp.Or(o.Order, is.Order), cmp.Or(o.TTL, is.TTL), o.WatchPrevious, o.Shards
-	wanted, err := normalise(is, name)
+	wanted, err := normaliseAltered(is, name)
 	return withoutDefaults(wanted), err
 }
 

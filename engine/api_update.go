@@ -13,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
@@ -43,7 +44,7 @@ func (e *Engine) Update(ctx context.Context, table, key string, fn kv.UpdateFunc
 		return Written{}, err
 	}
 	if t.isRedis() {
-		fn = storingStrings(fn)
+		fn = redis.StoringStrings(fn)
 	}
 	return e.update(ctx, t, key, operationFor(t, o), func(there Entry) (replica.Write, error) {
 		if there.State == Unavailable {

@@ -294,7 +294,7 @@ func (o *restoration) moveKeys(ctx context.Context, from *table, keys []string) 
 	for i, key := range keys {
 		versions, seen := from.partition(key).read(key)
 		deletes[i] = replica.Write{Key: key, Delete: true, Context: seen}
-		if shown := from.visible(replica.Canonical(versions)); len(shown) > 0 {
+		if shown := from.archivable(from.visible(replica.Canonical(versions))); len(shown) > 0 {
 			if err := o.add(ctx, restoredWrite(*o.core.archivedEntry(key, shown))); err != nil {
 				return err
 			}

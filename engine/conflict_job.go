@@ -63,7 +63,7 @@ func (j Job) awaitsBase() bool {
 // resolveWith runs a handler.
 func (j Job) resolveWith(ctx context.Context, loaded LoadedHandler) (view, error) {
 	if j.t.isRedis() {
-		return resolveRedis(ctx, loaded, j.key, j.versions, j.origin)
+		return resolveRedis(ctx, loaded, j.key, j.versions, j.given(), j.isNew)
 	}
 	verdict, err := runHandler(ctx, loaded, j.key, j.versions, j.given(), j.isNew)
 	return viewOf(j.versions, verdict), err

@@ -322,7 +322,7 @@ func (b *boot) replayKey(l *replaySet, from *partition, key string) (size int) {
 	if err != nil {
 		return 0 // another member has just dropped the table
 	}
-	versions := b.downgraded(l, from.versions(key))
+	versions := b.downgraded(l, convertVersions(from.versions(key), l.facts.Tables[t.name].Options, t.options))
 	p := t.partition(key)
 	again := replica.Reissued{Key: key}
 	p.update(func(r *replica.Replica) {
@@ -368,6 +368,9 @@ func (b *boot) replayCatalogue(l *replaySet) {
 		if !errors.Is(err, errUnchanged) {
 			b.reportWritten(events, err)
 		}
+		if now, err := b.store.table(t.name); err == nil && t.isRedis() && !now.isRedis() {
+			b.report(Event{Kind: EventAlarm, Table: t.name, Err: errRedisStripped})
+		}
 		if !there[t.name] {
 			b.replayHandlers(l, t)
 		}
@@ -384,6 +387,9 @@ func (b *boot) downgradedOptions(l *replaySet, t *table) TableOptions {
 	if o.Owned != "" && b.members.leastRelease() < releaseNine {
 		o.Owned = ""
 		b.report(Event{Kind: EventAlarm, Table: t.name, Err: errOwnedStripped})
+	}
+	if b.members.leastRelease() < releaseTwelve {
+		o = withoutRedis(o)
 	}
 	if t.isContent() && b.members.leastRelease() < releaseTen {
 		b.report(Event{Kind: EventAlarm, Table: t.name, Err: errContentTooEarly})

@@ -11,6 +11,8 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/redis/value"
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -74,6 +76,9 @@ func (e *Engine) replayable(q ReplayQuery) ([]Conflict, error) {
 	if _, isContent := ContentSource(e).Options(q.Table); isContent || slices.ContainsFunc(chosen, hasReference) {
 		return nil, errContentHandler
 	}
+	for i, entry := range chosen {
+		chosen[i] = e.core.withStoredVersions(entry)
+	}
 	return chosen, err
 }
 
@@ -112,20 +117,19 @@ func (s *store) replayer(table, plugin string) (catalogue.Handler, error) {
 }
 
 // ReplayOn runs a handler on recorded conflicts, and reports what would change. Conflicts with
-// fewer than two versions are skipped. The only error is the context's.
+// fewer than two versions are skipped, and so are those of a Redis table unless a handler would get
+// their strings. The only error is the context's.
 func ReplayOn(ctx context.Context, loaded LoadedHandler, conflicts []Conflict, now func() time.Time) ([]Replayed, error) {
 	out := []Replayed{}
 	for _, entry := range conflicts {
 		if err := ctx.Err(); err != nil {
 			return nil, fmt.Errorf("replay: %w", err)
 		}
-		versions := recordedVersions(entry.Inputs())
-		if len(versions) < 2 {
+		begin := now()
+		again, ok := replayOne(ctx, loaded, entry)
+		if !ok {
 			continue
 		}
-		begin := now()
-		verdict, err := runHandler(ctx, loaded, entry.Key, versions, recordedBase(entry.Base), entry.New)
-		again := replayed(versions, verdict, err)
 		r := Replayed{
 			ID: entry.ID, Table: entry.Table, Key: entry.Key, Fuel: again.fuel, Took: now().Sub(begin),
 			Before: entry.Outcome(),
@@ -135,6 +139,47 @@ func ReplayOn(ctx context.Context, loaded LoadedHandler, conflicts []Conflict, n
 		out = append(out, r)
 	}
 	return out, nil
+}
+
+func replayOne(ctx context.Context, loaded LoadedHandler, entry Conflict) (_ view, ok bool) {
+	versions := recordedVersions(entry.Inputs())
+	switch {
+	case len(versions) < 2:
+		return view{}, false
+	case entry.Type != "":
+		return replayRedis(ctx, loaded, entry, versions)
+	}
+	verdict, err := runHandler(ctx, loaded, entry.Key, versions, recordedBase(entry.Base), entry.New)
+	return replayed(versions, verdict, err), true
+}
+
+// replayRedis takes versions in their stored form, or displayed strings. A displayed hash does not say
+// which of its fields were written concurrently.
+func replayRedis(ctx context.Context, loaded LoadedHandler, entry Conflict, versions []replica.Version) (_ view, ok bool) {
+	base := recordedBase(entry.Base)
+	if base != nil && entry.Base.Type.IsCollection() {
+		base = nil
+	}
+	if !tablerules.AreStrings(entry.Versions) || !value.NeedsHandler(redisValues(versions), redisBaseOf(base, entry.New)) {
+		return view{}, false
+	}
+	v, err := resolveRedis(ctx, loaded, entry.Key, versions, base, entry.New)
+	if err != nil {
+		v = replayed(versions, Verdict{}, err).showing(value.Merge(redisValues(versions)))
+	}
+	return v, true
+}
+
+// withStoredVersions undoes the display of a conflict of a Redis table, if the journal still has it.
+func (c *Core) withStoredVersions(entry Conflict) Conflict {
+	if entry.Type == "" {
+		return entry
+	}
+	if stored, err := c.findConflict(entry.ID); err == nil {
+		c.refreshOpen(&stored)
+		entry.Versions, entry.Base = stored.Versions, stored.Base
+	}
+	return entry
 }
 
 // replayed converts the outcome of a run to a view.
@@ -163,6 +208,9 @@ func recordedVersions(versions []Version) []replica.Version {
 }
 
 func recordedVersion(v Version) replica.Version {
+	if v.Type == kv.StringValue {
+		v.Value = value.Escape(v.Value)
+	}
 	return replica.Version{Dot: clock.Dot{Actor: v.Actor}, Stamp: v.Stamp, Value: v.Value, Deleted: v.Deleted, Ends: instantAt(v.Expires)}
 }
 

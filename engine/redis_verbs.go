@@ -49,17 +49,6 @@ func storeSiblingsAsStrings(f *replica.Fork, given KV) error {
 	return nil
 }
 
-// storingStrings adapts the function of an Update.
-func storingStrings(fn kv.UpdateFunc) kv.UpdateFunc {
-	return func(there Entry) ([]byte, error) {
-		next, err := fn(there)
-		if err != nil {
-			return nil, err
-		}
-		return redis.StoredString(there.Key, next, there.Type)
-	}
-}
-
 // rewriteRedis writes a key's merged value back, with a new time to live unless ttl is nil.
 func (e *Engine) rewriteRedis(ctx context.Context, t *table, key string, op operation, ttl *time.Duration) (Written, error) {
 	return e.update(ctx, t, key, op, func(there Entry) (replica.Write, error) {
@@ -72,13 +61,12 @@ func (e *Engine) rewriteRedis(ctx context.Context, t *table, key string, op oper
 			return replica.Write{}, ErrNotFound
 		}
 		// If these are not the versions of the entry any more, the write's condition fails.
-		w := redisWrite(key, e.core.viewOfSiblings(ctx, t, key, t.siblings(key)).redis.stored)
+		w := t.mergedWrite(key, e.core.viewOfSiblings(ctx, t, key, t.siblings(key)))
 		if ttl != nil {
 			w.Ends = e.core.expiryAfter(*ttl)
 		}
 		return w, checkValue(key, w.Value)
 	})
-
 }
 
 // countRedisLocked is countLocked as INCRBY does it. The requester merges any siblings first.

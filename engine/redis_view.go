@@ -60,28 +60,30 @@ func (t *table) orMerged(v view, versions []replica.Version) view {
 }
 
 // redisBase returns the base as value.Resolve takes it.
-func (o origin) redisBase() *value.Value {
-	if base := o.given(); base != nil {
+func (o origin) redisBase() *value.Value { return redisBaseOf(o.given(), o.isNew) }
+
+func redisBaseOf(base *replica.Version, isNew bool) *value.Value {
+	if base != nil {
 		return new(redisValue(*base))
 	}
-	if o.isNew {
+	if isNew {
 		return &value.Value{}
 	}
 	return nil
 }
 
 // resolveRedis runs a handler on the conflicting strings or fields of a key.
-func resolveRedis(ctx context.Context, loaded LoadedHandler, key string, versions []replica.Version, o origin) (_ view, err error) {
+func resolveRedis(ctx context.Context, loaded LoadedHandler, key string, versions []replica.Version, ancestor *replica.Version, isNew bool) (_ view, err error) {
 	var last Verdict
 	var fuel uint64
-	result, isDecided := value.Resolve(redisValues(versions), o.redisBase(), func(c value.Conflict) (value.Value, bool) {
+	result, isDecided := value.Resolve(redisValues(versions), redisBaseOf(ancestor, isNew), func(c value.Conflict) (value.Value, bool) {
 		sides := make([]replica.Version, len(c.Sides))
 		for i, s := range c.Sides {
 			sides[i] = plainVersion(versions[s.Sibling], &s.Value)
 		}
 		var base *replica.Version
 		if c.Base != nil && c.Base.Kind != value.Absent {
-			base = new(plainVersion(*o.given(), c.Base))
+			base = new(plainVersion(*ancestor, c.Base))
 		}
 		last, err = runHandler(ctx, loaded, key+c.KeySuffix, sides, base, c.Base != nil && base == nil)
 		if fuel += last.Fuel; last.Kind == VerdictValue {

@@ -53,6 +53,8 @@ type PreviousValue struct {
 	// Omitted reports that the key had a value that was not kept. Changes that commit together keep
 	// at most 16 MiB of previous values, and those of a dropped table are soon discarded.
 	Omitted bool
+	// Type is set for a value of a Redis table.
+	Type ValueType
 }
 
 // WatchMark is the kind of an event about the watch itself.

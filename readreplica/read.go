@@ -97,7 +97,7 @@ func (r *Replica) scanAtCore(ctx context.Context, table string, q kv.Query, take
 	return forward(ctx, r, func(c *rest.Client) (string, error) {
 		return c.ScanEach(ctx, table, q, func(e kv.Entry) bool {
 			if len(e.Siblings) == 0 && !q.KeysOnly {
-				e.Siblings = []kv.Version{{Value: e.Value, Expires: e.Expires, Content: e.Content}}
+				e.Siblings = []kv.Version{{Value: e.Value, Expires: e.Expires, Content: e.Content, Type: e.Type}}
 			}
 			return take(e)
 		})

@@ -127,6 +127,8 @@ func tryUpdate(ctx context.Context, c *rest.Client, table, key string, fn kv.Upd
 		written, err = c.Delete(ctx, table, []string{key}, options...)
 	case err != nil:
 		return kv.Written{}, false, err
+	case e.Type.IsCollection():
+		return kv.Written{}, false, fmt.Errorf("%w: key %.64q is a %s, and would become a string: change it with a Redis client", kv.ErrUnsupported, key, e.Type)
 	default:
 		if o.TTL != nil {
 			options = append(options, rest.WithTTL(*o.TTL))

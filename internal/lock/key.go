@@ -27,7 +27,7 @@ const (
 
 var (
 	errWrongTable = fmt.Errorf("%w: a lock needs a table that was created with --consistency strong and is not a bag; "+
-		"in an eventual table, both sides of a network split could acquire it", kv.ErrUnsupported)
+		"in an eventual table, both sides of a network split could acquire it; in a Redis table, use SET with NX", kv.ErrUnsupported)
 	errOtherData = fmt.Errorf("%w: the key holds other data, which was left as it is: use another key", kv.ErrBadLock)
 )
 

@@ -48,3 +48,17 @@ func StoredString(key string, text []byte, from kv.ValueType) ([]byte, error) {
 	}
 	return value.Escape(text), nil
 }
+
+// ErrNoTransactions refuses transactions, and the locks that are built on them.
+var ErrNoTransactions = fmt.Errorf("%w: a Redis table has only the transactions and locks of Redis: use MULTI, EVAL or SET with NX", kv.ErrUnsupported)
+
+// StoringStrings adapts the function of an Update.
+func StoringStrings(fn kv.UpdateFunc) kv.UpdateFunc {
+	return func(there kv.Entry) ([]byte, error) {
+		next, err := fn(there)
+		if err != nil {
+			return nil, err
+		}
+		return StoredString(there.Key, next, there.Type)
+	}
+}

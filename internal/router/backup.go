@@ -41,6 +41,7 @@ func (r *Router) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOptio
 		HasWatchPrevious: slices.ContainsFunc(snapshots, Snapshot.HasWatchPrevious),
 		HasIndexesOrBags: slices.ContainsFunc(snapshots, Snapshot.HasIndexesOrBags),
 		HasShards:        slices.ContainsFunc(snapshots, Snapshot.HasShards),
+		HasRedisTables:   slices.ContainsFunc(snapshots, Snapshot.HasRedisTables),
 	}
 	return e.BackupWith(ctx, w, section, opts...)
 }

@@ -94,6 +94,8 @@ type Snapshot interface {
 	HasIndexesOrBags() bool
 	// HasShards reports whether one of them is sharded, which does too.
 	HasShards() bool
+	// HasRedisTables reports whether one of them is a Redis table, which does too.
+	HasRedisTables() bool
 	// Write appends their records to the backup.
 	Write(ctx context.Context, to *archive.Writer) error
 	// Close releases the snapshot.

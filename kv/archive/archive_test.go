@@ -181,9 +181,9 @@ func TestEveryFlippedByteIsFound(t *testing.T) {
 
 func TestArchiveOfLaterVersions(t *testing.T) {
 	t.Parallel()
-	_, err := archive.Check(bytes.NewReader([]byte("kvnode backup 6.7\nwhatever comes then")))
+	_, err := archive.Check(bytes.NewReader([]byte("kvnode backup 7.7\nwhatever comes then")))
 	require.ErrorIs(t, err, kv.ErrBadBackup)
-	require.ErrorContains(t, err, "version 6.7")
+	require.ErrorContains(t, err, "version 7.7")
 	for _, other := range []string{"", "kvnode", "kvnode backup one\n", "PK\x03\x04", "kvnode backup 1.0"} {
 		_, err := archive.Check(bytes.NewReader([]byte(other)))
 		require.ErrorIs(t, err, kv.ErrBadBackup, "%q", other)

@@ -16,7 +16,8 @@
 // minor version. A reader must not skip the table option WatchPrevious, so an archive that has such
 // a table says "kvnode backup 2.0", which older readers refuse. Nothing else differs. For the same
 // reason, an archive with an index or a bag says "kvnode backup 3.0", one with an owned table
-// "kvnode backup 4.0", and one with a sharded table "kvnode backup 5.0".
+// "kvnode backup 4.0", one with a sharded table "kvnode backup 5.0", and one with a Redis table, whose
+// values are in their stored form, "kvnode backup 6.0".
 //
 // Content tables come last, in records of their own. An archive that has one raises its minor
 // version by one, as in "kvnode backup 1.3".
@@ -46,12 +47,13 @@ const (
 )
 
 // The major versions of archives with Head.HasWatchPrevious, Head.HasIndexesOrBags,
-// Head.HasOwnedTables and Head.HasShards. This package reads and writes them too.
+// Head.HasOwnedTables, Head.HasShards and Head.HasRedisTables. This package reads and writes them too.
 const (
 	watchPreviousMajor = 2
 	indexesMajor       = 3
 	ownedMajor         = 4
 	shardsMajor        = 5
+	redisMajor         = 6
 )
 
 // Record is one item of an archive. One field is set, or none for a kind of record from a later
@@ -97,12 +99,16 @@ type Head struct {
 	// HasShards must be set if a table is sharded. Its policy is stored, but not the boundaries of its
 	// shards. Since version 5.0.
 	HasShards bool `cbor:"9,keyasint,omitempty"`
+	// HasRedisTables must be set if a table has the type kv.Redis. Since version 6.0.
+	HasRedisTables bool `cbor:"10,keyasint,omitempty"`
 }
 
 // versionLine returns the first line of an archive with this head.
 func (h Head) versionLine() []byte {
 	major, minor := Major, Minor
 	switch {
+	case h.HasRedisTables:
+		major, minor = redisMajor, 0
 	case h.HasShards:
 		major, minor = shardsMajor, 0
 	case h.HasOwnedTables:

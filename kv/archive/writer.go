@@ -2,6 +2,7 @@ package archive
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -47,7 +48,7 @@ func NewWriter(to io.Writer, head Head) (*Writer, error) {
 }
 
 // Write adds a record. It returns kv.ErrBadBackup for a table that needs Head.HasWatchPrevious,
-// Head.HasIndexesOrBags, Head.HasOwnedTables or Head.HasShards if that is not set.
+// Head.HasIndexesOrBags, Head.HasOwnedTables, Head.HasShards or Head.HasRedisTables if that is not set.
 func (w *Writer) Write(r Record) error {
 	if t := r.Consistent; t != nil && t.Options.WatchPrevious && !w.head.HasWatchPrevious {
 		return fmt.Errorf("%w: an older release would restore table %s without watch_previous: set Head.HasWatchPrevious", kv.ErrBadBackup, t.Name)
@@ -60,6 +61,9 @@ func (w *Writer) Write(r Record) error {
 	}
 	if t := r.Consistent; t != nil && !t.Options.Shards.IsZero() && !w.head.HasShards {
 		return fmt.Errorf("%w: an older release would restore all of table %s on every node: set Head.HasShards", kv.ErrBadBackup, t.Name)
+	}
+	if t := cmp.Or(r.Table, r.Consistent); t != nil && t.Options.Type == kv.Redis && !w.head.HasRedisTables {
+		return fmt.Errorf("%w: an older release cannot read the values of table %s: set Head.HasRedisTables", kv.ErrBadBackup, t.Name)
 	}
 	if err := w.encoder.MarshalToBuffer(r, &w.block); err != nil {
 		return fmt.Errorf("encode a record: %w", err)

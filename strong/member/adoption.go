@@ -147,7 +147,11 @@ func (s *Slot) save(ctx context.Context, m *Member) (err error) {
 	label := labelOf(status)
 	b.Label(label)
 	part := s.fileOf(label) + partSuffix
-	if err := writeBackup(ctx, part, b, archive.Head{Made: time.Now().UnixMilli(), Node: s.cfg.Name, HasWatchPrevious: b.HasWatchPrevious(), HasIndexesOrBags: b.HasIndexesOrBags(), HasShards: b.HasShards()}); err != nil {
+	head := archive.Head{
+		Made: time.Now().UnixMilli(), Node: s.cfg.Name,
+		HasWatchPrevious: b.HasWatchPrevious(), HasIndexesOrBags: b.HasIndexesOrBags(), HasShards: b.HasShards(), HasRedisTables: b.HasRedisTables(),
+	}
+	if err := writeBackup(ctx, part, b, head); err != nil {
 		return errors.Join(err, os.Remove(part))
 	}
 	if err := os.Rename(part, s.fileOf(label)); err != nil {

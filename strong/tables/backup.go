@@ -138,9 +138,9 @@ func (s *Store) CheckRestore(ctx context.Context, name string, o kv.TableOptions
 	return err
 }
 
-// checkSameRows refuses to mix the rows of a bag with those of another type of table.
+// checkSameRows refuses to mix the rows of a bag or a Redis table with those of another type.
 func (r *record) checkSameRows(o kv.TableOptions) error {
-	if r.isBag() != (o.Type == kv.Bag) {
+	if r.isBag() != (o.Type == kv.Bag) || r.isRedis() != (o.Type == kv.Redis) {
 		return fmt.Errorf("%w: it has type=%s", kv.ErrTableExists, r.options.Type)
 	}
 	return nil

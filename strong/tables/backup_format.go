@@ -6,3 +6,8 @@ import "slices"
 func (b *Backup) HasShards() bool {
 	return slices.ContainsFunc(b.tables, func(t record) bool { return !t.options.Shards.IsZero() })
 }
+
+// HasRedisTables reports whether one of the tables is a Redis table; see archive.Head.
+func (b *Backup) HasRedisTables() bool {
+	return slices.ContainsFunc(b.tables, func(t record) bool { return t.isRedis() })
+}

@@ -79,6 +79,10 @@ func (r *record) values(stored []byte) iter.Seq[[]byte] {
 
 // narrow returns a stored row with only the values that keep selects, or false if there are none.
 func (r *record) narrow(stored []byte, keep func([]byte) bool) ([]byte, bool) {
+	if r.isRedis() {
+		text, _ := displayRedis(stored)
+		return stored, keep(text)
+	}
 	if !r.isBag() {
 		return stored, keep(stored)
 	}

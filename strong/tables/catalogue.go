@@ -26,6 +26,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
@@ -76,7 +77,7 @@ func (s *Store) AlterTable(ctx context.Context, name string, o kv.TableOptions) 
 		default:
 			err := r.checkShardsAltered(next)
 			r.options = next
-			return cmp.Or(err, r.revise(tx))
+			return cmp.Or(redis.CheckOptions(next), err, r.revise(tx))
 		}
 		return nil
 	})

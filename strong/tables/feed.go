@@ -3,7 +3,7 @@ package tables
 // The strong tables as the feed of read replicas sees them; see package internal/feed. A table's ID
 // there is the number under which its rows are stored, so a transform changes it. Internal and hidden
 // tables have no record, and are therefore never visited. A sharded table has no rows here, but is
-// listed, so that replicas forward its requests instead of taking it for absent.
+// listed, so that replicas forward its requests instead of taking it for absent. So is a Redis table.
 
 import (
 	"context"
@@ -59,7 +59,7 @@ func (v *feedView) Changes(after uint64, tables map[uint64]feed.Table, visit fun
 	isDiscarded := false
 	err := v.view.Changes(shard.Version(after), func(e shard.Entry) bool {
 		t, ok := tables[uint64(e.Key.Table())]
-		if !ok {
+		if !ok || t.Options.Type == kv.Redis {
 			return true
 		}
 		isDiscarded = e.Fate == shard.Discarded

@@ -14,7 +14,7 @@ import (
 
 func TestEncodingOfRowsAndTokensIsStable(t *testing.T) {
 	t.Parallel()
-	rows := []row{{shard.Entry{Key: "k", Value: []byte("v"), Version: 7, Ends: 9}, true, false, false}}
+	rows := []row{{shard.Entry{Key: "k", Value: []byte("v"), Version: 7, Ends: 9}, true, false, false, false}}
 	for want, fields := range map[string]func(*codec.Coder){
 		"\x01\x01t\x10\x01\x03set\x04disc\x021h\x03all\x02\x01": (&record{"t", 16, true, kv.TableOptions{Type: kv.Set, Storage: kv.OnDisk, TTL: "1h", Ack: kv.AckAll}, 2, true, backend.Range{}, layout{}}).code,
 		"\x01\x01t\x10\x01\x00\x00\x00\x00\x00\x02":             (&record{"t", 16, true, kv.TableOptions{WatchPrevious: true}, 0, false, backend.Range{}, layout{}}).code,
@@ -32,7 +32,7 @@ func TestEncodingOfLayoutsJobsAndPagesIsStable(t *testing.T) {
 	t.Parallel()
 	indexes := []index{{Index: kv.Index{Field: "a.b", Unique: true}, table: 18}, {Index: kv.Index{Field: "c"}, table: 19, isReady: true}}
 	failed := job{kv.Job{Table: "t", ID: 2, Kind: kv.TransformJob, State: kv.JobFailed, Plugin: "p", SHA256: "s", Code: "refused", Message: "m", Done: 7}, ""}
-	pages := []page{{[]row{{shard.Entry{Key: "k", Version: 7}, true, false, true}}, true, "n"}}
+	pages := []page{{[]row{{shard.Entry{Key: "k", Version: 7}, true, false, true, false}}, true, "n"}}
 	for want, fields := range map[string]func(*codec.Coder){
 		"\x01\x01t\x10\x01\x03bag\x00\x00\x00\x00\x04\x11\x02\x03a.b\x12\x01\x01c\x13\x02\x14":   (&record{"t", 16, true, kv.TableOptions{Type: kv.Bag}, 0, false, backend.Range{}, layout{17, indexes, 20, 0}}).code,
 		"\x01\x01\x05index\x07running\x01t\x01f\x00\x00\x00\x00\x01k\x03\x01":                    (&job{kv.Job{Table: "t", ID: 1, Kind: kv.IndexJob, State: kv.JobRunning, Field: "f", Done: 3, Existed: true}, "k"}).code,

@@ -51,7 +51,7 @@ func (s *Store) CallCommand(ctx context.Context, source functions.Source, table 
 	out, err := inGroup(ctx, s, table, c.Keys[0], func(s *Store) (outcome, error) {
 		return s.transactBy(ctx, s.queued(table, c.Keys, len(c.Arg)), req, func(tx *Tx, out *outcome) error {
 			t, err := tx.table(table)
-			if err := cmp.Or(err, t.refuseBag("a function"), unavailable, out.expect(o.Ack, t)); err != nil {
+			if err := cmp.Or(err, t.refuseFunctions(), unavailable, out.expect(o.Ack, t)); err != nil {
 				return err
 			}
 			return tx.runCommand(runCtx, fn, table, c, out)
@@ -75,7 +75,7 @@ func (s *Store) CallQuery(ctx context.Context, source functions.Source, table st
 		return kv.FunctionResult{}, err
 	}
 	in, err := inGroup(ctx, s, table, c.Keys[0], func(s *Store) (functions.Input, error) {
-		rows, err := s.getMany(ctx, table, c.Keys, func(t record) error { return t.refuseBag("a function") })
+		rows, err := s.getMany(ctx, table, c.Keys, func(t record) error { return t.refuseFunctions() })
 		if err == nil && countExisting(rows) == 0 {
 			err = kv.ErrNotFound
 		}

@@ -17,6 +17,8 @@ func (r *record) readableIndex(field string) (*index, error) {
 	switch {
 	case r.isSharded():
 		return nil, errShardedIndex
+	case r.isRedis():
+		return nil, errRedisLayout
 	case i < 0:
 		return nil, errNoIndex(field)
 	case !r.indexes[i].isReady:

@@ -138,6 +138,9 @@ func (s *Store) changeLayout(ctx context.Context, table string, req request, cha
 		if err != nil {
 			return err
 		}
+		if t.isRedis() {
+			return errRedisLayout
+		}
 		j, err := change(tx.raw, t)
 		out.rows = []row{{Entry: shard.Entry{Value: codec.Encode(j.code)}}}
 		return err

@@ -26,6 +26,9 @@ func (r *record) previousOf(e shard.Entry) *kv.PreviousValue {
 		return &kv.PreviousValue{Absent: p.IsAbsent, Omitted: p.IsOmitted}
 	case r.isBag():
 		return &kv.PreviousValue{Values: slices.Collect(r.values(p.Value))}
+	case r.isRedis():
+		text, valueType := displayRedis(p.Value)
+		return &kv.PreviousValue{Value: text, Type: valueType}
 	case p.Value == nil:
 		return &kv.PreviousValue{Value: []byte{}}
 	}

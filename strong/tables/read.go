@@ -39,6 +39,8 @@ func (s *Store) Value(ctx context.Context, table, key string) (value []byte, ver
 		return nil, 0, fmt.Errorf("%w: %s is a bag, whose keys have several values: use Get", kv.ErrUnsupported, table)
 	case !r.exists:
 		return nil, 0, kv.ErrNotFound
+	case r.isRedis:
+		r.Value, _ = r.shown()
 	case r.Value == nil:
 		r.Value = []byte{}
 	}
@@ -114,7 +116,7 @@ const absent = "0"
 // write.
 type row struct {
 	shard.Entry
-	exists, isPersistent, isBag bool
+	exists, isPersistent, isBag, isRedis bool
 }
 
 func (r *row) code(c *codec.Coder) {
@@ -123,21 +125,24 @@ func (r *row) code(c *codec.Coder) {
 	codec.Number(c, &r.Version)
 	codec.Number(c, &r.Ends)
 	c.Bool(&r.exists)
-	c.Flags(&r.isPersistent, &r.isBag)
+	c.Flags(&r.isPersistent, &r.isBag, &r.isRedis)
 }
 
 func (r *record) row(e shard.Entry, exists bool) row {
-	return row{e, exists, e.Version != 0 && e.Ends == 0 && r.options.TTL != "", r.isBag()}
+	return row{e, exists, e.Version != 0 && e.Ends == 0 && r.options.TTL != "", r.isBag(), r.isRedis()}
 }
 
-func (r *row) number() (int64, error) { return kv.Entry{Key: r.Key.Name(), Value: r.Value}.Number() }
+func (r *row) number() (int64, error) {
+	text, _ := r.shown()
+	return kv.Entry{Key: r.Key.Name(), Value: text}.Number()
+}
 
 func (s *Store) entry(r row) kv.Entry {
 	if !r.exists {
 		return kv.Entry{Key: r.Key.Name(), Deleted: true, Context: absent}
 	}
-	e := kv.Entry{Key: r.Key.Name(), Value: r.Value, State: kv.Single, Persistent: r.isPersistent}
-	if r.isBag {
+	e := kv.Entry{Key: r.Key.Name(), State: kv.Single, Persistent: r.isPersistent}
+	if e.Value, e.Type = r.shown(); r.isBag {
 		e.Value, e.Values = nil, slices.Collect(bag.Values(r.Value))
 	} else if e.Value == nil {
 		e.Value = []byte{}
@@ -148,7 +153,7 @@ func (s *Store) entry(r row) kv.Entry {
 	if r.Ends != 0 {
 		e.TTL, e.Expires = s.expiryOf(r.Ends)
 	}
-	e.Siblings = []kv.Version{{Value: e.Value, Dot: e.Context, Expires: e.Expires}}
+	e.Siblings = []kv.Version{{Value: e.Value, Dot: e.Context, Expires: e.Expires, Type: e.Type}}
 	return e
 }
 

@@ -49,8 +49,9 @@ func (r *record) code(c *codec.Coder) {
 	codec.Bytes(c, &r.options.TTL)
 	codec.Bytes(c, &r.options.Ack)
 	c.Numbers(&r.revision)
-	hasLayout, isSharded := !r.isZero(), r.isSharded()
-	if c.Flags(&r.isCeded, &r.options.WatchPrevious, &hasLayout, &isSharded); hasLayout {
+	// The flag isRedis only makes an earlier release refuse the record, instead of serving typed values.
+	hasLayout, isSharded, isRedis := !r.isZero(), r.isSharded(), r.isRedis()
+	if c.Flags(&r.isCeded, &r.options.WatchPrevious, &hasLayout, &isSharded, &isRedis); hasLayout {
 		r.layout.code(c)
 	}
 	if isSharded {

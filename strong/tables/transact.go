@@ -43,7 +43,7 @@ func (s *Store) transactInGroup(ctx context.Context, o strong.TxOptions, req req
 	group, runs := cmp.Or(o.KeyGroup, kv.CallOptionsOf(ctx).KeyGroup), 0
 	return inGroup(ctx, s, group.Table, group.Key, func(s *Store) (outcome, error) {
 		return s.transact(ctx, o, req, func(tx *Tx, _ *outcome) error {
-			if group.Table != "" {
+			if tx.refusesRedis = true; group.Table != "" {
 				if _, err := tx.table(group.Table); err != nil {
 					return err
 				}
@@ -119,7 +119,7 @@ func (o *outcome) count(r row) error {
 // transaction's size limit.
 func (o *outcome) omitValues(omit bool) {
 	for i := 0; omit && i < len(o.rows); i++ {
-		o.rows[i].Value = nil
+		o.rows[i].Value, o.rows[i].isRedis = nil, false
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
@@ -27,6 +28,8 @@ type Tx struct {
 	// readOnly is set by a write to a table that is being transformed. It aborts the run, even if
 	// the function ignores it.
 	readOnly error
+	// refusesRedis is set if the steps are the user's own, and would not convert values.
+	refusesRedis bool
 }
 
 // Get returns the entry of a key, or kv.ErrNotFound.
@@ -133,6 +136,9 @@ func (tx *Tx) table(name string) (record, error) {
 		return tx.tables[i], nil
 	}
 	t, err := tx.store.usable(tx.raw, name)
+	if err == nil && tx.refusesRedis && t.isRedis() {
+		return t, redis.ErrNoTransactions
+	}
 	if err == nil {
 		tx.tables = slices.Insert(tx.tables, i, t)
 	} else if errors.Is(err, kv.ErrNoTable) {

@@ -160,6 +160,7 @@ func checkStep(s kv.Step) error {
 }
 
 func (tx *Tx) runTxn(t kv.Txn, out *outcome) error {
+	tx.refusesRedis = true
 	for _, step := range slices.Concat(t.Then, t.Else) { // report a bad table or key whichever branch is taken
 		t, err := tx.table(step.Table)
 		if err == nil && step.Op != kv.OpScan {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
@@ -64,12 +65,16 @@ func (s *Store) putAll(ctx context.Context, run runner, table string, kvs []kv.K
 			items = joinValues(kvs)
 		}
 		for i := 0; err == nil && i < len(items); i++ {
-			err = tx.putKV(t, items[i], o.TTL)
+			item := items[i]
+			if item.Value, err = t.storedForm(item); err == nil {
+				err = tx.putKV(t, item, o.TTL)
+			}
 		}
 		return err
 	})
 }
 
+// putKV writes an item whose value is in its stored form.
 func (tx *Tx) putKV(t record, item kv.KV, ttl *time.Duration) error {
 	if err := t.checkValues(item); err != nil {
 		return err
@@ -153,7 +158,11 @@ func (s *Store) update(ctx context.Context, table, key string, fn kv.UpdateFunc,
 		if err := tx.refuseBag(table, "an update"); err != nil {
 			return err
 		}
-		switch value, err := fn(s.entry(out.rows[0])); {
+		change := fn
+		if out.rows[0].isRedis {
+			change = redis.StoringStrings(fn)
+		}
+		switch value, err := change(s.entry(out.rows[0])); {
 		case errors.Is(err, kv.ErrLeaveKey):
 			out.effect = untouched
 			return nil
@@ -300,8 +309,8 @@ func (s *Store) putOne(ctx context.Context, table string, item kv.KV, o kv.Write
 
 // putBlindly is the fast path for a plain put: a write whose only condition is that the table's
 // record is unchanged. If isDone is false, the caller must use a transaction instead. That happens
-// for any other put, for bags and tables with indexes or a transform, and for errors that were
-// derived from the local replica.
+// for any other put, for bags, Redis tables and tables with indexes or a transform, and for errors
+// that were derived from the local replica.
 func (s *Store) putBlindly(ctx context.Context, table string, item kv.KV, o kv.WriteOptions) (written kv.Written, isDone bool, err error) {
 	isPlain := !hasCondition(o) && item.Expires.IsZero() && !item.Persistent && len(item.Siblings) == 0 && len(item.Values) == 0
 	if !isPlain || kv.CallOptionsOf(ctx).IdempotencyKey != "" {
@@ -310,7 +319,7 @@ func (s *Store) putBlindly(ctx context.Context, table string, item kv.KV, o kv.W
 	var out outcome
 	out.version, isDone, err = s.writeBlindly(ctx, func(from getter) (shard.Write, bool) {
 		t, err := s.usable(from, table)
-		if err != nil || out.expect(o.Ack, t) != nil || t.isBag() || len(t.indexes) > 0 || t.transform != 0 {
+		if err != nil || out.expect(o.Ack, t) != nil || t.isBag() || t.isRedis() || len(t.indexes) > 0 || t.transform != 0 {
 			return shard.Write{}, false
 		}
 		w, err := t.write(item.Key, bytes.Clone(item.Value), o.TTL)

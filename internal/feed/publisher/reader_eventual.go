@@ -79,11 +79,11 @@ func (r *eventualReader) list(step uint64, isWanted func(feed.Table) bool, b *ba
 	return nil
 }
 
-// follow makes sure that a table has a working log, unless it is a local or content table.
+// follow makes sure that a table has a working log, unless it is a local, content or Redis table.
 func (r *eventualReader) follow(step uint64, t feed.Table, b *batch) error {
 	old := r.logs[t.Name]
 	switch {
-	case t.Options.Local, t.Options.Copies > 0:
+	case t.Options.Local, t.Options.Copies > 0, t.Options.Type == kv.Redis:
 		return nil
 	case old != nil && old.id == t.ID && !old.hasFailed:
 		old.listed = step

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/internal/feed"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // subscriptions is what one replica has been told about its tables. It decides which announcements
@@ -114,7 +115,7 @@ func (s *subscriptions) describe(name string, at *state) feed.Section {
 		return feed.Section{Kind: feed.Local, Table: name, ID: t.ID, Options: t.Options}
 	case !s.selector.has(name): // it has replaced a local table, and only another replica selects it
 		return feed.Section{Kind: feed.Absent, Table: name}
-	case t.Options.Copies > 0, !t.Options.Shards.IsZero():
+	case t.Options.Copies > 0, !t.Options.Shards.IsZero(), t.Options.Type == kv.Redis:
 		return feed.Section{Kind: feed.Forwarded, Table: name, ID: t.ID, Options: t.Options}
 	case !s.has(identityOf(t)):
 		return feed.Section{Kind: feed.Begin, Table: name, ID: t.ID, Options: t.Options, Token: at.tokens[i]}

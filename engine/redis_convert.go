@@ -1,0 +1,102 @@
+package engine
+
+// Values that pass between a Redis table and a table of another type.
+//
+// A standalone node converts the keys that it replays. After a network split, an ordinary or owned
+// table becomes a Redis table as it is. If the other side has created a content table, the result is
+// both: Redis clients cannot use it, but its typed values are still merged and displayed. A backup has
+// it as a plain content table.
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/internal/redis/value"
+	"github.com/kvnode/kvnode/internal/reword"
+	"github.com/kvnode/kvnode/kv"
+)
+
+var (
+	errRedisStripped = errors.New("this node had a Redis table while it was standalone, but the cluster has members of an earlier release, " +
+		"or another type of table with this name: its keys were added to an ordinary table, with hashes and sets as JSON unless that exceeds 8 MiB")
+	errBecameRedis = reword.As("the table has just become a Redis table: try again", ErrNotReady)
+)
+
+func withoutRedis(o TableOptions) TableOptions {
+	if o.Type == kv.Redis {
+		o.Type = kv.Set
+	}
+	return o
+}
+
+// normaliseAltered is normalise, but accepts a Redis table that has merged with a content table.
+func normaliseAltered(o TableOptions, name string) (TableOptions, error) {
+	if o.Type != kv.Redis || o.Copies == 0 {
+		return normalise(o, name)
+	}
+	wanted, err := normalise(withoutRedis(o), name)
+	wanted.Type, o.Copies = kv.Redis, 0
+	return wanted, cmp.Or(err, redis.CheckOptions(o))
+}
+
+// understandsValuesOf reports whether t can store the references or typed values of another table.
+func (t *table) understandsValuesOf(o TableOptions) bool {
+	return (o.Copies == 0 || t.isContent()) && (o.Type != kv.Redis || t.isRedis())
+}
+
+func isTyped(v replica.Version) bool { return value.IsTyped(v.Value) }
+
+// becameRedis reports whether versions come from a Redis table that t has merged with since a reader
+// looked it up.
+func (s *store) becameRedis(t *table, versions []replica.Version) bool {
+	return !t.isRedis() && slices.ContainsFunc(versions, isTyped) && s.current(t).isRedis()
+}
+
+// mergedWrite returns the write that stores a view of a Redis table.
+func (t *table) mergedWrite(key string, v view) replica.Write {
+	w := redisWrite(key, v.redis.stored)
+	if t.isContent() && v.redis.valueType == kv.StringValue {
+		w.Value = value.Escape(v.value) // a reference inside a typed value would not keep its chunks
+	}
+	return w
+}
+
+// archivable returns the versions of a key for a table with the options of Core.archived.
+func (t *table) archivable(versions []replica.Version) []replica.Version {
+	if !t.isContent() {
+		return versions
+	}
+	return convertVersions(versions, t.options, withoutRedis(t.options))
+}
+
+// convertVersions returns the versions of a key for a table that may have another type.
+func convertVersions(versions []replica.Version, from, to TableOptions) []replica.Version {
+	if (from.Type == kv.Redis) == (to.Type == kv.Redis) || !slices.ContainsFunc(versions, isTyped) {
+		return versions
+	}
+	if from.Type == kv.Redis {
+		return displayedVersions(versions)
+	}
+	versions = slices.Clone(versions)
+	for i, v := range versions {
+		versions[i].Value = value.Escape(v.Value)
+	}
+	return versions
+}
+
+// displayedVersions keeps concurrent strings as siblings, and merges anything else.
+func displayedVersions(versions []replica.Version) (out []replica.Version) {
+	values := redisValues(versions)
+	if slices.ContainsFunc(values, func(v value.Value) bool { return v.Kind != value.String }) {
+		values, versions = []value.Value{value.Merge(values)}, versions[len(versions)-1:]
+	}
+	for i, v := range values {
+		if text, _ := v.Display(); v.Exists() && len(text) <= MaxValueBytes {
+			out = append(out, replica.Version{Dot: versions[i].Dot, Stamp: versions[i].Stamp, Value: text, Ends: redisExpiry(v.Expires)})
+		}
+	}
+	return out
+}
