@@ -206,7 +206,7 @@ func choicesOf(flag string) []string {
 		"format":      "json jsonl ndjson csv tsv object",
 		"date-order":  "dmy mdy",
 		"ack":         "local one quorum all",
-		"type":        "set ordered_set bag",
+		"type":        "set ordered_set bag redis",
 		"unresolved":  "keep lww restart",
 		"deletes":     "hidden visible",
 		"consistency": "eventual strong",

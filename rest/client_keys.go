@@ -86,6 +86,8 @@ func (c *Client) Put(ctx context.Context, table string, kvs []kv.KV, opts ...Wri
 		err = fmt.Errorf("%w; %s", ErrOlderNode, lacksExpiry)
 	case isBadRequestWith(err, `unknown field "values"`):
 		err = fmt.Errorf("%w; it has no bags, and nothing was written", ErrOlderNode)
+	case isBadRequestWith(err, `unknown field "type"`):
+		err = fmt.Errorf("%w; it does not know the field type, and nothing was written", ErrOlderNode)
 	case hasSiblings && isBadRequestWith(err, "neither value nor value_base64", `unknown field "base"`, `unknown field "new"`):
 		err = fmt.Errorf("%w; it takes no siblings, which some of these entries have, and nothing was written", ErrOlderNode)
 	}
@@ -96,7 +98,7 @@ func (c *Client) Put(ctx context.Context, table string, kvs []kv.KV, opts ...Wri
 // into a header, because an older node refuses unknown parameters and fields but would ignore a
 // header.
 func putRequest(table string, kvs []kv.KV, o writeOptions) (request, error) {
-	if len(kvs) != 1 || len(kvs[0].Siblings) > 0 || len(kvs[0].Values) > 0 {
+	if len(kvs) != 1 || len(kvs[0].Siblings) > 0 || len(kvs[0].Values) > 0 || kvs[0].Type.IsCollection() {
 		body := EntriesJSON{Entries: make([]EntryJSON, len(kvs))}
 		for i, item := range kvs {
 			body.Entries[i] = newKVJSON(item)

@@ -34,6 +34,8 @@ func (c *Client) sendTable(ctx context.Context, method, name string, o kv.TableO
 		err = fmt.Errorf("%w; it cannot alter tables", ErrOlderNode)
 	case o.Type == kv.Bag && errors.Is(err, kv.ErrBadOption) && strings.Contains(err.Error(), "use set or ordered_set"):
 		err = fmt.Errorf("%w; it has no bags, and nothing was changed", ErrOlderNode)
+	case o.Type == kv.Redis && errors.Is(err, kv.ErrBadOption) && strings.Contains(err.Error(), `type "redis": use set`):
+		err = fmt.Errorf("%w; it has no Redis tables, and nothing was changed", ErrOlderNode)
 	case isBadRequestWith(err, "unknown field"):
 		err = fmt.Errorf("%w; it does not know one of these options, and nothing was changed (%s)", ErrOlderNode, err.Error())
 	}

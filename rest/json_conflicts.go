@@ -32,6 +32,8 @@ type ConflictJSON struct {
 	Open      bool          `json:"open"`
 	// Content is present in a content table, where it may take the place of the value.
 	Content *kv.Content `json:"content,omitempty"`
+	// Type is present in a Redis table.
+	Type kv.ValueType `json:"type,omitempty"`
 }
 
 // ConflictsJSON is the journal of conflicts.
@@ -44,7 +46,7 @@ func NewConflictJSON(c kv.Conflict) ConflictJSON {
 	j := ConflictJSON{
 		ID: c.ID, Table: c.Table, KeyJSON: newKeyJSON(c.Key), ValueJSON: newValueJSON(c.Value), Versions: newVersionsJSON(c.Versions),
 		State: c.State, Verdict: c.Verdict, Reason: c.Reason, Plugin: c.Plugin, SHA256: c.SHA256, Fuel: c.Fuel, Took: c.Took, Merger: c.Merger,
-		Restarted: c.Restarted, Time: c.Time, Open: c.Open, New: c.New, Content: c.Content,
+		Restarted: c.Restarted, Time: c.Time, Open: c.Open, New: c.New, Content: c.Content, Type: c.Type,
 	}
 	if c.Base != nil {
 		base := newVersionJSON(*c.Base)
@@ -74,7 +76,7 @@ func (j ConflictJSON) Conflict() (kv.Conflict, error) {
 	c := kv.Conflict{
 		ID: j.ID, Table: j.Table, Key: key, Value: value, Versions: siblings, State: j.State, Verdict: j.Verdict, Reason: j.Reason,
 		Plugin: j.Plugin, SHA256: j.SHA256, Fuel: j.Fuel, Took: j.Took, Merger: j.Merger, Restarted: j.Restarted, Time: j.Time, Open: j.Open, New: j.New,
-		Content: j.Content,
+		Content: j.Content, Type: j.Type,
 	}
 	if j.Base != nil {
 		base, err := j.Base.version()

@@ -53,6 +53,8 @@ type EntryJSON struct {
 	Absent bool `json:"absent,omitempty"`
 	// Content is present in a content table, where it may take the place of the value.
 	Content *kv.Content `json:"content,omitempty"`
+	// Type is present in a Redis table.
+	Type kv.ValueType `json:"type,omitempty"`
 }
 
 // VersionJSON is a kv.Version in JSON.
@@ -72,6 +74,8 @@ type VersionJSON struct {
 	TTLMillis int64     `json:"ttl_ms,omitempty"`
 	// Content is present in a content table, where it may take the place of the value.
 	Content *kv.Content `json:"content,omitempty"`
+	// Type is present in a Redis table.
+	Type kv.ValueType `json:"type,omitempty"`
 }
 
 // ChangeJSON is one line of a watch.
@@ -87,20 +91,22 @@ type ChangeJSON struct {
 	Token string `json:"token,omitempty"`
 }
 
-// PreviousJSON is a kv.PreviousValue in JSON. Exactly one field is present.
+// PreviousJSON is a kv.PreviousValue in JSON. Apart from Type, exactly one field is present.
 type PreviousJSON struct {
 	ValueJSON
 
 	Values  []ValueJSON `json:"values,omitempty"`
 	Absent  bool        `json:"absent,omitempty"`
 	Omitted bool        `json:"omitted,omitempty"`
+	// Type is present in a Redis table.
+	Type kv.ValueType `json:"type,omitempty"`
 }
 
 // NewEntryJSON encodes an entry. It shares the entry's bytes.
 func NewEntryJSON(e kv.Entry) EntryJSON {
 	j := EntryJSON{KeyJSON: newKeyJSON(e.Key), Deleted: e.Deleted, State: e.State, Context: e.Context, Reason: e.Reason, Conflict: e.Conflict, New: e.New}
 	if !e.Deleted {
-		j.ValueJSON, j.Values, j.Content = newValueJSON(e.Value), newValuesJSON(e.Values), e.Content
+		j.ValueJSON, j.Values, j.Content, j.Type = newValueJSON(e.Value), newValuesJSON(e.Values), e.Content, e.Type
 	}
 	j.Expires, j.TTLMillis, j.Persistent = e.Expires, e.TTL.Milliseconds(), e.Persistent
 	j.Siblings = newVersionsJSON(e.Siblings)
@@ -142,7 +148,7 @@ func (j EntryJSON) Entry() (kv.Entry, error) {
 	}
 	e := kv.Entry{Key: key, Value: value, Values: values, Deleted: j.Deleted || j.Absent, State: j.State, Siblings: siblings, Context: j.Context, Reason: j.Reason, Conflict: j.Conflict, New: j.New}
 	e.Expires, e.TTL, e.Persistent = j.Expires, time.Duration(j.TTLMillis)*time.Millisecond, j.Persistent
-	e.Content = j.Content
+	e.Content, e.Type = j.Content, j.Type
 	if j.Base != nil {
 		base, err := j.Base.version()
 		if err != nil {
@@ -166,7 +172,7 @@ func (j EntryJSON) KV() (kv.KV, error) {
 	case j.Values != nil && (len(j.Values) == 0 || e.Value != nil):
 		return kv.KV{}, fmt.Errorf("%w: key %.64q: give either a value, or values that are not an empty list", ErrBadRequest, e.Key)
 	case e.Value != nil, e.Values != nil:
-		return kv.KV{Key: e.Key, Value: e.Value, Values: e.Values, Expires: e.Expires, Persistent: e.Persistent}, nil
+		return kv.KV{Key: e.Key, Value: e.Value, Values: e.Values, Expires: e.Expires, Persistent: e.Persistent, Type: e.Type}, nil
 	case omitsValue(e):
 		return kv.KV{}, fmt.Errorf("%w: key %.64q: %w", ErrBadRequest, e.Key, valueio.ErrOmitted)
 	case len(e.Siblings) > 0:
@@ -192,6 +198,9 @@ func newKVJSON(item kv.KV) EntryJSON {
 		if len(item.Values) == 0 {
 			e.Value = orEmpty(item.Value)
 		}
+		if item.Type.IsCollection() { // no other type has an effect, and an older node refuses the field
+			e.Type = item.Type
+		}
 		return NewEntryJSON(e)
 	}
 	siblings := slices.Clone(item.Siblings)
@@ -215,7 +224,7 @@ func NewChangeJSON(c kv.Change) ChangeJSON {
 		j.Type = "delete"
 	}
 	if p := c.Previous; p != nil {
-		j.Previous = &PreviousJSON{ValueJSON: newValueJSON(p.Value), Values: newValuesJSON(p.Values), Absent: p.Absent, Omitted: p.Omitted}
+		j.Previous = &PreviousJSON{ValueJSON: newValueJSON(p.Value), Values: newValuesJSON(p.Values), Absent: p.Absent, Omitted: p.Omitted, Type: p.Type}
 	}
 	return j
 }
@@ -227,7 +236,7 @@ func (j ChangeJSON) change(table string) (kv.Change, error) {
 	if p := j.Previous; p != nil && err == nil {
 		value, valueErr := p.value()
 		values, valuesErr := decodeValues(p.Values)
-		c.Previous, err = &kv.PreviousValue{Value: value, Values: values, Absent: p.Absent, Omitted: p.Omitted}, cmp.Or(valueErr, valuesErr)
+		c.Previous, err = &kv.PreviousValue{Value: value, Values: values, Absent: p.Absent, Omitted: p.Omitted, Type: p.Type}, cmp.Or(valueErr, valuesErr)
 	}
 	return c, err
 }
@@ -302,7 +311,7 @@ func newVersionsJSON(versions []kv.Version) []VersionJSON {
 }
 
 func newVersionJSON(v kv.Version) VersionJSON {
-	return VersionJSON{ValueJSON: newValueJSON(v.Value), Stamp: v.Stamp, Time: v.Time, Actor: v.Actor, Dot: v.Dot, Deleted: v.Deleted, Expires: v.Expires, Content: v.Content}
+	return VersionJSON{ValueJSON: newValueJSON(v.Value), Stamp: v.Stamp, Time: v.Time, Actor: v.Actor, Dot: v.Dot, Deleted: v.Deleted, Expires: v.Expires, Content: v.Content, Type: v.Type}
 }
 
 func versions(js []VersionJSON) ([]kv.Version, error) {
@@ -319,7 +328,7 @@ func versions(js []VersionJSON) ([]kv.Version, error) {
 
 func (j VersionJSON) version() (kv.Version, error) {
 	value, err := j.value()
-	return kv.Version{Value: value, Stamp: j.Stamp, Time: j.Time, Actor: j.Actor, Dot: j.Dot, Deleted: j.Deleted, Expires: j.Expires, Content: j.Content}, err
+	return kv.Version{Value: value, Stamp: j.Stamp, Time: j.Time, Actor: j.Actor, Dot: j.Dot, Deleted: j.Deleted, Expires: j.Expires, Content: j.Content, Type: j.Type}, err
 }
 
 // EntriesJSON is the body of a batch of puts, and the response of a match.

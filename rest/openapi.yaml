@@ -142,6 +142,7 @@ paths:
             Kvnode-Context: {$ref: "#/components/headers/Context"}
             Kvnode-Content: {schema: {type: string}, description: "For a content table: the content hash of the value"}
             Kvnode-State: {$ref: "#/components/headers/State"}
+            Kvnode-Type: {$ref: "#/components/headers/ValueType"}
             Kvnode-Siblings: {$ref: "#/components/headers/Siblings"}
             Kvnode-Expires: {$ref: "#/components/headers/Expires"}
             Kvnode-Ttl-Ms: {$ref: "#/components/headers/TimeLeft"}
@@ -1634,6 +1635,9 @@ components:
     State:
       description: How the value was determined
       schema: {$ref: "#/components/schemas/State"}
+    ValueType:
+      description: The type of a value of a Redis table
+      schema: {$ref: "#/components/schemas/ValueType"}
     Siblings:
       description: The number of versions
       schema: {type: integer}
@@ -1869,12 +1873,17 @@ components:
       properties:
         key: {type: string}
         key_base64: {type: string, format: byte}
+    ValueType:
+      type: string
+      enum: [string, counter, hash, set]
+      description: Only in a Redis table. The value of a counter is a decimal number, that of a hash a JSON object, and that of a set a JSON array. Writing a hash or a set to a Redis table is unsupported.
     Version:
       type: object
       description: One sibling; without value, value_base64 and content it is a delete, except in a bag. A strong table keeps no time and no actor, so stamp, time and actor are zero there, and dot is the version.
       required: [stamp, time, actor, dot]
       additionalProperties: false
       properties:
+        type: {$ref: "#/components/schemas/ValueType"}
         content: {$ref: "#/components/schemas/Content"}
         value: {type: string}
         value_base64: {type: string, format: byte}
@@ -1902,6 +1911,7 @@ components:
       description: A key as a reader sees it. A write uses the key, the value or values (or else siblings and base), and expires or persistent.
       additionalProperties: false
       properties:
+        type: {$ref: "#/components/schemas/ValueType"}
         content: {$ref: "#/components/schemas/Content"}
         key: {type: string}
         key_base64: {type: string, format: byte}
@@ -1960,13 +1970,14 @@ components:
         entry: {$ref: "#/components/schemas/Entry"}
         previous:
           type: object
-          description: What a put or delete replaced, as exactly one of these fields. Only in a table with watch_previous, and not for the entries between reset and synced.
+          description: What a put or delete replaced, as exactly one of the fields other than type. Only in a table with watch_previous, and not for the entries between reset and synced.
           additionalProperties: false
           properties:
             value: {type: string}
             value_base64: {type: string, format: byte}
             values: {$ref: "#/components/schemas/Values"}
             absent: {type: boolean, description: The key did not exist}
+            type: {$ref: "#/components/schemas/ValueType"}
             omitted: {type: boolean, description: The key had a value that was not kept. Changes that commit together keep at most 16 MiB.}
         error: {$ref: "#/components/schemas/Error"}
     Written:
@@ -2143,7 +2154,7 @@ components:
       properties:
         copies: {type: integer, minimum: 0, maximum: 255, description: "Makes an eventual table a content table, whose values are stored on this many nodes. It cannot be changed from or to 0."}
         shards: {$ref: "#/components/schemas/ShardPolicy"}
-        type: {type: string, enum: ["", set, ordered_set, bag], description: A bag is a strong table with several values for each key}
+        type: {type: string, enum: ["", set, ordered_set, bag, redis], description: A bag is a strong table with several values for each key. Redis clients use tables of the type redis.}
         ack: {type: string, enum: ["", local, one, quorum, all]}
         unresolved: {type: string, enum: ["", keep, lww, restart]}
         deletes:
@@ -2319,6 +2330,7 @@ components:
       required: [id, table, versions, state, verdict, time, open]
       additionalProperties: false
       properties:
+        type: {$ref: "#/components/schemas/ValueType"}
         content: {$ref: "#/components/schemas/Content"}
         id: {type: string}
         table: {type: string}

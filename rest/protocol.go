@@ -15,6 +15,7 @@ import (
 const (
 	headerContext  = "Kvnode-Context"
 	headerContent  = "Kvnode-Content"
+	headerType     = "Kvnode-Type"
 	headerState    = "Kvnode-State"
 	headerSiblings = "Kvnode-Siblings"
 	headerProxied  = "Kvnode-Proxied"

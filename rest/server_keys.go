@@ -68,6 +68,9 @@ func setEntryHeaders(w *responseWriter, e kv.Entry, tag string) {
 	if e.Content != nil {
 		w.setHeader(headerContent, e.Content.Hash)
 	}
+	if e.Type != "" {
+		w.setHeader(headerType, string(e.Type))
+	}
 	if e.State != "" {
 		w.setHeader(headerState, string(e.State))
 	}

@@ -258,8 +258,8 @@ func (sh *commands) showContents(c *cli.Context, contents archive.Contents) erro
 // strongKind describes a strong table in the column of the handler, which it does not have.
 func strongKind(t archive.TableContents) string {
 	words := []string{"strong"}
-	if t.Options.Type == kv.Bag {
-		words = append(words, string(kv.Bag))
+	if t.Options.Type == kv.Bag || t.Options.Type == kv.Redis {
+		words = append(words, string(t.Options.Type))
 	}
 	if t.Indexes > 0 {
 		words = append(words, fmt.Sprintf("indexes=%d", t.Indexes))

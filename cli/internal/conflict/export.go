@@ -12,6 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/content/valueio"
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/fixture"
@@ -38,10 +39,16 @@ type fixtureExport struct {
 	// named without counts those that were exported with no expected verdict, by reason.
 	unknown int
 	without map[string]int
+	// merged counts the conflicts of Redis tables that a handler does not get as a whole.
+	merged int
 }
 
 func (e *fixtureExport) add(f kv.Conflict, want bool) {
 	in := inputOf(f)
+	if !tablerules.AreStrings(f.Versions) || len(in.Versions) < min(len(f.Inputs()), 2) {
+		e.merged++
+		return
+	}
 	isOmitted := func(v kv.Version) bool { return valueio.IsOmitted(v.Value, v.Content) }
 	if len(in.Versions) < 2 || slices.ContainsFunc(f.Versions, isOmitted) { // the node knows of the conflict, but not its versions
 		e.unknown++
@@ -66,6 +73,9 @@ func (e *fixtureExport) summary(file string) string {
 	if e.unknown > 0 {
 		parts = append(parts, fmt.Sprintf("%d skipped, because this node does not have their versions", e.unknown))
 	}
+	if e.merged > 0 {
+		parts = append(parts, fmt.Sprintf("%d of Redis tables skipped, because they are not between strings that both sides set", e.merged))
+	}
 	for _, why := range slices.Sorted(maps.Keys(e.without)) {
 		parts = append(parts, fmt.Sprintf("%d without an expected verdict, because %s", e.without[why], why))
 	}
@@ -89,9 +99,11 @@ func (sh *commands) writeCases(file string, cases []fixture.Case) error {
 func inputOf(f kv.Conflict) plugins.Input {
 	in := plugins.Input{Key: []byte(f.Key), New: f.New}
 	for _, v := range f.Inputs() {
-		in.Versions = append(in.Versions, inputVersion(v))
+		if hasOnlyNewExpiry := v.Type == kv.StringValue && f.Base != nil && v.Stamp <= f.Base.Stamp; !hasOnlyNewExpiry {
+			in.Versions = append(in.Versions, inputVersion(v))
+		}
 	}
-	if f.Base != nil {
+	if f.Base != nil && !f.Base.Type.IsCollection() {
 		base := inputVersion(*f.Base)
 		in.Base = &base
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/content/valueio"
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -130,6 +131,7 @@ func (sh *commands) showValue(value []byte) error {
 
 func fillEntry(w *shell.TableWriter, e kv.Entry) {
 	w.Row("key", shell.Cell(e.Key))
+	w.OptionalRow("type", string(e.Type))
 	w.Row("state", shell.OrDash(string(e.State)))
 	for _, value := range valuesOf(e) {
 		w.Row("value", shownValue(e, value))
@@ -197,7 +199,7 @@ func (j entryJSON) toKV() (kv.KV, error) {
 		return kv.KV{}, err
 	}
 	isChanged := j.Deleted || j.ValueSHA256 != "" && j.ValueSHA256 != hashOf(e.Value)
-	if len(e.Siblings) > 1 && !isChanged {
+	if len(e.Siblings) > 1 && !isChanged && tablerules.AreStrings(e.Siblings) {
 		j.ValueJSON = rest.ValueJSON{}
 	}
 	return j.KV()

@@ -161,6 +161,8 @@ func (r *jsonRow) setField(name string, as role, raw []byte) error {
 		r.entry.Deleted = isTrue
 	case as == roleAbsent:
 		r.entry.Absent = isTrue
+	case as == roleType && (string(raw) == `"hash"` || string(raw) == `"set"`):
+		return decodeField(name, raw, &r.entry.Type)
 	case as == roleType:
 		r.endsPage = string(raw) == `"next"`
 	case raw[0] != '"' && (as == roleKeyBase64 || as == roleValueBase64):

@@ -164,6 +164,9 @@ func (p *csvPrinter) header() {
 }
 
 func (p *csvPrinter) add(e kv.Entry) error {
+	if e.Type.IsCollection() && !p.keysOnly {
+		return shell.Usagef("CSV cannot say that %s is a %s: use --keys-only or --output json, or 'kvnode backup' to copy a Redis table", shell.Quoted(e.Key), e.Type)
+	}
 	key, keyBase64 := cellsOf(e.Key)
 	if p.keysOnly {
 		return p.row(key, keyBase64)

@@ -53,7 +53,7 @@ func createFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{
 			Name:        "type",
-			Usage:       "table `TYPE`: set, ordered_set (efficient range and prefix scans) or bag (several values for each key; only for strong tables)",
+			Usage:       "table `TYPE`: set, ordered_set (efficient range and prefix scans), bag (several values for each key; only for strong tables) or redis (for Redis clients)",
 			DefaultText: "set; ordered_set for strong and owned tables",
 		},
 		&cli.StringFlag{

@@ -21,6 +21,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli"
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins/examples"
 	"github.com/kvnode/kvnode/rest"
@@ -43,7 +44,18 @@ func kinds() []kind {
 		{"strong", kv.TableOptions{Consistency: kv.Strong}, "--consistency strong"},
 		{"strong bag", kv.TableOptions{Consistency: kv.Strong, Type: kv.Bag}, "--consistency strong --type bag"},
 		{"sharded", shardedOptions(), "--consistency strong --shards 2..4 --key-group-separator /"},
+		{"eventual Redis", kv.TableOptions{Type: kv.Redis}, "--type redis"},
+		{"strong Redis", kv.TableOptions{Consistency: kv.Strong, Type: kv.Redis}, "--consistency strong --type redis"},
 	}
+}
+
+// interfacesOf returns the ways in which a verb is tested. Only a full run tries all for Redis tables.
+func (k kind) interfacesOf(v verb) []via {
+	all := v.interfaces()
+	if k.options.Type == kv.Redis {
+		return testsize.Pick(all[:1], all)
+	}
+	return all
 }
 
 // outcome is a cell of the published table.
@@ -93,7 +105,7 @@ func TestEveryVerbWorksOnEveryKindOrIsUnsupported(t *testing.T) {
 	t.Cleanup(func() { checkPage(t, outcomes) }) // runs after the parallel subtests
 	for _, k := range kinds() {
 		for _, v := range verbs() {
-			for _, via := range v.interfaces() {
+			for _, via := range k.interfacesOf(v) {
 				numTables++
 				table := "table" + strconv.Itoa(numTables) + via.name
 				t.Run(k.name+"/"+v.name+"/"+via.name, func(t *testing.T) {
@@ -294,6 +306,7 @@ and "bad option" one that it rejects. "One key group" means that all keys of the
 
 The method is that of ` + "`kvnode.Node`" + `. The column HTTP says whether the HTTP API has the verb too.
 An [owned table](OWNED-TABLES.md#writing) is an eventual table whose keys can only be put and deleted.
+In a [Redis table](REDIS.md), a hash or a set cannot be updated or imported.
 
 `
 

@@ -164,7 +164,13 @@ func tableVerbs() []verb {
 		name: "describe a table", method: "Table", command: "table info $TABLE", want: `(?i)$TABLE\b.*keys\W+3\b`,
 		shared: func(f *fixture, s store) (any, error) { return s.Table(f.ctx, f.table) },
 	}, {
-		name: "change a table's options", method: "AlterTable", command: "table alter $TABLE --ttl 1h",
+		name: "change a table's options", method: "AlterTable", command: "table alter $TABLE --ack quorum",
+		shared: func(f *fixture, s store) (any, error) {
+			return s.AlterTable(f.ctx, f.table, kv.TableOptions{Ack: kv.AckQuorum})
+		},
+		check: func(f *fixture) bool { return f.info().Options.Ack == kv.AckQuorum },
+	}, {
+		name: "change a table's time to live", isOption: true, method: "AlterTable", command: "table alter $TABLE --ttl 1h",
 		shared: func(f *fixture, s store) (any, error) {
 			return s.AlterTable(f.ctx, f.table, kv.TableOptions{TTL: "1h"})
 		},

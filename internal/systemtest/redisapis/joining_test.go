@@ -1,0 +1,58 @@
+package redisapis_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
+)
+
+func startCounting(t *testing.T, n *enginetest.Node) {
+	t.Helper()
+	require.NoError(t, n.AwaitReady(t.Context()))
+	must(n.CreateTable(t.Context(), "t", kv.TableOptions{Type: kv.Redis}))
+	must(n.Incr(t.Context(), "t", "n", 7))
+}
+
+func TestStandaloneNodeReplaysIntoAnOrdinaryTable(t *testing.T) {
+	t.Parallel()
+	for table, release := range map[string]engine.Release{"other": 11, "t": engine.LatestRelease} {
+		synctest.Test(t, func(t *testing.T) {
+			c := enginetest.NewCluster(t, 1)
+			c.Net().Cut([]string{"a", "b"}, []string{"alone"})
+			for _, name := range []string{"a", "b"} {
+				require.NoError(t, c.Start(name, func(cfg *engine.Config) { cfg.Release = release }).AwaitReady(t.Context()))
+			}
+			must(c.Node("a").CreateTable(t.Context(), table, kv.TableOptions{}))
+			startCounting(t, c.Start("alone"))
+			c.Net().Heal()
+			c.Await("the replay", func() bool { return c.Count(engine.EventWritesReplayed) > 0 })
+			c.Converge()
+			require.Equal(t, "n=7", contents(t.Context(), c.Node("a"), "t"))
+			require.Equal(t, kv.Set, must(c.Node("a").Table(t.Context(), "t")).Options.Type)
+			require.True(t, slices.ContainsFunc(c.Events(), func(e enginetest.NodeEvent) bool {
+				return e.Kind == engine.EventAlarm && strings.Contains(e.Err.Error(), "had a Redis table")
+			}))
+			if release < engine.LatestRelease {
+				require.ErrorIs(t, errOf(c.Node("alone").CreateTable(t.Context(), "new", kv.TableOptions{Type: kv.Redis})), kv.ErrOldMembers)
+			}
+		})
+	}
+}
+
+func TestTableThatLosesItsNameToAStrongOneKeepsItsTypes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := enginetest.NewCluster(t, 1).Start("a")
+		startCounting(t, n)
+		require.NoError(t, n.Displace(t.Context(), "t", func() bool { return true }))
+		require.NoError(t, n.MoveDisplaced(t.Context()))
+		require.Equal(t, kv.CounterValue, must(n.Get(t.Context(), "t.a", "n")).Type)
+	})
+}
