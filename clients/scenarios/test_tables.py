@@ -141,6 +141,17 @@ class Tables(Scenario):
         step = {"op": "scan", "table": table.name, "query": {"index": "n", "from_": 7, "to": 8}}
         self.assertEqual([entry.key for entry in self.client.txn({"then": [step]}).pages[0].entries], ["number"])
 
+    def test_update_does_not_turn_a_redis_hash_into_a_string(self):
+        backup = Path(__file__).parents[2] / "testdata/redis/1/backup.kvnode"
+        self.client.request("POST", "/v1/restore", query={"storage": "memory"}, body=backup.read_bytes())
+        table = self.client.table("redis-eventual")
+        table.update("string", lambda entry: entry.type)
+        self.assertEqual(table.get("string").text(), "string")
+        for key in ("hash", "set"):
+            with self.fails(KvnodeError, "unsupported"):
+                table.update(key, lambda entry: "x")
+            self.assertEqual(table.get(key).type, key)
+
     def test_bags(self):
         table = self.new_table(type="bag", **STRONG)
         table.put_many([("k", "red"), ("k", b"\xff"), ("k", "")])

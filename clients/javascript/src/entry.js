@@ -15,6 +15,8 @@ class StoredValue {
     this.value = this.exists ? bytesField(json, "value") : null;
     /** @type {{hash: string, size: number} | undefined} Identifies a value of a content table. */
     this.content = json.content;
+    /** @type {"string" | "counter" | "hash" | "set" | undefined} Only in a Redis table. */
+    this.type = json.type;
     /** @type {string | undefined} The expiry time in RFC 3339. */
     this.expires = json.expires;
     /** @type {number | undefined} */

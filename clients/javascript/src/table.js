@@ -1,6 +1,6 @@
 import { bytesField, percentEncode, toBase64, toBytes, toInteger } from "./encoding.js";
 import { decodePage, Entry, requireValue } from "./entry.js";
-import { ConflictError, NotFoundError, UnavailableError } from "./errors.js";
+import { ConflictError, KvnodeError, NotFoundError, UnavailableError } from "./errors.js";
 import { newIdempotencyKey, readRequest, snakeCase, writeRequest } from "./options.js";
 import { download, upload } from "./streams.js";
 import { backoff, sleep } from "./wait.js";
@@ -266,6 +266,9 @@ export class Table {
   #replace(entry, value, { ttl, ...options }) {
     const conditional = { ...options, ifUnchanged: entry.context, idempotencyKey: newIdempotencyKey() };
     if (value === null) return this.delete(entry.key, conditional);
+    if (entry.type === "hash" || entry.type === "set") {
+      throw new KvnodeError("unsupported", `a ${entry.type} would become a string: change it with a Redis client`);
+    }
     ttl ??= entry.raw.persistent ? "none" : undefined;
     const expires = ttl === undefined && entry.exists ? entry.expires : undefined;
     return this.put(entry.key, value, { ...conditional, ttl, expires });

@@ -20,13 +20,14 @@ class StoredValue:
     """What an entry and a sibling have in common.
 
     `exists` is false for an absent key and for a delete. `value` is None then, and if the node left it out.
-    `expires` is in RFC 3339, and `raw` has all fields as the node sent them.
+    `type` is set in a Redis table, `expires` is in RFC 3339, and `raw` has all fields as the node sent them.
     """
 
     def __init__(self, raw: dict[str, Any]) -> None:
         self.exists = not raw.get("absent") and not raw.get("deleted")
         self.value = bytes_field(raw, "value") if self.exists else None
         self.content = Content(raw["content"]["hash"], raw["content"]["size"]) if "content" in raw else None
+        self.type: Literal["string", "counter", "hash", "set"] | None = raw.get("type")
         self.expires: str | None = raw.get("expires")
         self.ttl_ms: int | None = raw.get("ttl_ms")
         self.raw = raw

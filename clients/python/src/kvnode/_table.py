@@ -187,6 +187,8 @@ class Table:
         options = WriteOptions(if_unchanged=entry.context, ack=ack, idempotency_key=uuid.uuid4().hex)
         if value is None:
             return self.delete(entry.key, **options)
+        if entry.type in ("hash", "set"):
+            raise KvnodeError("unsupported", f"a {entry.type} would become a string: change it with a Redis client")
         if ttl is not None or not entry.exists:
             options["ttl"] = ttl
         elif entry.raw.get("persistent"):
