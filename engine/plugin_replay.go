@@ -12,7 +12,6 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/redis/value"
-	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -160,7 +159,8 @@ func replayRedis(ctx context.Context, loaded LoadedHandler, entry Conflict, vers
 	if base != nil && entry.Base.Type.IsCollection() {
 		base = nil
 	}
-	if !tablerules.AreStrings(entry.Versions) || !value.NeedsHandler(redisValues(versions), redisBaseOf(base, entry.New)) {
+	isDisplayedType := func(v Version) bool { return v.Type != "" && v.Type != kv.StringValue }
+	if slices.ContainsFunc(entry.Versions, isDisplayedType) || !value.NeedsHandler(redisValues(versions), redisBaseOf(base, entry.New)) {
 		return view{}, false
 	}
 	v, err := resolveRedis(ctx, loaded, entry.Key, versions, base, entry.New)

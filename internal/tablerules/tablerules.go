@@ -109,14 +109,3 @@ func Add(n, by int64) (int64, error) {
 	}
 	return 0, fmt.Errorf("%d and %d: %w", n, by, counter.ErrRange)
 }
-
-// AreStrings reports whether none of the versions is a counter, a hash or a set of a Redis table. Those
-// cannot be merged in the form in which they are displayed.
-func AreStrings(versions []kv.Version) bool {
-	for _, v := range versions {
-		if v.Type != "" && v.Type != kv.StringValue {
-			return false
-		}
-	}
-	return true
-}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/content/valueio"
-	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/fixture"
@@ -45,7 +44,7 @@ type fixtureExport struct {
 
 func (e *fixtureExport) add(f kv.Conflict, want bool) {
 	in := inputOf(f)
-	if !tablerules.AreStrings(f.Versions) || len(in.Versions) < min(len(f.Inputs()), 2) {
+	if !shell.AreStrings(f.Versions) || len(in.Versions) < min(len(f.Inputs()), 2) {
 		e.merged++
 		return
 	}

@@ -15,7 +15,6 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/content/valueio"
-	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -199,7 +198,7 @@ func (j entryJSON) toKV() (kv.KV, error) {
 		return kv.KV{}, err
 	}
 	isChanged := j.Deleted || j.ValueSHA256 != "" && j.ValueSHA256 != hashOf(e.Value)
-	if len(e.Siblings) > 1 && !isChanged && tablerules.AreStrings(e.Siblings) {
+	if len(e.Siblings) > 1 && !isChanged && shell.AreStrings(e.Siblings) {
 		j.ValueJSON = rest.ValueJSON{}
 	}
 	return j.KV()

@@ -114,3 +114,14 @@ func (sh *Shell) WarnFewVoters(voters []string) {
 		sh.Notef("kvnode: warning: %s and %s are the only voters: strong tables depend on both nodes and both disks", Quoted(voters[0]), Quoted(voters[1]))
 	}
 }
+
+// AreStrings reports whether none of the versions is a counter, a hash or a set of a Redis table. Those
+// cannot be merged in the form in which they are displayed.
+func AreStrings(versions []kv.Version) bool {
+	for _, v := range versions {
+		if v.Type != "" && v.Type != kv.StringValue {
+			return false
+		}
+	}
+	return true
+}

@@ -43,6 +43,7 @@ func TestConflictsAreShownReplayedAndEndedWithTheirTypes(t *testing.T) {
 	must(a.ActivateShadow(ctx, "t", "largest"))
 	duringSplit(t, l, func() {
 		send(t, a, "t", "INCRBY counter 3; HSET hash f 9 a 1; SADD set a; SET string 9; EXPIRE string 3000")
+		<-time.After(2 * time.Millisecond) // within one millisecond, the clocks of two nodes have no order
 		send(t, b, "t", "INCRBY counter 4; HSET hash f 2; SADD set b; SET string 2")
 	})
 	for _, n := range []*kvnode.Node{a, b} {

@@ -19,7 +19,7 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-var writeSample = flag.String("write-sample", "", "write a backup with every type of value there, for testdata/redis")
+var writeSample = flag.String("write-sample", "", "write a backup with every type of value there, for testdata/redis") //nolint:gochecknoglobals // a test flag
 
 func keep(e kv.Entry) ([]byte, error) { return e.Value, nil }
 
