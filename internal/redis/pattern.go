@@ -23,6 +23,9 @@ func ParsePattern(arg []byte) (Pattern, Error) {
 // Matches reports whether the pattern matches all of a text. Only the latest star is ever retried, so
 // the time is at most the product of the two lengths.
 func (p Pattern) Matches(text string) bool {
+	if text == "" {
+		return p == "" || p == "*" // as in HSCAN of Redis, where even ** needs a byte
+	}
 	var afterStar Pattern
 	retry := -1
 	for i := 0; i < len(text); {

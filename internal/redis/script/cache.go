@@ -64,6 +64,12 @@ func (c *cache) add(p *program) {
 	}
 }
 
+func (c *cache) count() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.bySHA)
+}
+
 func (c *cache) flush() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -9,7 +9,6 @@ import (
 // These are the parameters of POSIX's lrand48, the generator that Redis uses.
 const (
 	seedLowBits    = 0x330E
-	initialSeed    = 0x1234ABCD<<16 | seedLowBits
 	seedMultiplier = 0x5DEECE66D
 	seedIncrement  = 0xB
 	seedMask       = 1<<48 - 1

@@ -4,7 +4,7 @@
 // nothing about keys: redis.call passes each command to the caller and decodes its reply.
 //
 // Nothing survives a run. Scripts see the globals and libraries only through read-only proxies,
-// and have no access to metatables. KEYS, ARGV and the seed of math.random are reset each time.
+// and have no access to metatables. KEYS, ARGV and the seed of math.random are new each time.
 //
 // gopher-lua has no limits of its own, so each run has a budget of instructions, time and allocated
 // bytes. The libraries charge it before they allocate. The syntax tree is rewritten so that
@@ -57,6 +57,9 @@ func (r *Runner) Source(sha []byte) (source []byte, ok bool) {
 	}
 	return nil, false
 }
+
+// NumCached returns the number of scripts in the cache.
+func (r *Runner) NumCached() int { return r.cache.count() }
 
 // Flush empties the cache.
 func (r *Runner) Flush() { r.cache.flush() }

@@ -194,11 +194,11 @@ func TestCommandsMayRetainArguments(t *testing.T) {
 	require.Equal(t, words("a 1 b 2"), kept)
 }
 
-func TestConcurrentRunsStartWithTheSameSeed(t *testing.T) {
+func TestConcurrentRunsDoNotShareASeed(t *testing.T) {
 	r, replies := newRunner(), make([]string, 200)
 	var group sync.WaitGroup
 	for i := range replies {
-		group.Go(func() { replies[i], _ = run(r, "return math.random(1e6)") })
+		group.Go(func() { replies[i], _ = run(r, "math.randomseed(0x1234ABCD) return math.random(1e6)") })
 	}
 	group.Wait()
 	for _, reply := range replies {

@@ -2,6 +2,7 @@ package script
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
@@ -33,7 +34,7 @@ type state struct {
 }
 
 func newState() *state {
-	s := &state{seed: initialSeed}
+	s := &state{seed: rand.Uint64()}
 	s.openLibraries()
 	return s
 }
@@ -70,7 +71,7 @@ func (s *state) run(out *resp.Writer, p *program, keys, argv [][]byte) (err erro
 
 // reset prepares for the next run, and drops whatever could keep much memory alive.
 func (s *state) reset() {
-	s.call, s.isInCommand, s.seed = nil, false, initialSeed
+	s.call, s.isInCommand, s.seed = nil, false, rand.Uint64()
 	s.globals.RawSetString("KEYS", lua.LNil)
 	s.globals.RawSetString("ARGV", lua.LNil)
 	if s.budget.isLarge() {

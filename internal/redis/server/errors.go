@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -57,7 +58,13 @@ func errUnknown(args [][]byte) redis.Error {
 	const maxQuoted = 128
 	var quoted []byte
 	for i := 1; i < len(args) && len(quoted) < maxQuoted; i++ {
-		quoted = fmt.Appendf(quoted, "'%.*s' ", maxQuoted-len(quoted), args[i])
+		quoted = fmt.Appendf(quoted, "'%s' ", excerpt(args[i], maxQuoted-len(quoted)))
 	}
-	return redis.Error(fmt.Sprintf("ERR unknown command '%.*s', with args beginning with: %s", maxQuoted, args[0], quoted))
+	return redis.Error(fmt.Sprintf("ERR unknown command '%s', with args beginning with: %s", excerpt(args[0], maxQuoted), quoted))
+}
+
+// excerpt returns what Redis quotes of an argument, which it treats as a C string.
+func excerpt(arg []byte, maxBytes int) []byte {
+	text, _, _ := bytes.Cut(arg[:min(len(arg), maxBytes)], []byte{0})
+	return text
 }

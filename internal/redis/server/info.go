@@ -22,7 +22,7 @@ func (c *conn) info(args [][]byte) redis.Error {
 		{"Server", fmt.Sprintf("redis_version:%s redis_mode:standalone server_name:kvnode kvnode_name:%s arch_bits:%d uptime_in_seconds:%d",
 			redisVersion, s.cfg.Node, strconv.IntSize, time.Since(s.started)/time.Second)},
 		{"Clients", fmt.Sprintf("connected_clients:%d blocked_clients:0", stats.Connections)},
-		{"Memory", "maxmemory:0 maxmemory_policy:noeviction"},
+		{"Memory", fmt.Sprintf("number_of_cached_scripts:%d maxmemory:0 maxmemory_policy:noeviction", s.cfg.Scripts.NumCached())},
 		{"Persistence", "loading:0"},
 		{"Stats", fmt.Sprintf("total_connections_received:%d total_commands_processed:%d evicted_keys:0", s.lastID.Load(), stats.Commands)},
 		{"Replication", "role:master connected_slaves:0"},
@@ -42,13 +42,24 @@ func (c *conn) info(args [][]byte) redis.Error {
 func (c *conn) configGet(args [][]byte) redis.Error {
 	var found []string
 	for _, setting := range [][2]string{
-		{"appendonly", "no"}, {"cluster-enabled", "no"}, {"databases", strconv.Itoa(numDatabases)}, {"maxmemory", "0"},
-		{"maxmemory-policy", "noeviction"}, {"notify-keyspace-events", ""}, {"save", ""}, {"timeout", "0"},
+		{"appendonly", "no"},
+		{"cluster-enabled", "no"},
+		{"databases", strconv.Itoa(numDatabases)},
+		{"maxmemory", "0"},
+		{"maxmemory-policy", "noeviction"},
+		{"notify-keyspace-events", ""},
+		{"save", ""},
+		{"timeout", "0"},
 	} {
-		if slices.ContainsFunc(args[2:], func(arg []byte) bool {
+		i := slices.IndexFunc(args[2:], func(arg []byte) bool {
 			pattern, _ := redis.ParsePattern(arg)
 			return redis.Pattern(strings.ToLower(string(pattern))).Matches(setting[0])
-		}) {
+		})
+		switch {
+		case i < 0:
+		case redis.IsWord(args[2+i], setting[0]):
+			found = append(found, string(args[2+i]), setting[1]) // the client looks for its own spelling
+		default:
 			found = append(found, setting[:]...)
 		}
 	}
@@ -99,6 +110,9 @@ func (c *conn) describe(command *redis.Command) {
 		c.out.Set(0)
 	}
 	first, last, step := command.KeyRange()
+	if last < 0 && command.Arity > 0 {
+		last += command.Arity
+	}
 	for _, n := range []int{first, last, step} {
 		c.out.Int(int64(n))
 	}
