@@ -27,13 +27,6 @@ KVNODE=$(realpath "$(command -v "$KVNODE")")
 export KVNODE PYTHONPATH=$WORK/site PYTHONDONTWRITEBYTECODE=1
 export npm_config_audit=false npm_config_fund=false npm_config_update_notifier=false
 
-# check WHAT COMMAND...: run a command, and show its output only if it fails. The timeout also stops the nodes of a test that hangs.
-check() {
-	local output
-	output=$(timeout 240 "${@:2}" 2>&1 </dev/null) || fail "$1"$'\n'"$output"
-	ok "$1"
-}
-
 # together FIRST SECOND: run two functions at the same time.
 together() {
 	local first second status=0

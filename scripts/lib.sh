@@ -19,6 +19,13 @@ await() {
 	ok "$what"
 }
 
+# check WHAT COMMAND...: run a command, and show its output only if it fails. The timeout also stops the nodes of a test that hangs.
+check() {
+	local output
+	output=$(timeout 240 "${@:2}" 2>&1 </dev/null) || fail "$1"$'\n'"$output"
+	ok "$1"
+}
+
 # need TOOL...
 need() {
 	local tool

@@ -1,0 +1,128 @@
+#!/usr/bin/env bash
+# Tests unchanged Redis tools and libraries against three real nodes, each of which is then killed and restarted.
+#
+# The programs in scripts/redis-clients take the addresses of two nodes. They check each library again and again, and print a line each
+# time: its name, the milliseconds, and "ok" or the error. A check may fail around a crash, or on a stalled machine. But after each event,
+# every library must recover by itself and pass several times in a row. The errors in between are shown.
+#
+# Usage: scripts/redis-clients.sh [eventual|strong]
+# KVNODE names a binary to test; by default one is built. PYTHON (/usr/bin/python3) needs these Debian packages or their equivalents:
+# flake8 python3-django python3-django-redis python3-redis.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+# shellcheck source=lib.sh
+. scripts/lib.sh
+
+readonly CONSISTENCY=${1:-eventual} PYTHON=${PYTHON:-/usr/bin/python3} PROGRAMS=scripts/redis-clients ANY_PORT=127.0.0.1:0
+readonly LIBRARIES=17 PASSES=3
+# The home node of a table follows from the names. The libraries connect to the other two.
+readonly HOME_NODE=b FIRST=a SECOND=c
+declare -A pid http route resp
+need go node npm redis-cli redis-benchmark "$PYTHON"
+WORK=$(mktemp -d)
+finish() {
+	local status=$? job
+	((status == 0)) || tail -n 40 "$WORK"/*.log >&2 || true
+	for job in $(jobs -p); do kill -KILL "$job" 2>/dev/null || true; done
+	wait 2>/dev/null
+	rm -rf "$WORK"
+}
+trap finish EXIT
+if [[ -z ${KVNODE:-} ]]; then
+	KVNODE=$WORK/kvnode
+	go build -o "$KVNODE" ./cmd/kvnode
+fi
+export npm_config_audit=false npm_config_fund=false npm_config_update_notifier=false
+
+build() {
+	tar -c -C "$PROGRAMS" --exclude node_modules javascript | tar -x -C "$WORK"
+	check "JavaScript: install" npm ci --prefix "$WORK/javascript" --prefer-offline --ignore-scripts
+	check "JavaScript: lint" npm run --prefix "$WORK/javascript" lint
+	check "Python: lint" "$PYTHON" -m flake8 --config clients/.flake8 "$PROGRAMS/python"
+	check "Python: the libraries are installed" "$PYTHON" -c 'import django, redis'
+	check "Go: build" go build -C "$PROGRAMS/go" -o "$WORK/go-clients"
+	check "Go: vet" go vet -C "$PROGRAMS/go"
+}
+
+# start NODE [FLAG...]: start a node, on its earlier ports if it had any.
+start() {
+	local log=$WORK/node-$1.log
+	: >"$log"
+	"$KVNODE" start --name "$1" --data "$WORK/$1" --http "$ANY_PORT" --route "${route[$1]:-$ANY_PORT}" --resp "${resp[$1]:-$ANY_PORT}" \
+		"${@:2}" >>"$log" 2>&1 &
+	pid[$1]=$!
+	await 60 "node $1 starts" grep -q 'Redis clients on' "$log"
+	http[$1]=$(sed -n 's/.*HTTP on \([^,]*\),.*/\1/p' "$log")
+	route[$1]=$(sed -n 's/.*routes on \([^,]*\),.*/\1/p' "$log")
+	resp[$1]=$(sed -n 's/.*Redis clients on \([0-9.:]*\).*/\1/p' "$log")
+	await 60 "node $1 is ready" answers PONG "$1" PING
+}
+
+# answers OUTPUT NODE ARGUMENT...: whether the output of redis-cli ends as expected.
+answers() { [[ $'\n'$(timeout 30 redis-cli -u "redis://${resp[$2]}" "${@:3}" 2>&1 | tee -a "$WORK/tools.log") == *$'\n'"$1" ]]; }
+
+admin() { KVNODE_ADDR=${http[$FIRST]} "$KVNODE" "$@" >>"$WORK/tools.log" 2>&1; }
+
+use_cli() {
+	printf 'SET greeting hello\r\nHSET user name Ada\r\n' | answers 'errors: 0, replies: 2' "$FIRST" --pipe &&
+		answers '{"name":"Ada"}' "$SECOND" -3 --json HGETALL user &&
+		answers greeting "$SECOND" --scan --pattern 'gr*'
+}
+
+# use_benchmark PIPELINE
+use_benchmark() {
+	answers OK "$FIRST" SET counter:__rand_int__ 0 &&
+		timeout 60 redis-benchmark -u "redis://${resp[$FIRST]}" -t set,get,incr,hset,sadd,mset -n 320 -c 10 -P "$1" --csv >>"$WORK/tools.log" 2>&1 &&
+		answers 320 "$SECOND" GET counter:__rand_int__
+}
+
+# run_program COMMAND...
+run_program() { "$@" "${resp[$FIRST]}" "${resp[$SECOND]}" >>"$WORK/checks.log" 2>>"$WORK/programs.log" & }
+
+all_pass() {
+	awk -F '\t' -v libraries="$LIBRARIES" -v passes="$PASSES" '
+		{ streak[$1] = $3 == "ok" ? streak[$1] + 1 : 0 }
+		END { for (name in streak) libraries -= streak[name] >= passes; exit libraries != 0 }' "$WORK/checks.log"
+}
+
+# await_libraries WHEN: forget the earlier checks, wait for new ones, and show what the programs saw meanwhile.
+await_libraries() {
+	: >"$WORK/checks.log"
+	await 90 "all libraries work $1" all_pass
+	awk -F '\t' '
+		$2 > longest { longest = $2; slowest = $1 }
+		$3 != "ok" && !failures[$1]++ { first[$1] = $3 }
+		END {
+			for (name in failures) printf "      %s: %d failed, the first with %.160s\n", name, failures[name], first[name]
+			printf "      the longest check took %d ms (%s)\n", longest, slowest
+		}' "$WORK/checks.log"
+}
+
+crash() {
+	kill -KILL "${pid[$1]}"
+	wait "${pid[$1]}" || true
+} 2>/dev/null
+
+build
+start "$FIRST" --ready-wait 10ms
+start "$SECOND" --join "${route[$FIRST]}"
+start "$HOME_NODE" --join "${route[$FIRST]}"
+await 60 "database 0 is $CONSISTENCY" admin table create 0 --type redis --consistency "$CONSISTENCY"
+[[ $CONSISTENCY == eventual ]] || await 60 "all nodes are voters" admin cluster voters "${!pid[@]}"
+await 60 "redis-cli" use_cli
+await 60 "redis-benchmark" use_benchmark 1
+await 60 "redis-benchmark with pipelines" use_benchmark 16
+
+run_program "$WORK/go-clients"
+run_program node "$WORK/javascript/main.js"
+run_program "$PYTHON" "$PROGRAMS/python/main.py"
+await_libraries "on three nodes"
+crash "$HOME_NODE"
+await_libraries "after node $HOME_NODE was killed"
+start "$HOME_NODE" --join "${route[$FIRST]}"
+await_libraries "after it has returned"
+for name in "$FIRST" "$SECOND"; do
+	crash "$name"
+	start "$name" --join "${route[$HOME_NODE]}"
+	await_libraries "after their own node $name was killed and restarted"
+done
