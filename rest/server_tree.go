@@ -5,7 +5,6 @@ import (
 	"net/http"
 
 	"github.com/kvnode/kvnode/internal/keytree"
-	"github.com/kvnode/kvnode/kv"
 )
 
 // maxChildren is the default and the maximum size of a page of the key tree.
@@ -36,7 +35,7 @@ func (s *Server) tree(w *responseWriter, r *http.Request) error {
 	}
 	page := treeJSON{Children: []childJSON{}}
 	for i, name := range names {
-		key := NewEntryJSON(kv.Entry{Key: name}).KeyJSON
+		key := newKeyJSON(name)
 		if i == limit {
 			page.Next = &key
 			break

@@ -7,8 +7,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// backlogTimeout bounds the read of JobStats, so that a stalled disk does not hold up a scrape.
-const backlogTimeout = time.Second
+// statsTimeout bounds the reads of statistics, so that a stalled disk does not hold up a scrape.
+const statsTimeout = time.Second
 
 // JobStats describes index builds and transforms.
 type JobStats struct {
@@ -23,7 +23,7 @@ type JobStats struct {
 func (k *Kind) JobStats(ctx context.Context) JobStats {
 	s := JobStats{Done: k.jobsDone.Load(), Failed: k.jobsFailed.Load()}
 	if m := k.slot.Member(); m != nil {
-		ctx, cancel := context.WithTimeout(ctx, backlogTimeout)
+		ctx, cancel := context.WithTimeout(ctx, statsTimeout)
 		defer cancel()
 		s.Running, s.RemainingKeys, _ = m.JobBacklog(ctx) // Health reports a replica that cannot be read
 	}

@@ -18,7 +18,7 @@ type Stats struct {
 func (k *Kind) Stats(ctx context.Context) Stats {
 	s := Stats{MainElections: k.mainElections.Load(), ShardElections: k.shardElections.Load()}
 	if m := k.slot.Member(); m != nil {
-		ctx, cancel := context.WithTimeout(ctx, backlogTimeout)
+		ctx, cancel := context.WithTimeout(ctx, statsTimeout)
 		defer cancel()
 		s.Tables, _ = m.LocalSizes(ctx) // Health reports a replica that cannot be read
 	}
