@@ -67,7 +67,8 @@ func (en *env) unixMilli() uint64 { return uint64(en.cfg.Now().UnixMilli()) }
 // time returns the current cluster time. Safe for concurrent use.
 func (en *env) time() replica.Instant {
 	last := en.store.clusterClock.last.Load()
-	return replica.InstantOf(last.time + en.cfg.Now().Sub(last.at).Milliseconds())
+	fraction := time.Duration(last.at.Nanosecond()) % time.Millisecond // which last.time has dropped
+	return replica.InstantOf(last.time + (fraction + en.cfg.Now().Sub(last.at)).Milliseconds())
 }
 
 // everyPartition lists the replicated partitions: the catalogue first, then by table and index.
