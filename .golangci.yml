@@ -107,6 +107,7 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/kvnode/kvnode/internal/redis$
             - github.com/kvnode/kvnode/internal/resp$
             - github.com/yuin/gopher-lua
         keytree:

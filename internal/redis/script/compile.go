@@ -21,16 +21,22 @@ type program struct {
 	proto  *lua.FunctionProto
 	// bytes is roughly the memory that it takes in the cache.
 	bytes int
+	// isReadOnly is the flag no-writes.
+	isReadOnly bool
 }
 
 func compile(source []byte) (*program, error) {
-	proto, err := compileChunk(source)
+	body, isReadOnly, err := cutShebang(source)
+	if err != nil {
+		return nil, err
+	}
+	proto, err := compileChunk(body)
 	if err != nil {
 		return nil, fmt.Errorf("ERR Error compiling script (new function): %w", err)
 	}
 	// The text is held as the source, as the cache's key, and in constants.
 	size := 3*len(source) + trim(proto)
-	return &program{sha: sha1Hex(source), source: bytes.Clone(source), proto: proto, bytes: size}, nil
+	return &program{sha: sha1Hex(source), source: bytes.Clone(source), proto: proto, bytes: size, isReadOnly: isReadOnly}, nil
 }
 
 func compileChunk(source []byte) (_ *lua.FunctionProto, err error) {

@@ -71,7 +71,14 @@ func (b *budget) Done() <-chan struct{} {
 // large that a single comparison is slow.
 func (b *budget) poll() {
 	const interval = 64
-	if b.polls++; (b.polls%interval == 0 || b.isLarge()) && b.now().Sub(b.start) > maxDuration {
+	b.polls++
+	if b.polls%interval == 0 || b.isLarge() {
+		b.checkTime()
+	}
+}
+
+func (b *budget) checkTime() {
+	if b.now().Sub(b.start) > maxDuration {
 		panic(abort{errDuration})
 	}
 }

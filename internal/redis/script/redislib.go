@@ -7,6 +7,7 @@ import (
 
 	lua "github.com/yuin/gopher-lua"
 
+	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/internal/resp"
 )
 
@@ -40,6 +41,9 @@ func (s *state) command(l *lua.LState) lua.LValue {
 	if !s.collectArguments(l) {
 		return s.tagged(l, "err", "ERR Lua redis lib command arguments must be strings or integers")
 	}
+	if s.isReadOnly && hasEffects(s.args[0]) {
+		return s.tagged(l, "err", "ERR Write commands are not allowed from read-only scripts.")
+	}
 	s.isInCommand = true
 	reply, err := s.call(s.args)
 	s.isInCommand = false
@@ -47,9 +51,15 @@ func (s *state) command(l *lua.LState) lua.LValue {
 	if err != nil {
 		panic(abort{err})
 	}
+	s.budget.checkTime() // a single command may be slow
 	s.budget.charge(len(reply))
 	result, _ := s.decode(l, reply)
 	return result
+}
+
+func hasEffects(command []byte) bool {
+	c := redis.Lookup(command)
+	return c != nil && (c.Is(redis.Write) || c.Name == "publish")
 }
 
 // collectArguments fills s.args with slices of one new allocation, which the command may retain.

@@ -3,6 +3,7 @@ package script
 import (
 	"strconv"
 
+	lua "github.com/yuin/gopher-lua"
 	"github.com/yuin/gopher-lua/ast"
 )
 
@@ -50,7 +51,7 @@ func (r *rewriter) statement(statement ast.Stmt) {
 	case *ast.AssignStmt:
 		r.assignment(s)
 	case *ast.LocalAssignStmt:
-		r.list(s.Exprs)
+		r.declaration(s)
 	case *ast.FuncCallStmt:
 		r.each(&s.Expr)
 	case *ast.DoBlockStmt:
@@ -77,6 +78,16 @@ func (r *rewriter) statement(statement ast.Stmt) {
 		r.list(s.Exprs)
 	case *ast.GotoStmt, *ast.LabelStmt:
 		panic("Lua 5.1 has no goto")
+	}
+}
+
+// declaration adds a second name to `local f = function`, whose body would otherwise see f, as that of
+// `local function f` does. The parser sets the last line only for the latter.
+func (r *rewriter) declaration(s *ast.LocalAssignStmt) {
+	if r.list(s.Exprs); len(s.Exprs) == 1 && s.LastLine() == 0 {
+		if _, isFunction := s.Exprs[0].(*ast.FunctionExpr); isFunction {
+			s.Names = append(s.Names, unusedName)
+		}
 	}
 }
 
@@ -197,7 +208,24 @@ func (r *rewriter) constructor(e *ast.TableExpr) ast.Expr {
 			field.Key = callGlobal(keyName, single(field.Key))
 		}
 	}
+	checkConstructor(e.Fields)
 	return callGlobal(tableName, e)
+}
+
+// checkConstructor rejects what gopher-lua would compile wrongly after it has flushed its items.
+func checkConstructor(fields []*ast.Field) {
+	items := 0
+	for i, field := range fields {
+		call, isCall := field.Value.(*ast.FuncCallExpr)
+		_, isVararg := field.Value.(*ast.Comma3Expr)
+		expands := i == len(fields)-1 && (isVararg || isCall && !call.AdjustRet)
+		if items > 0 && items%lua.FieldsPerFlush == 0 && (field.Key != nil || expands) {
+			panic("a key or a final call cannot follow a multiple of 50 items in a constructor: assign it afterwards")
+		}
+		if field.Key == nil {
+			items++
+		}
+	}
 }
 
 // single makes an expression yield exactly one value, as parentheses do.

@@ -114,7 +114,7 @@ func TestLimitsAbortTheRun(t *testing.T) {
 			"while true do redis.call('ping')[131071] = 1 end",
 			"t = {s:byte(1, 7000)} while true do t = {unpack(t)} end",
 		},
-		"131072 elements": {"t[131072] = 1 table.insert(t, 1)"},
+		"131072 elements": {"t[131072] = 1 table.insert(t, 1)", "t[131072] = 1 t[#t + 1] = 1"},
 		"32 levels":       {"t[1] = t return t", "t.map = t return t"},
 		"24 MiB": {
 			"for i = 1, 24 do t[i] = s end return t",
@@ -240,5 +240,12 @@ return {count, redis.call('pttl', KEYS[1])}`)
 		if err := r.Run(&out, source, keys, argv, call); err != nil {
 			b.Fatal(err)
 		}
+	}
+}
+
+func TestAConstructorThatWouldBeMiscompiledIsRefused(t *testing.T) {
+	for _, last := range []string{"name = 1", "unpack(ARGV)"} {
+		_, err := script.NewRunner().Load([]byte("return {" + strings.Repeat("1, ", 50) + last + "}"))
+		require.ErrorContains(t, err, "multiple of 50")
 	}
 }

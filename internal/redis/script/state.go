@@ -16,6 +16,7 @@ type state struct {
 	call   func(args [][]byte) ([]byte, error)
 	// isInCommand is set during call, whose panics are not the script's errors.
 	isInCommand bool
+	isReadOnly  bool
 	seed        uint64
 
 	// Scripts see globals through the read-only proxy env.
@@ -49,6 +50,7 @@ func (s *state) run(out *resp.Writer, p *program, keys, argv [][]byte) (err erro
 			panic(reason)
 		}
 	}()
+	s.isReadOnly = p.isReadOnly
 	l := s.thread()
 	s.globals.RawSetString("KEYS", s.stringArray(l, keys))
 	s.globals.RawSetString("ARGV", s.stringArray(l, argv))

@@ -53,6 +53,9 @@ func (s *state) store(l *lua.LState, t *lua.LTable, key, value lua.LValue) {
 	if i := arrayIndex(key); i > 0 {
 		s.budget.charge(valueBytes * max(i-t.Len(), 0))
 	}
+	if key == lua.LNumber(maxArrayLength+1) && t.Len() == maxArrayLength {
+		panic(abort{errArray}) // the length would not grow, so the next append would overwrite this one
+	}
 	l.RawSet(t, key, value)
 }
 
