@@ -42,6 +42,7 @@ lint: ## Check for retired words, then run golangci-lint (with the import rules)
 	$(TOOL) golangci-lint run $(PKG)
 	GOOS=wasip1 GOARCH=wasm $$($(TOOL) -n golangci-lint) run ./plugins/sdk/... ./plugins/examples/...
 	linter=$$($(TOOL) -n golangci-lint) && cd bench && GOOS=linux "$$linter" run
+	linter=$$($(TOOL) -n golangci-lint) && cd scripts/redis-clients/go && "$$linter" run
 
 .PHONY: vet
 vet: ## Run go vet, on the host's packages, the guests and bench/.
@@ -209,6 +210,10 @@ console-picture: ## Take README's picture of the console again (the same, and th
 .PHONY: clients
 clients: ## Lint, type-check, package and test the JavaScript and Python clients (Node.js 20, Python 3.11).
 	scripts/clients.sh
+
+.PHONY: redis-clients
+redis-clients: ## Test Redis libraries for Go, Node.js and Python against three nodes, which are killed in turn.
+	scripts/redis-clients.sh
 
 .PHONY: monitoring
 monitoring: ## Test the alerting rules and the dashboard's queries (promtool).
