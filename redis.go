@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"time"
 
 	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/internal/redis/server"
@@ -70,7 +71,7 @@ func (n *Node) serveRedis() {
 		defer close(done)
 		err := n.AwaitReady(ctx)
 		if err == nil && p.listener == nil {
-			p.listener, err = listenForRedis(ctx, n.cfg.RESP)
+			p.listener, err = n.awaitRedisAddress(ctx)
 		}
 		if err == nil {
 			p.server.Start(p.listener)
@@ -78,6 +79,23 @@ func (n *Node) serveRedis() {
 			nodeHost{n}.Alarm(err)
 		}
 	}()
+}
+
+// awaitRedisAddress keeps trying to listen, in case another program has taken the address meanwhile.
+func (n *Node) awaitRedisAddress(ctx context.Context) (net.Listener, error) {
+	listener, err := listenForRedis(ctx, n.cfg.RESP)
+	if err != nil && ctx.Err() == nil {
+		nodeHost{n}.Alarm(err)
+	}
+	for err != nil {
+		select {
+		case <-ctx.Done():
+			return nil, err
+		case <-time.After(time.Second):
+			listener, err = listenForRedis(ctx, n.cfg.RESP)
+		}
+	}
+	return listener, nil
 }
 
 // connect relays pub/sub over an incarnation's network.

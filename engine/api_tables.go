@@ -206,6 +206,7 @@ func (en *env) info(t *table) TableInfo {
 	s, now := en.store, en.time()
 	s.mu.RLock()
 	out := TableInfo{Name: t.name, Epoch: t.epoch, Options: t.options, RejectedOptions: slices.Clone(s.facts.Tables[t.name].Rejected)}
+	out.Home, _ = t.batches.homeName.Load().(string)
 	if r, ok := s.facts.Handler(t.name, t.epoch, t.options.Handler); ok {
 		active := s.facts.Public(r)
 		out.Active = &active

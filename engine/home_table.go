@@ -169,7 +169,19 @@ func (hs *tableHandoffs) wake(h *tableHandoff) {
 	hs.home.due, h.waiting = append(hs.home.due, h.waiting...), nil
 }
 
+// publishHomes records the name of each Redis table's home.
+func (hs *tableHandoffs) publishHomes() {
+	for _, t := range hs.store.tablesWhere((*table).isRedis) {
+		name := hs.cfg.Name
+		if p := hs.members.peers[hs.members.homeOf(t, "")]; p != nil {
+			name = p.hello.Name
+		}
+		t.batches.homeName.Store(name)
+	}
+}
+
 func (hs *tableHandoffs) tick() {
+	hs.publishHomes()
 	for _, h := range inOrder(hs.byTable) {
 		t, err := hs.store.table(h.t.name)
 		switch g := h.t.batches.grant.Load(); {

@@ -50,7 +50,7 @@ func (w *cleanupWalk) dueBy(at time.Time) {
 	}
 }
 
-// tick continues the walks. They start again whenever a member has been away.
+// tick continues the walks. They start again whenever a member has been unreachable.
 func (c *redisCleaner) tick() {
 	before := c.walks
 	c.walks = nil

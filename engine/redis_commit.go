@@ -15,7 +15,7 @@ import (
 // errStaleBatch means that a batch was not committed, and must be routed and run again.
 var errStaleBatch = errors.New("the grant or a key has changed")
 
-// minBatchTime is what must be left of its timeout for a batch to start after it has waited.
+// minBatchTime is what must be left of its timeout for a batch to start.
 const minBatchTime = 400 * time.Millisecond
 
 // batchRunner runs the batches that write to one table, one at a time, and reuses their buffers.
@@ -24,6 +24,8 @@ type batchRunner struct {
 	grant atomic.Pointer[grant]
 	// newGarbage counts the keys that may have become garbage; see redis_cleanup.go.
 	newGarbage atomic.Int64
+	// homeName is the home node's name at the last tick, for TableInfo.
+	homeName atomic.Value
 
 	mu       sync.Mutex // guards what follows; taken before the partitions' locks, and never by the step
 	tx       redis.Tx
@@ -32,33 +34,41 @@ type batchRunner struct {
 	writes   []replica.Write
 	done     []replica.Written
 	encoded  []byte // the typed values of writes, which the replicas copy
+	// metSiblings makes the batch wait for the step, which records the conflict.
+	metSiblings bool
 }
 
 // runGranted runs a batch on its client's goroutine, and waits for the acknowledgements.
-func (e *Engine) runGranted(ctx context.Context, t *table, g *grant, b *redis.Batch, r *redis.Result) (err error) {
-	run := t.batches
-	if !run.mu.TryLock() {
-		run.mu.Lock()
-		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < minBatchTime {
-			run.unlock()
-			return errBatchLate
-		}
-	}
-	var acks *waiter
-	if err = e.runLocked(ctx, t, g, b, r); err == nil && !e.sendWithoutAcks(t, run.done, t.options.Ack) {
-		acks = run.newWaiter(t)
-	}
-	if run.unlock(); acks != nil {
+func (e *Engine) runGranted(ctx context.Context, t *table, g *grant, b *redis.Batch, r *redis.Result) error {
+	acks, err := e.runInTurn(ctx, t, g, b, r)
+	if acks != nil {
 		_, err = e.awaitWaiter(ctx, acks)
 	}
 	return err
+}
+
+// runInTurn waits for the table's mutex. It returns a waiter if the batch needs acknowledgements.
+func (e *Engine) runInTurn(ctx context.Context, t *table, g *grant, b *redis.Batch, r *redis.Result) (*waiter, error) {
+	run := t.batches
+	run.mu.Lock()
+	defer run.unlock()
+	deadline, hasDeadline := ctx.Deadline()
+	if hasDeadline && time.Until(deadline) < minBatchTime {
+		return nil, errBatchLate
+	}
+	run.tx.Deadline = deadline
+	err := e.runLocked(ctx, t, g, b, r)
+	if err != nil || !run.metSiblings && e.sendWithoutAcks(t, run.done, t.options.Ack) {
+		return nil, err
+	}
+	return run.newWaiter(t), nil
 }
 
 // runLocked runs a batch and commits it. After an error nothing was written.
 func (e *Engine) runLocked(ctx context.Context, t *table, g *grant, b *redis.Batch, r *redis.Result) (err error) {
 	run := t.batches
 	run.keyspace.begin(ctx, e, t, true)
-	run.tx.Scripts = e.core.cfg.Scripts
+	run.tx.Scripts, run.metSiblings = e.core.cfg.Scripts, false
 	if err := run.tx.Run(&run.keyspace, b, r); err != nil {
 		return err
 	}
@@ -77,6 +87,7 @@ func (e *Engine) runLocked(ctx context.Context, t *table, g *grant, b *redis.Bat
 	if updateAll(run.parts, func() { overwritten, err = e.core.commitLocked(t, g) }); err != nil {
 		e.core.store.backlog.release(size)
 	}
+	run.metSiblings = len(overwritten) > 0
 	for _, key := range overwritten {
 		e.post(conflictNoticed{t: t, key: key})
 	}
@@ -116,7 +127,8 @@ func (en *env) commitLocked(t *table, g *grant) (overwritten []string, _ error) 
 	en.prepareWrites(t, run.writes)
 	for _, w := range run.writes {
 		done, _ := t.partition(w.Key).rep.Set(w) // a write without a context cannot be refused
-		if run.done = append(run.done, replica.Written{Dot: done.Dot}); done.NumPrevious > 1 {
+		run.done = append(run.done, replica.Written{Dot: done.Dot})
+		if done.NumPrevious > 1 {
 			overwritten = append(overwritten, w.Key)
 		}
 	}

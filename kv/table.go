@@ -247,6 +247,8 @@ type TableInfo struct {
 	// RejectedOptions holds the options that lost when both sides of a network split created the
 	// table.
 	RejectedOptions []TableOptions `json:"rejected_options,omitempty"`
+	// Home names the home node of an eventual Redis table. It is empty just after the table is created.
+	Home string `json:"home,omitempty"`
 	// Voters names the nodes of which a strong table needs a majority.
 	Voters []string `json:"voters,omitempty"`
 	// Indexes lists the indexes of a strong table, oldest first.

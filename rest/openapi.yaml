@@ -2188,6 +2188,7 @@ components:
         indexes: {type: array, items: {$ref: "#/components/schemas/Index"}}
         jobs: {type: array, items: {$ref: "#/components/schemas/Job"}, description: The running jobs and the 16 that finished last}
         existed: {type: boolean, description: "Only from createTable: an equal table was there already"}
+        home: {type: string, description: The home node of an eventual Redis table.}
         rejected_options: {type: array, items: {$ref: "#/components/schemas/TableOptions"}}
         warning: {type: string, description: Present if the handler that the table names is not installed}
     Limits:

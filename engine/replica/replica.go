@@ -362,7 +362,7 @@ func (r *Replica) FromHash(from uint64, visit func(hash uint64, key string, vers
 	})
 }
 
-// Behind  yields the keys that follow last in hash order, which is the same on all replicas. last
+// Behind yields the keys that follow last in hash order, which is the same on all replicas. last
 // need not exist; if it is empty, all keys are yielded. Keys without a value are included.
 func (r *Replica) Behind(last string) iter.Seq[string] {
 	var from hashedKey

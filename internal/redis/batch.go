@@ -27,6 +27,8 @@ const (
 	MaxValueBytes = kv.MaxValueBytes - 4<<10
 	// MaxListedKeys applies to KEYS and SCAN.
 	MaxListedKeys = 100_000
+	// SmallReplyBytes applies to the replies of a batch with OnlySmallReplies.
+	SmallReplyBytes = 128 << 10
 )
 
 // Timeout is the time within which a command is answered. It is below the time after which common
@@ -62,6 +64,8 @@ type Batch struct {
 	Watches       []Watch
 	// MayPublish is the user's right to PUBLISH from a script.
 	MayPublish bool
+	// OnlySmallReplies says that the sender has not set memory aside for large ones.
+	OnlySmallReplies bool
 }
 
 // IsPlainRead reports whether the batch may run on any copy of an eventual table.
@@ -87,6 +91,8 @@ type Result struct {
 	Messages []Message
 	// Watches are those that the commands have begun.
 	Watches []Watch
+	// NeedsLargeReplies says that nothing was done, because of Batch.OnlySmallReplies.
+	NeedsLargeReplies bool
 }
 
 // IsValidFor reports whether a result from another node can be that of a batch.
@@ -144,6 +150,8 @@ type Row struct {
 
 	// IsUndecided says that the key has siblings on which the table's handler has no verdict.
 	IsUndecided bool
+	// HasNewExpiry says that a command has set Expires, even if to the same time.
+	HasNewExpiry bool
 	// Handle is for the Keyspace's own use.
 	Handle int
 }

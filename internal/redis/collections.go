@@ -102,7 +102,12 @@ func scanFields(kind value.Kind) commandFunc {
 func (tx *Tx) listMatching(it *item, pattern Pattern) {
 	var found [][]byte
 	for name, text := range it.Fields() {
-		if !pattern.Matches(string(name)) {
+		isMatch := pattern.match(string(name), &tx.matchSteps)
+		if tx.matchSteps > maxMatchSteps {
+			tx.fail(limitError("the pattern takes too long to match: use a simpler one"))
+			return
+		}
+		if !isMatch {
 			continue
 		}
 		if found = append(found, name); it.Kind == value.Hash {

@@ -135,7 +135,7 @@ func (tx *Tx) setExpiry(it *item, at int64) Error {
 	case it.IsUndecided:
 		return errUndecided
 	default:
-		it.Expires = at
+		it.Expires, it.HasNewExpiry = at, true
 		tx.changed(it)
 	}
 	return ""

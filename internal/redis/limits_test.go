@@ -1,6 +1,8 @@
 package redis_test
 
 import (
+	"context"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,7 +16,7 @@ import (
 	"github.com/kvnode/kvnode/internal/resp"
 )
 
-// largeKeyspace has a string of the largest size at the key "large".
+// largeKeyspace has a string of the largest size at the key "large", and as the member of "set".
 type largeKeyspace struct {
 	redis.Empty
 
@@ -23,8 +25,13 @@ type largeKeyspace struct {
 }
 
 func (k largeKeyspace) Load(key string) (row redis.Row, _ error) {
-	if key == "large" {
+	switch key {
+	case "large":
 		row.Value = value.NewString(k.large)
+	case "set":
+		row.SetField(value.Author{}, value.Set, k.large, value.NewString(nil))
+	case "bug":
+		panic("a bug")
 	}
 	return row, nil
 }
@@ -90,4 +97,46 @@ func TestASlowBatchEndsEarlyAndASlowTransactionFails(t *testing.T) {
 	replies, _, written := k.runOnce(t, true, commands...)
 	require.Contains(t, replies, "more than a second")
 	require.Zero(t, written)
+}
+
+func TestAPatternThatBacktracksTooMuchIsStopped(t *testing.T) {
+	k := largeKeyspace{large: make([]byte, 1<<20)}
+	replies, _, _ := k.runOnce(t, false, []string{"SSCAN", "set", "0", "MATCH", "*" + strings.Repeat("?", 2000) + "x"})
+	require.Contains(t, replies, "too long to match")
+}
+
+func batchOf(commands ...string) *redis.Batch {
+	b := &redis.Batch{Writes: true}
+	for _, command := range commands {
+		b.Commands = resp.AppendCommand(b.Commands, strings.Fields(command)...)
+	}
+	return b
+}
+
+func TestABatchWithoutRoomForItsRepliesDoesNothing(t *testing.T) {
+	k, tx, r := largeKeyspace{large: make([]byte, 1<<20)}, redis.Tx{}, redis.Result{}
+	b := batchOf("INCR n", "GETDEL large")
+	b.OnlySmallReplies = true
+	require.NoError(t, tx.Run(k, b, &r))
+	require.True(t, r.NeedsLargeReplies)
+	require.Empty(t, r.Replies)
+	require.Empty(t, maps.Collect(tx.Writes))
+
+	b.OnlySmallReplies = false
+	require.NoError(t, tx.Run(k, b, &r))
+	require.False(t, r.NeedsLargeReplies)
+	require.Len(t, maps.Collect(tx.Writes), 2)
+}
+
+func TestATransactionStopsBeforeItsDeadline(t *testing.T) {
+	tx, b := redis.Tx{Deadline: time.Now()}, batchOf("APPEND large x", "INCR n")
+	b.IsTransaction = true
+	require.ErrorIs(t, tx.Run(largeKeyspace{large: make([]byte, 1<<20)}, b, &redis.Result{}), context.DeadlineExceeded)
+}
+
+func TestAPanicFailsOnlyItsBatch(t *testing.T) {
+	tx, r := redis.Tx{}, redis.Result{}
+	require.ErrorContains(t, tx.Run(largeKeyspace{}, batchOf("INCR n", "GET bug"), &r), "a bug")
+	require.NoError(t, tx.Run(largeKeyspace{}, batchOf("INCR n"), &r))
+	require.Equal(t, ":1\r\n", string(r.Replies))
 }

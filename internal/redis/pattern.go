@@ -2,12 +2,16 @@ package redis
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/kvnode/kvnode/kv"
 )
 
 // maxPatternBytes allows the longest key with every byte escaped.
 const maxPatternBytes = 2 * kv.MaxKeyBytes
+
+// maxMatchSteps take about a quarter of a second. No single key or channel needs as many.
+const maxMatchSteps = 50_000_000
 
 // Pattern is a glob over bytes, with the syntax of Redis: *, ?, [a-z], [^a] and \ to escape.
 type Pattern string
@@ -22,7 +26,10 @@ func ParsePattern(arg []byte) (Pattern, Error) {
 
 // Matches reports whether the pattern matches all of a text. Only the latest star is ever retried, so
 // the time is at most the product of the two lengths.
-func (p Pattern) Matches(text string) bool {
+func (p Pattern) Matches(text string) bool { return p.match(text, new(int)) }
+
+// match adds the bytes of the pattern that it examines to steps, and gives up beyond maxMatchSteps.
+func (p Pattern) match(text string, steps *int) bool {
 	if text == "" {
 		return p == "" || p == "*" // as in HSCAN of Redis, where even ** needs a byte
 	}
@@ -30,12 +37,19 @@ func (p Pattern) Matches(text string) bool {
 	retry := -1
 	for i := 0; i < len(text); {
 		if p != "" && p[0] == '*' {
-			if p, afterStar, retry = p[1:], p[1:], i; p == "" {
+			rest := Pattern(strings.TrimLeft(string(p), "*"))
+			*steps += len(p) - len(rest)
+			p, afterStar, retry = rest, rest, i
+			if p == "" {
 				return true
 			}
 			continue
 		}
-		switch rest, isMatch := p.cut(text[i]); {
+		rest, isMatch := p.cut(text[i])
+		*steps += len(p) - len(rest)
+		switch {
+		case *steps > maxMatchSteps:
+			return false
 		case isMatch:
 			p, i = rest, i+1
 		case retry < 0:
@@ -45,10 +59,8 @@ func (p Pattern) Matches(text string) bool {
 			p, i = afterStar, retry
 		}
 	}
-	for p != "" && p[0] == '*' {
-		p = p[1:]
-	}
-	return p == ""
+	*steps += len(p)
+	return strings.TrimLeft(string(p), "*") == ""
 }
 
 // cut matches the first element, which is not a star, against one byte.

@@ -85,10 +85,10 @@ func getRange(tx *Tx, args [][]byte) Error {
 // stringOptions are the options of SET and GETEX.
 type stringOptions struct {
 	ifAbsent, ifPresent, returnsOld bool
-	// hasFlag is KEEPTTL for SET, and PERSIST for GETEX.
-	hasFlag bool
-	unit    timeUnit
-	expiry  []byte
+	// hasTTLOption is KEEPTTL for SET, and PERSIST for GETEX.
+	hasTTLOption bool
+	unit         timeUnit
+	expiry       []byte
 }
 
 func parseStringOptions(args [][]byte, flag string) (o stringOptions, isValid bool) {
@@ -103,12 +103,12 @@ func parseStringOptions(args [][]byte, flag string) (o stringOptions, isValid bo
 		case IsWord(word, "get"):
 			o.returnsOld = true
 		case IsWord(word, flag):
-			o.hasFlag = true
+			o.hasTTLOption = true
 		default:
 			return o, false
 		}
 	}
-	return o, (!o.ifAbsent || !o.ifPresent) && (!o.hasFlag || o.unit == noUnit)
+	return o, (!o.ifAbsent || !o.ifPresent) && (!o.hasTTLOption || o.unit == noUnit)
 }
 
 // expires returns the expiry time that the options give, or 0.
@@ -158,13 +158,17 @@ func (tx *Tx) setString(args [][]byte, text []byte, o stringOptions) (err Error)
 		}
 		return ""
 	}
-	if o.hasFlag {
+	if o.hasTTLOption {
 		next.Expires = tx.read(key).RemainingExpiry()
 	}
 	if next.ExpireAt(tx.now); !next.Exists() {
 		next = value.Deleted()
 	}
-	if tx.replace(tx.item(key), next); !o.returnsOld {
+	it := tx.item(key)
+	hasNewExpiry := it.HasNewExpiry || !o.hasTTLOption
+	tx.replace(it, next)
+	it.HasNewExpiry = hasNewExpiry
+	if !o.returnsOld {
 		tx.out.OK()
 	}
 	return ""
@@ -184,7 +188,7 @@ func getEx(tx *Tx, args [][]byte) Error {
 		return ErrSyntax
 	}
 	it := tx.read(args[1])
-	if !it.IsString() || o.unit == noUnit && (!o.hasFlag || it.Expires == 0) {
+	if !it.IsString() || o.unit == noUnit && (!o.hasTTLOption || it.Expires == 0) {
 		return get(tx, args)
 	}
 	expires, err := o.expires(args[0], tx.now)

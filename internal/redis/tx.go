@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,6 +15,15 @@ import (
 // and fails after transactionTime.
 const batchTime, transactionTime = 100 * time.Millisecond, time.Second
 
+const (
+	// batchReplyBytes also ends a batch early.
+	batchReplyBytes = 1 << 20
+	// commandTime is about the longest that one command or script can take.
+	commandTime = 300 * time.Millisecond
+)
+
+var errNeedsLargeReplies = errors.New("the replies exceed SmallReplyBytes")
+
 // limitError stops a command, transaction or script, and discards its writes.
 type limitError string
 
@@ -22,6 +32,8 @@ func (e limitError) Error() string { return "ERR " + string(e) + "; nothing was 
 // Tx runs batches, one after another. The zero value is ready to use, but cannot run scripts.
 type Tx struct {
 	Scripts Scripts
+	// Deadline, if not zero, stops a transaction that might not finish by then.
+	Deadline time.Time
 
 	workingSet
 
@@ -34,29 +46,38 @@ type Tx struct {
 	messageBytes         int
 }
 
-// Run runs a batch and overwrites the result, which then points into the batch. The only errors are
-// those of the keyspace. Afterwards, Writes returns what must be committed.
-func (tx *Tx) Run(keyspace Keyspace, b *Batch, r *Result) error {
+// Run runs a batch and overwrites the result, which then points into the batch. Unless it fails,
+// Writes returns what must be committed. The error of a command is a reply, not a failure.
+func (tx *Tx) Run(keyspace Keyspace, b *Batch, r *Result) (err error) {
 	tx.keyspace, tx.batch, tx.result = keyspace, b, r
-	defer func() { r.Replies, tx.replies.Bytes = tx.replies.Bytes, nil }()
 	tx.replies = resp.Writer{Bytes: r.Replies, IsRESP3: b.IsRESP3}
-	// Commands have no undo. If one exceeds a limit, those before it are run again without it.
-	for commands := b.Commands; ; {
+	defer func() {
+		r.Replies, tx.replies.Bytes = tx.replies.Bytes, nil
+		// A client that repeats its command would otherwise crash one home node after another.
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("internal error, please report it with the command: %v", cause)
+		}
+	}()
+	return tx.runWithinLimits(b.Commands)
+}
+
+// runWithinLimits makes up for the lack of an undo: if a command exceeds a limit, those before it are
+// run again without it.
+func (tx *Tx) runWithinLimits(commands []byte) error {
+	tx.begin()
+	lastStart := tx.runAll(commands)
+	switch limit, isLimit := errors.AsType[limitError](tx.failure); {
+	case isLimit && lastStart > 0:
+		return tx.runWithinLimits(commands[:lastStart])
+	case isLimit:
 		tx.begin()
-		lastStart := tx.runAll(commands)
-		if tx.failure == nil {
-			return nil
-		}
-		limit, isLimit := errors.AsType[limitError](tx.failure)
-		if !isLimit {
-			return tx.failure
-		}
-		if commands = commands[:lastStart]; lastStart == 0 {
-			tx.begin()
-			tx.out.Error(limit.Error())
-			return nil
-		}
+		tx.replies.Bytes = nil // it may have grown large
+		tx.replies.Error(limit.Error())
+	case errors.Is(tx.failure, errNeedsLargeReplies):
+		tx.begin()
+		tx.replies.Bytes, tx.result.NeedsLargeReplies = nil, true
 	}
+	return tx.failure
 }
 
 // Release drops the references to the last batch and its values.
@@ -66,14 +87,14 @@ func (tx *Tx) Release() {
 		tx.args, tx.scriptReply.Bytes = nil, nil
 	}
 	clear(tx.args[:cap(tx.args)])
-	tx.keyspace, tx.batch, tx.result = nil, nil, nil
+	tx.keyspace, tx.batch, tx.result, tx.Deadline = nil, nil, nil, time.Time{}
 }
 
 func (tx *Tx) begin() {
 	tx.reset()
 	tx.isReadOnly, tx.now = tx.batch.IsPlainRead(), tx.keyspace.Now()
 	tx.out, tx.replies.Bytes, tx.messageBytes = &tx.replies, tx.replies.Bytes[:0], 0
-	tx.result.Messages, tx.result.Watches = nil, nil
+	tx.result.Messages, tx.result.Watches, tx.result.NeedsLargeReplies = nil, nil, false
 }
 
 // runAll runs commands until one fails or the time is up, and returns the offset of the last one.
@@ -82,7 +103,7 @@ func (tx *Tx) runAll(commands []byte) (lastStart int) {
 		tx.runTransaction(commands)
 		return 0
 	}
-	for rest := commands; len(rest) > 0 && tx.failure == nil && !tx.hasRunFor(batchTime); {
+	for rest := commands; len(rest) > 0 && tx.failure == nil && !tx.hasDoneEnough(); {
 		lastStart = len(commands) - len(rest)
 		tx.args, rest = resp.Split(rest, tx.args[:0])
 		tx.result.Consumed = len(commands) - len(rest)
@@ -99,10 +120,18 @@ func (tx *Tx) runTransaction(commands []byte) {
 	tx.out.Array(Count(commands))
 	for rest := commands; len(rest) > 0 && tx.failure == nil; {
 		tx.args, rest = resp.Split(rest, tx.args[:0])
-		if tx.run(tx.args); tx.hasRunFor(transactionTime) {
-			tx.failure = limitError("the transaction has run for more than a second: split it")
+		tx.run(tx.args)
+		if tx.mayBeLate && len(rest) > 0 && !tx.Deadline.IsZero() && time.Until(tx.Deadline) < commandTime {
+			tx.fail(context.DeadlineExceeded)
+		}
+		if tx.hasRunFor(transactionTime) {
+			tx.fail(limitError("the transaction has run for more than a second: split it"))
 		}
 	}
+}
+
+func (tx *Tx) hasDoneEnough() bool {
+	return len(tx.replies.Bytes) >= batchReplyBytes || tx.hasRunFor(batchTime)
 }
 
 // hasRunFor reads the clock only after something that may have been slow.
@@ -134,20 +163,24 @@ func (tx *Tx) call(c *Command, args [][]byte) {
 	if err := c.run(tx, args); err != "" {
 		tx.out.Error(string(err))
 	}
-	tx.checkReplySize()
+	tx.checkReplySize(0)
 }
 
-func (tx *Tx) checkReplySize() {
-	if len(tx.out.Bytes)+tx.messageBytes > MaxBytes {
+// checkReplySize stops the batch unless the reply has room for more bytes.
+func (tx *Tx) checkReplySize(more int) {
+	switch size := len(tx.out.Bytes) + tx.messageBytes + more; {
+	case size > MaxBytes:
 		tx.fail(limitError("the reply has more than 24 MiB: ask for less at a time"))
+	case size > SmallReplyBytes && tx.batch.OnlySmallReplies && tx.out == &tx.replies:
+		tx.fail(errNeedsLargeReplies)
 	}
 }
 
 // bulk is for the elements of a reply that could otherwise grow without a bound.
 func (tx *Tx) bulk(b []byte) {
+	tx.checkReplySize(len(b))
 	if tx.failure == nil {
 		tx.out.Bulk(b)
-		tx.checkReplySize()
 	}
 }
 

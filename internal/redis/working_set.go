@@ -1,7 +1,6 @@
 package redis
 
 import (
-	"errors"
 	"fmt"
 	"unsafe"
 
@@ -26,9 +25,10 @@ type workingSet struct {
 	isReadOnly bool
 	// now is the same for the whole batch, so no key expires during a transaction or script.
 	now int64
-	// failure stops the batch after the current command. It is a limitError, or one of the keyspace.
-	failure   error
-	mayBeLate bool
+	// failure stops the batch after the current command.
+	failure    error
+	mayBeLate  bool
+	matchSteps int // see Pattern.match
 
 	items []*item
 	index map[string]*item // nil while there are few
@@ -69,9 +69,6 @@ func (s *workingSet) reset() {
 }
 
 func (s *workingSet) fail(err error) {
-	if errors.Is(err, kv.ErrTxnTooLarge) {
-		err = limitError(err.Error())
-	}
 	if s.failure == nil {
 		s.failure = err
 	}
@@ -157,7 +154,7 @@ func (s *workingSet) authorOf(it *item) value.Author {
 
 // replace writes a value that does not depend on the previous one.
 func (s *workingSet) replace(it *item, v value.Value) {
-	it.Value, it.IsUndecided = v, false
+	it.Value, it.IsUndecided, it.HasNewExpiry = v, false, true
 	s.changed(it)
 }
 

@@ -185,6 +185,15 @@ func TestRedisClientsAtAllNodesShareKeysAndChannels(t *testing.T) {
 		require.Equal(t, "nil", all[0].do("EXEC"), "a write of an equal value is a change")
 	}
 
+	require.Eventually(t, func() bool {
+		home := must(l.Node("a").Table(t.Context(), "0")).Home
+		return home != "" && home == must(l.Node("b").Table(t.Context(), "0")).Home
+	}, testTimeout, 20*time.Millisecond)
+	large := strings.Repeat("x", 200<<10)
+	for _, s := range all {
+		require.Equal(t, "[1 "+large+"]", s.do("MSET once 0 large "+large+"; MULTI; INCR once; GETDEL large; EXEC"))
+	}
+
 	for i := range 100 {
 		all[0].call("SET", fmt.Sprint("k", i), "v")
 	}

@@ -9,6 +9,7 @@ package tables
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/kvnode/kvnode/internal/redis"
@@ -17,6 +18,10 @@ import (
 	"github.com/kvnode/kvnode/strong/shard"
 	"github.com/kvnode/kvnode/strong/store"
 )
+
+const maxRedisReadBytes = 256 << 20
+
+var errRedisReads = fmt.Errorf("%w (the values that it reads or deletes have at most 256 MiB)", kv.ErrTxnTooLarge)
 
 // RedisTables returns the access to the tables of type kv.Redis. It is for internal use.
 func (s *Store) RedisTables(scripts redis.Scripts) redis.Tables { return redisTables{s, scripts} }
@@ -37,9 +42,10 @@ func (s *Store) redisRecord(from getter, table string) (record, error) {
 
 func (all redisTables) Run(ctx context.Context, table string, b *redis.Batch, r *redis.Result) error {
 	s, commands := all.store, &redis.Tx{Scripts: all.scripts}
+	commands.Deadline, _ = ctx.Deadline()
 	if !b.Writes {
 		return s.readFound(ctx, table, s.redisRecord, func(view *shard.View, t record) error {
-			return commands.Run(s.newKeyspace(view, t), b, r)
+			return commands.Run(s.newKeyspace(view, t, b), b, r)
 		})
 	}
 	out, err := s.transactBy(ctx, s.queued(table, []string{""}, len(b.Commands)), nil, func(tx *Tx, out *outcome) error {
@@ -47,7 +53,7 @@ func (all redisTables) Run(ctx context.Context, table string, b *redis.Batch, r 
 		if err != nil {
 			return err
 		}
-		k := s.newKeyspace(tx.raw, t)
+		k := s.newKeyspace(tx.raw, t, b)
 		if err := commands.Run(k, b, r); err != nil {
 			return err
 		}
@@ -84,12 +90,16 @@ type keyspace struct {
 	beganUnix  int64
 	began      time.Duration
 	beganShard shard.Time
-	// expiries holds the expiry time of each loaded key, by its handle. The first is a placeholder.
-	expiries []int64
+	// retainedBytes counts the loaded values if retainsValues is set, as for a batch that writes.
+	retainsValues bool
+	retainedBytes int
 }
 
-func (s *Store) newKeyspace(from getter, t record) *keyspace {
-	return &keyspace{from: from, table: t, clock: &s.clock, beganUnix: time.Now().UnixMilli(), began: s.clock.Now(), beganShard: s.clock.shardTime(), expiries: []int64{0}}
+func (s *Store) newKeyspace(from getter, t record, b *redis.Batch) *keyspace {
+	return &keyspace{
+		from: from, table: t, clock: &s.clock, retainsValues: !b.IsPlainRead(),
+		beganUnix: time.Now().UnixMilli(), began: s.clock.Now(), beganShard: s.clock.shardTime(),
+	}
 }
 
 func (k *keyspace) Now() int64 { return k.beganUnix }
@@ -105,8 +115,11 @@ func (k *keyspace) Load(key string) (redis.Row, error) {
 	if e.Ends != 0 {
 		stored.Expires = k.beganUnix + max(time.Duration(e.Ends-k.beganShard).Milliseconds(), 1)
 	}
-	k.expiries = append(k.expiries, stored.Expires)
-	return redis.Row{Value: value.Decode(stored), Handle: len(k.expiries) - 1}, nil
+	k.retainedBytes += len(e.Value)
+	if k.retainsValues && k.retainedBytes > maxRedisReadBytes {
+		return redis.Row{}, errRedisReads
+	}
+	return redis.Row{Value: value.Decode(stored)}, nil
 }
 
 // Version is relative for a key that an earlier batch of the same commit has written, and then differs
@@ -125,9 +138,10 @@ func (k *keyspace) write(key string, row *redis.Row) shard.Write {
 	if w.Delete {
 		return w
 	}
-	switch w.Value = row.Encode().Bytes; row.Expires {
-	case 0:
-	case k.expiries[row.Handle]:
+	w.Value = row.Encode().Bytes
+	switch {
+	case row.Expires == 0:
+	case !row.HasNewExpiry:
 		w.TTL = shard.KeepTTL
 	default:
 		w.TTL = time.Duration(row.Expires-k.beganUnix) * time.Millisecond

@@ -302,6 +302,9 @@ func fillTable(w *shell.TableWriter, t kv.TableInfo) {
 	for _, r := range slices.Backward(t.Earlier) {
 		w.Row("before", fmt.Sprintf("%s@%d %s", r.Plugin, r.Number, shell.ShortHash(r.SHA256)))
 	}
+	if t.Home != "" {
+		w.Row("home", t.Home)
+	}
 	w.Row("keys", t.Keys)
 	w.Row("bytes", t.Bytes)
 	w.Row("conflicts", t.Conflicts)

@@ -66,18 +66,58 @@ func (c *conn) runPending() {
 func (c *conn) run(b *batch) {
 	r := &c.pending.result
 	b.IsRESP3, b.MayPublish = c.out.IsRESP3, c.mayPublish()
-	if err := replyTo(c.submit(b, r)); err != "" {
-		c.writeError(err)
-		for n := redis.Count(b.Commands); n > 1 && !b.IsTransaction; n-- {
-			c.writeError(err)
-		}
+	err := c.submitWithinMemory(b, r)
+	if err == nil {
+		b.Commands = b.Commands[r.Consumed:]
+		c.writeResult(r)
+		r.Replies, r.Messages = emptied(r.Replies), nil
+		c.noteSuccess()
+	} else {
+		*r = redis.Result{}
+		c.failBatch(b, err)
 		b.Commands = nil
+	}
+	c.maybeSendReplies()
+}
+
+// failBatch answers all commands of a batch. If only some may be the cause, it runs each on its own:
+// reads and deletes work on a full disk, for example.
+func (c *conn) failBatch(b *batch, err error) {
+	replies := 1
+	if !b.IsTransaction {
+		replies = redis.Count(b.Commands)
+	}
+	if replies > 1 && !isInDoubt(err) && isAny(err, kv.ErrDiskFull, kv.ErrTxnTooLarge) {
+		c.runSeparately(b.Commands)
 		return
 	}
-	b.Commands = b.Commands[r.Consumed:]
-	c.writeResult(r)
-	r.Messages = nil
-	c.maybeFlush()
+	for reply := replyTo(err); replies > 0; replies-- {
+		c.writeError(reply)
+	}
+}
+
+func (c *conn) runSeparately(commands []byte) {
+	for len(commands) > 0 && !c.outbox.hasClosed() {
+		args, rest := resp.Split(commands, nil)
+		var single batch
+		single.add(redis.Lookup(args[0]), args)
+		c.run(&single)
+		commands = rest
+	}
+}
+
+// submitWithinMemory first tries whether the replies are small. Without a table, they are no larger than
+// the commands.
+func (c *conn) submitWithinMemory(b *batch, r *redis.Result) error {
+	b.OnlySmallReplies = b.usesTable
+	if err := c.submit(b, r); err != nil || !r.NeedsLargeReplies {
+		return err
+	}
+	if err := c.beginLargeReply(); err != nil {
+		return err
+	}
+	b.OnlySmallReplies = false
+	return c.submit(b, r)
 }
 
 // submit treats a numbered database without a table as empty, and creates the table for a write.
@@ -111,7 +151,11 @@ func (c *conn) view() gateway.View { return c.server.cfg.Gateway.As(c.user) }
 // writeResult writes the replies and publishes the messages.
 func (c *conn) writeResult(r *redis.Result) {
 	if len(r.Messages) > 0 && c.subscriptions.count() > 0 {
-		c.flush() // its own messages must not overtake earlier replies
+		c.queueReplies() // its own messages must not overtake earlier replies
+	}
+	if len(r.Messages) == 0 && len(c.out.Bytes) == 0 {
+		c.out.Bytes, r.Replies = r.Replies, c.out.Bytes // saves a copy
+		return
 	}
 	written := 0
 	for _, m := range r.Messages {

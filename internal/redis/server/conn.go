@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"io"
 	"net"
 	"runtime/debug"
@@ -11,6 +12,7 @@ import (
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/internal/resp"
+	"github.com/kvnode/kvnode/kv"
 )
 
 const (
@@ -40,10 +42,14 @@ type conn struct {
 	// ctx limits the commands that were read at readAt.
 	ctx    context.Context //nolint:containedctx // it changes with each read
 	readAt time.Time
-	isDone bool
+	// hasFailedSlowly and wasReadFull help to choose the next deadline.
+	hasFailedSlowly, wasReadFull bool
+	// mayReplyLarge says that the connection holds Server.largeReplies.
+	mayReplyLarge bool
+	isDone        bool
 
 	user      access.Session
-	stopWatch func() // of the user's login
+	stopWatch func() // of the user's login, or of loginTimeout
 	name      string
 	// table is empty after a SELECT has failed.
 	table string
@@ -73,9 +79,8 @@ func (c *conn) serve() {
 		return
 	}
 	for c.loginWithoutSecret(); !c.isDone && c.read(); c.releaseBuffers() {
-		c.restartTimeout()
 		c.runInput()
-		c.flush()
+		c.sendReplies()
 	}
 }
 
@@ -97,20 +102,16 @@ func (c *conn) drop(reason string) {
 
 // close delivers the remaining replies. Closing a socket with unread input would discard them.
 func (c *conn) close() {
+	c.endLargeReply()
 	c.unsubscribeAll()
 	c.stopWatch()
-	c.flushLater()
+	c.queueReplies()
 	c.outbox.drain()
 	if half, ok := c.stream.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {
 		_ = c.socket.SetReadDeadline(time.Now().Add(lingerTimeout))
 		_, _ = io.Copy(io.Discard, c.socket)
 	}
 	c.outbox.close()
-}
-
-func (c *conn) restartTimeout() {
-	c.readAt = time.Now()
-	c.ctx = c.server.contextAt(c.readAt)
 }
 
 // read waits for more input, and reports whether there is any.
@@ -122,8 +123,11 @@ func (c *conn) read() bool {
 	if c.server.isClosing.Load() {
 		return false
 	}
-	n, _ := c.stream.Read(c.input[len(c.input):min(cap(c.input), len(c.input)+keptBufferBytes)])
-	if c.input = c.input[:len(c.input)+n]; len(c.input) == cap(c.input) && cap(c.input) < keptBufferBytes {
+	room := c.input[len(c.input):min(cap(c.input), len(c.input)+keptBufferBytes)]
+	n, _ := c.stream.Read(room)
+	c.noteRead(c.wasReadFull || len(c.input) > 0)
+	c.input, c.wasReadFull = c.input[:len(c.input)+n], n == len(room)
+	if len(c.input) == cap(c.input) && cap(c.input) < keptBufferBytes {
 		c.resizeInput(2 * cap(c.input)) // the client's pipelines are longer
 	}
 	return n > 0
@@ -158,16 +162,41 @@ func (c *conn) failAndClose(err error) {
 	c.isDone = true
 }
 
-// flush sends the replies so far. It waits only while very many are unsent.
-func (c *conn) flush() {
-	hasWaited, isOpen := c.outbox.send(c.out.Bytes, c.readAt, c.server.limitMemory)
-	if c.out.Bytes, c.isDone = c.out.Bytes[:0], c.isDone || !isOpen; hasWaited {
+// sendReplies sends the replies so far. It waits only while very many are unsent.
+func (c *conn) sendReplies() {
+	isQueued := c.outbox.send(c.out.Bytes, c.readAt)
+	c.out.Bytes = emptied(c.out.Bytes)
+	c.server.limitMemory()
+	c.endLargeReply()
+	if isQueued && c.outbox.awaitRoom() {
 		c.restartTimeout() // the client was not waiting for the commands that follow
+	}
+	c.isDone = c.isDone || c.outbox.hasClosed()
+}
+
+// beginLargeReply waits until the connection may build a large reply. That ends at sendReplies.
+func (c *conn) beginLargeReply() error {
+	if c.mayReplyLarge {
+		return nil
+	}
+	select {
+	case c.server.largeReplies <- struct{}{}:
+		c.mayReplyLarge = true
+		return nil
+	case <-c.ctx.Done():
+		return fmt.Errorf("%w: too many clients ask for large replies; nothing was written", kv.ErrOverloaded)
 	}
 }
 
-// flushLater is flush without any waiting, for use under a lock.
-func (c *conn) flushLater() {
+func (c *conn) endLargeReply() {
+	if c.mayReplyLarge {
+		c.mayReplyLarge = false
+		<-c.server.largeReplies
+	}
+}
+
+// queueReplies is sendReplies without any waiting, for use under a lock.
+func (c *conn) queueReplies() {
 	c.outbox.push(c.out.Bytes)
 	c.out.Bytes = c.out.Bytes[:0]
 }
@@ -181,14 +210,19 @@ func (c *conn) releaseBuffers() {
 	if cap(c.args) > keptArguments {
 		c.args = nil
 	}
-	for _, buffer := range []*[]byte{&c.out.Bytes, &c.pending.Commands, &c.pending.result.Replies} {
-		if cap(*buffer) > keptBufferBytes {
-			*buffer = nil
-		}
+	c.pending.Commands = emptied(c.pending.Commands)
+}
+
+// emptied returns a buffer for reuse, or nil if it has grown large.
+func emptied(buffer []byte) []byte {
+	if cap(buffer) > keptBufferBytes {
+		return nil
 	}
+	return buffer[:0]
 }
 
 func (c *conn) countMemory() {
-	c.outbox.setOtherBytes(cap(c.input) + cap(c.out.Bytes) + cap(c.pending.Commands) + cap(c.pending.result.Replies) + c.transaction.size() + c.subscriptions.bytes)
+	buffers := cap(c.input) + cap(c.out.Bytes) + cap(c.pending.Commands) + cap(c.pending.result.Replies)
+	c.outbox.setOtherBytes(buffers + c.transaction.size() + c.subscriptions.bytes)
 	c.server.limitMemory()
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/internal/redis"
 )
@@ -54,7 +55,7 @@ func (c *conn) dispatch(args [][]byte) {
 			c.fail(err)
 		}
 	}
-	c.maybeFlush()
+	c.maybeSendReplies()
 }
 
 // admit makes the checks that apply to every command.
@@ -68,6 +69,8 @@ func (c *conn) admit(command *redis.Command, args [][]byte) redis.Error {
 		return "NOAUTH Authentication required."
 	case c.isOnlyListening() && !command.Is(redis.Subscribed):
 		return redis.Error("ERR Can't execute '" + command.Name + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
+	case command.Name == "flushall": // it checks each database, whichever table is selected
+		return c.requireRight(access.OnAny(access.Write))
 	case command.Is(redis.Read|redis.Write) && c.table == "":
 		return "ERR no table is selected, because the last SELECT has failed: repeat it"
 	case command.Is(redis.Write):
@@ -86,7 +89,11 @@ func (c *conn) authorize(verb gateway.Verb, table string) redis.Error {
 	if c.server.cfg.Users == nil {
 		return ""
 	}
-	err := c.user.Check(verb.Right(table))
+	return c.requireRight(verb.Right(table))
+}
+
+func (c *conn) requireRight(right access.Right) redis.Error {
+	err := c.user.Check(right)
 	if err == nil {
 		err = c.user.Count()
 	}
@@ -99,9 +106,9 @@ func (c *conn) fail(err redis.Error) {
 	c.writeError(err)
 }
 
-func (c *conn) maybeFlush() {
-	if len(c.out.Bytes) >= keptBufferBytes/2 {
-		c.flush()
+func (c *conn) maybeSendReplies() {
+	if len(c.out.Bytes) >= keptBufferBytes/2 || c.mayReplyLarge {
+		c.sendReplies()
 	}
 }
 

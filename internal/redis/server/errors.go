@@ -24,32 +24,38 @@ const (
 
 // replyTo converts an error of the gateway, which may be nil.
 func replyTo(err error) redis.Error {
-	is := func(causes ...error) bool {
-		return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
-	}
 	code := "ERR "
 	switch {
 	case err == nil:
 		return ""
-	case is(kv.ErrNotAcknowledged, kv.ErrOutcomeUnknown):
+	case isInDoubt(err):
 		code = inDoubt
-	case is(access.ErrForbidden):
+	case isAny(err, access.ErrForbidden):
 		code = "NOPERM "
-	case is(access.ErrUnauthenticated):
+	case isAny(err, access.ErrUnauthenticated):
 		code = "NOAUTH "
-	case is(kv.ErrNotReady, kv.ErrNoQuorum, kv.ErrOverloaded, kv.ErrLocked, kv.ErrClosed, kv.ErrDiskFull, kv.ErrOldMembers, access.ErrTooManyRequests):
+	case isAny(err, kv.ErrNotReady, kv.ErrNoQuorum, kv.ErrOverloaded, kv.ErrLocked, kv.ErrClosed,
+		kv.ErrDiskFull, kv.ErrOldMembers, access.ErrTooManyRequests):
 		code = unavailable
-	case is(context.DeadlineExceeded, context.Canceled):
+	case isAny(err, context.DeadlineExceeded, context.Canceled):
 		return unavailable + "the command could not be run in time, and has written nothing: try again"
 	}
 	return redis.Error(code + err.Error())
 }
 
+func isInDoubt(err error) bool { return isAny(err, kv.ErrNotAcknowledged, kv.ErrOutcomeUnknown) }
+
+func isAny(err error, causes ...error) bool {
+	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
+}
+
 func (c *conn) writeError(err redis.Error) {
 	if strings.HasPrefix(string(err), unavailable) {
 		c.server.unavailable.Add(1)
+		c.noteFailure()
 	} else if strings.HasPrefix(string(err), inDoubt) {
 		c.server.inDoubt.Add(1)
+		c.noteFailure()
 	}
 	c.out.Error(string(err))
 }

@@ -4,6 +4,7 @@ package server
 
 import (
 	"fmt"
+	"runtime/metrics"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,7 +23,8 @@ func (c *conn) info(args [][]byte) redis.Error {
 		{"Server", fmt.Sprintf("redis_version:%s redis_mode:standalone server_name:kvnode kvnode_name:%s arch_bits:%d uptime_in_seconds:%d",
 			redisVersion, s.cfg.Node, strconv.IntSize, time.Since(s.started)/time.Second)},
 		{"Clients", fmt.Sprintf("connected_clients:%d blocked_clients:0", stats.Connections)},
-		{"Memory", fmt.Sprintf("number_of_cached_scripts:%d maxmemory:0 maxmemory_policy:noeviction", s.cfg.Scripts.NumCached())},
+		{"Memory", fmt.Sprintf("used_memory:%d number_of_cached_scripts:%d maxmemory:0 maxmemory_policy:noeviction",
+			heapBytes(), s.cfg.Scripts.NumCached())},
 		{"Persistence", "loading:0"},
 		{"Stats", fmt.Sprintf("total_connections_received:%d total_commands_processed:%d evicted_keys:0", s.lastID.Load(), stats.Commands)},
 		{"Replication", "role:master connected_slaves:0"},
@@ -36,6 +38,12 @@ func (c *conn) info(args [][]byte) redis.Error {
 	}
 	c.out.Text(strings.Join(shown, "\r\n"))
 	return ""
+}
+
+func heapBytes() uint64 {
+	samples := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
+	metrics.Read(samples)
+	return samples[0].Value.Uint64()
 }
 
 // configGet has the settings that clients and tools ask for. Redis's own persistence is always off.
@@ -81,7 +89,8 @@ func (c *conn) commandInfo(args [][]byte) redis.Error {
 		}
 		return ""
 	}
-	if len(args)-2 > redis.MaxListedKeys {
+	const maxNames = 1000
+	if len(args)-2 > maxNames {
 		return redis.ErrArity("command|info")
 	}
 	c.out.Array(len(args) - 2)

@@ -32,6 +32,7 @@ func (c *conn) handshake() bool {
 		c.out.Error("NOAUTH this node takes only clients with a certificate; 'kvnode cert create-client' makes one")
 		return false
 	}
+	_ = c.socket.SetDeadline(time.Time{})
 	return true
 }
 
@@ -46,17 +47,17 @@ func (c *conn) loginWithoutSecret() {
 	}
 	user, err := c.server.cfg.Users.Login(c.server.ctx, shown)
 	if err == nil {
-		c.become(user)
+		c.setUser(user)
 	} else if !c.parser.IsAnonymous {
 		c.stopWatch()
 		c.user, c.parser.IsAnonymous = access.Session{}, true
-		_ = c.socket.SetReadDeadline(time.Now().Add(loginTimeout))
+		timeout := time.AfterFunc(loginTimeout, func() { c.outbox.close() })
+		c.stopWatch = func() { timeout.Stop() }
 	}
 }
 
-func (c *conn) become(user access.Session) {
+func (c *conn) setUser(user access.Session) {
 	c.user, c.parser.IsAnonymous = user, false
-	_ = c.socket.SetReadDeadline(time.Time{})
 	c.closeOnLoss()
 }
 
@@ -100,7 +101,7 @@ func (c *conn) login(name, secret string) redis.Error {
 		user, err = users.Login(c.ctx, access.Credentials{User: name, Password: secret, From: from})
 	}
 	if err == nil {
-		c.become(user)
+		c.setUser(user)
 		return ""
 	}
 	c.server.warn("login refused", "from", from, "error", err) // not the name, which may be a mistyped password

@@ -42,9 +42,8 @@ func (o *outbox) init(socket, stream net.Conn, total *atomic.Int64) {
 	o.socket, o.stream, o.total, o.changed.L = socket, stream, total, &o.mu
 }
 
-// send writes or queues a copy of b, and then waits while the queue is full. It calls grown if it has
-// queued anything. now may be somewhat out of date.
-func (o *outbox) send(b []byte, now time.Time, grown func()) (hasWaited, isOpen bool) {
+// send writes or queues a copy of b, and reports whether anything is queued. now may be somewhat out of date.
+func (o *outbox) send(b []byte, now time.Time) (isQueued bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.isWriting || o.stream != o.socket {
@@ -52,15 +51,17 @@ func (o *outbox) send(b []byte, now time.Time, grown func()) (hasWaited, isOpen 
 	} else if len(b) > 0 {
 		o.writeDirectLocked(b, now)
 	}
-	if o.unsent > 0 {
-		o.mu.Unlock()
-		grown()
-		o.mu.Lock()
-	}
+	return o.unsent > 0
+}
+
+// awaitRoom waits while the queue is full.
+func (o *outbox) awaitRoom() (hasWaited bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	for ; o.unsent >= maxUnsentBytes; hasWaited = true {
 		o.changed.Wait()
 	}
-	return hasWaited, !o.isClosed
+	return hasWaited
 }
 
 // writeDirectLocked releases the lock while it writes.

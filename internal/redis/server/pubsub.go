@@ -76,7 +76,7 @@ func subscribe(by selector) handler {
 			all.addLocked(c, by, string(name))
 			c.confirm(by.prefix()+"subscribe", string(name))
 		}
-		c.flushLater() // before the first message
+		c.queueReplies() // before the first message
 		return ""
 	}
 }

@@ -3,7 +3,7 @@ package server
 // The node's cache of scripts.
 
 import (
-	"github.com/kvnode/kvnode/internal/gateway"
+	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/internal/redis"
 )
 
@@ -21,7 +21,7 @@ func (c *conn) resolveScript(command *redis.Command, args [][]byte) {
 }
 
 func (c *conn) scriptLoad(args [][]byte) redis.Error {
-	if err := c.authorize(gateway.Put, c.table); err != "" {
+	if err := c.requireRight(access.OnAny(access.Write)); err != "" {
 		return err
 	}
 	sha, err := c.server.cfg.Scripts.Load(args[2])
@@ -45,7 +45,7 @@ func (c *conn) scriptFlush(args [][]byte) redis.Error {
 	if !isFlushMode(args[2:]) {
 		return "ERR SCRIPT FLUSH only support SYNC|ASYNC option"
 	}
-	err := c.authorize(gateway.Put, c.table)
+	err := c.requireRight(access.OnAny(access.Write))
 	if err == "" {
 		c.server.cfg.Scripts.Flush()
 		c.out.OK()

@@ -7,12 +7,13 @@
 // A client resends its commands after a timeout or a closed connection, and a repeated INCR counts
 // twice. So the server avoids both:
 //
-//   - Every command but a flush is answered within redis.Timeout of being read. The first word of an
+//   - Every command but a flush is answered within redis.Timeout (deadline.go). The first word of an
 //     error says whether it may have been applied (errors.go).
 //   - The server outlives the node's restarts in place, and Close lets it answer what it has read.
 //   - It keeps reading while replies wait for a client that is still sending (outbox.go).
 //
-// The buffers of all connections share one limit, above which the largest connection is closed.
+// The buffers of all connections share one limit, above which the largest connection is closed. A reply
+// counts only once it is complete, so few large ones are built at a time.
 package server
 
 import (
@@ -35,9 +36,9 @@ import (
 
 const (
 	maxBufferedBytes = 512 << 20
-	// deadlineStep is the time during which commands share one deadline, and so one timer.
-	deadlineStep = 100 * time.Millisecond
-	acceptPause  = 50 * time.Millisecond
+	// maxLargeReplies is how many connections may be building replies above redis.SmallReplyBytes.
+	maxLargeReplies = 8
+	acceptPause     = 50 * time.Millisecond
 )
 
 // Config configures a Server.
@@ -72,6 +73,8 @@ type Server struct {
 	channels channels
 	started  time.Time
 	warnings rate.Sometimes
+	// largeReplies is a semaphore; see maxLargeReplies.
+	largeReplies chan struct{}
 
 	ctx       context.Context //nolint:containedctx // it ends when Close stops waiting
 	cancel    context.CancelFunc
@@ -90,7 +93,7 @@ type Server struct {
 // New returns a server. It starts nothing.
 func New(cfg Config) *Server {
 	s := &Server{cfg: cfg, handlers: handlers(), started: time.Now(), conns: map[*conn]struct{}{}}
-	s.warnings.Interval = time.Second
+	s.warnings.Interval, s.largeReplies = time.Second, make(chan struct{}, maxLargeReplies)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
@@ -201,21 +204,4 @@ func (s *Server) limitMemory() {
 // warn logs something that a client can cause at any rate.
 func (s *Server) warn(message string, args ...any) {
 	s.warnings.Do(func() { s.cfg.Logger.Warn(message, args...) })
-}
-
-type deadline struct {
-	ctx     context.Context //nolint:containedctx // it is shared to save a timer for each command
-	cancel  context.CancelFunc
-	renewAt time.Time
-}
-
-// contextAt returns the context for commands that were read at a time.
-func (s *Server) contextAt(now time.Time) context.Context {
-	d := s.deadline.Load()
-	if d == nil || now.After(d.renewAt) {
-		d = &deadline{renewAt: now.Add(deadlineStep)}
-		d.ctx, d.cancel = context.WithDeadline(s.ctx, now.Add(redis.Timeout)) // its timer releases it
-		s.deadline.Store(d)
-	}
-	return d.ctx
 }

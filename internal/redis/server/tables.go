@@ -3,6 +3,7 @@ package server
 // The commands on whole tables.
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -90,18 +91,30 @@ func (c *conn) writeList(all []string) {
 }
 
 func (c *conn) listKeys(cursor uint64, o redis.ScanOptions) (keys []string, next uint64, err redis.Error) {
-	bytes, fits := 0, true
+	var bytes int
+	var failure error
 	next, err = c.walk(cursor, o.Count, func(key string, kind value.Kind) bool {
 		if o.Pattern.Matches(key) && (o.Type == nil || redis.IsWord(o.Type, redis.TypeName(kind))) {
 			keys, bytes = append(keys, key), bytes+len(key)
-			fits = len(keys) <= redis.MaxListedKeys && bytes <= redis.MaxBytes
 		}
-		return fits
+		failure = c.checkListing(len(keys), bytes)
+		return failure == nil
 	})
-	if !fits {
-		err = redis.Error(fmt.Sprintf("ERR more than %d keys or 24 MiB match: use a narrower pattern, or SCAN on an eventual table", redis.MaxListedKeys))
+	return keys, next, cmp.Or(replyTo(failure), err)
+}
+
+// checkListing returns an error if a list of keys must not grow further.
+func (c *conn) checkListing(keys, bytes int) error {
+	const overheadBytes = 24
+	switch {
+	case keys > redis.MaxListedKeys || bytes > redis.MaxBytes:
+		return fmt.Errorf("more than %d keys or 24 MiB match: use a narrower pattern, or SCAN on an eventual table", redis.MaxListedKeys)
+	case c.ctx.Err() != nil:
+		return fmt.Errorf("list the keys: %w", c.ctx.Err())
+	case bytes+keys*overheadBytes > redis.SmallReplyBytes:
+		return c.beginLargeReply()
 	}
-	return keys, next, err
+	return nil
 }
 
 func (c *conn) dbSize([][]byte) redis.Error {
@@ -155,11 +168,11 @@ func (c *conn) clear(args [][]byte, tables []string) redis.Error {
 	if !isFlushMode(args[1:]) {
 		return redis.ErrSyntax
 	}
-	c.flush()
+	c.sendReplies()
 	defer c.restartTimeout()
 	for _, table := range tables {
 		if err := c.view().ClearTable(c.server.ctx, table); err != nil && !errors.Is(err, kv.ErrNoTable) {
-			return redis.Error(inDoubt + "the flush has stopped partway: " + err.Error())
+			return redis.Error(inDoubt + "some keys may be gone, so repeat the flush. Its last step failed: " + err.Error())
 		}
 	}
 	c.out.OK()

@@ -46,7 +46,12 @@ func (c *conn) noteRefusal(command *redis.Command, err redis.Error) redis.Error 
 		c.transaction = transaction{}
 		return redis.Error(errDiscarded + ": " + strings.TrimPrefix(string(err), "ERR "))
 	}
-	isFailedWatch := command != nil && command.Name == "watch" && strings.HasPrefix(string(err), unavailable)
+	// The commands that follow in a pipeline must not run on the wrong table, or without their condition.
+	isValid := command != nil && err != redis.ErrArity(command.Name) && !c.isOnlyListening()
+	if isValid && command.Name == "select" {
+		c.table = ""
+	}
+	isFailedWatch := isValid && command.Name == "watch"
 	c.transaction.hasErrors = c.transaction.hasErrors || c.transaction.isOpen || isFailedWatch
 	return err
 }

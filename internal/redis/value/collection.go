@@ -21,7 +21,7 @@ import (
 )
 
 // maxUnusedWriters bounds the writers of which no field remains. Once one is dropped, its removed
-// fields can return from a member that has been away since before their removal.
+// fields can return from a member that has been unreachable since before their removal.
 const maxUnusedWriters = 16
 
 type collection struct {

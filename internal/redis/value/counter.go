@@ -23,7 +23,7 @@ import (
 
 const maxLines, keptLines, activeLines = 32, 24, 8
 
-// The origins of the lines that belong to no node. A folded line includes all that were born up to
+// The origins of the lines that belong to no node. A folded line includes all that began up to
 // its own time.
 const setOrigin, foldedOrigin = 0, 1
 
@@ -31,11 +31,11 @@ const setOrigin, foldedOrigin = 0, 1
 // time of the first, so a node that has lost the key to expiry does not continue its earlier series.
 type writerID struct {
 	origin uint64
-	born   clock.Timestamp
+	first  clock.Timestamp
 }
 
 func (id writerID) compare(other writerID) int {
-	return cmp.Or(cmp.Compare(id.born, other.born), cmp.Compare(id.origin, other.origin))
+	return cmp.Or(cmp.Compare(id.first, other.first), cmp.Compare(id.origin, other.origin))
 }
 
 // writer is such a series, up to its change at the time last.
@@ -70,7 +70,7 @@ func (v *Value) Add(by Author, amount int64) (sum int64, fits bool) {
 	if sum, fits = add(before, amount); !fits {
 		return 0, false
 	}
-	if v.date(by.Stamp); !v.Exists() {
+	if v.stampIfNew(by.Stamp); !v.Exists() {
 		v.beginGeneration(by, Counter)
 	}
 	if by != (Author{}) {
@@ -101,13 +101,13 @@ func (v *Value) addToLine(by Author, amount int64) {
 		}
 	}
 	if v.lines = append(v.lines, line{newWriter(by), v.Created, amount}); len(v.lines) > maxLines {
-		v.fold(v.lines[len(v.lines)-keptLines-1].born)
+		v.fold(v.lines[len(v.lines)-keptLines-1].first)
 	}
 }
 
 func (v *Value) fold(until clock.Timestamp) {
 	folded := line{writer: newWriter(Author{foldedOrigin, until})}
-	for ; len(v.lines) > 0 && v.lines[0].born <= until; v.lines = v.lines[1:] {
+	for ; len(v.lines) > 0 && v.lines[0].first <= until; v.lines = v.lines[1:] {
 		folded.created, folded.sum = max(folded.created, v.lines[0].created), folded.sum+v.lines[0].sum
 	}
 	v.lines = append([]line{folded}, v.lines...)
@@ -121,12 +121,12 @@ func mergeLines(siblings []Value, cleared clock.Timestamp) (lines []line) {
 			if l.created < cleared {
 				continue
 			}
-			if lines = append(lines, l); l.origin == foldedOrigin && l.born > latestFold.born {
+			if lines = append(lines, l); l.origin == foldedOrigin && l.first > latestFold.first {
 				latestFold = l.writerID
 			}
 		}
 	}
-	lines = slices.DeleteFunc(lines, func(l line) bool { return l.born <= latestFold.born && l.writerID != latestFold })
+	lines = slices.DeleteFunc(lines, func(l line) bool { return l.first <= latestFold.first && l.writerID != latestFold })
 	slices.SortFunc(lines, func(a, b line) int {
 		return cmp.Or(a.compare(b.writerID), cmp.Compare(b.last, a.last), cmp.Compare(b.sum, a.sum))
 	})

@@ -6,11 +6,11 @@ package value
 //
 //	typed value   prefix, kind (1 byte), created, cleared, body
 //	string        its bytes
-//	counter       lines: origin, born, last, created, sum
-//	hash, set     number of writers (varint), writers: origin, born, last
+//	counter       lines: origin, first, last, created, sum
+//	hash, set     number of writers (varint), writers: origin, first, last
 //	              number of fields (varint), the end offset of each field (4 bytes), fields by name
 //	field         length of the name (varint), name, entries
-//	entry         index of the writer, stamp - born, created - born, length (all varints), stored value
+//	entry         index of the writer, stamp - first, created - first, length (all varints), stored value
 //
 // Whatever is not a well-formed typed value is a string. Fields are decoded on demand, and a damaged
 // one reads as empty.
@@ -59,7 +59,7 @@ func Decode(s Stored) Value {
 			v = typed
 		}
 	}
-	v.date(s.Stamp)
+	v.stampIfNew(s.Stamp)
 	v.Expires = s.Expires
 	return v
 }
@@ -119,7 +119,7 @@ func (v *Value) Size() int {
 }
 
 func (w writer) appendTo(b []byte) []byte {
-	return appendFixed(b, w.origin, uint64(w.born), uint64(w.last))
+	return appendFixed(b, w.origin, uint64(w.first), uint64(w.last))
 }
 
 func appendFixed[T ~uint64](b []byte, numbers ...T) []byte {
@@ -138,7 +138,7 @@ func (c *collection) encodeField(name []byte, entries ...entry) []byte {
 	b := appendSized(make([]byte, 0, len(name)+len(entries[0].stored)+3*binary.MaxVarintLen64), name)
 	for _, e := range entries {
 		b = binary.AppendUvarint(b, uint64(c.indexOf(e.writerID)))
-		b = binary.AppendVarint(binary.AppendUvarint(b, uint64(e.stamp-e.born)), int64(e.created-e.born))
+		b = binary.AppendVarint(binary.AppendUvarint(b, uint64(e.stamp-e.first)), int64(e.created-e.first))
 		b = appendSized(b, e.stored)
 	}
 	return b
@@ -153,7 +153,7 @@ func (c *collection) decodeField(record []byte, entries []entry) []entry {
 			break
 		}
 		w := c.writers[index].writerID
-		entries = append(entries, entry{dot{w, w.born + clock.Timestamp(stamp)}, w.born + clock.Timestamp(created), stored})
+		entries = append(entries, entry{dot{w, w.first + clock.Timestamp(stamp)}, w.first + clock.Timestamp(created), stored})
 	}
 	return entries
 }

@@ -56,7 +56,7 @@ func Resolve(siblings []Value, base *Value, handle Handler) (_ Value, isDecided 
 		base = nil
 	}
 	verdict, isDecided := handle(Conflict{Sides: sides, Base: base})
-	verdict.date(merged.Created + 1)
+	verdict.stampIfNew(merged.Created + 1)
 	verdict.Expires = latestExpiry(written)
 	return verdict, isDecided
 }

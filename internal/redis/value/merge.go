@@ -23,7 +23,7 @@ func Merge(siblings []Value) Value {
 	}
 	out := slices.MaxFunc(siblings, compareAge)
 	for i := range siblings {
-		out.Cleared = max(out.Cleared, out.clearedBeside(&siblings[i]))
+		out.Cleared = max(out.Cleared, out.minClearedAfter(&siblings[i]))
 	}
 	kept := slices.DeleteFunc(slices.Clone(siblings), func(s Value) bool {
 		return s.mergesAs() != out.mergesAs() || s.Created < out.Cleared || s.hasExpiredBefore(&out)
@@ -52,8 +52,8 @@ func compareAge(a, b Value) int {
 	return cmp.Or(cmp.Compare(a.Created, b.Created), cmp.Compare(a.mergesAs(), b.mergesAs()), cmp.Compare(m, n), bytes.Compare(a.text, b.text))
 }
 
-// clearedBeside returns the least Cleared that v must have once it has been merged with an older value.
-func (v *Value) clearedBeside(older *Value) clock.Timestamp {
+// minClearedAfter returns the least Cleared that v must have once it has been merged with an older value.
+func (v *Value) minClearedAfter(older *Value) clock.Timestamp {
 	switch cmp.Compare(older.mergesAs(), v.mergesAs()) {
 	case 0:
 		return older.Cleared

@@ -116,8 +116,8 @@ func (v *Value) Renamed(by Author) Value {
 	return out
 }
 
-// date gives a SET or DEL its timestamp, before another command builds on it.
-func (v *Value) date(stamp clock.Timestamp) {
+// stampIfNew gives a SET or DEL its timestamp, before another command builds on it.
+func (v *Value) stampIfNew(stamp clock.Timestamp) {
 	if v.Created == 0 && (v.Kind == String || v.Kind == Tombstone) {
 		v.Created, v.Cleared = stamp, stamp
 	}
@@ -126,9 +126,9 @@ func (v *Value) date(stamp clock.Timestamp) {
 // beginGeneration turns a key that does not exist into an empty value of a kind. An empty collection
 // of that kind keeps its writers, so that its removed fields stay removed.
 func (v *Value) beginGeneration(by Author, kind Kind) {
-	v.date(by.Stamp)
+	v.stampIfNew(by.Stamp)
 	next := Value{Kind: kind, Created: by.Stamp}
-	next.Cleared = min(next.clearedBeside(v), by.Stamp)
+	next.Cleared = min(next.minClearedAfter(v), by.Stamp)
 	if v.Kind == kind {
 		next.fields = v.fields
 	} else if kind != Counter {
