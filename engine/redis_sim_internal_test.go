@@ -4,7 +4,7 @@ package engine
 //
 // Real engines run on a virtual clock, network and disks. Clients and the effect runBatches are
 // coroutines, so a slow script can be suspended between its reads and its commit while its node keeps
-// stepping. The oracle of package sim follows single writes. This one judges what Redis clients are told:
+// stepping. The oracle of package sim follows single writes. This one checks what Redis clients are told:
 //
 //   - Always: a batch is applied at most once, and never after a definite error. A client reads its own
 //     writes, and is answered in time. In the end the nodes agree, counters and sets have all acknowledged

@@ -260,12 +260,26 @@ func TestRedisClientsHaveTheUsersAndTLSOfHTTP(t *testing.T) {
 	}
 	s := connect()
 	for _, step := range [][2]string{
-		{"GET k", "NOAUTH"}, {"PING", "NOAUTH"}, {"HELLO 3", "NOAUTH"}, {"AUTH wrong", "WRONGPASS"}, {"AUTH root " + app.token, "WRONGPASS"},
-		{"AUTH " + app.token + "; SET k v", "OK"}, {"FLUSHALL", "NOPERM"}, {"SUBSCRIBE c", "NOPERM"}, {"PUBLISH c m", "NOPERM"},
-		{"EVAL return(redis.call('publish','c','m')) 0", "NOPERM"}, {"SELECT 1; KEYS *", "NOPERM"}, {"SELECT other", "NOPERM"},
-		{"GET k", "ERR no table is selected"}, {"RESET; GET k", "NOAUTH"},
-		{"HELLO 3 AUTH reader " + reader.token + "; MULTI; GET k; EXEC", "[v]"}, {"SET k w", "NOPERM"}, {"EVAL return(1) 0", "NOPERM"},
-		{"SCRIPT FLUSH", "NOPERM"}, {"MULTI; DEL k; EXEC", "EXECABORT"}, {"SUBSCRIBE c", "[subscribe c 1]"},
+		{"GET k", "NOAUTH"},
+		{"PING", "NOAUTH"},
+		{"HELLO 3", "NOAUTH"},
+		{"AUTH wrong", "WRONGPASS"},
+		{"AUTH root " + app.token, "WRONGPASS"},
+		{"AUTH " + app.token + "; SET k v", "OK"},
+		{"FLUSHALL", "NOPERM"},
+		{"SUBSCRIBE c", "NOPERM"},
+		{"PUBLISH c m", "NOPERM"},
+		{"EVAL return(redis.call('publish','c','m')) 0", "NOPERM"},
+		{"SELECT 1; KEYS *", "NOPERM"},
+		{"SELECT other", "NOPERM"},
+		{"GET k", "ERR no table is selected"},
+		{"RESET; GET k", "NOAUTH"},
+		{"HELLO 3 AUTH reader " + reader.token + "; MULTI; GET k; EXEC", "[v]"},
+		{"SET k w", "NOPERM"},
+		{"EVAL return(1) 0", "NOPERM"},
+		{"SCRIPT FLUSH", "NOPERM"},
+		{"MULTI; DEL k; EXEC", "EXECABORT"},
+		{"SUBSCRIBE c", "[subscribe c 1]"},
 	} {
 		require.Contains(t, s.do(step[0]), step[1], step[0])
 	}
