@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -232,6 +233,7 @@ func (c Config) Validate() error {
 		{validName(c.Name), "Name", c.Name, "1 to 128 letters, digits, '-', '_' or '.', starting with a letter or digit"},
 		{c.HTTP == noHTTP || validListen(c.HTTP), "HTTP", c.HTTP, "host:port such as " + DefaultHTTP + ", or '-' for no HTTP"},
 		{c.RESP == "" || validListen(c.RESP), "RESP", c.RESP, "host:port such as 127.0.0.1:6379"},
+		{c.RESP != c.HTTP && c.RESP != c.Route || strings.HasSuffix(c.RESP, ":0"), "RESP", c.RESP, "a port of its own, such as 127.0.0.1:6379"},
 		{validListen(c.Route), "Route", c.Route, "host:port such as " + DefaultRoute},
 		{c.Advertise == "" || validDial(c.Advertise), "Advertise", c.Advertise, dialled},
 		{validCluster(c.Cluster), "Cluster", c.Cluster, "1 to 128 printable bytes without spaces"},

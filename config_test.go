@@ -32,6 +32,7 @@ func TestConfigNamesTheFieldWhatWasGivenAndWhatIsRight(t *testing.T) {
 		{"Name", strings.Repeat("n", 129), kvnode.Config{Name: strings.Repeat("n", 129)}},
 		{"HTTP", "nonsense", kvnode.Config{HTTP: "nonsense"}},
 		{"HTTP", "127.0.0.1:99999", kvnode.Config{HTTP: "127.0.0.1:99999"}},
+		{"RESP", kvnode.DefaultHTTP, kvnode.Config{RESP: kvnode.DefaultHTTP}},
 		{"HTTP", "127.0.0.1:http", kvnode.Config{HTTP: "127.0.0.1:http"}},
 		{"Route", "nonsense", kvnode.Config{Route: "nonsense"}},
 		{"Advertise", "nonsense", kvnode.Config{Advertise: "nonsense"}},

@@ -163,6 +163,8 @@ func alternativeFor(word string) string {
 		return "'kvnode get TABLE KEY --siblings' shows a key's remaining time to live; 'kvnode expire TABLE KEY TIME' and 'kvnode put --ttl' set it. "
 	case "decr", "decrby", "decrement", "by":
 		return "'kvnode incr TABLE KEY N' adds N, and 'kvnode incr TABLE KEY -1' subtracts 1. "
+	case "redis", "redis-port", "redis-cli":
+		return "'kvnode start --resp HOST:PORT' serves Redis clients. "
 	case "append":
 		return "Read the key, then put the new value with --if-unchanged and the context from the read. "
 	case "multi", "exec", "begin", "commit", "transaction", "txn":

@@ -36,7 +36,8 @@ const (
 const Timeout = 2400 * time.Millisecond
 
 // ErrNotRedis refuses a table of another type.
-var ErrNotRedis = fmt.Errorf("%w: the table is not of type redis: select another, or create one with --type redis", kv.ErrUnsupported)
+var ErrNotRedis = fmt.Errorf("%w: the selected table is not of type redis: "+
+	"select another, or drop it and create it again with --type redis", kv.ErrUnsupported)
 
 // Tables is the Redis tables of a node. All methods may return kv.ErrNoTable and ErrNotRedis.
 type Tables interface {

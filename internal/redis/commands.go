@@ -115,7 +115,7 @@ func keyCommands() []Command {
 		{"strlen", 2, Read, oneKey, strlen},
 		{"getrange", 4, Read, oneKey, getRange},
 		{"set", -3, Write, oneKey, set},
-		{"setnx", 3, Write, oneKey, msetNX},
+		{"setnx", 3, Write, oneKey, setNX},
 		{"setex", 4, Write, oneKey, setWithExpiry(seconds)},
 		{"psetex", 4, Write, oneKey, setWithExpiry(milliseconds)},
 		{"getset", 3, Write, oneKey, getSet},

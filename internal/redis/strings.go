@@ -166,10 +166,34 @@ func (tx *Tx) setString(args [][]byte, text []byte, o stringOptions) (err Error)
 	}
 	it := tx.item(key)
 	hasNewExpiry := it.HasNewExpiry || !o.hasTTLOption
-	tx.replace(it, next)
+	if o.ifAbsent {
+		tx.create(it, next)
+	} else {
+		tx.replace(it, next)
+	}
 	it.HasNewExpiry = hasNewExpiry
 	if !o.returnsOld {
 		tx.out.OK()
+	}
+	return ""
+}
+
+// create writes a key that does not exist. Rate limiters create theirs as 0 before they count. That is
+// stored as a counter, because a SET would discard what the other side of a network split has counted.
+func (tx *Tx) create(it *item, next value.Value) {
+	if string(next.Text()) == "0" && !it.IsUndecided {
+		it.Add(tx.authorOf(it), 0)
+		it.Expires = next.Expires
+		next = it.Value
+	}
+	tx.replace(it, next)
+}
+
+func setNX(tx *Tx, args [][]byte) Error {
+	it := tx.read(args[1])
+	tx.out.Flag(!it.Exists())
+	if !it.Exists() {
+		tx.create(it, value.NewString(args[2]))
 	}
 	return ""
 }

@@ -106,6 +106,7 @@ func redisConflicts() []redisConflict {
 		{"0", "SET K a", "SET K b EXAT 4000000000", "EXPIREAT K 4100000000", "MULTI; GET K; EXPIRETIME K; EXEC", "[b 4000000000]"},
 		{"0", "INCR K", "SET K 100", "INCR K", "GET K", "100"},
 		{"0", "SET K 10", "INCRBY K 3", "INCRBY K 4", "GET K", "17"},
+		{"0", "", "SET K 0 EX 900 NX; INCRBY K 3", "SETNX K 0; INCRBY K 4", "GET K", "7"},
 		{"0", "", "HINCRBY K n 3", "HINCRBY K n 4", "HGET K n", "7"},
 		{"0", "HSET K f a g a", "HSET K f b; HDEL K g", "HSET K h c", "HGETALL K", "[f b h c]"},
 		{"0", "HSET K x a", "HSET K x a", "HDEL K x", "HGETALL K", "[x a]"},
@@ -293,6 +294,7 @@ func TestRedisClientsHaveTheUsersAndTLSOfHTTP(t *testing.T) {
 	must(n.Reload(t.Context(), cfg))
 	s.requireClosed()
 
+	require.Contains(t, respAt(t, n).do("PING"), "rediss://")
 	anonymous := connect()
 	require.Contains(t, anonymous.call("AUTH", strings.Repeat("x", 17<<10)), "unauthenticated")
 	anonymous.requireClosed()

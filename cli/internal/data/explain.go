@@ -80,7 +80,12 @@ func (x explanation) why() string {
 		return "there is one version, and no conflict"
 	}
 	who := "the handler"
-	if x.Handler == nil {
+	switch {
+	case x.Options.Type == kv.Redis && x.Handler != nil && x.Entry.Type != kv.CounterValue && x.Entry.Type != kv.SetValue:
+		who = "the merge rules of Redis tables and the handler"
+	case x.Options.Type == kv.Redis:
+		who = "the merge rules of Redis tables"
+	case x.Handler == nil:
 		who = "the policy"
 	}
 	const latest = ", so the latest is shown"
@@ -97,6 +102,8 @@ func (x explanation) why() string {
 
 func (x explanation) resolver() string {
 	switch h := x.Handler; {
+	case h == nil && x.Options.Type == kv.Redis:
+		return "none; counters add up, hashes and sets merge, and the later string wins"
 	case h == nil:
 		return fmt.Sprintf("none; the conflict policy is %s", x.Options.Unresolved)
 	case h.Disabled:

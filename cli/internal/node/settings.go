@@ -77,7 +77,7 @@ func (o *nodeOptions) settings() []setting {
 			"a loopback node without users; repeat the flag or separate with commas"},
 		{"max-connections", "MaxConnections", &o.MaxConnections, "maximum `NUMBER` of open connections of HTTP and Redis clients"},
 		{"console", "DisableConsole", negated{&o.DisableConsole}, "serve the web console at /ui/; --console=false turns it off"},
-		{"tls-cert", "TLS.Cert", &o.TLS.Cert, "certificate `FILE` for the HTTP API; enables HTTPS"},
+		{"tls-cert", "TLS.Cert", &o.TLS.Cert, "certificate `FILE` for clients; enables HTTPS, and TLS on --resp"},
 		{"tls-key", "TLS.Key", &o.TLS.Key, "private key `FILE` for --tls-cert"},
 		{"tls-ca", "TLS.CA", &o.TLS.CA, "CA `FILE` for verifying client certificates and the --tls-cert of other nodes"},
 		{"tls-require-client-cert", "RequireClientCert", &o.RequireClientCert, "refuse clients that have no certificate signed by --tls-ca"},

@@ -165,7 +165,7 @@ func connectionHint(err error) string {
 	case errors.Is(err, rest.ErrNotRepeated):
 		return "read back what you wrote before you retry"
 	case errors.Is(err, rest.ErrBadAnswer) && strings.Contains(err.Error(), "does not speak HTTP"):
-		return "give the node's HTTP address with --addr, not its route address"
+		return "give the node's HTTP address with --addr, not its route or Redis address"
 	default:
 		return ""
 	}

@@ -21,15 +21,26 @@ func (s *state) openLibraries() {
 	s.globals.Metatable = table(functions{"__index": undefinedGlobal})
 	s.env = readOnly(l, s.globals)
 
-	stringLibrary := table(s.stringFunctions())
+	stringLibrary := table(withMissing(s.stringFunctions(), "string", "find", "match", "gmatch", "gsub", "rep"))
 	s.globals.RawSetString("string", readOnly(l, stringLibrary))
 	s.globals.RawSetString("table", readOnly(l, table(s.tableFunctions())))
-	s.globals.RawSetString("redis", readOnly(l, table(s.redisFunctions())))
+	s.globals.RawSetString("redis", readOnly(l, table(withMissing(s.redisFunctions(), "redis", "log"))))
 	s.globals.RawSetString("math", readOnly(l, s.mathLibrary(l)))
 
 	s.tableMeta = table(functions{"__newindex": s.newIndex})
 	s.stringMeta = table(stringArithmetic())
 	s.stringMeta.RawSetString("__index", stringLibrary)
+}
+
+// withMissing adds functions that fail with their name, which a call of nil would not give.
+func withMissing(members functions, library string, names ...string) functions {
+	for _, name := range names {
+		members[name] = func(l *lua.LState) int {
+			l.RaiseError("%s.%s is not available in kvnode", library, name)
+			return 0
+		}
+	}
+	return members
 }
 
 // readOnly returns an empty table that forwards reads to t and rejects writes.

@@ -8,8 +8,6 @@ import (
 )
 
 // cutShebang removes a first line such as "#!lua flags=no-writes", but keeps its line break.
-//
-//nolint:staticcheck // The errors have the texts of Redis.
 func cutShebang(source []byte) (body []byte, isReadOnly bool, _ error) {
 	if !bytes.HasPrefix(source, []byte("#!")) || len(source) > maxSourceBytes {
 		return source, false, nil

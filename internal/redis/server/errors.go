@@ -66,7 +66,22 @@ func errUnknown(args [][]byte) redis.Error {
 	for i := 1; i < len(args) && len(quoted) < maxQuoted; i++ {
 		quoted = fmt.Appendf(quoted, "'%s' ", excerpt(args[i], maxQuoted-len(quoted)))
 	}
-	return redis.Error(fmt.Sprintf("ERR unknown command '%s', with args beginning with: %s", excerpt(args[0], maxQuoted), quoted))
+	name := excerpt(args[0], maxQuoted)
+	return redis.Error(fmt.Sprintf("ERR unknown command '%s', with args beginning with: %s%s", name, quoted, hintFor(name)))
+}
+
+// hintFor explains common Redis commands that are missing, so that they do not look like typing errors.
+func hintFor(command []byte) string {
+	switch string(bytes.ToLower(command)) {
+	case "lpush", "rpush", "lpop", "rpop", "blpop", "brpop", "lrange", "llen", "zadd", "zincrby", "zrange",
+		"zrangebyscore", "zremrangebyscore", "zcard", "xadd", "xread", "xreadgroup", "xgroup":
+		return "(kvnode has no lists, sorted sets or streams)"
+	case "save", "bgsave", "dump", "restore":
+		return "(use 'kvnode backup' and 'kvnode restore')"
+	case "cluster", "sentinel":
+		return "(connect to any kvnode as to a standalone Redis)"
+	}
+	return ""
 }
 
 // excerpt returns what Redis quotes of an argument, which it treats as a C string.

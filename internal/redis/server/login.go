@@ -26,6 +26,9 @@ func (c *conn) handshake() bool {
 	_ = c.socket.SetDeadline(time.Now().Add(handshakeTimeout))
 	if err := secured.HandshakeContext(c.server.ctx); err != nil {
 		c.server.warn("TLS handshake with a Redis client failed", "from", c.socket.RemoteAddr().String(), "error", err)
+		if plain, ok := errors.AsType[tls.RecordHeaderError](err); ok && plain.Conn != nil {
+			_, _ = plain.Conn.Write([]byte("-ERR this node accepts only TLS: connect with rediss:// or --tls\r\n"))
+		}
 		return false
 	}
 	if c.server.cfg.RequireClientCert && len(secured.ConnectionState().VerifiedChains) == 0 {

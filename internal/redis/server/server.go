@@ -113,7 +113,7 @@ func (s *Server) Start(listener net.Listener) {
 				return
 			case err != nil:
 				s.warn("cannot accept a Redis client", "error", err)
-				time.Sleep(acceptPause)
+				<-time.After(acceptPause)
 			default:
 				s.accept(socket)
 			}
@@ -203,5 +203,5 @@ func (s *Server) limitMemory() {
 
 // warn logs something that a client can cause at any rate.
 func (s *Server) warn(message string, args ...any) {
-	s.warnings.Do(func() { s.cfg.Logger.Warn(message, args...) })
+	s.warnings.Do(func() { s.cfg.Logger.Warn(message, args...) }) //nolint:sloglint // the callers pass constants
 }
