@@ -11,7 +11,7 @@ import (
 // those of Get.
 func (v View) RunRedis(ctx context.Context, table string, b *redis.Batch, r *redis.Result) error {
 	verb := Get
-	if b != nil && b.Writes {
+	if b.Writes {
 		verb = Put
 	}
 	if err := v.checkRedis(verb, table); err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/internal/gateway"
+	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -55,6 +56,8 @@ func call(ctx context.Context, v gateway.View, name string) (err error) {
 		switch {
 		case typ == reflect.TypeFor[context.Context]():
 			args = append(args, reflect.ValueOf(ctx))
+		case typ == reflect.TypeFor[*redis.Batch]():
+			args = append(args, reflect.ValueOf(&redis.Batch{Writes: true}))
 		case typ.Kind() == reflect.String:
 			args = append(args, reflect.ValueOf("t"))
 		default:
@@ -103,10 +106,11 @@ func requirements() []requirement {
 	return []requirement{
 		{"read: [t]", []string{"admin: [other]"}, []string{
 			"Get", "GetMany", "Match", "Scan", "Page", "Count", "Explain", "Watch", "WatchSince", "Subscribe", "CallQuery", "Table", "Shadow",
-			"OpenValue", "CheckContent", "Shards",
+			"OpenValue", "CheckContent", "Shards", "ScanRedis",
 		}},
 		{"write: [t]", []string{"read: ['*'], admin: [other]"}, []string{
 			"PutFrom", "Put", "Delete", "Remove", "DeleteMatching", "Incr", "Expire", "Persist", "CallCommand", "CreateTable", "ClearTable", "Settle",
+			"RunRedis",
 		}},
 		{"admin: [t]", []string{"write: ['*'], admin: [other]"}, []string{
 			"AlterTable", "DropTable", "AddIndex", "DropIndex", "Transform", "CancelTransform", "SplitShard", "MergeShard",
