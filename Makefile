@@ -101,14 +101,14 @@ bench-content: ## Measure content tables on real processes (Linux, 13 GiB of dis
 	$(GO) test -C bench -run '^$$' -bench '^BenchmarkContent($(BENCH))' -benchtime 1x $(ARGS)
 
 .PHONY: bench-peers
-bench-peers: ## Run the same work on kvnode, Redis and etcd (Linux, redis-server; ARGS='-only targets').
+bench-peers: ## Run the same work on kvnode, Redis, etcd and NATS (Linux, redis-server; ARGS='-only targets').
 	@mkdir -p bin
 	@$(GO) run -C bench . -json ../bin/bench-peers.json $(ARGS)
 
 .PHONY: bench-short
 bench-short: ## Test bench/, and run each kind of row briefly: results are checked, times mean nothing.
 	$(GO) test -C bench .
-	$(GO) run -C bench . -rounds 1 -tries 3 -duration 50ms -scale 0.005 -only 'targets,put-local-64,put-quorum-1,ycsb-a,size-65536,floor-1,start,join,function-hot-64,replica-feeds,replica-put,replica-copy,shards-exact,resp-script-16,resp-all-1' $(ARGS)
+	$(GO) run -C bench . -rounds 1 -tries 3 -duration 50ms -scale 0.005 -only 'core-get,core-put,put-all-64,further-node,ycsb-a,heal-conflicts,memory,idle,floor-1,start,join,function-hot-64,replica-feeds,replica-put,replica-copy,shards-exact,resp-script-16,resp-all-1' $(ARGS)
 
 # The go command fuzzes one target of one package at a time. Without a bound it spends most of the time on making each new input smaller.
 .PHONY: fuzz

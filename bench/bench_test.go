@@ -31,16 +31,18 @@ func selected(t *testing.T, flags string) (options, []trial) {
 }
 
 func TestEveryTargetHasItsTrials(t *testing.T) {
-	_, trials := selected(t, "-only targets,strong-*,function-*,replica-*,shards-*,resp-*")
-	for _, target := range targets() {
-		for system := range strings.FieldsSeq(target.System + " " + target.Peer) {
-			require.True(t, slices.ContainsFunc(trials, func(tr trial) bool { return tr.trialID == trialID{target.Row, system} }), target)
-		}
+	o, trials := selected(t, "-base old -only targets,strong-*,function-*,replica-*,shards-*,resp-*")
+	ids := []trialID{{}} // the peer of an absolute target
+	for _, tr := range trials {
+		ids = append(ids, tr.trialID)
+	}
+	for _, target := range targets(o) {
+		require.Subset(t, ids, []trialID{target.trialID, target.Peer})
 	}
 }
 
 func TestRowsOfStrongTablesRunOnlyIfNamed(t *testing.T) {
-	for flags, want := range map[string]bool{"": false, "-only targets": false, "-only *-64": false, "-only strong-get-*": true, "-only function-*": true, "-list": true} {
+	for flags, want := range map[string]bool{"": false, "-only targets": true, "-only *-64": false, "-only strong-get-*": true, "-only function-*": true, "-list": true} {
 		_, trials := selected(t, flags)
 		require.Equal(t, want, slices.ContainsFunc(trials, func(tr trial) bool { return tr.System == strongLibSystem }), flags)
 	}
@@ -50,64 +52,77 @@ func TestAMisspeltRowIsRefused(t *testing.T) {
 	require.ErrorContains(t, run(t.Context(), []string{"-only", "idle,memroy"}, io.Discard, io.Discard), `"memroy" selects nothing`)
 }
 
-func TestTargetsAreCheckedAgainstMedians(t *testing.T) {
-	o, trials := selected(t, "-only put-all-1,put-all-64")
+func TestTargetsAreCheckedAgainstTheMedianOfPairedRatios(t *testing.T) {
+	o, trials := selected(t, "-base old -only put-all-1,put-all-64")
 	var samples []sample
-	for system, rounds := range map[string][]float64{httpSystem: {900, 100, 300}, setSystem: {250}, redisSystem: {150, 250}} {
+	for system, rounds := range map[string][]float64{
+		httpSystem: {900, 100, 400}, redisSystem: {600, 100, 100}, httpSystem + baseSuffix: {1800, 200, 800}, setSystem: {750},
+	} {
 		for _, v := range rounds {
 			samples = append(samples,
 				sample{trialID: trialID{"put-all-1", system}, Figures: figures{p50: v}},
-				sample{trialID: trialID{"put-all-64", system}, Figures: figures{rate: 100.1 * v}})
+				sample{trialID: trialID{"put-all-64", system}, Figures: figures{rate: v}})
 		}
 	}
 	r := newReport(o, trials, samples)
 	require.NoError(t, r.failure())
 	for _, line := range []string{
-		"| 300 (100 to 900) | redis 200 (150 to 250) | 1.5 | ≤ 1.5 × redis | 1 | yes |",
-		"| 1.25 | ≤ 1 × redis | 1.25 | no |",
-		"| 25,000 | redis 20,000 (15,000 to 25,000) | 1.25 | ≥ 1 × redis | 1.25 | yes |",
-		"| ≥ 5 × etcd |  | not measured |",
+		"| 400 | redis | 100 | 3 (2 to 8) | 1.5 (1 to 4) | ≤ 1.9 | yes |",
+		"| 1.5 (1 to 4) | ≥ 0.8 | yes |",
+		"| 1.25 | ≤ 1.1 | no |",
+		"| 1.25 | ≥ 2 | no |",
+		"| ≥ 1 | not measured |",
+		"| kvnode-http (3 rounds) | 400 (100 to 900) | 1.5 (1 to 4) | 0.5 (0.5 to 0.5) |",
 	} {
 		require.Contains(t, r.markdown(), line)
 	}
 }
 
-func TestACrashCostsOneTrialAndTheLimitOnlyLaterRounds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		o, trials := selected(t, "-only put-one-* -systems redis -rounds 9 -limit 7s")
-		s := schedule{options: o, talk: io.Discard, play: func(_ context.Context, t turn, yield func(sample)) error {
-			for _, id := range t.Trials {
-				<-time.After(time.Second)
-				if id.Row == "put-one-64" {
-					return errors.New("crashed")
-				}
-				yield(sample{trialID: id, Figures: figures{rate: 1}})
-			}
-			return nil
-		}}
-		r := newReport(o, trials, s.run(t.Context(), trials))
-		require.Equal(t, []int{2, 0, 2}, []int{r.Results[0].Rounds, r.Results[1].Rounds, r.Results[2].Rounds})
-		require.EqualError(t, r.failure(), "2 trials failed")
-		require.Contains(t, r.markdown(), "| put-one-64 | redis | crashed |")
-	})
+// fakeWorker takes a second for a sample, and fails as often as failures has it for its system.
+type fakeWorker struct {
+	system   string
+	events   *[]string
+	failures map[string]int
 }
 
-func TestATrialHasFailedWhenAllItsTriesHave(t *testing.T) {
-	o, trials := selected(t, "-only put-one-* -systems redis -rounds 1 -tries 3")
-	played, failing := map[string]int{}, map[string]int{"put-one-1": 2, "put-one-64": 3}
-	s := schedule{options: o, talk: io.Discard, play: func(_ context.Context, t turn, yield func(sample)) error {
-		for _, id := range t.Trials {
-			if played[id.Row]++; played[id.Row] <= failing[id.Row] {
-				yield(sample{trialID: id, Error: "stalled"})
-				return nil
-			}
-			yield(sample{trialID: id, Figures: figures{rate: 1}})
-		}
-		return nil
-	}}
-	r := newReport(o, trials, s.run(t.Context(), trials))
-	require.Equal(t, []int{1, 0, 1}, []int{r.Results[0].Rounds, r.Results[1].Rounds, r.Results[2].Rounds})
-	require.Equal(t, map[string]int{"put-one-1": 3, "put-one-64": 3, "put-one-256": 1}, played)
+func (w fakeWorker) sample() sample {
+	<-time.After(time.Second)
+	*w.events = append(*w.events, w.system)
+	if w.failures[w.system]--; w.failures[w.system] >= 0 {
+		return sample{Error: "crashed"}
+	}
+	return sample{Figures: figures{rate: 1}}
+}
+
+func (w fakeWorker) close() { *w.events = append(*w.events, "stop") }
+
+func TestSchedule(t *testing.T) {
+	for name, tc := range map[string]struct {
+		flags          string
+		crashesOfRedis int
+		want           string
+		hasFailed      bool
+	}{
+		"running clusters alternate":        {"-only get-1 -rounds 3", 0, "redis nats nats redis redis nats stop stop", false},
+		"some rows need new clusters":       {"-only start -rounds 2", 0, "redis stop nats stop nats stop redis stop", false},
+		"the limit costs only later rounds": {"-only get-* -limit 3s", 0, "redis nats nats redis stop stop redis nats stop stop", false},
+		"a crash costs one trial":           {"-only get-1 -rounds 2", 1, "redis stop nats nats stop", true},
+		"a further try gets a new cluster":  {"-only get-1 -rounds 1 -tries 2", 1, "redis stop redis nats stop stop", false},
+		"all tries fail":                    {"-only get-1 -rounds 1 -tries 2", 2, "redis stop redis stop nats stop", true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var events []string
+			failures := map[string]int{redisSystem: tc.crashesOfRedis}
+			o, trials := selected(t, "-systems redis,nats "+tc.flags)
+			s := schedule{options: o, talk: io.Discard, start: func(_ context.Context, _ options, id trialID) (sampler, error) {
+				return fakeWorker{id.System, &events, failures}, nil
+			}}
+			r := newReport(o, trials, s.run(t.Context(), trials))
+			require.Equal(t, tc.want, strings.Join(events, " "), name)
+			require.Equal(t, tc.hasFailed, r.failure() != nil, name)
+			require.Equal(t, tc.hasFailed, strings.Contains(r.markdown(), "| get-1 | redis | crashed |"), name)
+		})
+	}
 }
 
 func TestAPacedCrowdKeepsItsRateAndDoesNotTimeItsPauses(t *testing.T) {
@@ -173,8 +188,8 @@ func TestARatioToPutsIsALowerBound(t *testing.T) {
 		{trialID: trialID{"function-own-64", strongLibSystem}, Figures: figures{rateToPuts: 0.4}},
 		{trialID: trialID{"function-own-64", strongHTTPSystem}, Figures: figures{rateToPuts: 0.6}},
 	})
-	require.Contains(t, r.markdown(), "| ≥ 0.5 | 0.8 | no |")
-	require.Contains(t, r.markdown(), "| ≥ 0.5 | 1.2 | yes |")
+	require.Contains(t, r.markdown(), "| 0.4 | ≥ 0.5 | no |")
+	require.Contains(t, r.markdown(), "| 0.6 | ≥ 0.5 | yes |")
 }
 
 func TestSetFailsOnceAMemberWasMissing(t *testing.T) {

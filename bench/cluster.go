@@ -20,6 +20,7 @@ const (
 	respSystem     = "kvnode-resp"
 	redisSystem    = "redis"
 	etcdSystem     = "etcd"
+	natsSystem     = "nats"
 	mapSystem      = "map"
 	tcpSystem      = "tcp"
 	busSystem      = "bus"
@@ -65,6 +66,8 @@ func newCluster(s *site) cluster {
 		return &replicaCluster{kvnodeCluster: kvnodeCluster{site: s}}
 	case respSystem:
 		return &respCluster{kvnodeCluster: kvnodeCluster{site: s}}
+	case natsSystem:
+		return &natsCluster{site: s}
 	case mapSystem:
 		return new(shardedMap)
 	default:

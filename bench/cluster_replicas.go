@@ -57,7 +57,7 @@ func (c *replicaCluster) get(ctx context.Context, member int, key string) ([]byt
 	return c.replicas[member-numCores].Value(ctx, table, key)
 }
 
-// embed opens a replica in this process, and waits for its copy. It lives as long as the turn.
+// embed opens a replica in this process, and waits for its copy. It lives as long as the worker.
 func (c *replicaCluster) embed(ctx context.Context, onEvent func(readreplica.Event)) (*readreplica.Replica, error) {
 	r, err := readreplica.Open(readreplica.Config{Cores: []string{c.clients[0].Addr()}, Tables: []string{table}, OnEvent: onEvent})
 	if err != nil {

@@ -33,13 +33,13 @@ type tally struct {
 	elapsed      time.Duration
 }
 
-// measure has three passes: one warms connections, caches and the heap up, one is timed, and one counts
-// system calls, which slows them down.
+// measure makes one pass to warm up connections, caches and the heap, and one that is timed. In the
+// first round it warms up for longer, and a third pass counts system calls, which slows them down.
 func (c crowd) measure(s *site) (f figures, err error) {
-	duration, warming := s.Duration, s.Duration
-	if !hasTarget(s.Row) {
-		duration = duration * 2 / 5
-		warming = duration / 5
+	duration := s.loadTime()
+	warming := duration / 3 // a node that has been idle has given its free memory back
+	if s.round == 0 {
+		warming = 2 * duration
 	}
 	if _, err := c.run(warming); err != nil {
 		return nil, err
@@ -48,10 +48,10 @@ func (c crowd) measure(s *site) (f figures, err error) {
 		f, err = c.timed(s, duration)
 		return err
 	})
-	if err != nil {
-		return nil, err
+	if err != nil || s.round > 0 {
+		return f, err
 	}
-	return f, c.addSyscalls(f, s, duration/5)
+	return f, c.addSyscalls(f, s, duration/2)
 }
 
 func (c crowd) timed(s *site, duration time.Duration) (figures, error) {
@@ -76,6 +76,7 @@ func (c crowd) timed(s *site, duration time.Duration) (figures, error) {
 		f[serverCPU] = micros(after.serverCPU-before.serverCPU) / n
 		f[serverSwitches] = float64(after.contextSwitches-before.contextSwitches) / n
 	}
+	f[totalCPU] = f[clientCPU] + f[serverCPU]
 	return f, err
 }
 

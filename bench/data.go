@@ -22,7 +22,7 @@ const (
 )
 
 // keyOf returns a key of 16 bytes.
-func keyOf(i int) string { return fmt.Sprintf("key:%012d", i) }
+func keyOf(i int) string { return fmt.Sprintf("key-%012d", i) }
 
 // newValue returns bytes that do not compress; size is 16 at least.
 func newValue(size int) []byte {

@@ -16,6 +16,8 @@ const (
 	cpuToPuts      metric = "cpu_ratio_to_puts"
 	p50            metric = "p50_us"
 	p99            metric = "p99_us"
+	totalCPU       metric = "cpu_us"
+	nodeCPU        metric = "cpu_us_per_node"
 	clientCPU      metric = "client_cpu_us"
 	serverCPU      metric = "server_cpu_us"
 	clientSyscalls metric = "client_syscalls"
@@ -62,6 +64,8 @@ func columns() []column {
 		{cpuToPuts, "CPU / puts"},
 		{p50, "p50 µs"},
 		{p99, "p99 µs"},
+		{totalCPU, "CPU µs"},
+		{nodeCPU, "CPU µs a node"},
 		{clientCPU, "client CPU µs"},
 		{serverCPU, "server CPU µs"},
 		{coresCPU, "core nodes' CPU µs"},
@@ -126,6 +130,16 @@ func (s spread) with(v float64) spread {
 	return spread{Median: (sorted[(n-1)/2] + sorted[n/2]) / 2, Min: sorted[0], Max: sorted[n-1], Rounds: rounds}
 }
 
+// over returns the ratios to a peer's figures of the same rounds.
+func (s spread) over(peer spread) (ratios spread) {
+	for i := range min(len(s.Rounds), len(peer.Rounds)) {
+		if peer.Rounds[i] > 0 {
+			ratios = ratios.with(s.Rounds[i] / peer.Rounds[i])
+		}
+	}
+	return ratios
+}
+
 func (s spread) median() string {
 	if len(s.Rounds) == 0 {
 		return ""
@@ -140,12 +154,12 @@ func (s spread) String() string {
 	return fmt.Sprintf("%s (%s to %s)", s.median(), number(s.Min), number(s.Max))
 }
 
-// number has three digits that count, and at most two decimals.
+// number has three digits that count, and at most three decimals.
 func number(v float64) string {
 	if v < 0 {
 		return "-" + number(-v)
 	}
-	exponent := int(math.Floor(math.Log10(max(v, 1)))) - 2
+	exponent := int(math.Floor(math.Log10(max(v, 0.1)))) - 2
 	digits := math.Round(v / math.Pow10(exponent))
 	if exponent < 0 {
 		return strconv.FormatFloat(digits/math.Pow10(-exponent), 'f', -1, 64)

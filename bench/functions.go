@@ -58,7 +58,7 @@ func functionRows() []functionRow {
 
 func functionTrials() (trials []trial) {
 	for _, f := range functionRows() {
-		r := row{section: "Functions: increments at three nodes", title: f.title(), shares: functionPrefix, measure: f.measure}
+		r := row{section: "Functions: increments at three nodes", title: f.title(), keepsCluster: true, measure: f.measure}
 		trials = append(trials, r.on(functionPrefix+f.name, f.systems...)...)
 	}
 	return trials
@@ -69,7 +69,7 @@ func functionTargets() (all []target) {
 	for _, f := range functionRows() {
 		for _, system := range f.systems {
 			if way, ok := ways[system]; ok && f.bound > 0 {
-				all = append(all, target{trialID{functionPrefix + f.name, system}, f.title() + way, rateToPuts, "", f.bound, false})
+				all = append(all, target{trialID{functionPrefix + f.name, system}, f.title() + way, rateToPuts, trialID{}, f.bound})
 			}
 		}
 	}
@@ -105,7 +105,7 @@ func (c counting) measure(ctx context.Context, s *site) (figures, error) {
 		return nil, err
 	}
 	f[rateToPuts] = f[rate] / puts[rate]
-	f[cpuToPuts] = (f[clientCPU] + f[serverCPU]) / (puts[clientCPU] + puts[serverCPU])
+	f[cpuToPuts] = f[totalCPU] / puts[totalCPU]
 	return f, nil
 }
 
@@ -113,7 +113,7 @@ func (c counting) measure(ctx context.Context, s *site) (figures, error) {
 func (c counting) count(ctx context.Context, s *site, store counterStore) (figures, error) {
 	counters := make([]counter, c.keys)
 	for i := range counters {
-		counters[i].key = fmt.Sprint(s.Row, "/", i)
+		counters[i].key = fmt.Sprint(s.Row, "/", s.round, "/", i)
 	}
 	clients := make([]operation, c.clients)
 	for i := range clients {

@@ -32,7 +32,7 @@ func (h heal) row() row {
 	if h.example != "" {
 		title = fmt.Sprintf("%s, %s (%s)", counted(h.keys, "conflict"), h.language, h.example)
 	}
-	return row{section: "After a split", title: title, serverless: true, measure: h.measure}
+	return row{section: "After a split", title: title, serverless: true, maxRounds: 5, measure: h.measure}
 }
 
 func (h heal) measure(ctx context.Context, s *site) (f figures, err error) {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"runtime"
 
 	"github.com/kvnode/kvnode/kv"
@@ -18,6 +20,7 @@ type load struct {
 	keys             int // default loadKeys
 	level            kv.AckLevel
 	oneCore          bool
+	seed             uint64 // of the sequences of keys
 }
 
 // A load has so many keys, or fewer where their values would take more bytes than this.
@@ -27,25 +30,17 @@ const (
 )
 
 func (l load) row(section, title string) row {
-	return row{section: section, title: title, shares: counted(l.members, "member"), serverless: l.oneCore, measure: l.measure}
+	return row{section: section, title: title, keepsCluster: true, serverless: l.oneCore, measure: l.measure}
 }
 
 func (l load) measure(ctx context.Context, s *site) (figures, error) {
-	if err := s.growTo(ctx, l.members); err != nil {
-		return nil, err
-	}
-	d := data{size: cmp.Or(l.size, usualSize)}
-	d.keys = max(l.clients, cmp.Or(l.keys, min(s.keys(loadKeys), loadBytes/d.size)))
-	if l.reads == 0 {
-		d.serials = make([]uint64, d.keys)
-	}
-	// Readers can use what an earlier load has left; writers must know what each key holds.
-	if l.reads == 0 || s.filled.keys != d.keys || s.filled.size != d.size {
-		if err := d.fill(ctx, s); err != nil {
+	if s.filled.keys == 0 {
+		if err := l.prepare(ctx, s); err != nil {
 			return nil, err
 		}
-		s.filled = d
 	}
+	d := s.filled
+	l.seed = uint64(s.round)
 	if l.oneCore {
 		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	}
@@ -60,6 +55,38 @@ func (l load) measure(ctx context.Context, s *site) (figures, error) {
 	return f, d.verify(ctx, s)
 }
 
+func (l load) prepare(ctx context.Context, s *site) error {
+	if err := s.growTo(ctx, l.members); err != nil {
+		return err
+	}
+	d := data{size: cmp.Or(l.size, usualSize)}
+	d.keys = max(l.clients, cmp.Or(l.keys, min(s.keys(loadKeys), loadBytes/d.size)))
+	if l.reads == 0 {
+		d.serials = make([]uint64, d.keys)
+	}
+	s.filled = d
+	return d.fill(ctx, s)
+}
+
+// furtherNode is the processor time that a node adds to one writer's put, in all processes together.
+// It loads two clusters of different sizes, one after the other.
+func furtherNode(ctx context.Context, s *site) (figures, error) {
+	const few, many = 2, 5
+	if s.second == nil {
+		s.second = &site{options: s.options, trialID: s.trialID, dir: filepath.Join(s.dir, "second")}
+		if err := os.Mkdir(s.second.dir, 0o750); err != nil {
+			return nil, err
+		}
+	}
+	s.second.round = s.round
+	small, err := load{members: few, clients: 1, level: kv.AckAll}.measure(ctx, s.second)
+	if err != nil {
+		return nil, err
+	}
+	large, err := load{members: many, clients: 1, level: kv.AckAll}.measure(ctx, s)
+	return figures{nodeCPU: (large[totalCPU] - small[totalCPU]) / (many - few)}, err
+}
+
 // operations returns one for each client. All systems get the same sequences of keys.
 func (l load) operations(ctx context.Context, c cluster, d data) []operation {
 	keys, pick := make([]string, d.keys), l.picker(d.keys)
@@ -68,7 +95,7 @@ func (l load) operations(ctx context.Context, c cluster, d data) []operation {
 	}
 	operations := make([]operation, l.clients)
 	for client := range operations {
-		random, value, serial := rand.New(rand.NewPCG(uint64(client), 1)), newValue(d.size), uint64(0)
+		random, value, serial := rand.New(rand.NewPCG(uint64(client), l.seed)), newValue(d.size), l.seed<<32
 		operations[client] = func() error {
 			key := pick(client, random)
 			if random.IntN(100) < l.reads {

@@ -1,8 +1,12 @@
-// Command bench runs the same work on kvnode, Redis and etcd, in turns, and prints medians, spread
-// and the distance to kvnode's targets. It runs on Linux, from this folder; see docs/BENCHMARKS.md.
+// Command bench runs the same work on kvnode, Redis, etcd and NATS's key-value store, and compares
+// the results with kvnode's targets. It runs on Linux, from this folder; see docs/BENCHMARKS.md.
 //
-// A row is one kind of work, a trial is a row on one system, and a turn is the trials that share a
-// cluster. Each turn has a process of its own, so a crash or a hang costs one trial, and no system
+// A row is one kind of work, and a trial is a row on one system. The speed of a shared machine
+// changes from minute to minute, so all clusters of a row keep running, and each round loads one
+// after another for a fraction of a second. Figures are only divided by those of the same round,
+// and the report has the median of these paired ratios.
+//
+// Each trial has a worker process of its own, so a crash or a hang costs one trial, and no system
 // inherits another's heap.
 package main
 
@@ -30,14 +34,14 @@ func main() {
 
 // The first arguments with which the program starts itself.
 const (
-	roleTurn  = "turn"
-	roleFloor = "floor"
+	roleWorker = "worker"
+	roleFloor  = "floor"
 )
 
 func run(ctx context.Context, args []string, out, talk io.Writer) error {
 	switch {
-	case len(args) == 2 && args[0] == roleTurn:
-		return takeTurn(ctx, args[1], out)
+	case len(args) == 2 && args[0] == roleWorker:
+		return runWorker(ctx, args[1], os.Stdin, out)
 	case len(args) == 3 && args[0] == roleFloor:
 		return serveFloor(ctx, args[1], args[2])
 	}
@@ -66,7 +70,7 @@ func compare(ctx context.Context, o options, trials []trial, out, talk io.Writer
 		return err
 	}
 	versions := o.Programs.prepare(ctx, trials, o.Dir, talk)
-	s := schedule{options: o, talk: talk, play: playApart}
+	s := schedule{options: o, talk: talk, start: startWorker}
 	r := newReport(o, trials, s.run(ctx, trials))
 	r.Machine, r.Versions = machine(), versions
 	_, err = io.WriteString(out, r.markdown())

@@ -10,8 +10,8 @@ const legend = `etcd, kvnode-strong and kvnode-disc sync each write to disk befo
 data in memory only. CPU time, system calls (all kinds, all threads), context switches and allocations are for one
 operation. *Server* is the sum of the server processes. *Client* is the process that asks, with any node embedded in it:
 one for kvnode-set (Value, Set), kvnode-put (Get, Put) and those that end in -lib, all three for kvnode-together (Value, Set; Get after a split).
-kvnode-http calls Value and Put; so does kvnode-http-1, whose servers have GOMAXPROCS=1. etcd's clients share one gRPC
-connection. Resident memory includes garbage.
+kvnode-http calls Value and Put; so does kvnode-http-1, whose servers have GOMAXPROCS=1. The clients of etcd share one
+connection, as do those of nats, whose writes wait for a majority at every level. Resident memory includes garbage.
 `
 
 // page is Markdown that is being written.
@@ -30,19 +30,11 @@ func (p *page) table(title string, headings ...string) {
 func (r report) markdown() string {
 	var p page
 	p.printf("%s.\n", strings.Join(append([]string{r.Machine}, r.Versions...), "; "))
-	p.printf("Medians of %s, with the lowest and the highest in brackets.\n%s", counted(r.Rounds, "round"), legend)
-	if len(r.Targets) > 0 {
-		p.table("Targets", "work", "unit", "kvnode", "peer", "kvnode / peer", "target", "kvnode / target", "reached")
-	}
-	for _, v := range r.Targets {
-		p.verdict(v)
-	}
-	from := 0
-	for i, res := range r.Results {
-		if i+1 == len(r.Results) || r.Results[i+1].Section != res.Section {
-			p.section(r.Results[from:i+1], r.Rounds)
-			from = i + 1
-		}
+	p.printf("Medians of %s, with the lowest and the highest in brackets.\n", counted(r.Rounds, "round"))
+	p.printf("Ratios are between figures of the same round; a column such as */ redis* divides the first figure.\n%s", legend)
+	p.targets(r)
+	for _, results := range runsOf(r.Results, func(res *result) string { return res.Section }) {
+		p.section(results, r.Rounds)
 	}
 	if r.failure() != nil {
 		p.failures(r.Results)
@@ -50,50 +42,83 @@ func (r report) markdown() string {
 	return p.String()
 }
 
-func (p *page) verdict(v verdict) {
-	peer, ofPeer, bound, ofTarget, reached := "", "", "≤ "+number(v.Bound), "", "not measured"
-	if v.OfPeer != 0 {
-		peer, ofPeer = v.Peer+" "+v.PeerFigure.String(), number(v.OfPeer)
-	}
-	if v.Metric.isRate() {
-		bound = "≥ " + number(v.Bound)
-	}
-	if v.Relative {
-		bound += " × " + v.Peer
-	}
-	if v.Reached != nil {
-		ofTarget, reached = number(v.OfTarget), "no"
-		if *v.Reached {
-			reached = "yes"
+// sparseTable is a table without the columns that are empty in all rows.
+func (p *page) sparseTable(title string, headings []string, rows [][]string) {
+	filled := func(cells []string) (kept []string) {
+		for i, cell := range cells {
+			if slices.ContainsFunc(rows, func(row []string) bool { return row[i] != "" }) {
+				kept = append(kept, cell)
+			}
 		}
+		return kept
 	}
-	p.row(v.Work, v.Metric.heading(), v.Figure.String(), peer, ofPeer, bound, ofTarget, reached)
+	if len(rows) > 0 {
+		p.table(title, filled(headings)...)
+	}
+	for _, cells := range rows {
+		p.row(filled(cells)...)
+	}
 }
 
-// section is a table with the columns that its results have.
+func (p *page) targets(r report) {
+	var rows [][]string
+	for _, v := range r.Targets {
+		bound, reached := "≤ ", "not measured"
+		if v.Metric.isRate() {
+			bound = "≥ "
+		}
+		if v.Reached != nil {
+			reached = map[bool]string{true: "yes", false: "no"}[*v.Reached]
+		}
+		rows = append(rows, []string{
+			v.Work, v.Metric.heading(), v.System, v.Figure.median(), r.figure(v.trialID, totalCPU).median(),
+			v.Peer.System, v.PeerFigure.median(), r.figure(v.Peer, totalCPU).median(),
+			v.BaseRatio.String(), v.Ratio.String(), bound + number(v.Bound), reached,
+		})
+	}
+	p.sparseTable("Targets", []string{
+		"work", "unit", "system", "figure", "CPU µs", "peer", "its figure", "its CPU µs",
+		"base's ratio", "ratio", "target", "reached",
+	}, rows)
+}
+
+// section shows the main figure with its spread and its ratios, and the medians of the others.
 func (p *page) section(results []*result, rounds int) {
-	headings := []string{"work", "system"}
-	var metrics []metric
-	for _, c := range columns() {
-		if slices.ContainsFunc(results, func(r *result) bool { return r.Figures[c.metric].Rounds != nil }) {
-			headings, metrics = append(headings, c.heading), append(metrics, c.metric)
+	shown := slices.DeleteFunc(columns(), func(c column) bool {
+		return !slices.ContainsFunc(results, func(r *result) bool { return r.Figures[c.metric].Rounds != nil })
+	})
+	if len(shown) == 0 {
+		return
+	}
+	var headings []string
+	rows := make([][]string, len(results))
+	add := func(heading string, cell func(*result) string) {
+		headings = append(headings, heading)
+		for i, r := range results {
+			rows[i] = append(rows[i], cell(r))
 		}
 	}
-	p.table(results[0].Section, headings...)
+	add("work", func(r *result) string { return r.Work })
+	add("system", func(r *result) string { return r.System })
+	add(shown[0].heading, func(r *result) string { return r.Figures[shown[0].metric].String() })
+	for _, peer := range []string{mapSystem, redisSystem, natsSystem, etcdSystem, etcdLibSystem, etcdGRPCSystem, basePeer} {
+		add("/ "+peer, func(r *result) string { return r.Ratios[peer][shown[0].metric].String() })
+	}
+	for _, m := range []metric{totalCPU, keyCPU} {
+		add("CPU / base", func(r *result) string { return r.Ratios[basePeer][m].String() })
+	}
+	for _, c := range shown[1:] {
+		add(c.heading, func(r *result) string { return r.Figures[c.metric].median() })
+	}
 	for i, r := range results {
-		cells := []string{r.Work, r.System}
 		if i > 0 && results[i-1].Work == r.Work {
-			cells[0] = ""
+			rows[i][0] = ""
 		}
 		if r.Rounds < rounds {
-			cells[1] += " (" + counted(r.Rounds, "round") + ")"
+			rows[i][1] += " (" + counted(r.Rounds, "round") + ")"
 		}
-		show := spread.String
-		for _, m := range metrics {
-			cells, show = append(cells, show(r.Figures[m])), spread.median
-		}
-		p.row(cells...)
 	}
+	p.sparseTable(results[0].Section, headings, rows)
 }
 
 func (p *page) failures(results []*result) {

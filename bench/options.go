@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// options are the flags. A turn gets them as JSON.
+// options are the flags. A worker gets them as JSON.
 type options struct {
 	Only, Systems      string
 	Rounds, Tries      int
@@ -20,6 +20,7 @@ type options struct {
 	Scale              float64
 	List               bool
 	JSON, Profile, Dir string
+	Base               string
 	Programs           programs
 }
 
@@ -28,19 +29,21 @@ func parseOptions(args []string, talk io.Writer) (o options, err error) {
 	f.SetOutput(talk)
 	f.StringVar(&o.Only, "only", "*", "`rows` to run, with commas and *; 'targets' is what the table of targets needs; some rows run only if named, as by 'strong-*', 'function-*', 'shards-*', 'resp-*' or 'replica-*'")
 	f.StringVar(&o.Systems, "systems", "*", "`systems` to run, with commas and *")
-	f.IntVar(&o.Rounds, "rounds", 3, "how often everything is measured")
-	f.IntVar(&o.Tries, "tries", 1, "how often a trial is played until it has failed; more are for machines that stall")
-	f.DurationVar(&o.Duration, "duration", time.Second, "time of a load in a row with a target; other loads take 0.4 times, idling 5 times as long")
-	f.DurationVar(&o.Limit, "limit", 18*time.Minute, "leave out repetitions that would end later than this")
+	f.IntVar(&o.Rounds, "rounds", 7, "how often each system is measured; slow rows have fewer rounds")
+	f.IntVar(&o.Tries, "tries", 1, "how often a trial is tried until it has failed; more are for machines that stall")
+	f.DurationVar(&o.Duration, "duration", time.Second, "unit of time: a round of a load takes 0.4 of it, or 0.2 if the row has no target but against NATS")
+	f.DurationVar(&o.Limit, "limit", 30*time.Minute, "time after which rows get only one round")
 	f.DurationVar(&o.Timeout, "timeout", 90*time.Second, "time after which one trial has failed")
 	f.Float64Var(&o.Scale, "scale", 1, "`factor` for all numbers of keys; targets are checked only at 1")
 	f.BoolVar(&o.List, "list", false, "list rows and systems, and run nothing")
 	f.StringVar(&o.JSON, "json", "", "`file` for the results as JSON")
-	f.StringVar(&o.Profile, "profile", "", "`folder` for ROW.SYSTEM.prof, CPU profiles of the clients and the nodes in their process")
+	f.StringVar(&o.Profile, "profile", "", "`folder` for ROW.SYSTEM.ROUND.prof, CPU profiles of the clients and the nodes in their process")
 	f.StringVar(&o.Dir, "dir", "", "`folder` on the disk that the servers use (default: the temporary one)")
 	f.StringVar(&o.Programs.KVNode, "kvnode", "", "`binary` of kvnode (default: built from ..)")
 	f.StringVar(&o.Programs.Etcd, "etcd", "", "`binary` of etcd (default: built as go.mod has it)")
 	f.StringVar(&o.Programs.Redis, "redis", "redis-server", "`binary` of Redis")
+	f.StringVar(&o.Programs.NATS, "nats", "", "`binary` of the NATS server (default: built as go.mod has it)")
+	f.StringVar(&o.Base, "base", "", "`folder` with the binaries kvnode and bench of another commit, to compare with")
 	switch err := f.Parse(args); {
 	case err != nil:
 		return o, err
@@ -57,21 +60,30 @@ func parseOptions(args []string, talk io.Writer) (o options, err error) {
 // keys scales a number of keys.
 func (o options) keys(n int) int { return max(2, int(float64(n)*o.Scale)) }
 
-// idleTime is how long idle servers may settle, and how long they are watched then.
+// idleTime is how long idle servers may settle.
 func (o options) idleTime() time.Duration { return 5 * o.Duration }
 
 // trials returns those that the flags select.
 func (o options) trials() ([]trial, error) {
+	principal, againstNATS := mainTargets(), natsTargets(o)
 	ofRows, err := choose(allTrials(o), "-only", o.Only, func(pattern string, t trial) bool {
-		if isOptional(t.Row) && !isOptional(pattern) && !o.List {
-			return false
+		if pattern == "targets" {
+			return t.isNeededBy(principal) || t.isNeededBy(againstNATS)
 		}
-		return matches(pattern, t.Row) || pattern == "targets" && hasTarget(t.Row)
+		return matches(pattern, t.Row) && (!isOptional(t.Row) || isOptional(pattern) || o.List)
 	})
 	if err != nil {
 		return nil, err
 	}
-	return choose(ofRows, "-systems", o.Systems, func(pattern string, t trial) bool { return matches(pattern, t.System) })
+	chosen, err := choose(ofRows, "-systems", o.Systems, func(pattern string, t trial) bool { return matches(pattern, t.System) })
+	var all []trial
+	for _, t := range chosen {
+		all = append(all, t)
+		if o.Base != "" && t.isOwn() && (o.Only != "targets" || t.isNeededBy(principal)) {
+			all = append(all, trial{t.atBase(), t.row})
+		}
+	}
+	return all, err
 }
 
 // isOptional reports whether a row, or a pattern of rows, is about one of the features beyond eventual tables.

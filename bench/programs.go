@@ -11,7 +11,7 @@ import (
 )
 
 // programs are the paths of the servers.
-type programs struct{ KVNode, Redis, Etcd string }
+type programs struct{ KVNode, Redis, Etcd, NATS string }
 
 // prepare builds the programs that the trials need and no flag names, and returns their versions.
 // One that is missing is reported here, and fails its own trials later.
@@ -47,6 +47,12 @@ func (p *programs) prepare(ctx context.Context, trials []trial, dir string, talk
 			p.Etcd = firstLine("go", "tool", "-n", "go.etcd.io/etcd/server/v3")
 		}
 		versions = append(versions, firstLine(p.Etcd, "--version"))
+	}
+	if needs(natsSystem) {
+		if p.NATS == "" {
+			p.NATS = firstLine("go", "tool", "-n", "github.com/nats-io/nats-server/v2")
+		}
+		versions = append(versions, firstLine(p.NATS, "--version"))
 	}
 	return versions
 }

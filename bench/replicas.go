@@ -69,7 +69,7 @@ func replicaTrials() (trials []trial) {
 		if r.system == replicaLibSystem {
 			section = "Read replicas: embedded"
 		}
-		trials = append(trials, row{section: section, title: r.title, measure: r.measure}.on(replicaPrefix+r.name, r.system)...)
+		trials = append(trials, row{section: section, title: r.title, maxRounds: 3, measure: r.measure}.on(replicaPrefix+r.name, r.system)...)
 	}
 	for _, n := range []int{1, 64} {
 		l := load{members: 9, clients: n, level: kv.AckAll}

@@ -5,10 +5,14 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"strings"
 	"time"
 
 	"github.com/prometheus/procfs"
 )
+
+// basePeer is the key of the ratios to the commit of -base.
+const basePeer = "base"
 
 // report is the outcome of a run.
 type report struct {
@@ -30,7 +34,9 @@ type result struct {
 	// Rounds counts those that gave figures; Errors are of the others.
 	Rounds  int               `json:"rounds"`
 	Figures map[metric]spread `json:"figures"`
-	Errors  []string          `json:"errors,omitempty"`
+	// Ratios has kvnode's paired ratios to each peer in the row, and to the commit of -base.
+	Ratios map[string]map[metric]spread `json:"ratios,omitempty"`
+	Errors []string                     `json:"errors,omitempty"`
 }
 
 func newReport(o options, trials []trial, samples []sample) report {
@@ -43,16 +49,44 @@ func newReport(o options, trials []trial, samples []sample) report {
 	for _, s := range samples {
 		results[s.trialID].add(s)
 	}
-	for _, t := range targets() {
-		if own := results[t.trialID]; own != nil && o.Scale == 1 {
-			var peer spread
-			if theirs := results[trialID{t.Row, t.Peer}]; theirs != nil {
-				peer = theirs.Figures[t.Metric]
-			}
-			r.Targets = append(r.Targets, t.check(own.Figures[t.Metric], peer))
+	for _, own := range r.Results {
+		if own.isOwn() {
+			own.pair(r.Results)
+		}
+	}
+	for _, t := range targets(o) {
+		if results[t.trialID] != nil && o.Scale == 1 {
+			r.Targets = append(r.Targets, t.check(r))
 		}
 	}
 	return r
+}
+
+// figure is empty if it was not measured.
+func (r report) figure(id trialID, m metric) spread {
+	for _, res := range r.Results {
+		if res.trialID == id {
+			return res.Figures[m]
+		}
+	}
+	return spread{}
+}
+
+func (r *result) pair(all []*result) {
+	r.Ratios = map[string]map[metric]spread{}
+	for _, peer := range all {
+		name := peer.System
+		if peer.trialID == r.atBase() {
+			name = basePeer
+		}
+		if peer.Row != r.Row || strings.HasPrefix(name, "kvnode") {
+			continue
+		}
+		r.Ratios[name] = map[metric]spread{}
+		for m, own := range r.Figures {
+			r.Ratios[name][m] = own.over(peer.Figures[m])
+		}
+	}
 }
 
 func (r *result) add(s sample) {

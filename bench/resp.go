@@ -9,12 +9,11 @@ import (
 	"encoding/csv"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/kvnode/kvnode/internal/resp/client"
+	"github.com/kvnode/kvnode/internal/resp"
 )
 
 const (
@@ -68,7 +67,7 @@ func (l respLoad) rowName() string { return fmt.Sprintf("%s%s-%d", respPrefix, l
 
 func respTrials() (trials []trial) {
 	for _, l := range respLoads() {
-		r := row{section: respSection, title: l.title, shares: respPrefix + l.name, measure: l.measureOne}
+		r := row{section: respSection, title: l.title, keepsCluster: true, measure: l.measureOne}
 		if l.command == "" {
 			r.measure = l.measureThree
 		}
@@ -79,60 +78,55 @@ func respTrials() (trials []trial) {
 
 func respTargets() (all []target) {
 	for _, l := range respLoads() {
-		all = append(all, target{trialID{l.rowName(), respSystem}, "Redis protocol, " + l.title, rate, redisSystem, l.bounds[l.pipeline/respPipeline], true})
+		all = append(all, relativeTarget(l.rowName(), respSystem, "Redis protocol, "+l.title, rate, redisSystem, l.bounds[l.pipeline/respPipeline]))
 	}
 	return all
 }
-
-// respServer is a cluster that Redis clients can write to, at any of the addresses.
-type respServer interface{ respAddrs() []string }
-
-func (c *redisCluster) respAddrs() []string { return []string{c.clients[0].Options().Addr} }
 
 // respCluster is kvnode with its Redis ports.
 type respCluster struct {
 	kvnodeCluster
 
-	addrs []string
+	respClients []redisClient
 }
-
-func (c *respCluster) respAddrs() []string { return c.addrs }
 
 func (c *respCluster) grow(ctx context.Context) error {
 	addr, err := c.site.ports.reserve()
 	if err != nil {
 		return err
 	}
-	c.addrs, c.flags = append(c.addrs, addr), []string{"--resp", addr}
+	c.respClients, c.flags = append(c.respClients, newRedisClient(addr)), []string{"--resp", addr}
 	if err := c.add(ctx, false); err != nil {
 		return err
 	}
 	return c.site.await(ctx, func() error { return knock(ctx, addr) })
 }
 
-// dialRESP spreads clients over the members that accept writes. The connection ends with the turn.
-func dialRESP(ctx context.Context, s *site, clientIndex int) (*client.Conn, error) {
-	addrs := s.cluster.(respServer).respAddrs()
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addrs[clientIndex%len(addrs)])
-	return &client.Conn{Conn: conn}, err
+// respClient spreads clients over the members that accept writes. It also returns the number of
+// replicas to WAIT for, which is 0 where a write itself waits.
+func respClient(s *site, index int) (_ redisClient, replicas int) {
+	switch c := s.cluster.(type) {
+	case *respCluster:
+		return c.respClients[index%s.members], 0
+	case *redisCluster:
+		return c.clients[0], s.members - 1
+	}
+	panic("bench: " + s.System + " has no Redis port")
 }
 
 // prepare stores the keys that GET reads and the script, and returns the arguments of redis-benchmark.
 func (l respLoad) prepare(ctx context.Context, s *site) ([]string, error) {
-	conn, err := dialRESP(ctx, s, 0)
-	if err != nil {
-		return nil, err
-	}
+	client, _ := respClient(s, 0)
 	text, fill := strings.Repeat("x", usualSize), []string{"MSET"}
 	for i := range loadKeys {
 		fill = append(fill, fmt.Sprintf("key:%012d", i), text)
 	}
-	if err := exchange(conn, [][]string{fill}); err != nil {
+	if _, err := client.do(ctx, fill...); err != nil {
 		return nil, err
 	}
-	sha, err := conn.Do("SCRIPT", "LOAD", limiterScript)
-	command := strings.NewReplacer("VALUE", text, " SHA", " "+sha).Replace(l.command)
-	return strings.Fields(fmt.Sprintf("-h %s -p %s --csv -c %d -P %d -r %d %s", loopback, portOf(conn.RemoteAddr().String()), respConnections, l.pipeline, l.spread, command)), err
+	sha, err := client.do(ctx, "SCRIPT", "LOAD", limiterScript)
+	command := strings.NewReplacer("VALUE", text, " SHA", " "+string(sha)).Replace(l.command)
+	return strings.Fields(fmt.Sprintf("-h %s -p %s --csv -c %d -P %d -r %d %s", loopback, portOf(client.addr), respConnections, l.pipeline, l.spread, command)), err
 }
 
 // measureOne makes a first run to warm up, and to learn how many requests fill the duration.
@@ -144,17 +138,17 @@ func (l respLoad) measureOne(ctx context.Context, s *site) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, err := redisBenchmark(ctx, s, 50_000, args)
+	f, err := redisBenchmark(ctx, s, 0, args)
 	if err != nil {
 		return nil, err
 	}
 	return redisBenchmark(ctx, s, f[rate], args)
 }
 
-// redisBenchmark runs for the site's duration, if the server has the expected rate. The program fails
+// redisBenchmark runs for the time of a load, if the server has the expected rate. The program fails
 // at the first error reply.
 func redisBenchmark(ctx context.Context, s *site, expectedRate float64, args []string) (figures, error) {
-	requests := max(int(expectedRate*s.Duration.Seconds()), 10_000)
+	requests := max(int(expectedRate*s.loadTime().Seconds()), 10_000)
 	before, err := processorTime(s.pids()...)
 	if err != nil {
 		return nil, err
@@ -179,40 +173,14 @@ func (l respLoad) measureThree(ctx context.Context, s *site) (figures, error) {
 	}
 	c := crowd{timeEvery: 1}
 	for i := range respConnections {
-		conn, err := dialRESP(ctx, s, i)
-		if err != nil {
-			return nil, err
-		}
-		var commands [][]string
+		var commands []byte
 		for k := range l.pipeline {
-			commands = append(commands, []string{"SET", keyOf(i*l.pipeline + k), strings.Repeat("x", usualSize)})
+			commands = resp.AppendCommand(commands, "SET", keyOf(i*l.pipeline+k), strings.Repeat("x", usualSize))
 		}
-		if s.System == redisSystem {
-			commands = append(commands, []string{"WAIT", "2", "0"})
-		}
-		if err := exchange(conn, commands); err != nil {
-			return nil, err
-		}
-		c.clients = append(c.clients, func() error { return exchange(conn, commands) })
+		client, replicas := respClient(s, i)
+		c.clients = append(c.clients, func() error { return client.pipeline(ctx, replicas, commands, l.pipeline) })
 	}
 	f, err := c.measure(s)
 	n := float64(l.pipeline)
 	return figures{rate: f[rate] * n, p50: f[p50], p99: f[p99], serverCPU: f[serverCPU] / n}, err
-}
-
-// exchange sends a pipeline of writes, and checks their replies.
-func exchange(conn *client.Conn, commands [][]string) error {
-	if err := conn.Send(commands...); err != nil {
-		return err
-	}
-	for _, args := range commands {
-		want := "OK"
-		if args[0] == "WAIT" {
-			want = args[1]
-		}
-		if reply, err := conn.Next(); string(reply.Bytes) != want {
-			return errors.Join(fmt.Errorf("%s got the reply %q", args[0], reply.Bytes), err)
-		}
-	}
-	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/kvnode/kvnode/kv"
 )
@@ -12,6 +13,22 @@ import (
 type trialID struct {
 	Row    string `json:"row"`
 	System string `json:"system"`
+}
+
+// baseSuffix ends the name of a system that runs the binaries of -base.
+const baseSuffix = "@base"
+
+// isOwn reports whether the system is this commit's kvnode.
+func (id trialID) isOwn() bool {
+	return strings.HasPrefix(id.System, "kvnode") && !strings.HasSuffix(id.System, baseSuffix)
+}
+
+// atBase returns the same trial for the commit of -base. Both commits share the trials of peers.
+func (id trialID) atBase() trialID {
+	if id.isOwn() {
+		id.System += baseSuffix
+	}
+	return id
 }
 
 // trial is a row on one system.
@@ -23,8 +40,12 @@ type trial struct {
 // row is one kind of work.
 type row struct {
 	section, title string
-	// shares is equal for rows that may use one cluster after another; empty for a cluster of its own.
-	shares string
+	// keepsCluster says that all rounds use the same site. Otherwise each gets a new one.
+	keepsCluster bool
+	// maxRounds, if set, limits the rounds of a slow row.
+	maxRounds int
+	// pairedWith names the preceding row, if the two are to alternate.
+	pairedWith string
 	// serverless says that the row starts no other process.
 	serverless bool
 	measure    func(context.Context, *site) (figures, error)
@@ -57,7 +78,7 @@ func loneTrials(o options) []trial {
 		load{members: 1, clients: 1, level: kv.AckLocal, oneCore: true}.row(oneCore, "put, local").on("core-put", setSystem, putSystem, mapSystem),
 		load{members: 1, clients: 1, level: kv.AckLocal, oneCore: true, keys: many}.row(oneCore, "put, local, "+counted(many, "key")).on("core-put-large", setSystem, mapSystem),
 		load{members: 1, clients: 1, reads: 100, oneCore: true, keys: many}.row(oneCore, "get, "+counted(many, "key")).on("core-get-large", setSystem, mapSystem),
-		load{members: 1, clients: 50, reads: 100}.row("One node over the network", "get, 50 connections").on("server-get", httpSystem, redisSystem, etcdSystem),
+		load{members: 1, clients: 50, reads: 100}.row("One node over the network", "get, 50 connections").on("server-get", httpSystem, redisSystem, natsSystem, etcdSystem),
 	)
 }
 
@@ -68,23 +89,28 @@ func writeTrials() (trials []trial) {
 			trials = append(trials, r.on(fmt.Sprintf("put-%s-%d", level, n), writeSystems(level, n)...)...)
 		}
 	}
-	return trials
+	further := row{section: "Each further node", title: "from 2 to 5 nodes, all, 1 writer", keepsCluster: true, measure: furtherNode}
+	return append(trials, further.on("further-node", setSystem, httpSystem)...)
 }
 
 func writeSystems(level kv.AckLevel, writers int) []string {
-	if level != kv.AckAll { // etcd has one level, so it is measured once
-		return []string{setSystem, httpSystem, redisSystem}
+	systems := []string{setSystem, redisSystem, httpSystem}
+	if level == kv.AckQuorum {
+		return append(systems, natsSystem)
 	}
-	systems := []string{setSystem, putSystem, togetherSystem, httpSystem}
+	if level != kv.AckAll { // etcd has one level, so it is measured once
+		return systems
+	}
+	systems = append(systems, natsSystem, putSystem, togetherSystem)
 	if writers <= 64 {
 		systems = append(systems, oneCoreSystem)
 	}
-	return append(systems, redisSystem, diskSystem, etcdSystem)
+	return append(systems, diskSystem, etcdSystem)
 }
 
 func readTrials() []trial {
 	const section = "Reads and mixed work at three nodes"
-	systems := []string{setSystem, httpSystem, redisSystem, etcdSystem}
+	systems := []string{setSystem, redisSystem, httpSystem, natsSystem, etcdSystem}
 	return slices.Concat(
 		load{members: 3, clients: 1, reads: 100}.row(section, "get, 1 reader").on("get-1", systems...),
 		load{members: 3, clients: 64, reads: 100}.row(section, "get, 64 readers").on("get-64", systems...),
@@ -96,7 +122,7 @@ func readTrials() []trial {
 func sizeTrials() (trials []trial) {
 	for _, size := range []int{16, 1 << 10, 8 << 10, 64 << 10} {
 		r := load{members: 3, clients: 64, level: kv.AckAll, size: size}.row("Sizes of values: three nodes, 64 writers, all", counted(size, "byte"))
-		trials = append(trials, r.on(fmt.Sprintf("size-%d", size), setSystem, httpSystem, redisSystem, etcdSystem)...)
+		trials = append(trials, r.on(fmt.Sprintf("size-%d", size), setSystem, redisSystem, httpSystem, natsSystem, etcdSystem)...)
 	}
 	return trials
 }
@@ -109,10 +135,9 @@ func floorTrials() []trial {
 }
 
 func healTrials(o options) []trial {
-	trials := slices.Concat(
-		heal{keys: o.keys(100_000)}.row().on("heal-plain", togetherSystem),
-		heal{keys: o.keys(100_000), handler: unionInC()}.row().on("heal-conflicts", togetherSystem),
-	)
+	plain, conflicts := heal{keys: o.keys(100_000)}.row(), heal{keys: o.keys(100_000), handler: unionInC()}.row()
+	conflicts.pairedWith = "heal-plain"
+	trials := slices.Concat(plain.on("heal-plain", togetherSystem), conflicts.on("heal-conflicts", togetherSystem))
 	for _, h := range handlers() {
 		trials = append(trials, heal{keys: o.keys(3_000), handler: h}.row().on("handler-"+h.example, togetherSystem)...)
 	}
@@ -121,16 +146,14 @@ func healTrials(o options) []trial {
 
 func lifeTrials(o options) []trial {
 	const arriving = "Starting and joining"
-	systems := []string{httpSystem, redisSystem, etcdSystem}
+	systems := []string{httpSystem, redisSystem, natsSystem, etcdSystem}
 	many, some, few := stock(o.keys(1_000_000)), stock(o.keys(300_000)), stock(o.keys(100_000))
-	// These two take long with etcd, which their targets do not need: it has rows of its own.
-	memory := row{section: "Memory beyond key and value", title: "one node, " + many.String(), measure: many.memory}
-	idle := row{section: "Idle", title: "each of three nodes, " + few.String(), measure: few.idle}
+	memory := row{section: "Memory beyond key and value", title: "one node, " + many.String(), maxRounds: 1, measure: many.memory}
+	idle := row{section: "Idle", title: "each of three nodes, " + few.String(), keepsCluster: true, measure: few.idle}
 	return slices.Concat(
-		memory.on("memory", httpSystem, redisSystem), memory.on("memory-etcd", etcdSystem),
-		idle.on("idle", httpSystem, redisSystem), idle.on("idle-etcd", etcdSystem),
-		row{section: arriving, title: "one node, start to first put (kvnode with `--ready-wait 1ms`; the default adds 3 s)", measure: firstPut}.on("start", httpSystem, redisSystem, diskSystem, etcdSystem),
-		row{section: arriving, title: "an empty node takes " + some.String() + " from one node", measure: some.join}.on("join", systems...),
-		row{section: arriving, title: "an empty node takes " + many.String() + " from one node", measure: many.join}.on("join-large", httpSystem),
+		memory.on("memory", systems...), idle.on("idle", systems...),
+		row{section: arriving, title: "one node, start to first put (kvnode with `--ready-wait 1ms`; the default adds 3 s)", measure: firstPut}.on("start", httpSystem, redisSystem, natsSystem, diskSystem, etcdSystem),
+		row{section: arriving, title: "an empty node takes " + some.String() + " from one node", maxRounds: 5, measure: some.join}.on("join", httpSystem, redisSystem, etcdSystem),
+		row{section: arriving, title: "an empty node takes " + many.String() + " from one node", maxRounds: 3, measure: many.join}.on("join-large", httpSystem),
 	)
 }

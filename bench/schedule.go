@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -16,77 +17,94 @@ type sample struct {
 	Error   string
 }
 
-// schedule plays turns one at a time, round after round.
+// sampler measures the rounds of one trial, and keeps its cluster running until it is closed.
+type sampler interface {
+	sample() sample
+	close()
+}
+
+// schedule measures one row after another, and alternates between the systems of each.
 type schedule struct {
 	options
 
-	talk io.Writer
-	// play takes a turn and yields its samples in order. It may end after any of them; its error is
-	// that of the first trial without a sample.
-	play func(ctx context.Context, t turn, yield func(sample)) error
+	talk  io.Writer
+	start func(context.Context, options, trialID) (sampler, error)
 
 	began   time.Time
+	running map[trialID]sampler
 	samples []sample
 }
 
-// run has all rounds of the rows with a target first: what is compared then lies seconds apart, and
-// the limit takes rounds from the other rows.
+// run returns the samples. A trial ends at its first failure, so the nth samples of two trials are
+// always of the same round.
 func (s *schedule) run(ctx context.Context, trials []trial) []sample {
-	s.began = time.Now()
-	for _, targeted := range []bool{true, false} {
-		s.rounds(ctx, turnsOf(slices.DeleteFunc(slices.Clone(trials), func(t trial) bool { return hasTarget(t.Row) != targeted })))
+	s.began, s.running = time.Now(), map[trialID]sampler{}
+	for _, group := range runsOf(trials, func(t trial) string { return cmp.Or(t.pairedWith, t.Row) }) {
+		s.alternate(ctx, group)
+		for id := range s.running {
+			s.stop(id)
+		}
 	}
 	return s.samples
 }
 
-// rounds go forwards and backwards by turns, so that a drift of the machine favours nobody.
-func (s *schedule) rounds(ctx context.Context, turns [][]trialID) {
-	took := map[trialID]time.Duration{}
-	for round := range s.Rounds {
-		for _, ids := range turns {
-			if round > 0 && time.Since(s.began)+took[ids[0]] > s.Limit {
-				continue
+// alternate reverses the order after each round, so that a drift of the machine favours nobody.
+func (s *schedule) alternate(ctx context.Context, trials []trial) {
+	for round := range min(s.Rounds, cmp.Or(trials[0].maxRounds, s.Rounds)) {
+		var next []trial
+		for _, t := range trials {
+			got := s.measure(ctx, round, t)
+			if ctx.Err() != nil {
+				return
 			}
-			began := time.Now()
-			s.finish(ctx, round, ids)
-			took[ids[0]] = time.Since(began)
+			if s.samples = append(s.samples, got); got.Error == "" {
+				next = slices.Insert(next, 0, t)
+			}
 		}
-		slices.Reverse(turns)
-	}
-}
-
-// finish plays until each trial has a sample: after a failure the rest get a new cluster.
-func (s *schedule) finish(ctx context.Context, round int, ids []trialID) {
-	failures := map[trialID]int{}
-	record := func(got sample) {
-		if ctx.Err() != nil {
+		if trials = next; time.Since(s.began) > s.Limit {
 			return
 		}
-		if got.Error != "" {
-			failures[got.trialID]++
-		}
-		if got.Error == "" || failures[got.trialID] >= s.Tries {
-			s.samples, ids = append(s.samples, got), ids[1:]
-		}
-		_, _ = fmt.Fprintf(s.talk, "%4.0f s  round %d  %-18s %-16s %s%s\n",
-			time.Since(s.began).Seconds(), round+1, got.Row, got.System, got.Figures.headline(), got.Error)
-	}
-	for len(ids) > 0 && ctx.Err() == nil {
-		if err := s.play(ctx, turn{Options: s.options, Trials: ids}, record); err != nil && len(ids) > 0 {
-			record(sample{trialID: ids[0], Error: err.Error()})
-		}
 	}
 }
 
-// turnsOf groups the trials that share a cluster.
-func turnsOf(trials []trial) (turns [][]trialID) {
-	places := map[[2]string]int{}
-	for _, t := range trials {
-		cluster := [2]string{t.shares, t.System}
-		if _, ok := places[cluster]; !ok || t.shares == "" {
-			places[cluster], turns = len(turns), append(turns, nil)
+// measure gives each further try a new cluster.
+func (s *schedule) measure(ctx context.Context, round int, t trial) (got sample) {
+	for try := 0; try < s.Tries && got.Figures == nil && ctx.Err() == nil; try++ {
+		got = s.ask(ctx, t.trialID)
+		if got.trialID = t.trialID; got.Error != "" || !t.keepsCluster {
+			s.stop(t.trialID)
 		}
-		turns[places[cluster]] = append(turns[places[cluster]], t.trialID)
+		_, _ = fmt.Fprintf(s.talk, "%4.0f s  round %d  %-18s %-23s %s%s\n",
+			time.Since(s.began).Seconds(), round+1, t.Row, t.System, got.Figures.headline(), got.Error)
 	}
-	return turns
+	return got
+}
+
+func (s *schedule) ask(ctx context.Context, id trialID) sample {
+	if s.running[id] == nil {
+		started, err := s.start(ctx, s.options, id)
+		if err != nil {
+			return sample{Error: err.Error()}
+		}
+		s.running[id] = started
+	}
+	return s.running[id].sample()
+}
+
+func (s *schedule) stop(id trialID) {
+	if running, ok := s.running[id]; ok {
+		running.close()
+		delete(s.running, id)
+	}
+}
+
+// runsOf groups the consecutive elements that have the same key.
+func runsOf[T any](all []T, key func(T) string) (runs [][]T) {
+	for i, e := range all {
+		if i == 0 || key(all[i-1]) != key(e) {
+			runs = append(runs, nil)
+		}
+		runs[len(runs)-1] = append(runs[len(runs)-1], e)
+	}
+	return runs
 }

@@ -59,7 +59,7 @@ func shardRows() []shardRow {
 
 func shardTrials() (trials []trial) {
 	for _, r := range shardRows() {
-		trials = append(trials, row{section: "Sharded tables", title: r.title, measure: r.measure}.on(shardPrefix+r.name, strongHTTPSystem)...)
+		trials = append(trials, row{section: "Sharded tables", title: r.title, maxRounds: 3, measure: r.measure}.on(shardPrefix+r.name, strongHTTPSystem)...)
 	}
 	return trials
 }

@@ -7,21 +7,25 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/pprof"
+	"slices"
 	"time"
 )
 
-// site is where the trials of a turn run: a folder, the servers and their cluster.
+// site is where the rounds of a trial run: a folder, the servers and their cluster.
 type site struct {
 	options
-	trialID // the one that is running
+	trialID
 
 	dir     string
 	ports   ports
 	servers []*process
 	cluster cluster
 	members int
-	cores   int  // in rows about replicas, the number of servers before the first replica
-	filled  data // by the last load
+	planned int   // the number of members that the cluster is growing to
+	cores   int   // in rows about replicas, the number of servers before the first replica
+	filled  data  // by the first round of a load
+	round   int   // the number of rounds that were measured here
+	second  *site // of a row that compares two clusters
 }
 
 func (s *site) try(ctx context.Context, t trial) sample {
@@ -29,10 +33,37 @@ func (s *site) try(ctx context.Context, t trial) sample {
 	defer cancel()
 	s.trialID = t.trialID
 	f, err := t.measure(ctx, s)
+	if s.round++; err == nil && t.keepsCluster {
+		err = s.awaitQuiet(ctx)
+	}
 	if err != nil {
 		return sample{trialID: t.trialID, Error: err.Error()}
 	}
 	return sample{trialID: t.trialID, Figures: f}
+}
+
+// loadTime is how long a load is timed in each round.
+func (s *site) loadTime() time.Duration {
+	if isOptional(s.Row) || slices.ContainsFunc(mainTargets(), func(t target) bool { return t.Row == s.Row }) {
+		return s.Duration * 2 / 5
+	}
+	return s.Duration / 5
+}
+
+// awaitQuiet waits until the system uses less than a fifth of a core, or at most for Duration. Work
+// that a load has left behind, such as garbage collection, would slow down the next system.
+func (s *site) awaitQuiet(ctx context.Context) error {
+	const interval = 10 * time.Millisecond
+	pids := append(s.pids(), os.Getpid())
+	for range s.Duration / interval {
+		before, beforeErr := processorTime(pids...)
+		pauseErr := pause(ctx, interval)
+		after, afterErr := processorTime(pids...)
+		if err := errors.Join(beforeErr, pauseErr, afterErr); err != nil || after-before < interval/5 {
+			return err
+		}
+	}
+	return nil
 }
 
 // growTo starts members of the trial's system until there are so many.
@@ -40,7 +71,7 @@ func (s *site) growTo(ctx context.Context, members int) error {
 	if s.cluster == nil {
 		s.cluster = newCluster(s)
 	}
-	for ; s.members < members; s.members++ {
+	for s.planned = members; s.members < members; s.members++ {
 		if err := s.cluster.grow(ctx); err != nil {
 			return fmt.Errorf("start member %d: %w", s.members, err)
 		}
@@ -48,7 +79,7 @@ func (s *site) growTo(ctx context.Context, members int) error {
 	return nil
 }
 
-// serve starts a server that lives as long as the turn, and waits until it listens at addr.
+// serve starts a server that lives as long as the site, and waits until it listens at addr.
 func (s *site) serve(ctx context.Context, addr, program string, args ...string) error {
 	log := filepath.Join(s.dir, fmt.Sprintf("server-%d.log", len(s.servers)))
 	cmd := command(context.WithoutCancel(ctx), program, args...)
@@ -99,7 +130,7 @@ func (s *site) profiled(work func() error) (err error) {
 	if err := os.MkdirAll(s.Profile, 0o750); err != nil {
 		return err
 	}
-	file, err := os.Create(filepath.Join(s.Profile, s.Row+"."+s.System+".prof"))
+	file, err := os.Create(filepath.Join(s.Profile, fmt.Sprintf("%s.%s.%d.prof", s.Row, s.System, s.round+1)))
 	if err != nil {
 		return err
 	}
@@ -123,4 +154,7 @@ func (s *site) close() {
 		p.kill()
 	}
 	s.ports.release()
+	if s.second != nil {
+		s.second.close()
+	}
 }

@@ -85,12 +85,14 @@ func weigh(ctx context.Context, s *site) (f figures, err error) {
 // idle is the processor time of a member that nobody asks.
 func (n stock) idle(ctx context.Context, s *site) (figures, error) {
 	const members = 3
-	if err := errors.Join(n.fill(ctx, s, members), pause(ctx, s.idleTime())); err != nil {
-		return nil, err
+	if s.round == 0 {
+		if err := errors.Join(n.fill(ctx, s, members), pause(ctx, s.idleTime())); err != nil {
+			return nil, err
+		}
 	}
 	before, err := processorTime(s.pids()...)
 	began := time.Now()
-	if err := errors.Join(err, pause(ctx, s.idleTime())); err != nil {
+	if err := errors.Join(err, pause(ctx, s.Duration)); err != nil {
 		return nil, err
 	}
 	after, err := processorTime(s.pids()...)

@@ -47,7 +47,7 @@ func (l strongLoad) title() string {
 
 func strongTrials() (trials []trial) {
 	for _, l := range strongLoads() {
-		r := l.row("Consistent tables: three nodes, synced writes, linearizable reads", l.title())
+		r := l.row("Strong tables: three nodes, synced writes, linearizable reads", l.title())
 		trials = append(trials, r.on(l.name(), strongLibSystem, etcdLibSystem, strongHTTPSystem, etcdGRPCSystem)...)
 	}
 	return trials
@@ -55,10 +55,10 @@ func strongTrials() (trials []trial) {
 
 func strongTargets() (all []target) {
 	for _, l := range strongLoads() {
-		work := "consistent " + l.title()
+		work := "strong " + l.title()
 		all = append(all,
-			target{trialID{l.name(), strongLibSystem}, work + ", in process", l.metric, etcdLibSystem, l.bound, true},
-			target{trialID{l.name(), strongHTTPSystem}, work + ", over HTTP", l.metric, etcdGRPCSystem, l.bound, true},
+			relativeTarget(l.name(), strongLibSystem, work, l.metric, etcdLibSystem, l.bound),
+			relativeTarget(l.name(), strongHTTPSystem, work, l.metric, etcdGRPCSystem, l.bound),
 		)
 	}
 	return all

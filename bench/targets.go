@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"math"
 	"slices"
 )
@@ -11,53 +12,84 @@ type target struct {
 
 	Work   string `json:"work"`
 	Metric metric `json:"metric"`
-	// Peer is the system that the figure is compared with, if any.
-	Peer string `json:"peer,omitempty"`
-	// Bound is a least rate, or the most of any other metric. If Relative, it is a multiple of the
-	// peer's figure.
-	Bound    float64 `json:"bound"`
-	Relative bool    `json:"relative"`
+	// Peer is the trial that the figure is divided by in each round, if any.
+	Peer trialID `json:"peer,omitzero"`
+	// Bound is a least rate, or the most of any other metric. With a Peer, it applies to the ratio.
+	Bound float64 `json:"bound"`
 }
 
-func targets() []target {
-	const (
-		absolute, relative = false, true
-		get, put           = "one node, `Value` in process, one core", "one node, `Set` in process, one core, local"
-		one, many          = "three nodes, one writer, all, ", "three nodes, 64 writers, all, "
-		memory             = "one node, memory beyond key and value, a million keys"
+func targets(o options) []target {
+	return slices.Concat(
+		mainTargets(), natsTargets(o),
+		strongTargets(), functionTargets(), replicaTargets(), shardTargets(), respTargets(),
 	)
-	return slices.Concat([]target{
-		{trialID{"core-get", setSystem}, get, rate, mapSystem, 1_000_000, absolute},
-		{trialID{"core-get", setSystem}, get, allocations, "", 1, absolute},
-		{trialID{"core-put", setSystem}, put, rate, mapSystem, 350_000, absolute},
-		{trialID{"core-put", setSystem}, put, allocations, "", 6, absolute},
-		{trialID{"put-all-1", httpSystem}, one + "`Put` over HTTP", p50, redisSystem, 1.5, relative},
-		{trialID{"put-all-1", setSystem}, one + "`Set` in process", p50, redisSystem, 1, relative},
-		{trialID{"put-all-64", httpSystem}, many + "`Put` over HTTP", rate, etcdSystem, 5, relative},
-		{trialID{"put-all-64", setSystem}, many + "`Set` in process", rate, etcdSystem, 15, relative},
-		{trialID{"put-all-64", setSystem}, many + "`Set` in process", rate, redisSystem, 1, relative},
-		{trialID{"server-get", httpSystem}, "one node, `Value` over HTTP, 50 connections", serverCPU, redisSystem, 25, absolute},
-		{trialID{"heal-conflicts", togetherSystem}, "100,000 conflicting keys, C handler", healedAndRead, "", 2, absolute},
-		{trialID{"heal-plain", togetherSystem}, "100,000 keys without conflict", healed, "", 1, absolute},
-		{trialID{"memory", httpSystem}, memory, live, redisSystem, 100, absolute},
-		{trialID{"memory", httpSystem}, memory, resident, redisSystem, 150, absolute},
-		{trialID{"memory", httpSystem}, memory, residentFilled, redisSystem, 150, absolute},
-		{trialID{"idle", httpSystem}, "each of three idle nodes with 100,000 keys", coreShare, redisSystem, 0.3, absolute},
-	}, strongTargets(), functionTargets(), replicaTargets(), shardTargets(), respTargets())
+}
+
+func mainTargets() []target {
+	const (
+		many, one, strong = "64 writers, all, ", "one writer, all", "strong put, one client"
+		heal              = "100,000 conflicts healed and read, against keys without conflict"
+		further           = "each further node, one writer, all"
+	)
+	againstRedis := func(row, work string, m metric, embedded, overHTTP float64) []target {
+		return []target{
+			relativeTarget(row, setSystem, work, m, redisSystem, embedded),
+			relativeTarget(row, httpSystem, work, m, redisSystem, overHTTP),
+		}
+	}
+	conflicts, plain := trialID{"heal-conflicts", togetherSystem}, trialID{"heal-plain", togetherSystem}
+	return slices.Concat(
+		[]target{{conflicts, heal, keyCPU, plain, 2.2}},
+		againstRedis("size-8192", many+"8 KiB", rate, 1, 0.45),
+		againstRedis("size-65536", many+"64 KiB", rate, 0.6, 0.4),
+		againstRedis("put-all-64", many+"100 bytes", rate, 2, 0.8),
+		againstRedis("put-all-1", one, p50, 1.1, 1.9),
+		[]target{
+			relativeTarget("ycsb-b", httpSystem, "95 % reads", rate, redisSystem, 0.7),
+			relativeTarget("further-node", setSystem, further, nodeCPU, setSystem+baseSuffix, 0.6),
+			relativeTarget("core-put", setSystem, "`Set` on one core", rate, mapSystem, 0.1),
+			relativeTarget("core-get", putSystem, "`Get` on one core", rate, mapSystem, 0.15),
+			relativeTarget("core-get", setSystem, "`Value` on one core", rate, mapSystem, 0.55),
+			relativeTarget("strong-put-1-64b", strongLibSystem, strong, rate, etcdLibSystem, 1.3),
+			relativeTarget("strong-put-1-64b", strongHTTPSystem, strong, rate, etcdGRPCSystem, 1.3),
+			relativeTarget("join", httpSystem, "an empty node takes 300,000 keys", elapsed, redisSystem, 1.3),
+		},
+	)
+}
+
+// natsTargets ask kvnode to be ahead in every row that NATS's store runs.
+func natsTargets(o options) (all []target) {
+	metrics := map[string]metric{"memory": resident, "idle": coreShare, "start": elapsed}
+	trials := allTrials(o)
+	for _, t := range trials {
+		isPeer := func(peer trial) bool { return peer.trialID == trialID{t.Row, natsSystem} }
+		if (t.System == setSystem || t.System == httpSystem) && slices.ContainsFunc(trials, isPeer) {
+			m := cmp.Or(metrics[t.Row], rate)
+			all = append(all, relativeTarget(t.Row, t.System, "`"+t.Row+"`", m, natsSystem, 1))
+		}
+	}
+	return all
+}
+
+// relativeTarget returns a target for the ratio between two systems in a row.
+func relativeTarget(row, system, work string, m metric, peer string, bound float64) target {
+	return target{trialID{row, system}, work, m, trialID{row, peer}, bound}
 }
 
 // absoluteTargets returns a target without a peer for each bound.
 func absoluteTargets(id trialID, work string, bounds figures) (all []target) {
 	for _, c := range columns() {
 		if bound, ok := bounds[c.metric]; ok {
-			all = append(all, target{id, work, c.metric, "", bound, false})
+			all = append(all, target{trialID: id, Work: work, Metric: c.metric, Bound: bound})
 		}
 	}
 	return all
 }
 
-func hasTarget(row string) bool {
-	return slices.ContainsFunc(targets(), func(t target) bool { return t.Row == row })
+func (t target) isRelative() bool { return t.Peer != trialID{} }
+
+func (id trialID) isNeededBy(targets []target) bool {
+	return slices.ContainsFunc(targets, func(t target) bool { return id == t.trialID || id == t.Peer })
 }
 
 // verdict is a target and what was measured.
@@ -66,32 +98,29 @@ type verdict struct {
 
 	Figure     spread `json:"figure,omitzero"`
 	PeerFigure spread `json:"peer_figure,omitzero"`
-	// OfPeer and OfTarget are the median divided by the peer's, and by what the target asks for.
-	OfPeer   float64 `json:"ratio_to_peer,omitempty"`
-	OfTarget float64 `json:"ratio_to_target"`
+	// Ratio has the paired ratios to the peer, and BaseRatio those that the build of -base has.
+	Ratio     spread `json:"ratio,omitzero"`
+	BaseRatio spread `json:"base_ratio,omitzero"`
 	// Reached is nil when a figure that it takes is missing.
 	Reached *bool `json:"reached"`
 }
 
-func (t target) check(own, peer spread) verdict {
-	v := verdict{target: t, Figure: own, PeerFigure: peer}
-	if len(own.Rounds) == 0 || t.Relative && peer.Median <= 0 {
-		return v
-	}
-	if peer.Median > 0 {
-		v.OfPeer = own.Median / peer.Median
+func (t target) check(r report) verdict {
+	v := verdict{target: t, Figure: r.figure(t.trialID, t.Metric), PeerFigure: r.figure(t.Peer, t.Metric)}
+	got := v.Figure
+	if t.isRelative() {
+		v.Ratio = v.Figure.over(v.PeerFigure)
+		v.BaseRatio = r.figure(t.atBase(), t.Metric).over(r.figure(t.Peer.atBase(), t.Metric))
+		got = v.Ratio
 	}
 	switch {
-	case t.Relative:
-		v.OfTarget = v.OfPeer / t.Bound
+	case len(got.Rounds) == 0:
+	case t.Metric.isRate():
+		v.Reached = new(got.Median >= t.Bound)
 	case t.Metric == allocations: // a node's timers add some thousandths to those of the calls
-		v.OfTarget = math.Round(own.Median*100) / 100 / t.Bound
+		v.Reached = new(math.Round(got.Median*100)/100 <= t.Bound)
 	default:
-		v.OfTarget = own.Median / t.Bound
-	}
-	v.Reached = new(v.OfTarget <= 1)
-	if t.Metric.isRate() {
-		v.Reached = new(v.OfTarget >= 1)
+		v.Reached = new(got.Median <= t.Bound)
 	}
 	return v
 }
