@@ -59,7 +59,7 @@ func TestAClientUnderstandsTheSameWithAndWithoutNetHTTP(t *testing.T) {
 	const ok, sized = "HTTP/1.1 200 OK\r\n", "Content-Length: 11\r\n\r\n" + `{"acked":3}`
 	for _, answer := range []string{
 		ok + sized, ok + "Connection: close\r\n" + sized, ok + "\r\n" + `{"acked":3}`, "HTTP/1.1 103 Early Hints\r\n\r\n" + ok + sized,
-		ok + "Transfer-Encoding: chunked\r\nContent-Length: 12\r\n\r\n2\r\n{}\r\n0\r\n\r\n", ok + "A: " + strings.Repeat("b", 9000) + "\r\n" + sized,
+		ok + "Transfer-Encoding: chunked\r\nContent-Length: 12\r\n\r\n2\r\n{}\r\n0\r\n\r\n", ok + "A: " + strings.Repeat("b", 17_000) + "\r\n" + sized,
 		ok + sized[:25], ok + "Content-Length: 2\r\n" + sized, ok, "", "INFO {}\r\n", "HTTP/1.1 502 Bad Gateway\r\n" + sized,
 		"HTTP/1.1 307 Elsewhere\r\nConnection: close\r\nLocation: /readyz\r\n" + sized, "HTTP/1.1 201 Created\r\nLocation: /k\r\n" + sized,
 	} {
@@ -77,6 +77,22 @@ func TestAClientUnderstandsTheSameWithAndWithoutNetHTTP(t *testing.T) {
 		}
 		require.Equal(t, outcome(traced(t.Context())), outcome(t.Context()), answer)
 		require.EqualValues(t, 2, node.asked.Load())
+	}
+}
+
+func TestValuesAroundTheLimitsOfTheFastPathArriveIntact(t *testing.T) {
+	t.Parallel()
+	store, addr := table(t)
+	client := patientClient(t, addr)
+	for _, size := range []int{4 << 10, 8 << 10, 16<<10 - 1, 64 << 10, 128 << 10, 128<<10 + 1} {
+		for i := range rest.HijackAfter + 2 {
+			want := strings.Repeat(fmt.Sprint("abcdef", i), size/7+1)[:size]
+			_, err := client.Put(t.Context(), "t", []kv.KV{{Key: "k", Value: []byte(want)}})
+			require.NoError(t, err)
+			got, err := store.Get(t.Context(), "t", "k")
+			require.NoError(t, err)
+			require.Equal(t, want, string(got.Value))
+		}
 	}
 }
 

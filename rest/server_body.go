@@ -16,6 +16,7 @@ import (
 	"github.com/kvnode/kvnode/input"
 	"github.com/kvnode/kvnode/internal/strictjson"
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
 var errTakesNoBody = fmt.Errorf("%w: this takes no body: see /v1/openapi.yaml for its query parameters", ErrBadRequest)
@@ -25,6 +26,9 @@ var errTakesNoBody = fmt.Errorf("%w: this takes no body: see /v1/openapi.yaml fo
 func readBody(w *responseWriter, r *http.Request, limit int, tooLarge error) ([]byte, error) {
 	if r.ContentLength > int64(limit) {
 		return nil, fmt.Errorf("%w: got %d bytes", tooLarge, r.ContentLength)
+	}
+	if body, ok := plain.TakeBody(r.Body); ok {
+		return body, w.reserve(len(body) + 1) // as much as readAll would
 	}
 	body, err := w.readAll(http.MaxBytesReader(w, r.Body, int64(limit)), r.ContentLength)
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
@@ -118,7 +122,7 @@ func (rw *responseWriter) releaseReserved() {
 	rw.reserved = 0
 }
 
-// initialBufferBytes is the initial size of the buffer for a body. The buffer doubles as data
+// initialBufferBytes is the largest initial size of the buffer for a body. It doubles as data
 // arrives, so a client cannot reserve much more than twice what it has sent.
 const initialBufferBytes = 4 << 10
 
@@ -127,10 +131,7 @@ func (rw *responseWriter) readAll(r io.Reader, announced int64) ([]byte, error) 
 	var body []byte
 	for {
 		if len(body) == cap(body) {
-			size := max(initialBufferBytes, 2*cap(body))
-			if announced >= 0 {
-				size = min(size, max(int(announced), len(body))+1) // one extra byte for the read that returns EOF
-			}
+			size := nextBufferSize(cap(body), announced)
 			if err := rw.reserve(size - cap(body)); err != nil {
 				return nil, err
 			}
@@ -145,6 +146,20 @@ func (rw *responseWriter) readAll(r io.Reader, announced int64) ([]byte, error) 
 			return nil, err
 		}
 	}
+}
+
+// nextBufferSize at most doubles the size of a full buffer. It chooses sizes that lead exactly to the
+// announced one, so that all earlier buffers together are no larger than the last.
+func nextBufferSize(full int, announced int64) int {
+	limit := max(initialBufferBytes, 2*full)
+	if announced < int64(full) {
+		return limit
+	}
+	size := int(announced) + 1 // one extra byte for the read that returns EOF
+	for size > limit {
+		size = (size + 1) / 2
+	}
+	return size
 }
 
 // An error response may be ready while the client is still sending its body. If the connection were

@@ -78,7 +78,7 @@ type connection struct {
 	// serves the connection.
 	user       access.Session
 	release    func()
-	numPlain   int // consecutive requests that were eligible for the fast path
+	numPlain   int // consecutive requests that were eligible for the fast path, less any backoff
 	isHijacked bool
 }
 

@@ -14,6 +14,10 @@ import (
 // costs about as much as one request.
 const hijackAfter = 8
 
+// hijackBackoff is the number of further requests before another attempt, if the fast path could not
+// serve even one. That happens with clients that send each request in several pieces.
+const hijackBackoff = 100
+
 // serveAccepted serves a request on a connection accepted by Serve. A connection that keeps sending
 // small requests for single keys or functions is then hijacked, because net/http costs more than
 // the rest of such a request. The fast path calls the same serve method, so all checks still apply.
@@ -25,7 +29,7 @@ func (s *Server) serveAccepted(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if c.numPlain++; c.numPlain >= hijackAfter {
-		c.numPlain = 0
+		c.numPlain = -hijackBackoff // until the fast path serves a request
 		s.hijack(w, r, &hijackHandler{s, c})
 	}
 }
@@ -70,6 +74,7 @@ type hijackHandler struct {
 var _ plain.Handler = (*hijackHandler)(nil)
 
 func (h *hijackHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	h.conn.numPlain = 0
 	h.server.serve(w, r, h.conn)
 }
 

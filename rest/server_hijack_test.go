@@ -155,6 +155,28 @@ func TestFunctionCallsUseTheFastPath(t *testing.T) {
 	})
 }
 
+func TestTheFastPathKeepsWholeRequestsAndBacksOffFromSplitOnes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := newHijackServer(t, rest.Config{})
+		put := func(w wire, pieces ...string) (numHijacked int) {
+			w.say(pieces...)
+			resp, err := http.ReadResponse(w.in, nil)
+			require.NoError(t, err)
+			require.Contains(t, toEnd(t, resp.Body), strings.Repeat("76", 12_000))
+			require.NoError(t, resp.Body.Close())
+			synctest.Wait()
+			return l.NumHijacked()
+		}
+		begin, value := head("PUT", "k", "Content-Length: 12000"), strings.Repeat("v", 12_000)
+		split := l.hijacked(t)
+		for range 2 * rest.HijackAfter {
+			require.Zero(t, put(split, begin, value))
+		}
+		require.Equal(t, 1, put(l.hijacked(t), begin+value))
+	})
+}
+
 // A bar in the input is where one piece ends and the next begins.
 func FuzzAHijackedConnectionAnswersAsNetHTTPDoes(f *testing.F) {
 	get, put := head("GET", "k"), head("PUT", "k?ack=all", "content-length:3 ")+"abc"
@@ -165,7 +187,7 @@ func FuzzAHijackedConnectionAnswersAsNetHTTPDoes(f *testing.F) {
 		`If-None-Match: "k"`, "If-Match: \"a\"\r\nif-match: \"b\"", "Origin: https://app.example", "Origin: https://other.example", "Sec-Fetch-Site: cross-site",
 		"Connection: close", "Connection: Keep-Alive", "Expect: 100-continue", "Expect: more", "Host: b", "Upgrade: h2c", "A : b", ": b", "A", "A: \x00",
 		"A: b\r\n c", "A: b\nContent-Length: 1", "A: b\rc", "Content-Length: 5", "Content-Length: 05", "Content-Length: +5", "Content-Length:", "Content-Length: 65541",
-		"Transfer-Encoding: chunked", "Transfer-Encoding: gzip", "Cookie: " + strings.Repeat("x", 9000),
+		"Transfer-Encoding: chunked", "Transfer-Encoding: gzip", "Cookie: " + strings.Repeat("x", 17_000),
 	} {
 		f.Add(head("GET", "k", line) + get)
 		f.Add(head("PUT", "k", line, "Content-Length: 5") + "0\r\n\r\n" + get)

@@ -15,6 +15,9 @@ import (
 const (
 	// MaxIdle is the maximum number of idle connections that a Client keeps.
 	MaxIdle = 256
+	// maxBodyBytes limits the body of a request, which is written before any response is read. A
+	// server that refuses it early discards this much or closes the connection, so the write ends.
+	maxBodyBytes = 128 << 10
 	// sweepEvery is how often idle connections are checked, to drop those that the server has
 	// closed.
 	sweepEvery = 10 * time.Second
@@ -29,14 +32,14 @@ type Request struct {
 	Body   []byte
 }
 
-func (r Request) appendTo(b []byte, host string) []byte {
+func (r Request) appendHead(b []byte, host string) []byte {
 	b = appendAll(b, r.Method, " ", r.Target, " HTTP/1.1\r\nHost: ", host, "\r\nUser-Agent: "+UserAgent+"\r\n")
 	if len(r.Body) > 0 || r.Method != http.MethodGet && r.Method != http.MethodDelete {
 		b = strconv.AppendInt(append(b, "Content-Length: "...), int64(len(r.Body)), 10)
 		b = append(b, lineEnd...)
 	}
 	b = make(fields, 0, 4).withAll(r.Header).appendTo(b)
-	return append(append(b, lineEnd...), r.Body...)
+	return append(b, lineEnd...)
 }
 
 // Client sends requests to one server, in the caller's goroutine. It is safe for concurrent use.
@@ -65,7 +68,8 @@ func (c *Client) Takes(r Request) bool {
 			return false
 		}
 	}
-	return canProbe && len(r.Target)+len(r.Body) < MaxBytes && r.Method != http.MethodHead && isHost(c.Host) && isTarget(r.Target)
+	isSmall := len(r.Target) < MaxBytes && len(r.Body) <= maxBodyBytes
+	return canProbe && isSmall && r.Method != http.MethodHead && isHost(c.Host) && isTarget(r.Target)
 }
 
 // Do sends a request that Takes has accepted, and reports whether it may have reached the server.

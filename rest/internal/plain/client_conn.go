@@ -66,10 +66,10 @@ func socketOf(conn net.Conn) (syscall.RawConn, error) {
 // send writes a request and waits for the first byte of the response.
 func (c *clientConn) send(ctx context.Context, r Request) error {
 	c.detach = context.AfterFunc(ctx, func() { interrupt(c.conn.SetDeadline) })
-	c.out, c.limited.N = r.appendTo(c.out[:0], c.client.Host), maxHeadBytes
+	c.out, c.limited.N = r.appendHead(c.out[:0], c.client.Host), maxHeadBytes
 	if !c.isReused {
-		_, _ = c.conn.Write(c.out) // the read fails too, with a better error such as a TLS alert
-	} else if err := c.sendIfQuiet(); err != nil {
+		c.write(r.Body)
+	} else if err := c.sendIfQuiet(r.Body); err != nil {
 		return err
 	}
 	_, err := c.in.Peek(1)
@@ -79,16 +79,30 @@ func (c *clientConn) send(ctx context.Context, r Request) error {
 // sendIfQuiet writes the request unless the connection is stale, and waits until there is something
 // to read. Waiting on a socket always starts with a read that finds nothing. Here that read is done
 // before the write, so it checks at no extra cost that the server has not closed the connection.
-func (c *clientConn) sendIfQuiet() error {
+func (c *clientConn) sendIfQuiet(body []byte) error {
 	outcome := errStale
 	err := c.socket.Read(func(fd uintptr) (isDone bool) {
 		if outcome == nil || !isQuiet(fd) {
 			return true
 		}
-		_, outcome = c.conn.Write(c.out)
-		return outcome != nil
+		outcome = nil
+		return !c.write(body)
 	})
 	return cmp.Or(outcome, err)
+}
+
+// write sends the head in c.out and the body, in one piece if the server could take that as plain.
+// It does not return an error, because the read that follows finds a better one: a TLS alert, or the
+// response of a server that did not want the body.
+func (c *clientConn) write(body []byte) (ok bool) {
+	if len(c.out)+len(body) <= MaxBytes {
+		c.out, body = append(c.out, body...), nil
+	}
+	_, err := c.conn.Write(c.out)
+	if err == nil && len(body) > 0 {
+		_, err = c.conn.Write(body)
+	}
+	return err == nil
 }
 
 // readResponse reads a response. It releases the connection, or arranges for the body's Close to do

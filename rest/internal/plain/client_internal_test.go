@@ -88,6 +88,33 @@ func requireEcho(t *testing.T, client *Client, target string) {
 	require.Equal(t, target, body)
 }
 
+// refusingConn fails to write large bodies, like a connection whose server has replied and hung up.
+type refusingConn struct{ net.Conn }
+
+func (c refusingConn) Write(p []byte) (int, error) {
+	if len(p) > MaxBytes {
+		return 0, io.ErrClosedPipe
+	}
+	return c.Conn.Write(p)
+}
+
+func TestAnEarlyRefusalIsReadAfterTheWriteHasFailed(t *testing.T) {
+	t.Parallel()
+	client := clientOf(t, httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.ContentLength > 0 {
+			w.Header().Set("Connection", "close")
+			w.WriteHeader(http.StatusRequestEntityTooLarge)
+		}
+		echoPath(w, r)
+	})))
+	requireEcho(t, client, "/")
+	client.idle[0].conn = refusingConn{client.idle[0].conn}
+	resp, _, err := client.Do(t.Context(), Request{Method: http.MethodPut, Target: "/", Body: make([]byte, maxBodyBytes)})
+	require.NoError(t, err)
+	require.NoError(t, resp.Body.Close())
+	require.Equal(t, http.StatusRequestEntityTooLarge, resp.StatusCode)
+}
+
 func TestADialOutlastsItsRequestAndServesTheNext(t *testing.T) {
 	t.Parallel()
 	for name, meanwhile := range map[string]func(*Client){"at once": func(*Client) {}, "after a sweep": (*Client).sweep} {

@@ -23,8 +23,9 @@ import (
 	"strings"
 )
 
-// MaxBytes is the maximum size of a plain message, including headers and body.
-const MaxBytes = 8 << 10
+// MaxBytes is the maximum size of a plain message, including headers and body. It is that of a TLS
+// record, and larger messages rarely arrive in one piece.
+const MaxBytes = 16 << 10
 
 // UserAgent names the client. Earlier releases send the default of net/http.
 const UserAgent = "kvnode"
@@ -113,13 +114,21 @@ func newWholeBody(content []byte) *wholeBody {
 
 func (*wholeBody) Close() error { return nil }
 
-// ReadAll is io.ReadAll, but avoids copying the body of a plain message.
-func ReadAll(body io.Reader) ([]byte, error) {
+// TakeBody consumes the body of a plain message without copying it. It returns false for any other.
+func TakeBody(body io.Reader) ([]byte, bool) {
 	whole, ok := body.(*wholeBody)
 	if !ok {
-		return io.ReadAll(body)
+		return nil, false
 	}
-	return slices.Clip(whole.Next(whole.Len())), nil
+	return slices.Clip(whole.Next(whole.Len())), true
+}
+
+// ReadAll is io.ReadAll, but avoids copying the body of a plain message.
+func ReadAll(body io.Reader) ([]byte, error) {
+	if whole, ok := TakeBody(body); ok {
+		return whole, nil
+	}
+	return io.ReadAll(body)
 }
 
 // fields is a list of header fields to write, sorted by name. For the few fields of a plain message

@@ -19,6 +19,9 @@ import (
 // net/http.
 const firstBytes = 4
 
+// writeBufferBytes is the size up to which a response takes one write.
+const writeBufferBytes = 8 << 10
+
 // Handler serves the requests of one hijacked connection. The request is reused, so the handler
 // must not retain it or modify its Header. The request's context is canceled when the client
 // disconnects or the response is complete.
@@ -66,7 +69,7 @@ func Hijack(w http.ResponseWriter, r *http.Request, handler Handler) (*Hijacked,
 	return &Hijacked{
 		conn: conn, handler: handler, client: ctx, cancel: cancel, buffer: make([]byte, MaxBytes), unread: slices.Concat(ahead, further),
 		parser:  requestParser{request: &request},
-		writer:  Writer{conn: conn, out: bufio.NewWriterSize(conn, MaxBytes), handler: handler},
+		writer:  Writer{conn: conn, out: bufio.NewWriterSize(conn, writeBufferBytes), handler: handler},
 		watcher: closeWatcher{conn: conn, onClose: cancel},
 	}, nil
 }
