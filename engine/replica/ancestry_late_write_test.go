@@ -449,3 +449,17 @@ func lateWriteToBusyKey(b *testing.B, writes int) (*replica.Replica, clock.Times
 	}
 	return r, now + 1<<16
 }
+
+func TestTrimmingAHistoryLeavesThatOfItsSiblingIntact(t *testing.T) {
+	a, b := open(1), open(2)
+	put(t, a, "k", "first")
+	put(t, a, "k", "base")
+	send(t, a, b)
+	a.ForgetTrails(1, 0, 1<<20)
+	put(t, a, "k", "left")
+	put(t, b, "k", "right")
+	send(t, b, a)
+	a.ForgetTrails(2, 1, 1<<20)
+	put(t, a, "k", "merged")
+	require.Equal(t, []string{"merged"}, values(a, "k"))
+}

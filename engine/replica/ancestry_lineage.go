@@ -156,7 +156,8 @@ func forkLineage(refs []ancestorRef, vs []Version, now clock.Timestamp) lineage 
 	for i, e := range slices.Backward(refs) {
 		for _, v := range vs {
 			if w, isOn := v.lineageTo(e.Version); e.linear && isOn {
-				w.steps = append(w.steps, stepsOf(refs[i+1:], now)...)
+				// Copy even if nothing follows, because histories are trimmed in place.
+				w.steps = slices.Concat(w.steps, stepsOf(refs[i+1:], now))
 				return w
 			}
 		}
