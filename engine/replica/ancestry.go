@@ -70,10 +70,14 @@ type Ancestry struct {
 	// fromRoot is set if nothing precedes the list: the key was created by these ancestors or, if
 	// there are none, by the version itself.
 	fromRoot bool
-	// isCandidate and history are local to the replica and guarded by its lock. isCandidate is set
+	// The remaining fields are local to the replica and guarded by its lock. isCandidate is set
 	// once the history is gone and the ancestry is waiting to be forgotten.
 	isCandidate bool
-	history     *history
+	// numLogged is an upper bound on the number of the history's steps in the step log, and 0 if it
+	// has none there. lastLogged is the position of the newest.
+	numLogged  uint32
+	lastLogged uint64
+	history    *history
 }
 
 // ancestorRef is one entry of an ancestry. It is linear if it was not concurrent with any other
@@ -136,6 +140,7 @@ func (r *Replica) ancestryOf(w *Write, old *entry, kept []Version) *Ancestry {
 	case len(kept) > 0 && len(w.Context)+len(w.Over) == 0:
 		return r.rootAncestry
 	case len(kept) > 0:
+		r.histories.extract(old.at, old.Versions...)
 		return r.lateWriterOf(*w, *old).ancestry(old.Versions, kept, isAhead)
 	case len(old.Versions) == 0 && !isAhead && len(w.Over) == 0 && (w.Read == nil || *w.Read == ""):
 		return r.rootAncestry
@@ -162,13 +167,23 @@ func (r *Replica) ancestryOver(vs []Version) *Ancestry {
 		return &out
 	}
 	if v := &vs[0]; r.isFullyReplicated(v.Dot) { // fast path: all of v's own ancestors are obsolete
-		out := newAncestry(1)
-		out.fromRoot, out.ancestors[0] = v.Past.isRoot(), ancestorRef{&Ancestor{Version: v.withoutAncestry()}, true}
-		return out
+		return ancestryWithParent(v, v.Past.isRoot())
 	}
 	var buf [maxAncestors + 1]ancestorRef
 	line := successorAncestry(vs[0], buf[:0])
 	return line.from(r.numObsolete(line.ancestors))
+}
+
+// ancestryWithParent returns an ancestry whose only entry is v, in a single allocation.
+func ancestryWithParent(v *Version, fromRoot bool) *Ancestry {
+	p := &struct {
+		ancestryWith[[1]ancestorRef]
+
+		parent Ancestor
+	}{}
+	p.parent.Version = v.withoutAncestry()
+	p.fromRoot, p.buf[0] = fromRoot, ancestorRef{&p.parent, true}
+	return p.in(p.buf[:])
 }
 
 // successorAncestries returns the successorAncestry of each version.
@@ -381,6 +396,9 @@ func (anc *Ancestry) lacksValues() bool {
 // withValues returns a copy of the ancestry that shares the values found in old and copies those
 // found in arrived.
 func (anc *Ancestry) withValues(old, arrived []Version) *Ancestry {
+	if len(old) == 1 && len(anc.ancestors) == 1 && anc.gap == 0 && anc.isLinear(old[0]) {
+		return ancestryWithParent(&old[0], anc.fromRoot)
+	}
 	out := anc.from(0)
 	for i, e := range out.ancestors {
 		if held := ancestorIn(old, e.Version); held != nil {

@@ -22,6 +22,9 @@ func (s *ancestrySweep) invalidate() {
 // maxSweepKeys limits the keys visited by one call of CollectAged or ForgetTrails.
 const maxSweepKeys = 1024
 
+// stepsPerKey is how many steps can be dropped from the step log in the time of visiting one key.
+const stepsPerKey = 32
+
 // NumPasts returns the number of keys that have a version with ancestors.
 func (r *Replica) NumPasts() int {
 	return r.numAncestries
@@ -29,7 +32,7 @@ func (r *Replica) NumPasts() int {
 
 // TrailBytes returns the approximate memory used by the histories that are kept for late writes.
 func (r *Replica) TrailBytes() int64 {
-	return r.histories.bytes
+	return r.histories.size()
 }
 
 // ForgetTrails trims the histories. It drops the versions that were overwritten earlier than the
@@ -38,33 +41,65 @@ func (r *Replica) TrailBytes() int64 {
 // which must never go backwards. Each call does a bounded amount of work, and the next one
 // continues it.
 func (r *Replica) ForgetTrails(now, before clock.Timestamp, maxBytes int64) {
-	ts := &r.histories
-	ts.now = now
+	r.histories.now = now
 	for range maxSweepKeys {
-		if ts.queue == nil {
+		if !r.trimOldest(before, maxBytes) {
 			return
 		}
-		oldest, _ := ts.queue.Min()
-		until := max(before, ts.evictionCutoff(oldest.since, maxBytes))
-		if oldest.since >= until {
-			return
-		}
-		r.trimHistory(oldest.history, until)
 	}
+}
+
+// trimOldest trims the step log or the oldest other history, whichever is older, and reports
+// whether anything had to go.
+func (r *Replica) trimOldest(before clock.Timestamp, maxBytes int64) bool {
+	ts := &r.histories
+	if ts.queue == nil {
+		return r.trimStepLog(before, clock.MaxTimestamp, maxBytes)
+	}
+	oldest, _ := ts.queue.Min()
+	if r.trimStepLog(before, oldest.since, maxBytes) {
+		return true
+	}
+	until := max(before, ts.evictionCutoff(oldest.since, maxBytes))
+	if oldest.since >= until {
+		return false
+	}
+	r.trimHistory(oldest.history, until)
+	return true
+}
+
+// trimStepLog drops a few steps that are vacant, older than before, or in excess of maxBytes, and
+// reports whether there were any. It leaves those that were overwritten after the time latest.
+func (r *Replica) trimStepLog(before, latest clock.Timestamp, maxBytes int64) bool {
+	log := &r.histories.log
+	for i := range stepsPerKey {
+		switch s := log.oldest(); {
+		case s == nil:
+			return i > 0
+		case s.isVacant():
+		case s.replacedAt > latest, s.replacedAt >= before && r.histories.size() <= maxBytes:
+			return i > 0
+		case s.isLast:
+			r.endHistory(s.keyHash, func(p *Ancestry) bool { return p.isLogged() && p.lastLogged == log.first })
+			log.pop()
+			return true
+		}
+		log.pop()
+	}
+	return true
 }
 
 // evictionCutoff estimates the time before which history must be dropped to get down to maxBytes,
 // assuming that it accumulated evenly since oldest. It drops at least a quarter of that period, so
 // that a replica at its limit does not trim a history on every write.
 func (h *histories) evictionCutoff(oldest clock.Timestamp, maxBytes int64) clock.Timestamp {
-	if h.bytes <= maxBytes {
+	if h.size() <= maxBytes {
 		return 0
 	}
-	return oldest + 1 + clock.Timestamp(float64(h.now-oldest)*max(float64(h.bytes-maxBytes)/float64(h.bytes), 0.25))
+	return oldest + 1 + clock.Timestamp(float64(h.now-oldest)*max(float64(h.size()-maxBytes)/float64(h.size()), 0.25))
 }
 
-// trimHistory drops the steps of t that were overwritten before the given time. Once none are left,
-// the version's ancestry becomes a candidate for CollectAged.
+// trimHistory drops the steps of t that were overwritten before the given time.
 func (r *Replica) trimHistory(t *history, before clock.Timestamp) {
 	if left := slices.IndexFunc(t.steps, func(s step) bool { return s.replacedAt >= before }); left >= 0 {
 		r.histories.dequeue(t)
@@ -72,11 +107,20 @@ func (r *Replica) trimHistory(t *history, before clock.Timestamp) {
 		r.histories.enqueue(t.key, t)
 		return
 	}
+	r.endHistory(t.key.keyHash, func(p *Ancestry) bool { return p != nil && p.history == t })
+}
+
+// endHistory discards the history of the ancestry that satisfies is, which belongs to a key with the
+// given hash. That ancestry becomes a candidate for CollectAged.
+func (r *Replica) endHistory(keyHash uint64, is func(*Ancestry) bool) {
 	var buf [1]Version
-	vs := r.objects.load(t.key, &buf).Versions
-	i := slices.IndexFunc(vs, func(v Version) bool { return v.Past != nil && v.Past.history == t })
-	r.histories.remove(vs[i].Past)
-	r.trackAncestry(t.key, vs, vs)
+	isOwner := func(v Version) bool { return is(v.Past) }
+	c := r.objects.trie.findWhere(keyHash, func(c *cell) bool {
+		return slices.ContainsFunc(r.objects.versions(c, &buf), isOwner)
+	})
+	vs := r.objects.versions(c, &buf)
+	r.histories.remove(vs[slices.IndexFunc(vs, isOwner)].Past)
+	r.trackAncestry(hashedKey{keyHash, c.key()}, vs, vs)
 	r.sweep.invalidate()
 }
 
@@ -144,7 +188,7 @@ func (r *Replica) trackAncestry(key hashedKey, old, next []Version) {
 	was := slices.ContainsFunc(old, func(v Version) bool { return v.Past != nil && v.Past.isCandidate })
 	is := false
 	for _, v := range next {
-		if v.hasAncestors() && v.Past.history == nil {
+		if v.hasAncestors() && !v.Past.hasHistory() {
 			v.Past.isCandidate, is = true, true
 		}
 	}

@@ -15,7 +15,8 @@ import (
 // Each replica therefore keeps, for some minutes, the history of every current version: the
 // versions that led to it. A late write looks up what its client read there and records that in its
 // own ancestry (see ancestry_late_write.go). Histories are never sent to peers, and no base depends
-// on them once the write is made, so a replica may drop them at any time.
+// on them once the write is made, so a replica may drop them at any time. Until a history is
+// needed, it is kept in a cheaper form; see ancestry_step_log.go.
 
 // history is the lineage of a version as this replica remembers it.
 type history struct {
@@ -54,8 +55,23 @@ func (q queued) isBefore(other queued) bool {
 type histories struct {
 	queue *btree.BTreeG[queued] // oldest first; nil when empty
 	now   clock.Timestamp       // as of the last ForgetTrails
-	bytes int64
-	last  uint64 // the last ID issued
+	bytes int64                 // of those in the queue
+	last  uint64                // the last ID issued
+	log   stepLog
+}
+
+func (h *histories) size() int64 { return h.bytes + h.log.bytes }
+
+// hasHistory reports whether the replica has a history for anc, in either form.
+func (anc *Ancestry) hasHistory() bool { return anc.history != nil || anc.isLogged() }
+
+// extract moves the histories of a key's versions out of the step log, so that they can be read.
+func (h *histories) extract(key hashedKey, vs ...Version) {
+	for _, v := range vs {
+		if v.Past.isLogged() {
+			h.attach(key, v.Past, nil, h.log.take(v.Past))
+		}
+	}
 }
 
 // enqueue adds a history to the queue, registering it if it is new.
@@ -74,6 +90,9 @@ func (h *histories) enqueue(key hashedKey, t *history) {
 
 // remove discards the history attached to p, if there is one.
 func (h *histories) remove(p *Ancestry) {
+	if p.isLogged() {
+		h.log.remove(p)
+	}
 	if p == nil || p.history == nil {
 		return
 	}
@@ -130,7 +149,7 @@ func (h *histories) cut(t *history, n int) {
 // ones.
 func (r *Replica) updateHistories(key hashedKey, old, next []Version) {
 	for _, v := range next {
-		if len(v.Past.list()) > 0 && v.Past.history == nil && !hasDot(old, v.Dot) {
+		if len(v.Past.list()) > 0 && !v.Past.hasHistory() && !hasDot(old, v.Dot) {
 			r.buildHistory(key, v.Past, old, next)
 		}
 	}
@@ -149,10 +168,11 @@ func (r *Replica) buildHistory(key hashedKey, p *Ancestry, old, next []Version) 
 	}
 	if len(gone) == 1 && !p.isLateWrite() {
 		if rest := p.since(gone[0]); len(rest) > 0 {
-			r.extendHistory(key, p, gone[0].Past, rest)
+			r.extendHistory(key, p, &gone[0], rest)
 			return
 		}
 	}
+	r.histories.extract(key, old...)
 	w := p.branchLineage(old, gone, r.histories.now)
 	r.histories.attach(key, p, p.stepsBeforeHole(w, old, r.histories.now), w)
 }
@@ -187,9 +207,14 @@ func (anc *Ancestry) since(v Version) []ancestorRef {
 }
 
 // extendHistory hands the history of an overwritten version on to its successor, and appends rest.
-// gone is the ancestry of the overwritten version, and p that of the successor.
-func (r *Replica) extendHistory(key hashedKey, p, gone *Ancestry, rest []ancestorRef) {
-	t := gone.takeHistory()
+// gone is the overwritten version, and p the ancestry of the successor.
+func (r *Replica) extendHistory(key hashedKey, p *Ancestry, gone *Version, rest []ancestorRef) {
+	if !p.endsInGap() && !p.lacksValues() && r.histories.log.canExtend(gone.Past) {
+		r.histories.log.extend(key.keyHash, p, gone.Past, rest, r.histories.now)
+		return
+	}
+	r.histories.extract(key, *gone)
+	t := gone.Past.takeHistory()
 	t.isIncomplete = t.isIncomplete || p.endsInGap()
 	r.histories.add(t, rest...)
 	if p.history = t; t.id == 0 {
@@ -338,6 +363,9 @@ func (r *Replica) insertHoles(key hashedKey, unseen []clock.Dot) {
 	e := r.objects.load(key, nil)
 	for _, v := range e.Versions {
 		p := v.Past
+		if p.isLogged() && !r.histories.log.hasAll(p, unseen) {
+			r.histories.extract(key, v)
+		}
 		isMissing := func(d clock.Dot) bool {
 			return !slices.ContainsFunc(p.history.steps, func(s step) bool { return s.Dot == d })
 		}

@@ -39,7 +39,8 @@ func stepsOf(refs []ancestorRef, left clock.Timestamp) []step {
 	return out
 }
 
-// lineage returns the version's lineage as far as it is known. The caller must not modify it.
+// lineage returns the version's lineage as far as it is known. The caller must not modify it, and
+// must have extracted the history from the step log.
 func (v Version) lineage() lineage {
 	switch p := v.Past; {
 	case p == nil, p.isLateWrite() && p.history == nil:
