@@ -150,6 +150,7 @@ linters:
             - $gostd
             - github.com/kvnode/kvnode/clock$
             - github.com/kvnode/kvnode/engine/keyed$
+            - github.com/kvnode/kvnode/internal/keycache$
             - github.com/kvnode/kvnode/kv$
             - github.com/tidwall/btree$
             - github.com/zeebo/xxh3$

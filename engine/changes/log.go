@@ -209,6 +209,9 @@ func (l *Log) appendLocked(key string, k kind, state *actorState) *record {
 		l.records++
 		l.peak = max(l.peak, l.records)
 	}
+	if r == head && r.other == nil {
+		r.key = key // the next comparison with the same copy need not read it
+	}
 	r.last = l.next
 	if len(l.slots) == cap(l.slots) { // a full log slides through its array, and append would add too little
 		l.slots = slices.Grow(l.slots, len(l.slots)/2+1)

@@ -47,7 +47,7 @@ func (r *Replica) Fingerprint(key string) (stored, actual Fingerprint) {
 func (r *Replica) Pack(keys []string, maxBytes int) Delta {
 	out := r.packer(&Buffer{}, maxBytes)
 	for _, key := range keys {
-		if !out.add(pack(r.objects.load(hashed(key), out.version()), r.log.latest(key))) {
+		if !out.add(pack(r.objects.lookup(key, out.version()), r.log.latest(key))) {
 			break
 		}
 	}
@@ -293,7 +293,8 @@ func fingerprint(key string, vs []Version) sum128 {
 	var buf [256]byte
 	b := binary.AppendUvarint(buf[:0], uint64(len(key)))
 	b = append(b, key...)
-	for _, v := range vs {
+	for i := range vs {
+		v := &vs[i]
 		id, value := v.Dot.Actor.Bytes(), xxh3.Hash128(v.Value)
 		b = append(b, id[:]...)
 		b = binary.BigEndian.AppendUint64(b, v.Dot.Counter)

@@ -4,7 +4,8 @@
 //
 // A [Replica] is a pure state machine. It starts no goroutines, takes no locks, reads no clock,
 // draws no random numbers and does no I/O. Package engine holds a lock around every call; read-only
-// calls (Get, Context, Check, Len and the iterators) may run concurrently.
+// calls (Get, Context, Check, Len and the iterators) may run concurrently. Its hash tables are
+// randomly seeded, but no result depends on that.
 //
 // # Causality
 //

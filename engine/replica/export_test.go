@@ -8,6 +8,9 @@ func BreakFingerprint(r *Replica, key string, half int) {
 	r.objects.trie.find(hashed(key)).sum[half] ^= 1
 }
 
+// BreakKeyHash flips a bit in the hash that a wide cell stores.
+func BreakKeyHash(r *Replica, key string) { r.objects.find(key).wide().keyHash ^= 1 << 63 }
+
 // NumWaiting returns the number of entries in the strip queue.
 func NumWaiting(r *Replica) int { return r.stripQueue.listed + len(r.stripQueue.open.keyHashes) }
 

@@ -133,7 +133,7 @@ func (r *Replica) mergeObject(p Packed, base, ahead clock.Context) bool {
 		return false
 	}
 	defer func() { r.scratch = scratch{} }()
-	old := r.objects.load(hashed(p.Key), &r.scratch.old)
+	old := r.objects.lookup(p.Key, &r.scratch.old)
 	seenHere := func(d clock.Dot) bool { return r.clock.Base(d.Actor) >= d.Counter || old.Context.Covers(d) }
 	seenThere := func(d clock.Dot) bool { return base.Covers(d) || p.Object.Context.Covers(d) }
 	if r.mustPostpone(p, old.Versions, seenThere) {

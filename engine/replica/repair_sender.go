@@ -191,7 +191,7 @@ func (r *Replica) send(p *Plan, key string, a *Answer) bool {
 
 // add is like send but does not remember the key.
 func (r *Replica) add(p *Plan, key string, a *Answer) bool {
-	return a.out.add(r.packFor(p, r.objects.load(hashed(key), a.out.version())))
+	return a.out.add(r.packFor(p, r.objects.lookup(key, a.out.version())))
 }
 
 // packFor packs a key for the receiver. It omits the ancestors' values if there is a single version

@@ -217,14 +217,16 @@ func (r *Replica) Sum() [2]uint64 {
 // Get returns the key's versions sorted by dot, including tombstones, or nil if there are none. The
 // slice is immutable and may be retained.
 func (r *Replica) Get(key string) []Version {
-	e, _ := r.objects.get(key)
-	return e.Versions
+	if c := r.objects.find(key); c != nil {
+		return r.objects.versions(c, nil)
+	}
+	return nil
 }
 
 // Sole returns the key's version if it has exactly one, which may be a tombstone or have expired.
 // Unlike Get, it does not allocate.
 func (r *Replica) Sole(key string) (v Version, ok bool) {
-	c := r.objects.trie.find(hashed(key))
+	c := r.objects.find(key)
 	ok = c != nil && r.objects.sole(c, &v)
 	return v, ok
 }
@@ -256,7 +258,7 @@ func (r *Replica) storedContext(key string) clock.Context {
 	if r.stripQueue.keys == 0 {
 		return nil
 	}
-	return r.objects.context(r.objects.trie.find(hashed(key)))
+	return r.objects.context(r.objects.find(key))
 }
 
 // All yields every key that has a value, with its versions. The keys are sorted only if the replica

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/btree"
+
+	"github.com/kvnode/kvnode/internal/keycache"
 )
 
 // entry is the decoded form of a key, read from its cell or about to be written to it. Invariant: a
@@ -27,12 +29,13 @@ func (e *entry) isEmpty() bool {
 	return len(e.Versions) == 0 && len(e.Context) == 0
 }
 
-// store holds a replica's entries. A single index, the hash trie, serves reads, repair and the
-// audit.
+// store holds a replica's entries. The hash trie has all of them, in the order that repair and the
+// audit need. Its hash is expensive, so lookups try a cache first.
 type store struct {
 	cells
 
 	trie  hashTrie
+	cache keycache.Cache[cell]
 	order *order // nil unless the replica is ordered
 }
 
@@ -40,17 +43,63 @@ func (s *store) len() int { return s.trie.count }
 
 // get returns the key's entry and whether it exists. The versions may be retained.
 func (s *store) get(key string) (entry, bool) {
-	e := s.load(hashed(key), nil)
+	e := s.lookup(key, nil)
 	return e, e.cell != nil
 }
 
-// load is like get but decodes a single version into buf.
-func (s *store) load(at hashedKey, buf *[1]Version) entry { return s.read(at, s.trie.find(at), buf) }
+// lookup is like get but decodes a single version into buf.
+func (s *store) lookup(key string, buf *[1]Version) entry {
+	c := s.cached(key)
+	at, isKnown := c.storedHash()
+	if !isKnown {
+		at = hashed(key)
+	}
+	if c == nil {
+		c = s.findAndCache(at)
+	}
+	return s.read(at, c, buf)
+}
+
+// load is like lookup for a key whose hash is known. It adds nothing to the cache.
+func (s *store) load(at hashedKey, buf *[1]Version) entry {
+	c := s.cached(at.key)
+	if c == nil {
+		c = s.trie.find(at)
+	}
+	return s.read(at, c, buf)
+}
+
+// find returns the key's cell, or nil.
+func (s *store) find(key string) *cell {
+	if c := s.cached(key); c != nil {
+		return c
+	}
+	return s.findAndCache(hashed(key))
+}
+
+// cached returns the key's cell if the cache has it, and nil otherwise.
+func (s *store) cached(key string) *cell {
+	if c := s.cache.Find(key); c != nil && c.key() == key {
+		return c
+	}
+	return nil
+}
+
+func (s *store) findAndCache(at hashedKey) *cell {
+	c := s.trie.find(at)
+	if c != nil {
+		s.cache.Add(at.key, c, s.len())
+	}
+	return c
+}
 
 // read decodes a cell, which may be nil.
 func (s *store) read(at hashedKey, c *cell, buf *[1]Version) entry {
 	if c == nil {
 		return entry{at: at}
+	}
+	if w := c.wide(); w != nil {
+		at.key = w.name // so that all logs share one copy
 	}
 	return entry{Object: Object{Versions: s.versions(c, buf), Context: s.context(c)}, sum: c.sum, at: at, cell: c}
 }
@@ -62,13 +111,20 @@ func (s *store) put(old, e *entry) {
 	case old.cell == nil && e.isEmpty():
 	case old.cell == nil:
 		s.trie.put(slot{e.at.keyHash, s.replace(nil, e)}, s.actual)
+		s.cache.Fit(s.len())
 		s.order.add(e.at.key)
 	case e.isEmpty():
 		s.trie.remove(old.at, old.sum[1])
+		s.cache.Replace(old.at.key, old.cell, nil)
+		s.cache.Fit(s.len())
 		s.release(old.cell)
 		s.order.remove(old.at.key)
 	default:
-		s.trie.change(old.at, s.replace(old.cell, e), e.sum[1]-old.sum[1])
+		s.trie.updatePath(old.at.keyHash, 0, e.sum[1]-old.sum[1])
+		if c := s.replace(old.cell, e); c != old.cell {
+			s.trie.change(old.at, c)
+			s.cache.Replace(old.at.key, old.cell, c)
+		}
 	}
 }
 
@@ -87,7 +143,7 @@ func (s *store) all() iter.Seq2[string, entry] {
 func (s *store) ascend(from string) iter.Seq2[string, entry] {
 	return func(yield func(string, entry) bool) {
 		var rooms slab[[1]Version]
-		s.ascendKeys(from, func(key string) bool { return yield(key, s.load(hashed(key), rooms.one())) })
+		s.ascendKeys(from, func(key string) bool { return yield(key, s.lookup(key, rooms.one())) })
 	}
 }
 

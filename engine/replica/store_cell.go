@@ -37,11 +37,12 @@ type flatCell struct {
 type wideCell struct {
 	cell
 
-	parity        uint64 // XOR of the halves of sum when it was last computed; detects a corrupt sum
 	name          string
-	storedContext clock.Context
 	several       *[]Version // nil if the only version is in one
 	one           Version
+	storedContext clock.Context
+	keyHash       uint64
+	parity        uint64 // XOR of keyHash and the halves of sum when that was computed; detects corruption
 }
 
 // Cell flags.
@@ -77,7 +78,15 @@ func (c *cell) flat() *flatCell { return (*flatCell)(unsafe.Pointer(c)) }
 // versions again.
 func (c *cell) isSumVerified() bool {
 	w := c.wide()
-	return w != nil && w.parity == w.sum[0]^w.sum[1]
+	return w != nil && w.parity == w.sum[0]^w.sum[1]^w.keyHash
+}
+
+// storedHash returns the key with its hash, if the cell has an intact copy of that. c may be nil.
+func (c *cell) storedHash() (at hashedKey, ok bool) {
+	if !c.isSumVerified() {
+		return at, false
+	}
+	return hashedKey{c.wide().keyHash, c.wide().name}, true
 }
 
 // tail returns n of the bytes that follow a flat cell, starting at offset from.
@@ -189,9 +198,9 @@ func (cs *cells) replace(old *cell, e *entry) *cell {
 		w = &wideCell{cell: cell{flags: cellWide}, name: e.at.key}
 	}
 	if e.isSummed {
-		w.parity = e.sum[0] ^ e.sum[1]
+		w.parity = e.sum[0] ^ e.sum[1] ^ e.at.keyHash
 	}
-	w.sum, w.storedContext = e.sum, e.Context
+	w.sum, w.keyHash, w.storedContext = e.sum, e.at.keyHash, e.Context
 	switch len(e.Versions) {
 	case 0:
 		w.several, w.one = new([]Version), Version{}

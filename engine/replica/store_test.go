@@ -85,6 +85,17 @@ func TestWriteToleratesCorruptFingerprintOfKeyWithAncestry(t *testing.T) {
 	requireIntact(t, a, b)
 }
 
+func TestDeleteToleratesCorruptHashOfKeyWithAncestry(t *testing.T) {
+	t.Parallel()
+	a, b := twins(t, 10)
+	put(t, a, "7", "pear")
+	replica.BreakKeyHash(a, "7")
+	del(t, a, "7")
+	send(t, a, b)
+	requireSame(t, a, b)
+	requireIntact(t, a, b)
+}
+
 func TestWhatWasWrittenAloneReachesOthersByAFullTransfer(t *testing.T) {
 	t.Parallel()
 	a, b := twins(t, 2)

@@ -164,10 +164,9 @@ func (t *hashTrie) sumError() uint64 {
 	return sum
 }
 
-// change replaces the cell of an existing key. by is the difference between the new and the old
-// fingerprint.
-func (t *hashTrie) change(k hashedKey, c *cell, by uint64) {
-	leaf, bits := t.updatePath(k.keyHash, 0, by)
+// change replaces the cell of an existing key. The caller updates the sums.
+func (t *hashTrie) change(k hashedKey, c *cell) {
+	leaf, bits := t.leaf(k.keyHash)
 	i, _ := leaf.keys.search(k, bits)
 	leaf.keys[i].cell = c
 }

@@ -27,19 +27,24 @@ const (
 
 // VersionTagOf returns the tag of the versions, which must be sorted by dot.
 func VersionTagOf(vs []Version) VersionTag {
+	return VersionTag(encodeVersionTag(make([]byte, 0, 64), vs)) // inlined, so it need not allocate
+}
+
+// encodeVersionTag encodes the tag of the versions into b, which must be empty.
+func encodeVersionTag(b []byte, vs []Version) []byte {
 	if IsAbsent(vs) {
-		return ""
+		return b
 	}
-	b := append(make([]byte, 0, 64), tagDots)
+	b = append(b, tagDots)
 	for _, v := range vs {
 		id := v.Dot.Actor.Bytes()
 		b = binary.AppendUvarint(append(b, id[:]...), v.Dot.Counter)
 	}
 	if len(vs) > maxTagDots {
 		sum := xxh3.Hash128(b).Bytes()
-		b = append([]byte{tagHash}, sum[:]...)
+		b = append(append(b[:0], tagHash), sum[:]...)
 	}
-	return VersionTag(b)
+	return b
 }
 
 // ParseVersionTag validates a tag from an untrusted source. It returns ErrMalformed for an invalid
@@ -90,10 +95,11 @@ type Precondition struct {
 
 // checkPreconditions looks for an entry of w.If that is satisfied, and gives the write that entry's
 // context.
-func (r *Replica) checkPreconditions(w *Write, old entry) error {
+func (r *Replica) checkPreconditions(w *Write, current *entry) error {
 	if w.If == nil {
 		return nil
 	}
+	old := *current
 	expired := HasExpired(old.Versions, w.Time)
 	if expired {
 		old.Versions = nil

@@ -83,7 +83,7 @@ type Done struct {
 // Check returns the error that Write would return, without changing anything.
 func (r *Replica) Check(w Write) error {
 	var buf [1]Version
-	old := r.objects.load(hashed(w.Key), &buf)
+	old := r.objects.lookup(w.Key, &buf)
 	_, err := r.check(&w, &old)
 	return err
 }
@@ -92,7 +92,7 @@ func (r *Replica) Check(w Write) error {
 // with ErrContextAhead, ErrConflict, ErrBehind or ErrTooManySiblings.
 func (r *Replica) Write(w Write) (Written, error) {
 	buf := &scratch{}
-	old := r.objects.load(hashed(w.Key), &buf.old)
+	old := r.objects.lookup(w.Key, &buf.old)
 	kept, err := r.check(&w, &old)
 	if err != nil {
 		return Written{}, fmt.Errorf("write %q: %w", w.Key, err)
@@ -113,7 +113,7 @@ func (r *Replica) Write(w Write) (Written, error) {
 // nil.
 func (r *Replica) Set(w Write) (Done, error) {
 	defer func() { r.scratch = scratch{} }()
-	old := r.objects.load(hashed(w.Key), &r.scratch.old)
+	old := r.objects.lookup(w.Key, &r.scratch.old)
 	kept, err := r.check(&w, &old)
 	if err != nil {
 		return Done{}, fmt.Errorf("write %q: %w", w.Key, err)
@@ -160,7 +160,7 @@ func (r *Replica) mutate(w *Write, old, next *entry, buf *[1]Version) clock.Dot 
 // check validates a write and returns the versions that survive it. If the write has preconditions,
 // it also sets the write's context.
 func (r *Replica) check(w *Write, old *entry) ([]Version, error) {
-	if err := r.checkPreconditions(w, *old); err != nil {
+	if err := r.checkPreconditions(w, old); err != nil {
 		return nil, err
 	}
 	if w.Context[r.self] > r.clock.Base(r.self) {
