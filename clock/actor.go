@@ -12,6 +12,9 @@ import (
 // ActorSize is the encoded size of an actor in bytes.
 const ActorSize = 16
 
+// shortBytes is the number of an actor's bytes that are displayed.
+const shortBytes = 4
+
 // Actor identifies one incarnation of a node: 128 random bits, generated at every start and never
 // reused. A node that has lost its memory therefore cannot issue the same dot twice.
 //
@@ -83,7 +86,7 @@ func (a Actor) String() string {
 // Short returns the first 8 hexadecimal digits, for display.
 func (a Actor) Short() string {
 	b := a.Bytes()
-	return hex.EncodeToString(b[:4])
+	return hex.EncodeToString(b[:shortBytes])
 }
 
 // Compare orders actors by their bytes and returns -1, 0 or +1.

@@ -2,6 +2,7 @@ package clock
 
 import (
 	"cmp"
+	"encoding/hex"
 	"strconv"
 )
 
@@ -27,5 +28,7 @@ func (d Dot) Compare(e Dot) int {
 
 // String formats the dot for display: "a1b2c3d4:17".
 func (d Dot) String() string {
-	return d.Actor.Short() + ":" + strconv.FormatUint(d.Counter, 10)
+	id := d.Actor.Bytes()
+	b := hex.AppendEncode(make([]byte, 0, 32), id[:shortBytes])
+	return string(strconv.AppendUint(append(b, ':'), d.Counter, 10))
 }

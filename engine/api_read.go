@@ -16,7 +16,7 @@ import (
 
 // Get reads one key. With ErrNotFound it still returns an entry, whose Context records that the key
 // was seen to be absent.
-func (e *Engine) Get(ctx context.Context, table, key string) (Entry, error) {
+func (e *Engine) Get(ctx context.Context, table, key string) (entry Entry, err error) {
 	if err := tablerules.CheckKey(key); err != nil {
 		return Entry{}, err
 	}
@@ -24,8 +24,7 @@ func (e *Engine) Get(ctx context.Context, table, key string) (Entry, error) {
 	if err != nil {
 		return Entry{}, err
 	}
-	entry := e.read(ctx, t, key)
-	if isAbsent(entry) {
+	if e.readInto(ctx, &entry, t, key); len(entry.Siblings) == 0 || entry.Deleted {
 		return entry, ErrNotFound
 	}
 	return entry, nil
@@ -46,7 +45,10 @@ func (e *Engine) Value(ctx context.Context, table, key string) (value []byte, ve
 		return e.redisValueOf(ctx, t, strings.Clone(key))
 	}
 	p := t.partition(key)
-	if v, isSole := p.sole(key); isSole && !v.Deleted && len(e.core.unexpired([]replica.Version{v})) > 0 {
+	p.mu.RLock() // p.sole would copy the version twice more
+	v, isSole := p.rep.Sole(key)
+	p.mu.RUnlock()
+	if isSole && !v.Deleted && (v.Ends.IsNever() || len(e.core.unexpired([]replica.Version{v})) > 0) {
 		return v.Value, v.Dot, nil
 	}
 	versions := t.visible(replica.Canonical(e.core.unexpired(p.versions(key))))
@@ -73,7 +75,7 @@ func (e *Engine) GetMany(ctx context.Context, table string, keys []string) ([]En
 		if err := tablerules.CheckKey(key); err != nil {
 			return nil, err
 		}
-		entries[i] = e.read(ctx, t, key)
+		e.readInto(ctx, &entries[i], t, key)
 	}
 	return entries, nil
 }
@@ -86,12 +88,22 @@ func (e *Engine) readable(ctx context.Context, name string) (*table, error) {
 	return e.core.store.table(name)
 }
 
-func (e *Engine) read(ctx context.Context, t *table, key string) Entry {
+func (e *Engine) read(ctx context.Context, t *table, key string) (entry Entry) {
+	e.readInto(ctx, &entry, t, key)
+	return entry
+}
+
+// readInto is read for callers that would otherwise copy the entry. out must be zero.
+func (e *Engine) readInto(ctx context.Context, out *Entry, t *table, key string) {
 	versions, seen := t.partition(key).readDots(key, make([]clock.Dot, 0, usualActors))
 	versions = e.core.unexpired(versions)
-	entry := e.entry(ctx, t, key, canonical(versions))
-	entry.Context = e.core.tokenOf(t, key, seen, versions)
-	return entry
+	if len(versions) == 1 && !versions[0].Deleted && !t.isRedis() && !isTyped(versions[0]) {
+		out.Key, out.Value, out.State, out.Siblings = key, versions[0].Value, Single, publicVersions(versions)
+		e.core.showExpiry(out, t, versions)
+	} else {
+		*out = e.entry(ctx, t, key, canonical(versions))
+	}
+	out.Context = e.core.tokenOf(t, key, seen, versions)
 }
 
 // entry builds the Entry that a reader sees of versions, which must be in canonical order. It may

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/binary"
@@ -53,16 +54,17 @@ func (c *Core) tokenOf(t *table, key string, seen []clock.Dot, versionTag []repl
 		return "" // there is no secret before a node is ready, and no reader either
 	}
 	var tag []byte
+	binding := tokenBinding(t, key)
 	if c.store.understands(releaseTwo) {
-		tag = appendTag(make([]byte, 0, 64), t, key, replica.VersionTagOf(versionTag))
+		tag = appendTag(make([]byte, 0, 64), binding, replica.VersionTagOf(versionTag))
 	}
-	return backend.JoinContext(tag, c.store.signer.appendToken(make([]byte, 0, 192), secrets[0], t, key, seen))
+	return backend.JoinContext(tag, c.store.signer.appendToken(make([]byte, 0, 192), secrets[0], binding, seen))
 }
 
 // appendToken encodes a token into b, which must be empty.
-func (s *signer) appendToken(b, secret []byte, t *table, key string, seen []clock.Dot) []byte {
+func (s *signer) appendToken(b, secret []byte, binding uint64, seen []clock.Dot) []byte {
 	b = append(b, tokenVersion)
-	b = binary.BigEndian.AppendUint64(b, tokenBinding(t, key))
+	b = binary.BigEndian.AppendUint64(b, binding)
 	for _, d := range seen {
 		id := d.Actor.Bytes()
 		b = binary.AppendUvarint(append(b, id[:]...), d.Counter)
@@ -194,7 +196,7 @@ type keyedMAC struct {
 // appendCode appends the HMAC of body to b. The caller must not modify secret afterwards.
 func (s *signer) appendCode(b, secret, body []byte) []byte {
 	mac, _ := s.pool.Get().(*keyedMAC)
-	if mac == nil || !hmac.Equal(mac.secret, secret) {
+	if mac == nil || !bytes.Equal(mac.secret, secret) {
 		mac = &keyedMAC{Hash: hmac.New(sha256.New, secret), secret: secret}
 	}
 	defer s.pool.Put(mac)
@@ -211,21 +213,19 @@ func (s *signer) appendCode(b, secret, body []byte) []byte {
 const tagCheck = 8
 
 // appendTag encodes a tag into b, which must be empty.
-func appendTag(b []byte, t *table, key string, versionTag replica.VersionTag) []byte {
+func appendTag(b []byte, binding uint64, versionTag replica.VersionTag) []byte {
 	b = append(append(b, backend.TagVersion), versionTag...)
-	return binary.BigEndian.AppendUint64(b, checkTag(t, key, b))
+	return binary.BigEndian.AppendUint64(b, checkTag(binding, b))
 }
 
-func checkTag(t *table, key string, body []byte) uint64 {
-	return xxh3.HashSeed(body, tokenBinding(t, key))
-}
+func checkTag(binding uint64, body []byte) uint64 { return xxh3.HashSeed(body, binding) }
 
 func readTag(t *table, key string, tag []byte) (replica.VersionTag, error) {
 	if len(tag) < 1+tagCheck || tag[0] != backend.TagVersion {
 		return "", fmt.Errorf("%w (not a tag)", ErrBadContext)
 	}
 	body, check := tag[:len(tag)-tagCheck], tag[len(tag)-tagCheck:]
-	if binary.BigEndian.Uint64(check) != checkTag(t, key, body) {
+	if binary.BigEndian.Uint64(check) != checkTag(tokenBinding(t, key), body) {
 		return "", fmt.Errorf("%w (it was read from another key or table)", ErrBadContext)
 	}
 	versionTag, err := replica.ParseVersionTag(body[1:])

@@ -21,7 +21,7 @@ func tokenTable() *table {
 func tokenSecret() []byte { return []byte("sixteen bytes of") }
 
 func encodeToken(secret []byte, t *table, key string, seen clock.Context) string {
-	return backend.JoinContext(nil, new(signer).appendToken(nil, secret, t, key, appendLastDots(nil, seen)))
+	return backend.JoinContext(nil, new(signer).appendToken(nil, secret, tokenBinding(t, key), appendLastDots(nil, seen)))
 }
 
 func decodeToken(secrets [][]byte, t *table, key, text string) (clock.Context, error) {

@@ -61,7 +61,7 @@ func (e *Engine) Put(ctx context.Context, table string, kvs []KV, opts ...WriteO
 		}
 		ws = append(ws, w)
 	}
-	return e.write(ctx, table, ws, kvs, GatherOptions(opts...))
+	return e.write(ctx, table, ws, kvs, e.gather(opts))
 }
 
 // Delete removes keys and returns their previous entries. Deleting an absent key is not an error.
@@ -71,7 +71,24 @@ func (e *Engine) Delete(ctx context.Context, table string, keys []string, opts .
 	for i, key := range keys {
 		ws[i] = replica.Write{Key: key, Delete: true}
 	}
-	return e.write(ctx, table, ws, nil, GatherOptions(opts...))
+	return e.write(ctx, table, ws, nil, e.gather(opts))
+}
+
+// gather is GatherOptions without an allocation.
+func (e *Engine) gather(opts []WriteOption) (out WriteOptions) {
+	if len(opts) == 0 {
+		return out
+	}
+	o, _ := e.writeOptions.Get().(*WriteOptions)
+	if o == nil {
+		o = new(WriteOptions)
+	}
+	for _, opt := range opts {
+		opt(o)
+	}
+	out, *o = *o, WriteOptions{}
+	e.writeOptions.Put(o)
+	return out
 }
 
 // write implements Put and Delete. For a put, kvs are the arguments from which ws were built.
@@ -451,7 +468,7 @@ func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts 
 	if err := checkValue(key, value); err != nil {
 		return err
 	}
-	o, ws, kvs := GatherOptions(opts...), []replica.Write{{Key: key, Value: value}}, []KV{{Key: key, Value: value}}
+	o, ws, kvs := e.gather(opts), []replica.Write{{Key: key, Value: value}}, []KV{{Key: key, Value: value}}
 	t, err := e.writable(ctx, table, ws, o)
 	if err != nil {
 		return err

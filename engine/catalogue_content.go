@@ -101,17 +101,11 @@ func (e *Engine) admitReferences(ctx context.Context, name string, from TableOpt
 }
 
 // hasContent reports whether the cluster is known to have, or to have had, a content table.
-func (s *store) hasContent() bool {
-	select {
-	case <-s.contentInUse:
-		return true
-	default:
-		return false
-	}
-}
+func (s *store) hasContent() bool { return s.isContentInUse.Load() }
 
 func (s *store) noteContentLocked(isInUse bool) {
 	if isInUse && !s.hasContent() {
+		s.isContentInUse.Store(true)
 		close(s.contentInUse)
 	}
 }

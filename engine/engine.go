@@ -29,6 +29,7 @@ type Engine struct {
 	stepState    stepState
 	settling     settling
 	redisReaders sync.Pool
+	writeOptions sync.Pool // of zero *WriteOptions
 
 	ctx    context.Context //nolint:containedctx // the engine's own lifetime, which its goroutines share
 	cancel context.CancelFunc

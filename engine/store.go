@@ -32,8 +32,10 @@ type store struct {
 	codec     record.Codec
 	// invited is closed when the first table directory is known.
 	invited chan struct{}
-	// contentInUse is closed when the first content table or marker is known.
-	contentInUse chan struct{}
+	// contentInUse is closed when the first content table or marker is known. isContentInUse says
+	// the same, and is cheaper to check.
+	contentInUse   chan struct{}
+	isContentInUse atomic.Bool
 	// opened is incremented whenever a table is opened or closed.
 	opened atomic.Uint64
 	// viewsVersion is incremented whenever some table's conflicts may resolve differently.

@@ -39,8 +39,16 @@ func New(host Host, kinds ...Kind) *Router {
 // Route returns what serves a table. Exactly one result is not nil: the backend of a kind outside the
 // engine, the engine, or an error. The table need not exist; whatever is returned will say so.
 func (r *Router) Route(ctx context.Context, table string) (Backend, *engine.Engine, error) {
+	if e := r.host.Engine(); e != nil && r.servesAll(e) && kv.CallOptionsOf(ctx).AtLeast == 0 {
+		return nil, e, nil
+	}
 	_, b, e, err := r.route(ctx, table)
 	return b, e, err
+}
+
+// servesAll reports whether the engine is ready and no other kind of table is in use.
+func (r *Router) servesAll(e *engine.Engine) bool {
+	return e.Ready() && !slices.ContainsFunc(r.kinds, func(k Kind) bool { return k.InUse(e) })
 }
 
 // route is like Route, but also returns the kind that the backend belongs to.
