@@ -210,6 +210,7 @@ linters:
             - github.com/kvnode/kvnode/internal/content/ref$
             - github.com/kvnode/kvnode/internal/content/source$
             - github.com/kvnode/kvnode/internal/content/valueio$
+            - github.com/kvnode/kvnode/internal/bufpool$
           deny:
             - {pkg: github.com/kvnode/kvnode, desc: "the engine knows only its own packages, kv, what engines share of it, and clock"}
             - {pkg: github.com/nats-io, desc: "the engine speaks Peers"}
@@ -512,6 +513,7 @@ linters:
           allow:
             - github.com/kvnode/kvnode/bus/links$
             - github.com/kvnode/kvnode/bus/memory$
+            - github.com/kvnode/kvnode/internal/bufpool$
           deny:
             - {pkg: github.com/kvnode/kvnode, desc: "the bus carries bytes between names and knows no other package"}
             - {pkg: github.com/tetratelabs, desc: "only plugins runs WebAssembly"}

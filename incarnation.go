@@ -15,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/bufpool"
 	"github.com/kvnode/kvnode/internal/datadir"
 	"github.com/kvnode/kvnode/internal/feed/publisher"
 	"github.com/kvnode/kvnode/internal/feed/registry"
@@ -390,6 +391,9 @@ func (p *peers) Broadcast(lane int, payload []byte) error {
 func (p *peers) Send(to string, lane int, payload []byte) error {
 	return ignoreUnreachable(p.NATS.Send(to, lane, payload))
 }
+
+// Recycle returns a frame's memory to the pool from which the bus and the engine take it.
+func (*peers) Recycle(payload []byte) { bufpool.Put(payload) }
 
 func (p *peers) SetRoutes(addrs []string) error {
 	return errors.Join(p.NATS.SetRoutes(addrs), p.members.Save(addrs))

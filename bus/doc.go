@@ -23,7 +23,8 @@
 //
 //   - port.go, lane.go, frame.go: the data path, from Send to the receiver.
 //   - nats.go: opening and closing. nats_server.go configures the embedded server, nats_client.go
-//     connects a lane to a server, and nats_external.go monitors an external one.
+//     connects a lane to a server, nats_pipe.go reads from the embedded one, and nats_external.go
+//     monitors an external one.
 //   - routes.go: which peers are dialled, heartbeats, and detection of silent peers.
 //   - join.go: waiting for the first route, and probing addresses to explain a failure.
 //   - tls.go, tls_trust.go: authentication by shared secret or by CA. tls_switch.go changes TLS

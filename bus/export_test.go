@@ -3,6 +3,7 @@ package bus
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -30,8 +31,10 @@ func NewAssembler(perSender, budget int) Assembler {
 	return Assembler{a: newAssembler(perSender, budget)}
 }
 
-// Take consumes one message.
-func (a Assembler) Take(raw []byte) (from string, payload []byte, ok bool) { return a.a.take(raw) }
+// Take consumes a copy of one message.
+func (a Assembler) Take(raw []byte) (from string, payload []byte, ok bool) {
+	return a.a.take(slices.Clone(raw))
+}
 
 // Held returns how many bytes unfinished payloads occupy.
 func (a Assembler) Held() int { return a.a.bytes }

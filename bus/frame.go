@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"sync"
+
+	"github.com/kvnode/kvnode/internal/bufpool"
 )
 
 // A frame is one network message. It carries a whole payload or one fragment of a payload:
@@ -176,6 +178,7 @@ func (a *assembler) take(raw []byte) (from string, payload []byte, ok bool) {
 		return from, f.body, true
 	}
 	payload, ok = a.add(from, f)
+	bufpool.Put(raw)
 	return from, payload, ok
 }
 
@@ -224,7 +227,7 @@ func (a *assembler) start(key partialKey, total int) *partial {
 		a.evict(func(partialKey) bool { return true })
 	}
 	fragments := (total + fragmentSize - 1) / fragmentSize
-	p := &partial{buf: make([]byte, total), have: make([]bool, fragments), missing: fragments}
+	p := &partial{buf: bufpool.Get(total), have: make([]bool, fragments), missing: fragments}
 	a.partials[key] = p
 	a.bytes += total
 	return p

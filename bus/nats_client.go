@@ -3,12 +3,10 @@ package bus
 import (
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 )
 
@@ -24,7 +22,7 @@ type client struct {
 	conn    atomic.Pointer[nats.Conn]
 	subs    []*nats.Subscription
 	status  connStatus
-	arrived chan *nats.Msg
+	arrived chan *nats.Msg // stays empty with an embedded server; see pipe
 }
 
 // openClient connects l and subscribes it.
@@ -33,7 +31,7 @@ func (n *NATS) openClient(l *lane) error {
 	l.client = c
 	url, options, queueLen := n.cfg.URL, append(n.externalOptions(&c.status), n.cfg.External.options()...), externalQueueLen
 	if n.server != nil {
-		options, queueLen = n.embeddedOptions(c), pipeQueueLen
+		options, queueLen = n.embeddedOptions(l), 0
 	}
 	c.arrived = make(chan *nats.Msg, queueLen)
 	options = append(
@@ -148,21 +146,6 @@ func (c *client) subscribeHeartbeats() error {
 	return nil
 }
 
-// collect moves the messages that have arrived to the inbox, and reports whether there were any.
-func (c *client) collect() (found bool) {
-	for {
-		select {
-		case msg := <-c.arrived:
-			if msg.Subject != c.lane.heartbeats {
-				c.lane.enqueue(msg.Data)
-				found = true
-			}
-		default:
-			return found
-		}
-	}
-}
-
 // pump moves messages from the channel, which can only bound their number, to the inbox, which
 // bounds their bytes.
 func (c *client) pump() {
@@ -185,58 +168,3 @@ func (c *client) publish(subject string, frame []byte) error {
 func (c *client) drain() error { return c.conn.Load().FlushTimeout(closeTimeout) }
 
 func (c *client) disconnect() { c.conn.Load().Close() }
-
-const (
-	// pipeRead is the maximum size of one read from the embedded server, in bytes.
-	pipeRead = 32 << 10
-	// pipeQueueLen is enough for all messages of one read, since each takes at least 16 bytes.
-	pipeQueueLen = pipeRead / 16
-)
-
-// pipeDialer opens a client's in-process connections to the embedded server.
-type pipeDialer struct {
-	server *server.Server
-	client *client
-}
-
-// pipe is an in-process connection to the embedded server. The read loop of the NATS client library
-// puts messages into the client's channel and then calls Read with no lock held. Draining the
-// channel in Read saves waking another goroutine.
-type pipe struct {
-	net.Conn
-
-	client *client
-}
-
-func (n *NATS) embeddedOptions(c *client) []nats.Option {
-	return []nats.Option{
-		nats.InProcessServer(pipeDialer{server: n.server, client: c}),
-		nats.UserInfo(laneAccounts()[c.lane.number], n.secret),
-		nats.ReconnectWait(50 * time.Millisecond),
-		nats.FlusherTimeout(0),       // the server always reads, and a deadline costs a timer for each write
-		nats.SkipSubjectValidation(), // names are escaped
-	}
-}
-
-// InProcessConn implements nats.InProcessConnProvider. It first hands any messages that the
-// previous read loop has left to the delivery goroutine. They must not be left for Read, which
-// would call the receiver while the client library holds its lock: the library does so while it
-// connects, including the reads that this takes.
-func (p pipeDialer) InProcessConn() (net.Conn, error) {
-	if p.client.collect() {
-		p.client.lane.inbox.notify()
-	}
-	conn, err := p.server.InProcessConn()
-	if err != nil {
-		return nil, fmt.Errorf("connect in process: %w", err)
-	}
-	return pipe{Conn: conn, client: p.client}, nil
-}
-
-// Read dispatches the messages of the previous read before it waits for more.
-func (p pipe) Read(b []byte) (int, error) {
-	if p.client.collect() {
-		p.client.lane.dispatch()
-	}
-	return p.Conn.Read(b[:min(len(b), pipeRead)])
-}

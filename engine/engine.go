@@ -164,9 +164,18 @@ func (e *Engine) save(f Save) {
 func (e *Engine) transmit(f Transmit) {
 	if f.To == "" {
 		e.check("broadcast", e.peers.Broadcast(f.Lane, f.Payload))
+		e.recycle(f.Payload) // not after Send, where several effects may share the payload
 		return
 	}
 	e.check("send", e.peers.Send(f.To, f.Lane, f.Payload))
+}
+
+// recycle lets the network reuse the memory of a mutation frame that has been broadcast or applied.
+// Replicas copy what they keep of it. Other kinds of frame may be referred to after their step.
+func (e *Engine) recycle(frame []byte) {
+	if r, ok := e.peers.(recyclingPeers); ok && len(frame) > 1 && frameKind(frame[1]) == frameMutations {
+		r.Recycle(frame)
+	}
 }
 
 // check reports the failure of an effect as an event. Repair makes up for frames that were not
@@ -392,6 +401,11 @@ func (e *Engine) stepLocked(last Input) {
 	s.batch = append(s.batch, last)
 	for _, effect := range e.core.Step(e.core.cfg.Now(), s.batch...) {
 		e.perform(effect)
+	}
+	for _, in := range s.batch {
+		if arrived, ok := in.(Arrived); ok {
+			e.recycle(arrived.Payload)
+		}
 	}
 	clear(s.batch)
 	s.batch = s.batch[:0]

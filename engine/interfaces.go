@@ -36,6 +36,13 @@ type DirectPeers interface {
 	ListenDirect(receive func(from string, lane int, payload []byte, more bool))
 }
 
+// recyclingPeers is implemented by Peers that copy what they send, and never deliver the same memory
+// twice.
+type recyclingPeers interface {
+	// Recycle takes a payload that was sent or received, and that the engine no longer refers to.
+	Recycle(payload []byte)
+}
+
 // Resolver turns the bytes of a module into a handler that resolves conflicts. It must be safe for
 // concurrent use.
 type Resolver interface {

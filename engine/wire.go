@@ -8,6 +8,7 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/record"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/bufpool"
 )
 
 // Every frame begins with the protocol version and its kind. The rest is one deterministic CBOR
@@ -360,7 +361,7 @@ type codec struct{ record.Codec }
 // frame encodes a message with its header.
 func (c codec) frame(kind frameKind, msg any) []byte {
 	if f, is := msg.(fastFrame); is {
-		return f.appendTo(append(make([]byte, 0, 2+f.sizeHint()), protocolVersion, byte(kind)))
+		return f.appendTo(append(bufpool.Get(2 + f.sizeHint())[:0], protocolVersion, byte(kind)))
 	}
 	body := c.Encode(msg)
 	out := make([]byte, 0, 2+len(body))

@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -269,7 +270,7 @@ func (n *node) step(in ...engine.Input) {
 	n.catalogue = n.driver.Mark("", "")
 	n.noteTables()
 	repairs := n.driver.Transfers()
-	effects := n.driver.Step(n.w.now, in...)
+	effects := n.stepAndRecycle(in)
 	if n.driver.Packed() {
 		n.setsAside()
 	}
@@ -290,6 +291,23 @@ func (n *node) step(in ...engine.Input) {
 			n.perform(e)
 		}
 	}
+}
+
+// stepAndRecycle runs a step, and then overwrites the mutation frames that it was given, as a real
+// network does when it reuses their memory. It copies them first, since other nodes share them.
+func (n *node) stepAndRecycle(in []engine.Input) []engine.Effect {
+	var frames [][]byte
+	for i := range in {
+		if f, ok := in[i].(engine.Arrived); ok && engine.FrameName(f.Payload) == "mutations" {
+			f.Payload = slices.Clone(f.Payload)
+			in[i], frames = f, append(frames, f.Payload)
+		}
+	}
+	effects := n.driver.Step(n.w.now, in...)
+	for _, frame := range frames {
+		clear(frame)
+	}
+	return effects
 }
 
 func (n *node) perform(effect engine.Effect) {
