@@ -442,26 +442,6 @@ func (e *Engine) sendWithoutAcks(t *table, done []replica.Written, level AckLeve
 
 func metSiblings(d replica.Written) bool { return len(d.Previous) > 1 || len(d.Versions) > 1 }
 
-func (e *Engine) awaitWaiter(ctx context.Context, w *waiter) (int, error) {
-	type result struct {
-		acked int
-		err   error
-	}
-	over := make(chan result, 1)
-	w.done = func(acked int, err error) { over <- result{acked, err} }
-	e.writers.Add(1)
-	defer e.writers.Add(-1)
-	e.post(await{w})
-	select {
-	case r := <-over:
-		return r.acked, r.err
-	case <-ctx.Done():
-		return 1, fmt.Errorf("%w: %w", ErrNotAcknowledged, ctx.Err())
-	case <-e.ctx.Done():
-		return 1, fmt.Errorf("%w: %w", ErrNotAcknowledged, ErrClosed)
-	}
-}
-
 // Set is a faster Put for one key, for callers that need neither the previous value nor a causal
 // context. Options and errors are those of Put. The value is copied.
 func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts ...WriteOption) error {

@@ -43,6 +43,7 @@ type Engine struct {
 	moving sync.Mutex // held while the keys of a renamed table are moved
 
 	writers     atomic.Int64  // number of writers waiting for acks
+	resuming    atomic.Int64  // those that are answered but have yet to run; see write_resume.go
 	failedBatch atomic.Uint64 // number of the last disk batch that failed
 
 	readyOnce sync.Once
