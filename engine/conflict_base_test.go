@@ -369,6 +369,25 @@ func TestSaveIsMergedWithWhatWasReadBeforeItsNodeMissedMuch(t *testing.T) {
 	}
 }
 
+func TestBurstOfLargeValuesIsPrunedAtTheNextTick(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const room = 256 << 10
+		c := enginetest.NewCluster(t, 1)
+		for _, name := range []string{"a", "b"} {
+			c.Start(name, func(cfg *engine.Config) { cfg.LateBytes = room })
+			require.NoError(t, c.Node(name).AwaitReady(t.Context()))
+		}
+		create(t, c.Node("a"), "carts", "base")
+		for overwritten := range 4 {
+			put(t, c.Node("a"), "carts", "k", strings.Repeat(strconv.Itoa(overwritten), room/8))
+			c.Pass(2 * engine.TickInterval)
+			for _, name := range c.Names() { // only pruning updates the gauge
+				require.GreaterOrEqual(t, c.Node(name).Stats().LateBytes, int64(overwritten*room/8), name)
+			}
+		}
+	})
+}
+
 // TestValuesForLateWritersHaveTheirBound checks that the oldest values are evicted, and that
 // conflicts based on them are known to lack their base.
 func TestValuesForLateWritersHaveTheirBound(t *testing.T) {

@@ -141,9 +141,11 @@ func (c *Core) pruneHistory() {
 	s := c.store
 	s.runTime += max(c.now.Sub(c.lastTick), 0)
 	s.noteRunning(c.now, c.cfg.CloseAfter)
-	if c.now.Before(c.nextHistoryPrune) {
+	// Large values can fill the history many times over within one interval.
+	if c.now.Before(c.nextHistoryPrune) && c.outgoing.unprunedBytes < c.cfg.LateBytes/8 {
 		return
 	}
+	c.outgoing.unprunedBytes = 0
 	c.nextHistoryPrune = c.now.Add(historyPruneInterval)
 	var parts []*partition
 	for _, t := range s.sortedTables() {

@@ -32,6 +32,8 @@ type outgoing struct {
 	sequence uint64
 	sent     map[uint64]*sentFrame
 	acks     pendingAcks
+	// unprunedBytes counts the mutations sent and received since the history was last pruned.
+	unprunedBytes int64
 	// buffer holds the delta being sent or received, and encoded the groups of the next frame. Both
 	// are reused to avoid allocations.
 	buffer  replica.Buffer
@@ -126,6 +128,7 @@ func (o *outgoing) sendMutations(f mutationsFrame, sent []sentGroup, size int) {
 	s := &sentFrame{groups: sent, at: o.now}
 	s.missing = o.sendToAll(f.Sequence, o.codec.frame(frameMutations, f), size)
 	o.encoded = o.encoded[:0]
+	o.unprunedBytes += int64(size)
 	if len(s.missing) > 0 {
 		o.sent[f.Sequence] = s
 	}
@@ -175,6 +178,7 @@ func (o *outgoing) applyGroup(g mutationGroup) error {
 	}
 	delta.Objects = slices.DeleteFunc(delta.Objects, func(object replica.Packed) bool { return o.store.hasLostMutation(p, object) })
 	delta = delta.Without(o.store.isRetired)
+	o.unprunedBytes += int64(len(g.Delta))
 	var changed []string
 	p.update(func(r *replica.Replica) {
 		before := r.NumConflicts()
