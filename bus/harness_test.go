@@ -77,6 +77,7 @@ type node struct {
 	mu      sync.Mutex
 	got     []message
 	heard   map[string]int // hellos, by sender and payload
+	lane    int            // the lane whose hellos count: late ones of the other lane prove nothing
 	changed chan struct{}
 }
 
@@ -92,7 +93,9 @@ func (n *node) receive(from string, lane int, payload []byte) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if text := string(payload); text == hello || text == directHello {
-		n.heard[from+" "+text]++
+		if lane == n.lane {
+			n.heard[from+" "+text]++
+		}
 	} else {
 		n.got = append(n.got, message{from: from, lane: lane, payload: string(payload)})
 	}
@@ -135,10 +138,11 @@ func (n *node) messages() []message {
 	return slices.Clone(n.got)
 }
 
-func (n *node) forgetHellos() {
+func (n *node) expectHellos(lane int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.heard)
+	n.lane = lane
 }
 
 func (n *node) hears(payload string, others ...*node) bool {
@@ -152,7 +156,7 @@ func awaitConnected(t *testing.T, nodes ...*node) {
 	t.Helper()
 	for lane := range bus.NumLanes {
 		for _, n := range nodes {
-			n.forgetHellos()
+			n.expectHellos(lane)
 		}
 		awaitConnectedInLane(t, lane, nodes)
 	}
