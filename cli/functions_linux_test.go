@@ -7,11 +7,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/internal/testsize"
 )
 
 // TestFunctionsCanBeCalledAsTheManualAndTheHelpDescribe runs the introduction of FUNCTIONS.md and its
 // section on calls, and then the examples in the help, which use the same tables and plugins.
 func TestFunctionsCanBeCalledAsTheManualAndTheHelpDescribe(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	t.Parallel()
 	root, err := filepath.Abs("..")
 	require.NoError(t, err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/plugintest"
 )
@@ -44,6 +45,7 @@ func TestTrapsOfHostFunctionsSayWhy(t *testing.T) {
 }
 
 func TestAPanicInGoIsATrapThatNamesIt(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	m := load(t, plugintest.BuildGo(t, "testdata/modules/maporder"), plugins.Limits{})
 	require.Equal(t, "exit status 2: panic: the key is trap", trap(t, m, conflict("trap", "a", "b")).Reason)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/plugins/abi"
 	"github.com/kvnode/kvnode/plugins/examples"
 	"github.com/kvnode/kvnode/plugins/plugintest"
@@ -17,6 +18,7 @@ import (
 // This test follows the base from the store through a module to the client. Without the base, the
 // merge could not tell a field that one side changed from one that it left alone.
 func TestDocumentThatBothSidesOfASplitChangedIsMergedFieldByField(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	t.Parallel()
 	ctx := testContext(t)
 	l := lab(t, nil, "a", "b", "c")

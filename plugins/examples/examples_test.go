@@ -90,8 +90,9 @@ func TestLoopRunsOutOfFuel(t *testing.T) {
 
 // TestCartIsBuiltFromItsSource compares what the committed module and one built now do.
 func TestCartIsBuiltFromItsSource(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	committed := load(t, examples.Cart())
-	built := testsize.Pick(interpret, load)(t, plugintest.BuildGo(t, "plugins/examples/cart"))
+	built := load(t, plugintest.BuildGo(t, "plugins/examples/cart"))
 	for _, c := range []struct {
 		values []string
 		want   string

@@ -184,6 +184,7 @@ func TestBuildMakesAModuleThatDecidesAsTheFixturesSayAndBreaksNoProperty(t *test
 }
 
 func TestAFunctionProjectBuildsAndPassesItsChecks(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	p, _, err := project.CreateFunction(t.TempDir(), "counts", "go")
 	require.NoError(t, err)
 	buildsAndPassesChecks(t, p)

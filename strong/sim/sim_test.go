@@ -84,6 +84,7 @@ func TestShardHistories(t *testing.T) {
 }
 
 func TestOneSeedGivesOneShardHistory(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	t.Parallel()
 	for i := range max(*seedCount/3, 1) {
 		o := sim.Options{Seed: *seedFirst + uint64(i)}

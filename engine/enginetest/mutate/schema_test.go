@@ -8,9 +8,12 @@ import (
 
 	"github.com/rogpeppe/go-internal/txtar"
 	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/internal/testsize"
 )
 
 func TestMutantsShareAProgramUnlessTheirCodeForbidsIt(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	archive, err := txtar.ParseFile("testdata/small.txtar")
 	require.NoError(t, err)
 	root := t.TempDir()

@@ -16,6 +16,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/redis/script"
 	"github.com/kvnode/kvnode/internal/resp"
+	"github.com/kvnode/kvnode/internal/testsize"
 )
 
 func newRunner() *script.Runner {
@@ -127,7 +128,7 @@ func TestLimitsAbortTheRun(t *testing.T) {
 			"local function f(...) f(...) end f(s:byte(1, 7000))",
 		},
 	} {
-		for _, body := range bodies {
+		for _, body := range testsize.Pick(bodies[:1], bodies) {
 			t.Run(limit, func(t *testing.T) {
 				var err error
 				size := allocatedBytes(func() { _, err = run(r, prelude+"return {pcall(function() "+body+" end)}") })
