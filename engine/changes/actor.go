@@ -82,8 +82,12 @@ func (l listener) Changed(key string, n replica.KeyChange) {
 		state := l.actorLocked(m.Dot.Actor)
 		state.base.raise(l.partition, m.Base)
 		state.top.raise(l.partition, m.Dot.Counter)
-		r := l.appendLocked(key, k, state)
-		r.partition, r.counter, r.base = l.partition, max(r.counter, m.Dot.Counter), m.Base
+		// No reader can resume from below the floor, so only a current one needs a mutation there.
+		// Most keys of a large full transfer are below it, since they come in random order.
+		if max(m.Dot.Counter, m.Base) > state.floor[l.partition] || len(l.readers) > 0 {
+			r := l.appendLocked(key, k, state)
+			r.partition, r.counter, r.base = l.partition, max(r.counter, m.Dot.Counter), m.Base
+		}
 		// Only an actor with mutations above its base has gaps.
 		hasGaps = hasGaps || len(state.gaps) > 0 || state.top[l.partition] > m.Base
 	}

@@ -61,6 +61,22 @@ func TestHotKeyEvictsNoOtherKey(t *testing.T) {
 	require.LessOrEqual(t, w.Len(), 1024)
 }
 
+func TestMutationBelowTheFloorIsKeptOnlyForCurrentReaders(t *testing.T) {
+	w, actor := newWritten(), clock.ActorFrom([clock.ActorSize]byte{1})
+	w.Listener(3).Skipped(actor, 4, clock.Entry{Ext: []clock.Interval{{Lo: 4, Hi: 4}}})
+	w.write("unwatched")
+	require.Zero(t, w.Len())
+
+	r := w.Follow()
+	w.write("watched")
+	require.Equal(t, []string{"watched"}, keysOf(t, r))
+	r.Close()
+
+	w.counter = 4
+	w.write("above the floor")
+	require.Equal(t, 2, w.Len())
+}
+
 func TestAFullLogForgetsTheOldestKeyAndSaysSo(t *testing.T) {
 	w := newWritten()
 	tooOld, slow := w.position(), w.Follow()
