@@ -162,6 +162,10 @@ func (r *repairs) takeChunk(t *transfer, f chunkFrame) (done bool, err error) {
 		r.retirement.dropRetired(answer.Clock)
 	}
 	r.store.counters.repaired.Add(uint64(len(f.Answer)))
+	if t.intake.IsFull() { // Take then logs only the mutations that one of these members may lack
+		known := r.members.knownActors()
+		t.p.update(func(rep *replica.Replica) { rep.Collect(known) })
+	}
 	var changed []string
 	t.p.update(func(rep *replica.Replica) {
 		before := rep.NumConflicts()

@@ -166,7 +166,7 @@ func (r *Replica) mergeObject(p Packed, base, ahead clock.Context) bool {
 // were merged now and the transfer broke off, two replicas with equal clocks would have different
 // data.
 func (r *Replica) mustPostpone(p Packed, old []Version, seenThere func(clock.Dot) bool) bool {
-	if r.incoming == nil || !r.incoming.isApplying {
+	if r.incoming == nil || !r.incoming.isApplying || len(old) == 0 {
 		return false
 	}
 	isUnknown := func(d clock.Dot) bool { return !r.has(d) }
@@ -273,7 +273,9 @@ func (r *Replica) learn(d clock.Dot, key string) {
 		}
 		r.clock.Add(d)
 	}
-	r.log.add(d, key)
+	if !r.incoming.isReplicated(d) {
+		r.log.add(d, key)
+	}
 	r.noteLearned(d)
 }
 

@@ -91,6 +91,31 @@ func TestMutationsThatReachTheReceiverAnotherWayAreNotMissed(t *testing.T) {
 
 // These keys have the same XXH3 hash, which anybody can arrange: if the first eight bytes equal the
 // hash's secret, the next eight are ignored.
+func TestWalkLogsOnlyMutationsThatAMemberMayLack(t *testing.T) {
+	const keys = 100
+	for _, atThird := range []uint64{0, 60, keys} {
+		a, b, third := open(1), open(2), open(3).Self()
+		for i := range keys {
+			put(t, a, fmt.Sprint("key", i), "value")
+		}
+		a.Collect(nil)
+		b.Witness(a.Self(), a.Clock())
+		for n := range atThird {
+			b.WitnessDots(third, []clock.Dot{{Actor: a.Self(), Counter: n + 1}})
+		}
+		x := begin(a, b, true)
+		x.take(t, x.answer(t, 1)) // the first answer begins in StageLog
+		b.Collect([]clock.Actor{a.Self(), third})
+		for !x.done {
+			x.take(t, x.answer(t, 4<<10))
+		}
+		require.Equal(t, a.Sum(), b.Sum())
+		for n := uint64(1); n <= keys; n++ {
+			require.Equal(t, n > atThird, b.Logs(clock.Dot{Actor: a.Self(), Counter: n}), "mutation %d", n)
+		}
+	}
+}
+
 func TestKeysThatShareAHashEndTheirTransfer(t *testing.T) {
 	a, b := open(1), open(2)
 	const keys = 200

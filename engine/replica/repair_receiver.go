@@ -29,6 +29,8 @@ type IncomingTransfer struct {
 	// the end of the transfer; see mustPostpone.
 	isApplying bool
 	postponed  []postponedObject
+	// replicated covers mutations that all other members have. It is set only in StageWalk.
+	replicated clock.Context
 }
 
 // postponedObject is an object with the Base of the delta in which it came.
@@ -130,6 +132,9 @@ func (in *IncomingTransfer) touch(key string, old []Version) {
 // and whether the transfer is complete. After a complete transfer the caller should call Tidy until
 // that returns false.
 //
+// In StageWalk, mutations that all members of the last Collect are known to have bypass the dot
+// log, so a caller whose members may have changed should call that first.
+//
 // It returns the errors of Receive, or ErrStale if the transfer has been superseded or makes no
 // progress. Keys may have changed even then.
 func (r *Replica) Take(in *IncomingTransfer, a *Answer) (changed []string, done bool, err error) {
@@ -138,6 +143,9 @@ func (r *Replica) Take(in *IncomingTransfer, a *Answer) (changed []string, done 
 	}
 	if err := r.validateAnswer(in, a); err != nil {
 		return nil, false, fmt.Errorf("take: %w", err)
+	}
+	if in.replicated = nil; in.next.Stage == StageWalk {
+		in.replicated = r.replicatedPart(a.Delta.Base)
 	}
 	in.isApplying = true
 	changed, err = r.Receive(a.Delta)
@@ -163,6 +171,32 @@ func (r *Replica) Take(in *IncomingTransfer, a *Answer) (changed []string, done 
 		changed, done = append(changed, r.finish(in)...), true
 	}
 	return sorted(changed), done, nil
+}
+
+// replicatedPart returns the part of base that all other members are known to have.
+func (r *Replica) replicatedPart(base clock.Context) clock.Context {
+	var part clock.Context
+	for _, member := range r.members {
+		mark := r.watermarks[member]
+		switch {
+		case member == r.self:
+			continue
+		case mark == nil:
+			return nil
+		case part == nil:
+			part = base.Clone()
+		}
+		for a, n := range part {
+			part[a] = min(n, mark.Base(a))
+		}
+	}
+	return part
+}
+
+// isReplicated reports whether the transfer is delivering d to the last member that lacked it. The
+// next Collect would drop such a dot from the log, so it need not be logged. in may be nil.
+func (in *IncomingTransfer) isReplicated(d clock.Dot) bool {
+	return in != nil && in.isApplying && in.replicated.Covers(d)
 }
 
 func sorted(keys []string) []string {
