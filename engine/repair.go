@@ -58,6 +58,8 @@ type repairs struct {
 	finishing map[servedID]*servedTransfer
 	// due queues the served transfers that have a pull to answer.
 	due []*servedTransfer
+	// encoded is the buffer in which their answers are encoded, one at a time.
+	encoded []byte
 	// arrived queues the incoming transfers that have a chunk to apply.
 	arrived []*transfer
 	losses  losses

@@ -220,6 +220,9 @@ func (r *repairs) dropTransfers(member clock.Actor) {
 func (r *repairs) expireTransfers() {
 	r.forgetTransfers(func(t *transfer) bool { return t.chunk == nil && r.now.Sub(t.alive) > r.timeoutFor(t.peer) })
 	r.forgetServed(func(s *servedTransfer) bool { return s.answer == nil && r.now.After(s.deadline) })
+	if len(r.serving) == 0 {
+		r.encoded = nil
+	}
 	for _, p := range r.members.sorted {
 		p.chunks.free(func(f windowFrame) bool { return r.now.Sub(f.at) > maxTransferIdle })
 	}
@@ -389,7 +392,8 @@ func (r *repairs) serveSlice(s *servedTransfer) (sent bool) {
 	// After Gone the peer starts a new transfer.
 	chunk := chunkFrame{ID: s.p.id, Xfer: s.id.id, Step: s.step, Gone: err != nil}
 	if err == nil {
-		chunk.Answer = s.answer.AppendBinary(nil)
+		r.encoded = s.answer.AppendBinary(r.encoded[:0])
+		chunk.Answer = r.encoded
 	}
 	if to, connected := r.members.peers[s.id.to]; connected {
 		r.sent++
@@ -402,6 +406,7 @@ func (r *repairs) serveSlice(s *servedTransfer) (sent bool) {
 	case s.answer.Stage == replica.StageDone:
 		delete(r.serving, s.id)
 		r.finishing[s.id] = s
+		s.plan = nil // frees its buffer
 	}
 	s.answer, s.deadline = nil, r.now.Add(maxTransferIdle)
 	r.sendChunk(s.id.to, chunk)

@@ -72,7 +72,7 @@ var frames = [...]struct {
 	frameProbe:          {"probe", func(c *Core) receiver { return on(c, c.repair.onProbe) }},
 	frameClocks:         {"clocks", func(c *Core) receiver { return on(c, c.repair.onClocks) }},
 	framePull:           {"pull", func(c *Core) receiver { return on(c, c.repair.onPull) }},
-	frameChunk:          {"chunk", func(c *Core) receiver { return on(c, c.repair.onChunk) }},
+	frameChunk:          {"chunk", func(c *Core) receiver { return onFast(c, readChunk, c.repair.onChunk) }},
 	frameVerdict:        {"verdict", func(c *Core) receiver { return on(c, c.conflicts.onVerdict) }},
 	frameBeat:           {"beat", func(c *Core) receiver { return on(c, c.heartbeats.onBeat) }},
 	frameRetire:         {"closing", func(c *Core) receiver { return on(c, c.retirement.onRetire) }},

@@ -263,6 +263,24 @@ func TestQuickFramesHaveTheBytesOfTheCodec(t *testing.T) {
 	}
 }
 
+func TestQuickChunksAgreeWithTheCodec(t *testing.T) {
+	c := record.NewCodec()
+	id := catalogue.PartitionID{Table: "carts", Epoch: 300, Index: 15}
+	usual := chunkFrame{ID: id, Xfer: 1 << 32, Step: 24, Retirements: math.MaxUint64, Answer: []byte("answer")}
+	for _, f := range []chunkFrame{usual, {ID: id, Gone: true}, {Same: true}, {}} {
+		require.Equal(t, c.Encode(f), f.appendTo(nil))
+		require.Equal(t, f.Answer != nil, readAlike(t, c, readChunk, c.Encode(f)))
+	}
+	body := c.Encode(usual)
+	for i := range body {
+		require.False(t, readAlike(t, c, readChunk, body[:i]))
+		for damaged := slices.Clone(body); damaged[i] != body[i]-1; {
+			damaged[i]++
+			readAlike(t, c, readChunk, damaged)
+		}
+	}
+}
+
 func TestQuickReadersTakeNothingThatTheCodecReadsOtherwise(t *testing.T) {
 	c := record.NewCodec()
 	mutations, acks := usualFrames(2)

@@ -21,6 +21,7 @@ type Plan struct {
 	theirs   clock.Clock // what the receiver is known to have
 	sent     clock.Clock // the dots sent in StageLog
 	reported clock.Clock // the clock at the time of the latest sums and removal flags
+	buffer   Buffer      // holds the objects of the latest answer
 }
 
 // walkKeys limits the keys visited during one hold of the lock.
@@ -71,9 +72,9 @@ func NewAnswer(q Question) *Answer {
 // Answer adds to a until it holds about maxBytes (but at least one object) or walkKeys keys have
 // been visited. If more is true, the caller may release the lock to let others run and then call
 // Answer again with the same a. It modifies only p and a, not the replica. ErrStale ends the
-// transfer.
+// transfer. The objects of an answer are valid until the plan's next question is answered.
 func (r *Replica) Answer(p *Plan, q Question, a *Answer, maxBytes int) (more bool, err error) {
-	if !r.open(a, maxBytes) {
+	if !r.open(p, a, maxBytes) {
 		return false, nil
 	}
 	p.addWatermark(r.watermarks[p.to])
@@ -104,18 +105,28 @@ func (p *Plan) addWatermark(mark *clock.Clock) {
 
 // open prepares the answer for more objects. All objects in an answer share one Base, so it returns
 // false, ending the answer, if the clock's bases have changed since objects were added.
-func (r *Replica) open(a *Answer, maxBytes int) bool {
+func (r *Replica) open(p *Plan, a *Answer, maxBytes int) bool {
 	switch {
 	case a.out != nil && a.out.base.Equal(r.clock.Bases()):
 	case a.out != nil && len(a.out.objects) > 0:
 		return false
 	default:
-		a.out = new(r.packer(&Buffer{}, maxBytes))
+		a.out = new(r.packer(p.nextBuffer(), maxBytes))
 	}
 	if a.seen == nil {
 		a.seen = map[string]struct{}{}
 	}
 	return true
+}
+
+// nextBuffer returns the memory of the previous answer, with room for as many versions in one block.
+func (p *Plan) nextBuffer() *Buffer {
+	b := &p.buffer
+	b.base = nil // a receiver in the same process may have retained it
+	if n := cap(b.objects); n > cap(b.versions.block) {
+		b.versions.block = make([]Version, 0, n)
+	}
+	return b
 }
 
 // answerLog packs the keys of the logged mutations in C0 that the receiver lacks, starting at
@@ -208,7 +219,7 @@ func (r *Replica) packFor(p *Plan, e entry) Packed {
 // answerWalk packs the keys that the receiver may need, starting at the hash a.Place.
 func (r *Replica) answerWalk(p *Plan, a *Answer, left *int) (more bool) {
 	fits, sole := true, a.out.version()
-	ended := r.objects.trie.ascend(a.Place, func(k slot) bool {
+	ended := r.objects.trie.ascendPrefetching(a.Place, func(k slot) bool {
 		a.Place = k.keyHash
 		if *left--; *left < 0 {
 			return false

@@ -96,6 +96,14 @@ func (c *cell) tail(from, n int) []byte {
 
 func (c *cell) value() []byte { return c.tail(int(c.keyLen), int(c.valueLen)) }
 
+// inlineValue returns the value of a flat cell, or nil for a wide one.
+func (c *cell) inlineValue() []byte {
+	if c.wide() != nil {
+		return nil
+	}
+	return c.value()
+}
+
 func (c *cell) expiry() []byte { return c.tail(int(c.keyLen)+int(c.valueLen), len(Instant{})) }
 
 // key returns the key without copying it. Retaining a flat cell's key also keeps its value alive.

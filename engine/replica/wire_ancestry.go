@@ -141,12 +141,14 @@ func (d *decoder) ancestries(vs []Version) {
 	}
 }
 
-// asFromRoot sets fromRoot on p, allocating it if it is nil. A forgotten ancestry stays forgotten.
+// asFromRoot sets fromRoot on p, which may be nil. A forgotten ancestry stays forgotten.
 func (d *decoder) asFromRoot(p *Ancestry) *Ancestry {
 	if p == nil {
-		p = d.buf.ancestries.one()
-		p.fromRoot = true
-		return p
+		if d.root == nil {
+			d.root = d.buf.ancestries.one()
+			d.root.fromRoot = true
+		}
+		return d.root
 	}
 	p.fromRoot = len(p.ancestors) > 0
 	return p

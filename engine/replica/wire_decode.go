@@ -44,6 +44,7 @@ type decoder struct {
 	actors []clock.Actor
 	base   clock.Context
 	buf    *Buffer
+	root   *Ancestry // shared by the message's versions that overwrote nothing
 }
 
 func (d *decoder) malformed(what string) error {
