@@ -119,24 +119,35 @@ func conflictID(table string, epoch uint64, key, siblings string) string {
 	return hex.EncodeToString(sum[:6])
 }
 
-// noticeConflict examines a key that has just changed. If it has siblings that differ, the conflict
+// noticeConflict examines keys that have just changed. If one has siblings that differ, the conflict
 // is journaled and queued.
-func (c *conflictManager) noticeConflict(t *table, key string) {
-	var versions []replica.Version
-	if _, isSole := t.partition(key).sole(key); !isSole {
-		versions = t.siblings(key)
+func (c *conflictManager) noticeConflict(t *table, keys ...string) {
+	var candidates []string
+	for _, key := range keys {
+		var versions []replica.Version
+		if _, isSole := t.partition(key).sole(key); !isSole {
+			versions = t.siblings(key)
+		}
+		if len(versions) < 2 {
+			t.views.drop(key)
+			continue
+		}
+		t.batches.newGarbage.Add(1)
+		if len(collapse(versions)) < 2 {
+			continue
+		}
+		if candidates == nil {
+			candidates = c.mergerCandidates(t)
+		}
+		c.recordConflict(t, key, versions, chooseMerger(candidates, t.name, key))
 	}
-	if len(versions) < 2 {
-		t.views.drop(key)
-		return
-	}
-	t.batches.newGarbage.Add(1)
-	if len(collapse(versions)) < 2 {
-		return
-	}
+}
+
+// recordConflict journals and queues a conflict, and reports it unless it was known.
+func (c *conflictManager) recordConflict(t *table, key string, versions []replica.Version, merger string) {
 	first := c.journal.noteOf(versions, withOrigin(Conflict{
 		ID: conflictID(t.name, t.epoch, key, siblingsHash(versions)), Table: t.name, Key: key,
-		Merger: c.merger(t, key), Time: c.now.UTC(), Type: t.conflictType(versions),
+		Merger: merger, Time: c.now.UTC(), Type: t.conflictType(versions),
 	}, c.store.originOf(versions)))
 	if first {
 		c.report(Event{Kind: EventConflict, Table: t.name, Key: key, Attrs: []slog.Attr{slog.Int("siblings", len(versions))}})
@@ -153,9 +164,7 @@ func (c *conflictManager) isRescanDue() bool { return c.rescan || c.members.gene
 // rebuildJournal adds all open conflicts and their quarantines to the journal.
 func (c *conflictManager) rebuildJournal() {
 	for _, t := range c.store.sortedTables() {
-		for _, key := range t.conflicts() {
-			c.noticeConflict(t, key)
-		}
+		c.noticeConflict(t, t.conflicts()...)
 	}
 	c.store.mu.RLock()
 	defer c.store.mu.RUnlock()
@@ -164,27 +173,37 @@ func (c *conflictManager) rebuildJournal() {
 	}
 }
 
-// merger returns the name of the ready, connected member that runs the handler for a key. It uses
-// rendezvous hashing (Thaler and Ravishankar, 1996).
+// merger returns the name of the ready, connected member that runs the handler for a key.
 func (c *conflictManager) merger(t *table, key string) string {
+	return chooseMerger(c.mergerCandidates(t), t.name, key)
+}
+
+// mergerCandidates returns the names of the members that can be mergers for a table.
+func (c *conflictManager) mergerCandidates(t *table) []string {
 	if t.options.Local {
-		return c.cfg.Name
+		return []string{c.cfg.Name}
 	}
 	rewriter := c.rewriterOf(t)
-	best, weight := "", uint64(0)
-	vote := func(name string) {
-		b := append(append(make([]byte, 0, stackBufferBytes), name...), 0)
-		b = append(append(append(b, t.name...), 0), key...)
-		if w := xxh3.Hash(b); best == "" || w > weight {
-			best, weight = name, w
-		}
-	}
+	names := make([]string, 0, 1+len(c.members.sorted))
 	if c.boot.ready && c.leaving == nil && c.loader.rewriter() == rewriter {
-		vote(c.cfg.Name)
+		names = append(names, c.cfg.Name)
 	}
 	for _, p := range c.members.sorted {
 		if p.hello.Ready && !p.hello.Leaving && p.hello.Rewriter == rewriter {
-			vote(p.hello.Name)
+			names = append(names, p.hello.Name)
+		}
+	}
+	return names
+}
+
+// chooseMerger picks one of the candidates by rendezvous hashing (Thaler and Ravishankar, 1996).
+func chooseMerger(candidates []string, table, key string) string {
+	best, weight := "", uint64(0)
+	for _, name := range candidates {
+		b := append(append(make([]byte, 0, stackBufferBytes), name...), 0)
+		b = append(append(append(b, table...), 0), key...)
+		if w := xxh3.Hash(b); best == "" || w > weight {
+			best, weight = name, w
 		}
 	}
 	return best

@@ -39,21 +39,14 @@ func (j Job) String() string {
 	return fmt.Sprintf("%s/%s conflict %s record %.8s", j.t.name, j.key, j.conflict(), j.record)
 }
 
-// cacheKey identifies the job's input in the view cache. A conflict that was resolved without its
-// base is resolved again once the base is known.
-func (j Job) cacheKey() string {
-	switch {
-	case j.isNew:
-		return j.siblings + " new"
-	case j.given() == nil:
-		return j.siblings + " without base"
-	}
-	return j.siblings
+// input identifies the job in the view cache.
+func (j Job) input() viewInput {
+	return viewInput{siblings: j.siblings, handler: j.record, isNew: j.isNew, hasBase: j.given() != nil}
 }
 
-func (j Job) cached() (view, bool) { return j.t.views.get(j.key, j.cacheKey(), j.record) }
+func (j Job) cached() (view, bool) { return j.t.views.get(j.key, j.input()) }
 
-func (j Job) cache(v view) { j.t.views.put(j.key, j.cacheKey(), j.record, v) }
+func (j Job) cache(v view) { j.t.views.put(j.key, j.input(), v) }
 
 // awaitsBase reports whether the value of the base is missing and a peer may still have it.
 func (j Job) awaitsBase() bool {

@@ -34,6 +34,7 @@ type journalEntry struct {
 
 	siblings []replica.Version // without ancestry; used while Versions is empty
 	end      State             // how it ended, if known
+	bytes    int               // the result of valueBytes
 }
 
 func newJournal() *journal { return &journal{m: map[string]*journalEntry{}} }
@@ -49,7 +50,7 @@ func (j *journal) noteOf(siblings []replica.Version, c Conflict) (first bool) {
 	held, ok := j.m[c.ID]
 	first = !ok || held.Merger == "" && c.Merger != ""
 	if ok {
-		j.bytes -= held.valueBytes()
+		j.bytes -= held.bytes
 		held.amend(c)
 	} else {
 		held = j.addLocked(c)
@@ -60,7 +61,8 @@ func (j *journal) noteOf(siblings []replica.Version, c Conflict) (first bool) {
 			held.siblings = append(held.siblings, v)
 		}
 	}
-	j.bytes += held.valueBytes()
+	held.bytes = held.valueBytes()
+	j.bytes += held.bytes
 	j.trimLocked()
 	return first
 }
@@ -110,7 +112,7 @@ func (j *journal) trimLocked() {
 	for len(j.order) > 1 && (len(j.order) > maxJournal || j.bytes > maxJournalBytes) {
 		old := j.order[0]
 		j.order[0], j.order = nil, j.order[1:] // avoids moving the other entries
-		j.bytes -= old.valueBytes()
+		j.bytes -= old.bytes
 		delete(j.m, old.ID)
 		clear(old.siblings)
 		*old = journalEntry{siblings: old.siblings[:0]}

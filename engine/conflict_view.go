@@ -110,27 +110,33 @@ type viewRules struct {
 // views, and has since shrunk by at least this factor.
 const looseViews = 64
 
+// viewInput identifies what a key's view was computed from. A conflict that was resolved without
+// its base is resolved again once the base is known.
+type viewInput struct {
+	siblings, handler string
+	isNew, hasBase    bool
+}
+
 type cachedView struct {
-	siblings string
-	handler  string
-	view     view
+	input viewInput
+	view  view
 }
 
 func newViewCache() *viewCache {
 	return &viewCache{m: map[string]*cachedView{}}
 }
 
-func (c *viewCache) get(key, siblings, handler string) (view, bool) {
+func (c *viewCache) get(key string, input viewInput) (view, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	v, ok := c.m[key]
-	if !ok || v.siblings != siblings || v.handler != handler {
+	if !ok || v.input != input {
 		return view{}, false
 	}
 	return v.view, true
 }
 
-func (c *viewCache) put(key, siblings, handler string, v view) {
+func (c *viewCache) put(key string, input viewInput, v view) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.m) >= maxViews {
@@ -139,7 +145,7 @@ func (c *viewCache) put(key, siblings, handler string, v view) {
 			break
 		}
 	}
-	c.m[key] = &cachedView{siblings: siblings, handler: handler, view: v}
+	c.m[key] = &cachedView{input: input, view: v}
 	c.peak = max(c.peak, len(c.m))
 }
 

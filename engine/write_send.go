@@ -215,9 +215,7 @@ func (o *outgoing) changed(p *partition, keys []string) {
 	if err != nil {
 		return
 	}
-	for _, key := range keys {
-		o.conflicts.noticeConflict(t, key)
-	}
+	o.conflicts.noticeConflict(t, keys...)
 }
 
 func (o *outgoing) confirmSent(seq uint64, s *sentFrame, by clock.Actor) {

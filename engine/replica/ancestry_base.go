@@ -157,6 +157,9 @@ func (anc *Ancestry) provablyLacks(v Version, other *Ancestry) bool {
 
 // haveDisjointRoots reports whether it is certain that no two siblings share an ancestor.
 func haveDisjointRoots(siblings []Version) bool {
+	if areRoots(siblings) {
+		return true
+	}
 	old := slices.DeleteFunc(slices.Clone(siblings), func(v Version) bool { return v.Past.isRoot() })
 	for i, v := range old {
 		if !v.Past.hasSingleRoot() && len(old) > 1 || slices.ContainsFunc(old[:i], func(w Version) bool { return w.Past.ancestors[0].Dot == v.Past.ancestors[0].Dot }) {
