@@ -200,18 +200,18 @@ func newInbox(limit int) *inbox {
 func (box *inbox) put(raw []byte) bool {
 	box.mu.Lock()
 	defer box.mu.Unlock()
-	if box.bytes+len(raw) > box.limit && len(box.queue) > 0 {
+	if box.bytes+cap(raw) > box.limit && len(box.queue) > 0 {
 		return false
 	}
 	box.queue = append(box.queue, raw)
-	box.bytes += len(raw)
+	box.bytes += cap(raw) // a reused buffer may be twice as large as its frame
 	return true
 }
 
 // notify wakes the goroutine that empties the inbox.
 func (box *inbox) notify() { signal(box.wake) }
 
-// size returns the number of bytes waiting.
+// size returns the number of bytes that the waiting frames occupy.
 func (box *inbox) size() int {
 	box.mu.Lock()
 	defer box.mu.Unlock()
