@@ -46,6 +46,7 @@ func (e *Engine) awaitWaiter(ctx context.Context, w *waiter) (int, error) {
 	}
 }
 
+// answer resumes the writer. The step calls it at most once.
 func (b *blockedWriter) answer(acked int, err error) {
 	b.acked, b.err = acked, err
 	b.engine.resuming.Add(1)
@@ -53,8 +54,8 @@ func (b *blockedWriter) answer(acked int, err error) {
 	close(b.answered)
 }
 
-// finish is called when the writer is answered, and when it stops waiting, which comes first if it
-// gives up. After both, it no longer counts as resuming.
+// finish is called twice, in either order: by the step when it answers, and by the writer when it
+// stops waiting. After the second call, the writer no longer counts as resuming.
 func (b *blockedWriter) finish() {
 	e := b.engine
 	if b.isHalfDone.Swap(true) && e.resuming.Add(-1) == 0 && len(e.inputs) > 0 {

@@ -32,7 +32,7 @@ type outgoing struct {
 	sequence uint64
 	sent     map[uint64]*sentFrame
 	acks     pendingAcks
-	// unprunedBytes counts the mutations sent and received since the history was last pruned.
+	// unprunedBytes is the size of the mutations sent and received since the last pruneHistory.
 	unprunedBytes int64
 	// buffer holds the delta being sent or received, and encoded the groups of the next frame. Both
 	// are reused to avoid allocations.

@@ -96,7 +96,8 @@ func (h *histories) evictionCutoff(oldest clock.Timestamp, maxBytes int64) clock
 	if h.size() <= maxBytes {
 		return 0
 	}
-	return oldest + 1 + clock.Timestamp(float64(h.now-oldest)*max(float64(h.size()-maxBytes)/float64(h.size()), 0.25))
+	excess := float64(h.size()-maxBytes) / float64(h.size())
+	return oldest + 1 + clock.Timestamp(float64(h.now-oldest)*max(excess, 0.25))
 }
 
 // trimHistory drops the steps of t that were overwritten before the given time.
@@ -110,11 +111,11 @@ func (r *Replica) trimHistory(t *history, before clock.Timestamp) {
 	r.endHistory(t.key.keyHash, func(p *Ancestry) bool { return p != nil && p.history == t })
 }
 
-// endHistory discards the history of the ancestry that satisfies is, which belongs to a key with the
+// endHistory discards the history of the matching ancestry, which must belong to a key with the
 // given hash. That ancestry becomes a candidate for CollectAged.
-func (r *Replica) endHistory(keyHash uint64, is func(*Ancestry) bool) {
+func (r *Replica) endHistory(keyHash uint64, matches func(*Ancestry) bool) {
 	var buf [1]Version
-	isOwner := func(v Version) bool { return is(v.Past) }
+	isOwner := func(v Version) bool { return matches(v.Past) }
 	c := r.objects.trie.findWhere(keyHash, func(c *cell) bool {
 		return slices.ContainsFunc(r.objects.versions(c, &buf), isOwner)
 	})

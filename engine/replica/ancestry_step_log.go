@@ -24,7 +24,7 @@ const (
 	// maxLoggedSteps limits the steps of one key in the log. The history of a busier key is
 	// extracted, so that maxSteps applies and it cannot evict those of all other keys.
 	maxLoggedSteps = 1024
-	// vacantStepBytes is the size of a place in the log whose step has been removed.
+	// vacantStepBytes is the approximate size of a slot whose step has been removed.
 	vacantStepBytes = 80
 )
 
