@@ -159,6 +159,7 @@ func (e *Engine) runJob(ctx context.Context, job *batchJob) {
 	case e.core.home.unsentBytes.Load() >= maxUnsentBytes:
 		job.err = errFull
 	default:
+		run.tx.Deadline = time.Now().Add(job.lateAt.Sub(e.core.cfg.Now()) + minBatchTime)
 		job.err = e.runLocked(ctx, job.t, job.grant, job.batch, &job.result)
 	}
 	if job.err == nil {

@@ -81,7 +81,7 @@ func (en *env) countRedisLocked(t *table, r *request, now replica.Instant) (int6
 	v.ExpireAt(now.UnixMilli())
 	w.Ends = r.expiryAfterIncr(w.Ends, redisExpiry(v.Expires), v.Exists())
 	if _, isNumber := v.Number(); v.Exists() && !isNumber {
-		return 0, notNumber(w.Key, fmt.Errorf("it is a %s", redis.TypeName(v.Kind)))
+		return 0, notNumber(w.Key, fmt.Errorf("it is a %s without a 64-bit number", redis.TypeName(v.Kind)))
 	}
 	sum, fits := v.Add(en.authorLocked(p, versions, v.Created), r.By)
 	if !fits {

@@ -24,7 +24,7 @@ func (s *state) openLibraries() {
 	stringLibrary := table(withMissing(s.stringFunctions(), "string", "find", "match", "gmatch", "gsub", "rep"))
 	s.globals.RawSetString("string", readOnly(l, stringLibrary))
 	s.globals.RawSetString("table", readOnly(l, table(s.tableFunctions())))
-	s.globals.RawSetString("redis", readOnly(l, table(withMissing(s.redisFunctions(), "redis", "log"))))
+	s.globals.RawSetString("redis", readOnly(l, table(s.redisFunctions())))
 	s.globals.RawSetString("math", readOnly(l, s.mathLibrary(l)))
 
 	s.tableMeta = table(functions{"__newindex": s.newIndex})

@@ -19,6 +19,7 @@ func (s *state) redisFunctions() functions {
 	return functions{
 		"call":               s.redisCall,
 		"error_reply":        s.errorReply,
+		"log":                func(*lua.LState) int { return 0 }, // clients must not be able to fill the node's log
 		"pcall":              func(l *lua.LState) int { return push(l, s.command(l)) },
 		"replicate_commands": func(l *lua.LState) int { return push(l, lua.LTrue) },
 		"sha1hex":            redisSHA1Hex,
