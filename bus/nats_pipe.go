@@ -54,29 +54,25 @@ func (d pipeDialer) InProcessConn() (net.Conn, error) {
 type pipe struct {
 	net.Conn
 
-	lane      *lane
-	in        *bufio.Reader
-	line      []byte // what the library has yet to read of the current line
-	hasQueued bool   // frames were put into the inbox since the last dispatch
+	lane        *lane
+	in          *bufio.Reader
+	line        []byte // what the library has yet to read of the current line
+	queuedBytes int    // of the messages that were put into the inbox since the last dispatch
 }
 
-type readerFunc func([]byte) (int, error)
-
-func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
-
 func newPipe(conn net.Conn, l *lane) *pipe {
-	p := &pipe{Conn: conn, lane: l}
-	p.in = bufio.NewReaderSize(readerFunc(func(b []byte) (int, error) {
-		p.dispatch() // the read may block
-		return conn.Read(b)
-	}), pipeBufferBytes)
-	return p
+	return &pipe{Conn: conn, lane: l, in: bufio.NewReaderSize(conn, pipeBufferBytes)}
 }
 
 // Read delivers messages to the lane until the server sends something else, and returns that.
 func (p *pipe) Read(b []byte) (int, error) {
 	defer p.dispatch() // the library may never read again
 	for len(p.line) == 0 {
+		// The server writes whole messages, but in small pieces. Waiting for the end of what it has
+		// lets the receiver handle them together.
+		if p.in.Buffered() == 0 || p.queuedBytes >= pipeBufferBytes {
+			p.dispatch()
+		}
 		line, err := p.in.ReadSlice('\n')
 		if err != nil {
 			return 0, err
@@ -110,15 +106,15 @@ func (p *pipe) readMessage(args []byte) error {
 	}
 	if !isHeartbeat {
 		p.lane.enqueue(raw)
-		p.hasQueued = true
+		p.queuedBytes += len(args) + len(raw)
 	}
 	_, err = p.in.Discard(len(lineEnd))
 	return err
 }
 
 func (p *pipe) dispatch() {
-	if p.hasQueued {
-		p.hasQueued = false
+	if p.queuedBytes > 0 {
+		p.queuedBytes = 0
 		p.lane.dispatch()
 	}
 }
