@@ -63,12 +63,13 @@ func NewClientWith(config ClientConfig) (*Client, error) {
 	}
 	config.Patience = cmp.Or(config.Patience, time.Second)
 	transport := newClientTransport(config)
-	for _, node := range all {
-		node.plain = newPlainClient(node.url, transport)
-		node.health.lock = make(chan struct{}, 1)
-	}
 	c := &Client{http: &http.Client{Transport: transport, CheckRedirect: config.checkRedirect}}
 	c.nodes = &endpoints{all: all, timeout: config.Patience, probe: c.probe}
+	for _, node := range all {
+		node.plain = newPlainClient(node.url, transport)
+		node.plain.AwaitFailure = func(ctx context.Context) error { return c.awaitFailure(ctx, node) }
+		node.health.lock = make(chan struct{}, 1)
+	}
 	return c, nil
 }
 
@@ -92,6 +93,8 @@ type request struct {
 	query        url.Values
 	header       http.Header
 	body         []byte
+	// contentType, if set, is added to header.
+	contentType string
 	// stream, if set, is sent instead of body.
 	stream io.Reader
 	// isRead marks a request that changes nothing although its method is not GET.
@@ -102,20 +105,39 @@ type request struct {
 	// needsHeaders is set if the caller reads the headers of a successful response, which the fast
 	// path omits.
 	needsHeaders bool
+	// isProbe marks a request that checks the node, and so gets no watchdog.
+	isProbe bool
 	// wasSent, if not nil, is set once the request may have reached the node.
 	wasSent *atomic.Bool
 }
 
 // target returns the path with the query.
 func (r request) target() string {
-	switch {
-	case len(r.query) == 0:
+	if len(r.query) == 0 {
 		return r.path
-	case strings.Contains(r.path, "?"):
-		return r.path + "&" + r.query.Encode()
-	default:
-		return r.path + "?" + r.query.Encode()
 	}
+	return r.path + querySeparator(r.path) + r.query.Encode()
+}
+
+// withParam appends a parameter to a path that may already have a query.
+func withParam(path, name, value string) string {
+	return path + querySeparator(path) + name + "=" + url.QueryEscape(value)
+}
+
+func querySeparator(path string) string {
+	if strings.Contains(path, "?") {
+		return "&"
+	}
+	return "?"
+}
+
+// withHeader sets a field in a header that may be nil.
+func withHeader(header http.Header, name, value string) http.Header {
+	if header == nil {
+		header = http.Header{}
+	}
+	header.Set(name, value)
+	return header
 }
 
 // send sends a request and returns a successful response, whose body the caller must close. For an
@@ -130,17 +152,15 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 	return c.sendTo(ctx, c.nodes.all[0], r)
 }
 
-func (c *Client) sendUnwatched(ctx context.Context, node *endpoint, r request) (*http.Response, error) {
-	resp, err := c.exchange(ctx, node, r)
+// receive converts an error response, and decodes a successful one if the request asks for that.
+func (e *endpoint) receive(ctx context.Context, r request, resp *http.Response) (*http.Response, error) {
 	switch {
-	case err != nil:
-		return nil, err
 	case resp.StatusCode >= http.StatusBadRequest:
 		defer closeBody(resp)
-		return resp, node.errorOf(r, resp)
+		return resp, e.errorOf(r, resp)
 	case r.answer != nil:
 		defer closeBody(resp)
-		return resp, node.decode(ctx, resp, r.answer)
+		return resp, e.decode(ctx, resp, r.answer)
 	default:
 		return resp, nil
 	}
@@ -247,11 +267,8 @@ func (e *endpoint) decode(ctx context.Context, resp *http.Response, out any) err
 
 // unmarshal is json.Unmarshal with a fast path for shortWritten.
 func unmarshal(raw []byte, out any) error {
-	if written, ok := out.(*WrittenJSON); ok {
-		if r, ok := parseShortWritten(raw); ok {
-			*written = r.written()
-			return nil
-		}
+	if written, ok := out.(*writtenAnswer); ok {
+		return written.unmarshal(raw)
 	}
 	return json.Unmarshal(raw, out)
 }
@@ -280,11 +297,7 @@ func (r request) withJSON(body any) (request, error) {
 	if err != nil {
 		return r, err
 	}
-	r.body = raw
-	if r.header == nil {
-		r.header = http.Header{}
-	}
-	r.header.Set("Content-Type", "application/json")
+	r.body, r.header = raw, withHeader(r.header, "Content-Type", "application/json")
 	return r, nil
 }
 

@@ -69,7 +69,7 @@ func (c *Client) OpenValue(ctx context.Context, table, key string) (io.ReadSeekC
 	d := &download{
 		get: func(header http.Header) (*http.Response, error) {
 			header.Set("Accept-Encoding", "identity") // a compressing proxy would hide the size
-			return c.send(ctx, request{method: http.MethodGet, path: tablePath(table, keySuffix(key)), header: header})
+			return c.send(ctx, request{method: http.MethodGet, path: keyTarget(table, key), header: header})
 		},
 		explain: func(err error) error { return c.unreachable(ctx, err) },
 	}

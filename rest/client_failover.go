@@ -99,7 +99,11 @@ func (b cancelingBody) Close() error {
 
 // probe checks whether a node is ready.
 func (c *Client) probe(ctx context.Context, node *endpoint) error {
-	resp, err := c.sendUnwatched(ctx, node, request{method: http.MethodGet, path: "/readyz", answer: new(HealthJSON)})
+	return c.sendProbe(ctx, node, "/readyz")
+}
+
+func (c *Client) sendProbe(ctx context.Context, node *endpoint, path string) error {
+	resp, err := c.sendTo(ctx, node, request{method: http.MethodGet, path: path, answer: new(HealthJSON), isProbe: true})
 	if err == nil {
 		closeBody(resp)
 	}

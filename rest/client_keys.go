@@ -20,8 +20,24 @@ import (
 type WriteOption func(*writeOptions)
 
 type writeOptions struct {
-	query  url.Values
-	header http.Header
+	ack      kv.AckLevel
+	ttl      *kv.TTL
+	previous bool
+	header   http.Header // nil unless the write has a condition
+}
+
+// request returns a request with the options. Its path includes their parameters.
+func (o writeOptions) request(method, path string) request {
+	if o.ack != "" {
+		path = withParam(path, "ack", string(o.ack))
+	}
+	if o.previous {
+		path = withParam(path, "previous", "true")
+	}
+	if o.ttl != nil {
+		path = withParam(path, "ttl", string(*o.ttl))
+	}
+	return request{method: method, path: path, header: o.header}
 }
 
 // WithContext bases a write of one key on an earlier read; see [kv.WithContext]. An empty context
@@ -29,7 +45,7 @@ type writeOptions struct {
 func WithContext(token string) WriteOption {
 	return func(o *writeOptions) {
 		if o.header.Del(headerContext); token != "" {
-			o.header.Set(headerContext, token)
+			o.header = withHeader(o.header, headerContext, token)
 		}
 	}
 }
@@ -37,38 +53,34 @@ func WithContext(token string) WriteOption {
 // IfUnchanged makes a write of one key fail with kv.ErrConflict unless the key is still as it was
 // at the read that returned the context; see [kv.IfUnchanged].
 func IfUnchanged(token string) WriteOption {
-	return func(o *writeOptions) { o.header.Set("If-Match", strconv.Quote(token)) }
+	return func(o *writeOptions) { o.header = withHeader(o.header, "If-Match", strconv.Quote(token)) }
 }
 
 // IfAbsent makes a write of one key fail with kv.ErrConflict if the key exists.
 func IfAbsent() WriteOption {
-	return func(o *writeOptions) { o.header.Set("If-None-Match", "*") }
+	return func(o *writeOptions) { o.header = withHeader(o.header, "If-None-Match", "*") }
 }
 
 // IfPresent is the opposite of IfAbsent.
 func IfPresent() WriteOption {
-	return func(o *writeOptions) { o.header.Set("If-Match", "*") }
+	return func(o *writeOptions) { o.header = withHeader(o.header, "If-Match", "*") }
 }
 
 // WithTTL sets the time to live of the written keys, overriding the table's default. kv.Forever
 // means no expiry. It applies only to Put and Incr.
 func WithTTL(ttl time.Duration) WriteOption {
-	return func(o *writeOptions) { o.query.Set("ttl", string(kv.TTLOf(ttl))) }
+	return func(o *writeOptions) { o.ttl = new(kv.TTLOf(ttl)) }
 }
 
 // WithAck overrides the table's acknowledgement level, unless level is empty.
 func WithAck(level kv.AckLevel) WriteOption {
-	return func(o *writeOptions) {
-		if o.query.Del("ack"); level != "" {
-			o.query.Set("ack", string(level))
-		}
-	}
+	return func(o *writeOptions) { o.ack = level }
 }
 
 // WithPrevious requests the entries that the write replaced. Without it, Written.Previous holds
 // only keys.
 func WithPrevious() WriteOption {
-	return func(o *writeOptions) { o.query.Set("previous", "true") }
+	return func(o *writeOptions) { o.previous = true }
 }
 
 // Put writes one key, or a batch that the node applies or refuses as a whole. On a table with
@@ -103,18 +115,19 @@ func putRequest(table string, kvs []kv.KV, o writeOptions) (request, error) {
 		for i, item := range kvs {
 			body.Entries[i] = newKVJSON(item)
 		}
-		return request{method: http.MethodPost, path: tablePath(table, "/entries"), query: o.query, header: o.header}.withJSON(body)
+		return o.request(http.MethodPost, tablePath(table, "/entries")).withJSON(body)
 	}
-	item := kvs[0]
+	item := &kvs[0]
+	path := keyTarget(table, item.Key)
 	switch {
 	case !item.Expires.IsZero():
-		o.query.Del("ttl")
-		o.query.Set("expires", item.Expires.UTC().Format(time.RFC3339Nano))
+		o.ttl, path = nil, withParam(path, "expires", item.Expires.UTC().Format(time.RFC3339Nano))
 	case item.Persistent:
-		o.query.Set("ttl", string(kv.NoTTL))
+		o.ttl = new(kv.NoTTL)
 	}
-	o.header.Set("Content-Type", typeOctets)
-	return request{method: http.MethodPut, path: tablePath(table, keySuffix(item.Key)), query: o.query, header: o.header, body: item.Value}, nil
+	r := o.request(http.MethodPut, path)
+	r.contentType, r.body = typeOctets, item.Value
+	return r, nil
 }
 
 // Delete deletes one key, or a batch that the node applies or refuses as a whole. An absent key is
@@ -122,10 +135,10 @@ func putRequest(table string, kvs []kv.KV, o writeOptions) (request, error) {
 func (c *Client) Delete(ctx context.Context, table string, keys []string, opts ...WriteOption) (kv.Written, error) {
 	o := gather(opts)
 	if len(keys) == 1 {
-		return c.write(ctx, request{method: http.MethodDelete, path: tablePath(table, keySuffix(keys[0])), query: o.query, header: o.header})
+		return c.write(ctx, o.request(http.MethodDelete, keyTarget(table, keys[0])))
 	}
 	body := KeysJSON{Keys: newKeysJSON(keys)}
-	r, err := request{method: http.MethodPost, path: tablePath(table, "/entries/delete"), query: o.query, header: o.header}.withJSON(body)
+	r, err := o.request(http.MethodPost, tablePath(table, "/entries/delete")).withJSON(body)
 	if err != nil {
 		return kv.Written{}, err
 	}
@@ -141,8 +154,7 @@ func (c *Client) Remove(ctx context.Context, table, key string, value []byte, op
 	if !kv.CallOptionsOf(ctx).OmitPrevious {
 		r.query.Set("previous", "true")
 	}
-	r.header.Set("Content-Type", typeOctets)
-	r.body = value
+	r.contentType, r.body = typeOctets, value
 	var body RemovalJSON
 	written, err := c.writeInto(ctx, r, &body)
 	if err != nil {
@@ -166,13 +178,18 @@ func deleteOptionsOf(o kv.WriteOptions) []WriteOption {
 	}
 	if o.Unchanged {
 		// Added and not set, so that the node refuses it together with IfPresent.
-		return append(opts, func(to *writeOptions) { to.header.Add("If-Match", strconv.Quote(o.Context)) })
+		return append(opts, func(to *writeOptions) {
+			if to.header == nil {
+				to.header = http.Header{}
+			}
+			to.header.Add("If-Match", strconv.Quote(o.Context))
+		})
 	}
 	return append(opts, WithContext(o.Context))
 }
 
 func gather(opts []WriteOption) writeOptions {
-	o := writeOptions{query: url.Values{}, header: http.Header{}}
+	var o writeOptions
 	for _, opt := range opts {
 		opt(&o)
 	}
@@ -181,12 +198,12 @@ func gather(opts []WriteOption) writeOptions {
 
 func (c *Client) write(ctx context.Context, r request) (kv.Written, error) {
 	if claim, ok := owned.ClaimOf(ctx); ok {
-		r.header.Set(headerOwner, claim.String())
+		r.header = withHeader(r.header, headerOwner, claim.String())
 	}
-	return c.writeInto(ctx, r, new(WrittenJSON))
+	return c.writeInto(ctx, r, new(writtenAnswer))
 }
 
-// writeInto sends a write, and decodes the response into a body that is or embeds a WrittenJSON.
+// writeInto sends a write, and decodes the response into body.
 func (c *Client) writeInto(ctx context.Context, r request, body interface{ Written() (kv.Written, error) }) (kv.Written, error) {
 	header, err := c.call(ctx, r, body)
 	if err != nil {
@@ -201,7 +218,7 @@ func (c *Client) writeInto(ctx context.Context, r request, body interface{ Writt
 // used for a conditional write. With kv.ErrValueTooLarge it returns all but the value.
 func (c *Client) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 	var body EntryJSON
-	header, err := c.call(ctx, request{method: http.MethodGet, path: tablePath(table, keySuffix(key)), query: url.Values{"siblings": {"true"}}, header: http.Header{headerBase: {"true"}}}, &body)
+	header, err := c.call(ctx, request{method: http.MethodGet, path: withParam(keyTarget(table, key), "siblings", "true"), header: http.Header{headerBase: {"true"}}}, &body)
 	if errors.Is(err, kv.ErrNotFound) {
 		return kv.Entry{Key: key, Context: header.Get(headerContext)}, err
 	}
@@ -222,7 +239,7 @@ func (c *Client) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 // A key of a bag is kv.ErrUnsupported.
 func (c *Client) Value(ctx context.Context, table, key string) ([]byte, error) {
 	var value rawValue
-	_, err := c.call(ctx, request{method: http.MethodGet, path: tablePath(table, keySuffix(key))}, &value)
+	_, err := c.call(ctx, request{method: http.MethodGet, path: keyTarget(table, key)}, &value)
 	return value, err
 }
 
@@ -253,8 +270,7 @@ func (c *Client) Incr(ctx context.Context, table, key string, by int64, opts ...
 
 // Expire sets a key's time to live; see [kv.Updater].
 func (c *Client) Expire(ctx context.Context, table, key string, ttl time.Duration, opts ...WriteOption) (kv.Written, error) {
-	r := updateRequest(table, "/expire", key, opts)
-	r.query.Set("ttl", string(kv.TTLOf(ttl)))
+	r := updateRequest(table, "/expire", key, append(slices.Clip(opts), WithTTL(ttl)))
 	written, err := c.write(ctx, r)
 	return written, explainOlderNode(err, lacksExpiry)
 }
@@ -271,9 +287,9 @@ const lacksExpiry = "it does not support a time to live, and nothing was written
 // updateRequest builds the request of an update. It is a POST, which net/http never resends once
 // any of it has been written.
 func updateRequest(table, verb, key string, opts []WriteOption) request {
-	o := gather(opts)
-	o.query.Set("key", key)
-	return request{method: http.MethodPost, path: tablePath(table, verb), query: o.query, header: o.header}
+	r := gather(opts).request(http.MethodPost, tablePath(table, verb))
+	r.query = url.Values{"key": {key}}
+	return r
 }
 
 // Explain shows the state of a key on every member; see [kv.Explainer].

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"maps"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -88,11 +87,11 @@ func (c *Client) GetMany(ctx context.Context, table string, keys []string) (entr
 // DeleteMatching deletes the keys that a pattern selects and returns their number; see
 // [kv.Scanner]. After an error, only the message says how many were deleted.
 func (c *Client) DeleteMatching(ctx context.Context, table string, p kv.Pattern, opts ...WriteOption) (int, error) {
-	o := gather(opts)
+	r := gather(opts).request(http.MethodPost, tablePath(table, "/entries/delete-matching"))
 	p.Deleted = false
-	maps.Copy(o.query, valuesOf(kv.Query{Pattern: p}))
+	r.query = valuesOf(kv.Query{Pattern: p})
 	var body CountJSON
-	_, err := c.call(ctx, request{method: http.MethodPost, path: tablePath(table, "/entries/delete-matching"), query: o.query, header: o.header}, &body)
+	_, err := c.call(ctx, r, &body)
 	return body.Count, explainOlderNode(err, "it cannot delete by a pattern")
 }
 

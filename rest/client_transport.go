@@ -91,12 +91,18 @@ func newPlainClient(u *url.URL, transport *http.Transport) *plain.Client {
 	}}
 }
 
-// exchange sends a request to one node and returns its response, whatever the status. A small
-// request whose response is decoded at once takes the fast path, unless the caller uses httptrace.
-func (c *Client) exchange(ctx context.Context, node *endpoint, r request) (*http.Response, error) {
-	small := plain.Request{Method: r.method, Target: node.prefix + r.target(), Header: node.withLogin(r.header), Body: r.body}
+// sendTo is send for one node. A small request whose response is decoded at once takes the fast
+// path, unless the caller uses httptrace.
+func (c *Client) sendTo(ctx context.Context, node *endpoint, r request) (*http.Response, error) {
+	small := plain.Request{
+		Method: r.method, Target: node.prefix + r.target(),
+		Header: node.withLogin(r.header), ContentType: r.contentType, Body: r.body,
+	}
 	if r.answer == nil || r.stream != nil || r.needsHeaders || httptrace.ContextClientTrace(ctx) != nil || !node.plain.Takes(small) {
-		return node.exchangeVia(ctx, c.http, r)
+		return c.sendWatched(ctx, node, c.http, r)
+	}
+	if !r.isProbe {
+		small.Patience = c.nodes.timeout
 	}
 	resp, wasSent, err := node.plain.Do(ctx, small)
 	if wasSent && r.wasSent != nil {
@@ -108,14 +114,14 @@ func (c *Client) exchange(ctx context.Context, node *endpoint, r request) (*http
 	case resp.Header["Location"] != nil:
 		follower := *c.http
 		follower.Transport = &replayTransport{first: resp, next: c.http.Transport}
-		return node.exchangeVia(ctx, &follower, r)
+		return c.sendWatched(ctx, node, &follower, r)
 	default:
-		return resp, nil
+		return node.receive(ctx, r, resp)
 	}
 }
 
-// exchangeVia is the general path of exchange, which sends the request through net/http.
-func (e *endpoint) exchangeVia(ctx context.Context, client *http.Client, r request) (*http.Response, error) {
+// sendVia is the general path of sendTo, which sends the request through net/http.
+func (e *endpoint) sendVia(ctx context.Context, client *http.Client, r request) (*http.Response, error) {
 	if r.stream == nil {
 		r.stream = bytes.NewReader(r.body)
 	}
@@ -127,12 +133,15 @@ func (e *endpoint) exchangeVia(ctx context.Context, client *http.Client, r reque
 		return nil, fmt.Errorf("%w: %w", ErrBadRequest, err)
 	}
 	req.Header.Set("User-Agent", plain.UserAgent)
+	if r.contentType != "" {
+		req.Header.Set("Content-Type", r.contentType)
+	}
 	maps.Copy(req.Header, e.withLogin(r.header))
 	resp, err := client.Do(req)
 	if err != nil {
 		return nil, e.failure(ctx, err)
 	}
-	return resp, nil
+	return e.receive(ctx, r, resp)
 }
 
 func (e *endpoint) withLogin(header http.Header) http.Header {

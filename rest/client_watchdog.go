@@ -29,13 +29,16 @@ type watchdog struct {
 	isPaused atomic.Bool
 }
 
-// sendTo is sendUnwatched with a watchdog, which lasts until the response is closed.
-func (c *Client) sendTo(ctx context.Context, node *endpoint, r request) (*http.Response, error) {
+// sendWatched is sendVia with a watchdog, which lasts until the response is closed.
+func (c *Client) sendWatched(ctx context.Context, node *endpoint, client *http.Client, r request) (*http.Response, error) {
+	if r.isProbe {
+		return node.sendVia(ctx, client, r)
+	}
 	ctx, dog := c.startWatchdog(ctx, node)
 	if r.stream != nil {
 		r.stream = watchedUpload{r.stream, dog}
 	}
-	resp, err := c.sendUnwatched(ctx, node, r)
+	resp, err := node.sendVia(ctx, client, r)
 	if err != nil || r.answer != nil {
 		dog.stop()
 		return resp, err
@@ -105,6 +108,19 @@ func (b watchedBody) Close() error {
 	return b.body.Close()
 }
 
+// awaitFailure takes the place of a watchdog on the fast path, which calls it once a request has
+// lasted for ClientConfig.Patience. It returns nil when ctx is done.
+func (c *Client) awaitFailure(ctx context.Context, node *endpoint) error {
+	for !c.isSilent(ctx, node) {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(c.nodes.timeout):
+		}
+	}
+	return ErrNotResponding
+}
+
 // healthCheck is the latest health check of a node. All requests of a client share it, so that many
 // idle watches cause no more checks than one.
 type healthCheck struct {
@@ -143,10 +159,7 @@ func (c *Client) checkHealth(ctx context.Context, node *endpoint) (isSilent bool
 	var check sync.WaitGroup
 	defer check.Wait()
 	defer cancel()
-	check.Go(func() {
-		_, err := c.sendUnwatched(checking, node, request{method: http.MethodGet, path: "/healthz", answer: new(HealthJSON)}) //nolint:bodyclose // it was decoded
-		outcome <- err
-	})
+	check.Go(func() { outcome <- c.sendProbe(checking, node, "/healthz") })
 	// Several short waits are used instead of one deadline, which would expire while this process
 	// itself is suspended.
 	for range giveUpAfter {

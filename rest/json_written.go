@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"encoding/json"
 	"strconv"
 	"strings"
 
@@ -109,14 +110,17 @@ const (
 	afterFields    = "}]}\n"
 )
 
-// shortWrittenOf converts j, or returns false if it does not fit the short form.
-func shortWrittenOf(j WrittenJSON) (shortWritten, bool) {
-	if len(j.Entries) != 1 || j.Copies != 0 || j.Entries[0].Key == nil || j.Entries[0].Previous != nil {
-		return shortWritten{}, false
+// shortWrittenOf converts the result of writing one key, or returns false if it does not fit the
+// short form.
+func shortWrittenOf(key string, w kv.Written) (shortWritten, bool) {
+	r := shortWritten{acked: w.Acked, key: key}
+	if len(w.Contexts) > 0 {
+		r.context = w.Contexts[0]
 	}
-	e := j.Entries[0]
-	r := shortWritten{acked: j.Acked, replaced: e.Replaced, key: string(*e.Key), context: e.Context}
-	return r, r.needsNoEscape()
+	if len(w.Replaced) > 0 {
+		r.replaced = w.Replaced[0]
+	}
+	return r, w.Copies == 0 && r.needsNoEscape()
 }
 
 // parseShortWritten parses exactly what appendTo writes, and returns false for anything else.
@@ -148,7 +152,33 @@ func (w shortWritten) appendTo(b []byte) []byte {
 	return append(b, afterFields...)
 }
 
-func (w shortWritten) written() WrittenJSON {
-	e := WrittenEntryJSON{KeyJSON: KeyJSON{Key: new(text(w.key))}, Context: w.context, Replaced: w.replaced}
-	return WrittenJSON{Acked: w.acked, Entries: []WrittenEntryJSON{e}}
+func (w shortWritten) written() kv.Written {
+	written := kv.Written{Acked: w.acked, Contexts: []string{w.context}, Previous: []kv.Entry{{Key: w.key}}}
+	if w.replaced > 0 {
+		written.Replaced = []int{w.replaced}
+	}
+	return written
+}
+
+// writtenAnswer receives the response to a write, as a shortWritten if it is one.
+type writtenAnswer struct {
+	short shortWritten
+	long  *WrittenJSON // nil if short is set
+}
+
+func (a *writtenAnswer) unmarshal(raw []byte) error {
+	if short, ok := parseShortWritten(raw); ok {
+		*a = writtenAnswer{short: short}
+		return nil
+	}
+	a.long = new(WrittenJSON)
+	return json.Unmarshal(raw, a.long)
+}
+
+// Written is like the method of WrittenJSON.
+func (a *writtenAnswer) Written() (kv.Written, error) {
+	if a.long != nil {
+		return a.long.Written()
+	}
+	return a.short.written(), nil
 }

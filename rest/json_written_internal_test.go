@@ -16,17 +16,21 @@ func FuzzShortWrittenMatchesEncodingJSON(f *testing.F) {
 		f.Add("k", key, i, 0)
 	}
 	f.Fuzz(func(t *testing.T, key, context string, acked, replaced int) {
-		j := NewWrittenJSON([]string{key}, kv.Written{Acked: acked, Contexts: []string{context}, Replaced: []int{replaced}}, false)
-		raw, err := encodeJSON(j)
+		written := kv.Written{Acked: acked, Contexts: []string{context}, Replaced: []int{replaced}}
+		raw, err := encodeJSON(NewWrittenJSON([]string{key}, written, false))
 		require.NoError(t, err)
-		if r, ok := shortWrittenOf(j); ok {
+		if r, ok := shortWrittenOf(key, written); ok {
 			require.Equal(t, string(raw), string(r.encode()))
 			_, ok = parseShortWritten(raw)
 			require.True(t, ok)
 		}
 		for size := range len(raw) + 1 {
-			var want, got WrittenJSON
-			require.Equal(t, json.Unmarshal(raw[:size], &want), unmarshal(raw[:size], &got))
+			var reference WrittenJSON
+			var answer writtenAnswer
+			require.Equal(t, json.Unmarshal(raw[:size], &reference), unmarshal(raw[:size], &answer))
+			want, wantErr := reference.Written()
+			got, err := answer.Written()
+			require.Equal(t, wantErr, err)
 			require.Equal(t, want, got)
 		}
 	})

@@ -125,15 +125,17 @@ const (
 // paths, merge slashes and resolve "..", so a key goes into the path only if it would survive that,
 // and otherwise into the query.
 func KeyPath(table, key string) string {
-	return tablesPath + url.PathEscape(table) + keySuffix(key)
+	return joinKeyPath(url.PathEscape(table), key)
 }
 
-// keySuffix returns the part of KeyPath after the table.
-func keySuffix(key string) string {
+// keyTarget is KeyPath for the client, which escapes the table with pathSegment.
+func keyTarget(table, key string) string { return joinKeyPath(pathSegment(table), key) }
+
+func joinKeyPath(escapedTable, key string) string {
 	if survivesInPath(key) {
-		return keysPath + url.PathEscape(key)
+		return tablesPath + escapedTable + keysPath + url.PathEscape(key)
 	}
-	return keysQueryPath + "?key=" + url.QueryEscape(key)
+	return tablesPath + escapedTable + keysQueryPath + "?key=" + url.QueryEscape(key)
 }
 
 func survivesInPath(key string) bool {

@@ -115,6 +115,9 @@ func checkReadMatches(r *http.Request, tag string) error {
 // isTagged reports whether the header lines match the tag. It uses weak comparison (RFC 9110,
 // section 13.1.2), because a compressing proxy makes tags weak. A malformed header matches nothing.
 func isTagged(lines []string, tag string) bool {
+	if len(lines) == 0 {
+		return false
+	}
 	tags, err := parseTags(lines)
 	return isStar(lines) || err == nil && slices.ContainsFunc(tags, func(one string) bool { return strings.TrimPrefix(one, "W/") == tag })
 }

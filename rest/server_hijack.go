@@ -37,12 +37,14 @@ func (s *Server) serveAccepted(w http.ResponseWriter, r *http.Request) {
 // isLocalKeyRequest reports whether a request is for a single key or calls a function, and does not
 // need forwarding.
 func (s *Server) isLocalKeyRequest(r *http.Request) bool {
-	table, _, isInPath := keyPathOf(r.URL)
-	_, _, isElsewhere := fastPatternOf(r.URL)
-	if s.replica != nil {
-		return (isInPath || isElsewhere) && s.replica.readsCopy(r, table)
+	table, _, ok := keyPathOf(r.URL)
+	if !ok {
+		_, _, ok = fastPatternOf(r.URL)
 	}
-	return (isInPath || isElsewhere) && s.gateway.Ready()
+	if s.replica != nil {
+		return ok && s.replica.readsCopy(r, table)
+	}
+	return ok && s.gateway.Ready()
 }
 
 // hijack moves a connection to the fast path, in a goroutine that Close waits for.

@@ -181,11 +181,10 @@ func writeAsRequested(r *http.Request, write writeFunc) (written kv.Written, pre
 // writeWritten responds with the result of writing one key.
 func writeWritten(w *responseWriter, key string, written kv.Written, previous bool) error {
 	setWrittenHeaders(w, written)
-	outcome := NewWrittenJSON([]string{key}, written, previous)
-	if r, ok := shortWrittenOf(outcome); ok {
+	if r, ok := shortWrittenOf(key, written); ok && !previous {
 		return writeBytes(w, "application/json", r.encode())
 	}
-	return writeJSON(w, outcome)
+	return writeJSON(w, NewWrittenJSON([]string{key}, written, previous))
 }
 
 func setWrittenHeaders(w *responseWriter, written kv.Written) {

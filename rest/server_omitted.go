@@ -38,11 +38,8 @@ func checkOmittedInConflict(r *http.Request, c kv.Conflict) error {
 // checkOmittedPrevious refuses a write that asks for previous values which the client might misread.
 // After the write it would be too late.
 func (s *Server) checkOmittedPrevious(r *http.Request) error {
-	if !isOlderClient(r) {
-		return nil
-	}
 	previous, _ := boolParam(r, "previous") // the handler reports a bad value
-	if previous && s.gateway.IsContentTable(r.PathValue("table")) {
+	if previous && isOlderClient(r) && s.gateway.IsContentTable(r.PathValue("table")) {
 		return errOlderClient
 	}
 	return nil

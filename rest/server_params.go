@@ -17,6 +17,9 @@ import (
 
 // param returns one parameter of a query that has passed checkQuery, without building a map.
 func param(r *http.Request, name string) (value string, isGiven bool) {
+	if query := r.URL.RawQuery; !strings.Contains(query, name) && !strings.Contains(query, "%") {
+		return "", false
+	}
 	for pair := range strings.SplitSeq(r.URL.RawQuery, "&") {
 		key, value, _ := strings.Cut(pair, "=")
 		if key, _ = url.QueryUnescape(key); key == name {

@@ -29,7 +29,12 @@ type Request struct {
 	Method, Target string
 	// Header must not have Host, User-Agent or framing headers; the client adds them.
 	Header http.Header
-	Body   []byte
+	// ContentType, if set, is sent as a header. It saves most writes the map.
+	ContentType string
+	Body        []byte
+	// Patience is how long the request may last before Client.AwaitFailure is called. Zero means
+	// forever.
+	Patience time.Duration
 }
 
 func (r Request) appendHead(b []byte, host string) []byte {
@@ -38,7 +43,12 @@ func (r Request) appendHead(b []byte, host string) []byte {
 		b = strconv.AppendInt(append(b, "Content-Length: "...), int64(len(r.Body)), 10)
 		b = append(b, lineEnd...)
 	}
-	b = make(fields, 0, 4).withAll(r.Header).appendTo(b)
+	if r.ContentType != "" {
+		b = appendAll(b, "Content-Type: ", r.ContentType, lineEnd)
+	}
+	if len(r.Header) > 0 {
+		b = make(fields, 0, 4).withAll(r.Header).appendTo(b)
+	}
 	return append(b, lineEnd...)
 }
 
@@ -49,6 +59,9 @@ type Client struct {
 	// Dial opens a connection. The result must be a syscall.Conn, or return one from a NetConn
 	// method.
 	Dial func(context.Context) (net.Conn, error)
+	// AwaitFailure runs in its own goroutine while a request is slow. It returns the error that the
+	// request is to fail with, or nil once the context is done.
+	AwaitFailure func(context.Context) error
 
 	// generation counts the calls of CloseIdle. Connections of an earlier generation are not
 	// reused. It is written under mu.
@@ -69,7 +82,8 @@ func (c *Client) Takes(r Request) bool {
 		}
 	}
 	isSmall := len(r.Target) < MaxBytes && len(r.Body) <= maxBodyBytes
-	return canProbe && isSmall && r.Method != http.MethodHead && isHost(c.Host) && isTarget(r.Target)
+	return canProbe && isSmall && r.Method != http.MethodHead &&
+		isHost(c.Host) && isTarget(r.Target) && isPrintable(r.ContentType)
 }
 
 // Do sends a request that Takes has accepted, and reports whether it may have reached the server.
@@ -80,7 +94,7 @@ func (c *Client) Takes(r Request) bool {
 func (c *Client) Do(ctx context.Context, r Request) (_ *http.Response, wasSent bool, _ error) {
 	generation := c.generation.Load()
 	for ctx.Err() == nil {
-		l, err := c.take(ctx, generation, wasSent)
+		l, err := c.take(ctx, r, generation, wasSent)
 		if err != nil {
 			return nil, wasSent, err
 		}
@@ -90,6 +104,9 @@ func (c *Client) Do(ctx context.Context, r Request) (_ *http.Response, wasSent b
 			return resp, true, err
 		}
 		l.release(false)
+		if l.monitor.hasAborted() {
+			return nil, wasSent || !errors.Is(err, errStale), l.monitor.explain(err)
+		}
 		if errors.Is(err, errStale) {
 			continue
 		}
@@ -118,7 +135,7 @@ func (c *Client) CloseIdle() {
 
 // take returns an idle connection or dials one. A retry always dials, because whatever broke one
 // idle connection may have broken them all.
-func (c *Client) take(ctx context.Context, generation uint64, isRepeated bool) (*clientConn, error) {
+func (c *Client) take(ctx context.Context, r Request, generation uint64, isRepeated bool) (*clientConn, error) {
 	if !isRepeated {
 		for l := c.takeIdle(); l != nil; l = c.takeIdle() {
 			if !l.mayGetTickets() || !l.closeIfStale() {
@@ -126,7 +143,13 @@ func (c *Client) take(ctx context.Context, generation uint64, isRepeated bool) (
 			}
 		}
 	}
-	return c.dial(ctx, generation)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	dialing := monitor{client: c, abort: cancel}
+	dialing.start(r)
+	defer dialing.stop()
+	l, err := c.dial(ctx, generation)
+	return l, dialing.explain(err)
 }
 
 func (c *Client) takeIdle() *clientConn {

@@ -26,19 +26,27 @@ const maxHeadBytes = 10 << 20
 
 // clientConn is a connection of a Client. One request owns it from send to release.
 type clientConn struct {
-	client     *Client
-	conn       net.Conn
-	socket     syscall.RawConn
-	limited    io.LimitedReader
-	in         *bufio.Reader
-	out        []byte
-	header     http.Header // cached from the latest plain response
-	generation uint64      // the client's, at the start of the request that dialed
-	hasTLS     bool
-	isReused   bool
+	client      *Client
+	conn        net.Conn
+	socket      syscall.RawConn
+	limited     io.LimitedReader
+	in          *bufio.Reader
+	out         []byte
+	header      http.Header // cached from the latest plain response
+	contentType string      // the only field of header
+	generation  uint64      // the client's, at the start of the request that dialed
+	hasTLS      bool
+	isReused    bool
+	monitor     monitor
 	// detach disconnects the request's context from the connection. It returns false if the context
 	// is already done.
 	detach func() bool
+
+	// onReadable is writeIfQuiet, whose argument and result are body and isWritten. A closure would
+	// be allocated for each request.
+	onReadable func(fd uintptr) bool
+	body       []byte
+	isWritten  bool
 }
 
 func newClientConn(client *Client, conn net.Conn, generation uint64) (*clientConn, error) {
@@ -49,6 +57,8 @@ func newClientConn(client *Client, conn net.Conn, generation uint64) (*clientCon
 	l := &clientConn{client: client, conn: conn, socket: socket, limited: io.LimitedReader{R: conn, N: maxHeadBytes}, generation: generation}
 	_, l.hasTLS = conn.(*tls.Conn)
 	l.in = bufio.NewReaderSize(&l.limited, MaxBytes)
+	l.monitor = monitor{client: client, abort: func() { interrupt(conn.SetDeadline) }}
+	l.onReadable = l.writeIfQuiet
 	return l, nil
 }
 
@@ -65,7 +75,8 @@ func socketOf(conn net.Conn) (syscall.RawConn, error) {
 
 // send writes a request and waits for the first byte of the response.
 func (c *clientConn) send(ctx context.Context, r Request) error {
-	c.detach = context.AfterFunc(ctx, func() { interrupt(c.conn.SetDeadline) })
+	c.detach = context.AfterFunc(ctx, c.monitor.abort)
+	c.monitor.start(r)
 	c.out, c.limited.N = r.appendHead(c.out[:0], c.client.Host), maxHeadBytes
 	if !c.isReused {
 		c.write(r.Body)
@@ -80,15 +91,21 @@ func (c *clientConn) send(ctx context.Context, r Request) error {
 // to read. Waiting on a socket always starts with a read that finds nothing. Here that read is done
 // before the write, so it checks at no extra cost that the server has not closed the connection.
 func (c *clientConn) sendIfQuiet(body []byte) error {
-	outcome := errStale
-	err := c.socket.Read(func(fd uintptr) (isDone bool) {
-		if outcome == nil || !isQuiet(fd) {
-			return true
-		}
-		outcome = nil
-		return !c.write(body)
-	})
-	return cmp.Or(outcome, err)
+	c.body, c.isWritten = body, false
+	err := c.socket.Read(c.onReadable)
+	c.body = nil
+	if !c.isWritten {
+		return errStale
+	}
+	return err
+}
+
+func (c *clientConn) writeIfQuiet(fd uintptr) (isDone bool) {
+	if c.isWritten || !isQuiet(fd) {
+		return true
+	}
+	c.isWritten = true
+	return !c.write(c.body)
 }
 
 // write sends the head in c.out and the body, in one piece if the server could take that as plain.
@@ -119,7 +136,7 @@ func (c *clientConn) readResponse() (*http.Response, error) {
 		resp, err := http.ReadResponse(c.in, nil)
 		if err != nil {
 			c.release(false)
-			return nil, err
+			return nil, c.monitor.explain(err)
 		}
 		if isFinal := resp.StatusCode >= http.StatusOK; isFinal || resp.StatusCode == http.StatusSwitchingProtocols {
 			c.limited.N = math.MaxInt64
@@ -151,14 +168,16 @@ func parseResponse(in []byte) (contentType string, body []byte, isPlain bool) {
 }
 
 func (c *clientConn) headerOf(contentType string) http.Header {
-	if c.header.Get("Content-Type") != contentType {
+	if c.contentType != contentType {
+		c.contentType = contentType
 		c.header = http.Header{"Content-Type": {contentType}}
 	}
 	return c.header
 }
 
 func (c *clientConn) release(isReusable bool) {
-	if !c.detach() || !isReusable || c.hasUnreadData() || !c.client.putIdle(c) {
+	isIntact := c.monitor.stop()
+	if !c.detach() || !isIntact || !isReusable || c.hasUnreadData() || !c.client.putIdle(c) {
 		c.close()
 	}
 }
@@ -223,8 +242,10 @@ func (b *streamingBody) Read(p []byte) (int, error) {
 		return 0, http.ErrBodyReadAfterClose
 	}
 	n, err := b.body.Read(p)
-	b.hasEnded = err == io.EOF
-	return n, err
+	if b.hasEnded = err == io.EOF; b.hasEnded {
+		return n, io.EOF
+	}
+	return n, b.conn.monitor.explain(err)
 }
 
 func (b *streamingBody) Close() error {

@@ -10,7 +10,7 @@
 // On the server, [Hijack] takes a connection over from an http.Server, serves plain requests on it
 // (hijack.go, request.go, writer.go), and gives it back at the first other request
 // (hijack_return.go). On the client, [Client] keeps a pool of connections (client.go,
-// client_conn.go).
+// client_conn.go, client_monitor.go).
 package plain
 
 import (
@@ -143,6 +143,17 @@ func (f fields) with(name, value string) fields {
 		f[i-1], f[i] = f[i], f[i-1]
 	}
 	return f
+}
+
+// set is like with, but replaces the value of a field that has the name.
+func (f fields) set(name, value string) fields {
+	for i := range f {
+		if f[i].name == name {
+			f[i].value = value
+			return f
+		}
+	}
+	return f.with(name, value)
 }
 
 func (f fields) withAll(h http.Header) fields {

@@ -43,9 +43,9 @@ type Hijacked struct {
 	parser  requestParser
 	writer  Writer
 	watcher closeWatcher
-	// client is canceled when the client disconnects or Serve returns.
-	client context.Context //nolint:containedctx // Hijack, Serve and Return are one call in three steps
-	cancel context.CancelFunc
+	// values is the parent of the requests' contexts. It is never canceled, so they need not
+	// register with it.
+	values context.Context //nolint:containedctx // Hijack, Serve and Return are one call in three steps
 	buffer []byte
 	unread []byte
 }
@@ -64,20 +64,19 @@ func Hijack(w http.ResponseWriter, r *http.Request, handler Handler) (*Hijacked,
 	}
 	ahead, _ := buffered.Peek(buffered.Reader.Buffered())
 	conn, further := unwrap(conn)
-	ctx, cancel := context.WithCancel(context.WithoutCancel(r.Context()))
 	request := http.Request{Method: r.Method, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, RemoteAddr: r.RemoteAddr, TLS: r.TLS}
 	return &Hijacked{
-		conn: conn, handler: handler, client: ctx, cancel: cancel, buffer: make([]byte, MaxBytes), unread: slices.Concat(ahead, further),
+		conn: conn, handler: handler, values: context.WithoutCancel(r.Context()),
+		buffer: make([]byte, MaxBytes), unread: slices.Concat(ahead, further),
 		parser:  requestParser{request: &request},
 		writer:  Writer{conn: conn, out: bufio.NewWriterSize(conn, writeBufferBytes), handler: handler},
-		watcher: closeWatcher{conn: conn, onClose: cancel},
+		watcher: closeWatcher{conn: conn},
 	}, nil
 }
 
 // Serve serves requests, waiting at most idleTimeout for each. It returns true at the first request
 // that needs net/http, and false when the connection is no longer usable.
 func (h *Hijacked) Serve(idleTimeout time.Duration) (isUsable bool) {
-	defer h.cancel()
 	for h.await(idleTimeout) {
 		h.skipNewlinesAfterPost()
 		size, isPlain := h.parser.parse(h.unread)
@@ -122,11 +121,11 @@ func (h *Hijacked) skipNewlinesAfterPost() {
 // respond runs the handler, and reports whether it returned without a panic. It treats any panic as
 // http.ErrAbortHandler, because the handler logs its own bugs.
 func (h *Hijacked) respond() (isWhole bool) {
-	ctx, cancel := context.WithCancel(h.client)
+	ctx, cancel := context.WithCancel(h.values)
 	defer cancel()
 	r := h.parser.request
 	*r = *r.WithContext(ctx) // inlined, so it does not allocate
-	h.watcher.begin()
+	h.watcher.begin(cancel)
 	defer func() {
 		isWhole = recover() == nil
 		h.unread = append(h.unread, h.watcher.end()...)
@@ -154,19 +153,23 @@ const watchAfter = 100 * time.Millisecond
 // in a read, so it is done only for a request that happens to be running when a timer fires. The
 // timer is not stopped between requests, because setting one may wake a thread.
 type closeWatcher struct {
-	conn    net.Conn
-	onClose func()
+	conn net.Conn
 
-	mu        sync.Mutex // guards the fields below
-	isBusy    bool
-	timer     *time.Timer // nil unless scheduled
-	readAhead chan []byte // nil unless a read is in progress
+	mu        sync.Mutex         // guards the fields below
+	cancel    context.CancelFunc // of the running request; nil between requests
+	isClosed  bool               // the client has disconnected
+	timer     *time.Timer        // nil unless scheduled
+	readAhead chan []byte        // nil unless a read is in progress
 }
 
-func (w *closeWatcher) begin() {
+// begin starts watching for a request, which it cancels if the client disconnects.
+func (w *closeWatcher) begin(cancel context.CancelFunc) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.isBusy = true
+	w.cancel = cancel
+	if w.isClosed {
+		cancel()
+	}
 	if w.timer == nil {
 		w.timer = time.AfterFunc(watchAfter, w.watch)
 	}
@@ -177,7 +180,7 @@ func (w *closeWatcher) begin() {
 func (w *closeWatcher) end() []byte {
 	w.mu.Lock()
 	readAhead := w.readAhead
-	w.isBusy, w.readAhead = false, nil
+	w.cancel, w.readAhead = nil, nil
 	w.mu.Unlock()
 	if readAhead == nil {
 		return nil
@@ -194,9 +197,18 @@ func (w *closeWatcher) watch() {
 	next := make([]byte, 1)
 	n, err := w.conn.Read(next)
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-		w.onClose()
+		w.noteClose()
 	}
 	readAhead <- next[:n]
+}
+
+func (w *closeWatcher) noteClose() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.isClosed = true
+	if w.cancel != nil {
+		w.cancel()
+	}
 }
 
 // claim takes over reading from the connection, and returns the channel for the bytes read. It
@@ -205,7 +217,7 @@ func (w *closeWatcher) claim() chan<- []byte {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.timer = nil
-	if w.isBusy {
+	if w.cancel != nil {
 		w.readAhead = make(chan []byte, 1)
 		_ = w.conn.SetReadDeadline(time.Time{})
 	}

@@ -19,6 +19,7 @@ func isMethod(s string) bool {
 // requestParser parses the requests of one connection, reusing one http.Request.
 type requestParser struct {
 	request *http.Request
+	url     url.URL
 	// lines holds the header lines that were parsed last. Most clients repeat them, which saves
 	// parsing them again.
 	lines string
@@ -51,6 +52,12 @@ func (p *requestParser) parseLine(line string) (isPlain bool) {
 	target, ok := strings.CutSuffix(rest, " HTTP/1.1")
 	if !ok || !isMethod(method) || !isTarget(target) {
 		return false
+	}
+	if path, query, _ := strings.Cut(target, "?"); isWord(path, "/-_.~:@,=") {
+		// Such a path is the same with and without escaping.
+		p.url = url.URL{Path: path, RawQuery: query, ForceQuery: len(target) == len(path)+1}
+		p.request.Method, p.request.RequestURI, p.request.URL = method, target, &p.url
+		return true
 	}
 	u, err := url.ParseRequestURI(target)
 	p.request.Method, p.request.RequestURI, p.request.URL = method, target, u

@@ -46,7 +46,7 @@ func (w *Writer) Set(name, value string) {
 		w.header.Set(name, value)
 		return
 	}
-	w.fields = w.fields.without(name).with(name, value)
+	w.fields = w.fields.set(name, value)
 }
 
 // SetWriteDeadline is for http.ResponseController. It is safe for concurrent use.
