@@ -41,6 +41,9 @@ var (
 // Only the caller's context limits how long the client waits for a live node. A node that responds
 // neither to the request nor to a health check is given up on; see ClientConfig.Patience.
 //
+// When many goroutines read single keys of a table that the node serves without waiting, their
+// requests share connections. An unexpectedly slow read can then delay others by up to 200 ms.
+//
 // Given several addresses, the client fails over to the next when a node does not respond, is not
 // ready or is closing. A read also fails over when the node has no majority. A write that may have
 // arrived is never sent again. An interrupted stream ends with an error.
@@ -105,6 +108,8 @@ type request struct {
 	// needsHeaders is set if the caller reads the headers of a successful response, which the fast
 	// path omits.
 	needsHeaders bool
+	// table is set for a read of one key, which may be pipelined with others of that table.
+	table string
 	// isProbe marks a request that checks the node, and so gets no watchdog.
 	isProbe bool
 	// wasSent, if not nil, is set once the request may have reached the node.

@@ -218,7 +218,8 @@ func (c *Client) writeInto(ctx context.Context, r request, body interface{ Writt
 // used for a conditional write. With kv.ErrValueTooLarge it returns all but the value.
 func (c *Client) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 	var body EntryJSON
-	header, err := c.call(ctx, request{method: http.MethodGet, path: withParam(keyTarget(table, key), "siblings", "true"), header: http.Header{headerBase: {"true"}}}, &body)
+	path := withParam(keyTarget(table, key), "siblings", "true")
+	header, err := c.call(ctx, request{method: http.MethodGet, path: path, table: table, header: http.Header{headerBase: {"true"}}}, &body)
 	if errors.Is(err, kv.ErrNotFound) {
 		return kv.Entry{Key: key, Context: header.Get(headerContext)}, err
 	}
@@ -239,7 +240,7 @@ func (c *Client) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 // A key of a bag is kv.ErrUnsupported.
 func (c *Client) Value(ctx context.Context, table, key string) ([]byte, error) {
 	var value rawValue
-	_, err := c.call(ctx, request{method: http.MethodGet, path: keyTarget(table, key)}, &value)
+	_, err := c.call(ctx, request{method: http.MethodGet, path: keyTarget(table, key), table: table}, &value)
 	return value, err
 }
 

@@ -35,6 +35,11 @@ type Request struct {
 	// Patience is how long the request may last before Client.AwaitFailure is called. Zero means
 	// forever.
 	Patience time.Duration
+	// Group, if set, lets a GET be pipelined with others of the group, which should cost the server
+	// about the same.
+	Group string
+
+	offersPipeline bool
 }
 
 func (r Request) appendHead(b []byte, host string) []byte {
@@ -42,6 +47,9 @@ func (r Request) appendHead(b []byte, host string) []byte {
 	if len(r.Body) > 0 || r.Method != http.MethodGet && r.Method != http.MethodDelete {
 		b = strconv.AppendInt(append(b, "Content-Length: "...), int64(len(r.Body)), 10)
 		b = append(b, lineEnd...)
+	}
+	if r.offersPipeline {
+		b = append(b, headerPipeline+": "+pipelineOffer+lineEnd...)
 	}
 	if r.ContentType != "" {
 		b = appendAll(b, "Content-Type: ", r.ContentType, lineEnd)
@@ -66,11 +74,14 @@ type Client struct {
 	// generation counts the calls of CloseIdle. Connections of an earlier generation are not
 	// reused. It is written under mu.
 	generation atomic.Uint64
+	// numReads counts the requests in progress that have a group.
+	numReads atomic.Int64
 
-	mu      sync.Mutex // guards the fields below
-	idle    []*clientConn
-	orphans []*pendingDial // dials whose requests have given up
-	sweeper *time.Timer    // nil unless scheduled
+	mu        sync.Mutex // guards the fields below
+	idle      []*clientConn
+	orphans   []*pendingDial       // dials whose requests have given up
+	sweeper   *time.Timer          // nil unless scheduled
+	pipelines map[string]*pipeline // by group
 }
 
 // Takes reports whether Do can send the request: it needs no encoding, and is small enough to be
@@ -90,15 +101,28 @@ func (c *Client) Takes(r Request) bool {
 // The caller must close the response's body and must not modify its Header. With status 200, the
 // Header may hold only Content-Type.
 //
-// Only a GET is ever sent twice, and only if a reused connection closes before the response starts.
+// Only a GET is ever sent again, and only if a reused connection closes before the response starts,
+// or it was pipelined and got no response.
 func (c *Client) Do(ctx context.Context, r Request) (_ *http.Response, wasSent bool, _ error) {
+	if r.Group != "" && len(r.Group) <= maxGroupBytes && r.Method == http.MethodGet && len(r.Body) == 0 {
+		defer c.numReads.Add(-1)
+		if c.numReads.Add(1) >= minConcurrentReads && ctx.Err() == nil {
+			return c.pipelineOf(r.Group).do(ctx, r)
+		}
+	}
+	return c.doAlone(ctx, r)
+}
+
+// doAlone sends a request on a connection that it does not share.
+func (c *Client) doAlone(ctx context.Context, r Request) (_ *http.Response, wasSent bool, _ error) {
 	generation := c.generation.Load()
 	for ctx.Err() == nil {
-		l, err := c.take(ctx, r, generation, wasSent)
+		l, err := c.take(ctx, r.Patience, generation, wasSent)
 		if err != nil {
 			return nil, wasSent, err
 		}
-		err = l.send(ctx, r)
+		l.out = r.appendHead(l.out[:0], c.Host)
+		err = l.send(ctx, r.Patience, r.Body)
 		if err == nil {
 			resp, err := l.readResponse()
 			return resp, true, err
@@ -135,7 +159,7 @@ func (c *Client) CloseIdle() {
 
 // take returns an idle connection or dials one. A retry always dials, because whatever broke one
 // idle connection may have broken them all.
-func (c *Client) take(ctx context.Context, r Request, generation uint64, isRepeated bool) (*clientConn, error) {
+func (c *Client) take(ctx context.Context, timeout time.Duration, generation uint64, isRepeated bool) (*clientConn, error) {
 	if !isRepeated {
 		for l := c.takeIdle(); l != nil; l = c.takeIdle() {
 			if !l.mayGetTickets() || !l.closeIfStale() {
@@ -146,7 +170,7 @@ func (c *Client) take(ctx context.Context, r Request, generation uint64, isRepea
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	dialing := monitor{client: c, abort: cancel}
-	dialing.start(r)
+	dialing.start(timeout)
 	defer dialing.stop()
 	l, err := c.dial(ctx, generation)
 	return l, dialing.explain(err)

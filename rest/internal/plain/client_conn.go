@@ -21,10 +21,17 @@ import (
 // unsolicited data.
 var errStale = errors.New("stale connection")
 
-// maxHeadBytes is the maximum size of a response's headers, as in http.Transport.
+// errEndsBatch means that no further response can be read after this one, or not soon.
+var errEndsBatch = errors.New("response ends the batch")
+
+// maxBatchedBytes is the maximum size of a response's body in a batch.
+const maxBatchedBytes = 1 << 20
+
+// maxHeadBytes is the maximum size of a response's headers, as in http.Transport. It also limits all
+// responses of a batch together.
 const maxHeadBytes = 10 << 20
 
-// clientConn is a connection of a Client. One request owns it from send to release.
+// clientConn is a connection of a Client. One request or batch owns it from send to release.
 type clientConn struct {
 	client      *Client
 	conn        net.Conn
@@ -73,14 +80,14 @@ func socketOf(conn net.Conn) (syscall.RawConn, error) {
 	}
 }
 
-// send writes a request and waits for the first byte of the response.
-func (c *clientConn) send(ctx context.Context, r Request) error {
+// send writes c.out and the body, and waits for the first byte of the response.
+func (c *clientConn) send(ctx context.Context, timeout time.Duration, body []byte) error {
 	c.detach = context.AfterFunc(ctx, c.monitor.abort)
-	c.monitor.start(r)
-	c.out, c.limited.N = r.appendHead(c.out[:0], c.client.Host), maxHeadBytes
+	c.monitor.start(timeout)
+	c.limited.N = maxHeadBytes
 	if !c.isReused {
-		c.write(r.Body)
-	} else if err := c.sendIfQuiet(r.Body); err != nil {
+		c.write(body)
+	} else if err := c.sendIfQuiet(body); err != nil {
 		return err
 	}
 	_, err := c.in.Peek(1)
@@ -125,10 +132,7 @@ func (c *clientConn) write(body []byte) (ok bool) {
 // readResponse reads a response. It releases the connection, or arranges for the body's Close to do
 // so.
 func (c *clientConn) readResponse() (*http.Response, error) {
-	arrived, _ := c.in.Peek(c.in.Buffered())
-	if contentType, body, isPlain := parseResponse(arrived); isPlain {
-		resp := &http.Response{StatusCode: http.StatusOK, Header: c.headerOf(contentType), ContentLength: int64(len(body)), Body: newWholeBody(body)}
-		_, _ = c.in.Discard(len(arrived))
+	if resp := c.readPlain(); resp != nil {
 		c.release(true)
 		return resp, nil
 	}
@@ -146,31 +150,76 @@ func (c *clientConn) readResponse() (*http.Response, error) {
 	}
 }
 
+// readWhole reads one response of a batch, including its body.
+func (c *clientConn) readWhole() (*http.Response, error) {
+	if _, err := c.in.Peek(1); err != nil {
+		return nil, err
+	}
+	if resp := c.readPlain(); resp != nil {
+		return resp, nil
+	}
+	resp, err := http.ReadResponse(c.in, nil)
+	if err != nil {
+		return nil, err
+	}
+	if resp.StatusCode < http.StatusOK || resp.Close || resp.ContentLength < 0 || resp.ContentLength > maxBatchedBytes {
+		return nil, errEndsBatch
+	}
+	body := make([]byte, resp.ContentLength)
+	if _, err := io.ReadFull(resp.Body, body); err != nil {
+		return nil, err
+	}
+	resp.Body = &wholeBody{Buffer: *bytes.NewBuffer(body), report: resp.Header.Get(headerPipeline)}
+	return resp, nil
+}
+
+// readPlain consumes the next response if it is plain, and otherwise returns nil. It does not block.
+func (c *clientConn) readPlain() *http.Response {
+	arrived, _ := c.in.Peek(c.in.Buffered())
+	s, body, size := parseResponse(arrived)
+	if size == 0 {
+		return nil
+	}
+	whole := newWholeBody(body)
+	whole.report = s.report
+	_, _ = c.in.Discard(size)
+	return &http.Response{StatusCode: http.StatusOK, Header: c.headerOf(s.contentType), ContentLength: int64(len(body)), Body: whole}
+}
+
 // HeaderLate must reach the caller, so a response that has it is not plain.
 const HeaderLate = "Kvnode-Late"
 
-// parseResponse parses the bytes that have arrived. isPlain is false unless they are exactly one
-// plain response with status 200.
-func parseResponse(in []byte) (contentType string, body []byte, isPlain bool) {
-	in, isGood := bytes.CutPrefix(in, []byte("HTTP/1.1 200 OK\r\n"))
-	lines, body, isWhole := bytes.Cut(in, []byte(headEnd))
+// summary is what the client keeps of the headers of a plain response.
+type summary struct{ contentType, report string }
+
+// parseResponse parses the response at the start of the input. Its size is 0 unless it is plain and
+// has status 200.
+func parseResponse(in []byte) (s summary, body []byte, size int) {
+	rest, isGood := bytes.CutPrefix(in, []byte("HTTP/1.1 200 OK\r\n"))
+	lines, rest, isWhole := bytes.Cut(rest, []byte(headEnd))
 	if !isGood || !isWhole {
-		return "", nil, false
+		return s, nil, 0
 	}
 	isLate := false
 	length, isPlain := scanFields(string(lines), func(name, value string) {
-		isLate = isLate || name == HeaderLate
-		if name == "Content-Type" {
-			contentType = cmp.Or(contentType, value)
+		switch name {
+		case HeaderLate:
+			isLate = true
+		case "Content-Type":
+			s.contentType = cmp.Or(s.contentType, value)
+		case headerPipeline:
+			s.report = value
 		}
 	})
-	return contentType, body, isPlain && !isLate && length == len(body)
+	if !isPlain || isLate || length < 0 || length > len(rest) {
+		return s, nil, 0
+	}
+	return s, rest[:length], len(in) - len(rest) + length
 }
 
 func (c *clientConn) headerOf(contentType string) http.Header {
 	if c.contentType != contentType {
-		c.contentType = contentType
-		c.header = http.Header{"Content-Type": {contentType}}
+		c.contentType, c.header = contentType, http.Header{"Content-Type": {contentType}}
 	}
 	return c.header
 }

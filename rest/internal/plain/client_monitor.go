@@ -21,16 +21,16 @@ type monitor struct {
 	ended chan struct{}
 }
 
-// start begins to monitor a request. The caller must call stop.
-func (m *monitor) start(r Request) {
-	m.isArmed = r.Patience > 0
+// start begins to monitor a request, unless timeout is zero. The caller must call stop.
+func (m *monitor) start(timeout time.Duration) {
+	m.isArmed = timeout > 0
 	switch {
 	case !m.isArmed:
 	case m.timer == nil:
 		m.begun, m.ended = make(chan context.CancelFunc, 1), make(chan struct{}, 1)
-		m.timer = time.AfterFunc(r.Patience, m.run)
+		m.timer = time.AfterFunc(timeout, m.run)
 	default:
-		m.timer.Reset(r.Patience)
+		m.timer.Reset(timeout)
 	}
 }
 

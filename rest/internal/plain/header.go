@@ -10,7 +10,7 @@
 // On the server, [Hijack] takes a connection over from an http.Server, serves plain requests on it
 // (hijack.go, request.go, writer.go), and gives it back at the first other request
 // (hijack_return.go). On the client, [Client] keeps a pool of connections (client.go,
-// client_conn.go, client_monitor.go).
+// client_conn.go, client_monitor.go), and pipelines concurrent reads (client_pipeline.go).
 package plain
 
 import (
@@ -33,6 +33,16 @@ const UserAgent = "kvnode"
 const (
 	lineEnd = "\r\n"
 	headEnd = "\r\n\r\n"
+)
+
+// A client sends headerPipeline with the value pipelineOffer, which lets the server send several
+// responses in one write. In a small response the server sets it to pipelineReport and the
+// microseconds that the request took. The header is hop-by-hop, so a proxy, which would forward a
+// batch one request at a time, removes it.
+const (
+	headerPipeline = "Keep-Alive"
+	pipelineOffer  = "kvnode-pipeline"
+	pipelineReport = pipelineOffer + "="
 )
 
 // scanFields calls the function found for each header line, and returns the Content-Length, or -1
@@ -106,10 +116,14 @@ func appendAll(b []byte, parts ...string) []byte {
 }
 
 // wholeBody is a body that has arrived completely. It does not alias the connection's buffer.
-type wholeBody struct{ bytes.Buffer }
+type wholeBody struct {
+	bytes.Buffer
+
+	report string // a response's headerPipeline, which its shared Header cannot hold
+}
 
 func newWholeBody(content []byte) *wholeBody {
-	return &wholeBody{*bytes.NewBuffer(bytes.Clone(content))}
+	return &wholeBody{Buffer: *bytes.NewBuffer(bytes.Clone(content))}
 }
 
 func (*wholeBody) Close() error { return nil }

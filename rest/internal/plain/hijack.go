@@ -81,13 +81,14 @@ func (h *Hijacked) Serve(idleTimeout time.Duration) (isUsable bool) {
 		h.skipNewlinesAfterPost()
 		size, isPlain := h.parser.parse(h.unread)
 		if !isPlain || !h.handler.Takes(h.parser.request) {
-			return true
+			return h.writer.flush()
 		}
 		h.unread = h.unread[size:]
-		if !h.respond() || !h.writer.finish() {
-			break
+		if !h.respond() || !h.writer.finish(len(h.unread) >= firstBytes) {
+			return false
 		}
 	}
+	h.writer.flush()
 	return false
 }
 
@@ -126,6 +127,9 @@ func (h *Hijacked) respond() (isWhole bool) {
 	r := h.parser.request
 	*r = *r.WithContext(ctx) // inlined, so it does not allocate
 	h.watcher.begin(cancel)
+	if r.Method == http.MethodGet && slices.Contains(r.Header[headerPipeline], pipelineOffer) {
+		h.writer.offered = time.Now()
+	}
 	defer func() {
 		isWhole = recover() == nil
 		h.unread = append(h.unread, h.watcher.end()...)

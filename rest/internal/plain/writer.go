@@ -10,6 +10,9 @@ import (
 	"time"
 )
 
+// maxReportedBytes is the size of the largest body for which pipelining is worthwhile.
+const maxReportedBytes = 4 << 10
+
 // Writer is the http.ResponseWriter of a plain request. It does not sniff Content-Type, and sends
 // neither 1xx responses nor trailers.
 type Writer struct {
@@ -18,6 +21,7 @@ type Writer struct {
 	handler Handler
 	date    date
 
+	offered   time.Time // when the request began, if it offers pipelining
 	fields    fields
 	header    http.Header // nil until Header is called; it then replaces fields
 	hasBegun  bool
@@ -59,10 +63,15 @@ func (w *Writer) WriteHeader(status int) {
 	}
 	w.hasBegun = true
 	w.fields = w.fields.withAll(w.header)
+	now := time.Now()
 	if w.fields.get("Date") == "" {
-		w.fields = append(w.fields, field{"Date", w.date.of(time.Now())})
+		w.fields = append(w.fields, field{"Date", w.date.of(now)})
 	}
 	w.frame(status)
+	if !w.offered.IsZero() && w.chunks == nil && w.remaining <= maxReportedBytes {
+		micros := strconv.FormatInt(now.Sub(w.offered).Microseconds(), 10)
+		w.fields = append(w.fields, field{headerPipeline, pipelineReport + micros})
+	}
 	b := strconv.AppendInt(append(w.out.AvailableBuffer(), "HTTP/1.1 "...), int64(status), 10)
 	b = w.fields.appendTo(appendAll(b, " ", http.StatusText(status), lineEnd))
 	_, _ = w.out.Write(append(b, lineEnd...)) // the error is sticky, so Write and finish report it
@@ -97,8 +106,9 @@ func (w *Writer) Write(p []byte) (int, error) {
 	return w.out.Write(p)
 }
 
-// finish flushes the response, and reports whether the connection can serve another request.
-func (w *Writer) finish() bool {
+// finish ends the response, and reports whether the connection can serve another request. It flushes
+// the response, unless the next request of a batch has arrived.
+func (w *Writer) finish(hasNext bool) bool {
 	w.WriteHeader(http.StatusOK)
 	if w.chunks != nil {
 		_ = w.chunks.Close() // Flush reports the error
@@ -106,8 +116,15 @@ func (w *Writer) finish() bool {
 	}
 	w.fields, w.header = w.fields[:0], nil
 	w.hasBegun, w.chunks = false, nil
-	return w.out.Flush() == nil && w.remaining == 0 && !w.isLast
+	isUsable, isInBatch := w.remaining == 0 && !w.isLast, hasNext && !w.offered.IsZero()
+	w.offered = time.Time{}
+	if isUsable && isInBatch {
+		return true
+	}
+	return w.flush() && isUsable
 }
+
+func (w *Writer) flush() (ok bool) { return w.out.Flush() == nil }
 
 // date caches the Date header for one second.
 type date struct {

@@ -1,0 +1,78 @@
+package rest_test
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+const pipelineOffer = "Keep-Alive: kvnode-pipeline"
+
+func TestABatchIsAnsweredInOneWrite(t *testing.T) {
+	t.Parallel()
+	for _, after := range []string{"", "GE", "GET /v1/tab", head("HEAD", "k")} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newHijackServer(t, rest.Config{}).hijacked(t)
+			defer func() { _ = w.Close() }()
+			w.say(head("GET", "k", pipelineOffer) + head("GET", "absent", pipelineOffer) + after)
+			written := make([]byte, 4<<10)
+			n, err := w.Read(written)
+			require.NoError(t, err)
+			require.Equal(t, 2, strings.Count(string(written[:n]), pipelineOffer))
+		})
+	}
+}
+
+func TestOnlyASmallResponseReportsItsCost(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		server := newHijackServer(t, rest.Config{})
+		w := server.hijacked(t)
+		for key, want := range map[string]string{"slow": "kvnode-pipeline=1000", "k": "kvnode-pipeline=0", "large": ""} {
+			if key == "slow" {
+				time.AfterFunc(time.Millisecond, func() { close(server.resume) })
+			}
+			w.say(head("GET", key, pipelineOffer))
+			resp, err := http.ReadResponse(w.in, nil)
+			require.NoError(t, err)
+			_, err = io.Copy(io.Discard, resp.Body)
+			require.NoError(t, err)
+			require.NoError(t, resp.Body.Close())
+			require.Equal(t, want, resp.Header.Get("Keep-Alive"), key)
+		}
+	})
+}
+
+func TestConcurrentReadersGetTheirOwnValues(t *testing.T) {
+	t.Parallel()
+	client, err := rest.NewClient(start(t, echoStore{}))
+	require.NoError(t, err)
+	defer client.Close()
+	var readers errgroup.Group
+	for reader := range 24 {
+		readers.Go(func() error {
+			for i := range 25 {
+				key := fmt.Sprint(reader, "-", i)
+				if value, err := client.Value(t.Context(), "t", key); string(value) != "t "+key {
+					return errors.Join(err, fmt.Errorf("%s has the value %q", key, value))
+				}
+				if e, err := client.Get(t.Context(), "t", "absent"); !errors.Is(err, kv.ErrNotFound) || e.Context != "none" {
+					return errors.Join(err, fmt.Errorf("the absent key has the context %q", e.Context))
+				}
+			}
+			return nil
+		})
+	}
+	require.NoError(t, readers.Wait())
+}
