@@ -33,9 +33,10 @@ func TestHotPathsStayWithinTheirAllocations(t *testing.T) {
 	name := []byte("carts")
 	requireAll := func() {
 		t.Helper()
-		requireAtMost(2, "Set", func() { err = n.Set(ctx, string(name), "k", value, kvnode.WithAck(kvnode.AckLocal)) })
+		// Until the first tick, a write takes one more than afterwards.
+		requireAtMost(3, "Set", func() { err = n.Set(ctx, string(name), "k", value, kvnode.WithAck(kvnode.AckLocal)) })
 		requireAtMost(0, "Value", func() { _, _, err = n.Value(ctx, string(name), "k") })
-		requireAtMost(15, "Put", func() {
+		requireAtMost(16, "Put", func() {
 			_, err = n.Put(ctx, string(name), []kvnode.KV{{Key: "k", Value: value}}, kvnode.WithAck(kvnode.AckLocal))
 		})
 		requireAtMost(7, "Get", func() { _, err = n.Get(ctx, string(name), "k") })

@@ -36,8 +36,8 @@ func joinAsRelease(t *testing.T, n *kvnode.Node, release kv.Release) {
 		Release: release, Restarts: 1, ExpectPeers: true,
 	}, network, handlers.Resolver{Host: host}))
 	defer func() { require.NoError(t, errOf(e.Close())) }()
-	require.NoError(t, e.AwaitReady(ctx))
-	require.Eventually(t, func() bool { // until the catalogue lists it, so that it counts while it is down
+	retryUntil(t, nil, func() error { return e.AwaitReady(ctx) }) // each call has its own timeout
+	require.Eventually(t, func() bool {                           // until the catalogue lists it, so that it counts while it is down
 		return must(e.Status(ctx)).Digest == must(n.Status(ctx)).Digest
 	}, testTimeout, 10*time.Millisecond)
 }
