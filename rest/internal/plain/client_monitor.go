@@ -51,6 +51,7 @@ func (m *monitor) stop() bool {
 		cancel()
 		<-m.ended
 	}
+	m.isArmed = false
 	return !m.hasAborted()
 }
 
