@@ -62,7 +62,8 @@ type Batch struct {
 	// IsTransaction makes the commands those of one EXEC, which has a single reply. It fails if a
 	// watched key has changed.
 	IsTransaction bool
-	Watches       []Watch
+	// Watches, outside a transaction, are those of the commands' keys that were absent at WATCH.
+	Watches []Watch
 	// MayPublish is the user's right to PUBLISH from a script.
 	MayPublish bool
 	// OnlySmallReplies says that the sender has not set memory aside for large ones.
@@ -94,6 +95,9 @@ type Result struct {
 	Watches []Watch
 	// NeedsLargeReplies says that nothing was done, because of Batch.OnlySmallReplies.
 	NeedsLargeReplies bool
+	// HasFoundWatched says that a key of Batch.Watches exists now. EXEC must then fail, even if the key
+	// is deleted again, because the client may have read it.
+	HasFoundWatched bool
 }
 
 // IsValidFor reports whether a result from another node can be that of a batch.

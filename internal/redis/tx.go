@@ -103,13 +103,19 @@ func (tx *Tx) runAll(commands []byte) (lastStart int) {
 		tx.runTransaction(commands)
 		return 0
 	}
+	tx.result.HasFoundWatched = tx.findsWatched()
 	for rest := commands; len(rest) > 0 && tx.failure == nil && !tx.hasDoneEnough(); {
 		lastStart = len(commands) - len(rest)
 		tx.args, rest = resp.Split(rest, tx.args[:0])
 		tx.result.Consumed = len(commands) - len(rest)
 		tx.run(tx.args)
 	}
+	tx.result.HasFoundWatched = tx.result.HasFoundWatched || tx.findsWatched() // a plain read has no snapshot
 	return lastStart
+}
+
+func (tx *Tx) findsWatched() bool {
+	return slices.ContainsFunc(tx.batch.Watches, func(w Watch) bool { return tx.read(w.Key).Exists() })
 }
 
 func (tx *Tx) runTransaction(commands []byte) {

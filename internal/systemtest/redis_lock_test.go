@@ -110,8 +110,10 @@ func startLockCluster(t *testing.T, consistency kv.Consistency) *lockCluster {
 	retryUntil(t, nil, func() error {
 		return errOf(c.running["a"].CreateTable(t.Context(), "locks", kv.TableOptions{Type: kv.Redis, Consistency: consistency}))
 	})
-	for _, n := range c.running {
-		retryUntil(t, nil, func() error { return errOf(n.Table(t.Context(), "locks")) })
+	for _, addr := range c.resp { // over HTTP, a peer would answer for a node that is not ready
+		u := &lockUser{addr: addr}
+		require.Eventually(t, func() bool { return u.connect(t.Context()) }, testTimeout, 20*time.Millisecond)
+		u.disconnect()
 	}
 	return c
 }
@@ -203,7 +205,7 @@ func (u *lockUser) compete(ctx context.Context) {
 	defer u.disconnect()
 	for ctx.Err() == nil {
 		token := u.take(ctx)
-		<-time.After(20 * time.Millisecond)
+		<-time.After(2 * time.Millisecond)
 		u.givenUp.Store(token, true)
 		u.releaseIfGivenUp(ctx)
 	}

@@ -50,6 +50,7 @@ func (c *conn) addToBatch(command *redis.Command, args [][]byte) {
 		c.runPending()
 	}
 	c.pending.add(command, args)
+	c.addAbsentWatches(&c.pending.batch, command, args)
 }
 
 func (c *conn) runPending() {
@@ -69,6 +70,7 @@ func (c *conn) run(b *batch) {
 	err := c.submitWithinMemory(b, r)
 	if err == nil {
 		b.Commands = b.Commands[r.Consumed:]
+		c.transaction.hasConflict = c.transaction.hasConflict || r.HasFoundWatched
 		c.writeResult(r)
 		r.Replies, r.Messages = emptied(r.Replies), nil
 		c.noteSuccess()
@@ -100,7 +102,9 @@ func (c *conn) runSeparately(commands []byte) {
 	for len(commands) > 0 && !c.outbox.hasClosed() {
 		args, rest := resp.Split(commands, nil)
 		var single batch
-		single.add(redis.Lookup(args[0]), args)
+		command := redis.Lookup(args[0])
+		single.add(command, args)
+		c.addAbsentWatches(&single, command, args)
 		c.run(&single)
 		commands = rest
 	}

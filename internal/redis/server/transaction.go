@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 
@@ -21,6 +22,8 @@ type transaction struct {
 	isOpen bool
 	// hasErrors makes EXEC fail, because a command was not queued or a key is not watched.
 	hasErrors bool
+	// hasConflict says that a watched key is known to have changed.
+	hasConflict bool
 
 	versions     map[string]uint64
 	watchedTable string
@@ -36,6 +39,18 @@ func (t *transaction) addWatches(table string, watches []redis.Watch) {
 		}
 		if _, isWatched := t.versions[string(w.Key)]; !isWatched {
 			t.versions[string(w.Key)], t.watchedBytes = w.Version, t.watchedBytes+watchBytes+len(w.Key)
+		}
+	}
+}
+
+// addAbsentWatches lets a batch report the keys of a command that were created since their WATCH.
+func (c *conn) addAbsentWatches(b *batch, command *redis.Command, args [][]byte) {
+	if c.transaction.watchedTable != c.table {
+		return
+	}
+	for key := range command.Keys(args) {
+		if version, isWatched := c.transaction.versions[string(key)]; isWatched && version == 0 {
+			b.Watches = append(b.Watches, redis.Watch{Key: bytes.Clone(key)})
 		}
 	}
 }
@@ -91,6 +106,9 @@ func (c *conn) exec([][]byte) redis.Error {
 		return errDiscarded + ": its watched keys are in another table"
 	case t.size() > redis.MaxBytes:
 		return errLargeRequest
+	case t.hasConflict:
+		c.out.NullArray()
+		return ""
 	}
 	for key, version := range t.versions {
 		t.Watches, t.usesTable = append(t.Watches, redis.Watch{Key: []byte(key), Version: version}), true
