@@ -109,6 +109,9 @@ func TestShardsFollowTheTablesThatARecoveryLeaves(t *testing.T) {
 		p.table(name).await(func(all []kv.Shard) bool { return len(all[0].Copies) == 2 && all[0].Activity == "" })
 	}
 	p.table("lost", "b").fill(1, "v")
+	retryUntil(t, nil, func() error { // a copy without keys would not count as an orphan
+		return errOf(p.running["a"].Get(kv.WithCallOptions(ctx, kv.CallOptions{Local: true}), "lost", shardKey(0)))
+	})
 	p.stop("a")
 	p.kill("b")
 	require.NoError(t, errors.Join(os.RemoveAll(store), os.Rename(old, store)))
