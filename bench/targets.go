@@ -40,19 +40,19 @@ func mainTargets() []target {
 	conflicts, plain := trialID{"heal-conflicts", togetherSystem}, trialID{"heal-plain", togetherSystem}
 	return slices.Concat(
 		[]target{{conflicts, heal, keyCPU, plain, 2.2}},
-		againstRedis("size-8192", many+"8 KiB", rate, 1, 0.45),
-		againstRedis("size-65536", many+"64 KiB", rate, 0.6, 0.4),
-		againstRedis("put-all-64", many+"100 bytes", rate, 2, 0.8),
-		againstRedis("put-all-1", one, p50, 1.1, 1.9),
+		againstRedis("size-8192", many+"8 KiB", rate, 1.07, 0.55),
+		againstRedis("size-65536", many+"64 KiB", rate, 0.68, 0.46),
+		againstRedis("put-all-64", many+"100 bytes", rate, 1.7, 0.55),
+		againstRedis("put-all-1", one, p50, 1.74, 2.6),
 		[]target{
-			relativeTarget("ycsb-b", httpSystem, "95 % reads", rate, redisSystem, 0.7),
+			relativeTarget("ycsb-b", httpSystem, "95 % reads", rate, redisSystem, 1),
 			relativeTarget("further-node", setSystem, further, nodeCPU, setSystem+baseSuffix, 0.6),
-			relativeTarget("core-put", setSystem, "`Set` on one core", rate, mapSystem, 0.1),
-			relativeTarget("core-get", putSystem, "`Get` on one core", rate, mapSystem, 0.15),
-			relativeTarget("core-get", setSystem, "`Value` on one core", rate, mapSystem, 0.55),
-			relativeTarget("strong-put-1-64b", strongLibSystem, strong, rate, etcdLibSystem, 1.3),
-			relativeTarget("strong-put-1-64b", strongHTTPSystem, strong, rate, etcdGRPCSystem, 1.3),
-			relativeTarget("join", httpSystem, "an empty node takes 300,000 keys", elapsed, redisSystem, 1.3),
+			relativeTarget("core-put", setSystem, "`Set` on one core", rate, mapSystem, 0.106),
+			relativeTarget("core-get", putSystem, "`Get` on one core", rate, mapSystem, 0.158),
+			relativeTarget("core-get", setSystem, "`Value` on one core", rate, mapSystem, 0.66),
+			relativeTarget("strong-put-1-64b", strongLibSystem, strong, rate, etcdLibSystem, 1.5),
+			relativeTarget("strong-put-1-64b", strongHTTPSystem, strong, rate, etcdGRPCSystem, 1.7),
+			relativeTarget("join", httpSystem, "an empty node takes 300,000 keys", elapsed, redisSystem, 1.26),
 		},
 	)
 }
