@@ -66,11 +66,13 @@ func TestTargetsAreCheckedAgainstTheMedianOfPairedRatios(t *testing.T) {
 	}
 	r := newReport(o, trials, samples)
 	require.NoError(t, r.failure())
+	tooSlow := relativeTarget("put-all-1", setSystem, "", p50, redisSystem, 1.1)
+	require.False(t, *tooSlow.check(r).Reached)
 	for _, line := range []string{
-		"| 400 | redis | 100 | 3 (2 to 8) | 1.5 (1 to 4) | ≤ 1.9 | yes |",
-		"| 1.5 (1 to 4) | ≥ 0.8 | yes |",
-		"| 1.25 | ≤ 1.1 | no |",
-		"| 1.25 | ≥ 2 | no |",
+		"| 400 | redis | 100 | 3 (2 to 8) | 1.5 (1 to 4) | ≤ 2.6 | yes |",
+		"| 1.5 (1 to 4) | ≥ 0.55 | yes |",
+		"| 1.25 | ≤ 1.74 | yes |",
+		"| 1.25 | ≥ 1.7 | no |",
 		"| ≥ 1 | not measured |",
 		"| kvnode-http (3 rounds) | 400 (100 to 900) | 1.5 (1 to 4) | 0.5 (0.5 to 0.5) |",
 	} {
