@@ -9,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/internal/porttest"
+	"github.com/kvnode/kvnode/internal/testsize"
 )
 
 // linked opens embedded nodes whose names are their IDs behind links. Each joins the one before it,
@@ -124,6 +125,7 @@ func TestLongCutIsNoticedAndHealsWithinSeconds(t *testing.T) {
 }
 
 func TestRoutesOfASlowLinkSurviveALargePayload(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	const staleAfter, rate = 2 * time.Second, 4 << 20
 	links := bus.NewLinks()
 	t.Cleanup(links.Close)

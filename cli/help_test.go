@@ -92,7 +92,7 @@ func shortened(example string) string {
 	case "kvnode plugin check carts.wasm":
 		return example + " --runs 5"
 	}
-	return strings.NewReplacer("--time 1s", "--time 200ms", "--seeds 20", "--seeds 1", "--minutes 0.1", "--episodes 1").Replace(example)
+	return strings.NewReplacer("--time 1s", "--time 200ms", "--seeds 20", "--seeds 1", "--real --nodes 3 --minutes 0.1", "--nodes 3 --seeds 1").Replace(example)
 }
 
 // isForScripts reports whether an example runs forever or needs its own directory. Scripts test those.

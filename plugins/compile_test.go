@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/plugintest/generated"
 	"github.com/kvnode/kvnode/plugins/plugintest/outcomes"
@@ -18,6 +19,7 @@ var rewrite = flag.Bool("rewrite", false, "write the golden file of what generat
 
 // Nodes of all releases and architectures must reach the same verdicts with the same fuel.
 func TestGeneratedHandlersDoWhatTheyAlwaysDid(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	const golden = "testdata/generated.golden"
 	run := func(c plugins.Config) string {
 		var lines bytes.Buffer

@@ -51,6 +51,7 @@ func TestAPanicInGoIsATrapThatNamesIt(t *testing.T) {
 }
 
 func TestATrapOfGoSaysWhyTheRuntimeEndsAndNotWhatWasPrintedBefore(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	m := load(t, plugintest.BuildGo(t, "testdata/modules/maporder"), plugins.Limits{})
 	require.Equal(t, "exit status 2: panic: the key is noisy", trap(t, m, conflict("noisy", "a", "b")).Reason)
 	require.Equal(t, "exit status 3: over", trap(t, m, conflict("exit", "a", "b")).Reason, "the last error line if there is no panic message")

@@ -176,13 +176,14 @@ func watchSilently(t *testing.T, addr string) {
 }
 
 func TestWatchesShareBoundedMemoryAndThoseThatReadSeeTheFinalState(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	t.Parallel()
 	const room = 4 << 20
 	store := resttest.New(t)
 	_, err := store.CreateTable(t.Context(), "t", kv.TableOptions{})
 	require.NoError(t, err)
 	server, addr := serve(t, rest.Config{Store: store, RequestTimeout: 3 * time.Second, MaxStreamBytes: room})
-	for range testsize.Pick(2, 4) { // the room holds one change, so each delays the others by a timeout
+	for range 4 { // the room holds one change, so each delays the others by a timeout
 		watchSilently(t, addr)
 	}
 	changes, err := newPlainClient(t, addr).Watch(t.Context(), "t", kv.Pattern{Key: "*"})

@@ -78,14 +78,14 @@ func (c cluster) leader(t *testing.T, except string) (leader string) {
 }
 
 func TestClientKeepsItsLockWhenItsNodeIsCutOff(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	t.Parallel()
 	ctx, c := openCluster(t, "a", "b", "c")
-	l, err := c.client(t).Lock(ctx, "t", "k", kv.LockOptions{TTL: testsize.Pick(time.Minute, kv.DefaultLockTTL)})
+	l, err := c.client(t).Lock(ctx, "t", "k", kv.LockOptions{TTL: kv.DefaultLockTTL})
 	require.NoError(t, err)
 	c.isolate("a")
-	if cut := time.Now(); testsize.Pick(false, true) {
-		require.Eventually(t, func() bool { return l.Expires().After(cut.Add(kv.DefaultLockTTL)) }, testTimeout, 10*time.Millisecond)
-	}
+	cut := time.Now()
+	require.Eventually(t, func() bool { return l.Expires().After(cut.Add(kv.DefaultLockTTL)) }, testTimeout, 10*time.Millisecond)
 	c.leader(t, "a") // Release gives up if an election is slow
 	require.NoError(t, l.Release())
 	holder, err := c.Node("b").LockHolder(ctx, "t", "k")
@@ -152,6 +152,7 @@ func (*freezer) IsTemporary(err error) bool { return rest.ProblemOf(err).Exit ==
 // Each holder increments a counter with a read and a separate write, both fenced by its token. The
 // checks hold however slow the machine is, because a slow holder merely loses its lock.
 func TestContendersNeverOverlapWhileLeadersFailAndHoldersFreeze(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	t.Parallel()
 	ctx, c := openCluster(t, "a", "b", "c")
 	ctx, cancel := context.WithCancel(ctx)
@@ -166,7 +167,7 @@ func TestContendersNeverOverlapWhileLeadersFailAndHoldersFreeze(t *testing.T) {
 		require.Eventually(t, func() bool { return counter.Load() >= want || all.err() != nil }, testTimeout, 10*time.Millisecond)
 		require.NoError(t, all.err())
 	}
-	for round := range testsize.Pick(1, 3) {
+	for round := range 3 {
 		await(&all.turns, all.turns.Load()+10)
 		leader := c.leader(t, "")
 		all.freezes.Add(1)

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -33,6 +34,7 @@ func TestOneCutLinkHealsWithoutARestartWhileAnotherNodeIsDown(t *testing.T) {
 }
 
 func TestNodeStartsWithoutTheOneThatStoppedLastAndForgetsItInTime(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	t.Parallel()
 	ctx, ofA, ofB := testContext(t), onDisk("a", t.TempDir()), onDisk("b", t.TempDir())
 	a := open(t, ofA)

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -52,7 +53,9 @@ func TestIndexesBagsAndTransformsOverRealNodes(t *testing.T) {
 			"a restore keeps indexes, bags and expiry in all its modes": c.restoresInAllModes,
 		} {
 			t.Run(name, func(t *testing.T) {
-				t.Parallel()
+				if testsize.Pick(false, true) { // parallel subtests start only after all other tests have
+					t.Parallel()
+				}
 				test(t)
 			})
 		}

@@ -180,6 +180,7 @@ func TestManifestMayHaveBeenSavedAgainByAnEditor(t *testing.T) {
 }
 
 func TestBuildMakesAModuleThatDecidesAsTheFixturesSayAndBreaksNoProperty(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	buildsAndPassesChecks(t, create(t, "go"))
 }
 
@@ -198,7 +199,7 @@ func buildsAndPassesChecks(t *testing.T, p project.Project) {
 	require.Empty(t, said.String())
 	cases, err := fixture.ReadFile(filepath.Join(p.Dir, "fixtures.json"))
 	require.NoError(t, err)
-	host, err := plugins.NewHost(plugins.Config{Interpret: testsize.Pick(true, false)}) // check.Run compiles it
+	host, err := plugins.NewHost(plugins.Config{})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, host.Close(context.WithoutCancel(t.Context()))) }()
 	m, err := host.Load(t.Context(), []byte(read(t, p.Module())), plugins.Limits{})
@@ -208,7 +209,7 @@ func buildsAndPassesChecks(t *testing.T, p project.Project) {
 	for _, r := range results {
 		require.True(t, r.Passed, "%s: %s %s", r.Case, r.Difference, r.Trap)
 	}
-	report, err := check.Run(t.Context(), []byte(read(t, p.Module())), check.Config{Runs: testsize.Pick(5, 20), Fixtures: cases})
+	report, err := check.Run(t.Context(), []byte(read(t, p.Module())), check.Config{Runs: 20, Fixtures: cases})
 	require.NoError(t, err)
 	require.Empty(t, report.Broken(), report.Laws)
 }

@@ -49,13 +49,11 @@ func kinds() []kind {
 	}
 }
 
-// interfacesOf returns the ways in which a verb is tested. Only a full run tries all for Redis tables.
+// interfacesOf returns all of a verb's interfaces. At the default size, the kinds share them out.
 func (k kind) interfacesOf(v verb) []via {
 	all := v.interfaces()
-	if k.options.Type == kv.Redis {
-		return testsize.Pick(all[:1], all)
-	}
-	return all
+	one := (len(k.name) + len(v.name)) % len(all)
+	return testsize.Pick(all[one:one+1], all)
 }
 
 // outcome is a cell of the published table.
