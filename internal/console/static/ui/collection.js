@@ -16,10 +16,12 @@ export function collectionViewer({ type, value = "[]" }) {
   const isHash = type === "hash";
   /** @type {string[][]} */
   const rows = Object.entries(JSON.parse(value)).map(([name, text]) => (isHash ? [name, text] : [text]));
-  const cell = (/** @type {string} */ text) => h("span.key", printable(text.slice(0, MAX_CELL)), text.length > MAX_CELL && "…");
+  const cell = (/** @type {string} */ text) =>
+    h("span.key", printable(text.slice(0, MAX_CELL)), text.length > MAX_CELL && "…");
   return [
     dataTable(isHash ? ["Field", "Value"] : ["Member"], rows.slice(0, MAX_ROWS).map((row) => row.map(cell))),
-    h("p.muted", plural(rows.length, isHash ? "field" : "member"), rows.length > MAX_ROWS && `, of which ${MAX_ROWS} are shown`,
+    h("p.muted", plural(rows.length, isHash ? "field" : "member"),
+      rows.length > MAX_ROWS && `, of which ${MAX_ROWS} are shown`,
       `. Change a ${type} with a Redis client.`),
   ];
 }

@@ -81,7 +81,8 @@ function fromKey(table, { entry, handler }) {
 function heading({ conflict, canResolve }) {
   const { id, table, state, versions } = conflict;
   const key = keyOf(conflict);
-  const canExport = versions.length > 1 && !versions.some(({ content, type = "string" }) => content || type !== "string");
+  const canExport = versions.length > 1 &&
+    !versions.some(({ content, type = "string" }) => content || type !== "string");
   const exportFixture = () => download(`conflict-${id}.json`, `${JSON.stringify([toFixture(conflict)], null, 2)}\n`);
   return h("div",
     h("div.row",

@@ -56,7 +56,8 @@ function reader(signal, { name }, key) {
 /** @type {(table: TableInfo, key: Data, entry: Entry) => Child} */
 function actions(table, key, entry) {
   return [
-    field(entry, "value") !== undefined && !isCollection(entry) && button("Edit", () => editKey(table, entry), "primary"),
+    field(entry, "value") !== undefined && !isCollection(entry) &&
+      button("Edit", () => editKey(table, entry), "primary"),
     entry.values && button("Add value", () => createKey(table, key), "primary"),
     button("Delete", () => deleteKey(table, entry), "danger"),
   ];

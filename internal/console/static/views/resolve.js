@@ -47,7 +47,9 @@ async function resolve(conflict, resolution, result) {
   const [key, value] = [keyOf(conflict), field(result, "value")];
   if (!ifUnchanged) await send("POST", ["conflicts", id, "resolve"], { json: resolution });
   else if (result.deleted) await client.table(table).delete(key, { ifUnchanged });
-  else if (isCollection(result)) throw new Error(`the journal lacks this conflict: settle it, or change the ${result.type} with a Redis client`);
+  else if (isCollection(result)) {
+    throw new Error(`the journal lacks this conflict: settle it, or change the ${result.type} with a Redis client`);
+  }
   else if (value === undefined) throw new Error("this value is too large to write from here: use 'kvnode put'");
   else await client.table(table).put(key, value, { ifUnchanged, ...expiry(conflict) });
   return "The conflict has ended.";
