@@ -140,3 +140,11 @@ func TestAPanicFailsOnlyItsBatch(t *testing.T) {
 	require.NoError(t, tx.Run(largeKeyspace{}, batchOf("INCR n"), &r))
 	require.Equal(t, ":1\r\n", string(r.Replies))
 }
+
+func TestABatchRunsItsFirstCommandEvenIfItsWatchesWereSlow(t *testing.T) {
+	k, r := largeKeyspace{large: make([]byte, 1<<20), elapsed: time.Second}, redis.Result{}
+	b := batchOf("STRLEN large")
+	b.Watches = []redis.Watch{{Key: []byte("large")}}
+	require.NoError(t, new(redis.Tx).Run(k, b, &r))
+	require.Equal(t, ":1048576\r\n", string(r.Replies))
+}

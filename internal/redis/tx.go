@@ -104,11 +104,14 @@ func (tx *Tx) runAll(commands []byte) (lastStart int) {
 		return 0
 	}
 	tx.result.HasFoundWatched = tx.findsWatched()
-	for rest := commands; len(rest) > 0 && tx.failure == nil && !tx.hasDoneEnough(); {
+	for rest := commands; len(rest) > 0 && tx.failure == nil; {
 		lastStart = len(commands) - len(rest)
 		tx.args, rest = resp.Split(rest, tx.args[:0])
 		tx.result.Consumed = len(commands) - len(rest)
 		tx.run(tx.args)
+		if tx.hasDoneEnough() {
+			break
+		}
 	}
 	tx.result.HasFoundWatched = tx.result.HasFoundWatched || tx.findsWatched() // a plain read has no snapshot
 	return lastStart
