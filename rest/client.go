@@ -42,7 +42,8 @@ var (
 // neither to the request nor to a health check is given up on; see ClientConfig.Patience.
 //
 // When many goroutines read single keys of a table that the node serves without waiting, their
-// requests share connections. An unexpectedly slow read can then delay others by up to 200 ms.
+// requests share connections. An unexpectedly slow read can then delay others by up to 200 ms. A read
+// whose deadline is less than 400 ms away never shares a connection.
 //
 // Given several addresses, the client fails over to the next when a node does not respond, is not
 // ready or is closing. A read also fails over when the node has no majority. A write that may have

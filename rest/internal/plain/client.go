@@ -106,7 +106,7 @@ func (c *Client) Takes(r Request) bool {
 func (c *Client) Do(ctx context.Context, r Request) (_ *http.Response, wasSent bool, _ error) {
 	if r.Group != "" && len(r.Group) <= maxGroupBytes && r.Method == http.MethodGet && len(r.Body) == 0 {
 		defer c.numReads.Add(-1)
-		if c.numReads.Add(1) >= minConcurrentReads && ctx.Err() == nil {
+		if c.numReads.Add(1) >= minConcurrentReads && canOutlastBatch(ctx) {
 			return c.pipelineOf(r.Group).do(ctx, r)
 		}
 	}

@@ -60,6 +60,13 @@ type batch struct {
 	responses []*http.Response // to the first requests, or to all; they hold no connection
 }
 
+// canOutlastBatch reports whether a read would have time to be sent again if its batch stalled.
+// Otherwise another caller's slow read could make it miss its deadline.
+func canOutlastBatch(ctx context.Context) bool {
+	deadline, hasDeadline := ctx.Deadline()
+	return ctx.Err() == nil && (!hasDeadline || time.Until(deadline) >= 2*batchTimeout)
+}
+
 func (c *Client) pipelineOf(group string) *pipeline {
 	c.mu.Lock()
 	defer c.mu.Unlock()

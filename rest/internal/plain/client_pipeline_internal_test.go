@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -125,5 +126,27 @@ func TestGroupsAndBatchesAreBounded(t *testing.T) {
 		b, _ := p.join(Request{Method: http.MethodGet, Target: "/"})
 		require.LessOrEqual(t, len(p.client.pipelines), maxGroups)
 		require.Less(t, len(b.heads), fullBatchBytes+100)
+	}
+}
+
+// fixedDeadline is a context that has a deadline, but never expires.
+type fixedDeadline struct {
+	context.Context //nolint:containedctx // it is one
+
+	at time.Time
+}
+
+func (d fixedDeadline) Deadline() (time.Time, bool) { return d.at, true }
+
+func TestAReadIsPipelinedOnlyIfItHasTimeToBeRepeated(t *testing.T) {
+	t.Parallel()
+	for left, isPipelined := range map[time.Duration]bool{batchTimeout: false, time.Hour: true} {
+		client := trustedPipeline(t).client
+		requireEcho(t, client, "/dial")
+		client.numReads.Store(minConcurrentReads)
+		resp, _, err := client.Do(fixedDeadline{t.Context(), time.Now().Add(left)}, Request{Method: http.MethodGet, Target: "/", Group: "t"})
+		require.NoError(t, err)
+		require.NoError(t, resp.Body.Close())
+		require.Equal(t, isPipelined, client.pipelines["t"] != nil, left)
 	}
 }
