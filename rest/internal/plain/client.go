@@ -110,12 +110,11 @@ func (c *Client) Do(ctx context.Context, r Request) (_ *http.Response, wasSent b
 			return c.pipelineOf(r.Group).do(ctx, r)
 		}
 	}
-	return c.doAlone(ctx, r)
+	return c.doAlone(ctx, r, c.generation.Load())
 }
 
 // doAlone sends a request on a connection that it does not share.
-func (c *Client) doAlone(ctx context.Context, r Request) (_ *http.Response, wasSent bool, _ error) {
-	generation := c.generation.Load()
+func (c *Client) doAlone(ctx context.Context, r Request, generation uint64) (_ *http.Response, wasSent bool, _ error) {
 	for ctx.Err() == nil {
 		l, err := c.take(ctx, r.Patience, generation, wasSent)
 		if err != nil {

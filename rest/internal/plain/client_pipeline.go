@@ -53,8 +53,9 @@ type pipeline struct {
 
 // batch is a sequence of requests that are sent in one write.
 type batch struct {
-	heads []byte
-	size  int
+	heads      []byte
+	size       int
+	generation uint64 // the client's, when the batch was opened
 
 	done      chan struct{}    // closed once responses is set
 	responses []*http.Response // to the first requests, or to all; they hold no connection
@@ -84,7 +85,7 @@ func (c *Client) pipelineOf(group string) *pipeline {
 // do is Client.Do for a read that may be pipelined.
 func (p *pipeline) do(ctx context.Context, r Request) (_ *http.Response, wasSent bool, _ error) {
 	r.offersPipeline = true
-	began := time.Now()
+	began, generation := time.Now(), p.client.generation.Load()
 	b, i := p.join(r)
 	if b != nil {
 		if i == 0 {
@@ -95,7 +96,7 @@ func (p *pipeline) do(ctx context.Context, r Request) (_ *http.Response, wasSent
 			return resp, true, nil
 		}
 	}
-	resp, wasSent, err := p.client.doAlone(ctx, r)
+	resp, wasSent, err := p.client.doAlone(ctx, r, generation)
 	p.note(resp, time.Since(began))
 	return resp, wasSent || b != nil, err
 }
@@ -108,7 +109,7 @@ func (p *pipeline) join(r Request) (*batch, int) {
 		return nil, 0
 	}
 	if p.open == nil || len(p.open.heads) >= fullBatchBytes {
-		p.open = &batch{heads: make([]byte, 0, fullBatchBytes/4), done: make(chan struct{})}
+		p.open = &batch{heads: make([]byte, 0, fullBatchBytes/4), generation: p.client.generation.Load(), done: make(chan struct{})}
 	}
 	b := p.open
 	b.heads = r.appendHead(b.heads, p.client.Host)
@@ -179,7 +180,7 @@ func reportedCost(resp *http.Response) (cost time.Duration, isReported bool) {
 func (b *batch) send(ctx context.Context, client *Client) error {
 	ctx, cancel := context.WithTimeout(ctx, batchTimeout)
 	defer cancel()
-	conn, err := client.take(ctx, 0, client.generation.Load(), false)
+	conn, err := client.take(ctx, 0, b.generation, false)
 	if err != nil {
 		return err
 	}

@@ -150,3 +150,26 @@ func TestAReadIsPipelinedOnlyIfItHasTimeToBeRepeated(t *testing.T) {
 		require.Equal(t, isPipelined, client.pipelines["t"] != nil, left)
 	}
 }
+
+func TestCloseIdleAppliesToAReadThatIsRepeatedAfterItsBatch(t *testing.T) {
+	t.Parallel()
+	p := trustedPipeline(t)
+	b, _ := p.join(Request{Method: http.MethodGet, Target: "/broken"})
+	ctx := &joinSignal{Context: t.Context(), onWait: func() {
+		p.lead(t.Context(), b)
+		p.client.CloseIdle()
+	}}
+	resp, _, err := p.do(ctx, Request{Method: http.MethodGet, Target: "/own"})
+	require.NoError(t, err)
+	require.NoError(t, resp.Body.Close())
+	require.Nil(t, p.client.takeIdle())
+}
+
+func TestCloseIdleAppliesToABatchThatIsNotYetSent(t *testing.T) {
+	t.Parallel()
+	p := trustedPipeline(t)
+	b, _ := p.join(Request{Method: http.MethodGet, Target: "/"})
+	p.client.CloseIdle()
+	_ = b.send(t.Context(), p.client) // a timeout must not leave a connection either
+	require.Nil(t, p.client.takeIdle())
+}
