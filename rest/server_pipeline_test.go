@@ -34,12 +34,12 @@ func TestABatchIsAnsweredInOneWrite(t *testing.T) {
 	}
 }
 
-func TestOnlyASmallResponseReportsItsCost(t *testing.T) {
+func TestAResponseOfAnySizeReportsItsCost(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		server := newHijackServer(t, rest.Config{})
 		w := server.hijacked(t)
-		for key, want := range map[string]string{"slow": "kvnode-pipeline=1000", "k": "kvnode-pipeline=0", "large": ""} {
+		for key, want := range map[string]string{"slow": "kvnode-pipeline=1000", "k": "kvnode-pipeline=0", "large": "kvnode-pipeline=0"} {
 			if key == "slow" {
 				time.AfterFunc(time.Millisecond, func() { close(server.resume) })
 			}

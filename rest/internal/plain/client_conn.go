@@ -162,7 +162,7 @@ func (c *clientConn) readWhole() (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if resp.StatusCode < http.StatusOK || resp.Close || resp.ContentLength < 0 || resp.ContentLength > maxBatchedBytes {
+	if resp.StatusCode < http.StatusOK || resp.Close || !fitsInBatch(resp) {
 		return nil, errEndsBatch
 	}
 	body := make([]byte, resp.ContentLength)

@@ -32,14 +32,16 @@ const (
 	maxGroups, maxGroupBytes = 256, 256
 )
 
-// Each read earns its group readAllowance, less the time that the server reports for it. Reads are
-// pipelined while the group has minCredit.
+// Each read earns its group readAllowance, less the time that the server reports for it and its
+// transferCost. Reads are pipelined while the group has minCredit.
 const (
 	// readAllowance is more than a read from memory takes, and less than a round trip to another
 	// node or to a disk.
 	readAllowance        = 50 * time.Microsecond
 	minCredit, maxCredit = 3 * time.Millisecond, 50 * time.Millisecond
 	creditAfterFailure   = -batchTimeout
+	// smallBodyBytes is the size of the largest body for which pipelining is worthwhile.
+	smallBodyBytes = 4 << 10
 )
 
 // pipeline batches the reads of one Request.Group. It is safe for concurrent use.
@@ -155,7 +157,24 @@ func (p *pipeline) note(resp *http.Response, took time.Duration) {
 	case p.credit > 0:
 		p.credit -= 4 * readAllowance
 	}
-	p.credit = min(max(p.credit, creditAfterFailure), maxCredit)
+	p.credit = min(max(p.credit-transferCost(resp), creditAfterFailure), maxCredit)
+}
+
+// transferCost estimates how long the body of a response would hold up a batch. The server cannot
+// report that, because it sends the headers first.
+func transferCost(resp *http.Response) time.Duration {
+	switch {
+	case resp == nil:
+		return 0
+	case !fitsInBatch(resp):
+		return batchTimeout
+	default:
+		return time.Duration((resp.ContentLength-1)/smallBodyBytes) * readAllowance
+	}
+}
+
+func fitsInBatch(resp *http.Response) bool {
+	return resp.ContentLength >= 0 && resp.ContentLength <= maxBatchedBytes
 }
 
 func reportedCost(resp *http.Response) (cost time.Duration, isReported bool) {

@@ -173,3 +173,19 @@ func TestCloseIdleAppliesToABatchThatIsNotYetSent(t *testing.T) {
 	_ = b.send(t.Context(), p.client) // a timeout must not leave a connection either
 	require.Nil(t, p.client.takeIdle())
 }
+
+func TestAFewLargeResponsesStopPipelining(t *testing.T) {
+	t.Parallel()
+	report := http.Header{headerPipeline: {pipelineReport + "5"}}
+	for size, isPipelined := range map[int64]bool{0: true, 8 << 10: true, maxBatchedBytes: false, 1 << 62: false, -1: false} {
+		for _, header := range []http.Header{report, nil} {
+			p := &pipeline{credit: maxCredit}
+			for i := range 1000 {
+				if p.note(&http.Response{Header: report}, 0); i%50 == 0 {
+					p.note(&http.Response{Header: header, ContentLength: size}, 0)
+				}
+			}
+			require.Equal(t, isPipelined, p.credit >= minCredit, size)
+		}
+	}
+}

@@ -36,9 +36,9 @@ const (
 )
 
 // A client sends headerPipeline with the value pipelineOffer, which lets the server send several
-// responses in one write. In a small response the server sets it to pipelineReport and the
-// microseconds that the request took. The header is hop-by-hop, so a proxy, which would forward a
-// batch one request at a time, removes it.
+// responses in one write. In the response the server sets it to pipelineReport and the microseconds
+// that the request took. The header is hop-by-hop, so a proxy, which would forward a batch one
+// request at a time, removes it.
 const (
 	headerPipeline = "Keep-Alive"
 	pipelineOffer  = "kvnode-pipeline"

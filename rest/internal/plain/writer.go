@@ -10,9 +10,6 @@ import (
 	"time"
 )
 
-// maxReportedBytes is the size of the largest body for which pipelining is worthwhile.
-const maxReportedBytes = 4 << 10
-
 // Writer is the http.ResponseWriter of a plain request. It does not sniff Content-Type, and sends
 // neither 1xx responses nor trailers.
 type Writer struct {
@@ -68,7 +65,7 @@ func (w *Writer) WriteHeader(status int) {
 		w.fields = append(w.fields, field{"Date", w.date.of(now)})
 	}
 	w.frame(status)
-	if !w.offered.IsZero() && w.chunks == nil && w.remaining <= maxReportedBytes {
+	if !w.offered.IsZero() {
 		micros := strconv.FormatInt(now.Sub(w.offered).Microseconds(), 10)
 		w.fields = append(w.fields, field{headerPipeline, pipelineReport + micros})
 	}
