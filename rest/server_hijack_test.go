@@ -42,6 +42,8 @@ func (m echoStore) Get(ctx context.Context, table, key string) (kv.Entry, error)
 		return kv.Entry{Value: make([]byte, 100<<10)}, nil
 	case "defect":
 		panic("defect")
+	case "aborted":
+		panic(http.ErrAbortHandler)
 	case "untidy":
 		context.AfterFunc(ctx, func() { m.tidied.Add(1) })
 	case "slow":
@@ -180,14 +182,16 @@ func TestTheFastPathKeepsWholeRequestsAndBacksOffFromSplitOnes(t *testing.T) {
 // A bar in the input is where one piece ends and the next begins.
 func FuzzAHijackedConnectionAnswersAsNetHTTPDoes(f *testing.F) {
 	get, put := head("GET", "k"), head("PUT", "k?ack=all", "content-length:3 ")+"abc"
-	for _, key := range []string{"absent", "large", "defect", "a%2Fb//../c", "a%0D%0Ab", "%zz", "a b", "ä", "a#b", "", "k?siblings=true", "k?x", "k?siblings=;"} {
+	offer := head("GET", "k", pipelineOffer)
+	for _, key := range []string{"absent", "large", "defect", "aborted", "a%2Fb//../c", "a%0D%0Ab", "%zz", "a b", "ä", "a#b", "", "k?siblings=true", "k?x", "k?siblings=;"} {
 		f.Add(head("GET", key) + get)
+		f.Add(offer + head("GET", key, pipelineOffer) + offer)
 	}
 	for _, line := range []string{
 		`If-None-Match: "k"`, "If-Match: \"a\"\r\nif-match: \"b\"", "Origin: https://app.example", "Origin: https://other.example", "Sec-Fetch-Site: cross-site",
 		"Connection: close", "Connection: Keep-Alive", "Expect: 100-continue", "Expect: more", "Host: b", "Upgrade: h2c", "A : b", ": b", "A", "A: \x00",
 		"A: b\r\n c", "A: b\nContent-Length: 1", "A: b\rc", "Content-Length: 5", "Content-Length: 05", "Content-Length: +5", "Content-Length:", "Content-Length: 65541",
-		"Transfer-Encoding: chunked", "Transfer-Encoding: gzip", "Cookie: " + strings.Repeat("x", 17_000),
+		"Transfer-Encoding: chunked", "Transfer-Encoding: gzip", pipelineOffer, "Cookie: " + strings.Repeat("x", 17_000),
 	} {
 		f.Add(head("GET", "k", line) + get)
 		f.Add(head("PUT", "k", line, "Content-Length: 5") + "0\r\n\r\n" + get)
@@ -204,13 +208,11 @@ func FuzzAHijackedConnectionAnswersAsNetHTTPDoes(f *testing.F) {
 		strings.Replace(get, "/v1", "http://b/v1", 1), strings.ReplaceAll(get, "\r", ""), "GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n" + get,
 	} {
 		f.Add(input)
+		f.Add(offer + input)
 	}
 	f.Fuzz(func(t *testing.T, input string) {
 		if strings.Contains(input, "slow") {
 			t.Skip("it would never end")
-		}
-		if strings.Contains(input, "kvnode-pipeline") {
-			t.Skip("only the fast path accepts the offer")
 		}
 		transcript := func(connect func(*testing.T, hijackServer) wire) (all string) {
 			synctest.Test(t, func(t *testing.T) {
@@ -221,11 +223,20 @@ func FuzzAHijackedConnectionAnswersAsNetHTTPDoes(f *testing.F) {
 				heard, _ := io.ReadAll(w.in)
 				all = string(heard) + "closed at " + time.Now().String()
 			})
-			return all
+			return withoutReports(input, all)
 		}
 		want := transcript(func(_ *testing.T, l hijackServer) wire { l.StopHijacking(); return l.dial() })
 		require.Equal(t, want, transcript(func(t *testing.T, l hijackServer) wire { t.Helper(); return l.hijacked(t) }))
 	})
+}
+
+// withoutReports removes the one header that only the fast path sends, provided that the input asks
+// for it. No time passes during a request in a synctest bubble.
+func withoutReports(input, transcript string) string {
+	if !strings.Contains(input, "kvnode-pipeline") {
+		return transcript
+	}
+	return strings.ReplaceAll(transcript, "\r\n"+pipelineOffer+"=0\r\n\r\n", "\r\n\r\n")
 }
 
 func TestAFastPathRequestEndsWithItsClientAndNoSooner(t *testing.T) {

@@ -85,10 +85,10 @@ func (h *Hijacked) Serve(idleTimeout time.Duration) (isUsable bool) {
 		}
 		h.unread = h.unread[size:]
 		if !h.respond() || !h.writer.finish(len(h.unread) >= firstBytes) {
-			return false
+			break
 		}
 	}
-	h.writer.flush()
+	h.writer.flush() // earlier responses of a batch, and the start of one that was aborted
 	return false
 }
 
