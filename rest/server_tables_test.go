@@ -15,6 +15,7 @@ import (
 	"sync"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -106,30 +107,31 @@ func TestANodeThatIsNotReadyForwardsBackupsAndRestores(t *testing.T) {
 // request timeout, but all together do not.
 func TestALargeBodyTakesLongerThanARequestMay(t *testing.T) {
 	t.Parallel()
-	store, addr := table(t)
+	_, addr := table(t)
 	client, err := rest.NewClient(addr)
 	require.NoError(t, err)
 	defer client.Close()
 	var file bytes.Buffer
 	require.NoError(t, client.Backup(t.Context(), &file))
-	slow, err := rest.NewClient(start(t, store, func(c *rest.Config) { c.RequestTimeout = 200 * time.Millisecond }))
-	require.NoError(t, err)
-	defer slow.Close()
-	pieces := make([]io.Reader, 0, 5)
-	for i := range 5 {
-		from, to := file.Len()*i/5, file.Len()*(i+1)/5
-		pieces = append(pieces, paused{bytes.NewReader(file.Bytes()[from:to])})
-	}
-	_, err = slow.Restore(t.Context(), io.MultiReader(pieces...))
-	require.NoError(t, err)
-}
-
-// paused is a reader that is slow.
-type paused struct{ io.Reader }
-
-func (p paused) Read(b []byte) (int, error) {
-	<-time.After(40 * time.Millisecond)
-	return p.Reader.Read(b)
+	synctest.Test(t, func(t *testing.T) {
+		const numPieces, timeout = 5, time.Minute
+		server, err := rest.NewServer(rest.Config{Store: resttest.New(t), RequestTimeout: timeout})
+		require.NoError(t, err)
+		l := hijackServer{Server: server, listener: make(pipeListener)}
+		go func() { _ = l.Serve(l.listener) }()
+		defer func() { require.NoError(t, l.Close(t.Context())) }()
+		w := l.dial()
+		defer func() { _ = w.Close() }()
+		w.say("POST /v1/restore HTTP/1.1\r\nHost: a\r\nContent-Length: " + strconv.Itoa(file.Len()) + "\r\n\r\n")
+		for i := range numPieces {
+			<-time.After(timeout - time.Second)
+			w.say(string(file.Next(file.Len() / (numPieces - i))))
+		}
+		resp, err := http.ReadResponse(w.in, nil)
+		require.NoError(t, err)
+		require.Equal(t, http.StatusOK, resp.StatusCode, toEnd(t, resp.Body))
+		require.NoError(t, resp.Body.Close())
+	})
 }
 
 func TestRestoreLeavesNoFileBehind(t *testing.T) {
