@@ -82,8 +82,12 @@ func policyView(versions []replica.Version, p Policy) view {
 	return view{state: Resolved, value: last.Value, absent: last.Deleted, verdict: kv.VerdictPolicy}
 }
 
-// maxViews bounds the cached views of a table. Beyond it, arbitrary views are evicted.
-const maxViews = 100_000
+// maxViews and maxViewBytes bound the cached views of a table and their values. Beyond either,
+// arbitrary views are evicted.
+const (
+	maxViews     = 100_000
+	maxViewBytes = 128 << 20
+)
 
 // viewCache caches a table's views by key. Each is valid for the siblings and handler record that
 // it was computed from. Safe for concurrent use.
@@ -91,9 +95,10 @@ type viewCache struct {
 	record    memo[catalogue.Handler, string] // the ID of the handler record
 	rulesHash memo[viewRules, uint64]         // the hash of the rules, for watches
 
-	mu   sync.Mutex // guards what follows
-	m    map[string]*cachedView
-	peak int // the largest size of m, since Go maps do not shrink
+	mu    sync.Mutex // guards what follows
+	m     map[string]*cachedView
+	bytes int // of the values in m
+	peak  int // the largest size of m, since Go maps do not shrink
 	// waived holds, by key, the siblings that may be resolved without their base.
 	waived map[string]string
 }
@@ -139,9 +144,11 @@ func (c *viewCache) get(key string, input viewInput) (view, bool) {
 func (c *viewCache) put(key string, input viewInput, v view) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.m) >= maxViews {
+	c.removeLocked(key)
+	c.bytes += len(v.value)
+	for len(c.m) >= maxViews || len(c.m) > 0 && c.bytes > maxViewBytes {
 		for old := range c.m {
-			delete(c.m, old)
+			c.removeLocked(old)
 			break
 		}
 	}
@@ -149,11 +156,18 @@ func (c *viewCache) put(key string, input viewInput, v view) {
 	c.peak = max(c.peak, len(c.m))
 }
 
+func (c *viewCache) removeLocked(key string) {
+	if held, ok := c.m[key]; ok {
+		c.bytes -= len(held.view.value)
+		delete(c.m, key)
+	}
+}
+
 // clear forgets all views.
 func (c *viewCache) clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.m, c.peak = map[string]*cachedView{}, 0
+	c.m, c.bytes, c.peak = map[string]*cachedView{}, 0, 0
 }
 
 // drop forgets a key that is no longer a conflict. When most views are gone, it discards the rest
@@ -161,12 +175,12 @@ func (c *viewCache) clear() {
 func (c *viewCache) drop(key string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.m, key)
+	c.removeLocked(key)
 	if delete(c.waived, key); len(c.waived) == 0 {
 		c.waived = nil
 	}
 	if c.peak >= looseViews && len(c.m) <= c.peak/looseViews {
-		c.m, c.peak = map[string]*cachedView{}, 0
+		c.m, c.bytes, c.peak = map[string]*cachedView{}, 0, 0
 	}
 }
 
