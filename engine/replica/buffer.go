@@ -37,6 +37,16 @@ func (b *Buffer) reuse() {
 	b.ancestors.reuse()
 }
 
+// forNextAnswer makes room for as many versions as the previous answer had, in one block, and
+// returns b.
+func (b *Buffer) forNextAnswer() *Buffer {
+	b.base = nil // a postponed object may have retained it
+	if n := cap(b.objects); n > cap(b.versions.block) {
+		b.versions.block = make([]Version, 0, n)
+	}
+	return b
+}
+
 func (b *Buffer) delta() Delta { return Delta{Base: b.base, Objects: b.objects} }
 
 // packer collects objects into a delta up to a limit on the encoded size. The delta's Base and all

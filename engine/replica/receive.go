@@ -177,8 +177,9 @@ func (r *Replica) mustPostpone(p Packed, old []Version, seenThere func(clock.Dot
 	return slices.ContainsFunc(old, func(v Version) bool { return seenThere(v.Dot) && !hasDot(p.Object.Versions, v.Dot) })
 }
 
-// copied returns the object with its own copies of the values, and without ancestries.
+// copied returns the object with its own copies of the values and dots, and without ancestries.
 func (p Packed) copied() Packed {
+	p.Dots = slices.Clone(p.Dots)
 	p.Object.Versions = slices.Clone(p.Object.Versions)
 	for i, v := range p.Object.Versions {
 		p.Object.Versions[i].Value, p.Object.Versions[i].Past = slices.Clone(v.Value), nil

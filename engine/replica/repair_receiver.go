@@ -138,6 +138,13 @@ func (in *IncomingTransfer) touch(key string, old []Version) {
 // It returns the errors of Receive, or ErrStale if the transfer has been superseded or makes no
 // progress. Keys may have changed even then.
 func (r *Replica) Take(in *IncomingTransfer, a *Answer) (changed []string, done bool, err error) {
+	changed, done, err = r.TakeUnsorted(in, a)
+	return sorted(changed), done, err
+}
+
+// TakeUnsorted is like Take, but returns the keys in the order in which they changed, and may repeat
+// some.
+func (r *Replica) TakeUnsorted(in *IncomingTransfer, a *Answer) (changed []string, done bool, err error) {
 	if r.incoming != in {
 		return nil, false, fmt.Errorf("take: %w", ErrStale)
 	}
@@ -153,7 +160,7 @@ func (r *Replica) Take(in *IncomingTransfer, a *Answer) (changed []string, done 
 		return nil, false, err
 	}
 	if a.Owes && r.madeNoProgress(in) {
-		return sorted(changed), false, fmt.Errorf("take: the sender owes mutations but sent none: %w", ErrStale)
+		return changed, false, fmt.Errorf("take: the sender owes mutations but sent none: %w", ErrStale)
 	}
 	switch {
 	case a.Clock != nil:
@@ -170,7 +177,7 @@ func (r *Replica) Take(in *IncomingTransfer, a *Answer) (changed []string, done 
 	case a.Stage == StageCompare && !a.Owes && len(in.spans)+len(in.keys) == 0:
 		changed, done = append(changed, r.finish(in)...), true
 	}
-	return sorted(changed), done, nil
+	return changed, done, nil
 }
 
 // replicatedPart returns the part of base that all other members are known to have.

@@ -111,22 +111,12 @@ func (r *Replica) open(p *Plan, a *Answer, maxBytes int) bool {
 	case a.out != nil && len(a.out.objects) > 0:
 		return false
 	default:
-		a.out = new(r.packer(p.nextBuffer(), maxBytes))
+		a.out = new(r.packer(p.buffer.forNextAnswer(), maxBytes))
 	}
 	if a.seen == nil {
 		a.seen = map[string]struct{}{}
 	}
 	return true
-}
-
-// nextBuffer returns the memory of the previous answer, with room for as many versions in one block.
-func (p *Plan) nextBuffer() *Buffer {
-	b := &p.buffer
-	b.base = nil // a receiver in the same process may have retained it
-	if n := cap(b.objects); n > cap(b.versions.block) {
-		b.versions.block = make([]Version, 0, n)
-	}
-	return b
 }
 
 // answerLog packs the keys of the logged mutations in C0 that the receiver lacks, starting at

@@ -275,13 +275,16 @@ func (d *decoder) held() []heldDots {
 
 // ParseAnswer decodes the output of [Answer.AppendBinary] and returns ErrMalformed for anything
 // else. The delta's values alias b. Allocation is bounded by the length of b.
-func ParseAnswer(b []byte) (*Answer, error) {
+func ParseAnswer(b []byte) (*Answer, error) { return ParseAnswerTo(&Buffer{}, b) }
+
+// ParseAnswerTo is like ParseAnswer but builds the delta in a buffer.
+func ParseAnswerTo(buf *Buffer, b []byte) (*Answer, error) {
 	d := decoder{rest: b, buf: &Buffer{}}
 	a := d.answer()
 	if d.err != nil {
 		return nil, fmt.Errorf("parse answer at byte %d of %d: %w", len(b)-len(d.rest), len(b), d.err)
 	}
-	delta, err := ParseDelta(d.rest)
+	delta, err := ParseDeltaTo(buf.forNextAnswer(), d.rest)
 	if err != nil {
 		return nil, fmt.Errorf("parse answer: %w", err)
 	}

@@ -166,3 +166,30 @@ func FuzzParseAnswer(f *testing.F) {
 		}
 	})
 }
+
+func TestPostponedObjectOutlivesTheBufferOfItsAnswer(t *testing.T) {
+	first, second := clock.Dot{Actor: actor(1), Counter: 1}, clock.Dot{Actor: actor(1), Counter: 2}
+	r := replica.New(actor(9), replica.Options{})
+	_, err := r.Receive(replica.Delta{Base: clock.Context{actor(1): 2}, Objects: []replica.Packed{
+		{Key: "k", Object: replica.Object{Versions: []replica.Version{{Dot: first}}}, Dots: []clock.Dot{second}},
+	}})
+	require.NoError(t, err)
+	var buf replica.Buffer
+	removal := func(by clock.Dot) *replica.Answer {
+		objects := []replica.Packed{{Key: "k", Dots: []clock.Dot{by}}}
+		sent := replica.Answer{Delta: replica.Delta{Base: clock.Context{by.Actor: by.Counter}, Objects: objects}}
+		parsed, err := replica.ParseAnswerTo(&buf, sent.AppendBinary(nil))
+		require.NoError(t, err)
+		return parsed
+	}
+	in, before := r.Begin(), r.Clock()
+	_, _, err = r.Take(in, removal(second))
+	require.NoError(t, err)
+	require.Len(t, r.Get("k"), 1, "the removal is postponed")
+
+	removal(clock.Dot{Actor: actor(2), Counter: 7}) // for another replica
+	_, _, err = r.Take(in, &replica.Answer{Stage: replica.StageDone})
+	require.NoError(t, err)
+	require.Empty(t, r.Get("k"))
+	require.Equal(t, before.String(), r.Clock().String())
+}

@@ -225,7 +225,7 @@ func (s *sim) take(n, peer *node) {
 		}
 	}
 	p := n.pull
-	a, err := replica.ParseAnswer(p.answer.AppendBinary(nil))
+	a, err := replica.ParseAnswerTo(&s.answers, p.answer.AppendBinary(nil))
 	if err != nil {
 		s.fail("parse answer: %w", err)
 		return

@@ -44,8 +44,9 @@ type sim struct {
 	rates   rates
 	bug     bug
 	disks   diskFaults
-	visible float64 // share of visible deletes; a table has both kinds if two sides of a split disagree
-	err     error   // the first violation
+	answers replica.Buffer // shared by all transfers, as in an engine
+	visible float64        // share of visible deletes; a table has both kinds if two sides of a split disagree
+	err     error          // the first violation
 
 	stories ghost.Histories[string]
 	nodes   []*node
