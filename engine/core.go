@@ -54,7 +54,7 @@ type Core struct {
 // NewCore builds the state machine of one incarnation. The resolver also runs handlers for readers.
 func NewCore(cfg Config, resolver Resolver) *Core {
 	c := &Core{
-		env:        env{cfg: cfg, codec: codec{record.NewCodec()}, journal: newJournal()},
+		env:        env{cfg: cfg, codec: codec{record.NewCodec()}, journal: newJournal(), runAll: runInOrder},
 		members:    newMembership(),
 		outgoing:   newOutgoing(),
 		ackTracker: newAckTracker(),

@@ -69,7 +69,7 @@ func Open(cfg Config, peers Peers, resolver Resolver) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.peers = peers
+	e.peers, e.core.runAll = peers, runConcurrently
 	if direct, is := peers.(DirectPeers); is {
 		direct.ListenDirect(e.arrive)
 	} else {
@@ -80,6 +80,18 @@ func Open(cfg Config, peers Peers, resolver Resolver) (*Engine, error) {
 	}
 	e.loop.Go(e.run)
 	return e, nil
+}
+
+func runConcurrently(n int, do func(i int)) {
+	if n == 1 {
+		do(0)
+		return
+	}
+	var wg sync.WaitGroup
+	for i := range n {
+		wg.Go(func() { do(i) })
+	}
+	wg.Wait()
 }
 
 // newEngine builds an incarnation without starting it. The error names the invalid field of cfg.

@@ -26,6 +26,9 @@ type env struct {
 	// frozen is set while the node shuts down and accepts no more data.
 	frozen atomic.Bool
 
+	// runAll calls do for 0 to n-1, and returns when all calls have. A running engine makes them
+	// concurrently, and a simulation in order.
+	runAll func(n int, do func(i int))
 	// now is the time of the current step, and wall the reading of the wall clock at its start.
 	now, wall    time.Time
 	started      time.Time
@@ -44,6 +47,12 @@ type env struct {
 	didSetAside bool
 	// moved lists the tables that the last step found to have moved to another epoch.
 	moved []Moved
+}
+
+func runInOrder(n int, do func(i int)) {
+	for i := range n {
+		do(i)
+	}
 }
 
 func (en *env) do(e Effect) { en.out = append(en.out, e) }

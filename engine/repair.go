@@ -62,6 +62,8 @@ type repairs struct {
 	encoded []byte
 	// arrived queues the incoming transfers that have a chunk to apply.
 	arrived []*transfer
+	// buffers hold the decoded chunks of one step.
+	buffers [maxMerges]replica.Buffer
 	losses  losses
 }
 

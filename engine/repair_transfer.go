@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"errors"
 	"log/slog"
 	"maps"
 	"math"
@@ -90,46 +89,6 @@ func (r *repairs) onChunk(from clock.Actor, f chunkFrame) error {
 	return nil
 }
 
-// takeArrived applies the oldest queued chunk, and reports whether there was one.
-func (r *repairs) takeArrived() bool {
-	if len(r.arrived) == 0 || r.stopped {
-		return false
-	}
-	t := r.arrived[0]
-	r.arrived = r.arrived[1:]
-	if r.incoming[t.p.id] != t {
-		return true
-	}
-	f := *t.chunk
-	t.chunk = nil
-	if err := r.takeStep(t, f); err != nil {
-		r.report(Event{Kind: EventError, Table: t.p.id.Table, Peer: t.peer.Short(), Err: err})
-	}
-	return true
-}
-
-// takeStep applies a chunk and pulls the next, or ends the transfer.
-func (r *repairs) takeStep(t *transfer, f chunkFrame) error {
-	if f.Gone || f.Same || r.store.find(f.ID) != t.p || r.isFrozen(t.p) || !r.retirement.knowsRetirementsOf(t.peer, f.Retirements) {
-		r.endTransfer(t, f.Same)
-		return nil
-	}
-	done, err := r.takeChunk(t, f)
-	switch {
-	case errors.Is(err, replica.ErrStale): // an actor was finalized meanwhile; the next round starts over
-		r.endTransfer(t, false)
-	case err != nil:
-		r.endTransfer(t, false)
-		return r.restartIfOwnActor(err)
-	case done:
-		r.sendFinalAck(t)
-		r.finishTransfer(t)
-	default:
-		r.ask(t, pullFrame{})
-	}
-	return nil
-}
-
 // sendFinalAck tells the peer that its last chunk has arrived. Earlier releases ignore this as an
 // out-of-order pull.
 func (r *repairs) sendFinalAck(t *transfer) {
@@ -148,35 +107,6 @@ func (r *repairs) extendTransfers(from clock.Actor) {
 	}
 }
 
-func (r *repairs) takeChunk(t *transfer, f chunkFrame) (done bool, err error) {
-	answer, err := replica.ParseAnswer(f.Answer)
-	if err != nil {
-		return false, err
-	}
-	if slices.ContainsFunc(answer.Delta.Objects, func(object replica.Packed) bool { return r.store.hasLostMutation(t.p, object) }) {
-		return false, replica.ErrStale
-	}
-	t.keys += len(answer.Delta.Objects)
-	answer.Delta = answer.Delta.Without(r.store.isRetired)
-	if answer.Clock != nil {
-		r.retirement.dropRetired(answer.Clock)
-	}
-	r.store.counters.repaired.Add(uint64(len(f.Answer)))
-	if t.intake.IsFull() { // Take then logs only the mutations that one of these members may lack
-		known := r.members.knownActors()
-		t.p.update(func(rep *replica.Replica) { rep.Collect(known) })
-	}
-	var changed []string
-	t.p.update(func(rep *replica.Replica) {
-		before := rep.NumConflicts()
-		changed, done, err = rep.Take(t.intake, answer)
-		changed = r.outgoing.relevantKeys(t.p, changed, before+rep.NumConflicts())
-	})
-	r.outgoing.changed(t.p, changed)
-	r.retirement.sendReissued(t.p, t.intake.MadeAgain())
-	return done, err
-}
-
 // finishTransfer completes a transfer: the partition now has everything that the peer had.
 func (r *repairs) finishTransfer(t *transfer) {
 	t.p.witness(t.peer, t.intake.Clock())
@@ -189,8 +119,8 @@ func (r *repairs) finishTransfer(t *transfer) {
 	r.endTransfer(t, true)
 }
 
-// endTransfer removes a transfer. If it was complete, startup advances, and after a transfer of the
-// catalogue the tables are compared at once.
+// endTransfer removes a transfer. If it was complete, the caller must advance the startup, and
+// after a transfer of the catalogue the tables are compared at once.
 func (r *repairs) endTransfer(t *transfer, complete bool) {
 	r.forgetTransfer(t)
 	if !complete {
@@ -202,7 +132,6 @@ func (r *repairs) endTransfer(t *transfer, complete bool) {
 	if t.p == r.store.catalogue {
 		r.syncSoon()
 	}
-	r.boot.advance()
 }
 
 func (r *repairs) forgetTransfer(t *transfer) {
@@ -222,6 +151,9 @@ func (r *repairs) expireTransfers() {
 	r.forgetServed(func(s *servedTransfer) bool { return s.answer == nil && r.now.After(s.deadline) })
 	if len(r.serving) == 0 {
 		r.encoded = nil
+	}
+	if len(r.incoming) == 0 {
+		clear(r.buffers[:])
 	}
 	for _, p := range r.members.sorted {
 		p.chunks.free(func(f windowFrame) bool { return r.now.Sub(f.at) > maxTransferIdle })

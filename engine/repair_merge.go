@@ -1,0 +1,132 @@
+package engine
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/replica"
+)
+
+// Merging the chunks that transfers deliver.
+//
+// A ready node merges one chunk in each step, so that mutations and acks do not wait long. A node
+// that is catching up has no clients, and merges several at once, on as many cores. A partition has
+// only one transfer, so those chunks belong to different replicas, and their order does not matter.
+// Everything that follows from them is done afterwards, in the order in which they arrived.
+
+// maxMerges bounds the chunks of one step.
+const maxMerges = 4
+
+// chunkMerge is the merge of one chunk into its partition.
+type chunkMerge struct {
+	*transfer
+
+	buffer  *replica.Buffer
+	changed []string
+	isLast  bool
+	err     error
+}
+
+// takeArrived handles the oldest queued chunks, and reports whether there were any.
+func (r *repairs) takeArrived() bool {
+	if len(r.arrived) == 0 || r.stopped {
+		return false
+	}
+	var merges []*chunkMerge
+	isAnyComplete := false
+	for _, t := range r.dequeueChunks() {
+		switch {
+		case r.incoming[t.p.id] != t:
+		case r.canMerge(t):
+			merges = append(merges, &chunkMerge{transfer: t, buffer: &r.buffers[len(merges)]})
+		default:
+			r.endTransfer(t, t.chunk.Same)
+			isAnyComplete = isAnyComplete || t.chunk.Same
+		}
+	}
+	known := r.members.knownActors()
+	r.runAll(len(merges), func(i int) { merges[i].err = r.mergeChunk(merges[i], known) })
+	for _, m := range merges {
+		if err := r.continueTransfer(m); err != nil {
+			r.report(Event{Kind: EventError, Table: m.p.id.Table, Peer: m.peer.Short(), Err: err})
+		}
+		isAnyComplete = isAnyComplete || m.isLast
+	}
+	if isAnyComplete {
+		r.boot.advance()
+	}
+	return true
+}
+
+// dequeueChunks returns the transfers whose chunks this step handles. A chunk of the catalogue is
+// handled alone, because it can drop tables and retire actors.
+func (r *repairs) dequeueChunks() []*transfer {
+	n := min(len(r.arrived), maxMerges)
+	isCatalogue := func(t *transfer) bool { return t.p == r.store.catalogue }
+	if r.boot.ready || slices.ContainsFunc(r.arrived[:n], isCatalogue) {
+		n = 1
+	}
+	next := slices.Clone(r.arrived[:n])
+	r.arrived = slices.Delete(r.arrived, 0, n)
+	return next
+}
+
+// canMerge reports whether the transfer's chunk has data that its partition can accept.
+func (r *repairs) canMerge(t *transfer) bool {
+	f := t.chunk
+	return !f.Gone && !f.Same && r.store.find(f.ID) == t.p && !r.isFrozen(t.p) &&
+		r.retirement.knowsRetirementsOf(t.peer, f.Retirements)
+}
+
+// mergeChunk decodes and applies a chunk. It may run concurrently with other merges, so it must
+// modify no state of the step except m.
+func (r *repairs) mergeChunk(m *chunkMerge, known []clock.Actor) error {
+	answer, err := replica.ParseAnswerTo(m.buffer, m.chunk.Answer)
+	if err != nil {
+		return err
+	}
+	isLost := func(object replica.Packed) bool { return r.store.hasLostMutation(m.p, object) }
+	if slices.ContainsFunc(answer.Delta.Objects, isLost) {
+		return replica.ErrStale
+	}
+	m.keys += len(answer.Delta.Objects)
+	answer.Delta = answer.Delta.Without(r.store.isRetired)
+	if answer.Clock != nil {
+		r.retirement.dropRetired(answer.Clock)
+	}
+	r.store.counters.repaired.Add(uint64(len(m.chunk.Answer)))
+	if m.intake.IsFull() { // Take then logs only the mutations that one of these members may lack
+		m.p.update(func(rep *replica.Replica) { rep.Collect(known) })
+	}
+	m.p.update(func(rep *replica.Replica) {
+		before := rep.NumConflicts()
+		m.changed, m.isLast, err = rep.TakeUnsorted(m.intake, answer)
+		m.changed = r.outgoing.relevantKeys(m.p, m.changed, before+rep.NumConflicts())
+	})
+	slices.Sort(m.changed)
+	m.changed = slices.Compact(m.changed)
+	return err
+}
+
+// continueTransfer reacts to the keys that a merge has changed, and then pulls the next chunk or
+// ends the transfer.
+func (r *repairs) continueTransfer(m *chunkMerge) error {
+	t := m.transfer
+	t.chunk = nil
+	r.outgoing.changed(t.p, m.changed)
+	r.retirement.sendReissued(t.p, t.intake.MadeAgain())
+	switch {
+	case errors.Is(m.err, replica.ErrStale): // an actor was finalized meanwhile; the next round starts over
+		r.endTransfer(t, false)
+	case m.err != nil:
+		r.endTransfer(t, false)
+		return r.restartIfOwnActor(m.err)
+	case m.isLast:
+		r.sendFinalAck(t)
+		r.finishTransfer(t)
+	default:
+		r.ask(t, pullFrame{})
+	}
+	return nil
+}
