@@ -24,7 +24,7 @@ func (e *Engine) Get(ctx context.Context, table, key string) (entry Entry, err e
 	if err != nil {
 		return Entry{}, err
 	}
-	if e.readInto(ctx, &entry, t, key); len(entry.Siblings) == 0 || entry.Deleted {
+	if e.readInto(ctx, &entry, t, key); !entry.Exists() {
 		return entry, ErrNotFound
 	}
 	return entry, nil
