@@ -365,3 +365,14 @@ func (c *Core) needsTicks() bool {
 		len(c.ackTracker.waiters)+len(c.forwarder.requests)+len(c.forwarder.parked)+len(c.conflicts.pending)+len(c.localsToPrune) > 0 ||
 		slices.ContainsFunc(c.members.sorted, isQuiet)
 }
+
+// tickDelay returns the time until the next tick, or at most zero for the regular interval.
+func (c *Core) tickDelay() time.Duration {
+	if c.boot.ready {
+		return c.idleFor()
+	}
+	if left := c.cfg.ReadyWait - c.now.Sub(c.started); left < TickInterval {
+		return left
+	}
+	return 0
+}

@@ -305,25 +305,25 @@ const (
 type stepState struct {
 	mu sync.Mutex // guards what follows, and the Core
 	// ticker is nil before the first step and after the last.
-	ticker    *time.Ticker
-	idleUntil time.Time // zero unless the node is in idle mode
-	batch     []Input
+	ticker   *time.Ticker
+	nextTick time.Time // the next tick, or zero if it comes at the regular interval
+	batch    []Input
 }
 
-// pace delays the next tick while the node is idle, and restores the regular interval when it is
-// not.
+// pace schedules the next tick after rest if that is positive, and otherwise restores the regular
+// interval.
 func (s *stepState) pace(now time.Time, rest time.Duration) {
 	switch {
-	case rest > 0 && s.idleUntil.IsZero():
-		s.idleUntil = now.Add(rest)
+	case rest > 0 && s.nextTick.IsZero():
+		s.nextTick = now.Add(rest)
 		s.ticker.Reset(rest)
-	case rest <= 0 && s.idleUntil.After(now.Add(TickInterval)):
-		s.endIdle()
+	case rest <= 0 && s.nextTick.After(now.Add(TickInterval)):
+		s.resumeTicks()
 	}
 }
 
-func (s *stepState) endIdle() {
-	s.idleUntil = time.Time{}
+func (s *stepState) resumeTicks() {
+	s.nextTick = time.Time{}
 	s.ticker.Reset(TickInterval)
 }
 
@@ -374,8 +374,8 @@ func (e *Engine) run() {
 	defer ticker.Stop()
 	for in := Input(Tick{}); in != (Leave{}); in = e.next(ticker) {
 		s.mu.Lock()
-		if s.ticker = ticker; in == (Tick{}) && !s.idleUntil.IsZero() {
-			s.endIdle()
+		if s.ticker = ticker; in == (Tick{}) && !s.nextTick.IsZero() {
+			s.resumeTicks()
 		}
 		e.stepLocked(in)
 		s.mu.Unlock()
@@ -422,7 +422,7 @@ func (e *Engine) stepLocked(last Input) {
 	}
 	clear(s.batch)
 	s.batch = s.batch[:0]
-	s.pace(e.core.now, e.core.idleFor())
+	s.pace(e.core.now, e.core.tickDelay())
 	if e.core.unfinished || len(e.inputs) > 0 {
 		e.wakeLoop()
 	}
