@@ -28,6 +28,8 @@ type contentSource struct {
 
 func (s contentSource) InUse() <-chan struct{} { return s.store.contentInUse }
 
+func (s contentSource) IsInUse() bool { return s.store.hasContent() }
+
 func (s contentSource) Options(name string) (TableOptions, bool) {
 	t, err := s.store.table(name)
 	if err != nil {

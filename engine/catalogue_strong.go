@@ -58,6 +58,9 @@ func (e *Engine) CheckShards() error {
 // directory.
 func (e *Engine) Invited() <-chan struct{} { return e.core.store.invited }
 
+// IsInvited is a cheaper way to check whether Invited is closed.
+func (e *Engine) IsInvited() bool { return e.core.store.isInvited.Load() }
+
 // Censuses returns the latest known table directory of each group. The directory of a group that
 // has since been recovered has no names.
 func (e *Engine) Censuses() (all []backend.TableDirectory) {
@@ -119,12 +122,8 @@ func (e *Engine) Classify(name string) (isOwn, isContent, isTaken bool) {
 
 // inviteLocked closes the invited channel once the first table directory is known.
 func (s *store) inviteLocked() {
-	select {
-	case <-s.invited:
-	default:
-		if len(s.facts.Censuses) > 0 {
-			close(s.invited)
-		}
+	if len(s.facts.Censuses) > 0 && !s.isInvited.Swap(true) {
+		close(s.invited)
 	}
 }
 

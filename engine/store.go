@@ -30,8 +30,9 @@ type store struct {
 	creations map[string][]creation
 	moved     []Moved
 	codec     record.Codec
-	// invited is closed when the first table directory is known.
-	invited chan struct{}
+	// invited is closed, and isInvited set, when the first table directory is known.
+	invited   chan struct{}
+	isInvited atomic.Bool
 	// contentInUse is closed when the first content table or marker is known. isContentInUse says
 	// the same, and is cheaper to check.
 	contentInUse   chan struct{}

@@ -27,11 +27,11 @@ const reopenPause = 5 * time.Second
 // that were started on the previous member fail with kv.ErrClosed. A Slot is safe for concurrent
 // use.
 type Slot struct {
-	cfg     Config
-	network *network
-	member  atomic.Pointer[Member]
-	wanted  chan struct{} // closed after the first attempt to start a member
-	want    sync.Once
+	cfg      Config
+	network  *network
+	member   atomic.Pointer[Member]
+	wanted   chan struct{} // closed after the first attempt to start a member
+	isWanted atomic.Bool
 
 	// adopting serializes adoptions. It is locked before mu.
 	adopting sync.Mutex
@@ -90,7 +90,7 @@ func (s *Slot) Wake() (*Member, error) {
 	case time.Since(s.tried) < reopenPause:
 		return nil, *s.failure.Load()
 	}
-	defer s.want.Do(func() { close(s.wanted) })
+	defer s.markWanted()
 	m, err := s.openExisting()
 	if err != nil {
 		err = fmt.Errorf("%w; if this persists and other nodes have a copy, remove the directory %s", err, s.cfg.Dir)
@@ -108,6 +108,15 @@ func (s *Slot) Wake() (*Member, error) {
 
 // Wanted is closed once the slot has a member, or has failed to start one.
 func (s *Slot) Wanted() <-chan struct{} { return s.wanted }
+
+// IsWanted is a cheaper way to check whether Wanted is closed.
+func (s *Slot) IsWanted() bool { return s.isWanted.Load() }
+
+func (s *Slot) markWanted() {
+	if !s.isWanted.Swap(true) {
+		close(s.wanted)
+	}
+}
 
 // Member returns the current member, or nil if the slot is empty.
 func (s *Slot) Member() *Member { return s.member.Load() }

@@ -74,6 +74,8 @@ type Engine interface {
 	// InUse returns a channel that is closed once this node knows that the cluster has, or has
 	// had, a content table.
 	InUse() <-chan struct{}
+	// IsInUse is a cheaper way to check that.
+	IsInUse() bool
 	// Options returns a table's options, or false if it is not a content table. It never waits.
 	Options(table string) (kv.TableOptions, bool)
 	// Marker returns the marker for new references. It creates one if the cluster has none.

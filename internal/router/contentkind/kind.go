@@ -85,7 +85,7 @@ func (*Kind) Matches(o kv.TableOptions) bool {
 // InUse implements router.Kind.
 func (k *Kind) InUse(*engine.Engine) bool {
 	l := k.link.Load()
-	return l != nil && isClosed(l.inUse)
+	return l != nil && l.source.IsInUse()
 }
 
 // Has reports whether a table is known to be a content table. It never waits.

@@ -109,18 +109,7 @@ func (*Kind) Option() string { return "consistency=" + string(kv.Strong) }
 func (*Kind) Matches(o kv.TableOptions) bool { return o.Consistency == kv.Strong }
 
 // InUse implements router.Kind.
-func (k *Kind) InUse(e *engine.Engine) bool {
-	return isClosed(e.Invited()) || isClosed(k.slot.Wanted())
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
+func (k *Kind) InUse(e *engine.Engine) bool { return e.IsInvited() || k.slot.IsWanted() }
 
 // Claim implements router.Kind. It waits for a majority only if the local replica or a table
 // directory lists the name, and then only in two cases: the engine has a table of that name too, or
