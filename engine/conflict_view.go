@@ -26,6 +26,15 @@ type view struct {
 	redis *redisResult
 }
 
+// size returns the bytes that the view retains.
+func (v view) size() int {
+	n := len(v.value) + len(v.reason)
+	if v.redis != nil {
+		n += len(v.redis.stored.Bytes)
+	}
+	return n
+}
+
 // latest returns a view of the newest value, with the given state and reason. A value exists, since
 // deletes alone are not a conflict.
 func latest(versions []replica.Version, state State, reason string) view {
@@ -145,7 +154,7 @@ func (c *viewCache) put(key string, input viewInput, v view) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.removeLocked(key)
-	c.bytes += len(v.value)
+	c.bytes += v.size()
 	for len(c.m) >= maxViews || len(c.m) > 0 && c.bytes > maxViewBytes {
 		for old := range c.m {
 			c.removeLocked(old)
@@ -158,7 +167,7 @@ func (c *viewCache) put(key string, input viewInput, v view) {
 
 func (c *viewCache) removeLocked(key string) {
 	if held, ok := c.m[key]; ok {
-		c.bytes -= len(held.view.value)
+		c.bytes -= held.view.size()
 		delete(c.m, key)
 	}
 }

@@ -8,7 +8,8 @@ import (
 )
 
 func TestCachedViewsAreBoundedInBytes(t *testing.T) {
-	c, large := newViewCache(), view{value: make([]byte, 1<<20)}
+	c, large := newViewCache(), view{value: make([]byte, 1<<19), redis: &redisResult{}}
+	large.redis.stored.Bytes = make([]byte, 1<<19)
 	const fitting = maxViewBytes >> 20
 	for i := range 4 * fitting {
 		key := strconv.Itoa(i / 2) // replacing a view must not count it twice
