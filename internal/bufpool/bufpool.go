@@ -34,7 +34,7 @@ func Get(n int) []byte {
 	if b, ok := poolOf(n).Get().(*[]byte); ok && cap(*b) >= n {
 		return (*b)[:n]
 	}
-	return make([]byte, n, n+slack)
+	return make([]byte, n, min(n+slack, 1<<bits.Len(uint(n))-1)) // so that Put chooses the same pool
 }
 
 // Put offers b for reuse, up to its capacity. It need not have come from Get. Nothing may read or

@@ -20,16 +20,20 @@ func TestBuffersHaveTheRequestedLengthAndWasteAtMostHalf(t *testing.T) {
 	}
 }
 
-func TestBufferIsReusedWithoutItsHeader(t *testing.T) {
-	const size, header = 100_000, 35
+func isReused(size, header int) bool {
 	for range 100 { // the pool may drop any buffer
 		payload := bufpool.Get(size)[header:]
 		bufpool.Put(payload)
 		if &bufpool.Get(size)[0] == &payload[0] {
-			return
+			return true
 		}
 	}
-	require.Fail(t, "no buffer was reused")
+	return false
+}
+
+func TestBufferIsReusedWithoutItsHeader(t *testing.T) {
+	require.True(t, isReused(100_000, 35))
+	require.True(t, isReused(65_000, 35), "just below a power of two")
 }
 
 func TestSmallBufferCostsOnlyItsOwnAllocation(t *testing.T) {
