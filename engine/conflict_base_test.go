@@ -370,10 +370,16 @@ func TestSaveIsMergedWithWhatWasReadBeforeItsNodeMissedMuch(t *testing.T) {
 }
 
 func TestBurstOfLargeValuesIsPrunedAtTheNextTick(t *testing.T) {
+	testBurstIsPruned(t, "a", "b")
+	testBurstIsPruned(t, "a")
+}
+
+func testBurstIsPruned(t *testing.T, names ...string) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		const room = 256 << 10
 		c := enginetest.NewCluster(t, 1)
-		for _, name := range []string{"a", "b"} {
+		for _, name := range names {
 			c.Start(name, func(cfg *engine.Config) { cfg.LateBytes = room })
 			require.NoError(t, c.Node(name).AwaitReady(t.Context()))
 		}

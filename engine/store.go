@@ -321,16 +321,18 @@ func (s *store) tableFact(name string) (catalogue.TableFact, bool) {
 	return f, ok
 }
 
-// discard empties the outboxes of the partitions without sending anything.
-func (s *store) discard(toSend []*partition) {
+// discard empties the outboxes of the partitions without sending anything, and returns their size.
+func (s *store) discard(toSend []*partition) (bytes int64) {
 	for _, p := range toSend {
 		p.hasOutgoing.Store(false)
 		p.update(func(r *replica.Replica) {
 			r.Discard()
 			s.backlog.release(p.backlogBytes)
+			bytes += int64(p.backlogBytes)
 			p.backlogBytes = 0
 		})
 	}
+	return bytes
 }
 
 // understands reports whether every known member supports a release. It is cheap, and safe for

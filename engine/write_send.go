@@ -32,7 +32,7 @@ type outgoing struct {
 	sequence uint64
 	sent     map[uint64]*sentFrame
 	acks     pendingAcks
-	// unprunedBytes is the size of the mutations sent and received since the last pruneHistory.
+	// unprunedBytes is the size of the mutations made and received since the last pruneHistory.
 	unprunedBytes int64
 	// buffer holds the delta being sent or received, and encoded the groups of the next frame. Both
 	// are reused to avoid allocations.
@@ -65,7 +65,7 @@ func (o *outgoing) flush() {
 		}
 		o.noteActivity()
 		if len(o.members.sorted) == 0 || o.boot.standalone {
-			o.store.discard(toSend) // peers that connect later catch up by repair
+			o.unprunedBytes += o.store.discard(toSend) // peers that connect later catch up by repair
 			if o.members.home.tables.isInUse() {
 				o.sequence++ // a home that still hears this node must notice a gap, and repeat its handoff
 			}
