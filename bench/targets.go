@@ -25,6 +25,8 @@ func targets(o options) []target {
 	)
 }
 
+// mainTargets each ask for a fixed factor over what this benchmark measured for the release 2381922.
+// On another machine, compare them with the ratios of -base.
 func mainTargets() []target {
 	const (
 		many, one, strong = "64 writers, all, ", "one writer, all", "strong put, one client"

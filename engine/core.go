@@ -9,10 +9,10 @@ import (
 	"github.com/kvnode/kvnode/engine/record"
 )
 
-// Core is the node's state machine: inputs go in, effects come out. It starts no goroutines, and
-// reads the wall clock only for timestamps, so the same inputs on the same state produce the same
-// effects. Step must not be called concurrently. The store, which it shares with readers and
-// writers, has its own locks.
+// Core is the node's state machine: inputs go in, effects come out. It reads the wall clock only
+// for timestamps, and starts no goroutines except through env.runAll, so the same inputs on the same
+// state produce the same effects. Step must not be called concurrently. The store, which it shares
+// with readers and writers, has its own locks.
 type Core struct {
 	env
 
@@ -366,7 +366,9 @@ func (c *Core) needsTicks() bool {
 		slices.ContainsFunc(c.members.sorted, isQuiet)
 }
 
-// tickDelay returns the time until the next tick, or at most zero for the regular interval.
+// tickDelay returns the time until the next tick, or zero or less for the regular interval. An idle
+// node ticks late. A starting one ticks early when ReadyWait has passed since its start, which is
+// the first time at which it may decide to serve alone.
 func (c *Core) tickDelay() time.Duration {
 	if c.boot.ready {
 		return c.idleFor()

@@ -82,18 +82,6 @@ func Open(cfg Config, peers Peers, resolver Resolver) (*Engine, error) {
 	return e, nil
 }
 
-func runConcurrently(n int, do func(i int)) {
-	if n == 1 {
-		do(0)
-		return
-	}
-	var wg sync.WaitGroup
-	for i := range n {
-		wg.Go(func() { do(i) })
-	}
-	wg.Wait()
-}
-
 // newEngine builds an incarnation without starting it. The error names the invalid field of cfg.
 func newEngine(cfg Config, resolver Resolver) (*Engine, error) {
 	cfg = cfg.withDefaults()
@@ -310,8 +298,8 @@ type stepState struct {
 	batch    []Input
 }
 
-// pace schedules the next tick after rest if that is positive, and otherwise restores the regular
-// interval.
+// pace schedules the next tick after rest, unless an earlier call has scheduled it. If rest is not
+// positive, it restores the regular interval.
 func (s *stepState) pace(now time.Time, rest time.Duration) {
 	switch {
 	case rest > 0 && s.nextTick.IsZero():

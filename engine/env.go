@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -53,6 +54,18 @@ func runInOrder(n int, do func(i int)) {
 	for i := range n {
 		do(i)
 	}
+}
+
+func runConcurrently(n int, do func(i int)) {
+	if n == 1 {
+		do(0)
+		return
+	}
+	var wg sync.WaitGroup
+	for i := range n {
+		wg.Go(func() { do(i) })
+	}
+	wg.Wait()
 }
 
 func (en *env) do(e Effect) { en.out = append(en.out, e) }

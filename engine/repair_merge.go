@@ -11,9 +11,9 @@ import (
 // Merging the chunks that transfers deliver.
 //
 // A ready node merges one chunk in each step, so that mutations and acks do not wait long. A node
-// that is catching up has no clients, and merges several at once, on as many cores. A partition has
-// only one transfer, so those chunks belong to different replicas, and their order does not matter.
-// Everything that follows from them is done afterwards, in the order in which they arrived.
+// that is catching up serves no eventual tables yet, and merges several chunks in parallel. A
+// partition has only one transfer, so those chunks belong to different replicas, and their order does
+// not matter. The step waits for all merges, and then reacts to them one by one.
 
 // maxMerges bounds the chunks of one step.
 const maxMerges = 4
@@ -37,7 +37,7 @@ func (r *repairs) takeArrived() bool {
 	isAnyComplete := false
 	for _, t := range r.dequeueChunks() {
 		switch {
-		case r.incoming[t.p.id] != t:
+		case r.incoming[t.p.id] != t: // abandoned
 		case r.canMerge(t):
 			merges = append(merges, &chunkMerge{transfer: t, buffer: &r.buffers[len(merges)]})
 		default:

@@ -277,7 +277,8 @@ func (d *decoder) held() []heldDots {
 // else. The delta's values alias b. Allocation is bounded by the length of b.
 func ParseAnswer(b []byte) (*Answer, error) { return ParseAnswerTo(&Buffer{}, b) }
 
-// ParseAnswerTo is like ParseAnswer but builds the delta in a buffer.
+// ParseAnswerTo is like ParseAnswer but builds the delta in a buffer. The delta is valid until the
+// buffer's next use.
 func ParseAnswerTo(buf *Buffer, b []byte) (*Answer, error) {
 	d := decoder{rest: b, buf: &Buffer{}}
 	a := d.answer()
