@@ -5,7 +5,9 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -54,7 +56,20 @@ func parseOptions(args []string, talk io.Writer) (o options, err error) {
 	case o.Timeout <= 2*o.idleTime():
 		return o, fmt.Errorf("-duration %s needs a -timeout well above %s", o.Duration, 2*o.idleTime())
 	}
-	return o, nil
+	return o, checkBase(o.Base)
+}
+
+// checkBase refuses a folder for -base that lacks one of its programs.
+func checkBase(dir string) error {
+	if dir == "" {
+		return nil
+	}
+	for _, program := range []string{"kvnode", "bench"} {
+		if _, err := os.Stat(filepath.Join(dir, program)); err != nil {
+			return fmt.Errorf("-base: %w: build kvnode and bench into that folder, as docs/BENCHMARKS.md shows", err)
+		}
+	}
+	return nil
 }
 
 // keys scales a number of keys.
