@@ -61,6 +61,7 @@ func (e *Engine) Status(ctx context.Context) (Status, error) {
 	out := Status{
 		Name: cfg.Name, Cluster: cfg.Cluster, Actor: cfg.Actor, Ready: e.Ready(), Uptime: e.uptime(), Restarts: cfg.Restarts, Members: members,
 		Findings: e.core.audit.findings.Load(), Release: Release(e.core.store.release.Load()),
+		CatchingUp: e.core.isCatchingUp.Load(),
 	}
 	for _, t := range e.core.store.servedTables() {
 		info := e.core.info(t)

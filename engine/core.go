@@ -152,6 +152,7 @@ func (c *Core) Step(now time.Time, events ...Input) []Effect {
 	c.unfinished = c.boot.continueReplay() || c.unfinished
 	c.unfinished = c.queries.serveDue() || c.unfinished
 	c.outgoing.countWindows()
+	c.isCatchingUp.Store(c.repair.hasLargeTransfer())
 	c.noteStepActivity(events)
 	return c.persister.gate()
 }

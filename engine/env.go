@@ -26,6 +26,8 @@ type env struct {
 	published atomic.Pointer[clusterView]
 	// frozen is set while the node shuts down and accepts no more data.
 	frozen atomic.Bool
+	// isCatchingUp is the result of repairs.hasLargeTransfer after the last step.
+	isCatchingUp atomic.Bool
 
 	// runAll calls do for 0 to n-1, and returns when all calls have. A running engine makes them
 	// concurrently, and a simulation in order.

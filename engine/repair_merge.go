@@ -91,6 +91,7 @@ func (r *repairs) mergeChunk(m *chunkMerge, known []clock.Actor) error {
 		return replica.ErrStale
 	}
 	m.keys += len(answer.Delta.Objects)
+	m.bytes += len(m.chunk.Answer)
 	answer.Delta = answer.Delta.Without(r.store.isRetired)
 	if answer.Clock != nil {
 		r.retirement.dropRetired(answer.Clock)

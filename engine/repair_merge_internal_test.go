@@ -2,6 +2,7 @@ package engine
 
 import (
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -44,5 +45,27 @@ func TestChunkOfTheCatalogueIsMergedAlone(t *testing.T) {
 	c.repair.arrived = []*transfer{ofTable, ofCatalogue, ofTable, ofTable}
 	for _, want := range []int{1, 1, 2} {
 		require.Len(t, c.repair.dequeueChunks(), want)
+	}
+}
+
+func TestStatusShowsOnlyLargeRepairs(t *testing.T) {
+	f := newTestCluster(t, "a", "b")
+	f.run(4 * time.Second)
+	f.create("a", "t", TableOptions{})
+	f.deliver = func(_, _ string, e Transmit) bool { return frameKind(e.Payload[1]) != frameMutations }
+	for _, size := range []int{1, chunkBytes / 2} {
+		for i := range Partitions + 1 {
+			f.put("a", "t", strconv.Itoa(i), strings.Repeat("v", size))
+		}
+		var was, is bool
+		for range 80 {
+			f.run(TickInterval / 2)
+			status, err := f.nodes["b"].d.engine.Status(t.Context())
+			require.NoError(t, err)
+			was, is = was || status.CatchingUp, status.CatchingUp
+		}
+		require.Equal(t, size > 1, was)
+		require.False(t, is)
+		require.Equal(t, f.nodes["a"].d.Digests(), f.nodes["b"].d.Digests())
 	}
 }

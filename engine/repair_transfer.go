@@ -37,6 +37,7 @@ type transfer struct {
 	chunk  *chunkFrame // its answer, once received and until applied
 	intake *replica.IncomingTransfer
 	keys   int
+	bytes  int // of the chunks so far
 	asked  time.Time
 	alive  time.Time // the start, or the last sign that the answer is in transit
 }
@@ -87,6 +88,17 @@ func (r *repairs) onChunk(from clock.Actor, f chunkFrame) error {
 	t.chunk = &f
 	r.arrived = append(r.arrived, t)
 	return nil
+}
+
+// hasLargeTransfer reports whether a transfer has delivered much data and has more to come. Small
+// ones are routine while clients write.
+func (r *repairs) hasLargeTransfer() bool {
+	for _, t := range r.incoming {
+		if t.bytes >= chunkBytes/2 {
+			return true
+		}
+	}
+	return false
 }
 
 // sendFinalAck tells the peer that its last chunk has arrived. Earlier releases ignore this as an

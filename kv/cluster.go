@@ -76,6 +76,9 @@ type Status struct {
 	// Findings counts what the self-audit has found during this incarnation: corrupt keys, and
 	// partitions that differ from a peer's.
 	Findings int64 `json:"findings"`
+	// CatchingUp reports that the node is in the middle of a large repair of eventual tables, and so
+	// lacks data that another member has.
+	CatchingUp bool `json:"catching_up,omitempty"`
 	// Digest is equal on two nodes that have seen the same writes to all eventual tables.
 	Digest string `json:"digest"`
 	// Routes says how traffic between nodes is protected: "plain", "tls", or "switching" while

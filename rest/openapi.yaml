@@ -2494,4 +2494,5 @@ components:
           description: The connected members whose users differ from this node's, by name
           additionalProperties: {type: string, enum: [different, none, unknown]}
         findings: {type: integer, description: What the self-audit has found since this incarnation began}
+        catching_up: {type: boolean, description: The node is in the middle of a large repair of eventual tables}
         digest: {type: string, description: Equal on two nodes that have seen the same writes to all eventual tables}

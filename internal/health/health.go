@@ -237,6 +237,8 @@ func stepForAbsent(name string) string {
 func (h *Member) assessService(s kv.Status) {
 	if !s.Ready {
 		h.addProblem(Unavailable, "is not ready")
+	} else if s.CatchingUp {
+		h.waitFor("is still fetching data of eventual tables from another member")
 	}
 	if s.Network != "" {
 		h.addProblem(Unavailable, s.Network)

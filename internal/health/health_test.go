@@ -48,6 +48,7 @@ func TestClusterThatCannotLoseAnyNodeNamesWhatItWaitsFor(t *testing.T) {
 		"c: is needed as a voter.*'kvnode cluster voters a b c'":     check("a b c", voting("a"), nil),
 		"d: is needed as a voter.*'kvnode cluster voters a b d'":     check("a b C d", voting("a b"), nil),
 		"b: a change of the voters is in progress":                   check("a b c", voting("a b c"), func(r *health.Report) { r.Voters.Changing = true }),
+		"b: is still fetching data":                                  check("a b c", voting("a b c"), func(r *health.Report) { r.Status.CatchingUp = true }),
 		"b: has not opened its copy":                                 check("a b c", voting("a b c"), func(r *health.Report) { r.Status.Consistent, r.Voters = nil, kv.Voters{} }),
 	} {
 		var found []string
