@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 
 	"github.com/zeebo/xxh3"
@@ -326,9 +327,14 @@ func (rt *retirement) tablesNotCoveredBy(s catalogue.Retirement, ofPeers tableEp
 // tableEpochs maps the names of tables to epochs.
 type tableEpochs map[string]uint64
 
-// epochsOfPeers returns the latest epoch in which any peer has each table.
+// epochsOfPeers returns the latest epoch in which any peer has each table. Until the node is ready,
+// the peers of its previous incarnation count too: their records often cause a restart, and are then
+// applied before any peer has been heard from again.
 func (rt *retirement) epochsOfPeers() tableEpochs {
 	epochs := tableEpochs{}
+	if !rt.boot.ready {
+		maps.Copy(epochs, rt.boot.formerPeerEpochs)
+	}
 	for _, p := range rt.members.sorted {
 		for _, d := range p.hello.digests() {
 			epochs[d.Table] = max(epochs[d.Table], d.Epoch)
