@@ -327,14 +327,26 @@ func (rt *retirement) tablesNotCoveredBy(s catalogue.Retirement, ofPeers tableEp
 // tableEpochs maps the names of tables to epochs.
 type tableEpochs map[string]uint64
 
-// epochsOfPeers returns the latest epoch in which any peer has each table. Until the node is ready,
-// the peers of its previous incarnation count too: their records often cause a restart, and are then
-// applied before any peer has been heard from again.
-func (rt *retirement) epochsOfPeers() tableEpochs {
-	epochs := tableEpochs{}
-	if !rt.boot.ready {
-		maps.Copy(epochs, rt.boot.formerPeerEpochs)
+// noteReportedEpochs remembers the later epochs of local tables, because reported records are
+// applied again after a restart, or after the peers have gone. The records' own entries count too,
+// since their sender may have missed the same move.
+func (rt *retirement) noteReportedEpochs(records []catalogue.Retirement) {
+	epochs := rt.epochsOfPeers()
+	for _, s := range records {
+		for _, e := range s.Entries {
+			epochs[e.ID.Table] = max(epochs[e.ID.Table], e.ID.Epoch)
+		}
 	}
+	for _, t := range rt.store.sortedTables() {
+		if epochs[t.name] > t.epoch {
+			rt.reportedEpochs[t.name] = epochs[t.name]
+		}
+	}
+}
+
+// epochsOfPeers returns the latest epoch in which any peer is known to have each table.
+func (rt *retirement) epochsOfPeers() tableEpochs {
+	epochs := maps.Clone(rt.reportedEpochs)
 	for _, p := range rt.members.sorted {
 		for _, d := range p.hello.digests() {
 			epochs[d.Table] = max(epochs[d.Table], d.Epoch)

@@ -283,28 +283,73 @@ func TestForgottenNodeThatMissedAMoveBringsNoOldValuesBack(t *testing.T) {
 	})
 }
 
-// The node restarts after it has heard of the retirements, but before it hears of the move.
-func TestRestartedNodeThatMissedAMoveBringsNoOldValuesBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		quickly := func(cfg *engine.Config) { cfg.CloseAfter = 10 * time.Second }
-		c, disks := rebuilt(t, func(c *enginetest.Cluster) { drop(t, c.Node("a")) }, quickly)
-		put(t, c.Node("a"), "carts", "deleted", "1")
-		c.Crash("b")
-		c.Crash("a")
-		startOn(t, c, "a", disks["a"], quickly)
-		startOn(t, c, "c", disks["c"], quickly)
-		c.Pass(10 * time.Second)
-		_, err := c.Node("c").Delete(t.Context(), "carts", []string{"deleted"})
-		require.NoError(t, err)
-		require.NoError(t, c.Node("a").Forget(t.Context(), "b"))
-		c.Pass(2 * time.Minute)
+// Nodes b and d are down and forgotten while a table moves. Then b hears of the retirements, and
+// loses its peers before it hears of the move.
+func TestRetirementsThatArriveBeforeAMoveBringNoOldValuesBack(t *testing.T) {
+	quickly := func(cfg *engine.Config) { cfg.CloseAfter = 10 * time.Second }
+	for name, then := range map[string]func(*enginetest.Cluster, map[string]*enginetest.Disk){
+		"b serves alone":      func(*enginetest.Cluster, map[string]*enginetest.Disk) {},
+		"b restarts in place": func(c *enginetest.Cluster, _ map[string]*enginetest.Disk) { c.Restart("b") },
+		"b restarts from its disk": func(c *enginetest.Cluster, disks map[string]*enginetest.Disk) {
+			c.Crash("b")
+			c.Start("b", quickly, disks["b"].Use)
+		},
+		"b passes the records to d": func(c *enginetest.Cluster, disks map[string]*enginetest.Disk) {
+			c.Start("d", quickly, disks["d"].Use)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, disks := movedWhileForgotten(t, quickly)
+				c.Net().SetFaults(bus.Faults{Delay: 50 * time.Millisecond})
+				c.Start("b", quickly, disks["b"].Use)
+				c.Await("the records", func() bool { return len(eventsOf(c, "b", engine.EventClosed)) > 0 })
+				c.Crash("a")
+				c.Crash("c")
+				then(c, disks)
+				c.Pass(20 * time.Second)
+				c.Start("a", quickly, disks["a"].Use)
+				c.Start("c", quickly, disks["c"].Use)
+				passWithRestarts(c, 20*time.Second)
+				c.Converge()
+				hasKeys(t, c, "k")
+			})
+		})
+	}
+}
 
-		c.Net().SetFaults(bus.Faults{Delay: 50 * time.Millisecond})
-		c.Start("b", quickly, disks["b"].Use)
-		c.Await("the records", func() bool { return len(eventsOf(c, "b", engine.EventClosed)) > 0 })
-		c.Restart("b")
-		c.Pass(time.Minute)
-		c.Converge()
-		hasKeys(t, c, "k")
-	})
+// movedWhileForgotten returns a cluster of a and c that has moved the table carts, deleted a key of
+// it, and retired the key's writer. The disks of b and d are from before the move.
+func movedWhileForgotten(t *testing.T, change func(*engine.Config)) (*enginetest.Cluster, map[string]*enginetest.Disk) {
+	t.Helper()
+	c, disks := rebuilt(t, func(c *enginetest.Cluster) { drop(t, c.Node("a")) }, change)
+	disks["d"] = &enginetest.Disk{}
+	startOn(t, c, "d", disks["d"], change)
+	c.Converge()
+	put(t, c.Node("a"), "carts", "deleted", "1")
+	for _, name := range c.Names() {
+		c.Crash(name)
+	}
+	startOn(t, c, "a", disks["a"], change)
+	startOn(t, c, "c", disks["c"], change)
+	c.Pass(10 * time.Second)
+	_, err := c.Node("c").Delete(t.Context(), "carts", []string{"deleted"})
+	require.NoError(t, err)
+	require.NoError(t, c.Node("a").Forget(t.Context(), "b"))
+	require.NoError(t, c.Node("a").Forget(t.Context(), "d"))
+	c.Pass(time.Minute)
+	return c, disks
+}
+
+// passWithRestarts advances time by d, and restarts the nodes that ask for it.
+func passWithRestarts(c *enginetest.Cluster, d time.Duration) {
+	for end := time.Now().Add(d); time.Now().Before(end); c.Pass(engine.TickInterval) {
+		for _, name := range c.Names() {
+			select {
+			case <-c.Node(name).Ended():
+				c.Restart(name)
+			default:
+			}
+		}
+	}
 }

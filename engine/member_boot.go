@@ -59,8 +59,6 @@ type boot struct {
 	noPeersSince time.Time
 	// hadPeers is set if an earlier incarnation had peers.
 	hadPeers bool
-	// formerPeerEpochs is the last result of epochsOfPeers in the previous incarnation.
-	formerPeerEpochs tableEpochs
 
 	// journalIncomplete is set while the journal lacks the conflicts that were read from disk.
 	journalIncomplete bool

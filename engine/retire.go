@@ -93,6 +93,10 @@ type retirement struct {
 	// finalizedBy notes which record has been applied for each actor that the cluster has retired
 	// but this node has not removed yet, so that it is not applied again.
 	finalizedBy map[clock.Actor]finalizeState
+	// reportedEpochs holds the later epochs of local tables that were known when records were
+	// reported. It is saved with the reports, and kept until the node has caught up; see
+	// tablesNotCoveredBy.
+	reportedEpochs tableEpochs
 	// digest is the hash of the records, which frames with data carry.
 	digest uint64
 	// era identifies the set of finalized actors, for watches. isEraStarted is set once all change
@@ -125,7 +129,10 @@ func (rt *retirement) finalizeStateOf(s catalogue.Retirement) finalizeState {
 }
 
 func newRetirement() retirement {
-	return retirement{deadSince: map[clock.Actor]time.Time{}, fenced: map[clock.Actor]struct{}{}, recorded: map[clock.Actor]struct{}{}, retired: map[clock.Actor]struct{}{}, finalizedBy: map[clock.Actor]finalizeState{}}
+	return retirement{
+		deadSince: map[clock.Actor]time.Time{}, fenced: map[clock.Actor]struct{}{}, recorded: map[clock.Actor]struct{}{},
+		retired: map[clock.Actor]struct{}{}, finalizedBy: map[clock.Actor]finalizeState{}, reportedEpochs: tableEpochs{},
+	}
 }
 
 // startRound updates the list of dead actors and, on the node with the smallest actor, proposes
