@@ -367,3 +367,16 @@ func (c *Core) needsTicks() bool {
 		len(c.ackTracker.waiters)+len(c.forwarder.requests)+len(c.forwarder.parked)+len(c.conflicts.pending)+len(c.localsToPrune) > 0 ||
 		slices.ContainsFunc(c.members.sorted, isQuiet)
 }
+
+// tickDelay returns the time until the next tick, or zero or less for the regular interval. An idle
+// node ticks late. A starting one ticks early when ReadyWait has passed since its start, which is
+// the first time at which it may decide to serve alone.
+func (c *Core) tickDelay() time.Duration {
+	if c.boot.ready {
+		return c.idleFor()
+	}
+	if left := c.cfg.ReadyWait - c.now.Sub(c.started); left < TickInterval {
+		return left
+	}
+	return 0
+}

@@ -410,7 +410,7 @@ func (e *Engine) stepLocked(last Input) {
 	}
 	clear(s.batch)
 	s.batch = s.batch[:0]
-	s.pace(e.core.now, e.core.idleFor())
+	s.pace(e.core.now, e.core.tickDelay())
 	if e.core.unfinished || len(e.inputs) > 0 {
 		e.wakeLoop()
 	}

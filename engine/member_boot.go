@@ -28,6 +28,9 @@ import (
 // a cold start.
 const coldStartDelay = time.Second
 
+// minLivePeerWait leaves a peer time to connect and answer, however short ReadyWait is.
+const minLivePeerWait = 3 * time.Second
+
 // boot is this incarnation's progress towards being ready.
 type boot struct {
 	*env
@@ -94,7 +97,7 @@ func (b *boot) advance() {
 	}
 	if len(b.members.sorted) == 0 {
 		b.unreadySince = b.now
-		if !b.expectsPeers() || b.now.Sub(b.noPeersSince) >= b.cfg.ReadyWait {
+		if !b.expectsPeers() || b.now.Sub(b.noPeersSince) >= b.firstPeerWait() {
 			b.becomeReady("alone")
 		}
 		return
@@ -119,6 +122,18 @@ func (b *boot) advance() {
 		b.complete(donor)
 	}
 }
+
+// firstPeerWait returns how long the node waits without peers before it serves alone. After a
+// restart to rejoin, giving up sooner than they can answer would only lead to the next restart.
+func (b *boot) firstPeerWait() time.Duration {
+	if b.futileRestarts > 0 {
+		return b.livePeerWait()
+	}
+	return b.cfg.ReadyWait
+}
+
+// livePeerWait returns how long the node waits for a peer that it has just heard from.
+func (b *boot) livePeerWait() time.Duration { return max(b.cfg.ReadyWait, minLivePeerWait) }
 
 // complete makes the node ready once it has everything from its donor.
 func (b *boot) complete(donor *peer) {
@@ -427,7 +442,7 @@ func (b *boot) mergedPeer(p *peer) bool {
 	}
 	b.donor = p.actor
 	hasAll := b.pulledAll()
-	if !hasAll && b.now.Sub(g.answered) < b.cfg.ReadyWait {
+	if !hasAll && b.now.Sub(g.answered) < b.livePeerWait() {
 		return false
 	}
 	if hasAll && b.retirement.hasMissedNothing(p) {

@@ -102,13 +102,23 @@ func TestMemberThatIsGonePermanentlyDelaysAColdStartNoLongerThanReadyWait(t *tes
 
 // Members of an earlier release, or with a broken disk, may never answer.
 func TestMemberThatDoesNotAnswerDelaysAColdStartNoLongerThanReadyWait(t *testing.T) {
+	coldStartWithSilentMembers(t, DefaultConfig().ReadyWait)
+}
+
+func TestShortReadyWaitLeavesConnectedMembersTimeToAnswerInAColdStart(t *testing.T) {
+	coldStartWithSilentMembers(t, time.Millisecond)
+}
+
+// coldStartWithSilentMembers checks that a node waits some seconds for members that only say hello.
+func coldStartWithSilentMembers(t *testing.T, readyWait time.Duration) {
+	t.Helper()
 	f := outdated(t)
 	carried, _, err := Reopen(f.disks["a"])
 	require.NoError(t, err)
 	s := &solo{t: t, now: f.now}
 	cfg := DefaultConfig()
 	cfg.Name, cfg.Actor, cfg.ExpectPeers, cfg.Legacy, cfg.Disk = "a", peerActor(20), true, carried, f.disks["a"]
-	cfg.Now = func() time.Time { return s.now }
+	cfg.ReadyWait, cfg.Now = readyWait, func() time.Time { return s.now }
 	s.d, err = NewDriver(cfg, anyModule{})
 	require.NoError(t, err)
 	var in []Input
