@@ -36,8 +36,8 @@ import (
 const (
 	// cacheBytes is how much of the already applied log is kept in memory.
 	cacheBytes = 16 << 20
-	// defaultLogBytes exceeds the default size of the change log, because pages must copy their
-	// values out of every entry that is dropped before them.
+	// Three quarters of defaultLogBytes exceed the default size of the change log, because pages must
+	// copy their values out of every entry that is dropped before them.
 	defaultLogBytes = 96 << 20
 	// smallLogBytes is the log size below which entries are always kept for the whole of
 	// Tuning.KeepLog.
@@ -221,12 +221,12 @@ func (l *log) expired(upTo uint64, now, keep time.Duration) uint64 {
 }
 
 // excess returns the last entry to drop if the log is larger than limit, and otherwise the base. It
-// frees an eighth more than necessary, so that the log is rarely truncated.
+// frees a quarter of the limit, because each truncation also writes all pending changes of the state.
 func (l *log) excess(limit int64) uint64 {
 	if l.bytesAfter(l.base.index) <= limit {
 		return l.base.index
 	}
-	n := sort.Search(len(l.slots), func(i int) bool { return l.end-l.slots[i].offset <= limit-limit/8 })
+	n := sort.Search(len(l.slots), func(i int) bool { return l.end-l.slots[i].offset <= limit-limit/4 })
 	return l.base.index + uint64(n)
 }
 
