@@ -110,7 +110,7 @@ func (n *Node) Call(ctx context.Context, call Call) Reply {
 	}
 	if call.isBatchable() {
 		began := n.Now()
-		if r := n.readInBatch(ctx); r.View != nil {
+		if r := n.readInBatch(ctx, began+readBatchTimeout); r.View != nil {
 			return r
 		}
 		call.Timeout = max(call.Timeout-(n.Now()-began), 1)
@@ -119,11 +119,12 @@ func (n *Node) Call(ctx context.Context, call Call) Reply {
 }
 
 // readInBatch performs a linearizable read of the data shard as part of a read batch. The reply has
-// no view if anything went wrong.
-func (n *Node) readInBatch(ctx context.Context) Reply {
+// no view if anything went wrong. A batch that this read opens fails at the deadline.
+func (n *Node) readInBatch(ctx context.Context, deadline time.Duration) Reply {
 	p, isFirst := n.batcher.join()
 	if isFirst {
-		return n.call(ctx, Call{Shard: Data, Timeout: readBatchTimeout}, p)
+		p.awaitPrevious(ctx)
+		return n.call(ctx, Call{Shard: Data, Timeout: max(deadline-n.Now(), 1)}, p)
 	}
 	return p.await(ctx, &n.callers)
 }

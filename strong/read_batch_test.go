@@ -159,3 +159,48 @@ func TestEachBatchedReadObeysItsOwnContext(t *testing.T) {
 		}
 	})
 }
+
+func TestReadsThatArriveDuringARoundShareOneCall(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		_, learner, port := leaderAndLearner(t)
+		port.delay.Store(int64(50 * time.Millisecond))
+		replies := make(chan strong.Reply, 20)
+		for range cap(replies) {
+			go func() { replies <- learner.Node.Call(t.Context(), strong.Call{Shard: strong.Data}) }()
+			<-time.After(time.Millisecond)
+		}
+		calls := map[uint64]bool{}
+		for range cap(replies) {
+			r := <-replies
+			require.NoError(t, r.Err)
+			r.View.Close()
+			calls[r.ID] = true
+		}
+		require.Len(t, calls, 2)
+	})
+}
+
+func TestReadThatWaitsForThePreviousBatchCanBeCancelled(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		_, learner, port := leaderAndLearner(t)
+		port.delay.Store(int64(50 * time.Millisecond))
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Millisecond, cancel)
+		inFlight := make(chan strong.Reply)
+		go func() { inFlight <- learner.Node.Call(t.Context(), strong.Call{Shard: strong.Data}) }()
+		synctest.Wait()
+		cancelled := startReads(ctx, learner)
+		synctest.Wait()
+		joined := startReads(t.Context(), learner)
+		for _, read := range cancelled() {
+			require.ErrorIs(t, read.err, context.Canceled)
+			require.Equal(t, time.Millisecond, read.took)
+		}
+		for _, read := range joined() {
+			require.NoError(t, read.err)
+		}
+		(<-inFlight).View.Close()
+	})
+}
