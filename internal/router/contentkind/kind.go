@@ -182,7 +182,7 @@ func (k *Kind) CreateTable(ctx context.Context, name string, o kv.TableOptions) 
 // StatusOfAll describes the chunk store of each member; see [kv.ContentStore].
 func (k *Kind) StatusOfAll(ctx context.Context) ([]kv.ContentStatus, error) {
 	l, err := k.readyLink(ctx)
-	if err != nil || !isClosed(l.inUse) {
+	if err != nil || !l.source.IsInUse() {
 		return []kv.ContentStatus{}, err
 	}
 	n, err := l.start()

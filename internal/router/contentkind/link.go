@@ -34,7 +34,6 @@ type Link struct {
 	bus    *bus.NATS
 	engine *engine.Engine
 	source source.Engine
-	inUse  <-chan struct{}
 	// hasChunks is closed once the node has fetched the chunks that it needs to be ready, and isReady
 	// once it has also tried to create the plain table.
 	hasChunks, isReady chan struct{}
@@ -49,7 +48,7 @@ type Link struct {
 // Connect returns the link for a new incarnation. The caller must call [Link.Run].
 func (k *Kind) Connect(b *bus.NATS, e *engine.Engine) *Link {
 	l := &Link{kind: k, bus: b, engine: e, source: engine.ContentSource(e), hasChunks: make(chan struct{}), isReady: make(chan struct{})}
-	l.Started, l.inUse = time.Now(), l.source.InUse()
+	l.Started = time.Now()
 	k.link.Store(l)
 	return l
 }
@@ -79,7 +78,7 @@ func (l *Link) Run() {
 // maintain answers other members as soon as there are content tables. It starts collection, repair
 // and scrub once the node has caught up.
 func (l *Link) maintain(ctx context.Context) {
-	if l.await(ctx, l.inUse) != nil {
+	if l.await(ctx, l.source.InUse()) != nil {
 		return
 	}
 	l.retry(ctx, func() error {
@@ -116,7 +115,7 @@ func (l *Link) awaitEngine(ctx context.Context) bool {
 
 // needsChunks reports whether the node must fetch its chunks before it is ready. Without a disk it
 // starts with none, so a rolling restart would otherwise lose them all.
-func (l *Link) needsChunks() bool { return l.kind.cfg.DataDir == "" && isClosed(l.inUse) }
+func (l *Link) needsChunks() bool { return l.kind.cfg.DataDir == "" && l.source.IsInUse() }
 
 func (l *Link) fetchFirstChunks(ctx context.Context) {
 	defer close(l.hasChunks)
@@ -226,7 +225,7 @@ func (l *Link) Status() *kv.ContentStatus {
 		return new(n.Status())
 	case err != nil:
 		return &kv.ContentStatus{Name: l.kind.cfg.Name, Error: (*err).Error()}
-	case isClosed(l.inUse):
+	case l.source.IsInUse():
 		return &kv.ContentStatus{Name: l.kind.cfg.Name, Repairing: true}
 	}
 	return nil
@@ -234,7 +233,7 @@ func (l *Link) Status() *kv.ContentStatus {
 
 // Leave hands off all chunks, and reports whether the node may leave the cluster permanently.
 func (l *Link) Leave() bool {
-	if !isClosed(l.inUse) {
+	if !l.source.IsInUse() {
 		return true
 	}
 	n, err := l.start()
