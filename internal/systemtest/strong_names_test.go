@@ -124,6 +124,8 @@ func TestSmallerGroupServesAgainOnceTheNodesOfTheLargerAreForgotten(t *testing.T
 	require.NoError(t, createBank(ctx, x))
 	setEventually(t, x, "bank", "restored")
 	closeNode(t, x)
+	// Without b, there is no leader to publish the table directory.
+	require.Eventually(t, func() bool { return votersInDirectory(a) == 2 }, testTimeout, 20*time.Millisecond)
 	closeNode(t, b)
 
 	cfg.Join, cfg.ReadyWait = []string{a.RouteAddr()}, time.Millisecond
