@@ -212,7 +212,7 @@ func (call Call) applyTo(c *Core) {
 	case call.Watch != nil:
 		c.group(call.Shard).watches.add(w, call.Watch, c.host.Now.Mono)
 	default:
-		c.group(call.Shard).reads.add(w, call.Read, c.host.Now.Mono)
+		c.group(call.Shard).reads.add(w, call, c.host.Now.Mono)
 	}
 }
 

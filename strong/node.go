@@ -110,38 +110,30 @@ func (n *Node) Call(ctx context.Context, call Call) Reply {
 	}
 	if call.isBatchable() {
 		began := n.Now()
-		if r := n.readInBatch(ctx, began+readBatchTimeout); r.View != nil {
+		if r := n.readInBatch(ctx); r.View != nil {
 			return r
 		}
 		call.Timeout = max(call.Timeout-(n.Now()-began), 1)
 	}
-	return n.call(ctx, call, nil)
+	return n.call(ctx, call)
 }
 
 // readInBatch performs a linearizable read of the data shard as part of a read batch. The reply has
-// no view if anything went wrong. A batch that this read opens fails at the deadline.
-func (n *Node) readInBatch(ctx context.Context, deadline time.Duration) Reply {
+// no view if anything went wrong.
+func (n *Node) readInBatch(ctx context.Context) Reply {
 	p, isFirst := n.batcher.join()
 	if isFirst {
-		p.awaitPrevious(ctx)
-		return n.call(ctx, Call{Shard: Data, Timeout: max(deadline-n.Now(), 1)}, p)
+		return n.call(ctx, Call{Shard: Data, Timeout: readBatchTimeout, batch: p})
 	}
 	return p.await(ctx, &n.callers)
 }
 
-// call submits a call to the event loop and waits for its reply. If p is not nil, the call is made
-// on behalf of that read batch.
-func (n *Node) call(ctx context.Context, call Call, p *readBatch) Reply {
+// call submits a call to the event loop and waits for its reply.
+func (n *Node) call(ctx context.Context, call Call) Reply {
 	var c *caller
-	call.ID, c = n.callers.register(call.Timeout, p)
+	call.ID, c = n.callers.register(call.Timeout, call.batch)
 	defer n.callers.recycle(c)
-	var in Input
-	if p != nil {
-		in = batchCall{call, p}
-	} else {
-		in = call
-	}
-	if err := n.submit(ctx, in, c); err != nil {
+	if err := n.submit(ctx, call, c); err != nil {
 		return n.finish(c, Reply{ID: call.ID, Err: err})
 	}
 	select {

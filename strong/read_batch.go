@@ -4,13 +4,13 @@ package strong
 //
 // Reads already share ReadIndex rounds (reads.go), but each call still costs the event loop some
 // work. So concurrent linearizable reads are also batched before they reach the loop. The first
-// read opens a batch, waits until the previous batch is finished, and submits one call. Reads that
-// arrive before the loop picks that call up join the batch, and then share the view in its reply.
+// read opens a batch and submits one call. Reads that arrive before the ReadIndex round for that
+// call starts join the batch, and then share the view in its reply.
 //
-// Invariant: a batch is closed to new reads before the loop starts its read, so every member
-// arrived before the ReadIndex round that serves it.
+// Invariant: a batch is closed to new reads before the first round that may serve it starts. A read
+// that arrives after the leader has been asked may know of a write that the answer does not include.
 //
-// Errors are not shared. If the batch fails or takes longer than readBatchTimeout, each read
+// Errors are not shared. If the batch's call fails or takes longer than readBatchTimeout, each read
 // retries alone, under its own deadline.
 
 import (
@@ -26,8 +26,6 @@ const readBatchTimeout = time.Second
 // readBatch groups concurrent linearizable reads so that they share one call to the event loop.
 type readBatch struct {
 	batcher *readBatcher
-	// previousDone is the done channel of the batch before, or nil.
-	previousDone <-chan struct{}
 	// batcher.mu guards numWaiters and isFinished. numWaiters is constant once isFinished is set.
 	numWaiters int
 	isFinished bool
@@ -39,9 +37,8 @@ type readBatch struct {
 
 // readBatcher tracks the batch that new reads may still join. It is safe for concurrent use.
 type readBatcher struct {
-	mu       sync.Mutex // guards the fields below
-	open     *readBatch
-	lastDone <-chan struct{} // of the latest batch
+	mu   sync.Mutex // guards open
+	open *readBatch
 }
 
 // isBatchable reports whether the call is a plain linearizable read of the data shard, with enough
@@ -55,24 +52,11 @@ func (d *readBatcher) join() (p *readBatch, isFirst bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.open == nil {
-		d.open = &readBatch{batcher: d, previousDone: d.lastDone, done: make(chan struct{})}
-		d.lastDone = d.open.done
+		d.open = &readBatch{batcher: d, done: make(chan struct{})}
 		return d.open, true
 	}
 	d.open.numWaiters++
 	return d.open, false
-}
-
-// awaitPrevious blocks until the previous batch is finished or the context is done. A call that was
-// submitted sooner would wake the event loop, only to wait there for the round in flight.
-func (b *readBatch) awaitPrevious(ctx context.Context) {
-	if b.previousDone == nil {
-		return
-	}
-	select {
-	case <-b.previousDone:
-	case <-ctx.Done():
-	}
 }
 
 // closeToNewReads makes later reads start a new batch.
@@ -82,19 +66,6 @@ func (b *readBatch) closeToNewReads() {
 	if b.batcher.open == b {
 		b.batcher.open = nil
 	}
-}
-
-// batchCall is the call that the first read makes for its batch.
-type batchCall struct {
-	Call
-	batch *readBatch
-}
-
-// applyTo closes the batch before it starts the read. A read that arrives after the leader has been
-// asked may already know of a write that the answer does not include.
-func (x batchCall) applyTo(c *Core) {
-	x.batch.closeToNewReads()
-	x.Call.applyTo(c)
 }
 
 // finish passes the reply to the waiters, which count as resuming from then on.

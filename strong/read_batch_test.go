@@ -181,7 +181,7 @@ func TestReadsThatArriveDuringARoundShareOneCall(t *testing.T) {
 	})
 }
 
-func TestReadThatWaitsForThePreviousBatchCanBeCancelled(t *testing.T) {
+func TestBatchedReadsOutliveTheFirstOfTheirBatch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		_, learner, port := leaderAndLearner(t)

@@ -48,16 +48,18 @@ type read struct {
 	round, index uint64
 	// sent is the latest attempt to pass the read to another node.
 	sent attempt
+	// batch, if not nil, has the reads that share this one.
+	batch *readBatch
 }
 
-func (rs *reads) add(w waiter, r Read, now time.Duration) {
-	rs.pending = append(rs.pending, &read{waiter: w, Read: r, arrived: now, round: rs.round + 1})
+func (rs *reads) add(w waiter, call Call, now time.Duration) {
+	rs.pending = append(rs.pending, &read{waiter: w, Read: call.Read, batch: call.batch, arrived: now, round: rs.round + 1})
 }
 
 func (rs *reads) refresh(now time.Duration) {
 	if now-max(rs.confirmedAt, rs.refreshed) >= refreshInterval {
 		rs.refreshed = now
-		rs.add(waiter{deadline: now + DefaultTimeout}, Read{}, now)
+		rs.add(waiter{deadline: now + DefaultTimeout}, Call{}, now)
 	}
 }
 
@@ -67,12 +69,25 @@ func (rs *reads) maybeStartRound(r *shard.Replica, leadership shard.Leadership, 
 	if answered, _ := r.Confirmed(); answered < rs.round && !rs.asked.isLost(leadership, now) {
 		return false
 	}
-	if !slices.ContainsFunc(rs.pending, (*read).lacksIndex) || !r.AskIndex(rs.round+1) {
+	if !slices.ContainsFunc(rs.pending, (*read).lacksIndex) {
+		return false
+	}
+	rs.closeBatches()
+	if !r.AskIndex(rs.round + 1) {
 		return false
 	}
 	rs.round++
 	rs.asked = attempt{leadership, now + shard.RetryTimeout(0)}
 	return true
+}
+
+// closeBatches keeps later reads from sharing the round that is about to start.
+func (rs *reads) closeBatches() {
+	for _, q := range rs.pending {
+		if q.batch != nil {
+			q.batch.closeToNewReads()
+		}
+	}
 }
 
 func (q *read) lacksIndex() bool { return !q.Local && q.index == 0 }

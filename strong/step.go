@@ -67,6 +67,8 @@ type Call struct {
 	Command *multiraft.Command
 
 	fetch *fetch
+	// batch is set if the call is made on behalf of a read batch.
+	batch *readBatch
 }
 
 // Read requests a view. The zero value is a linearizable read: it sees every write that any node
