@@ -71,8 +71,9 @@ type Tuning struct {
 	SnapshotBytesPerSecond int
 	// CacheBytes is the size of a replica's cache of recently read or written keys; 0 means 32 MiB.
 	CacheBytes int
-	// LogBytes bounds a replica's log; 0 means 96 MiB. A member that misses more needs a snapshot. While
-	// a member catches up from a snapshot, the leader's log may exceed it by the size of that snapshot.
+	// LogBytes bounds a replica's log; 0 means 96 MiB. A member that misses more than three quarters
+	// of that may need a snapshot. While a member catches up from a snapshot, the leader's log may
+	// exceed the bound by the size of that snapshot.
 	LogBytes int
 }
 

@@ -36,8 +36,8 @@ import (
 const (
 	// cacheBytes is how much of the already applied log is kept in memory.
 	cacheBytes = 16 << 20
-	// Three quarters of defaultLogBytes exceed the default size of the change log, because pages must
-	// copy their values out of every entry that is dropped before them.
+	// defaultLogBytes exceeds the default size of the change log, because pages must copy their
+	// values out of every entry that is dropped before them.
 	defaultLogBytes = 96 << 20
 	// smallLogBytes is the log size below which entries are always kept for the whole of
 	// Tuning.KeepLog.
@@ -222,11 +222,16 @@ func (l *log) expired(upTo uint64, now, keep time.Duration) uint64 {
 
 // excess returns the last entry to drop if the log is larger than limit, and otherwise the base. It
 // frees a quarter of the limit, because each truncation also writes all pending changes of the state.
-func (l *log) excess(limit int64) uint64 {
+// It frees only an eighth if the change log might still refer to that quarter.
+func (l *log) excess(limit, changeLogBytes int64) uint64 {
 	if l.bytesAfter(l.base.index) <= limit {
 		return l.base.index
 	}
-	n := sort.Search(len(l.slots), func(i int) bool { return l.end-l.slots[i].offset <= limit-limit/4 })
+	keep := limit - limit/4
+	if keep <= changeLogBytes {
+		keep = limit - limit/8
+	}
+	n := sort.Search(len(l.slots), func(i int) bool { return l.end-l.slots[i].offset <= keep })
 	return l.base.index + uint64(n)
 }
 
@@ -294,7 +299,8 @@ func readEntry(rows store.Reader, id ID, index uint64) (e *pb.Entry, err error) 
 // member needs, or that make the log too large.
 func (r *Replica) truncate(upTo uint64) {
 	l := &r.log
-	upTo = max(l.expired(upTo, r.host.Now.Mono, r.keepLog()), r.unneeded(upTo), min(upTo, l.excess(r.logBytes())))
+	excess := l.excess(r.logBytes(), int64(r.state.rules.ChangeLogBytes))
+	upTo = max(l.expired(upTo, r.host.Now.Mono, r.keepLog()), r.unneeded(upTo), min(upTo, excess))
 	if upTo > l.base.index {
 		upTo = r.state.inlineValues(l, upTo, maxFillBytes)
 	}
