@@ -76,8 +76,8 @@ type Config struct {
 	NATSURL string
 	// OnTrap is OnTrapRestart or OnTrapExit. Default: OnTrapRestart.
 	OnTrap string
-	// ReadyWait is how long a joining node waits for its first peer before it serves alone.
-	// Default: 3 s.
+	// ReadyWait is how long a joining node waits for its first peer before it serves alone. Peers
+	// that it has already found get at least 3 s to answer. Default: 3 s.
 	ReadyWait time.Duration
 	// AwaitOthers makes a node without Join wait for ReadyWait too. Use it for a node that may have
 	// been a member before, and that the others will reconnect to. Default: false, and a node that

@@ -34,7 +34,7 @@ type Config struct {
 	// while this returns false. Default: always true.
 	Attached func() bool
 	// ReadyWait is how long a joining node waits for a first peer. Default 3 s. A longer time
-	// delays a start without peers.
+	// delays a start without peers. Peers that the node has already found get at least 3 s to answer.
 	ReadyWait time.Duration
 	// HelloInterval is the time between heartbeats. Default 250 ms. A longer time is cheaper but
 	// detects failures later.

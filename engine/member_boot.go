@@ -123,10 +123,10 @@ func (b *boot) advance() {
 	}
 }
 
-// firstPeerWait returns how long the node waits without peers before it serves alone. After a
-// restart to rejoin, giving up sooner than they can answer would only lead to the next restart.
+// firstPeerWait returns how long the node waits without peers before it serves alone. A node that
+// has restarted to sync from its peers would only restart again if it gave up before they can answer.
 func (b *boot) firstPeerWait() time.Duration {
-	if b.futileRestarts > 0 {
+	if b.hadPeers {
 		return b.livePeerWait()
 	}
 	return b.cfg.ReadyWait
