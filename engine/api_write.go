@@ -347,6 +347,9 @@ func (en *env) queue(t *table, ws []replica.Write, parts []*partition) {
 		for _, p := range parts {
 			dropReplicationState(p.rep)
 		}
+		for _, w := range ws { // those of other tables are counted when they are sent
+			en.store.unprunedBytes.Add(int64(writeSize(w)))
+		}
 		return
 	}
 	for _, w := range ws {

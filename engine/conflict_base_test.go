@@ -370,11 +370,12 @@ func TestSaveIsMergedWithWhatWasReadBeforeItsNodeMissedMuch(t *testing.T) {
 }
 
 func TestBurstOfLargeValuesIsPrunedAtTheNextTick(t *testing.T) {
-	testBurstIsPruned(t, "a", "b")
-	testBurstIsPruned(t, "a")
+	testBurstIsPruned(t, engine.TableOptions{}, "a", "b")
+	testBurstIsPruned(t, engine.TableOptions{}, "a")
+	testBurstIsPruned(t, engine.TableOptions{Local: true}, "a")
 }
 
-func testBurstIsPruned(t *testing.T, names ...string) {
+func testBurstIsPruned(t *testing.T, o engine.TableOptions, names ...string) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		const room = 256 << 10
@@ -383,7 +384,8 @@ func testBurstIsPruned(t *testing.T, names ...string) {
 			c.Start(name, func(cfg *engine.Config) { cfg.LateBytes = room })
 			require.NoError(t, c.Node(name).AwaitReady(t.Context()))
 		}
-		create(t, c.Node("a"), "carts", "base")
+		_, err := c.Node("a").CreateTable(t.Context(), "carts", o)
+		require.NoError(t, err)
 		for overwritten := range 4 {
 			put(t, c.Node("a"), "carts", "k", strings.Repeat(strconv.Itoa(overwritten), room/8))
 			c.Pass(2 * engine.TickInterval)

@@ -53,6 +53,8 @@ type store struct {
 	reportedRelease Release
 	// runTime is the total time that the incarnations of this process have run. The step owns it.
 	runTime time.Duration
+	// unprunedBytes is the size of the mutations made and received since the last pruneHistory.
+	unprunedBytes atomic.Int64
 	// runTimeAtResume is the value of runTime when the node last resumed after a long pause, and
 	// lastRunning is when it last ran; see noteRunning.
 	runTimeAtResume time.Duration

@@ -142,10 +142,10 @@ func (c *Core) pruneHistory() {
 	s.runTime += max(c.now.Sub(c.lastTick), 0)
 	s.noteRunning(c.now, c.cfg.CloseAfter)
 	// Large values can fill the history many times over within one interval.
-	if c.now.Before(c.nextHistoryPrune) && c.outgoing.unprunedBytes < c.cfg.LateBytes/8 {
+	if c.now.Before(c.nextHistoryPrune) && s.unprunedBytes.Load() < c.cfg.LateBytes/8 {
 		return
 	}
-	c.outgoing.unprunedBytes = 0
+	s.unprunedBytes.Store(0)
 	c.nextHistoryPrune = c.now.Add(historyPruneInterval)
 	var parts []*partition
 	for _, t := range s.sortedTables() {

@@ -32,8 +32,6 @@ type outgoing struct {
 	sequence uint64
 	sent     map[uint64]*sentFrame
 	acks     pendingAcks
-	// unprunedBytes is the size of the mutations made and received since the last pruneHistory.
-	unprunedBytes int64
 	// buffer holds the delta being sent or received, and encoded the groups of the next frame. Both
 	// are reused to avoid allocations.
 	buffer  replica.Buffer
@@ -65,7 +63,7 @@ func (o *outgoing) flush() {
 		}
 		o.noteActivity()
 		if len(o.members.sorted) == 0 || o.boot.standalone {
-			o.unprunedBytes += o.store.discard(toSend) // peers that connect later catch up by repair
+			o.store.unprunedBytes.Add(o.store.discard(toSend)) // peers that connect later catch up by repair
 			if o.members.home.tables.isInUse() {
 				o.sequence++ // a home that still hears this node must notice a gap, and repeat its handoff
 			}
@@ -128,7 +126,7 @@ func (o *outgoing) sendMutations(f mutationsFrame, sent []sentGroup, size int) {
 	s := &sentFrame{groups: sent, at: o.now}
 	s.missing = o.sendToAll(f.Sequence, o.codec.frame(frameMutations, f), size)
 	o.encoded = o.encoded[:0]
-	o.unprunedBytes += int64(size)
+	o.store.unprunedBytes.Add(int64(size))
 	if len(s.missing) > 0 {
 		o.sent[f.Sequence] = s
 	}
@@ -178,7 +176,7 @@ func (o *outgoing) applyGroup(g mutationGroup) error {
 	}
 	delta.Objects = slices.DeleteFunc(delta.Objects, func(object replica.Packed) bool { return o.store.hasLostMutation(p, object) })
 	delta = delta.Without(o.store.isRetired)
-	o.unprunedBytes += int64(len(g.Delta))
+	o.store.unprunedBytes.Add(int64(len(g.Delta)))
 	var changed []string
 	p.update(func(r *replica.Replica) {
 		before := r.NumConflicts()
