@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"log/slog"
-	"maps"
 	"slices"
 
 	"github.com/zeebo/xxh3"
@@ -302,24 +301,32 @@ func (c *Core) noteMoved() {
 }
 
 // tablesNotCoveredBy returns the names of the tables to which a retirement record must not be
-// applied yet. These are the tables that a peer has in a later epoch than this node, and for whose
-// local epoch the record has no entries.
+// applied yet. These are the tables that are known to have a later epoch than on this node, and for
+// whose local epoch the record has no entries.
 //
 // Retirement records travel ahead of the catalogue, so a returning node can get them before it
 // learns that a table has moved. A record that was written after the move has no entries for the
 // old epoch. Applying it would declare all of the actor's mutations there lost, and reissue values
 // that the others have overwritten or deleted since.
-func (rt *retirement) tablesNotCoveredBy(s catalogue.Retirement, ofPeers tableEpochs) (names map[string]bool) {
+//
+// The record itself shows the later epoch, so this also works after a restart, without peers, and
+// when a node that has missed the same move passes the record on. Records of earlier releases do
+// not show it, and for those only the peers' hellos can tell.
+func (rt *retirement) tablesNotCoveredBy(s catalogue.Retirement, ofPeers tableEpochs) map[string]bool {
+	names := map[string]bool{}
+	check := func(name string, epoch uint64) {
+		if t, err := rt.store.table(name); err == nil && t.epoch < epoch {
+			isOfTable := func(e catalogue.RetirementEntry) bool { return e.ID.Table == name && e.ID.Epoch == t.epoch }
+			names[name] = !slices.ContainsFunc(s.Entries, isOfTable)
+		}
+	}
 	for name, epoch := range ofPeers {
-		t, err := rt.store.table(name)
-		if err != nil || t.epoch >= epoch {
-			continue
+		check(name, epoch)
+	}
+	for _, e := range s.Entries {
+		if e.ID.Epoch > 1 {
+			check(e.ID.Table, e.ID.Epoch)
 		}
-		isOfTable := func(e catalogue.RetirementEntry) bool { return e.ID.Table == t.name && e.ID.Epoch == t.epoch }
-		if names == nil {
-			names = map[string]bool{}
-		}
-		names[t.name] = !slices.ContainsFunc(s.Entries, isOfTable)
 	}
 	return names
 }
@@ -327,26 +334,9 @@ func (rt *retirement) tablesNotCoveredBy(s catalogue.Retirement, ofPeers tableEp
 // tableEpochs maps the names of tables to epochs.
 type tableEpochs map[string]uint64
 
-// noteReportedEpochs remembers the later epochs of local tables, because reported records are
-// applied again after a restart, or after the peers have gone. The records' own entries count too,
-// since their sender may have missed the same move.
-func (rt *retirement) noteReportedEpochs(records []catalogue.Retirement) {
-	epochs := rt.epochsOfPeers()
-	for _, s := range records {
-		for _, e := range s.Entries {
-			epochs[e.ID.Table] = max(epochs[e.ID.Table], e.ID.Epoch)
-		}
-	}
-	for _, t := range rt.store.sortedTables() {
-		if epochs[t.name] > t.epoch {
-			rt.reportedEpochs[t.name] = epochs[t.name]
-		}
-	}
-}
-
-// epochsOfPeers returns the latest epoch in which any peer is known to have each table.
+// epochsOfPeers returns the latest epoch in which any peer has each table.
 func (rt *retirement) epochsOfPeers() tableEpochs {
-	epochs := maps.Clone(rt.reportedEpochs)
+	epochs := tableEpochs{}
 	for _, p := range rt.members.sorted {
 		for _, d := range p.hello.digests() {
 			epochs[d.Table] = max(epochs[d.Table], d.Epoch)

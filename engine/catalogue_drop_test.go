@@ -319,7 +319,8 @@ func TestRetirementsThatArriveBeforeAMoveBringNoOldValuesBack(t *testing.T) {
 }
 
 // movedWhileForgotten returns a cluster of a and c that has moved the table carts, deleted a key of
-// it, and retired the key's writer. The disks of b and d are from before the move.
+// it, and finalized the key's writer, but not yet the actor to which the move has renamed it. The
+// disks of b and d are from before the move.
 func movedWhileForgotten(t *testing.T, change func(*engine.Config)) (*enginetest.Cluster, map[string]*enginetest.Disk) {
 	t.Helper()
 	c, disks := rebuilt(t, func(c *enginetest.Cluster) { drop(t, c.Node("a")) }, change)
@@ -327,17 +328,21 @@ func movedWhileForgotten(t *testing.T, change func(*engine.Config)) (*enginetest
 	startOn(t, c, "d", disks["d"], change)
 	c.Converge()
 	put(t, c.Node("a"), "carts", "deleted", "1")
+	writer, err := c.Node("a").Status(t.Context())
+	require.NoError(t, err)
 	for _, name := range c.Names() {
 		c.Crash(name)
 	}
 	startOn(t, c, "a", disks["a"], change)
+	c.Pass(15 * time.Second)
 	startOn(t, c, "c", disks["c"], change)
-	c.Pass(10 * time.Second)
-	_, err := c.Node("c").Delete(t.Context(), "carts", []string{"deleted"})
+	c.Pass(time.Second)
+	_, err = c.Node("c").Delete(t.Context(), "carts", []string{"deleted"})
 	require.NoError(t, err)
 	require.NoError(t, c.Node("a").Forget(t.Context(), "b"))
 	require.NoError(t, c.Node("a").Forget(t.Context(), "d"))
-	c.Pass(time.Minute)
+	isOfWriter := func(e enginetest.NodeEvent) bool { return e.Peer == writer.Actor.Short() }
+	c.Await("the writer's record", func() bool { return slices.ContainsFunc(eventsOf(c, "c", engine.EventClosed), isOfWriter) })
 	return c, disks
 }
 

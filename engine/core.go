@@ -74,7 +74,6 @@ func NewCore(cfg Config, resolver Resolver) *Core {
 		c.members.former = append(slices.Clone(cfg.Legacy.former), cfg.Legacy.actor)
 		c.conflicts.quarantineSeen = maps.Clone(cfg.Legacy.seen)
 		c.retirement.deadSince, c.retirement.fenced, c.retirement.retired = cfg.Legacy.deadSince, cfg.Legacy.fenced, cfg.Legacy.retired
-		maps.Copy(c.retirement.reportedEpochs, cfg.Legacy.reportedEpochs)
 	} else {
 		c.store = newStore(cfg.Actor)
 	}

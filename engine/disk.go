@@ -306,7 +306,6 @@ func (ps *persister) nodeRecord() nodeRecord {
 	r := nodeRecord{
 		Format: diskFormat, Cluster: ps.cfg.Cluster, Actor: ps.cfg.Actor, Former: ps.members.former, Standalone: ps.boot.standalone,
 		Retired: clock.SortedActors(ps.retirement.retired), Fenced: clock.SortedActors(ps.retirement.fenced),
-		Epochs: ps.retirement.reportedEpochs,
 	}
 	for _, key := range slices.Sorted(maps.Keys(ps.conflicts.quarantineSeen)) {
 		r.Seen = append(r.Seen, seenQuarantine{Key: []byte(key), At: ps.conflicts.quarantineSeen[key].UnixMilli()})

@@ -42,7 +42,6 @@ type nodeRecord struct {
 	Seen       []seenQuarantine               `cbor:"7,keyasint,omitempty"`
 	Reported   []catalogue.ReportedRetirement `cbor:"8,keyasint,omitempty"`
 	Standalone bool                           `cbor:"9,keyasint,omitempty"`
-	Epochs     tableEpochs                    `cbor:"10,keyasint,omitempty"` // see retirement.reportedEpochs
 }
 
 // seenQuarantine is when this node learned of the quarantine with the given catalogue key.
@@ -128,7 +127,7 @@ func reopen(d Disk) (l *CarriedState, damage, err error) {
 	l = &CarriedState{
 		cluster: node.Cluster, store: s, journal: newJournal(), actor: node.Actor, former: node.Former, seen: map[string]time.Time{},
 		deadSince: map[clock.Actor]time.Time{}, fenced: setOf(node.Fenced), retired: s.withoutNamed(setOf(node.Retired)),
-		before: boot{standalone: node.Standalone, journalIncomplete: true}, reportedEpochs: node.Epochs,
+		before: boot{standalone: node.Standalone, journalIncomplete: true},
 	}
 	for _, q := range node.Seen {
 		l.seen[string(q.Key)] = time.UnixMilli(q.At)

@@ -93,10 +93,6 @@ type retirement struct {
 	// finalizedBy notes which record has been applied for each actor that the cluster has retired
 	// but this node has not removed yet, so that it is not applied again.
 	finalizedBy map[clock.Actor]finalizeState
-	// reportedEpochs holds the later epochs of local tables that were known when records were
-	// reported. It is saved with the reports, and kept until the node has caught up; see
-	// tablesNotCoveredBy.
-	reportedEpochs tableEpochs
 	// digest is the hash of the records, which frames with data carry.
 	digest uint64
 	// era identifies the set of finalized actors, for watches. isEraStarted is set once all change
@@ -129,10 +125,7 @@ func (rt *retirement) finalizeStateOf(s catalogue.Retirement) finalizeState {
 }
 
 func newRetirement() retirement {
-	return retirement{
-		deadSince: map[clock.Actor]time.Time{}, fenced: map[clock.Actor]struct{}{}, recorded: map[clock.Actor]struct{}{},
-		retired: map[clock.Actor]struct{}{}, finalizedBy: map[clock.Actor]finalizeState{}, reportedEpochs: tableEpochs{},
-	}
+	return retirement{deadSince: map[clock.Actor]time.Time{}, fenced: map[clock.Actor]struct{}{}, recorded: map[clock.Actor]struct{}{}, retired: map[clock.Actor]struct{}{}, finalizedBy: map[clock.Actor]finalizeState{}}
 }
 
 // startRound updates the list of dead actors and, on the node with the smallest actor, proposes
@@ -338,13 +331,22 @@ func (rt *retirement) recordFor(q retireProposal) catalogue.Retirement {
 	rec, known := rt.store.retirement(q.Actor)
 	switch {
 	case !known:
-		rec = catalogue.Retirement{Actor: q.Actor, Entries: rt.entriesOf(q.Actor)}
+		rec = rt.withEpochs(catalogue.Retirement{Actor: q.Actor, Entries: rt.entriesOf(q.Actor)})
 	case !q.Retire:
-		rec = rt.narrowed(rec)
+		rec = rt.withEpochs(rt.narrowed(rec))
 	}
 	// Times never decrease, whatever the clock says.
 	rec.Retired, rec.Time = rec.Retired || q.Retire, max(uint64(rt.now.UnixMilli()), rt.store.latestRetirement())
 	return rec
+}
+
+// withEpochs adds the current epochs of the replicated tables to a record; see tablesNotCoveredBy.
+func (rt *retirement) withEpochs(rec catalogue.Retirement) catalogue.Retirement {
+	var tables []catalogue.PartitionID
+	for _, t := range rt.store.tablesWhere(func(t *table) bool { return !t.options.Local }) {
+		tables = append(tables, t.parts[0].id)
+	}
+	return rec.WithEpochs(tables)
 }
 
 func (rt *retirement) writeRetirement(rec catalogue.Retirement) {

@@ -124,7 +124,6 @@ func (rt *retirement) onRetirements(from clock.Actor, f retirementsFrame) error 
 		records[i] = s.Seal
 	}
 	if news {
-		rt.noteReportedEpochs(records)
 		rt.applyRetirements()
 	}
 	if p, ok := rt.members.peers[from]; ok && !rt.stopped {
@@ -160,9 +159,6 @@ func (rt *retirement) sendReissued(p *partition, again []replica.Reissued) {
 // its own actor was finalized, or if it must sync to apply a record.
 func (rt *retirement) applyRetirements() {
 	rt.store.dropOutdatedReports()
-	if rt.boot.ready && !rt.store.hasReports() {
-		clear(rt.reportedEpochs)
-	}
 	records := rt.store.retirements()
 	if slices.ContainsFunc(records, func(s catalogue.Retirement) bool { return s.Actor == rt.cfg.Actor }) {
 		rt.reincarnate(reasonRetired)
@@ -426,13 +422,6 @@ func (s *store) dropOutdatedReports() bool {
 	before := len(s.facts.Told)
 	maps.DeleteFunc(s.facts.Told, func(_ clock.Actor, t catalogue.ReportedRetirement) bool { return s.isOutdatedLocked(t) })
 	return len(s.facts.Told) < before
-}
-
-// hasReports reports whether the catalogue has yet to catch up with a reported record.
-func (s *store) hasReports() bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return len(s.facts.Told) > 0
 }
 
 // reports returns all retirement records in the form sent to other members, sorted by actor.

@@ -19,7 +19,7 @@ type Retirement struct {
 	Actor   clock.Actor
 	Time    uint64 // Unix milliseconds
 	Retired bool
-	Entries []RetirementEntry // the non-empty ones, sorted by partition
+	Entries []RetirementEntry // sorted by partition; the only empty ones are those of WithEpochs
 }
 
 // RetirementEntry is the final entry in one partition. Known holds the bounds of its intervals, in
@@ -121,7 +121,30 @@ func (r Retirement) And(other Retirement) Retirement {
 			out.Entries = append(out.Entries, NewRetirementEntry(id, both))
 		}
 	}
-	return out
+	return out.WithEpochs(slices.AppendSeq(slices.Collect(maps.Keys(ours)), maps.Keys(theirs)))
+}
+
+// WithEpochs returns a record whose entries show the latest epoch of each table among ids, unless
+// that is the first epoch. Where necessary it adds an empty entry, which accepts nothing. A node that
+// has the table in an earlier epoch can then tell that the record says nothing about its replicas.
+func (r Retirement) WithEpochs(ids []PartitionID) Retirement {
+	missing := map[string]uint64{}
+	for _, id := range ids {
+		if id.Epoch > max(missing[id.Table], 1) {
+			missing[id.Table] = id.Epoch
+		}
+	}
+	for _, e := range r.Entries {
+		if e.ID.Epoch >= missing[e.ID.Table] {
+			delete(missing, e.ID.Table)
+		}
+	}
+	r.Entries = slices.Clone(r.Entries)
+	for table, epoch := range missing {
+		r.Entries = append(r.Entries, RetirementEntry{ID: PartitionID{Table: table, Epoch: epoch}})
+	}
+	slices.SortFunc(r.Entries, func(a, b RetirementEntry) int { return ComparePartitions(a.ID, b.ID) })
+	return r
 }
 
 // Says reports whether r implies other: it accepts no mutation that other does not, and is retired

@@ -1,6 +1,7 @@
 package catalogue_test
 
 import (
+	"os"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -83,4 +84,19 @@ func TestConcurrentRetirementsAcceptOnlyTheirIntersection(t *testing.T) {
 	require.True(t, both.Says(seal(1, 5, "t")), "only what both sides accepted is accepted")
 	require.False(t, seal(1, 5, "t").Says(both))
 	require.Empty(t, seal(1, 5, "t").And(seal(1, 5, "other")).Entries, "one side had nothing of it there")
+}
+
+func TestRetirementKeepsTheLatestEpochsWhenItIsMergedAndStored(t *testing.T) {
+	old, moved := catalogue.PartitionID{Table: "t", Epoch: 1}, catalogue.PartitionID{Table: "t", Epoch: 3}
+	before := catalogue.Retirement{Entries: []catalogue.RetirementEntry{{ID: old, Known: []uint64{1, 5}}}}
+	after := catalogue.Retirement{}.WithEpochs([]catalogue.PartitionID{moved, old, {Table: "other", Epoch: 1}})
+	require.Equal(t, []catalogue.RetirementEntry{{ID: moved}}, after.Entries)
+	require.Equal(t, after, before.And(after))
+	require.Equal(t, after, after.And(before))
+	require.True(t, after.Says(catalogue.Retirement{}), "an empty entry accepts nothing")
+
+	sample, err := os.ReadFile("testdata/retirement.cbor")
+	require.NoError(t, err)
+	stored, _ := catalogue.RetirementOf(record.NewCodec(), []replica.Version{{Value: sample}})
+	require.Equal(t, after.Entries, stored.Entries)
 }
