@@ -68,7 +68,12 @@ func (c *Core) carryOver() *CarriedState {
 		}
 	}
 	return &CarriedState{
-		before: boot{hadPeers: len(c.members.sorted) > 0, standalone: c.boot.standalone, keys: c.boot.keys, toReplay: c.boot.toReplay, volumes: c.boot.volumes, futileRestarts: c.boot.futileRestarts, journalIncomplete: c.boot.journalIncomplete}, routes: routes,
+		before: boot{
+			hadPeers: len(c.members.sorted) > 0, standalone: c.boot.standalone, keys: c.boot.keys,
+			toReplay: c.boot.toReplay, volumes: c.boot.volumes,
+			futileRestarts: c.boot.futileRestarts, journalIncomplete: c.boot.journalIncomplete,
+		},
+		routes:  routes,
 		cluster: c.cfg.Cluster, store: c.store, journal: c.journal, actor: c.cfg.Actor, former: c.members.former, seen: c.conflicts.quarantineSeen,
 		deadSince: c.retirement.deadSince, fenced: c.retirement.fenced, retired: c.retirement.retired,
 	}
