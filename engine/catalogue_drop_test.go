@@ -310,7 +310,7 @@ func TestRetirementsThatArriveBeforeAMoveBringNoOldValuesBack(t *testing.T) {
 				c.Pass(20 * time.Second)
 				c.Start("a", quickly, disks["a"].Use)
 				c.Start("c", quickly, disks["c"].Use)
-				passWithRestarts(c, 20*time.Second)
+				restartFinalized(t, c, 20*time.Second)
 				c.Converge()
 				hasKeys(t, c, "k")
 			})
@@ -344,17 +344,4 @@ func movedWhileForgotten(t *testing.T, change func(*engine.Config)) (*enginetest
 	isOfWriter := func(e enginetest.NodeEvent) bool { return e.Peer == writer.Actor.Short() }
 	c.Await("the writer's record", func() bool { return slices.ContainsFunc(eventsOf(c, "c", engine.EventClosed), isOfWriter) })
 	return c, disks
-}
-
-// passWithRestarts advances time by d, and restarts the nodes that ask for it.
-func passWithRestarts(c *enginetest.Cluster, d time.Duration) {
-	for end := time.Now().Add(d); time.Now().Before(end); c.Pass(engine.TickInterval) {
-		for _, name := range c.Names() {
-			select {
-			case <-c.Node(name).Ended():
-				c.Restart(name)
-			default:
-			}
-		}
-	}
 }
