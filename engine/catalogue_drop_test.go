@@ -283,6 +283,32 @@ func TestForgottenNodeThatMissedAMoveBringsNoOldValuesBack(t *testing.T) {
 	})
 }
 
+// The node restarts after it has heard of the retirements, but before it hears of the move.
+func TestRestartedNodeThatMissedAMoveBringsNoOldValuesBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		quickly := func(cfg *engine.Config) { cfg.CloseAfter = 10 * time.Second }
+		c, disks := rebuilt(t, func(c *enginetest.Cluster) { drop(t, c.Node("a")) }, quickly)
+		put(t, c.Node("a"), "carts", "deleted", "1")
+		c.Crash("b")
+		c.Crash("a")
+		startOn(t, c, "a", disks["a"], quickly)
+		startOn(t, c, "c", disks["c"], quickly)
+		c.Pass(10 * time.Second)
+		_, err := c.Node("c").Delete(t.Context(), "carts", []string{"deleted"})
+		require.NoError(t, err)
+		require.NoError(t, c.Node("a").Forget(t.Context(), "b"))
+		c.Pass(2 * time.Minute)
+
+		c.Net().SetFaults(bus.Faults{Delay: 50 * time.Millisecond})
+		c.Start("b", quickly, disks["b"].Use)
+		c.Await("the records", func() bool { return len(eventsOf(c, "b", engine.EventClosed)) > 0 })
+		c.Restart("b")
+		c.Pass(time.Minute)
+		c.Converge()
+		hasKeys(t, c, "k")
+	})
+}
+
 // Nodes b and d are down and forgotten while a table moves. Then b hears of the retirements, and
 // loses its peers before it hears of the move.
 func TestRetirementsThatArriveBeforeAMoveBringNoOldValuesBack(t *testing.T) {
