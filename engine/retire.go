@@ -331,17 +331,19 @@ func (rt *retirement) recordFor(q retireProposal) catalogue.Retirement {
 	rec, known := rt.store.retirement(q.Actor)
 	switch {
 	case !known:
-		rec = rt.withEpochs(catalogue.Retirement{Actor: q.Actor, Entries: rt.entriesOf(q.Actor)})
+		rec = rt.localRecord(q.Actor)
 	case !q.Retire:
-		rec = rt.withEpochs(rt.narrowed(rec))
+		rec = rt.narrowed(rec)
 	}
 	// Times never decrease, whatever the clock says.
 	rec.Retired, rec.Time = rec.Retired || q.Retire, max(uint64(rt.now.UnixMilli()), rt.store.latestRetirement())
 	return rec
 }
 
-// withEpochs adds the current epochs of the replicated tables to a record; see tablesNotCoveredBy.
-func (rt *retirement) withEpochs(rec catalogue.Retirement) catalogue.Retirement {
+// localRecord returns a record that accepts the actor's mutations that this node has, and shows the
+// current epochs of the replicated tables; see tablesNotCoveredBy.
+func (rt *retirement) localRecord(a clock.Actor) catalogue.Retirement {
+	rec := catalogue.Retirement{Actor: a, Entries: rt.entriesOf(a)}
 	var tables []catalogue.PartitionID
 	for _, t := range rt.store.tablesWhere(func(t *table) bool { return !t.options.Local }) {
 		tables = append(tables, t.parts[0].id)
@@ -368,5 +370,5 @@ func (rt *retirement) lacksAccepted(rec catalogue.Retirement) bool {
 // narrowed returns the record without the mutations that this node lacks. The caller has
 // established that all members have the same.
 func (rt *retirement) narrowed(rec catalogue.Retirement) catalogue.Retirement {
-	return rec.And(catalogue.Retirement{Actor: rec.Actor, Entries: rt.entriesOf(rec.Actor)})
+	return rec.And(rt.localRecord(rec.Actor))
 }
