@@ -70,6 +70,8 @@ func TestTablesPluginsConflictsAndClusterAnswerAsTheStore(t *testing.T) {
 	status, err := client.Status(ctx)
 	require.NoError(t, err)
 	require.True(t, status.Ready)
+	require.NotEmpty(t, status.Members[0].Uptime)
+	status.Members[0].Uptime = members[0].Uptime // it may have grown between the two calls
 	require.Equal(t, members, status.Members)
 	require.NoError(t, client.ClearTable(ctx, "t"))
 	require.NoError(t, client.DropTable(ctx, "t"))
