@@ -43,3 +43,14 @@ func TestLogIsBoundedInBytesHoweverYoungItsEntriesAre(t *testing.T) {
 	}
 	require.Greater(t, r.stored(t, logRows), 64<<20, "a member that lags a little needs no snapshot")
 }
+
+func TestFullLogFreesAQuarterUnlessTheChangeLogRefersToIt(t *testing.T) {
+	t.Parallel()
+	l := log{slots: make([]slot, 81), end: 81}
+	for i := range l.slots {
+		l.slots[i].offset = int64(i)
+	}
+	require.Zero(t, l.excess(81, 0))
+	require.EqualValues(t, 81-60, l.excess(80, 59))
+	require.EqualValues(t, 81-70, l.excess(80, 60))
+}
