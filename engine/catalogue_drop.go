@@ -315,6 +315,9 @@ func (c *Core) noteMoved() {
 func (rt *retirement) tablesNotCoveredBy(s catalogue.Retirement, ofPeers tableEpochs) map[string]bool {
 	names := map[string]bool{}
 	check := func(name string, epoch uint64) {
+		if _, isDecided := names[name]; isDecided { // a record has an entry for each partition
+			return
+		}
 		if t, err := rt.store.table(name); err == nil && t.epoch < epoch {
 			isOfTable := func(e catalogue.RetirementEntry) bool { return e.ID.Table == name && e.ID.Epoch == t.epoch }
 			names[name] = !slices.ContainsFunc(s.Entries, isOfTable)
