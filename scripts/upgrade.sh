@@ -33,7 +33,8 @@ build() {
 	git cat-file -e "$RELEASED^{commit}" 2>/dev/null || fail "commit $RELEASED is not in this clone: 'git fetch --unshallow' brings the history"
 	mkdir "$WORK/source"
 	git archive "$RELEASED" | tar -x -C "$WORK/source"
-	(cd "$WORK/source" && go build -o "$WORK/released" ./cmd/kvnode)
+	# Without -trimpath the temporary directory would be part of the build cache's keys.
+	(cd "$WORK/source" && CGO_ENABLED=0 go build -trimpath -o "$WORK/released" ./cmd/kvnode)
 	go build -o "$WORK/today" ./cmd/kvnode
 	ok "$RELEASED and today's kvnode are built"
 	go vet ./testdata/released
