@@ -353,6 +353,7 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/kvnode/kvnode/internal/readshare$
         strong:
           files: ["${config-path}/strong/*.go", "!$test"]
           list-mode: strict
@@ -386,6 +387,7 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/kvnode/kvnode/internal/readshare$
             - github.com/kvnode/kvnode/internal/redis$
             - github.com/kvnode/kvnode/internal/redis/value$
             - github.com/kvnode/kvnode/strong/internal/multiraft$

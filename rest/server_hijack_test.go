@@ -44,6 +44,8 @@ func (m echoStore) Get(ctx context.Context, table, key string) (kv.Entry, error)
 		panic("defect")
 	case "aborted":
 		panic(http.ErrAbortHandler)
+	case "view":
+		return readView(ctx)
 	case "untidy":
 		context.AfterFunc(ctx, func() { m.tidied.Add(1) })
 	case "slow":

@@ -1,6 +1,7 @@
 package rest_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/kvnode/kvnode/internal/readshare"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -39,7 +41,7 @@ func TestAResponseOfAnySizeReportsItsCost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newHijackServer(t, rest.Config{})
 		w := server.hijacked(t)
-		for key, want := range map[string]string{"slow": "kvnode-pipeline=1000", "k": "kvnode-pipeline=0", "large": "kvnode-pipeline=0"} {
+		for key, want := range map[string]string{"slow": "kvnode-pipeline=1000", "view": "kvnode-pipeline=0", "large": "kvnode-pipeline=0"} {
 			if key == "slow" {
 				time.AfterFunc(time.Millisecond, func() { close(server.resume) })
 			}
@@ -52,6 +54,48 @@ func TestAResponseOfAnySizeReportsItsCost(t *testing.T) {
 			require.Equal(t, want, resp.Header.Get("Keep-Alive"), key)
 		}
 	})
+}
+
+type emptyView struct{}
+
+func (v emptyView) Share() emptyView { return v }
+
+func (emptyView) Close() {}
+
+// readView answers whether the read had to wait for a new view.
+func readView(ctx context.Context) (kv.Entry, error) {
+	answer := "shared"
+	_, err := readshare.Get(ctx, "store", func() (emptyView, error) {
+		time.Sleep(time.Second)
+		answer = "new"
+		return emptyView{}, nil
+	})
+	return kv.Entry{Value: []byte(answer)}, err
+}
+
+func TestOnlyReadsThatArrivedTogetherShareAView(t *testing.T) {
+	t.Parallel()
+	read := head("GET", "view", pipelineOffer)
+	for name, c := range map[string]struct{ pieces, want []string }{
+		"together":         {[]string{read + read + read}, []string{"new", "shared", "shared"}},
+		"during the wait":  {[]string{read, read + read}, []string{"new", "new", "shared"}},
+		"late last byte":   {[]string{read + read[:len(read)-1], "\n"}, []string{"new", "new"}},
+		"after a write":    {[]string{read + head("DELETE", "k", pipelineOffer) + read}, []string{"new", "acked", "new"}},
+		"without an offer": {[]string{read + head("GET", "view")}, []string{"new", "new"}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newHijackServer(t, rest.Config{}).hijacked(t)
+			for range 2 { // the second batch must not get the view of the first
+				w.say(c.pieces...)
+				for _, want := range c.want {
+					resp, err := http.ReadResponse(w.in, nil)
+					require.NoError(t, err)
+					require.Contains(t, toEnd(t, resp.Body), want, name)
+					require.NoError(t, resp.Body.Close())
+				}
+			}
+		})
+	}
 }
 
 func TestConcurrentReadersGetTheirOwnValues(t *testing.T) {

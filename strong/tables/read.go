@@ -47,12 +47,17 @@ func (s *Store) Value(ctx context.Context, table, key string) (value []byte, ver
 	return r.Value, r.Version, nil
 }
 
-func (s *Store) get(ctx context.Context, table, key string) (r row, err error) {
-	err = s.read(ctx, table, func(view *shard.View, t record) (err error) {
-		r, err = t.read(view, key)
-		return err
-	})
-	return r, err
+func (s *Store) get(ctx context.Context, table, key string) (row, error) {
+	view, err := s.sharedView(ctx)
+	if err != nil {
+		return row{}, err
+	}
+	defer view.Close()
+	t, err := s.usable(view, table)
+	if err != nil {
+		return row{}, err
+	}
+	return t.read(view, key)
 }
 
 // read reads a key of the table from a view.

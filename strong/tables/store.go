@@ -45,6 +45,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/readshare"
 	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
@@ -150,6 +151,22 @@ func (s *Store) view(ctx context.Context) (*shard.View, error) {
 	}
 	s.report(ctx, view.Version(), staleness)
 	return view, nil
+}
+
+// sharedView is like view, but pipelined linearizable reads of the data shard share the result; see
+// package readshare. A second call may return the same view, so it is not for callers that retry.
+func (s *Store) sharedView(ctx context.Context) (*shard.View, error) {
+	if o := kv.CallOptionsOf(ctx); o.Local || o.AtLeast > 0 || s.scope != nil {
+		return s.view(ctx)
+	}
+	view, err := readshare.Get(ctx, s, func() (*shard.View, error) {
+		view, _, err := s.data.View(ctx, strong.Read{})
+		return view, err
+	})
+	if err == nil {
+		s.report(ctx, view.Version(), 0)
+	}
+	return view, err
 }
 
 // errVersionTimeout reports that a read timed out waiting for a minimum version. It is not known

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/kvnode/kvnode/internal/readshare"
 )
 
 // firstBytes is how many bytes must arrive before a connection stops counting as idle, as in
@@ -48,6 +50,8 @@ type Hijacked struct {
 	values context.Context //nolint:containedctx // Hijack, Serve and Return are one call in three steps
 	buffer []byte
 	unread []byte
+	// batch is for the reads that offer pipelining. It is reset whenever unread grows.
+	batch *readshare.Batch
 }
 
 // Hijack takes over the connection of a request. The request's body must have been read, and its
@@ -65,11 +69,12 @@ func Hijack(w http.ResponseWriter, r *http.Request, handler Handler) (*Hijacked,
 	ahead, _ := buffered.Peek(buffered.Reader.Buffered())
 	conn, further := unwrap(conn)
 	request := http.Request{Method: r.Method, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, RemoteAddr: r.RemoteAddr, TLS: r.TLS}
+	batch := new(readshare.Batch)
 	return &Hijacked{
 		conn: conn, handler: handler, values: context.WithoutCancel(r.Context()),
-		buffer: make([]byte, MaxBytes), unread: slices.Concat(ahead, further),
+		buffer: make([]byte, MaxBytes), unread: slices.Concat(ahead, further), batch: batch,
 		parser:  requestParser{request: &request},
-		writer:  Writer{conn: conn, out: bufio.NewWriterSize(conn, writeBufferBytes), handler: handler},
+		writer:  Writer{conn: conn, out: bufio.NewWriterSize(conn, writeBufferBytes), handler: handler, batch: batch},
 		watcher: closeWatcher{conn: conn},
 	}, nil
 }
@@ -77,6 +82,7 @@ func Hijack(w http.ResponseWriter, r *http.Request, handler Handler) (*Hijacked,
 // Serve serves requests, waiting at most idleTimeout for each. It returns true at the first request
 // that needs net/http, and false when the connection is no longer usable.
 func (h *Hijacked) Serve(idleTimeout time.Duration) (isUsable bool) {
+	defer h.batch.Reset()
 	for h.await(idleTimeout) {
 		h.skipNewlinesAfterPost()
 		size, isPlain := h.parser.parse(h.unread)
@@ -95,6 +101,7 @@ func (h *Hijacked) Serve(idleTimeout time.Duration) (isUsable bool) {
 // await waits for the start of a request, and reports whether it may be served.
 func (h *Hijacked) await(idleTimeout time.Duration) bool {
 	if len(h.unread) < firstBytes {
+		h.batch.Reset()
 		h.handler.SetIdle(true)
 		if h.parser.request.TLS != nil {
 			_ = h.conn.SetWriteDeadline(time.Time{}) // a read may have to respond to a TLS key update
@@ -125,14 +132,19 @@ func (h *Hijacked) respond() (isWhole bool) {
 	ctx, cancel := context.WithCancel(h.values)
 	defer cancel()
 	r := h.parser.request
+	if r.Method == http.MethodGet && slices.Contains(r.Header[headerPipeline], pipelineOffer) {
+		h.writer.offered, ctx = time.Now(), readshare.NewContext(ctx, h.batch)
+	} else {
+		h.batch.Reset() // the reads that follow a write must see it
+	}
 	*r = *r.WithContext(ctx) // inlined, so it does not allocate
 	h.watcher.begin(cancel)
-	if r.Method == http.MethodGet && slices.Contains(r.Header[headerPipeline], pipelineOffer) {
-		h.writer.offered = time.Now()
-	}
 	defer func() {
 		isWhole = recover() == nil
-		h.unread = append(h.unread, h.watcher.end()...)
+		if late := h.watcher.end(); len(late) > 0 {
+			h.unread = append(h.unread, late...)
+			h.batch.Reset()
+		}
 	}()
 	h.handler.ServeHTTP(&h.writer, r)
 	return true

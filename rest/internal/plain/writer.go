@@ -8,6 +8,8 @@ import (
 	"net/http/httputil"
 	"strconv"
 	"time"
+
+	"github.com/kvnode/kvnode/internal/readshare"
 )
 
 // Writer is the http.ResponseWriter of a plain request. It does not sniff Content-Type, and sends
@@ -16,6 +18,7 @@ type Writer struct {
 	conn    net.Conn
 	out     *bufio.Writer
 	handler Handler
+	batch   *readshare.Batch
 	date    date
 
 	offered   time.Time // when the request began, if it offers pipelining
@@ -66,7 +69,8 @@ func (w *Writer) WriteHeader(status int) {
 	}
 	w.frame(status)
 	if !w.offered.IsZero() {
-		micros := strconv.FormatInt(now.Sub(w.offered).Microseconds(), 10)
+		cost := now.Sub(w.offered) - w.batch.TakeWaitTime()
+		micros := strconv.FormatInt(cost.Microseconds(), 10)
 		w.fields = append(w.fields, field{headerPipeline, pipelineReport + micros})
 	}
 	b := strconv.AppendInt(append(w.out.AvailableBuffer(), "HTTP/1.1 "...), int64(status), 10)
