@@ -51,7 +51,7 @@ func (s *Server) authorize(w *responseWriter, r *http.Request, rt route) error {
 	if err == nil || errors.Is(err, kv.ErrNotAcknowledged) || errors.Is(err, kv.ErrOutcomeUnknown) { // never report an applied write as refused
 		return err
 	}
-	if why := context.Cause(ctx); isDenial(why) && (rt.stream || w.body.isUnread()) {
+	if why := context.Cause(ctx); isDenial(why) && (rt.stream || r.Method == http.MethodGet || w.body.isUnread()) {
 		return why
 	}
 	return err

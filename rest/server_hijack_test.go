@@ -328,7 +328,7 @@ func TestEachFastPathRequestLogsInAndRevocationClosesTheConnection(t *testing.T)
 		_, g.hash = access.NewToken()
 		g.give(t, "read: [t]")
 		require.Empty(t, toEnd(t, idle.in))
-		require.NotContains(t, toEnd(t, busy.in), "t slow")
+		require.Regexp(t, "^HTTP/1.1 401 ", toEnd(t, busy.in), "the read is told why it was canceled")
 		require.Zero(t, time.Since(began))
 	})
 }
