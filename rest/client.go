@@ -109,8 +109,9 @@ type request struct {
 	// needsHeaders is set if the caller reads the headers of a successful response, which the fast
 	// path omits.
 	needsHeaders bool
-	// table is set for a read of one key, which may be pipelined with others of that table.
-	table string
+	// group is set for a read of one key, which may be pipelined with others of that group. It names
+	// the table and the read mode.
+	group string
 	// isProbe marks a request that checks the node, and so gets no watchdog.
 	isProbe bool
 	// wasSent, if not nil, is set once the request may have reached the node.
@@ -324,6 +325,9 @@ func (r request) withCallOptions(t kv.CallOptions) request {
 			query.Set(paramRead, "local")
 		}
 		r.query = query
+		if r.group != "" { // a local read must not wait behind one that needs other nodes
+			r.group += "/" + strconv.FormatBool(t.Local) + "/" + strconv.FormatBool(t.AtLeast > 0)
+		}
 	}
 	return r
 }

@@ -219,7 +219,7 @@ func (c *Client) writeInto(ctx context.Context, r request, body interface{ Writt
 func (c *Client) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 	var body EntryJSON
 	path := withParam(keyTarget(table, key), "siblings", "true")
-	header, err := c.call(ctx, request{method: http.MethodGet, path: path, table: table, header: http.Header{headerBase: {"true"}}}, &body)
+	header, err := c.call(ctx, request{method: http.MethodGet, path: path, group: table, header: http.Header{headerBase: {"true"}}}, &body)
 	if errors.Is(err, kv.ErrNotFound) {
 		return kv.Entry{Key: key, Context: header.Get(headerContext)}, err
 	}
@@ -240,7 +240,7 @@ func (c *Client) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 // A key of a bag is kv.ErrUnsupported.
 func (c *Client) Value(ctx context.Context, table, key string) ([]byte, error) {
 	var value rawValue
-	_, err := c.call(ctx, request{method: http.MethodGet, path: keyTarget(table, key), table: table}, &value)
+	_, err := c.call(ctx, request{method: http.MethodGet, path: keyTarget(table, key), group: table}, &value)
 	return value, err
 }
 

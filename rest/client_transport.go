@@ -95,7 +95,7 @@ func newPlainClient(u *url.URL, transport *http.Transport) *plain.Client {
 // path, unless the caller uses httptrace.
 func (c *Client) sendTo(ctx context.Context, node *endpoint, r request) (*http.Response, error) {
 	small := plain.Request{
-		Method: r.method, Target: node.prefix + r.target(), Group: r.table,
+		Method: r.method, Target: node.prefix + r.target(), Group: r.group,
 		Header: node.withLogin(r.header), ContentType: r.contentType, Body: r.body,
 	}
 	if r.answer == nil || r.stream != nil || r.needsHeaders || httptrace.ContextClientTrace(ctx) != nil || !node.plain.Takes(small) {
