@@ -154,7 +154,8 @@ func (s *Store) view(ctx context.Context) (*shard.View, error) {
 }
 
 // sharedView is like view, but pipelined linearizable reads of the data shard share the result; see
-// package readshare. A second call may return the same view, so it is not for callers that retry.
+// package readshare. A second call may return the same view, so a caller must not loop until it
+// changes. dispatch does not: it stops when it finds the same dropped table again.
 func (s *Store) sharedView(ctx context.Context) (*shard.View, error) {
 	if o := kv.CallOptionsOf(ctx); o.Local || o.AtLeast > 0 || s.scope != nil {
 		return s.view(ctx)
@@ -172,7 +173,7 @@ func (s *Store) sharedView(ctx context.Context) (*shard.View, error) {
 // errVersionTimeout reports that a read timed out waiting for a minimum version. It is not known
 // whether a majority is reachable.
 func errVersionTimeout(version uint64, cause error) error {
-	return reword.As(fmt.Sprintf("version %d has not reached this node: no write has had such a high version yet, or the node cannot reach a majority", version), cause)
+	return reword.As(fmt.Sprintf("cannot read version %d or later: no write has had such a high version yet, or the node cannot reach a majority", version), cause)
 }
 
 // read runs the callback with a view and the record of a table.
