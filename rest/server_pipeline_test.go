@@ -66,7 +66,7 @@ func (emptyView) Close() {}
 func readView(ctx context.Context) (kv.Entry, error) {
 	answer := "shared"
 	_, err := readshare.Get(ctx, "store", func() (emptyView, error) {
-		time.Sleep(time.Second)
+		<-time.After(time.Second)
 		answer = "new"
 		return emptyView{}, nil
 	})

@@ -6,7 +6,8 @@
 // batch obtains is therefore valid for all reads that had arrived by then.
 //
 // The server keeps a [Batch] for each connection, and passes it in the contexts of those reads. The
-// store obtains its views through [Get].
+// store obtains its views through [Get]. This complements the read batches of package strong, which
+// group only reads that are waiting at the same time.
 //
 // Invariant: a read shares only a view that was requested after the read arrived. To keep this true,
 // the server calls [Batch.Reset] whenever it receives more input.
@@ -33,10 +34,10 @@ type View[V any] interface {
 type Batch struct {
 	mu        sync.Mutex // guards the fields below
 	numResets uint64
+	numViews  uint64
 	source    any
 	view      interface{ Close() } // nil if the batch holds none
 	expiry    *time.Timer          // releases view
-	waited    time.Duration
 }
 
 type contextKey struct{}
@@ -58,7 +59,7 @@ func Get[V View[V]](ctx context.Context, source any, request func() (V, error)) 
 		defer b.mu.Unlock()
 		return view.Share(), nil
 	}
-	numResets, began := b.numResets, time.Now()
+	numResets := b.numResets
 	b.mu.Unlock()
 
 	view, err := request()
@@ -67,7 +68,7 @@ func Get[V View[V]](ctx context.Context, source any, request func() (V, error)) 
 	defer b.mu.Unlock()
 	if err == nil && b.view == nil && b.numResets == numResets {
 		b.source, b.view, b.expiry = source, view.Share(), time.AfterFunc(maxHoldTime, b.Reset)
-		b.waited += time.Since(began)
+		b.numViews++
 	}
 	return view, err
 }
@@ -84,12 +85,10 @@ func (b *Batch) Reset() {
 	}
 }
 
-// TakeWaitTime returns how long reads have waited for shared views since the previous call. That
-// time does not hold up the rest of a batch, whose reads need the view too.
-func (b *Batch) TakeWaitTime() time.Duration {
+// NumViews returns how many views the batch has held. It grows during a read that obtains the view
+// for the others.
+func (b *Batch) NumViews() uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	waited := b.waited
-	b.waited = 0
-	return waited
+	return b.numViews
 }

@@ -30,24 +30,21 @@ func read(ctx context.Context, source string, meanwhile func()) *view {
 	return v
 }
 
-func wait() { time.Sleep(time.Millisecond) }
+func wait() { <-time.After(time.Millisecond) }
 
-func withBatch(t *testing.T, test func(context.Context, *testing.T, *readshare.Batch)) {
-	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		b := new(readshare.Batch)
-		test(readshare.NewContext(t.Context(), b), t, b)
-	})
+func newBatch() (context.Context, *readshare.Batch) {
+	b := new(readshare.Batch)
+	return readshare.NewContext(context.Background(), b), b
 }
 
 func TestReadsOfOneSourceShareAViewUntilTheReset(t *testing.T) {
-	withBatch(t, func(ctx context.Context, t *testing.T, b *readshare.Batch) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, b := newBatch()
 		first := read(ctx, "a", wait)
 		require.Zero(t, read(ctx, "b", wait).refs.Load())
 		require.Same(t, first, read(ctx, "a", wait))
 		require.EqualValues(t, 1, first.refs.Load())
-		require.Equal(t, time.Millisecond, b.TakeWaitTime(), "only the wait for the shared view counts")
-		require.Zero(t, b.TakeWaitTime())
+		require.EqualValues(t, 1, b.NumViews())
 		b.Reset()
 		require.Zero(t, first.refs.Load())
 		require.NotSame(t, first, read(ctx, "a", wait))
@@ -55,13 +52,15 @@ func TestReadsOfOneSourceShareAViewUntilTheReset(t *testing.T) {
 }
 
 func TestViewThatWasRequestedBeforeAResetIsNotShared(t *testing.T) {
-	withBatch(t, func(ctx context.Context, t *testing.T, b *readshare.Batch) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, b := newBatch()
 		require.Zero(t, read(ctx, "a", b.Reset).refs.Load())
 	})
 }
 
 func TestErrorIsNotShared(t *testing.T) {
-	withBatch(t, func(ctx context.Context, t *testing.T, _ *readshare.Batch) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, _ := newBatch()
 		_, err := readshare.Get(ctx, "a", func() (*view, error) { return nil, io.EOF })
 		require.ErrorIs(t, err, io.EOF)
 		require.EqualValues(t, 1, read(ctx, "a", wait).refs.Load())
@@ -69,10 +68,11 @@ func TestErrorIsNotShared(t *testing.T) {
 }
 
 func TestStalledBatchReleasesItsView(t *testing.T) {
-	withBatch(t, func(ctx context.Context, t *testing.T, _ *readshare.Batch) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, _ := newBatch()
 		v := read(ctx, "a", wait)
 		require.EqualValues(t, 1, v.refs.Load())
-		time.Sleep(100 * time.Millisecond)
+		<-time.After(100 * time.Millisecond)
 		synctest.Wait()
 		require.Zero(t, v.refs.Load())
 	})

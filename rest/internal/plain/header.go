@@ -37,9 +37,8 @@ const (
 
 // A client sends headerPipeline with the value pipelineOffer, which lets the server send several
 // responses in one write, and read them from one view (see package readshare). In the response the
-// server sets it to pipelineReport and the microseconds that the request took, without the wait for
-// that view. The header is hop-by-hop, so a proxy, which would forward a batch one request at a
-// time, removes it.
+// server sets it to pipelineReport and the microseconds that the request cost; see Writer.cost. The
+// header is hop-by-hop, so a proxy, which would forward a batch one request at a time, removes it.
 const (
 	headerPipeline = "Keep-Alive"
 	pipelineOffer  = "kvnode-pipeline"

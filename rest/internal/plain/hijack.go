@@ -133,7 +133,8 @@ func (h *Hijacked) respond() (isWhole bool) {
 	defer cancel()
 	r := h.parser.request
 	if r.Method == http.MethodGet && slices.Contains(r.Header[headerPipeline], pipelineOffer) {
-		h.writer.offered, ctx = time.Now(), readshare.NewContext(ctx, h.batch)
+		h.writer.offered, h.writer.numViews = time.Now(), h.batch.NumViews()
+		ctx = readshare.NewContext(ctx, h.batch)
 	} else {
 		h.batch.Reset() // the reads that follow a write must see it
 	}

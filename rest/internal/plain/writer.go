@@ -22,6 +22,7 @@ type Writer struct {
 	date    date
 
 	offered   time.Time // when the request began, if it offers pipelining
+	numViews  uint64    // of the batch, at that time
 	fields    fields
 	header    http.Header // nil until Header is called; it then replaces fields
 	hasBegun  bool
@@ -69,13 +70,22 @@ func (w *Writer) WriteHeader(status int) {
 	}
 	w.frame(status)
 	if !w.offered.IsZero() {
-		cost := now.Sub(w.offered) - w.batch.TakeWaitTime()
-		micros := strconv.FormatInt(cost.Microseconds(), 10)
+		micros := strconv.FormatInt(w.cost(now).Microseconds(), 10)
 		w.fields = append(w.fields, field{headerPipeline, pipelineReport + micros})
 	}
 	b := strconv.AppendInt(append(w.out.AvailableBuffer(), "HTTP/1.1 "...), int64(status), 10)
 	b = w.fields.appendTo(appendAll(b, " ", http.StatusText(status), lineEnd))
 	_, _ = w.out.Write(append(b, lineEnd...)) // the error is sticky, so Write and finish report it
+}
+
+// cost returns how long the request would hold up the rest of a batch. A read that has obtained the
+// batch's view counts as free, because the others would have to wait for one too. They report what
+// it costs to read from it.
+func (w *Writer) cost(now time.Time) time.Duration {
+	if w.batch.NumViews() > w.numViews {
+		return 0
+	}
+	return now.Sub(w.offered)
 }
 
 // frame chooses between Content-Length and chunking, and decides whether the connection stays open.
