@@ -41,7 +41,9 @@ func TestAResponseOfAnySizeReportsItsCost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newHijackServer(t, rest.Config{})
 		w := server.hijacked(t)
-		for key, want := range map[string]string{"slow": "kvnode-pipeline=1000", "view": "kvnode-pipeline=0", "large": "kvnode-pipeline=0"} {
+		for key, want := range map[string]string{
+			"slow": "kvnode-pipeline=1000", "k": "kvnode-pipeline=0", "view": "kvnode-pipeline=0", "large": "kvnode-pipeline=0",
+		} {
 			if key == "slow" {
 				time.AfterFunc(time.Millisecond, func() { close(server.resume) })
 			}
