@@ -57,6 +57,11 @@ type Conflict struct {
 	// ThreeWay reports that the table is three-way, so that its handler never gets all of Versions in
 	// one call.
 	ThreeWay bool `json:"three_way,omitempty"`
+	// Overlaps and NumOverlaps are as in Entry. They remain after the conflict has ended.
+	Overlaps    []string `json:"overlaps,omitempty"`
+	NumOverlaps int      `json:"num_overlaps,omitempty"`
+	// Config is the configuration of the handler that gave the verdict.
+	Config string `json:"config,omitempty"`
 }
 
 // Inputs returns the versions that a handler receives: Versions without those that equal a later

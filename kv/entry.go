@@ -138,6 +138,11 @@ type Entry struct {
 	Content *Content
 	// Type is set for a value of a Redis table.
 	Type ValueType
+	// Overlaps lists the places of a Resolved key at which the handler had to choose between changes:
+	// JSON Pointers or line numbers. NumOverlaps is their number, which is greater than len(Overlaps)
+	// if the list was cut. The journal has what lost, under the ID in Conflict.
+	Overlaps    []string
+	NumOverlaps int
 }
 
 // KV returns the argument for Put that recreates the entry: its value or, for a conflict, its
