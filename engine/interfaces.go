@@ -97,6 +97,10 @@ type Verdict struct {
 	Value  []byte
 	Reason string
 	Fuel   uint64
+	// Overlaps lists the places in Value at which the handler had to choose between changes. The list
+	// may be cut short; NumOverlaps counts them all.
+	Overlaps    []string
+	NumOverlaps int
 }
 
 // Trap reports that a handler crashed: an out-of-bounds access, an unreachable instruction,

@@ -26,16 +26,26 @@ type Handler struct {
 	// Merge is the table's merge mode. Nodes of earlier releases leave it empty, which means
 	// MergeSiblings.
 	Merge MergeMode `json:"merge,omitempty"`
+	// Config is the handler configuration, a text that the module gets with every conflict.
+	Config string `json:"config,omitempty"`
 }
 
+// MaxHandlerConfigBytes limits a handler configuration.
+const MaxHandlerConfigBytes = 16 << 10
+
 // Limits bounds the resources of a handler. Fuel limits the instructions of one call. Zero fields
-// mean the node's defaults.
+// mean the node's defaults, except for the limits per byte.
 type Limits struct {
 	MemoryBytes uint64 `json:"memory_bytes,omitempty"`
 	Fuel        uint64 `json:"fuel,omitempty"`
 	OutputBytes uint64 `json:"output_bytes,omitempty"`
 	// Reset selects whether state survives between calls. Empty means ResetStrict.
 	Reset Reset `json:"reset,omitempty"`
+	// FuelPerByte and MemoryPerByte are added to Fuel and MemoryBytes for each byte of a call's input.
+	// In an installed module, zero means that the limit does not grow. In an installation, zero means
+	// the default, unless Fuel or MemoryBytes respectively is given.
+	FuelPerByte   uint64 `json:"fuel_per_byte,omitempty"`
+	MemoryPerByte uint64 `json:"memory_per_byte,omitempty"`
 }
 
 // Reset selects whether a call of a handler can see state left by earlier calls.
