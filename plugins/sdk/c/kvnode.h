@@ -39,7 +39,7 @@ struct kv_frame {
 	uint32_t n;    // number of versions, at least 2
 	uint8_t *key;
 	uint32_t key_len;
-	uint8_t *arg; // reserved
+	uint8_t *arg; // the table's handler configuration; see KV_CHECK_CONFIG
 	uint32_t arg_len;
 	uint64_t now;  // time of the newest version; there is no other clock
 	uint64_t seed; // the same on every node for the same conflict
@@ -69,6 +69,18 @@ int32_t kv_handle(struct kv_frame *f);
 	__attribute__((export_name("merge_three_way"))) void kv_merge_three_way(void) {}
 #else
 #define KV_THREE_WAY
+#endif
+
+// KV_CHECK_CONFIG(function), on a line of its own outside any function, lets tables configure the handler. The node calls the
+// int32_t function(struct kv_frame *) before it accepts a configuration, which is f->arg in a frame without a key or versions. The function returns
+// 0 to accept it, or kv_fail. kv_handle then finds the configuration in f->arg too; f->arg_len is 0 if the table has none.
+int32_t kv_check_config(struct kv_frame *f);
+#ifdef __wasm__
+#define KV_CHECK_CONFIG(function)                                                                                                                    \
+	__attribute__((export_name("check_config"))) int32_t kv_check_config(struct kv_frame *f) { return function(f); }
+#else
+#define KV_CHECK_CONFIG(function)                                                                                                                    \
+	int32_t kv_check_config(struct kv_frame *f) { return function(f); }
 #endif
 
 // kv_base returns the value that all versions overwrote, which may be a delete, or 0: then f->is_new says that every side has made the key anew, and
@@ -129,6 +141,20 @@ static inline uint32_t kv_index(const uint8_t *s, uint32_t n, uint8_t c) {
 	}
 	while (i < n && s[i] != c) i++;
 	return i;
+}
+
+// The most bytes that the list of overlaps can have, with a line end after each place.
+enum { KV_OVERLAP_BYTES = 4096 };
+
+// kv_overlap reports that the handler had to choose between changes at a place, such as a JSON Pointer or a line number. Call it before kv_set;
+// other verdicts have no overlaps. The place is copied. One that no longer fits in the list, or has a line end in it, is counted but not listed.
+static inline void kv_overlap(struct kv_frame *f, const void *place, uint32_t len) {
+	static uint8_t list[KV_OVERLAP_BYTES];
+	if (f->aux++ == 0 || f->reply != list) f->reply = list, f->reply_len = 0;
+	if (len >= sizeof list - f->reply_len || kv_index((const uint8_t *)place, len, '\n') < len) return;
+	if (len > 0) __builtin_memcpy(list + f->reply_len, place, len);
+	f->reply_len += len;
+	list[f->reply_len++] = '\n';
 }
 
 #ifdef __wasm__

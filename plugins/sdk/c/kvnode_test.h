@@ -18,7 +18,11 @@
 #define kv_conflict(...) kv_test_conflict(__VA_ARGS__, (const char *)0)
 
 // kv_expect ends the test unless the handler's verdict on a frame is want: "keep", "set TEXT", "delete", "pick INDEX", "error TEXT".
+// After "set TEXT" comes "; overlap PLACE" for each overlap that is listed, and "; N more" for the others.
 #define kv_expect(want, frame) kv_test_expect(__FILE__, __LINE__, want, frame)
+
+// kv_expect_config ends the test unless the function given to KV_CHECK_CONFIG answers want for a configuration: "ok" or "error TEXT".
+#define kv_expect_config(want, config) kv_test_expect_config(__FILE__, __LINE__, want, kv_check_config, config)
 
 // kv_test_copy copies bytes to where an access outside them is noticed by a sanitizer.
 static inline uint8_t *kv_test_copy(const char *text) {
@@ -83,15 +87,35 @@ static inline struct kv_frame *kv_as_new(struct kv_frame *f) {
 	return f;
 }
 
+// kv_with_config gives a frame the table's handler configuration, and returns the frame.
+static inline struct kv_frame *kv_with_config(struct kv_frame *f, const char *config) {
+	f->arg = kv_test_copy(config);
+	f->arg_len = (uint32_t)strlen(config);
+	f->size += f->arg_len + 7;
+	return f;
+}
+
+// kv_test_say_overlaps writes the overlaps of the verdict set as text.
+static inline void kv_test_say_overlaps(const struct kv_frame *f, char *to, const char *end) {
+	uint32_t left = f->aux;
+	for (uint32_t at = 0, len; left > 0 && at < f->reply_len; at += len + 1, left--) {
+		len = kv_index(f->reply + at, f->reply_len - at, '\n');
+		to += snprintf(to, (size_t)(end - to), "; overlap %.*s", (int)len, (const char *)f->reply + at);
+	}
+	if (left > 0) snprintf(to, (size_t)(end - to), "; %u more", left);
+}
+
 // kv_test_say writes a verdict as text.
 static inline char *kv_test_say(const struct kv_frame *f, int32_t status) {
 	int set = status == 1;
 	const uint8_t *text = set ? f->out : f->reply;
 	size_t n = set ? f->out_len : f->reply_len;
-	char *said = (char *)calloc(1, n + 32);
+	size_t size = n + 32 + (set && f->aux ? sizeof "; overlap " * f->reply_len : 0);
+	char *said = (char *)calloc(1, size);
 	if (set || status < 0) {
 		strcpy(said, set ? "set " : "error ");
 		if (n) memcpy(said + strlen(said), text, n);
+		if (set) kv_test_say_overlaps(f, said + strlen(said), said + size);
 	} else if (status == 3) {
 		snprintf(said, 32, "pick %u", f->aux);
 	} else {
@@ -100,11 +124,21 @@ static inline char *kv_test_say(const struct kv_frame *f, int32_t status) {
 	return said;
 }
 
-static inline void kv_test_expect(const char *file, int line, const char *want, struct kv_frame *f) {
-	const char *got = kv_test_say(f, kv_handle(f));
+static inline void kv_test_compare(const char *file, int line, const char *want, const char *got) {
 	if (strcmp(got, want) == 0) return;
 	fprintf(stderr, "%s:%d: the verdict is\n%s\nnot\n%s\n", file, line, got, want);
 	exit(1);
+}
+
+static inline void kv_test_expect(const char *file, int line, const char *want, struct kv_frame *f) {
+	f->aux = f->reply_len = 0;
+	kv_test_compare(file, line, want, kv_test_say(f, kv_handle(f)));
+}
+
+static inline void kv_test_expect_config(const char *file, int line, const char *want, int32_t (*check)(struct kv_frame *), const char *config) {
+	struct kv_frame *f = kv_with_config(kv_test_conflict("", (const char *)0), config);
+	int32_t status = check(f);
+	kv_test_compare(file, line, want, status == 0 ? "ok" : status < 0 ? kv_test_say(f, status) : "an unknown status");
 }
 
 #endif
