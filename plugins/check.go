@@ -198,22 +198,23 @@ func (m *Module) checkFuel(ctx context.Context) error {
 	if m.limits.Fuel >= generous.Fuel {
 		return nil
 	}
-	i, err := m.take(ctx, m.pool)
+	in := minimalConflict()
+	var f abi.Frame
+	in.fill(&f)
+	p, limit := m.poolFor(f.Size()), m.limits.fuelFor(f.Size())
+	i, err := m.take(ctx, p, f.Size())
 	if err != nil {
 		return err
 	}
 	i.console.out = muted() // the conflict is synthetic, so keep it out of the log
-	in := minimalConflict()
-	var f abi.Frame
-	in.fill(&f)
 	var v Verdict
 	_ = i.resolve(&f, f.Size(), &generous, &v) // only the fuel matters here, even if the call traps
 	used := i.used()
-	m.discard(i, m.pool)
-	if used <= m.limits.Fuel || used >= generous.Fuel {
+	m.discard(i, p)
+	if used <= limit || used >= generous.Fuel {
 		return nil
 	}
-	return fmt.Errorf("%w: %d units of fuel, and a conflict of two values of one byte takes %d; larger ones take more", ErrTightLimits, m.limits.Fuel, used)
+	return fmt.Errorf("%w: %d units of fuel, and a conflict of two values of one byte takes %d; larger ones take more", ErrTightLimits, limit, used)
 }
 
 // minimalConflict returns a conflict between two one-byte values.

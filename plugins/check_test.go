@@ -31,9 +31,9 @@ func TestCheckSaysWhatIsWrongWithAModule(t *testing.T) {
 		"simd":       {plugins.ErrFeature, "SIMD"},
 		"badtype":    {plugins.ErrMalformed, "invalid function"},
 		"starttrap":  {plugins.ErrInitialise, "unreachable"},
-		"startloop":  {plugins.ErrInitialise, "initialisation failed: out of fuel: more than 80000000 units"},
+		"startloop":  {plugins.ErrInitialise, "initialisation failed: out of fuel: more than 1000000000 units"},
 		"startdeep":  {plugins.ErrInitialise, "initialisation failed: out of stack: calls nest too deep"},
-		"initloop":   {plugins.ErrInitialise, "out of fuel: more than 80000000 units"},
+		"initloop":   {plugins.ErrInitialise, "out of fuel: more than 1000000000 units"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := h.Check(t.Context(), plugintest.Module(t, name), plugins.Limits{})

@@ -23,6 +23,9 @@
 // and the input, and is the same on every node. [ErrHost] means that this node could not run the
 // call, and says nothing about the handler.
 //
+// A call's fuel and memory may grow with its frame (see [Limits]). Calls that may use more than 64
+// MiB run one at a time in a host, on instances of their own, so that they do not delay small ones.
+//
 // # Functions
 //
 // [Module.Call] runs a module's command or query in the same way, but on instances from a separate
@@ -32,7 +35,7 @@
 //
 //   - host.go, check.go, cache.go: loading, validation, and the on-disk cache of compiled code.
 //   - module.go, pool.go, instance.go: the path of a call. verdict.go has its input and result.
-//   - function.go: the path of a function call.
+//   - function.go: the path of a function call. config.go: the check of a handler configuration.
 //   - image_linux.go, memory*.go: guest memory and its snapshot. reset.go implements ResetNone.
 //   - imports.go, console.go: the host functions that a module may import, and its log output.
 //

@@ -62,6 +62,9 @@ var (
 	// ErrTightLimits means that a module cannot be initialised, or cannot resolve a minimal
 	// conflict, within its limits.
 	ErrTightLimits = fmt.Errorf("%w: a limit is too low for this module, raise it or leave it out", ErrConfig)
+	// ErrHandlerConfig means that a handler configuration is too long or not UTF-8, or that the module
+	// rejected it or accepts none. The message says which.
+	ErrHandlerConfig = errors.New("bad handler configuration")
 	// ErrCacheDir means that the cache directory is unusable, or unsafe for executable code.
 	ErrCacheDir = fmt.Errorf("%w: CacheDir", ErrConfig)
 )

@@ -15,7 +15,7 @@ type Call struct {
 
 // Begin starts a call. The caller must call Wait.
 func Begin(ctx context.Context, m *Module, in Input) (*Call, error) {
-	i, err := m.take(ctx, m.pool)
+	i, err := m.take(ctx, m.pool, in.Size())
 	if err != nil {
 		return nil, err
 	}

@@ -119,7 +119,7 @@ func (m *Module) FunctionDoubt() error {
 
 // callPristine runs a function in the state after initialisation.
 func (m *Module) callPristine(ctx context.Context, kind functions.Kind, f *abi.FunctionFrame) (functions.Output, error) {
-	i, err := m.take(ctx, m.functions.pool)
+	i, err := m.take(ctx, m.functions.pool, 0)
 	if err != nil {
 		return functions.Output{}, err
 	}
@@ -132,7 +132,7 @@ func (m *Module) callPristine(ctx context.Context, kind functions.Kind, f *abi.F
 // has to reach the same result.
 func (m *Module) callReused(ctx context.Context, kind functions.Kind, f *abi.FunctionFrame) (functions.Output, error) {
 	s := m.functions
-	i, err := m.take(ctx, s.reused.pool)
+	i, err := m.take(ctx, s.reused.pool, 0)
 	if err != nil {
 		return functions.Output{}, err
 	}
@@ -170,7 +170,7 @@ func sameAnswer(a functions.Output, errA error, b functions.Output, errB error) 
 
 // run calls a function on an instance. The output does not alias guest memory.
 func (m *Module) run(i *instance, kind functions.Kind, f *abi.FunctionFrame) (functions.Output, error) {
-	i.refuel(m.limits.Fuel)
+	i.grant(&m.limits, 0) // functions have no limits per byte
 	addr, status, err := i.callFunction(kind, f)
 	out := functions.Output{Fuel: i.used()}
 	if err != nil {

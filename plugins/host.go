@@ -60,6 +60,8 @@ type Host struct {
 	config Config
 	// compiling is a semaphore that admits one compilation at a time, to bound their memory.
 	compiling chan struct{}
+	// largeTurn is a semaphore that admits one large call at a time; see largeMemoryBytes.
+	largeTurn chan struct{}
 
 	// mu guards all below.
 	mu      sync.Mutex
@@ -78,7 +80,7 @@ type Info struct {
 	// Imports are the host functions that it uses, as "module.name", in the module's order.
 	Imports []string
 	// MemoryBytes is the memory of an instance after initialisation. InitFuel is the fuel that
-	// initialisation used.
+	// initialisation used; see also [LegacyInitFuel].
 	MemoryBytes, InitFuel uint64
 	// SingleUse means that the module changes its tables or drops segments. That cannot be undone,
 	// so each call needs a new instance, which is slow.
@@ -86,6 +88,8 @@ type Info struct {
 	// ThreeWay means that the module exports a function named merge_three_way; see
 	// [abi.ExportThreeWay].
 	ThreeWay bool
+	// Configurable means that the module accepts a handler configuration; see [Module.CheckConfig].
+	Configurable bool
 }
 
 // NewHost returns a host. It returns ErrConfig for a negative number of workers, and ErrCacheDir,
@@ -111,7 +115,10 @@ func NewHost(c Config) (*Host, error) {
 			return nil, err
 		}
 	}
-	return &Host{config: c, compiling: make(chan struct{}, 1), modules: make(map[*Module]struct{}), impure: make(map[string]*ImpureError)}, nil
+	return &Host{
+		config: c, compiling: make(chan struct{}, 1), largeTurn: make(chan struct{}, 1),
+		modules: make(map[*Module]struct{}), impure: make(map[string]*ImpureError),
+	}, nil
 }
 
 // prepareCacheDir creates the directory, and refuses one that others could put code into.
@@ -155,8 +162,10 @@ func (h *Host) Load(ctx context.Context, module []byte, l Limits) (*Module, erro
 	m := &Module{
 		limits: l, globals: prepared.Globals, singleUse: prepared.Unrestorable, pool: newPool(h.config.Workers),
 		throttle: &throttle{logger: h.config.Logger, now: h.config.Now, limit: h.config.LinesPerSecond}, info: infoOf(module, prepared),
-		functions: newFunctionState(&prepared.Info, l, h.config),
+		functions: newFunctionState(&prepared.Info, l, h.config), configErr: acceptsConfig(&prepared.Info),
+		large: newPool(1), largeTurn: h.largeTurn,
 	}
+	m.info.Configurable = m.configErr == nil
 	m.throttle.logger = h.config.Logger.With("module", m.info.SHA256[:12])
 	m.throttle.listen = func(level slog.Level, text string) {
 		h.config.Listen(Line{SHA256: m.info.SHA256, Level: level, Text: text})

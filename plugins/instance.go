@@ -69,13 +69,15 @@ func instanceOf(ctx context.Context) *instance {
 	return i
 }
 
-// newInstance creates and initialises an instance. A *Trap means that the module trapped, and
-// ErrABIVersion or ErrInitialise that it returned a wrong value. All other errors are ErrHost.
-func (m *Module) newInstance() (*instance, error) {
-	i := &instance{sample: firstSample, memory: reserve(m.limits.MemoryBytes / pageBytes * pageBytes), budget: m.limits.InitFuel}
+// newInstance creates and initialises an instance that has address space for a frame of the given
+// size. A *Trap means that the module trapped, and ErrABIVersion or ErrInitialise that it returned a
+// wrong value. All other errors are ErrHost.
+func (m *Module) newInstance(frameBytes uint64) (*instance, error) {
+	i := &instance{sample: firstSample, memory: reserve(m.limits.memoryFor(bufferFor(frameBytes)))}
 	if i.memory.reserved == nil {
 		return nil, fmt.Errorf("%w: no memory for an instance", ErrHost)
 	}
+	i.memory.limit = m.limits.memoryFor(0) // every instance must initialise alike
 	i.console.out = m.throttle
 	i.ctx = context.WithValue(context.Background(), instanceKey{}, i)
 	if err := i.start(m); err != nil {
@@ -97,6 +99,7 @@ func (i *instance) start(m *Module) error {
 	if err := i.bind(m.globals); err != nil {
 		return err
 	}
+	i.refuel(m.limits.InitFuel)
 	if err := i.initialise(); err != nil {
 		return err
 	}
@@ -198,10 +201,16 @@ func (i *instance) used() uint64 {
 	return min(i.budget, i.budget-uint64(max(i.left(), 0)))
 }
 
+// grant sets the fuel and the memory limit of a call from the size of its frame.
+func (i *instance) grant(limits *Limits, frameBytes uint64) {
+	i.refuel(limits.fuelFor(frameBytes))
+	i.memory.limit = limits.memoryFor(frameBytes)
+}
+
 // resolve runs the handler on a frame of the given size and fills v, which does not alias guest
 // memory. After an error v is undefined.
 func (i *instance) resolve(f *abi.Frame, size uint64, limits *Limits, v *Verdict) error {
-	i.refuel(limits.Fuel)
+	i.grant(limits, size)
 	addr, err := i.frameBuffer(size)
 	if err != nil {
 		return err
@@ -231,8 +240,8 @@ func (i *instance) frameBuffer(size uint64) (uint32, error) {
 	if size <= abi.InitialFrameBytes {
 		return i.frame, nil
 	}
-	size = 1 << bits.Len64(size-1)
-	if size > uint64(len(i.memory.reserved)) {
+	size = bufferFor(size)
+	if size > i.memory.limit {
 		return 0, nil
 	}
 	addr, err := i.call(i.alloc, uint32(size))
@@ -243,6 +252,11 @@ func (i *instance) frameBuffer(size uint64) (uint32, error) {
 		return 0, &Trap{Reason: fmt.Sprintf("malformed buffer: kv_alloc(%d) returned %#x", size, addr), Fuel: i.used()}
 	}
 	return addr, nil
+}
+
+// bufferFor returns the size of the buffer that the host requests for a frame.
+func bufferFor(frameBytes uint64) uint64 {
+	return 1 << bits.Len64(max(frameBytes, abi.InitialFrameBytes)-1)
 }
 
 // call calls an export of at most one parameter and one result. Its error is a *Trap.

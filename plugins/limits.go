@@ -3,15 +3,20 @@ package plugins
 import "fmt"
 
 // Limits bound what a handler may use. All are deterministic: a call that stays within them at one
-// node does so at every node. Zero fields mean the defaults.
+// node does so at every node. Zero fields mean the defaults, except that a limit per byte of zero
+// adds nothing.
 type Limits struct {
 	// MemoryBytes is the most memory of one instance, rounded down to pages of 64 KiB; default 16
 	// MiB. A Go handler needs 4 MiB. Growing beyond it fails inside the handler.
 	MemoryBytes uint64
 	// Fuel is the budget of one call; default 20 million, about 10 milliseconds.
 	Fuel uint64
-	// InitFuel is what initialisation may use, once for each instance; default 80 million, several
-	// times what a Go handler needs.
+	// FuelPerByte and MemoryPerByte are added to Fuel and MemoryBytes for each byte of the frame of a
+	// handler's call, up to 20 billion units and 1 GiB in all. They do not apply to functions, whose
+	// callers could otherwise raise the limits by sending more.
+	FuelPerByte, MemoryPerByte uint64
+	// InitFuel is what initialisation may use, once for each instance; default 1 billion, enough for
+	// JavaScript with bundled libraries.
 	InitFuel uint64
 	// OutputBytes is the longest value that a handler may set, and the most that a command may set
 	// in all; default 8 MiB, the longest value of a table.
@@ -32,12 +37,23 @@ type Limits struct {
 	Reset Reset
 }
 
+// The limits per input byte that a newly installed plugin gets by default. They are not part of
+// DefaultLimits, so that a plugin that was installed without them behaves as it always has.
+const (
+	DefaultFuelPerByte   = 1000
+	DefaultMemoryPerByte = 48
+)
+
+// LegacyInitFuel is the fuel for initialisation on nodes that do not support limits per input byte.
+// They cannot load a module whose [Info].InitFuel is higher.
+const LegacyInitFuel = 80_000_000
+
 // DefaultLimits returns the default limits.
 func DefaultLimits() Limits {
 	return Limits{
 		MemoryBytes:  16 << 20,
 		Fuel:         20_000_000,
-		InitFuel:     80_000_000,
+		InitFuel:     1_000_000_000,
 		OutputBytes:  8 << 20,
 		ModuleBytes:  16 << 20,
 		FrameBytes:   64 << 20,
@@ -53,6 +69,7 @@ const (
 	pageBytes      = 64 << 10
 	maxMemoryBytes = 1 << 30
 	maxFuel        = 10_000_000_000
+	maxCallFuel    = 20_000_000_000 // including the fuel per byte
 	maxFrameBytes  = 1 << 30
 	maxTable       = 1 << 20
 	maxStackBytes  = 8 << 20
@@ -67,6 +84,10 @@ func (l Limits) Validate() error {
 		return fmt.Errorf("%w: MemoryBytes (--memory-bytes) is %d, want 128 KiB to 1 GiB", ErrConfig, l.MemoryBytes)
 	case l.Fuel > maxFuel:
 		return fmt.Errorf("%w: Fuel (--fuel) is %d, want at most %d", ErrConfig, l.Fuel, uint64(maxFuel))
+	case l.FuelPerByte > maxFuel:
+		return fmt.Errorf("%w: FuelPerByte (--fuel-per-byte) is %d, want at most %d", ErrConfig, l.FuelPerByte, uint64(maxFuel))
+	case l.MemoryPerByte > maxMemoryBytes:
+		return fmt.Errorf("%w: MemoryPerByte (--memory-per-byte) is %d, want at most %d", ErrConfig, l.MemoryPerByte, maxMemoryBytes)
 	case l.InitFuel > maxFuel:
 		return fmt.Errorf("%w: InitFuel is %d, want at most %d", ErrConfig, l.InitFuel, uint64(maxFuel))
 	case l.FrameBytes > maxFrameBytes:
@@ -81,6 +102,23 @@ func (l Limits) Validate() error {
 		return fmt.Errorf("%w: Versions is %d, want at least 2", ErrConfig, l.Versions)
 	}
 	return nil
+}
+
+// FuelFor returns the fuel limit of a handler's call whose frame has the given size; see
+// [Input.Size]. l must be valid.
+func (l Limits) FuelFor(frameBytes uint64) uint64 {
+	l = l.withDefaults()
+	return l.fuelFor(min(frameBytes, maxFrameBytes))
+}
+
+// fuelFor is FuelFor for limits with their defaults. The upper bounds rule out an overflow.
+func (l *Limits) fuelFor(frameBytes uint64) uint64 {
+	return min(l.Fuel+l.FuelPerByte*frameBytes, maxCallFuel)
+}
+
+// memoryFor is like fuelFor, but returns the memory limit, a whole number of pages.
+func (l *Limits) memoryFor(frameBytes uint64) uint64 {
+	return min(l.MemoryBytes+l.MemoryPerByte*frameBytes, maxMemoryBytes) / pageBytes * pageBytes
 }
 
 // withDefaults fills the zero fields.

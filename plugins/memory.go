@@ -10,7 +10,7 @@ var _ experimental.LinearMemory = (*linear)(nil)
 
 // Reallocate implements experimental.LinearMemory.
 func (l *linear) Reallocate(size uint64) []byte {
-	if size > uint64(len(l.reserved)) {
+	if size > l.limit {
 		l.refused = true
 		return nil
 	}
@@ -24,7 +24,7 @@ func (l *linear) limitSuffix() string {
 	if !l.refused {
 		return ""
 	}
-	limit, unit := len(l.reserved)>>10, "KiB"
+	limit, unit := l.limit>>10, "KiB"
 	if limit%1024 == 0 {
 		limit, unit = limit>>10, "MiB"
 	}

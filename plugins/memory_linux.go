@@ -7,6 +7,8 @@ import "golang.org/x/sys/unix"
 type linear struct {
 	reserved []byte
 	size     uint64
+	// limit is the size to which the running call may grow the memory, at most len(reserved).
+	limit uint64
 	// refused means that the running call tried to grow beyond the limit.
 	refused bool
 	// entries and dirty are the buffers of image.dirty.
@@ -21,7 +23,7 @@ func reserve(limit uint64) *linear {
 	if err != nil {
 		return &linear{}
 	}
-	return &linear{reserved: b}
+	return &linear{reserved: b, limit: limit}
 }
 
 // Free implements experimental.LinearMemory. Slices of the memory must not be used any more.

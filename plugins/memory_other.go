@@ -8,12 +8,14 @@ import "bytes"
 type linear struct {
 	reserved []byte
 	size     uint64
+	// limit is the size to which the running call may grow the memory, at most len(reserved).
+	limit uint64
 	// refused means that the running call tried to grow beyond the limit.
 	refused bool
 }
 
 // reserve makes a memory that can grow to limit bytes.
-func reserve(limit uint64) *linear { return &linear{reserved: make([]byte, limit)} }
+func reserve(limit uint64) *linear { return &linear{reserved: make([]byte, limit), limit: limit} }
 
 // Free implements experimental.LinearMemory.
 func (l *linear) Free() { l.reserved = nil }

@@ -12,6 +12,10 @@ import (
 	"github.com/kvnode/kvnode/plugins/abi"
 )
 
+// largeMemoryBytes is the memory limit above which a handler's call is large. A host runs one large
+// call at a time, which bounds the memory of all calls together.
+const largeMemoryBytes = 64 << 20
+
 // Module is a compiled plugin with its pools of instances. It is safe for concurrent use.
 type Module struct {
 	info     Info
@@ -27,6 +31,11 @@ type Module struct {
 	impure atomic.Pointer[ImpureError]
 	// functions has the instances of command and query.
 	functions *functionState
+	// configErr says why the module accepts no configuration, or is nil.
+	configErr error
+	// large has the one instance for large calls, and largeTurn is the host's semaphore for them.
+	large     *pool
+	largeTurn chan struct{}
 
 	runtime  wazero.Runtime
 	compiled wazero.CompiledModule
@@ -45,8 +54,9 @@ func (m *Module) Info() Info { return m.info }
 // Limits returns the module's limits, with defaults filled in.
 func (m *Module) Limits() Limits { return m.limits }
 
-// Resolve runs the handler on one conflict. ctx applies only to the wait for a free instance. A
-// running call is bounded by fuel alone, so that it ends the same way on every node.
+// Resolve runs the handler on one conflict. ctx applies only to the wait for a free instance, or
+// for other calls that may use more than 64 MiB. A running call is bounded by fuel alone, so that it
+// ends the same way on every node.
 //
 // It returns a *Trap if the call was aborted, ErrHost if this node cannot run it now, and ErrInput
 // if the versions are not a valid conflict. Everything else is a Verdict, including an error
@@ -60,6 +70,9 @@ func (m *Module) Resolve(ctx context.Context, in Input) (Verdict, error) {
 	size := frame.Size()
 	if reason := m.limits.frameViolation(&frame, size); reason != "" {
 		return Verdict{Kind: Failed, Message: reason}, nil
+	}
+	if len(in.Config) > 0 && m.configErr != nil {
+		return Verdict{Kind: Failed, Message: m.configErr.Error()}, nil
 	}
 	var v Verdict
 	err := m.resolve(ctx, &frame, size, &v)
@@ -75,19 +88,48 @@ func (m *Module) resolve(ctx context.Context, f *abi.Frame, size uint64, v *Verd
 
 // resolvePristine runs the handler in the state after initialisation.
 func (m *Module) resolvePristine(ctx context.Context, f *abi.Frame, size uint64, v *Verdict) error {
-	i, err := m.take(ctx, m.pool)
+	return m.withPristine(ctx, size, func(i *instance) error { return i.resolve(f, size, &m.limits, v) })
+}
+
+// withPristine runs call on an instance in the state after initialisation, for a frame of the given
+// size. A large call waits for its turn first, and takes no instance that a small call could use.
+// Its memory is freed before the next one starts.
+func (m *Module) withPristine(ctx context.Context, frameBytes uint64, call func(*instance) error) error {
+	if m.isLarge(frameBytes) {
+		select {
+		case m.largeTurn <- struct{}{}:
+			defer func() { <-m.largeTurn }()
+		case <-ctx.Done():
+			return fmt.Errorf("%w: wait for other large calls: %w", ErrHost, ctx.Err())
+		}
+	}
+	p := m.poolFor(frameBytes)
+	i, err := m.take(ctx, p, frameBytes)
 	if err != nil {
 		return err
 	}
-	err = i.resolve(f, size, &m.limits, v)
-	m.release(i, m.pool, err)
+	err = call(i)
+	m.release(i, p, err)
 	return err
+}
+
+// isLarge reports whether a handler's call with a frame of this size is large.
+func (m *Module) isLarge(frameBytes uint64) bool {
+	return m.limits.memoryFor(frameBytes) > largeMemoryBytes
+}
+
+// poolFor returns the pool of pristine instances for a frame of this size.
+func (m *Module) poolFor(frameBytes uint64) *pool {
+	if m.isLarge(frameBytes) {
+		return m.large
+	}
+	return m.pool
 }
 
 // createFirstInstance creates the first instance and takes the memory snapshot from which every
 // call starts.
 func (m *Module) createFirstInstance() error {
-	i, err := m.newInstance()
+	i, err := m.newInstance(0)
 	if err != nil {
 		if trap, ok := errors.AsType[*Trap](err); ok {
 			return fmt.Errorf("%w: %s", ErrInitialise, trap.Reason)
@@ -101,17 +143,24 @@ func (m *Module) createFirstInstance() error {
 	if err != nil {
 		return errors.Join(err, i.close(i.ctx))
 	}
-	m.pool.put(i)
+	m.poolFor(0).put(i)
 	return nil
 }
 
-// take returns an idle instance from p, or a new one.
-func (m *Module) take(ctx context.Context, p *pool) (*instance, error) {
+// take returns an idle instance from p, or a new one, that has address space for the memory limit of
+// a frame of the given size.
+func (m *Module) take(ctx context.Context, p *pool, frameBytes uint64) (*instance, error) {
 	i, err := p.acquire(ctx)
-	if err != nil || i != nil {
-		return i, err
+	if err != nil {
+		return nil, err
 	}
-	if i, err = m.spawn(); err != nil {
+	if i != nil {
+		if m.limits.memoryFor(frameBytes) <= uint64(len(i.memory.reserved)) {
+			return i, nil
+		}
+		m.closeInstance(i)
+	}
+	if i, err = m.spawn(frameBytes); err != nil {
 		p.release(nil)
 		return nil, err
 	}
@@ -120,8 +169,8 @@ func (m *Module) take(ctx context.Context, p *pool) (*instance, error) {
 
 // spawn creates another instance. The first one initialised successfully, so a failure now is this
 // node's fault.
-func (m *Module) spawn() (*instance, error) {
-	i, err := m.newInstance()
+func (m *Module) spawn(frameBytes uint64) (*instance, error) {
+	i, err := m.newInstance(frameBytes)
 	if err != nil {
 		return nil, fmt.Errorf("%w: make an instance: %s", ErrHost, err.Error())
 	}
@@ -147,10 +196,15 @@ func (m *Module) release(i *instance, p *pool, callErr error) {
 
 // discard closes an instance and frees its slot in p.
 func (m *Module) discard(i *instance, p *pool) {
+	m.closeInstance(i)
+	p.release(nil)
+}
+
+// closeInstance closes an instance where nobody could act on an error.
+func (m *Module) closeInstance(i *instance) {
 	if err := i.close(i.ctx); err != nil {
 		m.throttle.logger.Warn("instance not closed", "error", err)
 	}
-	p.release(nil)
 }
 
 // Close waits for running calls and frees the module. Waiting and later calls return ErrClosed.
@@ -169,7 +223,7 @@ func (m *Module) close(ctx context.Context) error {
 	if m.reused != nil {
 		errs = append(errs, m.reused.pool.close(ctx))
 	}
-	errs = append(errs, m.pool.close(ctx), m.functions.close(ctx), m.closeRuntime(ctx))
+	errs = append(errs, m.pool.close(ctx), m.large.close(ctx), m.functions.close(ctx), m.closeRuntime(ctx))
 	if m.image != nil {
 		errs = append(errs, m.image.close())
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/kvnode/kvnode/plugins/abi"
@@ -77,16 +78,17 @@ func (m *Module) Doubt() error {
 }
 
 // reuses reports whether a frame of this size runs without a reset. A frame that needs a larger
-// buffer never does: the buffer would persist, and the next such call would use less fuel.
+// buffer never does: the buffer would persist, and the next such call would use less fuel. Nor
+// does a large call.
 func (m *Module) reuses(size uint64) bool {
-	return m.reused != nil && size <= abi.InitialFrameBytes && m.impure.Load() == nil
+	return m.reused != nil && size <= abi.InitialFrameBytes && !m.isLarge(size) && m.impure.Load() == nil
 }
 
 // resolveReused runs the handler on an instance that has not been reset, and verifies some calls on
 // a pristine instance. It then returns the pristine result, so that the result does not reveal
 // which calls were sampled.
 func (m *Module) resolveReused(ctx context.Context, f *abi.Frame, size uint64, v *Verdict) error {
-	i, err := m.take(ctx, m.reused.pool)
+	i, err := m.take(ctx, m.reused.pool, size)
 	if err != nil {
 		return err
 	}
@@ -106,13 +108,15 @@ func (m *Module) resolveReused(ctx context.Context, f *abi.Frame, size uint64, v
 	return err
 }
 
-// releaseReused releases an instance of r, and reports whether its call is to be verified.
+// releaseReused releases an instance of r, and reports whether its call is to be verified. It
+// discards an instance whose memory exceeds the fixed limit, because the next call's frame may be
+// too small to be entitled to that much.
 func (m *Module) releaseReused(i *instance, r *reused, callErr error) (sample bool) {
 	i.calls++
 	if sample = i.calls == i.sample; sample {
 		i.sample = (i.calls/sampleCalls+1)*sampleCalls + r.random(sampleCalls)
 	}
-	if callErr == nil && !i.broken && i.calls < instanceCalls {
+	if callErr == nil && !i.broken && i.calls < instanceCalls && i.memory.size <= m.limits.MemoryBytes {
 		i.resetHostState()
 		r.pool.release(i)
 		return sample
@@ -130,9 +134,7 @@ func (m *Module) dropReused(r *reused, pristine *pool) {
 	}
 	defer pristine.release(slot)
 	for i := r.pool.popAny(); i != nil; i = r.pool.popAny() {
-		if err := i.close(i.ctx); err != nil {
-			m.throttle.logger.Warn("instance not closed", "error", err)
-		}
+		m.closeInstance(i)
 	}
 }
 
@@ -158,7 +160,8 @@ func (o outcome) equal(p outcome) bool {
 	if isTrapA || isTrapB {
 		return isTrapA && isTrapB && *trapA == *trapB
 	}
-	return a.Kind == b.Kind && a.Index == b.Index && a.Message == b.Message && a.Fuel == b.Fuel && bytes.Equal(a.Value, b.Value)
+	return a.Kind == b.Kind && a.Index == b.Index && a.Message == b.Message && a.Fuel == b.Fuel && bytes.Equal(a.Value, b.Value) &&
+		a.NumOverlaps == b.NumOverlaps && slices.Equal(a.Overlaps, b.Overlaps)
 }
 
 // withFuel returns o with its fuel replaced.
@@ -175,6 +178,9 @@ const maxOutcomeText = 256
 
 func (o outcome) String() string {
 	text, fuel := o.verdict.String(), o.verdict.Fuel
+	if o.verdict.NumOverlaps > 0 {
+		text += fmt.Sprintf(" and %d overlaps %q", o.verdict.NumOverlaps, o.verdict.Overlaps)
+	}
 	if trap, ok := errors.AsType[*Trap](o.err); ok {
 		text, fuel = "the trap "+strconv.Quote(trap.Reason), trap.Fuel
 	}

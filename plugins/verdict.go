@@ -3,7 +3,9 @@ package plugins
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"math/bits"
+	"strings"
 
 	"github.com/zeebo/xxh3"
 
@@ -27,6 +29,15 @@ type Input struct {
 	// New means that there never was a base, because every side created the key independently. It
 	// is ignored if Base is set.
 	New bool
+	// Config is the table's handler configuration, or empty. It should have passed
+	// [Module.CheckConfig]. The verdict is Failed if the module accepts none.
+	Config []byte
+}
+
+// Size returns the size of the input's frame in bytes, to which the limits per byte apply.
+func (in *Input) Size() uint64 {
+	f := abi.Frame{Key: in.Key, Versions: in.Versions, Base: in.Base, Config: in.Config}
+	return f.Size()
 }
 
 // Kind is what a handler decided.
@@ -74,6 +85,10 @@ type Verdict struct {
 	Index int
 	// Message is the text of Failed, at most 4 KiB of UTF-8.
 	Message string
+	// NumOverlaps is the number of places where a Set had to choose between changes. Overlaps lists
+	// them in at most 4 KiB of UTF-8, so it may have fewer. The handler defines what a place is.
+	Overlaps    []string
+	NumOverlaps int
 	// Fuel is how much the call used.
 	Fuel uint64
 }
@@ -108,11 +123,12 @@ func (in *Input) validate() error {
 
 // fill sets f to the frame for this input.
 func (in *Input) fill(f *abi.Frame) {
-	f.Key, f.Versions, f.Base, f.New = in.Key, in.Versions, in.Base, in.New
+	f.Key, f.Versions, f.Base, f.New, f.Config = in.Key, in.Versions, in.Base, in.New, in.Config
 	f.Now, f.Seed = in.Versions[len(in.Versions)-1].Time, in.seed()
 }
 
-// seed hashes the key, the versions and the base, so that it is the same on every node.
+// seed hashes the key, the versions, the base and the configuration, so that it is the same on
+// every node. An empty configuration does not change it.
 func (in *Input) seed() uint64 {
 	seed := xxh3.Hash(in.Key)
 	for i := range in.Versions {
@@ -123,6 +139,9 @@ func (in *Input) seed() uint64 {
 	}
 	if in.Base != nil {
 		seed = mix(seed, in.Base)
+	}
+	if len(in.Config) > 0 {
+		seed = fold(seed^xxh3.Hash(in.Config), foldStep)
 	}
 	return seed
 }
@@ -175,7 +194,25 @@ func (v *Verdict) setFromOutput(out *abi.Output, f *abi.Frame, limits *Limits) {
 			return
 		}
 		*v = Verdict{Kind: Set, Value: append([]byte{}, out.Value...)}
+		v.NumOverlaps = int(min(out.NumOverlaps, math.MaxInt32))
+		v.Overlaps = places(out.Overlaps, v.NumOverlaps)
 	}
+}
+
+// places returns at most n places of a handler's list of overlaps. A last line without its line end
+// counts, unless the list is long enough to have been cut.
+func places(list []byte, n int) []string {
+	if len(list) >= abi.MaxOverlapBytes {
+		list = list[:bytes.LastIndexByte(list[:abi.MaxOverlapBytes], '\n')+1]
+	}
+	var all []string
+	for line := range strings.Lines(strings.ToValidUTF8(string(list), "?")) {
+		if len(all) == n {
+			break
+		}
+		all = append(all, strings.TrimSuffix(line, "\n"))
+	}
+	return all
 }
 
 // maxMessageBytes is how much of a handler's own error is kept.

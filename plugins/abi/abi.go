@@ -13,12 +13,12 @@
 //	 0 u32 size       bytes of the whole frame
 //	 4 u32 n          number of versions
 //	 8 u32 key        pointer        12 u32 key_len
-//	16 u32 arg        reserved, 0    20 u32 arg_len   reserved, 0
+//	16 u32 arg        configuration  20 u32 arg_len   both 0 if there is none
 //	24 u64 now        time of the newest version
 //	32 u64 seed       the same on every node
 //	40 u32 out        value pointer  44 u32 out_len   (written by the guest)
 //	48 u32 reply      text pointer   52 u32 reply_len (written by the guest)
-//	56 u32 aux        index of the picked version     (written by the guest)
+//	56 u32 aux        picked index, or overlap count  (written by the guest)
 //	60 u32 flags      bit 0: a base follows the versions; bit 1: there never was a base
 //	64 version[n], 32 bytes each:
 //	    0 u64 time  8 u64 origin  16 u32 value  20 u32 value_len  24 u32 flags (bit 0: delete)  28 u32 expires
@@ -35,6 +35,20 @@
 // Otherwise it points to a u64 after the values: the expiry time in Unix milliseconds, from 1 to
 // MaxExpires. There is no bit for it in the version's flags, because some existing modules treat
 // any bit there as a delete.
+//
+// # Configuration
+//
+// A table's handler configuration comes last in the frame, and arg points to it. A module accepts
+// configurations by exporting check_config. That function gets a frame with only size and arg, and
+// returns 0, or a negative number with a message in reply.
+//
+// # Overlaps
+//
+// An overlap is a place where the handler had to choose between changes. With StatusSet, aux is the
+// number of overlaps, and reply lists their places, each followed by "\n". The host reads the first
+// MaxOverlapBytes of the list. Older modules may leave anything in these fields, so they never cause
+// a trap: a list outside memory is empty, and if reply has the same pointer and length as out, there
+// are no overlaps.
 //
 // # Functions
 //
@@ -85,6 +99,10 @@ const (
 	// declares that the handler is three-way: given two versions and a base, it applies to one
 	// version the change that the other made to the base. Its tables then merge three-way by default.
 	ExportThreeWay = "merge_three_way"
+	// ExportCheckConfig is an optional function (frame i32) -> i32 that checks the configuration in
+	// the frame's arg. It returns StatusDone, or a negative number to reject it. A module without it
+	// never gets a configuration.
+	ExportCheckConfig = "check_config"
 	// ExportStart is the entry point of a program; a module that has it and no ExportInitialize is
 	// not a handler.
 	ExportStart = "_start"
@@ -117,6 +135,10 @@ const (
 	// InitialFrameBytes is the buffer size that a host requests from kv_alloc when it loads a
 	// module. For a larger frame it calls kv_alloc again, with the next power of two.
 	InitialFrameBytes = 64 << 10
+	// MaxConfigBytes is the longest handler configuration.
+	MaxConfigBytes = 16 << 10
+	// MaxOverlapBytes is how much of a list of overlaps a host reads.
+	MaxOverlapBytes = 4 << 10
 )
 
 // Offsets in the frame and in one version of it.
@@ -166,7 +188,7 @@ const (
 	StatusError Status = -1
 	// StatusKeep: all versions stay.
 	StatusKeep Status = 0
-	// StatusSet: out is the new value.
+	// StatusSet: out is the new value. aux and reply report overlaps.
 	StatusSet Status = 1
 	// StatusDelete: the key is deleted.
 	StatusDelete Status = 2

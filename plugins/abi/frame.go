@@ -29,6 +29,8 @@ type Frame struct {
 	Now uint64
 	// Seed is the same on every node for the same input.
 	Seed uint64
+	// Config is the table's handler configuration, or empty.
+	Config []byte
 }
 
 // Size returns how many bytes Encode writes. It may exceed what a guest can address; the caller
@@ -44,7 +46,7 @@ func (f *Frame) Size() uint64 {
 	if f.Base != nil {
 		size = align(size + uint64(len(f.Base.Value)))
 	}
-	return size
+	return align(size + uint64(len(f.Config)))
 }
 
 // records counts the version records, the base's included.
@@ -74,6 +76,9 @@ func (f *Frame) Encode(buf []byte, addr uint32) {
 		binary.LittleEndian.PutUint32(header[OffFlags:], FlagNew)
 	}
 	at = w.expiries(f.Versions, at)
+	if len(f.Config) > 0 {
+		at = w.blob(header[OffArg:], f.Config, at)
+	}
 	if at > len(buf) || uint64(addr)+uint64(at) > 1<<32 {
 		panic("abi: frame does not fit its buffer")
 	}
@@ -149,6 +154,9 @@ func Decode(buf []byte, addr uint32) (Frame, error) {
 	if flags&FlagBase != 0 {
 		base := r.version(HeaderBytes + VersionBytes*int(n))
 		f.Base = &base
+	}
+	if r.u32(OffArgLen) != 0 {
+		f.Config = r.bytes(OffArg)
 	}
 	if r.err != nil {
 		return Frame{}, r.err

@@ -20,7 +20,7 @@ const (
 )
 
 // Offsets in a function's frame and in one record of it. The other offsets in the header are those
-// of a conflict.
+// of a conflict, whose configuration is at OffArg too.
 const (
 	OffRecords = 4
 	OffArg     = 16

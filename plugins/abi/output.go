@@ -9,6 +9,10 @@ type Output struct {
 	Value []byte
 	// Index is the version that StatusPick picked.
 	Index int
+	// NumOverlaps is the number of overlaps that StatusSet reports. Overlaps lists their places, each
+	// followed by "\n", and may be incomplete. It aliases the guest's memory.
+	NumOverlaps uint32
+	Overlaps    []byte
 }
 
 // Decode reads the result of a call from the guest's memory into o. status is what handle_conflict
@@ -28,6 +32,7 @@ func (o *Output) Decode(memory []byte, frame uint32, status int32, versions int)
 	case StatusKeep, StatusDelete:
 		return nil
 	case StatusSet:
+		o.decodeOverlaps(memory, header)
 		o.Value, err = slice(memory, header[OffOut:])
 		return err
 	case StatusPick:
@@ -40,6 +45,17 @@ func (o *Output) Decode(memory []byte, frame uint32, status int32, versions int)
 	default:
 		return explain(ErrStatus, "status", uint64(status))
 	}
+}
+
+// decodeOverlaps reads the overlaps of StatusSet. Modules built with earlier JavaScript SDKs leave
+// the status in aux and the value in both out and reply, which must not be mistaken for a list.
+func (o *Output) decodeOverlaps(memory []byte, header *[HeaderBytes]byte) {
+	n := binary.LittleEndian.Uint32(header[OffAux:])
+	if n == 0 || binary.LittleEndian.Uint64(header[OffReply:]) == binary.LittleEndian.Uint64(header[OffOut:]) {
+		return
+	}
+	o.NumOverlaps = n
+	o.Overlaps, _ = slice(memory, header[OffReply:]) // a list outside memory is empty
 }
 
 // slice follows the pointer and length at the start of field. A length of 0 is the empty slice,
@@ -65,4 +81,13 @@ func EncodeOutput(frame []byte, o Output, ptr uint32) {
 	binary.LittleEndian.PutUint32(frame[off:], ptr)
 	binary.LittleEndian.PutUint32(frame[off+4:], uint32(len(o.Value)))
 	binary.LittleEndian.PutUint32(frame[OffAux:], uint32(o.Index))
+}
+
+// EncodeOverlaps adds the overlaps of a StatusSet to the header that EncodeOutput wrote; ptr is the
+// address of o.Overlaps, which the guest keeps alive too. It does nothing if there are none.
+func EncodeOverlaps(frame []byte, o Output, ptr uint32) {
+	if o.Status == StatusSet && o.NumOverlaps > 0 {
+		EncodeReply(frame, o.Overlaps, ptr)
+		binary.LittleEndian.PutUint32(frame[OffAux:], o.NumOverlaps)
+	}
 }

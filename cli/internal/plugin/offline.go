@@ -53,6 +53,16 @@ func limitFlags(more ...cli.Flag) []cli.Flag {
 			DefaultText: strconv.FormatUint(d.Fuel, 10),
 		},
 		&cli.Uint64Flag{
+			Name:        "memory-per-byte",
+			Usage:       "`NUMBER` of bytes added to a handler's memory limit for each byte of its input",
+			DefaultText: fmt.Sprintf("%d, or 0 with --memory-bytes", plugins.DefaultMemoryPerByte),
+		},
+		&cli.Uint64Flag{
+			Name:        "fuel-per-byte",
+			Usage:       "`UNITS` added to a handler's fuel limit for each byte of its input",
+			DefaultText: fmt.Sprintf("%d, or 0 with --fuel", plugins.DefaultFuelPerByte),
+		},
+		&cli.Uint64Flag{
 			Name:        "output-bytes",
 			Usage:       "size limit of the values that one call sets, in `BYTES`",
 			DefaultText: fmt.Sprintf("%d MiB", d.OutputBytes>>20),
@@ -62,6 +72,21 @@ func limitFlags(more ...cli.Flag) []cli.Flag {
 			Usage: "reset `MODE` between calls: strict (each call starts from a clean state) or none (state carries over; faster)",
 		},
 	}, more...)
+}
+
+// offlineLimits returns the limits that a new installation with the flags of limitFlags would get.
+func offlineLimits(c *cli.Context) plugins.Limits {
+	l := plugins.Limits{
+		MemoryBytes: c.Uint64("memory-bytes"), Fuel: c.Uint64("fuel"), OutputBytes: c.Uint64("output-bytes"),
+		MemoryPerByte: c.Uint64("memory-per-byte"), FuelPerByte: c.Uint64("fuel-per-byte"), Reset: plugins.Reset(c.String("reset")),
+	}
+	if l.MemoryBytes == 0 && !c.IsSet("memory-per-byte") {
+		l.MemoryPerByte = plugins.DefaultMemoryPerByte
+	}
+	if l.Fuel == 0 && !c.IsSet("fuel-per-byte") {
+		l.FuelPerByte = plugins.DefaultFuelPerByte
+	}
+	return l
 }
 
 // offlineModule is a module with its limits and fixtures.
@@ -92,10 +117,7 @@ func (sh *commands) offlineModule(c *cli.Context) (offlineModule, error) {
 	if err != nil {
 		return offlineModule{}, err
 	}
-	w := offlineModule{file: file, merge: kv.MergeMode(c.String("merge")), limits: plugins.Limits{
-		MemoryBytes: c.Uint64("memory-bytes"), Fuel: c.Uint64("fuel"), OutputBytes: c.Uint64("output-bytes"),
-		Reset: plugins.Reset(c.String("reset")),
-	}}
+	w := offlineModule{file: file, merge: kv.MergeMode(c.String("merge")), limits: offlineLimits(c)}
 	if w.module, err = sh.ReadModule(c.Context, w.file); err != nil {
 		return w, err
 	}

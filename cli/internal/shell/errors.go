@@ -168,8 +168,9 @@ func codeOf(err error) string {
 func ExitCode(err error) int {
 	coder, hasCode := errors.AsType[cli.ExitCoder](err)
 	switch {
-	// The limits come from flags.
-	case errors.Is(err, errUsage), errors.Is(err, plugins.ErrConfig) && !errors.Is(err, plugins.ErrCacheDir):
+	// The limits and the handler configuration come from flags.
+	case errors.Is(err, errUsage), errors.Is(err, plugins.ErrHandlerConfig),
+		errors.Is(err, plugins.ErrConfig) && !errors.Is(err, plugins.ErrCacheDir):
 		return rest.ExitUsage
 	case errors.Is(err, kvnode.ErrExitOnTrap):
 		return ExitTrap
