@@ -15,11 +15,14 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-var _ kv.ContentStore = (*Node)(nil)
+var (
+	_ kv.ContentStore  = (*Node)(nil)
+	_ kv.SiblingOpener = (*Node)(nil)
+)
 
 // Types of content tables.
 type (
-	// Content is the hash and the size of a value.
+	// Content is the hash, the size and the media type of a value.
 	Content = kv.Content
 	// ContentStatus describes the chunk store of one node.
 	ContentStatus = kv.ContentStatus
@@ -35,6 +38,9 @@ var (
 	ErrContentLost        = kv.ErrContentLost
 )
 
+// WithContentType stores a media type with a value of a content table; see [kv.WithContentType].
+func WithContentType(mediaType string) WriteOption { return kv.WithContentType(mediaType) }
+
 // PutFrom reads a value to its end and writes it. A content table takes up to 64 GiB, without
 // holding them in memory; see [kv.ContentStore].
 func (n *Node) PutFrom(ctx context.Context, table, key string, value io.Reader, opts ...WriteOption) (Written, error) {
@@ -49,11 +55,22 @@ func (n *Node) PutFrom(ctx context.Context, table, key string, value io.Reader, 
 
 // putWhole is PutFrom for a table that is not a content table.
 func putWhole(ctx context.Context, s kv.Store, table, key string, value io.Reader, opts []WriteOption) (Written, error) {
+	if kv.GatherOptions(opts...).ContentType != "" {
+		return Written{}, refuseOtherKind(ctx, s, table, "a content type")
+	}
 	whole, err := valueio.ReadAll(value)
 	if err != nil {
 		return Written{}, valueio.PreferNoTable(ctx, s, table, err)
 	}
 	return s.Put(ctx, table, []KV{{Key: key, Value: whole}}, opts...)
+}
+
+// refuseOtherKind is the error of a feature of content tables for a table that is absent or not one.
+func refuseOtherKind(ctx context.Context, s kv.Store, table, feature string) error {
+	if _, err := s.Table(ctx, table); err != nil {
+		return err
+	}
+	return valueio.NeedsContentTable(feature, table)
 }
 
 // OpenValue opens a value of any size for reading; see [kv.ContentStore].
@@ -69,6 +86,17 @@ func (n *Node) OpenValue(ctx context.Context, table, key string) (io.ReadSeekClo
 		return nil, err
 	}
 	return valueio.FromBytes(value), nil
+}
+
+// OpenSibling opens one version of a key of a content table; see [kv.SiblingOpener].
+func (n *Node) OpenSibling(ctx context.Context, table, key, dot string) (io.ReadSeekCloser, error) {
+	switch t, err := n.contentTable(ctx, table); {
+	case err != nil:
+		return nil, err
+	case t != nil:
+		return t.OpenSibling(ctx, table, key, dot)
+	}
+	return nil, refuseOtherKind(ctx, n, table, "reading one sibling")
 }
 
 // ContentStatus describes the chunk store of each member; see [kv.ContentStore].

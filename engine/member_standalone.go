@@ -209,6 +209,8 @@ type replaySet struct {
 	// isStripped is set if options or expiry times were omitted because some member does not
 	// support them.
 	isStripped bool
+	// lacksTypes is set once the alarm about omitted content types has been raised.
+	lacksTypes bool
 }
 
 // setAside moves the catalogue and all tables into a replay set, and leaves the store empty.
@@ -324,6 +326,7 @@ func (b *boot) replayKey(l *replaySet, from *partition, key string) (size int) {
 		return 0 // another member has just dropped the table
 	}
 	versions := b.downgraded(l, t, convertVersions(b.replayedVersions(l, from, key), l.facts.Tables[t.name].Options, t.options))
+	versions = b.withoutTypes(l, t, versions)
 	p := t.partition(key)
 	again := replica.Reissued{Key: key}
 	p.update(func(r *replica.Replica) {

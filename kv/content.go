@@ -13,6 +13,8 @@ const (
 	MaxContentBytes int64 = 64 << 30
 	// MaxCopies is the maximum of TableOptions.Copies.
 	MaxCopies = 255
+	// MaxContentTypeBytes is the maximum length of a value's media type, with its parameters.
+	MaxContentTypeBytes = 255
 )
 
 // Errors of content tables. The key exists, but a part of its value cannot be read.
@@ -38,12 +40,47 @@ type ContentStore interface {
 	CheckContent(ctx context.Context, table string) (ContentCheck, error)
 }
 
+// SiblingOpener is a ContentStore that can read each version of a key, so that a person can look at
+// the siblings of a file before choosing one.
+type SiblingOpener interface {
+	// OpenSibling is OpenValue for the version of a key of a content table that has this Version.Dot.
+	// It fails with ErrNotFound if that version is a delete or has been replaced, and with
+	// ErrUnsupported in other tables, whose entries have the values of all siblings.
+	OpenSibling(ctx context.Context, table, key, dot string) (io.ReadSeekCloser, error)
+}
+
+// WithContentType stores a media type such as "image/png" with a value of a content table. PutFrom
+// fails with ErrUnsupported in other tables, with ErrBadOption if the type is malformed, and with
+// ErrOldMembers until all members support types. In a batch, use KV.ContentType.
+func WithContentType(mediaType string) WriteOption {
+	return func(o *WriteOptions) { o.ContentType = mediaType }
+}
+
+// ContentOf describes the value behind a reader from OpenValue or OpenSibling. It returns nil unless the
+// value is in a content table.
+func ContentOf(opened io.Reader) *Content {
+	if r, ok := opened.(interface{ Content() *Content }); ok {
+		return r.Content()
+	}
+	return nil
+}
+
 // Content identifies a value of a content table.
 type Content struct {
 	// Hash is the value's SHA-256 in lower-case hexadecimal, or its HMAC-SHA-256 if the nodes have
 	// a content key.
 	Hash string `json:"hash"`
 	Size int64  `json:"size"`
+	// Type is the media type that the value was written with, or empty.
+	Type string `json:"type,omitempty"`
+}
+
+// MediaType returns c.Type, or "" if c is nil.
+func (c *Content) MediaType() string {
+	if c == nil {
+		return ""
+	}
+	return c.Type
 }
 
 // ContentStatus describes the chunk store of one node.

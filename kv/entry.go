@@ -153,7 +153,7 @@ func (e Entry) KV() KV {
 		return KV{Key: e.Key, Siblings: []Version{{Content: e.Content}}}
 	}
 	if len(e.Siblings) < 2 || e.Merged && !e.Deleted {
-		return KV{Key: e.Key, Value: e.Value, Values: e.Values, Expires: e.Expires, Persistent: e.Persistent, Type: e.Type}
+		return KV{Key: e.Key, Value: e.Value, Values: e.Values, Expires: e.Expires, Persistent: e.Persistent, Type: e.Type, ContentType: e.Content.MediaType()}
 	}
 	return KV{Key: e.Key, Siblings: e.Siblings, Base: e.Base, New: e.New, Persistent: e.Persistent}
 }
@@ -167,7 +167,7 @@ type KV struct {
 	Values [][]byte `json:",omitzero"`
 	// Siblings, if not empty, are written instead of Value as concurrent versions, in the order in
 	// which the handler is to see them. This is how an import recreates the conflicts of an export.
-	// Only Value, Deleted and Expires of each are used. Strong tables have no siblings.
+	// Only Value, Deleted, Expires and Content.Type of each are used. Strong tables have no siblings.
 	Siblings []Version
 	// Base is the common ancestor of Siblings, if known.
 	Base *Version
@@ -180,6 +180,9 @@ type KV struct {
 	// Type is that of the entry from which Value comes. A Redis table refuses a hash or a set with
 	// ErrUnsupported, because it would become a string. Other tables ignore it.
 	Type ValueType `json:",omitzero"`
+	// ContentType is the media type of Value in a content table; see WithContentType. Other tables
+	// ignore it.
+	ContentType string `json:",omitzero"`
 }
 
 // Written is the result of a write.

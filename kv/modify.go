@@ -9,6 +9,7 @@ package kv
 //     CallOptions.Retry. Reading again could apply the caller's change to a value that already has it.
 
 import (
+	"cmp"
 	"context"
 	cryptorand "crypto/rand"
 	"errors"
@@ -46,8 +47,9 @@ type KeyStore interface {
 // three-way table each call that succeeds counts exactly once. In a strong table, or one with
 // [HomeOrder], the write is conditional, and fn runs again if the key has changed.
 //
-// The key keeps its expiry time unless [WithTTL] is given. Modify also takes [WithAck] and
-// [AllowUnresolved], but no context, condition or idempotency key. It cannot change a [Bag].
+// The key keeps its expiry time and its media type unless [WithTTL] or [WithContentType] is given. Modify
+// also takes [WithAck] and [AllowUnresolved], but no context, condition or idempotency key. It cannot
+// change a [Bag].
 //
 // It returns ErrConflict if the key has siblings that nothing has resolved, or keeps changing. A write
 // whose outcome is unknown is repeated for ten seconds, and then reported as ErrNotAcknowledged. That
@@ -215,7 +217,7 @@ func (w *edit) send(ctx context.Context, retry time.Duration) (Written, error) {
 	if w.isDelete {
 		return w.store.Delete(ctx, w.table, []string{w.key}, opts...)
 	}
-	item := KV{Key: w.key, Value: w.value}
+	item := KV{Key: w.key, Value: w.value, ContentType: cmp.Or(w.options.ContentType, w.read.Content.MediaType())}
 	switch {
 	case w.read.Type.IsCollection():
 		return Written{}, fmt.Errorf("%w: key %.64q is a %s, and would become a string: change it with a Redis client", ErrUnsupported, w.key, w.read.Type)

@@ -26,6 +26,8 @@ type WriteOptions struct {
 	Base *[]byte `json:"-"`
 	// AllowUnresolved reports that AllowUnresolved was given.
 	AllowUnresolved bool `json:"-"`
+	// ContentType is the argument of WithContentType.
+	ContentType string `json:"-"`
 }
 
 // WithContext bases a write on an earlier read, given that read's Entry.Context. On an eventual

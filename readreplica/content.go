@@ -11,7 +11,10 @@ import (
 	"github.com/kvnode/kvnode/rest"
 )
 
-var _ kv.ContentStore = (*Replica)(nil)
+var (
+	_ kv.ContentStore  = (*Replica)(nil)
+	_ kv.SiblingOpener = (*Replica)(nil)
+)
 
 // PutFrom writes a value of any size at the core; see [rest.Client.PutFrom]. Only ctx limits how
 // long that may take.
@@ -42,6 +45,11 @@ func (r *Replica) OpenValue(ctx context.Context, table, key string) (io.ReadSeek
 		return nil, err
 	}
 	return valueio.FromBytes(value), nil
+}
+
+// OpenSibling opens one version of a key of a content table at the core; see [kv.SiblingOpener].
+func (r *Replica) OpenSibling(ctx context.Context, table, key, dot string) (io.ReadSeekCloser, error) {
+	return forward(ctx, r, func(c *rest.Client) (io.ReadSeekCloser, error) { return c.OpenSibling(ctx, table, key, dot) })
 }
 
 // ContentStatus describes the chunk store of each member; see [kv.ContentStore].

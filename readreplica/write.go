@@ -1,6 +1,7 @@
 package readreplica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -129,7 +130,7 @@ func tryUpdate(ctx context.Context, c *rest.Client, table, key string, fn kv.Upd
 		return kv.Written{}, false, err
 	}
 	options := append(previousOption(ctx), rest.IfUnchanged(e.Context), rest.WithAck(o.Ack))
-	item := kv.KV{Key: key}
+	item := kv.KV{Key: key, ContentType: cmp.Or(o.ContentType, e.Content.MediaType())}
 	var written kv.Written
 	switch item.Value, err = fn(e); {
 	case errors.Is(err, kv.ErrLeaveKey):
@@ -196,7 +197,7 @@ func (r *Replica) writeWith(ctx context.Context, table string, opts []kv.WriteOp
 
 // clientOptions converts write options to those of a client.
 func clientOptions(o kv.WriteOptions) ([]rest.WriteOption, error) {
-	options := []rest.WriteOption{rest.WithAck(o.Ack)}
+	options := []rest.WriteOption{rest.WithAck(o.Ack), rest.WithContentType(o.ContentType)}
 	if o.TTL != nil {
 		options = append(options, rest.WithTTL(*o.TTL))
 	}

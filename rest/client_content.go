@@ -21,6 +21,21 @@ const (
 	maxUnstreamedBytes = 1 << 20
 )
 
+var _ kv.SiblingOpener = (*Client)(nil)
+
+// WithContentType stores a media type with a value of a content table; see [kv.WithContentType]. A node
+// whose release lacks types refuses it with ErrOlderNode.
+func WithContentType(mediaType string) WriteOption {
+	return func(o *writeOptions) { o.contentType = mediaType }
+}
+
+func explainContentType(err error) error {
+	if isBadRequestWith(err, `unknown query parameter "`+paramContentType) {
+		return fmt.Errorf("%w; it stores no content types, and nothing was written", ErrOlderNode)
+	}
+	return err
+}
+
 // PutFrom reads a value to its end and writes it; see [kv.ContentStore]. If the node refuses the
 // value early, a read of it may still be in progress when PutFrom returns.
 func (c *Client) PutFrom(ctx context.Context, table, key string, value io.Reader, opts ...WriteOption) (kv.Written, error) {
@@ -41,7 +56,7 @@ func (c *Client) PutFrom(ctx context.Context, table, key string, value io.Reader
 	if failure := from.err.Swap(&fs.ErrClosed); failure != nil {
 		return kv.Written{}, fmt.Errorf("read the value: %w", *failure)
 	}
-	return written, err
+	return written, explainContentType(err)
 }
 
 // uploadSource stops reading once it has an error. net/http reads it on a goroutine that may
@@ -66,10 +81,23 @@ func (s *uploadSource) Read(p []byte) (int, error) {
 // request after a seek, and to resume an interrupted response. That fails with kv.ErrConflict if the
 // key has another value by then.
 func (c *Client) OpenValue(ctx context.Context, table, key string) (io.ReadSeekCloser, error) {
+	return c.open(ctx, keyTarget(table, key))
+}
+
+// OpenSibling is OpenValue for one version of a key of a content table; see [kv.SiblingOpener].
+func (c *Client) OpenSibling(ctx context.Context, table, key, dot string) (io.ReadSeekCloser, error) {
+	from, err := c.open(ctx, withParam(keyTarget(table, key), paramSibling, dot))
+	if isBadRequestWith(err, `unknown query parameter "`+paramSibling) {
+		return nil, fmt.Errorf("%w; it cannot send one sibling of a value", ErrOlderNode)
+	}
+	return from, err
+}
+
+func (c *Client) open(ctx context.Context, path string) (io.ReadSeekCloser, error) {
 	d := &download{
 		get: func(header http.Header) (*http.Response, error) {
 			header.Set("Accept-Encoding", "identity") // a compressing proxy would hide the size
-			return c.send(ctx, request{method: http.MethodGet, path: keyTarget(table, key), header: header})
+			return c.send(ctx, request{method: http.MethodGet, path: path, header: header})
 		},
 		explain: func(err error) error { return c.unreachable(ctx, err) },
 	}
@@ -77,7 +105,8 @@ func (c *Client) OpenValue(ctx context.Context, table, key string) (io.ReadSeekC
 	if err != nil {
 		return nil, err
 	}
-	if d.hash = resp.Header.Get(headerContent); d.hash != "" && resp.ContentLength >= 0 {
+	d.content = kv.Content{Hash: resp.Header.Get(headerContent), Size: resp.ContentLength, Type: resp.Header.Get(headerContentType)}
+	if d.content.Hash != "" && d.content.Size >= 0 {
 		d.body, d.ReadSeeker = resp.Body, io.NewSectionReader(downloadAt{d}, 0, resp.ContentLength)
 		return d, nil
 	}
@@ -107,12 +136,15 @@ type download struct {
 
 	get      func(http.Header) (*http.Response, error)
 	explain  func(error) error
-	hash     string
+	content  kv.Content
 	isClosed bool
 	// body is the open response, or nil. It began at the offset start, and has reached offset.
 	body          io.ReadCloser
 	start, offset int64
 }
+
+// Content serves kv.ContentOf.
+func (d *download) Content() *kv.Content { return new(d.content) }
 
 func (d *download) Close() error {
 	d.isClosed = true
@@ -141,7 +173,7 @@ func (d *download) moveTo(offset int64) error {
 		d.body, d.start, d.offset = resp.Body, offset, offset
 	}
 	switch isAnswered := err == nil || resp != nil && resp.StatusCode == http.StatusRequestedRangeNotSatisfiable; {
-	case errors.Is(err, kv.ErrNotFound), isAnswered && resp.Header.Get(headerContent) != d.hash:
+	case errors.Is(err, kv.ErrNotFound), isAnswered && resp.Header.Get(headerContent) != d.content.Hash:
 		err = reword.As("conflict: the value was replaced while it was being read: read it again", kv.ErrConflict)
 	case err == nil && resp.StatusCode != http.StatusPartialContent:
 		err = fmt.Errorf("%w: it ignores the header Range: let the proxy pass that on", ErrBadAnswer)

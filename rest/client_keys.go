@@ -2,6 +2,7 @@ package rest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,7 @@ type writeOptions struct {
 	base     *[]byte
 
 	allowsUnresolved bool
+	contentType      string
 }
 
 // request returns a request with the options. Its path includes their parameters.
@@ -137,22 +139,26 @@ func (c *Client) Put(ctx context.Context, table string, kvs []kv.KV, opts ...Wri
 	case hasSiblings && isBadRequestWith(err, "neither value nor value_base64", `unknown field "base"`, `unknown field "new"`):
 		err = fmt.Errorf("%w; it takes no siblings, which some of these entries have, and nothing was written", ErrOlderNode)
 	}
-	return written, err
+	return written, explainContentType(err)
 }
 
 // putRequest builds the request of a put. Expiry goes into the query or the JSON body and never
 // into a header, because an older node refuses unknown parameters and fields but would ignore a
 // header.
 func putRequest(table string, kvs []kv.KV, o writeOptions) (request, error) {
-	if len(kvs) != 1 || len(kvs[0].Siblings) > 0 || len(kvs[0].Values) > 0 || kvs[0].Type.IsCollection() {
+	if len(kvs) != 1 || needsBatch(kvs[0], o) {
 		body := EntriesJSON{Entries: make([]EntryJSON, len(kvs))}
 		for i, item := range kvs {
+			item.ContentType = cmp.Or(item.ContentType, o.contentType)
 			body.Entries[i] = newKVJSON(item)
 		}
 		return o.request(http.MethodPost, tablePath(table, "/entries")).withJSON(body)
 	}
 	item := &kvs[0]
 	path := keyTarget(table, item.Key)
+	if mediaType := cmp.Or(item.ContentType, o.contentType); mediaType != "" {
+		path = withParam(path, paramContentType, mediaType)
+	}
 	switch {
 	case !item.Expires.IsZero():
 		o.ttl, path = nil, withParam(path, "expires", item.Expires.UTC().Format(time.RFC3339Nano))
@@ -160,6 +166,12 @@ func putRequest(table string, kvs []kv.KV, o writeOptions) (request, error) {
 		o.ttl = new(kv.NoTTL)
 	}
 	return o.keyRequest(http.MethodPut, path, item.Value), nil
+}
+
+// needsBatch reports whether an item cannot be sent as the body of a put of one key. That would refuse
+// KV.ContentType in tables that are to ignore it, but only it takes a condition.
+func needsBatch(item kv.KV, o writeOptions) bool {
+	return len(item.Siblings) > 0 || len(item.Values) > 0 || item.Type.IsCollection() || item.ContentType != "" && o.header == nil
 }
 
 // Delete deletes one key, or a batch that the node applies or refuses as a whole. An absent key is

@@ -174,7 +174,7 @@ func (j EntryJSON) KV() (kv.KV, error) {
 	case j.Values != nil && (len(j.Values) == 0 || e.Value != nil):
 		return kv.KV{}, fmt.Errorf("%w: key %.64q: give either a value, or values that are not an empty list", ErrBadRequest, e.Key)
 	case e.Value != nil, e.Values != nil:
-		return kv.KV{Key: e.Key, Value: e.Value, Values: e.Values, Expires: e.Expires, Persistent: e.Persistent, Type: e.Type}, nil
+		return kv.KV{Key: e.Key, Value: e.Value, Values: e.Values, Expires: e.Expires, Persistent: e.Persistent, Type: e.Type, ContentType: e.Content.MediaType()}, nil
 	case omitsValue(e):
 		return kv.KV{}, fmt.Errorf("%w: key %.64q: %w", ErrBadRequest, e.Key, valueio.ErrOmitted)
 	case len(e.Siblings) > 0:
@@ -199,6 +199,9 @@ func newKVJSON(item kv.KV) EntryJSON {
 		e := kv.Entry{Key: item.Key, Values: item.Values, Expires: item.Expires, Persistent: item.Persistent && item.Expires.IsZero()}
 		if len(item.Values) == 0 {
 			e.Value = orEmpty(item.Value)
+		}
+		if item.ContentType != "" {
+			e.Content = &kv.Content{Type: item.ContentType}
 		}
 		if item.Type.IsCollection() { // no other type has an effect, and an older node refuses the field
 			e.Type = item.Type

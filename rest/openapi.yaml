@@ -130,17 +130,23 @@ paths:
         - {$ref: "#/components/parameters/read"}
         - {$ref: "#/components/parameters/atLeast"}
         - {$ref: "#/components/parameters/siblings"}
+        - {$ref: "#/components/parameters/sibling"}
         - {$ref: "#/components/parameters/base"}
         - {$ref: "#/components/parameters/ifNoneMatch"}
         - {$ref: "#/components/parameters/range"}
         - {$ref: "#/components/parameters/ifRange"}
       responses: &getKeyResponses
         "200":
-          description: The raw value, the list of values of a bag, or the entry if siblings=true
+          description: >-
+            The raw value, the list of values of a bag, or the entry if siblings=true. A value of a content table has the media
+            type that it was written with, unless the request has the header Kvnode-Base or the User-Agent "kvnode".
           headers: &entryHeaders
             ETag: {$ref: "#/components/headers/ETag"}
             Kvnode-Context: {$ref: "#/components/headers/Context"}
             Kvnode-Content: {schema: {type: string}, description: "For a content table: the content hash of the value"}
+            Kvnode-Content-Type: {schema: {type: string}, description: "For a content table: the media type that the value was written with, if any"}
+            Content-Disposition: {schema: {type: string}, description: "attachment, for a value whose media type a browser might run"}
+            Content-Security-Policy: {schema: {type: string}, description: "A sandbox, for a value with a media type"}
             Kvnode-State: {$ref: "#/components/headers/State"}
             Kvnode-Type: {$ref: "#/components/headers/ValueType"}
             Kvnode-Siblings: {$ref: "#/components/headers/Siblings"}
@@ -149,6 +155,8 @@ paths:
           content:
             application/octet-stream:
               schema: {type: string, format: binary}
+            "*/*":
+              schema: {type: string, format: binary}
             application/json:
               schema: {oneOf: [{$ref: "#/components/schemas/Entry"}, {$ref: "#/components/schemas/Values"}]}
         "206":
@@ -156,6 +164,8 @@ paths:
           headers: *entryHeaders
           content:
             application/octet-stream:
+              schema: {type: string, format: binary}
+            "*/*":
               schema: {type: string, format: binary}
         "304":
           description: Nothing changed since the read that returned the ETag
@@ -177,6 +187,7 @@ paths:
         - {$ref: "#/components/parameters/allowUnresolved"}
         - {$ref: "#/components/parameters/ttl"}
         - {$ref: "#/components/parameters/expires"}
+        - {$ref: "#/components/parameters/contentType"}
         - {$ref: "#/components/parameters/owner"}
         - {$ref: "#/components/parameters/ack"}
         - {$ref: "#/components/parameters/previous"}
@@ -185,7 +196,7 @@ paths:
         - {$ref: "#/components/parameters/ifNoneMatchAny"}
       requestBody:
         required: false
-        description: The value, at most 8 MiB, or 64 GiB in a content table unless expires is given. The bytes are stored as they are, whatever the media type.
+        description: The value, at most 8 MiB, or 64 GiB in a content table unless expires is given. The bytes are stored as they are, whatever the media type. A content table stores that too, unless it is application/octet-stream or application/x-www-form-urlencoded.
         content:
           application/octet-stream:
             schema: {type: string, format: binary}
@@ -225,6 +236,7 @@ paths:
         - {$ref: "#/components/parameters/read"}
         - {$ref: "#/components/parameters/atLeast"}
         - {$ref: "#/components/parameters/siblings"}
+        - {$ref: "#/components/parameters/sibling"}
         - {$ref: "#/components/parameters/base"}
         - {$ref: "#/components/parameters/ifNoneMatch"}
         - {$ref: "#/components/parameters/range"}
@@ -1583,6 +1595,16 @@ components:
       in: query
       description: The expiry time of the value, instead of ttl
       schema: {type: string, format: date-time}
+    sibling:
+      name: sibling
+      in: query
+      description: "For a content table: return the value of the sibling with this dot. The ETag is then its content hash, and there is no causal context."
+      schema: {type: string}
+    contentType:
+      name: content_type
+      in: query
+      description: The media type to store, instead of Content-Type. Unlike that header, it is refused if it cannot be stored, which is in any table but a content table, and while a member is old.
+      schema: {type: string, maxLength: 255}
     siblings:
       name: siblings
       in: query
@@ -1735,12 +1757,12 @@ components:
     Uint64: {type: integer, minimum: 0}
     Content:
       type: object
-      description: Identifies a value of a content table. Lists, watches, siblings and previous entries omit a value of more than 128 bytes.
-      required: [hash, size]
+      description: Identifies a value of a content table. Lists, watches, siblings and previous entries omit a value of more than 128 bytes. Responses always have hash and size. In an entry to be written, only type is used.
       additionalProperties: false
       properties:
         hash: {type: string, description: "The SHA-256 in lower-case hexadecimal, or the HMAC-SHA-256 if the nodes have --content-key-file"}
         size: {type: integer, format: int64}
+        type: {type: string, maxLength: 255, description: "The media type that the value was written with, if any"}
     ContentStatus:
       type: object
       description: The chunk store of one node

@@ -24,7 +24,8 @@ const (
 	headerExpires  = "Kvnode-Expires"
 	headerTTL      = "Kvnode-Ttl-Ms"
 
-	headerBaseLength = "Kvnode-Base-Length"
+	headerBaseLength  = "Kvnode-Base-Length"
+	headerContentType = "Kvnode-Content-Type"
 
 	headerLastEvent = "Last-Event-Id"
 )
@@ -65,6 +66,12 @@ const headerReplicaBytes = "Replica-Bytes"
 
 // paramAllowUnresolved is kv.AllowUnresolved.
 const paramAllowUnresolved = "allow_unresolved"
+
+// paramContentType is kv.WithContentType, and paramSibling the dot of kv.SiblingOpener.
+const (
+	paramContentType = "content_type"
+	paramSibling     = "sibling"
+)
 
 // paramWait makes a request that starts a job wait for its result.
 const paramWait = "wait"

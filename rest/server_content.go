@@ -50,8 +50,8 @@ func (s *Server) putStream(w *responseWriter, r *http.Request) error {
 		return err
 	}
 	key := strings.Clone(keyOf(r))
-	return s.writeKey(w, r, key, func(ctx context.Context, opts []kv.WriteOption) (kv.Written, error) {
-		return w.store().PutFrom(ctx, r.PathValue("table"), key, body, opts...)
+	return s.putTyped(w, r, key, func(ctx context.Context, mediaType string, opts []kv.WriteOption) (kv.Written, error) {
+		return w.store().PutFrom(ctx, r.PathValue("table"), key, body, append(opts, kv.WithContentType(mediaType))...)
 	})
 }
 
@@ -100,16 +100,46 @@ func (s *Server) readKey(w *responseWriter, r *http.Request, isStreamed bool) (k
 	return e, nil, err
 }
 
+// getSibling responds with the value of one version of a key. It sends no causal context, since a write
+// with one would replace siblings that the client has not seen.
+func getSibling(w *responseWriter, r *http.Request) error {
+	dot, _ := param(r, paramSibling)
+	if dot == "" || hasParam(r, "siblings") {
+		return fmt.Errorf("%w: give either siblings=true, or sibling with one of the dots that it lists", ErrBadRequest)
+	}
+	from, err := w.store().OpenSibling(r.Context(), r.PathValue("table"), keyOf(r), dot)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = from.Close() }() // it was only read
+	content := kv.ContentOf(from)
+	if content == nil {
+		return gateway.ErrNotImplemented
+	}
+	tag := quote(content.Hash)
+	w.setHeader("Etag", tag)
+	setContentHeaders(w, content)
+	if err := checkReadMatches(r, tag); err != nil {
+		return err
+	}
+	if isTagged(headerLines(r, "If-None-Match"), tag) {
+		w.WriteHeader(http.StatusNotModified)
+		return nil
+	}
+	return sendRange(w, r, from, *content, tag)
+}
+
 func lacksChunk(err error) bool {
 	return errors.Is(err, kv.ErrContentLost) || errors.Is(err, kv.ErrContentUnavailable)
 }
 
 // sendRange sends the part of a value that the request asks for.
-func sendRange(w *responseWriter, r *http.Request, from io.ReadSeeker, size int64, tag string) error {
+func sendRange(w *responseWriter, r *http.Request, from io.ReadSeeker, c kv.Content, tag string) error {
+	size := c.Size
 	w.setHeader("Accept-Ranges", "bytes")
 	start, end, isPartial := parseRange(r.Header.Get("Range"), size)
 	if ifRange := r.Header.Get("If-Range"); !isPartial || ifRange != "" && ifRange != tag {
-		return sendValue(w, r, from, size, "")
+		return sendValue(w, r, from, size, c.Type, "")
 	}
 	if start >= end {
 		w.setHeader("Content-Range", fmt.Sprintf("bytes */%d", size))
@@ -119,7 +149,7 @@ func sendRange(w *responseWriter, r *http.Request, from io.ReadSeeker, size int6
 	if _, err := from.Seek(start, io.SeekStart); err != nil {
 		return err
 	}
-	return sendValue(w, r, from, end-start, fmt.Sprintf("bytes %d-%d/%d", start, end-1, size))
+	return sendValue(w, r, from, end-start, c.Type, fmt.Sprintf("bytes %d-%d/%d", start, end-1, size))
 }
 
 // parseRange returns the half-open interval of a header with one range of bytes. Any other header
@@ -142,7 +172,7 @@ func parseRange(header string, size int64) (start, end int64, ok bool) {
 
 // sendValue sends size bytes. It reads the first of them before it responds, so that a missing chunk
 // there still gets a status. A later error aborts the connection.
-func sendValue(w *responseWriter, r *http.Request, from io.Reader, size int64, contentRange string) error {
+func sendValue(w *responseWriter, r *http.Request, from io.Reader, size int64, mediaType, contentRange string) error {
 	if r.Method == http.MethodHead {
 		from = http.NoBody
 	}
@@ -151,6 +181,7 @@ func sendValue(w *responseWriter, r *http.Request, from io.Reader, size int64, c
 		return err
 	}
 	w.setBodyHeaders(typeOctets, nil)
+	setTypeHeaders(w, r, mediaType)
 	w.setHeader("Content-Length", strconv.FormatInt(size, 10))
 	if size > kv.MaxValueBytes {
 		w.setHeader("X-Accel-Buffering", "no") // without this, nginx spools the value to its disk

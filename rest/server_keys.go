@@ -30,8 +30,11 @@ func keyOf(r *http.Request) string {
 // The values of a bag are a JSON array.
 func (s *Server) getKey(w *responseWriter, r *http.Request) error {
 	siblings, err := boolParam(r, "siblings")
-	if err != nil {
+	switch {
+	case err != nil:
 		return err
+	case hasParam(r, paramSibling):
+		return getSibling(w, r)
 	}
 	e, stream, err := s.readKey(w, r, !siblings)
 	if stream != nil {
@@ -58,7 +61,7 @@ func (s *Server) getKey(w *responseWriter, r *http.Request) error {
 	case siblings:
 		return writeEntry(w, r, e)
 	case stream != nil:
-		return sendRange(w, r, stream, e.Content.Size, tag)
+		return sendRange(w, r, stream, *e.Content, tag)
 	case len(e.Values) > 0:
 		return writeJSON(w, newValuesJSON(e.Values))
 	default:
@@ -72,7 +75,7 @@ func setEntryHeaders(w *responseWriter, e kv.Entry, tag string) {
 		w.setHeader("Etag", tag)
 	}
 	if e.Content != nil {
-		w.setHeader(headerContent, e.Content.Hash)
+		setContentHeaders(w, e.Content)
 	}
 	if e.Type != "" {
 		w.setHeader(headerType, string(e.Type))
@@ -118,8 +121,8 @@ func (s *Server) putKey(w *responseWriter, r *http.Request) error {
 		return valueio.PreferNoTable(r.Context(), w.store(), r.PathValue("table"), err)
 	}
 	table, key := r.PathValue("table"), strings.Clone(keyOf(r)) // so that the stored key does not pin the request line
-	return s.writeKey(w, r, key, func(ctx context.Context, opts []kv.WriteOption) (kv.Written, error) {
-		return w.store().Put(ctx, table, []kv.KV{{Key: key, Value: value, Expires: expires}}, withBase(opts, base)...)
+	return s.putTyped(w, r, key, func(ctx context.Context, mediaType string, opts []kv.WriteOption) (kv.Written, error) {
+		return w.store().Put(ctx, table, []kv.KV{{Key: key, Value: value, Expires: expires, ContentType: mediaType}}, withBase(opts, base)...)
 	})
 }
 

@@ -144,7 +144,7 @@ func (s *Server) getPlain(w *responseWriter, r *http.Request, key string, c plai
 		w.WriteHeader(http.StatusNotModified)
 		return nil
 	}
-	return sendValue(w, r, v, v.Entry.Content.Size, "")
+	return sendValue(w, r, v, v.Entry.Content.Size, "", "")
 }
 
 func (s *Server) putPlain(w *responseWriter, r *http.Request, key string, holds valueio.Condition) error {

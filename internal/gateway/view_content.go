@@ -29,6 +29,18 @@ func (v View) OpenValue(ctx context.Context, table, key string) (io.ReadSeekClos
 	return v.gateway.store.OpenValue(ctx, table, key)
 }
 
+// OpenSibling implements [kv.SiblingOpener].
+func (v View) OpenSibling(ctx context.Context, table, key, dot string) (io.ReadSeekCloser, error) {
+	if err := v.check(Get, table); err != nil {
+		return nil, err
+	}
+	store, ok := v.gateway.store.ContentStore.(kv.SiblingOpener)
+	if !ok {
+		return nil, ErrNotImplemented
+	}
+	return store.OpenSibling(ctx, table, key, dot)
+}
+
 // ContentStatus implements [kv.ContentStore].
 func (v View) ContentStatus(ctx context.Context) ([]kv.ContentStatus, error) {
 	if err := v.check(ContentStatus); err != nil {

@@ -34,6 +34,7 @@ type trapStore struct {
 	kv.Resumer
 	kv.Scanner
 	kv.ShardManager
+	kv.SiblingOpener
 	kv.TableAlterer
 	kv.Transactor
 	kv.Transformer
@@ -108,7 +109,7 @@ func requirements() []requirement {
 	return []requirement{
 		{"read: [t]", []string{"admin: [other]"}, []string{
 			"Get", "GetMany", "Match", "Scan", "Page", "Count", "Explain", "Watch", "WatchSince", "Subscribe", "CallQuery", "Table", "Shadow",
-			"OpenValue", "CheckContent", "Shards", "ScanRedis",
+			"OpenValue", "OpenSibling", "CheckContent", "Shards", "ScanRedis",
 		}},
 		{"write: [t]", []string{"read: ['*'], admin: [other]"}, []string{
 			"PutFrom", "Put", "Delete", "Remove", "DeleteMatching", "Incr", "Expire", "Persist", "CallCommand", "CreateTable", "ClearTable", "Settle",

@@ -6,7 +6,11 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/internal/content/ref"
+	"github.com/kvnode/kvnode/internal/mediatype"
 )
+
+// contentTypesRelease is the protocol release that added media types to content tables.
+const contentTypesRelease = 13
 
 // Chunk is a part of a value of a content table. It occurs once in each table that uses it, before
 // the first entry that does.
@@ -70,6 +74,9 @@ func (p *validator) acceptContent(r Record) error {
 // checkChunked validates an entry, all of whose chunks must have come before it.
 func (p *validator) checkChunked(e *Entry) error {
 	for _, v := range e.Versions {
+		if normal, _ := mediatype.Normalize(v.ContentType); normal != v.ContentType || v.Deleted && normal != "" {
+			return fmt.Errorf("the key %.64q has the content type %.64q", e.Key, v.ContentType)
+		}
 		if v.Chunked == nil {
 			continue
 		}

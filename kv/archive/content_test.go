@@ -44,6 +44,29 @@ func TestContentTablesStayReadable(t *testing.T) {
 	require.EqualValues(t, 1+6+160, contents.Tables[0].Bytes)
 }
 
+func TestContentTypesStayReadable(t *testing.T) {
+	t.Parallel()
+	records := contentRecords()
+	versions := records[3].ContentEntry.Versions
+	records[0].Head.Release, versions[0].ContentType, versions[1].ContentType = 13, "text/plain; charset=utf-8", "image/png"
+	name := filepath.Join("testdata", "v1.4-types.kvnode")
+	if *rewrite {
+		file, _ := write(t, records)
+		require.NoError(t, os.WriteFile(name, file, 0o600))
+	}
+	file, err := os.ReadFile(name)
+	require.NoError(t, err)
+	require.True(t, bytes.HasPrefix(file, []byte("kvnode backup 1.4\n")))
+	got, err := read(file)
+	require.NoError(t, err)
+	require.Equal(t, records, got)
+
+	versions[1].ContentType = "image/png\r\n"
+	file, _ = write(t, records)
+	_, err = read(file)
+	require.ErrorIs(t, err, kv.ErrBadBackup)
+}
+
 func TestContentRecordsMustComeInOrder(t *testing.T) {
 	t.Parallel()
 	r, other := contentRecords(), &archive.Table{Name: "other"}

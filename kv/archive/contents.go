@@ -36,6 +36,8 @@ type TableContents struct {
 	Indexes int `json:"indexes,omitempty"`
 	// Merge is the merge mode of Handler, if the archive records one.
 	Merge kv.MergeMode `json:"merge,omitempty"`
+	// HasContentTypes reports that some value of a content table has a media type.
+	HasContentTypes bool `json:"has_content_types,omitempty"`
 }
 
 // PluginContents describes one module of an archive.
@@ -99,6 +101,7 @@ func (t *TableContents) add(e Entry) {
 	}
 	t.Bytes += int64(len(e.Key))
 	for _, v := range e.Versions {
+		t.HasContentTypes = t.HasContentTypes || v.ContentType != ""
 		if t.Bytes += int64(len(v.Value)); v.Chunked != nil {
 			t.Bytes += v.Chunked.Size
 		}

@@ -22,7 +22,8 @@
 // Content tables come last, in records of their own. An archive that has one raises its minor
 // version by one, as in "kvnode backup 1.3". One that records a merge mode raises it by two instead.
 // An older reader may skip the mode: no value depends on it, since a resolved key of a three-way table
-// is stored as its result.
+// is stored as its result. The same version is written if a content table may have media types. An older
+// reader restores its values without them.
 package archive
 
 import (
@@ -123,7 +124,7 @@ func (h Head) versionLine() []byte {
 		major, minor = watchPreviousMajor, 0
 	}
 	switch {
-	case h.HasMergeModes:
+	case h.HasMergeModes, h.HasContentTables && h.Release >= contentTypesRelease:
 		minor += 2
 	case h.HasContentTables:
 		minor++
@@ -207,6 +208,8 @@ type Version struct {
 	Expires int64 `cbor:"4,keyasint,omitempty"`
 	// Chunked may replace Value in a ContentEntry. Since version 1.3.
 	Chunked *Chunked `cbor:"5,keyasint,omitempty"`
+	// ContentType is the media type of a value in a ContentEntry, or empty. Since version 1.4.
+	ContentType string `cbor:"6,keyasint,omitempty"`
 }
 
 // End returns the expiry time, or the zero time if there is none.
@@ -300,5 +303,5 @@ func (v Version) Equals(w Version) bool {
 	if isChunked(v) != isChunked(w) || isChunked(v) && !bytes.Equal(v.Chunked.Chunks, w.Chunked.Chunks) {
 		return false
 	}
-	return v.Deleted == w.Deleted && v.Expires == w.Expires && bytes.Equal(v.Value, w.Value)
+	return v.Deleted == w.Deleted && v.Expires == w.Expires && v.ContentType == w.ContentType && bytes.Equal(v.Value, w.Value)
 }

@@ -6,6 +6,7 @@
 //   - call.go has call and query, and call_all.go has 'call --all'.
 //   - scan_index.go has the flags that read an index, and bag.go has 'del --value' and prints a
 //     bag's values.
+//   - files.go has 'put --content-type' and 'get --sibling', and stream.go transfers large values.
 //   - printer.go prints a stream of entries as a table, as JSON lines or as CSV.
 //   - The import files implement 'put --from'.
 //

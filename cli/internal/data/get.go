@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -29,6 +30,7 @@ func (sh *commands) getCommand() *cli.Command {
 			"quote or is not printable text.",
 		Flags: shell.WithReadFlags(
 			&cli.BoolFlag{Name: "siblings", Usage: "also print all versions of the key, its context and its remaining time to live"},
+			siblingFlag(),
 			&cli.BoolFlag{Name: "number", Usage: "print the value as a counter, as maintained by 'kvnode incr'"},
 		),
 		Action: sh.get,
@@ -42,6 +44,9 @@ func (sh *commands) get(c *cli.Context) error {
 	}
 	if c.Bool("number") && c.Bool("siblings") {
 		return shell.Usagef("--number and --siblings cannot be used together")
+	}
+	if c.IsSet("sibling") {
+		return sh.getSibling(c, args[0], args[1:])
 	}
 	if len(args) > 2 {
 		return sh.getMany(c, args[0], args[1:])
@@ -104,9 +109,12 @@ func (sh *commands) showEntry(c *cli.Context, e kv.Entry) error {
 		}
 		return sh.Show(c, numberJSON{entryJSON: newEntryJSON(e), Number: n}, func(w *shell.TableWriter) { w.Row(n) })
 	case isWhole:
+		defer sh.NoteOmittedSiblings(c.Args().First(), e.Key, e.Siblings)
 		return sh.Show(c, newEntryJSON(e), func(w *shell.TableWriter) { fillEntry(w, e) })
 	case valueio.IsOmitted(e.Value, e.Content):
-		return sh.download(c, c.Args().First(), e)
+		return sh.download(c, c.Args().First(), e.Key, e.Content.Size, func(ctx context.Context, client *rest.Client) (io.ReadSeekCloser, error) {
+			return client.OpenValue(ctx, c.Args().First(), e.Key)
+		})
 	case len(e.Values) > 0:
 		return sh.showValues(e.Values)
 	default:
@@ -147,6 +155,7 @@ func fillEntry(w *shell.TableWriter, e kv.Entry) {
 	}
 	if e.Content != nil {
 		w.Row("content", e.Content.Hash)
+		w.OptionalRow("content type", shell.Printable(e.Content.Type))
 	}
 	w.Row("context", e.Context)
 	w.OptionalRow("conflict", e.Conflict)

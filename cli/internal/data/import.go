@@ -38,6 +38,9 @@ func (sh *commands) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 	if err != nil {
 		return err
 	}
+	if c.IsSet("content-type") {
+		return shell.Usagef("--content-type is for one value: omit it, or run 'kvnode put TABLE KEY - < FILE' with it")
+	}
 	layout, err := sh.layoutOf(c)
 	if err != nil {
 		return err

@@ -199,6 +199,9 @@ func (t *csvTable) checkHeader() error {
 	}
 	t.needed = 1 + max(t.firstOf(roleKey, roleKeyBase64), t.firstOf(roleValue, roleValueBase64))
 	t.isExport = t.has(roleKeyBase64) && t.has(roleValueBase64)
+	if i := slices.Index(t.names, string(roleContentType)); t.isExport && i >= 0 && t.header.roles[i] == roleSkipped && !t.isSkipped(t.names[i]) {
+		t.header.roles[i] = roleContentType
+	}
 	return nil
 }
 

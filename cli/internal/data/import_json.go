@@ -182,7 +182,7 @@ func (r *jsonRow) setField(name string, as role, raw []byte) error {
 	return nil
 }
 
-// noteContent recognizes the hash and size that a content table lists. Anything else of that name is
+// noteContent recognizes the hash, size and type that a content table lists. Anything else of that name is
 // one of the user's own fields.
 func (r *jsonRow) noteContent(raw []byte) {
 	if c := new(kv.Content); strictjson.Decode(raw, c) == nil && c.Hash != "" {

@@ -39,6 +39,8 @@ const (
 	// silently drop what the file's author intended.
 	roleMaybeExpiry role = "expiry"
 	roleCondition   role = "condition"
+	// roleContentType exists only in an export as CSV.
+	roleContentType role = "content_type"
 	// The remaining roles exist only in JSON.
 	roleValues   role = "values"
 	roleSiblings role = "siblings"
@@ -197,6 +199,12 @@ func foldName(name string) string {
 		return name
 	}
 	return name[:1] + strings.Join(strings.FieldsFunc(name[1:], func(r rune) bool { return r == '_' || r == '-' || r == ' ' }), "")
+}
+
+// isSkipped reports whether --skip-column names a column.
+func (l *layout) isSkipped(name string) bool {
+	r, isNamed := l.roles[foldName(name)]
+	return isNamed && r == roleSkipped
 }
 
 // columnOf returns the name of the column that has a role.

@@ -108,6 +108,8 @@ func (r *importRow) setOption(name string, as role, text string) (err error) {
 		if text != "0" {
 			r.entry.TTLMillis = 1
 		}
+	case roleContentType:
+		r.entry.Content = &kv.Content{Type: text}
 	case roleMaybeExpiry:
 		r.maybeExpiry = name
 	case roleCondition:

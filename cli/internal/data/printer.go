@@ -88,6 +88,9 @@ func (p *entryPrinter) addAll(ctx context.Context, client *rest.Client, table st
 }
 
 func (p *entryPrinter) add(e kv.Entry) error {
+	if p.csv != nil && p.rows == 0 {
+		p.csv.hasTypes = e.Content != nil
+	}
 	p.header()
 	switch p.rows++; {
 	case p.json:
@@ -144,6 +147,8 @@ type csvPrinter struct {
 	out      *bufio.Writer // keeps its first error for Flush
 	keysOnly bool
 	withBOM  bool
+	// hasTypes adds the column of media types, for a content table.
+	hasTypes bool
 	// conflicts counts the entries whose siblings are left out.
 	conflicts int
 }
@@ -160,7 +165,7 @@ func (p *csvPrinter) header() {
 		_ = p.row(string(roleKey), string(roleKeyBase64))
 		return
 	}
-	_ = p.row(string(roleKey), string(roleValue), string(roleExpires), string(rolePersistent), string(roleKeyBase64), string(roleValueBase64))
+	_ = p.entryRow(string(roleContentType), string(roleKey), string(roleValue), string(roleExpires), string(rolePersistent), string(roleKeyBase64), string(roleValueBase64))
 }
 
 func (p *csvPrinter) add(e kv.Entry) error {
@@ -185,11 +190,19 @@ func (p *csvPrinter) add(e kv.Entry) error {
 	}
 	for _, raw := range valuesOf(e) {
 		value, valueBase64 := cellsOf(string(raw))
-		if err := p.row(key, value, expires, persistent, keyBase64, valueBase64); err != nil {
+		if err := p.entryRow(csvfile.Guard(shell.Printable(e.Content.MediaType())), key, value, expires, persistent, keyBase64, valueBase64); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// entryRow writes cells, followed by the media type if there is a column for it.
+func (p *csvPrinter) entryRow(mediaType string, cells ...string) error {
+	if p.hasTypes {
+		cells = append(cells, mediaType)
+	}
+	return p.row(cells...)
 }
 
 func (p *csvPrinter) row(cells ...string) error {

@@ -38,26 +38,42 @@ func (sh *commands) putValue(c *cli.Context, table, key, arg string, opts []rest
 	})
 }
 
+// opener opens a value for download.
+type opener func(context.Context, *rest.Client) (io.ReadSeekCloser, error)
+
 // download copies a value to stdout. It shows its progress only if that is a file, because a
 // program at the end of a pipe may write to the same terminal.
-func (sh *commands) download(c *cli.Context, table string, e kv.Entry) error {
-	if shell.IsTerminal(sh.Stdout) {
-		return shell.Usagef("the value has %d bytes, too many for a terminal: redirect the output to a file", e.Content.Size)
+func (sh *commands) download(c *cli.Context, table, key string, size int64, open opener) error {
+	if shell.IsTerminal(sh.Stdout) && size > kv.MaxValueBytes {
+		return shell.Usagef("the value has %d bytes, too many for a terminal: redirect the output to a file", size)
 	}
 	return sh.Transfer(c, func(ctx context.Context, client *rest.Client) error {
 		bar := shell.StartCounter(nil, 0, nil)
 		if _, isFile := shell.SizeOf(sh.Stdout); isFile {
-			bar = sh.NewByteCounter("downloading", e.Content.Size)
+			bar = sh.NewByteCounter("downloading", size)
 		}
 		defer bar.Stop()
-		from, err := client.OpenValue(ctx, table, e.Key)
+		from, err := open(ctx, client)
 		if err == nil {
-			_, err = io.Copy(sh.Stdout, &shell.CountingReader{Reader: from, Bar: bar})
+			err = sh.copyValue(&shell.CountingReader{Reader: from, Bar: bar})
 			_ = from.Close() // it was only read
 		}
 		if err != nil {
-			return &shell.KeyError{Step: fmt.Sprintf("get %s from %s", shell.Quoted(e.Key), shell.Quoted(table)), Table: table, Key: e.Key, Err: err}
+			return &shell.KeyError{Step: fmt.Sprintf("get %s from %s", shell.Quoted(key), shell.Quoted(table)), Table: table, Key: key, Err: err}
 		}
 		return nil
 	})
+}
+
+// copyValue is showValue for a reader. Only a terminal needs the value in memory.
+func (sh *commands) copyValue(from io.Reader) error {
+	if !shell.IsTerminal(sh.Stdout) {
+		_, err := io.Copy(sh.Stdout, from)
+		return err
+	}
+	value, err := valueio.ReadAll(from)
+	if err != nil {
+		return err
+	}
+	return sh.showValue(value)
 }

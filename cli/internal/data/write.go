@@ -49,6 +49,7 @@ func (sh *commands) putCommand() *cli.Command {
 		Flags: append(writeFlags(
 			&cli.BoolFlag{Name: "if-absent", Usage: "write only if the key is absent"},
 			&cli.StringFlag{Name: "ttl", Usage: "time to live, as a `DURATION`: " + shell.TTLValues, DefaultText: "the table's"},
+			contentTypeFlag(),
 		), importFlags()...),
 		Action: sh.put,
 	}, "kvnode put carts alice 2 --ack one", "kvnode put carts --from carts.jsonl")
@@ -92,6 +93,9 @@ func (sh *commands) put(c *cli.Context) error {
 		return err
 	}
 	table, key := args[0], args[1]
+	if opts, err = withContentType(c, key, opts); err != nil {
+		return err
+	}
 	return sh.putValue(c, table, key, args[2], opts, func(written kv.Written, err error) error {
 		hint := ""
 		if errors.Is(err, kv.ErrValueTooLarge) {

@@ -21,6 +21,9 @@ func FillVersions(w *TableWriter, versions []kv.Version) {
 // FillVersion writes the rows of one version.
 func FillVersion(w *TableWriter, name string, v kv.Version) {
 	w.Row(name, VersionCell(v))
+	if mediaType := v.Content.MediaType(); mediaType != "" {
+		w.Row("", "type "+Cell(mediaType))
+	}
 	if v.Time.Unix() > 0 { // strong tables record no write time, nor does the base of a late edit
 		w.Row("", "written "+v.Time.Format(time.RFC3339Nano)+", "+v.Dot)
 	}

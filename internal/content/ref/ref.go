@@ -13,6 +13,8 @@
 // That leaves the values of an ordinary table that merges with a content table after a network
 // split. Against those, the marker is a random secret of the cluster: a node hides everything that
 // has the form of a reference, but follows a reference only if it knows the marker.
+//
+// typed.go describes how a value is stored with its media type.
 package ref
 
 import (
@@ -97,8 +99,14 @@ func IsInline(value []byte) bool {
 	return len(value) <= MaxInlineBytes && !bytes.HasPrefix(value, []byte(prefix))
 }
 
-// Parse decodes a stored value, or returns false if it is inline. The result shares its bytes.
+// Parse decodes a stored value with or without a type, or returns false if the value is inline. The
+// result shares its bytes.
 func Parse(stored []byte) (Reference, bool) {
+	untyped, _ := CutType(stored)
+	return parse(untyped)
+}
+
+func parse(stored []byte) (Reference, bool) {
 	if len(stored) < chunksAt || string(stored[:markerAt]) != prefix {
 		return Reference{}, false
 	}
@@ -109,9 +117,10 @@ func Parse(stored []byte) (Reference, bool) {
 	return r, r.IsValid()
 }
 
-// Is reports whether a stored value has the form of a reference.
+// Is reports whether a stored value has the form of a reference, as every value with a type has. Clients
+// must not see such bytes.
 func Is(stored []byte) bool {
-	_, ok := Parse(stored)
+	_, ok := parse(stored)
 	return ok
 }
 

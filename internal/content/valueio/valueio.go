@@ -26,6 +26,14 @@ type Opened struct {
 	Entry kv.Entry
 }
 
+// Content serves kv.ContentOf.
+func (o Opened) Content() *kv.Content { return o.Entry.Content }
+
+// NeedsContentTable refuses a feature for a table of another kind.
+func NeedsContentTable(feature, table string) error {
+	return fmt.Errorf("%w: %s is not a content table: %s needs a table with --copies", kv.ErrUnsupported, table, feature)
+}
+
 // FromBytes returns a reader of a value in memory.
 func FromBytes(value []byte) io.ReadSeekCloser { return inMemory{bytes.NewReader(value)} }
 

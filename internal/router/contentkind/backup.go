@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/content/ref"
 	"github.com/kvnode/kvnode/internal/content/source"
+	"github.com/kvnode/kvnode/internal/mediatype"
 	"github.com/kvnode/kvnode/internal/router"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
@@ -95,6 +96,8 @@ func (b tableBackup) writeEntry(ctx context.Context, e archive.Entry) error {
 	for i := range e.Versions {
 		v := &e.Versions[i]
 		r, isChunked, err := b.link.reference(v.Value)
+		v.Value, v.ContentType = ref.CutType(v.Value)
+		v.ContentType, _ = mediatype.Normalize(v.ContentType) // as in hideValue
 		if isChunked {
 			v.Value, v.Chunked = nil, &archive.Chunked{Hash: r.Hash, Size: r.Size, Chunks: r.Chunks}
 			err = b.writeChunks(ctx, r)

@@ -7,16 +7,21 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/internal/content/ref"
+	"github.com/kvnode/kvnode/internal/mediatype"
 	"github.com/kvnode/kvnode/kv"
 )
 
-// hideValue returns what a client sees of a stored value: nil in place of a reference, and the hash
-// and size in any case.
+// hideValue returns what a client sees of a stored value: nil in place of a reference, and the hash,
+// size and type in any case.
 func (k *Kind) hideValue(stored []byte) ([]byte, *kv.Content) {
+	value, mediaType := ref.CutType(stored)
+	mediaType, _ = mediatype.Normalize(mediaType) // a value from an ordinary table of the same name may have any
 	if r, ok := ref.Parse(stored); ok {
-		return nil, &kv.Content{Hash: r.Hash.String(), Size: r.Size}
+		return nil, &kv.Content{Hash: r.Hash.String(), Size: r.Size, Type: mediaType}
 	}
-	return stored, k.contentOf(stored)
+	c := k.contentOf(value)
+	c.Type = mediaType
+	return value, c
 }
 
 func (k *Kind) contentOf(value []byte) *kv.Content {

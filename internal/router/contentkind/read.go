@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"slices"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/content/ref"
@@ -34,7 +35,8 @@ func (l *Link) open(ctx context.Context, stored []byte) (io.ReadSeekCloser, erro
 	case err != nil:
 		return nil, err
 	case !isChunked:
-		return valueio.FromBytes(stored), nil
+		value, _ := ref.CutType(stored)
+		return valueio.FromBytes(value), nil
 	}
 	n, err := l.start()
 	if err != nil {
@@ -48,7 +50,8 @@ func (l *Link) load(ctx context.Context, stored []byte) ([]byte, error) {
 	r, isChunked := ref.Parse(stored)
 	switch {
 	case !isChunked:
-		return stored, nil
+		value, _ := ref.CutType(stored)
+		return value, nil
 	case r.Size > kv.MaxValueBytes:
 		return nil, valueio.ErrNeedsStream
 	}
@@ -100,6 +103,27 @@ func (t *Table) OpenValue(ctx context.Context, table, key string) (io.ReadSeekCl
 		return nil, err
 	}
 	return valueio.Opened{ReadSeekCloser: from, Entry: t.link.kind.hideEntry(e)}, nil
+}
+
+// OpenSibling opens one version of a key. The result is a valueio.Opened, whose entry has only the key
+// and the Content of that version.
+func (t *Table) OpenSibling(ctx context.Context, table, key, dot string) (io.ReadSeekCloser, error) {
+	e, err := t.link.engine.Get(source.WithReferences(ctx), table, key)
+	if err != nil && len(e.Siblings) == 0 { // readers may see a delete, while another sibling has a value
+		return nil, err
+	}
+	i := slices.IndexFunc(e.Siblings, func(v kv.Version) bool { return v.Dot == dot })
+	switch {
+	case i < 0:
+		return nil, fmt.Errorf("%w: the key has no sibling with the dot %.64q: read its siblings again", kv.ErrNotFound, dot)
+	case e.Siblings[i].Deleted:
+		return nil, fmt.Errorf("%w: this sibling is a delete, and has no value", kv.ErrNotFound)
+	}
+	from, err := t.link.open(ctx, e.Siblings[i].Value)
+	if err != nil {
+		return nil, err
+	}
+	return valueio.Opened{ReadSeekCloser: from, Entry: kv.Entry{Key: key, Content: t.link.kind.hideVersion(e.Siblings[i]).Content}}, nil
 }
 
 // GetMany implements router.Backend. It loads chunked values as long as they fit into

@@ -19,7 +19,12 @@ import (
 )
 
 // CheckRestore implements router.Kind. The engine checks and creates content tables like its others.
-func (*Kind) CheckRestore(context.Context, archive.TableContents, kv.RestoreMode) error { return nil }
+func (k *Kind) CheckRestore(_ context.Context, t archive.TableContents, _ kv.RestoreMode) error {
+	if t.HasContentTypes {
+		return k.link.Load().source.CheckTypes()
+	}
+	return nil
+}
 
 // PrepareRestore implements router.Kind. It makes sure that the chunk store can be opened.
 func (k *Kind) PrepareRestore(context.Context) error {
@@ -137,13 +142,15 @@ func sizeOf(e *archive.Entry) (size int) {
 func (r *tableRestore) convert(ctx context.Context, p openPut, e archive.Entry) (err error) {
 	there, _ := p.link.engine.Get(source.WithReferences(ctx), r.count.Name, string(e.Key)) // usually it is absent
 	for i := 0; err == nil && i < len(e.Versions); i++ {
-		switch v := &e.Versions[i]; {
+		v := &e.Versions[i]
+		switch {
 		case v.Chunked != nil:
 			v.Value = p.referenceTo(v.Chunked, there.Siblings)
 			err = p.reuse(ctx, v.Value)
 		case ref.Is(v.Value):
 			v.Value, err = p.store(ctx, v.Value)
 		}
+		v.Value = ref.WithType(v.Value, v.ContentType)
 	}
 	return err
 }
@@ -153,7 +160,7 @@ func (r *tableRestore) convert(ctx context.Context, p openPut, e archive.Entry) 
 func (p openPut) referenceTo(value *archive.Chunked, siblings []kv.Version) []byte {
 	for _, v := range siblings {
 		if r, isChunked, _ := p.link.reference(v.Value); isChunked && bytes.Equal(r.Chunks, value.Chunks) {
-			return v.Value
+			return r.Encode() // without the sibling's type
 		}
 	}
 	return ref.Reference{Marker: p.marker, Hash: value.Hash, Size: value.Size, Chunks: value.Chunks}.Encode()

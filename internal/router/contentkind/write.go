@@ -15,6 +15,7 @@ import (
 	"github.com/kvnode/kvnode/internal/content"
 	"github.com/kvnode/kvnode/internal/content/ref"
 	"github.com/kvnode/kvnode/internal/content/source"
+	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/internal/router"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
@@ -83,7 +84,7 @@ func (p openPut) reuse(ctx context.Context, stored []byte) error {
 // chunks, since only a handler could use it.
 func (p openPut) storeKV(ctx context.Context, item *kv.KV) (err error) {
 	if len(item.Siblings) == 0 {
-		item.Value, err = p.store(ctx, item.Value)
+		item.Value, err = p.storeTyped(ctx, item.Value, item.ContentType)
 		return err
 	}
 	if item.Base != nil && !ref.IsInline(item.Base.Value) {
@@ -91,7 +92,9 @@ func (p openPut) storeKV(ctx context.Context, item *kv.KV) (err error) {
 	}
 	item.Siblings = slices.Clone(item.Siblings)
 	for i := 0; i < len(item.Siblings) && err == nil; i++ {
-		item.Siblings[i].Value, err = p.store(ctx, item.Siblings[i].Value)
+		if v := &item.Siblings[i]; !v.Deleted && !valueio.IsOmitted(v.Value, v.Content) { // the engine refuses the latter
+			v.Value, err = p.storeTyped(ctx, v.Value, v.Content.MediaType())
+		}
 	}
 	return err
 }
@@ -103,7 +106,7 @@ func (t *Table) Put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOp
 	kvs, indexes := router.Deduplicate(kvs, func(item kv.KV) string { return item.Key })
 	keys := make([]string, len(kvs))
 	for i, item := range kvs {
-		keys[i] = item.Key
+		keys[i], kvs[i].ContentType = item.Key, cmp.Or(item.ContentType, o.ContentType)
 	}
 	write := func(p openPut) (kv.Written, error) {
 		stores, storing := errgroup.WithContext(ctx)
@@ -134,12 +137,16 @@ func (t *Table) PutFrom(ctx context.Context, table, key string, value io.Reader,
 
 // upload is a put of a streamed value, whose reference the callback writes.
 func (t *Table) upload(ctx context.Context, table, key string, value io.Reader, o kv.WriteOptions, write func(stored []byte) (kv.Written, error)) (kv.Written, error) {
+	mediaType, err := t.link.checkType(o.ContentType)
+	if err != nil {
+		return kv.Written{}, err // before any of the value is read
+	}
 	return t.put(ctx, table, []string{key}, o, func(p openPut) (kv.Written, error) {
 		stored, err := p.Upload(ctx, p.marker, value)
 		if err != nil {
 			return kv.Written{}, err
 		}
-		return write(stored)
+		return write(ref.WithType(stored, mediaType))
 	})
 }
 
@@ -156,7 +163,7 @@ func (t *Table) DeleteMatching(ctx context.Context, table string, p kv.Pattern, 
 	return t.link.engine.DeleteMatching(source.WithReferences(ctx), table, p, opts...)
 }
 
-// Update implements router.Backend.
+// Update implements router.Backend. The key keeps its media type, unless the options have another.
 func (t *Table) Update(ctx context.Context, table, key string, fn kv.UpdateFunc, o kv.WriteOptions) (kv.Written, error) {
 	return t.put(ctx, table, []string{key}, o, func(p openPut) (kv.Written, error) {
 		return t.link.engine.Update(source.WithReferences(ctx), table, key, func(stored kv.Entry) ([]byte, error) {
@@ -168,7 +175,7 @@ func (t *Table) Update(ctx context.Context, table, key string, fn kv.UpdateFunc,
 			if err != nil {
 				return nil, err
 			}
-			return p.store(ctx, value)
+			return p.storeTyped(ctx, value, cmp.Or(o.ContentType, e.Content.MediaType()))
 		}, withOptions(o))
 	})
 }
@@ -192,14 +199,17 @@ func (t *Table) Expire(ctx context.Context, table, key string, ttl time.Duration
 }
 
 // Resolve ends a conflict of the engine's journal. The engine writes only if the key still has the
-// versions of that conflict.
+// versions of that conflict. A new value gets the media type that all of them have.
 func (t *Table) Resolve(ctx context.Context, c kv.Conflict, r kv.Resolution) (kv.Written, error) {
 	e, _ := t.link.engine.Get(source.WithReferences(ctx), c.Table, c.Key) // after an error there is no conflict either
 	if e.Conflict != c.ID {
 		return kv.Written{}, kv.ErrNotOpen
 	}
 	return t.put(ctx, c.Table, []string{c.Key}, kv.WriteOptions{}, func(p openPut) (_ kv.Written, err error) {
-		if r.Value, err = p.store(ctx, r.Value); err == nil && r.Pick > 0 && r.Pick <= len(e.Siblings) {
+		switch {
+		case r.Value != nil:
+			r.Value, err = p.storeTyped(ctx, r.Value, commonType(e.Siblings))
+		case r.Pick > 0 && r.Pick <= len(e.Siblings):
 			err = p.reuse(ctx, e.Siblings[r.Pick-1].Value)
 		}
 		if err != nil {

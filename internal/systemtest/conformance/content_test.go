@@ -30,6 +30,20 @@ func contentVerbs() []verb {
 			return string(value), errors.Join(err, from.Close())
 		},
 	}, {
+		name: "read one sibling as a stream", method: "OpenSibling", want: "^apple$",
+		shared: func(f *fixture, s store) (any, error) {
+			e, err := f.node.Get(f.ctx, f.table, "a")
+			if err != nil {
+				return nil, err
+			}
+			from, err := s.OpenSibling(f.ctx, f.table, "a", e.Siblings[0].Dot)
+			if err != nil {
+				return nil, err
+			}
+			value, err := io.ReadAll(from)
+			return string(value), errors.Join(err, from.Close())
+		},
+	}, {
 		name: "find keys by content hash", method: "Scan", command: "content keys $TABLE " + apple, want: `^a(=apple|\n)$`,
 		shared: func(f *fixture, s store) (any, error) {
 			return collect(s.Scan(f.ctx, f.table, kv.Query{Content: apple}))

@@ -123,6 +123,7 @@ type store interface {
 	Modify(ctx context.Context, table, key string, fn kv.UpdateFunc, opts ...kv.WriteOption) (kv.Written, error)
 
 	OpenValue(ctx context.Context, table, key string) (io.ReadSeekCloser, error)
+	kv.SiblingOpener
 	CheckContent(ctx context.Context, table string) (kv.ContentCheck, error)
 
 	Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error)
