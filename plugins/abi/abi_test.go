@@ -47,6 +47,11 @@ func frames() map[string]abi.Frame {
 			Versions: []abi.Sibling{{Value: []byte("left"), Time: 4, Origin: 1}, {Value: []byte("right"), Time: 5, Origin: 2, Expires: 0x112233445566}},
 			Base:     &abi.Sibling{Value: []byte("trunk"), Time: 3, Origin: 9},
 		},
+		"config": {
+			Key: []byte("doc"), Now: 5, Seed: 2, Config: []byte(`{"/n":"sum"}`),
+			Versions: []abi.Sibling{{Value: []byte("left"), Time: 4, Origin: 1}, {Value: []byte("right"), Time: 5, Origin: 2, Expires: 0x112233445566}},
+			Base:     &abi.Sibling{Value: []byte("trunk"), Time: 3, Origin: 9},
+		},
 		"new": {
 			Key: []byte("doc"), Now: 5, Seed: 2, New: true,
 			Versions: []abi.Sibling{{Value: []byte("left"), Time: 4, Origin: 1}, {Value: []byte("right"), Time: 5, Origin: 2}},
@@ -102,6 +107,7 @@ func genFrame(t *rapid.T) abi.Frame {
 	} else {
 		f.New = rapid.Bool().Draw(t, "new")
 	}
+	f.Config = append(f.Config, blob.Draw(t, "config")...)
 	return f
 }
 
@@ -197,6 +203,30 @@ func TestDecodeOutputReadsWhatTheStatusUses(t *testing.T) {
 		got, err := decodeOutput(memory, 64, status)
 		require.NoError(t, err)
 		require.Equal(t, want, got)
+	}
+}
+
+func TestDecodeOutputReadsOverlaps(t *testing.T) {
+	memory := make([]byte, 256)
+	copy(memory[200:], "plum/a\n")
+	want := abi.Output{Status: abi.StatusSet, Value: []byte("plum"), NumOverlaps: 2, Overlaps: []byte("/a\n")}
+	abi.EncodeOutput(memory, want, 200)
+	abi.EncodeOverlaps(memory, want, 204)
+	got, err := decodeOutput(memory, 0, 1)
+	require.NoError(t, err)
+	require.Equal(t, want, got)
+}
+
+// Modules built with earlier JavaScript SDKs answer like this.
+func TestAValueThatIsAlsoTheReplyIsNotAListOfOverlaps(t *testing.T) {
+	memory := make([]byte, 256)
+	copy(memory[200:], "plum")
+	for _, value := range [][]byte{[]byte("plum"), nil} {
+		abi.EncodeOutput(memory, abi.Output{Status: abi.StatusSet, Value: value, Index: int(abi.StatusSet)}, 200)
+		abi.EncodeReply(memory, value, 200)
+		got, err := decodeOutput(memory, 0, 1)
+		require.NoError(t, err)
+		require.Equal(t, abi.Output{Status: abi.StatusSet, Value: value}, got)
 	}
 }
 

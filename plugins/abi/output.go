@@ -86,8 +86,12 @@ func EncodeOutput(frame []byte, o Output, ptr uint32) {
 // EncodeOverlaps adds the overlaps of a StatusSet to the header that EncodeOutput wrote; ptr is the
 // address of o.Overlaps, which the guest keeps alive too. It does nothing if there are none.
 func EncodeOverlaps(frame []byte, o Output, ptr uint32) {
-	if o.Status == StatusSet && o.NumOverlaps > 0 {
-		EncodeReply(frame, o.Overlaps, ptr)
-		binary.LittleEndian.PutUint32(frame[OffAux:], o.NumOverlaps)
+	if o.Status != StatusSet || o.NumOverlaps == 0 {
+		return
 	}
+	if len(o.Overlaps) == 0 {
+		ptr = ^binary.LittleEndian.Uint32(frame[OffOut:]) // an empty list must not equal an empty value
+	}
+	EncodeReply(frame, o.Overlaps, ptr)
+	binary.LittleEndian.PutUint32(frame[OffAux:], o.NumOverlaps)
 }

@@ -2,11 +2,7 @@
 
 package sdk
 
-import (
-	"unsafe"
-
-	"github.com/kvnode/kvnode/plugins/abi"
-)
+import "github.com/kvnode/kvnode/plugins/abi"
 
 // lastWrites keeps the last command's values alive until the host has read them.
 //
@@ -17,7 +13,7 @@ var lastWrites []abi.Write
 // packages command and query; plugins do not call it.
 func ServeCall(f Function, frame uint32) int32 {
 	defer trapOnPanic()
-	buf := unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(guest.frame))), 8*len(guest.frame))
+	buf := frameBytes()
 	status := abi.StatusDone
 	c, err := decodeCall(buf, frame)
 	if err == nil {
@@ -45,5 +41,3 @@ func decodeCall(buf []byte, addr uint32) (Call, error) {
 	}
 	return c, nil
 }
-
-func address(b []byte) uint32 { return uint32(uintptr(unsafe.Pointer(unsafe.SliceData(b)))) }

@@ -16,8 +16,8 @@ var guest struct {
 	handler Handler
 	// frame is the host's buffer. It is made of words, so that it is aligned.
 	frame []uint64
-	// output keeps the last verdict's bytes alive until the host has read them.
-	output []byte
+	// output and overlaps keep the last verdict's bytes alive until the host has read them.
+	output, overlaps []byte
 }
 
 // Handle makes h this module's handler. Call it from init.
@@ -35,15 +35,40 @@ func alloc(n uint32) uint32 {
 //go:wasmexport handle_conflict
 func handleConflict(frame uint32) int32 {
 	defer trapOnPanic()
-	buf := unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(guest.frame))), 8*len(guest.frame))
+	buf := frameBytes()
 	v, err := serve(guest.handler, buf, frame)
 	if err != nil {
 		v = Fail(err.Error())
 	}
-	guest.output = v.output.Value
-	abi.EncodeOutput(buf, v.output, uint32(uintptr(unsafe.Pointer(unsafe.SliceData(guest.output)))))
+	guest.output, guest.overlaps = v.output.Value, v.output.Overlaps
+	abi.EncodeOutput(buf, v.output, address(guest.output))
+	abi.EncodeOverlaps(buf, v.output, address(guest.overlaps))
 	return int32(v.output.Status)
 }
+
+// ServeConfigCheck runs check on the configuration in the frame at an address, and returns the
+// status. It implements the export of package config; plugins do not call it.
+func ServeConfigCheck(check func(config []byte) error, frame uint32) int32 {
+	defer trapOnPanic()
+	buf := frameBytes()
+	f, err := abi.Decode(buf, frame)
+	if err == nil {
+		err = check(f.Config)
+	}
+	if err == nil {
+		return int32(abi.StatusDone)
+	}
+	guest.output = []byte(err.Error())
+	abi.EncodeReply(buf, guest.output, address(guest.output))
+	return int32(abi.StatusRefused)
+}
+
+// frameBytes returns the host's buffer.
+func frameBytes() []byte {
+	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(guest.frame))), 8*len(guest.frame))
+}
+
+func address(b []byte) uint32 { return uint32(uintptr(unsafe.Pointer(unsafe.SliceData(b)))) }
 
 // trapOnPanic prints the panic value to standard error, where the node looks for a trap's reason,
 // and exits. The runtime's own panic handling needs a clock.

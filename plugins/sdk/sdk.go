@@ -29,6 +29,18 @@
 // The package compiles on every platform, so a handler can be tested with plain "go test": call it
 // with NewConflict, or through Run.
 //
+// # Configuration and overlaps
+//
+// A table can give its handler a configuration, which the handler finds in Conflict.Config. A module
+// accepts one only if it registers a check for it with package config:
+//
+//	func init() { config.Handle(func(text []byte) error { _, err := parseRules(text); return err }) }
+//
+// Where a handler has to choose between two changes, it should report the place, so that users can
+// find what lost:
+//
+//	return sdk.Set(merged).WithOverlaps("/title")
+//
 // # Functions
 //
 // A plugin registers its command with package command, and its query with package query. It needs
@@ -53,7 +65,9 @@ package sdk
 
 import (
 	"bytes"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/kvnode/kvnode/plugins/abi"
 )
@@ -82,6 +96,9 @@ type Conflict struct {
 	Now uint64
 	// Seed is the same on every node for the same conflict: seed random decisions with it.
 	Seed uint64
+	// Config is the table's handler configuration, or empty; valid during the call. It has passed the
+	// check that the module registered with package config.
+	Config []byte
 }
 
 // Size returns the combined size of the versions' values and the base, in bytes. A handler's fuel
@@ -127,13 +144,31 @@ func Fail(reason string) Verdict {
 	return Verdict{abi.Output{Status: abi.StatusError, Value: []byte(reason)}}
 }
 
-// String formats the verdict: keep, set "...", delete, pick 1, fail "...".
+// WithOverlaps returns v with further overlaps: places, such as JSON Pointers or line numbers, where
+// the handler had to choose between changes. It has no effect unless v is a Set. A place is counted
+// but not listed if it contains a line end, or if the list would exceed 4 KiB.
+func (v Verdict) WithOverlaps(places ...string) Verdict {
+	if v.output.Status != abi.StatusSet {
+		return v
+	}
+	list := slices.Clip(v.output.Overlaps) // other copies of v keep their list
+	for _, place := range places {
+		if len(list)+len(place) < abi.MaxOverlapBytes && !strings.Contains(place, "\n") {
+			list = append(append(list, place...), '\n')
+		}
+	}
+	v.output.Overlaps, v.output.NumOverlaps = list, v.output.NumOverlaps+uint32(len(places))
+	return v
+}
+
+// String formats the verdict: keep, set "...", delete, pick 1, fail "...". Overlaps follow a set:
+// set "..."; overlap "/a"; overlap "/b"; 2 more.
 func (v Verdict) String() string {
 	switch v.output.Status {
 	case abi.StatusKeep:
 		return "keep"
 	case abi.StatusSet:
-		return "set " + strconv.Quote(string(v.output.Value))
+		return "set " + strconv.Quote(string(v.output.Value)) + v.overlapsText()
 	case abi.StatusDelete:
 		return "delete"
 	case abi.StatusPick:
@@ -142,6 +177,19 @@ func (v Verdict) String() string {
 		return "fail " + strconv.Quote(string(v.output.Value))
 	}
 	return "status " + strconv.Itoa(int(v.output.Status))
+}
+
+func (v Verdict) overlapsText() string {
+	var text strings.Builder
+	unlisted := uint64(v.output.NumOverlaps)
+	for place := range strings.Lines(string(v.output.Overlaps)) {
+		text.WriteString("; overlap " + strconv.Quote(strings.TrimSuffix(place, "\n")))
+		unlisted--
+	}
+	if unlisted > 0 {
+		text.WriteString("; " + strconv.FormatUint(unlisted, 10) + " more")
+	}
+	return text.String()
 }
 
 // NewConflict makes a conflict for a test: the values, oldest first, each from another origin. Its
@@ -166,11 +214,17 @@ func (c Conflict) AsNew() Conflict {
 	return c
 }
 
+// WithConfig returns c with a handler configuration. It is for tests.
+func (c Conflict) WithConfig(config string) Conflict {
+	c.Config = []byte(config)
+	return c
+}
+
 // Run calls h the way a node does, for a test: c travels through the frame that a module receives,
 // and the verdict comes back through it. It returns an error for a verdict that a node would treat
 // as a trap.
 func Run(h Handler, c Conflict) (Verdict, error) {
-	frame := abi.Frame{Key: c.Key, Versions: c.Versions, Base: c.Base, New: c.New, Now: c.Now, Seed: c.Seed}
+	frame := abi.Frame{Key: c.Key, Versions: c.Versions, Base: c.Base, New: c.New, Now: c.Now, Seed: c.Seed, Config: c.Config}
 	memory := make([]byte, frame.Size())
 	frame.Encode(memory, 0)
 	v, err := serve(h, memory, 0)
@@ -178,13 +232,14 @@ func Run(h Handler, c Conflict) (Verdict, error) {
 		return Verdict{}, err
 	}
 	at := uint32(len(memory))
-	memory = append(memory, v.output.Value...)
+	memory = slices.Concat(memory, v.output.Value, v.output.Overlaps)
 	abi.EncodeOutput(memory, v.output, at)
+	abi.EncodeOverlaps(memory, v.output, at+uint32(len(v.output.Value)))
 	var out abi.Output
 	if err := out.Decode(memory, 0, int32(v.output.Status), len(c.Versions)); err != nil {
 		return Verdict{}, err
 	}
-	out.Value = bytes.Clone(out.Value)
+	out.Value, out.Overlaps = bytes.Clone(out.Value), bytes.Clone(out.Overlaps)
 	return Verdict{out}, nil
 }
 
@@ -197,5 +252,5 @@ func serve(h Handler, buf []byte, addr uint32) (Verdict, error) {
 	if h == nil {
 		return Fail("the module has no handler: call sdk.Handle in an init function"), nil
 	}
-	return h(Conflict{Key: f.Key, Versions: f.Versions, Base: f.Base, New: f.New, Now: f.Now, Seed: f.Seed}), nil
+	return h(Conflict{Key: f.Key, Versions: f.Versions, Base: f.Base, New: f.New, Now: f.Now, Seed: f.Seed, Config: f.Config}), nil
 }

@@ -2,6 +2,7 @@ package sdk_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -75,4 +76,31 @@ func ExampleRun() {
 	v, err := sdk.Run(newest, sdk.NewConflict("cart:42", "apple", "pear"))
 	fmt.Println(v.String(), err)
 	// Output: pick 1 <nil>
+}
+
+func TestRunPassesTheConfiguration(t *testing.T) {
+	echo := func(c sdk.Conflict) sdk.Verdict { return sdk.Set(c.Config) }
+	v, err := sdk.Run(echo, sdk.NewConflict("k", "a", "b").WithConfig("rules"))
+	require.NoError(t, err)
+	require.Equal(t, `set "rules"`, v.String())
+}
+
+func TestRunReturnsTheOverlapsOfASet(t *testing.T) {
+	plum := sdk.Set([]byte("plum"))
+	shared := plum.WithOverlaps("/a")
+	longest := strings.Repeat("x", abi.MaxOverlapBytes-1)
+	for want, v := range map[string]sdk.Verdict{
+		`set "plum"`:                             plum.WithOverlaps(),
+		`set "plum"; overlap "/a"; overlap ""`:   shared.WithOverlaps(""),
+		`set "plum"; overlap "/a"; overlap "/b"`: shared.WithOverlaps("/b"),
+		`set "plum"; overlap "/a"; 2 more`:       plum.WithOverlaps("two\nlines", "/a", longest),
+		`set "plum"; overlap "` + longest + `"`:  plum.WithOverlaps(longest),
+		`set ""; 1 more`:                         sdk.Set(nil).WithOverlaps("\n"),
+		"pick 1":                                 sdk.Pick(1).WithOverlaps("/a"),
+		`fail "no"`:                              sdk.Fail("no").WithOverlaps("/a"),
+	} {
+		got, err := sdk.Run(func(sdk.Conflict) sdk.Verdict { return v }, sdk.NewConflict("k", "a", "b"))
+		require.NoError(t, err)
+		require.Equal(t, want, got.String())
+	}
 }
