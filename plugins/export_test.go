@@ -62,3 +62,13 @@ func NumReused(m *Module) int {
 	}
 	return n
 }
+
+// Seed returns the seed that a handler gets for an input.
+func Seed(in Input) uint64 { return in.seed() }
+
+// HasLargeInstance reports whether the module keeps an idle instance for large calls.
+func HasLargeInstance(m *Module) bool {
+	m.large.mu.Lock()
+	defer m.large.mu.Unlock()
+	return len(m.large.idle) > 0 || m.large.hot.Load() != nil
+}

@@ -109,6 +109,7 @@ func TestFramesAboveTheFirstBufferAreDelivered(t *testing.T) {
 	} {
 		first := resolve(t, m, conflict("k", big, "pear"))
 		require.NotEmpty(t, first.Value, name)
+		require.False(t, m.Info().Configurable, "%s: only a module that opts in exports check_config", name)
 		require.Equal(t, first, resolve(t, m, conflict("k", big, "pear")), name)
 		require.Equal(t, "pear", string(resolve(t, m, conflict("k", "pear", "pear")).Value), name)
 	}
@@ -161,7 +162,7 @@ func TestTheHandlerSeesTheWholeFrame(t *testing.T) {
 		require.Equal(t, in.Versions, f.Versions)
 		require.Equal(t, in.Base, f.Base)
 		require.Equal(t, in.Versions[len(in.Versions)-1].Time, f.Now)
-		require.Zero(t, binary.LittleEndian.Uint64(v.Value[16:]), "arg is reserved")
+		require.Zero(t, binary.LittleEndian.Uint64(v.Value[16:]), "there is no configuration")
 	})
 }
 
