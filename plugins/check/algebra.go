@@ -89,9 +89,9 @@ func (k *checker) view(ctx context.Context, in plugins.Input) (view, error) {
 	return v, nil
 }
 
-// conflict returns a conflict of these versions, with the Key and New of in and no base.
+// conflict returns a conflict of these versions, with the Key, New and Config of in and no base.
 func conflict(in plugins.Input, versions ...plugins.Version) plugins.Input {
-	return plugins.Input{Key: in.Key, Versions: versions, New: in.New}
+	return plugins.Input{Key: in.Key, Versions: versions, New: in.New, Config: in.Config}
 }
 
 // spaced returns in with new, widely spaced timestamps, in the same order.

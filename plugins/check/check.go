@@ -71,6 +71,10 @@ type Config struct {
 	// Recorded are conflicts that a node has seen. Their expectations are ignored. All of them are
 	// tested for traps; the other properties use at most Runs of them.
 	Recorded []fixture.Case
+	// HandlerConfig is the handler configuration of generated conflicts. If it is empty, the required
+	// properties are tested with those of all given conflicts. The others depend on the rules that a
+	// configuration sets, so they are tested with the one that all given conflicts share, or with none.
+	HandlerConfig string
 	// Runs is the number of conflicts generated per property; default DefaultRuns. More take longer
 	// and find more.
 	Runs int
@@ -95,10 +99,13 @@ type Subject struct {
 	// Unreset is not reset between calls. Doubt returns any impurity that its host has detected.
 	Unreset fixture.Resolver
 	Doubt   func() error
+	// WithFuel returns a resolver with a higher fuel limit, to measure a call that ran out. The
+	// creator of the Subject closes it. WithFuel may be nil.
+	WithFuel func(ctx context.Context, fuel uint64) (fixture.Resolver, error)
 }
 
 // Run checks a module. It returns ErrConfig, or an error of package plugins if the module cannot be
-// loaded or run. A violated property is not an error; see Report.
+// loaded or run, or rejects a configuration. A violated property is not an error; see Report.
 func Run(ctx context.Context, module []byte, c Config) (Report, error) {
 	// The module is loaded several times, and compiled once.
 	dir, err := os.MkdirTemp("", "kvnode-check-")
@@ -137,18 +144,28 @@ func (h *hosts) run(ctx context.Context, c Config) (Report, error) {
 	return Examine(ctx, Subject{
 		Info: reused.Info(), Limits: reused.Limits(), Reused: reused, Interpreted: interpreted, Unreset: unreset, Doubt: unreset.Doubt,
 		Fresh: func(ctx context.Context) (fixture.Resolver, error) { return h.load(ctx, compiled, plugins.ResetStrict) },
+		WithFuel: func(ctx context.Context, fuel uint64) (fixture.Resolver, error) {
+			limits := h.limits
+			limits.Fuel, limits.FuelPerByte, limits.Reset = fuel, 0, plugins.ResetStrict
+			return h.loadWith(ctx, compiled, limits)
+		},
 	}, c)
 }
 
-// load loads the module in a host of its own.
+// load loads the module with the limits of the check and a reset mode.
 func (h *hosts) load(ctx context.Context, c plugins.Config, reset plugins.Reset) (*plugins.Module, error) {
+	limits := h.limits
+	limits.Reset = reset
+	return h.loadWith(ctx, c, limits)
+}
+
+// loadWith loads the module in a host of its own.
+func (h *hosts) loadWith(ctx context.Context, c plugins.Config, limits plugins.Limits) (*plugins.Module, error) {
 	host, err := plugins.NewHost(c)
 	if err != nil {
 		return nil, err
 	}
 	h.all = append(h.all, host)
-	limits := h.limits
-	limits.Reset = reset
 	return host.Load(ctx, h.module, limits)
 }
 
@@ -185,7 +202,11 @@ func Examine(ctx context.Context, s Subject, c Config) (Report, error) {
 	var fixtures, recorded []fixture.Case
 	c.Fixtures, fixtures = separate(c.Fixtures)
 	c.Recorded, recorded = separate(c.Recorded)
-	k := &checker{subject: s, config: c, corpus: newCorpus(c.Fixtures, c.Recorded, c.Runs)}
+	given, err := acceptedCorpus(ctx, s.Reused, &c)
+	if err != nil {
+		return Report{}, err
+	}
+	k := &checker{subject: s, config: c, corpus: given, costliestLimit: s.Limits.Fuel}
 	if err := k.examineHandler(ctx, &report); err != nil {
 		return Report{}, err
 	}
@@ -198,6 +219,27 @@ func Examine(ctx context.Context, s Subject, c Config) (Report, error) {
 	}
 	report.Fuel, report.Calls = k.fuelSummary(), k.calls
 	return report, nil
+}
+
+// acceptedCorpus returns the corpus of the given conflicts, apart from those that test the rejection
+// of a configuration. A handler may assume that its configuration has passed its check.
+func acceptedCorpus(ctx context.Context, r fixture.Resolver, c *Config) (*corpus, error) {
+	if err := fixture.CheckConfig(ctx, r, c.HandlerConfig); err != nil {
+		return nil, err
+	}
+	accepted, err := fixture.Accepted(ctx, r, c.Fixtures)
+	if err != nil {
+		return nil, err
+	}
+	recorded, err := fixture.Accepted(ctx, r, c.Recorded)
+	if err != nil {
+		return nil, err
+	}
+	given := newCorpus(accepted, recorded, c.Runs)
+	if c.HandlerConfig != "" {
+		given.configs = []string{c.HandlerConfig}
+	}
+	return given, nil
 }
 
 // separate returns the cases for the handler and those for functions. Unnamed ones are named after
@@ -248,12 +290,18 @@ type checker struct {
 	fuel        []uint64
 	interpreted uint64
 	calls       int
+	// costliest is the most fuel of those calls, and costliestLimit that call's limit. isTight means
+	// that one of them used more than half of its limit.
+	costliest, costliestLimit uint64
+	isTight                   bool
 	// spent is the total fuel of all calls.
 	spent uint64
 	// ratio is the largest ratio of a merged value's size to the size of its inputs.
 	ratio float64
 	// scale holds the measurements on large values.
 	scale []measurement
+	// need is the measurement of the largest values that the handler can merge, given enough fuel.
+	need measurement
 	// trap is the first trap seen while testing another property. exhausted is the first call that
 	// ran out of fuel.
 	trap, exhausted *trapCase
@@ -292,12 +340,21 @@ func (k *checker) call(ctx context.Context, in plugins.Input) (outcome, error) {
 	switch {
 	case err != nil:
 	case o.trap == "":
-		k.fuel = append(k.fuel, o.verdict.Fuel)
+		k.noteFuel(o.verdict.Fuel, k.subject.Limits.FuelFor(in.Size()))
 		k.ratio = max(k.ratio, ratioOf(in, o.verdict))
 	case o.exhausted && k.exhausted == nil:
 		k.exhausted = &trapCase{in, o.trap}
 	}
 	return o, err
+}
+
+// noteFuel records the fuel and the limit of a call that did not trap.
+func (k *checker) noteFuel(fuel, limit uint64) {
+	k.fuel = append(k.fuel, fuel)
+	k.isTight = k.isTight || fuel > limit/2
+	if fuel > k.costliest {
+		k.costliest, k.costliestLimit = fuel, limit
+	}
 }
 
 // minRatioBytes is the smallest conflict that counts towards ratio. In smaller ones, fixed overhead
@@ -330,7 +387,7 @@ func (k *checker) callOn(ctx context.Context, r fixture.Resolver, in plugins.Inp
 	v, err := r.Resolve(ctx, in)
 	o := outcome{verdict: v}
 	if trap, ok := errors.AsType[*plugins.Trap](err); ok {
-		o.verdict.Fuel, o.trap, o.exhausted, err = trap.Fuel, trap.Reason, trap.Fuel >= k.subject.Limits.Fuel, nil
+		o.verdict.Fuel, o.trap, o.exhausted, err = trap.Fuel, trap.Reason, trap.Fuel >= k.subject.Limits.FuelFor(in.Size()), nil
 	}
 	k.spent += o.verdict.Fuel
 	return o, err
@@ -345,8 +402,11 @@ func (k *checker) examine(ctx context.Context, l propertySpec) (Property, error)
 	}
 	limit := k.spent + maxPropertyFuel
 	for in := range l.inputs(k, newGenerator(k, l.name, k.config.Runs)) {
-		if k.spent > limit {
+		if k.spent > limit && l.name != propScale { // which has few inputs, and needs the largest
 			break
+		}
+		if !l.required && l.name != propFixtures {
+			in.Config = k.corpus.sharedConfig()
 		}
 		f, err := l.test(ctx, k, in)
 		if err != nil {

@@ -3,6 +3,7 @@ package check
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"github.com/kvnode/kvnode/plugins"
@@ -21,6 +22,8 @@ type corpus struct {
 	keys              [][]byte
 	values            [][]byte
 	known             map[string]struct{}
+	// configs are the distinct handler configurations for generated conflicts, which may include "".
+	configs []string
 	// expiries are the expiry times of the given versions.
 	expiries []uint64
 	// words holds the words of text values, by separator.
@@ -67,6 +70,9 @@ func (c *corpus) fillIfEmpty() {
 func (c *corpus) add(one fixture.Case) {
 	c.conflicts = append(c.conflicts, one.Input())
 	c.keys = append(c.keys, one.Key)
+	if !slices.Contains(c.configs, one.Config) {
+		c.configs = append(c.configs, one.Config)
+	}
 	for _, v := range one.Versions {
 		if !v.Deleted {
 			c.learn(v.Value)
@@ -81,6 +87,14 @@ func (c *corpus) add(one fixture.Case) {
 	if one.Want != nil && one.Want.Kind == plugins.Set {
 		c.learn(one.Want.Value)
 	}
+}
+
+// sharedConfig returns the only configuration, or nil if there are several.
+func (c *corpus) sharedConfig() []byte {
+	if len(c.configs) != 1 || c.configs[0] == "" {
+		return nil
+	}
+	return []byte(c.configs[0])
 }
 
 // learn adds a value and its parts.

@@ -184,13 +184,21 @@ func everyKind(k *checker, g *generator) iter.Seq[plugins.Input] {
 // conflict generates a conflict of n ordinary versions, with distinct values if possible. Half of
 // the conflicts have a new key, and the others an unknown base.
 func (g *generator) conflict(n int) plugins.Input {
-	in := plugins.Input{Key: pick(g.Rand, g.corpus.keys), Versions: make([]plugins.Version, n), New: g.oneIn(2)}
+	in := plugins.Input{Key: pick(g.Rand, g.corpus.keys), Versions: make([]plugins.Version, n), New: g.oneIn(2), Config: g.config()}
 	time := 1 + g.Uint64N(1<<g.IntN(60))
 	for i := range in.Versions {
 		in.Versions[i] = plugins.Version{Value: g.distinctValue(in.Versions[:i]), Time: time, Origin: g.Uint64(), Expires: g.expiry()}
 		time += 1 + g.Uint64N(1<<g.IntN(40))
 	}
 	return in
+}
+
+// config returns one of the handler configurations.
+func (g *generator) config() []byte {
+	if len(g.corpus.configs) <= 1 {
+		return g.corpus.sharedConfig()
+	}
+	return []byte(pick(g.Rand, g.corpus.configs))
 }
 
 // expiry returns an expiry time. It is always 0 unless a given version expires.

@@ -237,7 +237,7 @@ func (h *history) apply(ctx context.Context, result *state, i, round int) (findi
 	if e.value.Time < result.value.Time {
 		slices.Reverse(versions)
 	}
-	in := plugins.Input{Key: h.key, Versions: versions, Base: &e.base}
+	in := plugins.Input{Key: h.key, Versions: versions, Base: &e.base, Config: h.k.corpus.sharedConfig()}
 	v, err := h.k.view(ctx, in)
 	if err != nil {
 		return finding{}, err

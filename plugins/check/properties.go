@@ -62,8 +62,9 @@ func (f finding) expecting(in plugins.Input, want view) finding {
 	return f
 }
 
-// The names of the properties whose results are amended by checker.conclude.
+// The names of the properties that checker.examine or checker.conclude treats specially.
 const (
+	propFixtures = "fixtures"
 	propTraps    = "traps"
 	propFuel     = "fuel"
 	propScale    = "scale"
@@ -125,7 +126,7 @@ func requiredProperties() []propertySpec {
 func recommendedProperties() []propertySpec {
 	return []propertySpec{
 		{
-			name: "fixtures", inputs: fixtures, test: testFixture, noShrink: true,
+			name: propFixtures, inputs: fixtures, test: testFixture, noShrink: true,
 			rule: "each fixture gets its expected verdict",
 		},
 		{
@@ -189,6 +190,7 @@ func (k *checker) conclude(ctx context.Context, r *Report) error {
 			r.UsesBase = l.Count > 0
 		case propScale:
 			l.Note = k.scaleNote()
+			r.FuelPerByte, r.ValueBytes = k.need.fuelPerByte(), k.need.bytes
 		}
 	}
 	return nil
@@ -214,9 +216,8 @@ func (k *checker) blame(ctx context.Context, l propertySpec, examined *Property,
 
 // fuelNote says how close the calls came to the fuel limit.
 func (k *checker) fuelNote(f Fuel) string {
-	limit := k.subject.Limits.Fuel
-	text := fmt.Sprintf("a call takes at most %d of %d units; the 99th percentile is %d", f.Max, limit, f.P99)
-	if f.Max > limit/2 {
+	text := fmt.Sprintf("a call takes at most %d of %d units; the 99th percentile is %d", f.Max, k.costliestLimit, f.P99)
+	if k.isTight {
 		text += "; the maximum is over half the limit: raise the limit, or refuse large values with an error"
 	}
 	return text

@@ -51,10 +51,15 @@ type Report struct {
 	Runs  int `json:"runs"`
 	Calls int `json:"calls"`
 	// Fixtures and Recorded are how many cases were given.
-	Fixtures int        `json:"fixtures"`
-	Recorded int        `json:"recorded"`
-	Fuel     Fuel       `json:"fuel"`
-	Laws     []Property `json:"laws"`
+	Fixtures int  `json:"fixtures"`
+	Recorded int  `json:"recorded"`
+	Fuel     Fuel `json:"fuel"`
+	// FuelPerByte is the fuel that the handler needs for each byte of input, measured on two values of
+	// ValueBytes each. Those are the largest that it merged, of at most about 1 MiB. Both are 0 if it
+	// merged none.
+	FuelPerByte uint64     `json:"fuel_per_byte,omitempty"`
+	ValueBytes  int        `json:"value_bytes,omitempty"`
+	Laws        []Property `json:"laws"`
 }
 
 // Limits are those that the handler was run with, defaults filled.
@@ -62,6 +67,9 @@ type Limits struct {
 	MemoryBytes uint64 `json:"memory_bytes"`
 	Fuel        uint64 `json:"fuel"`
 	OutputBytes uint64 `json:"output_bytes"`
+	// MemoryPerByte and FuelPerByte are added for each byte of a handler's input.
+	MemoryPerByte uint64 `json:"memory_per_byte,omitempty"`
+	FuelPerByte   uint64 `json:"fuel_per_byte,omitempty"`
 	// Reset is plugins.ResetNone if the handler is to be installed that way.
 	Reset plugins.Reset `json:"reset"`
 }
@@ -202,5 +210,8 @@ func encodedSize(v any) int {
 
 // limitsOf returns the effective limits, with the requested reset mode.
 func limitsOf(l plugins.Limits, reset plugins.Reset) Limits {
-	return Limits{MemoryBytes: l.MemoryBytes, Fuel: l.Fuel, OutputBytes: l.OutputBytes, Reset: cmp.Or(reset, plugins.ResetStrict)}
+	return Limits{
+		MemoryBytes: l.MemoryBytes, Fuel: l.Fuel, OutputBytes: l.OutputBytes,
+		MemoryPerByte: l.MemoryPerByte, FuelPerByte: l.FuelPerByte, Reset: cmp.Or(reset, plugins.ResetStrict),
+	}
 }

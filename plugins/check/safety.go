@@ -56,6 +56,9 @@ func differ(where string, a outcome, elsewhere string, b outcome) string {
 	switch {
 	case a.String() != b.String() || string(a.verdict.Value) != string(b.verdict.Value):
 		return fmt.Sprintf("%s %s, %s %s", where, a, elsewhere, b)
+	case a.verdict.NumOverlaps != b.verdict.NumOverlaps || !slices.Equal(a.verdict.Overlaps, b.verdict.Overlaps):
+		return fmt.Sprintf("the verdict is the same, but the overlaps differ: %s %s, %s %s", where,
+			fixture.DescribeOverlaps(a.verdict.Overlaps, a.verdict.NumOverlaps), elsewhere, fixture.DescribeOverlaps(b.verdict.Overlaps, b.verdict.NumOverlaps))
 	case a.verdict.Fuel != b.verdict.Fuel:
 		return fmt.Sprintf("the verdict is the same, but the fuel differs: %s %d units, %s %d", where, a.verdict.Fuel, elsewhere, b.verdict.Fuel)
 	default:

@@ -14,14 +14,32 @@ const maxScaled = maxHostile
 
 // measurement is the result for a conflict of two large values.
 type measurement struct {
-	bytes int
-	fuel  uint64
+	// bytes is the size of each value, and frameBytes that of the whole input.
+	bytes            int
+	frameBytes, fuel uint64
 	// trap is the reason of a trap, refusal the text of an error.
 	trap, refusal string
 	refused       bool
 }
 
 func (s measurement) answered() bool { return s.trap == "" && !s.refused }
+
+// fuelPerByte returns the fuel for each byte of the frame, rounded up, or 0 if nothing was measured.
+func (s measurement) fuelPerByte() uint64 {
+	if s.frameBytes == 0 {
+		return 0
+	}
+	return (s.fuel + s.frameBytes - 1) / s.frameBytes
+}
+
+// measurementOf describes the outcome of a conflict of two large values.
+func measurementOf(in plugins.Input, o outcome) measurement {
+	s := measurement{bytes: min(len(in.Versions[0].Value), len(in.Versions[1].Value)), frameBytes: in.Size(), fuel: o.verdict.Fuel, trap: o.trap}
+	if s.refused = o.trap == "" && o.verdict.Kind == plugins.Failed; s.refused {
+		s.refusal = o.verdict.Message
+	}
+	return s
+}
 
 // testScale requires that values of up to maxScaled do not trap, and that fuel does not grow much
 // faster than size. It also measures larger values. Its calls are left out of the fuel statistics.
@@ -33,11 +51,11 @@ func testScale(ctx context.Context, k *checker, in plugins.Input) (finding, erro
 	if err != nil {
 		return finding{}, err
 	}
-	s := measurement{bytes: min(len(in.Versions[0].Value), len(in.Versions[1].Value)), fuel: o.verdict.Fuel, trap: o.trap}
-	if s.refused = o.trap == "" && o.verdict.Kind == plugins.Failed; s.refused {
-		s.refusal = o.verdict.Message
-	}
+	s := measurementOf(in, o)
 	k.scale = append(k.scale, s)
+	if err := k.measureNeed(ctx, in, o); err != nil {
+		return finding{}, err
+	}
 	switch {
 	case s.answered():
 		return tested(k.checkGrowthRate()), nil
@@ -46,6 +64,31 @@ func testScale(ctx context.Context, k *checker, in plugins.Input) (finding, erro
 	default:
 		return finding{}, nil
 	}
+}
+
+// The fuel for repeating a call that ran out: enough for JavaScript, but for a few seconds at most.
+const (
+	ampleFuelPerByte = 16_000
+	maxAmpleFuel     = 5_000_000_000
+)
+
+// measureNeed records the fuel that a conflict of large values needs, unless the handler does not
+// merge them. If the call ran out of fuel, it repeats the call with more.
+func (k *checker) measureNeed(ctx context.Context, in plugins.Input, o outcome) error {
+	ample := min(plugins.DefaultLimits().Fuel+ampleFuelPerByte*in.Size(), maxAmpleFuel)
+	if o.exhausted && o.verdict.Fuel < ample && k.subject.WithFuel != nil {
+		r, err := k.subject.WithFuel(ctx, ample)
+		if err != nil {
+			return err
+		}
+		if o, err = k.callOn(ctx, r, in); err != nil {
+			return err
+		}
+	}
+	if s := measurementOf(in, o); s.answered() {
+		k.need = s
+	}
+	return nil
 }
 
 // maxExponent bounds the growth of fuel as a power of the size. Sorting passes, and a quadratic
@@ -83,7 +126,7 @@ func (k *checker) scaleNote() string {
 	for _, s := range k.scale {
 		switch {
 		case s.answered():
-			texts, refused = []string{fmt.Sprintf("two values of %s use %d %% of the fuel", kib(s.bytes), 100*s.fuel/k.subject.Limits.Fuel)}, ""
+			texts, refused = []string{fmt.Sprintf("two values of %s use %d %% of the fuel", kib(s.bytes), 100*s.fuel/k.subject.Limits.FuelFor(s.frameBytes))}, ""
 		case s.refused && refused == "":
 			refused = fmt.Sprintf("refused from %s on: %q", kib(s.bytes), truncate(s.refusal, shortProblem))
 			texts = append(texts, refused)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/check"
+	"github.com/kvnode/kvnode/plugins/plugintest"
 )
 
 func TestTheScalePropertySaysHowFarItGoes(t *testing.T) {
@@ -70,4 +71,24 @@ func TestTheScalePropertyWantsFuelToGrowAsSortingDoes(t *testing.T) {
 	quadratic := func(n float64) float64 { return n * n }
 	l := property(t, run(t, subject(sized(4<<20, quadratic)), check.Config{Runs: 1}), "scale")
 	require.Contains(t, l.Problem, "fuel grows much faster than values: two of 1 KiB take ")
+}
+
+func TestTheReportSaysHowMuchFuelPerByteIsNeeded(t *testing.T) {
+	given := cases("a", "b")
+	given[0].Key = []byte("s") // the handler loops over its frame
+	examine := func(l plugins.Limits) check.Report {
+		r, err := check.Run(t.Context(), plugintest.Module(t, "greedy"), check.Config{Limits: l, Fixtures: given, Runs: 1})
+		require.NoError(t, err)
+		return r
+	}
+	enough := examine(plugins.Limits{Fuel: 1000, FuelPerByte: 100})
+	require.Equal(t, 1<<20, enough.ValueBytes)
+	require.InDelta(t, 8, enough.FuelPerByte, 4)
+	require.Equal(t, check.Held, property(t, enough, "fuel").State)
+	require.NotContains(t, property(t, enough, "fuel").Note, "over half the limit")
+
+	tooLittle := examine(plugins.Limits{Fuel: 500_000})
+	require.Contains(t, property(t, tooLittle, "scale").Note, "with two values of 64 KiB it traps")
+	require.Equal(t, 64<<10, tooLittle.ValueBytes)
+	require.Equal(t, enough.FuelPerByte, tooLittle.FuelPerByte, "the call that ran out is repeated with more fuel")
 }

@@ -105,7 +105,9 @@ type merged struct {
 // merge calls f(x, y, base), where x is the older version.
 func (k *checker) merge(ctx context.Context, key []byte, x, y, base plugins.Version) (merged, error) {
 	x.Time, x.Origin, y.Time, y.Origin = 1, 1, 2, 2
-	in := plugins.Input{Key: key, Versions: []plugins.Version{x, y}, Base: &plugins.Version{Value: base.Value, Deleted: base.Deleted}}
+	in := plugins.Input{
+		Key: key, Versions: []plugins.Version{x, y}, Base: &plugins.Version{Value: base.Value, Deleted: base.Deleted}, Config: k.corpus.sharedConfig(),
+	}
 	v, err := k.view(ctx, in)
 	return merged{v, in}, err
 }

@@ -30,6 +30,8 @@ type Config struct {
 	// Their expectations are ignored. A sequence contributes its calls, up to the first that fails. The
 	// default for a module with functions is a call of each, on one such value and without an argument.
 	Cases []fixture.Case
+	// HandlerConfig is the handler configuration of the default conflict. Cases have their own.
+	HandlerConfig string
 	// Merge is the mode of the handler's tables; default the module's. With kv.MergeThreeWay, a case
 	// contributes the calls that fixture.ThreeWay makes for it.
 	Merge kv.MergeMode
@@ -83,7 +85,8 @@ type Latency struct {
 	Max time.Duration `json:"max_ns"`
 }
 
-// Fuel holds percentiles of the fuel of a call, accurate to about 3%, and the limit.
+// Fuel holds percentiles of the fuel of a call, accurate to about 3%, and the limit of the largest
+// input.
 type Fuel struct {
 	P50   uint64 `json:"p50"`
 	P99   uint64 `json:"p99"`
@@ -159,7 +162,7 @@ func (c *Config) load(ctx context.Context, module []byte, dir string, do func(*p
 
 // call runs all workers until the time is up.
 func (c *Config) call(ctx context.Context, m *plugins.Module) (Figures, error) {
-	inputs, err := newWorkload(ctx, m, c.Cases, c.Merge == kv.MergeThreeWay || c.Merge == "" && m.Info().ThreeWay)
+	inputs, err := newWorkload(ctx, m, c.Cases, c.HandlerConfig, c.Merge == kv.MergeThreeWay || c.Merge == "" && m.Info().ThreeWay)
 	if err != nil {
 		return Figures{}, err
 	}
@@ -191,7 +194,7 @@ func (c *Config) call(ctx context.Context, m *plugins.Module) (Figures, error) {
 			P50: time.Duration(all.latency.Quantile(50)), P90: time.Duration(all.latency.Quantile(90)),
 			P99: time.Duration(all.latency.Quantile(99)), Max: time.Duration(all.latency.highest),
 		},
-		Fuel: Fuel{P50: all.fuel.Quantile(50), P99: all.fuel.Quantile(99), Max: all.fuel.highest, Limit: m.Limits().Fuel},
+		Fuel: Fuel{P50: all.fuel.Quantile(50), P99: all.fuel.Quantile(99), Max: all.fuel.highest, Limit: m.Limits().FuelFor(inputs.maxFrameBytes())},
 	}, err
 }
 

@@ -19,9 +19,16 @@ type workload struct {
 
 // newWorkload returns the inputs of the cases. It runs each sequence once, to learn which values its
 // calls find.
-func newWorkload(ctx context.Context, m *plugins.Module, cases []fixture.Case, isThreeWay bool) (*workload, error) {
+func newWorkload(ctx context.Context, m *plugins.Module, cases []fixture.Case, config string, isThreeWay bool) (*workload, error) {
+	if err := m.CheckConfig(ctx, []byte(config)); err != nil {
+		return nil, err
+	}
+	cases, err := fixture.Accepted(ctx, m, cases)
+	if err != nil {
+		return nil, err
+	}
 	if len(cases) == 0 {
-		return defaultWorkload(m, isThreeWay), nil
+		return defaultWorkload(m, config, isThreeWay), nil
 	}
 	w := &workload{}
 	for _, c := range cases {
@@ -63,8 +70,9 @@ func (r recorder) Resolve(ctx context.Context, in plugins.Input) (plugins.Verdic
 	return r.module.Resolve(ctx, in)
 }
 
-// defaultWorkload has a call of each function, or a conflict if the module has no function.
-func defaultWorkload(m *plugins.Module, isThreeWay bool) *workload {
+// defaultWorkload has a call of each function, and a conflict if the module has no function or there
+// is a handler configuration.
+func defaultWorkload(m *plugins.Module, config string, isThreeWay bool) *workload {
 	a, b := []byte(strings.Repeat("a", 64)), []byte(strings.Repeat("b", 64))
 	w := &workload{}
 	for _, kind := range []functions.Kind{functions.Command, functions.Query} {
@@ -72,13 +80,22 @@ func defaultWorkload(m *plugins.Module, isThreeWay bool) *workload {
 			w.calls = append(w.calls, functions.Call{Kind: kind, Input: functions.Input{Records: []functions.Record{{Key: "key", Value: a}}}})
 		}
 	}
-	if len(w.calls) == 0 {
-		w.conflicts = []plugins.Input{{Key: []byte("key"), Versions: []plugins.Version{{Value: a, Time: 1, Origin: 1}, {Value: b, Time: 2, Origin: 2}}, New: isThreeWay}}
+	if len(w.calls) == 0 || config != "" {
+		versions := []plugins.Version{{Value: a, Time: 1, Origin: 1}, {Value: b, Time: 2, Origin: 2}}
+		w.conflicts = []plugins.Input{{Key: []byte("key"), Versions: versions, New: isThreeWay, Config: []byte(config)}}
 	}
 	return w
 }
 
 func (w *workload) size() int { return len(w.conflicts) + len(w.calls) }
+
+// maxFrameBytes returns the size of the largest conflict, or 0 if there is none.
+func (w *workload) maxFrameBytes() (size uint64) {
+	for i := range w.conflicts {
+		size = max(size, w.conflicts[i].Size())
+	}
+	return size
+}
 
 // run runs the input with the number n in the rotation. It returns the fuel even with an error.
 func (w *workload) run(ctx context.Context, m *plugins.Module, n int) (fuel uint64, err error) {
