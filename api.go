@@ -71,6 +71,8 @@ type (
 
 	// Handler identifies the module that resolves a table's conflicts.
 	Handler = kv.Handler
+	// Activation holds the choices of [Node.ActivateWith].
+	Activation = kv.Activation
 	// Limits bound a handler's memory, fuel and output.
 	Limits = kv.Limits
 	// Reset says whether a handler's memory is reset between calls.

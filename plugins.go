@@ -11,8 +11,9 @@ import (
 )
 
 var (
-	_ kv.PluginExporter = (*Node)(nil)
-	_ kv.MergeActivator = (*Node)(nil)
+	_ kv.PluginExporter    = (*Node)(nil)
+	_ kv.MergeActivator    = (*Node)(nil)
+	_ kv.HandlerConfigurer = (*Node)(nil)
 )
 
 // Builtins lists the names of the handlers that are built into every node.
@@ -82,6 +83,15 @@ func (n *Node) ActivateAs(ctx context.Context, table, plugin string, mode MergeM
 		return Handler{}, err
 	}
 	return e.ActivateAs(ctx, table, plugin, mode)
+}
+
+// ActivateWith is Activate or ActivateShadow with a handler configuration; see [kv.HandlerConfigurer].
+func (n *Node) ActivateWith(ctx context.Context, table, plugin string, a Activation) (Handler, error) {
+	e, err := n.engineForHandlers(ctx, table)
+	if err != nil {
+		return Handler{}, err
+	}
+	return e.ActivateWith(ctx, table, plugin, a)
 }
 
 // Rollback reactivates an eventual table's previous handler; see [engine.Engine.Rollback].

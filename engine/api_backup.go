@@ -62,18 +62,21 @@ func (e *Engine) BackupWith(ctx context.Context, w io.Writer, section BackupSect
 		return err
 	}
 	cfg, used := e.core.cfg, e.core.usedBy(tables)
+	isWanted := func(p catalogue.Plugin) bool { return len(o.Tables) == 0 || slices.ContainsFunc(used, isOf(p)) }
+	hasAdditions := slices.ContainsFunc(used, func(h archive.Handler) bool { return h.Merge != "" || h.Config != "" }) ||
+		slices.ContainsFunc(e.core.store.plugins(), func(p catalogue.Plugin) bool { return isWanted(p) && hasPerByte(p.Limits) })
 	to, err := archive.NewWriter(w, archive.Head{
 		Made: cfg.Now().UnixMilli(), Release: cfg.Release, Cluster: cfg.Cluster, Node: cfg.Name,
 		HasWatchPrevious: section.HasWatchPrevious, HasIndexesOrBags: section.HasIndexesOrBags, HasShards: section.HasShards,
 		HasRedisTables:   section.HasRedisTables || slices.ContainsFunc(tables, (*table).isRedis),
-		HasMergeModes:    slices.ContainsFunc(used, func(h archive.Handler) bool { return h.Merge != "" }),
+		HasMergeModes:    hasAdditions,
 		HasOwnedTables:   slices.ContainsFunc(tables, (*table).isOwned),
 		HasContentTables: len(e.core.store.tablesWhere(func(t *table) bool { return t.isContent() && slices.Contains(section.Tables, t.name) })) > 0,
 	})
 	if err != nil {
 		return err
 	}
-	if err := e.core.backUpPlugins(to, func(p catalogue.Plugin) bool { return len(o.Tables) == 0 || slices.ContainsFunc(used, isOf(p)) }); err != nil {
+	if err := e.core.backUpPlugins(to, isWanted); err != nil {
 		return err
 	}
 	for _, t := range tables {
@@ -145,7 +148,7 @@ func (c *Core) archived(t *table) archive.Table {
 }
 
 func archivedHandler(h catalogue.Handler) archive.Handler {
-	return archive.Handler{Plugin: h.Plugin, SHA256: h.SHA256, Disabled: h.Disabled, ByHand: h.ByHand, Merge: h.Merge}
+	return archive.Handler{Plugin: h.Plugin, SHA256: h.SHA256, Disabled: h.Disabled, ByHand: h.ByHand, Merge: h.Merge, Config: h.Config}
 }
 
 // backUpPlugins writes the wanted modules in order of installation. It skips a module whose bytes

@@ -87,7 +87,9 @@ type restoration struct {
 	// of the backup, by SHA-256.
 	tables  map[string]*restored
 	modules map[string]error
-	out     kv.Restored
+	// hasNameClash is set if a user's module in the backup has the name of a built-in handler.
+	hasNameClash bool
+	out          kv.Restored
 
 	// current is the table whose entries are being read, or nil if it is skipped. batch holds its
 	// entries that are not written yet.
@@ -112,10 +114,7 @@ type restored struct {
 func (o *restoration) inspect(ctx context.Context, r archive.Record) error {
 	switch {
 	case r.Plugin != nil:
-		if _, own := o.core.cfg.Builtin(r.Plugin.Name); !own {
-			_, err := o.core.loader.resolver.Check(ctx, r.Plugin.Module, r.Plugin.Limits)
-			o.modules[r.Plugin.SHA256] = err
-		}
+		o.modules[r.Plugin.SHA256] = o.inspectPlugin(ctx, r.Plugin)
 	case r.Consistent != nil && o.asked.Wants(r.Consistent.Name) && !slices.Contains(o.external, r.Consistent.Name):
 		return fmt.Errorf("%w: %.128q is a strong table: restore it at a full node, or choose only the other tables", kv.ErrUnsupported, r.Consistent.Name)
 	case r.ContentTable != nil:
@@ -125,7 +124,7 @@ func (o *restoration) inspect(ctx context.Context, r archive.Record) error {
 			return fmt.Errorf("%w: table %.128q: %w", ErrBadBackup, r.Table.Name, ErrBadTableName)
 		}
 		r.Table.Options = o.optionsFor(r.Table.Options)
-		if err := o.checkOptions(r.Table); err != nil {
+		if err := cmp.Or(o.checkOptions(r.Table), o.checkHandlers(r.Table)); err != nil {
 			return fmt.Errorf("table %s: %w", r.Table.Name, err)
 		}
 		o.tables[r.Table.Name] = &restored{Table: *r.Table, count: kv.RestoredTable{Name: r.Table.Name}}
@@ -201,7 +200,8 @@ func (o *restoration) checkExisting() error {
 		if isOwn, _ := o.Whose(name); err != nil || !isOwn || o.asked.Mode == kv.RestoreReplace {
 			continue
 		}
-		_, o.tables[name].hasHandler = o.core.store.handler(t)
+		var active catalogue.Handler
+		active, o.tables[name].hasHandler = o.core.store.handler(t)
 		want, _ := normalise(o.tables[name].Options, name)
 		switch want = matchedTo(want, t.options); {
 		case (t.isRedis() && !t.isContent()) != (o.tables[name].Options.Type == kv.Redis):
@@ -211,6 +211,8 @@ func (o *restoration) checkExisting() error {
 			full = append(full, name)
 		case want != t.options:
 			return fmt.Errorf("%w: %s is empty and has %s: drop it, or restore with --replace", ErrTableExists, name, describeDifferences(t.options, want))
+		case o.tables[name].losesConfigTo(active):
+			return fmt.Errorf("%w: %s is empty and lacks the handler configuration in the backup: drop it, or restore with --replace", ErrTableExists, name)
 		}
 	}
 	if len(full) > 0 {
@@ -225,6 +227,11 @@ func (o *restoration) names() []string { return slices.Sorted(maps.Keys(o.tables
 // and no node restarts before all entries are present. If some table cannot wait for its handler,
 // all handlers are written first.
 func (o *restoration) write(ctx context.Context) error {
+	if o.hasNameClash { // creating a table would give the name to the built-in handler
+		if err := o.writePlugins(ctx, o.core.clashesWithBuiltin); err != nil {
+			return err
+		}
+	}
 	handlersFirst := false
 	for _, name := range o.names() {
 		t := o.tables[name]
@@ -435,118 +442,4 @@ func (c *Core) restoreLocked(t *table, ws []replica.Write, parts []*partition) (
 	}
 	c.queue(t, ws, parts)
 	return done, refused
-}
-
-// writeHandlers installs the missing modules, and activates handlers for the tables that had none.
-func (o *restoration) writeHandlers(ctx context.Context) error {
-	err := readBackup(ctx, o.from, func(r archive.Record) error {
-		switch {
-		case r.Table != nil, r.ContentTable != nil:
-			return errStopReading // all modules precede the first table
-		case r.Plugin != nil && o.wants(r.Plugin.SHA256):
-			return o.writePlugin(ctx, r.Plugin)
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	for _, name := range o.names() {
-		if t := o.tables[name]; t.Handler != nil && !t.hasHandler {
-			if err := o.writeHandler(ctx, t); err != nil {
-				return fmt.Errorf("restore the handler of table %s: %w", name, err)
-			}
-		}
-	}
-	return nil
-}
-
-// writePlugin installs a module unless it is installed. A built-in handler of another release is
-// replaced by this release's.
-func (o *restoration) writePlugin(ctx context.Context, p *archive.Plugin) error {
-	s := o.core.store
-	if _, known := s.plugin(catalogue.PluginKey(p.Name, p.SHA256)); known && s.hasModule(p.SHA256) {
-		return nil
-	}
-	if _, own := o.core.cfg.Builtin(p.Name); own {
-		return o.installBuiltin(ctx, p.Name)
-	}
-	info, err := o.installAfter(ctx, catalogue.Plugin{Number: p.Number}, p.Name, p.Module, p.Limits, WithCheck(p.Check))
-	if err != nil {
-		return fmt.Errorf("restore the handler %s@%d: %w", p.Name, p.Number, err)
-	}
-	o.out.Plugins = append(o.out.Plugins, fmt.Sprintf("%s@%d", info.Name, info.Number))
-	return nil
-}
-
-// writeHandler restores a table's active handler and its rollback history.
-func (o *restoration) writeHandler(ctx context.Context, was *restored) error {
-	t, err := o.core.store.table(was.Name)
-	if err != nil {
-		return err
-	}
-	active, found := o.core.restoredHandler(t, *was.Handler)
-	if !found {
-		return nil
-	}
-	active.Merge = o.core.restoredActiveMode(t, *was.Handler)
-	var earlier []catalogue.Handler
-	for _, h := range was.Earlier {
-		if r, found := o.core.restoredHandler(t, h); found {
-			earlier = append(earlier, r)
-		}
-	}
-	rec, err := o.decideHandler(ctx, t, func(before catalogue.Handlers, _ bool) (catalogue.Handlers, error) {
-		if b := before.Active; b.SameModule(active) && b.Disabled == active.Disabled && b.Merge == active.Merge && len(earlier) == 0 {
-			return before, errUnchanged
-		}
-		active.Epoch = before.Active.Epoch + 1
-		return catalogue.Handlers{Active: active, Earlier: earlier}, nil
-	})
-	switch {
-	case errors.Is(err, errUnchanged):
-		return nil
-	case err != nil || rec.Disabled:
-		return err
-	}
-	_, err = o.activated(ctx, t, rec)
-	return err
-}
-
-// restoredHandler returns the record for a handler of the backup, if its module is installed.
-func (c *Core) restoredHandler(t *table, h archive.Handler) (catalogue.Handler, bool) {
-	if own, ok := c.cfg.Builtin(h.Plugin); ok {
-		h.SHA256 = hashOf(own.Module)
-	}
-	p, installed := c.store.plugin(catalogue.PluginKey(h.Plugin, h.SHA256))
-	if !installed {
-		return catalogue.Handler{}, false
-	}
-	out := p.Handler(t.epoch, c.unixMilli())
-	out.Disabled, out.ByHand, out.Merge = h.Disabled, h.ByHand, c.restoredMode(t, h)
-	return out, true
-}
-
-// restoredMode returns the merge mode of a handler of the backup, if the table can have it now.
-func (c *Core) restoredMode(t *table, h archive.Handler) kv.MergeMode {
-	if !catalogue.CanBeThreeWay(t.options) || !c.store.understands(releaseThirteen) || c.checkMergeMode(t.options, h.Plugin, h.Merge) != nil {
-		return ""
-	}
-	return h.Merge
-}
-
-// restoredActiveMode is restoredMode for the active handler. A built-in one without a mode gets its
-// default, as it would in an upgrade. It raises an alarm if the table will merge in another way than
-// it did, even after all members have been upgraded.
-func (c *Core) restoredActiveMode(t *table, h archive.Handler) kv.MergeMode {
-	own, _ := c.cfg.Builtin(h.Plugin)
-	if h.Merge == "" && own.ThreeWay {
-		h.Merge = kv.MergeThreeWay
-	}
-	mode := c.restoredMode(t, h)
-	if mode == "" && own.ThreeWay != (h.Merge == kv.MergeThreeWay) {
-		c.report(Event{Kind: EventAlarm, Table: t.name, Err: fmt.Errorf("the table was restored without its merge mode: "+
-			"once all members are upgraded, run 'kvnode table alter %s --merge %.40s'", t.name, h.Merge)})
-	}
-	return mode
 }

@@ -28,7 +28,7 @@ func (e *Engine) CreateTable(ctx context.Context, name string, o TableOptions) (
 	if !tablerules.IsName(name) {
 		return TableInfo{}, ErrBadTableName
 	}
-	asked, mode := o.Handler, o.Merge
+	asked, mode, config := o.Handler, o.Merge, o.HandlerConfig
 	o, err := normalise(o, name)
 	if err != nil {
 		return TableInfo{}, err
@@ -36,19 +36,23 @@ func (e *Engine) CreateTable(ctx context.Context, name string, o TableOptions) (
 	if err := e.AwaitReady(ctx); err != nil {
 		return TableInfo{}, err
 	}
-	if err := e.core.checkMergeOption(o, o.Handler, asked != "", mode); err != nil {
+	if err := cmp.Or(e.core.checkConfigOption(o, config), e.core.checkMergeOption(o, o.Handler, asked != "", mode)); err != nil {
 		return TableInfo{}, err
 	}
 	if err := e.installBuiltin(ctx, asked); err != nil {
 		return TableInfo{}, err
 	}
+	first, err := e.firstHandler(ctx, o, mode, config)
+	if err != nil {
+		return TableInfo{}, err
+	}
 	there, _ := e.core.store.tableFact(name)
 	err = e.writeRecord(ctx, func() (clock.Dot, []Event, error) {
-		return e.core.createRecord(name, func(held []replica.Version) ([]byte, error) { return e.core.creationAsked(held, there, o) })
+		return e.core.createRecordWith(name, first, func(held []replica.Version) ([]byte, error) { return e.core.creationAsked(held, there, o) })
 	})
 	existed := errors.Is(err, errUnchanged)
 	if existed {
-		mode, err = "", e.core.store.checkSameMode(name, mode)
+		mode, err = "", cmp.Or(e.core.store.checkSameMode(name, mode), e.core.store.checkSameConfig(name, config))
 	}
 	if t, missing := e.core.store.table(name); missing == nil && (err == nil || errors.Is(err, ErrNotAcknowledged)) {
 		err = cmp.Or(err, e.finishHandler(ctx, t, mode)) // a table that exists must have its mode
@@ -61,13 +65,13 @@ func (e *Engine) CreateTable(ctx context.Context, name string, o TableOptions) (
 	return info, err
 }
 
-// finishHandler gives a table's handler the merge mode, unless that is empty, and upgrades the handler
-// if it is built in.
+// finishHandler upgrades a table's handler if it is built in, and then gives it the merge mode, unless
+// that is empty. In the other order, the choice of a mode would look like a rollback.
 func (e *Engine) finishHandler(ctx context.Context, t *table, mode kv.MergeMode) error {
-	if err := e.setMergeMode(ctx, t, mode); err != nil {
+	if err := e.upgradeBuiltin(ctx, t); err != nil {
 		return err
 	}
-	return e.upgradeBuiltin(ctx, t)
+	return e.setMergeMode(ctx, t, mode)
 }
 
 // creationAsked returns the record for CreateTable, or errUnchanged if an equal table exists. held
@@ -284,12 +288,13 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 	}
 	current, _ := e.core.store.handler(t)
 	err = e.core.checkMergeOption(wanted, cmp.Or(o.Handler, current.Plugin, wanted.Handler), o.Handler != "", o.Merge)
-	if err := cmp.Or(err, e.core.checkDisksForAlter(t, o.Storage)); err != nil {
+	if err := cmp.Or(e.core.checkConfigOption(wanted, o.HandlerConfig), err, e.core.checkDisksForAlter(t, o.Storage)); err != nil {
 		return TableInfo{}, err
 	}
 	changes := catalogue.Differences(t.options, wanted)
 	awaitsDisk := o.Storage == OnDisk && (t.needsStorageChange(OnDisk) || t.storageChange.Stamp != 0)
-	if len(changes) == 0 && !t.needsStorageChange(o.Storage) && !awaitsDisk && !e.core.store.hasOtherHandler(t, o.Handler) && o.Merge == "" {
+	changesHandler := e.core.store.hasOtherHandler(t, o.Handler) || o.Merge != "" || o.HandlerConfig != nil
+	if len(changes) == 0 && !t.needsStorageChange(o.Storage) && !awaitsDisk && !changesHandler {
 		return e.Table(ctx, name)
 	}
 	if err := e.prepareAltered(ctx, t, o); err != nil {
@@ -307,8 +312,8 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 	return e.Table(ctx, name)
 }
 
-// prepareAltered refuses options that the cluster cannot support, and installs or activates the
-// handler that they name.
+// prepareAltered refuses options that the cluster cannot support, and installs, activates or
+// configures the handler that they name.
 func (e *Engine) prepareAltered(ctx context.Context, t *table, o TableOptions) error {
 	if err := e.core.requireRelease(releaseFour, "options that change"); err != nil {
 		return err
@@ -318,11 +323,18 @@ func (e *Engine) prepareAltered(ctx context.Context, t *table, o TableOptions) e
 			return err
 		}
 	}
-	if !e.core.store.hasOtherHandler(t, o.Handler) {
-		return e.installBuiltin(ctx, o.Handler)
+	_, hasHandler := e.core.store.handler(t)
+	if !e.core.store.hasOtherHandler(t, o.Handler) && (hasHandler || o.Handler == "" || !asksForConfig(o.HandlerConfig)) {
+		if err := e.installBuiltin(ctx, o.Handler); err != nil || o.HandlerConfig == nil {
+			return err
+		}
+		return e.reconfigure(ctx, t, o.Merge, *o.HandlerConfig)
 	}
-	if _, err := e.ActivateAs(ctx, t.name, o.Handler, o.Merge); err != nil {
+	switch _, err := e.ActivateWith(ctx, t.name, o.Handler, kv.Activation{Merge: o.Merge, Config: o.HandlerConfig}); {
+	case errors.Is(err, ErrNoPlugin):
 		return fmt.Errorf("replace the handler with %s ('kvnode plugin disable' turns the handler off): %w", o.Handler, err)
+	case err != nil:
+		return fmt.Errorf("replace the handler with %s: %w", o.Handler, err)
 	}
 	return nil
 }
@@ -418,7 +430,7 @@ func normalise(o TableOptions, name string) (TableOptions, error) {
 	if err = cmp.Or(redis.CheckOptions(o), err); err != nil {
 		return o, err
 	}
-	o.Consistency, o.Merge, o.Storage = "", "", o.Storage.Canonical()
+	o.Consistency, o.Merge, o.HandlerConfig, o.Storage = "", "", nil, o.Storage.Canonical()
 	o.Type = orDefault(o.Type, Set)
 	o.Ack = orDefault(o.Ack, AckAll)
 	o.Unresolved = orDefault(o.Unresolved, Keep)

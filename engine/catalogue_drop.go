@@ -79,10 +79,25 @@ func creationsIn(c record.Codec, versions []replica.Version) (out []creation) {
 
 // createRecord adds the record that decide returns as a sibling of the table's other records.
 // Overwriting them could hide a surviving creation before its table has been moved.
-func (en *env) createRecord(name string, decide decision) (dot clock.Dot, events []Event, err error) {
+func (en *env) createRecord(name string, decide decision) (clock.Dot, []Event, error) {
+	return en.createRecordWith(name, nil, decide)
+}
+
+// createRecordWith is createRecord, and also activates a handler unless that is nil. Both records are
+// written under one lock, so that nobody finds the table without its handler.
+func (en *env) createRecordWith(name string, handler *catalogue.Handler, decide decision) (dot clock.Dot, events []Event, err error) {
 	key, id, now := catalogue.KeyTable+name, en.cfg.Actor.Bytes(), en.stamp()
-	events, err = en.changeCatalogue([]string{key}, func(r *replica.Replica) error {
+	keys := []string{key}
+	if handler != nil {
+		keys = append(keys, catalogue.KeyHandler+name)
+	}
+	events, err = en.changeCatalogue(keys, func(r *replica.Replica) error {
 		value, err := decide(replica.Canonical(r.Get(key)))
+		if err == nil && handler != nil {
+			created, _ := decode[catalogue.Table](en.codec, value) // just encoded
+			first := catalogue.Handlers{}.Then(*handler).At(created.Epoch)
+			_, err = r.Write(replica.Write{Key: keys[1], Value: en.codec.Encode(first), Now: now})
+		}
 		if err == nil {
 			// The logical part distinguishes creations within one millisecond, on any node.
 			logical := uint16(xxh3.Hash(id[:]) + r.Entry(en.cfg.Actor).Max())

@@ -270,8 +270,10 @@ func (e *Engine) move(ctx context.Context, t *table) error {
 	return nil
 }
 
-// makeSuccessor creates the successor table, and gives it the original's handler unless it has one.
+// makeSuccessor creates the successor table, and gives it the original's handler unless it was there
+// with one. A new table may have a handler by its name, but not the original's mode or configuration.
 func (o *restoration) makeSuccessor(ctx context.Context) error {
+	_, absent := o.core.store.table(o.current.Name)
 	if err := o.makeTable(ctx, o.current); err != nil {
 		return err
 	}
@@ -282,7 +284,7 @@ func (o *restoration) makeSuccessor(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, hasHandler := o.core.store.handler(t); hasHandler || o.current.Handler == nil {
+	if _, hasHandler := o.core.store.handler(t); hasHandler && absent == nil || o.current.Handler == nil {
 		return nil
 	}
 	return o.writeHandler(ctx, o.current)

@@ -25,12 +25,13 @@ const (
 	recordMark    = 'r'
 )
 
-// The versions of the format on disk. A node writes the first until it has a merge mode, which earlier
-// releases would misread: they skip a catalogue record that has one, and ignore the records of edits.
-// It never goes back, since superseded records may still have a mode.
+// The versions of the format on disk. A node writes the first until it has something that earlier
+// releases would misread: they skip a catalogue record with a merge mode or a handler configuration, and
+// ignore limits per byte and the records of edits. It never goes back, since superseded records may
+// still have these.
 const (
 	firstDiskFormat = 1
-	// diskFormat is the latest version. It added merge modes and the records of edits.
+	// diskFormat is the latest version. It added all of these.
 	diskFormat = 2
 )
 
@@ -74,11 +75,11 @@ func (s *store) noteFormatLocked(p *partition, changes []DiskChange) {
 		return
 	}
 	prefix := objectKey(partitionKey(p.id), "")
-	hasMode := func(c DiskChange) bool {
+	hasAdditions := func(c DiskChange) bool {
 		key, isObject := bytes.CutPrefix(c.Key, prefix)
-		return isObject && catalogue.HasMergeMode(string(key), p.rep.Get(string(key)))
+		return isObject && catalogue.HasAdditions(string(key), p.rep.Get(string(key)))
 	}
-	if p != s.catalogue || slices.ContainsFunc(changes, hasMode) {
+	if p != s.catalogue || slices.ContainsFunc(changes, hasAdditions) {
 		s.hadMergeMode.Store(true)
 	}
 }

@@ -48,7 +48,7 @@ func (t *table) mergeable(versions []replica.Version) []replica.Version {
 
 // checkMergeMode refuses a mode that a table with these options and this handler cannot have.
 func (en *env) checkMergeMode(o TableOptions, plugin string, mode kv.MergeMode) error {
-	own, _ := en.cfg.Builtin(plugin)
+	own, _ := en.builtin(plugin)
 	switch {
 	case mode == kv.MergeSiblings && own.ThreeWay && catalogue.CanBeThreeWay(o): // the choice must outlast the upgrade
 		return en.requireRelease(releaseThirteen, "choosing the merge mode of "+plugin)
@@ -70,18 +70,23 @@ func (en *env) checkMergeOption(o TableOptions, plugin string, isNamed bool, mod
 	if err := en.checkMergeMode(o, plugin, mode); err != nil || mode == "" || mode == kv.MergeSiblings && !isNamed {
 		return err
 	}
-	_, isBuiltin := en.cfg.Builtin(plugin)
+	_, isBuiltin := en.builtin(plugin)
 	if _, err := en.store.findPlugin(plugin); err != nil && (!isBuiltin || !isNamed) {
 		return fmt.Errorf("merge %s: the mode belongs to the table's handler, which must be installed first: %w", mode, err)
 	}
 	return nil
 }
 
+// canHaveMode reports whether the handler record of a table with these options can have a mode now.
+func (en *env) canHaveMode(o TableOptions) bool {
+	return en.store.understands(releaseThirteen) && catalogue.CanBeThreeWay(o)
+}
+
 // modeFor returns the mode with which a module is activated in place of before, if asked is wanted.
-func (en *env) modeFor(t *table, p catalogue.Plugin, before catalogue.Handler, asked kv.MergeMode) kv.MergeMode {
-	own, _ := en.cfg.Builtin(p.Name)
+func (en *env) modeFor(o TableOptions, p catalogue.Plugin, before catalogue.Handler, asked kv.MergeMode) kv.MergeMode {
+	own, _ := en.builtinOf(p.Name, p.SHA256)
 	switch {
-	case !en.store.understands(releaseThirteen) || !catalogue.CanBeThreeWay(t.options):
+	case !en.canHaveMode(o):
 		return ""
 	case asked != "":
 		return asked
@@ -95,25 +100,13 @@ func (en *env) modeFor(t *table, p catalogue.Plugin, before catalogue.Handler, a
 
 // setMergeMode changes only the mode of a table's handler, if it has one.
 func (e *Engine) setMergeMode(ctx context.Context, t *table, mode kv.MergeMode) error {
-	if mode == "" || !e.core.store.understands(releaseThirteen) || !catalogue.CanBeThreeWay(t.options) {
+	if mode == "" || !e.core.canHaveMode(t.options) {
 		return nil
 	}
-	rec, err := e.decideHandlerSettling(ctx, t, func(before catalogue.Handlers, found bool) (catalogue.Handlers, error) {
-		if !found || before.Active.Merge == mode {
-			return before, errUnchanged
-		}
-		next := before.Active
-		next.Merge, next.Time = mode, e.core.unixMilli()
-		return before.Then(next), nil
+	return e.adjustHandler(ctx, t, func(h *catalogue.Handler) error {
+		h.Merge = mode
+		return nil
 	})
-	switch {
-	case errors.Is(err, errUnchanged):
-		return nil
-	case err != nil || rec.Disabled:
-		return err
-	}
-	_, err = e.activated(ctx, t, rec)
-	return err
 }
 
 // checkSameMode is the part of CreateTable's comparison with an existing table that concerns the mode.
@@ -129,14 +122,8 @@ func (s *store) checkSameMode(name string, asked kv.MergeMode) error {
 	return fmt.Errorf("%w: it has merge=%s, not %s", ErrTableExists, has, asked)
 }
 
-// downgradeHandler removes the mode from a standalone node's record if some member could not read it.
-func (b *boot) downgradeHandler(h *catalogue.Handler) {
-	if b.members.leastRelease() < releaseThirteen {
-		h.Merge = ""
-	}
-}
-
-// downgradedPlugin does the same for the default mode in a catalogue record, if that is a plugin's.
+// downgradedPlugin returns a standalone node's catalogue record, if that is a plugin's, in a form that all
+// members can read.
 func (b *boot) downgradedPlugin(key string, value []byte) []byte {
 	if !strings.HasPrefix(key, catalogue.KeyPlugin) || b.members.leastRelease() >= releaseThirteen {
 		return value
@@ -145,8 +132,7 @@ func (b *boot) downgradedPlugin(key string, value []byte) []byte {
 	if err != nil {
 		return value
 	}
-	p.ThreeWay = false
-	return b.codec.Encode(p)
+	return b.codec.Encode(p.WithoutAdditions())
 }
 
 // errMustSettle interrupts a change of the handler record.

@@ -50,7 +50,8 @@ type Resolver interface {
 	Check(ctx context.Context, module []byte, l Limits) (ModuleInfo, error)
 	// Load compiles a module.
 	Load(ctx context.Context, module []byte, l Limits) (LoadedHandler, error)
-	// Defaults returns the limits that apply where a field is zero.
+	// Defaults returns the limits that apply where a field is zero. Those per byte apply only to new
+	// installations, which record them.
 	Defaults() Limits
 	// Rewriter returns the version of the metering rewriter, which is part of a handler's identity.
 	Rewriter() int
@@ -62,6 +63,8 @@ type ModuleInfo struct {
 	Imports []string
 	// ThreeWay is set if the module exports merge_three_way, which makes kv.MergeThreeWay its default.
 	ThreeWay bool
+	// InitFuel is the fuel that the module's initialization uses.
+	InitFuel uint64
 }
 
 // LoadedHandler is a compiled module. It must be safe for concurrent use, and a pure function of
@@ -81,6 +84,16 @@ type LoadedHandler interface {
 type NewKeyHandler interface {
 	// JudgeNew is Judge for versions that never had a base.
 	JudgeNew(ctx context.Context, key string, versions []replica.Version) (Verdict, error)
+}
+
+// ConfigurableHandler is a LoadedHandler whose module may take a configuration.
+type ConfigurableHandler interface {
+	// CheckConfig returns nil if the module accepts a configuration, which is not empty. If it
+	// does not, the error wraps ErrBadOption.
+	CheckConfig(ctx context.Context, config string) error
+	// WithConfig returns a handler that passes the configuration to every call. It shares the compiled
+	// module, and must not be closed.
+	WithConfig(config string) LoadedHandler
 }
 
 // PurityReporter is a LoadedHandler that can detect that its module is not a pure function of the

@@ -37,7 +37,7 @@ const (
 	releaseEleven Release = 11
 	// releaseTwelve added Redis tables.
 	releaseTwelve Release = 12
-	// releaseThirteen added three-way tables.
+	// releaseThirteen added three-way tables, handler configurations and limits per byte.
 	releaseThirteen Release = 13
 	// LatestRelease is the release that this program implements.
 	LatestRelease = releaseThirteen

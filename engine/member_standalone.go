@@ -425,17 +425,13 @@ func (b *boot) replayHandlers(l *replaySet, was *table) {
 		b.replayRecord(key, func([]replica.Version) ([]byte, error) { return b.codec.Encode(record), nil })
 	}
 	if e, ok := l.facts.Handlers[was.name]; ok && e.Active.TableEpoch == was.epoch {
-		e = e.At(t.epoch)
-		b.downgradeHandler(&e.Active)
-		for i := range e.Earlier {
-			b.downgradeHandler(&e.Earlier[i])
-		}
-		write(catalogue.KeyHandler+t.name, e)
+		write(catalogue.KeyHandler+t.name, b.downgradedHandlers(t.name, e.At(t.epoch)))
 	}
 	if w, ok := l.facts.Shadows[was.name]; ok && w.TableEpoch == was.epoch {
 		w.TableEpoch = t.epoch
-		b.downgradeHandler(&w)
-		write(catalogue.KeyShadow+t.name, w)
+		if w, ok = b.downgradedShadow(w); ok {
+			write(catalogue.KeyShadow+t.name, w)
+		}
 	}
 }
 

@@ -23,10 +23,10 @@ import (
 // member by ordinary replication and repair.
 //
 // A table's handler record says which module resolves its conflicts, and keeps the earlier ones for
-// rollback (plugin_activate.go). Each node compiles the active modules through its Resolver
-// (plugin_loader.go). A module can be tried without effect on live conflicts as a shadow
-// (plugin_shadow.go), or on journaled ones (plugin_replay.go). Built-in handlers are installed on
-// first use (plugin_builtin.go).
+// rollback (plugin_activate.go). It also has the handler's configuration (plugin_config.go). Each node
+// compiles the active modules through its Resolver (plugin_loader.go). A module can be tried without
+// effect on live conflicts as a shadow (plugin_shadow.go), or on journaled ones (plugin_replay.go).
+// Built-in handlers are installed on first use (plugin_builtin.go).
 
 // InstallPlugin checks a module and replicates it to all nodes, including those that join later.
 // The first module installed under a table's handler name becomes active at once, and later ones
@@ -35,15 +35,20 @@ import (
 // Installing the same bytes under the same name again restores bytes that were lost with the node
 // that first had them, and replaces the check report and the limits if they are given. Limits are
 // replaced as a whole, so ResetStrict alone means all defaults. New limits apply at once in all
-// tables that use the module as handler or shadow, and their conflicts are resolved again.
+// tables that use the module as handler or shadow, and their conflicts are resolved again. While some
+// member is of a release without limits per byte, their defaults are zero.
 //
-// Errors: ErrBadPluginName, ErrBuiltinName, ErrBadModule, ErrBadLimits, ErrBadCheck, ErrNotReady.
+// Errors: ErrBadPluginName, ErrBuiltinName, ErrBadModule, ErrBadLimits, ErrBadCheck, ErrOldMembers,
+// ErrNotReady.
 func (e *Engine) InstallPlugin(ctx context.Context, name string, module []byte, l Limits, opts ...InstallOption) (PluginInfo, error) {
+	if err := e.checkBuiltinName(ctx, name, module); err != nil {
+		return PluginInfo{}, err
+	}
 	return e.installAfter(ctx, catalogue.Plugin{}, name, module, l, opts...)
 }
 
-// installAfter is InstallPlugin with lower bounds for the new record. Its time is later than
-// after.Time, whatever the clock says, and its number is at least after.Number.
+// installAfter is InstallPlugin under any name, with lower bounds for the new record. Its time is later
+// than after.Time, whatever the clock says, and its number is at least after.Number.
 func (e *Engine) installAfter(
 	ctx context.Context, after catalogue.Plugin, name string, module []byte, l Limits, opts ...InstallOption,
 ) (PluginInfo, error) {
@@ -52,14 +57,8 @@ func (e *Engine) installAfter(
 		return PluginInfo{}, ErrBadPluginName
 	case len(module) > MaxModuleBytes:
 		return PluginInfo{}, fmt.Errorf("%w (this one has %d bytes)", ErrModuleTooLarge, len(module))
-	case e.core.isBuiltinName(name, module):
-		return PluginInfo{}, fmt.Errorf("%w (asked for %q)", ErrBuiltinName, name)
 	}
-	isLimited := l != Limits{}
-	if l.Reset == ResetStrict {
-		l.Reset = "" // so that equal limits give equal records
-	}
-	rec, asked := e.core.newPlugin(name, module, l, isLimited), GatherInstallOptions(opts...)
+	rec, asked := e.core.newPlugin(name, module, l != Limits{}), GatherInstallOptions(opts...)
 	rec.Time, rec.Number = max(rec.Time, after.Time+1), after.Number
 	if rec.Check = asked.Check; len(rec.Check) > 0 {
 		if _, err := ReadCheck(rec.Check, rec.SHA256); err != nil {
@@ -69,11 +68,15 @@ func (e *Engine) installAfter(
 	if err := e.AwaitReady(ctx); err != nil {
 		return PluginInfo{}, err
 	}
-	info, err := e.core.loader.resolver.Check(ctx, module, l)
+	var err error
+	if rec.Limits, err = e.core.installedLimits(l); err != nil {
+		return PluginInfo{}, err
+	}
+	info, err := e.core.checkModule(ctx, module, rec.Limits)
 	if err != nil {
 		return PluginInfo{}, err
 	}
-	own, _ := e.core.cfg.Builtin(name)
+	own, _ := e.core.builtinOf(name, rec.SHA256)
 	rec.Imports, rec.ThreeWay = boundedImports(info.Imports), (info.ThreeWay || own.ThreeWay) && e.core.store.understands(releaseThirteen)
 	return e.install(ctx, rec, module)
 }
@@ -108,11 +111,11 @@ func (e *Engine) install(ctx context.Context, rec catalogue.Plugin, module []byt
 	return e.installed(ctx, rec, err)
 }
 
-// newPlugin builds the record of a module. isLimited says that the caller gave limits.
-func (c *Core) newPlugin(name string, module []byte, l Limits, isLimited bool) catalogue.Plugin {
+// newPlugin builds the record of a module, except for its limits. isLimited says that the caller gave limits.
+func (c *Core) newPlugin(name string, module []byte, isLimited bool) catalogue.Plugin {
 	rec := catalogue.Plugin{
 		Name: name, SHA256: hashOf(module), Size: len(module), Chunks: (len(module) + moduleChunk - 1) / moduleChunk,
-		Time: c.unixMilli(), Limits: l, Rewriter: c.loader.rewriter(),
+		Time: c.unixMilli(), Rewriter: c.loader.rewriter(),
 	}
 	if isLimited {
 		rec.Given = rec.Time
@@ -253,6 +256,12 @@ func (s *store) plugin(key string) (catalogue.Plugin, bool) {
 	return r, ok
 }
 
+func (s *store) firstPlugin(name string) (catalogue.Plugin, bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.facts.FirstPlugin(name)
+}
+
 func (s *store) plugins() []catalogue.Plugin {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -265,7 +274,7 @@ func (c *Core) pluginInfo(r catalogue.Plugin) PluginInfo {
 		Name: r.Name, SHA256: r.SHA256, Number: r.Number, Size: r.Size, Installed: time.UnixMilli(int64(r.Time)).UTC(), Limits: r.Limits,
 		Rewriter: r.Rewriter, Here: s.hasModule(r.SHA256), Tables: []string{}, Builtin: c.isBuiltin(r),
 	}
-	own, _ := c.cfg.Builtin(r.Name)
+	own, _ := c.builtinOf(r.Name, r.SHA256)
 	out.ThreeWay = r.ThreeWay || own.ThreeWay && s.understands(releaseThirteen)
 	if checked, err := backend.ReadCheck(r.Check, r.SHA256, r.Limits, c.loader.resolver.Defaults()); err == nil {
 		out.Checked = &checked

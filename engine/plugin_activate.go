@@ -1,34 +1,53 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/kv"
 )
 
+var _ kv.HandlerConfigurer = (*Engine)(nil)
+
 // Activate makes a module the handler of a table on all nodes. Open conflicts are resolved again,
 // and the quarantines of the previous handler no longer apply. plugin is a name (meaning its newest
 // module, or a built-in handler), NAME@NUMBER, NAME@SHA-256, a SHA-256, or an unambiguous prefix of
-// one. Errors: ErrNoTable, ErrNoPlugin, ErrNotReady.
+// one. Another module of the active plugin keeps the table's configuration, and must accept it.
+// Errors: ErrNoTable, ErrNoPlugin, ErrBadOption, ErrOldMembers, ErrNotReady.
 func (e *Engine) Activate(ctx context.Context, table, plugin string) (Handler, error) {
-	return e.ActivateAs(ctx, table, plugin, "")
+	return e.ActivateWith(ctx, table, plugin, kv.Activation{})
 }
 
 // ActivateAs is Activate with a merge mode; see [kv.MergeActivator].
 func (e *Engine) ActivateAs(ctx context.Context, table, plugin string, mode kv.MergeMode) (Handler, error) {
-	t, p, err := e.candidate(ctx, table, plugin)
+	return e.ActivateWith(ctx, table, plugin, kv.Activation{Merge: mode})
+}
+
+// ActivateWith is Activate or ActivateShadow with further choices; see [kv.HandlerConfigurer].
+func (e *Engine) ActivateWith(ctx context.Context, table, plugin string, a kv.Activation) (Handler, error) {
+	if a.Shadow && a.Merge != "" {
+		return Handler{}, fmt.Errorf("%w: merge: a shadow runs in the merge mode of its table: leave the option out", ErrBadOption)
+	}
+	t, p, err := e.candidate(ctx, table, plugin, a.Config)
 	if err == nil {
-		err = e.core.checkMergeMode(t.options, p.Name, mode)
+		err = e.core.checkMergeMode(t.options, p.Name, a.Merge)
 	}
 	if err != nil {
 		return Handler{}, err
 	}
 	current, _ := e.core.store.handler(t)
-	next := p.Handler(t.epoch, e.core.unixMilli())
-	next.Merge = e.core.modeFor(t, p, current, mode)
+	next, err := e.core.loader.withConfig(ctx, p.Handler(t.epoch, e.core.unixMilli()), current, a.Config)
+	switch {
+	case err != nil:
+		return Handler{}, err
+	case a.Shadow:
+		return e.startShadow(ctx, t, next)
+	}
+	next.Merge = e.core.modeFor(t.options, p, current, a.Merge)
 	rec, err := e.decideHandlerSettling(ctx, t, func(before catalogue.Handlers, _ bool) (catalogue.Handlers, error) {
 		return before.Then(next), nil
 	})
@@ -38,24 +57,57 @@ func (e *Engine) ActivateAs(ctx context.Context, table, plugin string, mode kv.M
 	return e.activated(ctx, t, rec)
 }
 
-// candidate looks up a table and a module to use as its handler. It installs the module if it is
-// built in.
-func (e *Engine) candidate(ctx context.Context, name, plugin string) (*table, catalogue.Plugin, error) {
+// candidate looks up a table and a module to use as its handler with a configuration. It installs the
+// module if it is built in.
+func (e *Engine) candidate(ctx context.Context, name, plugin string, config *string) (*table, catalogue.Plugin, error) {
 	t, err := e.readable(ctx, name)
+	if err == nil {
+		err = e.core.checkConfigOption(t.options, config)
+	}
+	if err == nil {
+		err = e.installBuiltin(ctx, plugin)
+	}
 	if err != nil {
 		return nil, catalogue.Plugin{}, err
 	}
-	if err := e.installBuiltin(ctx, plugin); err != nil {
-		return nil, catalogue.Plugin{}, err
+	if p, ok := e.core.builtinModule(plugin); ok {
+		return t, p, nil
 	}
 	p, err := e.core.store.findPlugin(plugin)
+	if errors.Is(err, ErrNoPlugin) && asksForConfig(config) {
+		err = errConfigNoPlugin
+	}
 	return t, p, err
 }
 
-// Rollback reactivates a table's previous handler and merge mode, with the limits that its module has
-// now. Each further call goes back one more. A handler that an operator disabled counts as the previous one,
-// but one that was disabled for trapping too often does not. Modules that are no longer installed
-// are skipped. Errors: ErrNoTable, ErrNoEarlier, ErrNotReady.
+// adjustHandler changes the active record of a table, if it has one, but not its module. If that makes a
+// difference, the record as it was is kept for rollback.
+func (e *Engine) adjustHandler(ctx context.Context, t *table, change func(*catalogue.Handler) error) error {
+	rec, err := e.decideHandlerSettling(ctx, t, func(before catalogue.Handlers, found bool) (catalogue.Handlers, error) {
+		if !found {
+			return before, errUnchanged
+		}
+		next := before.Active
+		if err := change(&next); err != nil || next == before.Active {
+			return before, cmp.Or(err, errUnchanged)
+		}
+		next.Time = e.core.unixMilli()
+		return before.Then(next), nil
+	})
+	switch {
+	case errors.Is(err, errUnchanged):
+		return nil
+	case err != nil || rec.Disabled:
+		return err
+	}
+	_, err = e.activated(ctx, t, rec)
+	return err
+}
+
+// Rollback reactivates a table's previous handler, merge mode and configuration, with the limits that its
+// module has now. Each further call goes back one more. A handler that an operator disabled counts as
+// the previous one, but one that was disabled for trapping too often does not. Modules that are no
+// longer installed are skipped. Errors: ErrNoTable, ErrNoEarlier, ErrNotReady.
 func (e *Engine) Rollback(ctx context.Context, table string) (Handler, error) {
 	t, err := e.readable(ctx, table)
 	if err != nil {
@@ -64,7 +116,7 @@ func (e *Engine) Rollback(ctx context.Context, table string) (Handler, error) {
 	installed, canChoose := e.core.store.plugins(), e.core.store.understands(releaseThirteen)
 	rec, err := e.decideHandlerSettling(ctx, t, func(before catalogue.Handlers, _ bool) (catalogue.Handlers, error) {
 		after, err := before.Back(e.core.unixMilli(), installed)
-		if own, _ := e.core.cfg.Builtin(after.Active.Plugin); own.ThreeWay && after.Active.Merge == "" && canChoose {
+		if own, _ := e.core.builtinOf(after.Active.Plugin, after.Active.SHA256); own.ThreeWay && after.Active.Merge == "" && canChoose {
 			after.Active.Merge = kv.MergeSiblings // so that upgradeBuiltin leaves it
 		}
 		return after, err

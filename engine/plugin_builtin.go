@@ -1,46 +1,134 @@
 package engine
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/kv"
 )
 
+// Built-in handlers.
+//
+// A built-in handler is installed like any other module when it is first used. All members must agree on
+// which module that is, because a node replaces the built-in modules of other releases with its own. So
+// while some member is older, a node installs the previous release's module. Once all are upgraded, one
+// of them activates the new module in every table that has an earlier one.
+//
+// A release may add a handler whose name a user's plugin already has. The name then stays the user's.
+
 // Builtin is a handler that ships with the node.
 type Builtin struct {
 	Module []byte
+	// Limits are what its installation asks for.
 	Limits Limits
 	// Check is its check report, which may be empty; see ReadCheck.
 	Check []byte
 	// ThreeWay makes kv.MergeThreeWay the default mode of its tables.
 	ThreeWay bool
+	// Hashes lists the SHA-256 of every module that has been built in under this name. If it is nil, all
+	// modules of the name are assumed to have been.
+	Hashes []string
+	// Previous returns the handler as the previous release has it, or false if that has none. If Previous
+	// is nil, Module is installed whatever the members' releases are.
+	Previous func() (Builtin, bool)
 }
 
-// installBuiltin installs the built-in handler of that name, if there is one. If a different module
-// of that name is installed, it comes from an earlier release, and nothing is installed until all
-// members run this node's release.
+// lists reports whether a module is known to be this handler, in some release.
+func (b Builtin) lists(sha string) bool {
+	return slices.Contains(b.Hashes, sha) || hashOf(b.Module) == sha
+}
+
+// builtinOf returns the built-in handler of which a module is a version. It takes no lock.
+func (en *env) builtinOf(name, sha string) (Builtin, bool) {
+	if own, ok := en.cfg.Builtin(name); ok && (own.Hashes == nil || own.lists(sha)) {
+		return own, true
+	}
+	return Builtin{}, false
+}
+
+// builtin returns the built-in handler that a name means. There is none if a user's plugin had the name
+// first.
+func (en *env) builtin(name string) (Builtin, bool) {
+	if first, ok := en.store.firstPlugin(name); ok {
+		return en.builtinOf(name, first.SHA256)
+	}
+	return en.cfg.Builtin(name)
+}
+
+// builtinModule returns the installed module that a name means, if it is that of a built-in handler.
+func (en *env) builtinModule(name string) (catalogue.Plugin, bool) {
+	own, ok := en.builtin(name)
+	if !ok {
+		return catalogue.Plugin{}, false
+	}
+	return en.currentVersion(name, own)
+}
+
+// currentVersion returns the installed version of a built-in handler that tables are to use: this
+// release's, or the newest while some member is older.
+func (en *env) currentVersion(name string, own Builtin) (catalogue.Plugin, bool) {
+	if en.store.understands(en.cfg.Release) {
+		return en.store.plugin(catalogue.PluginKey(name, hashOf(own.Module)))
+	}
+	for _, p := range slices.Backward(en.store.plugins()) {
+		if p.Name == name && (own.Hashes == nil || own.lists(p.SHA256)) {
+			return p, true
+		}
+	}
+	return catalogue.Plugin{}, false
+}
+
+// installableVersion returns the version of a built-in handler that all members agree on.
+func (en *env) installableVersion(name string, own Builtin) (Builtin, error) {
+	err := en.requireRelease(en.cfg.Release, "the built-in handler "+name)
+	if err == nil || own.Previous == nil {
+		return own, nil
+	}
+	if previous, ok := own.Previous(); ok {
+		return previous, nil
+	}
+	return Builtin{}, err
+}
+
+// installBuiltin installs the built-in handler that a name means, if there is one.
 func (e *Engine) installBuiltin(ctx context.Context, name string) error {
-	own, ok := e.core.cfg.Builtin(name)
+	own, ok := e.core.builtin(name)
 	if !ok {
 		return nil
 	}
-	s, sha := e.core.store, hashOf(own.Module)
-	for _, p := range s.plugins() {
-		if p.Name == name && (p.SHA256 == sha || !s.understands(e.core.cfg.Release)) {
-			return nil
-		}
+	return e.installCurrentVersion(ctx, name, own)
+}
+
+// installCurrentVersion makes sure that currentVersion finds a module.
+func (e *Engine) installCurrentVersion(ctx context.Context, name string, own Builtin) error {
+	held, installed := e.core.currentVersion(name, own)
+	if installed && !e.core.lacksPerByte(held, own) {
+		return nil
+	}
+	own, err := e.core.installableVersion(name, own)
+	if err != nil {
+		return err
+	}
+	if installed && own.Limits.Reset == "" {
+		own.Limits.Reset = ResetStrict // without any limits, an installed module would keep its own
 	}
 	// Date the installation after all activations so far. upgradeBuiltin takes an activation that
 	// is later than the installation to be an operator's rollback.
-	after := catalogue.Plugin{Time: s.lastActivation()}
+	after := catalogue.Plugin{Time: e.core.store.lastActivation()}
 	if _, err := e.installAfter(ctx, after, name, own.Module, own.Limits, WithCheck(own.Check)); err != nil {
 		return fmt.Errorf("install the built-in handler %s: %w", name, err)
 	}
 	return nil
+}
+
+// lacksPerByte reports whether a built-in module was installed before the cluster had limits per byte, and
+// is now due to get them. It is not if an operator has given it limits.
+func (en *env) lacksPerByte(held catalogue.Plugin, own Builtin) bool {
+	due, err := en.installedLimits(own.Limits)
+	return err == nil && hasPerByte(due) && !hasPerByte(held.Limits) && held.Given == 0 && en.store.understands(en.cfg.Release)
 }
 
 // lastActivation returns the latest time of any active handler record.
@@ -74,20 +162,22 @@ func (e *Engine) upgradeBuiltin(ctx context.Context, t *table) error {
 	if !ok || before.Disabled && before.ByHand || !s.understands(e.core.cfg.Release) {
 		return nil
 	}
-	own, ok := e.core.cfg.Builtin(before.Plugin)
+	own, ok := e.core.builtinOf(before.Plugin, before.SHA256)
 	if !ok {
 		return nil
 	}
 	sha := hashOf(own.Module)
 	held, installed := s.plugin(catalogue.PluginKey(before.Plugin, sha))
-	switch {
-	case sha == before.SHA256 && own.ThreeWay && before.Merge == "" && !before.Disabled:
-		return e.setMergeMode(ctx, t, kv.MergeThreeWay)
-	case sha == before.SHA256, installed && before.Time > held.Time:
+	if sha != before.SHA256 && installed && before.Time > held.Time {
 		return nil
 	}
-	if err := e.installBuiltin(ctx, before.Plugin); err != nil {
+	switch err := e.installCurrentVersion(ctx, before.Plugin, own); {
+	case err != nil:
 		return err
+	case sha == before.SHA256 && own.ThreeWay && before.Merge == "" && !before.Disabled:
+		return e.setMergeMode(ctx, t, kv.MergeThreeWay)
+	case sha == before.SHA256:
+		return nil
 	}
 	if _, err := e.Activate(ctx, t.name, before.Plugin+"@"+sha); err != nil {
 		return fmt.Errorf("activate the built-in handler %s of this release for table %s: %w", before.Plugin, t.name, err)
@@ -110,21 +200,39 @@ func (c *Core) explainNoPlugin(ref string, err error) error {
 	if !errors.Is(err, ErrNoPlugin) {
 		return err
 	}
-	if _, ok := c.cfg.Builtin(ref); ok {
+	if _, ok := c.builtin(ref); ok {
 		return &uninstalledBuiltinError{name: ref}
 	}
 	return err
 }
 
-// isBuiltinName reports whether name belongs to a built-in handler with different bytes than
-// module.
-func (c *Core) isBuiltinName(name string, module []byte) bool {
-	own, ok := c.cfg.Builtin(name)
-	return ok && !bytes.Equal(own.Module, module)
+// checkBuiltinName refuses to install a module under the name of a built-in handler, unless it is a
+// version of that handler that the members may have.
+func (e *Engine) checkBuiltinName(ctx context.Context, name string, module []byte) error {
+	if _, ok := e.core.cfg.Builtin(name); !ok {
+		return nil
+	}
+	if err := e.AwaitReady(ctx); err != nil {
+		return err
+	}
+	own, ok := e.core.builtin(name)
+	sha := hashOf(module)
+	switch {
+	case !ok:
+		return nil
+	case !own.lists(sha):
+		return fmt.Errorf("%w (asked for %q)", ErrBuiltinName, name)
+	case sha != hashOf(own.Module):
+		return nil
+	}
+	if agreed, err := e.core.installableVersion(name, own); err != nil || hashOf(agreed.Module) == sha {
+		return err
+	}
+	return e.core.requireRelease(e.core.cfg.Release, "this version of the built-in handler "+name)
 }
 
-// isBuiltin reports whether a plugin record describes one of this node's built-in handlers.
+// isBuiltin reports whether a plugin record is known to describe a built-in handler.
 func (c *Core) isBuiltin(r catalogue.Plugin) bool {
 	own, ok := c.cfg.Builtin(r.Name)
-	return ok && len(own.Module) == r.Size && hashOf(own.Module) == r.SHA256
+	return ok && own.lists(r.SHA256)
 }

@@ -153,9 +153,18 @@ func (l *loader) cached(job Job) (view, bool) {
 	return v, ok && v.state != Quarantined // a trap during a read is not a verdict
 }
 
-// load returns the compiled module of a handler record, if its bytes are present. One of several
-// concurrent callers compiles it, and the others wait.
+// load returns the compiled module of a handler record, with the record's configuration.
 func (l *loader) load(ctx context.Context, r catalogue.Handler) (LoadedHandler, error) {
+	loaded, err := l.loadModule(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return configured(loaded, r.Config)
+}
+
+// loadModule returns the compiled module of a handler record, if its bytes are present. One of several
+// concurrent callers compiles it, and the others wait.
+func (l *loader) loadModule(ctx context.Context, r catalogue.Handler) (LoadedHandler, error) {
 	for {
 		version := l.store.modulesVersion()
 		if !l.store.hasModule(r.SHA256) {

@@ -6,18 +6,21 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/redis/value"
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
 
 // Replay runs a module on conflicts from this node's journal, open or not, and reports what would
 // change. It has no side effects. Conflicts whose versions this node does not know are skipped. In a
 // three-way table, an open conflict is merged again from its records, and another as in [ReplayOn].
+// The module gets the configuration that it would get if it were activated now.
 // Errors: ErrNoConflict, ErrNoTable, ErrNoPlugin, ErrNoHandler, ErrNotReady.
 func (e *Engine) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) {
 	if err := e.AwaitReady(ctx); err != nil {
@@ -41,10 +44,11 @@ func (e *Engine) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) 
 		if rec.Rewriter != e.core.loader.rewriter() {
 			return nil, errRewriter
 		}
-		loaded, err := e.core.loader.load(ctx, rec)
+		loaded, err := e.core.loader.loadModule(ctx, rec)
 		if err != nil {
 			return nil, err
 		}
+		entry.Config = rec.Config
 		again, err := replayEach(ctx, loaded, []Conflict{entry}, e.core.cfg.Now, e.core.replayHere)
 		if err != nil {
 			return nil, err
@@ -61,7 +65,10 @@ func (e *Engine) replayBuiltin(ctx context.Context, name string, chosen []Confli
 	if !ok {
 		return nil, none
 	}
-	loaded, err := e.core.loader.resolver.Load(ctx, own.Module, own.Limits)
+	for i := range chosen {
+		chosen[i].Config = "" // it is another plugin's
+	}
+	loaded, err := e.core.loader.resolver.Load(ctx, own.Module, tablerules.InstalledLimits(own.Limits, e.core.loader.resolver.Defaults()))
 	if err != nil {
 		return nil, fmt.Errorf("load the built-in handler %s: %w", name, err)
 	}
@@ -101,25 +108,31 @@ func (e *Engine) selectConflicts(q ReplayQuery) ([]Conflict, error) {
 // replayer returns the handler record to replay with: that of plugin, or else the table's active
 // one.
 func (s *store) replayer(table, plugin string) (catalogue.Handler, error) {
+	var active catalogue.Handler
 	t, err := s.table(table)
-	if err != nil && plugin == "" {
-		return catalogue.Handler{}, err
+	if err == nil {
+		var ok bool
+		if active, ok = s.handler(t); !ok {
+			err = ErrNoHandler
+		}
 	}
 	if plugin == "" {
-		rec, ok := s.handler(t)
-		if !ok {
-			return rec, ErrNoHandler
-		}
-		return rec, nil
+		return active, err
 	}
 	p, err := s.findPlugin(plugin)
-	return catalogue.Handler{Plugin: p.Name, SHA256: p.SHA256, Limits: p.Limits, Rewriter: p.Rewriter}, err
+	rec := p.Handler(0, 0)
+	if p.Name == active.Plugin {
+		rec.Config = active.Config
+	}
+	return rec, err
 }
 
 // ReplayOn runs a handler on recorded conflicts, and reports what would change. Conflicts with
 // fewer than two versions are skipped, and so are those of a Redis table unless a handler would get
 // their strings. Of a conflict of a three-way table it repeats the recorded calls, each with the new
-// result of the previous one, and skips the conflict if it has none. The only error is the context's.
+// result of the previous one, and skips the conflict if it has none. The handler gets each conflict's
+// Config. If it does not accept that, it runs without, and the reason in the result says so. The only
+// error is the context's.
 func ReplayOn(ctx context.Context, loaded LoadedHandler, conflicts []Conflict, now func() time.Time) ([]Replayed, error) {
 	return replayEach(ctx, loaded, conflicts, now, replayOne)
 }
@@ -133,10 +146,14 @@ func replayEach(ctx context.Context, loaded LoadedHandler, conflicts []Conflict,
 		if err := ctx.Err(); err != nil {
 			return nil, fmt.Errorf("replay: %w", err)
 		}
+		handler, note := replayConfigured(ctx, loaded, entry.Config)
 		begin := now()
-		again, ok := replay(ctx, loaded, entry)
+		again, ok := replay(ctx, handler, entry)
 		if !ok {
 			continue
+		}
+		if note != "" {
+			again.reason = strings.TrimPrefix(again.reason+"; "+note, "; ")
 		}
 		r := Replayed{
 			ID: entry.ID, Table: entry.Table, Key: entry.Key, Fuel: again.fuel, Took: now().Sub(begin),
@@ -147,6 +164,18 @@ func replayEach(ctx context.Context, loaded LoadedHandler, conflicts []Conflict,
 		out = append(out, r)
 	}
 	return out, nil
+}
+
+// replayConfigured returns the handler with a configuration, or else without it and with the reason.
+func replayConfigured(ctx context.Context, loaded LoadedHandler, config string) (_ LoadedHandler, note string) {
+	handler, err := configured(loaded, config)
+	if err == nil && config != "" {
+		err = checkConfigAt(ctx, loaded, config)
+	}
+	if err != nil {
+		return loaded, validText("replayed without the table's handler configuration: " + err.Error())
+	}
+	return handler, ""
 }
 
 func replayOne(ctx context.Context, loaded LoadedHandler, entry Conflict) (_ view, ok bool) {

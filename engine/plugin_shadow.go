@@ -24,14 +24,13 @@ import (
 
 // ActivateShadow runs a module alongside a table's active handler on all its conflicts, including
 // the open ones, without any effect; see ShadowReport. It replaces the previous shadow. A shadow's
-// traps cause neither restarts nor quarantines. Errors are those of Activate.
+// traps cause neither restarts nor quarantines. Its configuration and the errors are as for Activate.
 func (e *Engine) ActivateShadow(ctx context.Context, table, plugin string) (Handler, error) {
-	t, p, err := e.candidate(ctx, table, plugin)
-	if err != nil {
-		return Handler{}, err
-	}
-	rec := p.Handler(t.epoch, e.core.unixMilli())
-	err = e.decide(ctx, catalogue.KeyShadow+table, func(held []replica.Version) ([]byte, error) {
+	return e.ActivateWith(ctx, table, plugin, kv.Activation{Shadow: true})
+}
+
+func (e *Engine) startShadow(ctx context.Context, t *table, rec catalogue.Handler) (Handler, error) {
+	err := e.decide(ctx, catalogue.KeyShadow+t.name, func(held []replica.Version) ([]byte, error) {
 		before, _ := catalogue.ShadowOf(e.core.codec.Codec, held, t.epoch)
 		rec.Epoch = before.Epoch + 1
 		return e.core.codec.Encode(rec), nil
@@ -70,14 +69,14 @@ func (e *Engine) EndShadow(ctx context.Context, table string) (ShadowReport, err
 	return out, e.decide(ctx, catalogue.KeyShadow+table, func([]replica.Version) ([]byte, error) { return nil, nil })
 }
 
-// endShadowOf ends a table's shadow if its module has become the active handler, which leaves
+// endShadowOf ends a table's shadow if its module and configuration have become active, which leaves
 // nothing to compare. It returns the mutations to wait for.
 func (c *Core) endShadowOf(t *table, active catalogue.Handler) ([]waitDot, error) {
-	if w, ok := c.store.shadow(t); !ok || !w.SameModule(active) || active.Disabled {
+	if w, ok := c.store.shadow(t); !ok || !w.DecidesAlike(active) || active.Disabled {
 		return nil, nil
 	}
 	dot, events, err := c.decideCatalogue(catalogue.KeyShadow+t.name, c.stamp(), func(held []replica.Version) ([]byte, error) {
-		if w, ok := catalogue.ShadowOf(c.codec.Codec, held, t.epoch); !ok || !w.SameModule(active) {
+		if w, ok := catalogue.ShadowOf(c.codec.Codec, held, t.epoch); !ok || !w.DecidesAlike(active) {
 			return nil, errUnchanged // another one was started meanwhile
 		}
 		return nil, nil
@@ -108,6 +107,8 @@ const (
 
 // shadowReports holds the shadow reports, by table. Safe for concurrent use.
 type shadowReports struct {
+	id memo[catalogue.Handler, string] // the ID of the shadow record that was last used
+
 	mu sync.Mutex
 	m  map[string]*shadowTally
 }
@@ -210,17 +211,21 @@ func (v view) endsAs(w view) bool {
 // compareShadow runs the table's shadow, if it has one, on a conflict whose live outcome is known.
 func (c *conflictManager) compareShadow(job Job, have, isQuarantined bool) {
 	rec, ok := c.store.shadow(job.t)
-	if !ok || rec.SameModule(job.handler) || rec.Rewriter != c.loader.rewriter() || !have && c.fetchBase(job) {
+	if !ok || rec.DecidesAlike(job.handler) || rec.Rewriter != c.loader.rewriter() || !have && c.fetchBase(job) {
 		return
 	}
 	shadow := job
-	shadow.handler, shadow.record, shadow.isShadow = rec, rec.ID(c.codec.Codec), true
+	shadow.handler, shadow.record, shadow.isShadow = rec, c.shadowID(rec), true
 	live, isKnown := c.liveView(job, have, isQuarantined)
 	if _, running := c.running[job.id()]; running || !isKnown || c.store.shadows.knows(job.t.name, shadow.record, job.conflict()) {
 		return
 	}
 	c.running[job.id()] = struct{}{}
 	c.do(ShadowConflict{Job: shadow, live: job.t.orMerged(live, job.versions)})
+}
+
+func (c *conflictManager) shadowID(rec catalogue.Handler) string {
+	return c.store.shadows.id.of(rec, func() string { return rec.ID(c.codec.Codec) })
 }
 
 // liveView returns what readers see of a conflict, if that is known without running a handler.
@@ -291,7 +296,7 @@ func (c *conflictManager) noteShadow(f shadowFrame) {
 	}
 	active := ""
 	if rec, ok := c.store.shadow(t); ok {
-		active = rec.ID(c.codec.Codec)
+		active = c.shadowID(rec)
 	}
 	d := Difference{ID: f.ID, Key: string(f.Key), Live: f.Live.public(), Shadow: f.Shadow.public(), Time: c.cfg.Now().UTC()}
 	c.store.shadows.note(f.Table, f.Record, active, d, f.Equal)

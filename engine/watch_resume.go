@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -167,13 +166,14 @@ func (en *env) viewRulesHash(t *table) uint64 {
 	})
 }
 
-// handlerText formats a record. One without a merge mode has the text that earlier releases give it.
+// handlerText formats a record. One that earlier releases can read has the text that they give it.
 func handlerText(h catalogue.Handler) string {
-	text := fmt.Sprint(h)
-	if short, hasNoMode := strings.CutSuffix(text, " }"); hasNoMode {
-		return short + "}"
+	if h != h.WithoutAdditions() {
+		return fmt.Sprint(h)
 	}
-	return text
+	l := h.Limits
+	return fmt.Sprintf("{{} %d %s %s %d %d {%d %d %d %s} %d %t %t}",
+		h.TableEpoch, h.Plugin, h.SHA256, h.Epoch, h.Time, l.MemoryBytes, l.Fuel, l.OutputBytes, l.Reset, h.Rewriter, h.Disabled, h.ByHand)
 }
 
 // invalidateViews makes the watchers of a table check whether viewRulesHash has changed.

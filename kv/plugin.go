@@ -1,7 +1,9 @@
 package kv
 
 import (
+	"context"
 	"encoding/json"
+	"math"
 	"time"
 )
 
@@ -43,9 +45,31 @@ type Limits struct {
 	Reset Reset `json:"reset,omitempty"`
 	// FuelPerByte and MemoryPerByte are added to Fuel and MemoryBytes for each byte of a call's input.
 	// In an installed module, zero means that the limit does not grow. In an installation, zero means
-	// the default, unless Fuel or MemoryBytes respectively is given.
+	// the default, unless Fuel or MemoryBytes respectively is given; see ZeroPerByte.
 	FuelPerByte   uint64 `json:"fuel_per_byte,omitempty"`
 	MemoryPerByte uint64 `json:"memory_per_byte,omitempty"`
+}
+
+// ZeroPerByte asks an installation for a limit per byte of zero, instead of the default.
+const ZeroPerByte uint64 = math.MaxUint64
+
+// Activation holds the choices that can accompany an activation.
+type Activation struct {
+	// Merge is the merge mode, as for MergeActivator. A shadow has none of its own.
+	Merge MergeMode
+	// Config is the handler configuration, and the empty string removes it. With nil, a module of the
+	// active plugin keeps the table's configuration, and any other module gets none.
+	Config *string
+	// Shadow makes the module the table's shadow, as Store.ActivateShadow does.
+	Shadow bool
+}
+
+// HandlerConfigurer is a Store whose handlers can have a configuration.
+type HandlerConfigurer interface {
+	// ActivateWith is Store.Activate with further choices, which all take effect in one step. It returns
+	// ErrBadOption if the module is missing or does not accept the configuration, and ErrOldMembers if
+	// some member does not support a choice.
+	ActivateWith(ctx context.Context, table, plugin string, a Activation) (Handler, error)
 }
 
 // Reset selects whether a call of a handler can see state left by earlier calls.
@@ -71,7 +95,7 @@ type PluginInfo struct {
 	Installed time.Time `json:"installed"`
 	Limits    Limits    `json:"limits"`
 	Rewriter  int       `json:"rewriter"`
-	// Builtin reports that the module is this node's built-in handler of that name.
+	// Builtin reports that the module is the built-in handler of that name, in this or an earlier release.
 	Builtin bool `json:"builtin,omitempty"`
 	// ThreeWay reports that the module's default merge mode is MergeThreeWay. A module asks for that
 	// by exporting a function named merge_three_way.

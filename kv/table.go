@@ -200,6 +200,10 @@ type TableOptions struct {
 	// in. Empty means the handler's default for a new table, and matches any existing one. The mode
 	// belongs to the handler's activation, so TableInfo reports it in Active and not here.
 	Merge MergeMode `cbor:"-" json:"merge,omitempty"`
+	// HandlerConfig asks CreateTable or AlterTable for a handler configuration of at most
+	// MaxHandlerConfigBytes, which the handler must accept. The empty string means none. nil leaves the
+	// configuration unchanged, and matches any existing table. TableInfo reports it in Active.
+	HandlerConfig *string `cbor:"-" json:"handler_config,omitempty"`
 }
 
 // String formats the options with the names that the command line uses.

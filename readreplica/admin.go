@@ -11,8 +11,9 @@ import (
 )
 
 var (
-	_ kv.TableAlterer   = (*Replica)(nil)
-	_ kv.MergeActivator = (*Replica)(nil)
+	_ kv.TableAlterer      = (*Replica)(nil)
+	_ kv.MergeActivator    = (*Replica)(nil)
+	_ kv.HandlerConfigurer = (*Replica)(nil)
 )
 
 // Forget removes a member that is permanently gone.
@@ -92,6 +93,11 @@ func (r *Replica) Activate(ctx context.Context, table, plugin string) (kv.Handle
 // ActivateAs is Activate with a merge mode; see [kv.MergeActivator].
 func (r *Replica) ActivateAs(ctx context.Context, table, plugin string, mode kv.MergeMode) (kv.Handler, error) {
 	return change(ctx, r, table, func(c *rest.Client) (kv.Handler, error) { return c.ActivateAs(ctx, table, plugin, mode) })
+}
+
+// ActivateWith is Activate or ActivateShadow with a handler configuration; see [kv.HandlerConfigurer].
+func (r *Replica) ActivateWith(ctx context.Context, table, plugin string, a kv.Activation) (kv.Handler, error) {
+	return change(ctx, r, table, func(c *rest.Client) (kv.Handler, error) { return c.ActivateWith(ctx, table, plugin, a) })
 }
 
 // Rollback reactivates the table's previous handler.

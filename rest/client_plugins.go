@@ -13,7 +13,9 @@ import (
 	"net/textproto"
 	"net/url"
 	"strconv"
+	"strings"
 
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -26,8 +28,13 @@ func (c *Client) InstallPlugin(ctx context.Context, name string, module []byte, 
 		return info, err
 	}
 	r.method, r.path, r.query = http.MethodPut, pluginPath(name), url.Values{}
-	for field, limit := range map[string]uint64{"memory_bytes": l.MemoryBytes, "fuel": l.Fuel, "output_bytes": l.OutputBytes} {
-		if limit != 0 {
+	for field, limit := range map[string]uint64{
+		"memory_bytes": l.MemoryBytes, "fuel": l.Fuel, "output_bytes": l.OutputBytes, "fuel_per_byte": l.FuelPerByte, "memory_per_byte": l.MemoryPerByte,
+	} {
+		switch {
+		case limit == kv.ZeroPerByte && strings.HasSuffix(field, "_per_byte"):
+			r.query.Set(field, "0")
+		case limit != 0:
 			r.query.Set(field, strconv.FormatUint(limit, 10))
 		}
 	}
@@ -35,6 +42,9 @@ func (c *Client) InstallPlugin(ctx context.Context, name string, module []byte, 
 		r.query.Set("reset", string(l.Reset))
 	}
 	_, err = c.call(ctx, r, &info)
+	if isBadRequestWith(err, `unknown query parameter "fuel_per_byte"`, `unknown query parameter "memory_per_byte"`) {
+		err = fmt.Errorf("%w; it has no limits per byte, and nothing was changed", ErrOlderNode)
+	}
 	return info, err
 }
 
@@ -91,18 +101,37 @@ func (c *Client) Activate(ctx context.Context, table, plugin string) (kv.Handler
 	return c.ActivateAs(ctx, table, plugin, "")
 }
 
-var _ kv.MergeActivator = (*Client)(nil)
+var (
+	_ kv.MergeActivator    = (*Client)(nil)
+	_ kv.HandlerConfigurer = (*Client)(nil)
+)
 
 // ActivateAs is Activate with a merge mode; see [kv.MergeActivator]. A node whose release lacks merge
 // modes refuses one with ErrOlderNode.
 func (c *Client) ActivateAs(ctx context.Context, table, plugin string, mode kv.MergeMode) (kv.Handler, error) {
-	r, err := request{method: http.MethodPut, path: tablePath(table, "/handler")}.withJSON(ActivateJSON{Plugin: plugin, Merge: mode})
+	return c.ActivateWith(ctx, table, plugin, kv.Activation{Merge: mode})
+}
+
+// ActivateWith is Activate or ActivateShadow with a handler configuration; see [kv.HandlerConfigurer]. A
+// node whose release lacks one of the choices refuses it with ErrOlderNode.
+func (c *Client) ActivateWith(ctx context.Context, table, plugin string, a kv.Activation) (kv.Handler, error) {
+	if err := tablerules.CheckHandlerConfig(a.Config); err != nil { // JSON would replace invalid UTF-8
+		return kv.Handler{}, err
+	}
+	path := tablePath(table, "/handler")
+	if a.Shadow {
+		path = tablePath(table, "/shadow")
+	}
+	r, err := request{method: http.MethodPut, path: path}.withJSON(ActivateJSON{Plugin: plugin, Merge: a.Merge, HandlerConfig: a.Config})
 	if err != nil {
 		return kv.Handler{}, err
 	}
 	record, err := c.handler(ctx, r)
-	if isBadRequestWith(err, `unknown field "merge"`) {
+	switch {
+	case isBadRequestWith(err, `unknown field "merge"`):
 		err = fmt.Errorf("%w; it has no merge modes, and nothing was changed", ErrOlderNode)
+	case isBadRequestWith(err, `unknown field "handler_config"`):
+		err = fmt.Errorf("%w; it has no handler configurations, and nothing was changed", ErrOlderNode)
 	}
 	return record, err
 }
@@ -150,11 +179,7 @@ func (c *Client) ExportPlugin(ctx context.Context, plugin string) ([]byte, error
 // ActivateShadow runs a plugin alongside the table's handler, to compare their verdicts without
 // applying the shadow's.
 func (c *Client) ActivateShadow(ctx context.Context, table, plugin string) (kv.Handler, error) {
-	r, err := request{method: http.MethodPut, path: tablePath(table, "/shadow")}.withJSON(ActivateJSON{Plugin: plugin})
-	if err != nil {
-		return kv.Handler{}, err
-	}
-	return c.handler(ctx, r)
+	return c.ActivateWith(ctx, table, plugin, kv.Activation{Shadow: true})
 }
 
 // Shadow reports on the table's shadow, or returns kv.ErrNoShadow.

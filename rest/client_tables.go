@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -23,6 +24,9 @@ func (c *Client) CreateTable(ctx context.Context, name string, o kv.TableOptions
 
 func (c *Client) sendTable(ctx context.Context, method, name string, o kv.TableOptions) (kv.TableInfo, error) {
 	var info kv.TableInfo
+	if err := tablerules.CheckHandlerConfig(o.HandlerConfig); err != nil { // JSON would replace invalid UTF-8
+		return info, err
+	}
 	o.Storage = o.Storage.Canonical() // older servers know only "disc"
 	r, err := request{method: method, path: tablePath(name, "")}.withJSON(o)
 	if err != nil {

@@ -20,6 +20,8 @@ type ActivateJSON struct {
 	Plugin string `json:"plugin"`
 	// Merge asks for a merge mode; see kv.MergeActivator. A shadow has none of its own.
 	Merge kv.MergeMode `json:"merge,omitempty"`
+	// HandlerConfig is kv.Activation.Config.
+	HandlerConfig *string `json:"handler_config,omitempty"`
 }
 
 // InstalledJSON is the response to the installation of a module.

@@ -787,6 +787,7 @@ paths:
               properties:
                 plugin: {type: string, description: "The plugin's name, NAME@NUMBER, its SHA-256, or a prefix of that"}
                 merge: {type: string, enum: ["", three-way, siblings], description: "The merge mode. Absent means the table's mode for another module of the active plugin, and otherwise the module's default."}
+                handler_config: &activatedConfig {type: string, description: "The handler configuration, at most 16 KiB, which the module must accept. Empty means none. Absent means the table's configuration for a module of the active plugin, and otherwise none."}
       responses: &handlerResponses
         "200":
           description: The table's handler after the change
@@ -819,6 +820,7 @@ paths:
               additionalProperties: false
               properties:
                 plugin: {type: string, description: "The plugin's name, NAME@NUMBER, its SHA-256, or a prefix of that"}
+                handler_config: *activatedConfig
       responses: *handlerResponses
     get:
       operationId: getShadow
@@ -942,6 +944,8 @@ paths:
       parameters:
         - {name: memory_bytes, in: query, description: Memory of one instance; absent means the default, schema: {$ref: "#/components/schemas/Quantity"}}
         - {name: fuel, in: query, description: Instructions of one call; absent means the default, schema: {$ref: "#/components/schemas/Uint64"}}
+        - {name: fuel_per_byte, in: query, description: "Added to fuel for each byte of input; absent means the default, or 0 if fuel is given", schema: {$ref: "#/components/schemas/Uint64"}}
+        - {name: memory_per_byte, in: query, description: "Added to memory_bytes for each byte of input; absent means the default, or 0 if memory_bytes is given", schema: {$ref: "#/components/schemas/Uint64"}}
         - {name: output_bytes, in: query, description: Size of a verdict; absent means the default, schema: {$ref: "#/components/schemas/Quantity"}}
         - {name: reset, in: query, description: 'Whether state is reset between calls ("strict", the default) or kept ("none")', schema: {$ref: "#/components/schemas/Reset"}}
       requestBody:
@@ -2214,6 +2218,7 @@ components:
           description: "What happens when a delete and a put are concurrent: hidden lets the put win, and visible keeps the delete as a sibling for the handler"
         handler: {type: string, description: The plugin that resolves the table's conflicts; by default the one named like the table}
         merge: {type: string, enum: ["", three-way, siblings], description: "The merge mode of the handler, which must be installed or built in. Absent means the handler's default. Responses have it in `active` instead."}
+        handler_config: {type: string, description: "The handler configuration, at most 16 KiB, which the handler must accept. Empty means none. Absent leaves it unchanged. Responses have it in `active` instead."}
         local: {type: boolean, description: Not replicated}
         storage: {type: string, enum: ["", memory, disk, disc], description: "Where the table is stored. Requests may say disk or disc; responses say disc, and may omit memory. By default the node's configuration decides."}
         sync: {type: string, description: "When writes to a table on disk are flushed: always, never, or a duration such as 100ms, at most 10s. Responses omit always."}
@@ -2250,6 +2255,8 @@ components:
         fuel: {$ref: "#/components/schemas/Uint64"}
         output_bytes: {$ref: "#/components/schemas/Uint64"}
         reset: {$ref: "#/components/schemas/Reset"}
+        fuel_per_byte: {$ref: "#/components/schemas/Uint64"}
+        memory_per_byte: {$ref: "#/components/schemas/Uint64"}
     Reset:
       type: string
       enum: [strict, none]
@@ -2267,6 +2274,7 @@ components:
         disabled: {type: boolean}
         reason: {type: string, description: Why it is disabled}
         merge: {type: string, enum: [three-way, siblings], description: "The table's merge mode. Nodes of earlier releases omit it, which means siblings."}
+        config: {type: string, description: The handler configuration}
     Check:
       type: object
       description: The report of `kvnode plugin check`, at most 16 KiB

@@ -128,6 +128,8 @@ const (
 	maxVotersBytes = 4 << 10
 	// maxSmallBytes is the maximum size of other JSON bodies.
 	maxSmallBytes = 64 << 10
+	// maxHandlerBytes is that size for a body with a handler configuration, whose every byte may be escaped.
+	maxHandlerBytes = maxSmallBytes + len(`\u0000`)*kv.MaxHandlerConfigBytes
 	// maxFormBytes is the allowance for the framing of the form that uploads a module.
 	maxFormBytes = 4 << 10
 	// maxSessionMillis is the greatest value of the parameter timeout_ms.

@@ -2,6 +2,7 @@ package rest
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"net/http"
 
 	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -101,30 +103,42 @@ func limitsOf(r *http.Request) (kv.Limits, error) {
 	if err := refuseEmptyParams(r, "reset"); err != nil {
 		return kv.Limits{}, err
 	}
-	memory, err := sizeParam(r, "memory_bytes")
-	if err != nil {
-		return kv.Limits{}, err
+	memory, badMemory := sizeParam(r, "memory_bytes")
+	fuel, badFuel := uintParam(r, "fuel")
+	output, badOutput := sizeParam(r, "output_bytes")
+	fuelPerByte, badFuelPerByte := perByteParam(r, "fuel_per_byte")
+	memoryPerByte, badMemoryPerByte := perByteParam(r, "memory_per_byte")
+	return kv.Limits{
+		MemoryBytes: memory, Fuel: fuel, OutputBytes: output, Reset: kv.Reset(r.URL.Query().Get("reset")),
+		FuelPerByte: fuelPerByte, MemoryPerByte: memoryPerByte,
+	}, cmp.Or(badMemory, badFuel, badOutput, badFuelPerByte, badMemoryPerByte)
+}
+
+// perByteParam parses a limit per byte, for which 0 differs from the default.
+func perByteParam(r *http.Request, name string) (uint64, error) {
+	n, err := uintParam(r, name)
+	if _, isGiven := param(r, name); isGiven {
+		n = tablerules.ExactPerByte(n)
 	}
-	fuel, err := uintParam(r, "fuel")
-	if err != nil {
-		return kv.Limits{}, err
-	}
-	output, err := sizeParam(r, "output_bytes")
-	reset := kv.Reset(r.URL.Query().Get("reset"))
-	return kv.Limits{MemoryBytes: memory, Fuel: fuel, OutputBytes: output, Reset: reset}, err
+	return n, err
 }
 
 // putHandler activates a plugin as the table's handler.
-func (s *Server) putHandler(w *responseWriter, r *http.Request) error {
-	return s.activate(w, r, w.store().ActivateAs)
-}
+func (s *Server) putHandler(w *responseWriter, r *http.Request) error { return activate(w, r, false) }
 
-func (s *Server) activate(w *responseWriter, r *http.Request, activate func(ctx context.Context, table, plugin string, mode kv.MergeMode) (kv.Handler, error)) error {
+// putShadow activates a plugin as the table's shadow.
+func (s *Server) putShadow(w *responseWriter, r *http.Request) error { return activate(w, r, true) }
+
+func activate(w *responseWriter, r *http.Request, isShadow bool) error {
 	var body ActivateJSON
-	if err := readJSON(w, r, maxSmallBytes, false, &body); err != nil {
+	if err := readJSON(w, r, maxHandlerBytes, false, &body); err != nil {
 		return err
 	}
-	record, err := activate(r.Context(), r.PathValue("table"), body.Plugin, body.Merge)
+	if isShadow && body.Merge != "" {
+		return fmt.Errorf("%w: a shadow runs in the merge mode of its table: leave merge out", ErrBadRequest)
+	}
+	a := kv.Activation{Merge: body.Merge, Config: body.HandlerConfig, Shadow: isShadow}
+	record, err := w.store().ActivateWith(r.Context(), r.PathValue("table"), body.Plugin, a)
 	if err != nil {
 		return err
 	}
@@ -161,16 +175,6 @@ func (s *Server) getModule(w *responseWriter, r *http.Request) error {
 		return err
 	}
 	return writeBytes(w, "application/wasm", module)
-}
-
-// putShadow activates a plugin as the table's shadow.
-func (s *Server) putShadow(w *responseWriter, r *http.Request) error {
-	return s.activate(w, r, func(ctx context.Context, table, plugin string, mode kv.MergeMode) (kv.Handler, error) {
-		if mode != "" {
-			return kv.Handler{}, fmt.Errorf("%w: a shadow runs in the merge mode of its table: leave merge out", ErrBadRequest)
-		}
-		return w.store().ActivateShadow(ctx, table, plugin)
-	})
 }
 
 func (s *Server) getShadow(w *responseWriter, r *http.Request) error {

@@ -225,7 +225,7 @@ func (s *Server) registerHandlers() {
 	s.on("GET /v1/plugins", gateway.Plugins, route{handle: s.listPlugins})
 	s.on("GET /v1/plugins/{name}", gateway.Plugin, route{handle: s.getPlugin})
 	s.on("GET /v1/plugins/{name}/module", gateway.ExportPlugin, route{handle: s.getModule})
-	s.on("PUT /v1/plugins/{name}", gateway.InstallPlugin, route{handle: s.putPlugin, query: []string{"memory_bytes", "fuel", "output_bytes", "reset"}})
+	s.on("PUT /v1/plugins/{name}", gateway.InstallPlugin, route{handle: s.putPlugin, query: []string{"memory_bytes", "fuel", "output_bytes", "reset", "fuel_per_byte", "memory_per_byte"}})
 	s.on("DELETE /v1/plugins/{name}", gateway.RemovePlugin, route{handle: s.removePlugin})
 	s.on("GET /v1/logs", gateway.HandlerLog, route{handle: s.logs, query: []string{"plugin", "follow"}, local: true, stream: true})
 }

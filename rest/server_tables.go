@@ -61,7 +61,7 @@ func (s *Server) alterTable(w *responseWriter, r *http.Request) error {
 
 func readTableOptions(w *responseWriter, r *http.Request, isOptional bool) (_ kv.TableOptions, err error) {
 	var body tableOptionsJSON
-	if err = readJSON(w, r, maxSmallBytes, isOptional, &body); err == nil && body.Shards != nil {
+	if err = readJSON(w, r, maxHandlerBytes, isOptional, &body); err == nil && body.Shards != nil {
 		body.TableOptions.Shards, err = body.Shards.policy()
 	}
 	return body.TableOptions, err

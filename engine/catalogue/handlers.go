@@ -54,9 +54,12 @@ func (h Handler) SameModule(as Handler) bool {
 	return h.Plugin == as.Plugin && h.SHA256 == as.SHA256
 }
 
-// mergesAlike reports whether two records run the same module in the same mode.
+// DecidesAlike reports whether two records run the same module with the same configuration.
+func (h Handler) DecidesAlike(as Handler) bool { return h.SameModule(as) && h.Config == as.Config }
+
+// mergesAlike reports whether two records run the same module with the same configuration and mode.
 func (h Handler) mergesAlike(as Handler) bool {
-	return h.SameModule(as) && (h.Merge == kv.MergeThreeWay) == (as.Merge == kv.MergeThreeWay)
+	return h.DecidesAlike(as) && (h.Merge == kv.MergeThreeWay) == (as.Merge == kv.MergeThreeWay)
 }
 
 // CanBeThreeWay reports whether a table with these options can have kv.MergeThreeWay.
@@ -74,8 +77,8 @@ func (h Handler) SameActivation(as Handler) bool {
 // Runs reports whether the record runs the module p.
 func (h Handler) Runs(p Plugin) bool { return h.Plugin == p.Name && h.SHA256 == p.SHA256 }
 
-// laterHandler reports whether a wins over b. It compares table epoch, epoch, time, SHA-256 and mode, in
-// that order; if all are equal, a disabled record wins.
+// laterHandler reports whether a wins over b. It compares table epoch, epoch, time, SHA-256, mode and
+// configuration, in that order; if all are equal, a disabled record wins.
 func laterHandler(a, b Handler) bool {
 	switch {
 	case a.TableEpoch != b.TableEpoch:
@@ -88,6 +91,8 @@ func laterHandler(a, b Handler) bool {
 		return a.SHA256 > b.SHA256
 	case a.Merge != b.Merge:
 		return a.Merge > b.Merge
+	case a.Config != b.Config:
+		return a.Config > b.Config
 	}
 	return a.Disabled && !b.Disabled
 }
@@ -123,13 +128,8 @@ func (f *Facts) handler(table string, epoch uint64, name string) (Handler, bool)
 	if e, ok := f.Handlers[table]; ok && e.Active.TableEpoch == epoch {
 		return f.AsInstalled(e.Active), true
 	}
-	var first Plugin
-	for _, p := range f.Plugins {
-		if p.Name == name && (first.Name == "" || compareInstalled(p, first) < 0) {
-			first = p
-		}
-	}
-	if first.Name == "" {
+	first, ok := f.FirstPlugin(name)
+	if !ok {
 		return Handler{}, false
 	}
 	return first.Handler(epoch, first.Time), true
@@ -191,11 +191,12 @@ func (f *Facts) Public(r Handler) kv.Handler {
 	return kv.Handler{
 		Plugin: r.Plugin, SHA256: r.SHA256, Number: f.Plugins[PluginKey(r.Plugin, r.SHA256)].Number, Epoch: r.Epoch,
 		Time: time.UnixMilli(int64(r.Time)).UTC(), Limits: r.Limits, Rewriter: r.Rewriter, Disabled: r.Disabled, Reason: r.WhyDisabled(),
-		Merge: cmp.Or(r.Merge, kv.MergeSiblings),
+		Merge: cmp.Or(r.Merge, kv.MergeSiblings), Config: r.Config,
 	}
 }
 
-// ID returns a hash that identifies exactly this record: module, limits, rewriter and activation.
+// ID returns a hash that identifies exactly this record: module, limits, rewriter, configuration and
+// activation. It encodes the whole record, so frequent callers keep the result.
 func (h Handler) ID(c record.Codec) string {
 	sum := xxh3.Hash128(c.Encode(h)).Bytes()
 	return hex.EncodeToString(sum[:])

@@ -1,6 +1,7 @@
 package catalogue
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 
@@ -9,33 +10,34 @@ import (
 )
 
 // A record is a CBOR array, and earlier releases refuse one with an additional element. A field that
-// is added to a record therefore comes last, and is left out while it has its zero value. Such a
-// record keeps the bytes, and so the hash, that it has always had. The field is set only once all
-// members understand it.
+// is added to a record therefore comes last, and is left out while it and all later ones have their
+// zero values. Such a record keeps the bytes, and so the hash, that it has always had. The field is set
+// only once all members understand it. The same holds for the limits per byte, which earlier releases
+// would skip.
 
 //nolint:gochecknoglobals // immutable, and the methods that package cbor calls cannot be given one.
 var codec = record.NewCodec()
 
-// The heads of the arrays without their optional field, and the encodings of that field's zero value.
+// The heads of the arrays with all fields, the numbers of optional fields, and the encodings of their zero
+// values.
 const (
-	shortHandler = byte(record.Array) + 9
-	shortPlugin  = byte(record.Array) + 11
-	emptyText    = byte(record.Text)
-	falseValue   = 0xf4
+	fullHandler, optionalInHandler = byte(record.Array) + 11, 2
+	fullPlugin, optionalInPlugin   = byte(record.Array) + 12, 1
+
+	emptyText  = byte(record.Text)
+	falseValue = 0xf4
 )
 
-func encodeOptional(fields any, isSet bool) []byte {
+// encodeOptional encodes fields without the last ones, whose zero values have one byte each.
+func encodeOptional(fields any, omitted int) []byte {
 	b := codec.Encode(fields)
-	if !isSet {
-		b[0]--
-		b = b[:len(b)-1]
-	}
-	return b
+	b[0] -= byte(omitted)
+	return b[:len(b)-omitted]
 }
 
-func decodeOptional[T any](b []byte, short, zero byte) (T, error) {
-	if len(b) > 0 && b[0] == short {
-		b = slices.Concat([]byte{short + 1}, b[1:], []byte{zero})
+func decodeOptional[T any](b []byte, full, optional, zero byte) (T, error) {
+	if len(b) > 0 && b[0] < full && b[0] >= full-optional {
+		b = slices.Concat([]byte{full}, b[1:], bytes.Repeat([]byte{zero}, int(full-b[0])))
 	}
 	return record.Decode[T](codec, b)
 }
@@ -48,40 +50,66 @@ type (
 
 // MarshalCBOR implements cbor.Marshaler.
 func (h Handler) MarshalCBOR() ([]byte, error) {
-	return encodeOptional(handlerFields(h), h.Merge != ""), nil
+	omitted := 0
+	switch {
+	case h.Config != "":
+	case h.Merge != "":
+		omitted = 1
+	default:
+		omitted = optionalInHandler
+	}
+	return encodeOptional(handlerFields(h), omitted), nil
 }
 
 // UnmarshalCBOR implements cbor.Unmarshaler.
 func (h *Handler) UnmarshalCBOR(b []byte) error {
-	fields, err := decodeOptional[handlerFields](b, shortHandler, emptyText)
+	fields, err := decodeOptional[handlerFields](b, fullHandler, optionalInHandler, emptyText)
 	*h = Handler(fields)
 	return err
 }
 
 // MarshalCBOR implements cbor.Marshaler.
 func (p Plugin) MarshalCBOR() ([]byte, error) {
-	return encodeOptional(pluginFields(p), p.ThreeWay), nil
+	if p.ThreeWay {
+		return encodeOptional(pluginFields(p), 0), nil
+	}
+	return encodeOptional(pluginFields(p), optionalInPlugin), nil
 }
 
 // UnmarshalCBOR implements cbor.Unmarshaler.
 func (p *Plugin) UnmarshalCBOR(b []byte) error {
-	fields, err := decodeOptional[pluginFields](b, shortPlugin, falseValue)
+	fields, err := decodeOptional[pluginFields](b, fullPlugin, optionalInPlugin, falseValue)
 	*p = Plugin(fields)
 	return err
 }
 
-// HasMergeMode reports whether some version of a catalogue key has one of the optional fields, so that
-// earlier releases cannot read it. Shadows and quarantines get theirs from such a record.
-func HasMergeMode(key string, versions []replica.Version) bool {
-	hasMode := func(h Handler) bool { return h.Merge != "" }
+// WithoutAdditions returns the record with only the fields that releases before 13 know.
+func (h Handler) WithoutAdditions() Handler {
+	h.Merge, h.Config, h.Limits.FuelPerByte, h.Limits.MemoryPerByte = "", "", 0, 0
+	return h
+}
+
+// WithoutAdditions returns the record with only the fields that releases before 13 know.
+func (p Plugin) WithoutAdditions() Plugin {
+	p.ThreeWay, p.Limits.FuelPerByte, p.Limits.MemoryPerByte = false, 0, 0
+	return p
+}
+
+// HasAdditions reports whether some version of a catalogue key has a field that releases before 13 do not
+// know. Quarantines get theirs from such a record.
+func HasAdditions(key string, versions []replica.Version) bool {
+	has := func(h Handler) bool { return h != h.WithoutAdditions() }
 	return slices.ContainsFunc(versions, func(v replica.Version) bool {
 		switch {
 		case strings.HasPrefix(key, KeyPlugin):
 			p, err := record.Decode[Plugin](codec, v.Value)
-			return err == nil && p.ThreeWay
+			return err == nil && (p.ThreeWay || p.Limits != p.WithoutAdditions().Limits)
 		case strings.HasPrefix(key, KeyHandler):
 			h, err := record.Decode[Handlers](codec, v.Value)
-			return err == nil && (hasMode(h.Active) || slices.ContainsFunc(h.Earlier, hasMode))
+			return err == nil && (has(h.Active) || slices.ContainsFunc(h.Earlier, has))
+		case strings.HasPrefix(key, KeyShadow):
+			h, err := record.Decode[Handler](codec, v.Value)
+			return err == nil && has(h)
 		}
 		return false
 	})

@@ -36,12 +36,30 @@ func TestRecordsWithoutAMergeModeKeepTheirReleasedBytes(t *testing.T) {
 	requireEncoding(t, "8289"+releasedHandler+"8189"+releasedHandler, both)
 	requireEncoding(t, "8b"+releasedPlugin, p)
 	require.Equal(t, "f2d5c0c715afb1cba61de86b04299b4a", h.ID(record.NewCodec()), "quarantines are keyed by it")
-	require.False(t, catalogue.HasMergeMode(catalogue.KeyHandler+"t", written(both)))
-	require.False(t, catalogue.HasMergeMode(p.Key(), written(p)))
+	require.False(t, catalogue.HasAdditions(catalogue.KeyHandler+"t", written(both)))
+	require.False(t, catalogue.HasAdditions(p.Key(), written(p)))
 
 	both.Earlier[0].Merge, p.ThreeWay = kv.MergeSiblings, true
 	requireEncoding(t, "8289"+releasedHandler+"818a"+releasedHandler+"68"+hex.EncodeToString([]byte("siblings")), both)
 	requireEncoding(t, "8c"+releasedPlugin+"f5", p)
-	require.True(t, catalogue.HasMergeMode(catalogue.KeyHandler+"t", written(both)))
-	require.True(t, catalogue.HasMergeMode(p.Key(), written(p)))
+	require.True(t, catalogue.HasAdditions(catalogue.KeyHandler+"t", written(both)))
+	require.True(t, catalogue.HasAdditions(p.Key(), written(p)))
+}
+
+func TestConfigurationAndLimitsPerByteAreAddedToTheReleasedBytes(t *testing.T) {
+	limits := kv.Limits{MemoryBytes: 1 << 20, Fuel: 1000}
+	released := catalogue.Handler{TableEpoch: 1, Plugin: "sum", SHA256: "ab", Epoch: 2, Time: 3, Limits: limits, Rewriter: 4, Disabled: true}
+	h := released
+	h.Config = "{}"
+	requireEncoding(t, "8b"+releasedHandler+"60"+"627b7d", h)
+	require.True(t, catalogue.HasAdditions(catalogue.KeyShadow+"t", written(h)))
+	require.True(t, catalogue.HasAdditions(catalogue.KeyHandler+"t", written(catalogue.Handlers{Active: h})))
+
+	h.Merge, h.Limits.FuelPerByte, h.Limits.MemoryPerByte = kv.MergeThreeWay, 1, 2
+	require.Equal(t, released, h.WithoutAdditions())
+	requireEncoding(t, "a46466"+"75656c1903e8"+"6c6d656d6f72795f62797465731a00100000"+
+		"6d"+hex.EncodeToString([]byte("fuel_per_byte"))+"01"+"6f"+hex.EncodeToString([]byte("memory_per_byte"))+"02", h.Limits)
+	p := catalogue.Plugin{Name: "sum", Limits: h.Limits}
+	require.True(t, catalogue.HasAdditions(p.Key(), written(p)))
+	require.False(t, catalogue.HasAdditions(p.Key(), written(p.WithoutAdditions())))
 }

@@ -79,6 +79,16 @@ func (p Plugin) Is(version string, named bool) bool {
 	return len(version) >= minHashPrefix && strings.HasPrefix(p.SHA256, strings.ToLower(version))
 }
 
+// FirstPlugin returns the first of the installed modules that have a name.
+func (f *Facts) FirstPlugin(name string) (first Plugin, ok bool) {
+	for _, p := range f.Plugins {
+		if p.Name == name && (!ok || compareInstalled(p, first) < 0) {
+			first, ok = p, true
+		}
+	}
+	return first, ok
+}
+
 // SortedPlugins returns the installed modules grouped by name. The groups, and the modules in each,
 // are in order of installation.
 func (f *Facts) SortedPlugins() []Plugin {

@@ -43,6 +43,8 @@ type Handler struct {
 	ByHand     bool // disabled by an operator, not for causing too many restarts
 	// Merge is the table's merge mode. Empty means kv.MergeSiblings by default. See optional.go.
 	Merge kv.MergeMode
+	// Config is the handler configuration. See optional.go.
+	Config string
 }
 
 // Plugin describes an installed module. Its bytes are in the KeyModule records.

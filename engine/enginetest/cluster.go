@@ -34,6 +34,7 @@ type Cluster struct {
 	net       *bus.Memory
 	nodes     map[string]*Node
 	lastActor uint64
+	resolver  engine.Resolver
 	// rejoining receives standalone nodes that have found a cluster and must restart to join it.
 	rejoining chan *Node
 
@@ -83,11 +84,14 @@ func NewCluster(tb testing.TB, seed uint64) *Cluster {
 	tb.Helper()
 	c := &Cluster{
 		tb: tb, net: bus.NewMemory(bus.MemoryConfig{Rand: rand.New(rand.NewPCG(seed, 0))}), nodes: map[string]*Node{}, lastActor: seed << 32,
-		rejoining: make(chan *Node, maxRejoining),
+		rejoining: make(chan *Node, maxRejoining), resolver: Handlers{},
 	}
 	tb.Cleanup(c.close)
 	return c
 }
+
+// UseResolver replaces Handlers for the nodes that start from now on.
+func (c *Cluster) UseResolver(r engine.Resolver) { c.resolver = r }
 
 // Net returns the network, for injecting faults.
 func (c *Cluster) Net() *bus.Memory { return c.net }
@@ -247,7 +251,7 @@ func (c *Cluster) boot(name string, restarts int, carried *engine.CarriedState, 
 	}
 	n := &Node{Name: name, Restarts: restarts, bus: c.net.NamedNode(name, cfg.Actor.String()), change: change, ended: make(chan engine.Ending, 1)}
 	var err error
-	n.Engine, err = engine.Open(cfg, n.bus, Handlers{})
+	n.Engine, err = engine.Open(cfg, n.bus, c.resolver)
 	require.NoError(c.tb, err)
 	c.nodes[name] = n
 	go c.watch(*n)

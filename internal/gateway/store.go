@@ -29,6 +29,7 @@ var (
 	errNoCopies       = fmt.Errorf("%w: copies: this server's store has no content tables", kv.ErrBadOption)
 	errNoShards       = fmt.Errorf("%w: shards: this server's store has no sharded tables", kv.ErrBadOption)
 	errNoMergeModes   = fmt.Errorf("%w: merge: this server's store has no merge modes", kv.ErrBadOption)
+	errNoConfigs      = fmt.Errorf("%w: handler configuration: this server's store has none", kv.ErrBadOption)
 	errNoBags         = fmt.Errorf("%w: type: this server's store has no bags", kv.ErrBadOption)
 )
 
@@ -43,6 +44,7 @@ type fullStore interface {
 	kv.ContentStore
 	kv.Explainer
 	kv.FunctionCaller
+	kv.HandlerConfigurer
 	kv.Indexer
 	kv.InteractiveTransactor
 	kv.MergeActivator
@@ -69,6 +71,7 @@ type completeStore struct {
 	kv.ContentStore
 	kv.Explainer
 	kv.FunctionCaller
+	kv.HandlerConfigurer
 	kv.Indexer
 	kv.InteractiveTransactor
 	kv.MergeActivator
@@ -94,6 +97,7 @@ func complete(store kv.Store) completeStore {
 		ContentStore:          optional[kv.ContentStore](store),
 		Explainer:             optional[kv.Explainer](store),
 		FunctionCaller:        optional[kv.FunctionCaller](store),
+		HandlerConfigurer:     optional[kv.HandlerConfigurer](store),
 		Indexer:               optional[kv.Indexer](store),
 		InteractiveTransactor: optional[kv.InteractiveTransactor](store),
 		MergeActivator:        optional[kv.MergeActivator](store),
@@ -316,6 +320,8 @@ func (s *completeStore) normalize(o kv.TableOptions) (kv.TableOptions, error) {
 		return o, errNoShards
 	case o.Merge != "" && !isImplemented(s.MergeActivator):
 		return o, errNoMergeModes
+	case o.HandlerConfig != nil && !isImplemented(s.HandlerConfigurer):
+		return o, errNoConfigs
 	case isImplemented(s.Transactor):
 	case o.Owned != "":
 		return o, errNoOwnedTables
@@ -342,6 +348,10 @@ func (notImplemented) HasConsistentTables() bool { return false }
 
 func (notImplemented) ActivateAs(context.Context, string, string, kv.MergeMode) (kv.Handler, error) {
 	return kv.Handler{}, errNoMergeModes
+}
+
+func (notImplemented) ActivateWith(context.Context, string, string, kv.Activation) (kv.Handler, error) {
+	return kv.Handler{}, errNoConfigs
 }
 
 func (notImplemented) Scan(context.Context, string, kv.Query) iter.Seq2[kv.Entry, error] {

@@ -359,21 +359,37 @@ func (v View) HandlerLog(ctx context.Context, plugin string, follow bool) iter.S
 
 // Activate implements [kv.Store]. The user must be allowed to choose the plugin.
 func (v View) Activate(ctx context.Context, table, plugin string) (kv.Handler, error) {
-	return v.ActivateAs(ctx, table, plugin, "")
+	return v.ActivateWith(ctx, table, plugin, kv.Activation{})
 }
 
-// ActivateAs implements [kv.MergeActivator]. Without a mode it works with any store.
+// ActivateAs implements [kv.MergeActivator].
 func (v View) ActivateAs(ctx context.Context, table, plugin string, mode kv.MergeMode) (kv.Handler, error) {
-	if err := v.check(Activate, table); err != nil {
+	return v.ActivateWith(ctx, table, plugin, kv.Activation{Merge: mode})
+}
+
+// ActivateWith implements [kv.HandlerConfigurer]. The store needs only the interfaces for the choices that
+// are made.
+func (v View) ActivateWith(ctx context.Context, table, plugin string, a kv.Activation) (kv.Handler, error) {
+	verb := Activate
+	if a.Shadow {
+		verb = ActivateShadow
+	}
+	if err := v.check(verb, table); err != nil {
 		return kv.Handler{}, err
 	}
 	if err := v.checkHandler(ctx, table, plugin); err != nil {
 		return kv.Handler{}, err
 	}
-	if mode == "" {
-		return v.gateway.store.Activate(ctx, table, plugin)
+	switch store := v.gateway.store; {
+	case a.Config != nil, a.Shadow && a.Merge != "":
+		return store.ActivateWith(ctx, table, plugin, a)
+	case a.Shadow:
+		return store.ActivateShadow(ctx, table, plugin)
+	case a.Merge != "":
+		return store.ActivateAs(ctx, table, plugin, a.Merge)
+	default:
+		return store.Activate(ctx, table, plugin)
 	}
-	return v.gateway.store.ActivateAs(ctx, table, plugin, mode)
 }
 
 // Rollback implements [kv.Store].
@@ -394,13 +410,7 @@ func (v View) Disable(ctx context.Context, table string) (kv.Handler, error) {
 
 // ActivateShadow implements [kv.Store]. The user must be allowed to choose the plugin.
 func (v View) ActivateShadow(ctx context.Context, table, plugin string) (kv.Handler, error) {
-	if err := v.check(ActivateShadow, table); err != nil {
-		return kv.Handler{}, err
-	}
-	if err := v.checkHandler(ctx, table, plugin); err != nil {
-		return kv.Handler{}, err
-	}
-	return v.gateway.store.ActivateShadow(ctx, table, plugin)
+	return v.ActivateWith(ctx, table, plugin, kv.Activation{Shadow: true})
 }
 
 // Shadow implements [kv.Store].

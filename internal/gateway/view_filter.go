@@ -227,9 +227,9 @@ func (v View) conflictID(ctx context.Context, verb Verb, id string, role access.
 // checkHandler refuses a handler that the user may not see. Without this check, the user could
 // attach it to a table and obtain its module from that table's backup. A name that is not installed
 // is treated as it would be once installed, and refused with the same message, so the error reveals
-// nothing.
+// nothing. A user's plugin may have the name of a handler that became built-in later.
 func (v View) checkHandler(ctx context.Context, table, ref string) error {
-	if ref == "" || v.readsAll() || slices.Contains(v.gateway.builtins, ref) {
+	if ref == "" || v.readsAll() {
 		return nil
 	}
 	var allowed bool
@@ -237,7 +237,7 @@ func (v View) checkHandler(ctx context.Context, table, ref string) error {
 	case len(found) > 0:
 		allowed = len(v.visiblePlugins(found[len(found)-1:])) > 0 // a name refers to its newest module
 	case errors.Is(err, kv.ErrNoPlugin):
-		allowed = !v.hides(ref) || v.namesHandler(ctx, table, ref)
+		allowed = slices.Contains(v.gateway.builtins, ref) || !v.hides(ref) || v.namesHandler(ctx, table, ref)
 	case err != nil && !errors.Is(err, kv.ErrAmbiguous):
 		return err
 	}

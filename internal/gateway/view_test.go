@@ -117,7 +117,7 @@ func requirements() []requirement {
 		}},
 		{"admin: [t]", []string{"write: ['*'], admin: [other]"}, []string{
 			"AlterTable", "DropTable", "AddIndex", "DropIndex", "Transform", "CancelTransform", "SplitShard", "MergeShard",
-			"Activate", "ActivateAs", "Rollback", "Disable", "ActivateShadow", "EndShadow",
+			"Activate", "ActivateAs", "ActivateWith", "Rollback", "Disable", "ActivateShadow", "EndShadow",
 		}},
 		{"read: ['*']", []string{"admin: [t, '?*']"}, []string{"Backup", "ExportPlugin", "HandlerLog", "ContentStatus"}},
 		{allRights, []string{"write: ['*'], admin: [t, '?*']"}, []string{

@@ -7,11 +7,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/reword"
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/builtin"
 )
@@ -32,7 +34,7 @@ func (r Resolver) Check(ctx context.Context, module []byte, l engine.Limits) (en
 	case errors.Is(err, plugins.ErrClosed):
 		return engine.ModuleInfo{}, reword.As("the node is restarting or shutting down: try again", engine.ErrClosed, err)
 	}
-	return engine.ModuleInfo{Imports: info.Imports, ThreeWay: info.ThreeWay}, err
+	return engine.ModuleInfo{Imports: info.Imports, ThreeWay: info.ThreeWay, InitFuel: info.InitFuel}, err
 }
 
 // Load implements engine.Resolver.
@@ -41,13 +43,16 @@ func (r Resolver) Load(ctx context.Context, module []byte, l engine.Limits) (eng
 	if err != nil {
 		return nil, err
 	}
-	return handler{m}, nil
+	return handler{module: m}, nil
 }
 
 // Defaults implements engine.Resolver.
 func (Resolver) Defaults() engine.Limits {
 	d := plugins.DefaultLimits()
-	return engine.Limits{MemoryBytes: d.MemoryBytes, Fuel: d.Fuel, OutputBytes: d.OutputBytes, Reset: engine.Reset(d.Reset)}
+	return engine.Limits{
+		MemoryBytes: d.MemoryBytes, Fuel: d.Fuel, OutputBytes: d.OutputBytes, Reset: engine.Reset(d.Reset),
+		FuelPerByte: plugins.DefaultFuelPerByte, MemoryPerByte: plugins.DefaultMemoryPerByte,
+	}
 }
 
 // Rewriter implements engine.Resolver.
@@ -55,15 +60,22 @@ func (Resolver) Rewriter() int { return plugins.Rewriter }
 
 // HostLimits translates the limits of an installed plugin for the host.
 func HostLimits(l engine.Limits) plugins.Limits {
-	return plugins.Limits{MemoryBytes: l.MemoryBytes, Fuel: l.Fuel, OutputBytes: l.OutputBytes, Reset: plugins.Reset(l.Reset)}
+	return plugins.Limits{
+		MemoryBytes: l.MemoryBytes, Fuel: l.Fuel, OutputBytes: l.OutputBytes, Reset: plugins.Reset(l.Reset),
+		FuelPerByte: l.FuelPerByte, MemoryPerByte: l.MemoryPerByte,
+	}
 }
 
 // handler adapts one loaded module to the engine.
-type handler struct{ module *plugins.Module }
+type handler struct {
+	module *plugins.Module
+	config []byte
+}
 
 var (
-	_ engine.NewKeyHandler  = handler{}
-	_ engine.PurityReporter = handler{}
+	_ engine.NewKeyHandler       = handler{}
+	_ engine.PurityReporter      = handler{}
+	_ engine.ConfigurableHandler = handler{}
 )
 
 // Judge implements engine.LoadedHandler.
@@ -83,6 +95,21 @@ func (h handler) JudgeNew(ctx context.Context, key string, versions []replica.Ve
 	return h.resolve(ctx, in)
 }
 
+// CheckConfig implements engine.ConfigurableHandler.
+func (h handler) CheckConfig(ctx context.Context, config string) error {
+	err := h.module.CheckConfig(ctx, []byte(config))
+	if errors.Is(err, plugins.ErrHandlerConfig) {
+		return reword.As(strings.TrimPrefix(err.Error(), plugins.ErrHandlerConfig.Error()+": "), engine.ErrBadOption)
+	}
+	return err
+}
+
+// WithConfig implements engine.ConfigurableHandler.
+func (h handler) WithConfig(config string) engine.LoadedHandler {
+	h.config = []byte(config)
+	return h
+}
+
 // Doubt implements engine.PurityReporter.
 func (h handler) Doubt() error { return h.module.Doubt() }
 
@@ -90,6 +117,7 @@ func (h handler) Doubt() error { return h.module.Doubt() }
 func (h handler) Close() error { return h.module.Close(context.Background()) }
 
 func (h handler) resolve(ctx context.Context, in plugins.Input) (engine.Verdict, error) {
+	in.Config = h.config
 	v, err := h.module.Resolve(ctx, in)
 	if trap, ok := errors.AsType[*plugins.Trap](err); ok {
 		return engine.Verdict{}, &engine.Trap{Reason: trap.Reason, Fuel: trap.Fuel}
@@ -100,7 +128,7 @@ func (h handler) resolve(ctx context.Context, in plugins.Input) (engine.Verdict,
 	if v.Kind == plugins.Pick && in.Versions[v.Index].Deleted {
 		return engine.Verdict{Kind: engine.VerdictDelete, Fuel: v.Fuel}, nil
 	}
-	return engine.Verdict{Kind: verdictKind(v.Kind), Value: v.Value, Reason: v.Message, Fuel: v.Fuel}, nil
+	return engine.Verdict{Kind: verdictKind(v.Kind), Value: v.Value, Reason: v.Message, Fuel: v.Fuel, Overlaps: v.Overlaps, NumOverlaps: v.NumOverlaps}, nil
 }
 
 func inputOf(key string, versions []replica.Version) plugins.Input {
@@ -134,7 +162,18 @@ func Builtin(name string) (engine.Builtin, bool) {
 	if !ok {
 		return engine.Builtin{}, false
 	}
-	return engine.Builtin{Module: h.Module(), Limits: engine.Limits{Fuel: h.Fuel}, Check: h.Report(), ThreeWay: h.ThreeWay}, true
+	out := engineBuiltin(h)
+	out.Previous = func() (engine.Builtin, bool) {
+		if before, ok := h.Previous(); ok {
+			return engineBuiltin(before), true
+		}
+		return engine.Builtin{}, false
+	}
+	return out, true
+}
+
+func engineBuiltin(h builtin.Handler) engine.Builtin {
+	return engine.Builtin{Module: h.Module(), Limits: engine.Limits{Fuel: h.Fuel}, Check: h.Report(), ThreeWay: h.ThreeWay, Hashes: h.Hashes()}
 }
 
 // BuiltinNames lists the built-in handlers.
@@ -146,7 +185,8 @@ func BuiltinNames() []string {
 	return names
 }
 
-// Replay runs a module on recorded conflicts, in a temporary host.
+// Replay runs a module on recorded conflicts, in a temporary host. It has the limits that a new
+// installation with l would get.
 func Replay(ctx context.Context, module []byte, l engine.Limits, conflicts []engine.Conflict) ([]engine.Replayed, error) {
 	return replay(ctx, module, l, conflicts, func(*engine.Replayed) {})
 }
@@ -173,6 +213,7 @@ func replay(ctx context.Context, module []byte, l engine.Limits, conflicts []eng
 	}
 	defer func() { err = errors.Join(err, host.Close(context.WithoutCancel(ctx))) }()
 	r := Resolver{Host: host}
+	l = tablerules.InstalledLimits(l, r.Defaults())
 	if _, err := r.Check(ctx, module, l); err != nil {
 		return nil, err
 	}

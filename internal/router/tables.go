@@ -102,6 +102,8 @@ func checkEventualOptions(kind Namespace, o kv.TableOptions) error {
 	switch {
 	case o.Merge != "" && !isEventual:
 		return fmt.Errorf("%w: merge: a %s table has no conflict handler: leave the option out", kv.ErrBadOption, kind.Name())
+	case o.HandlerConfig != nil && !isEventual:
+		return fmt.Errorf("%w: handler configuration: a %s table has no conflict handler: leave the option out", kv.ErrBadOption, kind.Name())
 	case consistencyOf(kind) != kv.Strong:
 	case o.Owned != "":
 		return errOwnedIsEventual

@@ -38,6 +38,8 @@ type TableContents struct {
 	Merge kv.MergeMode `json:"merge,omitempty"`
 	// HasContentTypes reports that some value of a content table has a media type.
 	HasContentTypes bool `json:"has_content_types,omitempty"`
+	// HandlerConfig is the configuration of Handler.
+	HandlerConfig string `json:"handler_config,omitempty"`
 }
 
 // PluginContents describes one module of an archive.
@@ -79,7 +81,7 @@ func (c *Contents) Add(r Record) {
 	case r.Table != nil:
 		t := TableContents{Name: r.Table.Name, Options: r.Table.Options}
 		if h := r.Table.Handler; h != nil {
-			t.Handler, t.Disabled, t.Merge = h.Plugin, h.Disabled, h.Merge
+			t.Handler, t.Disabled, t.Merge, t.HandlerConfig = h.Plugin, h.Disabled, h.Merge, h.Config
 		}
 		c.Tables = append(c.Tables, t)
 	case r.Consistent != nil:

@@ -20,10 +20,10 @@
 // values are in their stored form, "kvnode backup 6.0".
 //
 // Content tables come last, in records of their own. An archive that has one raises its minor
-// version by one, as in "kvnode backup 1.3". One that records a merge mode raises it by two instead.
-// An older reader may skip the mode: no value depends on it, since a resolved key of a three-way table
-// is stored as its result. The same version is written if a content table may have media types. An older
-// reader restores its values without them.
+// version by one, as in "kvnode backup 1.3". One that records a merge mode, a handler configuration or
+// a limit per byte raises it by two instead. An older reader may skip these: no value depends on them,
+// since a resolved key of a three-way table is stored as its result. The same version is written if a
+// content table may have media types. An older reader restores its values without them.
 package archive
 
 import (
@@ -104,7 +104,8 @@ type Head struct {
 	HasShards bool `cbor:"9,keyasint,omitempty"`
 	// HasRedisTables must be set if a table has the type kv.Redis. Since version 6.0.
 	HasRedisTables bool `cbor:"10,keyasint,omitempty"`
-	// HasMergeModes says that some Handler has a merge mode. Since version 1.4.
+	// HasMergeModes says that some Handler has a merge mode or a configuration, or some Plugin a limit
+	// per byte. Since version 1.4.
 	HasMergeModes bool `cbor:"11,keyasint,omitempty"`
 }
 
@@ -185,6 +186,8 @@ type Handler struct {
 	ByHand bool `cbor:"4,keyasint,omitempty"`
 	// Merge is the merge mode. Empty means kv.MergeSiblings that nobody has chosen. Since version 1.4.
 	Merge kv.MergeMode `cbor:"5,keyasint,omitempty"`
+	// Config is the handler configuration. Since version 1.4.
+	Config string `cbor:"6,keyasint,omitempty"`
 }
 
 // Entry is a key with all its versions.

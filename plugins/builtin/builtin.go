@@ -24,12 +24,13 @@ type Handler struct {
 	About string
 	// Example is the folder of plugins/examples that has its source.
 	Example string
-	// Fuel is what a call may use, 0 for the default.
+	// Fuel is what a call may use. 0 means the default, which grows with the input.
 	Fuel uint64
 	// ThreeWay means that its tables merge three-way by default, whatever its module exports.
 	ThreeWay bool
 
 	module func() []byte
+	report string // set only for a handler of the previous release
 }
 
 // Module returns its WebAssembly module. The caller owns the bytes.
@@ -38,6 +39,9 @@ func (h Handler) Module() []byte { return h.module() }
 // Report returns the result of `kvnode plugin check` for the module, with its Fuel and its
 // example's fixtures, as a check.Report in JSON. The caller owns the bytes.
 func (h Handler) Report() []byte {
+	if h.report != "" {
+		return []byte(h.report)
+	}
 	report, err := reports.ReadFile("reports/" + h.Name + ".check.json")
 	if err != nil {
 		panic("builtin: a handler without a check report: " + err.Error())
@@ -48,11 +52,11 @@ func (h Handler) Report() []byte {
 // All lists the handlers in the order of their names.
 func All() []Handler {
 	return []Handler{
-		{"counter", "lines `NAME PLUS MINUS`, whose larger numbers stay; a plain number restarts the count", "pncounter", 0, false, examples.PNCounter},
-		{"json-merge", "JSON documents, merged field by field against the version that all sides overwrote", "document", 100_000_000, true, examples.Document},
-		{"lww", "the newest version wins, also when it is a delete", "newest", 0, false, examples.Newest},
-		{"max", "the greatest decimal number wins", "max", 0, false, examples.Max},
-		{"set-union", "the distinct lines of all versions, sorted", "union", 0, false, examples.Union},
+		{Name: "counter", Example: "pncounter", module: examples.PNCounter, About: "lines `NAME PLUS MINUS`, whose larger numbers stay; a plain number restarts the count"},
+		{Name: "json-merge", Example: "document", module: examples.Document, Fuel: 100_000_000, ThreeWay: true, About: "JSON documents, merged field by field against the version that all sides overwrote"},
+		{Name: "lww", Example: "newest", module: examples.Newest, About: "the newest version wins, also when it is a delete"},
+		{Name: "max", Example: "max", module: examples.Max, About: "the greatest decimal number wins"},
+		{Name: "set-union", Example: "union", module: examples.Union, About: "the distinct lines of all versions, sorted"},
 	}
 }
 

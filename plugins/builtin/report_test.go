@@ -55,6 +55,15 @@ func TestTheReportsOfTheBuiltinsAreWhatACheckFinds(t *testing.T) {
 	}
 }
 
+// limitsOf returns the limits with which a node installs a handler.
+func limitsOf(h builtin.Handler) plugins.Limits {
+	l := plugins.Limits{Fuel: h.Fuel, MemoryPerByte: plugins.DefaultMemoryPerByte}
+	if h.Fuel == 0 {
+		l.FuelPerByte = plugins.DefaultFuelPerByte
+	}
+	return l
+}
+
 // examine checks a handler as a node runs it.
 func examine(t *testing.T, h builtin.Handler, fixtures []fixture.Case, at time.Time) check.Report {
 	t.Helper()
@@ -63,7 +72,7 @@ func examine(t *testing.T, h builtin.Handler, fixtures []fixture.Case, at time.T
 		mode = kv.MergeThreeWay
 	}
 	report, err := check.Run(t.Context(), h.Module(), check.Config{
-		Limits: plugins.Limits{Fuel: h.Fuel}, Merge: mode, Fixtures: fixtures, Seed: 1, Now: func() time.Time { return at },
+		Limits: limitsOf(h), Merge: mode, Fixtures: fixtures, Seed: 1, Now: func() time.Time { return at },
 	})
 	require.NoError(t, err)
 	return report.Fit(engine.MaxCheckBytes - 1)

@@ -19,13 +19,15 @@ func (sh *commands) pluginRunCommands() []*cli.Command {
 			Name: "activate", Usage: "make a module the conflict handler of a table", ArgsUsage: "TABLE [PLUGIN]",
 			Description: "PLUGIN is a name (meaning its latest module), NAME@NUMBER, or a SHA-256 or a prefix of " +
 				"one. These plugins are built in: " + shell.JoinList(kvnode.Builtins()) + ".\n\n" +
+				"Another module of the active plugin keeps the table's handler configuration. Any other plugin starts without one.\n\n" +
 				"With --shadow, the module runs alongside the active handler but has no effect. 'kvnode plugin shadow " +
 				"TABLE' shows where their verdicts differ.",
-			Flags: []cli.Flag{
-				shell.MergeFlag("unchanged for another module of the same plugin, otherwise the one that the module asks for"),
+			Flags: append(
+				shell.WithHandlerConfigFlags(shell.MergeFlag("unchanged for another module of the same plugin, otherwise the one that the module asks for")),
+				shell.NoHandlerConfigFlag(),
 				&cli.BoolFlag{Name: "shadow", Usage: "run the module alongside the active handler, only to compare verdicts"},
 				&cli.BoolFlag{Name: "off", Usage: "with --shadow and without PLUGIN: stop the shadow"},
-			},
+			),
 			Action: sh.pluginActivate,
 		}, "kvnode plugin activate carts carts", "kvnode plugin activate sessions carts@1 --shadow"),
 		shell.WithExamples(&cli.Command{
@@ -46,7 +48,7 @@ func (sh *commands) pluginRunCommands() []*cli.Command {
 		}, "kvnode plugin logs", "kvnode plugin logs carts --output json"),
 		shell.WithExamples(&cli.Command{
 			Name: "rollback", Usage: "return a table to its previous handler", ArgsUsage: "TABLE", Action: sh.pluginRollback,
-			Description: "Each rollback goes one module further back. If the handler was disabled manually, the " +
+			Description: "Each rollback undoes one more change of module, merge mode or configuration. If the handler was disabled manually, the " +
 				"first rollback enables it again. 'kvnode table info TABLE' lists the earlier modules.",
 		}, "kvnode plugin rollback carts", "kvnode plugin rollback carts --output json"),
 		shell.WithExamples(&cli.Command{
@@ -63,9 +65,15 @@ func (sh *commands) pluginActivate(c *cli.Context) error {
 		usage = "TABLE"
 	}
 	args, err := shell.Operands(c, usage)
+	if err != nil {
+		return err
+	}
+	config, err := sh.AskedHandlerConfig(c)
 	switch {
 	case err != nil:
 		return err
+	case c.Bool("off") && config != nil:
+		return shell.Usagef("--off stops the shadow, which then needs no configuration: leave one of them out")
 	case c.Bool("off") && !c.Bool("shadow"):
 		return shell.Usagef("--off requires --shadow; to turn off the handler itself, use 'kvnode plugin disable'")
 	case c.Bool("shadow") && c.IsSet("merge"):
@@ -73,20 +81,18 @@ func (sh *commands) pluginActivate(c *cli.Context) error {
 	case c.Bool("off"):
 		return sh.shadowReport(c, "stop the shadow of", args[0], (*rest.Client).EndShadow)
 	}
-	activate := func(client *rest.Client, ctx context.Context, table, plugin string) (kv.Handler, error) {
-		return client.ActivateAs(ctx, table, plugin, kv.MergeMode(c.String("merge")))
-	}
-	if c.Bool("shadow") {
-		activate = (*rest.Client).ActivateShadow
-	}
+	a := kv.Activation{Merge: kv.MergeMode(c.String("merge")), Config: config, Shadow: c.Bool("shadow")}
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
-		record, err := activate(client, ctx, args[0], args[1])
+		record, err := client.ActivateWith(ctx, args[0], args[1], a)
 		if err != nil {
 			return fmt.Errorf("activate %s for %s: %w", shell.Quoted(args[1]), shell.Quoted(args[0]), err)
 		}
-		if !c.Bool("shadow") {
+		if !a.Shadow {
 			sh.WarnIfOnlyFunctions(ctx, client, args[0], &record)
 			sh.noteHiddenDeletesOf(ctx, client, args[0], record)
+		}
+		if !a.Shadow && config == nil {
+			sh.NoteDroppedConfig(ctx, client, args[0])
 		}
 		return sh.showHandler(c, args[0], record)
 	})
@@ -113,6 +119,7 @@ func (sh *commands) shadowReport(c *cli.Context, what, table string, report func
 func fillShadow(w *shell.TableWriter, r kv.ShadowReport) {
 	w.Row("table", r.Table)
 	w.Row("shadow", fmt.Sprintf("%s@%d %s", r.Handler.Plugin, r.Handler.Number, shell.ShortHash(r.Handler.SHA256)))
+	w.HandlerConfigRow("config", r.Handler)
 	w.Row("compared", r.Compared)
 	w.Row("equal", r.Equal)
 	w.Row("different", r.Different)
@@ -159,6 +166,7 @@ func (sh *commands) showHandler(c *cli.Context, table string, record kv.Handler)
 		w.Row("module", record.SHA256)
 		w.Row("epoch", record.Epoch)
 		w.OptionalRow("merge", string(record.Merge))
+		w.HandlerConfigRow("config", record)
 		if record.Disabled {
 			w.Row("disabled", record.Reason)
 		}

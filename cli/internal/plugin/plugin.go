@@ -20,6 +20,7 @@ import (
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins/fixture"
 	"github.com/kvnode/kvnode/rest"
@@ -85,12 +86,8 @@ func (sh *commands) pluginInstall(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	limits := kv.Limits{MemoryBytes: c.Uint64("memory-bytes"), Fuel: c.Uint64("fuel"), OutputBytes: c.Uint64("output-bytes")}
-	if c.IsSet("reset") {
-		limits.Reset = kv.Reset(c.String("reset"))
-	}
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
-		info, err := client.InstallPlugin(ctx, name, module, limits, kvnode.WithCheck(check))
+		info, err := client.InstallPlugin(ctx, name, module, askedLimits(c), kvnode.WithCheck(check))
 		if err != nil {
 			return fmt.Errorf("install plugin %s: %w", shell.Quoted(name), err)
 		}
@@ -109,6 +106,21 @@ func (sh *commands) pluginInstall(c *cli.Context) error {
 		}
 		return nil
 	})
+}
+
+// askedLimits returns the limits that the flags of limitFlags ask an installation for.
+func askedLimits(c *cli.Context) kv.Limits {
+	l := kv.Limits{MemoryBytes: c.Uint64("memory-bytes"), Fuel: c.Uint64("fuel"), OutputBytes: c.Uint64("output-bytes")}
+	if c.IsSet("reset") {
+		l.Reset = kv.Reset(c.String("reset"))
+	}
+	if c.IsSet("fuel-per-byte") {
+		l.FuelPerByte = tablerules.ExactPerByte(c.Uint64("fuel-per-byte"))
+	}
+	if c.IsSet("memory-per-byte") {
+		l.MemoryPerByte = tablerules.ExactPerByte(c.Uint64("memory-per-byte"))
+	}
+	return l
 }
 
 // toInstall returns the name and file of the module to install. Both are optional in a project
@@ -341,6 +353,8 @@ func fillPlugin(w *shell.TableWriter, p kv.PluginInfo) {
 	w.Row("metering", p.Rewriter)
 	w.Row("memory", orDefault(p.Limits.MemoryBytes))
 	w.Row("fuel", orDefault(p.Limits.Fuel))
+	w.Row("memory per byte", p.Limits.MemoryPerByte)
+	w.Row("fuel per byte", p.Limits.FuelPerByte)
 	w.Row("output", orDefault(p.Limits.OutputBytes))
 	w.Row("reset", cmp.Or(string(p.Limits.Reset), "strict"))
 	if r := p.Runs; r != nil {

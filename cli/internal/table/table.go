@@ -22,7 +22,7 @@ func (sh *commands) tableCommand() *cli.Command {
 		Subcommands: []*cli.Command{
 			shell.WithExamples(&cli.Command{
 				Name: "create", Usage: "create a table; repeating the same command is not an error", ArgsUsage: "TABLE",
-				Flags:  append(createFlags(), shardFlags(false)...),
+				Flags:  append(shell.WithHandlerConfigFlags(createFlags()...), shardFlags(false)...),
 				Action: sh.tableCreate,
 			}, "kvnode table create carts", "kvnode table create sessions --type ordered_set --ack one --unresolved lww"),
 			shell.WithExamples(&cli.Command{Name: "ls", Usage: "list tables", Description: shell.JSONArray, Action: sh.tableList},
@@ -73,7 +73,7 @@ func createFlags() []cli.Flag {
 			Usage:       "`PLUGIN` that resolves conflicts: an installed one, or " + shell.JoinList(kvnode.Builtins()),
 			DefaultText: "the plugin named after the table",
 		},
-		shell.MergeFlag("three-way for json-merge and modules that ask for it, otherwise siblings"),
+		shell.MergeFlag("three-way for json-merge, text-merge and modules that ask for it, otherwise siblings"),
 		&cli.BoolFlag{Name: "local", Usage: "do not replicate the table"},
 		&cli.StringFlag{
 			Name:        "storage",
@@ -130,14 +130,18 @@ func tableTTLFlag(byDefault string) cli.Flag {
 }
 
 // tableOptions returns the options set by flags. Flags that the command lacks read as zero.
-func tableOptions(c *cli.Context) (kv.TableOptions, error) {
+func (sh *commands) tableOptions(c *cli.Context) (kv.TableOptions, error) {
+	config, err := sh.AskedHandlerConfig(c)
+	if err != nil {
+		return kv.TableOptions{}, err
+	}
 	shards, err := shardPolicy(c)
 	return kv.TableOptions{
 		Type: kv.TableType(c.String("type")), Ack: kv.AckLevel(c.String("ack")), Unresolved: kv.Policy(c.String("unresolved")),
 		Deletes: kv.Deletes(c.String("deletes")), Handler: c.String("handler"), Local: c.Bool("local"), Storage: shell.StorageFlagValue(c), Sync: kv.Sync(c.String("sync")),
 		Order: kv.Order(c.String("order")), TTL: kv.TTL(c.String("ttl")), Consistency: kv.Consistency(c.String("consistency")),
 		WatchPrevious: c.Bool("watch-previous"), Copies: c.Int("copies"), Owned: kv.Grace(c.String("owned")), Shards: shards,
-		Merge: kv.MergeMode(c.String("merge")),
+		Merge: kv.MergeMode(c.String("merge")), HandlerConfig: config,
 	}, err
 }
 
@@ -146,7 +150,7 @@ func (sh *commands) tableCreate(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	options, err := tableOptions(c)
+	options, err := sh.tableOptions(c)
 	if err != nil {
 		return err
 	}
@@ -292,14 +296,15 @@ func fillTable(w *shell.TableWriter, t kv.TableInfo) {
 	w.Row("handler", handlerName(t))
 	if t.Active != nil {
 		w.Row("merge", cmp.Or(t.Active.Merge, kv.MergeSiblings))
+		w.HandlerConfigRow("config", *t.Active)
 		w.Row("module", t.Active.SHA256)
 		w.OptionalRow("disabled", t.Active.Reason)
 	}
 	if r := t.Shadow; r != nil {
-		w.Row("shadow", fmt.Sprintf("%s@%d %s", r.Plugin, r.Number, shell.ShortHash(r.SHA256)))
+		w.Row("shadow", describeHandler(*r))
 	}
 	for _, r := range slices.Backward(t.Earlier) {
-		w.Row("before", fmt.Sprintf("%s@%d %s", r.Plugin, r.Number, shell.ShortHash(r.SHA256)))
+		w.Row("before", describeHandler(r))
 	}
 	if t.Home != "" {
 		w.Row("home", t.Home)
@@ -312,6 +317,15 @@ func fillTable(w *shell.TableWriter, t kv.TableInfo) {
 		w.Row("rejected", fmt.Sprintf("type %s, ack %s, unresolved %s, deletes %s, handler %s, storage %s, order %s, ttl %s",
 			o.Type, o.Ack, o.Unresolved, o.Deletes, o.Handler, shell.StorageName(o.Storage), cmp.Or(o.Order, kv.AnyOrder), cmp.Or(o.TTL, kv.NoTTL)))
 	}
+}
+
+// describeHandler names a handler's module, with the beginning of its configuration.
+func describeHandler(h kv.Handler) string {
+	text := fmt.Sprintf("%s@%d %s", h.Plugin, h.Number, shell.ShortHash(h.SHA256))
+	if h.Config != "" {
+		text += " " + shell.Cell(h.Config)
+	}
+	return text
 }
 
 // tableDo returns the action of a command that takes only a table and has no result.
@@ -347,7 +361,7 @@ func (sh *commands) tableAlterCommand() *cli.Command {
 			"A new --ttl applies to later writes; existing keys keep their expiry times.\n\n" +
 			"With --storage disk, the command returns once the connected members have written the table to disk. It " +
 			"has no time limit unless you set --timeout.",
-		Flags: append([]cli.Flag{
+		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "ack", Usage: "acknowledgement `LEVEL` of writes: " + shell.AckLevels, DefaultText: unchanged},
 			&cli.StringFlag{
 				Name:        "unresolved",
@@ -374,7 +388,7 @@ func (sh *commands) tableAlterCommand() *cli.Command {
 			&cli.BoolFlag{Name: "watch-previous", Hidden: true},
 			orderFlag(unchanged),
 			tableTTLFlag(unchanged),
-		}, shardFlags(true)...),
+		}, shell.WithHandlerConfigFlags(), []cli.Flag{shell.NoHandlerConfigFlag()}, shardFlags(true)),
 		Action: sh.tableAlter,
 	}, "kvnode table alter carts --ack quorum", "kvnode table alter carts --unresolved lww --ttl 7d")
 }
@@ -384,7 +398,7 @@ func (sh *commands) tableAlter(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	options, err := tableOptions(c)
+	options, err := sh.tableOptions(c)
 	if err != nil {
 		return err
 	}
@@ -405,6 +419,9 @@ func (sh *commands) tableAlter(c *cli.Context) error {
 		}
 		if options.Handler != "" || options.Unresolved != "" {
 			sh.WarnIfOnlyFunctions(ctx, client, info.Name, info.Active)
+		}
+		if options.Handler != "" && options.HandlerConfig == nil {
+			sh.NoteDroppedConfig(ctx, client, info.Name)
 		}
 		if options.Handler != "" && rest.LacksHandler(info) {
 			sh.warnMissingHandler(ctx, client, info)

@@ -1,0 +1,56 @@
+package shell
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+const noHandlerConfigName = "no-handler-config"
+
+// NoHandlerConfigFlag returns the flag that removes a table's handler configuration. An empty
+// --handler-config is refused instead, because it may come from a shell variable that is not set.
+func NoHandlerConfigFlag() cli.Flag {
+	return &cli.BoolFlag{Name: noHandlerConfigName, Usage: "remove the handler's configuration"}
+}
+
+// AskedHandlerConfig returns the handler configuration that the command line asks a table for: nil if it
+// does not mention one, and the empty string to remove it.
+func (sh *Shell) AskedHandlerConfig(c *cli.Context) (*string, error) {
+	config, isSet, err := sh.HandlerConfig(c)
+	switch removes := c.Bool(noHandlerConfigName); {
+	case err != nil:
+		return nil, err
+	case isSet && removes:
+		return nil, Usagef("--%s excludes a configuration: give one or the other", noHandlerConfigName)
+	case isSet || removes:
+		return &config, nil
+	}
+	return nil, nil
+}
+
+// HandlerConfigRow shows a handler's configuration in full, if it has one.
+func (w *TableWriter) HandlerConfigRow(name string, h kv.Handler) {
+	config := h.Config
+	if config != "" && (config[0] == '"' || !IsUnambiguous(config)) {
+		config = strconv.Quote(config)
+	}
+	w.OptionalRow(name, config)
+}
+
+// NoteDroppedConfig tells a user who has just activated a plugin if the configuration of the previous one
+// no longer applies.
+func (sh *Shell) NoteDroppedConfig(ctx context.Context, client *rest.Client, table string) {
+	t, _ := client.Table(ctx, table) // only for a note
+	if t.Active == nil || t.Active.Config != "" || len(t.Earlier) == 0 {
+		return
+	}
+	if before := t.Earlier[len(t.Earlier)-1]; before.Config != "" && before.Plugin != t.Active.Plugin {
+		sh.Notef("kvnode: note: %s does not get the configuration of %s", t.Active.Plugin, before.Plugin)
+		sh.Notef("  next: if it needs one: kvnode table alter %s --handler-config TEXT", t.Name)
+	}
+}

@@ -1,0 +1,67 @@
+package builtin
+
+import (
+	"embed"
+	"io/fs"
+	"path"
+	"strings"
+
+	"github.com/kvnode/kvnode/plugins/examples"
+)
+
+// previous holds the modules and check reports of the previous release, whose commit is in the file
+// COMMIT. They are never rebuilt.
+//
+//go:embed previous/*/*
+var previous embed.FS
+
+// hashes has a line "NAME SHA-256" for every module that has been built in. Lines are only ever added, by
+// go test ./plugins/builtin -rewrite.
+//
+//go:embed hashes.txt
+var hashes string
+
+// previousFuel returns the Fuel of a handler of the previous release.
+func previousFuel(name string) uint64 {
+	if name == "json-merge" {
+		return 100_000_000
+	}
+	return 0
+}
+
+// Previous returns the handler as the previous release has it, or false if that has none of this name.
+// A node installs it while some member of its cluster runs that release. It has no Example.
+func (h Handler) Previous() (Handler, bool) {
+	report, err := previous.ReadFile(path.Join("previous", h.Name, h.Name+".check.json"))
+	if err != nil {
+		return Handler{}, false
+	}
+	return Handler{
+		Name: h.Name, Fuel: previousFuel(h.Name),
+		module: func() []byte { return mustReadPrevious(h.Name) }, report: string(report),
+	}, true
+}
+
+func mustReadPrevious(name string) []byte {
+	folder, err := fs.Sub(previous, "previous")
+	var module []byte
+	if err == nil {
+		module, err = examples.Read(folder, name)
+	}
+	if err != nil {
+		panic("builtin: a handler of the previous release without its module: " + err.Error())
+	}
+	return module
+}
+
+// Hashes lists the SHA-256 of every module that has been built in under the handler's name, oldest first.
+// Only these are replaced in an upgrade. The result is not nil.
+func (h Handler) Hashes() []string {
+	out := []string{}
+	for line := range strings.Lines(hashes) {
+		if name, sha, _ := strings.Cut(strings.TrimSpace(line), " "); name == h.Name {
+			out = append(out, sha)
+		}
+	}
+	return out
+}
