@@ -190,6 +190,25 @@ class Tables(Scenario):
         with self.fails(KvnodeError, "value_too_large"):
             table.update("..", lambda entry: "")
 
+    def test_file_keeps_its_type(self):
+        table = self.new_table(**CONTENT)
+        table.put_stream("k", [b"x" * 200], content_type="image/png")
+        self.assertEqual(b"".join(table.get_stream("k")), b"x" * 200)
+        table.update("k", lambda entry: "updated")
+        table.modify("k", lambda entry: "modified")
+        self.assertEqual(table.get("k").content.type, "image/png")
+        table.put("k", "no type")
+        self.assertIsNone(table.get("k").content.type)
+        with self.fails(KvnodeError, "unsupported"):
+            self.new_table().put("k", "", content_type="image/png")
+
+    def test_each_sibling_of_a_file_is_streamed(self):
+        table, values = self.new_table(**CONTENT), [b"left" * 100, b"right" * 100]
+        context = table.put("k", "base").context
+        for value in values:
+            table.put("k", value, context=context)
+        self.assertEqual([b"".join(table.get_stream("k", sibling=s.dot)) for s in table.get("k").siblings], values)
+
     def test_failing_source_stores_nothing(self):
         table = self.new_table(**CONTENT)
         with self.assertRaises(TypeError):

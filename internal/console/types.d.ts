@@ -14,7 +14,7 @@ interface User { name?: string; role?: Role; metrics: boolean }
 
 interface Keyed { key?: string; key_base64?: string }
 interface Valued {
-  value?: string; value_base64?: string; values?: Valued[]; content?: { hash: string; size: number };
+  value?: string; value_base64?: string; values?: Valued[]; content?: { hash: string; size: number; type?: string };
   deleted?: boolean; absent?: boolean; type?: string;
 }
 interface Version extends Valued { stamp: string; time: string; actor: string; dot: string; expires?: string }

@@ -13,7 +13,7 @@ class StoredValue {
     this.exists = !json.absent && !json.deleted;
     /** Null if there is no value, or if the node left it out. */
     this.value = this.exists ? bytesField(json, "value") : null;
-    /** @type {{hash: string, size: number} | undefined} Identifies a value of a content table. */
+    /** @type {{hash: string, size: number, type?: string} | undefined} Describes a value of a content table. */
     this.content = json.content;
     /** @type {"string" | "counter" | "hash" | "set" | undefined} Only in a Redis table. */
     this.type = json.type;

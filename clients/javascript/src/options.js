@@ -6,7 +6,7 @@ import { definedEntries, stringifyJSON } from "./encoding.js";
 /** @import { Query, ReadOptions, RequestOptions, WriteOptions } from "./types.js" */
 
 /**
- * @param {Query & ReadOptions & {siblings?: boolean, since?: string}} options
+ * @param {Query & ReadOptions & {siblings?: boolean, sibling?: string, since?: string}} options
  * @returns {RequestOptions}
  */
 export function readRequest({ signal, ...params }) {
@@ -22,13 +22,13 @@ export function readRequest({ signal, ...params }) {
  * @param {WriteOptions} options
  * @returns {RequestOptions}
  */
-export function writeRequest({ context, ifUnchanged, ifExists, idempotencyKey, signal, ...query }) {
+export function writeRequest({ context, ifUnchanged, ifExists, idempotencyKey, contentType, signal, ...query }) {
   const headers = withoutNull({ "Kvnode-Context": context, "Idempotency-Key": idempotencyKey });
   ifExists ??= undefined;
   if (ifUnchanged !== undefined && ifExists !== undefined) throw new TypeError("give ifUnchanged or ifExists, not both");
   if (ifUnchanged !== undefined) headers["If-Match"] = `"${ifUnchanged}"`;
   if (ifExists !== undefined) headers[ifExists ? "If-Match" : "If-None-Match"] = "*";
-  return { query: withoutNull(query), headers, signal };
+  return { query: withoutNull({ ...query, content_type: contentType }), headers, signal };
 }
 
 /**

@@ -18,7 +18,7 @@ export async function* download(transport, path, request) {
   let identity;
   for (let offset = 0; ;) {
     const start = offset;
-    const headers = { Range: offset > 0 ? `bytes=${offset}-` : undefined };
+    const headers = { ...request.headers, Range: offset > 0 ? `bytes=${offset}-` : undefined };
     const reply = await transport.request("GET", path, { ...request, headers, stream: true }).catch((error) => {
       throw start > 0 && (error?.status === 416 || error?.code === "not_found") ? replacedError() : error;
     });

@@ -83,7 +83,7 @@ export class Table {
    * Yields a value of any size in chunks, and resumes after an interruption. Throws NotFoundError for an
    * absent key, and ConflictError if the value was replaced before it could be resumed.
    * @param {Data} key
-   * @param {ReadOptions} [options]
+   * @param {ReadOptions & {sibling?: string}} [options] `sibling` is the dot of a version in a content table.
    */
   getStream(key, options) {
     return download(this.#transport, `${this.#path}/keys`, readRequest({ ...options, key: toBytes(key) }));
@@ -110,7 +110,7 @@ export class Table {
   }
 
   /**
-   * Writes a value of any size. In a browser, use a Blob or File.
+   * Writes a value of any size. In a browser, use a Blob or File, whose type is the default of `contentType`.
    * @param {Data} key
    * @param {Blob | AsyncIterable<Data> | Iterable<Data>} source
    * @param {WriteOptions} [options]
@@ -369,7 +369,8 @@ function replacement(entry, value, { ttl, ...options }) {
   }
   ttl ??= entry.raw.persistent ? "none" : undefined;
   const expires = ttl === undefined && entry.exists ? entry.expires : undefined;
-  return { method: "PUT", write: { ...write, ttl, expires }, body: toBytes(value) };
+  const contentType = entry.content?.type;
+  return { method: "PUT", write: { ...write, ttl, expires, contentType }, body: toBytes(value) };
 }
 
 /** @param {unknown} error */

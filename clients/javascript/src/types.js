@@ -48,6 +48,7 @@
  * @property {boolean} [ifExists] Fail unless the key exists (true) or is absent (false).
  * @property {TTL} [ttl]
  * @property {string} [expires] The expiry time in RFC 3339, instead of ttl.
+ * @property {string} [contentType] The media type to store with a value of a content table.
  * @property {"local" | "one" | "quorum" | "all"} [ack]
  * @property {string} [idempotencyKey] A strong or three-way table applies writes with the same one once.
  * @property {AbortSignal} [signal]

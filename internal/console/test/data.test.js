@@ -1,6 +1,7 @@
 // Tests of keys, conflicts and plugins. They share one node.
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { readFileSync } from "node:fs";
 import { after, test } from "node:test";
 import {
@@ -95,6 +96,39 @@ test("bags and content tables show what was written", async (t) => {
     await confirm(page, "Save");
     await see(page.locator(".value"), name.repeat(50));
   }
+});
+
+test("a file is uploaded with its type, and each of its siblings is downloaded", async (t) => {
+  const table = await client.table("uploads").create({ copies: 1 });
+  const page = await visit(t, `${ui}/tables/uploads`);
+  await press(page, "New key");
+  await page.getByLabel("File to store instead")
+    .setInputFiles({ name: "notes.csv", mimeType: "text/csv", buffer: Buffer.from("a,b") });
+  await confirm(page, "Save");
+  await see(page, "text/csv");
+  await press(page, "Edit");
+  await page.getByLabel("Value", { exact: true }).fill("c,d");
+  await confirm(page, "Save");
+  assert.equal((await table.get("notes.csv")).content.type, "text/csv");
+
+  const siblings = ["left", "right"].map((side) => side.repeat(100));
+  await makeConflict(table, "notes.csv", "base", ...siblings);
+  for (const [i, sibling] of siblings.entries()) {
+    const [file] = await Promise.all([page.waitForEvent("download"), press(page, `Download sibling ${i + 1}`)]);
+    assert.equal(file.suggestedFilename(), `notes.sibling-${i + 1}.csv`);
+    assert.equal(await shell(`cat '${await file.path()}'`), sibling);
+  }
+});
+
+test("a stored page or script does not run in the console's origin", async (t) => {
+  const table = await client.table("site").create({ copies: 1 });
+  const [page, keys] = [await visit(t, url), `${url}/v1/tables/site/keys`];
+  for (const contentType of ["text/html", "image/svg+xml"]) {
+    await table.put("page", "<script>document.title = 'ran'</script>", { contentType });
+    await Promise.all([page.waitForEvent("download"), page.evaluate((to) => location.assign(to), `${keys}/page`)]);
+  }
+  await table.put("code", "export default 1", { contentType: "text/javascript" });
+  await assert.rejects(page.evaluate(`import("${keys}/code")`), /Failed to fetch dynamically imported module/);
 });
 
 test("conflicts are exported, settled, picked and edited", async (t) => {

@@ -27,6 +27,7 @@ class WriteOptions(TypedDict, total=False):
     if_exists: bool  # fail unless the key exists (True) or is absent (False)
     ttl: TTL | None
     expires: str | None  # the expiry time in RFC 3339, instead of ttl
+    content_type: str | None  # the media type to store with a value of a content table
     ack: Ack | None
     idempotency_key: str  # a strong or three-way table applies writes with the same one once
 

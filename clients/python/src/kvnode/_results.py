@@ -10,10 +10,11 @@ from ._errors import ConflictError, KvnodeError
 
 @dataclass(frozen=True)
 class Content:
-    """Identifies a value of a content table."""
+    """Describes a value of a content table. `type` is the media type that it was written with."""
 
     hash: str
     size: int
+    type: str | None = None
 
 
 class StoredValue:
@@ -26,7 +27,8 @@ class StoredValue:
     def __init__(self, raw: dict[str, Any]) -> None:
         self.exists = not raw.get("absent") and not raw.get("deleted")
         self.value = bytes_field(raw, "value") if self.exists else None
-        self.content = Content(raw["content"]["hash"], raw["content"]["size"]) if "content" in raw else None
+        content = raw.get("content")
+        self.content = Content(content["hash"], content["size"], content.get("type")) if content else None
         self.type: Literal["string", "counter", "hash", "set"] | None = raw.get("type")
         self.expires: str | None = raw.get("expires")
         self.ttl_ms: int | None = raw.get("ttl_ms")

@@ -60,12 +60,16 @@ class Table:
         request = read_request("POST", self._path + "/entries/get", options, siblings=True)
         return decode_page(self._send(request.with_json({"keys": _encode_keys(keys)}))).entries
 
-    def get_stream(self, key: Data, **options: Unpack[ReadOptions]) -> Generator[bytes, None, None]:
+    def get_stream(
+        self, key: Data, *, sibling: str | None = None, **options: Unpack[ReadOptions],
+    ) -> Generator[bytes, None, None]:
         """Yield a value of any size in chunks, and resume after an interruption.
 
         Raise NotFoundError for an absent key, and ConflictError if the value was replaced before it could be resumed.
+        In a content table, `sibling` is the dot of the version to read.
         """
-        return download(self._transport, read_request("GET", self._path + "/keys", options, key=to_bytes(key)))
+        request = read_request("GET", self._path + "/keys", options, key=to_bytes(key), sibling=sibling)
+        return download(self._transport, request)
 
     def put(self, key: Data, value: Data, **options: Unpack[WriteOptions]) -> Written:
         """Write a key, or add a value to a key of a bag."""
@@ -235,6 +239,7 @@ class Table:
             options["ttl"] = "none"
         else:
             options["expires"] = entry.expires
+        options["content_type"] = entry.content.type if entry.content else None
         return self._put_request(entry.key, value, options)
 
     def _put_request(self, key: Data, value: Data, options: WriteOptions) -> Request:

@@ -129,10 +129,11 @@ export function openDialog(title, fields, label, action) {
 /**
  * Saves data as a file. Its media type keeps the browser from opening it as a page of this origin.
  * @param {string} name
- * @param {Data} data
+ * @param {Data | Blob} data
  */
 export function download(name, data) {
-  const href = URL.createObjectURL(new Blob([toBytes(data).slice()], { type: "application/octet-stream" }));
+  const part = data instanceof Blob ? data : toBytes(data).slice();
+  const href = URL.createObjectURL(new Blob([part], { type: "application/octet-stream" }));
   h("a", { href, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }

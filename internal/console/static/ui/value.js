@@ -63,7 +63,9 @@ export function preview(json) {
   if (value && value.length > PREVIEW_LENGTH) return `${printable(value.slice(0, PREVIEW_LENGTH))}…`;
   if (value !== undefined) return printable(value);
   if (json.values) return plural(json.values.length, "value");
-  return json.content ? `${size(json.content.size)} with the hash ${json.content.hash}` : "Value left out";
+  if (!json.content) return "Value left out";
+  const { size: bytes, type, hash } = json.content;
+  return `${size(bytes)}${type ? ` of ${type}` : ""} with the hash ${hash}`;
 }
 
 /**

@@ -25,15 +25,43 @@ export function createKey({ name, options }, prefix) {
   const ttl = h("input", { placeholder: "The table's default; or 30m, 7d, none" });
   const editor = valueEditor("");
   const isBag = options.type === "bag";
-  const fields = [labelled("Key", input), editor.element, !options.owned && labelled("Time to live", ttl)];
+  const type = typeInput();
+  const file = fileInput(input, type);
+  const fields = [
+    labelled("Key", input), editor.element,
+    options.copies && [labelled("File to store instead", file), labelled("Content type", type)],
+    !options.owned && labelled("Time to live", ttl),
+  ];
   openDialog(isBag ? "Add a value" : "New key", fields, "Save", async () => {
     const key = typedKey(input.value, prefix);
     const ifExists = isBag || options.owned ? undefined : false;
     if (options.owned && (await table.get(key)).exists) throw new Error("this key exists already");
-    await table.put(key, editor.read(), { ifExists, ttl: ttl.value || undefined });
+    const write = { ifExists, ttl: ttl.value || undefined, contentType: type.value || undefined };
+    const chosen = file.files?.[0]?.slice(); // without its own type, which the user may have cleared
+    await (chosen ? table.putStream(key, chosen, write) : table.put(key, editor.read(), write));
     location.hash = urlWith({ key });
     return "Saved.";
   });
+}
+
+/** @param {string} [value] */
+function typeInput(value) {
+  return h("input.mono", { value, placeholder: "None; or image/png, text/plain" });
+}
+
+/**
+ * Returns a field for a file. Choosing one fills in its type and, after a folder, its name.
+ * @param {HTMLInputElement} key
+ * @param {HTMLInputElement} type
+ */
+function fileInput(key, type) {
+  const input = h("input", { type: "file" });
+  input.addEventListener("change", () => {
+    const file = input.files?.[0];
+    type.value = file?.type ?? "";
+    if (file && /(^|\/)$/.test(key.value)) key.value += file.name;
+  });
+  return input;
 }
 
 /**
@@ -56,10 +84,15 @@ export function editKey(info, opened) {
   const editor = valueEditor(field(opened, "value") ?? "");
   const clash = h("div.contents", siblingReport(opened));
   let seen = opened;
-  const fields = [clash, editor.element, !info.options.owned && labelled("Time to live", ttl)];
+  const type = typeInput(opened.content?.type);
+  const fields = [
+    clash, editor.element, info.options.copies && labelled("Content type", type),
+    !info.options.owned && labelled("Time to live", ttl),
+  ];
   openDialog(`Edit ${printable(key)}`, fields, isUnresolved(opened) ? REPLACE_SIBLINGS : "Save", async () => {
     try {
-      await table.put(key, editor.read(), { ...await unchanged(info, seen), ...expiry(seen, ttl.value) });
+      const write = { ...expiry(seen, ttl.value), contentType: type.value || undefined };
+      await table.put(key, editor.read(), { ...await unchanged(info, seen), ...write });
       return "Saved.";
     } catch (error) {
       if (!hasCode(error, "conflict", "bad_context")) throw error; // a restore invalidates causal contexts

@@ -7,6 +7,7 @@ import { collectionViewer, isCollection } from "../ui/collection.js";
 import { command } from "../ui/command.js";
 import { button, download } from "../ui/controls.js";
 import { h } from "../ui/dom.js";
+import { siblingDownload, valueDownload } from "../ui/download.js";
 import { live } from "../ui/live.js";
 import { stateBadge } from "../ui/outcome.js";
 import { url } from "../ui/router.js";
@@ -71,8 +72,10 @@ function details(table, key, entry) {
   return [
     conflict && notice("info", `This key has ${plural(siblings.length, "sibling")}. `,
       h("a", { href: url(["conflicts"], { table: table.name, key, id: conflict }) }, "Compare them")),
+    conflict && table.options.copies && h("div.row",
+      siblings.map((_, i) => siblingDownload({ ...entry, table: table.name, versions: siblings }, i))),
     facts({
-      Type: entry.type,
+      Type: entry.type ?? entry.content?.type,
       Count: table.active?.plugin === "counter" && counterTotal(value),
       Size: value !== undefined && size(toBytes(value).length),
       Expires: ttl === undefined ? "never" : timeAgo(new Date(Date.now() + ttl).toISOString()),
@@ -93,8 +96,9 @@ function values(table, entry, canWrite) {
   const all = entry.values ?? [entry];
   const viewers = all.slice(0, MAX_BAG_VALUES).map((item) => {
     const value = field(item, "value");
-    if (value === undefined) return notice("neutral", preview(item), item.content && ". Use the command below.");
-    return valueViewer(value, button("Download", () => download("value", value), "quiet"),
+    const file = item.content && valueDownload(table.name, entry);
+    if (value === undefined) return [notice("neutral", preview(item)), file && h("div.row", file)];
+    return valueViewer(value, file ?? button("Download", () => download("value", value), "quiet"),
       entry.values && canWrite && button("Remove", () => removeValue(table, entry, value), "quiet"));
   });
   return [viewers, all.length > viewers.length && notice("warn", `Only the first ${MAX_BAG_VALUES} values are shown.`)];
