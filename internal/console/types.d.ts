@@ -42,6 +42,7 @@ interface Replayed extends Keyed { id: string; before: Outcome; after: Outcome; 
 
 interface Handler {
   plugin: string; number?: number; sha256: string; time: string; disabled?: boolean; reason?: string; merge?: string;
+  config?: string;
 }
 interface Shadow {
   handler: Handler; compared: number; different: number; errors: number; traps: number;

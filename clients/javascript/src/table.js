@@ -32,8 +32,8 @@ export class Table {
 
   /**
    * Creates the table and returns it. An equal table that exists already is not an error.
-   * @param {Record<string, unknown> & {merge?: MergeMode} & Abortable} [options] As in the HTTP API, such as
-   *   `{consistency: "strong"}` or `{handler: "json-merge"}`.
+   * @param {Record<string, unknown> & {merge?: MergeMode, handlerConfig?: string} & Abortable} [options] As in the
+   *   HTTP API, such as `{consistency: "strong"}` or `{handler: "json-merge"}`.
    */
   async create({ signal, ...options } = {}) {
     await this.#send("PUT", "", { json: snakeCase(options), signal });

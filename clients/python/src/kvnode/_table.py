@@ -32,9 +32,12 @@ class Table:
         self._transport = transport
         self._path = "/v1/tables/" + quote(name, safe="")
 
-    def create(self, *, merge: MergeMode | None = None, **options: object) -> "Table":
+    def create(
+        self, *, merge: MergeMode | None = None, handler_config: str | None = None, **options: object
+    ) -> "Table":
         """Create the table, unless an equal one exists, and return it. The options are those of the HTTP API."""
-        self._send(Request("PUT", self._path).with_json(options | without_none({"merge": merge})))
+        options |= without_none({"merge": merge, "handler_config": handler_config})
+        self._send(Request("PUT", self._path).with_json(options))
         return self
 
     def info(self) -> dict[str, Any]:

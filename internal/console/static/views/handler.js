@@ -52,6 +52,7 @@ function describeHandler(active, previous) {
       "Merge mode": active.merge === "three-way"
         ? "three-way: one call for each concurrent edit, with the value that its client read"
         : "siblings: one call with all siblings and their common ancestor",
+      "Configuration": active.config && h("code.wrap", active.config),
       "SHA-256": h("code", active.sha256.slice(0, 12)),
       "Activated": timeAgo(active.time),
       "Previous": previous && handlerName(previous),
@@ -73,6 +74,7 @@ function describeShadow(table, report) {
       Errors: count(errors),
       Traps: count(traps),
     }, "tiles"),
+    handler.config && h("div.padded", facts({ Configuration: h("code.wrap", handler.config) })),
     differenceList(table, differences.map((d) => ({ ...d, before: d.live, after: d.shadow })), "Shadow's verdict"),
   ];
 }
@@ -88,8 +90,10 @@ async function choosePlugin(signal, table, use) {
   const input = h("input", { list: "plugins", required: true, placeholder: "NAME, NAME@NUMBER or a built-in handler" });
   const choices = h("datalist", { id: "plugins" }, plugins.map(({ name, number }) => h("option", `${name}@${number}`)));
   openDialog(`Choose the ${use} of ${table}`, [labelled("Plugin", input), choices], "Activate", async () => {
+    const { active } = await get(signal, ["tables", table]);
     const handler = await send("PUT", ["tables", table, use], { json: { plugin: input.value } });
-    return `The ${use} is now ${handlerName(handler)}.`;
+    const dropped = active?.config && !handler.config ? `, without the configuration of ${active.plugin}` : "";
+    return `The ${use} is now ${handlerName(handler)}${dropped}.`;
   });
 }
 
