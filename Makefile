@@ -135,6 +135,14 @@ fuzz: ## Run every fuzz target for FUZZTIME (10s), or those that FUZZ=regexp mat
 fuzz-build: ## Fill the build cache with the instrumented packages that `make fuzz` needs.
 	@$(FUZZERS) | cut -d ' ' -f 1 | uniq | xargs -t -n 1 $(GO) test -c -o /dev/null -fuzz .
 
+.PHONY: fuzz-handlers
+fuzz-handlers: ## Fuzz json-merge and text-merge under the sanitizers, with RUNS (100000) inputs each (clang and its runtime libraries).
+	scripts/fuzz-handlers.sh
+
+.PHONY: merges
+merges: ## Merge the real files in the folder CASES with json-merge, text-merge and git, and measure the fuel of the worst inputs.
+	KVNODE_FULL_TESTS=1 $(GO) test -count=1 -v -run 'RealMerges|WorstInputs' ./internal/documenttest -cases "$(abspath $(or $(CASES),$(error set CASES to a folder; see docs/TESTING.md)))"
+
 .PHONY: corpus
 corpus: ## Load 10,000 damaged copies of small modules, and 100 of large ones; none may do harm (half a minute of one processor).
 	$(GO) test -v -run DamagedCopies ./plugins -mutants 10000 -large-mutants 100

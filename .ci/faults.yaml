@@ -175,3 +175,9 @@
   file: clock/hybrid_test.go
   old: "func TestFarFloorDoesNotDragLaterStampsAlong(t *testing.T) {\n"
   new: "func TestFarFloorDoesNotDragLaterStampsAlong(t *testing.T) {\n\tt.SkipNow()\n"
+
+- step: fuzz-handlers
+  about: The JSON parser reads beyond the end of a value.
+  file: plugins/examples/jsonmerge/parse.h
+  old: for (; json.end - p >= 8; p += 8) {
+  new: for (; json.end - p >= 7; p += 8) {

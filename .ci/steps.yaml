@@ -34,6 +34,7 @@ unguarded:
   - .golangci.yml
   - LICENSE
   - docs/
+  - internal/documenttest/
   - internal/nodetest/
   - internal/porttest/
   - internal/proptest/
@@ -471,6 +472,14 @@ steps:
     imports: [./plugins/abitest/cmd/abitest, ./plugins/examples/rebuild]
     guards: [plugins/, testdata/golden/, scripts/handlers.sh, scripts/toolchains.sh]
     limit: 40m
+
+  - name: fuzz-handlers
+    about: Fuzz json-merge and text-merge under the sanitizers.
+    tier: changed
+    run: make fuzz-handlers
+    guards: [plugins/examples/jsonmerge/, plugins/examples/textmerge/, plugins/sdk/c/, scripts/fuzz-handlers.sh]
+    packages: [clang, libclang-rt-dev]
+    limit: 10m
 
   - name: platform
     about: Create, build and install a handler and a function in each language.

@@ -18,6 +18,10 @@ var (
 	cart []byte
 	//go:embed document/document.wasm.gz
 	document []byte
+	//go:embed jsonmerge/jsonmerge.wasm
+	jsonMerge string
+	//go:embed textmerge/textmerge.wasm
+	textMerge string
 	//go:embed max/max.wasm
 	maximum string
 	//go:embed pncounter/pncounter.wasm
@@ -41,6 +45,13 @@ func Cart() []byte { return mustUnpack(cart) }
 // Document returns the module of document: JSON documents in Go, merged field by field against
 // their base.
 func Document() []byte { return mustUnpack(document) }
+
+// JSONMerge returns the module of jsonmerge: JSON documents with their arrays, merged against their
+// base by rules that a table can configure, in C.
+func JSONMerge() []byte { return []byte(jsonMerge) }
+
+// TextMerge returns the module of textmerge: texts, merged line by line against their base, in C.
+func TextMerge() []byte { return []byte(textMerge) }
 
 // Max returns the module of max: the greatest decimal number, in C.
 func Max() []byte { return []byte(maximum) }

@@ -37,7 +37,7 @@ func TestCommittedModulesDoWhatTheirFixturesExpect(t *testing.T) {
 			m := open(t, module)
 			results, err := fixture.Run(t.Context(), m, cases)
 			require.NoError(t, err)
-			require.Equal(t, slices.Contains([]string{"addremove", "cart", "growset", "people", "profile"}, name), m.Info().ThreeWay)
+			require.Equal(t, slices.Contains([]string{"addremove", "cart", "growset", "jsonmerge", "people", "profile", "textmerge"}, name), m.Info().ThreeWay)
 			if m.Info().ThreeWay {
 				pairwise, err := fixture.Run(t.Context(), fixture.ThreeWay(m), cases)
 				require.NoError(t, err)

@@ -1,0 +1,97 @@
+package documenttest_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"github.com/kvnode/kvnode/plugins/examples"
+)
+
+// lines makes new lines. With repeats, half of them are one of two common ones.
+func (e *editor) lines(n int, withRepeats bool) (lines []string) {
+	for range n {
+		if withRepeats && e.IntN(2) == 0 {
+			lines = append(lines, []string{"\n", "}\n"}[e.IntN(2)])
+		} else {
+			lines = append(lines, fmt.Sprintf("line \x00\xff%d\n", e.number()))
+		}
+	}
+	return lines
+}
+
+// rewritten replaces up to three ranges by new lines.
+func (e *editor) rewritten(lines []string, withRepeats bool) []string {
+	lines = slices.Clone(lines)
+	for range 1 + e.IntN(3) {
+		from := e.IntN(len(lines) + 1)
+		lines = slices.Replace(lines, from, min(from+e.IntN(3), len(lines)), e.lines(e.IntN(3), withRepeats)...)
+	}
+	return lines
+}
+
+func TestTextDropsNothingWithoutAnOverlap(t *testing.T) {
+	m := load(t, examples.TextMerge())
+	clean := 0
+	forEditors(t, func(t *rapid.T, e *editor) {
+		withRepeats := e.IntN(2) == 0
+		lines := e.lines(e.IntN(30), withRepeats)
+		base, older, newer := strings.Join(lines, ""), strings.Join(e.rewritten(lines, withRepeats), ""), strings.Join(e.rewritten(lines, withRepeats), "")
+		v := merge(t, m, conflict(base, older, newer))
+		lost := dropped(lineItems(base), lineItems(older), lineItems(newer), lineItems(string(v.Value)), nil)
+		// Counts cannot tell which of several equal lines a side has changed.
+		lost = slices.DeleteFunc(lost, func(it item) bool { return !strings.HasPrefix(it.value, "line") })
+		if v.NumOverlaps == 0 {
+			clean++
+			require.Empty(t, lost, "base %q\nolder %q\nnewer %q\nresult %q", base, older, newer, v.Value)
+		}
+		for it := range lineItems(newer) {
+			require.False(t, lineItems(base)[it] == 0 && slices.Contains(lost, it), "the newest side never loses a line that it wrote")
+		}
+	})
+	require.Greater(t, clean, 25*inputsPerSeed())
+}
+
+// Each side has its own sections, which begin with lines that nobody changes.
+func TestTextKeepsEveryChangeThatOneSideMadeAlone(t *testing.T) {
+	m := load(t, examples.TextMerge())
+	forEditors(t, func(t *rapid.T, e *editor) {
+		var base, want string
+		versions := make([]string, 2+e.IntN(5))
+		for range 1 + e.IntN(10) {
+			heading, lines, owner := strings.Join(e.lines(3, false), ""), e.lines(e.IntN(6), true), e.IntN(len(versions))
+			before, after := heading+strings.Join(lines, ""), heading+strings.Join(e.rewritten(lines, true), "")
+			base, want = base+before, want+after
+			for side := range versions {
+				versions[side] += map[bool]string{false: before, true: after}[side == owner]
+			}
+		}
+		v := merge(t, m, conflict(base, versions...))
+		require.Equal(t, want, string(v.Value), "base %q\nversions %q", base, versions)
+		require.Zero(t, v.NumOverlaps)
+	})
+}
+
+func TestTextWithOtherLineEndsMergesAlike(t *testing.T) {
+	m := load(t, examples.TextMerge())
+	forEditors(t, func(t *rapid.T, e *editor) {
+		lines := e.lines(1+e.IntN(12), false)
+		base, older, newer := strings.Join(lines, ""), strings.Join(e.rewritten(lines, false), ""), strings.Join(e.rewritten(lines, false), "")
+		want := merge(t, m, conflict(base, older, newer))
+		got := merge(t, m, conflict(base, strings.TrimSuffix(older, "\n"), strings.ReplaceAll(newer, "\n", "\r\n")))
+		require.Equal(t, strings.TrimSuffix(string(want.Value), "\n"), strings.TrimSuffix(strings.ReplaceAll(string(got.Value), "\r\n", "\n"), "\n"))
+		require.Equal(t, want.Overlaps, got.Overlaps)
+	})
+}
+
+// No line is unique here, so patience diff alone would find nothing between the two changes.
+func TestTextOfRepeatedLinesIsMerged(t *testing.T) {
+	part := strings.Repeat("a\nb\nb\nc\n", 5000)
+	v := merge(t, load(t, examples.TextMerge()), conflict(part+part, "x\n"+part+part+"y\n", part+"z\n"+part))
+	require.Equal(t, "x\n"+part+"z\n"+part+"y\n", string(v.Value))
+	require.Zero(t, v.NumOverlaps)
+}

@@ -1,0 +1,126 @@
+// Which children of three containers belong together: members by their names, and elements by an ID, by their value, or by position.
+#ifndef ELEMENTS_H
+#define ELEMENTS_H
+
+#include "keys.h"
+#include "rules.h"
+
+// MAX_SIMILAR is the longest change, in elements, within which objects are paired by their similarity.
+enum { MAX_SIMILAR = 12 };
+
+// The children of a container on each side, as their values' nodes and the keys that they are matched by.
+struct children {
+	uint32_t *nodes[3], *keys[3];
+	struct sequence sequence[3]; // of the keys
+	struct steps steps;
+	bool is_set;
+};
+
+// list_children lists the children of containers of one kind. A base of another kind has none. The keys are the names, or else the values.
+static struct children *list_children(const uint32_t containers[3], enum kind kind) {
+	struct children *c = temporary(sizeof *c);
+	for (enum side side = OLDER; c && side <= BASE; side++) {
+		uint32_t parent = has_kind(containers[side], kind) ? containers[side] : 0, count = 0;
+		uint32_t len = bytes_of(node(parent)->class).len / (kind == OBJECT ? 8 : 4);
+		c->nodes[side] = temporary(4ull * len), c->keys[side] = temporary(4ull * len);
+		if (call.error) return 0;
+		for (uint32_t key = parent + 1, value; key < node(parent)->next; key = node(value)->next) {
+			value = key + (kind == OBJECT);
+			if (node(key)->class) c->nodes[side][count] = value, c->keys[side][count++] = node(key)->class;
+		}
+		c->sequence[side] = (struct sequence){c->keys[side], len}, c->is_set = false;
+	}
+	return c;
+}
+
+// set_keys makes a member of each element its key, or its whole value if name is 0.
+static inline void set_keys(struct children *c, uint32_t name) {
+	for (enum side side = OLDER; side <= BASE; side++)
+		for (uint32_t i = 0; i < c->sequence[side].len; i++)
+			c->keys[side][i] = node(name ? member_of(c->nodes[side][i], name) : c->nodes[side][i])->class;
+}
+
+static inline bool are_keys_unique(const struct children *c) {
+	return !has_repeats(c->sequence[OLDER]) && !has_repeats(c->sequence[NEWER]) && !has_repeats(c->sequence[BASE]);
+}
+
+// key_by_member reports whether all elements have this member, with a value that is unique on their side. If so, those become the keys.
+static bool key_by_member(struct children *c, struct span name) {
+	uint32_t class = spend(4 * name.len) ? classify(STRING, name.at, name.len, false) : 0;
+	if (!class) return false;
+	for (enum side side = OLDER; side <= BASE; side++)
+		for (uint32_t i = 0; i < c->sequence[side].len; i++)
+			if (!member_of(c->nodes[side][i], class)) return false;
+	set_keys(c, class);
+	if (are_keys_unique(c)) return true;
+	return set_keys(c, 0), false;
+}
+
+// kinds_of returns a bit for each kind that an element has.
+static inline uint32_t kinds_of(const struct children *c) {
+	uint32_t kinds = 0;
+	for (enum side side = OLDER; side <= BASE; side++)
+		for (uint32_t i = 0; i < c->sequence[side].len; i++) kinds |= 1u << kind_of(c->keys[side][i]);
+	return kinds;
+}
+
+// is_moved reports whether a container that seems to be replaced is in fact elsewhere in the side. Merging it with what is now in its place would
+// apply the other side's edit to the wrong element.
+static bool is_moved(uint32_t class) { return kind_of(class) >= ARRAY && *note_of(class, NEWER) >= *note_of(class, BASE); }
+
+static inline uint32_t size_of_member(uint64_t member) { return bytes_of((uint32_t)member).len + 1; }
+
+// similarity returns the size of the values that two objects share, or 0 if that is less than half of the first one's. Long values count more,
+// because records that merely share a flag are not the same record.
+static uint32_t similarity(uint32_t base, uint32_t side) {
+	if (kind_of(base) != OBJECT || kind_of(side) != OBJECT) return 0;
+	struct span a = bytes_of(base), b = bytes_of(side);
+	uint32_t shared = 0, total = 0;
+	for (uint32_t i = 0, k = 0; i < a.len; i += 8) {
+		uint64_t member = kv_word(a.at + i);
+		while (k < b.len && kv_word(b.at + k) < member) k += 8;
+		total += size_of_member(member), shared += k < b.len && kv_word(b.at + k) == member ? size_of_member(member) : 0;
+	}
+	return 2 * shared >= total ? shared : 0;
+}
+
+// most_similar returns the index of the one element of a range that is most similar to an element of the other input, or NONE.
+static uint32_t most_similar(uint32_t class, enum side of, struct part p) {
+	uint32_t best = NONE, best_score = 0;
+	for (uint32_t i = of == BASE ? p.side : p.base; i < (of == BASE ? p.side_end : p.base_end); i++) {
+		uint32_t score = of == BASE ? similarity(class, differ.side.at[i]) : similarity(differ.base.at[i], class);
+		if (score >= best_score) best = score > best_score ? i : NONE, best_score = score;
+	}
+	return best;
+}
+
+// pair_similar pairs objects that resemble each other more than any other, in a small change. So a side can edit a
+// record and insert one next to it, and another side's edit of that record still applies.
+static void pair_similar(struct part p) {
+	uint32_t width = p.base_end - p.base, height = p.side_end - p.side;
+	if (width * height < 2 || width > MAX_SIMILAR || height > MAX_SIMILAR) return;
+	uint64_t members = 0; // each element is compared with those of the other input, twice at most
+	for (uint32_t i = p.base; i < p.base_end; i++) members += (uint64_t)height * (bytes_of(differ.base.at[i]).len / 8 + 1);
+	for (uint32_t i = p.side; i < p.side_end; i++) members += (uint64_t)width * (bytes_of(differ.side.at[i]).len / 8 + 1);
+	if (160 * (int64_t)members > call.fuel / 2 || !spend(160 * members)) return;
+	for (uint32_t i = p.base, next = p.side; i < p.base_end; i++) {
+		uint32_t k = is_moved(differ.base.at[i]) ? NONE : most_similar(differ.base.at[i], BASE, p);
+		if (k != NONE && k >= next && most_similar(differ.side.at[k], NEWER, p) == i) differ.match[i] = k, next = k + 1;
+	}
+}
+
+// match_elements sets the steps of three arrays. It reports whether they suit the rule.
+static __attribute__((noinline)) bool match_elements(struct children *c, const struct rule *rule) {
+	uint32_t kinds = kinds_of(c);
+	bool is_by_rule = rule && (rule->action == SET || (rule->action == BY_ID && key_by_member(c, rule->id)));
+	c->is_set = is_by_rule && rule->action == SET;
+	bool has_keys = is_by_rule || (kinds == 1 << OBJECT && (key_by_member(c, SPAN("id")) || key_by_member(c, SPAN("_id"))));
+	if (!has_keys && kinds == 1 << STRING) has_keys = c->is_set = are_keys_unique(c);
+	struct element_rules rules = {.is_array = true, .are_scalars = kinds < 1 << ARRAY};
+	if (!rules.are_scalars) rules.is_moved = is_moved;
+	if (kinds & 1 << OBJECT) rules.pair = pair_similar;
+	if (!call.error) c->steps = has_keys ? merge_keys(c->sequence) : merge_positions(c->sequence, &rules);
+	return is_by_rule;
+}
+
+#endif

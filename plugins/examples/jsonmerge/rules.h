@@ -1,0 +1,142 @@
+// The configuration of json-merge: an object that maps JSON Pointers (RFC 6901), in which "*" matches any member or element, to rules.
+#ifndef RULES_H
+#define RULES_H
+
+#include "parse.h"
+
+enum action { BY_DEFAULT, SUM, MAXIMUM, MINIMUM, SET, TEXT, NEWEST, MANUAL, BY_ID };
+
+struct rule {
+	enum action action;
+	struct span id; // the member that BY_ID matches elements by
+	struct span *tokens;
+	uint32_t depth;
+};
+
+// A scope is one place in the result, with what the configuration says about it.
+struct scope {
+	const struct rule *rule;    // or null
+	const struct rule **deeper; // the rules whose paths lead through this place
+	uint32_t num_deeper, depth;
+	uint32_t name, index;    // the class of a member's name, or 0 and the index of an element
+	bool is_manual, has_sum; // an overlap here is an error; a sum applies here or below
+};
+
+// The scope of each level down to the current place, which share the memory for their lists.
+static struct scope *scopes;
+static struct buffer index_text;
+
+static inline bool is_wildcard(struct span token) { return token.len == 1 && *token.at == '*'; }
+
+// is_more_specific reports whether, at the first token where only one of two paths has a wildcard, that is the other one.
+static inline bool is_more_specific(const struct rule *rule, const struct rule *other) {
+	for (uint32_t i = 0; i < rule->depth; i++)
+		if (is_wildcard(rule->tokens[i]) != is_wildcard(other->tokens[i])) return is_wildcard(other->tokens[i]);
+	return false;
+}
+
+static inline void add_to_scope(struct scope *s, const struct rule *rule) {
+	if (rule->depth > s->depth)
+		s->deeper[s->num_deeper++] = rule, s->has_sum = s->has_sum || rule->action == SUM;
+	else if (!s->rule || is_more_specific(rule, s->rule))
+		s->rule = rule;
+}
+
+static inline enum action action_of(const struct scope *s) { return s->rule ? s->rule->action : BY_DEFAULT; }
+
+static inline void finish_scope(struct scope *s) {
+	s->is_manual = s->is_manual || action_of(s) == MANUAL;
+	s->has_sum = s->has_sum || action_of(s) == SUM;
+}
+
+// token_of returns the last token of a place's path, which is valid until the next call.
+static struct span token_of(const struct scope *s) {
+	if (s->name) return bytes_of(s->name);
+	index_text.len = 0;
+	append_number(&index_text, s->index);
+	return call.error ? SPAN("") : contents(&index_text);
+}
+
+static __attribute__((noinline)) void apply_rules(const struct scope *parent, struct scope *s) {
+	struct span token = {0};
+	for (uint32_t i = 0; i < parent->num_deeper; i++) {
+		const struct rule *rule = parent->deeper[i];
+		struct span expected = rule->tokens[parent->depth];
+		if (!token.at && !is_wildcard(expected)) token = token_of(s);
+		if (is_wildcard(expected) || is_same(expected, token)) add_to_scope(s, rule), call.fuel -= 100 + 40 * s->depth;
+		call.fuel -= 120 + 20 * min(expected.len, token.len);
+	}
+	finish_scope(s);
+}
+
+// enter returns the scope of a member or element. It replaces that of the previous one.
+static inline struct scope *enter(struct scope *parent, uint32_t name, uint32_t index) {
+	struct scope *s = parent + 1;
+	*s = (struct scope){
+	    .deeper = parent->deeper + parent->num_deeper, .depth = parent->depth + 1, .name = name, .index = index, .is_manual = parent->is_manual};
+	if (parent->num_deeper > 0) apply_rules(parent, s), spend(0);
+	return s;
+}
+
+// read_path splits a pointer into tokens, and decodes them.
+static inline bool read_path(struct rule *rule, struct span path) {
+	if (path.len > 0 && *path.at != '/') return false;
+	uint32_t slashes = 0;
+	for (uint32_t i = 0; i < path.len; i++) slashes += path.at[i] == '/';
+	uint8_t *to = allocate(path.len);
+	if (!(rule->tokens = allocate(slashes * sizeof(struct span)))) return false;
+	for (uint32_t i = 0; i < path.len; i++) {
+		uint8_t c = path.at[i];
+		if (c == '/') {
+			rule->tokens[rule->depth++] = (struct span){to, 0};
+			continue;
+		}
+		if (c == '~' && (++i == path.len || (path.at[i] != '0' && path.at[i] != '1'))) return false;
+		*to++ = c == '~' && path.at[i] == '1' ? '/' : c, rule->tokens[rule->depth - 1].len++;
+	}
+	return true;
+}
+
+static inline bool read_action(struct rule *rule, struct span name) {
+	const struct span names[] = {SPAN("sum"), SPAN("max"), SPAN("min"), SPAN("set"), SPAN("text"), SPAN("newest"), SPAN("manual")};
+	for (rule->action = SUM; rule->action < BY_ID; rule->action++)
+		if (is_same(name, names[rule->action - SUM])) return true;
+	uint8_t *id = name.len > 3 && is_same((struct span){name.at, 3}, SPAN("id:")) ? allocate(name.len) : 0;
+	if (id) rule->id = (struct span){__builtin_memcpy(id, name.at + 3, name.len - 3), name.len - 3};
+	return id != 0;
+}
+
+static inline void read_rule(struct rule *rule, uint32_t name) {
+	struct span path = node(name)->text;
+	*rule = (struct rule){0};
+	if (!node(name)->class)
+		fail_about(SPAN("the path "), path, SPAN(" has two rules: remove one"));
+	else if (!read_path(rule, bytes_of(node(name)->class)))
+		fail_about(SPAN("the path "), path, SPAN(" is not a JSON Pointer: begin with /, as in \"/items/*/price\", and write ~ as ~0"));
+	else if (!has_kind(name + 1, STRING) || !read_action(rule, bytes_of(node(name + 1)->class)))
+		fail_about(SPAN("there is no rule "), node(name + 1)->text, SPAN(": use sum, max, min, set, id:NAME, text, newest or manual"));
+}
+
+// read_rules reads the call's configuration, and sets the scope of the whole document.
+static void read_rules(struct span config) {
+	uint32_t root = 0, num_rules = 0;
+	index_text = (struct buffer){0};
+
+	if (config.len > 0) {
+		begin_classes(config.len), begin_nodes(config.len);
+		if (!(root = parse(config))) return fail_to_parse(SPAN("the configuration"), config);
+		if (!has_kind(root, OBJECT)) return fail("the configuration must be an object of paths and rules, such as {\"/count\":\"sum\"}");
+		for (uint32_t name = root + 1; name < node(root)->next; name = node(name + 1)->next) num_rules++;
+	}
+	struct rule *rules = allocate(num_rules * sizeof *rules);
+	if (!(scopes = allocate((MAX_DEPTH + 2) * sizeof *scopes))) return;
+	// A rule is in the list of each level above its last token, and each token takes a byte.
+	*scopes = (struct scope){.deeper = allocate(config.len * sizeof(struct rule *))};
+	for (uint32_t i = 0; i < num_rules && !call.error; i++) {
+		read_rule(&rules[i], root + 1 + 2 * i);
+		if (!call.error) add_to_scope(scopes, &rules[i]);
+	}
+	finish_scope(scopes);
+}
+
+#endif

@@ -1,0 +1,218 @@
+// merge_positions merges two changed copies of a sequence by position: the lines of a text, or the elements of an array.
+//
+// Each side is aligned with the base. An element of the base is then paired with one of the side (it was kept, or replaced one for one), or removed,
+// or part of a block that was replaced by a different number of elements. What is left of the side was inserted. The merge walks along the base, and
+// produces a step for each element of the result. It decides about insertions and blocks; the caller merges the paired elements of each step.
+#ifndef POSITIONS_H
+#define POSITIONS_H
+
+#include "diff.h"
+
+// A step names up to three versions of one element by their indexes, or NONE. Flags are added to the index of the base.
+struct step {
+	uint32_t index[3];
+};
+
+// Flags of the first step of a range: changes of one side were dropped; the sides inserted different things here; both made the same replacement.
+enum { STEP_CHOSEN = 1 << 29, STEP_BOTH_INSERTED = 1 << 30 };
+#define STEP_AGREED 0x80000000u
+
+struct steps {
+	struct step *at;
+	uint32_t len;
+};
+
+// How the elements of an array differ from lines. pair may pair the elements of a change in differ.match, and is_moved tells a replacement that is
+// really another element. All fields are zero for lines.
+struct element_rules {
+	bool is_array, are_scalars;
+	void (*pair)(struct part change);
+	bool (*is_moved)(uint32_t class);
+};
+
+// An alignment has an entry for each element of the base, and one for its end. That is the index of its pair; or, with one of these flags, the index
+// of the next paired element of the side.
+enum { REMOVED = 1 << 29, IN_BLOCK = 1 << 30 };
+
+static struct {
+	const struct sequence *in;
+	const struct element_rules *rules;
+	uint32_t *alignment[2];
+	uint32_t next[2]; // the first element of each side that has not been dealt with
+	struct steps out;
+	uint32_t flags; // for the next step
+} walk;
+
+// align_change fills the alignment of one change. The notes count what the changes of this side have added.
+static inline void align_change(struct part p) {
+	uint32_t width = p.base_end - p.base, height = p.side_end - p.side;
+	bool has_moved = false;
+	for (uint32_t i = p.base; walk.rules->is_moved && i < p.base_end; i++) has_moved = has_moved || walk.rules->is_moved(differ.base.at[i]);
+	for (uint32_t i = 0; i < width; i++)
+		differ.match[p.base + i] = has_moved || height == 0 ? p.side_end | REMOVED : width == height ? p.side + i : p.side_end | IN_BLOCK;
+}
+
+// align_in_place returns the alignment of a side that has replaced at most one element, which needs no diff. Otherwise it returns null.
+static inline uint32_t *align_in_place(struct sequence base, struct sequence side) {
+	for (uint32_t i = 0, changed = 0; i < base.len; i++)
+		if ((changed += base.at[i] != side.at[i]) > 1) return 0;
+	uint32_t *alignment = temporary(4ull * (base.len + 1));
+	for (uint32_t i = 0; alignment && i <= base.len; i++) alignment[i] = i < base.len ? i : i | REMOVED;
+	return alignment;
+}
+
+static uint32_t *align(struct sequence base, struct sequence side) {
+	uint32_t *in_place = base.len == side.len ? align_in_place(base, side) : 0;
+	if (in_place) return in_place;
+	if (!diff(base, side, walk.rules->are_scalars)) return 0;
+	if (walk.rules->is_moved) {
+		for (uint32_t i = 0; i < side.len; i++) ++*note_of(side.at[i], NEWER);
+		for (uint32_t i = 0; i < base.len; i++) ++*note_of(base.at[i], BASE);
+	}
+	for (struct part p = next_change((struct part){0}); walk.rules->pair && !is_empty(p); p = next_change(p)) walk.rules->pair(p);
+	for (struct part p = next_change((struct part){0}); !is_empty(p); p = next_change(p)) align_change(p);
+	if (walk.rules->is_moved) clear_notes(base), clear_notes(side);
+	differ.match[base.len] = side.len | REMOVED;
+	return differ.match;
+}
+
+static inline void add_step(uint32_t base, uint32_t older, uint32_t newer) {
+	if (older == NONE && newer == NONE) return;
+	walk.out.at[walk.out.len++] = (struct step){{older, newer, base | walk.flags}};
+	walk.flags = 0;
+}
+
+// take adds elements of one side to the result.
+static inline void take(enum side side, struct sequence range) {
+	uint32_t first = (uint32_t)(range.at - walk.in[side].at);
+	for (uint32_t i = first; i < first + range.len; i++) add_step(NONE, side == OLDER ? i : NONE, side == NEWER ? i : NONE);
+}
+
+// contains reports whether all elements of part occur in whole, in their order.
+static bool contains(struct sequence whole, struct sequence part) {
+	uint32_t found = 0;
+	for (uint32_t i = 0; i < whole.len && found < part.len; i++) found += whole.at[i] == part.at[found];
+	return found == part.len;
+}
+
+// is_end_of_block reports whether an insertion before element i of the base repeats the adjoining end of a block that the other side has lengthened.
+static bool is_end_of_block(struct sequence inserted, enum side other, uint32_t i) {
+	const uint32_t *alignment = walk.alignment[other];
+	uint32_t from = i, to = i;
+	while (from > 0 && alignment[from - 1] & IN_BLOCK) from--;
+	while (alignment[to] & IN_BLOCK) to++;
+	if (from == to) return false;
+	uint32_t start = from ? alignment[from - 1] + 1 : 0, end = alignment[from] & NONE;
+	if (end - start < to - from + inserted.len) return false;
+	if (from < i) start = end - inserted.len;
+	return contains(slice(walk.in[other], start, start + inserted.len), inserted);
+}
+
+// take_missing adds the newer side's insertions to an array, except those that the older side has inserted too.
+static inline void take_missing(struct sequence older, struct sequence newer) {
+	for (uint32_t i = 0; i < older.len; i++) ++*note_of(older.at[i], OLDER);
+	for (uint32_t i = 0; i < newer.len; i++) {
+		uint32_t *left = note_of(newer.at[i], OLDER);
+		if (*left)
+			--*left;
+		else
+			take(NEWER, slice(newer, i, i + 1));
+	}
+	clear_notes(older);
+}
+
+// merge_insertions adds what the sides have inserted before element i of the base.
+static inline void merge_insertions(uint32_t i) {
+	struct sequence inserted[2];
+	for (enum side side = OLDER; side <= NEWER; side++) {
+		uint32_t entry = walk.alignment[side][i], end = entry & IN_BLOCK ? walk.next[side] : entry & NONE;
+		inserted[side] = slice(walk.in[side], walk.next[side], end);
+		walk.next[side] = end;
+	}
+	if (inserted[OLDER].len + inserted[NEWER].len == 0) return;
+	enum side longer = inserted[NEWER].len >= inserted[OLDER].len;
+	if (inserted[!longer].len == 0 && is_end_of_block(inserted[longer], !longer, i)) return;
+	if (contains(inserted[longer], inserted[!longer])) return take(longer, inserted[longer]);
+	walk.flags |= STEP_BOTH_INSERTED;
+	take(OLDER, inserted[OLDER]);
+	if (walk.rules->is_array)
+		take_missing(inserted[OLDER], inserted[NEWER]);
+	else
+		take(NEWER, inserted[NEWER]);
+}
+
+// What one side has made of a range of the base.
+struct outcome {
+	struct sequence elements;
+	uint32_t kept, removed; // elements of the base
+};
+
+static inline struct outcome outcome_of(enum side side, uint32_t from, uint32_t to) {
+	const uint32_t *alignment = walk.alignment[side];
+	uint32_t last = alignment[to - 1];
+	struct outcome o = {slice(walk.in[side], walk.next[side], last < NONE ? last + 1 : last & NONE), 0, 0};
+	for (uint32_t i = from; i < to; i++) {
+		o.kept += alignment[i] < NONE && walk.in[side].at[alignment[i]] == walk.in[BASE].at[i];
+		o.removed += (alignment[i] & REMOVED) != 0;
+	}
+	return o;
+}
+
+// take_inner_insertions adds what the losing side has inserted within a range, unless the winner has all of that too.
+static void take_inner_insertions(enum side loser, uint32_t from, uint32_t to, struct sequence won, struct step *first) {
+	const uint32_t *alignment = walk.alignment[loser];
+	for (uint32_t i = 0; i < won.len; i++) *note_of(won.at[i], BASE) = 1;
+	for (uint32_t i = from + 1; i < to; i++) {
+		if ((alignment[i - 1] | alignment[i]) & IN_BLOCK) continue;
+		uint32_t start = alignment[i - 1] < NONE ? alignment[i - 1] + 1 : alignment[i - 1] & NONE;
+		struct sequence inserted = slice(walk.in[loser], start, alignment[i] & NONE);
+		bool is_new = false;
+		for (uint32_t k = 0; k < inserted.len; k++) is_new = is_new || !*note_of(inserted.at[k], BASE);
+		if (is_new) take(loser, inserted);
+		if (inserted.len) first->index[BASE] |= is_new ? STEP_BOTH_INSERTED : STEP_CHOSEN;
+	}
+	clear_notes(won);
+}
+
+// merge_blocks decides about the blocks that begin at element from of the base, with those that they overlap. It returns where they end.
+static uint32_t merge_blocks(uint32_t from) {
+	const uint32_t *older = walk.alignment[OLDER], *newer = walk.alignment[NEWER];
+	uint32_t to = from + 1;
+	while (((older[to - 1] & older[to]) | (newer[to - 1] & newer[to])) & IN_BLOCK) to++;
+	struct outcome o[2] = {outcome_of(OLDER, from, to), outcome_of(NEWER, from, to)};
+	uint32_t width = to - from;
+	enum side longer = o[NEWER].elements.len >= o[OLDER].elements.len, winner = o[NEWER].kept + o[NEWER].removed < width;
+	struct sequence shorter = o[!longer].elements;
+	struct step *first = &walk.out.at[walk.out.len];
+	// If both made the same replacement and one also added to it, nothing has to be dropped.
+	bool is_extension = shorter.len >= width && o[longer].kept == 0;
+	if ((is_extension || shorter.len == o[longer].elements.len) && contains(o[longer].elements, shorter)) {
+		walk.flags |= o[!longer].kept < width ? STEP_AGREED : 0;
+		take(longer, o[longer].elements);
+	} else {
+		walk.flags |= o[!winner].kept < width ? STEP_CHOSEN : 0;
+		take(winner, o[winner].elements);
+		take_inner_insertions(!winner, from, to, o[winner].elements, first);
+	}
+	walk.next[OLDER] += o[OLDER].elements.len, walk.next[NEWER] += o[NEWER].elements.len;
+	return to;
+}
+
+static struct steps merge_positions(const struct sequence in[3], const struct element_rules *rules) {
+	walk.in = in, walk.rules = rules, walk.flags = walk.next[OLDER] = walk.next[NEWER] = 0;
+	walk.out = (struct steps){temporary(((uint64_t)in[OLDER].len + in[NEWER].len) * sizeof(struct step)), 0};
+	const uint32_t *older = walk.alignment[OLDER] = align(in[BASE], in[OLDER]), *newer = walk.alignment[NEWER] = align(in[BASE], in[NEWER]);
+	for (uint32_t i = 0; !call.error;) {
+		if (older[i] != walk.next[OLDER] || newer[i] != walk.next[NEWER]) merge_insertions(i);
+		if (i == in[BASE].len) break;
+		if ((older[i] | newer[i]) & IN_BLOCK) {
+			i = merge_blocks(i);
+			continue;
+		}
+		add_step(i, min(older[i], NONE), min(newer[i], NONE));
+		walk.next[OLDER] += older[i] < NONE, walk.next[NEWER] += newer[i] < NONE, i++;
+	}
+	return walk.out;
+}
+
+#endif
