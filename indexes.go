@@ -11,23 +11,29 @@ var (
 	_ kv.Transformer = (*Node)(nil)
 )
 
-// AddIndex defines an index on a JSON field of a strong table, and starts the job that builds it;
-// see [kv.Indexer]. Wait for it with [kv.AwaitJob], and read it with Query.Index.
+// AddIndex defines an index on a JSON field, and starts the job that builds it; see [kv.Indexer].
+// Wait for it with [kv.AwaitJob], and read it with Query.Index.
 func (n *Node) AddIndex(ctx context.Context, table string, index Index) (Job, error) {
-	b, err := n.router.BackendFor(ctx, table, "an index")
-	if err != nil {
+	switch b, e, err := n.router.Route(ctx, table); {
+	case err != nil:
 		return Job{}, err
+	case e != nil:
+		return e.AddIndex(ctx, table, index)
+	default:
+		return b.AddIndex(ctx, table, index)
 	}
-	return b.AddIndex(ctx, table, index)
 }
 
 // DropIndex removes the index on a field, or returns ErrNoIndex.
 func (n *Node) DropIndex(ctx context.Context, table, field string) error {
-	b, err := n.router.BackendFor(ctx, table, "an index")
-	if err != nil {
+	switch b, e, err := n.router.Route(ctx, table); {
+	case err != nil:
 		return err
+	case e != nil:
+		return e.DropIndex(ctx, table, field)
+	default:
+		return b.DropIndex(ctx, table, field)
 	}
-	return b.DropIndex(ctx, table, field)
 }
 
 // Transform starts a job that rewrites all values of a strong table with a plugin's command, or none

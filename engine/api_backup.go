@@ -42,6 +42,8 @@ type BackupSection struct {
 	HasWatchPrevious bool
 	// HasIndexesOrBags reports that one of them has an index or is a bag.
 	HasIndexesOrBags bool
+	// HasEachIndexes reports that one of them has an index with kv.Index.Each.
+	HasEachIndexes bool
 	// HasShards reports that one of them is sharded.
 	HasShards bool
 	// HasRedisTables reports that one of them is a Redis table.
@@ -68,10 +70,11 @@ func (e *Engine) BackupWith(ctx context.Context, w io.Writer, section BackupSect
 	to, err := archive.NewWriter(w, archive.Head{
 		Made: cfg.Now().UnixMilli(), Release: cfg.Release, Cluster: cfg.Cluster, Node: cfg.Name,
 		HasWatchPrevious: section.HasWatchPrevious, HasIndexesOrBags: section.HasIndexesOrBags, HasShards: section.HasShards,
-		HasRedisTables:   section.HasRedisTables || slices.ContainsFunc(tables, (*table).isRedis),
-		HasMergeModes:    hasAdditions,
-		HasOwnedTables:   slices.ContainsFunc(tables, (*table).isOwned),
-		HasContentTables: len(e.core.store.tablesWhere(func(t *table) bool { return t.isContent() && slices.Contains(section.Tables, t.name) })) > 0,
+		HasRedisTables:     section.HasRedisTables || slices.ContainsFunc(tables, (*table).isRedis),
+		HasMergeModes:      hasAdditions,
+		HasOptionalIndexes: section.HasEachIndexes || slices.ContainsFunc(tables, (*table).hasIndexes),
+		HasOwnedTables:     slices.ContainsFunc(tables, (*table).isOwned),
+		HasContentTables:   len(e.core.store.tablesWhere(func(t *table) bool { return t.isContent() && slices.Contains(section.Tables, t.name) })) > 0,
 	})
 	if err != nil {
 		return err
@@ -129,7 +132,7 @@ func handlersIn(t archive.Table) []archive.Handler {
 
 // archived returns the backup record of a table.
 func (c *Core) archived(t *table) archive.Table {
-	out := archive.Table{Name: t.name, Options: t.options}
+	out := archive.Table{Name: t.name, Options: t.options, OptionalIndexes: t.indexDefinitions()}
 	if t.isContent() {
 		out.Options = withoutRedis(out.Options)
 	}

@@ -27,7 +27,8 @@ func (e *Engine) CatchUp(ctx context.Context) error {
 	return e.awaitCatchUp(ctx, &catchUp{skipsDown: true, done: make(chan struct{})}, 0)
 }
 
-// TableDefinitions is like Tables, but sets only Name, Epoch and Options, and never waits.
+// TableDefinitions is like Tables, but sets only Name, Epoch, Options and the definitions in Indexes,
+// and never waits.
 func (e *Engine) TableDefinitions() ([]TableInfo, error) {
 	if !e.Ready() {
 		return nil, ErrNotReady
@@ -36,6 +37,9 @@ func (e *Engine) TableDefinitions() ([]TableInfo, error) {
 	all := make([]TableInfo, len(tables))
 	for i, t := range tables {
 		all[i] = TableInfo{Name: t.name, Epoch: t.epoch, Options: t.options}
+		for _, x := range t.indexDefinitions() {
+			all[i].Indexes = append(all[i].Indexes, kv.IndexInfo{Index: x})
+		}
 	}
 	if e.ctx.Err() != nil {
 		return nil, ErrClosed

@@ -238,7 +238,7 @@ func (e *Engine) scan(ctx context.Context, table string, q kv.Query, yield func(
 		return err
 	}
 	if !q.Index.IsZero() {
-		return tablerules.NeedsStrongTable("an index", table)
+		return e.scanIndex(ctx, t, q, s, yield)
 	}
 	for key := range t.keys(s) {
 		if err := ctx.Err(); err != nil {

@@ -124,7 +124,7 @@ func (o *restoration) inspect(ctx context.Context, r archive.Record) error {
 			return fmt.Errorf("%w: table %.128q: %w", ErrBadBackup, r.Table.Name, ErrBadTableName)
 		}
 		r.Table.Options = o.optionsFor(r.Table.Options)
-		if err := cmp.Or(o.checkOptions(r.Table), o.checkHandlers(r.Table)); err != nil {
+		if err := cmp.Or(o.checkOptions(r.Table), o.checkHandlers(r.Table), o.checkIndexes(r.Table.OptionalIndexes)); err != nil {
 			return fmt.Errorf("table %s: %w", r.Table.Name, err)
 		}
 		o.tables[r.Table.Name] = &restored{Table: *r.Table, count: kv.RestoredTable{Name: r.Table.Name}}
@@ -244,7 +244,7 @@ func (o *restoration) write(ctx context.Context) error {
 	if handlersFirst {
 		slices.Reverse(steps)
 	}
-	for _, step := range steps {
+	for _, step := range append(steps, o.writeIndexes) {
 		if err := step(ctx); err != nil {
 			return err
 		}

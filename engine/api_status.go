@@ -71,6 +71,9 @@ func (e *Engine) Status(ctx context.Context) (Status, error) {
 		out.Tables++
 		out.Keys += info.Keys
 		out.Conflicts += info.Conflicts
+		for _, x := range info.Indexes {
+			out.IndexBytes += x.Bytes
+		}
 	}
 	for _, p := range e.core.everyPartition() {
 		known := p.clock()

@@ -141,6 +141,7 @@ func (e *Engine) DropTable(ctx context.Context, name string) error {
 	if err == nil {
 		e.core.dropAltered(name)
 		e.core.dropHandlers(name)
+		e.core.dropIndexes(name)
 	}
 	return err
 }
@@ -244,6 +245,7 @@ func (en *env) info(t *table) TableInfo {
 			out.Unstable += r.NumUnstable()
 		})
 	}
+	t.describeIndexes(&out)
 	return out
 }
 

@@ -177,6 +177,7 @@ func (s *store) refresh(keys []string) []Event {
 	}
 	s.alignExpiryRulesLocked()
 	s.alignMergeModesLocked()
+	s.wakeIndexer() // conflicts may resolve differently
 	s.inviteLocked()
 	s.noteContentLocked(len(s.facts.Markers) > 0)
 	return events
@@ -210,6 +211,7 @@ func (s *store) alignLocked(name string) []Event {
 		s.placeTable(&same)
 		s.invalidateViews(&same)
 	}
+	s.alignIndexesLocked(name)
 	return events
 }
 

@@ -261,6 +261,9 @@ func (s *store) recreateLocked(t survivor) replica.Version {
 	if t.shadow != nil {
 		s.addRecordLocked(catalogue.KeyShadow+t.name, t.created, *t.shadow)
 	}
+	for _, x := range t.indexes() {
+		s.addRecordLocked(catalogue.KeyOfIndex(t.name, x.Field), t.created, x.fact().Record(t.to))
+	}
 	rec := catalogue.Table{Epoch: t.to, Live: true, Options: t.toOptions}
 	v := replica.Version{Dot: clock.Dot{Actor: s.self}, Stamp: t.created, Value: s.codec.Encode(rec)}
 	s.catalogue.update(func(r *replica.Replica) { r.Bring(catalogue.KeyTable+t.name, []replica.Version{v}) })

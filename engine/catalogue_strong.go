@@ -270,8 +270,9 @@ func (e *Engine) move(ctx context.Context, t *table) error {
 	return nil
 }
 
-// makeSuccessor creates the successor table, and gives it the original's handler unless it was there
-// with one. A new table may have a handler by its name, but not the original's mode or configuration.
+// makeSuccessor creates the successor table with the original's indexes, and gives it the original's
+// handler unless it was there with one. A new table may have a handler by its name, but not the
+// original's mode or configuration.
 func (o *restoration) makeSuccessor(ctx context.Context) error {
 	_, absent := o.core.store.table(o.current.Name)
 	if err := o.makeTable(ctx, o.current); err != nil {
@@ -282,6 +283,9 @@ func (o *restoration) makeSuccessor(ctx context.Context) error {
 	}
 	t, err := o.core.store.table(o.current.Name)
 	if err != nil {
+		return err
+	}
+	if err := o.addMissingIndexes(ctx, t, o.current.OptionalIndexes); err != nil {
 		return err
 	}
 	if _, hasHandler := o.core.store.handler(t); hasHandler && absent == nil || o.current.Handler == nil {

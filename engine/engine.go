@@ -14,9 +14,9 @@ import (
 // Engine runs one incarnation of a node: the API, and the goroutines around a Core. Safe for
 // concurrent use.
 //
-// It owns the event loop, the goroutines that run handlers and shadows for the merger, and
-// short-lived ones that load modules, write to disk and pass on routes. Close stops and awaits them
-// all.
+// It owns the event loop, the goroutines that run handlers and shadows for the merger, one that
+// maintains indexes, and short-lived ones that load modules, write to disk and pass on routes. Close
+// stops and awaits them all.
 type Engine struct {
 	core   *Core
 	peers  Peers
@@ -78,6 +78,7 @@ func Open(cfg Config, peers Peers, resolver Resolver) (*Engine, error) {
 	for range maxHandlerRuns {
 		e.work.Go(e.merge)
 	}
+	e.work.Go(e.maintainIndexes)
 	e.loop.Go(e.run)
 	return e, nil
 }

@@ -378,6 +378,7 @@ func (b *boot) replayCatalogue(l *replaySet) {
 		if !there[t.name] {
 			b.replayHandlers(l, t)
 		}
+		b.replayIndexes(l, t)
 	}
 }
 

@@ -70,6 +70,8 @@ type store struct {
 	backlog      *backlog
 	// changeLogs bounds the total memory of the tables' change logs.
 	changeLogs *changes.Budget
+	// indexWork has an element if some index may have to catch up.
+	indexWork chan struct{}
 
 	// dirtySet tracks what must be written to disk. It is nil if there is no disk.
 	dirtySet atomic.Pointer[dirtySet]
@@ -97,6 +99,7 @@ func newStore(self clock.Actor) *store {
 		clusterClock: clusterClock{heard: map[string]peerClock{}},
 		backlog:      newBacklog(),
 		changeLogs:   changes.NewBudget(changes.MaxBytes),
+		indexWork:    make(chan struct{}, 1),
 		runs:         newRuns(),
 		shadows:      newShadowReports(),
 	}

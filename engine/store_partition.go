@@ -21,6 +21,8 @@ type partition struct {
 	rep *replica.Replica
 	// listener is notified of each mutation that the replica learns. It is nil for the catalogue.
 	listener replica.Listener
+	// indexes are those of the table. Guarded by mu.
+	indexes []index
 	// backlogBytes is this partition's share of the send backlog.
 	backlogBytes int
 	hasOutgoing  atomic.Bool
@@ -80,6 +82,7 @@ func (p *partition) replace(by *replica.Replica) (was *replica.Replica) {
 			by.BeginKeeping()
 			p.isNew = true
 		}
+		p.reindexLocked()
 	})
 	return was
 }
@@ -132,6 +135,7 @@ func (p *partition) resumeFrom(r *replica.Replica, s *dirtySet) {
 	p.update(func(*replica.Replica) {
 		p.rep, p.isNew = r, false
 		r.Listen(p.listener)
+		p.reindexLocked()
 		r.SetExpiryRule(p.currentExpiryRule())
 		r.SetThreeWay(p.threeWay.Load())
 		p.dirtySet.Store(s)

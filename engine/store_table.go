@@ -21,12 +21,13 @@ const Partitions = changes.Partitions
 // table is one open table, identified by its name and epoch. Its fields never change: altering a
 // table replaces the struct with a copy that shares the partitions.
 type table struct {
-	name    string
-	epoch   uint64
-	options TableOptions
-	parts   [Partitions]*partition
-	views   *viewCache
-	log     *changes.Log
+	name     string
+	epoch    uint64
+	options  TableOptions
+	parts    [Partitions]*partition
+	views    *viewCache
+	log      *changes.Log
+	indexSet *indexSet
 	// batches is used only by a Redis table.
 	batches *batchRunner
 	// storageChange is the last change of the table's storage. isPersistent is set if the table is
@@ -36,7 +37,8 @@ type table struct {
 }
 
 func newTable(name string, epoch uint64, o TableOptions, self clock.Actor) *table {
-	t := &table{name: name, epoch: epoch, options: o, views: newViewCache(), log: &changes.Log{}, batches: &batchRunner{}}
+	t := &table{name: name, epoch: epoch, options: o, views: newViewCache(), log: &changes.Log{}, batches: &batchRunner{}, indexSet: &indexSet{}}
+	t.log.OnRejudge(t.reindex)
 	for i := range t.parts {
 		t.parts[i] = &partition{
 			id:       catalogue.PartitionID{Table: name, Epoch: epoch, Index: i},

@@ -60,6 +60,8 @@ type Status struct {
 	// its bound. Both are 0 while there are no records.
 	HistoryBytes int64 `json:"history_bytes,omitempty"`
 	HistoryLimit int64 `json:"history_limit,omitempty"`
+	// IndexBytes estimates the memory that the indexes of eventual tables take.
+	IndexBytes int64 `json:"index_bytes,omitempty"`
 	// Incarnations is the number of entries in the largest vector clock at this node, including
 	// incarnations that have stopped. ClockBytes is the size of that clock.
 	Incarnations int `json:"incarnations"`

@@ -6,20 +6,24 @@ import "context"
 const (
 	// MaxIndexes is the most indexes that a table may have.
 	MaxIndexes = 8
-	// MaxIndexRows is the most rows that one key may have in all indexes of its table together.
-	// Only a key of a bag can have more than one row in an index.
+	// MaxIndexRows is the most rows that one key may have. A strong table counts all its indexes
+	// together, and refuses a write beyond that. An eventual table cannot refuse a merge, so each of its
+	// indexes has the first MaxIndexRows distinct elements; see IndexInfo.TruncatedKeys.
 	MaxIndexRows = 1000
 	// MaxFieldBytes is the longest path of an indexed field.
 	MaxFieldBytes = 256
 )
 
-// Indexer is a Store whose strong tables can have indexes on JSON fields. Read an index with
-// Query.Index. On any other kind of table these methods return ErrUnsupported.
+// Indexer is a Store whose tables can have indexes on JSON fields. Read an index with Query.Index.
+// On a sharded, content or Redis table these methods return ErrUnsupported.
+//
+// Each node builds its own rows of an eventual table's index, from the values that its readers see.
+// The job describes the build on the node that is asked.
 type Indexer interface {
 	// AddIndex defines an index and starts the job that builds it, without waiting; see [AwaitJob].
 	// Writes continue meanwhile. If the table has an equal index already, it returns that index's
-	// job with Existed set. Errors: ErrBadIndex, ErrIndexExists, ErrOldMembers, and ErrLocked during
-	// a transform.
+	// job with Existed set. Errors: ErrBadIndex, ErrIndexExists, ErrOldMembers, ErrLocked during a
+	// transform, and ErrUnsupported for a unique index on an eventual table.
 	AddIndex(ctx context.Context, table string, index Index) (Job, error)
 	// DropIndex removes an index, and cancels its build if that is still running. Errors:
 	// ErrNoIndex, and ErrLocked during a transform.
@@ -32,8 +36,11 @@ type Index struct {
 	// Field is a path of member names separated by dots, such as "address.city".
 	Field string `json:"field"`
 	// Unique makes a write fail with ErrDuplicate if another key has the same value in the field.
-	// Any number of keys may have null.
+	// Any number of keys may have null. Only a strong table can have such an index.
 	Unique bool `json:"unique"`
+	// Each also indexes an array in the field, with a row for each distinct element that is null, a
+	// boolean, a number or a string. A scan yields the key once for each row in its range.
+	Each bool `json:"each,omitempty"`
 }
 
 // IndexInfo describes an index.
@@ -42,9 +49,13 @@ type IndexInfo struct {
 
 	// Ready reports that the build is complete, so that the index can be read.
 	Ready bool `json:"ready"`
-	// Rows is the number of index rows, and Bytes their size.
+	// Rows is the number of index rows, and Bytes their size. For an eventual table, that is an estimate
+	// of their memory on this node, and both may lag briefly behind writes.
 	Rows  int   `json:"rows"`
 	Bytes int64 `json:"bytes"`
+	// TruncatedKeys counts the keys of an eventual table that have more than MaxIndexRows distinct
+	// elements, and are not found by the later ones.
+	TruncatedKeys int `json:"truncated_keys,omitempty"`
 }
 
 // IndexQuery selects entries by an indexed field. They are ordered by the field's value, and then

@@ -54,7 +54,8 @@ const (
 )
 
 // Job describes an index build or a transform. The cluster runs it in the background, so it
-// survives its client and the loss of any minority of the voters.
+// survives its client and the loss of any minority of the voters. The index of an eventual table is
+// built by each node for itself.
 type Job struct {
 	Table string `json:"table"`
 	// ID is greater than that of every earlier job.
@@ -148,7 +149,12 @@ func AwaitJob(ctx context.Context, s TableDescriber, job Job, progress func(Job)
 		if err != nil {
 			return job, err
 		}
-		i := slices.IndexFunc(info.Jobs, func(j Job) bool { return j.ID == job.ID })
+		i := slices.IndexFunc(info.Jobs, func(j Job) bool {
+			if info.Options.Consistency != Strong && job.Kind == IndexJob { // two nodes may have added the index at once
+				return j.Field == job.Field
+			}
+			return j.ID == job.ID
+		})
 		if i < 0 {
 			return job, fmt.Errorf("%w (table %s no longer lists job %d: see 'kvnode table info')", ErrOutcomeUnknown, job.Table, job.ID)
 		}

@@ -27,9 +27,9 @@ type Scanner interface {
 type Query struct {
 	Pattern
 
-	// Index, if set, reads an index of a strong table, and yields the entries in its order. From and
-	// To must then be empty. A key of a bag is yielded once for each value of the field, with only
-	// the Values that have it.
+	// Index, if set, reads an index, and yields the entries in its order. From and To must then be
+	// empty. A key of a bag is yielded once for each value of the field, with only the Values that have
+	// it. With Index.Each, a key is yielded once for each distinct element in the range.
 	Index IndexQuery `json:",omitzero"`
 	// Prefix selects the keys that start with these bytes.
 	Prefix string

@@ -259,9 +259,10 @@ type TableInfo struct {
 	Home string `json:"home,omitempty"`
 	// Voters names the nodes of which a strong table needs a majority.
 	Voters []string `json:"voters,omitempty"`
-	// Indexes lists the indexes of a strong table, oldest first.
+	// Indexes lists the table's indexes, oldest first.
 	Indexes []IndexInfo `json:"indexes,omitempty"`
-	// Jobs lists the table's running jobs and its 16 most recently finished ones, by ID.
+	// Jobs lists the table's running jobs and its 16 most recently finished ones, by ID. For an eventual
+	// table it has the build of each index on this node.
 	Jobs []Job `json:"jobs,omitempty"`
 	// Existed is set by CreateTable if an equal table was there already.
 	Existed bool `json:"existed,omitempty"`

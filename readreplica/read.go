@@ -55,8 +55,8 @@ func (r *Replica) Match(ctx context.Context, table string, p kv.Pattern) iter.Se
 }
 
 // Scan yields the entries that a query selects, from one snapshot of the copy; see [kv.Scanner]. It
-// forwards what the copy cannot answer: reads of an index and, on an eventual table, Pattern.Deleted and
-// pages of a kv.Set with AnyOrder. Those may be ahead of the copy.
+// forwards what the copy cannot answer: reads of a strong table's index and, on an eventual table,
+// Pattern.Deleted and pages of a kv.Set with AnyOrder. Those may be ahead of the copy.
 func (r *Replica) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error] {
 	return sequence(func(yield func(kv.Entry) bool) error {
 		switch reader, err := r.follower.Read(ctx, table); {

@@ -28,7 +28,7 @@ func (c *Client) AddIndex(ctx context.Context, table string, index kv.Index) (kv
 	if err != nil {
 		return kv.Job{}, err
 	}
-	job, err := c.startJob(ctx, request{method: http.MethodPut, path: path}, indexJSON{Unique: index.Unique})
+	job, err := c.startJob(ctx, request{method: http.MethodPut, path: path}, indexJSON{Unique: index.Unique, Each: index.Each})
 	return job, explainOlderNode(err, lacksIndexes)
 }
 

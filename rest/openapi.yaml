@@ -713,17 +713,18 @@ paths:
       - {name: field, in: path, required: true, schema: {type: string}, description: "The names of JSON members with dots between them, such as address.city"}
     put:
       operationId: addIndex
-      summary: Define an index on a strong table, and start the job that builds it
+      summary: Define an index, and start the job that builds it
       description: |
         Writes continue during the build. If an equal index exists, the response is its job with `existed`. A unique
         index refuses a second key with the same value with 409 `duplicate`; a build that finds one fails, and drops the
-        index.
+        index. Only a strong table can have one. With `each`, an array in the field gives a row for each distinct element.
+        Each node builds the index of an eventual table for itself, and the job is that of the node that responds.
       parameters: [{$ref: "#/components/parameters/idempotencyKey"}, {$ref: "#/components/parameters/wait"}]
       requestBody:
         required: false
         content:
           application/json:
-            schema: {type: object, additionalProperties: false, properties: {unique: {type: boolean}}}
+            schema: {type: object, additionalProperties: false, properties: {unique: {type: boolean}, each: {type: boolean}}}
       responses: &jobResponses
         "200":
           description: The job is done
@@ -2130,6 +2131,8 @@ components:
       properties:
         field: {type: string}
         unique: {type: boolean}
+        each: {type: boolean, description: The elements of an array are indexed}
+        truncated_keys: {type: integer, description: "The keys of an eventual table that have more than 1,000 distinct elements, and are not found by the later ones"}
         ready: {type: boolean, description: "The build is complete, so the index can be read"}
         rows: {type: integer}
         bytes: {type: integer}
@@ -2579,6 +2582,7 @@ components:
         findings: {type: integer, description: What the self-audit has found since this incarnation began}
         unresolved: {$ref: "#/components/schemas/Unresolved"}
         history_bytes: {type: integer, format: int64, description: "The memory that the records of edits in three-way tables take, if there are any"}
+        index_bytes: {type: integer, format: int64, description: "An estimate of the memory that the indexes of eventual tables take, if there are any"}
         history_limit: {type: integer, format: int64, description: The bound on history_bytes}
         catching_up: {type: boolean, description: The node is in the middle of a large repair of eventual tables}
         digest: {type: string, description: Equal on two nodes that have seen the same writes to all eventual tables}

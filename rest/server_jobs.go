@@ -27,7 +27,7 @@ func (s *Server) addIndex(w *responseWriter, r *http.Request) error {
 		return err
 	}
 	return startJob(w, r, func() (kv.Job, error) {
-		return w.store().AddIndex(r.Context(), r.PathValue("table"), kv.Index{Field: r.PathValue("field"), Unique: body.Unique})
+		return w.store().AddIndex(r.Context(), r.PathValue("table"), kv.Index{Field: r.PathValue("field"), Unique: body.Unique, Each: body.Each})
 	})
 }
 

@@ -15,9 +15,10 @@ import (
 type Facts struct {
 	codec          record.Codec
 	Tables         map[string]TableFact
-	created        map[string]TableFact     // Tables without alterations
-	altered        map[string]Altered       // by option and table
-	storageChanges map[string]StorageChange // by table
+	created        map[string]TableFact        // Tables without alterations
+	altered        map[string]Altered          // by option and table
+	storageChanges map[string]StorageChange    // by table
+	indexes        map[string]map[string]Index // by table and field
 	Handlers       map[string]Handlers
 	Shadows        map[string]Handler
 	Plugins        map[string]Plugin // by catalogue key
@@ -61,6 +62,7 @@ func NewFacts() *Facts {
 		created:        map[string]TableFact{},
 		altered:        map[string]Altered{},
 		storageChanges: map[string]StorageChange{},
+		indexes:        map[string]map[string]Index{},
 		Handlers:       map[string]Handlers{},
 		Shadows:        map[string]Handler{},
 		Plugins:        map[string]Plugin{},
@@ -91,6 +93,8 @@ func (f *Facts) Learn(key string, versions []replica.Version) (table string, dif
 		return rest, f.learnTable(rest, versions)
 	case KeyAltered:
 		return f.learnAltered(rest, versions), false
+	case KeyIndex:
+		return f.learnIndex(rest, versions), false
 	case KeyHandler:
 		f.learnHandler(rest, versions)
 	case KeyShadow:

@@ -32,6 +32,8 @@ type Log struct {
 	// budget is nil unless the log shares one. charged is the size last reported to it.
 	budget  *Budget
 	charged atomic.Int64
+	// rejudged is nil unless OnRejudge has set it.
+	rejudged func(keys []string)
 
 	mu      sync.Mutex           // guards the fields below; taken after a partition's lock
 	slots   []slot               // sorted by offset, including outdated ones
@@ -107,6 +109,9 @@ type age struct {
 // Rejudge tells readers that the keys may resolve to different values although their versions are
 // unchanged.
 func (l *Log) Rejudge(keys ...string) {
+	if l.rejudged != nil {
+		l.rejudged(keys)
+	}
 	defer l.budget.trim()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -119,6 +124,10 @@ func (l *Log) Rejudge(keys ...string) {
 	}
 	l.wakeLocked()
 }
+
+// OnRejudge passes the keys of every Rejudge to a function, even while the log has no readers. It must be
+// called before the log is shared.
+func (l *Log) OnRejudge(do func(keys []string)) { l.rejudged = do }
 
 // Wake wakes the waiting readers without recording a change.
 func (l *Log) Wake() {

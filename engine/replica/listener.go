@@ -39,6 +39,7 @@ type Learnt struct {
 type notifier struct {
 	listener Listener // nil if there is none
 	next     KeyChange
+	observer func(key string) // nil if there is none
 }
 
 // Listen sets the listener. Everything that the replica already knows is reported as skipped.
@@ -46,6 +47,10 @@ func (r *Replica) Listen(l Listener) {
 	r.notifier.listener = l
 	r.notifySkipped(clock.Clock{})
 }
+
+// Observe sets a function that gets each key whose versions, their values or their ancestries may have
+// changed. It may retain the key, and must not call back into the replica. nil removes it.
+func (r *Replica) Observe(changed func(key string)) { r.notifier.observer = changed }
 
 // learn records a mutation of the key that is about to be swapped.
 func (t *notifier) learn(d clock.Dot, known clock.Clock) {

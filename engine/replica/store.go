@@ -237,6 +237,9 @@ func (r *Replica) store(was, e *entry) {
 	if r.dirty != nil {
 		r.dirty[key] = struct{}{}
 	}
+	if r.notifier.observer != nil {
+		r.notifier.observer(key)
+	}
 	r.objects.put(&old, e)
 	r.stripQueue.move(old.at.keyHash, old.Context, e.Context)
 }

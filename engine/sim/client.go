@@ -179,14 +179,14 @@ func (c *clients) watch(n *node, table string) {
 
 func (c *clients) value() string {
 	if c.w.chance(0.05) {
-		return "same"
+		return string(c.w.wrap([]byte("same")))
 	}
 	c.values++
 	v := fmt.Sprintf("v%d", c.values)
 	if c.w.profile.bulky && c.w.chance(0.3) {
 		v += strings.Repeat("-", bulk)
 	}
-	return v
+	return string(c.w.wrap([]byte(v)))
 }
 
 func (c *clients) options(table string) engine.TableOptions {

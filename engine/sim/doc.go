@@ -42,6 +42,10 @@
 // that every edit counts exactly once. Such a table writes versions of its own, which the first
 // oracle could not follow.
 //
+// # Histories with indexes
+//
+// Either kind of history can also add and drop indexes, and compare each with a scan (index.go).
+//
 // # Running it
 //
 // [Run] plays one history. The package's tests play many, and this replays one with a full trace:
@@ -51,6 +55,10 @@
 // This plays 5,000 histories of edits:
 //
 //	go test ./engine/sim -run TestEveryEdit -sim.edits 5000 -timeout 0 -v
+//
+// And this 1,000 with indexes:
+//
+//	go test ./engine/sim -run TestEveryIndex -sim.indexes 1000 -timeout 0 -v
 //
 // The files in testdata are readable scenarios; TestScenarios describes their commands.
 package sim

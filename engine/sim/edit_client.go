@@ -188,7 +188,7 @@ func (x *editors) newEdit(b basis, mayDelete bool) *edit {
 	if x.w.profile.bulky && x.w.chance(0.3) {
 		d.padding = editPadding
 	}
-	e.written = d.encode()
+	e.written = x.w.wrap(d.encode())
 	return e
 }
 

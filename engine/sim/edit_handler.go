@@ -55,7 +55,7 @@ func (d document) encode() []byte {
 // decodeDocument is the inverse of encode. It panics if b was not written by a client or by the
 // handler.
 func decodeDocument(b []byte) document {
-	if len(b) == 0 {
+	if b = unwrap(b); len(b) == 0 {
 		return document{}
 	}
 	d := document{count: int64(binary.BigEndian.Uint64(b)), hash: binary.BigEndian.Uint64(b[8:])}

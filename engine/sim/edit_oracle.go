@@ -456,7 +456,7 @@ func (x *editors) mergeByHand(n *node, k *editedKey, entry engine.Entry) []byte 
 		e.mayReturn = e.mayReturn || m.times > 0 && itself == uncertain || m.hasField && field == uncertain
 		d.count += e.by * int64(m.times)
 	}
-	return d.encode()
+	return x.w.wrap(d.encode())
 }
 
 // checkCall checks the arguments of a call of the handler. After a switch of the mode, open

@@ -479,6 +479,9 @@ func (h recordedHandler) JudgeNew(ctx context.Context, key string, versions []re
 
 func (h recordedHandler) record(key string, v engine.Verdict) engine.Verdict {
 	h.n.ran = append(h.n.ran, key)
+	if v.Kind == engine.VerdictValue {
+		v.Value = h.n.w.wrap(v.Value)
+	}
 	if h.n.w.bug.biased {
 		v.Value = append(v.Value, h.n.name...)
 	}

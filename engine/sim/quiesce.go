@@ -31,6 +31,9 @@ func (w *world) quiesce() {
 		w.readAll(n)
 	}
 	w.awaitQuiescence()
+	if w.options.Indexes {
+		w.checkAllIndexes()
+	}
 	w.checkEqual()
 	w.checkBases()
 	w.checkWatches()
@@ -174,6 +177,7 @@ func (n *node) visibleState() string {
 			active += fmt.Sprintf(" shadow %+v", *info.Shadow)
 		}
 		info.Active, info.Shadow = nil, nil
+		info.Indexes, info.Jobs = nil, nil // each node builds its own; see checkAllIndexes
 		if isLocal(table) {
 			fmt.Fprintf(&b, "%+v epoch %d active %s\n", info.Options, info.Epoch, active)
 			continue

@@ -35,6 +35,9 @@ type Options struct {
 	// three-way table. Without this option, Updates and Functions, one seed in eight plays that
 	// history after its usual one.
 	Edits bool
+	// Indexes makes the values JSON, adds and drops indexes, and compares those with scans. It excludes
+	// Updates and Functions, whose values are counters.
+	Indexes bool
 	// Trace, if not nil, receives a line for everything that happens.
 	Trace io.Writer
 }
@@ -79,7 +82,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		return Report{}, fmt.Errorf("simulate: %d nodes for %v: give 0 to %d nodes and no negative time", o.Nodes, o.Length, MaxNodes)
 	}
 	report, err := runOne(ctx, o)
-	if err != nil || o.Edits || o.Updates || o.Functions || o.Seed%editsOneIn != 1 {
+	if err != nil || o.Edits || o.Indexes || o.Updates || o.Functions || o.Seed%editsOneIn != 1 {
 		return report, err
 	}
 	o.Edits = true
@@ -127,7 +130,7 @@ func newHistory(o Options) *history {
 	}
 	if h.clients = (&clients{w: h.world}); o.Edits {
 		h.editors = newEditors(h.world, h.length)
-	} else {
+	} else if !o.Indexes {
 		h.clients.updaters = drawUpdaters(h.world)
 	}
 	for i := range nodes {
@@ -155,6 +158,9 @@ func (h *history) play() (err error) {
 		h.editors.start()
 	} else {
 		h.clients.start()
+	}
+	if h.options.Indexes {
+		h.startIndexes()
 	}
 	if h.profile.calmStart > 0 {
 		h.after(h.profile.calmStart, h.scheduleFaults)

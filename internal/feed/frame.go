@@ -87,6 +87,8 @@ type Section struct {
 	// created again or transformed. Options.Consistency is kv.Strong for a strong table.
 	ID      uint64
 	Options kv.TableOptions
+	// Indexes is set with Options, and defines the indexes of an eventual table.
+	Indexes []kv.Index
 	// Entries are set for Live and CatchUp, and apply in order. They are as Get returns them, but TTL
 	// is zero, and Expires refers to Frame.Time or, in a strong table, to StrongState.Time. An entry
 	// whose Exists is false is a delete, and has only Key and Deleted.
@@ -112,7 +114,7 @@ const (
 	CatchUp
 	// Synced ends the catch-up.
 	Synced
-	// Alter announces new options.
+	// Alter announces new options or indexes.
 	Alter
 	// Absent says that the core has no such table. Like Forbidden, it is sent for a table that was
 	// announced, is among Request.Copies, or is selected by a pattern without wildcards.

@@ -13,6 +13,9 @@ import (
 	"io"
 	"math"
 	"time"
+
+	"github.com/kvnode/kvnode/internal/jsonindex"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // MaxFrameBytes limits an encoded frame. Most are below 1 MiB, but neither a transaction nor an entry
@@ -55,11 +58,19 @@ func (f *Frame) AppendStart(b []byte, moreBytes int) []byte {
 	return b
 }
 
+// announcement is the JSON with which a section describes its table. It may grow: a replica ignores the
+// fields that it does not know, and one that ignores the indexes forwards their reads.
+type announcement struct {
+	kv.TableOptions
+
+	Indexes []kv.Index `json:"indexes,omitempty"`
+}
+
 // Append appends the encoded section.
 func (s *Section) Append(b []byte) []byte {
 	b = StartSection(b, s.Kind, s.Table)
 	if s.Kind.announces() {
-		options, _ := json.Marshal(s.Options) //nolint:errchkjson // it has only strings and booleans
+		options, _ := json.Marshal(announcement{s.Options, s.Indexes}) //nolint:errchkjson // it has only strings and booleans
 		b = appendBytes(binary.AppendUvarint(b, s.ID), options)
 	}
 	for i := range s.Entries {
@@ -150,7 +161,9 @@ func (p *parser) section() Section {
 	p.need(s.Kind >= Live && s.Kind <= Forwarded && isName(s.Table))
 	if s.Kind.announces() {
 		s.ID = p.number()
-		p.need(json.Unmarshal(p.take(p.number()), &s.Options) == nil) // options may grow
+		var a announcement
+		p.need(json.Unmarshal(p.take(p.number()), &a) == nil && len(a.Indexes) <= jsonindex.MaxMergedIndexes)
+		s.Options, s.Indexes = a.TableOptions, a.Indexes
 	}
 	for form := p.byte(); form != endOfEntries && p.err == nil; form = p.byte() {
 		p.need(s.Kind == Live || s.Kind == CatchUp)

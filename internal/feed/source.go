@@ -3,6 +3,7 @@ package feed
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
@@ -46,6 +47,13 @@ type Table struct {
 	// ID changes when the table is created again or transformed. It is unique among strong tables.
 	ID      uint64
 	Options kv.TableOptions
+	// Indexes defines the indexes of an eventual table. It must not be modified.
+	Indexes []kv.Index
+}
+
+// Equal reports whether all fields are equal.
+func (t Table) Equal(other Table) bool {
+	return t.Name == other.Name && t.ID == other.ID && t.Options == other.Options && slices.Equal(t.Indexes, other.Indexes)
 }
 
 // Log reads the changes of one eventual table, each key at its latest change. One goroutine uses it.

@@ -33,7 +33,7 @@ func (v View) Status(ctx context.Context) (kv.Status, error) {
 	if err != nil || v.readsAll() {
 		return status, err
 	}
-	status.Tables, status.Keys, status.Conflicts = 0, 0, 0
+	status.Tables, status.Keys, status.Conflicts, status.IndexBytes = 0, 0, 0, 0
 	status.MemoryBytes, status.DiskFreeBytes, status.HistoryBytes, status.HistoryLimit = 0, 0, 0, 0
 	status.Unresolved = maps.Clone(status.Unresolved)
 	maps.DeleteFunc(status.Unresolved, func(table string, _ int) bool { return v.hides(table) })

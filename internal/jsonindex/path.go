@@ -28,7 +28,7 @@ func CheckField(field string) error {
 	case !utf8.ValidString(field) || strings.ContainsFunc(field, unicode.IsControl):
 		problem = "a field is UTF-8 text without control characters"
 	case strings.ContainsAny(field, "[]*"):
-		problem = "arrays are not indexed: name one field, or keep the elements in a bag"
+		problem = "a field cannot lead into an array: name the array itself, and index its elements with --each"
 	case strings.Contains(field, ","):
 		problem = "an index has one field: store a field that joins several, and index that"
 	case path[0] == "$" || strings.ContainsAny(field[:min(1, len(field))], `/"'`) || slices.ContainsFunc(path, isMalformed):

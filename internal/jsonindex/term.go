@@ -48,6 +48,8 @@ const (
 	maxTextBytes = 256
 	// maxExponentDigits bounds the exponent of a number that has a term.
 	maxExponentDigits = 18
+	// The sizes of a number's exponent, and of the hash of a long text.
+	exponentBytes, hashBytes = 8, sha256.Size
 )
 
 // Next returns the smallest string that is greater than every string that starts with the term.

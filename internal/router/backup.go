@@ -40,6 +40,7 @@ func (r *Router) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOptio
 		Tables: tables, Write: write,
 		HasWatchPrevious: slices.ContainsFunc(snapshots, Snapshot.HasWatchPrevious),
 		HasIndexesOrBags: slices.ContainsFunc(snapshots, Snapshot.HasIndexesOrBags),
+		HasEachIndexes:   slices.ContainsFunc(snapshots, Snapshot.HasEachIndexes),
 		HasShards:        slices.ContainsFunc(snapshots, Snapshot.HasShards),
 		HasRedisTables:   slices.ContainsFunc(snapshots, Snapshot.HasRedisTables),
 	}

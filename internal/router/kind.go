@@ -92,6 +92,8 @@ type Snapshot interface {
 	HasWatchPrevious() bool
 	// HasIndexesOrBags reports whether one of them has an index or is a bag, which does too.
 	HasIndexesOrBags() bool
+	// HasEachIndexes reports whether one of them has an index with kv.Index.Each, which does too.
+	HasEachIndexes() bool
 	// HasShards reports whether one of them is sharded, which does too.
 	HasShards() bool
 	// HasRedisTables reports whether one of them is a Redis table, which does too.

@@ -37,20 +37,20 @@ func TestIndexesBagsAndTransformsOverRealNodes(t *testing.T) {
 	c := startIndexCluster(t)
 	t.Run("with a stable leader", func(t *testing.T) {
 		for name, test := range map[string]func(*testing.T){
-			"a transaction alone sees its writes in indexes and bags":   c.seesOwnWrites,
-			"the later of a write and a delete wins":                    c.laterWriteWins,
-			"an abort or a panic leaves no index row":                   c.abortsLeaveNoRows,
-			"removing a value leaves a different one":                   c.removesExactValue,
-			"an equal table is created again and has existed":           c.createsAgain,
-			"indexes are added and dropped at any node":                 c.addsAndDropsIndexes,
-			"an index finds the keys that were there before":            c.findsEarlierKeys,
-			"one of 64 clients gets a unique value":                     c.claimsUniqueValue,
-			"eventual tables refuse indexes, bags and transforms":       c.eventualTablesRefuse,
-			"tables are transformed, cleared and dropped at any node":   c.transformsAnywhere,
-			"a transform that fails on one key changes none":            c.failedTransformChangesNothing,
-			"a cancelled transform changes nothing":                     c.cancelsTransform,
-			"random transactions and transforms equal a model":          c.equalsModel,
-			"a restore keeps indexes, bags and expiry in all its modes": c.restoresInAllModes,
+			"a transaction alone sees its writes in indexes and bags":    c.seesOwnWrites,
+			"the later of a write and a delete wins":                     c.laterWriteWins,
+			"an abort or a panic leaves no index row":                    c.abortsLeaveNoRows,
+			"removing a value leaves a different one":                    c.removesExactValue,
+			"an equal table is created again and has existed":            c.createsAgain,
+			"indexes are added and dropped at any node":                  c.addsAndDropsIndexes,
+			"an index finds the keys that were there before":             c.findsEarlierKeys,
+			"one of 64 clients gets a unique value":                      c.claimsUniqueValue,
+			"eventual tables refuse unique indexes, bags and transforms": c.eventualTablesRefuse,
+			"tables are transformed, cleared and dropped at any node":    c.transformsAnywhere,
+			"a transform that fails on one key changes none":             c.failedTransformChangesNothing,
+			"a cancelled transform changes nothing":                      c.cancelsTransform,
+			"random transactions and transforms equal a model":           c.equalsModel,
+			"a restore keeps indexes, bags and expiry in all its modes":  c.restoresInAllModes,
 		} {
 			t.Run(name, func(t *testing.T) {
 				if testsize.Pick(false, true) { // parallel subtests start only after all other tests have
@@ -347,27 +347,24 @@ func (c *indexCluster) claimsUniqueValue(t *testing.T) {
 func (c *indexCluster) eventualTablesRefuse(t *testing.T) {
 	t.Helper()
 	const table = "carts"
-	ctx, n, q := testContext(t), c.at(1), indexQuery("city", 1)
+	ctx, n := testContext(t), c.at(1)
 	require.ErrorIs(t, errOf(n.CreateTable(ctx, table, kv.TableOptions{Type: kv.Bag})), kv.ErrBadOption)
 	must(n.CreateTable(ctx, table, kv.TableOptions{Type: kv.OrderedSet}))
 	require.ErrorIs(t, errOf(n.AlterTable(ctx, table, kv.TableOptions{Type: kv.Bag})), kv.ErrBadOption)
 	require.NoError(t, putPairs(ctx, n, table, "k=1"))
 	step := func(s kv.Step) error { return errOf(n.Txn(ctx, kv.Txn{Then: []kv.Step{s}})) }
 	for verb, err := range map[string]error{
-		"AddIndex":        errOf(n.AddIndex(ctx, table, byCity())),
-		"DropIndex":       n.DropIndex(ctx, table, "city"),
+		"AddIndex":        errOf(n.AddIndex(ctx, table, byUniqueID())),
 		"Transform":       errOf(n.Transform(ctx, table, calcTransform("add 1"))),
 		"CancelTransform": n.CancelTransform(ctx, table),
 		"Remove":          errOf(n.Remove(ctx, table, "k", []byte("1"))),
 		"Put":             errOf(n.Put(ctx, table, []kv.KV{{Key: "first"}, {Key: "k", Values: [][]byte{[]byte("2")}}})),
-		"ScanPage":        errOf(n.ScanPage(ctx, table, q)),
-		"Count":           errOf(n.Count(ctx, table, q)),
 		"OpRemove":        step(kv.Step{Op: kv.OpRemove, Table: table, Key: "k", Value: []byte("1")}),
 		"OpScan":          step(kv.Step{Op: kv.OpScan, Table: table}),
 	} {
 		require.ErrorIs(t, err, kv.ErrUnsupported, verb)
 		require.ErrorContains(t, err, "--consistency strong", verb)
 	}
-	require.Contains(t, listing(n.Scan(ctx, table, q)), "an index needs a table with --consistency strong")
+	require.ErrorIs(t, errOf(n.Count(ctx, table, indexQuery("city", 1))), kv.ErrNoIndex)
 	require.Equal(t, "k=1", listing(n.Scan(ctx, table, kv.Query{})))
 }

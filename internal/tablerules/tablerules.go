@@ -54,6 +54,12 @@ func NeedsStrongTable(feature, table string) error {
 	return fmt.Errorf("%w: %s is an eventual table: %s needs a table with --consistency strong", kv.ErrUnsupported, table, feature)
 }
 
+// NoIndexOfContent returns the kv.ErrUnsupported for an index on a content table.
+func NoIndexOfContent(table string) error {
+	return fmt.Errorf("%w: %s is a content table, whose values are not on every node: "+
+		"keep the fields to look up in a table without --copies, and index that", kv.ErrUnsupported, table)
+}
+
 // QuoteGlob returns the key pattern that matches only the given text.
 func QuoteGlob(text string) string {
 	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(text)

@@ -3,6 +3,7 @@ package archive
 import (
 	"cmp"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/kvnode/kvnode/kv"
@@ -32,8 +33,9 @@ type TableContents struct {
 	Siblings int `json:"siblings"`
 	// Bytes is the size of the keys and values.
 	Bytes int64 `json:"bytes"`
-	// Indexes counts the indexes of a strong table.
-	Indexes int `json:"indexes,omitempty"`
+	// Indexes counts the table's indexes. HasEachIndex reports that one of them has kv.Index.Each.
+	Indexes      int  `json:"indexes,omitempty"`
+	HasEachIndex bool `json:"has_each_index,omitempty"`
 	// Merge is the merge mode of Handler, if the archive records one.
 	Merge kv.MergeMode `json:"merge,omitempty"`
 	// HasContentTypes reports that some value of a content table has a media type.
@@ -79,13 +81,13 @@ func (c *Contents) Add(r Record) {
 		p := r.Plugin
 		c.Plugins = append(c.Plugins, PluginContents{Name: p.Name, Number: p.Number, SHA256: p.SHA256, Size: len(p.Module)})
 	case r.Table != nil:
-		t := TableContents{Name: r.Table.Name, Options: r.Table.Options}
+		t := contentsOf(r.Table)
 		if h := r.Table.Handler; h != nil {
 			t.Handler, t.Disabled, t.Merge, t.HandlerConfig = h.Plugin, h.Disabled, h.Merge, h.Config
 		}
 		c.Tables = append(c.Tables, t)
 	case r.Consistent != nil:
-		t := TableContents{Name: r.Consistent.Name, Options: r.Consistent.Options, Indexes: len(r.Consistent.Indexes)}
+		t := contentsOf(r.Consistent)
 		t.Options.Consistency = kv.Strong
 		c.Tables = append(c.Tables, t)
 	case r.ContentTable != nil:
@@ -94,6 +96,10 @@ func (c *Contents) Add(r Record) {
 		c.keys++
 		c.Tables[len(c.Tables)-1].add(*cmp.Or(r.Entry, r.Row, r.ContentEntry))
 	}
+}
+
+func contentsOf(t *Table) TableContents {
+	return TableContents{Name: t.Name, Options: t.Options, Indexes: len(t.AllIndexes()), HasEachIndex: slices.ContainsFunc(t.OptionalIndexes, hasEach)}
 }
 
 func (t *TableContents) add(e Entry) {

@@ -51,6 +51,32 @@ func TestVersionThreeStaysReadable(t *testing.T) {
 	require.Equal(t, []int{1, 2}, []int{c.Tables[0].Indexes, c.Tables[1].Indexes})
 }
 
+// Earlier readers skip these indexes, rather than refuse the archive or build one without Each.
+func TestOptionalIndexesStayReadable(t *testing.T) {
+	t.Parallel()
+	each := kv.Index{Field: "tags", Each: true}
+	name, records := filepath.Join("testdata", "v1.4-indexes.kvnode"), []archive.Record{
+		{Head: &archive.Head{Made: 1_790_000_000_000, Release: 13, Cluster: "kvnode", Node: "a", HasOptionalIndexes: true}},
+		{Table: &archive.Table{Name: "posts", OptionalIndexes: []kv.Index{{Field: "author"}, each}}},
+		{Consistent: &archive.Table{Name: "users", OptionalIndexes: []kv.Index{each}}},
+	}
+	if *rewrite {
+		file, _ := write(t, records)
+		require.NoError(t, os.WriteFile(name, file, 0o600))
+	}
+	file, err := os.ReadFile(name)
+	require.NoError(t, err)
+	require.True(t, bytes.HasPrefix(file, []byte("kvnode backup 1.4\n")))
+	got, err := read(file)
+	require.NoError(t, err)
+	require.Equal(t, records, got)
+
+	w, err := archive.NewWriter(new(bytes.Buffer), *headOfVersionThree().Head)
+	require.NoError(t, err)
+	require.ErrorIs(t, w.Write(strongTable("t", kv.OrderedSet, each)), kv.ErrBadBackup)
+	require.NoError(t, w.Close())
+}
+
 func TestWriterRefusesIndexesAndBagsInEarlierVersions(t *testing.T) {
 	t.Parallel()
 	for _, head := range []archive.Head{{}, {HasWatchPrevious: true}} {

@@ -24,6 +24,9 @@
 // a limit per byte raises it by two instead. An older reader may skip these: no value depends on them,
 // since a resolved key of a three-way table is stored as its result. The same version is written if a
 // content table may have media types. An older reader restores its values without them.
+//
+// An archive with Table.OptionalIndexes raises its minor version by two as well. An older reader
+// restores such a table without those indexes.
 package archive
 
 import (
@@ -107,6 +110,8 @@ type Head struct {
 	// HasMergeModes says that some Handler has a merge mode or a configuration, or some Plugin a limit
 	// per byte. Since version 1.4.
 	HasMergeModes bool `cbor:"11,keyasint,omitempty"`
+	// HasOptionalIndexes says that some table has OptionalIndexes. Since version 1.4.
+	HasOptionalIndexes bool `cbor:"20,keyasint,omitempty"`
 }
 
 // versionLine returns the first line of an archive with this head.
@@ -125,7 +130,7 @@ func (h Head) versionLine() []byte {
 		major, minor = watchPreviousMajor, 0
 	}
 	switch {
-	case h.HasMergeModes, h.HasContentTables && h.Release >= contentTypesRelease:
+	case h.HasOptionalIndexes, h.HasMergeModes, h.HasContentTables && h.Release >= contentTypesRelease:
 		minor += 2
 	case h.HasContentTables:
 		minor++
@@ -156,20 +161,29 @@ type Table struct {
 	Earlier []Handler `cbor:"4,keyasint,omitempty"`
 	// Indexes defines the indexes of a strong table. Their rows are not stored. Since version 3.0.
 	Indexes []kv.Index `cbor:"5,keyasint,omitempty"`
+	// OptionalIndexes defines the indexes that an older reader cannot build, and skips: those of an
+	// eventual table, and those with kv.Index.Each. Since version 1.4.
+	OptionalIndexes []kv.Index `cbor:"6,keyasint,omitempty"`
 }
+
+// AllIndexes returns Indexes followed by OptionalIndexes.
+func (t *Table) AllIndexes() []kv.Index { return slices.Concat(t.Indexes, t.OptionalIndexes) }
+
+func hasEach(x kv.Index) bool { return x.Each }
 
 // HasIndexesOrIsBag reports whether the table needs Head.HasIndexesOrBags.
 func (t *Table) HasIndexesOrIsBag() bool { return len(t.Indexes) > 0 || t.Options.Type == kv.Bag }
 
-func (t *Table) checkIndexes() error {
-	if len(t.Indexes) > kv.MaxIndexes {
-		return fmt.Errorf("the table %.128q has %d indexes", t.Name, len(t.Indexes))
+func (t *Table) checkIndexes(isStrong bool) error {
+	all := t.AllIndexes()
+	if len(all) > jsonindex.MaxMergedIndexes || isStrong && len(all) > kv.MaxIndexes {
+		return fmt.Errorf("the table %.128q has %d indexes", t.Name, len(all))
 	}
-	for i, x := range t.Indexes {
+	for i, x := range all {
 		if jsonindex.CheckField(x.Field) != nil {
 			return fmt.Errorf("the table %.128q has an index on %.64q, which is not a field", t.Name, x.Field)
 		}
-		if slices.ContainsFunc(t.Indexes[:i], func(earlier kv.Index) bool { return earlier.Field == x.Field }) {
+		if slices.ContainsFunc(all[:i], func(earlier kv.Index) bool { return earlier.Field == x.Field }) {
 			return fmt.Errorf("the table %.128q has two indexes on %.64q", t.Name, x.Field)
 		}
 	}
@@ -260,7 +274,7 @@ func (p *validator) acceptOther(r Record) error {
 	case r.Table != nil, r.Consistent != nil:
 		t := cmp.Or(r.Table, r.Consistent)
 		p.takesEntries, p.takesRows, p.isBag = r.Table != nil, r.Table == nil, t.Options.Type == kv.Bag
-		return cmp.Or(p.begin(t.Name), t.checkIndexes())
+		return cmp.Or(p.begin(t.Name), t.checkIndexes(p.takesRows))
 	case r.Entry != nil && !p.takesEntries, r.Row != nil && !p.takesRows:
 		return errors.New("an entry is in no table")
 	case r.Row != nil && len(r.Row.Versions) > 1:

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/fxamacker/cbor/v2"
 	"github.com/klauspost/compress/zstd"
@@ -55,6 +56,9 @@ func (w *Writer) Write(r Record) error {
 	}
 	if t := r.Consistent; t != nil && t.HasIndexesOrIsBag() && !w.head.HasIndexesOrBags {
 		return fmt.Errorf("%w: an older release would not restore table %s as it is: set Head.HasIndexesOrBags", kv.ErrBadBackup, t.Name)
+	}
+	if t := cmp.Or(r.Table, r.Consistent); t != nil && slices.ContainsFunc(t.Indexes, hasEach) {
+		return fmt.Errorf("%w: an older release would restore an index of table %s without Each: use Table.OptionalIndexes", kv.ErrBadBackup, t.Name)
 	}
 	if t := r.Table; t != nil && t.Options.Owned != "" && !w.head.HasOwnedTables {
 		return fmt.Errorf("%w: an older release would restore table %s as an ordinary one: set Head.HasOwnedTables", kv.ErrBadBackup, t.Name)

@@ -150,6 +150,7 @@ func (s *Slot) save(ctx context.Context, m *Member) (err error) {
 	head := archive.Head{
 		Made: time.Now().UnixMilli(), Node: s.cfg.Name,
 		HasWatchPrevious: b.HasWatchPrevious(), HasIndexesOrBags: b.HasIndexesOrBags(), HasShards: b.HasShards(), HasRedisTables: b.HasRedisTables(),
+		HasOptionalIndexes: b.HasEachIndexes(),
 	}
 	if err := writeBackup(ctx, part, b, head); err != nil {
 		return errors.Join(err, os.Remove(part))

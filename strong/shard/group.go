@@ -118,8 +118,10 @@ const (
 	thirdRelease = 3
 	// fourthRelease adds sharded tables. Their own groups start at this release.
 	fourthRelease = 4
+	// fifthRelease adds indexes on the elements of arrays.
+	fifthRelease = 5
 	// LatestRelease is the highest release that this code understands.
-	LatestRelease = fourthRelease
+	LatestRelease = fifthRelease
 )
 
 // releaseRaise states that all members of the configuration with this epoch understand this

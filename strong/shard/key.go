@@ -21,6 +21,10 @@ const FirstHidden Table = 1 << 62
 // Write.Ends, and with them indexes, bags and transforms.
 func (v *View) AllowsHiddenTables() bool { return v.release >= thirdRelease }
 
+// AllowsEachIndexes reports whether every member of the group understands the record of a table with
+// an index on the elements of arrays.
+func (v *View) AllowsEachIndexes() bool { return v.release >= fifthRelease }
+
 // Key is a table ID followed by a name within that table. Comparing keys as strings orders them by
 // table, then by name.
 type Key string

@@ -190,6 +190,20 @@ func TestIndexesBagsAndTransformsAreRefusedUntilEveryReplicaUnderstandsThem(t *t
 	})
 }
 
+func TestEachIsRefusedUntilEveryReplicaUnderstandsIt(t *testing.T) {
+	t.Parallel()
+	withNodes(t, []strong.Config{{}, {}, {Release: 4}}, func(s *scenario) {
+		ctx, at, each := t.Context(), s.at(0), kv.Index{Field: "tags", Each: true}
+		s.bootstrap(ctx, shard.Rules{}, s.nodes[0])
+		require.NoError(t, at.CreateTable(ctx, "t", kv.TableOptions{}))
+		require.NoError(t, errOf(at.AddIndex(ctx, "t", kv.Index{Field: "x"})))
+		require.ErrorIs(t, errOf(at.AddIndex(ctx, "t", each)), kv.ErrOldMembers)
+		s.nodes[2].restartWith(shard.LatestRelease)
+		s.requireRelease(shard.LatestRelease, s.nodes...)
+		require.NoError(t, errOf(at.AddIndex(ctx, "t", each)))
+	})
+}
+
 // slowCommits is a node whose requests each take a while to leave.
 type slowCommits struct{ *process }
 

@@ -64,7 +64,11 @@ func (b *Backup) HasIndexesOrBags() bool {
 func (r *record) archived() *archive.Table {
 	t := &archive.Table{Name: r.name, Options: r.options}
 	for _, x := range r.indexes {
-		if x.isReady {
+		switch {
+		case !x.isReady:
+		case x.Each:
+			t.OptionalIndexes = append(t.OptionalIndexes, x.Index)
+		default:
 			t.Indexes = append(t.Indexes, x.Index)
 		}
 	}
@@ -196,8 +200,10 @@ func (r *restorer) take(ctx context.Context, record archive.Record) error {
 func (r *restorer) begin(ctx context.Context, t archive.Table) error {
 	r.table, r.counts = t, append(r.counts, kv.RestoredTable{Name: t.Name})
 	err := r.store.checkRelease(ctx, t.Options) // before anything is dropped
-	if err == nil && len(t.Indexes) > 0 {
-		err = awaitRaise(ctx, "indexes", (*shard.View).AllowsHiddenTables, r.store.data)
+	for _, x := range t.AllIndexes() {
+		if err == nil {
+			err = r.store.checkIndexRelease(ctx, x)
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("create table %s: %w", t.Name, err)
@@ -230,7 +236,7 @@ func (r *restorer) finishTable(ctx context.Context) error {
 	if err := r.flush(ctx); err != nil || !r.isWanted {
 		return err
 	}
-	for _, x := range r.table.Indexes {
+	for _, x := range r.table.AllIndexes() {
 		j, err := r.store.AddIndex(ctx, r.table.Name, x)
 		if (errors.Is(err, kv.ErrIndexExists) || errors.Is(err, errShardedIndex)) && r.options.Mode == kv.RestoreMerge {
 			continue // the table keeps its own definition, as it keeps its options

@@ -11,3 +11,9 @@ func (b *Backup) HasShards() bool {
 func (b *Backup) HasRedisTables() bool {
 	return slices.ContainsFunc(b.tables, func(t record) bool { return t.isRedis() })
 }
+
+// HasEachIndexes reports whether one of the tables has an index with kv.Index.Each; see
+// archive.Head.HasOptionalIndexes.
+func (b *Backup) HasEachIndexes() bool {
+	return slices.ContainsFunc(b.tables, func(t record) bool { return len(t.archived().OptionalIndexes) > 0 })
+}

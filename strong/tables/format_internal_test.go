@@ -48,6 +48,15 @@ func TestEncodingOfLayoutsJobsAndPagesIsStable(t *testing.T) {
 	require.EqualValues(t, "\x00\x00\x00\x00\x00\x00\x00\x06\x40\x00\x00\x00\x00\x00\x00\x02", rowFor(runningJobs, failed.fills()))
 }
 
+func TestIndexWithEachHasOneMoreFlag(t *testing.T) {
+	t.Parallel()
+	const stored = "\x04tags\x12\x06"
+	var x index
+	require.NoError(t, decode(shard.Entry{Value: []byte(stored)}, x.code))
+	require.Equal(t, index{Index: kv.Index{Field: "tags", Each: true}, path: []string{"tags"}, table: 18, isReady: true}, x)
+	require.Equal(t, stored, string(codec.Encode(x.code)))
+}
+
 func TestNamesOfIndexRowsAreStable(t *testing.T) {
 	t.Parallel()
 	r := record{layout: layout{indexes: []index{{path: []string{"a"}, table: 1}, {Index: kv.Index{Unique: true}, path: []string{"a"}, table: 2}}}}

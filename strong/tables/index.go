@@ -3,10 +3,11 @@ package tables
 // Indexes.
 //
 // An index is a hidden table (see layout.go). It has one row for each key whose value has the field,
-// or in a bag one for each distinct value of the field. The row's value is the key, and its name is
-// the field's term (see package jsonindex) followed by the key. The transaction that writes a key
-// also writes its index rows (index_write.go), so certification, locks and reading one's own writes
-// need to know nothing about indexes.
+// or in a bag one for each distinct value of the field. With kv.Index.Each, the elements of an array
+// are values of the field. The row's value is the key, and its name is the field's term (see package
+// jsonindex) followed by the key. The transaction that writes a key also writes its index rows
+// (index_write.go), so certification, locks and reading one's own writes need to know nothing about
+// indexes.
 //
 // In a unique index, the name of a row is the term alone, unless that is null. A writer reads the
 // row before it claims it, so two writers of one value conflict, and the second then finds the
@@ -28,7 +29,6 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/internal/jsonindex"
-	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/shard"
@@ -41,7 +41,7 @@ func (s *Store) AddIndex(ctx context.Context, table string, wanted kv.Index) (kv
 	if err := jsonindex.CheckField(wanted.Field); err != nil {
 		return kv.Job{}, err
 	}
-	if err := awaitRaise(ctx, "indexes", (*shard.View).AllowsHiddenTables, s.data); err != nil {
+	if err := s.checkIndexRelease(ctx, wanted); err != nil {
 		return kv.Job{}, err
 	}
 	return s.changeLayout(ctx, table, request{"add index", wanted}, func(tx *strong.Tx, t record) (job, error) {
@@ -51,7 +51,7 @@ func (s *Store) AddIndex(ctx context.Context, table string, wanted kv.Index) (kv
 		case t.transform != 0:
 			return job{}, errBusy(t)
 		case len(t.indexes) == kv.MaxIndexes:
-			return job{}, fmt.Errorf("%w: a table has at most %d indexes: drop one first", kv.ErrBadIndex, kv.MaxIndexes)
+			return job{}, jsonindex.ErrTooManyIndexes
 		}
 		number, err := newHiddenTables(tx, 1)
 		t.indexes = append(slices.Clip(t.indexes), index{Index: wanted, table: number})
@@ -60,10 +60,18 @@ func (s *Store) AddIndex(ctx context.Context, table string, wanted kv.Index) (kv
 	})
 }
 
+// checkIndexRelease returns kv.ErrOldMembers if a replica might not understand an index.
+func (s *Store) checkIndexRelease(ctx context.Context, x kv.Index) error {
+	if x.Each {
+		return awaitRaise(ctx, "an index with --each", (*shard.View).AllowsEachIndexes, s.data)
+	}
+	return awaitRaise(ctx, "indexes", (*shard.View).AllowsHiddenTables, s.data)
+}
+
 // existingBuild is the answer to AddIndex for a field that has an index.
 func existingBuild(t record, x index, wanted kv.Index) (job, error) {
 	if x.Index != wanted {
-		return job{}, errOtherIndex(x)
+		return job{}, jsonindex.OtherIndex(x.Index, wanted)
 	}
 	j := newJob(t, x.table, kv.Job{Kind: kv.IndexJob, Field: x.Field, Existed: true})
 	if x.isReady {
@@ -77,7 +85,7 @@ func (s *Store) DropIndex(ctx context.Context, table, field string) error {
 	_, err := s.changeLayout(ctx, table, request{"drop index", []byte(field)}, func(tx *strong.Tx, t record) (job, error) {
 		switch i := t.findIndex(field); {
 		case i < 0:
-			return job{}, errNoIndex(field)
+			return job{}, jsonindex.NoIndex(field)
 		case t.transform != 0:
 			return job{}, errBusy(t)
 		case t.indexes[i].isReady:
@@ -95,16 +103,6 @@ func removeIndex(tx *strong.Tx, t record, field string) error {
 	t.indexes = slices.Concat(t.indexes[:i], t.indexes[i+1:])
 	return cmp.Or(err, t.save(tx))
 }
-
-func errOtherIndex(x index) error {
-	kind := "an index that is not unique"
-	if x.Unique {
-		kind = "a unique index"
-	}
-	return reword.As(fmt.Sprintf("field %q already has %s: drop that first", x.Field, kind), kv.ErrIndexExists)
-}
-
-func errNoIndex(field string) error { return fmt.Errorf("field %.64q: %w", field, kv.ErrNoIndex) }
 
 // indexInfos describes the indexes of a table.
 func (r *record) indexInfos(view *shard.View) (all []kv.IndexInfo, _ error) {
@@ -128,16 +126,17 @@ type indexRow struct {
 
 func compareRows(a, b indexRow) int { return cmp.Compare(a.key, b.key) }
 
-// rowOf returns the row for one value of a key, or false if the index skips the value.
-func (x *index) rowOf(key string, value []byte) (indexRow, bool) {
-	switch term, ok := x.path.Term(value); {
-	case !ok:
-		return indexRow{}, false
-	case x.Unique && term != jsonindex.Null:
-		return indexRow{key: x.table.Key(string(term)), index: x, isShared: true}, true
-	default:
-		return indexRow{key: x.table.Key(string(term) + key), index: x}, true
+// rowsOf returns the distinct rows for one value of a key, up to the first above kv.MaxIndexRows.
+func (x *index) rowsOf(key string, value []byte) (rows []indexRow) {
+	terms, _ := x.path.Terms(value, x.Each, kv.MaxIndexRows+1)
+	for _, term := range terms {
+		if x.Unique && term != jsonindex.Null {
+			rows = append(rows, indexRow{key: x.table.Key(string(term)), index: x, isShared: true})
+		} else {
+			rows = append(rows, indexRow{key: x.table.Key(string(term) + key), index: x})
+		}
 	}
+	return rows
 }
 
 // indexRows returns the rows of a stored entry in all indexes, sorted and distinct.
@@ -154,12 +153,13 @@ func (r *record) indexRows(e shard.Entry) (rows []indexRow) {
 // stores any row of such an entry in that index.
 func (r *record) rowsIn(x *index, e shard.Entry) (rows []indexRow) {
 	for value := range r.values(e.Value) {
-		row, ok := x.rowOf(e.Key.Name(), value)
-		if i, isKnown := slices.BinarySearchFunc(rows, row, compareRows); ok && !isKnown {
-			rows = slices.Insert(rows, i, row)
-		}
-		if len(rows) > kv.MaxIndexRows {
-			break
+		for _, row := range x.rowsOf(e.Key.Name(), value) {
+			if i, isKnown := slices.BinarySearchFunc(rows, row, compareRows); !isKnown {
+				rows = slices.Insert(rows, i, row)
+			}
+			if len(rows) > kv.MaxIndexRows {
+				return rows
+			}
 		}
 	}
 	return rows
@@ -173,8 +173,7 @@ func (r *record) follow(from getter, x *index, hit shard.Entry) (e shard.Entry, 
 		return e, false, err
 	}
 	e.Value, isCurrent = r.narrow(e.Value, func(value []byte) bool {
-		row, _ := x.rowOf(key, value)
-		return row.key == hit.Key
+		return slices.ContainsFunc(x.rowsOf(key, value), func(row indexRow) bool { return row.key == hit.Key })
 	})
 	return e, isCurrent, nil
 }

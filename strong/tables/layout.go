@@ -58,7 +58,7 @@ type index struct {
 func (x *index) code(c *codec.Coder) {
 	codec.Bytes(c, &x.Field)
 	codec.Number(c, &x.table)
-	c.Flags(&x.Unique, &x.isReady)
+	c.Flags(&x.Unique, &x.isReady, &x.Each)
 	if c.Reads() {
 		x.path = jsonindex.PathOf(x.Field)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"iter"
 
+	"github.com/kvnode/kvnode/internal/jsonindex"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 	"github.com/kvnode/kvnode/strong/shard"
@@ -86,7 +87,7 @@ type scan struct {
 	// whether it wants more.
 	take   func(r row, position string) bool
 	isOver bool
-	// grouped holds the keys of a bag that the index has led to, and groupedBytes is their size.
+	// grouped holds the keys with several rows that the index has led to, and groupedBytes is their size.
 	grouped      map[shard.Key]groupedKey
 	groupedBytes int
 }
@@ -97,7 +98,7 @@ func (sc *scan) begin(t record, q kv.Query) (span shard.Span, order store.Order,
 	if sc.Selection, err = backend.Select(t.name, q); err != nil || q.Index.IsZero() {
 		return spanOf(t.rows(), intersect(t.keys, sc.Range.After(sc.Last, sc.Order))), order, err
 	}
-	terms, err := termRange(q.Index)
+	terms, err := jsonindex.RangeOf(q.Index)
 	if err == nil {
 		sc.index, err = t.readableIndex(q.Index.Field)
 	}

@@ -45,7 +45,7 @@ func queryFlags() []cli.Flag {
 		prefixFlag(),
 		&cli.StringFlag{Name: "from", Usage: "start at this `KEY`, or with --index at this value"},
 		&cli.StringFlag{Name: "to", Usage: "stop before this `KEY`, or with --index before this value"},
-		&cli.StringFlag{Name: "index", Usage: "strong tables only: read the index on this `FIELD`, in its order"},
+		&cli.StringFlag{Name: "index", Usage: "read the index on this `FIELD`, in its order"},
 		&cli.StringFlag{Name: "equal", Usage: "with --index: only entries with this `VALUE` in the field"},
 		jsonKeyFlag(),
 		&cli.BoolFlag{Name: "reverse", Usage: "use descending order"},

@@ -13,20 +13,22 @@ import (
 
 func (sh *commands) indexCommand() *cli.Command {
 	return shell.WithExamples(&cli.Command{
-		Name: "index", Usage: "add, list and drop the indexes of a strong table",
+		Name: "index", Usage: "add, list and drop the indexes of a table",
 		Description: "An index finds keys by a field of their JSON values. Read it with 'kvnode scan TABLE --index FIELD'.",
 		Subcommands: []*cli.Command{
 			shell.WithExamples(&cli.Command{
 				Name: "add", Usage: "index a JSON field; repeating the same command is not an error", ArgsUsage: "TABLE FIELD",
 				Description: "FIELD is a name such as email, or a path such as address.city. The index skips values that " +
-					"are not JSON, that lack the field, or that have an array or an object in it.\n\n" +
+					"are not JSON, that lack the field, or that have an object in it. It also skips arrays, unless you pass --each.\n\n" +
+					"Each node keeps the index of an eventual table in memory, and indexes the values that its readers see. " +
 					"The table stays writable while the index is built. " + waitDescription,
 				Flags: []cli.Flag{
-					&cli.BoolFlag{Name: "unique", Usage: "refuse a second key with the same value in the field, unless that is null"},
+					&cli.BoolFlag{Name: "unique", Usage: "strong tables only: refuse a second key with the same value in the field, unless that is null"},
+					&cli.BoolFlag{Name: "each", Usage: "index each element of an array in the field, such as a list of tags"},
 					noWaitFlag(),
 				},
 				Action: sh.indexAdd,
-			}, "kvnode table index add users email --unique", "kvnode table index add users address.city --no-wait"),
+			}, "kvnode table index add users email --unique", "kvnode table index add posts tags --each"),
 			shell.WithExamples(&cli.Command{
 				Name: "ls", Usage: "list the indexes of a table", ArgsUsage: "TABLE", Description: shell.JSONArray, Action: sh.indexList,
 			}, "kvnode table index ls users", "kvnode table index ls users --output json"),
@@ -48,7 +50,7 @@ func (sh *commands) indexAdd(c *cli.Context) error {
 		step:  fmt.Sprintf("index %s of %s", shell.Quoted(field), shell.Quoted(table)),
 		stop:  fmt.Sprintf("kvnode table index drop %s %s", shell.QuoteArg(table), shell.QuoteArg(field)),
 		start: func(ctx context.Context, client *rest.Client) (kv.Job, error) {
-			return client.AddIndex(ctx, table, kv.Index{Field: field, Unique: c.Bool("unique")})
+			return client.AddIndex(ctx, table, kv.Index{Field: field, Unique: c.Bool("unique"), Each: c.Bool("each")})
 		},
 	})
 }
@@ -63,11 +65,11 @@ func (sh *commands) indexList(c *cli.Context) error {
 		if err != nil {
 			return shell.TableError("list the indexes of", args[0], err)
 		}
-		sh.NoteIfEmpty(c, len(info.Indexes), "no indexes: add one to a strong table with 'kvnode table index add'")
+		sh.NoteIfEmpty(c, len(info.Indexes), "no indexes: add one with 'kvnode table index add'")
 		return sh.Show(c, append([]kv.IndexInfo{}, info.Indexes...), func(w *shell.TableWriter) {
-			w.Row("FIELD", "UNIQUE", "ROWS", "BYTES", "STATE")
+			w.Row("FIELD", "UNIQUE", "ROWS", "BYTES", "STATE", "EACH")
 			for _, x := range info.Indexes {
-				w.Row(shell.Cell(x.Field), shell.YesNo(x.Unique), x.Rows, x.Bytes, indexState(x, info.Jobs))
+				w.Row(shell.Cell(x.Field), shell.YesNo(x.Unique), x.Rows, x.Bytes, indexState(x, info.Jobs), shell.YesNo(x.Each))
 			}
 		})
 	})
@@ -88,6 +90,9 @@ func (sh *commands) indexDrop(c *cli.Context) error {
 
 // indexState says whether an index can be read, and otherwise how far its build has come.
 func indexState(x kv.IndexInfo, jobs []kv.Job) string {
+	if x.Ready && x.TruncatedKeys > 0 {
+		return fmt.Sprintf("ready, but has only the first %d elements of %s", kv.MaxIndexRows, shell.Plural(x.TruncatedKeys, "key"))
+	}
 	if x.Ready {
 		return "ready"
 	}
@@ -106,6 +111,13 @@ func fillIndexes(w *shell.TableWriter, t kv.TableInfo) {
 		if x.Unique {
 			name += " (unique)"
 		}
-		w.Row("index", name+": "+indexState(x, t.Jobs))
+		if x.Each {
+			name += " (each)"
+		}
+		state := indexState(x, t.Jobs)
+		if t.Options.Consistency != kv.Strong {
+			state += fmt.Sprintf(", %d bytes of memory", x.Bytes)
+		}
+		w.Row("index", name+": "+state)
 	}
 }

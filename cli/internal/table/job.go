@@ -77,7 +77,7 @@ func (sh *commands) noteEmptyIndexes(ctx context.Context, c *cli.Context, client
 	for _, x := range info.Indexes {
 		if x.Ready && x.Rows == 0 && (job.Kind == kv.TransformJob || x.Field == job.Field) {
 			sh.Notef("index %s is empty: no value is a JSON object with a string, number, boolean or null in that field; "+
-				"if the field has another name, drop this index and add one on that name", shell.Quoted(x.Field))
+				"if the field has another name, drop this index and add one on that name; an array needs --each", shell.Quoted(x.Field))
 		}
 	}
 }

@@ -25,6 +25,7 @@ type draft struct {
 	phase   phase
 	id      uint64
 	options kv.TableOptions
+	indexes []kv.Index
 	rows    rows
 	// token covers all Live sections so far, including buffered ones.
 	token string
@@ -43,7 +44,7 @@ type draft struct {
 }
 
 func newDraft(begin *feed.Section) *draft {
-	return &draft{id: begin.ID, options: begin.Options, token: begin.Token, buffered: map[string]*row{}, isChanged: true}
+	return &draft{id: begin.ID, options: begin.Options, indexes: begin.Indexes, token: begin.Token, buffered: map[string]*row{}, isChanged: true}
 }
 
 // apply applies a section that follows Begin. old is the table that readers see, and nextSync the ID
@@ -54,7 +55,7 @@ func (d *draft) apply(s *feed.Section, old *table, nextSync uint64) error {
 	case s.Kind == feed.Live && d.phase != absent:
 		d.applyLive(s)
 	case s.Kind == feed.Alter && d.phase != absent:
-		d.options, d.isChanged = s.Options, true
+		d.options, d.indexes, d.isChanged = s.Options, s.Indexes, true
 	case s.Kind == feed.Resume && d.phase == announced && old.hasCopy() && old.id == d.id:
 		d.phase, d.rows = catchingUp, old.rows.clone()
 	case s.Kind == feed.FullCopy && d.phase == announced:

@@ -82,7 +82,7 @@ func (m *Machine) applySection(now time.Duration, s *feed.Section) error {
 			c.drafts[s.Table].phase = absent // it was a local table, of which nothing more will be announced
 		}
 	case feed.Local:
-		m.giveUp(&table{name: s.Table, status: local, id: s.ID, options: s.Options})
+		m.giveUp(&table{name: s.Table, status: local, id: s.ID, options: s.Options, indexes: s.Indexes})
 	case feed.Forwarded:
 		m.giveUp(&table{name: s.Table, status: forwarded, id: s.ID, options: s.Options})
 	case feed.Live, feed.Resume, feed.FullCopy, feed.CatchUp, feed.Synced, feed.Alter:

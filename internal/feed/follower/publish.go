@@ -42,8 +42,11 @@ func later(known, reported feed.Position) feed.Position {
 
 func (m *Machine) publishDraft(now time.Duration, old *table, d *draft) {
 	c := m.conn
-	t := &table{name: old.name, options: d.options, id: d.id, rows: old.rows, token: d.token, sync: c.answered.id, freshAt: c.answered.sentAt}
+	t := &table{
+		name: old.name, options: d.options, indexes: d.indexes, id: d.id, rows: old.rows, token: d.token, sync: c.answered.id, freshAt: c.answered.sentAt,
+	}
 	if d.isChanged {
+		d.rows.setIndexes(d.indexes) // only now, so that a broken connection cannot waste a long build
 		t.rows = d.rows.clone()
 	}
 	if d.isStrong() {

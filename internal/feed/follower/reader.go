@@ -85,11 +85,15 @@ func (r Reader) entry(key string, found *row) kv.Entry {
 	return e
 }
 
-// CanScan reports whether the copy can answer a query. It has no indexes, no conflicts that were
-// resolved to a delete, and not the hash order in which the cores page through a kv.Set.
+// CanScan reports whether the copy can answer a query. It has no indexes of a strong table, no
+// conflicts that were resolved to a delete, and not the hash order in which the cores page through a
+// kv.Set.
 func (r Reader) CanScan(q kv.Query) bool {
-	if !r.HasCopy() || !q.Index.IsZero() {
+	if !r.HasCopy() {
 		return false
+	}
+	if !q.Index.IsZero() {
+		return r.table.rows.findIndex(q.Index.Field) != nil
 	}
 	pagesByHash := r.table.options.Type != kv.OrderedSet && q.AnyOrder && !q.Reverse && (q.Limit > 0 || q.After != "")
 	return r.table.isStrong() || !q.Deleted && !pagesByHash
@@ -101,6 +105,9 @@ func (r Reader) Scan(ctx context.Context, q kv.Query, yield func(kv.Entry) bool)
 	s, err := backend.Select(r.table.name, q)
 	if err != nil {
 		return err
+	}
+	if !q.Index.IsZero() {
+		return r.scanIndex(ctx, q, s, yield)
 	}
 	r.walk(s.Range.After(s.Last, s.Order), q.Reverse, func(key string, found *row) bool {
 		if err = ctx.Err(); err != nil {

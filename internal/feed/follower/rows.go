@@ -100,14 +100,22 @@ func (r *row) size(key string) int64 {
 
 // rows is the contents of a table. It may be read concurrently as long as only its clones change.
 type rows struct {
-	tree  *btree.Map[string, *row]
+	tree    *btree.Map[string, *row]
+	indexes []index
+	// bytes includes the indexes.
 	bytes int64
 }
 
 func newRows() rows { return rows{tree: btree.NewMap[string, *row](treeDegree)} }
 
 // clone takes constant time.
-func (rs *rows) clone() rows { return rows{tree: rs.tree.Copy(), bytes: rs.bytes} }
+func (rs *rows) clone() rows {
+	out := rows{tree: rs.tree.Copy(), bytes: rs.bytes}
+	for _, x := range rs.indexes {
+		out.indexes = append(out.indexes, index{Definition: x.Definition, rows: x.rows.Clone()})
+	}
+	return out
+}
 
 // set stores a row, or deletes the key if the row is nil.
 func (rs *rows) set(key string, r *row) {
@@ -120,5 +128,8 @@ func (rs *rows) set(key string, r *row) {
 	}
 	if old != nil {
 		rs.bytes -= old.size(key)
+	}
+	for i := range rs.indexes {
+		rs.bytes += rs.indexes[i].update(key, old, r)
 	}
 }

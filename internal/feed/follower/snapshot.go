@@ -70,6 +70,8 @@ type table struct {
 	status  status
 	id      uint64
 	options kv.TableOptions
+	// indexes is set for a local table and for a published copy.
+	indexes []kv.Index
 
 	// The other fields describe a published copy.
 	rows  rows
@@ -128,7 +130,7 @@ func (s *Snapshot) Table(name string) (feed.Table, bool) {
 	if t == nil || t.status == forbidden {
 		return feed.Table{}, false
 	}
-	return feed.Table{Name: t.name, ID: t.id, Options: t.options}, true
+	return feed.Table{Name: t.name, ID: t.id, Options: t.options, Indexes: t.indexes}, true
 }
 
 // IsClosed reports whether the replica has stopped.

@@ -69,6 +69,9 @@ func (t *Tables) RouteGrowth(ctx context.Context, name string) (*engine.Engine, 
 	var bytes int64
 	for _, table := range tables {
 		bytes += table.Bytes + int64(table.Keys)*keyOverheadBytes
+		for _, x := range table.Indexes {
+			bytes += x.Bytes
+		}
 	}
 	if bytes >= t.maxBytes {
 		return nil, fmt.Errorf("%w (the replica's local tables have reached %d bytes: delete keys, or raise --max-bytes)", kv.ErrOverloaded, t.maxBytes)
@@ -113,7 +116,7 @@ func (t *Tables) startLocked() error {
 func (t *Tables) updateLocked(ctx context.Context, name string) (err error) {
 	wanted, _ := t.follower.Snapshot().Table(name)
 	current, exists := t.defined[name]
-	if current == wanted {
+	if current.Equal(wanted) {
 		return nil
 	}
 	ctx = context.WithoutCancel(ctx) // the outcome must be known
@@ -132,10 +135,15 @@ func (t *Tables) updateLocked(ctx context.Context, name string) (err error) {
 	default:
 		_, err = t.engine.CreateTable(ctx, name, o)
 	}
-	if err == nil {
-		t.defined[name] = wanted
+	if err != nil {
+		return err
 	}
-	return err
+	t.defined[name] = feed.Table{Name: name, ID: wanted.ID, Options: wanted.Options, Indexes: t.defined[name].Indexes}
+	if err := t.engine.SetIndexes(ctx, name, wanted.Indexes); err != nil {
+		return err
+	}
+	t.defined[name] = wanted
+	return nil
 }
 
 // optionsFor leaves out the options that need a disk, a handler, peers or a restart.

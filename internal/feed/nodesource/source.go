@@ -55,6 +55,9 @@ func (s Source) Tables() ([]feed.Table, error) {
 	tables := make([]feed.Table, len(all))
 	for i, t := range all {
 		tables[i] = feed.Table{Name: t.Name, ID: t.Epoch, Options: t.Options}
+		for _, x := range t.Indexes {
+			tables[i].Indexes = append(tables[i].Indexes, x.Index)
+		}
 	}
 	return tables, err
 }

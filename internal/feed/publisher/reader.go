@@ -126,7 +126,7 @@ func (r *reader) read(ctx context.Context, step uint64) (*batch, error) {
 func (r *reader) updateDirectory(b *batch) {
 	r.tables, r.tokens = append(append(r.tables[:0], r.eventual.tables...), r.strong.tables...), r.tokens[:0]
 	slices.SortFunc(r.tables, func(a, b feed.Table) int { return strings.Compare(a.Name, b.Name) })
-	if d := r.last.directory; !slices.Equal(d.tables, r.tables) || !slices.Equal(d.pending, r.strong.pending) {
+	if d := r.last.directory; !slices.EqualFunc(d.tables, r.tables, feed.Table.Equal) || !slices.Equal(d.pending, r.strong.pending) {
 		r.last.directory = &directory{tables: slices.Clone(r.tables), pending: r.strong.pending}
 		b.bytes += len(r.tables) * bytesPerTable
 	}

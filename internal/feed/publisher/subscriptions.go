@@ -61,14 +61,14 @@ func (s *subscriptions) update(at *state) (sections []feed.Section) {
 		section := s.describe(name, at)
 		switch section.Kind {
 		case feed.Begin:
-			s.active[name] = &subscription{table: feed.Table{Name: name, ID: section.ID, Options: section.Options}}
+			s.active[name] = &subscription{table: tableOf(section)}
 		case feed.Alter:
-			s.active[name].table.Options = section.Options
+			s.active[name].table = tableOf(section)
 		case feed.Absent, feed.Forbidden, feed.Local, feed.Forwarded:
 			delete(s.active, name)
 			delete(s.copies, name)
 			refused[name] = section
-			if last := s.refused[name]; last.Kind == section.Kind && last.ID == section.ID && last.Options == section.Options {
+			if last := s.refused[name]; last.Kind == section.Kind && tableOf(last).Equal(tableOf(section)) {
 				continue
 			}
 		case feed.Live, feed.Resume, feed.FullCopy, feed.CatchUp, feed.Synced:
@@ -78,6 +78,10 @@ func (s *subscriptions) update(at *state) (sections []feed.Section) {
 	}
 	s.refused = refused
 	return sections
+}
+
+func tableOf(s feed.Section) feed.Table {
+	return feed.Table{Name: s.Table, ID: s.ID, Options: s.Options, Indexes: s.Indexes}
 }
 
 // names returns the sorted names about which the replica may have to be told something. A table that
@@ -112,15 +116,15 @@ func (s *subscriptions) describe(name string, at *state) feed.Section {
 	}
 	switch t := at.directory.tables[i]; {
 	case t.Options.Local:
-		return feed.Section{Kind: feed.Local, Table: name, ID: t.ID, Options: t.Options}
+		return feed.Section{Kind: feed.Local, Table: name, ID: t.ID, Options: t.Options, Indexes: t.Indexes}
 	case !s.selector.has(name): // it has replaced a local table, and only another replica selects it
 		return feed.Section{Kind: feed.Absent, Table: name}
 	case t.Options.Copies > 0, !t.Options.Shards.IsZero(), t.Options.Type == kv.Redis:
 		return feed.Section{Kind: feed.Forwarded, Table: name, ID: t.ID, Options: t.Options}
 	case !s.has(identityOf(t)):
-		return feed.Section{Kind: feed.Begin, Table: name, ID: t.ID, Options: t.Options, Token: at.tokens[i]}
-	case s.active[name].table.Options != t.Options:
-		return feed.Section{Kind: feed.Alter, Table: name, ID: t.ID, Options: t.Options}
+		return feed.Section{Kind: feed.Begin, Table: name, ID: t.ID, Options: t.Options, Indexes: t.Indexes, Token: at.tokens[i]}
+	case !s.active[name].table.Equal(t):
+		return feed.Section{Kind: feed.Alter, Table: name, ID: t.ID, Options: t.Options, Indexes: t.Indexes}
 	}
 	return feed.Section{Kind: feed.Live}
 }

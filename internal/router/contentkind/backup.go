@@ -36,6 +36,7 @@ type section struct {
 func (s section) Names() []string      { return s.names }
 func (section) HasWatchPrevious() bool { return false }
 func (section) HasIndexesOrBags() bool { return false }
+func (section) HasEachIndexes() bool   { return false }
 func (section) HasRedisTables() bool   { return false }
 func (section) HasShards() bool        { return false }
 func (section) Close()                 {}

@@ -77,12 +77,12 @@ func (*Table) Remove(_ context.Context, table, _ string, _ []byte, _ kv.WriteOpt
 
 // AddIndex is unsupported.
 func (*Table) AddIndex(_ context.Context, table string, _ kv.Index) (kv.Job, error) {
-	return kv.Job{}, tablerules.NeedsStrongTable("an index", table)
+	return kv.Job{}, tablerules.NoIndexOfContent(table)
 }
 
 // DropIndex is unsupported.
 func (*Table) DropIndex(_ context.Context, table, _ string) error {
-	return tablerules.NeedsStrongTable("an index", table)
+	return tablerules.NoIndexOfContent(table)
 }
 
 // Transform is unsupported.

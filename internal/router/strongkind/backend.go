@@ -49,7 +49,11 @@ func (b *memberBackend) DropTable(ctx context.Context, table string) error {
 }
 
 func (b *memberBackend) AddIndex(ctx context.Context, table string, index kv.Index) (kv.Job, error) {
-	if err := b.kind.checkMembers(ctx, (*engine.Engine).CheckIndexes); err != nil {
+	check := (*engine.Engine).CheckIndexes
+	if index.Each {
+		check = (*engine.Engine).CheckEachIndexes
+	}
+	if err := b.kind.checkMembers(ctx, check); err != nil {
 		return kv.Job{}, err
 	}
 	return b.Member.AddIndex(ctx, table, index)

@@ -231,6 +231,11 @@ func (k *Kind) CheckRestore(ctx context.Context, t archive.TableContents, mode k
 	if err := k.checkRelease(ctx, t.Options, t.Indexes > 0); err != nil {
 		return err
 	}
+	if t.HasEachIndex {
+		if err := k.checkMembers(ctx, (*engine.Engine).CheckEachIndexes); err != nil {
+			return err
+		}
+	}
 	m, err := k.Member(ctx)
 	if m == nil {
 		return cmp.Or(err, tables.CheckArchived(t.Name, t.Options))

@@ -51,6 +51,13 @@ func indexVerbs() []verb {
 			return errors.Is(f.node.Set(f.ctx, f.table, "w", []byte(oslo)), kv.ErrDuplicate)
 		},
 	}, {
+		name: "index the elements of an array", method: "AddIndex", command: "table index add $TABLE tags --each",
+		prepare: func(f *fixture) error { return f.node.Set(f.ctx, f.table, "u", []byte(`{"tags":["go","db"]}`)) },
+		shared: func(f *fixture, s store) (any, error) {
+			return f.await(s.AddIndex(f.ctx, f.table, kv.Index{Field: "tags", Each: true}))
+		},
+		check: func(f *fixture) bool { return f.info().Indexes[0].Each && f.info().Indexes[0].Rows == 2 },
+	}, {
 		name: "drop an index", method: "DropIndex", command: "table index drop $TABLE city", prepare: addIndex,
 		shared: func(f *fixture, s store) (any, error) { return nil, s.DropIndex(f.ctx, f.table, "city") },
 		check:  func(f *fixture) bool { return len(f.info().Indexes) == 0 },

@@ -87,9 +87,10 @@ function shardLimit(name, value) {
 
 /** @param {TableInfo} table */
 function indexCard({ indexes }) {
-  return indexes && card("Indexes", dataTable(["Field", "Unique", "State", "#Rows", "#Size"], indexes.map((index) => [
+  return indexes && card("Indexes", dataTable(["Field", "Unique", "Array elements", "State", "#Rows", "#Size"], indexes.map((index) => [
     h("code", index.field),
     index.unique ? "yes" : "no",
+    index.each ? "yes" : "no",
     index.ready ? badge("good", "ready") : badge("info", "building"),
     count(index.rows),
     size(index.bytes),

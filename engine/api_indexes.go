@@ -1,0 +1,218 @@
+package engine
+
+// The definitions of indexes. index.go describes their rows.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/jsonindex"
+	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/kv"
+)
+
+var _ kv.Indexer = (*Engine)(nil)
+
+var (
+	errUniqueIndex = fmt.Errorf("%w: an eventual table cannot have a unique index, because nodes accept writes without asking each other, "+
+		"and two could accept the same value: leave out --unique, or use a table with --consistency strong", kv.ErrUnsupported)
+	errIndexesStripped = errors.New("members of an earlier release cannot index eventual tables, so the table that this node created while " +
+		"standalone was added without its indexes; upgrade those members, and run 'kvnode table index add' again")
+)
+
+// AddIndex defines an index in the whole cluster, and returns its build on this node; see
+// [kv.Indexer]. If both sides of a network split change the index of one field, the later change wins.
+func (e *Engine) AddIndex(ctx context.Context, table string, wanted kv.Index) (kv.Job, error) {
+	if err := jsonindex.CheckField(wanted.Field); err != nil {
+		return kv.Job{}, err
+	}
+	t, err := e.readable(ctx, table)
+	if err != nil {
+		return kv.Job{}, err
+	}
+	if err := cmp.Or(checkIndexable(t), e.core.checkIndex(wanted)); err != nil {
+		return kv.Job{}, err
+	}
+	existed, err := e.defineIndex(ctx, t, wanted, kv.MaxIndexes)
+	if err != nil {
+		return kv.Job{}, err
+	}
+	x, exists := t.findIndex(wanted.Field)
+	if !exists {
+		return kv.Job{}, fmt.Errorf("%w: the index or its table was dropped at the same time", kv.ErrCancelled)
+	}
+	job := x.job(t, x.IsReady(), e.core.info(t).Keys)
+	job.Existed = existed
+	return job, nil
+}
+
+// DropIndex removes an index from all nodes; see [kv.Indexer].
+func (e *Engine) DropIndex(ctx context.Context, table, field string) error {
+	t, err := e.readable(ctx, table)
+	if err != nil {
+		return err
+	}
+	stamp := e.core.nextIndexStamp(table)
+	return e.decide(ctx, catalogue.KeyOfIndex(table, field), func(held []replica.Version) ([]byte, error) {
+		is := catalogue.IndexOf(e.core.codec.Codec, held)
+		if !is.Live || is.Epoch != t.epoch {
+			return nil, cmp.Or(checkIndexable(t), jsonindex.NoIndex(field))
+		}
+		return e.core.codec.Encode(catalogue.Index{Epoch: t.epoch, Stamp: max(stamp, is.Stamp+1)}), nil
+	})
+}
+
+// SetIndexes adds and drops indexes until a table has the wanted ones. It is for an engine that mirrors
+// the table of a cluster, which may have more than kv.MaxIndexes after a network split.
+func (e *Engine) SetIndexes(ctx context.Context, table string, wanted []kv.Index) error {
+	t, err := e.readable(ctx, table)
+	if err != nil {
+		return err
+	}
+	for _, x := range t.indexDefinitions() {
+		if !slices.Contains(wanted, x) {
+			err = cmp.Or(err, e.DropIndex(ctx, table, x.Field))
+		}
+	}
+	return cmp.Or(err, e.addMissingIndexes(ctx, t, wanted))
+}
+
+// addMissingIndexes defines indexes, except on fields that have one. Lookups wait for their builds.
+func (e *Engine) addMissingIndexes(ctx context.Context, t *table, wanted []kv.Index) error {
+	for _, x := range wanted {
+		if _, exists := t.findIndex(x.Field); exists {
+			continue
+		}
+		if _, err := e.defineIndex(ctx, t, x, jsonindex.MaxMergedIndexes); err != nil {
+			return fmt.Errorf("add the index on %q: %w", x.Field, err)
+		}
+	}
+	return nil
+}
+
+// CheckEachIndexes fails with kv.ErrOldMembers while a member's release lacks kv.Index.Each. The
+// engine must be ready.
+func (e *Engine) CheckEachIndexes() error {
+	return e.core.requireRelease(releaseThirteen, "an index with --each")
+}
+
+// checkIndexable refuses the kinds of table that cannot have indexes.
+func checkIndexable(t *table) error {
+	switch {
+	case t.isContent():
+		return tablerules.NoIndexOfContent(t.name)
+	case t.isRedis():
+		return fmt.Errorf("%w: a Redis table has no indexes: use SCAN, or keep JSON documents in a table of another type", kv.ErrUnsupported)
+	}
+	return nil
+}
+
+// checkIndex refuses a definition that the cluster cannot support.
+func (en *env) checkIndex(x kv.Index) error {
+	if x.Unique {
+		return errUniqueIndex
+	}
+	return en.requireRelease(releaseThirteen, "an index on an eventual table")
+}
+
+// defineIndex writes the record of an index, unless the table has that index or would have more than
+// limit. Either way it waits until the connected members have the record.
+func (e *Engine) defineIndex(ctx context.Context, t *table, wanted kv.Index, limit int) (existed bool, err error) {
+	key, stamp := catalogue.KeyOfIndex(t.name, wanted.Field), e.core.nextIndexStamp(t.name)
+	err = e.decide(ctx, key, func(held []replica.Version) ([]byte, error) {
+		is := catalogue.IndexOf(e.core.codec.Codec, held)
+		switch exists := is.Live && is.Epoch == t.epoch; {
+		case is.Epoch > t.epoch:
+			return nil, ErrNoTable
+		case exists && is.Each != wanted.Each:
+			return nil, jsonindex.OtherIndex(kv.Index{Field: wanted.Field, Each: is.Each}, wanted)
+		case exists:
+			return nil, errUnchanged
+		case len(t.indexes()) >= limit:
+			return nil, jsonindex.ErrTooManyIndexes
+		}
+		return e.core.codec.Encode(catalogue.IndexFact{Index: wanted, Stamp: max(stamp, is.Stamp+1)}.Record(t.epoch)), nil
+	})
+	if !errors.Is(err, errUnchanged) {
+		return false, err
+	}
+	e.core.report(e.core.store.refresh([]string{key})...) // the call that wrote the record may not have got that far
+	return true, e.awaitRecord(ctx, e.core.store.recordDots(key)...)
+}
+
+// nextIndexStamp returns the stamp for a change of a table's indexes.
+func (en *env) nextIndexStamp(table string) uint64 {
+	en.store.mu.RLock()
+	defer en.store.mu.RUnlock()
+	_, latest := en.store.facts.IndexedFields(table)
+	return max(en.unixMilli(), latest+1)
+}
+
+// dropIndexes deletes the index records of a dropped table. Records of a later table of that name
+// are kept.
+func (en *env) dropIndexes(table string) {
+	en.store.mu.RLock()
+	fields, _ := en.store.facts.IndexedFields(table)
+	epoch := en.store.facts.Tables[table].Epoch
+	en.store.mu.RUnlock()
+	for _, field := range fields {
+		_, events, err := en.decideCatalogue(catalogue.KeyOfIndex(table, field), en.stamp(), func(held []replica.Version) ([]byte, error) {
+			if catalogue.IndexOf(en.codec.Codec, held).Epoch >= epoch {
+				return nil, errUnchanged
+			}
+			return nil, nil
+		})
+		if !errors.Is(err, errUnchanged) {
+			en.reportWritten(events, err)
+		}
+	}
+}
+
+// replayIndexes adds the indexes that a table had on this node while it was standalone, except on
+// fields for which the cluster has a record.
+func (b *boot) replayIndexes(l *replaySet, was *table) {
+	t, err := b.store.table(was.name)
+	all := l.facts.Indexes(was.name, was.epoch)
+	if err != nil || len(all) == 0 {
+		return
+	}
+	if b.members.leastRelease() < releaseThirteen {
+		b.report(Event{Kind: EventAlarm, Table: t.name, Err: errIndexesStripped})
+		return
+	}
+	for _, x := range all {
+		b.replayRecord(catalogue.KeyOfIndex(t.name, x.Field), func(held []replica.Version) ([]byte, error) {
+			if catalogue.IndexOf(b.codec.Codec, held).Epoch >= t.epoch {
+				return nil, errUnchanged
+			}
+			return b.codec.Encode(x.Record(t.epoch)), nil
+		})
+	}
+}
+
+// checkIndexes fails if the cluster cannot support the indexes of a table in a backup.
+func (o *restoration) checkIndexes(indexes []kv.Index) (err error) {
+	for _, x := range indexes {
+		err = cmp.Or(err, o.core.checkIndex(x))
+	}
+	return err
+}
+
+// writeIndexes adds the indexes of the restored tables.
+func (o *restoration) writeIndexes(ctx context.Context) error {
+	for _, name := range o.names() {
+		t, err := o.core.store.table(name)
+		if err == nil {
+			err = o.addMissingIndexes(ctx, t, o.tables[name].OptionalIndexes)
+		}
+		if err != nil {
+			return fmt.Errorf("restore table %s: %w", name, err)
+		}
+	}
+	return nil
+}

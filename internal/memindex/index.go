@@ -1,0 +1,233 @@
+package memindex
+
+import (
+	"context"
+	"iter"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/kvnode/kvnode/kv"
+)
+
+const (
+	// keyBytes estimates the memory of a key in a map, and notedBytes that of a noted key beyond its
+	// own bytes.
+	keyBytes, notedBytes = 56, 24
+	// minNotedLimit is the least that the noted keys of a partition may take.
+	minNotedLimit = 256 << 10
+	// Go maps do not shrink, so they are copied when they have lost this factor of their peak size.
+	shrinkFactor = 4
+)
+
+// Source is one partition of a table, as an index reads it.
+type Source interface {
+	// Rules changes whenever the siblings of a key may resolve to a different value.
+	Rules() uint64
+	// Bytes returns the size of the keys and values.
+	Bytes() int64
+	// All returns all keys without running a handler. It leaves out the value of a key with siblings.
+	All() []Document
+	// Read returns what readers see of a key. It may run a handler.
+	Read(ctx context.Context, key string) Document
+}
+
+// Document is a key with the value that readers see, which is nil if there is none.
+type Document struct {
+	Key   string
+	Value []byte
+	Kind  Kind
+}
+
+// Kind says what can change a document's value.
+type Kind uint8
+
+const (
+	// Single is a key without siblings. Only a write changes it.
+	Single Kind = iota
+	// Resolved is a key with siblings. It also depends on Source.Rules.
+	Resolved
+	// Provisional is a key whose handler lacks something that may arrive at any time, such as its
+	// module. Every catch-up reads it again.
+	Provisional
+)
+
+// Index is one index of a table on a node. It is safe for concurrent use.
+type Index struct {
+	Definition
+
+	parts []partition
+	wake  func()
+	// built counts the partitions that have been built, and builtKeys their keys at that time.
+	built, builtKeys atomic.Int64
+}
+
+// partition is the part of an index that covers one partition of the table.
+type partition struct {
+	changes changes
+
+	// turn has an element while a catch-up runs, and guards the next two fields. It is a channel so that
+	// a lookup can stop waiting.
+	turn    chan struct{}
+	rules   uint64
+	isBuilt bool
+
+	// mu guards changes of contents, which only a catch-up makes. No handler runs while it is held.
+	mu       sync.RWMutex
+	contents contents
+}
+
+// New returns an index that has yet to be built. It calls wake, which must not block, when there is
+// something to catch up with.
+func New(x kv.Index, partitions int, wake func()) *Index {
+	out := &Index{Definition: Define(x), parts: make([]partition, partitions), wake: wake}
+	for i := range out.parts {
+		p := &out.parts[i]
+		p.turn, p.contents = make(chan struct{}, 1), newContents(0)
+		out.Reset(i)
+	}
+	return out
+}
+
+// Note records that a key may have changed. It is cheap, and may be called under any lock.
+func (x *Index) Note(partition int, key string) {
+	if x.parts[partition].changes.add(key) {
+		x.wake()
+	}
+}
+
+// Reset records that any key of a partition may have changed.
+func (x *Index) Reset(partition int) {
+	x.parts[partition].changes.addAll()
+	x.wake()
+}
+
+// IsReady reports whether all partitions have been built.
+func (x *Index) IsReady() bool { return int(x.built.Load()) == len(x.parts) }
+
+// BuiltKeys returns the number of keys that the build has read.
+func (x *Index) BuiltKeys() int { return int(x.builtKeys.Load()) }
+
+// Info describes the index as of its last catch-up.
+func (x *Index) Info() kv.IndexInfo {
+	info := kv.IndexInfo{Index: x.Index, Ready: x.IsReady()}
+	for i := range x.parts {
+		p := &x.parts[i]
+		p.mu.RLock()
+		info.Rows += p.contents.rows.Len()
+		info.TruncatedKeys += len(p.contents.truncated)
+		info.Bytes += p.contents.bytes()
+		p.mu.RUnlock()
+		info.Bytes += p.changes.size()
+	}
+	return info
+}
+
+// CatchUp brings the rows of a partition up to date with all changes that were noted before the call.
+// The error is that of ctx, and the next call then continues the work.
+func (x *Index) CatchUp(ctx context.Context, partition int, from Source) error {
+	p := &x.parts[partition]
+	if err := p.awaitTurn(ctx); err != nil {
+		return err
+	}
+	defer func() { <-p.turn }()
+	keys, isAll := p.changes.take(max(minNotedLimit, from.Bytes()))
+	if isAll {
+		keys = x.build(p, from.All())
+	}
+	if rules := from.Rules(); rules != p.rules {
+		p.rules, keys = rules, slices.AppendSeq(keys, maps.Keys(p.contents.resolved))
+	}
+	for key := range p.contents.provisional {
+		keys = append(keys, key)
+	}
+	slices.Sort(keys) // which also keeps simulations deterministic
+	for keys = slices.Compact(keys); len(keys) > 0; keys = keys[1:] {
+		if err := ctx.Err(); err != nil {
+			for _, key := range keys {
+				x.Note(partition, key)
+			}
+			return err
+		}
+		x.update(p, from.Read(ctx, keys[0]))
+	}
+	if !p.isBuilt {
+		p.isBuilt = true
+		x.built.Add(1)
+	}
+	return nil
+}
+
+func (p *partition) awaitTurn(ctx context.Context) error {
+	select {
+	case p.turn <- struct{}{}:
+		return nil
+	default:
+	}
+	select {
+	case p.turn <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// build replaces the contents of a partition, and returns the keys with siblings. Until they have
+// been read they keep their rows, which a lookup in progress would otherwise miss.
+func (x *Index) build(p *partition, all []Document) (unread []string) {
+	next := newContents(len(all))
+	next.rows = Build(func(yield func(string, KeyRows) bool) {
+		for _, d := range all {
+			rows, isTruncated := x.RowsOf(d.Key, d.Value)
+			if d.Kind != Single {
+				rows, unread = p.contents.byKey[d.Key], append(unread, d.Key)
+			}
+			if next.remember(d, rows, isTruncated); !yield(d.Key, rows) {
+				return
+			}
+		}
+	})
+	next.peak = len(all)
+	next.shrink()
+	if !p.isBuilt {
+		x.builtKeys.Add(int64(len(all)))
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.contents = next
+	return unread
+}
+
+func (x *Index) update(p *partition, d Document) {
+	rows, isTruncated := x.RowsOf(d.Key, d.Value)
+	c := &p.contents
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if old := c.byKey[d.Key]; old == rows {
+		rows = old // the tree shares its memory
+	} else {
+		c.rows.Replace(d.Key, old, rows)
+	}
+	c.remember(d, rows, isTruncated)
+	c.shrink()
+}
+
+// Names yields the names of the rows in a range, in order. It holds no lock while it yields.
+func (x *Index) Names(s Span) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		cursors := make([]*cursor, len(x.parts))
+		for i := range x.parts {
+			cursors[i] = &cursor{p: &x.parts[i], left: s}
+		}
+		for {
+			if cursors = slices.DeleteFunc(cursors, (*cursor).isExhausted); len(cursors) == 0 {
+				return
+			}
+			first := slices.MinFunc(cursors, func(a, b *cursor) int { return s.Order.Compare(a.page[0], b.page[0]) })
+			if !yield(first.take()) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,141 @@
+// Package memindex keeps the indexes of eventual tables in memory. They are derived from the values
+// that readers see, and are neither stored nor replicated.
+//
+// A row is named like that of a strong table's index: a term (see package jsonindex) followed by
+// the key. So both kinds of index have the same order and the same page cursors.
+//
+// [Rows] is the ordered set of rows. A read replica uses it directly, and changes it together with
+// its copy of the table.
+//
+// A node cannot do that, because it changes keys under a partition's lock, and finding the value of
+// a key with siblings may run a handler. Its [Index] therefore lags: a write only notes the key,
+// and [Index.CatchUp] later reads what readers see of the noted keys. A background task calls it,
+// and so does every lookup before it reads any row. A key can still change during the lookup, so a
+// [Checker] compares each hit with the key's value.
+//
+// Invariant: after CatchUp, a key has the rows of a value that readers have seen since the call
+// began.
+package memindex
+
+import (
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/tidwall/btree"
+
+	"github.com/kvnode/kvnode/internal/jsonindex"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
+)
+
+// rowBytes estimates the memory of a row beyond its name: its share of a tree's node, and rounding.
+const rowBytes = 36
+
+// Definition is an index with its parsed field.
+type Definition struct {
+	kv.Index
+
+	path jsonindex.Path
+}
+
+// Define parses the field of an index.
+func Define(x kv.Index) Definition { return Definition{Index: x, path: jsonindex.PathOf(x.Field)} }
+
+// terms returns the sorted terms of a value. A replicated or merged value cannot be refused, so of an
+// array that exceeds the limit it returns the first elements.
+func (d Definition) terms(value []byte) (_ []jsonindex.Term, isTruncated bool) {
+	return d.path.Terms(value, d.Each, kv.MaxIndexRows)
+}
+
+// KeyRows holds the names of all rows of one key, one after the other. It is empty if there are none.
+type KeyRows string
+
+// RowsOf returns the rows of a key with a value, and whether some were left out.
+func (d Definition) RowsOf(key string, value []byte) (_ KeyRows, isTruncated bool) {
+	terms, isTruncated := d.terms(value)
+	size := len(terms) * len(key)
+	for _, term := range terms {
+		size += len(term)
+	}
+	var b strings.Builder
+	b.Grow(size)
+	for _, term := range terms {
+		b.WriteString(string(term))
+		b.WriteString(key)
+	}
+	return KeyRows(b.String()), isTruncated
+}
+
+// cut returns the first name, and the other rows.
+func (k KeyRows) cut(key string) (name string, rest KeyRows) {
+	term, _ := jsonindex.CutTerm(string(k))
+	return string(k[:len(term)+len(key)]), k[len(term)+len(key):]
+}
+
+// KeyOf returns the key of the row with the given name.
+func KeyOf(name string) string {
+	_, key := jsonindex.CutTerm(name)
+	return key
+}
+
+// Rows is an ordered set of rows. It may be read concurrently as long as only its clones change.
+type Rows struct {
+	tree  *btree.Set[string]
+	bytes int64
+}
+
+// Build returns the set of the rows of distinct keys. It is much faster than adding them one by one.
+func Build(all iter.Seq2[string, KeyRows]) Rows {
+	r := Rows{tree: &btree.Set[string]{}}
+	var names []string
+	for key, rows := range all {
+		for name := ""; rows != ""; {
+			name, rows = rows.cut(key)
+			names = append(names, name)
+			r.bytes += int64(len(name) + rowBytes)
+		}
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		r.tree.Load(name)
+	}
+	return r
+}
+
+// Clone takes constant time.
+func (r *Rows) Clone() Rows { return Rows{tree: r.tree.Copy(), bytes: r.bytes} }
+
+// Len returns the number of rows.
+func (r *Rows) Len() int { return r.tree.Len() }
+
+// Bytes estimates their memory.
+func (r *Rows) Bytes() int64 { return r.bytes }
+
+// Replace changes the rows of a key. The set must have exactly the old ones. It also replaces the
+// rows that both have, since one name would keep the memory of all old ones.
+func (r *Rows) Replace(key string, old, next KeyRows) {
+	for name := ""; old != ""; {
+		name, old = old.cut(key)
+		r.tree.Delete(name)
+		r.bytes -= int64(len(name) + rowBytes)
+	}
+	for name := ""; next != ""; {
+		name, next = next.cut(key)
+		r.tree.Insert(name)
+		r.bytes += int64(len(name) + rowBytes)
+	}
+}
+
+// Walk visits the names in a range, until visit returns false.
+func (r *Rows) Walk(within backend.Range, o backend.Order, visit func(name string) bool) {
+	inRange := func(name string) bool { return within.Has(name) && visit(name) }
+	switch {
+	case o != backend.Descending:
+		r.tree.Ascend(within.From, inRange)
+	case within.To == "":
+		r.tree.Reverse(inRange)
+	default:
+		r.tree.Descend(within.To, func(name string) bool { return name == within.To || inRange(name) })
+	}
+}
