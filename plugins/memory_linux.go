@@ -26,6 +26,12 @@ func reserve(limit uint64) *linear {
 	return &linear{reserved: b, limit: limit}
 }
 
+// preferHugePages asks the kernel to back further growth with huge pages. A call that fills tens of
+// MiB otherwise spends a fifth of its time in page faults.
+func (l *linear) preferHugePages() {
+	_ = unix.Madvise(l.reserved[l.size:], unix.MADV_HUGEPAGE) // only advice, which some kernels lack
+}
+
 // Free implements experimental.LinearMemory. Slices of the memory must not be used any more.
 func (l *linear) Free() {
 	if l.reserved == nil {

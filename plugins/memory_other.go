@@ -17,6 +17,9 @@ type linear struct {
 // reserve makes a memory that can grow to limit bytes.
 func reserve(limit uint64) *linear { return &linear{reserved: make([]byte, limit), limit: limit} }
 
+// preferHugePages has an effect only on Linux.
+func (*linear) preferHugePages() {}
+
 // Free implements experimental.LinearMemory.
 func (l *linear) Free() { l.reserved = nil }
 

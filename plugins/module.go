@@ -16,6 +16,9 @@ import (
 // call at a time, which bounds the memory of all calls together.
 const largeMemoryBytes = 64 << 20
 
+// hugePagesFrom is the frame size, in bytes, from which a call is likely to fill pages of 2 MiB.
+const hugePagesFrom = 1 << 20
+
 // Module is a compiled plugin with its pools of instances. It is safe for concurrent use.
 type Module struct {
 	info     Info
@@ -176,6 +179,9 @@ func (m *Module) spawn(frameBytes uint64) (*instance, error) {
 	}
 	if err = m.image.attach(i.memory); err != nil {
 		return nil, errors.Join(err, i.close(i.ctx))
+	}
+	if frameBytes >= hugePagesFrom {
+		i.memory.preferHugePages()
 	}
 	return i, nil
 }
