@@ -35,7 +35,7 @@ func offlineFlags(more ...cli.Flag) []cli.Flag {
 			DefaultText: "fixtures.json next to the module",
 		},
 		shell.MergeFlag("three-way if the module declares it, otherwise siblings"),
-	}, limitFlags(more...)...)
+	}, shell.WithHandlerConfigFlags(limitFlags(more...)...)...)
 }
 
 // limitFlags returns the flags for a plugin's resource limits.
@@ -97,6 +97,8 @@ type offlineModule struct {
 	cases  []fixture.Case
 	// merge is empty for the module's default.
 	merge kv.MergeMode
+	// config is the handler configuration. Unless it is empty, it replaces that of every conflict.
+	config string
 }
 
 // resolver returns the loaded module as a table in its merge mode calls it.
@@ -118,13 +120,39 @@ func (sh *commands) offlineModule(c *cli.Context) (offlineModule, error) {
 		return offlineModule{}, err
 	}
 	w := offlineModule{file: file, merge: kv.MergeMode(c.String("merge")), limits: offlineLimits(c)}
+	if file == "-" && c.String(shell.HandlerConfigFileName) == "-" {
+		return w, shell.Usagef("the module and --%s cannot both be stdin: name a file for one of them", shell.HandlerConfigFileName)
+	}
+	if w.config, _, err = sh.HandlerConfig(c); err != nil {
+		return w, err
+	}
 	if w.module, err = sh.ReadModule(c.Context, w.file); err != nil {
 		return w, err
 	}
 	if w.cases, err = readFixtures(c.String("fixtures"), w.file); err != nil {
 		return w, fmt.Errorf("read the fixtures: %w", err)
 	}
+	sh.applyConfig(w, w.cases)
 	return w, nil
+}
+
+// applyConfig gives the conflicts among the cases the handler configuration of the command line, if
+// there is one.
+func (sh *commands) applyConfig(w offlineModule, cases []fixture.Case) {
+	replaced := 0
+	for i := range cases {
+		c := &cases[i]
+		if w.config == "" || c.Sequence != nil {
+			continue
+		}
+		if c.Config != "" && c.Config != w.config {
+			replaced++
+		}
+		c.Config = w.config
+	}
+	if replaced > 0 {
+		sh.Notef("kvnode: the handler configuration of the command line replaces that of %d of %d cases", replaced, len(cases))
+	}
 }
 
 // readFixtures reads the named file, or the one next to the module if there is one.
@@ -222,6 +250,9 @@ func (sh *commands) pluginTest(c *cli.Context) error {
 		sh.Notef("kvnode: the fixtures are an empty list: nothing is tested")
 	}
 	return sh.load(c.Context, w, true, func(m *plugins.Module) error {
+		if err := m.CheckConfig(c.Context, []byte(w.config)); err != nil {
+			return err
+		}
 		results, err := fixture.Run(c.Context, w.resolver(m), w.cases)
 		if err != nil {
 			return fmt.Errorf("run the fixtures: %w", err)
@@ -242,6 +273,9 @@ func fillResults(w *shell.TableWriter, results []fixture.Result) {
 		switch {
 		case r.Passed:
 			w.Row("ok", r.Case, fmt.Sprintf("fuel %d", r.Fuel))
+			if r.Got != nil && r.Got.Overlaps != nil {
+				writeBlock(w, "overlaps "+shell.Truncate(fixture.DescribeOverlaps(r.Got.Overlaps, r.Got.NumOverlaps)))
+			}
 		case r.Trap != "":
 			w.Row("TRAP", r.Case, fmt.Sprintf("fuel %d", r.Fuel))
 			writeBlock(w, r.Trap)
@@ -279,11 +313,12 @@ func (sh *commands) pluginCheck(c *cli.Context) error {
 	if c.Int("runs") < 1 {
 		return shell.Usagef("--runs %d: use at least 1", c.Int("runs"))
 	}
-	config := check.Config{Limits: w.limits, Merge: w.merge, Fixtures: w.cases, Runs: c.Int("runs"), Seed: c.Uint64("seed")}
+	config := check.Config{Limits: w.limits, Merge: w.merge, HandlerConfig: w.config, Fixtures: w.cases, Runs: c.Int("runs"), Seed: c.Uint64("seed")}
 	if file := c.String("recorded"); file != "" {
 		if config.Recorded, err = fixture.ReadFile(file); err != nil {
 			return fmt.Errorf("read the recorded conflicts: %w", err)
 		}
+		sh.applyConfig(w, config.Recorded)
 	}
 	if len(config.Fixtures)+len(config.Recorded) == 0 {
 		sh.Notef("kvnode: there are no fixtures, so arbitrary values are used: create fixtures.json next to the module")
@@ -333,12 +368,21 @@ func fillReport(w *shell.TableWriter, report check.Report) {
 			state = "BROKEN"
 		}
 		w.Row(l.Name, kind, state, l.Count, l.Rule)
-		for _, text := range []string{l.Problem, l.Note, example(l.Counterexample)} {
+		for _, text := range []string{l.Problem, l.Note, fuelNeed(report, l), example(l.Counterexample)} {
 			for line := range strings.Lines(text) {
 				w.Row("", "", "", "", "  "+strings.TrimSuffix(line, "\n"))
 			}
 		}
 	}
+}
+
+// fuelNeed returns, for the property about large values, how much fuel per byte the handler needs.
+func fuelNeed(report check.Report, l check.Property) string {
+	if l.Name != "scale" || report.FuelPerByte == 0 {
+		return ""
+	}
+	return fmt.Sprintf("fuel per byte: it needs %d for two values of %d KiB; --fuel-per-byte is %d",
+		report.FuelPerByte, report.ValueBytes>>10, report.Limits.FuelPerByte)
 }
 
 // maxExample limits the length of a counterexample in a table. JSON output has no limit.
@@ -384,7 +428,7 @@ func (sh *commands) pluginBench(c *cli.Context) error {
 		return shell.Usagef("--time %s --workers %d: use a positive duration, and 0 or more workers", c.Duration("time"), c.Int("workers"))
 	}
 	f, err := gauge.Measure(c.Context, w.module, gauge.Config{
-		Limits: w.limits, Merge: w.merge, Cases: w.cases, Time: c.Duration("time"), Workers: c.Int("workers"),
+		Limits: w.limits, Merge: w.merge, HandlerConfig: w.config, Cases: w.cases, Time: c.Duration("time"), Workers: c.Int("workers"),
 	})
 	if err != nil {
 		return fmt.Errorf("measure %s: %w", shell.Quoted(w.file), err)

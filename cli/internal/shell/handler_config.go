@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/kvnode/kvnode/input"
 	"github.com/kvnode/kvnode/plugins"
 )
 
@@ -21,13 +23,13 @@ const (
 // [Shell.HandlerConfig].
 func WithHandlerConfigFlags(flags ...cli.Flag) []cli.Flag {
 	return append(flags,
-		&cli.StringFlag{Name: HandlerConfigName, Usage: "configuration `TEXT` for the handler, at most 16 KiB; '' means none"},
+		&cli.StringFlag{Name: HandlerConfigName, Usage: "configuration `TEXT` for the handler, at most 16 KiB"},
 		&cli.StringFlag{Name: HandlerConfigFileName, Usage: "read the handler's configuration from `FILE`, or from stdin for '-'"},
 	)
 }
 
 // HandlerConfig returns the handler configuration that the command line gives, and whether it gives
-// one. A configuration that is given may be empty.
+// one. It rejects an empty one, which could erase a table's configuration by accident.
 func (sh *Shell) HandlerConfig(c *cli.Context) (config string, isSet bool, err error) {
 	switch hasText, hasFile := c.IsSet(HandlerConfigName), c.IsSet(HandlerConfigFileName); {
 	case hasText && hasFile:
@@ -42,6 +44,8 @@ func (sh *Shell) HandlerConfig(c *cli.Context) (config string, isSet bool, err e
 		return "", false, nil
 	}
 	switch {
+	case config == "":
+		return "", false, Usagef("the handler configuration is empty: give one, or omit the flag")
 	case len(config) > plugins.MaxConfigBytes:
 		return "", false, Usagef("the handler configuration has more than %d bytes: shorten it", plugins.MaxConfigBytes)
 	case !utf8.ValidString(config):
@@ -50,12 +54,11 @@ func (sh *Shell) HandlerConfig(c *cli.Context) (config string, isSet bool, err e
 	return config, true, nil
 }
 
-// readHandlerConfig reads the configuration's file, up to one byte beyond the limit.
+// readHandlerConfig reads the configuration's file, or enough of it to exceed the limit. It converts
+// the encoding and the line ends, so that the same text is the same configuration on every system.
 func (sh *Shell) readHandlerConfig(c *cli.Context) (string, error) {
 	var r io.Reader
 	switch name := c.String(HandlerConfigFileName); name {
-	case "":
-		return "", EmptyFlag(HandlerConfigFileName)
 	case "-":
 		r = Interruptible(c.Context, sh.Stdin)
 	default:
@@ -66,9 +69,9 @@ func (sh *Shell) readHandlerConfig(c *cli.Context) (string, error) {
 		defer func() { _ = file.Close() }() // it was only read
 		r = file
 	}
-	config, err := io.ReadAll(io.LimitReader(r, plugins.MaxConfigBytes+1))
+	config, err := io.ReadAll(io.LimitReader(input.NewReader(r), 2*plugins.MaxConfigBytes+1))
 	if err != nil {
 		return "", fmt.Errorf("read the handler configuration: %w", err)
 	}
-	return string(config), nil
+	return strings.ReplaceAll(string(config), "\r\n", "\n"), nil
 }
