@@ -65,7 +65,7 @@ func TestAFrameThatDoesNotFitIsAnErrorAndNotATrap(t *testing.T) {
 	in := framed("k", 3<<20) // its buffer has 4 MiB
 	for perByte, want := range map[uint64]plugins.Kind{0: plugins.Failed, 1: plugins.Failed, 2: plugins.Set} {
 		m := load(t, plugintest.Module(t, "greedy"), plugins.Limits{MemoryBytes: 1 << 20, MemoryPerByte: perByte})
-		require.Equal(t, want, resolve(t, m, in).Kind, perByte)
+		require.Equal(t, want, resolve(t, m, in).Kind, "%d per byte", perByte)
 	}
 }
 
