@@ -35,7 +35,7 @@ type editWorkload struct {
 }
 
 // newEditWorkload leaves out the documents if the run has a content table. Such a run has many short
-// episodes and loses disks, and would spend half its time compiling json-merge.
+// episodes and loses disks.
 func newEditWorkload(r *run) *editWorkload {
 	handlers := map[string]string{editcheck.Sums: sumhandler.Name}
 	if !r.o.Content {
@@ -65,7 +65,7 @@ func (w *editWorkload) createTables(ctx context.Context, api *rest.Client) error
 }
 
 // warmUp creates a conflict in the table of documents. The nodes then converge only once they have all
-// compiled json-merge, which takes seconds and would otherwise stall the editors of the first episode.
+// compiled json-merge, which would otherwise delay the editors of the first episode.
 func warmUp(ctx context.Context, api *rest.Client) error {
 	const key = "warm-up"
 	absent, err := api.Get(ctx, editcheck.Documents, key)

@@ -32,6 +32,15 @@ class Merges(Scenario):
         tables = [self.new_table(handler="json-merge", merge=merge) for merge in (None, "siblings", "three-way")]
         self.assertEqual([table.info()["active"]["merge"] for table in tables], ["three-way", "siblings", "three-way"])
 
+    def test_handler_configuration_is_applied(self):
+        rules = '{"/n":"sum"}'
+        table = self.new_table(handler="json-merge", handler_config=rules)
+        self.assertEqual(table.info()["active"]["config"], rules)
+        context = table.put("k", '{"n":10}').context
+        for _ in range(2):
+            table.put("k", '{"n":11}', context=context)
+        self.assertEqual(table.get("k").json(), {"n": 12})
+
     def test_equal_concurrent_edits_count_in_every_round(self):
         table = self.new_table(handler="sum")
         other = self.connect(self.nodes[1].address).table(table.name)

@@ -38,10 +38,41 @@ func TestAModuleIsThreeWayIfItExportsTheMarkerFunction(t *testing.T) {
 	}
 }
 
-func TestJSONMergeIsTheOnlyThreeWayBuiltin(t *testing.T) {
+func TestOnlyTheBuiltinsForDocumentsAreThreeWay(t *testing.T) {
 	for _, name := range BuiltinNames() {
 		h, ok := Builtin(name)
 		require.True(t, ok, name)
-		require.Equal(t, name == "json-merge", h.ThreeWay, name)
+		require.Equal(t, name == "json-merge" || name == "text-merge", h.ThreeWay, name)
 	}
+}
+
+func TestLoadedHandlerGetsItsConfigurationAndReportsOverlaps(t *testing.T) {
+	host, err := plugins.NewHost(plugins.Config{})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, host.Close(context.Background())) })
+	r := Resolver{Host: host}
+	loaded, err := r.Load(t.Context(), examples.JSONMerge(), r.Defaults())
+	require.NoError(t, err)
+	configurable, ok := loaded.(engine.ConfigurableHandler)
+	require.True(t, ok)
+	require.ErrorIs(t, configurable.CheckConfig(t.Context(), "["), engine.ErrBadOption)
+
+	versions := []replica.Version{{Value: []byte(`{"a":2,"b":2}`), Stamp: 1}, {Value: []byte(`{"a":3,"b":3}`), Stamp: 2}}
+	v, err := configurable.WithConfig(`{"/a":"sum"}`).Judge(t.Context(), "k", versions, &replica.Version{Value: []byte(`{"a":1,"b":1}`)})
+	require.NoError(t, err)
+	require.JSONEq(t, `{"a":4,"b":3}`, string(v.Value))
+	require.Equal(t, []string{"/b"}, v.Overlaps)
+	require.Equal(t, 1, v.NumOverlaps)
+}
+
+func TestCheckReportsTheFuelOfTheInitialization(t *testing.T) {
+	host, err := plugins.NewHost(plugins.Config{})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, host.Close(context.Background())) })
+	want, err := host.Check(t.Context(), examples.PNCounter(), plugins.Limits{})
+	require.NoError(t, err)
+	require.NotZero(t, want.InitFuel)
+	got, err := Resolver{Host: host}.Check(t.Context(), examples.PNCounter(), engine.Limits{})
+	require.NoError(t, err)
+	require.Equal(t, want.InitFuel, got.InitFuel)
 }

@@ -53,10 +53,11 @@ func (h Handler) Report() []byte {
 func All() []Handler {
 	return []Handler{
 		{Name: "counter", Example: "pncounter", module: examples.PNCounter, About: "lines `NAME PLUS MINUS`, whose larger numbers stay; a plain number restarts the count"},
-		{Name: "json-merge", Example: "document", module: examples.Document, Fuel: 100_000_000, ThreeWay: true, About: "JSON documents, merged field by field against the version that all sides overwrote"},
+		{Name: "json-merge", Example: "jsonmerge", module: examples.JSONMerge, ThreeWay: true, About: "JSON documents, merged member by member and element by element, with optional rules"},
 		{Name: "lww", Example: "newest", module: examples.Newest, About: "the newest version wins, also when it is a delete"},
 		{Name: "max", Example: "max", module: examples.Max, About: "the greatest decimal number wins"},
 		{Name: "set-union", Example: "union", module: examples.Union, About: "the distinct lines of all versions, sorted"},
+		{Name: "text-merge", Example: "textmerge", module: examples.TextMerge, ThreeWay: true, About: "text, merged line by line"},
 	}
 }
 

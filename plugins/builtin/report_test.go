@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/builtin"
@@ -40,9 +39,6 @@ func TestTheReportsOfTheBuiltinsAreWhatACheckFinds(t *testing.T) {
 			require.NoError(t, json.Unmarshal(raw, &report))
 			_, err = engine.ReadCheck(raw, report.SHA256)
 			require.NoError(t, err, "nodes accept it")
-			if h.Name == testsize.Pick("json-merge", "") {
-				t.Skip("checking a module written in Go takes seconds; set KVNODE_FULL_TESTS=1")
-			}
 			found := examine(t, h, fixtures, report.Time)
 			const hint = "run go test ./plugins/builtin -rewrite"
 			require.Len(t, report.Laws, len(found.Laws), hint)

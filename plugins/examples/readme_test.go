@@ -98,10 +98,12 @@ func TestExamplesBreakThePropertiesThatTheReadmeNamesAndNoOther(t *testing.T) {
 			module := moduleToCheck(t, name)
 			cases, err := fixture.ReadFile(filepath.Join(name, "fixtures.json"))
 			require.NoError(t, err)
-			handler, _ := builtin.Find(r.builtin)
-			c := check.Config{Limits: plugins.Limits{Fuel: handler.Fuel}, Fixtures: cases, Runs: 100, Seed: 1}
-			if handler.ThreeWay {
-				c.Merge = kv.MergeThreeWay
+			c := check.Config{Fixtures: cases, Runs: 100, Seed: 1}
+			if name == "document" { // as its README says
+				c.Limits.Fuel, c.Merge = 100_000_000, kv.MergeThreeWay
+			}
+			if r.builtin != "" {
+				c.Limits = plugins.Limits{FuelPerByte: plugins.DefaultFuelPerByte, MemoryPerByte: plugins.DefaultMemoryPerByte}
 			}
 			report, err := check.Run(t.Context(), module, c)
 			require.NoError(t, err)
