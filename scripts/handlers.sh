@@ -12,6 +12,7 @@ find plugins -name '*.zig' -exec "$(plugins/sdk/zig/zig.sh)" fmt --check {} +
 echo "==> the SDKs"
 plugins/sdk/c/test.sh plugins/sdk/c/helpers_test.c
 plugins/sdk/c/test.sh plugins/sdk/c/config_test.c
+plugins/sdk/c/test.sh plugins/sdk/c/config_test.cpp
 plugins/sdk/c/test.sh plugins/sdk/c/function_test.c
 plugins/sdk/c/test.sh plugins/sdk/c/function_test.cpp
 plugins/sdk/rust/test.sh plugins/sdk/rust

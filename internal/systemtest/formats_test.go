@@ -2,6 +2,8 @@ package systemtest_test
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"flag"
 	"os"
 	"path/filepath"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/plugins/builtin"
 	"github.com/kvnode/kvnode/plugins/examples"
 )
 
@@ -84,7 +87,9 @@ func TestStoresOfAllFormatsOpen(t *testing.T) {
 			require.NotNil(t, info.Active)
 			module, err := n.ExportPlugin(t.Context(), "max-file")
 			require.NoError(t, err)
-			require.Equal(t, examples.Max(), module)
+			sum := sha256.Sum256(module)
+			handler, _ := builtin.Find("max")
+			require.Contains(t, handler.Hashes(), hex.EncodeToString(sum[:]), "the module of max that the store's release had")
 			if filepath.Base(format) == "1" {
 				return // this format has no expiry
 			}

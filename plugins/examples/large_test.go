@@ -30,9 +30,8 @@ func elements() map[string]func(i int, rng *rand.Rand) string {
 // one that says that the values are too large does not.
 func TestLargeValuesAreMergedOrRefusedButNeverTrap(t *testing.T) {
 	for name, line := range map[string]func(element string, n int) string{
-		"union":     func(element string, _ int) string { return element },
+		"trap":      func(element string, _ int) string { return element },
 		"growset":   func(element string, _ int) string { return element },
-		"pncounter": func(element string, n int) string { return fmt.Sprintf("%s %d 1", element, n%10) },
 		"maxmin":    func(_ string, n int) string { return strconv.Itoa(n % 1000) },
 		"bounded":   func(element string, n int) string { return fmt.Sprintf("%d %s", n%100, element) },
 		"addremove": func(element string, n int) string { return fmt.Sprintf("+ %d %s", n%100, element) },

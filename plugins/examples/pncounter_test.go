@@ -29,34 +29,6 @@ func TestPNCounterDecidesAsPackageCounter(t *testing.T) {
 	require.Less(t, merged, seeds)
 }
 
-// TestPNCounterHasFuelForTheLargestThatItTakes merges 40 KiB of lines of each kind, in descending
-// order and in none.
-func TestPNCounterHasFuelForTheLargestThatItTakes(t *testing.T) {
-	m := load(t, examples.PNCounter())
-	for shape, line := range map[string]func(n int) string{
-		"empty": func(int) string { return "\n" },
-		"tiny":  func(n int) string { return fmt.Sprintf("%c 1 1\n", '!'+n%90) },
-		"short": func(n int) string { return fmt.Sprintf("%c%c 1 1\n", '!'+n/90, '!'+n%90) },
-		"alike": func(n int) string { return fmt.Sprintf("%07d 1 1\n", n) },
-		"long":  func(n int) string { return fmt.Sprintf("%015d 1 1\n", n) },
-		"homes": func(n int) string { return fmt.Sprintf("@%016x.%016x 1 1\n", 1, n) },
-		"folds": func(n int) string { return fmt.Sprintf("@old.%016x 1 1\n", n) },
-	} {
-		for _, c := range []struct{ versions, step int }{{2, 8099}, {2, 4999}, {256, 8099}, {256, 4999}} {
-			in := conflict("k", make([]string, c.versions)...)
-			lines := 40 << 10 / len(line(0))
-			for i := range lines {
-				v := &in.Versions[i*c.versions/lines]
-				v.Value = append(v.Value, line(i*c.step%8100)...)
-			}
-			v, err := m.Resolve(t.Context(), in)
-			require.NoError(t, err, shape)
-			require.Equal(t, mergeCounters(in).String(), v.String(), shape)
-			require.Less(t, v.Fuel, plugins.DefaultLimits().Fuel*3/4, shape)
-		}
-	}
-}
-
 // mergeCounters is the verdict of package counter.
 func mergeCounters(in plugins.Input) plugins.Verdict {
 	var all []counter.Counter

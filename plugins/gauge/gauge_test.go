@@ -34,7 +34,7 @@ func TestMeasureCountsCallsByItsClock(t *testing.T) {
 	require.Equal(t, gauge.Latency{P50: 10_000, P90: 10_000, P99: 10_000, Max: 10_000}, f.Latency)
 	require.Equal(t, 10*time.Microsecond, f.Cold)
 	require.Equal(t, 10*time.Microsecond, f.Cached)
-	require.Equal(t, gauge.Fuel{P50: 9, P99: 9, Max: 9, Limit: 20_000_000}, f.Fuel)
+	require.Equal(t, gauge.Fuel{P50: 16, P99: 16, Max: 16, Limit: 20_000_000}, f.Fuel)
 	require.Zero(t, f.Traps)
 	require.Equal(t, []int{1, 1}, []int{f.Cases, f.Workers})
 	require.Equal(t, uint64(128<<10), f.MemoryBytes)

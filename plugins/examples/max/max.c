@@ -2,6 +2,8 @@
 // nothing.
 #include "kvnode.h"
 
+enum { MAX_BYTES = 32 << 20 };
+
 // A number is its sign, the digits before the point without leading zeros, and those behind it without trailing ones.
 struct number {
 	int negative;
@@ -56,6 +58,7 @@ static int less(const struct number *a, const struct number *b) {
 }
 
 int32_t kv_handle(struct kv_frame *f) {
+	if (kv_size(f) > MAX_BYTES) return kv_fail(f, "the values have more than 32 MiB in all: resolve the conflict by hand");
 	struct number best, next;
 	uint32_t picked = f->n;
 	for (uint32_t i = 0; i < f->n; i++) {

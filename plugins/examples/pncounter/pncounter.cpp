@@ -26,8 +26,8 @@ static bool parse(Bytes text, Line &line) {
 	return !line.name.empty() && plus.number(line.plus) && text.number(line.minus);
 }
 
-// The most that all versions together may have: three quarters of a call's default fuel are enough for that.
-constexpr uint32_t max_bytes = 40 << 10;
+// The most that the versions and their base may have together.
+constexpr uint32_t max_bytes = 32 << 20;
 
 // The shortest line, with its end.
 constexpr uint32_t min_line = sizeof "a 0 0\n" - 1;
@@ -179,9 +179,8 @@ static void write(List<Line> &lines, const Side &folder, Buffer &out) {
 static Verdict no_memory() { return kvnode::error("the lines do not fit in memory"); }
 
 static Verdict merge(const Conflict &c) {
-	uint32_t bytes = 0;
-	for (uint32_t i = 0; i < c.size(); i++) bytes += c[i].value().size;
-	if (bytes > max_bytes) return kvnode::error("the versions have more than 40 KiB");
+	uint32_t bytes = c.value_bytes();
+	if (bytes > max_bytes) return kvnode::error("the values have more than 32 MiB in all: resolve the conflict by hand");
 	List<Side> sides(c.size());
 	List<uint8_t> names(c.size() * mark_bytes);
 	List<Line> all(bytes / min_line + c.size());

@@ -21,12 +21,10 @@ int main() {
 	kv_expect("set @0000000000000002.000000000000000b 5 0\n@old.0000000000000001 3 0\n",
 	          kv_conflict("k", "@0000000000000001.000000000000000a 3 0\n@0000000000000002.000000000000000b 5 0\n",
 	                      "@0000000000000002.000000000000000b 4 0\n@old.0000000000000001 3 0\n"));
-	// What would take too much fuel is refused.
-	static char long_name[max_bytes / 2 - 4 + 5];
-	memset(long_name, 'x', max_bytes / 2 - 4);
-	memcpy(long_name + max_bytes / 2 - 4, " 1 1", 5);
-	kv_expect("error the versions have more than 40 KiB", kv_conflict("k", long_name, long_name, "\n"));
-	kv_expect("error a line is not a name and two numbers", kv_conflict("k", long_name, long_name + 1, "x"));
+	// Too much is refused before it is read.
+	kv_frame *large = kv_conflict("k", "", "a 1 1");
+	large->version[0].value_len = max_bytes - 4;
+	kv_expect("error the values have more than 32 MiB in all: resolve the conflict by hand", large);
 	// A delete has counted nothing.
 	kv_expect("set ada 3 2\n", kv_deleted(kv_conflict("k", "ada 3 2", ""), 1));
 	const char *const bad[] = {" ",    "-",        "9223372036854775808",       "ada", "ada 1", "ada 1 ", "ada 1 2 3",

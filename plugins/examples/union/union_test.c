@@ -19,10 +19,9 @@ static char *set_to(const char *text) {
 int main(void) {
 	kv_expect(set_to(lines(2000, 1)), kv_conflict("k", lines(2000, 977), lines(1000, 1)));
 	kv_expect("set b\nc\nd", kv_conflict("k", "d", "c", "b", "c", "d"));
-	// Sorted lines are few steps, others are refused before they take too much fuel.
 	kv_expect(set_to(lines(12000, 1)), kv_conflict("k", lines(12000, 1), lines(12000, 1)));
-	kv_expect("error the versions have too many lines that are not sorted", kv_conflict("k", lines(12000, 7001), lines(12000, 5003)));
-	kv_expect("error the versions have more than 192 KiB", kv_conflict("k", lines(12500, 1), lines(12500, 1)));
+	kv_expect(set_to(lines(50000, 1)), kv_conflict("k", lines(50000, 7001), lines(50000, 5003)));
+	kv_expect("set 1234567\n12345678\n123456780\n123456789", kv_conflict("k", "123456789\n12345678", "123456780\n1234567\n123456789"));
 	kv_expect("set apple\npear\nplum", kv_conflict("k", "pear\napple", "plum\npear\n"));
 	kv_expect("set a\naa\nab\nb", kv_conflict("k", "b\nab\na", "aa\n\n\nb", "a"));
 	kv_expect("set ", kv_conflict("k", "", "\n"));

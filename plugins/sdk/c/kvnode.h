@@ -88,6 +88,13 @@ int32_t kv_check_config(struct kv_frame *f);
 // merges three ways decides where that makes no difference, and else returns kv_fail.
 static inline const struct kv_version *kv_base(const struct kv_frame *f) { return f->has_base ? &f->version[f->n] : 0; }
 
+// kv_size returns how many bytes the values of the versions and of the base have together.
+static inline uint32_t kv_size(const struct kv_frame *f) {
+	uint32_t bytes = 0;
+	for (uint32_t i = 0; i < f->n + f->has_base; i++) bytes += f->version[i].value_len;
+	return bytes;
+}
+
 // kv_expires returns when this version expires, in Unix milliseconds; 0 for never, as with every delete and base.
 static inline uint64_t kv_expires(const struct kv_version *v) { return v->expires_ptr ? *v->expires_ptr : 0; }
 

@@ -92,6 +92,15 @@ public:
 	// frame_bytes is the size of the whole input: whatever is made of its bytes, each once, is not longer.
 	uint32_t frame_bytes() const { return f_->size; }
 
+	// value_bytes is how many bytes the values of the versions and of the base have together.
+	uint32_t value_bytes() const { return kv_size(f_); }
+
+	// config is the table's handler configuration, which is empty if it has none. See KVNODE_CHECK_CONFIG.
+	Bytes config() const { return Bytes(f_->arg, f_->arg_len); }
+
+	// overlap reports that the handler had to choose between changes at a place. It counts only with the verdict set; kv_overlap has the details.
+	void overlap(Bytes place) const { kv_overlap(const_cast<kv_frame *>(f_), place.data, place.size); }
+
 private:
 	const kv_frame *f_;
 };
@@ -114,10 +123,11 @@ inline Verdict pick(uint32_t i) { return {3, i, {}}; }
 // The handler cannot decide, and says why: all versions stay.
 inline Verdict error(Bytes text) { return {-1, 0, text}; }
 
-// answer writes a verdict into the frame.
+// answer writes a verdict into the frame. With set, reply and aux keep the overlaps.
 inline int32_t answer(kv_frame *f, const Verdict &v) {
-	f->out = f->reply = const_cast<uint8_t *>(v.bytes.data);
-	f->out_len = f->reply_len = v.bytes.size;
+	if (v.status == 1) return kv_set(f, const_cast<uint8_t *>(v.bytes.data), v.bytes.size);
+	f->reply = const_cast<uint8_t *>(v.bytes.data);
+	f->reply_len = v.bytes.size;
 	f->aux = v.index;
 	return v.status;
 }
@@ -148,37 +158,24 @@ public:
 		return true;
 	}
 
-	// sort orders the list by less, equal values as they stood; false when there is no memory for it. What handlers have written is often sorted
-	// already: ascending runs are merged, and a list of one run takes n calls of less.
+	// sort orders the list by less, and keeps the order of equal values; false when there is no memory for it. It takes up to n log n calls of less,
+	// and n for a list that is sorted already, as what handlers have written often is.
 	template <typename Less> bool sort(Less less) {
-		List spare(size_);
-		if (!spare) return false;
-		spare.size_ = size_;
-		for (uint32_t runs = 2; runs > 1;) {
-			runs = merge_runs(spare.at_, less);
-			T *t = at_;
-			at_ = spare.at_, spare.at_ = t;
-		}
-		room_ = size_;
-		return true;
+		List spare(size_ / 2);
+		if (spare) merge_sort(at_, size_, spare.at_, less);
+		return bool(spare);
 	}
 
 private:
-	// run returns where the ascending run that begins at i ends.
-	template <typename Less> uint32_t run(uint32_t i, Less less) const {
-		while (++i < size_ && !less(at_[i], at_[i - 1])) continue;
-		return i < size_ ? i : size_;
-	}
-
-	// merge_runs merges neighbouring runs into to, and returns how many runs that makes.
-	template <typename Less> uint32_t merge_runs(T *to, Less less) const {
-		uint32_t runs = 0;
-		for (uint32_t i = 0, end; i < size_; i = end, runs++) {
-			uint32_t middle = run(i, less), j = middle;
-			end = middle < size_ ? run(middle, less) : size_;
-			for (uint32_t at = i, k = i; at < end; at++) to[at] = j == end || (k < middle && !less(at_[j], at_[k])) ? at_[k++] : at_[j++];
-		}
-		return runs;
+	// merge_sort sorts n values. spare has room for half of them.
+	template <typename Less> static void merge_sort(T *values, uint32_t n, T *spare, Less &less) {
+		if (n < 2) return;
+		T *right = values + n / 2, *end = values + n;
+		merge_sort(values, n / 2, spare, less);
+		merge_sort(right, n - n / 2, spare, less);
+		if (!less(*right, right[-1])) return;
+		__builtin_memcpy(spare, values, n / 2 * sizeof(T));
+		for (T *left = spare, *left_end = spare + n / 2; left < left_end;) *values++ = right < end && less(*right, *left) ? *right++ : *left++;
 	}
 
 	T *at_;
@@ -218,5 +215,14 @@ private:
 // KVNODE_HANDLER makes a function from Conflict to Verdict the handler of this module. A module has it once.
 #define KVNODE_HANDLER(function)                                                                                                                     \
 	extern "C" int32_t kv_handle(kv_frame *f) { return kvnode::answer(f, function(kvnode::Conflict(f))); }
+
+// KVNODE_CHECK_CONFIG lets tables configure the handler. The node calls a function from Bytes to Bytes before it accepts a configuration. The
+// function returns the reason for refusing it, or no bytes to accept it.
+#define KVNODE_CHECK_CONFIG(function)                                                                                                                \
+	static int32_t kvnode_check_config(kv_frame *f) {                                                                                                \
+		kvnode::Bytes reason = function(kvnode::Conflict(f).config());                                                                               \
+		return reason.empty() ? 0 : kvnode::answer(f, kvnode::error(reason));                                                                        \
+	}                                                                                                                                                \
+	KV_CHECK_CONFIG(kvnode_check_config)
 
 #endif

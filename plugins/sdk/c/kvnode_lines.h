@@ -12,7 +12,8 @@
 #include "kvnode.h"
 
 // The most that all versions together may have, and the most steps for sorting, of a line or 32 bytes each. Three quarters of a call's default fuel
-// are enough for that: a handler that gives up says why, one that runs out of fuel is a trap.
+// are enough for that: a handler that gives up says why, one that runs out of fuel is a trap. plugins/examples/union relies on the fuel per
+// input byte instead, and sorts 32 MiB.
 enum { KV_LINES_BYTES = 192 << 10, KV_LINES_STEPS = 100000 };
 
 struct kv_line {
