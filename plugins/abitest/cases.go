@@ -24,6 +24,8 @@ type testCase struct {
 	// without is the answer of a probe whose SDK omits the optional feature under test. It is nil
 	// if the feature is required.
 	without []byte
+	// lacks, if set, recognises the other answers of a probe without that feature.
+	lacks func(plugins.Verdict) bool
 	// logs is what has to arrive in the log.
 	logs string
 }
@@ -55,7 +57,8 @@ func cases() []testCase {
 	all = append(all, numberCases()...)
 	all = append(all, baseCases()...)
 	all = append(all, expiryCases()...)
-	return append(all, frameCases()...)
+	all = append(all, frameCases()...)
+	return append(all, overlapCases()...)
 }
 
 // verdictCases ask for each verdict.
@@ -78,12 +81,7 @@ func verdictCases() []testCase {
 		set("text", "plum"), set("nothing", ""), set("a colon", "a:b"), set("every byte", string(everyByte())),
 		{name: "error: text", in: two("error:not a cart"), want: plugins.Verdict{Kind: plugins.Failed, Message: "not a cart"}},
 		{name: "error: UTF-8", in: two("error:käse 🧀"), want: plugins.Verdict{Kind: plugins.Failed, Message: "käse 🧀"}},
-		{
-			name: "error: unknown command", in: two("dance"), want: plugins.Verdict{Kind: plugins.Failed, Message: "unknown command"},
-			like: func(v plugins.Verdict) bool {
-				return failed(v) && bytes.HasPrefix([]byte(v.Message), []byte("unknown command"))
-			},
-		},
+		{name: "error: unknown command", in: two("dance"), want: plugins.Verdict{Kind: plugins.Failed, Message: "unknown command"}, like: isUnknown},
 		{name: "log", in: two("log:pears are out"), want: plugins.Verdict{Kind: plugins.Keep}, logs: "pears are out"},
 		{name: "trap", in: two("trap"), mustTrap: true},
 		{name: "keep: after a trap", in: two("keep"), want: plugins.Verdict{Kind: plugins.Keep}},
@@ -207,6 +205,14 @@ func frameCases() []testCase {
 		{name: "keep: a frame of more than a MiB", in: keep, want: plugins.Verdict{Kind: plugins.Keep}},
 		echo("a small frame after a large one", two("echo:after")),
 	}
+}
+
+// memoryCase needs more memory than a call has without the limit per input byte, both for its frame
+// and for its answer.
+func memoryCase() testCase {
+	c := echo("a frame of 9 MiB", sized("echo", 9<<20))
+	c.lacks = func(v plugins.Verdict) bool { return v.Kind == plugins.Failed }
+	return c
 }
 
 // sized is a conflict whose frame has size bytes, rounded up to a multiple of 8, or some more when

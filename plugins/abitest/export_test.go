@@ -17,7 +17,7 @@ type (
 // corrupt its input or output.
 func RunThrough(ctx context.Context, module []byte, between func(Resolver) Resolver) (Report, error) {
 	return run(ctx, module, func(probe, seeds *plugins.Module, log *logLines) ([]Check, error) {
-		return (&suite{probe: between(probe), seeds: seeds, log: log}).run(ctx)
+		return (&suite{probe: between(probe), seeds: seeds, log: log}).run(ctx, cases())
 	})
 }
 

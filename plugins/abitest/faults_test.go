@@ -118,6 +118,14 @@ func TestEveryFaultIsFound(t *testing.T) {
 			return len(in.Versions[0].Value) > 65536-64-64-8-8
 		}, plugins.Verdict{Kind: plugins.Failed, Message: "the handler has no room"}),
 		"echo: a small frame after a large one": answer(key("echo:after"), plugins.Verdict{Kind: plugins.Set}),
+		"overlaps: places": {out: func(_ plugins.Input, v plugins.Verdict, err error) (plugins.Verdict, error) {
+			v.Overlaps = nil
+			return v, err
+		}},
+		"overlaps: a list of exactly 4 KiB": {out: func(_ plugins.Input, v plugins.Verdict, err error) (plugins.Verdict, error) {
+			v.NumOverlaps = len(v.Overlaps)
+			return v, err
+		}},
 		"set: every byte": {out: func(in plugins.Input, v plugins.Verdict, err error) (plugins.Verdict, error) {
 			if calls++; bytes.ContainsRune(in.Key, 0) {
 				v.Fuel += calls
@@ -164,11 +172,13 @@ func TestAProbeNeedNotTellThatAKeyIsNew(t *testing.T) {
 	require.Contains(t, report.String(), " ok, 1 unsupported, 0 failed\n")
 }
 
-func TestAProbeNeedNotTellWhenVersionsExpire(t *testing.T) {
+func TestAProbeMayLackExpiryOverlapsAndConfiguration(t *testing.T) {
 	report, err := abitest.Run(t.Context(), readGolden(t, "probe/c.wasm"))
 	require.NoError(t, err)
 	require.Empty(t, report.Failed())
 	require.Contains(t, report.String(), "unsupported  echo: versions that expire\n")
+	require.Contains(t, report.String(), "unsupported  overlaps: places\n")
+	require.Contains(t, report.String(), "unsupported  config\n")
 }
 
 func TestTheKitSaysWhyItCannotLoadAModule(t *testing.T) {

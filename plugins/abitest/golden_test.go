@@ -83,6 +83,7 @@ func decidesAsItDid(t *testing.T, name string) {
 		in := c.Input()
 		v, err := m.Resolve(t.Context(), in)
 		require.NoError(t, err, c.Name)
+		require.Zero(t, v.NumOverlaps, "%s: some of these modules leave things in aux and reply", c.Name)
 		in.New = in.Base == nil
 		created, err := m.Resolve(t.Context(), in)
 		require.NoError(t, err, c.Name)

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
+	"fmt"
 	"io"
 	"os"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -48,6 +50,43 @@ func TestWhatJavaScriptThrowsIsTheHandlersError(t *testing.T) {
 		require.NoError(t, err, "%s %.40s", c.key, c.value)
 		require.True(t, strings.HasPrefix(v.String(), c.want), "%s %.40s: %.200s", c.key, c.value, v)
 	}
+}
+
+// TestJavaScriptHasTheGlobalsThatLibrariesNeed uses them in calls, and while the module is loaded.
+func TestJavaScriptHasTheGlobalsThatLibrariesNeed(t *testing.T) {
+	m := loadModule(t, javaScript(t))
+	ask := func(key, value string) plugins.Verdict {
+		v, err := m.Resolve(t.Context(), versions(key, value, "b"))
+		require.NoError(t, err, key)
+		return v
+	}
+	require.Equal(t, splitMix(0), string(ask("js:loaded", "").Value))
+	for _, value := range []string{"a", "b"} {
+		text, drawn, _ := strings.Cut(string(ask("js:random", value).Value), " ")
+		seed, err := strconv.ParseUint(text, 10, 64)
+		require.NoError(t, err)
+		require.Equal(t, splitMix(seed), drawn)
+	}
+	for value, want := range map[string]string{
+		"": "", "\ufeffkäse 🧀": "käse 🧀", "ä\xff\x00": "ä?\x00", "\xf0\x9f\xa7a🧀": "?a🧀", "\xed\xa0\x80": "???", "\xc0\x80": "??", "\xf4\x90\xe2\x82": "???",
+	} {
+		require.Equal(t, fmt.Sprintf("set %q", strings.ReplaceAll(want, "?", "\ufffd")), ask("js:decode", value).String())
+	}
+	require.Equal(t, "\ufeffa", string(ask("js:fatal", "\ufeffa").Value))
+	require.Equal(t, "TypeError: not UTF-8", ask("js:fatal", "a\xff").Message)
+	v := ask("js:overlap", "käse")
+	require.Equal(t, []string{"käse", "/ä"}, append([]string{string(v.Value)}, v.Overlaps...), "overlaps follow a string too")
+}
+
+// splitMix formats the first two numbers of SplitMix64.
+func splitMix(state uint64) string {
+	next := func() uint64 {
+		state += 0x9e3779b97f4a7c15
+		z := (state ^ state>>30) * 0xbf58476d1ce4e5b9
+		z = (z ^ z>>27) * 0x94d049bb133111eb
+		return z ^ z>>31
+	}
+	return fmt.Sprint(next(), next())
 }
 
 func TestJavaScriptOutOfMemoryIsATrap(t *testing.T) {

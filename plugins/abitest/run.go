@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 
 	"github.com/kvnode/kvnode/plugins"
@@ -21,17 +22,22 @@ var seedModule string
 // repeats is how often each call is made. All results must be equal.
 const repeats = 3
 
-// Run checks the probe in module, with a node's default limits. It returns an error if the host
+// Run checks the probe in module, with a node's default limits but for a larger output. It returns an error if the host
 // refuses the module (plugins.ErrModule, which says what to change) or cannot run it now. The
 // probe's own faults are in the Report.
 func Run(ctx context.Context, module []byte) (Report, error) {
 	return run(ctx, module, func(probe, seeds *plugins.Module, log *logLines) ([]Check, error) {
-		checks, err := (&suite{probe: probe, seeds: seeds, log: log}).run(ctx)
+		s := &suite{probe: probe, seeds: seeds, log: log}
+		checks, err := s.run(ctx, append(cases(), memoryCase()))
 		if err != nil {
 			return checks, err
 		}
-		more, err := checkFunctions(ctx, probe, log)
-		return append(checks, more...), err
+		configs, err := s.checkConfig(ctx, probe)
+		if err != nil {
+			return checks, err
+		}
+		functions, err := checkFunctions(ctx, probe, log)
+		return slices.Concat(checks, configs, functions), err
 	})
 }
 
@@ -43,11 +49,12 @@ func run(ctx context.Context, module []byte, check func(probe, seeds *plugins.Mo
 		return Report{}, err
 	}
 	defer func() { err = errors.Join(err, h.Close(context.WithoutCancel(ctx))) }()
-	seeds, err := h.Load(ctx, []byte(seedModule), plugins.Limits{})
+	limits := plugins.Limits{FuelPerByte: plugins.DefaultFuelPerByte, MemoryPerByte: plugins.DefaultMemoryPerByte, OutputBytes: 16 << 20}
+	seeds, err := h.Load(ctx, []byte(seedModule), limits)
 	if err != nil {
 		return Report{}, fmt.Errorf("load the kit's own module: %w", err)
 	}
-	probe, err := h.Load(ctx, module, plugins.Limits{})
+	probe, err := h.Load(ctx, module, limits)
 	if err != nil {
 		return Report{}, fmt.Errorf("load the probe: %w", err)
 	}
@@ -68,10 +75,10 @@ type suite struct {
 	log          *logLines
 }
 
-// run makes all checks. Its error is the host's or ctx's, never the probe's.
-func (s *suite) run(ctx context.Context) ([]Check, error) {
+// run makes the checks of some cases. Its error is the host's or ctx's, never the probe's.
+func (s *suite) run(ctx context.Context, all []testCase) ([]Check, error) {
 	var checks []Check
-	for _, c := range cases() {
+	for _, c := range all {
 		if c.echo {
 			seed, err := s.seed(ctx, c.in)
 			if err != nil {
@@ -143,6 +150,8 @@ func (s *suite) check(ctx context.Context, c testCase) (Check, error) {
 		check.Unsupported = true
 	case c.without != nil && first.verdict.Kind == plugins.Set && bytes.Equal(first.verdict.Value, c.without):
 		check.Unsupported = true
+	case c.lacks != nil && c.lacks(first.verdict):
+		check.Unsupported = true
 	case c.logs != "" && !strings.Contains(said, c.logs):
 		check.Failure = fmt.Sprintf("the log got %q, want %q", said, c.logs)
 	default:
@@ -193,9 +202,18 @@ func (c *testCase) compare(got outcome) string {
 	case c.like != nil && c.like(v):
 		return ""
 	case v.Kind == c.want.Kind && v.Index == c.want.Index && v.Message == c.want.Message && bytes.Equal(v.Value, c.want.Value):
-		return ""
+		return compareOverlaps(v, c.want)
 	}
 	return difference(got, outcome{verdict: c.want})
+}
+
+// compareOverlaps says what is wrong with the overlaps of a verdict, or returns "".
+func compareOverlaps(got, want plugins.Verdict) string {
+	if got.NumOverlaps == want.NumOverlaps && slices.Equal(got.Overlaps, want.Overlaps) {
+		return ""
+	}
+	return fmt.Sprintf("it reported %d overlaps and listed %d, %.100q, want %d and %d, %.100q",
+		got.NumOverlaps, len(got.Overlaps), strings.Join(got.Overlaps, "\n"), want.NumOverlaps, len(want.Overlaps), strings.Join(want.Overlaps, "\n"))
 }
 
 // difference describes the actual and expected outcomes. For long values it shows where they first

@@ -38,6 +38,8 @@ func TestCommittedModulesDoWhatTheirFixturesExpect(t *testing.T) {
 			results, err := fixture.Run(t.Context(), m, cases)
 			require.NoError(t, err)
 			require.Equal(t, slices.Contains([]string{"addremove", "cart", "growset", "jsonmerge", "people", "profile", "textmerge"}, name), m.Info().ThreeWay)
+			isConfigured := slices.ContainsFunc(cases, func(c fixture.Case) bool { return c.Config != "" })
+			require.Equal(t, isConfigured, m.Info().Configurable, "an SDK exports check_config only if asked to")
 			if m.Info().ThreeWay {
 				pairwise, err := fixture.Run(t.Context(), fixture.ThreeWay(m), cases)
 				require.NoError(t, err)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/kvnode/kvnode/plugins"
@@ -56,7 +57,8 @@ func resolve(ctx context.Context, m fixture.Resolver, in plugins.Input) (outcome
 // may come from a compiler's library.
 func (o outcome) same(p outcome) bool {
 	v, w := o.verdict, p.verdict
-	return (o.trap == "") == (p.trap == "") && v.Kind == w.Kind && v.Index == w.Index && bytes.Equal(v.Value, w.Value)
+	return (o.trap == "") == (p.trap == "") && v.Kind == w.Kind && v.Index == w.Index && bytes.Equal(v.Value, w.Value) &&
+		v.NumOverlaps == w.NumOverlaps && slices.Equal(v.Overlaps, w.Overlaps)
 }
 
 func (o outcome) String() string {

@@ -14,6 +14,8 @@ type generator struct {
 	rng    *rand.Rand
 	keys   [][]byte
 	values [][]byte
+	// configs are those of the fixtures that have one.
+	configs [][]byte
 }
 
 // conflictsLike returns the conflicts of the cases and n more that resemble them, the same for the
@@ -36,7 +38,7 @@ func conflictsLike(cases []fixture.Case, n int, seed uint64) []plugins.Input {
 	return all
 }
 
-// learn takes the keys and values of a case.
+// learn takes the key, values and configuration of a case.
 func (g *generator) learn(c fixture.Case) {
 	g.keys = append(g.keys, c.Key)
 	for _, v := range c.Versions {
@@ -44,6 +46,9 @@ func (g *generator) learn(c fixture.Case) {
 	}
 	if c.Base != nil {
 		g.values = append(g.values, c.Base.Value)
+	}
+	if c.Config != "" {
+		g.configs = append(g.configs, []byte(c.Config))
 	}
 }
 
@@ -60,6 +65,9 @@ func (g *generator) conflict() plugins.Input {
 		in.Base = &base
 	case 1:
 		in.New = true
+	}
+	if len(g.configs) > 0 && g.rng.IntN(2) == 0 {
+		in.Config = pick(g, g.configs)
 	}
 	return in
 }

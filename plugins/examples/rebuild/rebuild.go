@@ -127,6 +127,9 @@ func compareExample(ctx context.Context, host *plugins.Host, o options, dir, nam
 	if committed.Info().ThreeWay != rebuilt.Info().ThreeWay {
 		return fmt.Errorf("%w: only one of them is three-way", errDiffers)
 	}
+	if committed.Info().Configurable != rebuilt.Info().Configurable {
+		return fmt.Errorf("%w: only one of them accepts a configuration", errDiffers)
+	}
 	conflicts := conflictsLike(cases, o.runs, o.seed)
 	if err := compare(ctx, committed, rebuilt, conflicts); err != nil {
 		return err

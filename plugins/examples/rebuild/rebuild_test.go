@@ -54,6 +54,23 @@ func TestAModuleThatTrapsIsNotTheSameAsOneThatDoesNot(t *testing.T) {
 	require.NoError(t, compare(t.Context(), trap, trap, []plugins.Input{poison}))
 }
 
+func TestOtherOverlapsAreAnotherAnswer(t *testing.T) {
+	reports := func(n int, places ...string) outcome {
+		return outcome{verdict: plugins.Verdict{Kind: plugins.Set, Overlaps: places, NumOverlaps: n}}
+	}
+	require.True(t, reports(1, "/a").same(reports(1, "/a")))
+	require.False(t, reports(1, "/a").same(reports(1, "/b")))
+	require.False(t, reports(1, "/a").same(reports(2, "/a")))
+}
+
+func TestGeneratedConflictsHaveTheConfigurationsOfTheFixtures(t *testing.T) {
+	seen := map[string]bool{}
+	for _, in := range conflictsLike([]fixture.Case{{Config: "rules"}}, 20, 1)[1:] {
+		seen[string(in.Config)] = true
+	}
+	require.Equal(t, map[string]bool{"": true, "rules": true}, seen)
+}
+
 func TestGeneratedConflictsAreThoseOfTheSeedAndValid(t *testing.T) {
 	cases := unionCases(t)
 	conflicts := conflictsLike(cases, 200, 7)

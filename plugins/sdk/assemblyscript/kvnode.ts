@@ -24,6 +24,7 @@ const PICK: Verdict = 3;
 // Offsets in the frame, and in each version of it.
 const VERSIONS: usize = 4;
 const KEY: usize = 8;
+const ARG: usize = 16;
 const NOW: usize = 24;
 const SEED: usize = 32;
 const OUT: usize = 40;
@@ -36,6 +37,10 @@ const VALUE: usize = 16;
 const VERSION_FLAGS: usize = 24;
 const EXPIRES: usize = 28;
 
+// The most bytes that the list of overlaps can have, with a line end after each place.
+const OVERLAP_BYTES = 4096;
+const NEWLINE: u8 = 0x0a;
+
 // Answer is the status of a function. Its reply or reason is in the frame.
 export type Answer = i32;
 const DONE: Answer = 0;
@@ -43,7 +48,6 @@ const REFUSED: Answer = -1;
 
 // Offsets in a function's frame, and in each record of it.
 const RECORDS: usize = 4;
-const ARG: usize = 16;
 const RECORD_BYTES: usize = 32;
 const RECORD_VALUE: usize = 8;
 const RECORD_FLAGS: usize = 16;
@@ -159,6 +163,10 @@ export class Conflict {
   readonly versions: StaticArray<Version>;
   // base is the version that all others overwrote, null when it is not known or, as isNew says, there never was one.
   readonly base: Version | null;
+  // The overlaps: how many there are, and the address and length of their list.
+  private numOverlaps: u32 = 0;
+  private listAt: usize = 0;
+  private listLength: i32 = 0;
 
   constructor(private readonly frame: usize) {
     const n = load<u32>(frame, VERSIONS);
@@ -197,6 +205,24 @@ export class Conflict {
     return load<u64>(this.frame, SEED);
   }
 
+  // config is the table's handler configuration, which is empty if it has none. See checkConfig.
+  get config(): Bytes {
+    return bytesAt(this.frame + ARG);
+  }
+
+  // overlap reports that the handler had to choose between changes at a place, such as a JSON Pointer or a line number. Call it before set or
+  // setText; other verdicts have no overlaps. A place that no longer fits in 4 KiB, or has a line end in it, is counted but not listed.
+  overlap(place: string): void {
+    if (this.numOverlaps++ == 0) this.listAt = heap.alloc(OVERLAP_BYTES);
+    const room = OVERLAP_BYTES - this.listLength;
+    if (place.length >= room) return;
+    const bytes = Bytes.of(place);
+    if (bytes.length >= room || bytes.indexOf(NEWLINE) >= 0) return;
+    memory.copy(this.listAt + this.listLength, bytes.at, bytes.length);
+    store<u8>(this.listAt + this.listLength + bytes.length, NEWLINE);
+    this.listLength += bytes.length + 1;
+  }
+
   // keep decides nothing: all versions stay; readers see the newest and that there are others.
   keep(): Verdict {
     return KEEP;
@@ -206,6 +232,9 @@ export class Conflict {
   set(value: Bytes): Verdict {
     store<usize>(this.frame, value.at, OUT);
     store<i32>(this.frame, value.length, OUT + 4);
+    store<usize>(this.frame, this.listAt, REPLY);
+    store<i32>(this.frame, this.listLength, REPLY + 4);
+    store<u32>(this.frame, this.numOverlaps, AUX);
     return SET;
   }
 
@@ -352,6 +381,19 @@ export function log(text: string): void {
 // handle asks the handler about the conflict in a frame.
 export function handle(frame: usize, handler: (c: Conflict) => Verdict): Verdict {
   return handler(new Conflict(frame));
+}
+
+// checkConfig implements the export check_config, which lets tables configure the handler. The node calls it before it accepts a configuration.
+// check returns the reason for refusing it, or null:
+//
+//     export function check_config(frame: usize): i32 {
+//       return checkConfig(frame, (config) => (config.length > 8 ? "use at most 8 bytes" : null));
+//     }
+export function checkConfig(frame: usize, check: (config: Bytes) => string | null): Answer {
+  const reason = check(bytesAt(frame + ARG));
+  if (reason === null) return DONE;
+  storeBytes(frame + REPLY, Bytes.of(reason));
+  return REFUSED;
 }
 
 // serve runs a function on the call in a frame. It implements the exports command and query:

@@ -2,7 +2,7 @@
 ;;
 ;; _initialize starts the engine, loads kvnode.js and the handler as modules, and keeps what kvnode.js hands out: attach,
 ;; which takes the host's buffer, and judge, which asks the handler about the frame in it. The host keeps the memory as it is
-;; then, so that a call costs no more than judge. command and query do for functions what judge does for the handler.
+;; then, so that a call costs no more than judge. check does the same for checkConfig, and command and query for functions.
 ;;
 ;; A JSValue is an i64 whose upper half is its type: 0 is an int32, 3 undefined, 6 "an exception is pending".
 (module
@@ -45,6 +45,7 @@
   (global $names (mut i32) (i32.const 0))
   (global $attach (mut i64) (i64.const 0))
   (global $judge (mut i64) (i64.const 0))
+  (global $check_config (mut i64) (i64.const 0))
   (global $command (mut i64) (i64.const 0))
   (global $query (mut i64) (i64.const 0))
   ;; The buffer that judge looks at, and the last large one.
@@ -86,6 +87,7 @@
       (then (call $complain (call $promise_result (global.get $context) (local.get $promise))) (unreachable)))
     (local.set $kvnode (call $check (call $get (global.get $context) (local.get $global) (call $name (i32.const @AT_KVNODE@)))))
     (global.set $attach (call $check (call $get (global.get $context) (local.get $kvnode) (call $name (i32.const @AT_ATTACH@)))))
+    (global.set $check_config (call $check (call $get (global.get $context) (local.get $kvnode) (call $name (i32.const @AT_CHECK@)))))
     (global.set $command (call $check (call $get (global.get $context) (local.get $kvnode) (call $name (i32.const @AT_COMMAND@)))))
     (global.set $query (call $check (call $get (global.get $context) (local.get $kvnode) (call $name (i32.const @AT_QUERY@)))))
     (global.set $judge (call $check (call $get (global.get $context) (local.get $kvnode) (call $name (i32.const @AT_JUDGE@))))))
@@ -142,24 +144,40 @@
     (call $free_value (global.get $context) (i64.load (local.get $arguments)))
     (global.set $attached (local.get $at)))
 
-  ;; Calls judge, command or query on a frame, and keeps the result in $answer.
+  ;; Calls judge, check, command or query on a frame, and keeps the result in $answer.
   (func $ask (param $function i64) (param $frame i32)
     (call $forget)
     (if (i32.ne (local.get $frame) (global.get $attached))
       (then (call $show (local.get $frame) (i32.load (local.get $frame)))))
     (global.set $answer (call $check (call $call (global.get $context) (local.get $function) (i64.const 0x300000000) (i32.const 0) (i32.const 0)))))
 
-  (func (export "handle_conflict") (param $frame i32) (result i32)
-    (call $ask (global.get $judge) (local.get $frame))
-    ;; An int is the status; other answers are the value or the error text, and judge has put the status into aux.
+  (func (export "handle_conflict") (param $frame i32) (result i32) (call $decide (global.get $judge) (local.get $frame)))
+
+  ;; Runs judge or check, and returns the status. The function answer of kvnode.js describes their result.
+  (func $decide (param $function i64) (param $frame i32) (result i32)
+    (local $at i32) (local $length i32)
+    (call $ask (local.get $function) (local.get $frame))
     (if (i64.eqz (i64.shr_u (global.get $answer) (i64.const 32)))
       (then (return (i32.wrap_i64 (global.get $answer)))))
-    (call $put (local.get $frame) (call $bytes_of (global.get $answer)))
-    (i32.load offset=56 (local.get $frame)))
+    (local.set $at (call $bytes_of (global.get $answer)))
+    (local.set $length (i32.load (global.get $scratch)))
+    (if (i32.eq (i32.load offset=56 (local.get $frame)) (i32.const -1))
+      (then
+        (i32.store offset=48 (local.get $frame) (local.get $at))
+        (i32.store offset=52 (local.get $frame) (local.get $length))
+        (return (i32.const -1))))
+    (local.set $length (i32.sub (local.get $length) (i32.load offset=52 (local.get $frame))))
+    (i32.store offset=40 (local.get $frame) (local.get $at))
+    (i32.store offset=44 (local.get $frame) (local.get $length))
+    (i32.store offset=48 (local.get $frame) (i32.add (local.get $at) (local.get $length)))
+    (i32.const 1))
 
   ;; build.mjs removes these exports unless the plugin has the function.
   (func (export "command") (param $frame i32) (result i32) (call $invoke (global.get $command) (local.get $frame)))
   (func (export "query") (param $frame i32) (result i32) (call $invoke (global.get $query) (local.get $frame)))
+
+  ;; Likewise, unless the plugin exports checkConfig.
+  (func (export "check_config") (param $frame i32) (result i32) (call $decide (global.get $check_config) (local.get $frame)))
 
   ;; Likewise, unless the plugin exports threeWay. It is never called.
   (func (export "merge_three_way"))
@@ -199,13 +217,6 @@
     (if (i32.eqz (local.get $at))
       (then (call $complain (call $get_exception (global.get $context))) (unreachable)))
     (local.get $at))
-
-  ;; Writes an output as value and as text: the status says which of them counts.
-  (func $put (param $frame i32) (param $at i32)
-    (i32.store offset=40 (local.get $frame) (local.get $at))
-    (i32.store offset=44 (local.get $frame) (i32.load (global.get $scratch)))
-    (i32.store offset=48 (local.get $frame) (local.get $at))
-    (i32.store offset=52 (local.get $frame) (i32.load (global.get $scratch))))
 
   ;; Calls JavaScript: build.mjs swaps the bodies of this function and of the engine's largest one, which runs functions and
   ;; has the same type. So every call of the engine comes here, and the call of itself below runs the function. The node

@@ -8,7 +8,8 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 
 const sdk = dirname(fileURLToPath(import.meta.url));
 const packages = join(process.env.KVNODE_TOOLCHAINS ?? join(homedir(), ".cache/kvnode-toolchains"), "javascript/node_modules");
-const main = 'import * as plugin from "handler"; import { serve } from "kvnode"; globalThis.__kvnode = serve(plugin);';
+// The SDK comes first, so that its globals are there while the plugin and its libraries are evaluated.
+const main = 'import { serve } from "kvnode"; import * as plugin from "handler"; globalThis.__kvnode = serve(plugin);';
 
 // What the node needs of every merged module. The engine exports 450 functions more.
 const exported = ["memory", "kv_abi_version", "kv_alloc", "handle_conflict", "_initialize"];
@@ -26,7 +27,7 @@ const terminated = (text) => Buffer.from(text + "\0");
 function names() {
   const texts = {
     TEXT: "__text", UTF8: "__utf8", LOG: "__log", NESTING: "__nesting", DEEP: "calls nest too deep", KVNODE: "__kvnode", ATTACH: "attach", JUDGE: "judge",
-    COMMAND: "command", QUERY: "query", SDK: "kvnode", HANDLER: "handler", MAIN: main,
+    CHECK: "check", COMMAND: "command", QUERY: "query", SDK: "kvnode", HANDLER: "handler", MAIN: main,
   };
   const fields = {}, parts = [];
   let at = 0;
@@ -148,4 +149,8 @@ if (plugin.threeWay !== undefined && typeof plugin.threeWay !== "boolean") {
   console.error(`build.mjs: the export threeWay of ${basename(handlerFile)} must be true or false`);
   process.exit(1);
 }
-build(handlerFile, plugin.threeWay ? [...functions, "merge_three_way"] : functions, out);
+if (plugin.checkConfig !== undefined && typeof plugin.checkConfig !== "function") {
+  console.error(`build.mjs: the export checkConfig of ${basename(handlerFile)} must be a function`);
+  process.exit(1);
+}
+build(handlerFile, [...functions, ...(plugin.threeWay ? ["merge_three_way"] : []), ...(plugin.checkConfig ? ["check_config"] : [])], out);

@@ -1,11 +1,12 @@
 // The SDK for plugins in JavaScript. A handler is a module whose default export takes a Conflict and returns what one of the
-// conflict's methods returns; it imports nothing:
+// conflict's methods returns. It is one file, into which any libraries are bundled:
 //
 //     export default function newest(c) {
 //       return c.pick(c.versions.length - 1);
 //     }
 //
 // The module may also, or instead, export the functions command and query, which take a Call and return what one of its methods returns.
+// If it exports checkConfig, tables can configure the handler.
 //
 // build.mjs makes a WebAssembly module of it. In node the same file is called with conflicts that testing.mjs makes.
 
@@ -18,6 +19,28 @@ globalThis.TextEncoder ??= class TextEncoder {
     return __utf8(String(text).toWellFormed());
   }
 };
+globalThis.TextDecoder ??= class TextDecoder {
+  /**
+   * @param {string} [label]
+   * @param {{fatal?: boolean, ignoreBOM?: boolean}} [options]
+   */
+  constructor(label = "utf-8", { fatal = false, ignoreBOM = false } = {}) {
+    if (!/^utf-?8$/i.test(label)) throw new RangeError(`TextDecoder reads only UTF-8, not ${label}`);
+    Object.assign(this, { encoding: "utf-8", fatal, ignoreBOM });
+  }
+
+  /**
+   * @param {ArrayBuffer | ArrayBufferView} [input]
+   * @param {{stream?: boolean}} [options]
+   * @returns {string}
+   */
+  decode(input = new Uint8Array(), options) {
+    if (options?.stream) throw new TypeError("TextDecoder reads no streams: decode all bytes at once");
+    const bytes = input instanceof Uint8Array ? input : bytesOf(input), s = this.fatal ? text(bytes) : lenientText(bytes);
+    return !this.ignoreBOM && s[0] === "\ufeff" ? s.slice(1) : s;
+  }
+};
+globalThis.crypto ??= { getRandomValues };
 globalThis.console ??= Object.freeze({ log: print, info: print, debug: print, warn: print, error: print });
 
 function forNode() {
@@ -54,6 +77,65 @@ const ERROR = -1, KEEP = 0, SET = 1, DELETE = 2, PICK = 3;
 const ARG = 4, REPLY_LENGTH = 13, KEY_VALUE = 2, KEY_FLAGS = 4, ACTION = 5, TTL = 3;
 const DONE = 0, SET_WITH_TTL = 3;
 const MAX_TTL_MILLIS = 100 * 365 * 24 * 60 * 60 * 1000;
+
+// The most bytes that the list of overlaps can have, with a line end after each place.
+const OVERLAP_BYTES = 4096;
+
+// The frame of the running call until it first asks for random bytes, and the state of the generator. While the module is loaded there is no
+// frame, and the seed is 0.
+let unseeded = null, randomState = 0n;
+
+/**
+ * getRandomValues fills an array from SplitMix64 (Steele, Lea, Flood, OOPSLA 2014), which every call starts at its seed. So all nodes get the same
+ * bytes, and they are no secret.
+ * @template {ArrayBufferView} T
+ * @param {T} array
+ * @returns {T}
+ */
+export function getRandomValues(array) {
+  if (!ArrayBuffer.isView(array) || !/^(Big)?(Int|Uint)/.test(array[Symbol.toStringTag])) {
+    throw new TypeError("getRandomValues takes a typed array of integers");
+  }
+  if (array.byteLength > 65536) throw new RangeError("getRandomValues fills at most 65536 bytes");
+  if (unseeded) randomState = unseeded.u64[SEED];
+  unseeded = null;
+  const words = new BigUint64Array((array.byteLength + 7) >> 3);
+  for (let i = 0; i < words.length; i++) {
+    let z = (randomState = BigInt.asUintN(64, randomState + 0x9e3779b97f4a7c15n));
+    z = BigInt.asUintN(64, (z ^ (z >> 30n)) * 0xbf58476d1ce4e5b9n);
+    z = BigInt.asUintN(64, (z ^ (z >> 27n)) * 0x94d049bb133111ebn);
+    words[i] = z ^ (z >> 31n);
+  }
+  bytesOf(array).set(new Uint8Array(words.buffer, 0, array.byteLength));
+  return array;
+}
+
+/**
+ * @param {ArrayBuffer | ArrayBufferView} data
+ * @returns {Uint8Array} the same memory
+ */
+function bytesOf(data) {
+  return ArrayBuffer.isView(data) ? new Uint8Array(data.buffer, data.byteOffset, data.byteLength) : new Uint8Array(data);
+}
+
+/**
+ * lenientText reads UTF-8, with U+FFFD for each byte that starts no character and for each character that is cut short.
+ * @param {Uint8Array} bytes
+ * @returns {string}
+ */
+function lenientText(bytes) {
+  const whole = bytes.length === 0 ? "" : __text(bytes);
+  if (whole?.isWellFormed()) return whole;
+  let s = "";
+  for (let at = 0; at < bytes.length; ) {
+    const start = at, lead = bytes[at++], length = lead < 0x80 ? 1 : lead < 0xc2 || lead > 0xf4 ? 0 : lead < 0xe0 ? 2 : lead < 0xf0 ? 3 : 4;
+    // The second byte's range rules out long encodings, surrogates, and what is above U+10FFFF.
+    let low = lead === 0xe0 ? 0xa0 : lead === 0xf0 ? 0x90 : 0x80, high = lead === 0xed ? 0x9f : lead === 0xf4 ? 0x8f : 0xbf;
+    for (; at - start < length && bytes[at] >= low && bytes[at] <= high; low = 0x80, high = 0xbf) at++;
+    s += at - start === length ? __text(bytes.subarray(start, at)) : "\ufffd";
+  }
+  return s;
+}
 
 // text reads UTF-8. It throws for bytes that are none: replacing them would change what somebody wrote.
 function text(bytes) {
@@ -173,6 +255,45 @@ export class Conflict {
     return this._frame.u64[SEED];
   }
 
+  /**
+   * config is the table's handler configuration, valid during the call. It is empty if the table has none.
+   * @returns {Uint8Array}
+   */
+  get config() {
+    return this._frame.u32[ARG + 1] === 0 ? new Uint8Array() : this._frame.bytes(ARG);
+  }
+
+  /**
+   * configText is the configuration as a string. It throws for one that is not UTF-8.
+   * @returns {string}
+   */
+  configText() {
+    return text(this.config);
+  }
+
+  /**
+   * configJSON is the parsed configuration, or undefined if the table has none. It throws for one that is not JSON.
+   * @returns {unknown}
+   */
+  configJSON() {
+    return this.config.length === 0 ? undefined : JSON.parse(this.configText());
+  }
+
+  /**
+   * overlap reports that the handler had to choose between changes at a place, such as a JSON Pointer or a line number. Call it before set or
+   * setJSON; other verdicts have no overlaps. A place that no longer fits in 4 KiB, or has a line end in it, is counted but not listed.
+   * @param {string | number} place
+   */
+  overlap(place) {
+    const all = (this._overlaps ??= { count: 0, list: "", bytes: 0 }), line = `${place}\n`;
+    all.count++;
+    if (all.bytes + line.length > OVERLAP_BYTES || line.indexOf("\n") < line.length - 1) return;
+    const listed = line.toWellFormed(), bytes = all.bytes + __utf8(listed).length;
+    if (bytes > OVERLAP_BYTES) return;
+    all.list += listed;
+    all.bytes = bytes;
+  }
+
   // keep decides nothing: all versions stay; readers see the newest and that there are others.
   keep() {
     return keep;
@@ -181,7 +302,9 @@ export class Conflict {
   // set makes a Uint8Array, or a string in UTF-8, what readers see.
   set(value) {
     checkValue("set", value);
-    return replaced(value);
+    const v = replaced(value);
+    if (this._overlaps) v.overlaps = { ...this._overlaps };
+    return v;
   }
 
   // setJSON makes the JSON text of a value what readers see.
@@ -206,7 +329,7 @@ export class Conflict {
   }
 }
 
-// Verdict is what a handler decided: "keep", "set" with value, "delete", "pick" with index, or "error" with message.
+// Verdict is what a handler decided: "keep", "set" with value and any overlaps, "delete", "pick" with index, or "error" with message.
 export class Verdict {
   constructor(verdict) {
     this.verdict = verdict;
@@ -385,6 +508,7 @@ class Answer {
 // reply, and each record's action. In place of a new value's address, which only the adapter can know, it leaves the offset in the result.
 export function invoke(run, frame) {
   const { u32 } = frame, call = new Call(frame), records = call.records.slice(); // the function may reorder its array
+  unseeded = frame;
   const { status, bytes } = answerOf(run, call);
   const changed = status === DONE ? records.filter((r) => r._action !== KEEP) : [];
   // One more byte, because an empty array may have no address.
@@ -416,6 +540,7 @@ function answerOf(run, call) {
 
 // ask returns the handler's verdict. What the handler throws is its own error, but for the engine's: out of memory.
 export function ask(handler, conflict) {
+  unseeded = conflict._frame;
   try {
     const v = handler(conflict);
     if (v instanceof Verdict) return v;
@@ -427,15 +552,27 @@ export function ask(handler, conflict) {
   }
 }
 
+/**
+ * configChecker makes a handler of a plugin's checkConfig. Its verdict is keep if the configuration is accepted, and otherwise an error.
+ * @param {(c: Conflict) => Verdict | void} checkConfig
+ * @returns {(c: Conflict) => Verdict}
+ */
+export function configChecker(checkConfig) {
+  return (c) => {
+    const v = checkConfig(c);
+    if (v === undefined) return keep;
+    return v instanceof Verdict && v.verdict === "error" ? v : c.fail("checkConfig must return nothing, or else throw or return c.fail(reason)");
+  };
+}
+
 // reason is the message of what was thrown; the name of the error stands before it, when it says more than "Error".
 function reason(e) {
   if (!(e instanceof Error)) return String(e);
   return e.name === "Error" ? e.message : `${e.name}: ${e.message}`;
 }
 
-// serve is the module's side of the adapter. judge returns an integer, the status, or a value or error text whose status it
-// has written to the frame. command and query return what invoke returns.
-export function serve({ default: handler = noHandler, command, query }) {
+// serve is the module's side of the adapter. judge and check return what answer returns, and command and query what invoke returns.
+export function serve({ default: handler = noHandler, command, query, checkConfig }) {
   if (typeof handler !== "function") throw new TypeError("the handler's default export is no function");
   let frame, warm;
   return {
@@ -446,6 +583,7 @@ export function serve({ default: handler = noHandler, command, query }) {
     judge() {
       return answer(frame.u32, ask(handler, new Conflict(frame)));
     },
+    check: () => answer(frame.u32, ask(configChecker(checkConfig), new Conflict(frame))),
     command: () => invoke(command, frame),
     query: () => invoke(query, frame),
   };
@@ -456,20 +594,22 @@ function noHandler(c) {
 }
 
 // examples are one object of each shape that calls make. The engine keeps what it knows of a shape as long as there is such an
-// object, and every call begins with the memory of the first.
+// object, and every call begins with the memory of the first. Nothing is read from the frame, which still holds whatever malloc left.
 function examples(frame) {
   const c = new Conflict(frame);
-  c.versions.push(new Version(frame, HEADER));
+  c._versions = [new Version(frame, HEADER)];
   return [c, new Conflict(frame), picked(0), replaced(""), failed(""), new Record(frame, HEADER), new Answer(DONE, null)];
 }
 
+// answer returns the status, or else the text of an error or a new value. For an error, aux is ERROR. For a value, aux is the number of overlaps,
+// and their list follows the value and is as long as the reply.
 function answer(u32, v) {
   switch (v.verdict) {
     case "pick":
       u32[AUX] = v.index;
       return PICK;
     case "set":
-      u32[AUX] = SET;
+      if (v.overlaps) return withOverlaps(u32, v);
       return v.value.length === 0 ? "" : v.value;
     case "keep":
       return KEEP;
@@ -478,4 +618,19 @@ function answer(u32, v) {
   }
   u32[AUX] = ERROR;
   return v.message;
+}
+
+/**
+ * @param {Uint32Array} u32
+ * @param {{value: string | Uint8Array, overlaps: {count: number, list: string, bytes: number}}} verdict
+ * @returns {string | Uint8Array}
+ */
+function withOverlaps(u32, { value, overlaps }) {
+  u32[AUX] = overlaps.count;
+  u32[REPLY_LENGTH] = overlaps.bytes;
+  if (typeof value === "string" || value.length === 0) return (value.length === 0 ? "" : value) + overlaps.list;
+  const out = new Uint8Array(value.length + overlaps.bytes);
+  out.set(value);
+  out.set(__utf8(overlaps.list), value.length);
+  return out;
 }

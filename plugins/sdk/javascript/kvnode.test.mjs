@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { conflict, functions, judge } from "./testing.mjs";
+import { conflict, functions, judge, pairwise, refusal } from "./testing.mjs";
 
 const two = conflict({ key: "k:ä", versions: [{ value: "a", time: "18446744073709551614", origin: 7 }, { deleted: true, time: "18446744073709551615", origin: 8 }] });
 const based = conflict({ key: "k", versions: [{ value: "a" }, { value: { json: [1] } }], base: { value: "o" }, seed: "9007199254740993" });
@@ -65,6 +65,43 @@ test("text is never changed by reading it", () => {
   const read = (value) => judge((c) => c.set(c.versions[0].text()))(conflict({ key: "k", versions: [{ value }, { value: "b" }] }));
   for (const good of ["", "a", "\ufeffa", "\ufffd", "🧀\0"]) assert.equal(read(good).value.length, new TextEncoder().encode(good).length);
   for (const bad of ["/w==", "7aCA", "wIA=", "8J+n"]) assert.equal(read({ base64: bad }).message, "TypeError: not UTF-8");
+});
+
+test("a handler reads the configuration", () => {
+  const seen = (config) => text(judge((c) => c.setJSON([c.config.length, c.configText(), c.configJSON()]))({ ...two, config }).value);
+  assert.equal(seen(undefined), '[0,"",null]');
+  assert.equal(seen(conflict({ key: "k", versions: [], config: '["ä"]' }).config), '[6,"[\\"ä\\"]",["ä"]]');
+});
+
+test("checkConfig accepts by returning nothing", () => {
+  const checkConfig = (c) => (c.configJSON() > 0 ? undefined : c.fail("use a positive number"));
+  assert.deepEqual(["1", "0"].map((config) => refusal({ checkConfig }, config)), [undefined, "use a positive number"]);
+  assert.match(refusal({ checkConfig }, "{"), /^SyntaxError: /);
+  for (const wrong of [() => false, (c) => c.keep(), async () => {}]) assert.match(refusal({ checkConfig: wrong }, "1"), /must return nothing/);
+});
+
+test("overlaps are counted, and listed while whole lines fit", () => {
+  const reported = (...places) => {
+    const { overlaps, numOverlaps } = judge((c) => (places.forEach((p) => c.overlap(p)), c.set("")))(two);
+    return [overlaps, numOverlaps];
+  };
+  assert.deepEqual(reported(), [undefined, undefined]);
+  assert.deepEqual(reported("/a", 7, "two\nlines", ""), [["/a", "7", ""], 4]);
+  assert.deepEqual(reported("ä".repeat(2048), "x".repeat(4095), ""), [["x".repeat(4095)], 3]);
+});
+
+test("pairwise collects the overlaps of all calls", () => {
+  const handler = pairwise(judge((c) => (c.overlap(c.versions[1].text()), c.set("merged"))));
+  const { overlaps, numOverlaps } = handler(conflict({ key: "k", new: true, versions: [{ value: "a" }, { value: "b" }, { value: "c" }] }));
+  assert.deepEqual([overlaps, numOverlaps], [["b", "c"], 2]);
+});
+
+test("random values are those of SplitMix64 from the seed", () => {
+  const draw = judge((c) => c.set([1, 1].map((n) => crypto.getRandomValues(new BigUint64Array(n))[0].toString(16)).join()));
+  const from = (seed) => text(draw({ ...two, seed }).value);
+  assert.deepEqual([from(0), from(0)], Array(2).fill("e220a8397b1dcdaf,6e789e6aa1b965f4"));
+  assert.notEqual(from(1), from(0));
+  assert.match(judge(() => crypto.getRandomValues(new Float32Array(1)))(two).message, /^TypeError: getRandomValues takes/);
 });
 
 const keys = [{ key: "a", value: "[1]", ttl_ms: 500 }, { key: "b" }, { key: "c", value: "" }];

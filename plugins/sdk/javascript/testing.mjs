@@ -11,22 +11,62 @@
 // memory and time are not limited here; `kvnode plugin test` runs a module as a node does. For commands and queries, see functions.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { Conflict, Frame, ask, invoke } from "./kvnode.js";
+import { Conflict, Frame, ask, configChecker, getRandomValues, invoke } from "./kvnode.js";
 
 const HEADER = 64, RECORD = 32, MOMENT = 8, BUFFER = 64 << 10;
 const utf8 = new TextEncoder();
 const align = (n) => (n + 7) & ~7;
 
 // judge runs the source of a handler in JavaScript. The function that it returns takes a conflict and returns its verdict:
-// {verdict, value, index, message}.
+// {verdict, value, index, message}, and if it reported overlaps, their places and their number as {overlaps, numOverlaps}.
 export function judge(handler) {
   return (conflict) => {
     const address = 4096, buf = new Uint8Array(frameSize(conflict));
     encode(buf, address, conflict);
-    const v = { ...ask(handler, new Conflict(new Frame(buf, address))) };
+    const v = { ...seeded(() => ask(handler, new Conflict(new Frame(buf, address)))) };
     if (v.verdict === "set") v.value = typeof v.value === "string" ? utf8.encode(v.value) : v.value.slice();
-    return v;
+    return v.overlaps ? { ...v, ...overlapsOf(v.overlaps.list, v.overlaps.count) } : v;
   };
+}
+
+/**
+ * seeded calls run while crypto.getRandomValues gives what it gives in a module.
+ * @template T
+ * @param {() => T} run
+ * @returns {T}
+ */
+function seeded(run) {
+  const crypto = (globalThis.crypto ??= {}), original = crypto.getRandomValues;
+  crypto.getRandomValues = getRandomValues;
+  try {
+    return run();
+  } finally {
+    crypto.getRandomValues = original;
+  }
+}
+
+/**
+ * @param {string} list places, each followed by a line end, which the last may lack
+ * @param {number} numOverlaps
+ * @returns {{overlaps: string[], numOverlaps: number}}
+ */
+function overlapsOf(list, numOverlaps) {
+  const places = list.split("\n");
+  if (places.at(-1) === "") places.pop();
+  return { overlaps: places.slice(0, numOverlaps), numOverlaps };
+}
+
+/**
+ * refusal returns why a plugin refuses a handler configuration, or undefined if it accepts it.
+ * @param {URL | {checkConfig: (c: Conflict) => unknown}} plugin a built module, or an imported JavaScript one
+ * @param {string} config
+ * @returns {string | undefined}
+ */
+export function refusal(plugin, config) {
+  const c = conflict({ key: "", versions: [], seed: 0, config });
+  if (!(plugin instanceof URL)) return judge(configChecker(plugin.checkConfig))(c).message;
+  const v = resolve(new WebAssembly.Module(readFileSync(plugin)), c, "check_config");
+  return v.verdict === "keep" ? undefined : (v.message ?? "");
 }
 
 // load reads a module. What it returns is what judge returns.
@@ -45,22 +85,25 @@ export function pairwise(handler) {
   return (c) => {
     if (c.versions.length === 2 || !(c.base || c.new)) return handler(c);
     let result = c.versions[0], got = { verdict: "pick", index: 0 };
+    const all = { overlaps: [], numOverlaps: 0 };
     for (let i = 1; i < c.versions.length; i++) {
       const versions = [result, c.versions[i]], v = handler({ ...c, versions });
       if (v.verdict === "keep" || v.verdict === "error") return v;
+      all.overlaps.push(...(v.overlaps ?? []));
+      all.numOverlaps += v.numOverlaps ?? 0;
       if (v.verdict !== "pick") got = v;
       else if (v.index === 1) got = { verdict: "pick", index: i };
       const { value = new Uint8Array(), deleted = v.verdict === "delete" } = v.verdict === "pick" ? versions[v.index] : v;
       result = { ...c.versions[i], value, deleted, expires: deleted ? 0 : c.versions[i].expires };
     }
-    return got;
+    return all.numOverlaps > 0 ? { ...got, ...all } : got;
   };
 }
 
-function resolve(module, conflict) {
+function resolve(module, conflict, name = "handle_conflict") {
   const { exports, frame, buf } = instantiate(module, frameSize(conflict));
   encode(buf, frame, conflict);
-  return verdict(exports.handle_conflict(frame), new DataView(exports.memory.buffer), frame, conflict);
+  return verdict(exports[name](frame), new DataView(exports.memory.buffer), frame, conflict);
 }
 
 // instantiate makes a new instance for one call, so that nothing is left of earlier ones, and allocates a frame in it.
@@ -77,7 +120,7 @@ function instantiate(module, size) {
 const records = (c) => (c.base ? [...c.versions, c.base] : c.versions);
 
 function frameSize(c) {
-  return records(c).reduce((n, v) => n + RECORD + align(v.value.length) + (v.expires ? MOMENT : 0), HEADER + align(c.key.length));
+  return records(c).reduce((n, v) => n + RECORD + align(v.value.length) + (v.expires ? MOMENT : 0), HEADER + align(c.key.length) + align(c.config?.length ?? 0));
 }
 
 // frameWriter begins a frame of n records. blob appends bytes to it, and writes their address and length at an offset.
@@ -100,7 +143,7 @@ function encode(buf, address, c) {
   const { view, blob, end } = frameWriter(buf, address, records(c).length);
   view.setUint32(4, c.versions.length, true);
   blob(8, c.key);
-  view.setBigUint64(24, BigInt(c.versions.at(-1).time), true);
+  view.setBigUint64(24, BigInt(c.versions.at(-1)?.time ?? 0), true);
   view.setBigUint64(32, BigInt(c.seed ?? 1), true);
   view.setUint32(60, c.base ? 1 : c.new ? 2 : 0, true);
   records(c).forEach((v, i) => {
@@ -117,12 +160,20 @@ function encode(buf, address, c) {
     view.setBigUint64(at, BigInt(v.expires), true);
     at += MOMENT;
   });
+  if (!c.config?.length) return;
+  view.setUint32(16, address + at, true);
+  view.setUint32(20, c.config.length, true);
+  buf.set(c.config, at);
 }
 
 function verdict(status, view, frame, c) {
   const bytes = (off) => new Uint8Array(view.buffer, view.getUint32(frame + off, true), view.getUint32(frame + off + 4, true)).slice();
   if (status < 0) return { verdict: "error", message: new TextDecoder().decode(bytes(48)) };
-  if (status === 1) return { verdict: "set", value: bytes(40) };
+  if (status === 1) {
+    // As on a node, a reply that is the value itself is not a list of overlaps.
+    const count = view.getBigUint64(frame + 40) === view.getBigUint64(frame + 48) ? 0 : view.getUint32(frame + 56, true);
+    return { verdict: "set", value: bytes(40), ...(count > 0 && overlapsOf(new TextDecoder().decode(bytes(48)), count)) };
+  }
   if (status === 3) {
     const index = view.getUint32(frame + 56, true);
     assert.ok(index < c.versions.length, "picked version does not exist");
@@ -141,12 +192,12 @@ function bytes(v = "") {
 const version = (v, time, origin) => ({ time, origin, deleted: false, ...v, value: bytes(v.value), expires: Number(v.expires ?? 0) });
 
 // conflict makes one of what stands in a fixture: values are text, {base64} or {json}; missing times and origins are 1, 2, 3. Without a base it is
-// not known, unless new is true: then every side has made the key anew.
-export function conflict({ key, versions, base, new: isNew = false, seed }) {
+// not known, unless new is true: then every side has made the key anew. config is the table's handler configuration, as text.
+export function conflict({ key, versions, base, new: isNew = false, seed, config }) {
   assert.ok(!(base && isNew), "new and base: a key that is new on every side has no base, leave out one of them");
   assert.ok(![base, ...versions.filter((v) => v.deleted)].some((v) => Number(v?.expires)), "expires: a base or a deleted version has none");
   return {
-    key: bytes(key), new: isNew, seed,
+    key: bytes(key), new: isNew, seed, config: bytes(config),
     versions: versions.map((v, i) => version(v, i + 1, i + 1)), base: base && version(base, 0, 0),
   };
 }
@@ -169,12 +220,16 @@ export function fixtures(file) {
 function check(got, want, versions) {
   if (got.verdict === "pick" && (want.verdict === "set" || want.verdict === "delete")) {
     const { value, deleted } = versions[got.index];
-    got = deleted ? { verdict: "delete" } : { verdict: "set", value };
+    got = deleted ? { verdict: "delete" } : { ...got, verdict: "set", value };
   }
   assert.equal(got.verdict, want.verdict, got.message);
   if (want.verdict === "pick") assert.equal(got.index, want.index);
   if (want.verdict === "error") assert.ok(got.message.includes(want.message ?? ""), got.message);
   if (want.verdict !== "set") return;
+  if (want.overlaps) {
+    assert.deepEqual([...(got.overlaps ?? [])].sort(), [...want.overlaps].sort());
+    assert.equal(got.numOverlaps ?? 0, Math.max(want.num_overlaps ?? 0, want.overlaps.length), "the number of overlaps");
+  }
   const text = new TextDecoder().decode(got.value);
   if (want.value?.json === undefined) assert.deepEqual(got.value, bytes(want.value));
   else assert.deepEqual(JSON.parse(text), want.value.json);
@@ -198,7 +253,7 @@ export function functions(plugin) {
 function callSource(run, call) {
   const address = 4096, buf = new Uint8Array(callSize(call)), view = new DataView(buf.buffer);
   encodeCall(buf, address, call);
-  const out = invoke(run, new Frame(buf, address));
+  const out = seeded(() => invoke(run, new Frame(buf, address)));
   return outcome(view.getInt32(56, true), view, out, call);
 }
 

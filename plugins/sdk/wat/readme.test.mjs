@@ -5,10 +5,11 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { conflict, load } from "../javascript/testing.mjs";
+import { pathToFileURL } from "node:url";
+import { conflict, load, refusal } from "../javascript/testing.mjs";
 
 const page = readFileSync(new URL("README.md", import.meta.url), "utf8");
-const [newest, base, expires, swap] = [...page.matchAll(/```wat\n(.*?)```/gs)].map((m) => m[1]);
+const [newest, base, expires, configured, swap] = [...page.matchAll(/```wat\n(.*?)```/gs)].map((m) => m[1]);
 const frame = newest.slice(0, newest.indexOf("  ;; Takes the frame's address"));
 
 function build(source, open = load) {
@@ -47,6 +48,13 @@ test("$expires reads the moment of a version", () => {
     const { value } = handler(conflict({ key: "k", versions: [{ value: "a", expires: moment }, { value: "b", expires: 5 }] }));
     assert.equal(new DataView(value.buffer).getBigUint64(0, true), BigInt(moment));
   }
+});
+
+test("the configured handler checks and reads its configuration, and reports overlaps", () => {
+  const source = frame + configured + ")", refused = (config) => build(source, (file) => refusal(pathToFileURL(file), config));
+  assert.deepEqual(["12345678", "123456789"].map(refused), [undefined, "at most 8 bytes"]);
+  const got = build(source)(conflict({ key: "k", versions: [{ value: "a", expires: 5 }, { value: "b" }], config: "rules" }));
+  assert.deepEqual(got, { verdict: "set", value: new TextEncoder().encode("rules"), overlaps: ["/title", "/tags"], numOverlaps: 2 });
 });
 
 test("the command stores its argument for a minute, and replies with the old value", () => {

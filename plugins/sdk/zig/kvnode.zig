@@ -76,6 +76,21 @@ pub const Conflict = struct {
     seed: u64 = 1,
     /// Memory of this call: its end frees all of it. The first 60 KiB are cheap.
     allocator: std.mem.Allocator,
+    /// The table's handler configuration, which is empty if it has none. See checkConfig.
+    config: []const u8 = "",
+    /// Where overlap reports to. A test that wants to see them points it to an Overlaps.
+    overlaps: ?*Overlaps = null,
+
+    /// Reports that the handler had to choose between changes at a place, such as a JSON Pointer or a line number. It counts only with the
+    /// verdict .set. The place is copied. One that no longer fits in 4 KiB, or has a line end in it, is counted but not listed.
+    pub fn overlap(c: Conflict, place: []const u8) void {
+        const all = c.overlaps orelse return;
+        all.count +|= 1;
+        if (place.len >= all.bytes.len - all.len or std.mem.indexOfScalar(u8, place, '\n') != null) return;
+        @memcpy(all.bytes[all.len..][0..place.len], place);
+        all.bytes[all.len + place.len] = '\n';
+        all.len += place.len + 1;
+    }
 
     /// Returns how many bytes the values of the versions and of the base have together. Fuel is used up by more of them: answer .fail for what
     /// is too much.
@@ -88,6 +103,19 @@ pub const Conflict = struct {
     /// Makes a conflict for a test. Its base is not known, unless you set base or is_new.
     pub fn init(allocator: std.mem.Allocator, key: []const u8, versions: []const Version) Conflict {
         return .{ .key = key, .versions = versions, .now = versions[versions.len - 1].time, .allocator = allocator };
+    }
+};
+
+/// The overlaps that a handler has reported.
+pub const Overlaps = struct {
+    /// How many there are, listed or not.
+    count: u32 = 0,
+    len: usize = 0,
+    bytes: [4096]u8 = undefined,
+
+    /// Returns the places that are listed, each followed by a line end.
+    pub fn list(all: *const Overlaps) []const u8 {
+        return all.bytes[0..all.len];
     }
 };
 
@@ -131,6 +159,19 @@ pub fn threeWay() void {
         fn marker() callconv(.C) void {}
     };
     if (guest) @export(exports.marker, .{ .name = "merge_three_way" });
+}
+
+/// Lets tables configure the handler. The node calls check(allocator, config) before it accepts a configuration. It returns null to accept it,
+/// and otherwise the reason, or an error, whose name is the reason. A module calls it once, in a comptime block.
+pub fn checkConfig(comptime check: anytype) void {
+    const exports = struct {
+        // Its frame is that of a function without keys.
+        fn serve(c: Call) !Answer {
+            const outcome: anyerror!?[]const u8 = check(c.allocator, c.arg);
+            return if (try outcome) |reason| .{ .refuse = reason } else .{ .reply = "" };
+        }
+    };
+    exportFunction("check_config", exports.serve);
 }
 
 /// One key of a call. If a command changes it several times, the last change counts. A change in a query is a trap.
@@ -275,7 +316,9 @@ const Frame = extern struct {
 
     fn conflict(f: *const Frame) Conflict {
         const first: [*]const Version = @ptrFromInt(@intFromPtr(f) + @sizeOf(Frame));
-        heap.fallback_allocator = std.heap.page_allocator;
+        heap.fallback_allocator = growing;
+        reported.count = 0;
+        reported.len = 0;
         return .{
             .key = f.key[0..f.key_len],
             .versions = first[0..f.n],
@@ -284,13 +327,20 @@ const Frame = extern struct {
             .now = f.now,
             .seed = f.seed,
             .allocator = heap.get(),
+            .config = f.argument(),
+            .overlaps = &reported,
         };
+    }
+
+    /// Returns a function's argument or a handler's configuration. The address of no bytes may be 0.
+    fn argument(f: *const Frame) []const u8 {
+        return if (f.arg_len == 0) "" else f.arg[0..f.arg_len];
     }
 
     fn call(f: *Frame) Call {
         const first: [*]Record = @ptrFromInt(@intFromPtr(f) + @sizeOf(Frame));
-        heap.fallback_allocator = std.heap.page_allocator;
-        return .{ .arg = f.arg[0..f.arg_len], .records = first[0..f.n], .now = f.now, .seed = f.seed, .allocator = heap.get() };
+        heap.fallback_allocator = growing;
+        return .{ .arg = f.argument(), .records = first[0..f.n], .now = f.now, .seed = f.seed, .allocator = heap.get() };
     }
 
     /// Writes a function's reply or refusal into the frame, and returns the status.
@@ -314,6 +364,9 @@ const Frame = extern struct {
             .set => |value| {
                 f.out = value.ptr;
                 f.out_len = @intCast(value.len);
+                f.reply = &reported.bytes;
+                f.reply_len = @intCast(reported.len);
+                f.aux = reported.count;
                 return 1;
             },
             .delete => return 2,
@@ -332,8 +385,14 @@ const Frame = extern struct {
 
 const page = 64 << 10;
 
-/// What handlers allocate from, and beyond it pages. It has no value until a call begins, so that a module has no room for it.
+/// What handlers allocate from, and beyond it growing. It has no value until a call begins, so that a module has no room for it.
 var heap: std.heap.StackFallbackAllocator(60 << 10) = undefined;
+
+/// Grows the memory. In a module, small allocations share a page.
+const growing = if (guest) std.heap.wasm_allocator else std.heap.page_allocator;
+
+/// The overlaps of this call. Like heap, it has no value until a call begins.
+var reported: Overlaps = undefined;
 
 /// The host's buffer for all but the largest frames.
 var buffer: [page / 8]u64 = undefined;
@@ -396,6 +455,26 @@ test "verdicts and errors are written into the frame" {
     const failed: error{NotANumber}!Verdict = error.NotANumber;
     try std.testing.expectEqual(@as(i32, -1), f.answer(failed));
     try std.testing.expectEqualStrings("NotANumber", f.reply[0..f.reply_len]);
+}
+
+test "a handler reads the configuration, and its overlaps are written into the frame" {
+    var f = std.mem.zeroInit(Frame, .{ .key = "", .arg = "rules", .arg_len = 5, .out = "", .reply = "" });
+    const c = f.conflict();
+    try std.testing.expectEqualStrings("rules", c.config);
+    c.overlap("/a");
+    c.overlap("");
+    try std.testing.expectEqual(@as(i32, 1), f.answer(Verdict{ .set = "plum" }));
+    try std.testing.expectEqualStrings("/a\n\n", f.reply[0..f.reply_len]);
+    try std.testing.expectEqual(@as(u32, 2), f.aux);
+}
+
+test "only whole lines are listed as overlaps" {
+    var overlaps = Overlaps{};
+    var c = Conflict.init(std.testing.allocator, "k", &.{ Version.init("", 1, 1), Version.init("", 2, 2) });
+    c.overlaps = &overlaps;
+    for ([_][]const u8{ "two\nlines", "x" ** 4096, "y" ** 4095, "" }) |place| c.overlap(place);
+    try std.testing.expectEqualStrings("y" ** 4095 ++ "\n", overlaps.list());
+    try std.testing.expectEqual(@as(u32, 4), overlaps.count);
 }
 
 test "a record shows its last change" {

@@ -1,9 +1,13 @@
 // The probe of plugins/abitest, in AssemblyScript.
-import { Answer, Bytes, Call, Conflict, KeyRecord, Verdict, Version, handle, log, serve } from "../../../sdk/assemblyscript/kvnode";
+import { Answer, Bytes, Call, Conflict, KeyRecord, Verdict, Version, checkConfig, handle, log, serve } from "../../../sdk/assemblyscript/kvnode";
 export { kv_abi_version, kv_alloc } from "../../../sdk/assemblyscript/kvnode";
 
 export function handle_conflict(frame: usize): i32 {
   return handle(frame, probe);
+}
+
+export function check_config(frame: usize): i32 {
+  return checkConfig(frame, (config) => (config[0] == 0x21 ? config.slice(1).text() : null));
 }
 
 function probe(c: Conflict): Verdict {
@@ -13,6 +17,11 @@ function probe(c: Conflict): Verdict {
   if (command == "pick") return c.pick(I32.parseInt(arg.text()));
   if (command == "set") return c.set(arg);
   if (command == "grow") return c.set(grow(I32.parseInt(arg.text())));
+  if (command == "config") return c.set(c.config);
+  if (command == "overlaps") {
+    for (let i = 0; i < c.versions.length; i++) c.overlap(c.versions[i].value.text());
+    return arg.text() == "error" ? c.fail("error") : c.set(arg);
+  }
   if (command == "echo") return c.set(dump(c));
   if (command == "error") return c.fail(arg.text());
   if (command == "trap") throw new Error("as asked");

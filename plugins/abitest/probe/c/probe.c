@@ -81,6 +81,19 @@ static int is(const char *command, const uint8_t *s, uint32_t n) {
 	return i == n && !command[i];
 }
 
+// overlaps reports each value as a place, and then fails if asked to.
+static int32_t overlaps(struct kv_frame *f, uint8_t *arg, uint32_t arg_len) {
+	for (uint32_t i = 0; i < f->n; i++) kv_overlap(f, f->version[i].value, f->version[i].value_len);
+	return is("error", arg, arg_len) ? kv_fail(f, "error") : kv_set(f, arg, arg_len);
+}
+
+static int32_t check_config(struct kv_frame *f) {
+	if (f->arg[0] != '!') return 0;
+	return f->reply = f->arg + 1, f->reply_len = f->arg_len - 1, -1;
+}
+
+KV_CHECK_CONFIG(check_config)
+
 int32_t kv_handle(struct kv_frame *f) {
 	uint32_t n = 0;
 	while (n < f->key_len && f->key[n] != ':') n++;
@@ -91,6 +104,8 @@ int32_t kv_handle(struct kv_frame *f) {
 	if (is("pick", f->key, n)) return kv_pick(f, decimal(arg, arg_len));
 	if (is("set", f->key, n)) return kv_set(f, arg, arg_len);
 	if (is("grow", f->key, n)) return grow(f, decimal(arg, arg_len));
+	if (is("config", f->key, n)) return kv_set(f, f->arg, f->arg_len);
+	if (is("overlaps", f->key, n)) return overlaps(f, arg, arg_len);
 	if (is("echo", f->key, n)) return echo(f);
 	if (is("log", f->key, n)) return kv_log(1, (const char *)arg, arg_len), kv_keep(f);
 	if (is("trap", f->key, n)) __builtin_trap();

@@ -31,6 +31,11 @@ static Verdict grow(uint64_t n) {
 	return kvnode::set(Bytes(value.begin(), value.size()));
 }
 
+static Verdict overlaps(const Conflict &c, Bytes arg) {
+	for (uint32_t i = 0; i < c.size(); i++) c.overlap(c[i].value());
+	return arg == "error" ? kvnode::error(arg) : kvnode::set(arg);
+}
+
 static Verdict probe(const Conflict &c) {
 	Bytes arg = c.key(), command = arg.cut(':');
 	uint64_t n;
@@ -39,6 +44,8 @@ static Verdict probe(const Conflict &c) {
 	if (command == "pick" && arg.number(n)) return kvnode::pick(static_cast<uint32_t>(n));
 	if (command == "set") return kvnode::set(arg);
 	if (command == "grow" && arg.number(n)) return grow(n);
+	if (command == "config") return kvnode::set(c.config());
+	if (command == "overlaps") return overlaps(c, arg);
 	if (command == "echo") return echo(c);
 	if (command == "error") return kvnode::error(arg);
 	if (command == "log") return kv_log(1, reinterpret_cast<const char *>(arg.data), arg.size), kvnode::keep();
@@ -46,7 +53,10 @@ static Verdict probe(const Conflict &c) {
 	return kvnode::error("unknown command");
 }
 
+static Bytes check_config(Bytes config) { return config[0] == '!' ? Bytes(config.data + 1, config.size - 1) : Bytes(); }
+
 KVNODE_HANDLER(probe)
+KVNODE_CHECK_CONFIG(check_config)
 
 static Answer echo(const Call &c, const char *kind) {
 	uint32_t size = 128 + c.arg().size;

@@ -3,12 +3,24 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"strconv"
 
 	"github.com/kvnode/kvnode/plugins/sdk"
+	"github.com/kvnode/kvnode/plugins/sdk/config"
 )
 
-func init() { sdk.Handle(probe) }
+func init() {
+	sdk.Handle(probe)
+	config.Handle(checkConfig)
+}
+
+func checkConfig(text []byte) error {
+	if reason, ok := bytes.CutPrefix(text, []byte("!")); ok {
+		return errors.New(string(reason))
+	}
+	return nil
+}
 
 func probe(c sdk.Conflict) sdk.Verdict {
 	name, arg, _ := bytes.Cut(c.Key, []byte(":"))
@@ -25,6 +37,10 @@ func probe(c sdk.Conflict) sdk.Verdict {
 		return number(arg, grow)
 	case "echo":
 		return sdk.Set(dump(c))
+	case "config":
+		return sdk.Set(c.Config)
+	case "overlaps":
+		return overlaps(c, arg)
 	case "error":
 		return sdk.Fail(string(arg))
 	case "log":
@@ -34,6 +50,17 @@ func probe(c sdk.Conflict) sdk.Verdict {
 		panic("as asked")
 	}
 	return sdk.Fail("unknown command " + strconv.Quote(string(name)))
+}
+
+func overlaps(c sdk.Conflict, arg []byte) sdk.Verdict {
+	v := sdk.Set(arg)
+	if string(arg) == "error" {
+		v = sdk.Fail("error")
+	}
+	for _, version := range c.Versions {
+		v = v.WithOverlaps(string(version.Value))
+	}
+	return v
 }
 
 // number calls f with the number in arg.

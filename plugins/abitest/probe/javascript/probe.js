@@ -14,6 +14,11 @@ export default function probe(c) {
       return c.set(grow(Number(latin1(arg))));
     case "echo":
       return c.set(dump(c));
+    case "config":
+      return c.set(c.config);
+    case "overlaps":
+      for (const v of c.versions) c.overlap(v.text());
+      return latin1(arg) === "error" ? c.fail("error") : c.set(arg);
     case "error":
       throw new Error(c.keyText().slice("error:".length));
     case "log":
@@ -26,6 +31,14 @@ export default function probe(c) {
   }
   return c.fail("unknown command " + command);
 }
+
+export function checkConfig(c) {
+  if (c.configText().startsWith("!")) throw new Error(c.configText().slice(1));
+}
+
+// Libraries use these globals while they are loaded.
+const random = () => crypto.getRandomValues(new BigUint64Array(1))[0];
+const loaded = new TextDecoder().decode(new TextEncoder().encode(`${random()} ${random()}`));
 
 // own are commands that the kit does not know: what is particular to JavaScript.
 const own = {
@@ -45,6 +58,11 @@ const own = {
   text: (c) => c.set(c.versions[0].text()),
   json: (c) => c.setJSON(c.versions[0].json()),
   surroundings: (c) => c.set([Date.now(), Math.random(), typeof WeakRef, typeof performance, typeof globalThis.__log].join(" ")),
+  loaded: (c) => c.set(loaded),
+  random: (c) => c.set(`${c.seed} ${random()} ${random()}`),
+  decode: (c) => c.set(new TextDecoder().decode(c.versions[0].value)),
+  fatal: (c) => c.set(new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(c.versions[0].value)),
+  overlap: (c) => (c.overlap("/ä"), c.set(c.versions[0].text())),
   state: (c) => c.set(String((globalThis.calls = (globalThis.calls ?? 0) + 1))),
 };
 

@@ -1,9 +1,14 @@
 //! The probe of plugins/abitest, in Rust.
-use kvnode::{Call, Conflict, Record, Verdict, Version};
+use kvnode::{Call, Conflict, Context, Record, Verdict, Version};
 
 kvnode::plugin!(command: command, handler: probe, query: query);
+kvnode::check_config!(check_config);
 
-fn probe(c: Conflict) -> Result<Verdict, String> {
+fn check_config(config: &[u8]) -> Result<(), &[u8]> {
+    config.strip_prefix(b"!").map_or(Ok(()), Err)
+}
+
+fn probe<'a>(c: Conflict<'a>, cx: &mut Context<'a>) -> Result<Verdict<'a>, String> {
     let (name, arg) = cut(c.key);
     Ok(match name {
         b"keep" => Verdict::Keep,
@@ -12,6 +17,14 @@ fn probe(c: Conflict) -> Result<Verdict, String> {
         b"set" => Verdict::set(arg),
         b"grow" => Verdict::set((0..number::<usize>(arg)?).map(|i| (i % 251) as u8).collect::<Vec<_>>()),
         b"echo" => Verdict::set(echo(&c)),
+        b"config" => Verdict::set(cx.config),
+        b"overlaps" => {
+            c.versions.iter().for_each(|v| cx.overlap(v.value()));
+            match arg {
+                b"error" => Verdict::error(arg),
+                _ => Verdict::set(arg),
+            }
+        }
         b"error" => Verdict::error(arg),
         b"log" => {
             kvnode::log(1, &String::from_utf8_lossy(arg));

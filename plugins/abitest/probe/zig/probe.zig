@@ -6,9 +6,14 @@ pub const panic = kvnode.panic;
 
 comptime {
     kvnode.plugin(.{ .handler = probe, .command = probeCommand, .query = probeQuery });
+    kvnode.checkConfig(checkConfig);
 }
 
-const Command = enum { keep, delete, pick, set, grow, echo, @"error", log, trap };
+fn checkConfig(_: std.mem.Allocator, config: []const u8) ?[]const u8 {
+    return if (config[0] == '!') config[1..] else null;
+}
+
+const Command = enum { keep, delete, pick, set, grow, echo, config, overlaps, @"error", log, trap };
 
 fn probe(c: kvnode.Conflict) !kvnode.Verdict {
     const colon = std.mem.indexOfScalar(u8, c.key, ':') orelse c.key.len;
@@ -21,6 +26,11 @@ fn probe(c: kvnode.Conflict) !kvnode.Verdict {
         .set => return .{ .set = arg },
         .grow => return grow(c.allocator, try std.fmt.parseInt(usize, arg, 10)),
         .echo => return echo(c),
+        .config => return .{ .set = c.config },
+        .overlaps => {
+            for (c.versions) |*v| c.overlap(v.value());
+            return if (std.mem.eql(u8, arg, "error")) .{ .fail = arg } else .{ .set = arg };
+        },
         .@"error" => return .{ .fail = arg },
         .log => {
             kvnode.say(1, arg);

@@ -4,8 +4,9 @@ use core::cell::UnsafeCell;
 use core::mem::size_of;
 use core::slice;
 
+use crate::context::OVERLAP_BYTES;
 use crate::function::bytes;
-use crate::{Call, Conflict, Record, Verdict, Version};
+use crate::{Call, Conflict, Context, Record, Verdict, Version};
 
 /// The fixed part of the call frame; the versions follow it, and after them the base, when there is one.
 /// In the frame of a function, `n` records follow instead.
@@ -39,13 +40,17 @@ const _: [(); 32] = [(); size_of::<Record>()];
 
 const PAGE: u32 = 65536;
 
-/// The host's buffer for all but the largest frames.
-struct Buffer(UnsafeCell<[u64; PAGE as usize / 8]>);
+/// Memory that the host reads or writes between calls.
+struct Buffer<T>(UnsafeCell<T>);
 
 // A module has one thread.
-unsafe impl Sync for Buffer {}
+unsafe impl<T> Sync for Buffer<T> {}
 
-static BUFFER: Buffer = Buffer(UnsafeCell::new([0; PAGE as usize / 8]));
+/// The host's buffer for all but the largest frames.
+static BUFFER: Buffer<[u64; PAGE as usize / 8]> = Buffer(UnsafeCell::new([0; PAGE as usize / 8]));
+
+/// The list of overlaps, which must outlive the handler's `Context`.
+static OVERLAPS: Buffer<[u8; OVERLAP_BYTES]> = Buffer(UnsafeCell::new([0; OVERLAP_BYTES]));
 
 /// Returns the address of a buffer of n bytes for the host, or 0 when the memory limit is reached. For the macro.
 #[doc(hidden)]
@@ -65,24 +70,31 @@ pub fn alloc(n: u32) -> u32 {
 ///
 /// The frame is one that a host wrote into the buffer that `alloc` returned last.
 #[doc(hidden)]
-pub unsafe fn serve(frame: u32, handler: fn(Conflict) -> Verdict) -> i32 {
+pub unsafe fn serve(frame: u32, handler: for<'a> fn(Conflict<'a>, &mut Context<'a>) -> Verdict<'a>) -> i32 {
     report_panics();
     let header = &mut *(frame as *mut Header);
     let (first, n) = ((header as *const Header).add(1) as *const Version, header.n as usize);
     let base = if header.flags & BASE != 0 { Some(&*first.add(n)) } else { None };
-    let verdict = handler(Conflict {
+    let conflict = Conflict {
         key: slice::from_raw_parts(header.key, header.key_len as usize),
         versions: slice::from_raw_parts(first, n),
         base,
         is_new: header.flags & NEW != 0,
         now: header.now,
         seed: header.seed,
-    });
-    match verdict {
+    };
+    let mut context = Context::new(bytes(header.arg, header.arg_len));
+    match handler(conflict, &mut context) {
         Verdict::Keep => 0,
         Verdict::Set(value) => {
             header.out = value.as_ptr();
             header.out_len = value.len() as u32;
+            let places = context.overlaps();
+            let list = &mut *OVERLAPS.0.get();
+            list[..places.len()].copy_from_slice(places);
+            header.reply = list.as_ptr();
+            header.reply_len = places.len() as u32;
+            header.aux = context.num_overlaps();
             1
         }
         Verdict::Delete => 2,

@@ -18,6 +18,7 @@
 #![cfg_attr(not(feature = "std"), no_std)]
 #![deny(missing_docs)]
 
+mod context;
 mod frame;
 mod function;
 #[cfg(target_arch = "wasm32")]
@@ -31,6 +32,7 @@ pub use guest::{alloc, log, serve, serve_call};
 /// The version of the contract between host and module.
 pub const ABI_VERSION: i32 = 1;
 
+pub use context::{Context, Handler};
 pub use frame::Version;
 pub use function::{no_handler, Action, Call, Record};
 
@@ -154,15 +156,15 @@ impl<'a, E: IntoBytes<'a>> Answer<'a> for Result<Verdict<'a>, E> {
     }
 }
 
-/// Makes a function from [`Conflict`] to [`Verdict`], or to a `Result` of it, the handler of this module. A crate uses
-/// it once. For other targets than WebAssembly it does nothing.
+/// Makes a function from [`Conflict`] to [`Verdict`], or to a `Result` of it, the handler of this module. It may take
+/// a `&mut` [`Context`] as its second parameter. A crate uses it once. For other targets than WebAssembly it does nothing.
 #[macro_export]
 macro_rules! handler {
     ($handler:path) => {
         const _: () = {
             #[allow(dead_code)]
-            fn answer(c: $crate::Conflict) -> $crate::Verdict {
-                $crate::Answer::into_verdict($handler(c))
+            fn answer<'a>(c: $crate::Conflict<'a>, cx: &mut $crate::Context<'a>) -> $crate::Verdict<'a> {
+                $crate::Handler::resolve($handler, c, cx)
             }
 
             #[cfg(target_arch = "wasm32")]

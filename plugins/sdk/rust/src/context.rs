@@ -1,0 +1,120 @@
+//! The table's handler configuration, and the overlaps that a handler reports.
+
+use core::fmt;
+
+use crate::{Answer, Conflict, Verdict};
+
+/// The most bytes that the list of overlaps can have, with a line end after each place.
+pub(crate) const OVERLAP_BYTES: usize = 4096;
+
+/// The optional second parameter of a handler.
+///
+/// ```
+/// use kvnode::{Conflict, Context, Verdict};
+///
+/// kvnode::handler!(newest);
+///
+/// fn newest<'a>(c: Conflict<'a>, cx: &mut Context) -> Verdict<'a> {
+///     cx.overlap("/title");
+///     Verdict::Set(c.versions[c.versions.len() - 1].value())
+/// }
+/// ```
+pub struct Context<'a> {
+    /// The table's handler configuration, which is empty if it has none. See [`check_config!`](crate::check_config).
+    pub config: &'a [u8],
+    count: u32,
+    len: usize,
+    list: [u8; OVERLAP_BYTES],
+}
+
+impl<'a> Context<'a> {
+    /// Makes a context with this configuration, for a test.
+    pub fn new(config: &'a (impl AsRef<[u8]> + ?Sized)) -> Self {
+        Context { config: config.as_ref(), count: 0, len: 0, list: [0; OVERLAP_BYTES] }
+    }
+
+    /// Reports that the handler had to choose between changes at a place, such as a JSON Pointer or a line number. It counts only with
+    /// [`Verdict::Set`]. A place that no longer fits in 4 KiB, or has a line end in it, is counted but not listed.
+    pub fn overlap(&mut self, place: impl AsRef<[u8]>) {
+        let place = place.as_ref();
+        self.count = self.count.saturating_add(1);
+        if place.len() >= OVERLAP_BYTES - self.len || place.contains(&b'\n') {
+            return;
+        }
+        let end = self.len + place.len();
+        self.list[self.len..end].copy_from_slice(place);
+        self.list[end] = b'\n';
+        self.len = end + 1;
+    }
+
+    /// Returns how many overlaps were reported.
+    pub fn num_overlaps(&self) -> u32 {
+        self.count
+    }
+
+    /// Returns the places that are listed, each followed by a line end.
+    pub fn overlaps(&self) -> &[u8] {
+        &self.list[..self.len]
+    }
+}
+
+impl fmt::Debug for Context<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Context")
+            .field("config", &self.config)
+            .field("num_overlaps", &self.count)
+            .field("overlaps", &self.overlaps())
+            .finish()
+    }
+}
+
+/// A handler with or without a [`Context`]. `Signature` only tells the two implementations apart. For the macro.
+#[doc(hidden)]
+pub trait Handler<'a, Signature> {
+    fn resolve(self, c: Conflict<'a>, cx: &mut Context<'a>) -> Verdict<'a>;
+}
+
+impl<'a, A: Answer<'a>, F: FnOnce(Conflict<'a>) -> A> Handler<'a, (A,)> for F {
+    fn resolve(self, c: Conflict<'a>, _: &mut Context<'a>) -> Verdict<'a> {
+        self(c).into_verdict()
+    }
+}
+
+impl<'a, A: Answer<'a>, F: FnOnce(Conflict<'a>, &mut Context<'a>) -> A> Handler<'a, (A, ())> for F {
+    fn resolve(self, c: Conflict<'a>, cx: &mut Context<'a>) -> Verdict<'a> {
+        self(c, cx).into_verdict()
+    }
+}
+
+/// Lets tables configure the handler. The node calls a function from `&[u8]` to `Result<(), E>` before it accepts a configuration. `E` is text
+/// or bytes, borrowed or owned, and is the reason for refusing. A crate uses it once, next to [`handler!`](crate::handler) or
+/// [`plugin!`](crate::plugin).
+///
+/// ```
+/// kvnode::check_config!(check);
+///
+/// fn check(config: &[u8]) -> Result<(), &str> {
+///     match config {
+///         b"oldest" | b"newest" => Ok(()),
+///         _ => Err("use oldest or newest"),
+///     }
+/// }
+/// ```
+#[macro_export]
+macro_rules! check_config {
+    ($check:path) => {
+        const _: () = {
+            #[allow(dead_code)]
+            fn kvnode_answer(c: $crate::Call<'_>) -> ::core::result::Result<&[u8], &[u8]> {
+                $check(c.arg).map(|()| &[][..]).map_err($crate::IntoBytes::into_bytes)
+            }
+
+            // Its frame is that of a function without keys.
+            #[cfg(target_arch = "wasm32")]
+            #[export_name = "check_config"]
+            unsafe extern "C" fn kvnode_export(frame: u32) -> i32 {
+                $crate::serve_call(frame, kvnode_answer)
+            }
+        };
+    };
+}
