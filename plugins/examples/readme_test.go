@@ -64,7 +64,7 @@ func TestTheReadmeListsEveryExampleAndItsBuiltinName(t *testing.T) {
 	for i := range folders {
 		folders[i] = filepath.Dir(folders[i])
 	}
-	require.ElementsMatch(t, folders, slices.AppendSeq(functionExamples(t), maps.Keys(rows)))
+	require.ElementsMatch(t, folders, slices.AppendSeq(append(functionExamples(t), "yjs"), maps.Keys(rows)), "yjs has no module, and so no row")
 	named := map[string]string{}
 	for name, r := range rows {
 		if r.builtin != "" {

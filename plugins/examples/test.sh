@@ -5,6 +5,7 @@ cd "$(dirname "$0")"
 [ $# -gt 0 ] || set -- */
 for name; do
 	name=${name%/}
+	[ ! -e "$name/package-lock.json" ] || npm ci --prefix "$name" --prefer-offline --ignore-scripts --no-audit --no-fund
 	for source in "$name/${name}"_test.c "$name/${name}"_test.cpp "$name/Cargo.toml" "$name/$name.zig" "$name/$name".test.*js "$name/main_test.go"; do
 		[ -e "$source" ] || continue
 		echo "test $source"
