@@ -80,7 +80,7 @@ type Info struct {
 	// Imports are the host functions that it uses, as "module.name", in the module's order.
 	Imports []string
 	// MemoryBytes is the memory of an instance after initialisation. InitFuel is the fuel that
-	// initialisation used; see also [LegacyInitFuel].
+	// initialisation used.
 	MemoryBytes, InitFuel uint64
 	// SingleUse means that the module changes its tables or drops segments. That cannot be undone,
 	// so each call needs a new instance, which is slow.

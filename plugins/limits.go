@@ -44,10 +44,6 @@ const (
 	DefaultMemoryPerByte = 48
 )
 
-// LegacyInitFuel is the fuel for initialisation on nodes that do not support limits per input byte.
-// They cannot load a module whose [Info].InitFuel is higher.
-const LegacyInitFuel = 80_000_000
-
 // DefaultLimits returns the default limits.
 func DefaultLimits() Limits {
 	return Limits{
