@@ -28,6 +28,18 @@ func listRows(r *csvfile.Reader) string {
 	}
 }
 
+func TestOnlyFormulasAreGuardedInRecords(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{"=1+1", "+SUM(A1)", "-2+3", "@x", " =1", "\tx", "＝1", "'=1", "''-x"} {
+		require.Equal(t, "'"+text, csvfile.GuardFormula(text))
+		require.Equal(t, text, csvfile.UnguardFormula("'"+text))
+	}
+	for _, text := range []string{"", "007", "-5", "+1.5e3", "2030-01-31", "'", "'007", "'-5", "a=b"} {
+		require.Equal(t, text, csvfile.GuardFormula(text))
+		require.Equal(t, text, csvfile.UnguardFormula(text))
+	}
+}
+
 func TestRowsAreReadWithTheirLines(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{

@@ -60,3 +60,28 @@ func needsGuard(text string) bool {
 		return len(bare) <= longestConverted && (constant.MatchString(bare) || strings.ContainsAny(bare, "0123456789") && converted.MatchString(bare))
 	}
 }
+
+// signedNumber is what a spreadsheet reads as a number, although it starts like a formula.
+var signedNumber = regexp.MustCompile(`^[+-]\d+([.,]\d+)?([eE][+-]?\d+)?$`)
+
+// GuardFormula is [Guard] for formulas only, so that other programs read numbers and dates as they are.
+// A formula that follows apostrophes gets another, which lets UnguardFormula restore any text.
+func GuardFormula(text string) string {
+	if isFormula(strings.TrimLeft(text, "'")) {
+		return "'" + text
+	}
+	return text
+}
+
+// UnguardFormula removes the apostrophe that GuardFormula has added.
+func UnguardFormula(cell string) string {
+	if text, ok := strings.CutPrefix(cell, "'"); ok && isFormula(strings.TrimLeft(text, "'")) {
+		return text
+	}
+	return cell
+}
+
+func isFormula(text string) bool {
+	bare := strings.TrimLeftFunc(text, unicode.IsSpace)
+	return strings.IndexAny(text, "\t\r\n") == 0 || strings.IndexAny(bare, "=+-@＝＋－＠") == 0 && !signedNumber.MatchString(bare)
+}

@@ -8,7 +8,7 @@
 //     bag's values.
 //   - files.go has 'put --content-type' and 'get --sibling', and stream.go transfers large values.
 //   - printer.go prints a stream of entries as a table, as JSON lines or as CSV.
-//   - The import files implement 'put --from'.
+//   - The import files implement 'put --from', and the records files --records for imports and exports.
 //
 // An import is a pipeline. A layout (import_layout.go) maps column or field names to roles such as key,
 // value and ttl. A reader for the format (import_json.go, import_csv.go) yields rows, which

@@ -56,6 +56,8 @@ func (sh *commands) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 			store:  func(batch []kv.KV, ttl time.Duration) error { return sender.put(ctx, batch, ttl) },
 			remove: func(keys []string) error { return sender.remove(ctx, keys) },
 			isBag:  sync.OnceValues(func() (bool, error) { return sender.isBag(ctx) }),
+
+			needsUniqueKeys: c.Bool("records") && !c.Bool("repeated-keys"),
 		}
 		bar := sh.newImportCounter(c, source)
 		err := errors.Join(b.read(layout.entries(&shell.CountingReader{Reader: source, Bar: bar})), source.Close())
@@ -66,6 +68,9 @@ func (sh *commands) putFrom(c *cli.Context, opts []rest.WriteOption) error {
 		}
 		sh.Notef("put %d %s into %s", b.done, noun, args[0])
 		sh.noteExpiredRows(b)
+		if b.needsUniqueKeys && b.stored.isIncomplete {
+			sh.Notef("only the first %d keys were checked for repetition: of later records with one key, the last has won", b.stored.limit)
+		}
 		if b.isPage {
 			sh.Notef("the file is only one page of a scan: export without --limit to get all entries")
 		}
@@ -126,6 +131,9 @@ type batcher struct {
 	// isBag is asked only when a key repeats, since it costs a request. Nil means false.
 	isBag  func() (bool, error)
 	stored storedKeys
+	// needsUniqueKeys makes a repeated key an error. Among records, it is more likely a sign of the wrong
+	// key column than a correction.
+	needsUniqueKeys bool
 	// batch has the pending entries, one per key unless the table is a bag, and the map at gives the
 	// index of each key's last entry in it. The other fields describe the rows that went into the
 	// batch: gathered is their number, size their total bytes, and first and last their range of lines.
@@ -152,7 +160,7 @@ func (b *batcher) read(entries iter.Seq2[importEntry, error]) error {
 		case err != nil:
 			return errors.Join(badImport(err), b.flush())
 		}
-		if err := item.checkSizes(); err != nil {
+		if err := cmp.Or(item.checkSizes(), b.checkUnique(item.Key)); err != nil {
 			return errors.Join(&input.Error{Line: item.line, Err: err}, b.flush())
 		}
 		if err := b.add(item); err != nil {
@@ -160,6 +168,13 @@ func (b *batcher) read(entries iter.Seq2[importEntry, error]) error {
 		}
 	}
 	return b.flush()
+}
+
+func (b *batcher) checkUnique(key string) error {
+	if _, isGathered := b.at[key]; b.needsUniqueKeys && (isGathered || b.stored.has(key)) {
+		return &shell.FileError{Message: fmt.Sprintf("an earlier record has the key %s too: choose a unique --key-column, or add --repeated-keys to let the last win", shell.Quoted(key))}
+	}
+	return nil
 }
 
 // badImport wraps an I/O error or a syntax error in the file.

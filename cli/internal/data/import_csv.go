@@ -44,6 +44,8 @@ type csvTable struct {
 	// isExport is set if the header is that of --output csv, so cells may be escaped by
 	// csvfile.Guard.
 	isExport, hasNotedSpaces bool
+	// columns is set for a file of records.
+	columns *recordColumns
 }
 
 // tableEntries yields the entries of a CSV or TSV file.
@@ -65,7 +67,11 @@ func (l *layout) tableEntries(file io.Reader) iter.Seq2[importEntry, error] {
 // openTable reads up to the end of the header. It returns io.EOF for a file without any text.
 func (l *layout) openTable(text *bufio.Reader) (*csvTable, error) {
 	head, err := text.Peek(headerBytes) // the next read repeats any error
-	h, isFound := l.findHeader(head)
+	find, refuse := l.findHeader, l.noHeader
+	if l.records != nil {
+		find, refuse = l.findRecordHeader, l.noRecordHeader
+	}
+	h, isFound := find(head)
 	switch {
 	case isFound:
 	case err != nil && !errors.Is(err, io.EOF):
@@ -73,7 +79,7 @@ func (l *layout) openTable(text *bufio.Reader) (*csvTable, error) {
 	case err != nil && len(bytes.TrimSpace(head)) == 0:
 		return nil, io.EOF
 	default:
-		return nil, l.noHeader(h)
+		return nil, refuse(h)
 	}
 	if len(bytes.Trim(head[:h.offset], " \r\n"+string(h.separator))) > 0 {
 		l.notef("skipped %s above the header", shell.Plural(h.linesAbove, "line"))
@@ -96,23 +102,38 @@ func (l *layout) openTable(text *bufio.Reader) (*csvTable, error) {
 // message.
 func (l *layout) findHeader(head []byte) (likeliest header, isFound bool) {
 	var best []int
-	for offset, line := 0, 0; offset < len(head) && line < headerLines; line++ {
-		for _, separator := range []byte(l.separators) {
-			h := l.headerAt(head[offset:], separator)
-			h.offset, h.linesAbove = offset, line
-			if h.has(roleKey, roleKeyBase64) && h.has(roleValue, roleValueBase64) {
-				return h, true
-			}
-			if rank := l.rank(h); slices.Compare(rank, best) > 0 {
-				likeliest, best = h, rank
-			}
+	for h := range l.headerCandidates(head) {
+		if h.has(roleKey, roleKeyBase64) && h.has(roleValue, roleValueBase64) {
+			return h, true
 		}
-		offset += len(firstLine(head[offset:])) + 1
-		if offset < len(head) && string(head[offset-1:offset+1]) == "\r\n" {
-			offset++
+		if rank := l.rank(h); slices.Compare(rank, best) > 0 {
+			likeliest, best = h, rank
 		}
 	}
 	return likeliest, false
+}
+
+// headerCandidates yields each of the first lines, once for each separator.
+func (l *layout) headerCandidates(head []byte) iter.Seq[header] {
+	return func(yield func(header) bool) {
+		for offset, line := 0, 0; offset < len(head) && line < headerLines; line++ {
+			for _, separator := range []byte(l.separators) {
+				h := l.headerAt(head[offset:], separator)
+				if h.offset, h.linesAbove = offset, line; !yield(h) {
+					return
+				}
+			}
+			offset = nextLine(head, offset)
+		}
+	}
+}
+
+func nextLine(text []byte, offset int) int {
+	offset += len(firstLine(text[offset:])) + 1
+	if offset < len(text) && string(text[offset-1:offset+1]) == "\r\n" {
+		offset++
+	}
+	return offset
 }
 
 // rank scores how much a row looks like the header. The criteria, most important first, are:
@@ -121,18 +142,13 @@ func (l *layout) findHeader(head []byte) (likeliest header, isFound bool) {
 //   - whether most of its cells have text, unlike those of a title row
 //   - how many cells it has
 func (l *layout) rank(h header) []int {
-	var wanted, filled, mostlyFilled int
+	var wanted, mostlyFilled int
 	for _, r := range []role{roleKey, roleValue} {
 		if len(h.names) > 1 && (h.has(r) || l.chosen[r] != "" && shell.Nearest(h.names, l.chosen[r]) != "") {
 			wanted++
 		}
 	}
-	for _, name := range h.names {
-		if hasText(name) {
-			filled++
-		}
-	}
-	if filled > max(1, len(h.names)/2) {
+	if h.numNames() > max(1, len(h.names)/2) {
 		mostlyFilled = 1
 	}
 	return []int{wanted, mostlyFilled, len(h.names)}
@@ -147,6 +163,16 @@ func (l *layout) headerAt(text []byte, separator byte) header {
 		h.roles = append(h.roles, l.roles[foldName(name)])
 	}
 	return h
+}
+
+// numNames counts the cells that are not blank.
+func (h header) numNames() (n int) {
+	for _, name := range h.names {
+		if hasText(name) {
+			n++
+		}
+	}
+	return n
 }
 
 func (h header) has(roles ...role) bool {
@@ -165,24 +191,26 @@ func firstLine(text []byte) []byte {
 func isPadded(text []byte, separator byte) bool {
 	line, s := string(firstLine(text)), string(separator)
 	n := strings.Count(line, s)
-	return strings.Count(line, s+" ") == n || strings.Count(line, " "+s) == n
+	return n > 0 && (strings.Count(line, s+" ") == n || strings.Count(line, " "+s) == n)
 }
 
 func (l *layout) noHeader(likeliest header) error {
-	const few = 8
-	var names []string
-	for _, name := range likeliest.names[:min(few, len(likeliest.names))] {
-		names = append(names, shell.Quoted(name))
-	}
-	next := "name two columns with --key-column and --value-column, or add a header"
-	if len(names) < 2 {
+	next := "name two columns with --key-column and --value-column, or add a header; " + l.suggestRecords(likeliest.names)
+	if len(likeliest.names) < 2 {
 		next = "add the missing column, or set --separator, or set --format if the file is not CSV or TSV"
 	}
 	return fmt.Errorf("no header has the columns %s and %s; line %d has %s: %s",
-		shell.Quoted(l.columnOf(roleKey)), shell.Quoted(l.columnOf(roleValue)), likeliest.linesAbove+1, shell.OrDash(shell.JoinList(names)), next)
+		shell.Quoted(l.columnOf(roleKey)), shell.Quoted(l.columnOf(roleValue)), likeliest.linesAbove+1, listNames(likeliest.names), next)
 }
 
 func (t *csvTable) checkHeader() error {
+	if t.records != nil {
+		return t.checkRecordHeader()
+	}
+	return t.checkEntryHeader()
+}
+
+func (t *csvTable) checkEntryHeader() error {
 	read := []role{roleKey, roleKeyBase64, roleValue, roleValueBase64, roleTTL, roleExpires, rolePersistent}
 	for i, r := range t.header.roles {
 		if slices.Contains(read, r) && slices.Index(t.header.roles, r) < i {
@@ -224,7 +252,11 @@ func (t *csvTable) next() (item importEntry, err error) {
 	if err == nil {
 		err = t.checkCells(cells)
 	}
-	if err == nil {
+	switch {
+	case err != nil:
+	case t.records != nil:
+		item, err = t.parseRecordRow(cells, line)
+	default:
 		item, err = t.parseRow(cells)
 	}
 	if err != nil {
@@ -253,7 +285,7 @@ func (t *csvTable) checkCells(cells []string) error {
 		return fmt.Errorf("this row has %d cells but the header has %d: put quotes around a cell that contains %q", len(cells), len(t.names), t.separator)
 	case len(cells) < t.needed:
 		return fmt.Errorf("this row has %s but the header has %d: complete it, or remove it if it is a note", shell.Plural(len(cells), "cell"), len(t.names))
-	case slices.Equal(cells, t.names):
+	case len(cells) == len(t.names) && strings.Trim(cells[0], "\ufeff\"") == t.names[0] && slices.Equal(cells[1:], t.names[1:]):
 		return errors.New("this row repeats the header, perhaps because files were concatenated: remove it")
 	default:
 		return nil

@@ -8,9 +8,11 @@ import (
 	"io"
 	"iter"
 	"slices"
+	"strings"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/input"
+	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/internal/strictjson"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -35,7 +37,7 @@ func (l *layout) jsonEntries(file io.Reader) iter.Seq2[importEntry, error] {
 				item, err = l.parseEntry(v, seen)
 			}
 			if isFirst {
-				err = withFormatHint(err, seen)
+				err = l.withRecordsHint(withFormatHint(err, seen), v.Raw, seen)
 			}
 			if isFirst = false; !yield(item, err) || err != nil {
 				return
@@ -53,6 +55,15 @@ func withFormatHint(err error, seen map[role]bool) error {
 		return err
 	}
 	return fmt.Errorf("%w; %s", err, jsonFormats)
+}
+
+// withRecordsHint suggests --records in the error of a first entry that is an object without a key or a value.
+func (l *layout) withRecordsHint(err error, raw []byte, seen map[role]bool) error {
+	hasBoth := (seen[roleKey] || seen[roleKeyBase64]) && (seen[roleValue] || seen[roleValueBase64] || seen[roleSiblings] || seen[roleValues])
+	if err == nil || hasBoth || !bytes.HasPrefix(raw, []byte("{")) || strings.Contains(err.Error(), valueio.ErrOmitted.Error()) {
+		return err
+	}
+	return fmt.Errorf("%w; %s", err, l.suggestRecords(parseDocument(raw).names))
 }
 
 // checkChosenFields returns an error if a flag names a TTL or expiry field that no entry had.

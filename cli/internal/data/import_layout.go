@@ -65,6 +65,8 @@ type layout struct {
 	roles  map[string]role
 	chosen map[role]string
 	dates  dates.Parser
+	// records is nil unless --records is set.
+	records *recordOptions
 	// notesZone is set while the note about dates without a time zone has yet to be printed.
 	notesZone bool
 	notef     func(format string, args ...any)
@@ -78,7 +80,7 @@ func importFlags() []cli.Flag {
 			DefaultText: string(r),
 		}
 	}
-	return []cli.Flag{
+	return append([]cli.Flag{
 		&cli.StringFlag{Name: "from", Usage: "import entries from this JSON, CSV or TSV `FILE`; '-' for stdin"},
 		&cli.StringFlag{
 			Name:        "format",
@@ -97,7 +99,7 @@ func importFlags() []cli.Flag {
 		},
 		&cli.StringFlag{Name: "date-order", Usage: "`ORDER` of day and month in dates such as 01/02/2030: dmy or mdy"},
 		&cli.StringFlag{Name: "time-zone", Usage: "time `ZONE` for dates that have none, such as Europe/Paris or Local", DefaultText: "UTC"},
-	}
+	}, recordFlags()...)
 }
 
 // refuseImportFlags rejects the import flags in a put without --from.
@@ -130,7 +132,7 @@ func defaultLayout(notef func(string, ...any)) *layout {
 // layoutOf reads the flags of an import.
 func (sh *commands) layoutOf(c *cli.Context) (*layout, error) {
 	l := defaultLayout(sh.Notef)
-	return l, cmp.Or(l.setFormat(c), l.setColumns(c), l.setDates(c))
+	return l, cmp.Or(l.setFormat(c), l.setRecords(c), l.setColumns(c), l.setDates(c))
 }
 
 func (l *layout) setFormat(c *cli.Context) error {
@@ -221,10 +223,12 @@ func (l *layout) entries(source io.Reader) iter.Seq2[importEntry, error] {
 			l.format = "json"
 		}
 	}
-	switch l.format {
-	case "json":
+	switch {
+	case l.format == "json" && l.records != nil:
+		return l.jsonRecords(file)
+	case l.format == "json":
 		return l.jsonEntries(file)
-	case "object":
+	case l.format == "object":
 		return objectEntries(file)
 	default:
 		return l.tableEntries(file)

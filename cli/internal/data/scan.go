@@ -1,6 +1,7 @@
 package data
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -20,7 +21,8 @@ func (sh *commands) matchCommand() *cli.Command {
 			"missing pattern matches everything. A value pattern that starts with '{' or '[' matches part of a JSON " +
 			"value, and \"_\" in it matches anything.\n\n" +
 			"With --output json each line is an entry, including any siblings. --output csv is meant for " +
-			"spreadsheets. 'kvnode put --from' imports both formats.\n\n" +
+			"spreadsheets. 'kvnode put --from' imports both formats. With --records, both have the fields of the values " +
+			"instead of entries.\n\n" +
 			"Entries come in key order only from an ordered_set or a strong table; 'kvnode scan' sorts any table.",
 		Flags:  shell.WithReadFlags(queryFlags()...),
 		Action: sh.scan,
@@ -41,7 +43,7 @@ func (sh *commands) scanCommand() *cli.Command {
 }
 
 func queryFlags() []cli.Flag {
-	return []cli.Flag{
+	return append([]cli.Flag{
 		prefixFlag(),
 		&cli.StringFlag{Name: "from", Usage: "start at this `KEY`, or with --index at this value"},
 		&cli.StringFlag{Name: "to", Usage: "stop before this `KEY`, or with --index before this value"},
@@ -58,7 +60,7 @@ func queryFlags() []cli.Flag {
 			Name:  "deleted",
 			Usage: "include conflicts that the handler or the policy resolved as a delete, for a complete export",
 		},
-	}
+	}, recordExportFlags()...)
 }
 
 // SelectingFlags returns the names of the flags that select keys by pattern.
@@ -89,7 +91,7 @@ func (sh *commands) tableAndPattern(c *cli.Context) (string, kv.Pattern, error) 
 
 func (sh *commands) scan(c *cli.Context) error {
 	table, pattern, err := sh.tableAndPattern(c)
-	if err != nil {
+	if err := cmp.Or(err, checkRecordExportFlags(c)); err != nil {
 		return err
 	}
 	q, err := withIndex(c, kv.Query{
@@ -101,9 +103,12 @@ func (sh *commands) scan(c *cli.Context) error {
 	}
 	return sh.Stream(c, func(ctx context.Context, client *rest.Client) error {
 		var n int
-		if c.Bool("count") {
+		switch {
+		case c.Bool("count"):
 			n, err = sh.printCount(ctx, c, client, table, q)
-		} else {
+		case c.Bool("records"):
+			n, err = sh.printRecords(ctx, c, client, table, q)
+		default:
 			printer := sh.newEntryPrinter(c)
 			err = printer.printPage(ctx, client, table, q)
 			n = printer.rows

@@ -45,7 +45,9 @@ func (sh *commands) putCommand() *cli.Command {
 			`--from imports CSV or TSV with a header, or JSON objects like {"key":"k","value":"v"}, in sequence or ` +
 			`in an array, as 'kvnode match' prints them. Binary data goes in "key_base64" and "value_base64". An ` +
 			`entry's "ttl", "expires" or "persistent" sets its expiry; --ttl applies to entries that have none of ` +
-			"these. Other columns are ignored. If a key appears twice, the last entry wins, unless the table is a bag.",
+			"these. Other columns are ignored. If a key appears twice, the last entry wins, unless the table is a bag.\n\n" +
+			"With --records, each whole row or object is stored as a JSON object, under the key in --key-column. " +
+			"A cell stays text, even 007, unless --column-type gives its column another type.",
 		Flags: append(writeFlags(
 			&cli.BoolFlag{Name: "if-absent", Usage: "write only if the key is absent"},
 			&cli.StringFlag{Name: "ttl", Usage: "time to live, as a `DURATION`: " + shell.TTLValues, DefaultText: "the table's"},

@@ -1,0 +1,174 @@
+package data
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"strings"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/csvfile"
+)
+
+// maxColumns and maxNameBytes keep a header within what an import searches, even if every name is quoted.
+const (
+	maxColumns   = 4000
+	maxNameBytes = 24 << 10
+)
+
+// recordSheet writes records as CSV. The columns and their types depend on all records, so it keeps
+// those in a temporary file until it has seen the last. A second scan could find other fields.
+type recordSheet struct {
+	file    *os.File
+	spool   *bufio.Writer
+	columns []sheetColumn
+	at      map[string]int // the index of each column
+	// rows counts the records, and nameBytes the length of all names.
+	rows, nameBytes int
+}
+
+// sheetColumn is what the records so far have in one field.
+type sheetColumn struct {
+	name string
+	// present counts the records that have the field. The others count its kinds of value.
+	present, texts, numbers, booleans int
+	hasEmptyText                      bool
+}
+
+func newRecordSheet() (*recordSheet, error) {
+	file, err := os.CreateTemp("", "kvnode-records-")
+	if err != nil {
+		return nil, spoolError(err)
+	}
+	_ = os.Remove(file.Name()) // nothing is left if the process is killed; where this fails, close removes it
+	return &recordSheet{file: file, spool: bufio.NewWriter(file), at: map[string]int{}}, nil
+}
+
+func spoolError(err error) error {
+	return fmt.Errorf("CSV needs a temporary copy of the records (%w): set TMPDIR to a directory with room, or use --output json", err)
+}
+
+func (s *recordSheet) close() {
+	_ = s.file.Close()           // nothing in it is needed any more
+	_ = os.Remove(s.file.Name()) // it may be gone already
+}
+
+func (s *recordSheet) add(d document) error {
+	for i, name := range d.names {
+		if _, isKnown := s.at[name]; !isKnown {
+			if err := s.addColumn(name); err != nil {
+				return err
+			}
+		}
+		s.columns[s.at[name]].note(d.values[i])
+	}
+	s.rows++
+	if _, err := s.spool.Write(append(d.encode(), '\n')); err != nil {
+		return spoolError(err)
+	}
+	return nil
+}
+
+func (s *recordSheet) addColumn(name string) error {
+	switch s.nameBytes += len(name); {
+	case !hasText(name) || !fitsCell(name):
+		return fmt.Errorf("a column cannot have the name of the field %s: use --output json", shell.Quoted(name))
+	case len(s.columns) == maxColumns || s.nameBytes > maxNameBytes:
+		return fmt.Errorf("the records have more than %d different fields, or more than %d KiB of names: use --output json", maxColumns, maxNameBytes>>10)
+	}
+	s.at[name] = len(s.columns)
+	s.columns = append(s.columns, sheetColumn{name: name})
+	return nil
+}
+
+// fitsCell reports whether text has no control characters other than tabs and line ends.
+func fitsCell(text string) bool {
+	return !strings.ContainsFunc(strings.ReplaceAll(text, "\r\n", "\n"), func(r rune) bool { return !shell.IsTerminalSafe(r) })
+}
+
+func (c *sheetColumn) note(value []byte) {
+	switch c.present++; value[0] {
+	case '"':
+		if text, err := textOf(value); err == nil && fitsCell(string(text)) {
+			c.texts, c.hasEmptyText = c.texts+1, c.hasEmptyText || len(text) == 0
+		}
+	case 't', 'f':
+		c.booleans++
+	case '{', '[', 'n':
+	default:
+		c.numbers++
+	}
+}
+
+// typeAmong returns the simplest type with which an import of so many rows restores the column exactly.
+func (c *sheetColumn) typeAmong(rows int) columnType {
+	switch {
+	case c.texts == rows:
+		return typeDefault
+	case c.texts == c.present && !c.hasEmptyText:
+		return typeOptional
+	case c.numbers == c.present:
+		return typeNumber
+	case c.booleans == c.present:
+		return typeBoolean
+	default:
+		return typeJSON
+	}
+}
+
+// typeFlags returns the flags for the columns that are not plain text.
+func (s *recordSheet) typeFlags() string {
+	var flags []string
+	for _, c := range s.columns {
+		if as := c.typeAmong(s.rows); as != typeDefault {
+			flags = append(flags, "--column-type "+shell.QuoteArg(c.name+"="+string(as)))
+		}
+	}
+	return strings.Join(flags, " ")
+}
+
+func (s *recordSheet) write(ctx context.Context, to io.Writer, withBOM bool) error {
+	if err := s.spool.Flush(); err != nil {
+		return spoolError(err)
+	}
+	out, cells := bufio.NewWriter(to), make([]string, len(s.columns))
+	if withBOM {
+		_, _ = out.WriteRune('\ufeff') // out keeps its first error
+	}
+	for i, c := range s.columns {
+		cells[i] = csvfile.GuardFormula(c.name)
+	}
+	records := bufio.NewReader(io.NewSectionReader(s.file, 0, math.MaxInt64))
+	for ctx.Err() == nil {
+		if _, err := out.WriteString(csvfile.Line(cells...)); err != nil {
+			return shell.WrapOutputError(err)
+		}
+		switch record, err := records.ReadBytes('\n'); {
+		case errors.Is(err, io.EOF):
+			return shell.WrapOutputError(out.Flush())
+		case err != nil:
+			return spoolError(err)
+		default:
+			s.fill(cells, parseDocument(record))
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// fill sets the cells of a row. JSON needs no guard: only a number can start like a formula.
+func (s *recordSheet) fill(cells []string, d document) {
+	clear(cells)
+	for i, name := range d.names {
+		at := s.at[name]
+		if as := s.columns[at].typeAmong(s.rows); as == typeDefault || as == typeOptional {
+			text, _ := textOf(d.values[i]) // note has decoded it before
+			cells[at] = csvfile.GuardFormula(string(text))
+		} else {
+			cells[at] = shell.EscapeJSON(string(d.values[i]))
+		}
+	}
+}
