@@ -248,6 +248,24 @@ func ExampleNode_OpenValue() {
 	// Output: frame
 }
 
+func ExampleNode_OpenSibling() {
+	ctx, node, done := withMedia()
+	defer done()
+
+	read := must(node.Get(ctx, "media", "film"))
+	for _, cut := range []string{"video/mp4", "video/webm"} {
+		must(node.PutFrom(ctx, "media", "film", bytes.NewReader([]byte("a cut")), kvnode.WithContentType(cut), kvnode.WithContext(read.Context)))
+	}
+	for _, sibling := range must(node.Get(ctx, "media", "film")).Siblings {
+		film := must(node.OpenSibling(ctx, "media", "film", sibling.Dot))
+		fmt.Printf("%s: %s\n", sibling.Content.Type, must(io.ReadAll(film)))
+		check(film.Close())
+	}
+	// Output:
+	// video/mp4: a cut
+	// video/webm: a cut
+}
+
 func ExampleNode_ContentStatus() {
 	ctx, node, done := withMedia()
 	defer done()

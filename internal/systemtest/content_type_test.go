@@ -3,8 +3,11 @@ package systemtest_test
 import (
 	"bytes"
 	"encoding/json"
+	"flag"
 	"net/http"
 	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -226,6 +229,33 @@ func TestContentTypesSurviveCollectionARestartAndABackup(t *testing.T) {
 	}
 	again := must(restored.Restore(ctx, bytes.NewReader(backup.Bytes()), kv.RestoreAs(kv.RestoreMerge)))
 	require.Equal(t, []kv.RestoredTable{{Name: "media", Equal: 2}}, again.Tables)
+}
+
+//nolint:gochecknoglobals // a flag of the test binary.
+var writeContentTypes = flag.String("write-content-types", "", "write a data directory with content types there, for testdata/content")
+
+func TestDataDirectoryWithContentTypesOpens(t *testing.T) {
+	t.Parallel()
+	items := []kv.KV{
+		{Key: "chunked", Value: bytes.Repeat([]byte("a chunk\n"), 20), ContentType: "text/csv"},
+		{Key: "inline", Value: []byte("hello"), ContentType: "text/plain; charset=utf-8"},
+	}
+	if dir := *writeContentTypes; dir != "" {
+		n := open(t, configWithDir("a", dir))
+		createContent(t, n, "media", 1)
+		must(n.Put(t.Context(), "media", items))
+		closeNode(t, n)
+		closeNode(t, open(t, configWithDir("a", dir))) // a start flushes the write-ahead log into an sstable
+		require.NoError(t, os.RemoveAll(filepath.Join(dir, "cache")))
+		require.NoError(t, os.RemoveAll(filepath.Join(dir, "members.json")))
+	}
+	cfg := configWithDir("a", t.TempDir())
+	cfg.ReadyWait = 100 * time.Millisecond
+	require.NoError(t, os.CopyFS(cfg.DataDir, os.DirFS(inRepo("testdata/content/2"))))
+	n := open(t, cfg)
+	for _, item := range items {
+		require.Equal(t, item, must(n.Get(t.Context(), "media", item.Key)).KV())
+	}
 }
 
 func TestContentTypesWaitForOldMembers(t *testing.T) {

@@ -15,7 +15,10 @@ import (
 	"github.com/kvnode/kvnode/internal/csvfile"
 )
 
-// recordRoles are the roles that a column of records can have. Only a flag gives it one of the last two,
+// unnamedColumns is what --skip-column calls the columns whose header is empty.
+const unnamedColumns = "unnamed"
+
+// recordRoles returns the roles that a column of records can have. Only a flag gives it one of the last two,
 // since a record may well have a field named "expires" of its own.
 func (l *layout) recordRoles() []role {
 	return slices.DeleteFunc([]role{roleKey, roleTTL, roleExpires}, func(r role) bool { return r != roleKey && l.chosen[r] == "" })
@@ -40,10 +43,6 @@ func (l *layout) recordEntry(d document, field func(role) (string, error)) (impo
 // jsonRecords yields an entry for each object of a file.
 func (l *layout) jsonRecords(file io.Reader) iter.Seq2[importEntry, error] {
 	return func(yield func(importEntry, error) bool) {
-		if len(l.records.types) > 0 || l.records.decimalMark != "" {
-			yield(importEntry{}, errors.New("the file is JSON, whose values keep their types: omit --column-type and --decimal-mark"))
-			return
-		}
 		isEmpty, seen := true, map[role]bool{}
 		for v, err := range input.Values(file, "", maxEntryBytes) {
 			var item importEntry
@@ -62,6 +61,9 @@ func (l *layout) jsonRecords(file io.Reader) iter.Seq2[importEntry, error] {
 
 // parseRecord is parseEntry for a record.
 func (l *layout) parseRecord(v input.Value, seen map[role]bool) (item importEntry, err error) {
+	if len(l.records.types) > 0 || l.records.decimalMark != "" {
+		return item, errors.New("the file is JSON, whose values keep their types: omit --column-type and --decimal-mark")
+	}
 	whole, err := parseObject(v.Raw)
 	if err == nil {
 		item, err = l.recordEntry(l.withoutSkipped(whole), func(r role) (string, error) { return l.memberFor(whole, r, seen) })
@@ -114,7 +116,7 @@ func (l *layout) memberFor(d document, r role, seen map[role]bool) (string, erro
 	}
 	text, err := keyText(d.values[i])
 	if err != nil {
-		return "", fmt.Errorf("%s is %s, so %w: correct it, or choose another field with --%s-column", shell.Quoted(d.names[i]), shell.Truncate(string(d.values[i])), err, r)
+		return "", fmt.Errorf("%s is %s: %w: correct it, or choose another field with --%s-column", shell.Quoted(d.names[i]), shell.Truncate(string(d.values[i])), err, r)
 	}
 	return text, nil
 }
@@ -140,7 +142,7 @@ type recordColumns struct {
 	isDropped []bool
 	columnFor map[role]int
 
-	hasNotedFormula bool
+	hasNotedFormula, hasNotedTotals bool
 }
 
 // checkRecordHeader is checkEntryHeader for records.
@@ -149,7 +151,7 @@ func (t *csvTable) checkRecordHeader() (err error) {
 	firstAt := map[string]int{}
 	for i, cell := range t.names {
 		name := csvfile.UnguardFormula(cell)
-		c.members, c.isDropped = append(c.members, name), append(c.isDropped, t.isSkipped(name))
+		c.members, c.isDropped = append(c.members, name), append(c.isDropped, t.isSkipped(cmp.Or(name, unnamedColumns)))
 		if name == "" || c.isDropped[i] {
 			continue
 		}
@@ -168,7 +170,7 @@ func (t *csvTable) checkRecordHeader() (err error) {
 func (t *csvTable) findNamedColumns() error {
 	c := t.columns
 	for _, name := range t.records.skipped {
-		if i, _ := findColumn(c.members, name); i < 0 && name != "" { // all that match are skipped
+		if i, _ := findColumn(c.members, name); i < 0 && name != unnamedColumns { // all that match are skipped
 			return noColumn(name, "skip-column", c.members)
 		}
 	}
@@ -192,7 +194,7 @@ func (t *csvTable) parseRecordRow(cells []string, line int) (importEntry, error)
 		switch name := c.members[i]; {
 		case c.isDropped[i], name == "" && !hasText(cell):
 		case name == "":
-			return importEntry{}, fmt.Errorf("column %d has %s, but no name: name it in the header, or add --skip-column ''", i+1, shell.Quoted(cell))
+			return importEntry{}, fmt.Errorf("column %d has %s, but no name: name it in the header, or add --skip-column %s", i+1, shell.Quoted(cell), unnamedColumns)
 		default:
 			cells[i] = t.unguarded(cell, c.types[i], line)
 			value, err := t.valueOf(cells[i], c.types[i])
@@ -204,13 +206,29 @@ func (t *csvTable) parseRecordRow(cells []string, line int) (importEntry, error)
 			}
 		}
 	}
-	return t.recordEntry(d, func(r role) (string, error) {
-		i := c.columnFor[r]
-		if value, err := compactJSON([]byte(cells[i])); c.types[i] == typeJSON && err == nil {
-			return keyText(value)
-		}
+	t.noteTotals(cells[c.columnFor[roleKey]], line)
+	return t.recordEntry(d, func(r role) (string, error) { return c.textFor(r, cells) })
+}
+
+// textFor returns the text of the column that has a role.
+func (c *recordColumns) textFor(r role, cells []string) (string, error) {
+	i := c.columnFor[r]
+	if c.types[i] != typeJSON || !hasText(cells[i]) {
 		return cells[i], nil
-	})
+	}
+	text, err := keyText([]byte(strings.TrimSpace(cells[i])))
+	if err != nil {
+		return "", fmt.Errorf("column %s: %w: correct it, or choose another with --%s-column", shell.Quoted(c.members[i]), err, r)
+	}
+	return text, nil
+}
+
+// noteTotals warns of the last row of a report, which nothing else tells from a record.
+func (t *csvTable) noteTotals(key string, line int) {
+	if !t.columns.hasNotedTotals && slices.Contains([]string{"total", "total:", "totals", "grandtotal", "subtotal", "sum"}, foldName(key)) {
+		t.columns.hasNotedTotals = true
+		t.notef("line %d: %s may be a row of totals, but is imported as a record: delete that key if so", line, shell.Quoted(key))
+	}
 }
 
 // unguarded removes the apostrophe that an export or a person has put before a formula.
