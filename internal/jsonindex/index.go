@@ -43,15 +43,15 @@ func OtherIndex(is, wanted kv.Index) error {
 // at the path gives those of its elements, except arrays and objects. To bound its memory, Terms
 // stops after limit terms, and then reports whether the array has others.
 func (p Path) Terms(document []byte, each bool, limit int) (terms []Term, isTruncated bool) {
+	if !each {
+		return alone(p.Term(document)), false
+	}
 	value := find(document, p)
 	switch {
 	case value == nil:
 		return nil, false
-	case !each || value[0] != '[':
-		if term, ok := termOf(value); ok {
-			terms = []Term{term}
-		}
-		return terms, false
+	case value[0] != '[':
+		return alone(termOf(value)), false
 	}
 	elements := parser{rest: value[1:]}
 	elements.list("]", func() bool {
@@ -65,6 +65,13 @@ func (p Path) Terms(document []byte, each bool, limit int) (terms []Term, isTrun
 		return !isTruncated
 	})
 	return terms, isTruncated
+}
+
+func alone(term Term, exists bool) []Term {
+	if !exists {
+		return nil
+	}
+	return []Term{term}
 }
 
 // CutTerm splits a string that starts with a term, such as the name of an index row.

@@ -139,9 +139,7 @@ func (x *Index) CatchUp(ctx context.Context, partition int, from Source) error {
 	if rules := from.Rules(); rules != p.rules {
 		p.rules, keys = rules, slices.AppendSeq(keys, maps.Keys(p.contents.resolved))
 	}
-	for key := range p.contents.provisional {
-		keys = append(keys, key)
-	}
+	keys = slices.AppendSeq(keys, maps.Keys(p.contents.provisional))
 	slices.Sort(keys) // which also keeps simulations deterministic
 	for keys = slices.Compact(keys); len(keys) > 0; keys = keys[1:] {
 		if err := ctx.Err(); err != nil {
@@ -160,6 +158,9 @@ func (x *Index) CatchUp(ctx context.Context, partition int, from Source) error {
 }
 
 func (p *partition) awaitTurn(ctx context.Context) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	select {
 	case p.turn <- struct{}{}:
 		return nil

@@ -67,10 +67,18 @@ func (d Definition) RowsOf(key string, value []byte) (_ KeyRows, isTruncated boo
 	return KeyRows(b.String()), isTruncated
 }
 
-// cut returns the first name, and the other rows.
-func (k KeyRows) cut(key string) (name string, rest KeyRows) {
-	term, _ := jsonindex.CutTerm(string(k))
-	return string(k[:len(term)+len(key)]), k[len(term)+len(key):]
+// names yields the name of each row.
+func (k KeyRows) names(key string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for rest := string(k); rest != ""; {
+			term, _ := jsonindex.CutTerm(rest)
+			n := len(term) + len(key)
+			if !yield(rest[:n]) {
+				return
+			}
+			rest = rest[n:]
+		}
+	}
 }
 
 // KeyOf returns the key of the row with the given name.
@@ -90,8 +98,7 @@ func Build(all iter.Seq2[string, KeyRows]) Rows {
 	r := Rows{tree: &btree.Set[string]{}}
 	var names []string
 	for key, rows := range all {
-		for name := ""; rows != ""; {
-			name, rows = rows.cut(key)
+		for name := range rows.names(key) {
 			names = append(names, name)
 			r.bytes += int64(len(name) + rowBytes)
 		}
@@ -115,13 +122,11 @@ func (r *Rows) Bytes() int64 { return r.bytes }
 // Replace changes the rows of a key. The set must have exactly the old ones. It also replaces the
 // rows that both have, since one name would keep the memory of all old ones.
 func (r *Rows) Replace(key string, old, next KeyRows) {
-	for name := ""; old != ""; {
-		name, old = old.cut(key)
+	for name := range old.names(key) {
 		r.tree.Delete(name)
 		r.bytes -= int64(len(name) + rowBytes)
 	}
-	for name := ""; next != ""; {
-		name, next = next.cut(key)
+	for name := range next.names(key) {
 		r.tree.Insert(name)
 		r.bytes += int64(len(name) + rowBytes)
 	}

@@ -34,7 +34,7 @@ func (sh *commands) indexCommand() *cli.Command {
 			}, "kvnode table index ls users", "kvnode table index ls users --output json"),
 			shell.WithExamples(&cli.Command{
 				Name: "drop", Usage: "remove an index, or stop building it; the keys stay", ArgsUsage: "TABLE FIELD", Action: sh.indexDrop,
-			}, "kvnode table index drop users address.city", "kvnode table index drop users email --output json"),
+			}, "kvnode table index drop posts author.name", "kvnode table index drop users email --output json"),
 		},
 	}, "kvnode table index add users email --unique", "kvnode table index ls users")
 }
