@@ -127,11 +127,12 @@ func TestIndexIsBuiltAgainAfterEveryKindOfRestart(t *testing.T) {
 		for i, again := range []func(){
 			func() { require.NoError(t, c.Restart("a").AwaitReady(t.Context())) },
 			func() { c.Crash("a"); startOn(t, c, "a", disk) },
-			func() { c.StartAll("b") },
+			func() { c.StartAll("b") }, // without a disk, so writes do not wait for it
 		} {
 			again()
 			c.Await("the index is built without a lookup", func() bool { return info(t, c.Node("a"), "carts").Indexes[0].Ready })
 			put(t, c.Node("a"), "carts", "other", fmt.Sprintf(`{"x":%d}`, 2+i))
+			c.Converge()
 			requireByX(t, c, fmt.Sprint("k=1 other=", 2+i))
 		}
 	})

@@ -18,6 +18,8 @@
 package memindex
 
 import (
+	"cmp"
+	"encoding/binary"
 	"iter"
 	"slices"
 	"strings"
@@ -103,11 +105,42 @@ func Build(all iter.Seq2[string, KeyRows]) Rows {
 			r.bytes += int64(len(name) + rowBytes)
 		}
 	}
-	slices.Sort(names)
-	for _, name := range names {
-		r.tree.Load(name)
+	for _, n := range sorted(names) {
+		r.tree.Load(n.name)
 	}
 	return r
+}
+
+// abbreviated is a name with the eight bytes that follow the prefix which all names share. Comparing those
+// first saves most of the cache misses of a large sort.
+type abbreviated struct {
+	head uint64
+	name string
+}
+
+func sorted(names []string) []abbreviated {
+	var prefix string
+	if len(names) > 0 {
+		prefix = names[0]
+	}
+	for _, name := range names {
+		for !strings.HasPrefix(name, prefix) {
+			prefix = prefix[:len(prefix)-1]
+		}
+	}
+	all := make([]abbreviated, len(names))
+	for i, name := range names {
+		var head [8]byte
+		copy(head[:], name[len(prefix):])
+		all[i] = abbreviated{binary.BigEndian.Uint64(head[:]), name}
+	}
+	slices.SortFunc(all, func(a, b abbreviated) int {
+		if a.head != b.head {
+			return cmp.Compare(a.head, b.head)
+		}
+		return strings.Compare(a.name, b.name)
+	})
+	return all
 }
 
 // Clone takes constant time.
