@@ -313,6 +313,7 @@ func fillTable(w *shell.TableWriter, t kv.TableInfo) {
 	w.Row("bytes", t.Bytes)
 	w.Row("conflicts", t.Conflicts)
 	w.Row("unstable", t.Unstable)
+	fillIndexes(w, t)
 	for _, o := range t.RejectedOptions {
 		w.Row("rejected", fmt.Sprintf("type %s, ack %s, unresolved %s, deletes %s, handler %s, storage %s, order %s, ttl %s",
 			o.Type, o.Ack, o.Unresolved, o.Deletes, o.Handler, shell.StorageName(o.Storage), cmp.Or(o.Order, kv.AnyOrder), cmp.Or(o.TTL, kv.NoTTL)))
