@@ -194,7 +194,7 @@ func parseNumber(cell, mark string, mayBeComma bool) (string, error) {
 		if mark == "," {
 			text = swapped
 		} else if strings.Contains(text, ".") && groupedForm.MatchString(swapped) {
-			return "", fmt.Errorf("%s may have a fraction or a thousands separator: add --decimal-mark . or --decimal-mark ,", shell.Quoted(cell))
+			return "", fmt.Errorf("%s may have a fraction or a thousands separator: add --decimal-mark with the point or comma that starts a fraction", shell.Quoted(cell))
 		}
 	}
 	if grouped := groupedForm.FindString(text); mark != "" {
@@ -205,7 +205,7 @@ func parseNumber(cell, mark string, mayBeComma bool) (string, error) {
 	case parts != nil && strings.ContainsAny(digits, "0123456789"):
 		return parts[1] + cmp.Or(parts[2], "0") + parts[3] + parts[4], nil
 	case mark == "" && (strings.Contains(text, ",") || groupedForm.MatchString(text)):
-		return "", fmt.Errorf("%s is not a plain number: say which character comes before a fraction, with --decimal-mark , or --decimal-mark .", shell.Quoted(cell))
+		return "", fmt.Errorf("%s is not a plain number: add --decimal-mark with the point or comma that starts a fraction", shell.Quoted(cell))
 	default:
 		return "", fmt.Errorf("%s is not a number: correct it, or leave the column as text", shell.Quoted(cell))
 	}

@@ -109,10 +109,10 @@ func TestNumbersKeepTheirDigits(t *testing.T) {
 		{"NaN", "", false, "is not a number"},
 	} {
 		if got, err := parseNumber(c.cell, c.mark, c.mayBeComma); json.Valid([]byte(c.want)) {
-			require.NoError(t, err, c)
-			require.Equal(t, c.want, got, c)
+			require.NoError(t, err, c.cell)
+			require.Equal(t, c.want, got, c.cell)
 		} else {
-			require.ErrorContains(t, err, c.want, c)
+			require.ErrorContains(t, err, c.want, c.cell)
 		}
 	}
 }
