@@ -42,13 +42,13 @@ func (e *Engine) CreateTable(ctx context.Context, name string, o TableOptions) (
 	if err := e.installBuiltin(ctx, asked); err != nil {
 		return TableInfo{}, err
 	}
-	first, err := e.firstHandler(ctx, o, mode, config)
-	if err != nil {
-		return TableInfo{}, err
-	}
+	first, refusal := e.firstHandler(ctx, o, mode, config) // irrelevant if the table exists
 	there, _ := e.core.store.tableFact(name)
 	err = e.writeRecord(ctx, func() (clock.Dot, []Event, error) {
-		return e.core.createRecordWith(name, first, func(held []replica.Version) ([]byte, error) { return e.core.creationAsked(held, there, o) })
+		return e.core.createRecordWith(name, first, func(held []replica.Version) ([]byte, error) {
+			value, err := e.core.creationAsked(held, there, o)
+			return value, cmp.Or(err, refusal)
+		})
 	})
 	existed := errors.Is(err, errUnchanged)
 	if existed {

@@ -58,7 +58,8 @@ func (e *Engine) installAfter(
 	case len(module) > MaxModuleBytes:
 		return PluginInfo{}, fmt.Errorf("%w (this one has %d bytes)", ErrModuleTooLarge, len(module))
 	}
-	rec, asked := e.core.newPlugin(name, module, l != Limits{}), GatherInstallOptions(opts...)
+	isLimited := l != Limits{}
+	rec, asked := e.core.newPlugin(name, module, isLimited), GatherInstallOptions(opts...)
 	rec.Time, rec.Number = max(rec.Time, after.Time+1), after.Number
 	if rec.Check = asked.Check; len(rec.Check) > 0 {
 		if _, err := ReadCheck(rec.Check, rec.SHA256); err != nil {

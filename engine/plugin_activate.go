@@ -70,10 +70,7 @@ func (e *Engine) candidate(ctx context.Context, name, plugin string, config *str
 	if err != nil {
 		return nil, catalogue.Plugin{}, err
 	}
-	if p, ok := e.core.builtinModule(plugin); ok {
-		return t, p, nil
-	}
-	p, err := e.core.store.findPlugin(plugin)
+	p, err := e.core.moduleToActivate(plugin)
 	if errors.Is(err, ErrNoPlugin) && asksForConfig(config) {
 		err = errConfigNoPlugin
 	}
@@ -83,7 +80,7 @@ func (e *Engine) candidate(ctx context.Context, name, plugin string, config *str
 // adjustHandler changes the active record of a table, if it has one, but not its module. If that makes a
 // difference, the record as it was is kept for rollback.
 func (e *Engine) adjustHandler(ctx context.Context, t *table, change func(*catalogue.Handler) error) error {
-	rec, err := e.decideHandlerSettling(ctx, t, func(before catalogue.Handlers, found bool) (catalogue.Handlers, error) {
+	return e.changeHandler(ctx, t, func(before catalogue.Handlers, found bool) (catalogue.Handlers, error) {
 		if !found {
 			return before, errUnchanged
 		}
@@ -94,6 +91,12 @@ func (e *Engine) adjustHandler(ctx context.Context, t *table, change func(*catal
 		next.Time = e.core.unixMilli()
 		return before.Then(next), nil
 	})
+}
+
+// changeHandler is decideHandlerSettling for a decision that may return errUnchanged. It loads the
+// resulting handler.
+func (e *Engine) changeHandler(ctx context.Context, t *table, decide func(catalogue.Handlers, bool) (catalogue.Handlers, error)) error {
+	rec, err := e.decideHandlerSettling(ctx, t, decide)
 	switch {
 	case errors.Is(err, errUnchanged):
 		return nil

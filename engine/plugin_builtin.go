@@ -58,13 +58,15 @@ func (en *env) builtin(name string) (Builtin, bool) {
 	return en.cfg.Builtin(name)
 }
 
-// builtinModule returns the installed module that a name means, if it is that of a built-in handler.
-func (en *env) builtinModule(name string) (catalogue.Plugin, bool) {
-	own, ok := en.builtin(name)
-	if !ok {
-		return catalogue.Plugin{}, false
+// moduleToActivate is findPlugin, except that the name of a built-in handler means its current version,
+// even if an earlier one was installed after it.
+func (en *env) moduleToActivate(ref string) (catalogue.Plugin, error) {
+	if own, isBuiltin := en.builtin(ref); isBuiltin {
+		if p, installed := en.currentVersion(ref, own); installed {
+			return p, nil
+		}
 	}
-	return en.currentVersion(name, own)
+	return en.store.findPlugin(ref)
 }
 
 // currentVersion returns the installed version of a built-in handler that tables are to use: this
@@ -179,10 +181,30 @@ func (e *Engine) upgradeBuiltin(ctx context.Context, t *table) error {
 	case sha == before.SHA256:
 		return nil
 	}
-	if _, err := e.Activate(ctx, t.name, before.Plugin+"@"+sha); err != nil {
+	if err := e.replaceModule(ctx, t, before, sha); err != nil {
 		return fmt.Errorf("activate the built-in handler %s of this release for table %s: %w", before.Plugin, t.name, err)
 	}
 	return nil
+}
+
+// replaceModule activates another module of the plugin in before, with the same configuration. It does
+// nothing if before is no longer the table's handler, so that it never undoes an operator's change.
+func (e *Engine) replaceModule(ctx context.Context, t *table, before catalogue.Handler, sha string) error {
+	p, err := e.core.store.findPlugin(before.Plugin + "@" + sha)
+	if err != nil {
+		return err
+	}
+	next, err := e.core.loader.withConfig(ctx, p.Handler(t.epoch, e.core.unixMilli()), before, nil)
+	if err != nil {
+		return err
+	}
+	next.Merge = e.core.modeFor(t.options, p, before, "")
+	return e.changeHandler(ctx, t, func(held catalogue.Handlers, _ bool) (catalogue.Handlers, error) {
+		if !held.Active.SameActivation(before) {
+			return held, errUnchanged
+		}
+		return held.Then(next), nil
+	})
 }
 
 // uninstalledBuiltinError is ErrNoPlugin for a built-in handler that is not installed yet, and

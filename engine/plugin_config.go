@@ -93,17 +93,14 @@ func (l *loader) withConfig(ctx context.Context, next, current catalogue.Handler
 	return next, err
 }
 
-// firstHandler returns the handler record that a new table is created with, or nil if the table needs
-// none.
+// firstHandler returns the handler record that a new table is created with, or nil if it has no
+// configuration. The handler's name means the same module as in an activation.
 func (e *Engine) firstHandler(ctx context.Context, o TableOptions, mode kv.MergeMode, config *string) (*catalogue.Handler, error) {
 	if !asksForConfig(config) {
 		return nil, nil
 	}
-	p, ok := e.core.builtinModule(o.Handler)
-	if !ok {
-		p, ok = e.core.store.firstPlugin(o.Handler)
-	}
-	if !ok {
+	p, err := e.core.moduleToActivate(o.Handler)
+	if err != nil || p.Name != o.Handler {
 		return nil, errConfigNoPlugin
 	}
 	first := p.Handler(0, e.core.unixMilli())

@@ -239,6 +239,17 @@ func TestCreatingATableAgainComparesItsConfiguration(t *testing.T) {
 	})
 }
 
+func TestTableWithAConfigurationIsCreatedWithTheNewestModule(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := tagCluster(t, 1, "a").Node("a")
+		install(t, a, "tags", "union")
+		createTagged(t, a, "x")
+		require.Equal(t, 2, info(t, a, "carts").Active.Number)
+		install(t, a, "tags", "latest")
+		createTagged(t, a, "x") // the table exists, so it does not matter that the newest module takes none
+	})
+}
+
 func TestTableHasItsConfigurationWhileItsCreationAwaitsAMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := tagCluster(t, 1, "a", "b")
