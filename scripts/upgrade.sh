@@ -5,7 +5,7 @@
 # write is lost, and a counter stays exact. A read replica of the release follows throughout, and one of today's from the first
 # upgrade on. Both end with the same data as the nodes. Then today's program opens the data directories and a backup that the
 # release wrote. A program that uses every exported name of the release still compiles.
-# upgrade/merges.sh has the steps for the change to three-way merges.
+# upgrade/merges.sh has the steps for the change to three-way merges, and upgrade/builtins.sh those for the new built-in handlers.
 #
 # Usage: scripts/upgrade.sh [COMMIT]     the release in testdata/released/COMMIT by default
 # KVNODE names today's binary; by default it is built. KEEP=1 leaves the nodes' logs behind.
@@ -13,6 +13,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/lib.sh
 source scripts/upgrade/merges.sh
+source scripts/upgrade/builtins.sh
 
 readonly RELEASED=${1:-$(cat testdata/released/COMMIT)}
 # The tables that are filled before the upgrade, and those that clients write during it. 0 and 1 are Redis databases.
@@ -185,7 +186,7 @@ observe() {
 	contents "$program" "$node"
 	for table in cache locks; do redis "$node" "$table" <<<$'GET name\nGET visits\nHGETALL cart\nSMEMBERS tags'; done
 	kv "$program" "$node" conflict ls --open --output json |
-		jq -c '.[] | select(.table != "docs") | [.table, .key, .state, .verdict, .plugin, (.base // {}).value, [.versions[].value]]' | sort
+		jq -c '.[] | select(.table | IN("docs", "lists", "undone", "pages") | not) | [.table, .key, .state, .verdict, .plugin, (.base // {}).value, [.versions[].value]]' | sort
 	echo "absent key $(code kv "$program" "$node" get plain k007)" \
 		"absent table $(code kv "$program" "$node" get nowhere k)" \
 		"present $(code kv "$program" "$node" put plain k001 x --if-absent)" \
@@ -431,7 +432,7 @@ use_release() {
 	local node kind
 	for node in a b c; do start "$node" released; done
 	await 30 "three released nodes see each other" all_see_three
-	for kind in eventual strong content redis per_node merges; do "prepare_$kind" >/dev/null; done
+	for kind in eventual strong content redis per_node merges builtins; do "prepare_$kind" >/dev/null; done
 	await 30 "they are equal" equal
 	kv released a backup "$WORK/released.kvnode" >/dev/null 2>&1 || fail "the release makes no backup"
 	contents released a >"$WORK/contents"
@@ -466,6 +467,7 @@ upgrade_under_load() {
 	replica_follows released-replica a
 	upgrade b c b
 	merges_while_mixed
+	builtins_while_mixed
 	upgrade c a c
 	await_switch
 	touch "$WORK/stop"
@@ -484,7 +486,7 @@ release() { kv today a cluster status --output json | jq .release; }
 
 main() {
 	local earlier
-	need go git jq curl tar shuf redis-cli python3
+	need go git jq curl tar gzip sha256sum shuf redis-cli python3
 	make_work_dir
 	build
 	use_release
@@ -492,10 +494,12 @@ main() {
 	upgrade_under_load
 	if (($(release) > earlier)); then refused; fi
 	merges_after_upgrade
+	builtins_after_upgrade
 	restart_all today
 	await 30 "tables on disk and strong tables have all acknowledged writes" nothing_lost "${DURABLE_TABLES[@]}"
 	await 30 "the other tables have their contents" same_contents
 	modes_are_kept
+	builtins_are_kept
 	restart_all today use_saved_directories
 	await 30 "data directories that only the release has written open whole" same_contents
 	has_local_keys || fail "a local table that only the release has written has changed"
@@ -503,6 +507,7 @@ main() {
 	restart_all today remove_directories
 	kv today a restore "$WORK/released.kvnode" >"$WORK/restore.log" 2>&1 || fail "the backup of the release is not restored"
 	await 30 "a backup of the release is restored whole into a new cluster" same_contents
+	own_name_is_kept
 	printf '\nupgraded in %d s\n' "$SECONDS"
 }
 

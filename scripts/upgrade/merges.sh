@@ -1,7 +1,7 @@
 # The steps of scripts/upgrade.sh that follow tables through the change to three-way merges.
 #
 # carts, docs, drafts and notes have the handler json-merge, and change their mode after the last upgrade. profiles has a user's
-# plugin, and does not. That plugin is the module of json-merge under another name, so any difference is due to the mode.
+# plugin, and does not. That plugin is the release's json-merge under another name.
 # shellcheck shell=bash
 
 readonly BASE='{"a":0,"b":0,"c":0,"d":0}' ALL_EDITS='resolved {"a":1,"b":1,"c":1,"d":1}'
@@ -81,17 +81,17 @@ edit() { released_python scripts/upgrade/edit.py "$WORK/addresses" docs "$@"; }
 
 is_refused_for_old_members() {
 	local ended=0 message
-	message=$(kv today a "$@" --merge three-way 2>&1) || ended=$?
-	[[ $ended == 4 && $message == *'not all members understand'* ]] || fail "$* --merge three-way exits with $ended in a mixed cluster: $message"
+	message=$(kv today a "$@" 2>&1) || ended=$?
+	[[ $ended == 4 && $message == *'not all members understand'* ]] || fail "$* exits with $ended in a mixed cluster: $message"
 }
 
 merges_while_mixed() {
 	local answer
 	answer=$(curl -s --max-time 60 -X PUT -d '{"handler":"json-merge","merge":"three-way"}' "http://${HTTP[a]}/v1/tables/early")
 	[[ $(jq -r .code <<<"$answer") == old_members ]] || fail "a three-way table is not refused with old_members: $answer"
-	is_refused_for_old_members table create early --handler json-merge
-	is_refused_for_old_members table alter docs
-	is_refused_for_old_members plugin activate profiles fields
+	is_refused_for_old_members table create early --handler json-merge --merge three-way
+	is_refused_for_old_members table alter docs --merge three-way
+	is_refused_for_old_members plugin activate profiles fields --merge three-way
 	[[ $(code kv today a table info early) != 0 ]] || fail "a three-way table was refused, but exists"
 	ok "--merge three-way is refused while a member is old"
 
