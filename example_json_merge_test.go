@@ -1,7 +1,3 @@
-// These examples compile json-merge, which takes a minute under the race detector.
-
-//go:build !race
-
 package kvnode_test
 
 import (
@@ -33,4 +29,21 @@ func ExampleNode_ActivateAs() {
 
 	fmt.Println(must(node.ActivateAs(ctx, "carts", "json-merge", kvnode.MergeSiblings)).Merge)
 	// Output: siblings
+}
+
+func ExampleNode_ActivateWith() {
+	ctx, node, done := withCarts()
+	defer done()
+
+	rules := `{"/pears":"sum"}`
+	must(node.ActivateWith(ctx, "carts", "json-merge", kvnode.Activation{Config: &rules}))
+	check(node.Set(ctx, "carts", "anna", []byte(`{"pears":1}`)))
+
+	must(node.Modify(ctx, "carts", "anna", func(kvnode.Entry) ([]byte, error) {
+		// Another client adds a pear at the same time.
+		check(node.Set(ctx, "carts", "anna", []byte(`{"pears":2}`)))
+		return []byte(`{"pears":2}`), nil
+	}))
+	fmt.Printf("%s\n", must(node.Get(ctx, "carts", "anna")).Value)
+	// Output: {"pears":3}
 }
