@@ -17,6 +17,9 @@ func (h *history) garbage(n *node) {
 		return
 	}
 	n.step(engine.Flush{}) // so that pending client work is not blamed on the garbage
+	for n.hasResumed && n.isUp() && h.err == nil {
+		n.step(engine.Flush{})
+	}
 	if !n.isUp() || n.stopping {
 		return
 	}

@@ -32,7 +32,7 @@ func TestEveryIndexEqualsAScanOfItsNode(t *testing.T) {
 		require.NoError(t, err, "replay with -run EveryIndex -v -sim.index-seed %d", seed)
 		counts.Add(report.Counts)
 	}
-	for _, what := range []string{countIndexChecked, countIndexSiblings, countIndexDropped, CountDelta, CountReopened} {
+	for _, what := range []string{countIndexChecked, countIndexSiblings, countIndexDropped, CountDelta} {
 		t.Log(counts[what], what)
 		require.Positive(t, counts[what], "the histories do not reach: %s", what)
 	}

@@ -85,6 +85,8 @@ type node struct {
 	contextOnly map[string]map[storyID]ghost.Set
 	// catalogue is the fingerprint of the catalogue before the current step.
 	catalogue engine.Mark
+	// hasResumed is set if a waiting call has continued after the last step, and may have queued more work.
+	hasResumed bool
 }
 
 // The inbox size of a slow node, and the longest that it leaves a frame waiting.
@@ -281,7 +283,7 @@ func (n *node) step(in ...engine.Input) {
 	n.observe()
 	n.handleEvents()
 	n.beginWaits()
-	if n.driver.Resume() {
+	if n.hasResumed = n.driver.Resume(); n.hasResumed {
 		n.wake(0)
 	}
 	generation := n.generation
