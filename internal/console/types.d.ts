@@ -60,7 +60,7 @@ interface TableInfo {
   name: string; keys: number; bytes: number; conflicts: number; unstable: number; warning?: string;
   options: { consistency?: string; type?: string; copies?: number; shards?: object; local?: boolean; owned?: string };
   active?: Handler; shadow?: Handler; earlier?: Handler[];
-  indexes?: { field: string; unique: boolean; ready: boolean; rows: number; bytes: number }[];
+  indexes?: { field: string; unique: boolean; each?: boolean; ready: boolean; rows: number; bytes: number }[];
 }
 interface Shard {
   keys: number; bytes: number; load: number; activity?: string; problem?: string;
