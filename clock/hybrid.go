@@ -45,6 +45,9 @@ func (h *Hybrid) Next(now, floor Timestamp) Timestamp {
 	return h.last
 }
 
+// Last returns the greatest near timestamp issued.
+func (h *Hybrid) Last() Timestamp { return h.last }
+
 // nextFar issues the first unused far timestamp after floor.
 func (h *Hybrid) nextFar(floor Timestamp) Timestamp {
 	t := h.skipFar(floor.next())

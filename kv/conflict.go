@@ -62,6 +62,64 @@ type Conflict struct {
 	NumOverlaps int      `json:"num_overlaps,omitempty"`
 	// Config is the configuration of the handler that gave the verdict.
 	Config string `json:"config,omitempty"`
+	// EarlierOverlaps reports that the overlaps are those of a handler or a configuration that has been
+	// replaced since, and not those of Verdict.
+	EarlierOverlaps bool `json:"earlier_overlaps,omitempty"`
+	// MergedAt is set if this node has only heard of the overlaps. It names a node that has run the
+	// handler, whose entry is complete.
+	MergedAt string `json:"merged_at,omitempty"`
+	// Details says what each side had at the first overlaps. Edits are the writes that went into a
+	// three-way merge with overlaps, and that later ones had replaced. Whatever lost is in Versions or
+	// in Edits. Store.Conflict sets both, and Store.Conflicts neither.
+	Details []Overlap `json:"details,omitempty"`
+	Edits   []Version `json:"edits,omitempty"`
+	// Brief reports that a listing has left out the versions and all values. NumVersions is then the
+	// number of the former.
+	Brief       bool `json:"brief,omitempty"`
+	NumVersions int  `json:"num_versions,omitempty"`
+}
+
+// Author says who wrote a version.
+type Author struct {
+	// Node is the name of the node that applied the write. For one that was forwarded, that is the
+	// key's home node.
+	Node string `json:"node"`
+	// User is empty if the node has no users, or the user is not known.
+	User string `json:"user,omitempty"`
+}
+
+// Overlap is one place at which a handler had to choose between changes.
+type Overlap struct {
+	// Place is a JSON Pointer or a line number in the result of the handler's call with the number
+	// Call, counted from 1.
+	Place string `json:"place"`
+	Call  int    `json:"call"`
+	// Sides has what each version of that call had there, oldest first. Of Base and Result, only the
+	// value is set.
+	Sides  []Excerpt `json:"sides"`
+	Base   Excerpt   `json:"base"`
+	Result Excerpt   `json:"result"`
+}
+
+// Excerpt is a version whose Value is only its part at an overlap: a JSON value, or some lines.
+type Excerpt struct {
+	Version
+
+	// At says where the version has that part, in the form of Overlap.Place. It names an enclosing value
+	// if no single one corresponds to the place. Of an array, Value then has the elements that may.
+	At string `json:"at"`
+	// Absent reports that the version has nothing there, and Cut that Value is only the first 16 KiB.
+	Absent bool `json:"absent,omitempty"`
+	Cut    bool `json:"cut,omitempty"`
+	// Merged reports that the part comes from several edits, or that it is not known from which.
+	Merged bool `json:"merged,omitempty"`
+}
+
+// WithoutValues returns the conflict as a brief listing has it.
+func (c Conflict) WithoutValues() Conflict {
+	c.Brief, c.NumVersions = true, max(c.NumVersions, len(c.Versions))
+	c.Versions, c.Base, c.Value, c.Recorded, c.Calls, c.Details, c.Edits, c.Config = nil, nil, nil, nil, nil, nil, nil, ""
+	return c
 }
 
 // Inputs returns the versions that a handler receives: Versions without those that equal a later
@@ -167,9 +225,26 @@ type JournalOptions struct {
 	// ended.
 	Table, Key string
 	Open       bool
-	// Limit is the maximum number of conflicts. Zero means no limit.
+	// Limit is the maximum number of conflicts. Zero means no limit but MaxListedConflicts.
 	Limit int
+	// Overlaps omits conflicts without overlaps, and Brief leaves out the versions and all values.
+	Overlaps, Brief bool
+	// Before, unless empty, selects the conflicts that are older than the one with this ID.
+	Before string
 }
+
+// MaxListedConflicts bounds one listing of the journal; continue it with [OlderThan]. Once it has 64 MiB
+// of values, its further conflicts are brief.
+const MaxListedConflicts = 10_000
+
+// OnlyOverlaps selects the conflicts in which the handler had to choose between changes, open or not.
+func OnlyOverlaps() JournalOption { return func(o *JournalOptions) { o.Overlaps = true } }
+
+// Briefly leaves out the versions and all values, which saves reading them.
+func Briefly() JournalOption { return func(o *JournalOptions) { o.Brief = true } }
+
+// OlderThan selects the conflicts that are older than the one with this ID or unambiguous prefix.
+func OlderThan(id string) JournalOption { return func(o *JournalOptions) { o.Before = id } }
 
 // OfTable selects the conflicts of one table.
 func OfTable(name string) JournalOption { return func(o *JournalOptions) { o.Table = name } }

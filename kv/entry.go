@@ -90,6 +90,8 @@ type Version struct {
 	Content *Content `json:"content,omitempty"`
 	// Type is set for a value of a Redis table.
 	Type ValueType `json:"type,omitempty"`
+	// Author is set in the journal of conflicts, if the node knows who wrote the version.
+	Author *Author `json:"author,omitempty"`
 }
 
 // Entry is a key as a reader sees it. Its byte slices belong to the store and must not be modified.

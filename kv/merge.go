@@ -37,6 +37,11 @@ type MergeCall struct {
 	// Verdict is a [VerdictKind] or [VerdictTrap], and Value the result of the call.
 	Verdict string `json:"verdict"`
 	Value   []byte `json:"value,omitempty"`
+	// Merged is the number of the side, from 1, that is the result of the previous call, or 0.
+	Merged int `json:"merged,omitempty"`
+	// Overlaps and NumOverlaps are as in Entry, for this call.
+	Overlaps    []string `json:"overlaps,omitempty"`
+	NumOverlaps int      `json:"num_overlaps,omitempty"`
 }
 
 // WithBase gives a write the value of the read that its context comes from; see [WithContext]. A

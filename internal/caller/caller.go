@@ -1,0 +1,79 @@
+// Package caller passes what the gateway knows about a client to the engine, in the context of a call.
+// The interfaces of package kv have no place for it, and programs cannot set it.
+package caller
+
+import (
+	"context"
+	"reflect"
+	"sync/atomic"
+)
+
+type (
+	userKey    struct{}
+	journalKey struct{}
+)
+
+// userContext takes one allocation, where context.WithValue would take two for a string.
+type userContext struct {
+	context.Context //nolint:containedctx // it is a context itself
+
+	user string
+}
+
+func (c *userContext) Value(key any) any {
+	if key == (userKey{}) {
+		return c
+	}
+	return c.Context.Value(key)
+}
+
+// WithUser names the user on whose behalf a write is made. Without a name it returns ctx.
+func WithUser(ctx context.Context, name string) context.Context {
+	if name == "" {
+		return ctx
+	}
+	return &userContext{ctx, name}
+}
+
+// Cache is WithUser without the allocation for clients that make their calls with one context, as those of
+// a connection do. The zero Cache is ready, and safe for concurrent use.
+type Cache struct {
+	slots [256]atomic.Pointer[userContext]
+}
+
+// WithUser is like the function of that name.
+func (c *Cache) WithUser(ctx context.Context, name string) context.Context {
+	if name == "" || reflect.TypeOf(ctx).Kind() != reflect.Pointer { // other contexts may not be comparable
+		return WithUser(ctx, name)
+	}
+	const alignment = 16
+	slot := &c.slots[reflect.ValueOf(ctx).Pointer()/alignment%uintptr(len(c.slots))]
+	named := slot.Load()
+	if named == nil || named.Context != ctx || named.user != name {
+		named = &userContext{ctx, name}
+		slot.Store(named)
+	}
+	return named
+}
+
+// User returns the name that WithUser has set, or "".
+func User(ctx context.Context) string {
+	if c, ok := ctx.Value(userKey{}).(*userContext); ok {
+		return c.user
+	}
+	return ""
+}
+
+// JournalFilter reports whether a listing of the conflict journal includes an entry.
+type JournalFilter func(table, id string) bool
+
+// WithJournalFilter makes a listing skip entries before it reads or counts them.
+func WithJournalFilter(ctx context.Context, f JournalFilter) context.Context {
+	return context.WithValue(ctx, journalKey{}, f)
+}
+
+// JournalFilterOf returns the filter that WithJournalFilter has set, or nil.
+func JournalFilterOf(ctx context.Context) JournalFilter {
+	f, _ := ctx.Value(journalKey{}).(JournalFilter)
+	return f
+}
