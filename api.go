@@ -98,6 +98,12 @@ type (
 	MergeCall = kv.MergeCall
 	// Outcome is the result of one handler for a conflict.
 	Outcome = kv.Outcome
+	// Overlap is one place at which a handler had to choose between changes.
+	Overlap = kv.Overlap
+	// Excerpt is what a version has at an overlap.
+	Excerpt = kv.Excerpt
+	// Author says who wrote a version.
+	Author = kv.Author
 	// JournalOption filters the journal of conflicts.
 	JournalOption = kv.JournalOption
 	// Resolution says how to resolve a conflict by hand.
@@ -428,6 +434,15 @@ func OfKey(key string) JournalOption { return kv.OfKey(key) }
 
 // OnlyOpen selects the conflicts whose keys still have the same siblings.
 func OnlyOpen() JournalOption { return kv.OnlyOpen() }
+
+// OnlyOverlaps selects the conflicts in which the handler had to choose between changes, open or not.
+func OnlyOverlaps() JournalOption { return kv.OnlyOverlaps() }
+
+// Briefly lists conflicts without their versions and values.
+func Briefly() JournalOption { return kv.Briefly() }
+
+// OlderThan selects the conflicts that are older than the one with this ID, to continue a listing.
+func OlderThan(id string) JournalOption { return kv.OlderThan(id) }
 
 // AtMost selects the newest n conflicts, or all if n is 0.
 func AtMost(n int) JournalOption { return kv.AtMost(n) }

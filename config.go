@@ -18,6 +18,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/handlers"
+	"github.com/kvnode/kvnode/internal/journal"
 	"github.com/kvnode/kvnode/internal/security"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -28,6 +29,9 @@ const (
 	DefaultRoute   = "127.0.0.1:6222"
 	DefaultCluster = "kvnode"
 )
+
+// minJournalBytes leaves room for a few files of the journal.
+const minJournalBytes = 64 << 10
 
 // Values of Config.OnTrap: what a node does when a handler traps while the node is merging a conflict.
 const (
@@ -94,6 +98,14 @@ type Config struct {
 	// are settled if no member is absent, and then old edits are discarded, so that merges can fail.
 	// Default: 256 MiB plus four times the size of those tables.
 	HistoryBytes int64
+	// JournalBytes bounds the files of the conflict journal in DataDir, and JournalAge the time for
+	// which they keep a conflict. Defaults: 256 MiB and 30 days. With less, what lost a merge is gone
+	// sooner.
+	JournalBytes int64
+	JournalAge   time.Duration
+	// JournalSkipMemoryTables keeps the conflicts of tables in memory out of those files, so that their
+	// values never reach the disk. Default: false.
+	JournalSkipMemoryTables bool
 	// ForgetOnLeave makes Close remove the node from the cluster, so that quorums shrink at once
 	// and nothing waits for it. Use it where nodes are replaced by others with new names. The node
 	// first hands over its chunks and its vote for strong tables, and makes sure that a ready member
@@ -173,6 +185,7 @@ func DefaultConfig() Config {
 	return Config{
 		Name: name, HTTP: DefaultHTTP, Route: DefaultRoute, Cluster: DefaultCluster, OnTrap: OnTrapRestart, Storage: InMemory, ReadyWait: 3 * time.Second,
 		ForgetAfter: 24 * time.Hour, LateBytes: engine.DefaultConfig().LateBytes, StaleAfter: bus.DefaultStaleAfter, MaxConnections: rest.DefaultConfig().MaxConnections,
+		JournalBytes: journal.DefaultMaxBytes, JournalAge: journal.DefaultMaxAge,
 		Content: ContentConfig{}.withDefaults(),
 		Logger:  slog.New(slog.DiscardHandler), Events: func(Event) {}, WrapBus: func(c bus.Config) bus.Config { return c },
 	}
@@ -191,6 +204,8 @@ func (c Config) withDefaults() Config {
 	c.ReadyWait = cmp.Or(c.ReadyWait, d.ReadyWait)
 	c.ForgetAfter = cmp.Or(c.ForgetAfter, d.ForgetAfter)
 	c.LateBytes = cmp.Or(c.LateBytes, d.LateBytes)
+	c.JournalBytes = cmp.Or(c.JournalBytes, d.JournalBytes)
+	c.JournalAge = cmp.Or(c.JournalAge, d.JournalAge)
 	c.StaleAfter = cmp.Or(c.StaleAfter, d.StaleAfter)
 	c.Content = c.Content.withDefaults()
 	if c.Logger == nil {
@@ -248,6 +263,8 @@ func (c Config) Validate() error {
 		{c.Storage != OnDisk || c.DataDir != "", "Storage", string(c.Storage), "it with a data directory, --data (Config.DataDir)"},
 		{c.LateBytes > 0, "LateBytes", strconv.FormatInt(c.LateBytes, 10), "a positive number of bytes such as 67108864"},
 		{c.HistoryBytes >= 0, "HistoryBytes", strconv.FormatInt(c.HistoryBytes, 10), "a positive number of bytes such as 1073741824"},
+		{c.JournalBytes >= minJournalBytes, "JournalBytes", strconv.FormatInt(c.JournalBytes, 10), "at least 65536 bytes, such as 268435456"},
+		{c.JournalAge > 0, "JournalAge", c.JournalAge.String(), "a positive duration such as 720h"},
 		{c.StaleAfter > 0, "StaleAfter", c.StaleAfter.String(), "a positive duration such as 4s"},
 	}
 	for _, addr := range c.Join {
@@ -369,48 +386,51 @@ func (c Config) securityFiles() security.Files {
 // changesNeedingRestart names the fields that differ in next and that Reload cannot change.
 func (c Config) changesNeedingRestart(next Config) []string {
 	return differingFields(map[string]bool{
-		"Name":                c.Name == next.Name,
-		"HTTP":                c.HTTP == next.HTTP,
-		"RESP":                c.RESP == next.RESP,
-		"Route":               c.Route == next.Route,
-		"Advertise":           c.Advertise == next.Advertise,
-		"Join":                slices.Equal(c.Join, next.Join),
-		"Dial":                maps.Equal(c.Dial, next.Dial),
-		"Cluster":             c.Cluster == next.Cluster,
-		"DataDir":             c.DataDir == next.DataDir,
-		"Storage":             c.Storage == next.Storage,
-		"CacheDir":            c.CacheDir == next.CacheDir,
-		"NATSURL":             c.NATSURL == next.NATSURL,
-		"OnTrap":              c.OnTrap == next.OnTrap,
-		"ReadyWait":           c.ReadyWait == next.ReadyWait,
-		"AwaitOthers":         c.AwaitOthers == next.AwaitOthers,
-		"ForgetAfter":         c.ForgetAfter == next.ForgetAfter,
-		"LateBytes":           c.LateBytes == next.LateBytes,
-		"HistoryBytes":        c.HistoryBytes == next.HistoryBytes,
-		"ForgetOnLeave":       c.ForgetOnLeave == next.ForgetOnLeave,
-		"StaleAfter":          c.StaleAfter == next.StaleAfter,
-		"Content.Slots":       c.Content.Slots == next.Content.Slots,
-		"Content.Weight":      c.Content.Weight == next.Content.Weight,
-		"Content.MaxBytes":    c.Content.MaxBytes == next.Content.MaxBytes,
-		"Content.KeyFile":     c.Content.KeyFile == next.Content.KeyFile,
-		"Content.Grace":       c.Content.Grace == next.Content.Grace,
-		"Content.Rate":        c.Content.Rate == next.Content.Rate,
-		"Content.Interval":    c.Content.Interval == next.Content.Interval,
-		"Content.ScrubPeriod": c.Content.ScrubPeriod == next.Content.ScrubPeriod,
-		"PlainTable":          c.PlainTable == next.PlainTable,
-		"NATSTLS.Cert":        c.NATSTLS.Cert == next.NATSTLS.Cert,
-		"NATSTLS.Key":         c.NATSTLS.Key == next.NATSTLS.Key,
-		"NATSTLS.CA":          c.NATSTLS.CA == next.NATSTLS.CA,
-		"NATSCredentialsFile": c.NATSCredentialsFile == next.NATSCredentialsFile,
-		"TLS.Cert":            c.TLS.Cert == next.TLS.Cert,
-		"TLS.Key":             c.TLS.Key == next.TLS.Key,
-		"TLS.CA":              c.TLS.CA == next.TLS.CA,
-		"RequireClientCert":   c.RequireClientCert == next.RequireClientCert,
-		"UsersFile":           c.UsersFile == next.UsersFile,
-		"OpenMetrics":         c.OpenMetrics == next.OpenMetrics,
-		"DisableConsole":      c.DisableConsole == next.DisableConsole,
-		"AllowOrigins":        slices.Equal(c.AllowOrigins, next.AllowOrigins),
-		"MaxConnections":      c.MaxConnections == next.MaxConnections,
+		"Name":                    c.Name == next.Name,
+		"HTTP":                    c.HTTP == next.HTTP,
+		"RESP":                    c.RESP == next.RESP,
+		"Route":                   c.Route == next.Route,
+		"Advertise":               c.Advertise == next.Advertise,
+		"Join":                    slices.Equal(c.Join, next.Join),
+		"Dial":                    maps.Equal(c.Dial, next.Dial),
+		"Cluster":                 c.Cluster == next.Cluster,
+		"DataDir":                 c.DataDir == next.DataDir,
+		"Storage":                 c.Storage == next.Storage,
+		"CacheDir":                c.CacheDir == next.CacheDir,
+		"NATSURL":                 c.NATSURL == next.NATSURL,
+		"OnTrap":                  c.OnTrap == next.OnTrap,
+		"ReadyWait":               c.ReadyWait == next.ReadyWait,
+		"AwaitOthers":             c.AwaitOthers == next.AwaitOthers,
+		"ForgetAfter":             c.ForgetAfter == next.ForgetAfter,
+		"LateBytes":               c.LateBytes == next.LateBytes,
+		"HistoryBytes":            c.HistoryBytes == next.HistoryBytes,
+		"JournalBytes":            c.JournalBytes == next.JournalBytes,
+		"JournalAge":              c.JournalAge == next.JournalAge,
+		"JournalSkipMemoryTables": c.JournalSkipMemoryTables == next.JournalSkipMemoryTables,
+		"ForgetOnLeave":           c.ForgetOnLeave == next.ForgetOnLeave,
+		"StaleAfter":              c.StaleAfter == next.StaleAfter,
+		"Content.Slots":           c.Content.Slots == next.Content.Slots,
+		"Content.Weight":          c.Content.Weight == next.Content.Weight,
+		"Content.MaxBytes":        c.Content.MaxBytes == next.Content.MaxBytes,
+		"Content.KeyFile":         c.Content.KeyFile == next.Content.KeyFile,
+		"Content.Grace":           c.Content.Grace == next.Content.Grace,
+		"Content.Rate":            c.Content.Rate == next.Content.Rate,
+		"Content.Interval":        c.Content.Interval == next.Content.Interval,
+		"Content.ScrubPeriod":     c.Content.ScrubPeriod == next.Content.ScrubPeriod,
+		"PlainTable":              c.PlainTable == next.PlainTable,
+		"NATSTLS.Cert":            c.NATSTLS.Cert == next.NATSTLS.Cert,
+		"NATSTLS.Key":             c.NATSTLS.Key == next.NATSTLS.Key,
+		"NATSTLS.CA":              c.NATSTLS.CA == next.NATSTLS.CA,
+		"NATSCredentialsFile":     c.NATSCredentialsFile == next.NATSCredentialsFile,
+		"TLS.Cert":                c.TLS.Cert == next.TLS.Cert,
+		"TLS.Key":                 c.TLS.Key == next.TLS.Key,
+		"TLS.CA":                  c.TLS.CA == next.TLS.CA,
+		"RequireClientCert":       c.RequireClientCert == next.RequireClientCert,
+		"UsersFile":               c.UsersFile == next.UsersFile,
+		"OpenMetrics":             c.OpenMetrics == next.OpenMetrics,
+		"DisableConsole":          c.DisableConsole == next.DisableConsole,
+		"AllowOrigins":            slices.Equal(c.AllowOrigins, next.AllowOrigins),
+		"MaxConnections":          c.MaxConnections == next.MaxConnections,
 	})
 }
 

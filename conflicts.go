@@ -29,7 +29,7 @@ func (n *Node) Explain(ctx context.Context, table, key string) (Explanation, err
 	return e.Explain(ctx, table, key)
 }
 
-// Conflicts lists the journal of conflicts, newest first. The list for a strong table is always empty.
+// Conflicts lists this node's journal of conflicts, newest first. The list for a strong table is always empty.
 func (n *Node) Conflicts(ctx context.Context, opts ...JournalOption) ([]Conflict, error) {
 	e, err := n.engine(ctx)
 	if err != nil {

@@ -30,6 +30,7 @@ const (
 	EventConflict             = engine.EventConflict
 	EventResolved             = engine.EventResolved
 	EventUnresolved           = engine.EventUnresolved
+	EventOverlaps             = engine.EventOverlaps
 	EventTrap                 = engine.EventTrap
 	EventRestart              = engine.EventRestart
 	EventHandlerActive        = engine.EventHandlerActive
@@ -109,7 +110,7 @@ func logLevel(kind EventKind) slog.Level {
 	switch kind {
 	case EventConflict, EventResolved, EventRepaired, EventShadowed, EventStarted, EventStopping:
 		return slog.LevelDebug
-	case EventTrap, EventRestart, EventOptionsDiffer, EventHandlerDisabled, EventCorruptionRepaired, EventDisputed, EventBehind, EventUnresolved:
+	case EventTrap, EventRestart, EventOptionsDiffer, EventHandlerDisabled, EventCorruptionRepaired, EventDisputed, EventBehind, EventUnresolved, EventOverlaps:
 		return slog.LevelWarn
 	case EventAlarm, EventNameTaken, EventError, EventCorrupt, EventDiverged, EventCorruptionUnrepaired, EventImpure:
 		return slog.LevelError

@@ -71,6 +71,7 @@ func defineNode(define func(kind prometheus.ValueType, name, help string, labels
 	define(gauge, "kvnode_quarantines", "Conflicts on which a handler trapped, and on which it is not run again.")
 	define(gauge, "kvnode_table_keys", "Keys of a table that is not strong.", "table")
 	define(gauge, "kvnode_table_bytes", "Bytes of a table's keys and values.", "table")
+	define(gauge, "kvnode_table_index_bytes", "Estimate of the memory that an eventual table's indexes take.", "table")
 	define(gauge, "kvnode_table_conflicts", "Keys of a table that have siblings.", "table")
 	define(gauge, "kvnode_table_unresolved_keys", "Keys of a table that its handler has failed to resolve: it returned an error, trapped or is disabled.", "table")
 	define(gauge, "kvnode_table_unstable_mutations", "Writes to a table that at least one member has not confirmed yet.", "table")
@@ -104,6 +105,8 @@ func defineMerges(define func(kind prometheus.ValueType, name, help string, labe
 	define(gauge, "kvnode_late_bytes", "Bytes of overwritten values that are remembered for writes which build on an old read.")
 	define(gauge, "kvnode_history_bytes", "Bytes of edits that three-way tables keep for merging.")
 	define(gauge, "kvnode_history_limit_bytes", "Bound on kvnode_history_bytes, beyond which edits are discarded and merges can fail.")
+	define(prometheus.CounterValue, "kvnode_table_overlaps_total", "Places at which a table's handler had to choose between changes, in the conflicts of which this node was the merger.", "table")
+	define(gauge, "kvnode_journal_bytes", "Bytes that the conflict journal takes on disk.")
 }
 
 // defineBus defines the metrics of the network between nodes.
@@ -293,7 +296,9 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	emitBus(emit, counted, now.bus)
 	emitHTTP(emit, counted, now.server)
 	emit("exposed", oneIf(len(n.exposedAddrs(now)) > 0))
-	emitEngine(emit, now.engine.Stats())
+	stats := now.engine.Stats()
+	emitEngine(emit, stats)
+	emitJournal(emit, now.engine.JournalStats(), stats.Tables)
 	emitMembers(emit, now)
 	emitDisk(emit, n.dir)
 }
@@ -347,6 +352,11 @@ func emitEngine(emit emitFunc, s engine.Stats) {
 	for _, t := range s.Tables {
 		emit("table_keys", float64(t.Keys), t.Name)
 		emit("table_bytes", float64(t.Bytes), t.Name)
+		var indexBytes float64
+		for _, x := range t.Indexes {
+			indexBytes += float64(x.Bytes)
+		}
+		emit("table_index_bytes", indexBytes, t.Name)
 		emit("table_conflicts", float64(t.Conflicts), t.Name)
 		emit("table_unresolved_keys", float64(s.Unresolved[t.Name]), t.Name)
 		emit("table_unstable_mutations", float64(t.Unstable), t.Name)
@@ -388,6 +398,13 @@ func emitRuns(emit emitFunc, r engine.RunStats) {
 	}
 	emit("handler_fuel_total", float64(r.Fuel))
 	emit("handler_seconds_total", r.Took.Seconds())
+}
+
+func emitJournal(emit emitFunc, s engine.JournalStats, tables []TableInfo) {
+	emit("journal_bytes", float64(s.DiskBytes))
+	for _, t := range tables {
+		emit("table_overlaps_total", float64(s.Overlaps[t.Name]), t.Name)
+	}
 }
 
 func emitFunctions(emit emitFunc, s runner.Stats) {

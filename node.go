@@ -13,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/internal/functions/runner"
 	"github.com/kvnode/kvnode/internal/gateway"
 	"github.com/kvnode/kvnode/internal/handlers"
+	"github.com/kvnode/kvnode/internal/journal"
 	"github.com/kvnode/kvnode/internal/logqueue"
 	"github.com/kvnode/kvnode/internal/redis/script"
 	"github.com/kvnode/kvnode/internal/router"
@@ -65,6 +66,7 @@ type Node struct {
 	content     *contentkind.Kind
 	owned       ownedTables
 	dir         *datadir.Dir
+	journal     *journal.Log
 	credentials *security.Credentials
 	metrics     *metrics
 	handlerLog  *handlers.Log
@@ -225,6 +227,7 @@ func (n *Node) bootFirst(ctx context.Context) (*incarnation, error) {
 	if err != nil {
 		return nil, err
 	}
+	n.journal = n.dir.OpenJournal(journal.Config{MaxBytes: n.cfg.JournalBytes, MaxAge: n.cfg.JournalAge, SkipsMemoryTables: n.cfg.JournalSkipMemoryTables})
 	n.strong.Resume()
 	first, _, err := boot(ctx, n, state)
 	if err != nil {

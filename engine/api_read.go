@@ -138,6 +138,7 @@ func (e *Engine) entry(ctx context.Context, t *table, key string, versions []rep
 	if len(versions) > 1 {
 		out.Conflict, out.Merged = conflictID(t.name, t.epoch, key, siblingsHash(versions)), v.state == Resolved && t.isThreeWay()
 		out.Base, out.New = orDefault(v.origin, e.core.store.originOf(versions)).public()
+		e.core.showOverlaps(&out, v)
 	}
 	if t.isRedis() {
 		e.core.showRedisEntry(&out, t, v)

@@ -267,6 +267,7 @@ func (e *Engine) applyBounded(ctx context.Context, t *table, ws []replica.Write)
 
 // withRoom reserves backlog room for the writes, and runs apply with all their partitions locked.
 func (e *Engine) withRoom(ctx context.Context, t *table, ws []replica.Write, apply func([]*partition) error) (err error) {
+	e.core.tagCallersWrites(ctx, ws)
 	size, parts := 0, t.partitionsOf(ws)
 	if !t.options.Local {
 		size = sizeOf(ws)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/content/source"
+	journallog "github.com/kvnode/kvnode/internal/journal"
 	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/internal/tablerules"
 )
@@ -105,6 +106,9 @@ type Config struct {
 	Placement source.Placement
 	// Scripts runs the Lua scripts of Redis tables. Only kvnode.Open can set it.
 	Scripts redis.Scripts
+	// Journal keeps the lasting entries of the conflict journal. Only kvnode.Open can set it. By default
+	// they are in memory.
+	Journal *journallog.Log
 }
 
 // minSecret is the minimum length of a secret, in bytes.

@@ -35,6 +35,8 @@ import (
 //   - If the value of the base is missing, it is fetched from the peers first (conflict_base.go).
 //   - The merger emits a RunHandler effect, and broadcasts the verdict for the other journals.
 //
+// Whichever node finds overlaps keeps what lost, and tells the others (conflict_overlaps.go).
+//
 // Only a trap at the merger quarantines the conflict and restarts the node (conflict_trap.go). A
 // trap during a read affects only what that node's readers see. A table without a handler uses its
 // policy: keep the siblings, last writer wins, or restart.
@@ -70,6 +72,7 @@ type conflictManager struct {
 	pending []tableKey
 	queued  map[tableKey]struct{}
 	running map[tableKey]struct{}
+	large   largeJobs
 	// allowance is how many more conflicts may be taken from pending before the next tick.
 	allowance int
 	// deferred holds the conflicts that could not be resolved yet. They are queued again at
@@ -92,6 +95,10 @@ type conflictManager struct {
 	keyFetches []*keyFetch
 	unresolved unresolvedKeys
 	lastFetch  uint64 // the number of the last fetch of a history
+	// overlapEvents limits the events of each table. journalEpochs is what the journal last learned of
+	// the tables.
+	overlapEvents map[string]overlapEvents
+	journalEpochs map[string]uint64
 }
 
 // tableKey identifies a key within one epoch of a table.
@@ -102,7 +109,10 @@ type tableKey struct {
 }
 
 func newConflictManager() conflictManager {
-	return conflictManager{queued: map[tableKey]struct{}{}, running: map[tableKey]struct{}{}, bases: map[tableKey]*baseFetch{}, quarantineSeen: map[string]time.Time{}, undated: map[string]time.Time{}}
+	return conflictManager{
+		queued: map[tableKey]struct{}{}, running: map[tableKey]struct{}{}, bases: map[tableKey]*baseFetch{}, quarantineSeen: map[string]time.Time{}, undated: map[string]time.Time{},
+		overlapEvents: map[string]overlapEvents{},
+	}
 }
 
 func (c *conflictManager) enqueue(id tableKey) {
@@ -147,7 +157,7 @@ func (c *conflictManager) noticeConflict(t *table, keys ...string) {
 
 // recordConflict journals and queues a conflict, and reports it unless it was known.
 func (c *conflictManager) recordConflict(t *table, key string, versions []replica.Version, merger string) {
-	first := c.journal.noteOf(t.shown(versions), withOrigin(Conflict{
+	first := c.journal.noteOf(t.epoch, t.shown(versions), withOrigin(Conflict{
 		ID: conflictID(t.name, t.epoch, key, siblingsHash(versions)), Table: t.name, Key: key,
 		Merger: merger, Time: c.now.UTC(), Type: t.conflictType(versions),
 	}, c.store.originOf(versions)))
@@ -322,9 +332,9 @@ func (c *conflictManager) consider(id tableKey) {
 // progress.
 func (c *conflictManager) resolveAsMerger(job Job) {
 	if v, done := c.loader.cached(job); done {
-		// Record the cached verdict unless the journal already has this module's. During a split,
+		// Record the cached verdict unless the journal already has this handler's. During a split,
 		// another handler may have resolved the conflict since.
-		if by, isResolved := c.journal.resolvedBy(job.conflict()); !isResolved || by != job.handler.SHA256 {
+		if by, isResolved := c.journal.resolvedBy(job.conflict()); !isResolved || by != job.handler.SHA256+job.handler.Config {
 			c.noteVerdict(job, v)
 			c.broadcastVerdict(job, v)
 		}
@@ -333,13 +343,14 @@ func (c *conflictManager) resolveAsMerger(job Job) {
 	if _, running := c.running[job.id()]; running {
 		return // it is reconsidered when that run ends
 	}
-	c.running[job.id()] = struct{}{}
-	c.do(RunHandler{Job: job})
+	if c.startJob(job) {
+		c.do(RunHandler{Job: job})
+	}
 }
 
 // onHandlerFinished handles the outcome of a handler run.
 func (c *conflictManager) onHandlerFinished(e handlerFinished) {
-	delete(c.running, e.job.id())
+	c.endJob(e.job)
 	switch trap, isTrap := asTrap(e.err); {
 	case isTrap:
 		c.enqueue(e.job.id()) // the siblings or the handler may have changed meanwhile
@@ -381,14 +392,21 @@ func (c *conflictManager) broadcastVerdict(job Job, v view) {
 	if job.t.options.Local {
 		return
 	}
+	f := job.verdictFrame(v)
+	f.Merger = c.cfg.Name
+	c.members.broadcast(c.codec.frame(frameVerdict, f))
+}
+
+// verdictFrame returns the frame for a verdict, without its merger.
+func (j Job) verdictFrame(v view) verdictFrame {
 	f := verdictFrame{
-		ID: job.conflict(), Table: job.t.name, Key: []byte(job.key), Merger: c.cfg.Name, State: v.state, Verdict: v.verdict, Reason: v.reason,
-		Plugin: job.handler.Plugin, SHA256: job.handler.SHA256, Fuel: v.fuel, Took: uint64(v.took),
+		ID: j.conflict(), Table: j.t.name, Key: []byte(j.key), State: v.state, Verdict: v.verdict, Reason: v.reason,
+		Plugin: j.handler.Plugin, SHA256: j.handler.SHA256, Fuel: v.fuel, Took: uint64(v.took),
 	}
 	if len(v.value) <= maxBroadcastValue {
 		f.Value = v.value
 	}
-	c.members.broadcast(c.codec.frame(frameVerdict, f))
+	return f
 }
 
 // onEnded records conflicts that were resolved or settled at another member. If this frame is lost,
@@ -400,12 +418,25 @@ func (c *conflictManager) onEnded(_ clock.Actor, f endedFrame) error {
 	return nil
 }
 
-// onVerdict records another member's verdict.
+// onVerdict records another member's verdict. The frame does not say which configuration the module had,
+// so it is taken to be the one that this node knows.
 func (c *conflictManager) onVerdict(_ clock.Actor, f verdictFrame) error {
 	c.noticeVerdict(f)
-	c.journal.note(Conflict{
-		ID: f.ID, Table: f.Table, Key: string(f.Key), Merger: f.Merger, State: f.State, Verdict: f.Verdict, Value: f.Value, Reason: f.Reason,
-		Plugin: f.Plugin, SHA256: f.SHA256, Fuel: f.Fuel, Took: time.Duration(f.Took), Time: c.now.UTC(),
-	})
+	entry, epoch := f.entry(c.now), uint64(0)
+	if t, err := c.store.table(f.Table); err == nil {
+		epoch = t.epoch
+		if rec, _ := c.store.handler(t); rec.SHA256 == f.SHA256 {
+			entry.Config = rec.Config
+		}
+	}
+	c.journal.noteOf(epoch, nil, entry)
 	return nil
+}
+
+// entry returns the verdict as an entry of the journal.
+func (f verdictFrame) entry(now time.Time) Conflict {
+	return Conflict{
+		ID: f.ID, Table: f.Table, Key: string(f.Key), Merger: f.Merger, State: f.State, Verdict: f.Verdict, Value: f.Value, Reason: f.Reason,
+		Plugin: f.Plugin, SHA256: f.SHA256, Fuel: f.Fuel, Took: time.Duration(f.Took), Time: now.UTC(),
+	}
 }

@@ -166,11 +166,11 @@ func TestMergerSlowsDownWhileReadersResolve(t *testing.T) {
 func TestJournalEntryInheritsNothingFromOneThatWasDropped(t *testing.T) {
 	t.Parallel()
 	j := newJournal()
-	j.noteOf([]replica.Version{{Value: []byte("old")}}, Conflict{ID: "old", Merger: "a"})
+	j.noteOf(1, []replica.Version{{Value: []byte("old")}}, Conflict{ID: "old", Merger: "a"})
 	j.end("old", Overwritten)
-	j.noteOf([]replica.Version{{Value: make([]byte, maxJournalBytes)}}, Conflict{ID: "large"})
+	j.noteOf(1, []replica.Version{{Value: make([]byte, maxJournalBytes)}}, Conflict{ID: "large"})
 	siblings := []replica.Version{{Value: []byte("x")}, {Value: []byte("y")}}
-	j.noteOf(siblings, Conflict{ID: "new"})
+	j.noteOf(1, siblings, Conflict{ID: "new"})
 	require.Equal(t, []Conflict{{ID: "new", Versions: publicVersions(siblings)}}, j.list())
 	require.Empty(t, j.ending("new"))
 	require.Equal(t, 2, j.bytes)

@@ -12,6 +12,7 @@ import (
 
 // Job is one run of a handler: a specific handler record on a specific set of siblings.
 type Job struct {
+	env      *env
 	t        *table
 	key      string
 	versions []replica.Version // canonical order
@@ -47,14 +48,19 @@ func (j Job) input() viewInput {
 	return viewInput{siblings: j.siblings, handler: j.record, deletes: j.t.options.Deletes, isNew: j.isNew, hasBase: j.given() != nil}
 }
 
-// cached returns the job's cached view, unless that has lacked a record which has arrived since.
+// cached returns the job's cached view, unless that has lacked a record which has arrived since, or
+// has overlaps that could not be reported then.
 func (j Job) cached() (view, bool) {
 	v, ok := j.t.views.get(j.key, j.input())
-	return v, ok && (!v.isIncomplete || j.lacksHistory())
+	return v, ok && (!v.isIncomplete || j.lacksHistory()) && (v.isJournaled || !j.env.reportsOverlaps(v))
 }
 
+// cache makes a view available to other readers, once the journal has its overlaps.
 func (j Job) cache(v view) {
-	v.calls = nil
+	if v.isJournaled = j.env.reportsOverlaps(v); v.isJournaled {
+		j.env.keepOverlaps(j, v)
+	}
+	v.calls, v.edits = nil, nil
 	j.t.views.put(j.key, j.input(), v)
 }
 
@@ -85,7 +91,7 @@ func (en *env) job(t *table, key string, versions []replica.Version) (job Job, h
 	if have && t.isRedis() && !value.NeedsHandler(redisValues(versions), en.store.originOf(versions).redisBase()) {
 		rec, have = catalogue.Handler{}, false
 	}
-	job = Job{t: t, key: key, siblings: siblingsHash(versions), handler: rec, record: t.views.record.of(rec, func() string { return rec.ID(en.codec.Codec) })}
+	job = Job{env: en, t: t, key: key, siblings: siblingsHash(versions), handler: rec, record: t.views.record.of(rec, func() string { return rec.ID(en.codec.Codec) })}
 	var isPlanned bool
 	if job.versions, isPlanned = t.distinct(key, versions); isPlanned {
 		job.planned = versions
@@ -113,7 +119,10 @@ func (en *env) resolve(ctx context.Context, t *table, key string, versions []rep
 	if !have {
 		return policyView(distinct, t.options.Unresolved)
 	}
-	if v, ok := en.loader.cached(job); ok {
+	switch v, ok := en.loader.cached(job); {
+	case ok && en.lacksOverlaps(job, v):
+		t.views.forget(key)
+	case ok:
 		return v
 	}
 	if job.handler.Disabled {
@@ -163,14 +172,19 @@ func (en *env) runCounted(ctx context.Context, job Job) (view, error) {
 
 // noteVerdict records a verdict in the journal.
 func (en *env) noteVerdict(job Job, v view) {
-	en.journal.noteOf(job.versions, withOrigin(Conflict{
-		ID: job.conflict(), Table: job.t.name, Key: job.key, Type: job.t.conflictType(job.versions),
-		State: v.state, Verdict: v.verdict, Value: v.value, Reason: v.reason, Plugin: job.handler.Plugin, SHA256: job.handler.SHA256, Fuel: v.fuel,
-		Took: v.took, Time: en.cfg.Now().UTC(),
-	}, orDefault(v.origin, job.origin)))
-	if v.calls != nil {
-		en.journal.noteCalls(job.conflict(), v.calls)
+	entry := en.verdictEntry(job, v)
+	if en.journal.noteOf(job.t.epoch, job.versions, entry); v.calls != nil {
+		en.journal.noteCalls(entry.ID, v.calls)
 	}
+}
+
+// verdictEntry returns the journal entry for a verdict, without its versions, calls and overlaps.
+func (en *env) verdictEntry(job Job, v view) Conflict {
+	return withOrigin(Conflict{
+		ID: job.conflict(), Table: job.t.name, Key: job.key, Type: job.t.conflictType(job.versions),
+		State: v.state, Verdict: v.verdict, Value: v.value, Reason: v.reason, Fuel: v.fuel, Took: v.took, Time: en.cfg.Now().UTC(),
+		Plugin: job.handler.Plugin, SHA256: job.handler.SHA256, Config: job.handler.Config,
+	}, orDefault(v.origin, job.origin))
 }
 
 func publicVersions(versions []replica.Version) []Version {

@@ -1,30 +1,43 @@
 package engine
 
 import (
-	"context"
-	"fmt"
 	"slices"
-	"strings"
 	"sync"
+	"time"
 
 	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/kv"
+	journallog "github.com/kvnode/kvnode/internal/journal"
 )
 
-// maxJournal and maxJournalBytes bound the journal's entries and the values that they retain. The
-// oldest entries are evicted first.
+// maxJournal and maxJournalBytes bound the journal's recent entries and the values that they retain.
+// The oldest entries are evicted first.
 const (
 	maxJournal      = 4096
 	maxJournalBytes = 64 << 20
 )
 
-// journal is the bounded record of the conflicts that this node has seen. Safe for concurrent use.
+// journal is the bounded record of the conflicts that this node has seen. It has the recent ones in
+// memory, where they are updated. Its log has copies that last longer, and all that is known about
+// overlaps (conflict_journal_store.go). Safe for concurrent use.
 type journal struct {
-	mu    sync.Mutex
+	log *journallog.Log
+	// wake is signalled when heard has entries.
+	wake chan struct{}
+
+	mu    sync.Mutex // guards what follows; taken before the log's locks
 	m     map[string]*journalEntry
 	order []*journalEntry
 	bytes int
 	spare *journalEntry // the last evicted entry, for reuse
+	// lastPosition is that of the newest entry. hasUnsaved is set if some entry may be unsaved.
+	lastPosition int64
+	hasUnsaved   bool
+	// arriving has the handler of each conflict whose overlaps are on their way to the log. heard has
+	// those that other members have reported.
+	arriving    map[string]uint64
+	heard       []loggedEntry
+	heardBytes  int
+	numOverlaps map[string]uint64 // by table
 }
 
 // journalEntry is one recorded conflict. After a network split most entries are evicted unread, so
@@ -36,16 +49,25 @@ type journalEntry struct {
 	calls    *mergeCalls       // nil unless a plan has run here
 	end      State             // how it ended, if known
 	bytes    int               // the result of valueBytes
+	epoch    uint64            // of the table, or 0 if unknown
+	position int64             // see journallog.Head
+	// isUnsaved is set if the entry has changed since it was offered to the log.
+	isUnsaved bool
 }
 
-func newJournal() *journal { return &journal{m: map[string]*journalEntry{}} }
+func newJournal() *journal {
+	return &journal{
+		log: journallog.Open(journallog.Config{}), wake: make(chan struct{}, 1),
+		m: map[string]*journalEntry{}, arriving: map[string]uint64{}, numOverlaps: map[string]uint64{},
+	}
+}
 
 // note records a conflict, or updates its entry with the fields that are set in c. It returns true
 // if the entry is new, or if c is the first to name its merger.
-func (j *journal) note(c Conflict) (first bool) { return j.noteOf(nil, c) }
+func (j *journal) note(c Conflict) (first bool) { return j.noteOf(0, nil, c) }
 
-// noteOf is note for a conflict whose versions are these siblings.
-func (j *journal) noteOf(siblings []replica.Version, c Conflict) (first bool) {
+// noteOf is note for a conflict in the given epoch of its table, whose versions are these siblings.
+func (j *journal) noteOf(epoch uint64, siblings []replica.Version, c Conflict) (first bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	held, ok := j.m[c.ID]
@@ -62,8 +84,10 @@ func (j *journal) noteOf(siblings []replica.Version, c Conflict) (first bool) {
 			held.siblings = append(held.siblings, v)
 		}
 	}
-	held.bytes = held.valueBytes()
-	j.bytes += held.bytes
+	held.bytes, held.epoch = held.valueBytes(), orDefault(held.epoch, epoch)
+	if j.bytes += held.bytes; first || c.State != "" || c.Restarted != "" {
+		held.isUnsaved, j.hasUnsaved = true, true
+	}
 	j.trimLocked()
 	return first
 }
@@ -75,6 +99,7 @@ func (j *journal) noteCalls(id string, calls *mergeCalls) {
 	if held, ok := j.m[id]; ok && calls != nil {
 		j.bytes -= held.bytes
 		held.calls, held.Calls, held.NumCalls = calls, nil, calls.count
+		held.isUnsaved, j.hasUnsaved = true, true
 		held.bytes = held.valueBytes()
 		j.bytes += held.bytes
 		j.trimLocked()
@@ -92,12 +117,13 @@ func (e *journalEntry) amend(c Conflict) {
 	e.Restarted = orDefault(c.Restarted, e.Restarted)
 }
 
-// resolvedBy returns the module whose verdict is recorded for a conflict, if any.
-func (j *journal) resolvedBy(id string) (sha256 string, isResolved bool) {
+// resolvedBy returns the hash of the module whose verdict is recorded for a conflict, if any, followed by
+// its configuration.
+func (j *journal) resolvedBy(id string) (handler string, isResolved bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if held, ok := j.m[id]; ok {
-		return held.SHA256, held.Verdict != ""
+		return held.SHA256 + held.Config, held.Verdict != ""
 	}
 	return "", false
 }
@@ -109,16 +135,18 @@ func (j *journal) end(id string, how State) {
 	if held, ok := j.m[id]; ok {
 		held.end = how
 	}
+	j.log.End(id, how)
 }
 
 // ending returns how a conflict ended, or "" if that is unknown.
 func (j *journal) ending(id string) State {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if held, ok := j.m[id]; ok {
+	if held, ok := j.m[id]; ok && held.end != "" {
 		return held.end
 	}
-	return ""
+	h, _ := j.log.Find(id)
+	return h.End
 }
 
 // trimLocked evicts the oldest entries beyond the bounds, but never the newest.
@@ -145,7 +173,7 @@ func addVerdict(entry *Conflict, c Conflict) {
 	}
 	if c.State != "" {
 		entry.State, entry.Verdict, entry.Value, entry.Reason, entry.Fuel, entry.Took = c.State, c.Verdict, c.Value, c.Reason, c.Fuel, c.Took
-		entry.Plugin, entry.SHA256 = c.Plugin, c.SHA256
+		entry.Plugin, entry.SHA256, entry.Config = c.Plugin, c.SHA256, c.Config
 	}
 }
 
@@ -161,27 +189,65 @@ func (j *journal) addLocked(c Conflict) *journalEntry {
 	if e == nil {
 		e = new(journalEntry)
 	}
-	e.Conflict, j.spare = c, nil
+	e.Conflict, e.position, j.spare = c, j.nextPositionLocked(c.Time), nil
 	j.m[c.ID] = e
 	j.order = append(j.order, e)
 	return e
 }
 
-// list returns copies of all entries, newest first.
-func (j *journal) list() []Conflict {
+// nextPositionLocked returns the position of a conflict that is noticed now.
+func (j *journal) nextPositionLocked(now time.Time) int64 {
+	j.lastPosition = max(j.lastPosition+1, now.UnixNano())
+	return j.lastPosition
+}
+
+// get returns a copy of a recent entry.
+func (j *journal) get(id string) (Conflict, bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	out := make([]Conflict, 0, len(j.order))
+	if held, ok := j.m[id]; ok {
+		return held.public(), true
+	}
+	return Conflict{}, false
+}
+
+// head returns the head of an entry, preferring the log's.
+func (j *journal) head(id string) (journallog.Head, bool) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	h, ok := j.log.Find(id)
+	if held := j.m[id]; !ok && held != nil {
+		return held.head(), true
+	}
+	return h, ok
+}
+
+// unloggedBefore returns the heads of the entries that are older than start and not in the log, newest
+// first.
+func (j *journal) unloggedBefore(start journallog.Head) (out []journallog.Head) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
 	for _, e := range slices.Backward(j.order) {
-		if len(e.siblings) > 0 {
-			e.Versions, e.siblings = publicVersions(e.siblings), nil
+		if _, isLogged := j.log.Find(e.ID); !isLogged && e.head().IsOlder(start) {
+			out = append(out, e.head())
 		}
-		if e.calls != nil && e.Calls == nil {
-			e.Calls = e.calls.public()
-		}
-		out = append(out, e.Conflict)
 	}
 	return out
+}
+
+func (e *journalEntry) head() journallog.Head {
+	return journallog.Head{ID: e.ID, Table: e.Table, Key: e.Key, Epoch: e.epoch, Position: e.position, End: e.end}
+}
+
+// public returns the entry in its API form. The journal must be locked.
+func (e *journalEntry) public() Conflict {
+	if len(e.siblings) > 0 {
+		e.Versions, e.siblings = publicVersions(e.siblings), nil
+	}
+	if e.calls != nil && e.Calls == nil {
+		e.Calls = e.calls.public(false)
+	}
+	return e.Conflict
 }
 
 // valueBytes returns the size of the values that an entry retains.
@@ -190,167 +256,17 @@ func (e *journalEntry) valueBytes() int {
 	for _, v := range e.Versions {
 		n += len(v.Value)
 	}
+	for _, v := range e.Edits {
+		n += len(v.Value)
+	}
 	for _, v := range e.siblings {
 		n += len(v.Value)
 	}
 	if e.calls != nil {
-		n += e.calls.bytes
+		n += e.calls.bytes + e.calls.unlisted.Size()
 	}
 	if e.Base != nil {
 		n += len(e.Base.Value)
 	}
 	return n
-}
-
-// Conflicts lists the journal, newest first: the conflicts that this node has seen, with the
-// verdicts that it knows. With OfTable it can fail with ErrNoTable or ErrNotReady.
-func (e *Engine) Conflicts(ctx context.Context, opts ...JournalOption) ([]Conflict, error) {
-	o := GatherJournalOptions(opts...)
-	if o.Table != "" {
-		if _, err := e.Table(ctx, o.Table); err != nil {
-			return nil, err
-		}
-	}
-	return e.core.listed(o), nil
-}
-
-// listed returns the journal entries that o selects, newest first, with their current state.
-func (c *Core) listed(o JournalOptions) []Conflict {
-	out := []Conflict{}
-	for _, entry := range c.journal.list() {
-		if o.Limit > 0 && len(out) == o.Limit {
-			break
-		}
-		if o.Table != "" && entry.Table != o.Table || o.Key != "" && entry.Key != o.Key {
-			continue
-		}
-		if c.refreshEntry(&entry); entry.Open || !o.Open {
-			out = append(out, entry)
-		}
-	}
-	return out
-}
-
-// refreshEntry updates a copy of a journal entry: whether the conflict is still open, and what
-// readers see of it.
-func (c *Core) refreshEntry(entry *Conflict) {
-	t, versions := c.refreshOpen(entry)
-	if entry.Type != "" {
-		entry.Versions, entry.Base = showRedisVersions(entry.Versions, entry.Base)
-	}
-	if !entry.Open {
-		entry.State = orDefault(c.journal.ending(entry.ID), Overwritten)
-		return
-	}
-	entry.State = orDefault(entry.State, Pending)
-	c.refreshState(t, entry, versions)
-}
-
-// refreshOpen sets entry.Open, and fills in the versions and origin of an open conflict.
-func (c *Core) refreshOpen(entry *Conflict) (*table, []replica.Version) {
-	t, err := c.store.table(entry.Table)
-	if err != nil {
-		return nil, nil
-	}
-	versions := t.siblings(entry.Key)
-	entry.ThreeWay = t.isThreeWay()
-	entry.Open = len(versions) > 1 && conflictID(t.name, t.epoch, entry.Key, siblingsHash(versions)) == entry.ID
-	if !entry.Open {
-		return t, nil
-	}
-	if len(entry.Versions) == 0 {
-		entry.Versions = publicVersions(t.shown(versions))
-	}
-	entry.Type = t.conflictType(versions)
-	base, isNew := c.store.originOf(versions).public()
-	addOrigin(entry, base, isNew)
-	return t, versions
-}
-
-// refreshState updates an open entry for the handler that is active now, without running it.
-func (c *Core) refreshState(t *table, entry *Conflict, versions []replica.Version) {
-	job, have := c.job(t, entry.Key, versions)
-	q, quarantined := c.store.quarantined(job)
-	v, isCached := c.loader.cached(job)
-	isOfAnother := entry.State == Quarantined && !quarantined || entry.SHA256 != "" && entry.SHA256 != job.handler.SHA256
-	switch {
-	case !have:
-		v = t.orMerged(policyView(job.versions, t.options.Unresolved), job.versions)
-		keepRecordedVerdict(entry)
-		entry.State, entry.Verdict, entry.Value = v.state, kv.VerdictPolicy, v.value
-	case job.handler.Disabled:
-		keepRecordedVerdict(entry)
-		entry.State, entry.Reason, entry.Value = Disabled, job.handler.WhyDisabled(), nil
-		if entry.Verdict != kv.VerdictTrap {
-			entry.Verdict = ""
-		}
-	case isCached && isOfAnother: // an earlier handler's verdict arrived last
-		keepRecordedVerdict(entry)
-		entry.State, entry.Verdict, entry.Reason, entry.Value = v.state, v.verdict, v.reason, v.value
-	case quarantined && !isCached && (isOfAnother || entry.State != Quarantined):
-		keepRecordedVerdict(entry)
-		entry.State, entry.Verdict, entry.Reason, entry.Value = Quarantined, kv.VerdictTrap, q.Reason, nil
-	case isOfAnother:
-		keepRecordedVerdict(entry)
-		entry.State, entry.Verdict, entry.Reason, entry.Value = Pending, "", "", nil
-	}
-}
-
-// keepRecordedVerdict saves the journal's verdict in entry.Recorded before it is replaced with the
-// current state.
-func keepRecordedVerdict(entry *Conflict) {
-	if entry.Recorded == nil && entry.Verdict != "" {
-		o := entry.Outcome()
-		entry.Recorded = &o
-	}
-}
-
-// Conflict returns one conflict, by its ID or an unambiguous prefix. An open conflict is resolved
-// on the spot, as it would be for a reader.
-func (e *Engine) Conflict(ctx context.Context, id string) (Conflict, error) {
-	entry, err := e.core.findConflict(id)
-	if err != nil {
-		return Conflict{}, err
-	}
-	e.core.refreshEntry(&entry)
-	if entry.Open {
-		e.resolveNow(ctx, &entry)
-	}
-	return entry, nil
-}
-
-// findConflict returns the one journal entry whose ID starts with id.
-func (c *Core) findConflict(id string) (Conflict, error) {
-	found := c.journal.list()
-	found = slices.DeleteFunc(found, func(entry Conflict) bool { return id == "" || !strings.HasPrefix(entry.ID, id) })
-	switch len(found) {
-	case 0:
-		return Conflict{}, fmt.Errorf("%w (asked for %.40q)", ErrNoConflict, id)
-	case 1:
-		return found[0], nil
-	}
-	return Conflict{}, fmt.Errorf("%w (%d begin with %.40q, give more of it)", ErrNoConflict, len(found), id)
-}
-
-// resolveNow reads the key of an open conflict, and adds the result to its entry.
-func (e *Engine) resolveNow(ctx context.Context, entry *Conflict) {
-	t, err := e.core.store.table(entry.Table)
-	if err != nil {
-		return
-	}
-	seen := e.read(ctx, t, entry.Key)
-	if now, err := e.core.findConflict(entry.ID); err == nil && entry.Verdict == "" && now.State == seen.State {
-		now.Base = entry.Base  // which is in its displayed form
-		addVerdict(entry, now) // adds the module and the cost
-	}
-	if now, err := e.core.findConflict(entry.ID); err == nil {
-		entry.Calls, entry.NumCalls = now.Calls, now.NumCalls
-	}
-	if seen.State == Unavailable {
-		keepRecordedVerdict(entry)
-	}
-	entry.State, entry.Value, entry.Reason = seen.State, seen.Value, seen.Reason
-	if seen.Deleted && entry.Verdict != kv.VerdictPolicy {
-		entry.Verdict = string(VerdictDelete)
-	}
 }

@@ -49,6 +49,15 @@ func TestJournalKeepsTheNewestConflictHoweverLarge(t *testing.T) {
 	require.Equal(t, []string{"2"}, listed(j))
 }
 
+// list returns the recent entries, newest first.
+func (j *journal) list() (out []Conflict) {
+	for _, h := range j.unloggedBefore(newestHead()) {
+		entry, _ := j.get(h.ID)
+		out = append(out, entry)
+	}
+	return out
+}
+
 // listed names the entries of a journal, newest first.
 func listed(j *journal) (ids []string) {
 	for _, entry := range j.list() {

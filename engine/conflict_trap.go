@@ -93,9 +93,10 @@ func (s *store) quarantined(j Job) (catalogue.Quarantine, bool) {
 // not restart if another member is restarting, or if the module has used up its restarts; in the
 // latter case it disables the module for the table.
 func (c *conflictManager) trapped(job Job, reason string) {
-	c.journal.note(withOrigin(Conflict{
+	c.journal.noteOf(job.t.epoch, nil, withOrigin(Conflict{
 		ID: job.conflict(), Table: job.t.name, Key: job.key, Versions: publicVersions(job.versions), Type: job.t.conflictType(job.versions),
 		State: Quarantined, Verdict: kv.VerdictTrap, Reason: reason, Plugin: job.handler.Plugin, SHA256: job.handler.SHA256, Time: c.now.UTC(),
+		Config: job.handler.Config,
 	}, job.origin))
 	if _, already := c.store.quarantined(job); already || !c.isCurrent(job) {
 		return
@@ -328,7 +329,7 @@ func (c *conflictManager) reestimateAges(author string) {
 func (c *conflictManager) listQuarantineLocked(q catalogue.Quarantine) {
 	entry := c.quarantinedConflictLocked(q)
 	if _, isResolved := c.journal.resolvedBy(entry.ID); c.isActiveLocked(q) || !isResolved {
-		c.journal.note(entry)
+		c.journal.noteOf(q.Epoch, nil, entry)
 	}
 }
 
@@ -358,7 +359,7 @@ func (c *conflictManager) isActiveLocked(q catalogue.Quarantine) bool {
 func (c *conflictManager) quarantinedConflictLocked(q catalogue.Quarantine) Conflict {
 	entry := Conflict{
 		ID: conflictID(q.Table, q.Epoch, string(q.Key), q.Siblings), Table: q.Table, Key: string(q.Key), State: Quarantined, Verdict: kv.VerdictTrap,
-		Reason: q.Reason, Plugin: q.Handler.Plugin, SHA256: q.Handler.SHA256, Time: c.now.UTC(),
+		Reason: q.Reason, Plugin: q.Handler.Plugin, SHA256: q.Handler.SHA256, Config: q.Handler.Config, Time: c.now.UTC(),
 	}
 	if t, ok := c.store.tables[q.Table]; ok {
 		if versions := t.siblings(string(q.Key)); siblingsHash(versions) == q.Siblings {

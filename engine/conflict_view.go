@@ -7,6 +7,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/merge"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -22,18 +23,25 @@ type view struct {
 	verdict string
 	fuel    uint64
 	took    time.Duration
+	// overlaps is empty unless the state is Resolved. isJournaled is set if the journal was given them.
+	overlaps    overlaps
+	isJournaled bool
 	// redis is set in a Redis table, where value is the displayed form.
 	redis *redisResult
-	// The rest is set by a plan. origin is that of its only call, if it has just one. calls is not
-	// cached. isIncomplete means that the plan failed for lack of a record.
+	// The rest is set by a plan. origin is that of its only call, if it has just one. calls and edits
+	// are not cached. isIncomplete means that the plan failed for lack of a record.
 	origin       origin
 	calls        *mergeCalls
+	edits        []merge.Version
 	isIncomplete bool
 }
 
+// stringBytes is the size of a string without its text.
+const stringBytes = 16
+
 // size returns the bytes that the view retains.
 func (v view) size() int {
-	n := len(v.value) + len(v.reason)
+	n := len(v.value) + len(v.reason) + v.overlaps.size() + stringBytes*len(v.overlaps.places)
 	if base := v.origin.given(); base != nil {
 		n += len(base.Value)
 	}
@@ -76,9 +84,9 @@ func collapse(versions []replica.Version) []replica.Version {
 func viewOf(versions []replica.Version, v Verdict) view {
 	switch v.Kind {
 	case VerdictValue:
-		return view{state: Resolved, value: v.Value, verdict: string(v.Kind), fuel: v.Fuel}
+		return view{state: Resolved, value: v.Value, verdict: string(v.Kind), fuel: v.Fuel, overlaps: overlapsOf(v)}
 	case VerdictDelete:
-		return view{state: Resolved, absent: true, verdict: string(v.Kind), fuel: v.Fuel}
+		return view{state: Resolved, absent: true, verdict: string(v.Kind), fuel: v.Fuel, overlaps: overlapsOf(v)}
 	case VerdictKeep, VerdictError:
 	}
 	state := Kept
@@ -181,6 +189,13 @@ func (c *viewCache) removeLocked(key string) {
 		c.bytes -= held.view.size()
 		delete(c.m, key)
 	}
+}
+
+// forget removes the view of a key that is still a conflict.
+func (c *viewCache) forget(key string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.removeLocked(key)
 }
 
 // clear forgets all views.

@@ -55,7 +55,7 @@ type Core struct {
 // NewCore builds the state machine of one incarnation. The resolver also runs handlers for readers.
 func NewCore(cfg Config, resolver Resolver) *Core {
 	c := &Core{
-		env:        env{cfg: cfg, codec: codec{record.NewCodec()}, journal: newJournal(), runAll: runInOrder},
+		env:        env{cfg: cfg, codec: codec{record.NewCodec()}, journal: newJournal(), runAll: runInOrder, notify: func(Input) {}},
 		members:    newMembership(),
 		outgoing:   newOutgoing(),
 		ackTracker: newAckTracker(),
@@ -77,6 +77,9 @@ func NewCore(cfg Config, resolver Resolver) *Core {
 		c.retirement.deadSince, c.retirement.fenced, c.retirement.retired = cfg.Legacy.deadSince, cfg.Legacy.fenced, cfg.Legacy.retired
 	} else {
 		c.store = newStore(cfg.Actor)
+	}
+	if cfg.Journal != nil && c.journal.log != cfg.Journal { // calls to an earlier incarnation may still read it
+		c.journal.log = cfg.Journal
 	}
 	c.persister.disk = cfg.Disk
 	if works := cfg.Disk != nil && !cfg.DiskFails; !works || !c.store.hasDisk() {
@@ -146,6 +149,7 @@ func (c *Core) Step(now time.Time, events ...Input) []Effect {
 		c.outgoing.flush() // without peers writers do not wake the loop: free their backlog for the home
 	}
 	c.home.decideDue()
+	c.publishNewUsers()
 	c.outgoing.flush()
 	c.outgoing.sendAcks()
 	c.unfinished = c.repair.serveDue()
@@ -267,6 +271,7 @@ func (c *Core) applyCatalogueChanges() {
 	}
 	c.factsVersion = version
 	c.noteMoved()
+	c.conflicts.dropJournalEntries()
 	c.conflicts.noteQuarantines()
 	c.members.noteForgotten()
 	c.retirement.applyRetirements()

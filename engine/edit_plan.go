@@ -9,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/merge"
+	"github.com/kvnode/kvnode/internal/overlap"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -17,7 +18,11 @@ var (
 	errPlanBusy       = errors.New("these versions are still being merged: read again")
 	// errUndecided ends a plan at a call whose verdict applies to the whole key.
 	errUndecided = errors.New("the handler has not merged two versions")
+	errPlanFuel  = errors.New("merge too expensive: the calls of the handler have used more than 50 billion units of fuel in all")
 )
+
+// maxPlanFuel bounds the fuel of all calls of a plan.
+const maxPlanFuel = 50_000_000_000
 
 // isPlanned reports whether siblings are merged by their records. Those of a three-way table are,
 // unless none has a record. Versions that have just been replaced may have lost theirs.
@@ -78,21 +83,23 @@ func (j Job) runPlan(ctx context.Context, loaded LoadedHandler) (v view, err err
 		v.isIncomplete = errors.Is(err, merge.ErrIncomplete)
 		return v, nil
 	}
-	run := planRun{key: j.key, loaded: loaded, calls: &mergeCalls{}}
+	run := planRun{key: j.key, loaded: loaded, calls: &mergeCalls{unlisted: overlap.Describer{Config: j.handler.Config}}}
 	result, err := plan.Run(j.t.options.Deletes != VisibleDeletes, func(older, newer, base merge.Version) (merge.Value, error) {
 		return run.call(ctx, older, newer, base)
 	})
-	verdict := Verdict{Kind: VerdictValue, Value: result.Bytes}
+	verdict := Verdict{Kind: VerdictValue, Value: result.Bytes, Overlaps: run.overlaps.places, NumOverlaps: run.overlaps.count}
 	switch {
 	case errors.Is(err, errUndecided):
 		verdict, err = run.last, nil
-	case errors.Is(err, merge.ErrUnknownBase):
+	case errors.Is(err, merge.ErrUnknownBase), errors.Is(err, errPlanFuel):
 		verdict, err = Verdict{Kind: VerdictError, Reason: err.Error()}, nil
 	case result.Kind == merge.Absent:
 		verdict.Kind = VerdictDelete
 	}
 	verdict.Fuel = run.fuel
-	v = viewOf(j.versions, verdict)
+	if v = viewOf(j.versions, verdict); v.overlaps.count > 0 {
+		v.edits = plan.Edits()
+	}
 	if v.calls = run.calls; plan.Len() == 1 && run.calls.count == 1 {
 		v.origin = run.calls.last[0].origin()
 	}
@@ -106,6 +113,8 @@ type planRun struct {
 	fuel   uint64
 	last   Verdict
 	calls  *mergeCalls
+
+	overlaps overlaps
 }
 
 func (r *planRun) call(ctx context.Context, older, newer, base merge.Version) (_ merge.Value, err error) {
@@ -116,10 +125,14 @@ func (r *planRun) call(ctx context.Context, older, newer, base merge.Version) (_
 	if _, isTrap := asTrap(err); isTrap {
 		c.verdict = kv.VerdictTrap
 	}
+	c.overlaps = overlapsOf(r.last)
+	r.overlaps.addNew(c.overlaps)
 	r.calls.add(c)
 	switch {
 	case err != nil:
 		return merge.Value{}, err
+	case r.fuel > maxPlanFuel:
+		return merge.Value{}, errPlanFuel
 	case r.last.Kind == VerdictValue:
 		return merge.Value{Bytes: r.last.Value}, nil
 	case r.last.Kind == VerdictDelete:
@@ -138,6 +151,8 @@ type mergeCall struct {
 	base     replica.Version
 	verdict  string
 	value    []byte
+	overlaps overlaps
+	merged   int // see kv.MergeCall
 }
 
 func (c *mergeCall) origin() origin {
@@ -148,7 +163,15 @@ func (c *mergeCall) origin() origin {
 }
 
 func (c *mergeCall) size() int {
-	return 256 + len(c.versions[0].Value) + len(c.versions[1].Value) + len(c.base.Value) + len(c.value)
+	return 256 + len(c.versions[0].Value) + len(c.versions[1].Value) + len(c.base.Value) + len(c.value) + c.overlaps.size()
+}
+
+func (c *mergeCall) public(withOverlaps bool) kv.MergeCall {
+	out := kv.MergeCall{Versions: publicVersions(c.versions[:]), Verdict: c.verdict, Value: c.value, Merged: c.merged}
+	if out.Base, out.New = c.origin().public(); withOverlaps {
+		out.Overlaps, out.NumOverlaps = c.overlaps.places, c.overlaps.count
+	}
+	return out
 }
 
 // The journal keeps the last calls of a plan, within these bounds, but at least one.
@@ -161,21 +184,29 @@ const (
 type mergeCalls struct {
 	last         []mergeCall
 	count, bytes int
+	// unlisted describes the overlaps of the calls that are no longer in last.
+	unlisted overlap.Describer
 }
 
 func (m *mergeCalls) add(c mergeCall) {
+	if len(m.last) > 0 {
+		previous := &m.last[len(m.last)-1]
+		c.merged = 1 + slices.IndexFunc(c.versions[:], func(v replica.Version) bool { return v.Dot == previous.versions[1].Dot })
+	}
 	m.last, m.count, m.bytes = append(m.last, c), m.count+1, m.bytes+c.size()
 	for len(m.last) > maxListedCalls || len(m.last) > 1 && m.bytes > maxListedCallBytes {
+		if m.last[0].overlaps.count > 0 {
+			m.unlisted.Add(m.count-len(m.last)+1, m.last[0].public(true))
+		}
 		m.bytes -= m.last[0].size()
 		m.last = slices.Delete(m.last, 0, 1)
 	}
 }
 
-func (m *mergeCalls) public() []kv.MergeCall {
+func (m *mergeCalls) public(withOverlaps bool) []kv.MergeCall {
 	out := make([]kv.MergeCall, len(m.last))
-	for i, c := range m.last {
-		out[i] = kv.MergeCall{Versions: publicVersions(c.versions[:]), Verdict: c.verdict, Value: c.value}
-		out[i].Base, out[i].New = c.origin().public()
+	for i := range m.last {
+		out[i] = m.last[i].public(withOverlaps)
 	}
 	return out
 }

@@ -79,6 +79,7 @@ func Open(cfg Config, peers Peers, resolver Resolver) (*Engine, error) {
 		e.work.Go(e.merge)
 	}
 	e.work.Go(e.maintainIndexes)
+	e.work.Go(e.keepJournal)
 	e.loop.Go(e.run)
 	return e, nil
 }
@@ -99,6 +100,7 @@ func newEngine(cfg Config, resolver Resolver) (*Engine, error) {
 		ready:  make(chan struct{}),
 	}
 	e.ctx, e.cancel = context.WithCancel(context.Background())
+	e.core.notify = e.post
 	return e, nil
 }
 
@@ -125,6 +127,7 @@ func (e *Engine) Close() (*CarriedState, error) {
 	for _, t := range e.core.store.sortedTables() {
 		t.log.Close()
 	}
+	e.core.flushJournal()
 	err := errors.Join(e.core.persister.flushOnClose(e.failedBatch.Load()), e.core.loader.close())
 	return e.core.carryOver(), err
 }
@@ -158,6 +161,7 @@ func (e *Engine) perform(effect Effect) {
 }
 
 func (e *Engine) save(f Save) {
+	e.core.journal.log.Sync() // the batch may overwrite the only other copy of what lost a merge
 	err := f.Write()
 	if err != nil {
 		e.failedBatch.Store(f.Number) // for Close, since the loop may have exited

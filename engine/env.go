@@ -22,6 +22,9 @@ type env struct {
 	store   *store
 	journal *journal
 	loader  *loader
+	// notify passes an input to the step, from any other goroutine.
+	notify   func(Input)
+	userTags userTags
 	// published is the latest snapshot of the membership, for client goroutines.
 	published atomic.Pointer[clusterView]
 	// frozen is set while the node shuts down and accepts no more data.

@@ -17,6 +17,7 @@ const (
 	EventConflict        EventKind = "conflict"
 	EventResolved        EventKind = "conflict judged"
 	EventUnresolved      EventKind = "keys unresolved: their handler has failed, and readers see only the newest version"
+	EventOverlaps        EventKind = "overlaps: the handler had to choose between changes"
 	EventTrap            EventKind = "handler trapped"
 	EventRestart         EventKind = "node restarts"
 	EventHandlerActive   EventKind = "handler active"

@@ -260,6 +260,7 @@ func (h *home) write(t *table, r *request, a *answer) (err error) {
 	if t.isThreeWay() {
 		withoutObstacles(r.ws)
 	}
+	h.tagWrites(r.user, r.ws)
 	parts, isCounter := t.partitionsOf(r.ws), r.Kind == opIncr && h.store.isCounter(t)
 	updateAll(parts, func() {
 		if r.Kind == opIncr {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/caller"
 	"github.com/kvnode/kvnode/internal/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
@@ -50,6 +51,7 @@ func (e *Engine) forward(ctx context.Context, r *forwardedCall) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("ask the home of the key: %w", err)
 	}
+	r.user = caller.User(ctx)
 	e.post(r)
 	why := ErrClosed
 	select {
@@ -306,15 +308,20 @@ func (fw *forwarder) sendRequest(r *forwardedRequest) {
 		p.reachability.expect(fw.now)
 	}
 	if e.batch != nil {
-		r.resendAt = fw.now.Add(resendAfter + fw.transmit(r.home, frameBatch, batchFrame{Request: f, Timeout: e.deadline.Sub(fw.now), Batch: *e.batch}))
+		fw.transmitRequest(r, frameBatch, batchFrame{Request: f, Timeout: e.deadline.Sub(fw.now), Batch: *e.batch})
 		return
 	}
 	f.Objects = fw.pack(e.Table, e.Epoch, keysOf(ws), r.home)
 	if edits := sendEdits(ws); edits != nil {
-		r.resendAt = fw.now.Add(resendAfter + fw.transmit(r.home, frameEditRequest, editRequestFrame{Request: f, Edits: edits}))
+		fw.transmitRequest(r, frameEditRequest, editRequestFrame{Request: f, Edits: edits})
 		return
 	}
-	r.resendAt = fw.now.Add(resendAfter + fw.transmit(r.home, frameRequest, f))
+	fw.transmitRequest(r, frameRequest, f)
+}
+
+func (fw *forwarder) transmitRequest(r *forwardedRequest, kind frameKind, msg any) {
+	kind, msg = fw.forUser(r.call.user, kind, msg)
+	r.resendAt = fw.now.Add(resendAfter + fw.transmit(r.home, kind, msg))
 }
 
 // onAnswer merges the home's versions before the client gets the answer.

@@ -51,6 +51,8 @@ type operation struct {
 	// batch replaces the writes, and must be answered within timeout. Both travel in a batchFrame.
 	batch   *redis.Batch
 	timeout time.Duration
+	// user is the one on whose behalf the operation is made, if any. It travels in a userRequestFrame.
+	user string
 }
 
 // operationFor returns a write operation with the given options.

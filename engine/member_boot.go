@@ -244,6 +244,7 @@ func (b *boot) register() {
 	b.reportWritten(events, err)
 	b.members.registerRelease()
 	b.members.registerDisk()
+	b.publishAuthors()
 }
 
 const (

@@ -220,8 +220,9 @@ func (c *conflictManager) compareShadow(job Job, have, isQuarantined bool) {
 	if _, running := c.running[job.id()]; running || !isKnown || c.store.shadows.knows(job.t.name, shadow.record, job.conflict()) {
 		return
 	}
-	c.running[job.id()] = struct{}{}
-	c.do(ShadowConflict{Job: shadow, live: job.t.orMerged(live, job.versions)})
+	if c.startJob(shadow) {
+		c.do(ShadowConflict{Job: shadow, live: job.t.orMerged(live, job.versions)})
+	}
 }
 
 func (c *conflictManager) shadowID(rec catalogue.Handler) string {
@@ -245,7 +246,7 @@ func (c *conflictManager) liveView(job Job, have, isQuarantined bool) (live view
 
 // onShadowFinished counts and broadcasts the outcome of a shadow's run.
 func (c *conflictManager) onShadowFinished(e shadowFinished) {
-	delete(c.running, e.job.id())
+	c.endJob(e.job)
 	trap, isTrap := asTrap(e.err)
 	switch {
 	case isTrap:

@@ -74,6 +74,7 @@ func (e *Engine) runLocked(ctx context.Context, t *table, g *grant, b *redis.Bat
 	}
 	_, hasHandler := e.core.store.handler(t)
 	run.collect(t, hasHandler)
+	e.core.tagCallersWrites(ctx, run.writes)
 	size := sizeOf(run.writes)
 	if size > 0 {
 		if err = e.core.admitWrites(t, run.writes, t.options.Ack); err == nil {

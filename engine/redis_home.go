@@ -12,6 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/caller"
 	"github.com/kvnode/kvnode/internal/redis"
 )
 
@@ -111,6 +112,7 @@ type batchJob struct {
 	grant   *grant
 	batch   *redis.Batch
 	lateAt  time.Time
+	user    string
 
 	result      redis.Result
 	keys        []string
@@ -130,7 +132,7 @@ func (h *home) considerInTable(t *table, r *request) {
 		return
 	}
 	r.isDecided = true // from now on it must not be sent to another home
-	job := &batchJob{request: r, t: t, grant: g, batch: r.batch, lateAt: h.wall.Add(h.timeToDecide(r))}
+	job := &batchJob{request: r, t: t, grant: g, batch: r.batch, lateAt: h.wall.Add(h.timeToDecide(r)), user: r.user}
 	if len(h.out) > 0 {
 		if last, ok := h.out[len(h.out)-1].(*runBatches); ok && last.jobs[0].t == t {
 			last.jobs = append(last.jobs, job)
@@ -144,7 +146,7 @@ func (e *Engine) runJobs(jobs []*batchJob) {
 	ctx, cancel := context.WithTimeout(e.ctx, redis.Timeout/2)
 	defer cancel()
 	for _, job := range jobs {
-		e.runJob(ctx, job)
+		e.runJob(caller.WithUser(ctx, job.user), job)
 		e.post(job)
 	}
 }

@@ -76,6 +76,7 @@ func redisBaseOf(base *replica.Version, isNew bool) *value.Value {
 func resolveRedis(ctx context.Context, loaded LoadedHandler, key string, versions []replica.Version, ancestor *replica.Version, isNew bool) (_ view, err error) {
 	var last Verdict
 	var fuel uint64
+	var found overlaps
 	result, isDecided := value.Resolve(redisValues(versions), redisBaseOf(ancestor, isNew), func(c value.Conflict) (value.Value, bool) {
 		sides := make([]replica.Version, len(c.Sides))
 		for i, s := range c.Sides {
@@ -86,6 +87,7 @@ func resolveRedis(ctx context.Context, loaded LoadedHandler, key string, version
 			base = new(plainVersion(*ancestor, c.Base))
 		}
 		last, err = runHandler(ctx, loaded, key+c.KeySuffix, sides, base, c.Base != nil && base == nil)
+		found.add(last.Overlaps, last.NumOverlaps)
 		if fuel += last.Fuel; last.Kind == VerdictValue {
 			return value.NewString(last.Value), err == nil
 		}
@@ -99,7 +101,7 @@ func resolveRedis(ctx context.Context, loaded LoadedHandler, key string, version
 	default:
 		last.Kind = VerdictDelete
 	}
-	last.Fuel = fuel
+	last.Fuel, last.Overlaps, last.NumOverlaps = fuel, found.places, found.count
 	return viewOf(versions, last).showing(result), err
 }
 

@@ -136,6 +136,7 @@ func (rt *retirement) dropOldRecords() {
 	for _, s := range over[:n] {
 		_, events, err := rt.deleteCatalogue(catalogue.KeyRetirement+s.Actor.String(), rt.stamp())
 		rt.reportWritten(events, err)
+		rt.dropAuthors(s.Actor)
 	}
 }
 

@@ -52,7 +52,7 @@ func newTable(name string, epoch uint64, o TableOptions, self clock.Actor) *tabl
 
 // replicaOptions returns the options for a table's replicas.
 func replicaOptions(o TableOptions) replica.Options {
-	return replica.Options{Ordered: o.Type == OrderedSet}
+	return replica.Options{Ordered: o.Type == OrderedSet, HasTags: true}
 }
 
 // ordersAtHome reports whether every write goes to a home node.

@@ -59,6 +59,8 @@ const (
 	frameEditAnswer
 	frameAskHistory
 	frameHistory
+	frameOverlaps
+	frameUserRequest
 )
 
 // frames gives each kind of frame its name in traces, and its receiver. No receiver may call
@@ -111,6 +113,8 @@ var frames = [...]struct {
 	frameEditAnswer:  {"edit answer", func(c *Core) receiver { return on(c, c.forwarder.onEditAnswer) }},
 	frameAskHistory:  {"ask history", func(c *Core) receiver { return on(c, c.conflicts.onAskHistory) }},
 	frameHistory:     {"history", func(c *Core) receiver { return on(c, c.conflicts.onHistory) }},
+	frameOverlaps:    {"overlaps", func(c *Core) receiver { return on(c, c.conflicts.onOverlaps) }},
+	frameUserRequest: {"user request", func(c *Core) receiver { return on(c, c.home.requesters.onUserRequest) }},
 }
 
 // FrameName names the kind of a payload, for traces.

@@ -125,6 +125,10 @@ func goldenFrames() []struct {
 		{"history", frameHistory, historyFrame{
 			Objects: objectsFrame{ID: id, Retirements: 8, Delta: []byte("delta")}, Number: 7, HasBase: true, Base: []byte("base"),
 		}},
+		{"overlaps", frameOverlaps, overlapsFrame{
+			Verdict: verdictFrame{ID: "3f2a", Table: "carts", Key: []byte{'k', 0xff}, Merger: "a"}, Handler: 7, Places: []string{"", "/x"}, Count: 3,
+		}},
+		{"user request", frameUserRequest, userRequestFrame{User: "anna", Kind: frameRequest, Body: []byte("request")}},
 	}
 }
 
@@ -179,6 +183,10 @@ func TestFramesReadBackAreWhatWasSent(t *testing.T) {
 			back, err = decode[askHistoryFrame](c, body)
 		case frameHistory:
 			back, err = decode[historyFrame](c, body)
+		case frameOverlaps:
+			back, err = decode[overlapsFrame](c, body)
+		case frameUserRequest:
+			back, err = decode[userRequestFrame](c, body)
 		case frameBye:
 			back, err = decode[byeFrame](c, body)
 		case frameMutations:

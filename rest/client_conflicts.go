@@ -3,6 +3,7 @@ package rest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -13,22 +14,14 @@ import (
 // Conflicts lists the node's journal of conflicts, newest first.
 func (c *Client) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Conflict, error) {
 	o := kv.GatherJournalOptions(opts...)
-	query := url.Values{}
-	if o.Table != "" {
-		query.Set("table", o.Table)
-	}
-	if o.Key != "" {
-		query.Set("key", o.Key)
-	}
-	if o.Open {
-		query.Set("open", "true")
-	}
-	if o.Limit > 0 {
-		query.Set("limit", strconv.Itoa(o.Limit))
-	}
+	query := journalQuery(o)
 	var body ConflictsJSON
 	_, err := c.call(ctx, request{method: http.MethodGet, path: "/v1/conflicts", query: query}, &body)
-	if o.Key != "" && errors.Is(err, ErrBadRequest) { // the first release cannot filter by key
+	switch {
+	case !errors.Is(err, ErrBadRequest):
+	case o.Overlaps || o.Before != "":
+		err = fmt.Errorf("%w: the node at %s cannot list conflicts in this way: upgrade it", kv.ErrUnsupported, c.Addr())
+	case o.Key != "" || o.Brief: // the first release has neither option
 		query = url.Values{"table": query["table"], "open": query["open"]}
 		_, err = c.call(ctx, request{method: http.MethodGet, path: "/v1/conflicts", query: query}, &body)
 	}
@@ -49,6 +42,24 @@ func (c *Client) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.
 		conflicts = conflicts[:min(o.Limit, len(conflicts))]
 	}
 	return conflicts, nil
+}
+
+func journalQuery(o kv.JournalOptions) url.Values {
+	query := url.Values{}
+	for name, text := range map[string]string{"table": o.Table, "key": o.Key, "before": o.Before} {
+		if text != "" {
+			query.Set(name, text)
+		}
+	}
+	for name, isSet := range map[string]bool{"open": o.Open, "overlaps": o.Overlaps, "brief": o.Brief} {
+		if isSet {
+			query.Set(name, "true")
+		}
+	}
+	if o.Limit > 0 {
+		query.Set("limit", strconv.Itoa(o.Limit))
+	}
+	return query
 }
 
 // Conflict returns the conflict with the given ID or ID prefix.

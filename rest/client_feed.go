@@ -23,7 +23,9 @@ func (c *Client) MarkAsReplica() {
 // OpenFeed opens the feed of a read replica, and returns its encoded frames. It is for package
 // readreplica.
 func (c *Client) OpenFeed(ctx context.Context, r feed.Request) (io.ReadCloser, error) {
-	resp, err := c.send(ctx, feedRequest("/v1/feed", r.Encode()))
+	open := feedRequest("/v1/feed", r.Encode())
+	open.header.Set(headerReplicaOverlaps, "true")
+	resp, err := c.send(ctx, open)
 	switch {
 	case errors.Is(err, ErrNoResource) && c.nodes.all[0].prefix != "":
 		return nil, fmt.Errorf("%w: there is no feed at %s: check the path, or upgrade the node", kv.ErrUnsupported, c.Addr())

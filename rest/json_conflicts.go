@@ -40,6 +40,69 @@ type ConflictJSON struct {
 	NumCalls int             `json:"num_calls,omitempty"`
 	// ThreeWay reports that the table is three-way.
 	ThreeWay bool `json:"three_way,omitempty"`
+	// The remaining fields are as in kv.Conflict.
+	Config          string        `json:"config,omitempty"`
+	Overlaps        []string      `json:"overlaps,omitempty"`
+	NumOverlaps     int           `json:"num_overlaps,omitempty"`
+	EarlierOverlaps bool          `json:"earlier_overlaps,omitempty"`
+	MergedAt        string        `json:"merged_at,omitempty"`
+	Details         []OverlapJSON `json:"details,omitempty"`
+	Edits           []VersionJSON `json:"edits,omitempty"`
+	Brief           bool          `json:"brief,omitempty"`
+	NumVersions     int           `json:"num_versions,omitempty"`
+}
+
+// OverlapJSON is a kv.Overlap in JSON.
+type OverlapJSON struct {
+	Place  string        `json:"place"`
+	Call   int           `json:"call"`
+	Sides  []ExcerptJSON `json:"sides"`
+	Base   ExcerptJSON   `json:"base"`
+	Result ExcerptJSON   `json:"result"`
+}
+
+// ExcerptJSON is a kv.Excerpt in JSON. The base and the result have only the value, At, Absent and Cut.
+type ExcerptJSON struct {
+	ValueJSON
+
+	At     string `json:"at"`
+	Absent bool   `json:"absent,omitempty"`
+	Cut    bool   `json:"cut,omitempty"`
+	Merged bool   `json:"merged,omitempty"`
+	// Version is the one that the excerpt is from, without its value.
+	Version *VersionJSON `json:"version,omitempty"`
+}
+
+func newOverlapJSON(o kv.Overlap) OverlapJSON {
+	j := OverlapJSON{Place: o.Place, Call: o.Call, Base: newExcerptJSON(o.Base), Result: newExcerptJSON(o.Result)}
+	for _, side := range o.Sides {
+		x := newExcerptJSON(side)
+		side.Value = nil
+		x.Version = new(newVersionJSON(side.Version))
+		j.Sides = append(j.Sides, x)
+	}
+	return j
+}
+
+func (j OverlapJSON) overlap() (kv.Overlap, error) {
+	sides, sidesErr := decodeEach("sides", j.Sides, ExcerptJSON.excerpt)
+	base, baseErr := j.Base.excerpt()
+	result, resultErr := j.Result.excerpt()
+	return kv.Overlap{Place: j.Place, Call: j.Call, Sides: sides, Base: base, Result: result}, cmp.Or(sidesErr, baseErr, resultErr)
+}
+
+func newExcerptJSON(x kv.Excerpt) ExcerptJSON {
+	return ExcerptJSON{ValueJSON: newValueJSON(x.Value), At: x.At, Absent: x.Absent, Cut: x.Cut, Merged: x.Merged}
+}
+
+func (j ExcerptJSON) excerpt() (x kv.Excerpt, err error) {
+	x = kv.Excerpt{At: j.At, Absent: j.Absent, Cut: j.Cut, Merged: j.Merged}
+	var versionErr error
+	if j.Version != nil {
+		x.Version, versionErr = j.Version.version()
+	}
+	x.Value, err = j.value()
+	return x, cmp.Or(versionErr, err)
 }
 
 // MergeCallJSON is a kv.MergeCall in JSON. Its value is the result of the call.
@@ -49,10 +112,15 @@ type MergeCallJSON struct {
 	New      bool          `json:"new,omitempty"`
 	Verdict  string        `json:"verdict"`
 	ValueJSON
+
+	Merged      int      `json:"merged,omitempty"`
+	Overlaps    []string `json:"overlaps,omitempty"`
+	NumOverlaps int      `json:"num_overlaps,omitempty"`
 }
 
 func newMergeCallJSON(c kv.MergeCall) MergeCallJSON {
 	j := MergeCallJSON{Versions: newVersionsJSON(c.Versions), New: c.New, Verdict: c.Verdict, ValueJSON: newValueJSON(c.Value)}
+	j.Merged, j.Overlaps, j.NumOverlaps = c.Merged, c.Overlaps, c.NumOverlaps
 	if c.Base != nil {
 		j.Base = new(newVersionJSON(*c.Base))
 	}
@@ -62,7 +130,7 @@ func newMergeCallJSON(c kv.MergeCall) MergeCallJSON {
 func (j MergeCallJSON) call() (kv.MergeCall, error) {
 	sides, sidesErr := versions(j.Versions)
 	value, valueErr := j.value()
-	c := kv.MergeCall{Versions: sides, New: j.New, Verdict: j.Verdict, Value: value}
+	c := kv.MergeCall{Versions: sides, New: j.New, Verdict: j.Verdict, Value: value, Merged: j.Merged, Overlaps: j.Overlaps, NumOverlaps: j.NumOverlaps}
 	var baseErr error
 	if j.Base != nil {
 		c.Base = new(kv.Version)
@@ -82,6 +150,11 @@ func NewConflictJSON(c kv.Conflict) ConflictJSON {
 		ID: c.ID, Table: c.Table, KeyJSON: newKeyJSON(c.Key), ValueJSON: newValueJSON(c.Value), Versions: newVersionsJSON(c.Versions),
 		State: c.State, Verdict: c.Verdict, Reason: c.Reason, Plugin: c.Plugin, SHA256: c.SHA256, Fuel: c.Fuel, Took: c.Took, Merger: c.Merger,
 		Restarted: c.Restarted, Time: c.Time, Open: c.Open, New: c.New, Content: c.Content, Type: c.Type, NumCalls: c.NumCalls, ThreeWay: c.ThreeWay,
+		Config: c.Config, Overlaps: c.Overlaps, NumOverlaps: c.NumOverlaps, EarlierOverlaps: c.EarlierOverlaps, MergedAt: c.MergedAt,
+		Edits: newVersionsJSON(c.Edits), Brief: c.Brief, NumVersions: c.NumVersions,
+	}
+	for _, o := range c.Details {
+		j.Details = append(j.Details, newOverlapJSON(o))
 	}
 	for _, call := range c.Calls {
 		j.Calls = append(j.Calls, newMergeCallJSON(call))
@@ -115,6 +188,14 @@ func (j ConflictJSON) Conflict() (kv.Conflict, error) {
 		ID: j.ID, Table: j.Table, Key: key, Value: value, Versions: siblings, State: j.State, Verdict: j.Verdict, Reason: j.Reason,
 		Plugin: j.Plugin, SHA256: j.SHA256, Fuel: j.Fuel, Took: j.Took, Merger: j.Merger, Restarted: j.Restarted, Time: j.Time, Open: j.Open, New: j.New,
 		Content: j.Content, Type: j.Type, NumCalls: j.NumCalls, ThreeWay: j.ThreeWay,
+		Config: j.Config, Overlaps: j.Overlaps, NumOverlaps: j.NumOverlaps, EarlierOverlaps: j.EarlierOverlaps, MergedAt: j.MergedAt,
+		Brief: j.Brief, NumVersions: j.NumVersions,
+	}
+	if c.Details, err = decodeEach("details", j.Details, OverlapJSON.overlap); err != nil {
+		return kv.Conflict{}, err
+	}
+	if c.Edits, err = versions(j.Edits); err != nil {
+		return kv.Conflict{}, err
 	}
 	if c.Calls, err = decodeEach("calls", j.Calls, MergeCallJSON.call); err != nil {
 		return kv.Conflict{}, err

@@ -57,6 +57,9 @@ type EntryJSON struct {
 	Type kv.ValueType `json:"type,omitempty"`
 	// Merged reports that the key is resolved in a three-way table; see kv.Entry.
 	Merged bool `json:"merged,omitempty"`
+	// Overlaps lists the places at which the handler had to choose, or the first of NumOverlaps.
+	Overlaps    []string `json:"overlaps,omitempty"`
+	NumOverlaps int      `json:"num_overlaps,omitempty"`
 }
 
 // VersionJSON is a kv.Version in JSON.
@@ -78,6 +81,8 @@ type VersionJSON struct {
 	Content *kv.Content `json:"content,omitempty"`
 	// Type is present in a Redis table.
 	Type kv.ValueType `json:"type,omitempty"`
+	// Author is present in the journal of conflicts.
+	Author *kv.Author `json:"author,omitempty"`
 }
 
 // ChangeJSON is one line of a watch.
@@ -111,6 +116,7 @@ func NewEntryJSON(e kv.Entry) EntryJSON {
 		j.ValueJSON, j.Values, j.Content, j.Type = newValueJSON(e.Value), newValuesJSON(e.Values), e.Content, e.Type
 	}
 	j.Expires, j.TTLMillis, j.Persistent, j.Merged = e.Expires, e.TTL.Milliseconds(), e.Persistent, e.Merged
+	j.Overlaps, j.NumOverlaps = e.Overlaps, e.NumOverlaps
 	j.Siblings = newVersionsJSON(e.Siblings)
 	for i, v := range e.Siblings {
 		j.Siblings[i].TTLMillis = timeLeft(e, v).Milliseconds()
@@ -151,6 +157,7 @@ func (j EntryJSON) Entry() (kv.Entry, error) {
 	e := kv.Entry{Key: key, Value: value, Values: values, Deleted: j.Deleted || j.Absent, State: j.State, Siblings: siblings, Context: j.Context, Reason: j.Reason, Conflict: j.Conflict, New: j.New}
 	e.Expires, e.TTL, e.Persistent = j.Expires, time.Duration(j.TTLMillis)*time.Millisecond, j.Persistent
 	e.Content, e.Type, e.Merged = j.Content, j.Type, j.Merged
+	e.Overlaps, e.NumOverlaps = j.Overlaps, j.NumOverlaps
 	if j.Base != nil {
 		base, err := j.Base.version()
 		if err != nil {
@@ -213,6 +220,11 @@ func newKVJSON(item kv.KV) EntryJSON {
 		if !v.Deleted {
 			siblings[i].Value = orEmpty(v.Value)
 		}
+		siblings[i].Author = nil // it has no effect, and an older node refuses the field
+	}
+	if item.Base != nil {
+		item.Base = new(*item.Base)
+		item.Base.Author = nil
 	}
 	return NewEntryJSON(kv.Entry{Key: item.Key, Siblings: siblings, Base: item.Base, New: item.New, Persistent: item.Persistent})
 }
@@ -316,7 +328,7 @@ func newVersionsJSON(versions []kv.Version) []VersionJSON {
 }
 
 func newVersionJSON(v kv.Version) VersionJSON {
-	return VersionJSON{ValueJSON: newValueJSON(v.Value), Stamp: v.Stamp, Time: v.Time, Actor: v.Actor, Dot: v.Dot, Deleted: v.Deleted, Expires: v.Expires, Content: v.Content, Type: v.Type}
+	return VersionJSON{ValueJSON: newValueJSON(v.Value), Stamp: v.Stamp, Time: v.Time, Actor: v.Actor, Dot: v.Dot, Deleted: v.Deleted, Expires: v.Expires, Content: v.Content, Type: v.Type, Author: v.Author}
 }
 
 func versions(js []VersionJSON) ([]kv.Version, error) {
@@ -333,7 +345,7 @@ func versions(js []VersionJSON) ([]kv.Version, error) {
 
 func (j VersionJSON) version() (kv.Version, error) {
 	value, err := j.value()
-	return kv.Version{Value: value, Stamp: j.Stamp, Time: j.Time, Actor: j.Actor, Dot: j.Dot, Deleted: j.Deleted, Expires: j.Expires, Content: j.Content, Type: j.Type}, err
+	return kv.Version{Value: value, Stamp: j.Stamp, Time: j.Time, Actor: j.Actor, Dot: j.Dot, Deleted: j.Deleted, Expires: j.Expires, Content: j.Content, Type: j.Type, Author: j.Author}, err
 }
 
 // EntriesJSON is the body of a batch of puts, and the response of a match.

@@ -150,6 +150,7 @@ paths:
             Kvnode-State: {$ref: "#/components/headers/State"}
             Kvnode-Type: {$ref: "#/components/headers/ValueType"}
             Kvnode-Siblings: {$ref: "#/components/headers/Siblings"}
+            Kvnode-Overlaps: {schema: {type: integer}, description: "The number of places at which the handler had to choose between changes; absent if there are none"}
             Kvnode-Expires: {$ref: "#/components/headers/Expires"}
             Kvnode-Ttl-Ms: {$ref: "#/components/headers/TimeLeft"}
           content:
@@ -1126,13 +1127,16 @@ paths:
   /v1/conflicts:
     get:
       operationId: listConflicts
-      summary: List the journal of conflicts, newest first
+      summary: List this node's journal of conflicts, newest first
+      description: Once a listing has read 64 MiB of values, its further conflicts are brief.
       parameters:
         - {name: table, in: query, description: Only those of this table, schema: {type: string}}
         - {name: key, in: query, description: Only those of this key, schema: {type: string}}
         - {name: brief, in: query, description: "Leave out the versions, the base and all values", schema: {type: boolean}}
         - {name: open, in: query, description: Only those whose key still has these siblings, schema: {type: boolean}}
-        - {name: limit, in: query, description: The maximum number of conflicts; 0 or absent means all, schema: {$ref: "#/components/schemas/Uint64"}}
+        - {name: overlaps, in: query, description: "Only those in which the handler had to choose between changes, open or not", schema: {type: boolean}}
+        - {name: before, in: query, description: Only those that are older than the one with this id, schema: {type: string}}
+        - {name: limit, in: query, description: "The maximum number of conflicts; 0 or absent means 10000, which is also the most", schema: {$ref: "#/components/schemas/Uint64"}}
       responses:
         "200":
           description: The conflicts
@@ -1388,6 +1392,8 @@ paths:
       description: >-
         The bodies are binary and only for kvnode's own replicas.
         The feed has only the tables that the user may read. A node that is not ready refuses it with `not_ready`.
+      parameters:
+        - {name: Replica-Overlaps, in: header, description: The replica can decode the overlaps of entries, schema: {type: boolean}}
       requestBody:
         required: true
         content:
@@ -1946,6 +1952,14 @@ components:
         time: {type: string, format: date-time}
         actor: {type: string}
         dot: {type: string, description: Identifies the write}
+        author:
+          type: object
+          description: "In the journal of conflicts: the node that applied the write and, if it has users, on whose behalf"
+          required: [node]
+          additionalProperties: false
+          properties:
+            node: {type: string}
+            user: {type: string}
         deleted: {type: boolean, description: This version is a delete that is concurrent with its siblings}
         expires: {type: string, format: date-time, description: The expiry time of this version; it remains a sibling until all versions of its key have expired}
         ttl_ms: {type: integer, format: int64, description: "Milliseconds until then, if any remain; present only if the entry expires"}
@@ -1979,6 +1993,8 @@ components:
         base: {$ref: "#/components/schemas/Version"}
         new: {type: boolean, description: "There never was a base: each side created the key independently"}
         merged: {type: boolean, description: "The key is resolved in a three-way table. To copy it, write its value: the siblings alone cannot be merged again"}
+        overlaps: {$ref: "#/components/schemas/Overlaps"}
+        num_overlaps: {$ref: "#/components/schemas/NumOverlaps"}
         context: {type: string}
         reason: {type: string, description: Why there is no verdict}
         conflict: {type: string, description: "The id of the conflict, if there are several siblings"}
@@ -2428,6 +2444,45 @@ components:
         calls: {type: array, items: {$ref: "#/components/schemas/MergeCall"}, description: "For a three-way table: the calls of the handler in order, if this node has run them"}
         num_calls: {type: integer, description: "The number of calls, which is greater than the length of `calls` if only the last ones are listed"}
         three_way: {type: boolean, description: "The table is three-way, so its handler never gets all versions in one call"}
+        config: {type: string, description: The configuration of the handler that gave the verdict}
+        overlaps: {$ref: "#/components/schemas/Overlaps"}
+        num_overlaps: {$ref: "#/components/schemas/NumOverlaps"}
+        earlier_overlaps: {type: boolean, description: The overlaps are those of a handler or a configuration that has been replaced since}
+        merged_at: {type: string, description: "This node has only heard of the overlaps, from the named one, which has the calls"}
+        details: {type: array, items: {$ref: "#/components/schemas/Overlap"}, description: "What each side had at the first overlaps; not in listings"}
+        edits: {type: array, items: {$ref: "#/components/schemas/Version"}, description: "The writes that went into a merge with overlaps, and that later ones had replaced; not in listings"}
+        brief: {type: boolean, description: The listing has left out the versions and all values}
+        num_versions: {type: integer, description: "The number of versions, if brief is set"}
+    Overlaps:
+      type: array
+      description: "The places at which the handler had to choose between changes: JSON Pointers or line numbers, up to 4 KiB of them"
+      items: {type: string}
+    NumOverlaps: {type: integer, description: "The number of overlaps, which is greater than the length of the list if that was cut"}
+    Overlap:
+      type: object
+      required: [place, call, sides, base, result]
+      additionalProperties: false
+      properties:
+        place: {type: string, description: A place in the result of the call}
+        call: {type: integer, description: "The number of the handler's call, from 1"}
+        sides: {type: array, items: {$ref: "#/components/schemas/Excerpt"}, description: Oldest first}
+        base: {$ref: "#/components/schemas/Excerpt"}
+        result: {$ref: "#/components/schemas/Excerpt"}
+    Excerpt:
+      type: object
+      description: What a version has at an overlap
+      required: [at]
+      additionalProperties: false
+      properties:
+        value: {type: string, description: "A JSON value, or some lines"}
+        value_base64: {type: string, format: byte}
+        at: {type: string, description: "Where the version has it, or an enclosing value if no single one corresponds to the place"}
+        absent: {type: boolean, description: The version has nothing there}
+        cut: {type: boolean, description: The value is only the first 16 KiB}
+        merged: {type: boolean, description: "It comes from several edits, or it is not known from which"}
+        version:
+          description: "For a side: the version, without its value"
+          allOf: [{$ref: "#/components/schemas/Version"}]
     MergeCall:
       type: object
       required: [versions, verdict]
@@ -2439,6 +2494,9 @@ components:
           allOf: [{$ref: "#/components/schemas/Version"}]
         new: {type: boolean, description: The edit's client found the key absent}
         verdict: {type: string, enum: [value, delete, keep, error, trap]}
+        merged: {type: integer, description: "The number of the side, from 1, that is the result of the previous call"}
+        overlaps: {$ref: "#/components/schemas/Overlaps"}
+        num_overlaps: {$ref: "#/components/schemas/NumOverlaps"}
         value: {type: string, description: The result of the call}
         value_base64: {type: string, format: byte}
     Member:

@@ -18,6 +18,7 @@ const (
 	headerType     = "Kvnode-Type"
 	headerState    = "Kvnode-State"
 	headerSiblings = "Kvnode-Siblings"
+	headerOverlaps = "Kvnode-Overlaps"
 	headerProxied  = "Kvnode-Proxied"
 	headerOwner    = "Kvnode-Owner"
 	headerBase     = "Kvnode-Base"
@@ -63,6 +64,9 @@ const (
 // headerReplicaBytes carries feed.Report.Bytes with a sync. Older nodes ignore it, but would refuse a name
 // that starts with "Kvnode-".
 const headerReplicaBytes = "Replica-Bytes"
+
+// headerReplicaOverlaps carries feed.Request.ReadsOverlaps, and is named like headerReplicaBytes.
+const headerReplicaOverlaps = "Replica-Overlaps"
 
 // paramAllowUnresolved is kv.AllowUnresolved.
 const paramAllowUnresolved = "allow_unresolved"

@@ -13,18 +13,15 @@ func (s *Server) listConflicts(w *responseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	isBrief, err := boolParam(r, "brief")
-	if err != nil {
-		return err
-	}
 	conflicts, err := w.store().Conflicts(r.Context(), opts...)
 	if err != nil {
 		return err
 	}
 	body := ConflictsJSON{Conflicts: make([]ConflictJSON, len(conflicts))}
+	isBrief := kv.GatherJournalOptions(opts...).Brief
 	for i, c := range conflicts {
-		if isBrief {
-			c.Versions, c.Base, c.Value, c.Recorded, c.Calls = nil, nil, nil, nil, nil
+		if isBrief { // not every store knows the option
+			c = c.WithoutValues()
 		}
 		if err := checkOmittedInConflict(r, c); err != nil {
 			return err
@@ -38,19 +35,16 @@ func (s *Server) listConflicts(w *responseWriter, r *http.Request) error {
 const maxLimit = 1 << 20
 
 func journalOptions(r *http.Request) ([]kv.JournalOption, error) {
-	open, err := boolParam(r, "open")
-	if err != nil {
-		return nil, err
+	open, openErr := boolParam(r, "open")
+	overlaps, overlapsErr := boolParam(r, "overlaps")
+	isBrief, briefErr := boolParam(r, "brief")
+	limit, limitErr := uintParam(r, "limit")
+	query := r.URL.Query()
+	given := kv.JournalOptions{
+		Table: query.Get("table"), Key: query.Get("key"), Before: query.Get("before"),
+		Open: open, Overlaps: overlaps, Brief: isBrief, Limit: int(min(limit, maxLimit)),
 	}
-	limit, err := uintParam(r, "limit")
-	if err != nil {
-		return nil, err
-	}
-	opts := []kv.JournalOption{kv.OfTable(r.URL.Query().Get("table")), kv.OfKey(r.URL.Query().Get("key")), kv.AtMost(int(min(limit, maxLimit)))}
-	if open {
-		opts = append(opts, kv.OnlyOpen())
-	}
-	return opts, nil
+	return []kv.JournalOption{func(o *kv.JournalOptions) { *o = given }}, cmp.Or(openErr, overlapsErr, briefErr, limitErr)
 }
 
 func (s *Server) getConflict(w *responseWriter, r *http.Request) error {

@@ -33,6 +33,7 @@ func (s *Server) feed(w *responseWriter, r *http.Request) error {
 	req, err := feed.DecodeRequest(body)
 	w.releaseReserved()
 	if err == nil {
+		req.ReadsOverlaps = r.Header.Get(headerReplicaOverlaps) == "true"
 		err = w.store().Feed(r.Context(), req, feedSink{w, r.ProtoMajor == 1})
 	}
 	return fromFeed(err)

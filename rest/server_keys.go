@@ -83,6 +83,9 @@ func setEntryHeaders(w *responseWriter, e kv.Entry, tag string) {
 	if e.State != "" {
 		w.setHeader(headerState, string(e.State))
 	}
+	if e.NumOverlaps > 0 {
+		w.setHeader(headerOverlaps, strconv.Itoa(e.NumOverlaps))
+	}
 	if !e.Expires.IsZero() {
 		w.setHeader(headerExpires, e.Expires.UTC().Format(time.RFC3339Nano))
 		w.setHeader(headerTTL, strconv.FormatInt(e.TTL.Milliseconds(), 10))

@@ -231,7 +231,7 @@ func (s *Server) registerHandlers() {
 }
 
 func (s *Server) registerConflicts() {
-	s.on("GET /v1/conflicts", gateway.Conflicts, route{handle: s.listConflicts, query: []string{"table", "key", "open", "limit", "brief"}})
+	s.on("GET /v1/conflicts", gateway.Conflicts, route{handle: s.listConflicts, query: []string{"table", "key", "open", "overlaps", "before", "limit", "brief"}})
 	// As with Explain, a read replica must forward this, because its copies have no siblings.
 	s.on("GET /v1/tables/{table}/conflicts", gateway.Explain, route{handle: s.scanConflicts, query: []string{"after", "limit"}, stream: true})
 	s.on("GET /v1/conflicts/{id}", gateway.Conflict, route{handle: s.getConflict})

@@ -31,6 +31,7 @@ type Facts struct {
 	allReleases map[string][]Release
 	allDisks    map[string][]Disk
 	Seals       map[clock.Actor]Retirement
+	Authors     map[clock.Actor]Authors
 	Dropped     uint64 // the retirement horizon; see [RetirementHorizon]
 	// Censuses holds the table directories by catalogue key, and Taken the names of all strong
 	// tables in them.
@@ -73,6 +74,7 @@ func NewFacts() *Facts {
 		allReleases:    map[string][]Release{},
 		allDisks:       map[string][]Disk{},
 		Seals:          map[clock.Actor]Retirement{},
+		Authors:        map[clock.Actor]Authors{},
 		Censuses:       map[string]TableDirectory{},
 		Taken:          map[string]bool{},
 		renamed:        map[string]Renamed{},
@@ -113,6 +115,8 @@ func (f *Facts) Learn(key string, versions []replica.Version) (table string, dif
 		}
 	case KeyRetirement:
 		f.learnRetirement(rest, versions)
+	case KeyAuthors:
+		f.learnAuthors(rest, versions)
 	case KeyMember:
 		put(f.Members, rest, versions, f.codec, latest)
 	case KeyRetirementHorizon:

@@ -38,12 +38,16 @@ type Options struct {
 	// instead of dividing it further. The default is 6. A smaller value costs more round trips, a
 	// larger one more bytes for each isolated difference.
 	ListKeys int
+	// HasTags reserves timestamps for tags; see [Tag]. Without it, Write.Tag is ignored.
+	HasTags bool
 }
 
 // Replica is one partition of a table on one node. Create it with New or Restore.
 type Replica struct {
 	self    clock.Actor
 	options Options
+	// taggedUntil limits the rate of tagged timestamps; see admitsTag.
+	taggedUntil clock.Timestamp
 
 	clock    clock.Clock
 	deferred deferredDots

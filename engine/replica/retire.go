@@ -127,6 +127,7 @@ func (r *Replica) reissueKey(key string, isAbandoned func(clock.Dot) bool) []clo
 	for _, v := range old.Versions {
 		if isAbandoned(v.Dot) {
 			v.Dot = r.newDot(key)
+			v.Stamp = r.untagged(v.Stamp)
 			v.Past = nil
 			dots = append(dots, v.Dot)
 		}

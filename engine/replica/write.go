@@ -52,6 +52,8 @@ type Write struct {
 	// Alone means that no other member is known. The mutation then bypasses the outbox and the dot
 	// log, unless they have earlier mutations of the key.
 	Alone bool
+	// Tag is put into the timestamp, if possible.
+	Tag Tag
 	// Now is the current time, from which the timestamp is derived.
 	Now clock.Timestamp
 	// Time is the cluster time. The preconditions in If treat a key that has expired by then as
@@ -280,7 +282,7 @@ func (r *Replica) stamp(w *Write, old *entry, ancestry *Ancestry) clock.Timestam
 	for _, v := range old.Versions {
 		floor = max(floor, v.Stamp)
 	}
-	return r.hybrid.Next(w.Now, floor)
+	return r.nextStamp(w.Now, floor, w.Tag)
 }
 
 // NextStamp issues a timestamp after floor, for use inside a value. Later versions get later ones.

@@ -36,7 +36,7 @@ func (r *Replica) fork(w Write, old entry, kept []Version) Written {
 	next := Object{Versions: kept, Context: r.stripped(old.Context, w.Context)}
 	done := Written{New: true, Previous: old.Versions}
 	for _, s := range w.Fork.Siblings {
-		stamp = r.hybrid.Next(w.Now, stamp)
+		stamp = r.nextStamp(w.Now, stamp, w.Tag)
 		done.Dot = r.newDot(w.Key)
 		next.Versions = withVersion(next.Versions, Version{Dot: done.Dot, Stamp: stamp, Value: s.Value, Deleted: s.Deleted, Ends: s.Ends, Past: ancestry})
 		r.outbox.add(old.at, done.Dot, false)
@@ -107,6 +107,7 @@ func (r *Replica) Restore(w Write) (Written, error) {
 	next := Object{Versions: kept, Context: old.Context}
 	for _, v := range missing {
 		done.Dot = r.newDot(w.Key)
+		v.Stamp = r.untagged(v.Stamp)
 		next.Versions = withVersion(next.Versions, Version{Dot: done.Dot, Stamp: v.Stamp, Value: v.Value, Deleted: v.Deleted, Ends: v.Ends, Past: ancestry})
 		r.outbox.add(old.at, done.Dot, false)
 	}
@@ -127,7 +128,7 @@ func (r *Replica) ancestryOfRestored(w Write) *Ancestry {
 	case slices.ContainsFunc(w.Fork.Siblings, func(v Version) bool { return v.Stamp < base.Stamp }):
 		return nil
 	}
-	return r.ancestryOfFork(w, base.Stamp)
+	return r.ancestryOfFork(w, r.untagged(base.Stamp))
 }
 
 // Bring imports versions of a key from a replica that no other member knows, such as that of a
@@ -149,7 +150,7 @@ func (r *Replica) bring(key string, vs []Version, skipsEqual bool) []clock.Dot {
 		if skipsEqual && slices.ContainsFunc(next.Versions, v.Equals) {
 			continue
 		}
-		v.Dot, v.Past = r.newDot(key), nil
+		v.Dot, v.Stamp, v.Past = r.newDot(key), r.untagged(v.Stamp), nil
 		next.Versions = withVersion(next.Versions, v)
 		dots = append(dots, v.Dot)
 	}

@@ -10,6 +10,7 @@
 //	members.json    the addresses of the known members
 //	content/        the chunks of content tables (package chunkstore)
 //	content.keep    stops their garbage collection; see chunks.go
+//	journal/        the conflict journal (package journal)
 //	cache/          compiled handlers (package plugins)
 //	consistent/     the strong tables (package strong/member), which this package does not touch
 //

@@ -3,6 +3,7 @@ package feed
 import (
 	"bytes"
 	"encoding/binary"
+	"math"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/kv"
@@ -13,6 +14,8 @@ const (
 	endOfEntries = iota
 	deletedEntry
 	storedEntry
+	// overlapsOfEntry is not an entry, but adds the overlaps to the one before it.
+	overlapsOfEntry
 )
 
 // maxSiblingBytes limits the values of an entry's siblings and base, so that every entry fits into a
@@ -44,6 +47,15 @@ func AppendEntry(b []byte, e *kv.Entry) []byte {
 		b = appendVersion(b, e.Base, e.Value, end)
 	}
 	return b
+}
+
+// AppendOverlaps follows AppendEntry, and appends the entry's overlaps if it has any. Only a replica with
+// Request.ReadsOverlaps may get them.
+func AppendOverlaps(b []byte, e *kv.Entry) []byte {
+	if e.NumOverlaps == 0 || !e.Exists() {
+		return b
+	}
+	return appendList(binary.AppendUvarint(append(b, overlapsOfEntry), uint64(e.NumOverlaps)), e.Overlaps, appendText)
 }
 
 // appendVersion appends a version. It omits the value if that is the one shown, or would take b
@@ -79,6 +91,11 @@ func (p *parser) entry(form byte) kv.Entry {
 	e.Siblings = parseList(p, func() kv.Version { return p.version(e.Value) })
 	if p.need(len(e.Siblings) > 0); hasBase {
 		e.Base = &appendCharged(p, nil, p.version(e.Value))[0]
+	}
+	if len(p.left) > 0 && p.left[0] == overlapsOfEntry {
+		p.take(1)
+		e.NumOverlaps, e.Overlaps = int(min(p.number(), math.MaxInt32)), parseList(p, p.text)
+		p.need(e.NumOverlaps > 0)
 	}
 	return e
 }

@@ -74,7 +74,7 @@ func (s *Section) Append(b []byte) []byte {
 		b = appendBytes(binary.AppendUvarint(b, s.ID), options)
 	}
 	for i := range s.Entries {
-		b = AppendEntry(b, &s.Entries[i])
+		b = AppendOverlaps(AppendEntry(b, &s.Entries[i]), &s.Entries[i])
 	}
 	return EndSection(b, s.Token)
 }

@@ -34,6 +34,9 @@ type Request struct {
 	// Strong is the position of all strong tables among Copies. If there are none it is the last
 	// one that the replica has seen, or zero. No catch-up of a strong table is older.
 	Strong Position
+	// ReadsOverlaps says that the replica can decode what AppendOverlaps appends. Encode leaves it out,
+	// because older cores would refuse the longer message; the transport sends it separately.
+	ReadsOverlaps bool
 }
 
 // Copy describes a table that a replica has.

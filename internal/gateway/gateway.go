@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/caller"
 	"github.com/kvnode/kvnode/internal/feed/publisher"
 	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/kv"
@@ -33,6 +34,7 @@ type Gateway struct {
 	sessions  sessions
 	redis     redis.Tables
 	feeds     *publisher.Publisher
+	writers   caller.Cache
 
 	replayModule ModuleReplayer
 	replaying    chan struct{} // a semaphore for replayModule

@@ -32,6 +32,11 @@ func (v View) WithCallOptions(ctx context.Context, o kv.CallOptions) context.Con
 	return kv.WithCallOptions(ctx, o)
 }
 
+// asWriter names the user in the context of a write, so that the journal of conflicts can.
+func (v View) asWriter(ctx context.Context) context.Context {
+	return v.gateway.writers.WithUser(ctx, v.user.Name())
+}
+
 // Ready implements [kv.Store]. It needs no right.
 func (v View) Ready() bool { return v.gateway.Ready() }
 
@@ -131,7 +136,7 @@ func (v View) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.Wri
 	if err := v.check(Put, table); err != nil {
 		return kv.Written{}, err
 	}
-	return v.gateway.store.Put(ctx, table, kvs, opts...)
+	return v.gateway.store.Put(v.asWriter(ctx), table, kvs, opts...)
 }
 
 // Delete implements [kv.Store].
@@ -139,7 +144,7 @@ func (v View) Delete(ctx context.Context, table string, keys []string, opts ...k
 	if err := v.check(Delete, table); err != nil {
 		return kv.Written{}, err
 	}
-	return v.gateway.store.Delete(ctx, table, keys, opts...)
+	return v.gateway.store.Delete(v.asWriter(ctx), table, keys, opts...)
 }
 
 // Remove implements [kv.Remover].
@@ -155,7 +160,7 @@ func (v View) DeleteMatching(ctx context.Context, table string, p kv.Pattern, op
 	if err := v.check(DeleteMatching, table); err != nil {
 		return 0, err
 	}
-	return v.gateway.store.DeleteMatching(ctx, table, p, opts...)
+	return v.gateway.store.DeleteMatching(v.asWriter(ctx), table, p, opts...)
 }
 
 // Incr implements [kv.Updater].
@@ -163,7 +168,7 @@ func (v View) Incr(ctx context.Context, table, key string, by int64, opts ...kv.
 	if err := v.check(Incr, table); err != nil {
 		return kv.Counted{}, err
 	}
-	return v.gateway.store.Incr(ctx, table, key, by, opts...)
+	return v.gateway.store.Incr(v.asWriter(ctx), table, key, by, opts...)
 }
 
 // Expire implements [kv.Updater].
@@ -171,7 +176,7 @@ func (v View) Expire(ctx context.Context, table, key string, ttl time.Duration, 
 	if err := v.check(Expire, table); err != nil {
 		return kv.Written{}, err
 	}
-	return v.gateway.store.Expire(ctx, table, key, ttl, opts...)
+	return v.gateway.store.Expire(v.asWriter(ctx), table, key, ttl, opts...)
 }
 
 // Persist implements [kv.Updater].
@@ -179,7 +184,7 @@ func (v View) Persist(ctx context.Context, table, key string, opts ...kv.WriteOp
 	if err := v.check(Persist, table); err != nil {
 		return kv.Written{}, err
 	}
-	return v.gateway.store.Persist(ctx, table, key, opts...)
+	return v.gateway.store.Persist(v.asWriter(ctx), table, key, opts...)
 }
 
 // CallCommand implements [kv.FunctionCaller]. The user may name any installed plugin: a function
@@ -188,7 +193,7 @@ func (v View) CallCommand(ctx context.Context, table string, c kv.FunctionCall, 
 	if err := v.check(CallCommand, table); err != nil {
 		return kv.FunctionResult{}, err
 	}
-	return v.gateway.store.CallCommand(ctx, table, c, opts...)
+	return v.gateway.store.CallCommand(v.asWriter(ctx), table, c, opts...)
 }
 
 // CallQuery implements [kv.FunctionCaller].
@@ -242,7 +247,7 @@ func (v View) ClearTable(ctx context.Context, name string) error {
 	if err := v.check(ClearTable, name); err != nil {
 		return err
 	}
-	return v.gateway.store.ClearTable(ctx, name)
+	return v.gateway.store.ClearTable(v.asWriter(ctx), name)
 }
 
 // DropTable implements [kv.Store].
@@ -434,7 +439,7 @@ func (v View) Settle(ctx context.Context, table string, keys ...string) (kv.Sett
 	if err := v.check(Settle, table); err != nil {
 		return kv.Settlement{}, err
 	}
-	return v.gateway.store.Settle(ctx, table, keys...)
+	return v.gateway.store.Settle(v.asWriter(ctx), table, keys...)
 }
 
 // Members implements [kv.Store].

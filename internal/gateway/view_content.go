@@ -18,7 +18,7 @@ func (v View) PutFrom(ctx context.Context, table, key string, value io.Reader, o
 	if err := v.check(Put, table); err != nil {
 		return kv.Written{}, err
 	}
-	return v.gateway.store.PutFrom(ctx, table, key, value, opts...)
+	return v.gateway.store.PutFrom(v.asWriter(ctx), table, key, value, opts...)
 }
 
 // OpenValue implements [kv.ContentStore].

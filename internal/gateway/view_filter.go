@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/caller"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -115,11 +116,15 @@ func (v View) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Con
 			return nil, err
 		}
 	}
-	if o.Table != "" || v.readsAll() {
+	if v.readsAll() {
 		return v.gateway.store.Conflicts(ctx, opts...)
 	}
-	all, err := v.gateway.store.Conflicts(ctx, append(slices.Clip(opts), kv.AtMost(0))...)
-	shown := without(all, func(c kv.Conflict) bool { return v.hides(c.Table) })
+	isHidden := func(c kv.Conflict) bool { return v.hides(c.Table) }
+	all, err := v.gateway.store.Conflicts(caller.WithJournalFilter(ctx, func(table, _ string) bool { return !v.hides(table) }), opts...)
+	if o.Limit > 0 && slices.ContainsFunc(all, isHidden) { // only a node applies the filter
+		all, err = v.gateway.store.Conflicts(ctx, append(slices.Clip(opts), kv.AtMost(0))...)
+	}
+	shown := without(all, isHidden)
 	if o.Limit > 0 {
 		shown = shown[:min(o.Limit, len(shown))]
 	}
@@ -141,7 +146,7 @@ func (v View) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Writt
 	if err != nil {
 		return kv.Written{}, err
 	}
-	return v.gateway.store.Resolve(ctx, id, r)
+	return v.gateway.store.Resolve(v.asWriter(ctx), id, r)
 }
 
 // CheckResolve authorizes Resolve without running it, so that a server can refuse before it reads a
@@ -210,11 +215,12 @@ func (v View) conflictID(ctx context.Context, verb Verb, id string, role access.
 	if v.user.Check(access.Everywhere(role)) == nil {
 		return id, nil
 	}
-	all, err := v.gateway.store.Conflicts(ctx)
+	isMeant := func(table, whole string) bool { return strings.HasPrefix(whole, id) && !v.hides(table) }
+	all, err := v.gateway.store.Conflicts(caller.WithJournalFilter(ctx, isMeant), kv.Briefly())
 	if err != nil {
 		return "", err
 	}
-	found := without(all, func(c kv.Conflict) bool { return !strings.HasPrefix(c.ID, id) || v.hides(c.Table) })
+	found := without(all, func(c kv.Conflict) bool { return !isMeant(c.Table, c.ID) })
 	switch len(found) {
 	case 0:
 		return "", fmt.Errorf("%w (asked for %.40q)", kv.ErrNoConflict, id)

@@ -12,7 +12,7 @@ import (
 func (v View) RunRedis(ctx context.Context, table string, b *redis.Batch, r *redis.Result) error {
 	verb := Get
 	if b.Writes {
-		verb = Put
+		verb, ctx = Put, v.asWriter(ctx)
 	}
 	if err := v.checkRedis(verb, table); err != nil {
 		return err

@@ -20,13 +20,15 @@ func (sh *commands) conflictCommand() *cli.Command {
 		Usage: "inspect and resolve conflicts in eventual tables",
 		Subcommands: []*cli.Command{
 			shell.WithExamples(&cli.Command{
-				Name: "ls", Usage: "list conflicts, newest first", Description: shell.JSONArray,
+				Name: "ls", Usage: "list the conflicts in one node's journal, newest first",
+				Description: "Each node has its own journal, with the conflicts that it has seen. If one is missing, ask the " +
+					"other nodes with --addr.\n\n" + shell.JSONArray,
 				Flags:  journalFlags(),
 				Action: sh.conflictList,
-			}, "kvnode conflict ls --open", "kvnode conflict ls --table carts --limit 10 --output json"),
+			}, "kvnode conflict ls --open", "kvnode conflict ls --overlaps --table carts --limit 10 --output json"),
 			shell.WithExamples(&cli.Command{
 				Name:      "show",
-				Usage:     "show a conflict with all its versions, and the handler calls of a three-way merge",
+				Usage:     "show a conflict with its overlaps, all its versions, and the handler calls of a three-way merge",
 				ArgsUsage: "ID | TABLE KEY",
 				Action:    sh.conflictShow,
 			},
@@ -68,25 +70,37 @@ func journalFlags() []cli.Flag {
 		&cli.StringFlag{Name: "table", Usage: "only conflicts in this `TABLE`"},
 		&cli.StringFlag{Name: "key", Usage: "only conflicts on this `KEY`"},
 		&cli.BoolFlag{Name: "open", Usage: "only conflicts whose key still has the conflicting versions"},
-		&cli.IntFlag{Name: "limit", Usage: "only the newest `N` conflicts", DefaultText: "all"},
+		&cli.BoolFlag{Name: "overlaps", Usage: "only conflicts in which the handler had to choose between changes, open or not"},
+		&cli.StringFlag{Name: "before", Usage: "only conflicts that are older than the one with this `ID`"},
+		&cli.IntFlag{Name: "limit", Usage: "only the newest `N` conflicts", DefaultText: "10000, which is also the most"},
 	}
 }
 
 // fetchConflicts fetches the conflicts selected by journalFlags, for commands without operands.
-func (sh *commands) fetchConflicts(c *cli.Context, report func(context.Context, *rest.Client, []kv.Conflict) error) error {
+func (sh *commands) fetchConflicts(c *cli.Context, isBrief bool, report func(context.Context, *rest.Client, []kv.Conflict) error) error {
 	if _, err := shell.Operands(c, ""); err != nil {
 		return err
 	}
-	opts := []kv.JournalOption{kvnode.OfTable(c.String("table")), kvnode.OfKey(c.String("key")), kvnode.AtMost(c.Int("limit"))}
-	if c.Bool("open") {
-		opts = append(opts, kvnode.OnlyOpen())
+	given := kv.JournalOptions{
+		Table: c.String("table"), Key: c.String("key"), Before: c.String("before"),
+		Open: c.Bool("open"), Overlaps: c.Bool("overlaps"), Brief: isBrief, Limit: c.Int("limit"),
 	}
+	option := func(o *kv.JournalOptions) { *o = given }
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
-		conflicts, err := client.Conflicts(ctx, opts...)
+		conflicts, err := client.Conflicts(ctx, option)
+		if given.Brief = false; isBrief && len(conflicts) > 0 && !conflicts[0].Brief { // an older node does not count the versions
+			conflicts, err = client.Conflicts(ctx, option)
+		}
 		if err != nil {
 			return shell.StepError("list conflicts"+ofTable(c), err)
 		}
-		return report(ctx, client, conflicts)
+		if err := report(ctx, client, conflicts); err != nil {
+			return err
+		}
+		if n := len(conflicts); n == kv.MaxListedConflicts {
+			sh.Notef("these are the newest %d: continue with --before %s", n, shell.Printable(conflicts[n-1].ID))
+		}
+		return nil
 	})
 }
 
@@ -99,20 +113,39 @@ func ofTable(c *cli.Context) string {
 }
 
 func (sh *commands) conflictList(c *cli.Context) error {
-	return sh.fetchConflicts(c, func(_ context.Context, _ *rest.Client, conflicts []kv.Conflict) error {
-		sh.NoteIfEmpty(c, len(conflicts), "this node knows of no conflicts")
+	return sh.fetchConflicts(c, c.String("output") != "json", func(_ context.Context, _ *rest.Client, conflicts []kv.Conflict) error {
+		if c.Bool("overlaps") {
+			sh.NoteIfEmpty(c, len(conflicts), "this node knows of no overlaps; each node has its own journal, so ask the others too")
+		} else {
+			sh.NoteIfEmpty(c, len(conflicts), "this node knows of no conflicts")
+		}
 		values := make([]rest.ConflictJSON, len(conflicts))
 		for i, conflict := range conflicts {
 			values[i] = rest.NewConflictJSON(conflict)
 		}
 		return sh.Show(c, values, func(w *shell.TableWriter) {
-			w.Row("ID", "TABLE", "KEY", "VERSIONS", "STATE", "VERDICT", "PLUGIN", "MERGER", "OPEN", "TIME")
-			for _, f := range conflicts {
-				w.Row(shell.ShortHash(f.ID), f.Table, shell.Cell(f.Key), len(f.Versions), f.State, shell.OrDash(f.Verdict), shell.OrDash(f.Plugin), shell.OrDash(f.Merger),
-					shell.YesNo(f.Open), f.Time.Format(time.RFC3339))
-			}
+			fillList(w, conflicts)
 		})
 	})
+}
+
+// fillList has the column OVERLAPS only if some conflict has any.
+func fillList(w *shell.TableWriter, conflicts []kv.Conflict) {
+	titles := []any{"ID", "TABLE", "KEY", "VERSIONS", "STATE", "VERDICT", "PLUGIN", "MERGER", "OPEN", "TIME"}
+	if slices.ContainsFunc(conflicts, func(f kv.Conflict) bool { return f.NumOverlaps > 0 }) {
+		titles = append(titles, "OVERLAPS")
+	}
+	w.Row(titles...)
+	for _, f := range conflicts {
+		places := "-"
+		if f.NumOverlaps > 0 {
+			places = shell.Places(f.Overlaps, f.NumOverlaps)
+		}
+		w.Row([]any{
+			shell.ShortHash(f.ID), f.Table, shell.Cell(f.Key), max(len(f.Versions), f.NumVersions), f.State, shell.OrDash(f.Verdict), shell.OrDash(f.Plugin),
+			shell.OrDash(f.Merger), shell.YesNo(f.Open), f.Time.Format(time.RFC3339), places,
+		}[:len(titles)]...)
+	}
 }
 
 func (sh *commands) conflictShow(c *cli.Context) error {
@@ -135,13 +168,19 @@ func (sh *commands) conflictShow(c *cli.Context) error {
 		if err != nil {
 			return fmt.Errorf("show conflict %s: %w", shell.Quoted(id), err)
 		}
+		if conflict.Open {
+			sh.NoteOmittedSiblings(conflict.Table, conflict.Key, conflict.Versions)
+		}
+		if c.String("output") != "json" {
+			defer sh.noteOverlaps(conflict)
+		}
 		return sh.Show(c, rest.NewConflictJSON(conflict), func(w *shell.TableWriter) { fillConflict(w, conflict) })
 	})
 }
 
 // conflictOf returns the ID of the key's open conflict, or else of its most recent one.
 func conflictOf(ctx context.Context, client *rest.Client, table, key string) (id string, err error) {
-	conflicts, err := client.Conflicts(ctx, kvnode.OfTable(table), kvnode.OfKey(key))
+	conflicts, err := client.Conflicts(ctx, kvnode.OfTable(table), kvnode.OfKey(key), kvnode.Briefly())
 	if err != nil {
 		return "", err
 	}
@@ -169,6 +208,9 @@ func fillConflict(w *shell.TableWriter, f kv.Conflict) {
 	}
 	w.OptionalRow("plugin", f.Plugin)
 	w.OptionalRow("module", f.SHA256)
+	if f.Config != "" {
+		w.Row("config", shell.Cell(f.Config))
+	}
 	if f.Fuel > 0 {
 		w.Row("fuel", f.Fuel)
 	}
@@ -179,10 +221,14 @@ func fillConflict(w *shell.TableWriter, f kv.Conflict) {
 	w.OptionalRow("restarted", f.Restarted)
 	w.Row("open", shell.YesNo(f.Open))
 	w.Row("time", f.Time.Format(time.RFC3339Nano))
+	fillOverlaps(w, f)
 	if f.Base != nil {
 		shell.FillVersion(w, "base", *f.Base)
 	}
 	shell.FillVersions(w, f.Versions)
+	for i, edit := range f.Edits {
+		shell.FillVersion(w, fmt.Sprintf("replaced edit %d", i+1), edit)
+	}
 	fillCalls(w, f)
 }
 

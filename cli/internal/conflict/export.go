@@ -20,7 +20,7 @@ import (
 )
 
 func (sh *commands) conflictExport(c *cli.Context) error {
-	return sh.fetchConflicts(c, func(ctx context.Context, client *rest.Client, conflicts []kv.Conflict) error {
+	return sh.fetchConflicts(c, false, func(ctx context.Context, client *rest.Client, conflicts []kv.Conflict) error {
 		e := fixtureExport{cases: []fixture.Case{}, without: map[string]int{}}
 		for _, f := range withCalls(ctx, client, conflicts) {
 			e.add(f, c.Bool("want"))
@@ -65,7 +65,11 @@ func (e *fixtureExport) add(f kv.Conflict, want bool) {
 		return
 	}
 	e.written++
-	e.addCase(nameOf(f), in, f.Outcome(), want)
+	found := plugins.Verdict{Overlaps: f.Overlaps, NumOverlaps: f.NumOverlaps}
+	if f.EarlierOverlaps {
+		found = plugins.Verdict{}
+	}
+	e.addCase(nameOf(f), in, f.Outcome(), found, want)
 }
 
 // addCalls adds a case for each call of a three-way merge. Its handler never gets all siblings at once.
@@ -78,7 +82,7 @@ func (e *fixtureExport) addCalls(f kv.Conflict, want bool) {
 		e.incomplete++
 	}
 	for i, call := range f.Calls {
-		in := plugins.Input{Key: []byte(f.Key), New: call.New}
+		in := plugins.Input{Key: []byte(f.Key), New: call.New, Config: []byte(f.Config)}
 		for _, v := range call.Versions {
 			in.Versions = append(in.Versions, inputVersion(v))
 		}
@@ -86,7 +90,7 @@ func (e *fixtureExport) addCalls(f kv.Conflict, want bool) {
 			in.Base = new(inputVersion(*call.Base))
 		}
 		outcome := kv.Outcome{Verdict: call.Verdict, Value: call.Value, Reason: f.Outcome().Reason} // an error ends the merge
-		e.addCase(fmt.Sprintf("%s call %d", nameOf(f), callNumber(f, i)), in, outcome, want)
+		e.addCase(fmt.Sprintf("%s call %d", nameOf(f), callNumber(f, i)), in, outcome, plugins.Verdict{Overlaps: call.Overlaps, NumOverlaps: call.NumOverlaps}, want)
 	}
 }
 
@@ -94,11 +98,12 @@ func nameOf(f kv.Conflict) string {
 	return fmt.Sprintf("%s/%s %s", f.Table, shell.Cell(f.Key), shell.ShortHash(f.ID))
 }
 
-func (e *fixtureExport) addCase(name string, in plugins.Input, recorded kv.Outcome, want bool) {
+// addCase adds a fixture. Of found it uses the overlaps.
+func (e *fixtureExport) addCase(name string, in plugins.Input, recorded kv.Outcome, found plugins.Verdict, want bool) {
 	out := fixture.New(name, in)
 	if want {
 		var why string
-		if out.Want, why = wantOf(recorded); out.Want == nil {
+		if out.Want, why = wantOf(recorded, found); out.Want == nil {
 			e.without[why]++
 		}
 	}
@@ -147,7 +152,7 @@ func (sh *commands) writeCases(file string, cases []fixture.Case) error {
 
 // inputOf converts a recorded conflict to the input of a handler.
 func inputOf(f kv.Conflict) plugins.Input {
-	in := plugins.Input{Key: []byte(f.Key), New: f.New}
+	in := plugins.Input{Key: []byte(f.Key), New: f.New, Config: []byte(f.Config)}
 	for _, v := range f.Inputs() {
 		if hasOnlyNewExpiry := v.Type == kv.StringValue && f.Base != nil && v.Stamp <= f.Base.Stamp; !hasOnlyNewExpiry {
 			in.Versions = append(in.Versions, inputVersion(v))
@@ -170,13 +175,13 @@ func inputVersion(v kv.Version) plugins.Version {
 
 // wantOf converts the recorded verdict to an expectation. If there is none that a handler can be
 // tested against, it returns nil and the reason.
-func wantOf(o kv.Outcome) (want *fixture.Want, why string) {
+func wantOf(o kv.Outcome, found plugins.Verdict) (want *fixture.Want, why string) {
 	switch o.Verdict {
 	case "value":
 		if o.Value == nil {
 			return nil, "the value was too long to be sent to this node"
 		}
-		return fixture.Expect(plugins.Verdict{Kind: plugins.Set, Value: o.Value}), ""
+		return fixture.Expect(plugins.Verdict{Kind: plugins.Set, Value: o.Value, Overlaps: found.Overlaps, NumOverlaps: found.NumOverlaps}), ""
 	case "delete":
 		return fixture.Expect(plugins.Verdict{Kind: plugins.Delete}), ""
 	case "keep":

@@ -73,10 +73,11 @@ func recorded(ctx context.Context, client *rest.Client, q kv.ReplayQuery) ([]kv.
 }
 
 // withCalls adds the calls of the handler to the open conflicts of three-way tables that the node has
-// not merged yet. It does so when it is asked for a single conflict.
+// not merged yet, and the values to those of a long listing that lack them. The node has both when it is
+// asked for a single conflict.
 func withCalls(ctx context.Context, client *rest.Client, all []kv.Conflict) []kv.Conflict {
 	for i, f := range all {
-		if !f.ThreeWay || !f.Open || len(f.Calls) > 0 {
+		if !f.Brief && (!f.ThreeWay || !f.Open || len(f.Calls) > 0) {
 			continue
 		}
 		if merged, err := client.Conflict(ctx, f.ID); err == nil {

@@ -56,6 +56,7 @@ func (x explanation) fill(w *shell.TableWriter) {
 	if e.Conflict != "" {
 		w.Row("conflict", e.Conflict+", until a write replaces these versions")
 	}
+	shell.FillOverlaps(w, e)
 	if !e.Expires.IsZero() {
 		w.Row("expires", fmt.Sprintf("in %s, at %s", kv.TTLOf(e.TTL), e.Expires.Format(time.RFC3339)))
 	}

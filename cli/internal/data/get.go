@@ -85,6 +85,9 @@ func (sh *commands) getMany(c *cli.Context, table string, keys []string) error {
 		if err = errors.Join(err, printer.table.Flush()); err != nil {
 			return &shell.KeyError{Step: "get from " + shell.Quoted(table), Table: table, Err: err}
 		}
+		for i := 0; !sh.JSON && i < len(entries); i++ {
+			sh.NoteOverlaps(entries[i])
+		}
 		if absent := slices.DeleteFunc(entries, kv.Entry.Exists); len(absent) > 0 {
 			step := fmt.Sprintf("get from %s: %d of %d keys, starting with %s", shell.Quoted(table), len(absent), len(keys), shell.Quoted(absent[0].Key))
 			return &shell.KeyError{Step: step, Table: table, Key: absent[0].Key, Err: kv.ErrNotFound}
@@ -98,6 +101,7 @@ func (sh *commands) showEntry(c *cli.Context, e kv.Entry) error {
 	isWhole := c.Bool("siblings") || c.String("output") == "json"
 	if len(e.Siblings) > 1 && !isWhole {
 		sh.Notef("%d siblings (%s): see them with --siblings", len(e.Siblings), e.State)
+		sh.NoteOverlaps(e)
 	}
 	switch {
 	case c.Bool("number") && len(e.Values) > 0:
@@ -159,6 +163,7 @@ func fillEntry(w *shell.TableWriter, e kv.Entry) {
 	}
 	w.Row("context", e.Context)
 	w.OptionalRow("conflict", e.Conflict)
+	shell.FillOverlaps(w, e)
 	if e.Base != nil {
 		shell.FillVersion(w, "base", *e.Base)
 	}

@@ -81,7 +81,7 @@ func (c configuration) whyUnused(name string) string {
 		return ""
 	case "data", "storage":
 		reason = "keeps its copy only in memory"
-	case "on-trap", "late-bytes", "history-bytes":
+	case "on-trap", "late-bytes", "history-bytes", "journal-bytes", "journal-age", "journal-skip-memory-tables":
 		reason = "resolves no conflicts"
 	case "slots", "content-weight", "content-max-bytes", "content-key-file", "content-grace", "content-rate",
 		"content-interval", "content-scrub-period":

@@ -67,6 +67,10 @@ func (o *nodeOptions) settings() []setting {
 			"a late write can be merged with the value its author read"},
 		{"history-bytes", "HistoryBytes", &o.HistoryBytes, "`BYTES` of edits that three-way tables keep for merging, " +
 			"instead of 256 MiB plus four times their size"},
+		{"journal-bytes", "JournalBytes", &o.JournalBytes, "`BYTES` that the conflict journal may take in --data"},
+		{"journal-age", "JournalAge", &o.JournalAge, "`DURATION` for which the conflict journal in --data keeps a conflict"},
+		{"journal-skip-memory-tables", "JournalSkipMemoryTables", &o.JournalSkipMemoryTables, "keep the conflicts of tables in memory " +
+			"out of --data, so that their values never reach the disk"},
 		{"forget-after", "ForgetAfter", &o.ForgetAfter, "`DURATION` after which an unreachable member is forgotten"},
 		{"forget-on-leave", "ForgetOnLeave", &o.ForgetOnLeave, "leave the cluster permanently on a graceful stop " +
 			"(but not on a restart after a trap); for nodes that are replaced under new names"},

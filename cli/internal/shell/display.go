@@ -25,7 +25,7 @@ func FillVersion(w *TableWriter, name string, v kv.Version) {
 		w.Row("", "type "+Cell(mediaType))
 	}
 	if v.Time.Unix() > 0 { // strong tables record no write time, nor does the base of a late edit
-		w.Row("", "written "+v.Time.Format(time.RFC3339Nano)+", "+v.Dot)
+		w.Row("", "written "+v.Time.Format(time.RFC3339Nano)+ByAuthor(v.Author)+", "+v.Dot)
 	}
 	if !v.Expires.IsZero() {
 		w.Row("", "expires "+v.Expires.Format(time.RFC3339Nano))

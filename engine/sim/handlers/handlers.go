@@ -28,6 +28,7 @@ import (
 //   - "base" returns the base, ">" and the union. The base is "+" if the key is new on every side,
 //     and "?" if it is unknown.
 //   - "sum" is three-way, and adds up the changes to a decimal number. It traps on -666.
+//   - "fields" is three-way, merges the members of JSON objects, and reports overlaps.
 type Resolver struct{}
 
 var (
@@ -39,12 +40,12 @@ var (
 
 // Check implements engine.Resolver.
 func (Resolver) Check(_ context.Context, module []byte, _ engine.Limits) (engine.ModuleInfo, error) {
-	names := []string{"union", "latest", "remove", "delete", "keep", "fail", "trap", "some", "poison", "broken", "base", "sum"}
+	names := []string{"union", "latest", "remove", "delete", "keep", "fail", "trap", "some", "poison", "broken", "base", "sum", "fields"}
 	name, _, _ := strings.Cut(string(module), " ") // the rest only gives the same handler a different hash
 	if !slices.Contains(names, name) {
 		return engine.ModuleInfo{}, fmt.Errorf("%w: %.20q", engine.ErrBadModule, module)
 	}
-	return engine.ModuleInfo{Imports: []string{"handlers." + name}, ThreeWay: name == "sum"}, nil
+	return engine.ModuleInfo{Imports: []string{"handlers." + name}, ThreeWay: name == "sum" || name == "fields"}, nil
 }
 
 // Load implements engine.Resolver.
@@ -52,6 +53,9 @@ func (Resolver) Load(_ context.Context, module []byte, _ engine.Limits) (engine.
 	name, rest, _ := strings.Cut(string(module), " ")
 	if name == "sum" {
 		return sum{}, nil
+	}
+	if name == "fields" {
+		return fields{}, nil
 	}
 	if name != "some" {
 		return handler(name), nil

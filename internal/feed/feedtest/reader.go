@@ -126,6 +126,8 @@ func describe(e kv.Entry) string {
 	switch {
 	case !e.Exists():
 		return "-" + e.Key
+	case e.NumOverlaps > 0:
+		return fmt.Sprintf("%s=%s %q of %d", e.Key, e.Value, e.Overlaps, e.NumOverlaps)
 	case e.Values != nil:
 		return fmt.Sprintf("%s=%s", e.Key, e.Values)
 	}

@@ -60,7 +60,7 @@ func newRow(e *kv.Entry) *row {
 func (r *row) entry(key string) kv.Entry {
 	if r.whole != nil {
 		e := *r.whole
-		e.Siblings = slices.Clone(e.Siblings)
+		e.Siblings, e.Overlaps = slices.Clone(e.Siblings), slices.Clone(e.Overlaps)
 		return e
 	}
 	v := kv.Version{Value: r.value, Stamp: r.stamp, Actor: r.actor, Dot: r.names[r.contextBytes:]}
@@ -87,6 +87,9 @@ func (r *row) size(key string) int64 {
 		n += entryBytes + len(e.Context) + len(e.Reason)
 		for _, value := range e.Values {
 			n += sliceBytes + len(value)
+		}
+		for _, place := range e.Overlaps {
+			n += sliceBytes + len(place)
 		}
 		for _, v := range e.Siblings {
 			n += versionBytes + len(v.Value)

@@ -26,6 +26,8 @@ type catchUp struct {
 	position feed.Position
 	peers    *peerCatchUp
 	chunks   chan<- chunk
+	// sendsOverlaps is set if the replica can read them.
+	sendsOverlaps bool
 
 	// mode is Resume or FullCopy, and next the chunk that is being encoded.
 	mode             feed.Kind
@@ -138,7 +140,10 @@ func (c *catchUp) add(ctx context.Context, e *kv.Entry) bool {
 	if c.err != nil {
 		return false
 	}
-	if c.next.sections = feed.AppendEntry(c.next.sections, e); len(c.next.sections) < c.publisher.cfg.ChunkBytes {
+	if c.next.sections = feed.AppendEntry(c.next.sections, e); c.sendsOverlaps {
+		c.next.sections = feed.AppendOverlaps(c.next.sections, e)
+	}
+	if len(c.next.sections) < c.publisher.cfg.ChunkBytes {
 		return true
 	}
 	c.next.sections = feed.EndSection(c.next.sections, "")

@@ -15,6 +15,8 @@ type catchUps struct {
 	position feed.Position
 	chunks   chan chunk
 	results  chan error
+	// sendsOverlaps is set if the replica can read them.
+	sendsOverlaps bool
 
 	queue []*subscription
 	// peers is for the preparation and the next announcements.
@@ -24,8 +26,8 @@ type catchUps struct {
 	running *subscription
 }
 
-func newCatchUps(p *Publisher, position feed.Position) catchUps {
-	return catchUps{publisher: p, position: position, chunks: make(chan chunk), results: make(chan error, 1), peers: &peerCatchUp{}}
+func newCatchUps(p *Publisher, req feed.Request) catchUps {
+	return catchUps{publisher: p, position: req.Strong, sendsOverlaps: req.ReadsOverlaps, chunks: make(chan chunk), results: make(chan error, 1), peers: &peerCatchUp{}}
 }
 
 // prepare starts to bring the core up to the replica's copies, so that it does not announce as absent
@@ -63,7 +65,7 @@ func (q *catchUps) advance(ctx context.Context, tables *subscriptions) {
 	}
 	sub := q.queue[0]
 	q.running, q.queue = sub, q.queue[1:]
-	job := &catchUp{publisher: q.publisher, table: sub.table, peers: sub.peers, position: q.position, chunks: q.chunks}
+	job := &catchUp{publisher: q.publisher, table: sub.table, peers: sub.peers, position: q.position, chunks: q.chunks, sendsOverlaps: q.sendsOverlaps}
 	if c, ok := tables.copies[sub.table.Name]; ok && (identity{c.Table, c.ID, c.Token == ""}) == identityOf(sub.table) {
 		job.copy = &c
 	}

@@ -70,7 +70,7 @@ func newConnection(p *Publisher, id string, client Client, req feed.Request, sin
 		publisher: p, id: id, client: client, wake: make(chan struct{}, 1),
 		wanted: union(req.Tables), startStep: notYet, heartbeatAt: time.Now().Add(heartbeatInterval),
 		progress: progress{name: req.Replica, started: req.Started, heardAt: time.Now()},
-		out:      output{publisher: p, sink: sink}, tables: newSubscriptions(req, client.MayRead), catchUps: newCatchUps(p, req.Strong),
+		out:      output{publisher: p, sink: sink}, tables: newSubscriptions(req, client.MayRead), catchUps: newCatchUps(p, req),
 	}
 }
 
@@ -226,7 +226,7 @@ func (c *connection) deliver(d delivery) error {
 	var changes uint64
 	for _, s := range d.sections {
 		if c.tables.has(s.table) {
-			c.sections, changes = append(c.sections, s.encoded), changes+s.changes
+			c.sections, changes = s.appendTo(c.sections, c.catchUps.sendsOverlaps), changes+s.changes
 		}
 	}
 	if d.isHeartbeat || f.ShouldMove || f.Answered != 0 || len(f.Sections)+len(c.sections) > 0 {

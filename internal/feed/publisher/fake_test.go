@@ -41,7 +41,11 @@ func (w fakeWrite) entry() *kv.Entry {
 	if w.value == "" {
 		return &kv.Entry{Key: w.key}
 	}
-	return &kv.Entry{Key: w.key, Value: []byte(w.value), State: kv.Single, Siblings: []kv.Version{{Value: []byte(w.value)}}}
+	e := &kv.Entry{Key: w.key, Value: []byte(w.value), State: kv.Single, Siblings: []kv.Version{{Value: []byte(w.value)}}}
+	if w.value == "overlap" {
+		e.Overlaps, e.NumOverlaps = []string{"", "/x"}, 3
+	}
+	return e
 }
 
 // latest returns the last write of each of a table's keys that changed after a version, oldest first.

@@ -113,6 +113,20 @@ func TestFullCopyIsFollowedByLiveChanges(t *testing.T) {
 	}
 }
 
+func TestOnlyAReplicaThatCanReadOverlapsGetsThem(t *testing.T) {
+	for reads, want := range map[bool]string{true: `=overlap ["" "/x"] of 3`, false: "=overlap"} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			r.write("t a=overlap")
+			f := r.open(feed.Request{Tables: feed.Selection{"t"}, ReadsOverlaps: reads})
+			require.Contains(t, f.Until("synced t"), "catch-up t a"+want)
+			r.write("t b=overlap")
+			r.write("t c=1")
+			require.Equal(t, []string{"live t b" + want, "live t c=1"}, f.Sync())
+		})
+	}
+}
+
 func TestReplicaResumesWithOnlyWhatHasChanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)

@@ -54,6 +54,19 @@ type section struct {
 	table   identity
 	encoded []byte
 	changes uint64 // the number of its entries
+	// overlaps has the ranges of encoded that an older replica must not get.
+	overlaps []byteRange
+}
+
+type byteRange struct{ from, to int }
+
+// appendTo appends the section to the parts of a frame.
+func (s section) appendTo(parts [][]byte, withOverlaps bool) [][]byte {
+	from := 0
+	for i := 0; !withOverlaps && i < len(s.overlaps); i++ {
+		parts, from = append(parts, s.encoded[from:s.overlaps[i].from]), s.overlaps[i].to
+	}
+	return append(parts, s.encoded[from:])
 }
 
 // identity distinguishes a table from earlier and later ones of the same name.
@@ -69,8 +82,8 @@ func identityOf(t feed.Table) identity {
 
 func (b *batch) hasChanges() bool { return len(b.sections) > 0 || len(b.lost) > 0 }
 
-func (b *batch) add(t feed.Table, encoded []byte, changes uint64) {
-	b.sections = append(b.sections, section{identityOf(t), encoded, changes})
+func (b *batch) add(t feed.Table, encoded []byte, changes uint64, overlaps ...byteRange) {
+	b.sections = append(b.sections, section{identityOf(t), encoded, changes, overlaps})
 	b.bytes += cap(encoded) + bytesPerSection
 }
 

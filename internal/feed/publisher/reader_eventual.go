@@ -36,6 +36,8 @@ type tableLog struct {
 	hasFailed        bool
 	token            string
 	tokenAt          time.Time
+	// overlaps has their ranges in the last section.
+	overlaps []byteRange
 }
 
 func (r *eventualReader) close() {
@@ -115,7 +117,7 @@ func (r *eventualReader) read(ctx context.Context, step uint64, b *batch) (compl
 		if room > 0 {
 			var changes uint64
 			if r.scratch, changes = l.read(ctx, step, now, feed.StartSection(r.scratch[:0], feed.Live, t.Name), room); len(r.scratch) > 0 {
-				b.add(t, slices.Clone(r.scratch), changes)
+				b.add(t, slices.Clone(r.scratch), changes, l.overlaps...)
 			}
 			if room -= len(r.scratch); room <= 0 {
 				r.start, b.isFull = (start+i+1)%len(r.tables), true
@@ -131,8 +133,13 @@ func (r *eventualReader) read(ctx context.Context, step uint64, b *batch) (compl
 
 // read completes a section that has been started. The result is empty if there is nothing to send.
 func (l *tableLog) read(ctx context.Context, step uint64, now time.Time, section []byte, room int) (_ []byte, changes uint64) {
+	l.overlaps = nil
 	isAtEnd, err := l.Read(ctx, func(e *kv.Entry) bool {
 		section, changes = feed.AppendEntry(section, e), changes+1
+		from := len(section)
+		if section = feed.AppendOverlaps(section, e); len(section) > from {
+			l.overlaps = append(l.overlaps, byteRange{from, len(section)})
+		}
 		return len(section) < room
 	})
 	if err != nil { // the next step finds out whether the table was dropped or changes were lost

@@ -1,0 +1,95 @@
+package conflict
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// maxExcerptLines bounds the lines that are printed of one side of an overlap.
+const maxExcerptLines = 20
+
+// fillOverlaps lists the places of a conflict, and what each side had there.
+func fillOverlaps(w *shell.TableWriter, f kv.Conflict) {
+	if f.NumOverlaps == 0 {
+		return
+	}
+	if w.Row("overlaps", shell.Places(f.Overlaps, f.NumOverlaps)); f.EarlierOverlaps {
+		w.Row("", "reported by an earlier handler or configuration")
+	}
+	for i, o := range f.Details {
+		title := shell.Place(o.Place)
+		if f.NumCalls > 1 {
+			title += fmt.Sprintf(" in call %d", o.Call)
+		}
+		w.Row(fmt.Sprintf("overlap %d", i+1), title)
+		fillExcerpt(w, "base", o, o.Base)
+		for n, side := range o.Sides {
+			fillExcerpt(w, fmt.Sprintf("side %d", n+1), o, side)
+			w.Row("", writerOf(side))
+		}
+		fillExcerpt(w, "result", o, o.Result)
+	}
+}
+
+func fillExcerpt(w *shell.TableWriter, name string, o kv.Overlap, x kv.Excerpt) {
+	switch name = "  " + name; {
+	case x.Deleted:
+		w.Row(name, "(deleted)")
+		return
+	case x.Absent:
+		w.Row(name, "(nothing)")
+		return
+	}
+	lines := bytes.Split(bytes.TrimSuffix(x.Value, []byte("\n")), []byte("\n"))
+	for _, line := range lines[:min(len(lines), maxExcerptLines)] {
+		if len(line) <= shell.MaxCell && shell.IsPlain(string(line)) && json.Valid(line) && !isLine(o.Place) {
+			w.Row(name, string(line)) // a JSON string has its own quotes
+		} else {
+			w.Row(name, shell.Cell(line))
+		}
+		name = ""
+	}
+	if len(lines) > maxExcerptLines || x.Cut {
+		w.Row("", "(and more)")
+	}
+	if x.At != o.Place {
+		w.Row("", "at "+shell.Place(x.At))
+	}
+}
+
+func isLine(place string) bool { return place != "" && place[0] != '/' }
+
+func writerOf(x kv.Excerpt) string {
+	if x.Merged {
+		return "merged from earlier edits"
+	}
+	return "written " + x.Time.Format(time.RFC3339Nano) + shell.ByAuthor(x.Author) + ", " + x.Dot
+}
+
+// noteOverlaps says where to find what the table of a conflict leaves out.
+func (sh *commands) noteOverlaps(f kv.Conflict) {
+	var notes []string
+	isLong := func(x kv.Excerpt) bool {
+		return len(x.Value) > shell.MaxCell || bytes.Count(x.Value, []byte("\n")) > maxExcerptLines
+	}
+	if len(f.Details) < f.NumOverlaps || f.NumOverlaps > 0 && f.NumCalls > len(f.Calls) || hasSide(f.Details, isLong) {
+		notes = append(notes, "not all that lost is shown: --output json has the whole versions and edits")
+	}
+	if f.MergedAt != "" {
+		notes = append(notes, "this node has only heard of the overlaps: node "+shell.Printable(f.MergedAt)+" has the calls of the handler and all edits")
+	}
+	if len(notes) > 0 {
+		sh.Notef("%s", strings.Join(notes, "; "))
+	}
+}
+
+func hasSide(details []kv.Overlap, is func(kv.Excerpt) bool) bool {
+	return slices.ContainsFunc(details, func(o kv.Overlap) bool { return slices.ContainsFunc(o.Sides, is) })
+}

@@ -1,0 +1,331 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/caller"
+	journallog "github.com/kvnode/kvnode/internal/journal"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// Reading the journal.
+//
+// A conflict can be in memory, in the log, or in both. Entries are selected by their heads, and only those
+// that are returned are read. What may have changed since, such as whether the conflict is open, is looked
+// up each time.
+
+// maxLoadedBytes bounds the values that one listing reads from the log. Further entries are brief.
+const maxLoadedBytes = 64 << 20
+
+// extent says how much of an entry is read.
+type extent int
+
+const (
+	brief extent = iota
+	withValues
+	// withDetails adds Conflict.Details and Conflict.Edits.
+	withDetails
+)
+
+// Conflicts lists the journal, newest first: the conflicts that this node has seen, with the
+// verdicts that it knows. With OfTable it can fail with ErrNoTable or ErrNotReady, and with kv.OlderThan
+// with ErrNoConflict.
+func (e *Engine) Conflicts(ctx context.Context, opts ...JournalOption) ([]Conflict, error) {
+	o := GatherJournalOptions(opts...)
+	if o.Table != "" {
+		if _, err := e.Table(ctx, o.Table); err != nil {
+			return nil, err
+		}
+	}
+	return e.core.listedFor(o, caller.JournalFilterOf(ctx))
+}
+
+// listed returns the journal entries that o selects, newest first, with their current state. It ignores
+// o.Before.
+func (c *Core) listed(o JournalOptions) []Conflict {
+	o.Before = ""
+	out, _ := c.listedFor(o, nil) // only Before can fail
+	return out
+}
+
+// listedFor is listed for the entries that a filter accepts, if there is one.
+func (c *Core) listedFor(o JournalOptions, filter caller.JournalFilter) (_ []Conflict, err error) {
+	start := newestHead()
+	if c.storeHeard(); o.Before != "" {
+		if start, err = c.findHead(o.Before, filter); err != nil {
+			return nil, err
+		}
+	}
+	out, room, limit := []Conflict{}, maxLoadedBytes, kv.MaxListedConflicts
+	if o.Limit > 0 {
+		limit = min(limit, o.Limit)
+	}
+	for h := range c.heads(start, func(h journallog.Head) bool { return c.isSelected(h, o) && (filter == nil || filter(h.Table, h.ID)) }) {
+		entry, size, ok := c.listedEntry(h.ID, o.Brief || room <= 0)
+		if room -= size; ok && (entry.Open || !o.Open) {
+			out = append(out, entry)
+		}
+		if len(out) == limit {
+			break
+		}
+	}
+	return out, nil
+}
+
+func (c *Core) isSelected(h journallog.Head, o JournalOptions) bool {
+	if o.Table != "" && h.Table != o.Table || o.Key != "" && h.Key != o.Key || o.Overlaps && h.Rank == journallog.Plain {
+		return false
+	}
+	if !o.Open {
+		return true
+	}
+	t, err := c.store.table(h.Table)
+	if err != nil {
+		return false
+	}
+	_, isSole := t.partition(h.Key).sole(h.Key)
+	return !isSole && t.openSiblings(h.Key, h.ID) != nil
+}
+
+// openSiblings returns the siblings of a key if they are those of the given conflict, and otherwise nil.
+func (t *table) openSiblings(key, id string) []replica.Version {
+	if versions := t.siblings(key); len(versions) > 1 && conflictID(t.name, t.epoch, key, siblingsHash(versions)) == id {
+		return versions
+	}
+	return nil
+}
+
+// listedEntry returns an entry with its current state, and the size of what was read from the log.
+func (c *Core) listedEntry(id string, isBrief bool) (entry Conflict, size int, ok bool) {
+	if !isBrief {
+		entry, size, ok = c.entry(id, withValues)
+		c.refreshEntry(&entry)
+		return entry, size, ok
+	}
+	entry, _, ok = c.entry(id, brief)
+	c.refreshEntry(&entry)
+	return entry.WithoutValues(), 0, ok
+}
+
+func newestHead() journallog.Head { return journallog.Head{Position: math.MaxInt64} }
+
+// heads yields the wanted heads of all entries that are older than start, newest first.
+func (c *Core) heads(start journallog.Head, isWanted func(journallog.Head) bool) iter.Seq[journallog.Head] {
+	return func(yield func(journallog.Head) bool) {
+		epochs, seen := c.store.tableEpochs(), map[string]bool{}
+		offer := func(h journallog.Head) (more bool) {
+			if isDropped := h.Rank > journallog.Plain && h.Epoch < epochs[h.Table]; isDropped || seen[h.ID] || !isWanted(h) {
+				return true
+			}
+			seen[h.ID] = true // an entry may reach the log meanwhile
+			return yield(h)
+		}
+		mergeHeads(c.journal.unloggedBefore(start), c.journal.log.Before(start), offer)
+	}
+}
+
+// mergeHeads yields the heads of two lists, which must be newest first, in that order.
+func mergeHeads(some []journallog.Head, others iter.Seq[journallog.Head], yield func(journallog.Head) bool) {
+	for other := range others {
+		for ; len(some) > 0 && other.IsOlder(some[0]); some = some[1:] {
+			if !yield(some[0]) {
+				return
+			}
+		}
+		if !yield(other) {
+			return
+		}
+	}
+	for len(some) > 0 && yield(some[0]) {
+		some = some[1:]
+	}
+}
+
+// findHead returns the head of the one entry whose ID starts with prefix. filter may be nil.
+func (c *Core) findHead(prefix string, filter caller.JournalFilter) (journallog.Head, error) {
+	var found []journallog.Head
+	isWanted := func(h journallog.Head) bool {
+		return strings.HasPrefix(h.ID, prefix) && (filter == nil || filter(h.Table, h.ID))
+	}
+	switch h, ok := c.journal.head(prefix); {
+	case ok && isWanted(h):
+		return h, nil
+	case prefix != "":
+		found = slices.Collect(c.heads(newestHead(), isWanted))
+	}
+	switch len(found) {
+	case 0:
+		return journallog.Head{}, errNoConflict(prefix)
+	case 1:
+		return found[0], nil
+	}
+	return journallog.Head{}, fmt.Errorf("%w (%d begin with %.40q, give more of it)", ErrNoConflict, len(found), prefix)
+}
+
+func errNoConflict(id string) error { return fmt.Errorf("%w (asked for %.40q)", ErrNoConflict, id) }
+
+// findConflict returns the one journal entry whose ID starts with id.
+func (c *Core) findConflict(id string) (Conflict, error) { return c.findEntry(id, withValues) }
+
+func (c *Core) findEntry(id string, x extent) (Conflict, error) {
+	c.storeHeard()
+	h, err := c.findHead(id, nil)
+	if err != nil {
+		return Conflict{}, err
+	}
+	entry, _, ok := c.entry(h.ID, x)
+	if !ok {
+		return entry, errNoConflict(id)
+	}
+	return entry, nil
+}
+
+// entry combines what the memory and the log have of a conflict. It returns the size of what was read.
+func (c *Core) entry(id string, x extent) (_ Conflict, size int, ok bool) {
+	recent, isRecent := c.journal.get(id)
+	if h, isLogged := c.journal.log.Find(id); !isLogged || h.Rank == journallog.Plain && len(recent.Versions) > 0 && recent.Verdict != "" {
+		return recent, 0, isRecent
+	}
+	entry, size, ok := c.journal.log.Load(id, x != brief)
+	if !ok {
+		return recent, 0, isRecent
+	}
+	if x == withDetails && !hasReference(entry) && !hasReference(Conflict{Versions: entry.Edits}) {
+		c.nameAuthors(&entry)
+		describeOverlaps(&entry)
+	} else {
+		entry.Details, entry.Edits = nil, nil
+	}
+	addRecent(&entry, recent)
+	return entry, size, true
+}
+
+// addRecent updates an entry from the log with the one in memory, which may be zero. The overlaps stay even
+// if another handler has given a verdict since, because a client may have built on the earlier one.
+func addRecent(entry *Conflict, recent Conflict) {
+	entry.Merger, entry.Restarted = orDefault(recent.Merger, entry.Merger), orDefault(recent.Restarted, entry.Restarted)
+	if len(entry.Versions) == 0 {
+		entry.Versions = recent.Versions
+	}
+	isOfAnother := recent.SHA256 != entry.SHA256 || recent.Config != entry.Config
+	switch {
+	case recent.Verdict == "":
+	case entry.NumOverlaps == 0:
+		addVerdict(entry, recent)
+	case isOfAnother:
+		entry.Calls, entry.NumCalls, entry.EarlierOverlaps = nil, 0, true
+		addVerdict(entry, recent)
+	}
+}
+
+// refreshEntry updates a copy of a journal entry: who wrote its versions, whether the conflict is still
+// open, and what readers see of it.
+func (c *Core) refreshEntry(entry *Conflict) {
+	t, versions := c.refreshOpen(entry)
+	if c.nameAuthors(entry); entry.Type != "" {
+		entry.Versions, entry.Base = showRedisVersions(entry.Versions, entry.Base)
+	}
+	if !entry.Open {
+		entry.State = orDefault(c.journal.ending(entry.ID), Overwritten)
+		return
+	}
+	entry.State = orDefault(entry.State, Pending)
+	c.refreshState(t, entry, versions)
+}
+
+// refreshOpen sets entry.Open, and fills in the versions and origin of an open conflict.
+func (c *Core) refreshOpen(entry *Conflict) (*table, []replica.Version) {
+	t, err := c.store.table(entry.Table)
+	if err != nil {
+		return nil, nil
+	}
+	versions := t.openSiblings(entry.Key, entry.ID)
+	if entry.ThreeWay, entry.Open = t.isThreeWay(), versions != nil; !entry.Open {
+		return t, nil
+	}
+	if len(entry.Versions) == 0 {
+		entry.Versions = publicVersions(t.shown(versions))
+	}
+	entry.Type = t.conflictType(versions)
+	base, isNew := c.store.originOf(versions).public()
+	addOrigin(entry, base, isNew)
+	return t, versions
+}
+
+// refreshState updates an open entry for the handler that is active now, without running it.
+func (c *Core) refreshState(t *table, entry *Conflict, versions []replica.Version) {
+	job, have := c.job(t, entry.Key, versions)
+	q, quarantined := c.store.quarantined(job)
+	v, isCached := c.loader.cached(job)
+	isOfAnother := entry.State == Quarantined && !quarantined || entry.SHA256 != "" && (entry.SHA256 != job.handler.SHA256 || entry.Config != job.handler.Config)
+	switch {
+	case !have:
+		v = t.orMerged(policyView(job.versions, t.options.Unresolved), job.versions)
+		keepRecordedVerdict(entry)
+		entry.State, entry.Verdict, entry.Value = v.state, kv.VerdictPolicy, v.value
+	case job.handler.Disabled:
+		keepRecordedVerdict(entry)
+		entry.State, entry.Reason, entry.Value = Disabled, job.handler.WhyDisabled(), nil
+		if entry.Verdict != kv.VerdictTrap {
+			entry.Verdict = ""
+		}
+	case isCached && isOfAnother: // an earlier handler's verdict arrived last
+		keepRecordedVerdict(entry)
+		entry.State, entry.Verdict, entry.Reason, entry.Value = v.state, v.verdict, v.reason, v.value
+	case quarantined && !isCached && (isOfAnother || entry.State != Quarantined):
+		keepRecordedVerdict(entry)
+		entry.State, entry.Verdict, entry.Reason, entry.Value = Quarantined, kv.VerdictTrap, q.Reason, nil
+	case isOfAnother:
+		keepRecordedVerdict(entry)
+		entry.State, entry.Verdict, entry.Reason, entry.Value = Pending, "", "", nil
+	}
+}
+
+// keepRecordedVerdict saves the journal's verdict in entry.Recorded before it is replaced with the
+// current state.
+func keepRecordedVerdict(entry *Conflict) {
+	if entry.Recorded == nil && entry.Verdict != "" {
+		o := entry.Outcome()
+		entry.Recorded = &o
+	}
+}
+
+// Conflict returns one conflict, by its ID or an unambiguous prefix. An open conflict is resolved
+// on the spot, as it would be for a reader.
+func (e *Engine) Conflict(ctx context.Context, id string) (Conflict, error) {
+	entry, err := e.core.findEntry(id, brief)
+	if err != nil {
+		return Conflict{}, err
+	}
+	var before Conflict
+	var seen Entry
+	if t, _ := e.core.refreshOpen(&entry); entry.Open {
+		before, _, _ = e.core.listedEntry(entry.ID, false)
+		seen = e.read(ctx, t, entry.Key) // which adds the verdict, the calls and the overlaps to the journal
+	}
+	if entry, err = e.core.findEntry(entry.ID, withDetails); err != nil {
+		return Conflict{}, err
+	}
+	if e.core.refreshEntry(&entry); entry.Open && seen.State != "" {
+		entry.Recorded = orDefault(before.Recorded, entry.Recorded)
+		addSeen(&entry, seen)
+	}
+	return entry, nil
+}
+
+// addSeen gives an open entry the result of a read of its key.
+func addSeen(entry *Conflict, seen Entry) {
+	if seen.State == Unavailable {
+		keepRecordedVerdict(entry)
+	}
+	entry.State, entry.Value, entry.Reason = seen.State, seen.Value, seen.Reason
+	if seen.Deleted && entry.Verdict != kv.VerdictPolicy {
+		entry.Verdict = string(VerdictDelete)
+	}
+}
