@@ -105,6 +105,16 @@ class Merges(Scenario):
                 break
         self.assertEqual(proxy.requests[-1].body, b"10110")
 
+    def test_entry_lists_its_overlaps(self):
+        table = self.new_table(handler="json-merge")
+        table.put("k", '{"x":0}')
+        read = table.get("k")
+        self.assertEqual((read.overlaps, read.num_overlaps), ([], 0))
+        for value in '{"x":1}', '{"x":2}':
+            table.put("k", value, context=read.context)
+        merged = table.get("k")
+        self.assertEqual((merged.overlaps, merged.num_overlaps), (["/x"], 1))
+
     def test_unresolved_key_is_refused_until_a_client_merges_it(self):
         table = self.new_table(handler="sum")
         table.modify("k", add(1, lambda: table.put("k", "not a number")))

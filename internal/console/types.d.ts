@@ -17,20 +17,26 @@ interface Valued {
   value?: string; value_base64?: string; values?: Valued[]; content?: { hash: string; size: number; type?: string };
   deleted?: boolean; absent?: boolean; type?: string;
 }
-interface Version extends Valued { stamp: string; time: string; actor: string; dot: string; expires?: string }
+interface Version extends Valued {
+  stamp: string; time: string; actor: string; dot: string; expires?: string; author?: { node: string; user?: string };
+}
+interface Overlapping { overlaps?: string[]; num_overlaps?: number }
 interface Expiring { expires?: string; persistent?: boolean }
-interface Entry extends Keyed, Valued, Expiring {
+interface Entry extends Keyed, Valued, Expiring, Overlapping {
   state: string; context: string; siblings?: Version[]; base?: Version; new?: boolean; conflict?: string;
   reason?: string; ttl_ms?: number;
 }
 
 interface Outcome extends Valued { state?: string; verdict: string; reason?: string }
-interface MergeCall extends Valued { versions: Version[]; base?: Version; new?: boolean; verdict: string }
-interface Conflict extends Keyed, Outcome, Expiring {
+interface MergeCall extends Valued, Overlapping { versions: Version[]; base?: Version; new?: boolean; verdict: string }
+interface Excerpt extends Valued { at: string; cut?: boolean; merged?: boolean; version?: Version }
+interface Overlap { place: string; call: number; sides: Excerpt[]; base: Excerpt; result: Excerpt }
+interface Conflict extends Keyed, Outcome, Expiring, Overlapping {
   id: string; table: string; time: string; state: string; open: boolean;
   versions: Version[]; base?: Version; new?: boolean;
   recorded?: Outcome; plugin?: string; fuel?: number; took_ns?: number; merger?: string; restarted?: string;
-  calls?: MergeCall[]; num_calls?: number;
+  calls?: MergeCall[]; num_calls?: number; config?: string;
+  details?: Overlap[]; edits?: Version[]; earlier_overlaps?: boolean; merged_at?: string;
   /** Set by the console for a conflict that it has read from its key, because the journal lacks it. */
   context?: string;
 }

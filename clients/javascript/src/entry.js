@@ -68,6 +68,10 @@ export class Entry extends StoredValue {
     this.reason = json.reason;
     /** @type {string | undefined} The ID of the conflict, which `kvnode conflict` takes. */
     this.conflict = json.conflict;
+    /** @type {string[]} The places where the handler had to choose between changes: JSON Pointers or line numbers. */
+    this.overlaps = json.overlaps ?? [];
+    /** @type {number} The number of overlaps, which is greater than the length of `overlaps` if that list was cut. */
+    this.numOverlaps = json.num_overlaps ?? 0;
     /** @type {Sibling[]} More than one means a conflict. */
     this.siblings = (json.siblings ?? []).map((/** @type {object} */ item) => new Sibling(item));
     /** The common ancestor of the siblings, if it is known. */

@@ -131,6 +131,17 @@ test("a stored page or script does not run in the console's origin", async (t) =
   await assert.rejects(page.evaluate(`import("${keys}/code")`), /Failed to fetch dynamically imported module/);
 });
 
+test("what lost an overlap is shown after the key was overwritten", async (t) => {
+  const table = await client.table("overlapped").create({ handler: "json-merge" });
+  await makeConflict(table, "k", '{"x":0}', '{"x":"<b>lost</b>"}', '{"x":"won"}');
+  await table.put("k", "{}");
+  const page = await visit(t, url);
+  await page.goto(`${ui}/conflicts?table=overlapped&show=overlaps`);
+  await see(page, "1 overlap");
+  await see(section(page, "Side 1"), "<b>lost</b>");
+  await see(section(page, "Side 2"), "won");
+});
+
 test("conflicts are exported, settled, picked and edited", async (t) => {
   const table = await client.table("scores").create({ handler: "max" });
   const page = await visit(t, url);

@@ -64,7 +64,9 @@ class Entry(StoredValue):
     `key` is a string unless it is not UTF-8. A bag has `values` instead of `value`. `context` is the causal
     context, for a write that is based on this read. Several `siblings` are a conflict: `base` is their
     common ancestor if it is known, `state` says how the value was determined, `reason` says why the handler
-    has not resolved them, and `conflict` is the ID that `kvnode conflict` takes.
+    has not resolved them, and `conflict` is the ID that `kvnode conflict` takes. `overlaps` lists the places
+    where the handler had to choose between changes, as JSON Pointers or line numbers. `num_overlaps` is their
+    number, which is greater if the list was cut.
     """
 
     def __init__(self, raw: dict[str, Any]) -> None:
@@ -75,6 +77,8 @@ class Entry(StoredValue):
         self.state: str | None = raw.get("state")
         self.reason: str | None = raw.get("reason")
         self.conflict: str | None = raw.get("conflict")
+        self.overlaps: list[str] = raw.get("overlaps", [])
+        self.num_overlaps: int = raw.get("num_overlaps", 0)
         self.siblings = [Sibling(item) for item in raw.get("siblings", [])]
         self.base = Sibling(raw["base"]) if "base" in raw else None
 

@@ -7,21 +7,23 @@ import { keyOf, printable } from "./bytes.js";
  * @param {Conflict} conflict
  */
 export function toFixtures(conflict) {
-  const { calls = [], num_calls: numCalls = calls.length, reason } = conflict;
+  const { calls = [], num_calls: numCalls = calls.length, reason, config } = conflict;
   const name = `${conflict.table} ${printable(keyOf(conflict))} ${conflict.id}`;
   const key = conflict.key ?? { base64: conflict.key_base64 };
   if (calls.length > 0) {
     return calls.map((call, i) =>
-      ({ name: `${name} call ${numCalls - calls.length + i + 1}`, key, ...toCase(call, { ...call, reason }) }));
+      ({ name: `${name} call ${numCalls - calls.length + i + 1}`, key, config, ...toCase(call, { ...call, reason }) }));
   }
   const versions = conflict.versions.filter((version, i, all) =>
     !all.slice(i + 1).some((later) => contentOf(later) === contentOf(version)));
-  return [{ name, key, ...toCase({ ...conflict, versions }, conflict.recorded ?? conflict) }];
+  const { overlaps, num_overlaps: numOverlaps } = conflict.earlier_overlaps ? /** @type {Overlapping} */ ({}) : conflict;
+  const outcome = { ...conflict.recorded ?? conflict, overlaps, num_overlaps: numOverlaps };
+  return [{ name, key, config, ...toCase({ ...conflict, versions }, outcome) }];
 }
 
 /**
  * @param {MergeCall} call
- * @param {Outcome} outcome
+ * @param {Outcome & Overlapping} outcome
  */
 function toCase({ versions, base, new: isNew }, outcome) {
   return { versions: versions.map(toInput), base: base && toInput(base), new: isNew, want: toExpectation(outcome) };
@@ -48,11 +50,13 @@ function toInput(version) {
   };
 }
 
-/** @param {Outcome} outcome */
+/** @param {Outcome & Overlapping} outcome */
 function toExpectation(outcome) {
-  const { verdict, reason } = outcome;
+  const { verdict, reason, overlaps = [], num_overlaps: count = 0 } = outcome;
+  const value = valueOf(outcome);
+  const places = { ...count > 0 && { overlaps }, ...count > overlaps.length && { num_overlaps: count } };
   switch (verdict) {
-    case "value": return valueOf(outcome) === undefined ? undefined : { verdict: "set", value: valueOf(outcome) };
+    case "value": return value === undefined ? undefined : { verdict: "set", value, ...places };
     case "delete": case "keep": return { verdict };
     case "error": return { verdict, message: reason };
     default: return undefined;

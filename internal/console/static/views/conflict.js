@@ -1,5 +1,5 @@
-// One conflict: its base, siblings and verdict side by side, the calls of a three-way merge, and which
-// node has which sibling.
+// One conflict: its base, siblings and verdict side by side, its overlaps, the calls of a three-way merge,
+// and which node has which sibling.
 
 import { currentUser, get, hasCode, may, send } from "../lib/api.js";
 import { field, keyOf, printable } from "../lib/bytes.js";
@@ -10,11 +10,12 @@ import { command } from "../ui/command.js";
 import { comparison } from "../ui/comparison.js";
 import { button, download } from "../ui/controls.js";
 import { fill, h } from "../ui/dom.js";
+import { siblingDownload } from "../ui/download.js";
 import { live } from "../ui/live.js";
 import { explainState, outcomeColumn, stateBadge } from "../ui/outcome.js";
 import { url } from "../ui/router.js";
 import { isGone, preview } from "../ui/value.js";
-import { badge, card, dataTable, empty, facts, timeAgo } from "../ui/widgets.js";
+import { badge, card, dataTable, empty, facts, notice, timeAgo } from "../ui/widgets.js";
 import { deleteSiblings, editSiblings, pickSibling, settleKey } from "./resolve.js";
 
 /** @import { Column } from "../ui/comparison.js" */
@@ -27,6 +28,8 @@ import { deleteSiblings, editSiblings, pickSibling, settleKey } from "./resolve.
  * @property {boolean} lacksCalls The table is three-way, but this node has no record of the merge's calls.
  */
 
+const MAX_EDITS = 100;
+
 /**
  * @param {AbortSignal} signal
  * @param {Query} query
@@ -37,6 +40,8 @@ export function conflictPane(signal, query) {
     const { conflict, members } = loaded;
     return [
       h("article.card.padded.stack", heading(loaded), comparison(columns(loaded))),
+      overlapList(conflict, members),
+      editList(conflict, members),
       callList(conflict, members),
       h("div.halves", conflict.open && holdings(conflict, members), details(conflict)),
     ];
@@ -115,7 +120,10 @@ function columns({ conflict, current, members, canResolve }) {
     baseColumn(conflict, members),
     ...versions.map((version, i) => ({
       ...versionColumn(`Sibling ${i + 1}`, version, members),
-      action: canResolve && button(`Pick sibling ${i + 1}`, () => pickSibling(conflict, i)),
+      action: [
+        open && siblingDownload(conflict, i),
+        canResolve && button(`Pick sibling ${i + 1}`, () => pickSibling(conflict, i)),
+      ],
     })),
     {
       ...outcomeColumn("Verdict", conflict),
@@ -141,18 +149,90 @@ function baseColumn(conflict, members) {
 }
 
 /**
- * Lists the calls of a three-way merge. Each is compared only when it is opened.
+ * Lists the places where the handler had to choose, each with what the sides had there.
+ * @param {Conflict} conflict
+ * @param {Holding[]} members
+ */
+function overlapList(conflict, members) {
+  const { id, details = [], overlaps = [], num_overlaps: numOverlaps = 0, num_calls: numCalls = 0 } = conflict;
+  const items = details.map((overlap, i) => {
+    const title = placeName(overlap.place) + (numCalls > 1 ? `, in call ${count(overlap.call)}` : "");
+    return comparedOnDemand(`${id}-overlap-${i + 1}`, title, () => overlapColumns(overlap, members), i === 0);
+  });
+  const notes = [
+    details.length < numOverlaps && `What lost is in the siblings and replaced edits. The places: ${
+      overlaps.map(placeName).join(", ") || "not named"}.`,
+    conflict.earlier_overlaps && "An earlier handler or configuration reported these overlaps.",
+    conflict.merged_at && `This node has only heard of them. Node ${conflict.merged_at} has all calls and edits.`,
+  ].filter(Boolean);
+  return numOverlaps > 0 && card("Overlaps",
+    [items, notes.length > 0 && h("div.padded", notice("info", notes.join(" ")))],
+    h("span.muted", plural(numOverlaps, "place")));
+}
+
+/** @param {string} place */
+function placeName(place) {
+  if (place === "") return "The whole value";
+  return /^\d+$/.test(place) ? `Line ${place}` : printable(place);
+}
+
+/**
+ * @param {Overlap} overlap
+ * @param {Holding[]} members
+ * @returns {Column[]}
+ */
+function overlapColumns({ place, base, sides, result }, members) {
+  /** @type {(title: string, excerpt: Excerpt) => Column} */
+  const column = (title, excerpt) => {
+    const { at, absent, cut, merged, version } = excerpt;
+    const writer = merged ? "earlier edits, merged" : version && authorAndTime(version, members);
+    const where = !absent && at !== place && `found at: ${placeName(at)}`;
+    return {
+      title,
+      detail: [writer, where, cut && "only its beginning"].filter(Boolean).join("; "),
+      value: absent ? undefined : field(excerpt, "value"),
+      placeholder: version?.deleted ? "The key was deleted." : "Nothing here.",
+    };
+  };
+  return [column("Base", base), ...sides.map((side, i) => column(`Side ${i + 1}`, side)), column("Result", result)];
+}
+
+/**
+ * Lists the edits of a merge with overlaps that are no longer siblings.
+ * @param {Conflict} conflict
+ * @param {Holding[]} members
+ */
+function editList(conflict, members) {
+  const { id, edits = [] } = conflict;
+  const items = edits.slice(0, MAX_EDITS).map((edit, i) =>
+    comparedOnDemand(`${id}-edit-${i + 1}`, authorAndTime(edit, members),
+      () => [versionColumn("Edit", edit, members), outcomeColumn("Verdict", conflict)]));
+  const extent = edits.length > MAX_EDITS ? `the first ${MAX_EDITS} of ${count(edits.length)}` : "";
+  return items.length > 0 && card("Replaced edits", items, h("span.muted", extent));
+}
+
+/**
+ * Returns a section that compares its columns only when it is open.
+ * @param {string} id
+ * @param {string} title
+ * @param {() => Column[]} columnsOf
+ */
+function comparedOnDemand(id, title, columnsOf, open = false) {
+  const body = h("div.stack.padded", open && comparison(columnsOf()));
+  return h("details", { id, open, ontoggle: () => fill(body, comparison(columnsOf())) }, h("summary", title), body);
+}
+
+/**
+ * Lists the calls of a three-way merge.
  * @param {Conflict} conflict
  * @param {Holding[]} members
  */
 function callList({ id, calls = [], num_calls: numCalls = calls.length }, members) {
   const omitted = numCalls - calls.length;
   const items = calls.map((call, i) => {
-    const body = h("div.stack.padded");
-    const ontoggle = () => fill(body, comparison(callColumns(call, members)));
     const number = omitted + i + 1;
-    return h("details", { id: `${id}-call-${number}`, ontoggle },
-      h("summary", `Call ${count(number)}: `, call.versions.map((one) => author(one, members)).join(" and ")), body);
+    const title = `Call ${count(number)}: ${call.versions.map((one) => author(one, members)).join(" and ")}`;
+    return comparedOnDemand(`${id}-call-${number}`, title, () => callColumns(call, members));
   });
   const extent = omitted > 0 ? `the last ${count(calls.length)} of ${count(numCalls)}` : plural(numCalls, "call");
   return items.length > 0 && card("Calls of the handler", items, h("span.muted", extent));
@@ -196,7 +276,7 @@ function currentColumn(entry) {
 function versionColumn(title, version, members) {
   const { time, expires, deleted } = version;
   const hasTime = Date.parse(time) > 0; // the base of a late edit has none
-  const written = author(version, members) + (hasTime ? ` at ${clockTime(time)}` : "");
+  const written = authorAndTime(version, members);
   return {
     title,
     detail: h("span", { title: hasTime ? time : "" }, written, expires && [", expires ", timeAgo(expires)]),
@@ -209,7 +289,16 @@ function versionColumn(title, version, members) {
  * @param {Version} version
  * @param {Holding[]} members
  */
-function author({ actor }, members) {
+function authorAndTime(version, members) {
+  return author(version, members) + (Date.parse(version.time) > 0 ? ` at ${clockTime(version.time)}` : "");
+}
+
+/**
+ * @param {Version} version
+ * @param {Holding[]} members
+ */
+function author({ actor, author: known }, members) {
+  if (known) return known.user ? `${printable(known.user)} on ${known.node}` : known.node;
   return members.find(({ incarnation }) => actor.startsWith(incarnation))?.name ?? `actor ${actor.slice(0, 8)}`;
 }
 

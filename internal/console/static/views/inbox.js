@@ -5,7 +5,7 @@
 
 import { currentUser, get, getStatus, listTables, may } from "../lib/api.js";
 import { keyOf, printable } from "../lib/bytes.js";
-import { count } from "../lib/format.js";
+import { count, plural } from "../lib/format.js";
 import { command } from "../ui/command.js";
 import { button, select } from "../ui/controls.js";
 import { fill, h } from "../ui/dom.js";
@@ -30,10 +30,16 @@ export function inboxView(signal) {
         "A conflict arises when two clients write a key without having seen each other's write.")));
     return [
       pageHeading("Conflicts",
-        command("conflict ls", [], { open: query.show !== "all", table }), table && settleAll(signal, table)),
+        command("conflict ls", [], { open: !isHistory(query), overlaps: query.show === "overlaps", table }),
+        table && settleAll(signal, table)),
       h("div.split", inbox(signal, query), h("div.stack", detail)),
     ];
   });
+}
+
+/** @param {Query} query */
+function isHistory({ show }) {
+  return show === "all" || show === "overlaps";
 }
 
 /**
@@ -54,7 +60,8 @@ function inbox(signal, query) {
   const footer = h("footer.row");
   const links = (show === "scan" ? scanList : journalList)(signal, query, footer);
   const states = h("div.segmented",
-    navLink(url(["conflicts"], { table }), show !== "all", "Open"),
+    navLink(url(["conflicts"], { table }), !isHistory(query), "Open"),
+    navLink(url(["conflicts"], { table, show: "overlaps" }), show === "overlaps", "Overlaps"),
     navLink(url(["conflicts"], { table, show: "all" }), show === "all", "All"));
   return h("section.card.inbox", { "aria-label": "Inbox" },
     h("header.row", states, tableFilter(signal, query)), itemList(signal, "id", links), footer);
@@ -65,7 +72,8 @@ function journalList(signal, query, footer) {
   const page = Math.max(0, parseInt(String(query.page)) || 0);
   return live(signal, () => loadPage(signal, query, page), (loaded) => {
     fill(footer, pager(page, loaded, query));
-    if (loaded.conflicts.length === 0) return empty(`No ${query.show ? "" : "open "}conflicts in the journal`);
+    const wanted = query.show === "overlaps" ? "overlaps" : `${query.show ? "" : "open "}conflicts`;
+    if (loaded.conflicts.length === 0) return empty(`No ${wanted} in the journal`);
     return conflictLinks(loaded.conflicts);
   });
 }
@@ -100,7 +108,7 @@ async function loadPage(signal, { table, show }, page) {
   const end = (page + 1) * PAGE_SIZE;
   /** @type {[{conflicts: Conflict[]}, {conflicts: number}]} */
   const [{ conflicts }, { conflicts: numOpen }] = await Promise.all([
-    get(signal, ["conflicts"], { table, open: !show, brief: true, limit: end + 1 }),
+    get(signal, ["conflicts"], { table, open: !show, overlaps: show === "overlaps", brief: true, limit: end + 1 }),
     table ? get(signal, ["tables", String(table)]) : getStatus(signal),
   ]);
   return { conflicts: conflicts.slice(end - PAGE_SIZE, end), hasMore: conflicts.length > end, numOpen };
@@ -111,13 +119,13 @@ async function loadPage(signal, { table, show }, page) {
  * @param {Awaited<ReturnType<typeof loadPage>>} loaded
  * @param {Query} query
  */
-function pager(page, { conflicts, hasMore, numOpen }, { table }) {
+function pager(page, { conflicts, hasMore, numOpen }, { table, show }) {
   const maxListed = hasMore ? JOURNAL_SIZE : page * PAGE_SIZE + conflicts.length;
   return [
     h("span.muted.grow", `${count(numOpen)} open`),
     page > 0 && pageLink("Newer", String(page - 1)),
     hasMore && pageLink("Older", String(page + 1)),
-    numOpen > maxListed && h("p.muted", `The journal keeps at most the newest ${count(JOURNAL_SIZE)} conflicts. `,
+    show !== "overlaps" && numOpen > maxListed && h("p.muted", "The journal does not keep every conflict. ",
       h("a", { href: url(["conflicts"], { table, show: "scan" }) }, "Find all open ones")),
   ];
 }
@@ -159,9 +167,9 @@ function conflictLinks(conflicts) {
  * @param {Conflict} conflict
  */
 function conflictLink(conflict) {
-  const { id, table, state, time } = conflict;
+  const { id, table, state, time, num_overlaps: numOverlaps } = conflict;
   return h("a", { href: urlWith({ id, key: keyOf(conflict), of: currentRoute().query.table ? "" : table }) },
     h("div.grow",
       h("div.mono.name.clip", printable(keyOf(conflict))), h("div.muted.clip", table, " · ", timeAgo(time))),
-    stateBadge(state));
+    numOverlaps ? badge("warn", plural(numOverlaps, "overlap")) : stateBadge(state));
 }

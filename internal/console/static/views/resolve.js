@@ -44,14 +44,14 @@ export function deleteSiblings(conflict) {
  */
 async function resolve(conflict, resolution, result) {
   const { id, table, context: ifUnchanged } = conflict;
-  const [key, value] = [keyOf(conflict), field(result, "value")];
+  const [key, value, contentType] = [keyOf(conflict), field(result, "value"), result.content?.type];
   if (!ifUnchanged) await send("POST", ["conflicts", id, "resolve"], { json: resolution });
   else if (result.deleted) await client.table(table).delete(key, { ifUnchanged });
   else if (isCollection(result)) {
     throw new Error(`the journal lacks this conflict: settle it, or change the ${result.type} with a Redis client`);
   }
   else if (value === undefined) throw new Error("this value is too large to write from here: use 'kvnode put'");
-  else await client.table(table).put(key, value, { ifUnchanged, ...expiry(conflict) });
+  else await client.table(table).put(key, value, { ifUnchanged, contentType, ...expiry(conflict) });
   return "The conflict has ended.";
 }
 
