@@ -16,7 +16,8 @@ export function toFixtures(conflict) {
   }
   const versions = conflict.versions.filter((version, i, all) =>
     !all.slice(i + 1).some((later) => contentOf(later) === contentOf(version)));
-  const { overlaps, num_overlaps: numOverlaps } = conflict.earlier_overlaps ? /** @type {Overlapping} */ ({}) : conflict;
+  /** @type {Overlapping} */
+  const { overlaps, num_overlaps: numOverlaps } = conflict.earlier_overlaps ? {} : conflict;
   const outcome = { ...conflict.recorded ?? conflict, overlaps, num_overlaps: numOverlaps };
   return [{ name, key, config, ...toCase({ ...conflict, versions }, outcome) }];
 }
