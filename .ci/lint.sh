@@ -33,7 +33,7 @@ lint_python() {
 	local python=${PYTHON:-/usr/bin/python3}
 	files '*.py' | xargs -0 "$python" -m flake8 --config clients/.flake8
 	# Debian 12 has mypy 1.0, which needs a flag for Unpack.
-	"$python" -m mypy --strict --enable-incomplete-feature=Unpack clients/python/src
+	"$python" -m mypy --strict --enable-incomplete-feature=Unpack clients/python/src scripts/split/documents.py
 }
 
 lint_javascript() {

@@ -312,7 +312,7 @@ steps:
     about: Split a cluster in network namespaces.
     tier: changed
     run: make split
-    guards: [$node, $eventual, $network, $plugins, scripts/split.sh, scripts/split/]
+    guards: [$node, $eventual, $network, $plugins, clients/python/, scripts/split.sh, scripts/split/]
     needs: [build]
     packages: [iproute2, iptables]
     limit: 24m

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Real processes, real packets lost: three nodes in three network namespaces, {a} cut from {b,c} by iptables.
 #
-#   split    both sides write; after healing all hold the same, with the handler's values
-#   crash    the same, and b is killed during the split and returns with empty memory
-#   poison   a handler that traps costs one restart of one node, and one key
-#   loop     a handler that never ends is stopped, and nobody else waits for it
+#   split      both sides write; after healing all hold the same, with the handler's values
+#   crash      the same, and b is killed during the split and returns with empty memory
+#   poison     a handler that traps costs one restart of one node, and one key
+#   loop       a handler that never ends is stopped, and nobody else waits for it
+#   documents  a client at each node edits a document of 1 MiB and a to-do list, through pauses and splits; no edit is lost
 #
 # Usage: scripts/split.sh [SCENARIO...]     all of them by default; root, Linux
 # KVNODE names a binary to test; by default one is built. KEEP=1 leaves the nodes' logs behind.
@@ -239,11 +240,61 @@ scenario_loop() {
 	read_trapped a
 }
 
+# documents NODE COMMAND ARGUMENT...: run scripts/split/documents.py against a node.
+documents() {
+	PYTHONPATH=clients/python/src PYTHONDONTWRITEBYTECODE=1 inside "$1" "${PYTHON:-python3}" scripts/split/documents.py "$2" "${HTTP[$1]}" "${@:3}"
+}
+
+rounds_of() { wc -l <"$WORK/$1.rounds"; }
+
+has_rounds() { (($(rounds_of "$1") >= $2)); }
+
+# more_rounds COUNT NODE...: wait until the clients at these nodes have each edited both documents so many times more.
+more_rounds() {
+	local node
+	local -A goal=()
+	for node in "${@:2}"; do goal[$node]=$(($(rounds_of "$node") + $1)); done
+	for node in "${@:2}"; do await_ms 120000 "the client at $node has made $1 more edits of each" has_rounds "$node" "${goal[$node]}"; done
+}
+
+scenario_documents() {
+	local node pid
+	local -a clients=() rounds=()
+	fresh_cluster "documents: three clients edit through pauses and splits"
+	kv a table create documents --handler json-merge >/dev/null
+	for node in a b c; do await_ms 10000 "$node has the handler" handler_is "$node" documents json-merge; done
+	documents a create
+	for node in a b c; do
+		documents "$node" edit "$node" "$WORK/stop" >"$WORK/$node.rounds" &
+		clients+=($!)
+	done
+	for node in b c; do
+		more_rounds 3 a b c
+		kill -STOP "${PIDS[$node]}"
+		sleep 2
+		kill -CONT "${PIDS[$node]}"
+		ok "$node was paused for two seconds"
+		cut_network
+		await_ms 20000 "each side has noticed the split" split_noticed
+		more_rounds 10 a b c
+		heal_network
+		await_ms 30000 "all see three again" all_see_three
+	done
+	more_rounds 3 a b c
+	touch "$WORK/stop"
+	for pid in "${clients[@]}"; do wait "$pid" || fail "a client's edit was not acknowledged"; done
+	for node in a b c; do rounds+=("$node=$(rounds_of "$node")"); done
+	for node in a b c; do
+		await_ms 30000 "$node has exactly the edits of all rounds: ${rounds[*]}" documents "$node" check "${rounds[@]}"
+	done
+	expect "no node restarted" "$(restarts)" 0
+}
+
 main() {
 	local scenario
-	(($# > 0)) || set -- split crash poison loop
+	(($# > 0)) || set -- split crash poison loop documents
 	for scenario; do
-		declare -F "scenario_$scenario" >/dev/null || fail "no scenario $scenario: use split, crash, poison or loop"
+		declare -F "scenario_$scenario" >/dev/null || fail "no scenario $scenario: use split, crash, poison, loop or documents"
 	done
 	need go
 	set_up
