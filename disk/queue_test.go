@@ -153,7 +153,6 @@ func TestDamageInAQueueIsFoundAndEndsNoProcess(t *testing.T) {
 }
 
 func TestPowerLossKeepsWhatWasSyncedOfAQueue(t *testing.T) {
-	testsize.SkipUnderRace(t)
 	t.Parallel()
 	random := rand.New(rand.NewPCG(1, 2))
 	files, synced := vfs.NewCrashableMem(), 0

@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/disk"
-	"github.com/kvnode/kvnode/internal/testsize"
 )
 
 // fillWith commits values that do not compress, under a prefix and a number.
@@ -27,7 +26,6 @@ func fillWith(t *testing.T, s *disk.Store, prefix string, keys, size int) {
 }
 
 func TestIdleStoreReturnsTheSpaceOfWhatWasDeleted(t *testing.T) {
-	testsize.SkipUnderRace(t)
 	t.Parallel()
 	const total = 8 << 20
 	byRange := func(b *disk.Batch, _ int) { b.DeleteRange([]byte("m"), []byte("n")) }

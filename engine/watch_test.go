@@ -11,7 +11,6 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
-	"github.com/kvnode/kvnode/internal/testsize"
 )
 
 // watching is a watch of carts whose changes arrive in a channel, as "key=value", "key deleted", or
@@ -159,7 +158,6 @@ func TestWatchEndsWithItsContext(t *testing.T) {
 }
 
 func TestWatchOfASlowReaderEndsOverloadedAndDelaysNobody(t *testing.T) {
-	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

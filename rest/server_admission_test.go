@@ -235,7 +235,6 @@ func (s lateWatchStore) Watch(ctx context.Context, table string, p kv.Pattern) i
 // The store holds the watch back. A client that did so by not reading would be cut off, as in the
 // next test, whenever the writes took more than 15 s.
 func TestWatchThatDoesNotKeepUpIsToldSo(t *testing.T) {
-	testsize.SkipUnderRace(t)
 	t.Parallel()
 	store := lateWatchStore{Store: resttest.New(t), resume: make(chan struct{})}
 	_, err := store.CreateTable(t.Context(), "t", kv.TableOptions{})

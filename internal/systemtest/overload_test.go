@@ -129,7 +129,6 @@ func connected(ctx context.Context, n digester) int {
 }
 
 func TestPausedProcessBlocksNobodyAndCatchesUpWhenItResumes(t *testing.T) {
-	testsize.SkipUnderRace(t)
 	parallelIfShort(t)
 	ctx := testContext(t)
 	defer http.DefaultClient.CloseIdleConnections()
@@ -167,7 +166,6 @@ func TestPausedProcessBlocksNobodyAndCatchesUpWhenItResumes(t *testing.T) {
 }
 
 func TestManyConcurrentWritersOfLargeValuesAreServedOrToldToRetry(t *testing.T) {
-	testsize.SkipUnderRace(t)
 	parallelIfShort(t)
 	clients, rounds := 64, testsize.Pick(1, 3)
 	ctx := testContext(t)

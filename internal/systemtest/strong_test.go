@@ -15,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/internal/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
 	"github.com/kvnode/kvnode/rest"
@@ -105,7 +104,6 @@ func TestPutOverHTTPReturnsThePreviousValueOnlyIfAsked(t *testing.T) {
 }
 
 func TestLargeValueIsReplacedAndDeletedUnderIdempotencyKeys(t *testing.T) {
-	testsize.SkipUnderRace(t)
 	t.Parallel()
 	ctx, n := testContext(t), open(t, configWithDir("a", ""))
 	require.NoError(t, createBank(ctx, n))
