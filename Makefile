@@ -103,7 +103,7 @@ bench: ## Run benchmarks (PKG=./engine/replica BENCH=Receive BENCHTIME=5s).
 .PHONY: bench-indexes
 bench-indexes: KEYS = 1000000
 bench-indexes: ## Measure indexes, their builds and transforms on three nodes, with up to KEYS (1000000) keys (five minutes).
-	$(GO) test ./internal/systemtest -run '^$$' -bench '^BenchmarkIndexes$$' -benchtime 1x -timeout 30m -index-keys $(KEYS)
+	$(GO) test ./internal/systemtest -run '^$$' -bench '^Benchmark(Eventual)?Indexes$$' -benchtime 1x -timeout 30m -index-keys $(KEYS)
 
 .PHONY: bench-content
 bench-content: ## Measure content tables on real processes (Linux, 13 GiB of disk, five minutes; BENCH=Scan for one, ARGS='-content-scale 0.01').
@@ -181,6 +181,7 @@ power: ## Kill all three nodes at once, ROUNDS (300) times, while clients write 
 histories: ## Play HISTORIES (10000) simulated histories that nobody has seen yet; run it before a change of the engine is done.
 	$(GO) test ./engine/enginetest/model -run 'TestHistories' -timeout 1h -first $$(shuf -i 10000000-4000000000 -n 1) -histories $$((4 * $(HISTORIES)))
 	$(GO) test ./internal/merge -run 'TestHistories$$' -timeout 1h -first $$(shuf -i 10000000-4000000000 -n 1) -histories $(HISTORIES)
+	$(GO) test ./engine/sim -run TestEveryIndex -timeout 1h -sim.indexes $$(($(HISTORIES) / 10))
 	$(GO) run ./cmd/kvnode torture --seeds $(HISTORIES)
 	$(GO) run ./cmd/kvnode torture --storage disk --seeds $$((($(HISTORIES) + 3) / 4))
 

@@ -88,7 +88,7 @@ func TestTextWithOtherLineEndsMergesAlike(t *testing.T) {
 	})
 }
 
-// No line is unique here, so patience diff alone would find nothing between the two changes.
+// No line is unique here, so matching unique lines alone would find nothing between the two changes.
 func TestTextOfRepeatedLinesIsMerged(t *testing.T) {
 	part := strings.Repeat("a\nb\nb\nc\n", 5000)
 	v := merge(t, load(t, examples.TextMerge()), conflict(part+part, "x\n"+part+part+"y\n", part+"z\n"+part))
