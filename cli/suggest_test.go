@@ -12,7 +12,7 @@ import (
 func TestUnknownFlagGetsAHintThatFits(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]string{
-		"get t k --sibling":         "--sibling: did you mean --siblings? See 'kvnode get --help'",
+		"get t k --siblngs":         "--siblngs: did you mean --siblings? See 'kvnode get --help'",
 		"get t k --bogus":           "--bogus: see 'kvnode get --help'",
 		"get t k --bogus=secret":    "--bogus: see 'kvnode get --help'",
 		"table ls -x":               "-x: see 'kvnode table ls --help'",

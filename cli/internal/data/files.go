@@ -22,7 +22,7 @@ import (
 func contentTypeFlag() cli.Flag {
 	return &cli.StringFlag{
 		Name:  "content-type",
-		Usage: "content tables only: store this media `TYPE`, such as image/png, or 'auto' for the type that the extension of KEY suggests",
+		Usage: "content tables only: store this `MEDIATYPE`, such as image/png, or 'auto' for the type that the extension of KEY suggests",
 	}
 }
 

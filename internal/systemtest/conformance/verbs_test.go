@@ -98,6 +98,7 @@ func (v verb) synopsis() string {
 // store is the methods that *kvnode.Node and *rest.Client have with the same signature.
 type store interface {
 	kv.FunctionCaller
+	kv.HandlerConfigurer
 	kv.Indexer
 	kv.MergeActivator
 	kv.Remover
@@ -443,6 +444,7 @@ func conflictVerbs() []verb {
 }
 
 func handlerVerbs() []verb {
+	rules := `{"/n":"sum"}`
 	activate := func(f *fixture) error { return errOf(f.node.Activate(f.ctx, f.table, "first")) }
 	isActive := func(f *fixture) bool { return f.info().Active != nil && f.info().Active.Plugin == "first" }
 	shadow := func(f *fixture) error { return errOf(f.node.ActivateShadow(f.ctx, f.table, "second")) }
@@ -454,6 +456,12 @@ func handlerVerbs() []verb {
 		name: "merge three-way", method: "ActivateAs", command: "plugin activate $TABLE first --merge three-way", isOption: true,
 		shared: func(f *fixture, s store) (any, error) { return s.ActivateAs(f.ctx, f.table, "first", kv.MergeThreeWay) },
 		check:  func(f *fixture) bool { return isActive(f) && f.info().Active.Merge == kv.MergeThreeWay },
+	}, {
+		name: "configure a handler", method: "ActivateWith", command: "plugin activate $TABLE json-merge --handler-config " + rules, isOption: true,
+		shared: func(f *fixture, s store) (any, error) {
+			return s.ActivateWith(f.ctx, f.table, "json-merge", kv.Activation{Config: &rules})
+		},
+		check: func(f *fixture) bool { return f.info().Active.Config == rules },
 	}, {
 		name: "roll a handler back", method: "Rollback", command: "plugin rollback $TABLE", check: isActive,
 		prepare: func(f *fixture) error {
