@@ -141,7 +141,7 @@ fuzz-handlers: ## Fuzz json-merge and text-merge under the sanitizers, with RUNS
 
 .PHONY: merges
 merges: ## Merge the real files in the folder CASES with json-merge, text-merge and git, and measure the fuel of the worst inputs.
-	KVNODE_FULL_TESTS=1 $(GO) test -count=1 -v -run 'RealMerges|WorstInputs' ./internal/documenttest -cases "$(abspath $(or $(CASES),$(error set CASES to a folder; see docs/TESTING.md)))"
+	KVNODE_FULL_TESTS=1 $(GO) test -count=1 -v -run 'RealMerges|FuelPerByte' ./internal/documenttest -cases "$(abspath $(or $(CASES),$(error set CASES to a folder; see docs/TESTING.md)))"
 
 .PHONY: corpus
 corpus: ## Load 10,000 damaged copies of small modules, and 100 of large ones; none may do harm (half a minute of one processor).

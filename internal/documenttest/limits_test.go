@@ -39,6 +39,9 @@ func shapes() map[string]shape {
 		"summed digits": array(`{"/*":"sum"}`, digit),
 		"a set":         array(`{"":"set"}`, func(_ int, r *rand.Rand) string { return strconv.Itoa(r.IntN(1 << 20)) }),
 		"tiny arrays":   array("", func(i int, r *rand.Rand) string { return "[" + digit(i, r) + "]" }),
+		"mixed arrays": array("", func(i int, r *rand.Rand) string {
+			return []string{"0", "[]", "[" + digit(i, r) + "]", "[0,1]"}[r.IntN(4)]
+		}),
 		"tiny objects":  array("", func(_ int, r *rand.Rand) string { return `{"":` + strconv.Itoa(r.IntN(1<<20)) + "}" }),
 		"deep arrays":   array("", func(_ int, r *rand.Rand) string { return nested("[", strconv.Itoa(r.IntN(1<<20)), "]", 99) }),
 		"deep pairs":    array("", func(_ int, r *rand.Rand) string { return nested("[0,", strconv.Itoa(r.IntN(1<<20)), "]", 99) }),
@@ -105,7 +108,7 @@ func forShapes(t *testing.T, test func(name string, s shape, m *plugins.Module))
 	}
 }
 
-func TestTheWorstInputsNeedAtMost500UnitsOfFuelPerByte(t *testing.T) {
+func TestCostlyInputsNeedAtMost500UnitsOfFuelPerByte(t *testing.T) {
 	forShapes(t, func(name string, s shape, m *plugins.Module) {
 		var most float64
 		for edit := range testsize.Pick(1, numEdits) {
@@ -121,6 +124,15 @@ func TestTheWorstInputsNeedAtMost500UnitsOfFuelPerByte(t *testing.T) {
 			t.Errorf("%s needs too much fuel", name)
 		}
 	})
+}
+
+// Each element is a merge of its own here, with two diffs for a dozen bytes.
+func TestArraysOfTinyArraysNeedAtMost600UnitsOfFuelPerByte(t *testing.T) {
+	array := func(element string) string { return "[" + strings.Repeat(element+",", 20_000) + element + "]" }
+	in := conflict(array("[0,1]"), array("[1,0]"), array("[2]"))
+	perByte := int(merge(t, load(t, examples.JSONMerge()), in).Fuel) / inputBytes(in)
+	t.Log(perByte, "units of fuel per byte")
+	require.Less(t, perByte, 600)
 }
 
 func TestManyVersionsAreMergedOrRefusedButNeverTrap(t *testing.T) {

@@ -88,6 +88,13 @@ func TestTextWithOtherLineEndsMergesAlike(t *testing.T) {
 	})
 }
 
+func TestTextsInDifferentEncodingsAreNotMixed(t *testing.T) {
+	const utf16 = "\xff\xfea\x00\n\x00"
+	v := merge(t, load(t, examples.TextMerge()), conflict("a\n", "a\nb\n", utf16))
+	require.Equal(t, utf16, string(v.Value))
+	require.Equal(t, []string{"1"}, v.Overlaps)
+}
+
 // No line is unique here, so matching unique lines alone would find nothing between the two changes.
 func TestTextOfRepeatedLinesIsMerged(t *testing.T) {
 	part := strings.Repeat("a\nb\nb\nc\n", 5000)

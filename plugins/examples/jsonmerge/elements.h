@@ -13,6 +13,7 @@ struct children {
 	uint32_t *nodes[3], *keys[3];
 	struct sequence sequence[3]; // of the keys
 	struct steps steps;
+	uint32_t none; // where an empty list points
 	bool is_set;
 };
 
@@ -22,8 +23,9 @@ static struct children *list_children(const uint32_t containers[3], enum kind ki
 	for (enum side side = OLDER; c && side <= BASE; side++) {
 		uint32_t parent = has_kind(containers[side], kind) ? containers[side] : 0, count = 0;
 		uint32_t len = bytes_of(node(parent)->class).len / (kind == OBJECT ? 8 : 4);
-		c->nodes[side] = temporary(4ull * len), c->keys[side] = temporary(4ull * len);
-		if (call.error) return 0;
+		if (len > 0 && !(c->nodes[side] = temporary(8ull * len))) return 0;
+		if (len == 0) c->nodes[side] = &c->none;
+		c->keys[side] = c->nodes[side] + len;
 		for (uint32_t key = parent + 1, value; key < node(parent)->next; key = node(value)->next) {
 			value = key + (kind == OBJECT);
 			if (node(key)->class) c->nodes[side][count] = value, c->keys[side][count++] = node(key)->class;
@@ -110,13 +112,16 @@ static void pair_similar(struct part p) {
 }
 
 // match_elements sets the steps of three arrays. It reports whether they suit the rule.
-static __attribute__((noinline)) bool match_elements(struct children *c, const struct rule *rule) {
+static __attribute__((noinline)) bool match_elements(struct children *c, const struct scope *s) {
+	const struct rule *rule = s->rule;
 	uint32_t kinds = kinds_of(c);
 	bool is_by_rule = rule && (rule->action == SET || (rule->action == BY_ID && key_by_member(c, rule->id)));
 	c->is_set = is_by_rule && rule->action == SET;
 	bool has_keys = is_by_rule || (kinds == 1 << OBJECT && (key_by_member(c, SPAN("id")) || key_by_member(c, SPAN("_id"))));
 	if (!has_keys && kinds == 1 << STRING) has_keys = c->is_set = are_keys_unique(c);
 	struct element_rules rules = {.is_array = true, .are_scalars = kinds < 1 << ARRAY};
+	// Counters that have gone from 1, 2, 3 to 2, 3, 4 must not look like a removal and an insertion.
+	rules.has_fixed_positions = rules.are_scalars && s->has_cells;
 	if (!rules.are_scalars) rules.is_moved = is_moved;
 	if (kinds & 1 << OBJECT) rules.pair = pair_similar;
 	if (!call.error) c->steps = has_keys ? merge_keys(c->sequence) : merge_positions(c->sequence, &rules);

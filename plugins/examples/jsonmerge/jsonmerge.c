@@ -137,8 +137,8 @@ static inline bool wraps_array(uint32_t n) {
 	return n && node(n)->text.len > 2 && node(n)->text.at[0] == '[' && node(n)->text.at[1] == '[' && node(n + 1)->next == node(n)->next;
 }
 
-// merge_changes writes a value that both sides have changed, and at most one has removed. It calls itself for 100 levels on a stack of 16 KiB, so
-// whatever needs arrays on the stack is in functions that are not inlined.
+// merge_changes writes a value that both sides have changed, and at most one has removed. If it has to drop a container, the rule manual applies also
+// from below. It calls itself for 100 levels on a stack of 16 KiB, so whatever needs arrays on the stack is in functions that are not inlined.
 static void merge_changes(struct scope *s, uint32_t older, uint32_t newer, uint32_t base) {
 	bool are_equal = node(older)->class == node(newer)->class;
 	if (are_equal && !s->has_sum) return append(&merger.out, node(newer)->text);
@@ -153,12 +153,14 @@ static void merge_changes(struct scope *s, uint32_t older, uint32_t newer, uint3
 	if (kind < ARRAY || !has_kind(older, kind)) {
 		append(&merger.out, node(newer)->text);
 		is_overlap = !are_equal || action_of(s) == SUM;
+		s->is_manual |= s->has_manual && kind_of(node(older)->class) >= ARRAY;
 	} else {
 		struct children *c = match_children(kind, older, newer, base);
-		if (c && kind == ARRAY && match_elements(c, s->rule)) is_overlap = false;
+		if (c && kind == ARRAY && match_elements(c, s)) is_overlap = false;
 		if (call.error) return;
 		uint32_t flags = merge_children(s, c, kind, node(newer)->next > newer + 1 ? newer : older);
-		// A block that both sides replaced alike is kept once, so a sum in it would miss one side's change.
+		s->is_manual |= s->has_manual && flags & STEP_CHOSEN;
+		// What both sides have inserted or replaced alike is kept once, so a sum in it would miss one side's change.
 		is_overlap = is_overlap || flags & STEP_CHOSEN || (flags & STEP_AGREED && s->has_sum);
 	}
 	if (is_overlap) overlap(s);

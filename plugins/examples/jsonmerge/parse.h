@@ -178,7 +178,7 @@ static uint32_t parse(struct span text) {
 	json.error_at = 0, json.is_too_deep = false;
 	if (!text.at || call.error) return 0;
 	json.end = text.at + text.len;
-	uint32_t root = json.count, mark = text.len >= 3 && is_same((struct span){text.at, 3}, SPAN("\xef\xbb\xbf")) ? 3 : 0;
+	uint32_t root = json.count, mark = begins_with(text, UTF8_MARK) ? UTF8_MARK.len : 0;
 	const uint8_t *p = parse_value(skip_space(text.at + mark), 0);
 	if (p && (p = skip_space(p)) < json.end) p = syntax_error(p);
 	return spend((uint64_t)FUEL_PER_NODE * (json.count - root)) && p ? root : 0;

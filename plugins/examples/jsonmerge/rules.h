@@ -18,8 +18,9 @@ struct scope {
 	const struct rule *rule;    // or null
 	const struct rule **deeper; // the rules whose paths lead through this place
 	uint32_t num_deeper, depth;
-	uint32_t name, index;    // the class of a member's name, or 0 and the index of an element
-	bool is_manual, has_sum; // an overlap here is an error; a sum applies here or below
+	uint32_t name, index;       // the class of a member's name, or 0 and the index of an element
+	bool is_manual, has_manual; // an overlap here is an error; one somewhere below is
+	bool has_sum, has_cells;    // a sum applies here or below; the children are summed or compared
 };
 
 // The scope of each level down to the current place, which share the memory for their lists.
@@ -36,10 +37,13 @@ static inline bool is_more_specific(const struct rule *rule, const struct rule *
 }
 
 static inline void add_to_scope(struct scope *s, const struct rule *rule) {
-	if (rule->depth > s->depth)
-		s->deeper[s->num_deeper++] = rule, s->has_sum = s->has_sum || rule->action == SUM;
-	else if (!s->rule || is_more_specific(rule, s->rule))
-		s->rule = rule;
+	if (rule->depth == s->depth) {
+		if (!s->rule || is_more_specific(rule, s->rule)) s->rule = rule;
+		return;
+	}
+	s->deeper[s->num_deeper++] = rule;
+	s->has_sum |= rule->action == SUM, s->has_manual |= rule->action == MANUAL;
+	s->has_cells |= rule->depth == s->depth + 1 && rule->action >= SUM && rule->action <= MINIMUM;
 }
 
 static inline enum action action_of(const struct scope *s) { return s->rule ? s->rule->action : BY_DEFAULT; }
@@ -63,7 +67,7 @@ static __attribute__((noinline)) void apply_rules(const struct scope *parent, st
 		const struct rule *rule = parent->deeper[i];
 		struct span expected = rule->tokens[parent->depth];
 		if (!token.at && !is_wildcard(expected)) token = token_of(s);
-		if (is_wildcard(expected) || is_same(expected, token)) add_to_scope(s, rule), call.fuel -= 100 + 40 * s->depth;
+		if (is_wildcard(expected) || is_same(expected, token)) add_to_scope(s, rule), call.fuel -= 160 + 40 * s->depth;
 		call.fuel -= 120 + 20 * min(expected.len, token.len);
 	}
 	finish_scope(s);
@@ -101,7 +105,7 @@ static inline bool read_action(struct rule *rule, struct span name) {
 	const struct span names[] = {SPAN("sum"), SPAN("max"), SPAN("min"), SPAN("set"), SPAN("text"), SPAN("newest"), SPAN("manual")};
 	for (rule->action = SUM; rule->action < BY_ID; rule->action++)
 		if (is_same(name, names[rule->action - SUM])) return true;
-	uint8_t *id = name.len > 3 && is_same((struct span){name.at, 3}, SPAN("id:")) ? allocate(name.len) : 0;
+	uint8_t *id = name.len > 3 && begins_with(name, SPAN("id:")) && name.at[3] != ' ' ? allocate(name.len) : 0;
 	if (id) rule->id = (struct span){__builtin_memcpy(id, name.at + 3, name.len - 3), name.len - 3};
 	return id != 0;
 }

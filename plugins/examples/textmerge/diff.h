@@ -92,6 +92,11 @@ static void match_part(uint32_t base, uint32_t base_end, uint32_t side, uint32_t
 	if (base_end - base == 1 && side_end - side == 1) return;
 	struct part p = {base, base_end, side, side_end};
 	differ.steps -= base_end - base + side_end - side;
+	if (side_end - side == 1) {
+		while (base < base_end && differ.base.at[base] != differ.side.at[side]) base++;
+		if (base < base_end) differ.match[base] = side;
+		return;
+	}
 	if (depth == MAX_PATIENCE_DEPTH || !match_unique(p)) return match_by_myers(p);
 	for (uint32_t i = base; i <= base_end; i++) {
 		uint32_t anchor = i < base_end ? differ.match[i] : side_end;
@@ -151,7 +156,7 @@ static bool diff(struct sequence base, struct sequence side, bool are_scalars) {
 	match_part(0, base.len, 0, side.len, 0);
 	spend(FUEL_PER_STEP * (uint64_t)(allowance - differ.steps));
 	if (differ.steps < call.spare_steps) call.spare_steps = differ.steps < 0 ? 0 : (uint32_t)differ.steps;
-	slide_changes();
+	if (min(base.len, side.len) > 1) slide_changes();
 	if (base.len == side.len) prefer_positions(are_scalars);
 	return !call.error;
 }

@@ -9,6 +9,7 @@ struct text {
 	struct span bytes;
 	uint32_t *class, *end; // of each line; end is the offset after its line end
 	uint32_t lines;
+	uint32_t ends; // a bit for each kind of line end that it has
 };
 
 static inline uint32_t count_lines(struct span s) {
@@ -24,11 +25,12 @@ static inline uint32_t count_lines(struct span s) {
 
 static void split_lines(struct text *t, struct span s) {
 	uint32_t lines = count_lines(s);
-	*t = (struct text){s, temporary(4ull * lines), temporary(4ull * lines), lines};
+	*t = (struct text){s, temporary(4ull * lines), temporary(4ull * lines), lines, 0};
 	for (uint32_t i = 0, at = 0; i < lines && !call.error; i++) {
 		uint32_t len = kv_index(s.at + at, s.len - at, '\n');
-		bool has_end = at + len < s.len;
-		t->class[i] = classify(STRING, s.at + at, len - (len > 0 && s.at[at + len - 1] == '\r'), false);
+		bool has_end = at + len<s.len, has_cr = len> 0 && s.at[at + len - 1] == '\r';
+		t->class[i] = classify(STRING, s.at + at, len - has_cr, false);
+		t->ends |= (uint32_t)has_end << has_cr;
 		t->end[i] = at += len + has_end;
 	}
 }
@@ -57,6 +59,13 @@ static inline uint32_t merged_end(const struct text t[3], uint32_t base, uint32_
 	return !of_newer || (of_older && base != NONE && of_newer == end_of(&t[BASE], base)) ? of_older : of_newer;
 }
 
+// converted_end returns the line end to which one side has converted the whole text, or 0.
+static inline uint32_t converted_end(const struct text t[3]) {
+	for (int side = NEWER; side >= OLDER; side--)
+		if ((t[side].ends ^ t[BASE].ends) == 3 && t[side].ends && t[BASE].ends) return t[side].ends == 1 ? LF : CR | LF;
+	return 0;
+}
+
 // merge_lines appends the result to out. It calls on_overlap with the number of the line of the result at which each overlap begins.
 static void merge_lines(const struct span in[3], struct buffer *out, void (*on_overlap)(uint32_t line)) {
 	static const struct element_rules of_lines = {0};
@@ -66,7 +75,8 @@ static void merge_lines(const struct span in[3], struct buffer *out, void (*on_o
 	if (call.error) return;
 	struct steps steps = merge_positions(lines, &of_lines);
 	// Each side can lack one line end, and a conversion lengthens the other's lines.
-	uint8_t *to = reserve(out, (uint64_t)in[OLDER].len + in[NEWER].len + 4);
+	uint32_t converted = converted_end(t);
+	uint8_t *to = reserve(out, (uint64_t)in[OLDER].len + in[NEWER].len + 4 + (converted ? steps.len : 0));
 	if (call.error) return;
 	uint32_t number = 0, end = t[NEWER].lines ? end_of(&t[NEWER], 0) | LF : LF, last_len = 0;
 	bool was_overlap = false;
@@ -79,7 +89,7 @@ static void merge_lines(const struct span in[3], struct buffer *out, void (*on_o
 		number++;
 		if (is_overlap && (!was_overlap || base_index == NONE)) on_overlap(number);
 		was_overlap = is_overlap && base_index != NONE;
-		uint32_t own_end = merged_end(t, base_index, s->index[OLDER], s->index[NEWER]);
+		uint32_t own_end = converted ? converted : merged_end(t, base_index, s->index[OLDER], s->index[NEWER]);
 		end = own_end ? own_end : end | LF, last_len = bytes_of(line).len;
 		if (last_len) __builtin_memcpy(to, bytes_of(line).at, last_len), to += last_len;
 		if (end & CR) *to++ = '\r';

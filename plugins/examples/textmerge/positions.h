@@ -13,7 +13,8 @@ struct step {
 	uint32_t index[3];
 };
 
-// Flags of the first step of a range: changes of one side were dropped; the sides inserted different things here; both made the same replacement.
+// Flags of the first step of a range: changes of one side were dropped; the sides inserted different things here; a change that both made is applied
+// once.
 enum { STEP_CHOSEN = 1 << 29, STEP_BOTH_INSERTED = 1 << 30 };
 #define STEP_AGREED 0x80000000u
 
@@ -26,6 +27,7 @@ struct steps {
 // really another element. All fields are zero for lines.
 struct element_rules {
 	bool is_array, are_scalars;
+	bool has_fixed_positions; // a side of the same length as the base has not shifted any element
 	void (*pair)(struct part change);
 	bool (*is_moved)(uint32_t class);
 };
@@ -52,17 +54,18 @@ static inline void align_change(struct part p) {
 		differ.match[p.base + i] = has_moved || height == 0 ? p.side_end | REMOVED : width == height ? p.side + i : p.side_end | IN_BLOCK;
 }
 
-// align_in_place returns the alignment of a side that has replaced at most one element, which needs no diff. Otherwise it returns null.
+// align_in_place returns the alignment of a side that has replaced elements where they were, if that is clear without a diff. Otherwise it returns
+// null.
 static inline uint32_t *align_in_place(struct sequence base, struct sequence side) {
-	for (uint32_t i = 0, changed = 0; i < base.len; i++)
+	for (uint32_t i = 0, changed = 0; i < base.len && !walk.rules->has_fixed_positions; i++)
 		if ((changed += base.at[i] != side.at[i]) > 1) return 0;
 	uint32_t *alignment = temporary(4ull * (base.len + 1));
-	for (uint32_t i = 0; alignment && i <= base.len; i++) alignment[i] = i < base.len ? i : i | REMOVED;
+	for (uint32_t i = 0; alignment && i <= base.len; i++) alignment[i] = i < base.len ? i : side.len | REMOVED;
 	return alignment;
 }
 
 static uint32_t *align(struct sequence base, struct sequence side) {
-	uint32_t *in_place = base.len == side.len ? align_in_place(base, side) : 0;
+	uint32_t *in_place = base.len == side.len || base.len == 0 ? align_in_place(base, side) : 0;
 	if (in_place) return in_place;
 	if (!diff(base, side, walk.rules->are_scalars)) return 0;
 	if (walk.rules->is_moved) {
@@ -88,10 +91,15 @@ static inline void take(enum side side, struct sequence range) {
 	for (uint32_t i = first; i < first + range.len; i++) add_step(NONE, side == OLDER ? i : NONE, side == NEWER ? i : NONE);
 }
 
-// contains reports whether all elements of part occur in whole, in their order.
+// contains reports whether part is a run of elements of whole. It gives up after a number of steps that is proportional to their length.
 static bool contains(struct sequence whole, struct sequence part) {
-	uint32_t found = 0;
-	for (uint32_t i = 0; i < whole.len && found < part.len; i++) found += whole.at[i] == part.at[found];
+	uint32_t start = 0, found = 0;
+	for (uint32_t steps = 0; found < part.len && start + part.len <= whole.len && steps < 2 * whole.len + 64; steps++) {
+		if (whole.at[start + found] == part.at[found])
+			found++;
+		else
+			start++, found = 0;
+	}
 	return found == part.len;
 }
 
@@ -109,16 +117,34 @@ static bool is_end_of_block(struct sequence inserted, enum side other, uint32_t 
 }
 
 // take_missing adds the newer side's insertions to an array, except those that the older side has inserted too.
-static inline void take_missing(struct sequence older, struct sequence newer) {
+static inline void take_missing(struct sequence older, struct sequence newer, struct step *first) {
 	for (uint32_t i = 0; i < older.len; i++) ++*note_of(older.at[i], OLDER);
 	for (uint32_t i = 0; i < newer.len; i++) {
 		uint32_t *left = note_of(newer.at[i], OLDER);
 		if (*left)
-			--*left;
+			--*left, first->index[BASE] |= STEP_AGREED;
 		else
 			take(NEWER, slice(newer, i, i + 1));
 	}
 	clear_notes(older);
+}
+
+// take_insertions adds what both sides have inserted at one place.
+static void take_insertions(struct sequence older, struct sequence newer) {
+	if (older.len == 0) return take(NEWER, newer);
+	if (newer.len == 0) return take(OLDER, older);
+	bool is_newer_longer = newer.len >= older.len;
+	if (is_newer_longer ? contains(newer, older) : contains(older, newer)) {
+		walk.flags |= STEP_AGREED;
+		return take(is_newer_longer ? NEWER : OLDER, is_newer_longer ? newer : older);
+	}
+	struct step *first = &walk.out.at[walk.out.len];
+	walk.flags |= STEP_BOTH_INSERTED;
+	take(OLDER, older);
+	if (walk.rules->is_array)
+		take_missing(older, newer, first);
+	else
+		take(NEWER, newer);
 }
 
 // merge_insertions adds what the sides have inserted before element i of the base.
@@ -129,16 +155,9 @@ static inline void merge_insertions(uint32_t i) {
 		inserted[side] = slice(walk.in[side], walk.next[side], end);
 		walk.next[side] = end;
 	}
-	if (inserted[OLDER].len + inserted[NEWER].len == 0) return;
-	enum side longer = inserted[NEWER].len >= inserted[OLDER].len;
-	if (inserted[!longer].len == 0 && is_end_of_block(inserted[longer], !longer, i)) return;
-	if (contains(inserted[longer], inserted[!longer])) return take(longer, inserted[longer]);
-	walk.flags |= STEP_BOTH_INSERTED;
-	take(OLDER, inserted[OLDER]);
-	if (walk.rules->is_array)
-		take_missing(inserted[OLDER], inserted[NEWER]);
-	else
-		take(NEWER, inserted[NEWER]);
+	enum side only = inserted[NEWER].len > 0;
+	if (inserted[!only].len == 0 && (inserted[only].len == 0 || is_end_of_block(inserted[only], !only, i))) return;
+	take_insertions(inserted[OLDER], inserted[NEWER]);
 }
 
 // What one side has made of a range of the base.
@@ -181,14 +200,18 @@ static uint32_t merge_blocks(uint32_t from) {
 	while (((older[to - 1] & older[to]) | (newer[to - 1] & newer[to])) & IN_BLOCK) to++;
 	struct outcome o[2] = {outcome_of(OLDER, from, to), outcome_of(NEWER, from, to)};
 	uint32_t width = to - from;
-	enum side longer = o[NEWER].elements.len >= o[OLDER].elements.len, winner = o[NEWER].kept + o[NEWER].removed < width;
-	struct sequence shorter = o[!longer].elements;
+	enum side winner = o[NEWER].kept + o[NEWER].removed < width;
+	struct sequence a = o[OLDER].elements, b = o[NEWER].elements;
 	struct step *first = &walk.out.at[walk.out.len];
-	// If both made the same replacement and one also added to it, nothing has to be dropped.
-	bool is_extension = shorter.len >= width && o[longer].kept == 0;
-	if ((is_extension || shorter.len == o[longer].elements.len) && contains(o[longer].elements, shorter)) {
-		walk.flags |= o[!longer].kept < width ? STEP_AGREED : 0;
-		take(longer, o[longer].elements);
+	uint32_t head = 0, tail = 0; // the elements that the sides have in common at each end
+	while (head < min(a.len, b.len) && a.at[head] == b.at[head]) head++;
+	while (head + tail < min(a.len, b.len) && a.at[a.len - 1 - tail] == b.at[b.len - 1 - tail]) tail++;
+	// If both have made the same replacement, what they have added to it counts as inserted, and nothing has to be dropped.
+	if ((head == a.len && head == b.len) || (head + tail >= width && o[OLDER].kept + o[NEWER].kept == 0)) {
+		walk.flags |= STEP_AGREED;
+		take(NEWER, slice(b, 0, head));
+		take_insertions(slice(a, head, a.len - tail), slice(b, head, b.len - tail));
+		take(NEWER, slice(b, b.len - tail, b.len));
 	} else {
 		walk.flags |= o[!winner].kept < width ? STEP_CHOSEN : 0;
 		take(winner, o[winner].elements);
@@ -198,10 +221,28 @@ static uint32_t merge_blocks(uint32_t from) {
 	return to;
 }
 
+// flag_moves finds the elements that one side has moved, and the other has removed or moved elsewhere. To a diff, both have removed such an element,
+// so it would come back, or be there twice, without an overlap. Only an element that is unique in the base can be recognised.
+static void flag_moves(void) {
+	struct sequence base = walk.in[BASE];
+	// The note of the base is 1 for such an element. The others say which sides have it, and how often the result does.
+	for (uint32_t i = 0; i < base.len; i++) *note_of(base.at[i], BASE) += walk.alignment[OLDER][i] & walk.alignment[NEWER][i] & REMOVED ? 1 : 2;
+	for (enum side side = OLDER; side <= NEWER; side++)
+		for (uint32_t i = 0; i < walk.in[side].len; i++)
+			if (*note_of(walk.in[side].at[i], BASE) == 1) *note_of(walk.in[side].at[i], OLDER) |= 1 << side;
+	for (struct step *s = walk.out.at; s < walk.out.at + walk.out.len; s++) {
+		enum side side = s->index[NEWER] != NONE;
+		uint32_t *note = note_of(walk.in[side].at[s->index[side]], 0);
+		if (note[BASE] == 1 && (note[NEWER]++ > 0 || note[OLDER] != (1 << OLDER | 1 << NEWER))) s->index[BASE] |= STEP_CHOSEN;
+	}
+	clear_notes(base);
+}
+
 static struct steps merge_positions(const struct sequence in[3], const struct element_rules *rules) {
 	walk.in = in, walk.rules = rules, walk.flags = walk.next[OLDER] = walk.next[NEWER] = 0;
 	walk.out = (struct steps){temporary(((uint64_t)in[OLDER].len + in[NEWER].len) * sizeof(struct step)), 0};
 	const uint32_t *older = walk.alignment[OLDER] = align(in[BASE], in[OLDER]), *newer = walk.alignment[NEWER] = align(in[BASE], in[NEWER]);
+	bool has_shared_removal = false;
 	for (uint32_t i = 0; !call.error;) {
 		if (older[i] != walk.next[OLDER] || newer[i] != walk.next[NEWER]) merge_insertions(i);
 		if (i == in[BASE].len) break;
@@ -209,9 +250,11 @@ static struct steps merge_positions(const struct sequence in[3], const struct el
 			i = merge_blocks(i);
 			continue;
 		}
+		has_shared_removal |= (older[i] & newer[i] & REMOVED) != 0;
 		add_step(i, min(older[i], NONE), min(newer[i], NONE));
 		walk.next[OLDER] += older[i] < NONE, walk.next[NEWER] += newer[i] < NONE, i++;
 	}
+	if (has_shared_removal && spend(150ull * (in[BASE].len + walk.out.len))) flag_moves();
 	return walk.out;
 }
 

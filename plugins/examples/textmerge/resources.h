@@ -18,6 +18,7 @@ struct span {
 };
 
 #define SPAN(literal) ((struct span){(const uint8_t *)(literal), sizeof(literal) - 1})
+#define UTF8_MARK SPAN("\xef\xbb\xbf")
 
 static struct {
 	struct kv_frame *frame;
@@ -35,6 +36,10 @@ static inline uint32_t max(uint32_t a, uint32_t b) { return a > b ? a : b; }
 static inline bool is_same(struct span a, struct span b) {
 	if (!a.at || !b.at) return !a.at && !b.at;
 	return a.len == b.len && kv_compare(a.at, a.len, b.at, b.len) == 0;
+}
+
+static inline bool begins_with(struct span text, struct span start) {
+	return text.len >= start.len && is_same((struct span){text.at, start.len}, start);
 }
 
 // fail ends the call with the first error that occurs.

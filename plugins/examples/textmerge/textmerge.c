@@ -10,7 +10,7 @@ static struct buffer line_number;
 // skip removes white space and a token from the start of a configuration, and reports whether the token was there.
 static bool skip(struct span *config, struct span token) {
 	while (config->len > 0 && kv_index((const uint8_t *)" \t\r\n", 4, *config->at) < 4) config->at++, config->len--;
-	if (config->len < token.len || !is_same((struct span){config->at, token.len}, token)) return false;
+	if (!begins_with(*config, token)) return false;
 	config->at += token.len, config->len -= token.len;
 	return true;
 }
@@ -22,7 +22,7 @@ static void read_config(struct kv_frame *f) {
 	bool is_valid = skip(&config, SPAN("{"));
 	if (skip(&config, SPAN("\"\""))) is_valid = is_manual = is_valid && skip(&config, SPAN(":")) && skip(&config, SPAN("\"manual\""));
 	if (!is_valid || !skip(&config, SPAN("}")) || !skip(&config, SPAN("")) || config.len > 0)
-		fail("the only rule of text-merge is {\"\":\"manual\"}, which leaves overlaps to a person");
+		fail("the only rule of text-merge is {\"\":\"manual\"}, which leaves overlaps to a person: write exactly that JSON");
 }
 
 static int32_t check_config(struct kv_frame *f) {
@@ -44,16 +44,42 @@ static void overlap_at(uint32_t line) {
 		report_overlap(contents(&line_number));
 }
 
+static bool is_utf16(struct span text) { return begins_with(text, SPAN("\xff\xfe")) || begins_with(text, SPAN("\xfe\xff")); }
+
+static struct span without_last_end(struct span text) {
+	text.len -= text.len > 0 && text.at[text.len - 1] == '\n';
+	text.len -= text.len > 0 && text.at[text.len - 1] == '\r';
+	return text;
+}
+
+// merge_texts merges a byte order mark separately, since it is not a part of the first line.
+static struct span merge_texts(const struct span in[3]) {
+	struct span lines[3];
+	bool has_mark[3];
+	for (enum side side = OLDER; side <= BASE; side++) {
+		has_mark[side] = begins_with(in[side], UTF8_MARK);
+		lines[side] = has_mark[side] ? (struct span){in[side].at + UTF8_MARK.len, in[side].len - UTF8_MARK.len} : in[side];
+	}
+	struct buffer out = {0};
+	if (has_mark[has_mark[NEWER] != has_mark[BASE] ? NEWER : OLDER]) append(&out, UTF8_MARK);
+	merge_lines(lines, &out, overlap_at);
+	return contents(&out);
+}
+
 static struct span merge_pair(const struct span in[3], uint32_t first) {
 	(void)first;
 	if (is_same(in[OLDER], in[NEWER])) return in[NEWER];
 	if (!is_base_known()) return fail(UNKNOWN_BASE), in[NEWER];
 	if (is_same(in[OLDER], in[BASE])) return in[NEWER];
 	if (is_same(in[NEWER], in[BASE])) return in[OLDER];
-	if (!in[OLDER].at || !in[NEWER].at) return overlap_at(1), in[in[NEWER].at ? NEWER : OLDER];
-	struct buffer out = {0};
-	merge_lines(in, &out, overlap_at);
-	return contents(&out);
+	if (!in[OLDER].at || !in[NEWER].at) {
+		struct span edited = in[in[NEWER].at ? NEWER : OLDER];
+		if (is_same(without_last_end(edited), without_last_end(in[BASE]))) return (struct span){0};
+		return overlap_at(1), edited;
+	}
+	// A mixture of their lines would be valid in neither encoding.
+	if (is_utf16(in[OLDER]) != is_utf16(in[NEWER])) return overlap_at(1), in[NEWER];
+	return merge_texts(in);
 }
 
 int32_t kv_handle(struct kv_frame *f) {
