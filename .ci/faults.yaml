@@ -63,10 +63,10 @@
   new: del request
 
 - step: split
-  about: The handler for carts counts the base twice.
+  about: The handler for carts ignores the oldest version.
   file: plugins/examples/cart/main.go
-  old: total.add(*c.Base, 1-int64(len(c.Versions)))
-  new: total.add(*c.Base, 0)
+  old: total.add(v, 1)
+  new: total.add(v, int64(min(i, 1)))
 
 - step: slow
   about: The bus refuses large payloads.
@@ -81,16 +81,16 @@
   new: tlsError("handshake failed")
 
 - step: full
-  about: A full disk is not reported as one.
+  about: Free space is measured in the wrong unit, so a disk stays full.
   file: disk/space.go
-  old: "case free >= r.reserve:"
-  new: "case free >= r.reserve || r.reserve > 0:"
+  old: r.avail = usage.AvailBytes
+  new: r.avail = usage.AvailBytes / 512
 
 - step: space
-  about: No reserve is kept on the disk.
+  about: Free space is measured in the wrong unit, so a disk stays full.
   file: disk/space.go
-  old: "case free >= r.reserve:"
-  new: "case free >= r.reserve || r.reserve > 0:"
+  old: r.avail = usage.AvailBytes
+  new: r.avail = usage.AvailBytes / 512
 
 - step: raft-log
   about: The Raft log is never truncated.
