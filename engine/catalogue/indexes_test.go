@@ -29,8 +29,11 @@ func TestLatestIndexRecordOfTheHighestEpochWinsInAnyOrder(t *testing.T) {
 	t.Parallel()
 	c := record.NewCodec()
 	ascending := []catalogue.Index{
-		{Epoch: 1, Stamp: 9, Live: true}, {Epoch: 2, Stamp: 1, Live: true}, {Epoch: 2, Stamp: 2},
-		{Epoch: 2, Stamp: 2, Live: true}, {Epoch: 2, Stamp: 2, Live: true, Each: true},
+		{Epoch: 1, Stamp: 9, Live: true},
+		{Epoch: 2, Stamp: 1, Live: true},
+		{Epoch: 2, Stamp: 2},
+		{Epoch: 2, Stamp: 2, Live: true},
+		{Epoch: 2, Stamp: 2, Live: true, Each: true},
 	}
 	for i, later := range ascending {
 		for _, earlier := range ascending[:i] {
