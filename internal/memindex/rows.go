@@ -18,6 +18,7 @@
 package memindex
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"iter"
@@ -45,9 +46,10 @@ type Definition struct {
 func Define(x kv.Index) Definition { return Definition{Index: x, path: jsonindex.PathOf(x.Field)} }
 
 // terms returns the sorted terms of a value. A replicated or merged value cannot be refused, so of an
-// array that exceeds the limit it returns the first elements.
+// array that exceeds the limit it returns the first elements. Like json-merge, it skips a byte order
+// mark. Strong tables cannot, because their stored rows depend on the parser.
 func (d Definition) terms(value []byte) (_ []jsonindex.Term, isTruncated bool) {
-	return d.path.Terms(value, d.Each, kv.MaxIndexRows)
+	return d.path.Terms(bytes.TrimPrefix(value, []byte("\ufeff")), d.Each, kv.MaxIndexRows)
 }
 
 // KeyRows holds the names of all rows of one key, one after the other. It is empty if there are none.

@@ -15,6 +15,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/content/ref"
 	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
@@ -172,10 +173,14 @@ func fillEntry(w *shell.TableWriter, e kv.Entry) {
 	}
 }
 
-// shownValue formats a value of an entry as a table cell.
+// shownValue formats a value of an entry as a table cell. A file that would be a long line of escapes is
+// shown like its version, as a size and a hash.
 func shownValue(e kv.Entry, value []byte) string {
 	if e.Deleted {
 		return "(deleted)"
+	}
+	if e.Content != nil && len(value) > ref.MaxInlineBytes && !shell.IsPlain(string(value)) {
+		value = nil
 	}
 	return shell.ValueCell(value, e.Content)
 }

@@ -1,6 +1,7 @@
 package data
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -97,10 +98,22 @@ func (sh *commands) scanRecords(ctx context.Context, client *rest.Client, table 
 	if x.hasRepeatedKeys {
 		sh.Notef("a key of a bag has a record for each value: import them with --repeated-keys")
 	}
+	if x.rows > 1 && mayRepeatKeys(ctx, client, table, q.Index) {
+		sh.Notef("the index has --each, so a record comes once for each of its elements: to get it once, add --equal or omit --index")
+	}
 	if next != "" {
 		sh.Notef("there are more entries: continue with --after %s", next)
 	}
 	return nil
+}
+
+// mayRepeatKeys reports whether a query reads several elements of an index of arrays.
+func mayRepeatKeys(ctx context.Context, client *rest.Client, table string, q kv.IndexQuery) bool {
+	if q.Field == "" || q.Equal != nil {
+		return false
+	}
+	info, _ := client.Table(ctx, table) // only for a note
+	return slices.ContainsFunc(info.Indexes, func(x kv.IndexInfo) bool { return x.Field == q.Field && x.Each })
 }
 
 func (x *recordExport) add(e kv.Entry, emit func(document) error) error {
@@ -126,7 +139,7 @@ func (x *recordExport) add(e kv.Entry, emit func(document) error) error {
 
 // recordOf returns a value with the key among its members.
 func (x *recordExport) recordOf(e kv.Entry, value []byte) (document, error) {
-	compact, err := compactJSON(value)
+	compact, err := compactJSON(bytes.TrimPrefix(value, []byte("\ufeff")))
 	switch {
 	case valueio.IsOmitted(value, e.Content):
 		return document{}, errors.New("a list has only the hash of a large value of a content table: copy the table with 'kvnode backup'")

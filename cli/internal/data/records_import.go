@@ -43,30 +43,41 @@ func (l *layout) recordEntry(d document, field func(role) (string, error)) (impo
 // jsonRecords yields an entry for each object of a file.
 func (l *layout) jsonRecords(file io.Reader) iter.Seq2[importEntry, error] {
 	return func(yield func(importEntry, error) bool) {
-		isEmpty, seen := true, map[role]bool{}
+		isEmpty, seen, skipped := true, map[role]bool{}, map[string]bool{}
 		for v, err := range input.Values(file, "", maxEntryBytes) {
 			var item importEntry
 			if err == nil {
-				item, err = l.parseRecord(v, seen)
+				item, err = l.parseRecord(v, seen, skipped)
 			}
 			if isEmpty = false; !yield(item, err) || err != nil {
 				return
 			}
 		}
-		if err := l.checkChosenFields(seen); err != nil && !isEmpty {
+		if err := cmp.Or(l.checkChosenFields(seen), l.checkSkippedFields(skipped)); err != nil && !isEmpty {
 			yield(importEntry{}, err)
 		}
 	}
 }
 
-// parseRecord is parseEntry for a record.
-func (l *layout) parseRecord(v input.Value, seen map[role]bool) (item importEntry, err error) {
+// checkSkippedFields reports a --skip-column that has matched nothing. If it is misspelled, the records have
+// been stored with what the user meant to leave out.
+func (l *layout) checkSkippedFields(skipped map[string]bool) error {
+	for _, name := range l.records.skipped {
+		if !skipped[foldName(name)] {
+			return fmt.Errorf("no record has the field %s named by --skip-column: if it is misspelled, correct it and import the file again", shell.Quoted(name))
+		}
+	}
+	return nil
+}
+
+// parseRecord is parseEntry for a record. It adds the folded names of the fields that it leaves out to skipped.
+func (l *layout) parseRecord(v input.Value, seen map[role]bool, skipped map[string]bool) (item importEntry, err error) {
 	if len(l.records.types) > 0 || l.records.decimalMark != "" {
 		return item, errors.New("the file is JSON, whose values keep their types: omit --column-type and --decimal-mark")
 	}
 	whole, err := parseObject(v.Raw)
 	if err == nil {
-		item, err = l.recordEntry(l.withoutSkipped(whole), func(r role) (string, error) { return l.memberFor(whole, r, seen) })
+		item, err = l.recordEntry(l.withoutSkipped(whole, skipped), func(r role) (string, error) { return l.memberFor(whole, r, seen) })
 	}
 	if err != nil {
 		return item, &input.Error{Line: v.Line, Err: err}
@@ -75,12 +86,14 @@ func (l *layout) parseRecord(v input.Value, seen map[role]bool) (item importEntr
 	return item, nil
 }
 
-func (l *layout) withoutSkipped(whole document) (kept document) {
+func (l *layout) withoutSkipped(whole document, skipped map[string]bool) (kept document) {
 	if len(l.records.skipped) == 0 {
 		return whole
 	}
 	for i, name := range whole.names {
-		if !l.isSkipped(name) {
+		if l.isSkipped(name) {
+			skipped[foldName(name)] = true
+		} else {
 			kept.add(name, whole.values[i])
 		}
 	}

@@ -135,7 +135,11 @@ func (sh *commands) showChange(c *cli.Context, change kv.Change) error {
 		line = "put " + shell.KeyWord(change.Entry.Key) + " " + shell.DisplayText(change.Entry.Value, func(s string) bool { return shell.IsUnambiguous(s) && !strings.HasSuffix(s, siblingsEnd) })
 	}
 	if len(change.Entry.Siblings) > 1 {
-		line += fmt.Sprintf(" (%s, %d%s", shell.Cell(change.Entry.State), len(change.Entry.Siblings), siblingsEnd)
+		state := shell.Cell(change.Entry.State)
+		if n := change.Entry.NumOverlaps; n > 0 {
+			state += " with " + shell.Plural(n, "overlap")
+		}
+		line += fmt.Sprintf(" (%s, %d%s", state, len(change.Entry.Siblings), siblingsEnd)
 	}
 	if p := change.Previous; p != nil && len(p.Values) > 0 {
 		line += valueLines("previous", p.Values)

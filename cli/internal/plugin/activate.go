@@ -83,11 +83,13 @@ func (sh *commands) pluginActivate(c *cli.Context) error {
 	}
 	a := kv.Activation{Merge: kv.MergeMode(c.String("merge")), Config: config, Shadow: c.Bool("shadow")}
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		before, _ := client.Table(ctx, args[0]) // only for a note
 		record, err := client.ActivateWith(ctx, args[0], args[1], a)
 		if err != nil {
 			return fmt.Errorf("activate %s for %s: %w", shell.Quoted(args[1]), shell.Quoted(args[0]), err)
 		}
 		if !a.Shadow {
+			sh.NoteMergedAgain(before, &record)
 			sh.WarnIfOnlyFunctions(ctx, client, args[0], &record)
 			sh.noteHiddenDeletesOf(ctx, client, args[0], record)
 		}

@@ -42,6 +42,20 @@ func (w *TableWriter) HandlerConfigRow(name string, h kv.Handler) {
 	w.OptionalRow(name, config)
 }
 
+// NoteMergedAgain tells a user who has just changed a table's handler, its merge mode or its configuration
+// that this also applies to existing conflicts. before is the table as it was.
+func (sh *Shell) NoteMergedAgain(before kv.TableInfo, now *kv.Handler) {
+	was := before.Active
+	if was == nil || now == nil || before.Conflicts == 0 || was.SHA256 == now.SHA256 && was.Merge == now.Merge && was.Config == now.Config {
+		return
+	}
+	sh.Notef("kvnode: note: this also applies to %s with siblings, so readers may now see other values there", Plural(before.Conflicts, "key"))
+	if was.Config != "" && now.Config != "" && was.Config != now.Config {
+		sh.Notef("  the new configuration replaces all of the previous one")
+	}
+	sh.Notef("  next: to go back, before those keys are written again: kvnode plugin rollback %s", before.Name)
+}
+
 // NoteDroppedConfig tells a user who has just activated a plugin if the configuration of the previous one
 // no longer applies.
 func (sh *Shell) NoteDroppedConfig(ctx context.Context, client *rest.Client, table string) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -77,8 +78,22 @@ func (sh *commands) noteEmptyIndexes(ctx context.Context, c *cli.Context, client
 	for _, x := range info.Indexes {
 		if x.Ready && x.Rows == 0 && (job.Kind == kv.TransformJob || x.Field == job.Field) {
 			sh.Notef("index %s is empty: no value is a JSON object with a string, number, boolean or null in that field; "+
-				"if the field has another name, drop this index and add one on that name; an array needs --each", shell.Quoted(x.Field))
+				"if the field has another name, drop this index and add one on that name; %s", shell.Quoted(x.Field), arrayHint(x.Index))
 		}
+	}
+}
+
+// arrayHint says how an array may be the reason why an index is empty.
+func arrayHint(x kv.Index) string {
+	switch isNested := strings.Contains(x.Field, "."); {
+	case isNested && x.Each:
+		return "a field cannot lead into an array: store the values in an array of their own, and index that"
+	case isNested:
+		return "a field cannot lead into an array, and one that ends at an array needs --each"
+	case x.Each:
+		return "--each skips elements that are objects or arrays"
+	default:
+		return "an array needs --each"
 	}
 }
 

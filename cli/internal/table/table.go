@@ -411,6 +411,10 @@ func (sh *commands) tableAlter(c *cli.Context) error {
 		ask = sh.Stream
 	}
 	return ask(c, func(ctx context.Context, client *rest.Client) error {
+		var before kv.TableInfo
+		if options.Handler != "" || options.Merge != "" || options.HandlerConfig != nil {
+			before, _ = client.Table(ctx, args[0]) // only for a note
+		}
 		info, err := client.AlterTable(ctx, args[0], options)
 		if err != nil {
 			return shell.TableError("alter", args[0], err)
@@ -418,6 +422,7 @@ func (sh *commands) tableAlter(c *cli.Context) error {
 		if err := sh.showTable(c, info); err != nil {
 			return err
 		}
+		sh.NoteMergedAgain(before, info.Active)
 		if options.Handler != "" || options.Unresolved != "" {
 			sh.WarnIfOnlyFunctions(ctx, client, info.Name, info.Active)
 		}
