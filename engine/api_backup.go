@@ -63,19 +63,9 @@ func (e *Engine) BackupWith(ctx context.Context, w io.Writer, section BackupSect
 	if err != nil {
 		return err
 	}
-	cfg, used := e.core.cfg, e.core.usedBy(tables)
+	used := e.core.usedBy(tables)
 	isWanted := func(p catalogue.Plugin) bool { return len(o.Tables) == 0 || slices.ContainsFunc(used, isOf(p)) }
-	hasAdditions := slices.ContainsFunc(used, func(h archive.Handler) bool { return h.Merge != "" || h.Config != "" }) ||
-		slices.ContainsFunc(e.core.store.plugins(), func(p catalogue.Plugin) bool { return isWanted(p) && hasPerByte(p.Limits) })
-	to, err := archive.NewWriter(w, archive.Head{
-		Made: cfg.Now().UnixMilli(), Release: cfg.Release, Cluster: cfg.Cluster, Node: cfg.Name,
-		HasWatchPrevious: section.HasWatchPrevious, HasIndexesOrBags: section.HasIndexesOrBags, HasShards: section.HasShards,
-		HasRedisTables:     section.HasRedisTables || slices.ContainsFunc(tables, (*table).isRedis),
-		HasMergeModes:      hasAdditions,
-		HasOptionalIndexes: section.HasEachIndexes || slices.ContainsFunc(tables, (*table).hasIndexes),
-		HasOwnedTables:     slices.ContainsFunc(tables, (*table).isOwned),
-		HasContentTables:   len(e.core.store.tablesWhere(func(t *table) bool { return t.isContent() && slices.Contains(section.Tables, t.name) })) > 0,
-	})
+	to, err := archive.NewWriter(w, e.core.backupHead(section, tables, used, isWanted))
 	if err != nil {
 		return err
 	}
@@ -93,6 +83,21 @@ func (e *Engine) BackupWith(ctx context.Context, w io.Writer, section BackupSect
 		}
 	}
 	return to.Close()
+}
+
+// backupHead returns the head of a backup of these tables, handlers and plugins, which determines its format.
+func (c *Core) backupHead(section BackupSection, tables []*table, used []archive.Handler, isWanted func(catalogue.Plugin) bool) archive.Head {
+	hasAdditions := slices.ContainsFunc(used, func(h archive.Handler) bool { return h.Merge != "" || h.Config != "" }) ||
+		slices.ContainsFunc(c.store.plugins(), func(p catalogue.Plugin) bool { return isWanted(p) && hasPerByte(p.Limits) })
+	return archive.Head{
+		Made: c.cfg.Now().UnixMilli(), Release: c.cfg.Release, Cluster: c.cfg.Cluster, Node: c.cfg.Name,
+		HasWatchPrevious: section.HasWatchPrevious, HasIndexesOrBags: section.HasIndexesOrBags, HasShards: section.HasShards,
+		HasRedisTables:     section.HasRedisTables || slices.ContainsFunc(tables, (*table).isRedis),
+		HasMergeModes:      hasAdditions,
+		HasOptionalIndexes: section.HasEachIndexes || slices.ContainsFunc(tables, (*table).hasIndexes),
+		HasOwnedTables:     slices.ContainsFunc(tables, (*table).isOwned),
+		HasContentTables:   len(c.store.tablesWhere(func(t *table) bool { return t.isContent() && slices.Contains(section.Tables, t.name) })) > 0,
+	}
 }
 
 // chosen returns the named tables, or all tables if names is empty, sorted by name and without the

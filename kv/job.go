@@ -149,12 +149,7 @@ func AwaitJob(ctx context.Context, s TableDescriber, job Job, progress func(Job)
 		if err != nil {
 			return job, err
 		}
-		i := slices.IndexFunc(info.Jobs, func(j Job) bool {
-			if info.Options.Consistency != Strong && job.Kind == IndexJob { // two nodes may have added the index at once
-				return j.Field == job.Field
-			}
-			return j.ID == job.ID
-		})
+		i := findJob(info, job)
 		if i < 0 {
 			return job, fmt.Errorf("%w (table %s no longer lists job %d: see 'kvnode table info')", ErrOutcomeUnknown, job.Table, job.ID)
 		}
@@ -162,4 +157,12 @@ func AwaitJob(ctx context.Context, s TableDescriber, job Job, progress func(Job)
 		job = info.Jobs[i]
 	}
 	return job, job.Err()
+}
+
+// findJob returns the index of a job in its table's list, or -1.
+func findJob(info TableInfo, job Job) int {
+	if info.Options.Consistency != Strong && job.Kind == IndexJob { // two nodes may have added the index at once
+		return slices.IndexFunc(info.Jobs, func(j Job) bool { return j.Field == job.Field })
+	}
+	return slices.IndexFunc(info.Jobs, func(j Job) bool { return j.ID == job.ID })
 }

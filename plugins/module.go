@@ -75,7 +75,7 @@ func (m *Module) Resolve(ctx context.Context, in Input) (Verdict, error) {
 		return Verdict{Kind: Failed, Message: reason}, nil
 	}
 	if len(in.Config) > 0 && m.configErr != nil {
-		return Verdict{Kind: Failed, Message: m.configErr.Error()}, nil
+		return Verdict{Kind: Failed, Message: m.configErr.Error()}, nil //nolint:nilerr // it is a verdict, the same on every node
 	}
 	var v Verdict
 	err := m.resolve(ctx, &frame, size, &v)

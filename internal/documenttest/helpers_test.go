@@ -13,7 +13,7 @@ import (
 )
 
 // cacheDir holds compiled modules for all tests of this process.
-var cacheDir string
+var cacheDir string //nolint:gochecknoglobals // TestMain sets it
 
 func TestMain(m *testing.M) {
 	testsize.ExitUnderRace()

@@ -5,6 +5,7 @@ package documenttest_test
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -24,6 +25,7 @@ import (
 	"github.com/kvnode/kvnode/plugins/examples"
 )
 
+//nolint:gochecknoglobals // a flag
 var casesDir = flag.String("cases", "", "a folder of *.jsonl or *.jsonl.xz files with real merges; docs/TESTING.md describes them")
 
 // A realMerge is a file that both parents of a merge commit have changed. Newer is "ours" or "theirs".
@@ -65,14 +67,15 @@ func TestRealMerges(t *testing.T) {
 		ours[c.Kind].bytes += uint64(inputBytes(in))
 		git[c.Kind].add(c, mergeWithGit(t, c))
 	}
-	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "files\tprogram\tcases\trefused\tdropped a change\tequal to the commit\tand without an overlap\tfuel per byte")
+	rows := []string{"files\tprogram\tcases\trefused\tdropped a change\tequal to the commit\tand without an overlap\tfuel per byte"}
 	for _, kind := range []string{"json", "text"} {
-		fmt.Fprintf(w, "%s\t%s-merge\t%s\t%d\n", kind, kind, ours[kind], ours[kind].fuel/max(ours[kind].bytes, 1))
-		fmt.Fprintf(w, "%s\tgit merge-file\t%s\t\n", kind, git[kind])
+		rows = append(rows, fmt.Sprintf("%s\t%s-merge\t%s\t%d", kind, kind, ours[kind], ours[kind].fuel/max(ours[kind].bytes, 1)),
+			fmt.Sprintf("%s\tgit merge-file\t%s\t", kind, git[kind]))
 	}
-	require.NoError(t, w.Flush())
-	fmt.Println("two versions of 1 MiB of records, median processor time:", medianTime(t, modules["json"]))
+	w := tabwriter.NewWriter(t.Output(), 0, 0, 2, ' ', 0)
+	_, err := fmt.Fprintln(w, strings.Join(rows, "\n"))
+	require.NoError(t, errors.Join(err, w.Flush()))
+	t.Log("two versions of 1 MiB of records, median processor time:", medianTime(t, modules["json"]))
 }
 
 func (s *score) String() string {
