@@ -15,7 +15,7 @@ var (
 )
 
 func withIndexes(seed uint64) Options {
-	return Options{Seed: seed, Indexes: true, Edits: seed%4 == 0, Discs: seed%3 == 0}
+	return Options{Seed: seed, Indexes: true, Edits: seed%4 == 0, Discs: seed%3 != 1}
 }
 
 func TestEveryIndexEqualsAScanOfItsNode(t *testing.T) {
@@ -32,7 +32,7 @@ func TestEveryIndexEqualsAScanOfItsNode(t *testing.T) {
 		require.NoError(t, err, "replay with -run EveryIndex -v -sim.index-seed %d", seed)
 		counts.Add(report.Counts)
 	}
-	for _, what := range []string{countIndexChecked, countIndexSiblings, countIndexDropped, CountDelta} {
+	for _, what := range []string{countIndexChecked, countIndexSiblings, countIndexDropped, CountDelta, CountReopened} {
 		t.Log(counts[what], what)
 		require.Positive(t, counts[what], "the histories do not reach: %s", what)
 	}
