@@ -132,7 +132,7 @@ func onlyValidAndChosenTypesAreStored(t *testing.T, n *kvnode.Node, table string
 func rewritesKeepTheType(t *testing.T, n *kvnode.Node, table string) {
 	t.Helper()
 	ctx, c := t.Context(), clientOf(t, n)
-	grow := func(e kv.Entry) ([]byte, error) { return append(noise(table, 50), e.Value...), nil }
+	grow := kv.UpdateFunc(func(e kv.Entry) ([]byte, error) { return append(noise(table, 50), e.Value...), nil })
 	must(c.Put(ctx, table, []kv.KV{{Key: "k", Value: []byte("v"), ContentType: "a/b"}, {Key: "l", ContentType: "c/d"}}))
 	for name, rewrite := range map[string]func() (kv.Written, error){
 		"update":        func() (kv.Written, error) { return n.Update(ctx, table, "k", grow) },

@@ -163,6 +163,46 @@ func TestIndexFindsWhatOnlyTheMergedDocumentHas(t *testing.T) {
 	}
 }
 
+func TestIndexFollowsAChangeOfOnlyTheHandlerConfiguration(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, local("a"))
+	must(n.CreateTable(ctx, "votes", kv.TableOptions{Handler: "json-merge", HandlerConfig: new(`{"/n":"sum"}`)}))
+	require.NoError(t, errors.Join(buildIndex(ctx, n, "votes", kv.Index{Field: "n"}), n.Set(ctx, "votes", "k", []byte(`{"n":10}`))))
+	read := must(n.Get(ctx, "votes", "k"))
+	for _, edit := range []string{`{"n":13}`, `{"n":11}`} {
+		must(n.Put(ctx, "votes", []kv.KV{{Key: "k", Value: []byte(edit)}}, kv.WithContext(read.Context)))
+	}
+	require.Equal(t, "k", pagedKeys(t, "votes", indexQuery("n", 14), n))
+	must(n.AlterTable(ctx, "votes", kv.TableOptions{HandlerConfig: new(`{"/n":"max"}`)}))
+	require.Equal(t, "k", pagedKeys(t, "votes", indexQuery("n", 13), n))
+	must(n.Rollback(ctx, "votes"))
+	require.Equal(t, "k", pagedKeys(t, "votes", indexQuery("n", 14), n))
+	require.Equal(t, []int{1}, indexRows(ctx, n, "votes"))
+}
+
+func TestIndexOfAnOwnedTableLosesTheRowsOfAnOwnerThatIsGone(t *testing.T) {
+	t.Parallel()
+	l := lab(t, func(*kvnode.Config) {}, "a", "b")
+	a, b, ctx := l.Node("a"), l.Node("b"), testContext(t)
+	awaitConverged(t, a, b)
+	must(a.CreateTable(ctx, "hosts", kv.TableOptions{Owned: "1h"}))
+	require.NoError(t, buildIndex(ctx, a, "hosts", byCity()))
+	awaitConverged(t, a, b)
+	setKey(t, a, "hosts", "a/web", `{"city":"Oslo"}`)
+	setKey(t, b, "hosts", "b/web", `{"city":"Oslo"}`)
+	awaitKeys := func(want string) {
+		retryUntil(t, nil, func() error {
+			if got := pagedKeys(t, "hosts", indexQuery("city", "Oslo"), a); got != want {
+				return fmt.Errorf("found %q, and not %q", got, want)
+			}
+			return nil
+		})
+	}
+	awaitKeys("a/web b/web")
+	closeNode(t, b)
+	awaitKeys("a/web")
+}
+
 func TestReadReplicaAnswersLookupsFromItsOwnCopy(t *testing.T) {
 	t.Parallel()
 	ctx, n := testContext(t), open(t, local("a"))

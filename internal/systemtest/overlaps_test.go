@@ -2,6 +2,7 @@ package systemtest_test
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -108,14 +109,14 @@ func TestVersionsOfRedisClientsNameTheirUsers(t *testing.T) {
 	}
 	l.Heal()
 	require.Eventually(t, func() bool {
-		var users string
+		var users []string
 		for _, c := range must(l.Node("a").Conflicts(ctx, kv.OfKey("k"))) {
 			for _, v := range c.Versions {
 				if v.Author != nil {
-					users += v.Author.User + "@" + v.Author.Node + " "
+					users = append(users, v.Author.User+"@"+v.Author.Node)
 				}
 			}
 		}
-		return strings.Contains(users, "anna@a") && strings.Contains(users, "root@b")
+		return slices.Contains(users, "anna@a") && slices.Contains(users, "root@b")
 	}, testTimeout, 10*time.Millisecond)
 }

@@ -423,17 +423,22 @@ func (sh *commands) tableAlter(c *cli.Context) error {
 			return err
 		}
 		sh.NoteMergedAgain(before, info.Active)
-		if options.Handler != "" || options.Unresolved != "" {
-			sh.WarnIfOnlyFunctions(ctx, client, info.Name, info.Active)
-		}
-		if options.Handler != "" && options.HandlerConfig == nil {
-			sh.NoteDroppedConfig(ctx, client, info.Name)
-		}
-		if options.Handler != "" && rest.LacksHandler(info) {
-			sh.warnMissingHandler(ctx, client, info)
-		}
+		sh.noteAlteredHandler(ctx, client, info, options)
 		return nil
 	})
+}
+
+// noteAlteredHandler warns if the handler that the options have asked for may not work as the user expects.
+func (sh *commands) noteAlteredHandler(ctx context.Context, client *rest.Client, info kv.TableInfo, asked kv.TableOptions) {
+	if asked.Handler != "" || asked.Unresolved != "" {
+		sh.WarnIfOnlyFunctions(ctx, client, info.Name, info.Active)
+	}
+	if asked.Handler != "" && asked.HandlerConfig == nil {
+		sh.NoteDroppedConfig(ctx, client, info.Name)
+	}
+	if asked.Handler != "" && rest.LacksHandler(info) {
+		sh.warnMissingHandler(ctx, client, info)
+	}
 }
 
 func fillStrongTable(w *shell.TableWriter, t kv.TableInfo) {
