@@ -59,7 +59,7 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 			status.Network = problem.Error()
 		}
 	}
-	status.Disc, status.Consistent = n.dir.Problems(), n.strong.Health(ctx)
+	status.Disc, status.Consistent = n.diskProblems(), n.strong.Health(ctx)
 	disk, _ := n.dir.Stats()
 	status.MemoryBytes, status.DiskFreeBytes = memoryBytes(), disk.FreeBytes
 	return status, err

@@ -110,3 +110,20 @@ func (n *Node) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) {
 func ReplayOffline(ctx context.Context, module []byte, l Limits, conflicts []Conflict) (replayed []Replayed, err error) {
 	return handlers.Replay(ctx, module, l, conflicts)
 }
+
+func (n *Node) warnOfEvictions(conflicts uint64) {
+	n.cfg.Logger.Warn("the journal has evicted conflicts with overlaps", "node", n.cfg.Name, "conflicts", conflicts,
+		"next", "to keep them longer, start the node with --data and a higher --journal-bytes or --journal-age")
+}
+
+// diskProblems describes what is wrong with the data directory, including the journal's folder.
+func (n *Node) diskProblems() string {
+	problems, err := n.dir.Problems(), n.journal.Problem()
+	switch {
+	case err == nil:
+		return problems
+	case problems == "":
+		return err.Error()
+	}
+	return problems + "; " + err.Error()
+}

@@ -107,6 +107,7 @@ func defineMerges(define func(kind prometheus.ValueType, name, help string, labe
 	define(gauge, "kvnode_history_limit_bytes", "Bound on kvnode_history_bytes, beyond which edits are discarded and merges can fail.")
 	define(prometheus.CounterValue, "kvnode_table_overlaps_total", "Places at which a table's handler had to choose between changes, in the conflicts of which this node was the merger.", "table")
 	define(gauge, "kvnode_journal_bytes", "Bytes that the conflict journal takes on disk.")
+	define(prometheus.CounterValue, "kvnode_journal_evicted_total", "Conflicts with overlaps that the journal has evicted, for lack of room or for their age.")
 }
 
 // defineBus defines the metrics of the network between nodes.
@@ -402,6 +403,7 @@ func emitRuns(emit emitFunc, r engine.RunStats) {
 
 func emitJournal(emit emitFunc, s engine.JournalStats, tables []TableInfo) {
 	emit("journal_bytes", float64(s.DiskBytes))
+	emit("journal_evicted_total", float64(s.Evicted))
 	for _, t := range tables {
 		emit("table_overlaps_total", float64(s.Overlaps[t.Name]), t.Name)
 	}

@@ -227,7 +227,10 @@ func (n *Node) bootFirst(ctx context.Context) (*incarnation, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.journal = n.dir.OpenJournal(journal.Config{MaxBytes: n.cfg.JournalBytes, MaxAge: n.cfg.JournalAge, SkipsMemoryTables: n.cfg.JournalSkipMemoryTables})
+	n.journal = n.dir.OpenJournal(journal.Config{
+		MaxBytes: n.cfg.JournalBytes, MaxAge: n.cfg.JournalAge, SkipsMemoryTables: n.cfg.JournalSkipMemoryTables,
+		OnEvicted: n.warnOfEvictions,
+	})
 	n.strong.Resume()
 	first, _, err := boot(ctx, n, state)
 	if err != nil {
@@ -245,6 +248,7 @@ func (n *Node) supervise(i *incarnation) {
 	defer n.logQueue.Flush()
 	defer n.metrics.unregister()
 	defer func() { n.err = errors.Join(n.err, n.strong.Close(), n.functionSource.Close(), n.dir.Close()) }()
+	defer n.journal.Close()
 	defer n.owned.close()
 	defer n.redis.close()
 	for {

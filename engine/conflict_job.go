@@ -173,6 +173,9 @@ func (en *env) runCounted(ctx context.Context, job Job) (view, error) {
 // noteVerdict records a verdict in the journal.
 func (en *env) noteVerdict(job Job, v view) {
 	entry := en.verdictEntry(job, v)
+	if en.reportsOverlaps(v) {
+		entry.Overlaps, entry.NumOverlaps = v.overlaps.places, v.overlaps.count
+	}
 	if en.journal.noteOf(job.t.epoch, job.versions, entry); v.calls != nil {
 		en.journal.noteCalls(entry.ID, v.calls)
 	}

@@ -111,6 +111,11 @@ func (e *journalEntry) amend(c Conflict) {
 	if len(e.siblings) > 0 {
 		c.Versions = nil
 	}
+	if c.NumOverlaps > 0 {
+		e.Overlaps, e.NumOverlaps, e.EarlierOverlaps = c.Overlaps, c.NumOverlaps, false
+	} else if e.NumOverlaps > 0 && c.State != "" && e.SHA256 != "" && (c.SHA256 != e.SHA256 || c.Config != e.Config) {
+		e.EarlierOverlaps = true
+	}
 	addVerdict(&e.Conflict, c)
 	e.Merger = orDefault(c.Merger, e.Merger)
 	e.Type = orDefault(c.Type, e.Type)
@@ -217,7 +222,7 @@ func (j *journal) head(id string) (journallog.Head, bool) {
 	defer j.mu.Unlock()
 	h, ok := j.log.Find(id)
 	if held := j.m[id]; !ok && held != nil {
-		return held.head(), true
+		return held.listedHead(), true
 	}
 	return h, ok
 }
@@ -229,7 +234,7 @@ func (j *journal) unloggedBefore(start journallog.Head) (out []journallog.Head) 
 	defer j.mu.Unlock()
 	for _, e := range slices.Backward(j.order) {
 		if _, isLogged := j.log.Find(e.ID); !isLogged && e.head().IsOlder(start) {
-			out = append(out, e.head())
+			out = append(out, e.listedHead())
 		}
 	}
 	return out
@@ -237,6 +242,15 @@ func (j *journal) unloggedBefore(start journallog.Head) (out []journallog.Head) 
 
 func (e *journalEntry) head() journallog.Head {
 	return journallog.Head{ID: e.ID, Table: e.Table, Key: e.Key, Epoch: e.epoch, Position: e.position, End: e.end}
+}
+
+// listedHead is head for an entry that the log lacks, perhaps because it has evicted the overlaps.
+func (e *journalEntry) listedHead() journallog.Head {
+	h := e.head()
+	if e.NumOverlaps > 0 && e.epoch != 0 {
+		h.Rank = journallog.Heard
+	}
+	return h
 }
 
 // public returns the entry in its API form. The journal must be locked.
@@ -250,9 +264,12 @@ func (e *journalEntry) public() Conflict {
 	return e.Conflict
 }
 
-// valueBytes returns the size of the values that an entry retains.
+// valueBytes returns the size of the values, the configuration and the places that an entry retains.
 func (e *journalEntry) valueBytes() int {
-	n := len(e.Value)
+	n := len(e.Value) + len(e.Config)
+	for _, place := range e.Overlaps {
+		n += len(place)
+	}
 	for _, v := range e.Versions {
 		n += len(v.Value)
 	}

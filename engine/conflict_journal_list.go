@@ -20,9 +20,6 @@ import (
 // that are returned are read. What may have changed since, such as whether the conflict is open, is looked
 // up each time.
 
-// maxLoadedBytes bounds the values that one listing reads from the log. Further entries are brief.
-const maxLoadedBytes = 64 << 20
-
 // extent says how much of an entry is read.
 type extent int
 
@@ -62,13 +59,13 @@ func (c *Core) listedFor(o JournalOptions, filter caller.JournalFilter) (_ []Con
 			return nil, err
 		}
 	}
-	out, room, limit := []Conflict{}, maxLoadedBytes, kv.MaxListedConflicts
+	out, room, limit := []Conflict{}, journallog.MaxLoadedBytes, kv.MaxListedConflicts
 	if o.Limit > 0 {
 		limit = min(limit, o.Limit)
 	}
 	for h := range c.heads(start, func(h journallog.Head) bool { return c.isSelected(h, o) && (filter == nil || filter(h.Table, h.ID)) }) {
-		entry, size, ok := c.listedEntry(h.ID, o.Brief || room <= 0)
-		if room -= size; ok && (entry.Open || !o.Open) {
+		entry, ok := c.entryWithin(h.ID, o.Brief, &room)
+		if ok && (entry.Open || !o.Open) {
 			out = append(out, entry)
 		}
 		if len(out) == limit {
@@ -76,6 +73,18 @@ func (c *Core) listedFor(o JournalOptions, filter caller.JournalFilter) (_ []Con
 		}
 	}
 	return out, nil
+}
+
+// entryWithin is listedEntry, and takes what it reads from the log out of room. The first entry that does not
+// fit is brief, and so are all later ones.
+func (c *Core) entryWithin(id string, isBrief bool, room *int) (Conflict, bool) {
+	entry, isLoaded, ok := c.listedEntry(id, isBrief || *room < 0)
+	if isLoaded {
+		if *room -= journallog.Size(&entry); *room < 0 {
+			entry = entry.WithoutValues()
+		}
+	}
+	return entry, ok
 }
 
 func (c *Core) isSelected(h journallog.Head, o JournalOptions) bool {
@@ -101,16 +110,16 @@ func (t *table) openSiblings(key, id string) []replica.Version {
 	return nil
 }
 
-// listedEntry returns an entry with its current state, and the size of what was read from the log.
-func (c *Core) listedEntry(id string, isBrief bool) (entry Conflict, size int, ok bool) {
+// listedEntry returns an entry with its current state, and whether its values were read from the log.
+func (c *Core) listedEntry(id string, isBrief bool) (entry Conflict, isLoaded, ok bool) {
 	if !isBrief {
-		entry, size, ok = c.entry(id, withValues)
+		entry, isLoaded, ok = c.entry(id, withValues)
 		c.refreshEntry(&entry)
-		return entry, size, ok
+		return entry, isLoaded, ok
 	}
 	entry, _, ok = c.entry(id, brief)
 	c.refreshEntry(&entry)
-	return entry.WithoutValues(), 0, ok
+	return entry.WithoutValues(), false, ok
 }
 
 func newestHead() journallog.Head { return journallog.Head{Position: math.MaxInt64} }
@@ -186,15 +195,15 @@ func (c *Core) findEntry(id string, x extent) (Conflict, error) {
 	return entry, nil
 }
 
-// entry combines what the memory and the log have of a conflict. It returns the size of what was read.
-func (c *Core) entry(id string, x extent) (_ Conflict, size int, ok bool) {
+// entry combines what the memory and the log have of a conflict.
+func (c *Core) entry(id string, x extent) (_ Conflict, isLoaded, ok bool) {
 	recent, isRecent := c.journal.get(id)
 	if h, isLogged := c.journal.log.Find(id); !isLogged || h.Rank == journallog.Plain && len(recent.Versions) > 0 && recent.Verdict != "" {
-		return recent, 0, isRecent
+		return recent, false, isRecent
 	}
-	entry, size, ok := c.journal.log.Load(id, x != brief)
+	entry, ok := c.journal.log.Load(id, x != brief)
 	if !ok {
-		return recent, 0, isRecent
+		return recent, false, isRecent
 	}
 	if x == withDetails && !hasReference(entry) && !hasReference(Conflict{Versions: entry.Edits}) {
 		c.nameAuthors(&entry)
@@ -203,7 +212,7 @@ func (c *Core) entry(id string, x extent) (_ Conflict, size int, ok bool) {
 		entry.Details, entry.Edits = nil, nil
 	}
 	addRecent(&entry, recent)
-	return entry, size, true
+	return entry, true, true
 }
 
 // addRecent updates an entry from the log with the one in memory, which may be zero. The overlaps stay even
@@ -221,6 +230,9 @@ func addRecent(entry *Conflict, recent Conflict) {
 	case isOfAnother:
 		entry.Calls, entry.NumCalls, entry.EarlierOverlaps = nil, 0, true
 		addVerdict(entry, recent)
+	}
+	if entry.NumOverlaps == 0 {
+		entry.Overlaps, entry.NumOverlaps, entry.EarlierOverlaps = recent.Overlaps, recent.NumOverlaps, recent.EarlierOverlaps
 	}
 }
 

@@ -38,9 +38,12 @@ func (j *journal) beginOverlaps(head *journallog.Head, entry *Conflict) (isNew b
 	defer j.mu.Unlock()
 	stored, isStored := j.log.Find(head.ID)
 	held := j.m[head.ID]
+	position, wasEvicted := j.log.Evicted(*head)
 	switch {
 	case isStored:
 		head.Position = stored.Position
+	case wasEvicted:
+		head.Position = position
 	case held != nil:
 		head.Position = held.position
 	default:
@@ -48,9 +51,13 @@ func (j *journal) beginOverlaps(head *journallog.Head, entry *Conflict) (isNew b
 	}
 	if held != nil {
 		head.End, entry.Time, entry.Merger, entry.Restarted = held.end, held.Time, orDefault(held.Merger, entry.Merger), held.Restarted
+		j.bytes -= held.bytes
+		held.amend(Conflict{Overlaps: entry.Overlaps, NumOverlaps: entry.NumOverlaps}) // which may outlast the log's entry
+		held.bytes = held.valueBytes()
+		j.bytes += held.bytes
 	}
 	arriving, isArriving := j.arriving[head.ID]
-	if isArriving && arriving == head.Handler || stored.Rank > journallog.Plain && stored.Handler == head.Handler {
+	if wasEvicted || isArriving && arriving == head.Handler || stored.Rank > journallog.Plain && stored.Handler == head.Handler {
 		return false
 	}
 	j.arriving[head.ID] = head.Handler
@@ -111,7 +118,7 @@ func (j *journal) takeUnsaved(maxEntries, maxBytes int) (out []loggedEntry, size
 		}
 		e.isUnsaved = false
 		stored, isStored := j.log.Find(e.ID)
-		if stored.Rank > journallog.Plain || len(e.Versions)+len(e.siblings) == 0 || isStored && e.Verdict == "" {
+		if stored.Rank > journallog.Plain || e.NumOverlaps > 0 || len(e.Versions)+len(e.siblings) == 0 || isStored && e.Verdict == "" {
 			continue // it would add nothing
 		}
 		out, size = append(out, loggedEntry{e.head(), e.public()}), size+e.bytes
@@ -227,6 +234,8 @@ type JournalStats struct {
 	Overlaps map[string]uint64
 	// DiskBytes is the space that the journal takes on disk.
 	DiskBytes int64
+	// Evicted counts the conflicts with overlaps that were evicted, for lack of room or for their age.
+	Evicted uint64
 }
 
 // JournalStats never blocks for long, and works while the node is not ready.
@@ -234,5 +243,5 @@ func (e *Engine) JournalStats() JournalStats {
 	j := e.core.journal
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return JournalStats{Overlaps: maps.Clone(j.numOverlaps), DiskBytes: j.log.FileBytes()}
+	return JournalStats{Overlaps: maps.Clone(j.numOverlaps), DiskBytes: j.log.FileBytes(), Evicted: j.log.NumEvicted()}
 }

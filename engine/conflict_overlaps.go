@@ -24,14 +24,12 @@ import (
 //
 // Invariant: before a view with overlaps is cached or returned, this node's journal has its conflict, with
 // the calls of the handler and all edits that went into them. A reader that finds the entry evicted runs
-// the handler again.
+// the handler again. That entry keeps its position, evicts no other, and is not announced again.
 //
 // A node that finds overlaps which it had not heard of tells the others. They add what they have of the
 // conflict to their journals without running the handler, and the merger counts and logs the overlaps.
 
 const (
-	// maxPlaceBytes bounds the list of places of one conflict, with one byte between them.
-	maxPlaceBytes = 4 << 10
 	// A table has at most maxOverlapEvents events in overlapEventInterval, each with the first places.
 	maxOverlapEvents     = 10
 	overlapEventInterval = time.Minute
@@ -46,19 +44,13 @@ type overlaps struct {
 
 func (o *overlaps) add(places []string, count int) {
 	o.count += count
-	room := maxPlaceBytes - o.size()
+	room := overlap.MaxPlaceBytes - o.size()
 	for _, place := range places {
 		if room -= len(place) + 1; room < 0 {
 			return
 		}
 		o.places = append(o.places, validText(place))
 	}
-}
-
-// addNew is add for a further call of a plan. A place that an earlier call has reported counts once.
-func (o *overlaps) addNew(call overlaps) {
-	places := slices.DeleteFunc(slices.Clone(call.places), func(place string) bool { return slices.Contains(o.places, place) })
-	o.add(places, call.count-len(call.places)+len(places))
 }
 
 func (o *overlaps) size() (n int) {

@@ -57,11 +57,11 @@ func describeDetails(t *testing.T, n *enginetest.Node, id string) string {
 	require.NoError(t, err)
 	require.NotEmpty(t, conflict.Details)
 	o := conflict.Details[0]
-	line := fmt.Sprintf("%s was %s:", o.Place, o.Base.Value)
+	line := fmt.Appendf(nil, "%s was %s:", o.Place, o.Base.Value)
 	for _, side := range o.Sides {
-		line += fmt.Sprintf(" %s by %s on %s,", side.Value, side.Author.User, side.Author.Node)
+		line = fmt.Appendf(line, " %s by %s on %s,", side.Value, side.Author.User, side.Author.Node)
 	}
-	return line + " is " + string(o.Result.Value)
+	return string(line) + " is " + string(o.Result.Value)
 }
 
 // overlapAtX lets anna and bob change x at once, at the node a and at the given one.
@@ -288,5 +288,67 @@ func TestPlanThatUsesTooMuchFuelFails(t *testing.T) {
 			require.Equal(t, want, get(t, a, "expensive").State, calls)
 		}
 		require.Contains(t, get(t, a, "expensive").Reason, "50 billion")
+	})
+}
+
+func TestKeyIsSettledBeforeItsSiblingsReachTheLimitInBytes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, padding := openFields(t, withDefaults, "a").Node("a"), strings.Repeat("p", 6<<20)
+		read := get(t, a, "k").Context
+		for i := range 4 {
+			writeAs(t, "", a, read, fmt.Sprintf(`{"%d":1,"p":"%s","x":0,"y":0}`, i, padding))
+		}
+		require.Equal(t, `{"0":1,"1":1,"2":1,"3":1,"p":"","x":0,"y":0}`, strings.Replace(string(get(t, a, "k").Value), padding, "", 1))
+	})
+}
+
+func TestListingIsBoundedByWhatItReturnsAndReplayIsNot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, padding := openFields(t, withDefaults, "a").Node("a"), strings.Repeat("p", 1<<20)
+		for range 5 {
+			put(t, a, "carts", "k", `{"p":"`+padding+`","x":0}`)
+			read := get(t, a, "k").Context
+			writeAs(t, "", a, read, `{"p":"`+padding+`","x":1}`)
+			writeAs(t, "", a, read, `{"p":"`+padding+`","x":2}`)
+			get(t, a, "k")
+		}
+		all, size := withOverlaps(t, a), 0
+		for i := range all {
+			size += journallog.Size(&all[i])
+		}
+		require.LessOrEqual(t, size, journallog.MaxLoadedBytes)
+		require.False(t, all[0].Brief)
+		require.True(t, all[4].Brief)
+		replayed, err := a.Replay(t.Context(), engine.ReplayQuery{Table: "carts"})
+		require.NoError(t, err)
+		require.Len(t, replayed, 5)
+	})
+}
+
+func TestEvictedOverlapsAreStillListedAndNotCountedAgain(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		c := openFields(t, func(cfg *engine.Config) {
+			cfg.Journal = journallog.Open(journallog.Config{Dir: dir, MaxBytes: 1 << 14})
+		}, "a")
+		a := c.Node("a")
+		overlapAtX(t, c, "a")
+		id := get(t, a, "k").Conflict
+		for i := 0; a.JournalStats().Evicted == 0; i++ {
+			require.Less(t, i, 100)
+			put(t, a, "carts", "other", `{"x":0}`)
+			read := get(t, a, "other").Context
+			put(t, a, "carts", "other", `{"x":1}`, engine.WithContext(read))
+			put(t, a, "carts", "other", `{"x":2}`, engine.WithContext(read))
+			get(t, a, "other")
+			c.Pass(time.Second)
+		}
+		before, all := a.JournalStats(), withOverlaps(t, a)
+		require.Equal(t, id, all[len(all)-1].ID)
+		require.Equal(t, []string{"/x"}, all[len(all)-1].Overlaps)
+		require.Equal(t, "/x was 0: 1 by anna on a, 2 by bob on a, is 2", describeDetails(t, a, id))
+		c.Pass(time.Second)
+		require.Equal(t, before, a.JournalStats())
+		require.Equal(t, id, withOverlaps(t, a)[len(all)-1].ID)
 	})
 }

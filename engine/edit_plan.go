@@ -84,10 +84,14 @@ func (j Job) runPlan(ctx context.Context, loaded LoadedHandler) (v view, err err
 		return v, nil
 	}
 	run := planRun{key: j.key, loaded: loaded, calls: &mergeCalls{unlisted: overlap.Describer{Config: j.handler.Config}}}
+	run.overlaps.Config = j.handler.Config
 	result, err := plan.Run(j.t.options.Deletes != VisibleDeletes, func(older, newer, base merge.Version) (merge.Value, error) {
 		return run.call(ctx, older, newer, base)
 	})
-	verdict := Verdict{Kind: VerdictValue, Value: result.Bytes, Overlaps: run.overlaps.places, NumOverlaps: run.overlaps.count}
+	verdict := Verdict{Kind: VerdictValue, Value: result.Bytes}
+	if err == nil {
+		verdict.Overlaps, verdict.NumOverlaps = run.overlaps.In(result.Bytes)
+	}
 	switch {
 	case errors.Is(err, errUndecided):
 		verdict, err = run.last, nil
@@ -114,7 +118,7 @@ type planRun struct {
 	last   Verdict
 	calls  *mergeCalls
 
-	overlaps overlaps
+	overlaps overlap.Places
 }
 
 func (r *planRun) call(ctx context.Context, older, newer, base merge.Version) (_ merge.Value, err error) {
@@ -126,7 +130,7 @@ func (r *planRun) call(ctx context.Context, older, newer, base merge.Version) (_
 		c.verdict = kv.VerdictTrap
 	}
 	c.overlaps = overlapsOf(r.last)
-	r.overlaps.addNew(c.overlaps)
+	r.overlaps.Add(c.value, c.overlaps.places, c.overlaps.count)
 	r.calls.add(c)
 	switch {
 	case err != nil:

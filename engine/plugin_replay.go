@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
+	journallog "github.com/kvnode/kvnode/internal/journal"
 	"github.com/kvnode/kvnode/internal/redis/value"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv"
@@ -35,8 +37,8 @@ func (e *Engine) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) 
 			return e.replayBuiltin(ctx, q.Plugin, chosen, err)
 		}
 	}
-	out := []Replayed{}
-	for _, entry := range chosen {
+	out := journallog.Replays{All: []Replayed{}}
+	for entry := range chosen {
 		rec, err := e.core.store.replayer(entry.Table, q.Plugin)
 		if err != nil {
 			return nil, err
@@ -53,40 +55,52 @@ func (e *Engine) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) 
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, again...)
+		out.Add(again)
 	}
-	return out, nil
+	return out.All, nil
 }
 
 // replayBuiltin replays with a built-in handler that is not installed yet. If there is no such
 // handler, it returns the error that the caller passed as none.
-func (e *Engine) replayBuiltin(ctx context.Context, name string, chosen []Conflict, none error) ([]Replayed, error) {
+func (e *Engine) replayBuiltin(ctx context.Context, name string, chosen iter.Seq[Conflict], none error) ([]Replayed, error) {
 	own, ok := e.core.cfg.Builtin(name)
 	if !ok {
 		return nil, none
-	}
-	for i := range chosen {
-		chosen[i].Config = "" // it is another plugin's
 	}
 	loaded, err := e.core.loader.resolver.Load(ctx, own.Module, tablerules.InstalledLimits(own.Limits, e.core.loader.resolver.Defaults()))
 	if err != nil {
 		return nil, fmt.Errorf("load the built-in handler %s: %w", name, err)
 	}
-	out, err := replayEach(ctx, loaded, chosen, e.core.cfg.Now, e.core.replayHere)
-	return out, errors.Join(err, loaded.Close())
+	out := journallog.Replays{All: []Replayed{}}
+	for entry := range chosen {
+		entry.Config = "" // it is another plugin's
+		again, err := replayEach(ctx, loaded, []Conflict{entry}, e.core.cfg.Now, e.core.replayHere)
+		if err != nil {
+			return nil, errors.Join(err, loaded.Close())
+		}
+		out.Add(again)
+	}
+	return out.All, loaded.Close()
 }
 
 // replayable is selectConflicts, but refuses those of content tables: a module could reveal their
-// references.
-func (e *Engine) replayable(q ReplayQuery) ([]Conflict, error) {
+// references. It reads the values that the listing has left out, one entry at a time.
+func (e *Engine) replayable(q ReplayQuery) (iter.Seq[Conflict], error) {
 	chosen, err := e.selectConflicts(q)
 	if _, isContent := ContentSource(e).Options(q.Table); isContent || slices.ContainsFunc(chosen, hasReference) {
 		return nil, errContentHandler
 	}
-	for i, entry := range chosen {
-		chosen[i] = e.core.withStoredVersions(entry)
-	}
-	return chosen, err
+	return func(yield func(Conflict) bool) {
+		for _, entry := range chosen {
+			isKnown := true
+			if entry.Brief {
+				entry, _, isKnown = e.core.listedEntry(entry.ID, false)
+			}
+			if isKnown && !hasReference(entry) && !yield(e.core.withStoredVersions(entry)) {
+				return
+			}
+		}
+	}, err
 }
 
 // selectConflicts returns the journal entries that a query selects, with their current state.

@@ -233,8 +233,8 @@ type JournalOptions struct {
 	Before string
 }
 
-// MaxListedConflicts bounds one listing of the journal; continue it with [OlderThan]. Once it has 64 MiB
-// of values, its further conflicts are brief.
+// MaxListedConflicts bounds one listing of the journal; continue it with [OlderThan]. Beyond 32 MiB of
+// stored values, its further conflicts are brief.
 const MaxListedConflicts = 10_000
 
 // OnlyOverlaps selects the conflicts in which the handler had to choose between changes, open or not.

@@ -1128,7 +1128,7 @@ paths:
     get:
       operationId: listConflicts
       summary: List this node's journal of conflicts, newest first
-      description: Once a listing has read 64 MiB of values, its further conflicts are brief.
+      description: A listing reads up to 32 MiB of stored values, and its further conflicts are brief.
       parameters:
         - {name: table, in: query, description: Only those of this table, schema: {type: string}}
         - {name: key, in: query, description: Only those of this key, schema: {type: string}}

@@ -172,6 +172,8 @@ type Server struct {
 	peers *http.Transport
 	// replica is nil unless the store is that of a read replica.
 	replica *replicaServer
+	// journalReads has an element for each request that holds values from the conflict journal.
+	journalReads chan struct{}
 
 	// closing is closed by Close. It ends the streams, which would otherwise block the shutdown.
 	closing   chan struct{}
@@ -189,6 +191,7 @@ func NewServer(config Config) (*Server, error) {
 	s := &Server{
 		config: config, log: config.Logger, clientLog: newRateLimitedLogger(config.Logger),
 		mux: http.NewServeMux(), paths: map[string]resource{}, origins: newOrigins(config), peers: newPeerTransport(config), closing: make(chan struct{}),
+		journalReads: make(chan struct{}, maxJournalReads),
 	}
 	s.gateway = gateway.New(gateway.Config{Store: config.Store, Builtins: config.Builtins, Feed: config.Feed, ReplayModule: config.ReplayModule, Limits: gateway.Limits{
 		MaxRequests: config.MaxRequests, MaxStreams: config.MaxStreams,

@@ -8,17 +8,38 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
+// maxJournalReads bounds the requests that hold values from the journal. Each may have dozens of MiB, and
+// several times that while it encodes them.
+const maxJournalReads = 2
+
+// beginJournalRead waits for a request's turn, which lasts until its response has been written.
+func (s *Server) beginJournalRead(r *http.Request) (end func(), _ error) {
+	select {
+	case s.journalReads <- struct{}{}:
+		return func() { <-s.journalReads }, nil
+	case <-r.Context().Done():
+		return nil, fmt.Errorf("wait for other reads of the journal: %w", r.Context().Err())
+	}
+}
+
 func (s *Server) listConflicts(w *responseWriter, r *http.Request) error {
 	opts, err := journalOptions(r)
 	if err != nil {
 		return err
+	}
+	isBrief := kv.GatherJournalOptions(opts...).Brief
+	if !isBrief {
+		end, err := s.beginJournalRead(r)
+		if err != nil {
+			return err
+		}
+		defer end()
 	}
 	conflicts, err := w.store().Conflicts(r.Context(), opts...)
 	if err != nil {
 		return err
 	}
 	body := ConflictsJSON{Conflicts: make([]ConflictJSON, len(conflicts))}
-	isBrief := kv.GatherJournalOptions(opts...).Brief
 	for i, c := range conflicts {
 		if isBrief { // not every store knows the option
 			c = c.WithoutValues()
@@ -48,6 +69,11 @@ func journalOptions(r *http.Request) ([]kv.JournalOption, error) {
 }
 
 func (s *Server) getConflict(w *responseWriter, r *http.Request) error {
+	end, err := s.beginJournalRead(r)
+	if err != nil {
+		return err
+	}
+	defer end()
 	conflict, err := w.store().Conflict(r.Context(), r.PathValue("id"))
 	if err := cmp.Or(err, checkOmittedInConflict(r, conflict)); err != nil {
 		return err
@@ -109,6 +135,11 @@ func (s *Server) replay(w *responseWriter, r *http.Request) error {
 	if err := readJSON(w, r, maxSmallBytes, false, &body); err != nil {
 		return err
 	}
+	end, err := s.beginJournalRead(r)
+	if err != nil {
+		return err
+	}
+	defer end()
 	replayed, err := w.store().Replay(r.Context(), kv.ReplayQuery{ID: body.ID, Table: body.Table, Limit: body.Limit, Plugin: body.Plugin})
 	if err != nil {
 		return err

@@ -60,7 +60,9 @@ func (r *Replica) draft(w *Write, old *entry, s *editScratch) (d merge.Draft, ke
 	case w.IfCovered && len(kept) > 0:
 		err = ErrConflict
 	case len(kept) == len(old.Versions) && !d.NeedsTombstone && r.isAtSiblingLimit(w.Key, kept):
-		err = ErrTooManySiblings
+		if err = merge.ErrMustSettle; e.IsSettled {
+			err = r.errSiblingLimit()
+		}
 	}
 	return d, kept, err
 }

@@ -124,7 +124,7 @@ func (r *Replica) reissueKey(key string, isAbandoned func(clock.Dot) bool) []clo
 	old, _ := r.objects.get(key)
 	next := Object{Context: old.Context}
 	var dots []clock.Dot
-	for _, v := range old.Versions {
+	for _, v := range Canonical(old.Versions) { // the new dots order those whose timestamps differ only in their tags
 		if isAbandoned(v.Dot) {
 			v.Dot = r.newDot(key)
 			v.Stamp = r.untagged(v.Stamp)

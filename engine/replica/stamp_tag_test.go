@@ -60,3 +60,12 @@ func TestVersionThatGetsAnotherDotLosesItsTag(t *testing.T) {
 	require.Zero(t, replica.TagOf(other.Get("k")[0].Stamp))
 	require.Equal(t, now.UTC(), other.Get("k")[0].Stamp.Time())
 }
+
+func TestVersionsThatLoseTheirTagsKeepTheirOrder(t *testing.T) {
+	now, r := time.Unix(1e9, 0), newTagging()
+	r.Bring("k", []replica.Version{
+		{Stamp: stampOfWrite(t, newTagging(), 0, now, 9), Value: []byte("newer")},
+		{Stamp: stampOfWrite(t, newTagging(), 0, now, 7), Value: []byte("older")},
+	})
+	require.Equal(t, "newer", string(replica.Canonical(r.Get("k"))[1].Value))
+}

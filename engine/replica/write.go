@@ -196,9 +196,9 @@ func (r *Replica) check(w *Write, old *entry) ([]Version, error) {
 	case w.IfCovered && len(kept) > 0:
 		return nil, ErrConflict
 	case w.Fork != nil && r.forkExceedsLimits(w.Fork, w.Key, kept):
-		return nil, ErrTooManySiblings
+		return nil, r.errSiblingLimit()
 	case w.Fork == nil && (!w.Delete || w.Visible) && replacesNone && r.isAtSiblingLimit(w.Key, kept):
-		return nil, ErrTooManySiblings
+		return nil, r.errSiblingLimit()
 	}
 	return kept, nil
 }

@@ -98,7 +98,7 @@ func (r *Replica) Restore(w Write) (Written, error) {
 	case !isEmpty && len(missing) == 0:
 		return Written{Dot: r.log.newest(w.Key), Previous: old.Versions, Versions: old.Versions}, nil
 	case r.forkExceedsLimits(&Fork{Siblings: missing}, w.Key, old.Versions):
-		return Written{}, fmt.Errorf("restore %q: %w", w.Key, ErrTooManySiblings)
+		return Written{}, fmt.Errorf("restore %q: %w", w.Key, r.errSiblingLimit())
 	case isEmpty:
 		kept, missing = nil, w.Fork.Siblings
 		ancestry = r.ancestryOfRestored(w)
@@ -146,7 +146,7 @@ func (r *Replica) bring(key string, vs []Version, skipsEqual bool) []clock.Dot {
 	old, _ := r.objects.get(key)
 	next := Object{Versions: old.Versions, Context: old.Context}
 	var dots []clock.Dot
-	for _, v := range vs {
+	for _, v := range Canonical(vs) { // the new dots order those whose timestamps differ only in their tags
 		if skipsEqual && slices.ContainsFunc(next.Versions, v.Equals) {
 			continue
 		}
@@ -162,4 +162,10 @@ func (r *Replica) bring(key string, vs []Version, skipsEqual bool) []clock.Dot {
 		r.outbox.add(old.at, d, false)
 	}
 	return dots
+}
+
+// errSiblingLimit is ErrTooManySiblings with the limits.
+func (r *Replica) errSiblingLimit() error {
+	return fmt.Errorf("%w (a key takes no more once it has %d, or they have %.3g MiB together)",
+		ErrTooManySiblings, r.options.MaxSiblings, float64(r.options.MaxSiblingBytes)/(1<<20))
 }

@@ -2,8 +2,10 @@ package gateway
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
+	"github.com/kvnode/kvnode/internal/journal"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -38,5 +40,34 @@ func (v View) ReplayModule(ctx context.Context, table string, module []byte, lim
 	if err != nil {
 		return nil, err
 	}
-	return g.replayModule(ctx, module, kv.Limits{}, conflicts)
+	out := journal.Replays{All: []kv.Replayed{}}
+	for isFirst := true; isFirst || len(conflicts) > 0; isFirst = false { // a bad module is refused even without conflicts
+		var batch []kv.Conflict
+		if batch, conflicts, err = v.nextBatch(ctx, conflicts); err != nil {
+			return nil, err
+		}
+		replayed, err := g.replayModule(ctx, module, kv.Limits{}, batch)
+		if err != nil {
+			return nil, err
+		}
+		out.Add(replayed)
+	}
+	return out.All, nil
+}
+
+// nextBatch returns the first of the listed conflicts, with the values that the listing has left out.
+func (v View) nextBatch(ctx context.Context, listed []kv.Conflict) (batch, rest []kv.Conflict, _ error) {
+	for size := 0; len(listed) > 0 && size < journal.MaxLoadedBytes; listed = listed[1:] {
+		c, err := listed[0], error(nil)
+		if c.Brief {
+			c, err = v.gateway.store.Conflict(ctx, c.ID)
+		}
+		switch {
+		case err == nil:
+			batch, size = append(batch, c), size+journal.Size(&c)
+		case !errors.Is(err, kv.ErrNoConflict): // otherwise it has just been evicted
+			return nil, nil, err
+		}
+	}
+	return batch, listed, nil
 }

@@ -14,8 +14,9 @@
 // makes it survive a loss of power.
 //
 // No failure of the disk reaches the caller. An entry with overlaps that cannot be written stays in memory,
-// and is written later. A process never appends to the segments of an earlier one, and reads each up to its
-// first damaged head. Damage elsewhere costs only that entry.
+// and is written later. A process never appends to the segments of an earlier one, and damage costs only
+// the entries that it touches.
 //
-// log.go has the index, segment.go the files, and format.go the encoding.
+// log.go has the index, segment.go the files, loss.go what is evicted or cannot be written, size.go the
+// bounds on what is read, and format.go and delta.go the encoding.
 package journal

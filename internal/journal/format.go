@@ -17,6 +17,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"regexp"
 	"slices"
 	"time"
 
@@ -37,7 +38,8 @@ const (
 
 var (
 	errChecksum = errors.New("a checksum does not match")
-	errFormat   = errors.New("the file is damaged, or has the format of a later release")
+	errFormat   = errors.New("the file has the format of a later release")
+	errDelta    = errors.New("a value refers to bytes that its entry does not have")
 )
 
 //nolint:gochecknoglobals // immutable
@@ -93,6 +95,7 @@ type storedValues struct {
 	Edits    []storedVersion `cbor:"5,keyasint,omitempty"`
 	Calls    []storedCall    `cbor:"6,keyasint,omitempty"`
 	Details  []storedOverlap `cbor:"7,keyasint,omitempty"`
+	Deltas   []storedDelta   `cbor:"8,keyasint,omitempty"`
 }
 
 // valueRef is an index into storedValues.Values plus one, or 0 for no value.
@@ -155,15 +158,14 @@ func decodeChecked[T any](b []byte) (v T, err error) {
 	return record.Decode[T](codec, b)
 }
 
-func readFileHeader(r io.Reader) error {
-	var header [len(fileHeader)]byte
-	if _, err := io.ReadFull(r, header[:]); err != nil {
-		return err
-	}
-	if string(header[:]) != fileHeader {
-		return errFormat
-	}
-	return nil
+// isOfLaterRelease reports whether a file begins with the intact header of another format.
+func isOfLaterRelease(start []byte) bool {
+	return !bytes.HasPrefix(start, []byte(fileHeader)) && regexp.MustCompile(`^kvnode journal \d+\n`).Match(start)
+}
+
+// mayBeHead is a quick test of whether b begins with a small length, and a CBOR map whose first key is 1.
+func mayBeHead(b []byte) bool {
+	return len(b) > 5 && b[0] == 0 && b[1] == 0 && b[4]>>5 == 5 && b[5] == 1
 }
 
 func encodeHead(h Head, s sizes) []byte {
@@ -206,8 +208,8 @@ func encodeBody(c *kv.Conflict) ([]byte, sizes) {
 	return appendChecked(appendChecked(make([]byte, 0, s.total()), summary), values), s
 }
 
-// decodeBody also returns the size of the values. Without withValues, body may end after the summary.
-func decodeBody(body []byte, sz sizes, withValues bool) (_ kv.Conflict, size int, _ error) {
+// decodeBody is the inverse of encodeBody. Without withValues, body may end after the summary.
+func decodeBody(body []byte, sz sizes, withValues bool) (kv.Conflict, error) {
 	s, err := decodeChecked[storedSummary](body[:sz.Summary])
 	c := kv.Conflict{
 		State: s.State, Verdict: s.Verdict, Reason: s.Reason, Plugin: s.Plugin, SHA256: s.SHA256, Fuel: s.Fuel, Took: s.Took, Merger: s.Merger,
@@ -216,18 +218,21 @@ func decodeBody(body []byte, sz sizes, withValues bool) (_ kv.Conflict, size int
 	}
 	if err != nil || !withValues {
 		c.Brief, c.NumVersions = true, s.NumVersions
-		return c, 0, err
+		return c, err
 	}
 	b, err := checked(body[sz.Summary:])
 	if err != nil {
-		return c, 0, err
+		return c, err
 	}
 	if b, err = s2.Decode(nil, b); err != nil {
-		return c, 0, fmt.Errorf("decompress an entry: %w", err)
+		return c, fmt.Errorf("decompress an entry: %w", err)
 	}
 	values, err := record.Decode[storedValues](codec, b)
+	if err == nil {
+		err = values.applyDeltas()
+	}
 	values.fill(&c)
-	return c, len(b), err
+	return c, err
 }
 
 func storeValues(c *kv.Conflict) *storedValues {
@@ -242,6 +247,7 @@ func storeValues(c *kv.Conflict) *storedValues {
 	s.Details = convert(c.Details, func(o kv.Overlap) storedOverlap {
 		return storedOverlap{Place: o.Place, Call: o.Call, Result: s.storeExcerpt(o.Result), Base: s.storeExcerpt(o.Base), Sides: convert(o.Sides, s.storeExcerpt)}
 	})
+	s.makeDeltas()
 	return s
 }
 

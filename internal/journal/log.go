@@ -40,7 +40,9 @@ type Config struct {
 	IsLow func() bool
 	// Report is told of damage, and when writing begins to fail.
 	Report func(error)
-	Now    func() time.Time
+	// OnEvicted, if set, is told at most once a minute how many more entries with overlaps were evicted.
+	OnEvicted func(n uint64)
+	Now       func() time.Time
 }
 
 // Rank says how much an entry knows about its conflict. The numbers are part of the format.
@@ -109,7 +111,10 @@ type Log struct {
 	// ended lists the entries in files whose End has yet to be written.
 	ended []*item
 	// epochs has the current epoch of each table. Entries of earlier epochs are dropped.
-	epochs map[string]uint64
+	epochs    map[string]uint64
+	evictions evictions
+	// failure is nil unless the last write has failed.
+	failure error
 }
 
 // Open reads the index from the files of earlier processes. What it cannot read is reported and skipped.
@@ -147,7 +152,10 @@ func (l *Log) Add(h Head, c *kv.Conflict, isTableOnDisk bool) {
 		return
 	}
 	it := &item{Head: h, wantsFile: l.Persists(isTableOnDisk)}
-	it.body, it.sizes = encodeBody(c)
+	if it.body, it.sizes = encodeBody(c); l.addSpare(it) {
+		return
+	}
+	defer l.reportEvictions()
 	if it.wantsFile {
 		l.filesMu.Lock()
 		defer l.filesMu.Unlock()
@@ -195,7 +203,7 @@ func (l *Log) trimMemoryLocked() {
 		oldest := l.inMemory[0]
 		l.inMemory[0], l.inMemory, l.memoryBytes = nil, l.inMemory[1:], l.memoryBytes-oldest.memoryBytes()
 		if oldest.segment == nil { // otherwise it has just been written
-			l.unindexLocked(oldest)
+			l.evictLocked(oldest)
 		}
 	}
 }
@@ -248,32 +256,32 @@ func (l *Log) appendBefore(batch []Head, start Head) []Head {
 	return batch
 }
 
-// Load reads an entry, and returns the size of its values. Without withValues it is Brief, and the values
+// Load reads an entry. Without withValues it is Brief, and the values
 // are not read. An entry that turns out to be damaged is reported and forgotten.
-func (l *Log) Load(id string, withValues bool) (_ kv.Conflict, size int, ok bool) {
+func (l *Log) Load(id string, withValues bool) (_ kv.Conflict, ok bool) {
 	l.mu.Lock()
 	held := l.byID[id]
 	if held == nil {
 		l.mu.Unlock()
-		return kv.Conflict{}, 0, false
+		return kv.Conflict{}, false
 	}
 	it := *held
 	l.mu.Unlock()
 	if it.segment != nil {
 		if it.body, ok = l.readBody(&it, withValues); !ok {
-			return kv.Conflict{}, 0, false
+			return kv.Conflict{}, false
 		}
 	}
-	c, size, err := decodeBody(it.body, it.sizes, withValues)
+	c, err := decodeBody(it.body, it.sizes, withValues)
 	if err != nil {
 		l.reportDamage(it.segment, err)
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.unindexLocked(held)
-		return kv.Conflict{}, 0, false
+		return kv.Conflict{}, false
 	}
 	c.ID, c.Table, c.Key = it.ID, it.Table, it.Key
-	return c, size, true
+	return c, true
 }
 
 // End records how a conflict ended, if it has an entry.
@@ -296,6 +304,7 @@ func (l *Log) SetEpochs(epochs map[string]uint64) {
 	defer l.mu.Unlock()
 	l.epochs = epochs
 	l.removeSegmentsLocked(l.isDroppedLocked)
+	l.dropSparesLocked()
 	l.removeInMemoryLocked(func(it *item) bool {
 		if it.Epoch >= epochs[it.Table] {
 			return false

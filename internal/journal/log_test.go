@@ -64,7 +64,7 @@ func (r *rig) add(id, table string, rank journal.Rank, size int) {
 // ids lists the entries that can be read, oldest first.
 func (r *rig) ids() (ids []string) {
 	for h := range r.Before(journal.Head{Position: math.MaxInt64}) {
-		if _, _, ok := r.Load(h.ID, true); ok {
+		if _, ok := r.Load(h.ID, true); ok {
 			ids = append(ids, h.ID)
 		}
 	}
@@ -120,9 +120,9 @@ func TestEntryIsReadAsItWasAddedAlsoFromTheSampleOfTheFormat(t *testing.T) {
 		r.reopen()
 		found, _ := r.Find(want.ID)
 		require.Equal(t, head, found)
-		got, _, _ := r.Load(want.ID, true)
+		got, _ := r.Load(want.ID, true)
 		require.Equal(t, want, got)
-		got, _, _ = r.Load(want.ID, false)
+		got, _ = r.Load(want.ID, false)
 		require.Equal(t, want.WithoutValues(), got.WithoutValues())
 	}
 }
@@ -133,7 +133,7 @@ func TestEntryIsNotReplacedByOneThatKnowsLess(t *testing.T) {
 		r.add("x", "t", rank, size)
 	}
 	r.reopen()
-	got, _, _ := r.Load("x", true)
+	got, _ := r.Load("x", true)
 	require.Len(t, got.Value, 2)
 	require.Equal(t, []string{"x"}, r.ids())
 }
@@ -233,7 +233,7 @@ func TestEntriesWaitInMemoryWhileTheDiskFails(t *testing.T) {
 	}
 }
 
-func TestDamageAnywhereCostsOnlyLaterEntriesOfThatFile(t *testing.T) {
+func TestDamageAnywhereCostsOnlyOneEntry(t *testing.T) {
 	r := newRig(t, journal.Config{})
 	r.add("x", "t", journal.Merged, 10)
 	_, sizeOfFirst := r.files()
@@ -250,8 +250,9 @@ func TestDamageAnywhereCostsOnlyLaterEntriesOfThatFile(t *testing.T) {
 			r.reopen()
 			ids := r.ids()
 			require.Len(t, slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return id != "other" }), 1)
-			require.Less(t, len(ids), 3, at)
-			require.Equal(t, int64(at) >= sizeOfFirst, slices.Contains(ids, "x"), at)
+			isWhole := len(damaged) == len(whole)
+			require.Equal(t, int64(at) >= sizeOfFirst || isWhole && at < len("kvnode journal 1\n"), slices.Contains(ids, "x"), at)
+			require.Equal(t, isWhole && int64(at) < sizeOfFirst, slices.Contains(ids, "y"), at)
 		}
 	}
 	require.NotEmpty(t, r.reports)
@@ -266,4 +267,76 @@ func TestTablesInMemoryCanBeKeptOffTheDisk(t *testing.T) {
 	paths, _ := r.files()
 	require.Empty(t, paths)
 	require.Len(t, r.ids(), 63, "64 MiB")
+}
+
+func TestDamagedFileDoesNotOutliveItsTable(t *testing.T) {
+	for entries := 1; entries <= 2; entries++ {
+		r := newRig(t, journal.Config{})
+		for i := range entries {
+			r.add(fmt.Sprint("x", i), "t", journal.Merged, 300<<10)
+		}
+		paths, _ := r.files()
+		b, err := os.ReadFile(paths[0])
+		require.NoError(t, err)
+		b[25] ^= 1
+		require.NoError(t, os.WriteFile(paths[0], b, 0o600))
+		r.reopen()
+		require.Len(t, r.ids(), entries-1)
+		require.ErrorContains(t, r.reports[0], fmt.Sprint((len(b)-len("kvnode journal 1\n"))/entries, " bytes"))
+		r.SetEpochs(map[string]uint64{"t": 2})
+		r.Maintain()
+		paths, _ = r.files()
+		require.Empty(t, paths)
+	}
+}
+
+func TestLargeVersionsWithScatteredEditsTakeTheSpaceOfOne(t *testing.T) {
+	r, base := newRig(t, journal.Config{}), noise(4<<20)
+	c := kv.Conflict{Base: &kv.Version{Value: base}, Value: base[:1<<20]}
+	for side := range 3 {
+		value := slices.Clone(base)
+		for at := side; at < len(base); at += 200_001 {
+			value = slices.Insert(value, at, 'x', byte(side))
+		}
+		c.Versions = append(c.Versions, kv.Version{Value: value})
+	}
+	r.Add(journal.Head{ID: "x", Table: "t", Rank: journal.Merged}, &c, true)
+	require.Less(t, r.FileBytes(), int64(len(base)*21/20))
+	got, ok := r.Load("x", true)
+	require.True(t, ok)
+	require.True(t, bytes.Equal(base, got.Base.Value) && bytes.Equal(c.Value, got.Value))
+	require.True(t, slices.EqualFunc(c.Versions, got.Versions, func(a, b kv.Version) bool { return bytes.Equal(a.Value, b.Value) }))
+}
+
+func TestEvictionsAreReportedAndTheirEntriesEvictNoOthers(t *testing.T) {
+	var reported []uint64
+	r := newRig(t, journal.Config{MaxBytes: 1 << 20, OnEvicted: func(n uint64) { reported = append(reported, n) }})
+	for i := range 20 {
+		r.add(fmt.Sprint("x", i), "t", journal.Merged, 100<<10)
+	}
+	kept := r.ids()
+	require.EqualValues(t, 20-len(kept), r.NumEvicted())
+	r.now = r.now.Add(time.Minute)
+	r.Maintain()
+	require.Equal(t, []uint64{1, r.NumEvicted() - 1}, reported)
+
+	r.add("x0", "t", journal.Merged, 100<<10)
+	require.Equal(t, append(slices.Clone(kept), "x0"), r.ids())
+	r.SetEpochs(map[string]uint64{"t": 2})
+	require.Empty(t, r.ids())
+	require.EqualValues(t, 20-len(kept), r.NumEvicted())
+}
+
+func TestEntriesThatCannotBeWrittenAreAProblemUntilTheyAre(t *testing.T) {
+	r := newRig(t, journal.Config{})
+	r.isLow = true
+	r.add("x", "t", journal.Merged, 10)
+	require.ErrorContains(t, r.Problem(), "would lose 1 of")
+	r.Close()
+	require.ErrorContains(t, r.reports[len(r.reports)-1], "loses 1 of")
+	r.isLow = false
+	r.Close()
+	require.NoError(t, r.Problem())
+	r.reopen()
+	require.Equal(t, []string{"x"}, r.ids())
 }

@@ -2,6 +2,7 @@ package journal
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -36,8 +37,10 @@ type segment struct {
 	epoch       uint64
 	hasOverlaps bool
 	// isOpen is set while entries may be appended, and isMoved while name has an earlier epoch.
-	isOpen, isMoved  bool
-	isDamaged        bool
+	isOpen, isMoved bool
+	isDamaged       bool
+	// isUseless is set if no record is intact. The table is then unknown, so no drop would delete the file.
+	isUseless        bool
 	created, written time.Time
 	size, indexBytes int64
 	items            []*item
@@ -104,17 +107,42 @@ func (l *Log) readSegment(s *segment) error {
 		return err
 	}
 	s.size, s.written = info.Size(), info.ModTime()
-	r := bufio.NewReader(f)
-	if err := readFileHeader(r); err != nil {
-		return ignoreEnd(err)
+	start := make([]byte, 2*len(fileHeader))
+	if _, err := f.ReadAt(start, 0); ignoreEnd(err) != nil {
+		return err
 	}
-	for offset := int64(len(fileHeader)); offset < s.size; {
+	if isOfLaterRelease(start) {
+		return errFormat
+	}
+	var offset int64
+	if bytes.HasPrefix(start, []byte(fileHeader)) {
+		offset = int64(len(fileHeader))
+	}
+	skipped, err := l.readRecords(s, f, offset)
+	if s.isUseless = err == nil && s.table == ""; err == nil && skipped > 0 {
+		return fmt.Errorf("%d bytes are damaged", skipped)
+	}
+	return err
+}
+
+// readRecords indexes the records from an offset on, and counts the damaged bytes between them.
+func (l *Log) readRecords(s *segment, f io.ReaderAt, offset int64) (skipped int64, _ error) {
+	r := bufio.NewReader(io.NewSectionReader(f, offset, s.size-offset))
+	for offset < s.size {
 		it, headBytes, err := readHead(r)
-		if err != nil || offset+headBytes+it.sizes.total() > s.size {
-			return ignoreEnd(err)
+		if err != nil {
+			next, scanErr := nextHead(f, offset+1, s.size)
+			if scanErr != nil || next == s.size && ignoreEnd(err) == nil {
+				return skipped, scanErr
+			}
+			skipped, offset = skipped+next-offset, next
+			r.Reset(io.NewSectionReader(f, offset, s.size-offset))
+			continue
 		}
 		it.offset = offset + headBytes
-		offset = it.offset + it.sizes.total()
+		if offset = it.offset + it.sizes.total(); offset > s.size {
+			break
+		}
 		l.indexRead(s, it)
 		if skip := it.sizes.total(); skip <= int64(r.Buffered()) {
 			_, _ = r.Discard(int(skip)) // it is buffered
@@ -122,7 +150,28 @@ func (l *Log) readSegment(s *segment) error {
 			r.Reset(io.NewSectionReader(f, offset, s.size-offset))
 		}
 	}
-	return nil
+	return skipped, nil
+}
+
+// nextHead returns the first offset from the given one at which a head is intact, or else the file's size.
+func nextHead(f io.ReaderAt, from, size int64) (int64, error) {
+	const step = 256 << 10
+	window := make([]byte, step+2*maxHeadBytes)
+	for ; from < size; from += step {
+		n, err := f.ReadAt(window, from)
+		if ignoreEnd(err) != nil {
+			return 0, err
+		}
+		for i := range min(n, step) {
+			if !mayBeHead(window[i:n]) {
+				continue
+			}
+			if _, _, err := readHead(bytes.NewReader(window[i:n])); err == nil {
+				return from + int64(i), nil
+			}
+		}
+	}
+	return size, nil
 }
 
 func ignoreEnd(err error) error {
@@ -229,6 +278,7 @@ func (l *Log) write(h Head, head, body []byte) (_ *segment, offset int64) {
 	n, err := l.append(s, slices.Concat(head, body))
 	l.mu.Lock()
 	s.size, s.written, s.isOpen = s.size+int64(n), now, s.isOpen && err == nil
+	l.failure = err
 	if offset = s.size - size; s.size == 0 {
 		l.removeSegmentsLocked(func(other *segment) bool { return other == s })
 	}
@@ -246,6 +296,9 @@ func (l *Log) fail(err error) {
 		l.cfg.Report(fmt.Errorf("the conflict journal keeps new entries in memory until it can write to %s: free space, or fix the permissions: %w", l.cfg.Dir, err))
 	}
 	l.files.retryAt = l.cfg.Now().Add(retryInterval)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.failure = err
 }
 
 // segmentFor makes room for a record, and returns the segment for it, or nil if it does not fit.
@@ -291,7 +344,7 @@ func (l *Log) makeRoomLocked(more usage) bool {
 		if victim.hasOverlaps && more.plainBytes > 0 {
 			return false
 		}
-		l.removeSegmentsLocked(func(s *segment) bool { return s == victim })
+		l.evictSegmentsLocked(func(s *segment) bool { return s == victim })
 	}
 }
 
@@ -415,7 +468,8 @@ func (l *Log) Maintain() {
 	l.filesMu.Lock()
 	l.mu.Lock()
 	oldest := l.cfg.Now().Add(-l.cfg.MaxAge)
-	l.removeSegmentsLocked(func(s *segment) bool { return s.written.Before(oldest) || l.isDroppedLocked(s) })
+	l.removeSegmentsLocked(func(s *segment) bool { return s.isUseless || l.isDroppedLocked(s) })
+	l.evictSegmentsLocked(func(s *segment) bool { return s.written.Before(oldest) })
 	l.makeRoomLocked(usage{})
 	l.mu.Unlock()
 	l.deleteObsolete()
@@ -425,6 +479,7 @@ func (l *Log) Maintain() {
 	l.renameMoved()
 	l.filesMu.Unlock()
 	l.Sync()
+	l.reportEvictions()
 }
 
 // writeWaiting moves the entries that belong in files out of memory. It needs filesMu.

@@ -136,19 +136,7 @@ func (a *arrays) find(doc, index int, at string) (_ part, isFinal bool) {
 	case a.isByID:
 		return part{}, false
 	}
-	from, to := pair{index, 0}, pair{index, len(elements)} // the unmatched elements around it
-	for from.a > 0 && matches[from.a-1] == unmatched {
-		from.a--
-	}
-	for to.a < len(matches) && matches[to.a] == unmatched {
-		to.a++
-	}
-	if from.a > 0 {
-		from.b = matches[from.a-1] + 1
-	}
-	if to.a < len(matches) {
-		to.b = matches[to.a]
-	}
+	from, to := unmatchedAround(matches, index, len(elements))
 	switch to.b - from.b {
 	case 0:
 		return part{}, false

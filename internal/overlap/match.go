@@ -91,3 +91,22 @@ func longestAscending(pairs []pair) []pair {
 	}
 	return out
 }
+
+// unmatchedAround returns the range of unmatched items around one of a, and the corresponding range of b,
+// which has the given length.
+func unmatchedAround(matches []int, index, length int) (from, to pair) {
+	from, to = pair{index, 0}, pair{index, length}
+	for from.a > 0 && matches[from.a-1] == unmatched {
+		from.a--
+	}
+	for to.a < len(matches) && matches[to.a] == unmatched {
+		to.a++
+	}
+	if from.a > 0 {
+		from.b = matches[from.a-1] + 1
+	}
+	if to.a < len(matches) {
+		to.b = matches[to.a]
+	}
+	return from, to
+}

@@ -5,7 +5,7 @@
 // and the base may have the same thing elsewhere, because elements and lines were added, removed or
 // moved. So a pointer is followed through all documents at once, matching the elements of each array on
 // the way (json.go), and a line is widened to the nearest lines that all texts share (text.go). Both use
-// the diff in match.go.
+// the diff in match.go. In the same way, places.go follows the places of several calls to the final result.
 //
 // The result is for people, and nothing depends on it. Work and output are bounded; the journal has the
 // whole values in any case.

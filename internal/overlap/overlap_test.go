@@ -120,3 +120,26 @@ func FuzzDescribe(f *testing.F) {
 		}
 	})
 }
+
+func TestPlacesReferToTheFinalResult(t *testing.T) {
+	for name, c := range map[string]struct {
+		calls [][]string // the result, followed by its places
+		want  []string
+	}{
+		"other lines with one number": {[][]string{{"a\nb\nY\nd\n", "3"}, {"0\na\nB1\nY\nd\n"}, {"0\na\nB2\nY\nd\n", "3"}}, []string{"4", "3"}},
+		"one line with two numbers":   {[][]string{{"a\nX\nc\n", "2"}, {"0\na\nY\nc\n", "3"}}, []string{"3"}},
+		"a line that is gone":         {[][]string{{"a\nX\nc\n", "2"}, {"a\nc\n", "2"}}, []string{"2", "2"}},
+		"a record that has moved":     {[][]string{{`{"l":[{"id":1},{"id":2,"n":1}]}`, "/l/1/n"}, {`{"l":[{"id":2,"n":1},{"id":1}]}`}}, []string{"/l/0/n"}},
+		"a record that is gone":       {[][]string{{`{"l":[{"id":1},{"id":2}]}`, "/l/0/n"}, {`{"l":[{"id":2}]}`, "/l/0/n"}}, []string{"/l", "/l/0/n"}},
+		"a member":                    {[][]string{{`{"x":1,"7":1}`, "/x", "/7"}, {`{"x":2,"7":2}`, "/x", "/7"}}, []string{"/x", "/7"}},
+		"places of another form":      {[][]string{{"x", "row 1"}, {"y", "row 1"}}, []string{"row 1", "row 1"}},
+	} {
+		var p overlap.Places
+		for _, one := range c.calls {
+			p.Add([]byte(one[0]), one[1:], len(one)-1)
+		}
+		places, count := p.In([]byte(c.calls[len(c.calls)-1][0]))
+		require.Equal(t, c.want, places, name)
+		require.Equal(t, len(c.want), count, name)
+	}
+}

@@ -91,7 +91,9 @@ func (s *Store) close(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range s.conflicts {
-		s.conflicts[i].Open = s.conflicts[i].Open && s.conflicts[i].ID != id
+		if c := &s.conflicts[i]; c.ID == id {
+			c.Open, c.State = false, kv.ByHand
+		}
 	}
 }
 

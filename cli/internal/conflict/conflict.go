@@ -196,6 +196,10 @@ func fillConflict(w *shell.TableWriter, f kv.Conflict) {
 	w.Row("table", f.Table)
 	w.Row("key", shell.Cell(f.Key))
 	w.Row("state", f.State)
+	if f.State == kv.ByHand && f.Verdict != "" { // the verdict is not what was chosen
+		f.Recorded = new(f.Outcome())
+		f.Verdict, f.Value, f.Content, f.Reason = "", nil, nil, ""
+	}
 	w.OptionalRow("verdict", f.Verdict)
 	if f.Value != nil || f.Content != nil {
 		w.Row("value", shell.ValueCell(f.Value, f.Content))

@@ -2,6 +2,7 @@ package conflict
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 
@@ -28,6 +29,9 @@ func (sh *commands) conflictResolve(c *cli.Context) error {
 	}
 	return sh.Transfer(c, func(ctx context.Context, client *rest.Client) error {
 		written, err := client.Resolve(ctx, args[0], r)
+		if errors.Is(err, kv.ErrNotOpen) {
+			return hasEnded(ctx, client, args[0], err)
+		}
 		if err != nil {
 			return fmt.Errorf("resolve conflict %s: %w", shell.Quoted(args[0]), err)
 		}
@@ -38,6 +42,15 @@ func (sh *commands) conflictResolve(c *cli.Context) error {
 			w.Row("acked", written.Acked)
 		})
 	})
+}
+
+// hasEnded returns the error for a conflict that is no longer open, with a hint that names its key.
+func hasEnded(ctx context.Context, client *rest.Client, id string, err error) error {
+	failed := &shell.KeyError{Step: "resolve conflict " + shell.Quoted(id), Err: err, Hint: "see how it ended with 'kvnode conflict ls'"}
+	if f, err := client.Conflict(ctx, id); err == nil {
+		failed.Table, failed.Key, failed.Hint = f.Table, f.Key, ""
+	}
+	return failed
 }
 
 // resolution reads the one flag that says how to resolve the conflict.
