@@ -167,7 +167,7 @@ func TestLargeValuesMergeAfterASplit(t *testing.T) {
 					for range tc.writes {
 						addPadded(t, c.Node("a"), "k", 1, tc.size)
 						addPadded(t, c.Node("b"), "k", 1, tc.size)
-						require.LessOrEqual(t, c.Node("a").Stats().HistoryBytes, int64(merge.DefaultKeyBytes+tc.size))
+						require.LessOrEqual(t, c.Node("a").Stats().HistoryBytes, int64(min(128*tc.size, 192<<20)+tc.size))
 						c.Pass(pause)
 					}
 					heal(c)
@@ -204,8 +204,10 @@ func TestMergeFailsBeyondTheBoundsOfOneKey(t *testing.T) {
 	}{
 		{merge.MaxCalls, 0, ""},
 		{merge.MaxCalls + 1, 0, "history too long"},
-		{15, 1 << 20, ""},
-		{40, 1 << 20, "history incomplete"},
+		{120, 128 << 10, ""},
+		{320, 128 << 10, "history incomplete"},
+		{40, 1 << 20, ""}, // a larger value has more room
+		{140, 512 << 10, "history incomplete"},
 	} {
 		t.Run(fmt.Sprint(tc), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -240,14 +240,20 @@ scenario_loop() {
 	read_trapped a
 }
 
+readonly DOCUMENTS=(env PYTHONPATH=clients/python/src PYTHONDONTWRITEBYTECODE=1 "${PYTHON:-python3}" scripts/split/documents.py)
+declare -A CLIENTS=() # their process IDs, by node
+
 # documents NODE COMMAND ARGUMENT...: run scripts/split/documents.py against a node.
 documents() {
-	PYTHONPATH=clients/python/src PYTHONDONTWRITEBYTECODE=1 inside "$1" "${PYTHON:-python3}" scripts/split/documents.py "$2" "${HTTP[$1]}" "${@:3}"
+	inside "$1" "${DOCUMENTS[@]}" "$2" "${HTTP[$1]}" "${@:3}"
 }
 
 rounds_of() { wc -l <"$WORK/$1.rounds"; }
 
-has_rounds() { (($(rounds_of "$1") >= $2)); }
+has_rounds() {
+	kill -0 "${CLIENTS[$1]}" 2>/dev/null || fail "the client at $1 has failed"
+	(($(rounds_of "$1") >= $2))
+}
 
 # more_rounds COUNT NODE...: wait until the clients at these nodes have each edited both documents so many times more.
 more_rounds() {
@@ -259,14 +265,15 @@ more_rounds() {
 
 scenario_documents() {
 	local node pid
-	local -a clients=() rounds=()
+	local -a rounds=()
 	fresh_cluster "documents: three clients edit through pauses and splits"
 	kv a table create documents --handler json-merge >/dev/null
 	for node in a b c; do await_ms 10000 "$node has the handler" handler_is "$node" documents json-merge; done
 	documents a create
 	for node in a b c; do
-		documents "$node" edit "$node" "$WORK/stop" >"$WORK/$node.rounds" &
-		clients+=($!)
+		# Not through a function, so that the job is the client itself, and is killed at the end.
+		ip netns exec "${NETNS[$node]}" "${DOCUMENTS[@]}" edit "${HTTP[$node]}" "$node" "$WORK/stop" >"$WORK/$node.rounds" &
+		CLIENTS[$node]=$!
 	done
 	for node in b c; do
 		more_rounds 3 a b c
@@ -282,7 +289,7 @@ scenario_documents() {
 	done
 	more_rounds 3 a b c
 	touch "$WORK/stop"
-	for pid in "${clients[@]}"; do wait "$pid" || fail "a client's edit was not acknowledged"; done
+	for pid in "${CLIENTS[@]}"; do wait "$pid" || fail "a client's edit was not acknowledged"; done
 	for node in a b c; do rounds+=("$node=$(rounds_of "$node")"); done
 	for node in a b c; do
 		await_ms 30000 "$node has exactly the edits of all rounds: ${rounds[*]}" documents "$node" check "${rounds[@]}"

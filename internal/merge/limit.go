@@ -10,6 +10,25 @@ import (
 
 func (s *Store) keyBytes() int64 { return cmp.Or(s.KeyBytes, DefaultKeyBytes) }
 
+// The history of a large value may hold largeValues copies of it, up to maxLargeKeyBytes. No run can begin in the
+// seconds before the members agree that one of them is absent, so every edit of that time is kept with its base.
+const (
+	largeValues      = 128
+	maxLargeKeyBytes = 192 << 20
+)
+
+// valueBytes returns the size of a key's history beyond which its records lose their values.
+func (s *Store) valueBytes(versions []Version) int64 {
+	if s.KeyBytes != 0 {
+		return s.KeyBytes
+	}
+	bound := int64(DefaultKeyBytes)
+	for _, v := range versions {
+		bound = max(bound, largeValues*int64(len(v.Value.Bytes)))
+	}
+	return min(bound, maxLargeKeyBytes)
+}
+
 // slack is the fraction of a bound that is freed in addition, so that the next write need not free more.
 const slack = 8
 

@@ -11,7 +11,8 @@ import (
 // recently overwritten. The zero Store is ready to use. Methods that do not change it may run
 // concurrently.
 type Store struct {
-	// KeyBytes bounds the history of one key, beyond its siblings' values. Zero means DefaultKeyBytes.
+	// KeyBytes bounds the history of one key, beyond its siblings' values. Zero means DefaultKeyBytes,
+	// or more for large values; see valueBytes.
 	KeyBytes int64
 
 	histories map[string]*history
@@ -126,7 +127,7 @@ func (s *Store) Receive(key string, records []Record, before, after []Version) {
 	}
 	if h := s.histories[key]; h != nil {
 		s.fillBases(h)
-		s.limit(h, after, s.keyBytes())
+		s.limit(h, after, s.valueBytes(after))
 	}
 }
 

@@ -335,7 +335,7 @@ func (s *Store) Commit(k *Key, d *Draft, v Version, after []Version) {
 		r.Start = s.startOf(h, k, r, read)
 	}
 	s.add(k.Name, r)
-	s.limit(s.histories[k.Name], after, s.keyBytes())
+	s.limit(s.histories[k.Name], after, s.valueBytes(after))
 }
 
 // CommitAlone is Commit for a sole version at a node without other members. It is stable at once, so
