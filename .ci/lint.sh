@@ -50,6 +50,11 @@ lint_javascript() {
 	# All other files follow the client's rules. InternalError belongs to QuickJS, which runs the plugins.
 	files '*.js' '*.mjs' "${projects[@]/#/:!}" |
 		xargs -0 clients/javascript/node_modules/.bin/eslint --max-warnings 0 --config clients/javascript/eslint.config.js --global InternalError
+	(
+		cd plugins/examples/yjs
+		[[ node_modules/.package-lock.json -nt package-lock.json ]] || npm ci --prefer-offline --ignore-scripts --no-audit --no-fund
+		../../../clients/javascript/node_modules/.bin/tsc --noEmit --allowJs --noImplicitAny --module nodenext --target es2022 --skipLibCheck handler.js
+	)
 }
 
 lint_guests() {

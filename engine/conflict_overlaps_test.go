@@ -298,7 +298,7 @@ func TestKeyIsSettledBeforeItsSiblingsReachTheLimitInBytes(t *testing.T) {
 		for i := range 4 {
 			writeAs(t, "", a, read, fmt.Sprintf(`{"%d":1,"p":"%s","x":0,"y":0}`, i, padding))
 		}
-		require.Equal(t, `{"0":1,"1":1,"2":1,"3":1,"p":"","x":0,"y":0}`, strings.Replace(string(get(t, a, "k").Value), padding, "", 1))
+		require.JSONEq(t, `{"0":1,"1":1,"2":1,"3":1,"p":"","x":0,"y":0}`, strings.Replace(string(get(t, a, "k").Value), padding, "", 1))
 	})
 }
 

@@ -11,7 +11,8 @@ for name in jsonmerge textmerge; do
 	mkdir "$WORK/$name"
 	count=0
 	while IFS= read -r -d '' input; do
-		printf '%s' "$input" >"$WORK/$name/$((++count))"
+		count=$((count + 1))
+		printf '%s' "$input" >"$WORK/$name/$count"
 	done < <(jq -j '.[] | ([.config // ""] + ([.base // {value: ""}] + .versions | map(.value // "\u001e")) | join("\u001f")), "\u0000"' \
 		"plugins/examples/$name/fixtures.json")
 	((count > 0)) || fail "$name: no fixtures were read"

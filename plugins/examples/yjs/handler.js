@@ -1,4 +1,5 @@
 // Merges versions that are Yjs updates, such as Y.encodeStateAsUpdate(doc), into one update. README.md says how to build and install it.
+// @ts-check
 import { decodeUpdate, mergeUpdates } from "yjs";
 
 /** @import { Conflict, Verdict } from "../../sdk/javascript/kvnode.js" */

@@ -87,7 +87,8 @@ function shardLimit(name, value) {
 
 /** @param {TableInfo} table */
 function indexCard({ indexes }) {
-  return indexes && card("Indexes", dataTable(["Field", "Unique", "Array elements", "State", "#Rows", "#Size"], indexes.map((index) => [
+  const columns = ["Field", "Unique", "Array elements", "State", "#Rows", "#Size"];
+  return indexes && card("Indexes", dataTable(columns, indexes.map((index) => [
     h("code", index.field),
     index.unique ? "yes" : "no",
     index.each ? "yes" : "no",
