@@ -97,9 +97,11 @@ func (c *conflictManager) askHistory(l *keyFetch) {
 	}
 }
 
-// askWholeHistory broadcasts a question for all records of a key.
+// askWholeHistory broadcasts a question for all records of a key, or for the rest of a large history.
 func (c *conflictManager) askWholeHistory(t *table, key string) {
-	c.members.broadcast(c.codec.frame(frameAskHistory, askHistoryFrame{ID: t.partition(key).id, Key: []byte(key), Clock: clock.Clock{}.AppendBinary(nil)}))
+	p, have := t.partition(key), clock.Clock{}
+	p.view(func(r *replica.Replica) { have = r.Edits().Complete(key) })
+	c.members.broadcast(c.codec.frame(frameAskHistory, askHistoryFrame{ID: p.id, Key: []byte(key), Clock: have.AppendBinary(nil)}))
 }
 
 func (c *conflictManager) onAskHistory(from clock.Actor, f askHistoryFrame) error {

@@ -206,7 +206,7 @@ func TestMergeFailsBeyondTheBoundsOfOneKey(t *testing.T) {
 		{merge.MaxCalls + 1, 0, "history too long"},
 		{120, 128 << 10, ""},
 		{320, 128 << 10, "history incomplete"},
-		{40, 1 << 20, ""}, // a larger value has more room
+		{55, 1 << 20, ""}, // a larger value has more room, and its history takes two frames
 		{140, 512 << 10, "history incomplete"},
 	} {
 		t.Run(fmt.Sprint(tc), func(t *testing.T) {

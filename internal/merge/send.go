@@ -1,6 +1,7 @@
 package merge
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
@@ -46,17 +47,61 @@ func (s *Store) AppendRecords(out []Record, key string, versions []Version, sel 
 	}
 	chosen := h.selected(make([]*Record, 0, shortHistory), versions, sel, isSelected)
 	slices.SortFunc(chosen, byAge)
-	for _, r := range slices.Compact(chosen) {
+	chosen = slices.Compact(chosen)
+	withheld := s.withheld(h, versions, chosen)
+	for _, r := range chosen {
 		out = append(out, *r)
+		if sent := &out[len(out)-1]; withheld[r.Dot] {
+			if sent.Base = (Value{Kind: Missing}); !hasDot(versions, r.Dot) {
+				sent.Value = Value{Kind: Missing}
+			}
+			continue
+		}
 		if !r.BaseIsParent || r.Base.Kind != Present {
 			continue
 		}
 		p := h.find(r.Parents[0])
-		if p != nil && p.Value.Kind == Present && isSelected(p.Dot) || sel.HasValue != nil && sel.HasValue(r.Parents[0]) {
+		if p != nil && p.Value.Kind == Present && isSelected(p.Dot) && !withheld[p.Dot] || sel.HasValue != nil && sel.HasValue(r.Parents[0]) {
 			out[len(out)-1].Base = Value{Kind: Missing}
 		}
 	}
 	return out
+}
+
+// withheld returns the records that are sent without their values, because a key with all its records must
+// fit in one frame. Those are the least needed. A receiver that does need them asks again; see Complete.
+func (s *Store) withheld(h *history, versions []Version, chosen []*Record) map[clock.Dot]bool {
+	room := s.keyBytes()
+	if h.excess(versions) <= room {
+		return nil
+	}
+	needOf, isSent, withheld := s.needs(h, versions), map[clock.Dot]bool{}, map[clock.Dot]bool{}
+	for _, r := range slices.SortedStableFunc(slices.Values(chosen), func(a, b *Record) int { return cmp.Compare(needOf(b), needOf(a)) }) {
+		var size int64
+		if !hasDot(versions, r.Dot) {
+			size = int64(len(r.Value.Bytes))
+		}
+		if !r.BaseIsParent || !isSent[r.Parents[0]] {
+			size += int64(len(r.Base.Bytes))
+		}
+		if withheld[r.Dot] = size > room; size <= room {
+			room, isSent[r.Dot] = room-size, r.Value.Kind == Present
+		}
+	}
+	return withheld
+}
+
+// Complete returns the writes whose records a request for the key's history can leave out, so that each answer
+// brings more of a history that is too large for one. It is empty for a small history.
+func (s *Store) Complete(key string) (have clock.Clock) {
+	if h := s.histories[key]; h != nil && h.bytes > s.keyBytes()/2 {
+		for _, r := range h.records {
+			if !r.IsPlaceholder && r.Value.Kind != Missing && r.Base.Kind != Missing {
+				have.Add(r.Dot)
+			}
+		}
+	}
+	return have
 }
 
 // selected appends the records to send to out. It may repeat some.
