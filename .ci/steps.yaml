@@ -62,6 +62,7 @@ groups:
     - cli/internal/
     - cmd/
     - input/
+    - internal/caller/
     - internal/csvfile/
     - internal/datadir/
     - internal/dates/
@@ -79,10 +80,11 @@ groups:
     - kv/
     - rest/
   # The engine also keeps the members and the list of tables, so every node depends on it.
-  eventual: [clock/, engine/, internal/bufpool/, internal/keycache/, internal/merge/, internal/owned/, internal/partial/]
+  eventual: [clock/, engine/, internal/bufpool/, internal/journal/, internal/jsonindex/, internal/keycache/, internal/memindex/, internal/merge/,
+    internal/overlap/, internal/owned/, internal/partial/]
   strong: [strong/, internal/bag/, internal/jsonindex/, internal/lock/, internal/readshare/, internal/sharddelay/]
   network: [bus/, certs/]
-  storage: [disk/, internal/content/]
+  storage: [disk/, internal/content/, internal/mediatype/]
   plugins: [plugins/, internal/functions/, internal/handlers/, internal/sumhandler/]
   redis: [internal/redis/, internal/resp/]
   replicas: [readreplica/, internal/feed/]
@@ -470,7 +472,7 @@ steps:
       scripts/toolchains.sh c cpp rust zig assemblyscript javascript wat
       make handlers
     imports: [./plugins/abitest/cmd/abitest, ./plugins/examples/rebuild]
-    guards: [plugins/, testdata/golden/, scripts/handlers.sh, scripts/toolchains.sh]
+    guards: [plugins/, cli/internal/plugin/, testdata/golden/, scripts/handlers.sh, scripts/toolchains.sh]
     limit: 40m
 
   - name: fuzz-handlers
