@@ -271,6 +271,7 @@ scenario_documents() {
 	for node in a b c; do await_ms 10000 "$node has the handler" handler_is "$node" documents json-merge; done
 	documents a create
 	for node in a b c; do
+		touch "$WORK/$node.rounds"
 		# Not through a function, so that the job is the client itself, and is killed at the end.
 		ip netns exec "${NETNS[$node]}" "${DOCUMENTS[@]}" edit "${HTTP[$node]}" "$node" "$WORK/stop" >"$WORK/$node.rounds" &
 		CLIENTS[$node]=$!
