@@ -50,13 +50,11 @@ func (s *Store) AppendRecords(out []Record, key string, versions []Version, sel 
 	chosen = slices.Compact(chosen)
 	withheld := s.withheld(h, versions, chosen)
 	for _, r := range chosen {
-		out = append(out, *r)
-		if sent := &out[len(out)-1]; withheld[r.Dot] {
-			if sent.Base = (Value{Kind: Missing}); !hasDot(versions, r.Dot) {
-				sent.Value = Value{Kind: Missing}
-			}
+		if withheld[r.Dot] {
+			out = append(out, withoutValues(*r, versions))
 			continue
 		}
+		out = append(out, *r)
 		if !r.BaseIsParent || r.Base.Kind != Present {
 			continue
 		}
@@ -66,6 +64,14 @@ func (s *Store) AppendRecords(out []Record, key string, versions []Version, sel 
 		}
 	}
 	return out
+}
+
+// withoutValues returns a record without its base, and without its value unless that is a version's.
+func withoutValues(r Record, versions []Version) Record {
+	if r.Base = (Value{Kind: Missing}); !hasDot(versions, r.Dot) {
+		r.Value = Value{Kind: Missing}
+	}
+	return r
 }
 
 // withheld returns the records that are sent without their values, because a key with all its records must
