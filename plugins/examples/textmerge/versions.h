@@ -54,9 +54,7 @@ static struct span merge_range(uint32_t from, uint32_t to) {
 
 // merge_versions returns the verdict of a call that has begun.
 static inline int32_t merge_versions(struct kv_frame *f) {
-	uint64_t size = 0;
-	for (uint32_t i = 0; i < f->n + f->has_base; i++) size += f->version[i].value_len;
-	if (size > MAX_INPUT) fail("the versions and their base have more than 32 MiB together: choose a version, or write the merged value");
+	if (kv_size(f) > MAX_INPUT) fail("the versions and their base have more than 32 MiB together: choose a version, or write the merged value");
 	differ.workspace = (struct buffer){0}, is_list_full = false;
 	struct span merged = call.error ? (struct span){0} : merge_range(0, f->n);
 	if (call.error) return kv_fail(f, call.error);
