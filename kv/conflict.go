@@ -195,6 +195,7 @@ const (
 // Resolution says how to end a conflict by hand. Set exactly one field.
 type Resolution struct {
 	// Value becomes the key's value. Nil means unset; use an empty slice for an empty value.
+	// In a conflict of a hash or a set, it is a JSON object or array of strings.
 	Value []byte
 	// Pick selects one of Conflict.Versions, counting from 1. Picking a delete removes the key.
 	Pick int

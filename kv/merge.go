@@ -14,6 +14,10 @@ const (
 	// once for each concurrent edit: with the result so far, the edit's value, and that base. Every
 	// edit counts exactly once, through any number of merges.
 	MergeThreeWay MergeMode = "three-way"
+	// MergeWhole is MergeThreeWay for an eventual Redis table. The handler gets whole values, in the
+	// form that reads show (see [ValueType]), and decides every conflict. Without it, the handler gets
+	// only the strings and the fields of hashes that both sides have set.
+	MergeWhole MergeMode = "whole"
 )
 
 // MergeActivator is a Store that can choose the merge mode when it activates a handler.
