@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -81,8 +82,12 @@ func (e *Engine) Status(ctx context.Context) (Status, error) {
 	if used, limit := e.core.historyUse(); used > 0 {
 		out.HistoryBytes, out.HistoryLimit = used, limit
 	}
+	hasDisk := e.core.published.Load().hasDisk
 	for _, t := range e.core.store.servedTables() {
 		info := e.core.info(t)
+		if hasDisk && kinds.IsVolatile(info.Options) {
+			out.MemoryTables = append(out.MemoryTables, info.Name)
+		}
 		out.Tables++
 		out.Keys += info.Keys
 		out.Conflicts += info.Conflicts

@@ -75,6 +75,9 @@ type Status struct {
 	// Unresolved counts, by table, the keys that a handler has failed to resolve: those that are
 	// Failed, Quarantined or Disabled. It omits tables that have none, and may lag by some seconds.
 	Unresolved map[string]int `json:"unresolved,omitempty"`
+	// MemoryTables names, in order, the tables that lose their keys when all nodes stop. It leaves out those
+	// that are meant to: tables that evict, and those with owned keys. It is empty without a data directory.
+	MemoryTables []string `json:"memory_tables,omitempty"`
 	// Receipts describes the tables that devices have written, by name.
 	Receipts []TableReceipts `json:"receipts,omitempty"`
 	// HistoryBytes is the memory that the records of edits in three-way tables take, and HistoryLimit

@@ -2866,6 +2866,10 @@ components:
           additionalProperties: {type: string, enum: [different, none, unknown]}
         findings: {type: integer, description: What the self-audit has found since this incarnation began}
         unresolved: {$ref: "#/components/schemas/Unresolved"}
+        memory_tables:
+          type: array
+          description: At a node with a data directory, the tables that lose their keys when all nodes stop, apart from those that evict or have owned keys
+          items: {type: string}
         receipts:
           type: array
           description: The tables that devices have written. Only for users who may read all tables

@@ -71,7 +71,10 @@ type fakeStore struct{ kv.Store }
 func (fakeStore) Status(context.Context) (kv.Status, error) {
 	strong := &kv.ReplicaStatus{Shards: &kv.ShardHealth{AtRisk: []string{"secret has lost a copy"}}}
 	unresolved := map[string]int{"secret": 1, "t": 1}
-	return kv.Status{Ready: true, Tables: 2, Keys: 30, Conflicts: 2, Unresolved: unresolved, Disc: "secret is damaged", Consistent: strong}, nil
+	return kv.Status{
+		Ready: true, Tables: 2, Keys: 30, Conflicts: 2, Unresolved: unresolved, MemoryTables: []string{"secret", "t"},
+		Disc: "secret is damaged", Consistent: strong,
+	}, nil
 }
 
 func (fakeStore) Tables(context.Context) ([]kv.TableInfo, error) {

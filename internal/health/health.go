@@ -121,6 +121,7 @@ func Check(first Report, ask func(kv.Member) (Report, error)) Cluster {
 	c.adviseOnAbsent(first.Status.Members)
 	c.adviseOnSplit()
 	c.noteFewMembers(first.Status.Members)
+	c.noteMemoryTables()
 	return c.withVoters(first.Status.Members)
 }
 

@@ -161,6 +161,12 @@ func Caches() Requirement { return Requirement{13, "eviction, or a time to live 
 // be without defaults.
 func IsCache(o kv.TableOptions) bool { return o.Evict != "" || o.Type == kv.Redis && o.TTL != "" }
 
+// IsVolatile reports whether a table loses its keys when all nodes stop, which its user may not expect. A table
+// that evicts keys or ties them to their owners is meant to lose them.
+func IsVolatile(o kv.TableOptions) bool {
+	return o.Storage != kv.OnDisk && o.Evict == "" && !Has(o, Linearizable|OwnedKeys)
+}
+
 // RemoteLevel returns the feature level of kv.AckRemote.
 func RemoteLevel() Requirement { return Requirement{13, "ack level remote"} }
 

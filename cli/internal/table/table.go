@@ -98,7 +98,7 @@ func fillCreated(w *shell.TableWriter, t kv.TableInfo) {
 // warnMemoryOnly tells a user who started the node with --data that this alone does not persist the
 // table.
 func (sh *commands) warnMemoryOnly(ctx context.Context, client *rest.Client, t kv.TableInfo) {
-	if kinds.Has(t.Options, kinds.Linearizable|kinds.OwnedKeys) || t.Options.Evict != "" || shell.StorageOf(t.Options) != kv.InMemory {
+	if !kinds.IsVolatile(t.Options) {
 		return
 	}
 	members, _ := client.Members(ctx) // only for a note; the table exists either way

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/kv"
 )
 
 func TestStatusAndMetricsSayWhatUsesTheMemoryAndFollowAReload(t *testing.T) {
@@ -32,4 +33,25 @@ func TestStatusAndMetricsSayWhatUsesTheMemoryAndFollowAReload(t *testing.T) {
 		require.Equal(t, limit, must(n.Status(ctx)).Memory.Limit)
 		require.InDelta(t, limit/2, valueOf(gather(t, registry)["kvnode_memory_data_limit_bytes"]), 0)
 	}
+}
+
+func TestStatusNamesTheTablesThatANodeWithADiskKeepsOnlyInMemory(t *testing.T) {
+	t.Parallel()
+	ctx, cfg := testContext(t), local(t, "a")
+	cfg.DataDir = t.TempDir()
+	n := open(t, cfg)
+	for name, options := range map[string]kvnode.TableOptions{
+		"carts": {}, "0": {Type: kv.Redis}, "stock": {Storage: kv.OnDisk}, "cache": {Evict: kv.EvictLRU},
+	} {
+		must(n.CreateTable(ctx, name, options))
+	}
+	require.Equal(t, []string{"0", "carts"}, must(n.Status(ctx)).MemoryTables)
+	must(n.AlterTable(ctx, "carts", kvnode.TableOptions{Storage: kv.OnDisk}))
+	require.Equal(t, []string{"0"}, must(n.Status(ctx)).MemoryTables)
+
+	cfg = local(t, "b")
+	cfg.DataDir = ""
+	n = open(t, cfg)
+	must(n.CreateTable(ctx, "carts", kvnode.TableOptions{}))
+	require.Empty(t, must(n.Status(ctx)).MemoryTables, "without a data directory, nobody expects more")
 }

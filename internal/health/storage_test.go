@@ -1,0 +1,37 @@
+package health_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/internal/health"
+	"github.com/kvnode/kvnode/kv"
+)
+
+func TestTablesInMemoryAreNamedOnce(t *testing.T) {
+	t.Parallel()
+	for tables, want := range map[string]string{
+		"":                        "^$",
+		"carts":                   "^table carts: the keys are only in memory.*'kvnode table alter carts --storage disk'$",
+		"carts stock":             "^tables carts, stock: the keys are only in memory[^;]*$",
+		"a b c d e f g h i j k l": "^tables a, .*, j and 2 more: the keys are only in memory[^;]*$",
+	} {
+		var members []kv.Member
+		for _, name := range []string{"a", "b", "c"} {
+			members = append(members, kv.Member{Name: name, HTTP: name, Self: name == "a", Connected: true, Disc: true})
+		}
+		reportOf := func(m kv.Member) (health.Report, error) {
+			return health.Report{Status: kv.Status{Name: m.Name, Ready: true, Members: members, MemoryTables: strings.Fields(tables)}}, nil
+		}
+		first, _ := reportOf(members[0])
+		cluster := health.Check(first, reportOf)
+		var notes []string
+		for _, m := range cluster {
+			notes = append(notes, m.Notes...)
+		}
+		require.Regexp(t, want, strings.Join(notes, "; "))
+		require.NoError(t, cluster.Err(), "it must not stop a rollout")
+	}
+}
