@@ -91,6 +91,7 @@ func (e *Engine) Status(ctx context.Context) (Status, error) {
 		out.Tables++
 		out.Keys += info.Keys
 		out.Conflicts += info.Conflicts
+		out.Undecided += info.Undecided
 		for _, x := range info.Indexes {
 			out.IndexBytes += x.Bytes
 		}

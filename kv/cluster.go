@@ -72,6 +72,8 @@ type Status struct {
 	Keys    int     `json:"keys"`
 	// Conflicts counts the keys that have siblings.
 	Conflicts int `json:"conflicts"`
+	// Undecided counts those of them that need a person; see TableInfo.Undecided.
+	Undecided int `json:"undecided,omitempty"`
 	// Unresolved counts, by table, the keys that a handler has failed to resolve: those that are
 	// Failed, Quarantined or Disabled. It omits tables that have none, and may lag by some seconds.
 	Unresolved map[string]int `json:"unresolved,omitempty"`

@@ -276,6 +276,9 @@ type ReplayQuery struct {
 	// Plugin refers to an installed or built-in module, as in Store.Activate. Empty means the
 	// active handler of each conflict's table.
 	Plugin string
+	// HandlerConfig, unless nil, replaces the configuration that the module would get. If the module does
+	// not accept it, the error is ErrBadOption.
+	HandlerConfig *string
 }
 
 // Replayed is the result of running a module on a recorded conflict.

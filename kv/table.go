@@ -283,6 +283,12 @@ type TableInfo struct {
 	Keys      int          `json:"keys"`
 	Bytes     int64        `json:"bytes"`
 	Conflicts int          `json:"conflicts"`
+	// Undecided is the number of Conflicts that need a person: those that are Kept, Failed, Quarantined or
+	// Disabled. In a table with a handler it may lag by some seconds.
+	Undecided int `json:"undecided,omitempty"`
+	// TotalBytes is the size of a content table with all its values, each counted once. Its Bytes include
+	// only the chunks that this node stores. It is 0 for other tables.
+	TotalBytes int64 `json:"total_bytes,omitempty"`
 	// Expiring is the number of Keys that have an expiry time. It is 0 for a strong table.
 	Expiring int `json:"expiring,omitempty"`
 	// Counts is what this node has done with an eventual table.

@@ -34,7 +34,7 @@ func (v View) Status(ctx context.Context) (kv.Status, error) {
 	if err != nil || v.readsAll() {
 		return status, err
 	}
-	status.Tables, status.Keys, status.Conflicts, status.IndexBytes = 0, 0, 0, 0
+	status.Tables, status.Keys, status.Conflicts, status.Undecided, status.IndexBytes = 0, 0, 0, 0, 0
 	status.MemoryBytes, status.DiskFreeBytes, status.HistoryBytes, status.HistoryLimit = 0, 0, 0, 0
 	status.Memory, status.Receipts, status.Unresolved = nil, nil, maps.Clone(status.Unresolved)
 	maps.DeleteFunc(status.Unresolved, func(table string, _ int) bool { return v.hides(table) })
@@ -57,6 +57,7 @@ func (v View) Status(ctx context.Context) (kv.Status, error) {
 		status.Tables++
 		status.Keys += t.Keys
 		status.Conflicts += t.Conflicts
+		status.Undecided += t.Undecided
 	}
 	return status, err
 }
