@@ -243,7 +243,7 @@ func (en *env) info(t *table) TableInfo {
 			out.Unstable += r.NumUnstable()
 		})
 	}
-	out.Counts = t.counts.public()
+	out.Counts, out.Undecided = t.counts.public(), en.numUndecided(t, &out)
 	t.describeIndexes(&out)
 	return out
 }

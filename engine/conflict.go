@@ -142,6 +142,7 @@ func (c *conflictManager) noticeConflict(t *table, keys ...string) {
 		}
 		if len(versions) < 2 {
 			t.views.drop(key)
+			c.unresolved.noticeEnded(tableKey{t.name, t.epoch, key})
 			continue
 		}
 		t.batches.newGarbage.Add(1)

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/kvnode/kvnode/engine/replica"
 )
 
 // Counting unresolved keys.
@@ -21,6 +23,9 @@ import (
 // The suspected keys are checked again in passes, at a bounded rate, and dropped once they are no
 // longer unresolved. So the paths that end a conflict need not know of this, and a node without
 // such keys has nothing to do.
+//
+// The keys for which a handler has answered keep are counted in the same way, but separately, because
+// they are not a fault. As there may be many, the merger repeats that verdict only when the members change.
 
 const (
 	// unresolvedPassInterval is the least time between the starts of two passes.
@@ -41,25 +46,52 @@ type unresolvedKeys struct {
 	queue    []tableKey
 	left     int
 	nextPass time.Time
-	// counts holds the number of counted suspects by table, without zeros. isChanged is set until
-	// it has been published.
-	counts    map[string]int
+	// isChanged is set until counts has been published.
+	counts    unresolvedCounts
 	isChanged bool
 	reports   map[string]unresolvedReport
 }
 
-// suspect is a key that is unresolved, or of which a merger has said so.
+// unresolvedCounts holds the numbers of counted suspects by table, without zeros.
+type unresolvedCounts struct{ failed, kept map[string]int }
+
+// add changes the count of a table's keys that are Failed or Kept. It ignores any other state.
+func (u *unresolvedCounts) add(table string, state State, delta int) {
+	if state != Failed && state != Kept {
+		return
+	}
+	if u.failed == nil {
+		u.failed, u.kept = map[string]int{}, map[string]int{}
+	}
+	counts := u.failed
+	if state == Kept {
+		counts = u.kept
+	}
+	if counts[table] += delta; counts[table] == 0 {
+		delete(counts, table)
+	}
+}
+
+// suspect is a key that is unresolved or kept, or of which a merger has said so.
 type suspect struct {
-	isCounted bool
-	// failure is the last known error of a handler on this key. failureHeard is when it was last
+	// counted is the result of undecidedState at the last check.
+	counted State
+	// failure is the last known error or keep of a handler on this key. failureHeard is when it was last
 	// received or sent, and generation is the membership's when it was last sent.
 	failure      handlerFailure
 	failureHeard time.Time
 	generation   uint64
 }
 
-// handlerFailure identifies a conflict, and the module that returned an error for it.
-type handlerFailure struct{ conflict, sha256 string }
+// handlerFailure identifies a conflict, and the module that left it Failed or Kept.
+type handlerFailure struct {
+	conflict, sha256 string
+	state            State
+}
+
+func (f handlerFailure) isAbout(conflict, sha256 string) bool {
+	return f.sha256 == sha256 && f.conflict == conflict
+}
 
 // unresolvedReport is the time of a table's last event, and its lowest count since then.
 type unresolvedReport struct {
@@ -78,54 +110,64 @@ func (u *unresolvedKeys) add(id tableKey) *suspect {
 	return u.suspects[id]
 }
 
-func (u *unresolvedKeys) setCounted(table string, s *suspect, isCounted bool) {
-	if s.isCounted == isCounted {
-		return
-	}
-	if u.counts == nil {
-		u.counts = map[string]int{}
-	}
-	s.isCounted, u.isChanged = isCounted, true
-	if isCounted {
-		u.counts[table]++
-	} else if u.counts[table]--; u.counts[table] == 0 {
-		delete(u.counts, table)
+func (u *unresolvedKeys) setCounted(table string, s *suspect, state State) {
+	if s.counted != state {
+		u.counts.add(table, s.counted, -1)
+		u.counts.add(table, state, 1)
+		s.counted, u.isChanged = state, true
 	}
 }
 
-// noticeUnresolved starts tracking a conflict if this node can tell that it is unresolved.
+// noticeEnded stops counting a key that has no siblings any more, since a pass over many suspects is slow.
+func (u *unresolvedKeys) noticeEnded(id tableKey) {
+	if s := u.suspects[id]; s != nil {
+		u.setCounted(id.table, s, "")
+	}
+}
+
+// noticeUnresolved starts tracking a conflict if this node can tell that it is unresolved or kept.
 func (c *conflictManager) noticeUnresolved(job Job, hasHandler bool) {
-	if hasHandler && c.isUnresolved(job, handlerFailure{}) {
+	if hasHandler && c.undecidedState(job, handlerFailure{}) != "" {
 		c.unresolved.add(job.id())
 	}
 }
 
-// noticeVerdict starts tracking a conflict for which its merger reports an error. Any other verdict
-// withdraws that error.
+// noticeVerdict starts tracking a conflict for which its merger reports an error or keep. Any other
+// verdict withdraws that.
 func (c *conflictManager) noticeVerdict(f verdictFrame) {
 	t, err := c.store.table(f.Table)
 	if err != nil {
 		return
 	}
-	id, about := tableKey{t.name, t.epoch, string(f.Key)}, handlerFailure{f.ID, f.SHA256}
-	if f.State == Failed {
+	id := tableKey{t.name, t.epoch, string(f.Key)}
+	if f.State == Failed || f.State == Kept {
 		s := c.unresolved.add(id)
-		s.failure, s.failureHeard = about, c.now
-	} else if s := c.unresolved.suspects[id]; s != nil && s.failure == about {
+		s.failure, s.failureHeard = handlerFailure{f.ID, f.SHA256, f.State}, c.now
+	} else if s := c.unresolved.suspects[id]; s != nil && s.failure.isAbout(f.ID, f.SHA256) {
 		s.failure = handlerFailure{}
 	}
 }
 
-// isUnresolved reports whether readers of the job's key see a failure, given the last one known.
-func (c *conflictManager) isUnresolved(job Job, known handlerFailure) bool {
+// undecidedState returns Failed if readers of the job's key see any kind of failure, Kept if the handler
+// has kept its siblings, and otherwise "". It relies on the last known failure if there is no view.
+func (c *conflictManager) undecidedState(job Job, known handlerFailure) State {
 	if len(job.versions) < 2 {
-		return false
+		return ""
 	}
-	if v, ok := c.loader.cached(job); ok {
-		return v.state == Failed
+	v, isCached := c.loader.cached(job)
+	switch {
+	case isCached && (v.state == Failed || v.state == Kept):
+		return v.state
+	case isCached:
+		return ""
 	}
-	_, isQuarantined := c.store.quarantined(job)
-	return isQuarantined || job.handler.Disabled || known.sha256 == job.handler.SHA256 && known.conflict == job.conflict()
+	switch _, isQuarantined := c.store.quarantined(job); {
+	case isQuarantined, job.handler.Disabled:
+		return Failed
+	case known.state != "" && known.isAbout(job.conflict(), job.handler.SHA256):
+		return known.state
+	}
+	return ""
 }
 
 // tickUnresolved continues the current pass, and publishes the counts.
@@ -151,21 +193,23 @@ func (c *conflictManager) tickUnresolved() {
 	}
 	if u.isChanged {
 		u.isChanged = false
-		c.unresolvedCounts.Store(new(maps.Clone(u.counts)))
+		c.unresolvedCounts.Store(&unresolvedCounts{failed: maps.Clone(u.counts.failed), kept: maps.Clone(u.counts.kept)})
 	}
 	c.reportUnresolved()
 }
 
-// checkSuspect counts a key if it is unresolved, and reports whether it must be checked again.
+// checkSuspect counts a key if it is unresolved or kept, and reports whether it must be checked again.
 func (c *conflictManager) checkSuspect(id tableKey, s *suspect) (keep bool) {
+	var state State
 	job, hasHandler := c.jobOfKey(id)
-	isUnresolved := hasHandler && c.isUnresolved(job, s.failure)
-	c.unresolved.setCounted(id.table, s, isUnresolved)
-	if !isUnresolved {
+	if hasHandler {
+		state = c.undecidedState(job, s.failure)
+	}
+	if c.unresolved.setCounted(id.table, s, state); state == "" {
 		return c.now.Sub(s.failureHeard) < failureRepeatInterval
 	}
 	if v, ok := c.loader.cached(job); ok {
-		s.failure = handlerFailure{job.conflict(), job.handler.SHA256} // outlasts the cached view
+		s.failure = handlerFailure{job.conflict(), job.handler.SHA256, state} // outlasts the cached view
 		c.repeatFailure(job, v, s)
 	}
 	return true
@@ -184,10 +228,10 @@ func (c *conflictManager) jobOfKey(id tableKey) (job Job, ok bool) {
 	return c.job(t, id.key, versions)
 }
 
-// repeatFailure broadcasts a handler's error if this node is the merger, and some member may have
+// repeatFailure broadcasts a handler's error or keep if this node is the merger, and some member may have
 // missed it.
 func (c *conflictManager) repeatFailure(job Job, v view, s *suspect) {
-	isDue := s.generation != c.members.generation || c.now.Sub(s.failureHeard) >= failureRepeatInterval
+	isDue := s.generation != c.members.generation || v.state == Failed && c.now.Sub(s.failureHeard) >= failureRepeatInterval
 	if isDue && !c.mustWait() && c.merger(job.t, job.key) == c.cfg.Name {
 		s.failureHeard, s.generation = c.now, c.members.generation
 		c.broadcastVerdict(job, v)
@@ -198,13 +242,13 @@ func (c *conflictManager) repeatFailure(job Job, v view, s *suspect) {
 func (c *conflictManager) reportUnresolved() {
 	u := &c.unresolved
 	for table, last := range u.reports {
-		last.count = min(last.count, u.counts[table])
+		last.count = min(last.count, u.counts.failed[table])
 		if u.reports[table] = last; last.count == 0 && c.now.Sub(last.at) >= unresolvedReportInterval {
 			delete(u.reports, table)
 		}
 	}
-	for _, table := range slices.Sorted(maps.Keys(u.counts)) {
-		count, last := u.counts[table], u.reports[table]
+	for _, table := range slices.Sorted(maps.Keys(u.counts.failed)) {
+		count, last := u.counts.failed[table], u.reports[table]
 		if count <= last.count || c.now.Sub(last.at) < unresolvedReportInterval {
 			continue
 		}
@@ -221,8 +265,35 @@ func (c *conflictManager) reportUnresolved() {
 // numUnresolved returns the number of unresolved keys of each table that has any. Safe for
 // concurrent use.
 func (en *env) numUnresolved() map[string]int {
-	if counts := en.unresolvedCounts.Load(); counts != nil && len(*counts) > 0 {
-		return maps.Clone(*counts)
+	if counts := en.unresolvedCounts.Load(); counts != nil && len(counts.failed) > 0 {
+		return maps.Clone(counts.failed)
 	}
 	return nil
+}
+
+// numUndecided returns TableInfo.Undecided for a table whose Conflicts and Active are in info. Safe for
+// concurrent use.
+func (en *env) numUndecided(t *table, info *TableInfo) (n int) {
+	switch counts := en.unresolvedCounts.Load(); {
+	case info.Conflicts == 0:
+	case info.Active == nil && info.Options.Unresolved == Keep:
+		n = t.numDiffering()
+	case info.Active != nil && counts != nil:
+		n = counts.failed[t.name] + counts.kept[t.name]
+	}
+	return min(n, info.Conflicts)
+}
+
+// numDiffering counts the keys whose visible versions are not all equal.
+func (t *table) numDiffering() (n int) {
+	for _, p := range t.parts {
+		p.view(func(r *replica.Replica) {
+			if conflicts, contested := r.NumDiffering(); t.options.Deletes == VisibleDeletes {
+				n += conflicts
+			} else {
+				n += contested
+			}
+		})
+	}
+	return n
 }

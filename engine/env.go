@@ -40,7 +40,7 @@ type env struct {
 	// linkReport is nil unless links are missing.
 	linkReport atomic.Pointer[linkReport]
 	// unresolvedCounts is the latest snapshot of unresolvedKeys.counts, or nil.
-	unresolvedCounts atomic.Pointer[map[string]int]
+	unresolvedCounts atomic.Pointer[unresolvedCounts]
 
 	// runAll calls do for 0 to n-1, and returns when all calls have. A running engine makes them
 	// concurrently, and a simulation in order.

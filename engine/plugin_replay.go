@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,64 +18,88 @@ import (
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/redis/value"
 	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/kv"
 )
 
 // Replay runs a module on conflicts from this node's journal, open or not, and reports what would
 // change. It has no side effects. Conflicts whose versions this node does not know are skipped. In a
 // three-way table, an open conflict is merged again from its records, and another as in [ReplayOn].
-// The module gets the configuration that it would get if it were activated now.
-// Errors: ErrNoConflict, ErrNoTable, ErrNoPlugin, ErrNoHandler, ErrNotReady.
+// The module gets q.HandlerConfig, or else the configuration that it would get if it were activated now.
+// Errors: ErrNoConflict, ErrNoTable, ErrNoPlugin, ErrNoHandler, ErrBadOption, ErrNotReady.
 func (e *Engine) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) {
 	if err := e.AwaitReady(ctx); err != nil {
 		return nil, err
 	}
 	chosen, err := e.replayable(q)
-	if err != nil {
+	if err := cmp.Or(err, tablerules.CheckHandlerConfig(q.HandlerConfig)); err != nil {
 		return nil, err
 	}
 	if q.Plugin != "" {
 		if _, err := e.core.store.findPlugin(q.Plugin); errors.Is(err, ErrNoPlugin) {
-			return e.replayBuiltin(ctx, q.Plugin, chosen, err)
+			return e.replayBuiltin(ctx, q, chosen, err)
 		}
 	}
 	out := journallog.Replays{All: []Replayed{}}
 	for entry := range chosen {
-		rec, err := e.core.store.replayer(entry.Table, q.Plugin)
+		loaded, config, err := e.loadReplayer(ctx, entry.Table, q)
 		if err != nil {
 			return nil, err
 		}
-		if rec.Rewriter != e.core.loader.rewriter() {
-			return nil, errRewriter
-		}
-		loaded, err := e.core.loader.loadModule(ctx, rec)
-		if err != nil {
-			return nil, err
-		}
-		entry.Config = rec.Config
+		entry.Config = config
 		again, err := replayEach(ctx, loaded, []Conflict{entry}, e.core.cfg.Now, e.core.replayHere)
 		if err != nil {
 			return nil, err
 		}
 		out.Add(again)
 	}
-	return out.All, nil
+	if len(out.All) == 0 && q.ID == "" && asksForConfig(q.HandlerConfig) {
+		_, _, err = e.loadReplayer(ctx, q.Table, q) // a bad configuration is refused even without conflicts
+	}
+	return out.All, err
+}
+
+// loadReplayer returns the installed module and the configuration with which a query replays the
+// conflicts of a table.
+func (e *Engine) loadReplayer(ctx context.Context, table string, q ReplayQuery) (_ LoadedHandler, config string, _ error) {
+	rec, err := e.core.store.replayer(table, q.Plugin)
+	if err != nil {
+		return nil, "", err
+	}
+	if rec.Rewriter != e.core.loader.rewriter() {
+		return nil, "", errRewriter
+	}
+	if q.HandlerConfig != nil {
+		rec.Config = *q.HandlerConfig
+		if err := e.core.loader.checkConfig(ctx, rec); err != nil {
+			return nil, "", err
+		}
+	}
+	loaded, err := e.core.loader.loadModule(ctx, rec)
+	return loaded, rec.Config, err
 }
 
 // replayBuiltin replays with a built-in handler that is not installed yet. If there is no such
 // handler, it returns the error that the caller passed as none.
-func (e *Engine) replayBuiltin(ctx context.Context, name string, chosen iter.Seq[Conflict], none error) ([]Replayed, error) {
-	own, ok := e.core.cfg.Builtin(name)
+func (e *Engine) replayBuiltin(ctx context.Context, q ReplayQuery, chosen iter.Seq[Conflict], none error) ([]Replayed, error) {
+	own, ok := e.core.cfg.Builtin(q.Plugin)
 	if !ok {
 		return nil, none
 	}
 	loaded, err := e.core.loader.resolver.Load(ctx, own.Module, tablerules.InstalledLimits(own.Limits, e.core.loader.resolver.Defaults()))
 	if err != nil {
-		return nil, fmt.Errorf("load the built-in handler %s: %w", name, err)
+		return nil, fmt.Errorf("load the built-in handler %s: %w", q.Plugin, err)
+	}
+	var config string // a recorded one is another plugin's
+	if asksForConfig(q.HandlerConfig) {
+		config = *q.HandlerConfig
+		if err := checkConfigAt(ctx, loaded, config); err != nil {
+			return nil, errors.Join(reword.As(fmt.Sprintf("handler configuration for %s: %v", q.Plugin, err), ErrBadOption), loaded.Close())
+		}
 	}
 	out := journallog.Replays{All: []Replayed{}}
 	for entry := range chosen {
-		entry.Config = "" // it is another plugin's
+		entry.Config = config
 		again, err := replayEach(ctx, loaded, []Conflict{entry}, e.core.cfg.Now, e.core.replayHere)
 		if err != nil {
 			return nil, errors.Join(err, loaded.Close())

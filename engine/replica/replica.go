@@ -54,25 +54,27 @@ type Replica struct {
 	hybrid   clock.Hybrid
 	hash     *uint64 // cached hash of the clock, or nil
 
-	objects       store
-	incoming      *IncomingTransfer // the transfer in progress, or nil
-	live          int               // number of keys with a value
-	bytes         int64             // size of those keys and their values
-	sum           sum128
-	conflicts     btree.Set[string]
-	contested     int // number of keys with two or more values
-	expiries      expiryQueue
-	expiryRule    ExpiryRule
-	scratch       scratch
-	candidates    *btree.BTreeG[hashedKey] // keys with ancestors but no history; nil if none
-	sweep         ancestrySweep
-	forgetFrom    hashedKey // where ForgetOverwritten continues
-	forgotten     *Ancestry // shared by all forgotten ancestries
-	rootAncestry  *Ancestry // shared by all versions that overwrote nothing
-	numAncestries int       // number of keys with ancestors
-	histories     histories
-	members       []clock.Actor // as of the last collection; nil before the first
-	threeWay      threeWay
+	objects   store
+	incoming  *IncomingTransfer // the transfer in progress, or nil
+	live      int               // number of keys with a value
+	bytes     int64             // size of those keys and their values
+	sum       sum128
+	conflicts btree.Set[string]
+	contested int // number of keys with two or more values
+	// differing and differingValues are the results of NumDiffering.
+	differing, differingValues int
+	expiries                   expiryQueue
+	expiryRule                 ExpiryRule
+	scratch                    scratch
+	candidates                 *btree.BTreeG[hashedKey] // keys with ancestors but no history; nil if none
+	sweep                      ancestrySweep
+	forgetFrom                 hashedKey // where ForgetOverwritten continues
+	forgotten                  *Ancestry // shared by all forgotten ancestries
+	rootAncestry               *Ancestry // shared by all versions that overwrote nothing
+	numAncestries              int       // number of keys with ancestors
+	histories                  histories
+	members                    []clock.Actor // as of the last collection; nil before the first
+	threeWay                   threeWay
 
 	stripQueue    stripQueue
 	writers       map[clock.Actor]int                         // number of stored versions by actor
@@ -211,6 +213,12 @@ func (r *Replica) NumConflicts() int {
 // excludes keys where a single value conflicts with tombstones.
 func (r *Replica) NumContested() int {
 	return r.contested
+}
+
+// NumDiffering returns the number of keys that NumConflicts counts, and of those that NumContested counts,
+// without the keys whose siblings are all equal.
+func (r *Replica) NumDiffering() (conflicts, contested int) {
+	return r.differing, r.differingValues
 }
 
 // NumUnstable returns the number of mutations in the dot log, which some member may still lack.

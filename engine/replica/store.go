@@ -305,6 +305,22 @@ func (r *Replica) count(key string, old, next []Version) {
 	case was && !is:
 		r.contested--
 	}
+	r.countDiffering(old, -1)
+	r.countDiffering(next, 1)
+}
+
+// countDiffering adds delta to those results of NumDiffering that include a key with these versions.
+func (r *Replica) countDiffering(vs []Version, delta int) {
+	if !isConflict(vs) {
+		return
+	}
+	value := vs[slices.IndexFunc(vs, Version.isPut)]
+	switch {
+	case slices.ContainsFunc(vs, func(v Version) bool { return v.isPut() && !v.Equals(value) }):
+		r.differing, r.differingValues = r.differing+delta, r.differingValues+delta
+	case slices.ContainsFunc(vs, func(v Version) bool { return v.Deleted }):
+		r.differing += delta
+	}
 }
 
 // isPlain reports whether vs is a single value that never expires.
