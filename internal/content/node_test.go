@@ -179,7 +179,7 @@ func TestOnlyCollectionFollowsAReferenceWithAnUnknownMarker(t *testing.T) {
 	require.NoError(t, finish())
 	require.NoError(t, a.process.Collect(t.Context()))
 	require.Equal(t, 1, a.process.Status().Chunks)
-	require.Zero(t, a.process.TableBytes(t.Context(), "t", 1))
+	require.Zero(t, a.process.TableSize(t.Context(), "t", 1))
 
 	p := b.restartWith(distrust)
 	require.NoError(t, p.Repair(t.Context()))

@@ -42,7 +42,8 @@ type inventory struct {
 	numUnplaced int
 	// isSoleHolder is set if this node is the only holder according to some reference.
 	isSoleHolder bool
-	tableBytes   map[string]int64
+	// tableBytes and totalBytes hold the two parts of each TableSize.
+	tableBytes, totalBytes map[string]int64
 }
 
 // heldChunk is a chunk with the highest number of copies that one of its tables asks for.
@@ -69,10 +70,11 @@ type use struct {
 // missing for which isMissing is true.
 func (n *Node) takeInventory(ctx context.Context, l layout, isMissing func(ref.Chunk) bool) (*inventory, error) {
 	v := &inventory{local: make(map[shortHash]use, n.store.Usage().Chunks), missing: map[ref.Hash]heldChunk{}, tableBytes: map[string]int64{}}
-	v.maxMissing = int(n.cfg.Memory.Scale(maxMissing))
+	v.maxMissing, v.totalBytes = int(n.cfg.Memory.Scale(maxMissing)), map[string]int64{}
 	n.store.Each(func(h ref.Hash, size int32) { v.local[shortHash(h[:])] = use{size: size} })
 	var holders []*member
 	return v, n.eachChunk(ctx, "", func(t source.Table, _ string, c ref.Chunk) {
+		v.totalBytes[t.Name] += int64(c.Size)
 		if holders = l.holders(holders, c, t.Copies); len(holders) == 0 {
 			v.numUnplaced++
 		}

@@ -22,7 +22,7 @@ type findings struct {
 	numMissing, numUnplaced int
 	garbageBytes            int64
 	isSoleHolder            bool
-	tableBytes              map[string]int64 // never modified
+	tableBytes, totalBytes  map[string]int64 // never modified
 	collected               time.Time
 	collectionErr           error
 }
@@ -38,7 +38,7 @@ func (n *Node) noteInventory(v *inventory) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	f := &n.findings
-	f.isSoleHolder = v.isSoleHolder
+	f.isSoleHolder, f.totalBytes = v.isSoleHolder, v.totalBytes
 	f.numMissing, f.numUnplaced, f.garbageBytes, f.tableBytes = len(v.missing), v.numUnplaced, garbageBytes, v.tableBytes
 }
 
@@ -97,19 +97,27 @@ func (n *Node) StatusOfAll(ctx context.Context) []kv.ContentStatus {
 	return all
 }
 
-// TableBytes returns the size of the local chunks that a table refers to, each counted once. For a
-// table with many keys it is the result of the last scan.
-func (n *Node) TableBytes(ctx context.Context, table string, numKeys int) (sum int64) {
+// TableSize is the size of the chunks that a table refers to.
+type TableSize struct {
+	// Local counts each chunk of this node once.
+	Local int64
+	// Total counts every chunk as often as values use it, wherever it is stored, and without its copies.
+	Total int64
+}
+
+// TableSize measures a table. For a table with many keys it is the result of the last scan.
+func (n *Node) TableSize(ctx context.Context, table string, numKeys int) (size TableSize) {
 	if numKeys > maxCountedKeys {
-		return n.lastFindings().tableBytes[table]
+		f := n.lastFindings()
+		return TableSize{Local: f.tableBytes[table], Total: f.totalBytes[table]}
 	}
 	counted := map[ref.Hash]bool{}
-	// After an error the sum is merely too low.
+	// After an error the sums are merely too low.
 	_ = n.eachChunk(ctx, table, func(_ source.Table, _ string, c ref.Chunk) {
-		if !counted[c.Hash] && n.store.IsIndexed(c.Hash) {
+		if size.Total += int64(c.Size); !counted[c.Hash] && n.store.IsIndexed(c.Hash) {
 			counted[c.Hash] = true
-			sum += int64(c.Size)
+			size.Local += int64(c.Size)
 		}
 	})
-	return sum
+	return size
 }

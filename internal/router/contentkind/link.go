@@ -277,7 +277,8 @@ func (l *Link) describe(ctx context.Context, table string) (kv.TableInfo, error)
 
 func (l *Link) withChunkBytes(ctx context.Context, info kv.TableInfo) kv.TableInfo {
 	if n := l.node.Load(); n != nil && info.Keys > 0 {
-		info.Bytes += n.TableBytes(ctx, info.Name, info.Keys)
+		size := n.TableSize(ctx, info.Name, info.Keys)
+		info.Bytes, info.TotalBytes = info.Bytes+size.Local, info.Bytes+size.Total
 	}
 	return info
 }
