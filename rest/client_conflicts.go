@@ -107,7 +107,7 @@ func (c *Client) Settle(ctx context.Context, table string, keys ...string) (kv.S
 // Replay runs an installed plugin, or the active handler, on the node's recorded conflicts. It
 // changes nothing.
 func (c *Client) Replay(ctx context.Context, q kv.ReplayQuery) ([]kv.Replayed, error) {
-	r, err := request{method: http.MethodPost, path: "/v1/replay"}.withJSON(ReplayJSON{ID: q.ID, Table: q.Table, Limit: q.Limit, Plugin: q.Plugin})
+	r, err := request{method: http.MethodPost, path: "/v1/replay"}.withJSON(ReplayJSON(q))
 	if err != nil {
 		return nil, err
 	}

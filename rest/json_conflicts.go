@@ -256,6 +256,8 @@ type ReplayJSON struct {
 	Table  string `json:"table,omitempty"`
 	Limit  int    `json:"limit,omitempty"`
 	Plugin string `json:"plugin,omitempty"`
+	// HandlerConfig is absent for the configuration that the plugin would get anyway, and empty for none.
+	HandlerConfig *string `json:"handler_config,omitempty"`
 }
 
 // ReplayedJSON is a kv.Replayed in JSON.

@@ -577,6 +577,7 @@ paths:
       parameters:
         - {name: after, in: query, schema: {type: string}, description: "`next` of the previous page"}
         - {name: limit, in: query, schema: {type: integer, minimum: 0}, description: "The maximum number of conflicts; 0, absent or more than 1000 means 1000"}
+        - {name: undecided, in: query, schema: {type: boolean}, description: "Only those that need a person. The last page may then be empty."}
       responses:
         "200":
           description: One page of conflicts, without their values
@@ -1091,6 +1092,7 @@ paths:
                 table: {type: string}
                 limit: {type: integer, minimum: 0, description: "The maximum number of the table's conflicts, newest first; 0 or absent means all"}
                 plugin: {type: string, description: "A plugin, named as for activating it; absent means the active handler"}
+                handler_config: {type: string, description: "A configuration to try, which the plugin must accept; empty means none, and absent the one that it would get if it were activated"}
       responses: &replayResponses
         "200":
           description: What would change
@@ -1162,6 +1164,7 @@ paths:
         - {name: brief, in: query, description: "Leave out the versions, the base and all values", schema: {type: boolean}}
         - {name: open, in: query, description: Only those whose key still has these siblings, schema: {type: boolean}}
         - {name: overlaps, in: query, description: "Only those in which the handler had to choose between changes, open or not", schema: {type: boolean}}
+        - {name: group, in: query, description: "Only those that need a person (undecided), or those that neither do nor have overlaps (other). It implies brief.", schema: {type: string, enum: [undecided, other]}}
         - {name: before, in: query, description: Only those that are older than the one with this id, schema: {type: string}}
         - {name: limit, in: query, description: "The maximum number of conflicts; 0 or absent means 10000, which is also the most", schema: {$ref: "#/components/schemas/Uint64"}}
       responses:
@@ -2408,8 +2411,10 @@ components:
         epoch: {$ref: "#/components/schemas/Uint64"}
         options: {$ref: "#/components/schemas/TableOptions"}
         keys: {type: integer}
-        bytes: {type: integer}
+        bytes: {type: integer, description: "Of a content table's chunks, it includes only those that this node stores"}
+        total_bytes: {type: integer, description: "The size of a content table with all its values, each counted once. Other tables omit it."}
         conflicts: {type: integer}
+        undecided: {type: integer, description: "The conflicts that need a person: those that are kept, failed, quarantined or disabled. With a handler it may lag by some seconds. Responses omit 0."}
         unstable: {type: integer, description: Writes that some known member has not confirmed}
         expiring: {type: integer, description: The keys of an eventual table that have an expiry time}
         counts:
@@ -2821,6 +2826,7 @@ components:
         tables: {type: integer}
         keys: {type: integer}
         conflicts: {type: integer}
+        undecided: {type: integer, description: "The conflicts that need a person, as in TableInfo. Responses omit 0."}
         incarnations: {type: integer, description: "The number of entries in the largest vector clock, including incarnations that have stopped"}
         memory_bytes: {type: integer, description: "The memory that the process's Go runtime holds. Only for users who may read all tables"}
         memory:

@@ -32,10 +32,11 @@ func (s *Server) beginJournalRead(w *responseWriter, r *http.Request) (end func(
 
 func (s *Server) listConflicts(w *responseWriter, r *http.Request) error {
 	opts, err := journalOptions(r)
-	if err != nil {
+	group, groupErr := groupParam(r)
+	if err := cmp.Or(err, groupErr); err != nil {
 		return err
 	}
-	isBrief := kv.GatherJournalOptions(opts...).Brief
+	isBrief := kv.GatherJournalOptions(opts...).Brief || group != anyGroup
 	if !isBrief {
 		end, err := s.beginJournalRead(w, r)
 		if err != nil {
@@ -43,7 +44,7 @@ func (s *Server) listConflicts(w *responseWriter, r *http.Request) error {
 		}
 		defer end()
 	}
-	conflicts, err := w.store().Conflicts(r.Context(), opts...)
+	conflicts, err := group.list(r.Context(), w.store(), opts)
 	if err != nil {
 		return err
 	}
@@ -140,7 +141,7 @@ func (s *Server) settle(w *responseWriter, r *http.Request) error {
 // replay runs a plugin again on recorded conflicts.
 func (s *Server) replay(w *responseWriter, r *http.Request) error {
 	var body ReplayJSON
-	if err := readJSON(w, r, maxSmallBytes, false, &body); err != nil {
+	if err := readJSON(w, r, maxHandlerBytes, false, &body); err != nil {
 		return err
 	}
 	end, err := s.beginJournalRead(w, r)
@@ -148,7 +149,7 @@ func (s *Server) replay(w *responseWriter, r *http.Request) error {
 		return err
 	}
 	defer end()
-	replayed, err := w.store().Replay(r.Context(), kv.ReplayQuery{ID: body.ID, Table: body.Table, Limit: body.Limit, Plugin: body.Plugin})
+	replayed, err := w.store().Replay(r.Context(), kv.ReplayQuery(body))
 	if err != nil {
 		return err
 	}

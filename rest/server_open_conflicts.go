@@ -31,7 +31,8 @@ type openConflictJSON struct {
 // evicted.
 func (s *Server) scanConflicts(w *responseWriter, r *http.Request) error {
 	wanted, err := uintParam(r, "limit")
-	if err != nil {
+	onlyUndecided, undecidedErr := boolParam(r, "undecided")
+	if err := cmp.Or(err, undecidedErr); err != nil {
 		return err
 	}
 	table, err := w.store().Table(r.Context(), r.PathValue("table"))
@@ -49,11 +50,11 @@ func (s *Server) scanConflicts(w *responseWriter, r *http.Request) error {
 		if err != nil {
 			return err
 		}
-		if e.Conflict != "" {
-			if len(page.Conflicts) == limit {
-				page.Next = backend.Cursor(table.Name, q, last)
-				break
-			}
+		if e.Conflict != "" && len(page.Conflicts) == limit {
+			page.Next = backend.Cursor(table.Name, q, last)
+			break
+		}
+		if e.Conflict != "" && (!onlyUndecided || isUndecided(e.State)) {
 			page.Conflicts = append(page.Conflicts, newOpenConflictJSON(e))
 		}
 		last = e.Key

@@ -238,9 +238,9 @@ func (s *Server) registerHandlers() {
 }
 
 func (s *Server) registerConflicts() {
-	s.on("GET /v1/conflicts", gateway.Conflicts, route{handle: s.listConflicts, query: []string{"table", "key", "open", "overlaps", "before", "limit", "brief"}})
+	s.on("GET /v1/conflicts", gateway.Conflicts, route{handle: s.listConflicts, query: []string{"table", "key", "open", "overlaps", "before", "limit", "brief", "group"}})
 	// As with Explain, a read replica must forward this, because its copies have no siblings.
-	s.on("GET /v1/tables/{table}/conflicts", gateway.Explain, route{handle: s.scanConflicts, query: []string{"after", "limit"}, stream: true})
+	s.on("GET /v1/tables/{table}/conflicts", gateway.Explain, route{handle: s.scanConflicts, query: []string{"after", "limit", "undecided"}, stream: true})
 	s.on("GET /v1/conflicts/{id}", gateway.Conflict, route{handle: s.getConflict})
 	s.on("POST /v1/conflicts/{id}/resolve", gateway.Resolve, route{handle: s.resolveConflict})
 	s.on("POST /v1/replay", gateway.Replay, route{handle: s.replay, readOnly: true})
