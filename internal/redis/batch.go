@@ -76,6 +76,9 @@ type Batch struct {
 	Memory     *memlimit.Limit `cbor:"-"`
 	// ReservedBytes is all that the caller on this node has reserved for the batch.
 	ReservedBytes int `cbor:"-"`
+	// Seed determines the choices of SPOP and the like, so a batch that runs again repeats them. A node
+	// that receives the batch from another sets its own.
+	Seed uint64 `cbor:"-"`
 }
 
 // IsPlainRead reports whether the batch may run on any copy of an eventual table.

@@ -39,6 +39,10 @@ func hmget(tx *Tx, it *item, names [][]byte) {
 	hget(tx, it, names)
 }
 
+func hstrlen(tx *Tx, it *item, names [][]byte) {
+	tx.out.Int(int64(len(new(it.Field(names[0])).Text())))
+}
+
 func hgetAll(tx *Tx, it *item, _ [][]byte) {
 	tx.out.Map(it.Len())
 	for name, text := range it.Fields() {
@@ -193,6 +197,29 @@ func hincrBy(tx *Tx, args [][]byte) Error {
 
 func sadd(tx *Tx, it *item, names [][]byte) {
 	tx.out.Int(count(names, func(name []byte) bool { return tx.setField(it, value.Set, name, value.NewString(nil)) }))
+}
+
+// smove is an SREM and an SADD.
+func smove(tx *Tx, args [][]byte) Error {
+	if it := tx.read(args[1]); !it.Exists() && !it.IsUndecided {
+		tx.out.Int(0)
+		return ""
+	}
+	source, err := tx.readToChange(args[1], value.Set)
+	if err != "" {
+		return err
+	}
+	target, err := tx.readToChange(args[2], value.Set)
+	if err != "" {
+		return err
+	}
+	isMember := source.Field(args[3]).Kind != value.Absent
+	if tx.out.Flag(isMember); isMember && source != target {
+		source.RemoveField(args[3])
+		tx.changed(source)
+		tx.setField(target, value.Set, args[3], value.NewString(nil))
+	}
+	return ""
 }
 
 func removeFields(tx *Tx, it *item, names [][]byte) {

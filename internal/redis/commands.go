@@ -52,6 +52,9 @@ const (
 	oneKey
 	allKeys
 	keysAndValues
+	twoKeys
+	// countedKeys follow their number, and so have no fixed positions.
+	countedKeys
 )
 
 // byName is not a literal, because scripts look commands up, which would be an initialization cycle.
@@ -65,7 +68,7 @@ func init() { //nolint:gochecknoinits // see byName
 
 // Commands returns all commands.
 func Commands() []Command {
-	return slices.Concat(keyCommands(), collectionCommands(), otherCommands())
+	return slices.Concat(keyCommands(), collectionCommands(), laterCommands(), otherCommands())
 }
 
 // Lookup returns the command with a name in any case, or nil.
@@ -91,7 +94,7 @@ func (c *Command) Accepts(n int) bool { return n == c.Arity || c.Arity < 0 && n 
 
 // KeyRange returns the positions of the keys as COMMAND does, where -1 is the last argument.
 func (c *Command) KeyRange() (first, last, step int) {
-	r := [...][3]int{oneKey: {1, 1, 1}, allKeys: {1, -1, 1}, keysAndValues: {1, -1, 2}}[c.keys]
+	r := [...][3]int{oneKey: {1, 1, 1}, allKeys: {1, -1, 1}, keysAndValues: {1, -1, 2}, twoKeys: {1, 2, 1}, countedKeys: {}}[c.keys]
 	return r[0], r[1], r[2]
 }
 
@@ -99,6 +102,10 @@ func (c *Command) KeyRange() (first, last, step int) {
 func (c *Command) Keys(args [][]byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		first, last, step := c.KeyRange()
+		if c.keys == countedKeys {
+			keys, _ := countedKeysOf(args)
+			slices.Values(keys)(yield)
+		}
 		for i := first; i > 0 && i < len(args) && yield(args[i]) && i != last; {
 			i += step
 		}
@@ -172,6 +179,25 @@ func collectionCommands() []Command {
 		{"sscan", -3, Read, oneKey, scanFields(value.Set)},
 		{"sadd", -3, Write, oneKey, changing(value.Set, sadd)},
 		{"srem", -3, Write | Removes, oneKey, changing(value.Set, removeFields)},
+	}
+}
+
+// laterCommands are those that a home node below feature level 13 cannot run; see LaterCommandIn.
+func laterCommands() []Command {
+	return []Command{
+		{"hstrlen", 3, Read, oneKey, reading(value.Hash, hstrlen)},
+		{"hrandfield", -2, Read, oneKey, hrandField},
+
+		{"srandmember", -2, Read, oneKey, srandMember},
+		{"spop", -2, Write | Removes, oneKey, spop},
+		{"smove", 4, Write, twoKeys, smove},
+		{"sunion", -2, Read, allKeys, replying(union)},
+		{"sinter", -2, Read, allKeys, replying(intersection)},
+		{"sdiff", -2, Read, allKeys, replying(difference)},
+		{"sintercard", -3, Read, countedKeys, sinterCard},
+		{"sunionstore", -3, Write, allKeys, storing(union)},
+		{"sinterstore", -3, Write, allKeys, storing(intersection)},
+		{"sdiffstore", -3, Write, allKeys, storing(difference)},
 	}
 }
 

@@ -64,6 +64,9 @@ func differences() map[string]string {
 		"scan":        "It can continue at any node. In a strong table, everything comes in one reply.",
 		"script":      "Only LOAD, EXISTS and FLUSH.",
 		"select":      "It also takes the name of a Redis table. After a failure, commands on keys fail until another SELECT succeeds.",
+		"sdiff":       sorted,
+		"sinter":      sorted,
+		"sunion":      sorted,
 		"smembers":    sorted,
 		"sscan":       onePage,
 		"watch": "It misses an absent key that is created and deleted again, unless your connection has read it in between " +

@@ -34,6 +34,8 @@ const (
 // ErrLargeValue refuses a value above MaxValueBytes.
 var ErrLargeValue = fmt.Errorf("a string, hash or set has at most %d bytes: spread it over several keys", MaxValueBytes)
 
+const errLargeReply = limitError("the reply has more than 24 MiB: ask for less at a time")
+
 var errNeedsLargeReplies = errors.New("the replies exceed their room")
 
 // memoryError is like a limitError, but the command may succeed later.
@@ -142,7 +144,7 @@ func (tx *Tx) hasReplyRoom(more int) bool {
 	}
 	switch {
 	case size > MaxBytes:
-		tx.fail(limitError("the reply has more than 24 MiB: ask for less at a time"))
+		tx.fail(errLargeReply)
 	case tx.out != &tx.replies:
 		tx.chargeGrowth(&tx.memory.scriptReply, size, 1)
 	case size > tx.space.bytes:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -53,6 +54,8 @@ type Tx struct {
 	args                 [][]byte
 	messageBytes         int
 	space                replySpace
+	// random is nil until a run needs it.
+	random *rand.Rand
 }
 
 // Run runs a batch and overwrites the result, which then points into the batch. Unless it fails,
@@ -134,7 +137,7 @@ func (tx *Tx) begin() {
 	tx.result.Messages, tx.result.Watches, tx.result.NeedsLargeReplies = nil, nil, false
 	// Whoever has received the commands has reserved the copies of the values in them.
 	tx.memory.used, tx.memory.writes, tx.memory.scriptReply = tx.memory.replies, len(tx.batch.Commands), 0
-	tx.space.measured = 0
+	tx.space.measured, tx.random = 0, nil
 }
 
 // runAll runs commands until one fails or the time is up, and returns the offset of the last one.

@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	"github.com/kvnode/kvnode/internal/format/resp"
@@ -84,6 +85,7 @@ func (c *conn) runAll(b *batch) {
 func (c *conn) run(b *batch) {
 	r := &c.pending.result
 	b.IsRESP3, b.MayPublish = c.out.IsRESP3, c.mayPublish()
+	b.Seed = rand.Uint64() //nolint:gosec // it is no secret
 	err := c.submitWithinMemory(b, r)
 	if err == nil {
 		b.Commands = b.Commands[r.Consumed:]
@@ -113,7 +115,7 @@ func (c *conn) failBatch(b *batch, err error) {
 	case isAny(err, kv.ErrMemoryFull) && !b.isFiltered:
 		c.runWithoutAdding(b.Commands, replyTo(err))
 		return
-	case isAny(err, kv.ErrMemoryFull, kv.ErrDiskFull, kv.ErrTxnTooLarge, errNoReplyRoom):
+	case isAny(err, kv.ErrMemoryFull, kv.ErrDiskFull, kv.ErrTxnTooLarge, kv.ErrOldMembers, errNoReplyRoom):
 		c.runSeparately(b.Commands)
 		return
 	}

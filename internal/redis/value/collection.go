@@ -79,6 +79,12 @@ func (v *Value) Fields() iter.Seq2[[]byte, []byte] {
 	}
 }
 
+// NameAt returns the name of the field at a position below Len, in the order of Fields.
+func (v *Value) NameAt(position int) []byte {
+	v.fields.applyChanges()
+	return nameOf(v.fields.stored(position, position+1))
+}
+
 // SetField writes a field of a key that is of the given kind or does not exist.
 func (v *Value) SetField(by Author, kind Kind, name []byte, field Value) (isNew bool) {
 	if !v.Exists() {
@@ -259,14 +265,18 @@ func (c *collection) each(yield func(record []byte) bool) {
 	if c == nil {
 		return
 	}
-	if len(c.changes) > 0 {
-		all := c.appendFields(nil)
-		c.ends, c.records, c.changes = all[:c.count*offsetBytes], all[c.count*offsetBytes:], nil
-	}
+	c.applyChanges()
 	for i := range c.count {
 		if !yield(c.stored(i, i+1)) {
 			return
 		}
+	}
+}
+
+func (c *collection) applyChanges() {
+	if len(c.changes) > 0 {
+		all := c.appendFields(nil)
+		c.ends, c.records, c.changes = all[:c.count*offsetBytes], all[c.count*offsetBytes:], nil
 	}
 }
 

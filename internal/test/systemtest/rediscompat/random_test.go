@@ -63,16 +63,22 @@ const (
 		HSET|HMSET key field value ?field,value ?field,number
 		HSETNX key field value
 		HINCRBY key field number
-		HGET|HEXISTS key field
+		HGET|HEXISTS|HSTRLEN key field
 		HMGET|HDEL key field ?field ?field
 		HLEN|SCARD key
 		SADD key field ?field ?field
 		SREM|SMISMEMBER key field ?field ?field
 		SISMEMBER key field
+		SMOVE key key field
+		SUNIONSTORE|SINTERSTORE|SDIFFSTORE key key ?key ?key
+		SINTERCARD 1,key|2,key,key|3,key,key,key ?LIMIT,number
 		PING|ECHO|PUBLISH,CHANNEL value`
 	transactionTemplates = scriptTemplates + `
 		TTL|PTTL|EXPIRETIME|PEXPIRETIME key
 		HGETALL|HKEYS|HVALS|SMEMBERS key
+		SUNION|SINTER|SDIFF key ?key ?key
+		SPOP|SRANDMEMBER key 0|100
+		HRANDFIELD key 0|100 ?WITHVALUES
 		HSCAN|SSCAN key 0 COUNT 1000 ?MATCH,pattern`
 	tableTemplates = `KEYS pattern
 		SCAN 0 COUNT 1000 ?MATCH,pattern ?TYPE,STRING|TYPE,HASH|TYPE,SET
@@ -111,9 +117,9 @@ func (g *generator) steps(longestPipeline int) (steps []step) {
 	return steps
 }
 
-// transaction leaves out SADD after WATCH, which here is a write even if it adds nothing.
+// transaction leaves out SADD and SMOVE after WATCH, which here are writes even if they add nothing.
 func (g *generator) transaction() (commands [][]string) {
-	if between := g.command(); g.IntN(2) == 0 && !slices.Contains(between, "SADD") {
+	if between := g.command(); g.IntN(2) == 0 && !slices.Contains(between, "SADD") && !slices.Contains(between, "SMOVE") {
 		commands = append(commands, g.expand("WATCH key ?key ?key"), between)
 	}
 	commands = append(commands, []string{"MULTI"})
@@ -191,16 +197,16 @@ func (g *generator) argument(before []string, word string) string {
 	return word
 }
 
-// key prefers one key for hashes and one for sets, or most of their commands would get WRONGTYPE.
+// key prefers one key for hashes and two for sets, or most of their commands would get WRONGTYPE.
 func (g *generator) key(command string) string {
-	isForSets := slices.Contains([]string{"SADD", "SREM", "SCARD", "SSCAN"}, command) || strings.Contains(command, "MEMBER")
+	isForSets := command[0] == 'S' && !strings.HasPrefix(command, "SET") && command != "STRLEN"
 	switch {
 	case g.IntN(8) == 0 || slices.Contains([]string{"DEL", "UNLINK", "WATCH", "EXPIRE", "TTL"}, command):
 		return g.pick("a", "ab", "b\x00\r\n", "hash", "set")
 	case command[0] == 'H':
 		return "hash"
 	case isForSets:
-		return "set"
+		return g.pick("set", "set2")
 	}
 	return g.pick("a", "ab", "b\x00\r\n")
 }

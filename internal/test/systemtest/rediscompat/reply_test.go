@@ -31,10 +31,12 @@ func (r *reply) String() string {
 // normalize sorts what has no order, and marks times as approximate.
 func (r *reply) normalize(command string) {
 	switch command {
-	case "KEYS", "HKEYS", "HVALS", "SMEMBERS":
+	case "KEYS", "HKEYS", "HVALS", "SMEMBERS", "SUNION", "SINTER", "SDIFF", "SPOP", "SRANDMEMBER":
 		r.sortInGroupsOf(1)
 	case "HGETALL", "CONFIG":
 		r.sortInGroupsOf(2)
+	case "HRANDFIELD":
+		slices.SortFunc(r.elements, func(a, b reply) int { return strings.Compare(a.String(), b.String()) })
 	case "SCAN", "SSCAN":
 		r.normalizeElements("KEYS")
 	case "HSCAN":
@@ -82,6 +84,9 @@ func matches(want, got string) bool {
 func toRESP2(command, reply string) string {
 	if command == "EXEC" && reply == "null" {
 		return "nil-array"
+	}
+	if command == "HRANDFIELD" && strings.HasPrefix(reply, "[[") { // the pairs are not nested
+		return "[" + strings.Join(slices.Sorted(strings.FieldsSeq(strings.NewReplacer("[", "", "]", "").Replace(reply))), " ") + "]"
 	}
 	return strings.NewReplacer("null", "nil", "map[", "[", "set[", "[", "push[", "[", `text"txt:`, `"`).Replace(reply)
 }
