@@ -26,7 +26,7 @@ const (
 	MaxBytes = 24 << 20
 	// MaxValueBytes leaves room for the key and the header of a typed value.
 	MaxValueBytes = kv.MaxValueBytes - 4<<10
-	// MaxListedKeys applies to KEYS and SCAN.
+	// MaxListedKeys applies to KEYS.
 	MaxListedKeys = 100_000
 	// SmallReplyBytes applies to the replies of a batch with OnlySmallReplies.
 	SmallReplyBytes = 128 << 10
@@ -45,7 +45,7 @@ type Tables interface {
 	// Run runs at least the first command of a batch, and overwrites the result. It retains neither.
 	// After kv.ErrNotAcknowledged and kv.ErrOutcomeUnknown the writes may have been applied.
 	Run(ctx context.Context, table string, b *Batch, r *Result) error
-	// Scan visits about count keys from a cursor on, or all remaining ones, until visit returns false.
+	// Scan visits about count keys from a cursor on, possibly none, until visit returns false.
 	// It returns the next cursor, which is 0 at the end. Every node can continue from it.
 	Scan(ctx context.Context, table string, cursor uint64, count int, visit func(key string, kind value.Kind) bool) (uint64, error)
 }

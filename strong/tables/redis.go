@@ -73,14 +73,18 @@ func (all redisTables) Run(ctx context.Context, table string, b *redis.Batch, r 
 	return err
 }
 
-// Scan returns everything at once, because a position in key order does not fit into a cursor.
-func (all redisTables) Scan(ctx context.Context, table string, _ uint64, _ int, visit func(string, value.Kind) bool) (uint64, error) {
-	return 0, all.store.readFound(ctx, table, all.store.redisRecord, func(view *shard.View, t record) error {
-		err := view.Scan(t.rows().Span(), store.Ascending, func(e shard.Entry) bool {
-			return ctx.Err() == nil && visit(e.Key.Name(), value.Decode(value.Stored{Bytes: e.Value}).Kind)
-		})
-		return cmp.Or(err, ctx.Err())
+func (all redisTables) Scan(ctx context.Context, table string, cursor uint64, count int, visit func(string, value.Kind) bool) (next uint64, err error) {
+	err = all.store.readFound(ctx, table, all.store.redisRecord, func(view *shard.View, t record) (err error) {
+		walk := func(from string, visit func(string, []byte) bool) error {
+			err := view.Scan(shard.Span{From: t.rows().Key(from), To: t.rows().Span().To}, store.Ascending, func(e shard.Entry) bool {
+				return ctx.Err() == nil && visit(e.Key.Name(), e.Value)
+			})
+			return cmp.Or(err, ctx.Err())
+		}
+		next, err = all.store.scanner.Scan(redis.OrderedTable{ID: uint64(t.rows()), Walk: walk}, cursor, count, visit)
+		return err
 	})
+	return next, err
 }
 
 // keyspace implements redis.Keyspace on a view or a transaction. Whether a key has expired is decided

@@ -49,6 +49,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/memlimit"
+	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/internal/util/readshare"
 	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/kv"
@@ -106,6 +107,7 @@ type shared struct {
 
 	decisions *decisions
 	directory *directory
+	scanner   redis.Scanner
 	swept     atomic.Pointer[sweepProgress]
 	// pendingSince is when Tidy first saw an unpublished decision that involves shards, or 0.
 	pendingSince atomic.Int64

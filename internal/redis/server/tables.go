@@ -113,7 +113,7 @@ func (c *conn) listKeys(cursor uint64, o redis.ScanOptions) (keys []string, next
 func (c *conn) checkListing(keys, bytes int) error {
 	switch size := listingBytes(keys, bytes); {
 	case keys > redis.MaxListedKeys || bytes > redis.MaxBytes:
-		return fmt.Errorf("more than %d keys or 24 MiB match: use a narrower pattern, or SCAN on an eventual table", redis.MaxListedKeys)
+		return fmt.Errorf("more than %d keys or 24 MiB match: use a narrower pattern, or SCAN", redis.MaxListedKeys)
 	case c.ctx.Err() != nil:
 		return fmt.Errorf("list the keys: %w", c.ctx.Err())
 	case size > c.held.reply && size > c.smallReplyBytes():
