@@ -332,7 +332,7 @@ func (b *boot) replayKey(l *replaySet, from *partition, key string) (size int) {
 		return 0 // another member has just dropped the table
 	}
 	versions := b.downgraded(l, t, convertVersions(b.replayedVersions(l, from, key), l.facts.Tables[t.name].Options, t.options))
-	versions = b.withoutTypes(l, t, versions)
+	versions = b.withoutDecimals(t, b.withoutTypes(l, t, versions))
 	p := t.partition(key)
 	again := replica.Reissued{Key: key}
 	p.update(func(r *replica.Replica) {

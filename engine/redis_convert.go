@@ -31,6 +31,19 @@ func withoutRedis(o TableOptions) TableOptions {
 	return o
 }
 
+// withoutDecimals turns the float counters that a standalone node replays into strings, if some member
+// could not read them.
+func (b *boot) withoutDecimals(t *table, versions []replica.Version) []replica.Version {
+	if !t.hasTypedValues() || b.members.leastRelease() >= releaseThirteen {
+		return versions
+	}
+	versions = slices.Clone(versions)
+	for i, v := range versions {
+		versions[i].Value = value.WithoutDecimals(v.Value)
+	}
+	return versions
+}
+
 // understandsValuesOf reports whether t can store the references or typed values of another table.
 func (t *table) understandsValuesOf(o TableOptions) bool {
 	return !(kinds.TraitsOf(&o) &^ t.traits).Has(kinds.References | kinds.TypedValues)

@@ -133,5 +133,8 @@ func (en *env) authorLocked(t *table, p *partition, versions []replica.Version, 
 	for _, v := range versions {
 		floor = max(floor, v.Stamp)
 	}
-	return value.Author{Origin: en.cfg.Actor.Origin(), Stamp: p.rep.NextStamp(en.stamp(), floor), Horizon: p.rep.Horizon(), Deletion: en.deletionIn(t)}
+	return value.Author{
+		Origin: en.cfg.Actor.Origin(), Stamp: p.rep.NextStamp(en.stamp(), floor), Horizon: p.rep.Horizon(),
+		Deletion: en.deletionIn(t), HasOldMembers: !en.store.understands(releaseThirteen),
+	}
 }

@@ -185,6 +185,8 @@ func collectionCommands() []Command {
 // laterCommands are those that a home node below feature level 13 cannot run; see LaterCommandIn.
 func laterCommands() []Command {
 	return []Command{
+		{"incrbyfloat", 3, Write, oneKey, incrByFloat},
+		{"hincrbyfloat", 4, Write, oneKey, hincrByFloat},
 		{"hstrlen", 3, Read, oneKey, reading(value.Hash, hstrlen)},
 		{"hrandfield", -2, Read, oneKey, hrandField},
 

@@ -36,6 +36,7 @@ func differences() map[string]string {
 		sorted    = "The reply is in byte order."
 		onePage   = "Everything comes in one reply."
 		walks     = "It walks the table, and times out with millions of keys."
+		rounds    = "It rounds as Redis does on x86-64, on every processor."
 		notAtomic = "It is not atomic."
 		drifts    = "In a strong table, it may be some milliseconds off."
 	)
@@ -61,14 +62,17 @@ func differences() map[string]string {
 		"pexpiretime": drifts,
 		"publish":     "It counts only the subscribers at your node, and returns 0 in a script. Each publisher's messages stay in order.",
 		"pubsub":      "Only NUMSUB and CHANNELS. They cover all nodes that answer within a second.",
-		"scan":        "It can continue at any node. In a strong table, everything comes in one reply.",
-		"script":      "Only LOAD, EXISTS and FLUSH.",
-		"select":      "It also takes the name of a Redis table. After a failure, commands on keys fail until another SELECT succeeds.",
-		"sdiff":       sorted,
-		"sinter":      sorted,
-		"sunion":      sorted,
-		"smembers":    sorted,
-		"sscan":       onePage,
+		"scan": "It can continue at any node. In a strong table, a page has about 256 keys more than COUNT, " +
+			"and a change of node may cause empty pages or repeat keys.",
+		"script":       "Only LOAD, EXISTS and FLUSH.",
+		"select":       "It also takes the name of a Redis table. After a failure, commands on keys fail until another SELECT succeeds.",
+		"incrbyfloat":  rounds,
+		"hincrbyfloat": rounds,
+		"sdiff":        sorted,
+		"sinter":       sorted,
+		"sunion":       sorted,
+		"smembers":     sorted,
+		"sscan":        onePage,
 		"watch": "It misses an absent key that is created and deleted again, unless your connection has read it in between " +
 			"outside a script. If it returns an error, so does the next EXEC.",
 	}

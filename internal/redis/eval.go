@@ -33,7 +33,7 @@ func eval(tx *Tx, args [][]byte) Error {
 	// If a command has failed, its error takes precedence.
 	switch err := tx.Scripts.Run(&tx.replies, args[1], keys, argv, tx.callFromScript); {
 	case errors.Is(err, kv.ErrOverloaded):
-		tx.fail(memoryError(err.Error()))
+		tx.fail(unavailableError(err.Error()))
 	case err != nil:
 		tx.fail(limitError(err.Error()))
 	}

@@ -182,7 +182,7 @@ func (h *history) record(i int, args []string, existed bool, reply resp.Reply) {
 		h.drained += drained
 	}
 	switch verb := args[0]; {
-	case verb == "INCRBY", verb == "HINCRBY", verb == "HSETNX" && reply.Number == 1:
+	case strings.Contains(verb, "INCRBY"), verb == "HSETNX" && reply.Number == 1:
 		add(operation{amount: amount}, !existed)
 	case verb == "SADD":
 		add(operation{added: last}, !existed)
@@ -357,6 +357,11 @@ func counting(h *history, _, count int) string {
 	return fmt.Sprint("INCRBY k ", count)
 }
 
+// countingFloats has whole amounts, for the oracle's sake. They are stored as decimals all the same.
+func countingFloats(h *history, node, count int) string {
+	return strings.Replace(counting(h, node, count), "INCRBY", h.oneOf("INCRBY", "INCRBYFLOAT", "INCRBYFLOAT"), 1)
+}
+
 func countingInAField(h *history, _, count int) string {
 	return h.oneOf("HSETNX k n 0", fmt.Sprint("HINCRBY k n ", count))
 }
@@ -371,7 +376,7 @@ func collecting(h *history, _, count int) string {
 
 func TestHistoriesWithRestartsDuringSplitsKeepWhatClientsDid(t *testing.T) {
 	testsize.SkipUnderRace(t)
-	for name, work := range map[string]workload{"counter": counting, "field": countingInAField, "set": collecting} {
+	for name, work := range map[string]workload{"counter": counting, "floats": countingFloats, "field": countingInAField, "set": collecting} {
 		numShrunk := 0
 		for _, deletion := range []value.Deletion{value.EndGenerations, value.RemoveSeen} {
 			for i := range cmp.Or(*numHistories, testsize.Pick[uint64](2, 10)) {

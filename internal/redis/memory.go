@@ -38,11 +38,11 @@ const errLargeReply = limitError("the reply has more than 24 MiB: ask for less a
 
 var errNeedsLargeReplies = errors.New("the replies exceed their room")
 
-// memoryError is like a limitError, but the command may succeed later.
-type memoryError string
+// unavailableError is like a limitError, but the command may succeed later.
+type unavailableError string
 
-func (e memoryError) Error() string { return "UNAVAILABLE " + string(e) + "; nothing was written" }
-func (memoryError) isReply()        {}
+func (e unavailableError) Error() string { return "UNAVAILABLE " + string(e) + "; nothing was written" }
+func (unavailableError) isReply()        {}
 
 // CheckFitsAlone returns an error if a request that needs this much memory in all would be refused even
 // by an idle node. Unlike the limit's own refusal, it does not tell the client to try again.
@@ -88,7 +88,7 @@ func (s *workingSet) reserve() {
 		if never := CheckFitsAlone(s.memory.limit, s.memory.used+s.memory.byCaller); never != nil {
 			s.fail(limitError(never.Error()))
 		} else {
-			s.fail(memoryError(err.Error()))
+			s.fail(unavailableError(err.Error()))
 		}
 		return
 	}

@@ -59,15 +59,17 @@ type line struct {
 	writer
 
 	created clock.Timestamp
-	// sum does not include what has been removed.
+	// The line's amount is sum plus decimal. It does not include what has been removed.
 	sum     int64
+	decimal decimal
 	removed removal
 }
 
 // removal is the total of a line's changes up to a time. Like that total, it may have wrapped around.
 type removal struct {
-	upTo   clock.Timestamp
-	amount int64
+	upTo    clock.Timestamp
+	amount  int64
+	decimal decimal
 }
 
 func setLine(stamp clock.Timestamp, n int64) line {
@@ -77,21 +79,24 @@ func setLine(stamp clock.Timestamp, n int64) line {
 func (l line) isSet() bool     { return l.origin == setOrigin }
 func (l line) isRemoved() bool { return l.removed.upTo != 0 && l.removed.upTo >= l.last }
 
-func (l *line) removeAll() { l.remove(removal{l.last, l.removed.amount + l.sum}) }
+func (l *line) removeAll() {
+	l.remove(removal{l.last, l.removed.amount + l.sum, l.removed.decimal.plus(l.decimal)})
+}
 
 // remove applies a removal, unless the line has a later one.
 func (l *line) remove(r removal) {
 	if r.upTo > l.removed.upTo {
+		l.decimal = l.decimal.plus(l.removed.decimal).minus(r.decimal)
 		l.sum, l.removed = l.sum+l.removed.amount-r.amount, r
 	}
 }
 
-// Number returns the value of a counter, or of a string that is an integer.
+// Number returns the value of a counter or string that is an integer.
 func (v *Value) Number() (n int64, ok bool) {
-	if v.Kind == Counter {
+	if v.Kind == Counter && !v.hasDecimals() {
 		return sumOf(v.lines), true
 	}
-	return resp.ParseInt(v.text)
+	return resp.ParseInt(v.Text())
 }
 
 // Add increments a key that has a Number or does not exist. If the sum does not fit into 64 bits, it
@@ -108,7 +113,11 @@ func (v *Value) Add(by Author, amount int64) (sum int64, fits bool) {
 		v.Kind, v.lines, v.text = Counter, v.asLines(), nil
 		v.addToLine(by, amount)
 		v.foldOldLines(by.Horizon)
-		if exact, fits := exactSum(v.lines); fits && exact == sum {
+		exact, fits := exactSum(v.lines)
+		if v.hasDecimals() {
+			exact, fits = v.Number()
+		}
+		if fits && exact == sum {
 			return sum, true
 		}
 	}
@@ -121,13 +130,16 @@ func (v *Value) asLines() []line {
 	if v.Kind == Counter {
 		return v.lines
 	}
-	n, _ := v.Number()
+	n, isInteger := v.Number()
+	if !isInteger && v.isFloatString() {
+		return []line{decimalSetLine(v.Created, decimalOf(v.Float()))}
+	}
 	return []line{setLine(v.Created, n)}
 }
 
 // addToLine continues the author's line even if another generation has begun beside it, or each merge
 // with a site that drains the counter would add a line.
-func (v *Value) addToLine(by Author, amount int64) {
+func (v *Value) addToLine(by Author, amount int64) *line {
 	for i := len(v.lines) - 1; i >= max(len(v.lines)-activeLines, 0); i-- {
 		l := &v.lines[i]
 		if l.origin != by.Origin || l.created != v.Created && by.Deletion == LeaveTombstone {
@@ -138,9 +150,10 @@ func (v *Value) addToLine(by Author, amount int64) {
 			l.created, l.removed.upTo = v.generation(), min(l.removed.upTo, by.Stamp-1)
 		}
 		l.last, l.sum = by.Stamp, l.sum+amount
-		return
+		return l
 	}
 	v.lines = append(v.lines, line{writer: newWriter(by), created: v.generation(), sum: amount})
+	return &v.lines[len(v.lines)-1]
 }
 
 func (v *Value) foldOldLines(horizon clock.Timestamp) {
@@ -160,6 +173,7 @@ func (v *Value) foldOldLines(horizon clock.Timestamp) {
 	for ; len(v.lines) > 0 && v.lines[0].first <= folded.first; v.lines = v.lines[1:] {
 		l := v.lines[0]
 		folded.created, folded.sum, isRemoved = max(folded.created, l.created), folded.sum+l.sum, isRemoved && l.isRemoved()
+		folded.decimal = folded.decimal.plus(l.decimal)
 		if l.first == l.created && l.origin > foldedOrigin {
 			h.begun = append(h.begun, originTime{l.origin, l.first})
 		}
@@ -184,7 +198,8 @@ func mergeLines(siblings []Value, merged *Value) (lines []line) {
 	}
 	slices.SortFunc(lines, func(a, b line) int {
 		return cmp.Or(a.compare(b.writerID), cmp.Compare(b.last, a.last), cmp.Compare(b.removed.upTo, a.removed.upTo),
-			cmp.Compare(b.sum, a.sum), cmp.Compare(b.removed.amount, a.removed.amount))
+			cmp.Compare(b.sum, a.sum), cmp.Compare(b.removed.amount, a.removed.amount),
+			b.decimal.compare(a.decimal), b.removed.decimal.compare(a.removed.decimal))
 	})
 	latest := lines[:0]
 	for _, l := range lines {

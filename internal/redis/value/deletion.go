@@ -73,7 +73,9 @@ func (v *Value) Delete(by Author) {
 }
 
 // IsMergeable reports whether the value is a number or a collection, or what a delete has left of one.
-func (v *Value) IsMergeable() bool { return v.mergesAs() > String || v.history != nil }
+func (v *Value) IsMergeable() bool {
+	return v.mergesAs() > String || v.history != nil || v.isFloatString()
+}
 
 // SetZero implements a SET of "0", except for its expiry time. It deletes the key and creates a counter,
 // so that sides which both start from zero add up.
@@ -92,7 +94,7 @@ func (v *Value) empty(by Author) {
 	v.stampIfNew(by.Stamp)
 	h := v.history.orEmpty()
 	h.deleted = by.Stamp
-	if v.mergesAs() == Counter {
+	if v.mergesAs() == Counter || v.isFloatString() {
 		v.Kind = Counter
 	} else if v.Kind == String {
 		v.Kind = Tombstone
@@ -225,7 +227,7 @@ func (v *Value) isDeleted() bool {
 
 // isSetToZero reports whether nothing has been counted since SetZero.
 func (v *Value) isSetToZero() bool {
-	return v.history != nil && v.Kind == Counter && v.Exists() && sumOf(v.lines) == 0 &&
+	return v.history != nil && v.Kind == Counter && v.Exists() && sumOf(v.lines) == 0 && !v.hasDecimals() &&
 		!slices.ContainsFunc(v.lines, func(l line) bool { return !l.isSet() && !l.isRemoved() })
 }
 

@@ -12,8 +12,9 @@ package value
 //	field         length of the name (varint), name, entries
 //	entry         index of the writer, stamp - first, created - first, length (all varints), stored value
 //
-// A value may also have notes (notes.go). Whatever is not a well-formed typed value is a string. Fields
-// are decoded on demand, and a damaged one reads as empty.
+// A value may also have notes (notes.go). A counter with decimals has a kind of its own, so that earlier
+// releases do not take it for an integer. Whatever is not a well-formed typed value is a string.
+// Fields are decoded on demand, and a damaged one reads as empty.
 
 import (
 	"encoding/binary"
@@ -29,6 +30,8 @@ const (
 	writerBytes = 3 * 8
 	lineBytes   = writerBytes + 2*8
 	offsetBytes = 4
+	// decimalCounter is stored in place of the kind Counter.
+	decimalCounter = byte(Set) + 1
 )
 
 // Stored is one version of a key, as a table has it.
@@ -67,7 +70,9 @@ func Decode(s Stored) Value {
 func decodeTyped(stored []byte) (_ Value, ok bool) {
 	r := reader{rest: stored[len(prefix)+1:]}
 	v := Value{Kind: Kind(stored[len(prefix)]), Created: r.stamp()}
-	v.Cleared = min(r.stamp(), v.Created)
+	if v.Cleared = min(r.stamp(), v.Created); byte(v.Kind) == decimalCounter {
+		v.Kind = Counter
+	}
 	switch v.Kind {
 	case String:
 		v.text = r.rest
@@ -99,7 +104,7 @@ func (v *Value) EncodeIn(buffer *[]byte) Stored {
 		b = append(appendFixed(append(b, byte(Set)), v.Created, v.Cleared), 0, 0) // no writers, no fields
 		b = appendNote(b, kindTag, uint64(v.Kind), 0)
 	} else {
-		b = append(appendFixed(append(b, byte(v.Kind)), v.Created, v.Cleared), v.text...)
+		b = append(appendFixed(append(b, v.storedKind()), v.Created, v.Cleared), v.text...)
 	}
 	if c := v.fields; c != nil {
 		b = binary.AppendUvarint(b, uint64(len(c.writers)))
@@ -113,6 +118,13 @@ func (v *Value) EncodeIn(buffer *[]byte) Stored {
 	}
 	*buffer = b
 	return Stored{Bytes: slices.Clip(b[start:]), Expires: v.Expires}
+}
+
+func (v *Value) storedKind() byte {
+	if v.hasDecimals() {
+		return decimalCounter
+	}
+	return byte(v.Kind)
 }
 
 // Size returns the length of a string, or about that of another value's stored form.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/internal/format/resp"
 )
 
 // Merge returns what readers see of concurrent versions, if no handler decides.
@@ -22,6 +23,7 @@ func Merge(siblings []Value) Value {
 	if len(siblings) == 0 {
 		return Value{}
 	}
+	siblings = withFloatsAsCounters(siblings)
 	out := slices.MaxFunc(siblings, compareAge)
 	for i := range siblings {
 		out.Cleared = max(out.Cleared, out.minClearedAfter(&siblings[i]))
@@ -69,6 +71,7 @@ func (v *Value) overridesAllOf(sibling Value) bool {
 // DiscardsNothing reports whether Merge keeps the effect of every sibling, so that nobody needs to be
 // told of the conflict. Two writes of the same string count as one.
 func DiscardsNothing(siblings []Value) bool {
+	siblings = withFloatsAsCounters(siblings)
 	merged := Merge(siblings)
 	for i := range siblings {
 		if !merged.keeps(&siblings[i]) {
@@ -105,7 +108,7 @@ func (v *Value) keeps(sibling *Value) bool {
 
 // mergesAs returns the kind, except that a string that is an integer merges with counters.
 func (v *Value) mergesAs() Kind {
-	if _, isNumber := v.Number(); isNumber {
+	if _, isNumber := resp.ParseInt(v.text); isNumber {
 		return Counter
 	}
 	return v.Kind

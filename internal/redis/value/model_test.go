@@ -65,6 +65,12 @@ func apply(v *value.Value, by value.Author, args []string) bool {
 		v.Expires = n
 	case verb == "incr":
 		return increment(v, by, args[1])
+	case verb == "float":
+		v.CountTo(by, value.AddFloats(v.Float(), value.ParseFloat(name)))
+	case verb == "hfloat":
+		field := v.Field(name)
+		field.CountTo(by, value.AddFloats(field.Float(), value.ParseFloat([]byte(args[2]))))
+		v.SetField(by, value.Hash, name, field)
 	case verb == "hset" && (isAbsent || v.Kind == value.Hash):
 		v.SetField(by, value.Hash, name, value.NewString([]byte(args[2])))
 	case verb == "hincr" && (isAbsent || v.Kind == value.Hash):

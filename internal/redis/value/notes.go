@@ -15,8 +15,16 @@ package value
 //	begun      origin                    time
 //	unused     index of a writer         since when
 //	kind       the value's true kind     0
+//	decimal    a digit                   the next digit, of the decimal amount of the line before
+//	removed decimal                      the same, of what was removed of it
+//
+// A decimal counts units of 1e-17. Its digits have the base 2^63 and its sign, and begin with the highest.
 
-import "github.com/kvnode/kvnode/clock"
+import (
+	"math/big"
+
+	"github.com/kvnode/kvnode/clock"
+)
 
 // The tags are in the place of a line's origin.
 const (
@@ -26,7 +34,12 @@ const (
 	begunTag
 	unusedTag
 	kindTag
+	decimalTag
+	removedDecimalTag
 )
+
+// maxDecimalBits is more than the sum of any long doubles has, and bounds the work on a damaged value.
+const digitBits, maxDecimalBits = 63, 2 * maxExponent
 
 func appendNote(b []byte, tag, first, second uint64) []byte {
 	return appendFixed(b, tag, 0, first, second, 0)
@@ -35,7 +48,7 @@ func appendNote(b []byte, tag, first, second uint64) []byte {
 // numNotes returns about how many notes appendLinesAndNotes writes.
 func (v *Value) numNotes() (n int) {
 	for _, l := range v.lines {
-		if l.removed.upTo != 0 {
+		if n += l.decimal.numNotes() + l.removed.decimal.numNotes(); l.removed.upTo != 0 {
 			n++
 		}
 	}
@@ -53,6 +66,7 @@ func (v *Value) appendLinesAndNotes(b []byte) []byte {
 		if b = appendFixed(l.appendTo(b), uint64(l.created), uint64(l.sum)); l.removed.upTo != 0 {
 			b = appendNote(b, removedTag, uint64(l.removed.upTo), uint64(l.removed.amount))
 		}
+		b = l.removed.decimal.appendNotes(l.decimal.appendNotes(b, decimalTag), removedDecimalTag)
 	}
 	if c := v.fields; c != nil && len(c.unusedSince) > 0 {
 		for i, w := range c.writers {
@@ -95,7 +109,11 @@ func (v *Value) readLinesAndNotes(r *reader) {
 func (v *Value) applyNote(tag, first uint64, second clock.Timestamp) {
 	switch c := v.fields; {
 	case tag == removedTag && len(v.lines) > 0:
-		v.lines[len(v.lines)-1].removed = removal{clock.Timestamp(first), int64(second)}
+		v.lines[len(v.lines)-1].removed = removal{upTo: clock.Timestamp(first), amount: int64(second)}
+	case tag == decimalTag && len(v.lines) > 0:
+		v.lines[len(v.lines)-1].decimal.addDigits(int64(first), int64(second))
+	case tag == removedDecimalTag && len(v.lines) > 0:
+		v.lines[len(v.lines)-1].removed.decimal.addDigits(int64(first), int64(second))
 	case tag == unusedTag && c != nil && first < uint64(len(c.writers)):
 		c.markUnused(c.writers[first].writerID, second)
 	case tag == kindTag && c != nil && (first == uint64(Counter) || first == uint64(Tombstone)):
@@ -116,5 +134,34 @@ func (h *history) applyNote(tag, first uint64, second clock.Timestamp) {
 		h.ended = append(h.ended, originTime{first, second})
 	case begunTag:
 		h.begun = append(h.begun, originTime{first, second})
+	}
+}
+
+func (d decimal) numNotes() int {
+	if d.isZero() {
+		return 0
+	}
+	return (d.units.BitLen() + 2*digitBits - 1) / (2 * digitBits)
+}
+
+func (d decimal) appendNotes(b []byte, tag uint64) []byte {
+	digit := func(i int) uint64 {
+		n := new(big.Int).Abs(d.units)
+		n.Rsh(n, uint(i*digitBits)).And(n, big.NewInt(1<<digitBits-1))
+		return uint64(n.Int64() * int64(d.units.Sign()))
+	}
+	for i := d.numNotes() - 1; i >= 0; i-- {
+		b = appendNote(b, tag, digit(2*i+1), digit(2*i))
+	}
+	return b
+}
+
+func (d *decimal) addDigits(high, low int64) {
+	units := big.NewInt(high)
+	if !d.isZero() {
+		units.Add(units, new(big.Int).Lsh(d.units, digitBits))
+	}
+	if units.BitLen() < maxDecimalBits {
+		*d = newDecimal(units.Lsh(units, digitBits).Add(units, big.NewInt(low)))
 	}
 }

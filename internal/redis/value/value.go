@@ -5,7 +5,7 @@
 // value (format.go). The data types are state-based CRDTs, so the versions that the sides of a network
 // split have written can be merged without their common ancestor:
 //
-//   - A counter has one line for each node that has incremented it (counter.go).
+//   - A counter has one line for each node that has incremented it (counter.go, decimal.go).
 //   - A hash or a set is an observed-remove map (collection.go).
 //   - Each value has two timestamps, by which a SET or DEL overrides concurrent changes of what it has
 //     replaced (merge.go). A generation is one life of a key, which begins with a SET, or with another
@@ -70,6 +70,8 @@ type Author struct {
 	Horizon clock.Timestamp
 	// Deletion applies to Delete and SetZero.
 	Deletion Deletion
+	// HasOldMembers says that some member could not read the result of CountTo.
+	HasOldMembers bool
 }
 
 // NewString returns the value after a SET. It keeps text.
@@ -88,6 +90,9 @@ func (v *Value) IsString() bool {
 
 // Text returns the bytes of a string or the digits of a counter, and otherwise nil.
 func (v *Value) Text() []byte {
+	if v.hasDecimals() {
+		return decimalSum(v.lines).text()
+	}
 	if v.Kind == Counter && v.IsString() {
 		return strconv.AppendInt(nil, sumOf(v.lines), 10)
 	}

@@ -115,6 +115,14 @@ func redisConflicts() []redisConflict {
 		{"0", "SADD K x y", "SREM K x", "SREM K y", "GET K", "nil"},
 		{"0", "SET K a", "EXPIREAT K 4100000000", "EXPIREAT K 4000000000", "EXPIRETIME K", "4100000000"},
 		{"0", "SET K a EX 900", "PERSIST K", "EXPIRE K 9000", "TTL K", "-1"},
+		{"0", "SET K 10.50", "INCRBYFLOAT K 0.25", "INCRBYFLOAT K -2", "GET K", "8.75"},
+		{"0", "", "HINCRBYFLOAT K n 0.1", "HINCRBYFLOAT K n 0.2", "HGET K n", "0.3"},
+		{"0", "SADD K x", "SADD K y; SDIFFSTORE K K none", "SADD K z", "SMEMBERS K", "[x y]"},
+		{"0", "SADD K x", "SADD K y; SUNIONSTORE K K", "SADD K z; SINTERSTORE K K", "SMEMBERS K", "[x z]"},
+		{"0", "SADD K x", "SINTERSTORE K K none", "SADD K z", "GET K", "nil"},
+		{"0", "SADD K x", "SPOP K; SADD K y", "SPOP K; SADD K z", "SMEMBERS K", "[y z]"},
+		{"0", "SADD K x", "SADD K x", "SPOP K", "SMEMBERS K", "[x]"},
+		{"0", "SADD K x y", "SMOVE K K.one x", "SMOVE K K.other x", "MULTI; SMEMBERS K; SINTER K.one K.other; EXEC", "[[y] [x]]"},
 
 		{"best", "SET K 1", "SET K 9", "SET K 5", "GET K", "9"},
 		{"best", "SET K 1", "SET K 9", "DEL K", "GET K", "9"},
@@ -154,7 +162,7 @@ func TestRedisKeysMergeAfterANetworkSplit(t *testing.T) {
 	l.Heal()
 	require.NoError(t, l.AwaitWhole(ctx))
 	awaitSameData()
-	numKeys := 0
+	numKeys := 2 // the destinations of SMOVE
 	each(func(row redisConflict, on func(string) string) {
 		for _, s := range []respSession{a, b, c} {
 			s.await(on(row.read), row.want)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/internal/format/resp"
+	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -55,4 +57,26 @@ func TestTableThatLosesItsNameToAStrongOneKeepsItsTypes(t *testing.T) {
 		require.NoError(t, n.MoveDisplaced(t.Context()))
 		require.Equal(t, kv.CounterValue, must(n.Get(t.Context(), "t.a", "n")).Type)
 	})
+}
+
+func TestStandaloneNodeReplaysFloatCountersAsStringsForOlderMembers(t *testing.T) {
+	t.Parallel()
+	for release, want := range map[engine.Release]kv.ValueType{12: kv.StringValue, engine.LatestRelease: kv.CounterValue} {
+		synctest.Test(t, func(t *testing.T) {
+			c := enginetest.NewCluster(t, 1)
+			c.Net().Cut([]string{"a", "b"}, []string{"alone"})
+			for _, name := range []string{"a", "b"} {
+				require.NoError(t, c.Start(name, func(cfg *engine.Config) { cfg.Release = release }).AwaitReady(t.Context()))
+			}
+			must(c.Node("a").CreateTable(t.Context(), "t", kv.TableOptions{Type: kv.Redis}))
+			startCounting(t, c.Start("alone"))
+			b := redis.Batch{Writes: true, Commands: resp.AppendCommand(nil, "INCRBYFLOAT", "n", "0.5")}
+			require.NoError(t, engine.RedisTables(c.Node("alone").Engine).Run(t.Context(), "t", &b, new(redis.Result)))
+			c.Net().Heal()
+			c.Await("the replay", func() bool { return c.Count(engine.EventWritesReplayed) > 0 })
+			c.Converge()
+			e := must(c.Node("a").Get(t.Context(), "t", "n"))
+			require.Equal(t, []any{"7.5", want}, []any{string(e.Value), e.Type})
+		})
+	}
 }

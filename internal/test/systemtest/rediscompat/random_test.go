@@ -30,6 +30,21 @@ func TestRandomCommandsGetTheRepliesOfRedis(t *testing.T) {
 	})
 }
 
+func TestRandomFloatsAreRoundedAsInRedis(t *testing.T) {
+	t.Parallel()
+	forEachConsistency(t, func(t *testing.T, consistency kv.Consistency) {
+		t.Helper()
+		g, steps := newGenerator(0), make([]step, testsize.Pick(10, 200))
+		for i := range steps {
+			steps[i].commands = [][]string{g.expand("DEL key key"), g.expand("SET key float")}
+			for range 100 {
+				steps[i].commands = append(steps[i].commands, g.expand("INCRBYFLOAT key float\nHINCRBYFLOAT key field float"))
+			}
+		}
+		requireSameReplies(t, steps, startRedis(t).play(t, 2, steps), startNode(t, consistency).play(t, 2, steps))
+	})
+}
+
 func requireSameReplies(t *testing.T, steps []step, want, got []string) {
 	t.Helper()
 	var history []string
@@ -58,11 +73,13 @@ const (
 		GETRANGE key number number
 		INCR|DECR key
 		INCRBY|DECRBY key number
+		INCRBYFLOAT key float
 		RENAME|RENAMENX key key
 		EXPIRE,key,s|PEXPIRE,key,ms|EXPIREAT,key,at|PEXPIREAT,key,msat ?NX|XX|GT|LT ?XX|GT
 		HSET|HMSET key field value ?field,value ?field,number
 		HSETNX key field value
 		HINCRBY key field number
+		HINCRBYFLOAT key field float
 		HGET|HEXISTS|HSTRLEN key field
 		HMGET|HDEL key field ?field ?field
 		HLEN|SCARD key
@@ -179,6 +196,9 @@ func (g *generator) argument(before []string, word string) string {
 	case "number":
 		edge := g.pick("9223372036854775807", "-9223372036854775808", "4611686018427387904", "-4611686018427387904", "9223372036854775808", "01", "+1", "-0", " 1")
 		return g.pick("0", "1", "-1", "3", "-3", "100", "-100", edge, edge)
+	case "float":
+		digits := fmt.Sprintf("%s%d.%de%d", g.pick("", "-"), g.IntN(2000), g.Uint64()>>g.IntN(64), g.IntN(44)-22)
+		return g.pick(digits, digits, digits, "0.1", "-1.5", "0x.8p1", "1e4932", "inf", g.argument(nil, "number"))
 	case "pattern":
 		var pattern strings.Builder
 		for range g.IntN(6) {
