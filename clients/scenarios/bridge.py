@@ -6,9 +6,12 @@ and are referred to by number. Only names, units and the representation of value
 
 import base64
 import json
+import math
 import os
 import re
 import subprocess
+from datetime import datetime, timedelta
+from uuid import UUID
 
 import kvnode
 
@@ -41,10 +44,22 @@ class Bridge(subprocess.Popen):
                 return {"$bytes": base64.b64encode(value).decode()}
             case int() if abs(value) >= 2**53:
                 return {"$bigint": str(value)}
+            case float() if not math.isfinite(value):
+                return {"$number": json.dumps(value)}
+            case datetime():
+                return {"$date": round(1000 * value.timestamp())}
+            case timedelta():
+                return value.total_seconds()
+            case UUID():
+                return str(value)
+            case set():
+                return {"$set": self._encode(list(value))}
             case list() | tuple():
                 return [self._encode(item) for item in value]
+            case {"op": "scan", "query": dict(query)}:
+                return {name: self._encode(item) for name, item in (value | {"query": renamed(query)}).items()}
             case dict():
-                return {camel_case(name): self._encode(item) for name, item in value.items()}
+                return {name: self._encode(item) for name, item in value.items()}
             case _ if callable(value):
                 self._callbacks.append(value)
                 return {"$callback": len(self._callbacks) - 1}
@@ -77,12 +92,19 @@ class Remote:
         return self._bridge.exchange(object=self._number, property=camel_case(name))
 
     def __call__(self, *args, **options):
-        return self._bridge.exchange(object=self._number, args=[*args, options] if options else args)
+        wait = options.get("wait")
+        if isinstance(wait, (int, float, timedelta)) and not isinstance(wait, bool):  # that of a lock
+            options["wait"] = 1000 * (wait.total_seconds() if isinstance(wait, timedelta) else wait)
+        return self._bridge.exchange(object=self._number, args=[*args, renamed(options)] if options else args)
 
     def __iter__(self):
         iterator = self._bridge.exchange(object=self._number)
         while not (step := iterator.next()).done:
             yield step.value
+
+
+def renamed(options):
+    return {camel_case(name): value for name, value in options.items()}
 
 
 def camel_case(name):

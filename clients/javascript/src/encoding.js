@@ -1,6 +1,8 @@
 // Lossless encodings of bytes and 64-bit integers in URLs and JSON.
 
-/** @import { Data, Params } from "./types.js" */
+import { toTimestamp } from "./time.js";
+
+/** @import { Data, Params, Value } from "./types.js" */
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
@@ -15,6 +17,25 @@ export function toBytes(data) {
   if (typeof data !== "string") throw new TypeError(`expected a string or Uint8Array, got ${typeof data}`);
   if (/\p{Surrogate}/u.test(data)) throw new TypeError("a string with a lone surrogate has no UTF-8 encoding");
   return encoder.encode(data);
+}
+
+/**
+ * Returns a string or bytes as they are, and any other value as JSON.
+ * @param {Value} value
+ */
+export function valueBytes(value) {
+  if (value === undefined || value === null) {
+    throw new TypeError(`${value} is not a value: delete the key, or pass the text "null" for the JSON null`);
+  }
+  return toBytes(isData(value) ? value : stringifyJSON(value));
+}
+
+/**
+ * @param {unknown} value
+ * @returns {value is Data}
+ */
+export function isData(value) {
+  return typeof value === "string" || value instanceof Uint8Array;
 }
 
 /** @param {Uint8Array} bytes */
@@ -67,6 +88,16 @@ export function percentEncode(data) {
   }).join("");
 }
 
+/**
+ * Encodes a name for a path, and refuses one that would lead to another route.
+ * @param {string} name
+ * @param {string} what
+ */
+export function pathSegment(name, what) {
+  if (["", ".", ".."].includes(name)) throw new TypeError(`"${name}" is not ${what}`);
+  return percentEncode(name);
+}
+
 /** @param {Params} params */
 export function queryString(params = {}) {
   const pairs = definedEntries(params).map(([name, value]) =>
@@ -92,16 +123,22 @@ export function toInteger(number) {
 }
 
 /**
- * Works like JSON.stringify, but writes bigints as numbers, and refuses numbers that would become null.
- * @param {unknown} value
+ * Works like JSON.stringify, but writes bigints as numbers, and refuses what would silently become null or {}.
+ * @param {any} value
+ * @param {(object: object) => [string, unknown][]} [membersOf] With Object.entries, an undefined member is refused.
  * @returns {string}
  */
-export function stringifyJSON(value) {
+export function stringifyJSON(value, membersOf = definedEntries) {
+  if (value instanceof Date) value = toTimestamp(value);
+  else if (typeof value?.toJSON === "function" && !isData(value)) value = value.toJSON();
   if (typeof value === "bigint") return String(value);
   if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`${value} is not a JSON number`);
-  if (Array.isArray(value)) return `[${value.map(stringifyJSON).join(",")}]`;
-  if (value === null || typeof value !== "object" || "toJSON" in value) return JSON.stringify(value);
-  return `{${definedEntries(value).map(([name, item]) => `${JSON.stringify(name)}:${stringifyJSON(item)}`).join(",")}}`;
+  if (value === null || ["string", "number", "boolean"].includes(typeof value)) return JSON.stringify(value);
+  if (Array.isArray(value)) return `[${Array.from(value, (item) => stringifyJSON(item, membersOf)).join(",")}]`;
+  const kind = Object.prototype.toString.call(value).slice("[object ".length, -1);
+  if (kind !== "Object") throw new TypeError(`JSON has no ${kind}: use objects, arrays, strings, numbers and booleans`);
+  const members = membersOf(value).map(([name, item]) => `${JSON.stringify(name)}:${stringifyJSON(item, membersOf)}`);
+  return `{${members.join(",")}}`;
 }
 
 /**

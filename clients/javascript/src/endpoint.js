@@ -10,8 +10,10 @@ const PROBE_TIMEOUT_INTERVALS = 5;
 export class Endpoint {
   #fetch;
   #lastResponse = -Infinity;
-  /** @type {Promise<boolean> | undefined} The health check in progress, which all requests share. */
+  /** @type {Promise<void> | undefined} The health check in progress, which all requests share. */
   #healthCheck;
+  /** @type {{error: unknown, time: number} | undefined} The last health check, if it failed and no response followed. */
+  #failedCheck;
 
   /**
    * @param {string} address
@@ -50,25 +52,28 @@ export class Endpoint {
   }
 
   /** Throws unless the node answers a health check. */
-  async probe() {
-    const signal = AbortSignal.timeout(Math.ceil(PROBE_TIMEOUT_INTERVALS * this.probeInterval));
-    let response;
-    try {
-      response = await this.#exchange("/healthz", { signal });
-      await response.body?.cancel();
-    } catch (cause) {
-      throw signal.aborted ? this.frozenError() : this.networkError(cause);
-    }
-    if (response.status >= 500) throw proxyError(this.address, response.status);
+  probe() {
+    this.#healthCheck ??= this.#checkHealth()
+      .catch((error) => {
+        this.#failedCheck = { error, time: performance.now() };
+        throw error;
+      })
+      .finally(() => { this.#healthCheck = undefined; });
+    return this.#healthCheck;
+  }
+
+  /**
+   * Throws the error of a health check that has failed after this time.
+   * @param {number} time
+   */
+  throwIfFailedSince(time) {
+    if (this.#failedCheck && this.#failedCheck.time > time) throw this.#failedCheck.error;
   }
 
   /** A refused connection does not count, because a node that is shutting down finishes its requests. */
   async isFrozen() {
     if (this.isLive) return false;
-    this.#healthCheck ??= this.probe()
-      .then(() => false, (error) => error.details.frozen === true || isUnroutable(error.cause))
-      .finally(() => { this.#healthCheck = undefined; });
-    return this.#healthCheck;
+    return this.probe().then(() => false, (error) => error.details.frozen === true || isUnroutable(error.cause));
   }
 
   frozenError() {
@@ -82,6 +87,18 @@ export class Endpoint {
     return new UnavailableError("unreachable", message, { cause });
   }
 
+  async #checkHealth() {
+    const signal = AbortSignal.timeout(Math.ceil(PROBE_TIMEOUT_INTERVALS * this.probeInterval));
+    let response;
+    try {
+      response = await this.#exchange("/healthz", { signal });
+      await response.body?.cancel();
+    } catch (cause) {
+      throw signal.aborted ? this.frozenError() : this.networkError(cause);
+    }
+    if (response.status >= 500) throw proxyError(this.address, response.status);
+  }
+
   /**
    * @param {string} target
    * @param {RequestInit} init
@@ -91,6 +108,7 @@ export class Endpoint {
     const fixed = /** @type {RequestInit} */ ({ redirect: "error", window: null, duplex: "half", cache: "no-store" });
     const response = await this.#fetch(this.address + target, { ...init, ...fixed });
     this.#lastResponse = performance.now();
+    this.#failedCheck = undefined;
     return response;
   }
 }

@@ -3,10 +3,10 @@
 import { bytesField, toText } from "./encoding.js";
 import { ConflictError, KvnodeError } from "./errors.js";
 
-/** @import { Data, Page } from "./types.js" */
+/** @import { Data, EntryState, Page, Written } from "./types.js" */
 
-/** StoredValue is what an entry and a sibling have in common. */
-class StoredValue {
+/** StoredValue is what an entry, a sibling and a conflict have in common. */
+export class StoredValue {
   /** @param {Record<string, any>} json */
   constructor(json) {
     /** False for an absent key and for a delete. */
@@ -31,7 +31,11 @@ class StoredValue {
     return this.value && toText(this.value);
   }
 
-  /** Returns text(), parsed with JSON.parse, which rounds integers beyond 2^53. */
+  /**
+   * Returns text(), parsed with JSON.parse, which rounds integers beyond 2^53. It is null if the value does not exist.
+   * @template [T=any]
+   * @returns {T}
+   */
   json() {
     return JSON.parse(this.text() ?? "null");
   }
@@ -63,11 +67,11 @@ export class Entry extends StoredValue {
     this.values = (json.values ?? []).map((/** @type {object} */ item) => bytesField(item, "value"));
     /** @type {string} The causal context, for a write that is based on this read. */
     this.context = json.context ?? "";
-    /** @type {string | undefined} How the value was determined, such as "single", "resolved" or "kept". */
+    /** @type {EntryState | undefined} How the value was determined. */
     this.state = json.state;
     /** @type {string | undefined} Why the handler has not resolved the siblings. */
     this.reason = json.reason;
-    /** @type {string | undefined} The ID of the conflict, which `kvnode conflict` takes. */
+    /** @type {string | undefined} The ID of the conflict, which Client.resolve and `kvnode conflict` take. */
     this.conflict = json.conflict;
     /** @type {string[]} The places where the handler had to choose between changes: JSON Pointers or line numbers. */
     this.overlaps = json.overlaps ?? [];
@@ -126,4 +130,12 @@ export function unresolvedError({ state, reason, conflict }) {
  */
 export function decodePage({ entries, next }) {
   return { entries: entries.map((json) => new Entry(json)), next };
+}
+
+/**
+ * @param {Record<string, any>} json
+ * @returns {Written}
+ */
+export function decodeWritten(json) {
+  return { context: json.entries[0]?.context ?? "", acked: json.acked, pending: json.pending === true };
 }

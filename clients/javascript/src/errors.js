@@ -30,6 +30,12 @@ export class ConflictError extends KvnodeError {}
 /** StaleContextError means that a three-way table no longer knows the value that was read. Nothing was written. */
 export class StaleContextError extends ConflictError {}
 
+/** LockHeldError means that another holder has the lock. */
+export class LockHeldError extends ConflictError {}
+
+/** LockLostError means that a lock is no longer held. Stop the work that it guards. */
+export class LockLostError extends KvnodeError {}
+
 /** FunctionError means that a function refused the call or trapped; see `details.reason`. */
 export class FunctionError extends KvnodeError {}
 
@@ -54,7 +60,7 @@ export class UnavailableError extends KvnodeError {}
 /** @type {[typeof KvnodeError, string[]][]} */
 const CLASSES = [
   [AccessError, ["unauthenticated", "forbidden", "cross_origin", "too_many_requests"]],
-  [ConflictError, ["conflict", "duplicate", "table_exists", "index_exists"]],
+  [ConflictError, ["conflict", "duplicate", "table_exists", "index_exists", "not_open"]],
   [StaleContextError, ["stale_context"]],
   [FunctionError, ["refused", "trapped"]],
   [UnavailableError, [

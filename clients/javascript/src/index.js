@@ -1,11 +1,13 @@
 // A client of kvnode's HTTP API for browsers and Node.js. Start with Client.
 
 export { Client } from "./client.js";
+export { Conflict } from "./conflict.js";
 export { Entry, Sibling } from "./entry.js";
 export {
-  AccessError, CommittedError, ConflictError, FunctionError, KvnodeError, NotFoundError, OutcomeUnknownError,
-  PartialWriteError, StaleContextError, UnavailableError,
+  AccessError, CommittedError, ConflictError, FunctionError, KvnodeError, LockHeldError, LockLostError, NotFoundError,
+  OutcomeUnknownError, PartialWriteError, StaleContextError, UnavailableError,
 } from "./errors.js";
+export { Lock } from "./lock.js";
 export { Reply } from "./reply.js";
 export { Table } from "./table.js";
 export * from "./types.js";

@@ -1,15 +1,20 @@
 import { MAX_BATCH, MAX_WRITE_BYTES, partialWrite, sendInParts } from "./batches.js";
-import { bytesField, percentEncode, toBase64, toBytes, toInteger } from "./encoding.js";
-import { decodePage, Entry, isUnresolved, requireValue, unresolvedError } from "./entry.js";
-import { ConflictError, KvnodeError, NotFoundError, UnavailableError } from "./errors.js";
-import { newIdempotencyKey, readRequest, snakeCase, writeRequest } from "./options.js";
+import { bytesField, isData, pathSegment, toBase64, toBytes, toInteger, valueBytes } from "./encoding.js";
+import { decodePage, decodeWritten, Entry, isUnresolved, requireValue, unresolvedError } from "./entry.js";
+import { ConflictError, KvnodeError, LockLostError, NotFoundError, UnavailableError } from "./errors.js";
+import { encodeIdempotencyKey, newIdempotencyKey } from "./idempotency.js";
+import { acquire } from "./lock-acquire.js";
+import { LockKey } from "./lock-key.js";
+import { checkLimit, readRequest, refuseUnknown, requireDefined, settingsBody, withoutNull, writeRequest } from "./options.js";
 import { download, upload } from "./streams.js";
 import { backoff, sleep } from "./wait.js";
 import { Watch } from "./watch.js";
 
 /** @import { Transport } from "./transport.js" */
-/** @import { Abortable, Data, MergeMode, ModifyOptions, Query, ReadOptions, RequestOptions, TTL } from "./types.js" */
-/** @import { Scope, WatchOptions, WriteOptions, Written } from "./types.js" */
+/** @import { Lock } from "./lock.js" */
+/** @import { Abortable, AlterOptions, Data, Handler, HandlerOptions, Index, IndexOptions, Job } from "./types.js" */
+/** @import { LockOptions, ModifyOptions, OpenConflict, Query, ReadOptions, RequestOptions, Settled } from "./types.js" */
+/** @import { TableInfo, TableOptions, TTL, Value, WatchOptions, WriteOptions } from "./types.js" */
 
 const READ_AGAIN_CODES = ["conflict", "stale_context"];
 /** How long modify waits for a handler that cannot run yet. */
@@ -25,26 +30,34 @@ export class Table {
    * @param {string} name
    */
   constructor(transport, name) {
-    if (["", ".", ".."].includes(name)) throw new TypeError(`"${name}" is not a table name`);
     this.name = name;
     this.#transport = transport;
-    this.#path = `/v1/tables/${percentEncode(name)}`;
+    this.#path = `/v1/tables/${pathSegment(name, "a table name")}`;
   }
 
   /**
    * Creates the table and returns it. An equal table that exists already is not an error.
-   * @param {Record<string, unknown> & {merge?: MergeMode, handlerConfig?: string, scope?: Scope} & Abortable} [options]
-   *   As in the HTTP API, such as `{consistency: "strong"}` or `{handler: "json-merge"}`.
+   * @example await client.table("carts").create({ handler: "json-merge", storage: "disk" })
+   * @param {TableOptions & Abortable} [options]
    */
   async create({ signal, ...options } = {}) {
-    await this.#send("PUT", "", { json: snakeCase(options), signal });
+    await this.#send("PUT", "", { json: settingsBody(options), signal });
     return this;
+  }
+
+  /**
+   * Changes the given options, and describes the table.
+   * @param {AlterOptions & Abortable} options
+   * @returns {Promise<TableInfo>}
+   */
+  async alter({ signal, ...options }) {
+    return this.#send("PATCH", "", { json: settingsBody(options), signal });
   }
 
   /**
    * Returns the table's options and sizes, as in the HTTP API.
    * @param {Abortable} [options]
-   * @returns {Promise<Record<string, any>>}
+   * @returns {Promise<TableInfo>}
    */
   async info({ signal } = {}) {
     return this.#send("GET", "", { signal });
@@ -53,6 +66,49 @@ export class Table {
   /** @param {Abortable} [options] */
   async drop({ signal } = {}) {
     await this.#transport.request("DELETE", this.#path, { signal });
+  }
+
+  /**
+   * Makes an installed or built-in plugin the table's handler.
+   * @param {string} plugin The plugin's name, NAME@NUMBER, or a SHA-256.
+   * @param {HandlerOptions & Abortable} [options]
+   * @returns {Promise<Handler>}
+   */
+  async setHandler(plugin, { merge, handlerConfig, signal, ...rest } = {}) {
+    refuseUnknown(rest);
+    return this.#send("PUT", "/handler", { json: settingsBody({ plugin, merge, handlerConfig }), signal });
+  }
+
+  /**
+   * Indexes a field of the table's JSON values, and waits until the index is built. An equal index that exists
+   * already is not an error. Read it with the `index` option of `scan`, `page` and `count`.
+   * @param {string} field The names of JSON members with dots between them, such as "address.city".
+   * @param {IndexOptions & Abortable} [options]
+   * @returns {Promise<Job>}
+   */
+  async addIndex(field, { unique, each, wait, signal, ...rest } = {}) {
+    refuseUnknown(rest);
+    const request = { query: { wait: wait ?? true }, json: withoutNull({ unique, each }), unqueued: true, signal };
+    return this.#send("PUT", `/indexes/${pathSegment(field, "a field")}`, request);
+  }
+
+  /**
+   * Describes the table's indexes, oldest first.
+   * @param {Abortable} [options]
+   * @returns {Promise<Index[]>}
+   */
+  async indexes({ signal, ...rest } = {}) {
+    refuseUnknown(rest);
+    return (await this.#send("GET", "/indexes", { signal })).indexes;
+  }
+
+  /**
+   * @param {string} field
+   * @param {Abortable} [options]
+   */
+  async dropIndex(field, { signal, ...rest } = {}) {
+    refuseUnknown(rest);
+    await this.#transport.request("DELETE", `${this.#path}/indexes/${pathSegment(field, "a field")}`, { signal });
   }
 
   /**
@@ -101,13 +157,13 @@ export class Table {
   }
 
   /**
-   * Writes a key, or adds a value to a key of a bag.
+   * Writes a key, or adds a value to a key of a bag. A string or bytes is stored as it is, and any other value as JSON.
    * @param {Data} key
-   * @param {Data} value
+   * @param {Value} value
    * @param {WriteOptions} [options]
    */
   async put(key, value, options) {
-    return written(await this.#write("PUT", "/keys", { ...options, key: toBytes(key) }, { body: toBytes(value) }));
+    return decodeWritten(await this.#write("PUT", "/keys", { ...options, key: toBytes(key) }, { body: valueBytes(value) }));
   }
 
   /**
@@ -116,14 +172,15 @@ export class Table {
    * A list is split if no request can hold it or, without an idempotency key, if the node refuses it as too large.
    * If a later part fails, throws PartialWriteError. With `atomic`, a list is never split, and may fail as too
    * large. That is the default in a strong table without shards, where a batch is a transaction.
-   * @param {Iterable<[Data, Data]>} pairs
+   * @param {Iterable<[Data, Value]>} pairs
    * @param {WriteOptions & {atomic?: boolean}} [options]
    */
   async putMany(pairs, { atomic, ...options } = {}) {
+    const idempotencyKey = encodeIdempotencyKey(options.idempotencyKey);
     const entries = [...pairs].map(encodePair); // Array.from would take a plain object for an empty list
     const sizes = entries.map((entry) => decodedSize(entry.key_base64) + decodedSize(entry.value_base64));
     const write = async (/** @type {number} */ start, /** @type {number} */ end) => {
-      const own = { ...options };
+      const own = { ...options, idempotencyKey };
       if (own.idempotencyKey && end - start < entries.length) own.idempotencyKey += `/${start}`;
       try {
         await this.#write("POST", "/entries", own, { json: { entries: entries.slice(start, end) } });
@@ -133,19 +190,20 @@ export class Table {
     };
     const maySplit = async () => !(atomic ??= await this.#hasAtomicBatches(options.signal));
     const tryWhole = entries.length <= MAX_BATCH && sizes.reduce((sum, size) => sum + size, 0) <= MAX_WRITE_BYTES;
-    await sendInParts(sizes, write, { tryWhole, maySplit, isKeyed: Boolean(options.idempotencyKey) });
+    await sendInParts(sizes, write, { tryWhole, maySplit, isKeyed: Boolean(idempotencyKey) });
   }
 
   /**
    * Writes a value of any size. In a browser, use a Blob or File, whose type is the default of `contentType`.
    * @param {Data} key
-   * @param {Blob | AsyncIterable<Data> | Iterable<Data>} source
+   * @param {Data | Blob | AsyncIterable<Data> | Iterable<Data>} source
    * @param {WriteOptions} [options]
    */
   async putStream(key, source, options) {
     const send = (/** @type {RequestOptions["body"]} */ body) =>
       this.#write("PUT", "/keys", { ...options, key: toBytes(key) }, { body });
-    return written(await (source instanceof Blob ? send(source) : upload(source, send)));
+    if (isData(source)) return decodeWritten(await send(toBytes(source)));
+    return decodeWritten(await (source instanceof Blob ? send(source) : upload(source, send)));
   }
 
   /**
@@ -154,17 +212,17 @@ export class Table {
    * @param {WriteOptions} [options]
    */
   async delete(key, options) {
-    return written(await this.#write("DELETE", "/keys", { ...options, key: toBytes(key) }));
+    return decodeWritten(await this.#write("DELETE", "/keys", { ...options, key: toBytes(key) }));
   }
 
   /**
    * Removes one value from a key of a bag or other strong table, and reports whether it was there.
    * @param {Data} key
-   * @param {Data} value
+   * @param {Value} value
    * @param {WriteOptions} [options]
    */
   async remove(key, value, options) {
-    const result = await this.#write("POST", "/remove", { ...options, key: toBytes(key) }, { body: toBytes(value) });
+    const result = await this.#write("POST", "/remove", { ...options, key: toBytes(key) }, { body: valueBytes(value) });
     return result.removed === true;
   }
 
@@ -179,13 +237,13 @@ export class Table {
   }
 
   /**
-   * Sets a key's time to live.
+   * Sets a key's time to live, or the Date at which it expires.
    * @param {Data} key
    * @param {TTL} ttl
    * @param {WriteOptions} [options]
    */
   async expire(key, ttl, options) {
-    return written(await this.#write("POST", "/expire", { ...options, key: toBytes(key), ttl }));
+    return decodeWritten(await this.#write("POST", "/expire", { ...options, key: toBytes(key), ttl }));
   }
 
   /**
@@ -194,7 +252,7 @@ export class Table {
    * @param {WriteOptions} [options]
    */
   async persist(key, options) {
-    return written(await this.#write("POST", "/persist", { ...options, key: toBytes(key) }));
+    return decodeWritten(await this.#write("POST", "/persist", { ...options, key: toBytes(key) }));
   }
 
   /**
@@ -206,7 +264,7 @@ export class Table {
    *
    * Throws ConflictError for a key that the handler has not resolved. After OutcomeUnknownError or an abort, the
    * edit may have been applied, so calling this again could apply it twice.
-   * @template {Data | null} T
+   * @template {Value | null} T
    * @param {Data} key
    * @param {(entry: Entry) => T | Promise<T>} change
    * @param {ModifyOptions} [options]
@@ -236,7 +294,7 @@ export class Table {
    *
    * In a three-way or json-merge table, throws ConflictError for a key that the handler has not resolved,
    * because its value is only one of the siblings. Set `allowUnresolved` if `change` merges them itself.
-   * @template {Data | null} T
+   * @template {Value | null} T
    * @param {Data} key
    * @param {(entry: Entry) => T | Promise<T>} change
    * @param {ModifyOptions & {allowUnresolved?: boolean}} [options]
@@ -306,25 +364,127 @@ export class Table {
    * Runs a plugin's command, and returns its reply.
    * @param {string} plugin
    * @param {Data[]} keys
-   * @param {Data} [arg]
+   * @param {Value} [arg]
    * @param {Pick<WriteOptions, "ack" | "idempotencyKey" | "signal"> & {ifExists?: true}} [options]
    */
-  async call(plugin, keys, arg = "", { ifExists, ...options } = {}) {
-    const json = { plugin, keys: encodeKeys(keys), arg_base64: toBase64(arg), if_exists: ifExists };
-    return bytesField(await this.#write("POST", "/call", options, { json }), "reply") ?? new Uint8Array();
+  async call(plugin, keys, arg = "", options = {}) {
+    requireDefined(options, ["ifExists"]);
+    const { ifExists, ...write } = options;
+    const json = { plugin, keys: encodeKeys(keys), arg_base64: toBase64(valueBytes(arg)), if_exists: ifExists };
+    return bytesField(await this.#write("POST", "/call", write, { json }), "reply") ?? new Uint8Array();
   }
 
   /**
    * Runs a plugin's query, and returns its reply.
    * @param {string} plugin
    * @param {Data[]} keys
-   * @param {Data} [arg]
+   * @param {Value} [arg]
    * @param {ReadOptions} [options]
    */
   async query(plugin, keys, arg = "", options = {}) {
-    const json = { plugin, keys: encodeKeys(keys), arg_base64: toBase64(arg) };
+    const json = { plugin, keys: encodeKeys(keys), arg_base64: toBase64(valueBytes(arg)) };
     const result = await this.#send("POST", "/query", { ...readRequest(options), headers: {}, json });
     return bytesField(result, "reply") ?? new Uint8Array();
+  }
+
+  /**
+   * Yields the table's open conflicts, including those that the journal has evicted. Client.conflict reads their versions.
+   * @param {{pageSize?: number} & Abortable} [options]
+   * @returns {AsyncGenerator<OpenConflict, void>}
+   */
+  async *scanConflicts({ pageSize, signal, ...rest } = {}) {
+    refuseUnknown(rest);
+    checkLimit(pageSize);
+    let after;
+    do {
+      const page = await this.#send("GET", "/conflicts", { query: withoutNull({ after, limit: pageSize }), signal });
+      for (const json of page.conflicts) {
+        yield { id: json.id, key: json.key ?? bytesField(json, "key"), state: json.state, time: json.time };
+      }
+      after = page.next;
+    } while (after);
+  }
+
+  /**
+   * Ends the conflicts of these keys by writing the values that readers already see. Keys that the handler has not
+   * resolved are left unchanged, and counted.
+   * @param {Data[]} keys
+   * @param {Abortable} [options]
+   * @returns {Promise<Settled>}
+   */
+  async settle(keys, { signal, ...rest } = {}) {
+    refuseUnknown(rest);
+    return this.#send("POST", "/settle", { json: { keys: encodeKeys(keys) }, signal });
+  }
+
+  /**
+   * Settles all conflicts of the table; see `settle`.
+   * @param {Abortable} [options]
+   * @returns {Promise<Settled>}
+   */
+  async settleAll({ signal, ...rest } = {}) {
+    refuseUnknown(rest);
+    return this.#send("POST", "/settle", { json: { all: true }, signal });
+  }
+
+  /**
+   * Acquires a lock on a key of a strong table, and renews it until it is released or lost. It excludes the locks
+   * of Go, Python and `kvnode lock`. Locks are not reentrant, and waiters are not served in order.
+   *
+   * Throws LockHeldError if the lock is still held after `wait`. To elect a leader, let all candidates wait for one lock.
+   * @param {Data} key
+   * @param {LockOptions} [options]
+   */
+  async lock(key, options = {}) {
+    return acquire(this.#lockKey(key), options);
+  }
+
+  /**
+   * Runs `work` while holding a lock, releases the lock, and returns the result. Throws LockLostError if the lock was
+   * lost meanwhile. A lock that cannot be released is left to expire.
+   * @example await locks.withLock("report", ({ signal }) => writeReport(signal), { wait: "1m" })
+   * @template T
+   * @param {Data} key
+   * @param {(lock: Lock) => T | Promise<T>} work
+   * @param {LockOptions} [options]
+   * @returns {Promise<T>}
+   */
+  async withLock(key, work, options) {
+    const lock = await this.lock(key, options);
+    let result, failure;
+    try {
+      result = await work(lock);
+    } finally {
+      failure = await lock.release().catch((error) => error);
+    }
+    if (failure instanceof LockLostError) throw failure;
+    return result;
+  }
+
+  /**
+   * Returns the holder of a lock, or null if there is none.
+   * @param {Data} key
+   * @param {Abortable} [options]
+   */
+  async lockHolder(key, { signal, ...rest } = {}) {
+    refuseUnknown(rest);
+    return this.#lockKey(key).holder(signal);
+  }
+
+  /**
+   * Yields the holder of a lock and then each change, with null for no holder. It resumes after an interruption,
+   * and lasts until the loop is left or the signal aborts.
+   * @param {Data} key
+   * @param {Abortable} [options]
+   */
+  watchLock(key, { signal, ...rest } = {}) {
+    refuseUnknown(rest);
+    return this.#lockKey(key).holders(signal);
+  }
+
+  /** @param {Data} key */
+  #lockKey(key) {
+    return new LockKey(this.#transport, this, key);
   }
 
   /**
@@ -351,7 +511,7 @@ export class Table {
    * @param {RequestOptions} [payload]
    */
   #write(method, route, options, payload) {
-    const isIdempotent = () => Boolean(options.idempotencyKey) && this.#isStrong(options.signal);
+    const isIdempotent = () => Boolean(encodeIdempotencyKey(options.idempotencyKey)) && this.#isStrong(options.signal);
     return this.#send(method, route, { ...writeRequest(options), ...payload, isIdempotent });
   }
 
@@ -399,7 +559,7 @@ export class Table {
 /**
  * Describes the put or delete that follows a read, with a new idempotency key.
  * @param {Entry} entry
- * @param {Data | null} value
+ * @param {Value | null} value
  * @param {WriteOptions} options
  */
 function replacement(entry, value, { ttl, ...options }) {
@@ -411,7 +571,7 @@ function replacement(entry, value, { ttl, ...options }) {
   ttl ??= entry.raw.persistent ? "none" : undefined;
   const expires = ttl === undefined && entry.exists ? entry.expires : undefined;
   const contentType = entry.content?.type;
-  return { method: "PUT", write: { ...write, ttl, expires, contentType }, body: toBytes(value) };
+  return { method: "PUT", write: { ...write, ttl, expires, contentType }, body: valueBytes(value) };
 }
 
 /** @param {unknown} error */
@@ -419,10 +579,10 @@ function needsNewRead(error) {
   return error instanceof ConflictError && READ_AGAIN_CODES.includes(error.code);
 }
 
-/** @param {[Data, Data]} pair */
+/** @param {[Data, Value]} pair */
 function encodePair(pair) {
   if (!Array.isArray(pair) || pair.length !== 2) throw new TypeError("expected pairs of key and value");
-  return { key_base64: toBase64(pair[0]), value_base64: toBase64(pair[1]) };
+  return { key_base64: toBase64(pair[0]), value_base64: toBase64(valueBytes(pair[1])) };
 }
 
 /** @param {string} base64 */
@@ -433,12 +593,4 @@ function decodedSize(base64) {
 /** @param {Data[]} keys */
 function encodeKeys(keys) {
   return keys.map((key) => ({ key_base64: toBase64(key) }));
-}
-
-/**
- * @param {Record<string, any>} json
- * @returns {Written}
- */
-function written(json) {
-  return { context: json.entries[0]?.context ?? "", acked: json.acked, pending: json.pending === true };
 }

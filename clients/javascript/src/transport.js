@@ -7,11 +7,16 @@
 // Once an attempt may have been applied, only a definitive response settles the outcome: "no_quorum"
 // from a second node says nothing about what the first one did.
 //
+// Each attempt takes one of maxInFlight slots, and chooses its address only then. A health check that fails while
+// a request waits for a slot counts for that request too, so a long queue fails as fast as a short one. No slot is
+// held between attempts, or by a stream, so a request never waits for one that its caller has yet to finish.
+//
 // The write of Table.modify, an edit, has rules of its own; see EditCall.
 
 import { concat, definedEntries, queryString, stringifyJSON, toBase64, toBytes } from "./encoding.js";
 import { Endpoint, failedToConnect } from "./endpoint.js";
 import { CommittedError, isAmbiguous, KvnodeError, outcomeUnknown, StaleContextError, UnavailableError } from "./errors.js";
+import { Limiter } from "./limiter.js";
 import { abortable, backoff, sleep } from "./wait.js";
 
 /** @import { ClientOptions, Data, RequestOptions } from "./types.js" */
@@ -23,6 +28,7 @@ export class Transport {
   #endpoints;
   #authorization;
   #retryTimeout;
+  #limiter;
 
   /**
    * @param {string[]} addresses
@@ -33,6 +39,9 @@ export class Transport {
     this.#endpoints = withSchemes(addresses.map((address) => address.trim())).map((url) => new Endpoint(url, options));
     this.#authorization = authorization(options);
     this.#retryTimeout = options.retryTimeout ?? 10_000;
+    const slots = options.maxInFlight ?? 64;
+    if (!(slots >= 1 && Math.floor(slots) === slots)) throw new TypeError("maxInFlight must be a positive integer, or Infinity");
+    this.#limiter = new Limiter(slots);
   }
 
   get current() {
@@ -58,6 +67,16 @@ export class Transport {
   }
 
   /**
+   * Sends a request without waiting for a slot, and tries each address only once.
+   * @param {string} method
+   * @param {string} path
+   * @param {RequestOptions} options
+   */
+  async sendNow(method, path, options) {
+    return this.#run(new Call(method, path, { ...options, unqueued: true }, this.#authorization, 0));
+  }
+
+  /**
    * Sends a put or delete with a context and an idempotency key.
    * @param {string} method
    * @param {string} path
@@ -70,18 +89,41 @@ export class Transport {
 
   /** @param {Call} call */
   async #run(call) {
+    /** @type {Set<Endpoint>} */
+    const tried = new Set();
     for (;;) {
-      const round = this.#endpoints;
-      for (const endpoint of round) {
-        try {
-          return await call.attempt(endpoint);
-        } catch (error) {
-          if (!(error instanceof KvnodeError)) throw error;
-          if (error instanceof UnavailableError || isAmbiguous(error)) this.skip(endpoint);
-          await call.failUnlessRepeatable(error);
-          if (endpoint === round.at(-1)) await call.backOff(error);
-        }
+      try {
+        return await this.#attempt(call, tried);
+      } catch (error) {
+        if (!(error instanceof KvnodeError) || call.isAbortedWith(error)) throw error;
+        await call.failUnlessRepeatable(error);
+        if (tried.size < this.#endpoints.length) continue;
+        await call.backOff(error);
+        tried.clear();
       }
+    }
+  }
+
+  /**
+   * Makes one attempt at the first address that is not in `tried`, and adds it.
+   * @param {Call} call
+   * @param {Set<Endpoint>} tried
+   */
+  async #attempt(call, tried) {
+    const queued = performance.now();
+    if (call.needsSlot) await this.#limiter.acquire(call.signal);
+    call.extendDeadline(performance.now() - queued);
+    const endpoint = this.#endpoints.find((endpoint) => !tried.has(endpoint)) ?? this.current;
+    tried.add(endpoint);
+    try {
+      endpoint.throwIfFailedSince(queued);
+      return await call.attempt(endpoint);
+    } catch (error) {
+      const hasFailed = error instanceof UnavailableError || error instanceof KvnodeError && isAmbiguous(error);
+      if (hasFailed) this.skip(endpoint);
+      throw error;
+    } finally {
+      if (call.needsSlot) this.#limiter.release();
     }
   }
 }
@@ -118,6 +160,21 @@ class Call {
     this.#options = options;
     this.#retryTimeout = retryTimeout;
     this.#isWrite = !(options.readOnly ?? ["GET", "HEAD"].includes(method));
+    this.signal = options.signal;
+    this.needsSlot = !(options.unqueued || options.stream || body instanceof ReadableStream);
+  }
+
+  /** @param {number} ms */
+  extendDeadline(ms) {
+    this.#deadline += ms;
+  }
+
+  /**
+   * The reason of an abort can be a KvnodeError too, as that of a lock's signal is.
+   * @param {unknown} error
+   */
+  isAbortedWith(error) {
+    return this.signal?.aborted === true && error === this.signal.reason;
   }
 
   /** @param {Endpoint} endpoint */

@@ -1,25 +1,45 @@
 // Transactions on strong tables.
 
-import { definedEntries, toBase64, toInteger } from "./encoding.js";
+import { definedEntries, toBase64, toInteger, valueBytes } from "./encoding.js";
 import { decodePage } from "./entry.js";
-import { checkLimit, newIdempotencyKey, snakeCase, VALUE_ONCE, writeRequest } from "./options.js";
+import { newIdempotencyKey } from "./idempotency.js";
+import { queryFields, requireDefined, snakeCase, VALUE_ONCE, withoutNull, writeRequest } from "./options.js";
+import { ttlText } from "./time.js";
 
+/** @import { Reply } from "./reply.js" */
 /** @import { Transport } from "./transport.js" */
-/** @import { Abortable, Txn, TxnResult } from "./types.js" */
+/** @import { RequestOptions, Txn, TxnOptions, TxnResult } from "./types.js" */
 
 /**
  * @param {Transport} transport
  * @param {Txn} txn
- * @param {Abortable & {idempotencyKey?: string}} options
- * @returns {Promise<TxnResult>}
+ * @param {TxnOptions} options
  */
 export async function runTxn(transport, txn, options) {
-  const readOnly = [...txn.then ?? [], ...txn.else ?? []].every(({ op }) => op === "get" || op === "scan");
-  const idempotencyKey = options.idempotencyKey ?? (readOnly ? undefined : newIdempotencyKey());
-  const json = Object.fromEntries(definedEntries(txn).map(([name, items]) => [name, items.map(encode)]));
-  const request = { ...writeRequest({ ...options, idempotencyKey }), json, readOnly, isIdempotent: () => true };
-  request.headers = { ...request.headers, ...VALUE_ONCE };
-  const result = await (await transport.request("POST", "/v1/txn", request)).json();
+  const idempotencyKey = options.idempotencyKey ?? (isReadOnly(txn) ? undefined : newIdempotencyKey());
+  const request = { ...txnRequest(txn, { ...options, idempotencyKey }), isIdempotent: () => true };
+  return txnResult(await transport.request("POST", "/v1/txn", request));
+}
+
+/**
+ * @param {Txn} txn
+ * @param {TxnOptions} options
+ * @returns {RequestOptions}
+ */
+export function txnRequest(txn, options) {
+  requireDefined(txn, ["if"]);
+  const json = Object.fromEntries(definedEntries(txn).map(([name, items]) =>
+    [name, items.map(name === "if" ? encodeCondition : encodeStep)]));
+  const request = writeRequest(options);
+  return { ...request, headers: { ...request.headers, ...VALUE_ONCE }, json, readOnly: isReadOnly(txn) };
+}
+
+/**
+ * @param {Reply} reply
+ * @returns {Promise<TxnResult>}
+ */
+export async function txnResult(reply) {
+  const result = await reply.json();
   return {
     succeeded: result.succeeded,
     version: BigInt(result.version),
@@ -28,18 +48,35 @@ export async function runTxn(transport, txn, options) {
   };
 }
 
+/** @param {Txn} txn */
+function isReadOnly(txn) {
+  return [...txn.then ?? [], ...txn.else ?? []].every(({ op }) => op === "get" || op === "scan");
+}
+
+/** @param {object} condition */
+function encodeCondition(condition) {
+  requireDefined(condition, Object.keys(condition));
+  return encodeFields(snakeCase(condition));
+}
+
+/** @param {object} step */
+function encodeStep(step) {
+  requireDefined(step, ["key", "value", "by", "query"]);
+  return encodeFields(snakeCase(withoutNull(step)));
+}
+
 /**
- * Encodes a condition, a step or a query.
- * @param {Record<string, any>} item
+ * Encodes the fields of a condition, a step or a query.
+ * @param {Record<string, any>} fields
  * @returns {object}
  */
-function encode(item) {
-  checkLimit(item.limit);
-  const binary = ["key", "value", "prefix", ...item.index ? [] : ["from", "to"]];
-  return Object.fromEntries(Object.entries(snakeCase(item)).map(([name, value]) => {
+function encodeFields(fields) {
+  const binary = ["key", "prefix", ...fields.index ? [] : ["from", "to"]];
+  return Object.fromEntries(Object.entries(fields).map(([name, value]) => {
     if (binary.includes(name)) return [`${name}_base64`, toBase64(value)];
+    if (name === "value") return ["value_base64", toBase64(valueBytes(value))];
     if (["by", "min", "max"].includes(name)) return [name, toInteger(value)];
-    if (name === "query") return [name, encode(value)];
-    return [name, name === "ttl" ? String(value) : value];
+    if (name === "query") return [name, encodeFields(queryFields(value))];
+    return [name, name === "ttl" ? ttlText(value) : value];
   }));
 }

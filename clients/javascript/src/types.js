@@ -3,8 +3,18 @@
 /** @import { Entry } from "./entry.js" */
 
 /** @typedef {string | Uint8Array} Data A key or value. A string stands for its UTF-8 bytes. */
-/** @typedef {string | number} TTL A number of seconds, a duration such as "30m", or "none". */
-/** @typedef {"three-way" | "siblings"} MergeMode */
+/**
+ * A string or bytes is stored as it is, and anything else as JSON. For a JSON string or the JSON null, pass the result
+ * of JSON.stringify. What JSON cannot hold, such as NaN or a Map, is refused.
+ * @typedef {Data | number | bigint | boolean | object} Value
+ */
+/** @typedef {string | number | Date} TTL A number of seconds, a duration such as "30m", "none", or the time until a Date. */
+/** @typedef {Data | number | bigint} IdempotencyKey A number stands for its decimal text. */
+/** @typedef {"local" | "one" | "quorum" | "all" | "remote"} Ack */
+/** @typedef {"single" | "resolved" | "kept" | "failed" | "quarantined" | "disabled" | "unavailable"} EntryState */
+/** @typedef {EntryState | "pending" | "by_hand" | "settled" | "overwritten"} ConflictState */
+/** @typedef {"" | "value" | "delete" | "keep" | "error" | "trap" | "policy"} Verdict */
+/** @typedef {"three-way" | "siblings" | "whole"} MergeMode "whole" is for Redis tables. */
 /** @typedef {"cluster" | "site"} Scope With "site", no request to an eventual table waits for another site. */
 /** @typedef {string | number | bigint | boolean | null} Scalar */
 /** @typedef {Record<string, Data | Scalar | undefined>} Params Undefined parameters are left out. */
@@ -19,6 +29,8 @@
  *   1000 by default. It counts as frozen if that takes five times as long.
  * @property {number} [retryTimeout] How long to retry after the first failure; 10000 by default.
  *   With 0, each address is tried once.
+ * @property {number} [maxInFlight] How many requests are sent at once; 64 by default. Others wait in order, which
+ *   does not count towards retryTimeout. Watches, streams and locks never wait.
  * @property {typeof fetch} [fetch] Replaces the global fetch.
  */
 
@@ -32,6 +44,7 @@
  * @property {() => boolean | Promise<boolean>} [isIdempotent] Decides whether a write whose outcome
  *   is unknown may be repeated; by default it may not.
  * @property {boolean} [stream] Return before the body has arrived. The caller must read or close it.
+ * @property {boolean} [unqueued] Do not count towards maxInFlight, as suits a request that waits for long.
  * @property {AbortSignal} [signal]
  */
 
@@ -43,34 +56,37 @@
  */
 
 /**
+ * A context or condition that is present but undefined or null throws TypeError.
  * @typedef {object} WriteOptions
  * @property {string} [context] Replace what this read saw, and keep concurrent writes as siblings.
  * @property {string} [ifUnchanged] Fail if the key has changed since the read with this context.
  * @property {boolean} [ifExists] Fail unless the key exists (true) or is absent (false).
  * @property {TTL} [ttl]
- * @property {string} [expires] The expiry time in RFC 3339, instead of ttl.
+ * @property {Date | string} [expires] The expiry time, as a Date or in RFC 3339, instead of ttl.
  * @property {string} [contentType] The media type to store with a value of a content table.
- * @property {"local" | "one" | "quorum" | "all" | "remote"} [ack]
- * @property {string} [idempotencyKey] A strong or three-way table applies writes with the same one once.
+ * @property {Ack} [ack]
+ * @property {IdempotencyKey} [idempotencyKey] A strong or three-way table applies writes with the same one once.
  * @property {AbortSignal} [signal]
  */
 
 /** @typedef {Pick<WriteOptions, "ttl" | "ack" | "signal"> & {attempts?: number}} ModifyOptions */
 
 /**
+ * A pattern that is present but undefined or null throws TypeError.
  * @typedef {object} Pattern
  * @property {Data} [key] A glob.
- * @property {Data} [value] A glob or a partial JSON value.
- * @property {string} [jsonKey] A partial JSON value.
+ * @property {Value} [value] A glob or a partial JSON value.
+ * @property {Value} [jsonKey] A partial JSON value.
  */
 
 /**
+ * An index, equal or content that is present but undefined throws TypeError. With an index, null is the JSON null.
  * @typedef {object} Selection
  * @property {Data} [prefix]
  * @property {string} [index] The indexed field to which equal, from and to apply.
- * @property {Scalar} [equal]
- * @property {Data | Scalar} [from] The inclusive lower bound.
- * @property {Data | Scalar} [to] The exclusive upper bound.
+ * @property {Scalar | Date} [equal]
+ * @property {Data | Scalar | Date} [from] The inclusive lower bound.
+ * @property {Data | Scalar | Date} [to] The exclusive upper bound.
  * @property {string} [content] A content hash.
  * @property {boolean} [deleted] Include conflicts that were resolved to a delete.
  * @property {boolean} [reverse]
@@ -92,19 +108,27 @@
  */
 
 /**
- * An event of a watch. After "reset", discard your state: all entries follow, up to "synced".
- * @typedef {object} Change
- * @property {"put" | "delete" | "reset" | "synced" | "progress"} type
+ * @template {"put" | "delete"} Type
+ * @typedef {object} KeyChange
+ * @property {Type} type
  * @property {string} token The resume token.
- * @property {Entry} [entry]
- * @property {Entry} [previous] Only in a table with watch_previous.
+ * @property {Entry} entry
+ * @property {Entry} [previous] Only in a table with watchPrevious.
  */
 
 /**
+ * After "reset", discard your state: all entries follow, up to "synced".
+ * @typedef {{type: "reset" | "synced" | "progress", token: string, entry?: undefined, previous?: undefined}} WatchMark
+ */
+
+/** @typedef {KeyChange<"put"> | KeyChange<"delete"> | WatchMark} Change An event of a watch. */
+
+/**
+ * A field that is present but undefined or null throws TypeError.
  * @typedef {object} Condition
  * @property {string} table
  * @property {Data} key
- * @property {Data} [value]
+ * @property {Value} [value] It is compared byte for byte, so the order of an object's members matters.
  * @property {bigint | number | string} [version]
  * @property {boolean} [exists]
  * @property {bigint | number} [min]
@@ -116,13 +140,14 @@
  * @property {"get" | "put" | "del" | "incr" | "remove" | "scan"} op
  * @property {string} table
  * @property {Data} [key]
- * @property {Data} [value]
+ * @property {Value} [value]
  * @property {bigint | number} [by]
  * @property {TTL} [ttl]
  * @property {Query} [query]
  */
 
 /** @typedef {{if?: Condition[], then?: Step[], else?: Step[]}} Txn */
+/** @typedef {Abortable & {idempotencyKey?: IdempotencyKey}} TxnOptions */
 /** @typedef {{succeeded: boolean, version: bigint, entries: Entry[], pages: Page[]}} TxnResult */
 
 /**
@@ -143,5 +168,154 @@
  */
 
 /** @typedef {{tables?: string[], problem: string, remedy?: string, expected?: boolean}} SiteRisk */
+
+/**
+ * @typedef {object} HandlerOptions
+ * @property {MergeMode} [merge] By default that of the handler.
+ * @property {string | object} [handlerConfig] The handler's configuration. An object is sent as JSON.
+ */
+
+/**
+ * The options of a table that can be altered, though not all of them in every kind of table.
+ * @typedef {object} TableSettings
+ * @property {"memory" | "disk" | "disc"} [storage] A table in memory loses its keys when all nodes stop.
+ * @property {string} [sync] When writes to disk are flushed: "always", "never", or a duration such as "100ms".
+ * @property {Ack} [ack]
+ * @property {string | number} [ttl] The time to live of keys that are written without one.
+ * @property {string} [handler] The plugin that resolves conflicts, such as "json-merge".
+ * @property {"keep" | "lww" | "restart"} [unresolved]
+ * @property {"hidden" | "visible"} [deletes] With "visible", a delete that is concurrent with a put is kept as a sibling.
+ * @property {"any" | "home"} [order] Which node orders the writes to a key.
+ * @property {Scope} [scope]
+ * @property {"none" | "lru"} [evict]
+ * @property {number} [copies] Makes a new table a content table, whose values are stored on this many nodes.
+ * @property {ShardPolicy} [shards] Spreads a new strong table over the cluster.
+ * @property {boolean} [acceptOldWrites] Accept what devices wrote to an earlier three-way table of this name.
+ * @property {boolean} [refuseOldWrites] Turns acceptOldWrites off.
+ */
+
+/**
+ * The options of a table that cannot be altered.
+ * @typedef {object} TableKindOptions
+ * @property {"eventual" | "strong"} [consistency]
+ * @property {"set" | "ordered_set" | "bag" | "redis"} [type]
+ * @property {boolean} [local] The table is not replicated.
+ * @property {string} [owned] Each node writes only its own keys, which outlast it by this duration, or "forever".
+ * @property {boolean} [watchPrevious] Watches of a strong table deliver the value that each change replaced.
+ * @property {boolean} [watch_previous] The same, as the HTTP API spells it.
+ */
+
+/** @typedef {{min?: number, max?: number, separator?: string, keys?: number, bytes?: number, load?: number}} ShardPolicy */
+/** @typedef {TableSettings & HandlerOptions} AlterOptions */
+/** @typedef {AlterOptions & TableKindOptions} TableOptions */
+
+/**
+ * The main fields of a table's description, as in the HTTP API.
+ * @typedef {object} TableSummary
+ * @property {string} name
+ * @property {"eventual" | "local" | "owned" | "content" | "redis" | "strong" | "strong-redis" | "bag" | "sharded"} [kind]
+ * @property {Pick<TableOptions, "consistency" | "type" | "ack" | "handler" | "shards"> & Record<string, any>} options
+ * @property {number} keys
+ * @property {number} bytes
+ * @property {number} conflicts
+ * @property {Handler} [active]
+ * @property {Index[]} [indexes]
+ * @property {Job[]} [jobs]
+ */
+
+/** @typedef {TableSummary & Record<string, any>} TableInfo */
+
+/**
+ * A table's handler, as in the HTTP API.
+ * @typedef {{plugin: string, sha256: string, merge?: MergeMode, config?: string, disabled?: boolean} & Record<string, any>} Handler
+ */
+
+/**
+ * An installed module, as in the HTTP API.
+ * @typedef {{name: string, sha256: string, number: number, size: number} & Record<string, any>} PluginInfo
+ */
+
+/**
+ * The limits of one call of a plugin.
+ * @typedef {object} PluginLimits
+ * @property {number | string} [memoryBytes]
+ * @property {number} [memoryPerByte] Added to memoryBytes for each byte of input.
+ * @property {number | bigint} [fuel] The number of instructions.
+ * @property {number} [fuelPerByte] Added to fuel for each byte of input.
+ * @property {number | string} [outputBytes]
+ * @property {"strict" | "none"} [reset] Whether the module's state is reset between calls.
+ */
+
+/**
+ * @typedef {object} IndexOptions
+ * @property {boolean} [unique] Refuse a second key with the same value. Only for a strong table.
+ * @property {boolean} [each] Index each element of an array.
+ * @property {boolean} [wait] With false, return as soon as the build has started.
+ */
+
+/**
+ * @typedef {object} Index
+ * @property {string} field
+ * @property {boolean} unique
+ * @property {boolean} [each]
+ * @property {boolean} ready The build is complete.
+ * @property {number} rows
+ * @property {number} bytes
+ * @property {number} [truncated_keys] The keys with more elements than are indexed.
+ */
+
+/**
+ * An index build or a transform, as in the HTTP API.
+ * @typedef {object} Job
+ * @property {string} table
+ * @property {number | string} id
+ * @property {"index" | "transform"} kind
+ * @property {"running" | "done" | "failed"} state
+ * @property {number} done The keys processed so far.
+ * @property {number} total
+ * @property {string} [field]
+ * @property {string} [plugin]
+ * @property {string} [sha256]
+ * @property {string} [code] Why the job has failed.
+ * @property {string} [message]
+ * @property {boolean} [existed] An equal index was there already.
+ */
+
+/**
+ * A table or key that is present but undefined or null throws TypeError.
+ * @typedef {object} ConflictFilter
+ * @property {string} [table]
+ * @property {Data} [key]
+ * @property {boolean} [open] Only those whose key still has these siblings.
+ * @property {boolean} [overlaps] Only those in which the handler had to choose between changes.
+ * @property {boolean} [brief] Leave out the versions and all values.
+ * @property {string} [before] Only those that are older than the one with this ID.
+ * @property {number} [limit]
+ */
+
+/** @typedef {{id: string, key: Data, state: EntryState, time: string}} OpenConflict */
+
+/**
+ * A new value, the number of the version to keep (counting from 1), or a delete.
+ * @typedef {{value: Value, pick?: never, delete?: never} | {pick: number, value?: never, delete?: never}
+ *   | {delete: true, value?: never, pick?: never}} Resolution
+ */
+
+/**
+ * The number of keys with each outcome: "single" had no conflict, and "changed" got another version meanwhile.
+ * @typedef {Record<"settled" | "changed" | Exclude<EntryState, "resolved">, number>} Settled
+ */
+
+/**
+ * @typedef {object} LockOptions
+ * @property {number | string} [ttl] How long the lock outlasts a holder that has crashed: a number of seconds, or a
+ *   duration such as "30s". It is 15 s by default, and at least 5 s. A holder survives an outage of about half that time.
+ * @property {number | string} [wait] How long to wait while the lock is held: a number of milliseconds, a duration
+ *   such as "30s", or Infinity. By default not at all.
+ * @property {string} [name] What others see as the holder, such as a leader's address.
+ * @property {AbortSignal} [signal] Limits only the acquisition.
+ */
+
+/** @typedef {{name: string, token: bigint}} LockHolder */
 
 export {};

@@ -41,6 +41,9 @@ function encode(_, value) {
 function decode(_, value) {
   if (value?.$bytes !== undefined) return new Uint8Array(Buffer.from(value.$bytes, "base64"));
   if (value?.$bigint !== undefined) return BigInt(value.$bigint);
+  if (value?.$number !== undefined) return Number(value.$number);
+  if (value?.$date !== undefined) return new Date(value.$date);
+  if (value?.$set !== undefined) return new Set(value.$set);
   if (value?.$callback === undefined) return value;
   return (...args) => {
     send({ callback: value.$callback, args });

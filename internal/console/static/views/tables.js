@@ -57,9 +57,9 @@ function createTable() {
       "within a site. The level remote waits for a quorum and for another site."),
   ];
   openDialog("New table", fields, "Create", async () => {
-    await client.table(name.value).create({
+    await client.table(name.value).create(/** @type {Record<string, any>} */ ({
       consistency: consistency.value, scope: chosen(scope) ? "site" : undefined, ack: chosen(ack),
-    });
+    }));
     location.hash = url(["tables", name.value]);
     return `Table ${name.value} is ready.`;
   });
