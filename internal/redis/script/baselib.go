@@ -54,10 +54,23 @@ func baseNext(l *lua.LState) int {
 	if library, ok := l.GetMetaField(t, "__index").(*lua.LTable); ok {
 		t = library
 	}
-	if key, value := t.Next(l.Get(2)); key != lua.LNil {
+	if key, value := t.Next(withinArray(t, l.Get(2))); key != lua.LNil {
 		return push(l, key, value)
 	}
 	return push(l, lua.LNil)
+}
+
+// withinArray replaces an index beyond the last element with that element's, or with nil if there is
+// none. After table.remove has shortened the array, gopher-lua would otherwise skip the first field.
+func withinArray(t *lua.LTable, key lua.LValue) lua.LValue {
+	i := arrayIndex(key)
+	if i == 0 || t.RawGetInt(i) != lua.LNil {
+		return key
+	}
+	if length := t.Len(); length > 0 {
+		return lua.LNumber(min(i, length))
+	}
+	return lua.LNil
 }
 
 func ipairsNext(l *lua.LState) int {
@@ -74,6 +87,7 @@ func (s *state) pcall(l *lua.LState) int {
 	inner := s.thread()
 	l.XMoveTo(inner, l.GetTop())
 	if thrown := s.protect(inner); thrown != nil {
+		clear(stackOf(inner)) // a closure that has escaped keeps the abandoned stack alive
 		if text, ok := stringField(thrown, "err"); ok {
 			thrown = lua.LString(text)
 		}

@@ -44,6 +44,9 @@ const (
 	threadBytes = 4 << 10
 )
 
+// smallBytes is what a script may allocate before its memory is measured.
+const smallBytes = 1 << 20
+
 // freeBytes is what a script may use without a reservation, and the step in which it reserves more.
 const freeBytes = 256 << 10
 
@@ -56,9 +59,16 @@ type abort struct{ err error }
 // budget tracks what a run has used, and aborts it at a limit. It implements context.Context because
 // the call of Done before each instruction is the only hook that gopher-lua offers.
 type budget struct {
-	now                        func() time.Time
-	start                      time.Time
-	instructions, polls, bytes int
+	now                 func() time.Time
+	start               time.Time
+	instructions, polls int
+
+	// bytes is what was alive at the last measurement, and all that has been allocated since. The next
+	// one is due above measureAt, which is 0 before the first; see live.go.
+	bytes, measureAt int
+	// recentBytes is what the current instruction has allocated, which may not be reachable yet.
+	recentBytes int
+	state       *state
 
 	memory *memlimit.Limit
 	// replyBytes is how far the reply has outgrown its buffer. reserved covers that and bytes.
@@ -73,6 +83,7 @@ func (b *budget) Done() <-chan struct{} {
 	if b.instructions++; b.instructions > maxInstructions {
 		panic(abort{errInstructions})
 	}
+	b.recentBytes = 0
 	b.poll()
 	return nil
 }
@@ -93,14 +104,25 @@ func (b *budget) checkTime() {
 	}
 }
 
-func (b *budget) isLarge() bool { return b.bytes > 1<<20 }
+// isLarge reports whether the run has ever exceeded smallBytes.
+func (b *budget) isLarge() bool { return b.measureAt > 0 }
 
-// charge counts an allocation. Garbage is never refunded.
+// charge counts memory that is about to be allocated.
 func (b *budget) charge(bytes int) {
-	if b.bytes += bytes; b.bytes > maxMemoryBytes {
-		panic(abort{errMemory})
+	b.bytes, b.recentBytes = b.bytes+bytes, b.recentBytes+bytes
+	if b.bytes > max(b.measureAt, smallBytes) {
+		b.refundGarbage()
 	}
 	b.reserve()
+}
+
+// refundGarbage stops counting what the script can no longer reach, and enforces the limit on the rest.
+func (b *budget) refundGarbage() {
+	if b.bytes = b.state.liveBytes() + b.recentBytes; b.bytes > maxMemoryBytes {
+		panic(abort{errMemory})
+	}
+	b.measureAt = min(2*b.bytes, maxMemoryBytes)
+	b.checkTime()
 }
 
 // reserve aborts the run unless the node has room for what has been counted.

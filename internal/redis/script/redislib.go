@@ -3,6 +3,7 @@ package script
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
@@ -63,7 +64,7 @@ func hasEffects(command []byte) bool {
 	return c != nil && (c.Is(redis.Write) || c.Name == "publish")
 }
 
-// collectArguments fills s.args with slices of one new allocation, which the command may retain.
+// collectArguments fills s.args with copies, which the command may retain.
 func (s *state) collectArguments(l *lua.LState) bool {
 	s.args, s.scratch = s.args[:0], s.scratch[:0]
 	for i := 1; i <= l.GetTop(); i++ {
@@ -80,11 +81,23 @@ func (s *state) collectArguments(l *lua.LState) bool {
 		}
 		s.args = append(s.args, s.scratch[start:])
 	}
+	s.copyArguments()
+	return true
+}
+
+// copyArguments uses one allocation, unless a retained argument would then keep much else alive.
+func (s *state) copyArguments() {
+	const maxSharedBytes = 1 << 10
+	if len(s.scratch) > maxSharedBytes {
+		for i, arg := range s.args {
+			s.args[i] = slices.Clip(bytes.Clone(arg))
+		}
+		return
+	}
 	rest := bytes.Clone(s.scratch)
 	for i, arg := range s.args {
 		s.args[i], rest = rest[:len(arg):len(arg)], rest[len(arg):]
 	}
-	return true
 }
 
 func (s *state) decode(l *lua.LState, input []byte) (value lua.LValue, rest []byte) {

@@ -6,8 +6,8 @@
 // Nothing survives a run. Scripts see the globals and libraries only through read-only proxies,
 // and have no access to metatables. KEYS, ARGV and the seed of math.random are new each time.
 //
-// gopher-lua has no limits of its own, so each run has a budget of instructions, time and allocated
-// bytes. The libraries charge it before they allocate. The syntax tree is rewritten so that
+// gopher-lua has no limits of its own, so each run has a budget of instructions, time and live
+// memory. The libraries charge it before they allocate. The syntax tree is rewritten so that
 // concatenations and tables charge it too. This stops ordinary mistakes, though not a hostile user.
 //
 // A script can fail in two ways. A Lua error can be caught by pcall, and otherwise becomes an error
@@ -94,7 +94,7 @@ func (r *Runner) Run(
 	}
 	s := r.acquire()
 	defer r.release(s)
-	s.call, s.budget = call, budget{now: r.now, start: r.now(), memory: r.memory}
+	s.call, s.budget = call, budget{now: r.now, start: r.now(), memory: r.memory, state: s}
 	return s.run(out, p, keys, argv)
 }
 

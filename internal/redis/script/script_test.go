@@ -97,7 +97,6 @@ func TestErrorsNameTheLine(t *testing.T) {
 
 func TestLimitsAbortTheRun(t *testing.T) {
 	testsize.SkipUnderRace(t)
-	const prelude = "local s, t = 'a', {} for i = 1, 20 do s = s .. s end "
 	r := newRunner()
 	for limit, bodies := range map[string][]string{
 		"64 KiB":       {strings.Repeat(" ", 64<<10)},
@@ -106,15 +105,18 @@ func TestLimitsAbortTheRun(t *testing.T) {
 			"while true do s = s .. s end",
 			"for i = 1, 999 do t[i] = s end table.concat(t)",
 			"for i = 1, 999 do t[i] = '' end table.concat(t, s)",
-			"while true do s:upper() end",
-			"while true do string.format('%s', s) end",
-			"while true do redis.call('echo', s) end",
-			"while true do pcall(function() error(s) end) end",
-			"while true do t = {} t[131071] = 1 end",
-			"while true do t = {[131071] = 1} end",
-			"while true do table.insert({}, 131071, 1) end",
-			"while true do redis.call('ping')[131071] = 1 end",
-			"t = {s:byte(1, 7000)} while true do t = {unpack(t)} end",
+			"string.format('" + strings.Repeat("%s", 99) + "'" + strings.Repeat(", s", 99) + ")",
+			"redis.call('echo'" + strings.Repeat(", s", 99) + ")",
+			"for i = 1, 99 do t[i] = s:upper() end",
+			"for i = 1, 99 do t[i] = s:sub(i) end",
+			"for i = 1, 99 do t[i] = string.format('%s', s) end",
+			"for i = 1, 99 do t[i] = redis.call('echo', s) end",
+			"for i = 1, 99 do t[i] = {pcall(function() error(s) end)} end",
+			"for i = 1, 99 do t[i] = {} t[i][131071] = 1 end",
+			"for i = 1, 99 do t[i] = {[131071] = 1} end",
+			"for i = 1, 99 do t[i] = {} table.insert(t[i], 131071, 1) end",
+			"for i = 1, 99 do t[i] = redis.call('ping') t[i][131071] = 1 end",
+			"t = {s:byte(1, 7000)} for i = 1, 999 do t = {next = t, unpack(t)} end",
 		},
 		"131072 elements": {"t[131072] = 1 table.insert(t, 1)", "t[131072] = 1 t[#t + 1] = 1"},
 		"32 levels":       {"t[1] = t return t", "t.map = t return t"},
@@ -132,7 +134,7 @@ func TestLimitsAbortTheRun(t *testing.T) {
 		for _, body := range testsize.Pick(bodies[:1], bodies) {
 			t.Run(limit, func(t *testing.T) {
 				var err error
-				size := allocatedBytes(func() { _, err = run(r, prelude+"return {pcall(function() "+body+" end)}") })
+				size := allocatedBytes(func() { _, err = run(r, withMebibyte+"return {pcall(function() "+body+" end)}") })
 				require.ErrorAs(t, err, new(script.LimitError), body)
 				require.ErrorContains(t, err, limit, body)
 				require.Less(t, size, int64(512<<20), "including garbage")
@@ -150,6 +152,7 @@ func TestTimeLimitCoversLoopsSortsAndReplies(t *testing.T) {
 	})
 	for _, source := range []string{
 		"while true do end",
+		withMebibyte + "while true do s:upper() end",
 		"table.sort({('" + strings.Repeat("ba", 3000) + "'):byte(1, -1)})",
 		"local t = {} for i = 1, 30 do t = {t, t} end return t",
 	} {

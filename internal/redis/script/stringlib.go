@@ -16,7 +16,7 @@ func (s *state) stringFunctions() functions {
 		"len":     func(l *lua.LState) int { return push(l, lua.LNumber(len(checkString(l, 1)))) },
 		"lower":   s.mapBytes(toLower),
 		"reverse": s.stringReverse,
-		"sub":     stringSub,
+		"sub":     s.stringSub,
 		"upper":   s.mapBytes(toUpper),
 	}
 }
@@ -41,9 +41,11 @@ func (s *state) join(parts []string, separator string) lua.LString {
 	return lua.LString(strings.Join(parts, separator))
 }
 
-// stringSub is not charged, because its result shares the argument's memory.
-func stringSub(l *lua.LState) int {
-	return push(l, lua.LString(substring(checkString(l, 1), checkInt(l, 2), optionalInt(l, 3, -1))))
+// stringSub returns a copy, because a short result would otherwise keep a long argument alive.
+func (s *state) stringSub(l *lua.LState) int {
+	text := substring(checkString(l, 1), checkInt(l, 2), optionalInt(l, 3, -1))
+	s.budget.charge(len(text))
+	return push(l, lua.LString(strings.Clone(text)))
 }
 
 // substring takes inclusive positions, which count from 1, or from the end if negative.

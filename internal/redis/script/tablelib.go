@@ -107,7 +107,10 @@ func (s *state) tableRemove(l *lua.LState) int {
 	t := s.checkWritable(l)
 	length := t.Len()
 	if i := optionalInt(l, 2, length); i >= 1 && i <= length {
-		return push(l, t.Remove(i))
+		removed := t.RawGetInt(i)
+		t.RawSetInt(i, lua.LNil) // gopher-lua would keep the last element alive beyond the array's end
+		t.Remove(i)
+		return push(l, removed)
 	}
 	return 0
 }
