@@ -120,6 +120,8 @@ type Config struct {
 	MayForget func(member string) bool
 	// Scripts runs the Lua scripts of Redis tables. Only kvnode.Open can set it.
 	Scripts redis.Scripts
+	// LargeKeys is told of the large values that Redis commands change. Only kvnode.Open can set it.
+	LargeKeys *redis.LargeKeys
 	// Journal keeps the lasting entries of the conflict journal. Only kvnode.Open can set it. By default
 	// they are in memory.
 	Journal *journallog.Log

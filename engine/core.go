@@ -145,6 +145,7 @@ func (c *Core) wireHome(by piggyback) {
 	h.handoff.piggyback, h.handoff.home, h.handoff.heartbeats = by, h, &c.heartbeats
 	h.tables.piggyback, h.tables.home, h.tables.catchUps = by, h, &c.catchUps
 	h.cleaner.piggyback, h.cleaner.home, h.forwarder = by, h, &c.forwarder
+	h.large.home = h
 	c.forwarder.piggyback, c.forwarder.home, c.forwarder.persister = by, h, &c.persister
 }
 

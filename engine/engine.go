@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/kvnode/kvnode/internal/redis"
 )
 
 // Engine runs one incarnation of a node: the API, and the goroutines around a Core. Safe for
@@ -27,6 +29,8 @@ type Engine struct {
 	opened time.Time
 	// isDriven is set if a Driver runs the engine, so that nothing happens while a call waits for time.
 	isDriven bool
+	// largeBytes is redis.LargeBytes, except in simulations.
+	largeBytes int
 	// isStopping is set by FinishRequests.
 	isStopping atomic.Bool
 
@@ -105,6 +109,7 @@ func newEngine(cfg Config, resolver Resolver) (*Engine, error) {
 		opened: cfg.Now(),
 		ready:  make(chan struct{}),
 	}
+	e.largeBytes = redis.LargeBytes
 	e.ctx, e.cancel = context.WithCancel(context.Background())
 	e.core.notify, e.untrackMemory = e.post, e.core.trackMemory()
 	return e, nil

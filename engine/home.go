@@ -71,6 +71,7 @@ type home struct {
 	handoff    handoffReads
 	tables     tableHandoffs
 	cleaner    redisCleaner
+	large      largeQueue
 	leases     leases
 	// due holds the requests to consider at the end of the step. bytes is the size of all undecided
 	// ones.
@@ -108,6 +109,8 @@ type request struct {
 	isDecided    bool
 	// isCanceled is set once the requester has stopped waiting.
 	isCanceled bool
+	// largeWrite is set once its batch is known to change a large value.
+	largeWrite *redis.LargeWriteError
 }
 
 // answer is the outcome of a request.
@@ -157,6 +160,7 @@ func (h *home) admit(r *request) {
 func (h *home) tick() {
 	h.handoff.tick()
 	h.tables.tick()
+	h.large.tick()
 	h.requesters.expire()
 	h.due = append(h.due, h.leases.expire(h.now, h.members.isConnected, h.isLate)...)
 	if h.stop != nil {
@@ -171,7 +175,7 @@ func (h *home) decideDue() {
 	if h.tables.isInUse() {
 		h.handoff.noteView() // clients use a grant without asking the step
 	}
-	for len(h.due) > 0 {
+	for h.large.advance(); len(h.due) > 0; h.large.advance() {
 		due := h.due
 		h.due = nil
 		for _, r := range due {

@@ -10,6 +10,7 @@ package engine
 //     with its writes buffered. The commit (redis_commit.go) then locks the partitions, and checks that
 //     the node has been the home all along and that no key that was read has changed. If not, the
 //     batch is routed again. Batches from other members arrive through the step (redis_home.go).
+//   - Batches that change large values wait in a queue, and share their commits (redis_large.go).
 //   - Siblings are merged when they are read, as in other tables (redis_view.go).
 //   - The ordinary verbs write at the same home, as the matching commands would (redis_verbs.go).
 //   - The home removes keys that are stored although they read as absent (redis_cleanup.go).
@@ -59,7 +60,7 @@ func (e redisTables) Run(ctx context.Context, name string, b *redis.Batch, r *re
 		return err // an older member has appeared, which would not take part in a handoff
 	}
 	if g := t.batches.grant.Load(); g != nil {
-		if err := e.runGranted(ctx, t, g, b, r); !errors.Is(err, errStaleBatch) {
+		if err := e.runGranted(ctx, t, g, b, r); !errors.Is(err, errStaleBatch) && largeWriteOf(err) == nil {
 			return err
 		}
 	}

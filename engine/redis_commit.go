@@ -65,14 +65,27 @@ func (e *Engine) runInTurn(ctx context.Context, t *table, g *grant, b *redis.Bat
 }
 
 // runLocked runs a batch and commits it. After an error nothing was written.
-func (e *Engine) runLocked(ctx context.Context, t *table, g *grant, b *redis.Batch, r *redis.Result) (err error) {
+func (e *Engine) runLocked(ctx context.Context, t *table, g *grant, b *redis.Batch, r *redis.Result) error {
+	if err := e.core.cfg.LargeKeys.Predict(t.name, b); err != nil {
+		return err
+	}
+	e.beginBatchLocked(ctx, t)
+	if err := t.batches.tx.Run(&t.batches.keyspace, b, r); err != nil {
+		return err
+	}
+	return e.commitBatchLocked(ctx, t, g)
+}
+
+func (e *Engine) beginBatchLocked(ctx context.Context, t *table) {
 	run := t.batches
 	run.keyspace.begin(ctx, e, t, true)
 	run.tx.Scripts, run.metSiblings = e.core.cfg.Scripts, false
-	run.tx.DefaultTTL = ttlOf(t, WriteOptions{})
-	if err := run.tx.Run(&run.keyspace, b, r); err != nil {
-		return err
-	}
+	run.tx.DefaultTTL, run.tx.LargeBytes = ttlOf(t, WriteOptions{}), e.largeBytes
+}
+
+// commitBatchLocked commits what the table's Tx has written.
+func (e *Engine) commitBatchLocked(ctx context.Context, t *table, g *grant) (err error) {
+	run := t.batches
 	t.counts.addReads(run.tx.Reads())
 	_, hasHandler := e.core.store.handler(t)
 	run.collect(t, hasHandler)
@@ -174,13 +187,17 @@ func (run *batchRunner) usedKeys() []string {
 }
 
 func (run *batchRunner) unlock() {
+	run.reset()
+	run.mu.Unlock()
+}
+
+func (run *batchRunner) reset() {
 	run.tx.Release()
 	run.keyspace.end()
 	run.parts, run.writes, run.done = run.parts[:0], emptied(run.writes), emptied(run.done)
 	if run.encoded = run.encoded[:0]; cap(run.encoded) > frameBytes {
 		run.encoded = nil
 	}
-	run.mu.Unlock()
 }
 
 // emptied returns a buffer for reuse, without its references, or nil if it has grown large.

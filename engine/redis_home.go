@@ -136,6 +136,8 @@ type batchJob struct {
 	batch   *redis.Batch
 	lateAt  time.Time
 	user    string
+	// group is nil unless the batch changes a large value.
+	group *batchGroup
 
 	result      redis.Result
 	keys        []string
@@ -153,11 +155,17 @@ func (h *home) considerInTable(t *table, r *request) {
 	case r.batch == nil:
 		h.decide(t, r) // a batch that has read these keys meanwhile fails its validation
 		return
+	case h.large.maybeQueue(r):
+		return
 	}
 	r.isDecided = true // from now on it must not be sent to another home
 	job := &batchJob{request: r, t: t, grant: g, batch: r.batch, lateAt: h.wall.Add(h.timeToDecide(r)), user: r.user}
+	if job.group = h.large.forming; job.group != nil {
+		job.group.jobs = append(job.group.jobs, job)
+		return
+	}
 	if len(h.out) > 0 {
-		if last, ok := h.out[len(h.out)-1].(*runBatches); ok && last.jobs[0].t == t {
+		if last, ok := h.out[len(h.out)-1].(*runBatches); ok && last.jobs[0].t == t && last.jobs[0].group == nil {
 			last.jobs = append(last.jobs, job)
 			return
 		}
@@ -168,6 +176,11 @@ func (h *home) considerInTable(t *table, r *request) {
 func (e *Engine) runJobs(jobs []*batchJob) {
 	ctx, cancel := context.WithTimeout(e.ctx, redis.Timeout/2)
 	defer cancel()
+	if g := jobs[0].group; g != nil {
+		e.runGroup(ctx, g)
+		e.post(g)
+		return
+	}
 	for _, job := range jobs {
 		e.runJob(caller.WithUser(ctx, job.user), job)
 		e.post(job)
@@ -178,20 +191,35 @@ func (e *Engine) runJob(ctx context.Context, job *batchJob) {
 	run := job.t.batches
 	run.mu.Lock()
 	defer run.unlock()
+	if job.err = e.checkJob(job); job.err != nil {
+		return
+	}
+	run.tx.Deadline = e.deadlineOf(job)
+	if job.err = e.runLocked(ctx, job.t, job.grant, job.batch, &job.result); job.err == nil {
+		e.noteCommitted(job, run.usedKeys())
+	}
+}
+
+// checkJob returns an error if a job must not start.
+func (e *Engine) checkJob(job *batchJob) error {
 	switch {
 	case !e.core.cfg.Now().Before(job.lateAt):
-		job.err = errBatchLate
+		return errBatchLate
 	case e.core.home.unsentBytes.Load() >= e.core.cfg.Memory.Scale(maxUnsentBytes):
-		job.err = errFull
-	default:
-		run.tx.Deadline = time.Now().Add(job.lateAt.Sub(e.core.cfg.Now()) + minBatchTime)
-		job.err = e.runLocked(ctx, job.t, job.grant, job.batch, &job.result)
+		return errFull
 	}
-	if job.err == nil {
-		job.keys, job.acks = run.usedKeys(), run.newWaiter(job.t)
-		job.resultBytes = job.measureResult()
-		e.core.home.unsentBytes.Add(job.heldBytes())
-	}
+	return nil
+}
+
+func (e *Engine) deadlineOf(job *batchJob) time.Time {
+	return time.Now().Add(job.lateAt.Sub(e.core.cfg.Now()) + minBatchTime)
+}
+
+// noteCommitted prepares the answer. The table's mutex must still be held.
+func (e *Engine) noteCommitted(job *batchJob, keys []string) {
+	job.keys, job.acks = keys, job.t.batches.newWaiter(job.t)
+	job.resultBytes = job.measureResult()
+	e.core.home.unsentBytes.Add(job.heldBytes())
 }
 
 func (job *batchJob) heldBytes() int64 { return int64(len(job.batch.Commands) + job.resultBytes) }
@@ -214,13 +242,18 @@ func sizeOfWatches(watches []redis.Watch) (size int) {
 	return size
 }
 
-// apply implements Input. It answers the request once its writes are acknowledged. The answer has a
+// apply implements Input.
+func (job *batchJob) apply(c *Core) { job.finish(&c.home) }
+
+// finish answers the request once its writes are acknowledged. The answer has a
 // copy of the result, so that retaining it does not retain the job with its batch.
-func (job *batchJob) apply(c *Core) {
-	h, r, a := &c.home, job.request, answer{result: new(job.result), keys: job.keys, size: job.resultBytes}
+func (job *batchJob) finish(h *home) {
+	r, a := job.request, answer{result: new(job.result), keys: job.keys, size: job.resultBytes}
 	switch r.isDecided = job.err == nil; {
 	case errors.Is(job.err, errStaleBatch):
 		h.due = append(h.due, r)
+	case largeWriteOf(job.err) != nil:
+		r.largeWrite, h.due = largeWriteOf(job.err), append(h.due, r)
 	case job.err != nil:
 		h.answerUnwritten(r, answer{err: job.err})
 	case job.acks == nil:
@@ -232,6 +265,9 @@ func (job *batchJob) apply(c *Core) {
 		job.acks.done = func(_ int, err error) {
 			if a.err = err; err != nil {
 				a.result = nil
+			}
+			if job.group != nil {
+				a.keys = job.group.keysToSend(h.ackTracker, a.keys, r.Asker)
 			}
 			h.unsentBytes.Add(-job.heldBytes())
 			r.reply(a)

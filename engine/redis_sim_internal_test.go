@@ -50,6 +50,8 @@ const (
 type simProfile struct {
 	promise    simPromise
 	isLossless bool
+	// largeBytes, unless it is 0, replaces redis.LargeBytes.
+	largeBytes int
 	faults     []func(*simWorld)
 	// expected lists what must happen at least once in two histories, besides what all profiles expect.
 	expected []string

@@ -3,6 +3,7 @@ package engine
 // The nodes and coroutines of the simulation in redis_sim_internal_test.go.
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -60,6 +61,7 @@ func (w *simWorld) start(name string, disk Records, carried *CarriedState) *simN
 	}
 	n.Driver, err = NewDriver(cfg, anyModule{})
 	require.NoError(w.t, err)
+	n.engine.largeBytes = cmp.Or(w.largeBytes, n.engine.largeBytes)
 	n.core, n.address, w.nodes = n.engine.core, cfg.Actor.String(), append(w.nodes, n)
 	n.tick()
 	for i := range 3 {
@@ -251,6 +253,9 @@ func (task *simTask) runJobs(jobs []*batchJob) {
 	task.n.engine.runJobs(jobs)
 	for _, job := range jobs {
 		delete(task.n.outOfStep, job.request)
+	}
+	if len(jobs) > 1 && jobs[1].group != nil && jobs[0].err == nil && jobs[1].err == nil {
+		task.w.count("shared commit", task.n.name)
 	}
 	if errors.Is(jobs[0].err, errStaleBatch) {
 		task.w.count("stale batch", task.n.name)

@@ -49,6 +49,8 @@ type simWorld struct {
 	cutUntil     map[simLink]time.Duration
 	slowUntil    map[simLink]time.Duration
 	lastArrivals map[simLane]time.Duration
+	// sentBytes counts a broadcast once.
+	sentBytes int
 	// dropped is a kind of frame that a scenario does not let through.
 	dropped frameKind
 	// configure, unless it is nil, changes the configuration of each node that starts.
@@ -177,6 +179,7 @@ func (w *simWorld) serving() []*simNode {
 }
 
 func (w *simWorld) transmit(from *simNode, f Transmit) {
+	w.sentBytes += len(f.Payload)
 	for _, to := range w.nodes {
 		if to == from || f.To != "" && f.To != to.address {
 			continue

@@ -37,7 +37,7 @@ func (n *Node) prepareRedis(ctx context.Context) error {
 	}
 	cfg := server.Config{
 		Gateway: gateway.New(gateway.Config{Store: n.cfg.RedisStore, Builtins: handlers.BuiltinNames(), Memory: n.memory, Redis: n.Router.RedisTables(n.scripts)}),
-		Scripts: n.scripts, Users: n.credentials.Users, RequireClientCert: n.cfg.HTTP.RequireClientCert,
+		Scripts: n.scripts, LargeKeys: n.largeKeys, Users: n.credentials.Users, RequireClientCert: n.cfg.HTTP.RequireClientCert,
 		Connections: n.connections, Node: n.cfg.Name, Logger: n.cfg.Logger, Memory: n.memory,
 	}
 	if n.credentials.HTTP != nil {

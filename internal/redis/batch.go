@@ -79,6 +79,8 @@ type Batch struct {
 	// Seed determines the choices of SPOP and the like, so a batch that runs again repeats them. A node
 	// that receives the batch from another sets its own.
 	Seed uint64 `cbor:"-"`
+	// LargeKeys is that of this node, or nil. Only strong tables use it, since the engine has its own reference.
+	LargeKeys *LargeKeys `cbor:"-"`
 }
 
 // IsPlainRead reports whether the batch may run on any copy of an eventual table.

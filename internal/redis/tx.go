@@ -43,6 +43,9 @@ type Tx struct {
 	// DefaultTTL, unless it is zero or kv.Forever, is the time to live of keys that are created or set
 	// without one.
 	DefaultTTL time.Duration
+	// LargeBytes, unless it is 0, makes Run fail with a LargeWriteError once the batch changes a value
+	// that exceeds its commands by that much.
+	LargeBytes int
 
 	workingSet
 
@@ -56,6 +59,8 @@ type Tx struct {
 	space                replySpace
 	// random is nil until a run needs it.
 	random *rand.Rand
+	// startedAfter is the time that the earlier batches of a group have taken.
+	startedAfter time.Duration
 }
 
 // Run runs a batch and overwrites the result, which then points into the batch. Unless it fails,
@@ -124,7 +129,7 @@ func (tx *Tx) Release() {
 	}
 	clear(tx.args[:cap(tx.args)])
 	tx.memory.release()
-	tx.keyspace, tx.batch, tx.result, tx.Deadline = nil, nil, nil, time.Time{}
+	tx.keyspace, tx.batch, tx.result, tx.Deadline, tx.startedAfter = nil, nil, nil, time.Time{}, 0
 }
 
 func (tx *Tx) begin() {
@@ -133,10 +138,15 @@ func (tx *Tx) begin() {
 	if tx.DefaultTTL > 0 && tx.DefaultTTL != kv.Forever {
 		tx.defaultExpiry = tx.now + tx.DefaultTTL.Milliseconds()
 	}
-	tx.out, tx.replies.Bytes, tx.messageBytes = &tx.replies, tx.replies.Bytes[:0], 0
-	tx.result.Messages, tx.result.Watches, tx.result.NeedsLargeReplies = nil, nil, false
+	tx.largeBytes, tx.commandBytes = tx.LargeBytes, len(tx.batch.Commands)
 	// Whoever has received the commands has reserved the copies of the values in them.
 	tx.memory.used, tx.memory.writes, tx.memory.scriptReply = tx.memory.replies, len(tx.batch.Commands), 0
+	tx.beginReplies()
+}
+
+func (tx *Tx) beginReplies() {
+	tx.out, tx.replies.Bytes, tx.messageBytes = &tx.replies, tx.replies.Bytes[:0], 0
+	tx.result.Messages, tx.result.Watches, tx.result.NeedsLargeReplies = nil, nil, false
 	tx.space.measured, tx.random = 0, nil
 }
 
@@ -197,7 +207,7 @@ func (tx *Tx) hasDoneEnough() bool {
 func (tx *Tx) hasRunFor(d time.Duration) bool {
 	mayBeLate := tx.mayBeLate
 	tx.mayBeLate = false
-	return mayBeLate && tx.keyspace.Elapsed() >= d
+	return mayBeLate && tx.keyspace.Elapsed()-tx.startedAfter >= d
 }
 
 func (tx *Tx) run(args [][]byte) {

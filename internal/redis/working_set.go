@@ -27,6 +27,8 @@ type workingSet struct {
 	now int64
 	// defaultExpiry is the expiry time that the table's time to live gives, or 0.
 	defaultExpiry int64
+	// largeBytes is Tx.LargeBytes, and commandBytes the length of the batch.
+	largeBytes, commandBytes int
 	// hasAbsoluteExpiry is set once a command has named a point in time.
 	hasAbsoluteExpiry bool
 	// countsReads is set during a command that only reads.
@@ -158,10 +160,14 @@ func (s *workingSet) addItem(key string) *item {
 
 // version returns what WATCH compares, which is 0 for every key that does not exist.
 func (s *workingSet) version(key []byte) uint64 {
-	if it := s.read(key); it.Exists() {
+	switch it := s.read(key); {
+	case !it.Exists():
+		return 0
+	case it.size > 0: // an earlier batch of the group has written it
+		return ^s.keyspace.Version(it.key)
+	default:
 		return s.keyspace.Version(it.key)
 	}
-	return 0
 }
 
 func (s *workingSet) authorOf(it *item) value.Author {
@@ -227,6 +233,8 @@ func (s *workingSet) changed(it *item) {
 		s.fail(limitError(ErrLargeValue.Error()))
 	case s.numWritten > kv.MaxBatch || s.writtenBytes > limit:
 		s.fail(limitError(fmt.Sprintf("a command, transaction or script writes at most %d keys and %d MiB: split it", kv.MaxBatch, limit>>20)))
+	case s.isLarge(it.Size()):
+		s.fail(&LargeWriteError{Key: it.key, Bytes: it.Size()})
 	default:
 		s.chargeGrowth(&s.memory.writes, s.writtenBytes, writeCopies)
 	}

@@ -4,11 +4,12 @@ package tables
 //
 // A batch that only reads runs on one linearizable view. Any other is one transaction. The keys of a
 // script are not known in advance, so all batches of a table that a node receives wait in one queue,
-// and share commits.
+// and share commits. Those that change large values move to another (redis_large.go).
 
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -49,15 +50,34 @@ func (all redisTables) Run(ctx context.Context, table string, b *redis.Batch, r 
 			return commands.Run(k, b, r)
 		})
 	}
-	out, err := s.transactBy(ctx, s.queued(table, []string{""}, len(b.Commands)), nil, func(tx *Tx, out *outcome) error {
-		t, err := s.redisRecord(tx.raw, table)
+	var out outcome
+	err := b.LargeKeys.Predict(table, b)
+	if commands.LargeBytes = redis.LargeBytes; err == nil {
+		run := func(k *keyspace) error { return commands.Run(k, b, r) }
+		out, err = s.transactBy(ctx, s.queued(table, []string{""}, len(b.Commands)), nil, redisTransaction(table, commands, b, run))
+	}
+	if w, isLarge := errors.AsType[*redis.LargeWriteError](err); isLarge {
+		call := redis.Call{Batch: b, Result: r, Deadline: commands.Deadline}
+		commands.Release()
+		out, err = all.runLarge(ctx, table, call, w)
+	}
+	if err == nil {
+		_, err = s.awaitReplicas(ctx, out)
+	}
+	return err
+}
+
+// redisTransaction returns a transaction that calls run, and applies what that has written with commands.
+func redisTransaction(table string, commands *redis.Tx, b *redis.Batch, run func(*keyspace) error) txFunc {
+	return func(tx *Tx, out *outcome) error {
+		t, err := tx.store.redisRecord(tx.raw, table)
 		if err != nil {
 			return err
 		}
 		commands.DefaultTTL, _ = t.options.TTL.Duration() // validated when it was set
-		k := s.newKeyspace(tx.raw, t, b)
+		k := tx.store.newKeyspace(tx.raw, t, b)
 		defer k.memory.release()
-		if err := commands.Run(k, b, r); err != nil {
+		if err := run(k); err != nil {
 			return err
 		}
 		for key, row := range commands.Writes {
@@ -66,11 +86,7 @@ func (all redisTables) Run(ctx context.Context, table string, b *redis.Batch, r 
 			}
 		}
 		return out.expect("", t)
-	})
-	if err == nil {
-		_, err = s.awaitReplicas(ctx, out)
 	}
-	return err
 }
 
 func (all redisTables) Scan(ctx context.Context, table string, cursor uint64, count int, visit func(string, value.Kind) bool) (next uint64, err error) {

@@ -104,6 +104,7 @@ type shared struct {
 	lastAdoption            atomic.Pointer[cachedAdoption]
 
 	rowSizes rowSizes
+	large    largeQueue
 
 	decisions *decisions
 	directory *directory
@@ -129,7 +130,7 @@ type ReplicaWaiter interface {
 // [JobObserver] and [strong.Scheduler].
 func New(node strong.Caller) *Store {
 	s := &Store{shared: &shared{meta: strong.Client{Node: node, Shard: strong.Meta}}, clock: clock{node, new(atomic.Int64)}}
-	s.decisions, s.directory = new(decisions), new(directory)
+	s.decisions, s.directory, s.large.turn = new(decisions), new(directory), make(chan struct{}, 1)
 	s.data = strong.Client{Node: &s.clock, Shard: strong.Data}
 	scheduler, _ := node.(strong.Scheduler)
 	s.queues = strong.NewQueues(s.data, scheduler)

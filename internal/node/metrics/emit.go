@@ -10,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode/internal/datadir"
 	"github.com/kvnode/kvnode/internal/feed/publisher"
 	"github.com/kvnode/kvnode/internal/functions/runner"
+	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/internal/redis/server"
 	"github.com/kvnode/kvnode/internal/router/contentkind"
 	"github.com/kvnode/kvnode/internal/router/strongkind"
@@ -228,7 +229,7 @@ func emitTableCounts(emit emitFunc, t kv.TableInfo) {
 	emit("table_routine_merges_total", float64(t.Counts.RoutineMerges), t.Name)
 }
 
-func emitRedis(emit emitFunc, from *server.Server) {
+func emitRedis(emit emitFunc, from *server.Server, large *redis.LargeKeys) {
 	var s server.Stats
 	if from != nil {
 		s = from.Stats()
@@ -240,6 +241,9 @@ func emitRedis(emit emitFunc, from *server.Server) {
 	emit("redis_failures_total", float64(s.Unavailable), "unavailable")
 	emit("redis_failures_total", float64(s.InDoubt), "indoubt")
 	emit("redis_failures_total", float64(s.OutOfMemory), "oom")
+	versions, bytes := large.Counts()
+	emit("redis_large_writes_total", float64(versions))
+	emit("redis_large_written_bytes_total", float64(bytes))
 }
 
 func emitFeed(emit emitFunc, m *publisher.Metrics) {

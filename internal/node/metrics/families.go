@@ -217,13 +217,15 @@ func defineContent(define defineFunc) {
 	define(counter, "kvnode_content_damaged_chunks_total", "Chunks that were found to be corrupt or to have disappeared.")
 }
 
-// defineRedis defines the metrics of the port for Redis clients. They are 0 without one.
+// defineRedis defines the metrics of Redis clients. Without a port for them, a node counts only large writes.
 func defineRedis(define defineFunc) {
 	define(gauge, "kvnode_redis_buffered_bytes", "Bytes of commands, replies and subscriptions that the connections of Redis clients hold.")
 	define(counter, "kvnode_redis_commands_total", "Commands received from Redis clients.")
 	define(gauge, "kvnode_redis_connections", "Open connections of Redis clients.")
 	define(counter, "kvnode_redis_dropped_connections_total", "Connections of Redis clients that were refused or closed because of a limit.")
 	define(counter, "kvnode_redis_failures_total", "Redis commands that were answered with UNAVAILABLE, INDOUBT or OOM.", "error")
+	define(counter, "kvnode_redis_large_writes_total", "Times that this node has rewritten a Redis value of 256 KiB or more for much shorter commands. The log names the keys.")
+	define(counter, "kvnode_redis_large_written_bytes_total", "Bytes of those values, each of which is sent to every other copy.")
 }
 
 // defineReplica defines the metrics that only a read replica has.

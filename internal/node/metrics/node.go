@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/internal/feed/registry"
 	"github.com/kvnode/kvnode/internal/functions/runner"
 	"github.com/kvnode/kvnode/internal/memlimit"
+	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/internal/redis/server"
 	"github.com/kvnode/kvnode/internal/router/contentkind"
 	"github.com/kvnode/kvnode/internal/router/strongkind"
@@ -34,7 +35,8 @@ type NodeParts struct {
 	Strong      *strongkind.Kind
 	Content     *contentkind.Kind
 	// Redis is nil if the node serves no Redis clients.
-	Redis *server.Server
+	Redis     *server.Server
+	LargeKeys *redis.LargeKeys
 	// KindOf returns a table's kind, for the labels of requests. It must not wait.
 	KindOf func(table string) requeststats.Kind
 	// Incarnation returns the number of restarts, and the running incarnation, or nil during a restart.
@@ -120,7 +122,7 @@ func (m *Node) Collect(ch chan<- prometheus.Metric) {
 	emitShards(emit, n.Strong.ShardStats())
 	emitStrong(emit, n.Strong.Stats(context.Background()))
 	emitFeed(emit, &m.Feed)
-	emitRedis(emit, n.Redis)
+	emitRedis(emit, n.Redis, n.LargeKeys)
 	emitCertificates(emit, n.Credentials)
 	if h := n.Strong.Health(kv.WithCallOptions(context.Background(), kv.CallOptions{Local: true})); h != nil { // a scrape must not wait for a quorum
 		emit("consistent_up", oneIf(h.Problem == ""))

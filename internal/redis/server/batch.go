@@ -165,6 +165,7 @@ func (c *conn) submitWithinMemory(b *batch, r *redis.Result) error {
 		return c.submit(b, r)
 	}
 	b.OnlySmallReplies, b.ReplyBytes, b.Memory = true, c.smallReplyBytes(), c.server.cfg.Memory
+	b.LargeKeys = c.server.cfg.LargeKeys
 	for {
 		b.ReservedBytes = c.held.forRequest() + c.held.reply
 		if err := c.submit(b, r); err != nil || !r.NeedsLargeReplies {
