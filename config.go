@@ -45,6 +45,10 @@ type Config struct {
 	// RESP is the address (host:port) at which the node serves Redis clients, with the users, TLS and
 	// connection limit of HTTP. Port 0 picks a free port. Default: none.
 	RESP string
+	// RESPAdvertise is the address that clients of Redis Sentinel are told to dial instead of RESP, for
+	// example behind NAT. Default: the address at which the client has reached the node. With TLS, it is
+	// the host name in RESP, or for a wildcard that in Advertise or Route, if they have one.
+	RESPAdvertise string
 	// Route is the address on which the node accepts connections from other nodes. Port 0 picks a
 	// free port. Default: 127.0.0.1:6222.
 	Route string
@@ -281,6 +285,7 @@ func (c Config) changesNeedingRestart(next Config) []string {
 		"Name":                    c.Name == next.Name,
 		"HTTP":                    c.HTTP == next.HTTP,
 		"RESP":                    c.RESP == next.RESP,
+		"RESPAdvertise":           c.RESPAdvertise == next.RESPAdvertise,
 		"Route":                   c.Route == next.Route,
 		"Advertise":               c.Advertise == next.Advertise,
 		"Join":                    slices.Equal(c.Join, next.Join),

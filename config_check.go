@@ -51,6 +51,8 @@ func (c Config) Validate() error {
 		{c.HTTP == noHTTP || validListen(c.HTTP), "HTTP", c.HTTP, "host:port such as " + DefaultHTTP + ", or '-' for no HTTP"},
 		{c.RESP == "" || validListen(c.RESP), "RESP", c.RESP, "host:port such as 127.0.0.1:6379"},
 		{c.RESP != c.HTTP && c.RESP != c.Route || strings.HasSuffix(c.RESP, ":0"), "RESP", c.RESP, "a port of its own, such as 127.0.0.1:6379"},
+		{c.RESPAdvertise == "" || validDial(c.RESPAdvertise), "RESPAdvertise", c.RESPAdvertise, "host:port that clients can dial, such as 192.0.2.1:6379"},
+		{c.RESPAdvertise == "" || c.RESP != "", "RESP", c.RESP, "host:port such as 0.0.0.0:6379, since an address is advertised for it"},
 		{validListen(c.Route), "Route", c.Route, "host:port such as " + DefaultRoute},
 		{c.Advertise == "" || validDial(c.Advertise), "Advertise", c.Advertise, dialled},
 		{validCluster(c.Cluster), "Cluster", c.Cluster, "1 to 128 printable bytes without spaces"},

@@ -36,6 +36,7 @@ func TestConfigNamesTheFieldWhatWasGivenAndWhatIsRight(t *testing.T) {
 		{"RESP", kvnode.DefaultHTTP, kvnode.Config{RESP: kvnode.DefaultHTTP}},
 		{"HTTP", "127.0.0.1:http", kvnode.Config{HTTP: "127.0.0.1:http"}},
 		{"Route", "nonsense", kvnode.Config{Route: "nonsense"}},
+		{"RESPAdvertise", "b", kvnode.Config{RESP: ":6379", RESPAdvertise: "b"}},
 		{"Advertise", "nonsense", kvnode.Config{Advertise: "nonsense"}},
 		{"Advertise", "b:0", kvnode.Config{Advertise: "b:0"}},
 		{"Join", "nonsense", kvnode.Config{Join: []string{"a:6222", "nonsense"}}},

@@ -61,8 +61,8 @@ func (n *Node) Wait() error { return n.parts.Wait() }
 // network. It returns when all have stopped or ctx is done.
 func (n *Node) Close(ctx context.Context) error { return n.parts.Close(ctx) }
 
-// Drain makes /readyz fail from now on, while the node keeps serving. Call it some time before Close, so
-// that load balancers can stop sending requests first.
+// Drain makes /readyz fail from now on, and sends new clients of Redis Sentinel elsewhere, while the node
+// keeps serving. Call it some time before Close, so that load balancers can stop sending requests first.
 func (n *Node) Drain() { n.parts.Drain() }
 
 // Reload reads the node's users, certificates and cluster secrets again. It takes MaxMemory,

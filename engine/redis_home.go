@@ -85,6 +85,8 @@ func (rs *requesters) onBatch(from clock.Actor, f batchFrame) error {
 		return fmt.Errorf("%w: a batch with the verb %d", errFrame, f.Request.Operation.Kind)
 	}
 	f.Batch.Memory, f.Batch.Seed = rs.cfg.Memory, from.Origin()+f.Request.Number
+	sender := rs.home.members.peers[from]
+	f.Batch.IsFromOldNode = sender == nil || sender.hello.release() < releaseThirteen
 	f.Request.Operation.batch, f.Request.Operation.timeout = &f.Batch, min(f.Timeout, answerRetention)
 	return rs.onRequest(from, f.Request)
 }

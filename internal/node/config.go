@@ -30,6 +30,7 @@ type Config struct {
 
 	// HTTPAddr and RESPAddr are the addresses of the ports for clients.
 	HTTPAddr, RESPAddr string
+	RESPAdvertise      string
 	// RedisStore serves the verbs behind the port for Redis clients.
 	RedisStore kv.Store
 	// Files has the credentials, and ContentKeyFile the key of content hashes.

@@ -20,6 +20,9 @@ func (n *Node) Drain() {
 	if n.http.Server != nil {
 		n.http.Server.Drain()
 	}
+	if n.redis.server != nil {
+		n.redis.server.Drain()
+	}
 }
 
 // prepareHTTP listens before the node joins its cluster, so that a start that fails on a busy port has

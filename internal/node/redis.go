@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -17,6 +18,8 @@ import (
 type redisPort struct {
 	server *server.Server
 	addr   string
+	// announced is empty if each client is told the address that it has reached.
+	announced string
 	// listener is open before the node is ready only if the system has picked its port.
 	listener net.Listener
 	// stopWaiting cancels the wait for readiness, and returns once it has ended.
@@ -39,15 +42,38 @@ func (n *Node) prepareRedis(ctx context.Context) error {
 		Gateway: gateway.New(gateway.Config{Store: n.cfg.RedisStore, Builtins: handlers.BuiltinNames(), Memory: n.memory, Redis: n.Router.RedisTables(n.scripts)}),
 		Scripts: n.scripts, LargeKeys: n.largeKeys, Users: n.credentials.Users, RequireClientCert: n.cfg.HTTP.RequireClientCert,
 		Connections: n.connections, Node: n.cfg.Name, Logger: n.cfg.Logger, Memory: n.memory,
+		Cluster: n.cfg.Cluster, Address: n.cfg.announcedRESP(listener.Addr().String(), n.credentials.HTTP != nil), Ready: n.Ready,
 	}
 	if n.credentials.HTTP != nil {
 		cfg.TLS = n.credentials.HTTP.Server()
 	}
-	n.redis = redisPort{server: server.New(cfg), addr: listener.Addr().String(), listener: listener, stopWaiting: func() {}}
+	n.redis = redisPort{server: server.New(cfg), addr: listener.Addr().String(), announced: cfg.Address, listener: listener, stopWaiting: func() {}}
 	if !strings.HasSuffix(n.cfg.RESPAddr, ":0") {
 		n.redis.listener, _ = nil, listener.Close()
 	}
 	return nil
+}
+
+// announcedRESP returns the address under which the node names itself to all clients of Sentinel, if
+// there is one. With TLS it prefers a host name, which a certificate is more likely to have.
+func (c *Config) announcedRESP(listens string, hasTLS bool) string {
+	if c.RESPAdvertise != "" || !hasTLS {
+		return c.RESPAdvertise
+	}
+	name, _, _ := net.SplitHostPort(c.RESPAddr)
+	if isWildcard(listens) {
+		name, _, _ = net.SplitHostPort(cmp.Or(c.Bus.Advertise, c.Bus.Route))
+	}
+	if name == "" || net.ParseIP(name) != nil {
+		return ""
+	}
+	_, port, _ := net.SplitHostPort(listens)
+	return net.JoinHostPort(name, port)
+}
+
+func isWildcard(addr string) bool {
+	host, _, _ := net.SplitHostPort(addr)
+	return net.ParseIP(host).IsUnspecified()
 }
 
 func listenForRedis(ctx context.Context, addr string) (net.Listener, error) {
@@ -107,7 +133,11 @@ func (p *redisPort) connect(i *incarnation) error {
 	if err != nil {
 		return fmt.Errorf("network: %w", err)
 	}
-	relay, done := p.server.Connect(port), i.engine.Done()
+	addr := cmp.Or(p.announced, reachableAddr(p.addr, i.bus.RouteAddr()))
+	if isWildcard(addr) { // with an external NATS, there is no route
+		addr = ""
+	}
+	relay, done := p.server.Connect(port, addr), i.engine.Done()
 	i.tasks.Go(func() { relay.Run(done) })
 	return nil
 }

@@ -81,6 +81,8 @@ type Batch struct {
 	Seed uint64 `cbor:"-"`
 	// LargeKeys is that of this node, or nil. Only strong tables use it, since the engine has its own reference.
 	LargeKeys *LargeKeys `cbor:"-"`
+	// IsFromOldNode is set by the home node if the sender would publish a sharded message as an ordinary one.
+	IsFromOldNode bool `cbor:"-"`
 }
 
 // IsPlainRead reports whether the batch may run on any copy of an eventual table.
@@ -118,10 +120,11 @@ type Result struct {
 func (r *Result) IsValidFor(b *Batch) bool {
 	last := 0
 	for _, m := range r.Messages {
-		if m.ReplyAt >= 0 && m.ReplyAt < last {
+		at := m.Position()
+		if at >= 0 && at < last {
 			return false
 		}
-		last = max(last, m.ReplyAt)
+		last = max(last, at)
 	}
 	return last <= len(r.Replies) && r.Consumed >= min(1, len(b.Commands)) && r.Consumed <= len(b.Commands)
 }
@@ -142,17 +145,6 @@ func (r *Result) Size() int {
 	}
 	return size
 }
-
-// Message is the effect of a PUBLISH.
-type Message struct {
-	_ struct{} `cbor:",toarray"`
-
-	Channel, Payload []byte
-	// ReplyAt is where the number of receivers must be inserted into the replies, or -1 in a script.
-	ReplyAt int
-}
-
-func (m Message) size() int { return 256 + len(m.Channel) + len(m.Payload) }
 
 // Keyspace is one table, for one run of a batch. In a plain read, its methods must not
 // retain their keys.

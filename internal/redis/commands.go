@@ -209,6 +209,8 @@ func otherCommands() []Command {
 		{"echo", 2, 0, noKeys, echo},
 		{"time", 1, 0, noKeys, currentTime},
 		{"publish", 3, 0, noKeys, publish},
+		{"spublish", 3, 0, noKeys, publishSharded},
+		{"role", 1, NoScript, noKeys, role},
 
 		{"eval", -3, Write | NoScript, noKeys, eval},
 		{"evalsha", -3, Write | NoScript, noKeys, missingScript},
@@ -236,8 +238,11 @@ func otherCommands() []Command {
 		{"script", -2, 0, noKeys, nil},
 		{"subscribe", -2, Subscribed, noKeys, nil},
 		{"psubscribe", -2, Subscribed, noKeys, nil},
+		{"ssubscribe", -2, Subscribed, noKeys, nil},
 		{"unsubscribe", -1, Subscribed, noKeys, nil},
 		{"punsubscribe", -1, Subscribed, noKeys, nil},
+		{"sunsubscribe", -1, Subscribed, noKeys, nil},
 		{"pubsub", -2, 0, noKeys, nil},
+		{"sentinel", -2, 0, noKeys, nil},
 	}
 }

@@ -60,8 +60,11 @@ func differences() map[string]string {
 			"and their limit. Hits, misses, evictions and expiries are counted by each node. `avg_ttl` is 0, as is `expires` in a strong table.",
 		"keys":        walks,
 		"pexpiretime": drifts,
-		"publish":     "It counts only the subscribers at your node, and returns 0 in a script. Each publisher's messages stay in order.",
-		"pubsub":      "Only NUMSUB and CHANNELS. They cover all nodes that answer within a second.",
+		"publish":     "It counts only the subscribers at your node, and returns 0 in a script. Each publisher's messages stay in order. Sentinel's channels are reserved.",
+		"role":        "Every node is a master without replicas.",
+		"sentinel":    "Only GET-MASTER-ADDR-BY-NAME, MASTER, MASTERS, SENTINELS, REPLICAS and SLAVES. Each node names itself, unless it is not ready or is stopping.",
+		"spublish":    "As for PUBLISH. The message goes to all nodes.",
+		"pubsub":      "Only NUMSUB, CHANNELS, SHARDNUMSUB and SHARDCHANNELS. They cover all nodes that answer within a second.",
 		"scan": "It can continue at any node. In a strong table, a page has about 256 keys more than COUNT, " +
 			"and a change of node may cause empty pages or repeat keys.",
 		"script":       "Only LOAD, EXISTS and FLUSH.",

@@ -2,12 +2,7 @@ package redis
 
 // The commands without keys that transactions and scripts may use.
 
-import (
-	"fmt"
-	"strconv"
-
-	"github.com/kvnode/kvnode/kv"
-)
+import "strconv"
 
 func ping(tx *Tx, args [][]byte) Error {
 	switch len(args) {
@@ -33,17 +28,11 @@ func currentTime(tx *Tx, _ [][]byte) Error {
 	return ""
 }
 
-func publish(tx *Tx, args [][]byte) Error {
-	m := Message{Channel: args[1], Payload: args[2], ReplyAt: len(tx.out.Bytes)}
-	switch {
-	case !tx.batch.MayPublish:
-		return `NOPERM the user lacks the role write on the table "pubsub"; 'kvnode user grant' gives it`
-	case len(m.Channel) > kv.MaxKeyBytes:
-		return Error(fmt.Sprintf("ERR a channel has at most %d bytes", kv.MaxKeyBytes))
-	case tx.out == &tx.scriptReply:
-		m.ReplyAt = -1
-		tx.out.Int(0)
-	}
-	tx.result.Messages, tx.messageBytes = append(tx.result.Messages, m), tx.messageBytes+m.size()
+// role describes a master without replicas, since every node accepts writes.
+func role(tx *Tx, _ [][]byte) Error {
+	tx.out.Array(3)
+	tx.out.Strings("master")
+	tx.out.Int(0)
+	tx.out.Array(0)
 	return ""
 }

@@ -57,6 +57,7 @@ func (o *nodeOptions) settings() []setting {
 		{"name", "Name", &o.Name, "`NAME` of this node, unique in the cluster"},
 		{"http", "HTTP", &o.HTTP, "`HOST:PORT` of the HTTP API, or '-' to disable it; port 0 picks a free port"},
 		{"resp", "RESP", &o.RESP, "`HOST:PORT` at which to serve Redis clients; off by default"},
+		{"resp-advertise", "RESPAdvertise", &o.RESPAdvertise, "`HOST:PORT` to announce to Redis Sentinel clients instead of --resp, such as a published port or a certificate's name"},
 		{"route", "Route", &o.Route, "`HOST:PORT` on which to accept connections from other nodes; port 0 picks a free port"},
 		{"advertise", "Advertise", &o.Advertise, "`HOST:PORT` to announce to other nodes instead of --route"},
 		{"join", "Join", &o.Join, "route address (`HOST:PORT`) of another node; repeat the flag or separate with commas"},

@@ -61,7 +61,7 @@ func (s *state) command(l *lua.LState) lua.LValue {
 
 func hasEffects(command []byte) bool {
 	c := redis.Lookup(command)
-	return c != nil && (c.Is(redis.Write) || c.Name == "publish")
+	return c != nil && (c.Is(redis.Write) || c.Publishes())
 }
 
 // collectArguments fills s.args with copies, which the command may retain.

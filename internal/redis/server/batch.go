@@ -224,8 +224,8 @@ func (c *conn) writeResult(r *redis.Result) {
 	}
 	written := 0
 	for _, m := range r.Messages {
-		if receivers := c.server.channels.publish(m.Channel, m.Payload); m.ReplyAt >= 0 {
-			c.out.Bytes, written = append(c.out.Bytes, r.Replies[written:m.ReplyAt]...), m.ReplyAt
+		if receivers, at := c.server.channels.publish(m), m.Position(); at >= 0 {
+			c.out.Bytes, written = append(c.out.Bytes, r.Replies[written:at]...), at
 			c.out.Int(int64(receivers))
 		}
 	}

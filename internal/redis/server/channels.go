@@ -21,7 +21,7 @@ type channels struct {
 	relay atomic.Pointer[Relay]
 
 	mu          sync.RWMutex // guards subscribers; taken before Server.mu and outbox.mu
-	subscribers [2]map[string]map[*conn]struct{}
+	subscribers [numSelectors]map[string]map[*conn]struct{}
 }
 
 func (all *channels) addLocked(c *conn, by selector, name string) {
@@ -29,6 +29,9 @@ func (all *channels) addLocked(c *conn, by selector, name string) {
 	if _, isSubscribed := own.names[by][name]; !isSubscribed {
 		own.names[by], own.bytes = with(own.names[by], name, struct{}{}), own.bytes+subscriptionBytes+len(name)
 		all.subscribers[by] = with(all.subscribers[by], name, with(all.subscribers[by][name], c, struct{}{}))
+		if isEvent(by, name) {
+			own.numEvents++
+		}
 	}
 }
 
@@ -38,6 +41,9 @@ func (all *channels) remove(c *conn, by selector, name string) {
 		return
 	}
 	own.names[by], own.bytes = without(own.names[by], name), own.bytes-subscriptionBytes-len(name)
+	if isEvent(by, name) {
+		own.numEvents--
+	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if without(all.subscribers[by][name], c) == nil {
@@ -62,14 +68,27 @@ func without[K comparable, V any](m map[K]V, key K) map[K]V {
 }
 
 // publish sends a message to all nodes, and returns the number of its receivers at this one.
-func (all *channels) publish(channel, payload []byte) int {
-	if r := all.relay.Load(); r != nil {
-		r.broadcast([]byte(messageFrame), channel, payload)
+func (all *channels) publish(m redis.Message) int {
+	frame, deliver := messageFrame, all.deliver
+	if m.IsSharded() {
+		frame, deliver = shardMessageFrame, all.deliverSharded
 	}
-	return all.deliver(string(channel), payload)
+	if r := all.relay.Load(); r != nil {
+		r.broadcast([]byte(frame), m.Channel, m.Payload)
+	}
+	return deliver(string(m.Channel), m.Payload)
+}
+
+func (all *channels) deliverSharded(channel string, payload []byte) (receivers int) {
+	all.mu.RLock()
+	defer all.mu.RUnlock()
+	return push(all.subscribers[byShard][channel], payload, "smessage", channel)
 }
 
 func (all *channels) deliver(channel string, payload []byte) (receivers int) {
+	if redis.IsSentinelEvent(channel) {
+		return 0 // only an older node accepts such a message
+	}
 	all.mu.RLock()
 	defer all.mu.RUnlock()
 	receivers = push(all.subscribers[byName][channel], payload, "message", channel)
@@ -123,22 +142,29 @@ func encodeMessage(u *usage, isRESP3 bool, header []string, text []byte) chunk {
 	return chunk{w.Bytes, u.newPayload(w.Bytes, isReserved)}
 }
 
-// count returns the number of subscribers of the named channels, or of those that match an optional
-// pattern. Of the latter it returns at most one more than maxListedChannels.
-func (all *channels) count(by selector, names [][]byte) map[string]int64 {
+// countQuery asks for the subscribers of the named channels, or in a listing of those that match an
+// optional pattern.
+type countQuery struct {
+	by        selector // byName or byShard
+	isListing bool
+	names     [][]byte
+}
+
+// count answers for this node. A listing has at most one channel more than maxListedChannels.
+func (all *channels) count(q countQuery) map[string]int64 {
 	all.mu.RLock()
 	defer all.mu.RUnlock()
 	counts, pattern := map[string]int64{}, redis.Pattern("*")
-	if by == byName {
-		for _, name := range names {
-			counts[string(name)] = int64(len(all.subscribers[byName][string(name)]))
+	if !q.isListing {
+		for _, name := range q.names {
+			counts[string(name)] = int64(len(all.subscribers[q.by][string(name)]))
 		}
 		return counts
 	}
-	if len(names) > 0 {
-		pattern = redis.Pattern(names[0])
+	if len(q.names) > 0 {
+		pattern = redis.Pattern(q.names[0])
 	}
-	for name, conns := range all.subscribers[byName] {
+	for name, conns := range all.subscribers[q.by] {
 		if len(counts) <= maxListedChannels && pattern.Matches(name) {
 			counts[name] = int64(len(conns))
 		}
@@ -146,10 +172,10 @@ func (all *channels) count(by selector, names [][]byte) map[string]int64 {
 	return counts
 }
 
-func (all *channels) countEverywhere(ctx context.Context, by selector, names [][]byte) map[string]int64 {
-	counts := all.count(by, names)
+func (all *channels) countEverywhere(ctx context.Context, q countQuery) map[string]int64 {
+	counts := all.count(q)
 	if r := all.relay.Load(); r != nil {
-		r.addCounts(ctx, counts, by, names)
+		r.addCounts(ctx, counts, q)
 	}
 	return counts
 }

@@ -20,6 +20,7 @@ func handlers() map[string]handler {
 		"flushdb": (*conn).flushDB, "flushall": (*conn).flushAll, "info": (*conn).info,
 		"subscribe": subscribe(byName), "unsubscribe": unsubscribe(byName),
 		"psubscribe": subscribe(byPattern), "punsubscribe": unsubscribe(byPattern),
+		"ssubscribe": subscribe(byShard), "sunsubscribe": unsubscribe(byShard),
 
 		"client": oneOf(
 			subcommand{"id", 2, (*conn).clientID}, subcommand{"getname", 2, (*conn).getName},
@@ -27,7 +28,13 @@ func handlers() map[string]handler {
 		"command":  oneOf(subcommand{"info", -1, (*conn).commandInfo}, subcommand{"count", 2, (*conn).commandCount}),
 		"config":   oneOf(subcommand{"get", -3, (*conn).configGet}),
 		"function": oneOf(subcommand{"flush", -2, (*conn).functionFlush}),
-		"pubsub":   oneOf(subcommand{"numsub", -2, (*conn).numSubscribers}, subcommand{"channels", -2, (*conn).listChannels}),
+		"pubsub": oneOf(
+			subcommand{"numsub", -2, numSubscribers(byName)}, subcommand{"channels", -2, listChannels(byName)},
+			subcommand{"shardnumsub", -2, numSubscribers(byShard)}, subcommand{"shardchannels", -2, listChannels(byShard)}),
+		"sentinel": oneOf(
+			subcommand{"get-master-addr-by-name", 3, (*conn).masterAddress}, subcommand{"master", 3, (*conn).master},
+			subcommand{"masters", 2, (*conn).masters}, subcommand{"sentinels", 3, (*conn).sentinels},
+			subcommand{"replicas", 3, (*conn).replicas}, subcommand{"slaves", 3, (*conn).replicas}),
 		"script": oneOf(
 			subcommand{"load", 3, (*conn).scriptLoad}, subcommand{"exists", -3, (*conn).scriptExists},
 			subcommand{"flush", -2, (*conn).scriptFlush}),
@@ -77,7 +84,7 @@ func (c *conn) admit(command *redis.Command, args [][]byte) redis.Error {
 		return c.authorize(gateway.Put, c.table)
 	case command.Is(redis.Read):
 		return c.authorize(gateway.Get, c.table)
-	case command.Name == "publish":
+	case command.Publishes():
 		return c.authorize(gateway.Put, channelsTable)
 	}
 	return ""

@@ -76,8 +76,8 @@ func hintFor(command []byte) string {
 		return "(kvnode has no lists, sorted sets or streams)"
 	case "save", "bgsave", "dump", "restore":
 		return "(use 'kvnode backup' and 'kvnode restore')"
-	case "cluster", "sentinel":
-		return "(connect to any kvnode as to a standalone Redis)"
+	case "cluster":
+		return "(connect to any kvnode as to a standalone Redis, or as to a Sentinel)"
 	}
 	return ""
 }

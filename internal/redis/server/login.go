@@ -68,7 +68,7 @@ func (c *conn) setUser(user access.Session) {
 // its subscriptions.
 func (c *conn) closeOnLoss() {
 	right := access.AnyUser()
-	if c.subscriptions.count() > 0 {
+	if c.subscriptions.needRight() {
 		right = access.On(access.Read, channelsTable)
 	}
 	c.stopWatch()

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -34,30 +35,46 @@ const (
 	message
 	count
 	counts
+	// The release without versions has none of the following.
+	shardMessage
+	shardCount
+	shardCounts
 )
 
 func TestFramesAreThoseOfTheGoldenFile(t *testing.T) {
-	sent := converse(t, readFrames(t, releasedFrames))
 	if *rewrite {
 		var text []byte
-		for _, frame := range sent {
+		for _, frame := range converse(t, readFrames(t, goldenFrames)) {
 			text = fmt.Appendf(text, "%q\n", frame)
 		}
 		require.NoError(t, os.WriteFile(goldenFrames, text, 0o600))
 	}
 	golden := readFrames(t, goldenFrames)
-	require.Equal(t, golden, sent)
+	require.Equal(t, golden[:shardMessage], converse(t, readFrames(t, releasedFrames)))
 	require.Equal(t, golden, converse(t, golden))
 }
 
-// A release without versions skips the first byte of a frame without looking at it.
+// A release without versions skips the first byte of a frame without looking at it, and the
+// arguments of a hello.
 func TestFramesDifferFromUnversionedOnesOnlyInTheirFirstByte(t *testing.T) {
 	released := readFrames(t, releasedFrames)
 	sent := converse(t, released)
 	require.Len(t, sent, len(released))
-	for i, frame := range sent {
-		require.Equal(t, released[i][1:], frame[1:])
+	for i := message; i < len(sent); i++ {
+		require.Equal(t, released[i][1:], sent[i][1:])
 	}
+}
+
+func TestNobodyWaitsForTheShardChannelsOfAnOlderNode(t *testing.T) {
+	released := readFrames(t, releasedFrames)
+	synctest.Test(t, func(t *testing.T) {
+		p, began := newPeer(t), time.Now()
+		p.send(released[hello])
+		c := p.listener.dial()
+		p.call(c, "PUBSUB SHARDNUMSUB news")
+		p.expect(c, "[news 0]")
+		require.Zero(t, time.Since(began))
+	})
 }
 
 func TestFramesOfAnUnknownVersionAreIgnored(t *testing.T) {
@@ -106,9 +123,28 @@ func converse(t *testing.T, frames []string) (sent []string) {
 		p.send(frames[counts])
 		p.expect(c, "[news 2]")
 		p.send(frames[count])
+		if len(frames) > shardMessage {
+			p.converseOnShards(c, frames)
+		}
 		sent = p.received
 	})
 	return sent
+}
+
+func (p *peer) converseOnShards(c *client.Conn, frames []string) {
+	subscriber := p.listener.dial()
+	p.call(subscriber, "SSUBSCRIBE news")
+	p.expect(subscriber, "[ssubscribe news 1]")
+	p.call(c, "SPUBLISH news text")
+	p.expect(c, "1")
+	p.expect(subscriber, "[smessage news text]")
+	p.send(frames[shardMessage])
+	p.expect(subscriber, "[smessage news text]")
+
+	p.call(c, "PUBSUB SHARDNUMSUB news")
+	p.send(frames[shardCounts])
+	p.expect(c, "[news 2]")
+	p.send(frames[shardCount])
 }
 
 // peer is the other node of a server's relay.
@@ -131,7 +167,7 @@ func newPeer(t *testing.T) *peer {
 	s, listener := start(t, nil, func(context.Context, *redis.Batch) error { return nil })
 	p := &peer{t: t, listener: listener, port: open("peer")}
 	p.port.Listen(func(_ string, _ int, frame []byte) { p.received = append(p.received, string(frame)) })
-	go s.Connect(open("server")).Run(t.Context().Done())
+	go s.Connect(open("server"), "192.0.2.1:6379").Run(t.Context().Done())
 	synctest.Wait()
 	return p
 }

@@ -54,8 +54,12 @@ type Config struct {
 	RequireClientCert bool
 	// Connections may be shared with other servers.
 	Connections *gateway.Connections
-	// Node is the node's name, for INFO.
-	Node   string
+	// Node and Cluster are names, for INFO and SENTINEL.
+	Node, Cluster string
+	// Address is the host:port under which SENTINEL names this node. Default: the one that the client has reached.
+	Address string
+	// Ready reports whether the node can run commands. Default: always.
+	Ready  func() bool
 	Logger *slog.Logger
 	// Memory is the node's memory limit. Default: none.
 	Memory *memlimit.Limit
@@ -90,6 +94,8 @@ type Server struct {
 	deadline  atomic.Pointer[deadline]
 	isClosing atomic.Bool
 	tasks     sync.WaitGroup
+	// isStarted and isDraining decide whether SENTINEL names this node.
+	isStarted, isDraining atomic.Bool
 
 	lastID                                               atomic.Int64
 	commands, unavailable, inDoubt, outOfMemory, dropped atomic.Uint64
@@ -118,6 +124,7 @@ func (s *Server) Start(listener net.Listener, requests *requeststats.Set) {
 		_ = listener.Close()
 		return
 	}
+	s.isStarted.Store(true)
 	s.tasks.Go(func() {
 		for {
 			switch socket, err := listener.Accept(); {

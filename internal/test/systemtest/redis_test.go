@@ -226,6 +226,21 @@ func TestRedisClientsAtAllNodesShareKeysAndChannels(t *testing.T) {
 		require.Equal(t, "[message news "+text+"]", must(all[1].Receive()))
 		require.Equal(t, "[pmessage n* news "+text+"]", must(all[2].Receive()))
 	}
+
+	// Some of these publishers are not at the home node.
+	sharded := respAt(t, l.Node("b"))
+	require.Equal(t, "[ssubscribe news 1]", sharded.do("SSUBSCRIBE news"))
+	all[0].await("PUBSUB SHARDNUMSUB news", "[news 1]")
+	all[0].await("PUBSUB SHARDCHANNELS", "[news]")
+	for name, receivers := range map[string]string{"a": "0", "b": "1", "c": "0"} {
+		s := respAt(t, l.Node(name))
+		require.Equal(t, "[OK "+receivers+"]", s.do("MULTI; SET n 0; SPUBLISH news 1; EXEC"))
+		s.do("EVAL redis.call('spublish','news',2) 0; PUBLISH news 3")
+		require.Equal(t, "[smessage news 1]", must(sharded.Receive()))
+		require.Equal(t, "[smessage news 2]", must(sharded.Receive()))
+		require.Equal(t, "[message news 3]", must(all[1].Receive()))
+		require.Equal(t, "[pmessage n* news 3]", must(all[2].Receive()))
+	}
 }
 
 func TestRedisConnectionsSurviveARestartInPlace(t *testing.T) {

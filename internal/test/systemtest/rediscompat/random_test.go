@@ -89,7 +89,7 @@ const (
 		SMOVE key key field
 		SUNIONSTORE|SINTERSTORE|SDIFFSTORE key key ?key ?key
 		SINTERCARD 1,key|2,key,key|3,key,key,key ?LIMIT,number
-		PING|ECHO|PUBLISH,CHANNEL value`
+		PING|ECHO|PUBLISH,CHANNEL|SPUBLISH,CHANNEL value`
 	transactionTemplates = scriptTemplates + `
 		TTL|PTTL|EXPIRETIME|PEXPIRETIME key
 		HGETALL|HKEYS|HVALS|SMEMBERS key
