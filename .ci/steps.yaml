@@ -436,7 +436,7 @@ steps:
     run: make redis-clients
     guards: [$node, $eventual, $strong, $network, $redis, clients/.flake8, scripts/redis-clients.sh, scripts/redis-clients/]
     needs: [build]
-    packages: [npm, redis-tools, python3-flake8, python3-django, python3-django-redis, python3-redis]
+    packages: [npm, redis-tools, python3-flake8, python3-django, python3-django-redis, python3-redis, php-cli, php-redis, php-symfony-cache]
     limit: 10m
 
   - name: containers

@@ -25,13 +25,16 @@ func main() {
 	for name, run := range map[string]check{
 		"go-redis": useClient, "go-redis/cache": useCache, "redis_rate": useLimiter, "redsync": useRedsync, "redislock": useRedislock,
 	} {
-		go repeat(name, run)
+		go repeat(name, run, redis.NewClient(&redis.Options{Addr: os.Args[1]}), redis.NewClient(&redis.Options{Addr: os.Args[2]}))
 	}
+	failover := redis.FailoverOptions{MasterName: "mymaster", SentinelAddrs: os.Args[1:]}
+	reader := failover
+	reader.ReplicaOnly = true
+	go repeat("sentinel/go-redis", useClient, redis.NewFailoverClient(&failover), redis.NewFailoverClient(&reader))
 	select {}
 }
 
-func repeat(name string, run check) {
-	a, b := redis.NewClient(&redis.Options{Addr: os.Args[1]}), redis.NewClient(&redis.Options{Addr: os.Args[2]})
+func repeat(name string, run check, a, b *redis.Client) {
 	out := log.New(os.Stdout, "", 0)
 	for range time.Tick(100 * time.Millisecond) {
 		began, outcome := time.Now(), "ok"

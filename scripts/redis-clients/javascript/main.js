@@ -6,13 +6,13 @@ import { createServer } from "node:http";
 import { setTimeout } from "node:timers/promises";
 
 import KeyvRedis from "@keyv/redis";
-import { createAdapter } from "@socket.io/redis-adapter";
+import { createAdapter, createShardedAdapter } from "@socket.io/redis-adapter";
 import { RedisStore as SessionStore } from "connect-redis";
 import Redis from "ioredis";
 import Keyv from "keyv";
 import { RedisStore as LimitStore } from "rate-limit-redis";
 import { RateLimiterRedis } from "rate-limiter-flexible";
-import { createClient } from "redis";
+import { createClient, createSentinel } from "redis";
 import Redlock from "redlock";
 import { Server } from "socket.io";
 import { io } from "socket.io-client";
@@ -97,26 +97,62 @@ const libraries = {
     },
   },
   "socket.io": {
-    async open(url) {
-      const http = createServer().listen(0, "127.0.0.1");
-      const server = new Server(http, { adapter: createAdapter(ioredis(url), ioredis(url)) });
-      await once(http, "listening");
-      const browser = io(`http://127.0.0.1:${http.address().port}`).on("echo", (text, answer) => answer(text));
-      await once(browser, "connect");
-      return server;
-    },
-    async check(a, b, key) {
-      assert.deepEqual(await a.timeout(5000).emitWithAck("echo", key), [key, key]);
-      assert.equal((await b.fetchSockets()).length, 2);
-    },
+    open: (url) => socketServer(createAdapter(ioredis(url), ioredis(url))),
+    check: checkSockets,
+  },
+  "socket.io/sharded/ioredis": {
+    open: (url) => socketServer(createShardedAdapter(ioredis(url), ioredis(url), { channelPrefix: "ioredis" })),
+    check: checkSockets,
+  },
+  "socket.io/sharded/node-redis": {
+    open: async (url) => socketServer(createShardedAdapter(await nodeRedis(url), await nodeRedis(url))),
+    check: checkSockets,
+  },
+  // These are told of one node, and must learn of the others from it.
+  "sentinel/ioredis": {
+    open: (url) => new Redis({ name: "mymaster", sentinels: [hostAndPort(url)], failoverDetector: true }).on("error", logError),
+    check: checkValue,
+  },
+  "sentinel/node-redis": {
+    open: (url) => createSentinel({ name: "mymaster", sentinelRootNodes: [hostAndPort(url)] }).on("error", logError).connect(),
+    check: checkValue,
   },
 };
+
+function hostAndPort(url) {
+  const { hostname, port } = new URL(url);
+  return { host: hostname, port: Number(port) };
+}
+
+async function checkValue(a, b, key) {
+  await a.set(key, "value");
+  assert.equal(await b.get(key), "value");
+  assert.equal(await b.del(key), 1);
+}
+
+// Starts a Socket.IO server with one client, which is in a room.
+async function socketServer(adapter) {
+  const http = createServer().listen(0, "127.0.0.1");
+  const server = new Server(http, { adapter }).on("connection", (socket) => socket.join("room"));
+  await once(http, "listening");
+  const browser = io(`http://127.0.0.1:${http.address().port}`).on("echo", (text, answer) => answer(text));
+  await once(browser, "connect");
+  return { server, browser };
+}
+
+async function checkSockets(a, b, key) {
+  assert.deepEqual(await a.server.timeout(5000).emitWithAck("echo", key), [key, key]);
+  assert.equal((await b.server.fetchSockets()).length, 2);
+  const arrival = once(b.browser, key, { signal: AbortSignal.timeout(5000) });
+  a.server.to("room").emit(key, "hello");
+  assert.deepEqual(await arrival, ["hello"]);
+}
 
 // Socket.IO's adapter does not handle a failed PUBLISH, which ioredis reports if a restart takes long.
 process.on("unhandledRejection", logError);
 
 await Promise.all(Object.entries(libraries).map(async ([name, { open, check }]) => {
-  const [a, b] = await Promise.all(process.argv.slice(2).map((address) => open(`redis://${address}`)));
+  const [a, b] = await Promise.all(process.argv.slice(2, 4).map((address) => open(`redis://${address}`)));
   for (;;) {
     const began = Date.now();
     const outcome = await check(a, b, randomUUID()).then(() => "ok", (error) => JSON.stringify(String(error)));

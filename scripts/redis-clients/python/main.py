@@ -12,8 +12,10 @@ from django.conf import settings
 from django.contrib.sessions.backends.cache import SessionStore
 from django.core.cache import caches
 
-URLS = [f"redis://{address}" for address in sys.argv[1:]]
+URLS = [f"redis://{address}" for address in sys.argv[1:3]]
 A, B = map(redis.Redis.from_url, URLS)
+SENTINEL = redis.Sentinel([(host, int(port)) for host, port in (address.rsplit(":", 1) for address in sys.argv[1:])])
+MASTER, REPLICA = SENTINEL.master_for("mymaster"), SENTINEL.slave_for("mymaster")
 # Django has had a backend of its own since version 4.
 BACKEND = "django.core.cache.backends.redis.RedisCache" if django.VERSION >= (4,) else "django_redis.cache.RedisCache"
 
@@ -30,6 +32,12 @@ def use_client(key):
         assert subscriber.get_message(timeout=5)["type"] == "subscribe"
         A.publish(key, "hello")
         assert subscriber.get_message(timeout=5)["data"] == b"hello"
+
+
+def use_sentinel(key):
+    assert MASTER.set(key, "value", ex=3600)
+    assert REPLICA.get(key) == b"value"
+    assert MASTER.role() == [b"master", 0, []]
 
 
 def use_lock(key):
@@ -78,7 +86,11 @@ def repeat(name, check):
 def main():
     default, other = ({"BACKEND": BACKEND, "LOCATION": url} for url in URLS)
     settings.configure(SECRET_KEY="test", CACHES={"default": default, "other": other})
-    for check in ("redis-py/lock", use_lock), ("django/cache", use_cache), ("django/sessions", use_sessions):
+    checks = {
+        "redis-py/lock": use_lock, "sentinel/redis-py": use_sentinel,
+        "django/cache": use_cache, "django/sessions": use_sessions,
+    }
+    for check in checks.items():
         threading.Thread(target=repeat, args=check, daemon=True).start()
     repeat("redis-py", use_client)
 
