@@ -11,7 +11,7 @@ import "embed"
 //go:embed assemblyscript/README.md assemblyscript/*.sh assemblyscript/*.ts
 //go:embed c/README.md c/*.h c/*.hpp c/*.sh
 //go:embed javascript/NOTICE javascript/README.md javascript/adapter.wat javascript/package.json javascript/*.sh
-//go:embed javascript/build.mjs javascript/kvnode.js javascript/testing.mjs
+//go:embed javascript/build.mjs javascript/kvnode.js javascript/testing.mjs javascript/kvnode.d.ts javascript/testing.d.mts
 //go:embed rust/Cargo.toml rust/README.md rust/*.sh rust/src
 //go:embed wat/README.md
 //go:embed zig/README.md zig/*.sh zig/*.zig

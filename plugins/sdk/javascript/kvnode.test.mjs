@@ -1,5 +1,8 @@
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { Call, Conflict, Record, Version } from "./kvnode.js";
+import * as testing from "./testing.mjs";
 import { conflict, functions, judge, pairwise, refusal } from "./testing.mjs";
 
 const two = conflict({ key: "k:ä", versions: [{ value: "a", time: "18446744073709551614", origin: 7 }, { deleted: true, time: "18446744073709551615", origin: 8 }] });
@@ -136,4 +139,15 @@ test("a function's mistake is a refusal", () => {
 test("a query that changes a key fails the test", () => {
   const query = (c) => (c.records[0].delete(), c.reply());
   assert.throws(() => functions({ query }).query("", keys), /a query changed a key/);
+});
+
+test("the declarations have the same names as the SDK", () => {
+  const read = (file) => readFileSync(new URL(file, import.meta.url), "utf8");
+  const names = (source, pattern) => Array.from(source.matchAll(pattern), (match) => match[1]).sort();
+  for (const type of [Version, Conflict, Record, Call]) {
+    const [body] = read("kvnode.d.ts").match(new RegExp(`class ${type.name} {.*?\n}`, "s"));
+    const members = [...Object.getOwnPropertyNames(type.prototype), ...(type === Call ? ["records"] : [])];
+    assert.deepEqual(names(body, /^ {2}(?:readonly |private )?(\w+)/gm), members.sort());
+  }
+  assert.deepEqual(names(read("testing.d.mts"), /declare function (\w+)/g), Object.keys(testing));
 });

@@ -1,0 +1,32 @@
+// Compiled by scripts/clients.sh, and never run. Each expected error is a mistake that the declarations must catch.
+
+import type { ConfigCheck, Handler, PluginFunction } from "./kvnode.js";
+import { conflict, functions, judge, pairwise, refusal } from "./testing.mjs";
+
+const newest: Handler = (c) => c.pick(c.versions.length - 1);
+const checkConfig: ConfigCheck = (c) => (c.configJSON() === undefined ? c.fail("give rules") : undefined);
+const command: PluginFunction = (c) => c.replyJSON(c.records[0].json<number>() + 1);
+
+export const mistakes: Handler[] = [
+  // @ts-expect-error no verdict
+  (c) => { c.keep(); },
+  // @ts-expect-error a verdict that no method has made
+  () => ({ verdict: "keep" }),
+  // @ts-expect-error a handler cannot be asynchronous
+  async (c) => c.keep(),
+  // @ts-expect-error there may be no base
+  (c) => c.set(c.base.value),
+  // @ts-expect-error an object needs setJSON
+  (c) => c.set({ n: 1 }),
+  // @ts-expect-error a timestamp is a bigint
+  (c) => c.setJSON(c.now + 1),
+];
+// @ts-expect-error no answer
+export const silent: PluginFunction = (c) => c.records[0].delete();
+
+const outcome = pairwise(judge(newest))(conflict({ key: "k", versions: [{ value: "a" }, { value: { json: 1 } }], new: true }));
+if (outcome.verdict === "set") outcome.value satisfies Uint8Array;
+// @ts-expect-error a misspelled verdict
+void (outcome.verdict === "fail");
+refusal({ checkConfig }, "") satisfies string | undefined;
+functions({ command }).command("", [{ key: "k", value: "1" }]).reply satisfies string | undefined;
