@@ -2,10 +2,14 @@
 
 import { toBytes } from "../lib/bytes.js";
 import { fill, h } from "./dom.js";
+import { closeOnNavigation, whenWithdrawn } from "./lifetime.js";
 import { refresh } from "./live.js";
 import { errorNotice, notice } from "./widgets.js";
 
 const TOAST_MS = 6000;
+
+/** @type {HTMLElement | undefined} The button that was pressed last. */
+let pressed;
 
 /**
  * @param {string} label
@@ -14,6 +18,7 @@ const TOAST_MS = 6000;
  */
 export function button(label, action, look = "plain") {
   const element = h(`button.${look}`, { type: "button" }, label);
+  element.addEventListener("click", () => { pressed = element; });
   element.addEventListener("click", () => whileBusy(element, action).catch((error) => {
     const problem = element.form?.querySelector(".problem"); // a modal dialog would cover a toast
     if (problem) problem.replaceChildren(errorNotice(error));
@@ -48,7 +53,7 @@ export function announce(message) {
 }
 
 /** @param {HTMLElement} message It stays until the user's next click. */
-function toast(message) {
+export function toast(message) {
   document.querySelector(".toasts")?.replaceChildren(message);
   addEventListener("click", () => message.remove(), { once: true, capture: true });
 }
@@ -106,7 +111,8 @@ export function form(fields, label, action, otherButtons) {
 }
 
 /**
- * Opens a form in a modal dialog.
+ * Opens a form in a modal dialog, and returns that. It closes when the URL changes. A question, which is a
+ * dialog without fields, also closes when the page no longer has the button that asked it.
  * @param {string} title
  * @param {Child} fields
  * @param {string} label
@@ -115,7 +121,10 @@ export function form(fields, label, action, otherButtons) {
 export function openDialog(title, fields, label, action) {
   const dialog = h("dialog", { "aria-label": title }, h("h2", title));
   const submit = async () => {
-    const message = await action();
+    const message = await action().catch((error) => {
+      if (dialog.open) throw error;
+      toast(errorNotice(error));
+    });
     if (!message) return;
     dialog.close();
     announce(message);
@@ -124,6 +133,14 @@ export function openDialog(title, fields, label, action) {
   dialog.addEventListener("close", () => dialog.remove());
   document.body.append(dialog);
   dialog.showModal();
+  closeOnNavigation(dialog);
+  if (pressed?.ariaBusy && !dialog.querySelector("input, textarea, select")) {
+    whenWithdrawn(dialog, pressed, () => {
+      dialog.close();
+      toast(notice("neutral", `“${title}” was closed, because what it asked about has changed or is gone.`));
+    });
+  }
+  return dialog;
 }
 
 /**

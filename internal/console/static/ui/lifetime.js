@@ -1,0 +1,36 @@
+// Ends a dialog together with the thing that it is about.
+//
+// A view offers a button only while its action is possible: a key that is gone has no "Delete", and a conflict
+// that has ended has no "Settle". So a question applies as long as the page has the button that asked it.
+
+/** @param {HTMLDialogElement} dialog */
+export function closeOnNavigation(dialog) {
+  const { hash } = location;
+  const close = () => location.hash !== hash && dialog.close();
+  addEventListener("hashchange", close);
+  dialog.addEventListener("close", () => removeEventListener("hashchange", close));
+}
+
+/**
+ * Calls back if a button disappears before its dialog is answered or closed. Rendering replaces buttons, so one
+ * with the same text and title in the same part of the page counts as the same.
+ * @param {HTMLDialogElement} dialog
+ * @param {HTMLElement} opener
+ * @param {() => void} callback
+ */
+export function whenWithdrawn(dialog, opener, callback) {
+  const { textContent, title } = opener;
+  /** @type {HTMLElement[]} */
+  const ancestors = [];
+  for (let parent = opener.parentElement; parent; parent = parent.parentElement) ancestors.push(parent);
+  const check = () => {
+    const part = ancestors.find(({ isConnected }) => isConnected);
+    if (!dialog.open || !dialog.isConnected) observer.disconnect();
+    else if (!part?.querySelector(".loading") && ![...part?.querySelectorAll("button") ?? []].some(isSame)) callback();
+  };
+  const isSame = (/** @type {HTMLElement} */ other) =>
+    other === opener || other.textContent === textContent && other.title === title && !dialog.contains(other);
+  const observer = new MutationObserver(check);
+  observer.observe(document.body, { childList: true, subtree: true });
+  dialog.addEventListener("submit", () => observer.disconnect()); // the answer itself may remove the button
+}
