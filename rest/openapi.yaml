@@ -413,6 +413,7 @@ paths:
         - {$ref: "#/components/parameters/limit"}
         - {$ref: "#/components/parameters/reverse"}
         - {$ref: "#/components/parameters/keysOnly"}
+        - {$ref: "#/components/parameters/preview"}
         - {$ref: "#/components/parameters/after"}
         - {$ref: "#/components/parameters/base"}
       responses:
@@ -549,6 +550,7 @@ paths:
         - {$ref: "#/components/parameters/prefix"}
         - {name: from, in: query, schema: {type: string}, description: "The inclusive lower bound of the keys; `next` of the previous page"}
         - {name: limit, in: query, schema: {type: integer, minimum: 0}, description: "The maximum number of children; 0, absent or more than 1000 means 1000"}
+        - {$ref: "#/components/parameters/preview"}
       responses:
         "200":
           description: The children in byte order, each including the prefix
@@ -566,6 +568,7 @@ paths:
                         key: {type: string}
                         key_base64: {type: string, format: byte}
                         folder: {type: boolean, description: This is the prefix of a further level}
+                        entry: {$ref: "#/components/schemas/Entry"}
                   next: {$ref: "#/components/schemas/Key"}
         default: {$ref: "#/components/responses/Problem"}
   /v1/tables/{table}/conflicts:
@@ -1783,6 +1786,7 @@ components:
     limit: {name: limit, in: query, schema: {type: integer}, description: The maximum number of entries; 0 means all}
     reverse: {name: reverse, in: query, schema: {type: boolean}, description: Return the keys in descending order}
     keysOnly: {name: keys_only, in: query, schema: {type: boolean}, description: Return only the keys}
+    preview: {name: preview, in: query, schema: {type: integer, minimum: 1, maximum: 4096}, description: "Return each key's entry with a `preview` of at most this many bytes, in place of its values and siblings"}
     after: {name: after, in: query, schema: {type: string}, description: "The page cursor; `next` of the previous page, from any node"}
     valuePattern:
       name: value
@@ -2138,6 +2142,18 @@ components:
         persistent: {type: boolean, description: The key does not expire although its table has a time to live}
         absent: {type: boolean, description: The key was requested by name and does not exist}
         pending: {type: boolean, description: A device shows a write of its own that its copy lacks}
+        preview: {$ref: "#/components/schemas/Preview"}
+    Preview:
+      type: object
+      description: The start of a value, or of the first value of a bag. Text is not cut within a character. A content table has no start for a value that its lists omit. A write refuses an entry with a preview.
+      required: [size]
+      additionalProperties: false
+      properties:
+        value: {type: string}
+        value_base64: {type: string, format: byte}
+        size: {type: integer, format: int64, description: "The bytes of the whole value, or of all values of a bag"}
+        num_values: {type: integer, description: Present in a bag}
+        num_siblings: {type: integer, description: Present if there are several}
     PendingWrite:
       type: object
       required: [table, age_ms, state]

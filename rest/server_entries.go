@@ -108,6 +108,9 @@ func (s *Server) page(w *responseWriter, r *http.Request, anyOrder bool) error {
 	}
 	q.AnyOrder = anyOrder
 	stream := newEntryStream(w, r)
+	if stream.previewBytes, err = previewParam(r); err != nil {
+		return err
+	}
 	return stream.end(w.store().Page(r.Context(), r.PathValue("table"), q, stream.add))
 }
 
@@ -234,6 +237,8 @@ type entryStream struct {
 	begun bool
 	// marksAbsent and hasSoleSiblings are for entries that were requested by name.
 	marksAbsent, hasSoleSiblings bool
+	// previewBytes, if not 0, replaces the values by previews of that size.
+	previewBytes int
 }
 
 func newEntryStream(w *responseWriter, r *http.Request) *entryStream {
@@ -259,6 +264,9 @@ func (s *entryStream) add(e kv.Entry) error {
 		return err
 	}
 	defer s.w.server.admission.ReleaseStream(size)
+	if s.previewBytes > 0 {
+		return s.write(newPreviewedJSON(e, s.previewBytes))
+	}
 	if size > smallJSONBytes {
 		return s.writeLarge(s.encode(e))
 	}

@@ -164,10 +164,10 @@ func (s *Server) registerKey(path string, query ...string) {
 // registerEntries adds the other verbs on data. Those on a single key take it in the query, because
 // everything after "/keys/" in a path is the key.
 func (s *Server) registerEntries() {
-	s.on("GET /v1/tables/{table}/entries", gateway.Match, route{handle: s.match, query: queryParams(s.readParams("reverse", "keys_only", "after")...), stream: true})
-	s.on("GET /v1/tables/{table}/scan", gateway.Scan, route{handle: s.scan, query: queryParams(s.readParams("reverse", "keys_only", "after")...), stream: true})
+	s.on("GET /v1/tables/{table}/entries", gateway.Match, route{handle: s.match, query: queryParams(s.readParams("reverse", "keys_only", "after", paramPreview)...), stream: true})
+	s.on("GET /v1/tables/{table}/scan", gateway.Scan, route{handle: s.scan, query: queryParams(s.readParams("reverse", "keys_only", "after", paramPreview)...), stream: true})
 	s.on("GET /v1/tables/{table}/count", gateway.Count, route{handle: s.count, query: queryParams(s.readParams()...), stream: true})
-	s.on("GET /v1/tables/{table}/tree", gateway.Scan, route{handle: s.tree, query: s.readParams("prefix", "from", "limit"), stream: true})
+	s.on("GET /v1/tables/{table}/tree", gateway.Scan, route{handle: s.tree, query: s.readParams("prefix", "from", "limit", paramPreview), stream: true})
 	s.on("GET /v1/tables/{table}/explain", gateway.Explain, route{handle: s.explain, query: []string{"key"}})
 	s.on("POST /v1/tables/{table}/entries/get", gateway.GetMany, route{handle: s.getEntries, query: s.readParams("siblings"), readOnly: true})
 	s.on("GET /v1/tables/{table}/watch", gateway.Watch, route{handle: s.watch, query: s.readParams("key", "json_key", "value", "since"), stream: true})

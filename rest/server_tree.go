@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 
+	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest/internal/keytree"
 )
 
@@ -20,10 +21,16 @@ type childJSON struct {
 	KeyJSON
 
 	Folder bool `json:"folder,omitempty"`
+	// Entry is present for a key if previews are requested, unless the key has just been deleted.
+	Entry *previewedJSON `json:"entry,omitempty"`
 }
 
 func (s *Server) tree(w *responseWriter, r *http.Request) error {
 	wanted, err := uintParam(r, "limit")
+	if err != nil {
+		return err
+	}
+	previewBytes, err := previewParam(r)
 	if err != nil {
 		return err
 	}
@@ -41,6 +48,14 @@ func (s *Server) tree(w *responseWriter, r *http.Request) error {
 			break
 		}
 		page.Children = append(page.Children, childJSON{KeyJSON: key, Folder: level.IsFolder(name)})
+	}
+	if previewBytes > 0 {
+		err = level.Read(r.Context(), w.store(), names[:len(page.Children)], func(i int, e kv.Entry) {
+			page.Children[i].Entry = new(newPreviewedJSON(e, previewBytes))
+		})
+	}
+	if err != nil {
+		return err
 	}
 	return writeJSON(w, page)
 }

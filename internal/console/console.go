@@ -23,7 +23,8 @@ import (
 
 // securityPolicy allows only the console's own files and requests to its own origin. With Trusted
 // Types required and no policy allowed, the browser also refuses to parse any string as markup.
-const securityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+// An image may also be a blob, which only the console's scripts can create; see static/ui/image.js.
+const securityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
 //go:embed static

@@ -37,17 +37,52 @@ type Level struct {
 
 // List returns the children in byte order. Each includes the prefix.
 func (l Level) List(ctx context.Context, store Store) ([]string, error) {
-	// A read replica without a core cannot describe a table, but can scan it. Other errors recur.
-	t, err := store.Table(ctx, l.Table)
-	if err == nil && (kinds.Has(t.Options, kinds.Linearizable) || t.Options.Type == kv.OrderedSet) {
+	if l.isOrdered(ctx, store) {
 		return l.listOrdered(ctx, store)
 	}
 	return l.listUnordered(ctx, store)
 }
 
+// Read passes the entry of each child that is a key to take, with its index in children, which List has
+// returned. It scans, because a get would load the chunks of a content table, and count as a use in a cache.
+func (l Level) Read(ctx context.Context, store Store, children []string, take func(int, kv.Entry)) error {
+	for _, q := range l.rangesOfKeys(children, l.isOrdered(ctx, store)) {
+		for e, err := range store.Scan(ctx, l.Table, q) {
+			if err != nil {
+				return err
+			}
+			if i, found := slices.BinarySearch(children, e.Key); found && !l.IsFolder(e.Key) {
+				take(i, e)
+			}
+		}
+	}
+	return nil
+}
+
 // IsFolder reports whether a child is the prefix of a further level.
 func (l Level) IsFolder(child string) bool {
 	return strings.ContainsAny(child[len(l.Prefix):], separators)
+}
+
+func (l Level) isOrdered(ctx context.Context, store Store) bool {
+	// A read replica without a core cannot describe a table, but can scan it. Other errors recur.
+	t, err := store.Table(ctx, l.Table)
+	return err == nil && (kinds.Has(t.Options, kinds.Linearizable) || t.Options.Type == kv.OrderedSet)
+}
+
+// rangesOfKeys returns queries that cover the children that are keys: with skipsFolders one for each run of
+// them, and otherwise one for all.
+func (l Level) rangesOfKeys(children []string, skipsFolders bool) (ranges []kv.Query) {
+	for i, child := range children {
+		if l.IsFolder(child) {
+			continue
+		}
+		if len(ranges) == 0 || skipsFolders && l.IsFolder(children[i-1]) {
+			ranges = append(ranges, kv.Query{Prefix: l.Prefix, From: child, AnyOrder: true})
+		}
+		ranges[len(ranges)-1].To = child + "\x00"
+	}
+	return ranges
 }
 
 func (l Level) listOrdered(ctx context.Context, store Store) (children []string, _ error) {
