@@ -178,6 +178,7 @@ const (
 const (
 	MergeThreeWay = kv.MergeThreeWay
 	MergeSiblings = kv.MergeSiblings
+	MergeWhole    = kv.MergeWhole
 )
 
 // Where a table is stored; see [kv.Storage].

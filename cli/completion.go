@@ -209,7 +209,7 @@ func choicesOf(flag string) []string {
 		"type":        "set ordered_set bag redis",
 		"unresolved":  "keep lww restart",
 		"deletes":     "hidden visible",
-		"merge":       "three-way siblings",
+		"merge":       "three-way siblings whole",
 		"consistency": "eventual strong",
 		"read":        "majority local",
 		"storage":     "memory disk",

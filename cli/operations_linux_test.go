@@ -65,3 +65,9 @@ func TestTheRedisPageWorksWithRedisCLI(t *testing.T) {
 	testsize.SkipUnlessFull(t)
 	runPage(t, "guides/redis.md")
 }
+
+func TestThePageOnConflictsInRedisTablesWorks(t *testing.T) {
+	t.Parallel()
+	testsize.SkipUnlessFull(t)
+	runPage(t, "guides/redis-conflicts.md")
+}

@@ -37,7 +37,7 @@ func (e *Engine) TableDefinitions() ([]TableInfo, error) {
 	all := make([]TableInfo, len(tables))
 	for i, t := range tables {
 		all[i] = TableInfo{Name: t.name, Epoch: t.epoch, Options: t.options}
-		if t.isThreeWay() {
+		if t.mergeMode() == kv.MergeThreeWay {
 			all[i].Options.Merge = kv.MergeThreeWay
 		}
 		for _, x := range t.indexDefinitions() {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/owned"
-	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/internal/tablerules"
 )
 
@@ -41,13 +40,13 @@ func (e *Engine) Resolve(ctx context.Context, id string, r Resolution) (Written,
 		entry.Versions = publicVersions(t.shown(versions))
 	}
 	w, err := resolving(r, &entry)
+	w.If, w.Ends = seen, t.expiryRule().ExpiryOf(versions)
 	if err == nil && t.hasTypedValues() && r.Value != nil {
-		w.Value, err = redis.StoredString(w.Key, w.Value, t.conflictType(versions))
+		err = resolveByHand(&w, versions)
 	}
 	if err != nil {
 		return Written{}, err
 	}
-	w.If, w.Ends = seen, t.expiryRule().ExpiryOf(versions)
 	defer e.settling.begin(t.name, w)()
 	out, err := e.writeTo(ctx, t, []replica.Write{w}, operation{Level: t.options.Ack})
 	switch {

@@ -149,6 +149,9 @@ func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, op operati
 		return out, false, err
 	}
 	if w.Key, w.If = key, read.unchanged; t.isPerSite() {
+		if t.isWhole() {
+			read.entry.Value = e.storedResult(ctx, t, read.stored, &read.entry)
+		}
 		e.core.recordRead(t, &w, read.stored, read.entry)
 	}
 	out, err = e.writeTo(ctx, t, []replica.Write{w}, op)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/redis/value"
 )
 
 // Job is one run of a handler: a specific handler record on a specific set of siblings.
@@ -76,11 +75,11 @@ func (j Job) awaitsBase() bool {
 
 // resolveWith runs a handler.
 func (j Job) resolveWith(ctx context.Context, loaded LoadedHandler) (view, error) {
-	if j.t.hasTypedValues() {
-		return resolveRedis(ctx, loaded, j.key, j.versions, j.given(), j.isNew)
-	}
 	if j.planned != nil || j.t.isThreeWay() {
 		return j.runPlan(ctx, loaded)
+	}
+	if j.t.hasTypedValues() {
+		return resolveRedis(ctx, loaded, j.key, j.versions, j.given(), j.isNew)
 	}
 	verdict, err := runHandler(ctx, loaded, j.key, j.versions, j.given(), j.isNew)
 	return viewOf(j.versions, verdict), err
@@ -90,7 +89,7 @@ func (j Job) resolveWith(ctx context.Context, loaded LoadedHandler) (view, error
 // table has no handler, have is false and the job has the zero record.
 func (en *env) job(t *table, key string, versions []replica.Version) (job Job, have bool) {
 	rec, have := en.store.handler(t)
-	if have && t.hasTypedValues() && !value.NeedsHandler(redisValues(versions), en.store.originOf(versions).redisBase()) {
+	if have && t.hasTypedValues() && !en.needsRedisHandler(t, key, versions) {
 		rec, have = catalogue.Handler{}, false
 	}
 	job = Job{env: en, t: t, key: key, siblings: siblingsHash(versions), handler: rec, record: t.views.record.of(rec, func() string { return rec.ID(en.codec.Codec) })}

@@ -242,6 +242,7 @@ func (c *Core) refreshEntry(entry *Conflict) {
 	t, versions := c.refreshOpen(entry)
 	if c.nameAuthors(entry); entry.Type != "" {
 		entry.Versions, entry.Base = showRedisVersions(entry.Versions, entry.Base)
+		entry.Edits, _ = showRedisVersions(entry.Edits, nil)
 	}
 	if !entry.Open {
 		entry.State = orDefault(c.journal.ending(entry.ID), Overwritten)

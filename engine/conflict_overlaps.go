@@ -135,7 +135,7 @@ func replacedEdits(edits []merge.Version, siblings []replica.Version) (out []Ver
 func describeOverlaps(entry *Conflict) {
 	d := overlap.Describer{Config: entry.Config, Details: entry.Details}
 	switch {
-	case entry.NumOverlaps == 0, entry.Type != "":
+	case entry.NumOverlaps == 0, entry.Type != "" && len(entry.Calls) == 0:
 	case len(entry.Calls) > 0:
 		d.Add(entry.NumCalls-len(entry.Calls)+1, entry.Calls...)
 	case !entry.ThreeWay, entry.Base != nil, entry.New: // a merge with several calls has no one base

@@ -11,13 +11,13 @@ import (
 // isRoutineMerge reports whether siblings are only counted. In a table whose scope is the site, a counter
 // that two sites use has new siblings all the time, which would push everything else out of the journal
 // and the log. Their merge cannot fail and needs no base, so it is left to the readers. The same goes for
-// Redis values whose merge discards nothing.
+// Redis values whose merge discards nothing, unless the handler gets whole values.
 func (en *env) isRoutineMerge(t *table, versions []replica.Version) bool {
 	if !t.isPerSite() {
 		return false
 	}
 	if t.hasTypedValues() {
-		return value.DiscardsNothing(redisValues(versions))
+		return !t.isWhole() && value.DiscardsNothing(redisValues(versions))
 	}
 	rec, hasHandler := en.store.handler(t)
 	return hasHandler && rec.Plugin == counterHandler && !rec.Disabled && !slices.ContainsFunc(versions, isNotCounter)

@@ -30,6 +30,7 @@ import (
 //   - Readers and the merger run the plan (edit_plan.go, edit_read.go). A missing record or base is
 //     fetched from the members (edit_fetch.go).
 //   - The members agree on who is absent, which decides what can be collected (edit_collect.go).
+//   - A Redis table can be three-way too, and converts its values for the handler (redis_whole.go).
 
 const (
 	// exactAttempts is how often a write without a context merges the siblings, hoping to replace
@@ -51,7 +52,7 @@ var (
 // that the table could not recognize.
 func identify(ctx context.Context, t *table, ws []replica.Write, o WriteOptions) error {
 	call := kv.CallOptionsOf(ctx)
-	isKnown := call.IdempotencyKey != "" && t.isThreeWay() && !slices.ContainsFunc(ws, func(w replica.Write) bool { return w.Fork != nil })
+	isKnown := call.IdempotencyKey != "" && t.mergeMode() == kv.MergeThreeWay && !slices.ContainsFunc(ws, func(w replica.Write) bool { return w.Fork != nil })
 	if call.Retry > 0 && (!isKnown || o.Exists != nil) {
 		return errUndecidable
 	}
@@ -183,6 +184,7 @@ func (e *Engine) mergeSiblings(ctx context.Context, t *table, ws []replica.Write
 		}
 		var entry Entry
 		if r, _ := e.readAvailable(ctx, &entry, t, w.Key, e.core.cfg.AckTimeout); len(r.versions) > 1 {
+			entry.Value = e.storedResult(ctx, t, r.versions, &entry)
 			own, edit := *editOf(w), e.core.editOfRead(t, r, &entry)
 			edit.ID, edit.RetryAge, edit.HasWaited = own.ID, own.RetryAge, own.HasWaited
 			edit.IsBlind, edit.IsExact, edit.IsSettled = true, isExact, true
@@ -199,6 +201,7 @@ func (e *Engine) settleBefore(ctx context.Context, t *table, next *replica.Write
 	var entry Entry
 	key := next.Key
 	r := e.readMerged(ctx, &entry, t, key, true)
+	entry.Value = e.storedResult(ctx, t, r.versions, &entry)
 	if !isDecided(entry) || len(r.versions) == 0 || len(entry.Value) > MaxValueBytes {
 		return
 	}

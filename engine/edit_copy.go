@@ -9,6 +9,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/redis/value"
 	"github.com/kvnode/kvnode/kv/archive"
 )
 
@@ -32,7 +33,7 @@ func (e *Engine) copyMerged(ctx context.Context, t *table, key string) (*archive
 		return nil, nil, fmt.Errorf("%w: key %.64q cannot be merged here: %s: try another node, or disable the handler", ErrNotReady, key, shown.Reason)
 	}
 	versions := t.visible(replica.Canonical(r.versions))
-	switch {
+	switch shown.Value = e.storedResult(ctx, t, versions, &shown); {
 	case !shown.Exists():
 		return nil, contextOf(r.seen), nil
 	case isDecided(shown) && len(shown.Value) <= MaxValueBytes:
@@ -50,7 +51,11 @@ func (e *Engine) copyMerged(ctx context.Context, t *table, key string) (*archive
 
 // resultAsVersion returns one version that stands for siblings, which must be in canonical order.
 func (t *table) resultAsVersion(siblings []replica.Version, result []byte) []replica.Version {
-	return []replica.Version{{Stamp: siblings[len(siblings)-1].Time(), Value: result, Ends: t.expiryRule().ExpiryOf(siblings)}}
+	ends := t.expiryRule().ExpiryOf(siblings)
+	if t.hasTypedValues() {
+		ends = redisExpiry(value.Newest(redisValues(siblings)).Expires)
+	}
+	return []replica.Version{{Stamp: siblings[len(siblings)-1].Time(), Value: result, Ends: ends}}
 }
 
 // soleOrigin returns the origin of siblings that are merged in a single call.
@@ -104,6 +109,8 @@ func (b *boot) replayedVersions(l *replaySet, from *partition, key string) []rep
 		return versions
 	case v.absent:
 		return nil
+	case v.redis != nil:
+		return t.resultAsVersion(siblings, v.redis.stored.Bytes)
 	default:
 		return t.resultAsVersion(siblings, v.value)
 	}

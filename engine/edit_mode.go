@@ -20,11 +20,22 @@ var _ kv.MergeActivator = (*Engine)(nil)
 // isThreeWay reports whether the table's writes are recorded as edits. It takes no lock.
 func (t *table) isThreeWay() bool { return t.parts[0].threeWay.Load() }
 
+// mergeMode returns the table's mode. It takes no lock.
+func (t *table) mergeMode() kv.MergeMode {
+	switch {
+	case !t.isThreeWay():
+		return kv.MergeSiblings
+	case t.hasTypedValues():
+		return kv.MergeWhole
+	}
+	return kv.MergeThreeWay
+}
+
 // alignMergeModesLocked gives the partitions of all tables the mode of their handler record.
 func (s *store) alignMergeModesLocked() {
 	for _, t := range s.tables {
 		rec, _ := s.facts.Handler(t.name, t.epoch, t.options.Handler)
-		if is := rec.Merge == kv.MergeThreeWay; is != t.isThreeWay() {
+		if is := rec.RecordsEdits(); is != t.isThreeWay() {
 			updateAll(t.partitions(), func() {
 				for _, p := range t.parts {
 					p.threeWay.Store(is)
@@ -54,16 +65,29 @@ func (en *env) checkMergeMode(o TableOptions, plugin string, mode kv.MergeMode) 
 		return en.requireRelease(releaseThirteen, "choosing the merge mode of "+plugin)
 	case mode == "" || mode == kv.MergeSiblings:
 		return nil
-	case mode != kv.MergeThreeWay:
-		return fmt.Errorf("%w: merge %.40q: use %s or %s", ErrBadOption, mode, kv.MergeThreeWay, kv.MergeSiblings)
+	case mode != kv.MergeThreeWay && mode != kv.MergeWhole:
+		return fmt.Errorf("%w: merge %.40q: use %s or %s, or %s for a Redis table", ErrBadOption, mode, kv.MergeThreeWay, kv.MergeSiblings, kv.MergeWhole)
 	case o.Evict != "":
 		return errThreeWayCache
-	case !catalogue.CanBeThreeWay(o):
-		return fmt.Errorf("%w: merge %s: Redis, owned and content tables merge in their own ways: leave the option out", ErrBadOption, mode)
+	case !catalogue.AllowsMode(o, mode):
+		return modeRefusal(o, mode)
 	case plugin == counterHandler:
 		return fmt.Errorf("%w: merge %s: the handler %s counts every increment as it is: leave the option out", ErrBadOption, mode, plugin)
 	}
+	if mode == kv.MergeWhole {
+		return en.requireRelease(releaseThirteen, "a handler that gets whole values")
+	}
 	return en.requireRelease(releaseThirteen, "a three-way table")
+}
+
+func modeRefusal(o TableOptions, mode kv.MergeMode) error {
+	switch {
+	case catalogue.AllowsMode(o, kv.MergeWhole):
+		return fmt.Errorf("%w: merge %s: the values of a Redis table have types: use %s", ErrBadOption, mode, kv.MergeWhole)
+	case catalogue.CanBeThreeWay(o):
+		return fmt.Errorf("%w: merge %s is for Redis tables, and the handler of any other gets whole values anyway: use %s", ErrBadOption, mode, kv.MergeThreeWay)
+	}
+	return fmt.Errorf("%w: merge %s: owned and content tables merge in their own ways: leave the option out", ErrBadOption, mode)
 }
 
 // checkMergeOption is checkMergeMode for CreateTable and AlterTable. The mode needs a handler, unless
@@ -79,22 +103,24 @@ func (en *env) checkMergeOption(o TableOptions, plugin string, isNamed bool, mod
 	return nil
 }
 
-// canHaveMode reports whether the handler record of a table with these options can have a mode now.
-func (en *env) canHaveMode(o TableOptions) bool {
-	return en.store.understands(releaseThirteen) && catalogue.CanBeThreeWay(o)
+// canHaveMode reports whether the handler record of a table with these options can have the mode now.
+func (en *env) canHaveMode(o TableOptions, mode kv.MergeMode) bool {
+	return en.store.understands(releaseThirteen) && catalogue.AllowsMode(o, mode)
 }
 
 // modeFor returns the mode with which a module is activated in place of before, if asked is wanted.
 func (en *env) modeFor(o TableOptions, p catalogue.Plugin, before catalogue.Handler, asked kv.MergeMode) kv.MergeMode {
 	own, _ := en.builtinOf(p.Name, p.SHA256)
 	switch {
-	case !en.canHaveMode(o):
+	case !en.canHaveMode(o, asked):
 		return ""
 	case asked != "":
 		return asked
+	case before.Merge == kv.MergeWhole: // no module asks for it, so it is the table's choice
+		return before.Merge
 	case before.Plugin == p.Name && before.Merge != "":
 		return before.Merge
-	case p.ThreeWay || own.ThreeWay:
+	case (p.ThreeWay || own.ThreeWay) && catalogue.CanBeThreeWay(o):
 		return kv.MergeThreeWay
 	}
 	return ""
@@ -102,7 +128,7 @@ func (en *env) modeFor(o TableOptions, p catalogue.Plugin, before catalogue.Hand
 
 // setMergeMode changes only the mode of a table's handler, if it has one.
 func (e *Engine) setMergeMode(ctx context.Context, t *table, mode kv.MergeMode) error {
-	if mode == "" || !e.core.canHaveMode(t.options) {
+	if mode == "" || !e.core.canHaveMode(t.options, mode) {
 		return nil
 	}
 	return e.adjustHandler(ctx, t, func(h *catalogue.Handler) error {
@@ -114,14 +140,10 @@ func (e *Engine) setMergeMode(ctx context.Context, t *table, mode kv.MergeMode) 
 // checkSameMode is the part of CreateTable's comparison with an existing table that concerns the mode.
 func (s *store) checkSameMode(name string, asked kv.MergeMode) error {
 	t, err := s.table(name)
-	if err != nil || asked == "" || t.isThreeWay() == (asked == kv.MergeThreeWay) {
+	if err != nil || asked == "" || t.mergeMode() == asked {
 		return nil //nolint:nilerr // a table that has just been dropped differs in nothing
 	}
-	has := kv.MergeThreeWay
-	if asked == has {
-		has = kv.MergeSiblings
-	}
-	return fmt.Errorf("%w: it has merge=%s, not %s", ErrTableExists, has, asked)
+	return fmt.Errorf("%w: it has merge=%s, not %s", ErrTableExists, t.mergeMode(), asked)
 }
 
 // downgradedPlugin returns a standalone node's catalogue record, if that is a plugin's, in a form that all
@@ -147,7 +169,7 @@ func (e *Engine) decideHandlerSettling(ctx context.Context, t *table, decide fun
 	hasConflicts := t.isThreeWay() && len(t.conflicts()) > 0
 	rec, err := e.decideHandler(ctx, t, func(before catalogue.Handlers, found bool) (catalogue.Handlers, error) {
 		after, err := decide(before, found)
-		if err == nil && hasConflicts && after.Active.Merge != kv.MergeThreeWay && after.Active.SHA256 == before.Active.SHA256 {
+		if err == nil && hasConflicts && after.Active.Merge != t.mergeMode() && after.Active.SHA256 == before.Active.SHA256 {
 			err = errMustSettle
 		}
 		return after, err

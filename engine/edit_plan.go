@@ -50,14 +50,15 @@ func (j Job) plan() (plan merge.Plan, err error) {
 		} else if j.given() != nil {
 			base = j.given().ForMerge()
 		}
-		versions := make([]merge.Version, len(j.versions))
-		for i := range j.versions {
-			versions[i] = j.versions[i].ForMerge()
+		var versions []merge.Version
+		for _, v := range j.t.contending(j.versions) {
+			versions = append(versions, v.ForMerge())
 		}
 		return merge.PlanWithBase(versions, base), nil
 	}
+	planned := j.t.contending(j.planned)
 	j.t.partition(j.key).view(func(r *replica.Replica) {
-		if plan, err = r.PlanMerge(j.key, j.planned); err != nil && !j.t.hasExactly(r, j.key, j.planned) {
+		if plan, err = r.PlanMerge(j.key, planned); err != nil && !j.t.hasExactly(r, j.key, j.planned) {
 			err = errHistoryMissing
 		}
 	})
@@ -80,7 +81,7 @@ func (j Job) runPlan(ctx context.Context, loaded LoadedHandler) (v view, err err
 	case errors.Is(err, errHistoryMissing), errors.Is(err, merge.ErrIncomplete) && !j.t.views.isWaived(j.key, j.siblings):
 		return v, errHistoryMissing
 	case err != nil:
-		v = viewOf(j.versions, Verdict{Kind: VerdictError, Reason: err.Error()})
+		v = j.viewOf(Verdict{Kind: VerdictError, Reason: err.Error()})
 		v.isIncomplete = errors.Is(err, merge.ErrIncomplete)
 		return v, nil
 	}
@@ -94,11 +95,14 @@ func (j Job) runPlan(ctx context.Context, loaded LoadedHandler) (v view, err err
 	run := planRun{key: j.key, loaded: loaded, calls: &mergeCalls{unlisted: overlap.Describer{Config: j.handler.Config}}}
 	run.overlaps.Config = j.handler.Config
 	result, err := plan.Run(j.t.options.Deletes != VisibleDeletes, func(older, newer, base merge.Version) (merge.Value, error) {
+		if j.t.hasTypedValues() {
+			return run.callWhole(ctx, older, newer, base)
+		}
 		return run.call(ctx, older, newer, base)
 	})
 	verdict := Verdict{Kind: VerdictValue, Value: result.Bytes}
 	if err == nil {
-		verdict.Overlaps, verdict.NumOverlaps = run.overlaps.In(result.Bytes)
+		verdict.Overlaps, verdict.NumOverlaps = run.overlaps.In(j.t.asHandlerSees(result.Bytes))
 	}
 	switch {
 	case errors.Is(err, errUndecided):
@@ -109,13 +113,21 @@ func (j Job) runPlan(ctx context.Context, loaded LoadedHandler) (v view, err err
 		verdict.Kind = VerdictDelete
 	}
 	verdict.Fuel = run.fuel
-	if v = viewOf(j.versions, verdict); v.overlaps.count > 0 {
+	if v = j.viewOf(verdict); v.overlaps.count > 0 {
 		v.edits = plan.Edits()
 	}
 	if v.calls = run.calls; plan.Len() == 1 && run.calls.count == 1 {
-		v.origin = run.calls.last[0].origin()
+		v.origin = run.origin
 	}
 	return v, err
+}
+
+// viewOf turns the outcome of a plan into what readers see.
+func (j Job) viewOf(v Verdict) view {
+	if j.t.hasTypedValues() {
+		return rebasedView(j.versions, v)
+	}
+	return viewOf(j.versions, v)
 }
 
 // planRun is the state of a plan that is being carried out.
@@ -124,31 +136,44 @@ type planRun struct {
 	loaded LoadedHandler
 	fuel   uint64
 	last   Verdict
+	origin origin // of the last call
 	calls  *mergeCalls
 
 	overlaps overlap.Places
 }
 
-func (r *planRun) call(ctx context.Context, older, newer, base merge.Version) (_ merge.Value, err error) {
+func (r *planRun) call(ctx context.Context, older, newer, base merge.Version) (merge.Value, error) {
 	c := mergeCall{versions: [2]replica.Version{handlerVersion(older), handlerVersion(newer)}, base: handlerVersion(base)}
-	from := c.origin()
-	r.last, err = runHandler(ctx, r.loaded, r.key, c.versions[:], from.given(), from.isNew)
-	c.verdict, c.value, r.fuel = string(r.last.Kind), r.last.Value, r.fuel+r.last.Fuel
+	r.origin = c.origin()
+	verdict, err := runHandler(ctx, r.loaded, r.key, c.versions[:], r.origin.given(), r.origin.isNew)
+	if err := r.record(c, verdict, err); err != nil {
+		return merge.Value{}, err
+	}
+	return r.proceed(verdict)
+}
+
+// record notes the outcome of a call, and returns an error if that ends the plan.
+func (r *planRun) record(c mergeCall, verdict Verdict, err error) error {
+	c.verdict, c.value, r.fuel = string(verdict.Kind), verdict.Value, r.fuel+verdict.Fuel
 	if _, isTrap := asTrap(err); isTrap {
 		c.verdict = kv.VerdictTrap
 	}
-	c.overlaps = overlapsOf(r.last)
+	c.overlaps = overlapsOf(verdict)
 	r.overlaps.Add(c.value, c.overlaps.places, c.overlaps.count)
-	r.calls.add(c)
-	switch {
-	case err != nil:
-		return merge.Value{}, err
-	case r.fuel > maxPlanFuel:
-		return merge.Value{}, errPlanFuel
-	case r.last.Kind == VerdictValue:
-		return merge.Value{Bytes: r.last.Value}, nil
-	case r.last.Kind == VerdictDelete:
+	if r.calls.add(c); err == nil && r.fuel > maxPlanFuel {
+		return errPlanFuel
+	}
+	return err
+}
+
+// proceed returns the value with which the plan continues after a verdict.
+func (r *planRun) proceed(verdict Verdict) (merge.Value, error) {
+	switch r.last = verdict; verdict.Kind {
+	case VerdictValue:
+		return merge.Value{Bytes: verdict.Value}, nil
+	case VerdictDelete:
 		return merge.Value{Kind: merge.Absent}, nil
+	case VerdictKeep, VerdictError:
 	}
 	return merge.Value{}, errUndecided
 }
@@ -165,6 +190,8 @@ type mergeCall struct {
 	value    []byte
 	overlaps overlaps
 	merged   int // see kv.MergeCall
+	// types are those of the versions and the base in a Redis table.
+	types [3]kv.ValueType
 }
 
 func (c *mergeCall) origin() origin {
@@ -180,7 +207,11 @@ func (c *mergeCall) size() int {
 
 func (c *mergeCall) public(withOverlaps bool) kv.MergeCall {
 	out := kv.MergeCall{Versions: publicVersions(c.versions[:]), Verdict: c.verdict, Value: c.value, Merged: c.merged}
-	if out.Base, out.New = c.origin().public(); withOverlaps {
+	out.Versions[0].Type, out.Versions[1].Type = c.types[0], c.types[1]
+	if out.Base, out.New = c.origin().public(); out.Base != nil {
+		out.Base.Type = c.types[2]
+	}
+	if withOverlaps {
 		out.Overlaps, out.NumOverlaps = c.overlaps.places, c.overlaps.count
 	}
 	return out

@@ -59,7 +59,7 @@ func (e *Engine) readAvailable(ctx context.Context, out *Entry, t *table, key st
 // needsEditToken reports whether an ordinary token would not say enough about a read. all are the key's
 // versions, and unexpired those that readers may see.
 func (t *table) needsEditToken(all, unexpired []replica.Version) bool {
-	return t.isThreeWay() && len(all) > 0 && (len(unexpired) != 1 || unexpired[0].Deleted)
+	return t.isThreeWay() && !t.hasTypedValues() && len(all) > 0 && (len(unexpired) != 1 || unexpired[0].Deleted)
 }
 
 func (t *table) isCurrent(key string, versions []replica.Version) (is bool) {

@@ -60,7 +60,7 @@ func (r seenKey) edit(shown *Entry) merge.Edit {
 // no client has asked here, one may have got the same value from a read replica.
 func (c *Core) editOfRead(t *table, r seenKey, shown *Entry) merge.Edit {
 	e := r.edit(shown)
-	if e.Base.Kind == merge.Present {
+	if e.Base.Kind == merge.Present && !t.hasTypedValues() {
 		e.MergedID = mergedID(t, shown.Key, shown.Value)
 		c.store.mergedValues.add(e.MergedID, shown.Value, c.mergedBytes(shown.Value))
 	}
@@ -90,7 +90,7 @@ func (c *Core) tokenOfRead(t *table, r seenKey, shown *Entry) string {
 // written, and not the siblings that it has not seen.
 func (c *Core) tokenOfWrite(t *table, w *replica.Write, d replica.Written) string {
 	isOwn := len(d.Versions) == 1 && (d.Versions[0].Dot == d.Dot || d.Dot.IsZero()) // a home tells the dot only if it may differ
-	if !t.isThreeWay() || w.Fork != nil || isOwn && !w.Delete || w.Delete && len(d.Versions) == 0 {
+	if !t.isThreeWay() || t.hasTypedValues() || w.Fork != nil || isOwn && !w.Delete || w.Delete && len(d.Versions) == 0 {
 		return c.token(t, w.Key, d.Context, d.Versions)
 	}
 	seen, e := appendLastDots(nil, d.Context), merge.Edit{Parents: []clock.Dot{d.Dot}}

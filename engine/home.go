@@ -78,6 +78,8 @@ type home struct {
 	due      []*request
 	bytes    int
 	isClosed bool
+	// dueAtTick holds the batches that wait for the records of a merge; see redis_whole.go.
+	dueAtTick []*request
 	// stop is the graceful stop in progress, and bye its last step. Each is otherwise nil.
 	stop *gracefulStop
 	bye  *confirmedBye
@@ -162,6 +164,7 @@ func (h *home) tick() {
 	h.tables.tick()
 	h.large.tick()
 	h.requesters.expire()
+	h.due, h.dueAtTick = append(h.due, h.dueAtTick...), nil
 	h.due = append(h.due, h.leases.expire(h.now, h.members.isConnected, h.isLate)...)
 	if h.stop != nil {
 		h.stop.tick()

@@ -144,7 +144,7 @@ func (e *Engine) reconfigure(ctx context.Context, t *table, mode kv.MergeMode, c
 		if !h.SameModule(checked) {
 			return fmt.Errorf("%w: the table's handler was replaced meanwhile: try again", ErrConflict)
 		}
-		if h.Config = config; mode != "" && e.core.canHaveMode(t.options) {
+		if h.Config = config; mode != "" && e.core.canHaveMode(t.options, mode) {
 			h.Merge = mode
 		}
 		return nil

@@ -168,8 +168,9 @@ func (s *store) replayer(table, plugin string) (catalogue.Handler, error) {
 }
 
 // ReplayOn runs a handler on recorded conflicts, and reports what would change. Conflicts with
-// fewer than two versions are skipped, and so are those of a Redis table unless a handler would get
-// their strings. Of a conflict of a three-way table it repeats the recorded calls, each with the new
+// fewer than two versions are skipped. One of a Redis table that is not between strings is replayed with
+// whole values, as in [kv.MergeWhole]. If the table's handler was not asked, it never counts as changed.
+// Of a conflict of a three-way table it repeats the recorded calls, each with the new
 // result of the previous one, and skips the conflict if it has none. The handler gets each conflict's
 // Config. If it does not accept that, it runs without, and the reason in the result says so. The only
 // error is the context's.
@@ -200,7 +201,7 @@ func replayEach(ctx context.Context, loaded LoadedHandler, conflicts []Conflict,
 			Before: entry.Outcome(),
 			After:  Outcome{State: again.state, Verdict: again.verdict, Value: again.value, Reason: again.reason},
 		}
-		r.Changed = r.Before.Verdict != "" && again.state != Unavailable && !endsAs(r.Before, r.After)
+		r.Changed = r.Before.Verdict != "" && again.state != Unavailable && !isHypothetical(r.Before, again) && !endsAs(r.Before, r.After)
 		out = append(out, r)
 	}
 	return out, nil
@@ -221,19 +222,23 @@ func replayConfigured(ctx context.Context, loaded LoadedHandler, config string) 
 func replayOne(ctx context.Context, loaded LoadedHandler, entry Conflict) (_ view, ok bool) {
 	versions := recordedVersions(entry.Inputs())
 	switch {
+	case len(entry.Calls) > 0 && entry.Type != "":
+		return replayWholeCalls(ctx, loaded, entry)
 	case len(entry.Calls) > 0:
 		return replayCalls(ctx, loaded, entry)
-	case len(versions) < 2, entry.ThreeWay:
+	case len(entry.Versions) < 2, entry.ThreeWay:
 		return view{}, false
 	case entry.Type != "":
 		return replayRedis(ctx, loaded, entry, versions)
+	case len(versions) < 2:
+		return view{}, false
 	}
 	verdict, err := runHandler(ctx, loaded, entry.Key, versions, recordedBase(entry.Base), entry.New)
 	return replayed(versions, verdict, err), true
 }
 
 // replayRedis takes versions in their stored form, or displayed strings. A displayed hash does not say
-// which of its fields were written concurrently.
+// which of its fields were written concurrently, and is replayed as a whole.
 func replayRedis(ctx context.Context, loaded LoadedHandler, entry Conflict, versions []replica.Version) (_ view, ok bool) {
 	base := recordedBase(entry.Base)
 	if base != nil && entry.Base.Type.IsCollection() {
@@ -241,7 +246,7 @@ func replayRedis(ctx context.Context, loaded LoadedHandler, entry Conflict, vers
 	}
 	isDisplayedType := func(v Version) bool { return v.Type != "" && v.Type != kv.StringValue }
 	if slices.ContainsFunc(entry.Versions, isDisplayedType) || !value.NeedsHandler(redisValues(versions), redisBaseOf(base, entry.New)) {
-		return view{}, false
+		return replayAsWhole(ctx, loaded, entry)
 	}
 	v, err := resolveRedis(ctx, loaded, entry.Key, versions, base, entry.New)
 	if err != nil {

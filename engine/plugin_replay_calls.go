@@ -19,7 +19,7 @@ func (c *Core) replayHere(ctx context.Context, loaded LoadedHandler, entry Confl
 		return replayOne(ctx, loaded, entry)
 	}
 	job, _ := c.job(t, entry.Key, t.siblings(entry.Key))
-	if job.conflict() != entry.ID || len(job.versions) < 2 {
+	if job.conflict() != entry.ID || len(job.versions) < 2 || t.isWhole() && !c.needsRedisHandler(t, entry.Key, job.versions) {
 		return replayOne(ctx, loaded, entry)
 	}
 	v, err := job.runPlan(ctx, loaded)
@@ -27,14 +27,14 @@ func (c *Core) replayHere(ctx context.Context, loaded LoadedHandler, entry Confl
 	case errors.Is(err, errHistoryMissing):
 		return replayOne(ctx, loaded, entry)
 	case err != nil:
-		return replayed(job.versions, Verdict{}, err), true
+		return t.orMerged(replayed(job.versions, Verdict{}, err), job.versions), true
 	}
 	return v, true
 }
 
 // replayCalls repeats the recorded calls of a plan.
 func replayCalls(ctx context.Context, loaded LoadedHandler, entry Conflict) (_ view, ok bool) {
-	r := callReplay{hidesDeletes: true}
+	r := callReplay{hidesDeletes: entry.Type == ""}
 	for _, call := range entry.Calls {
 		if len(call.Versions) != 2 {
 			return view{}, false

@@ -291,7 +291,7 @@ func (c *Core) restoredHandler(t *table, h archive.Handler) (catalogue.Handler, 
 
 // restoredMode returns the merge mode of a handler of the backup, if the table can have it now.
 func (c *Core) restoredMode(t *table, h archive.Handler) kv.MergeMode {
-	if !c.canHaveMode(t.options) || c.checkMergeMode(t.options, h.Plugin, h.Merge) != nil {
+	if !c.canHaveMode(t.options, h.Merge) || c.checkMergeMode(t.options, h.Plugin, h.Merge) != nil {
 		return ""
 	}
 	return h.Merge
@@ -305,11 +305,12 @@ func (c *Core) restoredActiveMode(t *table, h archive.Handler) kv.MergeMode {
 	if c.keepsRollback(h) {
 		return c.restoredMode(t, h)
 	}
-	if h.Merge == "" && own.ThreeWay {
+	isDefaultThreeWay := own.ThreeWay && !t.hasTypedValues()
+	if h.Merge == "" && isDefaultThreeWay {
 		h.Merge = kv.MergeThreeWay
 	}
 	mode := c.restoredMode(t, h)
-	if mode == "" && own.ThreeWay != (h.Merge == kv.MergeThreeWay) {
+	if mode == "" && (isDefaultThreeWay != (h.Merge == kv.MergeThreeWay) || h.Merge == kv.MergeWhole) {
 		c.report(Event{Kind: EventAlarm, Table: t.name, Err: fmt.Errorf("the table was restored without its merge mode: "+
 			"once all members are upgraded, run 'kvnode table alter %s --merge %.40s'", t.name, h.Merge)})
 	}

@@ -141,10 +141,14 @@ func (c *redisCleaner) examine(t *table, w *cleanupWalk, s storedKey) (mergedByt
 	for _, v := range s.versions {
 		mergedBytes += len(v.Value)
 	}
+	outcome := value.Merge
 	if _, hasHandler := c.job(t, s.key, replica.Canonical(s.versions)); hasHandler {
-		return mergedBytes // it may decide otherwise
+		if !t.isWhole() {
+			return mergedBytes // it may decide otherwise
+		}
+		outcome = value.Newest // no verdict outlives that
 	}
-	merged := value.Merge(redisValues(s.versions))
+	merged := outcome(redisValues(s.versions))
 	now, isAgreed := c.store.clusterClock.agreed(c.published.Load(), c.now, c.wall)
 	if isAgreed {
 		merged.ExpireAt(now.UnixMilli())
@@ -164,7 +168,11 @@ func (c *redisCleaner) remove(t *table, s storedKey) (isRemoved bool) {
 	p := t.partition(s.key)
 	p.update(func(r *replica.Replica) {
 		if !(keyRead{s.key, p, s.versions}).hasChangedLocked() && r.AreStable(s.versions) {
-			_, err := r.Set(replica.Write{Key: s.key, Delete: true, Now: c.stamp()})
+			w := replica.Write{Key: s.key, Delete: true, Now: c.stamp()}
+			if t.isThreeWay() {
+				w.Edit = editReplacing(s.versions)
+			}
+			_, err := r.Set(w)
 			isRemoved = err == nil
 		}
 	})

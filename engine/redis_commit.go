@@ -86,6 +86,9 @@ func (e *Engine) beginBatchLocked(ctx context.Context, t *table) {
 // commitBatchLocked commits what the table's Tx has written.
 func (e *Engine) commitBatchLocked(ctx context.Context, t *table, g *grant) (err error) {
 	run := t.batches
+	if err := run.loadOverwritten(t); err != nil {
+		return err
+	}
 	t.counts.addReads(run.tx.Reads())
 	_, hasHandler := e.core.store.handler(t)
 	run.collect(t, hasHandler)
@@ -118,6 +121,7 @@ func (run *batchRunner) collect(t *table, hasHandler bool) {
 	for key, row := range run.tx.Writes {
 		w := redisWrite(key, row.EncodeIn(&run.encoded))
 		w.OmitsAncestry = !hasHandler // only a handler needs a base
+		w.Edit = run.keyspace.editOf(key)
 		if !w.Delete && !row.Exists() {
 			w.IsRemoval = true
 			run.newGarbage.Add(1)
@@ -147,8 +151,11 @@ func (en *env) commitLocked(t *table, g *grant) (overwritten []string, _ error) 
 		return nil, err
 	}
 	en.prepareWrites(t, run.writes)
+	if err := t.checkEditsLocked(run.writes); err != nil {
+		return nil, err
+	}
 	for _, w := range run.writes {
-		done, _ := t.partition(w.Key).rep.Set(w) // one with a context has been checked, and no other can be refused
+		done, _ := t.partition(w.Key).rep.Set(w) // one with a context or a record has been checked, and no other can be refused
 		run.done = append(run.done, replica.Written{Dot: done.Dot})
 		if done.NumPrevious > 1 || w.Context != nil {
 			overwritten = append(overwritten, w.Key)

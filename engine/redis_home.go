@@ -252,6 +252,9 @@ func (job *batchJob) apply(c *Core) { job.finish(&c.home) }
 func (job *batchJob) finish(h *home) {
 	r, a := job.request, answer{result: new(job.result), keys: job.keys, size: job.resultBytes}
 	switch r.isDecided = job.err == nil; {
+	case errors.Is(job.err, errMergePending):
+		h.dueAtTick = append(h.dueAtTick, r)
+		h.noteActivity()
 	case errors.Is(job.err, errStaleBatch):
 		h.due = append(h.due, r)
 	case largeWriteOf(job.err) != nil:

@@ -9,6 +9,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/internal/redis/value"
@@ -16,15 +17,18 @@ import (
 
 // keyspace implements redis.Keyspace on this node's copy of a table.
 type keyspace struct {
-	ctx context.Context //nolint:containedctx // it lives for one batch
-	en  *env
-	now int64
-	t   *table
+	ctx    context.Context //nolint:containedctx // it lives for one batch
+	engine *Engine
+	en     *env
+	now    int64
+	t      *table
 	// reads is filled only for a batch that will be validated.
 	isValidated bool
 	reads       []keyRead
 	// contexts has the causal context of each read, if the table's scope is the site.
 	contexts []clock.Context
+	// edits has the keys in reads, in a table with kv.MergeWhole; see editOfRead.
+	edits map[string]*merge.Edit
 }
 
 // keyRead is the versions that a batch has read of a key.
@@ -43,7 +47,7 @@ func (r keyRead) hasChangedLocked() bool {
 }
 
 func (k *keyspace) begin(ctx context.Context, e *Engine, t *table, isValidated bool) {
-	k.ctx, k.en, k.t, k.isValidated = ctx, &e.core.env, t, isValidated
+	k.ctx, k.engine, k.en, k.t, k.isValidated = ctx, e, &e.core.env, t, isValidated
 	k.now = k.en.time().UnixMilli()
 }
 
@@ -64,6 +68,9 @@ func (k *keyspace) Load(key string) (redis.Row, error) {
 			k.en.store.caches.noteRead(k.t, key)
 			return redis.Row{Value: redisValue(v)}, nil
 		}
+	}
+	if k.t.isThreeWay() {
+		return k.loadWhole(p, key)
 	}
 	versions := k.read(p, key)
 	if len(versions) > 0 {
@@ -86,16 +93,26 @@ func (k *keyspace) read(p *partition, key string) []replica.Version {
 }
 
 func (k *keyspace) rowOf(key string, versions []replica.Version) redis.Row {
-	switch {
-	case len(versions) == 0:
+	switch len(versions) {
+	case 0:
 		return redis.Row{}
-	case len(versions) == 1:
+	case 1:
 		return redis.Row{Value: redisValue(versions[0])}
+	}
+	row, _ := k.rowAndView(key, versions)
+	return row
+}
+
+// rowAndView is rowOf, and also returns the view if it has needed one.
+func (k *keyspace) rowAndView(key string, versions []replica.Version) (redis.Row, view) {
+	switch {
+	case len(versions) < 2:
+		return k.rowOf(key, versions), view{}
 	case replica.IsAbsent(k.en.unexpired(k.t, versions)):
-		return redis.Row{Value: value.Merge(redisValues(versions))}
+		return redis.Row{Value: value.Merge(redisValues(versions))}, view{}
 	}
 	v := k.en.viewOfSiblings(k.ctx, k.t, strings.Clone(key), replica.Canonical(versions))
-	return redis.Row{Value: value.Decode(v.redis.stored), IsUndecided: v.state != Single && v.state != Resolved}
+	return redis.Row{Value: value.Decode(v.redis.stored), IsUndecided: v.state != Single && v.state != Resolved}, v
 }
 
 func (k *keyspace) Version(key string) uint64 {

@@ -35,6 +35,9 @@ type simClient struct {
 func (c *simClient) work(isCounting bool) {
 	actions := []func(){c.lock, c.transfer, c.transfer, c.addMember, c.emptySet, c.setOwnKey, c.extendOthersKey, c.useSession}
 	pause := 300 * time.Millisecond
+	if c.w.isWhole {
+		actions = append(actions, c.tally, c.tally, c.tally)
+	}
 	if isCounting {
 		actions, pause = []func(){c.increment}, 100*time.Millisecond
 	}
@@ -108,6 +111,7 @@ func (c *simClient) write(watches []redis.Watch, commands ...string) (replies []
 		w.count("aborted transfer")
 	default:
 		replies, applied = scalarsOf(c.result.Replies)[1:], simRange{1, 1}
+		w.check(promiseMerged, !strings.Contains(string(c.result.Replies), "-CONFLICT"), "%s has no verdict for %q", c.n.name, commands)
 		w.count("acknowledged", c.n.name, began, commands, replies)
 		w.check(promiseMerged, c.read("GET " + marker)[0] == "1", "%s does not read its own %s", c.n.name, marker)
 	}

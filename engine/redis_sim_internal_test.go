@@ -14,6 +14,9 @@ package engine
 //     INCR are unique, and transfers keep their sum.
 //   - If nodes only stop gracefully: no client is left in doubt.
 //
+// With a handler of whole values (redis_whole_sim_internal_test.go), a number that clients read and write back has
+// all their changes too, and no command fails with CONFLICT.
+//
 // To replay a history: go test ./engine -run NAME -redis.first SEED -redis.histories 1 -redis.trace
 
 import (
@@ -52,7 +55,9 @@ type simProfile struct {
 	isLossless bool
 	// largeBytes, unless it is 0, replaces redis.LargeBytes.
 	largeBytes int
-	faults     []func(*simWorld)
+	// isWhole gives the table the handler simMerger, with kv.MergeWhole.
+	isWhole bool
+	faults  []func(*simWorld)
 	// expected lists what must happen at least once in two histories, besides what all profiles expect.
 	expected []string
 }

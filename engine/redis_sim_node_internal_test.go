@@ -59,7 +59,7 @@ func (w *simWorld) start(name string, disk Records, carried *CarriedState) *simN
 			require.NoError(w.t, errors.Join(damage, err))
 		}
 	}
-	n.Driver, err = NewDriver(cfg, anyModule{})
+	n.Driver, err = NewDriver(cfg, simMerger{w: w})
 	require.NoError(w.t, err)
 	n.engine.largeBytes = cmp.Or(w.largeBytes, n.engine.largeBytes)
 	n.core, n.address, w.nodes = n.engine.core, cfg.Actor.String(), append(w.nodes, n)
@@ -127,6 +127,8 @@ func (n *simNode) stepWith(in Input) {
 				n.outOfStep[job.request] = true
 			}
 			n.spawn(func(task *simTask) { task.runJobs(e.jobs) })
+		case RunHandler:
+			n.after(n.w.upTo(time.Millisecond), func() { n.receive(n.Judge(e.Job)) })
 		case Save:
 			n.saving = &e
 			n.after(n.w.upTo(10*time.Millisecond), n.finishSave)
@@ -271,6 +273,8 @@ type simCall struct {
 	err         error
 	// wasBehindScript is set if, at the deadline, its own batch was in a slow script or waiting for one.
 	wasBehindScript bool
+	// fetch is the question for records that the call has asked last, unless it has waited for something else since.
+	fetch *keyFetch
 }
 
 func (c *simCall) Deadline() (time.Time, bool) { return time.Now().Add(c.deadline - c.w.now), true }
@@ -279,9 +283,39 @@ func (c *simCall) Value(any) any { return nil }
 
 func (c *simCall) Err() error { return c.err }
 
+// awaitFetch waits for news of the call's fetch, and reports whether it has one.
+func (c *simCall) awaitFetch(posted []Input) bool {
+	for _, in := range posted {
+		switch in := in.(type) {
+		case *keyFetch:
+			c.fetch = in
+		case *forwardedCall, await:
+			c.fetch = nil
+		}
+	}
+	if c.fetch == nil {
+		return false
+	}
+	hasNews := func() bool {
+		if len(c.fetch.news) > 0 {
+			return true
+		}
+		select {
+		case <-c.fetch.news: // it is closed
+			return true
+		default:
+			return false
+		}
+	}
+	if c.awaitFor(c.deadline-c.w.now, hasNews); !hasNews() {
+		c.err = context.DeadlineExceeded
+	}
+	return true
+}
+
 func (c *simCall) Done() <-chan struct{} {
 	isAnswered, before := false, len(c.n.pending)
-	if c.n.collect(func(int, error) { isAnswered = true }) {
+	if waits := c.n.collect(func(int, error) { isAnswered = true }); !c.awaitFetch(c.n.pending[before:]) && waits {
 		isFinished, isOutOfStep := func() bool { return isAnswered }, func() bool { return false }
 		for _, in := range c.n.pending[before:] {
 			if call, ok := in.(*forwardedCall); ok {

@@ -17,6 +17,9 @@ type simLedger struct {
 	// counters is by key. additions and removals are by key and member.
 	counters, additions, removals map[string]simRange
 
+	// tallied counts the clients' own increments of a field.
+	tallied simRange
+
 	highestReply int
 	isReplied    map[int]bool
 	holder       string
@@ -107,6 +110,9 @@ func (n *simNode) survey() (siblings, garbage int) {
 			continue
 		}
 		merged := value.Merge(redisValues(s.versions))
+		if n.w.isWhole {
+			merged = value.Newest(redisValues(s.versions)) // the handler's deletes stay until they are settled
+		}
 		if merged.ExpireAt(n.core.time().UnixMilli()); !merged.Exists() {
 			garbage++
 		}
@@ -161,6 +167,7 @@ func (c *simClient) checkContents() {
 	for _, key := range slices.Sorted(maps.Keys(c.w.counters)) {
 		check("GET "+key, c.w.counters[key])
 	}
+	check("HGET tally n", c.w.tallied)
 	for _, member := range slices.Sorted(maps.Keys(c.w.additions)) {
 		added, removed := c.w.additions[member], c.w.removals[member]
 		check("SISMEMBER "+member, simRange{added.least - removed.most, max(added.most-removed.least, 0)})

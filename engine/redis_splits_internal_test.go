@@ -144,8 +144,13 @@ func TestDeleteLeavesATombstoneWhileAMemberIsOfTheLastRelease(t *testing.T) {
 // runSites starts two sites of some nodes each, 100 ms apart, with a table whose scope is the site.
 func runSites(t *testing.T, seed, nodesPerSite int, scenario func(w *simWorld)) {
 	t.Helper()
+	runSitesWith(t, simProfile{isLossless: true}, seed, nodesPerSite, scenario)
+}
+
+func runSitesWith(t *testing.T, p simProfile, seed, nodesPerSite int, scenario func(w *simWorld)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w, sites := newSimWorld(t, seed, simProfile{isLossless: true}, map[string]int{}), map[string]string{}
+		w, sites := newSimWorld(t, seed, p, map[string]int{}), map[string]string{}
 		defer w.close()
 		w.configure = func(cfg *Config) {
 			sites[cfg.Name] = orDefault(sites[cfg.Name], []string{"eu", "us"}[len(sites)%2])

@@ -75,7 +75,7 @@ func (en *env) countRedisLocked(t *table, r *request, mergesHere bool, now repli
 	w := &r.ws[0]
 	p := t.partition(w.Key)
 	versions := p.rep.Get(w.Key)
-	if len(versions) > 1 && !replica.IsAbsent(replica.Unexpired(versions, now)) && (!t.isPerSite() || !en.canMergeInStep(versions, mergesHere)) {
+	if len(versions) > 1 && !replica.IsAbsent(replica.Unexpired(versions, now)) && (!t.isPerSite() || t.isWhole() || !en.canMergeInStep(versions, mergesHere)) {
 		return 0, errHasSiblings
 	}
 	v := value.Merge(redisValues(versions))

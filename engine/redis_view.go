@@ -51,10 +51,14 @@ func (v view) showing(shown value.Value) view {
 	return v
 }
 
-// orMerged completes a view without a handler's verdict. In a Redis table it shows the built-in merge.
+// orMerged completes a view without a handler's verdict. In a Redis table it shows the built-in merge,
+// or the newest value if the handler is to decide the whole.
 func (t *table) orMerged(v view, versions []replica.Version) view {
 	if !t.hasTypedValues() || v.redis != nil {
 		return v
+	}
+	if t.isWhole() && v.state != Single && v.state != Resolved {
+		return v.showing(value.Newest(redisValues(versions)))
 	}
 	return v.showing(value.Merge(redisValues(versions)))
 }

@@ -86,5 +86,8 @@ func (en *env) overlookInBatchLocked(t *table, index int) bool {
 	}
 	w := &run.writes[i]
 	w.Context, w.Read, w.Visible = seen, new(replica.VersionTagOf(read.versions)), true
+	if w.Edit != nil {
+		w.Edit = lateEdit(*w.Edit)
+	}
 	return read.p.rep.Check(*w) == nil
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/kv"
 )
 
 // A device keeps causal contexts for months, so it must know when they have become invalid. A context is
@@ -28,7 +29,7 @@ func (t *table) idWith(secret []byte) uint64 {
 // tableID returns the ID with which the feed announces a table. Devices write only three-way tables. The
 // others keep their epoch, as at nodes of earlier releases, so that a read replica can resume at both.
 func (s *store) tableID(t *table) uint64 {
-	if !t.isThreeWay() || !t.isReplicated() {
+	if t.mergeMode() != kv.MergeThreeWay || !t.isReplicated() {
 		return t.epoch
 	}
 	secrets := s.secrets()
@@ -67,7 +68,7 @@ func EpochOf(e *Engine, table string, id uint64) uint64 {
 func (o *restoration) acceptOldWrites(ctx context.Context) error {
 	for _, restored := range o.order {
 		t, err := o.core.store.table(restored.Name)
-		if err != nil || !t.isThreeWay() || !t.isReplicated() || t.options.AcceptOldWrites {
+		if err != nil || t.mergeMode() != kv.MergeThreeWay || !t.isReplicated() || t.options.AcceptOldWrites {
 			continue
 		}
 		wanted := t.options

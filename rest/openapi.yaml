@@ -811,7 +811,7 @@ paths:
               additionalProperties: false
               properties:
                 plugin: {type: string, description: "The plugin's name, NAME@NUMBER, its SHA-256, or a prefix of that"}
-                merge: {type: string, enum: ["", three-way, siblings], description: "The merge mode. Absent means the table's mode for another module of the active plugin, and otherwise the module's default."}
+                merge: {type: string, enum: ["", three-way, siblings, whole], description: "The merge mode. Absent means the table's mode for another module of the active plugin, and otherwise the module's default."}
                 handler_config: &activatedConfig {type: string, description: "The handler configuration, at most 16 KiB, which the module must accept. Empty means none. Absent means the table's configuration for a module of the active plugin, and otherwise none."}
       responses: &handlerResponses
         "200":
@@ -1201,7 +1201,9 @@ paths:
     post:
       operationId: resolveConflict
       summary: End a conflict with a write that replaces exactly its siblings
-      description: Responds with 409 `not_open`, and writes nothing, if the key's versions have changed since.
+      description: >-
+        Responds with 409 `not_open`, and writes nothing, if the key's versions have changed since. In a Redis table, the value
+        of a hash is a JSON object of strings, and that of a set a JSON array of strings. One that fits the type of no version is `bad_resolution`.
       requestBody:
         required: true
         content:
@@ -2404,7 +2406,7 @@ components:
           enum: ["", hidden, visible]
           description: "What happens when a delete and a put are concurrent: hidden lets the put win, and visible keeps the delete as a sibling for the handler"
         handler: {type: string, description: The plugin that resolves the table's conflicts; by default the one named like the table}
-        merge: {type: string, enum: ["", three-way, siblings], description: "The merge mode of the handler, which must be installed or built in. Absent means the handler's default. Responses have it in `active` instead."}
+        merge: {type: string, enum: ["", three-way, siblings, whole], description: "The merge mode of the handler, which must be installed or built in. In an eventual Redis table, `whole` takes the place of `three-way`: the handler gets whole hashes, sets and counters. Absent means the handler's default. Responses have it in `active` instead."}
         handler_config: {type: string, description: "The handler configuration, at most 16 KiB, which the handler must accept. Empty means none. Absent leaves it unchanged. Responses have it in `active` instead."}
         local: {type: boolean, description: Not replicated}
         storage: {type: string, enum: ["", memory, disk, disc], description: "Where the table is stored. Requests may say disk or disc; responses say disc, and may omit memory. By default the node's configuration decides."}
@@ -2478,7 +2480,7 @@ components:
         rewriter: {type: integer}
         disabled: {type: boolean}
         reason: {type: string, description: Why it is disabled}
-        merge: {type: string, enum: [three-way, siblings], description: "The table's merge mode. Nodes of earlier releases omit it, which means siblings."}
+        merge: {type: string, enum: [three-way, siblings, whole], description: "The table's merge mode. Nodes of earlier releases omit it, which means siblings."}
         config: {type: string, description: The handler configuration}
     Check:
       type: object

@@ -61,7 +61,16 @@ func (h Handler) DecidesAlike(as Handler) bool { return h.SameModule(as) && h.Co
 
 // mergesAlike reports whether two records run the same module with the same configuration and mode.
 func (h Handler) mergesAlike(as Handler) bool {
-	return h.DecidesAlike(as) && (h.Merge == kv.MergeThreeWay) == (as.Merge == kv.MergeThreeWay)
+	return h.DecidesAlike(as) && (h.Merge == as.Merge || !h.RecordsEdits() && !as.RecordsEdits())
+}
+
+// RecordsEdits reports whether the mode is one in which each write records what it has read.
+func (h Handler) RecordsEdits() bool { return h.Merge == kv.MergeThreeWay || h.Merge == kv.MergeWhole }
+
+// AllowsMode reports whether the handler record of a table with these options can have a merge mode.
+func AllowsMode(o kv.TableOptions, mode kv.MergeMode) bool {
+	canBeWhole := kinds.Of(o) == kinds.Redis && o.Evict == ""
+	return canBeWhole && mode != kv.MergeThreeWay || CanBeThreeWay(o) && mode != kv.MergeWhole
 }
 
 // CanBeThreeWay reports whether a table with these options can have kv.MergeThreeWay.
@@ -117,7 +126,7 @@ func (f *Facts) learnHandler(table string, versions []replica.Version) {
 // first module installed under name, the handler name in the table's options.
 func (f *Facts) Handler(table string, epoch uint64, name string) (Handler, bool) {
 	h, ok := f.handler(table, epoch, name)
-	if h.Merge != "" && !CanBeThreeWay(f.Tables[table].Options) {
+	if h.Merge != "" && !AllowsMode(f.Tables[table].Options, h.Merge) {
 		h.Merge = ""
 	}
 	return h, ok

@@ -101,7 +101,7 @@ type storedValues struct {
 // valueRef is an index into storedValues.Values plus one, or 0 for no value.
 type valueRef int
 
-// storedVersion is a kv.Version or, with the last four fields, a kv.Excerpt.
+// storedVersion is a kv.Version or, with the fields from At to Merged, a kv.Excerpt.
 type storedVersion struct {
 	Value   valueRef        `cbor:"1,keyasint,omitempty"`
 	Stamp   clock.Timestamp `cbor:"2,keyasint,omitempty"`
@@ -115,6 +115,7 @@ type storedVersion struct {
 	Absent  bool            `cbor:"10,keyasint,omitempty"`
 	Cut     bool            `cbor:"11,keyasint,omitempty"`
 	Merged  bool            `cbor:"12,keyasint,omitempty"`
+	Type    kv.ValueType    `cbor:"13,keyasint,omitempty"`
 }
 
 type storedCall struct {
@@ -288,7 +289,7 @@ func (s *storedValues) value(ref valueRef) []byte {
 }
 
 func (s *storedValues) storeVersion(v kv.Version) storedVersion {
-	out := storedVersion{Value: s.store(v.Value), Stamp: v.Stamp, Actor: v.Actor, Dot: v.Dot, Deleted: v.Deleted}
+	out := storedVersion{Value: s.store(v.Value), Stamp: v.Stamp, Actor: v.Actor, Dot: v.Dot, Deleted: v.Deleted, Type: v.Type}
 	if !v.Expires.IsZero() {
 		out.Expires = v.Expires.UnixMilli()
 	}
@@ -299,7 +300,7 @@ func (s *storedValues) storeVersion(v kv.Version) storedVersion {
 }
 
 func (s *storedValues) version(v storedVersion) kv.Version {
-	out := kv.Version{Value: s.value(v.Value), Stamp: v.Stamp, Actor: v.Actor, Dot: v.Dot, Deleted: v.Deleted}
+	out := kv.Version{Value: s.value(v.Value), Stamp: v.Stamp, Actor: v.Actor, Dot: v.Dot, Deleted: v.Deleted, Type: v.Type}
 	if v.Dot != "" {
 		out.Time = v.Stamp.Time()
 	}

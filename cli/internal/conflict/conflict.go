@@ -43,7 +43,7 @@ func (sh *commands) conflictCommand() *cli.Command {
 			shell.WithExamples(&cli.Command{
 				Name: "resolve", Usage: "resolve a conflict manually, with a write that replaces exactly its versions", ArgsUsage: "ID",
 				Flags: []cli.Flag{
-					&cli.StringFlag{Name: "value", Usage: "set the key to this `VALUE`"},
+					&cli.StringFlag{Name: "value", Usage: "set the key to this `VALUE`; for a Redis hash a JSON object, and for a set a JSON array"},
 					&cli.StringFlag{Name: "file", Usage: "read the value from this `FILE`; '-' for stdin"},
 					&cli.StringFlag{Name: "pick", Usage: "keep the value of the version with this `NUMBER`, as listed by 'kvnode conflict show'"},
 					&cli.BoolFlag{Name: "delete", Usage: "delete the key"},
@@ -61,7 +61,8 @@ func (sh *commands) conflictCommand() *cli.Command {
 			sh.conflictReplayCommand(),
 			shell.WithExamples(&cli.Command{
 				Name: "export", Usage: "export conflicts as fixtures for 'kvnode plugin test' and 'kvnode plugin check --recorded'",
-				Description: "A conflict of a three-way table gives one fixture for each call of the handler.",
+				Description: "A conflict of a three-way table gives one fixture for each call of the handler. Hashes, sets and counters " +
+					"of Redis tables are exported whole, as a handler gets them with --merge whole.",
 				Flags: append(journalFlags(),
 					&cli.StringFlag{Name: "o", Usage: "write to this `FILE`", DefaultText: "stdout"},
 					&cli.BoolFlag{Name: "want", Usage: "include the recorded verdicts as the expected results"}),

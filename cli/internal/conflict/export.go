@@ -13,6 +13,7 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/content/valueio"
+	"github.com/kvnode/kvnode/internal/redis/value"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/fixture"
@@ -40,8 +41,8 @@ type fixtureExport struct {
 	// named without counts those that were exported with no expected verdict, by reason.
 	unknown int
 	without map[string]int
-	// merged counts the conflicts of Redis tables that a handler does not get as a whole.
-	merged int
+	// unasked counts the conflicts between strings of Redis tables about which no handler is asked.
+	unasked int
 	// written counts the exported conflicts, of which those of three-way tables have a case for each
 	// call. incomplete counts those whose first calls the node no longer has, and
 	// withoutCalls those that were skipped because it has none.
@@ -54,9 +55,13 @@ func (e *fixtureExport) add(f kv.Conflict, want bool) {
 		e.addCalls(f, want)
 		return
 	}
+	if !shell.AreStrings(f.Versions) || f.ThreeWay && f.Type != "" && len(f.Versions) > 1 {
+		e.addWhole(f, want)
+		return
+	}
 	in := inputOf(f)
-	if !shell.AreStrings(f.Versions) || len(in.Versions) < min(len(f.Inputs()), 2) {
-		e.merged++
+	if len(in.Versions) < min(len(f.Inputs()), 2) {
+		e.unasked++
 		return
 	}
 	isOmitted := func(v kv.Version) bool { return valueio.IsOmitted(v.Value, v.Content) }
@@ -82,16 +87,44 @@ func (e *fixtureExport) addCalls(f kv.Conflict, want bool) {
 		e.incomplete++
 	}
 	for i, call := range f.Calls {
-		in := plugins.Input{Key: []byte(f.Key), New: call.New, Config: []byte(f.Config)}
-		for _, v := range call.Versions {
-			in.Versions = append(in.Versions, inputVersion(v))
-		}
-		if call.Base != nil {
-			in.Base = new(inputVersion(*call.Base))
-		}
+		in := callInput(f, call)
 		outcome := kv.Outcome{Verdict: call.Verdict, Value: call.Value, Reason: f.Outcome().Reason} // an error ends the merge
 		e.addCase(fmt.Sprintf("%s call %d", nameOf(f), callNumber(f, i)), in, outcome, plugins.Verdict{Overlaps: call.Overlaps, NumOverlaps: call.NumOverlaps}, want)
 	}
+}
+
+// addWhole adds a conflict of a Redis table as a handler of whole values would get it. The recorded result
+// is not such a handler's verdict.
+func (e *fixtureExport) addWhole(f kv.Conflict, want bool) {
+	call := kv.MergeCall{Versions: f.Versions, Base: f.Base, New: f.New}
+	if f.Base != nil && f.Base.Deleted {
+		call.Base, call.New = nil, true
+	}
+	if e.written++; want {
+		e.without["no handler has got the whole values, as it would with --merge whole"]++
+	}
+	e.cases = append(e.cases, fixture.New(nameOf(f), callInput(f, call)))
+}
+
+// callInput returns the input of a call of the handler.
+func callInput(f kv.Conflict, call kv.MergeCall) plugins.Input {
+	in := plugins.Input{New: call.New, Config: []byte(f.Config)}
+	var types []kv.ValueType
+	add := func(v kv.Version) plugins.Version {
+		if v.Deleted {
+			v.Type = ""
+		}
+		types = append(types, v.Type)
+		return inputVersion(v)
+	}
+	for _, v := range call.Versions {
+		in.Versions = append(in.Versions, add(v))
+	}
+	if call.Base != nil {
+		in.Base = new(add(*call.Base))
+	}
+	in.Key = []byte(value.HandlerKey(f.Key, types...))
+	return in
 }
 
 func nameOf(f kv.Conflict) string {
@@ -128,8 +161,8 @@ func (e *fixtureExport) summary(file string) string {
 	if e.unknown > 0 {
 		parts = append(parts, fmt.Sprintf("%d skipped, because this node does not have their versions", e.unknown))
 	}
-	if e.merged > 0 {
-		parts = append(parts, fmt.Sprintf("%d of Redis tables skipped, because they are not between strings that both sides set", e.merged))
+	if e.unasked > 0 {
+		parts = append(parts, fmt.Sprintf("%d of Redis tables skipped, because one side has only changed the expiry time", e.unasked))
 	}
 	for _, why := range slices.Sorted(maps.Keys(e.without)) {
 		parts = append(parts, fmt.Sprintf("%d without an expected verdict, because %s", e.without[why], why))

@@ -120,6 +120,9 @@ func (sh *commands) offlineModule(c *cli.Context) (offlineModule, error) {
 		return offlineModule{}, err
 	}
 	w := offlineModule{file: file, merge: kv.MergeMode(c.String("merge")), limits: offlineLimits(c)}
+	if w.merge == kv.MergeWhole { // the handler is called in the same way
+		w.merge = kv.MergeThreeWay
+	}
 	if file == "-" && c.String(shell.HandlerConfigFileName) == "-" {
 		return w, shell.Usagef("the module and --%s cannot both be stdin: name a file for one of them", shell.HandlerConfigFileName)
 	}

@@ -60,10 +60,10 @@ func MergeFlag(byDefault string) cli.Flag {
 	return &cli.StringFlag{
 		Name: "merge", DefaultText: byDefault,
 		Usage: "`MODE` in which the handler is called: three-way (once for each concurrent edit, with the value that " +
-			"its client read) or siblings (once, with all siblings)",
+			"its client read), siblings (once, with all siblings) or, for a Redis table, whole (three-way, with whole hashes, sets and counters)",
 		Action: func(_ *cli.Context, mode string) error {
-			if mode != string(kv.MergeThreeWay) && mode != string(kv.MergeSiblings) {
-				return Usagef("--merge must be three-way or siblings, not %s", Quoted(mode))
+			if mode != string(kv.MergeThreeWay) && mode != string(kv.MergeSiblings) && mode != string(kv.MergeWhole) {
+				return Usagef("--merge must be three-way or siblings, or whole for a Redis table, not %s", Quoted(mode))
 			}
 			return nil
 		},

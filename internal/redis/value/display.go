@@ -23,9 +23,9 @@ func (v *Value) Display() ([]byte, kv.ValueType) {
 		}
 		return v.Text(), kv.CounterValue
 	case Hash:
-		return v.asJSON('{', '}'), kv.HashValue
+		return v.asJSON('{', '}', writeString), kv.HashValue
 	case Set:
-		return v.asJSON('[', ']'), kv.SetValue
+		return v.asJSON('[', ']', writeString), kv.SetValue
 	case Absent, Tombstone:
 	}
 	return nil, ""
@@ -41,13 +41,13 @@ func TypeOfMerge(siblings []Value) kv.ValueType {
 	return valueType
 }
 
-func (v *Value) asJSON(opening, closing byte) []byte {
+func (v *Value) asJSON(opening, closing byte, quote func(*bytes.Buffer, *json.Encoder, []byte)) []byte {
 	out := bytes.NewBuffer([]byte{opening})
 	encoder := json.NewEncoder(out)
 	encoder.SetEscapeHTML(false)
 	write := func(text []byte, separator byte) {
-		_ = encoder.Encode(string(text))     // a string and a buffer cannot fail
-		out.Bytes()[out.Len()-1] = separator // in place of the newline
+		quote(out, encoder, text)
+		out.WriteByte(separator)
 	}
 	for name, text := range v.Fields() {
 		if v.Kind == Hash {
@@ -58,4 +58,10 @@ func (v *Value) asJSON(opening, closing byte) []byte {
 		}
 	}
 	return append(bytes.TrimSuffix(out.Bytes(), []byte{','}), closing)
+}
+
+// writeString writes a JSON string through the buffer's encoder.
+func writeString(out *bytes.Buffer, encoder *json.Encoder, text []byte) {
+	_ = encoder.Encode(string(text)) // a string and a buffer cannot fail
+	out.Truncate(out.Len() - len("\n"))
 }

@@ -12,7 +12,8 @@
 //     command that finds the key absent.
 //   - A DEL of anything but a plain string says what it has seen, and spares the rest (deletion.go).
 //
-// Where both sides have set a string or a field, the table's handler can decide (handler.go).
+// Where both sides have set a string or a field, the table's handler can decide (handler.go). A handler
+// or a person can also decide the whole value (whole.go).
 //
 // Invariants:
 //

@@ -64,9 +64,9 @@ func TestConflictsAreShownReplayedAndEndedWithTheirTypes(t *testing.T) {
 	for _, r := range must(c.Replay(ctx, kv.ReplayQuery{Table: "t", Plugin: "largest"})) {
 		replayed[r.Key] = string(r.After.Value)
 	}
-	require.Equal(t, map[string]string{"hash": `{"a":"1","f":"9"}`, "string": "9"}, replayed)
+	require.Equal(t, map[string]string{"hash": `{"a":"1","f":"9"}`, "string": "9", "counter": "4", "set": `["b"]`}, replayed)
 	_, said := command(t, a, "", "conflict export --table t")
-	require.Contains(t, said, "1 conflict written; 3 of Redis tables skipped")
+	require.Contains(t, said, "4 conflicts written")
 	for _, line := range []string{"explain t hash", "plugin shadow t", "conflict ls", "scan t"} {
 		shown, said := command(t, a, "", line+" --output json")
 		require.NotEmpty(t, shown, said)

@@ -1,0 +1,292 @@
+package engine
+
+// Redis tables whose handler gets whole values (kv.MergeWhole).
+//
+// Such a table is three-way (edit.go): each write records the value that it was made from, and siblings are
+// merged by a plan of handler calls. The metadata inside Redis values takes no part in that, so nothing counts
+// twice or comes back, however many conflicts a key has. This file adds what differs:
+//
+//   - Records and plans hold stored values. Each call shows them to the handler as reads do, and gives its
+//     verdict a type again. The last result is rebased on the siblings; see package redis/value.
+//   - A batch that replaces siblings records the verdict that it has read as its base. It runs the handler
+//     itself, as every reader does. If a record has not arrived yet, it waits at the home node, without the
+//     table's mutex.
+//   - Without a verdict, readers see the newest value, and only SET and DEL may write.
+//   - Siblings from before the table had this mode have no records. They are merged with their common ancestor,
+//     and keep the built-in merge if that is unknown.
+//
+// Contexts are conditions in a Redis table, so it has no edit tokens, repeated writes or devices.
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/kvnode/kvnode/engine/internal/merge"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/internal/redis/value"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// errMergePending means that a batch has to run again a little later.
+var errMergePending = fmt.Errorf("%w: its siblings cannot be merged yet", errStaleBatch)
+
+// isWhole reports whether the table has the mode kv.MergeWhole.
+func (t *table) isWhole() bool { return t.hasTypedValues() && t.isThreeWay() }
+
+// needsRedisHandler reports whether the handler of a Redis table is asked about siblings.
+func (en *env) needsRedisHandler(t *table, key string, versions []replica.Version) bool {
+	from := en.store.originOf(versions)
+	if !t.isWhole() {
+		return value.NeedsHandler(redisValues(versions), from.redisBase())
+	}
+	return value.NeedsWholeHandler(redisValues(versions)) && (t.isPlanned(key, versions) || from.base != nil || from.isNew)
+}
+
+// contending returns the siblings that a plan merges.
+func (t *table) contending(versions []replica.Version) (out []replica.Version) {
+	if !t.hasTypedValues() {
+		return versions
+	}
+	for _, i := range value.Contending(redisValues(versions)) {
+		out = append(out, versions[i])
+	}
+	return out
+}
+
+// wholeVersion returns a stored version as the handler gets it.
+func wholeVersion(v replica.Version) (replica.Version, kv.ValueType) {
+	var valueType kv.ValueType
+	v.Value, valueType = new(redisValue(v)).Whole()
+	v.Deleted = valueType == ""
+	return v, valueType
+}
+
+// asHandlerSees returns a stored value in the form in which the table's handler gets it.
+func (t *table) asHandlerSees(stored []byte) []byte {
+	if t.hasTypedValues() {
+		stored, _ = new(value.Decode(value.Stored{Bytes: stored})).Whole()
+	}
+	return stored
+}
+
+// judgeWhole calls a handler on stored values, if more than one differs from the base. answer is what the handler
+// has returned, or zero. result is the same with a bare stored value, or an error if the answer fits no type.
+func judgeWhole(ctx context.Context, loaded LoadedHandler, key string, sides []replica.Version, from origin) (answer, result Verdict, err error) {
+	from = from.withoutEmptyBase()
+	base, baseType := replica.Version{Deleted: true}, kv.ValueType("")
+	if from.given() != nil {
+		base, baseType = wholeVersion(*from.given())
+	}
+	shown, types := make([]replica.Version, len(sides)), make([]kv.ValueType, len(sides))
+	var changed []replica.Version
+	for i, side := range sides {
+		shown[i], types[i] = wholeVersion(side)
+		if from.given() == nil && !from.isNew || types[i] != baseType || !bytes.Equal(shown[i].Value, base.Value) {
+			changed = append(changed, side)
+		}
+	}
+	switch {
+	case !slices.ContainsFunc(shown, func(v replica.Version) bool { return !v.Deleted }):
+		return Verdict{}, Verdict{Kind: VerdictDelete}, nil
+	case len(changed) == 0:
+		return Verdict{}, verdictFor(sides[0]), nil
+	case len(changed) == 1: // or an EXPIRE could undo a SET or a DEL
+		return Verdict{}, verdictFor(changed[0]), nil
+	case from.given() != nil:
+		from.base, types = &replica.Ancestor{Version: base}, append(types, baseType)
+	}
+	answer, err = runHandler(ctx, loaded, value.HandlerKey(key, types...), shown, from.given(), from.isNew)
+	if result = answer; err != nil || answer.Kind != VerdictValue {
+		return answer, result, err
+	}
+	return answer, typedVerdict(answer, redisValues(sides)), nil
+}
+
+func verdictFor(winner replica.Version) Verdict {
+	if !new(redisValue(winner)).Exists() {
+		return Verdict{Kind: VerdictDelete}
+	}
+	return Verdict{Kind: VerdictValue, Value: winner.Value}
+}
+
+func typedVerdict(v Verdict, sides []value.Value) Verdict {
+	switch decided, err := value.ParseVerdict(v.Value, sides); {
+	case err != nil:
+		return Verdict{Kind: VerdictError, Reason: "the handler's value does not fit the key's type: " + err.Error(), Fuel: v.Fuel}
+	case decided.Exists():
+		v.Value = decided.Encode().Bytes
+	default:
+		v.Kind, v.Value = VerdictDelete, nil
+	}
+	return v
+}
+
+// withoutEmptyBase treats a base that reads as absent like a key that was created concurrently.
+func (o origin) withoutEmptyBase() origin {
+	if o.given() != nil && !new(redisValue(*o.given())).Exists() {
+		return origin{isNew: true}
+	}
+	return o
+}
+
+// callWhole is planRun.call for stored Redis values. The journal gets the call as the handler has seen it.
+func (r *planRun) callWhole(ctx context.Context, older, newer, base merge.Version) (merge.Value, error) {
+	c := mergeCall{versions: [2]replica.Version{handlerVersion(older), handlerVersion(newer)}, base: handlerVersion(base)}
+	r.origin = c.origin().withoutEmptyBase()
+	answer, result, err := judgeWhole(ctx, r.loaded, r.key, c.versions[:], r.origin)
+	if answer.Kind != "" || err != nil {
+		for i, v := range []*replica.Version{&c.versions[0], &c.versions[1], &c.base} {
+			*v, c.types[i] = wholeVersion(*v)
+		}
+		if err := r.record(c, answer, err); err != nil {
+			return merge.Value{}, err
+		}
+	}
+	return r.proceed(result)
+}
+
+// rebasedView is viewOf for a verdict with a bare stored value. Without one, it shows the newest value.
+func rebasedView(versions []replica.Version, verdict Verdict) view {
+	siblings := redisValues(versions)
+	if !isMerge(string(verdict.Kind)) {
+		return viewOf(versions, verdict).showing(value.Newest(siblings))
+	}
+	decided := value.Rebase(value.Decode(value.Stored{Bytes: verdict.Value, IsDeleted: verdict.Kind == VerdictDelete}), siblings)
+	if !decided.Exists() {
+		verdict.Kind = VerdictDelete
+	}
+	return viewOf(versions, verdict).showing(decided)
+}
+
+// storedResult returns the stored form of what an entry shows of its versions.
+func (e *Engine) storedResult(ctx context.Context, t *table, versions []replica.Version, shown *Entry) []byte {
+	if !t.hasTypedValues() || !shown.Exists() {
+		return shown.Value
+	}
+	return e.core.viewOfSiblings(ctx, t, shown.Key, canonical(versions)).redis.stored.Bytes
+}
+
+// isPending reports whether a view will soon have a verdict.
+func (v view) isPending() bool {
+	return v.state == Unavailable && (strings.HasSuffix(v.reason, errHistoryMissing.Error()) || v.reason == errPlanBusy.Error())
+}
+
+// loadWhole is keyspace.Load for a table with kv.MergeWhole. A batch that only reads has no mutex, and so can
+// fetch what the merge lacks.
+func (k *keyspace) loadWhole(p *partition, key string) (redis.Row, error) {
+	versions := k.read(p, key)
+	row, v := k.rowAndView(key, versions)
+	for i := 0; v.isPending() && !k.isValidated && i < readAttempts; i++ {
+		var entry Entry
+		if k.engine.readMerged(k.ctx, &entry, k.t, strings.Clone(key), true); entry.State == Unavailable {
+			break
+		}
+		versions = k.read(p, key)
+		row, v = k.rowAndView(key, versions)
+	}
+	if len(versions) > 0 {
+		k.en.store.caches.noteRead(k.t, key)
+	}
+	switch {
+	case !k.isValidated:
+		return row, nil
+	case v.isPending():
+		k.engine.post(newHistoryFetch(k.t, key, wantedBase{}))
+		k.engine.post(historyAwaited{tableKey{k.t.name, k.t.epoch, key}})
+		return row, errMergePending
+	}
+	row.Handle, k.reads = len(k.reads), append(k.reads, keyRead{key, p, versions})
+	if k.edits == nil {
+		k.edits = map[string]*merge.Edit{}
+	}
+	k.edits[key] = k.editOfRead(versions, row, v)
+	return row, nil
+}
+
+// editOfRead returns the edit of a write that is based on a read, or nil if the replica can tell it. With
+// a home in each site it cannot, since another site's version may have replaced the one that was read.
+func (k *keyspace) editOfRead(versions []replica.Version, row redis.Row, v view) *merge.Edit {
+	if len(versions) == 0 || len(versions) == 1 && !k.t.isPerSite() {
+		return nil
+	}
+	edit := editReplacing(versions)
+	switch row.ExpireAt(k.now); {
+	case row.IsUndecided:
+		edit.Base.Kind = merge.Unknown
+	case !row.Exists(), len(versions) > 1 && v.redis == nil: // all siblings have expired
+	case len(versions) == 1:
+		edit.Base, edit.IsBaseBorrowed = merge.Value{Bytes: versions[0].Value}, true
+	default:
+		edit.Base = merge.Value{Bytes: v.redis.stored.Bytes}
+	}
+	return edit
+}
+
+// editReplacing returns the edit of a write that replaces exactly these versions, which read as absent.
+func editReplacing(versions []replica.Version) *merge.Edit {
+	edit := &merge.Edit{HasRead: true, IsMerged: len(versions) > 1, IsExact: true, IsSettled: true, HasWaited: true, Base: merge.Value{Kind: merge.Absent}}
+	for _, v := range versions {
+		edit.Parents = append(edit.Parents, v.Dot)
+	}
+	return edit
+}
+
+// loadOverwritten reads the siblings that a batch has overwritten without reading them, since even a SET
+// needs a base.
+func (run *batchRunner) loadOverwritten(t *table) error {
+	if !t.isThreeWay() {
+		return nil
+	}
+	for key := range run.tx.Writes {
+		if _, isRead := run.keyspace.edits[key]; isRead || len(t.partition(key).versions(key)) < 2 {
+			continue
+		}
+		if _, err := run.keyspace.Load(key); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// editOf returns the edit for a batch's write of a key.
+func (k *keyspace) editOf(key string) *merge.Edit {
+	if !k.t.isThreeWay() {
+		return nil
+	}
+	return cmp.Or(k.edits[key], &merge.Edit{HasWaited: true})
+}
+
+// checkEditsLocked makes sure that every write of a batch can be recorded, before any is applied.
+func (t *table) checkEditsLocked(ws []replica.Write) error {
+	for i := 0; t.isThreeWay() && i < len(ws); i++ {
+		switch err := t.partition(ws[i].Key).rep.Check(ws[i]); {
+		case errors.Is(err, merge.ErrFull):
+			return editRefusal(ws[i].Key, err)
+		case err != nil: // a sibling has arrived, or the table has just got its mode
+			return errStaleBatch
+		}
+	}
+	return nil
+}
+
+// resolveByHand gives the value of a resolution the type that it would get as a handler's verdict.
+func resolveByHand(w *replica.Write, versions []replica.Version) (err error) {
+	siblings := redisValues(versions)
+	decided, err := value.ParseVerdict(w.Value, siblings)
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w: %w", ErrBadResolution, err)
+	case decided.Kind == value.String:
+		w.Value, err = redis.StoredString(w.Key, w.Value, kv.StringValue)
+		return err
+	}
+	stored := new(value.Rebase(decided, siblings)).Encode()
+	w.Value, w.Delete, w.Ends = stored.Bytes, stored.IsDeleted, redisExpiry(stored.Expires)
+	return checkValue(w.Key, w.Value)
+}

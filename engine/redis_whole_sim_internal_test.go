@@ -1,0 +1,175 @@
+package engine
+
+// Redis tables whose handler gets whole values, on the cluster of redis_sim_internal_test.go.
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/test/testsize"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// simJudge is a handler. It gets "" for a delete, and for the base of a new key.
+type simJudge func(key, older, newer, base string) Verdict
+
+// simMerger is a resolver whose modules all run the world's judge.
+type simMerger struct {
+	anyModule
+
+	w *simWorld
+}
+
+func (m simMerger) Load(context.Context, []byte, Limits) (LoadedHandler, error) { return m, nil }
+
+func (m simMerger) Judge(_ context.Context, key string, versions []replica.Version, base *replica.Version) (Verdict, error) {
+	if base == nil || len(versions) != 2 {
+		return Verdict{Kind: VerdictError, Reason: "not two versions and a base"}, nil
+	}
+	m.w.counts["handler call"]++
+	return m.w.judge(key, string(versions[0].Value), string(versions[1].Value), string(base.Value)), nil
+}
+
+func (m simMerger) JudgeNew(ctx context.Context, key string, versions []replica.Version) (Verdict, error) {
+	return m.Judge(ctx, key, versions, &replica.Version{})
+}
+
+func valueVerdict(text string) Verdict { return Verdict{Kind: VerdictValue, Value: []byte(text)} }
+
+// mergeExactly adds up the changes of numbers, and applies those of fields and members. The newer text wins.
+func mergeExactly(key, older, newer, base string) Verdict {
+	_, types, _ := strings.Cut(key, "\x00")
+	isSet := strings.Contains(types, "set")
+	if !isSet && !strings.Contains(types, "hash") {
+		if merged := mergeScalars(older, newer, base); merged != "" {
+			return valueVerdict(merged)
+		}
+		return Verdict{Kind: VerdictDelete}
+	}
+	x, y, was, merged := fieldsIn(older), fieldsIn(newer), fieldsIn(base), map[string]string{}
+	for _, name := range slices.Concat(slices.Collect(maps.Keys(x)), slices.Collect(maps.Keys(y))) {
+		if field := mergeScalars(x[name], y[name], was[name]); field != "" {
+			merged[name] = field
+		}
+	}
+	text, _ := json.Marshal(merged)
+	if isSet {
+		text, _ = json.Marshal(slices.AppendSeq([]string{}, maps.Keys(merged)))
+	}
+	return valueVerdict(string(text))
+}
+
+func mergeScalars(older, newer, base string) string {
+	isText := func(s string) bool {
+		_, err := strconv.Atoi(s)
+		return err != nil && s != ""
+	}
+	switch {
+	case newer == base:
+		return older
+	case older == base, slices.ContainsFunc([]string{older, newer, base}, isText):
+		return newer
+	}
+	return strconv.Itoa(sumOfReplies(older, newer) - sumOfReplies(base))
+}
+
+// fieldsIn reads a hash, a set or nothing.
+func fieldsIn(text string) map[string]string {
+	fields, members := map[string]string{}, []string{}
+	if json.Unmarshal([]byte(text), &members) != nil {
+		_ = json.Unmarshal([]byte(text), &fields)
+	}
+	for _, member := range members {
+		fields[member] = "member"
+	}
+	return fields
+}
+
+func (w *simWorld) activateWhole() {
+	w.asClient(w.nodes[0], func(c *simClient) {
+		_, err := c.n.engine.InstallPlugin(c.newCall(), "merger", []byte("module"), Limits{})
+		require.NoError(w.t, err)
+		_, err = c.n.engine.ActivateAs(c.newCall(), simTable, "merger", kv.MergeWhole)
+		require.NoError(w.t, err)
+	})
+	w.await("all have the handler", w.isConverged)
+}
+
+// tally counts by reading and writing a field, so that the built-in merge would lose increments.
+func (c *simClient) tally() {
+	n := sumOfReplies(c.read("WATCH tally", "HGET tally n")[1])
+	_, applied := c.write(c.result.Watches, fmt.Sprint("HSET tally n ", n+1))
+	c.w.tallied = c.w.tallied.plus(applied)
+}
+
+// A crash can lose the records of edits, after which a key may rightly have no verdict.
+func TestRedisHistoriesWithAHandlerOfWholeValues(t *testing.T) {
+	testsize.SkipUnderRace(t)
+	runRedisHistories(t, 12, simProfile{
+		isWhole:  true,
+		faults:   []func(*simWorld){(*simWorld).join, (*simWorld).split, (*simWorld).split, (*simWorld).pauseLong, (*simWorld).restart},
+		expected: []string{"join", "network split", "long pause", "restart", "lost frame", "siblings", "handler call"},
+	})
+}
+
+func TestSitesCountEveryChangeOnceWithAHandlerOfWholeValues(t *testing.T) {
+	testsize.SkipUnderRace(t)
+	for seed := range testsize.Pick(1, 3) {
+		runSitesWith(t, simProfile{isLossless: true, isWhole: true}, seed, 2, func(w *simWorld) {
+			l := drainLedger{members: map[string]int{}}
+			for round := range testsize.Pick(4, 12) {
+				w.atAllNodes(func(c *simClient) {
+					for range 6 {
+						l.work(c)
+						c.do("INCR slow", slowScript) // the other site's versions arrive before the commit
+					}
+				})
+				if round%4 == 1 {
+					w.cutOff((*simNode).isInEurope)
+				} else if round%4 == 2 {
+					w.heal()
+				}
+			}
+			w.heal()
+			w.asClient(w.nodes[0], l.drain)
+			require.Equal(w.t, l.increments, l.drained, "seed %d", seed)
+			require.Equal(w.t, strconv.Itoa(testsize.Pick(4, 12)*6*len(w.nodes)), w.nodes[1].do("GET slow"))
+			for member, left := range l.members {
+				require.Zero(w.t, left, "seed %d: %s", seed, member)
+			}
+		})
+	}
+}
+
+func TestSitesStartAnExpiredCounterFromZero(t *testing.T) {
+	testsize.SkipUnderRace(t)
+	runSitesWith(t, simProfile{isLossless: true, isWhole: true}, 1, 1, func(w *simWorld) {
+		w.nodes[0].do("SET n 100 PX 400")
+		w.run(450 * time.Millisecond)
+		w.atAllNodes(func(c *simClient) { c.do("INCR n", slowScript, slowScript, slowScript) })
+		w.heal()
+		require.Equal(w.t, "2", w.nodes[0].do("GET n"))
+	})
+}
+
+// atAllNodes runs a client at each node, all at once.
+func (w *simWorld) atAllNodes(do func(*simClient)) {
+	for _, n := range w.nodes {
+		w.numWorking++
+		n.spawn(func(task *simTask) {
+			do(&simClient{simTask: task})
+			w.numWorking--
+		})
+	}
+	w.await("the clients are done", func() bool { return w.numWorking == 0 })
+}
