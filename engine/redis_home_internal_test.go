@@ -29,6 +29,7 @@ func runRedisScenario(t *testing.T, scenario func(w *simWorld, home, other *simN
 }
 
 func (c *simClient) submit(commands ...string) error {
+	c.await(func() bool { return !c.n.isInScript || c.n.grant() == nil }) // a coroutine cannot wait for the mutex
 	return RedisTables(c.n.engine).Run(c.newCall(), simTable, &redis.Batch{Commands: encodeCommands(commands...), Writes: true}, &c.result)
 }
 

@@ -218,14 +218,14 @@ func TestVerdictThatFitsNoTypeLeavesTheKeyToAPerson(t *testing.T) {
 	})
 }
 
-func TestVerdictLivesAsLongAsItsSidesAndRevivesNothingExpired(t *testing.T) {
+func TestVerdictLivesAsLongAsItsSidesAndLeavesOutAnExpiredSibling(t *testing.T) {
 	runWholeScenario(t, func(w *simWorld, home, other *simNode) {
-		home.do("HSET session n 1", "INCRBY window 50", "PEXPIRE window 5000")
+		home.do("HSET session n 1", "INCRBY window 50", "PEXPIRE window 8000")
 		w.cutOff(func(n *simNode) bool { return n == other })
+		w.cutOff(func(n *simNode) bool { return n == home })
 		home.do("HINCRBY session n 5", "EXPIRE session 20", "INCR window")
 		other.do("DEL session")
 		w.run(2500 * time.Millisecond)
-		w.cutOff(func(n *simNode) bool { return n == home })
 		other.do("INCR window")
 		w.nodes[1].do("INCR window")
 		w.heal()
