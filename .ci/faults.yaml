@@ -58,7 +58,7 @@
 
 - step: edits
   about: The Python client reports an edit as acknowledged without sending it.
-  file: clients/python/src/kvnode/_table.py
+  file: clients/python/src/kvnode/_blocking/_table.py
   old: self._transport.send_edit(request, entry.value)
   new: del request
 

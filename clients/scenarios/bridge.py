@@ -97,6 +97,10 @@ class Remote:
             options["wait"] = 1000 * (wait.total_seconds() if isinstance(wait, timedelta) else wait)
         return self._bridge.exchange(object=self._number, args=[*args, renamed(options)] if options else args)
 
+    def gather(self, calls):
+        """Start all calls at once, and return the name of each one's error, or None."""
+        return self._bridge.exchange(object=self._number, calls=[[*args, renamed(options)] for args, options in calls])
+
     def __iter__(self):
         iterator = self._bridge.exchange(object=self._number)
         while not (step := iterator.next()).done:

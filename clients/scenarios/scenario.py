@@ -1,4 +1,7 @@
-"""The base of the scenarios. They use the JavaScript client if BRIDGE is set, and otherwise the Python one."""
+"""The base of the scenarios.
+
+They use the JavaScript client if BRIDGE is set, the asyncio client if ASYNCIO is, and otherwise the blocking one.
+"""
 
 import os
 import ssl
@@ -7,6 +10,7 @@ import uuid
 from contextlib import contextmanager
 
 import kvnode
+from adapter import Adapter
 from bridge import Bridge
 
 STRONG = {"consistency": "strong"}
@@ -21,7 +25,8 @@ class Scenario(unittest.TestCase):
         if "BRIDGE" in os.environ:
             return cls.enterClassContext(Bridge(ca)).connect
         context = ca and ssl.create_default_context(cafile=ca)
-        return lambda *args, **options: cls.enterClassContext(kvnode.Client(*args, ssl_context=context, **options))
+        connect = cls.enterClassContext(Adapter()).connect if "ASYNCIO" in os.environ else kvnode.Client
+        return lambda *args, **options: cls.enterClassContext(connect(*args, ssl_context=context, **options))
 
     def new_table(self, **options):
         return self.client.table("t" + uuid.uuid4().hex).create(**options)

@@ -21,7 +21,8 @@ async function serve() {
   }
 }
 
-function perform(object, { property, args }) {
+function perform(object, { property, args, calls }) {
+  if (calls) return Promise.all(calls.map((call) => object(...call).then(() => null, (error) => error.name)));
   if (args) return object(...args);
   if (!property) return object[Symbol.asyncIterator]();
   return typeof object[property] === "function" ? object[property].bind(object) : object[property];

@@ -8,8 +8,9 @@ import time
 import tracemalloc
 import unittest
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime
 
-from kvnode import Client, NotFoundError, UnavailableError
+from kvnode import Client, LockLostError, NotFoundError, UnavailableError
 
 MIB = 1 << 20
 
@@ -95,6 +96,20 @@ class ClientTest(unittest.TestCase):
     def test_input_that_cannot_be_sent_is_refused(self):
         self.assertRaises(ValueError, self.client.request, "PUT", "/v1/tables/python/keys/a b")
         self.assertRaises(ValueError, self.table.count, index="n", equal=float("nan"))
+        self.assertRaisesRegex(ValueError, "time zone", self.table.put, "k", "v", expires=datetime.now())
+
+    def test_none_leaves_an_option_out(self):
+        self.table.put("optional", "v", context=None, if_exists=None)
+        self.assertEqual(self.table.count(prefix="optional", key=None, value=None, index=None), 1)
+
+    def test_lost_lock_sets_its_event_and_fails_its_block_unless_that_has_failed(self):
+        locks = self.client.table("python-locks").create(consistency="strong")
+        with self.assertRaises(LockLostError), locks.lock("k", ttl=5) as lock:
+            locks.delete("k")
+            self.assertTrue(lock.lost.wait(60))
+        with self.assertRaises(KeyError), locks.lock("k"):
+            locks.delete("k")
+            raise KeyError
 
     def test_refused_upload_says_why(self):
         with self.assertRaises(NotFoundError):

@@ -1,21 +1,28 @@
-"""A client of kvnode's HTTP API. Start with Client."""
+"""A client of kvnode's HTTP API. Start with Client, or with kvnode.asyncio.Client."""
 
-from ._client import Client
-from ._encoding import Data
+from ._blocking._client import Client
+from ._blocking._lock import Lock
+from ._blocking._lock_key import LockWatch
+from ._blocking._reply import Reply
+from ._blocking._table import Table
+from ._blocking._watch import Watch
+from ._conflicts import Conflict, OpenConflict, Settlement
+from ._encoding import Data, Value
 from ._errors import (
-    AccessError, CommittedError, ConflictError, FunctionError, KvnodeError, NotFoundError, OutcomeUnknownError,
-    PartialWriteError, StaleContextError, UnavailableError,
+    AccessError, CommittedError, ConflictError, FunctionError, KvnodeError, LockHeldError, LockLostError,
+    NotFoundError, OutcomeUnknownError, PartialWriteError, StaleContextError, UnavailableError,
 )
-from ._options import Condition, Query, ReadOptions, Step, Txn, WriteOptions
-from ._reply import Reply
-from ._results import Change, Content, Entry, Page, Sibling, TxnResult, Written
+from ._lock_record import LockHolder
+from ._management import Handler, Index, Job, PluginInfo
+from ._options import Condition, Query, ReadOptions, Step, TableOptions, Txn, WriteOptions
+from ._results import Change, Content, Entry, Page, Sibling, State, TxnResult, Written
 from ._sites import Site, SiteRisk
-from ._table import Table
-from ._watch import Watch
 
 __all__ = [
-    "AccessError", "Change", "Client", "CommittedError", "Condition", "ConflictError", "Content", "Data", "Entry",
-    "FunctionError", "KvnodeError", "NotFoundError", "OutcomeUnknownError", "Page", "PartialWriteError", "Query",
-    "ReadOptions", "Reply", "Sibling", "Site", "SiteRisk", "StaleContextError", "Step", "Table", "Txn", "TxnResult",
-    "UnavailableError", "Watch", "WriteOptions", "Written",
+    "AccessError", "Change", "Client", "CommittedError", "Condition", "Conflict", "ConflictError", "Content", "Data",
+    "Entry", "FunctionError", "Handler", "Index", "Job", "KvnodeError", "Lock", "LockHeldError", "LockHolder",
+    "LockLostError", "LockWatch", "NotFoundError", "OpenConflict", "OutcomeUnknownError", "Page", "PartialWriteError",
+    "PluginInfo", "Query", "ReadOptions", "Reply", "Settlement", "Sibling", "Site", "SiteRisk", "StaleContextError",
+    "State", "Step", "Table", "TableOptions", "Txn", "TxnResult", "UnavailableError", "Value", "Watch", "WriteOptions",
+    "Written",
 ]

@@ -1,12 +1,22 @@
-"""Lossless encodings of bytes in URLs and JSON."""
+"""Lossless encodings of keys and values in URLs, headers and JSON."""
 
 import base64
-from collections.abc import Mapping
+import json
+import re
+from collections.abc import Iterable, Mapping
 from typing import Any, TypeAlias
 from urllib.parse import urlencode
+from uuid import UUID
 
 Data: TypeAlias = str | bytes
 """A key or value. A string stands for its UTF-8 bytes."""
+
+Value: TypeAlias = Data | float | Mapping[str, object] | list[Any] | tuple[Any, ...]
+"""A value to write. A string or bytes is stored as it is, and anything else as JSON."""
+
+IdempotencyKey: TypeAlias = Data | int | UUID
+
+_HEADER_TEXT = r"[\t -~\x80-\xff]*"
 
 
 def to_bytes(data: Data) -> bytes:
@@ -17,8 +27,50 @@ def to_bytes(data: Data) -> bytes:
     raise TypeError(f"expected str or bytes, got {type(data).__name__}")
 
 
+def value_bytes(value: Value) -> bytes:
+    if isinstance(value, (str, bytes, bytearray, memoryview)):
+        return to_bytes(value)
+    if value is None:
+        raise TypeError('a value cannot be None: delete the key, or write the text "null"')
+    try:
+        text = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_as_dict)
+    except ValueError as error:
+        raise TypeError(f"the value cannot be written as JSON: {error}") from error
+    return text.encode(errors="backslashreplace")  # which is also JSON's escape for a lone surrogate
+
+
+def _as_dict(value: object) -> dict[Any, Any]:
+    if not isinstance(value, Mapping):
+        raise TypeError(f"JSON has no {type(value).__name__}: convert it to a text, a number, a list or a dict")
+    return dict(value)
+
+
+def idempotency_header(key: IdempotencyKey) -> str:
+    """Return a key as the Latin-1 text of its header, by the same rules as the JavaScript client.
+
+    A text in Latin-1 is sent in that encoding, and any other in UTF-8, as Go sends it. What no header can carry
+    is sent in base64.
+    """
+    if isinstance(key, (int, float, UUID)):
+        return str(key)
+    if isinstance(key, str) and re.fullmatch(_HEADER_TEXT, key):
+        return key
+    text = to_bytes(key).decode("latin-1")
+    return text if re.fullmatch(_HEADER_TEXT, text) else "base64:" + to_base64(key)
+
+
 def to_base64(data: Data) -> str:
     return base64.b64encode(to_bytes(data)).decode()
+
+
+def key_list(keys: Iterable[Data]) -> list[bytes]:
+    if isinstance(keys, str):
+        raise TypeError("expected a list of keys, got one string")
+    return [to_bytes(key) for key in keys]
+
+
+def encode_keys(keys: Iterable[Data]) -> list[dict[str, str]]:
+    return [{"key_base64": to_base64(key)} for key in key_list(keys)]
 
 
 def bytes_field(fields: Mapping[str, Any], name: str) -> bytes | None:

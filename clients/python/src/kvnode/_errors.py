@@ -38,6 +38,14 @@ class StaleContextError(ConflictError):
     """A three-way table no longer knows the value that was read with this context. Nothing was written."""
 
 
+class LockHeldError(ConflictError):
+    """Another holds the lock, and has not released it within the time to wait."""
+
+
+class LockLostError(KvnodeError):
+    """Another may hold the lock, now or soon."""
+
+
 class FunctionError(KvnodeError):
     """A function refused the call or trapped; see details["reason"]."""
 
@@ -67,7 +75,7 @@ class UnavailableError(KvnodeError):
 
 _CLASSES: dict[type[KvnodeError], set[str]] = {
     AccessError: {"unauthenticated", "forbidden", "cross_origin", "too_many_requests"},
-    ConflictError: {"conflict", "duplicate", "table_exists", "index_exists"},
+    ConflictError: {"conflict", "duplicate", "table_exists", "index_exists", "not_open"},
     StaleContextError: {"stale_context"},
     FunctionError: {"refused", "trapped"},
     UnavailableError: {

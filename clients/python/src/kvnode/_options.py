@@ -1,16 +1,54 @@
 """The types of keyword arguments and of transactions."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from datetime import datetime, timedelta
 from typing import Literal, Required, TypeAlias, TypedDict
 
-from ._encoding import Data
+from ._encoding import Data, IdempotencyKey, Value
+from ._times import TTL
 
 Ack: TypeAlias = Literal["local", "one", "quorum", "all", "remote"]
-MergeMode: TypeAlias = Literal["three-way", "siblings"]
+MergeMode: TypeAlias = Literal["three-way", "siblings", "whole"]
 Scope: TypeAlias = Literal["cluster", "site"]
 Scalar: TypeAlias = str | float | bool | None
-TTL: TypeAlias = str | int
-"""A number of seconds, a duration such as "30m", or "none"."""
+HandlerConfig: TypeAlias = str | Mapping[str, object]
+
+
+class ShardPolicy(TypedDict, total=False):
+    """Spreads a strong table over the cluster. A shard that exceeds `keys`, `bytes` or `load` splits."""
+
+    min: int
+    max: int
+    separator: str  # ends the prefix of a key group
+    keys: int
+    bytes: int
+    load: int
+
+
+class TableOptions(TypedDict, total=False):
+    """The options of a table, as in the HTTP API."""
+
+    storage: Literal["memory", "disk", "disc"]  # a table in memory loses its keys when all nodes stop
+    consistency: Literal["eventual", "strong"]
+    type: Literal["set", "ordered_set", "bag", "redis"]
+    handler: str  # the plugin that resolves conflicts
+    handler_config: HandlerConfig | None
+    merge: MergeMode | None
+    unresolved: Literal["keep", "lww", "restart"]
+    deletes: Literal["hidden", "visible"]  # whether a delete is kept as a sibling of a concurrent put
+    ack: Ack
+    scope: Scope | None
+    order: Literal["any", "home"]
+    ttl: TTL  # of keys that are written without one
+    evict: Literal["none", "lru"]
+    sync: str | timedelta  # "always", "never", or how often to flush to disk
+    copies: int  # makes it a content table
+    shards: ShardPolicy
+    owned: str | timedelta  # makes it an owned table, whose keys outlast their node this long, or "forever"
+    local: bool
+    watch_previous: bool
+    accept_old_writes: bool
+    refuse_old_writes: bool
 
 
 class ReadOptions(TypedDict, total=False):
@@ -27,17 +65,17 @@ class WriteOptions(TypedDict, total=False):
     if_unchanged: str  # fail if the key has changed since the read with this context
     if_exists: bool  # fail unless the key exists (True) or is absent (False)
     ttl: TTL | None
-    expires: str | None  # the expiry time in RFC 3339, instead of ttl
+    expires: str | datetime | None  # the expiry time, instead of ttl; a text is in RFC 3339
     content_type: str | None  # the media type to store with a value of a content table
     ack: Ack | None
-    idempotency_key: str  # a strong or three-way table applies writes with the same one once
+    idempotency_key: IdempotencyKey  # a strong or three-way table applies writes with the same one once
 
 
 class Pattern(ReadOptions, total=False):
     """Selects the keys of a watch."""
 
     key: Data  # a glob
-    value: Data  # a glob or a partial JSON value
+    value: Value  # a glob or a partial JSON value
     json_key: str  # a partial JSON value
 
 
@@ -62,7 +100,7 @@ class Condition(TypedDict, total=False):
 
     table: Required[str]
     key: Required[Data]
-    value: Data
+    value: Value
     version: int | str
     exists: bool
     min: int
@@ -75,7 +113,7 @@ class Step(TypedDict, total=False):
     op: Required[Literal["get", "put", "del", "incr", "remove", "scan"]]
     table: Required[str]
     key: Data
-    value: Data
+    value: Value
     by: int
     ttl: TTL
     query: Query

@@ -4,12 +4,20 @@ An unknown option is sent too, so that the node refuses a misspelled condition i
 """
 
 import json
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
+from urllib.parse import quote
+
+from ._encoding import idempotency_header, value_bytes, without_none
+from ._times import format_duration, format_time
 
 VALUE_ONCE = {"Prefer": "value-once"}
 """Asks the node not to repeat a value in its only sibling. Entry restores it."""
+
+_WRITE_ENCODINGS: dict[str, Callable[[Any], str]] = {
+    "ttl": format_duration, "expires": format_time, "idempotency_key": idempotency_header,
+}
 
 
 @dataclass
@@ -20,22 +28,44 @@ class Request:
     path: str
     query: dict[str, Any] = field(default_factory=dict)
     headers: dict[str, str | None] = field(default_factory=dict)
-    body: bytes | Iterable[bytes] | None = None
+    body: bytes | None = None
     read_only: bool = False
-    is_idempotent: Callable[[], bool] = lambda: False  # asked when the outcome of a write is unknown
+    is_idempotent: bool = False
     is_canceled: Callable[[], bool] = lambda: False  # asked before each retry
     stream: bool = False  # return before the response's body has arrived
     timeout: float | None = None  # overrides the client's
-
-    @property
-    def is_upload(self) -> bool:
-        """Whether the body can be read only once."""
-        return not (self.body is None or isinstance(self.body, bytes))
+    is_urgent: bool = False  # send it once, at once, and rely on its timeout instead of health checks
+    waits_for_job: bool = False  # it may take long, so it does not count as in flight
 
     def with_json(self, body: object) -> "Request":
         self.body = json.dumps(body, allow_nan=False).encode()
         self.headers["Content-Type"] = "application/json"
         return self
+
+
+def path_segment(name: str, what: str) -> str:
+    if name in ("", ".", ".."):
+        raise ValueError(f"{name!r} is not {what}")
+    return quote(name, safe="")
+
+
+def table_path(name: str) -> str:
+    return "/v1/tables/" + path_segment(name, "a table name")
+
+
+def encode_table_options(options: Mapping[str, Any]) -> dict[str, Any]:
+    fields = without_none(options)
+    fields |= {name: format_duration(fields[name]) for name in ("ttl", "sync", "owned") if name in fields}
+    if "handler_config" in fields:
+        fields["handler_config"] = value_bytes(fields["handler_config"]).decode()
+    return fields
+
+
+def check_query(query: Mapping[str, Any]) -> None:
+    """Refuse what a node would take for a request for everything."""
+    check_limit(query.get("limit"))
+    if query.get("equal", "") is None and not query.get("index"):
+        raise TypeError("equal=None would match every key: give the index in which to find JSON's null")
 
 
 def check_limit(limit: int | None) -> None:
@@ -45,8 +75,10 @@ def check_limit(limit: int | None) -> None:
 
 
 def read_request(method: str, path: str, options: Mapping[str, Any], **params: Any) -> Request:
-    check_limit(options.get("limit"))
+    check_query(options)
     query = {name.removesuffix("_"): value for name, value in options.items()} | params
+    if query.get("value") is not None:
+        query["value"] = value_bytes(query["value"])
     if query.get("index"):
         query |= {name: json.dumps(query[name], allow_nan=False) for name in ("equal", "from", "to") if name in query}
     return Request(method, path, query, {"Kvnode-Base": "true", **VALUE_ONCE}, read_only=True)
@@ -54,7 +86,10 @@ def read_request(method: str, path: str, options: Mapping[str, Any], **params: A
 
 def write_request(method: str, path: str, options: Mapping[str, Any], **params: Any) -> Request:
     query = {**options, **params}
+    query |= {name: encode(query[name]) for name, encode in _WRITE_ENCODINGS.items() if query.get(name) is not None}
     headers = {"Kvnode-Context": query.pop("context", None), "Idempotency-Key": query.pop("idempotency_key", None)}
+    if query.get("if_unchanged", "") is None:
+        raise TypeError("if_unchanged is None: give the context of a read, or if_exists=False to create the key")
     if "if_unchanged" in query and query.get("if_exists") is not None:
         raise TypeError("give if_unchanged or if_exists, not both")
     if "if_unchanged" in query:

@@ -2,10 +2,16 @@
 
 import json
 from dataclasses import dataclass
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, TypeAlias, cast
 
 from ._encoding import Data, bytes_field
 from ._errors import ConflictError, KvnodeError
+
+State: TypeAlias = Literal[
+    "single", "resolved", "kept", "failed", "quarantined", "disabled", "unavailable",
+    "pending", "by_hand", "settled", "overwritten",  # only in the journal of conflicts
+]
+"""How the value of a key was determined."""
 
 
 @dataclass(frozen=True)
@@ -75,7 +81,7 @@ class Entry(StoredValue):
         self.key: Data = raw.get("key") or bytes_field(raw, "key") or ""
         self.values = [bytes_field(item, "value") or b"" for item in raw.get("values", [])]
         self.context: str = raw.get("context") or ""
-        self.state: str | None = raw.get("state")
+        self.state: State | None = raw.get("state")
         self.reason: str | None = raw.get("reason")
         self.conflict: str | None = raw.get("conflict")
         self.overlaps: list[str] = raw.get("overlaps", [])
@@ -128,6 +134,21 @@ class Change:
     previous: Entry | None = None
 
 
+if TYPE_CHECKING:
+    class _EntryChange(Change):
+        type: Literal["put", "delete"]
+        entry: Entry
+
+    class _Mark(Change):
+        type: Literal["reset", "synced", "progress"]
+        entry: None
+
+    AnyChange: TypeAlias = _EntryChange | _Mark
+    """A Change whose `type` tells a type checker whether it has an entry."""
+else:
+    AnyChange = Change
+
+
 def require_value(stored: StoredValue) -> None:
     """Keep a value that was left out from being mistaken for an absent one."""
     if not stored.exists or stored.value is not None:
@@ -158,9 +179,9 @@ def decode_written(raw: dict[str, Any]) -> Written:
     return Written(raw["entries"][0]["context"] if raw["entries"] else "", raw["acked"], raw.get("pending", False))
 
 
-def decode_change(raw: dict[str, Any], token: str) -> Change:
+def decode_change(raw: dict[str, Any], token: str) -> AnyChange:
     if "entry" not in raw:
-        return Change(raw["type"], token)
+        return cast(AnyChange, Change(raw["type"], token))
     entry = Entry(raw["entry"] | {"absent": raw["type"] == "delete"})
     previous = Entry(raw["previous"] | {"key": entry.key}) if "previous" in raw else None
-    return Change(raw["type"], token, entry, previous)
+    return cast(AnyChange, Change(raw["type"], token, entry, previous))

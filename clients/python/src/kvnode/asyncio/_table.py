@@ -1,0 +1,420 @@
+"""The operations on one table."""
+
+import sys
+import time
+import uuid
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Mapping
+from datetime import datetime, timedelta
+from typing import Any, TypeVar, Unpack, cast
+
+from .._conflicts import OpenConflict, Settlement, decode_open_conflict
+from .._encoding import (
+    Data, IdempotencyKey, Value, bytes_field, encode_keys, idempotency_header, key_list, to_base64, to_bytes,
+    value_bytes,
+)
+from .._errors import ConflictError, KvnodeError, NotFoundError, UnavailableError
+from .._lock_record import LockHolder
+from .._management import Handler, Index, Job
+from .._options import Ack, HandlerConfig, MergeMode, Pattern, Query, ReadOptions, TableOptions, WriteOptions
+from .._request import Request, check_limit, encode_table_options, path_segment, read_request, table_path, write_request
+from .._results import Entry, Page, Written, decode_page, decode_written, is_unresolved, require_value, unresolved_error
+from .._times import TTL, time_until, to_seconds
+from ._batches import MAX_BATCH, MAX_WRITE_BYTES, partial_write, send_in_parts
+from ._lock import Lock, acquire
+from ._lock_key import LockKey, LockWatch, retry
+from ._runtime import MaybeAwaitable, Opening, Source, opening, result_of, sleep
+from ._streams import download, upload
+from ._transport import Transport, backoff
+from ._watch import Watch, subscribe
+
+_Value = TypeVar("_Value", bound=Value | None)
+
+_READ_AGAIN_CODES = ("conflict", "stale_context")
+_HANDLER_WAIT_SECONDS = 5  # how long modify waits for a handler that cannot run yet
+
+
+class Table:
+    """Reads and writes one table of any kind. Get one from Client.table."""
+
+    def __init__(self, transport: Transport, name: str) -> None:
+        self.name = name
+        self._transport = transport
+        self._path = table_path(name)
+
+    async def create(self, **options: Unpack[TableOptions]) -> "Table":
+        """Create the table, unless an equal one exists, and return it.
+
+        Without storage="disk" it may be in memory, and then loses its keys when all nodes stop.
+        """
+        await self._send(Request("PUT", self._path).with_json(encode_table_options(options)))
+        return self
+
+    async def alter(self, **options: Unpack[TableOptions]) -> dict[str, Any]:
+        """Change these options and keep the others. Return what `info` would."""
+        return await self._send(Request("PATCH", self._path).with_json(encode_table_options(options)))
+
+    async def info(self) -> dict[str, Any]:
+        """Return the table's options and sizes, as in the HTTP API."""
+        return await self._send(Request("GET", self._path, read_only=True))
+
+    async def drop(self) -> None:
+        """Delete the table with all its keys."""
+        await self._transport.send(Request("DELETE", self._path))
+
+    async def get(self, key: Data, **options: Unpack[ReadOptions]) -> Entry:
+        """Read a key with its siblings. An absent key has an entry too, whose `exists` is false."""
+        request = read_request("GET", self._path + "/keys", options, key=to_bytes(key), siblings=True)
+        try:
+            return Entry(await self._send(request))
+        except NotFoundError as error:
+            if error.code != "not_found":
+                raise
+            context, pending = error.headers["Kvnode-Context"], "Kvnode-Pending" in error.headers
+            return Entry({"key": key, "absent": True, "context": context, "pending": pending})
+
+    async def get_many(self, keys: Iterable[Data], **options: Unpack[ReadOptions]) -> list[Entry]:
+        """Return one entry for each key, in order. A long list is read in parts, which are not one snapshot."""
+        items = key_list(keys)
+        entries: list[Entry] = []
+
+        async def read(start: int, end: int) -> None:
+            request = read_request("POST", self._path + "/entries/get", options, siblings=True)
+            request.with_json({"keys": encode_keys(items[start:end])})
+            entries.extend(decode_page(await self._send(request)).entries)
+
+        await send_in_parts([len(key) for key in items], read, try_whole=len(items) <= MAX_BATCH)
+        return entries
+
+    def get_stream(
+        self, key: Data, *, sibling: str | None = None, **options: Unpack[ReadOptions],
+    ) -> AsyncGenerator[bytes, None]:
+        """Yield a value of any size in chunks, and resume after an interruption.
+
+        Raise NotFoundError for an absent key, and ConflictError if the value was replaced before it could be resumed.
+        In a content table, `sibling` is the dot of the version to read.
+        """
+        request = read_request("GET", self._path + "/keys", options, key=to_bytes(key), sibling=sibling)
+        return download(self._transport, request)
+
+    async def put(self, key: Data, value: Value, **options: Unpack[WriteOptions]) -> Written:
+        """Write a key, or add a value to a key of a bag. A value other than a string or bytes is stored as JSON."""
+        return decode_written(await self._send(self._put_request(key, value, options)))
+
+    async def put_many(
+        self, pairs: Iterable[tuple[Data, Value]] | Mapping[str, Value], *,
+        atomic: bool | None = None, **options: Unpack[WriteOptions],
+    ) -> None:
+        """Write pairs of key and value as one batch or, if they are too many for that, in parts.
+
+        A list is split if no request can hold it or, without an idempotency key, if the node refuses it as too large.
+        If a later part fails, raise PartialWriteError. With `atomic`, a list is never split, and may fail as too
+        large. That is the default in a strong table without shards, where a batch is a transaction.
+        """
+        items = [_pair_bytes(pair) for pair in (pairs.items() if isinstance(pairs, Mapping) else pairs)]
+        sizes = [len(key) + len(value) for key, value in items]
+        given_key = options.get("idempotency_key")
+        idempotency_key = None if given_key is None else idempotency_header(given_key)
+
+        async def write(start: int, end: int) -> None:
+            own: dict[str, Any] = dict(options)
+            if idempotency_key and end - start < len(items):
+                own["idempotency_key"] = f"{idempotency_key}/{start}"
+            entries = [{"key_base64": to_base64(k), "value_base64": to_base64(v)} for k, v in items[start:end]]
+            try:
+                await self._send(self._write_request("POST", "/entries", own).with_json({"entries": entries}))
+            except KvnodeError as error:
+                if start == 0:
+                    raise
+                raise partial_write(error, start, end) from error
+
+        async def may_split() -> bool:
+            nonlocal atomic
+            if atomic is None:
+                atomic = await self._has_atomic_batches()
+            return not atomic
+
+        try_whole = len(items) <= MAX_BATCH and sum(sizes) <= MAX_WRITE_BYTES
+        await send_in_parts(sizes, write, try_whole=try_whole, may_split=may_split, is_keyed=bool(idempotency_key))
+
+    async def put_stream(self, key: Data, source: Data | Source, **options: Unpack[WriteOptions]) -> Written:
+        """Write a value of any size from a file, from chunks, or as it is given."""
+        if isinstance(source, (str, bytes, bytearray, memoryview)):
+            source = [source]
+        request = self._write_request("PUT", "/keys", options, key=to_bytes(key))
+        reply = await upload(self._transport, request, source, self._is_strong)
+        return decode_written(await reply.json())
+
+    async def delete(self, key: Data, **options: Unpack[WriteOptions]) -> Written:
+        """Delete a key. An absent key is not an error."""
+        return decode_written(await self._send(self._write_request("DELETE", "/keys", options, key=to_bytes(key))))
+
+    async def remove(self, key: Data, value: Value, **options: Unpack[WriteOptions]) -> bool:
+        """Remove one value from a key of a bag or other strong table, and report whether it was there."""
+        request = self._write_request("POST", "/remove", options, key=to_bytes(key))
+        request.body = value_bytes(value)
+        return bool((await self._send(request)).get("removed"))
+
+    async def incr(self, key: Data, by: int = 1, **options: Unpack[WriteOptions]) -> int:
+        """Add to the integer at a key, and return the sum."""
+        result = await self._send(self._write_request("POST", "/incr", options, key=to_bytes(key), by=str(by)))
+        return int(result["number"])
+
+    async def expire(
+        self, key: Data, ttl: TTL | datetime, *, ack: Ack | None = None, idempotency_key: IdempotencyKey | None = None,
+    ) -> Written:
+        """Set a key's time to live, or its expiry time by this machine's clock."""
+        left = time_until(ttl) if isinstance(ttl, datetime) else ttl
+        options = {"ttl": left, "ack": ack, "idempotency_key": idempotency_key}
+        return decode_written(await self._send(self._write_request("POST", "/expire", options, key=to_bytes(key))))
+
+    async def persist(self, key: Data, **options: Unpack[WriteOptions]) -> Written:
+        """Remove a key's time to live."""
+        return decode_written(await self._send(self._write_request("POST", "/persist", options, key=to_bytes(key))))
+
+    async def modify(
+        self, key: Data, change: Callable[[Entry], MaybeAwaitable[_Value]], *,
+        attempts: int = 50, ttl: TTL | None = None, ack: Ack | None = None,
+    ) -> _Value:
+        """Read a key, write the result of `change` as an edit of what was read, and return that result.
+
+        The table's handler merges concurrent edits, so this works on both sides of a network split. None deletes
+        the key. If the write is refused, `change` runs again on a new read, up to `attempts` times in all. The key
+        keeps its expiry time unless `ttl` is given.
+
+        Raise ConflictError for a key that the handler has not resolved. After OutcomeUnknownError the edit may
+        have been applied, so calling this again could apply it twice.
+        """
+        attempt = 1
+        while True:
+            entry = await self._get_to_change(key, _HANDLER_WAIT_SECONDS)
+            if is_unresolved(entry):
+                raise unresolved_error(entry)
+            value = await result_of(change(entry))
+            request = self._replacement(entry, value, ttl, WriteOptions(context=entry.context, ack=ack))
+            try:
+                await self._transport.send_edit(request, entry.value)
+                return value
+            except ConflictError as error:
+                if error.code not in _READ_AGAIN_CODES or attempt >= attempts:
+                    raise
+            await sleep(backoff(attempt))
+            attempt += 1
+
+    async def update(
+        self, key: Data, change: Callable[[Entry], MaybeAwaitable[_Value]], *,
+        attempts: int = 50, ttl: TTL | None = None, ack: Ack | None = None, allow_unresolved: bool = False,
+    ) -> _Value:
+        """Replace a key and all its siblings with the result of `change`, and return that result.
+
+        None deletes the key. If the key changes meanwhile, `change` runs again, up to `attempts` times in all.
+        The key keeps its expiry time unless `ttl` is given.
+
+        In a three-way or json-merge table, raise ConflictError for a key that the handler has not resolved,
+        because its value is only one of the siblings. Set `allow_unresolved` if `change` merges them.
+        """
+        attempt = 1
+        while True:
+            entry = await self._get_to_change(key, 0)
+            if is_unresolved(entry) and not allow_unresolved and await self._merges_edits():
+                raise unresolved_error(entry)
+            value = await result_of(change(entry))
+            try:
+                options = WriteOptions(if_unchanged=entry.context, ack=ack)
+                await self._send(self._replacement(entry, value, ttl, options))
+                return value
+            except ConflictError as error:
+                if error.code not in _READ_AGAIN_CODES or attempt >= attempts:
+                    raise
+            await sleep(backoff(attempt))
+            attempt += 1
+
+    async def page(self, **query: Unpack[Query]) -> Page:
+        """Read one page in key order, of 100 entries by default."""
+        if query.get("limit") is None:
+            query["limit"] = 100
+        return decode_page(await self._send(read_request("GET", self._path + "/scan", query)))
+
+    async def scan(self, *, page_size: int = 1000, **query: Unpack[Query]) -> AsyncIterator[Entry]:
+        """Yield entries in key order, holding one page at a time. The pages are not one snapshot."""
+        limit = query.get("limit")
+        left = sys.maxsize if limit is None else limit
+        while left != 0:
+            query["limit"] = min(page_size, left)
+            page = await self.page(**query)
+            for entry in page.entries:
+                yield entry
+            left -= len(page.entries)
+            if not page.next:
+                return
+            query["after"] = page.next
+
+    async def count(self, **query: Unpack[Query]) -> int:
+        """Count the entries that a scan would yield."""
+        if query.get("limit") == 0:
+            return 0
+        result = await self._send(read_request("GET", self._path + "/count", query))
+        return int(result["count"])
+
+    def watch(
+        self, *, since: str = "now", on_retry: Callable[[KvnodeError], object] | None = None,
+        **pattern: Unpack[Pattern],
+    ) -> Opening[Watch]:
+        """Subscribe to changes. Every write that starts after this returns is seen.
+
+        `since` is a resume token, "now", or "start" to get all entries first.
+        """
+        request = read_request("GET", self._path + "/watch", pattern)
+        return opening(subscribe(self._transport, request, since or "now", on_retry))
+
+    async def call(
+        self, plugin: str, keys: Iterable[Data], arg: Value = b"", *,
+        if_exists: bool = False, ack: Ack | None = None, idempotency_key: IdempotencyKey | None = None,
+    ) -> bytes:
+        """Run a plugin's command, and return its reply."""
+        body = {"plugin": plugin, "keys": encode_keys(keys), "arg_base64": to_base64(value_bytes(arg))}
+        request = self._write_request("POST", "/call", {"ack": ack, "idempotency_key": idempotency_key})
+        return bytes_field(await self._send(request.with_json(body | {"if_exists": if_exists})), "reply") or b""
+
+    async def query(self, plugin: str, keys: Iterable[Data], arg: Value = b"", **options: Unpack[ReadOptions]) -> bytes:
+        """Run a plugin's query, and return its reply."""
+        body = {"plugin": plugin, "keys": encode_keys(keys), "arg_base64": to_base64(value_bytes(arg))}
+        request = Request("POST", self._path + "/query", dict(options), read_only=True)
+        return bytes_field(await self._send(request.with_json(body)), "reply") or b""
+
+    def lock(
+        self, key: Data, *, ttl: str | float | timedelta = 15, wait: str | float | timedelta = 0, name: str = "",
+    ) -> Opening[Lock]:
+        """Acquire the lock at a key of a strong table, and renew it until it is released or lost.
+
+        `ttl` is how long it outlasts a holder that has crashed: at least 5 seconds. Raise LockHeldError if another
+        still holds it after `wait`, which may be math.inf. Locks are not reentrant, and waiters are not served in
+        order. To elect a leader, let all candidates wait for one lock, with their address as `name`.
+        """
+        return opening(acquire(LockKey(self._transport, self.name, key), to_seconds(ttl), to_seconds(wait), name))
+
+    async def lock_holder(self, key: Data) -> LockHolder | None:
+        """Return who holds a lock, if anyone does."""
+        record = await retry(LockKey(self._transport, self.name, key).read)
+        return record.holder
+
+    def watch_lock(self, key: Data) -> LockWatch:
+        """Iterate over the current holder of a lock and then each change, with None while nobody holds it."""
+        return LockWatch(LockKey(self._transport, self.name, key))
+
+    async def scan_conflicts(self, *, page_size: int = 1000) -> AsyncIterator[OpenConflict]:
+        """Yield all keys that have several siblings, including those that are not in the node's journal."""
+        check_limit(page_size)
+        query: dict[str, Any] = {"limit": page_size}
+        while True:
+            page = await self._send(Request("GET", self._path + "/conflicts", query, read_only=True))
+            for item in page["conflicts"]:
+                yield decode_open_conflict(item)
+            if not page.get("next"):
+                return
+            query["after"] = page["next"]
+
+    async def settle(self, keys: Iterable[Data]) -> Settlement:
+        """End the conflicts of these keys by writing back the values that readers see. Unresolved keys are left."""
+        return await self._settle({"keys": encode_keys(keys)})
+
+    async def settle_all(self) -> Settlement:
+        """Settle every key that has a conflict."""
+        return await self._settle({"all": True})
+
+    async def set_handler(
+        self, plugin: str, *, merge: MergeMode | None = None, handler_config: HandlerConfig | None = None,
+    ) -> Handler:
+        """Let an installed or built-in plugin resolve the table's conflicts."""
+        body = encode_table_options({"plugin": plugin, "merge": merge, "handler_config": handler_config})
+        return cast(Handler, await self._send(Request("PUT", self._path + "/handler").with_json(body)))
+
+    async def indexes(self) -> list[Index]:
+        """Describe the table's indexes, oldest first."""
+        result = await self._send(Request("GET", self._path + "/indexes", read_only=True))
+        return list(result["indexes"])
+
+    async def add_index(self, field: str, *, unique: bool = False, each: bool = False, wait: bool = True) -> Job:
+        """Index a field of JSON values, such as "address.city", unless an equal index exists.
+
+        `unique` needs a strong table, and `each` indexes the elements of an array. With `wait`, this returns when
+        the index can be read with scan(index=field, equal=...).
+        """
+        request = Request("PUT", self._index_path(field), {"wait": wait}, waits_for_job=wait)
+        return cast(Job, await self._send(request.with_json({"unique": unique} | ({"each": True} if each else {}))))
+
+    async def drop_index(self, field: str) -> None:
+        """Delete an index, or cancel its build."""
+        await self._transport.send(Request("DELETE", self._index_path(field)))
+
+    async def _settle(self, body: object) -> Settlement:
+        return cast(Settlement, await self._send(Request("POST", self._path + "/settle").with_json(body)))
+
+    async def _get_to_change(self, key: Data, wait: float) -> Entry:
+        """Read a key, and again for `wait` seconds while its handler cannot run."""
+        deadline, attempt = time.monotonic() + wait, 1
+        while (entry := await self.get(key)).state == "unavailable" and time.monotonic() < deadline:
+            await sleep(backoff(attempt))
+            attempt += 1
+        require_value(entry)
+        if entry.state == "unavailable":
+            raise UnavailableError("not_ready", "the table's handler cannot run yet")
+        return entry
+
+    def _replacement(self, entry: Entry, value: Value | None, ttl: TTL | None, options: WriteOptions) -> Request:
+        """Return the put or delete that follows a read, with a new idempotency key."""
+        options["idempotency_key"] = uuid.uuid4().hex
+        if value is None:
+            return self._write_request("DELETE", "/keys", options, key=to_bytes(entry.key))
+        if entry.type in ("hash", "set"):
+            raise KvnodeError("unsupported", f"a {entry.type} would become a string: change it with a Redis client")
+        if ttl is not None or not entry.exists:
+            options["ttl"] = ttl
+        elif entry.raw.get("persistent"):
+            options["ttl"] = "none"
+        else:
+            options["expires"] = entry.expires
+        options["content_type"] = entry.content.type if entry.content else None
+        return self._put_request(entry.key, value, options)
+
+    def _put_request(self, key: Data, value: Value, options: WriteOptions) -> Request:
+        request = self._write_request("PUT", "/keys", options, key=to_bytes(key))
+        request.body = value_bytes(value)
+        return request
+
+    def _write_request(self, method: str, route: str, options: Mapping[str, Any], **params: Any) -> Request:
+        return write_request(method, self._path + route, options, **params)
+
+    def _index_path(self, field: str) -> str:
+        return f"{self._path}/indexes/{path_segment(field, 'a field')}"
+
+    async def _merges_edits(self) -> bool:
+        """Whether programs rely on the table to merge. In other tables, they may merge siblings in `update`."""
+        info = await self.info()
+        handler = info.get("active") or {"plugin": info["options"].get("handler")}
+        return handler["plugin"] == "json-merge" or handler.get("merge") == "three-way"
+
+    async def _has_atomic_batches(self) -> bool:
+        """A user who may not describe the table can write it only by a key prefix, so only if it is eventual."""
+        try:
+            options = (await self.info())["options"]
+        except KvnodeError as error:
+            if error.code != "forbidden":
+                raise
+            return False
+        return options.get("consistency") == "strong" and not options.get("shards")
+
+    async def _is_strong(self) -> bool:
+        try:
+            return bool((await self.info())["options"].get("consistency") == "strong")
+        except KvnodeError:
+            return False
+
+    async def _send(self, request: Request) -> dict[str, Any]:
+        reply = await self._transport.send(request, self._is_strong)  # an eventual table needs the rules of send_edit
+        return dict(await reply.json())
+
+
+def _pair_bytes(pair: tuple[Data, Value]) -> tuple[bytes, bytes]:
+    if isinstance(pair, str) or len(pair) != 2:
+        raise TypeError("expected pairs of key and value")
+    return to_bytes(pair[0]), value_bytes(pair[1])

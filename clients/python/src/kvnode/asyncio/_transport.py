@@ -1,0 +1,243 @@
+"""Failover and retries.
+
+A request goes to the address that worked last. A write sent to a frozen node cannot be taken back, so a
+node that has not responded recently must pass a health check first.
+
+A request is repeated at the next address if it certainly changed nothing, or if it is idempotent. Once an
+attempt may have been applied, only a definitive response settles the outcome: "no_quorum" from a second
+node says nothing about what the first one did.
+
+A limited number of attempts are in flight, and the others wait. An attempt chooses its address when its turn
+has come, so the failure of a node affects only those that were in flight.
+
+The write of Table.modify, an edit, has rules of its own; see _EditCall.
+"""
+
+import math
+import random
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable
+from typing import NoReturn, TypeAlias
+
+from .._errors import (
+    AMBIGUOUS_CODES, CommittedError, KvnodeError, StaleContextError, UnavailableError, outcome_unknown,
+)
+from .._request import Request
+from ._connection import Connection
+from ._endpoint import Endpoint
+from ._limit import Limit
+from ._reply import Reply
+from ._runtime import sleep
+
+IsStrong: TypeAlias = Callable[[], Awaitable[bool]]
+"""Asks whether a table is strong, and so applies the attempts of a write with an idempotency key once."""
+
+_DEFINITIVE_CODES = {"conflict", "duplicate", "not_found", "not_number", "refused", "trapped"}
+
+
+class Transport:
+    """Sends each request to one of a client's addresses. It is safe for concurrent use."""
+
+    def __init__(
+        self, endpoints: list[Endpoint], authorization: str | None, retry_timeout: float, timeout: float | None,
+        max_in_flight: int,
+    ) -> None:
+        if not endpoints:
+            raise ValueError("a client needs an address")
+        if timeout is not None and timeout <= 0:
+            raise ValueError("timeout must be positive, or None for no limit")
+        self._endpoints = endpoints  # starts with the one in use; replaced but never modified
+        self._authorization = authorization
+        self._retry_timeout = retry_timeout
+        self._timeout = timeout
+        self._in_flight = Limit(max_in_flight)
+
+    @property
+    def current(self) -> Endpoint:
+        return self._endpoints[0]
+
+    def skip(self, endpoint: Endpoint) -> None:
+        """Move on to the next address, unless another request has done so already."""
+        endpoint.mark_failed()
+        first, *others = self._endpoints
+        if endpoint is first:
+            self._endpoints = [*others, first]
+
+    def close(self) -> None:
+        for endpoint in self._endpoints:
+            endpoint.close()
+
+    async def send(
+        self, request: Request, is_strong: IsStrong | None = None, chunks: AsyncIterator[bytes] | None = None,
+    ) -> Reply:
+        """Send a request. Chunks replace its body, and can be read only once."""
+        return await self._run(_Call(self._prepare(request), self._retry_timeout, is_strong, chunks))
+
+    async def send_edit(self, request: Request, base: bytes | None) -> Reply:
+        """Send a put or delete with a context and an idempotency key. `base` is the value that was read, if any."""
+        return await self._run(_EditCall(self._prepare(request), self._retry_timeout, base))
+
+    def _prepare(self, request: Request) -> Request:
+        request.headers.setdefault("Authorization", self._authorization)
+        request.timeout = request.timeout or self._timeout
+        return request
+
+    async def _run(self, call: "_Call") -> Reply:
+        while True:
+            tried: list[Endpoint] = []
+            while len(tried) < len(self._endpoints):
+                try:
+                    return await self._attempt(call, tried)
+                except KvnodeError as error:
+                    await call.fail_unless_repeatable(error)
+                    last = error
+            await call.back_off(last)
+
+    async def _attempt(self, call: "_Call", tried: list[Endpoint]) -> Reply:
+        """Try the first address that is not in the list, and add it."""
+        since = time.monotonic()
+        if not call.is_limited:
+            return await self._attempt_now(call, tried, since)
+        async with self._in_flight.semaphore:
+            call.extend_deadline(time.monotonic() - since)
+            return await self._attempt_now(call, tried, since)
+
+    async def _attempt_now(self, call: "_Call", tried: list[Endpoint], since: float) -> Reply:
+        if (current := self.current).should_be_skipped:
+            self.skip(current)
+        endpoint = next(endpoint for endpoint in self._endpoints if endpoint not in tried)
+        tried.append(endpoint)
+        try:
+            if call.is_urgent:
+                return await call.attempt(endpoint, since)
+            with endpoint.probing_if_canceled():
+                return await call.attempt(endpoint, since)
+        except KvnodeError as error:
+            if isinstance(error, UnavailableError) or error.code in AMBIGUOUS_CODES:
+                self.skip(endpoint)
+            raise
+
+
+class _Call:
+    """One request, and what is known about its attempts."""
+
+    def __init__(
+        self, request: Request, retry_timeout: float,
+        is_strong: IsStrong | None = None, chunks: AsyncIterator[bytes] | None = None,
+    ) -> None:
+        self.is_urgent = request.is_urgent
+        self.is_limited = not (request.stream or request.is_urgent or request.waits_for_job or chunks)
+        self._request = request
+        self._retry_timeout = retry_timeout
+        self._is_strong = is_strong if request.headers.get("Idempotency-Key") else None
+        self._is_known_idempotent = request.is_idempotent
+        self._chunks = chunks
+        self._deadline = math.inf
+        self._rounds = 0
+        self._is_body_spent = False
+        self._ambiguous: KvnodeError | None = None  # the error of an attempt that may have been applied
+
+    def extend_deadline(self, seconds: float) -> None:
+        self._deadline += seconds
+
+    async def attempt(self, endpoint: Endpoint, since: float) -> Reply:
+        """Send the request once. It has been waiting for its turn since that time."""
+        request = self._request
+        endpoint.raise_if_probe_failed(since)
+        if not request.read_only and not request.is_urgent:
+            await endpoint.probe(since)
+        connection = await endpoint.connect(request)
+        self._is_body_spent = self._chunks is not None
+        try:
+            reply = await self._send(endpoint, connection)
+            if not request.stream:
+                await reply.bytes()
+            return reply
+        except KvnodeError as error:
+            if not request.read_only and error.code in AMBIGUOUS_CODES:
+                self._ambiguous = error
+            raise
+
+    async def fail_unless_repeatable(self, error: KvnodeError) -> None:
+        self._deadline = min(self._deadline, time.monotonic() + self._retry_timeout)
+        if not await self._is_repeatable(error):
+            await self._fail(error)
+
+    async def back_off(self, last: KvnodeError) -> None:
+        """Wait after all addresses have failed, or raise if no time is left."""
+        self._rounds += 1
+        retry_after = last.headers.get("Retry-After", "")
+        delay = max(int(retry_after) if retry_after.isdecimal() else 0, backoff(self._rounds))
+        if time.monotonic() + delay >= self._deadline:
+            await self._fail(last)
+        await sleep(delay)
+
+    async def _is_repeatable(self, error: KvnodeError) -> bool:
+        is_temporary = isinstance(error, UnavailableError) or error.code == "outcome_unknown"
+        if not is_temporary or self._is_body_spent or self._request.is_urgent or self._request.is_canceled():
+            return False
+        return not self._ambiguous or await self._is_idempotent()
+
+    async def _is_idempotent(self) -> bool:
+        if is_strong := self._is_strong:
+            start, self._is_strong = time.monotonic(), None
+            self._is_known_idempotent = await is_strong()
+            self.extend_deadline(time.monotonic() - start)  # that request has waited for its turn too
+        return self._is_known_idempotent
+
+    async def _send(self, endpoint: Endpoint, connection: Connection) -> Reply:
+        return await endpoint.send(connection, self._request, self._chunks)
+
+    async def _fail(self, last: KvnodeError) -> NoReturn:
+        if last.code == "not_acknowledged" and await self._is_idempotent():  # so the table is strong
+            raise CommittedError(last.code, last.message, last.status, last.headers, last.details) from None
+        if self._ambiguous and last.code not in _DEFINITIVE_CODES:
+            raise outcome_unknown(self._ambiguous) from last
+        raise last
+
+
+class _EditCall(_Call):
+    """A write that must count exactly once.
+
+    After "stale_context" it is sent again with its base. After an attempt that may have been applied, it is
+    repeated with Kvnode-Retry, which a node refuses unless it can tell whether it has that attempt. No refusal
+    then shows that nothing was written, so none is passed on: the caller would read again, and edit twice.
+    """
+
+    def __init__(self, request: Request, retry_timeout: float, base: bytes | None) -> None:
+        super().__init__(request, retry_timeout)
+        self._base = base
+        self._stale: StaleContextError | None = None  # the error after which the base was added
+        self._first_sent: tuple[float, float] | None = None
+
+    async def attempt(self, endpoint: Endpoint, since: float) -> Reply:
+        try:
+            return await super().attempt(endpoint, since)
+        except StaleContextError as error:
+            if self._stale or self._base is None:
+                raise
+            self._stale = error
+            self._request.headers["Kvnode-Base-Length"] = str(len(self._base))
+            self._request.body = self._base + (self._request.body or b"")
+        return await super().attempt(endpoint, since)
+
+    async def _is_repeatable(self, error: KvnodeError) -> bool:
+        return error.code != "conflict" if self._ambiguous else await super()._is_repeatable(error)
+
+    async def _send(self, endpoint: Endpoint, connection: Connection) -> Reply:
+        # The monotonic clock may stop while the machine sleeps, and the wall clock may be set back.
+        now = (time.monotonic(), time.time())
+        first = self._first_sent = self._first_sent or now
+        if self._ambiguous:
+            self._request.headers["Kvnode-Retry"] = str(math.ceil(max(now[0] - first[0], now[1] - first[1])))
+        return await super()._send(endpoint, connection)
+
+    async def _fail(self, last: KvnodeError) -> NoReturn:
+        if self._ambiguous:
+            raise outcome_unknown(self._ambiguous, "not_acknowledged") from last
+        raise self._stale or last
+
+
+def backoff(attempt: int) -> float:
+    """Return a random delay in seconds, whose bound doubles with each attempt up to a second."""
+    return random.uniform(0, min(10 << attempt, 1000) / 1000)
