@@ -417,7 +417,7 @@ steps:
     tier: changed
     run: make clients
     guards: [$node, $eventual, $strong, $plugins, $replicas, internal/content/, clients/, docs/guides/clients.md, testdata/modules/, testdata/released/,
-      scripts/clients.sh, scripts/released/]
+      docs/guides/client-tasks.md, scripts/clients.sh, scripts/released/]
     needs: [build]
     packages: [npm, python3-flake8, python3-mypy, python3-build, python3-pip, python3-setuptools, python3-wheel]
     limit: 10m

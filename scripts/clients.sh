@@ -26,11 +26,12 @@ together() {
 	wait "$second" && return "$status"
 }
 
-# example HEADING LANGUAGE FILE INTERPRETER: run a program of the manual, and compare its output with what the manual shows.
+# example HEADING LANGUAGE FILE INTERPRETER [PAGE]: run a program of the manual, and compare its output with what the manual shows.
 example() {
-	blocks docs/guides/clients.md "$1" "$2" >"$3"
-	timeout 60 "$4" "$3" | diff - <(blocks docs/guides/clients.md "$1" text) || fail "$1: the manual's program"
-	ok "$1: the manual's program"
+	local page=${5:-docs/guides/clients.md}
+	blocks "$page" "$1" "$2" >"$3"
+	timeout 60 "$4" "$3" | diff - <(blocks "$page" "$1" text) || fail "$1: the program in $page"
+	ok "$1: the program in $page"
 }
 
 # has_released_names LANGUAGE COMMAND...: the command lists every public name that the release had.
@@ -58,7 +59,9 @@ build_python() {
 	cd "$WORK"
 	check "Python: lint" "$PYTHON" -m flake8 python scenarios "$ROOT"/scripts/{released,upgrade}
 	# Debian 12 has mypy 1.0, which needs a flag for Unpack.
-	check "Python: check types" "$PYTHON" -m mypy --strict --enable-incomplete-feature=Unpack python/src
+	check "Python: check types" "$PYTHON" -m mypy --strict --enable-incomplete-feature=Unpack \
+		python/src python/generate.py python/tests/typing_check.py
+	check "Python: the blocking client is up to date" "$PYTHON" python/generate.py --check
 	check "Python: build" "$PYTHON" -m build --no-isolation --outdir dist python
 	check "Python: install" "$PYTHON" -m pip install --no-index --target site dist/*.whl
 	check "Python: the package is marked as typed" test -f site/kvnode/py.typed
@@ -67,14 +70,27 @@ build_python() {
 
 test_javascript() {
 	example JavaScript js "$WORK/app/example.js" node
+	example Locks js "$WORK/app/example.js" node docs/guides/client-tasks.md
 	check "JavaScript: shared scenarios" env BRIDGE="$WORK/app/bridge.js" "$PYTHON" -m unittest discover -v clients/scenarios
 	check "JavaScript: its own tests" node --expose-gc "$WORK/app/client.test.js"
 }
 
 test_python() {
-	example Python python "$WORK/example.py" "$PYTHON"
-	check "Python: shared scenarios" env -u BRIDGE "$PYTHON" -m unittest discover -v clients/scenarios
+	local heading
+	for heading in Python asyncio; do example "$heading" python "$WORK/example.py" "$PYTHON"; done
+	for heading in Locks "Elect a leader" "Resolve conflicts" "Manage a table"; do
+		example "$heading" python "$WORK/example.py" "$PYTHON" docs/guides/client-tasks.md
+	done
+	check "Python: shared scenarios" env -u BRIDGE -u ASYNCIO "$PYTHON" -m unittest discover -v clients/scenarios
 	check "Python: its own tests" "$PYTHON" -m unittest discover -v clients/python/tests
+}
+
+test_asyncio() {
+	check "Python: shared scenarios with asyncio" env -u BRIDGE ASYNCIO=1 "$PYTHON" -m unittest discover -v clients/scenarios
+}
+
+test_both_python_clients() {
+	together test_python test_asyncio
 }
 
 tar -c -C clients --exclude node_modules --exclude types --exclude '*.tgz' . | tar -x -C "$WORK"
@@ -83,4 +99,4 @@ together build_javascript build_python
 start_node a --ready-wait 10ms --data "$WORK/data"
 await 60 "a node starts" has_started a
 export KVNODE_ADDR=${HTTP[a]}
-together test_javascript test_python
+together test_javascript test_both_python_clients
