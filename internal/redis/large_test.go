@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -92,6 +93,22 @@ func TestABatchThatExceedsALimitLeavesNothingInItsGroup(t *testing.T) {
 	require.Equal(t, 2, n)
 	require.Contains(t, string(calls[1].Result.Replies), "nothing was written")
 	require.Equal(t, map[string]string{"k": "abd"}, writtenTexts(&tx))
+}
+
+// The keyspace Empty has no timestamps, like that of a strong table.
+func TestAddingManyMembersWithoutTimestampsDoesNotCopyTheSetForEach(t *testing.T) {
+	const members = 2000
+	command := []string{"SADD s"}
+	for i := range members {
+		command = append(command, fmt.Sprintf("%036d", i))
+	}
+	c := callOf(strings.Join(command, " "))
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	require.NoError(t, new(redis.Tx).Run(redis.Empty(0), c.Batch, c.Result))
+	runtime.ReadMemStats(&after)
+	require.Equal(t, fmt.Sprintf(":%d\r\n", members), string(c.Result.Replies))
+	require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(members*4<<10))
 }
 
 func TestAGroupHasAllBatchesForItsKeysAndFewBytes(t *testing.T) {

@@ -210,6 +210,9 @@ func (v *Value) generations(yield func(clock.Timestamp) bool) {
 // generation returns the one to which a change belongs. That is the latest, unless it has ended and an
 // earlier one was spared.
 func (v *Value) generation() clock.Timestamp {
+	if v.Created == 0 {
+		return 0 // as in every strong table. Looking at a field would copy a changed collection
+	}
 	h := v.history.orEmpty()
 	h.endedAll++ // the batch of the last DEL may also have begun the generation that it deleted
 	if v.hasEnded(v.Created, &h) {
