@@ -9,9 +9,10 @@ cd "$(dirname "$0")/.."
 source scripts/lib.sh
 
 readonly PYTHON=${PYTHON:-/usr/bin/python3} ROOT=$PWD
-need node npm "$PYTHON"
+need git node npm "$PYTHON"
 make_work_dir
 use_kvnode
+readonly TSC=("$WORK/javascript/node_modules/.bin/tsc" --noEmit --module nodenext --target es2023 --skipDefaultLibCheck)
 export PYTHONPATH=$WORK/site PYTHONDONTWRITEBYTECODE=1
 export npm_config_audit=false npm_config_fund=false npm_config_update_notifier=false
 
@@ -52,7 +53,44 @@ build_javascript() {
 	cp -r test "$WORK/app"
 	echo '{"type": "module"}' >"$WORK/app/package.json"
 	check "JavaScript: install" npm install --offline --prefix "$WORK/app" "$PWD"/kvnode-*.tgz
-	check "JavaScript: the package has declarations" test -s "$WORK/app/node_modules/kvnode/types/index.d.ts"
+	check "JavaScript: the declarations catch mistakes" "${TSC[@]}" --strict "$WORK/app/types.test.ts"
+	install_from_git
+	check_sdk_types
+}
+
+# Runs the README's command against a repository that has the client where this one has it.
+install_from_git() {
+	local repository=$WORK/repository project=$WORK/from-git command
+	mkdir -p "$repository/clients/javascript" "$project"
+	tar -c -C "$WORK/javascript" --exclude node_modules --exclude types --exclude '*.tgz' . | tar -x -C "$repository/clients/javascript"
+	git -C "$repository" init --quiet
+	git -C "$repository" add .
+	git -C "$repository" -c user.name=test -c user.email=test@example.com commit --quiet --message client
+	command=$(blocks "$ROOT/clients/javascript/README.md" Install)
+	command=${command/https:*.git/file://$repository}
+	[[ $command == *"file://$repository "* ]] || fail "JavaScript: the README's command has no git URL"
+	cd "$project"
+	echo '{}' >package.json
+	check "JavaScript: install from git" env TMPDIR="$WORK" npm_config_prefer_offline=true sh -c "$command"
+	check "JavaScript: git gives the same package" diff -r node_modules/kvnode "$WORK/app/node_modules/kvnode"
+}
+
+# Checks the handler SDK's declarations against new projects, the README and an example.
+check_sdk_types() {
+	local sdk=$ROOT/plugins/sdk/javascript heading
+	mkdir "$WORK/sdk"
+	cd "$WORK/sdk"
+	echo '{"type": "module"}' >package.json
+	check "JavaScript SDK: create a handler" "$KVNODE" plugin new merge --lang javascript
+	check "JavaScript SDK: create a function" "$KVNODE" plugin new stock --lang javascript --kind function
+	check "JavaScript SDK: strict types" "${TSC[@]}" --strict --checkJs merge/merge.js stock/stock.js "$sdk/types.test.ts"
+	for heading in "Plugins in JavaScript" "Configuration and overlaps" Functions; do
+		blocks "$sdk/README.md" "$heading" js >"${heading%% *}.js"
+	done
+	cp "$ROOT/plugins/examples/profile/profile.js" .
+	sed -i -E "s|^(export .*)?function \w+\(c\)|/** @param {import('$sdk/kvnode.js').Conflict} c */ &|" ./*.js
+	sed -i 's/\.Conflict}/.Call}/' Functions.js
+	check "JavaScript SDK: types of the examples" "${TSC[@]}" --checkJs ./*.js
 }
 
 build_python() {
@@ -72,7 +110,9 @@ test_javascript() {
 	example JavaScript js "$WORK/app/example.js" node
 	example Locks js "$WORK/app/example.js" node docs/guides/client-tasks.md
 	check "JavaScript: shared scenarios" env BRIDGE="$WORK/app/bridge.js" "$PYTHON" -m unittest discover -v clients/scenarios
-	check "JavaScript: its own tests" node --expose-gc "$WORK/app/client.test.js"
+	example Use js "$WORK/app/readme.js" node clients/javascript/README.md
+	local file
+	for file in "$WORK"/app/*.test.js; do check "JavaScript: ${file##*/}" node --expose-gc "$file"; done
 }
 
 test_python() {

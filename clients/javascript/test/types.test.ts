@@ -1,0 +1,77 @@
+// Compiled against the installed package, and never run. Each expected error is a mistake that the types must catch.
+
+import { Client, type Change, type Entry, type Lock, type LockHolder } from "kvnode";
+
+interface Cart {
+  pears: number;
+}
+
+const client = new Client("127.0.0.1:7070", { maxInFlight: 8 });
+// @ts-expect-error a misspelled option
+new Client("127.0.0.1:7070", { maxInflight: 8 });
+
+const table = await client.table("t").create({ consistency: "strong", storage: "disk", ttl: 60, shards: { max: 4 } });
+await table.create({ handler: "json-merge", handlerConfig: { "/n": "sum" }, watchPrevious: true });
+// @ts-expect-error a misspelled option
+await table.create({ consistancy: "strong" });
+// @ts-expect-error a misspelled value
+await table.create({ storage: "dsik" });
+// @ts-expect-error an option that cannot be altered
+await table.alter({ consistency: "strong" });
+// @ts-expect-error a misspelled kind
+void ((await table.alter({ ack: "all" })).kind === "strnog");
+
+const cart: Cart = { pears: 2 };
+await table.put("k", cart, { expires: new Date(), idempotencyKey: 7 });
+await table.putMany([["a", [1]], ["b", "text"], ["c", 1]]);
+await table.putStream("k", new Uint8Array());
+// @ts-expect-error null is not a value
+await table.put("k", null);
+// @ts-expect-error a key is not an object
+await table.put(cart, "v");
+// @ts-expect-error a misspelled condition
+await table.put("k", "v", { ifUnchange: "" });
+
+const entry = await table.get("k");
+void (entry.state === "failed");
+// @ts-expect-error a misspelled state
+void (entry.state === "faild");
+void entry.json().anything;
+// @ts-expect-error a misspelled member
+void entry.json<Cart>().paers;
+(await table.modify("k", async (read) => ({ pears: read.json<Cart>().pears + 1 }))) satisfies Cart;
+// @ts-expect-error a function that returns nothing
+await table.update("k", () => {});
+
+declare const change: Change;
+if (change.type === "put") change.entry satisfies Entry;
+if (change.type === "delete") change.entry satisfies Entry;
+if (change.type === "synced") change.entry satisfies undefined;
+// @ts-expect-error not every change has an entry
+void change.entry.key;
+
+// @ts-expect-error a misspelled operation
+await client.txn({ then: [{ op: "delete", table: "t", key: "k" }] });
+
+const lock: Lock = await table.lock("k", { ttl: "30s", wait: Infinity });
+await client.txn({ if: [lock.condition], then: [{ op: "put", table: "t", key: "k", value: cart }] }, { signal: lock.signal });
+(await table.withLock("k", async ({ token }) => token)) satisfies bigint;
+for await (const holder of table.watchLock("k")) holder satisfies LockHolder | null;
+// @ts-expect-error a lock may have no holder
+void (await table.lockHolder("k")).name;
+
+const [conflict] = await client.conflicts({ table: "t", open: true });
+await client.resolve(conflict.id, { value: conflict.versions[0].json<Cart>() });
+// @ts-expect-error two resolutions
+await client.resolve(conflict.id, { pick: 1, delete: true });
+// @ts-expect-error a misspelled state
+void (conflict.state === "by-hand");
+// @ts-expect-error a misspelled outcome
+void (await table.settleAll()).setled;
+
+// @ts-expect-error the name of a file is not a module
+await client.installPlugin("sum", "sum.wasm");
+// @ts-expect-error a misspelled mode
+await table.setHandler("sum", { merge: "threeway" });
+// @ts-expect-error a misspelled state
+void ((await table.addIndex("email", { unique: true })).state === "faild");
