@@ -38,6 +38,7 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/node"
 	"github.com/kvnode/kvnode/cli/internal/pending"
 	"github.com/kvnode/kvnode/cli/internal/plugin"
+	"github.com/kvnode/kvnode/cli/internal/redisexport"
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/cli/internal/table"
 	"github.com/kvnode/kvnode/cli/internal/torturecmd"
@@ -166,6 +167,7 @@ func (sh *program) commands() []*cli.Command {
 		content.Commands(sh.Shell),
 		user.Commands(sh.Shell),
 		backup.Commands(sh.Shell),
+		redisexport.Commands(sh.Shell),
 		[]*cli.Command{sh.completionCommand(), sh.versionCommand()},
 	)
 }

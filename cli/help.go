@@ -34,7 +34,7 @@ type topic struct{ title, commands string }
 func topics() []topic {
 	return []topic{
 		{"Read and write", "put get edit del incr expire persist match scan watch txn call query lock pending"},
-		{"Tables and backups", "table content backup restore"},
+		{"Tables and backups", "table content backup restore redis"},
 		{"Conflicts and their handlers", "explain conflict plugin"},
 		{"Run a cluster", "start cluster config user cert"},
 		{"Try it out", "demo torture bench"},

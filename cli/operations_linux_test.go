@@ -71,3 +71,9 @@ func TestThePageOnConflictsInRedisTablesWorks(t *testing.T) {
 	testsize.SkipUnlessFull(t)
 	runPage(t, "guides/redis-conflicts.md")
 }
+
+func TestTheMigrationPageWorksWithRedis(t *testing.T) {
+	t.Parallel()
+	testsize.SkipUnlessFull(t)
+	runPage(t, "guides/redis-migration.md")
+}

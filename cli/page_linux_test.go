@@ -108,6 +108,10 @@ func (p *page) addCommand(t *testing.T, line string) {
 	}
 	p.commands = append(p.commands, command)
 	p.script += "echo '$ " + strings.ReplaceAll(command, "'", `'\''`) + "'\n"
+	if strings.HasPrefix(command, "redis-server ") {
+		p.script += strings.TrimSuffix(command, "&") + " >>\"$PAGE/log\" 2>&1 &\n"
+		return
+	}
 	if node, ok := strings.CutSuffix(command, "&"); ok {
 		require.Regexp(t, `--config|--follow.*--http|--http.*--route|--route.*--http`, node, "the default ports may be somebody else's")
 		if strings.Contains(node, "--join") {
@@ -128,7 +132,7 @@ func (p *page) addCommand(t *testing.T, line string) {
 func withFreePorts(t *testing.T, text string) string {
 	t.Helper()
 	ports := map[string]string{}
-	return regexp.MustCompile(`(:|-p )(707|622|638)\d\b`).ReplaceAllStringFunc(text, func(match string) string {
+	return regexp.MustCompile(`(:|-p |--port )(707|622|638)\d\b`).ReplaceAllStringFunc(text, func(match string) string {
 		before, port := match[:len(match)-4], match[len(match)-4:]
 		if ports[port] == "" {
 			ports[port] = strconv.Itoa(reservePort(t))

@@ -87,6 +87,8 @@ func adminSynonyms(path string) []synonym {
 		}
 	case "kvnode pending":
 		return []synonym{{"ls", "show status queue"}, {"wait", "sync flush push"}, {"rm", "del remove discard"}, {"retry", "resend"}}
+	case "kvnode redis":
+		return []synonym{{"export", "dump save migrate"}}
 	case "kvnode content":
 		return []synonym{{"status", "info stats usage df"}, {"check", "verify fsck"}, {"keys", "find lookup"}}
 	case "kvnode cert":

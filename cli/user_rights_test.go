@@ -304,7 +304,7 @@ func commandTries(t *testing.T, tr *trial) map[string]try {
 		"bench":  "--keys 1 --time 1ms",
 		"backup": "-", "backup FILE carts": "", "restore": fileWith(t, tr.backup.String()),
 	}
-	const asksNoNode = `^(|table( index)?|plugin( (new|build|test|check|bench))?|conflict|content|cluster|backup verify|(start|demo|torture|config|user|cert|completion|version)\b.*)$`
+	const asksNoNode = `^(|table( index)?|plugin( (new|build|test|check|bench))?|conflict|content|cluster|backup verify|(start|redis|demo|torture|config|user|cert|completion|version)\b.*)$`
 	for _, command := range cli.Commands() {
 		needsDevice := strings.HasPrefix(command, "pending") // internal/test/systemtest checks their rights
 		if _, ok := operands[command]; !ok && !needsDevice {

@@ -99,7 +99,7 @@ func (sh *Shell) clientWithStallTimeout(c *cli.Context, stallTimeout time.Durati
 	if err := (rest.ClientConfig{Addrs: addrs}).Validate(); err != nil {
 		return nil, Usagef("--addr: %s", TrimBadRequest(err))
 	}
-	config, err := sh.Login.config(globals(c), sh.AskPassword, sh.Notef)
+	config, err := sh.Credentials(c)
 	if err != nil {
 		return nil, err
 	}

@@ -52,6 +52,12 @@ type login struct {
 	err    error
 }
 
+// Credentials returns the login and the TLS configuration that the global flags and the environment
+// give, as a client configuration without addresses.
+func (sh *Shell) Credentials(c *cli.Context) (rest.ClientConfig, error) {
+	return sh.Login.config(globals(c), sh.AskPassword, sh.Notef)
+}
+
 // prompter asks a person for a password.
 type prompter func(ctx context.Context, prompt string) (string, error)
 

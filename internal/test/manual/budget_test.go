@@ -19,7 +19,7 @@ type part struct {
 func parts() []part {
 	return []part{
 		{"start", []string{"README.md", "docs/README.md", "docs/start/"}, 4_500},
-		{"guides", []string{"docs/guides/"}, 19_800},
+		{"guides", []string{"docs/guides/"}, 21_000},
 		{"operations", []string{"docs/operations/"}, 10_000},
 		{"reference", []string{"docs/reference/"}, 6_520},
 		{"internals", []string{"docs/internals/", "docs/RATIONALE.md"}, 9_000},
