@@ -141,7 +141,7 @@ func (sh *commands) tableList(c *cli.Context) error {
 					continue
 				}
 				w.Row(t.Name, kinds.Of(o), o.Type, o.Ack, shell.OrDash(string(o.Unresolved)), handlerName(t),
-					t.Keys, t.Bytes, t.Conflicts, t.Unstable, shell.StorageCell(o))
+					t.Keys, cmp.Or(t.TotalBytes, t.Bytes), t.Conflicts, t.Unstable, shell.StorageCell(o))
 			}
 		})
 	})
@@ -219,7 +219,10 @@ func fillEventualTable(w *shell.TableWriter, t kv.TableInfo) {
 		w.Row("home", t.Home)
 	}
 	w.Row("keys", t.Keys)
-	w.Row("bytes", t.Bytes)
+	w.Row("bytes", cmp.Or(t.TotalBytes, t.Bytes))
+	if t.TotalBytes > 0 {
+		w.Row("on this node", t.Bytes)
+	}
 	w.Row("conflicts", t.Conflicts)
 	w.Row("unstable", t.Unstable)
 	if t.Options.Evict != "" {
