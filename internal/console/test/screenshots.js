@@ -2,6 +2,7 @@
 
 import { join } from "node:path";
 import { exampleModule, openPage, press, section, see, shell, startDemo, startNode, stopAll } from "./harness.js";
+import { browse } from "./screenshots-keys.js";
 
 const LOOKS = [["narrow", "light", 390], ["dark", "dark", 1400], ["light", "light", 1400]];
 
@@ -94,6 +95,6 @@ async function states() {
   await shoot("offline", "not answering");
 }
 
-for (const part of [story, tables, plugins, states]) await part();
+for (const part of [story, tables, () => browse(page, shoot), plugins, states]) await part();
 await page.finish();
 await stopAll();

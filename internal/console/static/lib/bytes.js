@@ -1,11 +1,12 @@
 // Keys and values as text, JSON and hexadecimal.
 
-import { indentJSON } from "./json.js";
+import { indentJSON, isDocument } from "./json.js";
 
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** Characters that reorder text, break a line or have no width. Joiners are left to emoji and scripts. */
 const UNPRINTABLE = /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}\u00ad\u200b\u2060\ufeff]/gu;
+const LINE_ENDS = new Map([["\n", "\\n"], ["\r", "\\r"]]);
 
 /** How much of a value the page shows. */
 export const MAX_SHOWN_BYTES = 128 * 1024;
@@ -84,7 +85,7 @@ export function escapeBytes(data, safe, prefix) {
  */
 export function printable(data) {
   if (typeof data !== "string") return escapeBytes(data, /[ -~]/, "\\x");
-  return data.replace(UNPRINTABLE, (char) => char === "\n" ? "\\n" : printable(toBytes(char)));
+  return data.replace(UNPRINTABLE, (char) => LINE_ENDS.get(char) ?? printable(toBytes(char)));
 }
 
 /**
@@ -94,27 +95,30 @@ export function printable(data) {
  */
 export function formatsOf(values) {
   if (!values.every((value) => typeof value === "string")) return ["Hex", "Text"];
-  return values.every(isDocument) ? ["JSON", "Text", "Hex"] : ["Text", "Hex"];
+  const isJSON = values.every((text) => shownPart(text) === text && isDocument(text));
+  return isJSON ? ["JSON", "Text", "Hex"] : ["Text", "Hex"];
 }
 
-/** @param {string} text */
-function isDocument(text) {
-  try {
-    return shownPart(text) === text && JSON.parse(text) instanceof Object;
-  } catch {
-    return false;
-  }
+/**
+ * Reports whether the values have line ends, and all are CRLF. Otherwise a carriage return is a difference, and
+ * has to be visible.
+ * @param {Data[]} values
+ */
+export function usesCRLF(values) {
+  const texts = values.filter((value) => typeof value === "string");
+  return texts.some((text) => text.includes("\r\n")) && !texts.some((text) => /(?<!\r)\n/.test(text));
 }
 
 /**
  * @param {Data} value
  * @param {Format} format
+ * @param {boolean} [isCRLF] Whether lines end with CRLF.
  */
-export function toLines(value, format) {
+export function toLines(value, format, isCRLF = usesCRLF([value])) {
   const shown = shownPart(value);
   if (format === "Hex") return hexLines(shown, 8);
   if (typeof shown !== "string") return [printable(shown)];
-  const lines = (format === "JSON" ? indentJSON(shown) : shown).split("\n");
+  const lines = format === "JSON" ? indentJSON(shown).split("\n") : shown.split(isCRLF ? "\r\n" : "\n");
   return lines.map((line) => line.split("\t").map(printable).join("\t"));
 }
 

@@ -1,8 +1,37 @@
-// Lays out JSON for reading. It works on the text, because parsing would round large numbers and drop
+// Checks JSON and lays it out. It works on the text, because parsing would round large numbers and drop
 // repeated fields.
 
 const TOKEN = /"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:]+/g;
 const MAX_INDENT = 20;
+
+/**
+ * Reports whether text is a JSON object or array.
+ * @param {string} text
+ */
+export function isDocument(text) {
+  return /^\s*[{[]/.test(text) && !jsonProblem(text);
+}
+
+/**
+ * Says why text is not JSON, and where if the browser tells.
+ * @param {string} text
+ */
+export function jsonProblem(text) {
+  try {
+    JSON.parse(text);
+    return undefined;
+  } catch (error) {
+    const { message } = /** @type {Error} */ (error);
+    const offset = Number(/ at position (\d+)/.exec(message)?.[1] ?? text.length);
+    const reason = message.replace(/( in JSON)? at position \d+| is not valid JSON$/, "");
+    return { offset, message: reason.replace(/\s+/g, " ") };
+  }
+}
+
+/** @param {string} text Valid JSON. */
+export function tokensOf(text) {
+  return [...text.matchAll(TOKEN)];
+}
 
 /**
  * Changes only white space.
@@ -11,13 +40,13 @@ const MAX_INDENT = 20;
 export function indentJSON(text) {
   let depth = 0;
   const newline = (/** @type {number} */ step) => `\n${"  ".repeat(Math.min(depth += step, MAX_INDENT))}`;
-  return text.replace(/"(?:[^"\\]|\\.)*"|\{\}|\[\]|[{}[\],:]|\s+/g, (token) => {
+  return text.replace(/"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g, (token) => {
     switch (token) {
       case "{": case "[": return token + newline(1);
       case "}": case "]": return newline(-1) + token;
       case ",": return token + newline(0);
       case ":": return ": ";
-      default: return token.trim();
+      default: return token.startsWith('"') ? token : token.replace(/\s/g, "");
     }
   });
 }

@@ -1,6 +1,6 @@
 // Shows values side by side, with their differences from the first marked.
 
-import { toLines } from "../lib/bytes.js";
+import { toLines, usesCRLF } from "../lib/bytes.js";
 import { align, changedWords } from "../lib/diff.js";
 import { plural } from "../lib/format.js";
 import { sortFields } from "../lib/json.js";
@@ -41,8 +41,9 @@ export function comparison(columns) {
  * @param {Format} format
  */
 function grid(columns, format) {
+  const isCRLF = usesCRLF(columns.map(({ value }) => value ?? ""));
   const versions = columns.map(({ value }) =>
-    value === undefined ? undefined : toLines(format === "JSON" ? sortFields(String(value)) : value, format));
+    value === undefined ? undefined : toLines(format === "JSON" ? sortFields(String(value)) : value, format, isCRLF));
   const all = fold(align(versions.find(Boolean) ?? [], versions, format === "JSON"));
   const rows = all.slice(0, MAX_CELLS / columns.length);
   const element = h("div.columns", columns.map((column, i) => {

@@ -1,4 +1,4 @@
-// Buttons that save a value, or one of its siblings, as a file.
+// Buttons that fetch a value or one of its siblings, to save it as a file or to show it.
 //
 // A plain link would lack the login, so the page fetches the value itself. The browser keeps it as a Blob
 // until it is saved.
@@ -6,9 +6,12 @@
 import { client } from "../lib/api.js";
 import { field, keyOf, printable } from "../lib/bytes.js";
 import { size } from "../lib/format.js";
+import { claimsImage } from "../lib/images.js";
 import { button, download } from "./controls.js";
+import { imageViewer } from "./image.js";
 
 const MAX_BYTES = 1 << 30;
+const MAX_IMAGE_BYTES = 64 << 20;
 
 /**
  * @param {string} table
@@ -16,6 +19,21 @@ const MAX_BYTES = 1 << 30;
  */
 export function valueDownload(table, entry) {
   return button("Download", async () => download(fileName(entry), await load(table, entry, entry)), "quiet");
+}
+
+/**
+ * Returns a button that fetches a value that the node has left out, if its content type says that it is an image.
+ * Its bytes still decide whether it is shown.
+ * @param {string} table
+ * @param {Entry} entry
+ * @param {(viewer: HTMLElement) => void} show
+ */
+export function imageDownload(table, entry, show) {
+  const { type, size: bytes = 0 } = entry.content ?? {};
+  return claimsImage(type) && bytes <= MAX_IMAGE_BYTES && button("Show image", async () => {
+    const loaded = await load(table, entry, entry);
+    show(imageViewer(loaded instanceof Blob ? new Uint8Array(await loaded.arrayBuffer()) : loaded));
+  });
 }
 
 /**

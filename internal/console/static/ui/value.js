@@ -1,15 +1,15 @@
-// Shows and edits one value.
+// Shows one value.
 
-import {
-  field, formatsOf, hexDump, hexLines, MAX_SHOWN_BYTES, parseHex, printable, toBytes, toData, toLines,
-} from "../lib/bytes.js";
+import { field, formatsOf, hexDump, MAX_SHOWN_BYTES, printable, toBytes, toLines, usesCRLF } from "../lib/bytes.js";
 import { plural, size } from "../lib/format.js";
-import { labelled, segmented } from "./controls.js";
+import { imageFormat } from "../lib/images.js";
+import { segmented } from "./controls.js";
 import { fill, h } from "./dom.js";
-import { notice } from "./widgets.js";
+import { imageViewer } from "./image.js";
+import { badge, notice } from "./widgets.js";
 
-/** A text area becomes too slow beyond this. */
-const MAX_EDITED_BYTES = { Text: 1 << 20, Hex: 64 << 10 };
+/** Each colored token is an element, so longer JSON stays plain. */
+const MAX_COLORED_LENGTH = 50_000;
 const PREVIEW_LENGTH = 120;
 
 /** The format that the user has last chosen, and the URL at which that was. */
@@ -21,7 +21,16 @@ let chosen = { hash: "", format: "" };
  * @param {(format: Format) => void} show
  */
 export function formatSwitch(values, show) {
-  const [formats, { hash }] = [formatsOf(values), location];
+  return rememberedSwitch(formatsOf(values), show);
+}
+
+/**
+ * @template {string} T
+ * @param {T[]} formats
+ * @param {(format: T) => void} show
+ */
+function rememberedSwitch(formats, show) {
+  const { hash } = location;
   const element = segmented(formats, show, formats.find((format) => format === chosen.format && hash === chosen.hash));
   element.addEventListener("click", () => {
     chosen = { hash, format: element.querySelector("[aria-pressed=true]")?.textContent ?? "" };
@@ -34,12 +43,33 @@ export function formatSwitch(values, show) {
  * @param {...Child} actions
  */
 export function valueViewer(value, ...actions) {
-  const text = h("pre.value");
-  const formats = formatSwitch([value], (format) => {
-    text.dataset.format = format;
-    fill(text, (format === "Hex" ? hexDump(value) : toLines(value, format)).join("\n"));
+  const body = h("div.contents");
+  /** @type {(Format | "Image")[]} */
+  const all = imageFormat(value) ? ["Image", ...formatsOf([value])] : formatsOf([value]);
+  const formats = rememberedSwitch(all, (format) =>
+    fill(body, format === "Image" ? imageViewer(value) : [textViewer(value, format), truncationNotice([value])]));
+  const lineEnds = usesCRLF([value]) && badge("neutral", "CRLF");
+  return h("div.stack", h("div.row", formats, lineEnds, h("span.grow"), actions), body);
+}
+
+/**
+ * @param {Data} value
+ * @param {Format} format
+ */
+function textViewer(value, format) {
+  const text = (format === "Hex" ? hexDump(value) : toLines(value, format)).join("\n");
+  const isColored = format === "JSON" && text.length <= MAX_COLORED_LENGTH;
+  return h("pre.value", { "data-format": format }, isColored ? colored(text) : text);
+}
+
+/** @param {string} json Indented. */
+function colored(json) {
+  const parts = json.split(/("(?:[^"\\]|\\.)*"|[\w.+-]+)/);
+  return parts.map((part, i) => {
+    if (i % 2 === 0) return part;
+    if (!part.startsWith('"')) return h("span.json-literal", part);
+    return h(parts[i + 1].startsWith(":") ? "span.json-name" : "span.json-string", part);
   });
-  return h("div.stack", h("div.row", formats, h("span.grow"), actions), text, truncationNotice([value]));
 }
 
 /** @param {Data[]} values */
@@ -66,28 +96,4 @@ export function preview(json) {
   if (!json.content) return "Value left out";
   const { size: bytes, type, hash } = json.content;
   return `${size(bytes)}${type ? ` of ${type}` : ""} with the hash ${hash}`;
-}
-
-/**
- * Returns a field for a value. It uses hexadecimal for bytes that a text area would alter.
- * @param {Data} value
- */
-export function valueEditor(value) {
-  const area = h("textarea", { rows: 7, spellcheck: "false" });
-  let read = () => value;
-  const formats = segmented(isEditableText(value) ? ["Text", "Hex"] : ["Hex", "Text"], (format) => {
-    const current = read();
-    if (format === "Text" && !isEditableText(current)) throw new Error("these bytes can be edited only as hex");
-    if (toBytes(current).length > MAX_EDITED_BYTES[format]) {
-      throw new Error(`this value is too large to edit as ${format.toLowerCase()}: use 'kvnode put'`);
-    }
-    area.value = format === "Text" ? String(current) : hexLines(current, 16).join("\n");
-    read = () => format === "Text" ? area.value : toData(parseHex(area.value));
-  });
-  return { element: [labelled("Value", area), h("div.row", formats)], read: () => read() };
-}
-
-/** @param {Data} value */
-function isEditableText(value) {
-  return typeof value === "string" && !/[\r\0]/.test(value);
 }

@@ -11,8 +11,9 @@ import { isBag, kindOf } from "../lib/kinds.js";
 import { comparison } from "../ui/comparison.js";
 import { labelled, openDialog } from "../ui/controls.js";
 import { fill, h } from "../ui/dom.js";
+import { valueEditor } from "../ui/editor.js";
 import { urlWith } from "../ui/router.js";
-import { isGone, preview, valueEditor } from "../ui/value.js";
+import { isGone, preview } from "../ui/value.js";
 import { notice } from "../ui/widgets.js";
 
 const REPLACE_SIBLINGS = "Replace all siblings";
@@ -25,7 +26,7 @@ export function createKey(info, prefix) {
   const [table, kind] = [client.table(info.name), kindOf(info)];
   const input = h("input.mono", { required: true, value: printable(prefix) });
   const ttl = h("input", { placeholder: "The table's default; or 30m, 7d, none" });
-  const editor = valueEditor("");
+  const editor = valueEditor("", info.active?.plugin === "json-merge" || Boolean(info.indexes?.length));
   const type = typeInput();
   const file = fileInput(input, type);
   const fields = [
@@ -41,7 +42,7 @@ export function createKey(info, prefix) {
     const write = { ifExists, ttl: ttl.value || undefined, contentType: type.value || undefined };
     const chosen = file.files?.[0]?.slice(); // without its own type, which the user may have cleared
     await (chosen ? table.putStream(key, chosen, write) : table.put(key, editor.read(), write));
-    location.hash = urlWith({ key });
+    if (input.isConnected) location.hash = urlWith({ key }); // the user may have left meanwhile
     return "Saved.";
   });
 }
@@ -50,7 +51,7 @@ export function createKey(info, prefix) {
  * Reports whether plain writes to a table become pending writes.
  * @param {TableInfo} table
  */
-function isQueued(table) {
+export function isQueued(table) {
   return isDevice && table.active?.merge === "three-way" && kindOf(table) === "eventual"
     && table.options.order !== "home";
 }

@@ -7,11 +7,11 @@ import { isStrong, kindOf } from "../lib/kinds.js";
 import { collectionViewer, isCollection } from "../ui/collection.js";
 import { command } from "../ui/command.js";
 import { button, download } from "../ui/controls.js";
-import { h } from "../ui/dom.js";
-import { siblingDownload, valueDownload } from "../ui/download.js";
+import { fill, h } from "../ui/dom.js";
+import { imageDownload, siblingDownload, valueDownload } from "../ui/download.js";
 import { live } from "../ui/live.js";
 import { stateBadge } from "../ui/outcome.js";
-import { url } from "../ui/router.js";
+import { url, urlWith } from "../ui/router.js";
 import { preview, valueViewer } from "../ui/value.js";
 import { empty, facts, notice, timeAgo } from "../ui/widgets.js";
 import { createKey, deleteKey, editKey, removeValue } from "./edit.js";
@@ -27,11 +27,17 @@ const MAX_BAG_VALUES = 100;
 export function keyPane(signal, table, user, key) {
   const canWrite = may(user, "write");
   const render = (/** @type {Entry | undefined} */ entry) => [
-    h("div.row", h("h2.key.grow", printable(key)), entry && canWrite && actions(table, key, entry)),
+    h("div.row", h("h2.key.grow", printable(key)), entry && canWrite && actions(table, key, entry), closeButton()),
     entry?.pending && notice("warn", "This write is pending: the cluster may not have it yet."),
     entry ? [details(table, key, entry), values(table, entry, canWrite)] : empty("This key does not exist"),
   ];
   return h("div.stack.padded", live(signal, reader(signal, table, key), render), command("get", [table.name, key]));
+}
+
+function closeButton() {
+  const element = button("✕", () => { location.hash = urlWith({ key: "" }); }, "quiet");
+  element.ariaLabel = element.title = "Close";
+  return element;
 }
 
 /**
@@ -78,13 +84,19 @@ function details(table, key, entry) {
     facts({
       Type: entry.type ?? entry.content?.type,
       Count: table.active?.plugin === "counter" && counterTotal(value),
-      Size: value !== undefined && size(toBytes(value).length),
+      Size: sizeOf(entry),
       Expires: ttl === undefined ? "never" : timeAgo(new Date(Date.now() + ttl).toISOString()),
       Written: !isStrong(table) && newest && timeAgo(newest.time),
       Version: newest?.dot,
       State: conflict && stateBadge(entry.state),
     }),
   ];
+}
+
+/** @param {Entry} entry */
+function sizeOf(entry) {
+  const value = field(entry, "value");
+  return value === undefined ? entry.content && size(entry.content.size) : size(toBytes(value).length);
 }
 
 /**
@@ -98,9 +110,19 @@ function values(table, entry, canWrite) {
   const viewers = all.slice(0, MAX_BAG_VALUES).map((item) => {
     const value = field(item, "value");
     const file = item.content && valueDownload(table.name, entry);
-    if (value === undefined) return [notice("neutral", preview(item)), file && h("div.row", file)];
+    if (value === undefined) {
+      const body = h("div.contents", notice("neutral", preview(item)));
+      return [body, file && h("div.row", imageDownload(table.name, entry, (viewer) => fill(body, viewer)), file)];
+    }
     return valueViewer(value, file ?? button("Download", () => download("value", value), "quiet"),
-      entry.values && canWrite && button("Remove", () => removeValue(table, entry, value), "quiet"));
+      entry.values && canWrite && removeButton(table, entry, value));
   });
   return [viewers, all.length > viewers.length && notice("warn", `Only the first ${MAX_BAG_VALUES} values are shown.`)];
+}
+
+/** @type {(table: TableInfo, entry: Entry, value: Data) => Child} */
+function removeButton(table, entry, value) {
+  const element = button("Remove", () => removeValue(table, entry, value), "quiet");
+  element.title = `Remove ${printable(value.slice(0, 200))}`; // tells it from the others; see ui/lifetime.js
+  return element;
 }

@@ -1,23 +1,25 @@
-// Browses the keys of a table, one page at a time, as a tree or as a list.
+// Browses the keys of a table, one page at a time, as a tree or as a list. The list has the whole width until a
+// key is opened beside it.
 
-import { get, may } from "../lib/api.js";
-import { keyOf, printable, toBytes, toData } from "../lib/bytes.js";
-import { isStrong } from "../lib/kinds.js";
+import { may } from "../lib/api.js";
+import { printable, toBytes, toData } from "../lib/bytes.js";
+import { list, plural } from "../lib/format.js";
+import { globOf, loadPage, PAGE_SIZE, showsTree } from "../lib/listing.js";
 import { command } from "../ui/command.js";
 import { button } from "../ui/controls.js";
 import { fill, h } from "../ui/dom.js";
 import { itemList } from "../ui/items.js";
 import { live } from "../ui/live.js";
 import { currentRoute, region, urlWith } from "../ui/router.js";
-import { badge, empty, navLink } from "../ui/widgets.js";
+import { empty, navLink } from "../ui/widgets.js";
 import { createKey } from "./edit.js";
 import { keyPane } from "./key.js";
+import { headerRow, keyRow } from "./rows.js";
+import { searchBar } from "./search.js";
+import { Selection } from "./selection.js";
 
-/** @typedef {{children: (Keyed & {folder?: boolean, pending?: boolean})[], next?: Data}} Page */
+/** @import { Page } from "../lib/listing.js" */
 
-const PAGE_SIZE = 100;
-/** A tree or a sorted list reads all keys of an eventual set, so a larger one opens as an unsorted list. */
-const MAX_SORTED_KEYS = 100_000;
 /** The keys of a larger table are reloaded only after the user's own writes. */
 const MAX_POLLED_KEYS = 10_000;
 
@@ -29,11 +31,20 @@ const MAX_POLLED_KEYS = 10_000;
 export function keysTab(signal, table, user) {
   openFolderOfKey(table);
   addEventListener("hashchange", () => openFolderOfKey(table), { signal });
-  const browser = region(signal, ({ query }) => [query.prefix, query.filter, query.view, query.page],
-    (signal, { query }) => keyBrowser(signal, table, user, query));
+  const results = region(signal, listedPart, (signal, { query }) => keyList(signal, table, user, query));
+  const views = region(signal, ({ query }) => query, (_, { query }) => viewSwitch(showsTree(table, query)));
   const detail = region(signal, ({ query }) => query.key ?? query, (signal, { query }) =>
-    query.key ? keyPane(signal, table, user, query.key) : empty("Select a key", listCommand(table, query)));
-  return h("div.split", h("section.card", { "aria-label": "Keys" }, browser), h("div.card", detail));
+    query.key ? h("div.card.detail", keyPane(signal, table, user, query.key)) : listCommand(table, query));
+  const create = may(user, "write") && button("New key", () => createKey(table, currentRoute().query.prefix ?? ""));
+  return h("div.browser",
+    h("section.card.keys", { "aria-label": "Keys" },
+      h("header.row", views, searchBar(signal, table, results), create), results),
+    detail);
+}
+
+/** @param {Route} route */
+function listedPart({ query }) {
+  return ["prefix", "view", "page", "filter", "index", "equal", "from", "to"].map((name) => query[name]);
 }
 
 /** @param {TableInfo} table */
@@ -43,14 +54,6 @@ function openFolderOfKey(table) {
   const key = toBytes(query.key);
   const prefix = key.slice(0, folderEnds(key).at(-1) ?? 0);
   if (urlWith({ prefix }) !== urlWith({})) location.replace(urlWith({ prefix, page: "" }));
-}
-
-/**
- * @param {TableInfo} table
- * @param {Query} query
- */
-function showsTree(table, { filter, view }) {
-  return !filter && (view ? view === "tree" : isCheapToSort(table));
 }
 
 /**
@@ -65,19 +68,21 @@ function folderEnds(key) {
  * @param {TableInfo} table
  * @param {Query} query
  */
-function listCommand({ name }, { filter, prefix }) {
-  const flags = { prefix, "keys-only": true, "limit": String(PAGE_SIZE) };
-  return filter ? command("match", [name, globOf(filter)], flags) : command("scan", [name], flags);
+function listCommand({ name }, { filter, prefix, index, equal, from, to }) {
+  const flags = { ...index ? { index, equal, from, to } : { prefix }, limit: String(PAGE_SIZE) };
+  return filter && !index ? command("match", [name, globOf(filter)], flags) : command("scan", [name], flags);
 }
 
-/** @param {Data} filter */
-function globOf(filter) {
-  return typeof filter === "string" && !/[*?[\\]/.test(filter) ? `*${filter}*` : filter;
+/** @param {boolean} isTree */
+function viewSwitch(isTree) {
+  return h("div.segmented",
+    navLink(browseURL({ view: "tree", filter: "", index: "", equal: "", from: "", to: "" }), isTree, "Tree"),
+    navLink(browseURL({ view: "list" }), !isTree, "List"));
 }
 
-/** @param {TableInfo} table */
-function isCheapToSort(table) {
-  return table.keys <= MAX_SORTED_KEYS || isStrong(table) || table.options.type === "ordered_set";
+/** @param {Query} changes */
+function browseURL(changes) {
+  return urlWith({ key: "", page: "", ...changes });
 }
 
 /**
@@ -86,65 +91,50 @@ function isCheapToSort(table) {
  * @param {User} user
  * @param {Query} query
  */
-function keyBrowser(signal, table, user, query) {
-  const { prefix = "", filter = "" } = query;
-  const isTree = showsTree(table, query);
-  const pager = h("footer.row");
-  const links = live(signal, () => (isTree ? loadTree : loadList)(signal, table, query), ({ children, next }) => {
-    fill(pager, query.page && h("a", { href: browseURL({}) }, "First page"),
-      next && [h("span.grow"), h("a", { href: browseURL({ page: next }) }, "Next page")]);
-    if (children.length === 0) return noKeys(filter, prefix);
-    return children.map((child) => keyLink(child, isTree ? prefix : ""));
+function keyList(signal, table, user, query) {
+  const { prefix = "" } = query;
+  const selection = may(user, "write") ? new Selection(table) : undefined;
+  const footer = h("footer.row");
+  const rows = live(signal, () => loadPage(signal, table, query), (page) => {
+    fill(footer, pager(page, query));
+    const boxes = selection?.show(page.rows);
+    if (page.rows.length === 0) return noKeys(query);
+    return page.rows.map((row, i) => keyRow(table, row, showsTree(table, query) ? prefix : "", boxes?.[i]));
   }, table.keys > MAX_POLLED_KEYS ? { every: Infinity } : {});
-  const views = h("div.segmented",
-    navLink(browseURL({ view: "tree", filter: "" }), isTree, "Tree"),
-    navLink(browseURL({ view: "list" }), !isTree, "List"));
+  const items = itemList(signal, "key", rows);
+  items.role = "rowgroup";
+  items.addEventListener("keydown", (event) => {
+    if (selection?.onKey(event)) event.preventDefault();
+    else if (event.key === "Escape") location.hash = urlWith({ key: "" });
+  });
   return [
-    h("header.stack",
-      h("div.row", views, h("span.grow"), may(user, "write") && button("New key", () => createKey(table, prefix))),
-      filterField(filter), prefix && breadcrumbs(prefix)),
-    itemList(signal, "key", links),
-    pager,
+    prefix && breadcrumbs(prefix),
+    h("div.key-table", { role: "table" }, headerRow(selection && h("label", selection.all)), items),
+    selection?.bar,
+    footer,
   ];
 }
 
 /**
- * @param {Data} filter
- * @param {Data} prefix
+ * @param {Page} page
+ * @param {Query} query
  */
-function noKeys(filter, prefix) {
+function pager({ rows, next }, query) {
+  const numFolders = rows.filter(({ folder }) => folder).length;
+  const counts = Object.entries({ folder: numFolders, key: rows.length - numFolders }).filter(([, n]) => n > 0);
+  const shown = list(counts.map(([noun, n]) => plural(n, noun)));
+  return [
+    shown && h("span.muted.grow", shown, (next || query.page) && " on this page"),
+    query.page && h("a", { href: browseURL({}) }, "First page"),
+    next && h("a", { href: browseURL({ page: next }) }, "Next page"),
+  ];
+}
+
+/** @param {Query} query */
+function noKeys({ filter = "", prefix, index }) {
+  if (index) return empty("No keys match", 'An index compares whole values. 42 is a number, and "42" is text.');
   const hint = globOf(filter) === filter && "This filter is a glob. Put \\ before a literal *, ?, [ or \\.";
   return empty(filter || prefix ? "No keys match" : "No keys yet", hint);
-}
-
-/** @param {Query} changes */
-function browseURL(changes) {
-  return urlWith({ key: "", page: "", ...changes });
-}
-
-/** @type {(signal: AbortSignal, table: TableInfo, query: Query) => Promise<Page>} */
-async function loadTree(signal, { name }, { prefix, page }) {
-  const { children, next } = await get(signal, ["tables", name, "tree"], { prefix, from: page, limit: PAGE_SIZE });
-  return { children, next: next && keyOf(next) };
-}
-
-/** @type {typeof loadTree} */
-async function loadList(signal, table, { prefix, filter, page }) {
-  const query = { prefix, key: filter && globOf(filter), after: page, limit: PAGE_SIZE, keys_only: true };
-  const { entries, next } = await get(signal, ["tables", table.name, isCheapToSort(table) ? "scan" : "entries"], query);
-  return { children: entries, next };
-}
-
-/** @param {Data} filter */
-function filterField(filter) {
-  const input = h("input", {
-    "type": "search", "value": printable(filter), "aria-label": "Filter keys", "placeholder": "Filter by text or glob",
-  });
-  const onsubmit = (/** @type {Event} */ event) => {
-    event.preventDefault();
-    location.hash = browseURL({ filter: input.value });
-  };
-  return h("form", { onsubmit }, input);
 }
 
 /** @param {Data} prefix */
@@ -154,16 +144,4 @@ function breadcrumbs(prefix) {
   return h("nav.breadcrumbs", { "aria-label": "Prefix" }, h("a", { href: browseURL({ prefix: "" }) }, "All keys"),
     ends.map((end, i) => h("a.mono", { href: browseURL({ prefix: bytes.slice(0, end) }) },
       printable(toData(bytes.slice(ends[i - 1], end))))));
-}
-
-/**
- * @param {Page["children"][0]} child
- * @param {Data} prefix The part of the key to leave out.
- */
-function keyLink(child, prefix) {
-  const key = keyOf(child);
-  const label = h("span.mono.clip", { title: printable(key) },
-    printable(toData(toBytes(key).slice(toBytes(prefix).length)) || key));
-  if (child.folder) return h("a.folder", { href: browseURL({ prefix: key }) }, label);
-  return h("a", { href: urlWith({ key }) }, label, child.pending && badge("warn", "pending"));
 }

@@ -7,7 +7,8 @@ import { isCollection } from "../ui/collection.js";
 import { command } from "../ui/command.js";
 import { openDialog } from "../ui/controls.js";
 import { h } from "../ui/dom.js";
-import { preview, valueEditor } from "../ui/value.js";
+import { valueEditor } from "../ui/editor.js";
+import { preview } from "../ui/value.js";
 import { expiry } from "./edit.js";
 
 /**
