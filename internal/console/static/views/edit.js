@@ -37,9 +37,9 @@ export function createKey(info, prefix) {
   openDialog(isBag(info) ? "Add a value" : "New key", fields, "Save", async () => {
     const key = typedKey(input.value, prefix);
     const isUnconditional = kind === "owned" || isQueued(info);
-    const ifExists = isBag(info) || isUnconditional ? undefined : false;
+    const condition = isBag(info) || isUnconditional ? {} : { ifExists: false };
     if (isUnconditional && (await table.get(key)).exists) throw new Error("this key exists already");
-    const write = { ifExists, ttl: ttl.value || undefined, contentType: type.value || undefined };
+    const write = { ...condition, ttl: ttl.value || undefined, contentType: type.value || undefined };
     const chosen = file.files?.[0]?.slice(); // without its own type, which the user may have cleared
     await (chosen ? table.putStream(key, chosen, write) : table.put(key, editor.read(), write));
     if (input.isConnected) location.hash = urlWith({ key }); // the user may have left meanwhile

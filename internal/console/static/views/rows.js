@@ -10,7 +10,6 @@ import { badge, timeAgo } from "../ui/widgets.js";
 /** @import { Listed, Preview } from "../lib/listing.js" */
 
 const HEX_BYTES = 24;
-const FAILURES = ["failed", "quarantined"];
 
 /** @param {Child} checkbox */
 export function headerRow(checkbox) {
@@ -77,6 +76,6 @@ function badges({ type, state = "", pending, num_overlaps: overlaps }, preview) 
  * @param {number} [overlaps]
  */
 function conflictBadge(state, overlaps) {
-  if (state !== "resolved") return badge(FAILURES.includes(state) ? "bad" : "warn", "unresolved");
+  if (state !== "resolved") return badge("warn", "unresolved");
   return overlaps ? badge("info", plural(overlaps, "overlap")) : badge("good", "merged");
 }

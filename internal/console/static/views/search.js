@@ -83,7 +83,8 @@ function fieldsOf(query, apply) {
   if (!query.index) return input("filter");
   const inputs = h("div.contents");
   const modes = segmented(["Equal", "Range"], (mode) => {
-    fill(inputs, mode === "Equal" ? input("equal") : [input("from"), input("to")]);
+    const between = h("span.muted.clip", `≤ ${printable(query.index ?? "")} <`);
+    fill(inputs, mode === "Equal" ? input("equal") : h("div.range", input("from"), between, input("to")));
     if (inputs.isConnected) apply();
   }, query.from || query.to ? "Range" : "Equal");
   modes.ariaLabel = "Comparison";
