@@ -58,7 +58,7 @@ func (j Job) plan() (plan merge.Plan, err error) {
 	}
 	planned := j.t.contending(j.planned)
 	j.t.partition(j.key).view(func(r *replica.Replica) {
-		if plan, err = r.PlanMerge(j.key, planned); err != nil && !j.t.hasExactly(r, j.key, j.planned) {
+		if plan, err = r.PlanMerge(j.key, j.t.withoutExpiries(r, j.key, planned)); err != nil && !j.t.hasExactly(r, j.key, j.planned) {
 			err = errHistoryMissing
 		}
 	})

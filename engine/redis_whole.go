@@ -59,6 +59,17 @@ func (t *table) contending(versions []replica.Version) (out []replica.Version) {
 	return out
 }
 
+// withoutExpiries leaves out the tombstones of expired values, unless there is nothing else. An expired Redis
+// key leaves no trace, but a plan would apply the edits that led to such a tombstone.
+func (t *table) withoutExpiries(r *replica.Replica, key string, versions []replica.Version) []replica.Version {
+	if !t.hasTypedValues() || replica.IsAbsent(versions) {
+		return versions
+	}
+	return slices.DeleteFunc(slices.Clone(versions), func(v replica.Version) bool {
+		return r.Edits().Root(key, v.ForMerge()).Value.Kind == merge.Expired
+	})
+}
+
 // wholeVersion returns a stored version as the handler gets it.
 func wholeVersion(v replica.Version) (replica.Version, kv.ValueType) {
 	var valueType kv.ValueType

@@ -11,7 +11,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -233,6 +235,13 @@ func TestVerdictLivesAsLongAsItsSidesAndLeavesOutAnExpiredSibling(t *testing.T) 
 		require.InDelta(w.t, 10, sumOfReplies(other.do("TTL session")), 9)
 		w.await("the expired siblings are gone", func() bool { return home.storedBytes("session") == 0 })
 	})
+}
+
+func TestExpiredSiblingTakesNoPartInAVerdictBeforeItIsRemoved(t *testing.T) {
+	live := replica.Version{Stamp: clock.TimestampOf(time.UnixMilli(20)), Value: []byte("live")}
+	expired := replica.Version{Stamp: clock.TimestampOf(time.UnixMilli(5)), Value: []byte("expired"), Ends: replica.InstantOf(10)}
+	redisTable := &table{traits: kinds.TypedValues}
+	require.Equal(t, []replica.Version{live, live}, redisTable.contending([]replica.Version{expired, live, live}))
 }
 
 func TestConflictWithoutABaseKeepsItsMergeWhenATableGetsWholeValues(t *testing.T) {

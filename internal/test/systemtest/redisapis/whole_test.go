@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -23,14 +24,14 @@ func jsonMergeFile(t *testing.T) string {
 	return file
 }
 
-// testExport runs json-merge on the exported conflicts of a table, and returns the fixtures.
-func testExport(t *testing.T, n *kvnode.Node, table, passed string) string {
+// testExport runs json-merge on the three exported conflicts of a table, and returns the fixtures.
+func testExport(t *testing.T, n *kvnode.Node, table string) string {
 	t.Helper()
 	fixtures, _ := command(t, n, "", "conflict export --want --table "+table)
 	file := filepath.Join(t.TempDir(), "fixtures.json")
 	require.NoError(t, os.WriteFile(file, []byte(fixtures), 0o600))
 	shown, said := command(t, n, "", "plugin test --fixtures "+file+" "+jsonMergeFile(t))
-	require.Contains(t, shown+said, passed, fixtures)
+	require.Equal(t, 3, strings.Count(shown, "ok  "+table), shown+said)
 	return fixtures
 }
 
@@ -72,8 +73,8 @@ func TestJSONMergeDecidesWholeValuesInTwoSuccessiveSplits(t *testing.T) {
 	require.Equal(t, []string{"/tea"}, conflict.Overlaps)
 	require.Equal(t, `"2"`, string(conflict.Details[0].Sides[0].Value))
 	require.Equal(t, kv.HashValue, conflict.Base.Type)
-	require.Contains(t, testExport(t, a, "t", "3 passed"), `cart\u0000hash,hash,hash`)
-	require.Contains(t, testExport(t, a, "plain", "3 passed"), `n\u0000counter,counter,counter`)
+	require.Contains(t, testExport(t, a, "t"), `cart\u0000hash,hash,hash`)
+	require.Contains(t, testExport(t, a, "plain"), `n\u0000counter,counter,counter`)
 	shown, _ := command(t, a, "", "conflict replay --module "+jsonMergeFile(t)+" "+must(c.Get(ctx, "plain", "ann")).Conflict)
 	require.Regexp(t, `after .*"a":"1"`, shown)
 	for key, text := range map[string]string{"ann": `{"city":"Ulm"}`, "tags": `["new"]`, "n": "7"} {
