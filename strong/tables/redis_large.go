@@ -3,32 +3,39 @@ package tables
 // The queue of Redis batches that change large values; see the overview in internal/redis/large.go.
 //
 // Each node has one queue for all tables, since they share the Raft log. The waiting callers take turns.
-// Whoever has the turn commits the first group as one transaction, even if it is not part of it. The
-// groups of different nodes compete like any transactions.
+// Whoever has the turn commits the first group as one transaction, even if it is not part of it.
+//
+// A transaction that conflicts has still passed through the log with all of its writes. So the groups of
+// different nodes do not compete optimistically: each locks its key first.
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/internal/util/wait"
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/strong"
 )
 
 // minGroupTime is what must be left of its timeout for a batch to join a group, which ends with the
-// earliest deadline of its batches.
+// deadline of its first batch.
 const minGroupTime = 600 * time.Millisecond
 
 var errLargeQueue = fmt.Errorf("%w: too many writes wait for large values: spread those over several keys; nothing was written", kv.ErrOverloaded)
 
 type largeQueue struct {
-	// turn is full while somebody commits a group, or waits for its start. It guards pacer and notBefore.
-	turn      chan struct{}
-	pacer     redis.Pacer
-	notBefore time.Time
+	// turn is full while somebody commits a group. It guards the next three fields.
+	turn  chan struct{}
+	pacer redis.Pacer
+	// pause is what is due after the group that ended at lastEnd.
+	pause   time.Duration
+	lastEnd time.Time
 
 	mu      sync.Mutex // guards waiting, and the field isTaken of calls
 	waiting []*largeCall
@@ -74,80 +81,118 @@ func (all redisTables) runLarge(ctx context.Context, table string, call redis.Ca
 // takeTurn commits the next group, unless the caller's own call has been answered meanwhile.
 func (all redisTables) takeTurn(ctx context.Context, own *largeCall) {
 	q := &all.store.large
-	pause := time.NewTimer(min(time.Until(q.notBefore), redis.MaxPacedWait-time.Since(own.arrived)))
-	defer pause.Stop()
-	select {
-	case <-pause.C:
-	case <-own.done:
-	case <-ctx.Done():
-	}
 	q.refuse(func(c *largeCall) bool { return time.Until(c.Deadline) < minGroupTime || c == own && ctx.Err() != nil })
-	group := q.takeGroup(own)
-	if len(group) == 0 {
+	if own.isDone() {
 		return
 	}
-	began := time.Now()
-	n, out, err := all.commitGroup(ctx, group)
-	if n > 1 && (errors.Is(err, kv.ErrMemoryFull) || errors.Is(err, kv.ErrDiskFull)) {
-		n, out, err = all.commitGroup(ctx, group[:1]) // alone, it may only remove data
+	g := &largeGroup{queue: q, limit: math.MaxInt, commands: redis.Tx{Scripts: all.scripts}}
+	defer g.commands.Release()
+	if g.take(); len(g.calls) == 0 {
+		return
 	}
-	if now := time.Now(); err == nil {
-		q.notBefore = now.Add(q.pacer.Pause(now, now.Sub(began), uint64(out.version)))
+	ctx, cancel := context.WithDeadline(ctx, g.calls[0].Deadline)
+	defer cancel()
+	out, err := g.commit(ctx, all.store)
+	if g.numRun > 1 && (errors.Is(err, kv.ErrMemoryFull) || errors.Is(err, kv.ErrDiskFull)) {
+		g.limit = 1 // alone, it may only remove data
+		out, err = g.commit(ctx, all.store)
 	}
-	q.finish(group, n, out, err)
+	if err == nil {
+		q.lastEnd = time.Now()
+		q.pause = q.pacer.Pause(q.lastEnd, q.lastEnd.Sub(g.began), uint64(out.version))
+		for key, row := range g.commands.Writes {
+			g.calls[0].Batch.LargeKeys.Note(g.calls[0].table, key, row.Size())
+		}
+	}
+	q.finish(g.calls[:g.numRun], out, err)
 }
 
-// takeGroup returns nil if the caller's own call has been answered, so that it need not work for others.
-func (q *largeQueue) takeGroup(own *largeCall) []*largeCall {
+func (c *largeCall) isDone() bool {
+	select {
+	case <-c.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// largeGroup is the transaction of one turn.
+type largeGroup struct {
+	queue    *largeQueue
+	commands redis.Tx
+	// calls begins with the oldest of the queue, and has at most limit. The outcome is that of the first numRun.
+	calls         []*largeCall
+	limit, numRun int
+	// began is when the last run had its locks, and had paused.
+	began time.Time
+}
+
+// take chooses the calls, again for each run. None has an earlier deadline than the first.
+func (g *largeGroup) take() {
+	q := g.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if !slices.Contains(q.waiting, own) {
-		return nil
-	}
-	group, _ := redis.NextGroup(q.waiting, func(c *largeCall) *redis.LargeWriteError {
-		if c.table != q.waiting[0].table {
+	g.calls, _ = redis.NextGroup(q.waiting, func(c *largeCall) *redis.LargeWriteError {
+		if first := q.waiting[0]; c.table != first.table || c.Deadline.Before(first.Deadline) {
 			return nil
 		}
 		return c.write
 	})
-	for _, c := range group {
-		c.isTaken = true
+	g.numRun = min(len(g.calls), g.limit)
+	g.calls = g.calls[:g.numRun]
+	for _, c := range q.waiting {
+		c.isTaken = slices.Contains(g.calls, c)
 	}
-	return group
 }
 
-// commitGroup runs the first n calls in one transaction.
-func (all redisTables) commitGroup(ctx context.Context, group []*largeCall) (n int, _ outcome, _ error) {
-	calls := make([]redis.Call, len(group))
-	for i, c := range group {
-		calls[i] = c.Call
-	}
-	earliest := slices.MinFunc(calls, func(a, b redis.Call) int { return a.Deadline.Compare(b.Deadline) })
-	ctx, cancel := context.WithDeadline(ctx, earliest.Deadline)
-	defer cancel()
-	commands, table := &redis.Tx{Scripts: all.scripts}, group[0].table
-	defer commands.Release()
-	out, err := all.store.transactBy(ctx, all.store.optimistic(), nil, redisTransaction(table, commands, calls[0].Batch, func(k *keyspace) error {
-		n, err := commands.RunGroup(k, calls)
-		calls = calls[:n] // a later run must not add calls, or it would be unclear which are in doubt
-		return err
-	}))
-	if err == nil {
-		for key, row := range commands.Writes {
-			calls[0].Batch.LargeKeys.Note(table, key, row.Size())
+func (g *largeGroup) commit(ctx context.Context, s *Store) (outcome, error) {
+	first := g.calls[0]
+	write := redisTransaction(first.table, &g.commands, first.Batch, func(k *keyspace) (err error) {
+		calls := make([]redis.Call, len(g.calls))
+		for i, c := range g.calls {
+			calls[i] = c.Call
 		}
-	}
-	return len(calls), out, err
+		g.numRun, err = g.commands.RunGroup(k, calls)
+		return err
+	})
+	return s.transactBy(ctx, s.unqueued(strong.TxOptions{}), nil, func(tx *Tx, out *outcome) error {
+		if err := g.lockAndPause(ctx, tx); err != nil {
+			return err
+		}
+		g.take()
+		g.began = time.Now()
+		return write(tx, out)
+	})
 }
 
-// finish answers the first n calls of a group, and lets the others wait again.
-func (q *largeQueue) finish(group []*largeCall, n int, out outcome, err error) {
+// lockAndPause locks the first call's large key. It pauses while it holds the lock, so that the groups of
+// other nodes pause too.
+func (g *largeGroup) lockAndPause(ctx context.Context, tx *Tx) error {
+	first := g.calls[0]
+	t, err := tx.store.redisRecord(tx.raw, first.table)
+	if err != nil {
+		return err
+	}
+	key := t.rows().Key(first.write.Key).Span()
+	if err := tx.raw.Lock(key); err != nil {
+		return err
+	}
+	pause := min(g.queue.pause, time.Until(first.Deadline)-2*minGroupTime)
+	if pause <= 0 || first.arrived.Sub(g.queue.lastEnd) > redis.MaxPacedWait {
+		return nil
+	}
+	wait.Sleep(ctx, pause)
+	return tx.raw.Lock(key) // fails if an older transaction has taken it meanwhile
+}
+
+// finish answers some calls, and lets the rest of their group wait again.
+func (q *largeQueue) finish(calls []*largeCall, out outcome, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for _, c := range group[n:] {
+	for _, c := range q.waiting {
 		c.isTaken = false
 	}
-	q.answerLocked(func(c *largeCall) bool { return c.isTaken }, out, err)
+	q.answerLocked(func(c *largeCall) bool { return slices.Contains(calls, c) }, out, err)
 }
 
 // refuse answers some calls, unless they are in a group.
