@@ -121,7 +121,7 @@ type Config struct {
 	// Scripts runs the Lua scripts of Redis tables. Only kvnode.Open can set it.
 	Scripts redis.Scripts
 	// LargeKeys is told of the large values that Redis commands change. Only kvnode.Open can set it.
-	LargeKeys *redis.LargeKeys
+	LargeKeys redis.LargeKeys
 	// Journal keeps the lasting entries of the conflict journal. Only kvnode.Open can set it. By default
 	// they are in memory.
 	Journal *journallog.Log

@@ -66,7 +66,7 @@ func (e *Engine) runInTurn(ctx context.Context, t *table, g *grant, b *redis.Bat
 
 // runLocked runs a batch and commits it. After an error nothing was written.
 func (e *Engine) runLocked(ctx context.Context, t *table, g *grant, b *redis.Batch, r *redis.Result) error {
-	if err := e.core.cfg.LargeKeys.Predict(t.name, b); err != nil {
+	if err := redis.PredictLargeWrite(e.core.cfg.LargeKeys, t.name, b); err != nil {
 		return err
 	}
 	e.beginBatchLocked(ctx, t)

@@ -163,9 +163,7 @@ func (e *Engine) runGroup(ctx context.Context, g *batchGroup) {
 	var keys []string
 	if err == nil {
 		keys, g.acks = run.usedKeys(), run.newWaiter(t)
-		for _, w := range run.writes {
-			e.core.cfg.LargeKeys.Note(t.name, w.Key, len(w.Value))
-		}
+		run.tx.NoteWrites(e.core.cfg.LargeKeys, t.name)
 	}
 	for _, job := range jobs[:n] {
 		if job.err = err; err == nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/kvnode/kvnode/internal/memlimit"
 	"github.com/kvnode/kvnode/internal/node/httpport"
 	"github.com/kvnode/kvnode/internal/node/metrics"
-	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/internal/redis/largekeys"
 	"github.com/kvnode/kvnode/internal/redis/script"
 	"github.com/kvnode/kvnode/internal/router"
 	"github.com/kvnode/kvnode/internal/router/contentkind"
@@ -58,7 +58,7 @@ type Node struct {
 	credentials *security.Credentials
 	logQueue    *logqueue.Queue // lines that Config.Logger has not taken yet
 	scripts     *script.Runner
-	largeKeys   *redis.LargeKeys
+	largeKeys   *largekeys.Tracker
 	http        httpport.Port
 	redis       redisPort
 	connections *gateway.Connections
@@ -101,7 +101,7 @@ func New(cfg Config, shardDelays sharddelay.Delays) *Node {
 	}
 	n.Content = contentkind.New(cfg.Content, n)
 	n.scripts, n.connections = script.NewRunner(n.memory), gateway.NewConnections(cfg.HTTP.MaxConnections, cfg.Logger).Within(n.memory)
-	n.largeKeys = redis.NewLargeKeys(cfg.Logger)
+	n.largeKeys = largekeys.New(cfg.Logger)
 	n.Router = router.New(n, n.Strong, n.Content)
 	return n
 }

@@ -80,7 +80,7 @@ type Batch struct {
 	// that receives the batch from another sets its own.
 	Seed uint64 `cbor:"-"`
 	// LargeKeys is that of this node, or nil. Only strong tables use it, since the engine has its own reference.
-	LargeKeys *LargeKeys `cbor:"-"`
+	LargeKeys LargeKeys `cbor:"-"`
 	// IsFromOldNode is set by the home node if the sender would publish a sharded message as an ordinary one.
 	IsFromOldNode bool `cbor:"-"`
 }

@@ -51,6 +51,48 @@ func (e *LargeWriteError) Error() string {
 	return fmt.Sprintf("the value of key %.64q has %d bytes, so the write must be queued", e.Key, e.Bytes)
 }
 
+// LargeKeys is what a node knows of the large values that its groups write; see package largekeys.
+type LargeKeys interface {
+	// Note records a value of any size that a group has committed.
+	Note(table, key string, bytes int)
+	// Predict returns the LargeWriteError at which a batch will probably stop, or nil. The batch can then be
+	// queued without a run, which would read the value while others wait. A wrong guess costs only time.
+	Predict(table string, b *Batch) error
+}
+
+// PredictLargeWrite calls Predict, unless keys is nil.
+func PredictLargeWrite(keys LargeKeys, table string, b *Batch) error {
+	if keys == nil {
+		return nil
+	}
+	return keys.Predict(table, b)
+}
+
+// NoteWrites tells keys, unless it is nil, of what a group has committed.
+func (tx *Tx) NoteWrites(keys LargeKeys, table string) {
+	if keys == nil {
+		return
+	}
+	for key, row := range tx.Writes {
+		keys.Note(table, key, row.Size())
+	}
+}
+
+// KeysToChange returns the key of a command that writes a single one, or those that a script declares.
+func KeysToChange(args [][]byte) (keys [][]byte) {
+	if len(args) < 2 {
+		return nil
+	}
+	switch c := Lookup(args[0]); {
+	case c == nil || !c.Is(Write) || !c.Accepts(len(args)):
+	case c.Name == "eval":
+		keys, _, _ = splitScriptArguments(args) // a malformed command has none
+	case c.keys == oneKey:
+		keys = args[1:2]
+	}
+	return keys
+}
+
 // isLarge reports whether writing a value of this size must stop the batch.
 func (s *workingSet) isLarge(size int) bool {
 	return s.largeBytes != 0 && size-s.commandBytes >= s.largeBytes

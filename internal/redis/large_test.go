@@ -1,13 +1,10 @@
 package redis_test
 
 import (
-	"bytes"
 	"fmt"
-	"log/slog"
 	"runtime"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -127,28 +124,4 @@ func TestGroupsArePacedOnlyWhileOthersWrite(t *testing.T) {
 	require.Equal(t, 30*time.Millisecond, p.Pause(now, 10*time.Millisecond, 3))
 	require.Equal(t, 250*time.Millisecond, p.Pause(now.Add(time.Second), time.Second, 4))
 	require.Zero(t, p.Pause(now.Add(3*time.Second), 10*time.Millisecond, 5))
-}
-
-func TestLargeKeysAreLoggedRarelyAndRememberedBriefly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var log bytes.Buffer
-		l := redis.NewLargeKeys(slog.New(slog.NewTextHandler(&log, nil)))
-		for i := range 100 {
-			l.Note("t", fmt.Sprint("k", i/2), redis.LargeBytes)
-		}
-		l.Note("t", "k1", 10)
-		require.Equal(t, 10, strings.Count(log.String(), "\n"))
-		require.Equal(t, 1, strings.Count(log.String(), "table=t key=k0 bytes=262144"))
-		versions, size := l.Counts()
-		require.Equal(t, []uint64{100, 100 * redis.LargeBytes}, []uint64{versions, size})
-
-		for command, isLarge := range map[string]bool{"SADD k0 x": true, "EVAL f 1 k0": true, "SCARD k0": false, "SADD k1 x": false, "SET x k0": false} {
-			require.Equal(t, isLarge, l.Predict("t", callOf("PING", command).Batch) != nil, command)
-		}
-		require.NoError(t, l.Predict("other", callOf("SADD k0 x").Batch))
-		<-time.After(time.Hour)
-		require.NoError(t, l.Predict("t", callOf("SADD k0 x").Batch))
-		l.Note("t", "k0", redis.LargeBytes)
-		require.Equal(t, 2, strings.Count(log.String(), "key=k0 "))
-	})
 }

@@ -51,7 +51,7 @@ func (all redisTables) Run(ctx context.Context, table string, b *redis.Batch, r 
 		})
 	}
 	var out outcome
-	err := b.LargeKeys.Predict(table, b)
+	err := redis.PredictLargeWrite(b.LargeKeys, table, b)
 	if commands.LargeBytes = redis.LargeBytes; err == nil {
 		run := func(k *keyspace) error { return commands.Run(k, b, r) }
 		out, err = s.transactBy(ctx, s.queued(table, []string{""}, len(b.Commands)), nil, redisTransaction(table, commands, b, run))

@@ -100,9 +100,7 @@ func (all redisTables) takeTurn(ctx context.Context, own *largeCall) {
 	if err == nil {
 		q.lastEnd = time.Now()
 		q.pause = q.pacer.Pause(q.lastEnd, q.lastEnd.Sub(g.began), uint64(out.version))
-		for key, row := range g.commands.Writes {
-			g.calls[0].Batch.LargeKeys.Note(g.calls[0].table, key, row.Size())
-		}
+		g.commands.NoteWrites(g.calls[0].Batch.LargeKeys, g.calls[0].table)
 	}
 	q.finish(g.calls[:g.numRun], out, err)
 }

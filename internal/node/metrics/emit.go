@@ -10,7 +10,7 @@ import (
 	"github.com/kvnode/kvnode/internal/datadir"
 	"github.com/kvnode/kvnode/internal/feed/publisher"
 	"github.com/kvnode/kvnode/internal/functions/runner"
-	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/internal/redis/largekeys"
 	"github.com/kvnode/kvnode/internal/redis/server"
 	"github.com/kvnode/kvnode/internal/router/contentkind"
 	"github.com/kvnode/kvnode/internal/router/strongkind"
@@ -229,7 +229,7 @@ func emitTableCounts(emit emitFunc, t kv.TableInfo) {
 	emit("table_routine_merges_total", float64(t.Counts.RoutineMerges), t.Name)
 }
 
-func emitRedis(emit emitFunc, from *server.Server, large *redis.LargeKeys) {
+func emitRedis(emit emitFunc, from *server.Server, large *largekeys.Tracker) {
 	var s server.Stats
 	if from != nil {
 		s = from.Stats()

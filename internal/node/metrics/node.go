@@ -14,7 +14,7 @@ import (
 	"github.com/kvnode/kvnode/internal/feed/registry"
 	"github.com/kvnode/kvnode/internal/functions/runner"
 	"github.com/kvnode/kvnode/internal/memlimit"
-	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/internal/redis/largekeys"
 	"github.com/kvnode/kvnode/internal/redis/server"
 	"github.com/kvnode/kvnode/internal/router/contentkind"
 	"github.com/kvnode/kvnode/internal/router/strongkind"
@@ -36,7 +36,7 @@ type NodeParts struct {
 	Content     *contentkind.Kind
 	// Redis is nil if the node serves no Redis clients.
 	Redis     *server.Server
-	LargeKeys *redis.LargeKeys
+	LargeKeys *largekeys.Tracker
 	// KindOf returns a table's kind, for the labels of requests. It must not wait.
 	KindOf func(table string) requeststats.Kind
 	// Incarnation returns the number of restarts, and the running incarnation, or nil during a restart.

@@ -47,7 +47,7 @@ type Config struct {
 	Gateway *gateway.Gateway
 	Scripts *script.Runner
 	// LargeKeys may be nil.
-	LargeKeys *redis.LargeKeys
+	LargeKeys redis.LargeKeys
 	// Users is nil if there is no login, and TLS for plain TCP.
 	Users             *access.Guard
 	TLS               *tls.Config
