@@ -58,6 +58,7 @@ interface PluginInfo {
   name: string; number: number; sha256: string; size: number; installed: string; builtin?: boolean;
   tables?: string[] | null; shadows?: string[];
   checked?: { needed: number; needed_held: number; good: number; good_held: number; other_limits?: boolean };
+  check?: { laws: { name?: string; needed: boolean; state: string; rule?: string; problem?: string }[] };
   runs?: { runs: number; errors: number; traps: number; fuel: number };
 }
 interface LogLine extends Keyed { time: string; level: string; text: string; table?: string }
@@ -65,9 +66,10 @@ interface LogLine extends Keyed { time: string; level: string; text: string; tab
 type Kind = "eventual" | "local" | "owned" | "content" | "redis" | "strong" | "strong-redis" | "bag" | "sharded";
 interface TableInfo {
   name: string; kind?: Kind; keys: number; bytes: number; conflicts: number; unstable: number; warning?: string;
+  undecided?: number; total_bytes?: number;
   options: {
     consistency?: string; type?: string; copies?: number; shards?: object; local?: boolean; owned?: string;
-    scope?: string; order?: string;
+    scope?: string; order?: string; storage?: string; evict?: string; handler?: string;
   };
   active?: Handler; shadow?: Handler; earlier?: Handler[];
   indexes?: { field: string; unique: boolean; each?: boolean; ready: boolean; rows: number; bytes: number }[];
@@ -80,7 +82,7 @@ interface Shard {
 interface Seat { votes: boolean; leads: boolean; connected: boolean; lag: number }
 interface Member {
   name: string; http: string; connected: boolean; seat?: Seat; disk_full?: boolean; memory_full?: boolean;
-  site?: string;
+  site?: string; disc?: boolean;
 }
 interface SiteRisk { tables?: string[]; problem: string; remedy?: string; expected?: boolean }
 interface Site {
@@ -90,7 +92,7 @@ interface Site {
 interface MemoryStatus { limit: number; data_limit: number; data_bytes: number; evictable_bytes?: number }
 interface Status {
   name: string; cluster: string; ready: boolean; uptime_ns: number; restarts: number; members: Member[];
-  conflicts: number; memory_bytes?: number; disk_free_bytes?: number;
+  conflicts: number; undecided?: number; memory_bytes?: number; disk_free_bytes?: number;
   read_replica?: { core?: string; problem?: string; pending?: PendingSummary }; memory?: MemoryStatus;
 }
 interface PendingSummary { writes: number; blocked: number; bytes: number; max_bytes?: number; age_ns: number }

@@ -84,7 +84,7 @@ function editCart(change) {
 
 async function heal() {
   await split("DELETE");
-  return url(["conflicts"], { table: "carts" });
+  return url(["conflicts"], { table: "carts", show: "open" });
 }
 
 /** @param {AbortSignal} signal */

@@ -145,7 +145,7 @@ test("a page outlives its node, which the other nodes report", async (t) => {
   await see(section(atA, "Read replicas"), /edge.*KiB/);
   await makeConflict(a.client.table("t"), "c", "base", "left", "right");
   await atB.getByRole("link", { name: "Conflicts 1" }).click();
-  await see(atB, "1 open");
+  await see(section(atB, "Inbox"), "kept");
   const without = await startNode("bare", ["--follow", a.http, "--console=false"]);
   assert.equal((await fetch(`${without.url}/ui/`)).status, 404);
 });
@@ -160,7 +160,7 @@ test("open conflicts that the journal has evicted are found, and keep their expi
   const entries = Array.from({ length: 4200 }, (_, i) => ({ key: `k${1000 + i}`, siblings }));
   await client.request("POST", "/v1/tables/busy/entries", { json: { entries } });
 
-  const page = await visit(t, `${url}/ui/#/conflicts`);
+  const page = await visit(t, `${url}/ui/#/conflicts?show=open`);
   await page.getByText("Find all open ones").click();
   await page.getByRole("link", { name: "busy 4,200" }).click();
   await see(page, "busy / k1000");
@@ -194,7 +194,8 @@ test("sites show whether they may be lost, and a new table takes a scope and a l
 
   await page.goto(`${a.url}/ui/#/tables`);
   await press(page, "New table");
-  await page.getByLabel("Name").fill("orders");
+  await page.getByLabel("Name", { exact: true }).fill("orders");
+  await page.getByText("More options").click();
   await page.getByLabel("Scope").selectOption("site");
   await page.getByLabel("Acknowledgement level").selectOption("remote");
   await confirm(page, "Create");

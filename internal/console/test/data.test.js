@@ -343,7 +343,8 @@ test("the views of plugins agree with the commands that they show", async (t) =>
   await client.table("checked").create({ handler: "counter" });
   const page = await visit(t, `${ui}/plugins`);
   const listed = await shell(await page.locator(".command code").textContent());
-  await see(page.getByRole("row", { name: /^counter@/ }), /^counter.*(breaks \d+ recommended)/m.exec(listed)[1]);
+  const [, numNotes] = /^counter.*breaks (\d+) recommended/m.exec(listed);
+  await see(page.getByRole("row", { name: /^counter@/ }), `${numNotes} notes`);
   await page.goto(`${ui}/tables/checked/handler`);
   await shell((await section(page, "Shadow").locator(".command code").textContent()).replace("PLUGIN", "max"));
   await see(page, "Stop the shadow");

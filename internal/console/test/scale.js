@@ -40,9 +40,9 @@ for (const [name, ...view] of [
   ["filter with one match", "tables/big?filter=999999", ".items a"],
   ["tree, level with all keys", "tables/big?view=tree&prefix=user:", ".items a"],
   ["tree, level with 1000 keys", "tables/big?view=tree&prefix=user:500:", ".items a"],
-  ["inbox and first conflict", "conflicts", ".column"],
-  ["40th page of the inbox", "conflicts?page=39", ".column"],
-  ["page of all open conflicts", "conflicts?show=scan&table=big", ".column"],
+  ["inbox and first conflict", "conflicts?show=other", ".column"],
+  ["40th page of the inbox", "conflicts?show=open&page=39", ".column"],
+  ["page of all open conflicts", "conflicts?show=open&scan=true&table=big", ".column"],
 ]) {
   const times = [];
   for (let i = 0; i < ROUNDS; i++) times.push(await page.evaluate(timeInPage, view));

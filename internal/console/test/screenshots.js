@@ -1,7 +1,9 @@
 // Takes a picture of every view, in both themes and in a narrow window, into the given directory.
 
 import { join } from "node:path";
-import { exampleModule, openPage, press, section, see, shell, startDemo, startNode, stopAll } from "./harness.js";
+import {
+  exampleModule, makeConflict, openPage, press, section, see, shell, startDemo, startNode, stopAll,
+} from "./harness.js";
 import { browse } from "./screenshots-keys.js";
 
 const LOOKS = [["narrow", "light", 390], ["dark", "dark", 1400], ["light", "light", 1400]];
@@ -48,7 +50,7 @@ async function story() {
   await press(page, "Pick sibling 1");
   await press(page, "Resolve");
   await shoot("picked", "Stored now");
-  await open("conflicts?show=scan");
+  await open("conflicts?show=open&scan=true");
   await shoot("scan", "No conflict selected");
 }
 
@@ -82,6 +84,46 @@ async function plugins() {
   await shoot("replay", "Would change");
 }
 
+async function forms() {
+  const node = await startNode("a", ["--data", "forms"]);
+  const carts = await node.client.table("carts").create({ handler: "json-merge", storage: "disk" });
+  const cart = (apples, note) => JSON.stringify({ items: { apples }, note });
+  await makeConflict(carts, "anna", cart(1, "Ring twice"), cart(2, "Ring twice"), cart(3, "Leave at the door"));
+  await makeConflict(carts, "bob", cart(1, ""), cart(1, "Fragile"), cart(4, ""));
+  await makeConflict(carts, "cyd", cart(1, ""), cart(2, ""), "{items: 3");
+  await makeConflict(await node.client.table("notes").create(), "welcome", "Hello", "Hello, all", "Welcome");
+  await node.client.table("sessions").create({ type: "redis", evict: "lru" });
+  await (await node.client.table("media").create({ copies: 1 })).put("film", "x".repeat(3 << 20));
+  await page.goto(`${node.url}/ui/#/conflicts`);
+  await page.getByRole("link", { name: "Conflicts 2" }).waitFor();
+  await shoot("inbox", "cyd");
+  await page.getByRole("link", { name: "Tables" }).click();
+  await shoot("storage", "only in memory");
+  await press(page, "New table");
+  await page.getByLabel("Name", { exact: true }).fill("orders");
+  await shoot("create", "On disk");
+  await page.getByLabel("Kind").selectOption("sharded");
+  await page.getByText("More options").click();
+  await shoot("create-sharded", "Keys per shard");
+  await page.goto(`${node.url}/ui/#/tables/carts/options`);
+  await shoot("manage", "Clear or drop");
+  await press(page, "Alter");
+  await shoot("alter", "Time to live");
+  await press(page, "Cancel");
+  await press(page, "Drop");
+  await shoot("drop", "cannot be undone");
+  await page.goto(`${node.url}/ui/#/tables/carts/handler`);
+  await carts.alter({ handlerConfig: '{"/gifts":"id:sku"}' });
+  await shoot("handler", "Match elements by sku");
+  await press(page, "Edit the rules");
+  await press(page, "Add a rule");
+  await page.getByLabel("Path").last().fill("/items/*");
+  await press(page, "Preview");
+  await shoot("rules", "New result");
+  await page.goto(`${node.url}/ui/#/plugins/json-merge`);
+  await shoot("check", "by design");
+}
+
 async function states() {
   const token = await shell("kvnode user add root --admin '*' --token --users users.yaml");
   const node = await startNode("a", ["--users", "users.yaml"]);
@@ -89,12 +131,12 @@ async function states() {
   await shoot("login", "Log in");
   await page.getByLabel("Password").fill(token);
   await press(page, "Log in");
-  await shoot("empty", "No open conflicts");
+  await shoot("empty", "Nothing needs a person");
   node.process.kill("SIGKILL");
   await page.getByRole("link", { name: "Cluster" }).click();
   await shoot("offline", "not answering");
 }
 
-for (const part of [story, tables, () => browse(page, shoot), plugins, states]) await part();
+for (const part of [story, tables, () => browse(page, shoot), plugins, forms, states]) await part();
 await page.finish();
 await stopAll();

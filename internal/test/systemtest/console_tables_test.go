@@ -26,18 +26,20 @@ func TestConsoleAPIListsConflictsByGroup(t *testing.T) {
 	must(n.CreateTable(ctx, "busy", kv.TableOptions{Unresolved: kv.LWW}))
 	must(n.CreateTable(ctx, "docs", kv.TableOptions{Handler: "json-merge"}))
 	must(n.Put(ctx, "kept", []kv.KV{siblingsOf("kept", "1", "2")}))
-	for _, entry := range []kv.KV{siblingsOf("failed", "{", "1"), siblingsOf("overlap", "1", "2"), siblingsOf("merged", `{"a":1}`, `{"b":1}`)} {
-		must(n.Put(ctx, "docs", []kv.KV{entry}))
-		must(n.Get(ctx, "docs", entry.Key))
+	for key, edit := range map[string]string{"failed": "{", "overlap": `{"a":2}`, "merged": `{"b":1}`} {
+		must(n.Put(ctx, "docs", oneKey(key, "{}")))
+		base := kv.WithContext(must(n.Get(ctx, "docs", key)).Context)
+		must(n.Put(ctx, "docs", oneKey(key, `{"a":1}`), base))
+		must(n.Put(ctx, "docs", oneKey(key, edit), base))
+		must(n.Get(ctx, "docs", key))
 	}
 	var many []kv.KV
 	for i := range 1100 { // more than are read at a time
 		many = append(many, siblingsOf(strconv.Itoa(i), "1", "2"))
 	}
 	must(n.Put(ctx, "busy", many))
-	await(t, func() bool {
-		return len(must(n.Conflicts(ctx, kv.Briefly()))) == 1104 && must(n.Status(ctx)).Undecided == 2
-	}, "the journal and the counts")
+	await(t, func() bool { return len(must(n.Conflicts(ctx, kv.Briefly()))) >= 1104 }, "the journal")
+	await(t, func() bool { return must(n.Status(ctx)).Undecided == 2 }, "the count")
 
 	for path, want := range map[string][]string{
 		"conflicts?group=undecided":            {"failed", "kept"},

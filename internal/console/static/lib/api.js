@@ -106,7 +106,7 @@ export async function listTables(signal) {
 }
 
 /**
- * Returns the node's status. A read replica has no conflicts of its own, so it gets its core's count.
+ * Returns the node's status. A read replica has no conflicts of its own, so it gets its core's counts.
  * @param {AbortSignal} signal
  * @returns {Promise<Status>}
  */
@@ -114,7 +114,8 @@ export async function getStatus(signal) {
   const status = await get(signal, ["cluster", "status"]);
   if (!status.read_replica?.core || isDevice) return status; // polling would occupy a device's slow link
   const tables = await listTables(signal).catch(() => []); // the replica is up even if its core is not
-  return { ...status, conflicts: tables.reduce((sum, { conflicts }) => sum + conflicts, 0) };
+  const sum = (/** @type {"conflicts" | "undecided"} */ name) => tables.reduce((n, table) => n + (table[name] ?? 0), 0);
+  return { ...status, conflicts: sum("conflicts"), undecided: sum("undecided") };
 }
 
 /** @param {AbortSignal} signal */

@@ -56,13 +56,14 @@ export function outcomeColumn(title, outcome) {
  * @param {string} table
  * @param {Omit<Replayed, "changed">[]} differences
  * @param {string} title Names the second handler.
+ * @param {string} [firstTitle]
  */
-export function differenceList(table, differences, title) {
+export function differenceList(table, differences, title, firstTitle = "Recorded verdict") {
   return differences.map(({ id, before, after, ...key }, i) => {
     const body = h("div.stack.padded");
     const ontoggle = () => fill(body,
-      comparison([{ ...outcomeColumn("Recorded verdict", before), tone: "neutral" }, outcomeColumn(title, after)]),
-      h("a", { href: url(["conflicts"], { table, id, show: "all" }) }, "Open the conflict"));
+      comparison([{ ...outcomeColumn(firstTitle, before), tone: "neutral" }, outcomeColumn(title, after)]),
+      h("a", { href: url(["conflicts"], { table, id, show: "open" }) }, "Open the conflict"));
     return h("details", { id, ontoggle, open: i === 0 }, h("summary.mono", printable(keyOf(key))), body);
   });
 }

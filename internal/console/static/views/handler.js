@@ -1,7 +1,8 @@
 // A table's handler: activation, rollback, and the differences of its shadow.
 
-import { get, may, send } from "../lib/api.js";
+import { client, get, may, send } from "../lib/api.js";
 import { count, handlerName, sentence } from "../lib/format.js";
+import { takesRules } from "../lib/options.js";
 import { command } from "../ui/command.js";
 import { announce, button, labelled, openDialog } from "../ui/controls.js";
 import { h } from "../ui/dom.js";
@@ -9,6 +10,14 @@ import { live } from "../ui/live.js";
 import { differenceList } from "../ui/outcome.js";
 import { url } from "../ui/router.js";
 import { card, empty, facts, notice, timeAgo } from "../ui/widgets.js";
+import { rulesCard } from "./rules.js";
+
+/** @type {Record<string, string>} */
+const MERGE_MODES = {
+  "three-way": "one call for each concurrent edit, with the value that its client read",
+  "whole": "one call for each concurrent edit, with whole values and their base",
+  "siblings": "one call with all siblings and their common ancestor",
+};
 
 /**
  * @param {AbortSignal} signal
@@ -25,6 +34,7 @@ export function handlerTab(signal, { name }, user) {
       (previous || active?.disabled) && button("Roll back", () => rollBack(name)),
       button("Activate a plugin", () => choosePlugin(signal, name, "handler")),
     ]),
+    active && takesRules(active.plugin) && rulesCard(signal, name, active, user),
     card("Shadow", describeShadow(name, shadow), shadowCommand(name, shadow), may(user, "admin") && (shadow
       ? button("Stop the shadow", () => stopShadow(name))
       : button("Start a shadow", () => choosePlugin(signal, name, "shadow")))),
@@ -45,14 +55,12 @@ function shadowCommand(table, report) {
  */
 function describeHandler(active, previous) {
   if (!active) return empty("No handler", "The table's policy decides what readers see of a conflict.");
+  const mode = active.merge ?? "siblings";
   return h("div.padded.stack",
     active.disabled && notice("bad", "The handler is disabled. ", active.reason && sentence(active.reason)),
     facts({
       "Plugin": h("a", { href: url(["plugins", active.plugin]) }, handlerName(active)),
-      "Merge mode": active.merge === "three-way"
-        ? "three-way: one call for each concurrent edit, with the value that its client read"
-        : "siblings: one call with all siblings and their common ancestor",
-      "Configuration": active.config && h("code.wrap", active.config),
+      "Merge mode": `${mode}: ${MERGE_MODES[mode]}`,
       "SHA-256": h("code", active.sha256.slice(0, 12)),
       "Activated": timeAgo(active.time),
       "Previous": previous && handlerName(previous),
@@ -91,7 +99,9 @@ async function choosePlugin(signal, table, use) {
   const choices = h("datalist", { id: "plugins" }, plugins.map(({ name, number }) => h("option", `${name}@${number}`)));
   openDialog(`Choose the ${use} of ${table}`, [labelled("Plugin", input), choices], "Activate", async () => {
     const { active } = await get(signal, ["tables", table]);
-    const handler = await send("PUT", ["tables", table, use], { json: { plugin: input.value } });
+    const handler = await (use === "handler"
+      ? client.table(table).setHandler(input.value)
+      : send("PUT", ["tables", table, use], { json: { plugin: input.value } }));
     const dropped = active?.config && !handler.config ? `, without the configuration of ${active.plugin}` : "";
     return `The ${use} is now ${handlerName(handler)}${dropped}.`;
   });

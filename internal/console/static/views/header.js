@@ -29,7 +29,7 @@ export function header(signal, user) {
       answeredAt = Date.now();
       const queue = status.read_replica?.pending;
       fill(pending, queue && queue.writes > 0 && badge(queue.blocked > 0 ? "bad" : "info", count(queue.writes)));
-      fill(conflicts, status.conflicts > 0 && badge("info", count(status.conflicts)));
+      fill(conflicts, undecidedBadge(status));
       fill(node, status.ready ? badge("neutral", `at ${status.name}`) : badge("warn", `${status.name} is not ready`));
       fill(outage);
     } catch (error) {
@@ -52,6 +52,14 @@ export function header(signal, user) {
       h("div.row.end.grow", node, button("Theme", toggleTheme, "quiet"), logOut)),
     outage,
   ];
+}
+
+/** @param {Status} status */
+function undecidedBadge({ undecided }) {
+  if (!undecided) return undefined;
+  const element = badge("warn", count(undecided));
+  element.title = "Conflicts that need a person";
+  return element;
 }
 
 /**

@@ -1,12 +1,14 @@
 // The inbox of conflicts, with the selected one beside it.
 //
-// It lists the node's journal, which is bounded. With show=scan, it finds a table's open conflicts by
-// reading its keys instead. That reaches all of them, but costs too much to poll.
+// It starts with those that need a person (lib/undecided.js). Its other tabs list the node's journal, which is
+// bounded. With scan=true, it finds a table's open conflicts by reading its keys instead. That reaches all of
+// them, but costs too much to poll.
 
 import { currentUser, get, getStatus, listTables, may } from "../lib/api.js";
 import { keyOf, printable } from "../lib/bytes.js";
 import { count, plural } from "../lib/format.js";
 import { isStrong } from "../lib/kinds.js";
+import { undecidedLoader } from "../lib/undecided.js";
 import { command } from "../ui/command.js";
 import { button, select } from "../ui/controls.js";
 import { fill, h } from "../ui/dom.js";
@@ -14,6 +16,7 @@ import { itemList } from "../ui/items.js";
 import { live } from "../ui/live.js";
 import { stateBadge } from "../ui/outcome.js";
 import { currentRoute, region, url, urlWith } from "../ui/router.js";
+import { memoryBadge } from "../ui/storage.js";
 import { badge, empty, navLink, pageHeading, timeAgo } from "../ui/widgets.js";
 import { conflictPane } from "./conflict.js";
 import { settleTable } from "./resolve.js";
@@ -22,25 +25,51 @@ const PAGE_SIZE = 100;
 const JOURNAL_SIZE = 4096;
 const ALL_TABLES = "All tables";
 
+/** The tabs, by the value of the parameter `show`. The first three divide the journal between them. */
+const TABS = [
+  {
+    show: undefined, title: "Needs a person", filter: { group: "undecided" }, flags: { open: true },
+    about: "No handler has decided these conflicts, so readers get only the newest sibling.",
+    none: "Nothing needs a person",
+  },
+  {
+    show: "overlaps", title: "Overlaps", filter: { overlaps: true }, flags: { overlaps: true },
+    about: "Two edits changed the same thing, and the handler chose one. You can see here what lost.",
+    none: "No overlaps in the journal",
+  },
+  {
+    show: "other", title: "Others", filter: { group: "other" }, flags: {},
+    about: "These conflicts were merged without an overlap, or have ended. They need nothing from you.",
+    none: "No other conflicts in the journal",
+  },
+  {
+    show: "open", title: "All open", filter: { open: true }, flags: { open: true },
+    about: "A conflict stays open, merged or not, until it is settled or a write replaces its siblings.",
+    none: "No open conflicts in the journal",
+  },
+];
+
+/** @param {Query} query */
+function tabOf({ show }) {
+  return TABS.find((tab) => tab.show === show) ?? TABS[0];
+}
+
 /** @param {AbortSignal} signal */
 export function inboxView(signal) {
-  return region(signal, ({ query }) => [query.table, query.show, query.page], (signal, { query }) => {
-    const table = query.table?.toString();
+  return region(signal, ({ query }) => [query.table, query.show, query.scan, query.page], (signal, { query }) => {
+    const [table, tab] = [query.table?.toString(), tabOf(query)];
     const detail = region(signal, ({ query }) => query.id, (signal, { query }) =>
       query.id ? conflictPane(signal, query) : h("div.card", empty("No conflict selected",
         "A conflict arises when two clients write a key without having seen each other's write.")));
+    const links = TABS.map((one) => navLink(url(["conflicts"], { table, show: one.show }), one === tab, one.title));
     return [
-      pageHeading("Conflicts",
-        command("conflict ls", [], { open: !isHistory(query), overlaps: query.show === "overlaps", table }),
-        table && settleAll(signal, table)),
+      pageHeading("Conflicts", command("conflict ls", [], { ...tab.flags, table }),
+        table && tab.show && settleAll(signal, table)),
+      h("nav.tabs.groups", { "aria-label": "Conflicts" }, links),
+      h("p.muted", tab.about),
       h("div.split", inbox(signal, query), h("div.stack", detail)),
     ];
   });
-}
-
-/** @param {Query} query */
-function isHistory({ show }) {
-  return show === "all" || show === "overlaps";
 }
 
 /**
@@ -57,15 +86,11 @@ function settleAll(signal, table) {
  * @param {Query} query
  */
 function inbox(signal, query) {
-  const { table, show } = query;
   const footer = h("footer.row");
-  const links = (show === "scan" ? scanList : journalList)(signal, query, footer);
-  const states = h("div.segmented",
-    navLink(url(["conflicts"], { table }), !isHistory(query), "Open"),
-    navLink(url(["conflicts"], { table, show: "overlaps" }), show === "overlaps", "Overlaps"),
-    navLink(url(["conflicts"], { table, show: "all" }), show === "all", "All"));
+  const polled = tabOf(query).show ? journalList : undecidedList;
+  const links = (query.scan ? scanList : polled)(signal, query, footer);
   return h("section.card.inbox", { "aria-label": "Inbox" },
-    h("header.row", states, tableFilter(signal, query)), itemList(signal, "id", links), footer);
+    h("header.row", tableFilter(signal, query)), itemList(signal, "id", links), footer);
 }
 
 /** @type {(signal: AbortSignal, query: Query, footer: HTMLElement) => Child} */
@@ -73,31 +98,52 @@ function journalList(signal, query, footer) {
   const page = Math.max(0, parseInt(String(query.page)) || 0);
   return live(signal, () => loadPage(signal, query, page), (loaded) => {
     fill(footer, pager(page, loaded, query));
-    const wanted = query.show === "overlaps" ? "overlaps" : `${query.show ? "" : "open "}conflicts`;
-    if (loaded.conflicts.length === 0) return empty(`No ${wanted} in the journal`);
-    return conflictLinks(loaded.conflicts);
+    return loaded.conflicts.length > 0 ? conflictLinks(loaded.conflicts) : empty(tabOf(query).none);
   });
 }
 
 /** @type {typeof journalList} */
-function scanList(signal, { table: name, page }, footer) {
-  if (!name) return live(signal, () => listTables(signal), tableLinks);
+function undecidedList(signal, query, footer) {
+  return live(signal, undecidedLoader(signal, query.table?.toString(), PAGE_SIZE), ({ conflicts, total }) => {
+    fill(footer, total > PAGE_SIZE && [
+      h("span.muted.grow", `${count(conflicts.length)} of ${count(total)}`),
+      h("a", { href: url(["conflicts"], { table: query.table, scan: "true" }) }, "Find all"),
+    ]);
+    return conflicts.length > 0 ? conflictLinks(conflicts) : empty(tabOf(query).none);
+  });
+}
+
+/** @type {typeof journalList} */
+function scanList(signal, query, footer) {
+  const [{ table: name, page }, undecided] = [query, !tabOf(query).show];
+  if (!name) return live(signal, () => listTables(signal), (tables) => tableLinks(tables, undecided));
   const table = String(name);
   /** @type {() => Promise<{conflicts: Conflict[], next?: string}>} */
-  const load = () => get(signal, ["tables", table, "conflicts"], { after: page, limit: PAGE_SIZE });
+  const load = () => get(signal, ["tables", table, "conflicts"], { after: page, limit: PAGE_SIZE, undecided });
   return live(signal, load, ({ conflicts, next }) => {
     fill(footer, h("span.muted.grow", "Not sorted by time"),
       page && pageLink("First", ""), next && pageLink("Next", next));
-    if (conflicts.length === 0) return empty(page ? "No more open conflicts" : "No open conflicts");
+    if (conflicts.length === 0) return empty(page ? "No more conflicts" : noneFound(undecided));
     return conflictLinks(conflicts.map((conflict) => ({ ...conflict, table })));
   }, { every: Infinity });
 }
 
-/** @param {TableInfo[]} tables */
-function tableLinks(tables) {
-  const links = tables.filter(({ conflicts }) => conflicts > 0).map(({ name, conflicts }) =>
-    h("a.folder", { href: urlWith({ table: name }) }, h("span.name.clip", name), badge("info", count(conflicts))));
-  return links.length > 0 ? links : empty("No open conflicts");
+/**
+ * @param {TableInfo[]} tables
+ * @param {boolean} undecided
+ */
+function tableLinks(tables, undecided) {
+  const links = tables.flatMap((table) => {
+    const n = undecided ? table.undecided : table.conflicts;
+    return n ? h("a.folder", { href: urlWith({ table: table.name }) },
+      h("span.name.clip", table.name), badge(undecided ? "warn" : "info", count(n)), memoryBadge(table)) : [];
+  });
+  return links.length > 0 ? links : empty(noneFound(undecided));
+}
+
+/** @param {boolean} undecided */
+function noneFound(undecided) {
+  return undecided ? TABS[0].none : "No open conflicts";
 }
 
 /**
@@ -109,7 +155,7 @@ async function loadPage(signal, { table, show }, page) {
   const end = (page + 1) * PAGE_SIZE;
   /** @type {[{conflicts: Conflict[]}, {conflicts: number}]} */
   const [{ conflicts }, { conflicts: numOpen }] = await Promise.all([
-    get(signal, ["conflicts"], { table, open: !show, overlaps: show === "overlaps", brief: true, limit: end + 1 }),
+    get(signal, ["conflicts"], { table, ...tabOf({ show }).filter, brief: true, limit: end + 1 }),
     table ? get(signal, ["tables", String(table)]) : getStatus(signal),
   ]);
   return { conflicts: conflicts.slice(end - PAGE_SIZE, end), hasMore: conflicts.length > end, numOpen };
@@ -121,13 +167,14 @@ async function loadPage(signal, { table, show }, page) {
  * @param {Query} query
  */
 function pager(page, { conflicts, hasMore, numOpen }, { table, show }) {
+  if (show !== "open" && page === 0 && !hasMore) return undefined;
   const maxListed = hasMore ? JOURNAL_SIZE : page * PAGE_SIZE + conflicts.length;
   return [
-    h("span.muted.grow", `${count(numOpen)} open`),
+    h("span.muted.grow", show === "open" && `${count(numOpen)} open`),
     page > 0 && pageLink("Newer", String(page - 1)),
     hasMore && pageLink("Older", String(page + 1)),
-    show !== "overlaps" && numOpen > maxListed && h("p.muted", "The journal does not keep every conflict. ",
-      h("a", { href: url(["conflicts"], { table, show: "scan" }) }, "Find all open ones")),
+    show === "open" && numOpen > maxListed && h("p.muted", "The journal does not keep every conflict. ",
+      h("a", { href: url(["conflicts"], { table, show, scan: "true" }) }, "Find all open ones")),
   ];
 }
 
@@ -143,12 +190,12 @@ function pageLink(text, page) {
  * @param {AbortSignal} signal
  * @param {Query} query
  */
-function tableFilter(signal, { table, show }) {
+function tableFilter(signal, { table, show, scan }) {
   return live(signal, () => listTables(signal), (tables) => {
     const names = tables.filter((info) => !isStrong(info)).map(({ name }) => name);
     const menu = select([ALL_TABLES, ...names], table);
     menu.ariaLabel = "Table";
-    menu.onchange = () => location.assign(url(["conflicts"], { show, table: names[menu.selectedIndex - 1] }));
+    menu.onchange = () => location.assign(url(["conflicts"], { show, scan, table: names[menu.selectedIndex - 1] }));
     return menu;
   }, { once: true });
 }

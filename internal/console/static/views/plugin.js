@@ -10,6 +10,7 @@ import { live } from "../ui/live.js";
 import { url } from "../ui/router.js";
 import { badge, card, dataTable, empty, facts, pageHeading } from "../ui/widgets.js";
 import { callForm } from "./call.js";
+import { checkCards } from "./checks.js";
 import { pluginTable } from "./plugins.js";
 import { readMetrics } from "./traffic.js";
 
@@ -32,8 +33,9 @@ export function pluginView(signal, name, user) {
     : empty("You may not read the log", "It needs the read role on all tables.");
   return [
     pageHeading(name, command("plugin show", [name])),
-    live(signal, load, ({ plugins, runs }) =>
-      [card("Runs at this node", facts(runs, "tiles")), card("Versions", pluginTable(plugins))]),
+    live(signal, load, ({ plugins, runs }) => [
+      card("Runs at this node", facts(runs, "tiles")), card("Versions", pluginTable(plugins)), checkCards(plugins),
+    ]),
     live(signal, () => findQuarantined(signal, name), quarantineCard),
     h("div.halves", card("Call a function", callForm(signal, name)), card("Log at this node", h("div.log", log))),
   ];

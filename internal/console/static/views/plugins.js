@@ -6,7 +6,9 @@ import { command } from "../ui/command.js";
 import { h } from "../ui/dom.js";
 import { live } from "../ui/live.js";
 import { url } from "../ui/router.js";
+import { memoryBadge } from "../ui/storage.js";
 import { badge, card, dataTable, empty, pageHeading, timeAgo } from "../ui/widgets.js";
+import { checkSummary } from "./checks.js";
 import { dropZone } from "./replay.js";
 
 /** @param {AbortSignal} signal */
@@ -26,7 +28,7 @@ export function pluginTable(plugins) {
     h("span.badges", h("a.name", { href: url(["plugins", plugin.name]) }, `${plugin.name}@${plugin.number}`),
       plugin.builtin && badge("neutral", "built in")),
     usersOf(plugin),
-    checkBadge(plugin),
+    checkSummary(plugin),
     h("code.muted", plugin.sha256.slice(0, 12)),
     size(plugin.size),
     timeAgo(plugin.installed),
@@ -50,21 +52,10 @@ function handlerLink(table, text) {
   return h("a", { href: url(["tables", table, "handler"]) }, text);
 }
 
-/** @param {PluginInfo} plugin */
-function checkBadge({ checked }) {
-  if (!checked) return h("span.muted", "unchecked");
-  const [required, recommended] = [checked.needed - checked.needed_held, checked.good - checked.good_held];
-  return h("span.badges",
-    required > 0 && badge("bad", `breaks ${required} required`),
-    recommended > 0 && badge("warn", `breaks ${recommended} recommended`),
-    required + recommended === 0 && badge("good", "ok"),
-    checked.other_limits && badge("warn", "with other limits"));
-}
-
 /** @param {TableInfo[]} tables */
 function handlerCard(tables) {
-  const rows = tables.filter(({ active, shadow }) => active || shadow).map(({ name, active, shadow }) => [
-    h("strong", name),
+  const rows = tables.filter(({ active, shadow }) => active || shadow).map(({ name, active, shadow, ...table }) => [
+    h("span.badges", h("strong", name), memoryBadge({ name, ...table })),
     active ? h("span.badges", handlerName(active), active.disabled && badge("bad", "disabled")) : NONE,
     shadow ? handlerLink(name, `Differences of ${handlerName(shadow)}`) : NONE,
     handlerLink(name, "Manage"),

@@ -1,6 +1,6 @@
 // Tries a module from a file on a table's recorded conflicts, before it is installed.
 
-import { listTables, may, send } from "../lib/api.js";
+import { client, listTables, may, send } from "../lib/api.js";
 import { count, plural, size } from "../lib/format.js";
 import { takesHandler } from "../lib/kinds.js";
 import { command } from "../ui/command.js";
@@ -111,7 +111,7 @@ function install(file) {
   const name = h("input", { required: true, value: pluginName(file) });
   const text = "The first plugin that is named after a table becomes its handler at once. Others must be activated.";
   openDialog(`Install ${file.name} on all nodes`, [labelled("Name", name), h("p.muted", text)], "Install", async () => {
-    const plugin = await send("PUT", ["plugins", name.value], { body: file });
+    const plugin = await client.installPlugin(name.value, file);
     location.hash = url(["plugins", plugin.name]);
     return `Installed ${plugin.name}@${plugin.number}.`;
   });

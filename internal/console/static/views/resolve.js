@@ -1,6 +1,6 @@
 // The ways to end a conflict.
 
-import { client, send } from "../lib/api.js";
+import { client } from "../lib/api.js";
 import { field, keyOf, printable, toBase64 } from "../lib/bytes.js";
 import { count, list, plural } from "../lib/format.js";
 import { isCollection } from "../ui/collection.js";
@@ -26,8 +26,8 @@ export function editSiblings(conflict) {
   const editor = valueEditor(field(conflict, "value") ?? "");
   const fields = [h("p", "This value replaces all siblings, on every node."), editor.element];
   openDialog(`Resolve ${printable(keyOf(conflict))}`, fields, "Resolve", () => {
-    const value = { value_base64: toBase64(editor.read()) };
-    return resolve(conflict, value, value);
+    const value = editor.read();
+    return resolve(conflict, { value }, { value_base64: toBase64(value) });
   });
 }
 
@@ -40,13 +40,13 @@ export function deleteSiblings(conflict) {
 /**
  * Replaces exactly the siblings that the user has seen, or fails.
  * @param {Conflict} conflict
- * @param {object} resolution The request for a conflict in the journal.
+ * @param {Parameters<typeof client.resolve>[1]} resolution The request for a conflict in the journal.
  * @param {Partial<Version>} result What to write for any other.
  */
 async function resolve(conflict, resolution, result) {
   const { id, table, context: ifUnchanged } = conflict;
   const [key, value, contentType] = [keyOf(conflict), field(result, "value"), result.content?.type];
-  if (!ifUnchanged) await send("POST", ["conflicts", id, "resolve"], { json: resolution });
+  if (!ifUnchanged) await client.resolve(id, resolution);
   else if (result.deleted) await client.table(table).delete(key, { ifUnchanged });
   else if (isCollection(result)) {
     throw new Error(`the journal lacks this conflict: settle it, or change the ${result.type} with a Redis client`);
@@ -60,7 +60,7 @@ async function resolve(conflict, resolution, result) {
 export function settleKey(conflict) {
   const key = keyOf(conflict);
   openDialog(`Settle ${printable(key)}?`, h("p", "The verdict replaces all siblings, on every node."), "Settle",
-    () => settle(conflict.table, { keys: [{ key_base64: toBase64(key) }] }));
+    async () => reportSettled(await client.table(conflict.table).settle([key])));
 }
 
 /** @param {string} table */
@@ -69,16 +69,12 @@ export function settleTable(table) {
     h("p", "Each verdict becomes the only version of its key. Conflicts without a verdict stay open."),
     command("conflict settle", [table], { all: true }),
   ];
-  openDialog(`Settle all conflicts of ${table}?`, text, "Settle", () => settle(table, { all: true }));
+  openDialog(`Settle all conflicts of ${table}?`, text, "Settle",
+    async () => reportSettled(await client.table(table).settleAll()));
 }
 
-/**
- * @param {string} table
- * @param {object} json
- */
-async function settle(table, json) {
-  /** @type {Record<string, number>} */
-  const { settled, ...others } = await send("POST", ["tables", table, "settle"], { json });
+/** @param {Record<string, number>} counts */
+function reportSettled({ settled, ...others }) {
   const skipped = Object.entries(others).filter(([, n]) => n > 0).map(([state, n]) => `${count(n)} ${state}`);
   const message = `Settled ${plural(settled, "conflict")}${skipped.length > 0 ? `; skipped ${list(skipped)}` : ""}.`;
   if (settled === 0) throw new Error(`${message} Settling needs a verdict: activate a handler, or pick siblings`);

@@ -3,35 +3,53 @@
 import { currentUser, get, may } from "../lib/api.js";
 import { field, printable } from "../lib/bytes.js";
 import { count, plural, sentence, size } from "../lib/format.js";
-import { isStrong, kindOf, takesHandler } from "../lib/kinds.js";
+import { kindOf, takesHandler } from "../lib/kinds.js";
+import { isOnlyInMemory } from "../lib/options.js";
 import { command } from "../ui/command.js";
-import { h } from "../ui/dom.js";
+import { button } from "../ui/controls.js";
+import { fill, h } from "../ui/dom.js";
 import { live } from "../ui/live.js";
 import { region, url } from "../ui/router.js";
+import { clusterHasDisk, memoryBadge } from "../ui/storage.js";
 import { badge, card, dataTable, facts, navLink, notice, pageHeading } from "../ui/widgets.js";
 import { changesTab } from "./changes.js";
 import { handlerTab } from "./handler.js";
 import { keysTab } from "./keys.js";
-import { kindBadges } from "./tables.js";
+import { alterTable, refusal, removalCard } from "./manage.js";
+import { kindBadges, tableSize } from "./tables.js";
 
 /**
  * @param {AbortSignal} signal
  * @param {string} name
  */
 export function tableView(signal, name) {
-  const describe = () => get(signal, ["tables", name]);
-  return live(signal, () => Promise.all([describe(), currentUser(signal, name)]), ([table, user]) => [
-    pageHeading(name,
-      kindBadges(table), !may(user, "write") && badge("warn", "read-only"), live(signal, describe, sizes)),
-    table.warning && notice("warn", sentence(table.warning)),
-    region(signal, ({ path }) => path[2], (signal, { path }) => tabs(signal, table, user, path[2])),
-  ], { once: true });
+  /** @type {TableInfo} A tab starts with the latest description, since the table may have been altered. */
+  let table;
+  const describe = async () => table = await get(signal, ["tables", name]);
+  const load = () => Promise.all([currentUser(signal, name), clusterHasDisk(signal), describe()]);
+  return live(signal, load, ([user, hasDisk]) => {
+    const warning = h("div.contents");
+    const summary = live(signal, describe, (current) => {
+      fill(warning, current.warning && notice("warn", sentence(current.warning)));
+      const readOnly = !may(user, "write") && badge("warn", "read-only");
+      return [kindBadges(current), memoryBadge(current, hasDisk), readOnly, sizes(current)];
+    });
+    return [
+      pageHeading(name, summary),
+      warning,
+      region(signal, ({ path }) => path[2], (signal, { path }) => tabs(signal, table, user, path[2])),
+    ];
+  }, { once: true });
 }
 
 /** @param {TableInfo} table */
-function sizes({ name, keys, bytes, conflicts }) {
-  return h("span.muted", `${plural(keys, "key")} · ${size(bytes)}`,
-    conflicts > 0 && [" · ", h("a", { href: url(["conflicts"], { table: name }) }, plural(conflicts, "conflict"))]);
+function sizes(table) {
+  const { name, keys, conflicts, undecided } = table;
+  const link = (/** @type {string} */ text, show = "") =>
+    [" · ", h("a", { href: url(["conflicts"], { table: name, show }) }, text)];
+  return h("span.muted", `${plural(keys, "key")} · ${tableSize(table)}`,
+    conflicts > 0 && link(plural(conflicts, "conflict"), "open"),
+    undecided && link(`${count(undecided)} ${undecided === 1 ? "needs" : "need"} a person`));
 }
 
 /**
@@ -55,27 +73,39 @@ function tabs(signal, table, user, chosen) {
 /**
  * @param {AbortSignal} signal
  * @param {TableInfo} table
+ * @param {User} user
  */
-function optionsTab(signal, table) {
+function optionsTab(signal, table, user) {
   const { name } = table;
+  const load = () => Promise.all([get(signal, ["tables", name]), clusterHasDisk(signal)]);
+  const indexes = h("div.contents");
+  const options = live(signal, load, ([current, hasDisk]) => {
+    fill(indexes, indexCard(current));
+    return h("div.padded", facts(describeOptions(current, hasDisk)));
+  });
+  const alter = may(user, "admin") ? button("Alter", () => alterTable(signal, name)) : refusal(user, "admin", name);
   return [
-    live(signal, () => get(signal, ["tables", name]), (current) => [
-      card("Options", h("div.padded", facts(describeOptions(current))), command("table info", [name])),
-      indexCard(current),
-    ]),
+    card("Options", options, command("table info", [name]), alter),
+    indexes,
     kindOf(table) === "sharded" && card("Shards",
       live(signal, () => get(signal, ["tables", name, "shards"]), shardTable), command("table shards", [name])),
+    removalCard(signal, name, user),
   ];
 }
 
-/** @param {TableInfo} table */
-function describeOptions(table) {
+/**
+ * @param {TableInfo} table
+ * @param {boolean} hasDisk
+ */
+function describeOptions(table, hasDisk) {
   const { shards = {}, ...options } = table.options;
-  const all = { kind: kindOf(table), consistency: "eventual", storage: "memory", ttl: "none", ...options };
-  if (all.storage !== "memory" || isStrong(table)) all.storage = "disk";
+  const all = { kind: kindOf(table), consistency: "eventual", storage: "", ttl: "none", ...options };
+  all.storage = isOnlyInMemory(table, hasDisk) ? "memory" : "disk";
+  all.handler = table.active?.plugin ?? (all.handler === table.name ? undefined : all.handler);
   return Object.fromEntries([
-    ...Object.entries(all).map(([name, value]) => [name.replace("_", " "), value && String(value)]),
+    ...Object.entries(all).map(([name, value]) => [name.replaceAll("_", " "), value && String(value)]),
     ...Object.entries(shards).map(([name, value]) => [`shards: ${name}`, shardLimit(name, value)]),
+    ["stored on this node", table.total_bytes && size(table.bytes)],
   ]);
 }
 
