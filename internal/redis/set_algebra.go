@@ -121,7 +121,7 @@ func (tx *Tx) filter(set value.Value, isInAll bool, others ...[][]byte) ([][]byt
 
 // mayVisit counts members that a command is about to visit, and reports whether it may continue.
 func (tx *Tx) mayVisit(visited *int, more int) bool {
-	if tx.mayBeLate = true; *visited > manyMembers && tx.keyspace.Elapsed() >= transactionTime {
+	if tx.mayBeLate = true; *visited > manyMembers && tx.keyspace.Elapsed()-tx.startedAfter >= transactionTime {
 		tx.fail(limitError("the command has run for more than a second: combine fewer sets"))
 	}
 	*visited += more
