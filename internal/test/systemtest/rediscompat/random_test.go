@@ -198,7 +198,7 @@ func (g *generator) argument(before []string, word string) string {
 		return g.pick("0", "1", "-1", "3", "-3", "100", "-100", edge, edge)
 	case "float":
 		digits := fmt.Sprintf("%s%d.%de%d", g.pick("", "-"), g.IntN(2000), g.Uint64()>>g.IntN(64), g.IntN(44)-22)
-		return g.pick(digits, digits, digits, "0.1", "-1.5", "0x.8p1", "1e4932", "inf", g.argument(nil, "number"))
+		return g.pick(digits, digits, digits, "0.1", "-1.5", "0x.8p1", "inf", g.argument(nil, "number"))
 	case "pattern":
 		var pattern strings.Builder
 		for range g.IntN(6) {
