@@ -42,7 +42,7 @@ func (e *Engine) Resolve(ctx context.Context, id string, r Resolution) (Written,
 	w, err := resolving(r, &entry)
 	w.If, w.Ends = seen, t.expiryRule().ExpiryOf(versions)
 	if err == nil && t.hasTypedValues() && r.Value != nil {
-		err = resolveByHand(&w, versions)
+		err = resolveByHand(&w, versions, e.core.store.understands(releaseThirteen))
 	}
 	if err != nil {
 		return Written{}, err

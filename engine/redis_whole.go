@@ -287,7 +287,7 @@ func (t *table) checkEditsLocked(ws []replica.Write) error {
 }
 
 // resolveByHand gives the value of a resolution the type that it would get as a handler's verdict.
-func resolveByHand(w *replica.Write, versions []replica.Version) (err error) {
+func resolveByHand(w *replica.Write, versions []replica.Version, allowsDecimals bool) (err error) {
 	siblings := redisValues(versions)
 	decided, err := value.ParseVerdict(w.Value, siblings)
 	switch {
@@ -298,6 +298,9 @@ func resolveByHand(w *replica.Write, versions []replica.Version) (err error) {
 		return err
 	}
 	stored := new(value.Rebase(decided, siblings)).Encode()
+	if !allowsDecimals {
+		stored.Bytes = value.WithoutDecimals(stored.Bytes)
+	}
 	w.Value, w.Delete, w.Ends = stored.Bytes, stored.IsDeleted, redisExpiry(stored.Expires)
 	return checkValue(w.Key, w.Value)
 }
