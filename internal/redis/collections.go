@@ -199,7 +199,7 @@ func sadd(tx *Tx, it *item, names [][]byte) {
 	tx.out.Int(count(names, func(name []byte) bool { return tx.setField(it, value.Set, name, value.NewString(nil)) }))
 }
 
-// smove is an SREM and an SADD.
+// smove is an SREM and an SADD, except that WATCH does not notice a destination that has the member.
 func smove(tx *Tx, args [][]byte) Error {
 	if it := tx.read(args[1]); !it.Exists() && !it.IsUndecided {
 		tx.out.Int(0)
@@ -217,7 +217,9 @@ func smove(tx *Tx, args [][]byte) Error {
 	if tx.out.Flag(isMember); isMember && source != target {
 		source.RemoveField(args[3])
 		tx.changed(source)
-		tx.setField(target, value.Set, args[3], value.NewString(nil))
+		if target.Field(args[3]).Kind == value.Absent {
+			tx.setField(target, value.Set, args[3], value.NewString(nil))
+		}
 	}
 	return ""
 }

@@ -134,9 +134,9 @@ func (g *generator) steps(longestPipeline int) (steps []step) {
 	return steps
 }
 
-// transaction leaves out SADD and SMOVE after WATCH, which here are writes even if they add nothing.
+// transaction leaves out SADD after WATCH, which here is a write even if it adds nothing.
 func (g *generator) transaction() (commands [][]string) {
-	if between := g.command(); g.IntN(2) == 0 && !slices.Contains(between, "SADD") && !slices.Contains(between, "SMOVE") {
+	if between := g.command(); g.IntN(2) == 0 && !slices.Contains(between, "SADD") {
 		commands = append(commands, g.expand("WATCH key ?key ?key"), between)
 	}
 	commands = append(commands, []string{"MULTI"})
