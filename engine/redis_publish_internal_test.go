@@ -5,11 +5,16 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/internal/redis"
 )
 
 func TestAHomeGivesNoShardedMessageToAnOlderNode(t *testing.T) {
 	runRedisScenario(t, func(w *simWorld, _, other *simNode) {
-		publish := func(c *simClient) { require.NoError(w.t, c.submit("INCR n", "SPUBLISH news text")) }
+		publish := func(c *simClient) {
+			b := &redis.Batch{Commands: encodeCommands("INCR n", "SPUBLISH news text"), Writes: true, MayPublish: true}
+			require.NoError(w.t, RedisTables(other.engine).Run(c.newCall(), simTable, b, &c.result))
+		}
 		w.asClient(other, func(c *simClient) {
 			publish(c)
 			require.Len(w.t, c.result.Messages, 1)

@@ -63,7 +63,8 @@ func (c *conn) otherSentinels() map[string]string {
 		return nil
 	}
 	names, own := r.servingPeers(), c.ownAddress()
-	maps.DeleteFunc(names, func(address, _ string) bool { return address == own || isLoopback(address) && !isLoopback(own) })
+	isLocal := isLoopback(own) || isLoopback(c.socket.LocalAddr().String())
+	maps.DeleteFunc(names, func(address, _ string) bool { return address == own || isLoopback(address) && !isLocal })
 	return names
 }
 
