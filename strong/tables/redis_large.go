@@ -93,8 +93,8 @@ func (all redisTables) takeTurn(ctx context.Context, own *largeCall) {
 	ctx, cancel := context.WithDeadline(ctx, g.calls[0].Deadline)
 	defer cancel()
 	out, err := g.commit(ctx, all.store)
-	if g.numRun > 1 && (errors.Is(err, kv.ErrMemoryFull) || errors.Is(err, kv.ErrDiskFull)) {
-		g.limit = 1 // alone, it may only remove data
+	if len(g.calls) > 1 && mayBeDueToOthers(err) {
+		g.limit = 1
 		out, err = g.commit(ctx, all.store)
 	}
 	if err == nil {
@@ -103,6 +103,12 @@ func (all redisTables) takeTurn(ctx context.Context, own *largeCall) {
 		g.commands.NoteWrites(g.calls[0].Batch.LargeKeys, g.calls[0].table)
 	}
 	q.finish(g.calls[:g.numRun], out, err)
+}
+
+// mayBeDueToOthers reports whether the first call of a group that was refused might succeed alone: it may
+// only remove data, or be within the limits of a transaction.
+func mayBeDueToOthers(err error) bool {
+	return errors.Is(err, kv.ErrMemoryFull) || errors.Is(err, kv.ErrDiskFull) || errors.Is(err, kv.ErrTxnTooLarge)
 }
 
 func (c *largeCall) isDone() bool {
