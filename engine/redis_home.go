@@ -71,7 +71,7 @@ func (e *Engine) forwardBatch(ctx context.Context, t *table, b *redis.Batch, r *
 
 // checkCommands refuses a batch that an older home could run only in part.
 func (en *env) checkCommands(b *redis.Batch) error {
-	if en.store.understands(releaseThirteen) {
+	if en.store.understands(releaseThirteen) || en.cfg.Release < releaseThirteen {
 		return nil
 	}
 	if name := redis.LaterCommandIn(b.Commands); name != "" {

@@ -200,6 +200,9 @@ func laterCommands() []Command {
 		{"sunionstore", -3, Write, allKeys, storing(union)},
 		{"sinterstore", -3, Write, allKeys, storing(intersection)},
 		{"sdiffstore", -3, Write, allKeys, storing(difference)},
+
+		{"spublish", 3, 0, noKeys, publishSharded},
+		{"role", 1, NoScript, noKeys, role},
 	}
 }
 
@@ -209,8 +212,6 @@ func otherCommands() []Command {
 		{"echo", 2, 0, noKeys, echo},
 		{"time", 1, 0, noKeys, currentTime},
 		{"publish", 3, 0, noKeys, publish},
-		{"spublish", 3, 0, noKeys, publishSharded},
-		{"role", 1, NoScript, noKeys, role},
 
 		{"eval", -3, Write | NoScript, noKeys, eval},
 		{"evalsha", -3, Write | NoScript, noKeys, missingScript},

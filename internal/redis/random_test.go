@@ -53,6 +53,8 @@ func TestSamplesAndSetOperationsAreBounded(t *testing.T) {
 
 func TestLaterCommandsAreFoundInBatchesAndScripts(t *testing.T) {
 	require.Equal(t, "SPOP", redis.LaterCommandIn(batchOf("SET k v", "spop s").Commands))
+	require.Equal(t, "SPUBLISH", redis.LaterCommandIn(batchOf("PUBLISH c m", "SPUBLISH c m").Commands))
+	require.Equal(t, "ROLE", redis.LaterCommandIn(batchOf("INCR n", "ROLE").Commands))
 	for source, want := range map[string]string{
 		`redis.call('del', 'k') redis.pcall ( "sUnionStore", 'a', 'b')`: "SUNIONSTORE",
 		`return redis.call('set', 'spop', 1)`:                           "",
