@@ -12,7 +12,7 @@ package redis
 //   - The batches that wait for the same key run as one group, which reads the key once and makes one
 //     version. Each still has its own replies, and sees the writes of those before it.
 //   - One group is in flight at a time.
-//   - While other clients write, a pause follows each group, so that they mostly find the way free.
+//   - While other clients write, a pause follows each group, so that their writes seldom wait for one.
 //
 // This file has what eventual and strong tables share. Their queues are in engine/redis_large.go and
 // strong/tables/redis_large.go.

@@ -1,5 +1,5 @@
-// Package client is a minimal Redis client for tests, benchmarks and the demo. It never resends a
-// command.
+// Package client is a minimal Redis client for the export, tests, benchmarks and the demo. It never
+// resends a command.
 package client
 
 import (
