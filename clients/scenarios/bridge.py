@@ -92,9 +92,6 @@ class Remote:
         return self._bridge.exchange(object=self._number, property=camel_case(name))
 
     def __call__(self, *args, **options):
-        wait = options.get("wait")
-        if isinstance(wait, (int, float, timedelta)) and not isinstance(wait, bool):  # that of a lock
-            options["wait"] = 1000 * (wait.total_seconds() if isinstance(wait, timedelta) else wait)
         return self._bridge.exchange(object=self._number, args=[*args, renamed(options)] if options else args)
 
     def gather(self, calls):

@@ -52,6 +52,7 @@ class Locks(Scenario):
             self.assertEqual((table.lock_holder(b"\xff"), first.held), (None, False))
             second = table.lock(b"\xff")
             self.assertGreater(second.token, first.token)
+            self.assertRaisesRegex(LockHeldError, "held by another client", table.lock, b"\xff")
             get = {"op": "get", "table": table.name, "key": b"\xff"}
             results = [self.client.txn({"if": [lock.condition], "then": [get]}) for lock in (first, second)]
             self.assertEqual([result.succeeded for result in results], [False, True])

@@ -28,13 +28,13 @@ const POLL_MS = 10_000;
  */
 export async function acquire(key, { ttl, wait, name, signal, ...rest }) {
   refuseUnknown(rest);
-  const ttlMs = Math.ceil(durationMs(ttl ?? 15, 1000));
-  const waitMs = durationMs(wait ?? 0, 1);
+  const ttlMs = Math.ceil(durationMs(ttl ?? 15));
+  const waitMs = durationMs(wait ?? 0);
   name ??= "";
   if (!(ttlMs >= MIN_TTL_MS && ttlMs <= MAX_TTL_MS)) {
     throw new TypeError('the ttl of a lock is a number of seconds or a duration such as "30s", from 5 seconds to 100 years');
   }
-  if (!(waitMs >= 0)) throw new TypeError('wait is a number of milliseconds, a duration such as "30s", or Infinity');
+  if (!(waitMs >= 0)) throw new TypeError('wait is a number of seconds, a duration such as "30s", or Infinity');
   if (typeof name !== "string" || toBytes(name).length > MAX_NAME_BYTES) {
     throw new TypeError(`the name of a holder is a string of at most ${MAX_NAME_BYTES} bytes`);
   }
@@ -110,7 +110,7 @@ class Contender {
       throw error;
     });
     if (record?.id !== this.#claim.id) {
-      const holder = JSON.stringify(record?.name.slice(0, 128) ?? "");
+      const holder = record?.name ? JSON.stringify(record.name.slice(0, 128)) : "another client";
       throw new LockHeldError("lock_held", `the lock is held by ${holder}: wait longer, or try again later`);
     }
     this.#mayHaveWritten = true;

@@ -23,12 +23,11 @@ export function ttlText(ttl) {
 }
 
 /**
- * Returns the milliseconds of a duration such as "1m30s", or NaN if it is not one.
+ * Returns the milliseconds of a number of seconds or a duration such as "1m30s", or NaN if it is neither.
  * @param {number | string} duration
- * @param {number} unitMs What a number counts.
  */
-export function durationMs(duration, unitMs) {
-  if (typeof duration === "number") return duration * unitMs;
+export function durationMs(duration) {
+  if (typeof duration === "number") return duration * UNIT_MS.s;
   if (typeof duration !== "string" || duration === "" || duration.replace(DURATION_PART, "") !== "") return NaN;
   return [...duration.matchAll(DURATION_PART)].reduce((sum, [, count, unit]) => sum + Number(count) * UNIT_MS[unit], 0);
 }

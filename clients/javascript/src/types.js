@@ -310,7 +310,7 @@
  * @typedef {object} LockOptions
  * @property {number | string} [ttl] How long the lock outlasts a holder that has crashed: a number of seconds, or a
  *   duration such as "30s". It is 15 s by default, and at least 5 s. A holder survives an outage of about half that time.
- * @property {number | string} [wait] How long to wait while the lock is held: a number of milliseconds, a duration
+ * @property {number | string} [wait] How long to wait while the lock is held: a number of seconds, a duration
  *   such as "30s", or Infinity. By default not at all.
  * @property {string} [name] What others see as the holder, such as a leader's address.
  * @property {AbortSignal} [signal] Limits only the acquisition.

@@ -12,9 +12,11 @@ import unittest
 import uuid
 import warnings
 from contextlib import suppress
+from unittest import mock
 
-from kvnode import LockLostError, NotFoundError
+from kvnode import AccessError, LockLostError, NotFoundError
 from kvnode.asyncio import Client
+from kvnode.asyncio._lock_key import LockKey
 
 MIB = 1 << 20
 
@@ -111,6 +113,36 @@ class AsyncioTest(unittest.IsolatedAsyncioTestCase):
         await asyncio.wait(tasks)
         async with self.table.lock("k", wait=60) as lock:
             self.assertTrue(lock.held)
+
+    async def test_canceled_release_still_frees_the_lock(self):
+        lock = await self.table.lock("k", ttl="1h")
+        await self.client.close()  # the release has to connect first
+        self.assertFalse(await cancel_after(1, lock.release()))
+        async with self.table.lock("k", wait=60) as next_lock:
+            self.assertGreater(next_lock.token, lock.token)
+
+    async def test_contender_that_is_canceled_twice_still_withdraws(self):
+        confirm = LockKey.confirm
+
+        async def confirm_and_cancel(*args):
+            await confirm(*args)
+            await self.client.close()  # the withdrawal has to connect first
+            contender.cancel()
+            asyncio.get_running_loop().call_soon(asyncio.get_running_loop().call_soon, contender.cancel)
+            await asyncio.Future()
+
+        with mock.patch.object(LockKey, "confirm", confirm_and_cancel):
+            contender = asyncio.create_task(self.table.lock("k", ttl="1h"))
+            await asyncio.wait([contender])
+        async with self.table.lock("k", wait=60) as lock:
+            self.assertTrue(lock.held)
+
+    async def test_failed_release_does_not_fail_a_block_whose_work_is_done(self):
+        with mock.patch.object(LockKey, "remove", side_effect=AccessError("forbidden", "the right was revoked")):
+            async with self.table.lock("k") as lock:
+                pass
+        with self.assertRaises(AccessError):
+            await lock.release()
 
     async def test_lost_lock_sets_its_event_and_fails_its_block(self):
         with self.assertRaises(LockLostError):

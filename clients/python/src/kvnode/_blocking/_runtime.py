@@ -43,6 +43,10 @@ class Background:
         """Say that the function's work is no longer needed. A thread has to end by itself."""
 
 
+def run_to_end(cleanup: Callable[[], None]) -> None:
+    cleanup()
+
+
 def result_of(result: _T) -> _T:
     return result
 

@@ -25,7 +25,7 @@ from .._errors import KvnodeError, LockHeldError, LockLostError, UnavailableErro
 from .._lock_record import Record
 from .._options import Condition
 from ._lock_key import MAX_REQUEST_SECONDS, Backoff, LockKey, Records, is_temporary, retry
-from ._runtime import Background, Event, Semaphore, wait
+from ._runtime import Background, Event, Semaphore, run_to_end, wait
 
 _MIN_TTL_SECONDS = 5  # outlasts the election of a Raft leader, and is the time to live of a claim
 _MAX_TTL_SECONDS = 100 * 365 * 86400
@@ -70,10 +70,11 @@ class Lock:
         return self
 
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        """Release the lock, or leave it to expire. Only its loss fails a block whose work is done."""
         try:
             await self.release()
-        except KvnodeError:
-            if error is None:
+        except KvnodeError as failure:
+            if error is None and isinstance(failure, LockLostError):
                 raise
 
     @property
@@ -101,6 +102,11 @@ class Lock:
                 self._ended.set()
         for worker in self._workers:
             worker.abandon()
+        await run_to_end(self._free_once)
+        if self._release_error:
+            raise self._release_error
+
+    async def _free_once(self) -> None:
         async with self._releasing:
             if not self._is_released:
                 try:
@@ -108,8 +114,6 @@ class Lock:
                 except KvnodeError as error:
                     self._release_error = error
                 self._is_released = True
-        if self._release_error:
-            raise self._release_error
 
     async def _free(self) -> None:
         if self._loss:
@@ -183,7 +187,7 @@ async def acquire(key: LockKey, ttl: float, wait_seconds: float, name: str) -> L
     try:
         return await contender.run()
     except BaseException:
-        await contender.withdraw()
+        await run_to_end(contender.withdraw)
         raise
 
 
@@ -235,8 +239,8 @@ class _Contender:
             self._may_have_written |= not isinstance(error, KvnodeError) or is_temporary(error)
             raise
         if found.id != self._claim.id:
-            message = f"the lock is held by {found.name[:128]!r}: wait longer, or try again later"
-            raise LockHeldError("lock_held", message)
+            holder = repr(found.name[:128]) if found.name else "another client"
+            raise LockHeldError("lock_held", f"the lock is held by {holder}: wait longer, or try again later")
         self._may_have_written = True
         self._confirmed = record = dataclasses.replace(found, token=found.token or int(version))
         sent = time.monotonic()

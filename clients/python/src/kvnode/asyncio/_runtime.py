@@ -9,6 +9,7 @@ from typing import Any, Protocol, TypeAlias, TypeVar, cast, runtime_checkable
 from .._encoding import Data, to_bytes
 
 _T = TypeVar("_T")
+_cleanups: set[asyncio.Task[None]] = set()  # an event loop refers to its tasks only weakly
 
 Canceled = asyncio.CancelledError
 Event = asyncio.Event
@@ -44,6 +45,14 @@ class Background:
         """Say that the function's work is no longer needed."""
         if self.is_running():
             self._task.cancel()
+
+
+async def run_to_end(cleanup: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    """Call a function that continues in the background if the caller is canceled."""
+    task = asyncio.create_task(cleanup())
+    _cleanups.add(task)
+    task.add_done_callback(_cleanups.discard)
+    await asyncio.shield(task)
 
 
 async def result_of(result: MaybeAwaitable[_T]) -> _T:
