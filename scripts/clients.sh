@@ -106,10 +106,18 @@ build_python() {
 	has_released_names Python "$PYTHON" "$ROOT/scripts/released/python.py"
 }
 
+# scenarios CLIENT ENV...: run the shared scenarios. Each file has its own time limit.
+scenarios() {
+	local file
+	for file in clients/scenarios/test_*.py; do
+		check "$1: ${file##*/}" env "${@:2}" "$PYTHON" -m unittest discover -v -s clients/scenarios -p "${file##*/}"
+	done
+}
+
 test_javascript() {
 	example JavaScript js "$WORK/app/example.js" node
 	example Locks js "$WORK/app/example.js" node docs/guides/client-tasks.md
-	check "JavaScript: shared scenarios" env BRIDGE="$WORK/app/bridge.js" "$PYTHON" -m unittest discover -v clients/scenarios
+	scenarios JavaScript BRIDGE="$WORK/app/bridge.js"
 	example Use js "$WORK/app/readme.js" node clients/javascript/README.md
 	local file
 	for file in "$WORK"/app/*.test.js; do check "JavaScript: ${file##*/}" node --expose-gc "$file"; done
@@ -121,12 +129,12 @@ test_python() {
 	for heading in Locks "Elect a leader" "Resolve conflicts" "Manage a table"; do
 		example "$heading" python "$WORK/example.py" "$PYTHON" docs/guides/client-tasks.md
 	done
-	check "Python: shared scenarios" env -u BRIDGE -u ASYNCIO "$PYTHON" -m unittest discover -v clients/scenarios
+	scenarios Python -u BRIDGE -u ASYNCIO
 	check "Python: its own tests" "$PYTHON" -m unittest discover -v clients/python/tests
 }
 
 test_asyncio() {
-	check "Python: shared scenarios with asyncio" env -u BRIDGE ASYNCIO=1 "$PYTHON" -m unittest discover -v clients/scenarios
+	scenarios "Python with asyncio" -u BRIDGE ASYNCIO=1
 }
 
 test_both_python_clients() {

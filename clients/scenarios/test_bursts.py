@@ -13,6 +13,7 @@ from scenario import STRONG, Scenario
 
 BURST = 3000
 MAX_IN_FLIGHT = 64
+FAILOVER_BURST = 12 * MAX_IN_FLIGHT  # most of it is still waiting when the node fails
 
 
 def gather(method, calls):
@@ -88,7 +89,7 @@ class Bursts(Scenario):
 
     def test_only_the_writes_in_flight_are_in_doubt_if_a_node_dies(self):
         table = self.failing_table(signal.SIGKILL, ack="quorum")
-        outcomes = gather(table.put, [((str(n), n), {}) for n in range(BURST)])
+        outcomes = gather(table.put, [((str(n), n), {}) for n in range(FAILOVER_BURST)])
         self.assertCountEqual(outcomes, [None, "OutcomeUnknownError"])
         self.assertLessEqual(outcomes["OutcomeUnknownError"], 2 * MAX_IN_FLIGHT)
 
@@ -103,13 +104,13 @@ class Bursts(Scenario):
 
     def check_keyed_writes(self, signal_number):
         table = self.failing_table(signal_number, **STRONG)
-        outcomes = gather(table.put, [((str(n), n), {"idempotency_key": n, "if_exists": False}) for n in range(BURST)])
-        self.assertEqual((outcomes, table.count()), ({None: BURST}, BURST))
+        calls = [((str(n), n), {"idempotency_key": n, "if_exists": False}) for n in range(FAILOVER_BURST)]
+        self.assertEqual((gather(table.put, calls), table.count()), ({None: len(calls)}, len(calls)))
 
     def failing_table(self, signal_number, **options):
         """Return a table in a new cluster, whose first node fails after a third of a burst."""
         a, b, c = start_cluster(self.enterContext)
         self.connect(c.address, retry_timeout=60).table("t").create(**options)
-        relay = self.enterContext(Relay(c, lambda count: count == BURST // 3 and stop(c, signal_number)))
-        self.addCleanup(lambda: self.assertGreaterEqual(relay.counts["puts"], BURST // 3))
+        relay = self.enterContext(Relay(c, lambda count: count == FAILOVER_BURST // 3 and stop(c, signal_number)))
+        self.addCleanup(lambda: self.assertGreaterEqual(relay.counts["puts"], FAILOVER_BURST // 3))
         return self.connect([relay.address, b.address, a.address], retry_timeout=60).table("t")
