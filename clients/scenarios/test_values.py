@@ -59,8 +59,6 @@ class Values(Scenario):
         for name in ("version", "exists", "value"):
             txn = {"if": [key | {"min": 0, name: None}], "then": [key | {"op": "del"}]}
             self.assertRaises((TypeError, KvnodeError), self.client.txn, txn)
-        self.assertRaises(TypeError, table.page, equal=None)
-        self.assertRaises(TypeError, table.count, index=None, equal=None)
         self.assertRaises(TypeError, table.delete, "k", if_unchanged=None)
         self.assertTrue(table.get("k").exists)
 

@@ -1,7 +1,7 @@
 import { Conflict, encodeResolution } from "./conflict.js";
 import { pathSegment } from "./encoding.js";
 import { decodeWritten } from "./entry.js";
-import { checkLimit, refuseUnknown, requireDefined, snakeCase, withoutNull } from "./options.js";
+import { checkLimit, refuseUnknown, requireValues, snakeCase, withoutNull } from "./options.js";
 import { Table } from "./table.js";
 import { Transport } from "./transport.js";
 import { runTxn } from "./txn.js";
@@ -79,7 +79,7 @@ export class Client {
   async conflicts(options = {}) {
     const { table, key, open, overlaps, brief, before, limit, signal, ...rest } = options;
     refuseUnknown(rest);
-    requireDefined(options, ["table", "key"]);
+    requireValues(options, ["table", "key"]);
     checkLimit(limit);
     const query = withoutNull({ table, key, open, overlaps, brief, before, limit });
     const { conflicts } = await this.#send("GET", "/v1/conflicts", { query, signal });

@@ -1,8 +1,9 @@
 // Converts options to parameters and headers.
 //
-// An option that is undefined or null counts as absent, unless the request would then select or overwrite more than
-// its caller meant: a missing token must not find the first user. Reads and writes send an unknown option too, so
-// that the node refuses a misspelled condition instead of writing without it.
+// An option that is undefined counts as absent, unless the request would then select or overwrite more than its caller
+// meant: a missing token must not find the first user. Null leaves an option out on purpose, but is a value in an
+// index, and is refused for ifUnchanged. Reads and writes send an unknown option too, so that the node refuses a
+// misspelled condition instead of writing without it.
 
 import { definedEntries, isData, stringifyJSON } from "./encoding.js";
 import { encodeIdempotencyKey } from "./idempotency.js";
@@ -36,9 +37,8 @@ export function readRequest({ signal, ...params }) {
  */
 export function queryFields(query) {
   const isBound = (/** @type {string} */ name) => Boolean(query.index) && BOUNDS.includes(name);
-  const fields = Object.fromEntries(Object.entries(query).map(([name, value]) =>
-    [name, value === null && !isBound(name) ? undefined : value]));
-  requireDefined(query, FILTERS.filter((name) => !(isBound(name) && fields[name] === null)));
+  const fields = Object.fromEntries(Object.entries(query).filter(([name, value]) => value !== null || isBound(name)));
+  requireDefined(query, FILTERS);
   checkLimit(query.limit);
   for (const name of ["value", "jsonKey"]) {
     if (name in fields && !isData(fields[name])) fields[name] = stringifyJSON(fields[name], Object.entries);
@@ -52,11 +52,13 @@ export function queryFields(query) {
  */
 export function writeRequest(options) {
   requireDefined(options, CONDITIONS);
+  requireValues(options, ["ifUnchanged"]);
   const { context, ifUnchanged, ifExists, idempotencyKey, contentType, signal, ...params } = options;
   const headers = withoutNull({ "Kvnode-Context": context, "Idempotency-Key": encodeIdempotencyKey(idempotencyKey) });
-  if (ifUnchanged !== undefined && ifExists !== undefined) throw new TypeError("give ifUnchanged or ifExists, not both");
+  const checksExistence = ifExists !== undefined && ifExists !== null;
+  if (ifUnchanged !== undefined && checksExistence) throw new TypeError("give ifUnchanged or ifExists, not both");
   if (ifUnchanged !== undefined) headers["If-Match"] = `"${ifUnchanged}"`;
-  if (ifExists !== undefined) headers[ifExists ? "If-Match" : "If-None-Match"] = "*";
+  if (checksExistence) headers[ifExists ? "If-Match" : "If-None-Match"] = "*";
   const query = withoutNull({ ...params, content_type: contentType });
   if ("ttl" in query) query.ttl = ttlText(query.ttl);
   if (query.expires instanceof Date) query.expires = toTimestamp(query.expires);
@@ -75,13 +77,24 @@ export function settingsBody(options) {
 }
 
 /**
- * Refuses each of these options if it is present without a value.
+ * Refuses each of these options if it is present but undefined.
  * @param {Record<string, any>} options
  * @param {string[]} names
  */
 export function requireDefined(options, names) {
-  const name = names.find((name) => name in options && (options[name] === undefined || options[name] === null));
-  if (name) throw new TypeError(`${name} is ${options[name]}: give it a value, or leave it out if it should not apply`);
+  const name = names.find((name) => name in options && options[name] === undefined);
+  if (name) throw new TypeError(`${name} is undefined: give it a value, or leave it out if it should not apply`);
+}
+
+/**
+ * Refuses each of these options if it is present but undefined or null.
+ * @param {Record<string, any>} options
+ * @param {string[]} names
+ */
+export function requireValues(options, names) {
+  requireDefined(options, names);
+  const name = names.find((name) => options[name] === null);
+  if (name) throw new TypeError(`${name} is null: give it a value, or leave it out if it should not apply`);
 }
 
 /**

@@ -3,7 +3,7 @@
 import { definedEntries, toBase64, toInteger, valueBytes } from "./encoding.js";
 import { decodePage } from "./entry.js";
 import { newIdempotencyKey } from "./idempotency.js";
-import { queryFields, requireDefined, snakeCase, VALUE_ONCE, withoutNull, writeRequest } from "./options.js";
+import { queryFields, requireValues, snakeCase, VALUE_ONCE, withoutNull, writeRequest } from "./options.js";
 import { ttlText } from "./time.js";
 
 /** @import { Reply } from "./reply.js" */
@@ -27,7 +27,7 @@ export async function runTxn(transport, txn, options) {
  * @returns {RequestOptions}
  */
 export function txnRequest(txn, options) {
-  requireDefined(txn, ["if"]);
+  requireValues(txn, ["if"]);
   const json = Object.fromEntries(definedEntries(txn).map(([name, items]) =>
     [name, items.map(name === "if" ? encodeCondition : encodeStep)]));
   const request = writeRequest(options);
@@ -55,13 +55,18 @@ function isReadOnly(txn) {
 
 /** @param {object} condition */
 function encodeCondition(condition) {
-  requireDefined(condition, Object.keys(condition));
+  requireValues(condition, Object.keys(condition));
   return encodeFields(snakeCase(condition));
 }
 
-/** @param {object} step */
+/**
+ * A field that the step does not use may be undefined, so that one function can build all kinds of step.
+ * @param {Record<string, any>} step
+ */
 function encodeStep(step) {
-  requireDefined(step, ["key", "value", "by", "query"]);
+  requireValues(step, [step.op === "scan" ? "query" : "key"]);
+  if (step.op === "put" || step.op === "remove") requireValues(step, ["value"]);
+  if (step.op === "incr" && step.by === null) requireValues(step, ["by"]);
   return encodeFields(snakeCase(withoutNull(step)));
 }
 

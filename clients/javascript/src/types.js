@@ -56,7 +56,7 @@
  */
 
 /**
- * A context or condition that is present but undefined or null throws TypeError.
+ * A context or condition that is present but undefined throws TypeError.
  * @typedef {object} WriteOptions
  * @property {string} [context] Replace what this read saw, and keep concurrent writes as siblings.
  * @property {string} [ifUnchanged] Fail if the key has changed since the read with this context.
@@ -72,7 +72,7 @@
 /** @typedef {Pick<WriteOptions, "ttl" | "ack" | "signal"> & {attempts?: number}} ModifyOptions */
 
 /**
- * A pattern that is present but undefined or null throws TypeError.
+ * A pattern that is present but undefined throws TypeError.
  * @typedef {object} Pattern
  * @property {Data} [key] A glob.
  * @property {Value} [value] A glob or a partial JSON value.

@@ -32,10 +32,8 @@ test("a filter without a value selects nothing", async () => {
   for (const read of reads) {
     await assertRefused(() => read({ index: "token", equal: undefined }), "equal");
     await assertRefused(() => read({ value: { token: undefined } }), "Undefined");
-    for (const missing of [undefined, null]) {
-      for (const name of ["equal", "index", "key", "value", "jsonKey", "content"]) {
-        await assertRefused(() => read({ [name]: missing }), name);
-      }
+    for (const name of ["equal", "index", "key", "value", "jsonKey", "content"]) {
+      await assertRefused(() => read({ [name]: undefined }), name);
     }
   }
   for (const name of ["table", "key"]) await assertRefused(() => client.conflicts({ [name]: undefined }), name);
@@ -55,14 +53,14 @@ test("a condition without a value writes nothing", async () => {
   ];
   const put = { op: "put", ...place, value: "v" };
   for (const missing of [undefined, null]) {
-    for (const name of ["context", "ifUnchanged", "ifExists"]) {
+    for (const name of missing === null ? ["ifUnchanged"] : ["context", "ifUnchanged", "ifExists"]) {
       for (const write of writes) await assertRefused(() => write({ [name]: missing }), name);
     }
     for (const name of ["key", "value", "version", "exists", "min", "max"]) {
       await assertRefused(() => client.txn({ if: [{ ...place, exists: false, [name]: missing }], then: [put] }), name);
     }
-    for (const name of ["key", "value", "by", "query"]) {
-      await assertRefused(() => client.txn({ else: [{ ...put, [name]: missing }] }), name);
+    for (const [op, name] of [["del", "key"], ["put", "value"], ["remove", "value"], ["scan", "query"]]) {
+      await assertRefused(() => client.txn({ else: [{ ...put, op, [name]: missing }] }), name);
     }
     await assertRefused(() => client.txn({ if: missing, then: [put] }), "if");
   }
@@ -78,6 +76,21 @@ test("other options without a value are absent", async () => {
     assert.equal((await table.get("absent")).expires, undefined);
   }
   assert.equal(await users.count({ index: "token", from: "b", to: undefined }), 1);
+});
+
+test("null leaves out a filter, a context or ifExists", async () => {
+  const query = { index: null, equal: null, key: null, value: null, jsonKey: null, content: null };
+  assert.deepEqual(keysOf(await users.page(query)), ["anna", "ben", "cleo"]);
+  for (const value of ["created", "replaced"]) await table.put("null", value, { context: null, ifExists: null });
+  assert.equal((await table.get("null")).text(), "replaced");
+});
+
+test("a step may have undefined fields that it does not need", async () => {
+  const step = (op, key, value, by, query) => ({ op, table: table.name, key, value, by, query });
+  const steps = [step("put", "step", "1"), step("incr", "step", undefined, 2), step("get", "step"), step("del", "step")];
+  const { entries, pages } = await client.txn({ then: [...steps, step("scan", undefined, undefined, undefined, { prefix: "step" })] });
+  assert.deepEqual([entries.some((entry) => entry.exists && entry.text() === "3"), keysOf(pages[0])], [true, []]);
+  await assertRefused(() => client.txn({ then: [step("incr", "step", undefined, null)] }), "by");
 });
 
 test("an object is a partial JSON pattern", async () => {

@@ -98,10 +98,6 @@ class ClientTest(unittest.TestCase):
         self.assertRaises(ValueError, self.table.count, index="n", equal=float("nan"))
         self.assertRaisesRegex(ValueError, "time zone", self.table.put, "k", "v", expires=datetime.now())
 
-    def test_none_leaves_an_option_out(self):
-        self.table.put("optional", "v", context=None, if_exists=None)
-        self.assertEqual(self.table.count(prefix="optional", key=None, value=None, index=None), 1)
-
     def test_lost_lock_sets_its_event_and_fails_its_block_unless_that_has_failed(self):
         locks = self.client.table("python-locks").create(consistency="strong")
         with self.assertRaises(LockLostError), locks.lock("k", ttl=5) as lock:

@@ -61,13 +61,6 @@ def encode_table_options(options: Mapping[str, Any]) -> dict[str, Any]:
     return fields
 
 
-def check_query(query: Mapping[str, Any]) -> None:
-    """Refuse what a node would take for a request for everything."""
-    check_limit(query.get("limit"))
-    if query.get("equal", "") is None and not query.get("index"):
-        raise TypeError("equal=None would match every key: give the index in which to find JSON's null")
-
-
 def check_limit(limit: int | None) -> None:
     """Refuse a limit of 0, which a node would take for no limit."""
     if limit is not None and limit <= 0:
@@ -75,7 +68,7 @@ def check_limit(limit: int | None) -> None:
 
 
 def read_request(method: str, path: str, options: Mapping[str, Any], **params: Any) -> Request:
-    check_query(options)
+    check_limit(options.get("limit"))
     query = {name.removesuffix("_"): value for name, value in options.items()} | params
     if query.get("value") is not None:
         query["value"] = value_bytes(query["value"])

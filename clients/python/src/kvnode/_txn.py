@@ -6,7 +6,7 @@ from datetime import timedelta
 from typing import Any
 
 from ._encoding import IdempotencyKey, to_base64, value_bytes
-from ._request import VALUE_ONCE, Request, check_query, write_request
+from ._request import VALUE_ONCE, Request, check_limit, write_request
 from ._results import TxnResult, decode_page
 from ._times import format_duration
 
@@ -34,7 +34,7 @@ def decode_txn_result(raw: dict[str, Any]) -> TxnResult:
 
 def _encode(item: Mapping[str, Any]) -> dict[str, Any]:
     """Encode a condition, a step or a query."""
-    check_query(item)
+    check_limit(item.get("limit"))
     fields = {name.removesuffix("_"): value for name, value in item.items()}
     if "value" in fields:
         fields["value"] = value_bytes(fields["value"])
