@@ -112,11 +112,12 @@ test("a value is stored as JSON only if nothing of it is lost", async () => {
 });
 
 test("a Date is an expiry time", async () => {
+  const dates = await client.table("javascript-dates").create(); // a strong table reports the time only approximately
   const date = new Date(Date.now() + 3_600_000);
-  await table.put("date", "v", { expires: date });
-  assert.equal(Date.parse((await table.get("date")).expires), date.getTime());
-  await table.expire("date", new Date(date.getTime() + 3_600_000));
-  assert.equal(Math.round((await table.get("date")).ttlMs / 3_600_000), 2);
+  await dates.put("date", "v", { expires: date });
+  assert.equal(Date.parse((await dates.get("date")).expires), date.getTime());
+  await dates.expire("date", new Date(date.getTime() + 3_600_000));
+  assert.equal(Math.round((await dates.get("date")).ttlMs / 3_600_000), 2);
 });
 
 test("each idempotency key has one form in the header", async () => {
