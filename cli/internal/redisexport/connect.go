@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/format/resp"
 	"github.com/kvnode/kvnode/internal/format/resp/client"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -70,11 +71,9 @@ func (sh *commands) connect(c *cli.Context, to source) (*client.Conn, error) {
 
 // logIn sends the credentials of the flags and the environment only to a server that asks for a login.
 func logIn(conn *client.Conn, to source, credentials rest.ClientConfig) error {
-	reply, err := conn.Do("PING")
-	isOpen := reply == "PONG"
-	if err != nil || !isOpen && !strings.HasPrefix(reply, "NOAUTH") && !strings.HasPrefix(reply, "NOPERM") {
-		return exitf(rest.ExitUnavailable, "%s does not answer PING, but with %s: give the address of Redis or of a node's --resp, with rediss:// if it uses TLS",
-			to.address, shell.Quoted(cmp.Or(reply, "nothing")))
+	isOpen, err := ping(conn, to.address)
+	if err != nil {
+		return err
 	}
 	var auth []string
 	switch password, hasPassword := to.login.Password(); {
@@ -91,13 +90,34 @@ func logIn(conn *client.Conn, to source, credentials rest.ClientConfig) error {
 	default:
 		return exitf(rest.ExitDenied, "%s needs a login: put its password or an access token in KVNODE_TOKEN, or use --user", to.address)
 	}
-	if reply, err = conn.Do(auth...); err != nil {
+	reply, err := conn.Do(auth...)
+	if err != nil {
 		return fmt.Errorf("log in at %s: %w", to.address, err)
 	}
 	if reply != "OK" {
 		return exitf(rest.ExitDenied, "log in at %s: %s", to.address, shell.Printable(reply))
 	}
 	return nil
+}
+
+// ping reports whether the server can be used without a login.
+func ping(conn *client.Conn, address string) (isOpen bool, _ error) {
+	const advice = "give the address of Redis or of a node's --resp, with rediss:// if it uses TLS"
+	var reply resp.Reply
+	err := conn.Send([]string{"PING"})
+	if err == nil {
+		reply, err = conn.Next()
+	}
+	switch text := string(reply.Bytes); {
+	case err != nil:
+		return false, exitf(rest.ExitUnavailable, "%s does not answer PING: %s", address, advice)
+	case text == "PONG" || strings.HasPrefix(text, "NOAUTH") || strings.HasPrefix(text, "NOPERM"):
+		return text == "PONG", nil
+	case reply.Type == resp.Error:
+		return false, exitf(rest.ExitUnavailable, "%s refuses PING: %s", address, shell.Printable(text))
+	default:
+		return false, exitf(rest.ExitUnavailable, "%s answers PING with %s: %s", address, shell.Quoted(string(rune(reply.Type))+text), advice)
+	}
 }
 
 func exitf(code int, format string, args ...any) error {

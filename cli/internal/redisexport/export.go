@@ -19,13 +19,17 @@ const (
 	numDatabases = 16
 	// pageKeys is how many keys are read in one pipeline. Redis buffers all their values.
 	pageKeys = 200
-	// A command that adds to a hash or set ends at this many elements or bytes.
-	maxCommandElements, maxCommandBytes = 2000, 256 << 10
+	// A command that adds to a hash or set ends at this many elements or bytes. They are high because
+	// a node stores and replicates the whole value again for each command.
+	maxCommandElements, maxCommandBytes = 50_000, 4 << 20
 	// maxAttempts bounds how often a key is read if it keeps changing its type.
 	maxAttempts = 10
 	// maxNamedKeys is how many of the keys that were left out are named.
 	maxNamedKeys = 3
 )
+
+// incompleteCommand ends the output of a failed export. No server knows it, so the load reports an error too.
+const incompleteCommand = "THIS-EXPORT-IS-INCOMPLETE"
 
 // The replies of PEXPIRETIME that are not times.
 const noExpiry, noKey = -1, -2
@@ -53,7 +57,12 @@ type typedKey struct {
 // errChanged means that a key was replaced between two commands.
 var errChanged = errors.New("the key has changed while it was read")
 
-// exporter reads keys from one connection. Its memory is that of one string or field, and a page of names.
+// refusedError is an error reply that another attempt would get too.
+type refusedError string
+
+func (e refusedError) Error() string { return string(e) }
+
+// exporter reads keys from one connection. Its memory is that of one command, and a page of names.
 type exporter struct {
 	conn       *client.Conn
 	out        *bufio.Writer
@@ -78,6 +87,9 @@ func (e *exporter) run(table string) (err error) {
 		err = e.exportDatabases()
 	}
 	if err != nil {
+		// The buffer has the rest of a command. Without it, the next bytes that a server gets become part of a value.
+		_, _ = e.out.Write(resp.AppendCommand(nil, incompleteCommand)) // err is the more useful error
+		_ = e.out.Flush()
 		return err
 	}
 	return shell.WrapOutputError(e.out.Flush())
@@ -87,11 +99,13 @@ func (e *exporter) exportDatabases() error {
 	for n := range numDatabases {
 		e.unselected = strconv.Itoa(n)
 		err := e.exportTable(e.unselected)
-		if err != nil && n > 0 && strings.Contains(err.Error(), "DB index is out of range") {
+		switch _, isRefused := errors.AsType[refusedError](err); {
+		case isRefused && n > 0 && strings.Contains(err.Error(), "DB index is out of range"):
 			return nil
-		}
-		if err != nil {
+		case isRefused:
 			return fmt.Errorf("%w; to export one database, add it to the address, as in /0", err)
+		case err != nil:
+			return err
 		}
 	}
 	info, err := e.conn.Do("INFO", "keyspace") // a refusal names no databases
@@ -290,11 +304,11 @@ func (e *exporter) next() (resp.Reply, error) {
 	case word == "WRONGTYPE":
 		return reply, errChanged
 	case word == "NOPERM" || word == "NOAUTH":
-		return reply, exitf(rest.ExitDenied, "%s", text)
+		return reply, exitf(rest.ExitDenied, "%w", refusedError(text))
 	case word == "UNAVAILABLE" || word == "LOADING":
 		return reply, exitf(rest.ExitUnavailable, "%s", text)
 	case strings.HasPrefix(text, "ERR unknown command") && strings.Contains(text, "PEXPIRETIME"):
 		return reply, errors.New("the server is older than Redis 7.0: load its append-only file instead")
 	}
-	return reply, errors.New(text)
+	return reply, refusedError(text)
 }
