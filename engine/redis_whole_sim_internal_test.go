@@ -112,7 +112,6 @@ func (c *simClient) tally() {
 	c.w.tallied = c.w.tallied.plus(applied)
 }
 
-// A crash can lose the records of edits, after which a key may rightly have no verdict.
 func TestRedisHistoriesWithAHandlerOfWholeValues(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	runRedisHistories(t, 12, simProfile{
@@ -120,6 +119,22 @@ func TestRedisHistoriesWithAHandlerOfWholeValues(t *testing.T) {
 		faults:   []func(*simWorld){(*simWorld).join, (*simWorld).split, (*simWorld).split, (*simWorld).pauseLong, (*simWorld).restart},
 		expected: []string{"join", "network split", "long pause", "restart", "lost frame", "siblings", "handler call"},
 	})
+}
+
+func TestRedisHistoriesOfWholeValuesWithCrashes(t *testing.T) {
+	testsize.SkipUnderRace(t)
+	runRedisHistories(t, 6, simProfile{
+		isWhole:  true,
+		faults:   []func(*simWorld){(*simWorld).join, (*simWorld).crash, (*simWorld).crash, (*simWorld).restart},
+		expected: []string{"join", "crash", "restart", "lost frame", "in doubt"},
+	})
+}
+
+func TestRedisHistoriesOfWholeValuesWithOneWayCuts(t *testing.T) {
+	testsize.SkipUnderRace(t)
+	p := splitProfile()
+	p.isWhole, p.expected = true, append(p.expected, "handler call")
+	runRedisHistories(t, 6, p)
 }
 
 func TestSitesCountEveryChangeOnceWithAHandlerOfWholeValues(t *testing.T) {
@@ -151,14 +166,44 @@ func TestSitesCountEveryChangeOnceWithAHandlerOfWholeValues(t *testing.T) {
 	}
 }
 
+// Each site increments at the moment of the expiry, while it still stores the old value.
 func TestSitesStartAnExpiredCounterFromZero(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	runSitesWith(t, simProfile{isLossless: true, isWhole: true}, 1, 1, func(w *simWorld) {
-		w.nodes[0].do("SET n 100 PX 400")
-		w.run(450 * time.Millisecond)
-		w.atAllNodes(func(c *simClient) { c.do("INCR n", slowScript, slowScript, slowScript) })
+		w.nodes[0].do("SET n 100 PX 2050")
 		w.heal()
+		w.atAllNodes(func(c *simClient) {
+			for c.do("INCR warm", "EXISTS n")[1] == "1" {
+				c.sleep(5 * time.Millisecond)
+			}
+			w.counts["stored"] += min(c.n.storedBytes("n"), 1)
+			c.do("INCR n")
+		})
+		w.heal()
+		require.Equal(w.t, 2, w.counts["stored"])
 		require.Equal(w.t, "2", w.nodes[0].do("GET n"))
+	})
+}
+
+func TestBatchThatCommitsBesideAnotherSitesVersionKeepsIt(t *testing.T) {
+	testsize.SkipUnderRace(t)
+	runSitesWith(t, simProfile{isLossless: true, isWhole: true}, 1, 1, func(w *simWorld) {
+		eu, us := w.nodes[0], w.nodes[1]
+		eu.do("HSET sole n 10", "HSET siblings n 10")
+		w.apart(eu, us, "HINCRBY siblings n 1", "HINCRBY siblings n 1")
+		const numScripts = 8 // so the other site's versions arrive between the reads and the commit
+		increments := []string{"HINCRBY sole n 1", "HINCRBY siblings n 1"}
+		w.atAllNodes(func(c *simClient) {
+			if c.n == us {
+				c.do(increments...)
+				return
+			}
+			replies := c.do(append(increments, slices.Repeat([]string{slowScript}, numScripts)...)...)
+			require.Equal(w.t, []string{"11", "13"}, replies[:2], "the batch runs once")
+			require.Len(w.t, eu.core.store.tables[simTable].siblings("sole"), 2)
+		})
+		w.heal()
+		require.Equal(w.t, "12 14", us.do("HGET sole n", "HGET siblings n"))
 	})
 }
 
