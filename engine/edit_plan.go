@@ -92,7 +92,7 @@ func (j Job) runPlan(ctx context.Context, loaded LoadedHandler) (v view, err err
 		}
 		defer j.env.cfg.Memory.Release(copies)
 	}
-	run := planRun{key: j.key, loaded: loaded, calls: &mergeCalls{unlisted: overlap.Describer{Config: j.handler.Config}}}
+	run := planRun{key: j.key, loaded: loaded, plugin: j.handler.Plugin, calls: &mergeCalls{unlisted: overlap.Describer{Config: j.handler.Config}}}
 	run.overlaps.Config = j.handler.Config
 	result, err := plan.Run(j.t.options.Deletes != VisibleDeletes, func(older, newer, base merge.Version) (merge.Value, error) {
 		if j.t.hasTypedValues() {
@@ -134,6 +134,7 @@ func (j Job) viewOf(v Verdict) view {
 type planRun struct {
 	key    string
 	loaded LoadedHandler
+	plugin string
 	fuel   uint64
 	last   Verdict
 	origin origin // of the last call

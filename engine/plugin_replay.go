@@ -42,11 +42,11 @@ func (e *Engine) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) 
 	}
 	out := journallog.Replays{All: []Replayed{}}
 	for entry := range chosen {
-		loaded, config, err := e.loadReplayer(ctx, entry.Table, q)
+		loaded, rec, err := e.loadReplayer(ctx, entry.Table, q)
 		if err != nil {
 			return nil, err
 		}
-		entry.Config = config
+		entry.Plugin, entry.Config = rec.Plugin, rec.Config
 		again, err := replayEach(ctx, loaded, []Conflict{entry}, e.core.cfg.Now, e.core.replayHere)
 		if err != nil {
 			return nil, err
@@ -59,24 +59,24 @@ func (e *Engine) Replay(ctx context.Context, q ReplayQuery) ([]Replayed, error) 
 	return out.All, err
 }
 
-// loadReplayer returns the installed module and the configuration with which a query replays the
+// loadReplayer returns the installed module and the handler record with which a query replays the
 // conflicts of a table.
-func (e *Engine) loadReplayer(ctx context.Context, table string, q ReplayQuery) (_ LoadedHandler, config string, _ error) {
+func (e *Engine) loadReplayer(ctx context.Context, table string, q ReplayQuery) (LoadedHandler, catalogue.Handler, error) {
 	rec, err := e.core.store.replayer(table, q.Plugin)
 	if err != nil {
-		return nil, "", err
+		return nil, rec, err
 	}
 	if rec.Rewriter != e.core.loader.rewriter() {
-		return nil, "", errRewriter
+		return nil, rec, errRewriter
 	}
 	if q.HandlerConfig != nil {
 		rec.Config = *q.HandlerConfig
 		if err := e.core.loader.checkConfig(ctx, rec); err != nil {
-			return nil, "", err
+			return nil, rec, err
 		}
 	}
 	loaded, err := e.core.loader.loadModule(ctx, rec)
-	return loaded, rec.Config, err
+	return loaded, rec, err
 }
 
 // replayBuiltin replays with a built-in handler that is not installed yet. If there is no such
@@ -99,7 +99,7 @@ func (e *Engine) replayBuiltin(ctx context.Context, q ReplayQuery, chosen iter.S
 	}
 	out := journallog.Replays{All: []Replayed{}}
 	for entry := range chosen {
-		entry.Config = config
+		entry.Plugin, entry.Config = q.Plugin, config
 		again, err := replayEach(ctx, loaded, []Conflict{entry}, e.core.cfg.Now, e.core.replayHere)
 		if err != nil {
 			return nil, errors.Join(err, loaded.Close())

@@ -22,6 +22,7 @@ func (c *Core) replayHere(ctx context.Context, loaded LoadedHandler, entry Confl
 	if job.conflict() != entry.ID || len(job.versions) < 2 || t.isWhole() && !c.needsRedisHandler(t, entry.Key, job.versions) {
 		return replayOne(ctx, loaded, entry)
 	}
+	job.handler.Plugin = entry.Plugin
 	v, err := job.runPlan(ctx, loaded)
 	switch {
 	case errors.Is(err, errHistoryMissing):

@@ -11,6 +11,8 @@ package engine
 //   - A batch that replaces siblings records the verdict that it has read as its base. It runs the handler
 //     itself, as every reader does. If a record has not arrived yet, it waits at the home node, without the
 //     table's mutex.
+//   - An expired value leaves no trace: records say which of their parents had expired, and plans skip those.
+//   - json-merge knows neither increments nor plain text, and gets help with them (redis_whole_json.go).
 //   - Without a verdict, readers see the newest value, and only SET and DEL may write.
 //   - Siblings from before the table had this mode have no records. They are merged with their common ancestor,
 //     and keep the built-in merge if that is unknown.
@@ -49,18 +51,23 @@ func (en *env) needsRedisHandler(t *table, key string, versions []replica.Versio
 }
 
 // contending returns the siblings that a plan merges.
-func (t *table) contending(versions []replica.Version) (out []replica.Version) {
+func (t *table) contending(versions []replica.Version) []replica.Version {
 	if !t.hasTypedValues() {
 		return versions
 	}
+	return contendingInRedis(versions)
+}
+
+// contendingInRedis leaves out the siblings that had expired before the key was created again.
+func contendingInRedis(versions []replica.Version) (out []replica.Version) {
 	for _, i := range value.Contending(redisValues(versions)) {
 		out = append(out, versions[i])
 	}
 	return out
 }
 
-// withoutExpiries leaves out the tombstones of expired values, unless there is nothing else. An expired Redis
-// key leaves no trace, but a plan would apply the edits that led to such a tombstone.
+// withoutExpiries leaves out the tombstones of expired values, unless there is nothing else. A plan that began
+// with such a tombstone would take the next edit as it is, even if that is concurrent with a DEL.
 func (t *table) withoutExpiries(r *replica.Replica, key string, versions []replica.Version) []replica.Version {
 	if !t.hasTypedValues() || replica.IsAbsent(versions) {
 		return versions
@@ -88,35 +95,60 @@ func (t *table) asHandlerSees(stored []byte) []byte {
 
 // judgeWhole calls a handler on stored values, if more than one differs from the base. answer is what the handler
 // has returned, or zero. result is the same with a bare stored value, or an error if the answer fits no type.
-func judgeWhole(ctx context.Context, loaded LoadedHandler, key string, sides []replica.Version, from origin) (answer, result Verdict, err error) {
+// sides are changed to what the handler has got.
+func judgeWhole(ctx context.Context, h wholeHandler, key string, sides []replica.Version, from origin) (answer, result Verdict, err error) {
 	from = from.withoutEmptyBase()
 	base, baseType := replica.Version{Deleted: true}, kv.ValueType("")
 	if from.given() != nil {
 		base, baseType = wholeVersion(*from.given())
 	}
-	shown, types := make([]replica.Version, len(sides)), make([]kv.ValueType, len(sides))
 	var changed []replica.Version
-	for i, side := range sides {
-		shown[i], types[i] = wholeVersion(side)
-		if from.given() == nil && !from.isNew || types[i] != baseType || !bytes.Equal(shown[i].Value, base.Value) {
+	for _, side := range sides {
+		if shown, sideType := wholeVersion(side); from.given() == nil && !from.isNew || sideType != baseType || !bytes.Equal(shown.Value, base.Value) {
 			changed = append(changed, side)
 		}
 	}
 	switch {
-	case !slices.ContainsFunc(shown, func(v replica.Version) bool { return !v.Deleted }):
+	case !slices.ContainsFunc(redisValues(sides), func(v value.Value) bool { return v.Exists() }):
 		return Verdict{}, Verdict{Kind: VerdictDelete}, nil
 	case len(changed) == 0:
 		return Verdict{}, verdictFor(sides[0]), nil
 	case len(changed) == 1: // or an EXPIRE could undo a SET or a DEL
 		return Verdict{}, verdictFor(changed[0]), nil
-	case from.given() != nil:
-		from.base, types = &replica.Ancestor{Version: base}, append(types, baseType)
+	case h.plugin == jsonMergeHandler:
+		answer, err = askJSONMerge(ctx, h.LoadedHandler, key, sides, from)
+	default:
+		answer, err = showWhole(key, sides, from).run(ctx, h.LoadedHandler)
 	}
-	answer, err = runHandler(ctx, loaded, value.HandlerKey(key, types...), shown, from.given(), from.isNew)
 	if result = answer; err != nil || answer.Kind != VerdictValue {
 		return answer, result, err
 	}
 	return answer, typedVerdict(answer, redisValues(sides)), nil
+}
+
+// wholeCall is a call as the handler gets it.
+type wholeCall struct {
+	key   string
+	sides []replica.Version
+	base  *replica.Version
+	isNew bool
+}
+
+func showWhole(key string, sides []replica.Version, from origin) wholeCall {
+	c, types := wholeCall{sides: make([]replica.Version, len(sides)), isNew: from.isNew}, make([]kv.ValueType, len(sides))
+	for i, side := range sides {
+		c.sides[i], types[i] = wholeVersion(side)
+	}
+	if from.given() != nil {
+		base, baseType := wholeVersion(*from.given())
+		c.base, types = &base, append(types, baseType)
+	}
+	c.key = value.HandlerKey(key, types...)
+	return c
+}
+
+func (c wholeCall) run(ctx context.Context, loaded LoadedHandler) (Verdict, error) {
+	return runHandler(ctx, loaded, c.key, c.sides, c.base, c.isNew)
 }
 
 func verdictFor(winner replica.Version) Verdict {
@@ -150,7 +182,7 @@ func (o origin) withoutEmptyBase() origin {
 func (r *planRun) callWhole(ctx context.Context, older, newer, base merge.Version) (merge.Value, error) {
 	c := mergeCall{versions: [2]replica.Version{handlerVersion(older), handlerVersion(newer)}, base: handlerVersion(base)}
 	r.origin = c.origin().withoutEmptyBase()
-	answer, result, err := judgeWhole(ctx, r.loaded, r.key, c.versions[:], r.origin)
+	answer, result, err := judgeWhole(ctx, wholeHandler{r.loaded, r.plugin}, r.key, c.versions[:], r.origin)
 	if answer.Kind != "" || err != nil {
 		for i, v := range []*replica.Version{&c.versions[0], &c.versions[1], &c.base} {
 			*v, c.types[i] = wholeVersion(*v)
@@ -221,16 +253,21 @@ func (k *keyspace) loadWhole(p *partition, key string) (redis.Row, error) {
 }
 
 // editOfRead returns the edit of a write that is based on a read, or nil if the replica can tell it. With
-// a home in each site it cannot, since another site's version may have replaced the one that was read.
+// a home in each site it cannot, since another site's version may have replaced the one that was read. Nor can
+// it if the value may expire before the commit.
 func (k *keyspace) editOfRead(versions []replica.Version, row redis.Row, v view) *merge.Edit {
-	if len(versions) == 0 || len(versions) == 1 && !k.t.isPerSite() {
+	if len(versions) == 0 || len(versions) == 1 && !k.t.isPerSite() && versions[0].Ends.IsNever() {
 		return nil
 	}
 	edit := editReplacing(versions)
-	switch row.ExpireAt(k.now); {
+	switch expires := row.RemainingExpiry(); {
+	case expires != 0 && expires <= k.now:
+		edit.HasExpired = true
 	case row.IsUndecided:
 		edit.Base.Kind = merge.Unknown
-	case !row.Exists(), len(versions) > 1 && v.redis == nil: // all siblings have expired
+	case !row.Exists():
+	case len(versions) > 1 && v.redis == nil: // all siblings have expired, but only since the batch began
+		edit.Base = merge.Value{Bytes: row.Encode().Bytes}
 	case len(versions) == 1:
 		edit.Base, edit.IsBaseBorrowed = merge.Value{Bytes: versions[0].Value}, true
 	default:

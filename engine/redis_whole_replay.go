@@ -16,19 +16,23 @@ import (
 const replayedAsWhole = "replayed with whole values, which the handler gets only with --merge whole"
 
 // wholeHandler is a handler that takes and returns stored values.
-type wholeHandler struct{ LoadedHandler }
+type wholeHandler struct {
+	LoadedHandler
+
+	plugin string
+}
 
 func (h wholeHandler) Judge(ctx context.Context, key string, versions []replica.Version, base *replica.Version) (Verdict, error) {
 	from := origin{}
 	if base != nil {
 		from.base = &replica.Ancestor{Version: *base}
 	}
-	_, result, err := judgeWhole(ctx, h.LoadedHandler, key, versions, from)
+	_, result, err := judgeWhole(ctx, h, key, slices.Clone(versions), from)
 	return result, err
 }
 
 func (h wholeHandler) JudgeNew(ctx context.Context, key string, versions []replica.Version) (Verdict, error) {
-	_, result, err := judgeWhole(ctx, h.LoadedHandler, key, versions, origin{isNew: true})
+	_, result, err := judgeWhole(ctx, h, key, slices.Clone(versions), origin{isNew: true})
 	return result, err
 }
 
@@ -64,7 +68,7 @@ func replayWholeCalls(ctx context.Context, loaded LoadedHandler, entry Conflict)
 		}
 	}
 	entry.Versions, _ = bareVersions(entry.Versions, nil)
-	v, ok := replayCalls(ctx, wholeHandler{loaded}, entry)
+	v, ok := replayCalls(ctx, wholeHandler{loaded, entry.Plugin}, entry)
 	return displayed(v), ok
 }
 
@@ -84,7 +88,7 @@ func replayAsWhole(ctx context.Context, loaded LoadedHandler, entry Conflict) (_
 	if !slices.ContainsFunc(redisValues(versions), func(v value.Value) bool { return v.Kind > value.String && v.Exists() }) {
 		return view{}, false
 	}
-	verdict, err := judgeInTurn(ctx, wholeHandler{loaded}, entry.Key, versions, recordedBase(base), entry.New)
+	verdict, err := judgeInTurn(ctx, wholeHandler{loaded, entry.Plugin}, entry.Key, versions, recordedBase(base), entry.New)
 	v := displayed(replayed(versions, verdict, err))
 	v.reason = strings.TrimPrefix(v.reason+"; "+replayedAsWhole, "; ")
 	return v, true

@@ -59,7 +59,11 @@ func newTable(name string, epoch uint64, o TableOptions, self clock.Actor) *tabl
 
 // replicaOptions returns the options for a table's replicas.
 func replicaOptions(o TableOptions) replica.Options {
-	return replica.Options{Ordered: o.Type == OrderedSet, HasTags: true}
+	options := replica.Options{Ordered: o.Type == OrderedSet, HasTags: true}
+	if o.Type == kv.Redis {
+		options.Contending = contendingInRedis
+	}
+	return options
 }
 
 func (t *table) isReplicated() bool   { return !t.traits.Has(kinds.Unreplicated) }

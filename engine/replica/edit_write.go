@@ -59,6 +59,9 @@ func (r *Replica) draft(w *Write, old *entry, s *editScratch) (d merge.Draft, ke
 	if d, err = r.threeWay.edits.Draft(k, e, w.Context, s.dots); err != nil {
 		return d, nil, err
 	}
+	if r.options.Contending != nil {
+		d.NoteExpired(r.expiredOfRead(e, old.Versions, k.HasExpired && !d.HasBase()))
+	}
 	kept = unreplaced(old.Versions, d.Replaces)
 	switch {
 	case w.IfCovered && len(kept) > 0:
@@ -69,6 +72,25 @@ func (r *Replica) draft(w *Write, old *entry, s *editScratch) (d merge.Draft, ke
 		}
 	}
 	return d, kept, err
+}
+
+// expiredOfRead returns the versions that a write has found expired. hasExpired says that the whole key has.
+func (r *Replica) expiredOfRead(e merge.Edit, versions []Version, hasExpired bool) (expired []clock.Dot) {
+	if e.HasExpired {
+		return e.Parents
+	}
+	contending := versions
+	if hasExpired {
+		contending = nil
+	} else if len(versions) > 1 {
+		contending = r.options.Contending(versions)
+	}
+	for _, v := range versions {
+		if !v.Deleted && !hasDot(contending, v.Dot) {
+			expired = append(expired, v.Dot)
+		}
+	}
+	return expired
 }
 
 // writeEdit applies a write to a three-way table, and returns the key's object afterwards.
@@ -158,6 +180,9 @@ func (r *Replica) commit(w *Write, old *entry, d *merge.Draft, kept []Version, b
 func (r *Replica) writeTombstone(w *Write, kind merge.Kind) {
 	old, _ := r.objects.get(w.Key)
 	d := merge.DraftTombstone(r.describe(r.editScratch(), w.Key, old.Object), kind)
+	if r.options.Contending != nil && kind == merge.Expired {
+		d.NoteExpired(r.expiredOfRead(merge.Edit{}, old.Versions, true))
+	}
 	w.Delete = true
 	r.commit(w, &old, &d, nil, new([1]Version))
 }

@@ -40,6 +40,9 @@ type Options struct {
 	ListKeys int
 	// HasTags reserves timestamps for tags; see [Tag]. Without it, Write.Tag is ignored.
 	HasTags bool
+	// Contending, unless it is nil, makes expired values leave no trace in the merges of a three-way table. It
+	// returns siblings without those that had expired before the key was created again.
+	Contending func(siblings []Version) []Version
 }
 
 // Replica is one partition of a table on one node. Create it with New or Restore.

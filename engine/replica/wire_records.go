@@ -10,7 +10,7 @@ import (
 
 // In a delta of recordsVersion, each object is followed by the number of its records, and by these:
 //
-//	record     flags, version, base, parents, rank, past, view, start, ID
+//	record     flags, version, base, parents, rank, past, view, start, ID, number of expired parents
 //	version    the index of one of the object's versions; or an edit time if any, a dot, a timestamp and a value
 //	rank       the record's timestamp minus that of its rank
 //	past       pairs of actor and signed distance from its base, wherever the two differ
@@ -31,11 +31,13 @@ const (
 	recordHasView    = recordIsPartial << 1
 	recordHasStart   = recordIsPartial << 2
 	recordIsPlace    = recordIsPartial << 3
+	recordHasExpired = recordIsPartial << 4
+	recordRunExpired = recordIsPartial << 5
 )
 
 const (
 	// recordSize is the maximum size of a record without its values, parents and past.
-	recordSize    = 3 + editTimeSize + versionSize + lenSize + lenSize + binary.MaxVarintLen64 + lenSize + 8 + dotSize + len(merge.ID{})
+	recordSize    = 3 + editTimeSize + versionSize + lenSize + lenSize + binary.MaxVarintLen64 + lenSize + 8 + dotSize + len(merge.ID{}) + binary.MaxVarintLen16
 	minRecordSize = 5
 )
 
@@ -89,6 +91,8 @@ func flagsOfRecord(r *merge.Record, isVersion bool) uint64 {
 	set(recordHasView, r.View != 0)
 	set(recordHasStart, !r.Start.IsZero())
 	set(recordIsPlace, r.IsPlaceholder)
+	set(recordHasExpired, r.NumExpired > 0)
+	set(recordRunExpired, r.HasExpiredInRun)
 	return flags
 }
 
@@ -121,6 +125,9 @@ func (e *encoder) record(r *merge.Record, versions []Version, base clock.Context
 	}
 	if r.ID != (merge.ID{}) {
 		e.b = append(e.b, r.ID[:]...)
+	}
+	if r.NumExpired > 0 {
+		e.uvarint(uint64(r.NumExpired))
 	}
 }
 
@@ -193,7 +200,10 @@ func (d *decoder) record(versions []Version) (r merge.Record) {
 	if flags&recordHasID != 0 {
 		copy(r.ID[:], d.bytes(len(r.ID)))
 	}
-	if flags >= recordIsPlace<<1 || r.Rank.Class > merge.Current || (r.IsPartial || r.BaseIsParent) && len(r.Parents) == 0 {
+	if r.HasExpiredInRun = flags&recordRunExpired != 0; flags&recordHasExpired != 0 {
+		r.NumExpired = uint16(min(d.uvarint(), uint64(len(r.Parents))))
+	}
+	if flags >= recordRunExpired<<1 || r.Rank.Class > merge.Current || (r.IsPartial || r.BaseIsParent) && len(r.Parents) == 0 {
 		d.fail("record that contradicts itself")
 	}
 	return r

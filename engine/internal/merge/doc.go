@@ -34,6 +34,12 @@
 // the view and had seen everything from before it. Absent members then have neither that edit nor
 // anything that it lacks.
 //
+// # Expiry
+//
+// The caller may say that some parents of a write had expired. A plan then leaves out the edits that led
+// only to those. A run in which the whole key has expired is applied as handler(result, end, absent),
+// without its start.
+//
 // # Retries
 //
 // Equal siblings do not collapse, so a repeated put would count twice. A write may carry an [ID].

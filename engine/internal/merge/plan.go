@@ -169,7 +169,7 @@ func (p *planner) add(d clock.Dot) error {
 }
 
 func (p *planner) addEdit(r *Record) error {
-	for _, parent := range r.Parents {
+	for _, parent := range r.unexpiredParents() {
 		if err := p.add(parent); err != nil {
 			return err
 		}
@@ -203,10 +203,12 @@ func stepOf(r *Record) step {
 // addRun plans everything from start to end as one call. An edit in the run of which the result has
 // a duplicate is added to the base, so that the call does not apply it again.
 func (p *planner) addRun(start, end *Record) error {
-	if err := p.add(start.Dot); err != nil {
+	s := step{edit: end.Version, base: start.Version, isRun: true}
+	if end.HasExpiredInRun {
+		s.base = Version{Value: Value{Kind: Absent}}
+	} else if err := p.add(start.Dot); err != nil {
 		return err
 	}
-	s := step{edit: end.Version, base: start.Version, isRun: true}
 	inBase := []*Record{start}
 	for _, r := range p.twins() {
 		isInBase := func(o *Record) bool {

@@ -111,7 +111,7 @@ type Record struct {
 
 	// Base is the value that the client read.
 	Base Value
-	// Parents are the versions that it read, highest rank first.
+	// Parents are the versions that it read, highest rank first, but the expired ones last.
 	Parents []clock.Dot
 	// Past is the version vector of that read. It is empty if the write is partial.
 	Past Vector
@@ -131,6 +131,10 @@ type Record struct {
 	// BaseIsParent is set if Base is the value of the only parent. It can then be sent as Missing to a
 	// node that has that value.
 	BaseIsParent bool
+	// HasExpiredInRun is set if nothing is left of the value at Start, because the key has expired since.
+	HasExpiredInRun bool
+	// NumExpired is the number of parents that had expired; see Draft.NoteExpired.
+	NumExpired uint16
 
 	// shared is 0 until the record is shared, and then the newest timestamp of any write that had not
 	// seen it. It is local to this node.

@@ -53,6 +53,8 @@ type Edit struct {
 	// IsConditional is set if the write has one condition, which holds. All its attempts then have the
 	// same base, even if they replace different tombstones.
 	IsConditional bool
+	// HasExpired is for the caller, and says that the read has found its versions expired.
+	HasExpired bool
 	// IsSettlement makes the write a no-op if it replaces nothing, since somebody else has settled.
 	IsSettlement bool
 
@@ -138,6 +140,7 @@ type Draft struct {
 	// isRebased is set if the record has other parents than the client had read. Another attempt at the
 	// write can then be accepted by members that lack these, so no run may hide its ID.
 	isRebased bool
+	expired   []clock.Dot
 	record    Record
 }
 
@@ -341,9 +344,11 @@ func (s *Store) Commit(k *Key, d *Draft, v Version, after []Version) {
 	if len(r.Parents) > 1 {
 		h.sortParents(r)
 	}
+	r.moveExpiredLast(d.expired)
 	read := h.newestParent(k, r)
 	if r.Rank = s.rankOf(h, k, r, read, len(after) > 1); !d.isRebased || r.ID == (ID{}) {
 		r.Start = s.startOf(h, k, r, read)
+		r.HasExpiredInRun = h.hasExpiredInRun(r)
 	}
 	s.add(k.Name, r)
 	s.limit(s.histories[k.Name], after, s.valueBytes(after))

@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -47,6 +48,22 @@ func writeExactly(out *bytes.Buffer, encoder *json.Encoder, text []byte) {
 		text = text[size:]
 	}
 	out.WriteByte('"')
+}
+
+// Quote returns any bytes as a JSON string.
+func Quote(text []byte) []byte {
+	var out bytes.Buffer
+	writeExactly(&out, json.NewEncoder(&out), text)
+	return out.Bytes()
+}
+
+// Unquote is the inverse of Quote.
+func Unquote(quoted []byte) (text []byte, ok bool) {
+	if !json.Valid(quoted) || quoted[0] != '"' {
+		return nil, false
+	}
+	text, _, ok = cutScalar(append(slices.Clip(quoted), ','))
+	return append([]byte{}, text...), ok
 }
 
 // parseCollection returns a bare hash or set, which does not exist if it is empty. Of a repeated name the

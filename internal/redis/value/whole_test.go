@@ -20,6 +20,8 @@ func TestWholeValuesKeepEveryByte(t *testing.T) {
 		field := parsed.Field([]byte(text))
 		require.True(t, field.Exists(), "%s", whole)
 		require.Equal(t, text, string(field.Text()))
+		unquoted, _ := value.Unquote(value.Quote([]byte(text)))
+		require.Equal(t, text, string(unquoted))
 	}
 }
 

@@ -107,6 +107,48 @@ func TestJSONMergeDecidesWholeValuesInTwoSuccessiveSplits(t *testing.T) {
 	require.Equal(t, `ann={"city":"Ulm","zip":"89073"}`, contents(ctx, a, "together"), "leaving the mode settles")
 }
 
+func TestJSONMergeAddsIncrementsAndMergesPlainText(t *testing.T) {
+	t.Parallel()
+	l, a, b := openPair(t)
+	ctx, c := t.Context(), clientOf(t, a.HTTPAddr())
+	rules := map[string]string{"t": "", "newest": `{"":"newest"}`, "sum": `{"":"sum"}`, "manual": `{"":"manual"}`}
+	for table, config := range rules {
+		must(c.CreateTable(ctx, table, kv.TableOptions{Type: kv.Redis, Handler: "json-merge", Merge: kv.MergeWhole, HandlerConfig: &config}))
+		send(t, a, table, "HSET cart tea 1 note x; SET n 10; SET motto old; SADD tags old")
+	}
+	splitAndCheck := func(want string) {
+		duringSplit(t, l, func() {
+			for _, n := range []*kvnode.Node{a, b} {
+				for table := range rules {
+					for range 2 {
+						send(t, n, table, "HINCRBY cart tea 1; HINCRBY cart jam 2; HINCRBYFLOAT cart kg 0.25; INCR n; INCR new")
+					}
+				}
+				name := map[*kvnode.Node]string{a: "ann", b: "bob"}[n]
+				send(t, n, "t", "SADD tags "+name+"; SET motto "+name)
+				send(t, n, "manual", "SET motto "+name)
+				<-time.After(2 * time.Millisecond) // within one millisecond, the clocks of two nodes have no order
+			}
+		})
+		for _, n := range []*kvnode.Node{a, b} {
+			awaitContents(t, n, "t", strings.Replace(want, "old", "bob", 1)+` tags=["ann","bob","old"]`)
+			awaitContents(t, n, "newest", want+` tags=["old"]`)
+			awaitContents(t, n, "sum", want+` tags=["old"]`)
+			awaitContents(t, n, "manual", strings.Replace(want, "old", "bob", 1)+` tags=["old"]`)
+		}
+	}
+	splitAndCheck(`cart={"jam":"8","kg":"1","note":"x","tea":"5"} motto=old n=14 new=4`)
+	require.Empty(t, must(c.Get(ctx, "t", "cart")).Overlaps)
+	require.Equal(t, kv.Failed, must(c.Get(ctx, "manual", "motto")).State)
+	motto := must(c.Get(ctx, "t", "motto"))
+	require.Equal(t, kv.Resolved, motto.State)
+	require.Equal(t, []string{""}, must(c.Conflict(ctx, motto.Conflict)).Overlaps)
+	send(t, a, "t", "APPEND motto !")
+	splitAndCheck(`cart={"jam":"16","kg":"2","note":"x","tea":"9"} motto=old n=18 new=8`)
+	shown, _ := command(t, a, "", "conflict replay --table t")
+	require.Regexp(t, `replayed +[1-9]\d*\nchanged +0`, shown)
+}
+
 func TestOnlyAnEventualRedisTableGetsWholeValues(t *testing.T) {
 	t.Parallel()
 	n, ctx := open(t), t.Context()

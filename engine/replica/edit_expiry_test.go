@@ -1,0 +1,57 @@
+package replica_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/internal/merge"
+	"github.com/kvnode/kvnode/engine/replica"
+)
+
+// openForgetting returns a replica in whose merges a value with an expiry time counts as expired.
+func openForgetting(b byte) *replica.Replica {
+	r := replica.New(actor(b), replica.Options{Contending: func(siblings []replica.Version) []replica.Version {
+		return slices.DeleteFunc(slices.Clone(siblings), func(v replica.Version) bool { return !v.Ends.IsNever() })
+	}})
+	r.SetThreeWay(true)
+	return r
+}
+
+func TestPlanLeavesOutTheEditsOfExpiredParents(t *testing.T) {
+	for name, prepare := range map[string]func(t *testing.T, r *replica.Replica) *merge.Edit{
+		"still stored": func(*testing.T, *replica.Replica) *merge.Edit { return nil },
+		"removed": func(t *testing.T, r *replica.Replica) *merge.Edit {
+			t.Helper()
+			require.Len(t, r.Expire(instantOnDay(1003), 1), 1)
+			return nil
+		},
+		"beside a sibling": func(t *testing.T, r *replica.Replica) *merge.Edit {
+			t.Helper()
+			other := openForgetting(2)
+			putOnDay(t, other, "sibling", 1003)
+			send(t, other, r)
+			return &merge.Edit{HasRead: true, IsExact: true, IsMerged: true, Parents: []clock.Dot{dot(1, 1), dot(2, 1)}, Base: merge.Value{Bytes: []byte("sibling")}}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, late := openForgetting(1), openForgetting(3)
+			write(t, r, replica.Write{Key: "k", Value: []byte("expired"), Now: clock.TimestampOf(onDay(1001)), Ends: instantOnDay(1002)})
+			write(t, r, replica.Write{Key: "k", Value: []byte("again"), Edit: prepare(t, r), Now: clock.TimestampOf(onDay(1004)), Time: instantOnDay(1004)})
+			putOnDay(t, late, "late", 1005)
+			putOnDay(t, late, "first", 1006)
+			pull(t, r, late, false)
+			plan, err := late.PlanMerge("k", replica.Canonical(late.Get("k")))
+			require.NoError(t, err)
+			var edits []string
+			for _, edit := range plan.Edits() {
+				edits = append(edits, string(edit.Value.Bytes))
+			}
+			require.Equal(t, "first", edits[0])
+			require.Contains(t, edits, "again")
+			require.NotContains(t, edits, "expired")
+		})
+	}
+}
