@@ -42,6 +42,7 @@ export async function browse(page, shoot) {
   await page.getByLabel("Value").fill((await page.getByLabel("Value").inputValue()).replace("23,", "23"));
   await press(page, "Save");
   await shoot("editor-invalid", "Save anyway");
+  await press(page, "Cancel");
   await page.goto(`${node.url}/ui/#/tables/shop`);
   for (const key of ["ben", "carla", "draft"]) await page.getByLabel(`Select ${key}`).check();
   await shoot("keys-selected", "3 selected");

@@ -107,12 +107,26 @@ export function form(fields, label, action, otherButtons) {
     fill(problem);
     whileBusy(submit, action).catch((error) => fill(problem, errorNotice(error)));
   };
-  return h("form.stack", { onsubmit }, fields, problem, h("div.row.end", otherButtons, submit));
+  const listeners = { onsubmit, onclick: ignoreRepetition, onkeydown: ignoreRepetition };
+  return h("form.stack", listeners, fields, problem, h("div.row.end", otherButtons, submit));
 }
 
 /**
- * Opens a form in a modal dialog, and returns that. It closes when the URL changes. A question, which is a
- * dialog without fields, also closes when the page no longer has the button that asked it.
+ * Keeps a double click, or an Enter that is held down, from submitting a form. After the first press, its button
+ * may mean something that the user has not read yet: "Overwrite" instead of "Save", or "Save" instead of "Preview".
+ * @param {Event} event
+ */
+function ignoreRepetition(event) {
+  const { target } = event;
+  const isRepeated = event instanceof KeyboardEvent
+    ? event.repeat && event.key === "Enter" && !(target instanceof HTMLTextAreaElement)
+    : event instanceof MouseEvent && event.detail > 1 && target instanceof HTMLButtonElement;
+  if (isRepeated) event.preventDefault();
+}
+
+/**
+ * Opens a form in a modal dialog, and returns that. It closes when the URL changes, unless it has an edited value.
+ * A question, which is a dialog without fields, also closes when the page no longer has the button that asked it.
  * @param {string} title
  * @param {Child} fields
  * @param {string} label
@@ -133,7 +147,8 @@ export function openDialog(title, fields, label, action) {
   dialog.addEventListener("close", () => dialog.remove());
   document.body.append(dialog);
   dialog.showModal();
-  closeOnNavigation(dialog);
+  closeOnNavigation(dialog, () => dialog.querySelector(".problem")?.replaceChildren(
+    notice("warn", "Your edits are not saved. Save them, or discard them with Cancel.")));
   if (pressed?.ariaBusy && !dialog.querySelector("input, textarea, select")) {
     whenWithdrawn(dialog, pressed, () => {
       dialog.close();

@@ -123,7 +123,7 @@ function jsonGuard(area, problem) {
 function onKey(event, area, format) {
   if (event.key !== "Enter" || event.isComposing) return;
   if (event.ctrlKey || event.metaKey) {
-    area.form?.requestSubmit();
+    if (!event.repeat) area.form?.requestSubmit();
   } else if (format === "JSON") {
     const line = area.value.slice(0, area.selectionStart).split("\n").at(-1) ?? "";
     type(area, `\n${/^[ \t]*/.exec(line)?.[0]}${/[{[]$/.test(line) ? "  " : ""}`);

@@ -3,12 +3,30 @@
 // A view offers a button only while its action is possible: a key that is gone has no "Delete", and a conflict
 // that has ended has no "Settle". So a question applies as long as the page has the button that asked it.
 
-/** @param {HTMLDialogElement} dialog */
-export function closeOnNavigation(dialog) {
-  const { hash } = location;
-  const close = () => location.hash !== hash && dialog.close();
-  addEventListener("hashchange", close);
-  dialog.addEventListener("close", () => removeEventListener("hashchange", close));
+/**
+ * Closes a dialog when the URL changes. Once a value has been edited in it, only its own buttons close it, since
+ * Escape and Back are easily pressed by mistake.
+ * @param {HTMLDialogElement} dialog
+ * @param {() => void} onKept Called when the dialog stays open for that reason.
+ */
+export function closeOnNavigation(dialog, onKept) {
+  const [{ hash }, listeners] = [location, new AbortController()];
+  const { signal } = listeners;
+  let hasEdits = false;
+  dialog.querySelector(".editor")?.addEventListener("input", () => { hasEdits = true; });
+  dialog.addEventListener("close", () => listeners.abort());
+  addEventListener("hashchange", () => {
+    if (location.hash === hash || !dialog.open) return;
+    if (!hasEdits) return dialog.close();
+    location.hash = hash;
+    onKept();
+  }, { signal });
+  addEventListener("keydown", (event) => {
+    if (event.key !== "Escape" || event.isComposing || !hasEdits || !dialog.open) return;
+    event.preventDefault(); // a browser lets a page refuse the dialog's cancel event only once
+    onKept();
+  }, { signal });
+  addEventListener("beforeunload", (event) => hasEdits && dialog.open && event.preventDefault(), { signal });
 }
 
 /**

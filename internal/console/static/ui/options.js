@@ -104,7 +104,11 @@ function followHandler(fields, { values, isNew, handlers }) {
   const [handler, rules] = ["handler", "handler_config"].map((name) => fields.querySelector(`[name=${name}]`));
   const mode = fields.querySelector("[name=merge]")?.querySelector("select");
   const first = { ...values };
+  const warning = h("small.warn.missing", { role: "status" });
   const follow = () => {
+    // A node accepts any name, since the plugin may be installed later.
+    const isMissing = values.handler && !handlers.some((name) => values.handler.split("@")[0] === name);
+    fill(warning, isMissing && "No plugin has this name. Nothing is merged until one is installed.");
     const isFirst = values.handler === first.handler;
     if (mode) {
       mode.value = values.merge = isFirst ? first.merge : "";
@@ -115,7 +119,7 @@ function followHandler(fields, { values, isNew, handlers }) {
     editor.element.addEventListener("input", () => { values.handler_config = editor.read(); });
     fill(rules, h("legend", "Merge rules"), editor.element);
   };
-  handler?.append(h("datalist", { id: "handlers" }, handlers.map((name) => h("option", name))));
+  handler?.append(warning, h("datalist", { id: "handlers" }, handlers.map((name) => h("option", name))));
   handler?.addEventListener("input", follow);
   follow();
 }
