@@ -96,6 +96,7 @@ function fromKey(table, { entry, handler }) {
 function heading({ conflict, canResolve, lacksCalls }) {
   const { id, table, state, versions } = conflict;
   const key = keyOf(conflict);
+  const canEdit = canResolve && !(conflict.context && isCollection(conflict)); // only the journal's route takes one
   const canExport = versions.length > 1 && !lacksCalls &&
     !versions.some(({ content, type = "string" }) => content || type !== "string");
   const exportFixture = () => download(`conflict-${id}.json`, `${JSON.stringify(toFixtures(conflict), null, 2)}\n`);
@@ -104,7 +105,7 @@ function heading({ conflict, canResolve, lacksCalls }) {
       h("h2.key", h("span.muted", `${table} / `), h("a", { href: url(["tables", table], { key }) }, printable(key))),
       stateBadge(state), h("span.grow"),
       h("div.row",
-        canResolve && !isCollection(conflict) && button("Edit", () => editSiblings(conflict)),
+        canEdit && button("Edit", () => editSiblings(conflict)),
         canExport && button("Export as fixture", exportFixture),
         canResolve && button("Delete", () => deleteSiblings(conflict), "danger"))),
     h("p.muted.subtitle", explainState(state)));

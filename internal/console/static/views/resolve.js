@@ -23,8 +23,14 @@ export function pickSibling(conflict, index) {
 
 /** @param {Conflict} conflict */
 export function editSiblings(conflict) {
-  const editor = valueEditor(field(conflict, "value") ?? "");
-  const fields = [h("p", "This value replaces all siblings, on every node."), editor.element];
+  const shown = field(conflict, "value") ?? "";
+  if (isCollection(conflict) && /\\ufffd|\ufffd/.test(String(shown))) {
+    throw new Error(`this ${conflict.type} has bytes that are not UTF-8, which an edit would replace: pick a sibling`);
+  }
+  const editor = valueEditor(shown);
+  const form = isCollection(conflict) &&
+    ` Write the ${conflict.type} as a JSON ${conflict.type === "hash" ? "object" : "array"} of strings.`;
+  const fields = [h("p", "This value replaces all siblings, on every node.", form), editor.element];
   openDialog(`Resolve ${printable(keyOf(conflict))}`, fields, "Resolve", () => {
     const value = editor.read();
     return resolve(conflict, { value }, { value_base64: toBase64(value) });
@@ -33,7 +39,8 @@ export function editSiblings(conflict) {
 
 /** @param {Conflict} conflict */
 export function deleteSiblings(conflict) {
-  openDialog(`Delete ${printable(keyOf(conflict))}?`, h("p", "This deletes the key with all its siblings."), "Delete",
+  const text = h("p.irreversible", "This deletes the key with all its siblings. It cannot be undone.");
+  openDialog(`Delete ${printable(keyOf(conflict))}?`, text, "Delete",
     () => resolve(conflict, { delete: true }, { deleted: true }));
 }
 
