@@ -71,7 +71,7 @@ export const OPTIONS = [
   { name: "shards.max", label: "Most shards", kinds: ["sharded"], input: "number", isRequired: true, initial: "16" },
   {
     name: "handler", label: "Handler", kinds: WITH_HANDLER,
-    help: "Merges concurrent writes, as json-merge does.",
+    help: "The plugin that merges concurrent writes, such as json-merge.",
   },
   {
     name: "merge", label: "Merge mode", kinds: ["eventual", "redis", "local"], choices: mergeModes,
@@ -106,7 +106,7 @@ export const OPTIONS = [
   {
     name: "scope", label: "Scope", kinds: ["eventual", "redis", "owned"],
     choices: () => ({ cluster: "The whole cluster", site: "Each site" }),
-    help: "Within a site, no request waits for another, but conditions and counters are atomic only there.",
+    help: "With each site, no request waits for another site, but conditions and counters are atomic only within one.",
   },
   {
     name: "ttl", label: "Time to live", kinds: [...STRONG, "eventual", "redis", "content", "local"], initial: "none",
@@ -144,7 +144,7 @@ export const OPTIONS = [
  * @returns {Option}
  */
 function shardLimit(name, label, initial) {
-  const help = "A shard splits above this number. With none, it never does for that reason.";
+  const help = "A shard splits above this limit, if there is one.";
   return { name: `shards.${name}`, label, kinds: ["sharded"], input: "limit", initial, flag: `shard-${name}`, help };
 }
 

@@ -1,4 +1,4 @@
-// The hashes and sets of Redis tables, which the API shows as JSON and cannot write.
+// The hashes and sets of Redis tables, which the API shows as JSON and writes only to resolve a conflict.
 
 import { printable } from "../lib/bytes.js";
 import { plural } from "../lib/format.js";
@@ -17,7 +17,7 @@ export function collectionViewer({ type, value = "[]" }) {
   /** @type {string[][]} */
   const rows = Object.entries(JSON.parse(value)).map(([name, text]) => (isHash ? [name, text] : [text]));
   const cell = (/** @type {string} */ text) =>
-    h("span.key", printable(text.slice(0, MAX_CELL)), text.length > MAX_CELL && "…");
+    h("code.cell", printable(text.slice(0, MAX_CELL)), text.length > MAX_CELL && "…");
   return [
     dataTable(isHash ? ["Field", "Value"] : ["Member"], rows.slice(0, MAX_ROWS).map((row) => row.map(cell))),
     h("p.muted", plural(rows.length, isHash ? "field" : "member"),

@@ -31,8 +31,10 @@ export function comparison(columns) {
   const body = h("div.contents");
   const formats = formatSwitch(values, (format) => fill(body, grid(columns, format)));
   const legend = reference && h("div.row.legend",
-    formats, h("span.grow"), h("span.muted", `Compared with ${reference.title.toLowerCase()}:`),
-    h("span.row", badge("good", "+ added"), badge("warn", "≠ changed"), badge("bad", "− removed")));
+    formats, h("span.grow"), values.length > 1 && [
+      h("span.muted", `Compared with ${reference.title.toLowerCase()}:`),
+      h("span.row", badge("good", "+ added"), badge("warn", "≠ changed"), badge("bad", "− removed")),
+    ]);
   return h("div.stack.comparison", legend, body, truncationNotice(values));
 }
 

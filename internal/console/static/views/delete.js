@@ -30,7 +30,7 @@ export function deleteKeys(table, rows) {
   const body = h("div.contents",
     keyList(rows.map((row) => [row, isUnresolved(row) && badge("warn", "unresolved")])),
     unresolved > 0 && notice("warn", `This also discards the siblings of ${plural(unresolved, "unresolved key")}.`),
-    h("p", "This cannot be undone."));
+    h("p.irreversible", "This cannot be undone."));
   const dialog = openDialog(`Delete ${keys} from ${table.name}?`, body, `Delete ${keys}`, async () => {
     const failures = await deleteEach(table, rows, () => dialog.open);
     if (failures.length === 0) return `Deleted ${keys}.`;

@@ -193,7 +193,7 @@ function siblingReport(entry) {
  * @param {Entry} entry
  */
 export function deleteKey(table, entry) {
-  const text = [siblingReport(entry), h("p", "This cannot be undone.")];
+  const text = [siblingReport(entry), h("p.irreversible", "This cannot be undone.")];
   openDialog(`Delete ${printable(keyOf(entry))}?`, text, "Delete", async () => {
     await client.table(table.name).delete(keyOf(entry), await unchanged(table, entry));
     return "Deleted.";
@@ -206,7 +206,8 @@ export function deleteKey(table, entry) {
  * @param {Data} value
  */
 export function removeValue({ name }, entry, value) {
-  openDialog("Remove this value?", h("p.mono.clip", printable(value.slice(0, 200))), "Remove", async () => {
+  const text = [h("p.mono.clip", printable(value.slice(0, 200))), h("p.irreversible", "This cannot be undone.")];
+  openDialog("Remove this value?", text, "Remove", async () => {
     await client.table(name).remove(keyOf(entry), value);
     return "Removed.";
   });

@@ -29,7 +29,7 @@ const ALL_TABLES = "All tables";
 const TABS = [
   {
     show: undefined, title: "Needs a person", filter: { group: "undecided" }, flags: { open: true },
-    about: "No handler has decided these conflicts, so readers get only the newest sibling.",
+    about: "These conflicts were not merged. Resolve them here, or change their table's handler or rules.",
     none: "Nothing needs a person",
   },
   {
@@ -44,7 +44,7 @@ const TABS = [
   },
   {
     show: "open", title: "All open", filter: { open: true }, flags: { open: true },
-    about: "A conflict stays open, merged or not, until it is settled or a write replaces its siblings.",
+    about: "All keys that still have siblings, whether or not a handler has merged them.",
     none: "No open conflicts in the journal",
   },
 ];
