@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/internal/redis/orderedscan"
 	"github.com/kvnode/kvnode/internal/redis/value"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong/shard"
@@ -97,7 +98,7 @@ func (all redisTables) Scan(ctx context.Context, table string, cursor uint64, co
 			})
 			return cmp.Or(err, ctx.Err())
 		}
-		next, err = all.store.scanner.Scan(redis.OrderedTable{ID: uint64(t.rows()), Walk: walk}, cursor, count, visit)
+		next, err = all.store.scanner.Scan(orderedscan.Table{ID: uint64(t.rows()), Walk: walk}, cursor, count, visit)
 		return err
 	})
 	return next, err

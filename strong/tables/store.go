@@ -49,7 +49,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/memlimit"
-	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/internal/redis/orderedscan"
 	"github.com/kvnode/kvnode/internal/util/readshare"
 	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/kv"
@@ -108,7 +108,7 @@ type shared struct {
 
 	decisions *decisions
 	directory *directory
-	scanner   redis.Scanner
+	scanner   orderedscan.Scanner
 	swept     atomic.Pointer[sweepProgress]
 	// pendingSince is when Tidy first saw an unpublished decision that involves shards, or 0.
 	pendingSince atomic.Int64

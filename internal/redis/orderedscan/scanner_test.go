@@ -1,4 +1,4 @@
-package redis_test
+package orderedscan_test
 
 import (
 	"fmt"
@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/internal/redis/orderedscan"
 	"github.com/kvnode/kvnode/internal/redis/value"
 	"github.com/kvnode/kvnode/internal/test/testsize"
 )
@@ -36,14 +36,14 @@ func (s *sortedKeys) walk(from string, visit func(string, []byte) bool) error {
 }
 
 // scanAll gets each page from the node that next returns for the last key so far, and counts the keys.
-func (s *sortedKeys) scanAll(t *testing.T, next func(last string) *redis.Scanner) map[string]int {
+func (s *sortedKeys) scanAll(t *testing.T, next func(last string) *orderedscan.Scanner) map[string]int {
 	t.Helper()
 	found, last, cursor := map[string]int{}, "", uint64(0)
 	for calls := 0; calls == 0 || cursor != 0; calls++ {
 		require.Less(t, calls, 10_000, "the scan does not end")
 		var err error
 		before := s.numRead
-		cursor, err = next(last).Scan(redis.OrderedTable{Walk: s.walk}, cursor, 10, func(key string, _ value.Kind) bool {
+		cursor, err = next(last).Scan(orderedscan.Table{Walk: s.walk}, cursor, 10, func(key string, _ value.Kind) bool {
 			found[key], last = found[key]+1, key
 			return true
 		})
@@ -56,8 +56,8 @@ func (s *sortedKeys) scanAll(t *testing.T, next func(last string) *redis.Scanner
 
 func TestAnOrderedScanReadsEachKeyAboutOnceAtEachNode(t *testing.T) {
 	for _, numNodes := range []int{1, 3} {
-		s, nodes, r := newSortedKeys(testsize.Pick(120_000, 1_000_000), 0), make([]redis.Scanner, numNodes), rand.New(rand.NewPCG(1, 1))
-		found := s.scanAll(t, func(string) *redis.Scanner { return &nodes[r.IntN(numNodes)] })
+		s, nodes, r := newSortedKeys(testsize.Pick(120_000, 1_000_000), 0), make([]orderedscan.Scanner, numNodes), rand.New(rand.NewPCG(1, 1))
+		found := s.scanAll(t, func(string) *orderedscan.Scanner { return &nodes[r.IntN(numNodes)] })
 		require.Len(t, found, len(s.keys))
 		require.False(t, slices.ContainsFunc(s.keys, func(key string) bool { return found[key] != 1 }))
 		require.LessOrEqual(t, s.numRead, len(s.keys)*(2*numNodes-1))
@@ -68,12 +68,12 @@ func TestAnOrderedScanMissesNoKeyWhileNodesRestartAndKeysAreDeleted(t *testing.T
 	for seed := range uint64(8) {
 		// The values are so large that a search takes several calls.
 		s, r := newSortedKeys(6000, 80<<10), rand.New(rand.NewPCG(seed, 1))
-		var nodes [2]*redis.Scanner
+		var nodes [2]*orderedscan.Scanner
 		numFaults := 0
-		found := s.scanAll(t, func(last string) *redis.Scanner {
+		found := s.scanAll(t, func(last string) *orderedscan.Scanner {
 			i := r.IntN(len(nodes))
 			if nodes[i] == nil || numFaults < 12 && r.IntN(8) == 0 {
-				nodes[i], numFaults = new(redis.Scanner), numFaults+1
+				nodes[i], numFaults = new(orderedscan.Scanner), numFaults+1
 				if at, _ := slices.BinarySearch(s.keys, last); r.IntN(3) == 0 && at+2 < len(s.keys) {
 					s.keys = slices.Delete(s.keys, at, at+2) // with the first key of the next page
 				}

@@ -1,6 +1,4 @@
-package redis
-
-// SCAN of a table whose keys are stored in byte order, as those of a strong table are.
+// Package orderedscan implements SCAN for a table whose keys are stored in byte order, as those of a strong table are.
 //
 // A position in that order is a key, which does not fit into a cursor. So the cursor is a 53-bit hash of the
 // first key of the next page. Any node can find that key by searching the table, and none has to remember
@@ -15,6 +13,7 @@ package redis
 // If a node has no hint and the key has been deleted, the scan starts again. It then repeats keys, which SCAN
 // may do, and misses none, unless two keys have the same hash. The key has not been returned yet, so a client
 // that deletes what it finds does not cause this.
+package orderedscan
 
 import (
 	"sync"
@@ -35,15 +34,15 @@ const (
 	maxHintBytes, hintOverheadBytes = 4 << 20, 80
 )
 
-// OrderedTable is a snapshot of a table.
-type OrderedTable struct {
+// Table is a snapshot of a table.
+type Table struct {
 	// ID tells it from the other tables of a Scanner.
 	ID uint64
 	// Walk visits the keys from one on, in byte order, until visit returns false.
 	Walk func(from string, visit func(key string, stored []byte) bool) error
 }
 
-// Scanner implements Tables.Scan for ordered tables. The zero value is ready, and safe for concurrent use.
+// Scanner implements redis.Tables.Scan for ordered tables. The zero value is ready, and safe for concurrent use.
 type Scanner struct {
 	mu           sync.Mutex
 	hints, older map[hintID]hint
@@ -61,8 +60,8 @@ type hint struct {
 	isLastPass bool
 }
 
-// Scan is as in Tables.
-func (s *Scanner) Scan(t OrderedTable, cursor uint64, count int, visit func(string, value.Kind) bool) (next uint64, err error) {
+// Scan is as in redis.Tables.
+func (s *Scanner) Scan(t Table, cursor uint64, count int, visit func(string, value.Kind) bool) (next uint64, err error) {
 	var start hint
 	if cursor != 0 {
 		if start, err = s.find(t, cursor); err != nil || !start.isFound {
@@ -84,7 +83,7 @@ func (s *Scanner) Scan(t OrderedTable, cursor uint64, count int, visit func(stri
 }
 
 // find continues the search for a cursor, unless its key is known.
-func (s *Scanner) find(t OrderedTable, cursor uint64) (_ hint, err error) {
+func (s *Scanner) find(t Table, cursor uint64) (_ hint, err error) {
 	h, isKnown := s.lookup(hintID{t.ID, cursor})
 	if h.isFound {
 		return h, nil
@@ -107,7 +106,7 @@ func (s *Scanner) find(t OrderedTable, cursor uint64) (_ hint, err error) {
 }
 
 // search returns the key of a cursor if it passes it, and the first key that it has left. Either may be "".
-func (s *Scanner) search(t OrderedTable, cursor uint64, from string) (found, stop string, err error) {
+func (s *Scanner) search(t Table, cursor uint64, from string) (found, stop string, err error) {
 	cost := 0
 	err = t.Walk(from, func(key string, stored []byte) bool {
 		if cost >= maxSearchCost {
