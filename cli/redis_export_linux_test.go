@@ -102,9 +102,19 @@ func (s redisServer) fill(t *testing.T) {
 		large = append(large, strconv.Itoa(i), strings.Repeat("x", i%300))
 	}
 	commands := [][]string{
-		{"SET", binary, binary}, {"SET", "empty", ""}, {"SET", "session", "s", "PXAT", distantExpiry}, {"INCRBY", "counter", "-7"},
-		{"HSET", "hash", binary, binary, "", ""}, {"HINCRBY", "hash", "n", "3"}, {"PEXPIREAT", "hash", distantExpiry}, large,
-		{"SADD", "emptied", "x"}, {"SREM", "emptied", "x"}, {"SELECT", "15"}, {"SADD", "set", binary, "\xfe", "\xfd"}, {"SELECT", "0"},
+		{"SET", binary, binary},
+		{"SET", "empty", ""},
+		{"SET", "session", "s", "PXAT", distantExpiry},
+		{"INCRBY", "counter", "-7"},
+		{"HSET", "hash", binary, binary, "", ""},
+		{"HINCRBY", "hash", "n", "3"},
+		{"PEXPIREAT", "hash", distantExpiry},
+		large,
+		{"SADD", "emptied", "x"},
+		{"SREM", "emptied", "x"},
+		{"SELECT", "15"},
+		{"SADD", "set", binary, "\xfe", "\xfd"},
+		{"SELECT", "0"},
 	}
 	for i := range 500 {
 		commands = append(commands, []string{"SET", fmt.Sprint("key", i), strconv.Itoa(i)})

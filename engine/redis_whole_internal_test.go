@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/clock"
@@ -108,16 +107,18 @@ func TestHandlerGetsWholeValuesInEveryKindOfConflict(t *testing.T) {
 		check := func(when string) {
 			for i, k := range kinds {
 				key := fmt.Sprint("k", i)
-				assert.Equal(w.t, k.want, other.shown(key), "%s %+v", when, k)
-				assert.Equal(w.t, k.call, calls[key], "%s %+v", when, k)
+				require.Equal(w.t, k.want, other.shown(key), "%s %+v", when, k)
+				require.Equal(w.t, k.call, calls[key], "%s %+v", when, k)
 			}
 		}
 		check("open")
+		var numSettled int
 		require.NoError(w.t, other.call(func(ctx context.Context, e *Engine) error {
 			s, err := e.Settle(ctx, simTable)
-			assert.GreaterOrEqual(w.t, s.Settled, len(kinds)-1) // the cleanup may have removed the two deletes
+			numSettled = s.Settled
 			return err
 		}))
+		require.GreaterOrEqual(w.t, numSettled, len(kinds)-1) // the cleanup may have removed the two deletes
 		check("settled")
 		require.Equal(w.t, "\xfe \xff", home.do("SMEMBERS k24"))
 	})

@@ -149,9 +149,10 @@ func TestSitesCountEveryChangeOnceWithAHandlerOfWholeValues(t *testing.T) {
 						c.do("INCR slow", slowScript) // the other site's versions arrive before the commit
 					}
 				})
-				if round%4 == 1 {
+				switch round % 4 {
+				case 1:
 					w.cutOff((*simNode).isInEurope)
-				} else if round%4 == 2 {
+				case 2:
 					w.heal()
 				}
 			}

@@ -73,7 +73,7 @@ func (sh *commands) export(c *cli.Context) error {
 	err = e.run(from.table)
 	bar.Stop()
 	if err != nil {
-		return fmt.Errorf("export from %s: %w; the output is incomplete", from.address, cmp.Or(c.Context.Err(), err))
+		return fmt.Errorf("export from %s: %w; the output is incomplete", from.address, cmp.Or(c.Err(), err))
 	}
 	return sh.report(e, from)
 }

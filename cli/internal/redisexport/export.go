@@ -118,7 +118,7 @@ func (e *exporter) exportDatabases() error {
 }
 
 func (e *exporter) exportTable(table string) error {
-	_, err := e.ask("SELECT", table)
+	err := e.ask("SELECT", table)
 	for cursor := ""; err == nil && cursor != "0"; {
 		var keys []string
 		cursor, keys, err = e.scan(cmp.Or(cursor, "0"))
@@ -133,7 +133,7 @@ func (e *exporter) exportTable(table string) error {
 }
 
 func (e *exporter) scan(cursor string) (next string, keys []string, _ error) {
-	if _, err := e.ask("SCAN", cursor, "COUNT", "5000"); err != nil {
+	if err := e.ask("SCAN", cursor, "COUNT", "5000"); err != nil {
 		return "", nil, err
 	}
 	reply, err := e.next()
@@ -283,11 +283,13 @@ func (e *exporter) write(command string, args ...[]byte) error {
 	return shell.WrapOutputError(err)
 }
 
-func (e *exporter) ask(args ...string) (resp.Reply, error) {
+// ask sends a command and consumes its reply, or only the header if that is an array.
+func (e *exporter) ask(args ...string) error {
 	if err := e.conn.Send(args); err != nil {
-		return resp.Reply{}, err
+		return err
 	}
-	return e.next()
+	_, err := e.next()
+	return err
 }
 
 // next returns the server's error replies as errors.

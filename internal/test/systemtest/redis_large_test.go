@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
@@ -20,14 +19,12 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-func dialTable(tb testing.TB, n *kvnode.Node, table string) *client.Conn {
+func dialRedis(tb testing.TB, n *kvnode.Node) *client.Conn {
 	tb.Helper()
 	socket, err := new(net.Dialer).DialContext(tb.Context(), "tcp", n.RESPAddr())
 	require.NoError(tb, err)
 	tb.Cleanup(func() { _ = socket.Close() })
-	conn := &client.Conn{Conn: socket}
-	require.Equal(tb, "OK", must(conn.Do("SELECT", table)))
-	return conn
+	return &client.Conn{Conn: socket}
 }
 
 // fillSet adds members of some length to the set "large".
@@ -52,7 +49,7 @@ func TestWritersOfALargeSetAreEachAppliedOnceAndTheKeyIsReported(t *testing.T) {
 		retryUntil(t, nil, func() error {
 			return errOf(n.CreateTable(t.Context(), "0", kv.TableOptions{Type: kv.Redis, Consistency: consistency}))
 		})
-		fillSet(t, dialTable(t, n, "0"), members, 1<<10)
+		fillSet(t, dialRedis(t, n), members, 1<<10)
 		require.NotContains(t, logged(), "large Redis value", "the client has sent all that was written")
 		sizes := make([]string, writers*rounds)
 		var group sync.WaitGroup
@@ -81,16 +78,16 @@ func BenchmarkRedisSetBesideALargeSet(b *testing.B) {
 	for _, consistency := range []kv.Consistency{kv.Eventual, kv.Strong} {
 		b.Run(string(consistency), func(b *testing.B) {
 			nodes := threeRedisNodes(b, consistency)
-			fillSet(b, dialTable(b, nodes[0], "0"), 100_000, 36)
+			fillSet(b, dialRedis(b, nodes[0]), 100_000, 36)
 			alone := timeSets(b, nodes)
 			var isOver atomic.Bool
 			var added, failed atomic.Int64
 			var group sync.WaitGroup
 			for w := range 30 {
-				conn := dialTable(b, nodes[w%len(nodes)], "0")
+				conn := dialRedis(b, nodes[w%len(nodes)])
 				group.Go(func() {
 					for i := 0; !isOver.Load(); i++ {
-						if reply, err := conn.Do("SADD", "large", fmt.Sprint(w, " ", i)); assert.NoError(b, err) && reply == "1" {
+						if must(conn.Do("SADD", "large", fmt.Sprint(w, " ", i))) == "1" {
 							added.Add(1)
 						} else {
 							failed.Add(1)
@@ -131,7 +128,7 @@ func timeSets(b *testing.B, nodes []*kvnode.Node) (took []time.Duration) {
 	b.Helper()
 	var conns []*client.Conn
 	for _, n := range nodes {
-		conns = append(conns, dialTable(b, n, "0"))
+		conns = append(conns, dialRedis(b, n))
 	}
 	for i := range b.N {
 		<-time.After(10 * time.Millisecond)
