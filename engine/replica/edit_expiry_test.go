@@ -1,9 +1,11 @@
 package replica_test
 
 import (
+	"encoding/hex"
 	"slices"
 	"testing"
 
+	"github.com/cockroachdb/datadriven"
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/clock"
@@ -54,4 +56,21 @@ func TestPlanLeavesOutTheEditsOfExpiredParents(t *testing.T) {
 			require.NotContains(t, edits, "expired")
 		})
 	}
+}
+
+func TestRecordWithExpiredParentsMatchesGoldenFile(t *testing.T) {
+	datadriven.RunTest(t, "testdata/expired_record", func(t *testing.T, d *datadriven.TestData) string {
+		t.Helper()
+		delta := parseMessage(t, d.Input)
+		delta.Objects[0].Records = []merge.Record{{
+			Version: merge.Version{Dot: dot(1, 3)}, Parents: []clock.Dot{dot(2, 1), dot(1, 2)}, Start: dot(1, 1), NumExpired: 1, HasExpiredInRun: true,
+		}}
+		b := delta.AppendBinary(nil)
+		parsed, err := replica.ParseDelta(b)
+		require.NoError(t, err)
+		record := parsed.Objects[0].Records[0]
+		require.Equal(t, uint16(1), record.NumExpired)
+		require.True(t, record.HasExpiredInRun)
+		return hex.Dump(b)
+	})
 }
