@@ -226,6 +226,8 @@ test("merge rules are previewed on recorded conflicts before they are saved", as
   await press(dialog, "Preview");
   await see(dialog, "1 of them would need a person");
   await choose(dialog, "Rule", "sum");
+  await page.keyboard.press("Escape");
+  await see(dialog, "Your edits are not saved");
   await press(dialog, "Preview");
   await see(dialog, "1 of 2 recorded conflicts would end differently");
   await see(section(dialog, "Current result"), "12");

@@ -4,8 +4,8 @@
 // that has ended has no "Settle". So a question applies as long as the page has the button that asked it.
 
 /**
- * Closes a dialog when the URL changes. Once a value has been edited in it, only its own buttons close it, since
- * Escape and Back are easily pressed by mistake.
+ * Closes a dialog when the URL changes. Once a value or a merge rule has been edited in it, only its own buttons
+ * close it, since Escape and Back are easily pressed by mistake.
  * @param {HTMLDialogElement} dialog
  * @param {() => void} onKept Called when the dialog stays open for that reason.
  */
@@ -13,7 +13,7 @@ export function closeOnNavigation(dialog, onKept) {
   const [{ hash }, listeners] = [location, new AbortController()];
   const { signal } = listeners;
   let hasEdits = false;
-  dialog.querySelector(".editor")?.addEventListener("input", () => { hasEdits = true; });
+  dialog.querySelector(".editor, .rules")?.addEventListener("input", () => { hasEdits = true; });
   dialog.addEventListener("close", () => listeners.abort());
   addEventListener("hashchange", () => {
     if (location.hash === hash || !dialog.open) return;
