@@ -60,7 +60,7 @@ func newTable(name string, epoch uint64, o TableOptions, self clock.Actor) *tabl
 // replicaOptions returns the options for a table's replicas.
 func replicaOptions(o TableOptions) replica.Options {
 	options := replica.Options{Ordered: o.Type == OrderedSet, HasTags: true}
-	if o.Type == kv.Redis {
+	if kinds.Has(o, kinds.TypedValues) {
 		options.Contending = contendingInRedis
 	}
 	return options
