@@ -407,7 +407,7 @@ func TestAReloadNamesEveryFieldThatNeedsARestart(t *testing.T) {
 		ForgetAfter: 1, ForgetAll: true, LateBytes: 1, HistoryBytes: 1, JournalBytes: 1 << 20, JournalAge: 1, JournalSkipMemoryTables: true,
 		ForgetOnLeave: true, StaleAfter: 1, NATSTLS: files, NATSCredentialsFile: "x", TLS: files,
 		RequireClientCert: true, UsersFile: "x", OpenMetrics: true, AllowOrigins: []string{"https://app.example"}, MaxConnections: 1,
-		Site: "x", PlainTable: "x", DisableConsole: true, DisableCompression: true, AllowHosts: []string{"kv.example"}, LeaveTimeout: 1,
+		RESPAdvertise: addr, Site: "x", PlainTable: "x", DisableConsole: true, DisableCompression: true, AllowHosts: []string{"kv.example"}, LeaveTimeout: 1,
 		Content: kvnode.ContentConfig{Weight: 2, MaxBytes: 1, KeyFile: "x", Grace: time.Hour, Rate: 1, Interval: time.Hour, ScrubPeriod: time.Hour},
 	})
 	require.NoError(t, err)
