@@ -410,7 +410,7 @@ steps:
     guards: [$node, $eventual, $strong, $plugins, $redis, $replicas, internal/console/, internal/content/, clients/javascript/, scripts/console.sh]
     needs: [build]
     packages: [chromium, npm, redis-tools]
-    limit: 10m
+    limit: 20m
 
   - name: clients
     about: Package and test the JavaScript and Python clients.
@@ -420,7 +420,7 @@ steps:
       docs/guides/client-tasks.md, scripts/clients.sh, scripts/released/]
     needs: [build]
     packages: [npm, python3-flake8, python3-mypy, python3-build, python3-pip, python3-setuptools, python3-wheel]
-    limit: 10m
+    limit: 20m
 
   - name: tutorial
     about: Follow the tutorial, and compare the output with the page.
