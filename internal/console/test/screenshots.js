@@ -120,6 +120,7 @@ async function forms() {
   await page.getByLabel("Path").last().fill("/items/*");
   await press(page, "Preview");
   await shoot("rules", "New result");
+  await press(page, "Cancel");
   await page.goto(`${node.url}/ui/#/plugins/json-merge`);
   await shoot("check", "by design");
 }
