@@ -64,6 +64,19 @@ func TestAnOrderedScanReadsEachKeyAboutOnceAtEachNode(t *testing.T) {
 	}
 }
 
+func TestANodeWithoutHintsSearchesUntilItFindsTheKeyOfACursor(t *testing.T) {
+	// The values are so large that a search takes several calls.
+	s := newSortedKeys(6000, 80<<10)
+	nodeAfter := map[string]*orderedscan.Scanner{}
+	found := s.scanAll(t, func(last string) *orderedscan.Scanner {
+		if nodeAfter[last] == nil {
+			nodeAfter[last] = new(orderedscan.Scanner)
+		}
+		return nodeAfter[last]
+	})
+	require.False(t, slices.ContainsFunc(s.keys, func(key string) bool { return found[key] != 1 }))
+}
+
 func TestAnOrderedScanMissesNoKeyWhileNodesRestartAndKeysAreDeleted(t *testing.T) {
 	for seed := range uint64(8) {
 		// The values are so large that a search takes several calls.
