@@ -55,11 +55,14 @@ func (t *table) contending(versions []replica.Version) []replica.Version {
 	if !t.hasTypedValues() {
 		return versions
 	}
-	return contendingInRedis(versions)
+	return contendingInRedis{}.Among(versions)
 }
 
 // contendingInRedis leaves out the siblings that had expired before the key was created again.
-func contendingInRedis(versions []replica.Version) (out []replica.Version) {
+type contendingInRedis struct{}
+
+// Among implements replica.Options.Contending.
+func (contendingInRedis) Among(versions []replica.Version) (out []replica.Version) {
 	for _, i := range value.Contending(redisValues(versions)) {
 		out = append(out, versions[i])
 	}

@@ -61,7 +61,7 @@ func newTable(name string, epoch uint64, o TableOptions, self clock.Actor) *tabl
 func replicaOptions(o TableOptions) replica.Options {
 	options := replica.Options{Ordered: o.Type == OrderedSet, HasTags: true}
 	if kinds.Has(o, kinds.TypedValues) {
-		options.Contending = contendingInRedis
+		options.Contending = contendingInRedis{}
 	}
 	return options
 }

@@ -13,11 +13,15 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
+type withoutExpiry struct{}
+
+func (withoutExpiry) Among(siblings []replica.Version) []replica.Version {
+	return slices.DeleteFunc(slices.Clone(siblings), func(v replica.Version) bool { return !v.Ends.IsNever() })
+}
+
 // openForgetting returns a replica in whose merges a value with an expiry time counts as expired.
 func openForgetting(b byte) *replica.Replica {
-	r := replica.New(actor(b), replica.Options{Contending: func(siblings []replica.Version) []replica.Version {
-		return slices.DeleteFunc(slices.Clone(siblings), func(v replica.Version) bool { return !v.Ends.IsNever() })
-	}})
+	r := replica.New(actor(b), replica.Options{Contending: withoutExpiry{}})
 	r.SetThreeWay(true)
 	return r
 }

@@ -83,7 +83,7 @@ func (r *Replica) expiredOfRead(e merge.Edit, versions []Version, hasExpired boo
 	if hasExpired {
 		contending = nil
 	} else if len(versions) > 1 {
-		contending = r.options.Contending(versions)
+		contending = r.options.Contending.Among(versions)
 	}
 	for _, v := range versions {
 		if !v.Deleted && !hasDot(contending, v.Dot) {

@@ -40,9 +40,12 @@ type Options struct {
 	ListKeys int
 	// HasTags reserves timestamps for tags; see [Tag]. Without it, Write.Tag is ignored.
 	HasTags bool
-	// Contending, unless it is nil, makes expired values leave no trace in the merges of a three-way table. It
-	// returns siblings without those that had expired before the key was created again.
-	Contending func(siblings []Version) []Version
+	// Contending, unless it is nil, makes expired values leave no trace in the merges of a three-way table. Among
+	// returns siblings without those that had expired before the key was created again. It is not a function
+	// field, because Options must stay comparable.
+	Contending interface {
+		Among(siblings []Version) []Version
+	}
 }
 
 // Replica is one partition of a table on one node. Create it with New or Restore.
