@@ -118,7 +118,7 @@ func (u *unresolvedKeys) setCounted(table string, s *suspect, state State) {
 	}
 }
 
-// noticeEnded stops counting a key that has no siblings any more, since a pass over many suspects is slow.
+// noticeEnded stops counting a key that has no siblings any more, since checking many suspects takes long.
 func (u *unresolvedKeys) noticeEnded(id tableKey) {
 	if s := u.suspects[id]; s != nil {
 		u.setCounted(id.table, s, "")

@@ -55,8 +55,8 @@ type simWorld struct {
 	dropped frameKind
 	// configure, unless it is nil, changes the configuration of each node that starts.
 	configure func(*Config)
-	// judge is the handler of all modules.
-	judge simJudge
+	// handler is what all modules run.
+	handler simHandlerFunc
 }
 
 type simAction struct {
@@ -77,7 +77,7 @@ func newSimWorld(t *testing.T, seed int, p simProfile, counts map[string]int) *s
 		simProfile: p, simLedger: newSimLedger(), t: t, rand: rand.New(rand.NewPCG(uint64(seed), 0)), counts: counts, hasDisks: seed%3 == 0,
 		cutUntil: map[simLink]time.Duration{}, slowUntil: map[simLink]time.Duration{}, lastArrivals: map[simLane]time.Duration{},
 	}
-	if w.judge = mergeExactly; *seedTrace {
+	if w.handler = mergeExactly; *seedTrace {
 		w.out = t.Output()
 	}
 	if w.latency = time.Millisecond + w.upTo(15*time.Millisecond); !p.isLossless {

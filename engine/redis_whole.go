@@ -96,10 +96,10 @@ func (t *table) asHandlerSees(stored []byte) []byte {
 	return stored
 }
 
-// judgeWhole calls a handler on stored values, if more than one differs from the base. answer is what the handler
+// resolveWhole calls a handler on stored values, if more than one differs from the base. answer is what the handler
 // has returned, or zero. result is the same with a bare stored value, or an error if the answer fits no type.
 // sides are changed to what the handler has got.
-func judgeWhole(ctx context.Context, h wholeHandler, key string, sides []replica.Version, from origin) (answer, result Verdict, err error) {
+func resolveWhole(ctx context.Context, h wholeHandler, key string, sides []replica.Version, from origin) (answer, result Verdict, err error) {
 	from = from.withoutEmptyBase()
 	base, baseType := replica.Version{Deleted: true}, kv.ValueType("")
 	if from.given() != nil {
@@ -185,7 +185,7 @@ func (o origin) withoutEmptyBase() origin {
 func (r *planRun) callWhole(ctx context.Context, older, newer, base merge.Version) (merge.Value, error) {
 	c := mergeCall{versions: [2]replica.Version{handlerVersion(older), handlerVersion(newer)}, base: handlerVersion(base)}
 	r.origin = c.origin().withoutEmptyBase()
-	answer, result, err := judgeWhole(ctx, wholeHandler{r.loaded, r.plugin}, r.key, c.versions[:], r.origin)
+	answer, result, err := resolveWhole(ctx, wholeHandler{r.loaded, r.plugin}, r.key, c.versions[:], r.origin)
 	if answer.Kind != "" || err != nil {
 		for i, v := range []*replica.Version{&c.versions[0], &c.versions[1], &c.base} {
 			*v, c.types[i] = wholeVersion(*v)

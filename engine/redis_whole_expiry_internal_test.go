@@ -59,7 +59,7 @@ func TestExpiredSiblingDoesNotComeBackThroughTheWriteThatReplacedIt(t *testing.T
 
 func TestExpiryHidesNoDeleteOfAThirdSide(t *testing.T) {
 	runWholeScenario(t, func(w *simWorld, home, other *simNode) {
-		w.judge = func(_, older, newer, base string) Verdict { return valueVerdict(older + "|" + newer + "|" + base) }
+		w.handler = func(_, older, newer, base string) Verdict { return valueVerdict(older + "|" + newer + "|" + base) }
 		home.do("SET n old")
 		w.cutOff(func(n *simNode) bool { return n == other })
 		w.cutOff(func(n *simNode) bool { return n == home })

@@ -88,7 +88,7 @@ func TestHandlerGetsWholeValuesInEveryKindOfConflict(t *testing.T) {
 	}
 	runWholeScenario(t, func(w *simWorld, home, other *simNode) {
 		calls, verdicts := map[string]string{}, map[string]Verdict{}
-		w.judge = func(key, older, newer, base string) Verdict {
+		w.handler = func(key, older, newer, base string) Verdict {
 			key, types, _ := strings.Cut(key, "\x00")
 			calls[key] = strings.Join([]string{types, older, newer, base}, "|")
 			return verdicts[key]
@@ -136,7 +136,7 @@ func keepTogether(key, older, newer, base string) Verdict {
 func TestTwoFieldsStayTogetherThroughSuccessiveConflicts(t *testing.T) {
 	runWholeScenario(t, func(w *simWorld, home, other *simNode) {
 		const order = ";HINCRBY ann orders 1"
-		w.judge = keepTogether
+		w.handler = keepTogether
 		home.do("HSET ann city Bonn zip z53111 orders 0")
 		w.apart(home, other, "HSET ann city Kiel zip z24103"+order, "HSET ann zip z53113"+order)
 		require.Equal(w.t, "Bonn z53113 2", home.do("HMGET ann city zip orders"))
@@ -187,7 +187,7 @@ func TestEveryWayToWriteBuildsOnTheVerdict(t *testing.T) {
 func TestSiteIncrementOfSiblingsAsksTheHandlerOfWholeValues(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	runSitesWith(t, simProfile{isLossless: true, isWhole: true}, 1, 1, func(w *simWorld) {
-		w.judge = func(_, _, _, _ string) Verdict { return valueVerdict("100") }
+		w.handler = func(_, _, _, _ string) Verdict { return valueVerdict("100") }
 		w.apart(w.nodes[0], w.nodes[1], "INCR n", "INCR n")
 		require.Len(w.t, w.nodes[0].core.listed(JournalOptions{}), 1)
 		require.NoError(w.t, w.nodes[0].call(func(ctx context.Context, e *Engine) error {
@@ -200,7 +200,7 @@ func TestSiteIncrementOfSiblingsAsksTheHandlerOfWholeValues(t *testing.T) {
 
 func TestVerdictThatFitsNoTypeLeavesTheKeyToAPerson(t *testing.T) {
 	runWholeScenario(t, func(w *simWorld, home, other *simNode) {
-		w.judge = func(_, _, _, _ string) Verdict { return valueVerdict(`{"f":["nested"]}`) }
+		w.handler = func(_, _, _, _ string) Verdict { return valueVerdict(`{"f":["nested"]}`) }
 		w.apart(home, other, "HSET h f a;HSET gone f a", "HSET h g b;HSET gone g b")
 		entry := home.get("h")
 		require.Equal(w.t, Failed, entry.State)

@@ -27,12 +27,12 @@ func (h wholeHandler) Judge(ctx context.Context, key string, versions []replica.
 	if base != nil {
 		from.base = &replica.Ancestor{Version: *base}
 	}
-	_, result, err := judgeWhole(ctx, h, key, slices.Clone(versions), from)
+	_, result, err := resolveWhole(ctx, h, key, slices.Clone(versions), from)
 	return result, err
 }
 
 func (h wholeHandler) JudgeNew(ctx context.Context, key string, versions []replica.Version) (Verdict, error) {
-	_, result, err := judgeWhole(ctx, h, key, slices.Clone(versions), origin{isNew: true})
+	_, result, err := resolveWhole(ctx, h, key, slices.Clone(versions), origin{isNew: true})
 	return result, err
 }
 
@@ -88,14 +88,14 @@ func replayAsWhole(ctx context.Context, loaded LoadedHandler, entry Conflict) (_
 	if !slices.ContainsFunc(redisValues(versions), func(v value.Value) bool { return v.Kind > value.String && v.Exists() }) {
 		return view{}, false
 	}
-	verdict, err := judgeInTurn(ctx, wholeHandler{loaded, entry.Plugin}, entry.Key, versions, recordedBase(base), entry.New)
+	verdict, err := resolveInTurn(ctx, wholeHandler{loaded, entry.Plugin}, entry.Key, versions, recordedBase(base), entry.New)
 	v := displayed(replayed(versions, verdict, err))
 	v.reason = strings.TrimPrefix(v.reason+"; "+replayedAsWhole, "; ")
 	return v, true
 }
 
-// judgeInTurn gives a handler two versions at a time, as a plan does, unless their base is unknown.
-func judgeInTurn(ctx context.Context, loaded LoadedHandler, key string, versions []replica.Version, base *replica.Version, isNew bool) (verdict Verdict, err error) {
+// resolveInTurn gives a handler two versions at a time, as a plan does, unless their base is unknown.
+func resolveInTurn(ctx context.Context, loaded LoadedHandler, key string, versions []replica.Version, base *replica.Version, isNew bool) (verdict Verdict, err error) {
 	if base == nil && !isNew {
 		return runHandler(ctx, loaded, key, versions, nil, false)
 	}

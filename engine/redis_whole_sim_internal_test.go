@@ -20,10 +20,10 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// simJudge is a handler. It gets "" for a delete, and for the base of a new key.
-type simJudge func(key, older, newer, base string) Verdict
+// simHandlerFunc is a handler. It gets "" for a delete, and for the base of a new key.
+type simHandlerFunc func(key, older, newer, base string) Verdict
 
-// simMerger is a resolver whose modules all run the world's judge.
+// simMerger is a resolver whose modules all run the world's handler.
 type simMerger struct {
 	anyModule
 
@@ -37,7 +37,7 @@ func (m simMerger) Judge(_ context.Context, key string, versions []replica.Versi
 		return Verdict{Kind: VerdictError, Reason: "not two versions and a base"}, nil
 	}
 	m.w.counts["handler call"]++
-	return m.w.judge(key, string(versions[0].Value), string(versions[1].Value), string(base.Value)), nil
+	return m.w.handler(key, string(versions[0].Value), string(versions[1].Value), string(base.Value)), nil
 }
 
 func (m simMerger) JudgeNew(ctx context.Context, key string, versions []replica.Version) (Verdict, error) {

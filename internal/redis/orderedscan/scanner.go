@@ -7,7 +7,7 @@
 //   - It notes each cursor that it returns.
 //   - Pages end before the same keys at all nodes, about one in boundaryInterval. A search notes all such keys
 //     that it passes, and the next search continues where it stopped. So a client that changes nodes costs
-//     each of them about one pass over the table.
+//     each of them about one reading of the table.
 //   - One call searches a limited number of keys. If that is not enough, it returns no keys and the same cursor.
 //
 // If a node has no hint and the key has been deleted, the scan starts again. It then repeats keys, which SCAN
