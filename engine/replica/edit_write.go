@@ -59,9 +59,7 @@ func (r *Replica) draft(w *Write, old *entry, s *editScratch) (d merge.Draft, ke
 	if d, err = r.threeWay.edits.Draft(k, e, w.Context, s.dots); err != nil {
 		return d, nil, err
 	}
-	if r.options.Contending != nil {
-		d.NoteExpired(r.expiredOfRead(e, old.Versions, k.HasExpired && !d.HasBase()))
-	}
+	d.NoteExpired(r.expiredOfRead(e, old.Versions, k.HasExpired && !d.HasBase()))
 	kept = unreplaced(old.Versions, d.Replaces)
 	switch {
 	case w.IfCovered && len(kept) > 0:
@@ -75,7 +73,11 @@ func (r *Replica) draft(w *Write, old *entry, s *editScratch) (d merge.Draft, ke
 }
 
 // expiredOfRead returns the versions that a write has found expired. hasExpired says that the whole key has.
+// It returns none without Options.Contending.
 func (r *Replica) expiredOfRead(e merge.Edit, versions []Version, hasExpired bool) (expired []clock.Dot) {
+	if r.options.Contending == nil {
+		return nil
+	}
 	if e.HasExpired {
 		return e.Parents
 	}
@@ -180,7 +182,7 @@ func (r *Replica) commit(w *Write, old *entry, d *merge.Draft, kept []Version, b
 func (r *Replica) writeTombstone(w *Write, kind merge.Kind) {
 	old, _ := r.objects.get(w.Key)
 	d := merge.DraftTombstone(r.describe(r.editScratch(), w.Key, old.Object), kind)
-	if r.options.Contending != nil && kind == merge.Expired {
+	if kind == merge.Expired {
 		d.NoteExpired(r.expiredOfRead(merge.Edit{}, old.Versions, true))
 	}
 	w.Delete = true

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/internal/redis/value"
@@ -56,8 +56,8 @@ func TestIncrementsAreAddedToTheNumberOfTheOtherSide(t *testing.T) {
 		}
 		unadded := value.AddIncrements(&hashes[0], &hashes[1], &hashes[2])
 		older, newer := hashes[0].Field([]byte("a/b")), hashes[1].Field([]byte("a/b"))
-		assert.Equal(t, row.want, fmt.Sprintf("%s %s %q", older.Text(), newer.Text(), unadded), "field %+v", row)
+		require.Equal(t, row.want, fmt.Sprintf("%s %s %q", older.Text(), newer.Text(), unadded), "field %+v", row)
 		unadded = value.AddIncrements(&keys[0], &keys[1], &keys[2])
-		assert.Equal(t, strings.Replace(row.want, "/a~1b", "", 1), fmt.Sprintf("%s %s %q", keys[0].Text(), keys[1].Text(), unadded), "key %+v", row)
+		require.Equal(t, strings.Replace(row.want, "/a~1b", "", 1), fmt.Sprintf("%s %s %q", keys[0].Text(), keys[1].Text(), unadded), "key %+v", row)
 	}
 }
