@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/internal/test/testsize"
@@ -45,6 +46,22 @@ func TestEveryNodeCountsOnlyTheConflictsThatNeedAPerson(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestANodeThatHasMissedAKeepCountsTheKeyAfterAMinute(t *testing.T) {
+	testsize.SkipUnderRace(t)
+	synctest.Test(t, func(t *testing.T) {
+		const keys = 40
+		c := open(t, "keep", "a", "b")
+		alterCarts(t, c.Node("a"), engine.TableOptions{Ack: kv.AckLocal})
+		c.Net().SetFaults(bus.Faults{Drop: 0.25})
+		for i := range keys {
+			fork(t, c.Node("a"), strconv.Itoa(i), "1", "2")
+		}
+		c.Pass(10 * time.Second)
+		c.Net().SetFaults(bus.Faults{})
+		requireUndecided(t, c, 70*time.Second, keys)
+	})
 }
 
 func TestUndecidedKeysFollowTheOptionsOfATableWithoutAHandler(t *testing.T) {

@@ -25,7 +25,7 @@ import (
 // such keys has nothing to do.
 //
 // The keys for which a handler has answered keep are counted in the same way, but separately, because
-// they are not a fault. As there may be many, the merger repeats that verdict only when the members change.
+// they are not a fault. As there may be many, the interval at which the merger repeats that verdict doubles.
 
 const (
 	// unresolvedPassInterval is the least time between the starts of two passes.
@@ -81,6 +81,8 @@ type suspect struct {
 	failure      handlerFailure
 	failureHeard time.Time
 	generation   uint64
+	// numRepeats counts how often a keep has been repeated since the members changed.
+	numRepeats uint8
 }
 
 // handlerFailure identifies a conflict, and the module that left it Failed or Kept.
@@ -231,8 +233,15 @@ func (c *conflictManager) jobOfKey(id tableKey) (job Job, ok bool) {
 // repeatFailure broadcasts a handler's error or keep if this node is the merger, and some member may have
 // missed it.
 func (c *conflictManager) repeatFailure(job Job, v view, s *suspect) {
-	isDue := s.generation != c.members.generation || v.state == Failed && c.now.Sub(s.failureHeard) >= failureRepeatInterval
+	const maxDoublings = 10
+	if s.generation != c.members.generation || v.state == Failed {
+		s.numRepeats = 0
+	}
+	isDue := s.generation != c.members.generation || c.now.Sub(s.failureHeard) >= failureRepeatInterval<<s.numRepeats
 	if isDue && !c.mustWait() && c.merger(job.t, job.key) == c.cfg.Name {
+		if s.generation == c.members.generation {
+			s.numRepeats = min(s.numRepeats+1, maxDoublings)
+		}
 		s.failureHeard, s.generation = c.now, c.members.generation
 		c.broadcastVerdict(job, v)
 	}

@@ -182,6 +182,9 @@ func (n *node) visibleState() string {
 		if info.Shadow != nil {
 			active += fmt.Sprintf(" shadow %+v", *info.Shadow)
 		}
+		if info.Active != nil {
+			info.Undecided = 0 // like Status.Unresolved, it lags by a minute after a lost verdict, which is longer than a history
+		}
 		info.Active, info.Shadow = nil, nil
 		info.Indexes, info.Jobs = nil, nil // each node builds its own; see checkAllIndexes
 		if isLocal(table) {
