@@ -178,12 +178,10 @@ func (n *node) visibleState() string {
 		active := "none"
 		if info.Active != nil {
 			active = fmt.Sprintf("%+v", *info.Active)
+			info.Undecided = 0 // like Status.Unresolved, it lags by a minute after a lost verdict, which is longer than a history
 		}
 		if info.Shadow != nil {
 			active += fmt.Sprintf(" shadow %+v", *info.Shadow)
-		}
-		if info.Active != nil {
-			info.Undecided = 0 // like Status.Unresolved, it lags by a minute after a lost verdict, which is longer than a history
 		}
 		info.Active, info.Shadow = nil, nil
 		info.Indexes, info.Jobs = nil, nil // each node builds its own; see checkAllIndexes
