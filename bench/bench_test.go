@@ -25,33 +25,19 @@ func selected(t *testing.T, flags string) (options, []trial) {
 	t.Helper()
 	o, err := parseOptions(strings.Fields(flags), io.Discard)
 	require.NoError(t, err)
-	trials, err := o.trials()
+	trials, err := o.trials(t.Context())
 	require.NoError(t, err)
 	return o, trials
 }
 
-// emptyBase returns a folder for -base whose programs are empty files.
-func emptyBase(t *testing.T) string {
-	t.Helper()
-	dir := t.TempDir()
-	for _, program := range []string{"kvnode", "bench"} {
-		require.NoError(t, os.WriteFile(filepath.Join(dir, program), nil, 0o600))
-	}
-	return dir
-}
-
-func TestBaseWithoutProgramsIsRefused(t *testing.T) {
-	_, err := parseOptions([]string{"-base", t.TempDir()}, io.Discard)
-	require.ErrorIs(t, err, os.ErrNotExist)
-}
-
 func TestEveryTargetHasItsTrials(t *testing.T) {
-	o, trials := selected(t, "-base "+emptyBase(t)+" -only targets,strong-*,function-*,replica-*,shards-*,resp-*")
+	o, trials := selected(t, "-base "+fakeBase(t, "base", "-list")+" -only targets,strong-*,function-*,replica-*,shards-*,resp-*")
 	ids := []trialID{{}} // the peer of an absolute target
 	for _, tr := range trials {
 		ids = append(ids, tr.trialID)
 	}
 	for _, target := range targets(o) {
+		target = target.check(report{Bases: []string{"base"}}).target
 		require.Subset(t, ids, []trialID{target.trialID, target.Peer})
 	}
 }
@@ -68,10 +54,10 @@ func TestAMisspeltRowIsRefused(t *testing.T) {
 }
 
 func TestTargetsAreCheckedAgainstTheMedianOfPairedRatios(t *testing.T) {
-	o, trials := selected(t, "-base "+emptyBase(t)+" -only put-all-1,put-all-64")
+	o, trials := selected(t, "-base "+fakeBase(t, "base", "-list")+" -only put-all-1,put-all-64")
 	var samples []sample
 	for system, rounds := range map[string][]float64{
-		httpSystem: {900, 100, 400}, redisSystem: {600, 100, 100}, httpSystem + baseSuffix: {1800, 200, 800}, setSystem: {750},
+		httpSystem: {900, 100, 400}, redisSystem: {600, 100, 100}, httpSystem + "@base": {1800, 200, 800}, setSystem: {750},
 	} {
 		for _, v := range rounds {
 			samples = append(samples,

@@ -49,7 +49,7 @@ func run(ctx context.Context, args []string, out, talk io.Writer) error {
 	if err != nil {
 		return err
 	}
-	trials, err := o.trials()
+	trials, err := o.trials(ctx)
 	if err != nil {
 		return err
 	}

@@ -36,6 +36,9 @@ func (r report) markdown() string {
 	for _, results := range runsOf(r.Results, func(res *result) string { return res.Section }) {
 		p.section(results, r.Rounds)
 	}
+	if len(r.Bases) > 0 {
+		p.regressions(r)
+	}
 	if r.failure() != nil {
 		p.failures(r.Results)
 	}
@@ -101,11 +104,17 @@ func (p *page) section(results []*result, rounds int) {
 	add("work", func(r *result) string { return r.Work })
 	add("system", func(r *result) string { return r.System })
 	add(shown[0].heading, func(r *result) string { return r.Figures[shown[0].metric].String() })
-	for _, peer := range []string{mapSystem, redisSystem, natsSystem, etcdSystem, etcdLibSystem, etcdGRPCSystem, basePeer} {
-		add("/ "+peer, func(r *result) string { return r.Ratios[peer][shown[0].metric].String() })
-	}
-	for _, m := range []metric{totalCPU, keyCPU} {
-		add("CPU / base", func(r *result) string { return r.Ratios[basePeer][m].String() })
+	for _, peer := range peersOf(results) {
+		name, isBase := strings.CutPrefix(peer, baseMark)
+		add("/ "+name, func(r *result) string { return r.Ratios[peer][shown[0].metric].String() })
+		if isBase {
+			add("CPU / "+name, func(r *result) string {
+				if m := r.cost(); m != r.mainMetric() {
+					return r.Ratios[peer][m].String()
+				}
+				return ""
+			})
+		}
 	}
 	for _, c := range shown[1:] {
 		add(c.heading, func(r *result) string { return r.Figures[c.metric].median() })
@@ -119,6 +128,19 @@ func (p *page) section(results []*result, rounds int) {
 		}
 	}
 	p.sparseTable(results[0].Section, headings, rows)
+}
+
+// peersOf returns the keys of Ratios that the results can have: the peers, and then the bases.
+func peersOf(results []*result) []string {
+	var peers, bases []string
+	for _, r := range results {
+		if _, name, ok := strings.Cut(r.System, baseMark); ok && !slices.Contains(bases, baseMark+name) {
+			bases = append(bases, baseMark+name)
+		} else if !ok && !slices.Contains(peers, r.System) {
+			peers = append(peers, r.System)
+		}
+	}
+	return append(peers, bases...)
 }
 
 func (p *page) failures(results []*result) {

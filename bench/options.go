@@ -1,13 +1,12 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
-	"os"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -45,7 +44,7 @@ func parseOptions(args []string, talk io.Writer) (o options, err error) {
 	f.StringVar(&o.Programs.Etcd, "etcd", "", "`binary` of etcd (default: built as go.mod has it)")
 	f.StringVar(&o.Programs.Redis, "redis", "redis-server", "`binary` of Redis")
 	f.StringVar(&o.Programs.NATS, "nats", "", "`binary` of the NATS server (default: built as go.mod has it)")
-	f.StringVar(&o.Base, "base", "", "`folder` with the binaries kvnode and bench of another commit, to compare with")
+	f.StringVar(&o.Base, "base", "", "`folders` with the binaries kvnode and bench of other commits to compare with, with commas")
 	switch err := f.Parse(args); {
 	case err != nil:
 		return o, err
@@ -56,20 +55,7 @@ func parseOptions(args []string, talk io.Writer) (o options, err error) {
 	case o.Timeout <= 2*o.idleTime():
 		return o, fmt.Errorf("-duration %s needs a -timeout well above %s", o.Duration, 2*o.idleTime())
 	}
-	return o, checkBase(o.Base)
-}
-
-// checkBase refuses a folder for -base that lacks one of its programs.
-func checkBase(dir string) error {
-	if dir == "" {
-		return nil
-	}
-	for _, program := range []string{"kvnode", "bench"} {
-		if _, err := os.Stat(filepath.Join(dir, program)); err != nil {
-			return fmt.Errorf("-base: %w: build kvnode and bench into that folder, as bench/README.md shows", err)
-		}
-	}
-	return nil
+	return o, checkBases(o.bases())
 }
 
 // keys scales a number of keys.
@@ -79,7 +65,7 @@ func (o options) keys(n int) int { return max(2, int(float64(n)*o.Scale)) }
 func (o options) idleTime() time.Duration { return 5 * o.Duration }
 
 // trials returns those that the flags select.
-func (o options) trials() ([]trial, error) {
+func (o options) trials(ctx context.Context) ([]trial, error) {
 	principal, againstNATS := mainTargets(), natsTargets(o)
 	ofRows, err := choose(allTrials(o), "-only", o.Only, func(pattern string, t trial) bool {
 		if pattern == "targets" {
@@ -91,14 +77,10 @@ func (o options) trials() ([]trial, error) {
 		return nil, err
 	}
 	chosen, err := choose(ofRows, "-systems", o.Systems, func(pattern string, t trial) bool { return matches(pattern, t.System) })
-	var all []trial
-	for _, t := range chosen {
-		all = append(all, t)
-		if o.Base != "" && t.isOwn() && (o.Only != "targets" || t.isNeededBy(principal)) {
-			all = append(all, trial{t.atBase(), t.row})
-		}
+	if err != nil {
+		return nil, err
 	}
-	return all, err
+	return o.withTwins(ctx, chosen)
 }
 
 // isOptional reports whether a row, or a pattern of rows, is about one of the features beyond eventual tables.

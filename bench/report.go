@@ -5,19 +5,18 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/prometheus/procfs"
 )
 
-// basePeer is the key of the ratios to the commit of -base.
-const basePeer = "base"
-
 // report is the outcome of a run.
 type report struct {
 	Machine  string        `json:"machine"`
 	Versions []string      `json:"versions"`
+	Bases    []string      `json:"bases,omitempty"`
 	Rounds   int           `json:"rounds"`
 	Duration time.Duration `json:"duration_ns"`
 	Scale    float64       `json:"scale"`
@@ -34,13 +33,16 @@ type result struct {
 	// Rounds counts those that gave figures; Errors are of the others.
 	Rounds  int               `json:"rounds"`
 	Figures map[metric]spread `json:"figures"`
-	// Ratios has kvnode's paired ratios to each peer in the row, and to the commit of -base.
+	// Ratios has kvnode's paired ratios to each peer in the row, and to each base as "@" and its name.
 	Ratios map[string]map[metric]spread `json:"ratios,omitempty"`
 	Errors []string                     `json:"errors,omitempty"`
 }
 
 func newReport(o options, trials []trial, samples []sample) report {
 	r := report{Rounds: o.Rounds, Duration: o.Duration, Scale: o.Scale}
+	for _, b := range o.bases() {
+		r.Bases = append(r.Bases, b.name())
+	}
 	results := map[trialID]*result{}
 	for _, t := range trials {
 		results[t.trialID] = &result{trialID: t.trialID, Section: t.section, Work: t.title, Figures: map[metric]spread{}}
@@ -76,8 +78,8 @@ func (r *result) pair(all []*result) {
 	r.Ratios = map[string]map[metric]spread{}
 	for _, peer := range all {
 		name := peer.System
-		if peer.trialID == r.atBase() {
-			name = basePeer
+		if base, ok := strings.CutPrefix(name, r.System+baseMark); ok {
+			name = baseMark + base
 		}
 		if peer.Row != r.Row || strings.HasPrefix(name, "kvnode") {
 			continue
@@ -87,6 +89,14 @@ func (r *result) pair(all []*result) {
 			r.Ratios[name][m] = own.over(peer.Figures[m])
 		}
 	}
+}
+
+func (r *result) has(m metric) bool { return len(r.Figures[m].Rounds) > 0 }
+
+// mainMetric is the first column that the result has, or the very first if it has none.
+func (r *result) mainMetric() metric {
+	all := columns()
+	return all[max(0, slices.IndexFunc(all, func(c column) bool { return r.has(c.metric) }))].metric
 }
 
 func (r *result) add(s sample) {

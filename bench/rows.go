@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/kvnode/kvnode/kv"
 )
@@ -13,22 +12,6 @@ import (
 type trialID struct {
 	Row    string `json:"row"`
 	System string `json:"system"`
-}
-
-// baseSuffix ends the name of a system that runs the binaries of -base.
-const baseSuffix = "@base"
-
-// isOwn reports whether the system is this commit's kvnode.
-func (id trialID) isOwn() bool {
-	return strings.HasPrefix(id.System, "kvnode") && !strings.HasSuffix(id.System, baseSuffix)
-}
-
-// atBase returns the same trial for the commit of -base. Both commits share the trials of peers.
-func (id trialID) atBase() trialID {
-	if id.isOwn() {
-		id.System += baseSuffix
-	}
-	return id
 }
 
 // trial is a row on one system.

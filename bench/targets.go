@@ -12,7 +12,8 @@ type target struct {
 
 	Work   string `json:"work"`
 	Metric metric `json:"metric"`
-	// Peer is the trial that the figure is divided by in each round, if any.
+	// Peer is the trial that the figure is divided by in each round, if any. A system that ends
+	// in baseMark is the twin at the first base.
 	Peer trialID `json:"peer,omitzero"`
 	// Bound is a least rate, or the most of any other metric. With a Peer, it applies to the ratio.
 	Bound float64 `json:"bound"`
@@ -48,7 +49,7 @@ func mainTargets() []target {
 		againstRedis("put-all-1", one, p50, 1.74, 2.6),
 		[]target{
 			relativeTarget("ycsb-b", httpSystem, "95 % reads", rate, redisSystem, 1),
-			relativeTarget("further-node", setSystem, further, nodeCPU, setSystem+baseSuffix, 0.6),
+			relativeTarget("further-node", setSystem, further, nodeCPU, setSystem+baseMark, 0.6),
 			relativeTarget("core-put", setSystem, "`Set` on one core", rate, mapSystem, 0.106),
 			relativeTarget("core-get", putSystem, "`Get` on one core", rate, mapSystem, 0.158),
 			relativeTarget("core-get", setSystem, "`Value` on one core", rate, mapSystem, 0.66),
@@ -100,7 +101,7 @@ type verdict struct {
 
 	Figure     spread `json:"figure,omitzero"`
 	PeerFigure spread `json:"peer_figure,omitzero"`
-	// Ratio has the paired ratios to the peer, and BaseRatio those that the build of -base has.
+	// Ratio has the paired ratios to the peer, and BaseRatio those that the first base has.
 	Ratio     spread `json:"ratio,omitzero"`
 	BaseRatio spread `json:"base_ratio,omitzero"`
 	// Reached is nil when a figure that it takes is missing.
@@ -108,11 +109,18 @@ type verdict struct {
 }
 
 func (t target) check(r report) verdict {
+	var first string
+	if len(r.Bases) > 0 {
+		first = r.Bases[0]
+	}
+	if t.Peer.isTwin() {
+		t.Peer.System += first
+	}
 	v := verdict{target: t, Figure: r.figure(t.trialID, t.Metric), PeerFigure: r.figure(t.Peer, t.Metric)}
 	got := v.Figure
 	if t.isRelative() {
 		v.Ratio = v.Figure.over(v.PeerFigure)
-		v.BaseRatio = r.figure(t.atBase(), t.Metric).over(r.figure(t.Peer.atBase(), t.Metric))
+		v.BaseRatio = r.figure(t.at(first), t.Metric).over(r.figure(t.Peer.at(first), t.Metric))
 		got = v.Ratio
 	}
 	switch {

@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -37,9 +36,11 @@ type worker struct {
 
 func startWorker(ctx context.Context, o options, id trialID) (_ sampler, err error) {
 	w, program := &worker{assignment: assignment{Options: o, Trial: id}}, thisProgram
-	if system, ok := strings.CutSuffix(id.System, baseSuffix); ok {
-		w.Trial.System, program = system, filepath.Join(o.Base, "bench")
-		w.Options.Programs.KVNode, w.Options.Profile = filepath.Join(o.Base, "kvnode"), ""
+	for _, b := range o.bases() {
+		if system, ok := strings.CutSuffix(id.System, baseMark+b.name()); ok {
+			w.Trial.System, program = system, b.program("bench")
+			w.Options.Programs.KVNode, w.Options.Profile = b.program("kvnode"), ""
+		}
 	}
 	if w.Dir, err = os.MkdirTemp(o.Dir, "worker-"); err != nil {
 		return nil, err
