@@ -20,17 +20,33 @@ import (
 
 // heal is the benchmark of recovery from a network split. It cuts node a off from b and c, writes
 // on both sides, and measures the time from when the network is restored. With a handler both sides
-// write all keys; without one each writes half of them.
+// write all keys; without one each writes half of them. With a base the table is three-way, and the
+// sides edit keys that all nodes had before.
 type heal struct {
 	handler
 
 	keys int
+	// base is a pattern like those of the handler.
+	base string
+}
+
+// threeWayHealTrials alternate with heal-plain and heal-conflicts. The first has the handler and the
+// values of the latter, so that it shows what the mode costs.
+func threeWayHealTrials(o options) []trial {
+	documents := handler{"built in", "json-merge", `{"id":"#","a":1,"b":0}`, `{"id":"#","a":0,"b":2}`, `{"id":"#","a":1,"b":2}`}
+	union := heal{keys: o.keys(100_000), handler: unionInC(), base: "o#"}.row()
+	jsonMerge := heal{keys: o.keys(100_000), handler: documents, base: `{"id":"#","a":0,"b":0}`}.row()
+	union.pairedWith, jsonMerge.pairedWith = "heal-plain", "heal-plain"
+	return slices.Concat(union.on("heal-three-way", togetherSystem), jsonMerge.on("heal-json-merge", togetherSystem))
 }
 
 func (h heal) row() row {
 	title := counted(h.keys, "key") + " without conflict"
 	if h.example != "" {
 		title = fmt.Sprintf("%s, %s (%s)", counted(h.keys, "conflict"), h.language, h.example)
+	}
+	if h.base != "" {
+		title += ", three-way"
 	}
 	return row{section: "After a split", title: title, serverless: true, maxRounds: 5, measure: h.measure}
 }
@@ -60,7 +76,13 @@ func (h heal) measure(ctx context.Context, s *site) (f figures, err error) {
 }
 
 func (h heal) createTable(ctx context.Context, n *kvnode.Node) error {
-	if h.example != "" {
+	var options kv.TableOptions
+	if h.base != "" {
+		options.Merge = kv.MergeThreeWay
+	}
+	if slices.Contains(kvnode.Builtins(), h.example) {
+		options.Handler = h.example
+	} else if h.example != "" {
 		module, err := examples.Read(os.DirFS("../plugins/examples"), h.example)
 		if err != nil {
 			return err
@@ -69,7 +91,7 @@ func (h heal) createTable(ctx context.Context, n *kvnode.Node) error {
 			return err
 		}
 	}
-	_, err := n.CreateTable(ctx, table, kv.TableOptions{})
+	_, err := n.CreateTable(ctx, table, options)
 	return err
 }
 
@@ -86,7 +108,11 @@ func (h heal) split(s *site, lab *kvnode.Lab) split {
 		all := entries("a#")
 		return split{site: s, lab: lab, atA: all[:h.keys/2], atB: all[h.keys/2:], want: all, siblings: 1}
 	}
-	return split{site: s, lab: lab, atA: entries(h.older), atB: entries(h.newer), want: entries(h.merged), siblings: 2}
+	sp := split{site: s, lab: lab, atA: entries(h.older), atB: entries(h.newer), want: entries(h.merged), siblings: 2}
+	if h.base != "" {
+		sp.bases = entries(h.base)
+	}
+	return sp
 }
 
 // split is one run of a heal: what the sides write, and what must be read in the end.
@@ -95,12 +121,14 @@ type split struct {
 	lab            *kvnode.Lab
 	atA, atB, want []kv.KV
 	siblings       int
+	// bases, if any, are written before the network is cut.
+	bases []kv.KV
 }
 
 // diverge cuts the network and writes on both sides. It first waits until the sides consider each
 // other down, so that all of the writes must later be delivered by repair.
 func (sp split) diverge(ctx context.Context) error {
-	if err := sp.awaitEqual(ctx, "a", "b", "c"); err != nil {
+	if err := errors.Join(sp.write(ctx, "a", sp.bases), sp.awaitEqual(ctx, "a", "b", "c"), sp.awaitStable(ctx, "a", "b", "c")); err != nil {
 		return err
 	}
 	sp.lab.Cut([]string{"a"}, []string{"b", "c"})
@@ -168,6 +196,22 @@ func (sp split) awaitEqual(ctx context.Context, nodes ...string) error {
 	})
 }
 
+// awaitStable waits until the nodes keep no records of edits, as with keys that were written a while ago.
+func (sp split) awaitStable(ctx context.Context, nodes ...string) error {
+	return sp.site.await(ctx, func() error {
+		for _, node := range nodes {
+			status, err := sp.lab.Node(node).Status(ctx)
+			if err != nil {
+				return err
+			}
+			if status.HistoryBytes > 0 {
+				return fmt.Errorf("node %s still has records of edits", node)
+			}
+		}
+		return nil
+	})
+}
+
 func (sp split) read(ctx context.Context, node string, from, step int) error {
 	for i := from; i < len(sp.want); i += step {
 		e, err := sp.lab.Node(node).Get(ctx, table, sp.want[i].Key)
@@ -176,6 +220,9 @@ func (sp split) read(ctx context.Context, node string, from, step int) error {
 		}
 		if !bytes.Equal(e.Value, sp.want[i].Value) || len(e.Siblings) != sp.siblings {
 			return fmt.Errorf("%s at %s is %q of %d versions (%s %s), not %q", e.Key, node, e.Value, len(e.Siblings), e.State, e.Reason, sp.want[i].Value)
+		}
+		if sp.bases != nil && (!e.Merged || e.Base == nil || !bytes.Equal(e.Base.Value, sp.bases[i].Value)) {
+			return fmt.Errorf("%s at %s was not merged against its base", e.Key, node)
 		}
 	}
 	return nil

@@ -120,11 +120,11 @@ func floorTrials() []trial {
 func healTrials(o options) []trial {
 	plain, conflicts := heal{keys: o.keys(100_000)}.row(), heal{keys: o.keys(100_000), handler: unionInC()}.row()
 	conflicts.pairedWith = "heal-plain"
-	trials := slices.Concat(plain.on("heal-plain", togetherSystem), conflicts.on("heal-conflicts", togetherSystem))
+	trials := slices.Concat(plain.on("heal-plain", togetherSystem), conflicts.on("heal-conflicts", togetherSystem), threeWayHealTrials(o))
 	for _, h := range handlers() {
 		trials = append(trials, heal{keys: o.keys(3_000), handler: h}.row().on("handler-"+h.example, togetherSystem)...)
 	}
-	return trials
+	return append(trials, noConflictTrials()...)
 }
 
 func lifeTrials(o options) []trial {

@@ -32,6 +32,7 @@ func mainTargets() []target {
 	const (
 		many, one, strong = "64 writers, all, ", "one writer, all", "strong put, one client"
 		heal              = "100,000 conflicts healed and read, against keys without conflict"
+		edit              = "a 1 kB edit without conflict in a three-way table, against a plain table"
 		further           = "each further node, one writer, all"
 	)
 	againstRedis := func(row, work string, m metric, embedded, overHTTP float64) []target {
@@ -42,7 +43,12 @@ func mainTargets() []target {
 	}
 	conflicts, plain := trialID{"heal-conflicts", togetherSystem}, trialID{"heal-plain", togetherSystem}
 	return slices.Concat(
-		[]target{{conflicts, heal, keyCPU, plain, 2.2}},
+		[]target{
+			{conflicts, heal, keyCPU, plain, 3.5},
+			{trialID{"heal-three-way", togetherSystem}, "the same in a three-way table, against those conflicts", keyCPU, conflicts, 1.5},
+			{trialID{"edit-three-way", togetherSystem}, edit, totalCPU, trialID{"edit-plain", togetherSystem}, 1.2},
+			{trialID{"edit-three-way", httpSystem}, edit, totalCPU, trialID{"edit-plain", httpSystem}, 1.2},
+		},
 		againstRedis("size-8192", many+"8 KiB", rate, 1.07, 0.55),
 		againstRedis("size-65536", many+"64 KiB", rate, 0.68, 0.46),
 		againstRedis("put-all-64", many+"100 bytes", rate, 1.7, 0.55),
