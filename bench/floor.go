@@ -5,17 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/bus"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
 )
 
 // floor is round trips of usualSize bytes to another process that stores nothing.
 type floor struct{ clients int }
 
 const echoID = "echo"
+
+// These put a value with rest.Client to a rest.Server whose store does nothing. The callers share one
+// client, or have one each and so share no connection.
+const restSystem, restApartSystem = "rest", "rest-apart"
 
 func (f floor) row(title string) row {
 	return row{section: "Floors: the transport alone", title: title, measure: f.measure}
@@ -29,21 +37,58 @@ func (f floor) measure(ctx context.Context, s *site) (figures, error) {
 	if err := s.serve(ctx, addr, thisProgram, roleFloor, s.System, addr); err != nil {
 		return nil, err
 	}
+	dial, err := dialerOf(ctx, s, addr)
+	if err != nil {
+		return nil, err
+	}
 	c := crowd{clients: make([]operation, f.clients), timeEvery: 1}
 	for i := range c.clients {
-		switch s.System {
-		case tcpSystem:
-			c.clients[i], err = dialTCP(ctx, addr)
-		case busSystem:
-			c.clients[i], err = dialBus(ctx, s, addr)
-		default:
-			c.clients[i] = dialHTTP(ctx, addr)
-		}
-		if err != nil {
+		if c.clients[i], err = dial(byte(i)); err != nil {
 			return nil, err
 		}
 	}
 	return c.measure(s)
+}
+
+// dialer returns the operation of the client with the given number.
+type dialer func(client byte) (operation, error)
+
+func dialerOf(ctx context.Context, s *site, addr string) (dialer, error) {
+	switch s.System {
+	case tcpSystem:
+		return func(byte) (operation, error) { return dialTCP(ctx, addr) }, nil
+	case busSystem:
+		return openBus(ctx, s, addr)
+	case restSystem:
+		put, err := dialREST(ctx, addr)
+		return func(byte) (operation, error) { return put, nil }, err
+	case restApartSystem:
+		return func(byte) (operation, error) { return dialREST(ctx, addr) }, nil
+	default:
+		return func(byte) (operation, error) { return dialHTTP(ctx, addr), nil }, nil
+	}
+}
+
+func dialREST(ctx context.Context, addr string) (operation, error) {
+	client, err := rest.NewClient(addr)
+	kvs := []kv.KV{{Key: "key", Value: newValue(usualSize)}}
+	return func() error {
+		_, err := client.Put(ctx, table, kvs, rest.WithAck(kv.AckAll))
+		return err
+	}, err
+}
+
+// emptyStore acknowledges every put, with a context of the usual length.
+type emptyStore struct {
+	kv.Store
+
+	written kv.Written
+}
+
+func (emptyStore) Ready() bool { return true }
+
+func (s emptyStore) Put(context.Context, string, []kv.KV, ...kv.WriteOption) (kv.Written, error) {
+	return s.written, nil
 }
 
 func dialTCP(ctx context.Context, addr string) (operation, error) {
@@ -84,31 +129,40 @@ func fetch(ctx context.Context, client *http.Client, url string) (int64, error) 
 	return n, errors.Join(err, answer.Body.Close())
 }
 
-func dialBus(ctx context.Context, s *site, addr string) (operation, error) {
+// openBus opens the bus that all clients share. A payload starts with its client's number.
+func openBus(ctx context.Context, s *site, addr string) (dialer, error) {
 	b, err := bus.Open(ctx, bus.Config{ID: "client", Route: loopback + ":0", Join: []string{addr}})
 	if err != nil {
 		return nil, err
 	}
-	echoes, payload := make(chan int, 1), newValue(usualSize)
-	b.Listen(func(_ string, _ int, echo []byte) { echoes <- len(echo) })
+	var echoes [math.MaxUint8 + 1]chan int
+	for i := range echoes {
+		echoes[i] = make(chan int, 1)
+	}
+	b.Listen(func(_ string, _ int, echo []byte) { echoes[echo[0]] <- len(echo) })
 	trip := func(ctx context.Context, payload []byte) error {
 		if err := b.Send(echoID, bus.LaneControl, payload); err != nil {
 			return err
 		}
 		for size := 0; size != len(payload); { // late echoes of probes are shorter
 			select {
-			case size = <-echoes:
+			case size = <-echoes[payload[0]]:
 			case <-ctx.Done():
 				return ctx.Err()
 			}
 		}
 		return nil
 	}
+	dial := func(client byte) (operation, error) {
+		payload := newValue(usualSize)
+		payload[0] = client
+		return func() error { return trip(ctx, payload) }, nil
+	}
 	// What is sent before the route stands is lost.
-	return func() error { return trip(ctx, payload) }, s.await(ctx, func() error {
+	return dial, s.await(ctx, func() error {
 		ctx, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 		defer cancel()
-		return trip(ctx, payload[:1])
+		return trip(ctx, []byte{0})
 	})
 }
 
@@ -126,6 +180,13 @@ func serveFloor(ctx context.Context, system, addr string) error {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 	if err != nil {
 		return err
+	}
+	if system == restSystem || system == restApartSystem {
+		server, err := rest.NewServer(rest.Config{Store: emptyStore{written: kv.Written{Acked: 3, Contexts: []string{strings.Repeat("c", 64)}}}})
+		if err != nil {
+			return err
+		}
+		return server.Serve(listener)
 	}
 	if system == netHTTPSystem {
 		value := newValue(usualSize)

@@ -114,6 +114,7 @@ func floorTrials() []trial {
 	return slices.Concat(
 		floor{clients: 1}.row("a round trip").on("floor-1", tcpSystem, busSystem, netHTTPSystem),
 		floor{clients: 50}.row("50 connections").on("floor-50", tcpSystem, netHTTPSystem),
+		floor{clients: 64}.row("64 callers").on("floor-64", busSystem, restSystem, restApartSystem),
 	)
 }
 
