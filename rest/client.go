@@ -46,6 +46,9 @@ var (
 // requests share connections. An unexpectedly slow read can then delay others by up to 200 ms. A read
 // whose deadline is less than 400 ms away never shares a connection.
 //
+// When many goroutines put or delete single keys, their requests share one connection, unless there is a
+// proxy. The writes remain independent: they have no common order or outcome, and none waits for another.
+//
 // Given several addresses, the client fails over to the next when a node does not respond, is not
 // ready or is closing. A read also fails over when the node has no majority. A write that may have
 // arrived is never sent again, except by Modify. An interrupted stream ends with an error.
@@ -75,6 +78,7 @@ func NewClientWith(config ClientConfig) (*Client, error) {
 	c.nodes = &endpoints{all: all, timeout: config.Patience, probe: c.probe}
 	for _, node := range all {
 		node.plain = newPlainClient(node.url, transport)
+		node.plain.MultiplexTarget = node.prefix + multiplexPath
 		node.plain.AwaitFailure = func(ctx context.Context) error { return c.awaitFailure(ctx, node) }
 		node.health.lock = make(chan struct{}, 1)
 	}
@@ -116,6 +120,8 @@ type request struct {
 	// group is set for a read of one key, which may be pipelined with others of that group. It names
 	// the table and the read mode.
 	group string
+	// mayMultiplex is set for a write of one key that has a small response.
+	mayMultiplex bool
 	// isProbe marks a request that checks the node, and so gets no watchdog.
 	isProbe bool
 	// wasSent, if not nil, is set once the request may have reached the node.

@@ -53,7 +53,7 @@ func (o writeOptions) keyRequest(method, path string, value []byte) request {
 		path = withParam(path, paramAllowUnresolved, "true")
 	}
 	r := o.request(method, path)
-	r.body = value
+	r.body, r.mayMultiplex = value, !o.previous
 	if o.base != nil {
 		r.header = withHeader(r.header, headerBaseLength, strconv.Itoa(len(*o.base)))
 		r.body = slices.Concat(*o.base, value)

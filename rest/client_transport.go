@@ -97,7 +97,7 @@ func newPlainClient(u *url.URL, transport *http.Transport) *plain.Client {
 func (c *Client) sendTo(ctx context.Context, node *endpoint, r request) (*http.Response, error) {
 	r = r.withRetryMark()
 	small := plain.Request{
-		Method: r.method, Target: node.prefix + r.target(), Group: r.group,
+		Method: r.method, Target: node.prefix + r.target(), Group: r.group, MayMultiplex: r.mayMultiplex,
 		Header: node.withLogin(r.header), ContentType: r.contentType, Body: r.body,
 	}
 	if r.answer == nil || r.stream != nil || r.needsHeaders || httptrace.ContextClientTrace(ctx) != nil || !node.plain.Takes(small) {

@@ -53,13 +53,18 @@ package rest
 // compares both paths byte for byte. Rejected: a loop around http.ReadRequest (20 to 26 µs, without the server's
 // host and header checks); and fasthttp (a different handler type, and a second full parser).
 //
-// Why does the Go client pipeline reads, but not writes?
+// Why does the Go client pipeline reads, but multiplex writes?
 //
 // System calls are most of the cost of a small read, so reads of one table that start at the same moment share one
 // write, and so do their responses. HTTP/1.1 answers in order, so the client does this only while the node reports
 // that these reads are quick on average, and their values are small. The report is a hop-by-hop header, which
 // proxies remove and older nodes never send. If a batch breaks or stalls, each caller repeats its read alone, so a
-// read with a short deadline joins no batch. A write cannot be repeated, and it waits for other nodes.
+// read with a short deadline joins no batch.
+//
+// A write cannot be repeated, and it waits for other nodes, so it needs a response and a cancellation that are
+// independent of the others. Concurrent writes therefore share a connection that is upgraded to a small framing
+// protocol (server_multiplex.go). Rejected: a route for batches of requests (one caller could not cancel, and a
+// proxy's rules would not apply to each write); and HTTP/2 (net/http costs more for a stream than for a connection).
 //
 // The first read of a strong table in a batch waits for a quorum check, and the others use its snapshot. That is
 // linearizable, because they had all arrived before the check began. The node reports the first read as free, and

@@ -1,5 +1,7 @@
 package rest
 
+import "context"
+
 // HijackAfter tells tests how many requests it takes until a connection is borrowed.
 const HijackAfter = hijackAfter
 
@@ -12,3 +14,9 @@ func (s *Server) NumHijacked() int {
 
 // StopHijacking leaves all requests to net/http.
 func (s *Server) StopHijacking() { s.hijacked.end() }
+
+// IsMultiplexed reports whether a request with this context has arrived on a multiplexed connection.
+func IsMultiplexed(ctx context.Context) bool {
+	c, _ := ctx.Value(connectionKey{}).(*connection)
+	return c != nil && c.drain != nil
+}

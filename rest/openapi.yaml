@@ -1573,6 +1573,21 @@ paths:
                   read_prefixes: {type: array, items: {type: string}, description: "The key prefixes that the user may read in `table`; absent if `role` allows all keys"}
                   write_prefixes: {type: array, items: {type: string}, description: The same for writing}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/multiplex:
+    get:
+      operationId: multiplex
+      summary: Upgrade the connection, so that concurrent writes share it
+      description: >-
+        The Go client uses this; other clients need not. The connection then carries puts and deletes of single keys
+        in frames, and each is authorized, admitted and answered separately. Proxies remove `Keep-Alive`, so that
+        they still see every write.
+      parameters:
+        - {name: Upgrade, in: header, description: "`kvnode-multiplex/1`", schema: {type: string}}
+        - {name: Keep-Alive, in: header, description: The same, schema: {type: string}}
+      responses:
+        "101": {description: The connection is multiplexed}
+        "204": {description: The connection stays as it is}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/openapi.yaml:
     get:
       operationId: getOpenAPI

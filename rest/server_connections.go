@@ -80,6 +80,9 @@ type connection struct {
 	isExcess         bool
 	isIdle, isEnded  atomic.Bool
 	meter            *meteredConn // nil without a memory limit
+	// drain is nil unless the connection is multiplexed or a stream of one. It ends the multiplexed
+	// connection gracefully.
+	drain func()
 	// account has the memory that the store has reserved for the result of the current request.
 	account memlimit.Account
 
@@ -132,7 +135,11 @@ func (c *connection) bindToUser(user access.Session) {
 
 // end closes the connection as soon as no response is in progress.
 func (c *connection) end() {
-	if c != nil {
+	switch {
+	case c == nil:
+	case c.drain != nil:
+		c.drain()
+	default:
 		c.isEnded.Store(true)
 		c.maybeClose()
 	}

@@ -25,6 +25,10 @@ func (s *Server) serveAccepted(w http.ResponseWriter, r *http.Request) {
 	c := connectionOf(r)
 	c.meter.endHeader()
 	t := s.serve(w, r, c)
+	if t.isUpgrade {
+		s.upgrade(w, r, c)
+		return
+	}
 	if !plain.Resembles(r) || !s.isLocalKeyRequest(r) || !t.isComplete() {
 		c.numPlain = 0
 		return

@@ -44,6 +44,7 @@ type responseWriter struct {
 	isBodiless   bool  // the response has no body
 	isPlainAPI   bool  // errors have no body
 	hasLoginForm bool  // omits the Basic challenge, for which a browser would open its own login dialog
+	isUpgrade    bool  // the connection is to be multiplexed, and the response is left to that
 	isFullDuplex bool  // the response is sent before the body is fully read
 	mayRefuse    bool  // the request changes nothing, so it may fail for lack of memory for its response
 	readsCopies  bool  // the table is strong, so its values are copies

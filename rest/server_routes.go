@@ -260,6 +260,7 @@ func (s *Server) registerNode() {
 	s.on("POST "+recoverPath, gateway.Recover, route{handle: s.recoverTables, local: true})
 	s.on("POST "+adoptPath, gateway.Adopt, route{handle: s.adoptTables, local: true, noBody: true})
 	s.add("GET /v1/user", anyUser, route{handle: s.getUser, query: []string{"table"}, local: true})
+	s.add("GET "+multiplexPath, anyUser, route{handle: s.multiplex, local: true, unmetered: true})
 	s.add("GET /v1/openapi.yaml", anyUser, route{handle: openAPI, local: true})
 	s.add("GET /v1/profiles/{profile}", adminRight, route{handle: serveProfile, query: []string{"seconds"}, local: true, stream: true})
 	s.add("GET /healthz", noLogin, route{handle: s.healthz, local: true})

@@ -57,5 +57,15 @@ func (c *Connections) Add() (isWithinLimit, mayAnswer bool) {
 	return n <= limit, n-c.excess <= limit
 }
 
+// AddOptional counts something that has the cost of a connection, and that its client can do without. It
+// returns false, and counts nothing, if more than half of the limit would then be in use.
+func (c *Connections) AddOptional() bool {
+	if c.count.Add(1) > c.Limit()/2 {
+		c.Remove()
+		return false
+	}
+	return true
+}
+
 // Remove undoes one Add.
 func (c *Connections) Remove() { c.count.Add(-1) }

@@ -96,7 +96,7 @@ func requestsForHiddenKey(t *testing.T, conflict string) map[string]string {
 // refuse a user who has only prefixes, unless it is added here.
 func routesOpenToEveryUser() []string {
 	return []string{
-		"GET /healthz", "GET /readyz", "GET /v1/openapi.yaml", "GET /v1/user", "GET /v1/tables", "GET /v1/plugins", "GET /v1/plugins/{name}",
+		"GET /healthz", "GET /readyz", "GET /v1/openapi.yaml", "GET /v1/user", "GET /v1/multiplex", "GET /v1/tables", "GET /v1/plugins", "GET /v1/plugins/{name}",
 		"GET /v1/conflicts", "GET /v1/conflicts/{id}", "POST /v1/conflicts/{id}/resolve",
 		"GET /v1/cluster/status", "GET /v1/cluster/health", "GET /v1/cluster/members", "GET /v1/cluster/replicas", "GET /v1/cluster/sites", "GET /v1/cluster/voters",
 		"POST /v1/feed", "POST /v1/feed/{id}/sync", "POST /v1/push",

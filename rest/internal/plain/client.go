@@ -38,6 +38,8 @@ type Request struct {
 	// Group, if set, lets a GET be pipelined with others of the group, which should cost the server
 	// about the same.
 	Group string
+	// MayMultiplex lets a write with a small response share a connection with others.
+	MayMultiplex bool
 
 	offersPipeline bool
 }
@@ -70,12 +72,17 @@ type Client struct {
 	// AwaitFailure runs in its own goroutine while a request is slow. It returns the error that the
 	// request is to fail with, or nil once the context is done.
 	AwaitFailure func(context.Context) error
+	// MultiplexTarget is where the server upgrades a connection for multiplexing.
+	MultiplexTarget string
 
 	// generation counts the calls of CloseIdle. Connections of an earlier generation are not
 	// reused. It is written under mu.
 	generation atomic.Uint64
 	// numReads counts the requests in progress that have a group.
 	numReads atomic.Int64
+	// numWrites counts those that may be multiplexed.
+	numWrites   atomic.Int64
+	multiplexer multiplexer
 
 	mu        sync.Mutex // guards the fields below
 	idle      []*clientConn
@@ -102,7 +109,7 @@ func (c *Client) Takes(r Request) bool {
 // Header may hold only Content-Type.
 //
 // Only a GET is ever sent again, and only if a reused connection closes before the response starts,
-// or it was pipelined and got no response.
+// or it was pipelined and got no response. A write that the server has declined counts as unsent.
 func (c *Client) Do(ctx context.Context, r Request) (_ *http.Response, wasSent bool, _ error) {
 	if r.Group != "" && len(r.Group) <= maxGroupBytes && r.Method == http.MethodGet && len(r.Body) == 0 {
 		defer c.numReads.Add(-1)
@@ -110,7 +117,16 @@ func (c *Client) Do(ctx context.Context, r Request) (_ *http.Response, wasSent b
 			return c.pipelineOf(r.Group).do(ctx, r)
 		}
 	}
-	return c.doAlone(ctx, r, c.generation.Load())
+	generation := c.generation.Load()
+	if r.MayMultiplex && len(r.Body) < MaxBytes {
+		defer c.numWrites.Add(-1)
+		if c.numWrites.Add(1) >= minConcurrentWrites && ctx.Err() == nil {
+			if resp, err := c.doMultiplexed(ctx, r); !errors.Is(err, errNotStarted) {
+				return resp, true, err
+			}
+		}
+	}
+	return c.doAlone(ctx, r, generation)
 }
 
 // doAlone sends a request on a connection that it does not share.
@@ -143,6 +159,7 @@ func (c *Client) doAlone(ctx context.Context, r Request, generation uint64) (_ *
 
 // CloseIdle closes the idle connections now, and the others when their requests end.
 func (c *Client) CloseIdle() {
+	c.multiplexer.closeIdle()
 	c.mu.Lock()
 	c.generation.Add(1)
 	idle := c.idle

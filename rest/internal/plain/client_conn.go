@@ -33,18 +33,17 @@ const maxHeadBytes = 10 << 20
 
 // clientConn is a connection of a Client. One request or batch owns it from send to release.
 type clientConn struct {
-	client      *Client
-	conn        net.Conn
-	socket      syscall.RawConn
-	limited     io.LimitedReader
-	in          *bufio.Reader
-	out         []byte
-	header      http.Header // cached from the latest plain response
-	contentType string      // the only field of header
-	generation  uint64      // the client's, at the start of the request that dialed
-	hasTLS      bool
-	isReused    bool
-	monitor     monitor
+	client     *Client
+	conn       net.Conn
+	socket     syscall.RawConn
+	limited    io.LimitedReader
+	in         *bufio.Reader
+	out        []byte
+	headers    headerCache
+	generation uint64 // the client's, at the start of the request that dialed
+	hasTLS     bool
+	isReused   bool
+	monitor    monitor
 	// detach disconnects the request's context from the connection. It returns false if the context
 	// is already done.
 	detach func() bool
@@ -176,14 +175,30 @@ func (c *clientConn) readWhole() (*http.Response, error) {
 // readPlain consumes the next response if it is plain, and otherwise returns nil. It does not block.
 func (c *clientConn) readPlain() *http.Response {
 	arrived, _ := c.in.Peek(c.in.Buffered())
-	s, body, size := parseResponse(arrived)
+	resp, size := c.headers.parsePlain(arrived)
+	_, _ = c.in.Discard(size)
+	return resp
+}
+
+// headerCache holds the header of the latest plain response, whose only field is Content-Type.
+type headerCache struct {
+	header      http.Header
+	contentType string
+}
+
+// parsePlain returns the response at the start of the input and its size, or nil and 0 if that is not
+// plain. The response does not alias the input.
+func (c *headerCache) parsePlain(in []byte) (_ *http.Response, size int) {
+	s, body, size := parseResponse(in)
 	if size == 0 {
-		return nil
+		return nil, 0
+	}
+	if c.contentType != s.contentType {
+		c.contentType, c.header = s.contentType, http.Header{"Content-Type": {s.contentType}}
 	}
 	whole := newWholeBody(body)
 	whole.report = s.report
-	_, _ = c.in.Discard(size)
-	return &http.Response{StatusCode: http.StatusOK, Header: c.headerOf(s.contentType), ContentLength: int64(len(body)), Body: whole}
+	return &http.Response{StatusCode: http.StatusOK, Header: c.header, ContentLength: int64(len(body)), Body: whole}, size
 }
 
 // HeaderLate must reach the caller, so a response that has it is not plain.
@@ -217,13 +232,6 @@ func parseResponse(in []byte) (s summary, body []byte, size int) {
 		return s, nil, 0
 	}
 	return s, rest[:length], len(in) - len(rest) + length
-}
-
-func (c *clientConn) headerOf(contentType string) http.Header {
-	if c.contentType != contentType {
-		c.contentType, c.header = contentType, http.Header{"Content-Type": {contentType}}
-	}
-	return c.header
 }
 
 func (c *clientConn) release(isReusable bool) {

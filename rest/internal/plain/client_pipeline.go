@@ -8,7 +8,7 @@ package plain
 // A server answers a batch in order, so a slow read would hold up the rest. Reads are therefore
 // pipelined only while the server reports that those of their group take little time; see
 // headerPipeline. If a batch fails or stalls nonetheless, each unanswered caller sends its read
-// again by itself. That is why writes are never pipelined.
+// again by itself. That is why writes are multiplexed instead (multiplex.go).
 
 import (
 	"context"

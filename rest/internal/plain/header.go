@@ -11,6 +11,7 @@
 // (hijack.go, request.go, writer.go), and gives it back at the first other request
 // (hijack_return.go). On the client, [Client] keeps a pool of connections (client.go,
 // client_conn.go, client_monitor.go), and pipelines concurrent reads (client_pipeline.go).
+// Concurrent writes share a multiplexed connection (multiplex*.go).
 package plain
 
 import (

@@ -15,11 +15,12 @@ import (
 // Writer is the http.ResponseWriter of a plain request. It does not sniff Content-Type, and sends
 // neither 1xx responses nor trailers.
 type Writer struct {
+	out  *bufio.Writer
+	date date
+	// These are nil on a multiplexed connection, which has its own deadlines and way of closing.
 	conn    net.Conn
-	out     *bufio.Writer
 	handler Handler
 	batch   *readshare.Batch
-	date    date
 
 	offered   time.Time // when the request began, if it offers pipelining
 	numViews  uint64    // of the batch, at that time
@@ -55,7 +56,12 @@ func (w *Writer) Set(name, value string) {
 }
 
 // SetWriteDeadline is for http.ResponseController. It is safe for concurrent use.
-func (w *Writer) SetWriteDeadline(t time.Time) error { return w.conn.SetWriteDeadline(t) }
+func (w *Writer) SetWriteDeadline(t time.Time) error {
+	if w.conn == nil {
+		return nil
+	}
+	return w.conn.SetWriteDeadline(t)
+}
 
 // WriteHeader implements http.ResponseWriter.
 func (w *Writer) WriteHeader(status int) {
@@ -90,7 +96,7 @@ func (w *Writer) cost(now time.Time) time.Duration {
 
 // frame chooses between Content-Length and chunking, and decides whether the connection stays open.
 func (w *Writer) frame(status int) {
-	if w.isLast = w.handler.IsEnded(); w.isLast {
+	if w.isLast = w.handler != nil && w.handler.IsEnded(); w.isLast {
 		w.fields = append(w.fields, field{"Connection", "close"})
 	}
 	if status == http.StatusNoContent || status == http.StatusNotModified {
@@ -125,14 +131,18 @@ func (w *Writer) finish(hasNext bool) bool {
 		_ = w.chunks.Close() // Flush reports the error
 		_, _ = w.out.WriteString(lineEnd)
 	}
-	w.fields, w.header = w.fields[:0], nil
-	w.hasBegun, w.chunks = false, nil
 	isUsable, isInBatch := w.remaining == 0 && !w.isLast, hasNext && !w.offered.IsZero()
-	w.offered = time.Time{}
+	w.reset()
 	if isUsable && isInBatch {
 		return true
 	}
 	return w.flush() && isUsable
+}
+
+// reset prepares for the next response.
+func (w *Writer) reset() {
+	w.fields, w.header, w.offered = w.fields[:0], nil, time.Time{}
+	w.hasBegun, w.chunks, w.remaining = false, nil, 0
 }
 
 func (w *Writer) flush() (ok bool) { return w.out.Flush() == nil }
