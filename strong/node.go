@@ -110,35 +110,28 @@ func Start(cfg Config, disk Disk, port Port, report func(shard.Event)) (*Node, e
 func (n *Node) Now() time.Duration { return time.Since(n.began) }
 
 // Call implements Caller. If the context is cancelled, its error is joined to that of the reply.
-func (n *Node) Call(ctx context.Context, call Call) Reply {
-	r := n.answer(ctx, call)
+func (n *Node) Call(ctx context.Context, call Call) (r Reply) {
+	if call.Timeout == 0 {
+		call.Timeout = timeoutOf(ctx)
+	}
+	switch err := ctx.Err(); {
+	case err != nil || call.Timeout < 0:
+		return Reply{Err: cmp.Or(err, context.DeadlineExceeded)}
+	case call.IsGuess && call.Shard == Data:
+		r = n.lastView.get(n.Now())
+	case call.isBatchable():
+		began := n.Now()
+		if r = n.readInBatch(ctx); r.View == nil {
+			call.Timeout = max(call.Timeout-(n.Now()-began), 1)
+		}
+	}
+	if r.View == nil {
+		r = n.call(ctx, call)
+	}
 	if r.View != nil && r.remote == nil && n.throttle.IsActive() {
 		r.View = r.View.Throttled(n.throttle)
 	}
 	return r
-}
-
-// answer answers a call from the cached view, as part of a read batch, or through the event loop.
-func (n *Node) answer(ctx context.Context, call Call) Reply {
-	if call.Timeout == 0 {
-		call.Timeout = timeoutOf(ctx)
-	}
-	if err := ctx.Err(); err != nil || call.Timeout < 0 {
-		return Reply{Err: cmp.Or(err, context.DeadlineExceeded)}
-	}
-	if call.IsGuess && call.Shard == Data {
-		if r, ok := n.lastView.get(n.Now()); ok {
-			return r
-		}
-	}
-	if call.isBatchable() {
-		began := n.Now()
-		if r := n.readInBatch(ctx); r.View != nil {
-			return r
-		}
-		call.Timeout = max(call.Timeout-(n.Now()-began), 1)
-	}
-	return n.call(ctx, call)
 }
 
 // readInBatch performs a linearizable read of the data shard as part of a read batch. The reply has
@@ -462,15 +455,15 @@ func (c *viewCache) isOutdated(v shard.Version, now time.Duration) bool {
 	return c.reply.View != nil && (c.reply.View.Version() != v || now-c.since >= shard.TickInterval)
 }
 
-// get returns a reply for an optimistic read, if the cached one is recent enough.
-func (c *viewCache) get(now time.Duration) (Reply, bool) {
+// get returns a reply for an optimistic read. It has no view unless the cached one is recent enough.
+func (c *viewCache) get(now time.Duration) Reply {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	r, age := c.reply, max(now-c.since, 0)
 	if r.View == nil || age >= shard.TickInterval || r.Staleness == NeverConfirmed {
-		return Reply{}, false
+		return Reply{}
 	}
-	return Reply{View: r.View.Share(), Staleness: r.Staleness + age, Time: r.Time + shard.Time(age)}, true
+	return Reply{View: r.View.Share(), Staleness: r.Staleness + age, Time: r.Time + shard.Time(age)}
 }
 
 // wakeTimer wakes the event loop. It is only ever moved earlier, never postponed or stopped,

@@ -138,6 +138,19 @@ func (s *Store) usable(from getter, table string) (record, error) {
 	return r, err
 }
 
+// usableAt is like usable for a view of the data shard, but does not copy the record. It returns nil
+// if usable would fail, and in a Store for a scope.
+func (s *Store) usableAt(view *shard.View, table string) *cachedRecord {
+	if s.scope != nil {
+		return nil
+	}
+	found := s.recordAt(view, table)
+	if found == nil || found.isCeded || found.hasShards() || s.checkName(table) != nil {
+		return nil
+	}
+	return found
+}
+
 // unceded is like usable, but also returns the data shard's record of a sharded table.
 func (s *Store) unceded(from getter, table string) (record, error) {
 	r, err := s.liveRecord(from, table)

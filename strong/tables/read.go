@@ -3,6 +3,7 @@ package tables
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/format/bag"
 	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/util/readshare"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong/internal/codec"
 	"github.com/kvnode/kvnode/strong/shard"
@@ -32,7 +34,7 @@ func (s *Store) Get(ctx context.Context, table, key string) (kv.Entry, error) {
 
 // Value is like Get, but builds no entry. The returned bytes must not be modified.
 func (s *Store) Value(ctx context.Context, table, key string) (value []byte, version shard.Version, err error) {
-	r, err := inGroup(ctx, s, table, key, func(s *Store) (row, error) { return s.get(ctx, table, key) })
+	r, err := s.getAnywhere(ctx, table, key)
 	switch {
 	case err != nil:
 		return nil, 0, err
@@ -48,18 +50,43 @@ func (s *Store) Value(ctx context.Context, table, key string) (value []byte, ver
 	return r.Value, r.Version, nil
 }
 
-func (s *Store) get(ctx context.Context, table, key string) (row, error) {
-	view, err := s.sharedView(ctx)
+// getAnywhere reads a key of any table. Without sharded tables it bypasses inGroup, because a read that
+// has waited for a quorum pays noticeably for each function through which it returns.
+func (s *Store) getAnywhere(ctx context.Context, table, key string) (row, error) {
+	if s.shards.Load() == nil {
+		r, err := s.get(ctx, table, key)
+		if _, isSharded := errors.AsType[*shardedError](err); !isSharded {
+			return r, err
+		}
+	}
+	return inGroup(ctx, s, table, key, func(s *Store) (row, error) { return s.get(ctx, table, key) })
+}
+
+func (s *Store) get(ctx context.Context, table, key string) (_ row, err error) {
+	var view *shard.View
+	if readshare.IsInBatch(ctx) {
+		view, err = s.sharedView(ctx)
+	} else {
+		view, err = s.view(ctx)
+	}
 	if err != nil {
 		return row{}, err
 	}
 	defer view.Close()
+	if found := s.usableAt(view, table); found != nil {
+		return s.readRow(ctx, view, found.record, key)
+	}
 	t, err := s.usable(view, table)
 	if err != nil {
 		return row{}, err
 	}
+	return s.readRow(ctx, view, &t, key)
+}
+
+// readRow reads the one row of a call, and reserves its memory.
+func (s *Store) readRow(ctx context.Context, view *shard.View, t *record, key string) (row, error) {
 	memory := s.newReservation()
-	r, err := memory.readNamed(&s.rowSizes, rowName{table, key}, func() (row, error) { return t.read(view, key) })
+	r, err := memory.readNamed(&s.rowSizes, rowName{t.name, key}, func() (row, error) { return t.read(view, key) })
 	return r, memory.finish(ctx, err)
 }
 

@@ -128,48 +128,64 @@ type decoded struct {
 type cachedRecord struct {
 	stateID uint64
 	at      shard.Version
-	record
+	// read is the condition that the record has not changed since.
+	read shard.Read
+	*record
 }
 
-// liveRecord returns the record of a table, or kv.ErrNoTable. For a view, it reuses the previous
-// result if the name and the version are the same. A transaction always reads the record, so that
-// its commit depends on it.
+// liveRecord returns the record of a table, or kv.ErrNoTable. A transaction always reads the record,
+// so that its commit depends on it.
 func (s *Store) liveRecord(from getter, name string) (record, error) {
 	if s.scope != nil {
 		return s.scope.record(from, name)
 	}
-	view, isView := from.(*shard.View)
-	if !isView {
-		return s.lookUp(from, name)
+	if view, isView := from.(*shard.View); isView {
+		if found := s.recordAt(view, name); found != nil {
+			return *found.record, nil
+		}
 	}
-	if last := s.lastLookup.Load(); last != nil && last.stateID == view.StateID() && last.at == view.Version() && last.name == name {
-		return last.record, nil
+	r, _, err := s.lookUp(from, name)
+	if r == nil {
+		return record{}, err
 	}
-	r, err := s.lookUp(from, name)
-	if err == nil {
-		s.lastLookup.Store(&cachedRecord{view.StateID(), view.Version(), r})
-	}
-	return r, err
+	return *r, err
 }
 
-func (s *Store) lookUp(from getter, name string) (record, error) {
+// recordAt returns the record of a live table in a view of the data shard, or nil if lookUp fails.
+// Calls with the same name and version share the result, which must not be modified.
+func (s *Store) recordAt(view *shard.View, name string) *cachedRecord {
+	if last := s.lastLookup.Load(); last != nil && last.stateID == view.StateID() && last.at == view.Version() && last.name == name {
+		return last
+	}
+	r, read, err := s.lookUp(view, name)
+	if err != nil {
+		return nil
+	}
+	found := &cachedRecord{view.StateID(), view.Version(), read, r}
+	s.lastLookup.Store(found)
+	return found
+}
+
+// lookUp reads the record of a table, which must not be modified. That of a dropped table is
+// returned together with kv.ErrNoTable.
+func (s *Store) lookUp(from getter, name string) (*record, shard.Read, error) {
 	e, err := getOrAbsent(from, published.Key(name))
 	if err != nil || len(e.Value) == 0 {
-		return record{}, cmp.Or(err, kv.ErrNoTable)
+		return nil, shard.Read{}, cmp.Or(err, kv.ErrNoTable)
 	}
 	place := &s.records[int(e.Version%shard.Version(len(s.records)))]
 	d := place.Load()
 	if d == nil || !bytes.Equal(d.row, e.Value) {
 		d = &decoded{row: e.Value}
 		if err := decode(e, d.code); err != nil {
-			return record{}, err
+			return nil, shard.Read{}, err
 		}
 		place.Store(d)
 	}
 	if !d.isLive {
-		return d.record, kv.ErrNoTable
+		err = kv.ErrNoTable
 	}
-	return d.record, nil
+	return &d.record, shard.Read{Key: e.Key, Version: e.Version}, err
 }
 
 func namesOf(records []record) (names []string) {

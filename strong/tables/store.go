@@ -170,7 +170,9 @@ func (s *Store) view(ctx context.Context) (*shard.View, error) {
 	default:
 		staleness = 0
 	}
-	s.report(ctx, view.Version(), staleness)
+	if callOpts.Report != nil {
+		s.report(ctx, view.Version(), staleness)
+	}
 	return view, nil
 }
 

@@ -36,7 +36,11 @@ func (s *Store) put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteOp
 	case len(kvs) != 1:
 		return s.putAll(ctx, s.optimistic(), table, kvs, o)
 	case kv.CallOptionsOf(ctx).OmitPrevious:
-		return s.putOne(ctx, table, kvs[0], o)
+		written, blindAt, err := s.putOne(ctx, table, kvs[0], o)
+		if blindAt != 0 {
+			written.Contexts = []string{contextOf(blindAt)}
+		}
+		return written, err
 	}
 	return s.putAll(ctx, s.keyRunner(ctx, table, kvs[0], o, s.optimistic()), table, kvs, o)
 }
@@ -298,75 +302,72 @@ func isVersion(text string) bool {
 // Set is like Put for one key, but returns no previous value. Unless its options require it, it
 // does not read the key, so it is faster and never conflicts with another write to that key.
 func (s *Store) Set(ctx context.Context, table, key string, value []byte, o kv.WriteOptions) error {
-	_, err := inGroup(ctx, s, table, key, func(s *Store) (kv.Written, error) {
-		return s.putOne(ctx, table, kv.KV{Key: key, Value: value}, o)
+	_, err := inGroup(ctx, s, table, key, func(s *Store) (struct{}, error) {
+		_, _, err := s.putOne(ctx, table, kv.KV{Key: key, Value: value}, o)
+		return struct{}{}, err
 	})
 	return err
 }
 
-// putOne is Put for one key, for a caller that does not need the previous value.
-func (s *Store) putOne(ctx context.Context, table string, item kv.KV, o kv.WriteOptions) (kv.Written, error) {
+// putOne is Put for one key, for a caller that does not need the previous value. After a blind write
+// it returns its version in place of the contexts, which Set does not need either.
+func (s *Store) putOne(ctx context.Context, table string, item kv.KV, o kv.WriteOptions) (written kv.Written, blindAt shard.Version, err error) {
 	began := s.clock.Now()
-	if written, isDone, err := s.putBlindly(ctx, table, item, o); isDone {
-		return written, err
+	if out, isDone, err := s.putBlindly(ctx, table, item, o); isDone {
+		if err == nil {
+			s.report(ctx, out.version, 0)
+			written.Acked, err = s.awaitReplicas(ctx, out)
+		}
+		return written, out.version, err
 	}
 	callOpts := kv.CallOptionsOf(ctx)
 	callOpts.OmitPrevious = true
 	run := s.keyRunner(ctx, table, item, o, s.unqueued(strong.TxOptions{Guess: true, Spent: s.clock.Now() - began}))
-	return s.putAll(kv.WithCallOptions(ctx, callOpts), run, table, []kv.KV{item}, o)
+	written, err = s.putAll(kv.WithCallOptions(ctx, callOpts), run, table, []kv.KV{item}, o)
+	return written, 0, err
 }
 
 // putBlindly is the fast path for a plain put: a write whose only condition is that the table's
 // record is unchanged. If isDone is false, the caller must use a transaction instead. That happens
 // for any other put, for bags, Redis tables and tables with indexes or a transform, and for errors
 // that were derived from the local replica.
-func (s *Store) putBlindly(ctx context.Context, table string, item kv.KV, o kv.WriteOptions) (written kv.Written, isDone bool, err error) {
+func (s *Store) putBlindly(ctx context.Context, table string, item kv.KV, o kv.WriteOptions) (out outcome, isDone bool, err error) {
 	isPlain := !hasCondition(o) && item.Expires.IsZero() && !item.Persistent && len(item.Siblings) == 0 && len(item.Values) == 0
 	if !isPlain || kv.CallOptionsOf(ctx).IdempotencyKey != "" {
-		return written, false, nil
+		return out, false, nil
 	}
 	memory := s.newReservation()
 	defer memory.release()
 	if err := memory.write(min(len(item.Value), kv.MaxValueBytes)); err != nil {
-		return written, true, memory.finish(ctx, err)
+		return out, true, memory.finish(ctx, err)
 	}
-	var out outcome
-	out.version, isDone, err = s.writeBlindly(ctx, func(from getter) (shard.Write, bool) {
-		t, err := s.usable(from, table)
-		if err != nil || out.expect(o.Ack, t) != nil || t.hasManyValues() || t.hasTypedValues() || len(t.indexes) > 0 || t.transform != 0 {
+	out.version, isDone, err = s.writeBlindly(ctx, table, func(t *record) (shard.Write, bool) {
+		if out.expect(o.Ack, *t) != nil || t.hasManyValues() || t.hasTypedValues() || len(t.indexes) > 0 || t.transform != 0 {
 			return shard.Write{}, false
 		}
 		w, err := t.write(item.Key, bytes.Clone(item.Value), o.TTL)
 		return w, err == nil
 	})
-	if isDone && err == nil {
-		s.report(ctx, out.version, 0)
-		written.Contexts = []string{contextOf(out.version)}
-		written.Acked, err = s.awaitReplicas(ctx, out)
-	}
-	return written, isDone, err
+	return out, isDone, err
 }
 
-// writeBlindly makes a write conditional on the one row that prepare reads.
-func (s *Store) writeBlindly(ctx context.Context, prepare func(getter) (shard.Write, bool)) (_ shard.Version, isDone bool, _ error) {
+// writeBlindly makes a write conditional on the record that prepare gets, and must not modify.
+func (s *Store) writeBlindly(ctx context.Context, table string, prepare func(*record) (shard.Write, bool)) (_ shard.Version, isDone bool, _ error) {
 	if s.scope != nil {
-		return s.scope.writeBlindly(ctx, prepare)
+		return s.scope.writeBlindly(ctx, func(from getter) (shard.Write, bool) {
+			t, err := s.usable(from, table)
+			if err != nil {
+				return shard.Write{}, false
+			}
+			return prepare(&t)
+		})
 	}
 	return s.data.WriteByGuess(ctx, func(view *shard.View) (shard.Read, shard.Write, bool) {
-		from := recordingGetter{view: view}
-		w, ok := prepare(&from)
-		return from.read, w, ok
+		found := s.usableAt(view, table)
+		if found == nil {
+			return shard.Read{}, shard.Write{}, false
+		}
+		w, ok := prepare(found.record)
+		return found.read, w, ok
 	})
-}
-
-// recordingGetter is a getter that remembers its latest read, for use as a condition.
-type recordingGetter struct {
-	view *shard.View
-	read shard.Read
-}
-
-func (n *recordingGetter) Get(k shard.Key) (shard.Entry, error) {
-	e, err := n.view.Get(k)
-	n.read = shard.Read{Key: k, Version: e.Version}
-	return e, err
 }

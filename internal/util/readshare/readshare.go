@@ -47,6 +47,9 @@ func NewContext(ctx context.Context, b *Batch) context.Context {
 	return context.WithValue(ctx, contextKey{}, b)
 }
 
+// IsInBatch reports whether the context's reads belong to a batch.
+func IsInBatch(ctx context.Context) bool { return ctx.Value(contextKey{}) != nil }
+
 // Get returns the view that the context's batch has from the source, or else calls request for a new
 // one. The source must be comparable. Errors are not shared. The caller must close the view.
 func Get[V View[V]](ctx context.Context, source any, request func() (V, error)) (V, error) {
