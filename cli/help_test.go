@@ -81,6 +81,9 @@ func TestTheHelpOfEveryCommandEndsInTwoWorkingExamples(t *testing.T) {
 						words[i] = filepath.Join(dir, word)
 					}
 				}
+				if command == "torture" {
+					words = append(words, "--seed", "1")
+				}
 				_, errOut, code := run(t, withAddr(words[1:], startExampleNode(t)))
 				require.Zero(t, code, "%s: %s", example, errOut)
 			}
