@@ -126,13 +126,8 @@ func TestJoinerIsReadySoonWhicheverPullOrChunkIsLost(t *testing.T) {
 	for _, kind := range []frameKind{framePull, frameChunk} {
 		for lost := range 3 { // those of the catalogue, and two of one partition
 			f := beforeAJoin(t)
-			table, err := f.core("a").store.table("t")
-			require.NoError(t, err)
-			for i, n := 0, 0; n < 4; i++ {
-				if key := fmt.Sprint("k", i); table.partition(key) == table.parts[0] {
-					f.put("a", "t", key, strings.Repeat("v", chunkBytes))
-					n++
-				}
+			for _, key := range f.keysOfFirstPartition(4) {
+				f.put("a", "t", key, strings.Repeat("v", chunkBytes))
 			}
 			f.run(time.Second)
 			seen := 0
@@ -152,4 +147,81 @@ func TestJoinerIsReadySoonWhicheverPullOrChunkIsLost(t *testing.T) {
 			require.Len(t, f.ready(), 3, "frame %d of kind %d", lost, kind)
 		}
 	}
+}
+
+// The sender forgets a transfer while its first chunk is delayed, and then takes more writes. If it
+// began the transfer again, the joiner would skip those before its cursor, and adopt a clock that has them.
+func TestJoinerNeverContinuesATransferThatItsSenderBeganAgain(t *testing.T) {
+	const donor = "c"
+	for name, interrupt := range map[string]func(f *testCluster, firstPull Arrived){
+		"the joiner repeats its pull to an earlier release": func(f *testCluster, _ Arrived) {
+			clear(f.core(donor).repair.serving)
+		},
+		"the network repeats the pull": func(f *testCluster, firstPull Arrived) {
+			f.core(donor).repair.dropTransfers(f.core("b").cfg.Actor)
+			f.nodes[donor].in = append(f.nodes[donor].in, firstPull)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := beforeAJoin(t)
+			keys := f.keysOfFirstPartition(44)
+			for _, key := range keys[:4] {
+				f.put(donor, "t", key, strings.Repeat("v", chunkBytes))
+			}
+			f.run(10 * time.Second) // they leave the dot log, so the transfer walks the keys
+			pulls, chunks := f.delayFirstPartition()
+			f.start("b")
+			for ticks := 0; len(*chunks) == 0; ticks++ {
+				require.Less(t, ticks, 100)
+				f.run(TickInterval / 2)
+			}
+			for _, key := range keys[4:] {
+				f.put(donor, "t", key, "v")
+			}
+			f.run(TickInterval)
+			interrupt(f, (*pulls)[0])
+			f.run(2 * pullRetry)
+			f.deliver = nil
+			for _, chunk := range *chunks {
+				f.nodes["b"].in = append(f.nodes["b"].in, chunk)
+			}
+			for ticks := 0; len(f.ready()) < 3; ticks++ {
+				require.Less(t, ticks, 100)
+				f.run(TickInterval / 2)
+			}
+			for _, key := range keys[4:] {
+				require.Equal(t, "v", f.values("b", "t", key), key)
+			}
+		})
+	}
+}
+
+func (f *testCluster) keysOfFirstPartition(n int) (keys []string) {
+	f.t.Helper()
+	table, err := f.core("a").store.table("t")
+	require.NoError(f.t, err)
+	for i := 0; len(keys) < n; i++ {
+		if key := fmt.Sprint("k", i); table.partition(key) == table.parts[0] {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// delayFirstPartition records b's pulls of the first partition of t, and holds back their chunks. It drops
+// the mutations for b.
+func (f *testCluster) delayFirstPartition() (pulls, chunks *[]Arrived) {
+	pulls, chunks = new([]Arrived), new([]Arrived)
+	f.deliver = func(from, to string, e Transmit) bool {
+		kind, frame := frameKind(e.Payload[1]), Arrived{From: f.core(from).cfg.Actor.String(), Payload: slices.Clone(e.Payload)}
+		if pull, err := decode[pullFrame](f.core(from).codec, e.Payload[2:]); err == nil && kind == framePull && pull.ID.Table == "t" && pull.ID.Index == 0 {
+			*pulls = append(*pulls, frame)
+		}
+		if chunk, err := decode[chunkFrame](f.core(from).codec, e.Payload[2:]); err == nil && kind == frameChunk && chunk.ID.Table == "t" && chunk.ID.Index == 0 {
+			*chunks = append(*chunks, frame)
+			return false
+		}
+		return to != "b" || kind != frameMutations
+	}
+	return pulls, chunks
 }

@@ -57,7 +57,8 @@ type repairs struct {
 	sent     uint64 // number of the last chunk sent
 	incoming map[catalogue.PartitionID]*transfer
 	serving  map[servedID]*servedTransfer
-	// finishing holds the served transfers whose last chunk is not yet acknowledged.
+	// finishing holds the served transfers whose last chunk is not yet acknowledged, or whose peer has
+	// disconnected.
 	finishing map[servedID]*servedTransfer
 	// due queues the served transfers that have a pull to answer.
 	due []*servedTransfer

@@ -79,6 +79,28 @@ func TestMutationsAreAcknowledgedBeforeAllChunksAreServed(t *testing.T) {
 	require.Empty(t, s.core().repair.due)
 }
 
+func TestLateFirstPullDoesNotBeginATransferAgain(t *testing.T) {
+	s := newSolo(t)
+	s.create("carts")
+	peer := clock.ActorFrom([16]byte{2})
+	arrived := func(kind frameKind, msg any) Input {
+		return Arrived{From: peer.String(), Payload: s.core().codec.frame(kind, msg)}
+	}
+	s.step(arrived(frameHello, helloFrame{Cluster: "kvnode", Name: "b", Actor: peer, Ready: true, Partitions: Partitions, Tables: withRelease(nil, LatestRelease, time.Time{})}))
+	isServed := func(xfer uint64) bool {
+		s.step(arrived(framePull, pullFrame{
+			ID: catalogue.PartitionID{Table: "carts", Epoch: 1}, Xfer: xfer, Step: 1, Full: true,
+			Clock: clock.Clock{}.AppendBinary(nil), Question: replica.Question{}.AppendBinary(nil),
+		}))
+		return s.core().repair.serving[servedID{to: peer, id: xfer}] != nil
+	}
+	require.True(t, isServed(2))
+	require.False(t, isServed(1), "a later transfer has replaced it")
+	s.core().repair.dropTransfers(peer)
+	require.False(t, isServed(2), "the peer may still have its first chunk")
+	require.True(t, isServed(3))
+}
+
 func TestMutationsAreAcknowledgedBeforeAllChunksAreTaken(t *testing.T) {
 	s := newSolo(t)
 	s.create("carts")

@@ -28,6 +28,9 @@ const (
 	maxTransferIdle = time.Minute
 	// noMoreSteps is the Step of the final pull, which only acknowledges the last chunk.
 	noMoreSteps = math.MaxUint64
+	// inquiryStep is the Step of a pull that asks only whether the first chunk is still to come. If it
+	// is not, the answer is Gone, also from earlier releases.
+	inquiryStep = 0
 	// maxTransfers bounds the concurrent incoming transfers.
 	maxTransfers = 64
 )
@@ -52,7 +55,7 @@ type transfer struct {
 	// mayBeLost is set if the network reported a loss while the first pull had no answer.
 	mayBeLost bool
 
-	// lastPull is kept for repeatPulls, and numRepeats counts how often that has sent it.
+	// lastPull is what repeatPulls sends, and numRepeats counts how often that has sent it.
 	lastPull   *pullFrame
 	numRepeats int
 }
@@ -88,9 +91,24 @@ func (r *repairs) ask(t *transfer, f pullFrame) {
 	t.p.update(func(rep *replica.Replica) { q = rep.Ask(t.intake, questionBytes) })
 	f.ID, f.Xfer, f.Step, f.Question = t.p.id, t.id, t.step, q.AppendBinary(nil)
 	if t.lastPull, t.numRepeats = nil, 0; !r.boot.ready {
-		t.lastPull = new(f)
+		t.lastPull = f.repetition()
 	}
 	r.send(t.peer, LaneFast, r.codec.frame(framePull, f))
+}
+
+// repetition returns what to send if the pull gets no answer. A first pull must not be repeated: a sender that
+// has forgotten the transfer would begin it again, with a newer clock. If the first chunk then arrived after
+// all, this node would continue from its cursor, and adopt that clock without the keys before the cursor.
+func (f pullFrame) repetition() *pullFrame {
+	if f.Step == 1 {
+		f.Step, f.Clock = inquiryStep, nil
+	}
+	return &f
+}
+
+// isAnsweredBy reports whether a chunk answers the transfer's last pull, or the inquiry about it.
+func (t *transfer) isAnsweredBy(f chunkFrame) bool {
+	return t.id == f.Xfer && (t.step == f.Step || t.step == 1 && f.Step == inquiryStep && f.Gone)
 }
 
 // repeatPulls sends a starting node's pulls again, if nothing arrives from their peer. A pull or its answer
@@ -112,7 +130,7 @@ func (r *repairs) repeatPulls() {
 // onChunk queues a chunk for takeArrived, unless it is stale or a duplicate.
 func (r *repairs) onChunk(from clock.Actor, f chunkFrame) error {
 	t, ok := r.incoming[f.ID]
-	if !ok || t.peer != from || t.id != f.Xfer || t.step != f.Step || t.chunk != nil {
+	if !ok || t.peer != from || !t.isAnsweredBy(f) || t.chunk != nil {
 		return nil
 	}
 	if p := r.members.peers[from]; t.asked.After(p.answered) {
@@ -197,10 +215,15 @@ func (r *repairs) forgetTransfer(t *transfer) {
 	t.p.update(func(rep *replica.Replica) { rep.Abandon(t.intake) })
 }
 
-// dropTransfers forgets all transfers from and to a member that has disconnected.
+// dropTransfers ends all transfers from and to a member that has disconnected. The member may not have
+// noticed, so the served ones are remembered for hasBegun.
 func (r *repairs) dropTransfers(member clock.Actor) {
 	r.forgetTransfers(func(t *transfer) bool { return t.peer == member })
-	r.forgetServed(func(s *servedTransfer) bool { return s.id.to == member })
+	for id, s := range r.serving {
+		if id.to == member {
+			r.stopServing(s)
+		}
+	}
 }
 
 // expireTransfers abandons transfers whose peer does not answer. The next repair round tries again.
@@ -282,7 +305,7 @@ func (r *repairs) onPull(from clock.Actor, f pullFrame) error {
 	s, known := r.serving[id]
 	p := r.store.find(f.ID)
 	switch {
-	case p == nil || known && s.p != p || !known && f.Step != 1 || r.audit.withholds(p) || r.boot.standalone && !r.boot.ready || r.boot.withholdsFrom(from):
+	case p == nil || known && s.p != p || !known && (f.Step != 1 || r.hasBegun(id, p)) || r.audit.withholds(p) || r.boot.standalone && !r.boot.ready || r.boot.withholdsFrom(from):
 		r.sendChunk(from, chunkFrame{ID: f.ID, Xfer: f.Xfer, Step: f.Step, Gone: true})
 		return nil
 	case known && (f.Step != s.step+1 || s.answer != nil):
@@ -300,12 +323,25 @@ func (r *repairs) onPull(from clock.Actor, f pullFrame) error {
 	return nil
 }
 
+// hasBegun reports whether the transfer, or a later one of the same partition to that peer, has been served.
+// Its first pull is then a duplicate, which must not begin it again; see pullFrame.repetition.
+func (r *repairs) hasBegun(id servedID, p *partition) bool {
+	for _, all := range []map[servedID]*servedTransfer{r.serving, r.finishing} {
+		for other, s := range all {
+			if s.p == p && other.to == id.to && other.id >= id.id {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // isAnsweredRepeat reports whether a starting node repeats a pull whose chunk has been sent. The chunk is not
 // kept, so the answer is Gone. That follows the chunk in its lane: the node ignores it if the chunk has
 // arrived, and otherwise starts a new transfer at once.
 func (r *repairs) isAnsweredRepeat(id servedID, f pullFrame) bool {
 	s, to := cmp.Or(r.serving[id], r.finishing[id]), r.members.peers[id.to]
-	return s != nil && s.step == f.Step && s.answer == nil && to != nil && !to.hello.Ready
+	return s != nil && s.step == max(f.Step, 1) && s.answer == nil && to != nil && !to.hello.Ready
 }
 
 // serve begins to serve a transfer, replacing any earlier one of the same partition to that peer.
@@ -407,13 +443,18 @@ func (r *repairs) serveSlice(s *servedTransfer) (sent bool) {
 	case err != nil:
 		delete(r.serving, s.id)
 	case s.answer.Stage == replica.StageDone:
-		delete(r.serving, s.id)
-		r.finishing[s.id] = s
-		s.plan = nil // frees its buffer
+		r.stopServing(s)
 	}
 	s.answer, s.deadline = nil, r.now.Add(maxTransferIdle)
 	r.sendChunk(s.id.to, chunk)
 	return true
+}
+
+// stopServing frees the buffers of a transfer, and remembers it until its deadline or its final pull.
+func (r *repairs) stopServing(s *servedTransfer) {
+	delete(r.serving, s.id)
+	r.finishing[s.id] = s
+	s.plan, s.answer = nil, nil
 }
 
 func (r *repairs) sendChunk(to clock.Actor, f chunkFrame) {
