@@ -37,7 +37,7 @@ lint_python() {
 }
 
 lint_javascript() {
-	local project projects=(clients/javascript internal/console scripts/redis-clients/javascript)
+	local project projects=(bench/crdt clients/javascript internal/console scripts/redis-clients/javascript)
 	for project in "${projects[@]}"; do
 		(
 			echo "$project"

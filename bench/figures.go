@@ -48,6 +48,11 @@ const (
 	mostCopies    metric = "most_copies_at_a_node"
 	extraResident metric = "extra_resident_mib"
 	slowest       metric = "slowest_call_ms"
+
+	// These are of the rows about documents, each for one edit.
+	nodeWire   metric = "wire_bytes"
+	clientWire metric = "client_wire_bytes"
+	keptBytes  metric = "kept_bytes"
 )
 
 // column is a metric as people read it.
@@ -91,6 +96,9 @@ func columns() []column {
 		{busiestCPU, "busiest node's CPU µs"},
 		{mostCopies, "most copies at a node"},
 		{extraResident, "extra resident MiB"},
+		{nodeWire, "B between replicas"},
+		{clientWire, "B with clients"},
+		{keptBytes, "B kept"},
 		{slowest, "slowest call ms"},
 	}
 }

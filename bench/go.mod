@@ -2,6 +2,8 @@ module github.com/kvnode/kvnode/bench
 
 go 1.26.0
 
+ignore node_modules
+
 require (
 	github.com/kvnode/kvnode v0.0.0
 	github.com/nats-io/nats.go v1.56.0

@@ -28,7 +28,7 @@ type options struct {
 func parseOptions(args []string, talk io.Writer) (o options, err error) {
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	f.SetOutput(talk)
-	f.StringVar(&o.Only, "only", "*", "`rows` to run, with commas and *; 'targets' is what the table of targets needs; some rows run only if named, as by 'strong-*', 'function-*', 'shards-*', 'resp-*' or 'replica-*'")
+	f.StringVar(&o.Only, "only", "*", "`rows` to run, with commas and *; 'targets' is what the table of targets needs; some rows run only if named, as by 'strong-*', 'function-*', 'shards-*', 'resp-*', 'document-*' or 'replica-*'")
 	f.StringVar(&o.Systems, "systems", "*", "`systems` to run, with commas and *")
 	f.IntVar(&o.Rounds, "rounds", 7, "how often each system is measured; slow rows have fewer rounds")
 	f.IntVar(&o.Tries, "tries", 1, "how often a trial is tried until it has failed; more are for machines that stall")
@@ -86,7 +86,7 @@ func (o options) trials(ctx context.Context) ([]trial, error) {
 // isOptional reports whether a row, or a pattern of rows, is about one of the features beyond eventual tables.
 // These rows take minutes, so only such a pattern selects them.
 func isOptional(name string) bool {
-	return slices.ContainsFunc([]string{strongPrefix, functionPrefix, replicaPrefix, shardPrefix, respPrefix}, func(prefix string) bool {
+	return slices.ContainsFunc([]string{strongPrefix, functionPrefix, replicaPrefix, shardPrefix, respPrefix, documentPrefix}, func(prefix string) bool {
 		return strings.HasPrefix(name, prefix)
 	})
 }

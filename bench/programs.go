@@ -54,5 +54,11 @@ func (p *programs) prepare(ctx context.Context, trials []trial, dir string, talk
 		}
 		versions = append(versions, firstLine(p.NATS, "--version"))
 	}
+	if needs(automergeSystem) || needs(yjsSystem) {
+		versions = append(append(versions, "Node.js "+firstLine("node", "--version")), prepareCRDTs(ctx, talk)...)
+	}
+	if needs(gitSystem) {
+		versions = append(versions, firstLine("git", "--version"))
+	}
 	return versions
 }
