@@ -36,6 +36,14 @@ type crdtSplit struct {
 	Merged    json.RawMessage `json:"merged"`
 }
 
+// crdtConflicts is how many conflicts a library heals at a time. Each is a document of its own, so
+// more would cost no less apiece, and 100,000 would take Automerge minutes.
+const crdtConflicts = 250
+
+func (h heal) forLibrary(documents int) *crdtSplit {
+	return &crdtSplit{documents, numbered(h.base, 0), numbered(h.older, 0), numbered(h.newer, 0), numbered(h.merged, 0)}
+}
+
 // crdtTrials returns a trial of the row for each library. The job is made only in their workers.
 func crdtTrials(name string, r row, job func() crdtJob) (trials []trial) {
 	for _, system := range []string{automergeSystem, yjsSystem} {

@@ -46,7 +46,7 @@ func (e editing) measure(ctx context.Context, s *site) (f figures, err error) {
 	if err := s.growTo(ctx, numReplicas); err != nil {
 		return nil, err
 	}
-	t := documentTable{kvnodeCluster: s.cluster.(*kvnodeCluster), script: e.script(), name: "warm-up"}
+	t := scriptedTable{kvnodeCluster: s.cluster.(*kvnodeCluster), script: e.script(), name: "warm-up"}
 	var first figures
 	if s.round == 0 {
 		if first, err = t.measure(ctx); err != nil {
@@ -64,15 +64,15 @@ func (e editing) measure(ctx context.Context, s *site) (f figures, err error) {
 	return f, nil
 }
 
-// documentTable is a three-way table that lives for one run of a script.
-type documentTable struct {
+// scriptedTable is a three-way table that lives for one run of a script.
+type scriptedTable struct {
 	*kvnodeCluster
 
 	name   string
 	script editScript
 }
 
-func (t documentTable) measure(ctx context.Context) (figures, error) {
+func (t scriptedTable) measure(ctx context.Context) (figures, error) {
 	if err := t.create(ctx); err != nil {
 		return nil, fmt.Errorf("create the documents: %w", err)
 	}
@@ -96,7 +96,7 @@ func (t documentTable) measure(ctx context.Context) (figures, error) {
 	return f, t.clients[0].DropTable(ctx, t.name)
 }
 
-func (t documentTable) create(ctx context.Context) error {
+func (t scriptedTable) create(ctx context.Context) error {
 	// Under the rule sum, an edit that is merged twice changes the total twice, so the check finds it.
 	options := kv.TableOptions{Handler: "json-merge", HandlerConfig: new(`{"/records/*/total":"sum"}`)}
 	if _, err := t.clients[0].CreateTable(ctx, t.name, options); err != nil {
@@ -116,7 +116,7 @@ func (t documentTable) create(ctx context.Context) error {
 
 // edit lets each client make its edits as fast as they are acknowledged, and returns the longest
 // time that one took. Any error fails the row.
-func (t documentTable) edit(ctx context.Context) (time.Duration, error) {
+func (t scriptedTable) edit(ctx context.Context) (time.Duration, error) {
 	g, ctx := errgroup.WithContext(ctx)
 	longest := make([]time.Duration, numEditors)
 	for client := range numEditors {
@@ -135,7 +135,7 @@ func (t documentTable) edit(ctx context.Context) (time.Duration, error) {
 	return slices.Max(longest), err
 }
 
-func (t documentTable) modify(ctx context.Context, e documentEdit) error {
+func (t scriptedTable) modify(ctx context.Context, e documentEdit) error {
 	written, err := t.clients[e.Replica].Modify(ctx, t.name, keyOf(e.Document), func(current kv.Entry) ([]byte, error) {
 		return e.rewrite(current.Value)
 	})
@@ -146,7 +146,7 @@ func (t documentTable) modify(ctx context.Context, e documentEdit) error {
 }
 
 // check reads every document at every node. It does not wait, because all nodes have acknowledged every write.
-func (t documentTable) check(ctx context.Context, want func(i int) document) error {
+func (t scriptedTable) check(ctx context.Context, want func(i int) document) error {
 	for member, client := range t.clients {
 		for i := range t.script.Want {
 			e, err := client.Get(ctx, t.name, keyOf(i))

@@ -35,9 +35,13 @@ type heal struct {
 func threeWayHealTrials(o options) []trial {
 	documents := handler{"built in", "json-merge", `{"id":"#","a":1,"b":0}`, `{"id":"#","a":0,"b":2}`, `{"id":"#","a":1,"b":2}`}
 	union := heal{keys: o.keys(100_000), handler: unionInC(), base: "o#"}.row()
-	jsonMerge := heal{keys: o.keys(100_000), handler: documents, base: `{"id":"#","a":0,"b":0}`}.row()
+	ofDocuments := heal{keys: o.keys(100_000), handler: documents, base: `{"id":"#","a":0,"b":0}`}
+	jsonMerge := ofDocuments.row()
 	union.pairedWith, jsonMerge.pairedWith = "heal-plain", "heal-plain"
-	return slices.Concat(union.on("heal-three-way", togetherSystem), jsonMerge.on("heal-json-merge", togetherSystem))
+	return slices.Concat(
+		union.on("heal-three-way", togetherSystem), jsonMerge.on("heal-json-merge", togetherSystem),
+		crdtTrials("heal-json-merge", jsonMerge, func() crdtJob { return crdtJob{Split: ofDocuments.forLibrary(o.keys(crdtConflicts))} }),
+	)
 }
 
 func (h heal) row() row {
