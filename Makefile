@@ -149,7 +149,7 @@ bench-peers: ## Run the same work on kvnode, Redis, etcd and NATS (Linux, redis-
 .PHONY: bench-short
 bench-short: ## Test bench/, and run each kind of row briefly: results are checked, times mean nothing.
 	$(GO) test -C bench .
-	$(GO) run -C bench . -rounds 1 -tries 3 -duration 50ms -scale 0.005 -only 'core-get,core-put,put-all-64,further-node,ycsb-a,heal-conflicts,memory,idle,floor-1,start,join,function-hot-64,replica-feeds,replica-put,replica-copy,shards-exact,resp-script-16,resp-all-1' $(ARGS)
+	$(GO) run -C bench . -rounds 1 -tries 3 -duration 50ms -scale 0.005 -only 'core-get,core-put,put-all-64,further-node,ycsb-a,heal-conflicts,memory,idle,floor-1,start,join,function-hot-64,replica-feeds,replica-put,replica-copy,shards-exact,resp-script-16,resp-all-1,heal-json-merge,document-spread-1k,document-hot-100k,document-merge-*' $(ARGS)
 
 # This prints a line "PACKAGE TARGET" for each fuzz target that FUZZ matches.
 FUZZERS = grep -rEo --include='*_test.go' --exclude-dir=node_modules '^func Fuzz[A-Za-z0-9_]*' . | sed 's|/[^/]*:func | |' | grep -E '$(FUZZ)' | sort

@@ -462,7 +462,7 @@ steps:
     tier: changed
     run: make bench-short
     guards: [$node, $eventual, $strong, $network, $storage, $plugins, $redis, $replicas, bench/, testdata/modules/]
-    packages: [redis-server]
+    packages: [npm, redis-server]
     limit: 30m
 
   - name: bootstrap
