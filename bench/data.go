@@ -79,13 +79,16 @@ func (d data) check(key int, value []byte) error {
 
 // verify waits until all members have the last write of each key of a sample.
 func (d data) verify(ctx context.Context, s *site) error {
-	for key := 0; key < d.keys; key += d.keys/numChecked + 1 {
+	for key := 0; key < d.keys; key += d.checkedEvery() {
 		if err := s.await(ctx, func() error { return d.verifyKey(ctx, s, key) }); err != nil {
 			return fmt.Errorf("read back: %w", err)
 		}
 	}
 	return nil
 }
+
+// checkedEvery is the distance between the keys that verify reads.
+func (d data) checkedEvery() int { return d.keys/numChecked + 1 }
 
 func (d data) verifyKey(ctx context.Context, s *site, key int) error {
 	var first []byte

@@ -48,7 +48,7 @@ const usualSize = 100
 // allTrials are all that there are, in the order of the report.
 func allTrials(o options) []trial {
 	return slices.Concat(
-		loneTrials(o), writeTrials(), readTrials(), sizeTrials(), floorTrials(), healTrials(o), lifeTrials(o),
+		loneTrials(o), largeTrials(o), writeTrials(), readTrials(), sizeTrials(), floorTrials(), healTrials(o), lifeTrials(o),
 		strongTrials(), functionTrials(), replicaTrials(), shardTrials(), respTrials(), documentTrials(o),
 	)
 }
@@ -137,6 +137,7 @@ func lifeTrials(o options) []trial {
 	return slices.Concat(
 		memory.on("memory", systems...), idle.on("idle", systems...),
 		row{section: arriving, title: "one node, start to first put (kvnode with `--ready-wait 1ms`; the default adds 3 s)", measure: firstPut}.on("start", httpSystem, redisSystem, natsSystem, diskSystem, etcdSystem),
+		row{section: arriving, title: "one node reads " + many.String() + " from disk", keepsCluster: true, maxRounds: 3, measure: many.restart}.on("start-large", diskSystem),
 		row{section: arriving, title: "an empty node takes " + some.String() + " from one node", maxRounds: 5, measure: some.join}.on("join", httpSystem, redisSystem, etcdSystem),
 		row{section: arriving, title: "an empty node takes " + many.String() + " from one node", maxRounds: 3, measure: many.join}.on("join-large", httpSystem),
 	)

@@ -21,7 +21,7 @@ type target struct {
 
 func targets(o options) []target {
 	return slices.Concat(
-		mainTargets(), natsTargets(o),
+		mainTargets(), natsTargets(o), largeTargets(),
 		strongTargets(), functionTargets(), replicaTargets(), shardTargets(), respTargets(),
 	)
 }
