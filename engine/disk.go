@@ -45,7 +45,8 @@ import (
 //
 // A Disk may also have a method Space() (isLow, isExhausted bool), which must not block. New values
 // are then refused while space is low, and all writes while it is exhausted. With a method
-// Room() (bytes int64, isKnown bool), a restore checks beforehand that its tables fit.
+// Room() (bytes int64, isKnown bool), a restore checks beforehand that its tables fit. With a method
+// MaxScans() int, Reopen calls Scan from up to that many goroutines at once.
 type Disk interface {
 	// Write applies a batch atomically, and returns when it is synced.
 	Write(changes []DiskChange) error

@@ -148,7 +148,7 @@ func readRecord[T any](d Disk, key []byte) (rec T, found bool, err error) {
 }
 
 // reopen is Reopen for one volume.
-func reopen(d Disk) (l *CarriedState, damage, err error) {
+func reopen(d volume) (l *CarriedState, damage, err error) {
 	node, found, err := readRecord[nodeRecord](d, nodeKey())
 	switch {
 	case err != nil:
@@ -179,23 +179,20 @@ func reopen(d Disk) (l *CarriedState, damage, err error) {
 
 // reopen reads the catalogue, and the tables that it says are on disk. Other partitions stay on
 // disk until they are certain to be obsolete.
-func (s *store) reopen(d Disk, self clock.Actor) (damage error) {
+func (s *store) reopen(d volume, self clock.Actor) (damage error) {
 	set := s.dirtySet.Load()
-	read := func(p *partition, o replica.Options) {
-		if err := p.reopen(d, self, o, set); err != nil {
-			damage = errors.Join(damage, fmt.Errorf("partition %d of table %q: %w", p.id.Index, p.id.Table, err))
-		}
-	}
-	read(s.catalogue, catalogueOptions())
+	damage = loadPartitions(d, self, set, partitionToLoad{s.catalogue, catalogueOptions()})
 	s.refresh(s.catalogue.allKeys())
 	isThere := map[catalogue.PartitionID]bool{s.catalogue.id: true}
+	var parts []partitionToLoad
 	for _, t := range s.allTables() {
 		for _, p := range t.parts {
 			if isThere[p.id] = t.isPersistent; isThere[p.id] {
-				read(p, replicaOptions(t.options))
+				parts = append(parts, partitionToLoad{p, replicaOptions(t.options)})
 			}
 		}
 	}
+	damage = errors.Join(damage, loadPartitions(d, self, set, parts...))
 	all, err := partitionsOn(d)
 	set.markStale(slices.DeleteFunc(all, func(id catalogue.PartitionID) bool { return isThere[id] })...)
 	return errors.Join(damage, err)

@@ -24,7 +24,7 @@ func TestPartitionThatIsReadIsNotWrittenAgain(t *testing.T) {
 
 	again := &partition{rep: replica.New(self, replica.Options{})}
 	again.persistTo(s) // as its table is opened
-	require.NoError(t, again.reopen(disk, self, replica.Options{}, s))
+	require.NoError(t, loadPartitions(volume{Disk: disk}, self, s, partitionToLoad{partition: again}))
 	require.Equal(t, 1, again.numKeys())
 	require.Empty(t, again.takeChangesLocked())
 	again.update(func(r *replica.Replica) {

@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"errors"
-	"iter"
 	"maps"
 	"slices"
 	"sync"
@@ -343,57 +341,6 @@ func (p *partition) persistWithBackfill(s *dirtySet) {
 		r.NoteChanges()
 	})
 	s.addBackfill(p)
-}
-
-// reopen reads a partition, unless it is partial. If some of it is unreadable, the next batch
-// rewrites the rest.
-func (p *partition) reopen(d Disk, self clock.Actor, o replica.Options, s *dirtySet) error {
-	prefix := partitionKey(p.id)
-	var state []byte
-	unread := d.Scan(stateKey(prefix), prefixEnd(stateKey(prefix)), func(_, value []byte) bool {
-		state = slices.Clone(value)
-		return false
-	})
-	if string(state) == partialState {
-		p.persistTo(s)
-		return unread
-	}
-	objects := func(yield func(string, []byte) bool) {
-		first := objectKey(prefix, "")
-		unread = errors.Join(unread, d.Scan(first, prefixEnd(first), func(key, value []byte) bool { return yield(string(key[len(first):]), value) }))
-	}
-	if state == nil && unread == nil {
-		isEmpty := true
-		objects(func(string, []byte) bool {
-			isEmpty = false
-			return false
-		})
-		if isEmpty && unread == nil {
-			p.persistTo(s)
-			return nil
-		}
-	}
-	rep, err := replica.Restore(self, o, state, iter.Seq2[string, []byte](objects))
-	err = errors.Join(err, restoreRecords(d, prefix, rep))
-	p.resumeFrom(rep, s)
-	if err = errors.Join(unread, err); err != nil {
-		p.persistTo(s)
-	}
-	p.update(func(*replica.Replica) { p.isIntact = err == nil })
-	return err
-}
-
-// restoreRecords reads the records of a partition's edits. A merge that needs an unreadable one asks the
-// other members for it.
-func restoreRecords(d Disk, partition []byte, r *replica.Replica) (damage error) {
-	first := recordKey(partition, "")
-	err := d.Scan(first, prefixEnd(first), func(_, value []byte) bool {
-		if err := r.RestoreRecord(value); err != nil {
-			damage = err
-		}
-		return true
-	})
-	return errors.Join(err, damage)
 }
 
 // stopPersisting keeps the partition only in memory from now on.

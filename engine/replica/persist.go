@@ -153,14 +153,11 @@ func (r *Replica) appendObject(b []byte, e entry) []byte {
 func Restore(self clock.Actor, o Options, state []byte, objects iter.Seq2[string, []byte]) (r *Replica, damage error) {
 	r = New(self, o)
 	sum, damage := r.readState(state)
+	var buf Buffer
 	for key, b := range objects {
-		e, err := readObject(key, b)
-		if err != nil {
+		if err := r.restoreObject(key, b, &buf); err != nil {
 			damage = fmt.Errorf("persisted key %.64q: %w", key, err)
-			continue
 		}
-		old, _ := r.objects.get(key)
-		r.swap(old, e.Object)
 	}
 	if damage == nil && r.sum != sum {
 		damage = fmt.Errorf("persisted keys: %w: their sum does not match", ErrMalformed)
@@ -256,23 +253,30 @@ func readFinalEntries(b []byte) (final map[clock.Actor]clock.Entry, finalizing m
 	return final, finalizing, nil
 }
 
-// readObject decodes the output of appendObject. The result does not alias b.
-func readObject(key string, b []byte) (e entry, err error) {
+// restoreObject stores the output of appendObject. It retains neither b nor any part of buf.
+func (r *Replica) restoreObject(key string, b []byte, buf *Buffer) error {
 	if len(b) == 0 || b[0] != persistVersion {
-		return e, ErrMalformed
+		return ErrMalformed
 	}
 	sum, b, ok := cutSum(b[1:])
 	if !ok {
-		return e, ErrMalformed
+		return ErrMalformed
 	}
-	d, err := ParseDelta(slices.Clone(b))
+	d, err := ParseDeltaTo(buf, b)
 	if err != nil {
-		return e, err
+		return err
 	}
 	if len(d.Objects) != 1 || fingerprint(key, d.Objects[0].Object.Versions) != sum {
-		return e, fmt.Errorf("%w: its fingerprint does not match", ErrMalformed)
+		return fmt.Errorf("%w: its fingerprint does not match", ErrMalformed)
 	}
-	return entry{Object: d.Objects[0].Object, sum: sum}, nil
+	if vs := d.Objects[0].Object.Versions; len(vs) != 1 || !r.objects.isFlat(key, &vs[0]) {
+		// Only a flat cell copies what it is given.
+		if d, err = ParseDelta(slices.Clone(b)); err != nil {
+			return err
+		}
+	}
+	r.swap(r.objects.load(hashed(key), nil), d.Objects[0].Object)
+	return nil
 }
 
 func (s sum128) append(b []byte) []byte {

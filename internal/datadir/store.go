@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"runtime"
+	"sync"
 
 	"github.com/kvnode/kvnode/disk"
 	"github.com/kvnode/kvnode/engine"
@@ -106,12 +108,18 @@ func (s *store) Scan(from, until []byte, yield func(key, value []byte) bool) err
 type faultRecorder struct {
 	engine.Disk
 
+	mu    sync.Mutex // guards fault while scans run
 	fault error
 }
+
+// MaxScans lets the engine read a partition on each core.
+func (*faultRecorder) MaxScans() int { return runtime.GOMAXPROCS(0) }
 
 // Scan implements engine.Disk.
 func (r *faultRecorder) Scan(from, until []byte, yield func(key, value []byte) bool) error {
 	err := r.Disk.Scan(from, until, yield)
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if _, isDamage := errors.AsType[*disk.Damage](err); !isDamage && r.fault == nil {
 		r.fault = err
 	}
