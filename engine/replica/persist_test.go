@@ -2,6 +2,8 @@ package replica_test
 
 import (
 	"maps"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -120,4 +122,27 @@ func TestUnknownLossesSurviveRestore(t *testing.T) {
 	require.NotEmpty(t, again)
 	require.True(t, r.IsVague())
 	require.True(t, kept(r).restart(t, r).IsVague())
+}
+
+func TestRestoreRetainsNothingOfItsInput(t *testing.T) {
+	a, b := open(1), open(2)
+	for _, key := range []string{"a", "m", "z"} {
+		put(t, a, key+"/small", key)
+		put(t, a, key+"/large", strings.Repeat(key, 4096))
+		put(t, a, key+"/overwritten", "old "+key)
+		put(t, a, key+"/overwritten", "new "+key)
+		put(t, a, key+"/siblings", "here "+key)
+		put(t, b, key+"/siblings", "there "+key)
+	}
+	send(t, b, a)
+	s := kept(a)
+	again, err := replica.Restore(a.Self(), replica.Options{}, s.state, func(yield func(string, []byte) bool) {
+		for _, key := range slices.Sorted(maps.Keys(s.objects)) {
+			object := slices.Clone(s.objects[key])
+			yield(key, object)
+			clear(object)
+		}
+	})
+	require.NoError(t, err)
+	require.Equal(t, s, kept(again))
 }
