@@ -30,7 +30,9 @@ func (e *entry) isEmpty() bool {
 }
 
 // store holds a replica's entries. The hash trie has all of them, in the order that repair and the
-// audit need. Its hash is expensive, so lookups try a cache first.
+// audit need. A search in it takes a SHA-256 and, in a large store, three cache misses in a row: the
+// leaf's node, the slot and the cell. So lookups try a cache first, which takes two: the bucket and the
+// cell.
 type store struct {
 	cells
 
@@ -54,8 +56,12 @@ func (s *store) lookup(key string, buf *[1]Version) entry {
 	if !isKnown {
 		at = hashed(key)
 	}
-	if c == nil {
+	switch {
+	case c != nil:
+	case s.len() <= keycache.SmallKeys:
 		c = s.findAndCache(at)
+	default: // a write has to update the trie anyway, so only reads are worth a large cache
+		c = s.trie.find(at)
 	}
 	return s.read(at, c, buf)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/internal/keycache"
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
@@ -188,4 +189,30 @@ func TestDeleteOfAListedKeyKeepsNoValueInMemory(t *testing.T) {
 	runtime.GC()
 	require.Nil(t, value.Value())
 	require.Equal(t, 1, a.Pending())
+}
+
+func TestReadsOfALargeReplicaSeeEveryChange(t *testing.T) {
+	t.Parallel()
+	const numKeys = keycache.SmallKeys * 5 / 4
+	r := open(1)
+	set := func(i int, value string, isDelete bool) {
+		_, err := r.Set(replica.Write{Key: strconv.Itoa(i), Value: []byte(value), Delete: isDelete, Alone: true, Now: 1})
+		require.NoError(t, err)
+	}
+	count := func() map[string]int {
+		found := map[string]int{}
+		for i := range numKeys {
+			v, _ := r.Sole(strconv.Itoa(i))
+			found[string(v.Value)]++
+		}
+		return found
+	}
+	for i := range numKeys {
+		set(i, "old", false)
+	}
+	require.Equal(t, map[string]int{"old": numKeys}, count()) // this fills the cache
+	for i := range 1000 {
+		set(i, "new", i%2 == 0)
+	}
+	require.Equal(t, map[string]int{"old": numKeys - 1000, "new": 500, "": 500}, count())
 }

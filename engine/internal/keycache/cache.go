@@ -7,7 +7,7 @@
 //
 // The cache has room for about as many keys as the index, at nine bytes each. It is never rehashed:
 // when the index has grown or shrunk too much, the cache is discarded, and lookups fill a new one. A
-// large index gets no cache, so that none exceeds about 160 KiB.
+// large index gets one only after many lookups, so one that is rarely read pays no memory for it.
 package keycache
 
 import (
@@ -22,15 +22,17 @@ const (
 	// maxSpareKeys limits the extra room of a cache. Buckets fill unevenly, so without any, one key
 	// in seven does not fit.
 	maxSpareKeys = 1024
-	// maxKeys is the size of the largest index that gets a cache. Beyond it, a lookup mostly waits for
-	// main memory, and reading a bucket costs as much as it saves.
-	maxKeys = 1 << 14
+	// SmallKeys is the size of the largest index that gets a cache at once. That takes about 160 KiB.
+	SmallKeys = 1 << 14
+	// A larger index gets a cache after one Add for every keysPerMiss of its keys.
+	keysPerMiss = 64
 )
 
 // Cache maps keys to pointers without storing the keys. The zero Cache is empty and ready to use.
 // Find and Add may run concurrently, as under a read lock; the other methods need exclusive access.
 type Cache[T any] struct {
-	table atomic.Pointer[table[T]] // nil until the next Add
+	table  atomic.Pointer[table[T]] // nil until an Add creates it
+	misses atomic.Int64             // the calls of Add that found no table since one was last created
 }
 
 type table[T any] struct {
@@ -59,13 +61,14 @@ func (c *Cache[T]) Find(key string) *T {
 	return nil
 }
 
-// Add caches the value of a key. numKeys is the size of the caller's index.
+// Add offers the value of a key to the cache. numKeys is the size of the caller's index.
 func (c *Cache[T]) Add(key string, value *T, numKeys int) {
-	if numKeys > maxKeys {
-		return
-	}
 	t := c.table.Load()
 	if t == nil {
+		if numKeys > SmallKeys && c.misses.Add(1) < int64(numKeys/keysPerMiss) {
+			return
+		}
+		c.misses.Store(0)
 		t = &table[T]{seed: maphash.MakeSeed(), buckets: make([]bucket[T], bucketsFor(numKeys))}
 		c.table.Store(t)
 	}
@@ -107,7 +110,7 @@ func (c *Cache[T]) Fit(numKeys int) {
 		return
 	}
 	have, want := len(t.buckets), bucketsFor(numKeys)
-	if numKeys == 0 || numKeys > maxKeys || 4*want > 5*have || 2*want < have {
+	if numKeys == 0 || 4*want > 5*have || 2*want < have {
 		c.table.Store(nil)
 	}
 }

@@ -44,8 +44,16 @@ func TestMostKeysAreFound(t *testing.T) {
 	require.Greater(t, hits(filled(15_000, 1)), 12_000)
 }
 
-func TestLargeIndexGetsNoCache(t *testing.T) {
-	require.Zero(t, hits(filled(20_000, 1)))
+func TestLargeIndexGetsACacheOnlyAfterManyLookups(t *testing.T) {
+	const numKeys = 50_000
+	c, keys := filled(numKeys, 4)
+	require.Greater(t, hits(c, keys), numKeys*3/4)
+
+	c.Fit(2 * numKeys)
+	for i, key := range keys[:100] {
+		c.Add(key, &keys[i], 2*numKeys)
+	}
+	require.Zero(t, hits(c, keys))
 }
 
 func TestReplacedValueIsNeverFound(t *testing.T) {
