@@ -79,13 +79,16 @@ func (o options) withTwins(ctx context.Context, trials []trial) (all []trial, er
 			continue
 		}
 		for i, b := range bases {
-			if has[i][t.trialID] {
+			if has[i][t.trialID] || t.needsOnlyServer() {
 				all = append(all, trial{t.at(b.name()), t.row})
 			}
 		}
 	}
 	return all, nil
 }
+
+// needsOnlyServer reports whether this bench measures the trial's twins too, with the kvnode of each base.
+func (id trialID) needsOnlyServer() bool { return id.Row == "start-large" }
 
 // isOwn reports whether the system is this commit's kvnode.
 func (id trialID) isOwn() bool { return strings.HasPrefix(id.System, "kvnode") && !id.isTwin() }

@@ -35,6 +35,11 @@ const (
 	coreShare      metric = "percent_of_core"
 	elapsed        metric = "elapsed_ms"
 
+	// These are of the rows about large tables.
+	valueCPU metric = "value_cpu_us"
+	getCPU   metric = "get_cpu_us"
+	setCPU   metric = "set_cpu_us"
+
 	// These are of the rows about read replicas, each of which measures its own baseline.
 	coresCPU      metric = "core_nodes_cpu_us"
 	cpuToBaseline metric = "cpu_ratio_to_baseline"
@@ -88,6 +93,9 @@ func columns() []column {
 		{live, "live B a key"},
 		{coreShare, "% of a core"},
 		{elapsed, "ms"},
+		{valueCPU, "`Value` CPU µs"},
+		{getCPU, "`Get` CPU µs"},
+		{setCPU, "`Set` CPU µs"},
 		{cpuToBaseline, "CPU / baseline"},
 		{p99ToBaseline, "p99 / baseline"},
 		{extraP50, "extra p50 µs"},

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,114 +14,132 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-const (
-	largePrefix = "large-"
-	// largeValueBytes is small, so that several tables of ten million keys fit into memory.
-	largeValueBytes = 16
-)
+// largeValueBytes is small, so that ten million keys of two systems fit into memory.
+const largeValueBytes = 16
 
-// tableSize is a number of keys, and the suffix of its rows.
-type tableSize struct {
+// largeTable is the row of one size. One client gets and puts random keys. Unlike load, it has no list of
+// all keys, whose own cache misses would grow with the table.
+type largeTable struct {
 	name string
 	keys int
+	// isShared says that reads and writes use the same table, because the writes reach few of its keys.
+	// Otherwise the reads would find keys that have just been overwritten, which are slower to read.
+	isShared bool
 }
 
-// tableSizes starts with the size that the others are compared with.
-func tableSizes() []tableSize {
-	return []tableSize{{"10k", 10_000}, {"1m", 1_000_000}, {"10m", 10_000_000}}
+// largeTables starts with the one that the others are compared with.
+func largeTables() []largeTable {
+	return []largeTable{{"large-10k", 10_000, false}, {"large-1m", 1_000_000, false}, {"large-10m", 10_000_000, true}}
 }
-
-func (size tableSize) row(verb string) string { return largePrefix + verb + "-" + size.name }
 
 // largeTrials measure all sizes in the same rounds.
 func largeTrials(o options) (trials []trial) {
-	add := func(verb string, writes bool, systems ...string) {
-		for _, size := range tableSizes() {
-			l := largeLoad{keys: o.keys(size.keys), writes: writes}
-			r := row{
-				section: "Large tables: one node in process, one core", title: verb + ", " + counted(l.keys, "key"),
-				keepsCluster: true, serverless: true, maxRounds: 5, pairedWith: tableSizes()[0].row(verb), measure: l.measure,
-			}
-			trials = append(trials, r.on(size.row(verb), systems...)...)
+	for _, l := range largeTables() {
+		l.keys = o.keys(l.keys)
+		r := row{
+			section: "Large tables: one node in process, one core", title: counted(l.keys, "key"),
+			keepsCluster: true, serverless: true, maxRounds: 5, pairedWith: largeTables()[0].name, measure: l.measure,
 		}
+		trials = append(trials, r.on(l.name, setSystem, mapSystem)...)
 	}
-	add("get", false, setSystem, putSystem, mapSystem)
-	add("put", true, setSystem, mapSystem)
 	return trials
 }
 
 // largeTargets allow a call twice the processor time that it takes in the smallest table.
 func largeTargets() (all []target) {
-	sizes := tableSizes()
-	for _, call := range []struct{ name, verb, system string }{{"Value", "get", setSystem}, {"Get", "get", putSystem}, {"Set", "put", setSystem}} {
-		for _, size := range sizes[1:] {
-			work := fmt.Sprintf("`%s` with %s, against %s", call.name, counted(size.keys, "key"), counted(sizes[0].keys, "key"))
-			all = append(all, target{trialID{size.row(call.verb), call.system}, work, totalCPU, trialID{sizes[0].row(call.verb), call.system}, 2})
+	small := largeTables()[0]
+	for _, l := range largeTables()[1:] {
+		work := fmt.Sprintf("%s, against %s", counted(l.keys, "key"), counted(small.keys, "key"))
+		for _, m := range []metric{valueCPU, getCPU, setCPU} {
+			all = append(all, target{trialID{l.name, setSystem}, work, m, trialID{small.name, setSystem}, 2})
 		}
 	}
 	return all
 }
 
-// largeLoad is one client that gets or puts random keys. Unlike load, it has no list of all keys, whose
-// own cache misses would grow with the table.
-type largeLoad struct {
-	keys   int
-	writes bool
-}
-
-func (l largeLoad) measure(ctx context.Context, s *site) (figures, error) {
-	if s.filled.keys == 0 {
-		if err := l.fill(ctx, s); err != nil {
+func (l largeTable) measure(ctx context.Context, s *site) (figures, error) {
+	if s.round == 0 {
+		if err := l.prepare(ctx, s); err != nil {
 			return nil, err
 		}
 	}
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	f, err := crowd{clients: []operation{l.operation(ctx, s)}, timeEvery: 61}.measure(s)
-	if err != nil {
-		return nil, err
+	f, written := figures{}, cmp.Or(s.second, s)
+	measure := func(m metric, do operation) error {
+		// Each call gets a profile of its own.
+		named := &site{options: s.options, trialID: trialID{s.Row + "." + string(m), s.System}, round: s.round}
+		got, err := crowd{clients: []operation{do}, timeEvery: 61}.measure(named)
+		f[m] = got[totalCPU]
+		return err
 	}
-	return f, s.filled.verify(ctx, s)
+	keys := &randomKeys{limit: l.keys, random: rand.New(rand.NewPCG(0, uint64(s.round)))}
+	read := func() error {
+		i, key := keys.next()
+		return readBack(ctx, s, i, key)
+	}
+	err := measure(valueCPU, read)
+	if c, is := s.cluster.(*kvnodeCluster); is {
+		c.lean = false
+		err = errors.Join(err, measure(getCPU, read))
+		c.lean = true
+	}
+	d, value, serial := written.filled, make([]byte, largeValueBytes), uint64(s.round)<<32
+	err = errors.Join(err, measure(setCPU, func() error {
+		i, key := keys.next()
+		if serial++; i%d.checkedEvery() == 0 { // noting every write would cost a cache miss
+			d.serials[i] = serial
+		}
+		return written.cluster.put(ctx, key, label(value, i, serial), kv.AckLocal)
+	}))
+	return f, errors.Join(err, d.verify(ctx, written))
+}
+
+// prepare fills the tables, and reads every key once, so that the node's key cache is warm.
+func (l largeTable) prepare(ctx context.Context, s *site) error {
+	err := l.fill(ctx, s)
+	if err == nil && !l.isShared {
+		s.second = &site{options: s.options, trialID: s.trialID, dir: s.dir}
+		err = l.fill(ctx, s.second)
+	}
+	if err != nil {
+		return err
+	}
+	defer runtime.GC() // or a collection of this garbage would take several rounds
+	return l.forEachKey(func(i int, key string) error { return readBack(ctx, s, i, key) })
 }
 
 // fill uses put, which is faster in process than batches that return what they have replaced.
-func (l largeLoad) fill(ctx context.Context, s *site) error {
+func (l largeTable) fill(ctx context.Context, s *site) error {
 	if err := s.growTo(ctx, 1); err != nil {
 		return err
 	}
 	s.filled = data{keys: l.keys, size: largeValueBytes, serials: make([]uint64, l.keys)}
+	return l.forEachKey(func(i int, key string) error {
+		return s.cluster.put(ctx, key, label(make([]byte, largeValueBytes), i, 0), kv.AckLocal)
+	})
+}
+
+// forEachKey uses all cores.
+func (l largeTable) forEachKey(do func(i int, key string) error) error {
 	var g errgroup.Group
 	g.SetLimit(runtime.GOMAXPROCS(0))
 	for from := 0; from < l.keys; from += fillBatch {
 		g.Go(func() (err error) {
-			value := make([]byte, largeValueBytes)
 			for i := from; i < min(from+fillBatch, l.keys) && err == nil; i++ {
-				err = s.cluster.put(ctx, string(appendKey(make([]byte, 0, keyBytes), i)), label(value, i, 0), kv.AckLocal)
+				err = do(i, string(appendKey(make([]byte, 0, keyBytes), i)))
 			}
 			return err
 		})
 	}
-	err := g.Wait()
-	runtime.GC() // or a collection of the fill's garbage would take several rounds
-	return errors.Join(err, stock(l.keys).isAt(ctx, s, 0))
+	return g.Wait()
 }
 
-func (l largeLoad) operation(ctx context.Context, s *site) operation {
-	d, keys := s.filled, randomKeys{limit: l.keys, random: rand.New(rand.NewPCG(0, uint64(s.round)))}
-	value, serial := make([]byte, d.size), uint64(s.round)<<32
-	return func() error {
-		i, key := keys.next()
-		if l.writes {
-			if serial++; i%d.checkedEvery() == 0 {
-				d.serials[i] = serial
-			}
-			return s.cluster.put(ctx, key, label(value, i, serial), kv.AckLocal)
-		}
-		got, err := s.cluster.get(ctx, 0, key)
-		if err != nil {
-			return err
-		}
-		return d.check(i, got)
+func readBack(ctx context.Context, s *site, i int, key string) error {
+	got, err := s.cluster.get(ctx, 0, key)
+	if err != nil {
+		return err
 	}
+	return s.filled.check(i, got)
 }
 
 // randomKeys is an endless sequence of keys below a limit. It formats many with one allocation.

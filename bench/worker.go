@@ -38,7 +38,9 @@ func startWorker(ctx context.Context, o options, id trialID) (_ sampler, err err
 	w, program := &worker{assignment: assignment{Options: o, Trial: id}}, thisProgram
 	for _, b := range o.bases() {
 		if system, ok := strings.CutSuffix(id.System, baseMark+b.name()); ok {
-			w.Trial.System, program = system, b.program("bench")
+			if w.Trial.System = system; !id.needsOnlyServer() {
+				program = b.program("bench")
+			}
 			w.Options.Programs.KVNode, w.Options.Profile = b.program("kvnode"), ""
 		}
 	}
