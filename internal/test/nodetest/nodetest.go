@@ -8,6 +8,7 @@ import (
 	"reflect"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/bus"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/datadir"
 	"github.com/kvnode/kvnode/internal/functions/runner"
@@ -34,6 +35,13 @@ func Engine(n *kvnode.Node) *engine.Engine { return parts(n).Engine() }
 
 // Memory returns the node's memory limit.
 func Memory(n *kvnode.Node) *memlimit.Limit { return field[*memlimit.Limit](parts(n)) }
+
+// Bus returns the network of the node's current incarnation.
+func Bus(n *kvnode.Node) *bus.NATS {
+	current := reflect.ValueOf(parts(n)).Elem().FieldByName("current")
+	pointer := reflect.NewAt(current.Type(), current.Addr().UnsafePointer())
+	return field[*bus.NATS](pointer.MethodByName("Load").Call(nil)[0].Interface())
+}
 
 func parts(n *kvnode.Node) *node.Node { return field[*node.Node](n) }
 
