@@ -75,7 +75,8 @@ func (s *Server) isForLocalTable(r *http.Request) bool {
 // isMisdirected reports whether a peer that is not ready has forwarded a request for its own local
 // table, because it does not know the table yet.
 func (s *Server) isMisdirected(r *http.Request) bool {
-	return r.Header.Get(headerProxied) != "" && r.Header.Get(headerReplica) == "" && s.isForLocalTable(r)
+	return r.Header[headerProxied] != nil && // cheaper than Get, and this runs for every request
+		r.Header.Get(headerProxied) != "" && r.Header.Get(headerReplica) == "" && s.isForLocalTable(r)
 }
 
 // forward proxies a request to a ready peer while this node is not ready. Without a suitable peer
