@@ -146,6 +146,11 @@ bench-peers: ## Run the same work on kvnode, Redis, etcd and NATS (Linux, redis-
 	@mkdir -p bin
 	@$(GO) run -C bench . -json ../bin/bench-peers.json $(ARGS)
 
+.PHONY: figures
+figures: ## Measure all published figures, and write them into README.md, the page on performance and bench/RESULTS.md (as bench-peers; 15 minutes).
+	@mkdir -p bin
+	@$(GO) run -C bench . -only published -rounds 5 -duration 600ms -timeout 3m -tries 2 -json ../bin/figures.json -publish .. $(ARGS)
+
 .PHONY: bench-short
 bench-short: ## Test bench/, and run each kind of row briefly: results are checked, times mean nothing.
 	$(GO) test -C bench .

@@ -74,17 +74,24 @@ func (o options) withTwins(ctx context.Context, trials []trial) (all []trial, er
 		}
 	}
 	for _, t := range trials {
-		all = append(all, t)
-		if !t.isOwn() || o.Only == "targets" && !t.isNeededBy(mainTargets()) {
-			continue
-		}
-		for i, b := range bases {
-			if has[i][t.trialID] || t.needsOnlyServer() {
-				all = append(all, trial{t.at(b.name()), t.row})
-			}
+		if twins := o.twinsOf(t, has); len(twins) > 0 || !o.TwinsOnly {
+			all = append(append(all, t), twins...)
 		}
 	}
 	return all, nil
+}
+
+// twinsOf takes the trials that each base has.
+func (o options) twinsOf(t trial, has []map[trialID]bool) (twins []trial) {
+	if !t.isOwn() || o.Only == "targets" && !t.isNeededBy(mainTargets()) {
+		return nil
+	}
+	for i, b := range o.bases() {
+		if has[i][t.trialID] || t.needsOnlyServer() {
+			twins = append(twins, trial{t.at(b.name()), t.row})
+		}
+	}
+	return twins
 }
 
 // needsOnlyServer reports whether this bench measures the trial's twins too, with the kvnode of each base.

@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -40,6 +41,9 @@ func TestATrialHasATwinOnlyAtTheBasesThatHaveIt(t *testing.T) {
 		"kvnode-set", "kvnode-set@old", "kvnode-set@new", "redis", "kvnode-http", "kvnode-http@new",
 		"kvnode-resp", "kvnode-resp@new", "redis",
 	}, systems)
+	_, trials = selected(t, "-only get-1,resp-get-1 -twins-only -base "+strings.Split(bases, ",")[0])
+	require.Len(t, trials, 2)
+	require.Equal(t, "kvnode-set@old", trials[1].System)
 }
 
 func TestOnlyTrialsThatAreWorseThanTheBestBaseAreListed(t *testing.T) {

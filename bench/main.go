@@ -1,5 +1,6 @@
-// Command bench runs the same work on kvnode, Redis, etcd and NATS's key-value store, and compares
-// the results with kvnode's targets. It runs on Linux, from this folder; see bench/README.md.
+// Command bench runs the same work on kvnode, Redis, etcd and NATS's key-value store, compares the
+// results with kvnode's targets, and writes the published figures. It runs on Linux, from this
+// folder; see bench/README.md.
 //
 // A row is one kind of work, and a trial is a row on one system. The speed of a shared machine
 // changes from minute to minute, so all clusters of a row keep running, and each round loads one
@@ -49,6 +50,13 @@ func run(ctx context.Context, args []string, out, talk io.Writer) error {
 	if err != nil {
 		return err
 	}
+	if o.From != "" {
+		r, err := loadReport(o.From)
+		if err != nil {
+			return err
+		}
+		return present(o, r, out)
+	}
 	trials, err := o.trials(ctx)
 	if err != nil {
 		return err
@@ -69,10 +77,18 @@ func compare(ctx context.Context, o options, trials []trial, out, talk io.Writer
 	if o.Dir, err = filepath.Abs(o.Dir); err != nil {
 		return err
 	}
-	versions := o.Programs.prepare(ctx, trials, o.Dir, talk)
+	code, versions := commit(ctx), o.Programs.prepare(ctx, trials, o.Dir, talk)
 	s := schedule{options: o, talk: talk, start: startWorker}
 	r := newReport(o, trials, s.run(ctx, trials))
-	r.Machine, r.Versions = machine(), versions
-	_, err = io.WriteString(out, r.markdown())
-	return errors.Join(err, r.save(o.JSON), r.failure(), ctx.Err())
+	r.Commit, r.Machine, r.Versions = code, machine(), versions
+	return errors.Join(r.save(o.JSON), present(o, r, out), r.failure(), ctx.Err())
+}
+
+// present prints a report, and publishes it if the flags ask for that.
+func present(o options, r report, out io.Writer) error {
+	_, err := io.WriteString(out, r.markdown())
+	if o.Publish != "" {
+		err = errors.Join(err, newPublication(r).publish(o.Publish, o.Partial))
+	}
+	return err
 }

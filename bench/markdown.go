@@ -6,12 +6,10 @@ import (
 	"strings"
 )
 
-const legend = `etcd, kvnode-strong and kvnode-disc sync each write to disk before they acknowledge it, the first two on a majority; all others keep
-data in memory only. CPU time, system calls (all kinds, all threads), context switches and allocations are for one
-operation. *Server* is the sum of the server processes. *Client* is the process that asks, with any node embedded in it:
-one for kvnode-set (Value, Set), kvnode-put (Get, Put) and those that end in -lib, all three for kvnode-together (Value, Set; Get after a split).
-kvnode-http calls Value and Put; so does kvnode-http-1, whose servers have GOMAXPROCS=1. The clients of etcd share one
-connection, as do those of nats, whose writes wait for a majority at every level. Resident memory includes garbage.
+const legend = `Ratios are between figures of the same round; a column such as */ redis* divides the first figure by that system's.
+CPU time, system calls, context switches and allocations are for one operation. *Server* is the sum of the server
+processes. *Client* is the process that asks, with any node embedded in it. Resident memory includes garbage.
+The systems give different guarantees: etcd, strong tables and tables on disk sync each write, and all others keep data in memory.
 `
 
 // page is Markdown that is being written.
@@ -22,7 +20,11 @@ func (p *page) printf(format string, args ...any) { _, _ = fmt.Fprintf(p, format
 func (p *page) row(cells ...string) { p.printf("| %s |\n", strings.Join(cells, " | ")) }
 
 func (p *page) table(title string, headings ...string) {
-	p.printf("\n### %s\n\n", title)
+	p.printf("\n## %s\n\n", title)
+	p.header(headings...)
+}
+
+func (p *page) header(headings ...string) {
 	p.row(headings...)
 	p.printf("%s|\n", strings.Repeat("|---", len(headings)))
 }
@@ -31,11 +33,9 @@ func (r report) markdown() string {
 	var p page
 	p.printf("%s.\n", strings.Join(append([]string{r.Machine}, r.Versions...), "; "))
 	p.printf("Medians of %s, with the lowest and the highest in brackets.\n", counted(r.Rounds, "round"))
-	p.printf("Ratios are between figures of the same round; a column such as */ redis* divides the first figure.\n%s", legend)
+	p.printf("%s", legend)
 	p.targets(r)
-	for _, results := range runsOf(r.Results, func(res *result) string { return res.Section }) {
-		p.section(results, r.Rounds)
-	}
+	p.sections(r)
 	if len(r.Bases) > 0 {
 		p.regressions(r)
 	}
@@ -85,10 +85,16 @@ func (p *page) targets(r report) {
 	}, rows)
 }
 
+func (p *page) sections(r report) {
+	for _, results := range runsOf(r.Results, func(res *result) string { return res.Section }) {
+		p.section(results, r.Rounds)
+	}
+}
+
 // section shows the main figure with its spread and its ratios, and the medians of the others.
 func (p *page) section(results []*result, rounds int) {
 	shown := slices.DeleteFunc(columns(), func(c column) bool {
-		return !slices.ContainsFunc(results, func(r *result) bool { return r.Figures[c.metric].Rounds != nil })
+		return !slices.ContainsFunc(results, func(r *result) bool { return r.has(c.metric) })
 	})
 	if len(shown) == 0 {
 		return
@@ -101,26 +107,19 @@ func (p *page) section(results []*result, rounds int) {
 			rows[i] = append(rows[i], cell(r))
 		}
 	}
-	add("work", func(r *result) string { return r.Work })
+	add("work", func(r *result) string { return r.Work + " (`" + r.Row + "`)" })
 	add("system", func(r *result) string { return r.System })
 	add(shown[0].heading, func(r *result) string { return r.Figures[shown[0].metric].String() })
 	for _, peer := range peersOf(results) {
-		name, isBase := strings.CutPrefix(peer, baseMark)
+		name := strings.TrimPrefix(peer, baseMark)
 		add("/ "+name, func(r *result) string { return r.Ratios[peer][shown[0].metric].String() })
-		if isBase {
-			add("CPU / "+name, func(r *result) string {
-				if m := r.cost(); m != r.mainMetric() {
-					return r.Ratios[peer][m].String()
-				}
-				return ""
-			})
-		}
+		add("CPU / "+name, func(r *result) string { return r.costRatio(peer, shown[0].metric).String() })
 	}
 	for _, c := range shown[1:] {
 		add(c.heading, func(r *result) string { return r.Figures[c.metric].median() })
 	}
 	for i, r := range results {
-		if i > 0 && results[i-1].Work == r.Work {
+		if i > 0 && results[i-1].Row == r.Row {
 			rows[i][0] = ""
 		}
 		if r.Rounds < rounds {
@@ -128,6 +127,14 @@ func (p *page) section(results []*result, rounds int) {
 		}
 	}
 	p.sparseTable(results[0].Section, headings, rows)
+}
+
+// costRatio is the ratio of processor times to a base, or to a peer that lacks the main figure.
+func (r *result) costRatio(peer string, main metric) spread {
+	if m := r.cost(); m != main && m != r.mainMetric() && (strings.HasPrefix(peer, baseMark) || len(r.Ratios[peer][main].Rounds) == 0) {
+		return r.Ratios[peer][m]
+	}
+	return spread{}
 }
 
 // peersOf returns the keys of Ratios that the results can have: the peers, and then the bases.

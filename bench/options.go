@@ -22,13 +22,16 @@ type options struct {
 	List               bool
 	JSON, Profile, Dir string
 	Base               string
+	Publish, From      string
+	TwinsOnly          bool
+	Partial            bool
 	Programs           programs
 }
 
 func parseOptions(args []string, talk io.Writer) (o options, err error) {
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	f.SetOutput(talk)
-	f.StringVar(&o.Only, "only", "*", "`rows` to run, with commas and *; 'targets' is what the table of targets needs; some rows run only if named, as by 'strong-*', 'function-*', 'shards-*', 'resp-*', 'document-*' or 'replica-*'")
+	f.StringVar(&o.Only, "only", "*", "`rows` to run, with commas and *; 'published' is what the pages need, and 'targets' what the table of targets needs; some rows run only if named, as by 'strong-*', 'function-*', 'shards-*', 'resp-*', 'document-*' or 'replica-*'")
 	f.StringVar(&o.Systems, "systems", "*", "`systems` to run, with commas and *")
 	f.IntVar(&o.Rounds, "rounds", 7, "how often each system is measured; slow rows have fewer rounds")
 	f.IntVar(&o.Tries, "tries", 1, "how often a trial is tried until it has failed; more are for machines that stall")
@@ -45,6 +48,10 @@ func parseOptions(args []string, talk io.Writer) (o options, err error) {
 	f.StringVar(&o.Programs.Redis, "redis", "redis-server", "`binary` of Redis")
 	f.StringVar(&o.Programs.NATS, "nats", "", "`binary` of the NATS server (default: built as go.mod has it)")
 	f.StringVar(&o.Base, "base", "", "`folders` with the binaries kvnode and bench of other commits to compare with, with commas")
+	f.BoolVar(&o.TwinsOnly, "twins-only", false, "leave out the peers, and the trials that no base has")
+	f.StringVar(&o.Publish, "publish", "", "root `folder` of the repository whose pages get the figures; needs -only published or -from")
+	f.StringVar(&o.From, "from", "", "`file` of -json to report and publish, instead of measuring")
+	f.BoolVar(&o.Partial, "partial", false, "publish even if rows have failed, are missing or were scaled; the pages say so")
 	switch err := f.Parse(args); {
 	case err != nil:
 		return o, err
@@ -52,6 +59,8 @@ func parseOptions(args []string, talk io.Writer) (o options, err error) {
 		return o, fmt.Errorf("unexpected argument %q: choose rows with -only", f.Arg(0))
 	case o.Rounds < 1 || o.Tries < 1 || o.Duration <= 0 || !(o.Scale > 0):
 		return o, errors.New("-rounds, -tries, -duration and -scale must be positive")
+	case o.TwinsOnly && o.Base == "":
+		return o, errors.New("-twins-only needs -base")
 	case o.Timeout <= 2*o.idleTime():
 		return o, fmt.Errorf("-duration %s needs a -timeout well above %s", o.Duration, 2*o.idleTime())
 	}
@@ -68,8 +77,12 @@ func (o options) idleTime() time.Duration { return 5 * o.Duration }
 func (o options) trials(ctx context.Context) ([]trial, error) {
 	principal, againstNATS := mainTargets(), natsTargets(o)
 	ofRows, err := choose(allTrials(o), "-only", o.Only, func(pattern string, t trial) bool {
-		if pattern == "targets" {
+		switch pattern {
+		case "targets":
 			return t.isNeededBy(principal) || t.isNeededBy(againstNATS)
+		case publishedPattern:
+			_, ok := t.asPublished()
+			return ok
 		}
 		return matches(pattern, t.Row) && (!isOptional(t.Row) || isOptional(pattern) || o.List)
 	})
@@ -79,6 +92,11 @@ func (o options) trials(ctx context.Context) ([]trial, error) {
 	chosen, err := choose(ofRows, "-systems", o.Systems, func(pattern string, t trial) bool { return matches(pattern, t.System) })
 	if err != nil {
 		return nil, err
+	}
+	if strings.Contains(o.Only, publishedPattern) {
+		for i, t := range chosen {
+			chosen[i], _ = t.asPublished()
+		}
 	}
 	return o.withTwins(ctx, chosen)
 }

@@ -1,9 +1,12 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"runtime"
 	"slices"
 	"strings"
@@ -14,6 +17,7 @@ import (
 
 // report is the outcome of a run.
 type report struct {
+	Commit   string        `json:"commit"`
 	Machine  string        `json:"machine"`
 	Versions []string      `json:"versions"`
 	Bases    []string      `json:"bases,omitempty"`
@@ -51,11 +55,7 @@ func newReport(o options, trials []trial, samples []sample) report {
 	for _, s := range samples {
 		results[s.trialID].add(s)
 	}
-	for _, own := range r.Results {
-		if own.isOwn() {
-			own.pair(r.Results)
-		}
-	}
+	r.pair()
 	for _, t := range targets(o) {
 		if results[t.trialID] != nil && o.Scale == 1 {
 			r.Targets = append(r.Targets, t.check(r))
@@ -64,14 +64,41 @@ func newReport(o options, trials []trial, samples []sample) report {
 	return r
 }
 
-// figure is empty if it was not measured.
-func (r report) figure(id trialID, m metric) spread {
+// loadReport reads what save has written.
+func loadReport(path string) (r report, err error) {
+	text, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(text, &r)
+	}
+	if err == nil && (r.Commit == "" || len(r.Results) == 0) {
+		err = errors.New("it has no commit or no results")
+	}
+	if err != nil {
+		return r, fmt.Errorf("-from %s: %w: name a file that -json has written", path, err)
+	}
+	return r, nil
+}
+
+// result is empty if the trial was not part of the run.
+func (r report) result(id trialID) *result {
 	for _, res := range r.Results {
 		if res.trialID == id {
-			return res.Figures[m]
+			return res
 		}
 	}
-	return spread{}
+	return new(result)
+}
+
+// figure is empty if it was not measured.
+func (r report) figure(id trialID, m metric) spread { return r.result(id).Figures[m] }
+
+// pair gives each of kvnode's results its ratios.
+func (r report) pair() {
+	for _, own := range r.Results {
+		if own.isOwn() {
+			own.pair(r.Results)
+		}
+	}
 }
 
 func (r *result) pair(all []*result) {
@@ -135,11 +162,27 @@ func (r report) save(path string) error {
 }
 
 func machine() string {
-	model := runtime.GOARCH
+	model, memory := runtime.GOARCH, ""
 	if fs, err := procfs.NewDefaultFS(); err == nil {
 		if cpus, err := fs.CPUInfo(); err == nil && len(cpus) > 0 && cpus[0].ModelName != "" {
 			model = cpus[0].ModelName
 		}
+		if info, err := fs.Meminfo(); err == nil && info.MemTotal != nil {
+			memory = fmt.Sprintf(", %.0f GiB", float64(*info.MemTotal)/(1<<20))
+		}
 	}
-	return fmt.Sprintf("%s (%s), %s", counted(runtime.NumCPU(), "core"), model, runtime.Version())
+	return fmt.Sprintf("%s (%s%s), %s", counted(runtime.NumCPU(), "core"), model, memory, runtime.Version())
+}
+
+// commit names the code in the tree. Changed pages do not count, since a run itself changes them.
+func commit(ctx context.Context) string {
+	hash, err := exec.CommandContext(ctx, "git", "rev-parse", "--short=8", "HEAD").Output()
+	changes, statusErr := exec.CommandContext(ctx, "git", "-C", "..", "status", "--porcelain", "--", ".", ":!*.md").Output()
+	switch {
+	case err != nil || statusErr != nil:
+		return "unknown"
+	case len(changes) > 0:
+		return strings.TrimSpace(string(hash)) + "-dirty"
+	}
+	return strings.TrimSpace(string(hash))
 }
