@@ -31,7 +31,7 @@ func selected(t *testing.T, flags string) (options, []trial) {
 }
 
 func TestEveryTargetHasItsTrials(t *testing.T) {
-	o, trials := selected(t, "-base "+fakeBase(t, "base", "-list")+" -only targets,strong-*,function-*,replica-*,shards-*,resp-*")
+	o, trials := selected(t, "-base "+fakeBase(t, "base", "-list")+" -only targets,large-*,strong-*,function-*,replica-*,shards-*,resp-*")
 	ids := []trialID{{}} // the peer of an absolute target
 	for _, tr := range trials {
 		ids = append(ids, tr.trialID)
