@@ -1579,8 +1579,8 @@ paths:
       summary: Upgrade the connection, so that concurrent writes share it
       description: >-
         The Go client uses this; other clients need not. The connection then carries puts and deletes of single keys
-        in frames, and each is authorized, admitted and answered separately. Proxies remove `Keep-Alive`, so that
-        they still see every write.
+        in frames, and each is authorized, admitted and answered separately. The request line must say `HTTP/1.2`,
+        which a proxy replaces, so that it still sees every write.
       parameters:
         - {name: Upgrade, in: header, description: "`kvnode-multiplex/1`", schema: {type: string}}
         - {name: Keep-Alive, in: header, description: The same, schema: {type: string}}

@@ -26,7 +26,7 @@ func (s *Server) serveAccepted(w http.ResponseWriter, r *http.Request) {
 	c.meter.endHeader()
 	t := s.serve(w, r, c)
 	if t.isUpgrade {
-		s.upgrade(w, r, c)
+		s.upgrade(w, r, c, t.user)
 		return
 	}
 	if !plain.Resembles(r) || !s.isLocalKeyRequest(r) || !t.isComplete() {

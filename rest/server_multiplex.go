@@ -2,12 +2,13 @@ package rest
 
 // A Go client with many concurrent writes sends them on one multiplexed connection; see package plain.
 // Each write passes through the same serve method as any other request. It does so on a stream, which
-// has the state of a connection, and counts as one towards the limits on connections and memory.
+// has the state of a connection, and counts as one towards the memory limit.
 
 import (
 	"context"
 	"net/http"
 
+	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/rest/internal/plain"
 )
 
@@ -25,13 +26,13 @@ func (s *Server) multiplex(w *responseWriter, r *http.Request) error {
 }
 
 // upgrade serves a connection as a multiplexed one, in a goroutine that Close waits for.
-func (s *Server) upgrade(w http.ResponseWriter, r *http.Request, c *connection) {
+func (s *Server) upgrade(w http.ResponseWriter, r *http.Request, c *connection, user access.Session) {
 	c.isHijacked = true
 	multiplexed, err := plain.Multiplex(w, r)
 	if err != nil { // the connection is broken, and net/http closes it
 		return
 	}
-	tracked := &hijackHandler{s, &connection{socket: c.socket, drain: multiplexed.Drain}}
+	tracked := &hijackHandler{s, &connection{socket: c.socket, drain: multiplexed.Drain, release: func() {}}}
 	if !s.hijacked.add(tracked) {
 		_ = c.socket.Close()
 		s.connections.remove(c)
@@ -40,6 +41,8 @@ func (s *Server) upgrade(w http.ResponseWriter, r *http.Request, c *connection) 
 	go func() {
 		defer s.hijacked.remove(tracked)
 		defer s.connections.remove(c)
+		tracked.conn.bindToUser(user)
+		defer tracked.conn.release()
 		multiplexed.Serve(plain.MultiplexConfig{
 			IdleTimeout: s.http.IdleTimeout, WriteTimeout: s.config.RequestTimeout,
 			NewStream: func(ctx context.Context) (plain.Stream, context.Context) { return s.newStream(ctx, multiplexed) },
@@ -54,7 +57,7 @@ type multiplexedStream struct {
 }
 
 func (s *Server) newStream(ctx context.Context, of *plain.Multiplexed) (plain.Stream, context.Context) {
-	if !s.connections.limit.AddOptional() {
+	if !s.connections.limit.AddStream() {
 		return nil, ctx
 	}
 	c := &connection{drain: of.Drain, release: func() {}}
@@ -73,5 +76,5 @@ func (m multiplexedStream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (m multiplexedStream) Close() {
 	m.conn.release()
-	m.server.connections.limit.Remove()
+	m.server.connections.limit.RemoveStream()
 }

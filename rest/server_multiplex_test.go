@@ -220,6 +220,31 @@ func TestEachMultiplexedWriteNeedsItsRight(t *testing.T) {
 	require.NoError(t, <-kept)
 }
 
+func TestOnlyADirectOfferUpgradesAndRevocationEndsTheConnection(t *testing.T) {
+	t.Parallel()
+	g := newGuarded(t, "write: [t]")
+	w := dialWire(t, start(t, g, g.users))
+	for _, c := range []struct {
+		version string
+		status  int
+	}{{"1.1", http.StatusNoContent}, {"1.2", http.StatusSwitchingProtocols}} { // the first is as a proxy relays it
+		_, err := fmt.Fprintf(w, "GET /v1/multiplex HTTP/%s\r\nHost: a\r\nAuthorization: Bearer %s\r\nConnection: Upgrade\r\n"+
+			"Upgrade: kvnode-multiplex/1\r\nKeep-Alive: kvnode-multiplex/1\r\n\r\n", c.version, g.token)
+		require.NoError(t, err)
+		resp, err := http.ReadResponse(w.in, nil)
+		require.NoError(t, err)
+		require.NoError(t, resp.Body.Close())
+		require.Equal(t, c.status, resp.StatusCode)
+	}
+	_, g.hash = access.NewToken()
+	g.give(t, "write: [t]")
+	const frameClosed = 6
+	kind, err := w.in.ReadByte()
+	require.NoError(t, err)
+	require.EqualValues(t, frameClosed, kind)
+	require.NoError(t, w.Close())
+}
+
 func TestCloseLetsMultiplexedWritesFinish(t *testing.T) {
 	t.Parallel()
 	c := newBusyClient(t, rest.Config{}, directly)
@@ -241,7 +266,7 @@ func TestCloseLetsMultiplexedWritesFinish(t *testing.T) {
 
 func TestMultiplexedWritesLeaveRoomForConnections(t *testing.T) {
 	t.Parallel()
-	const limit = 2 * (numParked + 6)
+	const limit = numParked + 2 + 8 + 1 // with room for four streams
 	c := newBusyClient(t, rest.Config{MaxConnections: limit}, directly)
 	c.awaitUpgrade(t)
 	var slow []<-chan error

@@ -18,14 +18,16 @@ const (
 	connectionBytes = 32 << 10
 	// limitPerConnection gives connections at most an eighth of the memory limit.
 	limitPerConnection = 8 * connectionBytes
+	// connectionsPerStream is the ratio between the limits on connections and on streams.
+	connectionsPerStream = 4
 )
 
 // Connections limits the connections of clients. The servers of one node share it, as they share the
 // process's file descriptors. It is safe for concurrent use.
 type Connections struct {
-	limit, excess int64
-	count         atomic.Int64
-	memory        *memlimit.Limit
+	limit, excess     int64
+	count, numStreams atomic.Int64
+	memory            *memlimit.Limit
 }
 
 // NewConnections allows the wanted number, or fewer if the process has too few file descriptors.
@@ -43,7 +45,7 @@ func NewConnections(wanted int, log *slog.Logger) *Connections {
 // it before c is used.
 func (c *Connections) Within(memory *memlimit.Limit) *Connections {
 	c.memory = memory
-	memory.Track(memlimit.Connections, func() int64 { return c.count.Load() * connectionBytes })
+	memory.Track(memlimit.Connections, func() int64 { return (c.count.Load() + c.numStreams.Load()) * connectionBytes })
 	return c
 }
 
@@ -57,15 +59,18 @@ func (c *Connections) Add() (isWithinLimit, mayAnswer bool) {
 	return n <= limit, n-c.excess <= limit
 }
 
-// AddOptional counts something that has the cost of a connection, and that its client can do without. It
-// returns false, and counts nothing, if more than half of the limit would then be in use.
-func (c *Connections) AddOptional() bool {
-	if c.count.Add(1) > c.Limit()/2 {
-		c.Remove()
+// AddStream counts a stream of a multiplexed connection, until RemoveStream. It returns false, and counts
+// nothing, if there are too many. A stream has the memory of a connection, but never takes the place of one.
+func (c *Connections) AddStream() bool {
+	if c.numStreams.Add(1) > c.Limit()/connectionsPerStream {
+		c.RemoveStream()
 		return false
 	}
 	return true
 }
+
+// RemoveStream undoes one AddStream.
+func (c *Connections) RemoveStream() { c.numStreams.Add(-1) }
 
 // Remove undoes one Add.
 func (c *Connections) Remove() { c.count.Add(-1) }

@@ -1,6 +1,7 @@
 package plain
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -42,10 +43,11 @@ type Request struct {
 	MayMultiplex bool
 
 	offersPipeline bool
+	version        string // empty means HTTP/1.1
 }
 
 func (r Request) appendHead(b []byte, host string) []byte {
-	b = appendAll(b, r.Method, " ", r.Target, " HTTP/1.1\r\nHost: ", host, "\r\nUser-Agent: "+UserAgent+"\r\n")
+	b = appendAll(b, r.Method, " ", r.Target, " ", cmp.Or(r.version, "HTTP/1.1"), "\r\nHost: ", host, "\r\nUser-Agent: "+UserAgent+"\r\n")
 	if len(r.Body) > 0 || r.Method != http.MethodGet && r.Method != http.MethodDelete {
 		b = strconv.AppendInt(append(b, "Content-Length: "...), int64(len(r.Body)), 10)
 		b = append(b, lineEnd...)

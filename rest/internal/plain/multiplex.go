@@ -20,8 +20,9 @@ package plain
 //     outcome of every unanswered request is unknown.
 //
 // The upgrade lasts as long as the connection, so the client needs no knowledge of the server's
-// release. It also requires headerPipeline, which proxies remove even if they relay upgrades. A proxy
-// thus continues to see each write, and to apply its rules to it.
+// release. It must not pass through a proxy, whose rules would no longer apply to each write. Many proxies
+// relay upgrades and all headers, but each sends its own HTTP version (RFC 9112, section 2.3). So the
+// server accepts only an offer with offerVersion, which others treat as HTTP/1.1 (RFC 9110, section 2.5).
 
 import (
 	"bufio"
@@ -34,6 +35,12 @@ import (
 
 // multiplexProtocol is the value of the headers Upgrade and headerPipeline.
 const multiplexProtocol = "kvnode-multiplex/1"
+
+const offerVersion = "HTTP/1.2"
+
+// maxCalls is how many requests a client has in progress on the connection. The server allows twice as
+// many, because it also counts those that are about to end.
+const maxCalls = 256
 
 const upgradeFields = "Connection: Upgrade\r\nUpgrade: " + multiplexProtocol + lineEnd
 
@@ -52,6 +59,8 @@ const (
 	frameDeclined
 	// frameClosed is the server's last frame, and declines all unanswered requests. Its ID is 0.
 	frameClosed
+	// framePing is sent back by the server. Its ID is 0.
+	framePing
 )
 
 const (
@@ -114,10 +123,20 @@ func newFrameQueue(fullBytes int) *frameQueue {
 func (q *frameQueue) add(f frame) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.awaitRoomLocked()
+	return q.addLocked(f)
+}
+
+func (q *frameQueue) awaitRoom() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.awaitRoomLocked()
+}
+
+func (q *frameQueue) awaitRoomLocked() {
 	for len(q.frames) >= q.fullBytes && !q.isClosed {
 		q.hasRoom.Wait()
 	}
-	return q.addLocked(f)
 }
 
 // tryAdd is add, but returns false instead of waiting. It always has room for a frame without a payload.

@@ -28,11 +28,15 @@ const (
 	// silenceTimeout is how long a connection takes further requests while nothing arrives on it. It may
 	// have broken without notice, which must not affect all writes until TCP gives up.
 	silenceTimeout = time.Second
+	// maxPings is how many pings, one for each Request.Patience, may go unanswered before the requests in
+	// progress fail. A health check cannot replace them, since it uses another connection.
+	maxPings = 8
 )
 
 var (
 	// errNotStarted means that the server has not started a request and never will.
 	errNotStarted     = errors.New("request not started")
+	errSilent         = errors.New("the shared connection has stopped responding")
 	errUpgradeRefused = errors.New("upgrade refused")
 )
 
@@ -74,17 +78,17 @@ func (c *Client) multiplexedConn(ctx context.Context, r Request) *multiplexedCon
 		return m.conn
 	}
 	if m.cancelUpgrade == nil && !now.Before(m.nextUpgrade) {
-		offer := Request{Method: http.MethodGet, Target: c.MultiplexTarget, Header: http.Header{
+		offer := Request{Method: http.MethodGet, Target: c.MultiplexTarget, version: offerVersion, Header: http.Header{
 			"Authorization": r.Header["Authorization"],
 			"Connection":    {"Upgrade"}, "Upgrade": {multiplexProtocol}, headerPipeline: {multiplexProtocol},
 		}}
 		ctx, m.cancelUpgrade = context.WithTimeout(context.WithoutCancel(ctx), upgradeTimeout)
-		go c.runMultiplexed(ctx, offer.appendHead(nil, c.Host))
+		go c.runMultiplexed(ctx, offer.appendHead(nil, c.Host), r.Patience)
 	}
 	return nil
 }
 
-func (c *Client) runMultiplexed(ctx context.Context, offer []byte) {
+func (c *Client) runMultiplexed(ctx context.Context, offer []byte, patience time.Duration) {
 	conn, err := c.upgrade(ctx, offer)
 	m := &c.multiplexer
 	m.mu.Lock()
@@ -98,7 +102,7 @@ func (c *Client) runMultiplexed(ctx context.Context, offer []byte) {
 	}
 	m.mu.Unlock()
 	if conn != nil {
-		conn.run()
+		conn.run(patience)
 	}
 }
 
@@ -149,28 +153,59 @@ type multiplexedConn struct {
 	lastID uint64
 	// silentSince is when the first request since the latest frame from the server was made, or zero.
 	silentSince time.Time
+	numPings    int // since the latest frame from the server
 	// isRetired means that the connection takes no more requests, and closes after the last.
 	isRetired bool
 }
 
 // run writes and reads frames until the connection ends.
-func (c *multiplexedConn) run() {
-	var writer sync.WaitGroup
-	writer.Go(func() {
+func (c *multiplexedConn) run(patience time.Duration) {
+	var helpers sync.WaitGroup
+	ended := make(chan struct{})
+	helpers.Go(func() {
+		for ticks := time.Tick(patience); ; { // nil if patience is zero
+			select {
+			case <-ticks:
+				c.ping()
+			case <-ended:
+				return
+			}
+		}
+	})
+	helpers.Go(func() {
 		if c.out.writeTo(c.conn, func() {}) != nil {
 			c.retire() // responses may still be readable
 		}
 	})
 	err := c.read()
 	c.mu.Lock()
+	c.failLocked(err)
+	c.mu.Unlock()
+	_ = c.conn.Close()
+	close(ended)
+	helpers.Wait()
+}
+
+func (c *multiplexedConn) ping() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case len(c.calls) == 0:
+	case c.numPings == maxPings:
+		c.failLocked(errSilent)
+	default:
+		c.numPings++
+		c.out.tryAdd(frame{kind: framePing})
+	}
+}
+
+// failLocked ends all calls and the connection.
+func (c *multiplexedConn) failLocked(err error) {
 	c.isRetired = true
 	for id := range c.calls {
 		c.endLocked(id, err)
 	}
 	c.maybeCloseLocked()
-	c.mu.Unlock()
-	_ = c.conn.Close()
-	writer.Wait()
 }
 
 // read handles frames, and returns the error for the requests that remain unanswered.
@@ -193,8 +228,9 @@ func (c *multiplexedConn) read() error {
 func (c *multiplexedConn) receive(f frame) (isValid bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.silentSince = time.Time{}
+	c.silentSince, c.numPings = time.Time{}, 0
 	switch f.kind {
+	case framePing:
 	case frameResponse:
 		if one := c.calls[f.id]; one != nil {
 			one.message = append(one.message, f.payload...)
@@ -231,7 +267,7 @@ func (c *multiplexedConn) start(one *call) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lastID++
-	if c.isRetired || !c.out.tryAdd(frame{kind: frameRequest, id: c.lastID, payload: one.message}) {
+	if c.isRetired || len(c.calls) == maxCalls || !c.out.tryAdd(frame{kind: frameRequest, id: c.lastID, payload: one.message}) {
 		return false
 	}
 	one.conn, one.id, one.message = c, c.lastID, one.message[:0]

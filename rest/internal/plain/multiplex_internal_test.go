@@ -85,7 +85,7 @@ func (c pipeClient) write(ctx context.Context, patience time.Duration) <-chan er
 
 // answerUpgrade makes a write that causes an upgrade, and responds to that.
 func (c pipeClient) answerUpgrade(response string) framePeer {
-	require.ErrorIs(c.t, <-c.write(c.t.Context(), 0), errNotStarted, "a write does not wait for the upgrade")
+	require.ErrorIs(c.t, <-c.write(c.t.Context(), time.Second), errNotStarted, "a write does not wait for the upgrade")
 	server := newFramePeer(c.t, <-c.dialed)
 	offer, err := http.ReadRequest(server.in)
 	require.NoError(c.t, err)
@@ -162,6 +162,28 @@ func TestCallersLeaveAConnectionThatIsStuck(t *testing.T) {
 	})
 }
 
+func TestWritesFailOnceTheirConnectionIgnoresPings(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		client := newPipeClient(t)
+		server := client.answerUpgrade(upgraded)
+		var results []<-chan error
+		for id := range uint64(maxCalls) {
+			results = append(results, client.write(t.Context(), 0))
+			server.expect(frameRequest, id+1)
+		}
+		require.ErrorIs(t, <-client.write(t.Context(), 0), errNotStarted, "the connection is full")
+		for range 2 * maxPings {
+			server.expect(framePing, 0)
+			server.send(framePing, 0, "")
+		}
+		require.Empty(t, results[0])
+		for _, result := range results {
+			require.ErrorIs(t, <-result, errSilent)
+		}
+	})
+}
+
 // waitingStream responds with the path. A request for /slow waits for resume or its context.
 type waitingStream struct {
 	resume             chan struct{}
@@ -183,8 +205,8 @@ func (*waitingStream) Takes(r *http.Request) bool { return r.Method == http.Meth
 
 func (s *waitingStream) Close() { s.numOpen.Add(-1) }
 
-// serveMultiplexed returns a multiplexed connection that has room for two streams.
-func serveMultiplexed(t *testing.T) (framePeer, *Multiplexed, *waitingStream) {
+// serveMultiplexed returns a multiplexed connection that has room for so many streams.
+func serveMultiplexed(t *testing.T, maxStreams int64) (framePeer, *Multiplexed, *waitingStream) {
 	t.Helper()
 	near, far := net.Pipe()
 	stream, accepted := &waitingStream{resume: make(chan struct{})}, make(chan *Multiplexed, 1)
@@ -192,7 +214,7 @@ func serveMultiplexed(t *testing.T) (framePeer, *Multiplexed, *waitingStream) {
 		m, _ := Multiplex(w, r)
 		accepted <- m
 		m.Serve(MultiplexConfig{IdleTimeout: time.Minute, WriteTimeout: time.Second, NewStream: func(ctx context.Context) (Stream, context.Context) {
-			if stream.numOpen.Load() == 2 {
+			if stream.numOpen.Load() == maxStreams {
 				return nil, ctx
 			}
 			stream.numOpen.Add(1)
@@ -217,7 +239,7 @@ func putOf(path string) string { return "PUT " + path + " HTTP/1.1\r\nHost: a\r\
 func TestTheServerNeverStartsWhatItDeclines(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		client, server, stream := serveMultiplexed(t)
+		client, server, stream := serveMultiplexed(t, 2)
 		for _, request := range []string{
 			"", putOf("/k") + putOf("/k"), "GET /k HTTP/1.1\r\nHost: a\r\n\r\n", "PUT /k HTTP/1.1\r\nHost: b\r\n\r\n",
 			"PUT /k HTTP/1.1\r\nHost: a\r\nAuthorization: x\r\n\r\n", "PUT /k HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n",
@@ -246,6 +268,31 @@ func TestTheServerNeverStartsWhatItDeclines(t *testing.T) {
 	})
 }
 
+func TestOneConnectionHasBoundedWorkInProgress(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		client, _, _ := serveMultiplexed(t, 4*maxCalls)
+		for id := range uint64(2*maxCalls + 1) {
+			client.send(frameRequest, id, putOf("/slow"))
+		}
+		client.expect(frameDeclined, 2*maxCalls)
+		client.send(framePing, 0, "")
+		client.expect(framePing, 0)
+	})
+	synctest.Test(t, func(t *testing.T) {
+		client, _, stream := serveMultiplexed(t, 4*maxCalls)
+		for id := range uint64(maxCalls) { // and reads no response
+			go func() {
+				_, _ = client.Write(frame{frameRequest, id, []byte(putOf("/" + strings.Repeat("k", 4<<10)))}.appendTo(nil))
+			}()
+			if synctest.Wait(); stream.numServed.Load() <= int64(id) { //nolint:gosec // it is small
+				break
+			}
+		}
+		require.Less(t, stream.numServed.Load(), int64(10))
+	})
+}
+
 func TestTheServerEndsAConnectionThatIdlesStallsOrIsMalformed(t *testing.T) {
 	t.Parallel()
 	for _, misbehave := range []func(framePeer){
@@ -265,7 +312,7 @@ func TestTheServerEndsAConnectionThatIdlesStallsOrIsMalformed(t *testing.T) {
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			client, _, _ := serveMultiplexed(t)
+			client, _, _ := serveMultiplexed(t, 2)
 			client.send(frameRequest, 1, putOf("/slow"))
 			misbehave(client)
 			client.expectEOF()

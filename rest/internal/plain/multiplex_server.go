@@ -65,7 +65,7 @@ type Multiplexed struct {
 
 // OffersMultiplexing reports whether a request asks for the upgrade.
 func OffersMultiplexing(r *http.Request) bool {
-	return r.Method == http.MethodGet && r.Proto == "HTTP/1.1" && r.ContentLength == 0 &&
+	return r.Method == http.MethodGet && r.Proto == offerVersion && r.ContentLength == 0 &&
 		r.Header.Get("Upgrade") == multiplexProtocol && r.Header.Get(headerPipeline) == multiplexProtocol
 }
 
@@ -146,22 +146,33 @@ func (m *Multiplexed) read(config MultiplexConfig) {
 			deadline = now.Add(config.IdleTimeout)
 			_ = m.conn.SetReadDeadline(deadline)
 		}
+		m.out.awaitRoom() // a client that reads no responses gets no further requests started
 		f, err := readFrame(m.in)
 		switch {
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			m.Drain()
 		case err != nil:
 			return
-		case f.kind == frameCancel:
-			if cancel := m.cancelOf(f.id); cancel != nil {
-				cancel()
-			}
-		case f.kind != frameRequest || m.cancelOf(f.id) != nil:
+		case !m.receive(f, config):
 			return
-		case !m.start(f, config):
-			m.out.add(frame{kind: frameDeclined, id: f.id})
 		}
 	}
+}
+
+func (m *Multiplexed) receive(f frame, config MultiplexConfig) (isValid bool) {
+	switch cancel := m.cancelOf(f.id); {
+	case f.kind == framePing:
+		m.out.add(frame{kind: framePing})
+	case f.kind == frameCancel:
+		if cancel != nil {
+			cancel()
+		}
+	case f.kind != frameRequest || cancel != nil:
+		return false
+	case !m.start(f, config):
+		m.out.add(frame{kind: frameDeclined, id: f.id})
+	}
+	return true
 }
 
 // cancelOf returns the function that cancels a request, or nil if that is not running.
@@ -183,7 +194,7 @@ func (m *Multiplexed) start(f frame, config MultiplexConfig) bool {
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !isTaken || m.isDraining {
+	if !isTaken || m.isDraining || len(m.running) == 2*maxCalls {
 		m.releaseLocked(w)
 		return false
 	}
@@ -194,8 +205,8 @@ func (m *Multiplexed) start(f frame, config MultiplexConfig) bool {
 	return true
 }
 
-// matchesUpgrade reports whether a request has the host and the login of the upgrade. If not, a proxy
-// has relayed the upgrade and set them, and needs to do the same for each request.
+// matchesUpgrade reports whether a request has the host and the login of the upgrade. The connection
+// ends when that login is revoked.
 func (m *Multiplexed) matchesUpgrade(r *http.Request) bool {
 	return r.Host == m.host && slices.Equal(r.Header["Authorization"], m.login)
 }
