@@ -12,7 +12,7 @@ export default function profile(c) {
   if (c.size > most.bytes) return c.fail(`${c.size} bytes of profiles, at most ${most.bytes} are merged`);
   const sides = c.versions.map(document);
   const base = before(c), merged = Object.create(null);
-  const names = [...new Set(sides.flatMap(Object.keys))].sort();
+  const names = Object.keys(Object.assign(Object.create(null), ...sides)).sort();
   if (names.length * (sides.length + 10) > most.cells) return c.fail(`${names.length} fields in ${sides.length} versions are too many`);
   for (const name of names) {
     const values = sides.map((s) => s[name]);
@@ -41,11 +41,12 @@ function merge(values, base, name) {
 function document(v) {
   const value = v.json();
   if (value === null || typeof value !== "object" || Array.isArray(value)) throw new Error("a profile is a JSON object");
-  return Object.assign(Object.create(null), value);
+  return Object.setPrototypeOf(value, null);
 }
 
 // unlike says of values whether they differ from one.
 function unlike(one) {
+  if (one === undefined) return (v) => v !== undefined;
   const text = JSON.stringify(one);
   return (v) => v !== one && JSON.stringify(v) !== text;
 }
