@@ -88,13 +88,18 @@ func (j Job) resolveWith(ctx context.Context, loaded LoadedHandler) (view, error
 // job builds the run of the active handler on versions, which must be in canonical order. If the
 // table has no handler, have is false and the job has the zero record.
 func (en *env) job(t *table, key string, versions []replica.Version) (job Job, have bool) {
+	distinct, isPlanned := t.distinct(key, versions)
+	return en.jobOfDistinct(t, key, versions, distinct, isPlanned)
+}
+
+// jobOfDistinct is job for a caller that has the results of table.distinct.
+func (en *env) jobOfDistinct(t *table, key string, versions, distinct []replica.Version, isPlanned bool) (job Job, have bool) {
 	rec, have := en.store.handler(t)
 	if have && t.hasTypedValues() && !en.needsRedisHandler(t, key, versions) {
 		rec, have = catalogue.Handler{}, false
 	}
 	job = Job{env: en, t: t, key: key, siblings: siblingsHash(versions), handler: rec, record: t.views.record.of(rec, func() string { return rec.ID(en.codec.Codec) })}
-	var isPlanned bool
-	if job.versions, isPlanned = t.distinct(key, versions); isPlanned {
+	if job.versions = distinct; isPlanned {
 		job.planned = versions
 	} else if job.isRoutine = en.isRoutineMerge(t, versions); !job.isRoutine {
 		job.origin = en.store.originOf(t.shown(versions))
@@ -109,14 +114,14 @@ func (en *env) viewOfSiblings(ctx context.Context, t *table, key string, version
 }
 
 func (en *env) resolve(ctx context.Context, t *table, key string, versions []replica.Version) view {
-	distinct, _ := t.distinct(key, versions)
+	distinct, isPlanned := t.distinct(key, versions)
 	switch len(distinct) {
 	case 0:
 		return view{state: Single, absent: true}
 	case 1:
 		return view{state: Single, value: distinct[0].Value}
 	}
-	job, have := en.job(t, key, versions)
+	job, have := en.jobOfDistinct(t, key, versions, distinct, isPlanned)
 	if !have {
 		return policyView(distinct, t.options.Unresolved)
 	}

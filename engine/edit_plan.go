@@ -144,9 +144,10 @@ type planRun struct {
 }
 
 func (r *planRun) call(ctx context.Context, older, newer, base merge.Version) (merge.Value, error) {
-	c := mergeCall{versions: [2]replica.Version{handlerVersion(older), handlerVersion(newer)}, base: handlerVersion(base)}
+	versions := [2]replica.Version{handlerVersion(older), handlerVersion(newer)} // only these escape to the heap
+	c := mergeCall{versions: versions, base: handlerVersion(base)}
 	r.origin = c.origin()
-	verdict, err := runHandler(ctx, r.loaded, r.key, c.versions[:], r.origin.given(), r.origin.isNew)
+	verdict, err := runHandler(ctx, r.loaded, r.key, versions[:], r.origin.given(), r.origin.isNew)
 	if err := r.record(c, verdict, err); err != nil {
 		return merge.Value{}, err
 	}
@@ -262,7 +263,7 @@ const planWait = time.Second
 // zero value is ready, and safe for concurrent use.
 type runningPlans struct {
 	mu sync.Mutex
-	m  map[runningPlan]chan struct{} // closed when the run has ended
+	m  map[runningPlan]chan struct{} // nil until somebody waits, and closed when the run has ended
 }
 
 type runningPlan struct {
@@ -270,46 +271,55 @@ type runningPlan struct {
 	input viewInput
 }
 
-// begin returns end if the caller is to run the plan. Otherwise it has waited for another's run, whose
-// result is then cached unless that has failed.
-func (r *runningPlans) begin(ctx context.Context, job Job) (end func(), err error) {
-	id := runningPlan{job.key, job.input()}
-	r.mu.Lock()
-	other := r.m[id]
+// begin reports whether the caller is to run the plan, and must then call end. Otherwise it has waited for
+// another's run, whose result is then cached unless that has failed.
+func (r *runningPlans) begin(ctx context.Context, id runningPlan) (isFirst bool, err error) {
+	other := r.join(id)
 	if other == nil {
-		if r.m == nil {
-			r.m = map[runningPlan]chan struct{}{}
-		}
-		r.m[id] = make(chan struct{})
-	}
-	r.mu.Unlock()
-	if other == nil {
-		return func() { r.end(id) }, nil
+		return true, nil
 	}
 	select {
 	case <-other:
-		return nil, nil
+		return false, nil
 	case <-time.After(planWait):
 	case <-ctx.Done():
 	}
-	return nil, errPlanBusy
+	return false, errPlanBusy
+}
+
+// join returns the channel of a run that is in progress. If there is none, it registers the caller's.
+func (r *runningPlans) join(id runningPlan) chan struct{} {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.m == nil {
+		r.m = map[runningPlan]chan struct{}{}
+	}
+	ended, isRunning := r.m[id]
+	if isRunning && ended == nil {
+		ended = make(chan struct{})
+	}
+	r.m[id] = ended
+	return ended
 }
 
 func (r *runningPlans) end(id runningPlan) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	close(r.m[id])
+	if ended := r.m[id]; ended != nil {
+		close(ended)
+	}
 	delete(r.m, id)
 }
 
 // runShared is env.run for a plan.
 func (en *env) runShared(ctx context.Context, job Job) view {
-	end, err := job.t.views.running.begin(ctx, job)
+	id := runningPlan{job.key, job.input()}
+	isFirst, err := job.t.views.running.begin(ctx, id)
 	switch {
 	case err != nil:
 		return latest(job.versions, Unavailable, err.Error())
-	case end != nil:
-		defer end()
+	case isFirst:
+		defer job.t.views.running.end(id)
 	}
 	if v, ok := job.cached(); ok {
 		return v

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/util/wait"
 )
@@ -17,7 +18,7 @@ const readAttempts = 4
 // then asked. Otherwise the key is unavailable, and watchers are told when that ends.
 func (e *Engine) readMerged(ctx context.Context, out *Entry, t *table, key string, mayWait bool) (r seenKey) {
 	isComplete := func() bool {
-		r.versions, r.seen = t.partition(key).readDots(key, nil)
+		r.versions, r.seen = t.partition(key).readDots(key, make([]clock.Dot, 0, usualActors))
 		*out = e.entry(ctx, t, key, canonical(e.core.unexpired(t, r.versions)))
 		return !lacksRecords(out)
 	}

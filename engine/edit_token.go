@@ -44,6 +44,7 @@ type seenKey struct {
 // edit returns the edit of a write that is based on the read, which has shown the entry.
 func (r seenKey) edit(shown *Entry) merge.Edit {
 	e := merge.Edit{HasRead: true, IsMerged: true, Base: merge.Value{Bytes: shown.Value}}
+	e.Parents = slices.Grow(e.Parents, len(r.versions))
 	for _, v := range r.versions {
 		e.Parents = append(e.Parents, v.Dot)
 	}

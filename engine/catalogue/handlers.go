@@ -150,7 +150,8 @@ func (f *Facts) handler(table string, epoch uint64, name string) (Handler, bool)
 // now. These can change when the module is installed again, and handler records are not rewritten
 // then. Cached views and quarantines are keyed by the result, so a change invalidates them.
 func (f *Facts) AsInstalled(r Handler) Handler {
-	if p, ok := f.Plugins[PluginKey(r.Plugin, r.SHA256)]; ok {
+	key := append(append(make([]byte, 0, 256), KeyPlugin...), r.Plugin...) // PluginKey would allocate for every merge
+	if p, ok := f.Plugins[string(append(append(key, '/'), r.SHA256...))]; ok {
 		r.Limits, r.Rewriter = p.Limits, p.Rewriter
 	}
 	return r

@@ -89,6 +89,9 @@ const maxTrunks = 8
 // ancestor, because the siblings descend from independent creations of the key. False means that it
 // is unknown.
 func Origin(siblings []Version) (base *Ancestor, isSure bool) {
+	if len(siblings) > 1 && !slices.ContainsFunc(siblings, func(v Version) bool { return v.Past != nil }) {
+		return nil, false // as in a three-way table
+	}
 	if base := nearestCommon(siblings); base != nil {
 		return base, true
 	}

@@ -24,6 +24,8 @@ type Buffer struct {
 	ancestorRefs slab[ancestorRef]
 	ancestors    slab[Ancestor]
 	records      []merge.Record
+	// editVersions describes the object whose records are being selected.
+	editVersions []merge.Version
 }
 
 // reuse invalidates the last delta. The actor list is kept, since the next delta probably has the

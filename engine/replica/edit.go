@@ -66,11 +66,11 @@ func (s *editScratch) release() {
 // describe fills in s.key for a key that has these versions and this stored context.
 func (r *Replica) describe(s *editScratch, key string, o Object) *merge.Key {
 	if s.lacks == nil {
-		s.lacks = func(d clock.Dot) bool { return !r.clock.Has(d) }
+		s.lacks = r.lacks
 		s.arrived = func(d clock.Dot) bool {
 			return s.over.Covers(d) || !r.IsLost(d) && (r.clock.Has(d) || s.stored.Covers(d))
 		}
-		s.isRetired = func(a clock.Actor) bool { return r.hasRetired(a) && s.stored[a] == 0 }
+		s.isRetired = func(a clock.Actor) bool { return r.isRetiredFor(s.stored, a) }
 	}
 	s.stored = o.Context
 	s.key = merge.Key{
@@ -113,7 +113,20 @@ func (r *Replica) IsRecorded(key string, vs []Version) bool {
 // PlanMerge returns the plan that merges versions of a key, which it has or has just had. It is
 // read-only.
 func (r *Replica) PlanMerge(key string, vs []Version) (merge.Plan, error) {
-	return r.threeWay.edits.Plan(r.describe(&editScratch{}, key, Object{Versions: vs, Context: r.storedContext(key)}))
+	stored := r.storedContext(key)
+	k := merge.Key{Name: key, Versions: appendEditVersions(make([]merge.Version, 0, len(vs)), vs)}
+	k.IsRetired = func(a clock.Actor) bool { return r.isRetiredFor(stored, a) }
+	if len(stored) > 0 {
+		k.Lacks = r.lacks
+	}
+	return r.threeWay.edits.Plan(&k)
+}
+
+func (r *Replica) lacks(d clock.Dot) bool { return !r.clock.Has(d) }
+
+// isRetiredFor implements merge.Key.IsRetired for a key with this stored context.
+func (r *Replica) isRetiredFor(stored clock.Context, a clock.Actor) bool {
+	return r.hasRetired(a) && stored[a] == 0
 }
 
 // AreValuesReplaced reports whether the only values among a key's versions are duplicates of writes that

@@ -21,9 +21,9 @@ func (r *Replica) attachRecords(b *Buffer, p *Packed, sel merge.Selection) {
 	} else if gone := r.threeWay.edits.Collected(p.Key, func(d clock.Dot) bool { return sel.Lacks(d) && r.clock.Has(d) && !r.IsLost(d) }); gone != nil {
 		p.Dots = slices.Compact(slices.SortedFunc(slices.Values(append(gone, p.Dots...)), clock.Dot.Compare))
 	}
-	var few [4]merge.Version
 	from := len(b.records)
-	b.records = r.threeWay.edits.AppendRecords(b.records, p.Key, appendEditVersions(few[:0], p.Object.Versions), sel)
+	b.editVersions = appendEditVersions(emptied(b.editVersions), p.Object.Versions)
+	b.records = r.threeWay.edits.AppendRecords(doubled(b.records), p.Key, b.editVersions, sel)
 	p.Records = slices.Clip(b.records[from:])
 }
 
@@ -67,7 +67,7 @@ func (r *Replica) keepPlace(p *Packed, side, merged []Version, past func() merge
 	if len(side) != 1 || slices.ContainsFunc(p.Records, func(rec merge.Record) bool { return rec.Dot == side[0].Dot }) {
 		return
 	}
-	if at := slices.IndexFunc(merged, func(v Version) bool { return v.Dot == side[0].Dot }); at >= 0 {
+	if at := slices.IndexFunc(merged, func(v Version) bool { return v.Dot == side[0].Dot }); at >= 0 && !r.threeWay.edits.HasPlace(p.Key, side[0].Dot) {
 		r.threeWay.edits.KeepPlace(p.Key, merged[at].ForMerge(), past())
 	}
 }

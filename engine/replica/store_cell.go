@@ -194,14 +194,14 @@ func (cs *cells) context(c *cell) clock.Context {
 	return cs.contexts.at(c.context)
 }
 
-// clearContext removes the context of a cell that has a single version. It returns false, and
-// changes nothing, for any other cell.
+// clearContext removes the context of a cell that has versions. It returns false, and changes
+// nothing, for one that would become empty.
 func (cs *cells) clearContext(c *cell) bool {
 	switch w := c.wide(); {
 	case w == nil:
 		cs.contexts.release(c.context)
 		c.context = 0
-	case w.several == nil:
+	case w.several == nil || len(*w.several) > 0:
 		w.storedContext = nil
 	default:
 		return false

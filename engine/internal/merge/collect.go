@@ -1,6 +1,7 @@
 package merge
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
@@ -24,10 +25,39 @@ func (s *Store) SetView(v View) (changed bool) {
 	}
 	s.view, s.isCaughtUp = v, false
 	s.viewNumber++
-	for _, h := range s.sorted() {
+	for _, h := range s.notDue() {
 		s.touch(h)
 	}
+	if len(v.Present) == 0 {
+		s.NoteProgress()
+	}
 	return true
+}
+
+// notDue returns the histories that are not queued, in an order that keeps simulations deterministic. It is
+// about that of their allocation, and takes no comparison of keys.
+func (s *Store) notDue() []*history {
+	type dated struct {
+		stamp clock.Timestamp
+		*history
+	}
+	all := make([]dated, 0, max(len(s.histories)-len(s.due), 0))
+	for _, h := range s.histories {
+		if !h.isDue {
+			all = append(all, dated{h.records[0].Stamp, h})
+		}
+	}
+	slices.SortFunc(all, func(a, b dated) int {
+		if a.stamp == b.stamp {
+			return cmp.Compare(a.key, b.key)
+		}
+		return cmp.Compare(a.stamp, b.stamp)
+	})
+	out := make([]*history, len(all))
+	for i := range all {
+		out[i] = all[i].history
+	}
+	return out
 }
 
 // IsCaughtUp reports whether SetCaughtUp has been called during this view.
@@ -70,7 +100,7 @@ func (s *Store) Collect(limit int, versionsOf func(key string) []Version, isStab
 	for ; s.unvisited > 0 && limit > 0; s.unvisited-- {
 		h := s.due[0]
 		s.due[0], s.due, limit = nil, s.due[1:], limit-1
-		if h.isDue = len(h.records) > 0 && !s.collect(h, versionsOf(h.key), isStable); h.isDue {
+		if h.isDue = len(h.records) > 0 && !s.collect(h, versionsOf, isStable); h.isDue {
 			s.due, s.isUrgent = append(s.due, h), s.isUrgent || h.bytes > largeHistory
 		}
 	}
@@ -96,16 +126,20 @@ const leastRecords = 3
 
 // collect drops the records of one key that no plan will need, and reports whether all that remain
 // are shared.
-func (s *Store) collect(h *history, versions []Version, isStable func(clock.Dot) bool) (isDone bool) {
+func (s *Store) collect(h *history, versionsOf func(key string) []Version, isStable func(clock.Dot) bool) (isDone bool) {
 	// A version can overtake the records of its ancestors. A member that never got one of those would
 	// not recognize a retry of that write.
-	areAllStable := func() bool { return !slices.ContainsFunc(h.records, func(r *Record) bool { return !isStable(r.Dot) }) }
-	if (len(versions) == 0 || len(versions) == 1 && s.view.ID == 0 && isStable(versions[0].Dot)) && areAllStable() {
+	areAllStable := !slices.ContainsFunc(h.records, func(r *Record) bool { return !isStable(r.Dot) })
+	if !areAllStable && len(h.records) <= leastRecords {
+		return false // as most are during a transfer, so their keys are not looked up
+	}
+	versions := versionsOf(h.key)
+	if areAllStable && (len(versions) == 0 || len(versions) == 1 && s.view.ID == 0 && isStable(versions[0].Dot)) {
 		s.Remove(h.key)
 		return true
 	}
 	if len(h.records) <= leastRecords {
-		return areAllStable()
+		return true
 	}
 	if h.viewNumber != s.viewNumber {
 		h.viewNumber = s.viewNumber

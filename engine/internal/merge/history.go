@@ -6,23 +6,24 @@ import (
 	"github.com/kvnode/kvnode/clock"
 )
 
-// history holds the records of one key. A nil history is empty.
+// history holds the records of one key. A nil history is empty. The fields that every visit reads come
+// first, so that they share a cache line.
 type history struct {
 	key     string
-	records []*Record // in no particular order
-	room    [4]*Record
-	// first is the memory of the first record, which for most keys is the only one.
-	first storedRecord
-	more  *historyIndex // nil for most keys
+	records []*Record     // in no particular order
+	more    *historyIndex // nil for most keys
 	// bytes is the size of the records and their values. A base that is the value of a record here
 	// is not counted again.
 	bytes int64
-	// dropped is the newest timestamp among the records that were dropped.
-	dropped clock.Timestamp
 	// viewNumber is the Store's when the records' notes were last valid.
 	viewNumber uint32
 	// isDue is set while the history is queued for collection.
 	isDue bool
+	room  [4]*Record
+	// first is the memory of the first record, which for most keys is the only one.
+	first storedRecord
+	// dropped is the newest timestamp among the records that were dropped.
+	dropped clock.Timestamp
 }
 
 // historyIndex is what only a long or unusual history needs.

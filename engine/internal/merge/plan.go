@@ -39,7 +39,7 @@ type step struct {
 // Plan returns the plan for the versions of a key. The errors are ErrIncomplete and ErrTooLong.
 func (s *Store) Plan(k *Key) (Plan, error) {
 	h := s.histories[k.Name]
-	ranked := make([]*Record, len(k.Versions))
+	ranked := slices.Grow(make([]*Record, 0, 4), len(k.Versions))[:len(k.Versions)]
 	for i, v := range k.Versions {
 		if ranked[i] = h.find(v.Dot); ranked[i] == nil {
 			return Plan{}, ErrIncomplete
@@ -50,8 +50,8 @@ func (s *Store) Plan(k *Key) (Plan, error) {
 	if first.IsPartial || first.Value.Kind == Missing {
 		return Plan{}, ErrIncomplete
 	}
-	p := planner{history: h, isRetired: k.IsRetired, vector: clock.Context{}, extra: map[clock.Dot]bool{}}
-	p.include(first)
+	p := planner{history: h, isRetired: k.IsRetired, vector: first.Past}
+	p.extra.add(first.Dot)
 	for _, r := range ranked {
 		if err := p.add(r.Dot); err != nil {
 			return Plan{}, err
@@ -116,8 +116,8 @@ type planner struct {
 	*history
 
 	isRetired func(clock.Actor) bool
-	vector    clock.Context
-	extra     map[clock.Dot]bool
+	vector    Vector // immutable, since it begins as the past of a record
+	extra     dotSet
 	steps     []step
 	// appliesID is set if the steps include a write that may have been repeated.
 	appliesID bool
@@ -127,7 +127,7 @@ type planner struct {
 }
 
 func (p *planner) has(d clock.Dot) bool {
-	return p.vector.Covers(d) || p.extra[d] || p.isRetired(d.Actor)
+	return p.vector.Covers(d) || p.extra.has(d) || p.isRetired(d.Actor)
 }
 
 func (p *planner) lacks(d clock.Dot) bool { return !p.has(d) }
@@ -138,10 +138,8 @@ func (p *planner) hasDuplicateOf(r *Record) bool {
 
 // include notes that the result contains r and everything that its client had seen.
 func (p *planner) include(r *Record) {
-	for _, d := range r.Past {
-		p.vector[d.Actor] = max(p.vector[d.Actor], d.Counter)
-	}
-	p.extra[r.Dot] = true
+	p.vector = p.vector.joined(r.Past)
+	p.extra.add(r.Dot)
 }
 
 // add plans the edit d, after those of its ancestors that the result lacks.
@@ -180,7 +178,7 @@ func (p *planner) addEdit(r *Record) error {
 		}
 		p.steps, p.appliesID = append(p.steps, stepOf(r)), p.appliesID || r.ID != ID{}
 	}
-	p.extra[r.Dot] = true
+	p.extra.add(r.Dot)
 	return nil
 }
 
@@ -230,17 +228,42 @@ func (p *planner) addRun(start, end *Record) error {
 
 // overlaps reports whether the result may contain an ancestor of end that start had not seen.
 func (p *planner) overlaps(start, end *Record) bool {
-	for a, n := range p.vector {
-		if min(n, end.Past.Get(a)) > start.Past.Get(a) && !p.isRetired(a) {
+	for _, last := range p.vector {
+		if a := last.Actor; min(last.Counter, end.Past.Get(a)) > start.Past.Get(a) && !p.isRetired(a) {
 			return true
 		}
 	}
-	for d := range p.extra {
-		if end.Past.Covers(d) && !start.Past.Covers(d) {
+	return p.extra.hasAny(func(d clock.Dot) bool { return end.Past.Covers(d) && !start.Past.Covers(d) })
+}
+
+// dotSet is a set that allocates nothing while it is as small as that of most plans.
+type dotSet struct {
+	few    [4]clock.Dot
+	numFew int
+	more   map[clock.Dot]bool
+}
+
+func (s *dotSet) add(d clock.Dot) {
+	switch {
+	case s.numFew < len(s.few):
+		s.few[s.numFew] = d
+		s.numFew++
+	case s.more == nil:
+		s.more = map[clock.Dot]bool{d: true}
+	default:
+		s.more[d] = true
+	}
+}
+
+func (s *dotSet) has(d clock.Dot) bool { return slices.Contains(s.few[:s.numFew], d) || s.more[d] }
+
+func (s *dotSet) hasAny(is func(clock.Dot) bool) bool {
+	for d := range s.more {
+		if is(d) {
 			return true
 		}
 	}
-	return false
+	return slices.ContainsFunc(s.few[:s.numFew], is)
 }
 
 // Len returns the number of edits and runs that the plan applies.

@@ -61,6 +61,19 @@ func (v Vector) Get(a clock.Actor) uint64 {
 // Covers reports whether the vector includes d.
 func (v Vector) Covers(d clock.Dot) bool { return d.Counter <= v.Get(d.Actor) }
 
+// joined returns a new vector that covers both.
+func (v Vector) joined(o Vector) Vector {
+	out := slices.Clone(v)
+	for _, d := range o {
+		if at := slices.IndexFunc(out, func(last clock.Dot) bool { return last.Actor == d.Actor }); at >= 0 {
+			out[at].Counter = max(out[at].Counter, d.Counter)
+		} else {
+			out = append(out, d)
+		}
+	}
+	return out
+}
+
 // ID identifies the attempts at one write. The zero ID means none.
 type ID [16]byte
 
