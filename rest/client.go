@@ -78,7 +78,9 @@ func NewClientWith(config ClientConfig) (*Client, error) {
 	c.nodes = &endpoints{all: all, timeout: config.Patience, probe: c.probe}
 	for _, node := range all {
 		node.plain = newPlainClient(node.url, transport)
-		node.plain.MultiplexTarget = node.prefix + multiplexPath
+		if config.MultiplexWrites {
+			node.plain.MultiplexTarget = node.prefix + multiplexPath
+		}
 		node.plain.AwaitFailure = func(ctx context.Context) error { return c.awaitFailure(ctx, node) }
 		node.health.lock = make(chan struct{}, 1)
 	}

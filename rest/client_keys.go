@@ -121,7 +121,8 @@ func WithPrevious() WriteOption {
 
 // Put writes one key, or a batch that the node applies or refuses as a whole. On a table with
 // kv.HomeOrder a batch may instead fail with a kv.RefusedKeysError. A node whose release lacks
-// siblings, expiry or bags refuses a write that uses them with ErrOlderNode.
+// siblings, expiry or bags refuses a write that uses them with ErrOlderNode. If ctx ends first, the
+// write may have been applied.
 func (c *Client) Put(ctx context.Context, table string, kvs []kv.KV, opts ...WriteOption) (kv.Written, error) {
 	r, err := putRequest(table, kvs, gather(opts))
 	if err != nil {
