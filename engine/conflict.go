@@ -134,14 +134,6 @@ func conflictID(table string, epoch uint64, key, siblings string) string {
 // noticeConflict examines keys that have just changed. If one has siblings that differ, the conflict
 // is journaled and queued.
 func (c *conflictManager) noticeConflict(t *table, keys ...string) {
-	c.findConflicts(t, keys, func(n noticedConflict) {
-		c.announceConflict(t, &n, c.journal.noteOf(t.epoch, t.shown(n.versions), n.entry(t, c.now)))
-	})
-}
-
-// findConflicts calls found for each of the keys that has siblings to resolve. It forgets what is known
-// about the keys that have none any more.
-func (c *conflictManager) findConflicts(t *table, keys []string, found func(noticedConflict)) {
 	var candidates []string
 	for _, key := range keys {
 		var versions []replica.Version
@@ -164,7 +156,21 @@ func (c *conflictManager) findConflicts(t *table, keys []string, found func(noti
 		if candidates == nil {
 			candidates = c.mergerCandidates(t)
 		}
-		found(noticedConflict{key, chooseMerger(candidates, t.name, key), versions, c.store.originOf(versions)})
+		c.recordConflict(t, key, versions, chooseMerger(candidates, t.name, key))
+	}
+}
+
+// recordConflict journals and queues a conflict, and reports it unless it was known.
+func (c *conflictManager) recordConflict(t *table, key string, versions []replica.Version, merger string) {
+	first := c.journal.noteOf(t.epoch, t.shown(versions), withOrigin(Conflict{
+		ID: conflictID(t.name, t.epoch, key, siblingsHash(versions)), Table: t.name, Key: key,
+		Merger: merger, Time: c.now.UTC(), Type: t.conflictType(versions),
+	}, c.store.originOf(versions)))
+	if first {
+		c.report(Event{Kind: EventConflict, Table: t.name, Key: key, Attrs: []slog.Attr{slog.Int("siblings", len(versions))}})
+	}
+	if !c.isRescanDue() {
+		c.enqueue(tableKey{t.name, t.epoch, key})
 	}
 }
 
@@ -279,11 +285,7 @@ func (c *conflictManager) mustWait() bool {
 // enqueueAll queues every key with siblings.
 func (c *conflictManager) enqueueAll() {
 	for _, t := range c.store.sortedTables() {
-		keys := t.conflicts()
-		if c.pending = slices.Grow(c.pending, len(keys)); len(c.queued) == 0 {
-			c.queued = make(map[tableKey]struct{}, len(keys))
-		}
-		for _, key := range keys {
+		for _, key := range t.conflicts() {
 			c.enqueue(tableKey{t.name, t.epoch, key})
 		}
 	}

@@ -30,9 +30,6 @@ type journal struct {
 	bytes int
 	limit int           // of bytes
 	spare *journalEntry // the last evicted entry, for reuse
-	// batches holds the conflicts that have no entries yet, oldest first; see lockEntries.
-	batches                  []conflictBatch
-	numBatched, batchedBytes int
 	// lastPosition is that of the newest entry. hasUnsaved is set if some entry may be unsaved.
 	lastPosition int64
 	hasUnsaved   bool
@@ -72,17 +69,13 @@ func (j *journal) note(c Conflict) (first bool) { return j.noteOf(0, nil, c) }
 
 // noteOf is note for a conflict in the given epoch of its table, whose versions are these siblings.
 func (j *journal) noteOf(epoch uint64, siblings []replica.Version, c Conflict) (first bool) {
-	j.lockEntries()
+	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.noteLocked(epoch, siblings, &c)
-}
-
-func (j *journal) noteLocked(epoch uint64, siblings []replica.Version, c *Conflict) (first bool) {
 	held, ok := j.m[c.ID]
 	first = !ok || held.Merger == "" && c.Merger != ""
 	if ok {
 		j.bytes -= held.bytes
-		held.amend(*c)
+		held.amend(c)
 	} else {
 		held = j.addLocked(c)
 	}
@@ -102,7 +95,7 @@ func (j *journal) noteLocked(epoch uint64, siblings []replica.Version, c *Confli
 
 // noteCalls records the calls of a plan, if its conflict is in the journal. calls may be nil.
 func (j *journal) noteCalls(id string, calls *mergeCalls) {
-	j.lockEntries()
+	j.mu.Lock()
 	defer j.mu.Unlock()
 	if held, ok := j.m[id]; ok && calls != nil {
 		j.bytes -= held.bytes
@@ -133,7 +126,7 @@ func (e *journalEntry) amend(c Conflict) {
 // resolvedBy returns the hash of the module whose verdict is recorded for a conflict, if any, followed by
 // its configuration.
 func (j *journal) resolvedBy(id string) (handler string, isResolved bool) {
-	j.lockEntries()
+	j.mu.Lock()
 	defer j.mu.Unlock()
 	if held, ok := j.m[id]; ok {
 		return held.SHA256 + held.Config, held.Verdict != ""
@@ -143,7 +136,7 @@ func (j *journal) resolvedBy(id string) (handler string, isResolved bool) {
 
 // end records how a conflict ended, if it is in the journal.
 func (j *journal) end(id string, how State) {
-	j.lockEntries()
+	j.mu.Lock()
 	defer j.mu.Unlock()
 	if held, ok := j.m[id]; ok {
 		held.end = how
@@ -153,7 +146,7 @@ func (j *journal) end(id string, how State) {
 
 // ending returns how a conflict ended, or "" if that is unknown.
 func (j *journal) ending(id string) State {
-	j.lockEntries()
+	j.mu.Lock()
 	defer j.mu.Unlock()
 	if held, ok := j.m[id]; ok && held.end != "" {
 		return held.end
@@ -168,9 +161,8 @@ func (j *journal) trim(limit int) int64 {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.limit = limit
-	j.boundBatchesLocked()
 	j.trimLocked()
-	return int64(j.bytes+j.heardBytes+j.batchedBytes+(len(j.order)+j.numBatched)*entryBytes) + j.log.MemoryBytes()
+	return int64(j.bytes+j.heardBytes+len(j.order)*entryBytes) + j.log.MemoryBytes()
 }
 
 // trimLocked evicts the oldest entries beyond the bounds, but never the newest.
@@ -208,13 +200,12 @@ func addOrigin(entry *Conflict, base *Version, isNew bool) {
 	}
 }
 
-func (j *journal) addLocked(c *Conflict) *journalEntry {
+func (j *journal) addLocked(c Conflict) *journalEntry {
 	e := j.spare
 	if e == nil {
 		e = new(journalEntry)
 	}
-	e.Conflict = *c
-	e.position, j.spare = j.nextPositionLocked(c.Time), nil
+	e.Conflict, e.position, j.spare = c, j.nextPositionLocked(c.Time), nil
 	j.m[c.ID] = e
 	j.order = append(j.order, e)
 	return e
@@ -228,7 +219,7 @@ func (j *journal) nextPositionLocked(now time.Time) int64 {
 
 // get returns a copy of a recent entry.
 func (j *journal) get(id string) (Conflict, bool) {
-	j.lockEntries()
+	j.mu.Lock()
 	defer j.mu.Unlock()
 	if held, ok := j.m[id]; ok {
 		return held.public(), true
@@ -238,7 +229,7 @@ func (j *journal) get(id string) (Conflict, bool) {
 
 // head returns the head of an entry, preferring the log's.
 func (j *journal) head(id string) (journallog.Head, bool) {
-	j.lockEntries()
+	j.mu.Lock()
 	defer j.mu.Unlock()
 	h, ok := j.log.Find(id)
 	if held := j.m[id]; !ok && held != nil {
@@ -250,7 +241,7 @@ func (j *journal) head(id string) (journallog.Head, bool) {
 // unloggedBefore returns the heads of the entries that are older than start and not in the log, newest
 // first.
 func (j *journal) unloggedBefore(start journallog.Head) (out []journallog.Head) {
-	j.lockEntries()
+	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, e := range slices.Backward(j.order) {
 		if _, isLogged := j.log.Find(e.ID); !isLogged && e.head().IsOlder(start) {

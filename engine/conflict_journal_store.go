@@ -34,7 +34,7 @@ type loggedEntry struct {
 // beginOverlaps prepares an entry with overlaps for the log, and reports whether they are news to this
 // node. The caller must store it if so, and then call endOverlaps.
 func (j *journal) beginOverlaps(head *journallog.Head, entry *Conflict) (isNew bool) {
-	j.lockEntries()
+	j.mu.Lock()
 	defer j.mu.Unlock()
 	stored, isStored := j.log.Find(head.ID)
 	held := j.m[head.ID]
@@ -65,7 +65,7 @@ func (j *journal) beginOverlaps(head *journallog.Head, entry *Conflict) (isNew b
 }
 
 func (j *journal) endOverlaps(id string) {
-	j.lockEntries()
+	j.mu.Lock()
 	defer j.mu.Unlock()
 	if held := j.m[id]; held != nil && held.end != "" {
 		j.log.End(id, held.end) // it may have ended meanwhile
@@ -104,7 +104,7 @@ func (en *env) storeHeard() {
 // takeUnsaved returns the oldest entries that have changed since they were last taken, until they reach
 // one of the limits, and their size.
 func (j *journal) takeUnsaved(maxEntries, maxBytes int) (out []loggedEntry, size int) {
-	j.lockEntries()
+	j.mu.Lock()
 	defer j.mu.Unlock()
 	if !j.hasUnsaved {
 		return nil, 0
@@ -203,7 +203,7 @@ func (c *conflictManager) dropJournalEntries() {
 
 // move keeps the entries of a table that continues in another epoch.
 func (j *journal) move(m Moved) {
-	j.lockEntries()
+	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, e := range j.order {
 		if e.Table == m.Table && e.epoch == m.From {

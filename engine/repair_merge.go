@@ -121,7 +121,7 @@ func (r *repairs) continueTransfer(m *chunkMerge) error {
 	t := m.transfer
 	t.chunk = nil
 	r.countProgress(m)
-	r.noticeTransferred(t.p, m.changed)
+	r.outgoing.changed(t.p, m.changed)
 	r.retirement.sendReissued(t.p, t.intake.MadeAgain())
 	switch {
 	case m.needed > 0:

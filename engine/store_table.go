@@ -136,7 +136,7 @@ func (t *table) distinct(key string, versions []replica.Version) (_ []replica.Ve
 func (t *table) conflicts() []string {
 	var out []string
 	for _, p := range t.parts {
-		p.view(func(r *replica.Replica) { out = slices.AppendSeq(slices.Grow(out, r.NumConflicts()), r.Conflicts()) })
+		p.view(func(r *replica.Replica) { out = append(out, slices.Sorted(r.Conflicts())...) })
 	}
 	return out
 }
