@@ -29,7 +29,7 @@ const (
 	// noMoreSteps is the Step of the final pull, which only acknowledges the last chunk.
 	noMoreSteps = math.MaxUint64
 	// inquiryStep is the Step of a pull that asks only whether the first chunk is still to come. If it
-	// is not, the answer is Gone, also from earlier releases.
+	// is not, the answer is Gone. Earlier releases answer Gone too if they do not know the transfer.
 	inquiryStep = 0
 	// maxTransfers bounds the concurrent incoming transfers.
 	maxTransfers = 64
@@ -439,10 +439,7 @@ func (r *repairs) serveSlice(s *servedTransfer) (sent bool) {
 		s.chunk = r.sent
 		to.chunks.add(s.chunk, len(chunk.Answer), r.now)
 	}
-	switch {
-	case err != nil:
-		delete(r.serving, s.id)
-	case s.answer.Stage == replica.StageDone:
+	if err != nil || s.answer.Stage == replica.StageDone {
 		r.stopServing(s)
 	}
 	s.answer, s.deadline = nil, r.now.Add(maxTransferIdle)

@@ -67,7 +67,7 @@ func (r *Replica) keepPlace(p *Packed, side, merged []Version, past func() merge
 	if len(side) != 1 || slices.ContainsFunc(p.Records, func(rec merge.Record) bool { return rec.Dot == side[0].Dot }) {
 		return
 	}
-	if at := slices.IndexFunc(merged, func(v Version) bool { return v.Dot == side[0].Dot }); at >= 0 && !r.threeWay.edits.HasPlace(p.Key, side[0].Dot) {
+	if at := slices.IndexFunc(merged, func(v Version) bool { return v.Dot == side[0].Dot }); at >= 0 && !r.threeWay.edits.HasRecordOrPlaceholder(p.Key, side[0].Dot) {
 		r.threeWay.edits.KeepPlace(p.Key, merged[at].ForMerge(), past())
 	}
 }

@@ -60,7 +60,8 @@ func (c *Connections) Add() (isWithinLimit, mayAnswer bool) {
 }
 
 // AddStream counts a stream of a multiplexed connection, until RemoveStream. It returns false, and counts
-// nothing, if there are too many. A stream has the memory of a connection, but never takes the place of one.
+// nothing, if there are too many. A stream takes as much memory as a connection, but does not count towards
+// the limit on connections.
 func (c *Connections) AddStream() bool {
 	if c.numStreams.Add(1) > c.Limit()/connectionsPerStream {
 		c.RemoveStream()

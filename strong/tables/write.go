@@ -351,7 +351,7 @@ func (s *Store) putBlindly(ctx context.Context, table string, item kv.KV, o kv.W
 	return out, isDone, err
 }
 
-// writeBlindly makes a write conditional on the record that prepare gets, and must not modify.
+// writeBlindly makes a write conditional on the table's record, which prepare must not modify.
 func (s *Store) writeBlindly(ctx context.Context, table string, prepare func(*record) (shard.Write, bool)) (_ shard.Version, isDone bool, _ error) {
 	if s.scope != nil {
 		return s.scope.writeBlindly(ctx, func(from getter) (shard.Write, bool) {

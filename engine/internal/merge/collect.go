@@ -34,8 +34,8 @@ func (s *Store) SetView(v View) (changed bool) {
 	return true
 }
 
-// notDue returns the histories that are not queued, in an order that keeps simulations deterministic. It is
-// about that of their allocation, and takes no comparison of keys.
+// notDue returns the histories that are not queued, sorted by the timestamp of their first record and then
+// by key. That keeps simulations deterministic, and is about the order of their allocation.
 func (s *Store) notDue() []*history {
 	type dated struct {
 		stamp clock.Timestamp

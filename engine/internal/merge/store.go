@@ -60,8 +60,8 @@ func (s *Store) HasRecord(key string, d clock.Dot) bool {
 	return r != nil && !r.IsPlaceholder
 }
 
-// HasPlace reports whether a write to the key has a record, which may be a placeholder.
-func (s *Store) HasPlace(key string, d clock.Dot) bool { return s.histories[key].find(d) != nil }
+// HasRecordOrPlaceholder reports whether a write to the key has a record, which may be a placeholder.
+func (s *Store) HasRecordOrPlaceholder(key string, d clock.Dot) bool { return s.histories[key].find(d) != nil }
 
 // HasRecordsBy reports whether any record has a dot of the actor.
 func (s *Store) HasRecordsBy(a clock.Actor) bool { return s.writers[a] > 0 }
@@ -176,7 +176,7 @@ func (s *Store) fillBases(h *history) {
 // KeepPlace gives a placeholder record to a sole version that is about to get a sibling, unless it
 // has a record. past is the key's context.
 func (s *Store) KeepPlace(key string, v Version, past Vector) {
-	if !s.HasPlace(key, v.Dot) {
+	if !s.HasRecordOrPlaceholder(key, v.Dot) {
 		r := Record{Version: v, Base: Value{Kind: Unknown}, Past: past, Rank: Rank{Class: Late, Stamp: v.Stamp}, IsPlaceholder: true}
 		s.add(key, &r)
 	}
