@@ -95,6 +95,9 @@ func newPlainClient(u *url.URL, transport *http.Transport) *plain.Client {
 // sendTo is send for one node. A small request whose response is decoded at once takes the fast
 // path, unless the caller uses httptrace.
 func (c *Client) sendTo(ctx context.Context, node *endpoint, r request) (*http.Response, error) {
+	if err := checkHeader(r.header); err != nil {
+		return nil, err
+	}
 	r = r.withRetryMark()
 	small := plain.Request{
 		Method: r.method, Target: node.prefix + r.target(), Group: r.group, MayMultiplex: r.mayMultiplex,
@@ -120,6 +123,20 @@ func (c *Client) sendTo(ctx context.Context, node *endpoint, r request) (*http.R
 	default:
 		return node.receive(ctx, r, resp)
 	}
+}
+
+// checkHeader refuses a caller's text that HTTP cannot carry. The transport's own refusal would look like
+// a failure of the node.
+func checkHeader(header http.Header) error {
+	isControl := func(c rune) bool { return c < ' ' && c != '\t' || c == 0x7f }
+	for name, values := range header {
+		for _, value := range values {
+			if strings.ContainsFunc(value, isControl) {
+				return fmt.Errorf("%w: %s has a line break or another control character: remove it", ErrBadRequest, name)
+			}
+		}
+	}
+	return nil
 }
 
 // sendVia is the general path of sendTo, which sends the request through net/http.
