@@ -88,7 +88,7 @@ func (c *Client) multiplexedConn(ctx context.Context, r Request) *multiplexedCon
 	return nil
 }
 
-func (c *Client) runMultiplexed(ctx context.Context, offer []byte, patience time.Duration) {
+func (c *Client) runMultiplexed(ctx context.Context, offer []byte, timeout time.Duration) {
 	conn, err := c.upgrade(ctx, offer)
 	m := &c.multiplexer
 	m.mu.Lock()
@@ -102,7 +102,7 @@ func (c *Client) runMultiplexed(ctx context.Context, offer []byte, patience time
 	}
 	m.mu.Unlock()
 	if conn != nil {
-		conn.run(patience)
+		conn.run(timeout)
 	}
 }
 
@@ -159,11 +159,11 @@ type multiplexedConn struct {
 }
 
 // run writes and reads frames until the connection ends.
-func (c *multiplexedConn) run(patience time.Duration) {
+func (c *multiplexedConn) run(timeout time.Duration) {
 	var helpers sync.WaitGroup
 	ended := make(chan struct{})
 	helpers.Go(func() {
-		for ticks := time.Tick(patience); ; { // nil if patience is zero
+		for ticks := time.Tick(timeout); ; { // nil if timeout is zero
 			select {
 			case <-ticks:
 				c.ping()

@@ -69,10 +69,10 @@ func newPipeClient(t *testing.T) pipeClient {
 }
 
 // write starts a write. The channel receives its error.
-func (c pipeClient) write(ctx context.Context, patience time.Duration) <-chan error {
+func (c pipeClient) write(ctx context.Context, timeout time.Duration) <-chan error {
 	result := make(chan error, 1)
 	go func() {
-		resp, err := c.doMultiplexed(ctx, Request{Method: http.MethodPut, Target: "/k", Patience: patience})
+		resp, err := c.doMultiplexed(ctx, Request{Method: http.MethodPut, Target: "/k", Patience: timeout})
 		if err == nil {
 			_, err = io.ReadAll(resp.Body)
 			err = errors.Join(err, resp.Body.Close())
