@@ -45,8 +45,7 @@ fmt: ## Format the Go files in place (gofumpt).
 
 .PHONY: fmt-check
 fmt-check: ## Show what `make fmt` would change, and fail if anything.
-	@diff=$$($(TOOL) gofumpt -d .) || exit 1; \
-	if [ -n "$$diff" ]; then echo "$$diff"; echo "not formatted: run make fmt"; exit 1; fi
+	@$(TOOL) gofumpt -d . || { echo "not formatted: run make fmt"; exit 1; }
 
 # The linter itself is built for this machine, hence the two steps for the guests.
 .PHONY: lint

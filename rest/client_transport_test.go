@@ -51,7 +51,7 @@ func TestAClientSendsTheSameWithAndWithoutNetHTTP(t *testing.T) {
 		}
 	}
 	_, err := c.Delete(t.Context(), "t", []string{"k"}, rest.WithContext("a\r\nIf-Match: *"))
-	require.ErrorContains(t, err, "invalid header")
+	require.ErrorIs(t, err, rest.ErrBadRequest)
 }
 
 func TestAClientUnderstandsTheSameWithAndWithoutNetHTTP(t *testing.T) {

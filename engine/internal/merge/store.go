@@ -61,7 +61,9 @@ func (s *Store) HasRecord(key string, d clock.Dot) bool {
 }
 
 // HasRecordOrPlaceholder reports whether a write to the key has a record, which may be a placeholder.
-func (s *Store) HasRecordOrPlaceholder(key string, d clock.Dot) bool { return s.histories[key].find(d) != nil }
+func (s *Store) HasRecordOrPlaceholder(key string, d clock.Dot) bool {
+	return s.histories[key].find(d) != nil
+}
 
 // HasRecordsBy reports whether any record has a dot of the actor.
 func (s *Store) HasRecordsBy(a clock.Actor) bool { return s.writers[a] > 0 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"testing"
@@ -70,7 +71,7 @@ func TestCostOfOperationsAtThreeNodes(t *testing.T) {
 
 	require.NoError(t, createBank(ctx, a))
 	leader := l.Node(leaderAmongThree(t, a))
-	requireCost(t, "strong put", cost{430, 680}, nodes, func(i int) { must(leader.Put(ctx, "bank", costlyWrite(i))) })
+	requireCost(t, "strong put", cost{380, 560}, nodes, func(i int) { must(leader.Put(ctx, "bank", costlyWrite(i))) })
 	requireCost(t, "strong get", cost{82, 130}, nodes, func(int) { must(leader.Get(ctx, "bank", "k")) })
 }
 
@@ -138,12 +139,23 @@ func requireCost(t *testing.T, name string, limit cost, nodes []*kvnode.Node, op
 	slices.Sort(wireBytes)
 	got := cost{allocations[windows/10], wireBytes[windows/10]}
 	t.Logf("%s: %+v; the limit is %+v", name, got, limit)
+	if !isUsualBuild() {
+		got.allocations = limit.allocations
+	}
 	if got.allocations > limit.allocations || got.wireBytes > limit.wireBytes {
 		t.Errorf("%s has become dearer: %+v, above %+v", name, got, limit)
 	}
 	if got.allocations < limit.allocations/2 || got.wireBytes < limit.wireBytes/2 {
 		t.Errorf("%s costs only %+v: lower its limit of %+v", name, got, limit)
 	}
+}
+
+// isUsualBuild reports whether the compiler inlines as it does by default. Other builds, such as those for a
+// debugger or for mutants, allocate more, so only their bytes on the wire are compared.
+func isUsualBuild() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && testing.CoverMode() == "" &&
+		!slices.ContainsFunc(info.Settings, func(s debug.BuildSetting) bool { return s.Key == "-gcflags" })
 }
 
 func costSoFar(buses []*bus.NATS) cost {
