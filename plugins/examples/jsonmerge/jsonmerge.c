@@ -166,8 +166,8 @@ static void merge_changes(struct scope *s, uint32_t older, uint32_t newer, uint3
 	if (is_overlap) overlap(s);
 }
 
-static inline uint32_t parse_version(struct span text, uint32_t number) {
-	uint32_t root = parse(text);
+static inline uint32_t parse_version(struct span text, uint32_t number, uint32_t base) {
+	uint32_t root = parse(text, base);
 	if (root || !json.error_at) return root;
 	struct buffer subject = {0};
 	append(&subject, SPAN("version ")), append_number(&subject, number);
@@ -177,9 +177,9 @@ static inline uint32_t parse_version(struct span text, uint32_t number) {
 
 static struct span merge_pair(const struct span in[3], uint32_t first) {
 	begin_nodes((uint64_t)in[OLDER].len + in[NEWER].len + in[BASE].len);
-	uint32_t base = parse(in[BASE]); // a base that is not JSON has nothing that a side could have removed
+	uint32_t base = parse(in[BASE], 0); // a base that is not JSON has nothing that a side could have removed
 	if (json.is_too_deep) fail_to_parse(SPAN("the base"), in[BASE]);
-	uint32_t older = parse_version(in[OLDER], first), newer = parse_version(in[NEWER], first + 1);
+	uint32_t older = parse_version(in[OLDER], first, base), newer = parse_version(in[NEWER], first + 1, base);
 	if (call.error) return in[NEWER];
 	bool are_equal = node(older)->class == node(newer)->class;
 	if (!older && !newer) return in[NEWER];

@@ -8,8 +8,9 @@
 #include "decimal.h"
 #include "escape.h"
 
-// FUEL_PER_NODE is what a value costs more than a line.
-enum { MAX_DEPTH = 100, FUEL_PER_NODE = 450 };
+// FUEL_PER_NODE is what a value costs more than a line. Only the upper COMPARED_LEVELS are compared with the base, since each level may compare the
+// same bytes again.
+enum { MAX_DEPTH = 100, FUEL_PER_NODE = 450, COMPARED_LEVELS = 6 };
 
 // A node is a value or a member's name. The children of a container follow it directly, each name before its value. Node 0 is an absent value.
 struct node {
@@ -135,37 +136,60 @@ static inline uint32_t classify_object(uint32_t object, uint32_t count) {
 	return classify(OBJECT, (const uint8_t *)members, 8 * distinct, true);
 }
 
-static const uint8_t *parse_value(const uint8_t *p, uint32_t depth);
+static const uint8_t *parse_value(const uint8_t *p, uint32_t depth, uint32_t in_base);
 
-static inline const uint8_t *parse_container(const uint8_t *p, uint32_t depth, uint32_t *class) {
+// parse_container pairs the children with those of in_base by their positions.
+static inline const uint8_t *parse_container(const uint8_t *p, uint32_t depth, uint32_t in_base, uint32_t *class) {
 	if (depth == MAX_DEPTH) return json.is_too_deep = true, syntax_error(p);
 	uint32_t container = json.count - 1, count = 0;
+	uint32_t child = in_base + 1, last = depth + 1 < COMPARED_LEVELS ? node(in_base)->next - 1 : 0;
 	uint8_t close = *p == '{' ? '}' : ']';
 	for (p = skip_space(p + 1); p == json.end || *p != close; p = skip_space(p), count++) {
 		if (count > 0 && (p == json.end || *p != ',')) return syntax_error(p);
 		if (count > 0) p = skip_space(p + 1);
 		if (close == '}') {
 			if (p == json.end || *p != '"') return syntax_error(p);
-			if (!(p = parse_value(p, depth))) return 0;
+			if (!(p = parse_value(p, depth, 0))) return 0;
+			if (child <= last) child = node(child)->next;
 			if ((p = skip_space(p)) == json.end || *p != ':') return syntax_error(p);
 			p = skip_space(p + 1);
 		}
-		if (!(p = parse_value(p, depth + 1))) return 0;
+		if (!(p = parse_value(p, depth + 1, child <= last ? child : 0))) return 0;
+		if (child <= last) child = node(child)->next;
 	}
 	*class = close == '}' ? classify_object(container, count) : classify_array(container, count);
 	return p + 1;
 }
 
-static const uint8_t *parse_value(const uint8_t *start, uint32_t depth) {
+// reserve_nodes makes room for more nodes, at most as many as there are.
+static inline bool reserve_nodes(uint32_t more) {
+	if (json.count + more <= json.capacity) return true;
+	struct node *nodes = enlarged(json.nodes, json.count * sizeof *nodes, 2ull * json.capacity * sizeof *nodes);
+	if (nodes) json.nodes = nodes, json.capacity *= 2;
+	return nodes;
+}
+
+// copy_container repeats the nodes of a container whose text is also at start. They cost what tiny values do, which need no hashing either.
+static __attribute__((noinline)) const uint8_t *copy_container(const uint8_t *start, uint32_t container) {
+	uint32_t count = node(container)->next - container, shift = json.count - container;
+	if (!spend((uint64_t)FUEL_PER_TINY_ELEMENT * count) || !reserve_nodes(count)) return 0;
+	struct span whole = node(container)->text;
+	for (struct node *from = node(container), *end = from + count; from < end; from++)
+		from[shift] = (struct node){{start + (from->text.at - whole.at), from->text.len}, from->class, from->next + shift};
+	json.count += count;
+	return start + whole.len;
+}
+
+// in_base is the node at the same place in the base, or 0. Most of a large document is unchanged, and copying its nodes is faster than parsing it.
+static const uint8_t *parse_value(const uint8_t *start, uint32_t depth, uint32_t in_base) {
 	if (start == json.end) return syntax_error(start);
-	if (json.count == json.capacity) {
-		struct node *nodes = enlarged(json.nodes, json.count * sizeof *nodes, 2ull * json.capacity * sizeof *nodes);
-		if (!nodes) return 0;
-		json.nodes = nodes, json.capacity *= 2;
-	}
+	bool is_container = *start == '{' || *start == '[';
+	if (is_container && in_base && begins_with((struct span){start, (uint32_t)(json.end - start)}, node(in_base)->text))
+		return copy_container(start, in_base);
+	if (!reserve_nodes(1)) return 0;
 	uint32_t n = json.count++, class = 0;
 	const uint8_t *end = *start == '"'                       ? parse_string(start, &class)
-	                     : *start == '{' || *start == '['    ? parse_container(start, depth, &class)
+	                     : is_container                      ? parse_container(start, depth, in_base, &class)
 	                     : *start == '-' || is_digit(*start) ? parse_number(start, &class)
 	                                                         : parse_literal(start, &class);
 	if (!end || !class) return 0;
@@ -173,13 +197,13 @@ static const uint8_t *parse_value(const uint8_t *start, uint32_t depth) {
 	return end;
 }
 
-// parse returns the node of a document, or 0 if it is absent or not JSON. A byte order mark is ignored.
-static uint32_t parse(struct span text) {
+// parse returns the node of a document, or 0 if it is absent or not JSON. A byte order mark is ignored. base is the node of a similar document, or 0.
+static uint32_t parse(struct span text, uint32_t base) {
 	json.error_at = 0, json.is_too_deep = false;
 	if (!text.at || call.error) return 0;
 	json.end = text.at + text.len;
 	uint32_t root = json.count, mark = begins_with(text, UTF8_MARK) ? UTF8_MARK.len : 0;
-	const uint8_t *p = parse_value(skip_space(text.at + mark), 0);
+	const uint8_t *p = parse_value(skip_space(text.at + mark), 0, base);
 	if (p && (p = skip_space(p)) < json.end) p = syntax_error(p);
 	return spend((uint64_t)FUEL_PER_NODE * (json.count - root)) && p ? root : 0;
 }

@@ -128,7 +128,7 @@ static void read_rules(struct span config) {
 
 	if (config.len > 0) {
 		begin_classes(config.len), begin_nodes(config.len);
-		if (!(root = parse(config))) return fail_to_parse(SPAN("the configuration"), config);
+		if (!(root = parse(config, 0))) return fail_to_parse(SPAN("the configuration"), config);
 		if (!has_kind(root, OBJECT)) return fail("the configuration must be an object of paths and rules, such as {\"/count\":\"sum\"}");
 		for (uint32_t name = root + 1; name < node(root)->next; name = node(name + 1)->next) num_rules++;
 	}
