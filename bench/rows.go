@@ -85,9 +85,6 @@ func writeSystems(level kv.AckLevel, writers int) []string {
 		return systems
 	}
 	systems = append(systems, natsSystem, putSystem, togetherSystem)
-	if writers > 1 {
-		systems = append(systems, multiplexSystem)
-	}
 	if writers <= 64 {
 		systems = append(systems, oneCoreSystem)
 	}

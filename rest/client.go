@@ -78,9 +78,7 @@ func NewClientWith(config ClientConfig) (*Client, error) {
 	c.nodes = &endpoints{all: all, timeout: config.Patience, probe: c.probe}
 	for _, node := range all {
 		node.plain = newPlainClient(node.url, transport)
-		if config.MultiplexWrites {
-			node.plain.MultiplexTarget = node.prefix + multiplexPath
-		}
+		node.plain.MultiplexTarget = node.prefix + multiplexPath
 		node.plain.AwaitFailure = func(ctx context.Context) error { return c.awaitFailure(ctx, node) }
 		node.health.lock = make(chan struct{}, 1)
 	}

@@ -32,10 +32,6 @@ type ClientConfig struct {
 	// response within five times as long. Default 1 s. A shorter time may abandon nodes that are
 	// merely busy.
 	Patience time.Duration
-	// MultiplexWrites lets concurrent puts and deletes of single keys share one connection, which takes
-	// less processor time. Each keeps its own result and deadline. HTTP proxies and earlier releases get
-	// ordinary requests. This is unfinished: the field and its protocol may change. Default false.
-	MultiplexWrites bool
 }
 
 // Validate returns an ErrBadRequest for a configuration that cannot work. The error never includes

@@ -1,6 +1,6 @@
 package rest
 
-// A Go client with MultiplexWrites sends concurrent writes on one connection; see package plain.
+// A Go client with many concurrent writes sends them on one multiplexed connection; see package plain.
 // Each write passes through the same serve method as any other request. It does so on a stream, which
 // has the state of a connection, and counts as one towards the memory limit.
 

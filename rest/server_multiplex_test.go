@@ -84,9 +84,7 @@ func newBusyClient(t *testing.T, config rest.Config, connect func(addr string) r
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	go func() { _ = server.Serve(listener) }()
-	clientConfig := connect(listener.Addr().String())
-	clientConfig.MultiplexWrites = true
-	client, err := rest.NewClientWith(clientConfig)
+	client, err := rest.NewClientWith(connect(listener.Addr().String()))
 	require.NoError(t, err)
 	c := busyClient{client, store, server, sync.OnceFunc(func() { close(store.resume) })}
 	t.Cleanup(func() {

@@ -74,8 +74,7 @@ type Client struct {
 	// AwaitFailure runs in its own goroutine while a request is slow. It returns the error that the
 	// request is to fail with, or nil once the context is done.
 	AwaitFailure func(context.Context) error
-	// MultiplexTarget is where the server upgrades a connection for multiplexing. If it is empty, no write
-	// is multiplexed.
+	// MultiplexTarget is where the server upgrades a connection for multiplexing.
 	MultiplexTarget string
 
 	// generation counts the calls of CloseIdle. Connections of an earlier generation are not
@@ -121,7 +120,7 @@ func (c *Client) Do(ctx context.Context, r Request) (_ *http.Response, wasSent b
 		}
 	}
 	generation := c.generation.Load()
-	if r.MayMultiplex && c.MultiplexTarget != "" && len(r.Body) < MaxBytes {
+	if r.MayMultiplex && len(r.Body) < MaxBytes {
 		defer c.numWrites.Add(-1)
 		if c.numWrites.Add(1) >= minConcurrentWrites && ctx.Err() == nil {
 			if resp, err := c.doMultiplexed(ctx, r); !errors.Is(err, errNotStarted) {
