@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"os"
@@ -126,6 +127,25 @@ func TestSchedule(t *testing.T) {
 			require.Equal(t, tc.hasFailed, strings.Contains(r.markdown(), "| get-1 | redis | crashed |"), name)
 		})
 	}
+}
+
+type wrongWorker struct{ samples *int }
+
+func (w wrongWorker) sample() sample {
+	*w.samples++
+	return sample{Error: fmt.Errorf("read back: %w", wrongResultf("an edit is lost")).Error()}
+}
+
+func (wrongWorker) close() {}
+
+func TestAWrongResultIsNotTriedAgain(t *testing.T) {
+	samples := 0
+	o, trials := selected(t, "-systems redis -only get-1 -tries 3")
+	s := schedule{options: o, talk: io.Discard, start: func(context.Context, options, trialID) (sampler, error) {
+		return wrongWorker{&samples}, nil
+	}}
+	require.Error(t, newReport(o, trials, s.run(t.Context(), trials)).failure())
+	require.Equal(t, 1, samples)
 }
 
 func TestAPacedCrowdKeepsItsRateAndDoesNotTimeItsPauses(t *testing.T) {

@@ -72,7 +72,7 @@ func (d data) fill(ctx context.Context, s *site) error {
 // check holds a value that was read against its key.
 func (d data) check(key int, value []byte) error {
 	if len(value) != d.size || binary.BigEndian.Uint64(value) != uint64(key) {
-		return fmt.Errorf("%s has a wrong value of %d bytes", keyOf(key), len(value))
+		return wrongResultf("%s has a wrong value of %d bytes", keyOf(key), len(value))
 	}
 	return nil
 }
@@ -101,11 +101,11 @@ func (d data) verifyKey(ctx context.Context, s *site, key int) error {
 		case err != nil:
 			return fmt.Errorf("member %d: %w", member, err)
 		case d.serials != nil && binary.BigEndian.Uint64(value[8:]) != d.serials[key]:
-			return fmt.Errorf("member %d lacks the last write of %s", member, keyOf(key))
+			return wrongResultf("member %d lacks the last write of %s", member, keyOf(key))
 		case member == 0:
 			first = value
 		case !bytes.Equal(value, first):
-			return fmt.Errorf("members 0 and %d differ in %s", member, keyOf(key))
+			return wrongResultf("members 0 and %d differ in %s", member, keyOf(key))
 		}
 	}
 	return nil

@@ -128,12 +128,12 @@ func (files mergeFiles) repeat(s *site, used func() (time.Duration, error), merg
 		return nil, err
 	}
 	if !bytes.Equal(compacted(first), compacted(files.want)) {
-		return nil, fmt.Errorf("the merge is wrong: %.200q", first)
+		return nil, wrongResultf("the merge is wrong: %.200q", first)
 	}
 	c := crowd{timeEvery: 1 << 30, clients: []operation{func() error {
 		merged, err := merge()
 		if err == nil && !bytes.Equal(merged, first) {
-			return errors.New("two merges of the same files differ")
+			return wrongResultf("two merges of the same files differ")
 		}
 		return err
 	}}}

@@ -63,11 +63,11 @@ func (d document) check(value []byte) error {
 		return err
 	}
 	if len(got.Records) != len(d.Records) {
-		return fmt.Errorf("it has %d records, not %d", len(got.Records), len(d.Records))
+		return wrongResultf("it has %d records, not %d", len(got.Records), len(d.Records))
 	}
 	for i, want := range d.Records {
 		if got.Records[i] != want {
-			return fmt.Errorf("an edit is lost or counts twice: it has %+v, not %+v", got.Records[i], want)
+			return wrongResultf("an edit is lost or counts twice: it has %+v, not %+v", got.Records[i], want)
 		}
 	}
 	return nil
@@ -95,7 +95,7 @@ func (e documentEdit) rewrite(value []byte) ([]byte, error) {
 		return nil, err
 	}
 	if e.Record >= len(d.Records) {
-		return nil, fmt.Errorf("%s has lost records", keyOf(e.Document))
+		return nil, wrongResultf("%s has lost records", keyOf(e.Document))
 	}
 	e.apply(d)
 	return json.Marshal(d)

@@ -143,7 +143,7 @@ func (c *counter) increment(ctx context.Context, store counterStore, member int)
 func (c *counter) verify(ctx context.Context, s *site) error {
 	n := c.calls.Load()
 	if got, want := c.sumOfReplies.Load(), n*(n+1)/2; got != want {
-		return fmt.Errorf("the replies to %d increments of %s add up to %d, not %d", n, c.key, got, want)
+		return wrongResultf("the replies to %d increments of %s add up to %d, not %d", n, c.key, got, want)
 	}
 	return s.await(ctx, func() error {
 		for member := range s.members {
@@ -152,7 +152,7 @@ func (c *counter) verify(ctx context.Context, s *site) error {
 				return err
 			}
 			if string(value) != strconv.FormatInt(n, 10) {
-				return fmt.Errorf("member %d has %q after %d increments of %s", member, value, n, c.key)
+				return wrongResultf("member %d has %q after %d increments of %s", member, value, n, c.key)
 			}
 		}
 		return nil

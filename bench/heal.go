@@ -223,10 +223,10 @@ func (sp split) read(ctx context.Context, node string, from, step int) error {
 			return err
 		}
 		if !bytes.Equal(e.Value, sp.want[i].Value) || len(e.Siblings) != sp.siblings {
-			return fmt.Errorf("%s at %s is %q of %d versions (%s %s), not %q", e.Key, node, e.Value, len(e.Siblings), e.State, e.Reason, sp.want[i].Value)
+			return wrongResultf("%s at %s is %q of %d versions (%s %s), not %q", e.Key, node, e.Value, len(e.Siblings), e.State, e.Reason, sp.want[i].Value)
 		}
 		if sp.bases != nil && (!e.Merged || e.Base == nil || !bytes.Equal(e.Base.Value, sp.bases[i].Value)) {
-			return fmt.Errorf("%s at %s was not merged against its base", e.Key, node)
+			return wrongResultf("%s at %s was not merged against its base", e.Key, node)
 		}
 	}
 	return nil

@@ -143,7 +143,7 @@ func appendSerial(b []byte, serial uint64) []byte {
 
 func checkSerial(e kv.Entry, serial uint64) error {
 	if len(e.Siblings) > 1 || len(e.Value) != noConflictBytes || !bytes.HasPrefix(e.Value[len(serialField):], appendSerial(make([]byte, 0, 16), serial)) {
-		return fmt.Errorf("%s is %.30q of %d bytes and %d versions after %d edits", e.Key, e.Value, len(e.Value), len(e.Siblings), serial)
+		return wrongResultf("%s is %.30q of %d bytes and %d versions after %d edits", e.Key, e.Value, len(e.Value), len(e.Siblings), serial)
 	}
 	return nil
 }

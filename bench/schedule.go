@@ -3,9 +3,11 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -67,9 +69,17 @@ func (s *schedule) alternate(ctx context.Context, trials []trial) {
 	}
 }
 
+// wrongResult starts the errors of failed checks. It is text because samples come from another process.
+const wrongResult = "wrong result: "
+
+// wrongResultf returns an error that a further try must not hide.
+func wrongResultf(format string, args ...any) error {
+	return errors.New(wrongResult + fmt.Sprintf(format, args...))
+}
+
 // measure gives each further try a new cluster.
 func (s *schedule) measure(ctx context.Context, round int, t trial) (got sample) {
-	for try := 0; try < s.Tries && got.Figures == nil && ctx.Err() == nil; try++ {
+	for try := 0; try < s.Tries && got.Figures == nil && !strings.Contains(got.Error, wrongResult) && ctx.Err() == nil; try++ {
 		got = s.ask(ctx, t.trialID)
 		if got.trialID = t.trialID; got.Error != "" || !t.keepsCluster {
 			s.stop(t.trialID)

@@ -241,7 +241,7 @@ func (t shardTrial) exact(ctx context.Context) (figures, error) {
 	}
 	for _, c := range counters {
 		if watched[c.key] != c.count {
-			return nil, fmt.Errorf("the watch has %d of the %d changes of %s", watched[c.key], c.count, c.key)
+			return nil, wrongResultf("the watch has %d of the %d changes of %s", watched[c.key], c.count, c.key)
 		}
 	}
 	return f, nil
@@ -371,7 +371,7 @@ func (t shardTrial) increment(ctx context.Context, c *ownCounter) error {
 	case err != nil:
 		return err
 	case sum.Number != c.count:
-		return fmt.Errorf("increment %d of %s was answered with %d", c.count, c.key, sum.Number)
+		return wrongResultf("increment %d of %s was answered with %d", c.count, c.key, sum.Number)
 	case c.readsBack:
 		return t.readCounter(ctx, (c.member+1)%len(t.clients), c)
 	}
@@ -388,7 +388,7 @@ func (t shardTrial) readCounter(ctx context.Context, member int, c *ownCounter) 
 
 func checkCounter(key string, value []byte, want int64) error {
 	if string(value) != strconv.FormatInt(want, 10) {
-		return fmt.Errorf("%s is %q instead of %d", key, value, want)
+		return wrongResultf("%s is %q instead of %d", key, value, want)
 	}
 	return nil
 }

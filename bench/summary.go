@@ -52,11 +52,11 @@ func mergingSummary() []comparison {
 	}
 	return []comparison{
 		edit("edit 1 kB", "spread-1k", totalCPU),
-		edit("… bytes sent", "spread-1k", nodeWire),
+		edit("… bytes between replicas", "spread-1k", nodeWire),
 		edit("… bytes kept", "spread-1k", keptBytes),
 		edit("… one hot key", "hot-1k", totalCPU),
 		edit("edit 100 kB", "spread-100k", totalCPU),
-		edit("… bytes sent", "spread-100k", nodeWire),
+		edit("… bytes between replicas", "spread-100k", nodeWire),
 		edit("… bytes kept", "spread-100k", keptBytes),
 		edit("… one hot key", "hot-100k", totalCPU),
 		withPeers("heal a conflict", "heal-json-merge", togetherSystem, keyCPU, automergeSystem, yjsSystem),
@@ -76,7 +76,7 @@ func loadSummary() []comparison {
 		withPeers("… both embedded", "strong-put-64-64b", strongLibSystem, rate, etcdLibSystem),
 		withPeers("… one client", "strong-put-1-64b", strongHTTPSystem, p50, etcdGRPCSystem),
 		withPeers("strong get", "strong-get-64-64b", strongHTTPSystem, rate, etcdGRPCSystem),
-		withPeers("increment one key", "function-hot-64", strongHTTPSystem, rate, etcdGRPCSystem),
+		withPeers("increment one key (etcd: compare-and-swap)", "function-hot-64", strongHTTPSystem, rate, etcdGRPCSystem),
 		withPeers("Redis GET, one node", "resp-get-1", respSystem, rate, redisSystem),
 		withPeers("Redis SET, one node", "resp-set-1", respSystem, rate, redisSystem),
 		withPeers("memory overhead per key", "memory", httpSystem, resident, redisSystem),

@@ -48,6 +48,7 @@ var (
 //
 // When many goroutines put or delete single keys, their requests share one connection, unless there is a
 // proxy. The writes remain independent: they have no common order or outcome, and none waits for another.
+// If that connection breaks or falls silent, all writes in progress on it fail, and may have been applied.
 //
 // Given several addresses, the client fails over to the next when a node does not respond, is not
 // ready or is closing. A read also fails over when the node has no majority. A write that may have

@@ -47,11 +47,11 @@ package rest
 //
 // Why do small requests bypass net/http?
 //
-// With 50 connections, a bare read and write cost a server 11 µs of CPU, and an empty net/http handler 34 µs. The
-// client side costs as much again. So rest/internal/plain takes over connections that carry single-key requests or
+// An empty net/http handler costs a server about three times the CPU time of a bare read and write, and the client
+// side costs as much again. So rest/internal/plain takes over connections that carry single-key requests or
 // function calls, runs the same handlers, and returns the connection at the first unusual request. A fuzz test
-// compares both paths byte for byte. Rejected: a loop around http.ReadRequest (20 to 26 µs, without the server's
-// host and header checks); and fasthttp (a different handler type, and a second full parser).
+// compares both paths byte for byte. Rejected: a loop around http.ReadRequest (it saves half as much, without the
+// server's host and header checks); and fasthttp (a different handler type, and a second full parser).
 //
 // Why does the Go client pipeline reads, but multiplex writes?
 //
