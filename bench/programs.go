@@ -20,14 +20,7 @@ func (p *programs) prepare(ctx context.Context, trials []trial, dir string, talk
 		return slices.ContainsFunc(trials, func(t trial) bool { return strings.HasPrefix(t.System, name) && !t.serverless })
 	}
 	firstLine := func(program string, args ...string) string {
-		cmd := exec.CommandContext(ctx, program, args...)
-		cmd.Stderr = talk
-		out, err := cmd.Output()
-		if err != nil {
-			_, _ = fmt.Fprintf(talk, "%s: %v\n", cmd, err)
-		}
-		line, _, _ := strings.Cut(string(out), "\n")
-		return line
+		return firstLineOf(exec.CommandContext(ctx, program, args...), talk)
 	}
 	if needs("kvnode") {
 		if p.KVNode == "" {
@@ -61,4 +54,15 @@ func (p *programs) prepare(ctx context.Context, trials []trial, dir string, talk
 		versions = append(versions, firstLine("git", "--version"))
 	}
 	return versions
+}
+
+// firstLineOf runs a command and returns the first line of its output. Errors go to talk.
+func firstLineOf(cmd *exec.Cmd, talk io.Writer) string {
+	cmd.Stderr = talk
+	out, err := cmd.Output()
+	if err != nil {
+		_, _ = fmt.Fprintf(talk, "%s: %v\n", cmd, err)
+	}
+	line, _, _ := strings.Cut(string(out), "\n")
+	return line
 }
