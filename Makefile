@@ -47,6 +47,10 @@ fmt: ## Format the Go files in place (gofumpt).
 fmt-check: ## Show what `make fmt` would change, and fail if anything.
 	@$(TOOL) gofumpt -d . || { echo "not formatted: run make fmt"; exit 1; }
 
+# With a cold cache, the linter and the compilers that it starts would spend much of their time collecting garbage.
+lint vet: export GOGC = 400
+lint vet: export GOMEMLIMIT = 4GiB
+
 # The linter itself is built for this machine, hence the two steps for the guests.
 .PHONY: lint
 lint: ## Check for retired words, then run golangci-lint (with the import rules) on the host's packages, the guests and bench/.
@@ -72,7 +76,8 @@ test-full: ## Run all tests, the long ones at their full size (what CI runs).
 	KVNODE_FULL_TESTS=1 $(GO) test -timeout 30m $(PKG)
 
 # The system tests come last and alone. Under the race detector, their clusters need all processors to meet the nodes' own timeouts.
-race_tests = $(if $(1),$(GO) test -race -timeout 30m $(1))
+# Vet would analyse all dependencies again for this build.
+race_tests = $(if $(1),$(GO) test -race -vet=off -timeout 30m $(1))
 
 .PHONY: race
 race: export GORACE = atexit_sleep_ms=0
