@@ -47,7 +47,8 @@ func (n stock) memory(ctx context.Context, s *site) (figures, error) {
 		return nil, err
 	}
 	filled, err := s.servers[0].resident()
-	if err := errors.Join(err, pause(ctx, 3*s.Duration)); err != nil {
+	// A node returns its garbage after a whole second of rest, however short the rounds of other rows are.
+	if err := errors.Join(err, pause(ctx, time.Duration(min(s.Scale, 1)*float64(3*time.Second)))); err != nil {
 		return nil, err
 	}
 	f, err := weigh(ctx, s)
