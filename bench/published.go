@@ -14,7 +14,7 @@ type selection struct {
 	maxRounds int
 }
 
-// publishedSet is what `make figures` measures. With two bases it must fit into 15 minutes on two
+// publishedSet is what `make figures` measures. With two bases it must fit into 20 minutes on two
 // cores, so it leaves out the trials that repeat what others show.
 func publishedSet() []selection {
 	embedded := []string{strongLibSystem, etcdLibSystem}
