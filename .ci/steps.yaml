@@ -198,9 +198,10 @@ steps:
   # These use the time that the steps with real nodes spend waiting.
 
   - name: dist
-    about: Build binaries and packages for three systems.
+    about: Build binaries and packages for Linux and Windows, and in a release also for macOS.
     tier: changed
-    run: make dist TARGETS="linux/amd64 darwin/arm64 windows/amd64"
+    run: make dist TARGETS="linux/amd64 windows/amd64"
+    release: make dist TARGETS="linux/amd64 darwin/arm64 windows/amd64"
     # Any Go file can fail to compile for another system.
     guards: ["**/*.go", packaging/, scripts/dist.sh, scripts/package-version.sh, tools/nfpm/, LICENSE]
     idle: true
