@@ -1,7 +1,7 @@
 # kvnode: what people run. `make` alone lists the targets.
 
 GO        ?= go
-TOOL      := $(GO) tool -modfile=tools/go.mod
+LINTER    := "$(CURDIR)/scripts/golangci-lint.sh"
 PKG       ?= ./...
 BENCH     ?= .
 BENCHTIME ?= 1s
@@ -28,51 +28,44 @@ check: ## What must pass before a push. It needs no root, and stops at the first
 	@.ci/run --check
 
 .PHONY: ci
-ci: ## What CI runs for this commit (root, installs packages). `.ci/run --list` explains the steps.
+ci: ## The gate, which CI runs (as root, it installs packages). `.ci/run --list` explains the steps.
 	@.ci/run
 
-.PHONY: release
-release: ## Every check, with fresh seeds; records the commit if all pass (root, installs packages; STEPS='deb fuzz' for some).
-	@.ci/run --release $(STEPS)
+.PHONY: long
+long: MINUTES = 25
+long: ## Run the stalest long step, then those that fit into MINUTES (25), and update .ci/passed (root, installs packages).
+	@.ci/run --long $(MINUTES)
 
-.PHONY: planted-faults
-planted-faults: ## Plant a fault for each path rule in a temporary clone; CI must select its step, which must fail (root; STEPS=proxy for one).
-	@.ci/run --faults $(STEPS)
+.PHONY: release
+release: ## Every check, with fresh seeds; updates .ci/passed (root, installs packages; STEPS='deb fuzz' for some).
+	@.ci/run --release $(STEPS)
 
 .PHONY: fmt
 fmt: ## Format the Go files in place (gofumpt).
-	$(TOOL) gofumpt -w .
+	$(LINTER) fmt
 
 .PHONY: fmt-check
 fmt-check: ## Show what `make fmt` would change, and fail if anything.
-	@$(TOOL) gofumpt -d . || { echo "not formatted: run make fmt"; exit 1; }
+	@$(LINTER) fmt --diff || { echo "not formatted: run make fmt"; exit 1; }
 
 # With a cold cache, the linter and the compilers that it starts would spend much of their time collecting garbage.
-lint vet: export GOGC = 400
-lint vet: export GOMEMLIMIT = 4GiB
-
-# The linter itself is built for this machine, hence the two steps for the guests.
 .PHONY: lint
-lint: ## Check for retired words, then run golangci-lint (with the import rules) on the host's packages, the guests and bench/.
+lint: export GOGC = 400
+lint: export GOMEMLIMIT = 4GiB
+lint: ## Check for retired words, then run golangci-lint (with vet and the import rules) on the host's packages, the guests and bench/.
 	$(GO) run ./internal/test/wordlint
-	$(TOOL) golangci-lint config verify
-	$(TOOL) golangci-lint run $(PKG)
-	GOOS=wasip1 GOARCH=wasm $$($(TOOL) -n golangci-lint) run ./plugins/sdk/... ./plugins/examples/...
-	linter=$$($(TOOL) -n golangci-lint) && cd bench && GOOS=linux "$$linter" run
-	linter=$$($(TOOL) -n golangci-lint) && cd scripts/redis-clients/go && "$$linter" run
-
-.PHONY: vet
-vet: ## Run go vet, on the host's packages, the guests and bench/.
-	$(GO) vet $(PKG)
-	GOOS=wasip1 GOARCH=wasm $(GO) vet ./plugins/sdk/... ./plugins/examples/...
-	GOOS=linux $(GO) vet -C bench .
+	$(LINTER) config verify
+	$(LINTER) run $(PKG)
+	GOOS=wasip1 GOARCH=wasm $(LINTER) run ./plugins/sdk/... ./plugins/examples/...
+	cd bench && GOOS=linux $(LINTER) run
+	cd scripts/redis-clients/go && $(LINTER) run
 
 .PHONY: test
 test: ## Run all tests (PKG=./clock for some).
 	$(GO) test $(PKG)
 
 .PHONY: test-full
-test-full: ## Run all tests, the long ones at their full size (what CI runs).
+test-full: ## Run all tests, the long ones at their full size.
 	KVNODE_FULL_TESTS=1 $(GO) test -timeout 30m $(PKG)
 
 # The system tests come last and alone. Under the race detector, their clusters need all processors to meet the nodes' own timeouts.
@@ -171,10 +164,6 @@ fuzz: ## Run every fuzz target for FUZZTIME (10s), or those that FUZZ=regexp mat
 		$(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 10x "$$pkg" </dev/null || failed="$$failed $$target"; \
 	done; echo "$$count fuzz targets; failed:$${failed:- none}"; [ $$count -gt 0 ] && [ -z "$$failed" ]; }
 
-.PHONY: fuzz-build
-fuzz-build: ## Fill the build cache with the instrumented packages that `make fuzz` needs.
-	@$(FUZZERS) | cut -d ' ' -f 1 | uniq | xargs -t -n 1 $(GO) test -c -o /dev/null -fuzz .
-
 .PHONY: fuzz-handlers
 fuzz-handlers: ## Fuzz json-merge and text-merge under the sanitizers, with RUNS (100000) inputs each (clang and its runtime libraries).
 	scripts/fuzz-handlers.sh
@@ -192,7 +181,7 @@ arm64: ## Run example and generated handlers as compiled for arm64, in an emulat
 	scripts/arm64.sh
 
 .PHONY: mutate
-mutate: ## Break the engine's rules one at a time; its tests must notice (MUTANT=regexp ALL=1).
+mutate: ## Inject bugs one at a time; a simulation or a checker must notice each (MUTANT=regexp ALL=1).
 	$(GO) run ./engine/enginetest/mutate $(if $(ALL),-all) -run '$(MUTANT)'
 
 .PHONY: torture

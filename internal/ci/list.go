@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -17,147 +16,118 @@ import (
 // listFile has the steps. Its opening comment describes the fields.
 const listFile = ".ci/steps.yaml"
 
-// tier says when a step runs.
-type tier string
-
+// The suites that a step can be in.
 const (
-	tierCheck   tier = "check"
-	tierAlways  tier = "always"
-	tierChanged tier = "changed"
-	tierRelease tier = "release"
+	suiteGate  = "gate"
+	suiteCheck = "check"
+	suiteLong  = "long"
 )
 
 type list struct {
-	Packages   []string
-	Everything patterns
-	Unguarded  patterns
-	Groups     map[string]patterns
-	Steps      []step
+	Deadline time.Duration
+	Packages []string
+	Steps    []step
 }
 
 type step struct {
 	Name, About  string
-	Tier         tier
+	In           []string
 	Run, Release string
 	Limit        time.Duration
-	Idle         bool
 	Needs        []string
 	Packages     []string
-	Guards       patterns
-	Imports      []string
 }
 
-// readList reads and validates a list, and replaces the groups in its guards by their patterns.
+// readList reads and validates a list.
 func readList(file string) (list, error) {
-	var l list
-	if err := readYAML(file, &l); err != nil {
+	text, err := os.ReadFile(file)
+	if err != nil {
 		return list{}, err
 	}
-	for i := range l.Steps {
-		s := &l.Steps[i]
-		if err := errors.Join(s.validate(l.Steps[:i]), s.expand(l.Groups)); err != nil {
+	var l list
+	if err := yaml.UnmarshalWithOptions(text, &l, yaml.Strict()); err != nil {
+		return list{}, fmt.Errorf("%s: %w", file, err)
+	}
+	if l.Deadline <= 0 {
+		return list{}, fmt.Errorf("%s: the deadline is required", file)
+	}
+	for i, s := range l.Steps {
+		if err := s.validate(l.Steps[:i]); err != nil {
 			return list{}, fmt.Errorf("%s: step %q: %w", file, s.Name, err)
 		}
 	}
 	return l, nil
 }
 
-func readYAML(file string, into any) error {
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return err
-	}
-	if err := yaml.UnmarshalWithOptions(text, into, yaml.Strict()); err != nil {
-		return fmt.Errorf("%s: %w", file, err)
-	}
-	return nil
-}
-
-func (s *step) validate(earlier []step) error {
+func (s step) validate(earlier []step) error {
 	switch {
-	case s.Name == "", s.About == "", s.Run == "", s.Limit <= 0:
-		return errors.New("name, about, run and limit are required")
+	case s.Name == "", s.About == "", s.Run == "":
+		return errors.New("name, about and run are required")
 	case indexOf(earlier, s.Name) >= 0:
 		return errors.New("the name is used twice")
-	case !slices.Contains([]tier{tierCheck, tierAlways, tierChanged, tierRelease}, s.Tier):
-		return fmt.Errorf("there is no tier %q", s.Tier)
-	case (s.Tier == tierChanged) != (len(s.Guards)+len(s.Imports) > 0):
-		return errors.New("the tier changed requires guards or imports, and no other tier allows them")
+	case s.isIn(suiteGate) == s.isIn(suiteLong):
+		return errors.New("it must be either in gate or in long")
+	case s.isIn(suiteLong) != (s.Limit > 0):
+		return errors.New("a long step requires a limit, and a step of the gate has only the gate's deadline")
+	}
+	for _, suite := range s.In {
+		if !slices.Contains([]string{suiteGate, suiteCheck, suiteLong}, suite) {
+			return fmt.Errorf("there is no suite %q", suite)
+		}
 	}
 	for _, name := range s.Needs {
-		if indexOf(earlier, name) < 0 {
+		switch i := indexOf(earlier, name); {
+		case i < 0:
 			return fmt.Errorf("it needs %q, which is not an earlier step", name)
+		case s.isIn(suiteGate) && earlier[i].isIn(suiteLong):
+			return fmt.Errorf("it needs %q, which would bring a long step into the gate", name)
 		}
 	}
 	return nil
 }
 
-func (s *step) expand(groups map[string]patterns) error {
-	var expanded patterns
-	for _, guard := range s.Guards {
-		name, isGroup := strings.CutPrefix(guard, "$")
-		switch {
-		case !isGroup:
-			expanded = append(expanded, guard)
-		case len(groups[name]) == 0:
-			return fmt.Errorf("there is no group %q", name)
-		default:
-			expanded = append(expanded, groups[name]...)
-		}
-	}
-	s.Guards = expanded
-	return nil
-}
+func (s step) isIn(suite string) bool { return slices.Contains(s.In, suite) }
 
 func indexOf(steps []step, name string) int {
 	return slices.IndexFunc(steps, func(s step) bool { return s.Name == name })
 }
 
-func (l list) checkNames(names []string) error {
-	for _, name := range names {
-		if indexOf(l.Steps, name) < 0 {
-			return fmt.Errorf("there is no step %q: see --list", name)
-		}
-	}
-	return nil
+// in returns the steps of a suite, in the order of the list.
+func (l list) in(suite string) []step {
+	return slices.DeleteFunc(slices.Clone(l.Steps), func(s step) bool { return !s.isIn(suite) })
 }
 
-// explain prints every step, and what CI would do with it.
-func (l list) explain(out printer, c choice) {
+// named returns the steps of these names, in the order of the list.
+func (l list) named(names []string) ([]step, error) {
+	for _, name := range names {
+		if indexOf(l.Steps, name) < 0 {
+			return nil, fmt.Errorf("there is no step %q: see --list", name)
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(l.Steps), func(s step) bool { return !slices.Contains(names, s.Name) }), nil
+}
+
+// withNeeds returns a step after all that it needs, directly or not, in the order of the list.
+func (l list) withNeeds(s step) []step {
+	var steps []step
+	wanted := []string{s.Name}
+	for _, candidate := range slices.Backward(l.Steps) {
+		if slices.Contains(wanted, candidate.Name) {
+			steps = append(steps, candidate)
+			wanted = append(wanted, candidate.Needs...)
+		}
+	}
+	slices.Reverse(steps)
+	return steps
+}
+
+// explain prints every step.
+func (l list) explain(out printer) {
 	for _, s := range l.Steps {
-		out.printf("%s (%s): %s\n", s.Name, s.Tier, s.About)
+		out.printf("%s (%s): %s\n", s.Name, strings.Join(s.In, ", "), s.About)
 		out.field("runs", s.Run)
 		out.field("release", s.Release)
 		out.field("needs", s.Needs...)
 		out.field("installs", s.Packages...)
-		out.field("guards", s.Guards...)
-		out.field("imports", s.Imports...)
-		out.field("selected", c.reasons[s.Name])
 	}
-	out.printf("\n%s\n", c.summary)
-	out.field("skipped", c.skipped...)
-}
-
-// patterns match paths from the root of the repository. "dir/" matches everything below a
-// directory, "**/NAME" matches a file name in any directory, and the rest is as in [path.Match].
-type patterns []string
-
-func (ps patterns) match(file string) bool {
-	return slices.ContainsFunc(ps, func(pattern string) bool { return matches(pattern, file) })
-}
-
-// locate is like match, but ignores the patterns that apply in any directory.
-func (ps patterns) locate(file string) bool {
-	return slices.ContainsFunc(ps, func(pattern string) bool { return !strings.HasPrefix(pattern, "**/") && matches(pattern, file) })
-}
-
-func matches(pattern, file string) bool {
-	if strings.HasSuffix(pattern, "/") {
-		return strings.HasPrefix(file, pattern)
-	}
-	if name, ok := strings.CutPrefix(pattern, "**/"); ok {
-		pattern, file = name, path.Base(file)
-	}
-	ok, err := path.Match(pattern, file)
-	return ok || err != nil // a malformed pattern selects too much rather than too little
 }

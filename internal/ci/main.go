@@ -2,18 +2,15 @@
 
 // Command ci runs the project's checks. Start it as .ci/run.
 //
-// All checks are steps in one list, .ci/steps.yaml (list.go). Each step has a tier. "make check"
-// runs the first tier, CI the first two, and "make release" all four. The third tier is selected by
-// path: CI runs such a step if a file that it guards has changed since the commit in .ci/base, at
-// which "make release" last passed (choose.go). Whenever that cannot be decided, CI runs the whole
-// tier. It also adds a fifth of the steps that it would skip, so that a missing guard shows within
-// a few commits.
+// All checks are steps in one list, .ci/steps.yaml (list.go). The gate is the part of the list that
+// CI runs. It is the same for every commit, and has one deadline.
 //
-// A step is a shell command with a time limit and a log file (runner.go). It runs once and is never
-// retried. The report ends with the line "N passed, N failed, N skipped" (report.go).
+// All other steps are long steps, which together take more than an hour. They wait in a queue,
+// .ci/passed, with the one that passed longest ago at the front (queue.go). "make long" works on
+// that queue for a given time, and "make release" runs every step.
 //
-// To show that the guards work, .ci/faults.yaml has a fault for each step of the third tier, which
-// must select that step and make it fail (faults.go).
+// A step is a shell command with a log file (runner.go). It runs once and is never retried. The
+// report ends with the line "N passed, N failed, N skipped" (report.go).
 package main
 
 import (
@@ -29,16 +26,18 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 )
 
-const usage = `Usage: .ci/run                      what CI runs
-       .ci/run STEP...              these steps, and those that they need
+const usage = `Usage: .ci/run                      the gate, which CI runs
        .ci/run --check              what must pass before a push; stops at the first failure
-       .ci/run --release            all steps, with fresh seeds; records the commit if they pass
+       .ci/run --long MINUTES       the stalest long step, and then those that fit into the time
+       .ci/run STEP...              these steps, and those that they need
+       .ci/run --release            all steps, with fresh seeds
        .ci/run --release STEP...    these steps, as a release runs them
-       .ci/run --list               explain the steps, and show which of them CI would run now
-       .ci/run --faults [STEP...]   plant a fault for each path rule; its step must fail
+       .ci/run --list               explain the steps
 
+The result of a long step goes to .ci/passed, unless the work tree has uncommitted changes.
 SEED=N sets the first seed of the simulations that do not use fixed ones.
 `
 
@@ -72,36 +71,51 @@ func run(ctx context.Context, root string, args []string, stdout, stderr io.Writ
 func dispatch(ctx context.Context, root string, args []string, out printer) error {
 	flags := flag.NewFlagSet("ci", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
-	isCheck, isRelease := flags.Bool("check", false, ""), flags.Bool("release", false, "")
-	isList, isFaults := flags.Bool("list", false, ""), flags.Bool("faults", false, "")
+	isCheck, isRelease, isList := flags.Bool("check", false, ""), flags.Bool("release", false, ""), flags.Bool("list", false, "")
+	var budget time.Duration
+	flags.Func("long", "", func(minutes string) (err error) {
+		budget, err = parseMinutes(minutes)
+		return err
+	})
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	names := flags.Args()
-	if flags.NFlag() > 1 || len(names) > 0 && (*isCheck || *isList) {
+	takesNames := flags.NFlag() == 0 || *isRelease
+	if flags.NFlag() > 1 || len(names) > 0 && !takesNames {
 		return errors.New("these arguments cannot be combined: see --help")
 	}
 	p, err := openProject(root, out)
 	if err != nil {
 		return err
 	}
-	if err := p.list.checkNames(names); err != nil {
+	named, err := p.list.named(names)
+	if err != nil {
 		return err
 	}
 	switch {
 	case *isCheck:
 		return p.check(ctx)
+	case budget > 0:
+		return p.long(ctx, budget)
 	case *isRelease:
-		return p.release(ctx, names)
+		return p.release(ctx, named)
 	case *isList:
-		p.list.explain(out, p.choose(ctx))
+		p.list.explain(out)
 		return nil
-	case *isFaults:
-		return p.plantFaults(ctx, names)
-	case len(names) > 0:
-		return p.runner(p.commitSeed(ctx)).run(ctx, p.list.named(names))
+	case len(named) > 0:
+		return p.runAndRecord(ctx, p.runner(p.commitSeed(ctx)), named)
 	}
-	return p.ci(ctx)
+	return p.gate(ctx)
+}
+
+func parseMinutes(text string) (time.Duration, error) {
+	_, notNumber := strconv.ParseFloat(text, 64)
+	d, err := time.ParseDuration(text + "m")
+	if notNumber != nil || err != nil || d <= 0 {
+		return 0, errors.New("give a number of minutes above 0, such as 25")
+	}
+	return d, nil
 }
 
 // project is a work tree with its list of steps. Its methods are the modes of the command.
@@ -120,49 +134,58 @@ func openProject(root string, out printer) (project, error) {
 	return project{repo: repository(root), list: l, out: out}, err
 }
 
-// check runs the first tier, with the race detector on the packages that a push would change.
+// gate runs what CI runs.
+func (p project) gate(ctx context.Context) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, p.list.Deadline, fmt.Errorf("the gate has not finished after %v", p.list.Deadline))
+	defer cancel()
+	return p.runner(p.commitSeed(ctx)).runAll(ctx, p.list.in(suiteGate))
+}
+
+// check runs what must pass before a push, and tells the steps which packages the push would change.
 func (p project) check(ctx context.Context) error {
 	r := p.runner(p.commitSeed(ctx))
 	r.stopsEarly = true
 	r.goPackages = p.repo.unpushedPackages(ctx)
-	return r.run(ctx, p.list.inTiers(tierCheck))
+	return r.runAll(ctx, p.list.in(suiteCheck))
 }
 
-func (p project) ci(ctx context.Context) error {
-	c := p.choose(ctx)
-	p.out.printf("%s\n", c.summary)
-	return p.runner(p.commitSeed(ctx)).run(ctx, c.plan)
-}
-
-func (p project) choose(ctx context.Context) choice {
-	changed, err := p.repo.changedSinceBase(ctx)
+// long runs the first step of the queue, however long it takes. It then runs each later step that,
+// by the time of its last pass, would end within the budget.
+func (p project) long(ctx context.Context, budget time.Duration) error {
+	rec, err := p.newRecorder(ctx)
 	if err != nil {
-		return p.list.chooseAll(err.Error())
-	}
-	imported, err := p.repo.imports(ctx, p.list)
-	if err != nil {
-		return p.list.chooseAll(err.Error())
-	}
-	return p.list.choose(changed, imported, p.repo.commitNumber(ctx))
-}
-
-// release runs the named steps, or all. Only a complete run of one unmodified commit is recorded.
-func (p project) release(ctx context.Context, names []string) error {
-	r := p.runner(seedFrom(rand.Uint32()))
-	r.isRelease = true
-	if len(names) > 0 {
-		return r.run(ctx, p.list.named(names))
-	}
-	commit := p.repo.cleanCommit(ctx)
-	if err := r.run(ctx, p.list.inTiers(tierCheck, tierAlways, tierChanged, tierRelease)); err != nil {
 		return err
 	}
-	if commit == "" || commit != p.repo.cleanCommit(ctx) {
-		p.out.printf("%s stays as it is: the work tree had uncommitted changes, or changed during the run\n", baseFile)
-		return nil
+	r := p.runner(p.commitSeed(ctx))
+	r.afterStep = rec.record
+	for i, s := range rec.queue.order(p.list.in(suiteLong)) {
+		pending := r.pending(s)
+		if i == 0 || time.Since(r.began)+rec.queue.estimate(pending) <= budget {
+			r.run(ctx, s)
+		} else if len(pending) > 0 {
+			r.skipped = append(r.skipped, s.Name)
+		}
 	}
-	p.out.printf("%s now names this commit: commit that file\n", baseFile)
-	return p.repo.write(baseFile, commit+"\n")
+	return r.finish(ctx)
+}
+
+// release runs the given steps, or else all.
+func (p project) release(ctx context.Context, steps []step) error {
+	r := p.runner(seedFrom(rand.Uint32()))
+	r.isRelease = true
+	if len(steps) == 0 {
+		steps = p.list.Steps
+	}
+	return p.runAndRecord(ctx, r, steps)
+}
+
+func (p project) runAndRecord(ctx context.Context, r *runner, steps []step) error {
+	rec, err := p.newRecorder(ctx)
+	if err != nil {
+		return err
+	}
+	r.afterStep = rec.record
+	return r.runAll(ctx, steps)
 }
 
 func (p project) runner(seed string) *runner {
@@ -170,7 +193,7 @@ func (p project) runner(seed string) *runner {
 		seed = given
 	}
 	in := &installer{common: p.list.Packages, isRoot: os.Geteuid() == 0}
-	return &runner{repo: p.repo, out: p.out, installer: in, seed: seed, goPackages: []string{"./..."}}
+	return &runner{project: p, installer: in, seed: seed, goPackages: []string{"./..."}, began: time.Now()}
 }
 
 func (p project) commitSeed(ctx context.Context) string { return seedFrom(p.repo.commitNumber(ctx)) }

@@ -14,19 +14,16 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// smallList has a step of each tier. Every step appends its name to the file "ran".
+// smallList has steps of each suite. Every step appends its name to the file "ran".
 const smallList = `
-everything: [go.mod]
-unguarded: [docs/]
-groups:
-  network: [bus/, certs/*.go]
+deadline: 1h
 steps:
-  - {name: lint, about: A., tier: check, limit: 1h, run: echo lint >>ran}
-  - {name: test, about: A., tier: check, limit: 1h, run: 'echo test >>ran; echo "$GO_PACKAGES" >ran.packages'}
-  - {name: full, about: A., tier: always, limit: 1h, run: 'echo full >>ran; echo "$SEED" >ran.seed', release: echo full-fresh >>ran}
-  - {name: split, about: A., tier: changed, limit: 1h, run: 'echo split >>ran; echo "$CHANGED" >ran.changed', guards: [$network]}
-  - {name: dist, about: A., tier: changed, limit: 1h, run: echo dist >>ran, guards: ["**/*.c"]}
-  - {name: deb, about: A., tier: release, limit: 1h, run: echo deb >>ran, needs: [dist]}
+  - {name: lint, about: A., in: [gate, check], run: echo lint >>ran}
+  - {name: edits, about: A., in: [gate], run: echo edits >>ran}
+  - {name: race, about: A., in: [long, check], limit: 1h, run: 'echo race >>ran; echo "$GO_PACKAGES" >ran.packages'}
+  - {name: full, about: A., in: [long], limit: 1h, run: 'echo full >>ran; echo "$SEED" >ran.seed', release: echo full-fresh >>ran}
+  - {name: dist, about: A., in: [long], limit: 1h, run: 'echo dist >>ran; test ! -e ran.broken'}
+  - {name: deb, about: A., in: [long], limit: 1h, run: echo deb >>ran, needs: [dist]}
 `
 
 // sandbox is a temporary git repository.
@@ -35,7 +32,7 @@ type sandbox struct {
 	t *testing.T
 }
 
-// newSandbox returns a repository with a list of steps, whose first commit is recorded as the base.
+// newSandbox returns a repository with a list of steps.
 func newSandbox(t *testing.T, steps string) sandbox {
 	t.Helper()
 	for _, program := range []string{"git", "bash"} {
@@ -58,7 +55,6 @@ func newSandbox(t *testing.T, steps string) sandbox {
 	s := sandbox{repository(t.TempDir()), t}
 	s.git("init", "--quiet", "--initial-branch=main")
 	s.commit(listFile, steps, ".gitignore", "/bin/\n/ran*\n", "bus/frame.go", "package bus\n", "go.mod", "module small\n\ngo 1.26\n")
-	s.recordBase()
 	return s
 }
 
@@ -79,8 +75,6 @@ func (s sandbox) commit(files ...string) {
 	s.git("commit", "--quiet", "--allow-empty", "--message=A change")
 }
 
-func (s sandbox) recordBase() { s.commit(baseFile, s.git("rev-parse", "HEAD")+"\n") }
-
 func (s sandbox) read(file string) string {
 	s.t.Helper()
 	text, err := os.ReadFile(s.path(file))
@@ -98,21 +92,11 @@ func (s sandbox) ci(wantCode int, args ...string) (ran, output string) {
 	return strings.Join(strings.Fields(s.read("ran")), " "), out.String()
 }
 
-func (s sandbox) choose() choice {
-	s.t.Helper()
-	p, err := openProject(string(s.repository), printer{s.t.Output()})
-	require.NoError(s.t, err)
-	return p.choose(s.t.Context())
-}
-
 // listOf returns a list of steps that differ only in the given fields.
 func listOf(steps ...string) string {
 	var text strings.Builder
-	text.WriteString("unguarded: [docs/]\nsteps:\n")
+	text.WriteString("deadline: 1h\nsteps:\n")
 	for _, fields := range steps {
-		if !strings.Contains(fields, "limit:") {
-			fields += ", limit: 1h"
-		}
 		fmt.Fprintf(&text, "  - {about: A., %s}\n", fields)
 	}
 	return text.String()
@@ -134,7 +118,18 @@ func TestNamedStepsRunWithWhatTheyNeed(t *testing.T) {
 
 func TestWrongArgumentsRunNothing(t *testing.T) {
 	s := newSandbox(t, smallList)
-	for _, args := range [][]string{{"lint", "lnit"}, {"--check", "lint"}, {"--check", "--release"}, {"--all"}, {"lint", "--release"}} {
+	for _, args := range [][]string{
+		{"lint", "lnit"},
+		{"--check", "lint"},
+		{"--check", "--release"},
+		{"--all"},
+		{"lint", "--release"},
+		{"--long"},
+		{"--long", "0"},
+		{"--long", "25m"},
+		{"--long", "1h5"},
+		{"--long", "25", "race"},
+	} {
 		ran, _ := s.ci(2, args...)
 		require.Empty(t, ran)
 	}
@@ -142,25 +137,24 @@ func TestWrongArgumentsRunNothing(t *testing.T) {
 
 func TestListExplainsStepsAndRunsNone(t *testing.T) {
 	s := newSandbox(t, smallList)
-	s.commit("bus/frame.go", "package bus // changed\n")
 	ran, output := s.ci(0, "--list")
 	require.Empty(t, ran)
-	require.Contains(t, output, "deb (release): A.\n    runs      echo deb >>ran\n    needs     dist\n")
-	require.Contains(t, output, "    guards    bus/ certs/*.go\n    selected  bus/frame.go has changed\n")
+	require.Contains(t, output, "deb (long): A.\n    runs      echo deb >>ran\n    needs     dist\n")
 }
 
 func TestWrongListIsRefused(t *testing.T) {
 	s := newSandbox(t, smallList)
-	const good = "name: a, tier: check, run: a"
+	const good = "name: a, in: [gate], run: a"
 	for message, steps := range map[string][]string{
-		"are required":        {"name: a, tier: check"},
-		"used twice":          {good, good},
-		"no tier":             {"name: a, tier: often, run: a"},
-		"requires guards":     {"name: a, tier: changed, run: a"},
-		"no other tier":       {good + ", guards: [bus/]"},
-		"no group":            {"name: a, tier: changed, run: a, guards: [$bus]"},
-		"not an earlier step": {good + ", needs: [a]"},
-		"unknown field":       {good + ", gaurds: [bus/]"},
+		"are required":              {"name: a, in: [gate]"},
+		"used twice":                {good, good},
+		"either in gate or":         {"name: a, in: [check], run: a"},
+		"requires a limit":          {"name: a, in: [long], run: a"},
+		"only the gate's deadline":  {good + ", limit: 1h"},
+		"no suite":                  {"name: a, in: [gate, often], run: a"},
+		"a long step into the gate": {"name: b, in: [long], run: a, limit: 1h", good + ", needs: [b]"},
+		"not an earlier step":       {good + ", needs: [a]"},
+		"unknown field":             {good + ", neds: [a]"},
 	} {
 		require.NoError(t, s.write(listFile, listOf(steps...)))
 		_, output := s.ci(2)
@@ -170,9 +164,9 @@ func TestWrongListIsRefused(t *testing.T) {
 
 func TestCIContinuesAfterAFailureAndRepeatsItAtTheEnd(t *testing.T) {
 	s := newSandbox(t, listOf(
-		`name: a, tier: check, run: 'echo a >>ran; echo "--- FAIL: TestA"; seq 100; yes "ok  package" | head -n 99 || exit 3'`,
-		"name: b, tier: always, run: echo b >>ran",
-		"name: c, tier: always, run: echo c >>ran, needs: [a]",
+		`name: a, in: [gate], run: 'echo a >>ran; echo "--- FAIL: TestA"; seq 100; yes "ok  package" | head -n 99 || exit 3'`,
+		"name: b, in: [gate], run: echo b >>ran",
+		"name: c, in: [gate], run: echo c >>ran, needs: [a]",
 	))
 	ran, output := s.ci(1)
 	require.Equal(t, "a b", ran, "nothing is retried, and nothing runs without what it needs")
@@ -186,41 +180,50 @@ func TestCIContinuesAfterAFailureAndRepeatsItAtTheEnd(t *testing.T) {
 }
 
 func TestAnyFailingCommandOfAStepFailsIt(t *testing.T) {
-	s := newSandbox(t, listOf("name: a, tier: check, run: 'false; true'", "name: b, tier: check, run: 'false | true'"))
+	s := newSandbox(t, listOf("name: a, in: [gate], run: 'false; true'", "name: b, in: [gate], run: 'false | true'"))
 	_, output := s.ci(1)
 	requireEnd(t, output, "\n0 passed, 2 failed, 0 skipped\n")
 }
 
 func TestStepThatHangsIsStopped(t *testing.T) {
-	s := newSandbox(t, listOf("name: a, tier: check, run: exec sleep 3600, limit: 100ms"))
-	_, output := s.ci(1)
+	s := newSandbox(t, listOf("name: a, in: [long], run: exec sleep 3600, limit: 100ms"))
+	_, output := s.ci(1, "a")
 	require.Contains(t, output, "FAILED (not finished after 100ms)")
 }
 
-func TestIdleStepsRunInOrderBesideTheOthers(t *testing.T) {
-	s := newSandbox(t, listOf(
-		"name: a, tier: always, idle: true, run: 'until grep -q c ran; do sleep 0.01; done; echo a >>ran'",
-		"name: b, tier: always, idle: true, run: 'echo b >>ran; false'",
-		"name: c, tier: always, run: echo c >>ran",
-	))
-	ran, output := s.ci(1)
-	require.Equal(t, "c a b", ran)
-	requireEnd(t, output, "\n2 passed, 1 failed, 0 skipped\n")
+func TestGateIsTheSameForEveryCommit(t *testing.T) {
+	s := newSandbox(t, smallList)
+	for _, file := range []string{"README.md", "go.mod"} {
+		s.commit(file, "changed\n")
+		ran, output := s.ci(0)
+		require.Equal(t, "lint edits", ran)
+		requireEnd(t, output, "\n2 passed, 0 failed, 0 skipped\n")
+		require.Empty(t, s.git("status", "--porcelain"))
+	}
 }
 
-func TestCheckRunsTheFirstTierAndStopsAtAFailure(t *testing.T) {
+func TestDeadlineEndsTheWholeGateAsAFailure(t *testing.T) {
+	steps := listOf("name: a, in: [gate], run: exec sleep 3600", "name: b, in: [gate], run: echo b >>ran")
+	s := newSandbox(t, strings.Replace(steps, "deadline: 1h", "deadline: 100ms", 1))
+	ran, output := s.ci(1)
+	require.Empty(t, ran)
+	require.Contains(t, output, "\nstopped: the gate has not finished after 100ms\n0 passed, ")
+}
+
+func TestCheckRunsItsSuiteAndStopsAtAFailure(t *testing.T) {
 	s := newSandbox(t, smallList)
 	ran, _ := s.ci(0, "--check")
-	require.Equal(t, "lint test", ran)
+	require.Equal(t, "lint race", ran)
+	require.NoFileExists(t, s.path(queueFile), "a check runs only a part of a long step")
 	s.commit(listFile, strings.Replace(smallList, "echo lint >>ran", "'echo lint >>ran; false'", 1))
 	ran, output := s.ci(1, "--check")
 	require.Equal(t, "lint", ran)
-	require.Contains(t, output, "\nskipped: test\n")
+	require.Contains(t, output, "\nskipped: race\n")
 	requireEnd(t, output, "\n0 passed, 1 failed, 1 skipped\n")
 }
 
 func TestOnlyRootInstallsPackages(t *testing.T) {
-	s := newSandbox(t, listOf("name: a, tier: check, run: echo a >>ran, packages: [bash, kvnode-missing]"))
+	s := newSandbox(t, listOf("name: a, in: [gate], run: echo a >>ran, packages: [bash, kvnode-missing]"))
 	require.NoError(t, s.write("bin/apt-get", "#!/bin/sh\necho \"$@\" >>\"$0.log\"\n"))
 	require.NoError(t, os.Chmod(s.path("bin/apt-get"), 0o700))
 	t.Setenv("PATH", s.path("bin")+":"+os.Getenv("PATH"))
@@ -229,13 +232,13 @@ func TestOnlyRootInstallsPackages(t *testing.T) {
 
 	r := p.runner("1")
 	r.installer.isRoot = false
-	require.NoError(t, r.run(t.Context(), p.list.inTiers(tierCheck)))
+	require.NoError(t, r.runAll(t.Context(), p.list.Steps))
 	require.Equal(t, "a", s.read("ran"))
 	require.NoFileExists(t, s.path("bin/apt-get.log"))
 
 	r = p.runner("1")
 	r.installer.isRoot = true
-	require.NoError(t, r.run(t.Context(), p.list.inTiers(tierCheck)))
+	require.NoError(t, r.runAll(t.Context(), p.list.Steps))
 	require.Regexp(t, `update\n.* install .*-recommends kvnode-missing$`, s.read("bin/apt-get.log"))
 }
 
@@ -245,15 +248,19 @@ func TestCheckNamesThePackagesThatAPushWouldChange(t *testing.T) {
 		s.ci(0, args...)
 		return s.read("ran.packages")
 	}
+	require.Equal(t, "./...", packages("--check"), "there is only one commit")
 	s.commit("disk/disk.go", "package disk\n")
-	require.Equal(t, "./...", packages("--check"), "there is no upstream branch")
+	require.Equal(t, "./disk", packages("--check"), "there is no remote")
+	s.git("update-ref", "refs/remotes/origin/HEAD", "HEAD")
+	require.Empty(t, packages("--check"), "the default branch has the commit")
+	s.git("update-ref", "-d", "refs/remotes/origin/HEAD")
 	s.git("branch", "pushed")
 	s.git("branch", "--set-upstream-to=pushed")
 	require.Empty(t, packages("--check"))
 	s.commit("bus/frame.go", "package bus // changed\n", "docs/BUS.md", "", "bus/testdata/guest.go", "package main\n")
 	require.NoError(t, s.write("small.go", "package small\n"))
 	require.Equal(t, "./. ./bus", packages("--check"))
-	require.Equal(t, "./...", packages())
+	require.Equal(t, "./...", packages("race"))
 	s.commit("go.mod", "module small\n\ngo 1.25\n")
 	require.Equal(t, "./...", packages("--check"))
 }
@@ -270,46 +277,4 @@ func TestSeedFollowsTheCommitUnlessItIsGiven(t *testing.T) {
 	require.NotEqual(t, first, seed())
 	t.Setenv("SEED", "7")
 	require.Equal(t, "7", seed())
-}
-
-func TestOnlyAWholeReleaseOfACommitIsRecorded(t *testing.T) {
-	s := newSandbox(t, smallList)
-	old := s.read(baseFile)
-	s.ci(0, "--release", "deb")
-	s.ci(0)
-	require.NoError(t, s.write("bus/new.go", "package bus\n"))
-	s.ci(0, "--release")
-	s.commit(listFile, strings.Replace(smallList, "echo deb >>ran", "exit 1", 1))
-	_, output := s.ci(1, "--release")
-	require.Contains(t, output, " .ci/run --release deb\n")
-	s.commit(listFile, strings.Replace(smallList, "echo deb >>ran", "git commit --allow-empty --message=Meanwhile", 1))
-	s.ci(0, "--release")
-	require.Equal(t, old, s.read(baseFile))
-
-	s.commit(listFile, smallList)
-	ran, _ := s.ci(0, "--release")
-	require.Equal(t, "lint test full-fresh split dist deb", ran)
-	require.Equal(t, s.git("rev-parse", "HEAD"), s.read(baseFile))
-	s.commit()
-	require.NotEmpty(t, s.choose().skipped)
-}
-
-func TestPlantedFaultMustSelectItsStepAndMakeItFail(t *testing.T) {
-	s := newSandbox(t, listOf(
-		"name: build, tier: check, run: grep -q package bus/frame.go",
-		"name: split, tier: changed, run: 'grep -q bus bus/frame.go docs/BUS.md', guards: [bus/], needs: [build]",
-	))
-	for fault, want := range map[string]string{
-		"file: bus/frame.go, old: bus, new: car":       "<== caught",
-		"file: bus/frame.go, old: bus, new: bus2":      "MISSED (the step has passed)",
-		"file: bus/frame.go, old: package bus, new: x": "MISSED (not run: it needs build)",
-		"file: bus/frame.go, old: car, new: bus":       "MISSED (bus/frame.go has the old text 0 times",
-		"file: docs/BUS.md, old: text, new: x":         "MISSED (no guard of the step matches docs/BUS.md)",
-	} {
-		s.commit(faultFile, "- {step: split, "+fault+"}\n", "docs/BUS.md", "text\n")
-		_, output := s.ci(strings.Count(want, "MISSED"), "--faults")
-		require.Contains(t, output, want)
-		require.Empty(t, s.git("status", "--porcelain"))
-	}
-	s.ci(2, "--faults", "build")
 }

@@ -3,12 +3,8 @@
 package main
 
 import (
-	"io/fs"
-	"maps"
 	"os"
 	"os/exec"
-	"path"
-	"slices"
 	"strings"
 	"testing"
 
@@ -17,64 +13,11 @@ import (
 
 // The tests in this file check the project's own .ci directory.
 
-func realProject(t *testing.T) project {
-	t.Helper()
+func TestTheListAndTheQueueCanBeRead(t *testing.T) {
 	p, err := openProject("../..", printer{t.Output()})
 	require.NoError(t, err)
-	return p
-}
-
-func TestEveryPatternMatchesAFile(t *testing.T) {
-	p := realProject(t)
-	var files []string
-	require.NoError(t, fs.WalkDir(os.DirFS(string(p.repo)), ".", func(file string, d fs.DirEntry, err error) error {
-		if slices.Contains([]string{".git", "bin", "node_modules"}, path.Base(file)) && d.IsDir() {
-			return fs.SkipDir
-		}
-		files = append(files, file)
-		return err
-	}))
-	all := slices.Concat(p.list.Everything, p.list.Unguarded)
-	for _, s := range p.list.Steps {
-		all = append(all, s.Guards...)
-	}
-	for _, pattern := range all {
-		require.True(t, slices.ContainsFunc(files, patterns{pattern}.match), "%s: nothing matches %s", listFile, pattern)
-	}
-}
-
-// The test only plants the faults. "make planted-faults" also runs their steps.
-func TestEveryPathRuleHasAFaultThatSelectsItsStep(t *testing.T) {
-	p := realProject(t)
-	imported, err := p.repo.imports(t.Context(), p.list)
+	_, err = p.newRecorder(t.Context())
 	require.NoError(t, err)
-	var faults []fault
-	require.NoError(t, readYAML(p.repo.path(faultFile), &faults))
-	s := newSandbox(t, "")
-	for _, f := range faults {
-		text, err := os.ReadFile(p.repo.path(f.File))
-		require.NoError(t, err)
-		require.NoError(t, s.write(f.File, string(text)))
-	}
-	s.commit()
-	s.recordBase()
-
-	planted := map[string]bool{}
-	for _, f := range faults {
-		require.NoError(t, f.plant(s.repository), "%s: the fault for %s", faultFile, f.Step)
-		changed, err := s.changedSinceBase(t.Context())
-		require.NoError(t, err)
-		require.Equal(t, []string{f.File}, p.list.choose(changed, imported, 0).changed[f.Step], f.Step)
-		s.git("checkout", "--quiet", ".")
-		planted[f.Step] = true
-	}
-	var rules []string
-	for _, step := range p.list.Steps {
-		if step.Tier == tierChanged {
-			rules = append(rules, step.Name)
-		}
-	}
-	require.ElementsMatch(t, rules, slices.Collect(maps.Keys(planted)))
 }
 
 func TestLargeFileIsRefusedUnlessItIsListed(t *testing.T) {

@@ -32,27 +32,24 @@ func (j *job) String() string {
 	if j.err != nil {
 		verdict = fmt.Sprintf("FAILED (%v)", j.err)
 	}
-	if j.Idle {
-		verdict += ", in idle time"
-	}
 	return fmt.Sprintf("%-13s %4.0f s  %s", j.Name, j.took.Seconds(), verdict)
 }
 
 // report prints the times, and then the failures, so that the end of a long output explains them.
-// It also saves the times beside the logs.
-func (r *runner) report(skipped []string, took time.Duration) {
+// It also saves the times beside the logs. stopped is why the run was cut short, or nil.
+func (r *runner) report(stopped error) {
 	var times strings.Builder
 	var failed []string
 	for _, j := range r.jobs {
 		times.WriteString(j.String() + "\n")
 	}
-	fmt.Fprintf(&times, "%-13s %4.0f s  with SEED=%s\n", "total", took.Seconds(), r.seed)
+	fmt.Fprintf(&times, "%-13s %4.0f s  with SEED=%s\n", "total", time.Since(r.began).Seconds(), r.seed)
 	r.out.printf("\n%s", &times)
 	if err := r.repo.write(logDir+"/times.txt", times.String()); err != nil {
 		r.out.printf("save the times: %v\n", err)
 	}
-	if len(skipped) > 0 {
-		r.out.printf("skipped: %s\n", strings.Join(skipped, " "))
+	if len(r.skipped) > 0 {
+		r.out.printf("skipped: %s\n", strings.Join(r.skipped, " "))
 	}
 	for _, j := range r.jobs {
 		if j.err != nil {
@@ -68,7 +65,10 @@ func (r *runner) report(skipped []string, took time.Duration) {
 		}
 		r.out.printf("\nto repeat what failed: SEED=%s %s %s\n", r.seed, command, strings.Join(failed, " "))
 	}
-	r.out.printf("%d passed, %d failed, %d skipped\n", len(r.jobs)-len(failed), len(failed), len(skipped))
+	if stopped != nil {
+		r.out.printf("stopped: %v\n", stopped)
+	}
+	r.out.printf("%d passed, %d failed, %d skipped\n", len(r.jobs)-len(failed), len(failed), len(r.skipped))
 }
 
 // printHeadlines names the failures of all steps in a few lines, for readers who see only the end of the output.

@@ -15,9 +15,6 @@ import (
 	"strings"
 )
 
-// baseFile names the last commit at which "make release" passed.
-const baseFile = ".ci/base"
-
 // repository is the absolute path of a work tree. Its methods ask git and the go command about it.
 type repository string
 
@@ -51,28 +48,15 @@ func (r repository) commitNumber(ctx context.Context) uint32 {
 	return uint32(n)
 }
 
-// cleanCommit returns the current commit, or "" if the work tree differs from it.
+// cleanCommit returns the current commit, or "" if the work tree differs from it in more than the
+// queue's file.
 func (r repository) cleanCommit(ctx context.Context) string {
 	changed, err := r.changedSince(ctx, "HEAD")
-	if err != nil || slices.ContainsFunc(changed, func(file string) bool { return file != baseFile }) {
+	if err != nil || slices.ContainsFunc(changed, func(file string) bool { return file != queueFile }) {
 		return ""
 	}
-	hash, _ := r.output(ctx, "git", "rev-parse", "HEAD") // it is empty after an error
+	hash, _ := r.output(ctx, "git", "rev-parse", "--short=8", "HEAD") // it is empty after an error
 	return hash
-}
-
-func (r repository) changedSinceBase(ctx context.Context) ([]string, error) {
-	text, err := os.ReadFile(r.path(baseFile))
-	if err != nil {
-		return nil, fmt.Errorf("no commit is recorded in %s", baseFile)
-	}
-	// A name such as HEAD would move, and hide every change.
-	recorded := strings.TrimSpace(string(text))
-	base, err := r.output(ctx, "git", "rev-parse", "--verify", "--end-of-options", recorded+"^{commit}")
-	if err != nil || !strings.HasPrefix(base, recorded) {
-		return nil, fmt.Errorf("%s does not hold the hash of a commit in this clone", baseFile)
-	}
-	return r.changedSince(ctx, base)
 }
 
 // changedSince lists the paths in which the work tree differs from a commit. It includes untracked
@@ -89,68 +73,49 @@ func (r repository) changedSince(ctx context.Context, commit string) ([]string, 
 	return strings.FieldsFunc(tracked+untracked, func(c rune) bool { return c == 0 }), nil
 }
 
-// unpushedPackages lists the packages with Go files that differ from the upstream branch. If that is
-// unknown, or the dependencies have changed, it returns "./...".
+// lastPushed returns the commit after which the unpushed work starts. A branch that has no upstream
+// will be merged into the default branch. In a repository without a remote, only the last commit counts
+// as unpushed.
+func (r repository) lastPushed(ctx context.Context) string {
+	for _, branch := range []string{"@{upstream}", "origin/HEAD"} {
+		if commit, err := r.output(ctx, "git", "merge-base", "HEAD", branch); err == nil {
+			return commit
+		}
+	}
+	return "HEAD~1"
+}
+
+// unpushedPackages lists the packages with Go files that a push would change. If that is unknown, or
+// the dependencies have changed, it returns "./...".
 func (r repository) unpushedPackages(ctx context.Context) []string {
 	all := []string{"./..."}
-	upstream, err := r.output(ctx, "git", "merge-base", "HEAD", "@{upstream}")
-	if err != nil {
-		return all
-	}
-	changed, err := r.changedSince(ctx, upstream)
+	changed, err := r.changedSince(ctx, r.lastPushed(ctx))
 	if err != nil || slices.Contains(changed, "go.mod") {
 		return all
 	}
-	dirs, err := r.listPackages(ctx, "{{.Dir}}", "./...")
+	dirs, err := r.packageDirs(ctx)
 	if err != nil {
 		return all
 	}
 	var packages []string
 	for _, dir := range dirs {
-		if slices.ContainsFunc(changed, patterns{path.Join(dir, "*.go")}.match) {
+		if slices.ContainsFunc(changed, func(file string) bool { return path.Dir(file) == dir && path.Ext(file) == ".go" }) {
 			packages = append(packages, "./"+dir)
 		}
 	}
 	return packages
 }
 
-// imports returns patterns for the files that go into each step's imports: those of the packages,
-// of their tests, and of all that either imports. The keys are the steps' names.
-func (r repository) imports(ctx context.Context, l list) (map[string]patterns, error) {
-	const format = `{{.Dir}}/*.go{{range .EmbedFiles}}{{"\n"}}{{$.Dir}}/{{.}}{{end}}`
-	imported := map[string]patterns{}
-	for _, s := range l.Steps {
-		if len(s.Imports) == 0 {
-			continue
-		}
-		files, err := r.listPackages(ctx, format, append([]string{"-deps", "-test"}, s.Imports...)...)
-		if err != nil {
-			return nil, err
-		}
-		imported[s.Name] = files
-	}
-	return imported, nil
-}
-
-// listPackages runs "go list" with a format that prints paths, and returns those of this module,
-// relative to its root.
-func (r repository) listPackages(ctx context.Context, format string, args ...string) ([]string, error) {
-	// The go command may spell the root differently if there is a symbolic link on the way.
-	root, err := r.output(ctx, "go", "list", "-m", "-f", "{{.Dir}}")
+// packageDirs returns the directories of the module's packages, relative to its root.
+func (r repository) packageDirs(ctx context.Context) ([]string, error) {
+	// This prints "." for the root package, and "./bus" for a package below it.
+	out, err := r.output(ctx, "go", "list", "-f", ".{{slice .ImportPath (len .Module.Path)}}", "./...")
 	if err != nil {
 		return nil, err
 	}
-	format = "{{if and .Module .Module.Main}}" + format + "{{end}}"
-	out, err := r.output(ctx, "go", append([]string{"list", "-f", format}, args...)...)
-	if err != nil {
-		return nil, err
+	dirs := strings.Fields(out)
+	for i, dir := range dirs {
+		dirs[i] = path.Clean(dir)
 	}
-	var paths []string
-	for line := range strings.SplitSeq(out, "\n") {
-		if relative, err := filepath.Rel(root, line); err == nil {
-			paths = append(paths, relative)
-		}
-	}
-	slices.Sort(paths)
-	return slices.Compact(paths), nil
+	return dirs, nil
 }

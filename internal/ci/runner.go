@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -20,155 +21,133 @@ const (
 	cleanupTime = 10 * time.Second
 )
 
-// errNotRun means that a step has failed before its command could start.
-var errNotRun = errors.New("not run")
-
-// runner runs the steps of one plan.
-//
-// Ordinary steps run one after another. Idle steps form a second such queue beside them, at the
-// lowest priority, so they get the processor time that the others leave while they wait for timeouts
-// and disks. An idle step joins its queue when the run reaches its place in the list.
+// runner runs steps one after another, each at most once.
 type runner struct {
-	repo       repository
-	out        printer
+	project
 	installer  *installer
 	seed       string
 	goPackages []string
 	isRelease  bool
 	stopsEarly bool
+	// afterStep, if set, gets each result. It is not called for a step that was interrupted.
+	afterStep func(context.Context, *job) error
 
-	jobs     []*job
-	lastIdle *job
+	began   time.Time
+	jobs    []*job
+	skipped []string
 }
 
-// job is one run of a step. Its results may be read once done is closed.
+// job is one run of a step.
 type job struct {
 	step
 	log  string
-	done chan struct{}
 	took time.Duration
 	err  error
 }
 
-// run runs a plan and prints the report. It returns errFailed unless every step has passed.
-func (r *runner) run(ctx context.Context, p plan) error {
-	began := time.Now()
-	skipped := p.skipped
-	for _, s := range p.steps {
+// runAll runs the steps, and then finishes the run.
+func (r *runner) runAll(ctx context.Context, steps []step) error {
+	for _, s := range steps {
+		r.run(ctx, s)
+	}
+	return r.finish(ctx)
+}
+
+// run runs a step after those that it needs.
+func (r *runner) run(ctx context.Context, s step) {
+	for _, next := range r.pending(s) {
 		if ctx.Err() != nil || r.stopsEarly && r.hasFailed() {
-			skipped = append(skipped, s.Name)
-			continue
+			r.skipped = append(r.skipped, s.Name)
+			return
 		}
-		r.start(ctx, s, p.changed[s.Name])
+		r.runJob(ctx, next)
 	}
-	for _, j := range r.jobs {
-		if j.Idle {
-			r.out.printf("\n==> %s: started earlier\n", j.Name)
-			r.await(j)
-		}
-	}
-	r.report(skipped, time.Since(began))
+}
+
+// pending returns what run would still have to do for a step.
+func (r *runner) pending(s step) []step {
+	return slices.DeleteFunc(r.list.withNeeds(s), func(s step) bool { return r.job(s.Name) != nil })
+}
+
+// finish prints the report. It returns errFailed if a step has failed, or the run was cut short.
+func (r *runner) finish(ctx context.Context) error {
+	r.report(context.Cause(ctx))
 	if ctx.Err() != nil || r.hasFailed() {
 		return errFailed
 	}
 	return nil
 }
 
-// hasFailed waits for the steps that have been started, and reports whether one has failed.
-func (r *runner) hasFailed() bool {
+// job returns the run of a step, or nil.
+func (r *runner) job(name string) *job {
 	for _, j := range r.jobs {
-		if <-j.done; j.err != nil {
-			return true
-		}
-	}
-	return false
-}
-
-// start runs an ordinary step to its end, or queues an idle one.
-func (r *runner) start(ctx context.Context, s step, changed []string) {
-	j := &job{step: s, log: logDir + "/" + s.Name + ".log", done: make(chan struct{})}
-	r.out.printf("\n==> %s: %s\n", s.Name, s.About)
-	prepared := errors.Join(r.repo.write(j.log, ""), r.awaitNeeds(s), r.installer.install(ctx, r.out, s.Packages))
-	r.jobs = append(r.jobs, j)
-	var ahead *job
-	if s.Idle {
-		ahead, r.lastIdle = r.lastIdle, j
-	}
-	go func() {
-		defer close(j.done)
-		if ahead != nil {
-			<-ahead.done
-		}
-		if prepared != nil {
-			j.err = fmt.Errorf("%w: %w", errNotRun, prepared)
-			return
-		}
-		began := time.Now()
-		j.err = r.execute(ctx, j, changed)
-		j.took = time.Since(began)
-	}()
-	if s.Idle {
-		r.out.printf("it runs in idle time\n")
-		return
-	}
-	r.await(j)
-}
-
-func (r *runner) awaitNeeds(s step) error {
-	for _, name := range s.Needs {
-		for _, j := range r.jobs {
-			if j.Name != name {
-				continue
-			}
-			if <-j.done; j.err != nil {
-				return fmt.Errorf("it needs %s", name)
-			}
+		if j.Name == name {
+			return j
 		}
 	}
 	return nil
 }
 
-func (r *runner) await(j *job) {
-	<-j.done
+func (r *runner) hasFailed() bool {
+	return slices.ContainsFunc(r.jobs, func(j *job) bool { return j.err != nil })
+}
+
+func (r *runner) runJob(ctx context.Context, s step) {
+	j := &job{step: s, log: logDir + "/" + s.Name + ".log"}
+	r.jobs = append(r.jobs, j)
+	r.out.printf("\n==> %s: %s\n", s.Name, s.About)
+	if err := r.prepare(ctx, j); err != nil {
+		j.err = fmt.Errorf("not run: %w", err)
+	} else {
+		began := time.Now()
+		j.err = r.execute(ctx, j)
+		j.took = time.Since(began)
+	}
 	r.out.printf("%s<== %s\n", r.logOf(j), j)
+	if r.afterStep != nil && ctx.Err() == nil {
+		j.err = errors.Join(j.err, r.afterStep(ctx, j))
+	}
+}
+
+// prepare empties a job's log, and installs its packages.
+func (r *runner) prepare(ctx context.Context, j *job) error {
+	if err := r.repo.write(j.log, ""); err != nil {
+		return err
+	}
+	for _, name := range j.Needs {
+		if r.job(name).err != nil {
+			return fmt.Errorf("it needs %s", name)
+		}
+	}
+	return r.installer.install(ctx, r.out, j.Packages)
 }
 
 // execute runs a step's command in a process group of its own, so that all its processes stop with it.
-func (r *runner) execute(ctx context.Context, j *job, changed []string) error {
+func (r *runner) execute(ctx context.Context, j *job) error {
 	log, err := os.OpenFile(r.repo.path(j.log), os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
-		return fmt.Errorf("%w: %w", errNotRun, err)
+		return err
 	}
 	defer func() { _ = log.Close() }() // only the command has written to it
-	ctx, cancel := context.WithTimeoutCause(ctx, j.Limit, fmt.Errorf("not finished after %v", j.Limit))
-	defer cancel()
+	if j.Limit > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, j.Limit, fmt.Errorf("not finished after %v", j.Limit))
+		defer cancel()
+	}
 	script := j.Run
 	if r.isRelease && j.Release != "" {
 		script = j.Release
 	}
-	args := []string{"bash", "-euo", "pipefail", "-c", script}
-	if j.Idle {
-		args = append([]string{"nice", "-n", "19"}, args...)
-	}
-	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", script)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = string(r.repo), log, log
 	cmd.Env = append(cmd.Environ(), "KVNODE="+r.repo.path("bin/kvnode"), "SEED="+r.seed, "DEBIAN_FRONTEND=noninteractive",
-		"GO_PACKAGES="+strings.Join(r.goPackages, " "), "CHANGED="+changedVariable(changed))
+		"GO_PACKAGES="+strings.Join(r.goPackages, " "))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return stopGroup(cmd.Process.Pid) }
 	if err := cmd.Run(); ctx.Err() == nil {
 		return err
 	}
 	return context.Cause(ctx)
-}
-
-// changedVariable returns the value of $CHANGED. It is empty, which stands for all files, if the
-// paths would not fit into an environment variable.
-func changedVariable(changed []string) string {
-	if text := strings.Join(changed, "\n"); len(text) < 100_000 {
-		return text
-	}
-	return ""
 }
 
 // stopGroup asks a process group to stop, and kills what is left of it after cleanupTime.
