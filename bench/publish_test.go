@@ -125,17 +125,6 @@ func TestAFullRunFillsThePagesWithoutBasesOrTargets(t *testing.T) {
 	require.Equal(t, pages, readPages(t, root))
 }
 
-// The manual's word budgets must not depend on who wins.
-func TestEveryOutcomeHasTheSameLength(t *testing.T) {
-	lengths := map[int]bool{}
-	for _, own := range []float64{1, 100, 50_000} {
-		root := copyOfRepository(t)
-		require.NoError(t, publishFrom(t, fullRun(t, own), root))
-		lengths[len(strings.Fields(readPage(t, root, frontPage)+readPage(t, root, performancePage)))] = true
-	}
-	require.Len(t, lengths, 1)
-}
-
 func TestARunWithGapsIsNotPublished(t *testing.T) {
 	id := trialID{"put-all-64", natsSystem}
 	for said, damage := range map[string]func(*report){

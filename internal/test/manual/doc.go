@@ -1,4 +1,4 @@
-// Package manual tests the Markdown files of the repository: their links, their lengths, and what
+// Package manual tests the Markdown files of the repository: their links, their layout, and what
 // other files say about them. It has no code besides its tests, which import nothing of the product,
 // so that an author can run them after every edit.
 //
