@@ -1,5 +1,5 @@
 // Package testsize lets a long test run at two sizes: a small one by default, so that
-// `go test ./...` stays quick, and the full one when KVNODE_FULL_TESTS=1, as in CI.
+// `go test ./...` stays quick, and the full one when KVNODE_FULL_TESTS=1, as in `make test-full`.
 //
 // It also keeps `go test -race ./...` quick. The race detector slows computation about tenfold,
 // and can find something only where goroutines share memory. So a test that runs on one goroutine,
