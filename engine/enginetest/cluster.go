@@ -4,7 +4,7 @@
 //
 // Its subdirectories are test suites: model checks package replica against an oracle, fire writes
 // to a cluster while handlers trap, heap looks for leaked memory, longsplit lets weeks pass, and mutate
-// checks that the tests catch injected bugs.
+// checks that the simulations catch injected bugs.
 package enginetest
 
 import (

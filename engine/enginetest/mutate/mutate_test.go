@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -145,30 +144,6 @@ func TestTablesFitTheSource(t *testing.T) {
 		}
 	}
 	require.NoError(t, errors.Join(misfits...))
-}
-
-func TestChangedPathsSelectTheMutantsThatTheyConcern(t *testing.T) {
-	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "numbers.txt"), []byte(oneMutant), 0o600))
-	all, err := readTables(dir)
-	require.NoError(t, err)
-	for paths, want := range map[string]int{
-		"":                                 1,
-		"a.go":                             1,
-		"b.go a.go":                        1,
-		"some/pkg/two_test.go":             1,
-		"some/pkg/testdata/two.txt":        1,
-		"engine/sim/oracle.go":             1,
-		tables + "/numbers.txt":            1,
-		"engine/enginetest/mutate/main.go": 1,
-		"b.go":                             0,
-		"some/pkg/other.go":                0,
-		"some/other/two_test.go":           0,
-		tables + "/letters.txt":            0,
-	} {
-		require.Len(t, chosen(all, regexp.MustCompile(""), strings.Fields(paths)), want, paths)
-	}
-	require.Empty(t, chosen(all, regexp.MustCompile("four"), []string{"a.go"}))
 }
 
 func TestReportEndsWithTheMutantsThatSurvived(t *testing.T) {

@@ -16,8 +16,7 @@ var errBaseline = errors.New("fails on the unmodified source")
 type runner struct {
 	workspace *workspace
 	workers   int
-	// all runs every test that a mutant names. Otherwise the first failure is enough; the tables
-	// list the cheapest test first.
+	// all runs every test that a mutant names. Otherwise the first failure is enough.
 	all    bool
 	report report
 	// shared is one build that contains all the mutants that need no build of their own. numbers

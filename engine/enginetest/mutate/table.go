@@ -18,9 +18,7 @@ var (
 
 // mutant is one injected bug.
 type mutant struct {
-	// table is the name of the file that describes it.
-	table string
-	name  string
+	name string
 	// rule is the rule that the bug breaks.
 	rule  string
 	edits []edit
@@ -38,8 +36,8 @@ type test struct {
 	pkg string
 	// name is the test function.
 	name string
-	// histories is the number of random histories within which it must fail, or 0 for an ordinary
-	// test.
+	// histories is the number of random histories within which it must fail, or 0 for a test that
+	// chooses its own.
 	histories int
 	// likely is the seed of one of them that is tried first, because it has failed before, or 0.
 	likely int
@@ -72,9 +70,6 @@ func readTables(dir string) ([]mutant, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}
-		for i := range some {
-			some[i].table = filepath.Base(file)
-		}
 		all = append(all, some...)
 	}
 	seen := map[string]bool{}
@@ -93,6 +88,9 @@ func readTables(dir string) ([]mutant, error) {
 //	rule   WHAT IT BREAKS
 //	test   PACKAGE TEST [HISTORIES [LIKELY SEED]]
 //	edit   FILE
+//
+// The test must fail within the first HISTORIES seeds, of which LIKELY SEED is tried first. Only the
+// packages that seedFlags knows take these numbers. Without them, a test runs at its full size.
 //
 // Each edit is followed by lines as in a unified diff: "-" for removed lines, "+" for added lines
 // and a space for context.
