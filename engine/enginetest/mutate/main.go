@@ -4,9 +4,9 @@
 // assertions, and every patch has to be kept up to date with the source.
 //
 // The command builds the tests once, with all mutants compiled in but inactive, and activates one
-// at a time (schema.go). A mutant that changes more than function bodies gets its own build. The
-// patches are applied through the go command's overlay, so the files on disk are untouched and the
-// shipped program has no switch for them.
+// at a time (schema.go). A mutant may therefore change only function bodies. The patches are applied
+// through the go command's overlay, so the files on disk are untouched and the shipped program has
+// no switch for them.
 //
 // A mutant's tests run in order until one fails. With -all, each of them must fail. parseTable
 // describes the format of the tables.

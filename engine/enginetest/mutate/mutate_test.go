@@ -1,8 +1,6 @@
 package main
 
 import (
-	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -89,9 +87,7 @@ func TestSlowTestIsNotTakenForOneThatHangs(t *testing.T) {
 
 // The test runs the mutants of a small module of its own.
 func TestRunnerTellsMutantsApart(t *testing.T) {
-	if testsize.Pick(true, false) {
-		t.Skip("this test runs the compiler for each mutant; set KVNODE_FULL_TESTS=1")
-	}
+	testsize.SkipUnlessFull(t)
 	root := t.TempDir()
 	for file, text := range map[string]string{
 		"go.mod": "module small\n\ngo 1.26\n",
@@ -101,49 +97,45 @@ func TestRunnerTellsMutantsApart(t *testing.T) {
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(root, file), []byte(text), 0o600))
 	}
-	l, err := newWorkspace(root)
+	two, blind := test{pkg: ".", name: "TestTwo"}, test{pkg: ".", name: "TestAny"}
+	replacing := func(old, becomes string, tests ...test) mutant {
+		return mutant{name: "small: " + strings.TrimSpace(becomes), tests: tests, edits: []edit{{file: "a.go", old: old, new: becomes}}}
+	}
+	build := func(m mutant) (*workspace, error) {
+		l, err := newWorkspace(root)
+		require.NoError(t, err)
+		t.Cleanup(l.close)
+		return l, l.build(t.Context(), []mutant{m})
+	}
+
+	three := replacing("\treturn 2", "\treturn 3", two, blind)
+	l, err := build(three)
 	require.NoError(t, err)
-	defer l.close()
-	h := runner{workspace: l}
-	two := test{pkg: ".", name: "TestTwo"}
-	stale := []mutant{{name: "stale", tests: []test{two}, edits: []edit{{file: "a.go", old: "\treturn 4"}}}}
-	require.NoError(t, h.buildShared(t.Context(), stale), "a mutant that does not fit fails alone")
-	require.NoError(t, h.checkTests(t.Context(), stale))
+	h, strict := runner{workspace: l}, runner{workspace: l, all: true}
+	require.NoError(t, h.checkTests(t.Context(), []mutant{three}))
 	require.ErrorIs(t, h.checkTests(t.Context(), []mutant{{tests: []test{{pkg: ".", name: "TestThree"}}}}), errNoTest)
-
-	becomesThree := []edit{{file: "a.go", old: "\treturn 2", new: "\treturn 3"}}
-	blind := test{pkg: ".", name: "TestAny"}
 	for _, tests := range [][]test{{two, blind}, {blind, two}} {
-		m := mutant{tests: tests, edits: becomesThree}
-		require.True(t, h.runMutant(t.Context(), m).caught, "by one of them")
-		strict := runner{workspace: l, all: true}
-		require.False(t, strict.runMutant(t.Context(), m).caught, "not by all of them")
+		require.True(t, h.runMutant(t.Context(), 1, mutant{tests: tests}).caught, "by one of them")
+		require.False(t, strict.runMutant(t.Context(), 1, mutant{tests: tests}).caught, "not by all of them")
 	}
-	require.Len(t, h.runMutant(t.Context(), mutant{tests: []test{two, blind}, edits: becomesThree}).findings, 1, "the first that notices is enough")
-
-	chase := func(old, becomes string) outcome {
-		return h.runMutant(t.Context(), mutant{tests: []test{two}, edits: []edit{{file: "a.go", old: old, new: becomes}}})
-	}
-	require.True(t, chase("\treturn 2", "\treturn 3").caught)
-	survivor := chase("\treturn 2", "\treturn 1 + 1")
+	require.Len(t, h.runMutant(t.Context(), 1, three).findings, 1, "the first that notices is enough")
+	survivor := h.runMutant(t.Context(), 1, mutant{tests: []test{blind}})
 	require.NoError(t, survivor.err)
 	require.False(t, survivor.caught)
-	require.ErrorIs(t, chase("\treturn 2", "\treturn").err, errBuild)
-	require.ErrorIs(t, chase("\treturn 4", "\treturn 2").err, errStale)
+
+	_, err = build(replacing("\treturn 2", "\treturn", two))
+	require.ErrorIs(t, err, errBuild)
+	require.ErrorContains(t, err, "mutant small: return/a.go")
+	_, err = build(replacing("\treturn 4", "\treturn 2", two))
+	require.ErrorIs(t, err, errStale)
 }
 
 // TestTablesFitTheSource fails quickly if a change to the source has made a mutant's patch stale.
 func TestTablesFitTheSource(t *testing.T) {
-	const root = "../../.."
 	all, err := readTables("testdata")
 	require.NoError(t, err)
-	var misfits []error
-	for _, m := range all {
-		if _, err := m.mutate(root); err != nil {
-			misfits = append(misfits, fmt.Errorf("%s: %w", m.name, err))
-		}
-	}
-	require.NoError(t, errors.Join(misfits...))
+	_, err = newSchema("../../..", all)
+	require.NoError(t, err)
 }
 
 func TestReportEndsWithTheMutantsThatSurvived(t *testing.T) {
@@ -152,8 +144,8 @@ func TestReportEndsWithTheMutantsThatSurvived(t *testing.T) {
 	r.add(outcome{mutant: mutant{name: "seen"}, caught: true})
 	require.True(t, r.total(0))
 	r.add(outcome{mutant: mutant{name: "unseen"}})
-	r.add(outcome{mutant: mutant{name: "stale"}, err: errStale})
+	r.add(outcome{mutant: mutant{name: "unknown"}, err: errNoTest})
 	out.Reset()
 	require.False(t, r.total(0))
-	require.Equal(t, "MISSED  unseen\nMISSED  stale\n1 of 3 mutants caught in 0s\n", out.String())
+	require.Equal(t, "MISSED  unseen\nMISSED  unknown\n1 of 3 mutants caught in 0s\n", out.String())
 }

@@ -19,10 +19,6 @@ type runner struct {
 	// all runs every test that a mutant names. Otherwise the first failure is enough.
 	all    bool
 	report report
-	// shared is one build that contains all the mutants that need no build of their own. numbers
-	// has the number that activates each.
-	shared  *variant
-	numbers map[string]int
 	// usual has the time that each test takes on the unmodified source, by test.id.
 	usual map[string]time.Duration
 }
@@ -50,10 +46,9 @@ func (h *runner) isCaught(o outcome) bool {
 // run runs the tests on the unmodified source and then on every mutant. It returns errBaseline, or
 // an error that prevented it from continuing.
 func (h *runner) run(ctx context.Context, mutants []mutant) error {
-	if err := h.buildShared(ctx, mutants); err != nil {
+	if err := h.workspace.build(ctx, mutants); err != nil {
 		return err
 	}
-	defer h.shared.close()
 	if err := h.checkTests(ctx, mutants); err != nil {
 		return err
 	}
@@ -63,7 +58,7 @@ func (h *runner) run(ctx context.Context, mutants []mutant) error {
 	}
 	var running sync.WaitGroup
 	running.Go(func() {
-		h.parallel(len(mutants), func(i int) { results[i] <- h.runMutant(ctx, mutants[i]) })
+		h.parallel(len(mutants), func(i int) { results[i] <- h.runMutant(ctx, i+1, mutants[i]) })
 	})
 	for _, r := range results {
 		h.report.add(<-r)
@@ -75,44 +70,13 @@ func (h *runner) run(ctx context.Context, mutants []mutant) error {
 	return nil
 }
 
-// buildShared builds the tests once, with as many mutants as possible compiled in but inactive. A
-// mutant that does not compile in that form is left out and built separately later.
-func (h *runner) buildShared(ctx context.Context, mutants []mutant) error {
-	refused := map[int]bool{}
-	for {
-		s, numbers := newSchema(h.workspace.root), map[string]int{}
-		for i, m := range mutants {
-			if number := i + 1; !refused[number] && s.add(number, m) {
-				numbers[m.name] = number
-			}
-		}
-		v, err := h.workspace.variant(s.files())
-		if err != nil {
-			return err
-		}
-		err = v.buildAll(ctx, testsOf(mutants))
-		if err == nil {
-			h.shared, h.numbers = v, numbers
-			return nil
-		}
-		v.close()
-		culprits := blamed(err.Error())
-		if len(culprits) == 0 {
-			return err
-		}
-		for _, number := range culprits {
-			refused[number] = true
-		}
-	}
-}
-
 // checkTests runs every test that any mutant names, with no mutant active.
 func (h *runner) checkTests(ctx context.Context, mutants []mutant) error {
 	tests := testsOf(mutants)
 	failures, took := make([]error, len(tests)), make([]time.Duration, len(tests))
 	h.parallel(len(tests), func(i int) {
 		began := time.Now()
-		failures[i] = checkTest(ctx, h.shared, tests[i])
+		failures[i] = h.checkTest(ctx, tests[i])
 		took[i] = time.Since(began)
 	})
 	h.usual = map[string]time.Duration{}
@@ -125,9 +89,9 @@ func (h *runner) checkTests(ctx context.Context, mutants []mutant) error {
 // limit returns the timeout of a test on a mutant.
 func (h *runner) limit(t test) time.Duration { return max(leastLimit, slowdownLimit*h.usual[t.id()]) }
 
-func checkTest(ctx context.Context, v *variant, t test) error {
+func (h *runner) checkTest(ctx context.Context, t test) error {
 	t.likely = 0
-	f, err := v.try(ctx, t, checkLimit)
+	f, err := h.workspace.try(ctx, noMutant, t, checkLimit)
 	if err == nil && f.detected {
 		err = fmt.Errorf("%s %s %w:\n%s", t.pkg, t, errBaseline, f.output)
 	}
@@ -168,37 +132,21 @@ func testsOf(mutants []mutant) []test {
 	return out
 }
 
-// runMutant runs the tests of one mutant.
-func (h *runner) runMutant(ctx context.Context, m mutant) outcome {
+// runMutant runs the tests of the mutant that was built under the given number.
+func (h *runner) runMutant(ctx context.Context, number int, m mutant) outcome {
 	began := time.Now()
 	o := outcome{mutant: m}
-	o.findings, o.err = h.findings(ctx, m)
+	o.findings, o.err = h.runTests(ctx, number, m.tests)
 	o.caught = h.isCaught(o)
 	o.took = time.Since(began)
 	return o
 }
 
-func (h *runner) findings(ctx context.Context, m mutant) ([]finding, error) {
-	if number, ok := h.numbers[m.name]; ok {
-		return h.runTests(ctx, h.shared.activate(number), m.tests)
-	}
-	files, err := m.mutate(h.workspace.root)
-	if err != nil {
-		return nil, err
-	}
-	v, err := h.workspace.variant(files)
-	if err != nil {
-		return nil, err
-	}
-	defer v.close()
-	return h.runTests(ctx, v, m.tests)
-}
-
-// runTests runs the tests on a variant until one fails or, with -all, to the end.
-func (h *runner) runTests(ctx context.Context, v *variant, tests []test) ([]finding, error) {
+// runTests runs the tests on a mutant until one fails or, with -all, to the end.
+func (h *runner) runTests(ctx context.Context, number int, tests []test) ([]finding, error) {
 	var out []finding
 	for _, t := range tests {
-		f, err := v.try(ctx, t, h.limit(t))
+		f, err := h.workspace.try(ctx, number, t, h.limit(t))
 		if err != nil {
 			return out, err
 		}

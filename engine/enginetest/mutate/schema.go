@@ -1,13 +1,12 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"go/ast"
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
-	"strconv"
 )
 
 // schema is the source with many mutants compiled in, so that one build serves them all. A process
@@ -37,35 +36,39 @@ import (
 var mutantAwake, _ = strconv.Atoi(os.Getenv("` + activeEnv + `"))
 `
 
-func newSchema(root string) *schema {
-	return &schema{root: root, sources: map[string]*source{}, detours: map[*ast.FuncDecl]string{}}
+// newSchema combines the mutants, which are numbered from 1. Its error names all that do not fit.
+func newSchema(root string, mutants []mutant) (*schema, error) {
+	s := &schema{root: root, sources: map[string]*source{}, detours: map[*ast.FuncDecl]string{}}
+	var misfits []error
+	for i, m := range mutants {
+		if err := s.add(i+1, m); err != nil {
+			misfits = append(misfits, fmt.Errorf("%s: %w", m.name, err))
+		}
+	}
+	return s, errors.Join(misfits...)
 }
 
-// add includes a mutant under a positive number. It returns false, and changes nothing, if the
-// mutant needs its own build because it changes more than function bodies or does not apply.
-func (s *schema) add(number int, m mutant) bool {
+// add includes a mutant under a positive number. It returns errStale or errNotInBody if the mutant
+// does not fit.
+func (s *schema) add(number int, m mutant) error {
 	files, err := m.mutate(s.root)
 	if err != nil {
-		return false
+		return err
 	}
-	detours := map[*ast.FuncDecl]string{}
 	for file, text := range files {
 		src, err := s.source(file)
 		if err != nil {
-			return false
+			return err
 		}
-		bodies, ok := src.changed(text)
-		if !ok {
-			return false
+		bodies, err := src.changed(text)
+		if err != nil {
+			return err
 		}
 		for f, body := range bodies {
-			detours[f] = src.detour(number, f, body)
+			s.detours[f] += src.detour(number, m.name, f, body)
 		}
 	}
-	for f, d := range detours {
-		s.detours[f] += d
-	}
-	return true
+	return nil
 }
 
 // source reads and parses an unmodified file, caching the result.
@@ -87,15 +90,15 @@ func (s *schema) source(file string) (*source, error) {
 // detour returns code that runs the mutant's body if the mutant is active. The body goes into a
 // function literal with the same parameters and results, so that it compiles exactly if the mutated
 // function would, except that unused imports go unnoticed. A line directive puts the mutant's
-// number into compiler errors, where the function blamed finds it.
-func (s *source) detour(number int, f *ast.FuncDecl, body string) string {
+// name into compiler errors.
+func (s *source) detour(number int, name string, f *ast.FuncDecl, body string) string {
 	results, before, after := "", "", "; return"
 	if r := f.Type.Results; r != nil {
 		results, before, after = s.cut(r.Pos(), r.End()), "return ", ""
 	}
 	declared, passed := s.parameters(f)
-	return fmt.Sprintf("/*line mutant%d/%s*/if mutantAwake == %d { %sfunc(%s) %s {%s}(%s)%s };",
-		number, s.position(f), number, before, declared, results, body, passed, after)
+	return fmt.Sprintf("/*line mutant %s/%s*/if mutantAwake == %d { %sfunc(%s) %s {%s}(%s)%s };",
+		name, s.position(f), number, before, declared, results, body, passed, after)
 }
 
 // files returns the contents of all files with mutants, and of each package's activeFile.
@@ -106,17 +109,6 @@ func (s *schema) files() map[string]string {
 		out[file] = src.with(func(f *ast.FuncDecl) string {
 			return s.detours[f] + "/*line " + src.position(f) + "*/" + src.body(f)
 		})
-	}
-	return out
-}
-
-// blamed returns the numbers of the mutants in which the compiler's output reports errors.
-func blamed(output string) []int {
-	var out []int
-	for _, found := range regexp.MustCompile(`mutant(\d+)/`).FindAllStringSubmatch(output, -1) {
-		if number, err := strconv.Atoi(found[1]); err == nil {
-			out = append(out, number)
-		}
 	}
 	return out
 }

@@ -12,43 +12,41 @@ import (
 	"github.com/kvnode/kvnode/internal/test/testsize"
 )
 
-func TestMutantsShareAProgramUnlessTheirCodeForbidsIt(t *testing.T) {
+func TestMutantsKeepTheirMeaningInOneProgram(t *testing.T) {
 	testsize.SkipUnlessFull(t)
-	archive, err := txtar.ParseFile("testdata/small.txtar")
-	require.NoError(t, err)
-	root := t.TempDir()
-	require.NoError(t, txtar.Write(archive, root))
-	table, err := os.ReadFile(filepath.Join(root, "mutants.txt"))
-	require.NoError(t, err)
-	mutants, err := parseTable(string(table))
-	require.NoError(t, err)
+	root, mutants := smallModule(t, "mutants.txt")
 	l, err := newWorkspace(root)
 	require.NoError(t, err)
 	defer l.close()
 
 	h := runner{workspace: l}
-	require.NoError(t, h.buildShared(t.Context(), mutants))
+	require.NoError(t, l.build(t.Context(), mutants))
 	require.NoError(t, h.checkTests(t.Context(), mutants), "no mutant is active")
+	for i, m := range mutants {
+		o := h.runMutant(t.Context(), i+1, m)
+		require.NoError(t, o.err, m.name)
+		require.Equal(t, strings.HasPrefix(m.name, "caught:"), o.caught, m.name)
+	}
+}
+
+func TestMutantThatCannotBeSwitchedOnIsRefused(t *testing.T) {
+	root, mutants := smallModule(t, "refused.txt")
 	for _, m := range mutants {
-		want, _, _ := strings.Cut(m.name, ":")
-		require.Equal(t, want, fate(h.runMutant(t.Context(), m))+", "+h.place(m), m.name)
+		_, err := newSchema(root, []mutant{m})
+		require.ErrorIs(t, err, errNotInBody, m.name)
 	}
 }
 
-func fate(o outcome) string {
-	switch {
-	case o.err != nil:
-		return "fails"
-	case o.caught:
-		return "caught"
-	}
-	return "survives"
-}
-
-// place says which binary a mutant is built into.
-func (h *runner) place(m mutant) string {
-	if _, ok := h.numbers[m.name]; ok {
-		return "shared"
-	}
-	return "alone"
+// smallModule unpacks the module in testdata, and reads one of its tables.
+func smallModule(t *testing.T, table string) (root string, mutants []mutant) {
+	t.Helper()
+	archive, err := txtar.ParseFile("testdata/small.txtar")
+	require.NoError(t, err)
+	root = t.TempDir()
+	require.NoError(t, txtar.Write(archive, root))
+	text, err := os.ReadFile(filepath.Join(root, table))
+	require.NoError(t, err)
+	mutants, err = parseTable(string(text))
+	require.NoError(t, err)
+	return root, mutants
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"go/ast"
 	goparser "go/parser"
@@ -10,6 +11,9 @@ import (
 	"strconv"
 	"strings"
 )
+
+// errNotInBody means that a mutant cannot be switched on at run time.
+var errNotInBody = errors.New("a mutant may change only the bodies of functions that do not call recover")
 
 // source is a parsed file, split into its function bodies and the text around them.
 type source struct {
@@ -53,13 +57,17 @@ func (s *source) with(body func(f *ast.FuncDecl) string) string {
 	return out.String() + s.text[at-s.start:]
 }
 
-// changed returns the functions whose bodies differ in text, with the new bodies. It returns false
-// if anything else differs, or if a new body would behave differently inside a function literal.
-func (s *source) changed(text string) (map[*ast.FuncDecl]string, bool) {
+// changed returns the functions whose bodies differ in text, with the new bodies. It returns
+// errNotInBody if anything else differs, or if a new body would behave differently inside a function
+// literal.
+func (s *source) changed(text string) (map[*ast.FuncDecl]string, error) {
 	other, err := readSource(s.path, text)
+	if err != nil {
+		return nil, err
+	}
 	frame := func(*ast.FuncDecl) string { return "" }
-	if err != nil || s.with(frame) != other.with(frame) {
-		return nil, false
+	if s.with(frame) != other.with(frame) {
+		return nil, errNotInBody
 	}
 	out := map[*ast.FuncDecl]string{}
 	for i, f := range s.funcs {
@@ -68,11 +76,11 @@ func (s *source) changed(text string) (map[*ast.FuncDecl]string, bool) {
 			continue
 		}
 		if recovers(mutated) {
-			return nil, false
+			return nil, errNotInBody
 		}
 		out[f] = other.body(mutated)
 	}
-	return out, true
+	return out, nil
 }
 
 // recovers reports whether the function calls recover directly. That stops a panic only in the

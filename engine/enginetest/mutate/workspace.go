@@ -10,10 +10,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 )
 
@@ -21,10 +19,10 @@ import (
 var errBuild = errors.New("does not compile")
 
 const (
-	// compilerFlags turns off inlining in this module, which saves a third of the build time, and
-	// lifts the limit of ten errors, so that one build finds every mutant that cannot share the
-	// binary.
-	compilerFlags = "-gcflags=./...=-l -e"
+	// compilerFlags turns off inlining in this module, which saves a third of the build time.
+	compilerFlags = "-gcflags=./...=-l"
+	// noMutant is the number that activates no mutant.
+	noMutant = 0
 	// A mutant that makes a test hang counts as detected. So that a slow machine does not look like that,
 	// a test may take slowdownLimit times as long as on the unmodified source, and at least leastLimit.
 	slowdownLimit = 4
@@ -36,11 +34,12 @@ const (
 	simBatch = 2
 )
 
-// workspace builds and runs tests of the module at root with some files replaced. It is safe for
-// concurrent use.
+// workspace builds and runs tests of the module at root with mutants compiled in. After build, it
+// is safe for concurrent use.
 type workspace struct {
 	root, dir string
-	made      atomic.Int64
+	// programs has the paths of the test binaries, by package.
+	programs map[string]string
 }
 
 // newWorkspace creates a temporary directory for builds. The caller must call close.
@@ -53,105 +52,71 @@ func newWorkspace(root string) (*workspace, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create directory: %w", err)
 	}
-	return &workspace{root: root, dir: dir}, nil
+	return &workspace{root: root, dir: dir, programs: map[string]string{}}, nil
 }
 
 // close removes the builds. Errors are ignored, since they are in the temporary directory.
 func (l *workspace) close() { _ = os.RemoveAll(l.dir) }
 
-// variant is the module with some files replaced, and its test binaries by package.
-type variant struct {
-	workspace *workspace
-	dir       string
-	replace   map[string]string
-	programs  map[string]program
-	// active is the number of the mutant to activate in the binaries, or 0 for none.
-	active int
-}
-
-// program is a test binary. usesRapid is set if it has property tests, and so accepts the flags of
-// package rapid.
-type program struct {
-	path      string
-	usesRapid bool
-}
-
-// variant prepares the module with the given file contents substituted. The caller must call close.
-func (l *workspace) variant(files map[string]string) (*variant, error) {
-	v := &variant{
-		workspace: l, dir: filepath.Join(l.dir, strconv.FormatInt(l.made.Add(1), 10)),
-		replace: map[string]string{}, programs: map[string]program{},
-	}
-	if err := os.Mkdir(v.dir, 0o700); err != nil {
-		return nil, fmt.Errorf("create directory: %w", err)
-	}
-	for file, text := range files {
-		copied := filepath.Join(v.dir, strconv.Itoa(len(v.replace))+".go")
-		if err := os.WriteFile(copied, []byte(text), 0o600); err != nil {
-			return nil, fmt.Errorf("write source: %w", err)
-		}
-		v.replace[filepath.Join(l.root, file)] = copied
-	}
-	return v, nil
-}
-
-func (v *variant) close() { _ = os.RemoveAll(v.dir) }
-
-// activate returns a copy of the variant with one mutant active. It shares the binaries, which must
-// be built already.
-func (v *variant) activate(number int) *variant {
-	activated := *v
-	activated.active = number
-	return &activated
-}
-
-// program returns the test binary of a package, building it if necessary. It returns errBuild if
-// that fails.
-func (v *variant) program(ctx context.Context, pkg string) (program, error) {
-	if built, ok := v.programs[pkg]; ok {
-		return built, nil
-	}
-	overlay, err := v.overlay()
+// build builds the tests that the mutants name, with all of them compiled in and numbered from 1.
+func (l *workspace) build(ctx context.Context, mutants []mutant) error {
+	s, err := newSchema(l.root, mutants)
 	if err != nil {
-		return program{}, err
+		return err
 	}
-	out := filepath.Join(v.dir, strconv.Itoa(len(v.programs))+".test")
-	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-overlay", overlay, compilerFlags, "-ldflags=-s -w", "-o", out, pkg)
-	cmd.Dir = v.workspace.root
-	// A compiler runs for seconds and needs under 400 MB, so garbage collection only wastes time.
-	cmd.Env = append(os.Environ(), "GOGC=off")
-	if output, err := cmd.CombinedOutput(); err != nil {
-		return program{}, fmt.Errorf("%s %w: %w\n%s", pkg, errBuild, err, output)
+	overlay, err := l.writeOverlay(s.files())
+	if err != nil {
+		return err
 	}
-	built := program{out, usesRapid(filepath.Join(v.workspace.root, pkg))}
-	v.programs[pkg] = built
-	return built, nil
-}
-
-// buildAll builds the binaries for all the tests.
-func (v *variant) buildAll(ctx context.Context, tests []test) error {
-	for _, t := range tests {
-		if _, err := v.program(ctx, t.pkg); err != nil {
+	for _, t := range testsOf(mutants) {
+		if err := l.maybeCompile(ctx, overlay, t.pkg); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// overlay writes the overlay file that tells the go command which files are replaced.
-func (v *variant) overlay() (string, error) {
-	b, err := json.Marshal(map[string]any{"Replace": v.replace})
+// writeOverlay stores the contents of files, and returns the path of the overlay file that tells the
+// go command to use them.
+func (l *workspace) writeOverlay(files map[string]string) (string, error) {
+	replace := map[string]string{}
+	for file, text := range files {
+		copied := filepath.Join(l.dir, strconv.Itoa(len(replace))+".go")
+		if err := os.WriteFile(copied, []byte(text), 0o600); err != nil {
+			return "", fmt.Errorf("write source: %w", err)
+		}
+		replace[filepath.Join(l.root, file)] = copied
+	}
+	b, err := json.Marshal(map[string]any{"Replace": replace})
 	if err != nil {
 		return "", fmt.Errorf("encode overlay: %w", err)
 	}
-	path := filepath.Join(v.dir, "overlay.json")
+	path := filepath.Join(l.dir, "overlay.json")
 	if err := os.WriteFile(path, b, 0o600); err != nil {
 		return "", fmt.Errorf("write overlay: %w", err)
 	}
 	return path, nil
 }
 
-// finding is the result of one test on a variant.
+// maybeCompile builds the test binary of a package unless it exists. It returns errBuild if that
+// fails.
+func (l *workspace) maybeCompile(ctx context.Context, overlay, pkg string) error {
+	if _, ok := l.programs[pkg]; ok {
+		return nil
+	}
+	out := filepath.Join(l.dir, strconv.Itoa(len(l.programs))+".test")
+	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-overlay", overlay, compilerFlags, "-ldflags=-s -w", "-o", out, pkg)
+	cmd.Dir = l.root
+	// A compiler runs for seconds and needs under 400 MB, so garbage collection only wastes time.
+	cmd.Env = append(os.Environ(), "GOGC=off")
+	if output, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s %w: %w\n%s", pkg, errBuild, err, output)
+	}
+	l.programs[pkg] = out
+	return nil
+}
+
+// finding is the result of one test on a mutant.
 type finding struct {
 	test     test
 	detected bool
@@ -160,18 +125,14 @@ type finding struct {
 	output  string
 }
 
-// try runs a test until it fails or has run all its histories. limit is the timeout of each run.
-func (v *variant) try(ctx context.Context, t test, limit time.Duration) (finding, error) {
-	p, err := v.program(ctx, t.pkg)
-	if err != nil {
-		return finding{}, err
-	}
+// try runs a test, with the mutant of the given number active, until it fails or has run all its
+// histories. limit is the timeout of each run.
+func (l *workspace) try(ctx context.Context, number int, t test, limit time.Duration) (f finding, err error) {
 	if t.histories == 0 {
-		return v.runOnce(ctx, t, p, limit, nil)
+		return l.runOnce(ctx, number, t, limit, nil)
 	}
-	var f finding
 	if t.likely > 0 {
-		if f, err = v.runOnce(ctx, t, p, limit, seedFlags(t.pkg, t.likely, 1)); err != nil || f.detected {
+		if f, err = l.runOnce(ctx, number, t, limit, seedFlags(t.pkg, t.likely, 1)); err != nil || f.detected {
 			return f, err
 		}
 	}
@@ -181,7 +142,7 @@ func (v *variant) try(ctx context.Context, t test, limit time.Duration) (finding
 	}
 	for first := 1; first <= t.histories; first, batch = first+batch, 2*batch {
 		count := min(batch, t.histories-first+1)
-		if f, err = v.runOnce(ctx, t, p, limit, seedFlags(t.pkg, first, count)); err != nil || f.detected {
+		if f, err = l.runOnce(ctx, number, t, limit, seedFlags(t.pkg, first, count)); err != nil || f.detected {
 			return f, err
 		}
 	}
@@ -190,14 +151,11 @@ func (v *variant) try(ctx context.Context, t test, limit time.Duration) (finding
 
 // runOnce runs a test binary once, on one processor so that histories run in order. Tests
 // run at their full size, which is what the tables assume.
-func (v *variant) runOnce(ctx context.Context, t test, p program, limit time.Duration, flags []string) (finding, error) {
+func (l *workspace) runOnce(ctx context.Context, number int, t test, limit time.Duration, flags []string) (finding, error) {
 	args := append([]string{"-test.run=^" + t.name + "$", "-test.failfast", "-test.timeout=" + limit.String()}, flags...)
-	if p.usesRapid {
-		args = append(args, "-rapid.nofailfile") // a mutant's failing input is not worth saving
-	}
-	cmd := exec.CommandContext(ctx, p.path, args...)
-	cmd.Dir = filepath.Join(v.workspace.root, t.pkg)
-	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "KVNODE_FULL_TESTS=1", activeEnv+"="+strconv.Itoa(v.active))
+	cmd := exec.CommandContext(ctx, l.programs[t.pkg], args...)
+	cmd.Dir = filepath.Join(l.root, t.pkg)
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "KVNODE_FULL_TESTS=1", activeEnv+"="+strconv.Itoa(number))
 	var output bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &output, &output
 	err := cmd.Run()
@@ -213,15 +171,6 @@ func (v *variant) runOnce(ctx context.Context, t test, p program, limit time.Dur
 		f.history = seedOf(f.output)
 	}
 	return f, nil
-}
-
-// usesRapid reports whether the tests in a directory import package rapid.
-func usesRapid(dir string) bool {
-	files, err := filepath.Glob(filepath.Join(dir, "*_test.go"))
-	return err == nil && slices.ContainsFunc(files, func(file string) bool {
-		text, err := os.ReadFile(file)
-		return err == nil && bytes.Contains(text, []byte(`"pgregory.net/rapid"`))
-	})
 }
 
 // errNoTest means that a mutant names a test that does not exist.

@@ -151,7 +151,7 @@ func requireCost(t *testing.T, name string, limit cost, nodes []*kvnode.Node, op
 }
 
 // isUsualBuild reports whether the compiler inlines as it does by default. Other builds, such as those for a
-// debugger or for mutants, allocate more, so only their bytes on the wire are compared.
+// debugger, allocate more, so only their bytes on the wire are compared.
 func isUsualBuild() bool {
 	info, ok := debug.ReadBuildInfo()
 	return ok && testing.CoverMode() == "" &&
