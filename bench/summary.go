@@ -1,8 +1,7 @@
 package main
 
 // The summary is what docs/reference/performance.md and README.md say about a run. Whether kvnode is
-// called faster or slower follows from the paired ratios. Every outcome has the same number of words,
-// so that no run takes a page beyond its budget.
+// called faster or slower follows from the paired ratios.
 
 import (
 	"fmt"
