@@ -94,9 +94,11 @@ func TestLockedCommandAndItsChildrenAreStopped(t *testing.T) {
 
 func TestSignalsReachTheLockedCommandOrEndTheWait(t *testing.T) {
 	t.Parallel()
-	if signal.Ignored(syscall.SIGHUP) { // as under nohup; children inherit that, but not a handler
-		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
-	}
+	// Under nohup, children would ignore SIGHUP too, unless this process has a handler. signal.Ignored
+	// cannot tell whether one is needed: it is false once another test has run a node in this process.
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
 	node := startLockNode(t)
 	holder := startLocked(t, node, "k", `trap 'echo HUP' HUP; trap 'echo QUIT' QUIT; trap 'echo TERM' TERM; trap 'exit 9' USR1
 		echo started; while :; do sleep 0.05; done`)
