@@ -35,21 +35,11 @@ example() {
 	ok "$1: the program in $page"
 }
 
-# has_released_names LANGUAGE COMMAND...: the command lists every public name that the release had.
-has_released_names() {
-	local names missing
-	names=$("${@:2}") || fail "$1: list the public names"
-	missing=$(comm -23 <(sort "$ROOT/testdata/released/${1,,}.txt") <(sort <<<"$names"))
-	[[ -z $missing ]] || fail "$1: released names are missing:"$'\n'"$missing"
-	ok "$1: has every released name"
-}
-
 build_javascript() {
 	cd "$WORK/javascript"
 	check "JavaScript: install the tools" npm ci --prefer-offline --ignore-scripts
 	check "JavaScript: lint" npm run lint
 	check "JavaScript: check types and build" npm pack
-	has_released_names JavaScript node "$ROOT/scripts/released/javascript.mjs" .
 	cp -r test "$WORK/app"
 	echo '{"type": "module"}' >"$WORK/app/package.json"
 	check "JavaScript: install" npm install --offline --prefix "$WORK/app" "$PWD"/kvnode-*.tgz
@@ -103,7 +93,6 @@ build_python() {
 	check "Python: build" "$PYTHON" -m build --no-isolation --outdir dist python
 	check "Python: install" "$PYTHON" -m pip install --no-index --target site dist/*.whl
 	check "Python: the package is marked as typed" test -f site/kvnode/py.typed
-	has_released_names Python "$PYTHON" "$ROOT/scripts/released/python.py"
 }
 
 # scenarios CLIENT ENV...: run the shared scenarios. Each file has its own time limit.

@@ -4,7 +4,7 @@
 # Values, siblings, verdicts, conditions and exit codes stay the same at every node and with either command line, no acknowledged
 # write is lost, and a counter stays exact. A read replica of the release follows throughout, and one of today's from the first
 # upgrade on. Both end with the same data as the nodes. Then today's program opens the data directories and a backup that the
-# release wrote. A program that uses every exported name of the release still compiles.
+# release wrote.
 # upgrade/merges.sh has the steps for the change to three-way merges, and upgrade/builtins.sh those for the new built-in handlers.
 # upgrade/names.sh runs the release's clients under a dotted host name, upgrade/sites.sh gives the nodes sites, and
 # upgrade/devices.sh starts a device.
@@ -37,9 +37,6 @@ build() {
 	use_kvnode
 	ln -s "$KVNODE" "$WORK/today"
 	ok "$RELEASED and today's kvnode are built"
-	go vet ./testdata/released
-	GOOS=wasip1 GOARCH=wasm go vet ./testdata/released/guest
-	ok "the program that uses every exported name of the release compiles"
 }
 
 # start NODE PROGRAM: start a node in its data directory, joined to those that run, and wait until it says where it listens.

@@ -21,23 +21,16 @@ var previous embed.FS
 //go:embed hashes.txt
 var hashes string
 
-// previousFuel returns the Fuel of a handler of the previous release.
-func previousFuel(name string) uint64 {
-	if name == "json-merge" {
-		return 100_000_000
-	}
-	return 0
-}
-
 // Previous returns the handler as the previous release has it, or false if that has none of this name.
-// A node installs it while some member of its cluster runs that release. It has no Example.
+// A node installs it while some member of its cluster runs that release. It has no Example, and
+// its Fuel is 0, because all handlers of that release have the default.
 func (h Handler) Previous() (Handler, bool) {
 	report, err := previous.ReadFile(path.Join("previous", h.Name, h.Name+".check.json"))
 	if err != nil {
 		return Handler{}, false
 	}
 	return Handler{
-		Name: h.Name, Fuel: previousFuel(h.Name),
+		Name: h.Name, ThreeWay: h.ThreeWay,
 		module: func() []byte { return mustReadPrevious(h.Name) }, report: string(report),
 	}, true
 }

@@ -42,14 +42,14 @@ func TestEveryBuiltinModuleIsInTheListOfHashes(t *testing.T) {
 }
 
 func TestTheListOfHashesKeepsThoseOfEarlierReleases(t *testing.T) {
-	const upToRelease12 = 12
+	const upToRelease13 = 19
 	lines := strings.SplitAfter(readText(t, "hashes.txt"), "\n")
-	require.Equal(t, "1611cb930fd84f0fc0042371c2a69fe8b11faa84676ccc4b9ee87c6c1cde5cc0", hashOf([]byte(strings.Join(lines[:upToRelease12], ""))))
+	require.Equal(t, "675ccc0e4e3b463da1ac4337cdadc4c976e17db6f09ade7d37b4e983953fb278", hashOf([]byte(strings.Join(lines[:upToRelease13], ""))))
 }
 
 func TestThePreviousHandlersAreThoseOfTheLastRelease(t *testing.T) {
 	require.Equal(t, readText(t, "../../testdata/released/COMMIT"), readText(t, "previous/COMMIT"),
-		"copy that release's modules and reports to previous/, and its fuel to previousFuel")
+		"copy that release's modules and reports to previous/, and give them that release's fuel in Previous")
 	var names []string
 	for _, h := range builtin.All() {
 		before, ok := h.Previous()
@@ -64,5 +64,5 @@ func TestThePreviousHandlersAreThoseOfTheLastRelease(t *testing.T) {
 		require.Equal(t, sha, report.SHA256, h.Name)
 		require.Equal(t, report.Limits.Fuel, plugins.Limits{Fuel: before.Fuel}.FuelFor(0), h.Name)
 	}
-	require.Equal(t, []string{"counter", "json-merge", "lww", "max", "set-union"}, names)
+	require.Equal(t, []string{"counter", "json-merge", "lww", "max", "set-union", "text-merge"}, names)
 }

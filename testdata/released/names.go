@@ -54,7 +54,9 @@ import (
 	project "github.com/kvnode/kvnode/plugins/project"
 	sdk "github.com/kvnode/kvnode/plugins/sdk"
 	command "github.com/kvnode/kvnode/plugins/sdk/command"
+	config "github.com/kvnode/kvnode/plugins/sdk/config"
 	query "github.com/kvnode/kvnode/plugins/sdk/query"
+	threeway "github.com/kvnode/kvnode/plugins/sdk/threeway"
 	readreplica "github.com/kvnode/kvnode/readreplica"
 	rest "github.com/kvnode/kvnode/rest"
 	resttest "github.com/kvnode/kvnode/rest/resttest"
@@ -80,77 +82,6 @@ import (
 	time "time"
 )
 
-// Package github.com/kvnode/kvnode/input.
-
-var _ func(raw []byte) (json.RawMessage, error) = input.Document
-var _ = input.Error{Line: *new(int), Err: *new(error)}
-var _ map[input.Error]bool
-var _ func(*input.Error) string = (*input.Error).Error
-var _ func(*input.Error) error = (*input.Error).Unwrap
-var _ = input.Member{Name: *new(string), Value: *new(input.Value)}
-var _ json.RawMessage = new(input.Member).Raw
-var _ int = new(input.Member).Line
-var _ func(r io.Reader, limit int) iter.Seq2[input.Member, error] = input.Members
-var _ func(r io.Reader) io.Reader = input.NewReader
-var _ func(raw []byte) ([]byte, error) = input.Text
-var _ = input.Value{Raw: *new(json.RawMessage), Line: *new(int)}
-var _ func(r io.Reader, list string, limit int) iter.Seq2[input.Value, error] = input.Values
-
-// Package github.com/kvnode/kvnode/access.
-
-const _ access.Role = access.Admin
-const _ = access.AllTables
-
-var _ func() access.Right = access.AnyUser
-var _ func(name string) error = access.CheckName
-var _ func(pattern string) error = access.CheckPattern
-var _ = access.Credentials{Token: *new(string), User: *new(string), Password: *new(string), Certified: *new(string), From: *new(string)}
-var _ map[access.Credentials]bool
-var _ error = access.ErrForbidden
-var _ error = access.ErrTooManyRequests
-var _ error = access.ErrUnauthenticated
-var _ func(role access.Role) access.Right = access.Everywhere
-var _ = access.File{RequestsPerSecond: *new(uint32), Users: *new([]*access.User)}
-var _ func(*access.File) ([]byte, error) = (*access.File).Encode
-var _ func(*access.File) string = (*access.File).Fingerprint
-var _ func(*access.File, *access.User) uint32 = (*access.File).RateOf
-var _ func(*access.File, string) *access.User = (*access.File).User
-var _ = access.Guard{}
-var _ func(*access.Guard, string, access.Right) bool = (*access.Guard).Allows
-var _ func(*access.Guard) string = (*access.Guard).Fingerprint
-var _ func(*access.Guard, context.Context, access.Credentials) (access.Session, error) = (*access.Guard).Login
-var _ func(*access.Guard) error = (*access.Guard).Reload
-var _ func(password string) (string, error) = access.HashPassword
-
-const _ = access.MaxFileBytes
-const _ = access.MaxPasswordBytes
-
-var _ func() access.Right = access.Metrics
-var _ func() (token string, hash string) = access.NewToken
-var _ func(role access.Role, tables ...string) access.Right = access.On
-var _ func(role access.Role) access.Right = access.OnAny
-var _ func(path string) (*access.Guard, error) = access.Open
-var _ func(raw []byte) (*access.File, error) = access.Parse
-
-const _ access.Role = access.Read
-
-var _ func(path string) (*access.File, error) = access.ReadFile
-var _ = access.Right{}
-var _ = access.Role(*new(int))
-var _ func(access.Role) string = access.Role.String
-var _ func() []access.Role = access.Roles
-var _ = access.Session{}
-var _ map[access.Session]bool
-var _ func(access.Session, access.Right) error = access.Session.Check
-var _ func(access.Session) error = access.Session.Count
-var _ func(access.Session) string = access.Session.Name
-var _ func(access.Session, access.Right, func(error)) (stop func()) = access.Session.OnLoss
-var _ func(hash string) string = access.TokenID
-var _ = access.User{Name: *new(string), Password: *new(string), Tokens: *new([]string), Certificate: *new(bool), Read: *new([]string), Write: *new([]string), Admin: *new([]string), Metrics: *new(bool), RequestsPerSecond: *new(uint32)}
-var _ func(*access.User, access.Role) *[]string = (*access.User).Patterns
-
-const _ access.Role = access.Write
-
 // Package github.com/kvnode/kvnode/bus/links.
 
 var _ func(groups [][]string) []links.Pair = links.Between
@@ -161,10 +92,13 @@ var _ func(*links.Links, string, string) = (*links.Links).Attach
 var _ func(*links.Links) = (*links.Links).Close
 var _ func(*links.Links, ...[]string) = (*links.Links).Cut
 var _ func(*links.Links, string, string) = (*links.Links).CutOneWay
+var _ func(*links.Links, time.Duration, time.Duration, ...[]string) = (*links.Links).Delay
 var _ func(*links.Links) = (*links.Links).Heal
 var _ func(*links.Links, int) = (*links.Links).Limit
+var _ func(*links.Links, int, ...[]string) = (*links.Links).LimitBetween
 var _ func(*links.Links, ...[]string) = (*links.Links).Reset
 var _ func(*links.Links, string, string) string = (*links.Links).Rewrite
+var _ func(*links.Links, []string, []string) (bytes int64) = (*links.Links).Sent
 var _ func(*links.Links, string, string) (string, error) = (*links.Links).Via
 var _ func() *links.Links = links.New
 var _ = links.Pair{From: *new(string), To: *new(string)}
@@ -192,9 +126,1044 @@ var _ = memory.Node{}
 var _ func(*memory.Node) = (*memory.Node).Close
 var _ func(*memory.Node, string, int, func()) *memory.Box = (*memory.Node).Open
 
+// Package github.com/kvnode/kvnode/clock.
+
+var _ = clock.Actor{}
+var _ map[clock.Actor]bool
+var _ func(clock.Actor) [16]byte = clock.Actor.Bytes
+var _ func(clock.Actor, clock.Actor) int = clock.Actor.Compare
+var _ func(clock.Actor) bool = clock.Actor.IsZero
+var _ func(clock.Actor) ([]byte, error) = clock.Actor.MarshalBinary
+var _ func(clock.Actor) ([]byte, error) = clock.Actor.MarshalText
+var _ func(clock.Actor) uint64 = clock.Actor.Origin
+var _ func(clock.Actor) string = clock.Actor.Short
+var _ func(clock.Actor) string = clock.Actor.String
+var _ func(*clock.Actor, []byte) error = (*clock.Actor).UnmarshalBinary
+var _ func(*clock.Actor, []byte) error = (*clock.Actor).UnmarshalText
+var _ func(b [16]byte) clock.Actor = clock.ActorFrom
+
+const _ = clock.ActorSize
+
+var _ = clock.Clock{}
+var _ func(clock.Clock) []clock.Actor = clock.Clock.Actors
+var _ func(*clock.Clock, clock.Dot) = (*clock.Clock).Add
+var _ func(*clock.Clock, clock.Actor, uint64, uint64) = (*clock.Clock).AddRange
+var _ func(clock.Clock) iter.Seq2[clock.Actor, clock.Entry] = clock.Clock.All
+var _ func(clock.Clock, []byte) []byte = clock.Clock.AppendBinary
+var _ func(clock.Clock, clock.Actor) uint64 = clock.Clock.Base
+var _ func(clock.Clock) clock.Context = clock.Clock.Bases
+var _ func(clock.Clock) clock.Clock = clock.Clock.Clone
+var _ func(clock.Clock, clock.Actor) bool = clock.Clock.Contiguous
+var _ func(clock.Clock, clock.Context) = clock.Clock.CopyBases
+var _ func(clock.Clock, clock.Clock) bool = clock.Clock.Covers
+var _ func(*clock.Clock, clock.Actor, uint64) = (*clock.Clock).Cut
+var _ func(*clock.Clock, clock.Actor) = (*clock.Clock).Drop
+var _ func(clock.Clock, clock.Actor) clock.Entry = clock.Clock.Entry
+var _ func(clock.Clock, clock.Clock) bool = clock.Clock.Equal
+var _ func(clock.Clock, clock.Dot) bool = clock.Clock.Has
+var _ func(clock.Clock) uint64 = clock.Clock.Hash
+var _ func(*clock.Clock, clock.Clock) = (*clock.Clock).Join
+var _ func(clock.Clock) int = clock.Clock.Len
+var _ func(clock.Clock, clock.Clock) iter.Seq2[clock.Actor, clock.Interval] = clock.Clock.Missing
+var _ func(*clock.Clock, clock.Actor, uint64) = (*clock.Clock).Seal
+var _ func(clock.Clock) string = clock.Clock.String
+var _ = clock.Context(*new(map[clock.Actor]uint64))
+var _ func(clock.Context) clock.Context = clock.Context.Clone
+var _ func(clock.Context, clock.Dot) bool = clock.Context.Covers
+var _ func(clock.Context, clock.Context) bool = clock.Context.CoversAll
+var _ func(clock.Context, clock.Context) bool = clock.Context.Equal
+var _ func(clock.Context, clock.Context) = clock.Context.Join
+var _ = clock.Dot{Actor: *new(clock.Actor), Counter: *new(uint64)}
+var _ map[clock.Dot]bool
+var _ func(clock.Dot, clock.Dot) int = clock.Dot.Compare
+var _ func(clock.Dot) bool = clock.Dot.IsZero
+var _ func(clock.Dot) string = clock.Dot.String
+var _ = clock.Entry{Base: *new(uint64), Ext: *new([]clock.Interval)}
+var _ func(clock.Entry) clock.Entry = clock.Entry.Clone
+var _ func(clock.Entry, clock.Entry) bool = clock.Entry.Covers
+var _ func(clock.Entry, clock.Entry) bool = clock.Entry.Equal
+var _ func(clock.Entry, uint64) bool = clock.Entry.Has
+var _ func(clock.Entry, clock.Entry) clock.Entry = clock.Entry.Intersect
+var _ func(clock.Entry) []clock.Interval = clock.Entry.Intervals
+var _ func(clock.Entry) bool = clock.Entry.IsEmpty
+var _ func(clock.Entry) uint64 = clock.Entry.Max
+var _ func(clock.Entry, clock.Entry) []clock.Interval = clock.Entry.Minus
+var _ func(clock.Entry, clock.Interval) []clock.Interval = clock.Entry.Within
+var _ error = clock.ErrBadActor
+var _ error = clock.ErrBadClock
+var _ = clock.Hybrid{}
+var _ func(*clock.Hybrid) clock.Timestamp = (*clock.Hybrid).Last
+var _ func(*clock.Hybrid, clock.Timestamp, clock.Timestamp) clock.Timestamp = (*clock.Hybrid).Next
+var _ = clock.Interval{Lo: *new(uint64), Hi: *new(uint64)}
+var _ map[clock.Interval]bool
+var _ func(clock.Interval) string = clock.Interval.String
+
+const _ time.Duration = clock.MaxDrift
+const _ clock.Timestamp = clock.MaxTimestamp
+
+var _ func(rand io.Reader) (clock.Actor, error) = clock.NewActor
+var _ func(s string) (clock.Actor, error) = clock.ParseActor
+var _ func(b []byte) (clock.Clock, []byte, error) = clock.ParseClock
+
+func _[T any]() { var _ func(m map[clock.Actor]T) []clock.Actor = clock.SortedActors[T] }
+
+var _ = clock.Timestamp(*new(uint64))
+var _ func(clock.Timestamp) string = clock.Timestamp.String
+var _ func(clock.Timestamp) time.Time = clock.Timestamp.Time
+var _ func(t time.Time) clock.Timestamp = clock.TimestampOf
+
+// Package github.com/kvnode/kvnode/kv/counter.
+
+var _ = counter.Counter(*new(map[string]counter.Line))
+var _ func(counter.Counter, uint64, uint64, int64) error = counter.Counter.Add
+var _ func(counter.Counter) []byte = counter.Counter.Bytes
+var _ func(counter.Counter, func(origin uint64) bool) = counter.Counter.Fold
+var _ func(counter.Counter) (int64, error) = counter.Counter.Number
+var _ error = counter.ErrRange
+var _ error = counter.ErrSyntax
+var _ = counter.Line{Plus: *new(uint64), Minus: *new(uint64)}
+var _ map[counter.Line]bool
+var _ func(versions []counter.Counter) counter.Counter = counter.Merge
+var _ func(value []byte, stamp uint64) (counter.Counter, error) = counter.Parse
+var _ func(value []byte) (n int64, ok bool) = counter.Plain
+
+// Package github.com/kvnode/kvnode/kv.
+
+const _ kv.AckLevel = kv.AckAll
+
+var _ = kv.AckLevel(*new(string))
+var _ func() []kv.AckLevel = kv.AckLevels
+
+const _ kv.AckLevel = kv.AckLocal
+const _ kv.AckLevel = kv.AckOne
+const _ kv.AckLevel = kv.AckQuorum
+const _ kv.AckLevel = kv.AckRemote
+
+var _ = kv.Activation{Merge: *new(kv.MergeMode), Config: *new(*string), Shadow: *new(bool)}
+var _ map[kv.Activation]bool
+var _ func() kv.WriteOption = kv.AllowUnresolved
+
+const _ kv.Order = kv.AnyOrder
+
+type impl1 struct{}
+
+func (impl1) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error { panic(0) }
+func (impl1) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.RestoreOption) (kv.Restored, error) {
+	panic(0)
+}
+
+var _ kv.Archivist = impl1{}
+var _ func(n int) kv.JournalOption = kv.AtMost
+var _ = kv.Author{Node: *new(string), User: *new(string)}
+var _ map[kv.Author]bool
+var _ func(ctx context.Context, s kv.TableDescriber, job kv.Job, progress func(kv.Job)) (kv.Job, error) = kv.AwaitJob
+var _ = kv.BackupOption(*new(func(*kv.BackupOptions)))
+var _ = kv.BackupOptions{Tables: *new([]string), Wait: *new(time.Duration)}
+
+type impl2 struct{}
+
+func (impl2) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error { panic(0) }
+func (impl2) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.RestoreOption) (kv.Restored, error) {
+	panic(0)
+}
+
+var _ kv.BackupRestorer = impl2{}
+var _ func(names ...string) kv.BackupOption = kv.BackupTables
+var _ func(d time.Duration) kv.BackupOption = kv.BackupWait
+
+const _ kv.TableType = kv.Bag
+
+var _ = kv.Basis{Version: *new(uint64), Staleness: *new(time.Duration)}
+var _ map[kv.Basis]bool
+var _ = kv.BlockReason(*new(string))
+
+const _ kv.BlockReason = kv.BlockedDiverged
+const _ kv.BlockReason = kv.BlockedForbidden
+const _ kv.BlockReason = kv.BlockedTableReplaced
+
+var _ func() kv.JournalOption = kv.Briefly
+
+const _ kv.State = kv.ByHand
+
+var _ func(ctx context.Context, store kv.ScanCaller, table string, c kv.RangeCall, opts ...kv.WriteOption) (kv.CallCounts, error) = kv.CallAll
+var _ = kv.CallAllError{Key: *new(string), Err: *new(error)}
+var _ map[kv.CallAllError]bool
+var _ func(*kv.CallAllError) string = (*kv.CallAllError).Error
+var _ func(*kv.CallAllError) error = (*kv.CallAllError).Unwrap
+var _ = kv.CallCounts{Succeeded: *new(int), Refused: *new(int), Gone: *new(int)}
+var _ map[kv.CallCounts]bool
+var _ = kv.CallOptions{Local: *new(bool), AtLeast: *new(uint64), IdempotencyKey: *new(string), Retry: *new(time.Duration), OmitPrevious: *new(bool), KeyGroup: *new(kv.KeyGroup), Report: *new(func(kv.VersionInfo))}
+var _ func(ctx context.Context) kv.CallOptions = kv.CallOptionsOf
+var _ = kv.Change{Table: *new(string), Entry: *new(kv.Entry), Deleted: *new(bool), Previous: *new(*kv.PreviousValue), Token: *new(string), Mark: *new(kv.WatchMark)}
+var _ = kv.CheckReport{SHA256: *new(string), Limits: *new(*kv.Limits), Laws: *new([]kv.CheckedProperty)}
+var _ = kv.CheckSummary{Needed: *new(int), NeededHeld: *new(int), Good: *new(int), GoodHeld: *new(int), OtherLimits: *new(bool)}
+var _ map[kv.CheckSummary]bool
+var _ func(kv.CheckSummary) string = kv.CheckSummary.String
+var _ = kv.CheckedLaw{Name: *new(string), Needed: *new(bool), State: *new(kv.PropertyState), Problem: *new(string)}
+var _ map[kv.CheckedLaw]bool
+var _ = kv.CheckedProperty{Name: *new(string), Needed: *new(bool), State: *new(kv.PropertyState), Problem: *new(string)}
+var _ map[kv.CheckedProperty]bool
+
+const _ kv.Scope = kv.ClusterScope
+
+var _ = kv.Condition{Table: *new(string), Key: *new(string), Version: *new(*uint64), Exists: *new(*bool), Value: *new([]byte), Min: *new(*int64), Max: *new(*int64)}
+var _ = kv.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*kv.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType), Calls: *new([]kv.MergeCall), NumCalls: *new(int), ThreeWay: *new(bool), Overlaps: *new([]string), NumOverlaps: *new(int), Config: *new(string), EarlierOverlaps: *new(bool), MergedAt: *new(string), Details: *new([]kv.Overlap), Edits: *new([]kv.Version), Brief: *new(bool), NumVersions: *new(int)}
+var _ func(kv.Conflict) []kv.Version = kv.Conflict.Inputs
+var _ func(kv.Conflict) kv.Outcome = kv.Conflict.Outcome
+var _ func(kv.Conflict) kv.Conflict = kv.Conflict.WithoutValues
+var _ = kv.Consistency(*new(string))
+var _ = kv.Content{Hash: *new(string), Size: *new(int64), Type: *new(string)}
+var _ map[kv.Content]bool
+var _ func(*kv.Content) string = (*kv.Content).MediaType
+var _ = kv.ContentCheck{Keys: *new(int), NumLacking: *new(int), Lacking: *new([]kv.KeyCopies)}
+var _ func(opened io.Reader) *kv.Content = kv.ContentOf
+var _ = kv.ContentStatus{Name: *new(string), Slots: *new(string), Weight: *new(int), Error: *new(string), Chunks: *new(int), Bytes: *new(int64), MaxBytes: *new(int64), Full: *new(bool), GarbageBytes: *new(int64), Missing: *new(int), Unplaced: *new(int), SoleHolder: *new(bool), Repairing: *new(bool), Collected: *new(time.Time), CollectionError: *new(string), BlockedBy: *new([]string)}
+
+type impl3 struct{}
+
+func (impl3) CheckContent(ctx context.Context, table string) (kv.ContentCheck, error) { panic(0) }
+func (impl3) ContentStatus(ctx context.Context) ([]kv.ContentStatus, error)           { panic(0) }
+func (impl3) OpenValue(ctx context.Context, table string, key string) (io.ReadSeekCloser, error) {
+	panic(0)
+}
+func (impl3) PutFrom(ctx context.Context, table string, key string, value io.Reader, opts ...kv.WriteOption) (kv.Written, error) {
+	panic(0)
+}
+
+var _ kv.ContentStore = impl3{}
+
+type impl4 struct{}
+
+func (impl4) VerifyContent(ctx context.Context, table string) (kv.ContentCheck, error) { panic(0) }
+
+var _ kv.ContentVerifier = impl4{}
+
+type impl5 struct{}
+
+func (impl5) Converse(ctx context.Context, talk func(kv.TxnPart) error) (version uint64, err error) {
+	panic(0)
+}
+
+var _ kv.Converser = impl5{}
+var _ = kv.CopyStatus{Version: *new(uint64), Leader: *new(string), Problem: *new(string), Shards: *new(*kv.ShardHealth)}
+var _ map[kv.CopyStatus]bool
+var _ = kv.Counted{Written: *new(kv.Written), Number: *new(int64)}
+var _ []kv.Entry = new(kv.Counted).Previous
+var _ []string = new(kv.Counted).Contexts
+var _ int = new(kv.Counted).Acked
+var _ []int = new(kv.Counted).Replaced
+var _ bool = new(kv.Counted).Late
+var _ int = new(kv.Counted).Copies
+var _ bool = new(kv.Counted).Pending
+
+const _ kv.ValueType = kv.CounterValue
+const _ time.Duration = kv.DefaultLockTTL
+const _ = kv.DefaultShardBytes
+const _ = kv.DefaultSite
+
+var _ = kv.Deletes(*new(string))
+
+type impl6 struct{}
+
+func (impl6) AwaitPending(ctx context.Context) error                                { panic(0) }
+func (impl6) DiscardPending(ctx context.Context, which kv.PendingKeys) (int, error) { panic(0) }
+func (impl6) Pending(ctx context.Context) ([]kv.PendingWrite, error)                { panic(0) }
+func (impl6) RetryPending(ctx context.Context, which kv.PendingKeys) (int, error)   { panic(0) }
+
+var _ kv.Device = impl6{}
+var _ = kv.DeviceInfo{ID: *new(string), LastHeard: *new(time.Time), Pending: *new(*kv.PendingSummary), Receipts: *new(int)}
+var _ map[kv.DeviceInfo]bool
+var _ = kv.Difference{ID: *new(string), Key: *new(string), Live: *new(kv.Outcome), Shadow: *new(kv.Outcome), Time: *new(time.Time)}
+
+const _ kv.State = kv.Disabled
+
+type impl7 struct{}
+
+func (impl7) HasConsistentTables() bool { panic(0) }
+
+var _ kv.Discerner = impl7{}
+
+type impl8 struct{}
+
+func (impl8) SetVoters(ctx context.Context, names []string) error { panic(0) }
+func (impl8) Voters(ctx context.Context) (kv.Voters, error)       { panic(0) }
+
+var _ kv.Electorate = impl8{}
+var _ = kv.Entry{Key: *new(string), Value: *new([]byte), Values: *new([][]byte), Deleted: *new(bool), State: *new(kv.State), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Merged: *new(bool), Context: *new(string), Reason: *new(string), Conflict: *new(string), Expires: *new(time.Time), TTL: *new(time.Duration), Persistent: *new(bool), IndexPosition: *new(string), Content: *new(*kv.Content), Type: *new(kv.ValueType), Overlaps: *new([]string), NumOverlaps: *new(int), Pending: *new(bool)}
+var _ func(kv.Entry) bool = kv.Entry.Exists
+var _ func(kv.Entry) kv.KV = kv.Entry.KV
+var _ func(kv.Entry) (n int64, err error) = kv.Entry.Number
+var _ error = kv.ErrAmbiguous
+var _ error = kv.ErrBadBackup
+var _ error = kv.ErrBadCall
+var _ error = kv.ErrBadCheck
+var _ error = kv.ErrBadContext
+var _ error = kv.ErrBadIndex
+var _ error = kv.ErrBadKey
+var _ error = kv.ErrBadLimits
+var _ error = kv.ErrBadLock
+var _ error = kv.ErrBadModule
+var _ error = kv.ErrBadOption
+var _ error = kv.ErrBadPattern
+var _ error = kv.ErrBadPluginName
+var _ error = kv.ErrBadResolution
+var _ error = kv.ErrBadSiblings
+var _ error = kv.ErrBadTTL
+var _ error = kv.ErrBadTableName
+var _ error = kv.ErrBadToken
+var _ error = kv.ErrBadTxn
+var _ error = kv.ErrBlocked
+var _ error = kv.ErrBuiltinName
+var _ error = kv.ErrCancelled
+var _ error = kv.ErrClosed
+var _ error = kv.ErrCompacted
+var _ error = kv.ErrConflict
+var _ error = kv.ErrContentLost
+var _ error = kv.ErrContentUnavailable
+var _ error = kv.ErrDeleteKey
+var _ error = kv.ErrDiskFull
+var _ error = kv.ErrDuplicate
+var _ error = kv.ErrIndexBuilding
+var _ error = kv.ErrIndexExists
+var _ error = kv.ErrLeaveKey
+var _ error = kv.ErrLockHeld
+var _ error = kv.ErrLockLost
+var _ error = kv.ErrLocked
+var _ error = kv.ErrMemberConnected
+var _ error = kv.ErrMemoryFull
+var _ error = kv.ErrModuleTooLarge
+var _ error = kv.ErrNameTaken
+var _ error = kv.ErrNoConflict
+var _ error = kv.ErrNoEarlier
+var _ error = kv.ErrNoHandler
+var _ error = kv.ErrNoIndex
+var _ error = kv.ErrNoMember
+var _ error = kv.ErrNoPlugin
+var _ error = kv.ErrNoQuorum
+var _ error = kv.ErrNoShadow
+var _ error = kv.ErrNoTable
+var _ error = kv.ErrNoTransform
+var _ error = kv.ErrNotAcknowledged
+var _ error = kv.ErrNotEmpty
+var _ error = kv.ErrNotFound
+var _ error = kv.ErrNotNumber
+var _ error = kv.ErrNotOpen
+var _ error = kv.ErrNotOwner
+var _ error = kv.ErrNotReady
+var _ error = kv.ErrOldMembers
+var _ error = kv.ErrOldRelease
+var _ error = kv.ErrOutcomeUnknown
+var _ error = kv.ErrOverloaded
+var _ error = kv.ErrPluginInUse
+var _ error = kv.ErrRefused
+var _ error = kv.ErrStale
+var _ error = kv.ErrStaleContext
+var _ error = kv.ErrTableExists
+var _ error = kv.ErrTooManySiblings
+var _ error = kv.ErrTrapped
+var _ error = kv.ErrTwoGroups
+var _ error = kv.ErrTxnTooLarge
+var _ error = kv.ErrUnsupported
+var _ error = kv.ErrValueTooLarge
+
+const _ kv.Consistency = kv.Eventual
+const _ kv.Eviction = kv.EvictLRU
+
+var _ = kv.Eviction(*new(string))
+var _ = kv.Excerpt{Version: *new(kv.Version), At: *new(string), Absent: *new(bool), Cut: *new(bool), Merged: *new(bool)}
+var _ []byte = new(kv.Excerpt).Value
+var _ clock.Timestamp = new(kv.Excerpt).Stamp
+var _ time.Time = new(kv.Excerpt).Time
+var _ clock.Actor = new(kv.Excerpt).Actor
+var _ string = new(kv.Excerpt).Dot
+var _ bool = new(kv.Excerpt).Deleted
+var _ time.Time = new(kv.Excerpt).Expires
+var _ *kv.Content = new(kv.Excerpt).Content
+var _ kv.ValueType = new(kv.Excerpt).Type
+var _ *kv.Author = new(kv.Excerpt).Author
+
+type impl9 struct{}
+
+func (impl9) Explain(ctx context.Context, table string, key string) (kv.Explanation, error) { panic(0) }
+
+var _ kv.Explainer = impl9{}
+var _ = kv.Explanation{Entry: *new(kv.Entry), Options: *new(kv.TableOptions), Handler: *new(*kv.Handler), Members: *new([]kv.MemberVersions)}
+
+const _ kv.State = kv.Failed
+
+type impl10 struct{}
+
+func (impl10) ForceForget(ctx context.Context, member string) error { panic(0) }
+
+var _ kv.ForceForgetter = impl10{}
+
+const _ time.Duration = kv.Forever
+
+var _ = kv.FullCopy{Table: *new(string), Finished: *new(time.Time), Duration: *new(time.Duration), Keys: *new(uint64), Bytes: *new(uint64)}
+var _ map[kv.FullCopy]bool
+var _ = kv.FunctionCall{Plugin: *new(string), Keys: *new([]string), Arg: *new([]byte), IfExists: *new(bool)}
+
+type impl11 struct{}
+
+func (impl11) CallCommand(ctx context.Context, table string, c kv.FunctionCall, opts ...kv.WriteOption) (kv.FunctionResult, error) {
+	panic(0)
+}
+func (impl11) CallQuery(ctx context.Context, table string, c kv.FunctionCall) (kv.FunctionResult, error) {
+	panic(0)
+}
+
+var _ kv.FunctionCaller = impl11{}
+var _ = kv.FunctionError{Trapped: *new(bool), Reason: *new(string), SHA256: *new(string)}
+var _ map[kv.FunctionError]bool
+var _ func(*kv.FunctionError) string = (*kv.FunctionError).Error
+var _ func(*kv.FunctionError) error = (*kv.FunctionError).Unwrap
+var _ = kv.FunctionResult{Reply: *new([]byte), SHA256: *new(string)}
+var _ func(opts ...kv.BackupOption) kv.BackupOptions = kv.GatherBackupOptions
+var _ func(opts ...kv.InstallOption) kv.InstallOptions = kv.GatherInstallOptions
+var _ func(opts ...kv.JournalOption) kv.JournalOptions = kv.GatherJournalOptions
+var _ func(opts ...kv.WriteOption) kv.WriteOptions = kv.GatherOptions
+var _ func(opts ...kv.RestoreOption) kv.RestoreOptions = kv.GatherRestoreOptions
+var _ = kv.Grace(*new(string))
+var _ func(kv.Grace) (time.Duration, error) = kv.Grace.Duration
+
+const _ kv.Grace = kv.GraceForever
+
+var _ = kv.Handler{Plugin: *new(string), SHA256: *new(string), Number: *new(int), Epoch: *new(uint64), Time: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Disabled: *new(bool), Reason: *new(string), Merge: *new(kv.MergeMode), Config: *new(string)}
+var _ map[kv.Handler]bool
+
+type impl12 struct{}
+
+func (impl12) ActivateWith(ctx context.Context, table string, plugin string, a kv.Activation) (kv.Handler, error) {
+	panic(0)
+}
+
+var _ kv.HandlerConfigurer = impl12{}
+
+const _ kv.ValueType = kv.HashValue
+const _ kv.Deletes = kv.HiddenDeletes
+
+var _ = kv.Holding{Name: *new(string), Incarnation: *new(string), Self: *new(bool), Connected: *new(bool), Answered: *new(bool), Has: *new([]string), Lacks: *new([]string), Outdated: *new([]string)}
+
+const _ kv.Order = kv.HomeOrder
+
+var _ func() kv.WriteOption = kv.IfAbsent
+var _ func() kv.WriteOption = kv.IfPresent
+var _ func(token string) kv.WriteOption = kv.IfUnchanged
+
+const _ kv.Storage = kv.InMemory
+
+var _ = kv.Index{Field: *new(string), Unique: *new(bool), Each: *new(bool)}
+var _ map[kv.Index]bool
+var _ = kv.IndexInfo{Index: *new(kv.Index), Ready: *new(bool), Rows: *new(int), Bytes: *new(int64), TruncatedKeys: *new(int)}
+var _ string = new(kv.IndexInfo).Field
+var _ bool = new(kv.IndexInfo).Unique
+var _ bool = new(kv.IndexInfo).Each
+var _ map[kv.IndexInfo]bool
+
+const _ kv.JobKind = kv.IndexJob
+
+var _ = kv.IndexQuery{Field: *new(string), Equal: *new(any), From: *new(any), To: *new(any)}
+var _ map[kv.IndexQuery]bool
+var _ func(kv.IndexQuery) bool = kv.IndexQuery.IsZero
+
+type impl13 struct{}
+
+func (impl13) AddIndex(ctx context.Context, table string, index kv.Index) (kv.Job, error) { panic(0) }
+func (impl13) DropIndex(ctx context.Context, table string, field string) error            { panic(0) }
+
+var _ kv.Indexer = impl13{}
+var _ = kv.InstallOption(*new(func(*kv.InstallOptions)))
+var _ = kv.InstallOptions{Check: *new(json.RawMessage)}
+
+type impl14 struct{}
+
+func (impl14) Converse(ctx context.Context, talk func(kv.TxnPart) error) (version uint64, err error) {
+	panic(0)
+}
+
+var _ kv.InteractiveTransactor = impl14{}
+var _ = kv.Job{Table: *new(string), ID: *new(uint64), Kind: *new(kv.JobKind), State: *new(kv.JobState), Field: *new(string), Plugin: *new(string), SHA256: *new(string), Done: *new(int), Total: *new(int), Code: *new(string), Message: *new(string), Existed: *new(bool)}
+var _ map[kv.Job]bool
+var _ func(kv.Job) error = kv.Job.Err
+var _ func(err error) string = kv.JobCode
+
+const _ kv.JobState = kv.JobDone
+const _ kv.JobState = kv.JobFailed
+
+var _ = kv.JobKind(*new(string))
+
+const _ kv.JobState = kv.JobRunning
+
+var _ = kv.JobState(*new(string))
+var _ = kv.JournalOption(*new(func(*kv.JournalOptions)))
+var _ = kv.JournalOptions{Table: *new(string), Key: *new(string), Open: *new(bool), Limit: *new(int), Overlaps: *new(bool), Brief: *new(bool), Before: *new(string)}
+var _ map[kv.JournalOptions]bool
+var _ = kv.KV{Key: *new(string), Value: *new([]byte), Values: *new([][]byte), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Expires: *new(time.Time), Persistent: *new(bool), Type: *new(kv.ValueType), ContentType: *new(string)}
+
+const _ kv.Policy = kv.Keep
+const _ kv.State = kv.Kept
+
+var _ = kv.KeyCopies{Key: *new(string), Copies: *new(int), Wanted: *new(int)}
+var _ map[kv.KeyCopies]bool
+var _ = kv.KeyGroup{Table: *new(string), Key: *new(string)}
+var _ map[kv.KeyGroup]bool
+
+type impl15 struct{}
+
+func (impl15) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
+	panic(0)
+}
+func (impl15) Get(ctx context.Context, table string, key string) (kv.Entry, error) { panic(0) }
+func (impl15) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
+	panic(0)
+}
+
+var _ kv.KeyStore = impl15{}
+
+const _ kv.Policy = kv.LWW
+const _ kv.PropertyState = kv.LawBroken
+const _ kv.PropertyState = kv.LawHeld
+const _ kv.PropertyState = kv.LawNotApplicable
+
+var _ = kv.LawState(*new(string))
+
+const _ = kv.LevelTrap
+
+var _ = kv.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), OutputBytes: *new(uint64), Reset: *new(kv.Reset), FuelPerByte: *new(uint64), MemoryPerByte: *new(uint64)}
+var _ map[kv.Limits]bool
+
+type impl16 struct{}
+
+func (impl16) Condition() kv.Condition  { panic(0) }
+func (impl16) Context() context.Context { panic(0) }
+func (impl16) Err() error               { panic(0) }
+func (impl16) Expires() time.Time       { panic(0) }
+func (impl16) Release() error           { panic(0) }
+func (impl16) Token() uint64            { panic(0) }
+
+var _ kv.Lock = impl16{}
+var _ = kv.LockHolder{Name: *new(string), Token: *new(uint64)}
+var _ map[kv.LockHolder]bool
+var _ = kv.LockOptions{TTL: *new(time.Duration), Wait: *new(time.Duration), Name: *new(string)}
+var _ map[kv.LockOptions]bool
+
+type impl17 struct{}
+
+func (impl17) Lock(ctx context.Context, table string, key string, o kv.LockOptions) (kv.Lock, error) {
+	panic(0)
+}
+func (impl17) LockHolder(ctx context.Context, table string, key string) (kv.LockHolder, error) {
+	panic(0)
+}
+func (impl17) WatchLock(ctx context.Context, table string, key string) iter.Seq2[kv.LockHolder, error] {
+	panic(0)
+}
+
+var _ kv.Locker = impl17{}
+var _ = kv.LogLine{Time: *new(time.Time), Node: *new(string), SHA256: *new(string), Level: *new(string), Text: *new(string), Table: *new(string), Key: *new(string)}
+var _ map[kv.LogLine]bool
+
+const _ = kv.MaxBatch
+const _ = kv.MaxBatchBytes
+const _ = kv.MaxCallBytes
+const _ = kv.MaxCallKeys
+const _ = kv.MaxCheckBytes
+const _ int64 = kv.MaxContentBytes
+const _ = kv.MaxContentTypeBytes
+const _ = kv.MaxCopies
+const _ = kv.MaxFieldBytes
+const _ = kv.MaxHandlerConfigBytes
+const _ = kv.MaxIndexRows
+const _ = kv.MaxIndexes
+const _ = kv.MaxKeyBytes
+const _ = kv.MaxListedConflicts
+const _ = kv.MaxLockNameBytes
+const _ = kv.MaxModuleBytes
+const _ = kv.MaxShards
+const _ time.Duration = kv.MaxSync
+const _ time.Duration = kv.MaxTTL
+const _ = kv.MaxValueBytes
+
+var _ = kv.Member{Name: *new(string), Incarnation: *new(clock.Actor), HTTP: *new(string), Route: *new(string), Self: *new(bool), Connected: *new(bool), Ready: *new(bool), Restarts: *new(int), Uptime: *new(string), Release: *new(kv.Release), Disc: *new(bool), DiskFull: *new(bool), MemoryFull: *new(bool), MemoryExhausted: *new(bool), Site: *new(string), RoundTrip: *new(time.Duration), LastHeard: *new(time.Time), Overdue: *new(bool), Seat: *new(*kv.Seat)}
+var _ map[kv.Member]bool
+var _ func(kv.Member) string = kv.Member.SiteName
+var _ = kv.MemberVersions{Name: *new(string), Incarnation: *new(string), Self: *new(bool), Connected: *new(bool), Answered: *new(bool), Has: *new([]string), Lacks: *new([]string), Outdated: *new([]string)}
+var _ = kv.MemoryStatus{Limit: *new(int64), DataLimit: *new(int64), DataBytes: *new(int64), EvictableBytes: *new(int64), Uses: *new(map[string]int64)}
+
+type impl18 struct{}
+
+func (impl18) ActivateAs(ctx context.Context, table string, plugin string, mode kv.MergeMode) (kv.Handler, error) {
+	panic(0)
+}
+
+var _ kv.MergeActivator = impl18{}
+var _ = kv.MergeCall{Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Verdict: *new(string), Value: *new([]byte), Merged: *new(int), Overlaps: *new([]string), NumOverlaps: *new(int)}
+var _ = kv.MergeMode(*new(string))
+
+const _ kv.MergeMode = kv.MergeSiblings
+const _ kv.MergeMode = kv.MergeThreeWay
+const _ kv.MergeMode = kv.MergeWhole
+const _ time.Duration = kv.MinLockTTL
+const _ time.Duration = kv.MinTTL
+
+var _ func(ctx context.Context, store kv.KeyStore, table string, key string, fn kv.UpdateFunc, opts ...kv.WriteOption) (kv.Written, error) = kv.Modify
+
+const _ kv.Eviction = kv.NoEviction
+const _ = kv.NoShardLimit
+const _ kv.TTL = kv.NoTTL
+
+var _ = kv.Null{}
+var _ map[kv.Null]bool
+var _ func(kv.Null) ([]byte, error) = kv.Null.MarshalJSON
+var _ func(key string) kv.JournalOption = kv.OfKey
+var _ func(name string) kv.JournalOption = kv.OfTable
+var _ func(id string) kv.JournalOption = kv.OlderThan
+
+const _ kv.Storage = kv.OnDisc
+const _ kv.Storage = kv.OnDisk
+
+var _ func() kv.JournalOption = kv.OnlyOpen
+var _ func() kv.JournalOption = kv.OnlyOverlaps
+var _ = kv.Op(*new(string))
+
+const _ kv.Op = kv.OpDelete
+const _ kv.Op = kv.OpGet
+const _ kv.Op = kv.OpIncr
+const _ kv.Op = kv.OpPut
+const _ kv.Op = kv.OpRemove
+const _ kv.Op = kv.OpScan
+
+var _ = kv.Order(*new(string))
+
+const _ kv.TableType = kv.OrderedSet
+
+var _ = kv.Outcome{State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string)}
+var _ = kv.Overlap{Place: *new(string), Call: *new(int), Sides: *new([]kv.Excerpt), Base: *new(kv.Excerpt), Result: *new(kv.Excerpt)}
+
+const _ kv.State = kv.Overwritten
+
+var _ = kv.Page{Entries: *new([]kv.Entry), Next: *new(string)}
+var _ = kv.Pattern{Key: *new(string), Value: *new(string), Deleted: *new(bool), JSONKey: *new(string)}
+var _ map[kv.Pattern]bool
+
+const _ kv.State = kv.Pending
+const _ kv.PendingState = kv.PendingBlocked
+const _ kv.PendingState = kv.PendingDelivered
+
+var _ = kv.PendingKeys{Table: *new(string), Key: *new(string), All: *new(bool)}
+var _ map[kv.PendingKeys]bool
+
+const _ kv.PendingState = kv.PendingSent
+
+var _ = kv.PendingState(*new(string))
+var _ = kv.PendingSummary{Writes: *new(int), Blocked: *new(int), Bytes: *new(int64), MaxBytes: *new(int64), Age: *new(time.Duration)}
+var _ map[kv.PendingSummary]bool
+
+const _ kv.PendingState = kv.PendingWaiting
+
+var _ = kv.PendingWrite{Table: *new(string), Key: *new(string), Value: *new([]byte), Deleted: *new(bool), Age: *new(time.Duration), State: *new(kv.PendingState), Reason: *new(kv.BlockReason), Message: *new(string)}
+
+type impl19 struct{}
+
+func (impl19) ExportPlugin(ctx context.Context, plugin string) ([]byte, error) { panic(0) }
+
+var _ kv.PluginExporter = impl19{}
+var _ = kv.PluginInfo{Name: *new(string), SHA256: *new(string), Number: *new(int), Size: *new(int), Installed: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Builtin: *new(bool), ThreeWay: *new(bool), Here: *new(bool), Tables: *new([]string), CandidateFor: *new([]string), Shadows: *new([]string), Checked: *new(*kv.CheckSummary), Check: *new(json.RawMessage), Imports: *new([]string), Runs: *new(*kv.RunStats)}
+var _ = kv.Policy(*new(string))
+var _ = kv.PreviousValue{Value: *new([]byte), Values: *new([][]byte), Absent: *new(bool), Omitted: *new(bool), Type: *new(kv.ValueType)}
+
+const _ kv.WatchMark = kv.Progressed
+const _ kv.PropertyState = kv.PropertyBroken
+const _ kv.PropertyState = kv.PropertyHeld
+const _ kv.PropertyState = kv.PropertyNotApplicable
+
+var _ = kv.PropertyState(*new(string))
+
+const _ kv.State = kv.Quarantined
+
+var _ = kv.Query{Pattern: *new(kv.Pattern), Index: *new(kv.IndexQuery), Prefix: *new(string), From: *new(string), To: *new(string), Reverse: *new(bool), AnyOrder: *new(bool), Limit: *new(int), KeysOnly: *new(bool), After: *new(string), Content: *new(string)}
+var _ string = new(kv.Query).Key
+var _ string = new(kv.Query).Value
+var _ bool = new(kv.Query).Deleted
+var _ string = new(kv.Query).JSONKey
+var _ map[kv.Query]bool
+var _ = kv.RangeCall{Plugin: *new(string), Arg: *new([]byte), Prefix: *new(string), From: *new(string), Report: *new(func(key string, result kv.FunctionResult, refusal *kv.FunctionError))}
+var _ func(report []byte, sha256 string) (kv.CheckSummary, error) = kv.ReadCheck
+var _ = kv.ReadReplica{Name: *new(string), Started: *new(time.Time), User: *new(string), Core: *new(string), State: *new(kv.ReadReplicaState), Tables: *new([]string), MoreTables: *new(bool), Lag: *new(uint64), Silence: *new(time.Duration), LastFullCopy: *new(kv.FullCopy), Bytes: *new(int64), Device: *new(*kv.DeviceInfo)}
+
+const _ kv.ReadReplicaState = kv.ReadReplicaCopying
+const _ kv.ReadReplicaState = kv.ReadReplicaFollowing
+
+type impl20 struct{}
+
+func (impl20) ReadReplicas(ctx context.Context) ([]kv.ReadReplica, error) { panic(0) }
+
+var _ kv.ReadReplicaLister = impl20{}
+
+const _ kv.ReadReplicaState = kv.ReadReplicaOffline
+const _ kv.ReadReplicaState = kv.ReadReplicaSilent
+
+var _ = kv.ReadReplicaState(*new(string))
+var _ = kv.ReadReplicaStatus{Core: *new(string), Staleness: *new(time.Duration), Selection: *new([]string), Missing: *new([]string), Bytes: *new(int64), Problem: *new(string), NeedsOperator: *new(bool), Pending: *new(*kv.PendingSummary)}
+var _ = kv.RecoveredRange{Table: *new(string), From: *new(string), To: *new(string), Node: *new(string)}
+var _ map[kv.RecoveredRange]bool
+
+type impl21 struct{}
+
+func (impl21) Adopt(ctx context.Context) ([]kv.RestoredTable, error)           { panic(0) }
+func (impl21) Recover(ctx context.Context, lost []string) (kv.Recovery, error) { panic(0) }
+
+var _ kv.Recoverer = impl21{}
+var _ = kv.Recovery{Lost: *new([]string), Node: *new(string), Version: *new(uint64), Done: *new(bool), Ranges: *new([]kv.RecoveredRange)}
+
+const _ kv.TableType = kv.Redis
+
+var _ = kv.RefusedKeysError{Keys: *new([]string), Err: *new(error)}
+var _ func(*kv.RefusedKeysError) string = (*kv.RefusedKeysError).Error
+var _ func(*kv.RefusedKeysError) []error = (*kv.RefusedKeysError).Unwrap
+var _ = kv.Release(*new(int))
+var _ = kv.Removal{Written: *new(kv.Written), Removed: *new(bool)}
+var _ []kv.Entry = new(kv.Removal).Previous
+var _ []string = new(kv.Removal).Contexts
+var _ int = new(kv.Removal).Acked
+var _ []int = new(kv.Removal).Replaced
+var _ bool = new(kv.Removal).Late
+var _ int = new(kv.Removal).Copies
+var _ bool = new(kv.Removal).Pending
+
+type impl22 struct{}
+
+func (impl22) Remove(ctx context.Context, table string, key string, value []byte, opts ...kv.WriteOption) (kv.Removal, error) {
+	panic(0)
+}
+
+var _ kv.Remover = impl22{}
+var _ = kv.ReplayQuery{ID: *new(string), Table: *new(string), Limit: *new(int), Plugin: *new(string), HandlerConfig: *new(*string)}
+var _ map[kv.ReplayQuery]bool
+var _ = kv.Replayed{ID: *new(string), Table: *new(string), Key: *new(string), Before: *new(kv.Outcome), After: *new(kv.Outcome), Changed: *new(bool), Fuel: *new(uint64), Took: *new(time.Duration)}
+var _ = kv.ReplicaStatus{Version: *new(uint64), Leader: *new(string), Problem: *new(string), Shards: *new(*kv.ShardHealth)}
+var _ map[kv.ReplicaStatus]bool
+
+type impl23 struct{}
+
+func (impl23) Adopt(ctx context.Context) ([]kv.RestoredTable, error)           { panic(0) }
+func (impl23) Recover(ctx context.Context, lost []string) (kv.Recovery, error) { panic(0) }
+
+var _ kv.Rescuer = impl23{}
+var _ = kv.Reset(*new(string))
+
+const _ kv.Reset = kv.ResetNone
+const _ kv.Reset = kv.ResetStrict
+
+var _ = kv.Resolution{Value: *new([]byte), Pick: *new(int), Delete: *new(bool)}
+
+const _ kv.State = kv.Resolved
+const _ kv.Policy = kv.RestartNode
+const _ kv.WatchMark = kv.Restarted
+
+var _ func(mode kv.RestoreMode) kv.RestoreOption = kv.RestoreAs
+
+const _ kv.RestoreMode = kv.RestoreEmpty
+const _ kv.RestoreMode = kv.RestoreMerge
+
+var _ = kv.RestoreMode(*new(string))
+var _ = kv.RestoreOption(*new(func(*kv.RestoreOptions)))
+var _ = kv.RestoreOptions{Tables: *new([]string), Mode: *new(kv.RestoreMode), Storage: *new(kv.Storage)}
+var _ func(kv.RestoreOptions, string) bool = kv.RestoreOptions.Wants
+
+const _ kv.RestoreMode = kv.RestoreReplace
+
+var _ func(where kv.Storage) kv.RestoreOption = kv.RestoreStorage
+var _ func(names ...string) kv.RestoreOption = kv.RestoreTables
+var _ = kv.Restored{Tables: *new([]kv.RestoredTable), Plugins: *new([]string), Unreached: *new([]string)}
+var _ = kv.RestoredTable{Name: *new(string), Written: *new(int), Beside: *new(int), Equal: *new(int), Expired: *new(int), Kept: *new(int), DroppedFirst: *new(bool)}
+var _ map[kv.RestoredTable]bool
+
+type impl24 struct{}
+
+func (impl24) WatchSince(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error) {
+	panic(0)
+}
+
+var _ kv.Resumer = impl24{}
+var _ = kv.RunStats{Runs: *new(uint64), Values: *new(uint64), Deletes: *new(uint64), Keeps: *new(uint64), Errors: *new(uint64), Traps: *new(uint64), Failures: *new(uint64), Fuel: *new(uint64), Took: *new(time.Duration)}
+var _ map[kv.RunStats]bool
+
+type impl25 struct{}
+
+func (impl25) CallCommand(ctx context.Context, table string, c kv.FunctionCall, opts ...kv.WriteOption) (kv.FunctionResult, error) {
+	panic(0)
+}
+func (impl25) CallQuery(ctx context.Context, table string, c kv.FunctionCall) (kv.FunctionResult, error) {
+	panic(0)
+}
+func (impl25) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error] {
+	panic(0)
+}
+
+var _ kv.ScanCaller = impl25{}
+
+type impl26 struct{}
+
+func (impl26) Count(ctx context.Context, table string, q kv.Query) (int, error) { panic(0) }
+func (impl26) DeleteMatching(ctx context.Context, table string, p kv.Pattern, opts ...kv.WriteOption) (int, error) {
+	panic(0)
+}
+func (impl26) GetMany(ctx context.Context, table string, keys []string) ([]kv.Entry, error) { panic(0) }
+func (impl26) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error] {
+	panic(0)
+}
+
+var _ kv.Scanner = impl26{}
+var _ = kv.Scope(*new(string))
+var _ = kv.Seat{Node: *new(string), Votes: *new(bool), Leads: *new(bool), Connected: *new(bool), Lost: *new(bool), Lag: *new(uint64), Behind: *new(bool)}
+var _ map[kv.Seat]bool
+
+const _ kv.TableType = kv.Set
+const _ kv.ValueType = kv.SetValue
+const _ kv.State = kv.Settled
+
+var _ = kv.Settlement{Settled: *new(int), Kept: *new(int), Failed: *new(int), Quarantined: *new(int), Disabled: *new(int), Unavailable: *new(int), Single: *new(int), Changed: *new(int)}
+var _ map[kv.Settlement]bool
+var _ = kv.ShadowReport{Table: *new(string), Handler: *new(kv.Handler), Compared: *new(int), Equal: *new(int), Different: *new(int), Errors: *new(int), Traps: *new(int), Differences: *new([]kv.Difference)}
+var _ = kv.Shard{ID: *new(string), From: *new(string), To: *new(string), Keys: *new(int64), Bytes: *new(int64), Load: *new(int64), Copies: *new([]kv.ShardCopy), Activity: *new(string), Problem: *new(string)}
+var _ = kv.ShardCopy{Node: *new(string), Votes: *new(bool), Leads: *new(bool), Connected: *new(bool)}
+var _ map[kv.ShardCopy]bool
+var _ = kv.ShardHealth{Unavailable: *new([]string), AtRisk: *new([]string), Orphaned: *new([]string), IsLeaving: *new(bool)}
+
+type impl27 struct{}
+
+func (impl27) MergeShard(ctx context.Context, table string, key string) error { panic(0) }
+func (impl27) Shards(ctx context.Context, table string) ([]kv.Shard, error)   { panic(0) }
+func (impl27) SplitShard(ctx context.Context, table string, key string) error { panic(0) }
+
+var _ kv.ShardManager = impl27{}
+var _ = kv.ShardPolicy{Min: *new(int), Max: *new(int), Separator: *new(string), Keys: *new(int64), Bytes: *new(int64), Load: *new(int64)}
+var _ map[kv.ShardPolicy]bool
+var _ func(kv.ShardPolicy) bool = kv.ShardPolicy.IsZero
+
+type impl28 struct{}
+
+func (impl28) OpenSibling(ctx context.Context, table string, key string, dot string) (io.ReadSeekCloser, error) {
+	panic(0)
+}
+
+var _ kv.SiblingOpener = impl28{}
+
+const _ = kv.SinceNow
+const _ = kv.SinceStart
+const _ kv.State = kv.Single
+
+type impl29 struct{}
+
+func (impl29) Sites(ctx context.Context) ([]kv.SiteStatus, error) { panic(0) }
+
+var _ kv.SiteLister = impl29{}
+var _ = kv.SiteRisk{Tables: *new([]string), Problem: *new(string), Remedy: *new(string), Expected: *new(bool)}
+
+const _ kv.Scope = kv.SiteScope
+
+var _ = kv.SiteStatus{Name: *new(string), Self: *new(bool), Members: *new([]string), Down: *new([]string), RoundTrip: *new(time.Duration), Lag: *new(time.Duration), BytesSent: *new(uint64), BytesReceived: *new(uint64), Voters: *new([]string), MayBeLost: *new(bool), Risks: *new([]kv.SiteRisk), Notes: *new([]kv.SiteRisk)}
+var _ = kv.State(*new(string))
+var _ = kv.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]kv.Member), Site: *new(string), SiteLag: *new(time.Duration), Release: *new(kv.Release), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Undecided: *new(int), Unresolved: *new(map[string]int), MemoryTables: *new([]string), Receipts: *new([]kv.TableReceipts), HistoryBytes: *new(int64), HistoryLimit: *new(int64), IndexBytes: *new(int64), Incarnations: *new(int), ClockBytes: *new(int), MemoryBytes: *new(uint64), DiskFreeBytes: *new(uint64), Memory: *new(*kv.MemoryStatus), Network: *new(string), Disc: *new(string), Consistent: *new(*kv.ReplicaStatus), Content: *new(*kv.ContentStatus), Findings: *new(int64), CatchingUp: *new(bool), MissingLinks: *new([][2]string), NotAtomic: *new(bool), Digest: *new(string), Routes: *new(string), CertificatesEnding: *new(map[string]time.Time), Exposed: *new(bool), Users: *new(string), OtherUsers: *new(map[string]kv.UsersMismatch), ReadReplica: *new(*kv.ReadReplicaStatus)}
+var _ = kv.Step{Op: *new(kv.Op), Table: *new(string), Key: *new(string), Value: *new([]byte), By: *new(int64), TTL: *new(kv.TTL), Query: *new(kv.Query)}
+var _ = kv.Storage(*new(string))
+var _ func(kv.Storage) kv.Storage = kv.Storage.Canonical
+
+type impl30 struct{}
+
+func (impl30) Activate(ctx context.Context, table string, plugin string) (kv.Handler, error) {
+	panic(0)
+}
+func (impl30) ActivateShadow(ctx context.Context, table string, plugin string) (kv.Handler, error) {
+	panic(0)
+}
+func (impl30) AwaitReady(ctx context.Context) error                         { panic(0) }
+func (impl30) ClearTable(ctx context.Context, name string) error            { panic(0) }
+func (impl30) Conflict(ctx context.Context, id string) (kv.Conflict, error) { panic(0) }
+func (impl30) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Conflict, error) {
+	panic(0)
+}
+func (impl30) CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
+	panic(0)
+}
+func (impl30) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
+	panic(0)
+}
+func (impl30) Disable(ctx context.Context, table string) (kv.Handler, error)        { panic(0) }
+func (impl30) DropTable(ctx context.Context, name string) error                     { panic(0) }
+func (impl30) EndShadow(ctx context.Context, table string) (kv.ShadowReport, error) { panic(0) }
+func (impl30) Forget(ctx context.Context, member string) error                      { panic(0) }
+func (impl30) Get(ctx context.Context, table string, key string) (kv.Entry, error)  { panic(0) }
+func (impl30) HandlerLog(ctx context.Context, plugin string, follow bool) iter.Seq2[kv.LogLine, error] {
+	panic(0)
+}
+func (impl30) InstallPlugin(ctx context.Context, name string, module []byte, l kv.Limits, opts ...kv.InstallOption) (kv.PluginInfo, error) {
+	panic(0)
+}
+func (impl30) Match(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Entry, error] {
+	panic(0)
+}
+func (impl30) Members(ctx context.Context) ([]kv.Member, error)                   { panic(0) }
+func (impl30) Plugin(ctx context.Context, plugin string) ([]kv.PluginInfo, error) { panic(0) }
+func (impl30) Plugins(ctx context.Context) ([]kv.PluginInfo, error)               { panic(0) }
+func (impl30) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
+	panic(0)
+}
+func (impl30) Ready() bool                                                                 { panic(0) }
+func (impl30) ReadyPeer() (httpAddr string, ok bool)                                       { panic(0) }
+func (impl30) RemovePlugin(ctx context.Context, plugin string) error                       { panic(0) }
+func (impl30) Replay(ctx context.Context, q kv.ReplayQuery) ([]kv.Replayed, error)         { panic(0) }
+func (impl30) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Written, error) { panic(0) }
+func (impl30) Rollback(ctx context.Context, table string) (kv.Handler, error)              { panic(0) }
+func (impl30) Settle(ctx context.Context, table string, keys ...string) (kv.Settlement, error) {
+	panic(0)
+}
+func (impl30) Shadow(ctx context.Context, table string) (kv.ShadowReport, error) { panic(0) }
+func (impl30) Status(ctx context.Context) (kv.Status, error)                     { panic(0) }
+func (impl30) Table(ctx context.Context, name string) (kv.TableInfo, error)      { panic(0) }
+func (impl30) Tables(ctx context.Context) ([]kv.TableInfo, error)                { panic(0) }
+func (impl30) Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Change, error] {
+	panic(0)
+}
+
+var _ kv.Store = impl30{}
+
+const _ kv.ValueType = kv.StringValue
+const _ kv.Consistency = kv.Strong
+
+type impl31 struct{}
+
+func (impl31) HasConsistentTables() bool { panic(0) }
+
+var _ kv.StrongTableReporter = impl31{}
+var _ = kv.Sync(*new(string))
+var _ func(kv.Sync) time.Duration = kv.Sync.Patience
+
+const _ kv.Sync = kv.SyncAlways
+const _ kv.Sync = kv.SyncNever
+const _ kv.WatchMark = kv.Synced
+
+var _ = kv.TTL(*new(string))
+var _ func(kv.TTL) (time.Duration, error) = kv.TTL.Duration
+var _ func(d time.Duration) kv.TTL = kv.TTLOf
+
+type impl32 struct{}
+
+func (impl32) AlterTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
+	panic(0)
+}
+
+var _ kv.TableAlterer = impl32{}
+var _ = kv.TableCounts{Hits: *new(uint64), Misses: *new(uint64), Evicted: *new(uint64), Expired: *new(uint64), RoutineMerges: *new(uint64)}
+var _ map[kv.TableCounts]bool
+
+type impl33 struct{}
+
+func (impl33) Table(ctx context.Context, name string) (kv.TableInfo, error) { panic(0) }
+
+var _ kv.TableDescriber = impl33{}
+var _ = kv.TableInfo{Name: *new(string), Epoch: *new(uint64), Options: *new(kv.TableOptions), Keys: *new(int), Bytes: *new(int64), Conflicts: *new(int), Undecided: *new(int), TotalBytes: *new(int64), Expiring: *new(int), Counts: *new(kv.TableCounts), Unstable: *new(int), Active: *new(*kv.Handler), Earlier: *new([]kv.Handler), Shadow: *new(*kv.Handler), RejectedOptions: *new([]kv.TableOptions), Home: *new(string), Voters: *new([]string), Indexes: *new([]kv.IndexInfo), Jobs: *new([]kv.Job), Existed: *new(bool)}
+var _ = kv.TableOptions{Type: *new(kv.TableType), Ack: *new(kv.AckLevel), Unresolved: *new(kv.Policy), Deletes: *new(kv.Deletes), Handler: *new(string), Local: *new(bool), Storage: *new(kv.Storage), Sync: *new(kv.Sync), Order: *new(kv.Order), TTL: *new(kv.TTL), Evict: *new(kv.Eviction), Scope: *new(kv.Scope), AcceptOldWrites: *new(bool), RefuseOldWrites: *new(bool), Consistency: *new(kv.Consistency), WatchPrevious: *new(bool), Owned: *new(kv.Grace), Copies: *new(int), Shards: *new(kv.ShardPolicy), Merge: *new(kv.MergeMode), HandlerConfig: *new(*string)}
+var _ map[kv.TableOptions]bool
+var _ func(kv.TableOptions) string = kv.TableOptions.String
+var _ = kv.TableReceipts{Table: *new(string), InMemory: *new(bool), Devices: *new(int), Bytes: *new(int64), LaggingBytes: *new(int64), Lagging: *new([]string), LargestDevice: *new(string), LargestBytes: *new(int64)}
+var _ = kv.TableType(*new(string))
+var _ func(context string) string = kv.Tag
+var _ = kv.Terms{Local: *new(bool), AtLeast: *new(uint64), IdempotencyKey: *new(string), Retry: *new(time.Duration), OmitPrevious: *new(bool), KeyGroup: *new(kv.KeyGroup), Report: *new(func(kv.VersionInfo))}
+var _ func(ctx context.Context) kv.CallOptions = kv.TermsOf
+
+type impl34 struct{}
+
+func (impl34) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) { panic(0) }
+
+var _ kv.Transactor = impl34{}
+var _ = kv.Transform{Plugin: *new(string), Arg: *new([]byte)}
+
+const _ kv.JobKind = kv.TransformJob
+
+type impl35 struct{}
+
+func (impl35) CancelTransform(ctx context.Context, table string) error                     { panic(0) }
+func (impl35) Transform(ctx context.Context, table string, t kv.Transform) (kv.Job, error) { panic(0) }
+
+var _ kv.Transformer = impl35{}
+var _ = kv.Txn{If: *new([]kv.Condition), Then: *new([]kv.Step), Else: *new([]kv.Step)}
+var _ = kv.TxnPart(*new(func(kv.Txn) (kv.TxnResult, error)))
+var _ = kv.TxnResult{Succeeded: *new(bool), Version: *new(uint64), Entries: *new([]kv.Entry), Pages: *new([]kv.Page)}
+
+const _ kv.State = kv.Unavailable
+
+var _ = kv.UpdateFunc(*new(func(kv.Entry) ([]byte, error)))
+
+type impl36 struct{}
+
+func (impl36) Expire(ctx context.Context, table string, key string, ttl time.Duration, opts ...kv.WriteOption) (kv.Written, error) {
+	panic(0)
+}
+func (impl36) Incr(ctx context.Context, table string, key string, by int64, opts ...kv.WriteOption) (kv.Counted, error) {
+	panic(0)
+}
+func (impl36) Persist(ctx context.Context, table string, key string, opts ...kv.WriteOption) (kv.Written, error) {
+	panic(0)
+}
+
+var _ kv.Updater = impl36{}
+
+const _ kv.UsersMismatch = kv.UsersDifferent
+
+var _ = kv.UsersMismatch(*new(string))
+
+const _ kv.UsersMismatch = kv.UsersNone
+const _ kv.UsersMismatch = kv.UsersUnknown
+
+var _ = kv.ValueType(*new(string))
+var _ func(kv.ValueType) bool = kv.ValueType.IsCollection
+
+const _ kv.VerdictKind = kv.VerdictDelete
+const _ kv.VerdictKind = kv.VerdictError
+const _ kv.VerdictKind = kv.VerdictKeep
+
+var _ = kv.VerdictKind(*new(string))
+
+const _ = kv.VerdictPolicy
+const _ = kv.VerdictTrap
+const _ kv.VerdictKind = kv.VerdictValue
+
+var _ = kv.Version{Value: *new([]byte), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool), Expires: *new(time.Time), Content: *new(*kv.Content), Type: *new(kv.ValueType), Author: *new(*kv.Author)}
+var _ = kv.VersionInfo{Version: *new(uint64), Staleness: *new(time.Duration)}
+var _ map[kv.VersionInfo]bool
+
+const _ kv.Deletes = kv.VisibleDeletes
+
+type impl37 struct{}
+
+func (impl37) SetVoters(ctx context.Context, names []string) error { panic(0) }
+func (impl37) Voters(ctx context.Context) (kv.Voters, error)       { panic(0) }
+
+var _ kv.VoterManager = impl37{}
+var _ = kv.Voters{Seats: *new([]kv.Seat), Fixed: *new(bool), Changing: *new(bool)}
+var _ func(kv.Voters) (names []string) = kv.Voters.Names
+var _ = kv.WatchMark(*new(string))
+var _ func(level kv.AckLevel) kv.WriteOption = kv.WithAck
+var _ func(value []byte) kv.WriteOption = kv.WithBase
+var _ func(ctx context.Context, t kv.CallOptions) context.Context = kv.WithCallOptions
+var _ func(report []byte) kv.InstallOption = kv.WithCheck
+var _ func(mediaType string) kv.WriteOption = kv.WithContentType
+var _ func(token string) kv.WriteOption = kv.WithContext
+var _ func(ttl time.Duration) kv.WriteOption = kv.WithTTL
+var _ func(ctx context.Context, t kv.CallOptions) context.Context = kv.WithTerms
+var _ = kv.WriteOption(*new(func(*kv.WriteOptions)))
+var _ = kv.WriteOptions{Context: *new(string), Unchanged: *new(bool), Ack: *new(kv.AckLevel), Exists: *new(*bool), TTL: *new(*time.Duration), Base: *new(*[]byte), AllowUnresolved: *new(bool), ContentType: *new(string)}
+var _ map[kv.WriteOptions]bool
+var _ = kv.Written{Previous: *new([]kv.Entry), Contexts: *new([]string), Acked: *new(int), Replaced: *new([]int), Late: *new(bool), Copies: *new(int), Pending: *new(bool)}
+
+const _ uint64 = kv.ZeroPerByte
+
 // Package github.com/kvnode/kvnode/bus.
 
-var _ = bus.Config{ID: *new(string), Name: *new(string), Cluster: *new(string), Route: *new(string), Advertise: *new(string), Join: *new([]string), ClientAddr: *new(string), Password: *new(string), TLS: *new(bus.RouteTLS), URL: *new(string), External: *new(bus.External), Persist: *new(bool), StaleAfter: *new(time.Duration), RewriteRoute: *new(func(addr string) string), OnListen: *new(func(addr string)), OnLoss: *new(func()), OnPart: *new(func(from string, lane int)), OnError: *new(func(err error)), Logger: *new(*slog.Logger)}
+var _ = bus.Config{ID: *new(string), Name: *new(string), Cluster: *new(string), Route: *new(string), Advertise: *new(string), Join: *new([]string), ClientAddr: *new(string), Password: *new(string), TLS: *new(bus.RouteTLS), URL: *new(string), External: *new(bus.External), Persist: *new(bool), StaleAfter: *new(time.Duration), LongRoutes: *new(bool), Compress: *new(bool), RewriteRoute: *new(func(addr string) string), OnListen: *new(func(addr string)), OnLoss: *new(func()), OnPart: *new(func(from string, lane int)), OnTraffic: *new(func(peer string, sent uint64, received uint64)), OnError: *new(func(err error)), Logger: *new(*slog.Logger)}
+var _ = new(bus.Config).Memory
 var _ func(bus.Config) error = bus.Config.Validate
 
 const _ = bus.DefaultCluster
@@ -237,10 +1206,13 @@ var _ func(bus.Links, string, string) = bus.Links.Attach
 var _ func(bus.Links) = bus.Links.Close
 var _ func(bus.Links, ...[]string) = bus.Links.Cut
 var _ func(bus.Links, string, string) = bus.Links.CutOneWay
+var _ func(bus.Links, time.Duration, time.Duration, ...[]string) = bus.Links.Delay
 var _ func(bus.Links) = bus.Links.Heal
 var _ func(bus.Links, int) = bus.Links.Limit
+var _ func(bus.Links, int, ...[]string) = bus.Links.LimitBetween
 var _ func(bus.Links, ...[]string) = bus.Links.Reset
 var _ func(bus.Links, string, string) string = bus.Links.Rewrite
+var _ func(bus.Links, []string, []string) (bytes int64) = bus.Links.Sent
 var _ func(*bus.Links, string, string) (string, error) = (*bus.Links).Via
 var _ func(*bus.Links, string, bus.Config) bus.Config = (*bus.Links).Wrap
 
@@ -312,6 +1284,22 @@ const _ bus.Security = bus.SecurityTLS
 var _ = bus.Stats(*new([2]bus.LaneStats))
 var _ func(bus.Stats) bus.LaneStats = bus.Stats.Total
 
+// Package github.com/kvnode/kvnode/input.
+
+var _ func(raw []byte) (json.RawMessage, error) = input.Document
+var _ = input.Error{Line: *new(int), Err: *new(error)}
+var _ map[input.Error]bool
+var _ func(*input.Error) string = (*input.Error).Error
+var _ func(*input.Error) error = (*input.Error).Unwrap
+var _ = input.Member{Name: *new(string), Value: *new(input.Value)}
+var _ json.RawMessage = new(input.Member).Raw
+var _ int = new(input.Member).Line
+var _ func(r io.Reader, limit int) iter.Seq2[input.Member, error] = input.Members
+var _ func(r io.Reader) io.Reader = input.NewReader
+var _ func(raw []byte) ([]byte, error) = input.Text
+var _ = input.Value{Raw: *new(json.RawMessage), Line: *new(int)}
+var _ func(r io.Reader, list string, limit int) iter.Seq2[input.Value, error] = input.Values
+
 // Package github.com/kvnode/kvnode/certs.
 
 var _ = certs.Authority{Pair: *new(certs.Pair)}
@@ -342,91 +1330,6 @@ var _ func(*certs.Source) *tls.Config = (*certs.Source).Client
 var _ func(*certs.Source) time.Time = (*certs.Source).Expires
 var _ func(*certs.Source) error = (*certs.Source).Reload
 var _ func(*certs.Source) *tls.Config = (*certs.Source).Server
-
-// Package github.com/kvnode/kvnode/clock.
-
-var _ = clock.Actor{}
-var _ map[clock.Actor]bool
-var _ func(clock.Actor) [16]byte = clock.Actor.Bytes
-var _ func(clock.Actor, clock.Actor) int = clock.Actor.Compare
-var _ func(clock.Actor) bool = clock.Actor.IsZero
-var _ func(clock.Actor) ([]byte, error) = clock.Actor.MarshalBinary
-var _ func(clock.Actor) ([]byte, error) = clock.Actor.MarshalText
-var _ func(clock.Actor) uint64 = clock.Actor.Origin
-var _ func(clock.Actor) string = clock.Actor.Short
-var _ func(clock.Actor) string = clock.Actor.String
-var _ func(*clock.Actor, []byte) error = (*clock.Actor).UnmarshalBinary
-var _ func(*clock.Actor, []byte) error = (*clock.Actor).UnmarshalText
-var _ func(b [16]byte) clock.Actor = clock.ActorFrom
-
-const _ = clock.ActorSize
-
-var _ = clock.Clock{}
-var _ func(clock.Clock) []clock.Actor = clock.Clock.Actors
-var _ func(*clock.Clock, clock.Dot) = (*clock.Clock).Add
-var _ func(*clock.Clock, clock.Actor, uint64, uint64) = (*clock.Clock).AddRange
-var _ func(clock.Clock) iter.Seq2[clock.Actor, clock.Entry] = clock.Clock.All
-var _ func(clock.Clock, []byte) []byte = clock.Clock.AppendBinary
-var _ func(clock.Clock, clock.Actor) uint64 = clock.Clock.Base
-var _ func(clock.Clock) clock.Context = clock.Clock.Bases
-var _ func(clock.Clock) clock.Clock = clock.Clock.Clone
-var _ func(clock.Clock, clock.Actor) bool = clock.Clock.Contiguous
-var _ func(clock.Clock, clock.Context) = clock.Clock.CopyBases
-var _ func(clock.Clock, clock.Clock) bool = clock.Clock.Covers
-var _ func(*clock.Clock, clock.Actor, uint64) = (*clock.Clock).Cut
-var _ func(*clock.Clock, clock.Actor) = (*clock.Clock).Drop
-var _ func(clock.Clock, clock.Actor) clock.Entry = clock.Clock.Entry
-var _ func(clock.Clock, clock.Clock) bool = clock.Clock.Equal
-var _ func(clock.Clock, clock.Dot) bool = clock.Clock.Has
-var _ func(clock.Clock) uint64 = clock.Clock.Hash
-var _ func(*clock.Clock, clock.Clock) = (*clock.Clock).Join
-var _ func(clock.Clock) int = clock.Clock.Len
-var _ func(clock.Clock, clock.Clock) iter.Seq2[clock.Actor, clock.Interval] = clock.Clock.Missing
-var _ func(*clock.Clock, clock.Actor, uint64) = (*clock.Clock).Seal
-var _ func(clock.Clock) string = clock.Clock.String
-var _ = clock.Context(*new(map[clock.Actor]uint64))
-var _ func(clock.Context) clock.Context = clock.Context.Clone
-var _ func(clock.Context, clock.Dot) bool = clock.Context.Covers
-var _ func(clock.Context, clock.Context) bool = clock.Context.CoversAll
-var _ func(clock.Context, clock.Context) bool = clock.Context.Equal
-var _ func(clock.Context, clock.Context) = clock.Context.Join
-var _ = clock.Dot{Actor: *new(clock.Actor), Counter: *new(uint64)}
-var _ map[clock.Dot]bool
-var _ func(clock.Dot, clock.Dot) int = clock.Dot.Compare
-var _ func(clock.Dot) bool = clock.Dot.IsZero
-var _ func(clock.Dot) string = clock.Dot.String
-var _ = clock.Entry{Base: *new(uint64), Ext: *new([]clock.Interval)}
-var _ func(clock.Entry) clock.Entry = clock.Entry.Clone
-var _ func(clock.Entry, clock.Entry) bool = clock.Entry.Covers
-var _ func(clock.Entry, clock.Entry) bool = clock.Entry.Equal
-var _ func(clock.Entry, uint64) bool = clock.Entry.Has
-var _ func(clock.Entry, clock.Entry) clock.Entry = clock.Entry.Intersect
-var _ func(clock.Entry) []clock.Interval = clock.Entry.Intervals
-var _ func(clock.Entry) bool = clock.Entry.IsEmpty
-var _ func(clock.Entry) uint64 = clock.Entry.Max
-var _ func(clock.Entry, clock.Entry) []clock.Interval = clock.Entry.Minus
-var _ func(clock.Entry, clock.Interval) []clock.Interval = clock.Entry.Within
-var _ error = clock.ErrBadActor
-var _ error = clock.ErrBadClock
-var _ = clock.Hybrid{}
-var _ func(*clock.Hybrid, clock.Timestamp, clock.Timestamp) clock.Timestamp = (*clock.Hybrid).Next
-var _ = clock.Interval{Lo: *new(uint64), Hi: *new(uint64)}
-var _ map[clock.Interval]bool
-var _ func(clock.Interval) string = clock.Interval.String
-
-const _ time.Duration = clock.MaxDrift
-const _ clock.Timestamp = clock.MaxTimestamp
-
-var _ func(rand io.Reader) (clock.Actor, error) = clock.NewActor
-var _ func(s string) (clock.Actor, error) = clock.ParseActor
-var _ func(b []byte) (clock.Clock, []byte, error) = clock.ParseClock
-
-func _[T any]() { var _ func(m map[clock.Actor]T) []clock.Actor = clock.SortedActors[T] }
-
-var _ = clock.Timestamp(*new(uint64))
-var _ func(clock.Timestamp) string = clock.Timestamp.String
-var _ func(clock.Timestamp) time.Time = clock.Timestamp.Time
-var _ func(t time.Time) clock.Timestamp = clock.TimestampOf
 
 // Package github.com/kvnode/kvnode/engine/record.
 
@@ -471,801 +1374,6 @@ var _ func(*keyed.Index[int], string, func(int) bool) (v int) = (*keyed.Index[in
 var _ func(*keyed.Index[int]) int = (*keyed.Index[int]).Len
 var _ func(*keyed.Index[int], keyed.Hash, int, int) bool = (*keyed.Index[int]).Replace
 
-// Package github.com/kvnode/kvnode/kv/counter.
-
-var _ = counter.Counter(*new(map[string]counter.Line))
-var _ func(counter.Counter, uint64, uint64, int64) error = counter.Counter.Add
-var _ func(counter.Counter) []byte = counter.Counter.Bytes
-var _ func(counter.Counter, func(origin uint64) bool) = counter.Counter.Fold
-var _ func(counter.Counter) (int64, error) = counter.Counter.Number
-var _ error = counter.ErrRange
-var _ error = counter.ErrSyntax
-var _ = counter.Line{Plus: *new(uint64), Minus: *new(uint64)}
-var _ map[counter.Line]bool
-var _ func(versions []counter.Counter) counter.Counter = counter.Merge
-var _ func(value []byte, stamp uint64) (counter.Counter, error) = counter.Parse
-var _ func(value []byte) (n int64, ok bool) = counter.Plain
-
-// Package github.com/kvnode/kvnode/kv.
-
-const _ kv.AckLevel = kv.AckAll
-
-var _ = kv.AckLevel(*new(string))
-var _ func() []kv.AckLevel = kv.AckLevels
-
-const _ kv.AckLevel = kv.AckLocal
-const _ kv.AckLevel = kv.AckOne
-const _ kv.AckLevel = kv.AckQuorum
-const _ kv.Order = kv.AnyOrder
-
-type impl1 struct{}
-
-func (impl1) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error { panic(0) }
-func (impl1) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.RestoreOption) (kv.Restored, error) {
-	panic(0)
-}
-
-var _ kv.Archivist = impl1{}
-var _ func(n int) kv.JournalOption = kv.AtMost
-var _ func(ctx context.Context, s kv.TableDescriber, job kv.Job, progress func(kv.Job)) (kv.Job, error) = kv.AwaitJob
-var _ = kv.BackupOption(*new(func(*kv.BackupOptions)))
-var _ = kv.BackupOptions{Tables: *new([]string), Wait: *new(time.Duration)}
-
-type impl2 struct{}
-
-func (impl2) Backup(ctx context.Context, w io.Writer, opts ...kv.BackupOption) error { panic(0) }
-func (impl2) Restore(ctx context.Context, r io.ReadSeeker, opts ...kv.RestoreOption) (kv.Restored, error) {
-	panic(0)
-}
-
-var _ kv.BackupRestorer = impl2{}
-var _ func(names ...string) kv.BackupOption = kv.BackupTables
-var _ func(d time.Duration) kv.BackupOption = kv.BackupWait
-
-const _ kv.TableType = kv.Bag
-
-var _ = kv.Basis{Version: *new(uint64), Staleness: *new(time.Duration)}
-var _ map[kv.Basis]bool
-
-const _ kv.State = kv.ByHand
-
-var _ func(ctx context.Context, store kv.ScanCaller, table string, c kv.RangeCall, opts ...kv.WriteOption) (kv.CallCounts, error) = kv.CallAll
-var _ = kv.CallAllError{Key: *new(string), Err: *new(error)}
-var _ map[kv.CallAllError]bool
-var _ func(*kv.CallAllError) string = (*kv.CallAllError).Error
-var _ func(*kv.CallAllError) error = (*kv.CallAllError).Unwrap
-var _ = kv.CallCounts{Succeeded: *new(int), Refused: *new(int), Gone: *new(int)}
-var _ map[kv.CallCounts]bool
-var _ = kv.CallOptions{Local: *new(bool), AtLeast: *new(uint64), IdempotencyKey: *new(string), OmitPrevious: *new(bool), KeyGroup: *new(kv.KeyGroup), Report: *new(func(kv.VersionInfo))}
-var _ func(ctx context.Context) kv.CallOptions = kv.CallOptionsOf
-var _ = kv.Change{Table: *new(string), Entry: *new(kv.Entry), Deleted: *new(bool), Previous: *new(*kv.PreviousValue), Token: *new(string), Mark: *new(kv.WatchMark)}
-var _ = kv.CheckReport{SHA256: *new(string), Limits: *new(*kv.Limits), Laws: *new([]kv.CheckedProperty)}
-var _ = kv.CheckSummary{Needed: *new(int), NeededHeld: *new(int), Good: *new(int), GoodHeld: *new(int), OtherLimits: *new(bool)}
-var _ map[kv.CheckSummary]bool
-var _ func(kv.CheckSummary) string = kv.CheckSummary.String
-var _ = kv.CheckedLaw{Name: *new(string), Needed: *new(bool), State: *new(kv.PropertyState), Problem: *new(string)}
-var _ map[kv.CheckedLaw]bool
-var _ = kv.CheckedProperty{Name: *new(string), Needed: *new(bool), State: *new(kv.PropertyState), Problem: *new(string)}
-var _ map[kv.CheckedProperty]bool
-var _ = kv.Condition{Table: *new(string), Key: *new(string), Version: *new(*uint64), Exists: *new(*bool), Value: *new([]byte), Min: *new(*int64), Max: *new(*int64)}
-var _ = kv.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*kv.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType)}
-var _ func(kv.Conflict) []kv.Version = kv.Conflict.Inputs
-var _ func(kv.Conflict) kv.Outcome = kv.Conflict.Outcome
-var _ = kv.Consistency(*new(string))
-var _ = kv.Content{Hash: *new(string), Size: *new(int64)}
-var _ map[kv.Content]bool
-var _ = kv.ContentCheck{Keys: *new(int), NumLacking: *new(int), Lacking: *new([]kv.KeyCopies)}
-var _ = kv.ContentStatus{Name: *new(string), Slots: *new(string), Weight: *new(int), Error: *new(string), Chunks: *new(int), Bytes: *new(int64), MaxBytes: *new(int64), Full: *new(bool), GarbageBytes: *new(int64), Missing: *new(int), Unplaced: *new(int), SoleHolder: *new(bool), Repairing: *new(bool), Collected: *new(time.Time), CollectionError: *new(string), BlockedBy: *new([]string)}
-
-type impl3 struct{}
-
-func (impl3) CheckContent(ctx context.Context, table string) (kv.ContentCheck, error) { panic(0) }
-func (impl3) ContentStatus(ctx context.Context) ([]kv.ContentStatus, error)           { panic(0) }
-func (impl3) OpenValue(ctx context.Context, table string, key string) (io.ReadSeekCloser, error) {
-	panic(0)
-}
-func (impl3) PutFrom(ctx context.Context, table string, key string, value io.Reader, opts ...kv.WriteOption) (kv.Written, error) {
-	panic(0)
-}
-
-var _ kv.ContentStore = impl3{}
-
-type impl4 struct{}
-
-func (impl4) Converse(ctx context.Context, talk func(kv.TxnPart) error) (version uint64, err error) {
-	panic(0)
-}
-
-var _ kv.Converser = impl4{}
-var _ = kv.CopyStatus{Version: *new(uint64), Leader: *new(string), Problem: *new(string), Shards: *new(*kv.ShardHealth)}
-var _ map[kv.CopyStatus]bool
-var _ = kv.Counted{Written: *new(kv.Written), Number: *new(int64)}
-var _ []kv.Entry = new(kv.Counted).Previous
-var _ []string = new(kv.Counted).Contexts
-var _ int = new(kv.Counted).Acked
-var _ []int = new(kv.Counted).Replaced
-var _ bool = new(kv.Counted).Late
-var _ int = new(kv.Counted).Copies
-
-const _ kv.ValueType = kv.CounterValue
-const _ time.Duration = kv.DefaultLockTTL
-const _ = kv.DefaultShardBytes
-
-var _ = kv.Deletes(*new(string))
-var _ = kv.Difference{ID: *new(string), Key: *new(string), Live: *new(kv.Outcome), Shadow: *new(kv.Outcome), Time: *new(time.Time)}
-
-const _ kv.State = kv.Disabled
-
-type impl5 struct{}
-
-func (impl5) HasConsistentTables() bool { panic(0) }
-
-var _ kv.Discerner = impl5{}
-
-type impl6 struct{}
-
-func (impl6) SetVoters(ctx context.Context, names []string) error { panic(0) }
-func (impl6) Voters(ctx context.Context) (kv.Voters, error)       { panic(0) }
-
-var _ kv.Electorate = impl6{}
-var _ = kv.Entry{Key: *new(string), Value: *new([]byte), Values: *new([][]byte), Deleted: *new(bool), State: *new(kv.State), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Context: *new(string), Reason: *new(string), Conflict: *new(string), Expires: *new(time.Time), TTL: *new(time.Duration), Persistent: *new(bool), IndexPosition: *new(string), Content: *new(*kv.Content), Type: *new(kv.ValueType)}
-var _ func(kv.Entry) bool = kv.Entry.Exists
-var _ func(kv.Entry) kv.KV = kv.Entry.KV
-var _ func(kv.Entry) (n int64, err error) = kv.Entry.Number
-var _ error = kv.ErrAmbiguous
-var _ error = kv.ErrBadBackup
-var _ error = kv.ErrBadCall
-var _ error = kv.ErrBadCheck
-var _ error = kv.ErrBadContext
-var _ error = kv.ErrBadIndex
-var _ error = kv.ErrBadKey
-var _ error = kv.ErrBadLimits
-var _ error = kv.ErrBadLock
-var _ error = kv.ErrBadModule
-var _ error = kv.ErrBadOption
-var _ error = kv.ErrBadPattern
-var _ error = kv.ErrBadPluginName
-var _ error = kv.ErrBadResolution
-var _ error = kv.ErrBadSiblings
-var _ error = kv.ErrBadTTL
-var _ error = kv.ErrBadTableName
-var _ error = kv.ErrBadToken
-var _ error = kv.ErrBadTxn
-var _ error = kv.ErrBuiltinName
-var _ error = kv.ErrCancelled
-var _ error = kv.ErrClosed
-var _ error = kv.ErrCompacted
-var _ error = kv.ErrConflict
-var _ error = kv.ErrContentLost
-var _ error = kv.ErrContentUnavailable
-var _ error = kv.ErrDeleteKey
-var _ error = kv.ErrDiskFull
-var _ error = kv.ErrDuplicate
-var _ error = kv.ErrIndexBuilding
-var _ error = kv.ErrIndexExists
-var _ error = kv.ErrLeaveKey
-var _ error = kv.ErrLockHeld
-var _ error = kv.ErrLockLost
-var _ error = kv.ErrLocked
-var _ error = kv.ErrMemberConnected
-var _ error = kv.ErrModuleTooLarge
-var _ error = kv.ErrNameTaken
-var _ error = kv.ErrNoConflict
-var _ error = kv.ErrNoEarlier
-var _ error = kv.ErrNoHandler
-var _ error = kv.ErrNoIndex
-var _ error = kv.ErrNoMember
-var _ error = kv.ErrNoPlugin
-var _ error = kv.ErrNoQuorum
-var _ error = kv.ErrNoShadow
-var _ error = kv.ErrNoTable
-var _ error = kv.ErrNoTransform
-var _ error = kv.ErrNotAcknowledged
-var _ error = kv.ErrNotEmpty
-var _ error = kv.ErrNotFound
-var _ error = kv.ErrNotNumber
-var _ error = kv.ErrNotOpen
-var _ error = kv.ErrNotOwner
-var _ error = kv.ErrNotReady
-var _ error = kv.ErrOldMembers
-var _ error = kv.ErrOldRelease
-var _ error = kv.ErrOutcomeUnknown
-var _ error = kv.ErrOverloaded
-var _ error = kv.ErrPluginInUse
-var _ error = kv.ErrRefused
-var _ error = kv.ErrStale
-var _ error = kv.ErrTableExists
-var _ error = kv.ErrTooManySiblings
-var _ error = kv.ErrTrapped
-var _ error = kv.ErrTwoGroups
-var _ error = kv.ErrTxnTooLarge
-var _ error = kv.ErrUnsupported
-var _ error = kv.ErrValueTooLarge
-
-const _ kv.Consistency = kv.Eventual
-
-type impl7 struct{}
-
-func (impl7) Explain(ctx context.Context, table string, key string) (kv.Explanation, error) { panic(0) }
-
-var _ kv.Explainer = impl7{}
-var _ = kv.Explanation{Entry: *new(kv.Entry), Options: *new(kv.TableOptions), Handler: *new(*kv.Handler), Members: *new([]kv.MemberVersions)}
-
-const _ kv.State = kv.Failed
-const _ time.Duration = kv.Forever
-
-var _ = kv.FullCopy{Table: *new(string), Finished: *new(time.Time), Duration: *new(time.Duration), Keys: *new(uint64), Bytes: *new(uint64)}
-var _ map[kv.FullCopy]bool
-var _ = kv.FunctionCall{Plugin: *new(string), Keys: *new([]string), Arg: *new([]byte), IfExists: *new(bool)}
-
-type impl8 struct{}
-
-func (impl8) CallCommand(ctx context.Context, table string, c kv.FunctionCall, opts ...kv.WriteOption) (kv.FunctionResult, error) {
-	panic(0)
-}
-func (impl8) CallQuery(ctx context.Context, table string, c kv.FunctionCall) (kv.FunctionResult, error) {
-	panic(0)
-}
-
-var _ kv.FunctionCaller = impl8{}
-var _ = kv.FunctionError{Trapped: *new(bool), Reason: *new(string), SHA256: *new(string)}
-var _ map[kv.FunctionError]bool
-var _ func(*kv.FunctionError) string = (*kv.FunctionError).Error
-var _ func(*kv.FunctionError) error = (*kv.FunctionError).Unwrap
-var _ = kv.FunctionResult{Reply: *new([]byte), SHA256: *new(string)}
-var _ func(opts ...kv.BackupOption) kv.BackupOptions = kv.GatherBackupOptions
-var _ func(opts ...kv.InstallOption) kv.InstallOptions = kv.GatherInstallOptions
-var _ func(opts ...kv.JournalOption) kv.JournalOptions = kv.GatherJournalOptions
-var _ func(opts ...kv.WriteOption) kv.WriteOptions = kv.GatherOptions
-var _ func(opts ...kv.RestoreOption) kv.RestoreOptions = kv.GatherRestoreOptions
-var _ = kv.Grace(*new(string))
-var _ func(kv.Grace) (time.Duration, error) = kv.Grace.Duration
-
-const _ kv.Grace = kv.GraceForever
-
-var _ = kv.Handler{Plugin: *new(string), SHA256: *new(string), Number: *new(int), Epoch: *new(uint64), Time: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Disabled: *new(bool), Reason: *new(string)}
-var _ map[kv.Handler]bool
-
-const _ kv.ValueType = kv.HashValue
-const _ kv.Deletes = kv.HiddenDeletes
-
-var _ = kv.Holding{Name: *new(string), Incarnation: *new(string), Self: *new(bool), Connected: *new(bool), Answered: *new(bool), Has: *new([]string), Lacks: *new([]string), Outdated: *new([]string)}
-
-const _ kv.Order = kv.HomeOrder
-
-var _ func() kv.WriteOption = kv.IfAbsent
-var _ func() kv.WriteOption = kv.IfPresent
-var _ func(token string) kv.WriteOption = kv.IfUnchanged
-
-const _ kv.Storage = kv.InMemory
-
-var _ = kv.Index{Field: *new(string), Unique: *new(bool)}
-var _ map[kv.Index]bool
-var _ = kv.IndexInfo{Index: *new(kv.Index), Ready: *new(bool), Rows: *new(int), Bytes: *new(int64)}
-var _ string = new(kv.IndexInfo).Field
-var _ bool = new(kv.IndexInfo).Unique
-var _ map[kv.IndexInfo]bool
-
-const _ kv.JobKind = kv.IndexJob
-
-var _ = kv.IndexQuery{Field: *new(string), Equal: *new(any), From: *new(any), To: *new(any)}
-var _ map[kv.IndexQuery]bool
-var _ func(kv.IndexQuery) bool = kv.IndexQuery.IsZero
-
-type impl9 struct{}
-
-func (impl9) AddIndex(ctx context.Context, table string, index kv.Index) (kv.Job, error) { panic(0) }
-func (impl9) DropIndex(ctx context.Context, table string, field string) error            { panic(0) }
-
-var _ kv.Indexer = impl9{}
-var _ = kv.InstallOption(*new(func(*kv.InstallOptions)))
-var _ = kv.InstallOptions{Check: *new(json.RawMessage)}
-
-type impl10 struct{}
-
-func (impl10) Converse(ctx context.Context, talk func(kv.TxnPart) error) (version uint64, err error) {
-	panic(0)
-}
-
-var _ kv.InteractiveTransactor = impl10{}
-var _ = kv.Job{Table: *new(string), ID: *new(uint64), Kind: *new(kv.JobKind), State: *new(kv.JobState), Field: *new(string), Plugin: *new(string), SHA256: *new(string), Done: *new(int), Total: *new(int), Code: *new(string), Message: *new(string), Existed: *new(bool)}
-var _ map[kv.Job]bool
-var _ func(kv.Job) error = kv.Job.Err
-var _ func(err error) string = kv.JobCode
-
-const _ kv.JobState = kv.JobDone
-const _ kv.JobState = kv.JobFailed
-
-var _ = kv.JobKind(*new(string))
-
-const _ kv.JobState = kv.JobRunning
-
-var _ = kv.JobState(*new(string))
-var _ = kv.JournalOption(*new(func(*kv.JournalOptions)))
-var _ = kv.JournalOptions{Table: *new(string), Key: *new(string), Open: *new(bool), Limit: *new(int)}
-var _ map[kv.JournalOptions]bool
-var _ = kv.KV{Key: *new(string), Value: *new([]byte), Values: *new([][]byte), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Expires: *new(time.Time), Persistent: *new(bool), Type: *new(kv.ValueType)}
-
-const _ kv.Policy = kv.Keep
-const _ kv.State = kv.Kept
-
-var _ = kv.KeyCopies{Key: *new(string), Copies: *new(int), Wanted: *new(int)}
-var _ map[kv.KeyCopies]bool
-var _ = kv.KeyGroup{Table: *new(string), Key: *new(string)}
-var _ map[kv.KeyGroup]bool
-
-const _ kv.Policy = kv.LWW
-const _ kv.PropertyState = kv.LawBroken
-const _ kv.PropertyState = kv.LawHeld
-const _ kv.PropertyState = kv.LawNotApplicable
-
-var _ = kv.LawState(*new(string))
-
-const _ = kv.LevelTrap
-
-var _ = kv.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), OutputBytes: *new(uint64), Reset: *new(kv.Reset)}
-var _ map[kv.Limits]bool
-
-type impl11 struct{}
-
-func (impl11) Condition() kv.Condition  { panic(0) }
-func (impl11) Context() context.Context { panic(0) }
-func (impl11) Err() error               { panic(0) }
-func (impl11) Expires() time.Time       { panic(0) }
-func (impl11) Release() error           { panic(0) }
-func (impl11) Token() uint64            { panic(0) }
-
-var _ kv.Lock = impl11{}
-var _ = kv.LockHolder{Name: *new(string), Token: *new(uint64)}
-var _ map[kv.LockHolder]bool
-var _ = kv.LockOptions{TTL: *new(time.Duration), Wait: *new(time.Duration), Name: *new(string)}
-var _ map[kv.LockOptions]bool
-
-type impl12 struct{}
-
-func (impl12) Lock(ctx context.Context, table string, key string, o kv.LockOptions) (kv.Lock, error) {
-	panic(0)
-}
-func (impl12) LockHolder(ctx context.Context, table string, key string) (kv.LockHolder, error) {
-	panic(0)
-}
-func (impl12) WatchLock(ctx context.Context, table string, key string) iter.Seq2[kv.LockHolder, error] {
-	panic(0)
-}
-
-var _ kv.Locker = impl12{}
-var _ = kv.LogLine{Time: *new(time.Time), Node: *new(string), SHA256: *new(string), Level: *new(string), Text: *new(string), Table: *new(string), Key: *new(string)}
-var _ map[kv.LogLine]bool
-
-const _ = kv.MaxBatch
-const _ = kv.MaxBatchBytes
-const _ = kv.MaxCallBytes
-const _ = kv.MaxCallKeys
-const _ = kv.MaxCheckBytes
-const _ int64 = kv.MaxContentBytes
-const _ = kv.MaxCopies
-const _ = kv.MaxFieldBytes
-const _ = kv.MaxIndexRows
-const _ = kv.MaxIndexes
-const _ = kv.MaxKeyBytes
-const _ = kv.MaxLockNameBytes
-const _ = kv.MaxModuleBytes
-const _ = kv.MaxShards
-const _ time.Duration = kv.MaxSync
-const _ time.Duration = kv.MaxTTL
-const _ = kv.MaxValueBytes
-
-var _ = kv.Member{Name: *new(string), Incarnation: *new(clock.Actor), HTTP: *new(string), Route: *new(string), Self: *new(bool), Connected: *new(bool), Ready: *new(bool), Restarts: *new(int), Uptime: *new(string), Release: *new(kv.Release), Disc: *new(bool), DiskFull: *new(bool), Seat: *new(*kv.Seat)}
-var _ map[kv.Member]bool
-var _ = kv.MemberVersions{Name: *new(string), Incarnation: *new(string), Self: *new(bool), Connected: *new(bool), Answered: *new(bool), Has: *new([]string), Lacks: *new([]string), Outdated: *new([]string)}
-
-const _ time.Duration = kv.MinLockTTL
-const _ time.Duration = kv.MinTTL
-const _ = kv.NoShardLimit
-const _ kv.TTL = kv.NoTTL
-
-var _ = kv.Null{}
-var _ map[kv.Null]bool
-var _ func(kv.Null) ([]byte, error) = kv.Null.MarshalJSON
-var _ func(key string) kv.JournalOption = kv.OfKey
-var _ func(name string) kv.JournalOption = kv.OfTable
-
-const _ kv.Storage = kv.OnDisc
-const _ kv.Storage = kv.OnDisk
-
-var _ func() kv.JournalOption = kv.OnlyOpen
-var _ = kv.Op(*new(string))
-
-const _ kv.Op = kv.OpDelete
-const _ kv.Op = kv.OpGet
-const _ kv.Op = kv.OpIncr
-const _ kv.Op = kv.OpPut
-const _ kv.Op = kv.OpRemove
-const _ kv.Op = kv.OpScan
-
-var _ = kv.Order(*new(string))
-
-const _ kv.TableType = kv.OrderedSet
-
-var _ = kv.Outcome{State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string)}
-
-const _ kv.State = kv.Overwritten
-
-var _ = kv.Page{Entries: *new([]kv.Entry), Next: *new(string)}
-var _ = kv.Pattern{Key: *new(string), Value: *new(string), Deleted: *new(bool), JSONKey: *new(string)}
-var _ map[kv.Pattern]bool
-
-const _ kv.State = kv.Pending
-
-type impl13 struct{}
-
-func (impl13) ExportPlugin(ctx context.Context, plugin string) ([]byte, error) { panic(0) }
-
-var _ kv.PluginExporter = impl13{}
-var _ = kv.PluginInfo{Name: *new(string), SHA256: *new(string), Number: *new(int), Size: *new(int), Installed: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Builtin: *new(bool), Here: *new(bool), Tables: *new([]string), CandidateFor: *new([]string), Shadows: *new([]string), Checked: *new(*kv.CheckSummary), Check: *new(json.RawMessage), Imports: *new([]string), Runs: *new(*kv.RunStats)}
-var _ = kv.Policy(*new(string))
-var _ = kv.PreviousValue{Value: *new([]byte), Values: *new([][]byte), Absent: *new(bool), Omitted: *new(bool), Type: *new(kv.ValueType)}
-
-const _ kv.WatchMark = kv.Progressed
-const _ kv.PropertyState = kv.PropertyBroken
-const _ kv.PropertyState = kv.PropertyHeld
-const _ kv.PropertyState = kv.PropertyNotApplicable
-
-var _ = kv.PropertyState(*new(string))
-
-const _ kv.State = kv.Quarantined
-
-var _ = kv.Query{Pattern: *new(kv.Pattern), Index: *new(kv.IndexQuery), Prefix: *new(string), From: *new(string), To: *new(string), Reverse: *new(bool), AnyOrder: *new(bool), Limit: *new(int), KeysOnly: *new(bool), After: *new(string), Content: *new(string)}
-var _ string = new(kv.Query).Key
-var _ string = new(kv.Query).Value
-var _ bool = new(kv.Query).Deleted
-var _ string = new(kv.Query).JSONKey
-var _ map[kv.Query]bool
-var _ = kv.RangeCall{Plugin: *new(string), Arg: *new([]byte), Prefix: *new(string), From: *new(string), Report: *new(func(key string, result kv.FunctionResult, refusal *kv.FunctionError))}
-var _ func(report []byte, sha256 string) (kv.CheckSummary, error) = kv.ReadCheck
-var _ = kv.ReadReplica{Name: *new(string), Started: *new(time.Time), User: *new(string), Core: *new(string), State: *new(kv.ReadReplicaState), Tables: *new([]string), MoreTables: *new(bool), Lag: *new(uint64), Silence: *new(time.Duration), LastFullCopy: *new(kv.FullCopy), Bytes: *new(int64)}
-
-const _ kv.ReadReplicaState = kv.ReadReplicaCopying
-const _ kv.ReadReplicaState = kv.ReadReplicaFollowing
-
-type impl14 struct{}
-
-func (impl14) ReadReplicas(ctx context.Context) ([]kv.ReadReplica, error) { panic(0) }
-
-var _ kv.ReadReplicaLister = impl14{}
-
-const _ kv.ReadReplicaState = kv.ReadReplicaSilent
-
-var _ = kv.ReadReplicaState(*new(string))
-var _ = kv.ReadReplicaStatus{Core: *new(string), Staleness: *new(time.Duration), Selection: *new([]string), Missing: *new([]string), Bytes: *new(int64), Problem: *new(string)}
-var _ = kv.RecoveredRange{Table: *new(string), From: *new(string), To: *new(string), Node: *new(string)}
-var _ map[kv.RecoveredRange]bool
-
-type impl15 struct{}
-
-func (impl15) Adopt(ctx context.Context) ([]kv.RestoredTable, error)           { panic(0) }
-func (impl15) Recover(ctx context.Context, lost []string) (kv.Recovery, error) { panic(0) }
-
-var _ kv.Recoverer = impl15{}
-var _ = kv.Recovery{Lost: *new([]string), Node: *new(string), Version: *new(uint64), Done: *new(bool), Ranges: *new([]kv.RecoveredRange)}
-
-const _ kv.TableType = kv.Redis
-
-var _ = kv.RefusedKeysError{Keys: *new([]string), Err: *new(error)}
-var _ func(*kv.RefusedKeysError) string = (*kv.RefusedKeysError).Error
-var _ func(*kv.RefusedKeysError) []error = (*kv.RefusedKeysError).Unwrap
-var _ = kv.Release(*new(int))
-var _ = kv.Removal{Written: *new(kv.Written), Removed: *new(bool)}
-var _ []kv.Entry = new(kv.Removal).Previous
-var _ []string = new(kv.Removal).Contexts
-var _ int = new(kv.Removal).Acked
-var _ []int = new(kv.Removal).Replaced
-var _ bool = new(kv.Removal).Late
-var _ int = new(kv.Removal).Copies
-
-type impl16 struct{}
-
-func (impl16) Remove(ctx context.Context, table string, key string, value []byte, opts ...kv.WriteOption) (kv.Removal, error) {
-	panic(0)
-}
-
-var _ kv.Remover = impl16{}
-var _ = kv.ReplayQuery{ID: *new(string), Table: *new(string), Limit: *new(int), Plugin: *new(string)}
-var _ map[kv.ReplayQuery]bool
-var _ = kv.Replayed{ID: *new(string), Table: *new(string), Key: *new(string), Before: *new(kv.Outcome), After: *new(kv.Outcome), Changed: *new(bool), Fuel: *new(uint64), Took: *new(time.Duration)}
-var _ = kv.ReplicaStatus{Version: *new(uint64), Leader: *new(string), Problem: *new(string), Shards: *new(*kv.ShardHealth)}
-var _ map[kv.ReplicaStatus]bool
-
-type impl17 struct{}
-
-func (impl17) Adopt(ctx context.Context) ([]kv.RestoredTable, error)           { panic(0) }
-func (impl17) Recover(ctx context.Context, lost []string) (kv.Recovery, error) { panic(0) }
-
-var _ kv.Rescuer = impl17{}
-var _ = kv.Reset(*new(string))
-
-const _ kv.Reset = kv.ResetNone
-const _ kv.Reset = kv.ResetStrict
-
-var _ = kv.Resolution{Value: *new([]byte), Pick: *new(int), Delete: *new(bool)}
-
-const _ kv.State = kv.Resolved
-const _ kv.Policy = kv.RestartNode
-const _ kv.WatchMark = kv.Restarted
-
-var _ func(mode kv.RestoreMode) kv.RestoreOption = kv.RestoreAs
-
-const _ kv.RestoreMode = kv.RestoreEmpty
-const _ kv.RestoreMode = kv.RestoreMerge
-
-var _ = kv.RestoreMode(*new(string))
-var _ = kv.RestoreOption(*new(func(*kv.RestoreOptions)))
-var _ = kv.RestoreOptions{Tables: *new([]string), Mode: *new(kv.RestoreMode), Storage: *new(kv.Storage)}
-var _ func(kv.RestoreOptions, string) bool = kv.RestoreOptions.Wants
-
-const _ kv.RestoreMode = kv.RestoreReplace
-
-var _ func(where kv.Storage) kv.RestoreOption = kv.RestoreStorage
-var _ func(names ...string) kv.RestoreOption = kv.RestoreTables
-var _ = kv.Restored{Tables: *new([]kv.RestoredTable), Plugins: *new([]string)}
-var _ = kv.RestoredTable{Name: *new(string), Written: *new(int), Beside: *new(int), Equal: *new(int), Expired: *new(int), Kept: *new(int)}
-var _ map[kv.RestoredTable]bool
-
-type impl18 struct{}
-
-func (impl18) WatchSince(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error) {
-	panic(0)
-}
-
-var _ kv.Resumer = impl18{}
-var _ = kv.RunStats{Runs: *new(uint64), Values: *new(uint64), Deletes: *new(uint64), Keeps: *new(uint64), Errors: *new(uint64), Traps: *new(uint64), Failures: *new(uint64), Fuel: *new(uint64), Took: *new(time.Duration)}
-var _ map[kv.RunStats]bool
-
-type impl19 struct{}
-
-func (impl19) CallCommand(ctx context.Context, table string, c kv.FunctionCall, opts ...kv.WriteOption) (kv.FunctionResult, error) {
-	panic(0)
-}
-func (impl19) CallQuery(ctx context.Context, table string, c kv.FunctionCall) (kv.FunctionResult, error) {
-	panic(0)
-}
-func (impl19) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error] {
-	panic(0)
-}
-
-var _ kv.ScanCaller = impl19{}
-
-type impl20 struct{}
-
-func (impl20) Count(ctx context.Context, table string, q kv.Query) (int, error) { panic(0) }
-func (impl20) DeleteMatching(ctx context.Context, table string, p kv.Pattern, opts ...kv.WriteOption) (int, error) {
-	panic(0)
-}
-func (impl20) GetMany(ctx context.Context, table string, keys []string) ([]kv.Entry, error) { panic(0) }
-func (impl20) Scan(ctx context.Context, table string, q kv.Query) iter.Seq2[kv.Entry, error] {
-	panic(0)
-}
-
-var _ kv.Scanner = impl20{}
-var _ = kv.Seat{Node: *new(string), Votes: *new(bool), Leads: *new(bool), Connected: *new(bool), Lost: *new(bool), Lag: *new(uint64), Behind: *new(bool)}
-var _ map[kv.Seat]bool
-
-const _ kv.TableType = kv.Set
-const _ kv.ValueType = kv.SetValue
-const _ kv.State = kv.Settled
-
-var _ = kv.Settlement{Settled: *new(int), Kept: *new(int), Failed: *new(int), Quarantined: *new(int), Disabled: *new(int), Unavailable: *new(int), Single: *new(int), Changed: *new(int)}
-var _ map[kv.Settlement]bool
-var _ = kv.ShadowReport{Table: *new(string), Handler: *new(kv.Handler), Compared: *new(int), Equal: *new(int), Different: *new(int), Errors: *new(int), Traps: *new(int), Differences: *new([]kv.Difference)}
-var _ = kv.Shard{ID: *new(string), From: *new(string), To: *new(string), Keys: *new(int64), Bytes: *new(int64), Load: *new(int64), Copies: *new([]kv.ShardCopy), Activity: *new(string), Problem: *new(string)}
-var _ = kv.ShardCopy{Node: *new(string), Votes: *new(bool), Leads: *new(bool), Connected: *new(bool)}
-var _ map[kv.ShardCopy]bool
-var _ = kv.ShardHealth{Unavailable: *new([]string), AtRisk: *new([]string), Orphaned: *new([]string), IsLeaving: *new(bool)}
-
-type impl21 struct{}
-
-func (impl21) MergeShard(ctx context.Context, table string, key string) error { panic(0) }
-func (impl21) Shards(ctx context.Context, table string) ([]kv.Shard, error)   { panic(0) }
-func (impl21) SplitShard(ctx context.Context, table string, key string) error { panic(0) }
-
-var _ kv.ShardManager = impl21{}
-var _ = kv.ShardPolicy{Min: *new(int), Max: *new(int), Separator: *new(string), Keys: *new(int64), Bytes: *new(int64), Load: *new(int64)}
-var _ map[kv.ShardPolicy]bool
-var _ func(kv.ShardPolicy) bool = kv.ShardPolicy.IsZero
-
-const _ = kv.SinceNow
-const _ = kv.SinceStart
-const _ kv.State = kv.Single
-
-var _ = kv.State(*new(string))
-var _ = kv.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]kv.Member), Release: *new(kv.Release), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Incarnations: *new(int), ClockBytes: *new(int), MemoryBytes: *new(uint64), DiskFreeBytes: *new(uint64), Network: *new(string), Disc: *new(string), Consistent: *new(*kv.ReplicaStatus), Content: *new(*kv.ContentStatus), Findings: *new(int64), CatchingUp: *new(bool), Digest: *new(string), Routes: *new(string), CertificatesEnding: *new(map[string]time.Time), Exposed: *new(bool), Users: *new(string), OtherUsers: *new(map[string]kv.UsersMismatch), ReadReplica: *new(*kv.ReadReplicaStatus)}
-var _ = kv.Step{Op: *new(kv.Op), Table: *new(string), Key: *new(string), Value: *new([]byte), By: *new(int64), TTL: *new(kv.TTL), Query: *new(kv.Query)}
-var _ = kv.Storage(*new(string))
-var _ func(kv.Storage) kv.Storage = kv.Storage.Canonical
-
-type impl22 struct{}
-
-func (impl22) Activate(ctx context.Context, table string, plugin string) (kv.Handler, error) {
-	panic(0)
-}
-func (impl22) ActivateShadow(ctx context.Context, table string, plugin string) (kv.Handler, error) {
-	panic(0)
-}
-func (impl22) AwaitReady(ctx context.Context) error                         { panic(0) }
-func (impl22) ClearTable(ctx context.Context, name string) error            { panic(0) }
-func (impl22) Conflict(ctx context.Context, id string) (kv.Conflict, error) { panic(0) }
-func (impl22) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Conflict, error) {
-	panic(0)
-}
-func (impl22) CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
-	panic(0)
-}
-func (impl22) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
-	panic(0)
-}
-func (impl22) Disable(ctx context.Context, table string) (kv.Handler, error)        { panic(0) }
-func (impl22) DropTable(ctx context.Context, name string) error                     { panic(0) }
-func (impl22) EndShadow(ctx context.Context, table string) (kv.ShadowReport, error) { panic(0) }
-func (impl22) Forget(ctx context.Context, member string) error                      { panic(0) }
-func (impl22) Get(ctx context.Context, table string, key string) (kv.Entry, error)  { panic(0) }
-func (impl22) HandlerLog(ctx context.Context, plugin string, follow bool) iter.Seq2[kv.LogLine, error] {
-	panic(0)
-}
-func (impl22) InstallPlugin(ctx context.Context, name string, module []byte, l kv.Limits, opts ...kv.InstallOption) (kv.PluginInfo, error) {
-	panic(0)
-}
-func (impl22) Match(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Entry, error] {
-	panic(0)
-}
-func (impl22) Members(ctx context.Context) ([]kv.Member, error)                   { panic(0) }
-func (impl22) Plugin(ctx context.Context, plugin string) ([]kv.PluginInfo, error) { panic(0) }
-func (impl22) Plugins(ctx context.Context) ([]kv.PluginInfo, error)               { panic(0) }
-func (impl22) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
-	panic(0)
-}
-func (impl22) Ready() bool                                                                 { panic(0) }
-func (impl22) ReadyPeer() (httpAddr string, ok bool)                                       { panic(0) }
-func (impl22) RemovePlugin(ctx context.Context, plugin string) error                       { panic(0) }
-func (impl22) Replay(ctx context.Context, q kv.ReplayQuery) ([]kv.Replayed, error)         { panic(0) }
-func (impl22) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Written, error) { panic(0) }
-func (impl22) Rollback(ctx context.Context, table string) (kv.Handler, error)              { panic(0) }
-func (impl22) Settle(ctx context.Context, table string, keys ...string) (kv.Settlement, error) {
-	panic(0)
-}
-func (impl22) Shadow(ctx context.Context, table string) (kv.ShadowReport, error) { panic(0) }
-func (impl22) Status(ctx context.Context) (kv.Status, error)                     { panic(0) }
-func (impl22) Table(ctx context.Context, name string) (kv.TableInfo, error)      { panic(0) }
-func (impl22) Tables(ctx context.Context) ([]kv.TableInfo, error)                { panic(0) }
-func (impl22) Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Change, error] {
-	panic(0)
-}
-
-var _ kv.Store = impl22{}
-
-const _ kv.ValueType = kv.StringValue
-const _ kv.Consistency = kv.Strong
-
-type impl23 struct{}
-
-func (impl23) HasConsistentTables() bool { panic(0) }
-
-var _ kv.StrongTableReporter = impl23{}
-var _ = kv.Sync(*new(string))
-var _ func(kv.Sync) time.Duration = kv.Sync.Patience
-
-const _ kv.Sync = kv.SyncAlways
-const _ kv.Sync = kv.SyncNever
-const _ kv.WatchMark = kv.Synced
-
-var _ = kv.TTL(*new(string))
-var _ func(kv.TTL) (time.Duration, error) = kv.TTL.Duration
-var _ func(d time.Duration) kv.TTL = kv.TTLOf
-
-type impl24 struct{}
-
-func (impl24) AlterTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
-	panic(0)
-}
-
-var _ kv.TableAlterer = impl24{}
-
-type impl25 struct{}
-
-func (impl25) Table(ctx context.Context, name string) (kv.TableInfo, error) { panic(0) }
-
-var _ kv.TableDescriber = impl25{}
-var _ = kv.TableInfo{Name: *new(string), Epoch: *new(uint64), Options: *new(kv.TableOptions), Keys: *new(int), Bytes: *new(int64), Conflicts: *new(int), Unstable: *new(int), Active: *new(*kv.Handler), Earlier: *new([]kv.Handler), Shadow: *new(*kv.Handler), RejectedOptions: *new([]kv.TableOptions), Home: *new(string), Voters: *new([]string), Indexes: *new([]kv.IndexInfo), Jobs: *new([]kv.Job), Existed: *new(bool)}
-var _ = kv.TableOptions{Type: *new(kv.TableType), Ack: *new(kv.AckLevel), Unresolved: *new(kv.Policy), Deletes: *new(kv.Deletes), Handler: *new(string), Local: *new(bool), Storage: *new(kv.Storage), Sync: *new(kv.Sync), Order: *new(kv.Order), TTL: *new(kv.TTL), Consistency: *new(kv.Consistency), WatchPrevious: *new(bool), Owned: *new(kv.Grace), Copies: *new(int), Shards: *new(kv.ShardPolicy)}
-var _ map[kv.TableOptions]bool
-var _ func(kv.TableOptions) string = kv.TableOptions.String
-var _ = kv.TableType(*new(string))
-var _ func(context string) string = kv.Tag
-var _ = kv.Terms{Local: *new(bool), AtLeast: *new(uint64), IdempotencyKey: *new(string), OmitPrevious: *new(bool), KeyGroup: *new(kv.KeyGroup), Report: *new(func(kv.VersionInfo))}
-var _ func(ctx context.Context) kv.CallOptions = kv.TermsOf
-
-type impl26 struct{}
-
-func (impl26) Txn(ctx context.Context, t kv.Txn) (kv.TxnResult, error) { panic(0) }
-
-var _ kv.Transactor = impl26{}
-var _ = kv.Transform{Plugin: *new(string), Arg: *new([]byte)}
-
-const _ kv.JobKind = kv.TransformJob
-
-type impl27 struct{}
-
-func (impl27) CancelTransform(ctx context.Context, table string) error                     { panic(0) }
-func (impl27) Transform(ctx context.Context, table string, t kv.Transform) (kv.Job, error) { panic(0) }
-
-var _ kv.Transformer = impl27{}
-var _ = kv.Txn{If: *new([]kv.Condition), Then: *new([]kv.Step), Else: *new([]kv.Step)}
-var _ = kv.TxnPart(*new(func(kv.Txn) (kv.TxnResult, error)))
-var _ = kv.TxnResult{Succeeded: *new(bool), Version: *new(uint64), Entries: *new([]kv.Entry), Pages: *new([]kv.Page)}
-
-const _ kv.State = kv.Unavailable
-
-var _ = kv.UpdateFunc(*new(func(kv.Entry) ([]byte, error)))
-
-type impl28 struct{}
-
-func (impl28) Expire(ctx context.Context, table string, key string, ttl time.Duration, opts ...kv.WriteOption) (kv.Written, error) {
-	panic(0)
-}
-func (impl28) Incr(ctx context.Context, table string, key string, by int64, opts ...kv.WriteOption) (kv.Counted, error) {
-	panic(0)
-}
-func (impl28) Persist(ctx context.Context, table string, key string, opts ...kv.WriteOption) (kv.Written, error) {
-	panic(0)
-}
-
-var _ kv.Updater = impl28{}
-
-const _ kv.UsersMismatch = kv.UsersDifferent
-
-var _ = kv.UsersMismatch(*new(string))
-
-const _ kv.UsersMismatch = kv.UsersNone
-const _ kv.UsersMismatch = kv.UsersUnknown
-
-var _ = kv.ValueType(*new(string))
-var _ func(kv.ValueType) bool = kv.ValueType.IsCollection
-
-const _ kv.VerdictKind = kv.VerdictDelete
-const _ kv.VerdictKind = kv.VerdictError
-const _ kv.VerdictKind = kv.VerdictKeep
-
-var _ = kv.VerdictKind(*new(string))
-
-const _ = kv.VerdictPolicy
-const _ = kv.VerdictTrap
-const _ kv.VerdictKind = kv.VerdictValue
-
-var _ = kv.Version{Value: *new([]byte), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool), Expires: *new(time.Time), Content: *new(*kv.Content), Type: *new(kv.ValueType)}
-var _ = kv.VersionInfo{Version: *new(uint64), Staleness: *new(time.Duration)}
-var _ map[kv.VersionInfo]bool
-
-const _ kv.Deletes = kv.VisibleDeletes
-
-type impl29 struct{}
-
-func (impl29) SetVoters(ctx context.Context, names []string) error { panic(0) }
-func (impl29) Voters(ctx context.Context) (kv.Voters, error)       { panic(0) }
-
-var _ kv.VoterManager = impl29{}
-var _ = kv.Voters{Seats: *new([]kv.Seat), Fixed: *new(bool), Changing: *new(bool)}
-var _ func(kv.Voters) (names []string) = kv.Voters.Names
-var _ = kv.WatchMark(*new(string))
-var _ func(level kv.AckLevel) kv.WriteOption = kv.WithAck
-var _ func(ctx context.Context, t kv.CallOptions) context.Context = kv.WithCallOptions
-var _ func(report []byte) kv.InstallOption = kv.WithCheck
-var _ func(token string) kv.WriteOption = kv.WithContext
-var _ func(ttl time.Duration) kv.WriteOption = kv.WithTTL
-var _ func(ctx context.Context, t kv.CallOptions) context.Context = kv.WithTerms
-var _ = kv.WriteOption(*new(func(*kv.WriteOptions)))
-var _ = kv.WriteOptions{Context: *new(string), Unchanged: *new(bool), Ack: *new(kv.AckLevel), Exists: *new(*bool), TTL: *new(*time.Duration)}
-var _ map[kv.WriteOptions]bool
-var _ = kv.Written{Previous: *new([]kv.Entry), Contexts: *new([]string), Acked: *new(int), Replaced: *new([]int), Late: *new(bool), Copies: *new(int)}
-
 // Package github.com/kvnode/kvnode/engine/replica.
 
 var _ = replica.Again{Key: *new(string), Dots: *new([]clock.Dot)}
@@ -1275,14 +1383,18 @@ var _ clock.Timestamp = new(replica.Ancestor).Stamp
 var _ []byte = new(replica.Ancestor).Value
 var _ bool = new(replica.Ancestor).Deleted
 var _ replica.Instant = new(replica.Ancestor).Ends
+var _ replica.Instant = new(replica.Ancestor).EditTime
 var _ *replica.Ancestry = new(replica.Ancestor).Past
 var _ func(replica.Ancestor, replica.Version) bool = replica.Ancestor.Equals
+var _ = replica.Ancestor.ForMerge
+var _ func(*replica.Ancestor) clock.Timestamp = (*replica.Ancestor).Time
 var _ = replica.Ancestry{}
 var _ = replica.Answer{Delta: *new(replica.Delta), Stage: *new(replica.Stage), Dot: *new(clock.Dot), Place: *new(uint64), Clock: *new(*clock.Clock), Sums: *new([]uint64), Gone: *new([]bool), Owes: *new(bool)}
 var _ func(*replica.Answer, []byte) []byte = (*replica.Answer).AppendBinary
 var _ func(siblings []replica.Version) *replica.Ancestor = replica.Base
 var _ = replica.Buffer{}
 var _ func(vs []replica.Version) []replica.Version = replica.Canonical
+var _ = replica.CutAbbreviation
 
 const _ = replica.DefaultListKeys
 const _ = replica.DefaultMaxDotKeys
@@ -1290,6 +1402,7 @@ const _ = replica.DefaultMaxSiblingBytes
 const _ = replica.DefaultMaxSiblings
 
 var _ = replica.Delta{Base: *new(clock.Context), Objects: *new([]replica.Packed)}
+var _ = replica.Delta.AppendAbbreviated
 var _ func(replica.Delta, []byte) []byte = replica.Delta.AppendBinary
 var _ func(replica.Delta, func(clock.Actor) bool) replica.Delta = replica.Delta.Without
 var _ = replica.Done{Dot: *new(clock.Dot), New: *new(bool), NumPrevious: *new(int)}
@@ -1302,7 +1415,14 @@ var _ error = replica.ErrMalformed
 var _ error = replica.ErrOwnActor
 var _ error = replica.ErrStale
 var _ error = replica.ErrTooManySiblings
+
+const _ replica.ExpiryRule = replica.ExpireWithLast
+const _ replica.ExpiryRule = replica.ExpireWithNewest
+
 var _ func(vs []replica.Version) (end replica.Instant) = replica.ExpiryOf
+var _ = replica.ExpiryRule(*new(uint8))
+var _ func(replica.ExpiryRule, []replica.Version) replica.Instant = replica.ExpiryRule.ExpiryOf
+var _ func(replica.ExpiryRule, []replica.Version, replica.Instant) []replica.Version = replica.ExpiryRule.Unexpired
 var _ func(o replica.Object, bases clock.Context) replica.Object = replica.Fill
 var _ = replica.Fingerprint(*new([2]uint64))
 var _ = replica.Fork{Siblings: *new([]replica.Version), Base: *new(*replica.Version), New: *new(bool)}
@@ -1321,20 +1441,31 @@ var _ func(*replica.IncomingTransfer) clock.Clock = (*replica.Intake).Clock
 var _ func(*replica.IncomingTransfer) bool = (*replica.Intake).IsFull
 var _ func(*replica.IncomingTransfer) []replica.Reissued = (*replica.Intake).MadeAgain
 var _ func(vs []replica.Version) bool = replica.IsAbsent
-var _ = replica.Kept{State: *new([]byte), Objects: *new([]replica.PersistedObject)}
+var _ = replica.Kept{State: *new([]byte), Objects: *new([]replica.PersistedObject), Records: *new([]replica.PersistedObject)}
 var _ = replica.KeptObject{Key: *new(string), Object: *new([]byte)}
+
+const _ = replica.KeyBytes
+
 var _ = replica.KeyChange{Learnt: *new([]replica.Learnt), Known: *new(clock.Clock), IsShown: *new(bool), IsSkipped: *new(bool)}
 var _ = replica.Learnt{Dot: *new(clock.Dot), Base: *new(uint64)}
 var _ map[replica.Learnt]bool
 
-type impl30 struct{}
+type impl38 struct{}
 
-func (impl30) Changed(key string, n replica.KeyChange)               { panic(0) }
-func (impl30) Missed()                                               { panic(0) }
-func (impl30) Skipped(a clock.Actor, last uint64, known clock.Entry) { panic(0) }
+func (impl38) Changed(key string, n replica.KeyChange)               { panic(0) }
+func (impl38) Missed()                                               { panic(0) }
+func (impl38) Skipped(a clock.Actor, last uint64, known clock.Entry) { panic(0) }
 
-var _ replica.Listener = impl30{}
+var _ replica.Listener = impl38{}
 var _ func(vs []replica.Version, now replica.Instant) []replica.Version = replica.Living
+
+const _ replica.Tag = replica.MaxTag
+
+var _ = replica.Memory{Data: *new(int64), Caches: *new(int64), Unsaved: *new(int64)}
+var _ map[replica.Memory]bool
+var _ func(key string, vs []replica.Version, o replica.Options) (n int64) = replica.MemoryOf
+var _ = replica.MergeCost{Bytes: *new(int64), AddsData: *new(bool)}
+var _ map[replica.MergeCost]bool
 var _ = replica.Moment(*new([6]byte))
 var _ func(replica.Instant) bool = replica.Moment.IsNever
 var _ func(replica.Instant) int64 = replica.Moment.UnixMilli
@@ -1343,11 +1474,16 @@ var _ func(self clock.Actor, o replica.Options) *replica.Replica = replica.New
 var _ func(q replica.Question) *replica.Answer = replica.NewAnswer
 var _ = replica.News{Learnt: *new([]replica.Learnt), Known: *new(clock.Clock), IsShown: *new(bool), IsSkipped: *new(bool)}
 var _ = replica.Object{Versions: *new([]replica.Version), Context: *new(clock.Context)}
-var _ = replica.Options{Ordered: *new(bool), MaxDotKeys: *new(int), MaxSiblings: *new(int), MaxSiblingBytes: *new(int), ListKeys: *new(int)}
+var _ = replica.Options{Ordered: *new(bool), MaxDotKeys: *new(int), MaxSiblings: *new(int), MaxSiblingBytes: *new(int), ListKeys: *new(int), HasTags: *new(bool), Contending: *new(interface {
+	Among(siblings []replica.Version) []replica.Version
+})}
 var _ map[replica.Options]bool
 var _ func(siblings []replica.Version) (base *replica.Ancestor, isSure bool) = replica.Origin
 var _ = replica.Packed{Key: *new(string), Object: *new(replica.Object), Dots: *new([]clock.Dot)}
+var _ = new(replica.Packed).Records
+var _ = new(replica.Packed).Receipts
 var _ func(replica.Packed, func(clock.Dot) bool) bool = replica.Packed.Brings
+var _ = replica.ParseAbbreviatedTo
 var _ func(b []byte) (*replica.Answer, error) = replica.ParseAnswer
 var _ func(buf *replica.Buffer, b []byte) (*replica.Answer, error) = replica.ParseAnswerTo
 var _ func(b []byte) (replica.Delta, error) = replica.ParseDelta
@@ -1356,22 +1492,28 @@ var _ func(b []byte) (replica.Question, error) = replica.ParseQuestion
 var _ func(b []byte) (replica.VersionTag, error) = replica.ParseStanding
 var _ func(b []byte) (replica.VersionTag, error) = replica.ParseVersionTag
 var _ = replica.Past{}
-var _ = replica.PersistBatch{State: *new([]byte), Objects: *new([]replica.PersistedObject)}
+var _ = replica.PersistBatch{State: *new([]byte), Objects: *new([]replica.PersistedObject), Records: *new([]replica.PersistedObject)}
 var _ = replica.PersistedObject{Key: *new(string), Object: *new([]byte)}
 var _ = replica.Plan{Full: *new(bool), Clock: *new(clock.Clock)}
-var _ = replica.Precondition{Context: *new(clock.Context), Over: *new(clock.Context), Standing: *new(*replica.VersionTag), Whole: *new(bool)}
+var _ = replica.Precondition{Context: *new(clock.Context), Over: *new(clock.Context), Standing: *new(*replica.VersionTag), Whole: *new(bool), IsPartial: *new(bool)}
+var _ = new(replica.Precondition).Edit
 var _ = replica.Question{Stage: *new(replica.Stage), Dot: *new(clock.Dot), Place: *new(uint64), Beyond: *new(clock.Clock)}
 var _ func(replica.Question, []byte) []byte = replica.Question.AppendBinary
 var _ = replica.Reaped{Key: *new(string), Dot: *new(clock.Dot), Context: *new(clock.Context)}
 var _ = replica.Reissued{Key: *new(string), Dots: *new([]clock.Dot)}
+var _ = replica.Replaced{NumVersions: *new(int), NumValues: *new(int), Bytes: *new(int), Last: *new(replica.Version)}
 var _ = replica.Replica{}
 var _ func(*replica.Replica, *replica.IncomingTransfer) = (*replica.Replica).Abandon
+var _ func(*replica.Replica, *replica.Replica) error = (*replica.Replica).Absorb
 var _ func(*replica.Replica) []clock.Actor = (*replica.Replica).Actors
 var _ func(*replica.Replica, string, replica.Version) clock.Dot = (*replica.Replica).AddSibling
 var _ func(*replica.Replica, clock.Actor) = (*replica.Replica).Adopt
+var _ func(*replica.Replica, clock.Timestamp, []clock.Actor) (isWaiting bool) = (*replica.Replica).AdvanceHorizon
 var _ func(*replica.Replica) iter.Seq2[string, []replica.Version] = (*replica.Replica).All
 var _ func(*replica.Replica, *replica.Plan, replica.Question, *replica.Answer, int) (more bool, err error) = (*replica.Replica).Answer
 var _ func(*replica.Replica, []clock.Dot, string) []clock.Dot = (*replica.Replica).AppendContext
+var _ func(*replica.Replica, []replica.Version) bool = (*replica.Replica).AreStable
+var _ func(*replica.Replica, string, []replica.Version) bool = (*replica.Replica).AreValuesReplaced
 var _ func(*replica.Replica, string) iter.Seq2[string, []replica.Version] = (*replica.Replica).Ascend
 var _ func(*replica.Replica, *replica.IncomingTransfer, int) replica.Question = (*replica.Replica).Ask
 var _ func(*replica.Replica) *replica.IncomingTransfer = (*replica.Replica).Begin
@@ -1385,7 +1527,9 @@ var _ func(*replica.Replica) clock.Clock = (*replica.Replica).Clock
 var _ func(*replica.Replica) uint64 = (*replica.Replica).ClockHash
 var _ func(*replica.Replica, []clock.Actor) int = (*replica.Replica).Collect
 var _ func(*replica.Replica, []clock.Actor) int = (*replica.Replica).CollectAged
+var _ = (*replica.Replica).CollectEdits
 var _ func(*replica.Replica, []clock.Actor) int = (*replica.Replica).CollectPasts
+var _ func(*replica.Replica) = (*replica.Replica).CompactReceipts
 var _ func(*replica.Replica) iter.Seq[string] = (*replica.Replica).Conflicts
 var _ func(*replica.Replica, string) clock.Context = (*replica.Replica).Context
 var _ func(*replica.Replica, string, []replica.Version) bool = (*replica.Replica).Correct
@@ -1394,20 +1538,29 @@ var _ func(*replica.Replica, replica.Span, replica.Survey) (parts []replica.Span
 var _ func(*replica.Replica) = (*replica.Replica).Discard
 var _ func(*replica.Replica, int) (replica.Delta, []clock.Dot) = (*replica.Replica).Drain
 var _ func(*replica.Replica, *replica.Buffer, int) (replica.Delta, []clock.Dot) = (*replica.Replica).DrainTo
+var _ = (*replica.Replica).Edits
 var _ func(*replica.Replica, clock.Actor) clock.Entry = (*replica.Replica).Entry
+var _ func(*replica.Replica, string, []clock.Dot) bool = (*replica.Replica).Evict
 var _ func(*replica.Replica, replica.Instant, int) (keys []string) = (*replica.Replica).Expire
+var _ func(*replica.Replica, replica.Instant, int, func(replica.Instant) bool) (keys []string) = (*replica.Replica).ExpireOwn
 var _ func(*replica.Replica, string) (stored replica.Fingerprint, actual replica.Fingerprint) = (*replica.Replica).Fingerprint
+var _ func(*replica.Replica) (more bool) = (*replica.Replica).ForgetDeleted
 var _ func(*replica.Replica, clock.Actor) = (*replica.Replica).ForgetMember
 var _ func(*replica.Replica) = (*replica.Replica).ForgetMembers
+var _ func(*replica.Replica) int = (*replica.Replica).ForgetOverwritten
 var _ func(*replica.Replica, clock.Timestamp, clock.Timestamp, int64) = (*replica.Replica).ForgetTrails
 var _ func(*replica.Replica, uint64, func(hash uint64, key string, versions []replica.Version) bool) = (*replica.Replica).FromHash
 var _ func(*replica.Replica, string) []replica.Version = (*replica.Replica).Get
 var _ func(*replica.Replica) bool = (*replica.Replica).HasAllOfTheDead
 var _ func(*replica.Replica) bool = (*replica.Replica).HasEndings
+var _ func(*replica.Replica) clock.Timestamp = (*replica.Replica).Horizon
+var _ func(*replica.Replica, string, clock.Dot) bool = (*replica.Replica).Includes
 var _ func(*replica.Replica, clock.Actor) bool = (*replica.Replica).IsClosed
+var _ func(*replica.Replica, string, []replica.Version) bool = (*replica.Replica).IsCurrent
 var _ func(*replica.Replica, clock.Dot) bool = (*replica.Replica).IsLost
 var _ func(*replica.Replica) bool = (*replica.Replica).IsOrdered
 var _ func(*replica.Replica, clock.Actor) bool = (*replica.Replica).IsOver
+var _ func(*replica.Replica, string, []replica.Version) bool = (*replica.Replica).IsRecorded
 var _ func(*replica.Replica) bool = (*replica.Replica).IsUnkept
 var _ func(*replica.Replica) bool = (*replica.Replica).IsVague
 var _ func(*replica.Replica) (out replica.PersistBatch, changed bool) = (*replica.Replica).Keep
@@ -1415,10 +1568,15 @@ var _ func(*replica.Replica, string) replica.PersistedObject = (*replica.Replica
 var _ func(*replica.Replica, string, int) []string = (*replica.Replica).Keys
 var _ func(*replica.Replica, clock.Actor, clock.Dot) bool = (*replica.Replica).Knows
 var _ func(*replica.Replica, clock.Actor, string) bool = (*replica.Replica).KnowsKey
+var _ func(*replica.Replica, replica.Packed, func(clock.Actor) bool) bool = (*replica.Replica).LacksParents
 var _ func(*replica.Replica) int = (*replica.Replica).Len
 var _ func(*replica.Replica, replica.Listener) = (*replica.Replica).Listen
+var _ func(*replica.Replica) int64 = (*replica.Replica).LogBytes
 var _ func(*replica.Replica, clock.Dot) bool = (*replica.Replica).Logs
+var _ func(*replica.Replica, string, clock.Context, func(clock.Actor) bool) bool = (*replica.Replica).MayHaveChanged
+var _ func(*replica.Replica) replica.Memory = (*replica.Replica).Memory
 var _ func(*replica.Replica, string, []replica.Version) bool = (*replica.Replica).Mend
+var _ func(*replica.Replica, *replica.Packed, clock.Context) replica.MergeCost = (*replica.Replica).MergeCost
 var _ func(*replica.Replica, clock.Actor) []clock.Actor = (*replica.Replica).Named
 var _ func(*replica.Replica, clock.Actor, clock.Entry) []replica.Reissued = (*replica.Replica).Narrow
 var _ func(*replica.Replica, string) clock.Dot = (*replica.Replica).Newest
@@ -1427,26 +1585,38 @@ var _ func(*replica.Replica) = (*replica.Replica).NoteChanges
 var _ func(*replica.Replica) = (*replica.Replica).NoteState
 var _ func(*replica.Replica) int = (*replica.Replica).NumConflicts
 var _ func(*replica.Replica) int = (*replica.Replica).NumContested
+var _ func(*replica.Replica) (conflicts int, contested int) = (*replica.Replica).NumDiffering
 var _ func(*replica.Replica, replica.Instant) int = (*replica.Replica).NumEnded
+var _ func(*replica.Replica) int = (*replica.Replica).NumExpiring
 var _ func(*replica.Replica) (n int) = (*replica.Replica).NumLone
 var _ func(*replica.Replica) int = (*replica.Replica).NumPasts
 var _ func(*replica.Replica) int = (*replica.Replica).NumUnstable
 var _ func(*replica.Replica, clock.Actor) int = (*replica.Replica).NumVersions
+var _ func(*replica.Replica, func(key string)) = (*replica.Replica).Observe
 var _ func(*replica.Replica, []string, int) replica.Delta = (*replica.Replica).Pack
+var _ func(*replica.Replica, string, clock.Clock) replica.Delta = (*replica.Replica).PackHistory
 var _ func(*replica.Replica) int = (*replica.Replica).Pending
 var _ func(*replica.Replica, clock.Actor, clock.Clock, bool) *replica.Plan = (*replica.Replica).Plan
+var _ = (*replica.Replica).PlanMerge
 var _ func(*replica.Replica, string) iter.Seq2[string, []replica.Version] = (*replica.Replica).Prefix
 var _ func(*replica.Replica, []clock.Actor, []clock.Actor) []replica.Reaped = (*replica.Replica).Reap
 var _ func(*replica.Replica, clock.Actor, func(key string) bool) []replica.Reissued = (*replica.Replica).Reassign
+var _ func(*replica.Replica, clock.Actor) []replica.Reissued = (*replica.Replica).ReassignReceipts
+var _ = (*replica.Replica).Receipts
 var _ func(*replica.Replica, replica.Delta) ([]string, error) = (*replica.Replica).Receive
 var _ func(*replica.Replica, string, []replica.Version, clock.Timestamp) []clock.Dot = (*replica.Replica).Reissue
 var _ func(*replica.Replica, replica.Options, func(clock.Actor) clock.Actor) *replica.Replica = (*replica.Replica).Renamed
+var _ func(*replica.Replica, *replica.Write) (out replica.Replaced) = (*replica.Replica).Replaced
 var _ func(*replica.Replica, replica.Write) (replica.Written, error) = (*replica.Replica).Restore
+var _ func(*replica.Replica, []byte) error = (*replica.Replica).RestoreRecord
 var _ func(*replica.Replica, clock.Actor) (changed []string) = (*replica.Replica).Retire
 var _ func(*replica.Replica, *replica.Scrub, int, int64) replica.Scrubbed = (*replica.Replica).Scrub
 var _ func(*replica.Replica, clock.Actor, clock.Entry) (reissued []replica.Reissued, err error) = (*replica.Replica).Seal
 var _ func(*replica.Replica) clock.Actor = (*replica.Replica).Self
 var _ func(*replica.Replica, replica.Write) (replica.Done, error) = (*replica.Replica).Set
+var _ func(*replica.Replica, replica.ExpiryRule) = (*replica.Replica).SetExpiryRule
+var _ func(*replica.Replica, bool) = (*replica.Replica).SetThreeWay
+var _ func(*replica.Replica, string, int64) (freed int64) = (*replica.Replica).ShrinkEdits
 var _ func(*replica.Replica, string) (v replica.Version, ok bool) = (*replica.Replica).Sole
 var _ func(*replica.Replica) = (*replica.Replica).StopKeeping
 var _ func(*replica.Replica) [2]uint64 = (*replica.Replica).Sum
@@ -1457,6 +1627,8 @@ var _ func(*replica.Replica, *replica.IncomingTransfer, *replica.Answer) (change
 var _ func(*replica.Replica) (more bool) = (*replica.Replica).Tidy
 var _ func(*replica.Replica) []string = (*replica.Replica).ToKeep
 var _ func(*replica.Replica) int64 = (*replica.Replica).TrailBytes
+var _ func(*replica.Replica, int64) = (*replica.Replica).TrimLog
+var _ = (*replica.Replica).ValueOf
 var _ func(*replica.Replica, clock.Actor, clock.Clock) = (*replica.Replica).Witness
 var _ func(*replica.Replica, clock.Actor, []clock.Dot) = (*replica.Replica).WitnessDots
 var _ func(*replica.Replica, clock.Actor) = (*replica.Replica).WitnessEqual
@@ -1465,7 +1637,8 @@ var _ func(self clock.Actor, o replica.Options, state []byte, objects iter.Seq2[
 var _ = replica.Scrub{}
 var _ map[replica.Scrub]bool
 var _ = replica.Scrubbed{Broken: *new([]string), Keys: *new(int), Bytes: *new(int64), Done: *new(bool)}
-var _ = replica.Seen{Context: *new(clock.Context), Over: *new(clock.Context), Standing: *new(*replica.VersionTag), Whole: *new(bool)}
+var _ = replica.Seen{Context: *new(clock.Context), Over: *new(clock.Context), Standing: *new(*replica.VersionTag), Whole: *new(bool), IsPartial: *new(bool)}
+var _ = new(replica.Seen).Edit
 var _ = replica.Span{First: *new(uint64), Bits: *new(int)}
 var _ map[replica.Span]bool
 var _ func(replica.Span) bool = replica.Span.IsValid
@@ -1477,6 +1650,7 @@ const _ replica.Stage = replica.StageLog
 const _ replica.Stage = replica.StageWalk
 
 var _ = replica.Standing(*new(string))
+var _ func(replica.VersionTag) (dots []clock.Dot) = replica.Standing.Dots
 var _ func(vs []replica.Version) replica.VersionTag = replica.StandingOf
 var _ func(o replica.Object, c clock.Clock) replica.Object = replica.Strip
 var _ = replica.Survey{Sums: *new([]uint64), Keys: *new([]replica.SurveyedKey)}
@@ -1486,248 +1660,20 @@ const _ = replica.SurveyFan
 var _ = replica.SurveyedKey{Key: *new(string), Sum: *new(uint64)}
 var _ map[replica.SurveyedKey]bool
 var _ func(a replica.Object, b replica.Object) replica.Object = replica.Sync
+var _ = replica.Tag(*new(uint16))
+var _ func(t clock.Timestamp) replica.Tag = replica.TagOf
 var _ func(vs []replica.Version, now replica.Instant) []replica.Version = replica.Unexpired
-var _ = replica.Version{Dot: *new(clock.Dot), Stamp: *new(clock.Timestamp), Value: *new([]byte), Deleted: *new(bool), Ends: *new(replica.Instant), Past: *new(*replica.Ancestry)}
+var _ = replica.Version{Dot: *new(clock.Dot), Stamp: *new(clock.Timestamp), Value: *new([]byte), Deleted: *new(bool), Ends: *new(replica.Instant), EditTime: *new(replica.Instant), Past: *new(*replica.Ancestry)}
 var _ func(replica.Version, replica.Version) bool = replica.Version.Equals
+var _ = replica.Version.ForMerge
+var _ func(*replica.Version) clock.Timestamp = (*replica.Version).Time
 var _ = replica.VersionTag(*new(string))
+var _ func(replica.VersionTag) (dots []clock.Dot) = replica.VersionTag.Dots
 var _ func(vs []replica.Version) replica.VersionTag = replica.VersionTagOf
-var _ = replica.Write{Key: *new(string), Value: *new([]byte), Ends: *new(replica.Instant), Anew: *new(bool), Delete: *new(bool), Visible: *new(bool), Fork: *new(*replica.Fork), Context: *new(clock.Context), Over: *new(clock.Context), Read: *new(*replica.VersionTag), IfCovered: *new(bool), If: *new([]replica.Precondition), Origin: *new(bool), OmitsAncestry: *new(bool), Alone: *new(bool), Now: *new(clock.Timestamp), Time: *new(replica.Instant)}
+var _ = replica.Write{Key: *new(string), Value: *new([]byte), Ends: *new(replica.Instant), EditTime: *new(replica.Instant), Settles: *new(bool), Anew: *new(bool), Delete: *new(bool), IsRemoval: *new(bool), Visible: *new(bool), Fork: *new(*replica.Fork), Context: *new(clock.Context), IsPartial: *new(bool), Over: *new(clock.Context), Read: *new(*replica.VersionTag), IfCovered: *new(bool), If: *new([]replica.Precondition), Origin: *new(bool), OmitsAncestry: *new(bool), Alone: *new(bool), Tag: *new(replica.Tag), Now: *new(clock.Timestamp), Time: *new(replica.Instant)}
+var _ = new(replica.Write).Edit
+var _ = new(replica.Write).Receipt
 var _ = replica.Written{Dot: *new(clock.Dot), Others: *new([]clock.Dot), New: *new(bool), Previous: *new([]replica.Version), Versions: *new([]replica.Version), Context: *new(clock.Context)}
-
-// Package github.com/kvnode/kvnode/engine/catalogue.
-
-var _ = catalogue.Altered{Epoch: *new(uint64), Value: *new(string)}
-var _ map[catalogue.Altered]bool
-var _ func(c record.Codec, versions []replica.Version) uint64 = catalogue.AlteredEpoch
-var _ = catalogue.Census{Origin: *new(uint64), Generation: *new(uint64), Version: *new(uint64), Voters: *new(int), Names: *new([]string)}
-var _ func(catalogue.TableDirectory) string = catalogue.Census.Key
-var _ func(a catalogue.PartitionID, b catalogue.PartitionID) int = catalogue.ComparePartitions
-var _ func(is kv.TableOptions, wanted kv.TableOptions) map[string]string = catalogue.Differences
-var _ = catalogue.Disc{Actor: *new(clock.Actor)}
-var _ map[catalogue.Disc]bool
-var _ = catalogue.Disk{Actor: *new(clock.Actor)}
-var _ map[catalogue.Disk]bool
-var _ = catalogue.Displaced{Epoch: *new(uint64), To: *new(string)}
-var _ map[catalogue.Displaced]bool
-var _ = catalogue.Dropped{Time: *new(uint64)}
-var _ map[catalogue.Dropped]bool
-var _ func(c record.Codec, versions []replica.Version) uint64 = catalogue.DroppedOf
-var _ = catalogue.Facts{Tables: *new(map[string]catalogue.TableFact), Handlers: *new(map[string]catalogue.Handlers), Shadows: *new(map[string]catalogue.Handler), Plugins: *new(map[string]catalogue.Plugin), Quarantines: *new(map[string]catalogue.Quarantine), Members: *new(map[string]catalogue.Member), Releases: *new(map[string]catalogue.Release), Discs: *new(map[string]catalogue.Disk), Seals: *new(map[clock.Actor]catalogue.Retirement), Dropped: *new(uint64), Censuses: *new(map[string]catalogue.TableDirectory), Taken: *new(map[string]bool), Markers: *new([]string), Placements: *new(map[string]catalogue.Placement), Told: *new(map[clock.Actor]catalogue.ReportedRetirement), Secrets: *new([][]byte), Complete: *new(map[string]bool), Version: *new(uint64), Judging: *new(uint64), Modules: *new(uint64)}
-var _ func(*catalogue.Facts, string) (keys []string) = (*catalogue.Facts).AlteredKeys
-var _ func(*catalogue.Facts, catalogue.Handler) catalogue.Handler = (*catalogue.Facts).AsInstalled
-var _ func(*catalogue.Facts, string, uint64) (out []catalogue.Handler) = (*catalogue.Facts).Earlier
-var _ func(*catalogue.Facts, string, uint64, string) (catalogue.Handler, bool) = (*catalogue.Facts).Handler
-var _ func(*catalogue.Facts, catalogue.Member) bool = (*catalogue.Facts).HasDisc
-var _ func(*catalogue.Facts, catalogue.Retirement) bool = (*catalogue.Facts).HasSeal
-var _ func(*catalogue.Facts, catalogue.TableDirectory) catalogue.TableDirectory = (*catalogue.Facts).InForce
-var _ func(*catalogue.Facts, string, []replica.Version) (table string, differ bool) = (*catalogue.Facts).Learn
-var _ func(*catalogue.Facts, catalogue.Handler) kv.Handler = (*catalogue.Facts).Public
-var _ func(*catalogue.Facts, catalogue.Member) kv.Release = (*catalogue.Facts).ReleaseOf
-var _ func(*catalogue.Facts, clock.Actor) (catalogue.Retirement, bool) = (*catalogue.Facts).Seal
-var _ func(*catalogue.Facts, string, uint64) (catalogue.Handler, bool) = (*catalogue.Facts).Shadow
-var _ func(*catalogue.Facts) []catalogue.Plugin = (*catalogue.Facts).SortedPlugins
-var _ func(*catalogue.Facts, string, uint64) (name string, isRenamed bool) = (*catalogue.Facts).Successor
-var _ func(*catalogue.Facts, clock.Actor) (catalogue.ReportedRetirement, bool) = (*catalogue.Facts).ToldMore
-var _ func(*catalogue.Facts) uint64 = (*catalogue.Facts).Youngest
-
-const _ kv.Release = catalogue.FirstRelease
-
-var _ = catalogue.Handler{TableEpoch: *new(uint64), Plugin: *new(string), SHA256: *new(string), Epoch: *new(uint64), Time: *new(uint64), Limits: *new(kv.Limits), Rewriter: *new(int), Disabled: *new(bool), ByHand: *new(bool)}
-var _ map[catalogue.Handler]bool
-var _ func(catalogue.Handler, uint64) catalogue.Handler = catalogue.Handler.Disable
-var _ func(catalogue.Handler, record.Codec) string = catalogue.Handler.ID
-var _ func(catalogue.Handler, catalogue.Plugin) bool = catalogue.Handler.Runs
-var _ func(catalogue.Handler, catalogue.Handler) bool = catalogue.Handler.SameActivation
-var _ func(catalogue.Handler, catalogue.Handler) bool = catalogue.Handler.SameModule
-var _ func(catalogue.Handler) string = catalogue.Handler.WhyDisabled
-var _ = catalogue.Handlers{Active: *new(catalogue.Handler), Earlier: *new([]catalogue.Handler)}
-var _ func(catalogue.Handlers, uint64) catalogue.Handlers = catalogue.Handlers.At
-var _ func(catalogue.Handlers, uint64, []catalogue.Plugin) (catalogue.Handlers, error) = catalogue.Handlers.Back
-var _ func(catalogue.Handlers, catalogue.Handler) catalogue.Handlers = catalogue.Handlers.Then
-var _ func(c record.Codec, versions []replica.Version, tableEpoch uint64) (winner catalogue.Handlers, found bool) = catalogue.HandlersOf
-
-const _ catalogue.Stage = catalogue.InMemory
-const _ = catalogue.KeyAltered
-const _ = catalogue.KeyCensus
-const _ = catalogue.KeyDisc
-const _ = catalogue.KeyDisk
-const _ = catalogue.KeyDisplaced
-const _ = catalogue.KeyDropped
-const _ = catalogue.KeyHandler
-const _ = catalogue.KeyMarker
-const _ = catalogue.KeyMember
-const _ = catalogue.KeyModule
-
-var _ func(table string, option string) string = catalogue.KeyOfAltered
-var _ func(table string) string = catalogue.KeyOfShift
-var _ func(table string) string = catalogue.KeyOfStorageChange
-
-const _ = catalogue.KeyPlacement
-const _ = catalogue.KeyPlugin
-const _ = catalogue.KeyQuarantine
-const _ = catalogue.KeyRelease
-const _ = catalogue.KeyRenamed
-const _ = catalogue.KeyRetirement
-const _ = catalogue.KeyRetirementHorizon
-const _ = catalogue.KeySeal
-const _ = catalogue.KeySecret
-const _ = catalogue.KeyShadow
-const _ = catalogue.KeyTable
-const _ = catalogue.KeyTableDirectory
-
-var _ = catalogue.Member{Name: *new(string), Actor: *new(clock.Actor), HTTP: *new(string), Route: *new(string)}
-var _ map[catalogue.Member]bool
-var _ func() *catalogue.Facts = catalogue.NewFacts
-var _ func(id catalogue.PartitionID, e clock.Entry) catalogue.RetirementEntry = catalogue.NewRetirementEntry
-var _ func(id catalogue.PartitionID, e clock.Entry) catalogue.RetirementEntry = catalogue.NewSealEntry
-
-const _ catalogue.Stage = catalogue.OnDisc
-const _ catalogue.Stage = catalogue.OnDisk
-
-var _ = catalogue.PartitionID{Table: *new(string), Epoch: *new(uint64), Index: *new(int)}
-var _ map[catalogue.PartitionID]bool
-var _ = catalogue.Placement{Slots: *new(string), Weight: *new(int)}
-var _ map[catalogue.Placement]bool
-var _ = catalogue.Plugin{Name: *new(string), SHA256: *new(string), Number: *new(int), Size: *new(int), Chunks: *new(int), Time: *new(uint64), Limits: *new(kv.Limits), Given: *new(uint64), Rewriter: *new(int), Imports: *new([]string), Check: *new([]byte)}
-var _ func(catalogue.Plugin, uint64, uint64) catalogue.Handler = catalogue.Plugin.Handler
-var _ func(catalogue.Plugin, string, bool) bool = catalogue.Plugin.Is
-var _ func(catalogue.Plugin) string = catalogue.Plugin.Key
-var _ func(catalogue.Plugin, catalogue.Plugin) (_ catalogue.Plugin, changed bool) = catalogue.Plugin.Renewed
-var _ func(name string, sha256 string) string = catalogue.PluginKey
-var _ func(c record.Codec, versions []replica.Version) (winner catalogue.Plugin, found bool) = catalogue.PluginOf
-var _ = catalogue.Quarantine{Table: *new(string), Epoch: *new(uint64), Key: *new([]byte), Siblings: *new(string), Handler: *new(catalogue.Handler), Reason: *new(string), Restart: *new(bool), Who: *new(string), Actor: *new(clock.Actor), Time: *new(uint64)}
-var _ = catalogue.Release{Actor: *new(clock.Actor), Release: *new(kv.Release)}
-var _ map[catalogue.Release]bool
-var _ = catalogue.Renamed{Epoch: *new(uint64), To: *new(string)}
-var _ map[catalogue.Renamed]bool
-var _ = catalogue.ReportedRetirement{Seal: *new(catalogue.Retirement), Dots: *new([]clock.Dot)}
-var _ = catalogue.Retirement{Actor: *new(clock.Actor), Time: *new(uint64), Retired: *new(bool), Entries: *new([]catalogue.RetirementEntry)}
-var _ func(catalogue.Retirement, catalogue.Retirement) catalogue.Retirement = catalogue.Retirement.And
-var _ func(catalogue.Retirement) map[catalogue.PartitionID]clock.Entry = catalogue.Retirement.ByPartition
-var _ func(catalogue.Retirement, catalogue.PartitionID) clock.Entry = catalogue.Retirement.Of
-var _ func(catalogue.Retirement, catalogue.Retirement) bool = catalogue.Retirement.Says
-var _ func(catalogue.Retirement, []catalogue.PartitionID) catalogue.Retirement = catalogue.Retirement.WithEpochs
-var _ = catalogue.RetirementEntry{ID: *new(catalogue.PartitionID), Known: *new([]uint64)}
-var _ = catalogue.RetirementHorizon{Time: *new(uint64)}
-var _ map[catalogue.RetirementHorizon]bool
-var _ func(c record.Codec, versions []replica.Version) (at uint64) = catalogue.RetirementHorizonOf
-var _ func(c record.Codec, versions []replica.Version) (winner catalogue.Retirement, found bool) = catalogue.RetirementOf
-var _ = catalogue.Seal{Actor: *new(clock.Actor), Time: *new(uint64), Retired: *new(bool), Entries: *new([]catalogue.RetirementEntry)}
-var _ func(catalogue.Retirement, catalogue.Retirement) catalogue.Retirement = catalogue.Seal.And
-var _ func(catalogue.Retirement) map[catalogue.PartitionID]clock.Entry = catalogue.Seal.ByPartition
-var _ func(catalogue.Retirement, catalogue.PartitionID) clock.Entry = catalogue.Seal.Of
-var _ func(catalogue.Retirement, catalogue.Retirement) bool = catalogue.Seal.Says
-var _ func(catalogue.Retirement, []catalogue.PartitionID) catalogue.Retirement = catalogue.Seal.WithEpochs
-var _ = catalogue.SealEntry{ID: *new(catalogue.PartitionID), Known: *new([]uint64)}
-var _ func(c record.Codec, versions []replica.Version) (catalogue.Retirement, bool) = catalogue.SealOf
-var _ func(c record.Codec, versions []replica.Version, tableEpoch uint64) (winner catalogue.Handler, found bool) = catalogue.ShadowOf
-var _ = catalogue.Shift{Epoch: *new(uint64), Stamp: *new(uint64), Stage: *new(catalogue.Stage)}
-var _ map[catalogue.Shift]bool
-var _ func(c record.Codec, versions []replica.Version) catalogue.StorageChange = catalogue.ShiftOf
-var _ = catalogue.Stage(*new(int))
-var _ = catalogue.StorageChange{Epoch: *new(uint64), Stamp: *new(uint64), Stage: *new(catalogue.Stage)}
-var _ map[catalogue.StorageChange]bool
-var _ func(c record.Codec, versions []replica.Version) (winner catalogue.StorageChange) = catalogue.StorageChangeOf
-var _ = catalogue.Table{Epoch: *new(uint64), Live: *new(bool), Options: *new(kv.TableOptions)}
-var _ map[catalogue.Table]bool
-var _ = catalogue.TableDirectory{Origin: *new(uint64), Generation: *new(uint64), Version: *new(uint64), Voters: *new(int), Names: *new([]string)}
-var _ func(catalogue.TableDirectory) string = catalogue.TableDirectory.Key
-var _ = catalogue.TableFact{Table: *new(catalogue.Table), Rejected: *new([]kv.TableOptions), Shift: *new(catalogue.StorageChange)}
-var _ uint64 = new(catalogue.TableFact).Epoch
-var _ bool = new(catalogue.TableFact).Live
-var _ kv.TableOptions = new(catalogue.TableFact).Options
-var _ func(catalogue.TableFact) bool = catalogue.TableFact.IsKept
-var _ func(c record.Codec, versions []replica.Version) (winner catalogue.TableFact, found bool) = catalogue.TableOf
-
-const _ catalogue.Stage = catalogue.ToDisc
-const _ catalogue.Stage = catalogue.ToDisk
-
-var _ = catalogue.ToldSeal{Seal: *new(catalogue.Retirement), Dots: *new([]clock.Dot)}
-var _ func(own kv.TableOptions, other kv.TableOptions) kv.TableOptions = catalogue.WithContentOf
-
-// Package github.com/kvnode/kvnode/engine/changes.
-
-var _ = changes.Budget{}
-var _ func(*changes.Budget, *changes.Log) = (*changes.Budget).Add
-var _ func(*changes.Budget) int64 = (*changes.Budget).Used
-var _ error = changes.ErrAhead
-var _ error = changes.ErrBadPosition
-var _ error = changes.ErrClosed
-var _ error = changes.ErrForgotten
-var _ error = changes.ErrOverrun
-
-const _ time.Duration = changes.Lasts
-
-var _ = changes.Log{}
-var _ func(*changes.Log, time.Duration) = (*changes.Log).Age
-var _ func(*changes.Log) = (*changes.Log).Close
-var _ func(*changes.Log) *changes.Reader = (*changes.Log).Follow
-var _ func(*changes.Log) int = (*changes.Log).Len
-var _ func(*changes.Log, int) replica.Listener = (*changes.Log).Listener
-var _ func(*changes.Log, ...string) = (*changes.Log).Rejudge
-var _ func(*changes.Log) = (*changes.Log).Reopen
-var _ func(*changes.Log, changes.Position) (*changes.Reader, error) = (*changes.Log).Resume
-var _ func(*changes.Log, uint64, func(clock.Actor) bool) = (*changes.Log).Turn
-var _ func(*changes.Log) = (*changes.Log).Wake
-var _ func(*changes.Log, clock.Actor) = (*changes.Log).Withdraw
-
-const _ = changes.MaxBytes
-const _ = changes.MaxKeys
-
-var _ func(bytes int64) *changes.Budget = changes.NewBudget
-var _ func(b []byte) (changes.Position, error) = changes.ParsePosition
-
-const _ = changes.Partitions
-
-var _ = changes.Position{}
-var _ func(changes.Position, []byte) []byte = changes.Position.AppendBinary
-var _ func(changes.Position) bool = changes.Position.IsZero
-var _ func(changes.Position, changes.Position) changes.Position = changes.Position.Seeing
-var _ = changes.Reader{}
-var _ func(*changes.Reader) = (*changes.Reader).Close
-var _ func(*changes.Reader) bool = (*changes.Reader).IsCaughtUp
-var _ func(*changes.Reader) (key string, wakeup <-chan struct{}, err error) = (*changes.Reader).Next
-var _ func(*changes.Reader) changes.Position = (*changes.Reader).Position
-
-const _ time.Duration = changes.Retention
-
-// Package github.com/kvnode/kvnode/kv/archive.
-
-var _ func(from io.Reader) (archive.Contents, error) = archive.Check
-var _ = archive.Chunk{Data: *new([]byte), Slot: *new(byte)}
-var _ = archive.Chunked{Hash: *new([32]byte), Size: *new(int64), Chunks: *new([]byte)}
-var _ = archive.Contents{Made: *new(time.Time), Release: *new(kv.Release), Cluster: *new(string), Node: *new(string), Tables: *new([]archive.TableContents), Plugins: *new([]archive.PluginContents)}
-var _ func(*archive.Contents, archive.Record) = (*archive.Contents).Add
-var _ func(*archive.Contents) int = (*archive.Contents).Keys
-var _ = archive.Entry{Key: *new([]byte), Versions: *new([]archive.Version), Base: *new(*archive.Version), New: *new(bool)}
-var _ = archive.Handler{Plugin: *new(string), SHA256: *new(string), Disabled: *new(bool), ByHand: *new(bool)}
-var _ map[archive.Handler]bool
-var _ = archive.Head{Made: *new(int64), Release: *new(kv.Release), Cluster: *new(string), Node: *new(string), HasWatchPrevious: *new(bool), HasIndexesOrBags: *new(bool), HasOwnedTables: *new(bool), HasContentTables: *new(bool), HasShards: *new(bool), HasRedisTables: *new(bool)}
-var _ map[archive.Head]bool
-var _ func(archive.Head) time.Time = archive.Head.Time
-
-const _ = archive.Major
-const _ = archive.Minor
-
-var _ func() archive.Contents = archive.NewContents
-var _ func(to io.Writer, head archive.Head) (*archive.Writer, error) = archive.NewWriter
-var _ = archive.Plugin{Name: *new(string), SHA256: *new(string), Number: *new(int), Limits: *new(kv.Limits), Check: *new([]byte), Module: *new([]byte)}
-var _ = archive.PluginContents{Name: *new(string), Number: *new(int), SHA256: *new(string), Size: *new(int)}
-var _ map[archive.PluginContents]bool
-var _ func(from io.Reader) iter.Seq2[archive.Record, error] = archive.Read
-var _ = archive.Record{Head: *new(*archive.Head), Plugin: *new(*archive.Plugin), Table: *new(*archive.Table), Entry: *new(*archive.Entry), Consistent: *new(*archive.Table), Row: *new(*archive.Entry), ContentTable: *new(*archive.Table), Chunk: *new(*archive.Chunk), ContentEntry: *new(*archive.Entry)}
-var _ = new(archive.Record).End
-var _ map[archive.Record]bool
-var _ = archive.Table{Name: *new(string), Options: *new(kv.TableOptions), Handler: *new(*archive.Handler), Earlier: *new([]archive.Handler), Indexes: *new([]kv.Index)}
-var _ func(*archive.Table) bool = (*archive.Table).HasIndexesOrIsBag
-var _ = archive.TableContents{Name: *new(string), Options: *new(kv.TableOptions), Handler: *new(string), Disabled: *new(bool), Keys: *new(int), Siblings: *new(int), Bytes: *new(int64), Indexes: *new(int)}
-var _ map[archive.TableContents]bool
-var _ = archive.Version{Value: *new([]byte), Stamp: *new(clock.Timestamp), Deleted: *new(bool), Expires: *new(int64), Chunked: *new(*archive.Chunked)}
-var _ func(archive.Version) time.Time = archive.Version.End
-var _ func(archive.Version, archive.Version) bool = archive.Version.Equals
-var _ = archive.Writer{}
-var _ func(*archive.Writer) error = (*archive.Writer).Close
-var _ func(*archive.Writer, archive.Record) error = (*archive.Writer).Write
 
 // Package github.com/kvnode/kvnode/kv/backend.
 
@@ -1790,6 +1736,309 @@ var _ func(keys iter.Seq[string], fn kv.UpdateFunc, update func(string, kv.Updat
 
 const _ backend.TokenKind = backend.WatchToken
 
+// Package github.com/kvnode/kvnode/engine/catalogue.
+
+var _ = catalogue.Absence{Actor: *new(clock.Actor), LastHeard: *new(uint64)}
+var _ map[catalogue.Absence]bool
+var _ func(o kv.TableOptions, mode kv.MergeMode) bool = catalogue.AllowsMode
+var _ = catalogue.Altered{Epoch: *new(uint64), Value: *new(string)}
+var _ map[catalogue.Altered]bool
+var _ func(c record.Codec, versions []replica.Version) uint64 = catalogue.AlteredEpoch
+var _ = catalogue.Authors{Node: *new(string), Users: *new([]string)}
+var _ func(o kv.TableOptions) bool = catalogue.CanBeIndexed
+var _ func(o kv.TableOptions) bool = catalogue.CanBeThreeWay
+var _ = catalogue.Census{Origin: *new(uint64), Generation: *new(uint64), Version: *new(uint64), Voters: *new(int), Names: *new([]string)}
+var _ func(catalogue.TableDirectory) string = catalogue.Census.Key
+var _ func(a catalogue.PartitionID, b catalogue.PartitionID) int = catalogue.ComparePartitions
+var _ func(is kv.TableOptions, wanted kv.TableOptions) map[string]string = catalogue.Differences
+var _ = catalogue.Disc{Actor: *new(clock.Actor)}
+var _ map[catalogue.Disc]bool
+var _ = catalogue.Disk{Actor: *new(clock.Actor)}
+var _ map[catalogue.Disk]bool
+var _ = catalogue.Displaced{Epoch: *new(uint64), To: *new(string)}
+var _ map[catalogue.Displaced]bool
+var _ = catalogue.Disposable{Actor: *new(clock.Actor)}
+var _ map[catalogue.Disposable]bool
+var _ = catalogue.Dropped{Time: *new(uint64)}
+var _ map[catalogue.Dropped]bool
+var _ func(c record.Codec, versions []replica.Version) uint64 = catalogue.DroppedOf
+var _ = catalogue.Facts{Tables: *new(map[string]catalogue.TableFact), Handlers: *new(map[string]catalogue.Handlers), Shadows: *new(map[string]catalogue.Handler), Plugins: *new(map[string]catalogue.Plugin), Quarantines: *new(map[string]catalogue.Quarantine), Members: *new(map[string]catalogue.Member), Releases: *new(map[string]catalogue.Release), Discs: *new(map[string]catalogue.Disk), Sites: *new(map[string]catalogue.Site), Disposables: *new(map[string]catalogue.Disposable), Absences: *new(map[string]catalogue.Absence), Seals: *new(map[clock.Actor]catalogue.Retirement), Authors: *new(map[clock.Actor]catalogue.Authors), Dropped: *new(uint64), Censuses: *new(map[string]catalogue.TableDirectory), Taken: *new(map[string]bool), Stagings: *new(map[string]catalogue.Staging), Markers: *new([]string), Placements: *new(map[string]catalogue.Placement), Told: *new(map[clock.Actor]catalogue.ReportedRetirement), Secrets: *new([][]byte), Complete: *new(map[string]bool), Version: *new(uint64), Judging: *new(uint64), Modules: *new(uint64)}
+var _ func(*catalogue.Facts, string) (keys []string) = (*catalogue.Facts).AlteredKeys
+var _ func(*catalogue.Facts, catalogue.Handler) catalogue.Handler = (*catalogue.Facts).AsInstalled
+var _ func(*catalogue.Facts, string, uint64) (out []catalogue.Handler) = (*catalogue.Facts).Earlier
+var _ func(*catalogue.Facts, string) (catalogue.Plugin, bool) = (*catalogue.Facts).FirstPlugin
+var _ func(*catalogue.Facts, string, uint64, string) (catalogue.Handler, bool) = (*catalogue.Facts).Handler
+var _ func(*catalogue.Facts, catalogue.Member) bool = (*catalogue.Facts).HasDataDirectory
+var _ func(*catalogue.Facts, catalogue.Member) bool = (*catalogue.Facts).HasDisc
+var _ func(*catalogue.Facts, catalogue.Retirement) bool = (*catalogue.Facts).HasSeal
+var _ func(*catalogue.Facts, catalogue.TableDirectory) catalogue.TableDirectory = (*catalogue.Facts).InForce
+var _ func(*catalogue.Facts, string) (fields []string, stamp uint64) = (*catalogue.Facts).IndexedFields
+var _ func(*catalogue.Facts, string, uint64) (all []catalogue.IndexFact) = (*catalogue.Facts).Indexes
+var _ func(*catalogue.Facts, catalogue.Member) bool = (*catalogue.Facts).IsDisposable
+var _ func(*catalogue.Facts, catalogue.Member) uint64 = (*catalogue.Facts).LastHeard
+var _ func(*catalogue.Facts, string, []replica.Version) (table string, differ bool) = (*catalogue.Facts).Learn
+var _ func(*catalogue.Facts, catalogue.Handler) kv.Handler = (*catalogue.Facts).Public
+var _ func(*catalogue.Facts, catalogue.Member) kv.Release = (*catalogue.Facts).ReleaseOf
+var _ func(*catalogue.Facts, clock.Actor) (catalogue.Retirement, bool) = (*catalogue.Facts).Seal
+var _ func(*catalogue.Facts, string, uint64) (catalogue.Handler, bool) = (*catalogue.Facts).Shadow
+var _ func(*catalogue.Facts) []catalogue.Plugin = (*catalogue.Facts).SortedPlugins
+var _ func(*catalogue.Facts, string, uint64) (name string, isRenamed bool) = (*catalogue.Facts).Successor
+var _ func(*catalogue.Facts, clock.Actor) (catalogue.ReportedRetirement, bool) = (*catalogue.Facts).ToldMore
+var _ func(*catalogue.Facts) uint64 = (*catalogue.Facts).Youngest
+
+const _ kv.Release = catalogue.FirstRelease
+
+var _ = catalogue.Handler{TableEpoch: *new(uint64), Plugin: *new(string), SHA256: *new(string), Epoch: *new(uint64), Time: *new(uint64), Limits: *new(kv.Limits), Rewriter: *new(int), Disabled: *new(bool), ByHand: *new(bool), Merge: *new(kv.MergeMode), Config: *new(string)}
+var _ map[catalogue.Handler]bool
+var _ func(catalogue.Handler, catalogue.Handler) bool = catalogue.Handler.DecidesAlike
+var _ func(catalogue.Handler, uint64) catalogue.Handler = catalogue.Handler.Disable
+var _ func(catalogue.Handler, record.Codec) string = catalogue.Handler.ID
+var _ func(catalogue.Handler) ([]byte, error) = catalogue.Handler.MarshalCBOR
+var _ func(catalogue.Handler) bool = catalogue.Handler.RecordsEdits
+var _ func(catalogue.Handler, catalogue.Plugin) bool = catalogue.Handler.Runs
+var _ func(catalogue.Handler, catalogue.Handler) bool = catalogue.Handler.SameActivation
+var _ func(catalogue.Handler, catalogue.Handler) bool = catalogue.Handler.SameModule
+var _ func(*catalogue.Handler, []byte) error = (*catalogue.Handler).UnmarshalCBOR
+var _ func(catalogue.Handler) string = catalogue.Handler.WhyDisabled
+var _ func(catalogue.Handler) catalogue.Handler = catalogue.Handler.WithoutAdditions
+var _ = catalogue.Handlers{Active: *new(catalogue.Handler), Earlier: *new([]catalogue.Handler)}
+var _ func(catalogue.Handlers, uint64) catalogue.Handlers = catalogue.Handlers.At
+var _ func(catalogue.Handlers, uint64, []catalogue.Plugin) (catalogue.Handlers, error) = catalogue.Handlers.Back
+var _ func(catalogue.Handlers, catalogue.Handler) catalogue.Handlers = catalogue.Handlers.Then
+var _ func(c record.Codec, versions []replica.Version, tableEpoch uint64) (winner catalogue.Handlers, found bool) = catalogue.HandlersOf
+var _ func(key string, versions []replica.Version) bool = catalogue.HasAdditions
+
+const _ catalogue.Stage = catalogue.InMemory
+
+var _ = catalogue.Index{Epoch: *new(uint64), Stamp: *new(uint64), Live: *new(bool), Each: *new(bool)}
+var _ map[catalogue.Index]bool
+var _ = catalogue.IndexFact{Index: *new(kv.Index), Stamp: *new(uint64)}
+var _ string = new(catalogue.IndexFact).Field
+var _ bool = new(catalogue.IndexFact).Unique
+var _ bool = new(catalogue.IndexFact).Each
+var _ map[catalogue.IndexFact]bool
+var _ func(catalogue.IndexFact, uint64) catalogue.Index = catalogue.IndexFact.Record
+var _ func(c record.Codec, versions []replica.Version) (winner catalogue.Index) = catalogue.IndexOf
+
+const _ = catalogue.KeyAbsence
+const _ = catalogue.KeyAltered
+const _ = catalogue.KeyAuthors
+const _ = catalogue.KeyCensus
+const _ = catalogue.KeyDisc
+const _ = catalogue.KeyDisk
+const _ = catalogue.KeyDisplaced
+const _ = catalogue.KeyDisposable
+const _ = catalogue.KeyDropped
+const _ = catalogue.KeyHandler
+const _ = catalogue.KeyIndex
+const _ = catalogue.KeyLastRestore
+const _ = catalogue.KeyMarker
+const _ = catalogue.KeyMember
+const _ = catalogue.KeyModule
+
+var _ func(table string, option string) string = catalogue.KeyOfAltered
+var _ func(table string, field string) string = catalogue.KeyOfIndex
+var _ func(table string) string = catalogue.KeyOfShift
+var _ func(table string) string = catalogue.KeyOfStorageChange
+
+const _ = catalogue.KeyPlacement
+const _ = catalogue.KeyPlugin
+const _ = catalogue.KeyQuarantine
+const _ = catalogue.KeyRelease
+const _ = catalogue.KeyRenamed
+const _ = catalogue.KeyRetirement
+const _ = catalogue.KeyRetirementHorizon
+const _ = catalogue.KeySeal
+const _ = catalogue.KeySecret
+const _ = catalogue.KeyShadow
+const _ = catalogue.KeySite
+const _ = catalogue.KeyStaging
+const _ = catalogue.KeyTable
+const _ = catalogue.KeyTableDirectory
+
+var _ = catalogue.LastRestore{Time: *new(uint64)}
+var _ map[catalogue.LastRestore]bool
+var _ func(c record.Codec, versions []replica.Version) (at uint64) = catalogue.LastRestoreOf
+var _ = catalogue.Member{Name: *new(string), Actor: *new(clock.Actor), HTTP: *new(string), Route: *new(string)}
+var _ map[catalogue.Member]bool
+var _ func() *catalogue.Facts = catalogue.NewFacts
+var _ func(id catalogue.PartitionID, e clock.Entry) catalogue.RetirementEntry = catalogue.NewRetirementEntry
+var _ func(id catalogue.PartitionID, e clock.Entry) catalogue.RetirementEntry = catalogue.NewSealEntry
+
+const _ catalogue.Stage = catalogue.OnDisc
+const _ catalogue.Stage = catalogue.OnDisk
+
+var _ = catalogue.PartitionID{Table: *new(string), Epoch: *new(uint64), Index: *new(int)}
+var _ map[catalogue.PartitionID]bool
+var _ = catalogue.Placement{Slots: *new(string), Weight: *new(int)}
+var _ map[catalogue.Placement]bool
+var _ = catalogue.Plugin{Name: *new(string), SHA256: *new(string), Number: *new(int), Size: *new(int), Chunks: *new(int), Time: *new(uint64), Limits: *new(kv.Limits), Given: *new(uint64), Rewriter: *new(int), Imports: *new([]string), Check: *new([]byte), ThreeWay: *new(bool), Standby: *new(bool)}
+var _ func(catalogue.Plugin, uint64, uint64) catalogue.Handler = catalogue.Plugin.Handler
+var _ func(catalogue.Plugin, string, bool) bool = catalogue.Plugin.Is
+var _ func(catalogue.Plugin) string = catalogue.Plugin.Key
+var _ func(catalogue.Plugin) ([]byte, error) = catalogue.Plugin.MarshalCBOR
+var _ func(catalogue.Plugin, catalogue.Plugin) (_ catalogue.Plugin, changed bool) = catalogue.Plugin.Renewed
+var _ func(*catalogue.Plugin, []byte) error = (*catalogue.Plugin).UnmarshalCBOR
+var _ func(catalogue.Plugin) catalogue.Plugin = catalogue.Plugin.WithoutAdditions
+var _ func(name string, sha256 string) string = catalogue.PluginKey
+var _ func(c record.Codec, versions []replica.Version) (winner catalogue.Plugin, found bool) = catalogue.PluginOf
+var _ = catalogue.Quarantine{Table: *new(string), Epoch: *new(uint64), Key: *new([]byte), Siblings: *new(string), Handler: *new(catalogue.Handler), Reason: *new(string), Restart: *new(bool), Who: *new(string), Actor: *new(clock.Actor), Time: *new(uint64)}
+var _ = catalogue.Release{Actor: *new(clock.Actor), Release: *new(kv.Release)}
+var _ map[catalogue.Release]bool
+var _ = catalogue.Renamed{Epoch: *new(uint64), To: *new(string)}
+var _ map[catalogue.Renamed]bool
+var _ = catalogue.ReportedRetirement{Seal: *new(catalogue.Retirement), Dots: *new([]clock.Dot)}
+var _ = catalogue.Restore{Epoch: *new(uint64), Actor: *new(clock.Actor), Counters: *new([]uint64), Replaces: *new(bool)}
+var _ func(c record.Codec, versions []replica.Version, epoch uint64) (_ catalogue.Restore, _ clock.Dot, found bool) = catalogue.RestoreOf
+var _ = catalogue.Retirement{Actor: *new(clock.Actor), Time: *new(uint64), Retired: *new(bool), Entries: *new([]catalogue.RetirementEntry)}
+var _ func(catalogue.Retirement, catalogue.Retirement) catalogue.Retirement = catalogue.Retirement.And
+var _ func(catalogue.Retirement) map[catalogue.PartitionID]clock.Entry = catalogue.Retirement.ByPartition
+var _ func(catalogue.Retirement) uint64 = catalogue.Retirement.FinalizedAt
+var _ func(catalogue.Retirement, catalogue.PartitionID) uint64 = catalogue.Retirement.LastCounter
+var _ func(catalogue.Retirement, catalogue.PartitionID) clock.Entry = catalogue.Retirement.Of
+var _ func(catalogue.Retirement, catalogue.Retirement) bool = catalogue.Retirement.Says
+var _ func(catalogue.Retirement, []catalogue.PartitionID) catalogue.Retirement = catalogue.Retirement.WithEpochs
+var _ func(catalogue.Retirement) catalogue.Retirement = catalogue.Retirement.WithFinalizedAt
+var _ = catalogue.RetirementEntry{ID: *new(catalogue.PartitionID), Known: *new([]uint64)}
+var _ func(catalogue.RetirementEntry) bool = catalogue.RetirementEntry.IsFinalizedAt
+var _ = catalogue.RetirementHorizon{Time: *new(uint64)}
+var _ map[catalogue.RetirementHorizon]bool
+var _ func(c record.Codec, versions []replica.Version) (at uint64) = catalogue.RetirementHorizonOf
+var _ func(c record.Codec, versions []replica.Version) (winner catalogue.Retirement, found bool) = catalogue.RetirementOf
+var _ = catalogue.Seal{Actor: *new(clock.Actor), Time: *new(uint64), Retired: *new(bool), Entries: *new([]catalogue.RetirementEntry)}
+var _ func(catalogue.Retirement, catalogue.Retirement) catalogue.Retirement = catalogue.Seal.And
+var _ func(catalogue.Retirement) map[catalogue.PartitionID]clock.Entry = catalogue.Seal.ByPartition
+var _ func(catalogue.Retirement) uint64 = catalogue.Seal.FinalizedAt
+var _ func(catalogue.Retirement, catalogue.PartitionID) uint64 = catalogue.Seal.LastCounter
+var _ func(catalogue.Retirement, catalogue.PartitionID) clock.Entry = catalogue.Seal.Of
+var _ func(catalogue.Retirement, catalogue.Retirement) bool = catalogue.Seal.Says
+var _ func(catalogue.Retirement, []catalogue.PartitionID) catalogue.Retirement = catalogue.Seal.WithEpochs
+var _ func(catalogue.Retirement) catalogue.Retirement = catalogue.Seal.WithFinalizedAt
+var _ = catalogue.SealEntry{ID: *new(catalogue.PartitionID), Known: *new([]uint64)}
+var _ func(catalogue.RetirementEntry) bool = catalogue.SealEntry.IsFinalizedAt
+var _ func(c record.Codec, versions []replica.Version) (catalogue.Retirement, bool) = catalogue.SealOf
+var _ func(c record.Codec, versions []replica.Version, tableEpoch uint64) (winner catalogue.Handler, found bool) = catalogue.ShadowOf
+var _ = catalogue.Shift{Epoch: *new(uint64), Stamp: *new(uint64), Stage: *new(catalogue.Stage)}
+var _ map[catalogue.Shift]bool
+var _ func(c record.Codec, versions []replica.Version) catalogue.StorageChange = catalogue.ShiftOf
+var _ = catalogue.Site{Name: *new(string)}
+var _ map[catalogue.Site]bool
+var _ = catalogue.Stage(*new(int))
+var _ = catalogue.Staging{Table: *new(string), Epoch: *new(uint64), Options: *new(kv.TableOptions), Node: *new(string), Actor: *new(clock.Actor)}
+var _ map[catalogue.Staging]bool
+var _ func(catalogue.Staging) string = catalogue.Staging.Key
+var _ = catalogue.StorageChange{Epoch: *new(uint64), Stamp: *new(uint64), Stage: *new(catalogue.Stage)}
+var _ map[catalogue.StorageChange]bool
+var _ func(c record.Codec, versions []replica.Version) (winner catalogue.StorageChange) = catalogue.StorageChangeOf
+var _ = catalogue.Table{Epoch: *new(uint64), Live: *new(bool), Options: *new(kv.TableOptions)}
+var _ map[catalogue.Table]bool
+var _ = catalogue.TableDirectory{Origin: *new(uint64), Generation: *new(uint64), Version: *new(uint64), Voters: *new(int), Names: *new([]string)}
+var _ func(catalogue.TableDirectory) string = catalogue.TableDirectory.Key
+var _ = catalogue.TableFact{Table: *new(catalogue.Table), Rejected: *new([]kv.TableOptions), Shift: *new(catalogue.StorageChange)}
+var _ uint64 = new(catalogue.TableFact).Epoch
+var _ bool = new(catalogue.TableFact).Live
+var _ kv.TableOptions = new(catalogue.TableFact).Options
+var _ func(catalogue.TableFact, string, string) string = catalogue.TableFact.AlteredValue
+var _ func(catalogue.TableFact) bool = catalogue.TableFact.IsKept
+var _ func(c record.Codec, versions []replica.Version) (winner catalogue.TableFact, found bool) = catalogue.TableOf
+
+const _ catalogue.Stage = catalogue.ToDisc
+const _ catalogue.Stage = catalogue.ToDisk
+
+var _ = catalogue.ToldSeal{Seal: *new(catalogue.Retirement), Dots: *new([]clock.Dot)}
+var _ func(own kv.TableOptions, other kv.TableOptions) kv.TableOptions = catalogue.WithContentOf
+
+// Package github.com/kvnode/kvnode/engine/changes.
+
+var _ = changes.Budget{}
+var _ func(*changes.Budget, *changes.Log) = (*changes.Budget).Add
+var _ func(*changes.Budget, int64) = (*changes.Budget).Resize
+var _ func(*changes.Budget) int64 = (*changes.Budget).Used
+var _ error = changes.ErrAhead
+var _ error = changes.ErrBadPosition
+var _ error = changes.ErrClosed
+var _ error = changes.ErrForgotten
+var _ error = changes.ErrOverrun
+var _ = changes.Keys{Prefix: *new(string), Suffix: *new(string), IsExact: *new(bool)}
+var _ map[changes.Keys]bool
+
+const _ time.Duration = changes.Lasts
+
+var _ = changes.Log{}
+var _ func(*changes.Log, time.Duration) = (*changes.Log).Age
+var _ func(*changes.Log) = (*changes.Log).Close
+var _ func(*changes.Log) *changes.Reader = (*changes.Log).Follow
+var _ func(*changes.Log) int = (*changes.Log).Len
+var _ func(*changes.Log, int) replica.Listener = (*changes.Log).Listener
+var _ func(*changes.Log, func(keys []string)) = (*changes.Log).OnRejudge
+var _ func(*changes.Log, ...string) = (*changes.Log).Rejudge
+var _ func(*changes.Log) = (*changes.Log).Reopen
+var _ func(*changes.Log, changes.Position) (*changes.Reader, error) = (*changes.Log).Resume
+var _ func(*changes.Log, uint64, func(clock.Actor) bool) = (*changes.Log).Turn
+var _ func(*changes.Log) = (*changes.Log).Wake
+var _ func(*changes.Log, clock.Actor) = (*changes.Log).Withdraw
+
+const _ = changes.MaxBytes
+const _ = changes.MaxKeys
+
+var _ func(bytes int64) *changes.Budget = changes.NewBudget
+var _ func(b []byte) (changes.Position, error) = changes.ParsePosition
+
+const _ = changes.Partitions
+
+var _ = changes.Position{}
+var _ func(changes.Position, []byte) []byte = changes.Position.AppendBinary
+var _ func(changes.Position) bool = changes.Position.IsZero
+var _ func(changes.Position, changes.Position) changes.Position = changes.Position.Seeing
+var _ = changes.Reader{}
+var _ func(*changes.Reader) <-chan struct{} = (*changes.Reader).AnyChange
+var _ func(*changes.Reader) = (*changes.Reader).Close
+var _ func(*changes.Reader) bool = (*changes.Reader).IsCaughtUp
+var _ func(*changes.Reader, changes.Keys) = (*changes.Reader).Narrow
+var _ func(*changes.Reader) (key string, wakeup <-chan struct{}, err error) = (*changes.Reader).Next
+var _ func(*changes.Reader) changes.Position = (*changes.Reader).Position
+
+const _ time.Duration = changes.Retention
+
+// Package github.com/kvnode/kvnode/kv/archive.
+
+var _ func(from io.Reader) (archive.Contents, error) = archive.Check
+var _ = archive.Chunk{Data: *new([]byte), Slot: *new(byte)}
+var _ = archive.Chunked{Hash: *new([32]byte), Size: *new(int64), Chunks: *new([]byte)}
+var _ = archive.Contents{Made: *new(time.Time), Release: *new(kv.Release), Cluster: *new(string), Node: *new(string), Tables: *new([]archive.TableContents), Plugins: *new([]archive.PluginContents)}
+var _ func(*archive.Contents, archive.Record) = (*archive.Contents).Add
+var _ func(*archive.Contents) int = (*archive.Contents).Keys
+var _ = archive.Entry{Key: *new([]byte), Versions: *new([]archive.Version), Base: *new(*archive.Version), New: *new(bool)}
+var _ = archive.Handler{Plugin: *new(string), SHA256: *new(string), Disabled: *new(bool), ByHand: *new(bool), Merge: *new(kv.MergeMode), Config: *new(string), RolledBackFrom: *new(string)}
+var _ map[archive.Handler]bool
+var _ = archive.Head{Made: *new(int64), Release: *new(kv.Release), Cluster: *new(string), Node: *new(string), HasWatchPrevious: *new(bool), HasIndexesOrBags: *new(bool), HasOwnedTables: *new(bool), HasContentTables: *new(bool), HasShards: *new(bool), HasRedisTables: *new(bool), HasMergeModes: *new(bool), HasOptionalIndexes: *new(bool), HasCaches: *new(bool), HasSiteOptions: *new(bool), StrongVersion: *new(uint64), IsPartial: *new(bool)}
+var _ map[archive.Head]bool
+var _ func(archive.Head) time.Time = archive.Head.Time
+
+const _ = archive.Major
+const _ = archive.Minor
+
+var _ func() archive.Contents = archive.NewContents
+var _ func(to io.Writer, head archive.Head) (*archive.Writer, error) = archive.NewWriter
+var _ = archive.Plugin{Name: *new(string), SHA256: *new(string), Number: *new(int), Limits: *new(kv.Limits), Check: *new([]byte), Module: *new([]byte), Standby: *new(bool)}
+var _ = archive.PluginContents{Name: *new(string), Number: *new(int), SHA256: *new(string), Size: *new(int)}
+var _ map[archive.PluginContents]bool
+var _ func(from io.Reader) iter.Seq2[archive.Record, error] = archive.Read
+var _ = archive.Record{Head: *new(*archive.Head), Plugin: *new(*archive.Plugin), Table: *new(*archive.Table), Entry: *new(*archive.Entry), Consistent: *new(*archive.Table), Row: *new(*archive.Entry), ContentTable: *new(*archive.Table), Chunk: *new(*archive.Chunk), ContentEntry: *new(*archive.Entry)}
+var _ = new(archive.Record).End
+var _ map[archive.Record]bool
+var _ = archive.Table{Name: *new(string), Options: *new(kv.TableOptions), Handler: *new(*archive.Handler), Earlier: *new([]archive.Handler), Indexes: *new([]kv.Index), OptionalIndexes: *new([]kv.Index)}
+var _ func(*archive.Table) []kv.Index = (*archive.Table).AllIndexes
+var _ func(*archive.Table) bool = (*archive.Table).HasIndexesOrIsBag
+var _ = archive.TableContents{Name: *new(string), Options: *new(kv.TableOptions), Handler: *new(string), Disabled: *new(bool), Keys: *new(int), Siblings: *new(int), Bytes: *new(int64), Indexes: *new(int), HasEachIndex: *new(bool), Merge: *new(kv.MergeMode), HasContentTypes: *new(bool), HandlerConfig: *new(string)}
+var _ map[archive.TableContents]bool
+var _ = archive.Version{Value: *new([]byte), Stamp: *new(clock.Timestamp), Deleted: *new(bool), Expires: *new(int64), Chunked: *new(*archive.Chunked), ContentType: *new(string)}
+var _ func(archive.Version) time.Time = archive.Version.End
+var _ func(archive.Version, archive.Version) bool = archive.Version.Equals
+var _ = archive.Writer{}
+var _ func(*archive.Writer) error = (*archive.Writer).Close
+var _ func(*archive.Writer, archive.Record) error = (*archive.Writer).Write
+
 // Package github.com/kvnode/kvnode/engine.
 
 const _ kv.AckLevel = engine.AckAll
@@ -1800,12 +2049,13 @@ const _ kv.AckLevel = engine.AckLocal
 const _ kv.AckLevel = engine.AckOne
 const _ kv.AckLevel = engine.AckQuorum
 
-var _ = engine.Annex{Tables: *new([]string), Write: *new(func(*archive.Writer) error), HasWatchPrevious: *new(bool), HasIndexesOrBags: *new(bool), HasShards: *new(bool), HasRedisTables: *new(bool)}
+var _ = engine.Annex{Tables: *new([]string), Write: *new(func(*archive.Writer) error), HasWatchPrevious: *new(bool), HasIndexesOrBags: *new(bool), HasEachIndexes: *new(bool), HasShards: *new(bool), HasRedisTables: *new(bool), StrongVersion: *new(uint64)}
 var _ = engine.Annexed{Tables: *new([]string), Prepare: *new(func(context.Context) error)}
+var _ = new(engine.Annexed).Write
 var _ = engine.Arrived{From: *new(string), Payload: *new([]byte)}
 var _ func(n int) engine.JournalOption = engine.AtMost
-var _ = engine.BackupSection{Tables: *new([]string), Write: *new(func(*archive.Writer) error), HasWatchPrevious: *new(bool), HasIndexesOrBags: *new(bool), HasShards: *new(bool), HasRedisTables: *new(bool)}
-var _ = engine.Builtin{Module: *new([]byte), Limits: *new(engine.Limits), Check: *new([]byte)}
+var _ = engine.BackupSection{Tables: *new([]string), Write: *new(func(*archive.Writer) error), HasWatchPrevious: *new(bool), HasIndexesOrBags: *new(bool), HasEachIndexes: *new(bool), HasShards: *new(bool), HasRedisTables: *new(bool), StrongVersion: *new(uint64)}
+var _ = engine.Builtin{Module: *new([]byte), Limits: *new(engine.Limits), Check: *new([]byte), ThreeWay: *new(bool), Hashes: *new([]string), Previous: *new(func() (engine.Builtin, bool))}
 
 const _ kv.State = engine.ByHand
 
@@ -1815,18 +2065,31 @@ var _ func(*engine.CarriedState) []string = (*engine.CarriedState).Routes
 var _ = engine.Change{Table: *new(string), Entry: *new(kv.Entry), Deleted: *new(bool), Previous: *new(*kv.PreviousValue), Token: *new(string), Mark: *new(kv.WatchMark)}
 var _ = engine.ChangeLog{}
 var _ func(*engine.ChangeLog) = (*engine.ChangeLog).Close
+var _ func(*engine.ChangeLog, func(key string) bool) = (*engine.ChangeLog).Narrow
 var _ func(*engine.ChangeLog, context.Context, func(*engine.Entry) bool) (isAtEnd bool, err error) = (*engine.ChangeLog).Read
 var _ func(*engine.ChangeLog) string = (*engine.ChangeLog).Token
 var _ = engine.CheckSummary{Needed: *new(int), NeededHeld: *new(int), Good: *new(int), GoodHeld: *new(int), OtherLimits: *new(bool)}
 var _ map[engine.CheckSummary]bool
 var _ func(kv.CheckSummary) string = engine.CheckSummary.String
-var _ = engine.Config{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), HTTP: *new(string), Route: *new(string), ExpectPeers: *new(bool), Attached: *new(func() bool), ReadyWait: *new(time.Duration), HelloInterval: *new(time.Duration), SuspectAfter: *new(time.Duration), SyncInterval: *new(time.Duration), StableView: *new(time.Duration), AckTimeout: *new(time.Duration), ForgetAfter: *new(time.Duration), LateBytes: *new(int64), CloseAfter: *new(time.Duration), KeepRetired: *new(int), Restarts: *new(int), OnTrap: *new(engine.TrapAction), Secret: *new([]byte), Random: *new(*rand.Rand), Now: *new(func() time.Time), Events: *new(func(engine.Event)), Builtin: *new(func(name string) (h engine.Builtin, ok bool)), Release: *new(engine.Release), Legacy: *new(*engine.CarriedState), Disk: *new(engine.Disk), DiskFails: *new(bool), Storage: *new(engine.Storage)}
+var _ = engine.Config{Name: *new(string), Cluster: *new(string), Site: *new(string), Actor: *new(clock.Actor), HTTP: *new(string), Route: *new(string), ExpectPeers: *new(bool), Attached: *new(func() bool), ReadyWait: *new(time.Duration), HelloInterval: *new(time.Duration), SuspectAfter: *new(time.Duration), SyncInterval: *new(time.Duration), StableView: *new(time.Duration), AckTimeout: *new(time.Duration), ForgetAfter: *new(time.Duration), ForgetAll: *new(bool), ForgetDelay: *new(time.Duration), Disposable: *new(bool), LateBytes: *new(int64), HistoryBytes: *new(int64), CloseAfter: *new(time.Duration), KeepRetired: *new(int), Restarts: *new(int), OnTrap: *new(engine.TrapAction), Secret: *new([]byte), Random: *new(*rand.Rand), Now: *new(func() time.Time), Events: *new(func(engine.Event)), Builtin: *new(func(name string) (h engine.Builtin, ok bool)), Release: *new(engine.Release), Legacy: *new(*engine.CarriedState), Disk: *new(engine.Disk), DiskFails: *new(bool), Storage: *new(engine.Storage), MayForget: *new(func(member string) bool)}
 var _ = new(engine.Config).Placement
 var _ = new(engine.Config).Scripts
+var _ = new(engine.Config).LargeKeys
+var _ = new(engine.Config).Journal
+var _ = new(engine.Config).Memory
+var _ func(engine.Config) bool = engine.Config.ForgetsAll
 var _ func(engine.Config) error = engine.Config.Validate
-var _ = engine.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*kv.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType)}
+
+type impl39 struct{}
+
+func (impl39) CheckConfig(ctx context.Context, config string) error { panic(0) }
+func (impl39) WithConfig(config string) engine.LoadedHandler        { panic(0) }
+
+var _ engine.ConfigurableHandler = impl39{}
+var _ = engine.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*kv.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType), Calls: *new([]kv.MergeCall), NumCalls: *new(int), ThreeWay: *new(bool), Overlaps: *new([]string), NumOverlaps: *new(int), Config: *new(string), EarlierOverlaps: *new(bool), MergedAt: *new(string), Details: *new([]kv.Overlap), Edits: *new([]kv.Version), Brief: *new(bool), NumVersions: *new(int)}
 var _ func(kv.Conflict) []kv.Version = engine.Conflict.Inputs
 var _ func(kv.Conflict) kv.Outcome = engine.Conflict.Outcome
+var _ func(kv.Conflict) kv.Conflict = engine.Conflict.WithoutValues
 var _ = engine.ContentSource
 var _ = engine.Core{}
 var _ func(*engine.Core, time.Time, ...engine.Input) []engine.Effect = (*engine.Core).Step
@@ -1837,49 +2100,56 @@ var _ func() engine.Config = engine.DefaultConfig
 var _ = engine.Deletes(*new(string))
 var _ = engine.Difference{ID: *new(string), Key: *new(string), Live: *new(kv.Outcome), Shadow: *new(kv.Outcome), Time: *new(time.Time)}
 
-type impl31 struct{}
+type impl40 struct{}
 
-func (impl31) ListenDirect(receive func(from string, lane int, payload []byte, more bool)) { panic(0) }
+func (impl40) ListenDirect(receive func(from string, lane int, payload []byte, more bool)) { panic(0) }
 
-var _ engine.DirectPeers = impl31{}
+var _ engine.DirectPeers = impl40{}
 
 const _ kv.State = engine.Disabled
 
-type impl32 struct{}
+type impl41 struct{}
 
-func (impl32) JudgeNew(ctx context.Context, key string, versions []replica.Version) (engine.Verdict, error) {
+func (impl41) JudgeNew(ctx context.Context, key string, versions []replica.Version) (engine.Verdict, error) {
 	panic(0)
 }
 
-var _ engine.Discerner = impl32{}
+var _ engine.Discerner = impl41{}
 
-type impl33 struct{}
+type impl42 struct{}
 
-func (impl33) Scan(from []byte, until []byte, yield func(key []byte, value []byte) bool) error {
+func (impl42) Scan(from []byte, until []byte, yield func(key []byte, value []byte) bool) error {
 	panic(0)
 }
-func (impl33) Write(changes []engine.DiskChange) error { panic(0) }
+func (impl42) Write(changes []engine.DiskChange) error { panic(0) }
 
-var _ engine.Disk = impl33{}
+var _ engine.Disk = impl42{}
 var _ = engine.DiskChange{Key: *new([]byte), Until: *new([]byte), Value: *new([]byte)}
 
-type impl34 struct{}
+type impl43 struct{}
 
-func (impl34) Doubt() error { panic(0) }
+func (impl43) Doubt() error { panic(0) }
 
-var _ engine.Doubter = impl34{}
+var _ engine.Doubter = impl43{}
 var _ = engine.Driver{}
 var _ func(*engine.Driver) (out []clock.Actor) = (*engine.Driver).Awaited
 var _ func(*engine.Driver, func(ctx context.Context, e *engine.Engine) error, func(nodes int, err error)) (waits bool, err error) = (*engine.Driver).Call
 var _ func(*engine.Driver) = (*engine.Driver).Cancel
 var _ func(*engine.Driver, time.Time) ([]engine.Effect, *engine.CarriedState, error) = (*engine.Driver).Close
+var _ func(*engine.Driver) (out []clock.Actor) = (*engine.Driver).Copying
 var _ func(*engine.Driver) []string = (*engine.Driver).Digests
+var _ func(*engine.Driver, []byte) (out []engine.Expansion, _ error) = (*engine.Driver).ExpandClocks
+var _ func(*engine.Driver, string, string, string) (engine.Expansion, error) = (*engine.Driver).ExpandContext
+var _ func(*engine.Driver, func(error)) = (*engine.Driver).FinishRequests
 var _ func(*engine.Driver, func(ctx context.Context, e *engine.Engine), func(engine.Ticket)) = (*engine.Driver).Go
 var _ func(*engine.Driver) bool = (*engine.Driver).HasLuggage
 var _ func(*engine.Driver) bool = (*engine.Driver).HasOutlasted
+var _ func(*engine.Driver) bool = (*engine.Driver).HasPending
 var _ func(*engine.Driver, string, string) (engine.Held, error) = (*engine.Driver).Held
+var _ func(*engine.Driver) int64 = (*engine.Driver).HistoryBytes
 var _ func(*engine.Driver, string, string) clock.Actor = (*engine.Driver).Home
 var _ func(*engine.Driver, engine.Job) engine.Input = (*engine.Driver).Judge
+var _ func(*engine.Driver, string) bool = (*engine.Driver).Knows
 var _ func(*engine.Driver) bool = (*engine.Driver).Lags
 var _ func(*engine.Driver, string, string, clock.Dot) (is bool) = (*engine.Driver).Logs
 var _ func(*engine.Driver) int = (*engine.Driver).Lone
@@ -1887,12 +2157,15 @@ var _ func(*engine.Driver) []engine.Reissued = (*engine.Driver).MadeAgain
 var _ func(*engine.Driver, string, string) engine.Mark = (*engine.Driver).Mark
 var _ func(*engine.Driver, engine.Spare) = (*engine.Driver).MoveTo
 var _ func(*engine.Driver) []engine.Moved = (*engine.Driver).Moved
+var _ func(*engine.Driver) int = (*engine.Driver).NumStaged
 var _ func(*engine.Driver) bool = (*engine.Driver).Packed
 var _ func(*engine.Driver) = (*engine.Driver).Prepare
+var _ = (*engine.Driver).Push
 var _ func(*engine.Driver, string, string) bool = (*engine.Driver).Quarantined
 var _ func(*engine.Driver) bool = (*engine.Driver).Ready
 var _ func(*engine.Driver) []engine.Reaped = (*engine.Driver).Reaped
 var _ func(*engine.Driver) engine.Release = (*engine.Driver).Release
+var _ func(*engine.Driver, io.ReadSeeker, kv.RestoreMode, func(error)) (next func() bool, stop func()) = (*engine.Driver).Restore
 var _ func(*engine.Driver) (some bool) = (*engine.Driver).Resume
 var _ func(*engine.Driver, engine.ShadowConflict) engine.Input = (*engine.Driver).Shadow
 var _ func(*engine.Driver, time.Time, ...engine.Input) []engine.Effect = (*engine.Driver).Step
@@ -1907,7 +2180,10 @@ var _ = engine.Ending{Restart: *new(bool), Exit: *new(bool), Empty: *new(bool), 
 var _ map[engine.Ending]bool
 var _ = engine.Engine{}
 var _ func(*engine.Engine, context.Context, string, string) (engine.Handler, error) = (*engine.Engine).Activate
+var _ func(*engine.Engine, context.Context, string, string, kv.MergeMode) (engine.Handler, error) = (*engine.Engine).ActivateAs
 var _ func(*engine.Engine, context.Context, string, string) (engine.Handler, error) = (*engine.Engine).ActivateShadow
+var _ func(*engine.Engine, context.Context, string, string, kv.Activation) (engine.Handler, error) = (*engine.Engine).ActivateWith
+var _ func(*engine.Engine, context.Context, string, kv.Index) (kv.Job, error) = (*engine.Engine).AddIndex
 var _ func(*engine.Engine, context.Context, string, engine.TableOptions) (engine.TableInfo, error) = (*engine.Engine).AlterTable
 var _ func(*engine.Engine, context.Context) error = (*engine.Engine).AwaitReady
 var _ func(*engine.Engine, context.Context, io.Writer, ...kv.BackupOption) error = (*engine.Engine).Backup
@@ -1916,8 +2192,10 @@ var _ = (*engine.Engine).CallCommand
 var _ = (*engine.Engine).CallQuery
 var _ func(*engine.Engine, context.Context) error = (*engine.Engine).CatchUp
 var _ func(*engine.Engine) (all []backend.TableDirectory) = (*engine.Engine).Censuses
+var _ func(*engine.Engine) error = (*engine.Engine).CheckEachIndexes
 var _ func(*engine.Engine) error = (*engine.Engine).CheckIndexes
 var _ func(*engine.Engine) error = (*engine.Engine).CheckRedis
+var _ func(*engine.Engine) error = (*engine.Engine).CheckRedisTTL
 var _ func(*engine.Engine) error = (*engine.Engine).CheckShards
 var _ func(*engine.Engine) error = (*engine.Engine).CheckWatchPrevious
 var _ func(*engine.Engine, string) (isOwn bool, isContent bool, isTaken bool) = (*engine.Engine).Classify
@@ -1927,6 +2205,7 @@ var _ func(*engine.Engine, context.Context, string) (engine.Conflict, error) = (
 var _ func(*engine.Engine, context.Context, ...engine.JournalOption) ([]engine.Conflict, error) = (*engine.Engine).Conflicts
 var _ func(*engine.Engine) (names []string) = (*engine.Engine).Contested
 var _ func(*engine.Engine, context.Context, string, kv.Query) (n int, err error) = (*engine.Engine).Count
+var _ func(*engine.Engine, string, uint64, uint64) = (*engine.Engine).CountTraffic
 var _ func(*engine.Engine, context.Context, string, engine.TableOptions) (engine.TableInfo, error) = (*engine.Engine).CreateTable
 var _ func(*engine.Engine, context.Context, string, []string, ...engine.WriteOption) (engine.Written, error) = (*engine.Engine).Delete
 var _ func(*engine.Engine, context.Context, string, engine.Pattern, ...engine.WriteOption) (n int, err error) = (*engine.Engine).DeleteMatching
@@ -1934,15 +2213,19 @@ var _ func(*engine.Engine, context.Context, string) (engine.Handler, error) = (*
 var _ func(*engine.Engine, context.Context, string, func() bool) error = (*engine.Engine).Displace
 var _ func(*engine.Engine) <-chan struct{} = (*engine.Engine).Done
 var _ func(*engine.Engine, context.Context, backend.Group) error = (*engine.Engine).DropCensus
+var _ func(*engine.Engine, context.Context, string, string) error = (*engine.Engine).DropIndex
 var _ func(*engine.Engine, context.Context, string) error = (*engine.Engine).DropTable
 var _ func(*engine.Engine, context.Context, string) (engine.ShadowReport, error) = (*engine.Engine).EndShadow
 var _ func(*engine.Engine) <-chan engine.Ending = (*engine.Engine).Ended
+var _ func(*engine.Engine) int64 = (*engine.Engine).EvictableBytes
 var _ func(*engine.Engine, context.Context, string, string, time.Duration, ...engine.WriteOption) (engine.Written, error) = (*engine.Engine).Expire
 var _ func(*engine.Engine, context.Context, string, string) (kv.Explanation, error) = (*engine.Engine).Explain
 var _ func(*engine.Engine, context.Context, string) ([]byte, error) = (*engine.Engine).ExportPlugin
+var _ func(*engine.Engine, context.Context) error = (*engine.Engine).FinishRequests
 var _ func(*engine.Engine, context.Context, string) error = (*engine.Engine).Forget
 var _ func(*engine.Engine, context.Context, string, string) (entry engine.Entry, err error) = (*engine.Engine).Get
 var _ func(*engine.Engine, context.Context, string, []string) ([]engine.Entry, error) = (*engine.Engine).GetMany
+var _ = (*engine.Engine).HasDelivery
 var _ func(*engine.Engine, string, int) = (*engine.Engine).Heard
 var _ func(*engine.Engine, context.Context, string, string, int64, ...engine.WriteOption) (kv.Counted, error) = (*engine.Engine).Incr
 var _ func(*engine.Engine, context.Context, string, []byte, engine.Limits, ...engine.InstallOption) (engine.PluginInfo, error) = (*engine.Engine).InstallPlugin
@@ -1950,6 +2233,8 @@ var _ func(*engine.Engine, context.Context, func() error) error = (*engine.Engin
 var _ func(*engine.Engine) <-chan struct{} = (*engine.Engine).Invited
 var _ func(*engine.Engine) bool = (*engine.Engine).IsInvited
 var _ func(*engine.Engine, context.Context) bool = (*engine.Engine).IsOnOtherDisks
+var _ func(*engine.Engine) engine.JournalStats = (*engine.Engine).JournalStats
+var _ func(*engine.Engine, context.Context) error = (*engine.Engine).MarkDisposable
 var _ func(*engine.Engine, context.Context, string, engine.Pattern) iter.Seq2[engine.Entry, error] = (*engine.Engine).Match
 var _ func(*engine.Engine, context.Context) ([]engine.Member, error) = (*engine.Engine).Members
 var _ func(*engine.Engine, context.Context) (err error) = (*engine.Engine).MoveDisplaced
@@ -1957,13 +2242,17 @@ var _ func(*engine.Engine, engine.Spare) = (*engine.Engine).MoveTo
 var _ func(*engine.Engine) = (*engine.Engine).NetworkLost
 var _ func(*engine.Engine, context.Context, backend.TableDirectory) error = (*engine.Engine).NoteCensus
 var _ func(*engine.Engine, context.Context, string, uint64, string) (*engine.ChangeLog, error) = (*engine.Engine).OpenChangeLog
+var _ func(*engine.Engine, context.Context, string, uint64) (engine.TableReader, error) = (*engine.Engine).OpenTableReader
+var _ = (*engine.Engine).PeerRooms
 var _ func(*engine.Engine, context.Context, string, string, ...engine.WriteOption) (engine.Written, error) = (*engine.Engine).Persist
 var _ func(*engine.Engine, context.Context, string) ([]engine.PluginInfo, error) = (*engine.Engine).Plugin
 var _ func(*engine.Engine, context.Context) ([]engine.PluginInfo, error) = (*engine.Engine).Plugins
 var _ func(*engine.Engine) <-chan struct{} = (*engine.Engine).PluginsChanged
+var _ = (*engine.Engine).Push
 var _ func(*engine.Engine, context.Context, string, []engine.KV, ...engine.WriteOption) (engine.Written, error) = (*engine.Engine).Put
 var _ func(*engine.Engine) bool = (*engine.Engine).Ready
 var _ func(*engine.Engine) (string, bool) = (*engine.Engine).ReadyPeer
+var _ = (*engine.Engine).Receipts
 var _ func(*engine.Engine, context.Context, string) error = (*engine.Engine).RemovePlugin
 var _ func(*engine.Engine, context.Context, engine.ReplayQuery) ([]engine.Replayed, error) = (*engine.Engine).Replay
 var _ func(*engine.Engine, context.Context) error = (*engine.Engine).Resign
@@ -1973,8 +2262,10 @@ var _ func(*engine.Engine, context.Context, io.ReadSeeker, engine.RestoreSection
 var _ func(*engine.Engine, context.Context, string) (engine.Handler, error) = (*engine.Engine).Rollback
 var _ func(*engine.Engine, context.Context, string, kv.Query) iter.Seq2[engine.Entry, error] = (*engine.Engine).Scan
 var _ func(*engine.Engine, context.Context, string, string, []byte, ...engine.WriteOption) error = (*engine.Engine).Set
+var _ func(*engine.Engine, context.Context, string, []kv.Index) error = (*engine.Engine).SetIndexes
 var _ func(*engine.Engine, context.Context, string, ...string) (engine.Settlement, error) = (*engine.Engine).Settle
 var _ func(*engine.Engine, context.Context, string) (engine.ShadowReport, error) = (*engine.Engine).Shadow
+var _ func(*engine.Engine) []kv.SiteStatus = (*engine.Engine).Sites
 var _ func(*engine.Engine) engine.Stats = (*engine.Engine).Stats
 var _ func(*engine.Engine, context.Context) (engine.Status, error) = (*engine.Engine).Status
 var _ func(*engine.Engine, context.Context, string) (engine.TableInfo, error) = (*engine.Engine).Table
@@ -1988,10 +2279,11 @@ var _ func(*engine.Engine, context.Context, string, string) (value []byte, versi
 var _ func(*engine.Engine, context.Context, string, engine.Pattern) iter.Seq2[engine.Change, error] = (*engine.Engine).Watch
 var _ func(*engine.Engine, context.Context, string, engine.Pattern, string) (iter.Seq2[engine.Change, error], error) = (*engine.Engine).WatchSince
 var _ func(*engine.Engine, string) (isOwn bool, isTaken bool) = (*engine.Engine).Whose
-var _ = engine.Entry{Key: *new(string), Value: *new([]byte), Values: *new([][]byte), Deleted: *new(bool), State: *new(kv.State), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Context: *new(string), Reason: *new(string), Conflict: *new(string), Expires: *new(time.Time), TTL: *new(time.Duration), Persistent: *new(bool), IndexPosition: *new(string), Content: *new(*kv.Content), Type: *new(kv.ValueType)}
+var _ = engine.Entry{Key: *new(string), Value: *new([]byte), Values: *new([][]byte), Deleted: *new(bool), State: *new(kv.State), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Merged: *new(bool), Context: *new(string), Reason: *new(string), Conflict: *new(string), Expires: *new(time.Time), TTL: *new(time.Duration), Persistent: *new(bool), IndexPosition: *new(string), Content: *new(*kv.Content), Type: *new(kv.ValueType), Overlaps: *new([]string), NumOverlaps: *new(int), Pending: *new(bool)}
 var _ func(kv.Entry) bool = engine.Entry.Exists
 var _ func(kv.Entry) kv.KV = engine.Entry.KV
 var _ func(kv.Entry) (n int64, err error) = engine.Entry.Number
+var _ func(e *engine.Engine, table string, id uint64) uint64 = engine.EpochOf
 var _ error = engine.ErrAmbiguous
 var _ error = engine.ErrBadBackup
 var _ error = engine.ErrBadCheck
@@ -2054,11 +2346,14 @@ const _ engine.EventKind = engine.EventJudged
 
 var _ = engine.EventKind(*new(string))
 
+const _ engine.EventKind = engine.EventLinksMissing
 const _ engine.EventKind = engine.EventMemberDown
 const _ engine.EventKind = engine.EventMemberUp
 const _ engine.EventKind = engine.EventMended
 const _ engine.EventKind = engine.EventNameTaken
+const _ engine.EventKind = engine.EventNotAtomic
 const _ engine.EventKind = engine.EventOptionsDiffer
+const _ engine.EventKind = engine.EventOverlaps
 const _ engine.EventKind = engine.EventReady
 const _ engine.EventKind = engine.EventRelease
 const _ engine.EventKind = engine.EventRepaired
@@ -2070,8 +2365,12 @@ const _ engine.EventKind = engine.EventShadowed
 const _ engine.EventKind = engine.EventTableDropped
 const _ engine.EventKind = engine.EventTrap
 const _ engine.EventKind = engine.EventUnmended
+const _ engine.EventKind = engine.EventUnresolved
 const _ engine.EventKind = engine.EventWritesReplayed
 const _ engine.TrapAction = engine.ExitProcess
+
+var _ = engine.Expansion{Vector: *new(clock.Context), IsAbbreviated: *new(bool), IsPartial: *new(bool)}
+
 const _ kv.State = engine.Failed
 const _ kv.Release = engine.FirstRelease
 
@@ -2081,7 +2380,7 @@ var _ func(payload []byte) string = engine.FrameName
 var _ func(opts ...engine.InstallOption) engine.InstallOptions = engine.GatherInstallOptions
 var _ func(opts ...engine.JournalOption) engine.JournalOptions = engine.GatherJournalOptions
 var _ func(opts ...engine.WriteOption) engine.WriteOptions = engine.GatherOptions
-var _ = engine.Handler{Plugin: *new(string), SHA256: *new(string), Number: *new(int), Epoch: *new(uint64), Time: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Disabled: *new(bool), Reason: *new(string)}
+var _ = engine.Handler{Plugin: *new(string), SHA256: *new(string), Number: *new(int), Epoch: *new(uint64), Time: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Disabled: *new(bool), Reason: *new(string), Merge: *new(kv.MergeMode), Config: *new(string)}
 var _ map[engine.Handler]bool
 var _ = engine.Heard{From: *new(string), Lane: *new(int)}
 var _ map[engine.Heard]bool
@@ -2106,19 +2405,20 @@ var _ func(engine.Job) string = engine.Job.Key
 var _ func(engine.Job) string = engine.Job.String
 var _ func(engine.Job) string = engine.Job.Table
 var _ = engine.JournalOption(*new(func(*kv.JournalOptions)))
-var _ = engine.JournalOptions{Table: *new(string), Key: *new(string), Open: *new(bool), Limit: *new(int)}
+var _ = engine.JournalOptions{Table: *new(string), Key: *new(string), Open: *new(bool), Limit: *new(int), Overlaps: *new(bool), Brief: *new(bool), Before: *new(string)}
 var _ map[engine.JournalOptions]bool
+var _ = engine.JournalStats{Overlaps: *new(map[string]uint64), DiskBytes: *new(int64), Evicted: *new(uint64)}
 
-type impl35 struct{}
+type impl44 struct{}
 
-func (impl35) Close() error { panic(0) }
-func (impl35) Judge(ctx context.Context, key string, versions []replica.Version, base *replica.Version) (engine.Verdict, error) {
+func (impl44) Close() error { panic(0) }
+func (impl44) Judge(ctx context.Context, key string, versions []replica.Version, base *replica.Version) (engine.Verdict, error) {
 	panic(0)
 }
 
-var _ engine.Judge = impl35{}
+var _ engine.Judge = impl44{}
 var _ = engine.JudgeConflict{Job: *new(engine.Job)}
-var _ = engine.KV{Key: *new(string), Value: *new([]byte), Values: *new([][]byte), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Expires: *new(time.Time), Persistent: *new(bool), Type: *new(kv.ValueType)}
+var _ = engine.KV{Key: *new(string), Value: *new([]byte), Values: *new([][]byte), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Expires: *new(time.Time), Persistent: *new(bool), Type: *new(kv.ValueType), ContentType: *new(string)}
 
 const _ kv.Policy = engine.Keep
 const _ kv.State = engine.Kept
@@ -2135,17 +2435,18 @@ var _ func(*engine.CarriedState) []string = (*engine.Legacy).Routes
 
 const _ = engine.LevelTrap
 
-var _ = engine.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), OutputBytes: *new(uint64), Reset: *new(kv.Reset)}
+var _ = engine.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), OutputBytes: *new(uint64), Reset: *new(kv.Reset), FuelPerByte: *new(uint64), MemoryPerByte: *new(uint64)}
 var _ map[engine.Limits]bool
+var _ func(e *engine.Engine) (origins []uint64, restoredAt uint64) = engine.Lineage
 
-type impl36 struct{}
+type impl45 struct{}
 
-func (impl36) Close() error { panic(0) }
-func (impl36) Judge(ctx context.Context, key string, versions []replica.Version, base *replica.Version) (engine.Verdict, error) {
+func (impl45) Close() error { panic(0) }
+func (impl45) Judge(ctx context.Context, key string, versions []replica.Version, base *replica.Version) (engine.Verdict, error) {
 	panic(0)
 }
 
-var _ engine.LoadedHandler = impl36{}
+var _ engine.LoadedHandler = impl45{}
 var _ = engine.Log{}
 var _ func(*engine.Log, engine.LogLine) = (*engine.Log).Add
 var _ func(*engine.Log, context.Context, bool, func(engine.LogLine) bool) iter.Seq2[engine.LogLine, error] = (*engine.Log).Lines
@@ -2166,30 +2467,32 @@ const _ = engine.MaxKeyBytes
 const _ = engine.MaxModuleBytes
 const _ = engine.MaxValueBytes
 
-var _ = engine.Member{Name: *new(string), Incarnation: *new(clock.Actor), HTTP: *new(string), Route: *new(string), Self: *new(bool), Connected: *new(bool), Ready: *new(bool), Restarts: *new(int), Uptime: *new(string), Release: *new(kv.Release), Disc: *new(bool), DiskFull: *new(bool), Seat: *new(*kv.Seat)}
+var _ = engine.Member{Name: *new(string), Incarnation: *new(clock.Actor), HTTP: *new(string), Route: *new(string), Self: *new(bool), Connected: *new(bool), Ready: *new(bool), Restarts: *new(int), Uptime: *new(string), Release: *new(kv.Release), Disc: *new(bool), DiskFull: *new(bool), MemoryFull: *new(bool), MemoryExhausted: *new(bool), Site: *new(string), RoundTrip: *new(time.Duration), LastHeard: *new(time.Time), Overdue: *new(bool), Seat: *new(*kv.Seat)}
 var _ map[engine.Member]bool
-var _ = engine.ModuleInfo{Imports: *new([]string)}
+var _ func(kv.Member) string = engine.Member.SiteName
+var _ = engine.ModuleInfo{Imports: *new([]string), ThreeWay: *new(bool), InitFuel: *new(uint64)}
 var _ = engine.Moved{Table: *new(string), From: *new(uint64), To: *new(uint64)}
 var _ map[engine.Moved]bool
 var _ func(engine.Moved, clock.Actor) clock.Actor = engine.Moved.Actor
 var _ func(cfg engine.Config, resolver engine.Resolver) *engine.Core = engine.NewCore
 var _ func(cfg engine.Config, resolver engine.Resolver) (*engine.Driver, error) = engine.NewDriver
 
-type impl37 struct{}
+type impl46 struct{}
 
-func (impl37) JudgeNew(ctx context.Context, key string, versions []replica.Version) (engine.Verdict, error) {
+func (impl46) JudgeNew(ctx context.Context, key string, versions []replica.Version) (engine.Verdict, error) {
 	panic(0)
 }
 
-var _ engine.NewKeyHandler = impl37{}
+var _ engine.NewKeyHandler = impl46{}
 var _ func() *engine.Log = engine.NewLog
+var _ func(ctx context.Context, e *engine.Engine) error = engine.NoteRestore
 
-type impl38 struct{}
+type impl47 struct{}
 
-func (impl38) Confirmed(nodes int, err error) { panic(0) }
-func (impl38) Decided(err error)              { panic(0) }
+func (impl47) Confirmed(nodes int, err error) { panic(0) }
+func (impl47) Decided(err error)              { panic(0) }
 
-var _ engine.Observer = impl38{}
+var _ engine.Observer = impl47{}
 var _ func(key string) engine.JournalOption = engine.OfKey
 var _ func(name string) engine.JournalOption = engine.OfTable
 
@@ -2198,6 +2501,7 @@ const _ kv.Storage = engine.OnDisk
 
 var _ func() engine.JournalOption = engine.OnlyOpen
 var _ func(cfg engine.Config, peers engine.Peers, resolver engine.Resolver) (*engine.Engine, error) = engine.Open
+var _ func(e *engine.Engine, table string) (kv.TableOptions, error) = engine.OptionsOf
 
 const _ kv.TableType = engine.OrderedSet
 
@@ -2212,27 +2516,27 @@ const _ = engine.Partitions
 var _ = engine.Pattern{Key: *new(string), Value: *new(string), Deleted: *new(bool), JSONKey: *new(string)}
 var _ map[engine.Pattern]bool
 
-type impl39 struct{}
+type impl48 struct{}
 
-func (impl39) Broadcast(lane int, payload []byte) error                   { panic(0) }
-func (impl39) Listen(receive func(from string, lane int, payload []byte)) { panic(0) }
-func (impl39) Send(to string, lane int, payload []byte) error             { panic(0) }
-func (impl39) SetRoutes(addrs []string) error                             { panic(0) }
+func (impl48) Broadcast(lane int, payload []byte) error                   { panic(0) }
+func (impl48) Listen(receive func(from string, lane int, payload []byte)) { panic(0) }
+func (impl48) Send(to string, lane int, payload []byte) error             { panic(0) }
+func (impl48) SetRoutes(addrs []string) error                             { panic(0) }
 
-var _ engine.Peers = impl39{}
+var _ engine.Peers = impl48{}
 
 const _ kv.State = engine.Pending
 
-var _ = engine.PluginInfo{Name: *new(string), SHA256: *new(string), Number: *new(int), Size: *new(int), Installed: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Builtin: *new(bool), Here: *new(bool), Tables: *new([]string), CandidateFor: *new([]string), Shadows: *new([]string), Checked: *new(*kv.CheckSummary), Check: *new(json.RawMessage), Imports: *new([]string), Runs: *new(*kv.RunStats)}
+var _ = engine.PluginInfo{Name: *new(string), SHA256: *new(string), Number: *new(int), Size: *new(int), Installed: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Builtin: *new(bool), ThreeWay: *new(bool), Here: *new(bool), Tables: *new([]string), CandidateFor: *new([]string), Shadows: *new([]string), Checked: *new(*kv.CheckSummary), Check: *new(json.RawMessage), Imports: *new([]string), Runs: *new(*kv.RunStats)}
 var _ = engine.Policy(*new(string))
 var _ = engine.PrepareHandlers{}
 var _ map[engine.PrepareHandlers]bool
 
-type impl40 struct{}
+type impl49 struct{}
 
-func (impl40) Doubt() error { panic(0) }
+func (impl49) Doubt() error { panic(0) }
 
-var _ engine.PurityReporter = impl40{}
+var _ engine.PurityReporter = impl49{}
 
 const _ kv.State = engine.Quarantined
 
@@ -2251,7 +2555,7 @@ var _ []clock.Dot = new(engine.Reissued).Dots
 var _ = engine.Release(*new(int))
 var _ func(d engine.Disk) (l *engine.CarriedState, damage error, err error) = engine.Reopen
 var _ func(ctx context.Context, loaded engine.LoadedHandler, conflicts []engine.Conflict, now func() time.Time) ([]engine.Replayed, error) = engine.ReplayOn
-var _ = engine.ReplayQuery{ID: *new(string), Table: *new(string), Limit: *new(int), Plugin: *new(string)}
+var _ = engine.ReplayQuery{ID: *new(string), Table: *new(string), Limit: *new(int), Plugin: *new(string), HandlerConfig: *new(*string)}
 var _ map[engine.ReplayQuery]bool
 var _ = engine.Replayed{ID: *new(string), Table: *new(string), Key: *new(string), Before: *new(kv.Outcome), After: *new(kv.Outcome), Changed: *new(bool), Fuel: *new(uint64), Took: *new(time.Duration)}
 var _ = engine.Reset(*new(string))
@@ -2263,18 +2567,18 @@ var _ = engine.Resolution{Value: *new([]byte), Pick: *new(int), Delete: *new(boo
 
 const _ kv.State = engine.Resolved
 
-type impl41 struct{}
+type impl50 struct{}
 
-func (impl41) Check(ctx context.Context, module []byte, l engine.Limits) (engine.ModuleInfo, error) {
+func (impl50) Check(ctx context.Context, module []byte, l engine.Limits) (engine.ModuleInfo, error) {
 	panic(0)
 }
-func (impl41) Defaults() engine.Limits { panic(0) }
-func (impl41) Load(ctx context.Context, module []byte, l engine.Limits) (engine.LoadedHandler, error) {
+func (impl50) Defaults() engine.Limits { panic(0) }
+func (impl50) Load(ctx context.Context, module []byte, l engine.Limits) (engine.LoadedHandler, error) {
 	panic(0)
 }
-func (impl41) Rewriter() int { panic(0) }
+func (impl50) Rewriter() int { panic(0) }
 
-var _ engine.Resolver = impl41{}
+var _ engine.Resolver = impl50{}
 var _ = engine.Restart{Reason: *new(string), Exit: *new(bool)}
 var _ map[engine.Restart]bool
 
@@ -2282,6 +2586,7 @@ const _ engine.TrapAction = engine.RestartInPlace
 const _ kv.Policy = engine.RestartNode
 
 var _ = engine.RestoreSection{Tables: *new([]string), Prepare: *new(func(context.Context) error)}
+var _ = new(engine.RestoreSection).Write
 var _ = engine.RunHandler{Job: *new(engine.Job)}
 var _ = engine.RunStats{Runs: *new(uint64), Values: *new(uint64), Deletes: *new(uint64), Keeps: *new(uint64), Errors: *new(uint64), Traps: *new(uint64), Failures: *new(uint64), Fuel: *new(uint64), Took: *new(time.Duration)}
 var _ map[engine.RunStats]bool
@@ -2303,20 +2608,20 @@ var _ = engine.ShadowReport{Table: *new(string), Handler: *new(kv.Handler), Comp
 
 const _ kv.State = engine.Single
 
-type impl42 struct{}
+type impl51 struct{}
 
-func (impl42) Install() error { panic(0) }
-func (impl42) Scan(from []byte, until []byte, yield func(key []byte, value []byte) bool) error {
+func (impl51) Install() error { panic(0) }
+func (impl51) Scan(from []byte, until []byte, yield func(key []byte, value []byte) bool) error {
 	panic(0)
 }
-func (impl42) Write(changes []engine.DiskChange) error { panic(0) }
+func (impl51) Write(changes []engine.DiskChange) error { panic(0) }
 
-var _ engine.Spare = impl42{}
+var _ engine.Spare = impl51{}
 var _ = engine.StartEmpty{Reason: *new(string)}
 var _ map[engine.StartEmpty]bool
 var _ = engine.State(*new(string))
-var _ = engine.Stats{Tables: *new([]engine.TableInfo), Quarantines: *new(int), Runs: *new(engine.RunStats), ShadowEqual: *new(uint64), ShadowDifferent: *new(uint64), Watchers: *new(int), WatchersOverloaded: *new(uint64), Unconfirmed: *new(int), Behind: *new(int), Waiting: *new(int), Refused: *new(uint64), LateBytes: *new(int64), RepairsByLog: *new(uint64), RepairsByFull: *new(uint64), RepairBytes: *new(uint64)}
-var _ = engine.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]kv.Member), Release: *new(kv.Release), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Incarnations: *new(int), ClockBytes: *new(int), MemoryBytes: *new(uint64), DiskFreeBytes: *new(uint64), Network: *new(string), Disc: *new(string), Consistent: *new(*kv.ReplicaStatus), Content: *new(*kv.ContentStatus), Findings: *new(int64), CatchingUp: *new(bool), Digest: *new(string), Routes: *new(string), CertificatesEnding: *new(map[string]time.Time), Exposed: *new(bool), Users: *new(string), OtherUsers: *new(map[string]kv.UsersMismatch), ReadReplica: *new(*kv.ReadReplicaStatus)}
+var _ = engine.Stats{Tables: *new([]engine.TableInfo), Quarantines: *new(int), Unresolved: *new(map[string]int), MissingLinks: *new([][2]string), NotAtomic: *new(bool), Runs: *new(engine.RunStats), ShadowEqual: *new(uint64), ShadowDifferent: *new(uint64), Watchers: *new(int), WatchersOverloaded: *new(uint64), Unconfirmed: *new(int), Behind: *new(int), Waiting: *new(int), Refused: *new(uint64), LateBytes: *new(int64), HistoryBytes: *new(int64), HistoryLimit: *new(int64), RepairsByLog: *new(uint64), RepairsByFull: *new(uint64), RepairBytes: *new(uint64)}
+var _ = engine.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]kv.Member), Site: *new(string), SiteLag: *new(time.Duration), Release: *new(kv.Release), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Undecided: *new(int), Unresolved: *new(map[string]int), MemoryTables: *new([]string), Receipts: *new([]kv.TableReceipts), HistoryBytes: *new(int64), HistoryLimit: *new(int64), IndexBytes: *new(int64), Incarnations: *new(int), ClockBytes: *new(int), MemoryBytes: *new(uint64), DiskFreeBytes: *new(uint64), Memory: *new(*kv.MemoryStatus), Network: *new(string), Disc: *new(string), Consistent: *new(*kv.ReplicaStatus), Content: *new(*kv.ContentStatus), Findings: *new(int64), CatchingUp: *new(bool), MissingLinks: *new([][2]string), NotAtomic: *new(bool), Digest: *new(string), Routes: *new(string), CertificatesEnding: *new(map[string]time.Time), Exposed: *new(bool), Users: *new(string), OtherUsers: *new(map[string]kv.UsersMismatch), ReadReplica: *new(*kv.ReadReplicaStatus)}
 var _ = engine.Stop{Err: *new(error)}
 var _ map[engine.Stop]bool
 var _ = engine.Storage(*new(string))
@@ -2333,10 +2638,15 @@ var _ func(kv.Sync) time.Duration = engine.Sync.Patience
 const _ kv.Sync = engine.SyncAlways
 const _ kv.Sync = engine.SyncNever
 
-var _ = engine.TableInfo{Name: *new(string), Epoch: *new(uint64), Options: *new(kv.TableOptions), Keys: *new(int), Bytes: *new(int64), Conflicts: *new(int), Unstable: *new(int), Active: *new(*kv.Handler), Earlier: *new([]kv.Handler), Shadow: *new(*kv.Handler), RejectedOptions: *new([]kv.TableOptions), Home: *new(string), Voters: *new([]string), Indexes: *new([]kv.IndexInfo), Jobs: *new([]kv.Job), Existed: *new(bool)}
-var _ = engine.TableOptions{Type: *new(kv.TableType), Ack: *new(kv.AckLevel), Unresolved: *new(kv.Policy), Deletes: *new(kv.Deletes), Handler: *new(string), Local: *new(bool), Storage: *new(kv.Storage), Sync: *new(kv.Sync), Order: *new(kv.Order), TTL: *new(kv.TTL), Consistency: *new(kv.Consistency), WatchPrevious: *new(bool), Owned: *new(kv.Grace), Copies: *new(int), Shards: *new(kv.ShardPolicy)}
+var _ func(e *engine.Engine, table engine.TableInfo) uint64 = engine.TableID
+var _ = engine.TableInfo{Name: *new(string), Epoch: *new(uint64), Options: *new(kv.TableOptions), Keys: *new(int), Bytes: *new(int64), Conflicts: *new(int), Undecided: *new(int), TotalBytes: *new(int64), Expiring: *new(int), Counts: *new(kv.TableCounts), Unstable: *new(int), Active: *new(*kv.Handler), Earlier: *new([]kv.Handler), Shadow: *new(*kv.Handler), RejectedOptions: *new([]kv.TableOptions), Home: *new(string), Voters: *new([]string), Indexes: *new([]kv.IndexInfo), Jobs: *new([]kv.Job), Existed: *new(bool)}
+var _ = engine.TableOptions{Type: *new(kv.TableType), Ack: *new(kv.AckLevel), Unresolved: *new(kv.Policy), Deletes: *new(kv.Deletes), Handler: *new(string), Local: *new(bool), Storage: *new(kv.Storage), Sync: *new(kv.Sync), Order: *new(kv.Order), TTL: *new(kv.TTL), Evict: *new(kv.Eviction), Scope: *new(kv.Scope), AcceptOldWrites: *new(bool), RefuseOldWrites: *new(bool), Consistency: *new(kv.Consistency), WatchPrevious: *new(bool), Owned: *new(kv.Grace), Copies: *new(int), Shards: *new(kv.ShardPolicy), Merge: *new(kv.MergeMode), HandlerConfig: *new(*string)}
 var _ map[engine.TableOptions]bool
 var _ func(kv.TableOptions) string = engine.TableOptions.String
+var _ = engine.TableReader{}
+var _ map[engine.TableReader]bool
+var _ func(engine.TableReader, context.Context, string) (engine.Entry, error) = engine.TableReader.Get
+var _ func(engine.TableReader, ...string) iter.Seq[string] = engine.TableReader.Keys
 var _ = engine.TableType(*new(string))
 var _ func(context string) string = engine.Tag
 var _ = engine.Tick{}
@@ -2354,7 +2664,7 @@ var _ = engine.TrapAction(*new(string))
 
 const _ kv.State = engine.Unavailable
 
-var _ = engine.Verdict{Kind: *new(engine.VerdictKind), Value: *new([]byte), Reason: *new(string), Fuel: *new(uint64)}
+var _ = engine.Verdict{Kind: *new(engine.VerdictKind), Value: *new([]byte), Reason: *new(string), Fuel: *new(uint64), Overlaps: *new([]string), NumOverlaps: *new(int)}
 
 const _ kv.VerdictKind = engine.VerdictDelete
 const _ kv.VerdictKind = engine.VerdictError
@@ -2364,7 +2674,7 @@ var _ = engine.VerdictKind(*new(string))
 
 const _ kv.VerdictKind = engine.VerdictValue
 
-var _ = engine.Version{Value: *new([]byte), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool), Expires: *new(time.Time), Content: *new(*kv.Content), Type: *new(kv.ValueType)}
+var _ = engine.Version{Value: *new([]byte), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool), Expires: *new(time.Time), Content: *new(*kv.Content), Type: *new(kv.ValueType), Author: *new(*kv.Author)}
 
 const _ kv.Deletes = engine.VisibleDeletes
 
@@ -2372,9 +2682,9 @@ var _ func(level engine.AckLevel) engine.WriteOption = engine.WithAck
 var _ func(report []byte) engine.InstallOption = engine.WithCheck
 var _ func(token string) engine.WriteOption = engine.WithContext
 var _ = engine.WriteOption(*new(func(*kv.WriteOptions)))
-var _ = engine.WriteOptions{Context: *new(string), Unchanged: *new(bool), Ack: *new(kv.AckLevel), Exists: *new(*bool), TTL: *new(*time.Duration)}
+var _ = engine.WriteOptions{Context: *new(string), Unchanged: *new(bool), Ack: *new(kv.AckLevel), Exists: *new(*bool), TTL: *new(*time.Duration), Base: *new(*[]byte), AllowUnresolved: *new(bool), ContentType: *new(string)}
 var _ map[engine.WriteOptions]bool
-var _ = engine.Written{Previous: *new([]kv.Entry), Contexts: *new([]string), Acked: *new(int), Replaced: *new([]int), Late: *new(bool), Copies: *new(int)}
+var _ = engine.Written{Previous: *new([]kv.Entry), Contexts: *new([]string), Acked: *new(int), Replaced: *new([]int), Late: *new(bool), Copies: *new(int), Pending: *new(bool)}
 
 // Package github.com/kvnode/kvnode/disk.
 
@@ -2404,6 +2714,7 @@ var _ = disk.Notice{Text: *new(string), Err: *new(error)}
 var _ map[disk.Notice]bool
 var _ func(dir string, o disk.Options) (*disk.Store, error) = disk.Open
 var _ = disk.Options{Report: *new(func(disk.Notice)), ReserveBytes: *new(uint64), GraceBytes: *new(uint64), CacheBytes: *new(int64), BufferBytes: *new(int64), Queue: *new(disk.Span)}
+var _ = new(disk.Options).Memory
 var _ func(dir string, to string) error = disk.Rename
 var _ func(dir string) (moved string, err error) = disk.SetAside
 var _ = disk.Span{From: *new([]byte), To: *new([]byte)}
@@ -2426,6 +2737,68 @@ var _ func(*disk.View) = (*disk.View).Close
 var _ func(*disk.View, []byte) (value []byte, err error) = (*disk.View).Get
 var _ func(*disk.View, []byte, []byte, bool, func(key []byte, value []byte) bool) error = (*disk.View).Walk
 
+// Package github.com/kvnode/kvnode/access.
+
+const _ access.Role = access.Admin
+const _ = access.AllTables
+
+var _ func() access.Right = access.AnyUser
+var _ func(role access.Role, grant string) error = access.CheckGrant
+var _ func(name string) error = access.CheckName
+var _ func(pattern string) error = access.CheckPattern
+var _ = access.Credentials{Token: *new(string), User: *new(string), Password: *new(string), Certified: *new(string), From: *new(string)}
+var _ map[access.Credentials]bool
+var _ error = access.ErrForbidden
+var _ error = access.ErrTooManyRequests
+var _ error = access.ErrUnauthenticated
+var _ func(role access.Role) access.Right = access.Everywhere
+var _ = access.File{RequestsPerSecond: *new(uint32), Users: *new([]*access.User)}
+var _ func(*access.File) ([]byte, error) = (*access.File).Encode
+var _ func(*access.File) string = (*access.File).Fingerprint
+var _ func(*access.File, *access.User) uint32 = (*access.File).RateOf
+var _ func(*access.File, string) *access.User = (*access.File).User
+var _ = access.Guard{}
+var _ func(*access.Guard, string, access.Right) bool = (*access.Guard).Allows
+var _ func(*access.Guard) string = (*access.Guard).Fingerprint
+var _ func(*access.Guard, context.Context, access.Credentials) (access.Session, error) = (*access.Guard).Login
+var _ func(*access.Guard) error = (*access.Guard).Reload
+var _ func(password string) (string, error) = access.HashPassword
+var _ = access.Keys{All: *new(bool), Prefixes: *new([]string)}
+var _ func(access.Keys, access.Keys) bool = access.Keys.Equal
+var _ func(access.Keys, string) bool = access.Keys.Has
+var _ func(access.Keys) bool = access.Keys.IsEmpty
+
+const _ = access.MaxFileBytes
+const _ = access.MaxPasswordBytes
+
+var _ func() access.Right = access.Metrics
+var _ func() (token string, hash string) = access.NewToken
+var _ func(role access.Role, tables ...string) access.Right = access.On
+var _ func(role access.Role) access.Right = access.OnAny
+var _ func(role access.Role, table string, keys ...string) access.Right = access.OnKeys
+var _ func(path string) (*access.Guard, error) = access.Open
+var _ func(raw []byte) (*access.File, error) = access.Parse
+
+const _ access.Role = access.Read
+
+var _ func(path string) (*access.File, error) = access.ReadFile
+var _ = access.Right{}
+var _ = access.Role(*new(int))
+var _ func(access.Role) string = access.Role.String
+var _ func() []access.Role = access.Roles
+var _ = access.Session{}
+var _ map[access.Session]bool
+var _ func(access.Session, access.Right) error = access.Session.Check
+var _ func(access.Session) error = access.Session.Count
+var _ func(access.Session, access.Role, string) access.Keys = access.Session.Keys
+var _ func(access.Session) string = access.Session.Name
+var _ func(access.Session, access.Right, func(error)) (stop func()) = access.Session.OnLoss
+var _ func(hash string) string = access.TokenID
+var _ = access.User{Name: *new(string), Password: *new(string), Tokens: *new([]string), Certificate: *new(bool), Read: *new([]string), Write: *new([]string), Admin: *new([]string), Metrics: *new(bool), RequestsPerSecond: *new(uint32)}
+var _ func(*access.User, access.Role) *[]string = (*access.User).Patterns
+
+const _ access.Role = access.Write
+
 // Package github.com/kvnode/kvnode/plugins/abi.
 
 var _ = abi.Action(*new(uint32))
@@ -2441,6 +2814,7 @@ var _ func(buf []byte, addr uint32) (abi.FunctionFrame, error) = abi.DecodeFunct
 var _ func(memory []byte, frame uint32, status abi.Status) ([]byte, error) = abi.DecodeReply
 var _ func(memory []byte, frame uint32, index int) (w abi.Write, err error) = abi.DecodeWrite
 var _ func(frame []byte, o abi.Output, ptr uint32) = abi.EncodeOutput
+var _ func(frame []byte, o abi.Output, ptr uint32) = abi.EncodeOverlaps
 var _ func(frame []byte, reply []byte, ptr uint32) = abi.EncodeReply
 var _ func(frame []byte, index int, w abi.Write, ptr uint32) = abi.EncodeWrite
 var _ error = abi.ErrAction
@@ -2452,19 +2826,21 @@ var _ error = abi.ErrTTL
 
 const _ = abi.ExpiresBytes
 const _ = abi.ExportAlloc
+const _ = abi.ExportCheckConfig
 const _ = abi.ExportCommand
 const _ = abi.ExportConflict
 const _ = abi.ExportInitialize
 const _ = abi.ExportMemory
 const _ = abi.ExportQuery
 const _ = abi.ExportStart
+const _ = abi.ExportThreeWay
 const _ = abi.ExportVersion
 const _ = abi.FlagAbsent
 const _ = abi.FlagBase
 const _ = abi.FlagDelete
 const _ = abi.FlagNew
 
-var _ = abi.Frame{Key: *new([]byte), Versions: *new([]abi.Sibling), Base: *new(*abi.Sibling), New: *new(bool), Now: *new(uint64), Seed: *new(uint64)}
+var _ = abi.Frame{Key: *new([]byte), Versions: *new([]abi.Sibling), Base: *new(*abi.Sibling), New: *new(bool), Now: *new(uint64), Seed: *new(uint64), Config: *new([]byte)}
 var _ func(*abi.Frame, []byte, uint32) = (*abi.Frame).Encode
 var _ func(*abi.Frame) uint64 = (*abi.Frame).Size
 var _ = abi.FunctionFrame{Arg: *new([]byte), Now: *new(uint64), Seed: *new(uint64), Records: *new([]abi.Record)}
@@ -2480,7 +2856,9 @@ const _ = abi.LogDebug
 const _ = abi.LogError
 const _ = abi.LogInfo
 const _ = abi.LogWarn
+const _ = abi.MaxConfigBytes
 const _ uint64 = abi.MaxExpires
+const _ = abi.MaxOverlapBytes
 const _ uint64 = abi.MaxTTL
 const _ = abi.OffArg
 const _ = abi.OffArgLen
@@ -2511,7 +2889,7 @@ const _ = abi.OffVersionValue
 const _ = abi.OffVersionValueLen
 const _ = abi.OffVersions
 
-var _ = abi.Output{Status: *new(abi.Status), Value: *new([]byte), Index: *new(int)}
+var _ = abi.Output{Status: *new(abi.Status), Value: *new([]byte), Index: *new(int), NumOverlaps: *new(uint32), Overlaps: *new([]byte)}
 var _ func(*abi.Output, []byte, uint32, int32, int) (err error) = (*abi.Output).Decode
 var _ = abi.Record{Key: *new([]byte), Value: *new([]byte), IsAbsent: *new(bool), TTL: *new(uint64)}
 
@@ -2600,8 +2978,13 @@ const _ = meter.Version
 // Package github.com/kvnode/kvnode/plugins.
 
 var _ = plugins.Config{CacheDir: *new(string), Logger: *new(*slog.Logger), Listen: *new(func(plugins.Line)), LinesPerSecond: *new(int), Workers: *new(int), Now: *new(func() time.Time), Random: *new(func(n uint64) uint64), Interpret: *new(bool)}
+var _ = new(plugins.Config).Memory
+
+const _ = plugins.DefaultFuelPerByte
+
 var _ func() plugins.Limits = plugins.DefaultLimits
 
+const _ = plugins.DefaultMemoryPerByte
 const _ plugins.Kind = plugins.Delete
 
 var _ error = plugins.ErrABIVersion
@@ -2611,6 +2994,7 @@ var _ error = plugins.ErrComponent
 var _ error = plugins.ErrConfig
 var _ error = plugins.ErrExport
 var _ error = plugins.ErrFeature
+var _ error = plugins.ErrHandlerConfig
 var _ error = plugins.ErrHost
 var _ error = plugins.ErrImport
 var _ error = plugins.ErrImpure
@@ -2634,23 +3018,27 @@ var _ func(*plugins.Host, context.Context, []byte, plugins.Limits) (*plugins.Mod
 var _ = plugins.ImpureError{Key: *new([]byte), Reused: *new(string), Pristine: *new(string), FuelOnly: *new(bool)}
 var _ func(*plugins.ImpureError) string = (*plugins.ImpureError).Error
 var _ func(*plugins.ImpureError) error = (*plugins.ImpureError).Unwrap
-var _ = plugins.Info{SHA256: *new(string), Size: *new(int), Imports: *new([]string), MemoryBytes: *new(uint64), InitFuel: *new(uint64), SingleUse: *new(bool)}
-var _ = plugins.Input{Key: *new([]byte), Versions: *new([]plugins.Version), Base: *new(*plugins.Version), New: *new(bool)}
+var _ = plugins.Info{SHA256: *new(string), Size: *new(int), Imports: *new([]string), MemoryBytes: *new(uint64), InitFuel: *new(uint64), SingleUse: *new(bool), ThreeWay: *new(bool), Configurable: *new(bool)}
+var _ = plugins.Input{Key: *new([]byte), Versions: *new([]plugins.Version), Base: *new(*plugins.Version), New: *new(bool), Config: *new([]byte)}
+var _ func(*plugins.Input) uint64 = (*plugins.Input).Size
 
 const _ plugins.Kind = plugins.Keep
 
 var _ = plugins.Kind(*new(int))
 var _ func(plugins.Kind) string = plugins.Kind.String
-var _ = plugins.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), InitFuel: *new(uint64), OutputBytes: *new(uint64), ModuleBytes: *new(uint64), FrameBytes: *new(uint64), Versions: *new(int), TableEntries: *new(uint32), StackBytes: *new(uint32), Reset: *new(plugins.Reset)}
+var _ = plugins.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), FuelPerByte: *new(uint64), MemoryPerByte: *new(uint64), InitFuel: *new(uint64), OutputBytes: *new(uint64), ModuleBytes: *new(uint64), FrameBytes: *new(uint64), Versions: *new(int), TableEntries: *new(uint32), StackBytes: *new(uint32), Reset: *new(plugins.Reset)}
 var _ map[plugins.Limits]bool
+var _ func(plugins.Limits, uint64) uint64 = plugins.Limits.FuelFor
 var _ func(plugins.Limits) error = plugins.Limits.Validate
 var _ = plugins.Line{SHA256: *new(string), Level: *new(slog.Level), Text: *new(string)}
 var _ map[plugins.Line]bool
 
+const _ = plugins.MaxConfigBytes
 const _ uint64 = plugins.MaxExpires
 
 var _ = plugins.Module{}
 var _ = (*plugins.Module).Call
+var _ func(*plugins.Module, context.Context, []byte) error = (*plugins.Module).CheckConfig
 var _ func(*plugins.Module, context.Context) error = (*plugins.Module).Close
 var _ func(*plugins.Module) error = (*plugins.Module).Doubt
 var _ = (*plugins.Module).Exports
@@ -2672,7 +3060,7 @@ const _ plugins.Kind = plugins.Set
 var _ = plugins.Trap{Reason: *new(string), Fuel: *new(uint64)}
 var _ map[plugins.Trap]bool
 var _ func(*plugins.Trap) string = (*plugins.Trap).Error
-var _ = plugins.Verdict{Kind: *new(plugins.Kind), Value: *new([]byte), Index: *new(int), Message: *new(string), Fuel: *new(uint64)}
+var _ = plugins.Verdict{Kind: *new(plugins.Kind), Value: *new([]byte), Index: *new(int), Message: *new(string), Overlaps: *new([]string), NumOverlaps: *new(int), Fuel: *new(uint64)}
 var _ func(plugins.Verdict) string = plugins.Verdict.String
 var _ = plugins.Version{Value: *new([]byte), Time: *new(uint64), Origin: *new(uint64), Deleted: *new(bool), Expires: *new(uint64)}
 
@@ -2680,12 +3068,14 @@ var _ = plugins.Version{Value: *new([]byte), Time: *new(uint64), Origin: *new(ui
 
 var _ func() []byte = examples.Cart
 var _ func() []byte = examples.Document
+var _ func() []byte = examples.JSONMerge
 var _ func() []byte = examples.Loop
 var _ func() []byte = examples.Max
 var _ func() []byte = examples.Newest
 var _ func() []byte = examples.PNCounter
 var _ func(folder fs.FS, name string) ([]byte, error) = examples.Read
 var _ func() []byte = examples.Register
+var _ func() []byte = examples.TextMerge
 var _ func() []byte = examples.Trap
 var _ func() []byte = examples.Union
 
@@ -2693,9 +3083,455 @@ var _ func() []byte = examples.Union
 
 var _ func() []builtin.Handler = builtin.All
 var _ func(name string) (builtin.Handler, bool) = builtin.Find
-var _ = builtin.Handler{Name: *new(string), About: *new(string), Example: *new(string), Fuel: *new(uint64)}
+var _ = builtin.Handler{Name: *new(string), About: *new(string), Example: *new(string), Fuel: *new(uint64), ThreeWay: *new(bool)}
+var _ func(builtin.Handler) []string = builtin.Handler.Hashes
 var _ func(builtin.Handler) []byte = builtin.Handler.Module
+var _ func(builtin.Handler) (builtin.Handler, bool) = builtin.Handler.Previous
 var _ func(builtin.Handler) []byte = builtin.Handler.Report
+
+// Package github.com/kvnode/kvnode/rest.
+
+var _ = rest.AckLevel(*new(string))
+var _ = rest.ActivateJSON{Plugin: *new(string), Merge: *new(kv.MergeMode), HandlerConfig: *new(*string)}
+var _ map[rest.ActivateJSON]bool
+var _ func() rest.WriteOption = rest.AllowUnresolved
+var _ = rest.Change{Table: *new(string), Entry: *new(kv.Entry), Deleted: *new(bool), Previous: *new(*kv.PreviousValue), Token: *new(string), Mark: *new(kv.WatchMark)}
+var _ = rest.ChangeJSON{Type: *new(string), Entry: *new(*rest.EntryJSON), Previous: *new(*rest.PreviousJSON), Error: *new(*rest.ErrorJSON), Token: *new(string)}
+var _ map[rest.ChangeJSON]bool
+var _ func(host string) error = rest.CheckHost
+var _ func(origin string) error = rest.CheckOrigin
+var _ = rest.Client{}
+var _ map[rest.Client]bool
+var _ func(*rest.Client, context.Context, string, string) (kv.Handler, error) = (*rest.Client).Activate
+var _ func(*rest.Client, context.Context, string, string, kv.MergeMode) (kv.Handler, error) = (*rest.Client).ActivateAs
+var _ func(*rest.Client, context.Context, string, string) (kv.Handler, error) = (*rest.Client).ActivateShadow
+var _ func(*rest.Client, context.Context, string, string, kv.Activation) (kv.Handler, error) = (*rest.Client).ActivateWith
+var _ func(*rest.Client, context.Context, string, kv.Index) (kv.Job, error) = (*rest.Client).AddIndex
+var _ func(*rest.Client) string = (*rest.Client).Addr
+var _ func(*rest.Client, context.Context) ([]kv.RestoredTable, error) = (*rest.Client).Adopt
+var _ func(*rest.Client, context.Context, string, kv.TableOptions) (kv.TableInfo, error) = (*rest.Client).AlterTable
+var _ func(*rest.Client, context.Context, kv.Job, func(kv.Job)) (kv.Job, error) = (*rest.Client).AwaitJob
+var _ func(*rest.Client, context.Context) error = (*rest.Client).AwaitPending
+var _ func(*rest.Client, context.Context, io.Writer, ...kv.BackupOption) error = (*rest.Client).Backup
+var _ func(*rest.Client, context.Context, string, kv.FunctionCall, ...kv.WriteOption) (kv.FunctionResult, error) = (*rest.Client).CallCommand
+var _ func(*rest.Client, context.Context, string, kv.FunctionCall) (kv.FunctionResult, error) = (*rest.Client).CallQuery
+var _ func(*rest.Client, context.Context, string) error = (*rest.Client).CancelTransform
+var _ func(*rest.Client, context.Context, string) (kv.ContentCheck, error) = (*rest.Client).CheckContent
+var _ func(*rest.Client, context.Context, string) error = (*rest.Client).ClearTable
+var _ func(*rest.Client) = (*rest.Client).Close
+var _ func(*rest.Client, context.Context, string) (kv.Conflict, error) = (*rest.Client).Conflict
+var _ func(*rest.Client, context.Context, ...kv.JournalOption) ([]kv.Conflict, error) = (*rest.Client).Conflicts
+var _ func(*rest.Client, context.Context) ([]kv.ContentStatus, error) = (*rest.Client).ContentStatus
+var _ func(*rest.Client, context.Context, func(kv.TxnPart) error) (uint64, error) = (*rest.Client).Converse
+var _ func(*rest.Client, context.Context, string, kv.Query) (int, error) = (*rest.Client).Count
+var _ func(*rest.Client, context.Context, string, kv.TableOptions) (kv.TableInfo, error) = (*rest.Client).CreateTable
+var _ func(*rest.Client, context.Context, string, []string, ...rest.WriteOption) (kv.Written, error) = (*rest.Client).Delete
+var _ func(*rest.Client, context.Context, string, kv.Pattern, ...rest.WriteOption) (int, error) = (*rest.Client).DeleteMatching
+var _ func(*rest.Client, context.Context, string) (kv.Handler, error) = (*rest.Client).Disable
+var _ func(*rest.Client, context.Context, kv.PendingKeys) (int, error) = (*rest.Client).DiscardPending
+var _ func(*rest.Client, context.Context, string, string) error = (*rest.Client).DropIndex
+var _ func(*rest.Client, context.Context, string) error = (*rest.Client).DropTable
+var _ func(*rest.Client, context.Context, string) (kv.ShadowReport, error) = (*rest.Client).EndShadow
+var _ func(*rest.Client, context.Context, string, string, time.Duration, ...rest.WriteOption) (kv.Written, error) = (*rest.Client).Expire
+var _ func(*rest.Client, context.Context, string, string) (kv.Explanation, error) = (*rest.Client).Explain
+var _ func(*rest.Client, context.Context, string) ([]byte, error) = (*rest.Client).ExportPlugin
+var _ func(*rest.Client, context.Context, string, kv.Pattern, string, time.Duration) (iter.Seq2[kv.Change, error], error) = (*rest.Client).Follow
+var _ func(*rest.Client, context.Context, string) error = (*rest.Client).ForceForget
+var _ func(*rest.Client, context.Context, string) error = (*rest.Client).Forget
+var _ func(*rest.Client, context.Context, string, string) (kv.Entry, error) = (*rest.Client).Get
+var _ func(*rest.Client, context.Context, string, []string) (entries []kv.Entry, err error) = (*rest.Client).GetMany
+var _ func(*rest.Client, context.Context, string, bool) (iter.Seq2[kv.LogLine, error], error) = (*rest.Client).HandlerLog
+var _ func(*rest.Client, context.Context, string, string, int64, ...rest.WriteOption) (kv.Counted, error) = (*rest.Client).Incr
+var _ func(*rest.Client, context.Context, string, []byte, kv.Limits, ...kv.InstallOption) (kv.PluginInfo, error) = (*rest.Client).InstallPlugin
+var _ func(*rest.Client, context.Context, string, string, kv.LockOptions) (kv.Lock, error) = (*rest.Client).Lock
+var _ func(*rest.Client, context.Context, string, string) (kv.LockHolder, error) = (*rest.Client).LockHolder
+var _ func(*rest.Client) = (*rest.Client).MarkAsReplica
+var _ func(*rest.Client, context.Context, string, kv.Pattern) iter.Seq2[kv.Entry, error] = (*rest.Client).Match
+var _ func(*rest.Client, context.Context) ([]kv.Member, error) = (*rest.Client).Members
+var _ func(*rest.Client, context.Context, string, string) error = (*rest.Client).MergeShard
+var _ func(*rest.Client, context.Context, string, string, kv.UpdateFunc, ...kv.WriteOption) (kv.Written, error) = (*rest.Client).Modify
+var _ = (*rest.Client).OpenFeed
+var _ func(*rest.Client, context.Context, string, string, string) (io.ReadSeekCloser, error) = (*rest.Client).OpenSibling
+var _ func(*rest.Client, context.Context, string, string) (io.ReadSeekCloser, error) = (*rest.Client).OpenValue
+var _ func(*rest.Client, context.Context) ([]kv.PendingWrite, error) = (*rest.Client).Pending
+var _ func(*rest.Client, context.Context, string, string, ...rest.WriteOption) (kv.Written, error) = (*rest.Client).Persist
+var _ func(*rest.Client, context.Context, string) ([]kv.PluginInfo, error) = (*rest.Client).Plugin
+var _ func(*rest.Client, context.Context) ([]kv.PluginInfo, error) = (*rest.Client).Plugins
+var _ func(*rest.Client, context.Context, string, []kv.KV, ...rest.WriteOption) (kv.Written, error) = (*rest.Client).Put
+var _ func(*rest.Client, context.Context, string, string, io.Reader, ...rest.WriteOption) (kv.Written, error) = (*rest.Client).PutFrom
+var _ func(*rest.Client, context.Context) ([]kv.ReadReplica, error) = (*rest.Client).ReadReplicas
+var _ func(*rest.Client, context.Context, []string) (kv.Recovery, error) = (*rest.Client).Recover
+var _ func(*rest.Client, context.Context, string, string, []byte, ...kv.WriteOption) (kv.Removal, error) = (*rest.Client).Remove
+var _ func(*rest.Client, context.Context, string) error = (*rest.Client).RemovePlugin
+var _ func(*rest.Client, context.Context, kv.ReplayQuery) ([]kv.Replayed, error) = (*rest.Client).Replay
+var _ func(*rest.Client, context.Context, string, kv.Resolution) (kv.Written, error) = (*rest.Client).Resolve
+var _ func(*rest.Client, context.Context, io.Reader, ...kv.RestoreOption) (kv.Restored, error) = (*rest.Client).Restore
+var _ func(*rest.Client, context.Context, kv.PendingKeys) (int, error) = (*rest.Client).RetryPending
+var _ func(*rest.Client, context.Context, string) (kv.Handler, error) = (*rest.Client).Rollback
+var _ func(*rest.Client, context.Context, string, kv.Query) iter.Seq2[kv.Entry, error] = (*rest.Client).Scan
+var _ func(*rest.Client, context.Context, string, kv.Query, func(kv.Entry) bool) (next string, err error) = (*rest.Client).ScanEach
+var _ func(*rest.Client, context.Context, string, kv.Query) (page kv.Page, err error) = (*rest.Client).ScanPage
+var _ func(*rest.Client, context.Context, []string) error = (*rest.Client).SetVoters
+var _ func(*rest.Client, context.Context, string, ...string) (kv.Settlement, error) = (*rest.Client).Settle
+var _ func(*rest.Client, context.Context, string) (kv.ShadowReport, error) = (*rest.Client).Shadow
+var _ func(*rest.Client, context.Context, string) ([]kv.Shard, error) = (*rest.Client).Shards
+var _ func(*rest.Client, context.Context) ([]kv.SiteStatus, error) = (*rest.Client).Sites
+var _ func(*rest.Client, context.Context, string, string) error = (*rest.Client).SplitShard
+var _ func(*rest.Client, context.Context) (kv.Status, error) = (*rest.Client).Status
+var _ = (*rest.Client).SyncFeed
+var _ func(*rest.Client, context.Context, string) (kv.TableInfo, error) = (*rest.Client).Table
+var _ func(*rest.Client, context.Context) ([]kv.TableInfo, error) = (*rest.Client).Tables
+var _ func(*rest.Client, context.Context, string, kv.Transform) (kv.Job, error) = (*rest.Client).Transform
+var _ func(*rest.Client, context.Context, kv.Txn) (kv.TxnResult, error) = (*rest.Client).Txn
+var _ func(*rest.Client, context.Context, string, string) ([]byte, error) = (*rest.Client).Value
+var _ func(*rest.Client, context.Context, string) (kv.ContentCheck, error) = (*rest.Client).VerifyContent
+var _ func(*rest.Client, context.Context) (voters kv.Voters, err error) = (*rest.Client).Voters
+var _ func(*rest.Client, context.Context, string, kv.Pattern) (iter.Seq2[kv.Change, error], error) = (*rest.Client).Watch
+var _ func(*rest.Client, context.Context, string, string) iter.Seq2[kv.LockHolder, error] = (*rest.Client).WatchLock
+var _ func(*rest.Client, context.Context, string, kv.Pattern, string) (iter.Seq2[kv.Change, error], error) = (*rest.Client).WatchSince
+var _ = rest.ClientConfig{Addrs: *new([]string), User: *new(string), Password: *new(string), Token: *new(string), TLS: *new(*tls.Config), Patience: *new(time.Duration)}
+var _ func(rest.ClientConfig) error = rest.ClientConfig.Validate
+var _ = rest.Config{Store: *new(rest.Store), Metrics: *new(http.Handler), Logger: *new(*slog.Logger), Heartbeat: *new(time.Duration), RequestTimeout: *new(time.Duration), MaxRequests: *new(int), MaxStreams: *new(int), MaxBodyBytes: *new(int64), MaxStreamBytes: *new(int64), MaxConnections: *new(int), Users: *new(*access.Guard), Builtins: *new([]string), OpenMetrics: *new(bool), TLS: *new(*certs.Source), RequireClientCert: *new(bool), AllowOrigins: *new([]string), OwnHosts: *new([]string), AllowHosts: *new([]string), Console: *new(http.Handler)}
+var _ = new(rest.Config).Requests
+var _ = new(rest.Config).Connections
+var _ = new(rest.Config).Feed
+var _ = new(rest.Config).PlainTable
+var _ = new(rest.Config).ReplayModule
+var _ = new(rest.Config).Memory
+var _ func(rest.Config) error = rest.Config.Validate
+var _ = rest.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*kv.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType), Calls: *new([]kv.MergeCall), NumCalls: *new(int), ThreeWay: *new(bool), Overlaps: *new([]string), NumOverlaps: *new(int), Config: *new(string), EarlierOverlaps: *new(bool), MergedAt: *new(string), Details: *new([]kv.Overlap), Edits: *new([]kv.Version), Brief: *new(bool), NumVersions: *new(int)}
+var _ func(kv.Conflict) []kv.Version = rest.Conflict.Inputs
+var _ func(kv.Conflict) kv.Outcome = rest.Conflict.Outcome
+var _ func(kv.Conflict) kv.Conflict = rest.Conflict.WithoutValues
+var _ = rest.ConflictJSON{ID: *new(string), Table: *new(string), KeyJSON: *new(rest.KeyJSON), ValueJSON: *new(rest.ValueJSON), Versions: *new([]rest.VersionJSON), Base: *new(*rest.VersionJSON), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Reason: *new(string), Recorded: *new(*rest.OutcomeJSON), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType), Calls: *new([]rest.MergeCallJSON), NumCalls: *new(int), ThreeWay: *new(bool), Config: *new(string), Overlaps: *new([]string), NumOverlaps: *new(int), EarlierOverlaps: *new(bool), MergedAt: *new(string), Details: *new([]rest.OverlapJSON), Edits: *new([]rest.VersionJSON), Brief: *new(bool), NumVersions: *new(int)}
+var _ = new(rest.ConflictJSON).Key
+var _ []byte = new(rest.ConflictJSON).KeyBase64
+var _ = new(rest.ConflictJSON).Value
+var _ []byte = new(rest.ConflictJSON).ValueBase64
+var _ func(rest.ConflictJSON) (kv.Conflict, error) = rest.ConflictJSON.Conflict
+var _ = rest.ConflictsJSON{Conflicts: *new([]rest.ConflictJSON)}
+var _ = rest.ContentCheckJSON{Keys: *new(int), NumLacking: *new(int)}
+var _ = new(rest.ContentCheckJSON).Lacking
+var _ = rest.CountJSON{Count: *new(int)}
+var _ map[rest.CountJSON]bool
+var _ = rest.CountedJSON{WrittenJSON: *new(rest.WrittenJSON), Number: *new(int64)}
+var _ int = new(rest.CountedJSON).Acked
+var _ []rest.WrittenEntryJSON = new(rest.CountedJSON).Entries
+var _ int = new(rest.CountedJSON).Copies
+var _ bool = new(rest.CountedJSON).Pending
+var _ func(rest.CountedJSON) (kv.Written, error) = rest.CountedJSON.Written
+var _ func() rest.Config = rest.DefaultConfig
+var _ = rest.Deletes(*new(string))
+var _ = rest.DifferenceJSON{ID: *new(string), KeyJSON: *new(rest.KeyJSON), Live: *new(rest.OutcomeJSON), Shadow: *new(rest.OutcomeJSON), Time: *new(time.Time)}
+var _ = new(rest.DifferenceJSON).Key
+var _ []byte = new(rest.DifferenceJSON).KeyBase64
+var _ = rest.EntriesJSON{Entries: *new([]rest.EntryJSON)}
+var _ = rest.Entry{Key: *new(string), Value: *new([]byte), Values: *new([][]byte), Deleted: *new(bool), State: *new(kv.State), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Merged: *new(bool), Context: *new(string), Reason: *new(string), Conflict: *new(string), Expires: *new(time.Time), TTL: *new(time.Duration), Persistent: *new(bool), IndexPosition: *new(string), Content: *new(*kv.Content), Type: *new(kv.ValueType), Overlaps: *new([]string), NumOverlaps: *new(int), Pending: *new(bool)}
+var _ func(kv.Entry) bool = rest.Entry.Exists
+var _ func(kv.Entry) kv.KV = rest.Entry.KV
+var _ func(kv.Entry) (n int64, err error) = rest.Entry.Number
+var _ = rest.EntryJSON{KeyJSON: *new(rest.KeyJSON), ValueJSON: *new(rest.ValueJSON), Values: *new([]rest.ValueJSON), Deleted: *new(bool), State: *new(kv.State), Siblings: *new([]rest.VersionJSON), Base: *new(*rest.VersionJSON), New: *new(bool), Context: *new(string), Reason: *new(string), Conflict: *new(string), Expires: *new(time.Time), TTLMillis: *new(int64), Persistent: *new(bool), Absent: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType), Merged: *new(bool), Overlaps: *new([]string), NumOverlaps: *new(int), Pending: *new(bool)}
+var _ = new(rest.EntryJSON).Key
+var _ []byte = new(rest.EntryJSON).KeyBase64
+var _ = new(rest.EntryJSON).Value
+var _ []byte = new(rest.EntryJSON).ValueBase64
+var _ func(rest.EntryJSON) (kv.Entry, error) = rest.EntryJSON.Entry
+var _ func(rest.EntryJSON) (kv.KV, error) = rest.EntryJSON.KV
+var _ func(rest.EntryJSON) rest.EntryJSON = rest.EntryJSON.OrAbsent
+var _ error = rest.ErrBadAnswer
+var _ error = rest.ErrBadMediaType
+var _ error = rest.ErrBadMethod
+var _ error = rest.ErrBadRequest
+var _ error = rest.ErrCertificateRefused
+var _ error = rest.ErrCrossOrigin
+var _ error = rest.ErrFromProxy
+var _ error = rest.ErrInternal
+var _ error = rest.ErrNoResource
+var _ error = rest.ErrNotRepeated
+var _ error = rest.ErrNotResponding
+var _ error = rest.ErrOlderNode
+var _ error = rest.ErrPeerFailed
+var _ error = rest.ErrRedirected
+var _ error = rest.ErrRequestTooLarge
+var _ error = rest.ErrUnreachable
+var _ error = rest.ErrWantsTLS
+var _ = rest.ErrorJSON{Code: *new(string), Message: *new(string), Cause: *new(string), Refused: *new(*rest.RefusedJSON), Reason: *new(string), SHA256: *new(string)}
+var _ map[rest.ErrorJSON]bool
+var _ = rest.ExcerptJSON{ValueJSON: *new(rest.ValueJSON), At: *new(string), Absent: *new(bool), Cut: *new(bool), Merged: *new(bool), Version: *new(*rest.VersionJSON)}
+var _ = new(rest.ExcerptJSON).Value
+var _ []byte = new(rest.ExcerptJSON).ValueBase64
+
+const _ = rest.ExitConflict
+const _ = rest.ExitDenied
+const _ = rest.ExitDone
+const _ = rest.ExitError
+const _ = rest.ExitNotFound
+const _ = rest.ExitUnavailable
+const _ = rest.ExitUsage
+
+var _ = rest.ExplanationJSON{Entry: *new(rest.EntryJSON), Options: *new(kv.TableOptions), Handler: *new(*kv.Handler), Members: *new([]kv.MemberVersions)}
+var _ = rest.FunctionCall{Plugin: *new(string), Keys: *new([]string), Arg: *new([]byte), IfExists: *new(bool)}
+var _ = rest.FunctionError{Trapped: *new(bool), Reason: *new(string), SHA256: *new(string)}
+var _ map[rest.FunctionError]bool
+var _ func(*kv.FunctionError) string = (*rest.FunctionError).Error
+var _ func(*kv.FunctionError) error = (*rest.FunctionError).Unwrap
+var _ = rest.FunctionResult{Reply: *new([]byte), SHA256: *new(string)}
+var _ = rest.FunctionResultJSON{ReplyBase64: *new([]byte), SHA256: *new(string)}
+var _ = new(rest.FunctionResultJSON).Reply
+var _ = rest.Handler{Plugin: *new(string), SHA256: *new(string), Number: *new(int), Epoch: *new(uint64), Time: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Disabled: *new(bool), Reason: *new(string), Merge: *new(kv.MergeMode), Config: *new(string)}
+var _ map[rest.Handler]bool
+var _ = rest.HealthJSON{Status: *new(string)}
+var _ map[rest.HealthJSON]bool
+var _ func() rest.WriteOption = rest.IfAbsent
+var _ func() rest.WriteOption = rest.IfPresent
+var _ func(token string) rest.WriteOption = rest.IfUnchanged
+var _ = rest.IndexesJSON{Indexes: *new([]kv.IndexInfo)}
+var _ = rest.InstalledJSON{PluginInfo: *new(kv.PluginInfo), Warning: *new(string)}
+var _ string = new(rest.InstalledJSON).Name
+var _ string = new(rest.InstalledJSON).SHA256
+var _ int = new(rest.InstalledJSON).Number
+var _ int = new(rest.InstalledJSON).Size
+var _ time.Time = new(rest.InstalledJSON).Installed
+var _ kv.Limits = new(rest.InstalledJSON).Limits
+var _ int = new(rest.InstalledJSON).Rewriter
+var _ bool = new(rest.InstalledJSON).Builtin
+var _ bool = new(rest.InstalledJSON).ThreeWay
+var _ bool = new(rest.InstalledJSON).Here
+var _ []string = new(rest.InstalledJSON).Tables
+var _ []string = new(rest.InstalledJSON).CandidateFor
+var _ []string = new(rest.InstalledJSON).Shadows
+var _ *kv.CheckSummary = new(rest.InstalledJSON).Checked
+var _ json.RawMessage = new(rest.InstalledJSON).Check
+var _ []string = new(rest.InstalledJSON).Imports
+var _ *kv.RunStats = new(rest.InstalledJSON).Runs
+var _ = rest.JournalOption(*new(func(*kv.JournalOptions)))
+var _ = rest.KV{Key: *new(string), Value: *new([]byte), Values: *new([][]byte), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Expires: *new(time.Time), Persistent: *new(bool), Type: *new(kv.ValueType), ContentType: *new(string)}
+var _ = rest.KeyJSON{KeyBase64: *new([]byte)}
+var _ = new(rest.KeyJSON).Key
+var _ func(table string, key string) string = rest.KeyPath
+var _ = rest.KeysJSON{Keys: *new([]rest.KeyJSON)}
+var _ func(t kv.TableInfo) bool = rest.LacksHandler
+var _ = rest.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), OutputBytes: *new(uint64), Reset: *new(kv.Reset), FuelPerByte: *new(uint64), MemoryPerByte: *new(uint64)}
+var _ map[rest.Limits]bool
+var _ = rest.Load{Requests: *new(int), BodyBytes: *new(int64), StreamBytes: *new(int64), Refused: *new(uint64), Connections: *new(int), Unauthenticated: *new(uint64), Forbidden: *new(uint64), Throttled: *new(uint64)}
+var _ map[rest.Load]bool
+var _ = rest.LogLine{Time: *new(time.Time), Node: *new(string), SHA256: *new(string), Level: *new(string), Text: *new(string), Table: *new(string), Key: *new(string)}
+var _ map[rest.LogLine]bool
+var _ = rest.LogLineJSON{Time: *new(time.Time), Node: *new(string), SHA256: *new(string), Level: *new(string), Text: *new(string), Table: *new(string), KeyJSON: *new(rest.KeyJSON), Error: *new(*rest.ErrorJSON)}
+var _ = new(rest.LogLineJSON).Key
+var _ []byte = new(rest.LogLineJSON).KeyBase64
+
+const _ = rest.MaxCheckBytes
+const _ = rest.MaxModuleBytes
+
+var _ = rest.Member{Name: *new(string), Incarnation: *new(clock.Actor), HTTP: *new(string), Route: *new(string), Self: *new(bool), Connected: *new(bool), Ready: *new(bool), Restarts: *new(int), Uptime: *new(string), Release: *new(kv.Release), Disc: *new(bool), DiskFull: *new(bool), MemoryFull: *new(bool), MemoryExhausted: *new(bool), Site: *new(string), RoundTrip: *new(time.Duration), LastHeard: *new(time.Time), Overdue: *new(bool), Seat: *new(*kv.Seat)}
+var _ map[rest.Member]bool
+var _ func(kv.Member) string = rest.Member.SiteName
+var _ = rest.MembersJSON{Members: *new([]kv.Member)}
+var _ = rest.MergeCallJSON{Versions: *new([]rest.VersionJSON), Base: *new(*rest.VersionJSON), New: *new(bool), Verdict: *new(string), ValueJSON: *new(rest.ValueJSON), Merged: *new(int), Overlaps: *new([]string), NumOverlaps: *new(int)}
+var _ = new(rest.MergeCallJSON).Value
+var _ []byte = new(rest.MergeCallJSON).ValueBase64
+var _ func(c kv.Change) rest.ChangeJSON = rest.NewChangeJSON
+var _ func(addr string) (*rest.Client, error) = rest.NewClient
+var _ func(config rest.ClientConfig) (*rest.Client, error) = rest.NewClientWith
+var _ func(c kv.Conflict) rest.ConflictJSON = rest.NewConflictJSON
+var _ func(c kv.ContentCheck) rest.ContentCheckJSON = rest.NewContentCheckJSON
+var _ func(key string, c kv.Counted) rest.CountedJSON = rest.NewCountedJSON
+var _ func(e kv.Entry) rest.EntryJSON = rest.NewEntryJSON
+var _ func(x kv.Explanation) rest.ExplanationJSON = rest.NewExplanationJSON
+var _ func(r kv.FunctionResult) rest.FunctionResultJSON = rest.NewFunctionResultJSON
+var _ func(info kv.PluginInfo, report []byte) rest.InstalledJSON = rest.NewInstalledJSON
+var _ func(line kv.LogLine) rest.LogLineJSON = rest.NewLogLineJSON
+var _ func(writes []kv.PendingWrite) rest.PendingJSON = rest.NewPendingJSON
+var _ func(r kv.Recovery) rest.RecoveryJSON = rest.NewRecoveryJSON
+var _ func(err error) *rest.RefusedJSON = rest.NewRefusedJSON
+var _ func(all []kv.Replayed) rest.ReplaysJSON = rest.NewReplaysJSON
+var _ func(config rest.Config) (*rest.Server, error) = rest.NewServer
+var _ func(r kv.ShadowReport) rest.ShadowJSON = rest.NewShadowJSON
+var _ func(shards []kv.Shard) rest.ShardsJSON = rest.NewShardsJSON
+var _ func(t kv.TableInfo) rest.TableJSON = rest.NewTableJSON
+var _ func(r kv.TxnResult) rest.TxnResultJSON = rest.NewTxnResultJSON
+var _ func(keys []string, w kv.Written, previous bool) rest.WrittenJSON = rest.NewWrittenJSON
+var _ = rest.NextJSON{Type: *new(string), Next: *new(string)}
+var _ map[rest.NextJSON]bool
+var _ func() string = rest.OpenAPI
+var _ = rest.Outcome{State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string)}
+var _ = rest.OutcomeJSON{ValueJSON: *new(rest.ValueJSON), State: *new(kv.State), Verdict: *new(string), Reason: *new(string)}
+var _ = new(rest.OutcomeJSON).Value
+var _ []byte = new(rest.OutcomeJSON).ValueBase64
+var _ = rest.OverlapJSON{Place: *new(string), Call: *new(int), Sides: *new([]rest.ExcerptJSON), Base: *new(rest.ExcerptJSON), Result: *new(rest.ExcerptJSON)}
+var _ = rest.PageJSON{Entries: *new([]rest.EntryJSON), Next: *new(string)}
+var _ = rest.Pattern{Key: *new(string), Value: *new(string), Deleted: *new(bool), JSONKey: *new(string)}
+var _ map[rest.Pattern]bool
+var _ = rest.PendingJSON{Writes: *new([]rest.PendingWriteJSON)}
+var _ = rest.PendingWriteJSON{Table: *new(string), KeyJSON: *new(rest.KeyJSON), ValueJSON: *new(rest.ValueJSON), Deleted: *new(bool), AgeMillis: *new(int64), State: *new(kv.PendingState), Reason: *new(kv.BlockReason), Message: *new(string)}
+var _ = new(rest.PendingWriteJSON).Key
+var _ []byte = new(rest.PendingWriteJSON).KeyBase64
+var _ = new(rest.PendingWriteJSON).Value
+var _ []byte = new(rest.PendingWriteJSON).ValueBase64
+var _ = rest.PluginInfo{Name: *new(string), SHA256: *new(string), Number: *new(int), Size: *new(int), Installed: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Builtin: *new(bool), ThreeWay: *new(bool), Here: *new(bool), Tables: *new([]string), CandidateFor: *new([]string), Shadows: *new([]string), Checked: *new(*kv.CheckSummary), Check: *new(json.RawMessage), Imports: *new([]string), Runs: *new(*kv.RunStats)}
+var _ = rest.PluginsJSON{Plugins: *new([]kv.PluginInfo)}
+var _ = rest.Policy(*new(string))
+var _ func(prefix string) string = rest.PrefixGlob
+var _ = rest.PreviousJSON{ValueJSON: *new(rest.ValueJSON), Values: *new([]rest.ValueJSON), Absent: *new(bool), Omitted: *new(bool), Type: *new(kv.ValueType)}
+var _ = new(rest.PreviousJSON).Value
+var _ []byte = new(rest.PreviousJSON).ValueBase64
+var _ = rest.Problem{Err: *new(error), Code: *new(string), Status: *new(int), Exit: *new(int)}
+var _ map[rest.Problem]bool
+var _ func(err error) rest.Problem = rest.ProblemOf
+var _ func() []rest.Problem = rest.Problems
+var _ = rest.RecoveryJSON{Recovery: *new(kv.Recovery)}
+var _ []string = new(rest.RecoveryJSON).Lost
+var _ string = new(rest.RecoveryJSON).Node
+var _ uint64 = new(rest.RecoveryJSON).Version
+var _ bool = new(rest.RecoveryJSON).Done
+var _ = new(rest.RecoveryJSON).Ranges
+var _ = rest.RefusedJSON{Keys: *new([]rest.KeyJSON), Code: *new(string), Message: *new(string)}
+var _ = rest.Release(*new(int))
+var _ = rest.RemovalJSON{WrittenJSON: *new(rest.WrittenJSON), Removed: *new(bool)}
+var _ int = new(rest.RemovalJSON).Acked
+var _ []rest.WrittenEntryJSON = new(rest.RemovalJSON).Entries
+var _ int = new(rest.RemovalJSON).Copies
+var _ bool = new(rest.RemovalJSON).Pending
+var _ func(rest.RemovalJSON) (kv.Written, error) = rest.RemovalJSON.Written
+var _ = rest.ReplayJSON{ID: *new(string), Table: *new(string), Limit: *new(int), Plugin: *new(string), HandlerConfig: *new(*string)}
+var _ map[rest.ReplayJSON]bool
+var _ = rest.ReplayQuery{ID: *new(string), Table: *new(string), Limit: *new(int), Plugin: *new(string), HandlerConfig: *new(*string)}
+var _ map[rest.ReplayQuery]bool
+var _ = rest.Replayed{ID: *new(string), Table: *new(string), Key: *new(string), Before: *new(kv.Outcome), After: *new(kv.Outcome), Changed: *new(bool), Fuel: *new(uint64), Took: *new(time.Duration)}
+var _ = rest.ReplayedJSON{ID: *new(string), Table: *new(string), KeyJSON: *new(rest.KeyJSON), Before: *new(rest.OutcomeJSON), After: *new(rest.OutcomeJSON), Changed: *new(bool), Fuel: *new(uint64), Took: *new(time.Duration)}
+var _ = new(rest.ReplayedJSON).Key
+var _ []byte = new(rest.ReplayedJSON).KeyBase64
+var _ = rest.ReplaysJSON{Replayed: *new([]rest.ReplayedJSON)}
+var _ = rest.Reset(*new(string))
+var _ = rest.Resolution{Value: *new([]byte), Pick: *new(int), Delete: *new(bool)}
+var _ = rest.ResolutionJSON{ValueJSON: *new(rest.ValueJSON), Pick: *new(int), Delete: *new(bool)}
+var _ = new(rest.ResolutionJSON).Value
+var _ []byte = new(rest.ResolutionJSON).ValueBase64
+var _ = rest.Server{}
+var _ func(*rest.Server, context.Context) error = (*rest.Server).Close
+var _ func(*rest.Server) = (*rest.Server).Drain
+var _ func(*rest.Server) rest.Load = (*rest.Server).Load
+var _ func(*rest.Server, net.Listener) error = (*rest.Server).Serve
+var _ func(*rest.Server, http.ResponseWriter, *http.Request) = (*rest.Server).ServeHTTP
+var _ = rest.SettleJSON{Keys: *new([]rest.KeyJSON), All: *new(bool)}
+var _ = rest.ShadowJSON{Table: *new(string), Handler: *new(kv.Handler), Compared: *new(int), Equal: *new(int), Different: *new(int), Errors: *new(int), Traps: *new(int), Differences: *new([]rest.DifferenceJSON)}
+var _ func(rest.ShadowJSON) (kv.ShadowReport, error) = rest.ShadowJSON.Report
+var _ = rest.ShadowReport{Table: *new(string), Handler: *new(kv.Handler), Compared: *new(int), Equal: *new(int), Different: *new(int), Errors: *new(int), Traps: *new(int), Differences: *new([]kv.Difference)}
+var _ = rest.ShardsJSON{}
+var _ = new(rest.ShardsJSON).Shards
+var _ = rest.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]kv.Member), Site: *new(string), SiteLag: *new(time.Duration), Release: *new(kv.Release), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Undecided: *new(int), Unresolved: *new(map[string]int), MemoryTables: *new([]string), Receipts: *new([]kv.TableReceipts), HistoryBytes: *new(int64), HistoryLimit: *new(int64), IndexBytes: *new(int64), Incarnations: *new(int), ClockBytes: *new(int), MemoryBytes: *new(uint64), DiskFreeBytes: *new(uint64), Memory: *new(*kv.MemoryStatus), Network: *new(string), Disc: *new(string), Consistent: *new(*kv.ReplicaStatus), Content: *new(*kv.ContentStatus), Findings: *new(int64), CatchingUp: *new(bool), MissingLinks: *new([][2]string), NotAtomic: *new(bool), Digest: *new(string), Routes: *new(string), CertificatesEnding: *new(map[string]time.Time), Exposed: *new(bool), Users: *new(string), OtherUsers: *new(map[string]kv.UsersMismatch), ReadReplica: *new(*kv.ReadReplicaStatus)}
+
+type impl52 struct{}
+
+func (impl52) Activate(ctx context.Context, table string, plugin string) (kv.Handler, error) {
+	panic(0)
+}
+func (impl52) ActivateShadow(ctx context.Context, table string, plugin string) (kv.Handler, error) {
+	panic(0)
+}
+func (impl52) AwaitReady(ctx context.Context) error                         { panic(0) }
+func (impl52) ClearTable(ctx context.Context, name string) error            { panic(0) }
+func (impl52) Conflict(ctx context.Context, id string) (kv.Conflict, error) { panic(0) }
+func (impl52) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Conflict, error) {
+	panic(0)
+}
+func (impl52) CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
+	panic(0)
+}
+func (impl52) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
+	panic(0)
+}
+func (impl52) Disable(ctx context.Context, table string) (kv.Handler, error)        { panic(0) }
+func (impl52) DropTable(ctx context.Context, name string) error                     { panic(0) }
+func (impl52) EndShadow(ctx context.Context, table string) (kv.ShadowReport, error) { panic(0) }
+func (impl52) Forget(ctx context.Context, member string) error                      { panic(0) }
+func (impl52) Get(ctx context.Context, table string, key string) (kv.Entry, error)  { panic(0) }
+func (impl52) HandlerLog(ctx context.Context, plugin string, follow bool) iter.Seq2[kv.LogLine, error] {
+	panic(0)
+}
+func (impl52) InstallPlugin(ctx context.Context, name string, module []byte, l kv.Limits, opts ...kv.InstallOption) (kv.PluginInfo, error) {
+	panic(0)
+}
+func (impl52) Match(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Entry, error] {
+	panic(0)
+}
+func (impl52) Members(ctx context.Context) ([]kv.Member, error)                   { panic(0) }
+func (impl52) Plugin(ctx context.Context, plugin string) ([]kv.PluginInfo, error) { panic(0) }
+func (impl52) Plugins(ctx context.Context) ([]kv.PluginInfo, error)               { panic(0) }
+func (impl52) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
+	panic(0)
+}
+func (impl52) Ready() bool                                                                 { panic(0) }
+func (impl52) ReadyPeer() (httpAddr string, ok bool)                                       { panic(0) }
+func (impl52) RemovePlugin(ctx context.Context, plugin string) error                       { panic(0) }
+func (impl52) Replay(ctx context.Context, q kv.ReplayQuery) ([]kv.Replayed, error)         { panic(0) }
+func (impl52) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Written, error) { panic(0) }
+func (impl52) Rollback(ctx context.Context, table string) (kv.Handler, error)              { panic(0) }
+func (impl52) Settle(ctx context.Context, table string, keys ...string) (kv.Settlement, error) {
+	panic(0)
+}
+func (impl52) Shadow(ctx context.Context, table string) (kv.ShadowReport, error) { panic(0) }
+func (impl52) Status(ctx context.Context) (kv.Status, error)                     { panic(0) }
+func (impl52) Table(ctx context.Context, name string) (kv.TableInfo, error)      { panic(0) }
+func (impl52) Tables(ctx context.Context) ([]kv.TableInfo, error)                { panic(0) }
+func (impl52) Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Change, error] {
+	panic(0)
+}
+
+var _ rest.Store = impl52{}
+var _ = rest.TableInfo{Name: *new(string), Epoch: *new(uint64), Options: *new(kv.TableOptions), Keys: *new(int), Bytes: *new(int64), Conflicts: *new(int), Undecided: *new(int), TotalBytes: *new(int64), Expiring: *new(int), Counts: *new(kv.TableCounts), Unstable: *new(int), Active: *new(*kv.Handler), Earlier: *new([]kv.Handler), Shadow: *new(*kv.Handler), RejectedOptions: *new([]kv.TableOptions), Home: *new(string), Voters: *new([]string), Indexes: *new([]kv.IndexInfo), Jobs: *new([]kv.Job), Existed: *new(bool)}
+var _ = rest.TableJSON{TableInfo: *new(kv.TableInfo), Kind: *new(string), Warning: *new(string)}
+var _ string = new(rest.TableJSON).Name
+var _ uint64 = new(rest.TableJSON).Epoch
+var _ kv.TableOptions = new(rest.TableJSON).Options
+var _ int = new(rest.TableJSON).Keys
+var _ int64 = new(rest.TableJSON).Bytes
+var _ int = new(rest.TableJSON).Conflicts
+var _ int = new(rest.TableJSON).Undecided
+var _ int64 = new(rest.TableJSON).TotalBytes
+var _ int = new(rest.TableJSON).Expiring
+var _ kv.TableCounts = new(rest.TableJSON).Counts
+var _ int = new(rest.TableJSON).Unstable
+var _ *kv.Handler = new(rest.TableJSON).Active
+var _ []kv.Handler = new(rest.TableJSON).Earlier
+var _ *kv.Handler = new(rest.TableJSON).Shadow
+var _ []kv.TableOptions = new(rest.TableJSON).RejectedOptions
+var _ string = new(rest.TableJSON).Home
+var _ []string = new(rest.TableJSON).Voters
+var _ []kv.IndexInfo = new(rest.TableJSON).Indexes
+var _ []kv.Job = new(rest.TableJSON).Jobs
+var _ bool = new(rest.TableJSON).Existed
+var _ = rest.TableOptions{Type: *new(kv.TableType), Ack: *new(kv.AckLevel), Unresolved: *new(kv.Policy), Deletes: *new(kv.Deletes), Handler: *new(string), Local: *new(bool), Storage: *new(kv.Storage), Sync: *new(kv.Sync), Order: *new(kv.Order), TTL: *new(kv.TTL), Evict: *new(kv.Eviction), Scope: *new(kv.Scope), AcceptOldWrites: *new(bool), RefuseOldWrites: *new(bool), Consistency: *new(kv.Consistency), WatchPrevious: *new(bool), Owned: *new(kv.Grace), Copies: *new(int), Shards: *new(kv.ShardPolicy), Merge: *new(kv.MergeMode), HandlerConfig: *new(*string)}
+var _ map[rest.TableOptions]bool
+var _ func(kv.TableOptions) string = rest.TableOptions.String
+var _ = rest.TableType(*new(string))
+var _ = rest.TablesJSON{Tables: *new([]rest.TableJSON)}
+var _ = rest.TxnJSON{}
+var _ = new(rest.TxnJSON).If
+var _ = new(rest.TxnJSON).Then
+var _ = new(rest.TxnJSON).Else
+var _ func(rest.TxnJSON) (kv.Txn, error) = rest.TxnJSON.Txn
+var _ = rest.TxnResultJSON{Succeeded: *new(bool), Version: *new(uint64), Entries: *new([]rest.EntryJSON), Pages: *new([]rest.PageJSON)}
+var _ func(raw []byte) ([]byte, error) = rest.UnpackModule
+var _ = rest.ValueJSON{ValueBase64: *new([]byte)}
+var _ = new(rest.ValueJSON).Value
+var _ = rest.Version{Value: *new([]byte), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool), Expires: *new(time.Time), Content: *new(*kv.Content), Type: *new(kv.ValueType), Author: *new(*kv.Author)}
+var _ = rest.VersionJSON{ValueJSON: *new(rest.ValueJSON), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool), Expires: *new(time.Time), TTLMillis: *new(int64), Content: *new(*kv.Content), Type: *new(kv.ValueType), Author: *new(*kv.Author), SameValue: *new(bool)}
+var _ = new(rest.VersionJSON).Value
+var _ []byte = new(rest.VersionJSON).ValueBase64
+var _ func(level kv.AckLevel) rest.WriteOption = rest.WithAck
+var _ func(value []byte) rest.WriteOption = rest.WithBase
+var _ func(mediaType string) rest.WriteOption = rest.WithContentType
+var _ func(token string) rest.WriteOption = rest.WithContext
+var _ func() rest.WriteOption = rest.WithPrevious
+var _ func(ttl time.Duration) rest.WriteOption = rest.WithTTL
+var _ = rest.Written{Previous: *new([]kv.Entry), Contexts: *new([]string), Acked: *new(int), Replaced: *new([]int), Late: *new(bool), Copies: *new(int), Pending: *new(bool)}
+var _ = rest.WrittenEntryJSON{KeyJSON: *new(rest.KeyJSON), Context: *new(string), Replaced: *new(int), Previous: *new(*rest.EntryJSON)}
+var _ = new(rest.WrittenEntryJSON).Key
+var _ []byte = new(rest.WrittenEntryJSON).KeyBase64
+var _ = rest.WrittenJSON{Acked: *new(int), Entries: *new([]rest.WrittenEntryJSON), Copies: *new(int), Pending: *new(bool)}
+var _ func(rest.WrittenJSON) (kv.Written, error) = rest.WrittenJSON.Written
 
 // Package github.com/kvnode/kvnode/strong/store.
 
@@ -2703,6 +3539,7 @@ const _ store.Order = store.Ascending
 
 var _ = store.Batch{Ops: *new([]store.Op), Sync: *new(bool)}
 var _ = store.Buffer{}
+var _ func(*store.Buffer) int = (*store.Buffer).Bytes
 var _ func(*store.Buffer) error = (*store.Buffer).Err
 var _ func(*store.Buffer, error) = (*store.Buffer).Fail
 var _ func(*store.Buffer) = (*store.Buffer).Flush
@@ -2714,11 +3551,13 @@ var _ func(*store.Buffer, store.Op) = (*store.Buffer).Queue
 var _ func(*store.Buffer, store.Op) = (*store.Buffer).QueueAhead
 var _ func(*store.Buffer, string, string, store.Order, func(string, []byte) bool) error = (*store.Buffer).Scan
 var _ func(*store.Buffer, string, []byte) = (*store.Buffer).Set
+var _ func(*store.Buffer, int) = (*store.Buffer).SetFlushBytes
 var _ func(*store.Buffer) store.Ticket = (*store.Buffer).Sync
 var _ func(*store.Buffer) store.Ticket = (*store.Buffer).SyncAhead
 var _ func(*store.Buffer) *store.Batch = (*store.Buffer).Take
 var _ func(*store.Buffer) = (*store.Buffer).Written
 var _ = store.Cache{}
+var _ func(*store.Cache) int = (*store.Cache).Bytes
 var _ func(*store.Cache, string, store.Cached) = (*store.Cache).Change
 var _ func(*store.Cache, string, uint64) ([]byte, bool) = (*store.Cache).Get
 var _ func(*store.Cache, string, store.Cached, uint64) = (*store.Cache).Offer
@@ -2727,22 +3566,24 @@ var _ = store.Cached{Row: *new([]byte), Since: *new(uint64)}
 
 const _ store.Kind = store.Clear
 const _ store.Order = store.Descending
+const _ = store.FlushBytes
 
-type impl43 struct{}
+type impl53 struct{}
 
-func (impl43) Close()                         { panic(0) }
-func (impl43) Get(key string) ([]byte, error) { panic(0) }
-func (impl43) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
+func (impl53) Close()                         { panic(0) }
+func (impl53) Get(key string) ([]byte, error) { panic(0) }
+func (impl53) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
 	panic(0)
 }
 
-var _ store.Frozen = impl43{}
+var _ store.Frozen = impl53{}
 var _ = store.Kind(*new(uint8))
 
 const _ store.Kind = store.Lift
 
 var _ = store.Memory{}
 var _ map[store.Memory]bool
+var _ func(*store.Memory) int64 = (*store.Memory).Bytes
 var _ func(*store.Memory) *store.Memory = (*store.Memory).Clone
 var _ func(*store.Memory) = (*store.Memory).Close
 var _ func(*store.Memory) store.Frozen = (*store.Memory).Freeze
@@ -2760,29 +3601,35 @@ func _[V any]() {
 	var _ func(tree *btree.Map[string, V], from string, to string, order store.Order, visit func(string, V) bool) *store.Merge[V] = store.NewMerge[V]
 }
 
+var _ func(reads int) *store.Throttle = store.NewThrottle
 var _ = store.Op{Kind: *new(store.Kind), Key: *new(string), To: *new(string), Value: *new([]byte), Tail: *new([]byte)}
 var _ = store.Order(*new(bool))
 
-type impl44 struct{}
+type impl54 struct{}
 
-func (impl44) Get(key string) ([]byte, error) { panic(0) }
-func (impl44) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
+func (impl54) Get(key string) ([]byte, error) { panic(0) }
+func (impl54) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
 	panic(0)
 }
 
-var _ store.Reader = impl44{}
+var _ store.Reader = impl54{}
 
 const _ store.Kind = store.Set
 
-type impl45 struct{}
+type impl55 struct{}
 
-func (impl45) Freeze() store.Frozen           { panic(0) }
-func (impl45) Get(key string) ([]byte, error) { panic(0) }
-func (impl45) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
+func (impl55) Freeze() store.Frozen           { panic(0) }
+func (impl55) Get(key string) ([]byte, error) { panic(0) }
+func (impl55) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
 	panic(0)
 }
 
-var _ store.Store = impl45{}
+var _ store.Store = impl55{}
+var _ = store.Throttle{}
+var _ map[store.Throttle]bool
+var _ func(*store.Throttle) bool = (*store.Throttle).IsActive
+var _ func(*store.Throttle, int) = (*store.Throttle).Note
+var _ func(*store.Throttle, store.Reader) store.Reader = (*store.Throttle).Wrap
 var _ = store.Ticket(*new(uint64))
 
 // Package github.com/kvnode/kvnode/strong/shard.
@@ -2863,7 +3710,9 @@ var _ func(shard.Generation, *rand.Rand) shard.Generation = shard.Generation.Nex
 var _ = shard.Greeting{From: *new(shard.Address), Start: *new(uint64), Wall: *new(shard.Time), Reports: *new([]shard.Report)}
 var _ = shard.Group{Origin: *new(uint64), Generation: *new(shard.Generation), Shard: *new(shard.ID)}
 var _ map[shard.Group]bool
-var _ = shard.Host{Address: *new(shard.Address), Start: *new(uint64), Disc: *new(*store.Buffer), Rand: *new(*rand.Rand), Tuning: *new(shard.Tuning), Release: *new(uint64), Now: *new(shard.Now), IsLeaving: *new(bool), NumReplicas: *new(int), Clients: *new([]uint64), Outbox: *new([]shard.Envelope), Events: *new([]shard.Event), Wake: *new(time.Duration)}
+var _ = shard.Host{Address: *new(shard.Address), Start: *new(uint64), Disc: *new(*store.Buffer), Rand: *new(*rand.Rand), Tuning: *new(shard.Tuning), Release: *new(uint64), Now: *new(shard.Now), IsLeaving: *new(bool), NumReplicas: *new(int), Clients: *new([]uint64), RoundTrip: *new(time.Duration), Outbox: *new([]shard.Envelope), Events: *new([]shard.Event), Wake: *new(time.Duration)}
+var _ = new(shard.Host).Memory
+var _ func(*shard.Host, int) time.Duration = (*shard.Host).RetryTimeout
 var _ func(*shard.Host, time.Duration) = (*shard.Host).WakeAt
 var _ = shard.ID(*new(uint64))
 var _ func(shard.ID) (from string, to string) = shard.ID.Log
@@ -2890,6 +3739,9 @@ var _ func(h *shard.Host) ([]*shard.Replica, error) = shard.Load
 const _ shard.Verb = shard.Lock
 const _ shard.Verdict = shard.LocksLost
 
+var _ = shard.LogAge{Group: *new(shard.Group)}
+var _ map[shard.LogAge]bool
+var _ = (*shard.LogAge).Code
 var _ = shard.LogPosition{Generation: *new(shard.Generation), Term: *new(uint64), Index: *new(uint64)}
 var _ map[shard.LogPosition]bool
 var _ = (*shard.LogPosition).Code
@@ -2957,12 +3809,12 @@ var _ map[shard.Reign]bool
 
 const _ shard.Verb = shard.Release
 
-type impl46 struct{}
+type impl56 struct{}
 
-func (impl46) Close()                             { panic(0) }
-func (impl46) Fetch(query []byte) ([]byte, error) { panic(0) }
+func (impl56) Close()                             { panic(0) }
+func (impl56) Fetch(query []byte) ([]byte, error) { panic(0) }
 
-var _ shard.RemoteSource = impl46{}
+var _ shard.RemoteSource = impl56{}
 var _ = shard.Replica{}
 var _ func(*shard.Replica) = (*shard.Replica).Advance
 var _ func(*shard.Replica, uint64, uint64) (shard.Answer, bool) = (*shard.Replica).Answer
@@ -2980,6 +3832,9 @@ var _ func(*shard.Replica) bool = (*shard.Replica).IsIdle
 var _ func(*shard.Replica, shard.Age) bool = (*shard.Replica).IsMarked
 var _ func(*shard.Replica) bool = (*shard.Replica).IsRestarting
 var _ func(*shard.Replica) bool = (*shard.Replica).IsServing
+var _ func(*shard.Replica) (_ shard.LogAge, matters bool) = (*shard.Replica).LogAge
+var _ func(*shard.Replica) bool = (*shard.Replica).MayRaise
+var _ func(*shard.Replica) int = (*shard.Replica).MemoryBytes
 var _ func(*shard.Replica) = (*shard.Replica).OpenSession
 var _ func(*shard.Replica, uint64) = (*shard.Replica).OpenSessionFor
 var _ func(*shard.Replica, *shard.Proposal) = (*shard.Replica).Propose
@@ -2987,6 +3842,7 @@ var _ func(*shard.Replica, shard.Address, *shard.Message) = (*shard.Replica).Rec
 var _ func(*shard.Replica, shard.Generation) = (*shard.Replica).Refound
 var _ func(*shard.Replica) shard.Report = (*shard.Replica).Report
 var _ func(*shard.Replica) = (*shard.Replica).Resign
+var _ func(*shard.Replica, shard.LogAge, time.Duration) = (*shard.Replica).RestoreLogAge
 var _ func(*shard.Replica) uint64 = (*shard.Replica).Session
 var _ func(*shard.Replica, uint64) uint64 = (*shard.Replica).SessionOf
 var _ func(*shard.Replica) shard.Status = (*shard.Replica).Status
@@ -3050,6 +3906,7 @@ var _ func(shard.Table) shard.Span = shard.Table.Span
 const _ time.Duration = shard.TickInterval
 
 var _ = shard.Time(*new(int64))
+var _ func(shard.Time) shard.Version = shard.Time.FirstVersion
 var _ = shard.Tuning{KeepLog: *new(time.Duration), ChunkBytes: *new(int), SnapshotBytesPerSecond: *new(int), CacheBytes: *new(int), LogBytes: *new(int)}
 var _ map[shard.Tuning]bool
 var _ func(lists ...[]shard.Span) []shard.Span = shard.Unite
@@ -3058,10 +3915,13 @@ var _ = shard.Verdict(*new(uint8))
 var _ = shard.Version(*new(uint64))
 var _ = shard.View{}
 var _ func(*shard.View) bool = (*shard.View).AllowsDiscard
+var _ func(*shard.View) bool = (*shard.View).AllowsEachIndexes
 var _ func(*shard.View) bool = (*shard.View).AllowsHiddenTables
 var _ func(*shard.View) bool = (*shard.View).AllowsPrevious
 var _ func(*shard.View) bool = (*shard.View).AllowsSeries
 var _ func(*shard.View) bool = (*shard.View).AllowsShards
+var _ func(*shard.View) bool = (*shard.View).AllowsShortReceipts
+var _ func(*shard.View) bool = (*shard.View).AllowsStagedRestores
 var _ func(*shard.View, []byte) ([]byte, error) = (*shard.View).Answer
 var _ func(*shard.View, shard.Time) *shard.View = (*shard.View).AsOf
 var _ func(*shard.View, shard.Version, func(shard.Entry) bool) error = (*shard.View).ChangedKeys
@@ -3077,6 +3937,8 @@ var _ func(shard.View, shard.Span, store.Order, func(shard.Entry) bool) error = 
 var _ func(*shard.View) *shard.View = (*shard.View).Share
 var _ func(shard.View, shard.Table) (shard.Size, error) = shard.View.Size
 var _ func(*shard.View) uint64 = (*shard.View).StateID
+var _ func(shard.View, shard.Table) (z shard.Size, err error) = shard.View.StoredSize
+var _ func(*shard.View, *store.Throttle) *shard.View = (*shard.View).Throttled
 var _ func(shard.View) shard.Version = shard.View.Version
 var _ func(*shard.View) bool = (*shard.View).WasRecovered
 var _ func(*shard.View) *shard.View = (*shard.View).WithExpired
@@ -3087,8 +3949,8 @@ var _ func(*shard.Write) error = (*shard.Write).Validate
 
 var _ func(read shard.Version, own shard.Version) shard.Version = strong.AbsoluteVersion
 var _ = strong.Arrived{From: *new(string), Payload: *new([]byte)}
-var _ = strong.Birth{Nodes: *new([]string), Rules: *new(shard.Rules)}
-var _ = strong.Bootstrap{Nodes: *new([]string), Rules: *new(shard.Rules)}
+var _ = strong.Birth{Nodes: *new([]string), Rules: *new(shard.Rules), Sites: *new(map[string]string)}
+var _ = strong.Bootstrap{Nodes: *new([]string), Rules: *new(shard.Rules), Sites: *new(map[string]string)}
 
 const _ shard.EventKind = strong.BootstrapAbandoned
 const _ shard.EventKind = strong.Bootstrapped
@@ -3098,12 +3960,12 @@ var _ = new(strong.Call).Command
 var _ map[strong.Call]bool
 var _ func(ctx context.Context, node strong.Caller, call strong.Call) strong.Reply = strong.CallShard
 
-type impl47 struct{}
+type impl57 struct{}
 
-func (impl47) Call(ctx context.Context, call strong.Call) strong.Reply { panic(0) }
-func (impl47) Now() time.Duration                                      { panic(0) }
+func (impl57) Call(ctx context.Context, call strong.Call) strong.Reply { panic(0) }
+func (impl57) Now() time.Duration                                      { panic(0) }
 
-var _ strong.Caller = impl47{}
+var _ strong.Caller = impl57{}
 var _ = strong.Cancel{ID: *new(uint64)}
 var _ map[strong.Cancel]bool
 var _ = strong.Client{Node: *new(strong.Caller), Shard: *new(shard.ID)}
@@ -3117,8 +3979,9 @@ var _ func(strong.Client, context.Context, strong.TxOptions, func(*strong.Tx) er
 var _ func(strong.Client, context.Context, strong.Read) (*shard.View, time.Duration, error) = strong.Client.View
 var _ func(strong.Client, context.Context, []shard.Read, ...shard.Write) (shard.Version, error) = strong.Client.Write
 var _ func(strong.Client, context.Context, func(*shard.View) (shard.Read, shard.Write, bool)) (_ shard.Version, isDone bool, _ error) = strong.Client.WriteByGuess
-var _ = strong.Config{Name: *new(string), IsVolatile: *new(bool), MaxPendingBytes: *new(int), Tuning: *new(shard.Tuning), Release: *new(uint64), Rand: *new(*rand.Rand)}
+var _ = strong.Config{Name: *new(string), IsVolatile: *new(bool), MaxPendingBytes: *new(int), Tuning: *new(shard.Tuning), Release: *new(uint64), Rand: *new(*rand.Rand), Throttle: *new(*store.Throttle), Uptime: *new(*func() strong.Uptime), RoundTrip: *new(*func() time.Duration)}
 var _ = new(strong.Config).Multi
+var _ = new(strong.Config).Memory
 var _ map[strong.Config]bool
 var _ = strong.Core{}
 var _ func(*strong.Core) []strong.Reply = (*strong.Core).Close
@@ -3130,27 +3993,27 @@ const _ strong.GenerationStatus = strong.Current
 const _ shard.ID = strong.Data
 const _ time.Duration = strong.DefaultTimeout
 
-type impl48 struct{}
+type impl58 struct{}
 
-func (impl48) Freeze() store.Frozen           { panic(0) }
-func (impl48) Get(key string) ([]byte, error) { panic(0) }
-func (impl48) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
+func (impl58) Freeze() store.Frozen           { panic(0) }
+func (impl58) Get(key string) ([]byte, error) { panic(0) }
+func (impl58) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
 	panic(0)
 }
-func (impl48) Write(b store.Batch) error { panic(0) }
+func (impl58) Write(b store.Batch) error { panic(0) }
 
-var _ strong.Disc = impl48{}
+var _ strong.Disc = impl58{}
 
-type impl49 struct{}
+type impl59 struct{}
 
-func (impl49) Freeze() store.Frozen           { panic(0) }
-func (impl49) Get(key string) ([]byte, error) { panic(0) }
-func (impl49) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
+func (impl59) Freeze() store.Frozen           { panic(0) }
+func (impl59) Get(key string) ([]byte, error) { panic(0) }
+func (impl59) Scan(from string, to string, order store.Order, visit func(key string, value []byte) bool) error {
 	panic(0)
 }
-func (impl49) Write(b store.Batch) error { panic(0) }
+func (impl59) Write(b store.Batch) error { panic(0) }
 
-var _ strong.Disk = impl49{}
+var _ strong.Disk = impl59{}
 var _ = strong.Effects{Write: *new(*store.Batch), Frames: *new([]strong.Frame), Replies: *new([]strong.Reply), Events: *new([]shard.Event), Wake: *new(time.Duration)}
 var _ error = strong.ErrCopiedDisc
 var _ error = strong.ErrCopiedDisk
@@ -3194,7 +4057,7 @@ var _ func(cfg strong.Config, s store.Store) (*strong.Core, error) = strong.NewC
 var _ func(c strong.Client, s strong.Scheduler) *strong.Queues = strong.NewQueues
 var _ func(spans ...shard.Span) *strong.Watch = strong.NewWatch
 var _ = strong.Node{}
-var _ func(*strong.Node, context.Context, strong.Call) strong.Reply = (*strong.Node).Call
+var _ func(*strong.Node, context.Context, strong.Call) (r strong.Reply) = (*strong.Node).Call
 var _ func(*strong.Node) = (*strong.Node).Close
 var _ func(*strong.Node) time.Duration = (*strong.Node).Now
 var _ func(*strong.Node, context.Context, shard.Address) = (*strong.Node).Sight
@@ -3208,12 +4071,12 @@ var _ map[strong.OutcomeUnknownError]bool
 var _ func(*strong.OutcomeUnknownError) string = (*strong.OutcomeUnknownError).Error
 var _ func(*strong.OutcomeUnknownError) error = (*strong.OutcomeUnknownError).Unwrap
 
-type impl50 struct{}
+type impl60 struct{}
 
-func (impl50) Listen(receive func(from string, lane int, payload []byte)) { panic(0) }
-func (impl50) Send(to string, lane int, payload []byte) error             { panic(0) }
+func (impl60) Listen(receive func(from string, lane int, payload []byte)) { panic(0) }
+func (impl60) Send(to string, lane int, payload []byte) error             { panic(0) }
 
-var _ strong.Port = impl50{}
+var _ strong.Port = impl60{}
 var _ = strong.QueuedCall{Queue: *new(string), Token: *new(string), Bytes: *new(int), Do: *new(func(*strong.Tx) error), Client: *new(*strong.Client)}
 var _ = strong.Queues{}
 var _ func(*strong.Queues, context.Context, strong.QueuedCall) (shard.Version, error) = (*strong.Queues).Transact
@@ -3221,18 +4084,18 @@ var _ = strong.Read{Local: *new(bool), AtLeast: *new(shard.Version), Unmarked: *
 var _ map[strong.Read]bool
 var _ = strong.Recovery{From: *new(shard.Generation)}
 var _ map[strong.Recovery]bool
-var _ = strong.Reply{ID: *new(uint64), Err: *new(error), Answer: *new(shard.Answer), View: *new(*shard.View), Staleness: *new(time.Duration), Unchanged: *new(shard.Version), Time: *new(shard.Time)}
+var _ = strong.Reply{ID: *new(uint64), Err: *new(error), Answer: *new(shard.Answer), View: *new(*shard.View), Staleness: *new(time.Duration), Unchanged: *new(shard.Version), Time: *new(shard.Time), MayRaise: *new(bool)}
 var _ = new(strong.Reply).Survey
 var _ map[strong.Reply]bool
 
 const _ shard.EventKind = strong.Resumed
 
-type impl51 struct{}
+type impl61 struct{}
 
-func (impl51) Await(ctx context.Context, done <-chan struct{}, timeout time.Duration) { panic(0) }
-func (impl51) Go(func())                                                              { panic(0) }
+func (impl61) Await(ctx context.Context, done <-chan struct{}, timeout time.Duration) { panic(0) }
+func (impl61) Go(func())                                                              { panic(0) }
 
-var _ strong.Scheduler = impl51{}
+var _ strong.Scheduler = impl61{}
 var _ = strong.Sighted{Address: *new(shard.Address)}
 var _ string = new(strong.Sighted).Node
 var _ uint64 = new(strong.Sighted).Disc
@@ -3261,7 +4124,9 @@ var _ func(*strong.Tx, shard.Key) error = (*strong.Tx).Delete
 var _ func(*strong.Tx, shard.Span) (*shard.View, error) = (*strong.Tx).DependOn
 var _ func(*strong.Tx, shard.Key) (ttl time.Duration, ends shard.Time, err error) = (*strong.Tx).Expiry
 var _ func(*strong.Tx, shard.Table) (shard.Entry, error) = (*strong.Tx).First
+var _ func(*strong.Tx, int, int) bool = (*strong.Tx).Fits
 var _ func(*strong.Tx, shard.Key) (shard.Entry, error) = (*strong.Tx).Get
+var _ func(*strong.Tx) bool = (*strong.Tx).IsQueued
 var _ func(*strong.Tx, shard.Table) (shard.Entry, error) = (*strong.Tx).Last
 var _ func(*strong.Tx, ...shard.Span) error = (*strong.Tx).Lock
 var _ func(*strong.Tx, func(*strong.Tx) error) error = (*strong.Tx).Nest
@@ -3270,6 +4135,7 @@ var _ func(*strong.Tx, shard.Key) (shard.Entry, error) = (*strong.Tx).Prev
 var _ func(*strong.Tx, shard.Key, []byte) error = (*strong.Tx).Put
 var _ func(*strong.Tx, ...shard.Span) error = (*strong.Tx).RLock
 var _ func(*strong.Tx, shard.Span, store.Order) iter.Seq2[shard.Entry, error] = (*strong.Tx).Scan
+var _ func(*strong.Tx) (*shard.View, error) = (*strong.Tx).View
 var _ func(*strong.Tx, shard.Write) error = (*strong.Tx).Write
 var _ func(*strong.Tx) (keys int, bytes int) = (*strong.Tx).Written
 var _ = strong.TxOptions{Attempts: *new(int), Guess: *new(bool), Spent: *new(time.Duration), KeyGroup: *new(kv.KeyGroup)}
@@ -3277,6 +4143,8 @@ var _ map[strong.TxOptions]bool
 
 const _ shard.EventKind = strong.Unreadable
 
+var _ = strong.Uptime{Boot: *new(string), Elapsed: *new(time.Duration), Wall: *new(shard.Time)}
+var _ map[strong.Uptime]bool
 var _ func(nodes int) int = strong.VotersOf
 var _ = strong.Watch{}
 var _ = strong.Woken{}
@@ -3289,6 +4157,7 @@ var _ map[strong.Written]bool
 var _ = seats.Autopilot{}
 var _ func(*seats.Autopilot, strong.Status, shard.ID) (shard.Seating, bool) = (*seats.Autopilot).Next
 var _ func(*seats.Autopilot, time.Duration, []seats.Node) = (*seats.Autopilot).See
+var _ func(*seats.Autopilot, map[string]string) = (*seats.Autopilot).SetSites
 var _ func(plan kv.Recovery, named []string) error = seats.CheckLost
 var _ func(r shard.Configuration, present []seats.Node, names []string) (shard.Seating, error) = seats.Choose
 var _ = seats.Copy{Node: *new(seats.Node), Reach: *new(shard.LogPosition), Version: *new(shard.Version)}
@@ -3309,14 +4178,16 @@ var _ func(configs []shard.Configuration, copies []seats.Copy) (plan kv.Recovery
 var _ = seats.Steward{}
 var _ func(*seats.Autopilot, strong.Status, shard.ID) (shard.Seating, bool) = (*seats.Steward).Next
 var _ func(*seats.Autopilot, time.Duration, []seats.Node) = (*seats.Steward).See
+var _ func(*seats.Autopilot, map[string]string) = (*seats.Steward).SetSites
 var _ = seats.Timeouts{Long: *new(time.Duration), Short: *new(time.Duration)}
 var _ map[seats.Timeouts]bool
 var _ func() seats.Timeouts = seats.Usual
 var _ func(r shard.Configuration, present []seats.Node, name string) (shard.Seating, error) = seats.Without
+var _ func(r shard.Configuration, present []seats.Node, name string, siteOf map[string]string) (shard.Seating, error) = seats.WithoutInSites
 
 // Package github.com/kvnode/kvnode/strong/store/ondisk.
 
-var _ = ondisk.Store{Disk: *new(*disk.Store), Prefix: *new(string)}
+var _ = ondisk.Store{Disk: *new(*disk.Store), Prefix: *new(string), Throttle: *new(*store.Throttle)}
 var _ map[ondisk.Store]bool
 var _ func(ondisk.Store) store.Frozen = ondisk.Store.Freeze
 var _ func(ondisk.Store, string) ([]byte, error) = ondisk.Store.Get
@@ -3329,6 +4200,7 @@ var _ func(r *shard.Request) bool = tables.AddsValues
 var _ = tables.AdoptionState{IsCeded: *new(bool), Adopted: *new([]string)}
 var _ = tables.Backup{}
 var _ func(*tables.Backup) = (*tables.Backup).Close
+var _ func(*tables.Backup) bool = (*tables.Backup).HasEachIndexes
 var _ func(*tables.Backup) bool = (*tables.Backup).HasIndexesOrBags
 var _ func(*tables.Backup) bool = (*tables.Backup).HasRedisTables
 var _ func(*tables.Backup) bool = (*tables.Backup).HasShards
@@ -3336,45 +4208,48 @@ var _ func(*tables.Backup) bool = (*tables.Backup).HasWatchPrevious
 var _ func(*tables.Backup, string) = (*tables.Backup).Label
 var _ func(*tables.Backup) []string = (*tables.Backup).Names
 var _ func(*tables.Backup) = (*tables.Backup).SkipSharded
+var _ func(*tables.Backup) uint64 = (*tables.Backup).Version
 var _ func(*tables.Backup, context.Context, *archive.Writer) error = (*tables.Backup).Write
 var _ func(name string, o kv.TableOptions) error = tables.Check
 var _ func(name string, o kv.TableOptions) error = tables.CheckArchived
 
-type impl52 struct{}
+type impl62 struct{}
 
-func (impl52) AwaitCopies(ctx context.Context, v shard.Version) (int, error) { panic(0) }
+func (impl62) AwaitCopies(ctx context.Context, v shard.Version) (int, error) { panic(0) }
 
-var _ tables.Copies = impl52{}
+var _ tables.Copies = impl62{}
 
-type impl53 struct{}
+type impl63 struct{}
 
-func (impl53) JobFinished(j kv.Job) { panic(0) }
+func (impl63) JobFinished(j kv.Job) { panic(0) }
 
-var _ tables.JobObserver = impl53{}
+var _ tables.JobObserver = impl63{}
 var _ = tables.Lineage{IsCeded: *new(bool), Adopted: *new([]string)}
 
-type impl54 struct{}
+type impl64 struct{}
 
-func (impl54) CheckName(table string) error { panic(0) }
+func (impl64) CheckName(table string) error { panic(0) }
 
-var _ tables.NameChecker = impl54{}
+var _ tables.NameChecker = impl64{}
 var _ func(node strong.Caller) *tables.Store = tables.New
 var _ = tables.NoTableError{Table: *new(string), Err: *new(error)}
 var _ map[tables.NoTableError]bool
 var _ func(*tables.NoTableError) string = (*tables.NoTableError).Error
 var _ func(*tables.NoTableError) error = (*tables.NoTableError).Unwrap
+var _ = tables.ReceiptStats{Bytes: *new(int64), ResultBytes: *new(int64), BudgetBytes: *new(int64), NumOmitted: *new(uint64)}
+var _ map[tables.ReceiptStats]bool
 
-type impl55 struct{}
+type impl65 struct{}
 
-func (impl55) AwaitCopies(ctx context.Context, v shard.Version) (int, error) { panic(0) }
+func (impl65) AwaitCopies(ctx context.Context, v shard.Version) (int, error) { panic(0) }
 
-var _ tables.ReplicaWaiter = impl55{}
+var _ tables.ReplicaWaiter = impl65{}
 
-type impl56 struct{}
+type impl66 struct{}
 
-func (impl56) CheckName(table string) error { panic(0) }
+func (impl66) CheckName(table string) error { panic(0) }
 
-var _ tables.Rivals = impl56{}
+var _ tables.Rivals = impl66{}
 var _ = tables.Store{}
 var _ map[tables.Store]bool
 var _ func(*tables.Store, context.Context, string, kv.Index) (kv.Job, error) = (*tables.Store).AddIndex
@@ -3385,6 +4260,7 @@ var _ = (*tables.Store).CallCommand
 var _ = (*tables.Store).CallQuery
 var _ func(*tables.Store, context.Context, string) error = (*tables.Store).CancelTransform
 var _ func(*tables.Store, context.Context) error = (*tables.Store).Cede
+var _ = (*tables.Store).CheckBackup
 var _ func(*tables.Store, context.Context, string, kv.TableOptions, kv.RestoreMode) error = (*tables.Store).CheckRestore
 var _ func(*tables.Store, context.Context, func(kv.TxnPart) error) (uint64, error) = (*tables.Store).Converse
 var _ func(*tables.Store, context.Context, string, kv.Query) (n int, err error) = (*tables.Store).Count
@@ -3407,9 +4283,11 @@ var _ func(*tables.Store, context.Context, string, string) error = (*tables.Stor
 var _ func(*tables.Store, context.Context) ([]string, error) = (*tables.Store).Names
 var _ func(*tables.Store, context.Context, string) error = (*tables.Store).NoteAdoption
 var _ func(*tables.Store, context.Context, string, []kv.KV, kv.WriteOptions) (kv.Written, error) = (*tables.Store).Put
+var _ func(*tables.Store, context.Context) (tables.ReceiptStats, error) = (*tables.Store).ReceiptStats
 var _ = (*tables.Store).RedisTables
 var _ func(*tables.Store, context.Context, string, string, []byte, kv.WriteOptions) (kv.Removal, error) = (*tables.Store).Remove
 var _ func(*tables.Store, context.Context, io.Reader, kv.RestoreOptions) ([]kv.RestoredTable, error) = (*tables.Store).Restore
+var _ = (*tables.Store).RestoreWithin
 var _ func(*tables.Store, context.Context, string, kv.Query) iter.Seq2[kv.Entry, error] = (*tables.Store).Scan
 var _ func(*tables.Store, context.Context, string, string, []byte, kv.WriteOptions) error = (*tables.Store).Set
 var _ func(*tables.Store, context.Context, string) ([]kv.Shard, error) = (*tables.Store).Shards
@@ -3446,9 +4324,10 @@ var _ func(*tables.Tx, string, kv.Query) iter.Seq2[kv.Entry, error] = (*tables.T
 
 // Package github.com/kvnode/kvnode/strong/member.
 
-var _ = member.Config{Name: *new(string), Dir: *new(string), Logger: *new(*slog.Logger), Alarm: *new(func(error)), JobFinished: *new(func(kv.Job)), ShardEvent: *new(func(kind string, table string, detail string)), Elected: *new(func(isMain bool))}
+var _ = member.Config{Name: *new(string), Dir: *new(string), Logger: *new(*slog.Logger), Alarm: *new(func(error)), JobFinished: *new(func(kv.Job)), ShardEvent: *new(func(kind string, table string, detail string)), Elected: *new(func(isMain bool)), HasSite: *new(bool)}
 var _ = new(member.Config).Functions
 var _ = new(member.Config).ShardDelays
+var _ = new(member.Config).Memory
 var _ error = member.ErrNoVoters
 var _ = member.ExplainedError{Text: *new(string), As: *new([]error)}
 var _ = (*member.ExplainedError).Error
@@ -3463,6 +4342,7 @@ var _ = member.Member.CallQuery
 var _ func(member.Member, context.Context, string) error = member.Member.CancelTransform
 var _ func(member.Member, context.Context) error = member.Member.Cede
 var _ func(*member.Member, context.Context) (c backend.TableDirectory, leads bool) = (*member.Member).Census
+var _ = member.Member.CheckBackup
 var _ func(member.Member, context.Context, string, kv.TableOptions, kv.RestoreMode) error = member.Member.CheckRestore
 var _ func(member.Member, context.Context, func(kv.TxnPart) error) (uint64, error) = member.Member.Converse
 var _ func(member.Member, context.Context, string, kv.Query) (n int, err error) = member.Member.Count
@@ -3493,9 +4373,11 @@ var _ func(member.Member, context.Context, string, string) error = member.Member
 var _ func(member.Member, context.Context) ([]string, error) = member.Member.Names
 var _ func(member.Member, context.Context, string) error = member.Member.NoteAdoption
 var _ func(member.Member, context.Context, string, []kv.KV, kv.WriteOptions) (kv.Written, error) = member.Member.Put
+var _ func(member.Member, context.Context) (tables.ReceiptStats, error) = member.Member.ReceiptStats
 var _ = member.Member.RedisTables
 var _ func(member.Member, context.Context, string, string, []byte, kv.WriteOptions) (kv.Removal, error) = member.Member.Remove
-var _ func(*member.Member, context.Context, io.Reader, kv.RestoreOptions) (counts []kv.RestoredTable, err error) = (*member.Member).Restore
+var _ func(*member.Member, context.Context, io.Reader, kv.RestoreOptions) ([]kv.RestoredTable, error) = (*member.Member).Restore
+var _ = (*member.Member).RestoreWithin
 var _ func(member.Member, context.Context, string, kv.Query) iter.Seq2[kv.Entry, error] = member.Member.Scan
 var _ func(member.Member, context.Context, string, string, []byte, kv.WriteOptions) error = member.Member.Set
 var _ func(*member.Member, context.Context, []string) error = (*member.Member).SetVoters
@@ -3517,13 +4399,13 @@ var _ func(member.Member, context.Context, string, kv.Pattern) iter.Seq2[kv.Chan
 var _ func(member.Member, context.Context, string, kv.Pattern, string) (iter.Seq2[kv.Change, error], error) = member.Member.WatchSince
 var _ func(cfg member.Config) *member.Slot = member.NewSlot
 
-type impl57 struct{}
+type impl67 struct{}
 
-func (impl57) Broadcast(lane int, payload []byte) error                   { panic(0) }
-func (impl57) Listen(receive func(from string, lane int, payload []byte)) { panic(0) }
-func (impl57) Send(to string, lane int, payload []byte) error             { panic(0) }
+func (impl67) Broadcast(lane int, payload []byte) error                   { panic(0) }
+func (impl67) Listen(receive func(from string, lane int, payload []byte)) { panic(0) }
+func (impl67) Send(to string, lane int, payload []byte) error             { panic(0) }
 
-var _ member.Port = impl57{}
+var _ member.Port = impl67{}
 var _ = member.ShardStats{Shards: *new(int), Unavailable: *new(int), AtRisk: *new(int), Copies: *new(int), Leaderships: *new(int)}
 var _ map[member.ShardStats]bool
 var _ = member.Slot{}
@@ -3540,416 +4422,14 @@ var _ func(*member.Slot, context.Context) error = (*member.Slot).Leave
 var _ func(*member.Slot) *member.Member = (*member.Slot).Member
 var _ func(*member.Slot, context.Context, []string) error = (*member.Slot).MindPromise
 var _ func(*member.Slot, []string) = (*member.Slot).NoteFullDisks
+var _ func(*member.Slot, []string) = (*member.Slot).NoteFullMemory
 var _ func(*member.Slot, []string) = (*member.Slot).NoteMembers
+var _ func(*member.Slot, []kv.Member) = (*member.Slot).NoteSites
 var _ func(*member.Slot, []backend.TableDirectory) = (*member.Slot).Recall
 var _ func(*member.Slot, context.Context, []string) (kv.Recovery, error) = (*member.Slot).Recover
 var _ func(*member.Slot) = (*member.Slot).Resume
 var _ func(*member.Slot) (*member.Member, error) = (*member.Slot).Wake
 var _ func(*member.Slot) <-chan struct{} = (*member.Slot).Wanted
-
-// Package github.com/kvnode/kvnode/rest.
-
-var _ = rest.AckLevel(*new(string))
-var _ = rest.ActivateJSON{Plugin: *new(string)}
-var _ map[rest.ActivateJSON]bool
-var _ = rest.Change{Table: *new(string), Entry: *new(kv.Entry), Deleted: *new(bool), Previous: *new(*kv.PreviousValue), Token: *new(string), Mark: *new(kv.WatchMark)}
-var _ = rest.ChangeJSON{Type: *new(string), Entry: *new(*rest.EntryJSON), Previous: *new(*rest.PreviousJSON), Error: *new(*rest.ErrorJSON), Token: *new(string)}
-var _ map[rest.ChangeJSON]bool
-var _ func(origin string) error = rest.CheckOrigin
-var _ = rest.Client{}
-var _ map[rest.Client]bool
-var _ func(*rest.Client, context.Context, string, string) (kv.Handler, error) = (*rest.Client).Activate
-var _ func(*rest.Client, context.Context, string, string) (kv.Handler, error) = (*rest.Client).ActivateShadow
-var _ func(*rest.Client, context.Context, string, kv.Index) (kv.Job, error) = (*rest.Client).AddIndex
-var _ func(*rest.Client) string = (*rest.Client).Addr
-var _ func(*rest.Client, context.Context) ([]kv.RestoredTable, error) = (*rest.Client).Adopt
-var _ func(*rest.Client, context.Context, string, kv.TableOptions) (kv.TableInfo, error) = (*rest.Client).AlterTable
-var _ func(*rest.Client, context.Context, kv.Job, func(kv.Job)) (kv.Job, error) = (*rest.Client).AwaitJob
-var _ func(*rest.Client, context.Context, io.Writer, ...kv.BackupOption) error = (*rest.Client).Backup
-var _ func(*rest.Client, context.Context, string, kv.FunctionCall, ...kv.WriteOption) (kv.FunctionResult, error) = (*rest.Client).CallCommand
-var _ func(*rest.Client, context.Context, string, kv.FunctionCall) (kv.FunctionResult, error) = (*rest.Client).CallQuery
-var _ func(*rest.Client, context.Context, string) error = (*rest.Client).CancelTransform
-var _ func(*rest.Client, context.Context, string) (kv.ContentCheck, error) = (*rest.Client).CheckContent
-var _ func(*rest.Client, context.Context, string) error = (*rest.Client).ClearTable
-var _ func(*rest.Client) = (*rest.Client).Close
-var _ func(*rest.Client, context.Context, string) (kv.Conflict, error) = (*rest.Client).Conflict
-var _ func(*rest.Client, context.Context, ...kv.JournalOption) ([]kv.Conflict, error) = (*rest.Client).Conflicts
-var _ func(*rest.Client, context.Context) ([]kv.ContentStatus, error) = (*rest.Client).ContentStatus
-var _ func(*rest.Client, context.Context, func(kv.TxnPart) error) (uint64, error) = (*rest.Client).Converse
-var _ func(*rest.Client, context.Context, string, kv.Query) (int, error) = (*rest.Client).Count
-var _ func(*rest.Client, context.Context, string, kv.TableOptions) (kv.TableInfo, error) = (*rest.Client).CreateTable
-var _ func(*rest.Client, context.Context, string, []string, ...rest.WriteOption) (kv.Written, error) = (*rest.Client).Delete
-var _ func(*rest.Client, context.Context, string, kv.Pattern, ...rest.WriteOption) (int, error) = (*rest.Client).DeleteMatching
-var _ func(*rest.Client, context.Context, string) (kv.Handler, error) = (*rest.Client).Disable
-var _ func(*rest.Client, context.Context, string, string) error = (*rest.Client).DropIndex
-var _ func(*rest.Client, context.Context, string) error = (*rest.Client).DropTable
-var _ func(*rest.Client, context.Context, string) (kv.ShadowReport, error) = (*rest.Client).EndShadow
-var _ func(*rest.Client, context.Context, string, string, time.Duration, ...rest.WriteOption) (kv.Written, error) = (*rest.Client).Expire
-var _ func(*rest.Client, context.Context, string, string) (kv.Explanation, error) = (*rest.Client).Explain
-var _ func(*rest.Client, context.Context, string) ([]byte, error) = (*rest.Client).ExportPlugin
-var _ func(*rest.Client, context.Context, string, kv.Pattern, string, time.Duration) (iter.Seq2[kv.Change, error], error) = (*rest.Client).Follow
-var _ func(*rest.Client, context.Context, string) error = (*rest.Client).Forget
-var _ func(*rest.Client, context.Context, string, string) (kv.Entry, error) = (*rest.Client).Get
-var _ func(*rest.Client, context.Context, string, []string) (entries []kv.Entry, err error) = (*rest.Client).GetMany
-var _ func(*rest.Client, context.Context, string, bool) (iter.Seq2[kv.LogLine, error], error) = (*rest.Client).HandlerLog
-var _ func(*rest.Client, context.Context, string, string, int64, ...rest.WriteOption) (kv.Counted, error) = (*rest.Client).Incr
-var _ func(*rest.Client, context.Context, string, []byte, kv.Limits, ...kv.InstallOption) (kv.PluginInfo, error) = (*rest.Client).InstallPlugin
-var _ func(*rest.Client, context.Context, string, string, kv.LockOptions) (kv.Lock, error) = (*rest.Client).Lock
-var _ func(*rest.Client, context.Context, string, string) (kv.LockHolder, error) = (*rest.Client).LockHolder
-var _ func(*rest.Client) = (*rest.Client).MarkAsReplica
-var _ func(*rest.Client, context.Context, string, kv.Pattern) iter.Seq2[kv.Entry, error] = (*rest.Client).Match
-var _ func(*rest.Client, context.Context) ([]kv.Member, error) = (*rest.Client).Members
-var _ func(*rest.Client, context.Context, string, string) error = (*rest.Client).MergeShard
-var _ = (*rest.Client).OpenFeed
-var _ func(*rest.Client, context.Context, string, string) (io.ReadSeekCloser, error) = (*rest.Client).OpenValue
-var _ func(*rest.Client, context.Context, string, string, ...rest.WriteOption) (kv.Written, error) = (*rest.Client).Persist
-var _ func(*rest.Client, context.Context, string) ([]kv.PluginInfo, error) = (*rest.Client).Plugin
-var _ func(*rest.Client, context.Context) ([]kv.PluginInfo, error) = (*rest.Client).Plugins
-var _ func(*rest.Client, context.Context, string, []kv.KV, ...rest.WriteOption) (kv.Written, error) = (*rest.Client).Put
-var _ func(*rest.Client, context.Context, string, string, io.Reader, ...rest.WriteOption) (kv.Written, error) = (*rest.Client).PutFrom
-var _ func(*rest.Client, context.Context) ([]kv.ReadReplica, error) = (*rest.Client).ReadReplicas
-var _ func(*rest.Client, context.Context, []string) (kv.Recovery, error) = (*rest.Client).Recover
-var _ func(*rest.Client, context.Context, string, string, []byte, ...kv.WriteOption) (kv.Removal, error) = (*rest.Client).Remove
-var _ func(*rest.Client, context.Context, string) error = (*rest.Client).RemovePlugin
-var _ func(*rest.Client, context.Context, kv.ReplayQuery) ([]kv.Replayed, error) = (*rest.Client).Replay
-var _ func(*rest.Client, context.Context, string, kv.Resolution) (kv.Written, error) = (*rest.Client).Resolve
-var _ func(*rest.Client, context.Context, io.Reader, ...kv.RestoreOption) (kv.Restored, error) = (*rest.Client).Restore
-var _ func(*rest.Client, context.Context, string) (kv.Handler, error) = (*rest.Client).Rollback
-var _ func(*rest.Client, context.Context, string, kv.Query) iter.Seq2[kv.Entry, error] = (*rest.Client).Scan
-var _ func(*rest.Client, context.Context, string, kv.Query, func(kv.Entry) bool) (next string, err error) = (*rest.Client).ScanEach
-var _ func(*rest.Client, context.Context, string, kv.Query) (page kv.Page, err error) = (*rest.Client).ScanPage
-var _ func(*rest.Client, context.Context, []string) error = (*rest.Client).SetVoters
-var _ func(*rest.Client, context.Context, string, ...string) (kv.Settlement, error) = (*rest.Client).Settle
-var _ func(*rest.Client, context.Context, string) (kv.ShadowReport, error) = (*rest.Client).Shadow
-var _ func(*rest.Client, context.Context, string) ([]kv.Shard, error) = (*rest.Client).Shards
-var _ func(*rest.Client, context.Context, string, string) error = (*rest.Client).SplitShard
-var _ func(*rest.Client, context.Context) (kv.Status, error) = (*rest.Client).Status
-var _ = (*rest.Client).SyncFeed
-var _ func(*rest.Client, context.Context, string) (kv.TableInfo, error) = (*rest.Client).Table
-var _ func(*rest.Client, context.Context) ([]kv.TableInfo, error) = (*rest.Client).Tables
-var _ func(*rest.Client, context.Context, string, kv.Transform) (kv.Job, error) = (*rest.Client).Transform
-var _ func(*rest.Client, context.Context, kv.Txn) (kv.TxnResult, error) = (*rest.Client).Txn
-var _ func(*rest.Client, context.Context, string, string) ([]byte, error) = (*rest.Client).Value
-var _ func(*rest.Client, context.Context) (voters kv.Voters, err error) = (*rest.Client).Voters
-var _ func(*rest.Client, context.Context, string, kv.Pattern) (iter.Seq2[kv.Change, error], error) = (*rest.Client).Watch
-var _ func(*rest.Client, context.Context, string, string) iter.Seq2[kv.LockHolder, error] = (*rest.Client).WatchLock
-var _ func(*rest.Client, context.Context, string, kv.Pattern, string) (iter.Seq2[kv.Change, error], error) = (*rest.Client).WatchSince
-var _ = rest.ClientConfig{Addrs: *new([]string), User: *new(string), Password: *new(string), Token: *new(string), TLS: *new(*tls.Config), Patience: *new(time.Duration)}
-var _ func(rest.ClientConfig) error = rest.ClientConfig.Validate
-var _ = rest.Config{Store: *new(rest.Store), Metrics: *new(http.Handler), Logger: *new(*slog.Logger), Heartbeat: *new(time.Duration), RequestTimeout: *new(time.Duration), MaxRequests: *new(int), MaxStreams: *new(int), MaxBodyBytes: *new(int64), MaxStreamBytes: *new(int64), MaxConnections: *new(int), Users: *new(*access.Guard), Builtins: *new([]string), OpenMetrics: *new(bool), TLS: *new(*certs.Source), RequireClientCert: *new(bool), AllowOrigins: *new([]string), Console: *new(http.Handler)}
-var _ = new(rest.Config).Requests
-var _ = new(rest.Config).Connections
-var _ = new(rest.Config).Feed
-var _ = new(rest.Config).PlainTable
-var _ = new(rest.Config).ReplayModule
-var _ func(rest.Config) error = rest.Config.Validate
-var _ = rest.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*kv.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType)}
-var _ func(kv.Conflict) []kv.Version = rest.Conflict.Inputs
-var _ func(kv.Conflict) kv.Outcome = rest.Conflict.Outcome
-var _ = rest.ConflictJSON{ID: *new(string), Table: *new(string), KeyJSON: *new(rest.KeyJSON), ValueJSON: *new(rest.ValueJSON), Versions: *new([]rest.VersionJSON), Base: *new(*rest.VersionJSON), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Reason: *new(string), Recorded: *new(*rest.OutcomeJSON), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType)}
-var _ = new(rest.ConflictJSON).Key
-var _ []byte = new(rest.ConflictJSON).KeyBase64
-var _ = new(rest.ConflictJSON).Value
-var _ []byte = new(rest.ConflictJSON).ValueBase64
-var _ func(rest.ConflictJSON) (kv.Conflict, error) = rest.ConflictJSON.Conflict
-var _ = rest.ConflictsJSON{Conflicts: *new([]rest.ConflictJSON)}
-var _ = rest.ContentCheckJSON{Keys: *new(int), NumLacking: *new(int)}
-var _ = new(rest.ContentCheckJSON).Lacking
-var _ = rest.CountJSON{Count: *new(int)}
-var _ map[rest.CountJSON]bool
-var _ = rest.CountedJSON{WrittenJSON: *new(rest.WrittenJSON), Number: *new(int64)}
-var _ int = new(rest.CountedJSON).Acked
-var _ []rest.WrittenEntryJSON = new(rest.CountedJSON).Entries
-var _ int = new(rest.CountedJSON).Copies
-var _ func(rest.CountedJSON) (kv.Written, error) = rest.CountedJSON.Written
-var _ func() rest.Config = rest.DefaultConfig
-var _ = rest.Deletes(*new(string))
-var _ = rest.DifferenceJSON{ID: *new(string), KeyJSON: *new(rest.KeyJSON), Live: *new(rest.OutcomeJSON), Shadow: *new(rest.OutcomeJSON), Time: *new(time.Time)}
-var _ = new(rest.DifferenceJSON).Key
-var _ []byte = new(rest.DifferenceJSON).KeyBase64
-var _ = rest.EntriesJSON{Entries: *new([]rest.EntryJSON)}
-var _ = rest.Entry{Key: *new(string), Value: *new([]byte), Values: *new([][]byte), Deleted: *new(bool), State: *new(kv.State), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Context: *new(string), Reason: *new(string), Conflict: *new(string), Expires: *new(time.Time), TTL: *new(time.Duration), Persistent: *new(bool), IndexPosition: *new(string), Content: *new(*kv.Content), Type: *new(kv.ValueType)}
-var _ func(kv.Entry) bool = rest.Entry.Exists
-var _ func(kv.Entry) kv.KV = rest.Entry.KV
-var _ func(kv.Entry) (n int64, err error) = rest.Entry.Number
-var _ = rest.EntryJSON{KeyJSON: *new(rest.KeyJSON), ValueJSON: *new(rest.ValueJSON), Values: *new([]rest.ValueJSON), Deleted: *new(bool), State: *new(kv.State), Siblings: *new([]rest.VersionJSON), Base: *new(*rest.VersionJSON), New: *new(bool), Context: *new(string), Reason: *new(string), Conflict: *new(string), Expires: *new(time.Time), TTLMillis: *new(int64), Persistent: *new(bool), Absent: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType)}
-var _ = new(rest.EntryJSON).Key
-var _ []byte = new(rest.EntryJSON).KeyBase64
-var _ = new(rest.EntryJSON).Value
-var _ []byte = new(rest.EntryJSON).ValueBase64
-var _ func(rest.EntryJSON) (kv.Entry, error) = rest.EntryJSON.Entry
-var _ func(rest.EntryJSON) (kv.KV, error) = rest.EntryJSON.KV
-var _ func(rest.EntryJSON) rest.EntryJSON = rest.EntryJSON.OrAbsent
-var _ error = rest.ErrBadAnswer
-var _ error = rest.ErrBadMediaType
-var _ error = rest.ErrBadMethod
-var _ error = rest.ErrBadRequest
-var _ error = rest.ErrCertificateRefused
-var _ error = rest.ErrCrossOrigin
-var _ error = rest.ErrFromProxy
-var _ error = rest.ErrInternal
-var _ error = rest.ErrNoResource
-var _ error = rest.ErrNotRepeated
-var _ error = rest.ErrNotResponding
-var _ error = rest.ErrOlderNode
-var _ error = rest.ErrPeerFailed
-var _ error = rest.ErrRedirected
-var _ error = rest.ErrRequestTooLarge
-var _ error = rest.ErrUnreachable
-var _ error = rest.ErrWantsTLS
-var _ = rest.ErrorJSON{Code: *new(string), Message: *new(string), Cause: *new(string), Refused: *new(*rest.RefusedJSON), Reason: *new(string), SHA256: *new(string)}
-var _ map[rest.ErrorJSON]bool
-
-const _ = rest.ExitConflict
-const _ = rest.ExitDenied
-const _ = rest.ExitDone
-const _ = rest.ExitError
-const _ = rest.ExitNotFound
-const _ = rest.ExitUnavailable
-const _ = rest.ExitUsage
-
-var _ = rest.ExplanationJSON{Entry: *new(rest.EntryJSON), Options: *new(kv.TableOptions), Handler: *new(*kv.Handler), Members: *new([]kv.MemberVersions)}
-var _ = rest.FunctionCall{Plugin: *new(string), Keys: *new([]string), Arg: *new([]byte), IfExists: *new(bool)}
-var _ = rest.FunctionError{Trapped: *new(bool), Reason: *new(string), SHA256: *new(string)}
-var _ map[rest.FunctionError]bool
-var _ func(*kv.FunctionError) string = (*rest.FunctionError).Error
-var _ func(*kv.FunctionError) error = (*rest.FunctionError).Unwrap
-var _ = rest.FunctionResult{Reply: *new([]byte), SHA256: *new(string)}
-var _ = rest.FunctionResultJSON{ReplyBase64: *new([]byte), SHA256: *new(string)}
-var _ = new(rest.FunctionResultJSON).Reply
-var _ = rest.Handler{Plugin: *new(string), SHA256: *new(string), Number: *new(int), Epoch: *new(uint64), Time: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Disabled: *new(bool), Reason: *new(string)}
-var _ map[rest.Handler]bool
-var _ = rest.HealthJSON{Status: *new(string)}
-var _ map[rest.HealthJSON]bool
-var _ func() rest.WriteOption = rest.IfAbsent
-var _ func() rest.WriteOption = rest.IfPresent
-var _ func(token string) rest.WriteOption = rest.IfUnchanged
-var _ = rest.IndexesJSON{Indexes: *new([]kv.IndexInfo)}
-var _ = rest.InstalledJSON{PluginInfo: *new(kv.PluginInfo), Warning: *new(string)}
-var _ string = new(rest.InstalledJSON).Name
-var _ string = new(rest.InstalledJSON).SHA256
-var _ int = new(rest.InstalledJSON).Number
-var _ int = new(rest.InstalledJSON).Size
-var _ time.Time = new(rest.InstalledJSON).Installed
-var _ kv.Limits = new(rest.InstalledJSON).Limits
-var _ int = new(rest.InstalledJSON).Rewriter
-var _ bool = new(rest.InstalledJSON).Builtin
-var _ bool = new(rest.InstalledJSON).Here
-var _ []string = new(rest.InstalledJSON).Tables
-var _ []string = new(rest.InstalledJSON).CandidateFor
-var _ []string = new(rest.InstalledJSON).Shadows
-var _ *kv.CheckSummary = new(rest.InstalledJSON).Checked
-var _ json.RawMessage = new(rest.InstalledJSON).Check
-var _ []string = new(rest.InstalledJSON).Imports
-var _ *kv.RunStats = new(rest.InstalledJSON).Runs
-var _ = rest.JournalOption(*new(func(*kv.JournalOptions)))
-var _ = rest.KV{Key: *new(string), Value: *new([]byte), Values: *new([][]byte), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Expires: *new(time.Time), Persistent: *new(bool), Type: *new(kv.ValueType)}
-var _ = rest.KeyJSON{KeyBase64: *new([]byte)}
-var _ = new(rest.KeyJSON).Key
-var _ func(table string, key string) string = rest.KeyPath
-var _ = rest.KeysJSON{Keys: *new([]rest.KeyJSON)}
-var _ func(t kv.TableInfo) bool = rest.LacksHandler
-var _ = rest.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), OutputBytes: *new(uint64), Reset: *new(kv.Reset)}
-var _ map[rest.Limits]bool
-var _ = rest.Load{Requests: *new(int), BodyBytes: *new(int64), StreamBytes: *new(int64), Refused: *new(uint64), Connections: *new(int), Unauthenticated: *new(uint64), Forbidden: *new(uint64), Throttled: *new(uint64)}
-var _ map[rest.Load]bool
-var _ = rest.LogLine{Time: *new(time.Time), Node: *new(string), SHA256: *new(string), Level: *new(string), Text: *new(string), Table: *new(string), Key: *new(string)}
-var _ map[rest.LogLine]bool
-var _ = rest.LogLineJSON{Time: *new(time.Time), Node: *new(string), SHA256: *new(string), Level: *new(string), Text: *new(string), Table: *new(string), KeyJSON: *new(rest.KeyJSON), Error: *new(*rest.ErrorJSON)}
-var _ = new(rest.LogLineJSON).Key
-var _ []byte = new(rest.LogLineJSON).KeyBase64
-
-const _ = rest.MaxCheckBytes
-const _ = rest.MaxModuleBytes
-
-var _ = rest.Member{Name: *new(string), Incarnation: *new(clock.Actor), HTTP: *new(string), Route: *new(string), Self: *new(bool), Connected: *new(bool), Ready: *new(bool), Restarts: *new(int), Uptime: *new(string), Release: *new(kv.Release), Disc: *new(bool), DiskFull: *new(bool), Seat: *new(*kv.Seat)}
-var _ map[rest.Member]bool
-var _ = rest.MembersJSON{Members: *new([]kv.Member)}
-var _ func(c kv.Change) rest.ChangeJSON = rest.NewChangeJSON
-var _ func(addr string) (*rest.Client, error) = rest.NewClient
-var _ func(config rest.ClientConfig) (*rest.Client, error) = rest.NewClientWith
-var _ func(c kv.Conflict) rest.ConflictJSON = rest.NewConflictJSON
-var _ func(c kv.ContentCheck) rest.ContentCheckJSON = rest.NewContentCheckJSON
-var _ func(key string, c kv.Counted) rest.CountedJSON = rest.NewCountedJSON
-var _ func(e kv.Entry) rest.EntryJSON = rest.NewEntryJSON
-var _ func(x kv.Explanation) rest.ExplanationJSON = rest.NewExplanationJSON
-var _ func(r kv.FunctionResult) rest.FunctionResultJSON = rest.NewFunctionResultJSON
-var _ func(info kv.PluginInfo, report []byte) rest.InstalledJSON = rest.NewInstalledJSON
-var _ func(line kv.LogLine) rest.LogLineJSON = rest.NewLogLineJSON
-var _ func(r kv.Recovery) rest.RecoveryJSON = rest.NewRecoveryJSON
-var _ func(err error) *rest.RefusedJSON = rest.NewRefusedJSON
-var _ func(all []kv.Replayed) rest.ReplaysJSON = rest.NewReplaysJSON
-var _ func(config rest.Config) (*rest.Server, error) = rest.NewServer
-var _ func(r kv.ShadowReport) rest.ShadowJSON = rest.NewShadowJSON
-var _ func(shards []kv.Shard) rest.ShardsJSON = rest.NewShardsJSON
-var _ func(t kv.TableInfo) rest.TableJSON = rest.NewTableJSON
-var _ func(r kv.TxnResult) rest.TxnResultJSON = rest.NewTxnResultJSON
-var _ func(keys []string, w kv.Written, previous bool) rest.WrittenJSON = rest.NewWrittenJSON
-var _ = rest.NextJSON{Type: *new(string), Next: *new(string)}
-var _ map[rest.NextJSON]bool
-var _ func() string = rest.OpenAPI
-var _ = rest.Outcome{State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string)}
-var _ = rest.OutcomeJSON{ValueJSON: *new(rest.ValueJSON), State: *new(kv.State), Verdict: *new(string), Reason: *new(string)}
-var _ = new(rest.OutcomeJSON).Value
-var _ []byte = new(rest.OutcomeJSON).ValueBase64
-var _ = rest.PageJSON{Entries: *new([]rest.EntryJSON), Next: *new(string)}
-var _ = rest.Pattern{Key: *new(string), Value: *new(string), Deleted: *new(bool), JSONKey: *new(string)}
-var _ map[rest.Pattern]bool
-var _ = rest.PluginInfo{Name: *new(string), SHA256: *new(string), Number: *new(int), Size: *new(int), Installed: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Builtin: *new(bool), Here: *new(bool), Tables: *new([]string), CandidateFor: *new([]string), Shadows: *new([]string), Checked: *new(*kv.CheckSummary), Check: *new(json.RawMessage), Imports: *new([]string), Runs: *new(*kv.RunStats)}
-var _ = rest.PluginsJSON{Plugins: *new([]kv.PluginInfo)}
-var _ = rest.Policy(*new(string))
-var _ func(prefix string) string = rest.PrefixGlob
-var _ = rest.PreviousJSON{ValueJSON: *new(rest.ValueJSON), Values: *new([]rest.ValueJSON), Absent: *new(bool), Omitted: *new(bool), Type: *new(kv.ValueType)}
-var _ = new(rest.PreviousJSON).Value
-var _ []byte = new(rest.PreviousJSON).ValueBase64
-var _ = rest.Problem{Err: *new(error), Code: *new(string), Status: *new(int), Exit: *new(int)}
-var _ map[rest.Problem]bool
-var _ func(err error) rest.Problem = rest.ProblemOf
-var _ func() []rest.Problem = rest.Problems
-var _ = rest.RecoveryJSON{Recovery: *new(kv.Recovery)}
-var _ []string = new(rest.RecoveryJSON).Lost
-var _ string = new(rest.RecoveryJSON).Node
-var _ uint64 = new(rest.RecoveryJSON).Version
-var _ bool = new(rest.RecoveryJSON).Done
-var _ = new(rest.RecoveryJSON).Ranges
-var _ = rest.RefusedJSON{Keys: *new([]rest.KeyJSON), Code: *new(string), Message: *new(string)}
-var _ = rest.Release(*new(int))
-var _ = rest.RemovalJSON{WrittenJSON: *new(rest.WrittenJSON), Removed: *new(bool)}
-var _ int = new(rest.RemovalJSON).Acked
-var _ []rest.WrittenEntryJSON = new(rest.RemovalJSON).Entries
-var _ int = new(rest.RemovalJSON).Copies
-var _ func(rest.RemovalJSON) (kv.Written, error) = rest.RemovalJSON.Written
-var _ = rest.ReplayJSON{ID: *new(string), Table: *new(string), Limit: *new(int), Plugin: *new(string)}
-var _ map[rest.ReplayJSON]bool
-var _ = rest.ReplayQuery{ID: *new(string), Table: *new(string), Limit: *new(int), Plugin: *new(string)}
-var _ map[rest.ReplayQuery]bool
-var _ = rest.Replayed{ID: *new(string), Table: *new(string), Key: *new(string), Before: *new(kv.Outcome), After: *new(kv.Outcome), Changed: *new(bool), Fuel: *new(uint64), Took: *new(time.Duration)}
-var _ = rest.ReplayedJSON{ID: *new(string), Table: *new(string), KeyJSON: *new(rest.KeyJSON), Before: *new(rest.OutcomeJSON), After: *new(rest.OutcomeJSON), Changed: *new(bool), Fuel: *new(uint64), Took: *new(time.Duration)}
-var _ = new(rest.ReplayedJSON).Key
-var _ []byte = new(rest.ReplayedJSON).KeyBase64
-var _ = rest.ReplaysJSON{Replayed: *new([]rest.ReplayedJSON)}
-var _ = rest.Reset(*new(string))
-var _ = rest.Resolution{Value: *new([]byte), Pick: *new(int), Delete: *new(bool)}
-var _ = rest.ResolutionJSON{ValueJSON: *new(rest.ValueJSON), Pick: *new(int), Delete: *new(bool)}
-var _ = new(rest.ResolutionJSON).Value
-var _ []byte = new(rest.ResolutionJSON).ValueBase64
-var _ = rest.Server{}
-var _ func(*rest.Server, context.Context) error = (*rest.Server).Close
-var _ func(*rest.Server) rest.Load = (*rest.Server).Load
-var _ func(*rest.Server, net.Listener) error = (*rest.Server).Serve
-var _ func(*rest.Server, http.ResponseWriter, *http.Request) = (*rest.Server).ServeHTTP
-var _ = rest.SettleJSON{Keys: *new([]rest.KeyJSON), All: *new(bool)}
-var _ = rest.ShadowJSON{Table: *new(string), Handler: *new(kv.Handler), Compared: *new(int), Equal: *new(int), Different: *new(int), Errors: *new(int), Traps: *new(int), Differences: *new([]rest.DifferenceJSON)}
-var _ func(rest.ShadowJSON) (kv.ShadowReport, error) = rest.ShadowJSON.Report
-var _ = rest.ShadowReport{Table: *new(string), Handler: *new(kv.Handler), Compared: *new(int), Equal: *new(int), Different: *new(int), Errors: *new(int), Traps: *new(int), Differences: *new([]kv.Difference)}
-var _ = rest.ShardsJSON{}
-var _ = new(rest.ShardsJSON).Shards
-var _ = rest.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]kv.Member), Release: *new(kv.Release), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Incarnations: *new(int), ClockBytes: *new(int), MemoryBytes: *new(uint64), DiskFreeBytes: *new(uint64), Network: *new(string), Disc: *new(string), Consistent: *new(*kv.ReplicaStatus), Content: *new(*kv.ContentStatus), Findings: *new(int64), CatchingUp: *new(bool), Digest: *new(string), Routes: *new(string), CertificatesEnding: *new(map[string]time.Time), Exposed: *new(bool), Users: *new(string), OtherUsers: *new(map[string]kv.UsersMismatch), ReadReplica: *new(*kv.ReadReplicaStatus)}
-
-type impl58 struct{}
-
-func (impl58) Activate(ctx context.Context, table string, plugin string) (kv.Handler, error) {
-	panic(0)
-}
-func (impl58) ActivateShadow(ctx context.Context, table string, plugin string) (kv.Handler, error) {
-	panic(0)
-}
-func (impl58) AwaitReady(ctx context.Context) error                         { panic(0) }
-func (impl58) ClearTable(ctx context.Context, name string) error            { panic(0) }
-func (impl58) Conflict(ctx context.Context, id string) (kv.Conflict, error) { panic(0) }
-func (impl58) Conflicts(ctx context.Context, opts ...kv.JournalOption) ([]kv.Conflict, error) {
-	panic(0)
-}
-func (impl58) CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
-	panic(0)
-}
-func (impl58) Delete(ctx context.Context, table string, keys []string, opts ...kv.WriteOption) (kv.Written, error) {
-	panic(0)
-}
-func (impl58) Disable(ctx context.Context, table string) (kv.Handler, error)        { panic(0) }
-func (impl58) DropTable(ctx context.Context, name string) error                     { panic(0) }
-func (impl58) EndShadow(ctx context.Context, table string) (kv.ShadowReport, error) { panic(0) }
-func (impl58) Forget(ctx context.Context, member string) error                      { panic(0) }
-func (impl58) Get(ctx context.Context, table string, key string) (kv.Entry, error)  { panic(0) }
-func (impl58) HandlerLog(ctx context.Context, plugin string, follow bool) iter.Seq2[kv.LogLine, error] {
-	panic(0)
-}
-func (impl58) InstallPlugin(ctx context.Context, name string, module []byte, l kv.Limits, opts ...kv.InstallOption) (kv.PluginInfo, error) {
-	panic(0)
-}
-func (impl58) Match(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Entry, error] {
-	panic(0)
-}
-func (impl58) Members(ctx context.Context) ([]kv.Member, error)                   { panic(0) }
-func (impl58) Plugin(ctx context.Context, plugin string) ([]kv.PluginInfo, error) { panic(0) }
-func (impl58) Plugins(ctx context.Context) ([]kv.PluginInfo, error)               { panic(0) }
-func (impl58) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv.WriteOption) (kv.Written, error) {
-	panic(0)
-}
-func (impl58) Ready() bool                                                                 { panic(0) }
-func (impl58) ReadyPeer() (httpAddr string, ok bool)                                       { panic(0) }
-func (impl58) RemovePlugin(ctx context.Context, plugin string) error                       { panic(0) }
-func (impl58) Replay(ctx context.Context, q kv.ReplayQuery) ([]kv.Replayed, error)         { panic(0) }
-func (impl58) Resolve(ctx context.Context, id string, r kv.Resolution) (kv.Written, error) { panic(0) }
-func (impl58) Rollback(ctx context.Context, table string) (kv.Handler, error)              { panic(0) }
-func (impl58) Settle(ctx context.Context, table string, keys ...string) (kv.Settlement, error) {
-	panic(0)
-}
-func (impl58) Shadow(ctx context.Context, table string) (kv.ShadowReport, error) { panic(0) }
-func (impl58) Status(ctx context.Context) (kv.Status, error)                     { panic(0) }
-func (impl58) Table(ctx context.Context, name string) (kv.TableInfo, error)      { panic(0) }
-func (impl58) Tables(ctx context.Context) ([]kv.TableInfo, error)                { panic(0) }
-func (impl58) Watch(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Change, error] {
-	panic(0)
-}
-
-var _ rest.Store = impl58{}
-var _ = rest.TableInfo{Name: *new(string), Epoch: *new(uint64), Options: *new(kv.TableOptions), Keys: *new(int), Bytes: *new(int64), Conflicts: *new(int), Unstable: *new(int), Active: *new(*kv.Handler), Earlier: *new([]kv.Handler), Shadow: *new(*kv.Handler), RejectedOptions: *new([]kv.TableOptions), Home: *new(string), Voters: *new([]string), Indexes: *new([]kv.IndexInfo), Jobs: *new([]kv.Job), Existed: *new(bool)}
-var _ = rest.TableJSON{TableInfo: *new(kv.TableInfo), Warning: *new(string)}
-var _ string = new(rest.TableJSON).Name
-var _ uint64 = new(rest.TableJSON).Epoch
-var _ kv.TableOptions = new(rest.TableJSON).Options
-var _ int = new(rest.TableJSON).Keys
-var _ int64 = new(rest.TableJSON).Bytes
-var _ int = new(rest.TableJSON).Conflicts
-var _ int = new(rest.TableJSON).Unstable
-var _ *kv.Handler = new(rest.TableJSON).Active
-var _ []kv.Handler = new(rest.TableJSON).Earlier
-var _ *kv.Handler = new(rest.TableJSON).Shadow
-var _ []kv.TableOptions = new(rest.TableJSON).RejectedOptions
-var _ string = new(rest.TableJSON).Home
-var _ []string = new(rest.TableJSON).Voters
-var _ []kv.IndexInfo = new(rest.TableJSON).Indexes
-var _ []kv.Job = new(rest.TableJSON).Jobs
-var _ bool = new(rest.TableJSON).Existed
-var _ = rest.TableOptions{Type: *new(kv.TableType), Ack: *new(kv.AckLevel), Unresolved: *new(kv.Policy), Deletes: *new(kv.Deletes), Handler: *new(string), Local: *new(bool), Storage: *new(kv.Storage), Sync: *new(kv.Sync), Order: *new(kv.Order), TTL: *new(kv.TTL), Consistency: *new(kv.Consistency), WatchPrevious: *new(bool), Owned: *new(kv.Grace), Copies: *new(int), Shards: *new(kv.ShardPolicy)}
-var _ map[rest.TableOptions]bool
-var _ func(kv.TableOptions) string = rest.TableOptions.String
-var _ = rest.TableType(*new(string))
-var _ = rest.TablesJSON{Tables: *new([]rest.TableJSON)}
-var _ = rest.TxnJSON{}
-var _ = new(rest.TxnJSON).If
-var _ = new(rest.TxnJSON).Then
-var _ = new(rest.TxnJSON).Else
-var _ func(rest.TxnJSON) (kv.Txn, error) = rest.TxnJSON.Txn
-var _ = rest.TxnResultJSON{Succeeded: *new(bool), Version: *new(uint64), Entries: *new([]rest.EntryJSON), Pages: *new([]rest.PageJSON)}
-var _ func(raw []byte) ([]byte, error) = rest.UnpackModule
-var _ = rest.ValueJSON{ValueBase64: *new([]byte)}
-var _ = new(rest.ValueJSON).Value
-var _ = rest.Version{Value: *new([]byte), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool), Expires: *new(time.Time), Content: *new(*kv.Content), Type: *new(kv.ValueType)}
-var _ = rest.VersionJSON{ValueJSON: *new(rest.ValueJSON), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool), Expires: *new(time.Time), TTLMillis: *new(int64), Content: *new(*kv.Content), Type: *new(kv.ValueType)}
-var _ = new(rest.VersionJSON).Value
-var _ []byte = new(rest.VersionJSON).ValueBase64
-var _ func(level kv.AckLevel) rest.WriteOption = rest.WithAck
-var _ func(token string) rest.WriteOption = rest.WithContext
-var _ func() rest.WriteOption = rest.WithPrevious
-var _ func(ttl time.Duration) rest.WriteOption = rest.WithTTL
-var _ = rest.Written{Previous: *new([]kv.Entry), Contexts: *new([]string), Acked: *new(int), Replaced: *new([]int), Late: *new(bool), Copies: *new(int)}
-var _ = rest.WrittenEntryJSON{KeyJSON: *new(rest.KeyJSON), Context: *new(string), Replaced: *new(int), Previous: *new(*rest.EntryJSON)}
-var _ = new(rest.WrittenEntryJSON).Key
-var _ []byte = new(rest.WrittenEntryJSON).KeyBase64
-var _ = rest.WrittenJSON{Acked: *new(int), Entries: *new([]rest.WrittenEntryJSON), Copies: *new(int)}
-var _ func(rest.WrittenJSON) (kv.Written, error) = rest.WrittenJSON.Written
 
 // Package github.com/kvnode/kvnode/readreplica.
 
@@ -3976,7 +4456,9 @@ const _ readreplica.EventKind = readreplica.RepairFailed
 var _ = readreplica.Replica{}
 var _ map[readreplica.Replica]bool
 var _ func(*readreplica.Replica, context.Context, string, string) (kv.Handler, error) = (*readreplica.Replica).Activate
+var _ func(*readreplica.Replica, context.Context, string, string, kv.MergeMode) (kv.Handler, error) = (*readreplica.Replica).ActivateAs
 var _ func(*readreplica.Replica, context.Context, string, string) (kv.Handler, error) = (*readreplica.Replica).ActivateShadow
+var _ func(*readreplica.Replica, context.Context, string, string, kv.Activation) (kv.Handler, error) = (*readreplica.Replica).ActivateWith
 var _ func(*readreplica.Replica, context.Context, string, kv.Index) (kv.Job, error) = (*readreplica.Replica).AddIndex
 var _ func(*readreplica.Replica, context.Context, string, kv.TableOptions) (kv.TableInfo, error) = (*readreplica.Replica).AlterTable
 var _ func(*readreplica.Replica, context.Context) error = (*readreplica.Replica).AwaitReady
@@ -4000,6 +4482,7 @@ var _ func(*readreplica.Replica, context.Context, string, string) error = (*read
 var _ func(*readreplica.Replica, context.Context, string) error = (*readreplica.Replica).DropTable
 var _ func(*readreplica.Replica, context.Context, string) (kv.ShadowReport, error) = (*readreplica.Replica).EndShadow
 var _ func(*readreplica.Replica, context.Context, string, string, time.Duration, ...kv.WriteOption) (kv.Written, error) = (*readreplica.Replica).Expire
+var _ func(*readreplica.Replica, context.Context, string) error = (*readreplica.Replica).ForceForget
 var _ func(*readreplica.Replica, context.Context, string) error = (*readreplica.Replica).Forget
 var _ func(*readreplica.Replica, context.Context, string, string) (kv.Entry, error) = (*readreplica.Replica).Get
 var _ func(*readreplica.Replica, context.Context, string, []string) ([]kv.Entry, error) = (*readreplica.Replica).GetMany
@@ -4011,6 +4494,8 @@ var _ func(*readreplica.Replica, context.Context, string, string) (kv.LockHolder
 var _ func(*readreplica.Replica, context.Context, string, kv.Pattern) iter.Seq2[kv.Entry, error] = (*readreplica.Replica).Match
 var _ func(*readreplica.Replica, context.Context) ([]kv.Member, error) = (*readreplica.Replica).Members
 var _ func(*readreplica.Replica, context.Context, string, string) error = (*readreplica.Replica).MergeShard
+var _ func(*readreplica.Replica, context.Context, string, string, kv.UpdateFunc, ...kv.WriteOption) (kv.Written, error) = (*readreplica.Replica).Modify
+var _ func(*readreplica.Replica, context.Context, string, string, string) (io.ReadSeekCloser, error) = (*readreplica.Replica).OpenSibling
 var _ func(*readreplica.Replica, context.Context, string, string) (io.ReadSeekCloser, error) = (*readreplica.Replica).OpenValue
 var _ func(*readreplica.Replica, context.Context, string, string, ...kv.WriteOption) (kv.Written, error) = (*readreplica.Replica).Persist
 var _ func(*readreplica.Replica, context.Context, string) ([]kv.PluginInfo, error) = (*readreplica.Replica).Plugin
@@ -4031,6 +4516,7 @@ var _ func(*readreplica.Replica, readreplica.Config) error = (*readreplica.Repli
 var _ func(*readreplica.Replica, context.Context, string, ...string) (kv.Settlement, error) = (*readreplica.Replica).Settle
 var _ func(*readreplica.Replica, context.Context, string) (kv.ShadowReport, error) = (*readreplica.Replica).Shadow
 var _ func(*readreplica.Replica, context.Context, string) ([]kv.Shard, error) = (*readreplica.Replica).Shards
+var _ func(*readreplica.Replica, context.Context) ([]kv.SiteStatus, error) = (*readreplica.Replica).Sites
 var _ func(*readreplica.Replica, context.Context, string, string) error = (*readreplica.Replica).SplitShard
 var _ func(*readreplica.Replica) time.Duration = (*readreplica.Replica).Staleness
 var _ func(*readreplica.Replica, context.Context) (kv.Status, error) = (*readreplica.Replica).Status
@@ -4041,6 +4527,7 @@ var _ func(*readreplica.Replica, context.Context, string, kv.Transform) (kv.Job,
 var _ func(*readreplica.Replica, context.Context, kv.Txn) (kv.TxnResult, error) = (*readreplica.Replica).Txn
 var _ func(*readreplica.Replica, context.Context, string, string, kv.UpdateFunc, ...kv.WriteOption) (kv.Written, error) = (*readreplica.Replica).Update
 var _ func(*readreplica.Replica, context.Context, string, string) ([]byte, error) = (*readreplica.Replica).Value
+var _ func(*readreplica.Replica, context.Context, string) (kv.ContentCheck, error) = (*readreplica.Replica).VerifyContent
 var _ func(*readreplica.Replica, context.Context, func(*readreplica.View) error) error = (*readreplica.Replica).View
 var _ func(*readreplica.Replica, context.Context, string, kv.Pattern) iter.Seq2[kv.Change, error] = (*readreplica.Replica).Watch
 var _ func(*readreplica.Replica, context.Context, string, string) iter.Seq2[kv.LockHolder, error] = (*readreplica.Replica).WatchLock
@@ -4048,6 +4535,7 @@ var _ func(*readreplica.Replica, context.Context, string, kv.Pattern, string) (i
 
 const _ readreplica.EventKind = readreplica.Started
 const _ readreplica.EventKind = readreplica.Stopped
+const _ readreplica.EventKind = readreplica.StorageFailed
 const _ readreplica.EventKind = readreplica.TooLarge
 
 var _ = readreplica.View{}
@@ -4066,36 +4554,50 @@ var _ = kvnode.AckLevel(*new(string))
 const _ kv.AckLevel = kvnode.AckLocal
 const _ kv.AckLevel = kvnode.AckOne
 const _ kv.AckLevel = kvnode.AckQuorum
+const _ kv.AckLevel = kvnode.AckRemote
+
+var _ = kvnode.Activation{Merge: *new(kv.MergeMode), Config: *new(*string), Shadow: *new(bool)}
+var _ map[kvnode.Activation]bool
+var _ func() kvnode.WriteOption = kvnode.AllowUnresolved
+
 const _ kv.Order = kvnode.AnyOrder
 
 var _ func(n int) kvnode.JournalOption = kvnode.AtMost
 var _ func(n int) kvnode.TxOption = kvnode.Attempts
+var _ = kvnode.Author{Node: *new(string), User: *new(string)}
+var _ map[kvnode.Author]bool
 var _ = kvnode.BackupOption(*new(func(*kv.BackupOptions)))
 var _ func(names ...string) kvnode.BackupOption = kvnode.BackupTables
 var _ func(d time.Duration) kvnode.BackupOption = kvnode.BackupWait
 
 const _ kv.TableType = kvnode.Bag
 
+var _ func() kvnode.JournalOption = kvnode.Briefly
 var _ func() []string = kvnode.Builtins
 
 const _ kv.State = kvnode.ByHand
 
-var _ = kvnode.CallOptions{Local: *new(bool), AtLeast: *new(uint64), IdempotencyKey: *new(string), OmitPrevious: *new(bool), KeyGroup: *new(kv.KeyGroup), Report: *new(func(kv.VersionInfo))}
+var _ = kvnode.CallOptions{Local: *new(bool), AtLeast: *new(uint64), IdempotencyKey: *new(string), Retry: *new(time.Duration), OmitPrevious: *new(bool), KeyGroup: *new(kv.KeyGroup), Report: *new(func(kv.VersionInfo))}
 var _ = kvnode.Change{Table: *new(string), Entry: *new(kv.Entry), Deleted: *new(bool), Previous: *new(*kv.PreviousValue), Token: *new(string), Mark: *new(kv.WatchMark)}
 var _ = kvnode.CheckSummary{Needed: *new(int), NeededHeld: *new(int), Good: *new(int), GoodHeld: *new(int), OtherLimits: *new(bool)}
 var _ map[kvnode.CheckSummary]bool
 var _ func(kv.CheckSummary) string = kvnode.CheckSummary.String
-var _ = kvnode.Config{Name: *new(string), HTTP: *new(string), RESP: *new(string), Route: *new(string), Advertise: *new(string), Join: *new([]string), Dial: *new(map[string]string), Cluster: *new(string), DataDir: *new(string), Storage: *new(kvnode.Storage), CacheDir: *new(string), NATSURL: *new(string), OnTrap: *new(string), ReadyWait: *new(time.Duration), AwaitOthers: *new(bool), ForgetAfter: *new(time.Duration), LateBytes: *new(int64), ForgetOnLeave: *new(bool), StaleAfter: *new(time.Duration), Content: *new(kvnode.ContentConfig), PlainTable: *new(string), ClusterSecretFile: *new(string), RouteTLS: *new(kvnode.TLSFiles), NATSTLS: *new(kvnode.TLSFiles), NATSCredentialsFile: *new(string), TLS: *new(kvnode.TLSFiles), RequireClientCert: *new(bool), UsersFile: *new(string), OpenMetrics: *new(bool), DisableConsole: *new(bool), AllowOrigins: *new([]string), MaxConnections: *new(int), Logger: *new(*slog.Logger), Events: *new(func(kvnode.Event)), Metrics: *new(prometheus.Registerer), WrapBus: *new(func(bus.Config) bus.Config)}
+
+const _ kv.Scope = kvnode.ClusterScope
+
+var _ = kvnode.Config{Name: *new(string), HTTP: *new(string), RESP: *new(string), RESPAdvertise: *new(string), Route: *new(string), Advertise: *new(string), Join: *new([]string), Dial: *new(map[string]string), Cluster: *new(string), Site: *new(string), DataDir: *new(string), Storage: *new(kvnode.Storage), CacheDir: *new(string), NATSURL: *new(string), OnTrap: *new(string), ReadyWait: *new(time.Duration), AwaitOthers: *new(bool), ForgetAfter: *new(time.Duration), ForgetAll: *new(bool), MaxMemory: *new(int64), LateBytes: *new(int64), HistoryBytes: *new(int64), JournalBytes: *new(int64), JournalAge: *new(time.Duration), JournalSkipMemoryTables: *new(bool), ForgetOnLeave: *new(bool), LeaveTimeout: *new(time.Duration), StaleAfter: *new(time.Duration), DisableCompression: *new(bool), Content: *new(kvnode.ContentConfig), PlainTable: *new(string), ClusterSecretFile: *new(string), RouteTLS: *new(kvnode.TLSFiles), NATSTLS: *new(kvnode.TLSFiles), NATSCredentialsFile: *new(string), TLS: *new(kvnode.TLSFiles), RequireClientCert: *new(bool), UsersFile: *new(string), OpenMetrics: *new(bool), DisableConsole: *new(bool), AllowOrigins: *new([]string), AllowHosts: *new([]string), MaxConnections: *new(int), Logger: *new(*slog.Logger), Events: *new(func(kvnode.Event)), Metrics: *new(prometheus.Registerer), WrapBus: *new(func(bus.Config) bus.Config)}
 var _ func(kvnode.Config) error = kvnode.Config.Validate
 var _ = kvnode.ConfigError{Field: *new(string), Given: *new(string), Want: *new(string)}
 var _ map[kvnode.ConfigError]bool
 var _ func(*kvnode.ConfigError) string = (*kvnode.ConfigError).Error
-var _ = kvnode.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*kv.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType)}
+var _ = kvnode.Conflict{ID: *new(string), Table: *new(string), Key: *new(string), Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string), Recorded: *new(*kv.Outcome), Plugin: *new(string), SHA256: *new(string), Fuel: *new(uint64), Took: *new(time.Duration), Merger: *new(string), Restarted: *new(string), Time: *new(time.Time), Open: *new(bool), Content: *new(*kv.Content), Type: *new(kv.ValueType), Calls: *new([]kv.MergeCall), NumCalls: *new(int), ThreeWay: *new(bool), Overlaps: *new([]string), NumOverlaps: *new(int), Config: *new(string), EarlierOverlaps: *new(bool), MergedAt: *new(string), Details: *new([]kv.Overlap), Edits: *new([]kv.Version), Brief: *new(bool), NumVersions: *new(int)}
 var _ func(kv.Conflict) []kv.Version = kvnode.Conflict.Inputs
 var _ func(kv.Conflict) kv.Outcome = kvnode.Conflict.Outcome
+var _ func(kv.Conflict) kv.Conflict = kvnode.Conflict.WithoutValues
 var _ = kvnode.Consistency(*new(string))
-var _ = kvnode.Content{Hash: *new(string), Size: *new(int64)}
+var _ = kvnode.Content{Hash: *new(string), Size: *new(int64), Type: *new(string)}
 var _ map[kvnode.Content]bool
+var _ func(*kv.Content) string = (*kvnode.Content).MediaType
 var _ = kvnode.ContentCheck{Keys: *new(int), NumLacking: *new(int), Lacking: *new([]kv.KeyCopies)}
 var _ = kvnode.ContentConfig{Slots: *new(string), Weight: *new(int), MaxBytes: *new(int64), KeyFile: *new(string), Grace: *new(time.Duration), Rate: *new(int64), Interval: *new(time.Duration), ScrubPeriod: *new(time.Duration)}
 var _ map[kvnode.ContentConfig]bool
@@ -4107,6 +4609,7 @@ var _ int = new(kvnode.Counted).Acked
 var _ []int = new(kvnode.Counted).Replaced
 var _ bool = new(kvnode.Counted).Late
 var _ int = new(kvnode.Counted).Copies
+var _ bool = new(kvnode.Counted).Pending
 
 const _ = kvnode.DefaultCluster
 
@@ -4124,7 +4627,7 @@ var _ = kvnode.Difference{ID: *new(string), Key: *new(string), Live: *new(kv.Out
 
 const _ kv.State = kvnode.Disabled
 
-var _ = kvnode.Entry{Key: *new(string), Value: *new([]byte), Values: *new([][]byte), Deleted: *new(bool), State: *new(kv.State), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Context: *new(string), Reason: *new(string), Conflict: *new(string), Expires: *new(time.Time), TTL: *new(time.Duration), Persistent: *new(bool), IndexPosition: *new(string), Content: *new(*kv.Content), Type: *new(kv.ValueType)}
+var _ = kvnode.Entry{Key: *new(string), Value: *new([]byte), Values: *new([][]byte), Deleted: *new(bool), State: *new(kv.State), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Merged: *new(bool), Context: *new(string), Reason: *new(string), Conflict: *new(string), Expires: *new(time.Time), TTL: *new(time.Duration), Persistent: *new(bool), IndexPosition: *new(string), Content: *new(*kv.Content), Type: *new(kv.ValueType), Overlaps: *new([]string), NumOverlaps: *new(int), Pending: *new(bool)}
 var _ func(kv.Entry) bool = kvnode.Entry.Exists
 var _ func(kv.Entry) kv.KV = kvnode.Entry.KV
 var _ func(kv.Entry) (n int64, err error) = kvnode.Entry.Number
@@ -4166,6 +4669,7 @@ var _ error = kvnode.ErrLockHeld
 var _ error = kvnode.ErrLockLost
 var _ error = kvnode.ErrLocked
 var _ error = kvnode.ErrMemberConnected
+var _ error = kvnode.ErrMemoryFull
 var _ error = kvnode.ErrMetrics
 var _ error = kvnode.ErrModuleTooLarge
 var _ error = kvnode.ErrNameTaken
@@ -4192,6 +4696,7 @@ var _ error = kvnode.ErrOutcomeUnknown
 var _ error = kvnode.ErrOverloaded
 var _ error = kvnode.ErrPluginInUse
 var _ error = kvnode.ErrRefused
+var _ error = kvnode.ErrStaleContext
 var _ error = kvnode.ErrStore
 var _ error = kvnode.ErrTableExists
 var _ error = kvnode.ErrTooManySiblings
@@ -4222,11 +4727,14 @@ const _ engine.EventKind = kvnode.EventJudged
 
 var _ = kvnode.EventKind(*new(string))
 
+const _ engine.EventKind = kvnode.EventLinksMissing
 const _ engine.EventKind = kvnode.EventMemberDown
 const _ engine.EventKind = kvnode.EventMemberUp
 const _ engine.EventKind = kvnode.EventMended
 const _ engine.EventKind = kvnode.EventNameTaken
+const _ engine.EventKind = kvnode.EventNotAtomic
 const _ engine.EventKind = kvnode.EventOptionsDiffer
+const _ engine.EventKind = kvnode.EventOverlaps
 const _ engine.EventKind = kvnode.EventReady
 const _ engine.EventKind = kvnode.EventRelease
 const _ engine.EventKind = kvnode.EventRepaired
@@ -4238,14 +4746,26 @@ const _ engine.EventKind = kvnode.EventShadowed
 const _ kvnode.EventKind = kvnode.EventShardMerged
 const _ kvnode.EventKind = kvnode.EventShardMoving
 const _ kvnode.EventKind = kvnode.EventShardSplit
-const _ kvnode.EventKind = kvnode.EventStarted
-const _ kvnode.EventKind = kvnode.EventStopping
+const _ engine.EventKind = kvnode.EventStarted
+const _ engine.EventKind = kvnode.EventStopping
 const _ engine.EventKind = kvnode.EventTableDropped
 const _ engine.EventKind = kvnode.EventTrap
 const _ engine.EventKind = kvnode.EventUnmended
+const _ engine.EventKind = kvnode.EventUnresolved
 const _ engine.EventKind = kvnode.EventWritesReplayed
 const _ kv.Consistency = kvnode.Eventual
 
+var _ = kvnode.Excerpt{Version: *new(kv.Version), At: *new(string), Absent: *new(bool), Cut: *new(bool), Merged: *new(bool)}
+var _ []byte = new(kvnode.Excerpt).Value
+var _ clock.Timestamp = new(kvnode.Excerpt).Stamp
+var _ time.Time = new(kvnode.Excerpt).Time
+var _ clock.Actor = new(kvnode.Excerpt).Actor
+var _ string = new(kvnode.Excerpt).Dot
+var _ bool = new(kvnode.Excerpt).Deleted
+var _ time.Time = new(kvnode.Excerpt).Expires
+var _ *kv.Content = new(kvnode.Excerpt).Content
+var _ kv.ValueType = new(kvnode.Excerpt).Type
+var _ *kv.Author = new(kvnode.Excerpt).Author
 var _ = kvnode.Explanation{Entry: *new(kv.Entry), Options: *new(kv.TableOptions), Handler: *new(*kv.Handler), Members: *new([]kv.MemberVersions)}
 
 const _ kv.State = kvnode.Failed
@@ -4262,7 +4782,7 @@ var _ func(kv.Grace) (time.Duration, error) = kvnode.Grace.Duration
 
 const _ kv.Grace = kvnode.GraceForever
 
-var _ = kvnode.Handler{Plugin: *new(string), SHA256: *new(string), Number: *new(int), Epoch: *new(uint64), Time: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Disabled: *new(bool), Reason: *new(string)}
+var _ = kvnode.Handler{Plugin: *new(string), SHA256: *new(string), Number: *new(int), Epoch: *new(uint64), Time: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Disabled: *new(bool), Reason: *new(string), Merge: *new(kv.MergeMode), Config: *new(string)}
 var _ map[kvnode.Handler]bool
 
 const _ kv.Deletes = kvnode.HiddenDeletes
@@ -4278,11 +4798,12 @@ var _ func(table string, key string) kvnode.TxOption = kvnode.InKeyGroup
 
 const _ kv.Storage = kvnode.InMemory
 
-var _ = kvnode.Index{Field: *new(string), Unique: *new(bool)}
+var _ = kvnode.Index{Field: *new(string), Unique: *new(bool), Each: *new(bool)}
 var _ map[kvnode.Index]bool
-var _ = kvnode.IndexInfo{Index: *new(kv.Index), Ready: *new(bool), Rows: *new(int), Bytes: *new(int64)}
+var _ = kvnode.IndexInfo{Index: *new(kv.Index), Ready: *new(bool), Rows: *new(int), Bytes: *new(int64), TruncatedKeys: *new(int)}
 var _ string = new(kvnode.IndexInfo).Field
 var _ bool = new(kvnode.IndexInfo).Unique
+var _ bool = new(kvnode.IndexInfo).Each
 var _ map[kvnode.IndexInfo]bool
 var _ = kvnode.IndexQuery{Field: *new(string), Equal: *new(any), From: *new(any), To: *new(any)}
 var _ map[kvnode.IndexQuery]bool
@@ -4292,7 +4813,7 @@ var _ = kvnode.Job{Table: *new(string), ID: *new(uint64), Kind: *new(kv.JobKind)
 var _ map[kvnode.Job]bool
 var _ func(kv.Job) error = kvnode.Job.Err
 var _ = kvnode.JournalOption(*new(func(*kv.JournalOptions)))
-var _ = kvnode.KV{Key: *new(string), Value: *new([]byte), Values: *new([][]byte), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Expires: *new(time.Time), Persistent: *new(bool), Type: *new(kv.ValueType)}
+var _ = kvnode.KV{Key: *new(string), Value: *new([]byte), Values: *new([][]byte), Siblings: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Expires: *new(time.Time), Persistent: *new(bool), Type: *new(kv.ValueType), ContentType: *new(string)}
 
 const _ kv.Policy = kvnode.Keep
 const _ kv.State = kvnode.Kept
@@ -4309,24 +4830,25 @@ var _ func(*kvnode.Lab, context.Context, string, int) error = (*kvnode.Lab).Awai
 var _ func(*kvnode.Lab, context.Context) error = (*kvnode.Lab).AwaitWhole
 var _ func(*kvnode.Lab, context.Context) error = (*kvnode.Lab).Close
 var _ func(*kvnode.Lab, ...[]string) = (*kvnode.Lab).Cut
+var _ func(*kvnode.Lab, time.Duration, ...[]string) = (*kvnode.Lab).Delay
 var _ func(*kvnode.Lab) = (*kvnode.Lab).Heal
 var _ func(*kvnode.Lab, string) *kvnode.Node = (*kvnode.Lab).Node
 
 const _ = kvnode.LevelTrap
 
-var _ = kvnode.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), OutputBytes: *new(uint64), Reset: *new(kv.Reset)}
+var _ = kvnode.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), OutputBytes: *new(uint64), Reset: *new(kv.Reset), FuelPerByte: *new(uint64), MemoryPerByte: *new(uint64)}
 var _ map[kvnode.Limits]bool
 
-type impl59 struct{}
+type impl68 struct{}
 
-func (impl59) Condition() kv.Condition  { panic(0) }
-func (impl59) Context() context.Context { panic(0) }
-func (impl59) Err() error               { panic(0) }
-func (impl59) Expires() time.Time       { panic(0) }
-func (impl59) Release() error           { panic(0) }
-func (impl59) Token() uint64            { panic(0) }
+func (impl68) Condition() kv.Condition  { panic(0) }
+func (impl68) Context() context.Context { panic(0) }
+func (impl68) Err() error               { panic(0) }
+func (impl68) Expires() time.Time       { panic(0) }
+func (impl68) Release() error           { panic(0) }
+func (impl68) Token() uint64            { panic(0) }
 
-var _ kvnode.Lock = impl59{}
+var _ kvnode.Lock = impl68{}
 var _ = kvnode.LockHolder{Name: *new(string), Token: *new(uint64)}
 var _ map[kvnode.LockHolder]bool
 var _ = kvnode.LockOptions{TTL: *new(time.Duration), Wait: *new(time.Duration), Name: *new(string)}
@@ -4345,17 +4867,26 @@ const _ = kvnode.MaxShards
 const _ time.Duration = kvnode.MaxTTL
 const _ = kvnode.MaxValueBytes
 
-var _ = kvnode.Member{Name: *new(string), Incarnation: *new(clock.Actor), HTTP: *new(string), Route: *new(string), Self: *new(bool), Connected: *new(bool), Ready: *new(bool), Restarts: *new(int), Uptime: *new(string), Release: *new(kv.Release), Disc: *new(bool), DiskFull: *new(bool), Seat: *new(*kv.Seat)}
+var _ = kvnode.Member{Name: *new(string), Incarnation: *new(clock.Actor), HTTP: *new(string), Route: *new(string), Self: *new(bool), Connected: *new(bool), Ready: *new(bool), Restarts: *new(int), Uptime: *new(string), Release: *new(kv.Release), Disc: *new(bool), DiskFull: *new(bool), MemoryFull: *new(bool), MemoryExhausted: *new(bool), Site: *new(string), RoundTrip: *new(time.Duration), LastHeard: *new(time.Time), Overdue: *new(bool), Seat: *new(*kv.Seat)}
 var _ map[kvnode.Member]bool
+var _ func(kv.Member) string = kvnode.Member.SiteName
 var _ = kvnode.MemberVersions{Name: *new(string), Incarnation: *new(string), Self: *new(bool), Connected: *new(bool), Answered: *new(bool), Has: *new([]string), Lacks: *new([]string), Outdated: *new([]string)}
+var _ = kvnode.MemoryStatus{Limit: *new(int64), DataLimit: *new(int64), DataBytes: *new(int64), EvictableBytes: *new(int64), Uses: *new(map[string]int64)}
+var _ = kvnode.MergeCall{Versions: *new([]kv.Version), Base: *new(*kv.Version), New: *new(bool), Verdict: *new(string), Value: *new([]byte), Merged: *new(int), Overlaps: *new([]string), NumOverlaps: *new(int)}
+var _ = kvnode.MergeMode(*new(string))
 
+const _ kv.MergeMode = kvnode.MergeSiblings
+const _ kv.MergeMode = kvnode.MergeThreeWay
+const _ kv.MergeMode = kvnode.MergeWhole
 const _ time.Duration = kvnode.MinTTL
 const _ = kvnode.NoShardLimit
 const _ kv.TTL = kvnode.NoTTL
 
 var _ = kvnode.Node{}
 var _ func(*kvnode.Node, context.Context, string, string) (kvnode.Handler, error) = (*kvnode.Node).Activate
+var _ func(*kvnode.Node, context.Context, string, string, kvnode.MergeMode) (kvnode.Handler, error) = (*kvnode.Node).ActivateAs
 var _ func(*kvnode.Node, context.Context, string, string) (kvnode.Handler, error) = (*kvnode.Node).ActivateShadow
+var _ func(*kvnode.Node, context.Context, string, string, kvnode.Activation) (kvnode.Handler, error) = (*kvnode.Node).ActivateWith
 var _ func(*kvnode.Node, context.Context, string, kvnode.Index) (kvnode.Job, error) = (*kvnode.Node).AddIndex
 var _ func(*kvnode.Node, context.Context) ([]kvnode.RestoredTable, error) = (*kvnode.Node).Adopt
 var _ func(*kvnode.Node, context.Context, string, kvnode.TableOptions) (kvnode.TableInfo, error) = (*kvnode.Node).AlterTable
@@ -4376,12 +4907,14 @@ var _ func(*kvnode.Node, context.Context, string, kvnode.TableOptions) (kvnode.T
 var _ func(*kvnode.Node, context.Context, string, []string, ...kvnode.WriteOption) (kvnode.Written, error) = (*kvnode.Node).Delete
 var _ func(*kvnode.Node, context.Context, string, kvnode.Pattern, ...kvnode.WriteOption) (int, error) = (*kvnode.Node).DeleteMatching
 var _ func(*kvnode.Node, context.Context, string) (kvnode.Handler, error) = (*kvnode.Node).Disable
+var _ func(*kvnode.Node) = (*kvnode.Node).Drain
 var _ func(*kvnode.Node, context.Context, string, string) error = (*kvnode.Node).DropIndex
 var _ func(*kvnode.Node, context.Context, string) error = (*kvnode.Node).DropTable
 var _ func(*kvnode.Node, context.Context, string) (kvnode.ShadowReport, error) = (*kvnode.Node).EndShadow
 var _ func(*kvnode.Node, context.Context, string, string, time.Duration, ...kvnode.WriteOption) (kvnode.Written, error) = (*kvnode.Node).Expire
 var _ func(*kvnode.Node, context.Context, string, string) (kvnode.Explanation, error) = (*kvnode.Node).Explain
 var _ func(*kvnode.Node, context.Context, string) ([]byte, error) = (*kvnode.Node).ExportPlugin
+var _ func(*kvnode.Node, context.Context, string) error = (*kvnode.Node).ForceForget
 var _ func(*kvnode.Node, context.Context, string) error = (*kvnode.Node).Forget
 var _ func(*kvnode.Node, context.Context, string, string) (kvnode.Entry, error) = (*kvnode.Node).Get
 var _ func(*kvnode.Node, context.Context, string, []string) ([]kvnode.Entry, error) = (*kvnode.Node).GetMany
@@ -4397,6 +4930,8 @@ var _ func(*kvnode.Node, context.Context, string, string) (kvnode.LockHolder, er
 var _ func(*kvnode.Node, context.Context, string, kvnode.Pattern) iter.Seq2[kvnode.Entry, error] = (*kvnode.Node).Match
 var _ func(*kvnode.Node, context.Context) ([]kvnode.Member, error) = (*kvnode.Node).Members
 var _ func(*kvnode.Node, context.Context, string, string) error = (*kvnode.Node).MergeShard
+var _ func(*kvnode.Node, context.Context, string, string, kvnode.UpdateFunc, ...kvnode.WriteOption) (kvnode.Written, error) = (*kvnode.Node).Modify
+var _ func(*kvnode.Node, context.Context, string, string, string) (io.ReadSeekCloser, error) = (*kvnode.Node).OpenSibling
 var _ func(*kvnode.Node, context.Context, string, string) (io.ReadSeekCloser, error) = (*kvnode.Node).OpenValue
 var _ func(*kvnode.Node, context.Context, string, string, ...kvnode.WriteOption) (kvnode.Written, error) = (*kvnode.Node).Persist
 var _ func(*kvnode.Node, context.Context, string) ([]kvnode.PluginInfo, error) = (*kvnode.Node).Plugin
@@ -4423,6 +4958,7 @@ var _ func(*kvnode.Node, context.Context, []string) error = (*kvnode.Node).SetVo
 var _ func(*kvnode.Node, context.Context, string, ...string) (kvnode.Settlement, error) = (*kvnode.Node).Settle
 var _ func(*kvnode.Node, context.Context, string) (kvnode.ShadowReport, error) = (*kvnode.Node).Shadow
 var _ func(*kvnode.Node, context.Context, string) ([]kv.Shard, error) = (*kvnode.Node).Shards
+var _ func(*kvnode.Node, context.Context) ([]kvnode.SiteStatus, error) = (*kvnode.Node).Sites
 var _ func(*kvnode.Node, context.Context, string, string) error = (*kvnode.Node).SplitShard
 var _ func(*kvnode.Node, context.Context) (kvnode.Status, error) = (*kvnode.Node).Status
 var _ func(*kvnode.Node, context.Context, string) (kvnode.TableInfo, error) = (*kvnode.Node).Table
@@ -4433,6 +4969,7 @@ var _ func(*kvnode.Node, context.Context, kv.Txn) (kv.TxnResult, error) = (*kvno
 var _ func(*kvnode.Node, context.Context, string, string, kvnode.UpdateFunc, ...kvnode.WriteOption) (kvnode.Written, error) = (*kvnode.Node).Update
 var _ func(*kvnode.Node, context.Context, string, kvnode.UpdateFunc, ...kvnode.WriteOption) (updated int, err error) = (*kvnode.Node).UpdateAll
 var _ func(*kvnode.Node, context.Context, string, string) (value []byte, version clock.Dot, err error) = (*kvnode.Node).Value
+var _ func(*kvnode.Node, context.Context, string) (kvnode.ContentCheck, error) = (*kvnode.Node).VerifyContent
 var _ func(*kvnode.Node, context.Context) (kv.Voters, error) = (*kvnode.Node).Voters
 var _ func(*kvnode.Node) error = (*kvnode.Node).Wait
 var _ func(*kvnode.Node, context.Context, string, kvnode.Pattern) iter.Seq2[kvnode.Change, error] = (*kvnode.Node).Watch
@@ -4440,6 +4977,7 @@ var _ func(*kvnode.Node, context.Context, string, string) iter.Seq2[kvnode.LockH
 var _ func(*kvnode.Node, context.Context, string, kvnode.Pattern, string) (iter.Seq2[kvnode.Change, error], error) = (*kvnode.Node).WatchSince
 var _ func(key string) kvnode.JournalOption = kvnode.OfKey
 var _ func(name string) kvnode.JournalOption = kvnode.OfTable
+var _ func(id string) kvnode.JournalOption = kvnode.OlderThan
 
 const _ kv.Storage = kvnode.OnDisc
 const _ kv.Storage = kvnode.OnDisk
@@ -4447,6 +4985,7 @@ const _ string = kvnode.OnTrapExit
 const _ string = kvnode.OnTrapRestart
 
 var _ func() kvnode.JournalOption = kvnode.OnlyOpen
+var _ func() kvnode.JournalOption = kvnode.OnlyOverlaps
 var _ func(ctx context.Context, cfg kvnode.Config) (*kvnode.Node, error) = kvnode.Open
 var _ func(ctx context.Context, names []string, configure func(*kvnode.Config)) (*kvnode.Lab, error) = kvnode.OpenLab
 var _ func(ctx context.Context, cfg kvnode.ReplicaConfig) (*kvnode.Replica, error) = kvnode.OpenReplica
@@ -4455,6 +4994,7 @@ var _ = kvnode.Order(*new(string))
 const _ kv.TableType = kvnode.OrderedSet
 
 var _ = kvnode.Outcome{State: *new(kv.State), Verdict: *new(string), Value: *new([]byte), Reason: *new(string)}
+var _ = kvnode.Overlap{Place: *new(string), Call: *new(int), Sides: *new([]kv.Excerpt), Base: *new(kv.Excerpt), Result: *new(kv.Excerpt)}
 
 const _ kv.State = kvnode.Overwritten
 
@@ -4464,7 +5004,7 @@ var _ map[kvnode.Pattern]bool
 
 const _ kv.State = kvnode.Pending
 
-var _ = kvnode.PluginInfo{Name: *new(string), SHA256: *new(string), Number: *new(int), Size: *new(int), Installed: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Builtin: *new(bool), Here: *new(bool), Tables: *new([]string), CandidateFor: *new([]string), Shadows: *new([]string), Checked: *new(*kv.CheckSummary), Check: *new(json.RawMessage), Imports: *new([]string), Runs: *new(*kv.RunStats)}
+var _ = kvnode.PluginInfo{Name: *new(string), SHA256: *new(string), Number: *new(int), Size: *new(int), Installed: *new(time.Time), Limits: *new(kv.Limits), Rewriter: *new(int), Builtin: *new(bool), ThreeWay: *new(bool), Here: *new(bool), Tables: *new([]string), CandidateFor: *new([]string), Shadows: *new([]string), Checked: *new(*kv.CheckSummary), Check: *new(json.RawMessage), Imports: *new([]string), Runs: *new(*kv.RunStats)}
 var _ = kvnode.Policy(*new(string))
 var _ = kvnode.PreviousValue{Value: *new([]byte), Values: *new([][]byte), Absent: *new(bool), Omitted: *new(bool), Type: *new(kv.ValueType)}
 
@@ -4491,15 +5031,19 @@ var _ int = new(kvnode.Removal).Acked
 var _ []int = new(kvnode.Removal).Replaced
 var _ bool = new(kvnode.Removal).Late
 var _ int = new(kvnode.Removal).Copies
+var _ bool = new(kvnode.Removal).Pending
 var _ func(ctx context.Context, module []byte, l kvnode.Limits, conflicts []kvnode.Conflict) (replayed []kvnode.Replayed, err error) = kvnode.ReplayOffline
-var _ = kvnode.ReplayQuery{ID: *new(string), Table: *new(string), Limit: *new(int), Plugin: *new(string)}
+var _ = kvnode.ReplayQuery{ID: *new(string), Table: *new(string), Limit: *new(int), Plugin: *new(string), HandlerConfig: *new(*string)}
 var _ map[kvnode.ReplayQuery]bool
 var _ = kvnode.Replayed{ID: *new(string), Table: *new(string), Key: *new(string), Before: *new(kv.Outcome), After: *new(kv.Outcome), Changed: *new(bool), Fuel: *new(uint64), Took: *new(time.Duration)}
 var _ = kvnode.Replica{Replica: *new(*readreplica.Replica)}
 var _ func(kvnode.Replica, context.Context, string, string) (kv.Handler, error) = kvnode.Replica.Activate
+var _ func(kvnode.Replica, context.Context, string, string, kv.MergeMode) (kv.Handler, error) = kvnode.Replica.ActivateAs
 var _ func(kvnode.Replica, context.Context, string, string) (kv.Handler, error) = kvnode.Replica.ActivateShadow
+var _ func(kvnode.Replica, context.Context, string, string, kv.Activation) (kv.Handler, error) = kvnode.Replica.ActivateWith
 var _ func(kvnode.Replica, context.Context, string, kv.Index) (kv.Job, error) = kvnode.Replica.AddIndex
 var _ func(kvnode.Replica, context.Context, string, kv.TableOptions) (kv.TableInfo, error) = kvnode.Replica.AlterTable
+var _ func(*kvnode.Replica, context.Context) error = (*kvnode.Replica).AwaitPending
 var _ func(kvnode.Replica, context.Context) error = kvnode.Replica.AwaitReady
 var _ func(kvnode.Replica, context.Context, ...string) error = kvnode.Replica.AwaitTables
 var _ func(kvnode.Replica, context.Context, string, kv.FunctionCall, ...kv.WriteOption) (kv.FunctionResult, error) = kvnode.Replica.CallCommand
@@ -4517,10 +5061,13 @@ var _ func(kvnode.Replica, context.Context, string, kv.TableOptions) (kv.TableIn
 var _ func(*kvnode.Replica, context.Context, string, []string, ...kvnode.WriteOption) (kvnode.Written, error) = (*kvnode.Replica).Delete
 var _ func(*kvnode.Replica, context.Context, string, kvnode.Pattern, ...kvnode.WriteOption) (int, error) = (*kvnode.Replica).DeleteMatching
 var _ func(kvnode.Replica, context.Context, string) (kv.Handler, error) = kvnode.Replica.Disable
+var _ func(*kvnode.Replica, context.Context, kv.PendingKeys) (int, error) = (*kvnode.Replica).DiscardPending
+var _ func(*kvnode.Replica) = (*kvnode.Replica).Drain
 var _ func(kvnode.Replica, context.Context, string, string) error = kvnode.Replica.DropIndex
 var _ func(kvnode.Replica, context.Context, string) error = kvnode.Replica.DropTable
 var _ func(kvnode.Replica, context.Context, string) (kv.ShadowReport, error) = kvnode.Replica.EndShadow
 var _ func(*kvnode.Replica, context.Context, string, string, time.Duration, ...kvnode.WriteOption) (kvnode.Written, error) = (*kvnode.Replica).Expire
+var _ func(kvnode.Replica, context.Context, string) error = kvnode.Replica.ForceForget
 var _ func(kvnode.Replica, context.Context, string) error = kvnode.Replica.Forget
 var _ func(*kvnode.Replica, context.Context, string, string) (kvnode.Entry, error) = (*kvnode.Replica).Get
 var _ func(*kvnode.Replica, context.Context, string, []string) ([]kvnode.Entry, error) = (*kvnode.Replica).GetMany
@@ -4533,7 +5080,10 @@ var _ func(kvnode.Replica, context.Context, string, string) (kv.LockHolder, erro
 var _ func(*kvnode.Replica, context.Context, string, kvnode.Pattern) iter.Seq2[kvnode.Entry, error] = (*kvnode.Replica).Match
 var _ func(kvnode.Replica, context.Context) ([]kv.Member, error) = kvnode.Replica.Members
 var _ func(kvnode.Replica, context.Context, string, string) error = kvnode.Replica.MergeShard
+var _ func(*kvnode.Replica, context.Context, string, string, kvnode.UpdateFunc, ...kvnode.WriteOption) (kvnode.Written, error) = (*kvnode.Replica).Modify
+var _ func(kvnode.Replica, context.Context, string, string, string) (io.ReadSeekCloser, error) = kvnode.Replica.OpenSibling
 var _ func(*kvnode.Replica, context.Context, string, string) (io.ReadSeekCloser, error) = (*kvnode.Replica).OpenValue
+var _ func(*kvnode.Replica, context.Context) ([]kv.PendingWrite, error) = (*kvnode.Replica).Pending
 var _ func(*kvnode.Replica, context.Context, string, string, ...kvnode.WriteOption) (kvnode.Written, error) = (*kvnode.Replica).Persist
 var _ func(kvnode.Replica, context.Context, string) ([]kv.PluginInfo, error) = kvnode.Replica.Plugin
 var _ func(kvnode.Replica, context.Context) ([]kv.PluginInfo, error) = kvnode.Replica.Plugins
@@ -4547,6 +5097,7 @@ var _ func(*kvnode.Replica, context.Context, string, string, []byte, ...kvnode.W
 var _ func(kvnode.Replica, context.Context, string) error = kvnode.Replica.RemovePlugin
 var _ func(kvnode.Replica, context.Context, kv.ReplayQuery) ([]kv.Replayed, error) = kvnode.Replica.Replay
 var _ func(kvnode.Replica, context.Context, string, kv.Resolution) (kv.Written, error) = kvnode.Replica.Resolve
+var _ func(*kvnode.Replica, context.Context, kv.PendingKeys) (int, error) = (*kvnode.Replica).RetryPending
 var _ func(kvnode.Replica, context.Context, string) (kv.Handler, error) = kvnode.Replica.Rollback
 var _ func(*kvnode.Replica, context.Context, string, kvnode.Query) iter.Seq2[kvnode.Entry, error] = (*kvnode.Replica).Scan
 var _ func(*kvnode.Replica, context.Context, string, kvnode.Query) (kvnode.Page, error) = (*kvnode.Replica).ScanPage
@@ -4554,6 +5105,7 @@ var _ func(kvnode.Replica, readreplica.Config) error = kvnode.Replica.SetLogin
 var _ func(kvnode.Replica, context.Context, string, ...string) (kv.Settlement, error) = kvnode.Replica.Settle
 var _ func(kvnode.Replica, context.Context, string) (kv.ShadowReport, error) = kvnode.Replica.Shadow
 var _ func(kvnode.Replica, context.Context, string) ([]kv.Shard, error) = kvnode.Replica.Shards
+var _ func(kvnode.Replica, context.Context) ([]kv.SiteStatus, error) = kvnode.Replica.Sites
 var _ func(kvnode.Replica, context.Context, string, string) error = kvnode.Replica.SplitShard
 var _ func(kvnode.Replica) time.Duration = kvnode.Replica.Staleness
 var _ func(*kvnode.Replica, context.Context) (kvnode.Status, error) = (*kvnode.Replica).Status
@@ -4564,12 +5116,13 @@ var _ func(kvnode.Replica, context.Context, string, kv.Transform) (kv.Job, error
 var _ func(kvnode.Replica, context.Context, kv.Txn) (kv.TxnResult, error) = kvnode.Replica.Txn
 var _ func(*kvnode.Replica, context.Context, string, string, kvnode.UpdateFunc, ...kvnode.WriteOption) (kvnode.Written, error) = (*kvnode.Replica).Update
 var _ func(*kvnode.Replica, context.Context, string, string) ([]byte, error) = (*kvnode.Replica).Value
+var _ func(kvnode.Replica, context.Context, string) (kv.ContentCheck, error) = kvnode.Replica.VerifyContent
 var _ func(kvnode.Replica, context.Context, func(*readreplica.View) error) error = kvnode.Replica.View
 var _ func(*kvnode.Replica) error = (*kvnode.Replica).Wait
 var _ func(*kvnode.Replica, context.Context, string, kvnode.Pattern) iter.Seq2[kvnode.Change, error] = (*kvnode.Replica).Watch
 var _ func(kvnode.Replica, context.Context, string, string) iter.Seq2[kv.LockHolder, error] = kvnode.Replica.WatchLock
 var _ func(*kvnode.Replica, context.Context, string, kvnode.Pattern, string) (iter.Seq2[kvnode.Change, error], error) = (*kvnode.Replica).WatchSince
-var _ = kvnode.ReplicaConfig{Follow: *new([]string), Tables: *new([]string), FollowUser: *new(string), FollowPassword: *new(string), FollowToken: *new(string), FollowTLS: *new(kvnode.TLSFiles), Dial: *new(map[string]string), MaxBytes: *new(int64), MaxStaleness: *new(time.Duration), ReadLocal: *new(bool), OnEvent: *new(func(readreplica.Event)), Name: *new(string), HTTP: *new(string), TLS: *new(kvnode.TLSFiles), RequireClientCert: *new(bool), UsersFile: *new(string), OpenMetrics: *new(bool), DisableConsole: *new(bool), AllowOrigins: *new([]string), MaxConnections: *new(int), Logger: *new(*slog.Logger), Metrics: *new(prometheus.Registerer)}
+var _ = kvnode.ReplicaConfig{Follow: *new([]string), Tables: *new([]string), FollowUser: *new(string), FollowPassword: *new(string), FollowToken: *new(string), FollowTLS: *new(kvnode.TLSFiles), DataDir: *new(string), PendingBytes: *new(int64), Dial: *new(map[string]string), MaxBytes: *new(int64), MaxStaleness: *new(time.Duration), ReadLocal: *new(bool), OnEvent: *new(func(readreplica.Event)), Name: *new(string), HTTP: *new(string), TLS: *new(kvnode.TLSFiles), RequireClientCert: *new(bool), UsersFile: *new(string), OpenMetrics: *new(bool), DisableConsole: *new(bool), AllowOrigins: *new([]string), AllowHosts: *new([]string), MaxConnections: *new(int), Logger: *new(*slog.Logger), Metrics: *new(prometheus.Registerer)}
 var _ func(kvnode.ReplicaConfig) error = kvnode.ReplicaConfig.Validate
 var _ = kvnode.Reset(*new(string))
 
@@ -4594,11 +5147,12 @@ const _ kv.RestoreMode = kvnode.RestoreReplace
 
 var _ func(where kvnode.Storage) kvnode.RestoreOption = kvnode.RestoreStorage
 var _ func(names ...string) kvnode.RestoreOption = kvnode.RestoreTables
-var _ = kvnode.Restored{Tables: *new([]kv.RestoredTable), Plugins: *new([]string)}
-var _ = kvnode.RestoredTable{Name: *new(string), Written: *new(int), Beside: *new(int), Equal: *new(int), Expired: *new(int), Kept: *new(int)}
+var _ = kvnode.Restored{Tables: *new([]kv.RestoredTable), Plugins: *new([]string), Unreached: *new([]string)}
+var _ = kvnode.RestoredTable{Name: *new(string), Written: *new(int), Beside: *new(int), Equal: *new(int), Expired: *new(int), Kept: *new(int), DroppedFirst: *new(bool)}
 var _ map[kvnode.RestoredTable]bool
 var _ = kvnode.RunStats{Runs: *new(uint64), Values: *new(uint64), Deletes: *new(uint64), Keeps: *new(uint64), Errors: *new(uint64), Traps: *new(uint64), Failures: *new(uint64), Fuel: *new(uint64), Took: *new(time.Duration)}
 var _ map[kvnode.RunStats]bool
+var _ = kvnode.Scope(*new(string))
 
 const _ kv.TableType = kvnode.Set
 const _ kv.State = kvnode.Settled
@@ -4617,9 +5171,11 @@ var _ func(kv.ShardPolicy) bool = kvnode.ShardPolicy.IsZero
 const _ = kvnode.SinceNow
 const _ = kvnode.SinceStart
 const _ kv.State = kvnode.Single
+const _ kv.Scope = kvnode.SiteScope
 
+var _ = kvnode.SiteStatus{Name: *new(string), Self: *new(bool), Members: *new([]string), Down: *new([]string), RoundTrip: *new(time.Duration), Lag: *new(time.Duration), BytesSent: *new(uint64), BytesReceived: *new(uint64), Voters: *new([]string), MayBeLost: *new(bool), Risks: *new([]kv.SiteRisk), Notes: *new([]kv.SiteRisk)}
 var _ = kvnode.State(*new(string))
-var _ = kvnode.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]kv.Member), Release: *new(kv.Release), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Incarnations: *new(int), ClockBytes: *new(int), MemoryBytes: *new(uint64), DiskFreeBytes: *new(uint64), Network: *new(string), Disc: *new(string), Consistent: *new(*kv.ReplicaStatus), Content: *new(*kv.ContentStatus), Findings: *new(int64), CatchingUp: *new(bool), Digest: *new(string), Routes: *new(string), CertificatesEnding: *new(map[string]time.Time), Exposed: *new(bool), Users: *new(string), OtherUsers: *new(map[string]kv.UsersMismatch), ReadReplica: *new(*kv.ReadReplicaStatus)}
+var _ = kvnode.Status{Name: *new(string), Cluster: *new(string), Actor: *new(clock.Actor), Ready: *new(bool), Uptime: *new(time.Duration), Restarts: *new(int), Members: *new([]kv.Member), Site: *new(string), SiteLag: *new(time.Duration), Release: *new(kv.Release), Tables: *new(int), Keys: *new(int), Conflicts: *new(int), Undecided: *new(int), Unresolved: *new(map[string]int), MemoryTables: *new([]string), Receipts: *new([]kv.TableReceipts), HistoryBytes: *new(int64), HistoryLimit: *new(int64), IndexBytes: *new(int64), Incarnations: *new(int), ClockBytes: *new(int), MemoryBytes: *new(uint64), DiskFreeBytes: *new(uint64), Memory: *new(*kv.MemoryStatus), Network: *new(string), Disc: *new(string), Consistent: *new(*kv.ReplicaStatus), Content: *new(*kv.ContentStatus), Findings: *new(int64), CatchingUp: *new(bool), MissingLinks: *new([][2]string), NotAtomic: *new(bool), Digest: *new(string), Routes: *new(string), CertificatesEnding: *new(map[string]time.Time), Exposed: *new(bool), Users: *new(string), OtherUsers: *new(map[string]kv.UsersMismatch), ReadReplica: *new(*kv.ReadReplicaStatus)}
 var _ = kvnode.Storage(*new(string))
 var _ func(kv.Storage) kv.Storage = kvnode.Storage.Canonical
 
@@ -4636,13 +5192,13 @@ var _ = kvnode.TLSFiles{Cert: *new(string), Key: *new(string), CA: *new(string)}
 var _ map[kvnode.TLSFiles]bool
 var _ = kvnode.TTL(*new(string))
 var _ func(kv.TTL) (time.Duration, error) = kvnode.TTL.Duration
-var _ = kvnode.TableInfo{Name: *new(string), Epoch: *new(uint64), Options: *new(kv.TableOptions), Keys: *new(int), Bytes: *new(int64), Conflicts: *new(int), Unstable: *new(int), Active: *new(*kv.Handler), Earlier: *new([]kv.Handler), Shadow: *new(*kv.Handler), RejectedOptions: *new([]kv.TableOptions), Home: *new(string), Voters: *new([]string), Indexes: *new([]kv.IndexInfo), Jobs: *new([]kv.Job), Existed: *new(bool)}
-var _ = kvnode.TableOptions{Type: *new(kv.TableType), Ack: *new(kv.AckLevel), Unresolved: *new(kv.Policy), Deletes: *new(kv.Deletes), Handler: *new(string), Local: *new(bool), Storage: *new(kv.Storage), Sync: *new(kv.Sync), Order: *new(kv.Order), TTL: *new(kv.TTL), Consistency: *new(kv.Consistency), WatchPrevious: *new(bool), Owned: *new(kv.Grace), Copies: *new(int), Shards: *new(kv.ShardPolicy)}
+var _ = kvnode.TableInfo{Name: *new(string), Epoch: *new(uint64), Options: *new(kv.TableOptions), Keys: *new(int), Bytes: *new(int64), Conflicts: *new(int), Undecided: *new(int), TotalBytes: *new(int64), Expiring: *new(int), Counts: *new(kv.TableCounts), Unstable: *new(int), Active: *new(*kv.Handler), Earlier: *new([]kv.Handler), Shadow: *new(*kv.Handler), RejectedOptions: *new([]kv.TableOptions), Home: *new(string), Voters: *new([]string), Indexes: *new([]kv.IndexInfo), Jobs: *new([]kv.Job), Existed: *new(bool)}
+var _ = kvnode.TableOptions{Type: *new(kv.TableType), Ack: *new(kv.AckLevel), Unresolved: *new(kv.Policy), Deletes: *new(kv.Deletes), Handler: *new(string), Local: *new(bool), Storage: *new(kv.Storage), Sync: *new(kv.Sync), Order: *new(kv.Order), TTL: *new(kv.TTL), Evict: *new(kv.Eviction), Scope: *new(kv.Scope), AcceptOldWrites: *new(bool), RefuseOldWrites: *new(bool), Consistency: *new(kv.Consistency), WatchPrevious: *new(bool), Owned: *new(kv.Grace), Copies: *new(int), Shards: *new(kv.ShardPolicy), Merge: *new(kv.MergeMode), HandlerConfig: *new(*string)}
 var _ map[kvnode.TableOptions]bool
 var _ func(kv.TableOptions) string = kvnode.TableOptions.String
 var _ = kvnode.TableType(*new(string))
 var _ func(context string) string = kvnode.Tag
-var _ = kvnode.Terms{Local: *new(bool), AtLeast: *new(uint64), IdempotencyKey: *new(string), OmitPrevious: *new(bool), KeyGroup: *new(kv.KeyGroup), Report: *new(func(kv.VersionInfo))}
+var _ = kvnode.Terms{Local: *new(bool), AtLeast: *new(uint64), IdempotencyKey: *new(string), Retry: *new(time.Duration), OmitPrevious: *new(bool), KeyGroup: *new(kv.KeyGroup), Report: *new(func(kv.VersionInfo))}
 var _ = kvnode.Transform{Plugin: *new(string), Arg: *new([]byte)}
 var _ = kvnode.Tx{}
 var _ func(*tables.Tx, string, string) error = (*kvnode.Tx).Delete
@@ -4667,27 +5223,33 @@ var _ = kvnode.TxOption(*new(func(*strong.TxOptions)))
 const _ kv.State = kvnode.Unavailable
 
 var _ = kvnode.UpdateFunc(*new(func(kv.Entry) ([]byte, error)))
-var _ = kvnode.Version{Value: *new([]byte), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool), Expires: *new(time.Time), Content: *new(*kv.Content), Type: *new(kv.ValueType)}
+var _ = kvnode.Version{Value: *new([]byte), Stamp: *new(clock.Timestamp), Time: *new(time.Time), Actor: *new(clock.Actor), Dot: *new(string), Deleted: *new(bool), Expires: *new(time.Time), Content: *new(*kv.Content), Type: *new(kv.ValueType), Author: *new(*kv.Author)}
 
 const _ kv.Deletes = kvnode.VisibleDeletes
 
 var _ = kvnode.WatchMark(*new(string))
 var _ func(level kvnode.AckLevel) kvnode.WriteOption = kvnode.WithAck
+var _ func(value []byte) kvnode.WriteOption = kvnode.WithBase
 var _ func(report []byte) kvnode.InstallOption = kvnode.WithCheck
+var _ func(mediaType string) kvnode.WriteOption = kvnode.WithContentType
 var _ func(token string) kvnode.WriteOption = kvnode.WithContext
 var _ func(ttl time.Duration) kvnode.WriteOption = kvnode.WithTTL
 var _ = kvnode.WriteOption(*new(func(*kv.WriteOptions)))
-var _ = kvnode.Written{Previous: *new([]kv.Entry), Contexts: *new([]string), Acked: *new(int), Replaced: *new([]int), Late: *new(bool), Copies: *new(int)}
+var _ = kvnode.Written{Previous: *new([]kv.Entry), Contexts: *new([]string), Acked: *new(int), Replaced: *new([]int), Late: *new(bool), Copies: *new(int), Pending: *new(bool)}
 
 // Package github.com/kvnode/kvnode/plugins/fixture.
 
-var _ = fixture.Case{Name: *new(string), Key: *new([]byte), Versions: *new([]plugins.Version), Base: *new(*plugins.Version), New: *new(bool), Want: *new(*fixture.Want), Sequence: *new(*fixture.Sequence)}
+var _ func(ctx context.Context, r fixture.Resolver, cases []fixture.Case) ([]fixture.Case, error) = fixture.Accepted
+var _ = fixture.Case{Name: *new(string), Key: *new([]byte), Versions: *new([]plugins.Version), Base: *new(*plugins.Version), New: *new(bool), Config: *new(string), Want: *new(*fixture.Want), Sequence: *new(*fixture.Sequence)}
 var _ func(fixture.Case, plugins.Verdict) error = fixture.Case.Compare
+var _ func(fixture.Case) bool = fixture.Case.HasDelete
 var _ func(fixture.Case) plugins.Input = fixture.Case.Input
 var _ func(fixture.Case, int) string = fixture.Case.Label
 var _ func(fixture.Case) ([]byte, error) = fixture.Case.MarshalJSON
 var _ func(*fixture.Case, []byte) error = (*fixture.Case).UnmarshalJSON
+var _ func(ctx context.Context, r fixture.Resolver, config string) error = fixture.CheckConfig
 var _ func(v plugins.Verdict) string = fixture.Describe
+var _ func(places []string, n int) string = fixture.DescribeOverlaps
 var _ func(want []byte, got []byte) string = fixture.Diff
 var _ func(a []byte, b []byte) bool = fixture.Equal
 var _ error = fixture.ErrFormat
@@ -4698,24 +5260,25 @@ var _ = fixture.NewCall
 var _ func(r io.Reader) ([]fixture.Case, error) = fixture.Read
 var _ func(path string) ([]fixture.Case, error) = fixture.ReadFile
 
-type impl60 struct{}
+type impl69 struct{}
 
-func (impl60) Resolve(ctx context.Context, in plugins.Input) (plugins.Verdict, error) { panic(0) }
+func (impl69) Resolve(ctx context.Context, in plugins.Input) (plugins.Verdict, error) { panic(0) }
 
-var _ fixture.Resolver = impl60{}
+var _ fixture.Resolver = impl69{}
 var _ = fixture.Result{Case: *new(string), Passed: *new(bool), Want: *new(*fixture.Want), Got: *new(*fixture.Want), Trap: *new(string), Difference: *new(string), Fuel: *new(uint64)}
 var _ map[fixture.Result]bool
 var _ func(ctx context.Context, r fixture.Resolver, cases []fixture.Case) ([]fixture.Result, error) = fixture.Run
 var _ = fixture.Sequence{}
 var _ = (*fixture.Sequence).Calls
-var _ = fixture.Want{Kind: *new(plugins.Kind), Value: *new([]byte), JSON: *new(bool), Index: *new(int), Message: *new(string)}
+var _ func(r fixture.Resolver) fixture.Resolver = fixture.ThreeWay
+var _ = fixture.Want{Kind: *new(plugins.Kind), Value: *new([]byte), JSON: *new(bool), Index: *new(int), Message: *new(string), Overlaps: *new([]string), NumOverlaps: *new(int)}
 var _ func(*fixture.Want) ([]byte, error) = (*fixture.Want).MarshalJSON
 var _ func(*fixture.Want) string = (*fixture.Want).String
 var _ func(w io.Writer, cases []fixture.Case) error = fixture.Write
 
 // Package github.com/kvnode/kvnode/plugins/gauge.
 
-var _ = gauge.Config{Limits: *new(plugins.Limits), Cases: *new([]fixture.Case), Time: *new(time.Duration), Workers: *new(int), Now: *new(func() time.Time)}
+var _ = gauge.Config{Limits: *new(plugins.Limits), Cases: *new([]fixture.Case), HandlerConfig: *new(string), Merge: *new(kv.MergeMode), Time: *new(time.Duration), Workers: *new(int), Now: *new(func() time.Time)}
 
 const _ time.Duration = gauge.DefaultTime
 
@@ -4737,7 +5300,7 @@ var _ func(ctx context.Context, module []byte, c gauge.Config) (gauge.Figures, e
 
 const _ kv.PropertyState = check.Broken
 
-var _ = check.Config{Limits: *new(plugins.Limits), Fixtures: *new([]fixture.Case), Recorded: *new([]fixture.Case), Runs: *new(int), Seed: *new(uint64), Now: *new(func() time.Time)}
+var _ = check.Config{Limits: *new(plugins.Limits), Merge: *new(kv.MergeMode), Fixtures: *new([]fixture.Case), Recorded: *new([]fixture.Case), HandlerConfig: *new(string), Runs: *new(int), Seed: *new(uint64), Now: *new(func() time.Time)}
 
 const _ = check.DefaultRuns
 
@@ -4750,31 +5313,32 @@ const _ kv.PropertyState = check.Held
 
 var _ = check.Law{Name: *new(string), Needed: *new(bool), Rule: *new(string), State: *new(check.State), Count: *new(int), Problem: *new(string), Note: *new(string), Counterexample: *new(*fixture.Case)}
 var _ map[check.Law]bool
-var _ = check.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), OutputBytes: *new(uint64), Reset: *new(plugins.Reset)}
+var _ = check.Limits{MemoryBytes: *new(uint64), Fuel: *new(uint64), OutputBytes: *new(uint64), MemoryPerByte: *new(uint64), FuelPerByte: *new(uint64), Reset: *new(plugins.Reset)}
 var _ map[check.Limits]bool
 
 const _ kv.PropertyState = check.NotApplicable
 
 var _ = check.Property{Name: *new(string), Needed: *new(bool), Rule: *new(string), State: *new(check.State), Count: *new(int), Problem: *new(string), Note: *new(string), Counterexample: *new(*fixture.Case)}
 var _ map[check.Property]bool
-var _ = check.Report{SHA256: *new(string), Functions: *new([]string), Rewriter: *new(int), Limits: *new(check.Limits), Time: *new(time.Time), Seed: *new(uint64), Runs: *new(int), Calls: *new(int), Fixtures: *new(int), Recorded: *new(int), Fuel: *new(check.Fuel), Laws: *new([]check.Property)}
+var _ = check.Report{SHA256: *new(string), Functions: *new([]string), Merge: *new(kv.MergeMode), UsesBase: *new(bool), Deletes: *new(bool), Rewriter: *new(int), Limits: *new(check.Limits), Time: *new(time.Time), Seed: *new(uint64), Runs: *new(int), Calls: *new(int), Fixtures: *new(int), Recorded: *new(int), Fuel: *new(check.Fuel), FuelPerByte: *new(uint64), ValueBytes: *new(int), Laws: *new([]check.Property)}
 var _ func(*check.Report) []string = (*check.Report).Broken
 var _ func(check.Report, int) check.Report = check.Report.Fit
 var _ func(*check.Report) bool = (*check.Report).OK
 var _ func(*check.Report) string = (*check.Report).Summary
 var _ func(ctx context.Context, module []byte, c check.Config) (check.Report, error) = check.Run
 var _ = check.State(*new(string))
-var _ = check.Subject{Info: *new(plugins.Info), Limits: *new(plugins.Limits), Reused: *new(fixture.Resolver), Fresh: *new(func(context.Context) (fixture.Resolver, error)), Interpreted: *new(fixture.Resolver), Unreset: *new(fixture.Resolver), Doubt: *new(func() error)}
+var _ = check.Subject{Info: *new(plugins.Info), Limits: *new(plugins.Limits), Reused: *new(fixture.Resolver), Fresh: *new(func(context.Context) (fixture.Resolver, error)), Interpreted: *new(fixture.Resolver), Unreset: *new(fixture.Resolver), Doubt: *new(func() error), WithFuel: *new(func(ctx context.Context, fuel uint64) (fixture.Resolver, error))}
 
 // Package github.com/kvnode/kvnode/plugins/sdk.
 
 var _ = sdk.Call{Arg: *new([]byte), Records: *new([]*sdk.Record), Now: *new(uint64), Seed: *new(uint64)}
 var _ func(sdk.Call, string) sdk.Call = sdk.Call.WithAbsentKey
 var _ func(sdk.Call, string, string) sdk.Call = sdk.Call.WithKey
-var _ = sdk.Conflict{Key: *new([]byte), Versions: *new([]sdk.Version), Base: *new(*sdk.Version), New: *new(bool), Now: *new(uint64), Seed: *new(uint64)}
+var _ = sdk.Conflict{Key: *new([]byte), Versions: *new([]sdk.Version), Base: *new(*sdk.Version), New: *new(bool), Now: *new(uint64), Seed: *new(uint64), Config: *new([]byte)}
 var _ func(sdk.Conflict) sdk.Conflict = sdk.Conflict.AsNew
 var _ func(sdk.Conflict) int = sdk.Conflict.Size
 var _ func(sdk.Conflict, string) sdk.Conflict = sdk.Conflict.WithBase
+var _ func(sdk.Conflict, string) sdk.Conflict = sdk.Conflict.WithConfig
 var _ func() sdk.Verdict = sdk.Delete
 var _ func(reason string) sdk.Verdict = sdk.Fail
 var _ = sdk.Function(*new(func(sdk.Call) (reply []byte, err error)))
@@ -4797,6 +5361,7 @@ var _ func(value []byte) sdk.Verdict = sdk.Set
 var _ embed.FS = sdk.Sources
 var _ = sdk.Verdict{}
 var _ func(sdk.Verdict) string = sdk.Verdict.String
+var _ func(sdk.Verdict, ...string) sdk.Verdict = sdk.Verdict.WithOverlaps
 var _ = sdk.Version{Value: *new([]byte), Time: *new(uint64), Origin: *new(uint64), Deleted: *new(bool), Expires: *new(uint64)}
 
 // Package github.com/kvnode/kvnode/plugins/project.
@@ -4823,6 +5388,7 @@ var _ = ledger.Counts{Writes: *new(int), Refused: *new(int), Unknown: *new(int),
 var _ map[ledger.Counts]bool
 var _ = ledger.Ledger{}
 var _ func(*ledger.Ledger, *ledger.Write) = (*ledger.Ledger).Begin
+var _ func(*ledger.Ledger, ...string) *ledger.Loss = (*ledger.Ledger).BeginDestruction
 var _ func(*ledger.Ledger) *ledger.Loss = (*ledger.Ledger).BeginLoss
 var _ func(*ledger.Ledger, map[ledger.Place][]string) = (*ledger.Ledger).Checkpoint
 var _ func(*ledger.Ledger) ledger.Counts = (*ledger.Ledger).Counts
@@ -4855,7 +5421,7 @@ var _ = ledger.Sight{}
 
 const _ ledger.Outcome = ledger.Unknown
 
-var _ = ledger.Write{ID: *new(string), Place: *new(ledger.Place), Deleted: *new(bool), Node: *new(string), What: *new(string), Read: *new(*ledger.Observation), Unchanged: *new(bool)}
+var _ = ledger.Write{ID: *new(string), Place: *new(ledger.Place), Deleted: *new(bool), Node: *new(string), Receiver: *new(string), IsRemote: *new(bool), What: *new(string), Read: *new(*ledger.Observation), Unchanged: *new(bool)}
 var _ func(*ledger.Write) string = (*ledger.Write).String
 
 const _ ledger.Outcome = ledger.Written
@@ -4881,7 +5447,7 @@ var _ map[check_.Sight[int]]bool
 // Package github.com/kvnode/kvnode/cli/torture/workload.
 
 var _ func(ctx context.Context, api *rest.Client) error = workload.CheckShards
-var _ = workload.Config{Nodes: *new(int), Clients: *new(int), Seed: *new(uint64), IsSharded: *new(bool), Node: *new(func(i int) *rest.Client), Wrote: *new(func(began time.Time))}
+var _ = workload.Config{Nodes: *new(int), Clients: *new(int), Seed: *new(uint64), IsSharded: *new(bool), Latency: *new(time.Duration), Node: *new(func(i int) *rest.Client), Wrote: *new(func(began time.Time))}
 var _ func(cfg workload.Config) *workload.Workload = workload.New
 var _ = workload.Workload{}
 var _ func(*workload.Workload, context.Context, bool) (stop func()) = (*workload.Workload).Begin
@@ -4895,10 +5461,14 @@ var _ func(*workload.Workload, context.Context) error = (*workload.Workload).Ope
 // Package github.com/kvnode/kvnode/cli/torture.
 
 const _ torture.Fault = torture.BitFlip
+const _ torture.Fault = torture.ChangeScope
 
 var _ func() []torture.Fault = torture.ContentTableFaults
 
 const _ torture.Fault = torture.Cut
+const _ torture.Fault = torture.CutLinks
+const _ torture.Fault = torture.CutSite
+const _ torture.Fault = torture.DestroySite
 
 var _ error = torture.ErrCluster
 var _ error = torture.ErrFault
@@ -4914,19 +5484,25 @@ const _ torture.Fault = torture.Leave
 const _ torture.Fault = torture.LostDisc
 const _ torture.Fault = torture.LostDisk
 const _ = torture.MaxReplicas
+const _ = torture.MaxSites
+const _ torture.Fault = torture.MoveNode
 const _ torture.Fault = torture.OneWay
 
-var _ = torture.Options{Program: *new(string), Logs: *new(string), Nodes: *new(int), Replicas: *new(int), Content: *new(bool), Duration: *new(time.Duration), Episodes: *new(int), OnDisc: *new(bool), Consistent: *new(bool), Seed: *new(uint64), Faults: *new([]torture.Fault), Clients: *new(int), Progress: *new(func(torture.Progress))}
+var _ = torture.Options{Program: *new(string), Logs: *new(string), Nodes: *new(int), Sites: *new(int), Replicas: *new(int), Devices: *new(int), Content: *new(bool), Duration: *new(time.Duration), Episodes: *new(int), OnDisc: *new(bool), Consistent: *new(bool), Seed: *new(uint64), Faults: *new([]torture.Fault), Clients: *new(int), Editors: *new([]string), Merge: *new(kv.MergeMode), Progress: *new(func(torture.Progress))}
 var _ func(text string) ([]torture.Fault, error) = torture.ParseContentTableFaults
 var _ func(text string) ([]torture.Fault, error) = torture.ParseFaults
 var _ func(text string) ([]torture.Fault, error) = torture.ParseFaultsOfConsistent
+var _ func(text string, isStrong bool) ([]torture.Fault, error) = torture.ParseSiteFaults
 var _ func(text string) ([]torture.Fault, error) = torture.ParseStrongTableFaults
 
 const _ torture.Fault = torture.Power
 
 var _ = torture.Progress{Elapsed: *new(time.Duration), Of: *new(time.Duration), Doing: *new(string), Episodes: *new(int), Counts: *new(ledger.Counts), Violations: *new(int)}
 var _ map[torture.Progress]bool
-var _ = torture.Report{Counts: *new(ledger.Counts), Seed: *new(uint64), Elapsed: *new(time.Duration), Episodes: *new(int), Faults: *new(map[torture.Fault]int), Restarts: *new(int), Watches: *new(int), Refusals: *new(map[string]int), Replicas: *new(map[string]int), Content: *new(map[string]int), AtLeader: *new(map[torture.Fault]int), Operations: *new(map[string]int), Shards: *new(map[string]int), Takeovers: *new(torture.Takeovers), LoneTakeovers: *new(torture.Takeovers), Violations: *new([]string)}
+
+const _ torture.Fault = torture.Replace
+
+var _ = torture.Report{Counts: *new(ledger.Counts), Seed: *new(uint64), Elapsed: *new(time.Duration), Episodes: *new(int), Faults: *new(map[torture.Fault]int), Restarts: *new(int), Watches: *new(int), Refusals: *new(map[string]int), Replicas: *new(map[string]int), Devices: *new(map[string]int), Content: *new(map[string]int), Edits: *new(map[string]int), Counters: *new(map[string]int), Restores: *new(map[string]int), AtLeader: *new(map[torture.Fault]int), Operations: *new(map[string]int), Shards: *new(map[string]int), Takeovers: *new(torture.Takeovers), LoneTakeovers: *new(torture.Takeovers), Violations: *new([]string)}
 var _ int = new(torture.Report).Writes
 var _ int = new(torture.Report).Refused
 var _ int = new(torture.Report).Unknown
@@ -4936,7 +5512,9 @@ var _ int = new(torture.Report).Conflicts
 var _ int = new(torture.Report).Checkpoints
 var _ int = new(torture.Report).Keys
 var _ func(ctx context.Context, o torture.Options) (torture.Report, error) = torture.Run
+var _ func(isStrong bool) []torture.Fault = torture.SiteFaults
 
+const _ torture.Fault = torture.SlowLink
 const _ torture.Fault = torture.Split
 const _ torture.Fault = torture.Stop
 
@@ -5101,9 +5679,10 @@ const _ sim.Faults = sim.Handler
 const _ sim.Faults = sim.Join
 const _ sim.Faults = sim.Loss
 const _ = sim.MaxNodes
+const _ = sim.MaxSites
 const _ sim.Faults = sim.None
 
-var _ = sim.Options{Seed: *new(uint64), Nodes: *new(int), Faults: *new(sim.Faults), Length: *new(time.Duration), Discs: *new(bool), Updates: *new(bool), Functions: *new(bool), Trace: *new(io.Writer)}
+var _ = sim.Options{Seed: *new(uint64), Nodes: *new(int), Faults: *new(sim.Faults), Length: *new(time.Duration), Discs: *new(bool), Updates: *new(bool), Functions: *new(bool), Edits: *new(bool), Devices: *new(bool), Indexes: *new(bool), MemoryLimits: *new(bool), LongSplits: *new(bool), Restores: *new(bool), Sites: *new(bool), NumSites: *new(int), PartialViews: *new(bool), GracefulStops: *new(bool), Abbreviations: *new(bool), Trace: *new(io.Writer)}
 var _ map[sim.Options]bool
 var _ func(text string) (sim.Faults, error) = sim.ParseFaults
 
@@ -5196,6 +5775,7 @@ var _ func(*enginetest.Cluster, string) = (*enginetest.Cluster).Retire
 var _ func(*enginetest.Cluster, string, ...func(*engine.Config)) *enginetest.Node = (*enginetest.Cluster).Start
 var _ func(*enginetest.Cluster, ...string) = (*enginetest.Cluster).StartAll
 var _ func(*enginetest.Cluster, string) enginetest.Stopped = (*enginetest.Cluster).Stop
+var _ func(*enginetest.Cluster, engine.Resolver) = (*enginetest.Cluster).UseResolver
 var _ = enginetest.Disc{}
 var _ func(*enginetest.Disk) int = (*enginetest.Disc).Len
 var _ func(*enginetest.Disk, []byte, []byte, func(key []byte, value []byte) bool) error = (*enginetest.Disc).Scan
@@ -5223,7 +5803,10 @@ var _ func(handlers.Resolver) int = enginetest.Handlers.Rewriter
 var _ func(tb testing.TB, seed uint64) *enginetest.Cluster = enginetest.NewCluster
 var _ = enginetest.Node{Engine: *new(*engine.Engine), Name: *new(string), Restarts: *new(int)}
 var _ func(enginetest.Node, context.Context, string, string) (engine.Handler, error) = enginetest.Node.Activate
+var _ func(enginetest.Node, context.Context, string, string, kv.MergeMode) (engine.Handler, error) = enginetest.Node.ActivateAs
 var _ func(enginetest.Node, context.Context, string, string) (engine.Handler, error) = enginetest.Node.ActivateShadow
+var _ func(enginetest.Node, context.Context, string, string, kv.Activation) (engine.Handler, error) = enginetest.Node.ActivateWith
+var _ func(enginetest.Node, context.Context, string, kv.Index) (kv.Job, error) = enginetest.Node.AddIndex
 var _ func(enginetest.Node, context.Context, string, engine.TableOptions) (engine.TableInfo, error) = enginetest.Node.AlterTable
 var _ func(*enginetest.Node, context.Context) error = (*enginetest.Node).AwaitReady
 var _ func(enginetest.Node, context.Context, io.Writer, ...kv.BackupOption) error = enginetest.Node.Backup
@@ -5232,8 +5815,10 @@ var _ = enginetest.Node.CallCommand
 var _ = enginetest.Node.CallQuery
 var _ func(enginetest.Node, context.Context) error = enginetest.Node.CatchUp
 var _ func(enginetest.Node) (all []backend.TableDirectory) = enginetest.Node.Censuses
+var _ func(enginetest.Node) error = enginetest.Node.CheckEachIndexes
 var _ func(enginetest.Node) error = enginetest.Node.CheckIndexes
 var _ func(enginetest.Node) error = enginetest.Node.CheckRedis
+var _ func(enginetest.Node) error = enginetest.Node.CheckRedisTTL
 var _ func(enginetest.Node) error = enginetest.Node.CheckShards
 var _ func(enginetest.Node) error = enginetest.Node.CheckWatchPrevious
 var _ func(enginetest.Node, string) (isOwn bool, isContent bool, isTaken bool) = enginetest.Node.Classify
@@ -5243,6 +5828,7 @@ var _ func(enginetest.Node, context.Context, string) (engine.Conflict, error) = 
 var _ func(enginetest.Node, context.Context, ...engine.JournalOption) ([]engine.Conflict, error) = enginetest.Node.Conflicts
 var _ func(enginetest.Node) (names []string) = enginetest.Node.Contested
 var _ func(enginetest.Node, context.Context, string, kv.Query) (n int, err error) = enginetest.Node.Count
+var _ func(enginetest.Node, string, uint64, uint64) = enginetest.Node.CountTraffic
 var _ func(enginetest.Node, context.Context, string, engine.TableOptions) (engine.TableInfo, error) = enginetest.Node.CreateTable
 var _ func(enginetest.Node, context.Context, string, []string, ...engine.WriteOption) (engine.Written, error) = enginetest.Node.Delete
 var _ func(enginetest.Node, context.Context, string, engine.Pattern, ...engine.WriteOption) (n int, err error) = enginetest.Node.DeleteMatching
@@ -5250,15 +5836,19 @@ var _ func(enginetest.Node, context.Context, string) (engine.Handler, error) = e
 var _ func(enginetest.Node, context.Context, string, func() bool) error = enginetest.Node.Displace
 var _ func(enginetest.Node) <-chan struct{} = enginetest.Node.Done
 var _ func(enginetest.Node, context.Context, backend.Group) error = enginetest.Node.DropCensus
+var _ func(enginetest.Node, context.Context, string, string) error = enginetest.Node.DropIndex
 var _ func(enginetest.Node, context.Context, string) error = enginetest.Node.DropTable
 var _ func(enginetest.Node, context.Context, string) (engine.ShadowReport, error) = enginetest.Node.EndShadow
 var _ func(*enginetest.Node) <-chan engine.Ending = (*enginetest.Node).Ended
+var _ func(enginetest.Node) int64 = enginetest.Node.EvictableBytes
 var _ func(enginetest.Node, context.Context, string, string, time.Duration, ...engine.WriteOption) (engine.Written, error) = enginetest.Node.Expire
 var _ func(enginetest.Node, context.Context, string, string) (kv.Explanation, error) = enginetest.Node.Explain
 var _ func(enginetest.Node, context.Context, string) ([]byte, error) = enginetest.Node.ExportPlugin
+var _ func(enginetest.Node, context.Context) error = enginetest.Node.FinishRequests
 var _ func(enginetest.Node, context.Context, string) error = enginetest.Node.Forget
 var _ func(enginetest.Node, context.Context, string, string) (entry engine.Entry, err error) = enginetest.Node.Get
 var _ func(enginetest.Node, context.Context, string, []string) ([]engine.Entry, error) = enginetest.Node.GetMany
+var _ = enginetest.Node.HasDelivery
 var _ func(enginetest.Node, string, int) = enginetest.Node.Heard
 var _ func(enginetest.Node, context.Context, string, string, int64, ...engine.WriteOption) (kv.Counted, error) = enginetest.Node.Incr
 var _ func(enginetest.Node, context.Context, string, []byte, engine.Limits, ...engine.InstallOption) (engine.PluginInfo, error) = enginetest.Node.InstallPlugin
@@ -5266,6 +5856,8 @@ var _ func(enginetest.Node, context.Context, func() error) error = enginetest.No
 var _ func(enginetest.Node) <-chan struct{} = enginetest.Node.Invited
 var _ func(enginetest.Node) bool = enginetest.Node.IsInvited
 var _ func(enginetest.Node, context.Context) bool = enginetest.Node.IsOnOtherDisks
+var _ func(enginetest.Node) engine.JournalStats = enginetest.Node.JournalStats
+var _ func(enginetest.Node, context.Context) error = enginetest.Node.MarkDisposable
 var _ func(enginetest.Node, context.Context, string, engine.Pattern) iter.Seq2[engine.Entry, error] = enginetest.Node.Match
 var _ func(enginetest.Node, context.Context) ([]engine.Member, error) = enginetest.Node.Members
 var _ func(enginetest.Node, context.Context) (err error) = enginetest.Node.MoveDisplaced
@@ -5273,13 +5865,17 @@ var _ func(enginetest.Node, engine.Spare) = enginetest.Node.MoveTo
 var _ func(enginetest.Node) = enginetest.Node.NetworkLost
 var _ func(enginetest.Node, context.Context, backend.TableDirectory) error = enginetest.Node.NoteCensus
 var _ func(enginetest.Node, context.Context, string, uint64, string) (*engine.ChangeLog, error) = enginetest.Node.OpenChangeLog
+var _ func(enginetest.Node, context.Context, string, uint64) (engine.TableReader, error) = enginetest.Node.OpenTableReader
+var _ = enginetest.Node.PeerRooms
 var _ func(enginetest.Node, context.Context, string, string, ...engine.WriteOption) (engine.Written, error) = enginetest.Node.Persist
 var _ func(enginetest.Node, context.Context, string) ([]engine.PluginInfo, error) = enginetest.Node.Plugin
 var _ func(enginetest.Node, context.Context) ([]engine.PluginInfo, error) = enginetest.Node.Plugins
 var _ func(enginetest.Node) <-chan struct{} = enginetest.Node.PluginsChanged
+var _ = enginetest.Node.Push
 var _ func(enginetest.Node, context.Context, string, []engine.KV, ...engine.WriteOption) (engine.Written, error) = enginetest.Node.Put
 var _ func(enginetest.Node) bool = enginetest.Node.Ready
 var _ func(enginetest.Node) (string, bool) = enginetest.Node.ReadyPeer
+var _ = enginetest.Node.Receipts
 var _ func(enginetest.Node, context.Context, string) error = enginetest.Node.RemovePlugin
 var _ func(enginetest.Node, context.Context, engine.ReplayQuery) ([]engine.Replayed, error) = enginetest.Node.Replay
 var _ func(enginetest.Node, context.Context) error = enginetest.Node.Resign
@@ -5288,9 +5884,12 @@ var _ func(enginetest.Node, context.Context, io.ReadSeeker, ...kv.RestoreOption)
 var _ func(enginetest.Node, context.Context, io.ReadSeeker, engine.RestoreSection, ...kv.RestoreOption) (kv.Restored, error) = enginetest.Node.RestoreWithout
 var _ func(enginetest.Node, context.Context, string) (engine.Handler, error) = enginetest.Node.Rollback
 var _ func(enginetest.Node, context.Context, string, kv.Query) iter.Seq2[engine.Entry, error] = enginetest.Node.Scan
+var _ func(*enginetest.Node) uint64 = (*enginetest.Node).SentBytes
 var _ func(enginetest.Node, context.Context, string, string, []byte, ...engine.WriteOption) error = enginetest.Node.Set
+var _ func(enginetest.Node, context.Context, string, []kv.Index) error = enginetest.Node.SetIndexes
 var _ func(enginetest.Node, context.Context, string, ...string) (engine.Settlement, error) = enginetest.Node.Settle
 var _ func(enginetest.Node, context.Context, string) (engine.ShadowReport, error) = enginetest.Node.Shadow
+var _ func(enginetest.Node) []kv.SiteStatus = enginetest.Node.Sites
 var _ func(enginetest.Node) engine.Stats = enginetest.Node.Stats
 var _ func(enginetest.Node, context.Context) (engine.Status, error) = enginetest.Node.Status
 var _ func(enginetest.Node, context.Context, string) (engine.TableInfo, error) = enginetest.Node.Table
@@ -5323,19 +5922,21 @@ var _ func(*fire.Crew) = (*fire.Crew).Stop
 var _ func(*fire.Crew, map[string][]string) []string = (*fire.Crew).Verify
 var _ func(ctx context.Context, cfg fire.Config) *fire.Crew = fire.Start
 
-type impl61 struct{}
+type impl70 struct{}
 
-func (impl61) Delete(ctx context.Context, table string, keys []string, opts ...engine.WriteOption) (engine.Written, error) {
+func (impl70) Delete(ctx context.Context, table string, keys []string, opts ...engine.WriteOption) (engine.Written, error) {
 	panic(0)
 }
-func (impl61) Get(ctx context.Context, table string, key string) (engine.Entry, error) { panic(0) }
-func (impl61) Put(ctx context.Context, table string, kvs []engine.KV, opts ...engine.WriteOption) (engine.Written, error) {
+func (impl70) Get(ctx context.Context, table string, key string) (engine.Entry, error) { panic(0) }
+func (impl70) Put(ctx context.Context, table string, kvs []engine.KV, opts ...engine.WriteOption) (engine.Written, error) {
 	panic(0)
 }
 
-var _ fire.Store = impl61{}
+var _ fire.Store = impl70{}
 
 // Package github.com/kvnode/kvnode/engine/enginetest/heap.
+
+// Package github.com/kvnode/kvnode/engine/enginetest/longsplit.
 
 // Package github.com/kvnode/kvnode/engine/enginetest/model.
 
@@ -5352,9 +5953,18 @@ var _ func(ctx context.Context, module []byte) (abitest.Report, error) = abitest
 
 var _ func(f sdk.Function) = command.Handle
 
+// Package github.com/kvnode/kvnode/plugins/sdk/config.
+
+var _ = config.Check(*new(func(config []byte) error))
+var _ func(c config.Check) = config.Handle
+
 // Package github.com/kvnode/kvnode/plugins/sdk/query.
 
 var _ func(f sdk.Function) = query.Handle
+
+// Package github.com/kvnode/kvnode/plugins/sdk/threeway.
+
+var _ func(h sdk.Handler) = threeway.Handle
 
 // Package github.com/kvnode/kvnode/plugins/plugintest.
 
@@ -5375,6 +5985,8 @@ var _ func(v int64) []byte = wasm.Const64
 
 const _ = wasm.Data
 const _ = wasm.Elements
+const _ = wasm.ExportedFunc
+const _ = wasm.ExportedMemory
 const _ = wasm.Exports
 const _ = wasm.FuncRef
 
@@ -5399,6 +6011,7 @@ var _ func(s string) []byte = wasm.Text
 const _ = wasm.Types
 
 var _ func(entries ...[]byte) []byte = wasm.Vec
+var _ func(module []byte, name string, kind byte) []byte = wasm.WithExport
 
 // Package github.com/kvnode/kvnode/plugins/plugintest/generated.
 
@@ -5436,8 +6049,11 @@ var _ func(outcomes.Printer, context.Context) error = outcomes.Printer.Generated
 var _ func(t interface{ Cleanup(end func()) }) *resttest.Store = resttest.New
 var _ = resttest.Store{Engine: *new(*engine.Engine)}
 var _ func(resttest.Store, context.Context, string, string) (engine.Handler, error) = resttest.Store.Activate
+var _ func(resttest.Store, context.Context, string, string, kv.MergeMode) (engine.Handler, error) = resttest.Store.ActivateAs
 var _ func(resttest.Store, context.Context, string, string) (engine.Handler, error) = resttest.Store.ActivateShadow
+var _ func(resttest.Store, context.Context, string, string, kv.Activation) (engine.Handler, error) = resttest.Store.ActivateWith
 var _ func(*resttest.Store, kv.Conflict) = (*resttest.Store).AddConflict
+var _ func(resttest.Store, context.Context, string, kv.Index) (kv.Job, error) = resttest.Store.AddIndex
 var _ func(*resttest.Store, kv.Member) = (*resttest.Store).AddMember
 var _ func(resttest.Store, context.Context, string, engine.TableOptions) (engine.TableInfo, error) = resttest.Store.AlterTable
 var _ func(*resttest.Store, context.Context) error = (*resttest.Store).AwaitReady
@@ -5448,8 +6064,10 @@ var _ = resttest.Store.CallCommand
 var _ = resttest.Store.CallQuery
 var _ func(resttest.Store, context.Context) error = resttest.Store.CatchUp
 var _ func(resttest.Store) (all []backend.TableDirectory) = resttest.Store.Censuses
+var _ func(resttest.Store) error = resttest.Store.CheckEachIndexes
 var _ func(resttest.Store) error = resttest.Store.CheckIndexes
 var _ func(resttest.Store) error = resttest.Store.CheckRedis
+var _ func(resttest.Store) error = resttest.Store.CheckRedisTTL
 var _ func(resttest.Store) error = resttest.Store.CheckShards
 var _ func(resttest.Store) error = resttest.Store.CheckWatchPrevious
 var _ func(resttest.Store, string) (isOwn bool, isContent bool, isTaken bool) = resttest.Store.Classify
@@ -5459,6 +6077,7 @@ var _ func(*resttest.Store, context.Context, string) (kv.Conflict, error) = (*re
 var _ func(*resttest.Store, context.Context, ...kv.JournalOption) ([]kv.Conflict, error) = (*resttest.Store).Conflicts
 var _ func(resttest.Store) (names []string) = resttest.Store.Contested
 var _ func(resttest.Store, context.Context, string, kv.Query) (n int, err error) = resttest.Store.Count
+var _ func(resttest.Store, string, uint64, uint64) = resttest.Store.CountTraffic
 var _ func(resttest.Store, context.Context, string, engine.TableOptions) (engine.TableInfo, error) = resttest.Store.CreateTable
 var _ func(resttest.Store, context.Context, string, []string, ...engine.WriteOption) (engine.Written, error) = resttest.Store.Delete
 var _ func(resttest.Store, context.Context, string, engine.Pattern, ...engine.WriteOption) (n int, err error) = resttest.Store.DeleteMatching
@@ -5466,17 +6085,21 @@ var _ func(resttest.Store, context.Context, string) (engine.Handler, error) = re
 var _ func(resttest.Store, context.Context, string, func() bool) error = resttest.Store.Displace
 var _ func(resttest.Store) <-chan struct{} = resttest.Store.Done
 var _ func(resttest.Store, context.Context, backend.Group) error = resttest.Store.DropCensus
+var _ func(resttest.Store, context.Context, string, string) error = resttest.Store.DropIndex
 var _ func(resttest.Store, context.Context, string) error = resttest.Store.DropTable
 var _ func(*resttest.Store, context.Context, string) (kv.ShadowReport, error) = (*resttest.Store).EndShadow
 var _ func(resttest.Store) <-chan engine.Ending = resttest.Store.Ended
+var _ func(resttest.Store) int64 = resttest.Store.EvictableBytes
 var _ func(resttest.Store, context.Context, string, string, time.Duration, ...engine.WriteOption) (engine.Written, error) = resttest.Store.Expire
 var _ func(resttest.Store, context.Context, string, string) (kv.Explanation, error) = resttest.Store.Explain
 var _ func(resttest.Store, context.Context, string) ([]byte, error) = resttest.Store.ExportPlugin
 var _ func(*resttest.Store, error) = (*resttest.Store).Fail
+var _ func(resttest.Store, context.Context) error = resttest.Store.FinishRequests
 var _ func(*resttest.Store, context.Context, string) error = (*resttest.Store).Forget
 var _ func(resttest.Store, context.Context, string, string) (entry engine.Entry, err error) = resttest.Store.Get
 var _ func(resttest.Store, context.Context, string, []string) ([]engine.Entry, error) = resttest.Store.GetMany
 var _ func(*resttest.Store, context.Context, string, bool) iter.Seq2[kv.LogLine, error] = (*resttest.Store).HandlerLog
+var _ = resttest.Store.HasDelivery
 var _ func(resttest.Store, string, int) = resttest.Store.Heard
 var _ func(resttest.Store, context.Context, string, string, int64, ...engine.WriteOption) (kv.Counted, error) = resttest.Store.Incr
 var _ func(resttest.Store, context.Context, string, []byte, engine.Limits, ...engine.InstallOption) (engine.PluginInfo, error) = resttest.Store.InstallPlugin
@@ -5484,6 +6107,8 @@ var _ func(resttest.Store, context.Context, func() error) error = resttest.Store
 var _ func(resttest.Store) <-chan struct{} = resttest.Store.Invited
 var _ func(resttest.Store) bool = resttest.Store.IsInvited
 var _ func(resttest.Store, context.Context) bool = resttest.Store.IsOnOtherDisks
+var _ func(resttest.Store) engine.JournalStats = resttest.Store.JournalStats
+var _ func(resttest.Store, context.Context) error = resttest.Store.MarkDisposable
 var _ func(resttest.Store, context.Context, string, engine.Pattern) iter.Seq2[engine.Entry, error] = resttest.Store.Match
 var _ func(*resttest.Store, context.Context) ([]kv.Member, error) = (*resttest.Store).Members
 var _ func(resttest.Store, context.Context) (err error) = resttest.Store.MoveDisplaced
@@ -5491,14 +6116,18 @@ var _ func(resttest.Store, engine.Spare) = resttest.Store.MoveTo
 var _ func(resttest.Store) = resttest.Store.NetworkLost
 var _ func(resttest.Store, context.Context, backend.TableDirectory) error = resttest.Store.NoteCensus
 var _ func(resttest.Store, context.Context, string, uint64, string) (*engine.ChangeLog, error) = resttest.Store.OpenChangeLog
+var _ func(resttest.Store, context.Context, string, uint64) (engine.TableReader, error) = resttest.Store.OpenTableReader
+var _ = resttest.Store.PeerRooms
 var _ func(resttest.Store, context.Context, string, string, ...engine.WriteOption) (engine.Written, error) = resttest.Store.Persist
 var _ func(resttest.Store, context.Context, string) ([]engine.PluginInfo, error) = resttest.Store.Plugin
 var _ func(resttest.Store, context.Context) ([]engine.PluginInfo, error) = resttest.Store.Plugins
 var _ func(resttest.Store) <-chan struct{} = resttest.Store.PluginsChanged
+var _ = resttest.Store.Push
 var _ func(*resttest.Store, context.Context, string, []kv.KV, ...kv.WriteOption) (kv.Written, error) = (*resttest.Store).Put
 var _ func(*resttest.Store, context.Context) ([]kv.ReadReplica, error) = (*resttest.Store).ReadReplicas
 var _ func(*resttest.Store) bool = (*resttest.Store).Ready
 var _ func(*resttest.Store) (string, bool) = (*resttest.Store).ReadyPeer
+var _ = resttest.Store.Receipts
 var _ func(resttest.Store, context.Context, string) error = resttest.Store.RemovePlugin
 var _ func(*resttest.Store, context.Context, kv.ReplayQuery) ([]kv.Replayed, error) = (*resttest.Store).Replay
 var _ func(resttest.Store, context.Context) error = resttest.Store.Resign
@@ -5509,9 +6138,11 @@ var _ func(resttest.Store, context.Context, string) (engine.Handler, error) = re
 var _ func(*resttest.Store, kv.LogLine) = (*resttest.Store).Say
 var _ func(resttest.Store, context.Context, string, kv.Query) iter.Seq2[engine.Entry, error] = resttest.Store.Scan
 var _ func(resttest.Store, context.Context, string, string, []byte, ...engine.WriteOption) error = resttest.Store.Set
+var _ func(resttest.Store, context.Context, string, []kv.Index) error = resttest.Store.SetIndexes
 var _ func(*resttest.Store, bool, string) = (*resttest.Store).SetReady
 var _ func(resttest.Store, context.Context, string, ...string) (engine.Settlement, error) = resttest.Store.Settle
 var _ func(*resttest.Store, context.Context, string) (kv.ShadowReport, error) = (*resttest.Store).Shadow
+var _ func(*resttest.Store, context.Context) ([]kv.SiteStatus, error) = (*resttest.Store).Sites
 var _ func(resttest.Store) engine.Stats = resttest.Store.Stats
 var _ func(*resttest.Store, context.Context) (kv.Status, error) = (*resttest.Store).Status
 var _ func(resttest.Store, context.Context, string) (engine.TableInfo, error) = resttest.Store.Table

@@ -6,7 +6,9 @@ package released
 import (
 	sdk "github.com/kvnode/kvnode/plugins/sdk"
 	command "github.com/kvnode/kvnode/plugins/sdk/command"
+	config "github.com/kvnode/kvnode/plugins/sdk/config"
 	query "github.com/kvnode/kvnode/plugins/sdk/query"
+	threeway "github.com/kvnode/kvnode/plugins/sdk/threeway"
 )
 
 // Package github.com/kvnode/kvnode/plugins/sdk.
@@ -14,10 +16,11 @@ import (
 var _ = sdk.Call{Arg: *new([]byte), Records: *new([]*sdk.Record), Now: *new(uint64), Seed: *new(uint64)}
 var _ func(sdk.Call, string) sdk.Call = sdk.Call.WithAbsentKey
 var _ func(sdk.Call, string, string) sdk.Call = sdk.Call.WithKey
-var _ = sdk.Conflict{Key: *new([]byte), Versions: *new([]sdk.Version), Base: *new(*sdk.Version), New: *new(bool), Now: *new(uint64), Seed: *new(uint64)}
+var _ = sdk.Conflict{Key: *new([]byte), Versions: *new([]sdk.Version), Base: *new(*sdk.Version), New: *new(bool), Now: *new(uint64), Seed: *new(uint64), Config: *new([]byte)}
 var _ func(sdk.Conflict) sdk.Conflict = sdk.Conflict.AsNew
 var _ func(sdk.Conflict) int = sdk.Conflict.Size
 var _ func(sdk.Conflict, string) sdk.Conflict = sdk.Conflict.WithBase
+var _ func(sdk.Conflict, string) sdk.Conflict = sdk.Conflict.WithConfig
 var _ func() sdk.Verdict = sdk.Delete
 var _ func(reason string) sdk.Verdict = sdk.Fail
 var _ = sdk.Function(*new(func(sdk.Call) (reply []byte, err error)))
@@ -37,15 +40,26 @@ var _ func(h sdk.Handler, c sdk.Conflict) (sdk.Verdict, error) = sdk.Run
 var _ func(f sdk.Function, c sdk.Call) (sdk.Result, error) = sdk.RunCommand
 var _ func(f sdk.Function, c sdk.Call) (sdk.Result, error) = sdk.RunQuery
 var _ func(f sdk.Function, frame uint32) int32 = sdk.ServeCall
+var _ func(check func(config []byte) error, frame uint32) int32 = sdk.ServeConfigCheck
 var _ func(value []byte) sdk.Verdict = sdk.Set
 var _ = sdk.Verdict{}
 var _ func(sdk.Verdict) string = sdk.Verdict.String
+var _ func(sdk.Verdict, ...string) sdk.Verdict = sdk.Verdict.WithOverlaps
 var _ = sdk.Version{Value: *new([]byte), Time: *new(uint64), Origin: *new(uint64), Deleted: *new(bool), Expires: *new(uint64)}
 
 // Package github.com/kvnode/kvnode/plugins/sdk/command.
 
 var _ func(f sdk.Function) = command.Handle
 
+// Package github.com/kvnode/kvnode/plugins/sdk/config.
+
+var _ = config.Check(*new(func(config []byte) error))
+var _ func(c config.Check) = config.Handle
+
 // Package github.com/kvnode/kvnode/plugins/sdk/query.
 
 var _ func(f sdk.Function) = query.Handle
+
+// Package github.com/kvnode/kvnode/plugins/sdk/threeway.
+
+var _ func(h sdk.Handler) = threeway.Handle
