@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"math"
 	"net"
@@ -108,7 +107,7 @@ func dialHTTP(ctx context.Context, addr string) operation {
 	return func() error {
 		n, err := fetch(ctx, client, url)
 		if err == nil && n != usualSize {
-			return fmt.Errorf("an answer of %d bytes", n)
+			return wrongResultf("an answer has %d bytes instead of %d", n, usualSize)
 		}
 		return err
 	}

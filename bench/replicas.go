@@ -316,10 +316,10 @@ func (t replicaTrial) fullCopy(ctx context.Context) (figures, error) {
 	f := figures{elapsed: micros(time.Since(began)) / 1000}
 	f[live] = (ownLiveHeap()-before)/float64(t.data.keys) - float64(len(keyOf(0))+usualSize)
 	status, err := r.Status(ctx)
-	if err == nil && status.Keys != t.data.keys {
-		return nil, fmt.Errorf("the replica has %d of %d keys", status.Keys, t.data.keys)
+	if err != nil {
+		return nil, err
 	}
-	return f, err
+	return f, stock(t.data.keys).check("the replica", status.Keys)
 }
 
 func ownLiveHeap() float64 {

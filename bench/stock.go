@@ -23,15 +23,40 @@ func (n stock) fill(ctx context.Context, s *site, members int) error {
 	if err := n.data().fill(ctx, s); err != nil {
 		return err
 	}
-	return s.await(ctx, func() error { return n.isAt(ctx, s, members-1) })
+	return n.awaitAt(ctx, s, members-1)
 }
 
+// awaitAt waits until a member has all keys. Having too few is not a wrong result here, because the
+// others may be on their way.
+func (n stock) awaitAt(ctx context.Context, s *site, member int) error {
+	var got int
+	err := s.await(ctx, func() (err error) {
+		got, err = s.cluster.count(ctx, member)
+		if err == nil && got < int(n) {
+			return fmt.Errorf("member %d has only %d of %s", member, got, n)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return n.check(fmt.Sprint("member ", member), got)
+}
+
+// isAt checks the count of a member that must already have all keys.
 func (n stock) isAt(ctx context.Context, s *site, member int) error {
 	got, err := s.cluster.count(ctx, member)
-	if err == nil && got != int(n) {
-		return fmt.Errorf("member %d has %d of %s", member, got, n)
+	if err != nil {
+		return err
 	}
-	return err
+	return n.check(fmt.Sprint("member ", member), got)
+}
+
+func (n stock) check(holder string, got int) error {
+	if got != int(n) {
+		return wrongResultf("%s has %s instead of %d", holder, stock(got), int(n))
+	}
+	return nil
 }
 
 // memory is the growth of one server for each key, less the bytes of key and value.
