@@ -12,8 +12,8 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/version"
 )
 
-// releasedPackage is the version of the .deb of commit 88502d59, which came from Go's build stamp.
-const releasedPackage = "0.0.0~20261228174920-88502d593388"
+// releasedPackage is the version of the .deb of 0.1.0.
+const releasedPackage = "0.1.0+20261231004130.2431.g32091be87062"
 
 func TestPackageVersionsRiseWithEveryCommit(t *testing.T) {
 	for _, program := range []string{"bash", "git", "dpkg"} {

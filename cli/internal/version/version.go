@@ -11,7 +11,7 @@ import (
 
 // Number is the version of kvnode. To raise it, also start a section of that number in CHANGELOG.md.
 // scripts/package-version.sh reads this line.
-const Number = "0.1.0"
+const Number = "0.2.0"
 
 // Commit returns the hash of the commit that a program was built from, or "" if the build does not
 // record it. isDirty reports that the work tree had uncommitted changes.
