@@ -5,27 +5,30 @@
 # write is lost, and a counter stays exact. A read replica of the release follows throughout, and one of today's from the first
 # upgrade on. Both end with the same data as the nodes. Then today's program opens the data directories and a backup that the
 # release wrote.
-# upgrade/merges.sh has the steps for the change to three-way merges, and upgrade/builtins.sh those for the new built-in handlers.
-# upgrade/names.sh runs the release's clients under a dotted host name, upgrade/sites.sh gives the nodes sites, and
-# upgrade/devices.sh starts a device.
+#
+# The files in scripts/upgrade add the steps for three-way tables, built-in handlers, sites, devices, the conflict journal, the
+# release's Python and JavaScript clients, and the data of an older release. No step may assume that today's protocol level is that of
+# the release, or that it is not.
 #
 # Usage: scripts/upgrade.sh [COMMIT]     the release in testdata/released/COMMIT by default
 # KVNODE names today's binary; by default it is built. KEEP=1 leaves the nodes' logs behind.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/lib.sh
-source scripts/upgrade/merges.sh
 source scripts/upgrade/builtins.sh
-source scripts/upgrade/names.sh
-source scripts/upgrade/sites.sh
+source scripts/upgrade/clients.sh
 source scripts/upgrade/devices.sh
+source scripts/upgrade/journal.sh
+source scripts/upgrade/merges.sh
+source scripts/upgrade/older.sh
+source scripts/upgrade/sites.sh
 
 readonly RELEASED=${1:-$(cat testdata/released/COMMIT)}
 # The tables that are filled before the upgrade, and those that clients write during it. 0 and 1 are Redis databases.
 readonly -a FIXED_TABLES=(plain both tags counts carts profiles bank people roles orders media cache locks)
-readonly -a DURABLE_TABLES=(durable ledger files 0 1 visits shipments)
+readonly -a DURABLE_TABLES=(durable ledger files 0 1 visits shipments regional)
 readonly -a LOADED_TABLES=(load "${DURABLE_TABLES[@]}")
-declare -A REPLICA_PIDS=() REPLICA_HTTP=()
+declare -A REPLICA_PIDS=() REPLICA_HTTP=() RELAYS=()
 declare -a UPGRADED=()
 
 build() {
@@ -44,7 +47,7 @@ start() {
 	local node=$1 program=$2 route
 	local -a flags=()
 	for route in "${ROUTE[@]}"; do flags+=(--join "$route"); done
-	[[ $program == released || -z ${SITES[$node]:-} ]] || flags+=(--site "${SITES[$node]}")
+	[[ -z ${SITES[$node]:-} ]] || flags+=(--site "${SITES[$node]}")
 	KVNODE=$WORK/$program start_node "$node" --cluster upgrade --data "$WORK/data-$node" --resp 127.0.0.1:0 "${flags[@]}"
 	await 30 "$node says where it listens" has_started "$node" >/dev/null
 }
@@ -94,7 +97,9 @@ prepare_eventual() {
 	kv released a table create both --storage disk >/dev/null
 	kv released a table create tags --handler set-union --storage disk >/dev/null
 	kv released a table create counts --handler max --storage disk >/dev/null
-	kv released b table create carts --handler json-merge --deletes visible --storage disk >/dev/null
+	kv released b table create carts --handler json-merge --merge siblings --deletes visible --storage disk >/dev/null
+	kv released a plugin install fields "$WORK/source/plugins/examples/jsonmerge/jsonmerge.wasm" 2>/dev/null
+	kv released a table create profiles --handler fields --merge siblings --storage disk >/dev/null
 	for ((i = 0; i < 300; i++)); do printf '{"key":"k%03d","value":"value %d"}\n' "$i" "$i"; done | kv released c put plain --from - >/dev/null 2>&1
 	kv released b del plain k007 k100 >/dev/null
 	for i in 1 2 3; do
@@ -102,6 +107,7 @@ prepare_eventual() {
 		fork tags "k$i" one "$(printf 'one\ntwo')" "$(printf 'one\nthree')"
 		fork counts "k$i" 1 "1$i" "2$i"
 		fork_cart carts "k$i"
+		fork_cart profiles "k$i"
 	done
 	STALE=$(kv released a get plain k001 --output json | jq -r .context)
 	kv released a put plain k001 changed >/dev/null
@@ -181,15 +187,17 @@ contents() {
 	for table in both tags counts carts profiles; do
 		kv "$program" "$node" get "$table" k1 --siblings --output json
 	done | jq -c '[.state, .value, [.siblings[] | .value]]'
+	merged_values "$program" "$node"
 }
 
 # observe PROGRAM NODE: all that clients see there and that an upgrade must not change.
 observe() {
 	local program=$1 node=$2 table
 	contents "$program" "$node"
+	open_merges "$program" "$node"
 	for table in cache locks; do redis "$node" "$table" <<<$'GET name\nGET visits\nHGETALL cart\nSMEMBERS tags'; done
 	kv "$program" "$node" conflict ls --open --output json |
-		jq -c '.[] | select(.table | IN("docs", "lists", "undone", "pages") | not) | [.table, .key, .state, .verdict, .plugin, (.base // {}).value, [.versions[].value]]' | sort
+		jq -c '.[] | select(.table | IN("docs", "stock") | not) | [.table, .key, .state, .verdict, .plugin, (.base // {}).value, [.versions[].value]]' | sort
 	echo "absent key $(code kv "$program" "$node" get plain k007)" \
 		"absent table $(code kv "$program" "$node" get nowhere k)" \
 		"present $(code kv "$program" "$node" put plain k001 x --if-absent)" \
@@ -206,13 +214,12 @@ observe() {
 # matches FILE: compare it with the last observation. If the test fails, it shows the last difference with the logs.
 matches() { diff "$WORK/$1" "$WORK/have" >"$WORK/difference.log"; }
 
+# same_everywhere NODE: today's command line asks that node, and the release's asks the others.
 same_everywhere() {
 	local node program
 	for node in a b c; do
-		for program in released today; do
-			observe "$program" "$node" >"$WORK/have" 2>&1 || return 1
-			matches want || return 1
-		done
+		if [[ $node == "$1" ]]; then program=today; else program=released; fi
+		observe "$program" "$node" >"$WORK/have" 2>&1 && matches want || return 1
 	done
 }
 
@@ -296,6 +303,7 @@ write_on() {
 				fi
 			done < <(shuf "$WORK/addresses")
 		done
+		sleep 0.1 # leave processor time for the checks
 	done
 }
 
@@ -308,7 +316,7 @@ count_on() {
 			sleep 0.1
 		done
 		echo "$1$n" >>"$WORK/counted"
-		sleep 0.1 # leave processor time for the checks
+		sleep 0.2
 	done
 }
 
@@ -319,19 +327,25 @@ note_addresses() {
 	mv "$WORK/addresses.new" "$WORK/addresses"
 }
 
+# upgrade NODE OTHER: replace the node's program, and check how it works with the other node and the rest.
 upgrade() {
-	local node=$1 from=$2 to=$3
+	local node=$1 other=$2
 	note_addresses "$node"
+	cut_off_devices
 	stop "$node"
+	write_offline "$other"
 	start "$node" today
 	UPGRADED+=("$node")
 	await 30 "$node is upgraded, ready, and all see three" all_see_three
 	kv today "$node" cluster health --wait 1m >"$WORK/health.log" 2>&1 || fail "the cluster does not become healthy after the upgrade of $node"
 	note_addresses
-	await 30 "values, siblings, verdicts and exit codes are the same at all nodes" same_everywhere
-	conditions "$from" "$to"
-	conditions "$to" "$from"
-	ok "what is read at $from is a condition at $to, and the reverse"
+	await 30 "values, siblings, verdicts and exit codes are the same at all nodes" same_everywhere "$other"
+	await 30 "all journals have the release's entries" same_journals
+	conditions "$node" "$other"
+	conditions "$other" "$node"
+	ok "what is read at $node is a condition at $other, and the reverse"
+	concurrent_edits "after-$node"
+	sites_are_kept "$node"
 	calls "$node"
 	redis_counts "$node"
 	kv released "$node" put services "$node/web" today >/dev/null
@@ -362,12 +376,18 @@ refused() {
 	ok "an older node that joins afterwards is refused, and told why"
 }
 
+# start_follower NAME PROGRAM FLAG...: start a read replica or a device.
+start_follower() {
+	: >"$WORK/$1.log"
+	"$WORK/$2" start --name "$1" --http 127.0.0.1:0 "${@:3}" >>"$WORK/$1.log" 2>&1 </dev/null &
+	REPLICA_PIDS[$1]=$!
+}
+
 # start_replica PROGRAM NODE...: start a read replica that follows those nodes. Its name is PROGRAM-replica.
 start_replica() {
 	local name=$1-replica node follow=""
 	for node in "${@:2}"; do follow+=${follow:+,}${HTTP[$node]}; done
-	"$WORK/$1" start --name "$name" --http 127.0.0.1:0 --read local --follow "$follow" >"$WORK/$name.log" 2>&1 </dev/null &
-	REPLICA_PIDS[$name]=$!
+	start_follower "$name" "$1" --read local --follow "$follow"
 	await 30 "$name copies all tables" replica_started "$name"
 }
 
@@ -399,6 +419,17 @@ stop_replica() {
 	wait "${REPLICA_PIDS[$1]}" || fail "$1 does not stop gracefully"
 }
 
+# start_relay NAME [HOST_NAME]: start upgrade/relay.py, and put its address into RELAYS.
+start_relay() {
+	point_relay "$1"
+	python3 scripts/upgrade/relay.py "$WORK/target-$1" "${@:2}" >"$WORK/relay-$1" 2>"$WORK/relay-$1.log" &
+	await 10 "the relay $1 listens" test -s "$WORK/relay-$1" >/dev/null
+	RELAYS[$1]=$(cat "$WORK/relay-$1")
+}
+
+# point_relay NAME [NODE]: send new connections to that node, or refuse them.
+point_relay() { echo "${2:+${HTTP[$2]}}" >"$WORK/target-$1"; }
+
 # has_chunks: the last value that was written to the content table can be read.
 has_chunks() {
 	local key
@@ -406,12 +437,16 @@ has_chunks() {
 	kv released c get files "$key" | cmp -s - <(seq "${key#k}" $((${key#k} + 20000)))
 }
 
+kill_all() {
+	kill_nodes "${!PIDS[@]}"
+	HTTP=() ROUTE=() RESP=()
+}
+
 # restart_all PROGRAM [COMMAND...]: kill all nodes at once, run the command, and start the program in their directories.
 restart_all() {
 	local program=$1 node
 	shift
-	kill_nodes "${!PIDS[@]}"
-	HTTP=() ROUTE=() RESP=()
+	kill_all
 	"$@"
 	for node in a b c; do start "$node" "$program"; done
 	await 30 "all nodes were killed at once, and see each other again" all_see_three
@@ -430,31 +465,41 @@ same_contents() {
 	done
 }
 
+same_open_merges() {
+	local node
+	for node in a b c; do
+		open_merges today "$node" >"$WORK/have" && matches merges || return 1
+	done
+}
+
+# has_stored_data: the nodes have all that the release had written to disk before the upgrade.
+has_stored_data() { same_contents && same_open_merges && same_journals && has_local_keys; }
+
 # use_release fills a cluster of the release, and keeps a backup and a copy of its data directories.
 use_release() {
 	local node kind
 	for node in a b c; do start "$node" released; done
 	await 30 "three released nodes see each other" all_see_three
-	for kind in eventual strong content redis per_node merges builtins; do "prepare_$kind" >/dev/null; done
+	for kind in eventual strong content redis per_node merges sites devices journal; do "prepare_$kind" >/dev/null; done
 	await 30 "they are equal" equal
+	await 30 "the release merges by the rules of its tables" has_released_merges
 	kv released a backup "$WORK/released.kvnode" >/dev/null 2>&1 || fail "the release makes no backup"
 	contents released a >"$WORK/contents"
+	open_merges released a >"$WORK/merges"
 	restart_all released save_directories
-	await 30 "the release has the same contents after that" same_contents
+	await 30 "the release has the same data after that" has_stored_data
 	for node in a b c; do kv released "$node" put services "$node/web" released >/dev/null; done
-	note_released_result
 	sleep 3 # until the mergers have resolved the conflicts
 	observe released a >"$WORK/want"
-	await 30 "all nodes show the same" same_everywhere
+	await 30 "all nodes show the same" same_everywhere a
 }
 
 upgrade_under_load() {
-	local name editor
+	local name
 	local -a clients=()
 	note_addresses
-	edit shared --until "$WORK/stop" >"$WORK/edit.log" 2>&1 &
-	editor=$!
-	for name in "load durable 0" "ledger visits 1" "shipments files"; do
+	start_editors
+	for name in "load durable 0" "ledger visits 1" "shipments files regional"; do
 		# shellcheck disable=SC2086 # several tables
 		write_on $name &
 		clients+=($!)
@@ -464,23 +509,28 @@ upgrade_under_load() {
 		clients+=($!)
 	done
 	start_replica released c b a
-	upgrade a b a
+	start_devices
+
+	upgrade a b
+	upgrade_van b
+	devices_deliver a
+	builtins_while_mixed
 	start_replica today b c a
 	replica_follows today-replica b
 	replica_follows released-replica a
-	SITES[b]=us
-	upgrade b c b
-	sites_while_mixed
-	devices_while_mixed
-	merges_while_mixed
-	builtins_while_mixed
-	upgrade c a c
-	await_switch
-	add_sites
+
+	follow_with_till b
+	upgrade b c
+	devices_deliver b
+
+	follow_with_till c
+	upgrade c a
+	devices_deliver c
+	builtins_after_upgrade
+
 	touch "$WORK/stop"
 	wait "${clients[@]}"
-	wait "$editor" || fail "the Python client of the release is refused, or loses an edit"
-	ok "the Python client of the release has edited a document $(cat "$WORK/edit.log") times, and was never refused"
+	edits_count_once
 	await 30 "all $(cat "$WORK"/acked-* "$WORK/counted" | wc -l) acknowledged writes are at all nodes, and the counter is exact" nothing_lost "${LOADED_TABLES[@]}"
 	has_chunks || fail "a value that was written to the content table cannot be read"
 	for name in released-replica today-replica; do
@@ -493,7 +543,7 @@ release() { kv today a cluster status --output json | jq .release; }
 
 main() {
 	local earlier
-	need go git jq curl tar gzip sha256sum shuf redis-cli python3 node
+	need go git jq curl tar xz sha256sum shuf redis-cli python3 node
 	make_work_dir
 	build
 	use_release
@@ -501,22 +551,18 @@ main() {
 	upgrade_under_load
 	if (($(release) > earlier)); then refused; fi
 	merges_after_upgrade
-	builtins_after_upgrade
 	devices_after_upgrade
-	released_clients_use_a_dotted_name
+	clients_use_a_dotted_name
 	restart_all today
 	await 30 "tables on disk and strong tables have all acknowledged writes" nothing_lost "${DURABLE_TABLES[@]}"
-	await 30 "the other tables have their contents" same_contents
-	modes_are_kept
-	builtins_are_kept
+	await 30 "the other tables and the journals have their contents" has_stored_data
+	await 30 "the edits of the devices still count once" has_sum stock tea "$STOCK"
 	restart_all today use_saved_directories
-	await 30 "data directories that only the release has written open whole" same_contents
-	has_local_keys || fail "a local table that only the release has written has changed"
-	await 60 "their json-merge tables become three-way" has_mode three-way carts docs
+	await 30 "data directories that only the release has written open whole" has_stored_data
 	restart_all today remove_directories
 	kv today a restore "$WORK/released.kvnode" >"$WORK/restore.log" 2>&1 || fail "the backup of the release is not restored"
 	await 30 "a backup of the release is restored whole into a new cluster" same_contents
-	own_name_is_kept
+	older_data_opens
 	printf '\nupgraded in %d s\n' "$SECONDS"
 }
 
