@@ -28,11 +28,15 @@ check_python() {
 	has_released_names Python env PYTHONPATH=clients/python/src python3 -B scripts/released/python.py
 }
 
-# TypeScript is installed into a copy of the client, because a linter may be using the node_modules of the work tree.
+# Unless the work tree has TypeScript, it is installed into a copy of the client, because a linter may be installing it at the same time.
 check_javascript() {
-	cp -r clients/javascript/{package.json,package-lock.json,src} "$WORK"
-	check "JavaScript: install TypeScript" npm ci --prefix "$WORK" --prefer-offline --ignore-scripts --no-audit --no-fund
-	has_released_names JavaScript node scripts/released/javascript.mjs "$WORK"
+	local client=clients/javascript
+	if [[ ! $client/node_modules/.package-lock.json -nt $client/package-lock.json ]]; then
+		cp -r "$client"/{package.json,package-lock.json,src} "$WORK"
+		client=$WORK
+		check "JavaScript: install TypeScript" npm ci --prefix "$client" --prefer-offline --ignore-scripts --no-audit --no-fund
+	fi
+	has_released_names JavaScript node scripts/released/javascript.mjs "$client"
 }
 
 need go node npm python3
