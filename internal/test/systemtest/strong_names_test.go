@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/test/nodetest"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -151,4 +152,13 @@ func TestNodeWithAStaleReplicaWaitsForTheTableThatHasTheNameNow(t *testing.T) {
 	must(a.CreateTable(ctx, "bank", kvnode.TableOptions{}))
 	setEventually(t, a, "bank", "2")
 	require.NotErrorIs(t, errOf(open(t, cfg).Get(ctx, "bank", "k")), kvnode.ErrNoTable)
+}
+
+func TestStrongTableKeepsItsNameWhenItsStoreHasStopped(t *testing.T) {
+	t.Parallel()
+	n := open(t, local(t, "a"))
+	must(n.CreateTable(t.Context(), "bank", kvnode.TableOptions{Consistency: kvnode.Strong}))
+	require.NoError(t, nodetest.Strong(n).Close())
+	_, err := n.CreateTable(t.Context(), "bank", kvnode.TableOptions{})
+	require.ErrorIs(t, err, kvnode.ErrTableExists)
 }

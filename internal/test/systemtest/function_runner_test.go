@@ -1,8 +1,7 @@
-package runner_test
+package systemtest_test
 
 import (
 	"context"
-	"log/slog"
 	"os"
 	"testing"
 	"time"
@@ -16,34 +15,34 @@ import (
 	"github.com/kvnode/kvnode/plugins/examples"
 )
 
-func openNode(tb testing.TB) *kvnode.Node {
+func functionNode(tb testing.TB) *kvnode.Node {
 	tb.Helper()
-	n, err := kvnode.Open(tb.Context(), kvnode.Config{Name: "a", HTTP: "127.0.0.1:0", Route: "127.0.0.1:0", Logger: slog.New(slog.DiscardHandler)})
+	n, err := kvnode.Open(tb.Context(), local(tb, "a"))
 	require.NoError(tb, err)
 	tb.Cleanup(func() { require.NoError(tb, n.Close(context.WithoutCancel(tb.Context()))) })
 	require.NoError(tb, n.AwaitReady(tb.Context()))
 	return n
 }
 
-// install installs the test module as "calc", and returns its SHA-256. Each version gives other
+// installCalc installs the test module as "calc", and returns its SHA-256. Each version gives other
 // bytes.
-func install(tb testing.TB, n *kvnode.Node, version byte, l kv.Limits) string {
+func installCalc(tb testing.TB, n *kvnode.Node, version byte, l kv.Limits) string {
 	tb.Helper()
-	code, err := os.ReadFile("../../../testdata/modules/functions.wasm")
+	code, err := os.ReadFile(inRepo("testdata/modules/functions.wasm"))
 	require.NoError(tb, err)
 	info, err := n.InstallPlugin(tb.Context(), "calc", append(code, 0, 3, 1, 'v', version), l) // a custom section
 	require.NoError(tb, err)
 	return info.SHA256
 }
 
-func find(tb testing.TB, n *kvnode.Node, plugin string) functions.Function {
+func findCommand(tb testing.TB, n *kvnode.Node, plugin string) functions.Function {
 	tb.Helper()
 	f, err := nodetest.Functions(n).Find(tb.Context(), plugin, functions.Command)
 	require.NoError(tb, err)
 	return f
 }
 
-func run(ctx context.Context, f functions.Function, arg string) (string, error) {
+func runCommand(ctx context.Context, f functions.Function, arg string) (string, error) {
 	out, err := f.Run(ctx, functions.Input{Arg: []byte(arg), Records: []functions.Record{{Key: "k", IsAbsent: true}}})
 	return string(out.Reply), err
 }
@@ -54,58 +53,62 @@ func awaitUnloaded(t *testing.T, n *kvnode.Node) {
 }
 
 func TestNameMeansTheNewestModuleAndOtherReferencesPinOne(t *testing.T) {
-	n := openNode(t)
-	first := install(t, n, 1, kv.Limits{})
-	require.Equal(t, first, find(t, n, "calc").SHA256())
-	second := install(t, n, 2, kv.Limits{})
+	t.Parallel()
+	n := functionNode(t)
+	first := installCalc(t, n, 1, kv.Limits{})
+	require.Equal(t, first, findCommand(t, n, "calc").SHA256())
+	second := installCalc(t, n, 2, kv.Limits{})
 	for ref, want := range map[string]string{"calc": second, "calc@1": first, "calc@2": second, first: first, second[:12]: second} {
-		require.Equal(t, want, find(t, n, ref).SHA256(), ref)
+		require.Equal(t, want, findCommand(t, n, ref).SHA256(), ref)
 	}
 	require.NoError(t, n.RemovePlugin(t.Context(), "calc@2"))
-	require.Equal(t, first, find(t, n, "calc").SHA256())
+	require.Equal(t, first, findCommand(t, n, "calc").SHA256())
 	_, err := nodetest.Functions(n).Find(t.Context(), "calc@2", functions.Command)
 	require.ErrorIs(t, err, kv.ErrNoPlugin)
 }
 
 func TestFunctionThatWasFoundEarlierFollowsNewLimitsAndRemoval(t *testing.T) {
-	n := openNode(t)
-	sha := install(t, n, 1, kv.Limits{})
-	f := find(t, n, "calc")
-	install(t, n, 1, kv.Limits{Fuel: 50_000})
+	t.Parallel()
+	n := functionNode(t)
+	sha := installCalc(t, n, 1, kv.Limits{})
+	f := findCommand(t, n, "calc")
+	installCalc(t, n, 1, kv.Limits{Fuel: 50_000})
 	want := &kv.FunctionError{Trapped: true, Reason: "out of fuel: more than 50000 units", SHA256: sha}
-	_, err := run(t.Context(), find(t, n, "calc"), "loop")
+	_, err := runCommand(t.Context(), findCommand(t, n, "calc"), "loop")
 	require.Equal(t, want, err)
 	require.Eventually(t, func() bool {
-		_, err := run(t.Context(), f, "loop")
+		_, err := runCommand(t.Context(), f, "loop")
 		return err.Error() == want.Error()
 	}, time.Minute, time.Millisecond)
 
 	require.NoError(t, n.RemovePlugin(t.Context(), "calc"))
 	awaitUnloaded(t, n)
 	require.Eventually(t, func() bool { return len(nodetest.Functions(n).Stats().Functions) == 0 }, time.Minute, time.Millisecond)
-	_, err = run(t.Context(), f, "keep")
+	_, err = runCommand(t.Context(), f, "keep")
 	require.ErrorIs(t, err, kv.ErrNoPlugin)
 }
 
 func TestEachRunHasItsOwnSeed(t *testing.T) {
-	n := openNode(t)
-	install(t, n, 1, kv.Limits{})
-	f := find(t, n, "calc")
-	first, err := run(t.Context(), f, "seed")
+	t.Parallel()
+	n := functionNode(t)
+	installCalc(t, n, 1, kv.Limits{})
+	f := findCommand(t, n, "calc")
+	first, err := runCommand(t.Context(), f, "seed")
 	require.NoError(t, err)
-	second, err := run(t.Context(), f, "seed")
+	second, err := runCommand(t.Context(), f, "seed")
 	require.NoError(t, err)
 	require.NotEqual(t, first, second)
 }
 
 func TestRunsAreCountedAndTheirOutputAndTrapsLogged(t *testing.T) {
-	n := openNode(t)
-	install(t, n, 1, kv.Limits{})
+	t.Parallel()
+	n := functionNode(t)
+	installCalc(t, n, 1, kv.Limits{})
 	for _, c := range []struct {
 		arg  string
 		want error
 	}{{"log hello", nil}, {"keep", nil}, {"refuse no", kv.ErrRefused}, {"trap", kv.ErrTrapped}} {
-		_, err := run(t.Context(), find(t, n, "calc"), c.arg)
+		_, err := runCommand(t.Context(), findCommand(t, n, "calc"), c.arg)
 		require.ErrorIs(t, err, c.want)
 	}
 	var lines []string
@@ -121,8 +124,9 @@ func TestRunsAreCountedAndTheirOutputAndTrapsLogged(t *testing.T) {
 }
 
 func TestMissingOrWrongExportIsUnsupported(t *testing.T) {
-	n := openNode(t)
-	code, err := os.ReadFile("../../../testdata/modules/functiontype.wasm")
+	t.Parallel()
+	n := functionNode(t)
+	code, err := os.ReadFile(inRepo("testdata/modules/functiontype.wasm"))
 	require.NoError(t, err)
 	_, err = n.InstallPlugin(t.Context(), "wrong", code, kv.Limits{})
 	require.NoError(t, err)
@@ -136,17 +140,18 @@ func TestMissingOrWrongExportIsUnsupported(t *testing.T) {
 }
 
 func TestClosedNodeRunsNoFunction(t *testing.T) {
-	n := openNode(t)
-	install(t, n, 1, kv.Limits{})
-	f := find(t, n, "calc")
+	t.Parallel()
+	n := functionNode(t)
+	installCalc(t, n, 1, kv.Limits{})
+	f := findCommand(t, n, "calc")
 	require.NoError(t, n.Close(t.Context()))
-	_, err := run(t.Context(), f, "keep")
+	_, err := runCommand(t.Context(), f, "keep")
 	require.ErrorIs(t, err, kv.ErrClosed)
 }
 
-func BenchmarkFind(b *testing.B) {
-	n := openNode(b)
-	install(b, n, 1, kv.Limits{})
+func BenchmarkFindFunction(b *testing.B) {
+	n := functionNode(b)
+	installCalc(b, n, 1, kv.Limits{})
 	source := nodetest.Functions(n)
 	b.ReportAllocs()
 	for b.Loop() {
