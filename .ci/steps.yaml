@@ -164,7 +164,7 @@ steps:
     in: [long]
     run: make upgrade
     needs: [build]
-    packages: [npm, redis-tools]
+    packages: [npm, redis-tools, xz-utils]
     limit: 15m
 
   - name: torture

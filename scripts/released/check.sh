@@ -18,9 +18,9 @@ has_released_names() {
 }
 
 check_go() {
-	go vet ./testdata/released || fail "Go: a program that uses every released name does not compile"
+	go build -o /dev/null ./testdata/released || fail "Go: a program that uses every released name does not compile"
 	ok "Go: has every released name"
-	GOOS=wasip1 GOARCH=wasm go vet ./testdata/released/guest || fail "Go SDK: a plugin that uses every released name does not compile"
+	GOOS=wasip1 GOARCH=wasm go build -o /dev/null ./testdata/released/guest || fail "Go SDK: a plugin that uses every released name does not compile"
 	ok "Go SDK: has every released name"
 }
 
@@ -28,19 +28,14 @@ check_python() {
 	has_released_names Python env PYTHONPATH=clients/python/src python3 -B scripts/released/python.py
 }
 
-# Unless the work tree has TypeScript, it is installed into a copy of the client, because a linter may be installing it at the same time.
 check_javascript() {
 	local client=clients/javascript
-	if [[ ! $client/node_modules/.package-lock.json -nt $client/package-lock.json ]]; then
-		cp -r "$client"/{package.json,package-lock.json,src} "$WORK"
-		client=$WORK
+	[[ $client/node_modules/.package-lock.json -nt $client/package-lock.json ]] ||
 		check "JavaScript: install TypeScript" npm ci --prefix "$client" --prefer-offline --ignore-scripts --no-audit --no-fund
-	fi
 	has_released_names JavaScript node scripts/released/javascript.mjs "$client"
 }
 
 need go node npm python3
-make_work_dir
 check_go
 check_python
 check_javascript
