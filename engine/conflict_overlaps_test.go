@@ -154,7 +154,7 @@ func TestOverlapsOfCallsThatAreNotListedAreDescribed(t *testing.T) {
 func TestOverlapsAreNotReportedWhileAMemberIsOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
-		require.NoError(t, c.Start("b", func(cfg *engine.Config) { cfg.Release = engine.LatestRelease - 1 }).AwaitReady(t.Context()))
+		require.NoError(t, c.Start("b", func(cfg *engine.Config) { cfg.Release = 12 }).AwaitReady(t.Context()))
 		require.NoError(t, c.Start("a").AwaitReady(t.Context()))
 		a := c.Node("a")
 		create(t, a, "carts", "fields")
@@ -295,6 +295,7 @@ func TestPlanThatUsesTooMuchFuelFails(t *testing.T) {
 }
 
 func TestKeyIsSettledBeforeItsSiblingsReachTheLimitInBytes(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		a, padding := openFields(t, withDefaults, "a").Node("a"), strings.Repeat("p", 6<<20)
@@ -307,6 +308,7 @@ func TestKeyIsSettledBeforeItsSiblingsReachTheLimitInBytes(t *testing.T) {
 }
 
 func TestListingIsBoundedByWhatItReturnsAndReplayIsNot(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		a, padding := openFields(t, withDefaults, "a").Node("a"), strings.Repeat("p", 1<<20)

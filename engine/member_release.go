@@ -31,10 +31,11 @@ const (
 	// releaseThirteen added three-way tables, handler configurations, limits per byte, eviction, a time to
 	// live for Redis tables, and the flags for the state of memory in hellos.
 	releaseThirteen Release = 13
-	// LatestRelease is the release that this program implements. 13 is the level of version 0.1.0.
-	// Everything that is added until the next version shares level 14. Raise this only together with
-	// the first such feature, because a node must not announce a level whose features it lacks.
-	LatestRelease = releaseThirteen
+	// releaseFourteen is shared by everything that is added between the versions 0.1.0, which has 13,
+	// and 0.2.0. Builds from between the two need not work with each other.
+	releaseFourteen Release = 14
+	// LatestRelease is the release that this program implements.
+	LatestRelease = releaseFourteen
 )
 
 // releaseDigest is the pseudo-table under which a hello announces its sender's release. It is the

@@ -95,7 +95,8 @@ func (en *env) installableVersion(name string, own Builtin) (Builtin, error) {
 	if err == nil || own.Previous == nil {
 		return own, nil
 	}
-	if previous, ok := own.Previous(); ok {
+	// A member that is two releases behind knows neither module, and may be unable to run them.
+	if previous, ok := own.Previous(); ok && en.store.understands(en.cfg.Release-1) {
 		return previous, nil
 	}
 	return Builtin{}, err

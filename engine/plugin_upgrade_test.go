@@ -37,6 +37,7 @@ func previousRelease(cfg *engine.Config) {
 func thisRelease(cfg *engine.Config) {
 	var before engine.Config
 	previousRelease(&before)
+	cfg.Release = before.Release + 1
 	cfg.Builtin = func(name string) (engine.Builtin, bool) {
 		own, ok := map[string]engine.Builtin{
 			"json": {Module: []byte("tag"), ThreeWay: true, Hashes: hashesOf("latest", "tag")},
@@ -103,6 +104,20 @@ func TestMixedClusterGetsThePreviousBuiltinHandlerAndThenTheNewOne(t *testing.T)
 		everywhere(t, c, "k", "2")
 		_, err = a.AlterTable(t.Context(), "carts", engine.TableOptions{HandlerConfig: new("x")})
 		require.ErrorIs(t, err, engine.ErrBadOption, "the old module takes none")
+	})
+}
+
+func TestBuiltinHandlerIsRefusedWhileAMemberIsTwoReleasesBehind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := tagCluster(t, 1)
+		require.NoError(t, c.Start("old", previousRelease).AwaitReady(t.Context()))
+		a := c.Start("a", func(cfg *engine.Config) {
+			thisRelease(cfg)
+			cfg.Release++
+		})
+		require.NoError(t, a.AwaitReady(t.Context()))
+		_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{Handler: "json"})
+		require.ErrorIs(t, err, kv.ErrOldMembers)
 	})
 }
 

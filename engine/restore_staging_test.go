@@ -389,7 +389,7 @@ func TestRestoreBesideAnOlderMemberDropsOneTableAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := openOnDisks(t, func(name string, cfg *engine.Config) {
 			if name == "b" {
-				cfg.Release = engine.LatestRelease - 1
+				cfg.Release = 12
 			}
 		}, "a", "b")
 		create(t, c.Node("a"), "added", "")

@@ -81,6 +81,7 @@ func measure(t *testing.T, n *enginetest.Node) (s sizes) {
 }
 
 func TestContextsAndFramesDoNotGrowWithStartsWhoseValuesRemain(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	few := testsize.Pick(12, 100)
 	for name, tt := range map[string]struct {
 		options engine.TableOptions
@@ -123,7 +124,7 @@ func TestContextsAndFramesDoNotGrowWithStartsWhoseValuesRemain(t *testing.T) {
 func TestNothingIsAbbreviatedWhileAMemberIsOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const starts, entryBytes = 6, 17
-		c := openFinalizing(t, engine.TableOptions{}, engine.LatestRelease-1, "a")
+		c := openFinalizing(t, engine.TableOptions{}, 12, "a")
 		c.Start("b", func(cfg *engine.Config) { cfg.CloseAfter = finalizeAfter })
 		require.NoError(t, c.Node("b").AwaitReady(t.Context()))
 		put(t, c.Node("b"), "carts", "k", "0")

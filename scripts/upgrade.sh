@@ -7,8 +7,7 @@
 # release wrote.
 #
 # The files in scripts/upgrade add the steps for three-way tables, built-in handlers, sites, devices, the conflict journal, the
-# release's Python and JavaScript clients, and the data of an older release. No step may assume that today's protocol level is that of
-# the release, or that it is not.
+# release's Python and JavaScript clients, and the data of an older release.
 #
 # Usage: scripts/upgrade.sh [COMMIT]     the release in testdata/released/COMMIT by default
 # KVNODE names today's binary; by default it is built. KEEP=1 leaves the nodes' logs behind.
@@ -539,17 +538,13 @@ upgrade_under_load() {
 	done
 }
 
-release() { kv today a cluster status --output json | jq .release; }
-
 main() {
-	local earlier
 	need go git jq curl tar xz sha256sum shuf redis-cli python3 node
 	make_work_dir
 	build
 	use_release
-	earlier=$(release)
 	upgrade_under_load
-	if (($(release) > earlier)); then refused; fi
+	refused
 	merges_after_upgrade
 	devices_after_upgrade
 	clients_use_a_dotted_name
