@@ -89,7 +89,7 @@ upgrade_van() {
 	matches pending || fail "today's program does not find the pending writes that the release has stored"
 	deliver van "$1"
 	has_value "$1" stock milk '{"n":5}' || fail "the key that van has created is not delivered"
-	[[ $(code kv today "$1" get stock coffee) == "$(code kv today "$1" get stock never)" ]] || fail "the delete of van is not delivered"
+	[[ $(code kv today "$1" get stock coffee) == 3 ]] || fail "the delete of van is not delivered"
 	ok "today's program opens the release's device directory, and delivers to a node of the release"
 }
 

@@ -19,7 +19,9 @@ prepare_merges() {
 
 	fork docs conflict '{"n":10}' '{"n":11}' '{"n":11}'
 	kv released a put docs current '{"n":10}'
-	for key in conflict current absent; do OLD_CONTEXTS[$key]=$(context_of docs "$key"); done
+	kv released a put docs overwritten '{"a":0,"b":0}'
+	for key in conflict current overwritten absent; do OLD_CONTEXTS[$key]=$(context_of docs "$key"); done
+	kv released a put docs overwritten '{"a":1,"b":0}'
 }
 
 # has_result NODE TABLE KEY RESULT: the key has that state and value.
@@ -90,6 +92,11 @@ merges_after_upgrade() {
 
 	put_with_old_context b absent '{"n":1}'
 	await 30 "a context of the release creates its key" has_result a docs absent 'single {"n":1}'
+
+	# The base of this write may be gone, so the key may stay unresolved, but both edits must be there.
+	put_with_old_context b overwritten '{"a":0,"b":1}'
+	[[ $(kv released b get docs overwritten --siblings --output json | jq '[.siblings[].value | fromjson | .a, .b] | add') == 2 ]] ||
+		fail "a write with an outdated context of the release replaces an edit that it has not seen"
 
 	id=$(kv released b conflict ls --open --table docs --key failed --output json | jq -r '.[0].id')
 	kv released b conflict resolve "$id" --value '{"owner":"dora"}' >/dev/null
