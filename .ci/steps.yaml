@@ -70,7 +70,7 @@ steps:
     run: make lint
 
   - name: test
-    about: The tests, as the README runs them.
+    about: README's test command, with the build flags of .ci/run.
     in: [gate, check]
     run: go test ./...
 
@@ -90,9 +90,12 @@ steps:
   # Long steps: the Go tests.
 
   - name: race
-    about: The tests under the race detector; in `make check`, only those of the packages that differ from the upstream branch.
+    about: The tests under the race detector; in `make check`, only those of the packages that a push would change.
     in: [long, check]
-    run: if [[ -n $GO_PACKAGES ]]; then make race PKG="$GO_PACKAGES"; else echo "no package has changed"; fi
+    # Go's cached results would make the time in .ci/passed too short for the next run.
+    run: |
+      [[ $GO_PACKAGES != ./... ]] || GOFLAGS+=" -count=1"
+      if [[ -n $GO_PACKAGES ]]; then make race PKG="$GO_PACKAGES"; else echo "no package has changed"; fi
     limit: 40m
 
   - name: test-full

@@ -18,7 +18,7 @@ debian() {
 	((${#missing[@]} == 0)) && return
 	[[ -n $refreshed ]] || apt-get update -qq
 	refreshed=yes
-	apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
+	apt-get install -y -qq -o DPkg::Lock::Timeout=300 --no-install-recommends "${missing[@]}" >/dev/null
 }
 
 # npm_package LANGUAGE PACKAGE@VERSION...: install into the language's own folder.

@@ -56,11 +56,26 @@ func TestLongCountsTheTimeThatHasPassed(t *testing.T) {
 	require.Regexp(t, `\nb old 0\na [0-9a-f]{8} [1-9]\d*$`, s.read(queueFile))
 }
 
-func TestStepThatHasNeverPassedComesFirst(t *testing.T) {
+func TestNewStepComesFirstAndDoesNotDisplaceTheTopLine(t *testing.T) {
 	s := newSandbox(t, smallList)
-	s.commit(queueFile, "race old 9000\ndist old 9000\ndeb old 9000\n")
-	ran, _ := s.ci(0, "--long", "25")
-	require.Equal(t, "full", ran)
+	s.commit(queueFile, "race old 9000\ndeb old 9000\n")
+	ran, output := s.ci(0, "--long", "25")
+	require.Equal(t, "full race", ran)
+	require.Contains(t, output, "\nskipped: dist deb\n", "a second new step counts with its limit of an hour")
+}
+
+func TestStepThatLacksWhatItNeedsKeepsItsPlace(t *testing.T) {
+	s := newSandbox(t, smallList)
+	s.commit(queueFile, "race old 1\ndist old 1\ndeb old 1\n")
+	require.NoError(t, s.write("ran.broken", ""))
+	s.ci(1, "deb")
+	require.Equal(t, "dist:old race:old deb:old", s.queued())
+}
+
+func TestResultsOfAnotherRunAreKept(t *testing.T) {
+	s := newSandbox(t, strings.Replace(smallList, "echo deb >>ran", "echo full other 1 >>.ci/passed", 1))
+	s.ci(0, "deb")
+	require.Equal(t, "dist:HEAD full:other deb:HEAD", s.queued())
 }
 
 func TestFailedStepStaysFirstUntilItPasses(t *testing.T) {
@@ -107,7 +122,7 @@ func TestOnlyAPassOfAnUnchangedCommitIsRecorded(t *testing.T) {
 	s := newSandbox(t, smallList)
 	require.NoError(t, s.write("bus/new.go", "package bus\n"))
 	_, output := s.ci(0, "race")
-	require.Contains(t, output, "not recorded")
+	require.Contains(t, output, "nothing will be recorded in .ci/passed: bus/new.go is not committed")
 	s.commit(listFile, strings.Replace(smallList, "echo race >>ran", "git commit --allow-empty --message=Meanwhile", 1))
 	s.ci(0, "race", "full")
 	require.NoFileExists(t, s.path(queueFile))

@@ -23,6 +23,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -149,18 +150,20 @@ func (p project) check(ctx context.Context) error {
 	return r.runAll(ctx, p.list.in(suiteCheck))
 }
 
-// long runs the first step of the queue, however long it takes. It then runs each later step that,
-// by the time of its last pass, would end within the budget.
+// long runs the stalest step, however long it takes. It then runs each later step that, by the time of
+// its last pass, would end within the budget.
 func (p project) long(ctx context.Context, budget time.Duration) error {
-	rec, err := p.newRecorder(ctx)
+	q, err := p.readQueue()
 	if err != nil {
 		return err
 	}
 	r := p.runner(p.commitSeed(ctx))
-	r.afterStep = rec.record
-	for i, s := range rec.queue.order(p.list.in(suiteLong)) {
+	r.afterStep = p.newRecorder(ctx).record
+	for i, s := range q.order(p.list.in(suiteLong)) {
 		pending := r.pending(s)
-		if i == 0 || time.Since(r.began)+rec.queue.estimate(pending) <= budget {
+		// A new step comes first, but must not displace one that has failed, which has the top line.
+		isDue := i == 0 || q.index(s.Name) == 0
+		if isDue || time.Since(r.began)+q.estimate(pending) <= budget {
 			r.run(ctx, s)
 		} else if len(pending) > 0 {
 			r.skipped = append(r.skipped, s.Name)
@@ -180,11 +183,9 @@ func (p project) release(ctx context.Context, steps []step) error {
 }
 
 func (p project) runAndRecord(ctx context.Context, r *runner, steps []step) error {
-	rec, err := p.newRecorder(ctx)
-	if err != nil {
-		return err
+	if slices.ContainsFunc(steps, func(s step) bool { return s.isIn(suiteLong) }) {
+		r.afterStep = p.newRecorder(ctx).record
 	}
-	r.afterStep = rec.record
 	return r.runAll(ctx, steps)
 }
 

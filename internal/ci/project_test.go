@@ -16,7 +16,7 @@ import (
 func TestTheListAndTheQueueCanBeRead(t *testing.T) {
 	p, err := openProject("../..", printer{t.Output()})
 	require.NoError(t, err)
-	_, err = p.newRecorder(t.Context())
+	_, err = p.readQueue()
 	require.NoError(t, err)
 }
 

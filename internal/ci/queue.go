@@ -59,12 +59,15 @@ func (q queue) order(steps []step) []step {
 	return slices.SortedStableFunc(slices.Values(steps), func(a, b step) int { return q.index(a.Name) - q.index(b.Name) })
 }
 
-// estimate returns how long the steps took when they last passed. One without a line counts nothing.
+// estimate returns how long the steps took when they last passed. One that has never passed counts
+// with its limit, which the steps of the gate do not have.
 func (q queue) estimate(steps []step) time.Duration {
 	var total time.Duration
 	for _, s := range steps {
 		if i := q.index(s.Name); i >= 0 {
 			total += q[i].took
+		} else {
+			total += s.Limit
 		}
 	}
 	return total

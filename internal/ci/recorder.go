@@ -14,39 +14,50 @@ import (
 // that a run that is interrupted keeps what it has achieved.
 type recorder struct {
 	project
-	queue queue
 	// commit is what the run tests, or "" if the work tree had uncommitted changes at its start.
 	commit string
 }
 
-func (p project) newRecorder(ctx context.Context) (*recorder, error) {
+func (p project) newRecorder(ctx context.Context) recorder {
+	commit, err := p.repo.cleanCommit(ctx)
+	if err != nil {
+		p.out.printf("nothing will be recorded in %s: %v\n", queueFile, err)
+	}
+	return recorder{project: p, commit: commit}
+}
+
+func (rec recorder) record(ctx context.Context, j *job) error {
+	if !j.isIn(suiteLong) || rec.commit == "" {
+		return nil
+	}
+	// Another run in this work tree may have written the file meanwhile.
+	q, err := rec.readQueue()
+	if err != nil {
+		return err
+	}
+	switch current, _ := rec.repo.cleanCommit(ctx); { // it is empty after an error
+	case j.err != nil:
+		// This counts even if the work tree has changed: "modules" fails by rebuilding committed files.
+		q = q.failed(j.Name)
+	case current != rec.commit:
+		rec.out.printf("not recorded in %s: the work tree has changed during the run\n", queueFile)
+		return nil
+	default:
+		q = q.passed(pass{step: j.Name, commit: rec.commit, took: j.took})
+	}
+	if err := rec.repo.write(queueFile, q.String()); err != nil {
+		return fmt.Errorf("record the result: %w", err)
+	}
+	rec.out.printf("recorded in %s: commit that file\n", queueFile)
+	return nil
+}
+
+// readQueue returns the lines of the steps that are still in the list.
+func (p project) readQueue() (queue, error) {
 	text, err := os.ReadFile(p.repo.path(queueFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	q, err := parseQueue(string(text))
-	if err != nil {
-		return nil, err
-	}
-	return &recorder{project: p, queue: q.only(p.list.in(suiteLong)), commit: p.repo.cleanCommit(ctx)}, nil
-}
-
-func (rec *recorder) record(ctx context.Context, j *job) error {
-	switch {
-	case !j.isIn(suiteLong):
-		return nil
-	case j.err != nil && rec.commit != "":
-		// The work tree may have changed, since "modules" fails by rebuilding committed files.
-		rec.queue = rec.queue.failed(j.Name)
-	case rec.commit == "" || rec.commit != rec.repo.cleanCommit(ctx):
-		rec.out.printf("not recorded in %s: the work tree has uncommitted changes, or has changed during the run\n", queueFile)
-		return nil
-	default:
-		rec.queue = rec.queue.passed(pass{step: j.Name, commit: rec.commit, took: j.took})
-	}
-	if err := rec.repo.write(queueFile, rec.queue.String()); err != nil {
-		return fmt.Errorf("record the result: %w", err)
-	}
-	rec.out.printf("recorded in %s: commit that file\n", queueFile)
-	return nil
+	return q.only(p.list.in(suiteLong)), err
 }

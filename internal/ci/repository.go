@@ -48,15 +48,19 @@ func (r repository) commitNumber(ctx context.Context) uint32 {
 	return uint32(n)
 }
 
-// cleanCommit returns the current commit, or "" if the work tree differs from it in more than the
-// queue's file.
-func (r repository) cleanCommit(ctx context.Context) string {
+// cleanCommit returns the current commit, or an error if the work tree differs from it in more than
+// the queue's file.
+func (r repository) cleanCommit(ctx context.Context) (string, error) {
 	changed, err := r.changedSince(ctx, "HEAD")
-	if err != nil || slices.ContainsFunc(changed, func(file string) bool { return file != queueFile }) {
-		return ""
+	if err != nil {
+		return "", err
 	}
-	hash, _ := r.output(ctx, "git", "rev-parse", "--short=8", "HEAD") // it is empty after an error
-	return hash
+	for _, file := range changed {
+		if file != queueFile {
+			return "", fmt.Errorf("%s is not committed", file)
+		}
+	}
+	return r.output(ctx, "git", "rev-parse", "--short=8", "HEAD")
 }
 
 // changedSince lists the paths in which the work tree differs from a commit. It includes untracked

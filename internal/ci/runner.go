@@ -21,6 +21,9 @@ const (
 	cleanupTime = 10 * time.Second
 )
 
+// errNeeds means that a step could not run because one that it needs has failed.
+var errNeeds = errors.New("it needs")
+
 // runner runs steps one after another, each at most once.
 type runner struct {
 	project
@@ -29,7 +32,8 @@ type runner struct {
 	goPackages []string
 	isRelease  bool
 	stopsEarly bool
-	// afterStep, if set, gets each result. It is not called for a step that was interrupted.
+	// afterStep, if set, gets each result that is the step's own: not if it was interrupted, or lacked
+	// what it needs.
 	afterStep func(context.Context, *job) error
 
 	began   time.Time
@@ -104,7 +108,7 @@ func (r *runner) runJob(ctx context.Context, s step) {
 		j.took = time.Since(began)
 	}
 	r.out.printf("%s<== %s\n", r.logOf(j), j)
-	if r.afterStep != nil && ctx.Err() == nil {
+	if r.afterStep != nil && ctx.Err() == nil && !errors.Is(j.err, errNeeds) {
 		j.err = errors.Join(j.err, r.afterStep(ctx, j))
 	}
 }
@@ -116,7 +120,7 @@ func (r *runner) prepare(ctx context.Context, j *job) error {
 	}
 	for _, name := range j.Needs {
 		if r.job(name).err != nil {
-			return fmt.Errorf("it needs %s", name)
+			return fmt.Errorf("%w %s", errNeeds, name)
 		}
 	}
 	return r.installer.install(ctx, r.out, j.Packages)
