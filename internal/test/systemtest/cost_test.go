@@ -71,7 +71,10 @@ func TestCostOfOperationsAtThreeNodes(t *testing.T) {
 
 	require.NoError(t, createBank(ctx, a))
 	leader := l.Node(leaderAmongThree(t, a))
-	requireCost(t, "strong put", cost{380, 560}, nodes, func(i int) { must(leader.Put(ctx, "bank", costlyWrite(i))) })
+	// At a lower level, how many of Raft's messages are combined depends on how far a follower lags.
+	requireCost(t, "strong put at level all", cost{615, 1040}, nodes, func(i int) {
+		must(leader.Put(ctx, "bank", costlyWrite(i), kv.WithAck(kv.AckAll)))
+	})
 	requireCost(t, "strong get", cost{82, 130}, nodes, func(int) { must(leader.Get(ctx, "bank", "k")) })
 }
 
@@ -138,6 +141,7 @@ func requireCost(t *testing.T, name string, limit cost, nodes []*kvnode.Node, op
 	slices.Sort(allocations)
 	slices.Sort(wireBytes)
 	got := cost{allocations[windows/10], wireBytes[windows/10]}
+	t.Log(allocations, wireBytes) // DBG
 	t.Logf("%s: %+v; the limit is %+v", name, got, limit)
 	if !isUsualBuild() {
 		got.allocations = limit.allocations
