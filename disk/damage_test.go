@@ -69,7 +69,7 @@ func sampleOffsets(size int64) []int64 {
 	for i := range int64(5) {
 		all = append(all, size*i/5+i)
 	}
-	return all
+	return testsize.Pick([]int64{0, size / 2, size - 9}, all)
 }
 
 // isLost tells whether a damage names a key.
@@ -113,8 +113,8 @@ func TestEveryFlippedBitIsFoundOrDoesNoHarm(t *testing.T) {
 			}
 		}
 	}
-	require.Greater(t, found[".sst"], 5)
-	require.Greater(t, found[".log"], 5)
+	require.Greater(t, found[".sst"], testsize.Pick(2, 5))
+	require.Greater(t, found[".log"], testsize.Pick(1, 5))
 }
 
 // checkDamaged opens a store with a flipped bit: each key has its newest value, or is named as lost.

@@ -86,7 +86,7 @@ func TestAFailedReadIsNotDamageAndLosesNothing(t *testing.T) {
 		fill(t, s, version, 400)
 		require.NoError(t, s.Close())
 	}
-	for call := int64(1); ; call += testsize.UnderRace[int64](7, 1) {
+	for call := int64(1); ; call += testsize.UnderRace(7, testsize.Pick[int64](7, 1)) {
 		dir, files := copyOf(t, original), &flakyFS{FS: vfs.Default}
 		files.callsLeft.Store(call)
 		n, err := countKeys(files, dir)

@@ -404,6 +404,7 @@ func TestNodeThatWasAloneBringsNoExpiryTimesToOlderMembers(t *testing.T) {
 }
 
 func TestDeletingKeepsUpWithBurstsOfKeysThatEnd(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")

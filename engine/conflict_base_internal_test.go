@@ -26,6 +26,7 @@ func (s *solo) numAncestries() (n int) {
 // TestAncestriesOfALocalTableArePrunedInSlices checks that they are gone ten minutes after the last
 // write, and that no single step prunes a whole large table.
 func TestAncestriesOfALocalTableArePrunedInSlices(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	const keys, batch = 20_000, 1000
 	s := newSolo(t)

@@ -266,6 +266,7 @@ func TestMemberThatWasDownHasTheBasesOfWhatItMissed(t *testing.T) {
 }
 
 func TestHugeValuesWrittenOftenDuringASplitStillArrive(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "base", "a", "b")
@@ -405,6 +406,7 @@ func testBurstIsPruned(t *testing.T, o engine.TableOptions, names ...string) {
 // TestValuesForLateWritersHaveTheirBound checks that the oldest values are evicted, and that
 // conflicts based on them are known to lack their base.
 func TestValuesForLateWritersHaveTheirBound(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		const room = 256 << 10

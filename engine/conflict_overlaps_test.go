@@ -235,6 +235,7 @@ func rankOnDisk(dir, id string) journallog.Rank {
 }
 
 func TestConflictsWithoutOverlapsEvictNoneWith(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := openFields(t, withDefaults, "a")

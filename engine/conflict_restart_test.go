@@ -98,7 +98,7 @@ func (r *restarts) settle() (bytes, incarnations int) {
 func TestClocksStaySmallThroughHundredsOfRestarts(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		numRestarts, keepRetired := testsize.Pick(40, 320), testsize.Pick(16, 256)
+		numRestarts, keepRetired := testsize.Pick(16, 320), testsize.Pick(6, 256)
 		r := openRestarts(t, 10*time.Second, keepRetired, 10, 2*time.Second)
 		for r.done < numRestarts {
 			r.turn()

@@ -74,6 +74,7 @@ func TestKeysThatAreKeptResolvedOrEqualAreNotCountedAsUnresolved(t *testing.T) {
 }
 
 func TestCountingUnresolvedKeysRunsTheHandlerOnlyAtTheirMergers(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		const keys = 600 // more than one tick checks

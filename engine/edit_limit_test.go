@@ -136,6 +136,7 @@ func TestHistoryBeyondItsBoundLosesValuesInASplit(t *testing.T) {
 }
 
 func TestWritersOfABusyKeyWaitForCollectionAndLoseNoEdit(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	for writes, waits := range map[int]bool{12: false, 50: true} {
 		synctest.Test(t, func(t *testing.T) {
 			c := openBounded(t, 0, "k")

@@ -24,6 +24,7 @@ func think(client int) { <-time.After(time.Duration(client%7) * 10 * time.Millis
 func isStored(err error) bool { return err == nil || errors.Is(err, engine.ErrNotAcknowledged) }
 
 func TestManyClientsOfOneKeyLoseNoEdit(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	for _, clients := range testsize.UnderRace([]int{150}, []int{6, 150}) { // 150 would exceed the limit on siblings without settling
 		synctest.Test(t, func(t *testing.T) {
 			c := openSums(t, engine.TableOptions{})
@@ -64,7 +65,7 @@ func TestManyClientsOfOneKeyLoseNoEdit(t *testing.T) {
 
 func TestClientsThatReadAtOneNodeAndPutAtAnotherLoseNoEdit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const clients, rounds = 18, 60
+		clients, rounds := 18, testsize.Pick(10, 60)
 		c := openSums(t, engine.TableOptions{})
 		c.Net().SetFaults(bus.Faults{Delay: time.Millisecond, Jitter: 20 * time.Millisecond, Drop: 0.02})
 		var clientsDone sync.WaitGroup

@@ -479,6 +479,7 @@ func TestHandlerNeverSeesAnExpiry(t *testing.T) {
 // One writer is the hard case for a run: the other member of its side has to drop the middle of a run
 // that it takes no part in.
 func TestLongSplitKeepsOnlyTheEndsOfEachSide(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := openSums(t, engine.TableOptions{})
@@ -591,6 +592,7 @@ func TestTrapInTheThirdCallRestartsOneNodeOnce(t *testing.T) {
 }
 
 func TestEditWithoutAConflictSendsNoMoreThanInAnotherTable(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	sent := map[kv.MergeMode]float64{}
 	for _, mode := range []kv.MergeMode{kv.MergeSiblings, kv.MergeThreeWay} {

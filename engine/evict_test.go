@@ -91,7 +91,7 @@ func (c cacheCluster) requireJustFull(node string) {
 
 func TestCacheKeepsTheKeysThatAreReadAtAnyNode(t *testing.T) {
 	kinds := []engine.TableOptions{{}, {Type: kv.Redis}, {Order: kv.HomeOrder}, {Type: kv.OrderedSet, TTL: "1h"}}
-	for _, o := range testsize.UnderRace(kinds[:2], kinds) {
+	for _, o := range testsize.UnderRace(kinds[:2], testsize.Pick(kinds[:1], kinds)) {
 		synctest.Test(t, func(t *testing.T) {
 			c := openCache(t, o, smallMemory, smallMemory, smallMemory)
 			c.fill("a", "carts", "hot", 30)
@@ -134,6 +134,7 @@ func TestWriterThatNeverPausesEvictsForItself(t *testing.T) {
 }
 
 func TestCacheFitsIntoTheSmallestMember(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := openCache(t, engine.TableOptions{}, 0, 8*smallMemory)
@@ -217,6 +218,7 @@ func TestWriteBesideAnEvictionSurvivesAndMeetsNoDelete(t *testing.T) {
 }
 
 func TestCachesOfBothSidesOfASplitMergeWithinTheLimit(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := openCache(t, engine.TableOptions{}, smallMemory, smallMemory, smallMemory)
@@ -233,6 +235,7 @@ func TestCachesOfBothSidesOfASplitMergeWithinTheLimit(t *testing.T) {
 }
 
 func TestMemberReturnsWithAFullCacheOnItsDisk(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, disk := cacheCluster{enginetest.NewCluster(t, 1), t, map[string]*memlimit.Limit{}}, &enginetest.Disk{}

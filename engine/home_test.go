@@ -98,6 +98,7 @@ func TestHomeAsksTheMembersBeforeItDecidesForTheFirstTime(t *testing.T) {
 }
 
 func TestHomeAsksForTheRestOfAnAnswerThatWasCut(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := openWith(t, engine.TableOptions{Order: kv.HomeOrder, Ack: engine.AckLocal})

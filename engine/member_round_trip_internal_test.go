@@ -10,10 +10,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 )
 
 func TestALongLinkWithStallsDisconnectsNobody(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	t.Parallel()
 	c := newDistantCluster(t, "e1", "e2", "u1")
 	c.jitter, c.events = 50*time.Millisecond, nil

@@ -242,6 +242,7 @@ func TestDeletesFreeMemoryWhileAMemberIsDown(t *testing.T) {
 }
 
 func TestBothSidesOfASplitFillUp(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	for name, getOut := range map[string]func(c *limited, ofA, ofB []string) (keysLeft int){
 		"raise the limits": func(c *limited, ofA, ofB []string) int {
@@ -291,6 +292,7 @@ func (c *limited) redisDelete(node string, keys []string) {
 }
 
 func TestDeleteThroughAHomeRemovesKeysThatOnlyTheClientsNodeHas(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	clearTable := func(c *limited, node string, _ []string) {
 		require.NoError(c.t, c.Node(node).ClearTable(c.t.Context(), "t"))
@@ -479,6 +481,7 @@ func TestRestoreIsRefusedBeforeItDropsAnything(t *testing.T) {
 }
 
 func TestIndexIsCountedAndBuiltOnlyIfItFits(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, ctx := openLimited(t, engine.TableOptions{}, 0, 0), t.Context()
 		elements := make([]string, 200)
@@ -510,6 +513,7 @@ func TestIndexIsCountedAndBuiltOnlyIfItFits(t *testing.T) {
 }
 
 func TestLogForAnAbsentMemberIsBoundedForTheNode(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := openLimited(t, engine.TableOptions{}, memlimit.MinBytes, 0, 0)
 		c.Net().Cut([]string{"c"}, []string{"a", "b"})

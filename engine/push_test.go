@@ -222,6 +222,7 @@ func TestWritesOfAPushWaitForTheDisksTogether(t *testing.T) {
 }
 
 func TestPushIsBlockedByTheSiblingsOfAnUnresolvedKey(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()

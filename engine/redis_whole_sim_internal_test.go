@@ -122,6 +122,7 @@ func TestRedisHistoriesWithAHandlerOfWholeValues(t *testing.T) {
 }
 
 func TestRedisHistoriesOfWholeValuesWithCrashes(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	runRedisHistories(t, 6, simProfile{
 		isWhole:  true,
@@ -131,6 +132,7 @@ func TestRedisHistoriesOfWholeValuesWithCrashes(t *testing.T) {
 }
 
 func TestRedisHistoriesOfWholeValuesWithOneWayCuts(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	p := splitProfile()
 	p.isWhole, p.expected = true, append(p.expected, "handler call")

@@ -267,6 +267,7 @@ func (d smallDisk) Room() (bytes int64, isKnown bool) {
 }
 
 func TestRestoreDropsFirstOnlyWithoutRoomForBothTables(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	limits := map[string]struct {
 		limit   func(*engine.Config)
@@ -348,6 +349,7 @@ func TestRestoreNamesTheMembersThatItHasNotReached(t *testing.T) {
 }
 
 func TestOneOfTwoConcurrentRestoresWinsAndTheOtherEndsSoon(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	for i := 0; i < 10; i += testsize.UnderRace(5, 1) {
 		synctest.Test(t, func(t *testing.T) {
 			c := open(t, "", "a", "b")

@@ -64,7 +64,7 @@ func lastSeen(t *testing.T, n *enginetest.Node, ctx context.Context, p engine.Pa
 func TestTenThousandWatchersOfWhichHalfNeverReadShareOneBoundedLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const keys = 2_000
-		watchers := testsize.UnderRace(200, testsize.Pick(1_500, 5_000))
+		watchers := testsize.UnderRace(200, testsize.Pick(200, 5_000))
 		n := open(t, "", "a").Node("a")
 		putMany(t, n, keys, "old")
 		ctx, cancel := context.WithCancel(t.Context())

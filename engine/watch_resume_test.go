@@ -123,6 +123,7 @@ func TestAHundredThousandChangedKeysResumeAfterTenMinutesWithoutAnyOther(t *test
 }
 
 func TestATokenThatIsTooOldGetsAllEntriesMarkedAsSuch(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, old := stocked(t)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/internal/test/testsize"
 )
 
 // watching is a watch of carts whose changes arrive in a channel, as "key=value", "key deleted", or
@@ -159,6 +160,7 @@ func TestWatchEndsWithItsContext(t *testing.T) {
 }
 
 func TestWatchOfASlowReaderEndsOverloadedAndDelaysNobody(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "", "a")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

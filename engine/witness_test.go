@@ -29,7 +29,7 @@ func TestConflictsOfConnectedWritersComeWithTheirBase(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWitness(t, seed)
 			w.c.Net().SetFaults(bus.Faults{Delay: 10 * time.Millisecond, Jitter: 10 * time.Millisecond})
-			for range 2000 {
+			for range testsize.Pick(500, 2000) {
 				w.write(t)
 				w.c.Pass(time.Duration(1+w.rand.IntN(4)) * time.Millisecond)
 			}
@@ -37,7 +37,7 @@ func TestConflictsOfConnectedWritersComeWithTheirBase(t *testing.T) {
 		})
 	}
 	t.Log(counts)
-	require.Greater(t, counts["base"], testsize.Pick(160, 500))
+	require.Greater(t, counts["base"], testsize.Pick(40, 500))
 	require.Positive(t, counts["new"])
 	require.Positive(t, counts["several"])
 	require.Zero(t, counts["unknown"])

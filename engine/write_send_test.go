@@ -298,6 +298,7 @@ func TestWriteWaitsForRoomInTheQueueToTheOtherNodes(t *testing.T) {
 }
 
 func TestWriteThatFindsNoRoomInTimeIsRefusedAndNothingIsWritten(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := openWithoutSuspicion(t, "a", "b")
 		a := c.Node("a")

@@ -25,7 +25,7 @@ import (
 //
 //nolint:gochecknoglobals // flags
 var (
-	mutants      = flag.Int("mutants", testsize.Pick(1_000, 4_000), "damaged copies of modules of up to 32 KiB")
+	mutants      = flag.Int("mutants", testsize.Pick(300, 4_000), "damaged copies of modules of up to 32 KiB")
 	largeMutants = flag.Int("large-mutants", testsize.Pick(6, 24), "damaged copies of modules above 32 KiB")
 )
 

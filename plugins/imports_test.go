@@ -59,6 +59,7 @@ func TestATrapOfGoSaysWhyTheRuntimeEndsAndNotWhatWasPrintedBefore(t *testing.T) 
 }
 
 func TestATrapWithoutMemoryInGoNamesTheLimit(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	m := load(t, plugintest.BuildGo(t, "testdata/modules/maporder"), plugins.Limits{})
 	require.Equal(t, "unreachable: fatal error: out of memory (the memory limit of 16 MiB was reached)", trap(t, m, conflict("hoard", "a", "b")).Reason)

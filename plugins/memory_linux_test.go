@@ -24,6 +24,7 @@ func mappings(t *testing.T) int {
 }
 
 func TestDiscardedInstancesAndModulesLeaveNothingBehind(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	h := newHost(t, plugins.Config{CacheDir: cacheDir})
 	module := plugintest.BuildGo(t, "testdata/modules/maporder")

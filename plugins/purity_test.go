@@ -19,7 +19,7 @@ func stateful(tb testing.TB) map[string][]byte {
 	modules := map[string][]byte{
 		"wat": plugintest.Module(tb, "counter"), "c": plugintest.Module(tb, "statics"), "table": plugintest.Module(tb, "table"),
 	}
-	if testsize.UnderRace(false, true) {
+	if testsize.UnderRace(false, testsize.Pick(false, true)) {
 		modules["go"] = plugintest.BuildGo(tb, "testdata/modules/maporder")
 	}
 	return modules
@@ -79,6 +79,7 @@ func TestEveryInstanceAnswersAlike(t *testing.T) {
 }
 
 func TestEveryHostAnswersAlike(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	module := plugintest.BuildGo(t, "testdata/modules/maporder")
 	first := resolve(t, load(t, module, plugins.Limits{}), conflict("k", "a", "b"))

@@ -116,6 +116,7 @@ func TestFramesAboveTheFirstBufferAreDelivered(t *testing.T) {
 }
 
 func TestAFrameThatAGoModuleHasNoMemoryForIsNoTrap(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	m := loadLarge(t, plugintest.BuildGo(t, "testdata/modules/gonewest"))
 	v := resolve(t, m, conflict("k", strings.Repeat("x", 12<<20), "b"))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/test/testsize"
 )
 
 func liveHeap() int64 {
@@ -20,6 +21,7 @@ func liveHeap() int64 {
 }
 
 func TestMemoryIsCloseToTheHeap(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	self, absent := clock.ActorFrom([16]byte{1}), clock.ActorFrom([16]byte{2})
 	ends, alone := replica.InstantOf(1<<40), replica.Write{Alone: true}
 	for _, c := range []struct {

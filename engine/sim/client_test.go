@@ -30,7 +30,7 @@ func TestHistoriesOfClientsWhoUpdateAndCount(t *testing.T) {
 func TestHistoriesOfClientsWhoCallFunctions(t *testing.T) {
 	t.Parallel()
 	counts := sim.Counts{}
-	for seed := range testsize.Pick[uint64](8, 30) {
+	for seed := range testsize.Pick[uint64](4, 30) {
 		r, err := sim.Run(t.Context(), sim.Options{Seed: 1 + seed, Functions: true, Discs: seed%4 == 0, Length: 8 * time.Second})
 		require.NoError(t, err)
 		counts.Add(r.Counts)
@@ -42,6 +42,7 @@ func TestHistoriesOfClientsWhoCallFunctions(t *testing.T) {
 
 // A busy key gets a new home twice while a command waits for its lease.
 func TestUpdateKeepsWaitingForABusyKeyWhoseHomeMoves(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	t.Parallel()
 	_, err := sim.Run(t.Context(), sim.Options{Seed: 1225, Functions: true, Length: 13 * time.Second})
 	require.NoError(t, err)
@@ -55,8 +56,9 @@ func TestRequestIsPassedOnUntilItIsAtHome(t *testing.T) {
 
 // Reaping a tombstone changes nothing on one node, but meets a new value on another.
 func TestWatcherMovesWhileATombstoneIsReaped(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	t.Parallel()
-	for _, seed := range someSeeds(1956694510, 1956695527) {
+	for _, seed := range []uint64{1956694510, 1956695527} {
 		_, err := sim.Run(t.Context(), sim.Options{Seed: seed})
 		require.NoError(t, err)
 	}

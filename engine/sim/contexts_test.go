@@ -15,7 +15,7 @@ import (
 )
 
 //nolint:gochecknoglobals // a flag of the test binary.
-var contextsFlag = flag.Uint64("sim.contexts", testsize.Pick[uint64](4, 24), "number of histories with abbreviated contexts")
+var contextsFlag = flag.Uint64("sim.contexts", testsize.Pick[uint64](2, 24), "number of histories with abbreviated contexts")
 
 // enoughContextHistories is the number of such histories that must reach the rarer cases.
 const enoughContextHistories = 200

@@ -10,6 +10,7 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/internal/test/testsize"
 )
 
 // shops returns a cluster of three nodes without faults, whose key keptKey has a value, and devices that have
@@ -66,7 +67,7 @@ func requireExactSum(t *testing.T, s *devices, numEdits int) {
 
 func TestFiveHundredDevicesEditOneKeyOffline(t *testing.T) {
 	t.Parallel()
-	const numDevices = 500
+	numDevices := testsize.Pick(100, 500)
 	s := shops(t, numDevices, false)
 	for _, d := range s.all {
 		d.write(keptDeviceKey())

@@ -14,7 +14,7 @@ import (
 )
 
 //nolint:gochecknoglobals // a flag of the test binary.
-var editsFlag = flag.Uint64("sim.edits", testsize.Pick[uint64](12, 100), "number of histories of edits")
+var editsFlag = flag.Uint64("sim.edits", testsize.Pick[uint64](4, 100), "number of histories of edits")
 
 // enoughEditHistories is the number of histories of edits that must reach the rarer cases.
 const enoughEditHistories = 100

@@ -35,6 +35,7 @@ func TestHistoriesOfNodesWithDisks(t *testing.T) {
 }
 
 func TestDeleteOfNothingInALocalTableThatHasMovedIsNoMutation(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	t.Parallel()
 	_, err := sim.Run(t.Context(), sim.Options{Seed: 959, Discs: true})
 	require.NoError(t, err)
@@ -55,6 +56,7 @@ func TestDiskOfANodeThatWasDownTooLongIsSetAside(t *testing.T) {
 // A node has a reissued copy of a table's creation and misses the drop. The next thing it hears is
 // that the table was created again.
 func TestDroppedTableStaysDroppedAtANodeThatHearsOfItsSuccessorFirst(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	t.Parallel()
 	_, err := sim.Run(t.Context(), sim.Options{Seed: 1070105671, Discs: true})
 	require.NoError(t, err)

@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	seedsOfLimits = flag.Uint64("sim.limits", testsize.Pick[uint64](6, 30), "number of histories with memory limits")
+	seedsOfLimits = flag.Uint64("sim.limits", testsize.Pick[uint64](2, 30), "number of histories with memory limits")
 	seedOfLimits  = flag.Uint64("sim.limit-seed", 0, "replay this history with memory limits alone, and trace it")
 )
 

@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	seedsOfIndexes = flag.Uint64("sim.indexes", testsize.Pick[uint64](8, 40), "number of histories with indexes")
+	seedsOfIndexes = flag.Uint64("sim.indexes", testsize.Pick[uint64](2, 40), "number of histories with indexes")
 	seedOfIndexes  = flag.Uint64("sim.index-seed", 0, "replay this history with indexes alone, and trace it")
 )
 

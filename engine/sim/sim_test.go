@@ -26,11 +26,11 @@ import (
 var (
 	seedFlag      = flag.Uint64("sim.seed", 0, "replay this history alone, with a trace; 0 for all. The environment variable SIM_SEED does the same")
 	firstFlag     = flag.Uint64("sim.first", 1, "the first seed")
-	historiesFlag = flag.Uint64("sim.histories", testsize.Pick[uint64](8, 60), "number of histories")
+	historiesFlag = flag.Uint64("sim.histories", testsize.Pick[uint64](3, 60), "number of histories")
 )
 
-// enoughHistories is the number of histories that must achieve the coverage in reached. CI runs
-// this many.
+// enoughHistories is the number of histories that must achieve the coverage in reached. The long
+// step "histories" runs this many.
 const enoughHistories = 300
 
 func TestHistories(t *testing.T) {
@@ -195,8 +195,9 @@ func someSeeds(seeds ...uint64) []uint64 { return testsize.Pick(seeds[:1], seeds
 // Nodes cannot know that a context would cover a lost write that it no longer mentions, nor how old
 // a restart is if that node's clock has jumped since.
 func TestOracleAsksNothingThatNodesCannotKnow(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	t.Parallel()
-	for _, seed := range someSeeds(93581622, 93580858) {
+	for _, seed := range []uint64{93581622, 93580858} {
 		_, err := sim.Run(t.Context(), sim.Options{Seed: seed})
 		require.NoError(t, err)
 	}
@@ -205,8 +206,9 @@ func TestOracleAsksNothingThatNodesCannotKnow(t *testing.T) {
 // In one history a context covers a lost delete that its node never had. In the other, only one of
 // two equal nodes knows the predecessors of a retired actor's delete.
 func TestOracleGoesByWhatNodesHoldOfWritesThatAreLost(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	t.Parallel()
-	for _, seed := range someSeeds(674513414, 674515755) {
+	for _, seed := range []uint64{674513414, 674515755} {
 		_, err := sim.Run(t.Context(), sim.Options{Seed: seed})
 		require.NoError(t, err)
 	}
@@ -221,6 +223,7 @@ func TestNodeThatKeepsLosingAPausedMemberMayRaiseAnAlarm(t *testing.T) {
 // A member returns with the effect of a lost delete whose key it has not logged. The watcher moves
 // there from a node that has just received that effect.
 func TestWatcherThatMovesHearsOfARemovalThatNoMutationHadExplained(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	t.Parallel()
 	_, err := sim.Run(t.Context(), sim.Options{Seed: 674519361})
 	require.NoError(t, err)
@@ -267,6 +270,7 @@ func TestDeleteOnLaggingNodeRemovesVersionOfRetiredActor(t *testing.T) {
 }
 
 func TestConditionHoldsAtANodeThatLagsAndStillShowsWhatWasRead(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	t.Parallel()
 	_, err := sim.Run(t.Context(), sim.Options{Seed: 2906922920})
 	require.NoError(t, err)

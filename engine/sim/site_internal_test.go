@@ -190,7 +190,8 @@ func (h *hotKey) finish(t *testing.T) {
 }
 
 func TestHotKeyInTwoSitesIsAsFastAsInOne(t *testing.T) {
-	for seed := range testsize.Pick[uint64](1, 2) {
+	testsize.SkipUnlessFull(t)
+	for seed := range uint64(2) {
 		synctest.Test(t, func(t *testing.T) { // an update of an unavailable key pauses by the real clock
 			began := time.Now()
 			alone := startHotKey(t, seed, "eu")

@@ -13,7 +13,7 @@ import (
 )
 
 //nolint:gochecknoglobals // a flag of the test binary.
-var sitesFlag = flag.Uint64("sim.sites", testsize.Pick[uint64](12, 30), "number of histories with sites")
+var sitesFlag = flag.Uint64("sim.sites", testsize.Pick[uint64](6, 30), "number of histories with sites")
 
 // siteOptions selects a history with sites: in turn one of edits, one of updates and an ordinary one.
 func siteOptions(seed uint64) sim.Options {

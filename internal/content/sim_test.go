@@ -33,7 +33,7 @@ import (
 // faults stop, and every chunk must come to lie on exactly its holders. sim_disk_test.go adds the
 // faults of disks that pass, which have histories of their own so that the races stay frequent.
 
-var seeds = flag.Int("seeds", testsize.Pick(3000, 12_000), "the number of simulated histories")
+var seeds = flag.Int("seeds", testsize.Pick(600, 12_000), "the number of simulated histories")
 
 func TestSimulationLosesNoValueAndLeavesNoGarbage(t *testing.T) {
 	testsize.SkipUnderRace(t)

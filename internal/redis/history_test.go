@@ -379,7 +379,7 @@ func TestHistoriesWithRestartsDuringSplitsKeepWhatClientsDid(t *testing.T) {
 	for name, work := range map[string]workload{"counter": counting, "floats": countingFloats, "field": countingInAField, "set": collecting} {
 		numShrunk := 0
 		for _, deletion := range []value.Deletion{value.EndGenerations, value.RemoveSeen} {
-			for i := range cmp.Or(*numHistories, testsize.Pick[uint64](2, 10)) {
+			for i := range cmp.Or(*numHistories, testsize.Pick[uint64](1, 10)) {
 				seed := 7 + i
 				t.Run(fmt.Sprint(name, "/deletion=", deletion, "/seed=", seed), func(t *testing.T) {
 					h := newHistory(t, seed, deletion)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/builtin"
@@ -39,6 +40,9 @@ func TestTheReportsOfTheBuiltinsAreWhatACheckFinds(t *testing.T) {
 			require.NoError(t, json.Unmarshal(raw, &report))
 			_, err = engine.ReadCheck(raw, report.SHA256)
 			require.NoError(t, err, "nodes accept it")
+			if len(h.Module()) > 16<<10 { // the handlers of documents take seconds to check
+				testsize.SkipUnlessFull(t)
+			}
 			found := examine(t, h, fixtures, report.Time)
 			const hint = "run go test ./plugins/builtin -rewrite"
 			require.Len(t, report.Laws, len(found.Laws), hint)

@@ -198,6 +198,7 @@ func TestTrapsOfMergedValuesBreakThePropertyOfTraps(t *testing.T) {
 }
 
 func TestTheGrowthPropertySaysHowLargeMergedValuesAre(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	twice := set(func(values []string) string { return strings.Repeat(strings.Join(values, ""), 2) })
 	require.Equal(t, "a merged value is at most 2 times as large as its versions together", property(t, run(t, subject(twice), check.Config{Runs: 1}), "growth").Note)
 	require.Empty(t, property(t, run(t, subject(newest), check.Config{Runs: 1}), "growth").Note, "it makes none")

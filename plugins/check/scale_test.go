@@ -6,12 +6,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/check"
 	"github.com/kvnode/kvnode/plugins/plugintest"
 )
 
 func TestTheScalePropertySaysHowFarItGoes(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	within := func(most int) check.Property {
 		r := run(t, subject(trapIf(anyVersion(func(v plugins.Version) bool { return len(v.Value) > most }))), check.Config{Runs: 1})
 		return property(t, r, "scale")

@@ -28,8 +28,8 @@ func TestCommittedModulesDoWhatTheirFixturesExpect(t *testing.T) {
 			require.NotEmpty(t, cases)
 			module, err := examples.Read(os.DirFS("."), name)
 			require.NoError(t, err)
-			// At the default size, cart is the only module in Go that is compiled.
-			isCompiled := testsize.Pick(len(module) < 1<<20 || name == "cart", true)
+			// Compiling a module with a language's runtime takes seconds.
+			isCompiled := testsize.Pick(len(module) < 1<<20, true)
 			open := interpret
 			if isCompiled {
 				open = load

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/plugins"
 	"github.com/kvnode/kvnode/plugins/examples"
 )
@@ -41,7 +42,7 @@ func TestLargeValuesAreMergedOrRefusedButNeverTrap(t *testing.T) {
 		m := load(t, module)
 		for shape, element := range elements() {
 			rng := rand.New(rand.NewPCG(1, 1))
-			for _, size := range []int{4 << 10, 16 << 10, 32 << 10, 96 << 10} {
+			for _, size := range testsize.Pick([]int{4 << 10, 96 << 10}, []int{4 << 10, 16 << 10, 32 << 10, 96 << 10}) {
 				value := func() []byte {
 					var b strings.Builder
 					for i := 0; b.Len() < size; i++ {
@@ -62,6 +63,7 @@ func TestLargeValuesAreMergedOrRefusedButNeverTrap(t *testing.T) {
 
 // TestCartHasFuelForTheLargestThatItTakes merges carts of what takes the most fuel for a byte.
 func TestCartHasFuelForTheLargestThatItTakes(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	m := load(t, examples.Cart())
 	for _, line := range []string{`{}`, `null`, `{"sku":"%x"}`, `{"sku":"%x","qty":9}`, `{"a":1}`} {
 		in := plugins.Input{New: true}

@@ -178,7 +178,10 @@ func TestRewrittenModulesPassTheCoreTests(t *testing.T) {
 		require.NoError(t, err)
 		scripts, err := filepath.Glob(filepath.Join(folder, "*.json"))
 		require.NoError(t, err)
-		for _, path := range scripts {
+		for i, path := range scripts {
+			if i%testsize.Pick(4, 1) != 0 {
+				continue
+			}
 			if isLeftOut(filepath.Base(path)) || version == "v1" && isDuplicateIn(t, latest, path) {
 				continue
 			}
@@ -194,7 +197,7 @@ func TestRewrittenModulesPassTheCoreTests(t *testing.T) {
 		}
 	}
 	t.Logf("%d assertions, %d modules refused", checked, refused)
-	require.Greater(t, checked, testsize.Pick(18_000, 35_000))
+	require.Greater(t, checked, testsize.Pick(1_000, 35_000))
 	require.Less(t, refused, 70)
 }
 

@@ -216,6 +216,7 @@ func buildsAndPassesChecks(t *testing.T, p project.Project) {
 }
 
 func TestTheTestOfAGoProjectPasses(t *testing.T) {
+	testsize.SkipUnlessFull(t) // it compiles and vets the standard library with flags of its own
 	p := create(t, "go")
 	for _, args := range [][]string{{"vet", "./..."}, {"test", "."}} {
 		cmd := exec.CommandContext(t.Context(), "go", args...)

@@ -17,7 +17,7 @@ import (
 )
 
 //nolint:gochecknoglobals // a flag of the test binary.
-var autopilotSeeds = flag.Uint64("stewards", testsize.Pick[uint64](2, 10), "number of histories in which the autopilot changes the voters")
+var autopilotSeeds = flag.Uint64("stewards", testsize.Pick[uint64](1, 10), "number of histories in which the autopilot changes the voters")
 
 // The autopilot's timeouts.
 const (

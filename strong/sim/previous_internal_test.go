@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 	"github.com/kvnode/kvnode/strong/shard"
@@ -107,6 +108,7 @@ func TestPreviousValuesSurviveASnapshotRestartsAndAnAlteration(t *testing.T) {
 }
 
 func TestClearKeepsThePreviousValuesThatOneTransactionOmits(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	t.Parallel()
 	withPreviousTable(t, func(ctx context.Context, s *scenario) {
 		const valueBytes = 6 << 20

@@ -101,7 +101,7 @@ func TestRestoreThatIsKilledAtAnyCallIsWholeOrUndone(t *testing.T) {
 	t.Parallel()
 	forPlainAndSharded(t, func(ctx context.Context, s *shardScenario, o kv.TableOptions) {
 		require.NoError(t, s.restore(ctx, s.backupOf(1, o), kv.RestoreEmpty))
-		for n, isKilled := 2, true; isKilled; n += testsize.Pick(3, 1) {
+		for n, isKilled := 2, true; isKilled; n += testsize.Pick(7, 1) {
 			before := s.generation(ctx)
 			var err error
 			isKilled, err = s.restoreUntilKilled(ctx, n, s.backupOf(n, o), kv.RestoreReplace)
@@ -143,7 +143,7 @@ func TestWriteToAnEmptyTableSurvivesTheRestoreIntoIt(t *testing.T) {
 		}}
 		require.ErrorIs(t, s.restore(ctx, file, kv.RestoreEmpty), kv.ErrNotEmpty)
 		require.Zero(t, s.generation(ctx))
-		for n, isReached := 1, true; isReached; n++ { // the write begins at each call of the restore in turn
+		for n, isReached := 1, true; isReached; n += testsize.Pick(3, 1) { // the write begins at each call of the restore in turn
 			require.NoError(t, errOf(other.DeleteMatching(ctx, restoredTable, kv.Pattern{Key: "*"})))
 			small, err := archiveOf(archive.Table{Name: restoredTable, Options: o}, []kv.KV{{Key: "k"}})
 			require.NoError(t, err)

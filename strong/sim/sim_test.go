@@ -13,7 +13,7 @@ import (
 
 var (
 	seedFirst = flag.Uint64("sim.first", 1, "first seed of TestHistories")
-	seedCount = flag.Int("sim.histories", testsize.Pick(3, 10), "number of histories; one alone is traced with -v")
+	seedCount = flag.Int("sim.histories", testsize.Pick(1, 10), "number of histories; one alone is traced with -v")
 )
 
 func TestHistories(t *testing.T) {

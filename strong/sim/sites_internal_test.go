@@ -143,9 +143,10 @@ func TestShardsFollowTheMajorityOfTheVotersAndChangesOfSites(t *testing.T) {
 }
 
 func TestShardHistoriesWithSitesThatChange(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	t.Parallel()
-	for seed := range testsize.Pick[uint64](1, 8) {
+	for seed := range uint64(8) {
 		w := newWorld(seed, nil)
 		w.run(func() {
 			change := func() { w.setSites(pick(w, "ab cde", "ace bd", "ab cd e", "a b cde", "abcde")) }

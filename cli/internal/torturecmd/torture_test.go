@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/cli/torture"
 	"github.com/kvnode/kvnode/engine/sim"
+	"github.com/kvnode/kvnode/internal/test/testsize"
 	strongsim "github.com/kvnode/kvnode/strong/sim"
 )
 
@@ -179,7 +180,7 @@ func TestReportCountsEditsAndReplaysTheirEditors(t *testing.T) {
 func TestTortureSimulatesSites(t *testing.T) {
 	t.Parallel()
 	sh, out, _ := captured()
-	c := contextFor(t, sh, "--sites", "3", "--seed", "3", "--seeds", "10")
+	c := contextFor(t, sh, "--sites", "3", "--seed", "3", "--seeds", testsize.Pick("3", "10"))
 	require.NoError(t, sh.torture(c))
 	require.Contains(t, out.String(), "at remote")
 	require.Equal(t, "kvnode torture --sites 3 --seed 3", replayCommand(c, 3))

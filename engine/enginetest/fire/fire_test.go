@@ -36,6 +36,7 @@ func TestOnePercentTrapsLoseNoWriteAtAnyLevel(t *testing.T) {
 }
 
 func TestFiftyPercentTrapsDisableTheModuleAndLoseNoWrite(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		b := startLoad(t, "some 50", "a", "b", "c", "d", "e")
@@ -70,6 +71,7 @@ func TestExitOnTrapLosesNoAcknowledgedWrite(t *testing.T) {
 }
 
 func TestEachModuleCausesAtMostThreeRestartsAMinute(t *testing.T) {
+	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		b := startLoad(t, "some 100", "a", "b", "c")

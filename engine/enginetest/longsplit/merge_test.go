@@ -227,7 +227,7 @@ func (h history) describe(at, table, key string) string {
 
 func TestSplitOfSixWeeksMergesLikeOneOfSeconds(t *testing.T) {
 	for _, h := range []history{
-		{side: "a", otherSide: "x y z", restarts: 100},
+		{side: "a", otherSide: "x y z", restarts: testsize.Pick(4, 100)},
 		{side: "a b c", otherSide: "x y z", restarts: testsize.Pick(4, 100)},
 	} {
 		t.Run(h.side, func(t *testing.T) {

@@ -18,7 +18,7 @@ const stepsPerHistory = 400
 
 var (
 	seed      = flag.Uint64("seed", 0, "replay this history alone; 0 for all")
-	seeds     = flag.Uint64("histories", testsize.Pick[uint64](160, 400), "number of histories")
+	seeds     = flag.Uint64("histories", testsize.Pick[uint64](60, 400), "number of histories")
 	seedFirst = flag.Uint64("first", 1, "the first of these")
 )
 

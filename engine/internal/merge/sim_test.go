@@ -81,7 +81,7 @@ func TestHistories(t *testing.T) {
 
 // TestCosts bounds the handler calls and the memory in ordinary use, with values of 1 KiB.
 func TestCosts(t *testing.T) {
-	long, busy := testsize.Pick(2*hour, 48*hour), testsize.Pick(3*second, 30*second)
+	long, busy := testsize.Pick(hour/2, 48*hour), testsize.Pick(second, 30*second)
 	for _, c := range []struct {
 		scenario
 

@@ -33,7 +33,7 @@ import (
 func TestDeviceStaysConsistentUnderFaults(t *testing.T) {
 	var metrics publisher.Metrics
 	counts := map[string]int{}
-	for seed := range testsize.Pick[uint64](12, 80) {
+	for seed := range testsize.Pick[uint64](5, 80) {
 		synctest.Test(t, func(t *testing.T) {
 			w := &deviceWorld{world: newWorld(seed, &metrics), counts: counts, disk: newDisk()}
 			require.NoError(t, w.play(t.Context()), "seed %d", seed)

@@ -51,7 +51,7 @@ func TestReplicaFollowsAnOperatorsDecisionAndIsNotReadyBefore(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for seed := range testsize.Pick[uint64](3, 20) {
+			for seed := range testsize.Pick[uint64](1, 20) {
 				synctest.Test(t, func(t *testing.T) {
 					w := newWorld(3*seed, new(publisher.Metrics)) // these have splits, and so keep all their tables
 					w.disaster = d

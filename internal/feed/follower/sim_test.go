@@ -37,7 +37,7 @@ import (
 func TestReplicaStaysConsistentUnderFaults(t *testing.T) {
 	var metrics publisher.Metrics
 	var heldCopies, checkedSyncs, moves int
-	for seed := range testsize.Pick[uint64](40, 300) {
+	for seed := range testsize.Pick[uint64](25, 300) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(seed, &metrics)
 			require.NoError(t, w.play(t.Context()), "seed %d", seed)

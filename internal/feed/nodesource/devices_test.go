@@ -155,7 +155,7 @@ func fill(t *testing.T, n *enginetest.Node, keys int) {
 
 func TestComparisonOfFewChangesCostsTwoBytesPerKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		keys := testsize.UnderRace(6_250, testsize.Pick(25_000, 200_000)) // all have the same number in a bucket
+		keys := testsize.UnderRace(6_250, testsize.Pick(6_250, 200_000)) // all have the same number in a bucket
 		cluster, l, c := enginetest.NewCluster(t, 1), wholeTable(), feedtest.NewCopy("t")
 		cluster.StartAll("a")
 		a := cluster.Node("a")

@@ -112,7 +112,7 @@ func TestCostlyInputsNeedAtMost500UnitsOfFuelPerByte(t *testing.T) {
 	forShapes(t, func(name string, s shape, m *plugins.Module) {
 		var most float64
 		for edit := range testsize.Pick(1, numEdits) {
-			in := s.conflict(testsize.Pick(96<<10, 512<<10), 2, edit)
+			in := s.conflict(testsize.Pick(48<<10, 512<<10), 2, edit)
 			v, err := m.Resolve(t.Context(), in)
 			require.NoError(t, err, name)
 			most = max(most, float64(v.Fuel)/float64(inputBytes(in)))

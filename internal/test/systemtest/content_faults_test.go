@@ -15,6 +15,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/internal/test/nodetest"
+	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -83,6 +84,7 @@ func TestMemberWithoutADiskIsForgottenWhileTheLastHolderIsDown(t *testing.T) {
 }
 
 func TestMemberWithALastCopyOutlastsForgetAfter(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	t.Parallel()
 	root, ctx := t.TempDir(), testContext(t)
 	logger, log := captureLog()
@@ -169,6 +171,7 @@ func TestNodeWhoseChunkDiskIsNotMountedStoresNothingThere(t *testing.T) {
 }
 
 func TestRoomOfADroppedTableIsFreedForARestoreAtOnce(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	t.Parallel()
 	ctx, origin := testContext(t), open(t, local(t, "origin"))
 	createContent(t, origin, "media", 2)

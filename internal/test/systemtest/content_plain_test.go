@@ -195,6 +195,7 @@ func TestValuesLieWhereSeppensLayoutsPutThem(t *testing.T) {
 	} {
 		t.Run(layout, func(t *testing.T) {
 			if len(holders[0]) == 1 { // the layout with two copies takes the same paths, and more
+				testsize.SkipUnlessFull(t)
 				testsize.SkipUnderRace(t)
 			}
 			t.Parallel()

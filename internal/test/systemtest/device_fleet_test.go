@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -23,6 +24,7 @@ func awaitDevice(t *testing.T, n *kvnode.Node, holds func(kv.ReadReplica) bool) 
 }
 
 func TestEveryCoreShowsWhatADeviceHadBlockedWhenItWasLastHeard(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t) // it waits for the cores to exchange their lists
 	t.Parallel()
 	ctx, l := testContext(t), lab(t, nil, "a", "b")
 	a, b := l.Node("a"), l.Node("b")

@@ -22,6 +22,7 @@ import (
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/access"
 	"github.com/kvnode/kvnode/internal/feed/follower"
+	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -213,6 +214,7 @@ func TestADevicesWriteCountsOnceAlthoughItIsRepeatedAtAnotherCore(t *testing.T) 
 }
 
 func TestADeviceDeliversWhatAPoorLinkCanCarry(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	t.Parallel()
 	ctx, n := testContext(t), open(t, local(t, "a"))
 	createStock(t, n)
@@ -261,6 +263,7 @@ func TestWritesOfADeviceAreBlockedWhenTheirTableIsCreatedAgain(t *testing.T) {
 }
 
 func TestARestoredTableAcceptsTheWritesOfDevices(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	t.Parallel()
 	ctx, n := testContext(t), open(t, local(t, "a"))
 	createStock(t, n, "tea")

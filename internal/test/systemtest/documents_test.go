@@ -33,6 +33,7 @@ func awaitDocument(t *testing.T, at getter, table string, want []byte) {
 }
 
 func TestDocumentOfOneMiBMergesAfterTenWritesOnEachSideOfASplit(t *testing.T) {
+	testsize.SkipUnlessFull(t) // smaller documents merge at the short size
 	testsize.SkipUnderRace(t)
 	t.Parallel()
 	type record struct {

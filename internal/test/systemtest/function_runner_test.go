@@ -24,9 +24,9 @@ func functionNode(tb testing.TB) *kvnode.Node {
 	return n
 }
 
-// installCalc installs the test module as "calc", and returns its SHA-256. Each version gives other
+// installCalcVersion installs the test module as "calc", and returns its SHA-256. Each version gives other
 // bytes.
-func installCalc(tb testing.TB, n *kvnode.Node, version byte, l kv.Limits) string {
+func installCalcVersion(tb testing.TB, n *kvnode.Node, version byte, l kv.Limits) string {
 	tb.Helper()
 	code, err := os.ReadFile(inRepo("testdata/modules/functions.wasm"))
 	require.NoError(tb, err)
@@ -55,9 +55,9 @@ func awaitUnloaded(t *testing.T, n *kvnode.Node) {
 func TestNameMeansTheNewestModuleAndOtherReferencesPinOne(t *testing.T) {
 	t.Parallel()
 	n := functionNode(t)
-	first := installCalc(t, n, 1, kv.Limits{})
+	first := installCalcVersion(t, n, 1, kv.Limits{})
 	require.Equal(t, first, findCommand(t, n, "calc").SHA256())
-	second := installCalc(t, n, 2, kv.Limits{})
+	second := installCalcVersion(t, n, 2, kv.Limits{})
 	for ref, want := range map[string]string{"calc": second, "calc@1": first, "calc@2": second, first: first, second[:12]: second} {
 		require.Equal(t, want, findCommand(t, n, ref).SHA256(), ref)
 	}
@@ -70,9 +70,9 @@ func TestNameMeansTheNewestModuleAndOtherReferencesPinOne(t *testing.T) {
 func TestFunctionThatWasFoundEarlierFollowsNewLimitsAndRemoval(t *testing.T) {
 	t.Parallel()
 	n := functionNode(t)
-	sha := installCalc(t, n, 1, kv.Limits{})
+	sha := installCalcVersion(t, n, 1, kv.Limits{})
 	f := findCommand(t, n, "calc")
-	installCalc(t, n, 1, kv.Limits{Fuel: 50_000})
+	installCalcVersion(t, n, 1, kv.Limits{Fuel: 50_000})
 	want := &kv.FunctionError{Trapped: true, Reason: "out of fuel: more than 50000 units", SHA256: sha}
 	_, err := runCommand(t.Context(), findCommand(t, n, "calc"), "loop")
 	require.Equal(t, want, err)
@@ -91,7 +91,7 @@ func TestFunctionThatWasFoundEarlierFollowsNewLimitsAndRemoval(t *testing.T) {
 func TestEachRunHasItsOwnSeed(t *testing.T) {
 	t.Parallel()
 	n := functionNode(t)
-	installCalc(t, n, 1, kv.Limits{})
+	installCalcVersion(t, n, 1, kv.Limits{})
 	f := findCommand(t, n, "calc")
 	first, err := runCommand(t.Context(), f, "seed")
 	require.NoError(t, err)
@@ -103,7 +103,7 @@ func TestEachRunHasItsOwnSeed(t *testing.T) {
 func TestRunsAreCountedAndTheirOutputAndTrapsLogged(t *testing.T) {
 	t.Parallel()
 	n := functionNode(t)
-	installCalc(t, n, 1, kv.Limits{})
+	installCalcVersion(t, n, 1, kv.Limits{})
 	for _, c := range []struct {
 		arg  string
 		want error
@@ -142,7 +142,7 @@ func TestMissingOrWrongExportIsUnsupported(t *testing.T) {
 func TestClosedNodeRunsNoFunction(t *testing.T) {
 	t.Parallel()
 	n := functionNode(t)
-	installCalc(t, n, 1, kv.Limits{})
+	installCalcVersion(t, n, 1, kv.Limits{})
 	f := findCommand(t, n, "calc")
 	require.NoError(t, n.Close(t.Context()))
 	_, err := runCommand(t.Context(), f, "keep")
@@ -151,7 +151,7 @@ func TestClosedNodeRunsNoFunction(t *testing.T) {
 
 func BenchmarkFindFunction(b *testing.B) {
 	n := functionNode(b)
-	installCalc(b, n, 1, kv.Limits{})
+	installCalcVersion(b, n, 1, kv.Limits{})
 	source := nodetest.Functions(n)
 	b.ReportAllocs()
 	for b.Loop() {

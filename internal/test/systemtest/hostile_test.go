@@ -97,9 +97,10 @@ func TestHostileHandlersOfOneTableHarmNoOther(t *testing.T) {
 	var writeErr error
 	writer.Go(func() { writes, writeErr = writeUntilStopped(n, "other", stop) })
 	numRun := map[hostile.Outcome]int{}
+	runsFew := testsize.UnderRace(true, testsize.Pick(true, false))
 	for i, m := range hostile.Modules() {
 		// For the node's goroutines, modules differ only in their outcome.
-		if len(m.Code) > hostileBytes || testsize.UnderRace(numRun[m.Want] >= 2, false) {
+		if len(m.Code) > hostileBytes || runsFew && numRun[m.Want] >= 2 {
 			continue
 		}
 		numRun[m.Want]++

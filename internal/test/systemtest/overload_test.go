@@ -63,6 +63,7 @@ func metric(ctx context.Context, t *testing.T, addr, name string) float64 {
 }
 
 func TestMemberThatReadsNothingOverTCPCostsTheOthersABoundedNumberOfBytes(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	ctx := testContext(t)
 	registry := prometheus.NewRegistry()
 	l := lab(t, func(c *kvnode.Config) {
@@ -129,8 +130,8 @@ func connected(ctx context.Context, n digester) int {
 }
 
 func TestPausedProcessBlocksNobodyAndCatchesUpWhenItResumes(t *testing.T) {
-	testsize.SkipUnderRace(t) // the test above takes the same paths within this process
-	parallelIfShort(t)
+	testsize.SkipUnlessFull(t) // the test above takes the same paths within this process
+	testsize.SkipUnderRace(t)
 	ctx := testContext(t)
 	a := startChild(t, "a")
 	b := startChild(t, "b", a.Route)
@@ -168,7 +169,7 @@ func TestPausedProcessBlocksNobodyAndCatchesUpWhenItResumes(t *testing.T) {
 // This test runs alone. Its clients are always runnable, and every goroutine that passes on a message
 // between the nodes of another test would queue behind them, for seconds in total.
 func TestManyConcurrentWritersOfLargeValuesAreServedOrToldToRetry(t *testing.T) {
-	clients, rounds := 64, testsize.Pick(1, 3)
+	clients, rounds := testsize.Pick(12, 64), testsize.Pick(1, 3)
 	ctx := testContext(t)
 	n := startChild(t, "a")
 	require.NoError(t, until(ctx, "it is ready", func() bool { return connected(ctx, n) == 1 }))

@@ -192,6 +192,7 @@ func TestReadReplicaShowsWholeTransactionsWhileItCatchesUpOrCopies(t *testing.T)
 }
 
 func TestReadReplicasSpreadOverTheCoresAndSeeOnlyRisingValues(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	parallelIfShort(t)
 	// Every increment must be acknowledged, so a home that is slow must not count as unresponsive.
 	ctx, l := testContext(t), lab(t, func(c *kvnode.Config) { c.DataDir, c.StaleAfter = t.TempDir(), time.Minute }, "a", "b")

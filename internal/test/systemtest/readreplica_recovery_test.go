@@ -11,6 +11,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/internal/test/porttest"
+	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -58,6 +59,7 @@ func requireFollows(t *testing.T, r *servedReplica, n *kvnode.Node) {
 }
 
 func TestReadReplicaFollowsARecoveryFromALostMajority(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	t.Parallel()
 	for name, losesWrites := range map[string]bool{"the survivor has all writes": false, "writes are lost": true} {
 		t.Run(name, func(t *testing.T) {

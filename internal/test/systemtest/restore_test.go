@@ -144,9 +144,14 @@ func TestRestoreSucceedsWholeOrLeavesTheTableAsItWas(t *testing.T) {
 			}
 			r := newRestoredTable(t, k, nodes...)
 			keep := func(context.Context) error { return nil }
-			// At the short size, the kinds take turns at restoring into no table and into an empty one.
 			prepares := []func(context.Context) error{keep, r.Drop, r.Empty}
-			for _, prepare := range testsize.Pick([]func(context.Context) error{keep, prepares[1+i%2]}, prepares) {
+			// At the short size, the kinds take turns at restoring into no table and into an empty one, and
+			// only one kind of each store also replaces a table that has keys.
+			few := []func(context.Context) error{keep, prepares[1+i%2]}
+			if sharesStore(k) {
+				few = few[1:]
+			}
+			for _, prepare := range testsize.Pick(few, prepares) {
 				require.NoError(t, prepare(testContext(t)))
 				r.succeed(t)
 				for _, point := range testsize.Pick([]float64{0.6}, []float64{0.1, 0.6, 0.95}) {
@@ -168,11 +173,12 @@ func TestRestoreSucceedsWholeOrLeavesTheTableAsItWas(t *testing.T) {
 }
 
 func TestRestoreWhoseNodeIsClosedLeavesAWholeTable(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	parallelIfShort(t)
 	cfg := onDisk(t, "a", t.TempDir())
 	var node atomic.Pointer[kvnode.Node]
 	node.Store(open(t, cfg))
-	for _, k := range kindsOnDisk() {
+	for _, k := range testsize.Pick(kindsOnDisk()[:1], kindsOnDisk()) {
 		r, closed := newRestoredTable(t, k, node.Load), make(chan error, 1)
 		r.succeed(t)
 		_, _ = r.interrupt(t, 0.6, func(func()) error {
@@ -190,6 +196,7 @@ func TestRestoreWhoseNodeIsClosedLeavesAWholeTable(t *testing.T) {
 }
 
 func TestReplaceDropsAContentTableFirstOnlyIfThatMakesRoom(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	t.Parallel()
 	cfg := local(t, "a")
 	cfg.Content.MaxBytes = 6 * chunkBytes

@@ -41,7 +41,7 @@ func TestRollingRestartsUnderLoadGiveNoErrorAtOtherNodes(t *testing.T) {
 	awaitConverged(t, nodes...)
 
 	counts := &increments{returned: map[string]map[int64]bool{}}
-	for round := range testsize.Pick(3, 9) {
+	for round := range testsize.Pick(1, 9) {
 		i, next := round%3, nodes[(round+1)%3]
 		load := counts.start(t, nodes[i], next, nodes[(round+2)%3])
 		load.awaitProgress(t)

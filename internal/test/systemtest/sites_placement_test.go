@@ -16,6 +16,7 @@ import (
 )
 
 func TestVotersShardsAndChunksSurviveTheLossOfTheLargestSite(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	t.Parallel()
 	root, ctx := t.TempDir(), testContext(t)
 	siteOf := map[string]string{"a": "eu", "b": "eu", "c": "eu", "d": "us"} // e is in the default site

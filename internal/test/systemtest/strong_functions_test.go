@@ -47,6 +47,7 @@ func (c *functionCluster) leader(t *testing.T, at, excluded int) int {
 }
 
 func TestCommandsUnderLoadOverRealNodes(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t) // the short size calls functions at three nodes without load
 	t.Parallel()
 	ctx, c := testContext(t), &functionCluster{names: []string{"a", "b", "c"}}
 	logger, log := captureLog()

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -107,6 +108,7 @@ func TestConflictWithAnIndexIsFoundBeforeAnyTableIsRestored(t *testing.T) {
 }
 
 func TestAdoptionKeepsIndexesAndBags(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	t.Parallel()
 	ctx, cfg := testContext(t), configWithDir(t, "x", t.TempDir())
 	x := open(t, cfg)

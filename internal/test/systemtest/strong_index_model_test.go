@@ -137,7 +137,7 @@ func (c *indexCluster) equalsModel(t *testing.T) {
 			name: c.table(t, tableType, byCity(), byUniqueID()), isBag: tableType == kv.Bag,
 			records: map[modelRecord]bool{}, random: rand.New(rand.NewPCG(uint64(seed), 2)),
 		}
-		for i := range testsize.Pick(14, 140) {
+		for i := range testsize.Pick(5, 140) {
 			before := maps.Clone(m.records)
 			require.Contains(t, []error{nil, errAbort}, c.at(i).Transact(ctx, func(tx *kvnode.Tx) error {
 				m.records = maps.Clone(before) // the function may run again

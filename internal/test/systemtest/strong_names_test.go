@@ -12,6 +12,7 @@ import (
 
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/internal/test/nodetest"
+	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -93,6 +94,7 @@ func TestNodeThatNoVoterReachesKnowsTheNamesUntilTheGroupIsExtinct(t *testing.T)
 }
 
 func TestSmallerGroupRefusesASharedNameAlsoAfterARestartAlone(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	t.Parallel()
 	ctx, a := testContext(t), open(t, configWithDir(t, "a", t.TempDir()))
 	require.NoError(t, createBank(ctx, a))
@@ -116,6 +118,7 @@ func TestSmallerGroupRefusesASharedNameAlsoAfterARestartAlone(t *testing.T) {
 }
 
 func TestSmallerGroupServesAgainOnceTheNodesOfTheLargerAreForgotten(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	t.Parallel()
 	ctx := testContext(t)
 	a, b, _ := voterAndLearner(t)

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong"
 )
@@ -33,6 +34,7 @@ func setEventually(t *testing.T, n *kvnode.Node, table, value string) {
 }
 
 func TestRecoveryWhileTheLostVotersStillRunLosesNoneOfTheirData(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	t.Parallel()
 	ctx, dir := testContext(t), t.TempDir()
 	l := lab(t, func(c *kvnode.Config) { c.DataDir = filepath.Join(dir, c.Name) }, "a", "b", "c", "learner")
@@ -88,6 +90,7 @@ func adopt(t *testing.T, n *kvnode.Node) (tables []kv.RestoredTable) {
 }
 
 func TestSmallerOfTwoGroupsRefusesSharedNamesUntilItIsAdopted(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	t.Parallel()
 	ctx, a := testContext(t), open(t, configWithDir(t, "a", t.TempDir()))
 	require.NoError(t, createBank(ctx, a))

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/archive"
 	"github.com/kvnode/kvnode/rest"
@@ -104,6 +105,7 @@ func TestPutOverHTTPReturnsThePreviousValueOnlyIfAsked(t *testing.T) {
 }
 
 func TestLargeValueIsReplacedAndDeletedUnderIdempotencyKeys(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	parallelIfShort(t)
 	ctx, n := testContext(t), open(t, configWithDir(t, "a", ""))
 	require.NoError(t, createBank(ctx, n))

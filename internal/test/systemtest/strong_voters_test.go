@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/test/testsize"
 )
 
 func TestVotersAreChosenAndAForgottenOneIsReplaced(t *testing.T) {
@@ -46,6 +47,7 @@ func TestVotersAreChosenAndAForgottenOneIsReplaced(t *testing.T) {
 }
 
 func TestForgettingAVoterCanBeRetriedOnceItsReplacementHasJoined(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	t.Parallel()
 	ctx, a := testContext(t), open(t, configWithDir(t, "a", t.TempDir()))
 	require.NoError(t, createBank(ctx, a))
@@ -81,6 +83,7 @@ func TestNodeThatIsForgottenRightAfterItStopsGetsNoNewSeat(t *testing.T) {
 }
 
 func TestVotersThatComeBackUnderOtherNamesKeepTheirSeats(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	t.Parallel()
 	ctx, dirs := testContext(t), []string{t.TempDir(), t.TempDir()}
 	a := open(t, configWithDir(t, "a", dirs[0]))
@@ -112,6 +115,7 @@ func awaitHealth(t *testing.T, at *kvnode.Node, status int, text string) {
 }
 
 func TestHealthWaitsForEveryVoteThatIsMissing(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	t.Parallel()
 	ctx, a := testContext(t), open(t, configWithDir(t, "a", t.TempDir()))
 	require.NoError(t, createBank(ctx, a))
@@ -145,6 +149,7 @@ func TestHealthWaitsForEveryVoteThatIsMissing(t *testing.T) {
 }
 
 func TestVoterThatLeavesPermanentlyHandsItsVoteOver(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	t.Parallel()
 	ctx := testContext(t)
 	start := func(name string, join ...string) *kvnode.Node {

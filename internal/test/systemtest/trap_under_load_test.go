@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode"
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest/fire"
+	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/plugins/examples"
 )
 
@@ -48,6 +49,7 @@ func siblingValues(t *testing.T, n *kvnode.Node) map[string][]string {
 }
 
 func TestNodesThatRestartUnderLoadLoseNoWriteOverRealRoutes(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	parallelIfShort(t)
 	var restarts atomic.Int64
 	l, crew := startUnderLoad(t, kvnode.OnTrapRestart, func(e engine.Event) {

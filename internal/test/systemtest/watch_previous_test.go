@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
+	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -61,6 +62,7 @@ func (c calcCluster) awaitLeader(t *testing.T) int {
 }
 
 func TestWatchHasTheValuesBeforeAndAfterEachCommandAcrossAChangeOfLeader(t *testing.T) {
+	testsize.SkipUnlessFullOrRace(t)
 	t.Parallel()
 	const clients, calls = 4, 5
 	ctx, c := testContext(t), startCalcCluster(t)

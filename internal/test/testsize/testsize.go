@@ -30,6 +30,14 @@ func SkipUnlessFull(t interface{ Skip(reason ...any) }) {
 	}
 }
 
+// SkipUnlessFullOrRace skips a concurrent test that has no small size, and whose subject a cheaper test
+// covers. The race detector still runs it, since that runs no tests at the full size.
+func SkipUnlessFullOrRace(t interface{ Skip(reason ...any) }) {
+	if !isRace {
+		SkipUnlessFull(t)
+	}
+}
+
 // UnderRace returns small under the race detector, and usual otherwise.
 func UnderRace[T any](small, usual T) T {
 	if isRace {
