@@ -141,7 +141,6 @@ func requireCost(t *testing.T, name string, limit cost, nodes []*kvnode.Node, op
 	slices.Sort(allocations)
 	slices.Sort(wireBytes)
 	got := cost{allocations[windows/10], wireBytes[windows/10]}
-	t.Log(allocations, wireBytes) // DBG
 	t.Logf("%s: %+v; the limit is %+v", name, got, limit)
 	if !isUsualBuild() {
 		got.allocations = limit.allocations
