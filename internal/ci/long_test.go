@@ -56,7 +56,7 @@ func TestLongCountsTheTimeThatHasPassed(t *testing.T) {
 	require.Regexp(t, `\nb old 0\na [0-9a-f]{8} [1-9]\d*$`, s.read(queueFile))
 }
 
-func TestNewStepComesFirstAndDoesNotDisplaceTheTopLine(t *testing.T) {
+func TestNewStepComesFirstAndTheTopLineRunsToo(t *testing.T) {
 	s := newSandbox(t, smallList)
 	s.commit(queueFile, "race old 9000\ndeb old 9000\n")
 	ran, output := s.ci(0, "--long", "25")

@@ -161,7 +161,7 @@ func (p project) long(ctx context.Context, budget time.Duration) error {
 	r.afterStep = p.newRecorder(ctx).record
 	for i, s := range q.order(p.list.in(suiteLong)) {
 		pending := r.pending(s)
-		// A new step comes first, but must not displace one that has failed, which has the top line.
+		// A new step comes first, but must not keep out one that has failed, which has the top line.
 		isDue := i == 0 || q.index(s.Name) == 0
 		if isDue || time.Since(r.began)+q.estimate(pending) <= budget {
 			r.run(ctx, s)
