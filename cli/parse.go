@@ -114,7 +114,7 @@ func (cl *commandLine) consumeFlag(args []string) (int, error) {
 	if name == "version" && len(cl.levels) == 1 {
 		return 1, cl.descend(name)
 	}
-	for i := len(cl.levels) - 1; i >= 0; i-- {
+	for i := range slices.Backward(cl.levels) {
 		flag := findFlag(cl.levels[i].flags, name)
 		if flag == nil {
 			continue

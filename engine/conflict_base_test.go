@@ -484,13 +484,13 @@ func TestManyPeopleWhoEditOneDocumentAreMergedWithWhatTheyRead(t *testing.T) {
 			put(t, c.Node("b"), "carts", "k", strconv.Itoa(i))
 			c.Pass(10 * time.Second)
 		}
-		want := "read>2"
+		want := []string{"read>2"}
 		for i := range 20 {
 			value := strconv.Itoa(30 + i)
 			put(t, c.Node(c.Names()[i%3]), "carts", "k", value, engine.WithContext(read))
 			c.Pass(time.Second)
-			want += "," + value
-			everywhere(t, c, "k", want)
+			want = append(want, value)
+			everywhere(t, c, "k", strings.Join(want, ","))
 		}
 	})
 }

@@ -305,7 +305,7 @@ func (r *repairs) onPull(from clock.Actor, f pullFrame) error {
 	s, known := r.serving[id]
 	p := r.store.find(f.ID)
 	switch {
-	case p == nil || known && s.p != p || !known && (f.Step != 1 || r.hasBegun(id, p)) || r.audit.withholds(p) || r.boot.standalone && !r.boot.ready || r.boot.withholdsFrom(from):
+	case !r.canServe(id, f, p):
 		r.sendChunk(from, chunkFrame{ID: f.ID, Xfer: f.Xfer, Step: f.Step, Gone: true})
 		return nil
 	case known && (f.Step != s.step+1 || s.answer != nil):
@@ -321,6 +321,18 @@ func (r *repairs) onPull(from clock.Actor, f pullFrame) error {
 	s.question, s.answer, s.numSlices = q, replica.NewAnswer(q), 0
 	r.due = append(r.due, s)
 	return nil
+}
+
+// canServe reports whether a pull continues or begins a transfer of a partition that this node may send.
+func (r *repairs) canServe(id servedID, f pullFrame, p *partition) bool {
+	isJoiningAfterRunningAlone := r.boot.standalone && !r.boot.ready
+	if p == nil || r.audit.withholds(p) || isJoiningAfterRunningAlone || r.boot.withholdsFrom(id.to) {
+		return false
+	}
+	if s, known := r.serving[id]; known {
+		return s.p == p
+	}
+	return f.Step == 1 && !r.hasBegun(id, p)
 }
 
 // hasBegun reports whether the transfer, or a later one of the same partition to that peer, has been served.

@@ -84,7 +84,7 @@ func longestAscending(pairs []pair) []pair {
 		tails[n] = i
 	}
 	out := make([]pair, len(tails))
-	for n := len(tails) - 1; n >= 0; n-- {
+	for n := range slices.Backward(tails) {
 		if out[n] = pairs[tails[n]]; n > 0 {
 			tails[n-1] = before[tails[n]]
 		}
