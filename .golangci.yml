@@ -199,10 +199,6 @@ linters:
       # A scenario or a table of cases reads best in one piece; what it calls is short.
       - path: _test\.go$
         linters: [funlen, gocognit]
-      # The cases of a table share one signature, whether or not each needs its result.
-      - path: _test\.go$
-        linters: [unparam]
-        text: '\$\d+ - result \d+ .* is always nil'
       # TestMain's flags and golden-file switches are globals by nature of package testing and package flag.
       - path: _test\.go$
         linters: [gochecknoglobals]

@@ -93,6 +93,6 @@ func (q *catchUps) finish() *subscription {
 func (q *catchUps) stop() {
 	if q.cancel != nil {
 		q.cancel()
-		<-q.results // nobody needs the result of cancelled work
+		<-q.results //nolint:errcheck // nobody needs the result of cancelled work
 	}
 }
