@@ -43,6 +43,8 @@ type (
 	UpdateFunc = kv.UpdateFunc
 	// RefusedKeysError names the keys of a batch that their home nodes did not write.
 	RefusedKeysError = kv.RefusedKeysError
+	// UnconfirmedSaveError reports a save that may or may not count, with the key by which to repeat it.
+	UnconfirmedSaveError = kv.UnconfirmedSaveError
 
 	// TableOptions are the settings of a table.
 	TableOptions = kv.TableOptions

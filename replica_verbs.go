@@ -137,6 +137,11 @@ func (r *Replica) Modify(ctx context.Context, table, key string, fn UpdateFunc, 
 	return kv.Modify(ctx, r, table, key, fn, opts...)
 }
 
+// Save writes value as an edit of the entry seen; see [readreplica.Replica.Save].
+func (r *Replica) Save(ctx context.Context, table string, seen Entry, value []byte, opts ...WriteOption) (Entry, error) {
+	return kv.Save(ctx, r, table, seen, value, opts...)
+}
+
 // Update replaces the value of a key with the result of fn; see [readreplica.Replica.Update].
 func (r *Replica) Update(ctx context.Context, table, key string, fn UpdateFunc, opts ...WriteOption) (Written, error) {
 	b, err := r.process.BackendForGrowth(ctx, table)

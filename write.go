@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/internal/owned"
 	"github.com/kvnode/kvnode/internal/router"
 	"github.com/kvnode/kvnode/internal/router/eventualkind"
+	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -28,6 +29,8 @@ func (n *Node) Put(ctx context.Context, table string, kvs []KV, opts ...WriteOpt
 	switch claim := claimOf(ctx); {
 	case err != nil:
 		return Written{}, err
+	case (b != nil || claim != nil) && caller.SaveOf(ctx) != caller.NoSave:
+		return Written{}, kinds.RefuseSave(strings.Clone(table))
 	case claim != nil:
 		return n.parts.WriteOwned(ctx, table, owned.Put(kvs, opts...), claim)
 	case b != nil:
@@ -94,11 +97,17 @@ func (n *Node) DeleteMatching(ctx context.Context, table string, p Pattern, opts
 	return deleted, err
 }
 
-// Modify reads a key, and writes the result of fn with the context of that read. It is the way to
-// change a value in a table that merges, and unlike Update it never needs another node; see
+// Modify reads a key, and writes the result of fn with the context of that read. It is the way for a
+// program to change a value in a table that merges, and unlike Update it never needs another node; see
 // [kv.Modify].
 func (n *Node) Modify(ctx context.Context, table, key string, fn UpdateFunc, opts ...WriteOption) (Written, error) {
 	return kv.Modify(ctx, n, table, key, fn, opts...)
+}
+
+// Save writes value as an edit of the entry seen, however old that is. It is the way to store what a person has
+// edited; see [kv.Save].
+func (n *Node) Save(ctx context.Context, table string, seen Entry, value []byte, opts ...WriteOption) (Entry, error) {
+	return kv.Save(ctx, n, table, seen, value, opts...)
 }
 
 // Update replaces the value of a key with the result of fn, which may be called more than once. In

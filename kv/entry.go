@@ -211,6 +211,11 @@ type Written struct {
 	Copies int
 	// Pending reports that a device has stored the write, and will deliver it to the cluster later.
 	Pending bool
+	// Conflict, Overlaps and NumOverlaps are set only for a [Save] that has left siblings. They are as in the
+	// Entry that a read at the node would have returned just afterwards.
+	Conflict    string   `json:",omitzero"`
+	Overlaps    []string `json:",omitzero"`
+	NumOverlaps int      `json:",omitzero"`
 }
 
 // Exists reports whether readers see a value at the key.

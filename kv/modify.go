@@ -36,17 +36,18 @@ const (
 	maxRepeatPause = time.Second
 )
 
-// KeyStore is the part of a [Store] that [Modify] uses.
+// KeyStore is the part of a [Store] that [Modify] and [Save] use.
 type KeyStore interface {
 	Get(ctx context.Context, table, key string) (Entry, error)
 	Put(ctx context.Context, table string, kvs []KV, opts ...WriteOption) (Written, error)
 	Delete(ctx context.Context, table string, keys []string, opts ...WriteOption) (Written, error)
 }
 
-// Modify reads a key, and writes the result of fn with the context of that read. It is the way to
-// change a value in a table that merges: it works on both sides of a network split, and in a
+// Modify reads a key, and writes the result of fn with the context of that read. It is the way for a
+// program to change a value in a table that merges: it works on both sides of a network split, and in a
 // three-way table each call that succeeds counts exactly once. In a strong table, or one with
-// [HomeOrder], the write is conditional, and fn runs again if the key has changed.
+// [HomeOrder], the write is conditional, and fn runs again if the key has changed. For what a person has
+// edited, use [Save]: fn would apply the person's text to a newer value than they have seen.
 //
 // The key keeps its expiry time and its media type unless [WithTTL] or [WithContentType] is given. Modify
 // also takes [WithAck] and [AllowUnresolved], but no context, condition or idempotency key. It cannot
@@ -186,11 +187,16 @@ func (w *edit) repeat(ctx context.Context, firstSent time.Time, cause error) (Wr
 			break
 		}
 	}
+	return Written{}, unknownOutcome(ctx, cause)
+}
+
+// unknownOutcome returns the error of an edit that may count. It matches none of the refusals in cause.
+func unknownOutcome(ctx context.Context, cause error) error {
 	matches := []error{ErrNotAcknowledged}
 	if ctx.Err() != nil {
 		matches = append(matches, context.Cause(ctx))
 	}
-	return Written{}, reword.As("not acknowledged: the edit may or may not have been applied: "+cause.Error(), matches...)
+	return reword.As("not acknowledged: the edit may or may not have been applied: "+cause.Error(), matches...)
 }
 
 // addBase makes further attempts send the base if a refusal asks for it, and reports whether that is

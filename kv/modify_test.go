@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -22,7 +23,8 @@ type scriptedStore struct {
 
 	log []string
 	ids []string
-	// item and options are those of the last write.
+	// item, options and retry are those of the last write.
+	retry   time.Duration
 	item    kv.KV
 	options kv.WriteOptions
 }
@@ -60,7 +62,10 @@ func (s *scriptedStore) write(ctx context.Context, verb string, opts []kv.WriteO
 		s.ids = append(s.ids, call.IdempotencyKey)
 	}
 	line := fmt.Sprint(verb, slices.Index(s.ids, call.IdempotencyKey)+1)
-	if call.Retry > 0 {
+	if kind := caller.SaveOf(ctx); kind != caller.NoSave {
+		line += "+" + string(kind)
+	}
+	if s.retry = call.Retry; call.Retry > 0 {
 		line += "+retry"
 	}
 	if s.options = kv.GatherOptions(opts...); s.options.Base != nil {

@@ -99,6 +99,11 @@ func (r *Replica) Modify(ctx context.Context, table, key string, fn kv.UpdateFun
 	return kv.Modify(ctx, r, table, key, fn, opts...)
 }
 
+// Save writes value as an edit of the entry seen, however old that is; see [kv.Save].
+func (r *Replica) Save(ctx context.Context, table string, seen kv.Entry, value []byte, opts ...kv.WriteOption) (kv.Entry, error) {
+	return kv.Save(ctx, r, table, seen, value, opts...)
+}
+
 // Update replaces the value of a key with the result of fn. It reads the key at the core, and writes it
 // on condition that it is unchanged. After a conflict it calls fn again, until ctx is done, or for 5 s
 // if ctx has no deadline. The key keeps its expiry time unless kv.WithTTL is given.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/internal/owned"
+	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -195,8 +196,13 @@ func (c *Client) putOrDelete(ctx context.Context, r request) (kv.Written, error)
 	if since := kv.CallOptionsOf(ctx).Retry; since > 0 {
 		r.firstSent = time.Now().Add(-since)
 	}
+	if kind := caller.SaveOf(ctx); kind != caller.NoSave {
+		r.header = withHeader(r.header, headerSave, string(kind))
+	}
 	written, err := c.write(ctx, r)
 	switch {
+	case lacksSave(err):
+		err = reword.As("old members: no node that has save could be reached, so it was not applied: upgrade the nodes", kv.ErrOldMembers)
 	case isBadRequestWith(err, headerRetry+" is not a header"):
 		err = reword.As("not acknowledged: the node is of an earlier release, and cannot tell whether the first attempt was applied", kv.ErrNotAcknowledged)
 	case isBadRequestWith(err, headerBaseLength+" is not a header"):

@@ -25,6 +25,10 @@ type WrittenEntryJSON struct {
 	Context string `json:"context"`
 	// Replaced counts the siblings that the write has replaced.
 	Replaced int `json:"replaced,omitempty"`
+	// Conflict, Overlaps and NumOverlaps are present only for a save that has left siblings.
+	Conflict    string   `json:"conflict,omitempty"`
+	Overlaps    []string `json:"overlaps,omitempty"`
+	NumOverlaps int      `json:"num_overlaps,omitempty"`
 	// Previous is present only if it was requested and the key existed.
 	Previous *EntryJSON `json:"previous,omitempty"`
 }
@@ -35,6 +39,7 @@ func NewWrittenJSON(keys []string, w kv.Written, previous bool) WrittenJSON {
 	j := WrittenJSON{Acked: w.Acked, Copies: w.Copies, Pending: w.Pending, Entries: make([]WrittenEntryJSON, len(keys))}
 	for i, key := range keys {
 		j.Entries[i].KeyJSON = newKeyJSON(key)
+		j.Entries[i].Conflict, j.Entries[i].Overlaps, j.Entries[i].NumOverlaps = w.Conflict, w.Overlaps, w.NumOverlaps
 		if i < len(w.Contexts) {
 			j.Entries[i].Context = w.Contexts[i]
 		}
@@ -55,6 +60,7 @@ func (j WrittenJSON) Written() (kv.Written, error) {
 	w := kv.Written{Acked: j.Acked, Copies: j.Copies, Pending: j.Pending}
 	for i, e := range j.Entries {
 		w.Contexts = append(w.Contexts, e.Context)
+		w.Conflict, w.Overlaps, w.NumOverlaps = e.Conflict, e.Overlaps, e.NumOverlaps // a save has one key
 		if e.Replaced > 0 {
 			if w.Replaced == nil {
 				w.Replaced = make([]int, len(j.Entries))
@@ -122,7 +128,7 @@ func shortWrittenOf(key string, w kv.Written) (shortWritten, bool) {
 	if len(w.Replaced) > 0 {
 		r.replaced = w.Replaced[0]
 	}
-	return r, w.Copies == 0 && !w.Pending && r.needsNoEscape()
+	return r, w.Copies == 0 && !w.Pending && w.Conflict == "" && r.needsNoEscape()
 }
 
 // parseShortWritten parses exactly what appendTo writes, and returns false for anything else.

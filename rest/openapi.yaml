@@ -198,6 +198,7 @@ paths:
       parameters: &putParameters
         - {$ref: "#/components/parameters/idempotencyKey"}
         - {$ref: "#/components/parameters/retry"}
+        - {$ref: "#/components/parameters/save"}
         - {$ref: "#/components/parameters/baseLength"}
         - {$ref: "#/components/parameters/allowUnresolved"}
         - {$ref: "#/components/parameters/ttl"}
@@ -1722,6 +1723,16 @@ components:
         rounded up. It needs the `Idempotency-Key` of that attempt. An eventual table that cannot tell whether it has
         applied the attempt writes nothing, and answers 504 `not_acknowledged`; another node may be able to tell.
       schema: {type: integer, minimum: 0}
+    save:
+      name: Kvnode-Save
+      in: header
+      description: |
+        Makes a put to a three-way table an edit of a read of any age. It needs `Kvnode-Context` and `Idempotency-Key`,
+        and the base after 409 `stale_context`. The context is `absent` if the read found no key and returned none. The
+        key keeps its expiry time unless `ttl` or `expires` is given. Of an unresolved key, only the sibling that the read
+        showed is replaced. `first` promises that the idempotency key is new, so that no earlier attempt can have been
+        applied. Send `true` otherwise.
+      schema: {type: string, enum: ["true", first]}
     baseLength:
       name: Kvnode-Base-Length
       in: header
@@ -2257,6 +2268,9 @@ components:
               key_base64: {type: string, format: byte}
               context: {type: string}
               replaced: {type: integer, description: "The number of siblings that the write replaced, if any"}
+              conflict: {type: string, description: "Only from a save that has left siblings: their ID in the journal"}
+              overlaps: {type: array, items: {type: string}, description: "Only from such a save: as in Entry"}
+              num_overlaps: {type: integer}
               previous: {$ref: "#/components/schemas/Entry"}
     FunctionCall:
       type: object

@@ -27,6 +27,7 @@ const (
 	headerTTL      = "Kvnode-Ttl-Ms"
 
 	headerBaseLength  = "Kvnode-Base-Length"
+	headerSave        = "Kvnode-Save"
 	headerContentType = "Kvnode-Content-Type"
 
 	headerLastEvent = "Last-Event-Id"

@@ -14,7 +14,9 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/content/valueio"
+	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/internal/util/partial"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -128,6 +130,9 @@ func (s *Server) putKey(w *responseWriter, r *http.Request) error {
 	}
 	tooLarge := valueio.ErrNeedsCopies
 	if s.gateway.IsContentTable(r.PathValue("table")) {
+		if saveOf(r) != caller.NoSave {
+			return kinds.RefuseSave(r.PathValue("table"))
+		}
 		if expires.IsZero() {
 			return s.putStream(w, r)
 		}

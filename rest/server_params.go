@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/format/units"
+	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -165,6 +166,8 @@ func checkWriteHeader(r *http.Request, rt route, name string, lines []string) er
 		return cmp.Or(refuseRepeated(name, lines), refuseEmpty(name, lines))
 	case headerRetry:
 		return checkRetry(r, rt)
+	case headerSave:
+		return checkSave(r, rt)
 	case headerBaseLength:
 		return checkBaseLength(r, rt)
 	case "If-Unmodified-Since":
@@ -286,5 +289,9 @@ func applyCallOptions(w *responseWriter, r *http.Request) (*http.Request, error)
 			w.Header().Set(headerStaleness, strconv.FormatInt(b.Staleness.Milliseconds(), 10))
 		}
 	}
-	return r.WithContext(w.store().WithCallOptions(r.Context(), options)), err
+	ctx := w.store().WithCallOptions(r.Context(), options)
+	if kind := saveOf(r); kind != caller.NoSave {
+		ctx = caller.WithSave(ctx, kind)
+	}
+	return r.WithContext(ctx), err
 }

@@ -1,4 +1,4 @@
-// Package caller passes what the gateway knows about a client to the engine, in the context of a call.
+// Package caller passes what is known about a client and its request to the engine, in the context of a call.
 // The interfaces of package kv have no place for it, and programs cannot set it.
 package caller
 

@@ -1,0 +1,34 @@
+package caller
+
+import "context"
+
+// Save says whether a put is a save, which is an edit of a read of any age; see kv.Save. Its values are
+// those of the header Kvnode-Save.
+type Save string
+
+// The values of Save.
+const (
+	NoSave Save = ""
+	// FirstSave promises that no earlier attempt can have been applied, because the client has just made the
+	// idempotency key.
+	FirstSave Save = "first"
+	// AnySave may be a repetition.
+	AnySave Save = "true"
+)
+
+// AbsentContext is the causal context of a save whose client has found the key absent, but got no context
+// with that answer, as at a read replica. Other writes refuse it.
+const AbsentContext = "absent"
+
+type saveKey struct{}
+
+// WithSave marks the put that is made with the returned context as a save.
+func WithSave(ctx context.Context, s Save) context.Context {
+	return context.WithValue(ctx, saveKey{}, s)
+}
+
+// SaveOf returns what WithSave has set, or NoSave.
+func SaveOf(ctx context.Context) Save {
+	s, _ := ctx.Value(saveKey{}).(Save)
+	return s
+}

@@ -1,0 +1,39 @@
+package rest
+
+// A put of one key with the header Kvnode-Save is a save; see kv.Save. The server only passes the mark on.
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+
+	"github.com/kvnode/kvnode/internal/util/caller"
+)
+
+// saveOf returns the header Kvnode-Save of a request that has passed checkSave.
+func saveOf(r *http.Request) caller.Save {
+	if lines := r.Header[headerSave]; len(lines) > 0 {
+		return caller.Save(lines[0])
+	}
+	return caller.NoSave
+}
+
+func checkSave(r *http.Request, rt route) error {
+	c, err := conditionOf(r)
+	if err := cmp.Or(err, refuseRepeated(headerSave, r.Header[headerSave])); err != nil {
+		return err
+	}
+	switch kind := saveOf(r); {
+	case !rt.takesBase || r.Method != http.MethodPut:
+		return fmt.Errorf("%w: %s is for puts of one key: leave it out", ErrBadRequest, headerSave)
+	case kind != caller.AnySave && kind != caller.FirstSave:
+		return fmt.Errorf("%w: the header %s is %s or %s, not %.40q", ErrBadRequest, headerSave, caller.AnySave, caller.FirstSave, kind)
+	case r.Header[headerIdempotencyKey] == nil:
+		return fmt.Errorf("%w: %s needs an %s: make a new one for each edit", ErrBadRequest, headerSave, headerIdempotencyKey)
+	case c.context == "":
+		return fmt.Errorf("%w: %s needs the context of a read: send it as %s", ErrBadRequest, headerSave, headerContext)
+	case kind == caller.FirstSave && r.Header[headerRetry] != nil:
+		return fmt.Errorf("%w: a repetition is not the first attempt: send '%s: %s' with %s", ErrBadRequest, headerSave, caller.AnySave, headerRetry)
+	}
+	return nil
+}
