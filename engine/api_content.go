@@ -91,7 +91,7 @@ func (s contentSource) CheckWrite(ctx context.Context, name, key string, o Write
 	if err != nil {
 		return err
 	}
-	if err := s.e.core.admitWrites(t, ws, operationFor(t, o).Level); err != nil {
+	if err := s.e.core.checkLevel(t, ws, operationFor(t, o).Level); err != nil {
 		return err
 	}
 	if err := s.e.core.checkNewKey(t, key); err != nil {

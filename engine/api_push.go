@@ -41,6 +41,7 @@ import (
 var (
 	errDiverged = errors.New("another copy of this device's directory has used the number of this write, and may have delivered it: " +
 		"look at the key, and run 'kvnode pending retry' or 'kvnode pending rm'")
+	errDelivered     = errors.New("an earlier attempt has applied the write")
 	errTableReplaced = errors.New("the table has been replaced since the write was made")
 	errUnsynced      = fmt.Errorf("%w: this core has started without the table's data, and has not synced with a member yet: "+
 		"bring the absent members back, or forget them", ErrNotReady)
@@ -111,7 +112,8 @@ func (c *Core) pushedTable(w *push.Write) (*table, error) {
 		return nil, reword.As(fmt.Sprintf("table %.64q does not exist: create it with --accept-old-writes, or run 'kvnode pending rm'", w.Table), err)
 	}
 	if !c.store.isTableID(t, w.TableID) {
-		if w.Context = ""; !t.options.AcceptOldWrites {
+		w.Context = ""
+		if !t.options.AcceptOldWrites {
 			return nil, fmt.Errorf("%w: run 'kvnode table alter %s --accept-old-writes', or 'kvnode pending rm'", errTableReplaced, t.name)
 		}
 	}
@@ -137,28 +139,22 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 	if err != nil {
 		return receipt.Receipt{}, err
 	}
-	made, err := e.applyOnce(ctx, t, ws)
-	if errors.Is(err, merge.ErrMustSettle) {
-		e.settleBefore(ctx, t, &ws[0])
-		ws[0].Edit.IsSettled = true
-		made, err = e.applyOnce(ctx, t, ws)
-	}
+	// The whole table is locked, because the device's mark is in any partition, and a receipt may be dropped as
+	// soon as a higher mark arrives.
+	request := writeRequest{table: t, level: pushLevel(t), policy: answerLater, locks: t.partitions()}
+	var earlier receipt.Receipt
+	done, err := e.applyOrPostpone(ctx, request, ws, func() (err error) {
+		earlier, err = e.checkPushedLocked(t, ws)
+		return err
+	})
 	switch {
-	case errors.Is(err, merge.ErrParentsMissing):
-		e.enqueue(newHistoryFetch(t, w.Key, wantedBase{}))
-		err = errParentsAwaited
-	case errors.Is(err, merge.ErrMustWait):
-		e.enqueue(collectionAwaited{})
-	case errors.Is(err, kv.ErrTooManySiblings) && e.canBeSettled(ctx, t, w.Key):
-		err = errKeyBusy
+	case errors.Is(err, errDelivered):
+		return earlier, nil
+	case err != nil:
+		return receipt.Receipt{}, err
 	}
-	return made, err
-}
-
-// canBeSettled reports whether a key's siblings have a result, or are about to get one.
-func (e *Engine) canBeSettled(ctx context.Context, t *table, key string) bool {
-	entry := e.readNow(ctx, t, key)
-	return isDecided(entry) || entry.State == Unavailable
+	e.announce(t, ws, done)
+	return receipt.Receipt{Dot: done[0].Dot, Carrier: done[0].Dot}, nil
 }
 
 // pushedWrite validates and converts a device's write.
@@ -175,27 +171,20 @@ func (c *Core) pushedWrite(t *table, user string, w *push.Write) ([]replica.Writ
 	return ws, c.applyTTL(t, ws, []KV{{}}, WriteOptions{TTL: w.TTL})
 }
 
-// applyOnce applies a device's write unless an earlier attempt has, and returns its receipt. It locks the whole
-// table, because the mark is in any partition, and a receipt may be dropped as soon as a higher mark arrives.
-func (e *Engine) applyOnce(ctx context.Context, t *table, ws []replica.Write) (made receipt.Receipt, err error) {
-	size := sizeOf(ws)
-	if err := e.awaitRoom(ctx, size); err != nil {
-		return made, err
+// checkPushedLocked is the guard of a device's write. With errDelivered it returns the receipt of an earlier
+// attempt.
+func (e *Engine) checkPushedLocked(t *table, ws []replica.Write) (receipt.Receipt, error) {
+	earlier, isFound, err := e.core.findReceiptLocked(t, &ws[0])
+	switch {
+	case err != nil:
+	case isFound:
+		err = errDelivered
+	case !t.isThreeWay():
+		err = fmt.Errorf("%w: the table's merge mode has just changed", ErrNotReady)
+	case e.settling.before(t.name, ws) != nil:
+		err = fmt.Errorf("%w: the key's conflict is being settled", ErrOverloaded)
 	}
-	e.core.makeRoom(t, ws)
-	var done []replica.Written
-	updateAll(t.partitions(), func() {
-		var isFound bool
-		if made, isFound, err = e.core.findReceiptLocked(t, &ws[0]); err == nil && !isFound {
-			done, err = e.applyPushedLocked(t, ws)
-		}
-	})
-	if done == nil {
-		e.core.store.backlog.release(size)
-		return made, err
-	}
-	e.announce(t, ws, done)
-	return receipt.Receipt{Dot: done[0].Dot, Carrier: done[0].Dot}, nil
+	return earlier, err
 }
 
 // findReceiptLocked looks for an earlier attempt at a write. The error says that it must not be applied here,
@@ -220,19 +209,6 @@ func (en *env) findReceiptLocked(t *table, w *replica.Write) (found receipt.Rece
 		return found, false, errReceiptsFull
 	}
 	return found, false, nil
-}
-
-func (e *Engine) applyPushedLocked(t *table, ws []replica.Write) ([]replica.Written, error) {
-	switch {
-	case !t.isThreeWay():
-		return nil, fmt.Errorf("%w: the table's merge mode has just changed", ErrNotReady)
-	case e.settling.before(t.name, ws) != nil:
-		return nil, fmt.Errorf("%w: the key's conflict is being settled", ErrOverloaded)
-	}
-	if err := e.core.admitWrites(t, ws, pushLevel(t)); err != nil {
-		return nil, err
-	}
-	return e.core.applyLocked(t, ws, t.partitionsOf(ws))
 }
 
 // tokenOfPush returns the partial context that names only a device's own write.

@@ -207,7 +207,7 @@ func (e *Engine) settleKeys(
 		if !decided {
 			continue
 		}
-		d, err := e.applyEdits(ctx, t, []replica.Write{w})
+		d, err := e.applyPrepared(ctx, requestOf(ctx, t, uncheckedLevel), []replica.Write{w})
 		switch {
 		case errors.Is(err, ErrConflict):
 			out.Changed++

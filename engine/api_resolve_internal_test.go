@@ -30,7 +30,7 @@ func TestSettlingDoesNotBringBackWhatIsDeletedMeanwhile(t *testing.T) {
 			s = newSoloWithHandler(t, interrupted{by: func(key string) {
 				table, err := s.core().store.table("carts")
 				require.NoError(t, err)
-				_, err = s.d.engine.applyBounded(t.Context(), table, []replica.Write{{Key: key, Delete: true}})
+				_, err = s.d.engine.applyPrepared(t.Context(), writeRequest{table: table}, []replica.Write{{Key: key, Delete: true}})
 				require.NoError(t, err)
 			}})
 			s.call(func(ctx context.Context, e *Engine) error {

@@ -18,33 +18,6 @@ import (
 	"github.com/kvnode/kvnode/kv/backend"
 )
 
-// The write path.
-//
-// An ordinary write is applied locally first and replicated afterwards. There is no leader.
-//
-//   - Admission. On the caller's goroutine, the write is validated, and refused if its
-//     acknowledgement level cannot be reached with the connected members or if too few disks have
-//     room. It then reserves room in the send backlog, which applies backpressure.
-//   - Local apply. Under the locks of its partitions, the replica assigns a dot, replaces the
-//     versions that the write's causal context covers, and adds the key to its outbox. The keys of
-//     a batch are applied together or not at all. A write that adds data is refused here if a member's
-//     memory is full (memory.go).
-//   - Replication. The next step drains the outboxes into mutation frames (write_send.go). A frame
-//     carries the whole state of each key, never an operation, so duplicates and reordering are
-//     harmless. Frames are not retransmitted: a receiver that sees a gap in the sequence numbers
-//     starts anti-entropy (repair.go). A send window for each peer bounds the unacknowledged bytes
-//     (write_window.go).
-//   - Acknowledgement. The caller blocks until enough members are known to have its dots
-//     (write_wait.go). That knowledge comes from ack frames, and from the clocks that anti-entropy
-//     exchanges.
-//
-// A write that is refused during admission or local apply changes nothing. A write that was applied
-// is never rolled back: ErrNotAcknowledged means only that the level was not reached in time.
-//
-// For a table on disk, a member acknowledges once the write is on its disk, unless the table syncs
-// lazily (disk.go). Writes that depend on the current value, and all writes to a table with
-// kv.HomeOrder, are forwarded to the key's home node instead (home.go).
-
 // Put writes values and returns the entries that they replaced. A batch is applied atomically at
 // this node, but other nodes may see its keys appear one by one. Without a causal context, a put
 // replaces all versions of the key that this node knows. The values are copied.
@@ -133,7 +106,7 @@ func (e *Engine) useContext(t *table, w *replica.Write, o WriteOptions) (err err
 	switch {
 	case o.Unchanged, t.ordersAtHome() && strings.TrimSpace(o.Context) != "":
 		w.If, err = e.core.readCondition(t, w.Key, o.Context)
-		if at := slices.IndexFunc(w.If, func(p replica.Precondition) bool { return p.Edit != nil && p.Edit.IsPartial }); at >= 0 {
+		if at := slices.IndexFunc(w.If, func(p replica.Precondition) bool { return p.Edit != nil && p.Edit.Read == merge.PartialRead }); at >= 0 {
 			seen = w.If[at]
 		}
 	case o.Context != "":
@@ -160,16 +133,16 @@ func (e *Engine) writable(ctx context.Context, name string, ws []replica.Write, 
 // writeTo applies writes, locally or at their home nodes, and waits for their acknowledgements.
 func (e *Engine) writeTo(ctx context.Context, t *table, ws []replica.Write, op operation) (Written, error) {
 	level := op.Level
-	if err := e.core.admitWrites(t, ws, level); err != nil {
-		return Written{}, err
-	}
-	switch needsHome := e.core.store.needsHome(t, ws, op); {
-	case needsHome && t.isThreeWay():
-		return e.editAtHome(ctx, t, ws, op)
-	case needsHome:
+	if e.core.store.needsHome(t, ws, op) {
+		if err := e.core.checkLevel(t, ws, level); err != nil { // a node that is cut off would wait for the home in vain
+			return Written{}, err
+		}
+		if t.isThreeWay() {
+			return e.editAtHome(ctx, t, ws, op)
+		}
 		return e.writeAtHome(ctx, t, ws, op)
 	}
-	done, err := e.applyEdits(ctx, t, ws)
+	done, err := e.applyPrepared(ctx, requestOf(ctx, t, level), ws)
 	if err != nil {
 		return unknownOutcome(len(ws), err), err
 	}
@@ -220,194 +193,6 @@ func validOptions(o WriteOptions, keys int) error {
 		return fmt.Errorf("%w: the condition has no token", ErrBadContext)
 	}
 	return cmp.Or(tablerules.CheckAck(o.Ack), tablerules.CheckTTL(o.TTL))
-}
-
-// reachable fails if the acknowledgement level cannot be met with the connected members. It is
-// called before anything is applied.
-func (en *env) reachable(t *table, level AckLevel) error {
-	v := en.published.Load().withoutLeaving()
-	if level == kv.AckRemote || t.isPerSite() {
-		return en.reachableBySite(v, t, level)
-	}
-	return v.reachable(t, level)
-}
-
-// reachable is env.reachable for the members of this view, and any level but kv.AckRemote.
-func (v *clusterView) reachable(t *table, level AckLevel) error {
-	switch {
-	case t.options.Storage == OnDisk:
-		return v.reachableOnDisk(t, level)
-	case !t.isReplicated():
-		return nil
-	}
-	switch level {
-	case AckOne:
-		if !slices.ContainsFunc(v.peers, func(p peerView) bool { return p.awaited }) {
-			return fmt.Errorf("%w: ack level one needs another node, and none is connected: start one, or use --ack local", ErrNoQuorum)
-		}
-	case AckQuorum:
-		if have, need := v.knownConnected(), quorum(len(v.known)); have < need {
-			return v.errTooFew("members", v.known, have)
-		}
-	case AckLocal, AckAll, kv.AckRemote:
-	}
-	return nil
-}
-
-// applyBounded applies writes locally. It first waits for room in the send backlog, and for any
-// settlement that must precede them (see settling).
-func (e *Engine) applyBounded(ctx context.Context, t *table, ws []replica.Write) (done []replica.Written, err error) {
-	for {
-		var first *settlement
-		err = e.withRoom(ctx, t, ws, func(parts []*partition) (err error) {
-			if first = e.settling.before(t.name, ws); first != nil {
-				return errBusy
-			}
-			done, err = e.core.applyLocked(t, ws, parts)
-			return err
-		})
-		if first == nil {
-			return done, err
-		}
-		if err := first.await(ctx); err != nil {
-			return nil, err
-		}
-	}
-}
-
-// withRoom reserves backlog room for the writes, and runs apply with all their partitions locked.
-func (e *Engine) withRoom(ctx context.Context, t *table, ws []replica.Write, apply func([]*partition) error) (err error) {
-	e.core.tagCallersWrites(ctx, ws)
-	size, parts := 0, t.partitionsOf(ws)
-	if t.isReplicated() {
-		size = sizeOf(ws)
-		if err := e.awaitRoom(ctx, size); err != nil {
-			return err
-		}
-	}
-	e.core.makeRoom(t, ws)
-	updateAll(parts, func() { err = apply(parts) })
-	if err != nil {
-		e.core.store.backlog.release(size)
-	}
-	return err
-}
-
-// applyNowLocked is applyBounded for use within the step, which must not block: a full backlog is
-// an error.
-func (en *env) applyNowLocked(t *table, ws []replica.Write, parts []*partition) ([]replica.Written, error) {
-	if !t.isReplicated() {
-		return en.applyLocked(t, ws, parts)
-	}
-	if en.store.backlog.reserve(sizeOf(ws)) != nil {
-		return nil, en.store.backlog.refuse()
-	}
-	done, err := en.applyLocked(t, ws, parts)
-	if err != nil {
-		en.store.backlog.release(sizeOf(ws))
-	}
-	return done, err
-}
-
-// sizeOf returns the total size of the keys and values.
-func sizeOf(ws []replica.Write) int {
-	n := 0
-	for _, w := range ws {
-		n += writeSize(w)
-	}
-	return n
-}
-
-func writeSize(w replica.Write) int { return len(w.Key) + len(w.Value) + forkBytes(w.Fork) }
-
-// applyLocked applies all of the writes, or none.
-func (en *env) applyLocked(t *table, ws []replica.Write, parts []*partition) ([]replica.Written, error) {
-	if err := en.checkWritableLocked(parts); err != nil {
-		return nil, err
-	}
-	if err := en.admitLocked(t, ws, parts); err != nil {
-		return nil, err
-	}
-	en.prepareWrites(t, ws)
-	for i := 0; len(ws) > 1 && i < len(ws); i++ { // a single write that is refused changes nothing
-		if err := t.partition(ws[i].Key).rep.Check(ws[i]); err != nil {
-			return nil, refusal(ws[i].Key, err)
-		}
-	}
-	done := make([]replica.Written, len(ws))
-	for i, w := range ws {
-		var err error
-		if done[i], err = t.partition(w.Key).rep.Write(w); err != nil {
-			return nil, refusal(w.Key, errors.Unwrap(err)) // without the replica's mention of the key
-		}
-	}
-	en.queue(t, ws, parts)
-	return done, nil
-}
-
-// prepareWrites sets the timestamp of the writes, and the flags that depend on the table and the
-// cluster.
-func (en *env) prepareWrites(t *table, ws []replica.Write) {
-	now, origin := en.stamp(), en.store.understands(releaseTwo)
-	alone := !t.isReplicated() || en.published.Load().isOnlyMember()
-	if en.isClockUnchecked() {
-		en.noteKeptExpiriesLocked(t, ws)
-	}
-	for i := range ws {
-		ws[i].Alone = alone && !ws[i].Delete
-		if ws[i].Origin = origin; ws[i].If != nil || t.isThreeWay() && t.partition(ws[i].Key).expires.Load() {
-			ws[i].Time = en.time()
-		}
-		ws[i].Now, ws[i].Visible = now, t.options.Deletes == VisibleDeletes
-		ws[i].Anew = ws[i].Anew || t.hasTypedValues() // WATCH must notice a write of an equal value
-	}
-}
-
-// checkWritableLocked refuses writes while this incarnation is shutting down or the table is moving
-// to a new epoch.
-func (en *env) checkWritableLocked(parts []*partition) error {
-	if parts[0].rep.Self() != en.cfg.Actor {
-		return ErrClosed // a later incarnation has adopted the replicas
-	}
-	if slices.ContainsFunc(parts, func(p *partition) bool { return p.isMoved }) {
-		return fmt.Errorf("%w: the table is being merged with another one of its name", ErrNotReady)
-	}
-	if en.frozen.Load() {
-		return ErrClosed // shutting down: a peer may have confirmed that it has all our data
-	}
-	return nil
-}
-
-// queue schedules applied writes for sending. The partitions must be locked.
-func (en *env) queue(t *table, ws []replica.Write, parts []*partition) {
-	if !t.isReplicated() {
-		for _, p := range parts {
-			dropReplicationState(p.rep)
-		}
-		for _, w := range ws { // those of other tables are counted when they are sent
-			en.store.unprunedBytes.Add(int64(writeSize(w)))
-		}
-		return
-	}
-	for _, w := range ws {
-		t.partition(w.Key).backlogBytes += writeSize(w)
-	}
-	for _, p := range parts {
-		en.store.markToSend(p)
-	}
-}
-
-// refusal converts a replica's error into the client's.
-func refusal(key string, err error) error {
-	switch final := editRefusal(key, err); {
-	case final != nil:
-		return final
-	case errors.Is(err, replica.ErrContextAhead):
-		return fmt.Errorf("%w (it names mutations of this node that were never made)", ErrBadContext)
-	case errors.Is(err, ErrConflict):
-		return fmt.Errorf("key %.64q: %w: read it again", key, err)
-	}
-	return fmt.Errorf("key %.64q: %w", key, err)
 }
 
 // announce notifies the step of keys at which a conflict may have begun or ended.
@@ -475,8 +260,10 @@ func (e *Engine) sendWithoutAcks(t *table, done []replica.Written, level AckLeve
 	isAlone := !t.isReplicated() || len(e.core.published.Load().peers) == 0
 	// A write that met siblings waits for the step even on a single node, so that the conflict is
 	// in the journal when the call returns.
-	isEnough := level == AckLocal || !t.isReplicated() || level == AckAll && isAlone && !slices.ContainsFunc(done, metSiblings)
-	if !isEnough || t.options.Storage == OnDisk || t.parts[0].isPersistent() {
+	hasNobodyToWaitFor := level == AckAll && isAlone && !slices.ContainsFunc(done, metSiblings)
+	isEnough := level == AckLocal || !t.isReplicated() || hasNobodyToWaitFor
+	waitsForDisk := t.options.Storage == OnDisk || t.parts[0].isPersistent()
+	if !isEnough || waitsForDisk {
 		return false
 	}
 	if !isAlone { // without peers, the next tick empties the outbox
@@ -498,7 +285,10 @@ func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts 
 	if err != nil {
 		return err
 	}
-	if call := kv.CallOptionsOf(ctx); o.Context != "" || o.Exists != nil || t.ordersAtHome() || call.Retry > 0 || call.IdempotencyKey != "" && t.isThreeWay() {
+	call := kv.CallOptionsOf(ctx)
+	dependsOnRead := o.Context != "" || o.Exists != nil
+	mayBeRepeated := call.Retry > 0 || call.IdempotencyKey != "" && t.isThreeWay()
+	if dependsOnRead || mayBeRepeated || t.ordersAtHome() {
 		_, err := e.Put(ctx, table, kvs, opts...)
 		return err
 	}
@@ -510,14 +300,8 @@ func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts 
 
 // set is writeTo for a single write that replaces all known versions of its key.
 func (e *Engine) set(ctx context.Context, t *table, ws []replica.Write, level AckLevel) error {
-	var done replica.Done
-	err := e.core.admitWrites(t, ws, level)
-	if err == nil {
-		err = e.withRoom(ctx, t, ws, func(parts []*partition) (err error) {
-			done, err = e.core.setLocked(t, ws, parts)
-			return err
-		})
-	}
+	var brief [1]replica.Done
+	_, err := e.attempt(ctx, requestOf(ctx, t, level), ws, nil, brief[:])
 	if errors.Is(err, merge.ErrNeedsResult) || errors.Is(err, merge.ErrMustWait) {
 		_, err = e.writeTo(ctx, t, ws, operation{Level: level})
 		return err
@@ -525,27 +309,12 @@ func (e *Engine) set(ctx context.Context, t *table, ws []replica.Write, level Ac
 	if err != nil {
 		return err
 	}
+	done := brief[0]
 	if done.New && done.NumPrevious > 1 {
 		e.post(conflictNoticed{t: t, key: ws[0].Key})
 	}
 	_, err = e.awaitAcks(ctx, t, ws, []replica.Written{{Dot: done.Dot}}, level)
 	return err
-}
-
-func (en *env) setLocked(t *table, ws []replica.Write, parts []*partition) (replica.Done, error) {
-	if err := en.checkWritableLocked(parts); err != nil {
-		return replica.Done{}, err
-	}
-	if err := en.admitLocked(t, ws, parts); err != nil {
-		return replica.Done{}, err
-	}
-	en.prepareWrites(t, ws)
-	done, err := parts[0].rep.Set(ws[0])
-	if err != nil {
-		return done, refusal(ws[0].Key, err)
-	}
-	en.queue(t, ws, parts)
-	return done, nil
 }
 
 // writeOf converts an argument of Put. It copies the values of siblings; a single value is copied

@@ -315,7 +315,7 @@ func (o *restoration) moveKeys(ctx context.Context, from *table, keys []string, 
 	if from.isThreeWay() {
 		withoutObstacles(deletes)
 	}
-	_, err := o.applyBounded(ctx, from, deletes)
+	_, err := o.applyAfterSettlements(ctx, requestOf(ctx, from, uncheckedLevel), deletes)
 	o.wakeLoop()
 	return err
 }

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -9,8 +8,8 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
+	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -68,15 +67,10 @@ func (u *userTags) all() []string {
 func (en *env) tagWrites(user string, ws []replica.Write) {
 	tag := en.userTags.of(user)
 	for i := 0; tag != 0 && i < len(ws); i++ {
-		if ws[i].Edit == nil || !ws[i].Edit.IsSettlement {
+		if ws[i].Edit == nil || ws[i].Edit.Writer != merge.Settler {
 			ws[i].Tag = tag
 		}
 	}
-}
-
-// tagCallersWrites is tagWrites for the user of a call.
-func (en *env) tagCallersWrites(ctx context.Context, ws []replica.Write) {
-	en.tagWrites(caller.User(ctx), ws)
 }
 
 // publishAuthors writes this incarnation's record to the catalogue.

@@ -118,7 +118,7 @@ func TestWriteOfAnEarlierIncarnationThatIsUnderWayWritesNothing(t *testing.T) {
 	require.NoError(t, err)
 	later := bootAlone(t, 2, carried)
 
-	_, err = earlier.engine.applyBounded(t.Context(), carts, []replica.Write{{Key: "k", Value: []byte("v")}})
+	_, err = earlier.engine.applyPrepared(t.Context(), writeRequest{table: carts}, []replica.Write{{Key: "k", Value: []byte("v")}})
 	require.ErrorIs(t, err, ErrClosed)
 	held, err := later.Held("carts", "k")
 	require.NoError(t, err)

@@ -70,14 +70,6 @@ func withDiskState(digests []tableDigest, s diskState) []tableDigest {
 	return digests
 }
 
-// admitWrites refuses writes that cannot be acknowledged at their level, before anything is applied.
-func (en *env) admitWrites(t *table, ws []replica.Write, level AckLevel) error {
-	if err := en.checkSpace(t, ws, level); err != nil {
-		return err
-	}
-	return en.reachable(t, level)
-}
-
 // checkSpace refuses writes for which fewer disks have room than their level needs.
 func (en *env) checkSpace(t *table, ws []replica.Write, level AckLevel) error {
 	if !t.isPersistent {

@@ -34,7 +34,7 @@
 //   - core*.go, env.go, engine.go, driver*.go: the state machine, and the two ways to run it.
 //   - store*.go: tables and partitions in memory. wire*.go: the frames.
 //   - api_*.go: the public verbs.
-//   - api_write.go, write_*.go: the write path and acknowledgements.
+//   - write_request.go, write_*.go: the write path and acknowledgements.
 //   - catalogue.go, catalogue_*.go: tables and other metadata.
 //   - member.go, member_*.go: membership, startup and releases; member_standalone.go covers joining
 //     after running alone.

@@ -44,11 +44,11 @@ type historyFrame struct {
 
 func baseWanted(w *replica.Write) wantedBase {
 	switch e := w.Edit; {
-	case e.HasRead && e.Base.Kind != merge.Missing:
+	case e.Read != merge.NoRead && e.Base.Kind != merge.Missing:
 		return wantedBase{}
 	case e.IsMerged:
 		return wantedBase{MergedID: e.MergedID}
-	case e.HasRead:
+	case e.Read != merge.NoRead:
 		return wantedBase{Dots: e.Parents}
 	case w.Read != nil:
 		return wantedBase{Dots: w.Read.Dots()}

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -69,18 +68,21 @@ func sendEdits(ws []replica.Write) []sentEdit {
 	out := make([]sentEdit, len(ws))
 	for i, w := range ws {
 		if e := w.Edit; e != nil {
-			out[i] = sentEdit{Parents: e.Parents, IsPartial: e.IsPartial, BaseKind: e.Base.Kind, Base: e.Base.Bytes, ID: e.ID, RetryAge: e.RetryAge}
+			out[i] = sentEdit{Parents: e.Parents, IsPartial: e.Read == merge.PartialRead, BaseKind: e.Base.Kind, Base: e.Base.Bytes, ID: e.ID, RetryAge: e.RetryAge}
 		}
 	}
 	return out
 }
 
 func (s sentEdit) edit() *merge.Edit {
-	hasRead := len(s.Parents) > 0
-	return &merge.Edit{
-		HasRead: hasRead, Parents: s.Parents, IsPartial: s.IsPartial, Base: merge.Value{Bytes: s.Base, Kind: s.BaseKind},
-		IsMerged: !s.IsPartial, IsBlind: !s.IsPartial, IsExact: !s.IsPartial, ID: s.ID, RetryAge: s.RetryAge,
+	e := &merge.Edit{Attempt: merge.Attempt{ID: s.ID, RetryAge: s.RetryAge}, Parents: s.Parents, Base: merge.Value{Bytes: s.Base, Kind: s.BaseKind}}
+	switch {
+	case s.IsPartial:
+		e.Read = merge.PartialRead
+	case len(s.Parents) > 0:
+		e.Read, e.IsMerged, e.Writer = merge.ExactRead, true, merge.BlindClient
 	}
+	return e
 }
 
 func (s sentEdit) isValid() bool {
@@ -94,25 +96,6 @@ func (rs *requesters) onEditRequest(from clock.Actor, f editRequestFrame) error 
 	}
 	f.Request.edits = f.Edits
 	return rs.onRequest(from, f.Request)
-}
-
-// writesBack reports whether a write replaces siblings with the result that its requester has read.
-func writesBack(w *replica.Write, e *merge.Edit) bool {
-	isSame := w.Delete && e.Base.Kind == merge.Absent || !w.Delete && e.Base.Kind == merge.Present && bytes.Equal(w.Value, e.Base.Bytes)
-	return e.HasRead && len(e.Parents) > 1 && isSame
-}
-
-// withoutObstacles makes a replica accept writes that it would otherwise ask to wait. It also recognizes
-// settlements, which a request does not mark.
-func withoutObstacles(ws []replica.Write) {
-	for i := range ws {
-		edit := merge.Edit{}
-		if ws[i].Edit != nil {
-			edit = *ws[i].Edit // the requester may be this node, and use its copy again
-		}
-		edit.IsLenient, edit.IsSettled, edit.HasWaited, ws[i].Edit = true, true, true, &edit
-		ws[i].Settles = writesBack(&ws[i], &edit)
-	}
 }
 
 // editAtHome is writeAtHome for a three-way table.

@@ -43,7 +43,7 @@ type seenKey struct {
 
 // edit returns the edit of a write that is based on the read, which has shown the entry.
 func (r seenKey) edit(shown *Entry) merge.Edit {
-	e := merge.Edit{HasRead: true, IsMerged: true, Base: merge.Value{Bytes: shown.Value}}
+	e := merge.Edit{Read: merge.FullRead, IsMerged: true, Base: merge.Value{Bytes: shown.Value}}
 	e.Parents = slices.Grow(e.Parents, len(r.versions))
 	for _, v := range r.versions {
 		e.Parents = append(e.Parents, v.Dot)
@@ -139,7 +139,7 @@ var errTruncatedToken = fmt.Errorf("%w (truncated)", ErrBadContext)
 // decodeEditToken decodes what follows the binding in an edit token. isNarrowed says that the token
 // began with partial.Token.
 func decodeEditToken(b []byte, isNarrowed bool) (tokenBody, error) {
-	e := &merge.Edit{HasRead: true}
+	e := &merge.Edit{Read: merge.FullRead}
 	if len(b) == 0 || b[0] > formOwnDelete || b[0] == formMerged && len(b) <= len(e.MergedID) {
 		return tokenBody{}, errTruncatedToken
 	}
@@ -161,13 +161,15 @@ func decodeEditToken(b []byte, isNarrowed bool) (tokenBody, error) {
 	}
 	switch {
 	case len(e.Parents) > 0 && (form == formOwnValue || form == formUnresolved && isNarrowed):
-		e.Parents, e.IsPartial, e.Base.Kind = e.Parents[:1], true, merge.Missing
+		e.Parents, e.Read, e.Base.Kind = e.Parents[:1], merge.PartialRead, merge.Missing
 	case form == formMerged:
 		e.IsMerged, e.Base.Kind = true, merge.Missing
 	case form == formUnresolved:
 		e.IsMerged, e.Base.Kind = true, merge.Unknown
+	case form == formOwnDelete && len(e.Parents) == 1:
+		e.Read, e.Base.Kind = merge.PartialRead, merge.Absent
 	default:
-		e.IsPartial, e.Base.Kind = form == formOwnDelete && len(e.Parents) == 1, merge.Absent
+		e.Base.Kind = merge.Absent
 	}
 	body.edit = e
 	return body, nil

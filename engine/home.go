@@ -260,15 +260,8 @@ func (h *home) decide(t *table, r *request) {
 	}
 }
 
-// write applies a request. Unlike a client's write, it must not block while the backlog of unsent
-// mutations is full, because it runs in the step, which is what drains the backlog.
+// write applies a request.
 func (h *home) write(t *table, r *request, a *answer) (err error) {
-	if r.writes() {
-		if err := h.admitWrites(t, r.ws, r.Level); err != nil {
-			return err
-		}
-		h.makeRoom(t, r.ws)
-	}
 	if r.TTL > 0 {
 		r.ws[0].Ends = h.expiryAfter(r.TTL)
 	}
@@ -278,17 +271,19 @@ func (h *home) write(t *table, r *request, a *answer) (err error) {
 	if t.isThreeWay() {
 		withoutObstacles(r.ws)
 	}
-	h.tagWrites(r.user, r.ws)
-	parts, mergesHere := t.partitionsOf(r.ws), r.Kind == opIncr && h.store.mergesCountersAtHome(t)
-	updateAll(parts, func() {
+	ws := r.ws
+	if !r.writes() { // an increment by 0 only reads the number
+		ws = nil
+	}
+	mergesHere := r.Kind == opIncr && h.store.mergesCountersAtHome(t)
+	local := writeRequest{table: t, user: r.user, level: r.Level, policy: waiveObstacles, locks: t.partitionsOf(r.ws)}
+	a.done, err = h.attemptInStep(local, ws, func() (err error) {
 		if r.Kind == opIncr {
 			a.count, err = h.countLocked(t, r, mergesHere, a.time)
 		} else if r.Lease != 0 && t.isPerSite() {
 			h.overlookOtherSitesLocked(t, &r.ws[0], a.time)
 		}
-		if err == nil && r.writes() {
-			a.done, err = h.applyNowLocked(t, h.asRedisCommandsLocked(t, r.ws), parts)
-		}
+		return err
 	})
 	return err
 }

@@ -44,8 +44,9 @@ type keyFetch struct {
 
 // applyConditional applies writes that may be conditional. If the node lacks a version that the
 // client has read (replica.ErrBehind), it asks the peers for the key and retries after each answer.
-func (e *Engine) applyConditional(ctx context.Context, t *table, ws []replica.Write) ([]replica.Written, error) {
-	done, err := e.applyBounded(ctx, t, ws)
+func (e *Engine) applyConditional(ctx context.Context, r writeRequest, ws []replica.Write) ([]replica.Written, error) {
+	t := r.table
+	done, err := e.applyAfterSettlements(ctx, r, ws)
 	if !errors.Is(err, replica.ErrBehind) || !t.isReplicated() {
 		return done, err
 	}
@@ -54,7 +55,7 @@ func (e *Engine) applyConditional(ctx context.Context, t *table, ws []replica.Wr
 	for more := true; more && errors.Is(err, replica.ErrBehind); {
 		select {
 		case _, more = <-l.news:
-			done, err = e.applyBounded(ctx, t, ws)
+			done, err = e.applyAfterSettlements(ctx, r, ws)
 		case <-ctx.Done():
 			return nil, err
 		case <-e.ctx.Done():

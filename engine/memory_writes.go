@@ -83,8 +83,8 @@ func memoryOfWrites(ws []replica.Write) (n int64) {
 	return n
 }
 
-// admitLocked refuses writes for which there is no room. parts are their locked partitions.
-func (en *env) admitLocked(t *table, ws []replica.Write, parts []*partition) error {
+// checkMemoryLocked refuses writes for which there is no room. parts are their locked partitions.
+func (en *env) checkMemoryLocked(t *table, ws []replica.Write, parts []*partition) error {
 	v := en.published.Load()
 	if en.cfg.Memory.Bytes() == 0 && len(v.fullPeers)+len(v.exhaustedPeers) == 0 {
 		return nil
@@ -278,7 +278,7 @@ func (en *env) isNearlyFull() bool {
 	return en.dataBytes() >= en.cfg.Memory.DataShare()-en.reserveBytes()/4
 }
 
-// admitRestoredLocked is admitLocked for a batch of a restore. That may use half of the reserve, since the
+// admitRestoredLocked is checkMemoryLocked for a batch of a restore. That may use half of the reserve, since the
 // backup of a full cluster must fit into one of the same size, whichever member is the smallest.
 func (en *env) admitRestoredLocked(t *table, ws []replica.Write) error {
 	v, size := en.published.Load(), memoryOfWrites(ws)

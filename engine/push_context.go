@@ -72,7 +72,7 @@ func (c *Core) readPushed(t *table, key, context string) (seen replica.Precondit
 	seen, err := c.readContext(t, key, context)
 	if err == nil && seen.Edit == nil && seen.Standing != nil {
 		parents := seen.Standing.Dots()
-		seen.Edit = &merge.Edit{HasRead: true, Parents: parents, IsMerged: len(parents) != 1}
+		seen.Edit = &merge.Edit{Read: merge.FullRead, Parents: parents, IsMerged: len(parents) != 1}
 	}
 	return seen, err == nil && seen.Edit != nil
 }
@@ -84,8 +84,9 @@ func (c *Core) usePushedContext(t *table, w *replica.Write, pushed *push.Write) 
 		seen = readWithoutContext(t, pushed)
 	}
 	w.Context, w.Over, w.IsPartial, w.Edit = seen.Context, seen.Over, seen.IsPartial, seen.Edit
-	w.Edit.ID, w.Edit.IsPushed = w.Receipt.ID, true
-	if w.Edit.Base, w.Edit.IsBaseBorrowed = (merge.Value{Bytes: pushed.Base}), true; pushed.IsNew {
+	w.Edit.ID, w.Edit.Writer = w.Receipt.ID, merge.Device
+	w.Edit.Base, w.Edit.IsBaseBorrowed = merge.Value{Bytes: pushed.Base}, true
+	if pushed.IsNew {
 		w.Edit.Base = merge.Value{Kind: merge.Absent}
 	}
 }
@@ -94,9 +95,11 @@ func (c *Core) usePushedContext(t *table, w *replica.Write, pushed *push.Write) 
 // a delete that replaces nothing would lose against the very value that the device has deleted, as after
 // every restore. So if that value is all that the key has, the delete has read it.
 func readWithoutContext(t *table, pushed *push.Write) replica.Precondition {
-	seen := replica.Precondition{Context: clock.Context{}, Edit: &merge.Edit{HasRead: true, IsMerged: true}}
-	if v, isSole := t.partition(pushed.Key).sole(pushed.Key); pushed.IsDelete && !pushed.IsNew && isSole && !v.Deleted && bytes.Equal(v.Value, pushed.Base) {
-		seen.Edit = &merge.Edit{HasRead: true, Parents: []clock.Dot{v.Dot}, IsPartial: true}
+	seen := replica.Precondition{Context: clock.Context{}, Edit: &merge.Edit{Read: merge.FullRead, IsMerged: true}}
+	v, isSole := t.partition(pushed.Key).sole(pushed.Key)
+	hasOnlyBase := isSole && !v.Deleted && !pushed.IsNew && bytes.Equal(v.Value, pushed.Base)
+	if pushed.IsDelete && hasOnlyBase {
+		seen.Edit = &merge.Edit{Read: merge.PartialRead, Parents: []clock.Dot{v.Dot}}
 	}
 	return seen
 }
@@ -116,7 +119,7 @@ func (c *Core) dropLostParents(t *table, key string, seen *replica.Precondition)
 		}
 	}
 	e.Parents = left
-	return len(left) > 0 || !e.IsPartial && !seen.IsPartial
+	return len(left) > 0 || e.Read != merge.PartialRead && !seen.IsPartial
 }
 
 // HasDelivery reports whether reads of the key at this node include a delivered write, or waiting for that

@@ -10,6 +10,7 @@ import (
 
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/redis"
+	"github.com/kvnode/kvnode/internal/util/caller"
 )
 
 // errStaleBatch means that a batch was not committed, and must be routed and run again.
@@ -32,6 +33,7 @@ type batchRunner struct {
 	keyspace keyspace
 	parts    []*partition
 	writes   []replica.Write
+	brief    []replica.Done
 	done     []replica.Written
 	encoded  []byte // the typed values of writes, which the replicas copy
 	// metSiblings makes the batch wait for the step, which records the conflict.
@@ -84,7 +86,7 @@ func (e *Engine) beginBatchLocked(ctx context.Context, t *table) {
 }
 
 // commitBatchLocked commits what the table's Tx has written.
-func (e *Engine) commitBatchLocked(ctx context.Context, t *table, g *grant) (err error) {
+func (e *Engine) commitBatchLocked(ctx context.Context, t *table, g *grant) error {
 	run := t.batches
 	if err := run.loadOverwritten(t); err != nil {
 		return err
@@ -92,27 +94,23 @@ func (e *Engine) commitBatchLocked(ctx context.Context, t *table, g *grant) (err
 	t.counts.addReads(run.tx.Reads())
 	_, hasHandler := e.core.store.handler(t)
 	run.collect(t, hasHandler)
-	e.core.tagCallersWrites(ctx, run.writes)
-	size := sizeOf(run.writes)
-	if size > 0 {
-		if err = e.core.admitWrites(t, run.writes, t.options.Ack); err == nil {
-			err = e.awaitRoom(ctx, size)
-		}
+	if len(run.parts) == 0 {
+		return nil
 	}
-	if err != nil || len(run.parts) == 0 {
+	e.core.noteGivenExpiries(t, run)
+	request := writeRequest{table: t, user: caller.User(ctx), level: t.options.Ack, policy: rerunBatch, locks: run.parts}
+	run.brief = slices.Grow(run.brief[:0], len(run.writes)+1)[:len(run.writes)] // never nil
+	if _, err := e.attempt(ctx, request, run.writes, func() error { return e.core.validateBatchLocked(t, g) }, run.brief); err != nil {
 		return err
 	}
-	e.core.makeRoom(t, run.writes)
-	e.core.noteGivenExpiries(t, run)
-	var overwritten []string
-	if updateAll(run.parts, func() { overwritten, err = e.core.commitLocked(t, g) }); err != nil {
-		e.core.store.backlog.release(size)
+	for i, done := range run.brief {
+		run.done = append(run.done, replica.Written{Dot: done.Dot})
+		if w := &run.writes[i]; done.NumPrevious > 1 || w.Context != nil {
+			run.metSiblings = true
+			e.post(conflictNoticed{t: t, key: w.Key})
+		}
 	}
-	run.metSiblings = len(overwritten) > 0
-	for _, key := range overwritten {
-		e.post(conflictNoticed{t: t, key: key})
-	}
-	return err
+	return nil
 }
 
 // collect encodes the writes, and lists the partitions that were read or will be written.
@@ -138,31 +136,12 @@ func (run *batchRunner) collect(t *table, hasHandler bool) {
 	}
 }
 
-// commitLocked validates a batch and applies its writes. It returns the keys that had siblings.
-func (en *env) commitLocked(t *table, g *grant) (overwritten []string, _ error) {
-	run := t.batches
+// validateBatchLocked is the guard of a batch: its node must still be the home, and its reads still be true.
+func (en *env) validateBatchLocked(t *table, g *grant) error {
 	if en.validGrant(t, en.cfg.Now()) != g || !en.validateReadsLocked(t) {
-		return nil, errStaleBatch
+		return errStaleBatch
 	}
-	if err := en.checkWritableLocked(run.parts); err != nil || len(run.writes) == 0 {
-		return nil, err
-	}
-	if err := en.admitLocked(t, run.writes, run.parts); err != nil {
-		return nil, err
-	}
-	en.prepareWrites(t, run.writes)
-	if err := t.checkEditsLocked(run.writes); err != nil {
-		return nil, err
-	}
-	for _, w := range run.writes {
-		done, _ := t.partition(w.Key).rep.Set(w) // one with a context or a record has been checked, and no other can be refused
-		run.done = append(run.done, replica.Written{Dot: done.Dot})
-		if done.NumPrevious > 1 || w.Context != nil {
-			overwritten = append(overwritten, w.Key)
-		}
-	}
-	en.queue(t, run.writes, run.parts)
-	return overwritten, nil
+	return nil
 }
 
 // validateReadsLocked reports whether the keys that a batch has read allow it to commit.
@@ -202,7 +181,8 @@ func (run *batchRunner) reset() {
 	run.tx.Release()
 	run.keyspace.end()
 	run.parts, run.writes, run.done = run.parts[:0], emptied(run.writes), emptied(run.done)
-	if run.encoded = run.encoded[:0]; cap(run.encoded) > frameBytes {
+	run.brief, run.encoded = emptied(run.brief), run.encoded[:0]
+	if cap(run.encoded) > frameBytes {
 		run.encoded = nil
 	}
 }

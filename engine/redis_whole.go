@@ -23,7 +23,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -281,7 +280,7 @@ func (k *keyspace) editOfRead(versions []replica.Version, row redis.Row, v view)
 
 // editReplacing returns the edit of a write that replaces exactly these versions, which read as absent.
 func editReplacing(versions []replica.Version) *merge.Edit {
-	edit := &merge.Edit{HasRead: true, IsMerged: len(versions) > 1, IsExact: true, IsSettled: true, HasWaited: true, Base: merge.Value{Kind: merge.Absent}}
+	edit := &merge.Edit{Read: merge.ExactRead, IsMerged: len(versions) > 1, Waived: merge.Unsettled | merge.Uncollected, Base: merge.Value{Kind: merge.Absent}}
 	for _, v := range versions {
 		edit.Parents = append(edit.Parents, v.Dot)
 	}
@@ -310,20 +309,7 @@ func (k *keyspace) editOf(key string) *merge.Edit {
 	if !k.t.isThreeWay() {
 		return nil
 	}
-	return cmp.Or(k.edits[key], &merge.Edit{HasWaited: true})
-}
-
-// checkEditsLocked makes sure that every write of a batch can be recorded, before any is applied.
-func (t *table) checkEditsLocked(ws []replica.Write) error {
-	for i := 0; t.isThreeWay() && i < len(ws); i++ {
-		switch err := t.partition(ws[i].Key).rep.Check(ws[i]); {
-		case errors.Is(err, merge.ErrFull):
-			return editRefusal(ws[i].Key, err)
-		case err != nil: // a sibling has arrived, or the table has just got its mode
-			return errStaleBatch
-		}
-	}
-	return nil
+	return cmp.Or(k.edits[key], &merge.Edit{Waived: merge.Uncollected})
 }
 
 // resolveByHand gives the value of a resolution the type that it would get as a handler's verdict.

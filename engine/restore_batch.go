@@ -192,6 +192,6 @@ func (c *Core) restoreLocked(t *table, ws []replica.Write, parts []*partition) (
 			refused = refusal(w.Key, err)
 		}
 	}
-	c.queue(t, ws, parts)
+	c.queue(t, ws)
 	return done, refused
 }

@@ -39,9 +39,9 @@ func (c *Core) recordRead(t *table, w *replica.Write, stored []replica.Version, 
 	}
 	edit := c.editOfRead(t, seenKey{versions: stored}, &there)
 	if w.Edit != nil {
-		edit.ID, edit.RetryAge = w.Edit.ID, w.Edit.RetryAge
+		edit.Attempt = w.Edit.Attempt
 	}
-	edit.IsExact, w.Edit = true, &edit
+	edit.Read, w.Edit = merge.ExactRead, &edit
 }
 
 // overlookOtherSitesLocked drops the condition of an update's write if the key has been changed, but
@@ -68,7 +68,10 @@ func (en *env) overlookOtherSitesLocked(t *table, w *replica.Write, now replica.
 
 // lateEdit turns an edit of the current versions into that of a client which has read them earlier.
 func lateEdit(e merge.Edit) *merge.Edit {
-	e.IsExact, e.IsBlind, e.IsLenient = false, false, false
+	if e.Read == merge.ExactRead {
+		e.Read = merge.FullRead
+	}
+	e.Writer, e.Waived = merge.Client, e.Waived&^merge.MissingRead
 	return &e
 }
 

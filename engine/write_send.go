@@ -16,7 +16,7 @@ const (
 )
 
 // outgoing sends local mutations to the peers, tracks their acknowledgements, and applies the
-// mutations that peers send. See the overview in api_write.go.
+// mutations that peers send. See the overview in write_request.go.
 type outgoing struct {
 	*env
 

@@ -39,7 +39,7 @@ func TestPlanLeavesOutTheEditsOfExpiredParents(t *testing.T) {
 			other := openForgetting(2)
 			putOnDay(t, other, "sibling", 1003)
 			send(t, other, r)
-			return &merge.Edit{HasRead: true, IsExact: true, IsMerged: true, Parents: []clock.Dot{dot(1, 1), dot(2, 1)}, Base: merge.Value{Bytes: []byte("sibling")}}
+			return &merge.Edit{Read: merge.ExactRead, IsMerged: true, Parents: []clock.Dot{dot(1, 1), dot(2, 1)}, Base: merge.Value{Bytes: []byte("sibling")}}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

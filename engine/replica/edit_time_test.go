@@ -40,7 +40,7 @@ func offlineEdit(read replica.Written, value string, made int) replica.Write {
 	}
 	return replica.Write{
 		Key: "k", Value: []byte(value), Context: read.Context, Now: clock.TimestampOf(onDay(arrives)), EditTime: instantOnDay(made),
-		Edit: &merge.Edit{HasRead: true, Parents: []clock.Dot{parent.Dot}, IsPartial: len(read.Versions) > 1, Base: merge.Value{Bytes: parent.Value}},
+		IsPartial: len(read.Versions) > 1, Edit: &merge.Edit{Read: merge.FullRead, Parents: []clock.Dot{parent.Dot}, Base: merge.Value{Bytes: parent.Value}},
 	}
 }
 

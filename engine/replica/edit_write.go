@@ -21,27 +21,39 @@ func editOf(w *Write) (e merge.Edit) {
 	}
 	switch {
 	case w.If != nil:
-		e.IsExact, e.IsConditional = !e.IsPartial, len(w.If) == 1
-	case e.HasRead || w.Context == nil:
-	case w.Read == nil:
-		e.HasRead, e.Base = true, merge.Value{Kind: merge.Unknown}
+		if e.Read == merge.FullRead {
+			e.Read = merge.ExactRead
+		}
+		if len(w.If) == 1 {
+			e.Writer = merge.ConditionalClient
+		}
+	case e.Read != merge.NoRead || w.Context == nil:
+	case w.Read == nil: // a token of the first release has no tag
+		e.Read, e.Base = merge.FullRead, merge.Value{Kind: merge.Unknown}
 	case *w.Read == "":
-		e.HasRead, e.Base = true, merge.Value{Kind: merge.Absent}
+		e.Read, e.Base = merge.FullRead, merge.Value{Kind: merge.Absent}
 	default:
-		e.HasRead, e.Parents = true, w.Read.Dots()
-		if e.IsMerged = len(e.Parents) != 1; !e.IsBaseBorrowed {
+		e.Read, e.Parents = merge.FullRead, w.Read.Dots()
+		e.IsMerged = len(e.Parents) != 1
+		if !e.IsBaseBorrowed { // the client has not sent it
 			e.Base = merge.Value{Kind: merge.Missing}
 		}
 	}
-	e.IsPartial = e.IsPartial || w.IsPartial && len(e.Parents) > 0
+	if w.IsPartial && len(e.Parents) > 0 {
+		e.Read = merge.PartialRead
+	}
 	return e
 }
+
+// hasPartialEdit reports whether the write's token names only the versions that its client has seen.
+func (w *Write) hasPartialEdit() bool { return w.Edit != nil && w.Edit.Read == merge.PartialRead }
 
 // draft checks a write to a three-way table, and returns the versions that survive it. A repetition
 // is recognized before its condition is tested, which the first attempt has made false.
 func (r *Replica) draft(w *Write, old *entry, s *editScratch) (d merge.Draft, kept []Version, err error) {
 	e := editOf(w)
-	if d.Repeats, err = r.threeWay.edits.FindAttempt(w.Key, e); err != nil || !d.Repeats.IsZero() {
+	d.Repeats, err = r.threeWay.edits.FindAttempt(w.Key, e)
+	if err != nil || !d.Repeats.IsZero() {
 		return d, nil, err
 	}
 	if err := r.checkPreconditions(w, old); err != nil {
@@ -52,7 +64,9 @@ func (r *Replica) draft(w *Write, old *entry, s *editScratch) (d merge.Draft, ke
 	}
 	k := r.describe(s, old.at.key, old.Object)
 	k.HasExpired, k.HidesDeletes, s.over = r.expiryRule.hasExpired(old.Versions, w.Time), !w.Visible, w.Over
-	if k.HasExpired && w.Receipt != nil || k.HidesDeletes && r.threeWay.edits.AreValuesReplaced(w.Key, k.Versions) {
+	// A device may deliver an edit long after its key has expired, and must not revive the expired values.
+	isPushedAfterExpiry := k.HasExpired && w.Receipt != nil
+	if isPushedAfterExpiry || k.HidesDeletes && r.threeWay.edits.AreValuesReplaced(w.Key, k.Versions) {
 		k.HasExpired, k.CountsAsDeleted = true, true
 	}
 	s.dots = slices.Grow(s.dots[:0], len(e.Parents)+len(k.Versions)+len(k.Context))
@@ -61,15 +75,16 @@ func (r *Replica) draft(w *Write, old *entry, s *editScratch) (d merge.Draft, ke
 	}
 	d.NoteExpired(r.expiredOfRead(e, old.Versions, k.HasExpired && !d.HasBase()))
 	kept = unreplaced(old.Versions, d.Replaces)
+	addsSibling := len(kept) == len(old.Versions) && !d.NeedsTombstone
 	switch {
 	case w.IfCovered && len(kept) > 0:
-		err = ErrConflict
-	case len(kept) == len(old.Versions) && !d.NeedsTombstone && r.isAtSiblingLimit(w.Key, kept):
-		if err = merge.ErrMustSettle; e.IsSettled {
-			err = r.errSiblingLimit()
-		}
+		return d, kept, ErrConflict
+	case !addsSibling || !r.isAtSiblingLimit(w.Key, kept):
+		return d, kept, nil
+	case e.Waived.Has(merge.Unsettled): // the siblings have no result, or new ones keep arriving
+		return d, kept, r.errSiblingLimit()
 	}
-	return d, kept, err
+	return d, kept, merge.ErrMustSettle
 }
 
 // expiredOfRead returns the versions that a write has found expired. hasExpired says that the whole key has.
@@ -132,7 +147,7 @@ func (r *Replica) isNoOpEdit(w *Write, old *entry, d *merge.Draft, kept []Versio
 	switch {
 	case !d.Repeats.IsZero():
 		return d.Repeats, true
-	case w.Edit != nil && w.Edit.IsSettlement && len(kept) == len(old.Versions):
+	case w.Edit != nil && w.Edit.Writer == merge.Settler && len(kept) == len(old.Versions):
 		return clock.Dot{}, true
 	case d.IsAhead, w.Receipt != nil:
 		return clock.Dot{}, false
@@ -156,7 +171,7 @@ func (r *Replica) commit(w *Write, old *entry, d *merge.Draft, kept []Version, b
 	if d.IsCreation() && len(old.Versions) == 0 {
 		buf[0].Past = r.rootAncestry // lets two clusters merge their creations after the records are gone
 	}
-	if d.IsAhead && !w.IsPartial && (w.Edit == nil || !w.Edit.IsPartial) {
+	if d.IsAhead && !w.IsPartial && !w.hasPartialEdit() {
 		next.Context = r.stripped(old.Context, w.Context)
 	}
 	buf[0].Dot = r.nextDot()

@@ -30,7 +30,7 @@ func (r *Replica) addReceipt(at hashedKey, made receipt.Receipt, d clock.Dot) {
 
 // attachReceipts adds to an object all receipts for whose carriers lacks is true or, if that is nil, those of
 // the dots that it delivers. In the latter case the object may include writes whose receipts have not arrived.
-// Their records are then missing too, which makes a repetition wait; see merge.Edit.IsPushed.
+// Their records are then missing too, which makes a repetition wait; see merge.Device.
 func (r *Replica) attachReceipts(p *Packed, lacks func(clock.Dot) bool) {
 	receipts := &r.threeWay.receipts
 	if receipts.IsEmpty() {

@@ -16,7 +16,7 @@ import (
 // creation returns a device's write that creates a key.
 func creation(key string, number uint64) replica.Write {
 	made := &receipt.Receipt{Sender: receipt.Sender{User: "shop"}, Number: number, Mark: 1, ID: [16]byte{1, byte(number), byte(number >> 8)}}
-	edit := &merge.Edit{HasRead: true, IsPushed: true, ID: made.ID, Base: merge.Value{Kind: merge.Absent}}
+	edit := &merge.Edit{Read: merge.FullRead, Writer: merge.Device, Attempt: merge.Attempt{ID: made.ID}, Base: merge.Value{Kind: merge.Absent}}
 	return replica.Write{Key: key, Value: []byte("pushed"), Context: clock.Context{}, Edit: edit, Receipt: made}
 }
 

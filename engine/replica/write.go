@@ -202,7 +202,7 @@ func (r *Replica) check(w *Write, old *entry) ([]Version, error) {
 	}
 	kept := uncovered(old.Versions, w.Context)
 	switch {
-	case w.Edit != nil && w.Edit.IsPartial:
+	case w.hasPartialEdit():
 		kept = unreplaced(old.Versions, func(d clock.Dot) bool { return slices.Contains(w.Edit.Parents, d) })
 		w.Context, w.OmitsAncestry = clock.Context{}, true
 	case w.IsPartial && len(kept) == 0 && w.Read != nil && *w.Read == VersionTagOf(old.Versions):

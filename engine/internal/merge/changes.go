@@ -17,7 +17,8 @@ type Change struct {
 // TrackChanges starts or stops the tracking of changes. With all, every existing record counts as
 // changed.
 func (s *Store) TrackChanges(isOn, all bool) {
-	if s.dirty = nil; !isOn {
+	s.dirty = nil
+	if !isOn {
 		return
 	}
 	s.dirty = map[clock.Dot]string{}

@@ -100,7 +100,8 @@ func (s *Store) Collect(limit int, versionsOf func(key string) []Version, isStab
 	for ; s.unvisited > 0 && limit > 0; s.unvisited-- {
 		h := s.due[0]
 		s.due[0], s.due, limit = nil, s.due[1:], limit-1
-		if h.isDue = len(h.records) > 0 && !s.collect(h, versionsOf, isStable); h.isDue {
+		h.isDue = len(h.records) > 0 && !s.collect(h, versionsOf, isStable)
+		if h.isDue {
 			s.due, s.isUrgent = append(s.due, h), s.isUrgent || h.bytes > largeHistory
 		}
 	}
@@ -134,7 +135,8 @@ func (s *Store) collect(h *history, versionsOf func(key string) []Version, isSta
 		return false // as most are during a transfer, so their keys are not looked up
 	}
 	versions := versionsOf(h.key)
-	if areAllStable && (len(versions) == 0 || len(versions) == 1 && s.view.ID == 0 && isStable(versions[0].Dot)) {
+	isSoleEverywhere := len(versions) == 1 && s.view.ID == 0 && isStable(versions[0].Dot)
+	if areAllStable && (len(versions) == 0 || isSoleEverywhere) {
 		s.Remove(h.key)
 		return true
 	}

@@ -16,7 +16,8 @@ func (s *Store) AreValuesReplaced(key string, versions []Version) (are bool) {
 		}
 		r := h.find(v.Dot)
 		isReplacedTwin := func(o *Record) bool { return r.isDuplicateOf(o) && !hasDot(versions, o.Dot) }
-		if are = r != nil && slices.ContainsFunc(h.twins(), isReplacedTwin); !are {
+		are = r != nil && slices.ContainsFunc(h.twins(), isReplacedTwin)
+		if !are {
 			return false
 		}
 	}

@@ -97,7 +97,8 @@ func (h *history) add(r *Record) {
 		h.index().waiting = append(h.index().waiting, r)
 	}
 	h.bytes += h.sizeOf(r)
-	if h.records = append(h.records, r); len(h.records) == len(h.room)+1 {
+	h.records = append(h.records, r)
+	if len(h.records) == len(h.room)+1 {
 		clear(h.room[:]) // the records have moved, and must not be kept alive from here
 	}
 	switch {
@@ -112,7 +113,8 @@ func (h *history) add(r *Record) {
 }
 
 func (x *historyIndex) enter(r *Record) {
-	if x.byDot[r.Dot] = r; r.ID != (ID{}) {
+	x.byDot[r.Dot] = r
+	if r.ID != (ID{}) {
 		x.byID[r.ID] = r
 	}
 }

@@ -41,7 +41,8 @@ func (s *Store) Plan(k *Key) (Plan, error) {
 	h := s.histories[k.Name]
 	ranked := slices.Grow(make([]*Record, 0, 4), len(k.Versions))[:len(k.Versions)]
 	for i, v := range k.Versions {
-		if ranked[i] = h.find(v.Dot); ranked[i] == nil {
+		ranked[i] = h.find(v.Dot)
+		if ranked[i] == nil {
 			return Plan{}, ErrIncomplete
 		}
 	}
@@ -147,14 +148,16 @@ func (p *planner) add(d clock.Dot) error {
 	if p.has(d) {
 		return nil
 	}
-	if p.visited++; p.visited > MaxCalls {
+	p.visited++
+	if p.visited > MaxCalls {
 		return ErrTooLong
 	}
 	r := p.find(d)
 	if r == nil || r.IsPlaceholder || r.Value.Kind == Missing {
 		return ErrIncomplete
 	}
-	if !r.IsPartial && !r.Start.IsZero() && p.lacks(r.Start) && slices.ContainsFunc(r.Parents, p.lacks) {
+	endsRun := !r.IsPartial && !r.Start.IsZero()
+	if endsRun && p.lacks(r.Start) && slices.ContainsFunc(r.Parents, p.lacks) {
 		start := p.find(r.Start)
 		if start == nil || start.Value.Kind == Missing {
 			return ErrIncomplete

@@ -24,7 +24,7 @@ func editOf(t *testing.T, s *merge.Store, parent merge.Version, e merge.Edit, se
 		Name: theKey, Versions: []merge.Version{parent}, Context: merge.Vector{parent.Dot},
 		HasArrived: func(d clock.Dot) bool { return d == parent.Dot }, IsRetired: func(clock.Actor) bool { return false },
 	}
-	e.HasRead, e.Parents, e.Base = true, []clock.Dot{parent.Dot}, parent.Value
+	e.Read, e.Parents, e.Base = max(e.Read, merge.FullRead), []clock.Dot{parent.Dot}, parent.Value
 	d, err := s.Draft(k, e, seen, nil)
 	require.NoError(t, err)
 	after := []merge.Version{versionAt(parent.Dot.Counter + 1)}
@@ -44,7 +44,7 @@ func TestPastOmitsWhatOnlyTheNodeOfTheReadHad(t *testing.T) {
 // A partial record would depend on that of its parent, which may have been collected.
 func TestPartialWriteOfAllSiblingsIsAnOrdinaryOne(t *testing.T) {
 	parent := versionAt(5)
-	r := editOf(t, &merge.Store{}, parent, merge.Edit{IsPartial: true}, nil)
+	r := editOf(t, &merge.Store{}, parent, merge.Edit{Read: merge.PartialRead}, nil)
 	require.False(t, r.IsPartial)
 	require.Equal(t, merge.Vector{parent.Dot}, r.Past)
 }
@@ -112,7 +112,7 @@ func TestCreationWaitsForTheDeleteThatItsClientHasSeen(t *testing.T) {
 	var s merge.Store
 	deleted := versionAt(5)
 	k := &merge.Key{Name: theKey, Versions: []merge.Version{deleted}, Context: merge.Vector{deleted.Dot}}
-	creation := merge.Edit{HasRead: true, Base: merge.Value{Kind: merge.Absent}}
+	creation := merge.Edit{Read: merge.FullRead, Base: merge.Value{Kind: merge.Absent}}
 	_, err := s.Draft(k, creation, clock.Context{deleted.Dot.Actor: 6}, nil)
 	require.ErrorIs(t, err, merge.ErrParentsMissing)
 

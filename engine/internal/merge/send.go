@@ -59,7 +59,8 @@ func (s *Store) AppendRecords(out []Record, key string, versions []Version, sel 
 			continue
 		}
 		p := h.find(r.Parents[0])
-		if p != nil && p.Value.Kind == Present && isSelected(p.Dot) && !withheld[p.Dot] || sel.HasValue != nil && sel.HasValue(r.Parents[0]) {
+		isSentWithParent := p != nil && p.Value.Kind == Present && isSelected(p.Dot) && !withheld[p.Dot]
+		if isSentWithParent || sel.HasValue != nil && sel.HasValue(r.Parents[0]) {
 			out[len(out)-1].Base = Value{Kind: Missing}
 		}
 	}
@@ -68,7 +69,8 @@ func (s *Store) AppendRecords(out []Record, key string, versions []Version, sel 
 
 // withoutValues returns a record without its base, and without its value unless that is a version's.
 func withoutValues(r Record, versions []Version) Record {
-	if r.Base = (Value{Kind: Missing}); !hasDot(versions, r.Dot) {
+	r.Base = Value{Kind: Missing}
+	if !hasDot(versions, r.Dot) {
 		r.Value = Value{Kind: Missing}
 	}
 	return r
@@ -90,7 +92,8 @@ func (s *Store) withheld(h *history, versions []Version, chosen []*Record) map[c
 		if !r.BaseIsParent || !isSent[r.Parents[0]] {
 			size += int64(len(r.Base.Bytes))
 		}
-		if withheld[r.Dot] = size > room; size <= room {
+		withheld[r.Dot] = size > room
+		if size <= room {
 			room, isSent[r.Dot] = room-size, r.Value.Kind == Present
 		}
 	}

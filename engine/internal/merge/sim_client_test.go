@@ -43,7 +43,7 @@ func (n *node) read() read {
 }
 
 func partialRead(d clock.Dot, value []byte) read {
-	e := merge.Edit{HasRead: true, Parents: []clock.Dot{d}, IsPartial: true, Base: merge.Value{Bytes: value}}
+	e := merge.Edit{Read: merge.PartialRead, Parents: []clock.Dot{d}, Base: merge.Value{Bytes: value}}
 	if value == nil {
 		e.Base.Kind = merge.Absent
 	}
@@ -52,7 +52,7 @@ func partialRead(d clock.Dot, value []byte) read {
 
 func (n *node) merged() (r read) {
 	versions := n.rep.Get(theKey)
-	r.seen, r.edit = n.rep.Context(theKey), merge.Edit{HasRead: true, IsMerged: len(versions) > 1, Base: merge.Value{Kind: merge.Absent}}
+	r.seen, r.edit = n.rep.Context(theKey), merge.Edit{Read: merge.FullRead, IsMerged: len(versions) > 1, Base: merge.Value{Kind: merge.Absent}}
 	values := 0
 	for _, v := range versions {
 		if r.edit.Parents = append(r.edit.Parents, v.Dot); !v.Deleted {
@@ -130,7 +130,7 @@ func (w *world) runClient(client int, last *read) {
 	}
 	q := w.newRequest(client, *last)
 	if isBlind && last.isResolved {
-		q.edit.IsBlind, q.edit.IsExact, q.edit.IsSettled = true, true, true
+		q.edit.Writer, q.edit.Read, q.edit.Waived = merge.BlindClient, merge.ExactRead, merge.Unsettled
 		w.submit(q, n)
 		return
 	}
@@ -161,7 +161,7 @@ func (w *world) submit(q *request, n *node) {
 	var next *read
 	if err == nil && q.written.New && (w.chance(w.reuse) || w.autosaves && q.client == 0) {
 		if next = new(partialRead(q.written.Dot, q.value)); len(q.written.Versions) == 1 {
-			next.edit.IsPartial, next.seen, next.isResolved = false, q.written.Context, true
+			next.edit.Read, next.seen, next.isResolved = merge.FullRead, q.written.Context, true
 		}
 	}
 	w.after(1+w.random.Int64N(w.pause+1), func() { w.runClient(q.client, next) })
@@ -170,7 +170,7 @@ func (w *world) submit(q *request, n *node) {
 // write applies a request, and removes obstacles as the engine does.
 func (n *node) write(q *request) (err error) {
 	edit := q.edit
-	edit.HasWaited = true
+	edit.Waived |= merge.Uncollected
 	if !edit.IsMerged && edit.Base.Kind == merge.Present {
 		edit.Base = merge.Value{Kind: merge.Missing}
 	}
@@ -185,7 +185,7 @@ func (n *node) write(q *request) (err error) {
 	}
 	if errors.Is(err, merge.ErrMustSettle) {
 		n.settle()
-		edit.IsSettled = true
+		edit.Waived |= merge.Unsettled
 		try()
 	}
 	n.note(q, err)
@@ -205,7 +205,7 @@ func (n *node) apply(value []byte, seen clock.Context, e merge.Edit) (replica.Wr
 
 func (n *node) settle() {
 	if r := n.read(); r.isResolved {
-		r.edit.IsSettlement, r.edit.IsSettled, r.edit.HasWaited = true, true, true
+		r.edit.Writer, r.edit.Waived = merge.Settler, merge.Unsettled|merge.Uncollected
 		if _, err := n.apply(r.shown, r.seen, r.edit); !errors.Is(err, merge.ErrFull) {
 			n.must(err)
 		}

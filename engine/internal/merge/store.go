@@ -123,7 +123,8 @@ func (s *Store) Receive(key string, records []Record, before, after []Version) {
 		} else {
 			r.Value = r.Value.cloned()
 		}
-		if r.Base = arrived.Base.cloned(); r.BaseIsParent && r.Base.Kind == Missing {
+		r.Base = arrived.Base.cloned()
+		if r.BaseIsParent && r.Base.Kind == Missing { // the sender expects this node to have it
 			if base, ok := s.ValueOf(key, before, r.Parents[0]); ok {
 				r.Base = base
 			}
@@ -151,7 +152,8 @@ func (s *Store) complete(key string, held, arrived *Record) {
 	if held.Base.Kind == Missing && !arrived.IsPlaceholder {
 		held.Base = arrived.Base.cloned()
 	}
-	if held.IsPlaceholder != was.IsPlaceholder || held.Rank != was.Rank || held.Value.Kind != was.Value.Kind || held.Base.Kind != was.Base.Kind {
+	hasNewValues := held.Value.Kind != was.Value.Kind || held.Base.Kind != was.Base.Kind
+	if hasNewValues || held.IsPlaceholder != was.IsPlaceholder || held.Rank != was.Rank {
 		h := s.histories[key]
 		s.markDirty(key, held)
 		s.reindex(h)
@@ -219,7 +221,8 @@ func (s *Store) drop(h *history, goes func(*Record) bool) {
 		h.dropped = max(h.dropped, r.Stamp)
 		r.Value.Bytes, r.Base.Bytes = nil, nil // it may be h.first
 		s.markDirty(h.key, r)
-		if s.writers[r.Dot.Actor]--; s.writers[r.Dot.Actor] == 0 {
+		s.writers[r.Dot.Actor]--
+		if s.writers[r.Dot.Actor] == 0 {
 			delete(s.writers, r.Dot.Actor)
 		}
 		return true
@@ -238,7 +241,8 @@ func (s *Store) reindex(h *history) {
 		return
 	}
 	const loose = 64 // the factor by which the map must have shrunk to be rebuilt
-	if delete(s.histories, h.key); s.peak >= loose && len(s.histories) <= s.peak/loose {
+	delete(s.histories, h.key)
+	if s.peak >= loose && len(s.histories) <= s.peak/loose {
 		left := make(map[string]*history, len(s.histories))
 		maps.Copy(left, s.histories)
 		s.histories, s.peak = left, len(left)

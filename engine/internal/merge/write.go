@@ -2,73 +2,14 @@ package merge
 
 import (
 	"bytes"
-	"errors"
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
 )
 
-// The reasons why a write cannot be applied as it is. Except for the last two, the caller can remove
-// the obstacle, or set the field of the Edit that overrides it, and try again.
-var (
-	// ErrNeedsResult means that the write replaces siblings without saying what they merge to.
-	ErrNeedsResult = errors.New("the key has siblings")
-	// ErrParentsMissing means that the client has read a version that has not arrived here, or that a
-	// retry has overtaken a record.
-	ErrParentsMissing = errors.New("a version that was read has not arrived at this node")
-	// ErrBaseMissing means that the value that the client has read is not known here.
-	ErrBaseMissing = errors.New("the value that was read is no longer known at this node")
-	// ErrMustSettle means that the key's result should first be written back, to keep plans short.
-	ErrMustSettle = errors.New("the key must be settled first")
-	// ErrMustWait means that the history is growing faster than it is collected.
-	ErrMustWait = errors.New("the key's history must be collected first")
-	// ErrFull means that the history exceeds its bound even without its values.
-	ErrFull = errors.New("the key has more unmerged edits than its history may hold")
-	// ErrUndecidable refuses a retry if the ID log does not reach back to the first attempt.
-	ErrUndecidable = errors.New("this node cannot tell whether the first attempt was applied")
-)
-
 // settleAfter is the number of siblings, or of calls in the plan that a partial write extends, beyond
 // which a key is settled.
 const settleAfter = 64
-
-// Edit says what the client of a write had read. The zero Edit is that of a write without a context,
-// which is a read and a write at this node.
-type Edit struct {
-	// HasRead is set if Parents, IsPartial and Base describe a read. The read's version vector is the
-	// context of the write.
-	HasRead   bool
-	Parents   []clock.Dot
-	IsPartial bool
-	// Base is the value that was read. If there is one parent and IsMerged is not set, it may be
-	// Missing, and is then looked up. It is copied only if IsBaseBorrowed is set.
-	Base     Value
-	IsMerged bool
-	// MergedID is for the caller, which finds a merged value by it.
-	MergedID       ID
-	IsBaseBorrowed bool
-	// IsBlind is set if the node made the read on behalf of a client that gave no context. With
-	// IsExact, the read is disregarded unless the key still has exactly these versions.
-	IsBlind, IsExact bool
-	// IsConditional is set if the write has one condition, which holds. All its attempts then have the
-	// same base, even if they replace different tombstones.
-	IsConditional bool
-	// HasExpired is for the caller, and says that the read has found its versions expired.
-	HasExpired bool
-	// IsSettlement makes the write a no-op if it replaces nothing, since somebody else has settled.
-	IsSettlement bool
-
-	ID ID
-	// RetryAge is 0, or the milliseconds since the first attempt of a write that is repeated.
-	RetryAge int64
-	// IsPushed is set for a device's write. Any attempt at it may be a repetition, which the caller has not
-	// found among the receipts.
-	IsPushed bool
-
-	// IsLenient overrides ErrParentsMissing and ErrBaseMissing, IsSettled ErrMustSettle, and HasWaited
-	// ErrMustWait.
-	IsLenient, IsSettled, HasWaited bool
-}
 
 // Key is the state of a key at this node.
 type Key struct {
@@ -99,7 +40,8 @@ func (k *Key) result() (_ Value, ok bool) {
 			out, values = v.Value, values+1
 		}
 	}
-	return out, values == 0 || values == 1 && (len(k.Versions) == 1 || k.HidesDeletes)
+	meetsVisibleDelete := len(k.Versions) > 1 && !k.HidesDeletes
+	return out, values == 0 || values == 1 && !meetsVisibleDelete
 }
 
 func (k *Key) hasValue() bool {
@@ -107,15 +49,19 @@ func (k *Key) hasValue() bool {
 }
 
 // lacksRead reports whether the client of a write has seen a version of the key that has not arrived here.
-func (k *Key) lacksRead(e Edit, seen clock.Context) bool {
-	return slices.ContainsFunc(e.Parents, func(p clock.Dot) bool { return !k.HasArrived(p) }) || !e.IsPushed && k.lacksDelete(e, seen)
+func (k *Key) lacksRead(e *Edit, seen clock.Context) bool {
+	if slices.ContainsFunc(e.Parents, func(p clock.Dot) bool { return !k.HasArrived(p) }) {
+		return true
+	}
+	return e.Writer != Device && k.lacksDelete(e, seen)
 }
 
 // lacksDelete reports whether a client has found the key absent after a delete that has not arrived
 // here. Its read names no tombstone if that was removed without this node, which had been forgotten.
-func (k *Key) lacksDelete(e Edit, seen clock.Context) bool {
+func (k *Key) lacksDelete(e *Edit, seen clock.Context) bool {
+	foundNoVersion := e.Read == FullRead && len(e.Parents) == 0 && e.createsKey()
 	isDeleted := func(v Version) bool { return v.Value.Kind == Present && seen.Covers(v.Dot) }
-	if !e.HasRead || e.IsExact || len(e.Parents) > 0 || e.Base.Kind != Absent || k.HasExpired || !slices.ContainsFunc(k.Versions, isDeleted) {
+	if !foundNoVersion || k.HasExpired || !slices.ContainsFunc(k.Versions, isDeleted) {
 		return false
 	}
 	for a, n := range seen {
@@ -152,31 +98,53 @@ func (d *Draft) Replaces(v clock.Dot) bool {
 // Draft checks a write, without changing anything. seen is the version vector of e's read. room is
 // memory for the draft.
 func (s *Store) Draft(k *Key, e Edit, seen clock.Context, room []clock.Dot) (d Draft, err error) {
-	r := &d.record
-	r.ID, r.IsBlind = e.ID, (e.IsBlind || !e.HasRead) && !e.IsConditional
-	isCurrent := k.hasExactly(e.Parents)
-	d.IsAhead = k.lacksRead(e, seen)
-	switch {
-	case (e.RetryAge > 0 || e.IsPushed) && s.awaitsRecord(k): // which may be that of the first attempt
-		if err = ErrParentsMissing; e.IsLenient { // the caller cannot wait for it
-			err = ErrUndecidable
+	d.record.ID, d.record.IsBlind = e.ID, e.isBlind()
+	if e.mayBeRepeated() && s.awaitsRecord(k) {
+		// A version has overtaken the record of one of its ancestors, which may be the first attempt.
+		if e.Waived.Has(MissingRead) {
+			return d, ErrUndecidable
 		}
-	case !e.HasRead, e.IsExact && !isCurrent, e.Base.Kind == Absent && !k.hasValue() && !d.IsAhead:
-		d.IsAhead, err = false, readHere(k, r, room)
-		d.isRebased = !r.IsBlind && !sameDots(r.Parents, e.Parents)
-	case d.IsAhead && !e.IsLenient:
+		return d, ErrParentsMissing
+	}
+	isCurrent, isAhead := k.hasExactly(e.Parents), k.lacksRead(&e, seen)
+	switch {
+	case e.Read == NoRead:
+		// A put without a context is an edit of whatever this node shows.
+		err = d.readNow(k, &e, room)
+	case e.Read == ExactRead && !isCurrent:
+		// The node had merged the siblings for such a put, and the key has changed since.
+		err = d.readNow(k, &e, room)
+	case e.createsKey() && !k.hasValue() && !isAhead:
+		// The client found the key absent, and it still is. It may have been created and deleted
+		// meanwhile. If the write did not replace that tombstone, it would conflict with it.
+		err = d.readNow(k, &e, room)
+	case isAhead && !e.Waived.Has(MissingRead):
+		// The client has read at another node, and its write has overtaken what it read there.
 		err = ErrParentsMissing
 	default:
-		r.IsPartial = e.IsPartial && !isCurrent
-		if err = s.findBase(k, e, r); err == nil {
-			d.place(k, e, seen, room)
-			err = s.checkSettled(k, e, &d)
-		}
+		d.IsAhead, d.record.IsPartial = isAhead, e.Read == PartialRead && !isCurrent
+		err = s.draftFromRead(k, &e, &d, seen, room)
 	}
 	if err != nil {
 		return d, err
 	}
-	return d, s.checkRoom(k, e, &d)
+	return d, s.checkRoom(k, &e, &d)
+}
+
+// readNow makes the write an edit of the key as it is, whatever its client has read.
+func (d *Draft) readNow(k *Key, e *Edit, room []clock.Dot) error {
+	err := readHere(k, &d.record, room)
+	d.isRebased = !d.record.IsBlind && !sameDots(d.record.Parents, e.Parents)
+	return err
+}
+
+// draftFromRead makes the write an edit of what its client has read.
+func (s *Store) draftFromRead(k *Key, e *Edit, d *Draft, seen clock.Context, room []clock.Dot) error {
+	if err := s.findBase(k, e, &d.record); err != nil {
+		return err
+	}
+	d.place(k, e, seen, room)
+	return s.checkSettled(k, e, d)
 }
 
 // hasExactly reports whether the key's versions are those with these dots.
@@ -225,12 +193,13 @@ func readHere(k *Key, r *Record, room []clock.Dot) error {
 	return nil
 }
 
-// findBase sets the base of r. A lenient write whose parent's value is missing here names it as its
-// base all the same, since other members may have it.
-func (s *Store) findBase(k *Key, e Edit, r *Record) error {
+// findBase sets the base of r.
+func (s *Store) findBase(k *Key, e *Edit, r *Record) error {
 	r.Base = e.Base
-	isOfParent := len(e.Parents) == 1 && !e.IsMerged
-	if isOfParent && (e.Base.Kind == Missing || e.Base.Kind == Present) {
+	hasReadValue := e.Base.Kind == Missing || e.Base.Kind == Present
+	if e.editsOneVersion() && hasReadValue {
+		// The node's own copy is preferred to one that was sent, because it is shared in memory and
+		// travels as a dot.
 		if v, ok := s.ValueOf(k.Name, k.Versions, e.Parents[0]); ok {
 			r.Base, r.BaseIsParent = v, v.Kind == Present
 			return nil
@@ -240,9 +209,10 @@ func (s *Store) findBase(k *Key, e Edit, r *Record) error {
 	case e.Base.Kind == Present && e.IsBaseBorrowed:
 		r.Base.Bytes = bytes.Clone(e.Base.Bytes)
 	case e.Base.Kind != Missing:
-	case !e.IsLenient:
+	case !e.Waived.Has(MissingRead):
 		return ErrBaseMissing
-	case isOfParent:
+	case e.editsOneVersion():
+		// The client has read on the other side of a network split. The parent's value arrives when that ends.
 		r.BaseIsParent = true
 	default:
 		r.Base.Kind = Unknown
@@ -253,11 +223,12 @@ func (s *Store) findBase(k *Key, e Edit, r *Record) error {
 // place sets the parents and the past. The past is lowered to the key's context, which covers the
 // same writes of this key. A sibling that it covers without being a parent is a tombstone that the
 // client did not see, or an ancestor of a parent that has not arrived.
-func (d *Draft) place(k *Key, e Edit, seen clock.Context, room []clock.Dot) {
+func (d *Draft) place(k *Key, e *Edit, seen clock.Context, room []clock.Dot) {
 	r := &d.record
 	room = append(room, e.Parents...)
-	if e.IsPartial || e.IsExact {
-		if r.Parents = room; !r.IsPartial {
+	if e.Read != FullRead {
+		r.Parents = room
+		if !r.IsPartial { // the parents are all the versions, so the client has seen everything
 			r.Past = k.Context
 		}
 		return
@@ -282,27 +253,42 @@ func (d *Draft) place(k *Key, e Edit, seen clock.Context, room []clock.Dot) {
 }
 
 // checkSettled decides whether a settlement or a new tombstone must be written before the write.
-func (s *Store) checkSettled(k *Key, e Edit, d *Draft) error {
+func (s *Store) checkSettled(k *Key, e *Edit, d *Draft) error {
 	kept, unrecorded, h := 0, 0, s.histories[k.Name]
 	for _, v := range k.Versions {
-		if !d.Replaces(v.Dot) {
-			if kept++; h.find(v.Dot) == nil {
-				unrecorded++
-			}
+		if d.Replaces(v.Dot) {
+			continue
+		}
+		kept++
+		if h.find(v.Dot) == nil {
+			unrecorded++
 		}
 	}
 	if !k.hasValue() {
-		d.NeedsTombstone = kept > 0 || len(k.Versions) == 0 && !d.IsAhead
+		// The key was deleted after the client's read. Its tombstone may have been removed already, or be
+		// removed at another member before this write gets there.
+		isRemoved := len(k.Versions) == 0 && !d.IsAhead
+		d.NeedsTombstone = kept > 0 || isRemoved
+		return nil
+	}
+	if kept == 0 || e.Waived.Has(Unsettled) {
 		return nil
 	}
 	top := h.highest(k.Versions)
+	keepsUnsyncedTop := top != nil && top.Rank.Class == Unsynced && !d.Replaces(top.Dot)
 	switch {
-	case e.IsSettled || kept == 0:
-	case kept >= settleAfter, unrecorded > 0 && len(k.Versions) > 1:
+	case kept >= settleAfter:
 		return ErrMustSettle
-	case top != nil && top.Rank.Class == Unsynced && !s.isUnsynced && !d.Replaces(top.Dot):
+	case unrecorded > 0 && len(k.Versions) > 1:
+		// The siblings are older than the table's mode, or were imported. They can be merged with each
+		// other, but not with a version that has a record.
+		return ErrMustSettle
+	case keepsUnsyncedTop && !s.isUnsynced:
+		// All siblings come from a node that had started empty. This write would outrank them, and a plan
+		// that begins with it would lack the key's older history.
 		return ErrMustSettle
 	case d.record.IsPartial && len(h.all()) > settleAfter && s.hasLongPlan(k):
+		// An editor keeps saving without reading, and each save adds a call to the plan.
 		return ErrMustSettle
 	}
 	return nil
@@ -316,15 +302,17 @@ func (s *Store) hasLongPlan(k *Key) bool {
 // checkRoom applies the bound on a key's history. Writers wait at half of it, so that the writes
 // which are in flight from other members still fit. That helps only while all members are present and
 // keep up. A write that ends a conflict is never refused, since only that lets a full history be collected.
-func (s *Store) checkRoom(k *Key, e Edit, d *Draft) error {
-	h := s.histories[k.Name]
-	if h == nil || h.bytes <= s.keyBytes()/2 {
+func (s *Store) checkRoom(k *Key, e *Edit, d *Draft) error {
+	h, half := s.histories[k.Name], s.keyBytes()/2
+	if h == nil || h.bytes <= half {
 		return nil
 	}
-	switch {
-	case s.isFull(h) && (len(k.Versions) < 2 || slices.ContainsFunc(k.Versions, func(v Version) bool { return !d.Replaces(v.Dot) })):
+	endsConflict := len(k.Versions) > 1 && !slices.ContainsFunc(k.Versions, func(v Version) bool { return !d.Replaces(v.Dot) })
+	if s.isFull(h) && !endsConflict {
 		return ErrFull
-	case !e.HasWaited && h.isDue && s.view.ID == 0 && s.isCaughtUp && h.excess(k.Versions) > s.keyBytes()/2:
+	}
+	isBeingCollected := h.isDue && s.view.ID == 0 && s.isCaughtUp
+	if isBeingCollected && !e.Waived.Has(Uncollected) && h.excess(k.Versions) > half {
 		return ErrMustWait
 	}
 	return nil
@@ -346,7 +334,9 @@ func (s *Store) Commit(k *Key, d *Draft, v Version, after []Version) {
 	}
 	r.moveExpiredLast(d.expired)
 	read := h.newestParent(k, r)
-	if r.Rank = s.rankOf(h, k, r, read, len(after) > 1); !d.isRebased || r.ID == (ID{}) {
+	r.Rank = s.rankOf(h, k, r, read, len(after) > 1)
+	mayJoinRun := !d.isRebased || r.ID == (ID{})
+	if mayJoinRun {
 		r.Start = s.startOf(h, k, r, read)
 		r.HasExpiredInRun = h.hasExpiredInRun(r)
 	}
@@ -408,10 +398,15 @@ func (s *Store) rankOf(h *history, k *Key, r *Record, read clock.Timestamp, leav
 		}
 	}
 	switch {
-	case s.isUnsynced, replaces && r.IsPartial, replaces && highest.Class == Unsynced && leavesSiblings:
+	case s.isUnsynced:
 		return highest
 	case !replaces:
 		return Rank{Class: Late, Stamp: r.Stamp}
+	case r.IsPartial:
+		// Its client has seen no more of the other siblings than that of its parent.
+		return highest
+	case highest.Class == Unsynced && leavesSiblings:
+		return highest
 	}
 	return highest.atLeast(Rank{Class: Current, Stamp: read})
 }
@@ -423,8 +418,12 @@ func (s *Store) startOf(h *history, k *Key, r *Record, read clock.Timestamp) clo
 	if s.view.ID == 0 || len(r.Parents) == 0 || top == nil {
 		return clock.Dot{}
 	}
-	if start := h.find(top.Start); start != nil && top.View == s.view.ID && (r.Past.Covers(start.Dot) || r.IsPartial && read > start.Stamp) {
-		return start.Dot
+	if start := h.find(top.Start); start != nil && top.View == s.view.ID {
+		// A partial write has no past, so the age of its parent has to do.
+		hasSeenStart := r.Past.Covers(start.Dot) || r.IsPartial && read > start.Stamp
+		if hasSeenStart {
+			return start.Dot
+		}
 	}
 	p := h.find(r.Parents[0])
 	if p == nil || r.IsPartial || !s.canStartRun(h, k, p) {
@@ -436,7 +435,10 @@ func (s *Store) startOf(h *history, k *Key, r *Record, read clock.Timestamp) clo
 // canStartRun reports whether the client of a write had seen all that the absent members have in common
 // with the present ones. That includes the writes to other keys, which a plan cannot tell from edits.
 func (s *Store) canStartRun(h *history, k *Key, p *Record) bool {
-	return p.View == s.view.ID && !p.IsPartial && s.isCaughtUp &&
-		!slices.ContainsFunc(s.caughtUpAt, func(d clock.Dot) bool { return !p.Past.Covers(d) && !k.IsRetired(d.Actor) }) &&
-		!slices.ContainsFunc(h.records, func(o *Record) bool { return o.View != s.view.ID && !p.Past.Covers(o.Dot) })
+	if p.View != s.view.ID || p.IsPartial || !s.isCaughtUp {
+		return false
+	}
+	isUnseenWrite := func(d clock.Dot) bool { return !p.Past.Covers(d) && !k.IsRetired(d.Actor) }
+	isUnseenOlderEdit := func(o *Record) bool { return o.View != s.view.ID && !p.Past.Covers(o.Dot) }
+	return !slices.ContainsFunc(s.caughtUpAt, isUnseenWrite) && !slices.ContainsFunc(h.records, isUnseenOlderEdit)
 }

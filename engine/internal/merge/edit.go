@@ -1,0 +1,124 @@
+package merge
+
+import (
+	"errors"
+
+	"github.com/kvnode/kvnode/clock"
+)
+
+// Edit says what the client of a write had read, who that client is, and which obstacles the write is to
+// ignore. The zero Edit is that of a write without a context, which is a read and a write at this node.
+type Edit struct {
+	Attempt
+
+	Read    Read
+	Parents []clock.Dot
+	// Base is the value that was read. If there is one parent and IsMerged is not set, it may be
+	// Missing, and is then looked up. It is copied only if IsBaseBorrowed is set.
+	Base           Value
+	IsBaseBorrowed bool
+	// IsMerged says that Base is not simply the value of the only parent. The caller finds such a value by
+	// MergedID.
+	IsMerged bool
+	MergedID ID
+	// HasExpired is for the caller, and says that the read has found its versions expired.
+	HasExpired bool
+
+	Writer Writer
+	Waived Obstacles
+}
+
+// Attempt identifies a write that its client may send more than once.
+type Attempt struct {
+	ID ID
+	// RetryAge is 0, or the milliseconds since the first attempt of a write that is repeated.
+	RetryAge int64
+}
+
+// Read says what the Parents of an edit mean.
+type Read uint8
+
+// The kinds of read.
+const (
+	// NoRead has no parents and no base. The write is an edit of whatever this node shows.
+	NoRead Read = iota
+	// FullRead comes with a version vector, the context of the write. The write replaces all that this covers.
+	FullRead
+	// PartialRead has seen only its parents, and the write replaces only those.
+	PartialRead
+	// ExactRead counts only while the key has exactly the parents as its versions. Otherwise it is NoRead.
+	ExactRead
+)
+
+// Writer says who has made an edit.
+type Writer uint8
+
+// The kinds of writer.
+const (
+	// Client has made the edit's read itself, if there is one.
+	Client Writer = iota
+	// BlindClient has given no context, and the node has read on its behalf. Each attempt may therefore have
+	// other parents.
+	BlindClient
+	// ConditionalClient has given one condition, which is true. All its attempts have the same base, even if
+	// they replace different tombstones.
+	ConditionalClient
+	// Device has pushed the write. Any attempt may be a repetition, which the caller has not found among the
+	// receipts.
+	Device
+	// Settler is the node itself, which writes a key's result back. The write is a no-op if it replaces
+	// nothing, since somebody else has settled the key.
+	Settler
+)
+
+// Obstacles is a set of the reasons that only delay a write.
+type Obstacles uint8
+
+// The obstacles.
+const (
+	// MissingRead is reported as ErrParentsMissing or ErrBaseMissing.
+	MissingRead Obstacles = 1 << iota
+	// Unsettled is reported as ErrMustSettle.
+	Unsettled
+	// Uncollected is reported as ErrMustWait.
+	Uncollected
+
+	AllObstacles = MissingRead | Unsettled | Uncollected
+)
+
+// Has reports whether the set contains an obstacle.
+func (set Obstacles) Has(o Obstacles) bool { return set&o != 0 }
+
+// The reasons why a write cannot be applied as it is. Except for the last two, the caller can remove
+// the obstacle or waive it, and try again.
+var (
+	// ErrNeedsResult means that the write replaces siblings without saying what they merge to.
+	ErrNeedsResult = errors.New("the key has siblings")
+	// ErrParentsMissing means that the client has read a version that has not arrived here, or that a
+	// retry has overtaken a record.
+	ErrParentsMissing = errors.New("a version that was read has not arrived at this node")
+	// ErrBaseMissing means that the value that the client has read is not known here.
+	ErrBaseMissing = errors.New("the value that was read is no longer known at this node")
+	// ErrMustSettle means that the key's result should first be written back, to keep plans short.
+	ErrMustSettle = errors.New("the key must be settled first")
+	// ErrMustWait means that the history is growing faster than it is collected.
+	ErrMustWait = errors.New("the key's history must be collected first")
+	// ErrFull means that the history exceeds its bound even without its values.
+	ErrFull = errors.New("the key has more unmerged edits than its history may hold")
+	// ErrUndecidable refuses a retry if the ID log does not reach back to the first attempt.
+	ErrUndecidable = errors.New("this node cannot tell whether the first attempt was applied")
+)
+
+// isBlind reports whether the attempts at the write may have different parents.
+func (e *Edit) isBlind() bool {
+	return e.Writer == BlindClient || e.Read == NoRead && e.Writer != ConditionalClient
+}
+
+// mayBeRepeated reports whether an earlier attempt at the write may have been applied.
+func (e *Edit) mayBeRepeated() bool { return e.RetryAge > 0 || e.Writer == Device }
+
+// createsKey reports whether the client has found the key absent.
+func (e *Edit) createsKey() bool { return e.Base.Kind == Absent }
+
+// editsOneVersion reports whether the base is the value of the only parent.
+func (e *Edit) editsOneVersion() bool { return len(e.Parents) == 1 && !e.IsMerged }

@@ -1,0 +1,49 @@
+package engine
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// checkLevel refuses writes that cannot be acknowledged at their level, before anything is applied.
+func (en *env) checkLevel(t *table, ws []replica.Write, level AckLevel) error {
+	if err := en.checkSpace(t, ws, level); err != nil {
+		return err
+	}
+	return en.reachable(t, level)
+}
+
+// reachable fails if the acknowledgement level cannot be met with the connected members. It is
+// called before anything is applied.
+func (en *env) reachable(t *table, level AckLevel) error {
+	v := en.published.Load().withoutLeaving()
+	if level == kv.AckRemote || t.isPerSite() {
+		return en.reachableBySite(v, t, level)
+	}
+	return v.reachable(t, level)
+}
+
+// reachable is env.reachable for the members of this view, and any level but kv.AckRemote.
+func (v *clusterView) reachable(t *table, level AckLevel) error {
+	switch {
+	case t.options.Storage == OnDisk:
+		return v.reachableOnDisk(t, level)
+	case !t.isReplicated():
+		return nil
+	}
+	switch level {
+	case AckOne:
+		if !slices.ContainsFunc(v.peers, func(p peerView) bool { return p.awaited }) {
+			return fmt.Errorf("%w: ack level one needs another node, and none is connected: start one, or use --ack local", ErrNoQuorum)
+		}
+	case AckQuorum:
+		if have, need := v.knownConnected(), quorum(len(v.known)); have < need {
+			return v.errTooFew("members", v.known, have)
+		}
+	case AckLocal, AckAll, kv.AckRemote:
+	}
+	return nil
+}

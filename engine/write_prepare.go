@@ -1,0 +1,286 @@
+package engine
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/kvnode/kvnode/engine/internal/merge"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/internal/util/wait"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// The preparation of writes that a replica cannot commit yet; see the overview in write_request.go.
+//
+// The replica of a three-way table names the obstacle with an error of package merge. The write may need the
+// result of the key's siblings, something that its client has read, a settlement of the key, or the collection of
+// its history. What can be done about that depends on the caller.
+
+// obstaclePolicy says what a request does about an obstacle.
+type obstaclePolicy int
+
+const (
+	// removeObstacles is for a caller on its own goroutine. It merges, fetches, settles or waits, and then
+	// tries again.
+	removeObstacles obstaclePolicy = iota
+	// waiveObstacles is for the home node, whose step can neither run a handler nor wait. The requester has
+	// merged the siblings beforehand (edit_home.go).
+	waiveObstacles
+	// answerLater is for a device, which repeats its writes anyway, and whose other writes must not be
+	// delayed. The key is settled at once, and anything else is only set in motion.
+	answerLater
+	// rerunBatch is for Redis commands, whose results depend on what they have read.
+	rerunBatch
+)
+
+const (
+	// exactAttempts is how often a write without a context merges the siblings, hoping to replace
+	// exactly those. After that, any that have arrived meanwhile remain.
+	exactAttempts = 8
+	// collectionPause is the time between the attempts of a write that waits for collection.
+	collectionPause = 50 * time.Millisecond
+	// collectionPauses bounds their number.
+	collectionPauses = 60
+)
+
+var (
+	errUndecidable = reword.As("not acknowledged: this node cannot tell whether the first attempt was applied, and has not applied this one: "+
+		"repeat it at another node, or read the key", ErrNotAcknowledged)
+	errHistoryFull = fmt.Errorf("%w: %w: nothing was written; bring the absent members back, or see 'kvnode cluster health'", ErrOverloaded, merge.ErrFull)
+)
+
+// applyPrepared applies writes at this node under the policy removeObstacles.
+func (e *Engine) applyPrepared(ctx context.Context, r writeRequest, ws []replica.Write) ([]replica.Written, error) {
+	t := r.table
+	done, err := e.applyConditional(ctx, r, ws)
+	for merges, pauses := 0, 0; err != nil; {
+		switch {
+		case errors.Is(err, merge.ErrNeedsResult) && merges <= exactAttempts:
+			merges++
+			e.mergeSiblings(ctx, t, ws, merges <= exactAttempts)
+		case lacksRead(err):
+			done, err = e.applyFetching(ctx, r, ws)
+			if !lacksRead(err) {
+				continue
+			}
+			if editOf(&ws[0]).ID != (merge.ID{}) {
+				return nil, fmt.Errorf("key %.64q: %w", ws[0].Key, kv.ErrStaleContext)
+			}
+			// A client without an idempotency key may be older than that error.
+			ws[0].Edit.Waived |= merge.MissingRead
+		case errors.Is(err, merge.ErrMustSettle):
+			e.settleBefore(ctx, t, &ws[0])
+			editOf(&ws[0]).Waived |= merge.Unsettled
+		case errors.Is(err, merge.ErrMustWait):
+			pauses++
+			e.awaitCollection(ctx, ws, pauses)
+		default:
+			return nil, err
+		}
+		if ctx.Err() != nil {
+			return nil, fmt.Errorf("prepare the write: %w", ctx.Err())
+		}
+		done, err = e.applyConditional(ctx, r, ws)
+	}
+	return done, nil
+}
+
+// applyOrPostpone applies one write under the policy answerLater.
+func (e *Engine) applyOrPostpone(ctx context.Context, r writeRequest, ws []replica.Write, guard writeGuard) ([]replica.Written, error) {
+	t, w := r.table, &ws[0]
+	done, err := e.attempt(ctx, r, ws, guard, nil)
+	if errors.Is(err, merge.ErrMustSettle) {
+		e.settleBefore(ctx, t, w)
+		w.Edit.Waived |= merge.Unsettled
+		done, err = e.attempt(ctx, r, ws, guard, nil)
+	}
+	switch {
+	case errors.Is(err, merge.ErrParentsMissing):
+		e.enqueue(newHistoryFetch(t, w.Key, wantedBase{}))
+		return nil, errParentsAwaited
+	case errors.Is(err, merge.ErrMustWait):
+		e.enqueue(collectionAwaited{})
+	case errors.Is(err, kv.ErrTooManySiblings) && e.canBeSettled(ctx, t, w.Key):
+		return nil, errKeyBusy
+	}
+	return done, err
+}
+
+// finalWritesLocked returns the writes that a request commits. Those of other callers than Redis commands reach
+// a Redis table through its home node, and must be converted there.
+func (en *env) finalWritesLocked(r writeRequest, ws []replica.Write) []replica.Write {
+	if r.policy != waiveObstacles {
+		return ws
+	}
+	return en.asRedisCommandsLocked(r.table, ws)
+}
+
+// withoutObstacles makes a replica accept writes that it would otherwise ask to wait. It also recognizes
+// settlements, which a request to the home node does not mark.
+func withoutObstacles(ws []replica.Write) {
+	for i := range ws {
+		edit := merge.Edit{}
+		if ws[i].Edit != nil {
+			edit = *ws[i].Edit // the requester may be this node, and use its copy again
+		}
+		edit.Waived = merge.AllObstacles
+		ws[i].Edit, ws[i].Settles = &edit, writesBack(&ws[i], &edit)
+	}
+}
+
+// writesBack reports whether a write replaces siblings with the result that its requester has read.
+func writesBack(w *replica.Write, e *merge.Edit) bool {
+	if e.Read == merge.NoRead || len(e.Parents) < 2 {
+		return false
+	}
+	if w.Delete {
+		return e.Base.Kind == merge.Absent
+	}
+	return e.Base.Kind == merge.Present && bytes.Equal(w.Value, e.Base.Bytes)
+}
+
+// refusal converts a replica's error into that of the request.
+func (r writeRequest) refusal(key string, err error) error {
+	if r.policy == rerunBatch && !errors.Is(err, merge.ErrFull) {
+		return errStaleBatch // a sibling has arrived, or the table has just got its mode
+	}
+	return refusal(key, err)
+}
+
+// refusal converts a replica's error into the client's. That still matches the obstacles of package merge.
+func refusal(key string, err error) error {
+	switch {
+	case errors.Is(err, merge.ErrUndecidable):
+		return errUndecidable
+	case errors.Is(err, merge.ErrFull):
+		return fmt.Errorf("key %.64q: %w", key, errHistoryFull)
+	case errors.Is(err, merge.ErrNeedsResult):
+		return &reword.Error{Text: fmt.Sprintf("key %.64q keeps getting new siblings: nothing was written, try again", key), As: []error{err, errHasSiblings, ErrOverloaded}}
+	case errors.Is(err, replica.ErrContextAhead):
+		return fmt.Errorf("%w (it names mutations of this node that were never made)", ErrBadContext)
+	case errors.Is(err, ErrConflict):
+		return fmt.Errorf("key %.64q: %w: read it again", key, err)
+	}
+	return fmt.Errorf("key %.64q: %w", key, err)
+}
+
+// applyAfterSettlements is attempt for a caller that can wait for a settlement which must precede its writes;
+// see settling.
+func (e *Engine) applyAfterSettlements(ctx context.Context, r writeRequest, ws []replica.Write) ([]replica.Written, error) {
+	for {
+		var first *settlement
+		done, err := e.attempt(ctx, r, ws, func() error {
+			first = e.settling.before(r.table.name, ws)
+			if first != nil {
+				return errBusy
+			}
+			return nil
+		}, nil)
+		if first == nil {
+			return done, err
+		}
+		if err := first.await(ctx); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func lacksRead(err error) bool {
+	return errors.Is(err, merge.ErrParentsMissing) || errors.Is(err, merge.ErrBaseMissing)
+}
+
+// applyFetching tries a write again while it looks for what its client has read: by merging the
+// same versions, and then at the members.
+func (e *Engine) applyFetching(ctx context.Context, r writeRequest, ws []replica.Write) (done []replica.Written, err error) {
+	t, edit := r.table, editOf(&ws[0])
+	err = merge.ErrBaseMissing
+	try := func() bool {
+		if edit.IsMerged && !e.core.store.mergedValues.fill(edit) {
+			e.mergeAgain(ctx, t, ws[0].Key, edit)
+		}
+		done, err = e.applyAfterSettlements(ctx, r, ws)
+		return !lacksRead(err)
+	}
+	if edit.IsMerged && try() {
+		return done, err
+	}
+	e.fetchHistory(ctx, t, ws[0].Key, baseWanted(&ws[0]), func(base *[]byte) bool {
+		needsBase := edit.Read == merge.NoRead || edit.Base.Kind == merge.Missing
+		if base != nil && needsBase {
+			edit.Base, edit.IsBaseBorrowed = merge.Value{Bytes: *base}, true
+		}
+		return try()
+	})
+	return done, err
+}
+
+// mergeSiblings gives each write that replaces a key's siblings without having read them the result
+// that a read would show. The base is unknown if there is none. Unless isExact is set, siblings that arrive
+// after that read remain.
+func (e *Engine) mergeSiblings(ctx context.Context, t *table, ws []replica.Write, isExact bool) {
+	for i := range ws {
+		w := &ws[i]
+		isPartial := w.Edit != nil && w.Edit.Read == merge.PartialRead
+		if _, isSole := t.partition(w.Key).sole(w.Key); isSole || isPartial || w.Fork != nil {
+			continue
+		}
+		var entry Entry
+		r, _ := e.readAvailable(ctx, &entry, t, w.Key, e.core.cfg.AckTimeout)
+		if len(r.versions) < 2 {
+			continue
+		}
+		entry.Value = e.storedResult(ctx, t, r.versions, &entry)
+		own, edit := editOf(w), e.core.editOfRead(t, r, &entry)
+		edit.Attempt, edit.Writer = own.Attempt, merge.BlindClient
+		edit.Waived = own.Waived&merge.Uncollected | merge.Unsettled // the write itself settles the key
+		switch {
+		case isExact:
+			edit.Read = merge.ExactRead
+		case w.If == nil:
+			w.Context = contextOf(r.seen)
+		}
+		*own = edit
+	}
+}
+
+// settleBefore writes a key's result back, as an edit that changes nothing. It does nothing if there is
+// no result. The write that asked for it is applied in any case, and waits for the acknowledgements.
+func (e *Engine) settleBefore(ctx context.Context, t *table, next *replica.Write) {
+	var entry Entry
+	key := next.Key
+	r := e.readMerged(ctx, &entry, t, key, true)
+	entry.Value = e.storedResult(ctx, t, r.versions, &entry)
+	if !isDecided(entry) || len(r.versions) == 0 || len(entry.Value) > MaxValueBytes {
+		return
+	}
+	edit := e.core.editOfRead(t, r, &entry)
+	edit.Writer, edit.Waived = merge.Settler, merge.Unsettled|merge.Uncollected
+	w := replica.Write{
+		Key: key, Value: entry.Value, Delete: !entry.Exists(), Ends: instantAt(entry.Expires), Anew: true,
+		Context: contextOf(r.seen), Edit: &edit, Settles: true, EditTime: next.EditTime,
+	}
+	_, err := e.applyAfterSettlements(ctx, writeRequest{table: t, level: uncheckedLevel}, []replica.Write{w})
+	if err == nil && entry.Conflict != "" {
+		e.endConflicts(t, Settled, entry.Conflict)
+	}
+}
+
+// canBeSettled reports whether a key's siblings have a result, or are about to get one.
+func (e *Engine) canBeSettled(ctx context.Context, t *table, key string) bool {
+	entry := e.readNow(ctx, t, key)
+	return isDecided(entry) || entry.State == Unavailable
+}
+
+// awaitCollection pauses a write whose key's history is growing faster than it is collected. After
+// the last pause the write is applied anyway.
+func (e *Engine) awaitCollection(ctx context.Context, ws []replica.Write, pauses int) {
+	for i := 0; pauses >= collectionPauses && i < len(ws); i++ {
+		editOf(&ws[i]).Waived |= merge.Uncollected
+	}
+	e.post(collectionAwaited{})
+	wait.Sleep(ctx, collectionPause)
+}

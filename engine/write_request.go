@@ -1,0 +1,249 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/util/caller"
+)
+
+// The write path.
+//
+// An ordinary write is applied locally first and replicated afterwards. There is no leader. Five callers
+// make writes for clients: Put and Set (api_write.go), the home node of a key (home.go), a batch of Redis
+// commands (redis_commit.go), and the push of a device (api_push.go). Each builds a writeRequest, which then
+// takes the same way:
+//
+//   - Admission. The request reserves room in the send backlog, which applies backpressure. Its writes get
+//     their author, and caches evict keys for them. Then its partitions are locked, and the caller's guard
+//     checks whatever only that caller knows, such as the keys that a batch has read. The request is refused
+//     if its acknowledgement level cannot be reached, if too few disks have room, or if it adds data while a
+//     member's memory is full (memory.go).
+//   - Commit. Under the same locks, the replica assigns a dot, replaces the versions that the write's causal
+//     context covers, and adds the key to its outbox. The keys of a batch are applied together or not at all.
+//   - Preparation. The replica of a three-way table may refuse to commit a write yet, for example because it
+//     lacks the value that the client has read. The request's policy says what happens then
+//     (write_prepare.go). Usually the caller removes the obstacle without holding a lock, and begins again.
+//   - Replication. The next step drains the outboxes into mutation frames (write_send.go). A frame
+//     carries the whole state of each key, never an operation, so duplicates and reordering are
+//     harmless. Frames are not retransmitted: a receiver that sees a gap in the sequence numbers
+//     starts anti-entropy (repair.go). A send window for each peer bounds the unacknowledged bytes
+//     (write_window.go).
+//   - Acknowledgement. The caller blocks until enough members are known to have its dots
+//     (write_wait.go). That knowledge comes from ack frames, and from the clocks that anti-entropy
+//     exchanges.
+//
+// A write that is refused changes nothing. A write that was committed is never rolled back:
+// ErrNotAcknowledged means only that the level was not reached in time.
+//
+// For a table on disk, a member acknowledges once the write is on its disk, unless the table syncs
+// lazily (disk.go). Writes that depend on the current value, and all writes to a table with
+// kv.HomeOrder, are forwarded to the key's home node, which makes the request.
+
+// writeRequest says who writes to which table, and on what terms. The writes and the guard are passed beside
+// it, because Go would move them to the heap together with its fields.
+type writeRequest struct {
+	table *table
+	// user is the author of the writes, or empty.
+	user string
+	// level is the acknowledgement level that must be within reach, or uncheckedLevel.
+	level  AckLevel
+	policy obstaclePolicy
+	// locks are the partitions that the guard needs, including those of the writes. Nil means only those.
+	locks []*partition
+}
+
+// uncheckedLevel is for the node's own writes, such as a settlement, for which nobody waits.
+const uncheckedLevel AckLevel = ""
+
+// writeGuard runs with the partitions of a request locked, just before its commit. It may change the writes
+// in place. If it returns an error, nothing is written. A nil guard accepts everything.
+type writeGuard func() error
+
+// requestOf returns the request of a client's call.
+func requestOf(ctx context.Context, t *table, level AckLevel) writeRequest {
+	return writeRequest{table: t, user: caller.User(ctx), level: level, policy: removeObstacles}
+}
+
+// attempt admits and commits writes, or changes nothing. It blocks while the send backlog is full.
+//
+// If brief is nil, it returns the versions and the context of each key. Otherwise it stores a cheaper result
+// there, which must have room for each write.
+func (e *Engine) attempt(ctx context.Context, r writeRequest, ws []replica.Write, guard writeGuard, brief []replica.Done) ([]replica.Written, error) {
+	reserved := r.backlogBytes(ws)
+	if reserved > 0 {
+		if err := e.awaitRoom(ctx, reserved); err != nil {
+			return nil, err
+		}
+	}
+	return e.core.attemptReserved(r, ws, reserved, guard, brief)
+}
+
+// attemptInStep is attempt for the step. That must not block, since it is what drains the backlog.
+func (en *env) attemptInStep(r writeRequest, ws []replica.Write, guard writeGuard) ([]replica.Written, error) {
+	reserved := r.backlogBytes(ws)
+	if reserved > 0 && en.store.backlog.reserve(reserved) != nil {
+		return nil, en.store.backlog.refuse()
+	}
+	return en.attemptReserved(r, ws, reserved, guard, nil)
+}
+
+// backlogBytes returns the room that writes take in the send backlog.
+func (r writeRequest) backlogBytes(ws []replica.Write) int {
+	if !r.table.isReplicated() {
+		return 0
+	}
+	return sizeOf(ws)
+}
+
+// attemptReserved continues an attempt that has reserved room in the backlog, and returns what it has not used.
+func (en *env) attemptReserved(r writeRequest, ws []replica.Write, reserved int, guard writeGuard, brief []replica.Done) (done []replica.Written, err error) {
+	en.tagWrites(r.user, ws)
+	if len(ws) > 0 {
+		en.makeRoom(r.table, ws)
+	}
+	locks, used := r.locks, 0
+	if locks == nil {
+		locks = r.table.partitionsOf(ws)
+	}
+	updateAll(locks, func() {
+		if guard != nil {
+			err = guard()
+		}
+		if err != nil {
+			return
+		}
+		final := en.finalWritesLocked(r, ws)
+		if done, err = en.commitLocked(r, final, locks, brief); err == nil {
+			used = r.backlogBytes(final)
+		}
+	})
+	if used != reserved {
+		en.store.backlog.release(reserved - used)
+	}
+	return done, err
+}
+
+// commitLocked completes the admission, and applies all of the writes or none. There may be no writes, if the
+// request only validates what its caller has read.
+func (en *env) commitLocked(r writeRequest, ws []replica.Write, locked []*partition, brief []replica.Done) (done []replica.Written, err error) {
+	if len(ws) == 0 {
+		return nil, en.checkWritableLocked(locked)
+	}
+	t := r.table
+	if err := en.admitLocked(r, ws, locked); err != nil {
+		return nil, err
+	}
+	en.stampWrites(t, ws)
+	if err := r.checkBatchLocked(ws); err != nil {
+		return nil, err
+	}
+	if brief == nil {
+		done = make([]replica.Written, len(ws))
+	}
+	for i := range ws {
+		if rep := t.partition(ws[i].Key).rep; brief == nil {
+			done[i], err = rep.Write(ws[i])
+		} else {
+			brief[i], err = rep.Set(ws[i])
+		}
+		if err != nil {
+			return nil, r.refusal(ws[i].Key, errors.Unwrap(err)) // without the replica's mention of the key
+		}
+	}
+	en.queue(t, ws)
+	return done, nil
+}
+
+// admitLocked refuses writes that this node cannot take now, whatever their keys contain.
+func (en *env) admitLocked(r writeRequest, ws []replica.Write, locked []*partition) error {
+	if r.level != uncheckedLevel {
+		if err := en.checkLevel(r.table, ws, r.level); err != nil {
+			return err
+		}
+	}
+	if err := en.checkWritableLocked(locked); err != nil {
+		return err
+	}
+	return en.checkMemoryLocked(r.table, ws, locked)
+}
+
+// checkBatchLocked makes sure that no write of a batch is refused after others have been applied.
+func (r writeRequest) checkBatchLocked(ws []replica.Write) error {
+	// The guard of a Redis batch has checked the writes that have a context. Only a three-way table
+	// can refuse any other.
+	isChecked := r.policy == rerunBatch && !r.table.isThreeWay()
+	if len(ws) == 1 || isChecked {
+		return nil
+	}
+	for i := range ws {
+		if err := r.table.partition(ws[i].Key).rep.Check(ws[i]); err != nil {
+			return r.refusal(ws[i].Key, err)
+		}
+	}
+	return nil
+}
+
+// checkWritableLocked refuses writes while this incarnation is shutting down or the table is moving
+// to a new epoch.
+func (en *env) checkWritableLocked(parts []*partition) error {
+	if parts[0].rep.Self() != en.cfg.Actor {
+		return ErrClosed // a later incarnation has adopted the replicas
+	}
+	if slices.ContainsFunc(parts, func(p *partition) bool { return p.isMoved }) {
+		return fmt.Errorf("%w: the table is being merged with another one of its name", ErrNotReady)
+	}
+	if en.frozen.Load() {
+		return ErrClosed // shutting down: a peer may have confirmed that it has all our data
+	}
+	return nil
+}
+
+// stampWrites sets the timestamp of the writes, and the flags that depend on the table and the
+// cluster.
+func (en *env) stampWrites(t *table, ws []replica.Write) {
+	now, origin := en.stamp(), en.store.understands(releaseTwo)
+	alone := !t.isReplicated() || en.published.Load().isOnlyMember()
+	if en.isClockUnchecked() {
+		en.noteKeptExpiriesLocked(t, ws)
+	}
+	for i := range ws {
+		w := &ws[i]
+		w.Alone, w.Origin = alone && !w.Delete, origin
+		// An expired value fails a condition, and is no base for an edit.
+		mayMeetExpiry := w.If != nil || t.isThreeWay() && t.partition(w.Key).expires.Load()
+		if mayMeetExpiry {
+			w.Time = en.time()
+		}
+		w.Now, w.Visible = now, t.options.Deletes == VisibleDeletes
+		w.Anew = w.Anew || t.hasTypedValues() // WATCH must notice a write of an equal value
+	}
+}
+
+// queue schedules applied writes for sending. Their partitions must be locked.
+func (en *env) queue(t *table, ws []replica.Write) {
+	for i := range ws {
+		p, size := t.partition(ws[i].Key), writeSize(ws[i])
+		if t.isReplicated() {
+			p.backlogBytes += size
+			en.store.markToSend(p)
+			continue
+		}
+		dropReplicationState(p.rep)
+		en.store.unprunedBytes.Add(int64(size)) // those of other tables are counted when they are sent
+	}
+}
+
+// sizeOf returns the total size of the keys and values.
+func sizeOf(ws []replica.Write) int {
+	n := 0
+	for _, w := range ws {
+		n += writeSize(w)
+	}
+	return n
+}
+
+func writeSize(w replica.Write) int { return len(w.Key) + len(w.Value) + forkBytes(w.Fork) }
