@@ -141,7 +141,7 @@ func (e *Engine) pushOne(ctx context.Context, t *table, user string, w *push.Wri
 	}
 	// The whole table is locked, because the device's mark is in any partition, and a receipt may be dropped as
 	// soon as a higher mark arrives.
-	request := writeRequest{table: t, level: pushLevel(t), policy: answerLater, locks: t.partitions()}
+	request := writeRequest{table: t, user: user, level: pushLevel(t), policy: answerLater, locks: t.partitions()}
 	var earlier receipt.Receipt
 	done, err := e.applyOrPostpone(ctx, request, ws, func() (err error) {
 		earlier, err = e.checkPushedLocked(t, ws)
