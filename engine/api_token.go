@@ -175,7 +175,7 @@ type tokenBody struct {
 // openToken verifies and decodes a token. It accepts any of the secrets, because each side of a
 // network split may have generated its own.
 func (s *signer) openToken(secrets [][]byte, t *table, key string, b []byte) (tokenBody, error) {
-	if len(b) < tokenHeader+tokenCode || b[0] != tokenVersion && b[0] != partial.FullToken && b[0] != partial.Token {
+	if !hasTokenForm(b) {
 		return tokenBody{}, fmt.Errorf("%w (not a token)", ErrBadContext)
 	}
 	isNarrowed := b[0] == partial.Token
@@ -193,6 +193,10 @@ func (s *signer) openToken(secrets [][]byte, t *table, key string, b []byte) (to
 		return decodeEditToken(body[tokenHeader:], isNarrowed)
 	}
 	return decodeTokenEntries(body[tokenHeader:])
+}
+
+func hasTokenForm(b []byte) bool {
+	return len(b) >= tokenHeader+tokenCode && (b[0] == tokenVersion || b[0] == partial.FullToken || b[0] == partial.Token)
 }
 
 func decodeTokenEntries(b []byte) (tokenBody, error) {

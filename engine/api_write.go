@@ -14,6 +14,7 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/content/valueio"
 	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 )
@@ -37,7 +38,14 @@ func (e *Engine) Put(ctx context.Context, table string, kvs []KV, opts ...WriteO
 		}
 		ws = append(ws, w)
 	}
-	return e.write(ctx, table, ws, kvs, e.gather(opts))
+	o := e.gather(opts)
+	if len(ws) == 1 && o.Context != "" && caller.SaveOf(ctx) != caller.NoSave {
+		if err := validWrites(ws, o); err != nil {
+			return Written{}, err
+		}
+		return e.putSave(ctx, table, ws, kvs, o)
+	}
+	return e.write(ctx, table, ws, kvs, o)
 }
 
 // Delete removes keys and returns their previous entries. Deleting an absent key is not an error.
@@ -88,7 +96,7 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 	if isPlain(kvs) {
 		op = op.withTTL(ttlOf(t, o))
 	}
-	if err := identify(ctx, t, ws, o); err != nil {
+	if err := e.core.identify(ctx, t, ws, o); err != nil {
 		return unknownOutcome(len(ws), err), err
 	}
 	if o.Exists != nil {
@@ -97,7 +105,11 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 	if err := e.useContext(t, &ws[0], o); err != nil {
 		return Written{}, err
 	}
-	return e.writeTo(ctx, t, ws, op)
+	out, err := e.writeTo(ctx, t, ws, op)
+	if err != nil {
+		err = refusalOfAttempt(ctx, t, ws, err)
+	}
+	return out, err
 }
 
 // useContext gives a write the context or the condition in its options, if any.
@@ -142,7 +154,13 @@ func (e *Engine) writeTo(ctx context.Context, t *table, ws []replica.Write, op o
 		}
 		return e.writeAtHome(ctx, t, ws, op)
 	}
-	done, err := e.applyPrepared(ctx, requestOf(ctx, t, level), ws)
+	return e.writeHere(ctx, requestOf(ctx, t, level), ws)
+}
+
+// writeHere is writeTo for writes that this node decides itself.
+func (e *Engine) writeHere(ctx context.Context, r writeRequest, ws []replica.Write) (Written, error) {
+	t := r.table
+	done, err := e.applyPrepared(ctx, r, ws)
 	if err != nil {
 		return unknownOutcome(len(ws), err), err
 	}
@@ -151,7 +169,7 @@ func (e *Engine) writeTo(ctx context.Context, t *table, ws []replica.Write, op o
 	}
 	out := e.describe(ctx, t, ws, done)
 	e.announce(t, ws, done)
-	out.Acked, err = e.awaitAcks(ctx, t, ws, done, level)
+	out.Acked, err = e.awaitAcks(ctx, t, ws, done, r.level)
 	return out, err
 }
 

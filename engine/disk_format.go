@@ -15,14 +15,16 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 )
 
-// The disk holds the node record and, for each partition, its state, its objects and the records of
-// its edits, which include receipts. A partition's keys start with its table name, epoch and index.
+// The disk holds the node record and, for each partition, its state, its objects, the records of
+// its edits, which include receipts, and its log of write IDs. A partition's keys start with its table name,
+// epoch and index.
 const (
 	nodeMark      = 'n'
 	partitionMark = 'p'
 	stateMark     = 's'
 	objectMark    = 'o'
 	recordMark    = 'r'
+	idMark        = 'i'
 )
 
 // The versions of the format on disk. A node writes the first until it has something that earlier
@@ -99,6 +101,10 @@ func objectKey(partition []byte, key string) []byte {
 
 func recordKey(partition []byte, id string) []byte {
 	return append(append(slices.Clip(partition), recordMark), id...)
+}
+
+func idKey(partition []byte, key string) []byte {
+	return append(append(slices.Clip(partition), idMark), key...)
 }
 
 // partitionOf decodes the partition to which a disk key belongs.

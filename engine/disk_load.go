@@ -91,8 +91,21 @@ func readPartition(d Disk, id catalogue.PartitionID, self clock.Actor, o replica
 		}
 	}
 	rep, err := replica.Restore(self, o, state, objects)
-	err = errors.Join(err, restoreRecords(d, prefix, rep))
+	err = errors.Join(err, restoreIDs(d, prefix, rep), restoreRecords(d, prefix, rep))
 	return loadedPartition{rep: rep, damage: errors.Join(unread, err)}
+}
+
+// restoreIDs reads a partition's log of write IDs. If a part is unreadable, the log has a gap.
+func restoreIDs(d Disk, partition []byte, r *replica.Replica) error {
+	first := idKey(partition, "")
+	var unread error
+	damage := r.RestoreIDs(func(yield func(key, value []byte) bool) {
+		unread = d.Scan(first, prefixEnd(first), func(key, value []byte) bool { return yield(key[len(first):], value) })
+	})
+	if unread != nil {
+		r.Edits().NoteLostIDs()
+	}
+	return errors.Join(unread, damage)
 }
 
 // restoreRecords reads the records of a partition's edits. A merge that needs an unreadable one asks the

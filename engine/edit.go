@@ -1,15 +1,10 @@
 package engine
 
 import (
-	"context"
 	"fmt"
-	"slices"
-
-	"github.com/zeebo/xxh3"
 
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/kv"
 )
 
 // Three-way tables.
@@ -23,42 +18,11 @@ import (
 //     are kept for a while, since no version has them (edit_bases.go).
 //   - A replica refuses a write that it cannot record yet, and says why. The writer removes the
 //     obstacle without holding a lock, and tries again (write_prepare.go).
+//   - A write that is repeated counts once (edit_repeat.go), and a save can be of any age (edit_save.go).
 //   - Readers and the merger run the plan (edit_plan.go, edit_read.go). A missing record or base is
 //     fetched from the members (edit_fetch.go).
 //   - The members agree on who is absent, which decides what can be collected (edit_collect.go).
 //   - A Redis table can be three-way too, and converts its values for the handler (redis_whole.go).
-
-// identify gives the writes the ID of the call, if it has an idempotency key. It refuses a retry
-// that the table could not recognize.
-func identify(ctx context.Context, t *table, ws []replica.Write, o WriteOptions) error {
-	call := kv.CallOptionsOf(ctx)
-	isKnown := call.IdempotencyKey != "" && t.mergeMode() == kv.MergeThreeWay && !slices.ContainsFunc(ws, func(w replica.Write) bool { return w.Fork != nil })
-	if call.Retry > 0 && (!isKnown || o.Exists != nil) {
-		return errUndecidable
-	}
-	for i := 0; isKnown && i < len(ws); i++ {
-		e := editOf(&ws[i])
-		e.ID = writeID(call.IdempotencyKey, o.Context, &ws[i])
-		if call.Retry > 0 {
-			e.RetryAge = max(call.Retry.Milliseconds(), 1)
-		}
-	}
-	return nil
-}
-
-// writeID depends on the whole request, so that an idempotency key that is used again by mistake
-// does not suppress a different write.
-func writeID(idempotencyKey, context string, w *replica.Write) merge.ID {
-	b := make([]byte, 0, 4*16+1)
-	for _, sum := range [...]xxh3.Uint128{xxh3.HashString128(idempotencyKey), xxh3.HashString128(context), xxh3.HashString128(w.Key), xxh3.Hash128(w.Value)} {
-		part := sum.Bytes()
-		b = append(b, part[:]...)
-	}
-	if w.Delete {
-		b = append(b, 1)
-	}
-	return hash128(b)
-}
 
 // editOf returns the write's edit, which it adds if there is none.
 func editOf(w *replica.Write) *merge.Edit {
@@ -76,6 +40,10 @@ func (e *Engine) useRead(t *table, w *replica.Write, read *merge.Edit, sent *[]b
 	}
 	if w.If != nil || !t.isThreeWay() {
 		return nil
+	}
+	// The client has merged the siblings itself, or has a token of the first release. Nobody has its base.
+	if read != nil && read.Base.Kind == merge.Unknown || read == nil && w.Read == nil {
+		editOf(w).MustMerge = true
 	}
 	switch {
 	case read != nil && read.IsMerged && e.core.store.mergedValues.fill(read):

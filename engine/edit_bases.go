@@ -104,6 +104,9 @@ func (m *mergedValues) dropWhileLocked(goes func(*mergedValue) bool) {
 // mergeAgain gives an edit of a merged value its base, if this node still has the records of the versions
 // that were read. Equal siblings give equal results, and the hash confirms it.
 func (e *Engine) mergeAgain(ctx context.Context, t *table, key string, edit *merge.Edit) {
+	if edit.MergedID == (merge.ID{}) { // the read was of one version, which is lost
+		return
+	}
 	var read []replica.Version
 	t.partition(key).view(func(r *replica.Replica) {
 		for _, v := range r.Edits().Recorded(key, edit.Parents) {

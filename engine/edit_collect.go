@@ -118,15 +118,3 @@ func (b *boot) noteUnsynced() {
 		}
 	}
 }
-
-// forgetIDs ages the ID logs. Beyond maxBytes, the largest lose their oldest entries.
-func forgetIDs(parts []*partition, now, before clock.Timestamp, maxBytes int64) {
-	sizes := make([]int64, len(parts))
-	for i, p := range parts {
-		p.view(func(r *replica.Replica) { sizes[i] = r.Edits().IDBytes() })
-	}
-	share := shareOf(maxBytes, sizes)
-	for _, p := range parts {
-		p.update(func(r *replica.Replica) { r.Edits().ForgetIDs(int64(now), int64(before), share) })
-	}
-}

@@ -99,7 +99,13 @@ func (c *conflictManager) askHistory(l *keyFetch) {
 	if p := c.store.find(l.id); p != nil {
 		known = p.clock()
 	}
-	frame := c.codec.frame(frameAskHistory, askHistoryFrame{ID: l.id, Number: l.number, Key: []byte(l.key), Clock: known.AppendBinary(nil), Base: *l.want})
+	ask := askHistoryFrame{ID: l.id, Number: l.number, Key: []byte(l.key), Clock: known.AppendBinary(nil), Base: *l.want}
+	var frame []byte
+	if l.attempt == nil {
+		frame = c.codec.frame(frameAskHistory, ask)
+	} else {
+		frame = c.codec.frame(frameAskAttempt, askAttemptFrame{History: ask, Question: *l.attempt})
+	}
 	for _, member := range l.left {
 		c.send(member, LaneFast, frame)
 	}
@@ -113,10 +119,19 @@ func (c *conflictManager) askWholeHistory(t *table, key string) {
 }
 
 func (c *conflictManager) onAskHistory(from clock.Actor, f askHistoryFrame) error {
+	answer, p, err := c.answerHistory(f)
+	if p != nil {
+		c.send(from, LaneBulk, c.codec.frame(frameHistory, answer))
+	}
+	return err
+}
+
+// answerHistory returns the answer to a question, and the partition of its key. That is nil if this node does not answer.
+func (c *conflictManager) answerHistory(f askHistoryFrame) (historyFrame, *partition, error) {
 	theirs, err := c.retirement.parseClock(f.Clock)
 	p := c.store.find(f.ID)
 	if err != nil || p == nil || c.audit.withholds(p) {
-		return err
+		return historyFrame{}, nil, err
 	}
 	answer := historyFrame{Objects: objectsFrame{ID: f.ID, Retirements: c.retirement.digest}, Number: f.Number}
 	answer.Base, answer.HasBase = c.store.mergedValues.get(f.Base.MergedID)
@@ -128,12 +143,17 @@ func (c *conflictManager) onAskHistory(from clock.Actor, f askHistoryFrame) erro
 		}
 	})
 	answer.Objects.Delta = delta.AppendBinary(nil)
-	c.send(from, LaneBulk, c.codec.frame(frameHistory, answer))
-	return nil
+	return answer, p, nil
 }
 
 func (c *conflictManager) onHistory(from clock.Actor, f historyFrame) error {
 	err := c.onObjects(from, f.Objects)
+	c.noteHistoryAnswer(from, f)
+	return err
+}
+
+// noteHistoryAnswer wakes the client that waits for an answer.
+func (c *conflictManager) noteHistoryAnswer(from clock.Actor, f historyFrame) {
 	c.keyFetches = slices.DeleteFunc(c.keyFetches, func(l *keyFetch) bool {
 		if l.want == nil || l.number != f.Number {
 			return false
@@ -143,7 +163,6 @@ func (c *conflictManager) onHistory(from clock.Actor, f historyFrame) error {
 		}
 		return l.answered(from)
 	})
-	return err
 }
 
 // historyAwaited reports that a reader has been shown a key as unavailable, for lack of a record.

@@ -190,10 +190,8 @@ func TestBaseOfALateWriteIsFetchedOrSentOrRefused(t *testing.T) {
 		everywhere(t, c, "k", "1114")
 
 		c.Pass(11 * time.Minute)
-		edit(t, b, merged, 5)
-		failed := get(t, a, "k")
-		require.Equal(t, engine.Failed, failed.State, "a write without an ID is kept, and nothing is guessed")
-		require.Contains(t, failed.Reason, "base unknown")
+		require.ErrorIs(t, tryPut(t.Context(), b, "k", "5", engine.WithContext(merged.Context)), kv.ErrStaleContext, "also without an ID")
+		everywhere(t, c, "k", "1114")
 	})
 }
 

@@ -40,6 +40,8 @@ type keyFetch struct {
 	number uint64
 	asked  time.Time
 	base   atomic.Pointer[[]byte]
+	// attempt is set if the members are also asked for a repeated write; see edit_repeat.go.
+	attempt *attemptQuestion
 }
 
 // applyConditional applies writes that may be conditional. If the node lacks a version that the

@@ -222,6 +222,7 @@ func (b *boot) becomeReady(how string) {
 		return
 	}
 	b.noteUnsynced()
+	b.noteCopied()
 	b.reportIncomplete()
 	b.ready, b.readySince = true, b.now
 	b.pulled, b.syncPlan, b.finalSync, b.coldStart = map[*partition]clock.Actor{}, syncPlan{}, finalSync{}, coldStart{}

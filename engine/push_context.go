@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
@@ -56,6 +57,16 @@ func (c *Core) parentStateOf(t *table, key string, d clock.Dot) (state parentSta
 	return state
 }
 
+// awaitsParent reports whether a version that the client of a write has read may still arrive.
+func (c *Core) awaitsParent(t *table, w *replica.Write) bool {
+	parents := w.Edit.Parents
+	if w.Edit.Read == merge.NoRead && w.Read != nil {
+		parents = w.Read.Dots()
+	}
+	// Without parents, the client has found the key absent after a delete that is on its way.
+	return len(parents) == 0 || slices.ContainsFunc(parents, func(p clock.Dot) bool { return c.parentStateOf(t, w.Key, p) == parentAwaited })
+}
+
 // isUnknownToAll reports whether no member knows an actor. Every actor registers in the catalogue before it
 // writes, and stays in its clock until it is retired.
 func (c *Core) isUnknownToAll(a clock.Actor) bool {
@@ -64,23 +75,32 @@ func (c *Core) isUnknownToAll(a clock.Actor) bool {
 	return v.knownConnected() >= len(v.known) && !slices.ContainsFunc(v.peers, mayKnow) && c.store.catalogue.entry(a).IsEmpty()
 }
 
-// readPushed decodes a device's context. Its Edit is never nil if ok is true.
-func (c *Core) readPushed(t *table, key, context string) (seen replica.Precondition, ok bool) {
-	if context == "" {
-		return seen, false
-	}
+// readEdited is readContext for an edit that may be very old. Its Edit is never nil if there is no error.
+func (c *Core) readEdited(t *table, key, context string) (replica.Precondition, error) {
 	seen, err := c.readContext(t, key, context)
-	if err == nil && seen.Edit == nil && seen.Standing != nil {
+	switch {
+	case err != nil, seen.Edit != nil:
+	case seen.Standing == nil:
+		err = fmt.Errorf("%w (its tag is missing)", ErrBadContext)
+	default:
 		parents := seen.Standing.Dots()
-		seen.Edit = &merge.Edit{Read: merge.FullRead, Parents: parents, IsMerged: len(parents) != 1}
+		seen.Edit = &merge.Edit{Read: merge.FullRead, Parents: parents, IsMerged: len(parents) != 1, Base: merge.Value{Kind: merge.Missing}}
+		if *seen.Standing == "" {
+			seen.Edit.Base.Kind = merge.Absent
+		}
 	}
-	return seen, err == nil && seen.Edit != nil
+	return seen, err
+}
+
+// readOfNoVersion returns the read of an edit that replaces nothing, and counts by its base alone.
+func readOfNoVersion(base merge.Value) replica.Precondition {
+	return replica.Precondition{Context: clock.Context{}, Edit: &merge.Edit{Read: merge.FullRead, IsMerged: true, Base: base, IsBaseBorrowed: true}}
 }
 
 // usePushedContext makes w an edit of what the device has read.
 func (c *Core) usePushedContext(t *table, w *replica.Write, pushed *push.Write) {
-	seen, ok := c.readPushed(t, w.Key, pushed.Context)
-	if !ok || !c.dropLostParents(t, w.Key, &seen) {
+	seen, err := c.readEdited(t, w.Key, pushed.Context)
+	if err != nil || !c.dropLostParents(t, w.Key, &seen) {
 		seen = readWithoutContext(t, pushed)
 	}
 	w.Context, w.Over, w.IsPartial, w.Edit = seen.Context, seen.Over, seen.IsPartial, seen.Edit
@@ -95,7 +115,7 @@ func (c *Core) usePushedContext(t *table, w *replica.Write, pushed *push.Write) 
 // a delete that replaces nothing would lose against the very value that the device has deleted, as after
 // every restore. So if that value is all that the key has, the delete has read it.
 func readWithoutContext(t *table, pushed *push.Write) replica.Precondition {
-	seen := replica.Precondition{Context: clock.Context{}, Edit: &merge.Edit{Read: merge.FullRead, IsMerged: true}}
+	seen := readOfNoVersion(merge.Value{})
 	v, isSole := t.partition(pushed.Key).sole(pushed.Key)
 	hasOnlyBase := isSole && !v.Deleted && !pushed.IsNew && bytes.Equal(v.Value, pushed.Base)
 	if pushed.IsDelete && hasOnlyBase {
@@ -132,7 +152,7 @@ func (e *Engine) HasDelivery(d push.Delivery) bool {
 	if err != nil || !e.core.store.isTableID(t, d.TableID) {
 		return true
 	}
-	seen, ok := e.core.readPushed(t, d.Key, d.Context)
+	seen, err := e.core.readEdited(t, d.Key, d.Context)
 	isAwaited := func(p clock.Dot) bool { return e.core.parentStateOf(t, d.Key, p) == parentAwaited }
-	return !ok || !slices.ContainsFunc(seen.Edit.Parents, isAwaited)
+	return err != nil || !slices.ContainsFunc(seen.Edit.Parents, isAwaited)
 }

@@ -173,6 +173,9 @@ func (p *partition) takeChangesLocked() (out []DiskChange) {
 	for _, o := range kept.Records {
 		out = append(out, DiskChange{Key: recordKey(prefix, o.Key), Value: o.Object})
 	}
+	for _, o := range kept.IDs {
+		out = append(out, DiskChange{Key: idKey(prefix, o.Key), Value: o.Object})
+	}
 	if p.isPartial.Load() {
 		kept.State = []byte(partialState)
 	}

@@ -63,6 +63,9 @@ const (
 	frameUserRequest
 	frameCache
 	framePing
+	// These are sent only once all members have releaseFourteen.
+	frameAskAttempt
+	frameAttempt
 )
 
 // frames gives each kind of frame its name in traces, and its receiver. No receiver may call
@@ -120,6 +123,9 @@ var frames = [...]struct {
 
 	frameCache: {"cache", func(c *Core) receiver { return on(c, c.evictor.onReport) }},
 	framePing:  {"ping", func(c *Core) receiver { return on(c, c.members.onPing) }},
+
+	frameAskAttempt: {"ask attempt", func(c *Core) receiver { return on(c, c.conflicts.onAskAttempt) }},
+	frameAttempt:    {"attempt", func(c *Core) receiver { return on(c, c.conflicts.onAttempt) }},
 }
 
 // FrameName names the kind of a payload, for traces.

@@ -132,6 +132,13 @@ func goldenFrames() []struct {
 		{"user request", frameUserRequest, userRequestFrame{User: "anna", Kind: frameRequest, Body: []byte("request")}},
 		{"cache", frameCache, cacheFrame{Room: 1 << 20, Reads: []uint64{7, 1 << 63}}},
 		{"ping", framePing, pingFrame{Sent: 1500, IsReply: true}},
+		{"ask attempt", frameAskAttempt, askAttemptFrame{
+			History: askHistoryFrame{ID: id, Number: 7, Key: []byte("k"), Clock: []byte("clock")}, Question: attemptQuestion{ID: merge.ID{9}, Age: 10},
+		}},
+		{"attempt", frameAttempt, attemptFrame{
+			History: historyFrame{Objects: objectsFrame{ID: id, Retirements: 8, Delta: []byte("delta")}, Number: 7},
+			Key:     []byte("k"), Question: attemptQuestion{ID: merge.ID{9}, Age: 10}, Found: dots[:1], Checked: dots, IsComplete: true,
+		}},
 	}
 }
 
@@ -192,6 +199,10 @@ func TestFramesReadBackAreWhatWasSent(t *testing.T) {
 			back, err = decode[userRequestFrame](c, body)
 		case frameCache:
 			back, err = decode[cacheFrame](c, body)
+		case frameAskAttempt:
+			back, err = decode[askAttemptFrame](c, body)
+		case frameAttempt:
+			back, err = decode[attemptFrame](c, body)
 		case framePing:
 			back, err = decode[pingFrame](c, body)
 		case frameBye:

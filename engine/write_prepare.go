@@ -48,45 +48,92 @@ const (
 )
 
 var (
-	errUndecidable = reword.As("not acknowledged: this node cannot tell whether the first attempt was applied, and has not applied this one: "+
-		"repeat it at another node, or read the key", ErrNotAcknowledged)
 	errHistoryFull = fmt.Errorf("%w: %w: nothing was written; bring the absent members back, or see 'kvnode cluster health'", ErrOverloaded, merge.ErrFull)
+	errReadAhead   = reword.As("stale context: the version that was read has not arrived at this node: try again, or at the node of the read", kv.ErrStaleContext)
+	errReadLost    = reword.As("stale context: what was read has been replaced, and this write cannot be merged without it: "+
+		"read the key again, or use save", kv.ErrStaleContext)
 )
+
+// preparation counts what has been done for a request under the policy removeObstacles.
+type preparation struct{ merges, pauses, searches int }
+
+// maxSearches allows for one search whose answers bring a new gap.
+const maxSearches = 2
 
 // applyPrepared applies writes at this node under the policy removeObstacles.
 func (e *Engine) applyPrepared(ctx context.Context, r writeRequest, ws []replica.Write) ([]replica.Written, error) {
-	t := r.table
-	done, err := e.applyConditional(ctx, r, ws)
-	for merges, pauses := 0, 0; err != nil; {
-		switch {
-		case errors.Is(err, merge.ErrNeedsResult) && merges <= exactAttempts:
-			merges++
-			e.mergeSiblings(ctx, t, ws, merges <= exactAttempts)
-		case lacksRead(err):
+	var p preparation
+	for {
+		done, err := e.applyConditional(ctx, r, ws)
+		if lacksRead(err) {
 			done, err = e.applyFetching(ctx, r, ws)
-			if !lacksRead(err) {
-				continue
-			}
-			if editOf(&ws[0]).ID != (merge.ID{}) {
-				return nil, fmt.Errorf("key %.64q: %w", ws[0].Key, kv.ErrStaleContext)
-			}
-			// A client without an idempotency key may be older than that error.
-			ws[0].Edit.Waived |= merge.MissingRead
-		case errors.Is(err, merge.ErrMustSettle):
-			e.settleBefore(ctx, t, &ws[0])
-			editOf(&ws[0]).Waived |= merge.Unsettled
-		case errors.Is(err, merge.ErrMustWait):
-			pauses++
-			e.awaitCollection(ctx, ws, pauses)
-		default:
+		}
+		if err == nil {
+			return done, nil
+		}
+		if err := e.removeObstacle(ctx, r.table, ws, &p, err); err != nil {
 			return nil, err
 		}
 		if ctx.Err() != nil {
 			return nil, fmt.Errorf("prepare the write: %w", ctx.Err())
 		}
-		done, err = e.applyConditional(ctx, r, ws)
 	}
-	return done, nil
+}
+
+// removeObstacle deals with the error of an attempt. It returns nil if the next attempt may succeed.
+func (e *Engine) removeObstacle(ctx context.Context, t *table, ws []replica.Write, p *preparation, err error) error {
+	w := &ws[0] // a batch has no contexts, and so meets only the first two obstacles
+	switch {
+	case errors.Is(err, merge.ErrNeedsResult) && p.merges <= exactAttempts:
+		p.merges++
+		e.mergeSiblings(ctx, t, ws, p.merges <= exactAttempts)
+	case errors.Is(err, merge.ErrMustWait):
+		p.pauses++
+		e.awaitCollection(ctx, ws, p.pauses)
+	case errors.Is(err, merge.ErrMustSettle):
+		e.settleBefore(ctx, t, w)
+		editOf(w).Waived |= merge.Unsettled
+	case errors.Is(err, errUndecidable) && len(ws) == 1 && p.searches < maxSearches:
+		p.searches++
+		if !e.searchAttempts(ctx, t, w) && (p.searches == maxSearches || ctx.Err() != nil) {
+			return err
+		}
+	case lacksRead(err):
+		return e.core.waiveMissingRead(t, w, err)
+	case errors.Is(err, merge.ErrUnmergeable) && e.canBeSettled(ctx, t, w.Key):
+		// Readers would get only one of the siblings from now on, and the next put would discard the others.
+		return staleContext(w, err)
+	case errors.Is(err, merge.ErrUnmergeable):
+		w.Edit.MustMerge = false // the key is unresolved anyway
+	default:
+		return err
+	}
+	return nil
+}
+
+// waiveMissingRead deals with a write of which no member has supplied what its client has read. A client with an
+// idempotency key knows how to send the base. Any other may be older than that possibility, so its write is stored
+// if it can be merged: now, or once its parents have arrived from the other side of a network split.
+func (c *Core) waiveMissingRead(t *table, w *replica.Write, err error) error {
+	isAhead := errors.Is(err, merge.ErrParentsMissing) && c.awaitsParent(t, w)
+	switch {
+	case w.Edit.ID == merge.ID{}:
+		w.Edit.Waived |= merge.MissingRead
+		w.Edit.MustMerge = !isAhead
+		return nil
+	case isAhead:
+		return fmt.Errorf("key %.64q: %w", w.Key, errReadAhead)
+	}
+	return staleContext(w, err)
+}
+
+// staleContext refuses a write that cannot be merged. It asks for the base only if that would help.
+func staleContext(w *replica.Write, cause error) error {
+	hasSentBase := w.Edit.IsBaseBorrowed && w.Edit.Base.Kind == merge.Present
+	if hasSentBase || w.Edit.Base.Kind == merge.Unknown || errors.Is(cause, merge.ErrParentsMissing) {
+		return fmt.Errorf("key %.64q: %w", w.Key, errReadLost)
+	}
+	return fmt.Errorf("key %.64q: %w", w.Key, kv.ErrStaleContext)
 }
 
 // applyOrPostpone applies one write under the policy answerLater.
@@ -110,13 +157,15 @@ func (e *Engine) applyOrPostpone(ctx context.Context, r writeRequest, ws []repli
 	return done, err
 }
 
-// finalWritesLocked returns the writes that a request commits. Those of other callers than Redis commands reach
-// a Redis table through its home node, and must be converted there.
+// finalWritesLocked returns the writes that a request commits.
 func (en *env) finalWritesLocked(r writeRequest, ws []replica.Write) []replica.Write {
-	if r.policy != waiveObstacles {
-		return ws
+	if r.keepsExpiry {
+		en.keepExpiryLocked(r.table, &ws[0])
 	}
-	return en.asRedisCommandsLocked(r.table, ws)
+	if r.policy == waiveObstacles { // a put or delete reaches a Redis table through its home node
+		return en.asRedisCommandsLocked(r.table, ws)
+	}
+	return ws
 }
 
 // withoutObstacles makes a replica accept writes that it would otherwise ask to wait. It also recognizes

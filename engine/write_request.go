@@ -52,6 +52,8 @@ type writeRequest struct {
 	// level is the acknowledgement level that must be within reach, or uncheckedLevel.
 	level  AckLevel
 	policy obstaclePolicy
+	// keepsExpiry gives the only write the expiry time that its key has.
+	keepsExpiry bool
 	// locks are the partitions that the guard needs, including those of the writes. Nil means only those.
 	locks []*partition
 }

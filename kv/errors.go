@@ -75,9 +75,10 @@ var (
 	// transaction has changed. Nothing was written.
 	ErrConflict = errors.New("conflict: the key is not as the write expects it")
 	// ErrStaleContext refuses a write to a three-way table whose context comes from a read that the
-	// node cannot reconstruct. Nothing was written. Only a write with an idempotency key is refused
-	// in this way; [Modify] handles it.
-	ErrStaleContext = errors.New("stale context: the value that was read is not known here: send it as the base, or read the key again")
+	// node cannot reconstruct. This attempt was not applied. [Save] and [Modify] handle it, by sending
+	// the base; see [WithBase].
+	ErrStaleContext = errors.New("stale context: the value that was read is no longer known here: send it as the base, " +
+		"with save, 'kvnode put --base-file' or the header Kvnode-Base-Length")
 	// ErrNotOpen refuses to resolve a conflict that has ended because the key's versions have
 	// changed.
 	ErrNotOpen = errors.New("the key has other versions by now than this conflict: 'kvnode conflict ls --open' lists what is open")

@@ -20,7 +20,9 @@ import (
 
 // threeWay is the part of a replica that only a three-way table uses.
 type threeWay struct {
-	isOn  bool
+	isOn bool
+	// wasOn is set if the replica was restored from a state that is as new as its stored log of write IDs.
+	wasOn bool
 	edits merge.Store
 	// receipts are those of the writes that devices have pushed; see receipts.go.
 	receipts receipt.Store
@@ -42,7 +44,7 @@ type editScratch struct {
 // SetThreeWay says whether local writes are recorded as edits.
 func (r *Replica) SetThreeWay(isOn bool) {
 	if isOn && !r.threeWay.isOn && r.clock.Len() > 0 {
-		r.threeWay.edits.NoteGap()
+		r.threeWay.edits.NoteLostIDs()
 	}
 	r.threeWay.isOn = isOn
 }

@@ -52,8 +52,19 @@ func (w *Write) hasPartialEdit() bool { return w.Edit != nil && w.Edit.Read == m
 // is recognized before its condition is tested, which the first attempt has made false.
 func (r *Replica) draft(w *Write, old *entry, s *editScratch) (d merge.Draft, kept []Version, err error) {
 	e := editOf(w)
-	d.Repeats, err = r.threeWay.edits.FindAttempt(w.Key, e)
-	if err != nil || !d.Repeats.IsZero() {
+	edits := &r.threeWay.edits
+	d.Repeats = edits.FindAttempt(w.Key, e.ID)
+	if !d.Repeats.IsZero() {
+		return d, nil, nil
+	}
+	k := r.describe(s, old.at.key, old.Object)
+	k.HasExpired, k.HidesDeletes, s.over = r.expiryRule.hasExpired(old.Versions, w.Time), !w.Visible, w.Over
+	// A device or a person may deliver an edit long after its key has expired, and must not revive the expired values.
+	isLongAfterExpiry := k.HasExpired && (w.Receipt != nil || e.Writer == merge.Saver)
+	if isLongAfterExpiry || k.HidesDeletes && edits.AreValuesReplaced(w.Key, k.Versions) {
+		k.HasExpired, k.CountsAsDeleted = true, true
+	}
+	if err := edits.CheckAttempt(k, e, w.Context); err != nil {
 		return d, nil, err
 	}
 	if err := r.checkPreconditions(w, old); err != nil {
@@ -62,29 +73,42 @@ func (r *Replica) draft(w *Write, old *entry, s *editScratch) (d merge.Draft, ke
 	if w.Context[r.self] > r.clock.Base(r.self) {
 		return d, nil, ErrContextAhead
 	}
-	k := r.describe(s, old.at.key, old.Object)
-	k.HasExpired, k.HidesDeletes, s.over = r.expiryRule.hasExpired(old.Versions, w.Time), !w.Visible, w.Over
-	// A device may deliver an edit long after its key has expired, and must not revive the expired values.
-	isPushedAfterExpiry := k.HasExpired && w.Receipt != nil
-	if isPushedAfterExpiry || k.HidesDeletes && r.threeWay.edits.AreValuesReplaced(w.Key, k.Versions) {
-		k.HasExpired, k.CountsAsDeleted = true, true
-	}
+	s.over = w.Over // that of the condition, if there is one
 	s.dots = slices.Grow(s.dots[:0], len(e.Parents)+len(k.Versions)+len(k.Context))
-	if d, err = r.threeWay.edits.Draft(k, e, w.Context, s.dots); err != nil {
+	if d, err = edits.Draft(k, e, w.Context, s.dots); err != nil {
 		return d, nil, err
 	}
 	d.NoteExpired(r.expiredOfRead(e, old.Versions, k.HasExpired && !d.HasBase()))
 	kept = unreplaced(old.Versions, d.Replaces)
-	addsSibling := len(kept) == len(old.Versions) && !d.NeedsTombstone
+	return d, kept, r.checkSiblings(w, &e, &d, old.Versions, kept)
+}
+
+// checkSiblings checks the versions that a drafted write leaves.
+func (r *Replica) checkSiblings(w *Write, e *merge.Edit, d *merge.Draft, old, kept []Version) error {
+	addsSibling := len(kept) == len(old) && !d.NeedsTombstone
 	switch {
 	case w.IfCovered && len(kept) > 0:
-		return d, kept, ErrConflict
+		return ErrConflict
+	case e.MustMerge && d.LacksBase() && needsHandler(w, d, old, kept):
+		return merge.ErrUnmergeable
 	case !addsSibling || !r.isAtSiblingLimit(w.Key, kept):
-		return d, kept, nil
+		return nil
 	case e.Waived.Has(merge.Unsettled): // the siblings have no result, or new ones keep arriving
-		return d, kept, r.errSiblingLimit()
+		return r.errSiblingLimit()
 	}
-	return d, kept, merge.ErrMustSettle
+	return merge.ErrMustSettle
+}
+
+// needsHandler reports whether a read has to merge a drafted write with other versions.
+func needsHandler(w *Write, d *merge.Draft, old, kept []Version) bool {
+	switch values := countPuts(kept); {
+	case !w.Delete:
+		return values > 0 || w.Visible && (len(kept) > 0 || d.NeedsTombstone)
+	case w.Visible:
+		return values > 0
+	default: // a hidden delete that replaces no value is not written
+		return values > 1 && values < countPuts(old)
+	}
 }
 
 // expiredOfRead returns the versions that a write has found expired. hasExpired says that the whole key has.

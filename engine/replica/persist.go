@@ -22,8 +22,14 @@ import (
 // persistVersion is the first byte of the persisted state and of each persisted object.
 const persistVersion = 1
 
-// flagUnknownLosses is the bit of the persisted state that holds Replica.unknownLosses.
-const flagUnknownLosses = 1
+// The flags of the persisted state.
+const (
+	// flagUnknownLosses is Replica.unknownLosses.
+	flagUnknownLosses = 1 << iota
+	// flagStoresIDs says that the stored log of write IDs is as new as the state. A release without that log ignores
+	// the flag, and clears it when it writes the state.
+	flagStoresIDs
+)
 
 // PersistBatch is everything that has changed since the previous call of [Replica.Keep].
 type PersistBatch struct {
@@ -34,6 +40,8 @@ type PersistBatch struct {
 	// Records are the records of edits and the receipts that have changed. Their keys are opaque, and distinct
 	// from each other but not from those of Objects. See [Replica.RestoreRecord].
 	Records []PersistedObject
+	// IDs are the changes of the log of write IDs, with keys of their own. See [Replica.RestoreIDs].
+	IDs []PersistedObject
 }
 
 // PersistedObject is the encoding of one key. Object is nil if the key is to be deleted.
@@ -56,6 +64,7 @@ func (r *Replica) BeginKeeping() {
 func (r *Replica) NoteChanges() {
 	r.dirty, r.isStateDirty = map[string]struct{}{}, true
 	r.threeWay.edits.TrackChanges(true, true)
+	r.threeWay.edits.ResetStoredIDs()
 	r.threeWay.receipts.TrackChanges(true, true)
 }
 
@@ -89,7 +98,9 @@ func (r *Replica) StopKeeping() {
 
 // IsUnkept reports whether anything is dirty. It is always false while changes are not tracked.
 func (r *Replica) IsUnkept() bool {
-	return r.isStateDirty || len(r.dirty) > 0 || r.threeWay.edits.HasChanges() || r.threeWay.receipts.HasChanges()
+	t := &r.threeWay
+	areIDsDue := r.dirty != nil && t.isOn && t.edits.AreIDsDue()
+	return r.isStateDirty || len(r.dirty) > 0 || t.edits.HasChanges() || t.receipts.HasChanges() || areIDsDue
 }
 
 // Keep returns what has changed since the last call and clears the dirty set. changed is false if
@@ -98,7 +109,7 @@ func (r *Replica) Keep() (out PersistBatch, changed bool) {
 	if !r.IsUnkept() {
 		return PersistBatch{}, false
 	}
-	out = PersistBatch{State: r.appendState(nil), Objects: make([]PersistedObject, 0, len(r.dirty)), Records: r.keepReceipts(r.keepRecords())}
+	out = PersistBatch{State: r.appendState(nil), Objects: make([]PersistedObject, 0, len(r.dirty)), Records: r.keepReceipts(r.keepRecords()), IDs: r.keepIDs()}
 	for _, key := range slices.Sorted(maps.Keys(r.dirty)) {
 		out.Objects = append(out.Objects, r.KeepKey(key))
 	}
@@ -112,6 +123,9 @@ func (r *Replica) appendState(b []byte) []byte {
 	var flags byte
 	if r.unknownLosses {
 		flags |= flagUnknownLosses
+	}
+	if r.threeWay.isOn {
+		flags |= flagStoresIDs
 	}
 	b = append(b, persistVersion, flags)
 	b = r.sum.append(b)
@@ -165,11 +179,11 @@ func Restore(self clock.Actor, o Options, state []byte, objects iter.Seq2[string
 	if damage != nil {
 		r = r.withMinimalClock()
 	} else {
-		r.dirty = map[string]struct{}{}
+		r.dirty, r.threeWay.wasOn = map[string]struct{}{}, state[1]&flagStoresIDs != 0
 		r.threeWay.edits.TrackChanges(true, false)
 		r.threeWay.receipts.TrackChanges(true, false)
 	}
-	r.threeWay.edits.NoteGap()
+	r.threeWay.edits.NoteLostIDs() // until RestoreIDs
 	began := r.Clock()
 	r.restoredClock = &began
 	return r, damage

@@ -158,6 +158,7 @@ func (r *Replica) Adopt(self clock.Actor) {
 	if self.IsZero() {
 		panic("replica: self is the zero actor")
 	}
+	r.noteAuthor()
 	r.self = self
 	r.incoming = nil
 	r.outbox.touchAll()

@@ -106,6 +106,7 @@ func checkReplicable(key string, kept, added []Version) error {
 // The sibling limits do not apply, since the versions were admitted once. It returns ErrTooManySiblings,
 // and changes nothing, only if adding them to the key's values would make it too large to replicate.
 func (r *Replica) Restore(w Write) (Written, error) {
+	r.threeWay.edits.NoteLostIDs() // the value may contain a write that its client is about to repeat
 	old, _ := r.objects.get(w.Key)
 	isThere := func(v Version) bool { return slices.ContainsFunc(old.Versions, v.Equals) }
 	kept, missing := old.Versions, slices.DeleteFunc(slices.Clone(w.Fork.Siblings), isThere)

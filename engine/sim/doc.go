@@ -39,8 +39,8 @@
 //
 // A second kind of history has the same faults, but other clients and its own oracle (edit_*.go).
 // Its clients read, edit and write back the documents of a three-way table, and its oracle checks
-// that every edit counts exactly once. Such a table writes versions of its own, which the first
-// oracle could not follow.
+// that every edit counts exactly once. Some clients are people, who save long after they have read.
+// Such a table writes versions of its own, which the first oracle could not follow.
 //
 // # Histories with devices
 //

@@ -7,7 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/internal/util/partial"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -23,6 +25,8 @@ const (
 const (
 	// clientTimeout is how long a client waits for an answer.
 	clientTimeout = 3 * time.Second
+	// repeatWindow is the time within which a repetition need not be marked.
+	repeatWindow = 10 * time.Minute
 	// maxSends limits how often a client sends one write.
 	maxSends = 6
 	// editPadding is the length of long documents. A dozen records of them exceed a frame.
@@ -34,8 +38,9 @@ const (
 type editors struct {
 	editProfile
 
-	w    *world
-	keys []*editedKey
+	w      *world
+	keys   []*editedKey
+	people []*person
 	// settling counts, for each node, its calls of Settle that have not returned.
 	settling map[*node]int
 	// exceptions holds those that apply to all keys.
@@ -51,6 +56,8 @@ type basis struct {
 	key     *editedKey
 	value   []byte // nil if the key was absent
 	context string
+	// versions are the dots of what was read.
+	versions []clock.Dot
 	// isMergedByHand is set if the client has computed the value from the siblings of an unresolved
 	// key.
 	isMergedByHand bool
@@ -69,6 +76,11 @@ type request struct {
 	// unansweredSince is when the first attempt with an unknown outcome was sent, or zero.
 	unansweredSince time.Time
 	sendsBase       bool
+	lastSent        time.Time
+	// isUnmarked is set if repetitions do not say that they are, as those of a proxy do not.
+	isUnmarked bool
+	// person is set for a save; see edit_save.go.
+	person *person
 	// isConditional is set if the write is decided by the key's home node.
 	isConditional bool
 }
@@ -85,6 +97,10 @@ func (x *editors) start() {
 	x.w.note("edit profile %+v", x.editProfile)
 	for client := range x.numClients {
 		x.startOver(client)
+	}
+	for i := range x.numPeople {
+		x.people = append(x.people, &person{client: x.numClients + i})
+		x.openForm(x.people[i])
 	}
 	x.operate()
 }
@@ -143,10 +159,7 @@ func (x *editors) beginEdit(client int, n *node, k *editedKey) bool {
 // sibling, as a program does that does not ask for siblings, or merge them itself. It leaves a key
 // failed if no exception explains that, so that the final check finds it.
 func (x *editors) basisOf(n *node, k *editedKey, entry engine.Entry) (b basis, isUsable bool) {
-	b = basis{key: k, context: entry.Context, isUnrecorded: !x.isThreeWay(n)}
-	if entry.Exists() {
-		b.value = entry.Value
-	}
+	b = x.shownAt(n, k, entry)
 	switch {
 	case isResolved(entry):
 	case b.isUnrecorded, x.mergesByHand && entry.State != kv.Unavailable && (entry.State != kv.Failed || x.exceptionsOf(k) != 0):
@@ -157,6 +170,25 @@ func (x *editors) basisOf(n *node, k *editedKey, entry engine.Entry) (b basis, i
 		return b, false
 	}
 	return b, true
+}
+
+// shownAt returns the value and the context of an entry that a node has just returned.
+func (x *editors) shownAt(n *node, k *editedKey, entry engine.Entry) basis {
+	b := basis{key: k, context: entry.Context, isUnrecorded: !x.isThreeWay(n)}
+	if entry.Exists() {
+		b.value = entry.Value
+	}
+	held, _ := k.held(n)
+	for _, v := range held.Versions {
+		b.versions = append(b.versions, v.Dot)
+	}
+	return b
+}
+
+// hasArrivedAt reports whether a node has all the versions that were read.
+func (b basis) hasArrivedAt(n *node) bool {
+	held, hasTable := b.key.held(n)
+	return hasTable && len(b.versions) > 0 && !slices.ContainsFunc(b.versions, func(d clock.Dot) bool { return !held.Has(d) })
 }
 
 func isResolved(e engine.Entry) bool {
@@ -195,7 +227,7 @@ func (x *editors) newEdit(b basis, mayDelete bool) *edit {
 func (x *editors) newRequest(client int, b basis) *request {
 	r := &request{edit: x.newEdit(b, true), client: client}
 	if !x.w.chance(x.withoutID) {
-		r.id = r.edit.String()
+		r.id, r.isUnmarked = r.edit.String(), x.mayRepeatUnmarked(r.edit)
 	}
 	switch {
 	case b.context == "":
@@ -213,6 +245,13 @@ func (x *editors) newRequest(client int, b basis) *request {
 	return r
 }
 
+// mayRepeatUnmarked draws whether the repetitions of an edit are unmarked. Across a gap in the ID log, such a
+// repetition of a creation may create a deleted key again, and members of an earlier release promise nothing.
+func (x *editors) mayRepeatUnmarked(e *edit) bool {
+	mayCreateAgain := e.value == nil && e.key.name == deletedKey
+	return x.w.chance(x.unmarked) && !mayCreateAgain && !x.switches
+}
+
 // sendLater sends a request after a delay, to the node that nodeFor picks then.
 func (x *editors) sendLater(r *request, d time.Duration, roam float64) {
 	x.later(d, func() { x.send(r, x.nodeFor(r.client, roam)) })
@@ -221,9 +260,9 @@ func (x *editors) sendLater(r *request, d time.Duration, roam float64) {
 // send makes one attempt at a write. n is nil if no node serves. The client gives up waiting after
 // a while, and always if the answer is lost.
 func (x *editors) send(r *request, n *node) {
-	r.sends++
+	r.sends, r.lastSent = r.sends+1, x.w.now
 	if n == nil || r.isDelete() && x.settling[n] > 0 { // such a delete would block, which a call on a Driver cannot
-		x.onRefusal(r, engine.ErrNotReady)
+		x.onAnswer(r, x.w.now, basis{}, engine.ErrNotReady)
 		return
 	}
 	n.countContext(editTable, r.key.name, r.context)
@@ -272,11 +311,16 @@ func (x *editors) writeHere(n *node, r *request, tell func(answer)) {
 		written, err = r.call(ctx, e, x.w.now)
 		if errors.Is(err, context.Canceled) && !errors.Is(err, engine.ErrNotAcknowledged) && r.id == "" && x.w.chance(0.5) {
 			x.w.note("%s stops waiting for what %v has read", n.name, r.edit)
-			r.key.exceptions |= unknownBase
+			isAhead := !r.hasArrivedAt(n)
 			written, err = r.call(unanswered{ctx}, e, x.w.now)
+			if isAhead && !errors.Is(err, kv.ErrStaleContext) {
+				r.key.exceptions |= unknownBase
+			}
 			x.noteOvertaken(n, r.edit)
 		}
-		isApplied = finish()
+		if isApplied = finish(); !isApplied {
+			x.checkFirstSave(n, r, err)
+		}
 		return err
 	}, onAck)
 	switch {
@@ -311,15 +355,18 @@ func once[T any](do func(T)) func(T) {
 }
 
 func (r *request) String() string {
-	return fmt.Sprintf("%v, send %d (context %v, conditional %v, ID %v, base %v, retry %v, expires %v)",
-		r.edit, r.sends, r.context != "", r.isConditional, r.id != "", r.sendsBase, !r.unansweredSince.IsZero(), r.expires)
+	return fmt.Sprintf("%v, send %d (context %v, conditional %v, ID %v, base %v, retry %v, unmarked %v, save %q, expires %v)",
+		r.edit, r.sends, r.context != "", r.isConditional, r.id != "", r.sendsBase, !r.unansweredSince.IsZero(), r.isUnmarked, r.saveMark(), r.expires)
 }
 
 // call makes the write on an engine.
 func (r *request) call(ctx context.Context, e *engine.Engine, now time.Time) (kv.Written, error) {
 	o := kv.CallOptions{IdempotencyKey: r.id}
-	if !r.unansweredSince.IsZero() {
-		o.Retry = now.Sub(r.unansweredSince) + 1
+	if age := now.Sub(r.unansweredSince); !r.unansweredSince.IsZero() && (!r.isUnmarked || age >= repeatWindow) {
+		o.Retry = age + 1
+	}
+	if r.person != nil {
+		ctx = caller.WithSave(ctx, r.saveMark())
 	}
 	options := r.options
 	if r.sendsBase && r.value != nil && !r.isMergedByHand {
@@ -339,6 +386,9 @@ func (e *edit) write(ctx context.Context, on *engine.Engine, options ...kv.Write
 // next returns the basis of a client that continues from its own write, without a read.
 func (e *edit) next(written kv.Written, isUnrecorded bool) basis {
 	b := basis{key: e.key, value: e.written, isUnrecorded: isUnrecorded}
+	for _, d := range e.attempts {
+		b.versions = append(b.versions, d.Dot)
+	}
 	if len(written.Contexts) > 0 {
 		b.context = written.Contexts[0]
 	}
@@ -349,6 +399,8 @@ func (e *edit) next(written kv.Written, isUnrecorded bool) basis {
 // request, provided that it has an ID and a context.
 func (x *editors) onAnswer(r *request, sentAt time.Time, next basis, err error) {
 	switch {
+	case r.person != nil:
+		x.onSaveAnswer(r, sentAt, next, err)
 	case err == nil:
 		x.continueFrom(r.client, next)
 	case !errors.Is(err, engine.ErrNotAcknowledged):

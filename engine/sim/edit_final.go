@@ -48,7 +48,7 @@ const (
 
 func (set exceptions) names() (out []string) {
 	for i, name := range []string{
-		"forgotten member", "standalone node", "lost write", "one-way link", "write without an ID whose base was unknown",
+		"forgotten member", "standalone node", "lost write", "one-way link", "write without an ID whose parents had not arrived",
 		"conflict ended by hand", "switch of the mode", "member that was cut off before it was known",
 	} {
 		if set&(1<<i) != 0 {
@@ -162,6 +162,7 @@ func (x *editors) isDurable(e *edit) bool {
 func (x *editors) check() {
 	if x.w.err == nil {
 		x.repairHandler()
+		x.saveOpenForms()
 	}
 	for _, k := range x.keys {
 		if x.w.err == nil {

@@ -9,7 +9,8 @@ import (
 
 // editProfile says how the clients and the operator of a history of edits behave.
 type editProfile struct {
-	numClients int
+	// numPeople counts the further clients that save; see edit_save.go.
+	numClients, numPeople int
 	// think is the longest time from a read to its write, and pause from a write to the next read.
 	// late, if not zero, is the think time of the first client.
 	think, pause, late time.Duration
@@ -18,12 +19,16 @@ type editProfile struct {
 	roam, loseAnswer, reuse float64
 	// The shares of writes without a context, through the home node, and without an ID.
 	blind, home, withoutID float64
+	// unmarked is the share of writes whose repetitions are not marked as such.
+	unmarked float64
 	// The shares of deletes and of expiring values among the writes of deletedKey.
 	deletes, expiry float64
 	// autosaves makes the last client read only when it has no context from its previous write.
 	autosaves bool
 	// mergesByHand lets clients end conflicts that the handler cannot resolve.
 	mergesByHand bool
+	// lateBytes, if not zero, leaves room for only a few bases and IDs.
+	lateBytes int64
 	// operates is the mean time between the operator's calls.
 	operates time.Duration
 	// breaksHandler lets the operator disable the handler, or activate one that traps.
@@ -56,6 +61,8 @@ func drawEditProfile(w *world, length time.Duration) editProfile {
 			Deletes: pick(w, []engine.Deletes{engine.HiddenDeletes, engine.VisibleDeletes}),
 		},
 	}
+	p.numPeople, p.unmarked = w.rand.IntN(4), often(0.7)
+	p.lateBytes = pick(w, []int64{0, 0, 0, 4 << 10})
 	if length > time.Minute { // documents grow with every edit
 		p.think, p.pause = max(p.think, 200*ms), 1500*ms
 	}
@@ -64,7 +71,7 @@ func drawEditProfile(w *world, length time.Duration) editProfile {
 	}
 	v := &w.profile
 	if w.chance(0.08) && v.upgrade == 0 {
-		p.table.Order = kv.HomeOrder
+		p.table.Order, p.numPeople = kv.HomeOrder, 0
 	}
 	if w.options.Faults.Has(Cut) {
 		v.cuts = pick(w, []time.Duration{v.cuts, 2 * time.Second, 5 * time.Second})

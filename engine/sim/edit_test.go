@@ -38,7 +38,7 @@ func TestEveryEditCountsExactlyOnce(t *testing.T) {
 	}
 	require.NoError(t, err, "replay with: go test ./engine/sim -run TestEveryEdit -v -sim.seed N")
 	histories := int(*editsFlag)
-	for what, perHistory := range map[string]int{"edit that must count at the end": 20, "read of merged edits": 10, "edit recognized by its ID": 1} {
+	for what, perHistory := range map[string]int{"edit that must count at the end": 20, "read of merged edits": 10, "edit recognized by its ID": 1, "save acknowledged": 1} {
 		require.GreaterOrEqual(t, counts[what], perHistory*histories, "the histories hardly reach: %s", what)
 	}
 	if histories < enoughEditHistories {
@@ -47,6 +47,7 @@ func TestEveryEditCountsExactlyOnce(t *testing.T) {
 	require.Less(t, counts["history of edits in which a key may fail"], histories/2)
 	for _, what := range []string{
 		"edit stored again", "edit made at the home node", "edit with the context of a write", "key settled by an operator",
+		"save acknowledged with its base", "save acknowledged after the faults",
 		"read of unresolved edits: quarantined", "read of unresolved edits: disabled", "read of unresolved edits: unavailable",
 		sim.CountCrash, sim.CountReopened, sim.CountJoin, sim.CountReturn, sim.CountUpgrade, sim.CountStandaloneFound, string(engine.EventRetired),
 	} {

@@ -177,6 +177,9 @@ func (n *node) config(carried *engine.CarriedState) engine.Config {
 	}
 	cfg.ForgetAfter, cfg.Memory = n.w.profile.forgetAfter, n.newLimit()
 	cfg.Disposable, cfg.MayForget = n.w.profile.disposable, n.noteAutomaticForget
+	if x := n.w.editors; x != nil && x.lateBytes > 0 {
+		cfg.LateBytes = x.lateBytes
+	}
 	n.release = n.w.release()
 	cfg.Release = n.release
 	if n.w.profile.oneSecret {

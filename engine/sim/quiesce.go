@@ -22,7 +22,7 @@ const (
 // quiesce stops all faults, waits until the nodes are equal, reads every key on every node, waits
 // again, and runs the final checks.
 func (w *world) quiesce() {
-	w.faultsStopped = true
+	w.faultsStopped, w.faultsStoppedAt = true, w.now
 	w.net.heal()
 	w.liftLimits()
 	w.note("faults stop")

@@ -25,9 +25,10 @@ type world struct {
 	actors  uint64
 
 	// profile has the history's faults. Once faultsStopped is set, no new ones occur.
-	profile       faultProfile
-	faultsStopped bool
-	bug           bug
+	profile         faultProfile
+	faultsStopped   bool
+	faultsStoppedAt time.Time
+	bug             bug
 	// lowUntil is when the last disk that was down to its reserve gets space again, or zero if none
 	// ever was.
 	lowUntil time.Time

@@ -13,15 +13,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kvnode/kvnode/internal/device/push"
 	"github.com/kvnode/kvnode/internal/device/queue"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/kv"
 )
 
-// contextSuffix invalidates the signature of a context, but keeps its ETag. It is eight characters of
-// base64 and ends in zero bits, so it survives when a context is decoded, narrowed and encoded again.
-const contextSuffix = "-deviceA"
+const contextSuffix = push.CopySuffix
 
 var errUnknownAttempt = reword.As("not acknowledged: the device cannot tell whether the first attempt was applied: read the key to find out", kv.ErrNotAcknowledged)
 

@@ -43,7 +43,7 @@
 // # Retries
 //
 // Equal siblings do not collapse, so a repeated put would count twice. A write may carry an [ID].
-// Each node logs the IDs that it sees, and does not apply a write whose ID it has logged. A retry
+// Each node logs the IDs that it sees (id_log.go), and does not apply a write whose ID it has logged. A retry
 // that overtakes the first attempt, or crosses a network split, is stored again. The two records are
 // duplicates, and a plan applies only one of them. Devices repeat their writes for longer than any log
 // reaches back; see package receipt.
@@ -61,7 +61,6 @@ package merge
 //
 // Why is the log of idempotency keys not replicated?
 //
-// A node sees the key of every write in that write's record, so its log is complete except after a start or a
-// catch-up that skipped records. The node notes when that was, and refuses an older retry. The client then tries
-// another node, or reports an unknown outcome. Replicating and storing the log would add a second kind of data to
-// every transfer and to the disk, only to answer those retries.
+// A node sees the key of every write in that write's record, so its log is complete except after a catch-up that
+// skipped records, or a start without a disk. The node notes when that was, and asks the members about a write that
+// may be older. Replicating the log would add a second kind of data to every transfer, only to save those questions.

@@ -26,6 +26,8 @@ type Edit struct {
 
 	Writer Writer
 	Waived Obstacles
+	// MustMerge refuses the write with ErrUnmergeable if it would leave siblings that cannot be merged.
+	MustMerge bool
 }
 
 // Attempt identifies a write that its client may send more than once.
@@ -33,6 +35,17 @@ type Attempt struct {
 	ID ID
 	// RetryAge is 0, or the milliseconds since the first attempt of a write that is repeated.
 	RetryAge int64
+	// IsUnmarked is set if the client does not say whether the write is repeated, as a proxy or a job runner
+	// does not.
+	IsUnmarked bool
+}
+
+// Age returns the most milliseconds that have passed since the first attempt of a write that may be repeated.
+func (a Attempt) Age() int64 {
+	if a.RetryAge > 0 {
+		return a.RetryAge
+	}
+	return RepeatWindow
 }
 
 // Read says what the Parents of an edit mean.
@@ -63,6 +76,8 @@ const (
 	// ConditionalClient has given one condition, which is true. All its attempts have the same base, even if
 	// they replace different tombstones.
 	ConditionalClient
+	// Saver is a Client whose read may be very old.
+	Saver
 	// Device has pushed the write. Any attempt may be a repetition, which the caller has not found among the
 	// receipts.
 	Device
@@ -89,7 +104,7 @@ const (
 // Has reports whether the set contains an obstacle.
 func (set Obstacles) Has(o Obstacles) bool { return set&o != 0 }
 
-// The reasons why a write cannot be applied as it is. Except for the last two, the caller can remove
+// The reasons why a write cannot be applied as it is. Except for the last, the caller can remove
 // the obstacle or waive it, and try again.
 var (
 	// ErrNeedsResult means that the write replaces siblings without saying what they merge to.
@@ -103,19 +118,18 @@ var (
 	ErrMustSettle = errors.New("the key must be settled first")
 	// ErrMustWait means that the history is growing faster than it is collected.
 	ErrMustWait = errors.New("the key's history must be collected first")
+	// ErrUnmergeable means that a merge would need a base or a parent of the write that is not known here.
+	ErrUnmergeable = errors.New("the write could not be merged with the key's other versions")
+	// ErrUndecidable means that the key may contain an earlier attempt at the write, which the ID log lacks.
+	ErrUndecidable = errors.New("this node cannot tell whether the first attempt was applied")
 	// ErrFull means that the history exceeds its bound even without its values.
 	ErrFull = errors.New("the key has more unmerged edits than its history may hold")
-	// ErrUndecidable refuses a retry if the ID log does not reach back to the first attempt.
-	ErrUndecidable = errors.New("this node cannot tell whether the first attempt was applied")
 )
 
 // isBlind reports whether the attempts at the write may have different parents.
 func (e *Edit) isBlind() bool {
 	return e.Writer == BlindClient || e.Read == NoRead && e.Writer != ConditionalClient
 }
-
-// mayBeRepeated reports whether an earlier attempt at the write may have been applied.
-func (e *Edit) mayBeRepeated() bool { return e.RetryAge > 0 || e.Writer == Device }
 
 // createsKey reports whether the client has found the key absent.
 func (e *Edit) createsKey() bool { return e.Base.Kind == Absent }

@@ -260,6 +260,7 @@ func (s *Store) Remove(key string) {
 // agreement on that still has any. Its other records may rely on edits of that actor which the
 // cluster's versions do not contain, so those keys lose their whole history.
 func (s *Store) Retire(a clock.Actor) {
+	s.retireAuthor(a)
 	if !s.HasRecordsBy(a) {
 		return
 	}
@@ -282,7 +283,7 @@ func (s *Store) sorted() []*history {
 // Rename fills an empty store with the records of another, in which every actor is replaced by
 // rename(actor).
 func (s *Store) Rename(from *Store, rename func(clock.Actor) clock.Actor) {
-	s.NoteGap()
+	s.NoteLostIDs()
 	for _, h := range from.sorted() {
 		for _, was := range h.records {
 			r := new(storedRecord).set(was)

@@ -99,7 +99,7 @@ func (d *Draft) Replaces(v clock.Dot) bool {
 // memory for the draft.
 func (s *Store) Draft(k *Key, e Edit, seen clock.Context, room []clock.Dot) (d Draft, err error) {
 	d.record.ID, d.record.IsBlind = e.ID, e.isBlind()
-	if e.mayBeRepeated() && s.awaitsRecord(k) {
+	if k.mayContainAttempt(&e, seen) && s.awaitsRecord(k) {
 		// A version has overtaken the record of one of its ancestors, which may be the first attempt.
 		if e.Waived.Has(MissingRead) {
 			return d, ErrUndecidable
@@ -152,21 +152,13 @@ func (k *Key) hasExactly(dots []clock.Dot) bool {
 	return len(dots) == len(k.Versions) && !slices.ContainsFunc(dots, func(p clock.Dot) bool { return !hasDot(k.Versions, p) })
 }
 
-// FindAttempt returns the dot of an earlier attempt at a write, or the zero Dot. The error is
-// ErrUndecidable.
-func (s *Store) FindAttempt(key string, e Edit) (clock.Dot, error) {
-	if e.ID == (ID{}) {
-		return clock.Dot{}, nil
-	}
-	if r := s.histories[key].withID(e.ID); r != nil {
-		return r.Dot, nil
-	}
-	d, isLogged := s.ids.dots[e.ID]
-	if !isLogged && e.RetryAge > 0 && (s.isUnsynced || !s.ids.reachesBack(e.RetryAge)) {
-		return d, ErrUndecidable
-	}
-	return d, nil
+// mayContainAttempt reports whether the key may contain an earlier attempt at a write, whose effect would count.
+func (k *Key) mayContainAttempt(e *Edit, seen clock.Context) bool {
+	return e.RetryAge > 0 || e.Writer == Device || e.IsUnmarked && k.wouldCountAgain(e, seen)
 }
+
+// LacksBase reports whether a plan at this node could not apply the write.
+func (d *Draft) LacksBase() bool { return d.IsAhead || d.record.lacksBase() }
 
 // DraftTombstone returns a delete of all versions of a key that readers see as absent. kind is Absent
 // or Expired.
@@ -283,6 +275,10 @@ func (s *Store) checkSettled(k *Key, e *Edit, d *Draft) error {
 		// The siblings are older than the table's mode, or were imported. They can be merged with each
 		// other, but not with a version that has a record.
 		return ErrMustSettle
+	case h.hidesMissingBase(k):
+		// A late put without its base has brought a deleted key back. As the only value it needed no merge,
+		// but with this write it would.
+		return ErrMustSettle
 	case keepsUnsyncedTop && !s.isUnsynced:
 		// All siblings come from a node that had started empty. This write would outrank them, and a plan
 		// that begins with it would lack the key's older history.
@@ -293,6 +289,20 @@ func (s *Store) checkSettled(k *Key, e *Edit, d *Draft) error {
 	}
 	return nil
 }
+
+// hidesMissingBase reports whether a key has a result without a handler, although a plan could not apply one of
+// its siblings.
+func (h *history) hidesMissingBase(k *Key) bool {
+	if _, hasResult := k.result(); !hasResult || len(k.Versions) < 2 {
+		return false
+	}
+	return slices.ContainsFunc(k.Versions, func(v Version) bool {
+		r := h.find(v.Dot)
+		return r != nil && !r.IsPlaceholder && r.lacksBase()
+	})
+}
+
+func (r *Record) lacksBase() bool { return r.Base.Kind == Missing || r.Base.Kind == Unknown }
 
 func (s *Store) hasLongPlan(k *Key) bool {
 	plan, err := s.Plan(k)

@@ -77,8 +77,7 @@ func (q *Queue) Shown(key Key) (Shown, bool) {
 	return shown, true
 }
 
-// contextPrefix starts the contexts that a device issues, and none that a core does.
-const contextPrefix = "pending."
+const contextPrefix = push.PendingPrefix
 
 // ContextOf returns the context that clients get for a pending write, or for a key that the copy lacks.
 // Only a device accepts it, and does so whenever it shows that value. So it stays valid while the write

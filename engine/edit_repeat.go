@@ -1,0 +1,205 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/internal/merge"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/util/caller"
+	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// Repeated writes to a three-way table.
+//
+// A write with an idempotency key gets an ID, and each node logs the IDs that it sees; package merge has the rules.
+// A node whose log has a gap where an earlier attempt could be asks the members. Each answers with its object of
+// the key, as for any fetch (edit_fetch.go), and with what its own log says.
+
+const (
+	// idRetention is how long a table in memory keeps an ID. That is a little more than the time within which a
+	// repetition must be recognized, so that the IDs which have aged are no gap for it.
+	idRetention = merge.RepeatWindow*time.Millisecond + 10*time.Second
+	// storedIDRetention is that time for a table on disk.
+	storedIDRetention = 24 * time.Hour
+)
+
+var errUndecidable = reword.As("not acknowledged: no node within reach can tell whether an earlier attempt was applied, so this one was not: "+
+	"repeat it at another node or later, with the header Kvnode-Retry if you know when the first was sent", ErrNotAcknowledged)
+
+// identify gives the writes the ID of the call, if it has an idempotency key. It refuses a retry
+// that the table could not recognize.
+func (c *Core) identify(ctx context.Context, t *table, ws []replica.Write, o WriteOptions) error {
+	call := kv.CallOptionsOf(ctx)
+	hasIDs := call.IdempotencyKey != "" && t.mergeMode() == kv.MergeThreeWay && !slices.ContainsFunc(ws, func(w replica.Write) bool { return w.Fork != nil })
+	if call.Retry > 0 && (!hasIDs || o.Exists != nil) {
+		return errUndecidable
+	}
+	if !hasIDs {
+		return nil
+	}
+	var attempt merge.Attempt
+	if call.Retry > 0 {
+		attempt.RetryAge = max(call.Retry.Milliseconds(), 1)
+	} else {
+		// Members of an earlier release cannot be asked, so most of these writes would be refused after a restart.
+		attempt.IsUnmarked = caller.SaveOf(ctx) != caller.FirstSave && c.store.understands(releaseFourteen)
+	}
+	for i := range ws {
+		attempt.ID = writeID(call.IdempotencyKey, o.Context, &ws[i])
+		editOf(&ws[i]).Attempt = attempt
+	}
+	return nil
+}
+
+// writeID depends on the whole request, so that an idempotency key that is used again by mistake
+// does not suppress a different write.
+func writeID(idempotencyKey, context string, w *replica.Write) merge.ID {
+	b := make([]byte, 0, 4*16+1)
+	for _, sum := range [...]xxh3.Uint128{xxh3.HashString128(idempotencyKey), xxh3.HashString128(context), xxh3.HashString128(w.Key), xxh3.Hash128(w.Value)} {
+		part := sum.Bytes()
+		b = append(b, part[:]...)
+	}
+	if w.Delete {
+		b = append(b, 1)
+	}
+	return hash128(b)
+}
+
+// refusalOfAttempt corrects the error of writes that have IDs. A refusal concerns only this attempt, and an earlier
+// one may count. For example, the members that a write's level needs may have gone since it was applied.
+func refusalOfAttempt(ctx context.Context, t *table, ws []replica.Write, err error) error {
+	hasIDs := ws[0].Edit != nil && ws[0].Edit.ID != merge.ID{}
+	if !hasIDs || errors.Is(err, ErrNotAcknowledged) {
+		return err
+	}
+	text := strings.ReplaceAll(err.Error(), "nothing was written", "this attempt was not applied")
+	switch {
+	case slices.ContainsFunc(ws, t.hasAttempt):
+		return reword.As("not acknowledged: an earlier attempt was applied, but cannot be confirmed now: "+text, ErrNotAcknowledged)
+	case caller.SaveOf(ctx) == caller.FirstSave:
+		return err
+	}
+	return reword.As(text, err)
+}
+
+// hasAttempt reports whether this node knows an attempt at a write that has an ID.
+func (t *table) hasAttempt(w replica.Write) (has bool) {
+	t.partition(w.Key).view(func(r *replica.Replica) { has = !r.Edits().FindAttempt(w.Key, w.Edit.ID).IsZero() })
+	return has
+}
+
+// searchAttempts asks the members for the earlier attempts at a write, and reports whether the write can now be
+// recognized or applied.
+func (e *Engine) searchAttempts(ctx context.Context, t *table, w *replica.Write) bool {
+	if w.Edit == nil || !e.core.store.understands(releaseFourteen) {
+		return false
+	}
+	p, question := t.partition(w.Key), attemptQuestion{ID: w.Edit.ID}
+	p.update(func(r *replica.Replica) { question.Age = r.BeginSearch(w) })
+	isDecided := func(*[]byte) (is bool) {
+		p.view(func(r *replica.Replica) { is = !errors.Is(r.Check(*w), merge.ErrUndecidable) })
+		return is
+	}
+	if isDecided(nil) {
+		return true
+	}
+	if question.Age == 0 || !t.isReplicated() {
+		return false
+	}
+	fetch := newHistoryFetch(t, w.Key, wantedBase{})
+	fetch.attempt = &question
+	return e.awaitFetch(ctx, fetch, isDecided)
+}
+
+// attemptQuestion asks whether a write with an ID has arrived in the last Age milliseconds.
+type attemptQuestion struct {
+	_   struct{} `cbor:",toarray"`
+	ID  merge.ID
+	Age int64
+}
+
+// askAttemptFrame is an askHistoryFrame with such a question.
+type askAttemptFrame struct {
+	_        struct{} `cbor:",toarray"`
+	History  askHistoryFrame
+	Question attemptQuestion
+}
+
+// attemptFrame answers an askAttemptFrame with a merge.Report. Found has at most one dot.
+type attemptFrame struct {
+	_                         struct{} `cbor:",toarray"`
+	History                   historyFrame
+	Key                       []byte
+	Question                  attemptQuestion
+	Found, Checked            []clock.Dot
+	IsComplete, CoversRetired bool
+}
+
+func (c *conflictManager) onAskAttempt(from clock.Actor, f askAttemptFrame) error {
+	history, p, err := c.answerHistory(f.History)
+	if p == nil {
+		return err
+	}
+	var report merge.Report
+	p.view(func(r *replica.Replica) {
+		report = r.ReportAttempts(string(f.History.Key), f.Question.ID, f.Question.Age)
+	})
+	answer := attemptFrame{
+		History: history, Key: f.History.Key, Question: f.Question,
+		Checked: report.Checked, IsComplete: report.IsComplete, CoversRetired: report.CoversRetired,
+	}
+	if !report.Found.IsZero() {
+		answer.Found = []clock.Dot{report.Found}
+	}
+	c.send(from, LaneBulk, c.codec.frame(frameAttempt, answer))
+	return nil
+}
+
+func (c *conflictManager) onAttempt(from clock.Actor, f attemptFrame) error {
+	err := c.onObjects(from, f.History.Objects)
+	report := merge.Report{Age: f.Question.Age, Checked: f.Checked, IsComplete: f.IsComplete, CoversRetired: f.CoversRetired}
+	if len(f.Found) > 0 {
+		report.Found = f.Found[0]
+	}
+	if p := c.store.find(f.History.Objects.ID); p != nil {
+		p.update(func(r *replica.Replica) { r.NoteReport(string(f.Key), f.Question.ID, report) })
+	}
+	c.noteHistoryAnswer(from, f.History)
+	return err
+}
+
+// forgetIDs ages the ID logs. Beyond maxBytes, the largest lose their oldest entries.
+func forgetIDs(parts []*partition, runTime time.Duration, maxBytes int64) {
+	sizes := make([]int64, len(parts))
+	for i, p := range parts {
+		p.view(func(r *replica.Replica) { sizes[i] = r.Edits().IDBytes() })
+	}
+	share := shareOf(maxBytes, sizes)
+	for _, p := range parts {
+		before := runTime - idRetention
+		if p.isPersistent() {
+			before = runTime - storedIDRetention
+		}
+		p.update(func(r *replica.Replica) { r.Edits().ForgetIDs(runTime.Milliseconds(), before.Milliseconds(), share) })
+	}
+}
+
+// noteCopied is called when the node begins to serve. Unless it has read a partition from its disk, it has copied
+// it from the members, and with it the writes of actors that it has never heard of.
+func (b *boot) noteCopied() {
+	for _, p := range b.everyPartition() {
+		p.update(func(r *replica.Replica) {
+			if !p.isIntact {
+				r.Edits().NoteUnknownAuthors()
+			}
+		})
+	}
+}

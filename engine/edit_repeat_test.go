@@ -1,0 +1,110 @@
+package engine_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/engine/enginetest"
+	"github.com/kvnode/kvnode/kv"
+)
+
+// sendEdit adds 5 to what was read, with the base. age is 0 unless the request is marked as a repetition.
+func sendEdit(t *testing.T, at *enginetest.Node, read engine.Entry, id string, age time.Duration, opts ...engine.WriteOption) error {
+	t.Helper()
+	return tryPut(identified(t.Context(), id, age), at, read.Key, plus(read, 5), append(opts, kv.WithContext(read.Context), kv.WithBase(read.Value))...)
+}
+
+func TestTableOnDiskRecognizesARepetitionAfterRestartsForADay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, restart := openSumsOnDisks(t)
+		read := get(t, c.Node("a"), "k")
+		require.NoError(t, sendEdit(t, c.Node("a"), read, "sale", 0))
+		add(t, c.Node("b"), 100)
+		requireNoHistory(t, c)
+		for range 2 {
+			restart()
+			isolate(c) // each node must know it by itself
+			for _, name := range c.Names() {
+				require.NoError(t, sendEdit(t, c.Node(name), read, "sale", 0))
+				require.NoError(t, sendEdit(t, c.Node(name), read, "sale", time.Hour))
+			}
+			heal(c)
+			c.Pass(11 * time.Minute)
+		}
+		everywhere(t, c, "k", "115")
+
+		restart()
+		isolate(c)
+		require.NoError(t, sendEdit(t, c.Node("a"), read, "never arrived", time.Minute), "a restart is no gap")
+		require.NoError(t, sendEdit(t, c.Node("a"), read, "new", 0))
+		heal(c)
+		everywhere(t, c, "k", "125")
+	})
+}
+
+func TestNodeThatHasRestartedEmptyAsksTheMembers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openSums(t, engine.TableOptions{})
+		read := get(t, c.Node("a"), "k")
+		require.NoError(t, sendEdit(t, c.Node("b"), read, "sale", 0))
+		requireNoHistory(t, c)
+		c.Crash("a")
+		require.NoError(t, c.Start("a").AwaitReady(t.Context()))
+		c.Converge()
+		a := c.Node("a")
+
+		isolate(c)
+		err := sendEdit(t, a, read, "sale", 0)
+		require.ErrorIs(t, err, engine.ErrNotAcknowledged)
+		require.NoError(t, sendEdit(t, a, get(t, a, "k"), "current", 0), "an attempt would have replaced what it has read")
+		save(t, a, read, 1000) // its first attempt needs no log
+		heal(c)
+		require.NoError(t, sendEdit(t, a, read, "sale", 0))
+		require.NoError(t, sendEdit(t, a, read, "another sale", 0))
+		everywhere(t, c, "k", "1025")
+	})
+}
+
+func TestMembersThatAllHaveAGapStillKnowTheirOwnWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := openSumsOnDisks(t)
+		a, b := c.Node("a"), c.Node("b")
+		old := get(t, a, "k")
+		isolate(c)
+		var inRun engine.Entry
+		for i := range 20 {
+			if i == 10 {
+				inRun = get(t, a, "k")
+				require.NoError(t, sendEdit(t, a, inRun, "sale", 0))
+			}
+			add(t, a, 100)
+			add(t, b, 10000)
+			c.Pass(time.Second)
+		}
+		heal(c)
+		require.NoError(t, sendEdit(t, b, inRun, "sale", 0))
+		require.NoError(t, sendEdit(t, b, old, "never arrived", time.Minute))
+		everywhere(t, c, "k", "202020")
+	})
+}
+
+func TestRefusalOfARepetitionDoesNotClaimThatNothingWasWritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openSums(t, engine.TableOptions{Ack: engine.AckQuorum})
+		a := c.Node("a")
+		read := get(t, a, "k")
+		require.NoError(t, sendEdit(t, a, read, "sale", 0))
+		isolate(c)
+		require.NoError(t, sendEdit(t, c.Node("b"), read, "elsewhere", 0))
+
+		known, unknown := sendEdit(t, a, read, "sale", 0), sendEdit(t, a, read, "elsewhere", 0)
+		require.ErrorIs(t, known, engine.ErrNotAcknowledged)
+		require.NotErrorIs(t, known, engine.ErrNoQuorum)
+		require.ErrorIs(t, unknown, engine.ErrNoQuorum)
+		require.NotContains(t, known.Error()+unknown.Error(), "nothing was written")
+	})
+}

@@ -1,0 +1,129 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/internal/merge"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/util/caller"
+	"github.com/kvnode/kvnode/internal/util/partial"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
+)
+
+// Saves.
+//
+// A save is a put with a context and an idempotency key, for the edit of a person; see kv.Save. Its read may be as
+// old as that of a device, and is treated in the same way (push_context.go): versions that will never arrive are left
+// out, and a context that cannot be used at all is replaced by one that covers nothing. The edit then counts by its
+// base alone. Unlike a device, the client sends that only when it is asked to.
+//
+// A save changes only what the person has changed. It keeps the key's expiry time, and of an unresolved key it
+// replaces only the sibling that was shown.
+
+var errSaveFromDevice = fmt.Errorf("%w (the entry was read at a device: save it there)", ErrBadContext)
+
+// putSave implements Put for a save, whose options have been validated.
+func (e *Engine) putSave(ctx context.Context, name string, ws []replica.Write, kvs []KV, o WriteOptions) (Written, error) {
+	t, err := e.routedTable(ctx, name)
+	if err != nil {
+		return Written{}, err
+	}
+	if t.mergeMode() != kv.MergeThreeWay || t.ordersAtHome() {
+		return Written{}, kinds.RefuseSave(t.name)
+	}
+	w := &ws[0]
+	keepsExpiry := o.TTL == nil && w.Ends.IsNever()
+	if err := e.core.applyTTL(t, ws, kvs, o); err != nil {
+		return Written{}, err
+	}
+	if err := e.core.identify(ctx, t, ws, o); err != nil {
+		return unknownOutcome(len(ws), err), err
+	}
+	if err := e.useSavedRead(t, w, o); err != nil {
+		return Written{}, err
+	}
+	r := requestOf(ctx, t, operationFor(t, o).Level)
+	r.keepsExpiry = keepsExpiry
+	out, err := e.writeHere(ctx, r, ws)
+	if err != nil {
+		return out, refusalOfAttempt(ctx, t, ws, err)
+	}
+	if _, isSole := t.partition(w.Key).sole(w.Key); !isSole {
+		merged := e.readNow(ctx, t, w.Key)
+		out.Conflict, out.Overlaps, out.NumOverlaps = merged.Conflict, merged.Overlaps, merged.NumOverlaps
+	}
+	return out, nil
+}
+
+// useSavedRead makes w an edit of what the client of a save has read.
+func (e *Engine) useSavedRead(t *table, w *replica.Write, o WriteOptions) error {
+	seen, err := e.core.readSaved(t, w.Key, o)
+	if err != nil {
+		return err
+	}
+	if err := e.useRead(t, w, seen.Edit, o.Base); err != nil {
+		return err
+	}
+	edit := w.Edit
+	if !e.core.dropLostParents(t, w.Key, &seen) {
+		seen = replica.Precondition{Context: clock.Context{}}
+		edit.Read, edit.Parents, edit.IsMerged = merge.FullRead, nil, true
+	}
+	w.Context, w.Over, w.IsPartial = seen.Context, seen.Over, seen.IsPartial
+	edit.Writer = merge.Saver
+	return nil
+}
+
+// readSaved decodes the context of a save. Its Edit is never nil if there is no error.
+func (c *Core) readSaved(t *table, key string, o WriteOptions) (replica.Precondition, error) {
+	switch {
+	case o.Context == caller.AbsentContext:
+		return readOfNoVersion(merge.Value{Kind: merge.Absent}), nil
+	case push.IsDeviceContext(o.Context):
+		// The device may have queued an earlier attempt, which would count too.
+		return replica.Precondition{}, errSaveFromDevice
+	}
+	seen, err := c.readEdited(t, key, partial.Narrow(o.Context))
+	if err == nil {
+		return seen, nil
+	}
+	wasAbsent, isContext := describeForeignContext(o.Context)
+	switch {
+	case !isContext:
+		return seen, err
+	case !t.options.AcceptOldWrites:
+		return seen, fmt.Errorf("%w; if the table has been replaced since the read, 'kvnode table alter %s --accept-old-writes' lets it take the save", err, t.name)
+	case wasAbsent:
+		return readOfNoVersion(merge.Value{Kind: merge.Absent}), nil
+	case o.Base == nil:
+		return readOfNoVersion(merge.Value{Kind: merge.Missing}), nil
+	}
+	return readOfNoVersion(merge.Value{Bytes: *o.Base}), checkValue(key, *o.Base)
+}
+
+// describeForeignContext looks into a context that cannot be verified, such as one from before a restore. isContext
+// is false if no cluster can have issued it.
+func describeForeignContext(context string) (wasAbsent, isContext bool) {
+	tag, token, err := backend.SplitContext(context)
+	if err != nil || tag == nil || !hasTokenForm(token) {
+		return false, false
+	}
+	if token[0] == tokenVersion {
+		return len(tag) == 1+tagCheck, true // its tag lists no version
+	}
+	form := token[tokenHeader]
+	return form == formAbsent || form == formOwnDelete, true
+}
+
+// keepExpiryLocked gives a write the expiry time of its key, unless readers see that as absent.
+func (en *env) keepExpiryLocked(t *table, w *replica.Write) {
+	rule := t.expiryRule()
+	if versions := rule.Unexpired(t.partition(w.Key).rep.Get(w.Key), en.time()); !replica.IsAbsent(versions) {
+		w.Ends = rule.ExpiryOf(t.visible(replica.Canonical(versions)))
+	}
+}
