@@ -6,6 +6,7 @@ import (
 	"sort"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/internal/merge"
 )
 
 // A three-way merge needs the base of a conflict: the nearest common ancestor of its siblings. Dots
@@ -70,7 +71,9 @@ type Ancestry struct {
 	// fromRoot is set if nothing precedes the list: the key was created by these ancestors or, if
 	// there are none, by the version itself.
 	fromRoot bool
-	// The remaining fields are local to the replica and guarded by its lock. isCandidate is set
+	// hasOnlyAuthor is set if the version has no ancestry, and this one exists only for author.
+	hasOnlyAuthor bool
+	// The fields from here to history are local to the replica and guarded by its lock. isCandidate is set
 	// once the history is gone and the ancestry is waiting to be forgotten.
 	isCandidate bool
 	// numLogged is an upper bound on the number of the history's steps in the step log, and 0 if it
@@ -78,6 +81,8 @@ type Ancestry struct {
 	numLogged  uint32
 	lastLogged uint64
 	history    *history
+	// author is that of the version itself, or nil; see author.go.
+	author *merge.Author
 }
 
 // ancestorRef is one entry of an ancestry. It is linear if it was not concurrent with any other
@@ -92,9 +97,12 @@ func (v Version) compareAge(w Version) int {
 	return cmp.Or(cmp.Compare(v.Stamp, w.Stamp), v.Dot.Compare(w.Dot))
 }
 
+// isNone reports whether the version has no ancestry, not even an empty one.
+func (anc *Ancestry) isNone() bool { return anc == nil || anc.hasOnlyAuthor }
+
 // isForgotten reports whether the version had an ancestry that this replica no longer has.
 func (anc *Ancestry) isForgotten() bool {
-	return anc != nil && len(anc.ancestors) == 0 && !anc.fromRoot
+	return !anc.isNone() && len(anc.ancestors) == 0 && !anc.fromRoot
 }
 
 // isRoot reports whether the version is known to have overwritten nothing.
@@ -377,6 +385,7 @@ func (r *Replica) canOmitValues(vs []Version, isSingleCovering bool) bool {
 // mergeAncestries sets the ancestries of merged, the result of merging the local versions old with
 // those that arrived. It restores a forgotten ancestry from the peer's copy if there is a conflict,
 // and fills in every ancestor's value that either side has. Values from the peer are copied.
+// Each version keeps its author.
 func mergeAncestries(merged, old, arrived []Version) {
 	for i, v := range merged {
 		mine, theirs := ancestryOfDot(old, v.Dot), ancestryOfDot(arrived, v.Dot)
@@ -385,11 +394,16 @@ func mergeAncestries(merged, old, arrived []Version) {
 			p := mine.withValues(old, arrived)
 			p.history, p.isCandidate = mine.history, mine.isCandidate
 			merged[i].Past = p
-		case mine == nil && (theirs.isForgotten() || theirs.isRoot()):
+		case mine.isNone() && (theirs.isForgotten() || theirs.isRoot()):
 			merged[i].Past = theirs
 		case len(mine.list()) == 0 && len(theirs.list()) > 0 && (len(merged) > 1 || !hasDot(old, v.Dot)):
 			merged[i].Past = theirs.withValues(old, arrived)
 		}
+		author := mine.storedAuthor()
+		if theirs.storedAuthor() != nil && !hasDot(old, v.Dot) {
+			author = theirs.author
+		}
+		merged[i].Past = merged[i].Past.withAuthor(author)
 	}
 }
 

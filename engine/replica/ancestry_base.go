@@ -15,7 +15,7 @@ import (
 // and no Dot: another replica may still know the base.
 func Base(siblings []Version) *Ancestor {
 	switch {
-	case len(siblings) < 2 || slices.ContainsFunc(siblings, func(s Version) bool { return s.Past == nil || s.Past.isRoot() }):
+	case len(siblings) < 2 || slices.ContainsFunc(siblings, func(s Version) bool { return s.Past.isNone() || s.Past.isRoot() }):
 		return nil
 	case slices.ContainsFunc(siblings, func(s Version) bool { return s.Past.isForgotten() }):
 		return &Ancestor{Lacks: true}
@@ -89,7 +89,7 @@ const maxTrunks = 8
 // ancestor, because the siblings descend from independent creations of the key. False means that it
 // is unknown.
 func Origin(siblings []Version) (base *Ancestor, isSure bool) {
-	if len(siblings) > 1 && !slices.ContainsFunc(siblings, func(v Version) bool { return v.Past != nil }) {
+	if len(siblings) > 1 && !slices.ContainsFunc(siblings, func(v Version) bool { return !v.Past.isNone() }) {
 		return nil, false // as in a three-way table
 	}
 	if base := nearestCommon(siblings); base != nil {

@@ -43,7 +43,7 @@ func stepsOf(refs []ancestorRef, left clock.Timestamp) []step {
 // must have extracted the history from the step log.
 func (v Version) lineage() lineage {
 	switch p := v.Past; {
-	case p == nil, p.isLateWrite() && p.history == nil:
+	case p.isNone(), p.isLateWrite() && p.history == nil:
 		return lineage{}
 	case p.history != nil:
 		return p.history.sinceHole()

@@ -107,7 +107,8 @@ func (r *Replica) Reissue(key string, vs []Version, now clock.Timestamp) []clock
 	var dots []clock.Dot
 	for _, v := range vs {
 		dot := r.newDot(key)
-		next.Versions = withVersion(next.Versions, Version{Dot: dot, Stamp: r.nextStamp(now, floor, 0), Value: bytes.Clone(v.Value), Deleted: v.Deleted, Ends: v.Ends})
+		again := Version{Dot: dot, Stamp: r.nextStamp(now, floor, 0), Value: bytes.Clone(v.Value), Deleted: v.Deleted, Ends: v.Ends}
+		next.Versions = withVersion(next.Versions, again.WithAuthor(v.Author()))
 		r.outbox.add(old.at, dot, false)
 		dots = append(dots, dot)
 	}

@@ -94,10 +94,11 @@ func appendEditVersions(out []merge.Version, vs []Version) []merge.Version {
 
 // ForMerge returns the version as package merge sees it.
 func (v Version) ForMerge() merge.Version {
+	value := merge.Value{Bytes: v.Value}
 	if v.Deleted {
-		return merge.Version{Dot: v.Dot, Stamp: v.Stamp, EditStamp: v.editStamp(), Value: merge.Value{Kind: merge.Absent}}
+		value = merge.Value{Kind: merge.Absent}
 	}
-	return merge.Version{Dot: v.Dot, Stamp: v.Stamp, EditStamp: v.editStamp(), Value: merge.Value{Bytes: v.Value}}
+	return merge.Version{Dot: v.Dot, Stamp: v.Stamp, EditStamp: v.editStamp(), Value: value, Author: v.Author()}
 }
 
 // IsCurrent reports whether vs, in any order, are exactly the key's versions.

@@ -105,6 +105,7 @@ func (r *Replica) keepRecords() (out []PersistedObject) {
 		actor := c.Dot.Actor.Bytes()
 		o := PersistedObject{Key: string(binary.BigEndian.AppendUint64(actor[:], c.Dot.Counter))}
 		if c.Record != nil {
+			r.objects.hasAuthors = r.objects.hasAuthors || c.Record.Author != nil
 			o.Object = Delta{Objects: []Packed{{Key: c.Key, Records: []merge.Record{*c.Record}}}}.AppendBinary(nil)
 		}
 		out = append(out, o)

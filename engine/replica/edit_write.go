@@ -195,6 +195,7 @@ func (r *Replica) commit(w *Write, old *entry, d *merge.Draft, kept []Version, b
 	if d.IsCreation() && len(old.Versions) == 0 {
 		buf[0].Past = r.rootAncestry // lets two clusters merge their creations after the records are gone
 	}
+	buf[0].Past = buf[0].Past.withAuthor(w.authorAt(buf[0].Stamp))
 	if d.IsAhead && !w.IsPartial && !w.hasPartialEdit() {
 		next.Context = r.stripped(old.Context, w.Context)
 	}

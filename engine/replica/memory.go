@@ -72,11 +72,11 @@ func (c *cell) memory() int64 {
 	if w := c.wide(); w != nil {
 		return w.memory()
 	}
-	return c.flatMemory()
+	return c.flatMemory(len(c.encodedAuthor()))
 }
 
-func (c *cell) flatMemory() int64 {
-	size := flatSize + int(c.keyLen) + int(c.valueLen) + timesSize(c.flags&cellHasEditTime)
+func (c *cell) flatMemory(authorSize int) int64 {
+	size := flatSize + int(c.keyLen) + c.valueSize() + authorSize + timesSize(c.flags&cellHasEditTime)
 	if c.flags&(cellExpires|cellDeleted) == 0 {
 		return slotBytes + allocated(size)
 	}
@@ -100,12 +100,12 @@ func (w *wideCell) memory() int64 {
 	return n
 }
 
-// memory returns what the value and the ancestry of a version take. Siblings share the values of their
-// common ancestors, so those in counted, which may be nil, are left out.
+// memory returns what the value, the author and the ancestry of a version take. Siblings share the values of
+// their common ancestors, so those in counted, which may be nil, are left out.
 func (v *Version) memory(counted *Ancestry) int64 {
-	n := allocated(len(v.Value))
+	n := allocated(len(v.Value)) + int64(v.Author().Bytes())
 	refs := v.Past.list()
-	if len(refs) == 0 {
+	if len(refs) == 0 && v.Author() == nil {
 		return n
 	}
 	n += ancestryBytes + ancestorBytes*int64(len(refs))
@@ -131,7 +131,7 @@ func MemoryOf(key string, vs []Version, o Options) (n int64) {
 	case !new(cells).isFlat(key, &vs[0]):
 		return n + (&wideCell{name: key, one: vs[0]}).memory()
 	}
-	return n + (&cell{flags: flagsOf(&vs[0]), keyLen: uint8(len(key)), valueLen: uint16(len(vs[0].Value))}).flatMemory()
+	return n + (&cell{flags: flagsOf(&vs[0]), keyLen: uint8(len(key)), valueLen: uint16(len(vs[0].Value))}).flatMemory(authorSize(vs[0].Author()))
 }
 
 // noteDirty adds a key that is about to change from old to next to the dirty set.
@@ -215,7 +215,7 @@ func (r *Replica) MergeCost(p *Packed, base clock.Context) MergeCost {
 // arrival is what an object has that the replica lacks.
 type arrival struct {
 	isNew, hasValue bool
-	// values is the memory of the new values, and bases that of new ancestors and records.
+	// values is the memory of the new values, and bases that of new authors, ancestors and records.
 	values, bases int64
 }
 
@@ -227,6 +227,7 @@ func (r *Replica) arriving(p *Packed) (a arrival) {
 			continue
 		}
 		a.isNew, a.hasValue, a.values = true, a.hasValue || !v.Deleted, a.values+allocated(len(v.Value))
+		a.bases += int64(v.Author().Bytes())
 		for _, e := range v.Past.list() {
 			if !r.has(e.Dot) {
 				a.bases += ancestorBytes + allocated(len(e.Value))
@@ -235,7 +236,7 @@ func (r *Replica) arriving(p *Packed) (a arrival) {
 	}
 	for i := range p.Records {
 		if rec := &p.Records[i]; !r.has(rec.Dot) {
-			a.bases += KeyBytes + int64(len(rec.Value.Bytes)+len(rec.Base.Bytes))
+			a.bases += KeyBytes + int64(len(rec.Value.Bytes)+len(rec.Base.Bytes)+rec.Author.Bytes())
 		}
 	}
 	a.bases += KeyBytes * int64(len(p.Receipts))
@@ -319,7 +320,7 @@ func (r *Replica) forgetAncestries(key string) {
 	for i, v := range next {
 		if v.hasAncestors() {
 			r.histories.remove(v.Past)
-			next[i].Past = r.forgotten
+			next[i].Past = r.forgotten.withAuthor(v.Author())
 		}
 	}
 	r.swap(e, Object{Versions: next, Context: e.Context})

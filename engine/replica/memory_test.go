@@ -3,11 +3,13 @@ package replica_test
 import (
 	"fmt"
 	"runtime"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/test/testsize"
 )
@@ -24,6 +26,7 @@ func TestMemoryIsCloseToTheHeap(t *testing.T) {
 	testsize.SkipUnlessFull(t)
 	self, absent := clock.ActorFrom([16]byte{1}), clock.ActorFrom([16]byte{2})
 	ends, alone := replica.InstantOf(1<<40), replica.Write{Alone: true}
+	author := &merge.Author{User: "0b0e7d3c-5a41-4b6f-9c1d-2f8a6e4b7c90"}
 	for _, c := range []struct {
 		name             string
 		keys, valueBytes int
@@ -43,6 +46,9 @@ func TestMemoryIsCloseToTheHeap(t *testing.T) {
 		{name: "overwritten", keys: 5000, valueBytes: 200, writes: []replica.Write{{}, {}, {}}},
 		{name: "siblings", keys: 5000, valueBytes: 200, writes: []replica.Write{alone, {Alone: true, Context: clock.Context{}}}},
 		{name: "tombstones", keys: 5000, valueBytes: 200, writes: []replica.Write{{}, {Delete: true, Visible: true}}},
+		{name: "authors", keys: 20_000, valueBytes: 8, writes: []replica.Write{{Alone: true, Author: author}}},
+		{name: "siblings with authors", keys: 5000, valueBytes: 200, writes: []replica.Write{{Alone: true, Author: author}, {Alone: true, Author: author, Context: clock.Context{}}}},
+		{name: "edits with authors", keys: 3000, valueBytes: 500, writes: []replica.Write{{Author: author}, {Author: author}, {Author: author}}, isThreeWay: true},
 		{name: "edits", keys: 3000, valueBytes: 500, writes: []replica.Write{{}, {}, {}}, isThreeWay: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -55,6 +61,9 @@ func TestMemoryIsCloseToTheHeap(t *testing.T) {
 				value[0] = byte(round)
 				for i := range c.keys {
 					w.Key, w.Value = fmt.Sprintf("user:%010d", i), value
+					if w.Author != nil { // each write has its own
+						w.Author = &merge.Author{User: strings.Clone(author.User)}
+					}
 					_, err := r.Set(w)
 					require.NoError(t, err)
 				}

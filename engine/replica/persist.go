@@ -216,7 +216,7 @@ func (anc *Ancestry) withoutHistory() *Ancestry {
 	if anc == nil {
 		return nil
 	}
-	return &Ancestry{ancestors: anc.ancestors, gap: anc.gap, fromRoot: anc.fromRoot}
+	return &Ancestry{ancestors: anc.ancestors, gap: anc.gap, fromRoot: anc.fromRoot, hasOnlyAuthor: anc.hasOnlyAuthor, author: anc.author}
 }
 
 // readState decodes the output of appendState into r and returns the audit sum stored in it.
@@ -330,7 +330,7 @@ func (r *Replica) Renamed(o Options, rename func(clock.Actor) clock.Actor) *Repl
 
 func (o Object) renamed(rename func(clock.Actor) clock.Actor) (out Object) {
 	for _, v := range o.Versions {
-		v.Dot.Actor, v.Past = rename(v.Dot.Actor), nil
+		v.Dot.Actor, v.Past = rename(v.Dot.Actor), onlyAuthor(v.Author())
 		out.Versions = withVersion(out.Versions, v)
 	}
 	if len(o.Context) > 0 {

@@ -16,6 +16,8 @@ import (
 type Delta struct {
 	Base    clock.Context
 	Objects []Packed
+
+	omitsAuthors bool
 }
 
 // Packed is one key's object, with its context stripped against Delta.Base.
@@ -193,7 +195,7 @@ func (p Packed) copied() Packed {
 	p.Dots, p.Records = slices.Clone(p.Dots), nil
 	p.Object.Versions = slices.Clone(p.Object.Versions)
 	for i, v := range p.Object.Versions {
-		p.Object.Versions[i].Value, p.Object.Versions[i].Past = slices.Clone(v.Value), nil
+		p.Object.Versions[i].Value, p.Object.Versions[i].Past = slices.Clone(v.Value), onlyAuthor(v.Author())
 	}
 	return p
 }
@@ -223,9 +225,12 @@ func copyNewValues(versions, old []Version) (isBorrowed bool) {
 	return false
 }
 
-// internAncestry replaces an empty ancestry with one of the replica's two shared instances.
+// internAncestry replaces an empty ancestry with one of the replica's two shared instances, unless it has
+// an author.
 func (r *Replica) internAncestry(p *Ancestry) *Ancestry {
 	switch {
+	case p.storedAuthor() != nil:
+		return p
 	case p.isForgotten():
 		return r.forgotten
 	case p.isRoot():

@@ -54,6 +54,7 @@ type Replica struct {
 	options Options
 	// taggedUntil limits the rate of tagged timestamps; see admitsTag.
 	taggedUntil clock.Timestamp
+	taggedUsers taggedUsers // see NameTags
 
 	clock    clock.Clock
 	deferred deferredDots

@@ -9,7 +9,8 @@ import "github.com/kvnode/kvnode/clock"
 // The tag is in the low ten bits of the logical counter. The values below untaggedStamps mean none, and
 // each of the others is one tag. A write takes the next timestamp that has its tag, so a replica has 64
 // tagged timestamps per millisecond, and 8,192 without a tag. If tagged writes come faster, the
-// timestamps run ahead of the time, up to maxTagLead. Further writes get no tag.
+// timestamps run ahead of the time, up to maxTagLead. Further writes get no tag, and store
+// their author instead (see author.go).
 //
 // A tag means something only together with the actor of the version's dot. So a version that gets
 // another dot loses its tag.
@@ -28,6 +29,14 @@ const (
 
 // TagOf returns the tag of a timestamp that a replica with Options.HasTags has issued.
 func TagOf(t clock.Timestamp) Tag { return Tag(max(t%stampPeriod+1, untaggedStamps) - untaggedStamps) }
+
+// Among returns the tag's user, given the users of all tags from 1, or "" if it has none.
+func (t Tag) Among(users []string) string {
+	if t == 0 || int(t) > len(users) {
+		return ""
+	}
+	return users[t-1]
+}
 
 // nextStamp issues a timestamp after floor, with the tag if it can, and otherwise with none.
 func (r *Replica) nextStamp(now, floor clock.Timestamp, tag Tag) clock.Timestamp {

@@ -8,6 +8,7 @@ import (
 	"unsafe"
 
 	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/internal/merge"
 )
 
 // cell is the in-memory form of one key. It is the header of either a flatCell or a wideCell, as
@@ -17,15 +18,15 @@ type cell struct {
 	sum   sum128 // the key's fingerprint
 	flags uint8
 	// The remaining fields are used by flat cells only. author and context are IDs in the intern
-	// tables of cells.
+	// tables of cells; the former is the dot's actor. valueLen includes the bit cellHasAuthor.
 	keyLen          uint8
 	valueLen        uint16
 	author, context uint16
 }
 
 // flatCell is the common case: a single version without ancestors. The key, the value, the expiry
-// time and the edit time follow it in the same allocation, which has no pointers for the garbage
-// collector to scan.
+// time, the edit time and the encoded author follow it in the same allocation, which has no pointers
+// for the garbage collector to scan.
 type flatCell struct {
 	cell
 
@@ -63,6 +64,8 @@ const (
 	// maxFlatValue is the largest value in a flat cell. Above it, rounding up to the allocator's
 	// size class wastes more than a wide cell costs.
 	maxFlatValue = 1536
+	// cellHasAuthor is a bit of valueLen, because the flags have none left.
+	cellHasAuthor = 1 << 15
 )
 
 // wide returns c as a wide cell, or nil if c is flat or nil.
@@ -95,7 +98,11 @@ func (c *cell) tail(from, n int) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(c)), flatSize+from+n)[flatSize+from:]
 }
 
-func (c *cell) value() []byte { return c.tail(int(c.keyLen), int(c.valueLen)) }
+func (c *cell) valueSize() int { return int(c.valueLen &^ cellHasAuthor) }
+
+func (c *cell) hasAuthor() bool { return c.valueLen&cellHasAuthor != 0 }
+
+func (c *cell) value() []byte { return c.tail(int(c.keyLen), c.valueSize()) }
 
 // inlineValue returns the value of a flat cell, or nil for a wide one.
 func (c *cell) inlineValue() []byte {
@@ -105,10 +112,31 @@ func (c *cell) inlineValue() []byte {
 	return c.value()
 }
 
-func (c *cell) expiry() []byte { return c.tail(int(c.keyLen)+int(c.valueLen), len(Instant{})) }
+func (c *cell) expiry() []byte { return c.tail(int(c.keyLen)+c.valueSize(), len(Instant{})) }
 
 func (c *cell) editTime() []byte {
-	return c.tail(int(c.keyLen)+int(c.valueLen)+timesSize(c.flags&cellExpires), len(Instant{}))
+	return c.tail(int(c.keyLen)+c.valueSize()+timesSize(c.flags&cellExpires), len(Instant{}))
+}
+
+func (c *cell) authorOffset() int { return int(c.keyLen) + c.valueSize() + timesSize(c.flags) }
+
+// encodedAuthor returns the encoding of a flat cell's author, or nil if it has none.
+func (c *cell) encodedAuthor() []byte {
+	if !c.hasAuthor() {
+		return nil
+	}
+	userLen, deviceLen := parseAuthorHeader(c.tail(c.authorOffset(), authorHeaderSize))
+	return c.tail(c.authorOffset(), authorHeaderSize+userLen+deviceLen)
+}
+
+// decodedAuthor returns the author of a flat cell that has one. Retaining it keeps the cell alive.
+func (c *cell) decodedAuthor() *merge.Author {
+	encoded := c.encodedAuthor()
+	userLen, _ := parseAuthorHeader(encoded)
+	rest := encoded[authorHeaderSize:]
+	a := &merge.Author{User: unsafe.String(unsafe.SliceData(rest), userLen)}
+	copy(a.Device[:], rest[userLen:])
+	return a
 }
 
 // timesSize returns the size of the times that follow the value of a flat cell with these flags.
@@ -142,6 +170,8 @@ type cells struct {
 	forgotten, rootAncestry *Ancestry
 	// bytes is the memory of all cells; see cell.memory.
 	bytes int64
+	// hasAuthors is the result of Replica.HasAuthors.
+	hasAuthors bool
 }
 
 // sole reads the cell's version into v and reports whether it is the only one.
@@ -166,6 +196,9 @@ func (cs *cells) sole(c *cell, v *Version) bool {
 		v.Past = cs.rootAncestry
 	case c.flags&cellForgotten != 0:
 		v.Past = cs.forgotten
+	}
+	if c.hasAuthor() {
+		v.Past = v.Past.withAuthor(c.decodedAuthor())
 	}
 	return true
 }
@@ -213,6 +246,9 @@ func (cs *cells) clearContext(c *cell) bool {
 // borrowed, e is updated to point to the cell's own copy.
 func (cs *cells) replace(old *cell, e *entry) *cell {
 	cs.release(old)
+	for i := range e.Versions {
+		cs.hasAuthors = cs.hasAuthors || e.Versions[i].Author() != nil
+	}
 	if len(e.Versions) == 1 && cs.isFlat(e.at.key, &e.Versions[0]) {
 		return cs.flatten(old, e)
 	}
@@ -255,12 +291,14 @@ func (cs *cells) isFlat(key string, v *Version) bool {
 		!cs.authors.isFull() && !cs.contexts.isFull()
 }
 
-// flatten returns a flat cell that holds e. It reuses c if the flags and the value are unchanged.
+// flatten returns a flat cell that holds e. It reuses c if the flags and the value are unchanged, and
+// there is no author before or after.
 func (cs *cells) flatten(c *cell, e *entry) *cell {
 	v := &e.Versions[0]
 	flags := flagsOf(v)
-	if c == nil || c.flags != flags || !bytes.Equal(c.value(), v.Value) {
-		c = newFlat(e.at.key, v.Value, flags)
+	isReusable := c != nil && c.flags == flags && !c.hasAuthor() && v.Author() == nil
+	if !isReusable || !bytes.Equal(c.value(), v.Value) {
+		c = newFlat(e.at.key, v.Value, v.Author(), flags)
 	}
 	if flags&cellExpires != 0 {
 		copy(c.expiry(), v.Ends[:])
@@ -280,12 +318,16 @@ func (cs *cells) flatten(c *cell, e *entry) *cell {
 	return c
 }
 
-func newFlat(key string, value []byte, flags uint8) *cell {
-	size := flatSize + len(key) + len(value) + timesSize(flags)
+func newFlat(key string, value []byte, author *merge.Author, flags uint8) *cell {
+	size := flatSize + len(key) + len(value) + timesSize(flags) + authorSize(author)
 	c := (*cell)(unsafe.Pointer(unsafe.SliceData(make([]uint64, (size+7)/8))))
 	c.flags, c.keyLen, c.valueLen = flags, uint8(len(key)), uint16(len(value))
 	copy(c.tail(0, len(key)), key)
 	copy(c.value(), value)
+	if author != nil {
+		c.valueLen |= cellHasAuthor
+		appendAuthor(c.tail(c.authorOffset(), authorSize(author))[:0], author)
+	}
 	return c
 }
 

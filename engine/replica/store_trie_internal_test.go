@@ -20,7 +20,7 @@ func TestTrieKeepsKeysInOrderForAnyDistribution(t *testing.T) {
 			var p hashTrie
 			held := make([]slot, 2*leafKeys+100)
 			for i := range held {
-				held[i] = slot{placeAt(uint64(i)), newFlat(strconv.Itoa(i), nil, 0)}
+				held[i] = slot{placeAt(uint64(i)), newFlat(strconv.Itoa(i), nil, nil, 0)}
 				held[i].sum[1] = uint64(i)
 				p.put(held[i], nil)
 			}

@@ -60,7 +60,7 @@ func areRoots(vs []Version) bool {
 
 // ancestries appends the ancestors of an object and the ancestry of each version.
 func (e *encoder) ancestries(p Packed) {
-	if !slices.ContainsFunc(p.Object.Versions, func(v Version) bool { return v.Past != nil }) {
+	if !slices.ContainsFunc(p.Object.Versions, func(v Version) bool { return !v.Past.isNone() }) {
 		e.uvarint(0)
 		return
 	}
@@ -95,7 +95,7 @@ const ancestryForgotten = maxAncestors + 1
 // ancestry appends one version's ancestry as indexes into ancestors.
 func (e *encoder) ancestry(p *Ancestry, ancestors []ancestorRef) {
 	switch {
-	case p == nil, p.isRoot():
+	case p.isNone(), p.isRoot():
 		e.uvarint(0)
 		return
 	case p.isForgotten():
@@ -125,11 +125,11 @@ func (d *decoder) ancestries(vs []Version) {
 	ancestors := d.ancestors(n - 1)
 	hasNone := true
 	for i := range vs {
-		vs[i].Past = d.ancestry(ancestors)
+		vs[i].Past = d.ancestry(ancestors).withAuthor(vs[i].Author())
 		if p := vs[i].Past; len(p.list()) > 0 && p.ancestors[len(p.ancestors)-1].compareAge(vs[i]) >= 0 {
 			d.fail("ancestor that is not older")
 		}
-		hasNone = hasNone && vs[i].Past == nil
+		hasNone = hasNone && vs[i].Past.isNone()
 	}
 	isFromRoot := func(v Version) bool {
 		return slices.ContainsFunc(ancestors, func(a Ancestor) bool { return a.Stamp == 0 && a.Deleted && a.Dot == v.Dot })
@@ -143,12 +143,12 @@ func (d *decoder) ancestries(vs []Version) {
 
 // asFromRoot sets fromRoot on p, which may be nil. A forgotten ancestry stays forgotten.
 func (d *decoder) asFromRoot(p *Ancestry) *Ancestry {
-	if p == nil {
+	if p.isNone() {
 		if d.root == nil {
 			d.root = d.buf.ancestries.one()
 			d.root.fromRoot = true
 		}
-		return d.root
+		return d.root.withAuthor(p.storedAuthor())
 	}
 	p.fromRoot = len(p.ancestors) > 0
 	return p

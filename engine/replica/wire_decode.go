@@ -198,16 +198,20 @@ func (d *decoder) object() Packed {
 // actorIndex reads an index into the list of actors. It returns -1 on error.
 func (d *decoder) actorIndex() int { return d.asActorIndex(d.uvarint()) }
 
-// editTimeAndActor is actorIndex where an edit time may come first.
-func (d *decoder) editTimeAndActor() (at Instant, index int) {
+// versionStart is actorIndex where an author and an edit time may come first. v has only these two.
+func (d *decoder) versionStart() (v Version, index int) {
 	i := d.uvarint()
+	if i == uint64(len(d.actors)+authorMark) {
+		v.Past = onlyAuthor(d.author())
+		i = d.uvarint()
+	}
 	if i == uint64(len(d.actors)) {
-		if copy(at[:], d.bytes(len(at))); at.IsNever() {
+		if copy(v.EditTime[:], d.bytes(len(v.EditTime))); v.EditTime.IsNever() {
 			d.fail("edit time of zero")
 		}
 		i = d.uvarint()
 	}
-	return at, d.asActorIndex(i)
+	return v, d.asActorIndex(i)
 }
 
 func (d *decoder) asActorIndex(i uint64) int {
@@ -241,7 +245,7 @@ func (d *decoder) versions() []Version {
 }
 
 func (d *decoder) oneVersion() Version {
-	editTime, index := d.editTimeAndActor()
+	start, index := d.versionStart()
 	counter := d.uvarint()
 	isDelete := counter == 0
 	if isDelete {
@@ -268,7 +272,8 @@ func (d *decoder) oneVersion() Version {
 		Value:    value,
 		Deleted:  isDelete,
 		Ends:     ends,
-		EditTime: editTime,
+		EditTime: start.EditTime,
+		Past:     start.Past,
 	}
 }
 

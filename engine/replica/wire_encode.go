@@ -42,7 +42,8 @@ const (
 //
 // A delete has one zero before its counter, and no value. A version that expires has two zeros
 // there, followed by its expiry time. A version that has an edit time begins with the number of actors,
-// which is no index, and that time. Only three-way tables have any.
+// which is no index, and that time. Only three-way tables have any. A version that stores its author has,
+// before that, the number of actors plus one, and the author; see author.go.
 //
 // Actors are encoded as indexes into the actor list, and successive dots of one actor as
 // differences. Numbers are unsigned varints; timestamps are eight bytes, big-endian.
@@ -51,7 +52,7 @@ func (d Delta) AppendBinary(b []byte) []byte { return d.appendTo(b, nil) }
 // appendTo leaves out the implied bases; see wire_abbreviation.go.
 func (d Delta) appendTo(b []byte, implied []clock.Dot) []byte {
 	version := d.version()
-	e := encoder{b: append(slices.Grow(b, d.likelySize()), version)}
+	e := encoder{b: append(slices.Grow(b, d.likelySize()), version), omitsAuthors: d.omitsAuthors}
 	e.actors(d, implied)
 	e.uvarint(uint64(len(d.Objects)))
 	for _, p := range d.Objects {
@@ -71,7 +72,7 @@ func (d Delta) likelySize() int {
 	for i := range d.Objects {
 		n += len(d.Objects[i].Key) + minObjectSize
 		for _, v := range d.Objects[i].Object.Versions {
-			n += versionSize + len(v.Value) + ancestorSize*len(v.Past.list())
+			n += versionSize + len(v.Value) + ancestorSize*len(v.Past.list()) + sizeOfAuthor(v.Author())
 		}
 	}
 	return n
@@ -86,7 +87,7 @@ func (d Delta) sizeOfHead() int {
 func (d Delta) sizeOf(p Packed) int {
 	n := objectSize + len(p.Key)
 	for _, v := range p.Object.Versions {
-		n += versionSize + len(v.Value) + d.sizeOfActor(v.Dot.Actor)
+		n += versionSize + len(v.Value) + d.sizeOfActor(v.Dot.Actor) + sizeOfAuthor(v.Author())
 		if !v.Ends.IsNever() {
 			n += 2 + len(v.Ends)
 		}
@@ -127,6 +128,8 @@ func (d Delta) sizeOfActor(a clock.Actor) int {
 type encoder struct {
 	b     []byte
 	index actorList
+
+	omitsAuthors bool
 }
 
 func (e *encoder) uvarint(n uint64) {
@@ -211,6 +214,7 @@ func (e *encoder) editTime(at Instant) {
 }
 
 func (e *encoder) version(v Version) {
+	e.author(v.Author())
 	e.editTime(v.EditTime)
 	e.actorIndex(v.Dot.Actor)
 	if v.Deleted {

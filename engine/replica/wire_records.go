@@ -11,7 +11,7 @@ import (
 // In a delta of recordsVersion, each object is followed by the number of its records, and by these:
 //
 //	record     flags, version, base, parents, rank, past, view, start, ID, number of expired parents
-//	version    the index of one of the object's versions; or an edit time if any, a dot, a timestamp and a value
+//	version    the index of one of the object's versions; or an author and an edit time if any, a dot, a timestamp and a value
 //	rank       the record's timestamp minus that of its rank
 //	past       pairs of actor and signed distance from its base, wherever the two differ
 //
@@ -50,6 +50,7 @@ func (d Delta) sizeOfRecords(p Packed) (n int) {
 		if !hasDot(p.Object.Versions, r.Dot) {
 			n += len(r.Value.Bytes)
 		}
+		n += sizeOfAuthor(r.Author)
 	}
 	return n
 }
@@ -101,6 +102,7 @@ func (e *encoder) record(r *merge.Record, versions []Version, base clock.Context
 	if e.uvarint(flagsOfRecord(r, at >= 0)); at >= 0 {
 		e.uvarint(uint64(at))
 	} else {
+		e.author(r.Author)
 		if r.EditStamp != 0 {
 			e.editTime(instantOf(r.EditStamp))
 		}
@@ -212,8 +214,10 @@ func (d *decoder) record(versions []Version) (r merge.Record) {
 func (d *decoder) recordVersion(flags uint64, versions []Version) (v merge.Version) {
 	kind := merge.Kind(flags >> recordValueShift & 7)
 	if flags&recordIsVersion == 0 {
-		editTime, index := d.editTimeAndActor()
-		v = Version{Dot: d.dotOf(index), Stamp: clock.Timestamp(d.uint64()), EditTime: editTime}.ForMerge()
+		replaced, index := d.versionStart()
+		replaced.Dot = d.dotOf(index)
+		replaced.Stamp = clock.Timestamp(d.uint64())
+		v = replaced.ForMerge()
 		v.Value = d.value(kind)
 		return v
 	}

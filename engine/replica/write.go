@@ -68,6 +68,9 @@ type Write struct {
 	Alone bool
 	// Tag is put into the timestamp, if possible.
 	Tag Tag
+	// Author, unless it is nil, is stored with the version if that gets no tag. Its user must be shorter
+	// than 32 KiB.
+	Author *merge.Author
 	// Now is the current time, from which the timestamp is derived.
 	Now clock.Timestamp
 	// Time is the cluster time. The preconditions in If treat a key that has expired by then as
@@ -178,12 +181,12 @@ func (r *Replica) mutate(w *Write, old, next *entry, buf *[1]Version) clock.Dot 
 		r.outbox.add(old.at, dot, covering)
 	}
 	next.Context = r.stripped(old.Context, w.Context)
-	switch {
-	case !w.Delete:
-		buf[0] = Version{Dot: dot, Stamp: r.stamp(w, old, ancestry), Value: w.Value, Ends: w.Ends, Past: ancestry}
-		next.Versions = withSole(kept, buf)
-	case w.Visible:
-		buf[0] = Version{Dot: dot, Stamp: r.stamp(w, old, ancestry), Deleted: true, Past: ancestry}
+	if !w.Delete || w.Visible {
+		stamp := r.stamp(w, old, ancestry)
+		buf[0] = Version{Dot: dot, Stamp: stamp, Deleted: w.Delete, Past: ancestry.withAuthor(w.authorAt(stamp))}
+		if !w.Delete {
+			buf[0].Value, buf[0].Ends = w.Value, w.Ends
+		}
 		next.Versions = withSole(kept, buf)
 	}
 	r.swapEntry(old, next)

@@ -38,7 +38,8 @@ func (r *Replica) fork(w Write, old entry, kept []Version) Written {
 	for _, s := range w.Fork.Siblings {
 		stamp = r.nextStamp(w.Now, stamp, w.Tag)
 		done.Dot = r.newDot(w.Key)
-		next.Versions = withVersion(next.Versions, Version{Dot: done.Dot, Stamp: stamp, Value: s.Value, Deleted: s.Deleted, Ends: s.Ends, Past: ancestry})
+		past := ancestry.withAuthor(w.authorAt(stamp))
+		next.Versions = withVersion(next.Versions, Version{Dot: done.Dot, Stamp: stamp, Value: s.Value, Deleted: s.Deleted, Ends: s.Ends, Past: past})
 		r.outbox.add(old.at, done.Dot, false)
 	}
 	r.swap(old, next)
@@ -151,8 +152,8 @@ func (r *Replica) ancestryOfRestored(w Write) *Ancestry {
 }
 
 // Bring imports versions of a key from a replica that no other member knows, such as that of a
-// standalone node. They get new dots, keep their timestamps and become siblings of the current
-// versions. A version that readers could not tell from a current one is skipped. Bring returns the
+// standalone node. They get new dots, keep their timestamps and authors, and become siblings of the
+// current versions. A version that readers could not tell from a current one is skipped. Bring returns the
 // new dots.
 func (r *Replica) Bring(key string, vs []Version) []clock.Dot { return r.bring(key, vs, true) }
 
@@ -169,7 +170,7 @@ func (r *Replica) bring(key string, vs []Version, skipsEqual bool) []clock.Dot {
 		if skipsEqual && slices.ContainsFunc(next.Versions, v.Equals) {
 			continue
 		}
-		v.Dot, v.Stamp, v.EditTime, v.Past = r.newDot(key), r.untagged(v.Time()), Instant{}, nil
+		v.Dot, v.Stamp, v.EditTime, v.Past = r.newDot(key), r.untagged(v.Time()), Instant{}, onlyAuthor(v.Author())
 		next.Versions = withVersion(next.Versions, v)
 		dots = append(dots, v.Dot)
 	}

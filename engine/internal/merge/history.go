@@ -19,7 +19,7 @@ type history struct {
 	viewNumber uint32
 	// isDue is set while the history is queued for collection.
 	isDue bool
-	room  [4]*Record
+	room  [3]*Record // one more would move a history to the allocator's next size class
 	// first is the memory of the first record, which for most keys is the only one.
 	first storedRecord
 	// dropped is the newest timestamp among the records that were dropped.

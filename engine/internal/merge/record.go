@@ -39,6 +39,8 @@ type Version struct {
 	// EditStamp is 0, or says when a device made the write, which was before Stamp.
 	EditStamp clock.Timestamp
 	Value     Value
+	// Author is nil unless the version stores one. A merge passes it on with the dot.
+	Author *Author
 }
 
 func (v Version) compareAge(w Version) int {
@@ -182,7 +184,9 @@ const (
 )
 
 // overhead returns the record's size without its values.
-func (r *Record) overhead() int64 { return recordBytes + dotBytes*int64(len(r.Parents)+len(r.Past)) }
+func (r *Record) overhead() int64 {
+	return recordBytes + dotBytes*int64(len(r.Parents)+len(r.Past)) + int64(r.Author.Bytes())
+}
 
 // storedRecord is a record with room for one parent and a past of three actors.
 type storedRecord struct {
