@@ -129,7 +129,7 @@ func (e *Engine) readInto(ctx context.Context, out *Entry, t *table, key string,
 		return
 	}
 	if len(versions) == 1 && !versions[0].Deleted && !t.hasTypedValues() && !isTyped(versions[0]) {
-		out.Key, out.Value, out.State, out.Siblings = key, versions[0].Value, Single, publicVersions(versions)
+		out.Key, out.Value, out.State, out.Siblings = key, versions[0].Value, Single, anonymousVersions(versions)
 		e.core.showExpiry(out, t, versions)
 	} else {
 		*out = e.entry(ctx, t, key, canonical(versions))
@@ -145,7 +145,7 @@ func (e *Engine) entry(ctx context.Context, t *table, key string, versions []rep
 	}
 	versions = t.readable(key, versions)
 	v := e.visibleView(ctx, t, key, versions)
-	out := Entry{Key: key, Value: v.value, Deleted: v.absent, State: v.state, Siblings: publicVersions(t.shown(versions)), Reason: v.reason}
+	out := Entry{Key: key, Value: v.value, Deleted: v.absent, State: v.state, Siblings: anonymousVersions(t.shown(versions)), Reason: v.reason}
 	e.core.showExpiry(&out, t, versions)
 	if len(versions) > 1 {
 		out.Conflict, out.Merged = conflictID(t.name, t.epoch, key, siblingsHash(versions)), v.state == Resolved && t.isThreeWay()

@@ -3,6 +3,7 @@ package engine
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -10,15 +11,25 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/internal/device/push"
 	"github.com/kvnode/kvnode/kv"
 )
 
-// The journal names the node and the user that wrote each version, although a version stores neither.
-// Its dot has the actor, and its timestamp a tag (see replica.Tag). Each incarnation gives tags to users
-// as they first write, and publishes its name and theirs in one catalogue record.
+// The journal names the node, the user and the device that wrote each version. The node follows from the
+// actor of the version's dot. There are two ways to name a user:
+//
+//   - A tag in the timestamp (see replica.Tag), which takes no space. Each incarnation gives tags to users as
+//     they first write, and publishes its name and theirs in one catalogue record of bounded size.
+//   - An author that is stored with the version (see replica.Version.Author), and takes about as many bytes
+//     as the name has. It serves when the tags have run out, when writes come too fast for tags, when a
+//     version gets another dot, and for all writes of devices. Releases before the fourteenth cannot read it.
 
-// maxUserBytes bounds the names in that record. The writes of further users have no tag.
-const maxUserBytes = 16 << 10
+const (
+	// maxUserBytes bounds the names in that record. The writes of further users have no tag.
+	maxUserBytes = 16 << 10
+	// maxAuthorBytes bounds the name that a version stores. A longer one is cut.
+	maxAuthorBytes = 1 << 10
+)
 
 // userTags holds the tags that this incarnation has given to users. The zero value is ready, and safe for
 // concurrent use.
@@ -26,34 +37,48 @@ type userTags struct {
 	isUnpublished atomic.Bool
 
 	mu    sync.RWMutex // guards what follows
-	tags  map[string]replica.Tag
+	tags  map[string]taggedUser
 	users []string
 	bytes int
 }
 
-// of returns a user's tag, which it assigns if necessary. It is zero for the empty name.
-func (u *userTags) of(user string) replica.Tag {
+// taggedUser is a user's tag, and the author for those of the user's writes that the replica cannot tag.
+type taggedUser struct {
+	tag    replica.Tag
+	author *merge.Author
+}
+
+// of returns a user's tag, which it assigns if necessary. The result is zero for the empty name, and if no tag
+// is left.
+func (u *userTags) of(user string) taggedUser {
 	if user == "" {
-		return 0
+		return taggedUser{}
 	}
 	u.mu.RLock()
-	tag, isKnown := u.tags[user]
+	tagged, isFinal := u.findLocked(user)
 	u.mu.RUnlock()
-	if isKnown {
-		return tag
+	if isFinal {
+		return tagged
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if tag, isKnown := u.tags[user]; isKnown || len(u.users) == int(replica.MaxTag) || u.bytes+len(user) > maxUserBytes {
-		return tag
+	if tagged, isFinal := u.findLocked(user); isFinal {
+		return tagged
 	}
 	if u.tags == nil {
-		u.tags = map[string]replica.Tag{}
+		u.tags = map[string]taggedUser{}
 	}
 	u.users, u.bytes = append(u.users, validText(user)), u.bytes+len(user)
-	u.tags[user] = replica.Tag(len(u.users))
+	u.tags[user] = taggedUser{replica.Tag(len(u.users)), newAuthor(user, [16]byte{})}
 	u.isUnpublished.Store(true)
 	return u.tags[user]
+}
+
+// findLocked returns a user's tag. isFinal is false if the user has none yet, but can get one.
+func (u *userTags) findLocked(user string) (_ taggedUser, isFinal bool) {
+	tagged, isKnown := u.tags[user]
+	isFull := len(u.users) == int(replica.MaxTag) || u.bytes+len(user) > maxUserBytes
+	return tagged, isKnown || isFull
 }
 
 // all returns the users in the order of their tags. The caller must not modify the result.
@@ -63,12 +88,33 @@ func (u *userTags) all() []string {
 	return u.users
 }
 
-// tagWrites marks writes as a user's. A settlement is the node's own, whoever has caused it.
+// newAuthor returns nil if there is neither a user nor a device.
+func newAuthor(user string, device [16]byte) *merge.Author {
+	if user == "" && device == [16]byte{} {
+		return nil
+	}
+	if len(user) > maxAuthorBytes {
+		user = strings.Clone(user[:maxAuthorBytes])
+	}
+	return &merge.Author{User: validText(user), Device: device}
+}
+
+// tagWrites marks writes as a user's, who may be "", and those with a receipt as their sender's. A
+// settlement is the node's own, whoever has caused it.
 func (en *env) tagWrites(user string, ws []replica.Write) {
-	tag := en.userTags.of(user)
-	for i := 0; tag != 0 && i < len(ws); i++ {
-		if ws[i].Edit == nil || ws[i].Edit.Writer != merge.Settler {
-			ws[i].Tag = tag
+	tagged, storesAuthors := en.userTags.of(user), en.store.understands(releaseFourteen)
+	if !storesAuthors {
+		tagged.author = nil
+	} else if tagged.author == nil {
+		tagged.author = newAuthor(user, [16]byte{})
+	}
+	for i := range ws {
+		switch w := &ws[i]; {
+		case w.Edit != nil && w.Edit.Writer == merge.Settler:
+		case w.Receipt != nil && storesAuthors:
+			w.Tag, w.Author = 0, newAuthor(w.Receipt.User, w.Receipt.Device)
+		default:
+			w.Tag, w.Author = tagged.tag, tagged.author
 		}
 	}
 }
@@ -116,6 +162,59 @@ func (en *env) authorsOf(a clock.Actor) catalogue.Authors {
 	return catalogue.Authors{}
 }
 
+// forPeers returns a delta as it may be sent. A member of an earlier release can appear after authors have
+// been stored, for example one that was forgotten and returns.
+func (s *store) forPeers(d replica.Delta) replica.Delta {
+	if s.omitsAuthors.Load() {
+		return d.WithoutAuthors()
+	}
+	return d
+}
+
+// usersToReissue returns the users of a dead actor's tags, if its reissued versions may store them.
+func (rt *retirement) usersToReissue(a clock.Actor) []string {
+	if rt.members.leastRelease() < releaseFourteen {
+		return nil
+	}
+	return rt.authorsOf(a).Users
+}
+
+// withReplayedAuthors returns a copy of a standalone node's versions, which are about to lose their tags. They store
+// their authors if all members can read them, and otherwise none.
+func (b *boot) withReplayedAuthors(l *replaySet, versions []replica.Version) []replica.Version {
+	out, storesAuthors := make([]replica.Version, len(versions)), b.members.leastRelease() >= releaseFourteen
+	for i, v := range versions {
+		author := v.Author()
+		if user := replica.TagOf(v.Stamp).Among(l.facts.Authors[v.Dot.Actor].Users); user != "" {
+			author = newAuthor(user, [16]byte{})
+		}
+		if !storesAuthors {
+			author = nil
+		}
+		out[i] = v.WithAuthor(author)
+	}
+	return out
+}
+
+// publicAuthor converts a stored author, which may be nil. nameAuthors adds the node.
+func publicAuthor(a *merge.Author) *kv.Author {
+	switch {
+	case a == nil:
+		return nil
+	case a.HasDevice():
+		return &kv.Author{User: a.User, Device: push.DeviceID(a.Device).String()}
+	}
+	return &kv.Author{User: a.User}
+}
+
+// authorBytes returns the size of the names that a version in the journal retains.
+func authorBytes(v Version) int {
+	if v.Author == nil {
+		return 0
+	}
+	return len(v.Author.User) + len(v.Author.Device)
+}
+
 // nameAuthors adds the authors that an entry lacks, as far as they are known. It modifies nothing that the
 // entry shares.
 func (en *env) nameAuthors(entry *Conflict) {
@@ -145,18 +244,22 @@ func (en *env) withAuthors(versions []Version) []Version {
 	return versions
 }
 
+// withAuthor adds the node to the author that a version has stored, or the node and the user of its tag.
 func (en *env) withAuthor(v Version) Version {
-	if v.Actor.IsZero() || v.Author != nil && v.Author.User != "" {
+	var author kv.Author
+	if v.Author != nil {
+		author = *v.Author
+	}
+	isComplete := author.Node != "" && author.User != ""
+	if isComplete || v.Actor.IsZero() {
 		return v
 	}
 	known := en.authorsOf(v.Actor)
 	if known.Node == "" {
 		return v
 	}
-	v.Author = &kv.Author{Node: known.Node}
-	if tag := int(replica.TagOf(v.Stamp)); tag > 0 && tag <= len(known.Users) {
-		v.Author.User = known.Users[tag-1]
-	}
+	author.Node, author.User = known.Node, orDefault(author.User, replica.TagOf(v.Stamp).Among(known.Users))
+	v.Author = &author
 	return v
 }
 

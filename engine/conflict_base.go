@@ -39,7 +39,7 @@ func (o origin) public() (base *Version, isNew bool) {
 	if o.given() == nil {
 		return nil, o.isNew
 	}
-	v := publicVersion(*o.given())
+	v := anonymousVersion(*o.given())
 	return &v, false
 }
 
@@ -153,7 +153,7 @@ func (c *conflictManager) onAskObjects(from clock.Actor, f askObjectsFrame) erro
 	}
 	var delta replica.Delta
 	p.view(func(r *replica.Replica) { delta = r.Pack(keys, chunkBytes) })
-	c.send(from, LaneBulk, c.codec.frame(frameObjects, objectsFrame{ID: f.ID, Retirements: c.retirement.digest, Delta: delta.AppendBinary(nil)}))
+	c.send(from, LaneBulk, c.codec.frame(frameObjects, objectsFrame{ID: f.ID, Retirements: c.retirement.digest, Delta: c.store.forPeers(delta).AppendBinary(nil)}))
 	return nil
 }
 

@@ -200,6 +200,7 @@ func (en *env) verdictEntry(job Job, v view) Conflict {
 	}, orDefault(v.origin, job.origin))
 }
 
+// publicVersions converts versions for the journal.
 func publicVersions(versions []replica.Version) []Version {
 	out := make([]Version, len(versions))
 	for i, v := range versions {
@@ -209,5 +210,20 @@ func publicVersions(versions []replica.Version) []Version {
 }
 
 func publicVersion(v replica.Version) Version {
+	out := anonymousVersion(v)
+	out.Author = publicAuthor(v.Author())
+	return out
+}
+
+// anonymousVersions converts versions for a reader of their key, who is not told who wrote them.
+func anonymousVersions(versions []replica.Version) []Version {
+	out := make([]Version, len(versions))
+	for i, v := range versions {
+		out[i] = anonymousVersion(v)
+	}
+	return out
+}
+
+func anonymousVersion(v replica.Version) Version {
 	return Version{Value: v.Value, Stamp: v.Time(), Time: v.Time().Time(), Actor: v.Dot.Actor, Dot: v.Dot.String(), Deleted: v.Deleted, Expires: timeOf(v.Ends)}
 }

@@ -81,8 +81,7 @@ func (j *journal) noteOf(epoch uint64, siblings []replica.Version, c Conflict) (
 	}
 	if len(held.Versions)+len(held.siblings) == 0 {
 		for _, v := range siblings {
-			v.Past = nil
-			held.siblings = append(held.siblings, v)
+			held.siblings = append(held.siblings, v.WithAuthor(v.Author()))
 		}
 	}
 	held.bytes, held.epoch = held.valueBytes(), orDefault(held.epoch, epoch)
@@ -282,13 +281,13 @@ func (e *journalEntry) valueBytes() int {
 		n += len(place)
 	}
 	for _, v := range e.Versions {
-		n += len(v.Value)
+		n += len(v.Value) + authorBytes(v)
 	}
 	for _, v := range e.Edits {
-		n += len(v.Value)
+		n += len(v.Value) + authorBytes(v)
 	}
 	for _, v := range e.siblings {
-		n += len(v.Value)
+		n += len(v.Value) + v.Author().Bytes()
 	}
 	if e.calls != nil {
 		n += e.calls.bytes + e.calls.unlisted.Size()

@@ -216,6 +216,7 @@ func (ps *persister) nextBackfillChunk() (out []DiskChange) {
 			out = append(out, DiskChange{Key: here.key(objectKey(prefix, o.Key)), Value: o.Object})
 			size += len(o.Key) + len(o.Object)
 		}
+		next.p.view(ps.store.noteStoredAuthors)
 		if len(next.keys) == 0 {
 			set.removeBackfill(next.p)
 			next.p.isPartial.Store(false)

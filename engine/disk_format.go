@@ -28,13 +28,16 @@ const (
 )
 
 // The versions of the format on disk. A node writes the first until it has something that earlier
-// releases would misread: they skip a catalogue record with a merge mode or a handler configuration, and
-// ignore limits per byte and the records of edits. It never goes back, since superseded records may
-// still have these.
+// releases would misread. It never goes back, since superseded records may still have that.
 const (
 	firstDiskFormat = 1
-	// diskFormat is the latest version. It added all of these.
-	diskFormat = 2
+	// editsDiskFormat added merge modes and handler configurations, whose catalogue records earlier releases
+	// skip, and limits per byte and the records of edits, which they ignore.
+	editsDiskFormat = 2
+	// authorsDiskFormat added versions that store their authors, which earlier releases take for damage.
+	authorsDiskFormat = 3
+	// diskFormat is the latest version.
+	diskFormat = authorsDiskFormat
 )
 
 // ErrLaterFormat is returned by Reopen for data that a later release has written.
@@ -62,18 +65,24 @@ type seenQuarantine struct {
 }
 
 // diskFormat returns the format of what the node writes.
-func (s *store) diskFormat() int {
-	if s.hadMergeMode.Load() {
-		return diskFormat
+func (s *store) diskFormat() int { return max(int(s.neededFormat.Load()), firstDiskFormat) }
+
+// raiseFormat is called only by the goroutine that collects the changes for the disk.
+func (s *store) raiseFormat(format int) { s.neededFormat.Store(int64(max(s.diskFormat(), format))) }
+
+// noteStoredAuthors raises the format if keys or records that were just taken from a replica may have authors.
+func (s *store) noteStoredAuthors(r *replica.Replica) {
+	if r.HasAuthors() {
+		s.raiseFormat(authorsDiskFormat)
 	}
-	return firstDiskFormat
 }
 
 // noteFormatLocked is called with the changes that were just taken from a partition, and raises the
 // format in the batch that first needs it. The facts would be too late: they lag behind the catalogue,
 // and a peer's records can arrive before the mode does.
 func (s *store) noteFormatLocked(p *partition, changes []DiskChange) {
-	if s.hadMergeMode.Load() || p != s.catalogue && p.rep.Edits().Len() == 0 && p.rep.Receipts().IsEmpty() {
+	s.noteStoredAuthors(p.rep)
+	if s.diskFormat() >= editsDiskFormat || p != s.catalogue && p.rep.Edits().Len() == 0 && p.rep.Receipts().IsEmpty() {
 		return
 	}
 	prefix := objectKey(partitionKey(p.id), "")
@@ -82,7 +91,7 @@ func (s *store) noteFormatLocked(p *partition, changes []DiskChange) {
 		return isObject && catalogue.HasAdditions(string(key), p.rep.Get(string(key)))
 	}
 	if p != s.catalogue || slices.ContainsFunc(changes, hasAdditions) {
-		s.hadMergeMode.Store(true)
+		s.raiseFormat(editsDiskFormat)
 	}
 }
 
@@ -166,7 +175,7 @@ func reopen(d volume) (l *CarriedState, damage, err error) {
 	}
 	s := newStore(node.Actor)
 	s.dirtySet.Store(newDirtySet())
-	s.hadMergeMode.Store(node.Format > firstDiskFormat)
+	s.raiseFormat(node.Format)
 	damage = s.reopen(d, node.Actor)
 	l = &CarriedState{
 		cluster: node.Cluster, store: s, journal: newJournal(), actor: node.Actor, former: node.Former, seen: map[string]time.Time{},

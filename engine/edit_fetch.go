@@ -142,7 +142,7 @@ func (c *conflictManager) answerHistory(f askHistoryFrame) (historyFrame, *parti
 			answer.Base, answer.HasBase = v.Bytes, ok && v.Kind == merge.Present
 		}
 	})
-	answer.Objects.Delta = delta.AppendBinary(nil)
+	answer.Objects.Delta = c.store.forPeers(delta).AppendBinary(nil)
 	return answer, p, nil
 }
 

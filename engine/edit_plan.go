@@ -181,7 +181,7 @@ func (r *planRun) proceed(verdict Verdict) (merge.Value, error) {
 }
 
 func handlerVersion(v merge.Version) replica.Version {
-	return replica.Version{Dot: v.Dot, Stamp: v.Time(), Value: v.Value.Bytes, Deleted: v.Value.Kind != merge.Present}
+	return replica.Version{Dot: v.Dot, Stamp: v.Time(), Value: v.Value.Bytes, Deleted: v.Value.Kind != merge.Present}.WithAuthor(v.Author)
 }
 
 // mergeCall is one call of a handler in a plan. A deleted base means that the key was absent.
@@ -204,7 +204,8 @@ func (c *mergeCall) origin() origin {
 }
 
 func (c *mergeCall) size() int {
-	return 256 + len(c.versions[0].Value) + len(c.versions[1].Value) + len(c.base.Value) + len(c.value) + c.overlaps.size()
+	authors := c.versions[0].Author().Bytes() + c.versions[1].Author().Bytes() + c.base.Author().Bytes()
+	return 256 + authors + len(c.versions[0].Value) + len(c.versions[1].Value) + len(c.base.Value) + len(c.value) + c.overlaps.size()
 }
 
 func (c *mergeCall) public(withOverlaps bool) kv.MergeCall {

@@ -247,7 +247,7 @@ func sendAnswer(a answer, has []replica.VersionTag) *answerFrame {
 func sendResult(d replica.Written, has replica.VersionTag) sentResult {
 	r := sentResult{New: d.New, Context: dotsOf(d.Context)}
 	if replica.VersionTagOf(d.Previous) != has {
-		r.Previous = replica.Delta{Base: d.Context, Objects: []replica.Packed{{Object: replica.Object{Versions: d.Previous}}}}.AppendBinary(nil)
+		r.Previous = replica.Delta{Base: d.Context, Objects: []replica.Packed{{Object: replica.Object{Versions: d.Previous}}}}.WithoutAuthors().AppendBinary(nil)
 	}
 	if !replica.IsAbsent(d.Versions) {
 		for _, v := range d.Versions {
@@ -364,7 +364,7 @@ func (pb piggyback) pack(table string, epoch uint64, keys []string, to clock.Act
 		}
 		p.view(func(r *replica.Replica) {
 			if news := slices.DeleteFunc(byPart[i], func(key string) bool { return r.KnowsKey(to, key) }); len(news) > 0 {
-				out = append(out, mutationGroup{ID: p.id, Delta: r.Pack(news, room).AppendBinary(nil)})
+				out = append(out, mutationGroup{ID: p.id, Delta: pb.store.forPeers(r.Pack(news, room)).AppendBinary(nil)})
 				room -= len(out[len(out)-1].Delta)
 			}
 		})

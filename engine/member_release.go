@@ -81,9 +81,10 @@ func (en *env) require(all ...kinds.Requirement) error {
 // noteReleases recomputes the release that all members support. A node that is not ready does not
 // know the members yet, and assumes the first release.
 func (m *membership) noteReleases() {
-	least := FirstRelease
-	if m.boot.ready {
-		least = m.leastRelease()
+	least := m.leastRelease()
+	m.store.omitsAuthors.Store(least < releaseFourteen)
+	if !m.boot.ready {
+		least = FirstRelease
 	}
 	before := Release(m.store.release.Swap(int64(least)))
 	if before != least {

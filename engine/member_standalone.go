@@ -333,6 +333,7 @@ func (b *boot) replayKey(l *replaySet, from *partition, key string) (size int) {
 	}
 	versions := b.downgraded(l, t, convertVersions(b.replayedVersions(l, from, key), l.facts.Tables[t.name].Options, t.options))
 	versions = b.withoutDecimals(t, b.withoutTypes(l, t, versions))
+	versions = b.withReplayedAuthors(l, versions)
 	p := t.partition(key)
 	again := replica.Reissued{Key: key}
 	p.update(func(r *replica.Replica) {

@@ -78,7 +78,7 @@ func (en *env) writeCeiling() int64 { return en.cfg.Memory.DataShare() + en.rese
 // memoryOfWrites returns about the most that writes add to the data.
 func memoryOfWrites(ws []replica.Write) (n int64) {
 	for i := range ws {
-		n += int64(len(ws[i].Key) + len(ws[i].Value) + forkBytes(ws[i].Fork) + replica.KeyBytes)
+		n += int64(len(ws[i].Key) + len(ws[i].Value) + forkBytes(ws[i].Fork) + ws[i].Author.Bytes() + replica.KeyBytes)
 	}
 	return n
 }

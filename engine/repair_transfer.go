@@ -443,6 +443,7 @@ func (r *repairs) serveSlice(s *servedTransfer) (sent bool) {
 	// After Gone the peer starts a new transfer.
 	chunk := chunkFrame{ID: s.p.id, Xfer: s.id.id, Step: s.step, Gone: err != nil}
 	if err == nil {
+		s.answer.Delta = r.store.forPeers(s.answer.Delta)
 		r.encoded = s.answer.AppendBinary(r.encoded[:0])
 		chunk.Answer = r.encoded
 	}

@@ -187,8 +187,12 @@ func (rt *retirement) takeOverRecords(a clock.Actor) {
 		again = r.Reassign(a, func(key string) bool { return !strings.HasPrefix(key, catalogue.KeyModule) })
 	})
 	rt.sendReissued(p, again)
+	users := rt.usersToReissue(a)
 	for _, p := range rt.everyPartition() {
-		p.update(func(r *replica.Replica) { again = r.ReassignReceipts(a) })
+		p.update(func(r *replica.Replica) {
+			r.NameTags(a, users)
+			again = r.ReassignReceipts(a)
+		})
 		rt.sendReissued(p, again)
 	}
 }

@@ -219,6 +219,7 @@ func (rt *retirement) reincarnate(reason string) {
 func (rt *retirement) finalize(s catalogue.Retirement, ofPeers tableEpochs) {
 	keys := 0
 	entries, skipped := s.ByPartition(), rt.tablesNotCoveredBy(s, ofPeers)
+	users := rt.usersToReissue(s.Actor)
 	for _, p := range rt.everyPartition() {
 		if skipped[p.id.Table] {
 			continue
@@ -226,6 +227,7 @@ func (rt *retirement) finalize(s catalogue.Retirement, ofPeers tableEpochs) {
 		var again []replica.Reissued
 		var err error
 		p.update(func(r *replica.Replica) {
+			r.NameTags(s.Actor, users)
 			again, err = r.Seal(s.Actor, entries[p.id])
 			again = append(again, r.Narrow(s.Actor, entries[p.id])...)
 		})

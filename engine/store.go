@@ -83,8 +83,11 @@ type store struct {
 
 	// dirtySet tracks what must be written to disk. It is nil if there is no disk.
 	dirtySet atomic.Pointer[dirtySet]
-	// hadMergeMode is set once a merge mode or the record of an edit has been written to disk.
-	hadMergeMode atomic.Bool
+	// neededFormat is the highest format that anything written to disk has needed, or 0.
+	neededFormat atomic.Int64
+	// omitsAuthors is set while some member cannot read the authors of versions. Unlike understands, it does
+	// not assume so just because this node is not ready, since that would lose the authors in what it sends.
+	omitsAuthors atomic.Bool
 
 	toSendMu sync.Mutex
 	toSend   []*partition

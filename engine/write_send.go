@@ -109,7 +109,7 @@ func (o *outgoing) drain(p *partition) (g mutationGroup, own []clock.Dot, more b
 		var delta replica.Delta
 		delta, own = r.DrainTo(&o.buffer, frameBytes)
 		start := len(o.encoded)
-		o.encoded = delta.AppendAbbreviated(o.encoded, implied)
+		o.encoded = o.store.forPeers(delta).AppendAbbreviated(o.encoded, implied)
 		g, more = mutationGroup{ID: p.id, Delta: o.encoded[start:]}, r.Pending() > 0
 		sent := p.backlogBytes
 		if more {

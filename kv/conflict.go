@@ -83,12 +83,14 @@ type Conflict struct {
 // node of an earlier release names no users, and is itself named only until it restarts.
 type Author struct {
 	// Node is the name of the node that applied the write. For one that was forwarded, that is the
-	// key's home node.
+	// key's home node. It is empty if only the user or the device is known.
 	Node string `json:"node"`
-	// User is empty if the node has no users, or the user is not known. A node names the first 896
-	// users that write after it has started, with up to 16 KiB of names, and none while one partition of
-	// a table gets more than 64,000 writes a second.
+	// User is empty if the node has no users, or the user is not known. While a member runs 0.1.0, a node
+	// names only the first 896 users that write after it has started, with up to 16 KiB of names.
 	User string `json:"user,omitempty"`
+	// Device is the ID of the device that pushed the write, in hexadecimal. It is empty for any other
+	// write, and for one that was applied while a member ran 0.1.0.
+	Device string `json:"device,omitempty"`
 }
 
 // Overlap is one place at which a handler had to choose between changes.

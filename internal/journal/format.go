@@ -116,6 +116,7 @@ type storedVersion struct {
 	Cut     bool            `cbor:"11,keyasint,omitempty"`
 	Merged  bool            `cbor:"12,keyasint,omitempty"`
 	Type    kv.ValueType    `cbor:"13,keyasint,omitempty"`
+	Device  string          `cbor:"14,keyasint,omitempty"`
 }
 
 type storedCall struct {
@@ -294,7 +295,7 @@ func (s *storedValues) storeVersion(v kv.Version) storedVersion {
 		out.Expires = v.Expires.UnixMilli()
 	}
 	if v.Author != nil {
-		out.Node, out.User = v.Author.Node, v.Author.User
+		out.Node, out.User, out.Device = v.Author.Node, v.Author.User, v.Author.Device
 	}
 	return out
 }
@@ -307,8 +308,9 @@ func (s *storedValues) version(v storedVersion) kv.Version {
 	if v.Expires != 0 {
 		out.Expires = time.UnixMilli(v.Expires).UTC()
 	}
-	if v.Node != "" {
-		out.Author = &kv.Author{Node: v.Node, User: v.User}
+	author := kv.Author{Node: v.Node, User: v.User, Device: v.Device}
+	if author != (kv.Author{}) {
+		out.Author = new(author)
 	}
 	return out
 }

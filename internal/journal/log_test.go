@@ -127,6 +127,16 @@ func TestEntryIsReadAsItWasAddedAlsoFromTheSampleOfTheFormat(t *testing.T) {
 	}
 }
 
+func TestAuthorWithADeviceAndWithoutANodeIsKept(t *testing.T) {
+	r, want := newRig(t, journal.Config{MaxAge: math.MaxInt64}), sample()
+	want.Versions[0].Author = &kv.Author{User: "anna", Device: "0102"}
+	r.Add(journal.Head{ID: want.ID, Table: want.Table, Key: want.Key, Rank: journal.Merged}, &want, true)
+	r.Maintain()
+	r.reopen()
+	got, _ := r.Load(want.ID, true)
+	require.Equal(t, want, got)
+}
+
 func TestEntryIsNotReplacedByOneThatKnowsLess(t *testing.T) {
 	r := newRig(t, journal.Config{})
 	for size, rank := range []journal.Rank{journal.Plain, journal.Heard, journal.Merged, journal.Heard, journal.Plain} {

@@ -1,0 +1,45 @@
+package engine
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/engine/internal/merge"
+	"github.com/kvnode/kvnode/engine/internal/receipt"
+	"github.com/kvnode/kvnode/engine/replica"
+	"github.com/kvnode/kvnode/kv"
+)
+
+func TestWritesAreMarkedWithTheirUserAndDevice(t *testing.T) {
+	f := newTestCluster(t, "a")
+	f.run(6 * time.Second)
+	c, pushed := f.core("a"), &receipt.Receipt{Sender: receipt.Sender{User: "anna", Device: [16]byte{0xab, 15: 1}}}
+	pushedWithoutUser := &receipt.Receipt{Sender: receipt.Sender{Device: pushed.Device}}
+	const device = "ab000000000000000000000000000001"
+	for _, tc := range []struct {
+		name, user string
+		write      replica.Write
+		tag        replica.Tag
+		author     *kv.Author
+	}{
+		{name: "no user"},
+		{name: "a user", user: "anna", tag: 1, author: &kv.Author{User: "anna"}},
+		{name: "a device", user: "anna", write: replica.Write{Receipt: pushed}, author: &kv.Author{User: "anna", Device: device}},
+		{name: "a device without a user", write: replica.Write{Receipt: pushedWithoutUser}, author: &kv.Author{Device: device}},
+		{name: "a settlement", user: "anna", write: replica.Write{Edit: &merge.Edit{Writer: merge.Settler}}},
+		{name: "a long name", user: strings.Repeat("x", 40_000), author: &kv.Author{User: strings.Repeat("x", maxAuthorBytes)}},
+	} {
+		ws := []replica.Write{tc.write}
+		c.tagWrites(tc.user, ws)
+		require.Equal(t, tc.tag, ws[0].Tag, tc.name)
+		require.Equal(t, tc.author, publicAuthor(ws[0].Author), tc.name)
+	}
+
+	ws := []replica.Write{{Receipt: pushed}}
+	c.store.release.Store(int64(releaseThirteen))
+	c.tagWrites("anna", ws)
+	require.Equal(t, replica.Write{Receipt: pushed, Tag: 1}, ws[0], "an old member can read only a tag")
+}
