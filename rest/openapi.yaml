@@ -2121,12 +2121,13 @@ components:
         same_value: {type: boolean, description: "The value is that of the entry. Only after `Prefer: value-once`"}
         author:
           type: object
-          description: "In the journal of conflicts: the node that applied the write and, if it has users, on whose behalf"
+          description: "In the journal of conflicts: the node that applied the write and, if it has users, on whose behalf, and the device that pushed it"
           required: [node]
           additionalProperties: false
           properties:
-            node: {type: string}
+            node: {type: string, description: Empty if only the user or the device is known}
             user: {type: string}
+            device: {type: string, description: "The device's ID, in hexadecimal"}
         deleted: {type: boolean, description: This version is a delete that is concurrent with its siblings}
         expires: {type: string, format: date-time, description: The expiry time of this version; it remains a sibling until all versions of its key have expired}
         ttl_ms: {type: integer, format: int64, description: "Milliseconds until then, if any remain; present only if the entry expires"}

@@ -18,7 +18,7 @@ interface Valued {
   deleted?: boolean; absent?: boolean; type?: string;
 }
 interface Version extends Valued {
-  stamp: string; time: string; actor: string; dot: string; expires?: string; author?: { node: string; user?: string };
+  stamp: string; time: string; actor: string; dot: string; expires?: string; author?: { node: string; user?: string; device?: string };
 }
 interface Overlapping { overlaps?: string[]; num_overlaps?: number }
 interface Expiring { expires?: string; persistent?: boolean }

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/kv"
 )
 
 type writes []string
@@ -12,6 +14,13 @@ type writes []string
 func (w *writes) Write(b []byte) (int, error) {
 	*w = append(*w, string(b))
 	return len(b), nil
+}
+
+func TestAuthorIsShownAsFarAsItIsKnown(t *testing.T) {
+	require.Empty(t, ByAuthor(nil))
+	require.Equal(t, " on node a", ByAuthor(&kv.Author{Node: "a"}))
+	require.Equal(t, " by anna", ByAuthor(&kv.Author{User: "anna"}))
+	require.Equal(t, " on node a by anna from device 01ab", ByAuthor(&kv.Author{Node: "a", User: "anna", Device: "01ab"}))
 }
 
 func TestLineIsWrittenAtOnce(t *testing.T) {

@@ -52,13 +52,17 @@ func FillOverlaps(w *TableWriter, e kv.Entry) {
 	}
 }
 
-// ByAuthor continues "written TIME" with the node and the user, as far as they are known.
+// ByAuthor continues "written TIME" with the node, the user and the device, as far as they are known.
 func ByAuthor(a *kv.Author) string {
-	switch {
-	case a == nil:
+	if a == nil {
 		return ""
-	case a.User == "":
-		return " on node " + Cell(a.Node)
 	}
-	return " on node " + Cell(a.Node) + " by " + Cell(a.User)
+	return unlessEmpty(" on node ", a.Node) + unlessEmpty(" by ", a.User) + unlessEmpty(" from device ", a.Device)
+}
+
+func unlessEmpty(words, name string) string {
+	if name == "" {
+		return ""
+	}
+	return words + Cell(name)
 }

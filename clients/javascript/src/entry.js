@@ -3,7 +3,7 @@
 import { bytesField, toText } from "./encoding.js";
 import { ConflictError, KvnodeError } from "./errors.js";
 
-/** @import { Data, EntryState, Page, Written } from "./types.js" */
+/** @import { Author, Data, EntryState, Page, Written } from "./types.js" */
 
 /** StoredValue is what an entry, a sibling and a conflict have in common. */
 export class StoredValue {
@@ -52,6 +52,8 @@ export class Sibling extends StoredValue {
     this.actor = json.actor;
     /** @type {string} The time of the write in RFC 3339. */
     this.time = json.time;
+    /** @type {Author | undefined} Who wrote it. Only the journal of conflicts says so. */
+    this.author = json.author;
   }
 }
 

@@ -13,6 +13,7 @@
 /** @typedef {"local" | "one" | "quorum" | "all" | "remote"} Ack */
 /** @typedef {"single" | "resolved" | "kept" | "failed" | "quarantined" | "disabled" | "unavailable"} EntryState */
 /** @typedef {EntryState | "pending" | "by_hand" | "settled" | "overwritten"} ConflictState */
+/** @typedef {{node: string, user?: string, device?: string}} Author The node that applied a write, its user, and the ID of its device. */
 /** @typedef {"" | "value" | "delete" | "keep" | "error" | "trap" | "policy"} Verdict */
 /** @typedef {"three-way" | "siblings" | "whole"} MergeMode "whole" is for Redis tables. */
 /** @typedef {"cluster" | "site"} Scope With "site", no request to an eventual table waits for another site. */

@@ -15,12 +15,12 @@ from ._errors import (
 from ._lock_record import LockHolder
 from ._management import Handler, Index, Job, PluginInfo
 from ._options import Condition, Query, ReadOptions, Step, TableOptions, Txn, WriteOptions
-from ._results import Change, Content, Entry, Page, Sibling, State, TxnResult, Written
+from ._results import Author, Change, Content, Entry, Page, Sibling, State, TxnResult, Written
 from ._sites import Site, SiteRisk
 
 __all__ = [
-    "AccessError", "Change", "Client", "CommittedError", "Condition", "Conflict", "ConflictError", "Content", "Data",
-    "Entry", "FunctionError", "Handler", "Index", "Job", "KvnodeError", "Lock", "LockHeldError", "LockHolder",
+    "AccessError", "Author", "Change", "Client", "CommittedError", "Condition", "Conflict", "ConflictError", "Content",
+    "Data", "Entry", "FunctionError", "Handler", "Index", "Job", "KvnodeError", "Lock", "LockHeldError", "LockHolder",
     "LockLostError", "LockWatch", "NotFoundError", "OpenConflict", "OutcomeUnknownError", "Page", "PartialWriteError",
     "PluginInfo", "Query", "ReadOptions", "Reply", "Settlement", "Sibling", "Site", "SiteRisk", "StaleContextError",
     "State", "Step", "Table", "TableOptions", "Txn", "TxnResult", "UnavailableError", "Value", "Watch", "WriteOptions",

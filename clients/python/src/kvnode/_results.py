@@ -54,13 +54,24 @@ class StoredValue:
         return None if text is None else json.loads(text)
 
 
+@dataclass(frozen=True)
+class Author:
+    """Who wrote a version: the node that applied the write, its user, and the ID of the device that pushed it."""
+
+    node: str
+    user: str | None = None
+    device: str | None = None
+
+
 class Sibling(StoredValue):
-    """One of the concurrent versions of a key. `dot` identifies the write."""
+    """One of the concurrent versions of a key. `dot` identifies the write. Only the journal of conflicts sets `author`."""
 
     def __init__(self, raw: dict[str, Any]) -> None:
         super().__init__(raw)
         self.dot: str = raw["dot"]
         self.actor: str = raw["actor"]
+        author = raw.get("author")
+        self.author = Author(author["node"], author.get("user"), author.get("device")) if author else None
         self.time: str = raw["time"]
 
 

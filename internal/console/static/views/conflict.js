@@ -299,8 +299,11 @@ function authorAndTime(version, members) {
  * @param {Holding[]} members
  */
 function author({ actor, author: known }, members) {
-  if (known) return known.user ? `${printable(known.user)} on ${known.node}` : known.node;
-  return members.find(({ incarnation }) => actor.startsWith(incarnation))?.name ?? `actor ${actor.slice(0, 8)}`;
+  const node = known?.node || (members.find(({ incarnation }) => actor.startsWith(incarnation))?.name ?? `actor ${actor.slice(0, 8)}`);
+  const user = known?.user ? printable(known.user) : "";
+  const device = known?.device ? `device ${known.device.slice(0, 8)}` : "";
+  const writer = user && device ? `${user} (${device})` : user || device;
+  return writer ? `${writer} on ${node}` : node;
 }
 
 /**
