@@ -288,6 +288,13 @@ func (s *settling) begin(table string, ws ...replica.Write) (end func()) {
 	}
 }
 
+// includes reports whether a request for the key is in flight.
+func (s *settling) includes(table, key string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.open, func(one *settlement) bool { return one.table == table && one.keys[key] })
+}
+
 // before returns the settlement that must finish before the writes are applied, or nil. Only
 // unconditional deletes have to wait, since the home decides conditional ones too.
 func (s *settling) before(table string, ws []replica.Write) *settlement {

@@ -215,6 +215,7 @@ func validOptions(o WriteOptions, keys int) error {
 
 // announce notifies the step of keys at which a conflict may have begun or ended.
 func (e *Engine) announce(t *table, ws []replica.Write, done []replica.Written) {
+	e.keepDiscarded(t, ws, done)
 	noticeConflicts(ws, done, func(key string) { e.post(conflictNoticed{t: t, key: key}) })
 }
 
@@ -318,6 +319,7 @@ func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts 
 
 // set is writeTo for a single write that replaces all known versions of its key.
 func (e *Engine) set(ctx context.Context, t *table, ws []replica.Write, level AckLevel) error {
+	defer e.keepIfDiscarded(t, e.findEndangered(t, ws))
 	var brief [1]replica.Done
 	_, err := e.attempt(ctx, requestOf(ctx, t, level), ws, nil, brief[:])
 	if errors.Is(err, merge.ErrNeedsResult) || errors.Is(err, merge.ErrMustWait) {

@@ -35,7 +35,8 @@ import (
 //   - If the value of the base is missing, it is fetched from the peers first (conflict_base.go).
 //   - The merger emits a RunHandler effect, and broadcasts the verdict for the other journals.
 //
-// Whichever node finds overlaps keeps what lost, and tells the others (conflict_overlaps.go).
+// Whichever node finds overlaps keeps what lost, and tells the others (conflict_overlaps.go). So does a
+// node at which a write replaces siblings that the handler has failed to resolve (conflict_discard.go).
 //
 // Only a trap at the merger quarantines the conflict and restarts the node (conflict_trap.go). A
 // trap during a read affects only what that node's readers see. A table without a handler uses its

@@ -111,9 +111,10 @@ func (e *journalEntry) amend(c Conflict) {
 	if len(e.siblings) > 0 {
 		c.Versions = nil
 	}
+	isOfAnotherHandler := c.State != "" && e.SHA256 != "" && (c.SHA256 != e.SHA256 || c.Config != e.Config)
 	if c.NumOverlaps > 0 {
-		e.Overlaps, e.NumOverlaps, e.EarlierOverlaps = c.Overlaps, c.NumOverlaps, false
-	} else if e.NumOverlaps > 0 && c.State != "" && e.SHA256 != "" && (c.SHA256 != e.SHA256 || c.Config != e.Config) {
+		e.Overlaps, e.NumOverlaps, e.EarlierOverlaps, e.Discarded = c.Overlaps, c.NumOverlaps, false, c.Discarded
+	} else if e.NumOverlaps > 0 && !e.Discarded && isOfAnotherHandler {
 		e.EarlierOverlaps = true
 	}
 	addVerdict(&e.Conflict, c)

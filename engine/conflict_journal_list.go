@@ -224,7 +224,7 @@ func addRecent(entry *Conflict, recent Conflict) {
 	}
 	isOfAnother := recent.SHA256 != entry.SHA256 || recent.Config != entry.Config
 	switch {
-	case recent.Verdict == "":
+	case recent.Verdict == "", entry.Discarded:
 	case entry.NumOverlaps == 0:
 		addVerdict(entry, recent)
 	case isOfAnother:
@@ -233,6 +233,7 @@ func addRecent(entry *Conflict, recent Conflict) {
 	}
 	if entry.NumOverlaps == 0 {
 		entry.Overlaps, entry.NumOverlaps, entry.EarlierOverlaps = recent.Overlaps, recent.NumOverlaps, recent.EarlierOverlaps
+		entry.Discarded = recent.Discarded
 	}
 }
 

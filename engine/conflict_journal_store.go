@@ -52,7 +52,7 @@ func (j *journal) beginOverlaps(head *journallog.Head, entry *Conflict) (isNew b
 	if held != nil {
 		head.End, entry.Time, entry.Merger, entry.Restarted = held.end, held.Time, orDefault(held.Merger, entry.Merger), held.Restarted
 		j.bytes -= held.bytes
-		held.amend(Conflict{Overlaps: entry.Overlaps, NumOverlaps: entry.NumOverlaps}) // which may outlast the log's entry
+		held.amend(Conflict{Overlaps: entry.Overlaps, NumOverlaps: entry.NumOverlaps, Discarded: entry.Discarded}) // which may outlast the log's entry
 		held.bytes = held.valueBytes()
 		j.bytes += held.bytes
 	}
@@ -97,6 +97,12 @@ func (en *env) storeHeard() {
 	j.heard, j.heardBytes = nil, 0
 	j.mu.Unlock()
 	for _, e := range heard {
+		if len(e.entry.Versions) == 0 {
+			// A key can stay unresolved for so long that only the log has its versions. They must not be replaced
+			// by an entry without any.
+			logged, _ := j.log.Load(e.head.ID, true)
+			e.entry.Versions, e.entry.Base, e.entry.New, e.entry.Type = logged.Versions, logged.Base, logged.New, logged.Type
+		}
 		en.storeOverlaps(e.head, e.entry)
 	}
 }

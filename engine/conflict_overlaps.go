@@ -135,7 +135,7 @@ func replacedEdits(edits []merge.Version, siblings []replica.Version) (out []Ver
 func describeOverlaps(entry *Conflict) {
 	d := overlap.Describer{Config: entry.Config, Details: entry.Details}
 	switch {
-	case entry.NumOverlaps == 0, entry.Type != "" && len(entry.Calls) == 0:
+	case entry.NumOverlaps == 0, entry.Discarded, entry.Type != "" && len(entry.Calls) == 0:
 	case len(entry.Calls) > 0:
 		d.Add(entry.NumCalls-len(entry.Calls)+1, entry.Calls...)
 	case !entry.ThreeWay, entry.Base != nil, entry.New: // a merge with several calls has no one base
@@ -149,7 +149,7 @@ func describeOverlaps(entry *Conflict) {
 type overlapsFrame struct {
 	_       struct{} `cbor:",toarray"`
 	Verdict verdictFrame
-	Handler uint64 // see handlerHash
+	Handler uint64 // see handlerHash and discardedByWrite
 	Places  []string
 	Count   int
 }
@@ -162,6 +162,12 @@ type overlapsFound struct {
 
 func (e overlapsFound) apply(c *Core) {
 	f := e.frame
+	if f.Handler == discardedByWrite && !c.store.understands(releaseFourteen) {
+		// An older member would take this for a handler's overlap. As the merger is not told, this node counts it.
+		f.Verdict.Merger = c.cfg.Name
+		c.conflicts.countOverlaps(f)
+		return
+	}
 	if f.Verdict.Merger = c.conflicts.merger(e.t, string(f.Verdict.Key)); e.t.isReplicated() && c.store.understands(releaseThirteen) {
 		c.members.broadcast(c.codec.frame(frameOverlaps, f))
 	}
@@ -178,10 +184,11 @@ func (c *conflictManager) onOverlaps(from clock.Actor, f overlapsFrame) error {
 	var found overlaps
 	found.add(f.Places, f.Count)
 	entry.Overlaps, entry.NumOverlaps, entry.ThreeWay = found.places, found.count, t.isThreeWay()
+	entry.Discarded = f.Handler == discardedByWrite
 	if p := c.members.peers[from]; p != nil {
 		entry.MergedAt = p.hello.Name
 	}
-	if rec, _ := c.store.handler(t); handlerHash(rec) == f.Handler {
+	if rec, _ := c.store.handler(t); handlerHash(rec) == f.Handler || entry.Discarded && rec.SHA256 == entry.SHA256 {
 		entry.Config = rec.Config
 	}
 	c.addVersions(t, &entry)
@@ -238,6 +245,9 @@ func (c *conflictManager) countOverlaps(f overlapsFrame) {
 		return
 	}
 	attrs := []slog.Attr{slog.Int("overlaps", f.Count), slog.String("places", strings.Join(f.Places[:min(len(f.Places), maxLoggedPlaces)], ", "))}
+	if f.Handler == discardedByWrite {
+		attrs[1] = slog.String("cause", "a write has discarded siblings that the handler had not merged")
+	}
 	if limit.skipped > 0 {
 		attrs = append(attrs, slog.Int("conflicts not logged", limit.skipped))
 	}

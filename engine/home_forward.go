@@ -84,6 +84,7 @@ func (e *Engine) outcome(ctx context.Context, t *table, r *forwardedCall) (out W
 		return unknownOutcome(len(r.ws), err), err
 	}
 	out = e.describe(ctx, t, r.ws, r.done)
+	e.keepDiscarded(t, r.ws, r.done)
 	out.Acked = r.nodes
 	return out, err
 }

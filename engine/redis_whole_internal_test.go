@@ -218,6 +218,12 @@ func TestVerdictThatFitsNoTypeLeavesTheKeyToAPerson(t *testing.T) {
 		require.ErrorIs(w.t, resolve("text"), ErrBadResolution)
 		require.NoError(w.t, resolve(`{"f":"c"}`))
 		require.Equal(w.t, "1 f c x y", home.do("HSET h x y", "HGETALL h"))
+
+		discarded := home.core.listed(JournalOptions{Overlaps: true})
+		require.Len(w.t, discarded, 1, "by DEL, and not by the resolution")
+		require.Equal(w.t, "gone", discarded[0].Key)
+		require.True(w.t, discarded[0].Discarded)
+		require.Len(w.t, discarded[0].Versions, 2)
 	})
 }
 

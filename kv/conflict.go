@@ -65,6 +65,9 @@ type Conflict struct {
 	// EarlierOverlaps reports that the overlaps are those of a handler or a configuration that has been
 	// replaced since, and not those of Verdict.
 	EarlierOverlaps bool `json:"earlier_overlaps,omitempty"`
+	// Discarded reports that a write has replaced Versions although the handler had not merged them, for
+	// example because it had failed. That counts as one overlap, whose place is the whole value.
+	Discarded bool `json:"discarded,omitempty"`
 	// MergedAt is set if this node has only heard of the overlaps. It names a node that has run the
 	// handler, whose entry is complete.
 	MergedAt string `json:"merged_at,omitempty"`
@@ -243,7 +246,8 @@ type JournalOptions struct {
 // stored values, its further conflicts are brief.
 const MaxListedConflicts = 10_000
 
-// OnlyOverlaps selects the conflicts in which the handler had to choose between changes, open or not.
+// OnlyOverlaps selects the conflicts in which the handler had to choose between changes, open or not, and
+// those that are Discarded.
 func OnlyOverlaps() JournalOption { return func(o *JournalOptions) { o.Overlaps = true } }
 
 // Briefly leaves out the versions and all values, which saves reading them.

@@ -45,6 +45,7 @@ type ConflictJSON struct {
 	Overlaps        []string      `json:"overlaps,omitempty"`
 	NumOverlaps     int           `json:"num_overlaps,omitempty"`
 	EarlierOverlaps bool          `json:"earlier_overlaps,omitempty"`
+	Discarded       bool          `json:"discarded,omitempty"`
 	MergedAt        string        `json:"merged_at,omitempty"`
 	Details         []OverlapJSON `json:"details,omitempty"`
 	Edits           []VersionJSON `json:"edits,omitempty"`
@@ -151,7 +152,7 @@ func NewConflictJSON(c kv.Conflict) ConflictJSON {
 		State: c.State, Verdict: c.Verdict, Reason: c.Reason, Plugin: c.Plugin, SHA256: c.SHA256, Fuel: c.Fuel, Took: c.Took, Merger: c.Merger,
 		Restarted: c.Restarted, Time: c.Time, Open: c.Open, New: c.New, Content: c.Content, Type: c.Type, NumCalls: c.NumCalls, ThreeWay: c.ThreeWay,
 		Config: c.Config, Overlaps: c.Overlaps, NumOverlaps: c.NumOverlaps, EarlierOverlaps: c.EarlierOverlaps, MergedAt: c.MergedAt,
-		Edits: newVersionsJSON(c.Edits), Brief: c.Brief, NumVersions: c.NumVersions,
+		Edits: newVersionsJSON(c.Edits), Brief: c.Brief, NumVersions: c.NumVersions, Discarded: c.Discarded,
 	}
 	for _, o := range c.Details {
 		j.Details = append(j.Details, newOverlapJSON(o))
@@ -189,7 +190,7 @@ func (j ConflictJSON) Conflict() (kv.Conflict, error) {
 		Plugin: j.Plugin, SHA256: j.SHA256, Fuel: j.Fuel, Took: j.Took, Merger: j.Merger, Restarted: j.Restarted, Time: j.Time, Open: j.Open, New: j.New,
 		Content: j.Content, Type: j.Type, NumCalls: j.NumCalls, ThreeWay: j.ThreeWay,
 		Config: j.Config, Overlaps: j.Overlaps, NumOverlaps: j.NumOverlaps, EarlierOverlaps: j.EarlierOverlaps, MergedAt: j.MergedAt,
-		Brief: j.Brief, NumVersions: j.NumVersions,
+		Brief: j.Brief, NumVersions: j.NumVersions, Discarded: j.Discarded,
 	}
 	if c.Details, err = decodeEach("details", j.Details, OverlapJSON.overlap); err != nil {
 		return kv.Conflict{}, err

@@ -1167,7 +1167,7 @@ paths:
         - {name: key, in: query, description: Only those of this key, schema: {type: string}}
         - {name: brief, in: query, description: "Leave out the versions, the base and all values", schema: {type: boolean}}
         - {name: open, in: query, description: Only those whose key still has these siblings, schema: {type: boolean}}
-        - {name: overlaps, in: query, description: "Only those in which the handler had to choose between changes, open or not", schema: {type: boolean}}
+        - {name: overlaps, in: query, description: "Only those in which the handler had to choose between changes, open or not, and those that a write has discarded", schema: {type: boolean}}
         - {name: group, in: query, description: "Only those that need a person (undecided), or those that neither do nor have overlaps (other). It implies brief.", schema: {type: string, enum: [undecided, other]}}
         - {name: before, in: query, description: Only those that are older than the one with this id, schema: {type: string}}
         - {name: limit, in: query, description: "The maximum number of conflicts; 0 or absent means 10000, which is also the most", schema: {$ref: "#/components/schemas/Uint64"}}
@@ -2666,6 +2666,7 @@ components:
         overlaps: {$ref: "#/components/schemas/Overlaps"}
         num_overlaps: {$ref: "#/components/schemas/NumOverlaps"}
         earlier_overlaps: {type: boolean, description: The overlaps are those of a handler or a configuration that has been replaced since}
+        discarded: {type: boolean, description: "A write has replaced the versions although the handler had not merged them. That counts as one overlap, whose place is the whole value."}
         merged_at: {type: string, description: "This node has only heard of the overlaps, from the named one, which has the calls"}
         details: {type: array, items: {$ref: "#/components/schemas/Overlap"}, description: "What each side had at the first overlaps; not in listings"}
         edits: {type: array, items: {$ref: "#/components/schemas/Version"}, description: "The writes that went into a merge with overlaps, and that later ones had replaced; not in listings"}

@@ -36,7 +36,7 @@ interface Conflict extends Keyed, Outcome, Expiring, Overlapping {
   versions: Version[]; base?: Version; new?: boolean;
   recorded?: Outcome; plugin?: string; fuel?: number; took_ns?: number; merger?: string; restarted?: string;
   calls?: MergeCall[]; num_calls?: number; config?: string;
-  details?: Overlap[]; edits?: Version[]; earlier_overlaps?: boolean; merged_at?: string;
+  details?: Overlap[]; edits?: Version[]; earlier_overlaps?: boolean; discarded?: boolean; merged_at?: string;
   /** Set by the console for a conflict that it has read from its key, because the journal lacks it. */
   context?: string;
 }

@@ -84,6 +84,7 @@ type storedSummary struct {
 	NumOverlaps int           `cbor:"17,keyasint,omitempty"`
 	MergedAt    string        `cbor:"18,keyasint,omitempty"`
 	Config      []byte        `cbor:"19,keyasint,omitempty"`
+	Discarded   bool          `cbor:"20,keyasint,omitempty"`
 }
 
 // storedValues has each distinct value once, in Values. The other fields refer to them.
@@ -199,6 +200,7 @@ func encodeBody(c *kv.Conflict) ([]byte, sizes) {
 		State: c.State, Verdict: c.Verdict, Reason: c.Reason, Plugin: c.Plugin, SHA256: c.SHA256, Fuel: c.Fuel, Took: c.Took, Merger: c.Merger,
 		Restarted: c.Restarted, Time: c.Time.UnixNano(), Type: c.Type, New: c.New, ThreeWay: c.ThreeWay, NumVersions: len(c.Versions),
 		NumCalls: c.NumCalls, Overlaps: c.Overlaps, NumOverlaps: c.NumOverlaps, MergedAt: c.MergedAt, Config: []byte(c.Config),
+		Discarded: c.Discarded,
 	})
 	values := codec.Encode(storeValues(c))
 	if len(values) < largeValuesBytes {
@@ -217,6 +219,7 @@ func decodeBody(body []byte, sz sizes, withValues bool) (kv.Conflict, error) {
 		State: s.State, Verdict: s.Verdict, Reason: s.Reason, Plugin: s.Plugin, SHA256: s.SHA256, Fuel: s.Fuel, Took: s.Took, Merger: s.Merger,
 		Restarted: s.Restarted, Time: time.Unix(0, s.Time).UTC(), Type: s.Type, New: s.New, ThreeWay: s.ThreeWay,
 		NumCalls: s.NumCalls, Overlaps: s.Overlaps, NumOverlaps: s.NumOverlaps, MergedAt: s.MergedAt, Config: string(s.Config),
+		Discarded: s.Discarded,
 	}
 	if err != nil || !withValues {
 		c.Brief, c.NumVersions = true, s.NumVersions

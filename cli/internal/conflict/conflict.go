@@ -78,7 +78,7 @@ func journalFlags() []cli.Flag {
 		&cli.StringFlag{Name: "table", Usage: "only conflicts in this `TABLE`"},
 		&cli.StringFlag{Name: "key", Usage: "only conflicts on this `KEY`"},
 		&cli.BoolFlag{Name: "open", Usage: "only conflicts whose key still has the conflicting versions"},
-		&cli.BoolFlag{Name: "overlaps", Usage: "only conflicts in which the handler had to choose between changes, open or not"},
+		&cli.BoolFlag{Name: "overlaps", Usage: "only conflicts in which the handler had to choose between changes, open or not, or whose siblings a write has discarded"},
 		&cli.StringFlag{Name: "before", Usage: "only conflicts that are older than the one with this `ID`"},
 		&cli.IntFlag{Name: "limit", Usage: "only the newest `N` conflicts", DefaultText: "10000, which is also the most"},
 	}
@@ -147,7 +147,7 @@ func fillList(w *shell.TableWriter, conflicts []kv.Conflict) {
 	for _, f := range conflicts {
 		places := "-"
 		if f.NumOverlaps > 0 {
-			places = shell.Places(f.Overlaps, f.NumOverlaps)
+			places = placesOf(f)
 		}
 		w.Row([]any{
 			shell.ShortHash(f.ID), f.Table, shell.Cell(f.Key), max(len(f.Versions), f.NumVersions), f.State, shell.OrDash(f.Verdict), shell.OrDash(f.Plugin),

@@ -71,7 +71,7 @@ func (e *fixtureExport) add(f kv.Conflict, want bool) {
 	}
 	e.written++
 	found := plugins.Verdict{Overlaps: f.Overlaps, NumOverlaps: f.NumOverlaps}
-	if f.EarlierOverlaps {
+	if f.EarlierOverlaps || f.Discarded {
 		found = plugins.Verdict{}
 	}
 	e.addCase(nameOf(f), in, f.Outcome(), found, want)

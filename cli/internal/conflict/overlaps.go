@@ -20,7 +20,7 @@ func fillOverlaps(w *shell.TableWriter, f kv.Conflict) {
 	if f.NumOverlaps == 0 {
 		return
 	}
-	if w.Row("overlaps", shell.Places(f.Overlaps, f.NumOverlaps)); f.EarlierOverlaps {
+	if w.Row("overlaps", placesOf(f)); f.EarlierOverlaps {
 		w.Row("", "reported by an earlier handler or configuration")
 	}
 	for i, o := range f.Details {
@@ -36,6 +36,15 @@ func fillOverlaps(w *shell.TableWriter, f kv.Conflict) {
 		}
 		fillExcerpt(w, "result", o, o.Result)
 	}
+}
+
+// placesOf formats the places of a conflict's overlaps.
+func placesOf(f kv.Conflict) string {
+	places := shell.Places(f.Overlaps, f.NumOverlaps)
+	if f.Discarded {
+		return places + " (discarded)"
+	}
+	return places
 }
 
 func fillExcerpt(w *shell.TableWriter, name string, o kv.Overlap, x kv.Excerpt) {
@@ -75,6 +84,10 @@ func writerOf(x kv.Excerpt) string {
 
 // noteOverlaps says where to find what the table of a conflict leaves out.
 func (sh *commands) noteOverlaps(f kv.Conflict) {
+	if f.Discarded {
+		sh.noteDiscarded(f)
+		return
+	}
 	var notes []string
 	isLong := func(x kv.Excerpt) bool {
 		return len(x.Value) > shell.MaxCell || bytes.Count(x.Value, []byte("\n")) > maxExcerptLines
@@ -88,6 +101,15 @@ func (sh *commands) noteOverlaps(f kv.Conflict) {
 	if len(notes) > 0 {
 		sh.Notef("%s", strings.Join(notes, "; "))
 	}
+}
+
+// noteDiscarded says how to get back what a write has discarded.
+func (sh *commands) noteDiscarded(f kv.Conflict) {
+	where := "--output json has them whole"
+	if len(f.Versions) == 0 && f.MergedAt != "" {
+		where = "node " + shell.Printable(f.MergedAt) + " has them"
+	}
+	sh.Notef("a write has replaced these versions although they were not merged: %s; to bring a change back, edit the key again", where)
 }
 
 func hasSide(details []kv.Overlap, is func(kv.Excerpt) bool) bool {

@@ -112,7 +112,7 @@ func defineMerges(define defineFunc) {
 	define(gauge, "kvnode_late_bytes", "Bytes of overwritten values that are remembered for writes which build on an old read.")
 	define(gauge, "kvnode_history_bytes", "Bytes of edits that three-way tables keep for merging.")
 	define(gauge, "kvnode_history_limit_bytes", "Bound on kvnode_history_bytes, beyond which edits are discarded and merges can fail.")
-	define(counter, "kvnode_table_overlaps_total", "Places at which a table's handler had to choose between changes, in the conflicts of which this node was the merger.", "table")
+	define(counter, "kvnode_table_overlaps_total", "Places at which a table's handler had to choose between changes, and writes that discarded unresolved siblings, in the conflicts of which this node was the merger.", "table")
 	define(gauge, "kvnode_journal_bytes", "Bytes that the conflict journal takes on disk.")
 	define(counter, "kvnode_journal_evicted_total", "Conflicts with overlaps that the journal has evicted, for lack of room or for their age.")
 }

@@ -17,7 +17,7 @@ export function toFixtures(conflict) {
   const versions = conflict.versions.filter((version, i, all) =>
     !all.slice(i + 1).some((later) => contentOf(later) === contentOf(version)));
   /** @type {Overlapping} */
-  const { overlaps, num_overlaps: numOverlaps } = conflict.earlier_overlaps ? {} : conflict;
+  const { overlaps, num_overlaps: numOverlaps } = conflict.earlier_overlaps || conflict.discarded ? {} : conflict;
   const outcome = { ...conflict.recorded ?? conflict, overlaps, num_overlaps: numOverlaps };
   return [{ name, key, config, ...toCase({ ...conflict, versions }, outcome) }];
 }

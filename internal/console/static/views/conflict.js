@@ -160,7 +160,9 @@ function overlapList(conflict, members) {
     const title = placeName(overlap.place) + (numCalls > 1 ? `, in call ${count(overlap.call)}` : "");
     return comparedOnDemand(`${id}-overlap-${i + 1}`, title, () => overlapColumns(overlap, members), i === 0);
   });
-  const notes = [
+  const notes = conflict.discarded ? [
+    "A write has replaced these siblings although they were not merged. To bring a change back, edit the key again.",
+  ] : [
     details.length < numOverlaps && `What lost is in the siblings and replaced edits. The places: ${
       overlaps.map(placeName).join(", ") || "not named"}.`,
     conflict.earlier_overlaps && "An earlier handler or configuration reported these overlaps.",

@@ -34,7 +34,8 @@ const TABS = [
   },
   {
     show: "overlaps", title: "Overlaps", filter: { overlaps: true }, flags: { overlaps: true },
-    about: "Two edits changed the same thing, and the handler chose one. You can see here what lost.",
+    about: "Two edits changed the same thing and the handler chose one, or a write discarded unresolved siblings. "
+      + "You can see here what lost.",
     none: "No overlaps in the journal",
   },
   {
