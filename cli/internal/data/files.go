@@ -58,6 +58,7 @@ func (sh *commands) getSibling(c *cli.Context, table string, keys []string) erro
 		if err != nil && len(e.Siblings) == 0 { // otherwise only the value that readers see is absent or unreadable
 			return &shell.KeyError{Step: fmt.Sprintf("get %s from %s", shell.Quoted(key), shell.Quoted(table)), Table: table, Key: key, Err: err}
 		}
+		sh.warnIfUnresolved(table, e)
 		switch v, err := chooseSibling(e, c.String("sibling")); {
 		case err != nil:
 			step := fmt.Sprintf("get a sibling of %s from %s", shell.Quoted(key), shell.Quoted(table))

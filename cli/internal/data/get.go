@@ -28,7 +28,8 @@ func (sh *commands) getCommand() *cli.Command {
 			"newline. Several keys are printed in the order given, in the format of 'kvnode match'. The exit code is " +
 			"3 if a key is absent. A single value of more than 8 MiB is streamed, with no time limit unless you set --timeout.\n\n" +
 			"The values of a key of a bag are printed one per line. A value is quoted if it is empty, starts with a " +
-			"quote or is not printable text.",
+			"quote or is not printable text.\n\n" +
+			"If a key has siblings that nothing has merged, a warning is printed on stderr. It does not change the exit code.",
 		Flags: shell.WithReadFlags(
 			&cli.BoolFlag{Name: "siblings", Usage: "also print all versions of the key, its context and its remaining time to live"},
 			siblingFlag(),
@@ -86,6 +87,9 @@ func (sh *commands) getMany(c *cli.Context, table string, keys []string) error {
 		if err = errors.Join(err, printer.table.Flush()); err != nil {
 			return &shell.KeyError{Step: "get from " + shell.Quoted(table), Table: table, Err: err}
 		}
+		for _, e := range entries {
+			sh.warnIfUnresolved(table, e)
+		}
 		for i := 0; !sh.JSON && i < len(entries); i++ {
 			sh.NoteOverlaps(entries[i])
 			sh.notePending(entries[i])
@@ -101,7 +105,8 @@ func (sh *commands) getMany(c *cli.Context, table string, keys []string) error {
 // showEntry prints an entry in the detail that the flags select.
 func (sh *commands) showEntry(c *cli.Context, e kv.Entry) error {
 	isWhole := c.Bool("siblings") || c.String("output") == "json"
-	if len(e.Siblings) > 1 && !isWhole {
+	hasWarned := sh.warnIfUnresolved(c.Args().First(), e)
+	if len(e.Siblings) > 1 && !isWhole && !hasWarned {
 		state := string(e.State)
 		if e.State == kv.Single {
 			state = "with the same value"
@@ -133,6 +138,28 @@ func (sh *commands) showEntry(c *cli.Context, e kv.Entry) error {
 	default:
 		return sh.showValue(e.Value)
 	}
+}
+
+// warnIfUnresolved warns of an entry whose siblings nothing has merged, and reports whether it is one. A client
+// that writes such a value back discards the other siblings.
+func (sh *commands) warnIfUnresolved(table string, e kv.Entry) (hasWarned bool) {
+	if !slices.Contains([]kv.State{kv.Kept, kv.Failed, kv.Quarantined, kv.Disabled, kv.Unavailable}, e.State) {
+		return false
+	}
+	state, id := string(e.State), shell.Printable(e.Conflict)
+	if e.Reason != "" {
+		state += ": " + strings.Join(strings.Fields(e.Reason), " ")
+	}
+	next := fmt.Sprintf("compare them with 'kvnode conflict show %s', then run 'kvnode conflict resolve %[1]s'", id)
+	switch {
+	case e.State == kv.Unavailable:
+		next = "read it again, or at another node"
+	case id == "":
+		next = (&shell.KeyError{Table: table, Key: e.Key}).ExpandHint("compare them with 'kvnode get TABLE KEY --siblings'")
+	}
+	sh.Notef("warning: %s is unresolved (%s), so its value may lack the changes of its other siblings, which a put would discard: %s",
+		shell.Quoted(e.Key), state, next)
+	return true
 }
 
 func (sh *commands) notePending(e kv.Entry) {
