@@ -64,7 +64,32 @@ func TestHealthUsesEachMembersOwnStatus(t *testing.T) {
 		out, said, code := run(t, []string{"cluster", "health", "--addr", a.URL, "--timeout", "1m"})
 		require.Equal(t, c.code, code, said)
 		require.Regexp(t, `\nb +\S+ +`+want, out)
+
+		_, said, code = run(t, []string{"cluster", "health", "--strict", "--addr", a.URL, "--timeout", "1m"})
+		if strings.HasPrefix(want, "warning") {
+			require.Contains(t, said, "members with a warning: b")
+			c.code = rest.ExitError
+		}
+		require.Equal(t, c.code, code, said)
 	}
+}
+
+func TestStrictHealthWaitsUntilNoWarningIsLeft(t *testing.T) {
+	t.Parallel()
+	var asked atomic.Int32
+	a := nodeWithPeer(t, func() kv.Status {
+		if asked.Add(1) > 2 {
+			return kv.Status{Name: "b", Ready: true}
+		}
+		return kv.Status{Name: "b", Ready: true, Unresolved: map[string]int{"t": 1}}
+	})
+	a.Start()
+	out, said, code := run(t, []string{"cluster", "health", "--wait", "1m", "--output", "json", "--addr", a.URL})
+	require.Zero(t, code, said)
+	require.Regexp(t, `"warnings": \[\s+"table t has 1 key`, out)
+	out, said, code = run(t, []string{"cluster", "health", "--strict", "--wait", "1m", "--output", "json", "--addr", a.URL})
+	require.Zero(t, code, said)
+	require.NotContains(t, out, "warnings")
 }
 
 func TestHealthWaitsUntilAllAreHealthy(t *testing.T) {

@@ -2813,6 +2813,7 @@ components:
               status: {$ref: "#/components/schemas/Status"}
               problems: {type: array, items: {type: string}, description: What is wrong or still pending}
               notes: {type: array, items: {type: string}, description: "Information that does not affect health, such as what depends on this one node"}
+              warnings: {type: array, items: {type: string}, description: "Those of the notes that need attention, such as unresolved keys"}
               unresolved: {$ref: "#/components/schemas/Unresolved"}
               without: {type: string, description: Set in the item that assesses the loss of this site instead of a member}
               risks: {type: array, items: {$ref: "#/components/schemas/SiteRisk"}}

@@ -100,7 +100,8 @@ interface PendingWrite extends Keyed, Valued {
   table: string; age_ms: number; state: string; reason?: string; message?: string;
 }
 interface MemberHealth {
-  name: string; http: string; health: string; problems?: string[]; notes?: string[]; status?: Status;
+  name: string; http: string; health: string; problems?: string[]; notes?: string[]; warnings?: string[];
+  status?: Status;
 }
 interface ReadReplica {
   name: string; core: string; state: string; tables: string[]; more_tables?: boolean; lag: number; bytes?: number;

@@ -68,7 +68,9 @@ type Member struct {
 	Problems []string `json:"problems,omitempty"`
 	// Notes are informational and do not affect Health.
 	Notes []string `json:"notes,omitempty"`
-	// Unresolved is the member's kv.Status.Unresolved, which Notes also describes. It does not affect
+	// Warnings are those of the Notes that need attention.
+	Warnings []string `json:"warnings,omitempty"`
+	// Unresolved is the member's kv.Status.Unresolved, which Warnings also describes. It does not affect
 	// Health: any client can write a value that a handler rejects, and that must not stop a rollout.
 	Unresolved map[string]int `json:"unresolved,omitempty"`
 	// Without is set in the row that assesses the loss of that site instead of a member. Problems and Notes
@@ -146,6 +148,20 @@ func (c Cluster) Err() error {
 	return errors.New(strings.Join(parts, "; "))
 }
 
+// Warning names the members that have warnings. It is nil if there are none.
+func (c Cluster) Warning() error {
+	var names []string
+	for _, h := range c {
+		if h.HasWarning() {
+			names = append(names, h.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return errors.New("members with a warning: " + strings.Join(names, ", "))
+}
+
 // MayPass reports whether some problem may go away by itself, so that waiting is worthwhile.
 func (c Cluster) MayPass() bool {
 	return slices.ContainsFunc(c, func(h *Member) bool { return h.isTransient })
@@ -183,6 +199,11 @@ func (h *Member) addProblem(health, problem string) {
 	if !slices.Contains(h.Problems, problem) {
 		h.Problems = append(h.Problems, problem)
 	}
+}
+
+// warn records warnings, before all earlier ones.
+func (h *Member) warn(warnings ...string) {
+	h.Warnings, h.Notes = slices.Insert(h.Warnings, 0, warnings...), slices.Insert(h.Notes, 0, warnings...)
 }
 
 // waitFor records a problem that may go away by itself, of a member that still serves.
@@ -285,7 +306,7 @@ func assessReadReplica(s kv.Status) *Member {
 	case s.ReadReplica.NeedsOperator:
 		h.addProblem(Degraded, problem)
 	case isOfflineDevice(s):
-		h.Notes = slices.Insert(h.Notes, 0, strings.TrimSuffix("offline: "+problem, ": "))
+		h.warn(strings.TrimSuffix("offline: "+problem, ": "))
 	case problem != "":
 		h.waitFor(problem)
 	}
@@ -331,18 +352,13 @@ func (h *Member) assessMaintenance(s kv.Status) {
 	}
 }
 
-// HasWarning reports whether the first notes need attention, although they do not affect Health.
-func (h *Member) HasWarning() bool {
-	s := h.Status()
-	return len(h.Unresolved) > 0 || s != nil && (isHistoryHalfFull(*s) || hasManyReceipts(s.Receipts) || IsMemoryNearlyFull(s.Memory) || isOfflineDevice(*s))
-}
-
-func isHistoryHalfFull(s kv.Status) bool { return s.HistoryBytes > s.HistoryLimit/2 }
+// HasWarning reports whether something needs attention, although it does not affect Health.
+func (h *Member) HasWarning() bool { return len(h.Warnings) > 0 }
 
 // noteHistory warns before the records of edits reach their bound.
 func (h *Member) noteHistory(s kv.Status) {
-	if isHistoryHalfFull(s) {
-		h.Notes = slices.Insert(h.Notes, 0, fmt.Sprintf("the history of three-way tables is at %d%% of its limit, beyond which merges can fail: "+
+	if s.HistoryBytes > s.HistoryLimit/2 {
+		h.warn(fmt.Sprintf("the history of three-way tables is at %d%% of its limit, beyond which merges can fail: "+
 			"bring absent members back or forget them, run 'kvnode conflict settle TABLE --all', or raise --history-bytes", 100*s.HistoryBytes/max(s.HistoryLimit, 1)))
 	}
 }
@@ -358,7 +374,8 @@ func (h *Member) noteUnresolved(counts map[string]int) {
 		notes = append(notes, fmt.Sprintf("table %s has %s that its handler has failed to resolve: see 'kvnode conflict ls --open --table %[1]s', "+
 			"then fix the handler or run 'kvnode conflict resolve'", table, keys))
 	}
-	h.Unresolved, h.Notes = counts, append(notes, h.Notes...)
+	h.Unresolved = counts
+	h.warn(notes...)
 }
 
 func (h *Member) assessUnasked(m kv.Member, why error) {

@@ -83,7 +83,7 @@ func (h *Member) assessMemory(s kv.Status) {
 		h.Notes = slices.Insert(h.Notes, 0, advice)
 	}
 	if warning := memoryWarning(s); warning != "" {
-		h.Notes = slices.Insert(h.Notes, 0, warning)
+		h.warn(warning)
 	}
 }
 

@@ -48,5 +48,5 @@ func (h *Member) noteReceipts(tables []kv.TableReceipts) {
 	if sum.LaggingBytes >= sum.Bytes/2 && len(sum.Lagging) > 0 {
 		why = fmt.Sprintf("%d MiB wait for %s: bring absent members back, or forget them", sum.LaggingBytes>>20, strings.Join(sum.Lagging, ", "))
 	}
-	h.Notes = slices.Insert(h.Notes, 0, fmt.Sprintf("the receipts of devices take %d MiB, and are never evicted; %s", sum.Bytes>>20, why))
+	h.warn(fmt.Sprintf("the receipts of devices take %d MiB, and are never evicted; %s", sum.Bytes>>20, why))
 }

@@ -27,7 +27,7 @@ func (sh *commands) healthCommand() *cli.Command {
 			"ready or cut off from the others, or if strong tables are waiting for a voter. It is 1 if all members " +
 			"are serving but something needs repair, such as a disk, full memory or users files that differ. Keys that a " +
 			"handler has failed to resolve, a history above half of --history-bytes, and data above 80% of their share of " +
-			"--max-memory are shown as a warning, and do not change the exit code.\n\n" +
+			"--max-memory are shown as a warning, and so is a device that is offline. A warning gives 1 with --strict, and otherwise does not change the exit code.\n\n" +
 			"A large repair in progress, missing chunks, and a shard that could not lose a node also give 5. Unprotected ports, " +
 			"a certificate that expires within a week, and findings of the self-audit are only noted.\n\n" +
 			"With --without, the exit code is also 5 unless every table would keep its data and stay writable at its own level " +
@@ -41,6 +41,7 @@ func (sh *commands) healthCommand() *cli.Command {
 				DefaultText: "check once",
 				Usage:       "keep checking for up to this `DURATION`, until all members are healthy",
 			},
+			&cli.BoolFlag{Name: "strict", Usage: "also fail on a warning, with exit code 1; --wait then waits until there is none"},
 			&cli.StringFlag{Name: "without", Usage: "also require that the cluster could lose this `SITE`"},
 		},
 		Action: sh.health,
@@ -58,7 +59,7 @@ func (sh *commands) health(c *cli.Context) error {
 	if err := sh.Show(c, members, members.fill); err != nil {
 		return err
 	}
-	return members.exitError()
+	return members.exitError(c.Bool("strict"))
 }
 
 // awaitHealth polls until all members are healthy or --wait has elapsed, and returns the last
@@ -67,7 +68,7 @@ func (sh *commands) awaitHealth(c *cli.Context) (clusterHealth, error) {
 	end := time.Now().Add(c.Duration("wait"))
 	for {
 		members, err := sh.checkHealth(c)
-		healthy, permanent := err == nil && members.exitError() == nil, err != nil && shell.ExitCode(err) != rest.ExitUnavailable
+		healthy, permanent := err == nil && members.exitError(c.Bool("strict")) == nil, err != nil && shell.ExitCode(err) != rest.ExitUnavailable
 		if healthy || permanent || !time.Now().Before(end) || !wait.Sleep(c.Context, healthPollInterval) {
 			return members, err
 		}
@@ -142,9 +143,14 @@ func shownHealth(h *health.Member) string {
 	return h.Health
 }
 
-// exitError returns the error that the command exits with, nil if all are healthy.
-func (c clusterHealth) exitError() error {
-	switch err := health.Cluster(c).Err(); {
+// exitError returns the error that the command exits with, nil if all are healthy. With isStrict, they
+// must also have no warning.
+func (c clusterHealth) exitError(isStrict bool) error {
+	err := health.Cluster(c).Err()
+	if err == nil && isStrict {
+		err = health.Cluster(c).Warning()
+	}
+	switch {
 	case err == nil:
 		return nil
 	case health.Cluster(c).MayPass():

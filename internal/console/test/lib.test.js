@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { MAX_SHOWN_BYTES, printable, toLines } from "../static/lib/bytes.js";
 import { align } from "../static/lib/diff.js";
 import { shellQuote } from "../static/lib/format.js";
-import { summarize } from "../static/lib/health.js";
+import { dataPercent, shownHealth, summarize } from "../static/lib/health.js";
 import { indentJSON, sortFields } from "../static/lib/json.js";
 import { parseMetrics, trafficBetween } from "../static/lib/metrics.js";
 
@@ -55,14 +55,23 @@ test("invisible characters are shown, and long values are cut by bytes", () => {
   assert.equal(toLines("€".repeat(100_000), "Text")[0].length, Math.floor(MAX_SHOWN_BYTES / 3));
 });
 
-test("the summary warns of memory that is nearly full, but not of a full cache", () => {
+test("every warning of the health check is in the summary, and a note is not", () => {
+  const noted = { name: "a", http: "", health: "healthy", notes: ["the only member"] };
+  const warned = { ...noted, name: "b", warnings: ["table t has 1 key that its handler has failed to resolve"] };
+  assert.equal(summarize([noted]).tone, "good");
+  assert.deepEqual(summarize([noted, warned]), {
+    tone: "warn",
+    title: "Node b has a warning.",
+    next: "Node b: table t has 1 key that its handler has failed to resolve.",
+  });
+  assert.deepEqual([noted, warned, { ...warned, health: "degraded" }].map(shownHealth),
+    ["healthy", "warning", "degraded"]);
+});
+
+test("a full cache does not count as full memory", () => {
   /** @param {MemoryStatus} memory */
-  const toneOf = (memory) => summarize([{
-    name: "a", http: "", health: "healthy",
-    status: { name: "a", cluster: "c", ready: true, uptime_ns: 1, restarts: 0, members: [], conflicts: 0, memory },
-  }]).tone;
-  assert.equal(toneOf({ limit: 200, data_limit: 100, data_bytes: 79 }), "good");
-  assert.equal(toneOf({ limit: 200, data_limit: 100, data_bytes: 80 }), "warn");
-  assert.equal(toneOf({ limit: 200, data_limit: 100, data_bytes: 99, evictable_bytes: 50 }), "good");
-  assert.equal(toneOf({ limit: 0, data_limit: 0, data_bytes: 99 }), "good");
+  const percentOf = (memory) =>
+    dataPercent({ name: "a", cluster: "c", ready: true, uptime_ns: 1, restarts: 0, members: [], conflicts: 0, memory });
+  assert.equal(percentOf({ limit: 200, data_limit: 100, data_bytes: 99, evictable_bytes: 50 }), 49);
+  assert.equal(percentOf({ limit: 0, data_limit: 0, data_bytes: 99 }), undefined);
 });

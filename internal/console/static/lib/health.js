@@ -1,4 +1,5 @@
-// Sums up the cluster's health check in one sentence and one next step.
+// Sums up the cluster's health check in one sentence and one next step. The node decides what is a problem or
+// a warning, with the same code as 'kvnode cluster health'.
 
 import { list, sentence } from "./format.js";
 
@@ -14,6 +15,14 @@ export function dataPercent(status) {
   const memory = status?.memory;
   if (!memory?.data_limit) return undefined;
   return Math.floor(100 * (memory.data_bytes - (memory.evictable_bytes ?? 0)) / memory.data_limit);
+}
+
+/**
+ * Returns what 'kvnode cluster health' shows in its column HEALTH.
+ * @param {MemberHealth} member
+ */
+export function shownHealth({ health, warnings }) {
+  return health === "healthy" && warnings ? "warning" : health;
 }
 
 /**
@@ -54,7 +63,7 @@ export function summarize(members) {
       next: "Restore the network between them. Eventual tables stay writable on each side, and merge afterwards.",
     };
   }
-  if (unhealthy.length === 0) return warnOfMemory(members) ?? { tone: "good", ...summarizeHealthy(members) };
+  if (unhealthy.length === 0) return summarizeWarnings(members) ?? { tone: "good", ...summarizeHealthy(members) };
   const worst = unavailable.length > 0 ? unavailable : unhealthy;
   const first = worst.find(({ status }) => !status) ?? worst[0];
   const step = first.problems?.at(-1);
@@ -71,13 +80,14 @@ export function summarize(members) {
  * @param {MemberHealth[]} members
  * @returns {{tone: Tone, title: string, next: string} | undefined}
  */
-function warnOfMemory(members) {
-  const nearlyFull = members.filter(({ status }) => (dataPercent(status) ?? 0) >= WARNING_PERCENT);
-  if (nearlyFull.length === 0) return undefined;
+function summarizeWarnings(members) {
+  const warned = members.filter(({ warnings }) => warnings);
+  if (warned.length === 0) return undefined;
+  const [{ name, warnings = [] }] = warned;
   return {
     tone: "warn",
-    title: `Memory is nearly full at ${namesOf(nearlyFull)}.`,
-    next: "Delete keys, drop a table, or raise --max-memory, before writes are refused.",
+    title: `${warned.length > 1 ? `Nodes ${namesOf(warned)} have` : `Node ${name} has`} a warning.`,
+    next: sentence(`node ${name}: ${warnings[0]}`),
   };
 }
 

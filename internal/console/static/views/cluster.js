@@ -2,7 +2,7 @@
 
 import { get, hasCode, listTables } from "../lib/api.js";
 import { count, duration, NONE, plural, size } from "../lib/format.js";
-import { dataPercent, sees, sidesOf, summarize, WARNING_PERCENT } from "../lib/health.js";
+import { dataPercent, sees, shownHealth, sidesOf, summarize, WARNING_PERCENT } from "../lib/health.js";
 import { command } from "../ui/command.js";
 import { h } from "../ui/dom.js";
 import { live } from "../ui/live.js";
@@ -13,7 +13,8 @@ import { trafficPanel } from "./traffic.js";
 
 /** @type {Record<string, Tone>} */
 const TONES = {
-  healthy: "good", degraded: "warn", unavailable: "bad", following: "good", copying: "info", silent: "bad",
+  healthy: "good", warning: "warn", degraded: "warn", unavailable: "bad",
+  following: "good", copying: "info", silent: "bad",
 };
 
 /**
@@ -66,7 +67,14 @@ function summary(members) {
 /** @param {(MemberHealth & Partial<Member>)[]} members */
 function memberTable(members) {
   const columns = ["Node", "Health", "Strong tables", "#Lag", "#Memory", "#Free disk", "#Uptime", "#Restarts"];
-  return dataTable(columns, members.map(({ name, http, site, health, seat, status, disk_full, memory_full }) => [
+  return dataTable(columns, members.map(memberRow));
+}
+
+/** @param {MemberHealth & Partial<Member>} member */
+function memberRow(member) {
+  const { name, http, site, seat, status, disk_full, memory_full } = member;
+  const health = shownHealth(member);
+  return [
     [h("strong", name), site && h("span.muted", ` in ${site}`), h("div.muted.mono", http)],
     badge(TONES[health], health),
     seat ? roleOf(seat) : NONE,
@@ -75,7 +83,7 @@ function memberTable(members) {
     disk_full ? badge("bad", "full") : size(status?.disk_free_bytes),
     duration(status && status.uptime_ns / 1e6),
     count(status?.restarts),
-  ]));
+  ];
 }
 
 /** @param {Status} [status] */
@@ -117,8 +125,13 @@ function matrixCell(from, to) {
 
 /** @param {MemberHealth[]} members */
 function problems(members) {
-  const rows = members.filter(({ problems, notes }) => problems || notes).map(({ name, problems, notes }) =>
-    [h("strong", name), [problems?.map((text) => h("p.wrap", text)), notes?.map((text) => h("p.wrap.muted", text))]]);
+  const rows = members.filter(({ problems, notes }) => problems || notes).map(({ name, problems, notes, warnings }) => [
+    h("strong", name),
+    [
+      problems?.map((text) => h("p.wrap", text)),
+      notes?.map((text) => h(warnings?.includes(text) ? "p.wrap" : "p.wrap.muted", text)),
+    ],
+  ]);
   const caution = sidesOf(members).length > 1 && h("div.padded", notice("warn",
     "Each side reports the other as down, but both are running. Do not recover the cluster or forget a node."));
   return rows.length > 0 && card("Problems and notes", [caution, dataTable(["Node", "Details"], rows)]);
