@@ -101,8 +101,10 @@ type Config struct {
 	MaxMemory int64
 	// LateBytes bounds the memory for overwritten values. They are kept for ten minutes, so that a
 	// write based on an old read can be merged with the value that was read as its base. Default:
-	// 64 MiB.
+	// 64 MiB, which shrinks to 1/128 of a MaxMemory below 8 GiB. Any other value applies as it is.
 	LateBytes int64
+	// FixLateBytes makes a LateBytes of 64 MiB apply as it is too. Default: false.
+	FixLateBytes bool
 	// HistoryBytes bounds the memory for the records of edits in three-way tables. Beyond it, conflicts
 	// are settled if no member is absent, and then old edits are discarded, so that merges can fail.
 	// Default: 256 MiB plus four times the size of those tables.
@@ -176,7 +178,8 @@ type Config struct {
 	// none, and under other names it refuses only browsers. With a list it refuses all clients there.
 	AllowHosts []string
 	// MaxConnections bounds the open connections of the HTTP API, each of which costs a file
-	// descriptor. Default: 32768.
+	// descriptor. The node allows fewer if it lacks descriptors, and at most one for each 256 KiB of
+	// MaxMemory. Default: 32768.
 	MaxConnections int
 	// Logger receives the node's log. It is called in order from a separate goroutine, so it may
 	// block; Open and Close wait at most a second for it. Lines beyond a backlog of 4 MiB are
@@ -302,6 +305,7 @@ func (c Config) changesNeedingRestart(next Config) []string {
 		"ForgetAfter":             c.ForgetAfter == next.ForgetAfter,
 		"ForgetAll":               c.ForgetAll == next.ForgetAll,
 		"LateBytes":               c.LateBytes == next.LateBytes,
+		"FixLateBytes":            c.FixLateBytes == next.FixLateBytes,
 		"HistoryBytes":            c.HistoryBytes == next.HistoryBytes,
 		"JournalBytes":            c.JournalBytes == next.JournalBytes,
 		"JournalAge":              c.JournalAge == next.JournalAge,

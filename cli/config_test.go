@@ -162,6 +162,31 @@ func FuzzConfigFile(f *testing.F) {
 	})
 }
 
+func TestConfigShowsTheValuesThatApply(t *testing.T) {
+	t.Parallel()
+	for line, want := range map[string]string{
+		"--max-memory 512MiB":                         `late-bytes +4194304 +default: 1/128 of --max-memory`,
+		"--max-memory 16GiB":                          `late-bytes +67108864 +default`,
+		"--max-memory none":                           `late-bytes +67108864 +default`,
+		"--max-memory 512MiB --late-bytes 64MiB":      `late-bytes +67108864 +flag`,
+		"--max-memory 256MiB --max-connections 50000": `max-connections +\d{1,4} +flag, given as 50000: .+`,
+		"--max-memory 256MiB --max-connections 50":    `max-connections +50 +flag`,
+		"--max-memory 1GiB":                           `content-max-bytes +536870912 +default: half of --max-memory.+`,
+		"--max-memory 4GiB":                           `content-max-bytes +1073741824 +default: .+`,
+		"--data here":                                 `content-max-bytes +automatic +default: the free space.+`,
+		"--name a":                                    `history-bytes +automatic +default: 256 MiB plus .+`,
+		"--name a-0-84 --slots from-name":             `slots +0-84 +flag, given as from-name: .+`,
+		"--route 127.0.0.1:6300":                      `advertise +127.0.0.1:6300 +default: the same as --route`,
+		"--route 127.0.0.1:0":                         `advertise +automatic +default: .+`,
+	} {
+		out, said, code := run(t, strings.Fields("config show "+line))
+		require.Zero(t, code, said)
+		require.Regexp(t, `(?m)^`+want+`$`, out, line)
+	}
+	values, _ := shownConfig(t, "--max-memory", "512MiB")
+	require.Subset(t, values, map[string]any{"late-bytes": float64(4 << 20), "history-bytes": float64(0)})
+}
+
 func TestMaxMemoryIsDetectedUnlessGiven(t *testing.T) {
 	testsize.SkipUnderRace(t)
 	t.Setenv("GOMEMLIMIT", "")

@@ -70,6 +70,8 @@ type Config struct {
 	// metadata. Default 64 MiB, which shrinks with a memory limit below 8 GiB. With less, the conflicts
 	// of slow writers lose their base sooner.
 	LateBytes int64
+	// FixLateBytes keeps LateBytes from shrinking if it equals the default. No other value ever shrinks.
+	FixLateBytes bool
 	// HistoryBytes bounds the memory for the records of edits in three-way tables. Zero means 256 MiB
 	// plus four times the size of those tables. With less, keys may be Failed after a network split.
 	HistoryBytes int64

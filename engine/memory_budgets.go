@@ -36,7 +36,7 @@ const (
 )
 
 // defaultLateBytes is the default of Config.LateBytes.
-const defaultLateBytes = 64 << 20
+const defaultLateBytes = memlimit.FullLateBytes
 
 // budget returns a part of the limit, but at most full. A limit below the least that users may set, which
 // only tests have, counts as that.
@@ -50,15 +50,19 @@ func (en *env) budget(full, divisor int64) int64 {
 
 // lateBytes returns the bound on overwritten values; see Config.LateBytes.
 func (en *env) lateBytes() int64 {
-	if en.cfg.LateBytes != defaultLateBytes {
+	if en.hasFixedLateBytes() {
 		return en.cfg.LateBytes
 	}
-	return en.budget(defaultLateBytes, cacheDivisor)
+	return en.cfg.Memory.LateBytes()
+}
+
+func (en *env) hasFixedLateBytes() bool {
+	return en.cfg.FixLateBytes || en.cfg.LateBytes != defaultLateBytes
 }
 
 // mergedBytes returns the bound on merged values, which by default has room for the given one.
 func (en *env) mergedBytes(value []byte) int64 {
-	if en.cfg.LateBytes != defaultLateBytes {
+	if en.hasFixedLateBytes() {
 		return en.cfg.LateBytes
 	}
 	return max(en.lateBytes(), min((&mergedValue{value: value}).size(), defaultLateBytes))

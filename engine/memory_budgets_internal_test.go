@@ -58,6 +58,8 @@ func TestOnlyDefaultBudgetsShrinkWithTheLimit(t *testing.T) {
 	}
 	en.cfg.Memory = memlimit.New(memlimit.MinBytes)
 	require.Greater(t, en.mergedBytes(make([]byte, MaxValueBytes)), int64(MaxValueBytes))
-	en.cfg.LateBytes = 100 << 20
+	en.cfg.FixLateBytes = true
+	require.EqualValues(t, 64<<20, en.lateBytes())
+	en.cfg.LateBytes, en.cfg.FixLateBytes = 100<<20, false
 	require.Equal(t, en.cfg.LateBytes, en.lateBytes())
 }

@@ -33,12 +33,26 @@ type Connections struct {
 // NewConnections allows the wanted number, or fewer if the process has too few file descriptors.
 func NewConnections(wanted int, log *slog.Logger) *Connections {
 	files := maxOpenFiles()
-	room := files - min(reservedFiles, files/2)
-	excess := min(maxExcess, room/8)
-	if room-excess < wanted {
-		log.Info("connections are limited by the limit on open files", "max_connections", room-excess, "open_files", files)
+	served, excess := connectionsWithin(files)
+	if served < wanted {
+		log.Info("connections are limited by the limit on open files", "max_connections", served, "open_files", files)
 	}
-	return &Connections{limit: int64(min(wanted, room-excess)), excess: int64(excess)}
+	return &Connections{limit: int64(min(wanted, served)), excess: int64(excess)}
+}
+
+// connectionsWithin divides the file descriptors that clients may have between those that are served and those
+// that get an error.
+func connectionsWithin(files int) (served, excess int) {
+	room := files - min(reservedFiles, files/2)
+	excess = min(maxExcess, room/8)
+	return room - excess, excess
+}
+
+// ConnectionLimits returns how many of the wanted connections the file descriptors of this process allow, and
+// how many a memory limit does. The smaller number applies.
+func ConnectionLimits(wanted int, memory *memlimit.Limit) (byFiles, byMemory int) {
+	served, _ := connectionsWithin(maxOpenFiles())
+	return min(wanted, served), int(fitInto(memory, int64(wanted), limitPerConnection))
 }
 
 // Within counts the connections towards a memory limit, allows no more than fit, and returns c. Call

@@ -24,7 +24,10 @@ func (sh *commands) configCommand() *cli.Command {
 			Name:  "show",
 			Usage: "print the settings that 'kvnode start' would use, and the source of each",
 			Description: "Combines these flags, the environment and the configuration file. It does not contact a " +
-				"node, and it does not print secrets. " + shell.JSONArray,
+				"node, and it does not print secrets.\n\n" +
+				"A setting that is derived from others, such as --late-bytes from --max-memory, is shown with the value that applies, " +
+				"and with its rule. It is shown as automatic if only a running node knows the value. Limits that are detected are those " +
+				"of this command, so run it where the node runs. " + shell.JSONArray,
 			Flags:  nodeFlags(),
 			Action: sh.showConfig,
 		}, examples...)},
@@ -56,6 +59,53 @@ type settingJSON struct {
 	Source string `json:"source"`
 	// Where is the name of the variable, the file and line, or where a default was detected.
 	Where string `json:"where,omitempty"`
+	// Derived is the rule that gives the value, if the setting does not apply as it is. Given is then what the
+	// user has set, if anything. Automatic reports that Value is a placeholder, because only a running node knows
+	// the value.
+	Derived   string `json:"derived,omitempty"`
+	Given     any    `json:"given,omitempty"`
+	Automatic bool   `json:"automatic,omitempty"`
+}
+
+// describe returns a setting with the value that applies.
+func (c configuration) describe(s setting) settingJSON {
+	d := c.derive(s)
+	j := settingJSON{Name: s.name, Value: s.value(), Derived: d.rule, Automatic: d.rule != "" && d.value == nil}
+	j.Source, j.Where = c.sourceOf(s)
+	if d.value == nil {
+		return j
+	}
+	if j.Value = d.value; j.Source != fromDefault {
+		j.Given = s.value()
+	}
+	return j
+}
+
+// valueText returns the column VALUE.
+func (j settingJSON) valueText() string {
+	list, isList := j.Value.([]string)
+	switch text := fmt.Sprint(j.Value); {
+	case j.Automatic:
+		return "automatic"
+	case isList:
+		return strings.Join(list, ",")
+	case j.Name == "storage":
+		return shell.StorageName(kv.Storage(text))
+	default:
+		return text
+	}
+}
+
+// sourceText returns the column FROM.
+func (j settingJSON) sourceText() string {
+	text := strings.TrimSpace(j.Source + " " + shell.Printable(j.Where))
+	if j.Given != nil {
+		text += fmt.Sprintf(", given as %v", j.Given)
+	}
+	if j.Derived != "" {
+		text += ": " + j.Derived
+	}
+	return text
 }
 
 func (sh *commands) showConfig(c *cli.Context) error {
@@ -68,21 +118,14 @@ func (sh *commands) showConfig(c *cli.Context) error {
 	}
 	var all []settingJSON
 	for _, s := range config.settings() {
-		if source, where := config.sourceOf(s); s.usage != "" && config.whyUnused(s.name) == "" || source != fromDefault {
-			all = append(all, settingJSON{Name: s.name, Value: s.value(), Source: source, Where: where})
+		if j := config.describe(s); s.usage != "" && config.whyUnused(s.name) == "" || j.Source != fromDefault {
+			all = append(all, j)
 		}
 	}
 	return sh.Show(c, all, func(w *shell.TableWriter) {
 		w.Row("SETTING", "VALUE", "FROM")
 		for _, s := range all {
-			text := fmt.Sprint(s.Value)
-			if list, ok := s.Value.([]string); ok {
-				text = strings.Join(list, ",")
-			}
-			if s.Name == "storage" {
-				text = shell.StorageName(kv.Storage(text))
-			}
-			w.Row(s.Name, shell.Cell(shell.OrDash(text)), strings.TrimSpace(s.Source+" "+shell.Printable(s.Where)))
+			w.Row(s.Name, shell.Cell(shell.OrDash(s.valueText())), s.sourceText())
 		}
 	})
 }
@@ -156,6 +199,7 @@ func readConfiguration(c *cli.Context) (configuration, error) {
 		return config, config.explain(config.validateReplica())
 	}
 	config.ForgetAll = len(given[forgetAfter]) > 0
+	config.FixLateBytes = len(given[lateBytes]) > 0
 	config.maxMemory.detect()
 	config.MaxMemory = config.maxMemory.limit()
 	return config, config.explain(config.Validate())

@@ -45,8 +45,11 @@ type setting struct {
 	usage string // if empty, the setting is hidden and has no variable
 }
 
-// forgetAfter is the setting that means more when it is given than its default does.
-const forgetAfter = "forget-after"
+// These settings mean something else when they are given than their defaults do, even with the same value.
+const (
+	forgetAfter = "forget-after"
+	lateBytes   = "late-bytes"
+)
 
 // negated is a switch that is on by default, and whose field says whether it is off.
 type negated struct{ isOff *bool }
@@ -74,8 +77,8 @@ func (o *nodeOptions) settings() []setting {
 		{"ready-wait", "ReadyWait", &o.ReadyWait, "`DURATION` to wait for other nodes before serving alone"},
 		{"max-memory", "MaxMemory", &o.maxMemory, "`BYTES` of memory to stay within, half of it for data; at least 256MiB, " +
 			"or none, or auto for the limit of the cgroup, or else the machine's memory"},
-		{"late-bytes", "LateBytes", &o.LateBytes, "`BYTES` of overwritten values to keep for ten minutes, so that " +
-			"a late write can be merged with the value its author read"},
+		{lateBytes, "LateBytes", &o.LateBytes, "`BYTES` of overwritten values to keep for ten minutes, so that " +
+			"a late write can be merged with the value its author read; unless it is set, 1/128 of --max-memory, but at most 64 MiB"},
 		{"history-bytes", "HistoryBytes", &o.HistoryBytes, "`BYTES` of edits that three-way tables keep for merging, " +
 			"instead of 256 MiB plus four times their size"},
 		{"journal-bytes", "JournalBytes", &o.JournalBytes, "`BYTES` that the conflict journal may take in --data; " +
@@ -104,7 +107,8 @@ func (o *nodeOptions) settings() []setting {
 			"repeat the flag or separate with commas"},
 		{"allow-host", "AllowHosts", &o.AllowHosts, "DNS `NAME` under which a node without users answers, besides its own; " +
 			"other names are then refused to all clients, not only to browsers; repeat the flag or separate with commas"},
-		{"max-connections", "MaxConnections", &o.MaxConnections, "maximum `NUMBER` of open connections of HTTP and Redis clients"},
+		{"max-connections", "MaxConnections", &o.MaxConnections, "maximum `NUMBER` of open connections of HTTP and Redis clients; " +
+			"at most one for each 256 KiB of --max-memory, and fewer if the limit on open files is low"},
 		{"console", "DisableConsole", negated{&o.DisableConsole}, "serve the web console at /ui/; --console=false turns it off"},
 		{"tls-cert", "TLS.Cert", &o.TLS.Cert, "certificate `FILE` for clients; enables HTTPS, and TLS on --resp"},
 		{"tls-key", "TLS.Key", &o.TLS.Key, "private key `FILE` for --tls-cert"},
@@ -154,8 +158,11 @@ func nodeFlags() []cli.Flag {
 
 // settingOf returns the name of the setting for a field of kvnode.Config.
 func settingOf(field string) string {
-	if field == "ForgetAll" {
+	switch field {
+	case "ForgetAll":
 		return forgetAfter
+	case "FixLateBytes":
+		return lateBytes
 	}
 	for _, s := range new(nodeOptions).settings() {
 		if s.field == field {
@@ -210,7 +217,7 @@ func (s setting) flag() cli.Flag {
 			Value:       uint64(*into),
 			DefaultText: fmt.Sprintf("%d MiB", *into>>20),
 		}
-		if *into == 0 {
+		if *into == 0 || s.name == lateBytes {
 			flag.DefaultText = "automatic"
 		}
 		return flag

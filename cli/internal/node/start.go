@@ -283,6 +283,7 @@ func (s *service) reload(ctx context.Context, c *cli.Context) (outcome string, o
 	for i, field := range waiting {
 		waiting[i] = settingOf(field)
 	}
+	slices.Sort(waiting) // two fields may belong to one setting
 	if len(waiting) > 0 {
 		outcome += "; these changes need a restart: " + shell.JoinList(slices.Compact(waiting))
 	}

@@ -30,8 +30,8 @@ import (
 )
 
 const (
-	// defaultMemoryBytes limits the chunk store of a node without a data directory.
-	defaultMemoryBytes = 1 << 30
+	// DefaultMemoryBytes limits the chunk store of a node without a data directory.
+	DefaultMemoryBytes = 1 << 30
 	// reserveBytes is the free disk space that chunks leave, so that tables can still grow.
 	reserveBytes = disk.DefaultReserve + 128<<20
 	// alarmInterval is the least time between two alarms about damaged chunks.
@@ -203,7 +203,7 @@ func (k *Kind) openStore() (*chunkstore.Store, error) {
 	if k.cfg.DataDir != "" {
 		files = chunkstore.Dir{Path: filepath.Join(k.cfg.DataDir, "content"), ReserveBytes: reserveBytes}
 	} else if maxBytes == 0 {
-		maxBytes = defaultMemoryBytes
+		maxBytes = DefaultMemoryBytes
 	}
 	store, err := chunkstore.Open(files, maxBytes, k.noteDamage)
 	if err != nil {
