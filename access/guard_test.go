@@ -152,11 +152,12 @@ func TestEachUserHasARateOfTheirOwn(t *testing.T) {
 }
 
 func FuzzLogin(f *testing.F) {
-	g, _ := open(f, fmt.Sprintf("name: anna, password: %q", cheapHash(f, "right")))
+	anna := fmt.Sprintf("name: anna, password: %q", cheapHash(f, "right"))
 	f.Add("anna", "right", "")
 	f.Add("anna", "right\x00right", "") // bcrypt repeats a password with NUL between
 	f.Add("root", "", "kvn_")
 	f.Fuzz(func(t *testing.T, user, password, token string) {
+		g, _ := open(t, anna) // a shared guard would throttle the right password after many wrong ones
 		s, _ := g.Login(t.Context(), access.Credentials{User: user, Password: password, Token: token, From: password})
 		require.Equal(t, user == "anna" && password == "right" && token == "", s.Check(access.AnyUser()) == nil)
 	})
