@@ -319,7 +319,6 @@ func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts 
 
 // set is writeTo for a single write that replaces all known versions of its key.
 func (e *Engine) set(ctx context.Context, t *table, ws []replica.Write, level AckLevel) error {
-	defer e.keepIfDiscarded(t, e.findEndangered(t, ws))
 	var brief [1]replica.Done
 	_, err := e.attempt(ctx, requestOf(ctx, t, level), ws, nil, brief[:])
 	if errors.Is(err, merge.ErrNeedsResult) || errors.Is(err, merge.ErrMustWait) {

@@ -98,7 +98,6 @@ func (e *Engine) commitBatchLocked(ctx context.Context, t *table, g *grant) erro
 		return nil
 	}
 	e.core.noteGivenExpiries(t, run)
-	defer e.keepIfDiscarded(t, e.findEndangered(t, run.writes))
 	request := writeRequest{table: t, user: caller.User(ctx), level: t.options.Ack, policy: rerunBatch, locks: run.parts}
 	run.brief = slices.Grow(run.brief[:0], len(run.writes)+1)[:len(run.writes)] // never nil
 	if _, err := e.attempt(ctx, request, run.writes, func() error { return e.core.validateBatchLocked(t, g) }, run.brief); err != nil {

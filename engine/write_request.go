@@ -81,6 +81,9 @@ func (e *Engine) attempt(ctx context.Context, r writeRequest, ws []replica.Write
 			return nil, err
 		}
 	}
+	if brief != nil { // otherwise announce finds the discarded siblings among the previous versions
+		defer e.keepIfDiscarded(r.table, e.findEndangered(r.table, ws))
+	}
 	return e.core.attemptReserved(r, ws, reserved, guard, brief)
 }
 

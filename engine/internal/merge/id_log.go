@@ -39,6 +39,10 @@ type idLog struct {
 	// that even this node's own writes may be missing. anonymous is the last that may concern an actor which
 	// has left the clocks.
 	missed, dropped, anonymous gap
+	// aged is the last gap that ForgetIDs has made, and overwrittenAtGap counts the versions that had been replaced
+	// before the last one of any other kind. Like the overwritten values, they are not stored.
+	aged             gap
+	overwrittenAtGap uint64
 	// authors are this node's earlier actors, each with the last of its writes that the log has seen.
 	authors  Vector
 	searches map[ID]*search
@@ -94,7 +98,7 @@ func (l *idLog) add(id ID, d clock.Dot) {
 // NoteGap records that writes have arrived without their records, and so without their IDs.
 func (s *Store) NoteGap() {
 	l := &s.ids
-	l.missed, l.searches = gap{state: newGap}, nil
+	l.missed, l.overwrittenAtGap, l.searches = gap{state: newGap}, s.overwritten.numPushed, nil
 	l.disk.isHeaderStale = true
 }
 
@@ -182,10 +186,7 @@ func (s *Store) isCompleteSinceRead(k *Key, e *Edit) bool {
 	if e.Read != FullRead && e.Read != PartialRead {
 		return false
 	}
-	return k.hasAnyOf(e.Parents) || slices.ContainsFunc(e.Parents, func(p clock.Dot) bool {
-		after, isKnown := s.overwrittenAfter(k.Name, p)
-		return isKnown && s.ids.missed.isBefore(after)
-	})
+	return k.hasAnyOf(e.Parents) || slices.ContainsFunc(e.Parents, func(p clock.Dot) bool { return s.isCompleteSinceOverwritten(k.Name, p) })
 }
 
 // IDBytes returns the approximate memory of the ID log.
@@ -207,8 +208,9 @@ func (s *Store) ForgetIDs(now, before, maxBytes int64) {
 	}
 	l.queue.forget(now, before, maxBytes, func(id ID, time int64) {
 		delete(l.dots, id)
-		l.missed.extend(gap{datedGap, time})
-		l.dropped.extend(gap{datedGap, time})
+		l.aged = gap{datedGap, time}
+		l.missed.extend(l.aged)
+		l.dropped.extend(l.aged)
 		l.disk.noteDropped(len(l.queue.items))
 	})
 	if len(l.dots) == 0 {

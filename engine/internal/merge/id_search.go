@@ -119,8 +119,7 @@ func (l *idLog) isSearched(id ID, firstSent int64) bool {
 	}
 	isFarEnoughBack := done.began-done.age-retryDelay <= firstSent
 	// A small log may have got the ID and dropped it again since the search began.
-	hasDroppedSince := l.dropped.state == datedGap && l.dropped.until > done.began
-	return isFarEnoughBack && !hasDroppedSince
+	return isFarEnoughBack && l.aged.isBefore(done.began+1)
 }
 
 func (l *idLog) expireSearches() {

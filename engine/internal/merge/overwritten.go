@@ -43,12 +43,15 @@ func (s *Store) findOverwritten(key string, d clock.Dot) (Value, bool) {
 	return Value{}, false
 }
 
-// overwrittenAfter returns a time that is no later than that at which a version was replaced.
-func (s *Store) overwrittenAfter(key string, d clock.Dot) (time int64, isKnown bool) {
-	if i := s.indexOfOverwritten(key, d); i >= 0 {
-		return s.overwritten.addedAfter(i), true
+// isCompleteSinceOverwritten reports whether a version is known to have been replaced after the last gap in the ID
+// log. Their order is exact, since their times may be the same.
+func (s *Store) isCompleteSinceOverwritten(key string, d clock.Dot) bool {
+	q, i := &s.overwritten, s.indexOfOverwritten(key, d)
+	if i < 0 {
+		return false
 	}
-	return 0, false
+	position := q.numPushed - uint64(len(q.items)-i)
+	return position >= s.ids.overwrittenAtGap && s.ids.aged.isBefore(q.addedAfter(i))
 }
 
 // OverwrittenBytes returns the approximate memory of the overwritten values.

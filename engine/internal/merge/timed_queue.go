@@ -11,6 +11,8 @@ type timedQueue[T interface{ size() int64 }] struct {
 	batches  []batch
 	numDated int
 	bytes    int64
+	// numPushed counts all items that were ever added.
+	numPushed uint64
 	// last is the time of the last call of forget.
 	last int64
 }
@@ -24,6 +26,7 @@ type batch struct {
 func (q *timedQueue[T]) push(item T) {
 	q.items = append(q.items, item)
 	q.bytes += item.size()
+	q.numPushed++
 }
 
 // date gives the new items a time.
@@ -51,7 +54,7 @@ func (q *timedQueue[T]) forget(now, before, maxBytes int64, gone func(item T, ti
 		}
 	}
 	if len(q.items) == 0 {
-		*q = timedQueue[T]{last: now}
+		*q = timedQueue[T]{numPushed: q.numPushed, last: now}
 	}
 }
 
