@@ -62,6 +62,8 @@ type Core struct {
 	restorersAbsentSince map[clock.Actor]time.Time
 	// wasReady says whether the node was ready at the end of the last step.
 	wasReady bool
+	// simulatedIDBytes is 0 except in simulations; see Driver.LimitIDs.
+	simulatedIDBytes int64
 }
 
 // NewCore builds the state machine of one incarnation. The resolver also runs handlers for readers.

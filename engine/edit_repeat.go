@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -29,6 +30,9 @@ const (
 	idRetention = merge.RepeatWindow*time.Millisecond + 10*time.Second
 	// storedIDRetention is that time for a table on disk.
 	storedIDRetention = 24 * time.Hour
+	// minIDBytes is the least room for the IDs of all tables. A log that reached back only a moment could not tell
+	// whether any late write is a repetition, and would refuse them all.
+	minIDBytes = 1 << 20
 )
 
 var errUndecidable = reword.As("not acknowledged: no node within reach can tell whether an earlier attempt was applied, so this one was not: "+
@@ -175,6 +179,14 @@ func (c *conflictManager) onAttempt(from clock.Actor, f attemptFrame) error {
 	c.noteHistoryAnswer(from, f.History)
 	return err
 }
+
+// idBytes returns the bound on the ID logs of all tables.
+func (c *Core) idBytes() int64 {
+	return cmp.Or(c.simulatedIDBytes, max(c.lateBytes(), minIDBytes))
+}
+
+// LimitIDs bounds the ID logs to less than a configuration can, so that a short history fills them.
+func (d *Driver) LimitIDs(bytes int64) { d.engine.core.simulatedIDBytes = bytes }
 
 // forgetIDs ages the ID logs. Beyond maxBytes, the largest lose their oldest entries.
 func forgetIDs(parts []*partition, runTime time.Duration, maxBytes int64) {

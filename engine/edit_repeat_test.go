@@ -92,6 +92,25 @@ func TestMembersThatAllHaveAGapStillKnowTheirOwnWrites(t *testing.T) {
 	})
 }
 
+func TestModifySendsItsBaseToANodeWithoutRoomForBases(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := enginetest.NewCluster(t, 1)
+		a := c.Start("a", func(cfg *engine.Config) { cfg.LateBytes = 1 })
+		require.NoError(t, a.AwaitReady(t.Context()))
+		_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{})
+		require.NoError(t, err)
+		activateAs(t, a, "sum", "sum")
+		put(t, a, "carts", "k", "10")
+		_, err = kv.Modify(t.Context(), a, "carts", "k", func(e kv.Entry) ([]byte, error) {
+			save(t, a, e, 100)
+			c.Pass(2 * time.Second)
+			return []byte(plus(e, 1)), nil
+		})
+		require.NoError(t, err)
+		everywhere(t, c, "k", "111")
+	})
+}
+
 func TestRefusalOfARepetitionDoesNotClaimThatNothingWasWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openSums(t, engine.TableOptions{Ack: engine.AckQuorum})

@@ -174,7 +174,7 @@ func (c *Core) pruneHistory() {
 			_, left = forget(share)
 		}
 	}
-	forgetIDs(parts, s.runTime, lateBytes)
+	forgetIDs(parts, s.runTime, c.idBytes())
 	s.counters.lateBytes.Store(left + s.mergedValues.forget(s.runTime, s.runTime-historyRetention))
 	s.catalogue.pruneHistory(now, clock.MaxTimestamp, 0) // catalogue records are never merged by a handler
 }

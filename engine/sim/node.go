@@ -149,6 +149,9 @@ func (n *node) boot(carried *engine.CarriedState) {
 		return
 	}
 	n.driver.WatchDecisions(n.decides)
+	if x := n.w.editors; x != nil {
+		n.driver.LimitIDs(x.lateBytes)
+	}
 	n.limit.rebase()
 	n.forgetUnsavedCreations()
 	if n.disk != nil && n.disk.lacks {
