@@ -301,7 +301,8 @@ function authorAndTime(version, members) {
  * @param {Holding[]} members
  */
 function author({ actor, author: known }, members) {
-  const node = known?.node || (members.find(({ incarnation }) => actor.startsWith(incarnation))?.name ?? `actor ${actor.slice(0, 8)}`);
+  const member = members.find(({ incarnation }) => actor.startsWith(incarnation));
+  const node = known?.node || (member?.name ?? `actor ${actor.slice(0, 8)}`);
   const user = known?.user ? printable(known.user) : "";
   const device = known?.device ? `device ${known.device.slice(0, 8)}` : "";
   const writer = user && device ? `${user} (${device})` : user || device;
