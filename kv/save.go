@@ -47,6 +47,7 @@ func Save(ctx context.Context, store KeyStore, table string, seen Entry, value [
 	if err != nil {
 		return Entry{}, err
 	}
+	caller.ReportAckCount(ctx, written.Acked)
 	value = bytes.Clone(value) // it is the base of the next save
 	saved := Entry{
 		Key: seen.Key, Value: value, State: Single, Siblings: []Version{{Value: value}}, Pending: written.Pending,

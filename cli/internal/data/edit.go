@@ -2,7 +2,9 @@ package data
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os/exec"
 	"time"
@@ -46,13 +48,14 @@ func (sh *commands) edit(c *cli.Context) error {
 	}
 	table, key := args[0], args[1]
 	if len(args) > 2 {
-		return sh.modify(c, table, key, opts, func(e kv.Entry) ([]byte, error) { return sh.filter(c.Context, c.Args().Slice()[3:], e.Value) })
+		filter := func(e kv.Entry) ([]byte, error) { return sh.filter(c.Context, c.Args().Slice()[3:], e.Value) }
+		return sh.modify(c, keyEdit{table: table, key: key, opts: opts, change: filter})
 	}
 	session, err := sh.newEditorSession(c)
 	if err != nil {
 		return err
 	}
-	err = sh.modify(c, table, key, opts, session.change)
+	err = sh.modify(c, keyEdit{table: table, key: key, opts: opts, change: session.change, isByPerson: true})
 	session.end(err)
 	return err
 }
@@ -83,36 +86,64 @@ func editOptions(c *cli.Context) ([]kv.WriteOption, error) {
 	return []kv.WriteOption{kv.WithAck(ack), kv.WithTTL(ttl)}, nil
 }
 
-// modify writes the result of change, unless that is the old value.
-func (sh *commands) modify(c *cli.Context, table, key string, opts []kv.WriteOption, change kv.UpdateFunc) error {
+// keyEdit is what edit is to do.
+type keyEdit struct {
+	table, key string
+	opts       []kv.WriteOption
+	change     kv.UpdateFunc
+	// isByPerson makes the write a save, if the table and the nodes allow that.
+	isByPerson bool
+}
+
+// modify writes the changed value, unless that is the old one.
+func (sh *commands) modify(c *cli.Context, k keyEdit) error {
 	return sh.Stream(c, func(ctx context.Context, client *rest.Client) error {
 		requests, limit := newRequestLimit(ctx, c.Duration("timeout"))
 		defer limit.end()
+		var saved *kv.Written
 		isUnchanged := false
-		written, err := client.Modify(requests, table, key, func(e kv.Entry) ([]byte, error) {
-			if e.Type.IsCollection() {
-				return nil, fmt.Errorf("%w: it is a %s: change it with a Redis client", kv.ErrUnsupported, e.Type)
+		written, err := client.Modify(requests, k.table, k.key, func(e kv.Entry) ([]byte, error) {
+			resume := limit.suspend(ctx)
+			value, err := k.apply(e)
+			resume()
+			isUnchanged = errors.Is(err, kv.ErrLeaveKey)
+			if err != nil || !k.isByPerson {
+				return value, err
 			}
-			if !e.Exists() {
-				e.Value = nil
+			result, err := sh.save(requests, client, k.table, e, value, k.opts)
+			if isSaveUnavailable(err) {
+				return value, nil
 			}
-			defer limit.suspend(ctx)()
-			value, err := change(e)
-			if isUnchanged = err == nil && bytes.Equal(value, e.Value); isUnchanged {
-				return nil, kv.ErrLeaveKey
-			}
-			return value, err
-		}, opts...)
+			saved = &result
+			return nil, cmp.Or(err, kv.ErrLeaveKey)
+		}, k.opts...)
 		switch {
 		case err != nil:
-			return editError(table, key, err)
+			return editError(k.table, k.key, err)
 		case isUnchanged:
 			sh.Notef("the value is unchanged, so nothing was written")
+		case saved != nil:
+			written = *saved
 		case c.String("output") != "json":
 			written.Replaced = nil // the read has seen those siblings
 		}
-		return sh.showWritten(c, "replaced", []string{key}, written)
+		return sh.showWritten(c, "replaced", []string{k.key}, written)
 	})
+}
+
+// apply returns the changed value of an entry, or kv.ErrLeaveKey if it is the same.
+func (k keyEdit) apply(e kv.Entry) ([]byte, error) {
+	if e.Type.IsCollection() {
+		return nil, fmt.Errorf("%w: it is a %s: change it with a Redis client", kv.ErrUnsupported, e.Type)
+	}
+	if !e.Exists() {
+		e.Value = nil
+	}
+	value, err := k.change(e)
+	if err == nil && bytes.Equal(value, e.Value) {
+		return nil, kv.ErrLeaveKey
+	}
+	return value, err
 }
 
 func editError(table, key string, err error) error {

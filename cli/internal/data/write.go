@@ -42,6 +42,8 @@ func (sh *commands) putCommand() *cli.Command {
 		Description: "Use '-' as VALUE to read it from stdin: 'kvnode put TABLE KEY - < FILE' stores a file. " +
 			"A value of more than 8 MiB needs a table with --copies, and is " +
 			"streamed with no time limit unless you set --timeout. In a bag, the value is added to those that the key has.\n\n" +
+			"With --context and --base-file, the put is a save: an edit that is merged with whatever others have written since the read, " +
+			"however long ago that was. It keeps the key's expiry time unless you give --ttl, and is repeated safely if its answer is lost.\n\n" +
 			`--from imports CSV or TSV with a header, or JSON objects like {"key":"k","value":"v"}, in sequence or ` +
 			`in an array, as 'kvnode match' prints them. Binary data goes in "key_base64" and "value_base64". An ` +
 			`entry's "ttl", "expires" or "persistent" sets its expiry; --ttl applies to entries that have none of ` +
@@ -64,7 +66,7 @@ func (sh *commands) putCommand() *cli.Command {
 		Flags: append(writeFlags(
 			&cli.BoolFlag{Name: "if-absent", Usage: "write only if the key is absent"},
 			&cli.StringFlag{Name: "ttl", Usage: "time to live, as a `DURATION`: " + shell.TTLValues, DefaultText: "the table's"},
-			contentTypeFlag(),
+			contentTypeFlag(), baseFileFlag(),
 		), importFlags()...),
 		Action: sh.put,
 	}, "kvnode put carts alice 2 --ack one", "kvnode put carts --from carts.jsonl")
@@ -100,7 +102,7 @@ func (sh *commands) put(c *cli.Context) error {
 	if err := sh.checkFileOperands(c); err != nil {
 		return err
 	}
-	if c.IsSet("from") {
+	if c.IsSet("from") && !c.IsSet(baseFileName) {
 		return sh.putFrom(c, opts)
 	}
 	args, err := shell.Operands(c, "TABLE KEY VALUE")
@@ -108,6 +110,9 @@ func (sh *commands) put(c *cli.Context) error {
 		return err
 	}
 	table, key := args[0], args[1]
+	if c.IsSet(baseFileName) {
+		return sh.putSave(c, table, key, args[2])
+	}
 	if opts, err = withContentType(c, key, opts); err != nil {
 		return err
 	}

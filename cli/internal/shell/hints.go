@@ -77,8 +77,8 @@ func hintFor(err error) string {
 // either kv.ErrNoQuorum with nothing appended, or an error from an older node. Only older nodes say
 // "too few members are reachable".
 func isBareNoQuorum(err error) bool {
-	return rest.ProblemOf(err).Code == "no_quorum" &&
-		(strings.HasSuffix(err.Error(), "nothing was written") || strings.Contains(err.Error(), "too few members are reachable"))
+	hasNoAdvice := strings.HasSuffix(err.Error(), "nothing was written") || strings.HasSuffix(err.Error(), "this attempt was not applied")
+	return rest.ProblemOf(err).Code == "no_quorum" && (hasNoAdvice || strings.Contains(err.Error(), "too few members are reachable"))
 }
 
 // HintForCode returns the hint for an error code of package rest.
@@ -97,7 +97,7 @@ func HintForCode(code string) string {
 	case "conflict":
 		return "read the key again with 'kvnode get TABLE KEY --output json' and write with its context, or with --if-absent if it no longer exists"
 	case "stale_context":
-		return "nothing was written; 'kvnode edit TABLE KEY' reads, changes and writes a value, however long that takes"
+		return "this attempt was not applied; give --base-file with the value that you had read, or use 'kvnode edit TABLE KEY'"
 	case "not_number":
 		return "see the value with 'kvnode get TABLE KEY', or with --number as a counter; 'kvnode put TABLE KEY N' sets a counter"
 	case "too_many_siblings":

@@ -32,3 +32,17 @@ func SaveOf(ctx context.Context) Save {
 	s, _ := ctx.Value(saveKey{}).(Save)
 	return s
 }
+
+type ackCountKey struct{}
+
+// WithAckCount makes a save store the number of nodes that have acknowledged it, which its result lacks.
+func WithAckCount(ctx context.Context, count *int) context.Context {
+	return context.WithValue(ctx, ackCountKey{}, count)
+}
+
+// ReportAckCount stores a number where WithAckCount has asked for it, if it has.
+func ReportAckCount(ctx context.Context, acked int) {
+	if count, ok := ctx.Value(ackCountKey{}).(*int); ok {
+		*count = acked
+	}
+}

@@ -1,0 +1,107 @@
+package data
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/util/caller"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/rest"
+)
+
+const baseFileName = "base-file"
+
+func baseFileFlag() cli.Flag {
+	return &cli.StringFlag{
+		Name: baseFileName, TakesFile: true,
+		Usage: "three-way tables only: `FILE` has the value that was read with --context, and VALUE is an edit of it, however old that is",
+	}
+}
+
+// putSave implements put with --base-file.
+func (sh *commands) putSave(c *cli.Context, table, key, arg string) error {
+	seen, err := sh.seenInFlags(c, key, arg)
+	if err != nil {
+		return err
+	}
+	opts, err := editOptions(c)
+	if err != nil {
+		return err
+	}
+	value, err := sh.readValue(c, arg)
+	if err != nil {
+		return err
+	}
+	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		written, err := sh.save(ctx, client, table, seen, value, opts)
+		// A node can check the base if it was a merged value. "jq -r .value > FILE" adds a newline to it.
+		if base, hasNewline := cutNewline(seen.Value); hasNewline && errors.Is(err, kv.ErrBadContext) {
+			seen.Value = base
+			written, err = sh.save(ctx, client, table, seen, value, opts)
+		}
+		if err == nil {
+			return sh.showWritten(c, "replaced", []string{key}, written)
+		}
+		failed := &shell.KeyError{Step: fmt.Sprintf("save %s in %s", shell.Quoted(key), shell.Quoted(table)), Table: table, Key: key, Err: err}
+		if unconfirmed, is := errors.AsType[*kv.UnconfirmedSaveError](err); is {
+			failed.Hint = "run this command again with --idempotency-key " + shell.QuoteArg(unconfirmed.IdempotencyKey) + ", and it counts once"
+		}
+		return failed
+	})
+}
+
+// seenInFlags returns the entry that --context and --base-file describe. The context says if the key was absent.
+func (sh *commands) seenInFlags(c *cli.Context, key, arg string) (kv.Entry, error) {
+	switch file := c.String(baseFileName); {
+	case file == "":
+		return kv.Entry{}, shell.EmptyFlag(baseFileName)
+	case !c.IsSet("context"):
+		return kv.Entry{}, shell.Usagef("--%s needs --context: 'kvnode get TABLE KEY --output json' prints both the value and its context", baseFileName)
+	case file == "-" && arg == "-":
+		return kv.Entry{}, shell.Usagef("the base and the value cannot both come from stdin: put one of them in a file")
+	case c.IsSet("content-type"):
+		return kv.Entry{}, shell.Usagef("--content-type is for content tables, and --%s for three-way tables: omit one", baseFileName)
+	}
+	base, err := sh.ReadFile(c.Context, c.String(baseFileName))
+	if err != nil {
+		return kv.Entry{}, fmt.Errorf("--%s: %w", baseFileName, err)
+	}
+	if len(base) > kv.MaxValueBytes {
+		return kv.Entry{}, fmt.Errorf("--%s: %w", baseFileName, kv.ErrValueTooLarge)
+	}
+	return kv.Entry{Key: key, Value: base, Siblings: []kv.Version{{Value: base}}, Context: tokenOf(c, "context")}, nil
+}
+
+func cutNewline(text []byte) (_ []byte, found bool) {
+	text, found = bytes.CutSuffix(text, []byte("\n"))
+	return bytes.TrimSuffix(text, []byte("\r")), found
+}
+
+// save saves a value, tells the user about its overlaps, and returns the result in the form of a put's.
+func (sh *commands) save(ctx context.Context, client *rest.Client, table string, seen kv.Entry, value []byte, opts []kv.WriteOption) (kv.Written, error) {
+	var acked int
+	saved, err := client.Save(caller.WithAckCount(ctx, &acked), table, seen, value, opts...)
+	if err != nil {
+		return kv.Written{}, err //nolint:wrapcheck // the callers name the step
+	}
+	if saved.NumOverlaps > 0 {
+		key := &shell.KeyError{Table: table, Key: seen.Key}
+		sh.Notef("saved, but edits of this key overlap at %s: %s", shell.Quoted(strings.Join(saved.Overlaps, ", ")),
+			key.ExpandHint("'kvnode conflict show TABLE KEY' shows what has lost"))
+	}
+	return kv.Written{
+		Contexts: []string{saved.Context}, Acked: acked, Pending: saved.Pending,
+		Conflict: saved.Conflict, Overlaps: saved.Overlaps, NumOverlaps: saved.NumOverlaps,
+	}, nil
+}
+
+// isSaveUnavailable reports whether a save was refused because its table or its node has no saves.
+func isSaveUnavailable(err error) bool {
+	return errors.Is(err, kv.ErrUnsupported) || errors.Is(err, kv.ErrOldMembers)
+}
