@@ -100,7 +100,8 @@ type Config struct {
 	// GOMEMLIMIT for the whole program too. Default: no limit.
 	MaxMemory int64
 	// LateBytes bounds the memory for overwritten values. They are kept for ten minutes, so that a
-	// write based on an old read can be merged with the value that was read as its base. Default:
+	// write based on an old read can be merged with the value that was read as its base. The
+	// idempotency keys of three-way tables may take as much again. Default:
 	// 64 MiB, which shrinks to 1/128 of a MaxMemory below 8 GiB. Any other value applies as it is.
 	LateBytes int64
 	// FixLateBytes makes a LateBytes of 64 MiB apply as it is too. Default: false.

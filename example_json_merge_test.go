@@ -23,6 +23,21 @@ func ExampleNode_Modify() {
 	// Output: {"apples":2,"pears":5}
 }
 
+func ExampleNode_Save() {
+	ctx, node, done := withCarts()
+	defer done()
+
+	must(node.CreateTable(ctx, "pages", kvnode.TableOptions{Handler: "json-merge"}))
+	check(node.Set(ctx, "pages", "home", []byte(`{"title":"Plan","owner":"anna"}`)))
+
+	seen := must(node.Get(ctx, "pages", "home")) // a form opens
+	check(node.Set(ctx, "pages", "home", []byte(`{"title":"Plan","owner":"bob"}`)))
+	seen = must(node.Save(ctx, "pages", seen, []byte(`{"title":"Draft","owner":"anna"}`)))
+	must(node.Save(ctx, "pages", seen, []byte(`{"title":"Final","owner":"anna"}`)))
+	fmt.Printf("%s\n", must(node.Get(ctx, "pages", "home")).Value)
+	// Output: {"title":"Final","owner":"bob"}
+}
+
 func ExampleNode_ActivateAs() {
 	ctx, node, done := withCarts()
 	defer done()
