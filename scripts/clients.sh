@@ -114,8 +114,8 @@ test_javascript() {
 
 test_python() {
 	local heading
-	for heading in Python asyncio; do example "$heading" python "$WORK/example.py" "$PYTHON"; done
-	for heading in Locks "Elect a leader" "Resolve conflicts" "Manage a table"; do
+	for heading in Python asyncio "Save a person's edit"; do example "$heading" python "$WORK/example.py" "$PYTHON"; done
+	for heading in "Store and repeat a save" Locks "Elect a leader" "Resolve conflicts" "Manage a table"; do
 		example "$heading" python "$WORK/example.py" "$PYTHON" docs/guides/client-tasks.md
 	done
 	scenarios Python -u BRIDGE -u ASYNCIO

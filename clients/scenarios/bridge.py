@@ -60,6 +60,8 @@ class Bridge(subprocess.Popen):
                 return {name: self._encode(item) for name, item in (value | {"query": renamed(query)}).items()}
             case dict():
                 return {name: self._encode(item) for name, item in value.items()}
+            case Remote():
+                return {"$object": value._number}
             case _ if callable(value):
                 self._callbacks.append(value)
                 return {"$callback": len(self._callbacks) - 1}

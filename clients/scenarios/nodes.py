@@ -19,8 +19,18 @@ class Node:
 
     def __init__(self, name, *flags):
         self._directory = tempfile.TemporaryDirectory()
-        log = Path(self._directory.name, "log")
-        args = ["start", "--name", name, "--http=127.0.0.1:0", "--data", log.with_name("data")]
+        self._name, self._flags = name, flags
+        self._start()
+
+    def restart(self) -> None:
+        """Kill the node, and start it again with its data. It gets new addresses."""
+        self.process.kill()
+        self.process.wait()
+        self._start()
+
+    def _start(self) -> None:
+        log, flags = Path(self._directory.name, "log"), self._flags
+        args = ["start", "--name", self._name, "--http=127.0.0.1:0", "--data", log.with_name("data")]
         if "--follow" not in flags:
             args.append("--route=127.0.0.1:0")
         if "--follow" not in flags and "--join" not in flags:

@@ -80,6 +80,21 @@ export function bytesField(json, name) {
   return new Uint8Array(binary.length).map((_, i) => binary.charCodeAt(i));
 }
 
+/**
+ * Returns the field NAME, or NAME_base64 if the data is not UTF-8. It is the inverse of bytesField.
+ * @param {string} name
+ * @param {Data} data
+ * @returns {Record<string, string>}
+ */
+export function dataField(name, data) {
+  if (typeof data === "string") return { [name]: data };
+  try {
+    return { [name]: toText(data) };
+  } catch {
+    return { [`${name}_base64`]: toBase64(data) };
+  }
+}
+
 /** @param {Data} data */
 export function percentEncode(data) {
   return Array.from(toBytes(data), (byte) => {

@@ -3,7 +3,7 @@
 import { bytesField, toText } from "./encoding.js";
 import { ConflictError, KvnodeError } from "./errors.js";
 
-/** @import { Author, Data, EntryState, Page, Written } from "./types.js" */
+/** @import { Author, Data, EntryState, Page, StoredEntry, Written } from "./types.js" */
 
 /** StoredValue is what an entry, a sibling and a conflict have in common. */
 export class StoredValue {
@@ -21,7 +21,7 @@ export class StoredValue {
     this.expires = json.expires;
     /** @type {number | undefined} */
     this.ttlMs = json.ttl_ms;
-    /** All fields as the node sent them. */
+    /** All fields as the node sent them. Of an entry, this is the shortest form to store as JSON. */
     this.raw = json;
   }
 
@@ -85,6 +85,20 @@ export class Entry extends StoredValue {
     this.siblings = (json.siblings ?? []).map((/** @type {object} */ item) => new Sibling(item));
     /** The common ancestor of the siblings, if it is known. */
     this.base = json.base ? new Sibling(json.base) : undefined;
+  }
+
+  /**
+   * Restores an entry, or its `raw`, that has been through JSON.stringify and JSON.parse. Given an Entry, it returns
+   * a copy with the value that was read.
+   * @param {Entry | StoredEntry} stored
+   */
+  static from(stored) {
+    const json = /** @type {Record<string, any>} */ (stored)?.raw ?? stored;
+    const isEntry = typeof (json?.key ?? json?.key_base64) === "string" && typeof (json.value ?? "") === "string";
+    if (!isEntry) throw new TypeError("expected an entry, as get returns it even for an absent key, or its field raw");
+    // A server checks the key of an entry that a browser has sent, so that must be the key that is written.
+    if (typeof stored.key === "string" && stored.key !== json.key) throw new TypeError("the entry's key has been changed");
+    return new Entry(json);
   }
 }
 

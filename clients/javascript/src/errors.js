@@ -51,6 +51,12 @@ export class CommittedError extends OutcomeUnknownError {}
 /** PartialWriteError means that putMany wrote `details.written` pairs, and perhaps the next `details.uncertain`. */
 export class PartialWriteError extends OutcomeUnknownError {}
 
+/** UnconfirmedSaveError means that a save may or may not count. */
+export class UnconfirmedSaveError extends OutcomeUnknownError {
+  /** @type {string} Pass it to `save` with the same entry and value, and the edit counts once. */
+  idempotencyKey = this.details.idempotency_key;
+}
+
 /**
  * UnavailableError means that nothing was written, and that a later attempt may succeed. `details.cause` is
  * "disk_full" or "memory_full" if space has to be freed first.
@@ -107,4 +113,20 @@ export function isAmbiguous(error) {
 /** @param {KvnodeError} cause */
 export function outcomeUnknown(cause, code = cause.code) {
   return new OutcomeUnknownError(code, `the write may have been applied: ${cause.message}`, { ...cause, cause });
+}
+
+/**
+ * @param {string} idempotencyKey
+ * @param {unknown} cause The error of an attempt that may have been applied, or the reason of an abort.
+ * @param {KvnodeError} [refusal] The error of the last attempt, if that was certainly not applied.
+ */
+export function unconfirmedSave(idempotencyKey, cause, refusal) {
+  const { status, headers, details } = cause instanceof KvnodeError ? cause : /** @type {Partial<KvnodeError>} */ ({});
+  const parts = [
+    `the save may have been applied: ${cause instanceof Error ? cause.message : cause}`,
+    refusal && `its repetition was refused: ${refusal.message}`,
+    `repeat the save with the idempotency key ${idempotencyKey}`,
+  ];
+  const options = { status, headers, details: { ...details, idempotency_key: idempotencyKey }, cause };
+  return new UnconfirmedSaveError("not_acknowledged", parts.filter(Boolean).join("; "), options);
 }

@@ -6,10 +6,35 @@ import { isData, toBase64, toBytes } from "./encoding.js";
 
 /** A header's value has one character for each byte. Whitespace around it is dropped. */
 const HEADER_VALUE = /^[\t -~\x80-\xff]*$/;
+/** Allows for the clock of another machine. */
+const KEY_AGE_MARGIN_MS = 60_000;
+
+/**
+ * The idempotency key of a save.
+ * @typedef {object} SaveKey
+ * @property {string} text
+ * @property {boolean} [isNew] This call has made it.
+ * @property {number} [ageMs] No attempt was sent longer ago than this. It is absent if that is unknown.
+ */
 
 /** Avoids crypto.randomUUID, which a page served over plain HTTP does not have. */
 export function newIdempotencyKey() {
   return crypto.getRandomValues(new Uint32Array(4)).join("-");
+}
+
+/**
+ * Takes the caller's idempotency key for a save, or makes one.
+ *
+ * The clients of all languages make keys of the form "save.SECONDS.RANDOM", with the Unix time. A repetition can then
+ * tell the node how far back to look, even days later and in another process.
+ * @param {IdempotencyKey | null | undefined} given
+ * @returns {SaveKey}
+ */
+export function saveKey(given) {
+  const [now, text] = [Date.now(), encodeIdempotencyKey(given)];
+  if (!text) return { text: `save.${Math.floor(now / 1000)}.${newIdempotencyKey()}`, isNew: true };
+  const made = 1000 * Number(/^save\.(\d+)\./.exec(text)?.[1]); // NaN for a key of another form
+  return made <= now ? { text, ageMs: now - made + KEY_AGE_MARGIN_MS } : { text };
 }
 
 /**

@@ -5,7 +5,7 @@ export { Conflict } from "./conflict.js";
 export { Entry, Sibling } from "./entry.js";
 export {
   AccessError, CommittedError, ConflictError, FunctionError, KvnodeError, LockHeldError, LockLostError, NotFoundError,
-  OutcomeUnknownError, PartialWriteError, StaleContextError, UnavailableError,
+  OutcomeUnknownError, PartialWriteError, StaleContextError, UnavailableError, UnconfirmedSaveError,
 } from "./errors.js";
 export { Lock } from "./lock.js";
 export { Reply } from "./reply.js";

@@ -1,11 +1,12 @@
 import { MAX_BATCH, MAX_WRITE_BYTES, partialWrite, sendInParts } from "./batches.js";
-import { bytesField, isData, pathSegment, toBase64, toBytes, toInteger, valueBytes } from "./encoding.js";
+import { bytesField, dataField, isData, pathSegment, toBase64, toBytes, toInteger, valueBytes } from "./encoding.js";
 import { decodePage, decodeWritten, Entry, isUnresolved, requireValue, unresolvedError } from "./entry.js";
 import { ConflictError, KvnodeError, LockLostError, NotFoundError, UnavailableError } from "./errors.js";
 import { encodeIdempotencyKey, newIdempotencyKey } from "./idempotency.js";
 import { acquire } from "./lock-acquire.js";
 import { LockKey } from "./lock-key.js";
 import { checkLimit, readRequest, refuseUnknown, requireDefined, settingsBody, withoutNull, writeRequest } from "./options.js";
+import { save } from "./save.js";
 import { download, upload } from "./streams.js";
 import { backoff, sleep } from "./wait.js";
 import { Watch } from "./watch.js";
@@ -14,7 +15,7 @@ import { Watch } from "./watch.js";
 /** @import { Lock } from "./lock.js" */
 /** @import { Abortable, AlterOptions, Data, Handler, HandlerOptions, Index, IndexOptions, Job } from "./types.js" */
 /** @import { LockOptions, ModifyOptions, OpenConflict, Query, ReadOptions, RequestOptions, Settled } from "./types.js" */
-/** @import { TableInfo, TableOptions, TTL, Value, WatchOptions, WriteOptions } from "./types.js" */
+/** @import { SaveOptions, StoredEntry, TableInfo, TableOptions, TTL, Value, WatchOptions, WriteOptions } from "./types.js" */
 
 const READ_AGAIN_CODES = ["conflict", "stale_context"];
 /** How long modify waits for a handler that cannot run yet. */
@@ -123,7 +124,8 @@ export class Table {
     } catch (error) {
       if (!(error instanceof NotFoundError) || error.code !== "not_found") throw error;
       const pending = error.headers.has("Kvnode-Pending");
-      return new Entry({ key, absent: true, context: error.headers.get("Kvnode-Context"), pending });
+      const absent = { ...dataField("key", key), absent: true, context: error.headers.get("Kvnode-Context"), pending };
+      return Object.assign(new Entry(absent), { key });
     }
   }
 
@@ -256,11 +258,35 @@ export class Table {
   }
 
   /**
+   * Writes a value as an edit of the entry `seen`, however old that is. It is for a person's edit, such as a form
+   * that was open for an hour. It never reads again, and each call is a new edit. The table must be three-way.
+   *
+   * `seen` comes from a read, even of an absent key, or from an earlier save. It may have been stored as JSON. If it
+   * comes back from a browser, check its key. Of an unresolved key, only the sibling that `seen` shows is replaced.
+   * The key keeps its expiry time unless `ttl` is given. Without that, an unchanged value writes nothing.
+   *
+   * Returns an entry with the caller's own value, to pass to the editor's next save. Its `overlaps` and `conflict`
+   * describe the merge with other edits, as far as the node knows them.
+   *
+   * Throws UnconfirmedSaveError if the edit may count, even after an abort. To repeat the save, pass the same entry
+   * and value with the error's `idempotencyKey`. Throws StaleContextError if no node that was tried has the version
+   * that was read, as on the other side of a network split.
+   * @example seen = await plans.save(seen, { ...seen.json(), title: input.value })
+   * @param {Entry | StoredEntry} seen
+   * @param {Value} value
+   * @param {SaveOptions} [options]
+   * @returns {Promise<Entry>}
+   */
+  async save(seen, value, options = {}) {
+    return save(this.#transport, `${this.#path}/keys`, seen, value, options);
+  }
+
+  /**
    * Reads a key, writes the result of `change` as an edit of what was read, and returns that result.
    *
    * The table's handler merges concurrent edits, so this works on both sides of a network split. Null deletes
    * the key. If the write is refused, `change` runs again on a new read, up to `attempts` times in all. The key
-   * keeps its expiry time unless `ttl` is given.
+   * keeps its expiry time unless `ttl` is given. For what a person has edited, use `save`.
    *
    * Throws ConflictError for a key that the handler has not resolved. After OutcomeUnknownError or an abort, the
    * edit may have been applied, so calling this again could apply it twice.

@@ -11,14 +11,17 @@
 // a request waits for a slot counts for that request too, so a long queue fails as fast as a short one. No slot is
 // held between attempts, or by a stream, so a request never waits for one that its caller has yet to finish.
 //
-// The write of Table.modify, an edit, has rules of its own; see EditCall.
+// The writes of Table.modify and Table.save have rules of their own; see EditCall and SaveCall.
 
 import { concat, definedEntries, queryString, stringifyJSON, toBase64, toBytes } from "./encoding.js";
 import { Endpoint, failedToConnect } from "./endpoint.js";
-import { CommittedError, isAmbiguous, KvnodeError, outcomeUnknown, StaleContextError, UnavailableError } from "./errors.js";
+import {
+  CommittedError, isAmbiguous, KvnodeError, outcomeUnknown, StaleContextError, UnavailableError, unconfirmedSave,
+} from "./errors.js";
 import { Limiter } from "./limiter.js";
 import { abortable, backoff, sleep } from "./wait.js";
 
+/** @import { SaveKey } from "./idempotency.js" */
 /** @import { ClientOptions, Data, RequestOptions } from "./types.js" */
 
 const DEFINITIVE_CODES = ["conflict", "duplicate", "not_found", "not_number", "refused", "trapped"];
@@ -87,6 +90,22 @@ export class Transport {
     return this.#run(new EditCall(base, method, path, options, this.#authorization, this.#retryTimeout));
   }
 
+  /**
+   * Sends the put of a save.
+   * @param {string} path
+   * @param {RequestOptions} options
+   * @param {Uint8Array | null} base The value that was read, if any.
+   * @param {SaveKey} key The idempotency key in the request.
+   */
+  async sendSave(path, options, base, key) {
+    const call = new SaveCall(key, base, "PUT", path, options, this.#authorization, this.#retryTimeout);
+    try {
+      return await this.#run(call);
+    } catch (error) {
+      throw call.isAbortedWith(error) && call.isInDoubt ? unconfirmedSave(key.text, error) : error;
+    }
+  }
+
   /** @param {Call} call */
   async #run(call) {
     /** @type {Set<Endpoint>} */
@@ -119,8 +138,7 @@ export class Transport {
       endpoint.throwIfFailedSince(queued);
       return await call.attempt(endpoint);
     } catch (error) {
-      const hasFailed = error instanceof UnavailableError || error instanceof KvnodeError && isAmbiguous(error);
-      if (hasFailed) this.skip(endpoint);
+      if (error instanceof KvnodeError && call.blamesNode(error)) this.skip(endpoint);
       throw error;
     } finally {
       if (call.needsSlot) this.#limiter.release();
@@ -193,6 +211,14 @@ class Call {
       if (mayHaveWritten && error instanceof KvnodeError && isAmbiguous(error)) this.ambiguous = error;
       throw error;
     }
+  }
+
+  /**
+   * Reports whether later requests should prefer another address.
+   * @param {KvnodeError} error
+   */
+  blamesNode(error) {
+    return error instanceof UnavailableError || isAmbiguous(error);
   }
 
   /** @param {KvnodeError} error */
@@ -279,12 +305,14 @@ class EditCall extends Call {
 
   /** @param {Endpoint} endpoint */
   send(endpoint) {
-    // The monotonic clock may stop while the machine sleeps, and the wall clock may be set back.
-    const now = [performance.now(), Date.now()];
-    const first = this.#firstSent ??= now;
-    const seconds = Math.ceil(Math.max(now[0] - first[0], now[1] - first[1]) / 1000);
-    if (this.ambiguous) this.init.headers.set("Kvnode-Retry", String(seconds));
+    this.markAttempt();
     return super.send(endpoint);
+  }
+
+  /** Sets the headers that tell the node about earlier attempts. */
+  markAttempt() {
+    this.#firstSent ??= readClocks();
+    if (this.ambiguous) this.init.headers.set("Kvnode-Retry", String(secondsSince(this.#firstSent)));
   }
 
   /** @param {KvnodeError} error */
@@ -296,6 +324,123 @@ class EditCall extends Call {
   async outcome(last) {
     return this.ambiguous ? outcomeUnknown(this.ambiguous, "not_acknowledged") : this.#stale ?? last;
   }
+}
+
+/**
+ * SaveCall is an edit of a read of any age. It follows kv.Save in Go.
+ *
+ * Its caller cannot read again, so it moves on to the next address if a node lacks the version that was read, or is of
+ * a release without saves. While its idempotency key is new and no attempt is in doubt, it is marked as the first
+ * attempt, which a node applies even if it has forgotten the keys of earlier writes.
+ */
+class SaveCall extends EditCall {
+  #key;
+  /** @type {number[] | undefined} No later than the first attempt that may have been applied, if that is known. */
+  #firstSent;
+  /** An attempt has been sent, and has neither been answered nor failed. */
+  #isInFlight = false;
+  /** All errors so far came from nodes without saves, so waiting does not help. */
+  #hasMetOnlyOldNodes = true;
+  /** @type {KvnodeError | undefined} The error that says most about why nothing was written. */
+  #refusal;
+
+  /**
+   * @param {SaveKey} key
+   * @param {ConstructorParameters<typeof EditCall>} edit
+   */
+  constructor(key, ...edit) {
+    super(...edit);
+    this.#key = key;
+    const { ageMs } = key;
+    if (ageMs !== undefined) this.#firstSent = readClocks().map((now) => now - ageMs);
+  }
+
+  /** Whether an attempt may have been applied. */
+  get isInDoubt() {
+    return this.#isInFlight || this.ambiguous !== undefined;
+  }
+
+  /** @param {Endpoint} endpoint */
+  async send(endpoint) {
+    this.#isInFlight = true;
+    try {
+      const reply = await super.send(endpoint);
+      await reply.json(); // without the new context, the save has to be repeated
+      return reply;
+    } catch (error) {
+      this.#isInFlight = this.isAbortedWith(error);
+      throw isFromOldNode(error) ? oldMembersError(error) : error;
+    }
+  }
+
+  markAttempt() {
+    const isFirst = this.#key.isNew && !this.ambiguous;
+    this.init.headers.set("Kvnode-Save", isFirst ? "first" : "true");
+    if (isFirst) this.#firstSent = readClocks();
+    else if (this.#firstSent) this.init.headers.set("Kvnode-Retry", String(secondsSince(this.#firstSent)));
+  }
+
+  /** @param {KvnodeError} error */
+  blamesNode(error) {
+    return super.blamesNode(error) || error instanceof StaleContextError || error.code === "old_members";
+  }
+
+  /** @param {KvnodeError} error */
+  async isRepeatable(error) {
+    return this.blamesNode(error);
+  }
+
+  /** @param {KvnodeError} error */
+  async failUnlessRepeatable(error) {
+    if (error.code !== "old_members") this.#hasMetOnlyOldNodes = false;
+    if (!this.#refusal || significance(error) >= significance(this.#refusal)) this.#refusal = error;
+    await super.failUnlessRepeatable(error);
+  }
+
+  /** @param {KvnodeError} last */
+  async backOff(last) {
+    if (this.#hasMetOnlyOldNodes) throw last;
+    await super.backOff(last);
+  }
+
+  /** @param {KvnodeError} last */
+  async outcome(last) {
+    if (!this.ambiguous) return this.#refusal ?? last;
+    return unconfirmedSave(this.#key.text, this.ambiguous, isAmbiguous(last) ? undefined : last);
+  }
+}
+
+/**
+ * @param {unknown} error
+ * @returns {error is KvnodeError}
+ */
+function isFromOldNode(error) {
+  return error instanceof KvnodeError && error.status === 400 && error.message.includes("Kvnode-Save is not a header");
+}
+
+/** @param {KvnodeError} cause */
+function oldMembersError(cause) {
+  const message = "no node that has save could be reached, so it was not applied: upgrade the nodes";
+  return new KvnodeError("old_members", message, { status: cause.status, headers: cause.headers, cause });
+}
+
+/**
+ * Ranks the refusals of a save: any response says more than none, and that of a node with saves says most.
+ * @param {KvnodeError} error
+ */
+function significance({ code }) {
+  if (code === "unreachable") return 0;
+  return code === "old_members" ? 1 : 2;
+}
+
+/** Reads both clocks: the monotonic one may stop while the machine sleeps, and the wall clock may be set back. */
+function readClocks() {
+  return [performance.now(), Date.now()];
+}
+
+/** @param {number[]} start A result of readClocks. */
+function secondsSince(start) {
+  return Math.ceil(Math.max(...readClocks().map((now, i) => now - start[i])) / 1000);
 }
 
 /**

@@ -71,6 +71,8 @@
  */
 
 /** @typedef {Pick<WriteOptions, "ttl" | "ack" | "signal"> & {attempts?: number}} ModifyOptions */
+/** @typedef {Pick<WriteOptions, "ttl" | "ack" | "idempotencyKey" | "signal">} SaveOptions */
+/** @typedef {{key?: string, key_base64?: string, context?: string}} StoredEntry An entry or its `raw`, parsed from JSON. */
 
 /**
  * A pattern that is present but undefined throws TypeError.

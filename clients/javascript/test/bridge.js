@@ -45,6 +45,7 @@ function decode(_, value) {
   if (value?.$number !== undefined) return Number(value.$number);
   if (value?.$date !== undefined) return new Date(value.$date);
   if (value?.$set !== undefined) return new Set(value.$set);
+  if (value?.$object !== undefined) return objects[value.$object];
   if (value?.$callback === undefined) return value;
   return (...args) => {
     send({ callback: value.$callback, args });

@@ -1,6 +1,6 @@
 // Compiled against the installed package, and never run. Each expected error is a mistake that the types must catch.
 
-import { Client, type Change, type Entry, type Lock, type LockHolder } from "kvnode";
+import { Client, Entry, UnconfirmedSaveError, type Change, type Lock, type LockHolder } from "kvnode";
 
 interface Cart {
   pears: number;
@@ -42,6 +42,16 @@ void entry.json<Cart>().paers;
 (await table.modify("k", async (read) => ({ pears: read.json<Cart>().pears + 1 }))) satisfies Cart;
 // @ts-expect-error a function that returns nothing
 await table.update("k", () => {});
+
+const saved: Entry = await table.save(entry, cart, { ttl: "1h" });
+await table.save(saved.raw, cart, { idempotencyKey: new UnconfirmedSaveError("", "").idempotencyKey });
+Entry.from(JSON.parse("{}")).json<Cart>() satisfies Cart;
+// @ts-expect-error a key is not an entry
+await table.save("k", cart);
+// @ts-expect-error a save that was not awaited
+await table.save(table.save(entry, cart), cart);
+// @ts-expect-error a save takes no condition
+await table.save(entry, cart, { ifExists: true });
 
 declare const change: Change;
 if (change.type === "put") change.entry satisfies Entry;

@@ -20,6 +20,8 @@ def mistakes(client: kvnode.Client, table: kvnode.Table, entry: Entry) -> None:
     table.put("k", "v", tll=1)  # type: ignore[call-arg]
     table.put("k", None)  # type: ignore[arg-type]
     table.put("k", {1, 2})  # type: ignore[arg-type]
+    table.save("k", "v")  # type: ignore[arg-type]
+    table.save(entry, "v", if_exists=True)  # type: ignore[call-arg]
     table.scan(prefx="a")  # type: ignore[call-arg]
     client.txn({"then": [{"op": "delete", "table": "t"}]})  # type: ignore[typeddict-item]
     print(entry.state == "faild")  # type: ignore[comparison-overlap]
@@ -33,6 +35,7 @@ def blocking(table: kvnode.Table, cart: Cart) -> None:
     table.put("k", cart, expires=datetime.now(UTC), idempotency_key=7)
     table.put_many([("a", [1]), ("b", "text")])
     assert_type(table.modify("k", lambda entry: cart), Cart)
+    assert_type(table.save(table.get("k").raw, cart, ttl="1h"), Entry)
     for change in table.watch():
         change.entry.text()  # type: ignore[union-attr]
         if change.type == "put":
@@ -49,6 +52,7 @@ async def asynchronous(table: kvnode.asyncio.Table, cart: Cart) -> None:
     table.put("k", "v")  # type: ignore[unused-coroutine]
     assert_type(await table.get("k"), Entry)
     assert_type(await table.modify("k", change), Cart)
+    assert_type(await table.save(await table.get("k"), cart), Entry)
     assert_type(await table.update("k", lambda entry: cart), Cart)
     async with table.watch() as changes, table.lock("k") as lock:
         assert_type(lock, kvnode.asyncio.Lock)

@@ -10,7 +10,7 @@ from ._conflicts import Conflict, OpenConflict, Settlement
 from ._encoding import Data, Value
 from ._errors import (
     AccessError, CommittedError, ConflictError, FunctionError, KvnodeError, LockHeldError, LockLostError,
-    NotFoundError, OutcomeUnknownError, PartialWriteError, StaleContextError, UnavailableError,
+    NotFoundError, OutcomeUnknownError, PartialWriteError, StaleContextError, UnavailableError, UnconfirmedSaveError,
 )
 from ._lock_record import LockHolder
 from ._management import Handler, Index, Job, PluginInfo
@@ -23,6 +23,6 @@ __all__ = [
     "Data", "Entry", "FunctionError", "Handler", "Index", "Job", "KvnodeError", "Lock", "LockHeldError", "LockHolder",
     "LockLostError", "LockWatch", "NotFoundError", "OpenConflict", "OutcomeUnknownError", "Page", "PartialWriteError",
     "PluginInfo", "Query", "ReadOptions", "Reply", "Settlement", "Sibling", "Site", "SiteRisk", "StaleContextError",
-    "State", "Step", "Table", "TableOptions", "Txn", "TxnResult", "UnavailableError", "Value", "Watch", "WriteOptions",
-    "Written",
+    "State", "Step", "Table", "TableOptions", "Txn", "TxnResult", "UnavailableError", "UnconfirmedSaveError", "Value",
+    "Watch", "WriteOptions", "Written",
 ]

@@ -81,6 +81,14 @@ def bytes_field(fields: Mapping[str, Any], name: str) -> bytes | None:
     return None if encoded is None else base64.b64decode(encoded)
 
 
+def data_field(name: str, data: Data) -> dict[str, str]:
+    """Return the field NAME, or NAME_base64 if the data is not UTF-8. It is the inverse of bytes_field."""
+    try:
+        return {name: to_bytes(data).decode()}
+    except UnicodeDecodeError:
+        return {f"{name}_base64": to_base64(data)}
+
+
 def without_none(fields: Mapping[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in fields.items() if value is not None}
 

@@ -66,6 +66,15 @@ class PartialWriteError(OutcomeUnknownError):
     """put_many has written the first details["written"] pairs, and perhaps the next details["uncertain"]."""
 
 
+class UnconfirmedSaveError(OutcomeUnknownError):
+    """A save may or may not count."""
+
+    @property
+    def idempotency_key(self) -> str:
+        """Pass it to `save` with the same entry and value, and the edit counts once."""
+        return str(self.details["idempotency_key"])
+
+
 class UnavailableError(KvnodeError):
     """Nothing was written, and a later attempt may succeed.
 
@@ -109,3 +118,12 @@ def proxy_error(address: str, status: int) -> KvnodeError:
 def outcome_unknown(cause: KvnodeError, code: str | None = None) -> OutcomeUnknownError:
     message = f"the write may have been applied: {cause}"
     return OutcomeUnknownError(code or cause.code, message, cause.status, cause.headers, cause.details)
+
+
+def unconfirmed_save(idempotency_key: str, cause: KvnodeError, last: KvnodeError) -> UnconfirmedSaveError:
+    """Combine the errors of an attempt that may have been applied, and of the last attempt."""
+    refusal = "" if last.code in AMBIGUOUS_CODES else f"; its repetition was refused: {last}"
+    advice = f"repeat the save with the idempotency key {idempotency_key}"
+    message = f"the save may have been applied: {cause}{refusal}; {advice}"
+    details = cause.details | {"idempotency_key": idempotency_key}
+    return UnconfirmedSaveError("not_acknowledged", message, cause.status, cause.headers, details)

@@ -85,6 +85,8 @@ class Entry(StoredValue):
     where the handler had to choose between changes, as JSON Pointers or line numbers. `num_overlaps` is their
     number, which is greater if the list was cut. `pending` is true if a device shows its own put or delete, which
     the cluster may not have yet.
+
+    To store an entry, use `json.dumps(entry.raw)`. `Entry(json.loads(text))` restores it.
     """
 
     def __init__(self, raw: dict[str, Any]) -> None:

@@ -11,7 +11,7 @@ node says nothing about what the first one did.
 A limited number of attempts are in flight, and the others wait. An attempt chooses its address when its turn
 has come, so the failure of a node affects only those that were in flight.
 
-The write of Table.modify, an edit, has rules of its own; see _EditCall.
+The writes of Table.modify and Table.save have rules of their own; see _EditCall and _SaveCall.
 """
 
 import math
@@ -22,8 +22,10 @@ from typing import NoReturn, TypeAlias
 
 from .._errors import (
     AMBIGUOUS_CODES, CommittedError, KvnodeError, StaleContextError, UnavailableError, outcome_unknown,
+    unconfirmed_save,
 )
 from .._request import Request
+from .._save import SaveKey
 from ._connection import Connection
 from ._endpoint import Endpoint
 from ._limit import Limit
@@ -78,6 +80,10 @@ class Transport:
         """Send a put or delete with a context and an idempotency key. `base` is the value that was read, if any."""
         return self._run(_EditCall(self._prepare(request), self._retry_timeout, base))
 
+    def send_save(self, request: Request, base: bytes | None, key: SaveKey) -> Reply:
+        """Send the put of a save. `base` is the value that was read, if any, and `key` is in the request."""
+        return self._run(_SaveCall(self._prepare(request), self._retry_timeout, base, key))
+
     def _prepare(self, request: Request) -> Request:
         request.headers.setdefault("Authorization", self._authorization)
         request.timeout = request.timeout or self._timeout
@@ -114,7 +120,7 @@ class Transport:
             with endpoint.probing_if_canceled():
                 return call.attempt(endpoint, since)
         except KvnodeError as error:
-            if isinstance(error, UnavailableError) or error.code in AMBIGUOUS_CODES:
+            if call.blames_node(error):
                 self.skip(endpoint)
             raise
 
@@ -158,6 +164,10 @@ class _Call:
             if not request.read_only and error.code in AMBIGUOUS_CODES:
                 self._ambiguous = error
             raise
+
+    def blames_node(self, error: KvnodeError) -> bool:
+        """Whether later requests should prefer another address."""
+        return isinstance(error, UnavailableError) or error.code in AMBIGUOUS_CODES
 
     def fail_unless_repeatable(self, error: KvnodeError) -> None:
         self._deadline = min(self._deadline, time.monotonic() + self._retry_timeout)
@@ -226,17 +236,91 @@ class _EditCall(_Call):
         return error.code != "conflict" if self._ambiguous else super()._is_repeatable(error)
 
     def _send(self, endpoint: Endpoint, connection: Connection) -> Reply:
-        # The monotonic clock may stop while the machine sleeps, and the wall clock may be set back.
-        now = (time.monotonic(), time.time())
-        first = self._first_sent = self._first_sent or now
-        if self._ambiguous:
-            self._request.headers["Kvnode-Retry"] = str(math.ceil(max(now[0] - first[0], now[1] - first[1])))
+        self._mark_attempt()
         return super()._send(endpoint, connection)
+
+    def _mark_attempt(self) -> None:
+        """Set the headers that tell the node about earlier attempts."""
+        self._first_sent = self._first_sent or _read_clocks()
+        if self._ambiguous:
+            self._request.headers["Kvnode-Retry"] = str(_seconds_since(self._first_sent))
 
     def _fail(self, last: KvnodeError) -> NoReturn:
         if self._ambiguous:
             raise outcome_unknown(self._ambiguous, "not_acknowledged") from last
         raise self._stale or last
+
+
+class _SaveCall(_EditCall):
+    """An edit of a read of any age. It follows kv.Save in Go.
+
+    Its caller cannot read again, so it moves on to the next address if a node lacks the version that was read, or
+    is of a release without saves. While its idempotency key is new and no attempt is in doubt, it is marked as the
+    first attempt, which a node applies even if it has forgotten the keys of earlier writes.
+    """
+
+    def __init__(self, request: Request, retry_timeout: float, base: bytes | None, key: SaveKey) -> None:
+        super().__init__(request, retry_timeout, base)
+        self._key = key
+        self._first_sent = None if key.age is None else _read_clocks(key.age)
+        self._has_met_only_old_nodes = True  # so waiting does not help
+        self._refusal: KvnodeError | None = None  # the error that says most about why nothing was written
+
+    def blames_node(self, error: KvnodeError) -> bool:
+        return super().blames_node(error) or error.code in ("stale_context", "old_members")
+
+    def fail_unless_repeatable(self, error: KvnodeError) -> None:
+        if error.code != "old_members":
+            self._has_met_only_old_nodes = False
+        if not self._refusal or _significance(error) >= _significance(self._refusal):
+            self._refusal = error
+        super().fail_unless_repeatable(error)
+
+    def back_off(self, last: KvnodeError) -> None:
+        if self._has_met_only_old_nodes:
+            raise last
+        super().back_off(last)
+
+    def _is_repeatable(self, error: KvnodeError) -> bool:
+        return self.blames_node(error)
+
+    def _send(self, endpoint: Endpoint, connection: Connection) -> Reply:
+        try:
+            reply = super()._send(endpoint, connection)
+        except KvnodeError as error:
+            if error.status != 400 or "Kvnode-Save is not a header" not in error.message:
+                raise
+            message = "no node that has save could be reached, so it was not applied: upgrade the nodes"
+            raise KvnodeError("old_members", message, error.status, error.headers) from error
+        reply.json()  # without the new context, the save has to be repeated
+        return reply
+
+    def _mark_attempt(self) -> None:
+        is_first = self._key.is_new and not self._ambiguous
+        self._request.headers["Kvnode-Save"] = "first" if is_first else "true"
+        if is_first:
+            self._first_sent = _read_clocks()
+        elif self._first_sent:
+            self._request.headers["Kvnode-Retry"] = str(_seconds_since(self._first_sent))
+
+    def _fail(self, last: KvnodeError) -> NoReturn:
+        if self._ambiguous:
+            raise unconfirmed_save(self._key.text, self._ambiguous, last) from last
+        raise self._refusal or last
+
+
+def _significance(error: KvnodeError) -> int:
+    """Rank the refusals of a save: any response says more than none, and that of a node with saves says most."""
+    return {"unreachable": 0, "old_members": 1}.get(error.code, 2)
+
+
+def _read_clocks(seconds_ago: float = 0) -> tuple[float, float]:
+    """Read both clocks: the monotonic one may stop while the machine sleeps, and the wall clock may be set back."""
+    return time.monotonic() - seconds_ago, time.time() - seconds_ago
+
+
+def _seconds_since(start: tuple[float, float]) -> int:
+    return math.ceil(max(now - then for now, then in zip(_read_clocks(), start)))
 
 
 def backoff(attempt: int) -> float:

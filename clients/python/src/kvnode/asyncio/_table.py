@@ -9,8 +9,8 @@ from typing import Any, TypeVar, Unpack, cast
 
 from .._conflicts import OpenConflict, Settlement, decode_open_conflict
 from .._encoding import (
-    Data, IdempotencyKey, Value, bytes_field, encode_keys, idempotency_header, key_list, to_base64, to_bytes,
-    value_bytes,
+    Data, IdempotencyKey, Value, bytes_field, data_field, encode_keys, idempotency_header, key_list, to_base64,
+    to_bytes, value_bytes,
 )
 from .._errors import ConflictError, KvnodeError, NotFoundError, UnavailableError
 from .._lock_record import LockHolder
@@ -18,6 +18,7 @@ from .._management import Handler, Index, Job
 from .._options import Ack, HandlerConfig, MergeMode, Pattern, Query, ReadOptions, TableOptions, WriteOptions
 from .._request import Request, check_limit, encode_table_options, path_segment, read_request, table_path, write_request
 from .._results import Entry, Page, Written, decode_page, decode_written, is_unresolved, require_value, unresolved_error
+from .._save import ABSENT_CONTEXT, save_key, saved_entry, seen_entry
 from .._times import TTL, time_until, to_seconds
 from ._batches import MAX_BATCH, MAX_WRITE_BYTES, partial_write, send_in_parts
 from ._lock import Lock, acquire
@@ -70,7 +71,9 @@ class Table:
             if error.code != "not_found":
                 raise
             context, pending = error.headers["Kvnode-Context"], "Kvnode-Pending" in error.headers
-            return Entry({"key": key, "absent": True, "context": context, "pending": pending})
+            entry = Entry({**data_field("key", key), "absent": True, "context": context, "pending": pending})
+            entry.key = key
+            return entry
 
     async def get_many(self, keys: Iterable[Data], **options: Unpack[ReadOptions]) -> list[Entry]:
         """Return one entry for each key, in order. A long list is read in parts, which are not one snapshot."""
@@ -171,6 +174,36 @@ class Table:
         """Remove a key's time to live."""
         return decode_written(await self._send(self._write_request("POST", "/persist", options, key=to_bytes(key))))
 
+    async def save(
+        self, seen: Entry | Mapping[str, Any], value: Value, *,
+        ttl: TTL | None = None, ack: Ack | None = None, idempotency_key: IdempotencyKey | None = None,
+    ) -> Entry:
+        """Write a value as an edit of the entry `seen`, however old that is.
+
+        It is for a person's edit, such as a form that was open for an hour. It never reads again, and each call is
+        a new edit. The table must be three-way.
+
+        `seen` comes from a read, even of an absent key, or from an earlier save. It may also be the entry's `raw`,
+        which can be stored as JSON. If that comes back from a browser, check its key. Of an unresolved key, only
+        the sibling that `seen` shows is replaced. The key keeps its expiry time unless `ttl` is given. Without
+        that, an unchanged value writes nothing.
+
+        Return an entry with the caller's own value, to pass to the editor's next save. Its `overlaps` and
+        `conflict` describe the merge with other edits, as far as the node knows them.
+
+        Raise UnconfirmedSaveError if the edit may count. To repeat the save, pass the same entry and value with
+        the error's `idempotency_key`. A call that is canceled or interrupted can be repeated only if it was given
+        a key. Raise StaleContextError if no node that was tried has the version that was read, as on the other
+        side of a network split.
+        """
+        entry, body = seen_entry(seen), value_bytes(value)
+        if body == entry.value and ttl is None:
+            return entry
+        key = save_key(idempotency_key)
+        options = WriteOptions(context=entry.context or ABSENT_CONTEXT, idempotency_key=key.text, ttl=ttl, ack=ack)
+        reply = await self._transport.send_save(self._put_request(entry.key, body, options), entry.value, key)
+        return saved_entry(entry, body, await reply.json())
+
     async def modify(
         self, key: Data, change: Callable[[Entry], MaybeAwaitable[_Value]], *,
         attempts: int = 50, ttl: TTL | None = None, ack: Ack | None = None,
@@ -179,7 +212,7 @@ class Table:
 
         The table's handler merges concurrent edits, so this works on both sides of a network split. None deletes
         the key. If the write is refused, `change` runs again on a new read, up to `attempts` times in all. The key
-        keeps its expiry time unless `ttl` is given.
+        keeps its expiry time unless `ttl` is given. For what a person has edited, use `save`.
 
         Raise ConflictError for a key that the handler has not resolved. After OutcomeUnknownError the edit may
         have been applied, so calling this again could apply it twice.
