@@ -3,11 +3,11 @@
 // The login is never a cookie, so no other site can make the browser send it. An access token is kept
 // for the life of the tab. A password is kept only in memory.
 
-import { Client, KvnodeError } from "../clients/javascript/src/index.js";
+import { Client, KvnodeError, UnconfirmedSaveError } from "../clients/javascript/src/index.js";
 
 /** @import { Params, RequestOptions } from "../clients/javascript/src/index.js" */
 
-export { KvnodeError };
+export { KvnodeError, UnconfirmedSaveError };
 
 /** The node's URL, including the path prefix of any proxy. */
 export const address = new URL("../..", import.meta.url).href.slice(0, -1);

@@ -30,6 +30,14 @@ export function isBag({ options }) {
   return options.type === "bag";
 }
 
+/**
+ * Reports whether a table merges a write that is based on an earlier read, instead of refusing it or keeping both.
+ * @param {TableInfo} table
+ */
+export function mergesEdits({ active, options }) {
+  return active?.merge === "three-way" && options.order !== "home";
+}
+
 /** @param {TableInfo} table */
 export function takesHandler(table) {
   return !isStrong(table) && kindOf(table) !== "content";

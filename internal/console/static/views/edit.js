@@ -1,4 +1,5 @@
-// The dialogs that write a key. Each write is conditional on what the user has seen.
+// The dialogs that write a key. In a three-way table, an edit is merged with those of others; see save.js.
+// Every other write is conditional on what the user has seen.
 //
 // An owned table takes neither conditions nor a time to live. There, the dialogs read the key again just
 // before they write, which is not atomic. A device would forward a condition, so there they pass the
@@ -7,14 +8,16 @@
 import { client, hasCode, isDevice, KvnodeError } from "../lib/api.js";
 import { field, keyOf, printable, toBase64, toBytes } from "../lib/bytes.js";
 import { plural } from "../lib/format.js";
-import { isBag, kindOf } from "../lib/kinds.js";
+import { isBag, kindOf, mergesEdits } from "../lib/kinds.js";
 import { comparison } from "../ui/comparison.js";
-import { labelled, openDialog } from "../ui/controls.js";
+import { labelled, openDialog, toast } from "../ui/controls.js";
 import { fill, h } from "../ui/dom.js";
 import { valueEditor } from "../ui/editor.js";
+import { refresh } from "../ui/live.js";
 import { urlWith } from "../ui/router.js";
 import { isGone, preview } from "../ui/value.js";
 import { notice } from "../ui/widgets.js";
+import { mergeWarning, saver } from "./save.js";
 
 const REPLACE_SIBLINGS = "Replace all siblings";
 
@@ -52,8 +55,7 @@ export function createKey(info, prefix) {
  * @param {TableInfo} table
  */
 export function isQueued(table) {
-  return isDevice && table.active?.merge === "three-way" && kindOf(table) === "eventual"
-    && table.options.order !== "home";
+  return isDevice && mergesEdits(table) && kindOf(table) === "eventual";
 }
 
 /** @param {string} [value] */
@@ -101,24 +103,58 @@ export function editKey(info, opened) {
     clash, editor.element, kindOf(info) === "content" && labelled("Content type", type),
     kindOf(info) !== "owned" && labelled("Time to live", ttl),
   ];
-  openDialog(`Edit ${printable(key)}`, fields, isUnresolved(opened) ? REPLACE_SIBLINGS : "Save", async () => {
+  // The editor of an unresolved key shows all siblings, and ends the conflict. A save would replace only the newest.
+  let save = mergesEdits(info) && !isUnresolved(opened) ? saver(info, opened) : undefined;
+  const write = async () => {
+    const value = editor.read();
+    // A key that is gone has no expiry time for a save to keep. The conditional write fails, and the user is asked.
+    const keepsExpiry = !ttl.value && (opened.expires || opened.persistent);
+    if (save && keepsExpiry && !(await table.get(key)).exists) save = undefined;
     try {
-      const write = { ...expiry(seen, ttl.value), contentType: type.value || undefined };
-      await table.put(key, editor.read(), { ...await unchanged(info, seen), ...write });
-      return "Saved.";
+      if (save) return await reportSave(dialog, info, opened, await save(value, ttl.value || undefined));
+    } catch (error) {
+      // The table may have been altered meanwhile, or this is a read replica whose core is of an earlier release.
+      if (!hasCode(error, "unsupported", "old_members")) throw error;
+    }
+    const options = { ...expiry(seen, ttl.value), contentType: type.value || undefined };
+    await table.put(key, value, { ...await unchanged(info, seen), ...options });
+    return "Saved.";
+  };
+  const firstLabel = isUnresolved(opened) ? REPLACE_SIBLINGS : "Save";
+  const dialog = openDialog(`Edit ${printable(key)}`, fields, firstLabel, async () => {
+    try {
+      return await write();
     } catch (error) {
       // A restore invalidates causal contexts.
       if (!hasCode(error, "conflict", "stale_context", "bad_context")) throw error;
       seen = /** @type {Entry} */ ((await table.get(key)).raw);
+      save = undefined; // the user now decides with the stored value in view
       ttl.required = Boolean(isGone(seen) && (opened.expires || opened.persistent)); // there is none left to keep
       if (ttl.required) ttl.placeholder = "Required: 30m, 7d or none";
-      fill(clash, clashReport(opened, seen, editor.read()), siblingReport(seen));
-      const label = isUnresolved(seen) ? REPLACE_SIBLINGS : "Overwrite";
-      clash.closest("form")?.querySelector("button.primary")?.replaceChildren(label);
-      clash.firstElementChild?.scrollIntoView({ block: "nearest" });
+      showClash(clash, opened, seen, editor.read());
       return undefined;
     }
   });
+}
+
+/**
+ * Returns the message for a save. If there is a warning instead, it closes the dialog and shows that, which stays.
+ * @param {HTMLDialogElement} dialog
+ * @param {TableInfo} info
+ * @param {Entry} opened
+ * @param {Entry} saved
+ */
+async function reportSave(dialog, info, opened, saved) {
+  const wasUnchanged = saved.context === opened.context;
+  if (wasUnchanged || !saved.conflict) return "Saved.";
+  // Only a read tells whether the handler has merged the siblings. The edit counts even if that fails.
+  const current = await client.table(info.name).get(keyOf(saved)).catch(() => undefined);
+  const warning = mergeWarning(info, saved, Boolean(current && isUnresolved(/** @type {Entry} */ (current.raw))));
+  if (!warning) return "Saved, and merged with other edits.";
+  dialog.close();
+  toast(warning);
+  refresh();
+  return undefined;
 }
 
 /**
@@ -142,6 +178,20 @@ async function unchanged(table, seen) {
  */
 export function expiry({ persistent, expires }, ttl) {
   return ttl || persistent ? { ttl: ttl || "none" } : { expires };
+}
+
+/**
+ * Shows why an edit was not written, and turns the form's button into one that overwrites.
+ * @param {HTMLElement} place
+ * @param {Entry} opened
+ * @param {Entry} current
+ * @param {Data} edited
+ */
+function showClash(place, opened, current, edited) {
+  fill(place, clashReport(opened, current, edited), siblingReport(current));
+  const label = isUnresolved(current) ? REPLACE_SIBLINGS : "Overwrite";
+  place.closest("form")?.querySelector("button.primary")?.replaceChildren(label);
+  place.firstElementChild?.scrollIntoView({ block: "nearest" });
 }
 
 /**
