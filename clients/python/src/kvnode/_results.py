@@ -64,7 +64,7 @@ class Author:
 
 
 class Sibling(StoredValue):
-    """One of the concurrent versions of a key. `dot` identifies the write. Only the journal of conflicts sets `author`."""
+    """One of the concurrent versions of a key. `dot` identifies the write. Only the journal sets `author`."""
 
     def __init__(self, raw: dict[str, Any]) -> None:
         super().__init__(raw)
