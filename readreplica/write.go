@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/owned"
 	"github.com/kvnode/kvnode/internal/tablerules"
+	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
@@ -31,6 +33,8 @@ func (r *Replica) Put(ctx context.Context, table string, kvs []kv.KV, opts ...kv
 	switch isOwned, err := r.isOwned(ctx, table); {
 	case err != nil:
 		return kv.Written{}, err
+	case isOwned && caller.SaveOf(ctx) != caller.NoSave:
+		return kv.Written{}, kinds.RefuseSave(table)
 	case isOwned && len(kvs) > 0:
 		return r.owner.Write(ctx, table, owned.Put(kvs, opts...))
 	case r.device != nil:
@@ -100,6 +104,8 @@ func (r *Replica) Modify(ctx context.Context, table, key string, fn kv.UpdateFun
 }
 
 // Save writes value as an edit of the entry seen, however old that is; see [kv.Save].
+//
+// A device queues the save of an entry that was read at it, and forwards that of a node's entry.
 func (r *Replica) Save(ctx context.Context, table string, seen kv.Entry, value []byte, opts ...kv.WriteOption) (kv.Entry, error) {
 	return kv.Save(ctx, r, table, seen, value, opts...)
 }

@@ -27,6 +27,8 @@ type device struct {
 	skew     time.Duration
 	// core is the node that it follows, or nil while it is offline.
 	core *node
+	// feed is the connection that the queue knows of.
+	feed feed
 	// pushing and syncing identify the requests whose answers it awaits, or are 0.
 	pushing, syncing uint64
 	// isWallSet is set if the wall clock has jumped since the device last heard the cluster's time. After a
@@ -50,6 +52,14 @@ type deviceDisk struct {
 	sent   map[queue.Key]sentChanges
 	// own has the edits of keptKey that the device must show.
 	own []*edit
+	// latest has the last change of each key.
+	latest map[queue.Key]*change
+
+	issuer queue.Issuer
+	// forms and saves are those of its clients, and numSaves counts the saves that it has stored.
+	forms    []form
+	saves    []*save
+	numSaves int
 }
 
 // deviceCopy is the result of a sync. It is immutable.
@@ -58,6 +68,9 @@ type deviceCopy struct {
 	entries   map[queue.Key]engine.Entry
 	confirmed []push.Delivery
 	time      time.Time
+	feed      feed
+	// acceptsOldWrites has that option of each table.
+	acceptsOldWrites map[string]bool
 }
 
 // sentChanges are the changes that one pending write stands for.
@@ -70,12 +83,17 @@ type sentChanges struct {
 }
 
 func newDeviceDisk() deviceDisk {
-	return deviceDisk{records: map[string][]byte{}, unsent: map[queue.Key][]*change{}, sent: map[queue.Key]sentChanges{}}
+	return deviceDisk{
+		records: map[string][]byte{}, unsent: map[queue.Key][]*change{}, sent: map[queue.Key]sentChanges{}, latest: map[queue.Key]*change{},
+	}
 }
 
-// clone returns an image of the disk. Its slices are never changed in place.
+// clone returns an image of the disk. Its slices are never changed in place. It lacks the saves that are not
+// stored yet: like any other request, one that is made at two clones is two edits.
 func (d deviceDisk) clone() deviceDisk {
 	d.records, d.unsent, d.sent = maps.Clone(d.records), maps.Clone(d.unsent), maps.Clone(d.sent)
+	d.latest = maps.Clone(d.latest)
+	d.saves = slices.DeleteFunc(slices.Clone(d.saves), func(v *save) bool { return v.context == "" })
 	return d
 }
 
@@ -87,11 +105,13 @@ func (d *device) now() queue.Time {
 func (d *device) boot() {
 	d.w.note("%s boots", d.name)
 	d.bootedAt, d.pushing, d.syncing, d.isTimeLost = d.w.now, 0, 0, d.isTimeLost || d.isWallSet
+	d.feed = feed{}
+	d.forgetVersions()
 	var records []queue.Record
 	for _, key := range slices.Sorted(maps.Keys(d.records)) {
 		records = append(records, queue.Record{Key: []byte(key), Value: d.records[key]})
 	}
-	q, err := queue.Open(queue.Config{NewID: d.newID}, records, d.now())
+	q, err := queue.Open(queue.Config{NewID: d.newID, Issuer: d.issuer, MaxSaves: d.s.maxSaves}, records, d.now())
 	if err != nil {
 		d.w.fail("%s opens its queue: %w", d.name, err)
 		return
@@ -161,12 +181,16 @@ func (d *device) write(key queue.Key) {
 	if d.w.note("%s makes %v", d.name, c); err != nil {
 		d.w.fail("%s refuses %v: %w", d.name, c, err)
 	}
-	if d.crashesAt("before it stores a write") {
-		return
+	if !d.crashesAt("before it stores a write") {
+		d.storeWrite(c, changes)
 	}
+}
+
+func (d *device) storeWrite(c *change, changes queue.Changes) {
+	key := c.at
 	d.store(changes)
 	d.w.counts[countDeviceWrite]++
-	d.unsent[key] = append(slices.Clip(d.unsent[key]), c)
+	d.unsent[key], d.latest[key] = append(slices.Clip(d.unsent[key]), c), c
 	if key == keptDeviceKey() {
 		d.own = append(slices.Clip(d.own), c.edit)
 	}
@@ -178,6 +202,7 @@ func (d *device) push() {
 	if d.core == nil || d.pushing != 0 {
 		return
 	}
+	d.follow(feedOf(d.core))
 	request, changes := d.queue.Next(d.now())
 	if len(request.Writes) == 0 || d.crashesAt("before it stores a push") {
 		return
@@ -185,7 +210,10 @@ func (d *device) push() {
 	d.store(changes)
 	p := &sentPush{from: d.name, encoded: request.Encode()}
 	for _, w := range request.Writes {
-		p.changes = append(p.changes, d.changesOf(w))
+		changes := d.changesOf(w)
+		if p.changes = append(p.changes, changes); len(changes) > 0 {
+			d.checkUnnamed(w, changes[0])
+		}
 	}
 	if d.crashesAt("before it sends a push") {
 		return
@@ -266,7 +294,8 @@ func (d *device) onAnswers(request push.Request, answers []push.Answer) {
 		case sent.device != w.Device || sent.number != w.Number: // it has been discarded
 		case a.Outcome == push.Delivered:
 			delete(d.sent, key)
-		case a.Reason == kv.BlockedDiverged && !d.s.clonedIDs[w.Device]:
+		case a.Reason == kv.BlockedDiverged && !d.s.clonedIDs[w.Device] && !sent.changes[0].isCloned:
+			// An image may also have writes under an ID that the device had already given up.
 			d.w.fail("%s is told that %v has diverged, although it has no clone", d.name, sent.changes[0])
 		}
 	}
@@ -283,6 +312,7 @@ func (d *device) sync() {
 		return
 	}
 	n, id, deliveries := d.core, d.await(&d.syncing), slices.Collect(d.queue.Deliveries())
+	deliveries = slices.AppendSeq(deliveries, d.queue.Awaited())
 	d.s.transmit(func() {
 		next, ok := d.s.copyAt(n, deliveries)
 		if !ok {
@@ -300,8 +330,10 @@ func (d *device) sync() {
 func (d *device) onCopy(next deviceCopy) {
 	d.w.note("%s stores a copy, which confirms %d writes", d.name, len(next.confirmed))
 	d.forgetOwnWritesLackingIn(next)
+	d.saveAcrossReplacement(next)
 	d.copy = next
 	if !d.crashesAt("after it stores a copy") {
+		d.follow(next.feed)
 		d.store(d.queue.Confirm(next.confirmed...))
 		correction := d.queue.ObserveTime(next.time, d.now())
 		d.store(correction)
@@ -309,6 +341,10 @@ func (d *device) onCopy(next deviceCopy) {
 		d.isWallSet, d.isTimeLost = false, false
 	}
 	d.checkOwnWrites()
+	if d.s.formUses > 0 && len(next.confirmed) > 0 { // a save may have waited for the confirmation
+		d.mayMoveAcrossCut()
+		d.push()
+	}
 }
 
 // copyAt reads all keys at a node. It returns false if that does not serve them all.
@@ -316,15 +352,15 @@ func (s *devices) copyAt(n *node, deliveries []push.Delivery) (c deviceCopy, ok 
 	if !n.isServing() {
 		return c, false
 	}
-	c = deviceCopy{tableIDs: map[string]uint64{}, entries: map[queue.Key]engine.Entry{}}
+	c = deviceCopy{tableIDs: map[string]uint64{}, entries: map[queue.Key]engine.Entry{}, feed: feedOf(n), acceptsOldWrites: map[string]bool{}}
 	_, err := n.driver.Call(func(_ context.Context, e *engine.Engine) error {
 		c.time, c.confirmed = e.Time(), slices.DeleteFunc(deliveries, func(d push.Delivery) bool { return !e.HasDelivery(d) })
 		s.hasTimeDrifted = s.hasTimeDrifted || c.time.Sub(s.w.now).Abs() > timeTolerance/4
 		tables, err := e.TableDefinitions()
 		for _, t := range tables {
 			if n.hasThreeWay(t.Name) {
-				c.tableIDs[t.Name] = engine.TableID(e, t)
-				s.epochs[c.tableIDs[t.Name]] = t.Epoch
+				c.tableIDs[t.Name], c.acceptsOldWrites[t.Name] = engine.TableID(e, t), t.Options.AcceptOldWrites
+				s.noteEpoch(t.Name, c.tableIDs[t.Name], t.Epoch)
 			}
 		}
 		return err //nolint:wrapcheck // the device's own call
@@ -362,6 +398,9 @@ func (d *device) discard(key queue.Key) {
 	n, changes := d.queue.Discard(kv.PendingKeys{Table: key.Table, Key: key.Key})
 	d.w.note("%s discards %d writes of %v", d.name, n, key)
 	d.w.counts[countDiscarded] += n
+	if n > 0 {
+		d.closeForms(key)
+	}
 	d.store(changes)
 	if _, isSent := d.sent[key]; isSent {
 		n--

@@ -18,7 +18,7 @@ import (
 // These are histories of edits in which devices take part (device.go). A device runs the real queue, and
 // pushes to any node. It goes offline, crashes at every step of its work, is cloned or restored from an
 // image, and has a clock that may be a year wrong. Its requests are lost and delayed, and arrive again
-// days later at other nodes (device_push.go).
+// days later at other nodes (device_push.go). Its clients also save entries of any age (device_save.go).
 //
 // Devices and ordinary clients write three tables (device_tables.go):
 //
@@ -70,6 +70,10 @@ type deviceProfile struct {
 	numDevices int
 	// Mean times between a device's writes, and between changes of its core, which may leave it offline.
 	writes, moves time.Duration
+	// formUses is the mean time between the actions of a device's clients that save, or zero for never.
+	// maxSaves is the length of its log of saves.
+	formUses time.Duration
+	maxSaves int
 	// loss is the probability that a message between a device and a core is lost, and crashes that a device
 	// crashes at one step.
 	loss, crashes float64
@@ -96,10 +100,11 @@ type devices struct {
 	// denied is the key that the devices have no right to write at present.
 	denied    queue.Key
 	clonedIDs map[push.DeviceID]bool
-	// epochs has the epoch of each table ID.
-	epochs  map[uint64]uint64
-	changes map[queue.Key][]*change
-	stock   stock
+	// epochs has the epoch of each table ID, and epochsOf those of each name.
+	epochsOf map[string][]uint64
+	epochs   map[uint64]uint64
+	changes  map[queue.Key][]*change
+	stock    stock
 	// documents numbers the changes of the keys outside the table of edits.
 	documents map[queue.Key]*editedKey
 	// hasTimeDrifted is set once a node has reported a wrong time, as it may after days have passed at once.
@@ -109,7 +114,7 @@ type devices struct {
 func newDevices(w *world) *devices {
 	s := &devices{
 		w: w, x: w.editors, clonedIDs: map[push.DeviceID]bool{}, epochs: map[uint64]uint64{}, changes: map[queue.Key][]*change{},
-		stock: stock{origins: map[uint64][]*backup{}}, documents: map[queue.Key]*editedKey{},
+		stock: stock{origins: map[uint64][]*backup{}}, documents: map[queue.Key]*editedKey{}, epochsOf: map[string][]uint64{},
 	}
 	for _, k := range s.x.keys {
 		s.keys = append(s.keys, queue.Key{Table: editTable, Key: k.name})
@@ -138,6 +143,9 @@ func (s *devices) drawProfile() {
 	}
 	if w.chance(0.4) {
 		s.clones = every(Twin, 5*second)
+	}
+	if w.options.Seed%4 >= 2 {
+		s.formUses, s.maxSaves = pick(w, []time.Duration{60 * ms, 200 * ms}), pick(w, []int{8, queue.DefaultMaxSaves, queue.DefaultMaxSaves})
 	}
 	// Devices write only three-way tables, and only once all members are upgraded.
 	x, v := s.x, &w.profile
@@ -184,6 +192,7 @@ func (h *history) startDevices() {
 func (s *devices) add(disk deviceDisk) *device {
 	d := &device{deviceDisk: disk, s: s, w: s.w, name: "d" + strconv.Itoa(len(s.all)), skew: s.anySkew(), isWallSet: true}
 	s.all = append(s.all, d)
+	d.issuer = cmp.Or(d.issuer, queue.Issuer(len(s.all)))
 	d.boot()
 	return d
 }
@@ -199,6 +208,7 @@ func (s *devices) anySkew() time.Duration {
 func (s *devices) start(h *history, d *device) {
 	d.core = h.anyNode()
 	h.repeat(s.writes, func() { d.write(s.anyKey()) })
+	h.repeat(s.formUses, d.useForm)
 	h.repeat(150*time.Millisecond, d.push)
 	h.repeat(700*time.Millisecond, d.sync)
 	h.repeat(2*time.Second, d.attend)

@@ -62,7 +62,9 @@ type change struct {
 	isCloned, isRetried bool
 	// hasDiverged is set if a person has discarded it as diverged, which keeps the key's later writes.
 	hasDiverged bool
-	applied     []attempt
+	// form is the entry of which it is a save, or nil.
+	form    *form
+	applied []attempt
 	// heldIn has the epoch of the table for each of the holders.
 	heldIn []uint64
 }

@@ -52,6 +52,8 @@ func TestDevicesDeliverEveryEditExactlyOnce(t *testing.T) {
 		"pushed write that is applied again", "pushed write that is refused: diverged", "pushed write that is refused: table_replaced",
 		"write applied to the successor of its table", "edit that must count exactly after a restore", "key of a device that must stay deleted",
 		"device whose earlier receipts must be gone", "crash of a device before it stores an answer", "days that pass at once",
+		"save of an entry that the device no longer shows", "save that is pushed without a context", "save that a device recognizes",
+		"save that is queued by its repetition", "repeated save that a device cannot decide",
 		sim.CountCrash, string(engine.EventRetired),
 	} {
 		require.Positive(t, counts[what], "the histories do not reach: %s", what)

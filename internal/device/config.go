@@ -10,6 +10,9 @@ import (
 type Config struct {
 	Queue QueueStore
 	Copy  follower.Storage
+	// Issuer must be the same at each start with these stores. Without one, the device cannot tell its own
+	// entries from those of other devices, and applies no retry of a save.
+	Issuer queue.Issuer
 	// MaxPendingBytes is the size of the queue beyond which writes are refused. Zero means
 	// queue.DefaultMaxBytes.
 	MaxPendingBytes int64

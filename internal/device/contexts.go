@@ -6,6 +6,7 @@ package device
 //   - In a table that can be written offline, a device issues only contexts that a core refuses. Those of
 //     its copy have a suffix, and the others come from queue.ContextOf.
 //   - It queues no write with a context that a core has issued.
+//   - It forwards no save with a context that a device has issued (save.go).
 //   - A core refuses a repetition that has no context, and a device one whose first attempt it lacks.
 
 import (
@@ -20,23 +21,24 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-const contextSuffix = push.CopySuffix
-
 var errUnknownAttempt = reword.As("not acknowledged: the device cannot tell whether the first attempt was applied: read the key to find out", kv.ErrNotAcknowledged)
 
-func hasSuffix(context string) bool { return strings.HasSuffix(context, contextSuffix) }
+func hasSuffix(context string) bool { return strings.HasSuffix(context, push.CopySuffix) }
 
-func withoutSuffix(context string) string { return strings.TrimSuffix(context, contextSuffix) }
+// withoutSuffix removes the origin too.
+func withoutSuffix(context string) string {
+	return strings.TrimSuffix(queue.WithoutOrigin(context), push.CopySuffix)
+}
 
 // contextForQueue returns a client's context as the queue compares it. That of a core matches nothing.
 func contextForQueue(context string) string {
 	switch {
 	case context == "", queue.IsContext(context):
-		return context
+		return queue.WithoutOrigin(context)
 	case hasSuffix(context):
 		return withoutSuffix(context)
 	}
-	return context + contextSuffix
+	return context + push.CopySuffix
 }
 
 // OptionsForCore replaces the device's own contexts in the options of a write of one key with those that a

@@ -56,6 +56,8 @@ type Device struct {
 	// keysToRefresh has the keys of the discarded queue, which readers may still see.
 	keysToRefresh []queue.Key
 	waiters       []*waiter
+	// confirmingCore is the connection to which the queue's confirmations apply.
+	confirmingCore follower.Core
 }
 
 // state is what the last step has left for those who cannot wait for the next.
@@ -98,7 +100,7 @@ func Open(cfg Config) (*Device, error) {
 func (d *Device) FollowerConfig() *follower.DeviceConfig {
 	return &follower.DeviceConfig{
 		Storage:       d.cfg.Copy,
-		ContextSuffix: contextSuffix,
+		ContextSuffix: d.cfg.Issuer.CopySuffix,
 		Report:        func() (string, kv.PendingSummary) { return d.state.Load().id, d.Summary() },
 		OnPublish:     d.noteSnapshot,
 	}
@@ -143,7 +145,7 @@ func (d *Device) now() queue.Time {
 func (d *Device) load() error {
 	records, err := d.cfg.Queue.Load()
 	if err == nil {
-		d.queue, err = queue.Open(queue.Config{MaxBytes: d.cfg.MaxPendingBytes, StallAfter: stallAfter}, records, d.now())
+		d.queue, err = queue.Open(queue.Config{MaxBytes: d.cfg.MaxPendingBytes, StallAfter: stallAfter, Issuer: d.cfg.Issuer}, records, d.now())
 	}
 	if err != nil {
 		return fmt.Errorf("load the pending writes: %w", err)

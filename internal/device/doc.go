@@ -18,5 +18,6 @@
 //
 // Requests that cannot be queued go to the core, after the pending writes of their keys (forward.go).
 // Its contexts differ from those of the cores, so that a retry counts once (contexts.go).
+// Saves are queued even if the key has changed (save.go).
 // Watches are served from the snapshots (watch.go).
 package device

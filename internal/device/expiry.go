@@ -31,6 +31,17 @@ func (s *step) expiryOf(key queue.Key, item kv.KV, o kv.WriteOptions) (*time.Dur
 	return nil, item.Expires.Truncate(time.Millisecond)
 }
 
+// expiryOfSave is expiryOf for a save. Unless that asks for another, the key keeps the expiry that it has now.
+func (s *step) expiryOfSave(key queue.Key, item kv.KV, o kv.WriteOptions, shown kv.Entry) (*time.Duration, time.Time) {
+	if asksForExpiry := o.TTL != nil || !item.Expires.IsZero() || item.Persistent; asksForExpiry || !shown.Exists() {
+		return s.expiryOf(key, item, o)
+	}
+	if w, isQueued := s.queue.Shown(key); isQueued {
+		return w.TTL, w.Expires
+	}
+	return s.expiryOf(key, kv.KV{Expires: shown.Expires, Persistent: shown.Persistent}, o)
+}
+
 // isEstimateFor reports whether a reader may have got an expiry time from a write whose time to live has
 // not begun. Readers get the time of their read plus that. An edit that keeps it keeps the time to live.
 func (s *step) isEstimateFor(w queue.Shown, expires time.Time) bool {

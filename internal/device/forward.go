@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/internal/device/queue"
+	"github.com/kvnode/kvnode/internal/feed"
 	"github.com/kvnode/kvnode/internal/feed/follower"
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/util/reword"
@@ -37,11 +38,22 @@ func (d *Device) AwaitCore(ctx context.Context, table string) (follower.Core, er
 	switch s := d.follower.Snapshot(); {
 	case err == nil, s.IsClosed():
 		return core, err
+	case isSave(ctx) && refusesSaves(s, table):
+		return core, kinds.RefuseSave(table)
 	case s.Refusal() != nil:
 		return core, reword.As("the device has no core, and this request needs the cluster, so nothing was sent: "+s.Refusal().Error(), kv.ErrNotReady)
+	case isSave(ctx):
+		return core, reword.As("the device is offline, so nothing was sent: it saves without the cluster only an entry that was read here", kv.ErrNotReady)
 	default:
 		return core, reword.As("the device is offline, and this request needs the cluster, so nothing was sent: "+adviceFor(s, table), kv.ErrNotReady)
 	}
+}
+
+// refusesSaves reports whether a table, as last announced, is of a kind that has no saves.
+func refusesSaves(s *follower.Snapshot, table string) bool {
+	t, isKnown := s.Table(table)
+	hasCopy := !s.Access(table).Equal(feed.Access{})
+	return isKnown && (!kinds.IsPlain(t.Options) || hasCopy && !t.Access.AllowsOfflineWrites)
 }
 
 func adviceFor(s *follower.Snapshot, table string) string {

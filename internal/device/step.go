@@ -147,6 +147,9 @@ func (d *Device) runStep(next *task) {
 	if confirmed := s.snapshot.Confirmed(); err == nil && len(confirmed) > 0 {
 		d.follower.Release(confirmed)
 	}
+	if err == nil && s.snapshot.Core != (follower.Core{}) {
+		d.follower.AskAbout(slices.Collect(s.queue.Awaited()))
+	}
 	for _, t := range tasks {
 		if t.err == nil {
 			t.err = err
@@ -159,9 +162,18 @@ func (d *Device) runStep(next *task) {
 // read. The queue drops the delivered writes that it contains.
 func (d *Device) refresh(s *step) {
 	s.now, s.copyTime = d.now(), d.follower.Now()
-	if current := d.follower.Snapshot(); current != s.snapshot {
-		s.snapshot = current
-		s.add(s.queue.Confirm(current.Confirmed()...))
+	current := d.follower.Snapshot()
+	if current == s.snapshot {
+		return
+	}
+	s.snapshot = current
+	s.add(s.queue.Confirm(current.Confirmed()...))
+	if current.Core != d.confirmingCore {
+		d.confirmingCore = current.Core
+		s.queue.ForgetConfirmations()
+	}
+	if _, hasWrites := s.queue.Due(s.now); hasWrites && len(current.Confirmed()) > 0 {
+		d.hasWork.raise() // a write may have waited for a confirmation
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/kvnode/kvnode/access"
+	"github.com/kvnode/kvnode/internal/device/push"
 	"github.com/kvnode/kvnode/internal/device/queue"
 	"github.com/kvnode/kvnode/internal/feed"
 	"github.com/kvnode/kvnode/internal/tablerules"
@@ -19,9 +20,12 @@ import (
 var errTableChanged = reword.As("device not ready: the table has just been replaced or altered: try again", kv.ErrNotReady)
 
 // Queues reports whether a put or delete with these options becomes a pending write. Otherwise it must
-// be forwarded. It waits for the table's first copy, as a read does.
+// be forwarded. It waits for the table's first copy, as a read does, except for a save.
 func (d *Device) Queues(ctx context.Context, table string, o kv.WriteOptions) (bool, error) {
-	if o.Unchanged || o.Exists != nil || o.Ack != "" && o.Ack != kv.AckLocal {
+	if isSave(ctx) {
+		return push.IsDeviceContext(o.Context), nil
+	}
+	if o.Unchanged || o.Exists != nil || needsCluster(o.Ack) {
 		return false, nil
 	}
 	if t, _, err := d.follower.Describe(ctx, table); err != nil || !t.Access.AllowsOfflineWrites {
@@ -43,6 +47,9 @@ func (d *Device) Put(ctx context.Context, table string, kvs []kv.KV, o kv.WriteO
 			return kv.Written{}, err
 		}
 	}
+	if isSave(ctx) {
+		return d.save(ctx, batch{table: table, items: kvs, options: o})
+	}
 	return d.write(ctx, batch{table: table, items: kvs, options: o})
 }
 
@@ -62,7 +69,7 @@ func (d *Device) AddContext(table string, e *kv.Entry) {
 		return
 	}
 	if t, _ := d.follower.Snapshot().Table(table); t.Access.AllowsOfflineWrites {
-		e.Context = queue.ContextOf(queue.Key{Table: table, Key: e.Key}, nil, false)
+		e.Context = d.cfg.Issuer.AbsentContext(queue.Key{Table: table, Key: e.Key}, t.ID)
 	}
 }
 
@@ -138,7 +145,7 @@ func (s *step) write(b batch) (kv.Written, error) {
 		if !b.call.OmitPrevious {
 			written.Previous[i] = shown
 		}
-		if b.isDelete && !shown.Exists() && cmp.Or(b.options.Context, written.Contexts[i]) == written.Contexts[i] && b.call.Retry <= 0 {
+		if b.isDelete && !shown.Exists() && cmp.Or(queue.WithoutOrigin(b.options.Context), written.Contexts[i]) == written.Contexts[i] && b.call.Retry <= 0 {
 			written.Pending = written.Pending || shown.Pending
 			continue // it could only replace versions that the device has not seen
 		}
@@ -154,11 +161,21 @@ func (s *step) write(b batch) (kv.Written, error) {
 		for i := range written.Previous {
 			written.Previous[i] = kv.Entry{Key: b.items[i].Key} // the device shows the first attempt by now
 		}
-		return written, nil
+		return s.withOrigins(b, written), nil
 	}
 	changes, err := s.queue.Write(s.now, edits...)
 	s.add(changes)
-	return written, err
+	return s.withOrigins(b, written), err
+}
+
+// withOrigins replaces the contexts of a write's result with those that readers get for the same values.
+func (s *step) withOrigins(b batch, written kv.Written) kv.Written {
+	for i, item := range b.items {
+		if w, ok := s.queue.Shown(queue.Key{Table: b.table, Key: item.Key}); ok && queue.WithoutOrigin(w.Context) == written.Contexts[i] {
+			written.Contexts[i] = w.Context
+		}
+	}
+	return written
 }
 
 // writable returns what the device shows for a key, including the earlier writes of this step. It fails
@@ -185,7 +202,7 @@ func (s *step) writable(t feed.Table, key queue.Key) (kv.Entry, error) {
 // an unresolved key replaces only that.
 func copyOf(t feed.Table, e kv.Entry, read string) queue.Copy {
 	base := queue.Copy{TableID: t.ID, Exists: e.Exists(), Value: e.Value, Context: withoutSuffix(e.Context)}
-	if tablerules.IsUnresolved(e) && read != "" && read != e.Context {
+	if tablerules.IsUnresolved(e) && read != "" && queue.WithoutOrigin(read) != queue.WithoutOrigin(e.Context) {
 		base.Context = partial.Narrow(base.Context)
 	}
 	return base

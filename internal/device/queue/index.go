@@ -16,6 +16,9 @@ import (
 type index struct {
 	// These are sorted by position.
 	delivered, undelivered, blocked writeSet
+	// unconfirmed and confirmed have the writes that need a confirmation, sorted by position. The former may
+	// not be sent.
+	unconfirmed, confirmed writeSet
 	// ready has the writes that may be sent, and have not been refused. It is sorted by position.
 	ready writeSet
 	// refused has the other writes that may be sent, sorted by when they are due.
@@ -30,6 +33,7 @@ func newIndex() index {
 	return index{
 		delivered: newWriteSet(comparePositions), undelivered: newWriteSet(comparePositions), blocked: newWriteSet(comparePositions),
 		ready: newWriteSet(comparePositions), refused: newWriteSet(compareRefusals), byNumber: newWriteSet(compareNumbers),
+		unconfirmed: newWriteSet(comparePositions), confirmed: newWriteSet(comparePositions),
 	}
 }
 
@@ -77,8 +81,13 @@ func (x *index) placesOf(w *write) ([]writeSet, *int64) {
 	if w.state == kv.PendingBlocked {
 		sets = append(sets, x.blocked)
 	}
+	if w.needsConfirmation() && w.isConfirmed {
+		sets = append(sets, x.confirmed)
+	}
 	switch {
 	case w.isHeld || w.isDiverged():
+	case w.needsConfirmation() && !w.isConfirmed:
+		sets = append(sets, x.unconfirmed)
 	case w.state == kv.PendingBlocked || w.refusal.count > 0:
 		sets = append(sets, x.refused)
 	default:

@@ -71,7 +71,11 @@ func (q *Queue) describe(w *write, now Time) kv.PendingWrite {
 		Table: w.Table, Key: w.Key, Value: w.Value, Deleted: w.IsDelete, Age: max(q.clock.now(now).Sub(w.created), 0),
 		State: w.state, Reason: w.reason, Message: w.message,
 	}
-	if w.state == kv.PendingSent {
+	switch {
+	case w.state == kv.PendingBlocked:
+	case q.index.unconfirmed.has(w):
+		p.Message = "it waits until the device's core has an earlier write of the key"
+	case w.state == kv.PendingSent:
 		p.Message = cmp.Or(q.failure, w.message)
 	}
 	return p
@@ -86,7 +90,7 @@ func (q *Queue) Discard(which kv.PendingKeys) (int, Changes) {
 	for _, w := range writes {
 		if next := q.following(w.key()); next != nil && w.isDiverged() {
 			// The dot of its base is unknown. Without a context it replaces nothing, and adds only its own change.
-			q.update(&c, next, func() { next.isHeld, next.TableID = false, w.TableID })
+			q.release(&c, w, next, "")
 		}
 		q.remove(&c, w)
 	}

@@ -71,6 +71,9 @@ func (q *Queue) Next(now Time) (push.Request, Changes) {
 		}
 		sent := w.Write
 		sent.Mark = q.index.mark(w)
+		if w.link == awaits {
+			sent.Context = ""
+		}
 		request.Writes = append(request.Writes, sent)
 	}
 	return request, q.finish(c)
@@ -171,13 +174,26 @@ func (q *Queue) deliver(c *Changes, w *write, answer push.Answer) {
 	next := q.following(w.key())
 	q.update(c, w, func() {
 		w.state, w.reason, w.message, w.refusal = kv.PendingDelivered, "", "", refusal{}
-		w.Base, w.Context, w.TableID = nil, answer.Context, cmp.Or(answer.TableID, w.TableID)
+		w.Base, w.Context, w.TableID, w.link = nil, answer.Context, cmp.Or(answer.TableID, w.TableID), follows
 	})
+	if records := q.versions.add(w); !q.saves.isEmpty() {
+		c.Records = append(c.Records, records...)
+	}
 	if next != nil {
-		q.update(c, next, func() { next.isHeld, next.Context, next.TableID = false, w.Context, w.TableID })
+		q.release(c, w, next, w.Context)
 	} else {
 		c.Keys = append(c.Keys, w.key())
 	}
+}
+
+// release lets the write after w be sent, and gives the context of w to the writes that are based on it.
+func (q *Queue) release(c *Changes, w, next *write, context string) {
+	q.releaseBranches(c, w, context)
+	q.update(c, next, func() {
+		if next.isHeld = false; next.link == follows {
+			next.Context, next.TableID = context, w.TableID
+		}
+	})
 }
 
 func (q *Queue) block(c *Changes, w *write, answer push.Answer, now Time) {
@@ -234,10 +250,12 @@ func (w *write) delivery() push.Delivery {
 	return push.Delivery{Table: w.Table, TableID: w.TableID, Key: w.Key, Context: w.Context}
 }
 
-// Confirm removes delivered writes that the stored copy has, and ignores any that it does not know.
+// Confirm removes delivered writes that the stored copy has, and releases the writes that await them. It
+// ignores any that it does not know.
 func (q *Queue) Confirm(deliveries ...push.Delivery) Changes {
 	var c Changes
 	for _, d := range deliveries {
+		q.confirmAwaited(d)
 		if writes := q.keys[Key{d.Table, d.Key}]; len(writes) > 0 && writes[0].state == kv.PendingDelivered && writes[0].delivery() == d {
 			q.remove(&c, writes[0])
 		}

@@ -11,7 +11,8 @@
 //
 // A key has at most one delivered write, then at most one that is sent or blocked, and then waiting ones.
 // Readers see the last. A write that follows an undelivered one is held until that is answered. Its base
-// is the earlier value, and its context is the dot in the answer, so that it replaces nothing else.
+// is the earlier value, and its context is the dot in the answer, so that it replaces nothing else. A save of
+// an older entry is held too, but has that entry as its base (save.go).
 //
 // A waiting write is not replaced if it was loaded from disk. The directory may be a copy, and the original
 // may have delivered the write since. Unchanged, it matches its receipt, and the later edit counts by itself.
@@ -57,6 +58,10 @@ type Config struct {
 	StallAfter time.Duration
 	// NewID returns a random device ID, which is not zero. Nil means that it comes from crypto/rand.
 	NewID func() push.DeviceID
+	// Issuer is put into the contexts of pending writes. It must be the same at each start.
+	Issuer Issuer
+	// MaxSaves is the number of recent saves whose repetitions are recognized. Zero means DefaultMaxSaves.
+	MaxSaves int
 }
 
 // Key names a key of a table.
@@ -77,10 +82,12 @@ type Queue struct {
 	config Config
 	header header
 	// keys has the writes of each key, oldest first.
-	keys    map[Key][]*write
-	index   index
-	clock   clusterClock
-	retries retryLog
+	keys     map[Key][]*write
+	index    index
+	clock    clusterClock
+	retries  retryLog
+	saves    saveLog
+	versions *versionLog
 	// round counts the calls of MakeAllDue. A write that was refused in an earlier round is due.
 	round uint64
 	// failure says why the last push got no answer, and unanswered counts such pushes.
@@ -96,10 +103,15 @@ type write struct {
 	// position orders the writes, and is the key of the record. Unlike the number, it never changes.
 	position Position
 	state    kv.PendingState
-	// isHeld is set while the write lacks its context, because the one before it is undelivered.
-	isHeld  bool
-	reason  kv.BlockReason
-	message string
+	// isHeld is set while the write before it is undelivered. If it follows that, it lacks its context.
+	isHeld bool
+	link   link
+	// parent is the position of the undelivered write from which a branch will get its context, or zero.
+	parent Position
+	// isConfirmed is set if the current core has the write that this one awaits. It is not stored.
+	isConfirmed bool
+	reason      kv.BlockReason
+	message     string
 	// created is the cluster's time of the first write that this one stands for.
 	created time.Time
 	// request identifies the client's request, or is zero.
@@ -111,6 +123,8 @@ type write struct {
 }
 
 func (w *write) key() Key { return Key{w.Table, w.Key} }
+
+func (w *write) digest() digest { return digestOf(w.key(), w.Value, !w.IsDelete) }
 
 func (w *write) isDiverged() bool { return w.reason == kv.BlockedDiverged }
 
@@ -128,12 +142,15 @@ func Open(config Config, records []Record, now Time) (*Queue, error) {
 	if config.NewID == nil {
 		config.NewID = randomID
 	}
-	h, writes, err := decodeRecords(records)
+	stored, err := decodeRecords(records)
 	if err != nil {
 		return nil, err
 	}
-	q := &Queue{config: config, header: h, keys: map[Key][]*write{}, index: newIndex(), clock: h.time.resume(now), round: 1}
-	for _, w := range writes {
+	q := &Queue{
+		config: config, header: stored.header, keys: map[Key][]*write{}, index: newIndex(), clock: stored.header.time.resume(now), round: 1,
+		saves: newSaveLog(cmp.Or(config.MaxSaves, DefaultMaxSaves), stored.saves, now), versions: stored.versions,
+	}
+	for _, w := range stored.writes {
 		if !mayFollow(q.last(w.key()), w) || q.index.byNumber.has(w) {
 			return nil, fmt.Errorf("%w: write %d contradicts an earlier one", ErrDamaged, w.position)
 		}
@@ -141,6 +158,9 @@ func Open(config Config, records []Record, now Time) (*Queue, error) {
 		q.keys[w.key()] = append(q.keys[w.key()], w)
 		q.index.add(w)
 		q.retries.add(w.request, now)
+		if w.state == kv.PendingDelivered {
+			q.versions.add(w) // in format 1 it has no record
+		}
 	}
 	return q, nil
 }

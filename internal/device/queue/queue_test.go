@@ -31,6 +31,7 @@ type device struct {
 	now      queue.Time
 	store    map[string][]byte
 	maxBytes int64
+	maxSaves int
 	ids      byte
 }
 
@@ -53,7 +54,8 @@ func (d *device) restart() {
 	d.now.Elapsed = 0
 	records := d.records()
 	slices.Reverse(records)
-	q, err := queue.Open(queue.Config{MaxBytes: d.maxBytes, NewID: func() push.DeviceID { d.ids++; return push.DeviceID{d.ids} }}, records, d.now)
+	newID := func() push.DeviceID { d.ids++; return push.DeviceID{d.ids} }
+	q, err := queue.Open(queue.Config{MaxBytes: d.maxBytes, NewID: newID, Issuer: issuer, MaxSaves: d.maxSaves}, records, d.now)
 	if err != nil {
 		d.t.Fatal(err)
 	}

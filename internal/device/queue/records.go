@@ -11,8 +11,15 @@ package queue
 //	         the expiry time if it has them
 //
 // The header is part of every change, so its count of writes reveals a missing record.
+//
+// Format 2 is used only for the records that saves need, so a queue that has never had a save is in format 1:
+//
+//	write    of a branch: the fields above, link, parent
+//	save     request hash, position, table ID, uptime. Its key is saveRecords plus its number
+//	version  digests of key and value, table ID, context. Its key is versionRecords plus its write's position
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -35,7 +42,19 @@ var (
 // Record is a key and a value in the queue's store. In Changes, a nil value deletes the key.
 type Record struct{ Key, Value []byte }
 
-const formatVersion = 1
+// The versions of the format.
+const (
+	formatVersion = 1
+	formatOfSaves = 2
+)
+
+// The highest two bits of a record's key give its kind. Positions and numbers stay below them.
+const (
+	saveRecords    Position = 2 << 62
+	versionRecords Position = 3 << 62
+	kindOfRecord   Position = 3 << 62
+	maxPosition    Position = 1 << 61
+)
 
 // The flags of the header.
 const (
@@ -100,6 +119,10 @@ func (w *write) record() Record {
 	if !w.Expires.IsZero() {
 		b = appendTime(b, w.Expires)
 	}
+	if w.link != follows {
+		b[0] = formatOfSaves
+		b = binary.AppendUvarint(append(b, byte(w.link)), uint64(w.parent))
+	}
 	return newRecord(w.position, b)
 }
 
@@ -118,30 +141,70 @@ func (d *decoder) write(position Position) *write {
 	if flags&flagExpiry != 0 {
 		w.Expires = d.time()
 	}
+	if d.version == formatOfSaves {
+		w.link, w.parent = link(d.byte(byte(awaits))), Position(d.Number())
+		d.Need(w.parent < position && w.link != follows)
+	}
 	d.Need((w.state == kv.PendingBlocked) == (w.reason != ""))
 	return w
 }
 
-// decodeRecords returns the header, and the writes sorted by position.
-func decodeRecords(records []Record) (header, []*write, error) {
-	var h header
-	var writes []*write
+func (s loggedSave) record() Record {
+	b := binary.AppendUvarint(binary.AppendUvarint([]byte{formatOfSaves}, uint64(s.request)), uint64(s.position))
+	return newRecord(saveRecords|Position(s.number), binary.AppendUvarint(binary.AppendUvarint(b, s.tableID), uint64(s.uptime)))
+}
+
+func (d *decoder) save(number uint64) loggedSave {
+	d.Need(number > 0 && number <= uint64(maxPosition))
+	return loggedSave{number: number, request: requestHash(d.Number()), position: Position(d.Number()), tableID: d.Number(), uptime: time.Duration(d.Number())}
+}
+
+func (v version) record(position Position) Record {
+	b := append(append([]byte{formatOfSaves}, v.key[:]...), v.value[:]...)
+	return newRecord(versionRecords|position, varfield.AppendText(binary.AppendUvarint(b, v.tableID), v.context))
+}
+
+// contents is what a queue's records contain. Writes are sorted by position, and saves by number.
+type contents struct {
+	header   header
+	writes   []*write
+	saves    []loggedSave
+	versions *versionLog
+}
+
+func decodeRecords(records []Record) (contents, error) {
+	all := contents{versions: new(versionLog)}
 	for _, r := range records {
-		position, d, err := openRecord(r)
+		key, d, err := openRecord(r)
 		if err != nil {
-			return header{}, nil, err
+			return contents{}, err
 		}
-		if position == 0 {
-			h = d.header()
-		} else {
-			writes = append(writes, d.write(position))
-		}
+		all.decode(key, d)
 		if d.End() != nil {
-			return header{}, nil, fmt.Errorf("%w: record %d is malformed", ErrDamaged, position)
+			return contents{}, fmt.Errorf("%w: record %d is malformed", ErrDamaged, key)
 		}
 	}
-	slices.SortFunc(writes, comparePositions)
-	return h, writes, h.check(writes)
+	slices.SortFunc(all.writes, comparePositions)
+	slices.SortFunc(all.saves, func(a, b loggedSave) int { return cmp.Compare(a.number, b.number) })
+	for i, s := range all.saves {
+		if s.number != all.saves[0].number+uint64(i) {
+			return contents{}, fmt.Errorf("%w: the log of saves has a gap before %d", ErrDamaged, s.number)
+		}
+	}
+	return all, all.header.check(all.writes)
+}
+
+func (all *contents) decode(key Position, d *decoder) {
+	switch kind := key & kindOfRecord; {
+	case key == 0:
+		all.header = d.header()
+	case kind == saveRecords:
+		all.saves = append(all.saves, d.save(uint64(key&^kind)))
+	case kind == versionRecords:
+		all.versions.Set(key&^kind, version{key: d.digest(), value: d.digest(), tableID: d.Number(), context: d.Text()})
+	default:
+		all.writes = append(all.writes, d.write(key))
+	}
 }
 
 // check compares the header with the sorted writes.
@@ -149,7 +212,7 @@ func (h *header) check(writes []*write) error {
 	if h.writes != uint64(len(writes)) {
 		return fmt.Errorf("%w: there are %d of them, but the header counts %d", ErrDamaged, len(writes), h.writes)
 	}
-	if h.number > math.MaxInt64 || h.position > math.MaxInt64 {
+	if h.number > math.MaxInt64 || h.position > maxPosition {
 		return fmt.Errorf("%w: the counters in the header would overflow", ErrDamaged)
 	}
 	for i, w := range writes {
@@ -173,10 +236,10 @@ func openRecord(r Record) (Position, *decoder, error) {
 	if len(r.Key) != 8 || end < 1 || binary.BigEndian.Uint32(r.Value[end:]) != checksum(r.Key, r.Value[:end]) {
 		return 0, nil, fmt.Errorf("%w: record %.16x has a wrong checksum", ErrDamaged, r.Key)
 	}
-	if r.Value[0] != formatVersion {
+	if r.Value[0] != formatVersion && r.Value[0] != formatOfSaves {
 		return 0, nil, fmt.Errorf("format %d: %w", r.Value[0], ErrNewer)
 	}
-	return Position(binary.BigEndian.Uint64(r.Key)), &decoder{varfield.NewParser(r.Value[1:end], ErrDamaged)}, nil
+	return Position(binary.BigEndian.Uint64(r.Key)), &decoder{varfield.NewParser(r.Value[1:end], ErrDamaged), r.Value[0]}, nil
 }
 
 func checksum(key, body []byte) uint32 {
@@ -189,7 +252,11 @@ func appendTime(b []byte, t time.Time) []byte {
 }
 
 // decoder reads the fields of a record.
-type decoder struct{ varfield.Parser }
+type decoder struct {
+	varfield.Parser
+
+	version byte
+}
 
 func (d *decoder) byte(highest byte) byte {
 	if b := d.Byte(); d.Need(b <= highest) {
@@ -204,6 +271,11 @@ func (d *decoder) value() []byte { return slices.Concat(d.Take(d.Number())) }
 func (d *decoder) id() (id push.DeviceID) {
 	copy(id[:], d.Take(uint64(len(id))))
 	return id
+}
+
+func (d *decoder) digest() (sum digest) {
+	copy(sum[:], d.Take(uint64(len(sum))))
+	return sum
 }
 
 func (d *decoder) time() time.Time {

@@ -2,14 +2,11 @@ package queue
 
 import (
 	"bytes"
-	"crypto/sha256"
-	"encoding/base64"
+	"cmp"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/kvnode/kvnode/internal/device/push"
-	"github.com/kvnode/kvnode/internal/format/varfield"
 	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -32,6 +29,9 @@ type Edit struct {
 	IsRetry        bool
 	// Copy is the key in the device's copy. It is ignored if the key has a write in the queue.
 	Copy Copy
+
+	// branch is set for a save of an older entry. It is the write to queue, without its value.
+	branch *write
 }
 
 // Copy is what the device's copy has for a key.
@@ -53,7 +53,7 @@ type Shown struct {
 	Expires time.Time
 	// Time is the cluster's time of the edit.
 	Time time.Time
-	// Context is the result of [ContextOf].
+	// Context is the result of [ContextOf], with an origin.
 	Context string
 	// Delivery is set if the write is delivered, and is shown only until the copy has it.
 	Delivery *push.Delivery
@@ -70,31 +70,27 @@ func (q *Queue) Shown(key Key) (Shown, bool) {
 	if w == nil {
 		return Shown{}, false
 	}
-	shown := Shown{Value: w.Value, IsDelete: w.IsDelete, TTL: w.TTL, Expires: w.Expires, Time: w.EditTime, Context: ContextOf(key, w.Value, !w.IsDelete)}
+	shown := Shown{Value: w.Value, IsDelete: w.IsDelete, TTL: w.TTL, Expires: w.Expires, Time: w.EditTime, Context: q.contextOf(w)}
 	if w.state == kv.PendingDelivered {
 		shown.Delivery = new(w.delivery())
 	}
 	return shown, true
 }
 
-const contextPrefix = push.PendingPrefix
-
-// ContextOf returns the context that clients get for a pending write, or for a key that the copy lacks.
-// Only a device accepts it, and does so whenever it shows that value. So it stays valid while the write
-// is sent and delivered, and when the copy takes its place. That is enough to make the edit exact: it is
-// queued with the base that the client has read, and the causal context that the device has for it.
-func ContextOf(key Key, value []byte, exists bool) string {
-	h := sha256.New()
-	h.Write(varfield.AppendText(varfield.AppendText(nil, key.Table), key.Key))
-	if exists {
-		h.Write([]byte{1})
-		h.Write(value)
-	}
-	return contextPrefix + base64.RawURLEncoding.EncodeToString(h.Sum(nil)[:15])
+// contextOf returns the context that clients get for a write.
+func (q *Queue) contextOf(w *write) string {
+	return w.digest().context() + origin{q.config.Issuer, q.tableIDOf(w), w.position}.String()
 }
 
-// IsContext reports whether a context comes from [ContextOf], so that a core would refuse it.
-func IsContext(context string) bool { return strings.HasPrefix(context, contextPrefix) }
+// tableIDOf returns the ID of the table in which a write was made. A held write may have none yet.
+func (q *Queue) tableIDOf(w *write) (id uint64) {
+	for _, earlier := range q.keys[w.key()] {
+		if earlier.position <= w.position {
+			id = cmp.Or(earlier.TableID, id)
+		}
+	}
+	return id
+}
 
 // Write queues all the edits or none. Errors: kv.ErrNotAcknowledged for a client's retry,
 // kv.ErrValueTooLarge, kv.ErrStaleContext, kv.ErrOverloaded.
@@ -134,10 +130,11 @@ func (q *Queue) check(e *Edit, now Time) error {
 
 // isShown reports whether the client has read what the device shows now.
 func (q *Queue) isShown(e *Edit) bool {
+	read := WithoutOrigin(e.Context)
 	if last := q.last(e.key()); last != nil {
-		return e.Context == ContextOf(e.key(), last.Value, !last.isAbsentFor(e))
+		return read == ContextOf(e.key(), last.Value, !last.isAbsentFor(e))
 	}
-	return e.Context == e.Copy.Context || e.Context == ContextOf(e.key(), e.Copy.Value, e.Copy.Exists)
+	return read == e.Copy.Context || read == ContextOf(e.key(), e.Copy.Value, e.Copy.Exists)
 }
 
 // growth returns the bytes that an edit adds to the queue.
@@ -178,14 +175,21 @@ func (q *Queue) write(c *Changes, e *Edit, now Time) {
 // isReplacedBy reports whether an edit takes the place of its key's last write, which may be nil. An edit
 // of an expired write creates the key, so it cannot keep a base that has a value.
 func (w *write) isReplacedBy(e *Edit) bool {
-	return w != nil && w.state == kv.PendingWaiting && !w.isLoaded && (w.IsNew || !hasExpired(w.Expires, e.ReadTime))
+	if w == nil || e.branch != nil {
+		return false
+	}
+	return w.state == kv.PendingWaiting && !w.isLoaded && (w.IsNew || !hasExpired(w.Expires, e.ReadTime))
 }
 
 // isAbsentFor reports whether the client of an edit sees no value in the write.
 func (w *write) isAbsentFor(e *Edit) bool { return w.IsDelete || hasExpired(w.Expires, e.ReadTime) }
 
-// successor returns a waiting write without a value, based on the key's last write or else on the copy.
+// successor returns a waiting write without a value. Unless it is a branch, it is based on the key's last write
+// or else on the copy.
 func successor(last *write, e *Edit) *write {
+	if e.branch != nil {
+		return e.branch
+	}
 	w := &write{Write: push.Write{Table: e.Table, Key: e.Key}, state: kv.PendingWaiting}
 	switch {
 	case last == nil:

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/kvnode/kvnode/disk"
+	"github.com/kvnode/kvnode/internal/device/queue"
 	"github.com/kvnode/kvnode/internal/util/wait"
 	"github.com/kvnode/kvnode/kv"
 )
@@ -48,6 +49,8 @@ type Config struct {
 type Dir struct {
 	// Queue has the pending writes, and Copy the cluster's tables.
 	Queue, Copy *Records
+	// Issuer is zero if it could not be stored.
+	Issuer queue.Issuer
 
 	cfg         Config
 	ballastOnce sync.Once
@@ -68,6 +71,9 @@ func Open(ctx context.Context, cfg Config) (*Dir, error) {
 	}
 	if d.Queue.freeBytes() < minFreeBytes {
 		releaseBallast(cfg)
+	}
+	if d.Issuer, err = loadIssuer(cfg); err != nil {
+		return nil, errors.Join(err, d.Close())
 	}
 	if err := d.CheckRoom(); err != nil {
 		cfg.Logger.Warn("the disk is nearly full: refusing new writes", "error", err.Error())

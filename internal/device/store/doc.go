@@ -8,6 +8,7 @@
 //	*/COMMITS     the number of that store's last commit, which reveals a shortened log
 //	ballast       32 MiB that are released for a start on a full disk (on Linux)
 //	store/DEVICE  the format of the directory. It is written once the queue exists
+//	store/ISSUER  a random number, by which the device recognizes its own contexts
 //
 // A node keeps its own data in store/, and refuses that folder if it has other files. So nodes of all
 // releases refuse a device's directory.
@@ -26,6 +27,6 @@
 // commit that failed may or may not be on disk, so the caller repeats it.
 //
 // dir.go has the life cycle, marker.go tells a device's directory from a node's, records.go has
-// one store, and adapters.go the interfaces through which the device uses them. commit_count.go and
-// ballast.go explain their files.
+// one store, and adapters.go the interfaces through which the device uses them. commit_count.go,
+// issuer.go and ballast.go explain their files.
 package store

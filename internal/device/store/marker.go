@@ -16,7 +16,8 @@ const (
 	markerFolder = "store"
 	markerFile   = "DEVICE"
 	markerText   = "kvnode device, format %d\n"
-	// format covers the layout of the directory and the encoding of all records in it.
+	// format covers the layout of the directory and the encoding of the copy. Each record of the queue names
+	// its own format.
 	format = 1
 )
 

@@ -21,7 +21,8 @@ const (
 // deliveries tracks the delivered writes that a device shows. Each moves from unnamed to named, and from
 // there to either again and unnamed, or to unsaved and confirmed.
 type deliveries struct {
-	// isAwaited has those that are shown, and not in unsaved. The next three lists may also have others.
+	// isAwaited has those that are shown or asked about, and not in unsaved.
+	// The next three lists may also have others.
 	isAwaited map[push.Delivery]bool
 	unnamed   map[string][]push.Delivery // by table
 	// named went with the outstanding sync.
@@ -49,6 +50,16 @@ func (ds *deliveries) replace(old, next push.Delivery) {
 	if delete(ds.isAwaited, old); next != (push.Delivery{}) {
 		ds.isAwaited[next] = true
 		ds.enqueue(next)
+	}
+}
+
+// AskAbout makes a device ask about deliveries that it does not show, until they are confirmed.
+func (m *Machine) AskAbout(all []push.Delivery) {
+	ds := &m.device.deliveries
+	for _, d := range all {
+		if !ds.isAwaited[d] && !ds.isConfirmed[d] && !slices.Contains(ds.unsaved, d) {
+			ds.replace(push.Delivery{}, d)
+		}
 	}
 }
 

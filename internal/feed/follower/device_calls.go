@@ -20,6 +20,18 @@ func (f *Follower) ShowPending(all []Pending) {
 	})
 }
 
+// AskAbout asks the cores about delivered writes that are not shown. Snapshot.Confirmed lists each once the
+// stored copy has it.
+func (f *Follower) AskAbout(all []push.Delivery) {
+	if len(all) == 0 {
+		return
+	}
+	f.step(func(now time.Duration) {
+		f.machine.AskAbout(all)
+		f.machine.maybeSync(now)
+	})
+}
+
 // Release removes deliveries from Snapshot.Confirmed, once the queue has durably dropped their writes.
 func (f *Follower) Release(all []push.Delivery) {
 	f.step(func(time.Duration) { f.machine.Release(all) })

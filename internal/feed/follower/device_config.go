@@ -6,13 +6,13 @@ import (
 )
 
 // DeviceConfig makes a replica a device. The follower calls its functions with its lock held, so they
-// must neither block nor call the follower. Either may be nil.
+// must neither block nor call the follower. Any may be nil.
 type DeviceConfig struct {
 	// Storage keeps the copy. If it cannot be loaded it is emptied, and the copy is fetched again.
 	Storage Storage
-	// ContextSuffix is added to the contexts that readers get from the copy of a table that can be written
-	// offline.
-	ContextSuffix string
+	// ContextSuffix returns what is added to the contexts that readers get from the copy of a table that can be
+	// written offline. Readers call it too, without the lock.
+	ContextSuffix func(tableID uint64) string
 	// Report returns the device's ID, or "" if it has none, and the state of its queue, for each sync.
 	Report func() (id string, pending kv.PendingSummary)
 	// OnPublish is called with each new snapshot, once Follower.Snapshot returns it. changes says what it

@@ -22,7 +22,7 @@ type Reader struct {
 	table *table
 	time  int64 // keys that expire up to this time are hidden
 	// contextSuffix is DeviceConfig.ContextSuffix, if that applies to the table.
-	contextSuffix string
+	contextSuffix func(tableID uint64) string
 }
 
 // HasCopy is false for the zero Reader, which cannot read.
@@ -76,8 +76,8 @@ func (r Reader) find(key string) (*row, error) {
 
 func (r Reader) entry(key string, found *row) kv.Entry {
 	e := found.entry(key)
-	if r.contextSuffix != "" && e.Context != "" && !found.isPending {
-		e.Context += r.contextSuffix
+	if r.contextSuffix != nil && e.Context != "" && !found.isPending {
+		e.Context += r.contextSuffix(r.table.id)
 	}
 	if found.expires == neverExpires {
 		if e.TTL > 0 { // of a pending write

@@ -75,7 +75,8 @@ func (r *Process) openClient(cfg readreplica.Config) (*readreplica.Replica, erro
 		r.log.Error("device cannot use the cluster, and keeps its writes", "error", cause.Error())
 	}
 	device.Attach(&cfg, device.Config{
-		Queue: r.dir.QueueStore(), Copy: r.dir.CopyStorage(), MaxPendingBytes: r.cfg.PendingBytes, OnBlocked: logBlocked, OnRefused: logRefused,
+		Queue: r.dir.QueueStore(), Copy: r.dir.CopyStorage(), Issuer: r.dir.Issuer, MaxPendingBytes: r.cfg.PendingBytes,
+		OnBlocked: logBlocked, OnRefused: logRefused,
 	})
 	client, err := readreplica.Open(cfg)
 	switch {

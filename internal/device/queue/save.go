@@ -1,0 +1,216 @@
+package queue
+
+// A save is an edit of an entry of any age (see kv.Save). If the device still shows that entry, the save is
+// queued like any other edit. Otherwise it becomes a branch: a write whose base is the entry's value, and not
+// that of the key's previous write. Readers then see the saved value, until the copy has the merged one.
+//
+// A core prefers its own value of a version to the base that is sent. So a branch names a version in its
+// context only if its base is exactly that version's value:
+//
+//	The entry was                           The branch has
+//	in the copy                             the context that came with it
+//	a write that still has that value       that write's dot, once it is delivered
+//	a write whose value was then replaced   no context, and it waits until the current core has that write
+//	a write that is forgotten or discarded  no context
+//
+// Suppose that 10 is saved as 7, and that as 6 while the write is waiting. The cluster gets one write, from 10
+// to 6. Another save from the entry 7, to 5, must not name it: it would count as 5 − 6 instead of 5 − 7.
+//
+// Without a context a write replaces nothing, and the handler adds its change to whatever the key has. That is
+// right only if the key has the edits in the write's base, which is why it waits.
+//
+// A repeated save is recognized by the log of saves (save_log.go). No other device has that log, so a device
+// accepts only the entries that it has issued itself.
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/kvnode/kvnode/internal/device/push"
+	"github.com/kvnode/kvnode/internal/util/partial"
+	"github.com/kvnode/kvnode/internal/util/reword"
+	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
+)
+
+var (
+	errOtherIssuer = reword.As("stale context: the entry was read at another device: save it there", kv.ErrStaleContext)
+	errNeedsBase   = reword.As("stale context: the key has changed since it was read: send the value that was read as the base", kv.ErrStaleContext)
+	errWrongBase   = reword.As("bad context: the base is not the value that was read: pass the entry unchanged", kv.ErrBadContext)
+	errOldTable    = reword.As("bad context: the table has been restored or created again since the entry was read: "+
+		"read the key again, or run 'kvnode table alter --accept-old-writes'", kv.ErrBadContext)
+	errUnknownSave = reword.As("not acknowledged: the device cannot tell whether an earlier attempt at the save counts: "+
+		"read the key to find out", kv.ErrNotAcknowledged)
+)
+
+// Save is a put that is a save.
+type Save struct {
+	// Edit has an idempotency key, and a context exactly as a device has issued it. IsRetry is ignored.
+	Edit
+
+	// Base is the value that was read, or nil if the client has not sent it.
+	Base *[]byte
+	// IsFirst promises that there was no earlier attempt. RetryAge is kv.CallOptions.Retry.
+	IsFirst  bool
+	RetryAge time.Duration
+	// AcceptsOldWrites is that option of the table in the copy.
+	AcceptsOldWrites bool
+}
+
+// link says how a write gets its context. Its numbers are stored.
+type link uint8
+
+const (
+	// follows is for an edit of what the device showed: the key's previous write, or else the copy.
+	follows link = iota
+	// branches is for a save of an older entry, which has its own context or gets that of its parent.
+	branches
+	// awaits is like branches, but the context is not sent. It names a write that the core must have first.
+	awaits
+)
+
+// FindSave returns the context with which an earlier attempt at a save was answered, or "" if none counts. The
+// error says that the device cannot tell. Call it before refusing a save for any reason.
+func (q *Queue) FindSave(now Time, s *Save) (context string, _ error) {
+	if earlier, isFound := q.saves.find(s.hash()); isFound {
+		return ContextOf(s.key(), s.Value, true) + origin{q.config.Issuer, earlier.tableID, earlier.position}.String(), nil
+	}
+	_, from := cutOrigin(s.Context)
+	isOwn := from.issuer != 0 && from.issuer == q.config.Issuer
+	switch {
+	case !isOwn && s.RetryAge > 0:
+		// The client has lost the answer of one device, and tries its next address.
+		return "", errUnknownSave
+	case !isOwn && from.issuer != 0:
+		return "", errOtherIssuer
+	case !s.IsFirst && !q.saves.reachesBack(s.RetryAge, now):
+		return "", errUnknownSave
+	}
+	return "", nil
+}
+
+// Save queues a save unless an earlier attempt has, and returns the context of the saved value. Errors: those
+// of Write, and kv.ErrBadContext. kv.ErrStaleContext asks for the base.
+func (q *Queue) Save(now Time, s Save) (context string, _ Changes, _ error) {
+	if context, err := q.FindSave(now, &s); context != "" || err != nil {
+		return context, Changes{}, err
+	}
+	e := s.Edit
+	e.Context, e.IdempotencyKey, e.IsRetry = "", "", false
+	e.Copy.Context = partial.Narrow(e.Copy.Context) // of an unresolved key, the client has seen one sibling
+	if !q.showsEntry(&s) {
+		var err error
+		if e.branch, err = q.branchOf(&s); err != nil {
+			return "", Changes{}, err
+		}
+	}
+	c, err := q.Write(now, e)
+	if err != nil {
+		return "", Changes{}, err
+	}
+	if q.saves.isEmpty() {
+		q.versions.storeAll(&c)
+	}
+	w := q.last(e.key())
+	q.saves.add(&c, loggedSave{request: s.hash(), position: w.position, tableID: q.tableIDOf(w)}, now)
+	return q.contextOf(w), c, nil
+}
+
+// showsEntry reports whether the device still shows the entry of a save.
+func (q *Queue) showsEntry(s *Save) bool {
+	read := s.Edit
+	read.Context = partial.Narrow(strings.TrimSuffix(WithoutOrigin(s.Context), push.CopySuffix))
+	read.Copy.Context = partial.Narrow(read.Copy.Context)
+	return read.Context != "" && q.isShown(&read)
+}
+
+// branchOf returns a waiting write without a value, whose base is the entry of a save.
+func (q *Queue) branchOf(s *Save) (*write, error) {
+	read, from := cutOrigin(s.Context)
+	w := &write{state: kv.PendingWaiting, link: branches, isHeld: len(q.undelivered(s.key())) > 0}
+	w.Table, w.TableID, w.Key = s.Table, cmp.Or(from.tableID, s.Copy.TableID), s.Key
+	switch w.IsNew = read == ContextOf(s.key(), nil, false); {
+	case w.IsNew:
+	case s.Base == nil:
+		return nil, errNeedsBase
+	default:
+		w.Base = *s.Base
+	}
+	if IsContext(read) {
+		base := digestOf(s.key(), w.Base, !w.IsNew)
+		if base.context() != read {
+			return nil, errWrongBase
+		}
+		q.linkTo(w, from.position, base)
+	} else {
+		w.Context = partial.Narrow(strings.TrimSuffix(read, push.CopySuffix))
+		if _, _, err := backend.SplitContext(w.Context); err != nil {
+			return nil, err
+		}
+	}
+	if w.TableID != s.Copy.TableID && !s.AcceptsOldWrites {
+		return nil, errOldTable // a core would block it, and with it all later writes of the key
+	}
+	return w, nil
+}
+
+// linkTo makes a branch depend on the write at a position, from which its client has read the base.
+func (q *Queue) linkTo(w *write, read Position, base digest) {
+	var value digest
+	pending := q.undelivered(w.key())
+	i := slices.IndexFunc(pending, func(p *write) bool { return p.position == read })
+	switch delivered, isKnown := q.versions.find(w.key(), read); {
+	case i >= 0:
+		w.parent, w.TableID, value = read, q.tableIDOf(pending[i]), pending[i].digest()
+	case isKnown:
+		w.Context, w.TableID, value = delivered.context, delivered.tableID, delivered.value
+	default:
+		return
+	}
+	if value != base {
+		w.link = awaits
+	}
+}
+
+// releaseBranches gives the context of a delivered write to its branches. That of a discarded write is empty.
+func (q *Queue) releaseBranches(c *Changes, parent *write, context string) {
+	for _, w := range q.keys[parent.key()] {
+		if w.parent == parent.position {
+			q.update(c, w, func() { w.parent, w.Context, w.TableID = 0, context, parent.TableID })
+		}
+	}
+}
+
+// needsConfirmation reports whether a write is next for its key, and may be sent only to a core that has an
+// earlier one.
+func (w *write) needsConfirmation() bool { return w.link == awaits && w.Context != "" && !w.isHeld }
+
+// Awaited yields the delivered writes for which others wait. The caller must ask the feed about them, and pass
+// those that its core has to [Queue.Confirm]. The queue must not be changed meanwhile.
+func (q *Queue) Awaited() iter.Seq[push.Delivery] {
+	return func(yield func(push.Delivery) bool) {
+		for w := range q.index.unconfirmed.all() {
+			if !yield(w.delivery()) {
+				return
+			}
+		}
+	}
+}
+
+// confirmAwaited lets the write that waits for a delivery be sent.
+func (q *Queue) confirmAwaited(d push.Delivery) {
+	if writes := q.undelivered(Key{d.Table, d.Key}); len(writes) > 0 && writes[0].delivery() == d {
+		q.index.update(writes[0], func() { writes[0].isConfirmed = true })
+	}
+}
+
+// ForgetConfirmations must be called when the feed has connected again, since its core may lack what the last
+// one had.
+func (q *Queue) ForgetConfirmations() {
+	for _, w := range slices.Collect(q.index.confirmed.all()) {
+		q.index.update(w, func() { w.isConfirmed = false })
+	}
+}

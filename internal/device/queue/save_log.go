@@ -1,0 +1,119 @@
+package queue
+
+// Two logs outlast the writes in the queue. Both drop their oldest entries beyond a fixed number.
+//
+// The log of saves recognizes a repetition. An entry is stored together with its write, so a save that is not
+// in the log has not been queued, unless its entry was dropped.
+//
+// The log of versions has the dots of delivered writes. An editor saves again from the entry that its last save
+// returned, and by then that write has usually left the queue. The log is stored only once the device has had a
+// save, so that other devices keep format 1.
+
+import (
+	"time"
+
+	"github.com/tidwall/btree"
+)
+
+// DefaultMaxSaves is the default of Config.MaxSaves. They take about 2 MB.
+const DefaultMaxSaves = 1 << 15
+
+// maxVersions is the length of the log of versions, which takes about 2 MB too.
+const maxVersions = 1 << 13
+
+// loggedSave is an entry in the log of saves.
+type loggedSave struct {
+	// number counts the saves of the device, from 1.
+	number  uint64
+	request requestHash
+	// position and tableID are the origin of the context that the client was given.
+	position Position
+	tableID  uint64
+	// uptime is the time for which the device had been running, over all its starts. It never grows faster than
+	// real time, whatever happens to the wall clock.
+	uptime time.Duration
+}
+
+type saveLog struct {
+	limit int
+	// entries has consecutive numbers, and numbers has that of each request.
+	entries []loggedSave
+	numbers map[requestHash]uint64
+	// offset turns Time.Elapsed into uptime.
+	offset time.Duration
+}
+
+func newSaveLog(limit int, entries []loggedSave, now Time) saveLog {
+	l := saveLog{limit: limit, entries: entries, numbers: make(map[requestHash]uint64, len(entries)), offset: -now.Elapsed}
+	for _, s := range entries {
+		l.numbers[s.request], l.offset = s.number, s.uptime-now.Elapsed
+	}
+	return l
+}
+
+func (l *saveLog) isEmpty() bool { return len(l.entries) == 0 }
+
+func (l *saveLog) find(request requestHash) (_ loggedSave, isFound bool) {
+	number, isFound := l.numbers[request]
+	if !isFound {
+		return loggedSave{}, false
+	}
+	return l.entries[number-l.entries[0].number], true
+}
+
+// reachesBack reports whether the log has all saves since a first attempt. It allows retryWindow more, for a
+// request that was delayed or that does not give its age.
+func (l *saveLog) reachesBack(age time.Duration, now Time) bool {
+	if l.isEmpty() || l.entries[0].number == 1 {
+		return true
+	}
+	return age < now.Elapsed+l.offset-l.entries[0].uptime-retryWindow
+}
+
+func (l *saveLog) add(c *Changes, s loggedSave, now Time) {
+	if s.number, s.uptime = 1, now.Elapsed+l.offset; !l.isEmpty() {
+		s.number = l.entries[len(l.entries)-1].number + 1
+	}
+	l.entries, l.numbers[s.request] = append(l.entries, s), s.number
+	c.Records = append(c.Records, s.record())
+	for ; len(l.entries) > l.limit; l.entries = l.entries[1:] {
+		delete(l.numbers, l.entries[0].request)
+		c.Records = append(c.Records, Record{Key: recordKey(saveRecords | Position(l.entries[0].number))})
+	}
+}
+
+// version is an entry in the log of versions.
+type version struct {
+	// key is the digest of the key without a value.
+	key, value digest
+	// tableID and context are those of the core's answer.
+	tableID uint64
+	context string
+}
+
+// versionLog has the versions by the positions of their writes.
+type versionLog struct{ btree.Map[Position, version] }
+
+// find compares the key too, because a device that was restored from an image uses its positions again.
+func (l *versionLog) find(key Key, position Position) (_ version, isKnown bool) {
+	v, isKnown := l.Get(position)
+	return v, isKnown && v.key == digestOf(key, nil, false)
+}
+
+// add notes a delivered write, and returns the changes to the stored log.
+func (l *versionLog) add(w *write) []Record {
+	v := version{key: digestOf(w.key(), nil, false), value: w.digest(), tableID: w.TableID, context: w.Context}
+	l.Set(w.position, v)
+	records := []Record{v.record(w.position)}
+	if l.Len() > maxVersions {
+		oldest, _, _ := l.PopMin()
+		records = append(records, Record{Key: recordKey(versionRecords | oldest)})
+	}
+	return records
+}
+
+func (l *versionLog) storeAll(c *Changes) {
+	for position, v := range l.Scan {
+		c.Records = append(c.Records, v.record(position))
+	}
+}
