@@ -17,7 +17,7 @@ import (
 // a copy of it. adjust changes the options of the tables.
 func shops(t *testing.T, numDevices int, hasDisks bool, adjust ...func(*engine.TableOptions)) *devices {
 	t.Helper()
-	h := newHistory(Options{Seed: 2, Devices: true, Nodes: 3, Faults: None, Discs: hasDisks})
+	h := newHistory(Options{Seed: 4, Devices: true, Nodes: 3, Faults: None, Discs: hasDisks})
 	s := h.devices
 	h.faultsStopped, h.profile.closeAfter = true, 2*time.Second
 	for _, change := range adjust {
