@@ -56,9 +56,17 @@ func (j Job) plan() (plan merge.Plan, err error) {
 		}
 		return merge.PlanWithBase(versions, base), nil
 	}
+	plan, err = j.planBy((*replica.Replica).PlanMerge)
+	if errors.Is(err, merge.ErrIncomplete) && j.t.views.isWaived(j.key, j.siblings) {
+		return j.planBy((*replica.Replica).PlanFallback)
+	}
+	return plan, err
+}
+
+func (j Job) planBy(method func(*replica.Replica, string, []replica.Version) (merge.Plan, error)) (plan merge.Plan, err error) {
 	planned := j.t.contending(j.planned)
 	j.t.partition(j.key).view(func(r *replica.Replica) {
-		if plan, err = r.PlanMerge(j.key, j.t.withoutExpiries(r, j.key, planned)); err != nil && !j.t.hasExactly(r, j.key, j.planned) {
+		if plan, err = method(r, j.key, j.t.withoutExpiries(r, j.key, planned)); err != nil && !j.t.hasExactly(r, j.key, j.planned) {
 			err = errHistoryMissing
 		}
 	})

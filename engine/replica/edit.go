@@ -116,13 +116,24 @@ func (r *Replica) IsRecorded(key string, vs []Version) bool {
 // PlanMerge returns the plan that merges versions of a key, which it has or has just had. It is
 // read-only.
 func (r *Replica) PlanMerge(key string, vs []Version) (merge.Plan, error) {
+	k := r.keyToPlan(key, vs)
+	return r.threeWay.edits.Plan(&k)
+}
+
+func (r *Replica) keyToPlan(key string, vs []Version) merge.Key {
 	stored := r.storedContext(key)
 	k := merge.Key{Name: key, Versions: appendEditVersions(make([]merge.Version, 0, len(vs)), vs)}
 	k.IsRetired = func(a clock.Actor) bool { return r.isRetiredFor(stored, a) }
 	if len(stored) > 0 {
 		k.Lacks = r.lacks
 	}
-	return r.threeWay.edits.Plan(&k)
+	return k
+}
+
+// PlanFallback is PlanMerge for a key of which no member has the records that PlanMerge needs.
+func (r *Replica) PlanFallback(key string, vs []Version) (merge.Plan, error) {
+	k := r.keyToPlan(key, vs)
+	return r.threeWay.edits.FallbackPlan(&k)
 }
 
 func (r *Replica) lacks(d clock.Dot) bool { return !r.clock.Has(d) }

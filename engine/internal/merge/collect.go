@@ -150,7 +150,7 @@ func (s *Store) collect(h *history, versionsOf func(key string) []Version, isSta
 		}
 	}
 	isDone = s.noteShared(h, isStable)
-	if anchor := h.anchor(h.highest(versions)); anchor != nil {
+	if anchor := h.anchor(h.highest(versions)); anchor != nil && !s.needsFallback(h.key, versions) {
 		s.dropBefore(h, anchor, versions)
 	}
 	return isDone

@@ -38,16 +38,30 @@ type step struct {
 
 // Plan returns the plan for the versions of a key. The errors are ErrIncomplete and ErrTooLong.
 func (s *Store) Plan(k *Key) (Plan, error) {
-	h := s.histories[k.Name]
-	ranked := slices.Grow(make([]*Record, 0, 4), len(k.Versions))[:len(k.Versions)]
-	for i, v := range k.Versions {
-		ranked[i] = h.find(v.Dot)
-		if ranked[i] == nil {
-			return Plan{}, ErrIncomplete
+	ranked, ok := s.histories[k.Name].appendRanked(make([]*Record, 0, 4), k.Versions)
+	if !ok {
+		return Plan{}, ErrIncomplete
+	}
+	return s.planFrom(k, ranked[0], ranked)
+}
+
+// appendRanked appends the records of the versions, highest rank first, and reports whether all have one.
+func (h *history) appendRanked(ranked []*Record, versions []Version) (_ []*Record, ok bool) {
+	for _, v := range versions {
+		r := h.find(v.Dot)
+		if r == nil {
+			return nil, false
 		}
+		ranked = append(ranked, r)
 	}
 	slices.SortFunc(ranked, byRank)
-	first := h.root(ranked[0])
+	return ranked, true
+}
+
+// planFrom returns the plan that begins with one of the ranked siblings.
+func (s *Store) planFrom(k *Key, sibling *Record, ranked []*Record) (Plan, error) {
+	h := s.histories[k.Name]
+	first := h.root(sibling)
 	if first.IsPartial || first.Value.Kind == Missing {
 		return Plan{}, ErrIncomplete
 	}

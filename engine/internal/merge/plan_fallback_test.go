@@ -1,0 +1,63 @@
+package merge_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/kvnode/kvnode/clock"
+	"github.com/kvnode/kvnode/engine/internal/merge"
+)
+
+// outdatedBranch returns a key of which one member has collected the edits between 1 and 5. Another has started from a
+// disk that ends with 1, and has made six edits of its own.
+func outdatedBranch(s *merge.Store) *merge.Key {
+	root, collected, current := versionAt(1), versionAt(4), versionAt(5)
+	records := []merge.Record{{
+		Version: current, Parents: []clock.Dot{collected.Dot}, Past: merge.Vector{collected.Dot},
+		Rank: merge.Rank{Class: merge.Current, Stamp: collected.Stamp},
+	}}
+	last := root
+	for counter := range uint64(6) {
+		v := versionAt(10 + counter)
+		v.Dot = clock.Dot{Actor: clock.ActorFrom([clock.ActorSize]byte{2}), Counter: 1 + counter}
+		r := merge.Record{Version: v, Parents: []clock.Dot{last.Dot}, Past: merge.Vector{root.Dot}, Rank: merge.Rank{Class: merge.Current, Stamp: last.Stamp}}
+		if last.Dot != root.Dot {
+			r.Past = append(r.Past, last.Dot)
+		}
+		records, last = append(records, r), v
+	}
+	k := &merge.Key{Name: theKey, Versions: []merge.Version{current, last}, IsRetired: func(clock.Actor) bool { return false }}
+	s.Receive(theKey, records, nil, k.Versions)
+	return k
+}
+
+func TestFallbackPlanBeginsWithTheSiblingWhoseRecordsAreGone(t *testing.T) {
+	var s merge.Store
+	k := outdatedBranch(&s)
+	s.Touch(theKey)
+	s.Collect(1, func(string) []merge.Version { return k.Versions }, func(clock.Dot) bool { return true })
+
+	_, err := s.Plan(k)
+	require.ErrorIs(t, err, merge.ErrIncomplete)
+	plan, err := s.FallbackPlan(k)
+	require.NoError(t, err)
+	require.Equal(t, versionAt(5).Dot, plan.Edits()[0].Dot)
+	require.Equal(t, 6, plan.Len())
+}
+
+func TestNoFallbackPlanWhileAMemberIsAbsent(t *testing.T) {
+	var s merge.Store
+	k := outdatedBranch(&s)
+	s.SetView(merge.View{ID: 1})
+	_, err := s.FallbackPlan(k)
+	require.ErrorIs(t, err, merge.ErrIncomplete)
+}
+
+func TestNoFallbackPlanOverTheEditsOfARetiredActor(t *testing.T) {
+	var s merge.Store
+	k := outdatedBranch(&s)
+	k.IsRetired = func(a clock.Actor) bool { return a == k.Versions[1].Dot.Actor }
+	_, err := s.FallbackPlan(k)
+	require.ErrorIs(t, err, merge.ErrIncomplete)
+}
