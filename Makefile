@@ -207,6 +207,11 @@ torture-defects: ## Build kvnode with known defects of strong tables; the tortur
 edits: ## Let 16 clients in Go, Python, JavaScript and curl edit documents and a sum through faults for MINUTES (10): each edit must count once.
 	MINUTES=$(MINUTES) scripts/edits.sh
 
+.PHONY: saves
+saves: MINUTES = 2
+saves: ## Let people in the same four languages hold entries across faults for MINUTES (2), save them, and repeat the saves: each must count once.
+	MINUTES=$(MINUTES) scripts/saves.sh
+
 .PHONY: power
 power: ## Kill all three nodes at once, ROUNDS (300) times, while clients write to tables on disk and a content table; damage one disk in between.
 	$(GO) run ./cmd/kvnode torture --real --nodes 3 --storage disk --content --faults power,bit-flip,lost-disk --episodes $(ROUNDS)

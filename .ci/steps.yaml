@@ -207,6 +207,14 @@ steps:
     needs: [build]
     limit: 8m
 
+  - name: saves
+    about: People hold entries across faults, save them at nodes and a device, and repeat the saves. Each must count once.
+    in: [long]
+    run: make saves
+    needs: [build]
+    packages: [npm]
+    limit: 12m
+
   - name: split
     about: Split a cluster in network namespaces.
     in: [long]

@@ -40,9 +40,8 @@ type snapshot struct {
 func (r *run) checkpoint(ctx context.Context, e episode, checkReplicas func()) {
 	r.clientGate.Lock()
 	defer r.clientGate.Unlock()
-	if r.devices != nil {
-		r.devices.awaitDelivery(ctx)
-	}
+	r.edits.finishSaves(ctx)
+	r.awaitDevices(ctx)
 	if agreed, ok := r.awaitConvergence(ctx); ok {
 		r.ledger.Checkpoint(agreed)
 		r.edits.checkpoint(r.snapshots[0])

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/kvnode/kvnode/cli/internal/child"
 	"github.com/kvnode/kvnode/cli/torture/internal/editcheck"
@@ -110,8 +111,16 @@ func (s *deviceSet) edit(ctx context.Context, i int, random *rand.Rand) bool {
 	return answer.Outcome == editcheck.Acknowledged
 }
 
+// awaitDevices is awaitDelivery for a run that may have no devices.
+func (r *run) awaitDevices(ctx context.Context) {
+	if r.devices != nil {
+		r.devices.awaitDelivery(ctx)
+	}
+}
+
 // awaitDelivery waits until no device has a pending write.
 func (s *deviceSet) awaitDelivery(ctx context.Context) {
+	defer s.noteDeliveryTime(time.Now())
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	for _, d := range s.run.cluster.replicas {
@@ -123,6 +132,14 @@ func (s *deviceSet) awaitDelivery(ctx context.Context) {
 			s.run.ledger.Fail("device %s has not delivered its writes, although there are no faults: %v", d.name, err)
 		}
 	}
+}
+
+// noteDeliveryTime keeps the longest wait for the pending writes.
+func (s *deviceSet) noteDeliveryTime(began time.Time) {
+	const longest = "delivery after healing, longest in ms"
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.counts[longest] = max(s.counts[longest], int(time.Since(began).Milliseconds()))
 }
 
 // compare checks that every device shows the values on which the nodes have agreed.

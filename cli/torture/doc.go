@@ -11,7 +11,8 @@
 // the full history, must find no violation.
 //
 // Other clients, the editors, change JSON documents and a sum in three-way tables (edits.go). At each
-// checkpoint, package editcheck verifies that every edit has counted exactly once.
+// checkpoint, package editcheck verifies that every edit has counted exactly once. They can also
+// serve people, who hold entries across faults, and then save them and repeat those saves (saves.go).
 //
 // Strong tables get the same faults, many of them aimed at the leader, and also lose disks. Their
 // clients and checks are in package workload.
@@ -30,8 +31,8 @@
 // and adds the level remote. It has counters, over HTTP and in Redis tables (counters.go), which package
 // countcheck verifies. Most of its episodes have one fault of sites (plan_sites.go, inject_sites.go).
 //
-// Every run ends with rounds of restores, of a table of each kind (restores.go). Their client hangs up,
-// or their node is killed or cut off, and package restorecheck verifies that each table is whole.
+// A run without saves ends with rounds of restores, of a table of each kind (restores.go). Their client
+// hangs up, or their node is killed or cut off, and package restorecheck verifies that each table is whole.
 //
 // run.go has the main loop, and strong.go its counterpart for strong tables. plan.go and
 // plan_strong.go draw episodes, and inject.go carries them out. cluster.go manages

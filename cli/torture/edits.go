@@ -31,6 +31,7 @@ type editWorkload struct {
 	run     *run
 	history *editcheck.History
 	editors []editcheck.Editor
+	people  []*editcheck.Person // by editor, with Options.Saves
 	// handlers maps each table to its handler.
 	handlers map[string]string
 }
@@ -108,6 +109,10 @@ func (w *editWorkload) closeEditors() {
 
 // start lets every editor work until ctx is done. They pause during checkpoints.
 func (w *editWorkload) start(ctx context.Context, work *sync.WaitGroup) {
+	if w.run.o.Saves {
+		w.startPeople(ctx, work)
+		return
+	}
 	for i := range w.editors {
 		random := rand.New(rand.NewPCG(^w.run.o.Seed, uint64(i)+2))
 		work.Go(func() { w.repeat(ctx, random, func() bool { return w.edit(ctx, i, random) }) })
@@ -130,14 +135,17 @@ func (w *editWorkload) edit(ctx context.Context, i int, random *rand.Rand) bool 
 	if random.Float64() < otherNodeChance {
 		first = random.IntN(len(nodes))
 	}
-	editor := w.editors[i]
-	name := "e" + strconv.Itoa(i) + " (" + editor.Language() + ")"
+	editor, name := w.editors[i], w.nameOf(i)
 	attempt := w.history.Begin(name, slices.Concat(nodes[first:], nodes[:first]), random)
 	if attempt == nil {
 		return true
 	}
 	_, isWorking := w.perform(ctx, editor, name, editor.Language(), attempt)
 	return isWorking
+}
+
+func (w *editWorkload) nameOf(editor int) string {
+	return "e" + strconv.Itoa(editor) + " (" + w.editors[editor].Language() + ")"
 }
 
 // perform lets an editor make an attempt, and records the answer, which is counted under the group.
@@ -150,6 +158,9 @@ func (w *editWorkload) perform(ctx context.Context, editor editcheck.Editor, nam
 		if ctx.Err() == nil {
 			w.run.ledger.Fail("editor %s, at %s/%s: %v", name, attempt.Table, attempt.Key, err)
 		}
+	}
+	if w.run.o.Saves && answer.State == kv.Failed {
+		w.run.ledger.Fail("editor %s finds that %s/%s is failed", name, attempt.Table, attempt.Key)
 	}
 	w.history.End(attempt, group, answer)
 	return answer, err == nil

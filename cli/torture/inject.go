@@ -80,6 +80,7 @@ func (r *run) inject(ctx context.Context, a action) bool {
 // count records the start of a fault.
 func (r *run) count(a action) {
 	r.note("%s", a)
+	r.edits.history.NoteFault(string(a.fault))
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.faults[a.fault]++; a.isAimed {

@@ -38,9 +38,9 @@ type restoreWorkload struct {
 	usual []time.Duration
 }
 
-// tortureRestores runs the rounds of restores, unless a guarantee has been violated already.
+// tortureRestores runs the rounds of restores, unless the run is about saves or a guarantee has been violated.
 func (r *run) tortureRestores(ctx context.Context) error {
-	if len(r.ledger.Violations()) > 0 {
+	if r.o.Saves || len(r.ledger.Violations()) > 0 {
 		return nil
 	}
 	reporting, stop := context.WithCancel(ctx)

@@ -55,6 +55,10 @@ type Options struct {
 	// Editors are shell commands that edit the three-way tables, in addition to the clients in this
 	// process. The programs in scripts/edits show the protocol. Strong tables have no editors.
 	Editors []string
+	// Saves lets the editors also hold entries across faults, save them, and repeat those saves. The run then
+	// lasts until every kind of fault has occurred, and leaves out the interrupted pushes and restores. It
+	// requires OnDisc, and excludes Consistent, Sites and Content.
+	Saves bool
 	// Merge is the mode of the tables that are edited. Default: three-way. With kv.MergeSiblings
 	// edits are lost, which shows that the check works.
 	Merge kv.MergeMode
@@ -204,7 +208,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	case slices.Contains(o.Faults, Power) && !o.OnDisc:
 		return Report{Seed: o.Seed}, fmt.Errorf("%w: the fault %q needs tables on disk", ErrOptions, Power)
 	}
-	if err := errors.Join(o.checkSites(), o.checkDevices()); err != nil {
+	if err := errors.Join(o.checkSites(), o.checkDevices(), o.checkSaves()); err != nil {
 		return Report{Seed: o.Seed}, err
 	}
 	r := &run{
@@ -357,7 +361,16 @@ func (r *run) torture(ctx context.Context) error {
 	r.clientGate.Lock() // wait for calls in progress before stopping the clients
 	stop()
 	r.clientGate.Unlock()
-	if r.devices != nil {
+	r.checkAfterEpisodes(ctx)
+	return nil
+}
+
+// checkAfterEpisodes runs the checks for which the clients must have stopped.
+func (r *run) checkAfterEpisodes(ctx context.Context) {
+	switch {
+	case r.o.Saves:
+		r.edits.saveOpenForms(ctx)
+	case r.devices != nil:
 		r.devices.interruptPushes(ctx)
 	}
 	if r.content != nil && len(r.ledger.Violations()) == 0 {
@@ -367,7 +380,6 @@ func (r *run) torture(ctx context.Context) error {
 		r.setActivity("wait for confirmed mutations to be dropped")
 		r.checkStable(ctx)
 	}
-	return nil
 }
 
 func (r *run) endEpisode() {
@@ -381,6 +393,9 @@ func (r *run) endEpisode() {
 func (r *run) hasNextEpisode() bool {
 	if r.o.Episodes > 0 {
 		return r.report.Episodes < r.o.Episodes
+	}
+	if r.o.Saves && r.lacksFault() {
+		return true
 	}
 	return r.report.Episodes == 0 || time.Since(r.began) < r.o.Duration
 }

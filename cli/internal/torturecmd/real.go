@@ -38,6 +38,7 @@ func (sh *commands) tortureReal(c *cli.Context) error {
 		Program: program, Logs: logs, Nodes: c.Int("nodes"), Sites: c.Int("sites"), Seed: seedOf(c), Faults: faults, Duration: realDuration(c),
 		Episodes: c.Int("episodes"), OnDisc: isOnDisk(c), Consistent: isStrong(c), Replicas: c.Int("replicas"), Devices: c.Int("devices"),
 		Content: c.Bool("content"), Clients: c.Int("clients"), Editors: c.StringSlice("editor"), Merge: kv.MergeMode(c.String("merge")),
+		Saves: c.Bool("saves"),
 		Progress: func(p torture.Progress) {
 			part := float64(p.Elapsed) / float64(p.Of)
 			if episodes := c.Int("episodes"); episodes > 0 {

@@ -102,6 +102,7 @@ func tortureFlags() []cli.Flag {
 		&cli.IntFlag{Name: "episodes", Hidden: true, Usage: "`NUMBER` of episodes of --real, instead of --minutes"},
 		&cli.IntFlag{Name: "clients", Hidden: true, Usage: "`NUMBER` of clients for each node, with --real", DefaultText: "3"},
 		&cli.StringSliceFlag{Name: "editor", Hidden: true, Usage: "`COMMAND` of a further client that makes edits, with --real"},
+		&cli.BoolFlag{Name: "saves", Hidden: true, Usage: "let the editors also hold entries across faults and save them, with --real and --storage disk"},
 		&cli.StringFlag{Name: "merge", Hidden: true, Usage: "`MODE` of the tables that are edited, with --real", DefaultText: "three-way"},
 		&cli.BoolFlag{Name: "trace", Usage: "print every event of one simulated history"},
 	}
@@ -136,7 +137,7 @@ func (sh *commands) torture(c *cli.Context) error {
 	if err := checkClusterFlags(c); err != nil {
 		return err
 	}
-	if err := cmp.Or(checkSitesFlag(c), checkDevicesFlag(c)); err != nil {
+	if err := cmp.Or(checkSitesFlag(c), checkDevicesFlag(c), checkSavesFlag(c)); err != nil {
 		return err
 	}
 	switch minutes := c.Float64("minutes"); {
@@ -211,6 +212,19 @@ func checkDevicesFlag(c *cli.Context) error {
 	}
 }
 
+func checkSavesFlag(c *cli.Context) error {
+	switch {
+	case !c.Bool("saves"):
+		return nil
+	case !c.Bool("real") || !isOnDisk(c):
+		return shell.Usagef("--saves: use it with --real and --storage disk")
+	case isStrong(c) || c.IsSet("sites") || c.Bool("content"):
+		return shell.Usagef("--saves: use it without --consistency, --sites and --content")
+	default:
+		return nil
+	}
+}
+
 // runResult is the result of a run.
 type runResult struct {
 	Kind       string          `json:"kind"`
@@ -279,8 +293,10 @@ func replayCommand(c *cli.Context, seed uint64, flags ...string) string {
 	if isOnDisk(c) {
 		words = append(words, "--storage", "disk")
 	}
-	if c.Bool("content") {
-		words = append(words, "--content")
+	for _, name := range []string{"content", "saves"} {
+		if c.Bool(name) {
+			words = append(words, "--"+name)
+		}
 	}
 	if c.IsSet("merge") {
 		words = append(words, "--merge", c.String("merge"))

@@ -17,4 +17,9 @@
 // too if nodes of a site are destroyed, and an edit at the level remote survives that.
 //
 // No key may be unresolved at a checkpoint.
+//
+// A [Person] makes the same edits with kv.Save, from entries that it has held across faults or that an
+// earlier save has returned. It sends each save until that is acknowledged, and repeats some much later,
+// always with the same idempotency key. A fault may delay a save, but once the nodes have converged it
+// must succeed, and so every save must count exactly once.
 package editcheck

@@ -18,9 +18,23 @@ const (
 // errBehind means that a read does not show the previous step of a field.
 var errBehind = errors.New("the read does not show the field's previous step")
 
-// Edit is one change of a key.
+// Action is what an editor is asked to do.
+type Action string
+
+// The actions.
+const (
+	// Modify reads a key, changes its value, and puts that with the context.
+	Modify Action = ""
+	// Read only reads a key. Its answer has the Entry, the Value and the State.
+	Read Action = "read"
+	// Save saves Value as an edit of Entry. Its answer has the resulting Entry.
+	Save Action = "save"
+)
+
+// Edit is one change of a key, or one of its two halves.
 type Edit struct {
-	// Nodes has the HTTP addresses of all nodes, in the order in which to try them.
+	Action Action `json:"action"`
+	// Nodes has the HTTP addresses of nodes, in the order in which to try them.
 	Nodes []string    `json:"nodes"`
 	Table string      `json:"table"`
 	Key   string      `json:"key"`
@@ -32,6 +46,16 @@ type Edit struct {
 	Field string `json:"field"`
 	From  int    `json:"from"`
 	To    int    `json:"to"`
+
+	// The remaining fields are for Save. Entry is from an earlier answer of the same editor.
+	Entry string `json:"entry"`
+	Value string `json:"value"`
+	// IdempotencyKey is empty if the client is to make one.
+	IdempotencyKey string `json:"idempotency_key"`
+	// Retry and Plain apply only to an editor that makes its own HTTP requests. Retry, unless it is 0, is
+	// the header Kvnode-Retry. Plain leaves out the header Kvnode-Save.
+	Retry int  `json:"retry"`
+	Plain bool `json:"plain"`
 }
 
 // Outcome is what an editor knows of its edit.
@@ -58,8 +82,19 @@ type Answer struct {
 	Acked int `json:"acked"`
 	// Code is the error code of a refusal or an unknown outcome.
 	Code string `json:"code"`
-	// State is the state of the key, if the edit was refused because that was unresolved.
+	// State is the state of the key after a Read, or if the edit was refused because that was unresolved.
 	State kv.State `json:"state"`
+
+	// The remaining fields are for Read and Save. Entry has any form from which the editor can restore it.
+	Entry string `json:"entry"`
+	// Value is empty for an absent key.
+	Value string `json:"value"`
+	// IdempotencyKey is the one that the client has made, if it tells.
+	IdempotencyKey string `json:"idempotency_key"`
+	// Message is the text of the error.
+	Message string `json:"message"`
+	// Request says, for the counts, which headers an editor has put into an HTTP request of its own.
+	Request string `json:"request"`
 }
 
 // apply returns the edited value. The argument is nil for an absent key.

@@ -2,6 +2,7 @@ package editcheck
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -14,15 +15,15 @@ import (
 type Editor interface {
 	// Language names the client in the counts.
 	Language() string
-	// Edit reads the key, changes the value, and puts it with the context. An error is not an outcome:
-	// it means that the editor is broken, or that it has read a value that no edits can produce.
+	// Edit carries out an Action. An error is not an outcome: it means that the editor is broken, or
+	// that it has read a value that no edits can produce.
 	Edit(ctx context.Context, e Edit) (Answer, error)
 	Close()
 }
 
 // GoEditor is an Editor that uses the Go client. The zero value is ready to use.
 type GoEditor struct {
-	clients map[string]*rest.Client // by their first address
+	clients map[string]*rest.Client // by their addresses
 }
 
 var _ Editor = (*GoEditor)(nil)
@@ -36,6 +37,55 @@ func (g *GoEditor) Edit(ctx context.Context, e Edit) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
+	switch e.Action {
+	case Read:
+		return readEntry(ctx, client, e)
+	case Save:
+		return saveEntry(ctx, client, e)
+	case Modify:
+	}
+	return modify(ctx, client, e)
+}
+
+func readEntry(ctx context.Context, client *rest.Client, e Edit) (Answer, error) {
+	entry, err := client.Get(ctx, e.Table, e.Key)
+	if err != nil && !errors.Is(err, kv.ErrNotFound) {
+		return failureOf(err), nil
+	}
+	return answerWith(entry)
+}
+
+func saveEntry(ctx context.Context, client *rest.Client, e Edit) (Answer, error) {
+	var seen kv.Entry
+	if err := json.Unmarshal([]byte(e.Entry), &seen); err != nil {
+		return Answer{}, fmt.Errorf("restore the entry: %w", err)
+	}
+	ctx = kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: e.IdempotencyKey})
+	saved, err := client.Save(ctx, e.Table, seen, []byte(e.Value), kv.WithAck(e.Ack))
+	if err != nil {
+		return failureOf(err), nil
+	}
+	return answerWith(saved)
+}
+
+func answerWith(entry kv.Entry) (Answer, error) {
+	stored, err := json.Marshal(entry)
+	if err != nil {
+		return Answer{}, fmt.Errorf("store the entry: %w", err)
+	}
+	return Answer{Outcome: Acknowledged, Entry: string(stored), Value: string(entry.Value), State: entry.State}, nil
+}
+
+// failureOf returns the answer for the error of a read or a save.
+func failureOf(err error) Answer {
+	answer := Answer{Outcome: Refused, Code: codeOf(err), Message: err.Error()}
+	if unconfirmed, ok := errors.AsType[*kv.UnconfirmedSaveError](err); ok {
+		answer.Outcome, answer.IdempotencyKey = Unknown, unconfirmed.IdempotencyKey
+	}
+	return answer
+}
+
+func modify(ctx context.Context, client *rest.Client, e Edit) (Answer, error) {
 	var changeErr error
 	written, err := client.Modify(ctx, e.Table, e.Key, func(entry kv.Entry) (value []byte, _ error) {
 		value, changeErr = e.apply(entry.Value)
@@ -58,7 +108,7 @@ func (g *GoEditor) Edit(ctx context.Context, e Edit) (Answer, error) {
 // codeOf returns the code that the Python and JavaScript clients have for an error.
 func codeOf(err error) string {
 	if errors.Is(err, rest.ErrUnreachable) {
-		return "unreachable"
+		return codeUnreachable
 	}
 	return rest.ProblemOf(err).Code
 }
@@ -76,7 +126,8 @@ func unresolvedState(err error) kv.State {
 // client returns a client that tries the nodes in this order. It replaces one that has failed over,
 // or else all editors would end up at the same node.
 func (g *GoEditor) client(nodes []string) (*rest.Client, error) {
-	if old := g.clients[nodes[0]]; old != nil {
+	addrs := strings.Join(nodes, ",")
+	if old := g.clients[addrs]; old != nil {
 		if strings.HasSuffix(old.Addr(), nodes[0]) {
 			return old, nil
 		}
@@ -89,7 +140,7 @@ func (g *GoEditor) client(nodes []string) (*rest.Client, error) {
 	if g.clients == nil {
 		g.clients = map[string]*rest.Client{}
 	}
-	g.clients[nodes[0]] = client
+	g.clients[addrs] = client
 	return client, nil
 }
 

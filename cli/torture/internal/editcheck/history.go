@@ -32,6 +32,9 @@ type History struct {
 	// The losses after firstDestroyed, up to lastDestroyed, are the last destruction of nodes.
 	firstDestroyed, lastDestroyed int
 	levels                        []kv.AckLevel
+	// faults has the kind of each fault that has begun.
+	faults      []string
+	checkpoints int
 }
 
 // editedKey is the history of one key since the last checkpoint.
@@ -91,6 +94,10 @@ func (h *History) begin(editor string, nodes []string, levels []kv.AckLevel, r *
 	if !h.hasDocuments || r.Float64() < sumChance {
 		place = sumPlace()
 	}
+	return h.beginAt(place, editor, nodes, levels, r)
+}
+
+func (h *History) beginAt(place ledger.Place, editor string, nodes []string, levels []kv.AckLevel, r *rand.Rand) *Attempt {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	a := &Attempt{
@@ -177,6 +184,7 @@ func (h *History) Checkpoint(read func(ledger.Place) kv.Entry) []string {
 		}
 	}
 	clear(h.restarted)
+	h.checkpoints++
 	return violations
 }
 
@@ -226,9 +234,14 @@ func (a *Attempt) String() string {
 	if a.Field != "" {
 		change = fmt.Sprintf("changes %s from %d to %d", a.Field, a.From, a.To)
 	}
+	way := "at " + a.Nodes[0]
+	if a.Action == Save {
+		way = fmt.Sprintf("with the idempotency key %q", a.IdempotencyKey)
+	}
 	const layout = "15:04:05.000"
-	return fmt.Sprintf("[%s-%s] %s %s at %s, level %s: %+v",
-		a.begun.UTC().Format(layout), a.ended.UTC().Format(layout), a.editor, change, a.Nodes[0], a.Ack, a.answer)
+	return fmt.Sprintf("[%s-%s] %s %s %s, level %s: %s {Node:%s Acked:%d Code:%s State:%s}",
+		a.begun.UTC().Format(layout), a.ended.UTC().Format(layout), a.editor, change, way, a.Ack,
+		a.answer.Outcome, a.answer.Node, a.answer.Acked, a.answer.Code, a.answer.State)
 }
 
 // withAttempts appends the attempts to the text of a violation, one on each line.

@@ -12,6 +12,9 @@ import (
 	"time"
 )
 
+// maxAnswerBytes leaves room for an entry with many siblings.
+const maxAnswerBytes = 8 << 20
+
 // Program is an Editor in another process, and so in any language. It reads one [Edit] as JSON from
 // each line of its standard input, and prints one [Answer] for it on a line. Before that it prints the
 // name of its language. It exits at the end of its input.
@@ -38,6 +41,7 @@ func StartProgram(ctx context.Context, command string, log io.Writer) (*Program,
 		return nil, fmt.Errorf("start editor %q: %w", command, err)
 	}
 	p.edits, p.answers = edits, bufio.NewScanner(answers)
+	p.answers.Buffer(nil, maxAnswerBytes)
 	if !p.answers.Scan() {
 		p.Close()
 		return nil, fmt.Errorf("editor %q exited before it named its language", command)
