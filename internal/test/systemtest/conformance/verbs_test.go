@@ -48,6 +48,15 @@ type verb struct {
 	spansKeyGroups bool
 }
 
+// makeThreeWay gives the table a three-way handler, if its kind can have one.
+func makeThreeWay(f *fixture) error {
+	_, err := f.node.ActivateAs(f.ctx, f.table, "first", kv.MergeThreeWay)
+	if errors.Is(err, kv.ErrBadOption) {
+		return nil
+	}
+	return err
+}
+
 type via struct {
 	name string
 	call call
@@ -122,6 +131,7 @@ type store interface {
 	WatchSince(ctx context.Context, table string, p kv.Pattern, since string) (iter.Seq2[kv.Change, error], error)
 
 	Modify(ctx context.Context, table, key string, fn kv.UpdateFunc, opts ...kv.WriteOption) (kv.Written, error)
+	Save(ctx context.Context, table string, seen kv.Entry, value []byte, opts ...kv.WriteOption) (kv.Entry, error)
 
 	OpenValue(ctx context.Context, table, key string) (io.ReadSeekCloser, error)
 	kv.SiblingOpener
@@ -263,6 +273,15 @@ func updateVerbs() []verb {
 	return []verb{{
 		name: "edit a value", method: "Modify", command: "edit $TABLE a -- tr a-z A-Z", after: "a=APPLE b=berry n=41",
 		shared: func(f *fixture, s store) (any, error) { return s.Modify(f.ctx, f.table, "a", upper) },
+	}, {
+		name: "save an edit of an earlier read", method: "Save", after: "a=APPLE b=berry n=41", prepare: makeThreeWay,
+		shared: func(f *fixture, s store) (any, error) {
+			seen, err := s.Get(f.ctx, f.table, "a")
+			if err != nil {
+				return nil, err
+			}
+			return s.Save(f.ctx, f.table, seen, []byte("APPLE"))
+		},
 	}, {
 		name: "update a key with a Go function", method: "Update", after: "a=APPLE b=berry n=41",
 		library: func(f *fixture) (any, error) { return f.node.Update(f.ctx, f.table, "a", upper) },
