@@ -101,7 +101,8 @@ type collectionAwaited struct{}
 func (collectionAwaited) apply(c *Core) { c.repair.syncSoon() }
 
 // noteUnsynced marks the empty partitions of a node that begins to serve although members are absent
-// and none has given it data. The keys that it then creates may have a history elsewhere.
+// and none has given it data. The keys that it then creates may have a history elsewhere. If its disk fails,
+// it marks the other partitions too, because it has probably served from memory before this start.
 func (b *boot) noteUnsynced() {
 	isAbsent := func(a clock.Actor) bool { return b.members.peers[a] == nil }
 	if slices.ContainsFunc(b.members.sorted, func(p *peer) bool { return p.hello.Ready }) || !slices.ContainsFunc(b.members.knownActors(), isAbsent) {
@@ -110,11 +111,15 @@ func (b *boot) noteUnsynced() {
 	// An actor registers once it is ready. Otherwise the disk may be that of an interrupted first sync.
 	wasMember := slices.ContainsFunc(b.members.former, func(a clock.Actor) bool { return !b.store.catalogue.entry(a).IsEmpty() })
 	for _, p := range b.everyPartition() {
-		if p.threeWay.Load() && p.isBlank() {
+		switch {
+		case !p.threeWay.Load():
+		case p.isBlank():
 			p.update(func(r *replica.Replica) {
 				r.Edits().SetUnsynced(true)
 				p.isIntact = p.isIntact && wasMember
 			})
+		case b.cfg.DiskFails && p.isPersistent():
+			p.update((*replica.Replica).SetOutdated)
 		}
 	}
 }

@@ -57,10 +57,19 @@ func (j Job) plan() (plan merge.Plan, err error) {
 		return merge.PlanWithBase(versions, base), nil
 	}
 	plan, err = j.planBy((*replica.Replica).PlanMerge)
-	if errors.Is(err, merge.ErrIncomplete) && j.t.views.isWaived(j.key, j.siblings) {
-		return j.planBy((*replica.Replica).PlanFallback)
+	if errors.Is(err, merge.ErrIncomplete) && j.isHistoryLost() {
+		return j.planBy(func(r *replica.Replica, key string, vs []replica.Version) (merge.Plan, error) {
+			return r.PlanFallback(key, vs, j.env.cfg.Now())
+		})
 	}
 	return plan, err
+}
+
+// isHistoryLost reports whether all members have been asked for the missing records. One that is absent may have them,
+// and get another result than a fallback plan gives.
+func (j Job) isHistoryLost() bool {
+	v := j.env.published.Load()
+	return j.t.views.isWaived(j.key, j.siblings) && v.knownConnected() >= len(v.known)
 }
 
 func (j Job) planBy(method func(*replica.Replica, string, []replica.Version) (merge.Plan, error)) (plan merge.Plan, err error) {

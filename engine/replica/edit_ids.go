@@ -34,6 +34,9 @@ func (r *Replica) keyForMerge(key string) *merge.Key {
 	return r.describe(&editScratch{}, key, e.Object)
 }
 
+// SetOutdated says that the replica has probably had more writes than it has started with.
+func (r *Replica) SetOutdated() { r.threeWay.edits.SetOutdated(r.appendFilled(nil, nil)) }
+
 // noteAuthor records that the log has the IDs of the current actor's writes.
 func (r *Replica) noteAuthor() {
 	if r.threeWay.isOn && r.clock.Base(r.self) > 0 {

@@ -68,7 +68,11 @@ func (s *Store) IsCaughtUp() bool { return s.isCaughtUp }
 func (s *Store) SetCaughtUp(now Vector) { s.isCaughtUp, s.caughtUpAt = true, now }
 
 // SetUnsynced says whether the replica started empty, and has not synced with any member since.
-func (s *Store) SetUnsynced(is bool) { s.isUnsynced = is }
+func (s *Store) SetUnsynced(is bool) { s.isUnsynced, s.outdated = is, nil }
+
+// SetOutdated makes a replica unsynced that has started with the writes in stored, and has probably had more. The
+// other members may have collected the records of those.
+func (s *Store) SetOutdated(stored Vector) { s.isUnsynced, s.outdated = true, stored }
 
 // IsUnsynced returns what SetUnsynced has set.
 func (s *Store) IsUnsynced() bool { return s.isUnsynced }

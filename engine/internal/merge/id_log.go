@@ -35,13 +35,15 @@ type idLog struct {
 	dots  map[ID]clock.Dot
 	queue timedQueue[ID]
 	now   int64
-	// missed is the last gap of any kind. dropped is the last in which the log has lost IDs that it had, so
-	// that even this node's own writes may be missing. anonymous is the last that may concern an actor which
-	// has left the clocks.
-	missed, dropped, anonymous gap
-	// aged is the last gap that ForgetIDs has made, and overwrittenAtGap counts the versions that had been replaced
-	// before the last one of any other kind. Like the overwritten values, they are not stored.
-	aged             gap
+	// missed is the last gap of any kind.
+	missed gap
+	// dropped is the last gap in which the log has lost IDs that it had, so that even this node's own writes may be missing.
+	dropped gap
+	// anonymous is the last gap that may concern an actor which has left the clocks.
+	anonymous gap
+	// aged is the last gap that ForgetIDs has made. It is not stored.
+	aged gap
+	// overwrittenAtGap counts the versions that had been replaced before the last gap of any other kind. It is not stored.
 	overwrittenAtGap uint64
 	// authors are this node's earlier actors, each with the last of its writes that the log has seen.
 	authors  Vector
@@ -147,7 +149,9 @@ func (s *Store) FindAttempt(key string, id ID) clock.Dot {
 // CheckAttempt is called for a write of which FindAttempt knows no earlier attempt. It returns ErrUndecidable if
 // the key may contain one all the same.
 func (s *Store) CheckAttempt(k *Key, e Edit, seen clock.Context) error {
-	needsProof := e.RetryAge > 0 || e.IsUnmarked && k.wouldCountAgain(&e, seen)
+	// That the key still has what the client has read proves nothing if that comes from an outdated disk.
+	editsOutdatedVersions := len(e.Parents) > 0 && s.outdated.coversAll(e.Parents)
+	needsProof := e.RetryAge > 0 || e.IsUnmarked && (editsOutdatedVersions || k.wouldCountAgain(&e, seen))
 	if !needsProof {
 		return nil
 	}

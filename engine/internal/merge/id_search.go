@@ -103,7 +103,7 @@ func (s *Store) NoteReport(k *Key, id ID, r Report) {
 			s.ids.add(id, r.Found)
 		}
 	case r.Age < open.age: // it answers an earlier search
-	case r.IsComplete && !slices.ContainsFunc(open.versions, func(d clock.Dot) bool { return !r.Checked.Covers(d) }):
+	case r.IsComplete && r.Checked.coversAll(open.versions):
 		open.unchecked, open.coversRetired = nil, true
 	default:
 		open.unchecked = slices.DeleteFunc(open.unchecked, r.Checked.Covers)

@@ -9,6 +9,13 @@ import (
 	"github.com/kvnode/kvnode/engine/internal/merge"
 )
 
+// firstID is that of the first edit after the start from an outdated disk.
+func firstID() merge.ID { return merge.ID{1} }
+
+func fallbackPlan(s *merge.Store, k *merge.Key) (merge.Plan, error) {
+	return s.FallbackPlan(k, clock.ActorFrom([clock.ActorSize]byte{3}), versionAt(20).Stamp.Time())
+}
+
 // outdatedBranch returns a key of which one member has collected the edits between 1 and 5. Another has started from a
 // disk that ends with 1, and has made six edits of its own.
 func outdatedBranch(s *merge.Store) *merge.Key {
@@ -27,6 +34,7 @@ func outdatedBranch(s *merge.Store) *merge.Key {
 		}
 		records, last = append(records, r), v
 	}
+	records[1].ID = firstID()
 	k := &merge.Key{Name: theKey, Versions: []merge.Version{current, last}, IsRetired: func(clock.Actor) bool { return false }}
 	s.Receive(theKey, records, nil, k.Versions)
 	return k
@@ -40,24 +48,39 @@ func TestFallbackPlanBeginsWithTheSiblingWhoseRecordsAreGone(t *testing.T) {
 
 	_, err := s.Plan(k)
 	require.ErrorIs(t, err, merge.ErrIncomplete)
-	plan, err := s.FallbackPlan(k)
+	plan, err := fallbackPlan(&s, k)
 	require.NoError(t, err)
 	require.Equal(t, versionAt(5).Dot, plan.Edits()[0].Dot)
 	require.Equal(t, 6, plan.Len())
 }
 
-func TestNoFallbackPlanWhileAMemberIsAbsent(t *testing.T) {
+func TestNoFallbackPlanIfAnEditMayRepeatACollectedOne(t *testing.T) {
+	for name, forget := range map[string]func(*merge.Store){
+		"the log has the first attempt": func(s *merge.Store) {
+			s.Receive(theKey, []merge.Record{{Version: versionAt(2), ID: firstID()}}, nil, nil)
+			s.Remove(theKey)
+		},
+		"the log has a gap": (*merge.Store).NoteGap,
+	} {
+		var s merge.Store
+		forget(&s)
+		_, err := fallbackPlan(&s, outdatedBranch(&s))
+		require.ErrorIs(t, err, merge.ErrIncomplete, name)
+	}
+}
+
+func TestFallbackPlanNeedsOnlyTheIDsOfTheEditsThatTheBranchLacks(t *testing.T) {
 	var s merge.Store
-	k := outdatedBranch(&s)
-	s.SetView(merge.View{ID: 1})
-	_, err := s.FallbackPlan(k)
-	require.ErrorIs(t, err, merge.ErrIncomplete)
+	s.NoteGap()
+	s.NoteAuthor(versionAt(5).Dot.Actor)
+	_, err := fallbackPlan(&s, outdatedBranch(&s))
+	require.NoError(t, err)
 }
 
 func TestNoFallbackPlanOverTheEditsOfARetiredActor(t *testing.T) {
 	var s merge.Store
 	k := outdatedBranch(&s)
 	k.IsRetired = func(a clock.Actor) bool { return a == k.Versions[1].Dot.Actor }
-	_, err := s.FallbackPlan(k)
+	_, err := fallbackPlan(&s, k)
 	require.ErrorIs(t, err, merge.ErrIncomplete)
 }

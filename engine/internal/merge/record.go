@@ -63,6 +63,10 @@ func (v Vector) Get(a clock.Actor) uint64 {
 // Covers reports whether the vector includes d.
 func (v Vector) Covers(d clock.Dot) bool { return d.Counter <= v.Get(d.Actor) }
 
+func (v Vector) coversAll(dots []clock.Dot) bool {
+	return !slices.ContainsFunc(dots, func(d clock.Dot) bool { return !v.Covers(d) })
+}
+
 // joined returns a new vector that covers both.
 func (v Vector) joined(o Vector) Vector {
 	out := slices.Clone(v)

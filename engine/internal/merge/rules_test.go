@@ -124,3 +124,20 @@ func TestCreationWaitsForTheDeleteThatItsClientHasSeen(t *testing.T) {
 		require.NoError(t, err, what)
 	}
 }
+
+// The first attempt may be among the writes that the disk has missed.
+func TestOutdatedReplicaRefusesWhatMayRepeatAnEditOfItsVersions(t *testing.T) {
+	var s merge.Store
+	check := func(read merge.Version, isUnmarked bool) error {
+		k := &merge.Key{Name: theKey, Versions: []merge.Version{read}, HasArrived: func(clock.Dot) bool { return true }}
+		e := merge.Edit{Read: merge.FullRead, Parents: []clock.Dot{read.Dot}}
+		e.ID, e.IsUnmarked = merge.ID{1}, isUnmarked
+		return s.CheckAttempt(k, e, nil)
+	}
+	s.SetOutdated(merge.Vector{versionAt(1).Dot})
+	require.ErrorIs(t, check(versionAt(1), true), merge.ErrUndecidable)
+	require.NoError(t, check(versionAt(1), false), "it is a first attempt")
+	require.NoError(t, check(versionAt(2), true), "that version was written since the start")
+	s.SetUnsynced(false)
+	require.NoError(t, check(versionAt(1), true))
+}

@@ -31,6 +31,8 @@ type Store struct {
 	isCaughtUp bool
 	caughtUpAt Vector
 	isUnsynced bool
+	// outdated is nil unless the replica is unsynced and not empty. It is then the version vector of its start.
+	outdated Vector
 	// due queues the histories that have a record which is not shared yet. unvisited is how many of
 	// them Collect has not seen since more became stable.
 	due       []*history
