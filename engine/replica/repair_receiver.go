@@ -335,9 +335,7 @@ func (r *Replica) applyPostponed(in *IncomingTransfer) (changed []string) {
 func (r *Replica) finish(in *IncomingTransfer) []string {
 	r.incoming = nil
 	isExplained := !r.clock.Covers(in.clock)
-	if r.notifier.next.IsSkipped = isExplained; isExplained {
-		r.threeWay.edits.NoteGap()
-	}
+	r.notifier.next.IsSkipped = isExplained
 	changed := r.applyPostponed(in)
 	for _, key := range slices.Sorted(maps.Keys(in.compared)) {
 		e, _ := r.objects.get(key)
@@ -349,7 +347,9 @@ func (r *Replica) finish(in *IncomingTransfer) []string {
 			changed = append(changed, key)
 		}
 	}
-	if !isExplained {
+	if isExplained {
+		r.threeWay.edits.NoteGap() // only now, since the versions removed above were replaced within the gap
+	} else {
 		// Versions were removed although the sender had no mutation that this replica lacked, so
 		// the mutation that removed them may be lost. A new one must take its place. Otherwise no
 		// change log would list the removal, and a watcher that saw those versions here and resumes
