@@ -57,6 +57,11 @@ func (sh *commands) edit(c *cli.Context) error {
 	}
 	err = sh.modify(c, keyEdit{table: table, key: key, opts: opts, change: session.change, isByPerson: true})
 	session.end(err)
+	if unconfirmed, is := errors.AsType[*kv.UnconfirmedSaveError](err); is {
+		if failed, is := errors.AsType[*shell.KeyError](err); is {
+			failed.Hint = session.keepForRepetition(table, unconfirmed.IdempotencyKey)
+		}
+	}
 	return err
 }
 
@@ -235,6 +240,9 @@ func (b *valueBuffer) Write(p []byte) (int, error) {
 func withoutAddedNewline(old, changed []byte) []byte {
 	if bytes.HasSuffix(old, []byte("\n")) || !utf8.Valid(changed) || bytes.IndexByte(changed, 0) >= 0 {
 		return changed
+	}
+	if trimmed, hasNewline := cutNewline(changed); hasNewline && !bytes.HasSuffix(old, []byte("\r")) {
+		return trimmed
 	}
 	return bytes.TrimSuffix(changed, []byte("\n"))
 }

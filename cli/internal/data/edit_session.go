@@ -17,6 +17,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
+	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/internal/util/wait"
 	"github.com/kvnode/kvnode/kv"
@@ -128,6 +129,33 @@ func (s *editorSession) end(outcome error) {
 		}
 	}
 	_ = os.Remove(s.path) // it is in the temporary folder
+}
+
+// keepForRepetition stores what it takes to repeat an unconfirmed save, and returns the advice for the user.
+func (s *editorSession) keepForRepetition(table, idempotencyKey string) string {
+	base, err := os.CreateTemp("", "kvnode-base-*"+extensionOf(s.read.Value))
+	if err == nil {
+		_, err = base.Write(s.read.Value)
+		// A repetition needs the very bytes that were sent, which lack the editor's final newline.
+		err = errors.Join(err, base.Close(), os.WriteFile(s.path, s.edited, 0o600))
+	}
+	if err != nil {
+		return "read the key to find out whether it has your edit"
+	}
+	words := []string{
+		"kvnode", "put", "--context", cmp.Or(s.read.Context, caller.AbsentContext), "--" + baseFileName, base.Name(),
+		"--" + shell.IdempotencyKeyName, idempotencyKey,
+	}
+	for _, name := range []string{"ack", "ttl"} {
+		if s.command.IsSet(name) {
+			words = append(words, "--"+name, s.command.String(name))
+		}
+	}
+	words = append(words, "--", table, s.read.Key, "-")
+	for i := range words {
+		words[i] = shell.QuoteArg(words[i])
+	}
+	return "repeat it, and it counts once: " + strings.Join(words, " ") + " < " + shell.QuoteArg(s.path)
 }
 
 // editorCommand returns the command that opens a file. As in git, the editor is a line for the shell,

@@ -11,11 +11,15 @@ import (
 
 	"github.com/kvnode/kvnode/cli/internal/shell"
 	"github.com/kvnode/kvnode/internal/util/caller"
+	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/rest"
 )
 
 const baseFileName = "base-file"
+
+var errWrongBaseFile = reword.As("bad context: --"+baseFileName+" does not hold the value that was read with --context: "+
+	"write it with 'jq -j .value', and edit a copy", kv.ErrBadContext)
 
 func baseFileFlag() cli.Flag {
 	return &cli.StringFlag{
@@ -39,6 +43,14 @@ func (sh *commands) putSave(c *cli.Context, table, key, arg string) error {
 		return err
 	}
 	return sh.Request(c, func(ctx context.Context, client *rest.Client) error {
+		failed := &shell.KeyError{Step: fmt.Sprintf("save %s in %s", shell.Quoted(key), shell.Quoted(table)), Table: table, Key: key}
+		seen.Value, failed.Err = checkedBase(ctx, client, table, seen)
+		if failed.Err != nil {
+			return failed
+		}
+		if bytes.Equal(value, seen.Value) && !c.IsSet("ttl") {
+			sh.Notef("the value equals that in --%s, so nothing was written: that file must hold the value as it was read", baseFileName)
+		}
 		written, err := sh.save(ctx, client, table, seen, value, opts)
 		// A node can check the base if it was a merged value. "jq -r .value > FILE" adds a newline to it.
 		if base, hasNewline := cutNewline(seen.Value); hasNewline && errors.Is(err, kv.ErrBadContext) {
@@ -48,12 +60,28 @@ func (sh *commands) putSave(c *cli.Context, table, key, arg string) error {
 		if err == nil {
 			return sh.showWritten(c, "replaced", []string{key}, written)
 		}
-		failed := &shell.KeyError{Step: fmt.Sprintf("save %s in %s", shell.Quoted(key), shell.Quoted(table)), Table: table, Key: key, Err: err}
+		failed.Err = err
 		if unconfirmed, is := errors.AsType[*kv.UnconfirmedSaveError](err); is {
 			failed.Hint = "run this command again with --idempotency-key " + shell.QuoteArg(unconfirmed.IdempotencyKey) + ", and it counts once"
 		}
 		return failed
 	})
+}
+
+// checkedBase returns the base of a save. A node asks for the base only once it has forgotten the read, so a script that
+// passes a wrong one would work until then. While the key is unchanged, the base can be compared with its value.
+func checkedBase(ctx context.Context, client *rest.Client, table string, seen kv.Entry) ([]byte, error) {
+	now, err := client.Get(ctx, table, seen.Key)
+	trimmed, _ := cutNewline(seen.Value)
+	switch {
+	case errors.Is(err, rest.ErrUnreachable):
+		return nil, err //nolint:wrapcheck // the caller names the step
+	case err != nil, now.Context != seen.Context:
+		return seen.Value, nil
+	case bytes.Equal(now.Value, seen.Value), bytes.Equal(now.Value, trimmed):
+		return now.Value, nil
+	}
+	return nil, errWrongBaseFile
 }
 
 // seenInFlags returns the entry that --context and --base-file describe. The context says if the key was absent.
@@ -83,7 +111,7 @@ func cutNewline(text []byte) (_ []byte, found bool) {
 	return bytes.TrimSuffix(text, []byte("\r")), found
 }
 
-// save saves a value, tells the user about its overlaps, and returns the result in the form of a put's.
+// save saves a value, tells the user about its overlaps or a failed merge, and returns the result in the form of a put's.
 func (sh *commands) save(ctx context.Context, client *rest.Client, table string, seen kv.Entry, value []byte, opts []kv.WriteOption) (kv.Written, error) {
 	var acked int
 	saved, err := client.Save(caller.WithAckCount(ctx, &acked), table, seen, value, opts...)
@@ -94,6 +122,11 @@ func (sh *commands) save(ctx context.Context, client *rest.Client, table string,
 		key := &shell.KeyError{Table: table, Key: seen.Key}
 		sh.Notef("saved, but edits of this key overlap at %s: %s", shell.Quoted(strings.Join(saved.Overlaps, ", ")),
 			key.ExpandHint("'kvnode conflict show TABLE KEY' shows what has lost"))
+	}
+	if saved.Conflict != "" { // a typo in JSON, for example, leaves the key failed
+		if now, err := client.Get(ctx, table, seen.Key); err == nil && now.State != kv.Unavailable {
+			sh.warnIfUnresolved(table, now)
+		}
 	}
 	return kv.Written{
 		Contexts: []string{saved.Context}, Acked: acked, Pending: saved.Pending,

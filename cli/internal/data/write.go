@@ -117,19 +117,23 @@ func (sh *commands) put(c *cli.Context) error {
 		return err
 	}
 	return sh.putValue(c, table, key, args[2], opts, func(written kv.Written, err error) error {
-		hint := ""
-		if errors.Is(err, kv.ErrValueTooLarge) {
-			hint = "a table that is created with --copies takes values of up to 64 GiB"
-		}
-		if c.Bool("if-absent") && rest.ProblemOf(err).Code == "conflict" {
-			err = reword.As("conflict: the key already exists", err)
-			hint = "see it with 'kvnode get TABLE KEY', or omit --if-absent to write anyway"
-		}
 		if err != nil {
-			return &shell.KeyError{Step: fmt.Sprintf("put %s into %s", shell.Quoted(key), shell.Quoted(table)), Table: table, Key: key, Hint: hint, Err: err}
+			return putError(c, table, key, err)
 		}
 		return sh.showWritten(c, "replaced", []string{key}, written)
 	})
+}
+
+func putError(c *cli.Context, table, key string, err error) error {
+	hint := ""
+	if errors.Is(err, kv.ErrValueTooLarge) {
+		hint = "a table that is created with --copies takes values of up to 64 GiB"
+	}
+	if c.Bool("if-absent") && rest.ProblemOf(err).Code == "conflict" {
+		err = reword.As("conflict: the key already exists", err)
+		hint = "see it with 'kvnode get TABLE KEY', or omit --if-absent to write anyway"
+	}
+	return &shell.KeyError{Step: fmt.Sprintf("put %s into %s", shell.Quoted(key), shell.Quoted(table)), Table: table, Key: key, Hint: hint, Err: err}
 }
 
 // checkFileOperands explains the wrong ways to store or import a file.

@@ -78,7 +78,7 @@ func IdempotencyKeyFlag() cli.Flag {
 	return &cli.StringFlag{
 		Name: IdempotencyKeyName,
 		Usage: "apply the write once, however often it is sent with this `NAME`: within an hour in a strong table, " +
-			"and within ten minutes for a put or del in a three-way table. Other tables ignore it",
+			"and within ten minutes for the same put or del in a three-way table. Other tables ignore it",
 	}
 }
 
