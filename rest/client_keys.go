@@ -202,7 +202,7 @@ func (c *Client) putOrDelete(ctx context.Context, r request) (kv.Written, error)
 	written, err := c.write(ctx, r)
 	switch {
 	case lacksSave(err):
-		err = reword.As("old members: no node that has save could be reached, so it was not applied: upgrade the nodes", kv.ErrOldMembers)
+		err = reword.As("old members: no node that has save could be reached, so this attempt was not applied: upgrade the nodes", kv.ErrOldMembers)
 	case isBadRequestWith(err, headerRetry+" is not a header"):
 		err = reword.As("not acknowledged: the node is of an earlier release, and cannot tell whether the first attempt was applied", kv.ErrNotAcknowledged)
 	case isBadRequestWith(err, headerBaseLength+" is not a header"):

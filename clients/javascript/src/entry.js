@@ -37,7 +37,7 @@ export class StoredValue {
    * @returns {T}
    */
   json() {
-    return JSON.parse(this.text() ?? "null");
+    return JSON.parse(this.text()?.replace(/^\uFEFF/, "") ?? "null");
   }
 }
 

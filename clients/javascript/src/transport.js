@@ -420,7 +420,7 @@ function isFromOldNode(error) {
 
 /** @param {KvnodeError} cause */
 function oldMembersError(cause) {
-  const message = "no node that has save could be reached, so it was not applied: upgrade the nodes";
+  const message = "no node that has save could be reached, so this attempt was not applied: upgrade the nodes";
   return new KvnodeError("old_members", message, { status: cause.status, headers: cause.headers, cause });
 }
 

@@ -90,6 +90,8 @@ class Entry(StoredValue):
     """
 
     def __init__(self, raw: dict[str, Any]) -> None:
+        if isinstance(raw.get("raw"), dict):
+            raise TypeError("this is a whole entry of the JavaScript client: store and pass only its field raw")
         super().__init__(raw)
         self.key: Data = raw.get("key") or bytes_field(raw, "key") or ""
         self.values = [bytes_field(item, "value") or b"" for item in raw.get("values", [])]

@@ -28,8 +28,10 @@ export function saver(info, opened) {
       seen = /** @type {Entry} */ ((await client.table(info.name).save(seen, value, { ttl, idempotencyKey })).raw);
       unconfirmed = undefined;
     } catch (error) {
-      if (!(error instanceof UnconfirmedSaveError)) throw error;
-      unconfirmed = { value, ttl, idempotencyKey: error.idempotencyKey };
+      // A refused repetition says nothing about the first attempt, so the dialog must not write in another way.
+      if (error instanceof UnconfirmedSaveError) unconfirmed = { value, ttl, idempotencyKey: error.idempotencyKey };
+      else if (idempotencyKey) throw new Error(`the earlier save may count, and cannot be confirmed now: ${String(error)}`, { cause: error });
+      else throw error;
       throw new Error("the node has not confirmed this edit: save it again, and it counts only once", { cause: error });
     }
   };

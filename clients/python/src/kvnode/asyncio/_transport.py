@@ -289,7 +289,7 @@ class _SaveCall(_EditCall):
         except KvnodeError as error:
             if error.status != 400 or "Kvnode-Save is not a header" not in error.message:
                 raise
-            message = "no node that has save could be reached, so it was not applied: upgrade the nodes"
+            message = "no node that has save could be reached, so this attempt was not applied: upgrade the nodes"
             raise KvnodeError("old_members", message, error.status, error.headers) from error
         await reply.json()  # without the new context, the save has to be repeated
         return reply
