@@ -111,7 +111,8 @@ func (en *env) examine(ctx context.Context, t *table, found *endangered) (discar
 	if !hasHandler || job.isRoutine || len(job.versions) < 2 {
 		return false
 	}
-	switch found.view = en.knownOrNewView(ctx, job, found.siblings); found.view.state { //nolint:exhaustive // a view has no others
+	found.view = en.knownOrNewView(ctx, job, found.siblings)
+	switch found.view.state { //nolint:exhaustive // a view has no others
 	case Failed, Quarantined, Disabled:
 		return true
 	case Resolved:

@@ -13,9 +13,9 @@ import (
 )
 
 // sendEdit adds 5 to what was read, with the base. age is 0 unless the request is marked as a repetition.
-func sendEdit(t *testing.T, at *enginetest.Node, read engine.Entry, id string, age time.Duration, opts ...engine.WriteOption) error {
+func sendEdit(t *testing.T, at *enginetest.Node, read engine.Entry, id string, age time.Duration) error {
 	t.Helper()
-	return tryPut(identified(t.Context(), id, age), at, read.Key, plus(read, 5), append(opts, kv.WithContext(read.Context), kv.WithBase(read.Value))...)
+	return tryPut(identified(t.Context(), id, age), at, read.Key, plus(read, 5), kv.WithContext(read.Context), kv.WithBase(read.Value))
 }
 
 func TestTableOnDiskRecognizesARepetitionAfterRestartsForADay(t *testing.T) {

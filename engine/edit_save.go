@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/util/caller"
 	"github.com/kvnode/kvnode/internal/util/partial"
+	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
 )
@@ -97,7 +98,8 @@ func (c *Core) readSaved(t *table, key string, o WriteOptions) (replica.Precondi
 	case !isContext:
 		return seen, err
 	case !t.options.AcceptOldWrites:
-		return seen, fmt.Errorf("%w; if the table has been replaced since the read, 'kvnode table alter %s --accept-old-writes' lets it take the save", err, t.name)
+		return seen, reword.As(fmt.Sprintf("bad context: the entry was read from another key or table, or before this table was created again: "+
+			"read the key again, or run 'kvnode table alter %s --accept-old-writes'", t.name), err)
 	case wasAbsent:
 		return readOfNoVersion(merge.Value{Kind: merge.Absent}), nil
 	case o.Base == nil:

@@ -126,6 +126,14 @@ func (x *editors) checkFirstSave(n *node, r *request, err error) {
 	}
 }
 
+func (x *editors) sendOpenSaves() {
+	for _, p := range x.people {
+		if p.isOpen {
+			x.sendSaveAndWait(p)
+		}
+	}
+}
+
 // saveOpenForms makes every person save, in a quiescent cluster.
 func (x *editors) saveOpenForms() {
 	x.loseAnswer = 0
@@ -137,11 +145,7 @@ func (x *editors) saveOpenForms() {
 		if x.w.err != nil || !slices.ContainsFunc(x.people, isOpen) {
 			break
 		}
-		for _, p := range x.people {
-			if p.isOpen {
-				x.sendSaveAndWait(p)
-			}
-		}
+		x.sendOpenSaves()
 		if attempt == finalSaveAttempts/2 { // a version that was read may have died with its node
 			x.w.run(2 * x.w.profile.closeAfter)
 		}

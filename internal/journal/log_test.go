@@ -127,14 +127,22 @@ func TestEntryIsReadAsItWasAddedAlsoFromTheSampleOfTheFormat(t *testing.T) {
 	}
 }
 
-func TestAuthorWithADeviceAndWithoutANodeIsKept(t *testing.T) {
+// The folder testdata/devices has format 1 with the fields that 0.2.0 has added, and must never change either.
+func TestDeviceOfAnAuthorAndDiscardedSiblingsAreKept(t *testing.T) {
 	r, want := newRig(t, journal.Config{MaxAge: math.MaxInt64}), sample()
-	want.Versions[0].Author = &kv.Author{User: "anna", Device: "0102"}
+	want.Versions[0].Author, want.Discarded = &kv.Author{User: "anna", Device: "0102"}, true
 	r.Add(journal.Head{ID: want.ID, Table: want.Table, Key: want.Key, Rank: journal.Merged}, &want, true)
 	r.Maintain()
-	r.reopen()
-	got, _ := r.Load(want.ID, true)
-	require.Equal(t, want, got)
+	if _, err := os.Stat("testdata/devices"); *rewrite && err != nil {
+		require.NoError(t, os.CopyFS("testdata/devices", os.DirFS(r.cfg.Dir)))
+	}
+	released := newRig(t, r.cfg)
+	require.NoError(t, os.CopyFS(released.cfg.Dir, os.DirFS("testdata/devices")))
+	for _, r := range []*rig{r, released} {
+		r.reopen()
+		got, _ := r.Load(want.ID, true)
+		require.Equal(t, want, got)
+	}
 }
 
 func TestEntryIsNotReplacedByOneThatKnowsLess(t *testing.T) {

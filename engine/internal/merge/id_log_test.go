@@ -31,12 +31,11 @@ func newStoredLog() *storedLog { return &storedLog{Store: &merge.Store{}, disk: 
 func idOf(n uint64) merge.ID { return merge.ID{1, byte(n), byte(n >> 8)} }
 
 // write logs a write, whose record is collected at once.
-func (l *storedLog) write() merge.ID {
+func (l *storedLog) write() {
 	l.written++
 	v := versionAt(l.written)
 	l.Receive("k", []merge.Record{{Version: v, ID: idOf(l.written)}}, nil, []merge.Version{v})
 	l.Remove("k")
-	return idOf(l.written)
 }
 
 func (l *storedLog) store() {
@@ -64,7 +63,7 @@ func (l *storedLog) reachesBack(age int64) bool {
 }
 
 func TestStoredLogMatchesGoldenFile(t *testing.T) {
-	datadriven.RunTest(t, "testdata/id_log", func(t *testing.T, d *datadriven.TestData) string {
+	datadriven.RunTest(t, "testdata/id_log", func(t *testing.T, _ *datadriven.TestData) string {
 		t.Helper()
 		l := newStoredLog()
 		l.NoteGap()

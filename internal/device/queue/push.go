@@ -190,7 +190,8 @@ func (q *Queue) deliver(c *Changes, w *write, answer push.Answer) {
 func (q *Queue) release(c *Changes, w, next *write, context string) {
 	q.releaseBranches(c, w, context)
 	q.update(c, next, func() {
-		if next.isHeld = false; next.link == follows {
+		next.isHeld = false
+		if next.link == follows {
 			next.Context, next.TableID = context, w.TableID
 		}
 	})

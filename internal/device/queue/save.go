@@ -40,8 +40,8 @@ var (
 	errOtherIssuer = reword.As("stale context: the entry was read at another device: save it there", kv.ErrStaleContext)
 	errNeedsBase   = reword.As("stale context: the key has changed since it was read: send the value that was read as the base", kv.ErrStaleContext)
 	errWrongBase   = reword.As("bad context: the base is not the value that was read: pass the entry unchanged", kv.ErrBadContext)
-	errOldTable    = reword.As("bad context: the table has been restored or created again since the entry was read: "+
-		"read the key again, or run 'kvnode table alter --accept-old-writes'", kv.ErrBadContext)
+	errOldTable    = reword.As("bad context: the entry was read from another table, or before this one was restored or created again: "+
+		"read the key again, or run 'kvnode table alter TABLE --accept-old-writes'", kv.ErrBadContext)
 	errUnknownSave = reword.As("not acknowledged: the device cannot tell whether an earlier attempt at the save counts: "+
 		"read the key to find out", kv.ErrNotAcknowledged)
 )
@@ -132,7 +132,8 @@ func (q *Queue) branchOf(s *Save) (*write, error) {
 	read, from := cutOrigin(s.Context)
 	w := &write{state: kv.PendingWaiting, link: branches, isHeld: len(q.undelivered(s.key())) > 0}
 	w.Table, w.TableID, w.Key = s.Table, cmp.Or(from.tableID, s.Copy.TableID), s.Key
-	switch w.IsNew = read == ContextOf(s.key(), nil, false); {
+	w.IsNew = read == ContextOf(s.key(), nil, false)
+	switch {
 	case w.IsNew:
 	case s.Base == nil:
 		return nil, errNeedsBase

@@ -71,7 +71,8 @@ func (l *saveLog) reachesBack(age time.Duration, now Time) bool {
 }
 
 func (l *saveLog) add(c *Changes, s loggedSave, now Time) {
-	if s.number, s.uptime = 1, now.Elapsed+l.offset; !l.isEmpty() {
+	s.number, s.uptime = 1, now.Elapsed+l.offset
+	if !l.isEmpty() {
 		s.number = l.entries[len(l.entries)-1].number + 1
 	}
 	l.entries, l.numbers[s.request] = append(l.entries, s), s.number

@@ -182,3 +182,11 @@ func TestFilesArePrivate(t *testing.T) {
 		require.Equal(t, os.FileMode(0o700), info.Mode().Perm())
 	}
 }
+
+func TestIssuerIsReadFromTheSampleOfItsFile(t *testing.T) {
+	path := usedDir(t)
+	sample, err := os.ReadFile(filepath.Join("testdata", "ISSUER"))
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(filepath.Join(path, "store", "ISSUER"), sample, 0o600))
+	require.EqualValues(t, 0x3132333435363739, open(t, path).Issuer)
+}

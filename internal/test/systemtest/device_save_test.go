@@ -31,10 +31,10 @@ func waysToSave() map[string]func(*servedReplica) savingStore {
 
 func stockOf(n int) []byte { return fmt.Appendf(nil, `{"n":%d}`, n) }
 
-// attemptSave makes one attempt at a save, whose idempotency key is that of the entry.
-func attemptSave(ctx context.Context, at *rest.Client, retry time.Duration, seen kv.Entry, n int, opts ...rest.WriteOption) error {
+// attemptSave makes one attempt at saving a stock of 7, whose idempotency key is that of the entry.
+func attemptSave(ctx context.Context, at *rest.Client, retry time.Duration, seen kv.Entry, opts ...rest.WriteOption) error {
 	ctx = caller.WithSave(kv.WithCallOptions(ctx, kv.CallOptions{IdempotencyKey: seen.Key, Retry: retry}), caller.AnySave)
-	return errOf(at.Put(ctx, "stock", oneKey(seen.Key, string(stockOf(n))), append(opts, rest.WithContext(seen.Context), rest.WithBase(seen.Value))...))
+	return errOf(at.Put(ctx, "stock", oneKey(seen.Key, string(stockOf(7))), append(opts, rest.WithContext(seen.Context), rest.WithBase(seen.Value))...))
 }
 
 func TestADeviceSavesEntriesOfAnyAge(t *testing.T) {
@@ -120,20 +120,20 @@ func TestARepeatedSaveOfADevicesEntryCountsOnceWhereverItArrives(t *testing.T) {
 	d, other := openDevice(t, n, kvnode.ReplicaConfig{}), openDevice(t, n, kvnode.ReplicaConfig{})
 	queued, lost, all := must(d.Get(ctx, "stock", "queued")), must(d.Get(ctx, "stock", "lost")), must(d.Get(ctx, "stock", "all"))
 
-	require.NoError(t, attemptSave(ctx, d.client, 0, all, 7, rest.WithAck(kv.AckAll)))
+	require.NoError(t, attemptSave(ctx, d.client, 0, all, rest.WithAck(kv.AckAll)))
 	require.Equal(t, 7, stockIn(must(n.Get(ctx, "stock", "all"))))
-	require.ErrorIs(t, attemptSave(ctx, d.client, 0, queued, 7, rest.WithAck(kv.AckQuorum)), kv.ErrUnsupported)
+	require.ErrorIs(t, attemptSave(ctx, d.client, 0, queued, rest.WithAck(kv.AckQuorum)), kv.ErrUnsupported)
 	d.disconnect()
-	require.ErrorIs(t, attemptSave(ctx, d.client, 0, queued, 7, rest.WithAck(kv.AckAll)), kv.ErrNotAcknowledged)
+	require.ErrorIs(t, attemptSave(ctx, d.client, 0, queued, rest.WithAck(kv.AckAll)), kv.ErrNotAcknowledged)
 	require.NoError(t, d.deliverTo(n))
 	d.restart()
 
 	for _, seen := range []kv.Entry{queued, lost, all} {
-		require.ErrorIs(t, attemptSave(ctx, other.client, time.Second, seen, 7), kv.ErrNotAcknowledged, seen.Key)
-		require.ErrorIs(t, attemptSave(ctx, other.client, 0, seen, 7), kv.ErrStaleContext, seen.Key)
-		require.Error(t, attemptSave(ctx, clientOf(t, n), 0, seen, 7), seen.Key)
-		require.NoError(t, attemptSave(ctx, d.client, time.Hour, seen, 7), seen.Key)
-		require.NoError(t, attemptSave(ctx, d.client, 0, seen, 7, rest.WithAck(kv.AckAll)), seen.Key)
+		require.ErrorIs(t, attemptSave(ctx, other.client, time.Second, seen), kv.ErrNotAcknowledged, seen.Key)
+		require.ErrorIs(t, attemptSave(ctx, other.client, 0, seen), kv.ErrStaleContext, seen.Key)
+		require.Error(t, attemptSave(ctx, clientOf(t, n), 0, seen), seen.Key)
+		require.NoError(t, attemptSave(ctx, d.client, time.Hour, seen), seen.Key)
+		require.NoError(t, attemptSave(ctx, d.client, 0, seen, rest.WithAck(kv.AckAll)), seen.Key)
 		require.NoError(t, d.deliverTo(n))
 		awaitStock(t, seen.Key, 7, n, d)
 	}
@@ -145,19 +145,19 @@ func TestADeviceRefusesToSaveIntoAReplacedTableUnasked(t *testing.T) {
 	createStock(t, n, "tea", "rice")
 	d := openDevice(t, n, kvnode.ReplicaConfig{})
 	tea, rice := must(d.Get(ctx, "stock", "tea")), must(d.Get(ctx, "stock", "rice"))
-	require.NoError(t, attemptSave(ctx, d.client, 0, rice, 7, rest.WithAck(kv.AckAll)))
+	require.NoError(t, attemptSave(ctx, d.client, 0, rice, rest.WithAck(kv.AckAll)))
 
 	require.NoError(t, n.DropTable(ctx, "stock"))
 	createStock(t, n, "rice")
 	must(n.Put(ctx, "stock", oneKey("tea", `{"n":50}`)))
 	awaitStock(t, "tea", 50, d)
-	require.ErrorIs(t, attemptSave(ctx, d.client, 0, tea, 7), kv.ErrBadContext)
-	require.NoError(t, attemptSave(ctx, d.client, time.Second, rice, 7), "it has counted in the old table")
+	require.ErrorIs(t, attemptSave(ctx, d.client, 0, tea), kv.ErrBadContext)
+	require.NoError(t, attemptSave(ctx, d.client, time.Second, rice), "it has counted in the old table")
 
 	options := must(n.Table(ctx, "stock")).Options
 	options.AcceptOldWrites = true
 	must(n.AlterTable(ctx, "stock", options))
-	retryUntil(t, nil, func() error { return attemptSave(ctx, d.client, 0, tea, 7) })
+	retryUntil(t, nil, func() error { return attemptSave(ctx, d.client, 0, tea) })
 	require.NoError(t, d.deliverTo(n))
 	awaitStock(t, "tea", 47, n, d)
 	awaitStock(t, "rice", 10, n, d)
