@@ -48,7 +48,7 @@ func (sh *commands) putSave(c *cli.Context, table, key, arg string) error {
 		if failed.Err != nil {
 			return failed
 		}
-		if bytes.Equal(value, seen.Value) && !c.IsSet("ttl") {
+		if seen.Exists() && bytes.Equal(value, seen.Value) && !c.IsSet("ttl") {
 			sh.Notef("the value equals that in --%s, so nothing was written: that file must hold the value as it was read", baseFileName)
 		}
 		written, err := sh.save(ctx, client, table, seen, value, opts)
@@ -76,7 +76,7 @@ func checkedBase(ctx context.Context, client *rest.Client, table string, seen kv
 	switch {
 	case errors.Is(err, rest.ErrUnreachable):
 		return nil, err //nolint:wrapcheck // the caller names the step
-	case err != nil, now.Context != seen.Context:
+	case err != nil, !seen.Exists(), now.Context != seen.Context:
 		return seen.Value, nil
 	case bytes.Equal(now.Value, seen.Value), bytes.Equal(now.Value, trimmed):
 		return now.Value, nil
@@ -102,6 +102,9 @@ func (sh *commands) seenInFlags(c *cli.Context, key, arg string) (kv.Entry, erro
 	}
 	if len(base) > kv.MaxValueBytes {
 		return kv.Entry{}, fmt.Errorf("--%s: %w", baseFileName, kv.ErrValueTooLarge)
+	}
+	if tokenOf(c, "context") == caller.AbsentContext {
+		return kv.Entry{Key: key}, nil
 	}
 	return kv.Entry{Key: key, Value: base, Siblings: []kv.Version{{Value: base}}, Context: tokenOf(c, "context")}, nil
 }
