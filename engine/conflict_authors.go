@@ -196,6 +196,24 @@ func (b *boot) withReplayedAuthors(l *replaySet, versions []replica.Version) []r
 	return out
 }
 
+// authorOfOtherSide returns the author of the newest sibling that a save does not replace, or nil. A settlement before
+// that save keeps this name, so that the conflict still says whose edit the save has met.
+func (en *env) authorOfOtherSide(siblings []replica.Version, parents []clock.Dot) *merge.Author {
+	if !en.store.understands(releaseFourteen) {
+		return nil
+	}
+	for _, v := range slices.Backward(siblings) {
+		if slices.Contains(parents, v.Dot) {
+			continue
+		}
+		if user := replica.TagOf(v.Stamp).Among(en.authorsOf(v.Dot.Actor).Users); user != "" {
+			return newAuthor(user, [16]byte{})
+		}
+		return v.Author()
+	}
+	return nil
+}
+
 // publicAuthor converts a stored author, which may be nil. nameAuthors adds the node.
 func publicAuthor(a *merge.Author) *kv.Author {
 	switch {

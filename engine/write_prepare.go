@@ -312,6 +312,9 @@ func (e *Engine) settleBefore(ctx context.Context, t *table, next *replica.Write
 		Key: key, Value: entry.Value, Delete: !entry.Exists(), Ends: instantAt(entry.Expires), Anew: true,
 		Context: contextOf(r.seen), Edit: &edit, Settles: true, EditTime: next.EditTime,
 	}
+	if editOf(next).Writer == merge.Saver {
+		w.Author = e.core.authorOfOtherSide(r.versions, next.Edit.Parents)
+	}
 	_, err := e.applyAfterSettlements(ctx, writeRequest{table: t, level: uncheckedLevel}, []replica.Write{w})
 	if err == nil && entry.Conflict != "" {
 		e.endConflicts(t, Settled, entry.Conflict)

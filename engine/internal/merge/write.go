@@ -271,6 +271,10 @@ func (s *Store) checkSettled(k *Key, e *Edit, d *Draft) error {
 	switch {
 	case kept >= settleAfter:
 		return ErrMustSettle
+	case e.Writer == Saver && kept < len(k.Versions):
+		// Anna saves a title, Bob saves another, and Anna goes on to save the body. If that replaced her first save, her
+		// title would meet Bob's again, now as the newer one. After a settlement only her new change is applied.
+		return ErrMustSettle
 	case unrecorded > 0 && len(k.Versions) > 1:
 		// The siblings are older than the table's mode, or were imported. They can be merged with each
 		// other, but not with a version that has a record.
