@@ -272,7 +272,7 @@ func (s *Store) checkSettled(k *Key, e *Edit, d *Draft) error {
 	case kept >= settleAfter:
 		return ErrMustSettle
 	case e.Writer == Saver && kept < len(k.Versions):
-		// Anna saves a title, Bob saves another, and Anna goes on to save the body. If that replaced her first save, her
+		// Anna saves a title, Bob saves another, and then Anna saves the body. If that replaced her first save, her
 		// title would meet Bob's again, now as the newer one. After a settlement only her new change is applied.
 		return ErrMustSettle
 	case unrecorded > 0 && len(k.Versions) > 1:

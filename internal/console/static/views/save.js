@@ -29,9 +29,11 @@ export function saver(info, opened) {
       unconfirmed = undefined;
     } catch (error) {
       // A refused repetition says nothing about the first attempt, so the dialog must not write in another way.
-      if (error instanceof UnconfirmedSaveError) unconfirmed = { value, ttl, idempotencyKey: error.idempotencyKey };
-      else if (idempotencyKey) throw new Error(`the earlier save may count, and cannot be confirmed now: ${String(error)}`, { cause: error });
-      else throw error;
+      if (!(error instanceof UnconfirmedSaveError)) {
+        if (!idempotencyKey) throw error;
+        throw new Error(`the earlier save may count, and cannot be confirmed now: ${String(error)}`, { cause: error });
+      }
+      unconfirmed = { value, ttl, idempotencyKey: error.idempotencyKey };
       throw new Error("the node has not confirmed this edit: save it again, and it counts only once", { cause: error });
     }
   };
