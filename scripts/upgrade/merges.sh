@@ -93,10 +93,12 @@ merges_after_upgrade() {
 	put_with_old_context b absent '{"n":1}'
 	await 30 "a context of the release creates its key" has_result a docs absent 'single {"n":1}'
 
-	# The base of this write may be gone, so the key may stay unresolved, but both edits must be there.
-	put_with_old_context b overwritten '{"a":0,"b":1}'
-	[[ $(kv released b get docs overwritten --siblings --output json | jq '[.siblings[].value | fromjson | .a, .b] | add') == 2 ]] ||
-		fail "a write with an outdated context of the release replaces an edit that it has not seen"
+	# The base of this write is gone. The release would accept it, and leave the key failed.
+	[[ $(code kv released b put docs overwritten '{"a":0,"b":1}' --context "${OLD_CONTEXTS[overwritten]}") == 4 ]] ||
+		fail "a write with an outdated context of the release is not refused as a conflict"
+	printf '{"a":0,"b":0}' | kv today b put docs overwritten '{"a":0,"b":1}' --context "${OLD_CONTEXTS[overwritten]}" --base-file - >/dev/null ||
+		fail "a save with an outdated context of the release is refused"
+	await 30 "an outdated context of the release is merged only with its base" has_result a docs overwritten 'resolved {"a":1,"b":1}'
 
 	id=$(kv released b conflict ls --open --table docs --key failed --output json | jq -r '.[0].id')
 	kv released b conflict resolve "$id" --value '{"owner":"dora"}' >/dev/null
