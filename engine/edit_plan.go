@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/merge"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/format/overlap"
@@ -59,7 +60,7 @@ func (j Job) plan() (plan merge.Plan, err error) {
 	plan, err = j.planBy((*replica.Replica).PlanMerge)
 	if errors.Is(err, merge.ErrIncomplete) && j.isHistoryLost() {
 		return j.planBy(func(r *replica.Replica, key string, vs []replica.Version) (merge.Plan, error) {
-			return r.PlanFallback(key, vs, j.env.cfg.Now())
+			return r.PlanFallback(key, vs, clock.TimestampOf(j.env.cfg.Now()))
 		})
 	}
 	return plan, err

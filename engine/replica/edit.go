@@ -2,7 +2,6 @@ package replica
 
 import (
 	"slices"
-	"time"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/internal/merge"
@@ -132,7 +131,7 @@ func (r *Replica) keyToPlan(key string, vs []Version) merge.Key {
 }
 
 // PlanFallback is PlanMerge for a key of which no member has the records that PlanMerge needs.
-func (r *Replica) PlanFallback(key string, vs []Version, now time.Time) (merge.Plan, error) {
+func (r *Replica) PlanFallback(key string, vs []Version, now clock.Timestamp) (merge.Plan, error) {
 	k := r.keyToPlan(key, vs)
 	return r.threeWay.edits.FallbackPlan(&k, r.self, now)
 }

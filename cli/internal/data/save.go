@@ -77,7 +77,7 @@ func checkedBase(ctx context.Context, client *rest.Client, table string, seen kv
 	case errors.Is(err, rest.ErrUnreachable):
 		return nil, err //nolint:wrapcheck // the caller names the step
 	case err != nil, !seen.Exists(), now.Context != seen.Context:
-		return seen.Value, nil
+		return seen.Value, nil //nolint:nilerr // the key may be absent, or the user may only write it
 	case bytes.Equal(now.Value, seen.Value), bytes.Equal(now.Value, trimmed):
 		return now.Value, nil
 	}

@@ -3,7 +3,6 @@ package merge
 import (
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/kvnode/kvnode/clock"
 )
@@ -18,7 +17,7 @@ import (
 
 // FallbackPlan returns the plan that begins with the highest sibling from which the records suffice, or
 // ErrIncomplete. It is for a key of which no member has the records that Plan needs. self is this node's actor.
-func (s *Store) FallbackPlan(k *Key, self clock.Actor, now time.Time) (Plan, error) {
+func (s *Store) FallbackPlan(k *Key, self clock.Actor, now clock.Timestamp) (Plan, error) {
 	plan, ok := s.planFromLowerSibling(k)
 	if !ok {
 		return Plan{}, ErrIncomplete
@@ -66,7 +65,7 @@ func (r *Record) hasUnnamedEdits() bool {
 }
 
 // mayRepeatEditOf reports whether first may contain an attempt at r that has no record.
-func (s *Store) mayRepeatEditOf(first, r *Record, k *Key, self clock.Actor, now time.Time) bool {
+func (s *Store) mayRepeatEditOf(first, r *Record, k *Key, self clock.Actor, now clock.Timestamp) bool {
 	past := first.Past.joined(Vector{first.Dot})
 	if r.ID == (ID{}) || !past.coversAll(r.Parents) { // all attempts at a write have the same parents
 		return false
@@ -74,9 +73,9 @@ func (s *Store) mayRepeatEditOf(first, r *Record, k *Key, self clock.Actor, now 
 	if logged := s.ids.dots[r.ID]; logged != r.Dot {
 		return s.histories[k.Name].find(logged) == nil
 	}
-	age := now.Sub(r.Stamp.Time()).Milliseconds() + RepeatWindow
+	age := now.Time().Sub(r.Stamp.Time()).Milliseconds() + RepeatWindow
 	if r.Rank.Class == Current { // the first attempt is no older than the version that was read
-		age = now.Sub(r.Rank.Stamp.Time()).Milliseconds()
+		age = now.Time().Sub(r.Rank.Stamp.Time()).Milliseconds()
 	}
 	withPast := *k
 	withPast.Context = past

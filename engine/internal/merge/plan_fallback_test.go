@@ -13,7 +13,7 @@ import (
 func firstID() merge.ID { return merge.ID{1} }
 
 func fallbackPlan(s *merge.Store, k *merge.Key) (merge.Plan, error) {
-	return s.FallbackPlan(k, clock.ActorFrom([clock.ActorSize]byte{3}), versionAt(20).Stamp.Time())
+	return s.FallbackPlan(k, clock.ActorFrom([clock.ActorSize]byte{3}), versionAt(20).Stamp)
 }
 
 // outdatedBranch returns a key of which one member has collected the edits between 1 and 5. Another has started from a

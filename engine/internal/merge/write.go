@@ -246,16 +246,8 @@ func (d *Draft) place(k *Key, e *Edit, seen clock.Context, room []clock.Dot) {
 
 // checkSettled decides whether a settlement or a new tombstone must be written before the write.
 func (s *Store) checkSettled(k *Key, e *Edit, d *Draft) error {
-	kept, unrecorded, h := 0, 0, s.histories[k.Name]
-	for _, v := range k.Versions {
-		if d.Replaces(v.Dot) {
-			continue
-		}
-		kept++
-		if h.find(v.Dot) == nil {
-			unrecorded++
-		}
-	}
+	h := s.histories[k.Name]
+	kept, unrecorded := h.countKept(k.Versions, d)
 	if !k.hasValue() {
 		// The key was deleted after the client's read. Its tombstone may have been removed already, or be
 		// removed at another member before this write gets there.
@@ -268,10 +260,11 @@ func (s *Store) checkSettled(k *Key, e *Edit, d *Draft) error {
 	}
 	top := h.highest(k.Versions)
 	keepsUnsyncedTop := top != nil && top.Rank.Class == Unsynced && !d.Replaces(top.Dot)
+	continuesSave := e.Writer == Saver && kept < len(k.Versions)
 	switch {
 	case kept >= settleAfter:
 		return ErrMustSettle
-	case e.Writer == Saver && kept < len(k.Versions):
+	case continuesSave:
 		// Anna saves a title, Bob saves another, and then Anna saves the body. If that replaced her first save, her
 		// title would meet Bob's again, now as the newer one. After a settlement only her new change is applied.
 		return ErrMustSettle
@@ -292,6 +285,20 @@ func (s *Store) checkSettled(k *Key, e *Edit, d *Draft) error {
 		return ErrMustSettle
 	}
 	return nil
+}
+
+// countKept returns the number of versions that a write does not replace, and how many of those have no record.
+func (h *history) countKept(versions []Version, d *Draft) (kept, unrecorded int) {
+	for _, v := range versions {
+		if d.Replaces(v.Dot) {
+			continue
+		}
+		kept++
+		if h.find(v.Dot) == nil {
+			unrecorded++
+		}
+	}
+	return kept, unrecorded
 }
 
 // hidesMissingBase reports whether a key has a result without a handler, although a plan could not apply one of

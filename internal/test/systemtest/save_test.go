@@ -3,7 +3,6 @@ package systemtest_test
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -17,7 +16,6 @@ func TestSavesOfAnotherFieldDoNotUndoAColleaguesNewerValue(t *testing.T) {
 	must(n.Put(ctx, "stock", oneKey("plan", `{"title":"Plan","body":0}`)))
 	opened := must(n.Get(ctx, "stock", "plan"))
 	anna := must(n.Save(caller.WithUser(ctx, "anna"), "stock", opened, []byte(`{"title":"Anna","body":0}`)))
-	time.Sleep(2 * time.Millisecond) // handlers compare milliseconds
 	must(n.Save(caller.WithUser(ctx, "bob"), "stock", opened, []byte(`{"title":"Bob","body":0}`)))
 	for body := 1; body <= 3; body++ {
 		anna = must(n.Save(caller.WithUser(ctx, "anna"), "stock", anna, fmt.Appendf(nil, `{"title":"Anna","body":%d}`, body)))
