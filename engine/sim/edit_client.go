@@ -47,6 +47,8 @@ type editors struct {
 	exceptions exceptions
 	// served lists the nodes that have been ready, with the data that they had then.
 	served []holder
+	// hasStoredEdit is set once a node has stored an edit.
+	hasStoredEdit bool
 	// forgotten names the members that were forgotten and may return.
 	forgotten []string
 }

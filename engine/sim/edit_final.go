@@ -110,6 +110,18 @@ func (x *editors) onReady(n *node) {
 	x.served = append(x.served, self)
 }
 
+// isOneCluster reports whether all the nodes that have served are ready, and know each other.
+func (x *editors) isOneCluster() bool {
+	for _, h := range x.served {
+		n := x.w.node(h.name)
+		isUnknown := func(other holder) bool { return other.name != h.name && !n.driver.Knows(other.name) }
+		if !n.isUp() || !n.driver.Ready() || slices.ContainsFunc(x.served, isUnknown) {
+			return false
+		}
+	}
+	return true
+}
+
 // onSetAside records that a standalone node has set its data aside to join a cluster.
 func (x *editors) onSetAside(n *node) {
 	for _, k := range x.keys {

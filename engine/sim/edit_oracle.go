@@ -141,6 +141,10 @@ func (x *editors) watchWrite(n *node, e *edit) (finish func() bool) {
 
 // applied records that a node has stored an edit under a dot.
 func (x *editors) applied(n *node, e *edit, dot clock.Dot) {
+	if !x.hasStoredEdit && x.w.devices == nil && x.isOneCluster() {
+		x.exceptions &^= standaloneNode // the nodes that started alone have met before there was any history
+	}
+	x.hasStoredEdit = true
 	x.w.note("%s stores %v as %v, siblings %s", n.name, e, dot, n.siblings(editTable, e.key.name))
 	attempt := &trackedDot{Dot: dot, edit: e, at: holder{name: n.name, memory: n.memory}}
 	e.attempts, e.key.dots = append(e.attempts, attempt), append(e.key.dots, attempt)
