@@ -190,7 +190,9 @@ func seedFlags(pkg string, first, count int) []string {
 	switch pkg {
 	case modelPackage, mergePackage:
 		return []string{"-first=" + strconv.Itoa(first), "-histories=" + strconv.Itoa(count)}
-	case simPackage, strongPackage:
+	case simPackage: // the histories of edits have a flag of their own
+		return []string{"-sim.first=" + strconv.Itoa(first), "-sim.histories=" + strconv.Itoa(count), "-sim.edits=" + strconv.Itoa(count)}
+	case strongPackage:
 		return []string{"-sim.first=" + strconv.Itoa(first), "-sim.histories=" + strconv.Itoa(count)}
 	}
 	return nil
