@@ -169,14 +169,15 @@ func TestTornTailIsCutAndReported(t *testing.T) {
 	torn := copyOf(t, dir)
 	logs, err := filepath.Glob(filepath.Join(torn, "pebble", "*.log"))
 	require.NoError(t, err)
-	require.Len(t, logs, 1)
-	text, err := os.ReadFile(logs[0])
+	require.NotEmpty(t, logs)
+	newest := logs[len(logs)-1] // Pebble removes an obsolete one in the background
+	text, err := os.ReadFile(newest)
 	require.NoError(t, err)
 	// From the end, the WAL has a sync marker, the commit of b, a marker and the commit of a. Cut
 	// within b.
 	at := lastIndex(text, "b")
 	clear(text[at:])
-	require.NoError(t, os.WriteFile(logs[0], text, 0o600))
+	require.NoError(t, os.WriteFile(newest, text, 0o600))
 
 	var said notices
 	s, err = disk.Open(torn, disk.Options{ReserveBytes: 1, Report: said.report})

@@ -59,6 +59,7 @@ func TestNodeThatLeavesKeepsNoSeatWheneverItsLinkStalls(t *testing.T) {
 					ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 					defer cancel()
 					bootstrapBank(t, b, "a", "b")
+					synctest.Wait() // b may have answered before a has learned of the table
 					require.NoError(t, a.Member().SetVoters(ctx, voters))
 					h.stall(t, b, after, 2*presenceTimeout)
 					<-time.After(leaveAfter)
