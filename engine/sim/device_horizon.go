@@ -44,7 +44,8 @@ func (s *devices) mayBeForgotten(at time.Time) bool {
 
 // mayUpgrade is called when a device boots.
 func (d *device) mayUpgrade() {
-	if d.isReleased && d.queue != nil && d.s.areForgotten() && !d.w.faultsStopped && d.w.chance(0.2) {
+	hasRunRelease := d.isReleased && d.queue != nil
+	if hasRunRelease && d.s.areForgotten() && !d.w.faultsStopped && d.w.chance(0.2) {
 		d.w.counts[countDeviceUpgrade]++
 		d.isReleased = false
 	}

@@ -95,8 +95,11 @@ func (s *devices) noteAttempt(n *node, p *pushedWrite) {
 		c.isUnchecked = c.isUnchecked || slices.ContainsFunc(c.attempts, func(d *trackedDot) bool { return d.predatesCluster })
 		c.numCopies = c.numWrites(anyAttempt)
 		s.x.applied(n, c.edit, a.dot)
-		if isRebased || p.IsDelete && c.followsDiscarded() {
-			s.x.noteRebased(n, c.edit)
+		switch {
+		case isRebased:
+			s.x.noteNotRemoved(n, c.edit, c.edit.key.edits)
+		case p.IsDelete:
+			s.x.noteNotRemoved(n, c.edit, c.discardedEditsOfClones())
 		}
 	}
 	if p.Table == editTable && s.x.exceptionsOf(p.changes[0].key) != 0 {
@@ -104,15 +107,16 @@ func (s *devices) noteAttempt(n *node, p *pushedWrite) {
 	}
 }
 
-// followsDiscarded reports whether a person has discarded an earlier change that a clone of the device may yet retry.
-// A delete is not rebased, but cannot remove that change either.
-func (c *change) followsDiscarded() bool {
+// discardedEditsOfClones returns the earlier edits that a person has discarded, and that a clone of the device may yet
+// retry. For example, the laptop discards a put and deletes the key, and then its restored image sends the put. The
+// cluster has never seen that put, so it is concurrent with the delete.
+func (c *change) discardedEditsOfClones() (edits []*edit) {
 	for earlier := c.previous; earlier != nil; earlier = earlier.previous {
 		if earlier.hasDiverged && earlier.isCloned {
-			return true
+			edits = append(edits, earlier.edit)
 		}
 	}
-	return false
+	return edits
 }
 
 // versionAt returns the one of a node's versions that it has just made of the write, or nil.

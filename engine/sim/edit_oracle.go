@@ -470,11 +470,11 @@ func (x *editors) noteOvertaken(n *node, e *edit) {
 	}
 }
 
-// noteRebased is called when a node has rebased a write. That cannot remove a discarded edit, which a person may yet
-// deliver from an older image of the device.
-func (x *editors) noteRebased(n *node, e *edit) {
+// noteNotRemoved is called when a node has stored a rebased write or a device's delete. That cannot remove those of
+// the candidates that the node has never had, which a person may yet deliver from an older image of the device.
+func (x *editors) noteNotRemoved(n *node, e *edit, candidates []*edit) {
 	coverage := x.coverage(n, e.key)
-	for _, other := range e.key.edits {
+	for _, other := range candidates {
 		isRemoved := slices.Contains(other.removedBy, e) || slices.Contains(other.fieldRemovedBy, e)
 		other.mayReturn = other.mayReturn || isRemoved && coverage[other.index] == absent
 	}
