@@ -177,7 +177,15 @@ func (v View) chargeScan(ctx context.Context, table string, d time.Duration) {
 
 func (v View) noteScan(ctx context.Context, table string, d time.Duration) {
 	g := v.gateway
-	if d < slowScan || table == "" || v.user.Keys(access.Read, table).All || !g.isUnordered(ctx, table) || !g.warned.add(table) {
+	if d < slowScan || table == "" {
+		return
+	}
+	// A user who may read only alice/ has just visited bob/ and everyone else's keys too.
+	hasVisitedOthers := !v.user.Keys(access.Read, table).All && g.isUnordered(ctx, table)
+	if !hasVisitedOthers {
+		return
+	}
+	if isFirst := g.warned.add(table); !isFirst {
 		return
 	}
 	g.log.Warn("a user with a right on a key prefix had to visit all keys of a table: create such tables with --type ordered_set or --documents",

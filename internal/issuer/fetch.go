@@ -76,9 +76,11 @@ func (l Location) Check() error {
 
 // checkURL allows HTTPS and, if mayBeLocal is set, HTTP on this machine.
 func checkURL(text string, mayBeLocal bool) error {
-	u, err := url.Parse(text)
-	if err == nil && u.Host != "" && (u.Scheme == "https" || u.Scheme == "http" && mayBeLocal && isLoopback(u)) {
-		return nil
+	if u, err := url.Parse(text); err == nil && u.Host != "" {
+		isLocalHTTP := u.Scheme == "http" && isLoopback(u) // such as a provider for development at http://localhost:8080
+		if u.Scheme == "https" || mayBeLocal && isLocalHTTP {
+			return nil
+		}
 	}
 	return fmt.Errorf("keys are fetched only over HTTPS or from this machine, and not from %.200q: give an https URL, or a file of keys", text)
 }
