@@ -97,7 +97,7 @@ func (s *devices) noteAttempt(n *node, p *pushedWrite) {
 		s.x.applied(n, c.edit, a.dot)
 		switch {
 		case isRebased:
-			s.x.noteNotRemoved(n, c.edit, c.edit.key.edits)
+			s.x.noteNotRemoved(n, c.edit, c.key.edits)
 		case p.IsDelete:
 			s.x.noteNotRemoved(n, c.edit, c.discardedEditsOfClones())
 		}
