@@ -111,6 +111,7 @@ func TestRecentVerdictsAreBoundedAndExpire(t *testing.T) {
 		}
 		require.InDelta(t, 4<<20-recentCallBytes, limit.Usage()[memlimit.Caches], recentCallBytes)
 		<-time.After(recentLifetime + time.Second)
+		synctest.Wait() // tells the race detector that the timer's function has ended
 		require.Zero(t, limit.Usage()[memlimit.Caches])
 		require.Empty(t, r.calls)
 	})

@@ -59,7 +59,9 @@ func TestNodeThatLeavesKeepsNoSeatWheneverItsLinkStalls(t *testing.T) {
 					ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 					defer cancel()
 					bootstrapBank(t, b, "a", "b")
-					synctest.Wait() // b may have answered before a has learned of the table
+					// A periodic hello from before the bootstrap can be the last one that a has heard, until the next one.
+					<-time.After(taskInterval)
+					synctest.Wait()
 					require.NoError(t, a.Member().SetVoters(ctx, voters))
 					h.stall(t, b, after, 2*presenceTimeout)
 					<-time.After(leaveAfter)
