@@ -48,5 +48,5 @@ func TestEveryCoreShowsWhatADeviceHadBlockedWhenItWasLastHeard(t *testing.T) {
 	for _, sample := range []string{`kvnode_devices{state="offline"} 1`, `kvnode_devices_blocked_writes{state="offline"} 1`, `kvnode_receipt_bytes{table="orders"} `} {
 		require.Contains(t, metrics, "\n"+sample)
 	}
-	require.Contains(t, sendRaw(t, b, "GET /v1/cluster/health").body, "devices write table orders, which is only in memory")
+	require.Contains(t, sendRaw(t, b, "GET /v1/cluster/health").body, "devices write to table orders, which is only in memory")
 }
