@@ -39,7 +39,9 @@ func (q *Queue) correctTimes(clockError time.Duration, now Time) {
 		}
 		w.created = w.created.Add(shift) // no index is sorted by the times
 		if w.EditTime.IsZero() {
-			w.EditTime = w.created
+			// The device had never heard the time when it combined a put at 9:00:00 with one at 9:00:40. The write is as
+			// old as the first, but must compete with the time of the second.
+			w.EditTime = q.clock.now(w.editedAt.Time).Add(shift)
 		} else {
 			w.EditTime = w.EditTime.Add(shift)
 		}

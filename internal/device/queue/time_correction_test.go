@@ -63,3 +63,19 @@ func TestOnlyWritesAfterAnUnnoticedPauseAreCorrected(t *testing.T) {
 	d.hears(day + 3*time.Hour)
 	equal(t, "the times", d.editTimes("reported", "before", "after"), []time.Duration{0, time.Hour, day + 2*time.Hour})
 }
+
+func TestCombinedEditsGetTheTimeOfTheLastFromTheFirstReport(t *testing.T) {
+	for _, skew := range []time.Duration{-year, 0, year} {
+		d := newDevice(t)
+		d.now.Wall = d.now.Wall.Add(skew)
+		d.restart()
+		d.mustWrite(edit("tea", "7"))
+		d.pass(40 * time.Second)
+		d.mustWrite(edit("tea", "6"))
+		d.pass(20 * time.Second)
+		d.hears(time.Minute)
+		equal(t, "the number of writes", len(d.List(d.now)), 1)
+		equal(t, "the age", d.List(d.now)[0].Age, time.Minute)
+		equal(t, "the times", d.editTimes("tea"), []time.Duration{40 * time.Second})
+	}
+}
