@@ -73,6 +73,15 @@ func (s *devices) allowForOldImage(p *pushedWrite, a *attempt) bool {
 	return true
 }
 
+// mayReuseNumber reports whether a write may be applied although an attempt at another change had its number. For
+// example, a device and its clone each give their next write the same number, and the clone first sends its write after
+// the cluster has forgotten the other. No receipt is left to show the clash, and each write counts once.
+func (s *devices) mayReuseNumber(p *pushedWrite, other *change, earlier attempt) bool {
+	isWriteOfClone := s.clonedIDs[p.Device] && !slices.Contains(p.changes, other)
+	mayLackReceipt := earlier.sendTime != 0 && s.mayBeForgotten(earlier.at)
+	return isWriteOfClone && mayLackReceipt && p.SendTime > earlier.sendTime
+}
+
 // checkForgetting lets all devices stay away, and then lets all their pushes arrive once more.
 func (s *devices) checkForgetting() {
 	if !s.areForgotten() || s.w.err != nil {

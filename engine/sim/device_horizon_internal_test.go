@@ -201,3 +201,26 @@ func TestHorizonSparesADeviceThatHasWrittenWithoutSendTimes(t *testing.T) {
 	s.submit(s.pushes[0], w.nodes[0], func([]push.Answer) {})
 	requireExactSum(t, s, 3)
 }
+
+func TestCloneMayUseTheNumberOfAForgottenWrite(t *testing.T) {
+	t.Parallel()
+	s := forgetfulShops(t, 1)
+	original, n := s.all[0], s.w.nodes[0]
+	original.write(keptDeviceKey())
+	original.reconnect(n)
+	clone := s.add(original.clone())
+	s.clonedIDs[original.queue.ID()] = true
+	for _, d := range s.all {
+		d.skew = -year // so that both take the previous number plus one
+		d.write(keptDeviceKey())
+	}
+	original.reconnect(n)
+	forgotten := s.pushes[len(s.pushes)-1]
+	s.stayAway(2 * testPeriod)
+	require.Empty(t, n.writers())
+
+	clone.reconnect(n)
+	require.Equal(t, forgotten.whole[0].ID(), s.pushes[len(s.pushes)-1].whole[0].ID())
+	s.requireRefused(t, forgotten, n)
+	requireExactSum(t, s, 4)
+}

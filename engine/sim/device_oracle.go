@@ -25,7 +25,8 @@ import (
 //
 // While the history runs, it checks that:
 //
-//   - no node applies a write while it has an earlier attempt, or a clone's write with the same number;
+//   - no node applies a write while it has an earlier attempt, or a clone's write with the same number that it
+//     must still remember;
 //   - a node answers "delivered" only once the members have the write;
 //   - only clones diverge, and a replaced table takes old writes only with AcceptOldWrites;
 //   - a time to live starts when the write is applied, and edit times are right unless a device has restarted
@@ -175,7 +176,9 @@ func (s *devices) checkFirstAttempt(n *node, p *pushedWrite) {
 	}
 	for _, c := range s.changes[p.key()] {
 		for _, a := range c.applied {
-			if a.device == p.Device && a.number == p.Number && a.epoch == p.before.Epoch && p.before.Got(a.dot) && !a.isLost && !p.before.Lost(a.dot) && !s.isExceptional(p.Table) {
+			hasSameNumber := a.device == p.Device && a.number == p.Number
+			isAtNode := a.epoch == p.before.Epoch && p.before.Got(a.dot) && !a.isLost && !p.before.Lost(a.dot)
+			if hasSameNumber && isAtNode && !s.isExceptional(p.Table) && !s.mayReuseNumber(p, c, a) {
 				s.w.fail("%s applies %v, although it has %v with the same number as %v", n.name, p.changes[0], c, a.dot)
 			}
 		}
