@@ -59,8 +59,8 @@ type deviceDisk struct {
 	sent   map[queue.Key]sentChanges
 	// own has the edits of keptKey that the device must show.
 	own []*edit
-	// latest has the last change of each key.
-	latest map[queue.Key]*change
+	// latest has the last change of each key, even if that was discarded, and delivered the last that was delivered.
+	latest, delivered map[queue.Key]*change
 
 	// isReleased is set if its program knows no send times.
 	isReleased bool
@@ -97,7 +97,8 @@ type sentChanges struct {
 
 func newDeviceDisk() deviceDisk {
 	return deviceDisk{
-		records: map[string][]byte{}, unsent: map[queue.Key][]*change{}, sent: map[queue.Key]sentChanges{}, latest: map[queue.Key]*change{},
+		records: map[string][]byte{}, unsent: map[queue.Key][]*change{}, sent: map[queue.Key]sentChanges{},
+		latest: map[queue.Key]*change{}, delivered: map[queue.Key]*change{},
 	}
 }
 
@@ -105,7 +106,7 @@ func newDeviceDisk() deviceDisk {
 // stored yet: like any other request, one that is made at two clones is two edits.
 func (d deviceDisk) clone() deviceDisk {
 	d.records, d.unsent, d.sent = maps.Clone(d.records), maps.Clone(d.unsent), maps.Clone(d.sent)
-	d.latest = maps.Clone(d.latest)
+	d.latest, d.delivered = maps.Clone(d.latest), maps.Clone(d.delivered)
 	d.saves = slices.DeleteFunc(slices.Clone(d.saves), func(v *save) bool { return v.context == "" })
 	return d
 }
@@ -342,6 +343,7 @@ func (d *device) onAnswers(request push.Request, answers []push.Answer) {
 		switch sent, a := d.sent[key], answers[i]; {
 		case sent.device != w.Device || sent.number != w.Number: // it has been discarded
 		case a.Outcome == push.Delivered:
+			d.delivered[key] = sent.changes[len(sent.changes)-1]
 			delete(d.sent, key)
 		case a.Reason == kv.BlockedDiverged && w.SendTime != 0 && d.s.mayBeForgotten(sent.at):
 			d.w.counts[countTooOld]++

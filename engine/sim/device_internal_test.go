@@ -158,3 +158,19 @@ func TestNewNodeTakesNoPushUntilAMemberKnowsIt(t *testing.T) {
 	s.drain()
 	requireExactSum(t, s, 3)
 }
+
+func TestFormShowsTheDeliveredWriteAfterADiscard(t *testing.T) {
+	t.Parallel()
+	s := shops(t, 1, false)
+	d, key := s.all[0], keptDeviceKey()
+	d.write(key)
+	d.core = s.w.nodes[0]
+	d.push()
+	d.core = nil // it gets the answer, but no new copy
+	s.w.run(time.Second)
+	d.write(key)
+	d.discard(key)
+	d.openForm(key)
+	require.Same(t, s.changes[key][0], d.forms[0].shows)
+	require.NoError(t, s.w.err)
+}

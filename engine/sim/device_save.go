@@ -99,9 +99,12 @@ func (d *device) useForm() {
 func (d *device) openForm(key queue.Key) {
 	value, context, base, _ := d.read(key)
 	f := form{key: key, value: value, context: context, tableID: base.TableID}
-	switch _, isPending := d.queue.Shown(key); {
+	switch pending, isPending := d.queue.Shown(key); {
 	case base.TableID == 0:
 		return
+	case pending.Delivery != nil:
+		// This need not be the latest change. If a person discards the writes after a delivered one, the device shows that again.
+		f.shows = d.delivered[key]
 	case isPending:
 		f.shows = d.latest[key]
 	case base.Exists:
