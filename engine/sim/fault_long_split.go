@@ -74,13 +74,15 @@ func (h *history) replaceContainer() {
 	next.boot(nil)
 }
 
-// noteAutomaticForget is engine.Config.MayForget. It checks that by default a member with a disk stays. A twin
-// or a disk that is full from the start may have kept the others from learning of that disk.
+// noteAutomaticForget is engine.Config.MayForget. It tells the oracle that the member is forgotten, and checks
+// that by default a member with a disk stays. A twin or a disk that is full from the start may have kept the
+// others from learning of that disk.
 func (n *node) noteAutomaticForget(member string) bool {
 	p := n.w.profile
 	if p.forgetAfter == 0 && !p.disposable && p.twins+p.full == 0 && n.w.node(member).disk != nil {
 		n.w.fail("%s forgets %s, which has a disk", n.name, member)
 	}
 	n.w.counts[countAutomatic]++
+	n.w.node(member).isForgotten = true
 	return true
 }

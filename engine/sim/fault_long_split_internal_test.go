@@ -3,6 +3,7 @@ package sim
 import (
 	"flag"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -38,4 +39,15 @@ func TestSplitsOfWeeksAndReplacedContainersLoseNothing(t *testing.T) {
 		t.Log(counts[what], what)
 		require.Positive(t, counts[what], "the histories do not reach: %s", what)
 	}
+}
+
+func TestOracleKnowsOfAMemberThatIsForgottenAutomatically(t *testing.T) {
+	w, _, _ := newSplitWithADrop(t)
+	c := w.node("c")
+	require.False(t, c.isForgotten)
+	w.run(time.Minute)
+	require.True(t, c.isForgotten)
+	w.quiesce()
+	require.NoError(t, w.err)
+	require.False(t, c.isForgotten, "it is back")
 }
