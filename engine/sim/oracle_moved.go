@@ -113,13 +113,19 @@ func (n *node) moveStory(m engine.Moved, from, to *story) {
 		c := ghost.Event{Dot: rename(e.Dot), Deleted: e.Deleted, Visible: e.Visible, Value: e.Value}
 		c.Past, c.Had = copiesOf(copies, e.Past), copiesOf(copies, e.Had)
 		isSettled := (e.Lost || e.Over) && !isHeld(&c, held)
+		isLost := isSettled && e.Lost
 		switch at := slices.IndexFunc(to.Events, func(f *ghost.Event) bool { return f.Dot == c.Dot }); {
 		case at >= 0:
 			copies[i] = to.Events[at]
+			if isLost && !n.w.isKnownAnywhere(to, copies[i]) {
+				// A forgotten member made the write, and a node without it moved the table before the
+				// oracle had found the write lost. The member has reissued it since, so no node has the copy.
+				copies[i].Lost = true
+			}
 		case isSettled && !n.known[from.ID].Has(i):
 			continue
 		default:
-			c.Lost, c.Over = isSettled && e.Lost, isSettled && e.Over
+			c.Lost, c.Over = isLost, isSettled && e.Over
 			copies[i] = to.Add(c)
 		}
 		if !isSettled && n.known[from.ID].Has(i) {
@@ -127,6 +133,11 @@ func (n *node) moveStory(m engine.Moved, from, to *story) {
 		}
 	}
 	n.w.moveUnfollowed(from, to, rename)
+}
+
+// isKnownAnywhere reports whether any node knows the write, including a node that is down.
+func (w *world) isKnownAnywhere(s *story, e *ghost.Event) bool {
+	return slices.ContainsFunc(w.nodes, func(n *node) bool { return n.known[s.ID].Has(e.Index) })
 }
 
 // moveUnfollowed copies a key's entries in w.unfollowed to the new epoch.

@@ -6,7 +6,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine"
+	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
 
 // b moves the table first. a follows with a write that replaces one of b's copies, and with one that
@@ -41,6 +43,24 @@ func TestReplacedWriteOfARetiredActorDoesNotReturnAfterAMove(t *testing.T) {
 	e, _, err := a.read("carts", "k3")
 	require.NoError(t, err)
 	require.Len(t, e.Siblings, 1)
+}
+
+// b moves the table before the oracle has found out that a write is lost. a moves it afterwards.
+func TestCopyOfALostWriteIsLostUnlessANodeHasMovedIt(t *testing.T) {
+	for _, bHasIt := range []bool{false, true} {
+		w, a, b := newSplitWithADrop(t)
+		m := engine.Moved{Table: "carts", From: 1, To: 2}
+		from, to := a.story(m.Table, m.From, "k3"), a.story(m.Table, m.To, "k3")
+		original := from.Add(ghost.Event{Dot: clock.Dot{Actor: w.actor(), Counter: 1}, Deleted: true})
+		if bHasIt {
+			b.known[from.ID] = ghost.Set{}.With(original.Index)
+		}
+		b.moveStory(m, from, to)
+		original.Lost = true
+		a.moveStory(m, from, to)
+		require.Len(t, to.Events, 1)
+		require.Equal(t, !bHasIt, to.Events[0].Lost)
+	}
 }
 
 // newSplitWithADrop starts a, b, c and further nodes. c is cut off, and has created and dropped the
