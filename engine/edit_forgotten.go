@@ -47,11 +47,10 @@ func (en *env) forgetMember(m catalogue.Member) (dot clock.Dot, events []Event, 
 }
 
 // keepHistoryFor makes the three-way tables keep their history for a node that the catalogue does not list.
+// That includes a disposable member. Two nodes with --forget-on-leave forget each other after a network split of a day,
+// although both are running and accept edits.
 func (en *env) keepHistoryFor(m catalogue.Member) ([]Event, error) {
-	en.store.mu.RLock()
-	isDisposable := en.store.facts.IsDisposable(m)
-	en.store.mu.RUnlock()
-	needsHistory := !isDisposable && en.store.understands(releaseFourteen) && en.store.hasReplicatedEdits()
+	needsHistory := en.store.understands(releaseFourteen) && en.store.hasReplicatedEdits()
 	if !needsHistory {
 		return nil, nil
 	}

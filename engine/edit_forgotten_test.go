@@ -60,17 +60,21 @@ func TestEditsOfAForgottenMemberCount(t *testing.T) {
 	for name, run := range map[string]struct {
 		sold         int
 		isMutual     bool
+		isDisposable bool
 		historyBytes int64
 		want         string
 	}{
 		"equal values":                {sold: 1, want: "96"},
 		"unequal values":              {sold: 5, want: "88"},
 		"each side forgets the other": {sold: 1, isMutual: true, want: "96"},
+		"both are disposable":         {sold: 1, isMutual: true, isDisposable: true, want: "96"},
 		"no room for the history":     {sold: 1, historyBytes: 1000, want: "96"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := openForgetting(t, []string{"a", "b"}, func(cfg *engine.Config) { cfg.HistoryBytes = run.historyBytes })
+				c := openForgetting(t, []string{"a", "b"}, func(cfg *engine.Config) {
+					cfg.HistoryBytes, cfg.Disposable = run.historyBytes, run.isDisposable
+				})
 				sell := func() {
 					add(t, c.Node("a"), -1)
 					add(t, c.Node("b"), -run.sold)
