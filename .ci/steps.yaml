@@ -429,3 +429,9 @@ steps:
     needs: [dist]
     packages: [debootstrap, systemd-container]
     limit: 20m
+
+  - name: goget
+    about: Install the command and import the library from a git URL.
+    in: [long]
+    run: make goget
+    limit: 20m

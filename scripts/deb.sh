@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The .deb of dist/ on a bare Debian that is booted with systemd, in a container without a network: install, start, join a second node, put, reload,
+# The .deb of dist/ on a bare Debian that is booted with systemd, in a container without a network: install, demo, start, join a second node, put, reload,
 # upgrade, crash, remove, purge. The commands are those of docs/start/installing.md. Debian comes from this machine's apt source, or from MIRROR.
 #
 # Usage: scripts/deb.sh     as root on Debian, after scripts/dist.sh; needs the packages debootstrap and systemd-container
@@ -66,6 +66,8 @@ install_package() {
 	follow "Install a package"
 	[[ $(unit ActiveState) == inactive ]] || fail "the package starts the node by itself"
 	ok "installed: $(inside kvnode version)"
+	inside kvnode demo >"$WORK/demo.log" 2>&1 </dev/null || fail "the installed kvnode does not finish its demo"
+	ok "the installed kvnode merges the conflicts of its demo"
 	follow "Configure and start"
 	[[ $(inside stat -c %U "/proc/$(unit MainPID)") == kvnode ]] || fail "the node does not run as its own user"
 	ok "the service is ready, and runs as the user kvnode"

@@ -43,6 +43,7 @@ follow "From another git URL"
 follow "The command"
 [[ $("$GOBIN/kvnode" version) == *" $NUMBER "* ]] || fail "the installed kvnode does not know its version"
 ok "go install: $("$GOBIN/kvnode" version)"
+check "the installed kvnode merges the conflicts of its demo" "$GOBIN/kvnode" demo
 
 blocks "$PAGE" "The library" go >main.go
 follow "The library"
