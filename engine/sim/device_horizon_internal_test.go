@@ -202,9 +202,8 @@ func TestHorizonSparesADeviceThatHasWrittenWithoutSendTimes(t *testing.T) {
 	requireExactSum(t, s, 3)
 }
 
-func TestCloneMayUseTheNumberOfAForgottenWrite(t *testing.T) {
-	t.Parallel()
-	s := forgetfulShops(t, 1)
+// clashingClone returns a clone whose unsent write has the number of the last write that its original has delivered.
+func (s *devices) clashingClone() *device {
 	original, n := s.all[0], s.w.nodes[0]
 	original.write(keptDeviceKey())
 	original.reconnect(n)
@@ -215,6 +214,26 @@ func TestCloneMayUseTheNumberOfAForgottenWrite(t *testing.T) {
 		d.write(keptDeviceKey())
 	}
 	original.reconnect(n)
+	return clone
+}
+
+func TestCloneMayNotUseTheNumberOfARememberedWrite(t *testing.T) {
+	t.Parallel()
+	s := forgetfulShops(t, 1)
+	clone := s.clashingClone()
+	s.stayAway(testPeriod / 4)
+
+	clone.reconnect(s.w.nodes[0])
+	require.NoError(t, s.w.err)
+	pending := clone.queue.List(clone.now())
+	require.Len(t, pending, 1)
+	require.Equal(t, kv.BlockedDiverged, pending[0].Reason)
+}
+
+func TestCloneMayUseTheNumberOfAForgottenWrite(t *testing.T) {
+	t.Parallel()
+	s := forgetfulShops(t, 1)
+	clone, n := s.clashingClone(), s.w.nodes[0]
 	forgotten := s.pushes[len(s.pushes)-1]
 	s.stayAway(2 * testPeriod)
 	require.Empty(t, n.writers())
