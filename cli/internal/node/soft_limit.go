@@ -21,8 +21,6 @@ const (
 	offHeapStep = 4 << 20
 	// largeValuesBytes widens the margin, for the large values that are allocated during a collection.
 	largeValuesBytes = 16 << 20
-	// baselinePeriod is how long the live heap must stay large before Go's limit makes room for it.
-	baselinePeriod = 3 * time.Second
 	// collectionPause is the time between the collections that find out whether a shortage has passed.
 	collectionPause = 50 * time.Millisecond
 )
@@ -38,21 +36,22 @@ const (
 // If GOMEMLIMIT is lower, the runtime gets that instead. That changes only how often it collects, and
 // not what the node admits.
 //
-// It never gets so little that the collector would run all the time, given the smallest live
-// heap of the last seconds. If a burst of work comes close to the limit, the node admits no more large
+// It never gets so little that the collector would run all the time, given the live heap without work in
+// progress (see [baseline]). If a burst of work comes close to the limit, the node admits no more large
 // requests until that has passed. A softLimit is safe for concurrent use, and a nil one does nothing.
 type softLimit struct {
 	// ceiling is GOMEMLIMIT, or math.MaxInt64.
 	ceiling int64
 
 	isShort, isCollecting atomic.Bool
+	// hasHeldBack is set when a large request has to wait, and cleared when the baseline is told of that.
+	hasHeldBack atomic.Bool
 	// maxObjects is the size of the heap's objects, garbage included, at which the runtime is at its
 	// limit. It is 0 while the heap is far from that.
 	maxObjects atomic.Uint64
 
-	mu sync.Mutex // guards the fields below
-	// baseline is the live heap without bursts of work.
-	baseline recentMinimum
+	mu       sync.Mutex // guards the fields below
+	baseline baseline
 	// processBytes is the limit of the whole process, or 0.
 	processBytes int64
 	outside      int64 // without offHeap
@@ -142,6 +141,7 @@ func (s *softLimit) IsShortOfMemory() bool {
 	if s == nil || !s.isShort.Load() && !s.isOverLimit() {
 		return false
 	}
+	s.hasHeldBack.Store(true)
 	if s.isCollecting.CompareAndSwap(false, true) {
 		time.AfterFunc(collectionPause, func() {
 			runtime.GC()
@@ -162,10 +162,7 @@ func (s *softLimit) applyLocked(h heapStats) {
 	want := int64(math.MaxInt64)
 	isShort, maxObjects := false, int64(0)
 	if s.processBytes > 0 {
-		steady := h
-		steady.live = s.baseline.note(time.Now(), h.live)
-		want = steady.softLimitFor(s.processBytes, s.outside+s.offHeapAllowed)
-		isShort = h.isShort(steady.live, s.processBytes, want)
+		want, isShort = s.chooseLocked(time.Now(), h)
 		if h.needed() > want/2 {
 			maxObjects = want - (h.needed() - int64(h.live))
 		}
@@ -176,6 +173,19 @@ func (s *softLimit) applyLocked(h heapStats) {
 		s.applied = want
 		debug.SetMemoryLimit(min(want, s.ceiling))
 	}
+}
+
+// chooseLocked adds a measurement to the baseline. It returns Go's limit, and whether a burst of work is close to it.
+func (s *softLimit) chooseLocked(now time.Time, h heapStats) (limit int64, isShort bool) {
+	recent, lasting := h, h
+	recent.live, lasting.live = s.baseline.note(now, h.live, s.hasHeldBack.Swap(false))
+	if recent.needed()+s.outside > s.processBytes {
+		// The node has opened too large a data directory, for example. Holding back requests for longer would
+		// not bring it within its limit, and users must be able to read and delete.
+		lasting = recent
+	}
+	limit = lasting.softLimitFor(s.processBytes, s.outside+s.offHeapAllowed)
+	return limit, h.isShort(recent.live, s.processBytes, limit)
 }
 
 // softLimitFor returns Go's limit for this heap, in a process that has other memory too.
@@ -194,22 +204,7 @@ func (h heapStats) softLimitFor(processBytes, otherBytes int64) int64 {
 func (h heapStats) needed() int64 { return int64(h.total - min(h.held, h.total) + h.live) }
 
 // isShort reports whether a burst of work has taken the heap close to Go's limit.
-func (h heapStats) isShort(baseline uint64, processBytes, softLimit int64) bool {
+func (h heapStats) isShort(recentLive uint64, processBytes, softLimit int64) bool {
 	margin := processBytes / 16
-	return int64(h.live-baseline) > margin && h.needed() > softLimit-margin
-}
-
-// recentMinimum is the least value of this baselinePeriod and the previous one.
-type recentMinimum struct {
-	start             time.Time
-	current, previous uint64
-}
-
-// note adds a value, and returns the minimum.
-func (m *recentMinimum) note(now time.Time, value uint64) uint64 {
-	if now.Sub(m.start) >= baselinePeriod {
-		m.start, m.previous, m.current = now, m.current, value
-	}
-	m.current = min(m.current, value)
-	return min(m.current, m.previous)
+	return int64(h.live-recentLive) > margin && h.needed() > softLimit-margin
 }

@@ -45,9 +45,70 @@ func TestBaselineIgnoresBurstsAndFollowsGrowth(t *testing.T) {
 	var m recentMinimum
 	var got []uint64
 	for second, live := range []uint64{10, 10, 10, 10, 90, 10, 50, 50, 50, 50, 20} {
-		got = append(got, m.note(time.Unix(int64(second), 0), live))
+		got = append(got, m.note(time.Unix(int64(second), 0), live, burstPeriod))
 	}
 	require.Equal(t, []uint64{0, 0, 0, 10, 10, 10, 10, 10, 10, 50, 20}, got)
+}
+
+// fullNode is a node of 512 MiB whose data take 320 MiB of the heap, and whose runtime may use 400 MiB.
+type fullNode struct {
+	softLimit
+
+	now time.Time
+}
+
+func newFullNode() *fullNode {
+	n := &fullNode{softLimit: softLimit{processBytes: 512 * mib, outside: 64 * mib}, now: time.Unix(0, 0)}
+	n.isCollecting.Store(true) // no real collection may measure the test's own heap
+	n.run(10, 320, false)
+	return n
+}
+
+// run measures a live heap once a second, and returns Go's last limit. Sizes are in MiB.
+func (n *fullNode) run(seconds int, live int64, isOverloaded bool) (limit int64) {
+	for range seconds {
+		n.now = n.now.Add(time.Second)
+		n.isShort.Store(isOverloaded)
+		n.IsShortOfMemory()
+		bytes := uint64(live) * mib
+		limit, _ = n.chooseLocked(n.now, heapStats{live: bytes, held: bytes, total: bytes + 30*mib})
+	}
+	return limit / mib
+}
+
+func TestOverloadDoesNotRaiseTheSoftLimit(t *testing.T) {
+	t.Parallel()
+	n := newFullNode()
+	for range 30 {
+		// Requests take all the room that the limit leaves, and their queues drain only every 20 seconds.
+		limit := n.run(1, 335, true)
+		for range 19 {
+			limit = n.run(1, limit-30, true)
+		}
+		require.EqualValues(t, 400, limit)
+	}
+}
+
+func TestSoftLimitMakesRoomForAHeapThatStaysLarge(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		seconds      int
+		live         int64
+		isOverloaded bool
+	}{
+		"without overload":            {seconds: 6, live: 390},
+		"during overload":             {seconds: 60, live: 390, isOverloaded: true},
+		"more data than --max-memory": {seconds: 6, live: 600, isOverloaded: true},
+	} {
+		require.Greater(t, newFullNode().run(c.seconds, c.live, c.isOverloaded), c.live+30+16, name)
+	}
+}
+
+func TestSoftLimitMakesRoomSoonAfterAnOverload(t *testing.T) {
+	t.Parallel()
+	n := newFullNode()
+	require.EqualValues(t, 400, n.run(10, 390, true))
+	require.EqualValues(t, 449, n.run(6, 390, false))
 }
 
 func TestSoftLimitCountsPluginsOnce(t *testing.T) {
