@@ -217,7 +217,7 @@ func (s *Store) options(given Options) *pebble.Options {
 	var reported sync.Map
 	report, buffer := throttled(given.Report), cmp.Or(given.BufferBytes, memtableBytes)
 	o := &pebble.Options{
-		FS: s.files,
+		FS: turnFS{FS: s.files, memory: given.Memory, usage: &s.usage},
 		// Pebble upgrades files to this format automatically and irreversibly. A release that
 		// changes it must also raise the store's format marker, so that older releases give a clear
 		// error.

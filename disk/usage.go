@@ -20,7 +20,12 @@ type usage struct {
 }
 
 func (u *usage) bytes() int64 {
-	return u.batchBytes.Load() + u.numJobs.Load()*jobCopies*u.largestValue.Load()
+	return u.batchBytes.Load() + u.numJobs.Load()*u.jobBytes()
+}
+
+// jobBytes returns the memory of one flush or compaction.
+func (u *usage) jobBytes() int64 {
+	return jobCopies * u.largestValue.Load()
 }
 
 func (u *usage) noteValue(bytes int) {

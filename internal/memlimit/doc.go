@@ -16,5 +16,5 @@
 //	data + caches + reserved <= limit - limit/4 - programBytes
 //
 // A nil *Limit is valid, and so is a limit of zero. Both allow everything. The package starts no
-// goroutine, and only Reserve looks at a clock, so simulations can use the rest.
+// goroutine, and only Reserve and AwaitTurn look at a clock, so simulations can use the rest.
 package memlimit
