@@ -44,8 +44,8 @@ type softLimit struct {
 	ceiling int64
 
 	isShort, isCollecting atomic.Bool
-	// hasHeldBack is set when a large request has to wait, and cleared when the baseline is told of that.
-	hasHeldBack atomic.Bool
+	// hasAdmitted and hasHeldBack record the answers of IsShortOfMemory since the last measurement.
+	hasAdmitted, hasHeldBack atomic.Bool
 	// maxObjects is the size of the heap's objects, garbage included, at which the runtime is at its
 	// limit. It is 0 while the heap is far from that.
 	maxObjects atomic.Uint64
@@ -136,9 +136,13 @@ func (s *softLimit) setAside(bytes int64) bool {
 
 // IsShortOfMemory reports whether the last collection has left too little room for garbage, or the
 // present one is behind. If so, it starts another, since a node that refuses its large requests may not
-// allocate enough to cause one.
+// allocate enough to cause one. Each call counts as a large request that is admitted or held back.
 func (s *softLimit) IsShortOfMemory() bool {
-	if s == nil || !s.isShort.Load() && !s.isOverLimit() {
+	if s == nil {
+		return false
+	}
+	if !s.isShort.Load() && !s.isOverLimit() {
+		s.hasAdmitted.Store(true)
 		return false
 	}
 	s.hasHeldBack.Store(true)
@@ -177,15 +181,17 @@ func (s *softLimit) applyLocked(h heapStats) {
 
 // chooseLocked adds a measurement to the baseline. It returns Go's limit, and whether a burst of work is close to it.
 func (s *softLimit) chooseLocked(now time.Time, h heapStats) (limit int64, isShort bool) {
-	recent, lasting := h, h
-	recent.live, lasting.live = s.baseline.note(now, h.live, s.hasHeldBack.Swap(false))
-	if recent.needed()+s.outside > s.processBytes {
-		// The node has opened too large a data directory, for example. Holding back requests for longer would
-		// not bring it within its limit, and users must be able to read and delete.
-		lasting = recent
+	if s.hasAdmitted.Swap(false) {
+		s.baseline.admittedAt = now
 	}
-	limit = lasting.softLimitFor(s.processBytes, s.outside+s.offHeapAllowed)
-	return limit, h.isShort(recent.live, s.processBytes, limit)
+	if s.hasHeldBack.Swap(false) {
+		s.baseline.heldBackAt = now
+	}
+	recent, lasting := s.baseline.note(now, h.live)
+	steady := h
+	steady.live = lasting
+	limit = steady.softLimitFor(s.processBytes, s.outside+s.offHeapAllowed)
+	return limit, h.isShort(recent, s.processBytes, limit)
 }
 
 // softLimitFor returns Go's limit for this heap, in a process that has other memory too.

@@ -60,16 +60,20 @@ type fullNode struct {
 func newFullNode() *fullNode {
 	n := &fullNode{softLimit: softLimit{processBytes: 512 * mib, outside: 64 * mib}, now: time.Unix(0, 0)}
 	n.isCollecting.Store(true) // no real collection may measure the test's own heap
-	n.run(10, 320, false)
+	n.run(10, 320, admitted)
 	return n
 }
 
-// run measures a live heap once a second, and returns Go's last limit. Sizes are in MiB.
-func (n *fullNode) run(seconds int, live int64, isOverloaded bool) (limit int64) {
+const admitted, heldBack = false, true
+
+// run answers the large requests and measures the live heap once a second. It returns Go's last limit. Sizes are in MiB.
+func (n *fullNode) run(seconds int, live int64, requests ...bool) (limit int64) {
 	for range seconds {
 		n.now = n.now.Add(time.Second)
-		n.isShort.Store(isOverloaded)
-		n.IsShortOfMemory()
+		for _, isHeldBack := range requests {
+			n.isShort.Store(isHeldBack)
+			n.IsShortOfMemory()
+		}
 		bytes := uint64(live) * mib
 		limit, _ = n.chooseLocked(n.now, heapStats{live: bytes, held: bytes, total: bytes + 30*mib})
 	}
@@ -81,9 +85,9 @@ func TestOverloadDoesNotRaiseTheSoftLimit(t *testing.T) {
 	n := newFullNode()
 	for range 30 {
 		// Requests take all the room that the limit leaves, and their queues drain only every 20 seconds.
-		limit := n.run(1, 335, true)
+		limit := n.run(1, 335, admitted, heldBack)
 		for range 19 {
-			limit = n.run(1, limit-30, true)
+			limit = n.run(1, limit-30, admitted, heldBack)
 		}
 		require.EqualValues(t, 400, limit)
 	}
@@ -91,24 +95,16 @@ func TestOverloadDoesNotRaiseTheSoftLimit(t *testing.T) {
 
 func TestSoftLimitMakesRoomForAHeapThatStaysLarge(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		seconds      int
-		live         int64
-		isOverloaded bool
-	}{
-		"without overload":            {seconds: 6, live: 390},
-		"during overload":             {seconds: 60, live: 390, isOverloaded: true},
-		"more data than --max-memory": {seconds: 6, live: 600, isOverloaded: true},
-	} {
-		require.Greater(t, newFullNode().run(c.seconds, c.live, c.isOverloaded), c.live+30+16, name)
-	}
+	require.EqualValues(t, 449, newFullNode().run(6, 390))
+	require.EqualValues(t, 449, newFullNode().run(9, 390, heldBack))
+	require.EqualValues(t, 449, newFullNode().run(60, 390, admitted, heldBack))
 }
 
 func TestSoftLimitMakesRoomSoonAfterAnOverload(t *testing.T) {
 	t.Parallel()
 	n := newFullNode()
-	require.EqualValues(t, 400, n.run(10, 390, true))
-	require.EqualValues(t, 449, n.run(6, 390, false))
+	require.EqualValues(t, 400, n.run(10, 390, admitted, heldBack))
+	require.EqualValues(t, 449, n.run(6, 390, admitted))
 }
 
 func TestSoftLimitCountsPluginsOnce(t *testing.T) {
