@@ -10,6 +10,8 @@ import (
 
 // turnFS makes the flushes and compactions of a node's stores write one sstable at a time while memory is
 // short. With values of 8 MiB, each of them needs 40 MiB, and a full node of 512 MiB has room for only one.
+// A job that waits has read its first value, so this saves three of its five copies. Commits may wait behind a
+// flush, so the wait is bounded, and on a very slow disk the jobs overlap after all.
 //
 // They wait in the file system because Pebble's CompactionScheduler does not cover flushes, and its
 // EventListener is called with the database's lock held. Pebble creates sstables without that lock, and a
