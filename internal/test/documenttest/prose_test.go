@@ -53,6 +53,21 @@ func TestProseKeepsEverythingThatWasTypedOnceAndInOnePiece(t *testing.T) {
 	})
 }
 
+func TestProseMergesAParagraphThatBothSidesHaveSplit(t *testing.T) {
+	m := load(t, examples.TextMerge())
+	for _, halves := range [][2]string{{"We meet at the station at noon. ", "Be there."}, {"Hello. ", "We meet at the station at noon."}} {
+		with := func(typed string) string { return halves[0] + typed + halves[1] + "\n\nRegards\n" }
+		for _, c := range []struct{ older, newer, want string }{
+			{"Bring tea\n\n", "Call me\n\n", "Bring tea\n\nCall me\n\n"},
+			{"Bring tea\n\n", "Bring tea\n\n", "Bring tea\n\n"},
+			{"\n\n", "\n\n", "\n\n"},
+		} {
+			got := merge(t, m, withConfig(conflict(with(""), with(c.older), with(c.newer)), prose))
+			require.Equal(t, with(c.want), string(got.Value))
+		}
+	}
+}
+
 func TestProseKeepsEveryNewWordWhateverTheOtherSideRemoves(t *testing.T) {
 	m := load(t, examples.TextMerge())
 	forEditors(t, func(t *rapid.T, e *editor) {

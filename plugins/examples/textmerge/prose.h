@@ -43,9 +43,20 @@ static void for_pairs(const struct span in[3], const struct edits list[2], void 
 	}
 }
 
+// is_rest_of_paragraph reports whether inserted lines repeat the end of the paragraph before them. If both sides split "A B" after typing different
+// things behind A, a diff of lines says that both have replaced B and inserted it again. They would then share one paragraph break, and lose the
+// other.
+static inline bool is_rest_of_paragraph(struct span base, struct part p, struct span inserted) {
+	if (removed_bytes(p) > 0 || inserted.len >= p.base) return false;
+	uint32_t start = p.base - inserted.len;
+	bool starts_within_line = base.at[start - 1] != '\n';
+	return starts_within_line && is_same((struct span){base.at + start, inserted.len}, inserted) && has_letters(inserted);
+}
+
 static void mark_shared_lines(const struct span in[3], struct edit *a, struct edit *b) {
-	if (has_same_range(a->range, b->range) && is_same(inserted_text(in[OLDER], a->range), inserted_text(in[NEWER], b->range)))
-		a->is_final = b->is_final = true;
+	struct span text = inserted_text(in[OLDER], a->range);
+	bool is_shared = has_same_range(a->range, b->range) && is_same(text, inserted_text(in[NEWER], b->range));
+	if (is_shared && !is_rest_of_paragraph(in[BASE], a->range, text)) a->is_final = b->is_final = true;
 }
 
 // join_across_gaps joins edits between which there are only blank lines, since those may have been matched with the wrong ones.
