@@ -38,7 +38,7 @@ func TestCostOfAnEditForAClient(t *testing.T) {
 			next := watcher.watch(kv.Pattern{Key: "k"})
 			requireFollowed := func(name string, numSiblings int) {
 				t.Helper()
-				want := must(n.Get(ctx, "boards", "k"))
+				want := awaitMerged(t, n, "boards", "k")
 				require.Len(t, want.Siblings, numSiblings)
 				// The previous event may be repeated, and a save beside a sibling first settles the key.
 				event := next()

@@ -98,7 +98,7 @@ func TestCostOfEditsAtADevice(t *testing.T) {
 			for _, shape := range []int{100, 101} {
 				must(d.core.Put(testContext(d.t), "drawings", []kv.KV{{Key: "plan", Value: drawing.Move(read.Value, shape)}}, kv.WithContext(read.Context)))
 			}
-			d.value = must(d.core.Get(testContext(d.t), "drawings", "plan")).Value
+			d.value = awaitMerged(d.t, d.core, "drawings", "plan").Value
 		})
 		d.requireBytes("an edit of their merge", maxLinkBytes, maxLinkBytes, d.editAtDevice)
 	})
@@ -237,4 +237,14 @@ func spoilPatches(r *http.Request, spoil func(*push.Write) bool) bool {
 	body := request.Encode()
 	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
 	return isAnswered
+}
+
+// awaitMerged reads a key until it is available. It is not while a watcher's read of it still compiles the handler.
+func awaitMerged(t *testing.T, n *kvnode.Node, table, key string) (e kv.Entry) {
+	t.Helper()
+	await(t, func() bool {
+		e = must(n.Get(testContext(t), table, key))
+		return e.State != kv.Unavailable
+	})
+	return e
 }
