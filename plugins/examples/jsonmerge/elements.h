@@ -4,9 +4,9 @@
 
 #include "keys.h"
 #include "rules.h"
+#include "similarity.h"
 
-// MAX_SIMILAR is the longest change, in elements, within which objects are paired by their similarity.
-enum { MAX_SIMILAR = 12, FUEL_PER_CONTAINER = 2500 };
+enum { FUEL_PER_CONTAINER = 2500 };
 
 // The children of a container on each side, as their values' nodes and the keys that they are matched by.
 struct children {
@@ -79,51 +79,6 @@ static inline bool has_lines(const struct children *c) {
 	return false;
 }
 
-// is_moved reports whether a container that seems to be replaced is in fact elsewhere in the side. Merging it with what is now in its place would
-// apply the other side's edit to the wrong element.
-static bool is_moved(uint32_t class) { return kind_of(class) >= ARRAY && *note_of(class, NEWER) >= *note_of(class, BASE); }
-
-static inline uint32_t size_of_member(uint64_t member) { return bytes_of((uint32_t)member).len + 1; }
-
-// similarity returns the size of the values that two objects share, or 0 if that is less than half of the first one's. Long values count more,
-// because records that merely share a flag are not the same record.
-static uint32_t similarity(uint32_t base, uint32_t side) {
-	if (kind_of(base) != OBJECT || kind_of(side) != OBJECT) return 0;
-	struct span a = bytes_of(base), b = bytes_of(side);
-	uint32_t shared = 0, total = 0;
-	for (uint32_t i = 0, k = 0; i < a.len; i += 8) {
-		uint64_t member = kv_word(a.at + i);
-		while (k < b.len && kv_word(b.at + k) < member) k += 8;
-		total += size_of_member(member), shared += k < b.len && kv_word(b.at + k) == member ? size_of_member(member) : 0;
-	}
-	return 2 * shared >= total ? shared : 0;
-}
-
-// most_similar returns the index of the one element of a range that is most similar to an element of the other input, or NONE.
-static uint32_t most_similar(uint32_t class, enum side of, struct part p) {
-	uint32_t best = NONE, best_score = 0;
-	for (uint32_t i = of == BASE ? p.side : p.base; i < (of == BASE ? p.side_end : p.base_end); i++) {
-		uint32_t score = of == BASE ? similarity(class, differ.side.at[i]) : similarity(differ.base.at[i], class);
-		if (score >= best_score) best = score > best_score ? i : NONE, best_score = score;
-	}
-	return best;
-}
-
-// pair_similar pairs objects that resemble each other more than any other, in a small change. So a side can edit a
-// record and insert one next to it, and another side's edit of that record still applies.
-static void pair_similar(struct part p) {
-	uint32_t width = p.base_end - p.base, height = p.side_end - p.side;
-	if (width * height < 2 || width > MAX_SIMILAR || height > MAX_SIMILAR) return;
-	uint64_t members = 0; // each element is compared with those of the other input, twice at most
-	for (uint32_t i = p.base; i < p.base_end; i++) members += (uint64_t)height * (bytes_of(differ.base.at[i]).len / 8 + 1);
-	for (uint32_t i = p.side; i < p.side_end; i++) members += (uint64_t)width * (bytes_of(differ.side.at[i]).len / 8 + 1);
-	if (160 * (int64_t)members > call.fuel / 2 || !spend(160 * members)) return;
-	for (uint32_t i = p.base, next = p.side; i < p.base_end; i++) {
-		uint32_t k = is_moved(differ.base.at[i]) ? NONE : most_similar(differ.base.at[i], BASE, p);
-		if (k != NONE && k >= next && most_similar(differ.side.at[k], NEWER, p) == i) differ.match[i] = k, next = k + 1;
-	}
-}
-
 // is_permutation reports whether a side has exactly the elements of the base, in another order. It assumes that they are unique.
 static inline bool is_permutation(struct sequence side, struct sequence base) {
 	if (side.len != base.len) return false;
@@ -158,8 +113,11 @@ static inline void match_elements(struct children *c, const struct scope *s) {
 	struct element_rules rules = {.is_array = true, .are_scalars = kinds < 1 << ARRAY};
 	// Counters that have gone from 1, 2, 3 to 2, 3, 4 must not look like a removal and an insertion.
 	rules.has_fixed_positions = rules.are_scalars && s->has_cells;
-	if (!rules.are_scalars) rules.is_moved = is_moved;
-	if (kinds & 1 << OBJECT) rules.pair = pair_similar;
+	if (!rules.are_scalars) {
+		rules.is_moved = is_moved;
+		if (!s->has_sum) rules.is_shifted = is_shifted; // a counter often reaches its neighbor's old value
+		if (kinds & 1 << OBJECT) rules.pair = pair_similar;
+	}
 	if (!call.error) c->steps = c->is_keyed ? merge_keys(c->sequence, c->is_set ? FINDS_REPLACED : 0) : merge_positions(c->sequence, &rules);
 }
 

@@ -1,7 +1,7 @@
 // merge_positions merges two changed copies of a sequence by position: the lines of a text, or the elements of an array.
 //
 // Each side is aligned with the base. An element of the base is then paired with one of the side (it was kept, or replaced one for one), or removed,
-// or part of a block that was replaced by a different number of elements. What is left of the side was inserted. The merge walks along the base, and
+// or part of a block that was replaced as a whole. What is left of the side was inserted. The merge walks along the base, and
 // produces a step for each element of the result. It decides about insertions and blocks; the caller merges the paired elements of each step.
 #ifndef POSITIONS_H
 #define POSITIONS_H
@@ -31,12 +31,14 @@ struct choice {
 };
 
 // How the elements of an array differ from lines. pair may pair the elements of a change in differ.match, and is_moved tells a replacement that is
-// really another element. The choices are appended to choices, unless that is null.
+// really another element. is_shifted tells a change that has kept its length, but not its elements' positions. The choices are appended to choices,
+// unless that is null. is_shifted needs is_moved.
 struct element_rules {
 	bool is_array, are_scalars;
 	bool has_fixed_positions; // a side of the same length as the base has not shifted any element
 	void (*pair)(struct part change);
 	bool (*is_moved)(uint32_t class);
+	bool (*is_shifted)(struct part change);
 	struct buffer *choices;
 };
 
@@ -56,10 +58,13 @@ static struct {
 // align_change fills the alignment of one change. The notes count what the changes of this side have added.
 static inline void align_change(struct part p) {
 	uint32_t width = p.base_end - p.base, height = p.side_end - p.side;
-	bool has_moved = false;
-	for (uint32_t i = p.base; walk.rules->is_moved && i < p.base_end; i++) has_moved = has_moved || walk.rules->is_moved(differ.base.at[i]);
-	for (uint32_t i = 0; i < width; i++)
-		differ.match[p.base + i] = has_moved || height == 0 ? p.side_end | REMOVED : width == height ? p.side + i : p.side_end | IN_BLOCK;
+	uint32_t flag = height == 0 ? REMOVED : width == height ? 0 : IN_BLOCK;
+	if (walk.rules->is_moved) {
+		for (uint32_t i = p.base; i < p.base_end && flag != REMOVED; i++)
+			if (walk.rules->is_moved(differ.base.at[i])) flag = REMOVED;
+		if (!flag && walk.rules->is_shifted && walk.rules->is_shifted(p)) flag = IN_BLOCK;
+	}
+	for (uint32_t i = 0; i < width; i++) differ.match[p.base + i] = flag ? p.side_end | flag : p.side + i;
 }
 
 // align_in_place returns the alignment of a side that has replaced elements where they were, if that is clear without a diff. Otherwise it returns

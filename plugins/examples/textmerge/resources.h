@@ -23,9 +23,10 @@ struct span {
 static struct {
 	struct kv_frame *frame;
 	const char *error;
-	int64_t fuel;         // what is left of the budget, by the estimates given to spend
-	int64_t kept_fuel;    // the part of it that optional work leaves
-	uint32_t spare_steps; // that a diff may take beyond its own allowance
+	int64_t fuel;               // what is left of the budget, by the estimates given to spend
+	int64_t kept_fuel;          // the part of it that optional work leaves
+	uint32_t spare_comparisons; // for json-merge, to recognize shifted elements
+	uint32_t spare_steps;       // that a diff may take beyond its own allowance
 	// A round merges two versions. Its temporary memory is reused by the next round.
 	uint8_t *block;
 	uint64_t block_size, round_size;
@@ -65,7 +66,7 @@ static inline void begin_call(struct kv_frame *f) {
 	call.frame = f, call.error = 0;
 	call.fuel = fuel < 19000000000 ? fuel : 19000000000;
 	call.kept_fuel = call.fuel / 8;
-	call.spare_steps = 100000;
+	call.spare_steps = 100000, call.spare_comparisons = 10000 + f->size / 8;
 	call.block = 0, call.block_size = call.round_size = 0;
 }
 
