@@ -87,6 +87,7 @@ func TestMemberThatReadsNothingOverTCPCostsTheOthersABoundedNumberOfBytes(t *tes
 		}
 	}
 	require.NoError(t, l.AwaitPeers(ctx, "a", 1))
+	await(t, func() bool { return equalDigests(ctx, a, l.Node("b")) }) // or the next put would wait behind b's backlog
 	written, err := a.Put(ctx, "t", mebibyte(0), kvnode.WithAck(engine.AckAll))
 	require.NoError(t, err, "c is known to be gone, and not waited for")
 	require.Equal(t, 2, written.Acked)
