@@ -224,7 +224,7 @@ func (s *Store) options(given Options) *pebble.Options {
 		FormatMajorVersion: pebble.FormatWALSyncChunks,
 		CacheSize:          given.memoryBytes(),
 		MemTableSize:       uint64(buffer),
-		// Never stall commits until level 0 is compacted: with a corrupt sstable, they would wait forever.
+		// Never make commits wait for level 0 to be compacted: with a corrupt sstable, they would wait forever.
 		L0StopWritesThreshold: math.MaxInt32,
 		Logger:                logger{report: report, fail: s.files.stop},
 		EventListener: &pebble.EventListener{
