@@ -23,6 +23,8 @@ type Job struct {
 	isShadow bool
 	// isRoutine is the result of env.isRoutineMerge. The job then has no origin.
 	isRoutine bool
+	// winnerKeepsTime is read once, so that the result is cached under the rule that has produced it.
+	winnerKeepsTime bool
 
 	origin
 }
@@ -46,7 +48,10 @@ func (j Job) String() string {
 
 // input identifies the job in the view cache.
 func (j Job) input() viewInput {
-	return viewInput{siblings: j.siblings, handler: j.record, deletes: j.t.options.Deletes, isNew: j.isNew, hasBase: j.given() != nil}
+	return viewInput{
+		siblings: j.siblings, handler: j.record, deletes: j.t.options.Deletes,
+		isNew: j.isNew, hasBase: j.given() != nil, winnerKeepsTime: j.winnerKeepsTime,
+	}
 }
 
 // cached returns the job's cached view, unless that has lacked a record which has arrived since, or
@@ -102,6 +107,7 @@ func (en *env) jobOfDistinct(t *table, key string, versions, distinct []replica.
 		rec, have = catalogue.Handler{}, false
 	}
 	job = Job{env: en, t: t, key: key, siblings: siblingsHash(versions), handler: rec, record: t.views.record.of(rec, func() string { return rec.ID(en.codec.Codec) })}
+	job.winnerKeepsTime = en.winnerKeepsTime(t)
 	if job.versions = distinct; isPlanned {
 		job.planned = versions
 	} else if job.isRoutine = en.isRoutineMerge(t, versions); !job.isRoutine {

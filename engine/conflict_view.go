@@ -135,11 +135,12 @@ type viewCache struct {
 
 // viewRules is everything that a view depends on besides the key and its siblings.
 type viewRules struct {
-	handler    catalogue.Handler
-	unresolved Policy
-	deletes    kv.Deletes
-	knowsNew   bool
-	expiry     replica.ExpiryRule
+	handler         catalogue.Handler
+	unresolved      Policy
+	deletes         kv.Deletes
+	knowsNew        bool
+	expiry          replica.ExpiryRule
+	winnerKeepsTime bool
 }
 
 // looseViews decides when viewCache.drop reallocates the map: when it has held at least this many
@@ -152,6 +153,7 @@ type viewInput struct {
 	siblings, handler string
 	deletes           kv.Deletes
 	isNew, hasBase    bool
+	winnerKeepsTime   bool
 }
 
 type cachedView struct {

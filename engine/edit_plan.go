@@ -82,6 +82,12 @@ func (j Job) lacksHistory() bool {
 	return errors.Is(err, merge.ErrIncomplete)
 }
 
+// winnerKeepsTime reports whether plans follow merge.DeleteRules.WinnerKeepsTime. They do not while a member runs
+// version 0.1.0, which would get another result.
+func (en *env) winnerKeepsTime(t *table) bool {
+	return t.options.Deletes == VisibleDeletes && !en.store.hasOlderMember.Load()
+}
+
 // runPlan merges the siblings of a three-way table. The view has the calls even if there is an error.
 func (j Job) runPlan(ctx context.Context, loaded LoadedHandler) (v view, err error) {
 	plan, fallback, err := j.plan()
@@ -104,7 +110,8 @@ func (j Job) runPlan(ctx context.Context, loaded LoadedHandler) (v view, err err
 	}
 	run := planRun{key: j.key, loaded: loaded, plugin: j.handler.Plugin, calls: &mergeCalls{unlisted: overlap.Describer{Config: j.handler.Config}}}
 	run.overlaps.Config = j.handler.Config
-	result, err := plan.Run(j.t.options.Deletes != VisibleDeletes, func(older, newer, base merge.Version) (merge.Value, error) {
+	deletes := merge.DeleteRules{AreHidden: j.t.options.Deletes != VisibleDeletes, WinnerKeepsTime: j.winnerKeepsTime}
+	result, err := plan.Run(deletes, func(older, newer, base merge.Version) (merge.Value, error) {
 		if j.t.hasTypedValues() {
 			return run.callWhole(ctx, older, newer, base)
 		}

@@ -41,7 +41,13 @@ func (b *boot) replayedVersions(l *replaySet, from *partition, key string) []rep
 	}
 	siblings := t.siblings(key)
 	rec, _ := l.facts.Handler(t.name, t.epoch, t.options.Handler)
-	switch v, _ := t.views.get(key, viewInput{siblings: siblingsHash(siblings), handler: rec.ID(b.codec.Codec), deletes: t.options.Deletes}); {
+	input := viewInput{siblings: siblingsHash(siblings), handler: rec.ID(b.codec.Codec), deletes: t.options.Deletes}
+	v, isCached := t.views.get(key, input)
+	if !isCached { // either rule will do, since meeting a member of version 0.1.0 may just have changed it
+		input.winnerKeepsTime = true
+		v, _ = t.views.get(key, input)
+	}
+	switch {
 	case len(siblings) < 2:
 		return siblings
 	case v.state != Resolved || len(v.value) > MaxValueBytes:

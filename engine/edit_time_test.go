@@ -147,3 +147,35 @@ func TestDuplicatesWithDifferentEditTimesGiveOneResult(t *testing.T) {
 		})
 	}
 }
+
+func TestLosingDeleteDatesTheValueUntilTheLastMemberIsUpgraded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := enginetest.NewCluster(t, 1)
+		require.NoError(t, c.Start("b", func(cfg *engine.Config) { cfg.Release = 13 }).AwaitReady(t.Context()))
+		a := c.Start("a")
+		require.NoError(t, a.AwaitReady(t.Context()))
+		c.Converge()
+		_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{Deletes: engine.VisibleDeletes})
+		require.NoError(t, err)
+		activateAs(t, a, "fields", "fields")
+		put(t, a, "carts", "k", `{"x":0}`)
+		read, began := get(t, a, "k"), a.Time()
+		c.Pass(5 * time.Second)
+		deleteCart(t, a, "k")
+		c.Pass(time.Minute) // the tombstone is removed, so the first edit writes a new one
+
+		s := openShop(t, a)
+		for i, value := range []string{`{"x":1}`, `{"x":2}`} {
+			s.id = push.DeviceID{byte(1 + i)}
+			s.delivers(a, s.sets(read, value, began.Add(time.Duration(10+i)*time.Second)))
+		}
+		everywhere(t, c, "k", `{"x":1}`)
+		token := resumes(t, a, kv.SinceNow)
+
+		c.Crash("b")
+		require.NoError(t, c.Start("b").AwaitReady(t.Context()))
+		c.Converge()
+		everywhere(t, c, "k", `{"x":2}`)
+		resumes(t, a, token, `k={"x":2}`)
+	})
+}

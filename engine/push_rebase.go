@@ -69,7 +69,9 @@ func (e *Engine) applyChange(ctx context.Context, t *table, entry *Entry, w *rep
 	}
 	present := replica.Version{Value: entry.Value}
 	for _, v := range entry.Siblings {
-		present.Stamp = max(present.Stamp, v.Stamp)
+		if !v.Deleted { // the entry exists, so a delete has lost
+			present.Stamp = max(present.Stamp, v.Stamp)
+		}
 	}
 	edited := replica.Version{Value: w.Value, Stamp: clock.TimestampOf(timeOf(w.EditTime))}
 	handler, _ := e.core.store.handler(t) // a three-way table has one

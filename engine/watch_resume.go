@@ -169,10 +169,14 @@ const unknownRules = 0
 func (en *env) viewRulesHash(t *table) uint64 {
 	t = en.store.current(t)
 	rec, _ := en.store.handler(t)
-	r := viewRules{rec, t.options.Unresolved, t.options.Deletes, en.store.understands(releaseTwo), t.expiryRule()}
+	r := viewRules{rec, t.options.Unresolved, t.options.Deletes, en.store.understands(releaseTwo), t.expiryRule(), t.isThreeWay() && en.winnerKeepsTime(t)}
 	return t.views.rulesHash.of(r, func() uint64 {
+		text := fmt.Append(nil, handlerText(r.handler), r.unresolved, r.deletes, r.knowsNew)
+		if r.winnerKeepsTime {
+			text = append(text, " winner keeps time"...)
+		}
 		// ExpireWithLast is the seed 0, which gives the hash that earlier releases compute.
-		return xxh3.HashSeed(fmt.Append(nil, handlerText(r.handler), r.unresolved, r.deletes, r.knowsNew), uint64(r.expiry)) | 1
+		return xxh3.HashSeed(text, uint64(r.expiry)) | 1
 	})
 }
 

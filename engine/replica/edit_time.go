@@ -55,13 +55,13 @@ func (r *Replica) editTimeOf(w *Write, k *merge.Key, d *merge.Draft, old []Versi
 }
 
 // settledTime returns the time of the newest version that a settlement replaces, so that settling does not
-// make a value newer than an edit that a device has yet to deliver.
+// make a value newer than an edit that a device has yet to deliver. A delete that has lost does not count.
 func settledTime(w *Write, old []Version, d *merge.Draft) Instant {
 	var newest clock.Timestamp
 	for i := range old {
 		v := &old[i]
-		isHidden := v.Deleted && !w.Delete && !w.Visible
-		if d.Replaces(v.Dot) && !isHidden {
+		isLosingDelete := v.Deleted && !w.Delete
+		if d.Replaces(v.Dot) && !isLosingDelete {
 			newest = max(newest, v.Time())
 		}
 	}

@@ -354,11 +354,19 @@ func (p Plan) Calls() []Call {
 // Absent, and so is the result.
 type Handler func(older, newer, base Version) (Value, error)
 
-// Run carries out the plan. With hidesDeletes the handler is not called for a delete, and the side
-// that has a value wins. The result is Present or Absent. The errors are those of the handler, and
+// DeleteRules say how a plan treats a delete that meets a value.
+type DeleteRules struct {
+	// AreHidden lets the value win without a call of the handler.
+	AreHidden bool
+	// WinnerKeepsTime lets a value keep its own time if it wins against a newer delete. Otherwise it takes the time of
+	// the delete, as in version 0.1.0.
+	WinnerKeepsTime bool
+}
+
+// Run carries out the plan. The result is Present or Absent. The errors are those of the handler, and
 // ErrUnknownBase.
-func (p Plan) Run(hidesDeletes bool, handler Handler) (Value, error) {
-	result, err := runner{hidesDeletes, handler}.apply(p.first, p.steps)
+func (p Plan) Run(deletes DeleteRules, handler Handler) (Value, error) {
+	result, err := runner{deletes, handler}.apply(p.first, p.steps)
 	value := result.Value.whole()
 	if err == nil && value.Kind == Missing {
 		err = ErrIncomplete
@@ -367,8 +375,8 @@ func (p Plan) Run(hidesDeletes bool, handler Handler) (Value, error) {
 }
 
 type runner struct {
-	hidesDeletes bool
-	handler      Handler
+	deletes DeleteRules
+	handler Handler
 }
 
 func (r runner) apply(result Version, steps []step) (_ Version, err error) {
@@ -383,7 +391,7 @@ func (r runner) apply(result Version, steps []step) (_ Version, err error) {
 	return result, nil
 }
 
-// call merges an edit into the result, which takes the timestamp and the dot of the newer one.
+// call merges an edit into the result, which takes the dot of the newer one, and usually its time.
 func (r runner) call(result, edit, base Version) (_ Version, err error) {
 	areBothDeleted := edit.Value.Kind != Present && result.Value.Kind != Present
 	switch {
@@ -402,12 +410,19 @@ func (r runner) call(result, edit, base Version) (_ Version, err error) {
 	if slices.Contains([]Kind{older.Value.Kind, newer.Value.Kind, base.Value.Kind}, Missing) { // a patch is damaged
 		return result, ErrIncomplete
 	}
-	newer.Value, err = r.handler(older, newer, base)
-	return newer, err
+	merged := newer
+	merged.Value, err = r.handler(older, newer, base)
+	hasDeleteLost := newer.Value.Kind != Present && merged.Value.Kind == Present
+	if hasDeleteLost && r.deletes.WinnerKeepsTime {
+		// Two devices set a price on Monday and on Tuesday, and the office deletes the key on Wednesday. With the time
+		// of that delete, Monday's price would win against Tuesday's.
+		merged.EditStamp = older.Time()
+	}
+	return merged, err
 }
 
 func (r runner) isHidden(v Version) bool {
-	return v.Value.Kind == Expired || v.Value.Kind == Absent && r.hidesDeletes
+	return v.Value.Kind == Expired || v.Value.Kind == Absent && r.deletes.AreHidden
 }
 
 // asBase returns what a reader sees of a value.

@@ -244,3 +244,26 @@ func TestALaterEditOfAnotherFieldDoesNotUndoANewerValue(t *testing.T) {
 		require.JSONEq(t, `{"price":3,"note":1}`, k.deliverThroughQueue(), "the office's edit arrives at %v", arrives)
 	}
 }
+
+func TestADeleteThatLosesDoesNotMakeAnOlderEditWin(t *testing.T) {
+	t.Parallel()
+	o := stockOptions()
+	o.Deletes = kv.VisibleDeletes
+	n, sender := openPushedStock(t, o)
+	for _, key := range []string{"open", "settled", "rebased"} {
+		k := newPushedKey(t, n, sender, key, offlineHistory{
+			first:  []byte(`{"price":1}`),
+			device: []timedEdit{{at: 2 * time.Hour, value: []byte(`{"price":3}`)}},
+			office: timedEdit{at: time.Hour, value: []byte(`{"price":2}`)},
+		})
+		k.send(k.writeOf('x', timedEdit{at: 3 * time.Hour}, k.first, k.copied))
+		require.JSONEq(t, `{"price":2}`, k.result())
+		switch key {
+		case "settled":
+			must(n.Settle(testContext(t), "stock", key))
+		case "rebased":
+			k.copied.Context = push.RebaseContext
+		}
+		require.JSONEq(t, `{"price":3}`, k.deliverSeparately(), key)
+	}
+}
