@@ -91,7 +91,7 @@ func loadSummary() []comparison {
 func costSummary() []comparison {
 	return []comparison{
 		withBaseline("three-way edit without conflict", "edit-three-way", httpSystem, totalCPU, "edit-plain", "plain table"),
-		withBaseline("heal a two-way conflict", "heal-conflicts", togetherSystem, keyCPU, "heal-plain", "copying a key"),
+		withBaseline("heal a conflict of two versions", "heal-conflicts", togetherSystem, keyCPU, "heal-plain", "healing a key without a conflict"),
 		withBaseline("`Value`, 10 million keys", "large-10m", setSystem, valueCPU, "large-10k", "10,000 keys"),
 		withBaseline("`Set`, 10 million keys", "large-10m", setSystem, setCPU, "large-10k", "10,000 keys"),
 	}
@@ -147,7 +147,7 @@ func (p publication) headlines() string {
 	}
 	return fmt.Sprintf(`With three nodes, the CPU time of a 1 kB edit is
   %s and %s.
-  For 64 writers, a strong table is %s. An eventual table is
+  For 64 writers, a strong table is %s. For the same writers, a table that merges is
   %s and %s.`,
 		beside("document-spread-1k", httpSystem, totalCPU, automergeSystem), beside("document-spread-1k", httpSystem, totalCPU, yjsSystem),
 		beside("strong-put-64-64b", strongHTTPSystem, rate, etcdGRPCSystem),
