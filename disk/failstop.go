@@ -66,13 +66,17 @@ func (g *failStopFS) drain() {
 func (g *failStopFS) abandon() {
 	g.isAbandoned.Store(true)
 	for f := range g.openFiles.Range {
-		_ = f.(*failStopFile).closeOnce() // nothing more is expected of its contents
+		// If Pebble is reading a file in the background, that read closes it when it ends.
+		if file := f.(*failStopFile); file.reading.TryLock() {
+			_ = file.closeOnce() // nothing more is expected of its contents
+			file.reading.Unlock()
+		}
 	}
 }
 
 func (g *failStopFS) blockIfAbandoned() {
 	if g.isAbandoned.Load() {
-		g.abandon() // the caller may have just opened a file
+		g.abandon() // the caller may have just opened or read a file
 		select {}
 	}
 }
@@ -207,6 +211,8 @@ type failStopFile struct {
 	vfs.File
 
 	fs *failStopFS
+	// reading is read-locked by each read in progress.
+	reading sync.RWMutex
 }
 
 func (f *failStopFile) Write(p []byte) (n int, err error) {
@@ -263,10 +269,24 @@ func (f *failStopFile) closeOnce() error {
 // readOnlyFile is a file that can be read and closed on a stopped failStopFS.
 type readOnlyFile struct{ *failStopFile }
 
-func (f readOnlyFile) ReadAt(p []byte, at int64) (int, error) {
-	n, err := f.File.ReadAt(p, at)
+// read keeps the file open during an operation. It blocks forever if the file system is abandoned.
+func (f readOnlyFile) read(operation func()) {
+	f.reading.RLock()
+	if !f.fs.isAbandoned.Load() {
+		operation()
+	}
+	f.reading.RUnlock()
 	f.fs.blockIfAbandoned()
+}
+
+func (f readOnlyFile) ReadAt(p []byte, at int64) (n int, err error) {
+	f.read(func() { n, err = f.File.ReadAt(p, at) })
 	return n, err
+}
+
+func (f readOnlyFile) Stat() (info vfs.FileInfo, err error) {
+	f.read(func() { info, err = f.File.Stat() })
+	return info, err
 }
 
 func (f readOnlyFile) Close() error { return f.closeOnce() }
