@@ -7,6 +7,9 @@
 #define ESCAPE_NAMES "\"\\/bfnrt"
 #define ESCAPE_BYTES "\"\\/\b\f\n\r\t"
 
+// A string with escapes is copied byte by byte, which costs more than FUEL_PER_BYTE allows for.
+enum { FUEL_PER_COPIED_BYTE = 20, FUEL_PER_ESCAPE = 200 };
+
 // read_code_unit returns the number of an escape \uXXXX at p, or -1.
 static inline int32_t read_code_unit(const uint8_t *p, const uint8_t *end) {
 	if (end - p < 6 || p[0] != '\\' || p[1] != 'u') return -1;
@@ -30,12 +33,13 @@ static inline uint8_t *write_utf8(uint8_t *to, uint32_t code) {
 static bool unescape(struct span s, struct buffer *out) {
 	out->len = 0;
 	uint8_t *to = reserve(out, s.len);
-	if (!to) return false;
+	if (!to || !spend(FUEL_PER_COPIED_BYTE * (uint64_t)s.len)) return false;
 	for (const uint8_t *p = s.at, *end = p + s.len; p < end;) {
 		if (*p != '\\') {
 			*to++ = *p++;
 			continue;
 		}
+		if (!spend(FUEL_PER_ESCAPE)) return false;
 		uint32_t name = kv_index((const uint8_t *)ESCAPE_NAMES, 8, p[1]);
 		if (name < 8) {
 			*to++ = (uint8_t)ESCAPE_BYTES[name], p += 2;
@@ -61,7 +65,7 @@ static void append_string(struct buffer *out, struct span s) {
 		if (i > plain) append(out, (struct span){s.at + plain, i - plain});
 		if (is_surrogate) code = 0xd000u | (s.at[i + 1] & 0x3fu) << 6 | (s.at[i + 2] & 0x3fu), i += 2;
 		uint8_t *to = reserve(out, 6);
-		if (!to) return;
+		if (!to || !spend(FUEL_PER_ESCAPE)) return;
 		uint32_t name = is_surrogate ? 8 : kv_index((const uint8_t *)ESCAPE_BYTES, 8, (uint8_t)code);
 		*to++ = '\\', *to++ = name < 8 ? (uint8_t)ESCAPE_NAMES[name] : 'u';
 		for (int shift = 12; name == 8 && shift >= 0; shift -= 4) *to++ = (uint8_t) "0123456789abcdef"[code >> shift & 15];
