@@ -80,7 +80,7 @@
  * @property {"waiting" | "sent" | "blocked"} state
  * @property {string} [reason] Why it is blocked, such as "forbidden" or "invalid_value".
  * @property {string} [message]
- * @property {boolean} mayHaveCounted An attempt got no answer, so the cluster may have the write.
+ * @property {boolean} mayHaveCounted The cluster may already have the write, as after an attempt that got no answer.
  */
 
 /** @typedef {{id: number, table: string, key: Data, places: string[]}} Overlap Places are JSON Pointers or line numbers. */
