@@ -107,6 +107,8 @@ func (s *Store) Collect(limit int, versionsOf func(key string) []Version, isStab
 		h := s.due[0]
 		s.due[0], s.due, limit = nil, s.due[1:], limit-1
 		h.isDue = len(h.records) > 0 && !s.collect(h, versionsOf, isStable)
+		// A history that only waits for the members' reports is soon collected, and not worth new patches. While a
+		// member is absent, it stays even after those reports.
 		if willStay := !h.isDue || s.view.ID != 0; willStay && h.needsRebase() {
 			s.rebase(h, versionsOf(h.key))
 			limit -= int(h.bytes / bytesPerVisit)
@@ -207,6 +209,8 @@ func (s *Store) noteShared(h *history, isStable func(clock.Dot) bool) (all bool)
 func (h *history) noteOfActor(records []*Record) {
 	for _, later := range slices.Backward(h.records) {
 		for n := len(records); n > 0 && later.hasNotSeen(records[n-1]); n-- {
+			// The newest write that had not seen the record may have lost its own record, so h.dropped counts too. The
+			// 1 is there because 0 means not shared.
 			records[n-1].shared, records = max(later.Stamp, h.dropped, 1), records[:n-1]
 		}
 		if len(records) == 0 {

@@ -57,6 +57,8 @@ func (s *Store) Report(k *Key, self clock.Actor, id ID, age int64) Report {
 		return out
 	}
 	out.CoversRetired = l.anonymous.isBefore(since)
+	// If a version has overtaken the record of an ancestor, the key contains a write whose ID has not arrived. That may
+	// be the attempt, although the log has no gap.
 	if l.missed.isBefore(since) && !s.awaitsRecord(k) {
 		out.Checked, out.IsComplete = slices.Clone(k.Context), true
 		return out

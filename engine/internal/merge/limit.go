@@ -189,6 +189,8 @@ func (s *Store) Shrink(key string, versions []Version, bytes int64) (freed int64
 	left := bytes - (before - s.bytes)
 	switch {
 	case left <= 0, h.memory() <= 2*int64(len(h.records))*h.records[0].overhead():
+		// The rebase has freed enough, or the values now take no more memory than the records. Dropping such patches
+		// would free almost nothing, and could make the key fail.
 	case h.memory() < h.excess(versions)/2:
 		// Most values are patches, whose source is freed only with the last of them.
 		s.limit(h, versions, 0)

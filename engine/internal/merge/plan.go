@@ -88,6 +88,8 @@ func (s *Store) planFrom(k *Key, sibling *Record, ranked []*Record) (Plan, error
 	}
 	plan := Plan{first: first.Version, steps: p.steps}
 	if first.isCreation() {
+		// A standalone node replays this creation when it joins a cluster, where a device may have repeated it. Without
+		// its ID, it would count twice.
 		plan.firstID = first.ID
 	}
 	return plan, nil
@@ -271,6 +273,9 @@ func (p *planner) addRun(start, end *Record) error {
 		}
 		isInRun := end.Past.Covers(r.Dot) || r == end
 		isAppliedAsDuplicate := isInRun && p.lacks(r.Dot) && p.hasDuplicateOf(r)
+		// A client has sent one put to several nodes, so that both the result and the run have an attempt. The base
+		// must contain that edit exactly once, and already does if the start had seen an attempt, or this loop has
+		// added one.
 		if !isAppliedAsDuplicate || slices.ContainsFunc(p.twins(), isInBase) {
 			continue
 		}

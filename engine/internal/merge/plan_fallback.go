@@ -51,6 +51,7 @@ func (s *Store) planFromAnySibling(k *Key) (_ Plan, ok bool) {
 	ranked, _ := h.appendRanked(nil, recorded)
 	for _, sibling := range ranked {
 		if h.root(sibling).hasUnnamedEdits() {
+			// A plan that began with this sibling could apply edits that its value already contains.
 			continue
 		}
 		if plan, err := s.planFrom(k, sibling, ranked); err == nil {

@@ -64,6 +64,8 @@ func (p *planner) addIfUnrelated(r *Record) (isAdded bool) {
 		return false
 	}
 	set := p.origins.of(r.Dot)
+	// The set is empty if the write descends only from creations after the clusters met. It would then be disjoint from
+	// the result's set even if the result had some of the write's ancestors, which would count twice.
 	if set == 0 || !areDisjoint(set, p.contained) {
 		return false
 	}

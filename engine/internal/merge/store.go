@@ -124,6 +124,8 @@ func (s *Store) Receive(key string, records []Record, before, after []Version) {
 			continue
 		}
 		r := *arrived
+		// The record of a current version shares its value with the replica. But the replica stores an expiry as an
+		// ordinary tombstone, and with that as the record's value, a handler would see a delete that nobody has made.
 		if at := slices.IndexFunc(after, func(v Version) bool { return v.Dot == r.Dot }); at >= 0 && r.Value.Kind != Expired {
 			r.Value = after[at].Value
 		} else {

@@ -89,6 +89,7 @@ func (s *Store) RenameLost(by *Succession) (keys []string) {
 		}
 		s.renameIn(h, by)
 	}
+	// If this node has made the lost writes, its log has their IDs. Report must be able to say so under their new dots.
 	if last := s.ids.authors.Get(by.Actor); by.CoversLost(last) && len(keys) > 0 {
 		s.ids.authors, s.ids.disk.isHeaderStale = s.ids.authors.joined(Vector{{Actor: by.Successor, Counter: last}}), true
 	}
@@ -102,6 +103,7 @@ func (s *Store) renameIn(h *history, by *Succession) {
 	}
 	s.Remove(h.key)
 	for i := range renamed {
+		// Another member that was forgotten too may have brought the same record under its new dot already.
 		if !s.HasRecordOrPlaceholder(h.key, renamed[i].Dot) {
 			s.add(h.key, &renamed[i])
 		}

@@ -454,6 +454,8 @@ func (s *Store) rankOf(h *history, k *Key, r *Record, read clock.Timestamp, leav
 		// Its client has seen no more of the other siblings than that of its parent.
 		return highest
 	case highest.Class == Unsynced && leavesSiblings:
+		// The write replaces only what a node wrote before it had synced, and its client has not seen the other
+		// siblings. If it outranked those, a plan would begin with it, and need the key's whole history.
 		return highest
 	}
 	return highest.atLeast(Rank{Class: Current, Stamp: read})
