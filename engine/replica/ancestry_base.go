@@ -26,6 +26,8 @@ func Base(siblings []Version) *Ancestor {
 		case isLinearInAll(siblings, common) && isNearest(siblings, common):
 			return common
 		default:
+			// For example, both sides have merged the same two siblings, which are then equally near. With an older
+			// ancestor as the base, a counter would count the increments since then twice.
 			return nil
 		}
 	}
@@ -236,6 +238,8 @@ func baseOn(vs []Version, trunk int) *Ancestor {
 	}
 	first := slices.MinFunc(ends, vs[trunk].Past.compareOrder)
 	isConcurrent := func(e ancestorRef) bool { return !e.linear && !first.linear && e.Dot != first.Dot }
+	// The trunk has merged two sides, and its ancestry lists one from its start but only the end of the other.
+	// compareOrder puts an unlisted branch point first, although a listed one may be older.
 	mayBeOlder := func(e ancestorRef) bool {
 		return e.compareAge(first.Version) < 0 && !vs[trunk].Past.isCompleteSince(e.Version)
 	}

@@ -127,6 +127,8 @@ func (lw lateWriter) ancestry(old, kept []Version, isAhead bool) *Ancestry {
 	isAll := isSure && !isAhead && len(kept) == len(old) && !slices.ContainsFunc(kept, lw.hasSeenOutside(survivor))
 	switch {
 	case len(last) == 0:
+		// With fromRoot, the marker alone says that the client had seen nothing of the survivor's lineage. Without it,
+		// what the client had read is unknown, and no replica finds a base.
 		return &Ancestry{ancestors: []ancestorRef{name}, gap: 1, fromRoot: isSure}
 	case len(last) == 1:
 		last[0].linear = last[0].linear && isAll

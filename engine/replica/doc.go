@@ -115,15 +115,14 @@ package replica
 //
 // A range must contain the same keys on both sides, fill evenly, and need no sorting. Tables of type set are
 // unordered, and sorting them would hold the lock and copy all keys. So each replica indexes its keys in a trie by
-// a 64-bit hash, with a fingerprint sum in each leaf of up to 64 keys. Rejected: sums in all inner nodes, where
-// each write would touch six cache lines to save repair a few microseconds; and invertible Bloom filters, which
-// fail at random and must be sized by guessing.
+// a 64-bit hash, with a fingerprint sum in each node. A leaf has up to 512 keys, so a write updates only a few
+// sums. Rejected: invertible Bloom filters, which fail at random and must be sized by guessing.
 //
 // Why are keys not in a Go map?
 //
-// That trie serves reads too: a lookup costs one SHA-256 and two cache misses, and the index takes about 20 bytes
-// per key. A cache with a cheap, seeded hash stands in front of it, except in large partitions, where the misses
-// outweigh the hash. Keys that collide there merely fall back to the trie. A key with one version is a single
+// That trie serves reads too: a lookup costs one SHA-256 and three cache misses, and the index takes about 20 bytes
+// per key. A cache with a cheap, seeded hash stands in front of it, which a large partition gets only after many
+// reads. Keys that collide in the cache merely fall back to the trie. A key with one version is a single
 // pointer-free allocation with a 40-byte header, which needs unsafe in one file. Rejected: a complete second index,
 // which costs memory and another cache miss per write; and arenas, because readers keep the values that they are
 // given. The logs use engine/keyed, because a Go map needs two lookups to replace a value, rehashes the key to

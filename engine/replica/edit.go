@@ -234,7 +234,9 @@ func (r *Replica) CollectEdits(v merge.View) (more bool) {
 	}
 	defer r.editScratch().release()
 	more = t.edits.Collect(maxCollectKeys, r.editVersionsOf, func(d clock.Dot) bool {
-		if !r.clock.Has(d) { // a record can outlive the only node that had its dot
+		if !r.clock.Has(d) {
+			// A fetch has brought the record without its dot, and the only node that had the write may have crashed.
+			// Waiting for that dot would keep the record forever, and its actor from being retired.
 			return r.IsLost(d) || t.edits.AreRecordsLost(d.Actor)
 		}
 		return r.isStable(d, v.Present) || r.IsLost(d) // no member will ever report a lost write

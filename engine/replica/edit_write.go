@@ -25,6 +25,8 @@ func editOf(w *Write) (e merge.Edit) {
 			e.Read = merge.ExactRead
 		}
 		if len(w.If) == 1 {
+			// A client creates a key if it is still absent, and repeats that across a network split, where the write
+			// replaces another tombstone. As blind writes with different parents, both attempts would count.
 			e.Writer = merge.ConditionalClient
 		}
 	case e.Read != merge.NoRead || w.Context == nil:
@@ -166,8 +168,12 @@ func (r *Replica) writeEdit(w *Write, old *entry, buf *[1]Version) (done Done, _
 	if d.NeedsTombstone {
 		kind := merge.Absent
 		if r.expiryRule.hasExpired(old.Versions, w.Time) {
+			// Nobody has deleted the key. With visible deletes, the handler would get an ordinary tombstone as a delete
+			// that conflicts with this write.
 			kind = merge.Expired
 		}
+		// The office deletes a key on Monday, and a device edits it on Tuesday and delivers that on Friday. Settles
+		// gives the new tombstone Monday's time, or the delete would count as newer than the edit.
 		r.writeTombstone(&Write{Key: old.at.key, Now: w.Now, Settles: true}, kind)
 		settled, _ := r.objects.get(old.at.key)
 		old, kept = &settled, settled.Versions
@@ -216,6 +222,8 @@ func (r *Replica) commit(w *Write, old *entry, d *merge.Draft, kept []Version, b
 		buf[0].Past = r.rootAncestry // lets two clusters merge their creations after the records are gone
 	}
 	buf[0].Past = buf[0].Past.withAuthor(w.authorAt(buf[0].Stamp))
+	// The token that Anna's put has returned may cover Bob's sibling, which she has never seen. If her next write
+	// stored that context, it would remove his edit.
 	hasWholeContext := !w.IsPartial && !w.hasPartialEdit()
 	if d.IsAhead && hasWholeContext {
 		// The client has read versions at another node. The stored context removes them when they arrive here.

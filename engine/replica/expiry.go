@@ -164,6 +164,8 @@ func (r *Replica) ExpireOwn(now Instant, limit int, mustKeep func(Instant) bool)
 		}
 		r.expiries.examined = next
 		versions := r.Get(next.key)
+		// A node restarts alone with a clock that is a day ahead. That error cancels out for the expiry times that it
+		// derives itself, but a key that another actor has written would be deleted a day early.
 		isForeign := slices.ContainsFunc(versions, func(v Version) bool { return v.Dot.Actor != r.self })
 		mustStay := isForeign || mustKeep(InstantOf(next.at))
 		isCorrupt := r.expiryRule.ExpiryOf(versions).UnixMilli() != next.at // see Expire

@@ -60,7 +60,7 @@ type Object struct {
 // each context covers its object's versions. This is "sync" in DottedDB (Gonçalves et al., SRDS
 // 2017).
 //
-// Sync, [Fill] and [Strip] are the reference definition of a merge, and only tests call them. The
+// Sync, [Fill] and [Strip] are the reference definition of a merge, and only tests merge with them. The
 // real path is [Replica.Receive], which computes Strip(Sync(Fill(local), Fill(remote))) without
 // building the filled contexts; a property test checks that the two agree.
 func Sync(a, b Object) Object {

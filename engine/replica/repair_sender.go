@@ -100,6 +100,8 @@ func (r *Replica) Answer(p *Plan, q Question, a *Answer, maxBytes int) (more boo
 // addWatermark records what else the receiver is known to have. Those mutations need not be sent,
 // and may have left the log.
 func (p *Plan) addWatermark(mark *clock.Clock) {
+	// A receiver for which IsVague is true asks for everything, to find the versions that its lost mutations have
+	// removed. Its watermark covers those, so they would not be sent.
 	if mark != nil && !p.wantsAll {
 		p.theirs.Join(*mark)
 	}
@@ -129,6 +131,7 @@ func (r *Replica) answerLog(p *Plan, began clock.Dot, a *Answer, left *int) (mor
 			continue
 		}
 		records := r.log.within(actor, iv)
+		// The log may have dropped some of these mutations since the transfer began. Only a full one finds their keys.
 		p.Full = p.Full || uint64(len(records)) <= iv.Hi-iv.Lo
 		for _, rec := range records {
 			a.Dot = rec.dot
@@ -229,6 +232,8 @@ func (r *Replica) answerWalk(p *Plan, a *Answer, left *int) (more bool) {
 			return false
 		}
 		e := r.objects.read(k.hashedKey(), k.cell, sole)
+		// A deleted key is sent too if its version lay above a gap in the clock. Only the key's context then says that
+		// the version was replaced, and without it a delayed frame would bring the version back at the receiver.
 		isNeeded := p.mayLack(e) || r.isAhead(e.Context) || r.threeWay.edits.Lacks(e.at.key, p.mayLackDot)
 		if isNeeded {
 			fits, sole = a.out.add(r.packFor(p, e)), a.out.version()
@@ -248,6 +253,8 @@ func (r *Replica) answerWalk(p *Plan, a *Answer, left *int) (more bool) {
 
 // mayLack reports whether the receiver may lack one of the entry's versions or an ancestor's value.
 func (p *Plan) mayLack(e entry) bool {
+	// A member that was down may get a key's latest version without the values of its ancestors. If it lacks their
+	// dots, it is sent the key again, or a late write there would have no base.
 	return slices.ContainsFunc(e.Versions, func(v Version) bool {
 		return p.mayLackDot(v.Dot) || slices.ContainsFunc(v.Past.list(), func(a ancestorRef) bool { return p.mayLackDot(a.Dot) })
 	})

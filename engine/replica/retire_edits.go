@@ -109,6 +109,8 @@ func (r *Replica) renameLostVersions(s *merge.Succession, edited []string) []Rei
 func (r *Replica) withoutAncestors(v Version) *Ancestry {
 	author := r.taggedUsers.authorOf(&v)
 	if v.Past.isRoot() {
+		// Once the record has been collected, only this tells keepPlace that a plan can apply the version as a
+		// creation.
 		return r.rootAncestry.withAuthor(author)
 	}
 	return onlyAuthor(author)

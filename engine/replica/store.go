@@ -212,7 +212,8 @@ func (o *order) remove(key string) {
 }
 
 // swap replaces the key's object with next, whose context must be stripped. Every change to a key
-// goes through swap or swapEntry, except the audit's corrections, which call store directly.
+// goes through swap or swapEntry, except the audit's corrections, which call store directly, and
+// setContext, which may clear a context in place.
 func (r *Replica) swap(old entry, next Object) { r.swapEntry(&old, &entry{Object: next}) }
 
 // swapEntry is like swap for an entry whose value may be borrowed. It reports whether the change is

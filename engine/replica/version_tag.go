@@ -146,6 +146,8 @@ func (r *Replica) isCovered(seen Precondition, old entry) bool {
 func (r *Replica) isBehind(seen Precondition, old entry) bool {
 	dots := seen.Standing.Dots()
 	isUnheard := func(d clock.Dot) bool { return !r.clock.Has(d) && !old.Context.Covers(d) && !r.IsLost(d) }
+	// The client has read at another node after a delete. Its context covers a value that is still here, but its tag
+	// does not list it.
 	isRemoved := func(v Version) bool { return v.isPut() && seen.Context.Covers(v.Dot) && !slices.Contains(dots, v.Dot) }
 	isHashed := dots == nil && *seen.Standing != "" // it does not say which versions were read
 	return isHashed || slices.ContainsFunc(dots, isUnheard) || slices.ContainsFunc(old.Versions, isRemoved)

@@ -218,8 +218,12 @@ func (r *Replica) check(w *Write, old *entry) ([]Version, error) {
 		kept = unreplaced(old.Versions, func(d clock.Dot) bool { return slices.Contains(w.Edit.Parents, d) })
 		w.Context, w.OmitsAncestry = clock.Context{}, true
 	case w.IsPartial && w.hasReadExactly(old.Versions, kept):
+		// This node could not expand the client's abbreviated context, because it has other retirement records than the
+		// node of the read. The tag still shows that the key is unchanged, so the write replaces all of it.
 		w.Context = nil
 	case w.IsPartial:
+		// The key has changed since such a read. What else the client had seen is unknown, so the write replaces only
+		// the covered versions that are here, and names no ancestors.
 		w.Context, w.OmitsAncestry = clock.Context{}, true
 	}
 	replacesNone := len(kept) == len(old.Versions)
@@ -391,6 +395,8 @@ func (r *Replica) lacksRestoredState(member clock.Actor) bool {
 		return member != r.self
 	}
 	for a, e := range r.restoredClock.All() {
+		// Restored mutations may have been declared lost since, or their actor retired. No member will ever report
+		// those, so every delete of an absent key would stay a mutation.
 		if !mark.Entry(a).Covers(e.Intersect(r.clock.Entry(a))) {
 			return true
 		}
