@@ -45,6 +45,8 @@ func (q *Queue) effectOf(e *Edit, now Time) effect {
 	case e.isUnchanged(seen):
 		return changesNothing
 	case e.branch != nil, !last.takesEdits(now):
+		// 10 was saved as 7, and another client then saves its entry 10 as 9. If that save took the place of the
+		// waiting write, the change from 10 to 7 would be lost.
 		return addsWrite
 	case last.isUndoneBy(e, seen):
 		return undoesWrite

@@ -67,6 +67,8 @@ func (q *Queue) Next(now Time) (push.Request, Changes) {
 		case w.isRebased():
 			sent.Context = push.RebaseContext
 		case w.link == awaits:
+			// The context only names the write that the core must have first. That write has another value than the
+			// base, and the core would use it in place of the base.
 			sent.Context = ""
 		}
 		request.Writes = append(request.Writes, sent)
@@ -227,6 +229,8 @@ func (q *Queue) release(c *Changes, w, next *write, context string) {
 	q.releaseBranches(c, w, context)
 	q.update(c, next, func() {
 		next.isHeld = false
+		// A save of an older entry keeps its own context. If it named w, the core would take the value of w as its
+		// base.
 		if next.link == follows {
 			next.Context, next.TableID = context, w.TableID
 		}

@@ -5,8 +5,8 @@
 //
 //   - waiting: it has never been sent. For a minute, another put of the key replaces its value (combine.go).
 //   - sent: a core may have applied it. It no longer changes, and is repeated until it is answered.
-//   - blocked: it was refused for a reason that needs a person. It is repeated every minute, unless it
-//     has diverged.
+//   - blocked: it was refused for a reason that needs a person. It is repeated at least once a minute,
+//     unless it has diverged or its key was erased.
 //   - delivered: a core has answered with its dot. It is shown until the device's copy has it.
 //
 // A key has at most one delivered write, then at most one that is sent or blocked, and then waiting ones.

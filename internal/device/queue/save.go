@@ -85,6 +85,7 @@ func (q *Queue) FindSave(now Time, s *Save) (context string, _ error) {
 		// The client has lost the answer of one device, and tries its next address.
 		return "", errUnknownSave
 	case !isOwn && from.issuer != 0:
+		// Only the device that has issued the entry may take the save. This one would not know of an attempt there.
 		return "", errOtherIssuer
 	case !s.IsFirst && !q.saves.reachesBack(s.RetryAge, now):
 		// The first attempt may have been queued, and so many saves may have followed that the log has dropped it.
@@ -120,6 +121,8 @@ func (q *Queue) Save(now Time, s Save) (context string, _ Changes, _ error) {
 	saved := loggedSave{request: s.hash(), tableID: s.Copy.TableID}
 	switch w := q.last(e.key()); {
 	case isUnchanged:
+		// The save has left no write. Its client gets the origin of its entry back, so that its next save depends on
+		// the same write as this one would have.
 		_, from := cutOrigin(s.Context)
 		saved.position, saved.tableID = from.position, cmp.Or(from.tableID, saved.tableID)
 	case w != nil: // it is nil if the save has undone the key's only write
@@ -189,6 +192,8 @@ func (q *Queue) linkTo(w *write, read Position, base digest) {
 	case i > 0: // a full queue may have combined it with the write before it
 		w.followRebased(pending[i-1].position)
 	default:
+		// The write that was read has been discarded, or has left the log of versions. The saved value contains its
+		// edit, so storing that value could bring a discarded edit back.
 		w.hasDiscardedBase = !w.IsNew
 	}
 }
