@@ -111,6 +111,8 @@ func (t Table) find(l Login) int {
 	for _, matches := range []func(Entry) bool{
 		func(e Entry) bool { return slices.Contains(e.Tokens, l.TokenHash) },
 		func(e Entry) bool { return e.User == l.User && (l.User != "" || clusterHasNoUsers) },
+		// The first login takes the queue that has no owner. If the device runs without a login later, it gets another
+		// such queue, which the next user does not take.
 		func(e Entry) bool { return e.hasNoOwner() && (len(t.Entries) == 1 || l == Login{}) },
 	} {
 		for i, e := range slices.Backward(t.Entries) {
