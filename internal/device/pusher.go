@@ -173,6 +173,8 @@ func (p *pusher) attempt(ctx context.Context, core follower.Core, size int, send
 // pause. A large write, which the link may never carry, pauses alone, so that the others go first.
 func (p *pusher) handleFailure(ctx context.Context, r push.Request, cause error) error {
 	if errors.Is(cause, access.ErrUnauthenticated) || errors.Is(cause, access.ErrTooManyRequests) {
+		// The device's token has expired, or it has exceeded its rate. Both pass without a person, so these failures
+		// must not add up until the writes are blocked as stalled.
 		p.maxWrites = max(len(r.Writes)/2, 1) // each write counts towards the rate
 		return p.device.do(ctx, func(s *step) error {
 			s.add(s.queue.Deferred(cause.Error()))

@@ -114,6 +114,7 @@ func (s *step) save(b batch, isFirst bool, obstacle error) (kv.Written, error) {
 func checkSave(t feed.Table, asked kv.AckLevel) error {
 	level := t.Options.Ack
 	if !needsCluster(level) {
+		// For a push, a core raises the level local to all, because the device forgets the write afterwards.
 		level = kv.AckAll
 	}
 	switch {
