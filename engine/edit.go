@@ -55,7 +55,7 @@ func (e *Engine) useRead(t *table, w *replica.Write, read *merge.Edit, sent *[]b
 	needsNoBase := read != nil && read.Base.Kind != merge.Missing
 	switch {
 	case hasReadMerged && e.core.store.mergedValues.fill(t.partition(w.Key), read):
-	// This node still has the merged value that the client has read.
+		// This node still has the merged value that the client has read.
 	case sent == nil, needsNoBase:
 	case hasReadMerged && mergedID(t, w.Key, *sent) != read.MergedID:
 		// The token has a hash of what was read. With any other base, the handler would see changes that nobody made.

@@ -128,6 +128,9 @@ func (b *boot) noteUnsynced() {
 		case p.isBlank():
 			p.update(func(r *replica.Replica) {
 				r.Edits().SetUnsynced(true)
+				// A member that restarts alone from its disk has lost nothing of a partition that was never written,
+				// and still accepts pushes. After an interrupted first sync, a blank partition may lack the receipts of
+				// earlier attempts.
 				p.isIntact = p.isIntact && wasMember
 			})
 		case b.cfg.DiskFails && p.isPersistent():

@@ -148,6 +148,8 @@ func originSets(records []catalogue.Meeting) []merge.Origins {
 		own := slices.Clone(rec.Identity.Origins)
 		for _, other := range records {
 			if rec.Identity.MayHaveRestored(other.Identity) {
+				// The backup may have been the other cluster's. Merged as two creations, the edits in it would count
+				// twice.
 				own = append(own, other.Identity.Origins...)
 			}
 		}

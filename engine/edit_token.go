@@ -105,7 +105,10 @@ func (c *Core) tokenOfWrite(t *table, w *replica.Write, d replica.Written) strin
 	own := []replica.Version{{Dot: d.Dot}} // so the tag satisfies no condition while the key has other versions
 	switch {
 	case !w.Delete:
-		if d.Context[d.Dot.Actor] == 0 { // a repetition of a write whose actor has been retired since
+		if d.Context[d.Dot.Actor] == 0 {
+			// The client has repeated a write whose actor has been retired since, so the context lacks that actor. A
+			// token names a parent by the index of its actor, and without the parent the client's next write would have
+			// no base.
 			seen = append(seen, d.Dot)
 			slices.SortFunc(seen, clock.Dot.Compare)
 		}

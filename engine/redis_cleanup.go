@@ -156,6 +156,7 @@ func (c *redisCleaner) examine(t *table, w *cleanupWalk, s storedKey) (mergedByt
 	merged := outcome(redisValues(s.versions))
 	now, isAgreed := c.store.clusterClock.agreed(c.published.Load(), c.now, c.wall)
 	if isAgreed {
+		// Without a majority, one wrong clock could make the home remove a key that has not expired.
 		merged.ExpireAt(now.UnixMilli())
 	}
 	isUnstable := !merged.Exists() && !c.remove(t, s)

@@ -108,6 +108,8 @@ func (e *Engine) commitBatchLocked(ctx context.Context, t *table, g *grant) erro
 	}
 	for i, done := range run.brief {
 		run.done = append(run.done, replica.Written{Dot: done.Dot})
+		// A write has a context if another site has changed its key since the batch read it. That site's version then
+		// stays as a sibling, although the key may have had only one.
 		if w := &run.writes[i]; done.NumPrevious > 1 || w.Context != nil {
 			run.metSiblings = true
 			e.post(conflictNoticed{t: t, key: w.Key})

@@ -29,7 +29,7 @@ import (
 //     more frames from it. The record lists the accepted mutations, and every replica fills the
 //     gaps in its clock entry for the actor. Any other mutation of the actor is called lost.
 //   - Retire. When no member has a version that the actor wrote, the record is marked as retired,
-//     and the actor is removed from all clocks. Catalogue records may never be overwritten, so a
+//     and the actor is removed from all clocks. Some catalogue records are never overwritten, so a
 //     live member first rewrites those of the dead actor under its own.
 //
 // A member that was forgotten takes no part, and may return later. It may hold mutations that have
@@ -367,6 +367,8 @@ func (rt *retirement) recordFor(q retireProposal) catalogue.Retirement {
 		rec = rt.narrowed(rec)
 	}
 	if known && rt.store.understands(releaseThirteen) {
+		// The record is about to get a new time. An abbreviated context stands for the actors that were finalized by
+		// some earlier time, and could no longer be expanded if the record lost that of its finalization.
 		rec = rec.WithFinalizedAt()
 	}
 	// Times increase from round to round, whatever the clock says.

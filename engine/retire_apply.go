@@ -44,9 +44,9 @@ func (rt *retirement) knowsRetirementsOf(member clock.Actor, digest uint64) bool
 		return false
 	case digest == 0 || p.knownRetirements.has(digest):
 		return true
+	case rt.digests.has(digest) && rt.hasComparedWith(p):
 		// Equal digests alone are not enough. They may cover only the actors, which the two nodes may
 		// have finalized differently.
-	case rt.digests.has(digest) && rt.hasComparedWith(p):
 		p.knownRetirements = rt.digests
 		return true
 	}
@@ -120,6 +120,7 @@ func (rt *retirement) noteCompared(reported []catalogue.ReportedRetirement) {
 // After that it accepts the member's data.
 func (rt *retirement) onRetirements(from clock.Actor, f retirementsFrame) error {
 	if rt.boot.standalone {
+		// The answer to probeOutrankingPeers shows that frames pass both ways, so the node can restart to join.
 		rt.boot.onOutranked(rt.members.peers[from])
 		return nil
 	}
@@ -206,6 +207,8 @@ func (rt *retirement) applyRetirements() {
 		// clock names any more, and only a comparison of all keys finds those.
 		rt.boot.forceFullSync()
 	case rt.boot.anyPeerLagsLess() && rt.boot.mayRestartToRejoin():
+		// The node is serving, and restarts for that full sync only if a peer has less lag. If all have missed the same
+		// retirements, a sync would not help, and its versions may be the last ones of their keys.
 		rt.boot.restartToRejoin(reasonRetired)
 	}
 }

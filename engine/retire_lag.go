@@ -69,6 +69,8 @@ func (rt *retirement) hasMissedNothing(p *peer) bool {
 	rt.store.mu.RLock()
 	isAllRecorded := len(rt.store.facts.Told) == 0
 	rt.store.mu.RUnlock()
+	// The same catalogue does not show that the peer knows a record which has only been reported here. And a peer from
+	// before releaseThree announces no lag, even if it has one.
 	return isAllRecorded && rt.hasSameCatalogue(p) && p.hello.release() >= releaseThree && p.hello.lag().missed == 0
 }
 
