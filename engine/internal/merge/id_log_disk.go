@@ -53,6 +53,14 @@ func (d *storedIDs) noteDropped(numIDs int) {
 	d.isHeaderStale = true
 }
 
+// replaceChunks asks for a batch that deletes all chunks, and stores the log's IDs again.
+func (d *storedIDs) replaceChunks(numIDs int) {
+	d.numDropped, d.numUnstored, d.isHeaderDue = 0, numIDs, true
+	for _, n := range d.chunks {
+		d.numDropped += int(n)
+	}
+}
+
 // IDChange sets one key of the stored log or, if Value is nil, deletes it.
 type IDChange struct {
 	Key   string

@@ -122,6 +122,27 @@ func TestStoredLogIsBoundedAndNeverClaimsWhatItHasDropped(t *testing.T) {
 	require.False(t, l.reachesBack(50*second), "two writes a second")
 }
 
+func TestStoredLogKeepsTheNewDotsOfLostWrites(t *testing.T) {
+	l := newStoredLog()
+	l.ResetStoredIDs()
+	for now := int64(1); now <= 3; now++ {
+		l.ForgetIDs(now*minute, never, math.MaxInt64)
+		l.write()
+		l.store()
+	}
+	successor := clock.ActorFrom([clock.ActorSize]byte{9})
+	l.RenameLost(&merge.Succession{Actor: versionAt(1).Dot.Actor, Successor: successor, Accepted: clock.Entry{Base: 1}, Had: clock.Entry{Base: 3}})
+	require.True(t, l.AreIDsDue(), "although nothing was written")
+	l.store()
+	require.Len(t, l.disk, 4, "the header, and a chunk for each minute")
+
+	require.NoError(t, l.restart())
+	require.Equal(t, versionAt(1).Dot, l.FindAttempt("k", idOf(1)))
+	for n := uint64(2); n <= 3; n++ {
+		require.Equal(t, clock.Dot{Actor: successor, Counter: n}, l.FindAttempt("k", idOf(n)))
+	}
+}
+
 func TestDamagedLogHasAGap(t *testing.T) {
 	l := newStoredLog()
 	l.ResetStoredIDs()

@@ -75,10 +75,16 @@ func (h *history) findRenamed(d clock.Dot) *Record {
 // RenameLost applies a succession to the records and the ID log. It returns the keys that have the record of a lost
 // write, sorted.
 func (s *Store) RenameLost(by *Succession) (keys []string) {
+	hasRenamedIDs := false
 	for id, d := range s.ids.dots {
 		if by.IsLost(d) {
-			s.ids.dots[id] = by.Dot(d)
+			s.ids.dots[id], hasRenamedIDs = by.Dot(d), true
 		}
+	}
+	if hasRenamedIDs {
+		// The node restarts, and a client then repeats one of these writes. With the old dot from the disk, the repetition
+		// would wait for the members to confirm a dot that none of them will ever have.
+		s.ids.disk.replaceChunks(len(s.ids.queue.items))
 	}
 	for _, h := range s.sorted() {
 		if !slices.ContainsFunc(h.records, by.concerns) {
