@@ -140,6 +140,11 @@ func (l *dotLog) within(a clock.Actor, iv clock.Interval) []indexedRecord {
 	return run.records[lo:hi]
 }
 
+// lacksSome reports whether a result of within has fewer records than its interval has counters.
+func lacksSome(records []indexedRecord, iv clock.Interval) bool {
+	return uint64(len(records)) <= iv.Hi-iv.Lo
+}
+
 // last returns the key's most recently added record, or nil.
 func (l *dotLog) last(key string) *record {
 	return l.keys.Find(key, func(rec *record) bool { return rec.key == key })

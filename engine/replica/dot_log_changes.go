@@ -17,7 +17,7 @@ func (r *Replica) MayHaveChanged(key string, seen clock.Context, isIgnored func(
 		}
 		for _, unseen := range entry.Within(clock.Interval{Lo: seen[a] + 1, Hi: math.MaxUint64}) {
 			records := r.log.within(a, unseen)
-			if uint64(len(records)) <= unseen.Hi-unseen.Lo || slices.ContainsFunc(records, func(rec indexedRecord) bool { return rec.key == key }) {
+			if lacksSome(records, unseen) || slices.ContainsFunc(records, func(rec indexedRecord) bool { return rec.key == key }) {
 				return true
 			}
 		}

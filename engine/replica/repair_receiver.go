@@ -219,11 +219,12 @@ func sorted(keys []string) []string {
 func (r *Replica) validateAnswer(in *IncomingTransfer, a *Answer) error {
 	from := in.next.Stage
 	isInOrder := a.Stage >= from && a.Stage <= StageDone
-	endsFullTransfer := a.Stage == StageDone && from != StageLog // only the receiver can tell when that is over
+	endsFullTransfer := a.Stage == StageDone && from != StageLog        // only the receiver can tell when that is over
+	beginsComparison := a.Stage == StageCompare && from != StageCompare // only this answer has a clock
 	switch {
 	case !isInOrder, endsFullTransfer:
 		return fmt.Errorf("stage %d after %d: %w", a.Stage, from, ErrMalformed)
-	case (a.Stage == StageCompare && from != StageCompare) != (a.Clock != nil):
+	case beginsComparison != (a.Clock != nil):
 		return fmt.Errorf("clock of stage %d: %w", a.Stage, ErrMalformed)
 	case a.Clock != nil && a.Clock.Entry(r.self).Max() > r.clock.Base(r.self):
 		return ErrOwnActor

@@ -41,7 +41,7 @@ func (r *Replica) Plan(to clock.Actor, theirs clock.Clock, full bool) *Plan {
 // isLogged reports whether the dot log has every mutation that is in c but not in theirs.
 func (r *Replica) isLogged(c, theirs clock.Clock) bool {
 	for a, iv := range r.missing(c, theirs) {
-		if uint64(len(r.log.within(a, iv))) <= iv.Hi-iv.Lo {
+		if lacksSome(r.log.within(a, iv), iv) {
 			return false
 		}
 	}
@@ -132,7 +132,7 @@ func (r *Replica) answerLog(p *Plan, began clock.Dot, a *Answer, left *int) (mor
 		}
 		records := r.log.within(actor, iv)
 		// The log may have dropped some of these mutations since the transfer began. Only a full one finds their keys.
-		p.Full = p.Full || uint64(len(records)) <= iv.Hi-iv.Lo
+		p.Full = p.Full || lacksSome(records, iv)
 		for _, rec := range records {
 			a.Dot = rec.dot
 			if *left--; *left < 0 {

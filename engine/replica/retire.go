@@ -104,7 +104,7 @@ func (r *Replica) reissueLost(a clock.Actor, lost []clock.Interval) []Reissued {
 	}
 	for _, iv := range lost {
 		records := r.log.within(a, iv)
-		r.unknownLosses = r.unknownLosses || uint64(len(records)) <= iv.Hi-iv.Lo
+		r.unknownLosses = r.unknownLosses || lacksSome(records, iv)
 		for _, rec := range records {
 			keys[rec.key] = struct{}{}
 		}

@@ -109,7 +109,7 @@ func (s *Store) Collect(limit int, versionsOf func(key string) []Version, isStab
 		h.isDue = len(h.records) > 0 && !s.collect(h, versionsOf, isStable)
 		// A history that only waits for the members' reports is soon collected, and not worth new patches. While a
 		// member is absent, it stays even after those reports.
-		if willStay := !h.isDue || s.view.ID != 0; willStay && h.needsRebase() {
+		if willStay := !h.isDue || s.view.hasAbsentMembers(); willStay && h.needsRebase() {
 			s.rebase(h, versionsOf(h.key))
 			limit -= int(h.bytes / bytesPerVisit)
 		}
@@ -252,7 +252,7 @@ func (s *Store) dropBefore(h *history, anchor *Record, versions []Version) {
 		return
 	}
 	isObsolete := func(r *Record) bool {
-		return r.precedes(anchor.Rank) && (s.view.ID == 0 || r.Start == anchor.Start) && !hasDot(versions, r.Dot)
+		return r.precedes(anchor.Rank) && (!s.view.hasAbsentMembers() || r.Start == anchor.Start) && !hasDot(versions, r.Dot)
 	}
 	// A client has repeated its write at another node, and the record of one attempt must stay. If that of the
 	// other were dropped, a plan could apply the first to a version that already contains the second.

@@ -109,7 +109,7 @@ func (s *Store) awaitsRecord(k *Key) bool {
 // AreRecordsLost reports whether the records of an actor that have not arrived never will: the actor has been
 // replaced, and since then this node has caught up with all members.
 func (s *Store) AreRecordsLost(a clock.Actor) bool {
-	return s.view.ID == 0 && s.isCaughtUp && !slices.Contains(s.view.Present, a)
+	return !s.view.hasAbsentMembers() && s.isCaughtUp && !slices.Contains(s.view.Present, a)
 }
 
 // root follows a chain of partial writes back to the edit at which it began, as far as it is known.
