@@ -58,7 +58,7 @@ func mergingSummary() []comparison {
 		edit("… bytes between replicas", "spread-100k", nodeWire),
 		edit("… bytes kept", "spread-100k", keptBytes),
 		edit("… one hot key", "hot-100k", totalCPU),
-		withPeers("… bytes with its client", documentPrefix+"spread-100k", httpSystem, clientWire),
+		withPeers("… bytes between client and node", documentPrefix+"spread-100k", httpSystem, clientWire),
 		withPeers("… bytes to each node's disk", documentPrefix+"disk-100k", diskSystem, diskBytes),
 		withPeers("… history of a key while a node is down", documentPrefix+"absent-100k", httpSystem, historyBytes),
 		edit("edit 1 MiB", "spread-1m", totalCPU),
@@ -133,7 +133,7 @@ func (p publication) peerTable(lines []comparison) string {
 func (p publication) costTable() string {
 	var out page
 	out.printf("\n\n")
-	out.header("Work", "Time", "Beside", "Cost")
+	out.header("Work", "Time", "Compared with", "Ratio")
 	for _, c := range costSummary() {
 		out.row(c.work, p.amount(c), c.baselineName, p.outcome(c, c.baseline).cell())
 	}
