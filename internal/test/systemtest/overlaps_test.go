@@ -85,7 +85,9 @@ func TestReadersOfNodesAndReplicasAreToldOfOverlaps(t *testing.T) {
 	changes := must(clientOf(t, n).Watch(ctx, "t", kv.Pattern{}))
 	overlapIn(t, "t", clientOf(t, n), clientOf(t, n))
 	for change, err := range changes {
-		if require.NoError(t, err); len(change.Entry.Siblings) > 1 {
+		require.NoError(t, err)
+		// While the handler is still being compiled, a watch first sends the siblings without their merged value.
+		if len(change.Entry.Siblings) > 1 && change.Entry.State != kv.Unavailable {
 			require.Equal(t, []string{"/x"}, change.Entry.Overlaps)
 			break
 		}
