@@ -196,6 +196,7 @@ func TestTokensSurviveIncarnationsAndDoNotGrowWithThem(t *testing.T) {
 func TestConflictsComeAgainOnlyWhenTheirHandlerHasChanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, "union", "a", "b")
+		c.Pass(time.Second) // b loads the handler in the background, and then announces all conflicts again
 		put(t, c.Node("a"), "carts", "quiet", "0")
 		fork(t, c.Node("a"), "k", "x", "y")
 		token := resumes(t, c.Node("a"), kv.SinceStart, "reset", "quiet=0", "k=x,y")
