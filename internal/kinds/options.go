@@ -118,9 +118,10 @@ var options = []Option{
 	},
 	{
 		Name: "storage", field: text(func(o *kv.TableOptions) *kv.Storage { return &o.Storage }), IsAlterable: true,
-		Usage: "`STORAGE` of the table: memory, or disk to survive a restart of all nodes", DefaultText: "the node's --storage",
-		check: func(o kv.TableOptions) error { return tablerules.CheckStorage(o.Storage.Canonical()) },
-		show:  showStorage,
+		Usage:       "`STORAGE` of the table: memory, or disk to survive a restart of all nodes",
+		DefaultText: "the node's --storage; disk for content tables, if a node has --data",
+		check:       func(o kv.TableOptions) error { return tablerules.CheckStorage(o.Storage.Canonical()) },
+		show:        showStorage,
 	},
 	{
 		Name: "sync", field: text(func(o *kv.TableOptions) *kv.Sync { return &o.Sync }), IsAlterable: true,

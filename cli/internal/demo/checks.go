@@ -249,7 +249,7 @@ func (n *narrator) title(text string) { n.printf("\n%s", n.bold(text)) }
 
 // step prints the heading of a step, with the elapsed time.
 func (n *narrator) step(number, text string) {
-	n.printf("\n%s %s %s", n.paint("36;1", number+"."), n.bold(text), n.dim(fmt.Sprintf("(%.1f s)", n.elapsed().Seconds())))
+	n.printf("\n%s %s %s", n.paint("36;1", number+"."), n.bold(text), n.dim(fmt.Sprintf("(%.1f s since the start)", n.elapsed().Seconds())))
 }
 
 func (n *narrator) elapsed() time.Duration { return time.Since(n.began) }

@@ -221,7 +221,8 @@ func (d *demo) trap(ctx context.Context) error {
 	if _, err := bob.Activate(ctx, demoTable, bad.SHA256); err != nil {
 		return fmt.Errorf("activate the trapping handler: %w", err)
 	}
-	d.printf("%s is now the handler. It has a bug, and traps (crashes) on the key %s. Two clients change that cart at the same time.",
+	d.printf("%s is now the handler. It has a bug, and traps (crashes) on the key %s. "+
+		"That cart starts empty, and then two clients change it at the same time.",
 		d.bold("faulty@"+bad.SHA256[:8]), d.bold(demoPoison))
 	if err := d.writeConcurrently(ctx); err != nil {
 		return err

@@ -62,7 +62,8 @@ func (sh *commands) pluginCommand() *cli.Command {
 			shell.WithExamples(&cli.Command{
 				Name:  "ls",
 				Usage: "list the installed modules",
-				Description: "CHECK is the result of 'kvnode plugin check'. A module has passed if it has all the properties that nodes rely on. " +
+				Description: "NUMBER counts the modules that were installed under one name: carts@2 is the second module of the plugin carts.\n\n" +
+					"CHECK is the result of 'kvnode plugin check'. A module has passed if it has all the properties that nodes rely on. " +
 					"A note is not a fault: it names an optional property that the handler lacks, often on purpose. 'kvnode plugin show' prints the notes.\n\n" +
 					"HERE says whether the node you connect to has received the whole module. " + shell.JSONArray,
 				Action: sh.pluginList,
@@ -436,7 +437,7 @@ func brokenProperties(report json.RawMessage) [][2]string {
 		case l.Needed:
 			required = append(required, [2]string{"BROKEN", propertyLine(l, "required")})
 		default:
-			recommended = append(recommended, [2]string{"note", "lacks " + propertyLine(l, "recommended")})
+			recommended = append(recommended, [2]string{"note", "lacks " + propertyLine(l, "optional, so this is not a fault")})
 		}
 	}
 	return append(required, recommended...)
