@@ -31,11 +31,13 @@ const (
 	// releaseThirteen added three-way tables, handler configurations, limits per byte, eviction, a time to
 	// live for Redis tables, and the flags for the state of memory in hellos.
 	releaseThirteen Release = 13
-	// releaseFourteen is shared by everything that is added between the versions 0.1.0, which has 13,
-	// and 0.2.0. Builds from between the two need not work with each other.
+	// releaseFourteen is that of version 0.2.0.
 	releaseFourteen Release = 14
+	// releaseFifteen is shared by everything that is added between the versions 0.2.0 and 0.3.0. Builds
+	// from between the two need not work with each other.
+	releaseFifteen Release = 15
 	// LatestRelease is the release that this program implements.
-	LatestRelease = releaseFourteen
+	LatestRelease = releaseFifteen
 )
 
 // releaseDigest is the pseudo-table under which a hello announces its sender's release. It is the

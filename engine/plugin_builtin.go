@@ -14,7 +14,7 @@ import (
 //
 // A built-in handler is installed like any other module when it is first used. All members must agree on
 // which module that is, because a node replaces the built-in modules of other releases with its own. So
-// while some member is older, a node installs the previous release's module. Once all are upgraded, one
+// while some member is older, a node installs the oldest member's module. Once all are upgraded, one
 // of them activates the new module in every table that has an earlier one.
 //
 // A release may add a handler whose name a user's plugin already has. The name then stays the user's.
@@ -32,7 +32,8 @@ type Builtin struct {
 	// modules of the name are assumed to have been.
 	Hashes []string
 	// Previous returns the handler as the previous release has it, or false if that has none. If Previous
-	// is nil, Module is installed whatever the members' releases are.
+	// is nil, Module is installed whatever the members' releases are. The Previous of its result leads to the
+	// release before that.
 	Previous func() (Builtin, bool)
 }
 
@@ -95,10 +96,17 @@ func (en *env) installableVersion(name string, own Builtin) (Builtin, error) {
 	if err == nil || own.Previous == nil {
 		return own, nil
 	}
-	// A member that is two releases behind knows neither module, and may be unable to run them.
-	if previous, ok := own.Previous(); ok && en.store.understands(en.cfg.Release-1) {
-		return previous, nil
+	for release := en.cfg.Release - 1; own.Previous != nil; release-- {
+		previous, ok := own.Previous()
+		if !ok {
+			break
+		}
+		if en.store.understands(release) {
+			return previous, nil
+		}
+		own = previous
 	}
+	// The oldest member knows none of these modules, and may be unable to run them.
 	return Builtin{}, err
 }
 

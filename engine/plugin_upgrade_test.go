@@ -107,7 +107,26 @@ func TestMixedClusterGetsThePreviousBuiltinHandlerAndThenTheNewOne(t *testing.T)
 	})
 }
 
-func TestBuiltinHandlerIsRefusedWhileAMemberIsTwoReleasesBehind(t *testing.T) {
+func TestMemberThatIsTwoReleasesBehindGetsItsOwnBuiltinHandler(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := tagCluster(t, 1)
+		require.NoError(t, c.Start("old", previousRelease).AwaitReady(t.Context()))
+		a := c.Start("a", func(cfg *engine.Config) {
+			thisRelease(cfg)
+			before := cfg.Builtin
+			cfg.Release++
+			cfg.Builtin = func(name string) (engine.Builtin, bool) {
+				own, ok := before(name)
+				own.Previous = func() (engine.Builtin, bool) { return before(name) }
+				return own, ok
+			}
+		})
+		require.NoError(t, a.AwaitReady(t.Context()))
+		require.Equal(t, hashesOf("latest")[0], createWith(t, a, "carts", engine.TableOptions{Handler: "json"}).SHA256)
+	})
+}
+
+func TestBuiltinHandlerIsRefusedIfTheOldestMembersModuleIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := tagCluster(t, 1)
 		require.NoError(t, c.Start("old", previousRelease).AwaitReady(t.Context()))

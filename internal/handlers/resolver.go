@@ -175,18 +175,18 @@ func Builtin(name string) (engine.Builtin, bool) {
 	if !ok {
 		return engine.Builtin{}, false
 	}
-	out := engineBuiltin(h)
+	return engineBuiltin(h), true
+}
+
+func engineBuiltin(h builtin.Handler) engine.Builtin {
+	out := engine.Builtin{Module: h.Module(), Limits: engine.Limits{Fuel: h.Fuel}, Check: h.Report(), ThreeWay: h.ThreeWay, Hashes: h.Hashes()}
 	out.Previous = func() (engine.Builtin, bool) {
 		if before, ok := h.Previous(); ok {
 			return engineBuiltin(before), true
 		}
 		return engine.Builtin{}, false
 	}
-	return out, true
-}
-
-func engineBuiltin(h builtin.Handler) engine.Builtin {
-	return engine.Builtin{Module: h.Module(), Limits: engine.Limits{Fuel: h.Fuel}, Check: h.Report(), ThreeWay: h.ThreeWay, Hashes: h.Hashes()}
+	return out
 }
 
 // BuiltinNames lists the built-in handlers.

@@ -30,7 +30,9 @@ type Handler struct {
 	ThreeWay bool
 
 	module func() []byte
-	report string // set only for a handler of the previous release
+	// report and releasesAgo are set only for a handler of an earlier release.
+	report      string
+	releasesAgo int
 }
 
 // Module returns its WebAssembly module. The caller owns the bytes.

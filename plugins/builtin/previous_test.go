@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"os"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -42,27 +43,34 @@ func TestEveryBuiltinModuleIsInTheListOfHashes(t *testing.T) {
 }
 
 func TestTheListOfHashesKeepsThoseOfEarlierReleases(t *testing.T) {
-	const upToRelease13 = 19
+	const upToRelease14 = 30
 	lines := strings.SplitAfter(readText(t, "hashes.txt"), "\n")
-	require.Equal(t, "675ccc0e4e3b463da1ac4337cdadc4c976e17db6f09ade7d37b4e983953fb278", hashOf([]byte(strings.Join(lines[:upToRelease13], ""))))
+	require.Equal(t, "a4983b85d1c4b347bab1f1222b5a02312d1045744785a528b7f2ea51d1d4f164", hashOf([]byte(strings.Join(lines[:upToRelease14], ""))))
 }
 
-func TestThePreviousHandlersAreThoseOfTheLastRelease(t *testing.T) {
-	require.Equal(t, readText(t, "../../testdata/released/COMMIT"), readText(t, "previous/COMMIT"),
-		"copy that release's modules and reports to previous/, and give them that release's fuel in Previous")
-	var names []string
-	for _, h := range builtin.All() {
-		before, ok := h.Previous()
-		if !ok {
-			continue
-		}
-		names = append(names, before.Name)
-		sha := hashOf(before.Module())
-		require.Contains(t, h.Hashes(), sha, h.Name)
-		var report kv.CheckReport
-		require.NoError(t, json.Unmarshal(before.Report(), &report))
-		require.Equal(t, sha, report.SHA256, h.Name)
-		require.Equal(t, report.Limits.Fuel, plugins.Limits{Fuel: before.Fuel}.FuelFor(0), h.Name)
+func TestThePreviousHandlersAreThoseOfEachRelease(t *testing.T) {
+	releases := []string{"0.2.0", "0.1.0"}
+	var commits []string
+	for _, release := range releases {
+		commits = append(commits, readText(t, path.Join("previous", release, "COMMIT")))
 	}
-	require.Equal(t, []string{"counter", "json-merge", "lww", "max", "set-union", "text-merge"}, names)
+	require.Contains(t, commits, readText(t, "../../testdata/released/COMMIT"),
+		"copy that release's modules and reports to a folder in previous/, and add it to previousReleases")
+	for _, name := range []string{"counter", "json-merge", "lww", "max", "set-union", "text-merge"} {
+		h, ok := builtin.Find(name)
+		require.True(t, ok, name)
+		for _, release := range releases {
+			h, ok = h.Previous()
+			require.True(t, ok, "%s of %s", name, release)
+			sha := hashOf(h.Module())
+			require.Equal(t, hashOf([]byte(readText(t, path.Join("previous", release, name, name+".wasm")))), sha)
+			require.Contains(t, h.Hashes(), sha, name)
+			var report kv.CheckReport
+			require.NoError(t, json.Unmarshal(h.Report(), &report))
+			require.Equal(t, sha, report.SHA256, name)
+			require.Equal(t, report.Limits.Fuel, plugins.Limits{Fuel: h.Fuel}.FuelFor(0), name)
+		}
+		_, ok = h.Previous()
+		require.False(t, ok, name)
+	}
 }
