@@ -11,7 +11,6 @@ import (
 
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
-	"github.com/kvnode/kvnode/kv"
 )
 
 func alter(t *testing.T, n *enginetest.Node, o engine.TableOptions) {
@@ -100,7 +99,6 @@ func TestWhatATableWasAlteredToSurvivesItsProcesses(t *testing.T) {
 func TestOptionsThatCannotChangeAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
-		require.NoError(t, c.Start("old", ofRelease(3)).AwaitReady(t.Context()))
 		require.NoError(t, c.Start("a").AwaitReady(t.Context()))
 		_, err := c.Node("a").AlterTable(t.Context(), "t", engine.TableOptions{Ack: engine.AckOne})
 		require.ErrorIs(t, err, engine.ErrNoTable)
@@ -117,8 +115,6 @@ func TestOptionsThatCannotChangeAreRefused(t *testing.T) {
 			require.ErrorIs(t, err, engine.ErrBadOption, told)
 			require.ErrorContains(t, err, told)
 		}
-		_, err = c.Node("a").AlterTable(t.Context(), "t", engine.TableOptions{Ack: engine.AckOne})
-		require.ErrorIs(t, err, kv.ErrOldMembers)
 		alter(t, c.Node("a"), engine.TableOptions{Type: engine.Set, Storage: engine.InMemory, Ack: engine.AckAll}) // as it is
 	})
 }

@@ -260,7 +260,7 @@ func (c *Core) archivedEntry(key string, versions []replica.Version) *archive.En
 		out.Versions[i] = archivedVersion(v)
 	}
 	if len(versions) > 1 {
-		setOrigin(out, c.store.originOf(versions))
+		setOrigin(out, originOf(versions))
 	}
 	return out
 }

@@ -81,10 +81,6 @@ func (s contentSource) CheckCreate(name string, o TableOptions) error {
 	return err
 }
 
-func (s contentSource) CheckTypes() error {
-	return s.e.core.requireRelease(releaseThirteen, "a content type")
-}
-
 func (s contentSource) CheckWrite(ctx context.Context, name, key string, o WriteOptions) error {
 	ws := []replica.Write{{Key: key}}
 	t, err := s.e.writable(source.WithReferences(ctx), name, ws, o)

@@ -17,7 +17,6 @@ import (
 	"github.com/kvnode/kvnode/engine/record"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/content/source"
-	"github.com/kvnode/kvnode/internal/kinds"
 )
 
 var (
@@ -35,7 +34,7 @@ func (s contentSource) Members() []source.Member {
 	for _, p := range v.peers {
 		all = append(all, source.Member{
 			Placement: s.placementOf(p.name), Name: p.name, ID: p.actor.String(),
-			IsConnected: p.awaited && p.release >= kinds.Content.Level(), IsReady: p.ready, HasDisk: p.disk,
+			IsConnected: p.awaited, IsReady: p.ready, HasDisk: p.disk,
 		})
 	}
 	for _, m := range v.known {
@@ -43,10 +42,8 @@ func (s contentSource) Members() []source.Member {
 			all = append(all, source.Member{Placement: s.placementOf(m.Name), Name: m.Name, ID: m.Actor.String(), HasDisk: v.hasDiskByActor[m.Actor]})
 		}
 	}
-	if s.store.understands(releaseThirteen) { // older members would choose other holders
-		for i := range all {
-			all[i].Site = v.siteOf(all[i].Name)
-		}
+	for i := range all {
+		all[i].Site = v.siteOf(all[i].Name)
 	}
 	slices.SortStableFunc(all, func(a, b source.Member) int { return strings.Compare(a.Name, b.Name) })
 	return slices.CompactFunc(all, func(a, b source.Member) bool { return a.Name == b.Name })

@@ -67,20 +67,15 @@ func (s *store) rewriteOf(t *table, there Entry) KV {
 
 // applyTTL gives each value without an expiry time the TTL of the write options, or else that of
 // the table.
-func (en *env) applyTTL(t *table, ws []replica.Write, kvs []KV, o WriteOptions) error {
-	end, expires := en.expiryAfter(ttlOf(t, o)), false
+func (en *env) applyTTL(t *table, ws []replica.Write, kvs []KV, o WriteOptions) {
+	end := en.expiryAfter(ttlOf(t, o))
 	for i := range kvs {
 		eachExpiry(&ws[i], func(m *replica.Instant) {
 			if t.noteGivenExpiry(ws[i].Key, *m); m.IsNever() && !kvs[i].Persistent {
 				*m = end
 			}
-			expires = expires || !m.IsNever()
 		})
 	}
-	if !expires {
-		return nil
-	}
-	return en.requireRelease(releaseFour, "expiry")
 }
 
 // withTTL sets the TTL of the operation's value. It is counted from when the home node decides,

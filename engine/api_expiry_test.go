@@ -385,24 +385,6 @@ func TestNodeThatHasHeardTwoClocksTakesTheTimeOfOneThatHasHeardThree(t *testing.
 	})
 }
 
-func TestNodeThatWasAloneBringsNoExpiryTimesToOlderMembers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := enginetest.NewCluster(t, 1)
-		require.NoError(t, c.Start("elder", ofRelease(3)).AwaitReady(t.Context()))
-		create(t, c.Start("a"), "other", "")
-		a := startAlone(t, c)
-		_, err := a.CreateTable(t.Context(), "carts", engine.TableOptions{TTL: "1h"})
-		require.NoError(t, err)
-		put(t, a, "carts", "k", "v")
-		c.Converge()
-		c.Pass(5 * time.Second)
-		put(t, c.Node("a"), "carts", "l", "v")
-		require.Zero(t, get(t, c.Node("elder"), "l").Expires)
-		require.Len(t, eventsOf(c, "a", engine.EventAlarm), 1)
-		require.Zero(t, get(t, c.Node("elder"), "k").Expires)
-	})
-}
-
 func TestDeletingKeepsUpWithBurstsOfKeysThatEnd(t *testing.T) {
 	testsize.SkipUnlessFull(t)
 	testsize.SkipUnderRace(t)

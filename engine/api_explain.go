@@ -54,7 +54,7 @@ func (e *Engine) queryMembers(ctx context.Context, t *table, key string, members
 			replies[i] = t.describeKey(key)
 		} else if m.Connected {
 			asking.Go(func() {
-				replies[i] = e.queryPeer(ctx, peerView{actor: m.Incarnation, release: m.Release}, queryFrame{Table: t.name, Epoch: t.epoch, Key: []byte(key)})
+				replies[i] = e.queryPeer(ctx, m.Incarnation, queryFrame{Table: t.name, Epoch: t.epoch, Key: []byte(key)})
 			})
 		}
 	}
@@ -137,13 +137,9 @@ type peerQueries struct {
 	changeListing *changeListing
 }
 
-// queryPeer sends a query and waits for the reply. The reply is empty if the member's release is
-// too old or it does not answer.
-func (e *Engine) queryPeer(ctx context.Context, p peerView, f queryFrame) (reply replyFrame) {
-	if p.release < releaseFive {
-		return reply
-	}
-	q := &peerQuery{to: p.actor, frame: f, reply: make(chan replyFrame, 1)}
+// queryPeer sends a query and waits for the reply. The reply is empty if the member does not answer.
+func (e *Engine) queryPeer(ctx context.Context, to clock.Actor, f queryFrame) (reply replyFrame) {
+	q := &peerQuery{to: to, frame: f, reply: make(chan replyFrame, 1)}
 	e.post(q)
 	select {
 	case reply = <-q.reply:

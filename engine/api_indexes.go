@@ -18,12 +18,8 @@ import (
 
 var _ kv.Indexer = (*Engine)(nil)
 
-var (
-	errUniqueIndex = fmt.Errorf("%w: an eventual table cannot have a unique index, because nodes accept writes without asking each other, "+
-		"and two could accept the same value: leave out --unique, or use a table with --consistency strong", kv.ErrUnsupported)
-	errIndexesStripped = errors.New("members of an earlier release cannot index eventual tables, so the table that this node created while " +
-		"standalone was added without its indexes; upgrade those members, and run 'kvnode table index add' again")
-)
+var errUniqueIndex = fmt.Errorf("%w: an eventual table cannot have a unique index, because nodes accept writes without asking each other, "+
+	"and two could accept the same value: leave out --unique, or use a table with --consistency strong", kv.ErrUnsupported)
 
 // AddIndex defines an index in the whole cluster, and returns its build on this node; see
 // [kv.Indexer]. If both sides of a network split change the index of one field, the later change wins.
@@ -35,7 +31,7 @@ func (e *Engine) AddIndex(ctx context.Context, table string, wanted kv.Index) (k
 	if err != nil {
 		return kv.Job{}, err
 	}
-	if err := cmp.Or(kinds.Of(t.options).Refuse(kinds.Indexes, t.name), e.core.checkIndex(wanted)); err != nil {
+	if err := cmp.Or(kinds.Of(t.options).Refuse(kinds.Indexes, t.name), checkIndex(wanted)); err != nil {
 		return kv.Job{}, err
 	}
 	if err := e.core.checkRoomForIndex(t, wanted); err != nil {
@@ -98,18 +94,12 @@ func (e *Engine) addMissingIndexes(ctx context.Context, t *table, wanted []kv.In
 	return nil
 }
 
-// CheckEachIndexes fails with kv.ErrOldMembers while a member's release lacks kv.Index.Each. The
-// engine must be ready.
-func (e *Engine) CheckEachIndexes() error {
-	return e.core.requireRelease(releaseThirteen, "an index with --each")
-}
-
-// checkIndex refuses a definition that the cluster cannot support.
-func (en *env) checkIndex(x kv.Index) error {
+// checkIndex refuses a definition that an eventual table cannot have.
+func checkIndex(x kv.Index) error {
 	if x.Unique {
 		return errUniqueIndex
 	}
-	return en.requireRelease(releaseThirteen, "an index on an eventual table")
+	return nil
 }
 
 // defineIndex writes the record of an index, unless the table has that index or would have more than
@@ -173,10 +163,6 @@ func (b *boot) replayIndexes(l *replaySet, was *table) {
 	if err != nil || len(all) == 0 {
 		return
 	}
-	if b.members.leastRelease() < releaseThirteen {
-		b.report(Event{Kind: EventAlarm, Table: t.name, Err: errIndexesStripped})
-		return
-	}
 	for _, x := range all {
 		b.replayRecord(catalogue.KeyOfIndex(t.name, x.Field), func(held []replica.Version) ([]byte, error) {
 			if catalogue.IndexOf(b.codec.Codec, held).Epoch >= t.epoch {
@@ -190,7 +176,7 @@ func (b *boot) replayIndexes(l *replaySet, was *table) {
 // checkIndexes fails if the cluster cannot support the indexes of a table in a backup.
 func (o *restoration) checkIndexes(indexes []kv.Index) (err error) {
 	for _, x := range indexes {
-		err = cmp.Or(err, o.core.checkIndex(x))
+		err = cmp.Or(err, checkIndex(x))
 	}
 	return err
 }

@@ -27,9 +27,6 @@ const ownedEpochs = 1_000_000
 var errOwnedClash = errors.New("this name was created both as an owned table and as an ordinary one: " +
 	"they are merged into an ordinary table, without repair or cleanup; create the owned table under another name")
 
-var errOwnedStripped = errors.New("members of an earlier release do not support owned tables, so this one was added as an ordinary table: " +
-	"upgrade them, and then drop it and create it again")
-
 // firstEpochFrom returns the first epoch from least on that a table with these options may have.
 func firstEpochFrom(least uint64, o TableOptions) uint64 {
 	switch isOwned, isOwnedEpoch := kinds.Has(o, kinds.OwnedKeys), least%ownedEpochs == 0; {

@@ -132,17 +132,6 @@ func TestOwnedTableThatMeetsAnOrdinaryOneBecomesOrdinary(t *testing.T) {
 	}
 }
 
-func TestOwnedTableWaitsForOlderMembers(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := enginetest.NewCluster(t, 1)
-		require.NoError(t, c.Start("old", ofRelease(8)).AwaitReady(t.Context()))
-		require.NoError(t, c.Start("a").AwaitReady(t.Context()))
-		_, err := c.Node("a").CreateTable(t.Context(), "carts", kv.TableOptions{Owned: "1s"})
-		require.ErrorIs(t, err, kv.ErrOldMembers)
-	})
-}
-
 func TestOwnedTableSparesTheOrdinaryOneOfAForgottenMember(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -62,7 +62,7 @@ var (
 // acknowledgements together. It returns one answer for each write, in order. The caller must have
 // checked the user's rights. The writes may be of several tables, of any kind.
 //
-// An error concerns the whole request, which the device should repeat: ErrNotReady, ErrOldMembers,
+// An error concerns the whole request, which the device should repeat: ErrNotReady,
 // ErrNotAcknowledged, or a request beyond push.MaxWrites. It is for package kvnode.
 func (e *Engine) Push(ctx context.Context, user string, writes []push.Write) ([]push.Answer, error) {
 	b, err := e.applyPush(ctx, user, writes)
@@ -99,9 +99,6 @@ func (e *Engine) applyPush(ctx context.Context, user string, writes []push.Write
 		return nil, &backend.BatchTooLargeError{Size: len(writes), Limit: push.MaxWrites, Unit: "writes"}
 	case !e.Ready():
 		return nil, ErrNotReady
-	}
-	if err := e.core.requireRelease(releaseThirteen, "a push from a device"); err != nil {
-		return nil, err
 	}
 	b := &pushBatch{answers: make([]push.Answer, len(writes)), waiters: make([]*waiter, len(writes))}
 	for i, w := range writes {
@@ -204,7 +201,8 @@ func (c *Core) pushedWrite(t *table, user string, w *push.Write) ([]replica.Writ
 		backdate(t, &ws[0])
 	}
 	ws[0].Value, ws[0].Ends = w.Value, instantAt(w.Expires)
-	return ws, c.applyTTL(t, ws, []KV{{}}, WriteOptions{TTL: w.TTL})
+	c.applyTTL(t, ws, []KV{{}}, WriteOptions{TTL: w.TTL})
+	return ws, nil
 }
 
 // backdate makes a put that changes only the expiry time older than any other value of its key. Otherwise it would

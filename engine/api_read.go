@@ -159,7 +159,7 @@ func (e *Engine) entry(ctx context.Context, t *table, key string, versions []rep
 	e.core.showExpiry(&out, t, versions)
 	if len(versions) > 1 {
 		out.Conflict, out.Merged = conflictID(t.name, t.epoch, key, siblingsHash(versions)), v.state == Resolved && t.isThreeWay()
-		out.Base, out.New = orDefault(v.origin, e.core.store.originOf(versions)).public()
+		out.Base, out.New = orDefault(v.origin, originOf(versions)).public()
 		e.core.showOverlaps(&out, v)
 	}
 	if t.hasTypedValues() {

@@ -42,7 +42,7 @@ func (e *Engine) Resolve(ctx context.Context, id string, r Resolution) (Written,
 	w, err := resolving(r, &entry)
 	w.If, w.Ends = seen, t.expiryRule().ExpiryOf(versions)
 	if err == nil && t.hasTypedValues() && r.Value != nil {
-		err = resolveByHand(&w, versions, e.core.store.understands(releaseThirteen))
+		err = resolveByHand(&w, versions)
 	}
 	if err == nil && r.Value != nil {
 		err = e.checkWrites(ctx, t, []replica.Write{w}, nil)
@@ -139,7 +139,7 @@ func (e *Engine) settleBatch(ctx context.Context, t *table, keys []string, out *
 	if err := e.core.reachable(t, t.options.Ack); err != nil {
 		return err
 	}
-	if e.core.store.hasHomes(t) {
+	if t.isReplicated() {
 		return e.settleAtHome(ctx, t, keys, out)
 	}
 	ws, done, over, refused := e.settleKeys(ctx, t, keys, out)

@@ -72,7 +72,7 @@ func (e *Engine) Status(ctx context.Context) (Status, error) {
 	cfg := e.core.cfg
 	out := Status{
 		Name: cfg.Name, Cluster: cfg.Cluster, Actor: cfg.Actor, Ready: e.Ready(), Uptime: e.uptime(), Restarts: cfg.Restarts, Members: members,
-		Findings: e.core.audit.findings.Load(), Release: Release(e.core.store.release.Load()),
+		Findings: e.core.audit.findings.Load(), Release: max(Release(e.core.store.release.Load()), FirstRelease),
 		CatchingUp: e.core.isCatchingUp.Load(), Unresolved: e.core.numUnresolved(), Receipts: SummarizeReceipts(e), Site: cfg.Site, SiteLag: e.core.leastLag(),
 	}
 	out.MissingLinks, out.NotAtomic = e.core.missingLinks()

@@ -49,7 +49,7 @@ func (e *Engine) createTable(ctx context.Context, name string, o TableOptions, c
 	if err := e.AwaitReady(ctx); err != nil {
 		return TableInfo{}, err
 	}
-	if err := cmp.Or(e.core.checkConfigOption(o, config), e.core.checkMergeOption(kinds.WithoutDefaults(o), o.Handler, asked != "", mode)); err != nil {
+	if err := cmp.Or(checkConfigOption(o, config), e.core.checkMergeOption(kinds.WithoutDefaults(o), o.Handler, asked != "", mode)); err != nil {
 		return TableInfo{}, err
 	}
 	if err := e.installBuiltin(ctx, asked); err != nil {
@@ -112,10 +112,7 @@ func (en *env) creationAsked(held []replica.Version, there catalogue.TableFact, 
 // cluster cannot support them. The parameter instead is the advice for that error; see
 // resolveStorage.
 func (en *env) creatable(o TableOptions, instead string) (TableOptions, error) {
-	o, err := en.creatableContent(o)
-	if err == nil {
-		o, err = en.resolveStorage(o, instead)
-	}
+	o, err := en.resolveStorage(en.withContentStorage(o), instead)
 	o = kinds.WithoutDefaults(o)
 	return o, cmp.Or(err, en.require(kinds.Requirements(o)...))
 }
@@ -278,7 +275,7 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 	}
 	current, _ := e.core.store.handler(t)
 	err = e.core.checkMergeOption(wanted, cmp.Or(o.Handler, current.Plugin, wanted.Handler), o.Handler != "", o.Merge)
-	if err := cmp.Or(e.core.checkConfigOption(wanted, o.HandlerConfig), err, e.core.checkAlteredEviction(t, wanted), e.core.checkDisksForAlter(t, o.Storage)); err != nil {
+	if err := cmp.Or(checkConfigOption(wanted, o.HandlerConfig), err, checkAlteredEviction(t, wanted), e.core.checkDisksForAlter(t, o.Storage)); err != nil {
 		return TableInfo{}, err
 	}
 	changes := catalogue.Differences(t.options, wanted)
@@ -307,7 +304,7 @@ func (e *Engine) AlterTable(ctx context.Context, name string, o TableOptions) (T
 func (e *Engine) prepareAltered(ctx context.Context, t *table, o, wanted TableOptions) error {
 	had := kinds.Requirements(t.options)
 	added := slices.DeleteFunc(kinds.Requirements(wanted), func(r kinds.Requirement) bool { return slices.Contains(had, r) })
-	if err := cmp.Or(e.core.requireRelease(releaseFour, "options that change"), e.core.require(added...)); err != nil {
+	if err := e.core.require(added...); err != nil {
 		return err
 	}
 	if o.Local = !t.isReplicated(); o.Storage == OnDisk {

@@ -29,7 +29,7 @@ import (
 // everyone.
 //
 // The context is a list of actors and counters. If it is abbreviated (retire_abbreviation.go), the ID of
-// the omitted entries follows. Earlier releases refuse that as a truncated entry.
+// the omitted entries follows.
 const (
 	tokenVersion = 1
 	tokenHeader  = 1 + 8
@@ -61,11 +61,8 @@ func (c *Core) tokenOf(t *table, key string, seen []clock.Dot, all, versionTag [
 	if len(secrets) == 0 {
 		return "" // there is no secret before a node is ready, and no reader either
 	}
-	var tag []byte
 	binding := tokenBinding(t, key)
-	if c.store.understands(releaseTwo) {
-		tag = appendTag(make([]byte, 0, 64), binding, replica.VersionTagOf(versionTag))
-	}
+	tag := appendTag(make([]byte, 0, 64), binding, replica.VersionTagOf(versionTag))
 	hasVersion := func(a clock.Actor) bool {
 		return slices.ContainsFunc(all, func(v replica.Version) bool { return v.Dot.Actor == a })
 	}
@@ -110,8 +107,6 @@ func (c *Core) readSeen(t *table, key, text string) (seen replica.Precondition, 
 	switch {
 	case err != nil:
 		return seen, err
-	case tag != nil && c.cfg.Release < releaseTwo:
-		return seen, fmt.Errorf("%w (not a token)", ErrBadContext)
 	case tag != nil:
 		versionTag, err := readTag(t, key, tag)
 		seen.Standing = &versionTag
@@ -119,7 +114,7 @@ func (c *Core) readSeen(t *table, key, text string) (seen replica.Precondition, 
 			return seen, err
 		}
 	}
-	seen.Whole = seen.Standing == nil && c.store.understands(releaseTwo)
+	seen.Whole = seen.Standing == nil
 	body, err := c.store.signer.openToken(c.store.secrets(), t, key, token)
 	if seen.Context, seen.Edit = body.listed, body.edit; body.omitted != (abbreviation.ID{}) {
 		omitted := c.store.abbreviationWith(body.omitted, t.partition(key), t.isReplicated())

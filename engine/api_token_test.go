@@ -11,6 +11,7 @@ import (
 	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/enginetest"
 	"github.com/kvnode/kvnode/kv"
+	"github.com/kvnode/kvnode/kv/backend"
 )
 
 // tag reads a key, present or not, and returns its version tag.
@@ -118,27 +119,18 @@ func TestConditionOnWhatNobodyHasIsRefusedSoon(t *testing.T) {
 	})
 }
 
-func TestTokensWorkAsInTheFirstReleaseUntilAllMembersKnowTags(t *testing.T) {
+// A client may have kept a token of the first release.
+func TestTokensWithoutATagStillWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := upgraded(t)
-		create(t, c.Node("a"), "carts", "")
+		c := open(t, "", "a", "b", "c")
 		put(t, c.Node("a"), "carts", "k", "0")
-		old := map[string]string{}
-		for _, from := range c.Names() {
-			for _, to := range c.Names() {
-				read := token(t, c.Node(from), "carts", "k")
-				require.Equal(t, read, engine.Tag(read), "no tag")
-				put(t, c.Node(to), "carts", "k", from+to, engine.IfUnchanged(read))
-				_, err := c.Node(from).Put(t.Context(), "carts", []engine.KV{{Key: "k"}}, engine.IfUnchanged(read))
-				require.ErrorIs(t, err, engine.ErrConflict)
-			}
-			old[from] = token(t, c.Node(from), "carts", "absent")
+		withoutTag := func(key string) string {
+			_, signed, err := backend.SplitContext(token(t, c.Node("a"), "carts", key))
+			require.NoError(t, err)
+			return backend.JoinContext(nil, signed)
 		}
-		read := token(t, c.Node("a"), "carts", "k")
-		c.Crash("c")
-		require.NoError(t, c.Start("c").AwaitReady(t.Context()))
-		c.Pass(time.Second)
-		require.NotEqual(t, read, tag(t, c.Node("a"), "k"))
+		read, absent := withoutTag("k"), withoutTag("absent")
+		require.Equal(t, read, engine.Tag(read), "no tag")
 
 		put(t, c.Node("c"), "carts", "k", "new", engine.IfUnchanged(read))
 		remove(t, c.Node("a"), "k")
@@ -146,7 +138,7 @@ func TestTokensWorkAsInTheFirstReleaseUntilAllMembersKnowTags(t *testing.T) {
 			_, err := c.Node(name).Put(t.Context(), "carts", []engine.KV{{Key: "k"}}, engine.IfUnchanged(read))
 			require.ErrorIs(t, err, engine.ErrConflict, "an old token does not bring back what is gone")
 		}
-		put(t, c.Node("b"), "carts", "absent", "v", engine.IfUnchanged(old["a"]))
+		put(t, c.Node("b"), "carts", "absent", "v", engine.IfUnchanged(absent))
 	})
 }
 

@@ -95,11 +95,7 @@ func (e *Engine) updatable(ctx context.Context, name, key string, o WriteOptions
 	if o.Context != "" || o.Exists != nil {
 		return nil, fmt.Errorf("%w: %s takes no context or condition", ErrBadContext, op)
 	}
-	t, err := e.writable(ctx, name, []replica.Write{{Key: key}}, o)
-	if err != nil {
-		return nil, err
-	}
-	return t, e.core.requireRelease(releaseFour, op)
+	return e.writable(ctx, name, []replica.Write{{Key: key}}, o)
 }
 
 // revision computes the write for a key from its current entry. It returns kv.ErrLeaveKey to write
@@ -127,23 +123,21 @@ func (e *Engine) update(ctx context.Context, t *table, key string, op operation,
 // calls revise, and writes on condition that the versions are unchanged. The result again tells the
 // caller to retry, because the key was busy or has changed.
 func (e *Engine) tryUpdate(ctx context.Context, t *table, key string, op operation, revise revision) (out Written, again bool, err error) {
-	now, isEnded := e.core.time(), false
-	if e.core.store.understands(releaseFour) {
-		turn := newForwardedCall(t, operation{Kind: opAcquireLease}, replica.Write{Key: key})
-		defer func() {
-			if !isEnded {
-				e.post(cancelCall{turn})
-			}
-		}()
-		if err := e.forward(ctx, turn); err != nil {
-			return out, false, err
+	isEnded := false
+	turn := newForwardedCall(t, operation{Kind: opAcquireLease}, replica.Write{Key: key})
+	defer func() {
+		if !isEnded {
+			e.post(cancelCall{turn})
 		}
-		if err := turn.lastAnswer.err; err != nil {
-			return out, errors.Is(err, errBusy), err
-		}
-		op.Lease, now = turn.lastRequest.number, turn.lastAnswer.time
+	}()
+	if err := e.forward(ctx, turn); err != nil {
+		return out, false, err
 	}
-	read := e.readForUpdate(ctx, t, key, now)
+	if err := turn.lastAnswer.err; err != nil {
+		return out, errors.Is(err, errBusy), err
+	}
+	op.Lease = turn.lastRequest.number
+	read := e.readForUpdate(ctx, t, key, turn.lastAnswer.time)
 	w, err := revise(read.entry)
 	if err != nil {
 		return out, false, err
@@ -222,7 +216,7 @@ func (e *Engine) Incr(ctx context.Context, table, key string, by int64, opts ...
 		return kv.Counted{}, err
 	}
 	op := operationFor(t, o).withTTL(ttlOf(t, o))
-	if err := cmp.Or(e.core.store.checkCountable(t), e.core.checkRemoteLevel(t, op.Level)); err != nil {
+	if err := cmp.Or(e.core.store.checkCountable(t), checkRemoteLevel(t, op.Level)); err != nil {
 		return kv.Counted{}, err
 	}
 	op.Kind, op.By, op.SetsExpiry = opIncr, by, o.TTL != nil

@@ -26,7 +26,7 @@ import (
 // node. A batch to such a table may succeed in part and return a kv.RefusedKeysError.
 //
 // These errors mean that nothing has changed: ErrNoTable, ErrBadKey, ErrValueTooLarge, kv.ErrInvalidValue,
-// ErrBadContext, ErrBadTTL, ErrOldMembers, ErrConflict, ErrTooManySiblings, ErrNoQuorum,
+// ErrBadContext, ErrBadTTL, ErrConflict, ErrTooManySiblings, ErrNoQuorum,
 // ErrNotReady and ErrOverloaded. After ErrNotAcknowledged the write may have been applied.
 func (e *Engine) Put(ctx context.Context, table string, kvs []KV, opts ...WriteOption) (Written, error) {
 	ws := slices.Grow(make([]replica.Write, 0, 1), len(kvs)) // a single write stays on the stack
@@ -80,9 +80,7 @@ func (e *Engine) write(ctx context.Context, name string, ws []replica.Write, kvs
 	if err != nil {
 		return Written{}, err
 	}
-	if err := e.core.applyTTL(t, ws, kvs, o); err != nil {
-		return Written{}, err
-	}
+	e.core.applyTTL(t, ws, kvs, o)
 	if t.hasTypedValues() {
 		err = storeAsStrings(ws, kvs)
 	} else if t.options.Deletes != VisibleDeletes {
@@ -147,7 +145,7 @@ func (e *Engine) writable(ctx context.Context, name string, ws []replica.Write, 
 // writeTo applies writes, locally or at their home nodes, and waits for their acknowledgements.
 func (e *Engine) writeTo(ctx context.Context, t *table, ws []replica.Write, op operation) (Written, error) {
 	level := op.Level
-	if e.core.store.needsHome(t, ws, op) {
+	if t.needsHome(ws, op) {
 		if err := e.core.checkLevel(t, ws, level); err != nil { // a node that is cut off would wait for the home in vain
 			return Written{}, err
 		}
@@ -317,9 +315,6 @@ func (e *Engine) Set(ctx context.Context, table, key string, value []byte, opts 
 		return err
 	}
 	if ttl := ttlOf(t, o); ttl != kv.Forever {
-		if err := e.core.requireRelease(releaseFour, "expiry"); err != nil {
-			return err
-		}
 		ws[0].Ends = e.core.expiryAfter(ttl)
 	}
 	return e.set(ctx, t, ws, operationFor(t, o).Level)

@@ -27,10 +27,6 @@ import (
 var (
 	errContentClash = errors.New("this name was created both as a content table and as an ordinary one: " +
 		"they are merged into a content table, which has no handler; check its keys and options")
-	errContentTooEarly = errors.New("this node has brought a content table, which members of an earlier release do not support: " +
-		"they return and back up wrong values for it, and a handler there can damage it; upgrade or stop them now")
-	errTypesStripped = errors.New("this node has brought values with content types, which members of an earlier release do not support: " +
-		"the values were kept without their types; put them again after the upgrade")
 	errBecameContent  = reword.As("the table has just become a content table: try again", ErrNotReady)
 	errContentDropped = fmt.Errorf("the content table was dropped meanwhile: %w", ErrNoTable)
 )
@@ -49,16 +45,16 @@ func (e *Engine) routedTable(ctx context.Context, name string) (*table, error) {
 	return nil, errContentDropped
 }
 
-// creatableContent is the part of creatable for the option Copies. The table is on disk by default,
-// because losing the references turns all chunks into garbage.
-func (en *env) creatableContent(o TableOptions) (TableOptions, error) {
+// withContentStorage puts a content table on disk by default, because losing the references turns all
+// chunks into garbage.
+func (en *env) withContentStorage(o TableOptions) TableOptions {
 	if !kinds.Has(o, kinds.References) {
-		return o, nil
+		return o
 	}
 	if v := en.published.Load(); o.Storage == "" && (v.hasDisk || len(v.membersWithDisks()) > 0) {
 		o.Storage = OnDisk
 	}
-	return o, en.require(kinds.Content.Requirement())
+	return o
 }
 
 // contentClash returns an alarm if a content table was also created as an ordinary one. The store
@@ -105,23 +101,6 @@ func (s *store) becameContent(t *table) bool {
 func hasReference(c Conflict) bool {
 	is := func(v Version) bool { return ref.Is(v.Value) }
 	return slices.ContainsFunc(c.Versions, is) || c.Base != nil && is(*c.Base)
-}
-
-// withoutTypes strips the media types from the versions that a standalone node replays, if some member
-// could not read them.
-func (b *boot) withoutTypes(l *replaySet, t *table, versions []replica.Version) []replica.Version {
-	if !t.hasReferences() || b.members.leastRelease() >= releaseThirteen {
-		return versions
-	}
-	versions = slices.Clone(versions)
-	for i, v := range versions {
-		var mediaType string
-		if versions[i].Value, mediaType = ref.CutType(v.Value); mediaType != "" && !l.lacksTypes {
-			l.lacksTypes = true
-			b.report(Event{Kind: EventAlarm, Table: t.name, Err: errTypesStripped})
-		}
-	}
-	return versions
 }
 
 // registerPlacement writes this member's placement to the catalogue, unless it is there. The default

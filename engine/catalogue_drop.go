@@ -32,8 +32,8 @@ import (
 //
 // Migration. If the creation of one of its open tables has survived, a node moves that table to the
 // winning epoch. There it merges with any other table of that name, as independently created tables
-// always do. Epochs never decrease, and to nodes of earlier releases the move looks like an
-// ordinary creation. An actor may have used the same counters in both epochs, so the move renames
+// always do. Epochs never decrease.
+// An actor may have used the same counters in both epochs, so the move renames
 // all actors. Every node computes the same names, so replicas that move at different times still
 // merge exactly, and a node that moves late resurrects nothing that was overwritten or deleted.
 // That includes the writes of retired actors, which its clock covers again under their new names, because a

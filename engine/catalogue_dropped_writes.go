@@ -182,7 +182,7 @@ func (en *env) unmergedEntry(t *table, key string, versions []replica.Version) E
 		from, _ := t.soleOrigin(key, versions)
 		e.Base, e.New = from.public()
 	case len(versions) > 1:
-		e.Base, e.New = en.store.originOf(versions).public()
+		e.Base, e.New = originOf(versions).public()
 	}
 	return e
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/record"
 	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/tablerules"
 	"github.com/kvnode/kvnode/kv/archive"
 	"github.com/kvnode/kvnode/kv/backend"
@@ -24,37 +23,15 @@ import (
 // serves a name. (In exported names a table directory is called a `Census`.)
 
 // Invite permanently enables strong tables on all members, and waits until the connected ones know
-// of it. It fails with kv.ErrOldMembers while a member's release lacks strong tables, and otherwise
-// with the error of precheck.
+// of it. It fails with the error of precheck.
 func (e *Engine) Invite(ctx context.Context, precheck func() error) error {
 	if err := e.AwaitReady(ctx); err != nil {
-		return err
-	}
-	if err := e.core.require(kinds.Strong.Requirement()); err != nil {
 		return err
 	}
 	if err := precheck(); err != nil {
 		return err
 	}
 	return e.NoteCensus(ctx, backend.TableDirectory{})
-}
-
-// CheckWatchPrevious fails with kv.ErrOldMembers while a member's release lacks the table option
-// WatchPrevious. The engine must be ready.
-func (e *Engine) CheckWatchPrevious() error {
-	return e.core.require(kinds.Named("watch_previous").Requirement())
-}
-
-// CheckIndexes fails with kv.ErrOldMembers while a member's release lacks indexes, bags and
-// transforms. The engine must be ready.
-func (e *Engine) CheckIndexes() error {
-	return e.core.require(kinds.Bag.Requirement())
-}
-
-// CheckShards fails with kv.ErrOldMembers while a member's release lacks sharded tables. The engine
-// must be ready.
-func (e *Engine) CheckShards() error {
-	return e.core.require(kinds.Sharded.Requirement())
 }
 
 // Invited returns a channel that is closed once this node knows of an invitation or of any table
@@ -136,11 +113,11 @@ func (s *store) inviteLocked() {
 // drop would win over writes that unreachable members have accepted. Keys that those members bring
 // later are moved too.
 
-// Contested returns the names of the tables that clash with a strong table. It returns none while a
-// member of an earlier release would keep serving them.
+// Contested returns the names of the tables that clash with a strong table. It returns none while this
+// node is not ready, since its catalogue may be outdated.
 func (e *Engine) Contested() (names []string) {
 	s := e.core.store
-	if !s.understands(kinds.Strong.Level()) {
+	if !e.Ready() {
 		return nil
 	}
 	s.mu.RLock()
@@ -197,7 +174,7 @@ func (e *Engine) MoveDisplaced(ctx context.Context) (err error) {
 	v := e.core.published.Load()
 	isFirst := !slices.ContainsFunc(v.peers, func(p peerView) bool { return p.ready && p.name < v.self })
 	for _, t := range e.core.store.renamedTables() {
-		if v.ready && e.core.store.understands(kinds.Strong.Level()) && (isFirst || !t.isReplicated()) {
+		if v.ready && (isFirst || !t.isReplicated()) {
 			err = errors.Join(err, e.move(ctx, t))
 		}
 	}

@@ -37,21 +37,16 @@ func tableNames(t *testing.T, n *enginetest.Node) (names []string) {
 	return names
 }
 
-func TestInvitationWaitsUntilAllMembersKnowStrongTables(t *testing.T) {
+func TestInvitationReachesTheMembersUnlessItsPrecheckFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := upgraded(t)
-		err := c.Node("a").Invite(t.Context(), func() error { return nil })
-		require.ErrorIs(t, err, kv.ErrOldMembers)
-		require.ErrorContains(t, err, "c")
+		require.ErrorIs(t, c.Node("a").Invite(t.Context(), func() error { return kv.ErrNoQuorum }), kv.ErrNoQuorum)
 		select {
 		case <-c.Node("b").Invited():
 			t.Fatal("b is invited")
 		default:
 		}
 
-		c.Crash("c")
-		require.NoError(t, c.Start("c").AwaitReady(t.Context()))
-		c.Pass(5 * time.Second)
 		require.NoError(t, c.Node("a").Invite(t.Context(), func() error { return nil }))
 		<-c.Node("b").Invited()
 		require.Empty(t, c.Node("b").Censuses())

@@ -92,7 +92,7 @@ type conflictManager struct {
 	// undated holds the quarantines that were learned during startup, and whose authors have not
 	// been heard from yet. The value is when this node learned of each; see estimateAge.
 	undated map[string]time.Time
-	// keyFetches lists the keys being fetched for conditional writes; see home_fallback.go.
+	// keyFetches lists the keys whose records are being fetched; see edit_fetch.go.
 	keyFetches []*keyFetch
 	unresolved unresolvedKeys
 	lastFetch  uint64 // the number of the last fetch of a history
@@ -166,7 +166,7 @@ func (c *conflictManager) recordConflict(t *table, key string, versions []replic
 	first := c.journal.noteOf(t.epoch, t.shown(versions), withOrigin(Conflict{
 		ID: conflictID(t.name, t.epoch, key, siblingsHash(versions)), Table: t.name, Key: key,
 		Merger: merger, Time: c.now.UTC(), Type: t.conflictType(versions),
-	}, c.store.originOf(versions)))
+	}, originOf(versions)))
 	if first {
 		c.report(Event{Kind: EventConflict, Table: t.name, Key: key, Attrs: []slog.Attr{slog.Int("siblings", len(versions))}})
 	}

@@ -125,9 +125,7 @@ func (en *env) tagWrites(user string, ws []replica.Write) {
 
 // publishAuthors writes this incarnation's record to the catalogue.
 func (en *env) publishAuthors() {
-	if en.userTags.isUnpublished.Store(false); en.cfg.Release < releaseThirteen {
-		return
-	}
+	en.userTags.isUnpublished.Store(false)
 	own := catalogue.Authors{Node: en.cfg.Name, Users: en.userTags.all()}
 	_, events, err := en.putCatalogue(catalogue.KeyAuthors+en.cfg.Actor.String(), en.codec.Encode(own), en.stamp())
 	en.reportWritten(events, err)
@@ -147,8 +145,8 @@ func (en *env) dropAuthors(a clock.Actor) {
 	}
 }
 
-// authorsOf returns what is known about an actor. A member of an earlier release has no record, and is
-// known only until it restarts.
+// authorsOf returns what is known about an actor. One from a data directory older than 0.1.0 has no
+// record, and is known only until its member restarts.
 func (en *env) authorsOf(a clock.Actor) catalogue.Authors {
 	if a == en.cfg.Actor {
 		return catalogue.Authors{Node: en.cfg.Name, Users: en.userTags.all()}
@@ -306,10 +304,9 @@ type userRequestFrame struct {
 	Body []byte
 }
 
-// forUser returns the frame that carries a request together with its user, if it has one and all members
-// understand that.
+// forUser returns the frame that carries a request together with its user, if it has one.
 func (en *env) forUser(user string, kind frameKind, request any) (frameKind, any) {
-	if user == "" || !en.store.understands(releaseThirteen) {
+	if user == "" {
 		return kind, request
 	}
 	return frameUserRequest, userRequestFrame{User: validText(user), Kind: kind, Body: en.codec.Encode(request)}

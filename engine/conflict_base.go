@@ -15,12 +15,8 @@ type origin struct {
 	isNew bool              // the key was created concurrently, so there is no base
 }
 
-// originOf finds the origin of siblings. While a member of the first release is known, it uses that
-// release's weaker rule, so that all nodes resolve alike.
-func (s *store) originOf(siblings []replica.Version) origin {
-	if !s.understands(releaseTwo) {
-		return origin{base: replica.Base(siblings)}
-	}
+// originOf finds the origin of siblings.
+func originOf(siblings []replica.Version) origin {
 	base, isSure := replica.Origin(siblings)
 	return origin{base: base, isNew: base == nil && isSure}
 }
@@ -58,9 +54,9 @@ func runHandler(ctx context.Context, loaded LoadedHandler, key string, versions 
 	return loaded.Judge(ctx, key, versions, base) //nolint:wrapcheck // the caller does
 }
 
-// reviewOrigins invalidates all conflicts after the cluster's release has changed, since originOf
-// may now find other bases.
-func (c *conflictManager) reviewOrigins() {
+// reviewAll invalidates all conflicts after the cluster's release has changed, since they
+// may now resolve differently; see winnerKeepsTime.
+func (c *conflictManager) reviewAll() {
 	c.rescan = true
 	for _, t := range c.store.sortedTables() {
 		c.store.invalidateViews(t)
@@ -163,7 +159,6 @@ func (c *conflictManager) onObjects(from clock.Actor, f objectsFrame) error {
 	if err := c.outgoing.applyGroup(mutationGroup{ID: f.ID, Delta: f.Delta}); err != nil {
 		return err
 	}
-	c.noteAnswer(from, f)
 	t, err := c.store.table(f.ID.Table)
 	if err != nil {
 		return nil //nolint:nilerr // it was dropped meanwhile

@@ -58,12 +58,12 @@ func (j Job) input() viewInput {
 // has overlaps that could not be reported then.
 func (j Job) cached() (view, bool) {
 	v, ok := j.t.views.get(j.key, j.input())
-	return v, ok && (!v.isIncomplete || j.lacksHistory()) && (v.isJournaled || !j.env.reportsOverlaps(v))
+	return v, ok && (!v.isIncomplete || j.lacksHistory()) && (v.isJournaled || !v.hasOverlaps())
 }
 
 // cache makes a view available to other readers, once the journal has its overlaps.
 func (j Job) cache(v view) {
-	if v.isJournaled = j.env.reportsOverlaps(v); v.isJournaled {
+	if v.isJournaled = v.hasOverlaps(); v.isJournaled {
 		j.env.keepOverlaps(j, v)
 	}
 	if v.fallback != nil {
@@ -111,7 +111,7 @@ func (en *env) jobOfDistinct(t *table, key string, versions, distinct []replica.
 	if job.versions = distinct; isPlanned {
 		job.planned = versions
 	} else if job.isRoutine = en.isRoutineMerge(t, versions); !job.isRoutine {
-		job.origin = en.store.originOf(t.shown(versions))
+		job.origin = originOf(t.shown(versions))
 	}
 	return job, have
 }
@@ -192,7 +192,7 @@ func (en *env) noteVerdict(job Job, v view) {
 		return
 	}
 	entry := en.verdictEntry(job, v)
-	if en.reportsOverlaps(v) {
+	if v.hasOverlaps() {
 		entry.Overlaps, entry.NumOverlaps = v.overlaps.places, v.overlaps.count
 	}
 	if en.journal.noteOf(job.t.epoch, job.versions, entry); v.calls != nil {

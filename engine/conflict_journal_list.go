@@ -272,7 +272,7 @@ func (c *Core) refreshOpen(entry *Conflict) (*table, []replica.Version) {
 		entry.Versions = publicVersions(t.shown(versions))
 	}
 	entry.Type = t.conflictType(versions)
-	base, isNew := c.store.originOf(versions).public()
+	base, isNew := originOf(versions).public()
 	addOrigin(entry, base, isNew)
 	return t, versions
 }

@@ -66,22 +66,18 @@ func overlapsOf(v Verdict) (o overlaps) {
 	return o
 }
 
-// reportsOverlaps reports whether a view has overlaps that readers and the journal are to get. They are not
-// while a member is old, since the nodes would differ.
-func (en *env) reportsOverlaps(v view) bool {
-	return v.overlaps.count > 0 && en.store.understands(releaseThirteen)
-}
+func (v view) hasOverlaps() bool { return v.overlaps.count > 0 }
 
 // showOverlaps adds the overlaps of a view to its entry.
 func (en *env) showOverlaps(out *Entry, v view) {
-	if en.reportsOverlaps(v) {
+	if v.hasOverlaps() {
 		out.Overlaps, out.NumOverlaps = slices.Clone(v.overlaps.places), v.overlaps.count
 	}
 }
 
 // lacksOverlaps reports whether a cached view has overlaps that the journal has evicted.
 func (en *env) lacksOverlaps(job Job, v view) bool {
-	if !en.reportsOverlaps(v) {
+	if !v.hasOverlaps() {
 		return false
 	}
 	h, _ := en.journal.log.Find(job.conflict())
@@ -168,7 +164,7 @@ func (e overlapsFound) apply(c *Core) {
 		c.conflicts.countOverlaps(f)
 		return
 	}
-	if f.Verdict.Merger = c.conflicts.merger(e.t, string(f.Verdict.Key)); e.t.isReplicated() && c.store.understands(releaseThirteen) {
+	if f.Verdict.Merger = c.conflicts.merger(e.t, string(f.Verdict.Key)); e.t.isReplicated() {
 		c.members.broadcast(c.codec.frame(frameOverlaps, f))
 	}
 	c.conflicts.countOverlaps(f)

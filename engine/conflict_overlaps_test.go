@@ -151,27 +151,6 @@ func TestOverlapsOfCallsThatAreNotListedAreDescribed(t *testing.T) {
 	})
 }
 
-func TestOverlapsAreNotReportedWhileAMemberIsOld(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := enginetest.NewCluster(t, 1)
-		require.NoError(t, c.Start("b", func(cfg *engine.Config) { cfg.Release = 12 }).AwaitReady(t.Context()))
-		require.NoError(t, c.Start("a").AwaitReady(t.Context()))
-		a := c.Node("a")
-		create(t, a, "carts", "fields")
-		put(t, a, "carts", "k", `{"x":0,"y":0}`)
-		overlapAtX(t, c, "a")
-		c.Pass(5 * time.Second)
-		require.Zero(t, get(t, a, "k").NumOverlaps)
-		require.Empty(t, withOverlaps(t, a))
-
-		c.Crash("b")
-		require.NoError(t, c.Start("b").AwaitReady(t.Context()))
-		c.Pass(10 * time.Second)
-		require.Len(t, withOverlaps(t, a), 1, "the merger has run the handler again")
-		require.Equal(t, []string{"/x"}, get(t, a, "k").Overlaps)
-	})
-}
-
 func TestOverlapsStayWhenAnotherHandlerResolvesTheConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openFields(t, withDefaults, "a")

@@ -333,8 +333,7 @@ func (c *conflictManager) listQuarantineLocked(q catalogue.Quarantine) {
 	}
 }
 
-// wallOf returns a member's wall clock. It returns this node's if the member is not connected or
-// does not report it.
+// wallOf returns a member's wall clock. It returns this node's if the member is not connected.
 func (c *conflictManager) wallOf(name string) (at time.Time, isHeard bool) {
 	now := c.cfg.Now()
 	for _, p := range c.members.sorted {
@@ -364,7 +363,7 @@ func (c *conflictManager) quarantinedConflictLocked(q catalogue.Quarantine) Conf
 	if t, ok := c.store.tables[q.Table]; ok {
 		if versions := t.siblings(string(q.Key)); siblingsHash(versions) == q.Siblings {
 			entry.Versions, entry.Type = publicVersions(t.shown(versions)), t.conflictType(versions)
-			entry = withOrigin(entry, c.store.originOf(versions))
+			entry = withOrigin(entry, originOf(versions))
 		}
 	}
 	if q.Restart {

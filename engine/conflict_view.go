@@ -138,7 +138,6 @@ type viewRules struct {
 	handler         catalogue.Handler
 	unresolved      Policy
 	deletes         kv.Deletes
-	knowsNew        bool
 	expiry          replica.ExpiryRule
 	winnerKeepsTime bool
 }

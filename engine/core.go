@@ -215,7 +215,6 @@ func (c *Core) tick() {
 	c.members.expirePeers()
 	c.expireEarly()
 	c.heartbeats.greetNewPeers()
-	c.retirement.chooseDigest()
 	c.outgoing.expireSent()
 	c.repair.expireTransfers()
 	c.boot.expireComparisons()
@@ -255,7 +254,7 @@ func (c *Core) tick() {
 	c.lastTick = c.now
 }
 
-// tickHomes drives the timeouts and retries of the home protocol and its fallback.
+// tickHomes drives the timeouts and retries of the home protocol and of key fetches.
 func (c *Core) tickHomes() {
 	c.conflicts.expireKeyFetches()
 	c.forwarder.tick()

@@ -64,3 +64,33 @@ const EventUnmended = EventCorruptionUnrepaired
 //
 // Deprecated: Use EventWritesReplayed.
 const EventBrought = EventWritesReplayed
+
+// CheckWatchPrevious returns nil.
+//
+// Deprecated: All members support the table option WatchPrevious.
+func (*Engine) CheckWatchPrevious() error { return nil }
+
+// CheckIndexes returns nil.
+//
+// Deprecated: All members support indexes, bags and transforms.
+func (*Engine) CheckIndexes() error { return nil }
+
+// CheckEachIndexes returns nil.
+//
+// Deprecated: All members support kv.Index.Each.
+func (*Engine) CheckEachIndexes() error { return nil }
+
+// CheckShards returns nil.
+//
+// Deprecated: All members support sharded tables.
+func (*Engine) CheckShards() error { return nil }
+
+// CheckRedis returns nil.
+//
+// Deprecated: All members support Redis tables.
+func (*Engine) CheckRedis() error { return nil }
+
+// CheckRedisTTL returns nil.
+//
+// Deprecated: All members support a time to live for Redis tables.
+func (*Engine) CheckRedisTTL() error { return nil }

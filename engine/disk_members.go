@@ -7,7 +7,6 @@ import (
 
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/internal/kinds"
-	"github.com/kvnode/kvnode/kv"
 )
 
 // A table on disk must survive the exit of all processes, so its acknowledgement levels count only
@@ -54,15 +53,11 @@ func (m *membership) reregisterDisk() {
 func (m *membership) hasUnregisteredDisk() bool {
 	m.store.mu.RLock()
 	defer m.store.mu.RUnlock()
-	return m.persists() && !m.store.facts.HasDisc(catalogue.Member{Name: m.cfg.Name, Actor: m.cfg.Actor})
+	return m.store.hasDisk() && !m.store.facts.HasDisc(catalogue.Member{Name: m.cfg.Name, Actor: m.cfg.Actor})
 }
 
-// persists reports whether this node persists tables and announces that to others.
-func (en *env) persists() bool { return en.store.hasDisk() && en.cfg.Release >= releaseThree }
-
 // resolveStorage determines the storage of a new table. It refuses OnDisk if no member could
-// persist the table, or some member's release does not support that. instead is the alternative
-// that the error suggests.
+// persist the table. instead is the alternative that the error suggests.
 func (en *env) resolveStorage(o TableOptions, instead string) (TableOptions, error) {
 	if o.Storage = cmp.Or(o.Storage, en.cfg.Storage); o.Storage != OnDisk {
 		if o.Storage = ""; o.Sync != "" {
@@ -71,9 +66,6 @@ func (en *env) resolveStorage(o TableOptions, instead string) (TableOptions, err
 		return o, nil
 	}
 	v := en.published.Load()
-	if !en.store.understands(releaseThree) {
-		return o, fmt.Errorf("storage disk: %w (%s); or %s", kv.ErrOldMembers, v.membersBelow(releaseThree), instead)
-	}
 	isLocal := kinds.Has(o, kinds.Unreplicated)
 	if !v.hasDisk && (isLocal || !slices.ContainsFunc(v.peers, func(p peerView) bool { return p.disk })) {
 		if en.cfg.Disk != nil || !isLocal && en.store.knowsOfDisk() {

@@ -27,9 +27,9 @@ func (ps *persister) room() (bytes int64, isKnown bool) {
 	return 0, false
 }
 
-// withDiskRoom adds the free space to the digests of a hello, if all members understand it.
+// withDiskRoom adds the free space to the digests of a hello, once the node has its data.
 func (ps *persister) withDiskRoom(digests []tableDigest) []tableDigest {
-	if bytes, isKnown := ps.room(); isKnown && ps.store.understands(releaseThirteen) {
+	if bytes, isKnown := ps.room(); isKnown && ps.boot.ready {
 		return append(digests, tableDigest{Table: diskRoomDigest, Epoch: uint64(roughly(bytes))})
 	}
 	return digests
@@ -83,8 +83,8 @@ func (e *Engine) leastDiskRoom(ctx context.Context, includesPeers bool) (diskRoo
 }
 
 // PeerRooms returns the room for strong tables at the connected members that have the least: the one with
-// the fullest disk, unless this node's is fuller, and each that has a memory limit and no disk. Members
-// announce theirs only once all have release 13. It is for package kvnode.
+// the fullest disk, unless this node's is fuller, and each that has a memory limit and no disk.
+// It is for package kvnode.
 func (e *Engine) PeerRooms(ctx context.Context) (rooms []restoring.Room, _ error) {
 	least, err := e.leastDiskRoom(ctx, true)
 	if least.member != "" && least.member != e.core.cfg.Name {

@@ -19,7 +19,7 @@ import (
 //   - Mutations from other members use the reserve too. A disk that runs out of it fails, and the
 //     node continues without it (see disk_members.go).
 
-// diskState is a set of flags in the release digest. Earlier releases ignore them.
+// diskState is a set of flags in the release digest.
 type diskState uint64
 
 const (

@@ -46,7 +46,7 @@ func (en *env) withStorageChanges(digests []tableDigest) []tableDigest {
 // hasWholeOnDisk reports whether all of a table is on this node's disk, or will be with the next
 // batch.
 func (en *env) hasWholeOnDisk(t *table) bool {
-	return t.isPersistent && en.persists() && !slices.ContainsFunc(t.parts[:], func(p *partition) bool { return p.isPartial.Load() })
+	return t.isPersistent && en.store.hasDisk() && !slices.ContainsFunc(t.parts[:], func(p *partition) bool { return p.isPartial.Load() })
 }
 
 // hasCompletedStorageChange reports whether a member has finished moving a partition's table to
@@ -97,7 +97,7 @@ func (ps *persister) isOnAllDisks(t *table) bool {
 	if slices.ContainsFunc(peers, func(p *peer) bool { return !ps.members.hasCompletedStorageChange(p.actor, t.parts[0]) }) {
 		return false
 	}
-	return ps.hasWholeOnDisk(t) || !ps.persists() && len(peers) > 0
+	return ps.hasWholeOnDisk(t) || !ps.store.hasDisk() && len(peers) > 0
 }
 
 // concludeStorageChange records that a table is on disk, unless its record has changed meanwhile.
@@ -211,7 +211,7 @@ func (q storageCheck) apply(c *Core) {
 	case len(q.over) > 0:
 	case err != nil || now.epoch != q.t.epoch || !now.isPersistent:
 		q.over <- errStorageChangeUndone
-	case !c.persists() && len(c.persister.peersWithDisks()) == 0:
+	case !c.store.hasDisk() && len(c.persister.peersWithDisks()) == 0:
 		q.over <- errNoDiskLeft
 	case q.reached(&c.persister, now):
 		q.over <- nil

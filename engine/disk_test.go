@@ -108,22 +108,6 @@ func TestTableOnDiskIsRefusedWhereNobodyCouldKeepIt(t *testing.T) {
 		_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk})
 		require.ErrorIs(t, err, engine.ErrBadOption)
 		require.ErrorContains(t, err, "no connected member has a working disk")
-
-		var b enginetest.Disk
-		require.NoError(t, c.Start("b", b.Use).AwaitReady(t.Context()))
-		old := c.Start("old", ofRelease(2))
-		c.Pass(5 * time.Second)
-		require.ErrorIs(t, (<-old.Ended()).Err, engine.ErrOldRelease)
-	})
-	synctest.Test(t, func(t *testing.T) {
-		c := enginetest.NewCluster(t, 1)
-		require.NoError(t, c.Start("old", ofRelease(2)).AwaitReady(t.Context()))
-		var a enginetest.Disk
-		require.NoError(t, c.Start("a", a.Use).AwaitReady(t.Context()))
-		c.Pass(time.Second)
-		_, err := c.Node("a").CreateTable(t.Context(), "t", engine.TableOptions{Storage: engine.OnDisk})
-		require.ErrorIs(t, err, kv.ErrOldMembers)
-		require.ErrorContains(t, err, "(old)")
 	})
 }
 

@@ -70,8 +70,7 @@ func (d *Driver) step(now time.Time, events ...Input) []Effect {
 // number of nodes that have the write and the error that the caller would have got. The call must
 // pass on the context that it is given.
 //
-// While the node is not ready, Call fails at once with ErrNotReady. A conditional write based on a
-// version that is not here fails at once with replica.ErrBehind, while the peers are asked for it.
+// While the node is not ready, Call fails at once with ErrNotReady.
 // A write that its home decides is applied or refused in a later Step, as acked reports. For
 // updates, use [Driver.Go] instead.
 func (d *Driver) Call(call func(ctx context.Context, e *Engine) error, acked func(nodes int, err error)) (waits bool, err error) {
@@ -157,9 +156,6 @@ func (d *Driver) Ready() bool { return d.engine.Ready() }
 // Release returns the release that the node believes all members support, or 0 while it is not
 // ready.
 func (d *Driver) Release() Release {
-	if !d.Ready() {
-		return 0
-	}
 	return Release(d.engine.core.store.release.Load())
 }
 

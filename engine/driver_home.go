@@ -50,7 +50,7 @@ func (d *Driver) WatchDecisions(watch func(Decision) Observer) {
 // none.
 func (d *Driver) Home(table, key string) clock.Actor {
 	c := d.engine.core
-	if t, err := c.store.table(table); err == nil && c.store.hasHomes(t) {
+	if t, err := c.store.table(table); err == nil && t.isReplicated() && d.Ready() {
 		return c.members.homeOf(t, key)
 	}
 	return clock.Actor{}

@@ -40,7 +40,7 @@ func (m *membership) isAnyAbsent(known []clock.Actor) bool {
 
 // announcement returns this node's peersDigest, unless all the known members are connected.
 func (m *membership) announcement(known []clock.Actor) (_ tableDigest, ok bool) {
-	if !m.store.understands(releaseThirteen) || !m.isAnyAbsent(known) {
+	if !m.boot.ready || !m.isAnyAbsent(known) {
 		return tableDigest{}, false
 	}
 	var b []byte

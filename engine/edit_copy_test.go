@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"context"
 	"io"
 	"strings"
 	"testing"
@@ -218,12 +219,24 @@ func TestRestoreKeepsTheModesOfAllHandlers(t *testing.T) {
 	})
 }
 
+// withoutModes gives handlers no merge mode, as in a backup from before 0.1.0.
+type withoutModes struct{ enginetest.Handlers }
+
+func (r withoutModes) Check(ctx context.Context, module []byte, l engine.Limits) (engine.ModuleInfo, error) {
+	info, err := r.Handlers.Check(ctx, module, l)
+	info.ThreeWay = false
+	return info, err
+}
+
 func TestBackupOfAnEarlierReleaseChangesOnlyTheModeOfABuiltinHandler(t *testing.T) {
 	for name, want := range map[string]kv.MergeMode{"sum": kv.MergeThreeWay, "mine": kv.MergeSiblings} {
 		synctest.Test(t, func(t *testing.T) {
-			a, to := emptyNode(t, withSumBuiltIn, ofRelease(12)), emptyNode(t, withSumBuiltIn)
+			c := enginetest.NewCluster(t, 2)
+			c.UseResolver(withoutModes{})
+			a, to := c.Start("a"), emptyNode(t, withSumBuiltIn)
 			create(t, a, "carts", "")
 			activateAs(t, a, name, "sum")
+			require.Equal(t, kv.MergeSiblings, modeOf(t, a))
 			put(t, a, "carts", "k", "10")
 			fork(t, a, "k", "11", "12", "13")
 			restoreAt(t, to, a)
@@ -232,20 +245,6 @@ func TestBackupOfAnEarlierReleaseChangesOnlyTheModeOfABuiltinHandler(t *testing.
 			require.Equal(t, "16", string(get(t, to, "k").Value))
 		})
 	}
-}
-
-func TestRestoreOmitsTheModeWhileAMemberIsOld(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		from := openSums(t, engine.TableOptions{}).Node("a")
-		twoRounds(t, from)
-		c := enginetest.NewCluster(t, 2)
-		require.NoError(t, c.Start("old", ofRelease(12)).AwaitReady(t.Context()))
-		c.StartAll("a")
-		restoreAt(t, c.Node("a"), from)
-		everywhere(t, c, "k", "16")
-		require.Equal(t, kv.MergeSiblings, modeOf(t, c.Node("a")))
-		require.ErrorContains(t, eventsOf(c, "a", engine.EventAlarm)[0].Err, "kvnode table alter carts --merge three-way")
-	})
 }
 
 func TestEntryOfAResolvedKeyIsCopiedAsItsResult(t *testing.T) {

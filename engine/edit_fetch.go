@@ -66,7 +66,7 @@ func (e *Engine) fetchHistory(ctx context.Context, t *table, key string, want wa
 }
 
 func newHistoryFetch(t *table, key string, want wantedBase) *keyFetch {
-	return &keyFetch{id: t.partition(key).id, key: key, news: make(chan struct{}, 1), want: &want}
+	return &keyFetch{id: t.partition(key).id, key: key, news: make(chan struct{}, 1), want: want}
 }
 
 // awaitFetch is fetchHistory for a replicated table.
@@ -99,7 +99,7 @@ func (c *conflictManager) askHistory(l *keyFetch) {
 	if p := c.store.find(l.id); p != nil {
 		known = p.clock()
 	}
-	ask := askHistoryFrame{ID: l.id, Number: l.number, Key: []byte(l.key), Clock: known.AppendBinary(nil), Base: *l.want}
+	ask := askHistoryFrame{ID: l.id, Number: l.number, Key: []byte(l.key), Clock: known.AppendBinary(nil), Base: l.want}
 	var frame []byte
 	if l.attempt == nil {
 		frame = c.codec.frame(frameAskHistory, ask)
@@ -156,7 +156,7 @@ func (c *conflictManager) onHistory(from clock.Actor, f historyFrame) error {
 // noteHistoryAnswer wakes the client that waits for an answer.
 func (c *conflictManager) noteHistoryAnswer(from clock.Actor, f historyFrame) {
 	c.keyFetches = slices.DeleteFunc(c.keyFetches, func(l *keyFetch) bool {
-		if l.want == nil || l.number != f.Number {
+		if l.number != f.Number {
 			return false
 		}
 		if f.HasBase {

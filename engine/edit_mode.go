@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
@@ -60,14 +59,8 @@ func (t *table) mergeable(versions []replica.Version) []replica.Version {
 }
 
 // checkMergeMode refuses a mode that a table with these options and this handler cannot have.
-func (en *env) checkMergeMode(o TableOptions, plugin string, mode kv.MergeMode) error {
-	own, _ := en.builtin(plugin)
-	wouldBecomeThreeWay := own.ThreeWay && catalogue.CanBeThreeWay(o)
+func checkMergeMode(o TableOptions, plugin string, mode kv.MergeMode) error {
 	switch {
-	case mode == kv.MergeSiblings && wouldBecomeThreeWay:
-		// An operator chooses siblings for json-merge during a rolling upgrade. The record cannot store that yet, so
-		// the table would become three-way when the upgrade ends.
-		return en.requireRelease(releaseThirteen, "choosing the merge mode of "+plugin)
 	case mode == "" || mode == kv.MergeSiblings:
 		return nil
 	case mode != kv.MergeThreeWay && mode != kv.MergeWhole:
@@ -79,10 +72,7 @@ func (en *env) checkMergeMode(o TableOptions, plugin string, mode kv.MergeMode) 
 	case plugin == counterHandler:
 		return fmt.Errorf("%w: merge %s: the handler %s counts every increment as it is: leave the option out", ErrBadOption, mode, plugin)
 	}
-	if mode == kv.MergeWhole {
-		return en.requireRelease(releaseThirteen, "a handler that gets whole values")
-	}
-	return en.requireRelease(releaseThirteen, "a three-way table")
+	return nil
 }
 
 func modeRefusal(o TableOptions, mode kv.MergeMode) error {
@@ -99,7 +89,7 @@ func modeRefusal(o TableOptions, mode kv.MergeMode) error {
 // it is kv.MergeSiblings and none is named.
 func (en *env) checkMergeOption(o TableOptions, plugin string, isNamed bool, mode kv.MergeMode) error {
 	needsHandler := mode != "" && (mode != kv.MergeSiblings || isNamed)
-	if err := en.checkMergeMode(o, plugin, mode); err != nil || !needsHandler {
+	if err := checkMergeMode(o, plugin, mode); err != nil || !needsHandler {
 		return err
 	}
 	_, isBuiltin := en.builtin(plugin)
@@ -110,17 +100,12 @@ func (en *env) checkMergeOption(o TableOptions, plugin string, isNamed bool, mod
 	return nil
 }
 
-// canHaveMode reports whether the handler record of a table with these options can have the mode now.
-func (en *env) canHaveMode(o TableOptions, mode kv.MergeMode) bool {
-	return en.store.understands(releaseThirteen) && catalogue.AllowsMode(o, mode)
-}
-
 // modeFor returns the mode with which a module is activated in place of before, if asked is wanted.
 func (en *env) modeFor(o TableOptions, p catalogue.Plugin, before catalogue.Handler, asked kv.MergeMode) kv.MergeMode {
 	own, _ := en.builtinOf(p.Name, p.SHA256)
 	asksForThreeWay := p.ThreeWay || own.ThreeWay
 	switch {
-	case !en.canHaveMode(o, asked):
+	case !catalogue.AllowsMode(o, asked):
 		return ""
 	case asked != "":
 		return asked
@@ -136,7 +121,7 @@ func (en *env) modeFor(o TableOptions, p catalogue.Plugin, before catalogue.Hand
 
 // setMergeMode changes only the mode of a table's handler, if it has one.
 func (e *Engine) setMergeMode(ctx context.Context, t *table, mode kv.MergeMode) error {
-	if mode == "" || !e.core.canHaveMode(t.options, mode) {
+	if mode == "" || !catalogue.AllowsMode(t.options, mode) {
 		return nil
 	}
 	return e.adjustHandler(ctx, t, func(h *catalogue.Handler) error {
@@ -153,19 +138,6 @@ func (s *store) checkSameMode(name string, asked kv.MergeMode) error {
 		return nil // a table that has just been dropped differs in nothing
 	}
 	return fmt.Errorf("%w: it has merge=%s, not %s", ErrTableExists, t.mergeMode(), asked)
-}
-
-// downgradedPlugin returns a standalone node's catalogue record, if that is a plugin's, in a form that all
-// members can read.
-func (b *boot) downgradedPlugin(key string, value []byte) []byte {
-	if !strings.HasPrefix(key, catalogue.KeyPlugin) || b.members.leastRelease() >= releaseThirteen {
-		return value
-	}
-	p, err := decode[catalogue.Plugin](b.codec, value)
-	if err != nil {
-		return value
-	}
-	return b.codec.Encode(p.WithoutAdditions())
 }
 
 // errMustSettle interrupts a change of the handler record.

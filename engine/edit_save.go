@@ -39,9 +39,7 @@ func (e *Engine) putSave(ctx context.Context, name string, ws []replica.Write, k
 	}
 	w := &ws[0]
 	keepsExpiry := o.TTL == nil && w.Ends.IsNever()
-	if err := e.core.applyTTL(t, ws, kvs, o); err != nil {
-		return Written{}, err
-	}
+	e.core.applyTTL(t, ws, kvs, o)
 	if err := e.core.identify(ctx, t, ws, o); err != nil {
 		return unknownOutcome(len(ws), err), err
 	}

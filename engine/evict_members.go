@@ -121,7 +121,7 @@ func (c *caches) takeConflicts() (conflicts []victim) {
 // evictsForAll reports whether this node is the one that evicts an excess at any member.
 func (e *evictor) evictsForAll() bool {
 	isBefore := func(p *peer) bool {
-		return p.mayBeHome() && p.hello.release() >= releaseThirteen && p.actor.Compare(e.cfg.Actor) < 0
+		return p.mayBeHome() && p.actor.Compare(e.cfg.Actor) < 0
 	}
 	return e.members.mayBeHome() && !slices.ContainsFunc(e.members.sorted, isBefore)
 }
@@ -132,9 +132,7 @@ func (e *evictor) sendReport(tables []*table) {
 	c := &e.store.caches
 	var to []clock.Actor
 	for _, p := range e.members.sorted {
-		if p.hello.release() >= releaseThirteen {
-			to = append(to, p.actor)
-		}
+		to = append(to, p.actor)
 	}
 	if len(to) == 0 || e.members.boot.standalone || !slices.ContainsFunc(tables, func(t *table) bool { return t.isReplicated() }) {
 		c.reads.take(0)

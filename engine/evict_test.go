@@ -358,7 +358,6 @@ func TestTTLThatOneSideAddedToAnOrdinaryTableDoesNotApplyToARedisTable(t *testin
 func TestEvictionIsRefusedWhereItCannotWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
-		c.Start("old", ofRelease(12))
 		c.StartAll("a")
 		a := c.Node("a")
 		for _, o := range []engine.TableOptions{
@@ -367,14 +366,6 @@ func TestEvictionIsRefusedWhereItCannotWork(t *testing.T) {
 			_, err := a.CreateTable(t.Context(), "new", o)
 			require.ErrorIs(t, err, engine.ErrBadOption, o)
 			require.ErrorContains(t, err, "evict", o)
-		}
-		_, err := a.CreateTable(t.Context(), "redis", engine.TableOptions{Type: kv.Redis})
-		require.NoError(t, err)
-		for _, o := range []engine.TableOptions{{Type: kv.Redis, Evict: kv.EvictLRU}, {Type: kv.Redis, TTL: "1h"}} {
-			_, err = a.CreateTable(t.Context(), "new", o)
-			require.ErrorIs(t, err, kv.ErrOldMembers, o)
-			_, err = a.AlterTable(t.Context(), "redis", o)
-			require.ErrorIs(t, err, kv.ErrOldMembers, o)
 		}
 	})
 }

@@ -317,12 +317,12 @@ func (h *home) release(r *request) {
 // close stops deciding, and tells the members so that they can resend their requests elsewhere.
 func (h *home) close() {
 	h.tables.revokeAll()
-	if h.isClosed || h.members.boot.standalone || !h.store.understands(releaseFour) {
+	if h.isClosed || h.members.boot.standalone || !h.members.boot.ready {
 		return
 	}
 	h.isClosed = true
 	for _, p := range h.members.sorted {
-		if p.supportsHomes() {
+		if !p.isStandalone() {
 			h.transmit(p.actor, frameHomeShutdown, h.requesters.shutdownNotice(p.actor))
 		}
 	}
@@ -351,10 +351,10 @@ func (m *membership) homeOf(t *table, key string) clock.Actor {
 		}
 	}
 	if m.mayBeHome() && !m.isSelfStale() {
-		vote(m.cfg.Name, m.cfg.Actor, m.persists(), &m.links)
+		vote(m.cfg.Name, m.cfg.Actor, m.store.hasDisk(), &m.links)
 	}
 	for _, p := range m.sorted {
-		if m.isInScope(p, t.isPerSite()) && p.mayBeHome() && !m.isStale(p.hello.memoryState()) {
+		if m.isInScope(p, t.isPerSite()) && p.mayBeHome() && !p.hello.memoryState().isStale() {
 			vote(p.hello.Name, p.actor, p.hello.hasDisk(), &p.links)
 		}
 	}
@@ -386,17 +386,14 @@ func (m *membership) homesView(isPerSite bool) uint64 {
 			}
 		}
 	}
-	add(m.mayBeHome() && !m.isSelfStale(), m.persists(), m.boot.standalone)
+	add(m.mayBeHome() && !m.isSelfStale(), m.store.hasDisk(), m.boot.standalone)
 	for _, p := range m.sorted {
 		if m.isInScope(p, isPerSite) {
-			add(p.mayBeHome() && !m.isStale(p.hello.memoryState()), p.hello.hasDisk())
+			add(p.mayBeHome() && !p.hello.memoryState().isStale(), p.hello.hasDisk())
 		}
 	}
 	return view
 }
-
-// hasHomes reports whether the keys of a table have home nodes.
-func (s *store) hasHomes(t *table) bool { return t.isReplicated() && s.understands(releaseFour) }
 
 // leaseDuration is how long an update may keep other requests for its key waiting.
 const leaseDuration = time.Second

@@ -17,8 +17,8 @@ import (
 )
 
 // needsHome reports whether writes must be decided by the homes of their keys.
-func (s *store) needsHome(t *table, ws []replica.Write, op operation) bool {
-	return op.Lease != 0 || (ws[0].If != nil || t.ordersAtHome()) && s.hasHomes(t)
+func (t *table) needsHome(ws []replica.Write, op operation) bool {
+	return op.Lease != 0 || (ws[0].If != nil || t.ordersAtHome()) && t.isReplicated()
 }
 
 // writeAtHome forwards writes to the homes of their keys, and waits for the answers.

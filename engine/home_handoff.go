@@ -203,7 +203,7 @@ func (hr *handoffReads) begin(t *table, r *request) {
 // waits for members that it has not met yet.
 func (hr *handoffReads) isAwaited(a clock.Actor) bool {
 	if p := hr.members.peers[a]; p != nil {
-		return p.supportsHomes() && !p.reachability.isUnresponsive
+		return !p.isStandalone() && !p.reachability.isUnresponsive
 	}
 	return a != hr.cfg.Actor && hr.isNew() && !slices.Contains(hr.left, a)
 }
@@ -326,7 +326,7 @@ func (hr *handoffReads) checkReachability() {
 		h := &p.reachability
 		switch {
 		case h.since.IsZero():
-		case !p.supportsHomes() || !hr.members.boot.ready || hr.stopped || hr.wasPaused():
+		case p.isStandalone() || !hr.members.boot.ready || hr.stopped || hr.wasPaused():
 			*h = reachability{}
 		case hr.now.Sub(h.asked) >= resendAfter+hr.members.answerDelay(p.actor):
 			h.asked, h.isUnresponsive = hr.now, hr.now.Sub(h.since) > hr.failureTimeout(p)

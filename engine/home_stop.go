@@ -25,8 +25,7 @@ import (
 //     resent as usual.
 //  4. It accepts no more writes, and may be closed, which says bye (member_bye.go).
 //
-// The question is a handoff read without keys, so earlier releases answer it too. They do so at once,
-// which still shows that the frames before it have left this node. The wait ends after AckTimeout.
+// The question is a handoff read without keys. The wait ends after AckTimeout.
 
 // leaveQuestion is the table name that marks a handoffFrame as that question.
 const leaveQuestion = "/leave"

@@ -259,33 +259,6 @@ func TestLargestValuesAreDecidedAtTheirHome(t *testing.T) {
 	})
 }
 
-func TestWhatNeedsHomesIsRefusedUntilAllMembersKnowThem(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := enginetest.NewCluster(t, 1)
-		require.NoError(t, c.Start("elder", ofRelease(3)).AwaitReady(t.Context()))
-		a := c.Start("a")
-		create(t, a, "carts", "")
-		put(t, a, "carts", "k", "1", kv.IfAbsent())
-		require.ErrorIs(t, tryPut(t.Context(), a, "k", "2", kv.IfAbsent()), engine.ErrConflict)
-		_, counting := a.Incr(t.Context(), "carts", "k", 1)
-		_, updating := a.Update(t.Context(), "carts", "k", addOne)
-		_, expiring := a.Expire(t.Context(), "carts", "k", time.Hour)
-		_, ordering := a.CreateTable(t.Context(), "t", engine.TableOptions{Order: kv.HomeOrder})
-		_, limiting := a.CreateTable(t.Context(), "t", engine.TableOptions{TTL: "1h"})
-		for _, err := range []error{counting, updating, expiring, ordering, limiting, tryPut(t.Context(), a, "k", "2", kv.WithTTL(time.Hour))} {
-			require.ErrorIs(t, err, kv.ErrOldMembers)
-			require.ErrorContains(t, err, "elder")
-		}
-
-		c.Pass(time.Second + time.Millisecond)
-		c.Net().CutLink("elder", "a")
-		put(t, c.Node("elder"), "carts", "k", "2", engine.WithAck(engine.AckLocal))
-		synctest.Wait()
-		c.Net().Heal()
-		put(t, a, "carts", "k", "3", engine.IfUnchanged(token(t, c.Node("elder"), "carts", "k")))
-	})
-}
-
 func TestWriteWhoseClientHasGivenUpIsNotSentAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openWith(t, engine.TableOptions{Order: kv.HomeOrder})

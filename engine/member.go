@@ -86,7 +86,7 @@ type peer struct {
 	heard           time.Time
 	connected       time.Time     // when it became a peer
 	since           time.Time     // when it started, by this node's clock
-	clockOffset     time.Duration // how far its wall clock is ahead of ours, if it reports that
+	clockOffset     time.Duration // how far its wall clock is ahead of ours
 	standaloneSince time.Time     // zero unless its hellos say that it is standalone
 	sequence        uint64        // of the last mutation frame received
 	nextSync        time.Time
@@ -95,10 +95,10 @@ type peer struct {
 	hasSharedCatalogue atomic.Bool
 	// isCopying is set until a starting peer begins its final sync. Writers do not wait for it meanwhile.
 	isCopying bool
-	// knownRetirements has the peer's latest digests of its retirement records for which this node is
+	// knownRetirements is the peer's latest digest of its retirement records for which this node is
 	// known to have all the records. askedRetirements is when this node last asked the peer for
 	// them, and hasReportedRetirements is set once the peer has answered.
-	knownRetirements       recordDigests
+	knownRetirements       uint64
 	askedRetirements       time.Time
 	hasReportedRetirements bool
 	window                 window
@@ -156,6 +156,8 @@ func (m *membership) onHello(from clock.Actor, h helloFrame) error {
 		return m.refuse(from, fmt.Errorf("%w: its cluster is %q, this one is %q", errForeign, h.Cluster, m.cfg.Cluster))
 	case h.Partitions != Partitions:
 		return m.refuse(from, fmt.Errorf("%w: it has %d partitions, this cluster has %d", errForeign, h.Partitions, Partitions))
+	case h.release() < oldestRelease:
+		return m.refuseUnsupported(from, h)
 	case h.Name == m.cfg.Name:
 		m.resolveNameClash(h)
 		return nil
@@ -186,9 +188,7 @@ func (m *membership) onHello(from clock.Actor, h helloFrame) error {
 	p.pulls.note(h, m.now)
 	p.since = m.now.Add(-time.Duration(h.Uptime) * time.Millisecond)
 	m.store.clusterClock.observe(p, m.now)
-	if wall, ok := h.wall(); ok {
-		p.clockOffset = wall.Sub(m.cfg.Now())
-	}
+	p.clockOffset = h.wall().Sub(m.cfg.Now())
 	if !known {
 		m.conflicts.reestimateAges(h.Name)
 	}
@@ -255,7 +255,7 @@ func (m *membership) addPeer(h helloFrame) *peer {
 	}
 	p := &peer{
 		actor: h.Actor, hello: h, heard: m.now, since: m.now.Add(-time.Duration(h.Uptime) * time.Millisecond), sequence: h.Sequence, nextSync: m.now,
-		isCopying: m.doesFinalSync(h), roundTrips: m.newRoundTrips(h), connected: m.now,
+		isCopying: !h.Ready, roundTrips: m.newRoundTrips(h), connected: m.now,
 	}
 	m.peers[h.Actor] = p
 	m.sorted = append(m.sorted, p)
@@ -399,12 +399,9 @@ func (m *membership) broadcast(frame []byte) {
 	}
 }
 
-func (p *peer) mayBeHome() bool { return p.hello.Ready && p.isResponsive() && p.supportsHomes() }
+func (p *peer) mayBeHome() bool { return p.hello.Ready && p.isResponsive() && !p.isStandalone() }
 
 func (p *peer) isResponsive() bool { return !p.hello.Leaving && !p.reachability.isUnresponsive }
-
-// supportsHomes reports whether a peer handles the frames of the home protocol.
-func (p *peer) supportsHomes() bool { return !p.isStandalone() && p.hello.release() >= releaseFour }
 
 // joinRank returns a peer's rank, from its hello.
 func (p *peer) joinRank() joinRank {

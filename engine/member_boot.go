@@ -65,6 +65,8 @@ type boot struct {
 	noPeersSince time.Time
 	// hadPeers is set if an earlier incarnation had peers.
 	hadPeers bool
+	// unsupportedDonor names a ready node that this one cannot sync from, because it is older than oldestRelease.
+	unsupportedDonor string
 
 	// journalIncomplete is set while the journal lacks the conflicts that were read from disk.
 	journalIncomplete bool
@@ -101,7 +103,7 @@ func (b *boot) advance() {
 	if len(b.members.sorted) == 0 {
 		b.unreadySince = b.now
 		if !b.expectsPeers() || b.now.Sub(b.noPeersSince) >= b.firstPeerWait() {
-			b.becomeReady("alone")
+			b.startWithoutDonor("alone")
 		}
 		return
 	}
@@ -112,7 +114,7 @@ func (b *boot) advance() {
 			b.unreadySince, b.coldStart.lastReadyPeer = b.now, b.now // a ready member is restarting, and will be back
 		}
 		if b.goesFirst() && b.now.Sub(b.unreadySince) >= coldStartDelay && b.mergedAllPeers() {
-			b.becomeReady("first of a cluster that starts")
+			b.startWithoutDonor("first of a cluster that starts")
 		}
 		return
 	}
@@ -148,8 +150,7 @@ func (b *boot) livePeerWait() time.Duration { return max(b.cfg.ReadyWait, minLiv
 // complete makes the node ready once it has everything from its donor.
 func (b *boot) complete(donor *peer) {
 	if b.retirement.retireDeferred(donor.actor); len(b.retirement.deferred) == 0 {
-		// Otherwise the donor had missed retirements too, which a hello of the first release does
-		// not reveal.
+		// Otherwise the donor had missed retirements too.
 		b.futileRestarts = 0
 	}
 	b.becomeReady("repaired from " + donor.hello.Name)

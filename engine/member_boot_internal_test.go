@@ -17,9 +17,12 @@ func TestReadyButLeavingDonorMakesNobodyFirst(t *testing.T) {
 			s := newSolo(t, func(cfg *Config) { cfg.ExpectPeers = true })
 			donor := clock.ActorFrom([16]byte{2})
 			require.Negative(t, s.core().cfg.Actor.Compare(donor))
-			hello := helloFrame{Cluster: "kvnode", Name: "donor", Actor: donor, Partitions: Partitions, Ready: serves, Leaving: true, Rewriter: 1}
+			hello := s.hello("donor", donor, func(h *helloFrame) {
+				h.Ready, h.Leaving = serves, true
+				h.Tables = []tableDigest{{Clocks: clock.Clock{}.Hash()}} // an empty catalogue
+			})
 			for range 100 {
-				s.step(Arrived{From: donor.String(), Payload: s.core().codec.frame(frameHello, hello)})
+				s.step(hello)
 			}
 			require.Equal(t, !serves, s.d.engine.Ready())
 		})

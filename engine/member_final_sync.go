@@ -20,9 +20,6 @@ import (
 //
 // A peer that goes down or does not answer is left out, like one that was never connected. Its
 // acknowledged writes are on the other peers, so the node asks those again.
-//
-// Writers of earlier releases wait for every peer. Nodes of earlier releases do no final sync, so all
-// writers wait for them from their first hello.
 
 // finalSyncTimeout bounds the final sync, apart from large transfers. A peer may have mutations that this
 // node can never accept, and they must not keep it from serving.
@@ -49,11 +46,6 @@ type finalSource struct {
 	isDone       bool
 }
 
-// doesFinalSync reports whether the sender of a hello will send a fence before it serves.
-func (en *env) doesFinalSync(h helloFrame) bool {
-	return !h.Ready && min(h.release(), en.cfg.Release) >= releaseThirteen
-}
-
 // hasSyncedAll continues the final sync, and reports whether it is over. A node that has had to refuse
 // data for lack of memory cannot complete it, and its hellos say so.
 func (b *boot) hasSyncedAll() bool {
@@ -67,7 +59,7 @@ func (b *boot) hasSyncedAll() bool {
 	if s.isDone {
 		return true
 	}
-	s.isDone = b.cfg.Release < releaseThirteen || b.repair.reserve.needed > 0 || b.now.After(s.deadline) || b.syncSources()
+	s.isDone = b.repair.reserve.needed > 0 || b.now.After(s.deadline) || b.syncSources()
 	if s.isDone {
 		b.reportUnsynced()
 	}

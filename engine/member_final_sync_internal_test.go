@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/kvnode/kvnode/internal/kinds"
 )
 
 // beforeAJoin returns the ready nodes a and c, with the table t. They repair only when they have a reason.
@@ -100,26 +98,6 @@ func TestWritersWaitForAJoinerBeforeTheyHearThatItIsReady(t *testing.T) {
 	require.Len(t, f.ready(), 3)
 	f.putAtAll("a", "k", "v", func() { t.Error("acknowledged without b") })
 	f.run(4 * TickInterval)
-}
-
-func TestWritersWaitForAJoinerOfAnEarlierRelease(t *testing.T) {
-	f := newTestCluster(t)
-	f.change = func(cfg *Config) {
-		if cfg.Name != "a" {
-			cfg.Release = kinds.Redis.Level()
-		}
-	}
-	f.start("c")
-	f.run(4 * time.Second)
-	f.start("a")
-	f.run(2 * time.Second)
-	f.create("a", "t", TableOptions{})
-	f.run(time.Second)
-	f.deliver = func(_, to string, e Transmit) bool { return to != "b" || isHeartbeat(e.Payload) }
-	f.start("b")
-	f.run(time.Second)
-	f.putAtAll("a", "k", "v", func() { t.Error("acknowledged without b, which does no final sync") })
-	f.run(time.Second)
 }
 
 func TestJoinerIsReadySoonWhicheverPullOrChunkIsLost(t *testing.T) {

@@ -26,10 +26,6 @@ import (
 // The node that forgets is the one with the smallest actor among the connected members of the same
 // site. It spares a member that one of its peers still hears.
 //
-// Members of earlier releases have no site, and cannot say that they are disposable. While one of them
-// is known, sites are ignored and rule 3 needs no majority, or the replaced nodes of an upgrade would
-// stay for ever.
-//
 // If the operator has set Config.ForgetAfter, none of this applies: the connected member with the smallest
 // actor forgets every member that it has missed for that long.
 //
@@ -105,12 +101,10 @@ func (m *membership) mayForget(v *clusterView, r catalogue.Member) bool {
 	isDisposable, hasData := m.store.facts.IsDisposable(r), m.store.facts.HasDataDirectory(r)
 	m.store.mu.RUnlock()
 	switch {
-	case m.cfg.ForgetsAll() || m.cfg.Release < releaseThirteen:
+	case m.cfg.ForgetsAll():
 		return m.hasSmallestActor()
 	case hasData && !isDisposable:
 		return false
-	case !m.store.understands(releaseThirteen):
-		return m.hasSmallestActor()
 	case v.siteOf(r.Name) != v.site || !v.hasSmallestActorInSite(m.cfg.Actor) || m.mayBeHeardByPeer(r.Name):
 		return false
 	}
@@ -169,7 +163,7 @@ func (m *membership) noteAbsent(v *clusterView) {
 
 // recordAbsence writes to the catalogue when a member was last heard, unless another node has done so.
 func (m *membership) recordAbsence(r catalogue.Member, a absence) {
-	if a.isRecorded || a.lastHeard.IsZero() || m.now.Sub(a.lastHeard) < recordAbsenceAfter || m.cfg.Release < releaseThirteen {
+	if a.isRecorded || a.lastHeard.IsZero() || m.now.Sub(a.lastHeard) < recordAbsenceAfter {
 		return
 	}
 	a.isRecorded = true
@@ -214,9 +208,6 @@ func (e *Engine) describeAbsence(v *clusterView, m *Member) {
 // registerExpectation makes the catalogue say whether this member is expected back, and removes what it says
 // about an earlier absence.
 func (m *membership) registerExpectation() {
-	if m.cfg.Release < releaseThirteen {
-		return
-	}
 	self := catalogue.Member{Name: m.cfg.Name, Actor: m.cfg.Actor}
 	m.store.mu.RLock()
 	isDisposable := m.store.facts.IsDisposable(self)
@@ -236,7 +227,7 @@ func (m *membership) deregisterDataDirectory() {
 	m.store.mu.RLock()
 	isListed := m.store.facts.HasDataDirectory(catalogue.Member{Name: m.cfg.Name})
 	m.store.mu.RUnlock()
-	if isListed && m.cfg.Disk == nil && m.cfg.Release >= releaseThirteen {
+	if isListed && m.cfg.Disk == nil {
 		m.deleteRecords([]string{catalogue.KeyDisk + m.cfg.Name})
 	}
 }

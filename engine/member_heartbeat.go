@@ -86,10 +86,8 @@ func (hb *heartbeats) hello() helloFrame {
 	tables = hb.repair.withProgress(tables)
 	tables = withSite(tables, hb.cfg.Site)
 	tables = withRelease(tables, hb.cfg.Release, hb.began)
-	if hb.cfg.Release >= releaseFour {
-		hb.store.clusterClock.addToHello(tables)
-	}
-	if hb.persists() {
+	hb.store.clusterClock.addToHello(tables)
+	if hb.store.hasDisk() {
 		tables = withDiskFlag(tables)
 	}
 	tables = withDiskState(tables, hb.published.Load().diskState)
@@ -154,14 +152,11 @@ func (h helloFrame) lag() lag {
 
 // hasDisk reports whether the sender persists tables.
 func (h helloFrame) hasDisk() bool {
-	return h.release() >= releaseThree && h.Tables[len(h.Tables)-1].Clocks&flagHasDisk != 0
+	return h.Tables[len(h.Tables)-1].Clocks&flagHasDisk != 0
 }
 
 // diskState returns the state of the sender's disk.
 func (h helloFrame) diskState() diskState {
-	if h.release() < releaseThree {
-		return 0
-	}
 	return diskState(h.Tables[len(h.Tables)-1].Clocks) & diskStates
 }
 
@@ -184,13 +179,8 @@ func (h helloFrame) release() Release {
 	return FirstRelease
 }
 
-// wall returns the sender's wall clock. Nodes of the first release do not report it.
-func (h helloFrame) wall() (at time.Time, ok bool) {
-	if h.release() == FirstRelease {
-		return time.Time{}, false
-	}
-	return time.UnixMilli(h.began() + int64(h.Uptime)), true
-}
+// wall returns the sender's wall clock.
+func (h helloFrame) wall() time.Time { return time.UnixMilli(h.began() + int64(h.Uptime)) }
 
 // began returns the sender's start time by its wall clock, in Unix milliseconds.
 func (h helloFrame) began() int64 { return int64(h.Tables[len(h.Tables)-1].Sum) }

@@ -109,7 +109,7 @@ type suspectedLink struct {
 func (m *membership) updateLinks() {
 	before, since := m.links.missing, m.suspectedSince
 	m.links, m.suspectedSince = links{}, nil
-	if m.store.understands(releaseThirteen) && !m.boot.standalone {
+	if m.boot.ready && !m.boot.standalone {
 		v := m.published.Load()
 		for _, r := range v.known {
 			if r.Name != m.cfg.Name {
@@ -167,9 +167,8 @@ func (m *membership) suspect(l suspectedLink, since map[suspectedLink]time.Time)
 }
 
 // mayBeHeardByPeer reports whether some ready peer has not said that it does not hear a known member.
-// While any member is too old to say so, it reports false.
 func (m *membership) mayBeHeardByPeer(member string) bool {
-	return m.store.understands(releaseThirteen) && slices.ContainsFunc(m.sorted, func(p *peer) bool {
+	return slices.ContainsFunc(m.sorted, func(p *peer) bool {
 		return p.hello.Ready && !p.isStandalone() && !p.links.has(member, linkUnheard)
 	})
 }

@@ -9,28 +9,24 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/internal/kinds"
+	"github.com/kvnode/kvnode/internal/util/reword"
 	"github.com/kvnode/kvnode/kv"
 )
+
+// Releases.
+//
+// Each node announces its release, the feature level of its protocol, in its hellos and in the catalogue. A
+// feature is used only once every known member has the release that added it. From then on, a node without that
+// release is refused when it joins.
+//
+// A node older than version 0.1.0 never becomes a peer. An old data directory may still list such members. They
+// count as oldestRelease, because they must be upgraded before they can return.
 
 const (
 	// FirstRelease is the release whose nodes do not announce one; see package catalogue.
 	FirstRelease = catalogue.FirstRelease
-	// releaseTwo added release announcements, and origins; see originOf.
-	releaseTwo Release = 2
-	// releaseThree added tables on disk, and the retirement horizon.
-	releaseThree Release = 3
-	// releaseFour added altering tables, home nodes, and expiry.
-	releaseFour Release = 4
-	// releaseFive added peer queries.
-	releaseFive Release = 5
-
-	// Releases 6 to 12 each added a kind of table or an option of one; see package kinds. 7 and 8 also added
-	// the second and third releases of Raft groups. Once all members have one of those, a node without it
-	// is refused when it joins, instead of stopping its replica later.
-
-	// releaseThirteen added three-way tables, handler configurations, limits per byte, eviction, a time to
-	// live for Redis tables, and the flags for the state of memory in hellos.
-	releaseThirteen Release = 13
+	// oldestRelease is that of version 0.1.0, the oldest that can share a cluster with this one.
+	oldestRelease Release = 13
 	// releaseFourteen is that of version 0.2.0.
 	releaseFourteen Release = 14
 	// releaseFifteen is shared by everything that is added between the versions 0.2.0 and 0.3.0. Builds
@@ -42,8 +38,8 @@ const (
 
 // releaseDigest is the pseudo-table under which a hello announces its sender's release. It is the
 // last digest, and its fields are reused: Epoch holds the release, Clocks holds flags, and Sum
-// holds the incarnation's start time by its wall clock (rounded to a minute before the fourth
-// release). Receivers add the uptime to get the sender's clock. Unlike the current time, the start
+// holds the incarnation's start time by its wall clock.
+// Receivers add the uptime to get the sender's clock. Unlike the current time, the start
 // time does not change with every hello.
 const releaseDigest = "/release"
 
@@ -56,9 +52,6 @@ type refusedFrame struct {
 
 // withRelease appends the release and the incarnation's start time to the digests of a hello.
 func withRelease(digests []tableDigest, r Release, began time.Time) []tableDigest {
-	if r == FirstRelease {
-		return digests
-	}
 	return append(digests, tableDigest{Table: releaseDigest, Epoch: uint64(r), Sum: uint64(began.UnixMilli())})
 }
 
@@ -70,7 +63,7 @@ func (en *env) requireRelease(r Release, feature string) error {
 	return fmt.Errorf("%s: %w (%s)", feature, kv.ErrOldMembers, en.published.Load().membersBelow(r))
 }
 
-// require is requireRelease for what kinds of table and their options need.
+// require is requireRelease for what the options of a table need.
 func (en *env) require(all ...kinds.Requirement) error {
 	for _, r := range all {
 		if err := en.requireRelease(r.Level, r.Feature); err != nil {
@@ -81,19 +74,16 @@ func (en *env) require(all ...kinds.Requirement) error {
 }
 
 // noteReleases recomputes the release that all members support. A node that is not ready does not
-// know the members yet, and assumes the first release.
+// know the members yet, and has none.
 func (m *membership) noteReleases() {
 	least := m.leastRelease()
 	m.store.hasOlderMember.Store(least < releaseFourteen)
 	if !m.boot.ready {
-		least = FirstRelease
+		least = 0
 	}
-	before := Release(m.store.release.Swap(int64(least)))
-	if before != least {
+	if before := Release(m.store.release.Swap(int64(least))); before != least {
 		m.store.alignExpiryRules()
-	}
-	if before != least && before != 0 {
-		m.conflicts.reviewOrigins()
+		m.conflicts.reviewAll()
 	}
 	if said := m.store.reportedRelease; m.boot.ready && said != least {
 		if m.store.reportedRelease = least; said != 0 {
@@ -118,17 +108,16 @@ func (m *membership) leastRelease() Release {
 			least = min(least, m.store.facts.ReleaseOf(r))
 		}
 	}
-	return least
+	return max(least, oldestRelease)
 }
 
-// registerRelease writes this incarnation's release to the catalogue, unless it is there. Nodes of
-// the first release write nothing.
+// registerRelease writes this incarnation's release to the catalogue, unless it is there.
 func (m *membership) registerRelease() {
 	own := catalogue.Release{Actor: m.cfg.Actor, Release: m.cfg.Release}
 	m.store.mu.RLock()
 	listed := m.store.facts.Releases[m.cfg.Name] == own
 	m.store.mu.RUnlock()
-	if listed || own.Release == FirstRelease {
+	if listed {
 		return
 	}
 	_, events, err := m.putCatalogue(catalogue.KeyRelease+m.cfg.Name, m.codec.Encode(own), m.stamp())
@@ -137,7 +126,7 @@ func (m *membership) registerRelease() {
 
 // dropReleases deletes the remaining records of forgotten members. It waits
 // until every remaining member has learned that they were forgotten. A node that still
-// listed one of them, and found no release record, would assume the first release.
+// listed one of them, and found no release record, would assume the oldest release.
 func (m *membership) dropReleases() {
 	m.store.mu.RLock()
 	f := m.store.facts
@@ -176,21 +165,39 @@ func (m *membership) isTooOld(h helloFrame) bool {
 }
 
 // refuseOld tells a node that it is too old, which stops it. Left running alone, it would accept
-// writes that no other node gets. The first release has no frame for this, so such a node gets two
-// others. One is a hello with the reason in place of the cluster name, which it logs. The other is
-// a bye that claims that its name is taken, which stops it.
+// writes that no other node gets.
 func (m *membership) refuseOld(from clock.Actor, h helloFrame) error {
 	reason := fmt.Sprintf("all members of %s understand release %d, and this node release %d: upgrade it", m.cfg.Cluster, m.store.release.Load(), h.release())
-	if h.release() > FirstRelease {
-		m.send(from, LaneFast, m.codec.frame(frameRefused, refusedFrame{Actor: from, Reason: reason}))
-	} else {
-		ours := m.heartbeats.hello()
-		ours.Cluster = m.cfg.Cluster + " (" + reason + ")"
-		// Early, so that the bye cannot overtake it.
-		m.do(Transmit{To: from.String(), Lane: LaneFast, Payload: m.codec.frame(frameHello, ours), early: true})
-		m.send(from, LaneFast, m.codec.frame(frameBye, byeFrame{Refuse: from}))
-	}
+	m.send(from, LaneFast, m.codec.frame(frameRefused, refusedFrame{Actor: from, Reason: reason}))
 	return m.refuse(from, fmt.Errorf("%w: %s understands release %d, this cluster uses release %d: upgrade it", errForeign, h.Name, h.release(), m.store.release.Load()))
+}
+
+// unsupportedMember describes a node that is older than oldestRelease.
+func unsupportedMember(name string) string {
+	return "node " + name + " is older than 0.1.0: upgrade all members to 0.1.0 first, and then to this version"
+}
+
+// refuseUnsupported handles the hello of a node that is older than oldestRelease.
+func (m *membership) refuseUnsupported(from clock.Actor, h helloFrame) error {
+	reason := unsupportedMember(h.Name)
+	if h.Ready {
+		m.boot.unsupportedDonor = h.Name
+	} else if m.boot.ready && !m.boot.standalone {
+		m.send(from, LaneFast, m.codec.frame(frameRefused, refusedFrame{Actor: from, Reason: reason}))
+	}
+	return m.refuse(from, fmt.Errorf("%w: %s", errForeign, reason))
+}
+
+// startWithoutDonor is becomeReady for a node that has found no ready peer.
+func (b *boot) startWithoutDonor(how string) {
+	switch {
+	case b.unsupportedDonor == "" || b.cfg.Restarts > 0:
+		b.becomeReady(how)
+	case !b.stopped:
+		// An operator has skipped 0.1.0 in a rolling upgrade. If this node served, it would accept writes that the
+		// other members never get. One that has restarted in place was serving already.
+		b.members.stopForRelease(reword.As(unsupportedMember(b.unsupportedDonor), kv.ErrOldMembers))
+	}
 }
 
 // onRefused stops this node because a cluster of a later release has refused it.
@@ -198,9 +205,12 @@ func (m *membership) onRefused(_ clock.Actor, f refusedFrame) error {
 	if f.Actor != m.cfg.Actor || m.boot.ready {
 		return nil
 	}
+	m.stopForRelease(fmt.Errorf("%w: %s", ErrOldRelease, f.Reason))
+	return nil
+}
+
+func (m *membership) stopForRelease(err error) {
 	m.stopped = true
-	err := fmt.Errorf("%w: %s", ErrOldRelease, f.Reason)
 	m.report(Event{Kind: EventAlarm, Err: err})
 	m.do(Stop{Err: err})
-	return nil
 }

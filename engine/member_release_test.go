@@ -2,7 +2,6 @@ package engine_test
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -15,6 +14,9 @@ import (
 	"github.com/kvnode/kvnode/internal/test/testsize"
 	"github.com/kvnode/kvnode/kv"
 )
+
+// release010 is that of version 0.1.0.
+const release010 engine.Release = 13
 
 // ofRelease starts a node of the given release.
 func ofRelease(r engine.Release) func(*engine.Config) {
@@ -46,7 +48,7 @@ func upgraded(t *testing.T) *enginetest.Cluster {
 	for _, name := range []string{"c", "a", "b"} {
 		r := engine.LatestRelease
 		if name == "c" {
-			r = engine.FirstRelease
+			r = release010
 		}
 		require.NoError(t, c.Start(name, ofRelease(r)).AwaitReady(t.Context()))
 	}
@@ -57,15 +59,14 @@ func upgraded(t *testing.T) *enginetest.Cluster {
 func TestWhatAReleaseHasBroughtIsUsedOnceEveryKnownMemberUnderstandsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := upgraded(t)
-		require.Equal(t, engine.FirstRelease, agreed(t, c.Node("a")))
-		require.Equal(t, engine.FirstRelease, member(t, c.Node("a"), "c").Release, "the members name who lacks it")
+		require.Equal(t, release010, agreed(t, c.Node("a")))
+		require.Equal(t, release010, member(t, c.Node("a"), "c").Release, "the members name who lacks it")
 		require.Equal(t, engine.LatestRelease, member(t, c.Node("a"), "b").Release)
 
 		c.Crash("c")
 		c.Pass(time.Minute)
-		require.Equal(t, engine.FirstRelease, agreed(t, c.Node("a")), "who is away is a member")
-		require.ErrorIs(t, c.Node("a").CheckWatchPrevious(), kv.ErrOldMembers)
-		require.Equal(t, engine.FirstRelease, member(t, c.Node("b"), "c").Release)
+		require.Equal(t, release010, agreed(t, c.Node("a")), "who is away is a member")
+		require.Equal(t, release010, member(t, c.Node("b"), "c").Release)
 
 		require.NoError(t, c.Start("c").AwaitReady(t.Context()))
 		c.Pass(time.Second)
@@ -75,7 +76,6 @@ func TestWhatAReleaseHasBroughtIsUsedOnceEveryKnownMemberUnderstandsIt(t *testin
 		c.Crash("b")
 		c.Pass(time.Minute)
 		require.Equal(t, engine.LatestRelease, agreed(t, c.Node("a")), "the catalogue says what who is away understands")
-		require.NoError(t, c.Node("a").CheckWatchPrevious())
 	})
 }
 
@@ -94,11 +94,10 @@ func TestOlderNodeThatJoinsAfterwardsIsRefusedAndToldWhy(t *testing.T) {
 	for _, tc := range []struct {
 		name            string
 		cluster, joiner engine.Release
-		ending          error
-		told            string
+		told, logged    string
 	}{
-		{"of the first release", engine.LatestRelease, engine.FirstRelease, engine.ErrNameTaken, fmt.Sprintf("understand release %d, and this node release 1: upgrade it", engine.LatestRelease)},
-		{"of a later one", engine.LatestRelease + 1, engine.LatestRelease, engine.ErrOldRelease, fmt.Sprintf("understand release %d, and this node release %d: upgrade it", engine.LatestRelease+1, engine.LatestRelease)},
+		{"before 0.1.0", engine.LatestRelease, release010 - 1, upgradeStepByStep, upgradeStepByStep},
+		{"of a later release", release010 + 1, release010, "understand release 14, and this node release 13: upgrade it", "old understands release"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -110,17 +109,55 @@ func TestOlderNodeThatJoinsAfterwardsIsRefusedAndToldWhy(t *testing.T) {
 				}
 				c.Pass(time.Second)
 				old := c.Start("old", ofRelease(tc.joiner))
-				require.ErrorIs(t, (<-old.Ended()).Err, tc.ending)
+				require.ErrorIs(t, (<-old.Ended()).Err, engine.ErrOldRelease)
 				require.False(t, old.Ready())
 				require.ErrorContains(t, errors.Join(errorsOf(c, "old")...), tc.told)
 				c.Crash("old")
 				c.Pass(time.Second)
-				require.ErrorContains(t, errors.Join(errorsOf(c, "a", "b")...), "old understands release")
+				require.ErrorContains(t, errors.Join(errorsOf(c, "a", "b")...), tc.logged)
 				require.Equal(t, tc.cluster, agreed(t, c.Node("a")))
 				require.Len(t, members(t, c.Node("a")), 2)
 			})
 		})
 	}
+}
+
+const upgradeStepByStep = "node old is older than 0.1.0: upgrade all members to 0.1.0 first"
+
+func TestNodeStopsRatherThanServeBesideAClusterThatIsTooOld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := enginetest.NewCluster(t, 1)
+		require.NoError(t, c.Start("old", ofRelease(release010-1)).AwaitReady(t.Context()))
+		c.Pass(time.Second)
+		a := c.Start("a")
+		err := (<-a.Ended()).Err
+		require.ErrorIs(t, err, kv.ErrOldMembers)
+		require.ErrorContains(t, err, upgradeStepByStep)
+		require.False(t, a.Ready())
+		require.Empty(t, c.Node("old").Ended())
+
+		c.Crash("a")
+		c.Crash("old")
+		require.NoError(t, c.Start("old", ofRelease(release010)).AwaitReady(t.Context()))
+		require.NoError(t, c.Start("a").AwaitReady(t.Context()))
+		require.Len(t, members(t, c.Node("a")), 2)
+	})
+}
+
+func TestStrayNodeThatIsTooOldStopsNoMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := open(t, "", "a", "b")
+		c.Net().Cut([]string{"old"}, []string{"a", "b"})
+		require.NoError(t, c.Start("old", ofRelease(release010-1)).AwaitReady(t.Context()))
+		c.Net().Heal()
+		c.Crash("b")
+		require.NoError(t, c.Start("b").AwaitReady(t.Context()), "it has a donor")
+		c.Crash("a")
+		c.Restart("b")
+		require.NoError(t, c.Node("b").AwaitReady(t.Context()), "it was serving before")
+		require.Len(t, members(t, c.Node("b")), 2)
+		require.ErrorContains(t, errors.Join(errorsOf(c, "b")...), upgradeStepByStep)
+	})
 }
 
 func TestSecondNodeOfANameSaysNothingAboutTheReleaseOfTheFirst(t *testing.T) {
@@ -135,18 +172,18 @@ func TestSecondNodeOfANameSaysNothingAboutTheReleaseOfTheFirst(t *testing.T) {
 	})
 }
 
-func TestStrayNodeOfALaterReleaseHarmsNoClusterOfTheFirst(t *testing.T) {
+func TestStrayNodeOfALaterReleaseHarmsNoOlderCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		for _, name := range []string{"a", "b"} {
-			require.NoError(t, c.Start(name, ofRelease(engine.FirstRelease)).AwaitReady(t.Context()))
+			require.NoError(t, c.Start(name, ofRelease(release010)).AwaitReady(t.Context()))
 		}
 		c.Start("stray")
 		c.Net().Cut([]string{"stray"}, []string{"a", "b"})
 		require.NoError(t, c.Node("stray").AwaitReady(t.Context()))
 		require.Equal(t, engine.LatestRelease, agreed(t, c.Node("stray")))
 		c.Converge()
-		require.Equal(t, engine.FirstRelease, agreed(t, c.Node("stray")))
+		require.Equal(t, release010, agreed(t, c.Node("stray")))
 		require.Empty(t, c.Node("a").Ended())
 	})
 }
@@ -167,7 +204,7 @@ func TestFixedBuiltinHandlerTakesOverOnceAllMembersHaveIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, 1)
 		for _, name := range []string{"a", "b"} {
-			require.NoError(t, c.Start(name, unites("latest", engine.FirstRelease)).AwaitReady(t.Context()))
+			require.NoError(t, c.Start(name, unites("latest", release010)).AwaitReady(t.Context()))
 		}
 		for _, table := range []string{"carts", "back"} {
 			_, err := c.Node("a").CreateTable(t.Context(), table, engine.TableOptions{Handler: "set-union"})

@@ -50,7 +50,7 @@ type roundTrips struct {
 
 // newRoundTrips returns the state for the sender of a hello.
 func (en *env) newRoundTrips(h helloFrame) roundTrips {
-	return roundTrips{isMeasured: h.site() != en.cfg.Site && min(h.release(), en.cfg.Release) >= releaseThirteen}
+	return roundTrips{isMeasured: h.site() != en.cfg.Site}
 }
 
 func (r *roundTrips) add(sample time.Duration) {

@@ -73,14 +73,11 @@ func TestOneStallDoesNotChangeTheRoundTrip(t *testing.T) {
 	require.Len(t, r.samples, numRoundTripSamples)
 }
 
-func TestPingsGoOnlyToOtherSitesThatUnderstandThem(t *testing.T) {
+func TestPingsGoOnlyToOtherSites(t *testing.T) {
 	t.Parallel()
 	f, pings := newTestCluster(t), map[string]bool{}
 	f.change = func(cfg *Config) {
-		switch cfg.Name {
-		case "old":
-			cfg.Release = releaseThirteen - 1
-		case "far":
+		if cfg.Name == "far" {
 			cfg.Site = "us"
 		}
 	}
@@ -90,11 +87,11 @@ func TestPingsGoOnlyToOtherSitesThatUnderstandThem(t *testing.T) {
 		}
 		return true
 	}
-	for _, name := range []string{"a", "b", "far", "old"} {
+	for _, name := range []string{"a", "b", "far"} {
 		f.start(name)
 	}
 	f.run(3 * time.Second)
-	require.Len(t, f.core("far").members.sorted, 3)
+	require.Len(t, f.core("far").members.sorted, 2)
 	require.Equal(t, map[string]bool{"a>far": true, "far>a": true, "b>far": true, "far>b": true}, pings)
 }
 

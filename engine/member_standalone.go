@@ -12,7 +12,6 @@ import (
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
 	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/kinds"
 )
 
 // Joining after running alone.
@@ -187,9 +186,6 @@ const (
 	replayBytes = 4 << 20
 )
 
-var errStripped = errors.New("members of an earlier release support neither expiry nor order home, so the data that this node accepted while standalone was added without them; " +
-	"upgrade those members, and set them again with 'kvnode table alter' and 'kvnode expire'")
-
 // replaySet is the data that a node accepted while it was standalone. It is replayed like the
 // writes of a client that has read nothing: values become siblings of the cluster's, missing tables
 // and modules are added, and in everything else the cluster's records win.
@@ -207,15 +203,10 @@ type replaySet struct {
 	parts   []*partition // remaining partitions of the current table
 	keys    []string     // remaining keys of parts[0]
 	written int
-	// isStripped is set if options or expiry times were omitted because some member does not
-	// support them.
-	isStripped bool
 	// origin is that of the standalone node. mayShareEdits is set if the cluster may have some of the same edits, from a
 	// backup.
 	origin        uint64
 	mayShareEdits bool
-	// lacksTypes is set once the alarm about omitted content types has been raised.
-	lacksTypes bool
 }
 
 // setAside moves the catalogue and all tables into a replay set, and leaves the store empty.
@@ -270,9 +261,6 @@ func (b *boot) replay() (done bool) {
 			continue
 		}
 		b.toReplay = b.toReplay[1:]
-		if l.isStripped {
-			b.report(Event{Kind: EventAlarm, Err: errStripped})
-		}
 		b.report(Event{Kind: EventWritesReplayed, Attrs: []slog.Attr{slog.Int("keys", l.written)}})
 	}
 	return len(b.toReplay) == 0
@@ -336,8 +324,7 @@ func (b *boot) replayKey(l *replaySet, from *partition, key string) (size int) {
 	if err != nil {
 		return 0 // another member has just dropped the table
 	}
-	versions := b.downgraded(l, t, convertVersions(b.replayedVersions(l, from, key), l.facts.Tables[t.name].Options, t.options))
-	versions = b.withoutDecimals(t, b.withoutTypes(l, t, versions))
+	versions := b.unexpired(t, convertVersions(b.replayedVersions(l, from, key), l.facts.Tables[t.name].Options, t.options))
 	versions = b.withReplayedAuthors(l, versions)
 	p := t.partition(key)
 	again := replica.Reissued{Key: key}
@@ -362,20 +349,6 @@ func (b *boot) replayKey(l *replaySet, from *partition, key string) (size int) {
 	return size + len(key)
 }
 
-// downgraded returns the versions of a key unless it has expired. It strips their expiry times if
-// some member does not support them.
-func (b *boot) downgraded(l *replaySet, t *table, versions []replica.Version) []replica.Version {
-	if !slices.ContainsFunc(versions, func(v replica.Version) bool { return !v.Ends.IsNever() }) {
-		return versions
-	}
-	if versions = slices.Clone(b.unexpired(t, versions)); b.members.leastRelease() < releaseFour {
-		for i := range versions {
-			versions[i].Ends, l.isStripped = replica.Instant{}, true
-		}
-	}
-	return versions
-}
-
 // replayCatalogue writes the tables, modules and handlers that the cluster lacks.
 func (b *boot) replayCatalogue(l *replaySet) {
 	there := map[string]bool{}
@@ -385,7 +358,7 @@ func (b *boot) replayCatalogue(l *replaySet) {
 	b.replayPlugins(l)
 	b.replayLineage(l)
 	for _, t := range l.tables {
-		o := b.downgradedOptions(l, t)
+		o := b.withoutSchema(t.name, t.options)
 		hasKeys := slices.ContainsFunc(t.parts[:], (*partition).hasKeys)
 		_, events, err := b.createRecord(t.name, func(held []replica.Version) ([]byte, error) { return b.carriedCreation(held, o, hasKeys) })
 		if !errors.Is(err, errUnchanged) {
@@ -401,27 +374,6 @@ func (b *boot) replayCatalogue(l *replaySet) {
 	}
 }
 
-// downgradedOptions strips the options that some member does not support. A content table would
-// lose its values that way, so it only raises an alarm.
-func (b *boot) downgradedOptions(l *replaySet, t *table) TableOptions {
-	o := t.options
-	if (o.Order != "" || o.TTL != "") && b.members.leastRelease() < releaseFour {
-		o.Order, o.TTL, l.isStripped = "", "", true
-	}
-	if t.hasOwnedKeys() && b.members.leastRelease() < kinds.Owned.Level() {
-		o.Owned = ""
-		b.report(Event{Kind: EventAlarm, Table: t.name, Err: errOwnedStripped})
-	}
-	o.AcceptOldWrites = o.AcceptOldWrites && b.members.leastRelease() >= releaseThirteen
-	if b.members.leastRelease() < kinds.Redis.Level() {
-		o = withoutRedis(o)
-	}
-	if t.hasReferences() && b.members.leastRelease() < kinds.Content.Level() {
-		b.report(Event{Kind: EventAlarm, Table: t.name, Err: errContentTooEarly})
-	}
-	return b.withoutSiteOptions(t.name, b.withoutCacheOptions(t.name, b.withoutSchema(t.name, o)))
-}
-
 // replayPlugins writes the modules, plugins and markers that the cluster lacks.
 func (b *boot) replayPlugins(l *replaySet) {
 	for _, prefix := range []string{catalogue.KeyModule, catalogue.KeyPlugin, catalogue.KeyMarker} {
@@ -430,7 +382,7 @@ func (b *boot) replayPlugins(l *replaySet) {
 				if len(held) > 0 {
 					return nil, errUnchanged
 				}
-				return b.downgradedPlugin(key, versions[len(versions)-1].Value), nil
+				return versions[len(versions)-1].Value, nil
 			})
 		}
 	}
@@ -446,13 +398,11 @@ func (b *boot) replayHandlers(l *replaySet, was *table) {
 		b.replayRecord(key, func([]replica.Version) ([]byte, error) { return b.codec.Encode(record), nil })
 	}
 	if e, ok := l.facts.Handlers[was.name]; ok && e.Active.TableEpoch == was.epoch {
-		write(catalogue.KeyHandler+t.name, b.downgradedHandlers(t.name, e.At(t.epoch)))
+		write(catalogue.KeyHandler+t.name, e.At(t.epoch))
 	}
 	if w, ok := l.facts.Shadows[was.name]; ok && w.TableEpoch == was.epoch {
 		w.TableEpoch = t.epoch
-		if w, ok = b.downgradedShadow(w); ok {
-			write(catalogue.KeyShadow+t.name, w)
-		}
+		write(catalogue.KeyShadow+t.name, w)
 	}
 }
 

@@ -74,9 +74,6 @@ func (h peerClock) timeAt(now time.Time) int64 { return h.began + now.Sub(h.sinc
 // observe records the clock in a peer's hello. Of several hellos, the one with the lowest latency
 // is the best estimate, and is kept.
 func (c *clusterClock) observe(p *peer, now time.Time) {
-	if p.hello.release() < releaseFour {
-		return // earlier releases report only the minute
-	}
 	flags := p.hello.Tables[len(p.hello.Tables)-1].Clocks
 	next := peerClock{began: p.hello.began(), since: p.since, at: now, ahead: int64(flags) >> aheadShift * aheadUnit, isReliable: flags&flagReliableTime != 0}
 	if last, known := c.heard[p.hello.Name]; known && last.began == next.began {

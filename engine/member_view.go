@@ -73,7 +73,7 @@ type peerView struct {
 func (m *membership) publish() {
 	m.noteActivity()
 	m.noteReleases()
-	v := &clusterView{self: m.cfg.Name, ready: m.boot.ready, releases: map[string]Release{}, hasDisk: m.persists(), hasDiskByActor: map[clock.Actor]bool{}}
+	v := &clusterView{self: m.cfg.Name, ready: m.boot.ready, releases: map[string]Release{}, hasDisk: m.store.hasDisk(), hasDiskByActor: map[clock.Actor]bool{}}
 	v.diskState = m.retirement.persister.diskState()
 	for _, p := range m.sorted {
 		v.hasLeaving = v.hasLeaving || p.hello.Leaving

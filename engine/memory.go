@@ -30,7 +30,7 @@ import (
 // is estimated and not measured, because the heap includes garbage, and would make simulations differ from run
 // to run.
 
-// memoryState is a set of flags in the release digest. Earlier releases ignore them.
+// memoryState is a set of flags in the release digest.
 type memoryState uint64
 
 const (
@@ -393,18 +393,15 @@ func withMemoryState(digests []tableDigest, s memoryState) []tableDigest {
 
 // memoryState returns the state of the sender's memory.
 func (h helloFrame) memoryState() memoryState {
-	if h.release() < releaseThirteen {
-		return 0
-	}
 	return memoryState(h.Tables[len(h.Tables)-1].Clocks) & memoryStates
 }
 
 // memoryDigest is the pseudo-table under which a hello announces the sender's env.writeCeiling, in Epoch.
 const memoryDigest = "/memory"
 
-// withWriteCeiling adds it to the digests of a hello, if there is a limit and all members understand it.
+// withWriteCeiling adds it to the digests of a hello, if there is a limit and the node is ready.
 func (en *env) withWriteCeiling(digests []tableDigest) []tableDigest {
-	if en.cfg.Memory.Bytes() == 0 || !en.store.understands(releaseThirteen) {
+	if en.cfg.Memory.Bytes() == 0 || !en.store.isReady() {
 		return digests
 	}
 	return append(digests, tableDigest{Table: memoryDigest, Epoch: uint64(en.writeCeiling())})

@@ -254,10 +254,7 @@ func (w *waiter) isExcused(p *peer) bool {
 	return w.isRemoval && p.hello.memoryState()&memoryExhausted != 0
 }
 
-// isStale reports whether a member in that state must not be the home node for others. Earlier releases
-// choose homes without regard to memory, so it is false while any member has one.
-func (en *env) isStale(s memoryState) bool {
-	return s&memoryStale != 0 && en.store.understands(releaseThirteen)
-}
+// isStale reports whether a member in this state must not be the home node for others.
+func (s memoryState) isStale() bool { return s&memoryStale != 0 }
 
-func (en *env) isSelfStale() bool { return en.isStale(en.announcedMemory) }
+func (en *env) isSelfStale() bool { return en.announcedMemory.isStale() }

@@ -72,17 +72,19 @@ func (e *Engine) installAfter(
 	if err := e.AwaitReady(ctx); err != nil {
 		return PluginInfo{}, err
 	}
-	var err error
-	if rec.Limits, err = e.core.installedLimits(l); err != nil {
-		return PluginInfo{}, err
-	}
-	info, err := e.core.checkModule(ctx, module, rec.Limits)
+	rec.Limits = e.core.installedLimits(l)
+	info, err := e.core.loader.resolver.Check(ctx, module, rec.Limits)
 	if err != nil {
 		return PluginInfo{}, err
 	}
 	own, _ := e.core.builtinOf(name, rec.SHA256)
-	rec.Imports, rec.ThreeWay = boundedImports(info.Imports), (info.ThreeWay || own.ThreeWay) && e.core.store.understands(releaseThirteen)
+	rec.Imports, rec.ThreeWay = boundedImports(info.Imports), info.ThreeWay || own.ThreeWay
 	return e.install(ctx, rec, module)
+}
+
+// installedLimits returns the limits that an installation records if it is asked for these.
+func (en *env) installedLimits(asked Limits) Limits {
+	return tablerules.InstalledLimits(asked, en.loader.resolver.Defaults())
 }
 
 // install writes whatever is missing of a module that has passed its check.
@@ -289,7 +291,7 @@ func (c *Core) pluginInfo(r catalogue.Plugin) PluginInfo {
 		Rewriter: r.Rewriter, Here: s.hasModule(r.SHA256), Tables: []string{}, Builtin: c.isBuiltin(r),
 	}
 	own, _ := c.builtinOf(r.Name, r.SHA256)
-	out.ThreeWay = r.ThreeWay || own.ThreeWay && s.understands(releaseThirteen)
+	out.ThreeWay = r.ThreeWay || own.ThreeWay
 	if checked, err := backend.ReadCheck(r.Check, r.SHA256, r.Limits, c.loader.resolver.Defaults()); err == nil {
 		out.Checked = &checked
 	}

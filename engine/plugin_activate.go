@@ -34,7 +34,7 @@ func (e *Engine) ActivateWith(ctx context.Context, table, plugin string, a kv.Ac
 	}
 	t, p, err := e.candidate(ctx, table, plugin, a.Config)
 	if err == nil {
-		err = e.core.checkMergeMode(t.options, p.Name, a.Merge)
+		err = checkMergeMode(t.options, p.Name, a.Merge)
 	}
 	if err != nil {
 		return Handler{}, err
@@ -62,7 +62,7 @@ func (e *Engine) ActivateWith(ctx context.Context, table, plugin string, a kv.Ac
 func (e *Engine) candidate(ctx context.Context, name, plugin string, config *string) (*table, catalogue.Plugin, error) {
 	t, err := e.readable(ctx, name)
 	if err == nil {
-		err = e.core.checkConfigOption(t.options, config)
+		err = checkConfigOption(t.options, config)
 	}
 	if err == nil {
 		err = e.installBuiltin(ctx, plugin)
@@ -116,10 +116,10 @@ func (e *Engine) Rollback(ctx context.Context, table string) (Handler, error) {
 	if err != nil {
 		return Handler{}, err
 	}
-	installed, canChoose := e.core.store.plugins(), e.core.store.understands(releaseThirteen)
+	installed := e.core.store.plugins()
 	rec, err := e.decideHandlerSettling(ctx, t, func(before catalogue.Handlers, _ bool) (catalogue.Handlers, error) {
 		after, err := before.Back(e.core.unixMilli(), installed)
-		if own, _ := e.core.builtinOf(after.Active.Plugin, after.Active.SHA256); own.ThreeWay && after.Active.Merge == "" && canChoose {
+		if own, _ := e.core.builtinOf(after.Active.Plugin, after.Active.SHA256); own.ThreeWay && after.Active.Merge == "" {
 			after.Active.Merge = kv.MergeSiblings // so that upgradeBuiltin leaves it
 		}
 		return after, err

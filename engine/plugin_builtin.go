@@ -135,7 +135,7 @@ func (e *Engine) installCurrentVersion(ctx context.Context, name string, own Bui
 	// Date the installation after all activations so far. upgradeBuiltin takes an activation that
 	// is later than the installation to be an operator's rollback.
 	after := catalogue.Plugin{Time: e.core.store.lastActivation()}
-	if first, ok := e.core.store.firstPlugin(name); ok && !e.core.isBuiltinVersion(first) && e.core.store.understands(releaseThirteen) {
+	if first, ok := e.core.store.firstPlugin(name); ok && !e.core.isBuiltinVersion(first) {
 		after.Time, after.Standby = max(after.Time, first.Time), true // the name stays the user's
 	}
 	if _, err := e.installAfter(ctx, after, name, own.Module, own.Limits, WithCheck(own.Check)); err != nil {
@@ -147,9 +147,12 @@ func (e *Engine) installCurrentVersion(ctx context.Context, name string, own Bui
 // lacksPerByte reports whether a built-in module was installed before the cluster had limits per byte, and
 // is now due to get them. It is not if an operator has given it limits.
 func (en *env) lacksPerByte(held catalogue.Plugin, own Builtin) bool {
-	due, err := en.installedLimits(own.Limits)
-	return err == nil && hasPerByte(due) && !hasPerByte(held.Limits) && held.Given == 0 && en.store.understands(en.cfg.Release)
+	due := en.installedLimits(own.Limits)
+	return hasPerByte(due) && !hasPerByte(held.Limits) && held.Given == 0 && en.store.understands(en.cfg.Release)
 }
+
+// hasPerByte reports whether some limit grows with the input.
+func hasPerByte(l Limits) bool { return l.FuelPerByte != 0 || l.MemoryPerByte != 0 }
 
 // lastActivation returns the latest time of any active handler record.
 func (s *store) lastActivation() (last uint64) {

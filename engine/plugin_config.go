@@ -30,14 +30,14 @@ var (
 func asksForConfig(config *string) bool { return config != nil && *config != "" }
 
 // checkConfigOption refuses a configuration that no handler of a table with these options can have.
-func (en *env) checkConfigOption(o TableOptions, config *string) error {
+func checkConfigOption(o TableOptions, config *string) error {
 	switch err := tablerules.CheckHandlerConfig(config); {
 	case err != nil || !asksForConfig(config):
 		return err
 	case kinds.Has(o, kinds.NoHandler):
 		return fmt.Errorf("%w: handler configuration: a content table has no handler: leave the option out", ErrBadOption)
 	}
-	return en.requireRelease(releaseThirteen, "a handler configuration")
+	return nil
 }
 
 // checkConfig asks the module of a record whether it accepts the record's configuration. If it does not,
@@ -144,37 +144,9 @@ func (e *Engine) reconfigure(ctx context.Context, t *table, mode kv.MergeMode, c
 		if !h.SameModule(checked) {
 			return fmt.Errorf("%w: the table's handler was replaced meanwhile: try again", ErrConflict)
 		}
-		if h.Config = config; mode != "" && e.core.canHaveMode(t.options, mode) {
+		if h.Config = config; mode != "" && catalogue.AllowsMode(t.options, mode) {
 			h.Merge = mode
 		}
 		return nil
 	})
-}
-
-// downgradedHandlers returns a standalone node's handler records in a form that all members can read.
-// A handler that loses its configuration is disabled, since it would merge by other rules.
-func (b *boot) downgradedHandlers(table string, h catalogue.Handlers) catalogue.Handlers {
-	if b.members.leastRelease() >= releaseThirteen {
-		return h
-	}
-	out := catalogue.Handlers{Active: h.Active.WithoutAdditions()}
-	if h.Active.Config != "" {
-		out.Active.Disabled, out.Active.ByHand = true, true
-		b.report(Event{Kind: EventAlarm, Table: table, Err: fmt.Errorf("the handler was disabled, because some member cannot read its configuration %.200q: "+
-			"once all members are upgraded, run 'kvnode plugin activate %s %s' with --handler-config", h.Active.Config, table, h.Active.Plugin)})
-	}
-	for _, r := range h.Earlier {
-		if r.Config == "" {
-			out.Earlier = append(out.Earlier, r.WithoutAdditions())
-		}
-	}
-	return out
-}
-
-// downgradedShadow is downgradedHandlers for a shadow, which ends if it would lose its configuration.
-func (b *boot) downgradedShadow(w catalogue.Handler) (_ catalogue.Handler, ok bool) {
-	if b.members.leastRelease() >= releaseThirteen {
-		return w, true
-	}
-	return w.WithoutAdditions(), w.Config == ""
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// tagResolver has default limits per byte, and two more modules. "tag" takes a configuration, and puts it
-// before the union of the versions. "heavy" is "union" with a long initialization.
+// tagResolver has default limits per byte, and one more module. "tag" takes a configuration, and puts it
+// before the union of the versions.
 type tagResolver struct{ enginetest.Handlers }
 
 // perByteDefaults are the limits that a new installation records.
@@ -30,22 +30,16 @@ func (r tagResolver) Defaults() engine.Limits {
 }
 
 func (r tagResolver) Check(ctx context.Context, module []byte, l engine.Limits) (engine.ModuleInfo, error) {
-	switch name, _, _ := strings.Cut(string(module), " "); name {
-	case "tag":
-		return engine.ModuleInfo{InitFuel: 80_000_000}, nil
-	case "heavy":
-		return engine.ModuleInfo{InitFuel: 80_000_001}, nil
+	if name, _, _ := strings.Cut(string(module), " "); name == "tag" {
+		return engine.ModuleInfo{}, nil
 	}
 	return r.Handlers.Check(ctx, module, l)
 }
 
 func (r tagResolver) Load(ctx context.Context, module []byte, l engine.Limits) (engine.LoadedHandler, error) {
 	union, err := r.Handlers.Load(ctx, []byte("union"), l)
-	switch name, _, _ := strings.Cut(string(module), " "); name {
-	case "tag":
+	if name, _, _ := strings.Cut(string(module), " "); name == "tag" {
 		return tagHandler{LoadedHandler: union}, err
-	case "heavy":
-		return union, err
 	}
 	return r.Handlers.Load(ctx, module, l)
 }
@@ -77,18 +71,13 @@ func (h tagHandler) Judge(ctx context.Context, key string, versions []replica.Ve
 	return v, err
 }
 
-// tagCluster starts a node with tagResolver for each name. Those whose name starts with "old" are of the
-// release before configurations.
+// tagCluster starts a node with tagResolver for each name.
 func tagCluster(t *testing.T, seed uint64, names ...string) *enginetest.Cluster {
 	t.Helper()
 	c := enginetest.NewCluster(t, seed)
 	c.UseResolver(tagResolver{})
 	for _, name := range names {
-		release := engine.LatestRelease
-		if strings.HasPrefix(name, "old") {
-			release = 12
-		}
-		require.NoError(t, c.Start(name, ofRelease(release)).AwaitReady(t.Context()))
+		require.NoError(t, c.Start(name).AwaitReady(t.Context()))
 	}
 	return c
 }
@@ -358,25 +347,6 @@ func TestRenamedTableKeepsItsConfiguration(t *testing.T) {
 	})
 }
 
-func TestConfigurationIsRefusedWhileAMemberIsOld(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a, ctx := tagCluster(t, 2, "old", "a").Node("a"), t.Context()
-		_, err := a.Restore(ctx, backUp(t, openTagged(t).Node("a")))
-		require.ErrorIs(t, err, kv.ErrOldMembers)
-		_, err = a.Table(ctx, "carts")
-		require.ErrorIs(t, err, engine.ErrNoTable)
-
-		createTagged(t, a, "")
-		o := engine.TableOptions{Handler: "tags", HandlerConfig: new("x")}
-		_, err = a.CreateTable(ctx, "new", o)
-		require.ErrorIs(t, err, kv.ErrOldMembers)
-		_, err = a.AlterTable(ctx, "carts", o)
-		require.ErrorIs(t, err, kv.ErrOldMembers)
-		_, err = a.ActivateWith(ctx, "carts", "tags", kv.Activation{Config: o.HandlerConfig, Shadow: true})
-		require.ErrorIs(t, err, kv.ErrOldMembers)
-	})
-}
-
 func TestStandaloneNodeBringsItsConfiguration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := tagCluster(t, 1, "a", "b")
@@ -386,20 +356,5 @@ func TestStandaloneNodeBringsItsConfiguration(t *testing.T) {
 		c.Converge()
 		require.Equal(t, 1, c.Count(engine.EventWritesReplayed))
 		everywhere(t, c, "k", "x:1,2")
-	})
-}
-
-func TestStandaloneNodeDisablesAConfiguredHandlerThatOldMembersCannotRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := tagCluster(t, 1, "old", "a")
-		a := startAlone(t, c)
-		createTagged(t, a, "x")
-		fork(t, a, "k", "1", "2")
-		c.Converge()
-		active := info(t, c.Node("old"), "carts").Active
-		require.Empty(t, active.Config)
-		require.Zero(t, active.Limits)
-		require.Equal(t, engine.Disabled, get(t, c.Node("old"), "k").State)
-		require.ErrorContains(t, eventsOf(c, "a", engine.EventAlarm)[0].Err, `its configuration "x"`)
 	})
 }

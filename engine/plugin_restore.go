@@ -26,7 +26,7 @@ func (o *restoration) inspectPlugin(ctx context.Context, p *archive.Plugin) erro
 		_, err := o.core.installableVersion(p.Name, own)
 		return err
 	}
-	_, err := o.core.checkModule(ctx, p.Module, p.Limits)
+	_, err := o.core.loader.resolver.Check(ctx, p.Module, p.Limits)
 	return err
 }
 
@@ -47,7 +47,7 @@ func (o *restoration) checkHandlers(t *archive.Table) error {
 	if t.Handler == nil {
 		return nil
 	}
-	return o.core.checkConfigOption(t.Options, &t.Handler.Config)
+	return checkConfigOption(t.Options, &t.Handler.Config)
 }
 
 // losesConfigTo reports whether the table's configuration would be ignored, because an existing table
@@ -170,17 +170,9 @@ func (o *restoration) writePlugin(ctx context.Context, p *archive.Plugin, planne
 		return err
 	case planned.pass != standbyModules:
 		return o.installRestored(ctx, p, catalogue.Plugin{Number: planned.number})
-	case s.understands(releaseThirteen):
-		first, _ := s.firstPlugin(p.Name)
-		return o.installRestored(ctx, p, catalogue.Plugin{Number: planned.number, Time: first.Time, Standby: true})
-	case !o.activates(isActive):
-		o.core.report(Event{Kind: EventAlarm, Err: fmt.Errorf("the plugin %s@%d was not restored, because calls of %s would run it: "+
-			"if you need it, restore with --merge once all members are upgraded", p.Name, p.Number, p.Name)})
-		return nil
 	}
-	o.core.report(Event{Kind: EventAlarm, Err: fmt.Errorf("a restored table needs the plugin %s@%.12s, and while a member is older that makes it "+
-		"the newest of its name: if it has functions, call them as NAME@NUMBER", p.Name, p.SHA256)})
-	return o.installRestored(ctx, p, catalogue.Plugin{Number: max(planned.number, nextNumber(s.modulesOf(p.Name)))})
+	first, _ := s.firstPlugin(p.Name)
+	return o.installRestored(ctx, p, catalogue.Plugin{Number: planned.number, Time: first.Time, Standby: true})
 }
 
 // activates reports whether the restore gives some table a handler that matches.
@@ -202,13 +194,7 @@ func (c *Core) keepsRollback(h archive.Handler) bool {
 
 // installRestored installs a module of the backup; see installAfter.
 func (o *restoration) installRestored(ctx context.Context, p *archive.Plugin, after catalogue.Plugin) error {
-	s := o.core.store
 	l := p.Limits
-	if hasPerByte(l) && !s.understands(releaseThirteen) {
-		l = withoutPerByte(l)
-		o.core.report(Event{Kind: EventAlarm, Err: fmt.Errorf("the plugin %s was restored without its limits per byte: once all members are upgraded, "+
-			"install it again with --fuel-per-byte %d --memory-per-byte %d", p.Name, p.Limits.FuelPerByte, p.Limits.MemoryPerByte)})
-	}
 	l.FuelPerByte, l.MemoryPerByte = tablerules.ExactPerByte(l.FuelPerByte), tablerules.ExactPerByte(l.MemoryPerByte)
 	info, err := o.installAfter(ctx, after, p.Name, p.Module, l, WithCheck(p.Check))
 	if err != nil {
@@ -269,7 +255,7 @@ func isRestoredAs(active catalogue.Handler, restored catalogue.Handlers) bool {
 }
 
 // restoredHandler returns the record for a handler of the backup, if its module is installed and the
-// members can read its configuration.
+// table can have its configuration.
 func (c *Core) restoredHandler(t *table, h archive.Handler) (catalogue.Handler, bool) {
 	p, installed := c.store.plugin(catalogue.PluginKey(h.Plugin, h.SHA256))
 	activated := c.unixMilli()
@@ -281,7 +267,7 @@ func (c *Core) restoredHandler(t *table, h archive.Handler) (catalogue.Handler, 
 			p, installed = current, hasCurrent
 		}
 	}
-	if !installed || c.checkConfigOption(t.options, &h.Config) != nil {
+	if !installed || checkConfigOption(t.options, &h.Config) != nil {
 		return catalogue.Handler{}, false
 	}
 	out := p.Handler(t.epoch, activated)
@@ -289,9 +275,9 @@ func (c *Core) restoredHandler(t *table, h archive.Handler) (catalogue.Handler, 
 	return out, true
 }
 
-// restoredMode returns the merge mode of a handler of the backup, if the table can have it now.
+// restoredMode returns the merge mode of a handler of the backup, if the table can have it.
 func (c *Core) restoredMode(t *table, h archive.Handler) kv.MergeMode {
-	if !c.canHaveMode(t.options, h.Merge) || c.checkMergeMode(t.options, h.Plugin, h.Merge) != nil {
+	if !catalogue.AllowsMode(t.options, h.Merge) || checkMergeMode(t.options, h.Plugin, h.Merge) != nil {
 		return ""
 	}
 	return h.Merge
@@ -299,7 +285,7 @@ func (c *Core) restoredMode(t *table, h archive.Handler) kv.MergeMode {
 
 // restoredActiveMode is restoredMode for the active handler. A built-in one without a mode gets its
 // default, as it would in an upgrade. It raises an alarm if the table will merge in another way than
-// it did, even after all members have been upgraded.
+// it did.
 func (c *Core) restoredActiveMode(t *table, h archive.Handler) kv.MergeMode {
 	own, _ := c.builtinOf(h.Plugin, h.SHA256)
 	if c.keepsRollback(h) {
@@ -311,8 +297,8 @@ func (c *Core) restoredActiveMode(t *table, h archive.Handler) kv.MergeMode {
 	}
 	mode := c.restoredMode(t, h)
 	if mode == "" && (isDefaultThreeWay != (h.Merge == kv.MergeThreeWay) || h.Merge == kv.MergeWhole) {
-		c.report(Event{Kind: EventAlarm, Table: t.name, Err: fmt.Errorf("the table was restored without its merge mode: "+
-			"once all members are upgraded, run 'kvnode table alter %s --merge %.40s'", t.name, h.Merge)})
+		c.report(Event{Kind: EventAlarm, Table: t.name, Err: fmt.Errorf("the table was restored without its merge mode %.40q, which it cannot have here: "+
+			"check it with 'kvnode table info %s'", h.Merge, t.name)})
 	}
 	return mode
 }

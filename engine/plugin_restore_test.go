@@ -128,23 +128,11 @@ func TestNewNameMeansItsNewestModuleFromTheStartEvenIfOnlyATableIsRestored(t *te
 	})
 }
 
-func TestRestoreSkipsAnOlderModuleWhileAMemberIsOld(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		from, c := emptyNode(t), tagCluster(t, 1, "old", "a")
-		install(t, from, "limit", "union")
-		install(t, c.Node("a"), "limit", "latest")
-		alarms := c.Count(engine.EventAlarm)
-		require.Empty(t, restore(t, c.Node("a"), backUp(t, from)).Plugins)
-		require.Equal(t, "latest", calledModule(t, c.Node("old"), "limit"))
-		require.Equal(t, alarms+1, c.Count(engine.EventAlarm))
-	})
-}
-
 func TestRestoredTableStaysRolledBackToAnEarlierBuiltinModule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := halfUpgraded(t)
 		a := c.Node("a")
-		createWith(t, a, "carts", engine.TableOptions{Handler: "json"})
+		createWith(t, c.Node("old"), "carts", engine.TableOptions{Handler: "json"})
 		finishUpgrade(t, c)
 		rollBack(t, a)
 		backup, other := backUp(t, a, kv.BackupTables("carts")), tagCluster(t, 2)

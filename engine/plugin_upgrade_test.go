@@ -23,7 +23,7 @@ func hashesOf(modules ...string) (out []string) {
 
 // previousRelease has the built-in handlers "json" and "same".
 func previousRelease(cfg *engine.Config) {
-	cfg.Release = 12
+	cfg.Release = release010
 	cfg.Builtin = func(name string) (engine.Builtin, bool) {
 		own, ok := map[string]engine.Builtin{
 			"json": {Module: []byte("latest"), Limits: engine.Limits{Fuel: 100}},
@@ -49,11 +49,13 @@ func thisRelease(cfg *engine.Config) {
 	}
 }
 
-// halfUpgraded returns the node old of the previous release, and a of this one.
+// halfUpgraded returns the node old of the previous release, and a of this one. The modules that old
+// installs get no limits per byte, like those in a data directory from before 0.1.0.
 func halfUpgraded(t *testing.T) *enginetest.Cluster {
 	t.Helper()
-	c := tagCluster(t, 1)
+	c := enginetest.NewCluster(t, 1)
 	require.NoError(t, c.Start("old", previousRelease).AwaitReady(t.Context()))
+	c.UseResolver(tagResolver{})
 	require.NoError(t, c.Start("a", thisRelease).AwaitReady(t.Context()))
 	return c
 }
@@ -82,7 +84,8 @@ func TestMixedClusterGetsThePreviousBuiltinHandlerAndThenTheNewOne(t *testing.T)
 		const before, after = `json@1 siblings fuel 100+0 config ""`, `json@2 three-way fuel 0+1000 config ""`
 		c := halfUpgraded(t)
 		a := c.Node("a")
-		require.Equal(t, before, describeHandler(createWith(t, a, "carts", engine.TableOptions{Handler: "json"})))
+		require.Equal(t, before, describeHandler(createWith(t, c.Node("old"), "carts", engine.TableOptions{Handler: "json"})))
+		require.Equal(t, 1, createWith(t, a, "other", engine.TableOptions{Handler: "json"}).Number)
 		_, err := a.InstallPlugin(t.Context(), "json", []byte("tag"), engine.Limits{})
 		require.ErrorIs(t, err, kv.ErrOldMembers)
 		fork(t, a, "k", "1", "2")
@@ -165,8 +168,8 @@ func TestUnchangedBuiltinModuleGetsLimitsPerByteUnlessItWasGivenLimits(t *testin
 		synctest.Test(t, func(t *testing.T) {
 			c := halfUpgraded(t)
 			a := c.Node("a")
-			createWith(t, a, "carts", engine.TableOptions{Handler: "same"})
-			_, err := a.InstallPlugin(t.Context(), "same", []byte("union"), given)
+			createWith(t, c.Node("old"), "carts", engine.TableOptions{Handler: "same"})
+			_, err := c.Node("old").InstallPlugin(t.Context(), "same", []byte("union"), given)
 			require.NoError(t, err)
 			finishUpgrade(t, c)
 			require.Equal(t, want, info(t, a, "carts").Active.Limits)

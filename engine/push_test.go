@@ -590,17 +590,6 @@ func TestCoreThatRestartsAloneFromItsDiskTakesPushes(t *testing.T) {
 	})
 }
 
-func TestPushIsRefusedWhileAMemberIsOld(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := enginetest.NewCluster(t, 1)
-		c.StartAll("a")
-		require.NoError(t, c.Start("b", func(cfg *engine.Config) { cfg.Release = 12 }).AwaitReady(t.Context()))
-		c.Converge()
-		_, err := c.Node("a").Push(t.Context(), "shop", []push.Write{{Table: "carts", Key: "k"}})
-		require.ErrorIs(t, err, kv.ErrOldMembers)
-	})
-}
-
 func TestReceiptsStayWhileAMemberLacksTheMark(t *testing.T) {
 	withShop(t, engine.TableOptions{}, func(t *testing.T, c *enginetest.Cluster, s *shop) {
 		t.Helper()

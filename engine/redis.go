@@ -21,16 +21,12 @@ import (
 	"fmt"
 
 	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/redis"
 	"github.com/kvnode/kvnode/internal/redis/value"
 )
 
 // RedisTables returns the access to an engine's Redis tables. It is for package kvnode.
 func RedisTables(e *Engine) redis.Tables { return redisTables{e} }
-
-// CheckRedis returns kv.ErrOldMembers unless all members support Redis tables.
-func (e *Engine) CheckRedis() error { return e.core.require(kinds.Redis.Requirement()) }
 
 type redisTables struct{ *Engine }
 
@@ -55,9 +51,6 @@ func (e redisTables) Run(ctx context.Context, name string, b *redis.Batch, r *re
 		return err
 	case b.IsPlainRead():
 		return e.runReads(ctx, t, b, r)
-	}
-	if err := e.CheckRedis(); err != nil {
-		return err // an older member has appeared, which would not take part in a handoff
 	}
 	if g := t.batches.grant.Load(); g != nil {
 		if err := e.runGranted(ctx, t, g, b, r); !errors.Is(err, errStaleBatch) && largeWriteOf(err) == nil {

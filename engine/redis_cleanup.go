@@ -18,7 +18,6 @@ import (
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/replica"
-	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/redis/value"
 )
 
@@ -130,7 +129,7 @@ func (c *redisCleaner) advance(t *table, w *cleanupWalk) {
 }
 
 func (c *redisCleaner) mayRemove(t *table) bool {
-	if !c.store.understands(kinds.Redis.Level()) || c.outgoing.isWindowFull() {
+	if !c.members.boot.ready || c.outgoing.isWindowFull() {
 		return false
 	}
 	g := c.home.tables.acquire(t)

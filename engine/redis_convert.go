@@ -19,8 +19,8 @@ import (
 )
 
 var (
-	errRedisStripped = errors.New("this node had a Redis table while it was standalone, but the cluster has members of an earlier release, " +
-		"or another type of table with this name: its keys were added to an ordinary table, with hashes and sets as JSON unless that exceeds 8 MiB")
+	errRedisStripped = errors.New("this node had a Redis table while it was standalone, but the cluster has " +
+		"another type of table with this name: its keys were added to an ordinary table, with hashes and sets as JSON unless that exceeds 8 MiB")
 	errBecameRedis = reword.As("the table has just become a Redis table: try again", ErrNotReady)
 )
 
@@ -29,19 +29,6 @@ func withoutRedis(o TableOptions) TableOptions {
 		o.Type = kv.Set
 	}
 	return o
-}
-
-// withoutDecimals turns the float counters that a standalone node replays into strings, if some member
-// could not read them.
-func (b *boot) withoutDecimals(t *table, versions []replica.Version) []replica.Version {
-	if !t.hasTypedValues() || b.members.leastRelease() >= releaseThirteen {
-		return versions
-	}
-	versions = slices.Clone(versions)
-	for i, v := range versions {
-		versions[i].Value = value.WithoutDecimals(v.Value)
-	}
-	return versions
 }
 
 // understandsValuesOf reports whether t can store the references or typed values of another table.

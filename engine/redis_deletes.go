@@ -10,11 +10,10 @@ import (
 	"github.com/kvnode/kvnode/internal/redis/value"
 )
 
-// deletionIn returns how a Redis table deletes. Nothing is concurrent with the writes of a sole member,
-// and older members would merge the other ways differently.
+// deletionIn returns how a Redis table deletes. Nothing is concurrent with the writes of a sole member.
 func (en *env) deletionIn(t *table) value.Deletion {
 	switch {
-	case !en.store.understands(releaseThirteen) || en.published.Load().isOnlyMember():
+	case en.published.Load().isOnlyMember():
 		return value.LeaveTombstone
 	case t.isPerSite():
 		// Each site has its own home. One site deletes a counter that it has drained while another increments it, and

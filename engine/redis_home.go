@@ -4,7 +4,6 @@ package engine
 // are requests of the home protocol (home.go), which routes them and applies each at most once.
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,7 +49,7 @@ type batchAnswerFrame struct {
 
 // forwardBatch has the table's home run a batch, which may be this node.
 func (e *Engine) forwardBatch(ctx context.Context, t *table, b *redis.Batch, r *redis.Result) error {
-	if err := cmp.Or(e.core.checkRemoteLevel(t, t.options.Ack), e.core.checkCommands(b)); err != nil {
+	if err := checkRemoteLevel(t, t.options.Ack); err != nil {
 		return err
 	}
 	op := operation{Level: t.options.Ack, batch: new(*b), timeout: redis.Timeout}
@@ -69,24 +68,11 @@ func (e *Engine) forwardBatch(ctx context.Context, t *table, b *redis.Batch, r *
 	return call.lastAnswer.err
 }
 
-// checkCommands refuses a batch that an older home could run only in part.
-func (en *env) checkCommands(b *redis.Batch) error {
-	if en.store.understands(releaseThirteen) || en.cfg.Release < releaseThirteen {
-		return nil
-	}
-	if name := redis.LaterCommandIn(b.Commands); name != "" {
-		return en.requireRelease(releaseThirteen, name)
-	}
-	return nil
-}
-
 func (rs *requesters) onBatch(from clock.Actor, f batchFrame) error {
 	if f.Request.Operation.Kind != opWrite {
 		return fmt.Errorf("%w: a batch with the verb %d", errFrame, f.Request.Operation.Kind)
 	}
 	f.Batch.Memory, f.Batch.Seed = rs.cfg.Memory, from.Origin()+f.Request.Number
-	sender := rs.home.members.peers[from]
-	f.Batch.IsFromOldNode = sender == nil || sender.hello.release() < releaseThirteen
 	f.Request.Operation.batch, f.Request.Operation.timeout = &f.Batch, min(f.Timeout, answerRetention)
 	return rs.onRequest(from, f.Request)
 }

@@ -152,6 +152,6 @@ func (en *env) authorLocked(t *table, p *partition, versions []replica.Version, 
 	}
 	return value.Author{
 		Origin: en.cfg.Actor.Origin(), Stamp: p.rep.NextStamp(en.stamp(), floor), Horizon: p.rep.Horizon(),
-		Deletion: en.deletionIn(t), HasOldMembers: !en.store.understands(releaseThirteen),
+		Deletion: en.deletionIn(t),
 	}
 }

@@ -121,26 +121,6 @@ func TestDeleteSparesAKeyThatTheOtherSideCreatedButEndsASession(t *testing.T) {
 	})
 }
 
-func TestDeleteLeavesATombstoneWhileAMemberIsOfTheLastRelease(t *testing.T) {
-	testsize.SkipUnderRace(t)
-	synctest.Test(t, func(t *testing.T) {
-		w := newSimWorld(t, 1, simProfile{}, map[string]int{})
-		defer w.close()
-		w.configure = func(cfg *Config) {
-			if len(w.nodes) == 0 {
-				cfg.Release = releaseThirteen - 1
-			}
-		}
-		w.startCluster()
-		home := w.nodes[2]
-		w.cutOff(func(n *simNode) bool { return n == w.nodes[0] })
-		home.do("HSET cart tea 1")
-		home.do("DEL cart", "SET zero 0")
-		require.True(t, home.core.store.tables[simTable].partition("cart").versions("cart")[0].Deleted)
-		require.Equal(t, len("0"), home.storedBytes("zero"))
-	})
-}
-
 // runSites starts two sites of some nodes each, 100 ms apart, with a table whose scope is the site.
 func runSites(t *testing.T, seed, nodesPerSite int, scenario func(w *simWorld)) {
 	t.Helper()

@@ -98,5 +98,5 @@ func (en *env) canMergeInStep(versions []replica.Version, hasNoHandler bool) boo
 	for _, v := range versions {
 		size += len(v.Value)
 	}
-	return size <= maxCounterBytes && (hasNoHandler || !value.NeedsHandler(redisValues(versions), en.store.originOf(versions).redisBase()))
+	return size <= maxCounterBytes && (hasNoHandler || !value.NeedsHandler(redisValues(versions), originOf(versions).redisBase()))
 }

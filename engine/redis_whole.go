@@ -42,7 +42,7 @@ func (t *table) isWhole() bool { return t.hasTypedValues() && t.isThreeWay() }
 
 // needsRedisHandler reports whether the handler of a Redis table is asked about siblings.
 func (en *env) needsRedisHandler(t *table, key string, versions []replica.Version) bool {
-	from := en.store.originOf(versions)
+	from := originOf(versions)
 	if !t.isWhole() {
 		return value.NeedsHandler(redisValues(versions), from.redisBase())
 	}
@@ -320,7 +320,7 @@ func (k *keyspace) editOf(key string) *merge.Edit {
 }
 
 // resolveByHand gives the value of a resolution the type that it would get as a handler's verdict.
-func resolveByHand(w *replica.Write, versions []replica.Version, allowsDecimals bool) (err error) {
+func resolveByHand(w *replica.Write, versions []replica.Version) (err error) {
 	siblings := redisValues(versions)
 	decided, err := value.ParseVerdict(w.Value, siblings)
 	switch {
@@ -331,9 +331,6 @@ func resolveByHand(w *replica.Write, versions []replica.Version, allowsDecimals 
 		return err
 	}
 	stored := new(value.Rebase(decided, siblings)).Encode()
-	if !allowsDecimals {
-		stored.Bytes = value.WithoutDecimals(stored.Bytes)
-	}
 	w.Value, w.Delete, w.Ends = stored.Bytes, stored.IsDeleted, redisExpiry(stored.Expires)
 	return checkValue(w.Key, w.Value)
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -15,7 +14,6 @@ import (
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/test/testsize"
-	"github.com/kvnode/kvnode/kv"
 )
 
 func runWholeScenario(t *testing.T, scenario func(w *simWorld, home, other *simNode)) {
@@ -259,24 +257,6 @@ func TestConflictWithoutABaseKeepsItsMergeWhenATableGetsWholeValues(t *testing.T
 		w.apart(home, other, "HSET h a 1", "HSET h b 1")
 		w.activateWhole()
 		require.Equal(w.t, "1 a 1 b 1 c 1 f o", other.do("HSET h c 1", "HGETALL h"))
-	})
-}
-
-func TestWholeValuesNeedAllMembers(t *testing.T) {
-	testsize.SkipUnderRace(t)
-	synctest.Test(t, func(t *testing.T) {
-		w := newSimWorld(t, 1, simProfile{}, map[string]int{})
-		defer w.close()
-		w.configure = func(cfg *Config) {
-			if len(w.nodes) == 0 {
-				cfg.Release = releaseThirteen - 1
-			}
-		}
-		w.startCluster()
-		require.ErrorIs(t, w.nodes[2].call(func(ctx context.Context, e *Engine) error {
-			_, err := e.AlterTable(ctx, simTable, TableOptions{Merge: kv.MergeWhole})
-			return err
-		}), kv.ErrOldMembers)
 	})
 }
 

@@ -154,17 +154,15 @@ func (r *repairs) pullersBefore(id catalogue.PartitionID, source *peer) (before 
 	own := xxh3.HashStringSeed(r.cfg.Name, seed)
 	for _, p := range r.members.sorted {
 		isAble := p.hello.Ready && !p.isStandalone() && p.hello.memoryState()&memoryExhausted == 0 && !p.links.has(source.hello.Name, linkMissing)
-		if isAble && r.sharesRepair(p) && xxh3.HashStringSeed(p.hello.Name, seed) > own {
+		if isAble && p.sharesRepair() && xxh3.HashStringSeed(p.hello.Name, seed) > own {
 			before = append(before, p)
 		}
 	}
 	return before
 }
 
-// sharesRepair reports whether a peer is in this node's site, and follows the same rules.
-func (en *env) sharesRepair(p *peer) bool {
-	return !p.isRemote() && p.hello.release() >= releaseThirteen && p.isResponsive()
-}
+// sharesRepair reports whether a peer is in this node's site, and can pull for it.
+func (p *peer) sharesRepair() bool { return !p.isRemote() && p.isResponsive() }
 
 // waitFor returns the wait for a partition. It begins a new one if what was awaited has arrived.
 func (r *repairs) waitFor(id catalogue.PartitionID, ours, theirs clock.Clock) *pullWait {
@@ -254,7 +252,7 @@ func (b *boot) leavesCopyToSite(donor *peer) bool {
 	s.copyWaitSince = orDefault(s.copyWaitSince, b.now)
 	var before []*peer
 	for _, p := range b.members.sorted {
-		if b.sharesRepair(p) && !p.hello.Ready && b.isOlder(p) {
+		if p.sharesRepair() && !p.hello.Ready && b.isOlder(p) {
 			before = append(before, p)
 		}
 	}

@@ -29,7 +29,7 @@ const (
 	// noMoreSteps is the Step of the final pull, which only acknowledges the last chunk.
 	noMoreSteps = math.MaxUint64
 	// inquiryStep is the Step of a pull that asks only whether the first chunk is still to come. If it
-	// is not, the answer is Gone. Earlier releases answer Gone too if they do not know the transfer.
+	// is not, the answer is Gone.
 	inquiryStep = 0
 	// maxTransfers bounds the concurrent incoming transfers.
 	maxTransfers = 64
@@ -156,8 +156,7 @@ func (r *repairs) hasLargeTransfer() bool {
 	return false
 }
 
-// sendFinalAck tells the peer that its last chunk has arrived. Earlier releases ignore this as an
-// out-of-order pull.
+// sendFinalAck tells the peer that its last chunk has arrived.
 func (r *repairs) sendFinalAck(t *transfer) {
 	f := pullFrame{ID: t.p.id, Xfer: t.id, Step: noMoreSteps, Question: replica.Question{}.AppendBinary(nil)}
 	r.send(t.peer, LaneFast, r.codec.frame(framePull, f))

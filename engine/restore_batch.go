@@ -223,15 +223,15 @@ func (o *restoration) restoreLocked(t *table, ws []replica.Write, parts []*parti
 	}
 	var refused error
 	now := c.time()
-	done, origin, takesReceipts := make([]replica.Written, len(ws)), c.store.understands(releaseTwo), c.store.understands(releaseThirteen)
+	done := make([]replica.Written, len(ws))
 	for i, w := range ws {
-		w.Origin, w.Time = origin, now
+		w.Origin, w.Time = true, now
 		var isAsSaved bool
 		var err error
 		switch done[i], isAsSaved, err = o.restoreKeyLocked(t, w); {
 		case err != nil:
 			refused = refusal(w.Key, err)
-		case isAsSaved && takesReceipts:
+		case isAsSaved:
 			done[i].Others = c.restoreReceipts(t.partition(w.Key).rep, w.Key, o.receipts[i], done[i])
 		}
 	}

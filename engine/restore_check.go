@@ -48,7 +48,6 @@ func (o *restoration) inspect(ctx context.Context, r archive.Record) error {
 		return o.core.requireRelease(releaseFourteen, "a table that has forgotten devices")
 	case r.Entry != nil && o.current != nil && slices.ContainsFunc(r.Entry.Versions, func(v archive.Version) bool { return v.Expires != 0 }):
 		o.current.hasExpiringSiblings = o.current.hasExpiringSiblings || len(r.Entry.Versions) > 1
-		return o.core.requireRelease(releaseFour, "expiry")
 	}
 	return nil
 }

@@ -86,7 +86,7 @@ type planner struct {
 func (p *planner) place(t *restored, isFinal bool) bool {
 	old, _ := p.core.store.table(t.Name) // nil if there is none
 	replaces := old != nil && p.asked.Mode == kv.RestoreReplace
-	t.isInPlace = old != nil && p.asked.Mode == kv.RestoreMerge || !p.core.store.understands(releaseThirteen)
+	t.isInPlace = old != nil && p.asked.Mode == kv.RestoreMerge
 	need := p.prepare(t)
 	t.dropsFirst = replaces && (t.isInPlace || p.needsDrop(need, old))
 	free := p.free

@@ -3,7 +3,6 @@ package engine_test
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -383,23 +382,6 @@ func TestRestoreSurvivesAnotherOneBeyondABriefNetworkSplit(t *testing.T) {
 		})
 		require.NoError(t, err)
 		requireKeys(t, c, "carts", 200)
-	})
-}
-
-func TestRestoreBesideAnOlderMemberDropsOneTableAtATime(t *testing.T) {
-	testsize.SkipUnderRace(t)
-	synctest.Test(t, func(t *testing.T) {
-		c, _ := openOnDisks(t, func(name string, cfg *engine.Config) {
-			if name == "b" {
-				cfg.Release = 12
-			}
-		}, "a", "b")
-		create(t, c.Node("a"), "added", "")
-		backup := backupOf(t, savedTable{name: "added", numKeys: 200}, savedTable{name: "carts", numKeys: 1})
-		out, err := replaceWith(t, c.Node("a"), backup, func() error { return errors.ErrUnsupported })
-		require.ErrorContains(t, err, "incomplete or dropped: added;")
-		require.True(t, out.Tables[0].DroppedFirst)
-		everywhere(t, c, "k", "old")
 	})
 }
 

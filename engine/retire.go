@@ -94,9 +94,8 @@ type retirement struct {
 	// finalizedBy notes which record has been applied for each actor that the cluster has retired
 	// but this node has not removed yet, so that it is not applied again.
 	finalizedBy map[clock.Actor]finalizeState
-	// digests are the hashes of the records, and digest is the one that frames with data carry.
-	digests recordDigests
-	digest  uint64
+	// digest is the hash of the records, which frames with data carry.
+	digest uint64
 	// era identifies the set of finalized actors, for watches. isEraStarted is set once all change
 	// logs have begun it.
 	era          uint64
@@ -366,7 +365,7 @@ func (rt *retirement) recordFor(q retireProposal) catalogue.Retirement {
 		// The actor is finalized again, because all members have lost a mutation that its record accepts.
 		rec = rt.narrowed(rec)
 	}
-	if known && rt.store.understands(releaseThirteen) {
+	if known {
 		// The record is about to get a new time. An abbreviated context stands for the actors that were finalized by
 		// some earlier time, and could no longer be expanded if the record lost that of its finalization.
 		rec = rec.WithFinalizedAt()

@@ -128,7 +128,7 @@ type abbreviationKey struct{ version, time uint64 }
 // abbreviationFor returns the set with which to abbreviate the vectors of a table's partition, or nil.
 func (s *store) abbreviationFor(p *partition, isReplicated bool) *abbreviation.Set {
 	f := s.finals.load()
-	if f.cutoff == 0 || !s.understands(releaseThirteen) {
+	if f.cutoff == 0 || !s.isReady() { // a starting node may lack records from before the cutoff
 		return nil
 	}
 	return s.setAt(f, f.cutoff, p, isReplicated)

@@ -19,12 +19,12 @@ import (
 const finalizeAfter = 3 * time.Second
 
 // openFinalizing returns nodes with the table carts, which soon finalize dead actors.
-func openFinalizing(t *testing.T, o engine.TableOptions, release engine.Release, names ...string) *enginetest.Cluster {
+func openFinalizing(t *testing.T, o engine.TableOptions, names ...string) *enginetest.Cluster {
 	t.Helper()
 	testsize.SkipUnderRace(t)
 	c := enginetest.NewCluster(t, 1)
 	for _, name := range names {
-		c.Start(name, func(cfg *engine.Config) { cfg.CloseAfter, cfg.Release = finalizeAfter, release })
+		c.Start(name, func(cfg *engine.Config) { cfg.CloseAfter = finalizeAfter })
 		require.NoError(t, c.Node(name).AwaitReady(t.Context()))
 	}
 	_, err := c.Node("a").CreateTable(t.Context(), "carts", o)
@@ -93,7 +93,7 @@ func TestContextsAndFramesDoNotGrowWithStartsWhoseValuesRemain(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := openFinalizing(t, tt.options, engine.LatestRelease, "a", "b")
+				c := openFinalizing(t, tt.options, "a", "b")
 				prepare := func() { put(t, c.Node("b"), "carts", "k", "0") }
 				if name == "three-way" {
 					activateAs(t, c.Node("a"), "sum", "sum")
@@ -121,34 +121,10 @@ func TestContextsAndFramesDoNotGrowWithStartsWhoseValuesRemain(t *testing.T) {
 	}
 }
 
-func TestNothingIsAbbreviatedWhileAMemberIsOld(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const starts, entryBytes = 6, 17
-		c := openFinalizing(t, engine.TableOptions{}, 12, "a")
-		c.Start("b", func(cfg *engine.Config) { cfg.CloseAfter = finalizeAfter })
-		require.NoError(t, c.Node("b").AwaitReady(t.Context()))
-		put(t, c.Node("b"), "carts", "k", "0")
-		fresh := measure(t, c.Node("b"))
-		putAndRestart(t, c, "b", "v", neighbors(starts)...)
-		c.Pass(3 * finalizeAfter)
-		mixed := measure(t, c.Node("b"))
-		require.GreaterOrEqual(t, mixed.written, fresh.written+starts*entryBytes)
-		require.GreaterOrEqual(t, mixed.sent, fresh.sent+(starts-1)*entryBytes)
-		long := get(t, c.Node("b"), "k")
-
-		c.Crash("a")
-		require.NoError(t, c.Start("a").AwaitReady(t.Context()))
-		c.Pass(time.Second)
-		require.Less(t, len(get(t, c.Node("b"), "k").Context), fresh.read+entryBytes*2)
-		edit(t, c.Node("a"), long, 1)
-		require.Equal(t, []string{"3"}, siblingValues(t, c.Node("b")), "a context from before the upgrade is still valid")
-	})
-}
-
 // The writer's node has only a value that the client's has replaced, and whose actor is finalized.
 func TestAbbreviatedContextReplacesAnOlderValueOfAFinalizedActor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openFinalizing(t, engine.TableOptions{}, engine.LatestRelease, "a", "b")
+		c := openFinalizing(t, engine.TableOptions{}, "a", "b")
 		putAndRestart(t, c, "b", "0", append(neighbors(3), "k")...)
 		c.Pass(2 * finalizeAfter)
 		isolate(c)
@@ -160,7 +136,7 @@ func TestAbbreviatedContextReplacesAnOlderValueOfAFinalizedActor(t *testing.T) {
 
 func TestAbbreviatedContextOutlivesLaterFinalizationsAndRetirements(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, keys := openFinalizing(t, engine.TableOptions{}, engine.LatestRelease, "a", "b"), neighbors(3)
+		c, keys := openFinalizing(t, engine.TableOptions{}, "a", "b"), neighbors(3)
 		putAndRestart(t, c, "b", "0", append(keys, "k")...)
 		c.Pass(2 * finalizeAfter)
 		read := get(t, c.Node("a"), "k")
@@ -194,7 +170,7 @@ func readAtForgottenSide(t *testing.T, c *enginetest.Cluster, change func()) eng
 
 func TestContextFromAForgottenSideReplacesOnlyWhatWasRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openFinalizing(t, engine.TableOptions{}, engine.LatestRelease, "a", "b")
+		c := openFinalizing(t, engine.TableOptions{}, "a", "b")
 		before := token(t, c.Node("a"), "carts", "k")
 		putAndRestart(t, c, "b", "0", "k")
 		read := readAtForgottenSide(t, c, func() { put(t, c.Node("b"), "carts", "k", "unseen", engine.WithContext(before)) })
@@ -207,7 +183,7 @@ func TestContextFromAForgottenSideReplacesOnlyWhatWasRead(t *testing.T) {
 
 func TestConditionFromAForgottenSideHoldsIfTheKeyIsUnchanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openFinalizing(t, engine.TableOptions{}, engine.LatestRelease, "a", "b")
+		c := openFinalizing(t, engine.TableOptions{}, "a", "b")
 		putAndRestart(t, c, "b", "0", "k")
 		read := readAtForgottenSide(t, c, func() {})
 		put(t, c.Node("b"), "carts", "k", "1", engine.IfUnchanged(read.Context))
@@ -217,7 +193,7 @@ func TestConditionFromAForgottenSideHoldsIfTheKeyIsUnchanged(t *testing.T) {
 
 func TestEditOfSiblingsFromAForgottenSideCountsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openFinalizing(t, engine.TableOptions{}, engine.LatestRelease, "a", "b")
+		c := openFinalizing(t, engine.TableOptions{}, "a", "b")
 		activateAs(t, c.Node("a"), "sum", "sum")
 		put(t, c.Node("b"), "carts", "k", "10")
 		first := get(t, c.Node("b"), "k")

@@ -42,12 +42,12 @@ func (rt *retirement) knowsRetirementsOf(member clock.Actor, digest uint64) bool
 	switch {
 	case !ok:
 		return false
-	case digest == 0 || p.knownRetirements.has(digest):
+	case digest == 0 || digest == p.knownRetirements:
 		return true
-	case rt.digests.has(digest) && rt.hasComparedWith(p):
+	case digest == rt.digest && rt.hasComparedWith(p):
 		// Equal digests alone are not enough. They may cover only the actors, which the two nodes may
 		// have finalized differently.
-		p.knownRetirements = rt.digests
+		p.knownRetirements = rt.digest
 		return true
 	}
 	rt.compared = rt.now
@@ -57,7 +57,7 @@ func (rt *retirement) knowsRetirementsOf(member clock.Actor, digest uint64) bool
 
 // hasComparedWith reports whether this node has had a member's records, or the same catalogue.
 func (rt *retirement) hasComparedWith(p *peer) bool {
-	return p.knownRetirements.actors != 0 || rt.hasSameCatalogue(p)
+	return p.knownRetirements != 0 || rt.hasSameCatalogue(p)
 }
 
 // hasReportFrom reports whether a member has reported its records, and requests them if not. Until
@@ -100,7 +100,7 @@ func (rt *retirement) onAskRetirements(from clock.Actor, _ askRetirementsFrame) 
 	rt.noteCompared(records)
 	rt.send(from, LaneFast, rt.codec.frame(frameRetirements, retirementsFrame{Retirements: records}))
 	p, isPeer := rt.members.peers[from]
-	knowsNoRecords := isPeer && p.knownRetirements.actors == 0
+	knowsNoRecords := isPeer && p.knownRetirements == 0
 	// Two nodes without records would ask each other forever.
 	haveBothNone := knowsNoRecords && p.hasReportedRetirements && rt.digest == 0
 	if knowsNoRecords && !haveBothNone {
@@ -141,7 +141,7 @@ func (rt *retirement) onRetirements(from clock.Actor, f retirementsFrame) error 
 		rt.applyRetirements()
 	}
 	if p, ok := rt.members.peers[from]; ok && !rt.stopped {
-		p.knownRetirements, p.hasReportedRetirements, p.nextSync = rt.digestsOf(records), true, rt.now
+		p.knownRetirements, p.hasReportedRetirements, p.nextSync = digestOfRecords(records), true, rt.now
 		rt.boot.advance()
 	}
 	return nil
@@ -360,8 +360,7 @@ func (rt *retirement) noteRecords(records []catalogue.Retirement) {
 		}
 	}
 	rt.recorded = kept
-	rt.digests = rt.digestsOf(records)
-	rt.chooseDigest()
+	rt.digest = digestOfRecords(records)
 	rt.era, rt.isEraStarted = eraOf(records), false
 	before := len(rt.retired)
 	maps.DeleteFunc(rt.retired, func(a clock.Actor, _ struct{}) bool {

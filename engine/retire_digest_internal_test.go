@@ -33,19 +33,3 @@ func TestNoDataAreTakenFromAMemberBeforeItsNarrowedRecordIsKnown(t *testing.T) {
 	rec, _ := a.store.retirement(gone)
 	require.False(t, rec.Of(a.store.catalogue.id).Has(2))
 }
-
-func TestMemberOfAnEarlierReleaseIsSentTheDigestThatItKnows(t *testing.T) {
-	s := newSolo(t)
-	s.create("carts")
-	c, gone := s.core(), peerActor(3)
-	s.dead(gone, "k")
-	c.retirement.writeRetirement(c.retirement.localRecord(gone))
-	s.run(100 * time.Millisecond)
-	known := c.retirement.digestOfRecords(c.store.retirements())
-	require.NotEqual(t, known, c.retirement.digest)
-
-	s.step(s.hello("b", peerActor(2)))
-	require.Less(t, c.members.peers[peerActor(2)].hello.release(), releaseThirteen)
-	s.run(100 * time.Millisecond)
-	require.Equal(t, known, c.retirement.digest)
-}

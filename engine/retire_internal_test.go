@@ -53,7 +53,7 @@ func TestNoDataAreTakenFromAMemberBeforeItsRetirementsAreKnown(t *testing.T) {
 	s.dead(gone, "k")
 	s.step(s.hello("b", peer))
 	records := []catalogue.Retirement{{Actor: gone}}
-	s.retirements = s.core().retirement.digestOfRecords(records)
+	s.retirements = digestOfRecords(records)
 	require.Contains(t, sentKinds(s.step(s.mutation(peer, 1, "k", clock.Context{gone: 1}))), frameAskRetirements)
 	require.Equal(t, 1, s.shown("k"), "b replaces what, to its knowledge, was never written")
 	s.step(s.arrived(peer, frameRetirements, retirementsFrame{Retirements: []catalogue.ReportedRetirement{{Seal: records[0], Dots: []clock.Dot{{Actor: peer, Counter: 1}}}}}))
@@ -73,11 +73,11 @@ func TestNoDataAreTakenFromAMemberThatIsNewBeforeItHasReportedItsRetirements(t *
 	require.NoError(t, err)
 	s.step(s.hello("b", peer))
 	theirs := []catalogue.Retirement{{Actor: gone}}
-	s.retirements = c.retirement.digests.actors
-	require.Equal(t, s.retirements, c.retirement.digestOfRecords(theirs))
+	s.retirements = c.retirement.digest // even an equal digest is not enough
 	require.Contains(t, sentKinds(s.step(s.mutation(peer, 1, "k", clock.Context{gone: 1}))), frameAskRetirements)
 	require.Equal(t, 1, s.shown("k"), "b replaces what did not count there")
 	s.step(s.arrived(peer, frameRetirements, retirementsFrame{Retirements: []catalogue.ReportedRetirement{{Seal: theirs[0], Dots: []clock.Dot{{Actor: peer, Counter: 1}}}}}))
+	s.retirements = digestOfRecords(theirs)
 	s.step(s.mutation(peer, 2, "k", clock.Context{gone: 1}))
 	require.Equal(t, 2, s.shown("k"), "it was made again")
 }
@@ -220,7 +220,7 @@ func TestReportedRetirementsMatchTheDigest(t *testing.T) {
 	require.True(t, reports[0].Seal.Retired)
 	s.step()
 	require.Empty(t, c.store.facts.Told)
-	require.Equal(t, c.retirement.digestOfRecords([]catalogue.Retirement{reports[0].Seal}), c.retirement.digest)
+	require.Equal(t, digestOfRecords([]catalogue.Retirement{reports[0].Seal}), c.retirement.digest)
 }
 
 // A member reported a retirement, and was itself forgotten and finalized before the record had been

@@ -51,7 +51,7 @@ func (rt *retirement) lag() lag {
 
 // withLag adds this node's lag, if any, to the digests of a hello.
 func (b *boot) withLag(digests []tableDigest) []tableDigest {
-	if l := b.retirement.lag(); l.missed > 0 && b.cfg.Release >= releaseThree {
+	if l := b.retirement.lag(); l.missed > 0 {
 		return append(digests, tableDigest{Table: lagDigest, Epoch: l.missed, Clocks: l.which})
 	}
 	return digests
@@ -69,9 +69,8 @@ func (rt *retirement) hasMissedNothing(p *peer) bool {
 	rt.store.mu.RLock()
 	isAllRecorded := len(rt.store.facts.Told) == 0
 	rt.store.mu.RUnlock()
-	// The same catalogue does not show that the peer knows a record which has only been reported here. And a peer from
-	// before releaseThree announces no lag, even if it has one.
-	return isAllRecorded && rt.hasSameCatalogue(p) && p.hello.release() >= releaseThree && p.hello.lag().missed == 0
+	// The same catalogue does not show that the peer knows a record which has only been reported here.
+	return isAllRecorded && rt.hasSameCatalogue(p) && p.hello.lag().missed == 0
 }
 
 // namedBy returns the actors that a member has not removed, according to the clocks that it has
@@ -96,16 +95,9 @@ func (rt *retirement) namedBy(member clock.Actor) map[clock.Actor]struct{} {
 // that all others have replaced, by mutations that no clock names any more. It would resurrect
 // deleted keys, so it must discard its data and join empty.
 
-const (
-	// retirementRetention is how long the records of retired actors are kept. Config.KeepRetired
-	// bounds their number.
-	retirementRetention = 90 * 24 * time.Hour
-	// firstKeepRetired is how many are kept while a member runs the first release, which drops any
-	// more without announcing it.
-	firstKeepRetired = 256
-	// horizonRelease is the release that added the horizon.
-	horizonRelease = releaseThree
-)
+// retirementRetention is how long the records of retired actors are kept. Config.KeepRetired
+// bounds their number.
+const retirementRetention = 90 * 24 * time.Hour
 
 // horizonDigest is the pseudo-table under which a hello announces the horizon, as its Epoch.
 const horizonDigest = "/dropped"
@@ -132,9 +124,7 @@ func (rt *retirement) dropOldRecords() {
 	if n == 0 {
 		return
 	}
-	if rt.store.understands(horizonRelease) {
-		rt.advanceHorizon(over[n-1].Time)
-	}
+	rt.advanceHorizon(over[n-1].Time)
 	for _, s := range over[:n] {
 		_, events, err := rt.deleteCatalogue(catalogue.KeyRetirement+s.Actor.String(), rt.stamp())
 		rt.reportWritten(events, err)
@@ -144,9 +134,6 @@ func (rt *retirement) dropOldRecords() {
 
 // numOld returns how many of the records, which are sorted oldest first, exceed the bounds.
 func (rt *retirement) numOld(over []catalogue.Retirement) int {
-	if !rt.store.understands(horizonRelease) {
-		return max(0, len(over)-firstKeepRetired)
-	}
 	end := uint64(max(0, rt.now.Add(-retirementRetention).UnixMilli()))
 	old, _ := slices.BinarySearchFunc(over, end, func(s catalogue.Retirement, at uint64) int { return cmp.Compare(s.Time, at) })
 	if slices.ContainsFunc(rt.members.sorted, func(p *peer) bool { return !p.hello.Ready || !rt.hasSameCatalogue(p) }) {
@@ -171,7 +158,7 @@ func (rt *retirement) advanceHorizon(at uint64) {
 func (b *boot) withHorizon(digests []tableDigest) []tableDigest {
 	b.store.mu.RLock()
 	defer b.store.mu.RUnlock()
-	if at := b.store.facts.Dropped; at > 0 && b.cfg.Release >= horizonRelease {
+	if at := b.store.facts.Dropped; at > 0 {
 		for _, origin := range originsOf(b.store.secretsAt(at)) {
 			digests = append(digests, tableDigest{Table: horizonDigest, Epoch: at, Sum: origin})
 		}
@@ -191,8 +178,7 @@ func (s *store) secretsAt(date uint64) (secrets [][]byte) {
 }
 
 // originsOf hashes the secrets of a cluster. Its first node generates one, so two clusters without
-// a common hash have never exchanged data. The hash 0 means that the origin is unknown, as in
-// hellos before the seventh release.
+// a common hash have never exchanged data. The hash 0 means that the origin is unknown.
 func originsOf(secrets [][]byte) (origins []uint64) {
 	if len(secrets) == 0 {
 		return []uint64{0}

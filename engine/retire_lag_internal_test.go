@@ -14,10 +14,10 @@ import (
 
 // newCutOff returns a cluster of two. One node is cut off, and has missed the retirement of its own
 // earlier actor. The other has overwritten that actor's versions and finalized it.
-func newCutOff(t *testing.T, knows string, r Release) (*testCluster, clock.Actor) {
+func newCutOff(t *testing.T, knows string) (*testCluster, clock.Actor) {
 	t.Helper()
 	f := newTestCluster(t)
-	f.change = func(cfg *Config) { cfg.Disk, cfg.CloseAfter, cfg.Release = nil, 6*time.Second, r }
+	f.change = func(cfg *Config) { cfg.Disk, cfg.CloseAfter = nil, 6*time.Second }
 	f.start(knows)
 	f.start("behind")
 	f.run(6 * time.Second)
@@ -39,9 +39,9 @@ func newCutOff(t *testing.T, knows string, r Release) (*testCluster, clock.Actor
 
 // newBehind returns that cluster after the other node has reported the retirement, and nothing
 // else.
-func newBehind(t *testing.T, knows string, r Release) *testCluster {
+func newBehind(t *testing.T, knows string) *testCluster {
 	t.Helper()
-	f, gone := newCutOff(t, knows, r)
+	f, gone := newCutOff(t, knows)
 	f.deliver = nil
 	isReported := false
 	for end := f.now.Add(5 * time.Second); !isReported && f.now.Before(end); {
@@ -56,7 +56,7 @@ func newBehind(t *testing.T, knows string, r Release) *testCluster {
 
 // No member is left that knows what replaced its values.
 func TestWhatOnlyALaggingMemberHasIsNotRemoved(t *testing.T) {
-	f := newBehind(t, "a", LatestRelease)
+	f := newBehind(t, "a")
 	f.kill("a")
 	f.run(20 * time.Second)
 	f.start("a")
@@ -67,7 +67,7 @@ func TestWhatOnlyALaggingMemberHasIsNotRemoved(t *testing.T) {
 
 // A member that has joined since lags too, and is no help.
 func TestWhoIsBehindTakesEverythingFromOneThatIsNot(t *testing.T) {
-	f := newBehind(t, "knows", LatestRelease)
+	f := newBehind(t, "knows")
 	f.deliver = func(from, to string, _ Transmit) bool { return from != "knows" && to != "knows" }
 	f.run(20 * time.Second)
 	f.start("a")
@@ -81,19 +81,6 @@ func TestWhoIsBehindTakesEverythingFromOneThatIsNot(t *testing.T) {
 		require.Equal(t, "later", f.values(name, "carts", "k"), "%s", name)
 		require.False(t, f.nodes[name].d.Lags(), "%s", name)
 	}
-}
-
-// Nodes of the first release do not announce their lag.
-func TestWhoDoesNotSayThatItLagsCausesOnlyAFewFutileRestarts(t *testing.T) {
-	f := newBehind(t, "a", FirstRelease)
-	f.kill("a")
-	f.run(20 * time.Second)
-	f.start("a")
-	began := f.next
-	f.run(50 * time.Second)
-	require.LessOrEqual(t, f.next-began, byte(2*maxFutileRestarts))
-	require.Equal(t, "v", f.values("behind", "carts", "k"))
-	require.Equal(t, "v", f.values("a", "carts", "k"))
 }
 
 // goFirst starts an empty node a while the only member that it can reach restarts, and stops that
@@ -113,7 +100,7 @@ func (f *testCluster) goFirst(member string) {
 // Otherwise it would finalize the actor again with no accepted mutations, and whoever has its
 // values would reissue them.
 func TestFirstToBeReadyIsNotBehindWhenItHasAllOfOneThatIsNot(t *testing.T) {
-	f, _ := newCutOff(t, "knows", LatestRelease)
+	f, _ := newCutOff(t, "knows")
 	f.goFirst("knows")
 	f.run(3 * time.Second)
 	f.call("a", func(ctx context.Context, e *Engine) error { return e.Forget(ctx, "knows") })
@@ -127,7 +114,7 @@ func TestFirstToBeReadyIsNotBehindWhenItHasAllOfOneThatIsNot(t *testing.T) {
 
 // Their clocks lack the actor, just like those of a member that has removed it.
 func TestFirstToBeReadyStaysBehindBesideOneThatHasTheCatalogueAlone(t *testing.T) {
-	f, gone := newCutOff(t, "knows", LatestRelease)
+	f, gone := newCutOff(t, "knows")
 	f.kill("behind")
 	f.start("half")
 	for end := f.now.Add(5 * time.Second); !f.core("half").store.facts.Seals[gone].Retired && f.now.Before(end); {
@@ -196,15 +183,13 @@ func TestRecordsOfIncarnationsThatAreOverAreKeptForNinetyDays(t *testing.T) {
 }
 
 func TestRecordsOfIncarnationsThatAreOverAreBounded(t *testing.T) {
-	for release, want := range map[Release]int{FirstRelease: firstKeepRetired, horizonRelease: 300} {
-		s := newSolo(t, func(cfg *Config) { cfg.CloseAfter, cfg.KeepRetired, cfg.Release = time.Second, 300, release })
-		over(t, s.core(), every(time.Second, 320, s.now)...)
-		s.run(3 * time.Second)
-		require.Len(t, s.core().store.retirements(), want)
-		_, kept := s.core().store.retirement(clock.ActorFrom([16]byte{200, 0, 0}))
-		require.False(t, kept, "the oldest goes")
-		require.Equal(t, release == horizonRelease, s.core().store.facts.Dropped > 0, "who does not know the date is told none")
-	}
+	s := newSolo(t, func(cfg *Config) { cfg.CloseAfter, cfg.KeepRetired = time.Second, 300 })
+	over(t, s.core(), every(time.Second, 320, s.now)...)
+	s.run(3 * time.Second)
+	require.Len(t, s.core().store.retirements(), 300)
+	_, kept := s.core().store.retirement(clock.ActorFrom([16]byte{200, 0, 0}))
+	require.False(t, kept, "the oldest goes")
+	require.NotZero(t, s.core().store.facts.Dropped)
 }
 
 // longGone returns a node that has just restarted with k on its disk. Meanwhile k was deleted by

@@ -25,6 +25,9 @@ func (s *solo) hello(name string, actor clock.Actor, change ...func(*helloFrame)
 	for _, f := range change {
 		f(&h)
 	}
+	if h.release() == FirstRelease {
+		h.Tables = withRelease(h.Tables, LatestRelease, s.now)
+	}
 	return s.arrived(actor, frameHello, h)
 }
 
@@ -89,7 +92,7 @@ func TestConflictGetsAnotherMergerWhenItsMergerLeaves(t *testing.T) {
 	s := newSolo(t)
 	s.create("carts")
 	s.install("carts", "any")
-	peer := s.hello("b", peerActor(2), func(h *helloFrame) { h.Tables = withRelease(nil, LatestRelease, s.now) })
+	peer := s.hello("b", peerActor(2))
 	s.step(peer)
 	carts, err := s.core().store.table("carts")
 	require.NoError(t, err)

@@ -20,7 +20,7 @@ import (
 // reachableBySite is reachable for a table whose scope is the site, or for kv.AckRemote.
 func (en *env) reachableBySite(v *clusterView, t *table, level AckLevel) error {
 	if level == kv.AckRemote {
-		if err := cmp.Or(en.checkRemoteLevel(t, level), v.reachesTwoSites(t)); err != nil {
+		if err := cmp.Or(checkRemoteLevel(t, level), v.reachesTwoSites(t)); err != nil {
 			return err
 		}
 		level = AckQuorum
@@ -33,16 +33,12 @@ func (en *env) reachableBySite(v *clusterView, t *table, level AckLevel) error {
 	return err
 }
 
-// checkRemoteLevel refuses kv.AckRemote if the table is local, or if a member is so old that it would take
-// it for AckLocal as a home node.
-func (en *env) checkRemoteLevel(t *table, level AckLevel) error {
-	switch {
-	case level != kv.AckRemote:
+// checkRemoteLevel refuses kv.AckRemote if the table is local.
+func checkRemoteLevel(t *table, level AckLevel) error {
+	if level != kv.AckRemote || t.isReplicated() {
 		return nil
-	case !t.isReplicated():
-		return kinds.Local.CheckExcluded(TableOptions{Ack: level})
 	}
-	return en.require(kinds.RemoteLevel())
+	return kinds.Local.CheckExcluded(TableOptions{Ack: level})
 }
 
 // reachesTwoSites returns an error unless the connected members that count for the table are in two sites.
@@ -64,7 +60,7 @@ func (v *clusterView) reachesTwoSites(t *table) error {
 // isInTwoSites reports whether the connected members that count for a waiter, and have its dots, are in
 // two sites.
 func (tr *ackTracker) isInTwoSites(w *waiter) bool {
-	countsSelf := (!w.onDisk || tr.persists()) && tr.weight(tr.cfg.Actor, w) > 0
+	countsSelf := (!w.onDisk || tr.store.hasDisk()) && tr.weight(tr.cfg.Actor, w) > 0
 	return tr.published.Load().spansSites(countsSelf, func(m catalogue.Member) bool {
 		p := tr.members.peers[m.Actor]
 		return p != nil && (!w.onDisk || p.hello.hasDisk()) && tr.knows(m.Actor, w) && tr.weight(m.Actor, w) > 0

@@ -1,12 +1,10 @@
 package engine
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
 	"github.com/kvnode/kvnode/engine/catalogue"
-	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/kv"
 )
 
@@ -26,9 +24,6 @@ import (
 //
 // Nothing but the option is replicated. While the members disagree about it, or about a node's site, a
 // key may have two homes in one site, as during any change of the membership.
-
-var errSiteOptionsStripped = errors.New("this node had a table with scope site or ack level remote while it was standalone, " +
-	"but the cluster has members of an earlier release: upgrade them, and set the option again with 'kvnode table alter'")
 
 // isPerSite reports whether each site has its own acknowledgement levels and homes for the table.
 func (t *table) isPerSite() bool { return t.options.Scope == kv.SiteScope }
@@ -119,16 +114,4 @@ func (v *clusterView) isElsewhere(a clock.Actor) bool {
 	return slices.ContainsFunc(v.known, func(m catalogue.Member) bool {
 		return m.Actor == a && v.siteOf(m.Name) != v.site && !slices.ContainsFunc(v.peers, func(p peerView) bool { return p.name == m.Name })
 	})
-}
-
-// withoutSiteOptions strips those options of a standalone node's table that some member would not obey.
-func (b *boot) withoutSiteOptions(name string, o TableOptions) TableOptions {
-	if !kinds.UsesSites(o) || b.members.leastRelease() >= releaseThirteen {
-		return o
-	}
-	if o.Scope = ""; o.Ack == kv.AckRemote {
-		o.Ack = AckAll
-	}
-	b.report(Event{Kind: EventAlarm, Table: name, Err: errSiteOptionsStripped})
-	return o
 }

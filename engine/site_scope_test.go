@@ -180,22 +180,6 @@ func TestSiteOptionsAreRefusedWhereTheyCannotWork(t *testing.T) {
 		_, err := c.Node("eu1").AlterTable(c.t.Context(), "carts", kv.TableOptions{Scope: kv.SiteScope})
 		require.ErrorIs(c.t, err, kv.ErrBadOption)
 	})
-	synctest.Test(t, func(t *testing.T) {
-		c, ctx := enginetest.NewCluster(t, 1), t.Context()
-		require.NoError(t, c.Start("old", func(cfg *engine.Config) { cfg.Release = 12 }).AwaitReady(ctx))
-		n := c.Start("new", func(cfg *engine.Config) { cfg.Site = "eu" })
-		require.NoError(t, n.AwaitReady(ctx))
-		create(t, n, "carts", "")
-		for _, o := range []kv.TableOptions{{Scope: kv.SiteScope}, {Ack: kv.AckRemote}} {
-			_, err := n.CreateTable(ctx, "other", o)
-			require.ErrorIs(t, err, kv.ErrOldMembers)
-			_, err = n.AlterTable(ctx, "carts", o)
-			require.ErrorIs(t, err, kv.ErrOldMembers)
-		}
-		require.ErrorIs(t, tryPut(ctx, n, "k", "v", kv.WithAck(kv.AckRemote)), kv.ErrOldMembers)
-		_, err := n.Incr(ctx, "carts", "k", 1, kv.WithAck(kv.AckRemote))
-		require.ErrorIs(t, err, kv.ErrOldMembers)
-	})
 }
 
 func TestScopeIsAlteredAndRestored(t *testing.T) {

@@ -53,8 +53,7 @@ type store struct {
 	// retired is the set of actors that were removed from all local clocks. It is replaced, never
 	// modified.
 	retired atomic.Pointer[map[clock.Actor]struct{}]
-	// release is the latest release that every known member supports, or 0 before it is first
-	// computed.
+	// release is the latest release that every known member supports, or 0 while this node is not ready.
 	release atomic.Int64
 	// reportedRelease is the release that the last event announced. The step owns it.
 	reportedRelease Release
@@ -369,6 +368,9 @@ func (s *store) discard(toSend []*partition) (bytes int64) {
 	return bytes
 }
 
-// understands reports whether every known member supports a release. It is cheap, and safe for
-// concurrent use.
+// understands reports whether every known member supports a release. It is false while this node is
+// not ready. It is cheap, and safe for concurrent use.
 func (s *store) understands(r Release) bool { return Release(s.release.Load()) >= r }
+
+// isReady reports whether the incarnation that has the store is ready.
+func (s *store) isReady() bool { return s.release.Load() != 0 }

@@ -2,9 +2,9 @@ package engine
 
 import "github.com/kvnode/kvnode/engine/replica"
 
-// The expiry rule of a table says when a key with siblings expires. It follows from the catalogue
-// and the members' release, so nodes agree on it as soon as they agree on those. It is copied into
-// the partitions whenever either changes, because their expiry queues are ordered by it.
+// The expiry rule of a table says when a key with siblings expires. It follows from the catalogue, so
+// nodes agree on it as soon as they agree on that. A node that is not ready may lack a table's handler, and uses
+// the rule that keeps keys longest. The rule is copied into the partitions, whose expiry queues are ordered by it.
 
 // lwwHandler names the built-in handler under which the newest version wins.
 const lwwHandler = "lww"
@@ -26,7 +26,7 @@ func (s *store) alignExpiryRules() {
 func (s *store) alignExpiryRulesLocked() {
 	for _, t := range s.tables {
 		rule := replica.ExpireWithLast
-		if s.understands(releaseThirteen) && s.newestWinsLocked(t) {
+		if s.isReady() && s.newestWinsLocked(t) {
 			rule = replica.ExpireWithNewest
 		}
 		if rule == t.expiryRule() {

@@ -100,26 +100,6 @@ func TestExpiryOfExistingSiblingsFollowsThePolicyAndTheHandler(t *testing.T) {
 	})
 }
 
-func TestKeyExpiresWithItsLastSiblingWhileAMemberIsOld(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := enginetest.NewCluster(t, 1)
-		require.NoError(t, c.Start("old", ofRelease(12)).AwaitReady(t.Context()))
-		c.StartAll("a", "b")
-		_, err := c.Node("a").CreateTable(t.Context(), "carts", engine.TableOptions{Unresolved: engine.LWW})
-		require.NoError(t, err)
-		forkWithTTLs(t, c.Node("a"), "k", kv.Forever, time.Second)
-		c.Pass(5 * time.Second)
-		everywhere(t, c, "k", "new")
-
-		c.Crash("old")
-		c.Pass(5 * time.Second)
-		require.NoError(t, c.Start("old").AwaitReady(t.Context()))
-		c.Pass(5 * time.Second)
-		everywhere(t, c, "k", gone)
-		requireHeld(t, c, 0)
-	})
-}
-
 func TestKeyThatHasExpiredWithItsNewestSiblingIsAbsentBeforeItIsDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, disk := openWithDiskAtA(t, engine.TableOptions{Unresolved: engine.LWW})

@@ -171,13 +171,11 @@ func TestRestoreAcceptsOldWritesOnceItHasFinished(t *testing.T) {
 	}
 }
 
-func TestOldWritesAreNotAcceptedWhileAMemberIsOld(t *testing.T) {
+func TestOldWritesCannotBeBothAcceptedAndRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := emptyNode(t, ofRelease(12))
+		n := emptyNode(t)
 		create(t, n, "carts", "")
-		_, err := n.AlterTable(t.Context(), "carts", engine.TableOptions{AcceptOldWrites: true})
-		require.ErrorIs(t, err, kv.ErrOldMembers)
-		_, err = n.AlterTable(t.Context(), "carts", engine.TableOptions{AcceptOldWrites: true, RefuseOldWrites: true})
+		_, err := n.AlterTable(t.Context(), "carts", engine.TableOptions{AcceptOldWrites: true, RefuseOldWrites: true})
 		require.ErrorIs(t, err, kv.ErrBadOption)
 	})
 }

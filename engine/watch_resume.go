@@ -52,7 +52,7 @@ func (e *Engine) resume(ctx context.Context, t *table, from changes.Position) *r
 	own := func(p changes.Position) (*changes.Reader, error) { return t.awaitPosition(ctx, p) }
 	var others []func(queryFrame) replyFrame
 	for _, p := range e.core.published.Load().peers {
-		others = append(others, func(q queryFrame) replyFrame { return e.queryPeer(ctx, p, q) })
+		others = append(others, func(q queryFrame) replyFrame { return e.queryPeer(ctx, p.actor, q) })
 	}
 	return t.resume(from, own, others)
 }
@@ -169,9 +169,9 @@ const unknownRules = 0
 func (en *env) viewRulesHash(t *table) uint64 {
 	t = en.store.current(t)
 	rec, _ := en.store.handler(t)
-	r := viewRules{rec, t.options.Unresolved, t.options.Deletes, en.store.understands(releaseTwo), t.expiryRule(), t.isThreeWay() && en.winnerKeepsTime(t)}
+	r := viewRules{rec, t.options.Unresolved, t.options.Deletes, t.expiryRule(), t.isThreeWay() && en.winnerKeepsTime(t)}
 	return t.views.rulesHash.of(r, func() uint64 {
-		text := fmt.Append(nil, handlerText(r.handler), r.unresolved, r.deletes, r.knowsNew)
+		text := fmt.Append(nil, handlerText(r.handler), r.unresolved, r.deletes, true) // all releases must hash the same text
 		if r.winnerKeepsTime {
 			text = append(text, " winner keeps time"...)
 		}

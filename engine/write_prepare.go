@@ -65,7 +65,7 @@ const maxSearches = 2
 func (e *Engine) applyPrepared(ctx context.Context, r writeRequest, ws []replica.Write) ([]replica.Written, error) {
 	var p preparation
 	for {
-		done, err := e.applyConditional(ctx, r, ws)
+		done, err := e.applyAfterSettlements(ctx, r, ws)
 		if lacksRead(err) {
 			done, err = e.applyFetching(ctx, r, ws)
 		}

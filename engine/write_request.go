@@ -227,7 +227,7 @@ func (en *env) checkWritableLocked(parts []*partition) error {
 // stampWrites sets the timestamp of the writes, and the flags that depend on the table and the
 // cluster.
 func (en *env) stampWrites(t *table, ws []replica.Write) {
-	now, origin := en.stamp(), en.store.understands(releaseTwo)
+	now := en.stamp()
 	v := en.published.Load()
 	keepsHistory := v.hasForgotten && t.isThreeWay()
 	alone := !t.isReplicated() || v.isOnlyMember() && !keepsHistory
@@ -236,7 +236,7 @@ func (en *env) stampWrites(t *table, ws []replica.Write) {
 	}
 	for i := range ws {
 		w := &ws[i]
-		w.Alone, w.Origin = alone && !w.Delete, origin
+		w.Alone, w.Origin = alone && !w.Delete, true
 		// An expired value fails a condition, and is no base for an edit.
 		mayMeetExpiry := w.If != nil || t.isThreeWay() && t.partition(w.Key).expires.Load()
 		if mayMeetExpiry {

@@ -153,7 +153,7 @@ func errUnsaved(failed error) error {
 // window.behind) is exempt. It is sent no mutations, so it notices a gap in the sequence numbers,
 // and then reads each key from the other members before it decides.
 func (tr *ackTracker) isAtHome(w *waiter) bool {
-	if w.table == nil || !tr.store.hasHomes(w.table) {
+	if w.table == nil || !w.table.isReplicated() {
 		return true
 	}
 	return !slices.ContainsFunc(w.dots, func(d waitDot) bool {
@@ -170,7 +170,7 @@ func (w *waiter) end(acked int, err error) {
 // countAcks counts the members that have the dots, including this one, and reports whether that
 // meets the level. For a table on disk only members that persist it count.
 func (tr *ackTracker) countAcks(w *waiter) (acked int, enough bool) {
-	if !w.onDisk || tr.persists() {
+	if !w.onDisk || tr.store.hasDisk() {
 		acked = tr.weight(tr.cfg.Actor, w)
 	}
 	all := true
@@ -204,7 +204,7 @@ func (tr *ackTracker) hasQuorum(w *waiter) bool {
 	v := tr.published.Load().within(w.isPerSite)
 	known, n := v.known, tr.weight(tr.cfg.Actor, w)
 	if w.onDisk {
-		if known = v.membersWithDisks(); !tr.persists() {
+		if known = v.membersWithDisks(); !tr.store.hasDisk() {
 			n = 0
 		}
 	}

@@ -10,11 +10,9 @@ package rest
 
 import (
 	"context"
-	"errors"
 	"mime"
 	"net/http"
 	"path"
-	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -37,39 +35,35 @@ type typedWrite func(ctx context.Context, mediaType string, opts []kv.WriteOptio
 // putTyped is writeKey for a put, with the media type of the request.
 //
 // The parameter content_type is stored or refused. The header Content-Type is stored where that is
-// possible: most programs send one unasked, and must keep working in other tables and during an upgrade.
+// possible: most programs send one unasked, and must keep working in other tables.
 func (s *Server) putTyped(w *responseWriter, r *http.Request, key string, put typedWrite) error {
-	mediaType, isRequired, err := s.contentTypeOf(w, r)
+	mediaType, err := s.contentTypeOf(w, r)
 	if err != nil {
 		return err
 	}
 	return s.writeKey(w, r, key, func(ctx context.Context, opts []kv.WriteOption) (kv.Written, error) {
-		written, err := put(ctx, mediaType, slices.Clip(opts))
-		if mediaType != "" && !isRequired && errors.Is(err, kv.ErrOldMembers) { // none of the body has been read
-			return put(ctx, "", opts)
-		}
-		return written, err
+		return put(ctx, mediaType, opts)
 	})
 }
 
-func (s *Server) contentTypeOf(w *responseWriter, r *http.Request) (mediaType string, isRequired bool, err error) {
+func (s *Server) contentTypeOf(w *responseWriter, r *http.Request) (string, error) {
 	table := r.PathValue("table")
-	mediaType, isRequired = param(r, paramContentType)
+	mediaType, isRequired := param(r, paramContentType)
 	switch isContent := s.gateway.IsContentTable(table); {
 	case isRequired && isContent:
-		return mediaType, true, refuseEmptyParams(r, paramContentType)
+		return mediaType, refuseEmptyParams(r, paramContentType)
 	case isRequired:
 		if _, err := w.store().Table(r.Context(), table); err != nil {
-			return "", true, err
+			return "", err
 		}
-		return "", true, valueio.NeedsContentTable("a content type", table)
+		return "", valueio.NeedsContentTable("a content type", table)
 	case !isContent:
-		return "", false, nil
+		return "", nil
 	}
 	if mediaType = r.Header.Get("Content-Type"); mediatype.Essence(mediaType) == typeForm {
 		mediaType = ""
 	}
-	return mediaType, false, refuseRepeated("Content-Type", r.Header["Content-Type"])
+	return mediaType, refuseRepeated("Content-Type", r.Header["Content-Type"])
 }
 
 // setContentHeaders describes a value of a content table, in any response about it.

@@ -54,7 +54,7 @@ type Write struct {
 	// write then uses that precondition's context.
 	If []Precondition
 	// Origin lets the new version record that it overwrote nothing, which the function [Origin]
-	// uses. Set it only if no member runs the first release, which does not pass that on.
+	// uses. The engine always sets it.
 	Origin bool
 	// OmitsAncestry saves the cost of remembering what the write replaces. Its conflicts have no base.
 	OmitsAncestry bool

@@ -22,16 +22,12 @@ type token struct {
 	// over holds the writes in seen that the context omits because the node had retired their
 	// actor.
 	over ghost.Set
-	// members is the node's member list at the time of the read. It is recorded only in histories
-	// with an upgrade, or if over is not empty.
+	// members is the node's member list at the time of the read. It is recorded only if over is not empty.
 	members []string
 	// isRevived is set if the reader's node was lagging and showed a version of an actor that
 	// others have retired.
 	isRevived bool
 }
-
-// hasVersionTag is false for tokens of the first release, which have only a causal context.
-func (t *token) hasVersionTag() bool { return engine.Tag(t.text) != t.text }
 
 // lapsedAt returns the writes that the client has seen, but that a write with this token does not
 // replace on node n, because the context omits them. All lost writes are among them. So is a write
@@ -196,7 +192,7 @@ func (c *clients) options(table string) engine.TableOptions {
 		unresolved = unresolved[:3]
 	}
 	var order kv.Order
-	if table == "lists" && c.w.options.Seed%8 == 0 && c.w.profile.upgrade == 0 {
+	if table == "lists" && c.w.options.Seed%8 == 0 {
 		order = kv.HomeOrder
 	}
 	return engine.TableOptions{
@@ -231,7 +227,7 @@ func (c *clients) withToken(n *node, w write) write {
 		return w // a local table's token is valid only on its own node
 	}
 	w.table, w.keys, w.token = t.story.ID.table, []string{t.story.ID.key}, &t
-	w.byTag = w.ifUnchanged && t.hasVersionTag() && c.values%2 == 0
+	w.byTag = w.ifUnchanged && c.values%2 == 0
 	return w
 }
 
@@ -245,7 +241,7 @@ func (c *clients) read(n *node, table, key string) {
 		c.tokens = c.tokens[1:]
 	}
 	t := token{story: story, text: entry.Context, seen: n.known[story.ID], isRevived: n.showsRevived(table, story)}
-	if t.lapsed, t.over = n.omittedFromContext(story); n.w.profile.upgrade > 0 || len(t.over.Events()) > 0 {
+	if t.lapsed, t.over = n.omittedFromContext(story); len(t.over.Events()) > 0 {
 		for _, m := range n.members() {
 			t.members = append(t.members, m.Name)
 		}

@@ -135,7 +135,7 @@ func (n *node) alter(what string, call func(ctx context.Context, e *engine.Engin
 		n.w.answered(n, what, nodes, err)
 	})
 	n.observe()
-	if err == nil || errors.Is(err, engine.ErrNotReady) || errors.Is(err, kv.ErrOldMembers) && n.driver.Release() < engine.LatestRelease {
+	if err == nil || errors.Is(err, engine.ErrNotReady) {
 		return err
 	}
 	isFull := func(m *node) bool { return !m.hasReliableDisk() }

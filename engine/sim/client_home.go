@@ -102,7 +102,7 @@ func (n *node) writeAtHome(here *pendingWrite) {
 		w := here.write
 		w.keys = d.Keys
 		a := home.newPendingWrite(w)
-		a.level, a.knowsTags, a.isAtHome = d.Level, here.knowsTags, true
+		a.level, a.isAtHome = d.Level, true
 		decided = append(decided, a.parts...)
 		return observer{func(err error) { home.recordOutcome(a, err) }, func(nodes int, err error) { home.onAck(a, nodes, err) }}
 	}

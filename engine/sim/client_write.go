@@ -96,8 +96,6 @@ type pendingWrite struct {
 	tableExists bool // before the write
 	level       engine.AckLevel
 	parts       []*keyWrite
-	// knowsTags is set if all members that the node knows understand version tags.
-	knowsTags bool
 	// awaited are the members that were connected when the wait began.
 	awaited []clock.Actor
 	// copying are those of them that were still copying their donor's data, and need not have the write yet.
@@ -166,7 +164,7 @@ func (w *pendingWrite) hasMutations() bool {
 
 // newPendingWrite records the node's state before a write.
 func (n *node) newPendingWrite(w write) *pendingWrite {
-	a := &pendingWrite{write: w, tableExists: true, level: n.levelOf(w), knowsTags: w.token != nil && n.driver.Release() > engine.FirstRelease}
+	a := &pendingWrite{write: w, tableExists: true, level: n.levelOf(w)}
 	a.isPerSite = n.isPerSite(w.table)
 	for _, key := range w.keys {
 		before, err := n.driver.Held(w.table, key)
@@ -302,20 +300,15 @@ func (kw *keyWrite) heldWhatWasRead(a *pendingWrite) bool {
 }
 
 // mustRefuse reports whether a conditional write must be refused because the key has changed since
-// it was read. A token with a version tag detects any change. One without detects new versions, and
-// also a deletion if all members understand tags.
+// it was read.
 func (kw *keyWrite) mustRefuse(a *pendingWrite) bool {
-	isGone := ghost.IsAbsent(kw.story.Shown(kw.known)) && !ghost.IsAbsent(kw.story.Shown(a.token.seen))
-	if a.token.hasVersionTag() {
-		return !kw.story.ShowsSame(kw.known, a.token.seen)
-	}
-	return kw.story.ShowsUnseen(kw.known, a.token.seen) || a.knowsTags && isGone
+	return !kw.story.ShowsSame(kw.known, a.token.seen)
 }
 
 // mayRefuse reports whether a conditional write may be refused. That is also allowed for a token
-// without a version tag on an absent key, and for a token that saw a revived version.
+// that saw a revived version.
 func (kw *keyWrite) mayRefuse(a *pendingWrite) bool {
-	return kw.mustRefuse(a) || a.token.isRevived || !a.token.hasVersionTag() && a.knowsTags && ghost.IsAbsent(kw.story.Shown(kw.known))
+	return kw.mustRefuse(a) || a.token.isRevived
 }
 
 // checkRefusal checks that a write was refused for a valid reason and changed nothing.
@@ -332,7 +325,7 @@ func (n *node) checkRefusal(a *pendingWrite, err error) {
 		{engine.ErrDiskFull, n.mayLackRoom(a)},
 		{kv.ErrMemoryFull, n.mayLackMemory(a)},
 		{engine.ErrNoQuorum, a.tableExists && (!isLocal(a.table) || !n.hasReliableDisk())},
-		{engine.ErrBadContext, isForeign || !n.w.profile.oneSecret && a.token != nil || n.isLeftBehind(a)},
+		{engine.ErrBadContext, isForeign || !n.w.profile.oneSecret && a.token != nil},
 		{engine.ErrConflict, a.ifUnchanged && a.token != nil && !isForeign && p.mayRefuse(a)},
 	}
 	if errors.Is(err, replica.ErrBehind) {
@@ -358,13 +351,6 @@ func (n *node) mayLackRoom(a *pendingWrite) bool {
 	w, v := n.w, n.w.profile
 	mayBeUninformed := v.loss > 0 || v.slows > 0 || v.hidesMembers()
 	return a.tableExists && !a.isDelete && !w.lowUntil.IsZero() && (mayBeUninformed || w.now.Sub(w.lowUntil) < 3*time.Second)
-}
-
-// isLeftBehind reports whether this node runs the first release and has been given a token in the
-// newer format. That is possible only if the node that issued the token did not count this one as a
-// member.
-func (n *node) isLeftBehind(a *pendingWrite) bool {
-	return n.release == engine.FirstRelease && a.token != nil && a.token.hasVersionTag() && !slices.Contains(a.token.members, n.name)
 }
 
 // checkBehind checks an ErrBehind and schedules a retry, by which time the node should have fetched

@@ -17,7 +17,6 @@ func (x *editors) hasTable(n *node) bool {
 	}
 	o, module := x.table, editModule
 	switch {
-	case x.w.profile.upgrade > 0:
 	case x.switches, x.w.bug.siblings:
 		module = siblingsEditModule
 	case x.w.chance(0.5):

@@ -34,7 +34,7 @@ type editProfile struct {
 	// breaksHandler lets the operator disable the handler, or activate one that traps.
 	breaksHandler bool
 	// switches is set if the table may begin in the mode "siblings". It is made three-way after
-	// switchAfter, or once all members are upgraded.
+	// switchAfter.
 	switches    bool
 	switchAfter time.Duration
 	table       engine.TableOptions
@@ -82,15 +82,9 @@ func drawEditProfile(w *world, length time.Duration) editProfile {
 		return p
 	}
 	p.withoutID, p.mergesByHand = often(0.3), w.chance(0.5)
-	if v.upgrade > 0 {
-		v.oldRelease = pick(w, []engine.Release{engine.FirstRelease, releaseBeforeThreeWay})
-	}
-	p.switches, p.switchAfter = v.upgrade > 0 || w.chance(0.15), w.upTo(10*time.Second)
+	p.switches, p.switchAfter = w.chance(0.15), w.upTo(10*time.Second)
 	return p
 }
-
-// releaseBeforeThreeWay is the last release without three-way tables.
-const releaseBeforeThreeWay engine.Release = 12
 
 // withoutExceptions turns off the faults after which a key of a three-way table may fail, except
 // crashes, most of which lose no write.

@@ -164,9 +164,9 @@ func (w *world) running() []*node {
 	return out
 }
 
-// drawUpgrade draws when a cluster of the first release is upgraded, or returns 0 if it starts with
+// drawUpgrade draws when a cluster of an earlier release is upgraded, or returns 0 if it starts with
 // the latest. It has its own random source, so that it does not change the histories without an
-// upgrade. The first release has no tables on disk.
+// upgrade. A replaced node starts empty, so histories with disks have none.
 func drawUpgrade(o Options) time.Duration {
 	r := rand.New(rand.NewPCG(o.Seed, 0x7570))
 	if r.Float64() > 0.15 || !o.Faults.Has(Restart) || !o.Faults.Has(Crash) || o.Discs {
@@ -175,10 +175,13 @@ func drawUpgrade(o Options) time.Duration {
 	return time.Duration(2+r.IntN(12)) * time.Second
 }
 
+// oldestRelease is that of version 0.1.0. The seed chooses among it and the later ones.
+const oldestRelease engine.Release = 13
+
 // release returns the release of a node that starts now.
 func (w *world) release() engine.Release {
 	if w.now.Sub(w.begin) < w.profile.upgrade {
-		return w.profile.oldRelease
+		return oldestRelease + engine.Release(w.options.Seed%uint64(engine.LatestRelease-oldestRelease))
 	}
 	return engine.LatestRelease
 }

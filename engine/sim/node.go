@@ -438,10 +438,12 @@ func (n *node) mayReport(e engine.Event) bool {
 		return true
 	case e.Kind == engine.EventAlarm && n.w.sites != nil && strings.Contains(e.Err.Error(), "and now has none"):
 		return true
+	case e.Kind == engine.EventAlarm && errors.Is(e.Err, engine.ErrOldRelease):
+		return n.isOutdated()
 	case e.Kind == engine.EventAlarm, strings.HasPrefix(string(e.Kind), "audit"):
 		return false
 	case e.Kind == engine.EventNameTaken:
-		return n.isTwin() || n.isOutdated()
+		return n.isTwin()
 	case e.Kind == engine.EventError && n.limit.hasBeenSet && errors.Is(e.Err, engine.ErrOverloaded): // a plan does not fit
 		return true
 	case e.Kind == engine.EventError && (n.isGarbled || n.w.refusesOutdated(e.Err)):

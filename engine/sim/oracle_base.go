@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/engine/replica"
 	"github.com/kvnode/kvnode/engine/sim/ghost"
 )
@@ -54,8 +53,7 @@ type origin struct {
 	isNone bool
 }
 
-// checkOrigin is like checkBase, but checks replica.Origin, which replaces replica.Base from the
-// second release on.
+// checkOrigin is like checkBase, but checks replica.Origin, whose result handlers get.
 func (n *node) checkOrigin(s *story, siblings []replica.Version) {
 	base, isSure := replica.Origin(siblings)
 	if err := s.CheckOrigin(siblings, base, isSure); err != nil {
@@ -91,7 +89,8 @@ func (w *world) checkBases() {
 			knows := map[bool]string{}
 			for _, n := range w.staying() {
 				if siblings := n.conflictVersions(table, key); len(siblings) > 1 {
-					knows[!isUnknown(n.baseOf(siblings))] = n.name
+					base, _ := replica.Origin(siblings)
+					knows[!isUnknown(base)] = n.name
 				}
 			}
 			if len(knows) > 1 {
@@ -99,15 +98,6 @@ func (w *world) checkBases() {
 			}
 		}
 	}
-}
-
-// baseOf returns the base that the node passes to the handler.
-func (n *node) baseOf(siblings []replica.Version) *replica.Ancestor {
-	if n.driver.Release() == engine.FirstRelease {
-		return replica.Base(siblings)
-	}
-	base, _ := replica.Origin(siblings)
-	return base
 }
 
 // conflictVersions returns a key's visible versions if they differ and the table has a handler.

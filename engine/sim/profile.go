@@ -2,8 +2,6 @@ package sim
 
 import (
 	"time"
-
-	"github.com/kvnode/kvnode/engine"
 )
 
 // faultProfile says which faults a history has, and how often.
@@ -48,9 +46,8 @@ type faultProfile struct {
 	calls time.Duration
 	// What clients may do besides reading and writing.
 	drops, handlers, traps bool
-	// upgrade is when nodes of oldRelease start to be replaced by the latest.
-	upgrade    time.Duration
-	oldRelease engine.Release
+	// upgrade is when nodes of an earlier release start to be replaced by the latest.
+	upgrade time.Duration
 	// brokenLinks is the mean time between cuts of both directions of one connection.
 	brokenLinks time.Duration
 	// siteFaults is the mean time between the faults in fault_sites.go.
@@ -80,7 +77,7 @@ func drawProfile(w *world, faults Faults) (faultProfile, time.Duration) {
 		cuts:    pick(w, []time.Duration{0, 4 * time.Second, 10 * time.Second}),
 		crashes: pick(w, []time.Duration{0, 0, 4 * time.Second, 12 * time.Second}),
 		pauses:  pick(w, []time.Duration{0, 0, 8 * time.Second}), joins: pick(w, []time.Duration{0, 10 * time.Second}),
-		bulky: w.chance(0.15), oneSecret: w.chance(0.5), oneWay: 0.3, oldRelease: engine.FirstRelease,
+		bulky: w.chance(0.15), oneSecret: w.chance(0.5), oneWay: 0.3,
 		calls: pick(w, []time.Duration{20 * time.Millisecond, 60 * time.Millisecond, 250 * time.Millisecond}),
 		drops: true, handlers: true, traps: true,
 		closeAfter: pick(w, []time.Duration{2 * time.Second, 5 * time.Second, time.Minute}),

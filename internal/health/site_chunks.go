@@ -8,12 +8,8 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-const (
-	// numSlots is the number of slots into which chunks fall.
-	numSlots = 256
-	// spreadsChunks is the feature level from which all members spread chunks over the sites.
-	spreadsChunks kv.Release = 13
-)
+// numSlots is the number of slots into which chunks fall.
+const numSlots = 256
 
 // chunkRisk checks a content table slot by slot. The members' stores say where chunks belong, which is
 // where they are once no store lacks any.
@@ -72,7 +68,7 @@ func (l siteLoss) slotRisk(c candidates, o kv.TableOptions) *kv.SiteRisk {
 	case !slices.ContainsFunc(slices.Concat(c.ranged, c.hashed), l.isOutside):
 		return &kv.SiteRisk{Problem: "no member of another site holds some of the chunks", Remedy: "start one with --data, or change --slots"}
 	case !l.hasHolderOutside(c, o.Copies):
-		return &kv.SiteRisk{Problem: "some chunks have all their copies in site " + l.site, Remedy: l.copiesRemedy()}
+		return &kv.SiteRisk{Problem: "some chunks have all their copies in site " + l.site, Remedy: copiesRemedy}
 	case len(left) < min(needed(o.Ack, holders), holders):
 		return &kv.SiteRisk{
 			Problem: "too few members would remain to store a chunk at --ack " + string(o.Ack),
@@ -94,7 +90,6 @@ func (l siteLoss) hasHolderOutside(c candidates, copies int) bool {
 	switch {
 	case slices.ContainsFunc(c.ranged, l.isOutside):
 		return true
-	case !l.areChunksSpread():
 	case len(c.ranged) > 0:
 		ahead = 0
 	default:
@@ -103,13 +98,4 @@ func (l siteLoss) hasHolderOutside(c candidates, copies int) bool {
 	return copies > len(c.ranged)+ahead
 }
 
-func (p Placement) areChunksSpread() bool {
-	return !slices.ContainsFunc(p.Members, func(m kv.Member) bool { return m.Release < spreadsChunks })
-}
-
-func (p Placement) copiesRemedy() string {
-	if !p.areChunksSpread() {
-		return "upgrade all members"
-	}
-	return "raise --copies with 'kvnode table alter'"
-}
+const copiesRemedy = "raise --copies with 'kvnode table alter'"

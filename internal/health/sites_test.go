@@ -205,7 +205,6 @@ func TestLossOfASiteByChunks(t *testing.T) {
 	for want, change := range map[string]func(*health.Placement){
 		"may lack chunks":     func(p *health.Placement) { p.Stores[2].Missing = 1 },
 		"wait for the repair": func(p *health.Placement) { p.Stores[2].Repairing = true },
-		"upgrade all members": func(p *health.Placement) { p.Members[2].Release = 12 },
 		"does not know":       func(p *health.Placement) { p.Stores = nil },
 	} {
 		p := placed("a1 a2 b1", kv.TableOptions{Copies: 2, Ack: kv.AckAll})

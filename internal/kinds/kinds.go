@@ -15,10 +15,8 @@
 package kinds
 
 import (
-	"cmp"
 	"fmt"
 	"math/bits"
-	"slices"
 	"strings"
 
 	"github.com/kvnode/kvnode/kv"
@@ -123,39 +121,17 @@ type Requirement struct {
 	Feature string
 }
 
-// Requirement returns the feature level that added the kind.
-func (k Kind) Requirement() Requirement { return rows[k].needs }
-
-// Level is short for the level of Requirement.
-func (k Kind) Level() kv.Release { return rows[k].needs.Level }
-
-// Requirements returns the feature levels that a table's kinds and options need, lowest first. The
+// Requirements returns the feature levels that a table's options need, if version 0.1.0 lacks them. The
 // options must be without defaults; see [WithoutDefaults].
 func Requirements(o kv.TableOptions) []Requirement {
 	var all []Requirement
-	for k := range numKinds {
-		if selectedBy(&o).has(k) {
-			all = append(all, k.Requirement())
-		}
-	}
 	for _, option := range Options() {
-		if option.IsSet(o) {
-			all = append(all, option.Requirement())
+		if option.needs.Level != 0 && option.IsSet(o) {
+			all = append(all, option.needs)
 		}
 	}
-	if IsCache(o) {
-		all = append(all, Caches())
-	}
-	if o.Ack == kv.AckRemote {
-		all = append(all, RemoteLevel())
-	}
-	all = slices.DeleteFunc(all, func(r Requirement) bool { return r.Level == 0 })
-	slices.SortStableFunc(all, func(a, b Requirement) int { return cmp.Compare(a.Level, b.Level) })
 	return all
 }
-
-// Caches returns the feature level of the options for which [IsCache] is true.
-func Caches() Requirement { return Requirement{13, "eviction, or a time to live for a Redis table"} }
 
 // IsCache reports whether a table evicts keys, or is a Redis table with a time to live. The options must
 // be without defaults.
@@ -166,9 +142,6 @@ func IsCache(o kv.TableOptions) bool { return o.Evict != "" || o.Type == kv.Redi
 func IsVolatile(o kv.TableOptions) bool {
 	return o.Storage != kv.OnDisk && o.Evict == "" && !Has(o, Linearizable|OwnedKeys)
 }
-
-// RemoteLevel returns the feature level of kv.AckRemote.
-func RemoteLevel() Requirement { return Requirement{13, "ack level remote"} }
 
 // UsesSites reports whether a table has kv.SiteScope or kv.AckRemote.
 func UsesSites(o kv.TableOptions) bool { return o.Scope == kv.SiteScope || o.Ack == kv.AckRemote }

@@ -70,13 +70,9 @@ func TestRefusalNamesTheTableAndGivesAdvice(t *testing.T) {
 	require.NoError(t, kinds.Sharded.Refuse(kinds.Shards, "t"))
 }
 
-func TestRequirementsComeLowestFirst(t *testing.T) {
+func TestOnlyOptionsAfterTheOldestReleaseHaveRequirements(t *testing.T) {
 	t.Parallel()
-	var levels []kv.Release
-	for _, r := range kinds.Requirements(kv.TableOptions{Type: kv.Redis, TTL: "1h"}) {
-		levels = append(levels, r.Level)
-	}
-	require.Equal(t, []kv.Release{4, 12, 13}, levels)
+	require.Equal(t, []kinds.Requirement{kinds.Schemas()}, kinds.Requirements(kv.TableOptions{Schema: "{}", TTL: "1h"}))
 	require.Empty(t, kinds.Requirements(kv.TableOptions{Local: true, Ack: kv.AckOne}))
 }
 

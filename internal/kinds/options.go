@@ -47,8 +47,6 @@ type Option struct {
 // Options returns the declarations of all table options. Do not change them.
 func Options() []Option { return options }
 
-const addedWithHomes = "a table with an order or a time to live"
-
 //nolint:gochecknoglobals // it is never written
 var options = []Option{
 	{
@@ -134,20 +132,20 @@ var options = []Option{
 		Name: "order", field: text(func(o *kv.TableOptions) *kv.Order { return &o.Order }), IsAlterable: true,
 		Usage: "`WHERE` writes are ordered: any (on the node that receives them) or home (on each key's home " +
 			"node, so that connected nodes create no conflicts)",
-		DefaultText: string(kv.AnyOrder), implied: string(kv.AnyOrder), needs: Requirement{4, addedWithHomes},
+		DefaultText: string(kv.AnyOrder), implied: string(kv.AnyOrder),
 		check: func(o kv.TableOptions) error { return oneOf("order", o.Order, kv.AnyOrder, kv.HomeOrder) },
 	},
 	{
 		Name: "scope", field: text(func(o *kv.TableOptions) *kv.Scope { return &o.Scope }), IsAlterable: true,
 		Usage: "`SCOPE` within which --ack and home nodes apply: cluster, or site (requests do not wait for other sites, but conditions " +
 			"and counters are atomic only within a site)",
-		DefaultText: string(kv.ClusterScope), implied: string(kv.ClusterScope), isRare: true, needs: Requirement{13, "scope site"},
+		DefaultText: string(kv.ClusterScope), implied: string(kv.ClusterScope), isRare: true,
 		check: func(o kv.TableOptions) error { return oneOf("scope", o.Scope, kv.ClusterScope, kv.SiteScope) },
 	},
 	{
 		Name: "ttl", field: text(func(o *kv.TableOptions) *kv.TTL { return &o.TTL }), IsAlterable: true,
 		Usage:       "time to live of keys that are written without one, as a `DURATION`: " + TTLValues,
-		DefaultText: string(kv.NoTTL), implied: string(kv.NoTTL), needs: Requirement{4, addedWithHomes},
+		DefaultText: string(kv.NoTTL), implied: string(kv.NoTTL),
 		check: checkTTL,
 	},
 	{
@@ -160,7 +158,7 @@ var options = []Option{
 	{
 		Name: "accept_old_writes", field: boolean(func(o *kv.TableOptions) *bool { return &o.AcceptOldWrites }), IsAlterable: true,
 		Usage:  "accept what devices wrote to an earlier table of this name, before a drop or a restore",
-		isRare: true, needs: Requirement{13, "accept_old_writes"},
+		isRare: true,
 	},
 	{
 		Name: "refuse_old_writes", field: boolean(func(o *kv.TableOptions) *bool { return &o.RefuseOldWrites }), IsAlterable: true,
@@ -182,7 +180,7 @@ var options = []Option{
 	{
 		Name: "watch_previous", field: boolean(func(o *kv.TableOptions) *bool { return &o.WatchPrevious }),
 		Usage:  "let watches deliver the value that each change replaced; only for strong tables",
-		isRare: true, needs: Requirement{7, "watch_previous"},
+		isRare: true,
 	},
 	{
 		Name: "shards", field: compound(func(o *kv.TableOptions) *kv.ShardPolicy { return &o.Shards }), IsAlterable: true,
@@ -197,9 +195,6 @@ func Named(name string) Option {
 
 // Flag returns the name of the option's flag.
 func (option Option) Flag() string { return strings.ReplaceAll(option.Name, "_", "-") }
-
-// Requirement returns the feature level that added the option, unless that is the level of its kinds.
-func (option Option) Requirement() Requirement { return option.needs }
 
 // IsStored reports whether the catalogue keeps the option with the table.
 func (option Option) IsStored() bool { return !option.isUnstored }

@@ -18,7 +18,6 @@ type row struct {
 	// ignores lists further options that it cannot have, but that its store does not look at.
 	ignores      []exclusion
 	refuses      refusals
-	needs        Requirement
 	backupFormat int
 	precedence   int
 }
@@ -73,7 +72,7 @@ var rows = [numKinds]row{
 	},
 	Owned: {
 		name: "owned", summary: "each node writes its own keys, which are deleted when it is gone", flags: "--owned GRACE",
-		base: Eventual, needs: Requirement{9, "an owned table"}, backupFormat: 4, precedence: 0,
+		base: Eventual, backupFormat: 4, precedence: 0,
 		traits: OwnedKeys | NoThreeWay,
 		excludes: withoutDocuments("an owned", []exclusion{
 			{option: "type", only: string(kv.Set), leavesChoice: true, text: cannotHave("an owned", "type set")},
@@ -88,7 +87,7 @@ var rows = [numKinds]row{
 	},
 	Content: {
 		name: "content", summary: "stores large values, each on only some nodes", flags: "--copies NUMBER",
-		base: Eventual, needs: Requirement{10, "a content table"}, backupFormat: 1, precedence: 2,
+		base: Eventual, backupFormat: 1, precedence: 2,
 		traits: References | Forwarded | NoHandler | NoThreeWay,
 		excludes: withoutDocuments("a content", []exclusion{
 			{option: "local", text: contentIsShared},
@@ -110,7 +109,7 @@ var rows = [numKinds]row{
 	},
 	Redis: {
 		name: "redis", summary: "serves Redis clients, and stays writable during a network split", flags: "--type redis",
-		base: Eventual, needs: Requirement{12, "a Redis table"}, backupFormat: 6, precedence: 2,
+		base: Eventual, backupFormat: 6, precedence: 2,
 		traits:   TypedValues | SingleHome | Forwarded | NoThreeWay,
 		excludes: redisExclusions(),
 		refuses: eventualRefusals().and(refusals{
@@ -120,7 +119,7 @@ var rows = [numKinds]row{
 	},
 	Strong: {
 		name: "strong", summary: "has transactions and no conflicts, and needs a majority", flags: "--consistency strong",
-		base: Strong, needs: Requirement{6, "strong tables"}, backupFormat: 1, precedence: 3,
+		base: Strong, backupFormat: 1, precedence: 3,
 		traits: Linearizable | NoHandler,
 		excludes: withoutDocuments("a strong", []exclusion{
 			{option: "unresolved", text: "unresolved: " + strongHasNoConflicts},
@@ -145,7 +144,7 @@ var rows = [numKinds]row{
 	},
 	StrongRedis: {
 		name: "strong-redis", summary: "serves Redis clients, and needs a majority", flags: "--consistency strong --type redis",
-		base: Strong, needs: Requirement{12, "a Redis table"}, backupFormat: 6, precedence: 3,
+		base: Strong, backupFormat: 6, precedence: 3,
 		traits:   TypedValues | Forwarded,
 		excludes: redisExclusions(),
 		refuses: strongRefusals().and(refusals{
@@ -158,7 +157,7 @@ var rows = [numKinds]row{
 	},
 	Bag: {
 		name: "bag", summary: "is a strong table with several values for each key", flags: "--consistency strong --type bag",
-		base: Strong, needs: Requirement{8, "indexes, bags and transforms"}, backupFormat: 3, precedence: 3,
+		base: Strong, backupFormat: 3, precedence: 3,
 		traits: ManyValues,
 		refuses: strongRefusals().and(refusals{
 			Value:        "{table} is a bag, whose keys have several values: use Get",
@@ -171,7 +170,7 @@ var rows = [numKinds]row{
 	},
 	Sharded: {
 		name: "sharded", summary: "is a strong table that is spread over the cluster", flags: "--consistency strong --shards MIN..MAX",
-		base: Strong, needs: Requirement{11, "a sharded table"}, backupFormat: 5, precedence: 3,
+		base: Strong, backupFormat: 5, precedence: 3,
 		traits: KeyRanges | Forwarded,
 		excludes: []exclusion{{
 			option: "ack", only: string(kv.AckAll), leavesChoice: true, err: kv.ErrUnsupported,

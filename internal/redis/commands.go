@@ -68,7 +68,7 @@ func init() { //nolint:gochecknoinits // see byName
 
 // Commands returns all commands.
 func Commands() []Command {
-	return slices.Concat(keyCommands(), collectionCommands(), laterCommands(), otherCommands())
+	return slices.Concat(keyCommands(), collectionCommands(), otherCommands())
 }
 
 // Lookup returns the command with a name in any case, or nil.
@@ -137,6 +137,7 @@ func keyCommands() []Command {
 		{"decr", 2, Write, oneKey, increment(-1)},
 		{"incrby", 3, Write, oneKey, increment(1)},
 		{"decrby", 3, Write, oneKey, increment(-1)},
+		{"incrbyfloat", 3, Write, oneKey, incrByFloat},
 
 		{"exists", -2, Read, allKeys, exists},
 		{"type", 2, Read, oneKey, typeOf},
@@ -171,6 +172,9 @@ func collectionCommands() []Command {
 		{"hsetnx", 4, Write, oneKey, changing(value.Hash, hsetNX)},
 		{"hdel", -3, Write | Removes, oneKey, changing(value.Hash, removeFields)},
 		{"hincrby", 4, Write, oneKey, hincrBy},
+		{"hincrbyfloat", 4, Write, oneKey, hincrByFloat},
+		{"hstrlen", 3, Read, oneKey, reading(value.Hash, hstrlen)},
+		{"hrandfield", -2, Read, oneKey, hrandField},
 
 		{"sismember", 3, Read, oneKey, reading(value.Set, hasFields)},
 		{"smismember", -3, Read, oneKey, reading(value.Set, smisMember)},
@@ -179,17 +183,6 @@ func collectionCommands() []Command {
 		{"sscan", -3, Read, oneKey, scanFields(value.Set)},
 		{"sadd", -3, Write, oneKey, changing(value.Set, sadd)},
 		{"srem", -3, Write | Removes, oneKey, changing(value.Set, removeFields)},
-	}
-}
-
-// laterCommands are those that a home node below feature level 13 cannot run; see LaterCommandIn.
-func laterCommands() []Command {
-	return []Command{
-		{"incrbyfloat", 3, Write, oneKey, incrByFloat},
-		{"hincrbyfloat", 4, Write, oneKey, hincrByFloat},
-		{"hstrlen", 3, Read, oneKey, reading(value.Hash, hstrlen)},
-		{"hrandfield", -2, Read, oneKey, hrandField},
-
 		{"srandmember", -2, Read, oneKey, srandMember},
 		{"spop", -2, Write | Removes, oneKey, spop},
 		{"smove", 4, Write, twoKeys, smove},
@@ -200,9 +193,6 @@ func laterCommands() []Command {
 		{"sunionstore", -3, Write, allKeys, storing(union)},
 		{"sinterstore", -3, Write, allKeys, storing(intersection)},
 		{"sdiffstore", -3, Write, allKeys, storing(difference)},
-
-		{"spublish", 3, 0, noKeys, publishSharded},
-		{"role", 1, NoScript, noKeys, role},
 	}
 }
 
@@ -212,6 +202,8 @@ func otherCommands() []Command {
 		{"echo", 2, 0, noKeys, echo},
 		{"time", 1, 0, noKeys, currentTime},
 		{"publish", 3, 0, noKeys, publish},
+		{"spublish", 3, 0, noKeys, publishSharded},
+		{"role", 1, NoScript, noKeys, role},
 
 		{"eval", -3, Write | NoScript, noKeys, eval},
 		{"evalsha", -3, Write | NoScript, noKeys, missingScript},

@@ -4,7 +4,6 @@ import (
 	"math/big"
 
 	"github.com/kvnode/kvnode/internal/redis/value"
-	"github.com/kvnode/kvnode/kv"
 )
 
 const errFloat Error = "ERR value is not a valid float"
@@ -52,9 +51,6 @@ func (tx *Tx) addFloat(v *value.Value, by value.Author, before, amount *big.Floa
 	sum := value.AddFloats(before, amount)
 	if tx.mayBeLate = true; sum == nil {
 		return "ERR increment would produce NaN or Infinity"
-	}
-	if by.HasOldMembers {
-		tx.fail(unavailableError("float increments: " + kv.ErrOldMembers.Error()))
 	}
 	v.CountTo(by, sum)
 	text := v.Text()

@@ -9,7 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/kvnode/kvnode/internal/format/resp"
 	"github.com/kvnode/kvnode/internal/redis"
 )
 
@@ -48,17 +47,5 @@ func TestSamplesAndSetOperationsAreBounded(t *testing.T) {
 		replies, _, written := k.runOnce(t, false, append([]string{command, "k"}, slices.Repeat([]string{"set"}, 100_010)...))
 		require.Contains(t, replies, "more than a second")
 		require.Zero(t, written)
-	}
-}
-
-func TestLaterCommandsAreFoundInBatchesAndScripts(t *testing.T) {
-	require.Equal(t, "SPOP", redis.LaterCommandIn(batchOf("SET k v", "spop s").Commands))
-	require.Equal(t, "SPUBLISH", redis.LaterCommandIn(batchOf("PUBLISH c m", "SPUBLISH c m").Commands))
-	require.Equal(t, "ROLE", redis.LaterCommandIn(batchOf("INCR n", "ROLE").Commands))
-	for source, want := range map[string]string{
-		`redis.call('del', 'k') redis.pcall ( "sUnionStore", 'a', 'b')`: "SUNIONSTORE",
-		`return redis.call('set', 'spop', 1)`:                           "",
-	} {
-		require.Equal(t, want, redis.LaterCommandIn(resp.AppendCommand(batchOf("GET spop").Commands, "EVAL", source, "0")))
 	}
 }

@@ -179,18 +179,6 @@ func TestForgetAfterThatIsSetAppliesToEveryMember(t *testing.T) {
 	}
 }
 
-func TestOnlyTheRuleOfDataAppliesWhileAMemberIsOld(t *testing.T) {
-	play(t, func(_ *testing.T, c *cluster) {
-		old := func(cfg *engine.Config) { cfg.Release = 12 }
-		c.start("old1 old2", old)
-		c.start("olddata", old, c.withData)
-		c.start("a", inSite("eu"))
-		c.crash("old1", "old2", "olddata")
-		c.skip(day)
-		c.requireKnown("a", "a olddata")
-	})
-}
-
 // crashContainers starts and crashes a container repeatedly, each time under a new name.
 func (c *cluster) crashContainers(times int, every time.Duration, options ...option) {
 	for i := range times {

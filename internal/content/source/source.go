@@ -86,8 +86,6 @@ type Engine interface {
 	HasMarker(m ref.Marker) bool
 	// CheckCreate returns the reason why a new table cannot have these options.
 	CheckCreate(name string, o kv.TableOptions) error
-	// CheckTypes returns kv.ErrOldMembers unless all members can read values with media types.
-	CheckTypes() error
 	// CheckWrite returns the reason why a put would be refused now, whatever its value. It does
 	// not compare versions.
 	CheckWrite(ctx context.Context, table, key string, o kv.WriteOptions) error

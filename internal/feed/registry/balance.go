@@ -6,13 +6,10 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// feedRelease is the first release whose nodes serve the feed.
-const feedRelease kv.Release = 8
-
 // countsOf returns the number of replicas of each other member that could take more.
 func countsOf(members []kv.Member, reports map[string]report) (counts []int) {
 	for _, m := range members {
-		if !m.Self && m.Connected && m.Ready && m.HTTP != "" && m.Release >= feedRelease {
+		if !m.Self && m.Connected && m.Ready && m.HTTP != "" {
 			counts = append(counts, len(reports[m.Incarnation.String()].replicas))
 		}
 	}

@@ -115,7 +115,7 @@ func (c *conn) failBatch(b *batch, err error) {
 	case isAny(err, kv.ErrMemoryFull) && !b.isFiltered:
 		c.runWithoutAdding(b.Commands, replyTo(err))
 		return
-	case isAny(err, kv.ErrMemoryFull, kv.ErrDiskFull, kv.ErrTxnTooLarge, kv.ErrOldMembers, errNoReplyRoom):
+	case isAny(err, kv.ErrMemoryFull, kv.ErrDiskFull, kv.ErrTxnTooLarge, errNoReplyRoom):
 		c.runSeparately(b.Commands)
 		return
 	}

@@ -86,9 +86,6 @@ func (all *channels) deliverSharded(channel string, payload []byte) (receivers i
 }
 
 func (all *channels) deliver(channel string, payload []byte) (receivers int) {
-	if redis.IsSentinelEvent(channel) {
-		return 0 // only an older node accepts such a message
-	}
 	all.mu.RLock()
 	defer all.mu.RUnlock()
 	receivers = push(all.subscribers[byName][channel], payload, "message", channel)

@@ -139,27 +139,3 @@ func withFloatsAsCounters(siblings []Value) []Value {
 	}
 	return siblings
 }
-
-// WithoutDecimals returns stored bytes for members that cannot read counters with decimals. These become
-// strings, also in the fields of a hash.
-func WithoutDecimals(stored []byte) []byte {
-	v := Decode(Stored{Bytes: stored})
-	if v.hasDecimals() {
-		return v.Text()
-	}
-	if v.Kind != Hash {
-		return stored
-	}
-	next := &collection{writers: v.fields.writers, unusedSince: v.fields.unusedSince}
-	for record := range v.fields.each {
-		entries := v.fields.decodeField(record, nil)
-		for i, e := range entries {
-			if field := e.value(); field.hasDecimals() {
-				entries[i].stored = field.Text()
-			}
-		}
-		next.add(nameOf(record), entries)
-	}
-	v.fields = next
-	return v.Encode().Bytes
-}

@@ -47,10 +47,6 @@ func TestDecimalsHaveTheirStoredForm(t *testing.T) {
 	for _, s := range sides {
 		fmt.Fprintln(&text, hex.EncodeToString(s.stored.Bytes), s)
 		require.Equal(t, s.stored.Bytes, new(s.value()).Encode().Bytes)
-
-		plain := value.WithoutDecimals(s.stored.Bytes)
-		require.Equal(t, s.String(), show(value.Decode(value.Stored{Bytes: plain})))
-		require.NotContains(t, string(plain), "kvR\x01\x06")
 	}
 	_, valueType := new(sides[0].value()).Display()
 	require.Equal(t, kv.CounterValue, valueType)

@@ -71,8 +71,6 @@ type Author struct {
 	Horizon clock.Timestamp
 	// Deletion applies to Delete and SetZero.
 	Deletion Deletion
-	// HasOldMembers says that some member could not read the result of CountTo.
-	HasOldMembers bool
 }
 
 // NewString returns the value after a SET. It keeps text.

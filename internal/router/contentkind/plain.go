@@ -15,8 +15,8 @@ import (
 // plainCopies is the number of copies of a table that the node creates for the plain HTTP API.
 const plainCopies = 3
 
-// createPlainTable creates that table if it is missing. The node is ready after the first attempt:
-// during a rolling upgrade, the table cannot be created until the last node has restarted.
+// createPlainTable creates that table if it is missing. The node is ready after the first attempt,
+// since the table may have to wait for other members.
 func (l *Link) createPlainTable(ctx context.Context) {
 	name, becomeReady := l.kind.cfg.PlainTable, sync.OnceFunc(func() { close(l.isReady) })
 	l.retry(ctx, func() error {

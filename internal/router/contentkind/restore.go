@@ -20,10 +20,7 @@ import (
 )
 
 // CheckRestore implements router.Kind. The engine checks content tables like its others.
-func (k *Kind) CheckRestore(_ context.Context, t archive.TableContents, _ kv.RestoreMode) error {
-	if t.HasContentTypes {
-		return k.link.Load().source.CheckTypes()
-	}
+func (*Kind) CheckRestore(context.Context, archive.TableContents, kv.RestoreMode) error {
 	return nil
 }
 

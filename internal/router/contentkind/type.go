@@ -8,19 +8,9 @@ import (
 	"github.com/kvnode/kvnode/kv"
 )
 
-// checkType returns the form in which a client's media type is stored. It fails if the type is
-// malformed, or if some member could not read a value that has one.
-func (l *Link) checkType(given string) (string, error) {
-	mediaType, err := mediatype.Normalize(given)
-	if mediaType == "" {
-		return "", err
-	}
-	return mediaType, l.source.CheckTypes()
-}
-
 // storeTyped is store for a value with a client's media type.
 func (p openPut) storeTyped(ctx context.Context, value []byte, given string) ([]byte, error) {
-	mediaType, err := p.link.checkType(given)
+	mediaType, err := mediatype.Normalize(given)
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/kvnode/kvnode/internal/content/ref"
 	"github.com/kvnode/kvnode/internal/content/source"
 	"github.com/kvnode/kvnode/internal/content/valueio"
+	"github.com/kvnode/kvnode/internal/format/mediatype"
 	"github.com/kvnode/kvnode/internal/router/eventualkind"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/kv/backend"
@@ -135,7 +136,7 @@ func (t *Table) PutFrom(ctx context.Context, table, key string, value io.Reader,
 
 // upload is a put of a streamed value, whose reference the callback writes.
 func (t *Table) upload(ctx context.Context, table, key string, value io.Reader, o kv.WriteOptions, write func(stored []byte) (kv.Written, error)) (kv.Written, error) {
-	mediaType, err := t.link.checkType(o.ContentType)
+	mediaType, err := mediatype.Normalize(o.ContentType)
 	if err != nil {
 		return kv.Written{}, err // before any of the value is read
 	}

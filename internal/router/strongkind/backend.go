@@ -5,9 +5,6 @@ import (
 	"iter"
 
 	"github.com/kvnode/kvnode/clock"
-	"github.com/kvnode/kvnode/engine"
-	"github.com/kvnode/kvnode/internal/functions"
-	"github.com/kvnode/kvnode/internal/kinds"
 	"github.com/kvnode/kvnode/internal/router"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/strong/member"
@@ -40,29 +37,10 @@ func (b *memberBackend) Table(ctx context.Context, table string) (kv.TableInfo, 
 }
 
 func (b *memberBackend) AlterTable(ctx context.Context, table string, o kv.TableOptions) (kv.TableInfo, error) {
-	if err := b.checkAlteredTTL(ctx, table, o); err != nil {
-		return kv.TableInfo{}, err
-	}
 	if err := b.Member.AlterTable(ctx, table, o); err != nil {
 		return kv.TableInfo{}, err
 	}
 	return describe(locally(ctx), b.Member, table)
-}
-
-// checkAlteredTTL refuses a time to live for a Redis table while some member would ignore it.
-func (b *memberBackend) checkAlteredTTL(ctx context.Context, table string, o kv.TableOptions) error {
-	if !hasTTL(o) {
-		return nil
-	}
-	refusal := b.kind.checkMembers(ctx, (*engine.Engine).CheckRedisTTL)
-	if refusal == nil {
-		return nil
-	}
-	info, err := describe(ctx, b.Member, table)
-	if err != nil || !kinds.Has(info.Options, kinds.TypedValues) {
-		return err
-	}
-	return refusal
 }
 
 func (b *memberBackend) ClearTable(ctx context.Context, table string) error {
@@ -73,24 +51,6 @@ func (b *memberBackend) ClearTable(ctx context.Context, table string) error {
 func (b *memberBackend) DropTable(ctx context.Context, table string) error {
 	defer b.kind.publishDirectory(ctx, b.Member)
 	return b.Member.DropTable(ctx, table)
-}
-
-func (b *memberBackend) AddIndex(ctx context.Context, table string, index kv.Index) (kv.Job, error) {
-	check := (*engine.Engine).CheckIndexes
-	if index.Each {
-		check = (*engine.Engine).CheckEachIndexes
-	}
-	if err := b.kind.checkMembers(ctx, check); err != nil {
-		return kv.Job{}, err
-	}
-	return b.Member.AddIndex(ctx, table, index)
-}
-
-func (b *memberBackend) Transform(ctx context.Context, source functions.Source, table string, t kv.Transform) (kv.Job, error) {
-	if err := b.kind.checkMembers(ctx, (*engine.Engine).CheckIndexes); err != nil {
-		return kv.Job{}, err
-	}
-	return b.Member.Transform(ctx, source, table, t)
 }
 
 func (b *memberBackend) Match(ctx context.Context, table string, p kv.Pattern) iter.Seq2[kv.Entry, error] {

@@ -186,9 +186,6 @@ func (*Kind) CheckCreate(_ context.Context, name string, o kv.TableOptions) (hol
 
 // CreateTable implements router.Kind. The first table bootstraps the Raft groups.
 func (k *Kind) CreateTable(ctx context.Context, name string, o kv.TableOptions) (kv.TableInfo, error) {
-	if err := k.checkRelease(ctx, o, false); err != nil {
-		return kv.TableInfo{}, err
-	}
 	m, err := k.bootstrap(ctx)
 	if err != nil {
 		return kv.TableInfo{}, err
@@ -201,34 +198,6 @@ func (k *Kind) CreateTable(ctx context.Context, name string, o kv.TableOptions) 
 	info, err := describe(locally(ctx), m, name)
 	info.Existed = existed
 	return info, err
-}
-
-// checkRelease refuses a table that some member would not understand. That includes members without
-// a replica, which the Raft groups do not know, but which may get one later.
-func (k *Kind) checkRelease(ctx context.Context, o kv.TableOptions, hasIndexes bool) error {
-	switch {
-	case kinds.Has(o, kinds.TypedValues) && hasTTL(o):
-		return k.checkMembers(ctx, (*engine.Engine).CheckRedisTTL)
-	case kinds.Has(o, kinds.TypedValues):
-		return k.checkMembers(ctx, (*engine.Engine).CheckRedis)
-	case kinds.Has(o, kinds.KeyRanges):
-		return k.checkMembers(ctx, (*engine.Engine).CheckShards)
-	case hasIndexes || kinds.Has(o, kinds.ManyValues):
-		return k.checkMembers(ctx, (*engine.Engine).CheckIndexes)
-	case o.WatchPrevious:
-		return k.checkMembers(ctx, (*engine.Engine).CheckWatchPrevious)
-	}
-	return nil
-}
-
-func hasTTL(o kv.TableOptions) bool { return o.TTL != "" && o.TTL != kv.NoTTL }
-
-func (k *Kind) checkMembers(ctx context.Context, check func(*engine.Engine) error) error {
-	e, err := router.ReadyEngine(ctx, k.host)
-	if err != nil {
-		return err
-	}
-	return check(e)
 }
 
 // Backup implements router.Kind. All tables of the snapshot are at the same version.
@@ -249,14 +218,6 @@ func (k *Kind) Backup(ctx context.Context, named []string) (router.Snapshot, err
 
 // CheckRestore implements router.Kind.
 func (k *Kind) CheckRestore(ctx context.Context, t archive.TableContents, mode kv.RestoreMode) error {
-	if err := k.checkRelease(ctx, t.Options, t.Indexes > 0); err != nil {
-		return err
-	}
-	if t.HasEachIndex {
-		if err := k.checkMembers(ctx, (*engine.Engine).CheckEachIndexes); err != nil {
-			return err
-		}
-	}
 	m, err := k.Member(ctx)
 	if m == nil {
 		return cmp.Or(err, tables.CheckArchived(t.Name, t.Options))

@@ -177,22 +177,6 @@ func TestContentTableThatLosesItsNameKeepsItsValues(t *testing.T) {
 	requireContent(t, n, "media.a", "k", noise("k", 200))
 }
 
-func TestContentTablesWaitForOldMembers(t *testing.T) {
-	t.Parallel()
-	a, ctx := open(t, local(t, "a")), testContext(t)
-	must(a.CreateTable(ctx, "other", kv.TableOptions{}))
-	joinAsRelease(t, a, 9)
-	require.ErrorIs(t, errOf(a.CreateTable(ctx, "media", kv.TableOptions{Copies: 2})), kv.ErrOldMembers)
-	cfg := configWithDir(t, "b", "", a.RouteAddr())
-	cfg.PlainTable = "media"
-	b := open(t, cfg)
-	require.Nil(t, awaitStatus(t, b, isReady).Content)
-	require.Equal(t, http.StatusServiceUnavailable, sendRaw(t, b, "GET /k").status)
-	retryUntil(t, nil, func() error { return a.Forget(ctx, "old") })
-	retryUntil(t, nil, func() error { return errOf(b.Table(ctx, "media")) })
-	require.Equal(t, http.StatusNotFound, sendRaw(t, b, "GET /k").status)
-}
-
 func TestNodeThatLostItsStoreKeepsItsContent(t *testing.T) {
 	t.Parallel()
 	dir, value := t.TempDir(), noise("k", 200)

@@ -420,23 +420,6 @@ func TestDataDirectoryWithAContentTableOpens(t *testing.T) {
 	requireContent(t, open(t, cfg), "media", "k", value)
 }
 
-func TestContentTableThatJoinsOldMembersRaisesAnAlarm(t *testing.T) {
-	t.Parallel()
-	logger, log := captureLog()
-	a := open(t, local(t, "a"))
-	must(a.CreateTable(t.Context(), "other", kv.TableOptions{}))
-	setKey(t, a, "other", "k", "so that b joins a")
-	joinAsRelease(t, a, 9)
-	cfg := configWithDir(t, "b", t.TempDir())
-	cfg.Logger, cfg.ReadyWait = logger, 50*time.Millisecond
-	b := open(t, cfg)
-	createContent(t, b, "media", 1)
-	closeNode(t, b)
-	cfg.Join = []string{a.RouteAddr()}
-	open(t, cfg)
-	await(t, func() bool { return strings.Contains(log(), "has brought a content table") })
-}
-
 func TestOwnedTableMergesIntoAContentTable(t *testing.T) {
 	t.Parallel()
 	l := lab(t, func(c *kvnode.Config) { c.Content = eagerContent() }, "a", "b")

@@ -257,33 +257,3 @@ func TestDataDirectoryWithContentTypesOpens(t *testing.T) {
 		require.Equal(t, item, must(n.Get(t.Context(), "media", item.Key)).KV())
 	}
 }
-
-func TestContentTypesWaitForOldMembers(t *testing.T) {
-	t.Parallel()
-	logger, log := captureLog()
-	a, ctx, value := open(t, local(t, "a")), testContext(t), noise("k", 200)
-	createContent(t, a, "media", 1)
-	joinAsRelease(t, a, 12)
-	require.ErrorIs(t, errOf(clientOf(t, a).PutFrom(ctx, "media", "k", bytes.NewReader(value), rest.WithContentType("a/b"))), kv.ErrOldMembers)
-	for _, query := range []string{"", "?expires=2100-01-01T00:00:00Z"} {
-		require.Equal(t, http.StatusOK, sendRaw(t, a, "PUT /v1/tables/media/keys/k"+query+" "+string(value), "Content-Type: a/b").status)
-		require.Equal(t, contentOf(value), must(a.Get(ctx, "media", "k")).Content)
-	}
-
-	cfg := configWithDir(t, "b", t.TempDir())
-	cfg.Logger, cfg.ReadyWait = logger, 50*time.Millisecond
-	b := open(t, cfg)
-	createContent(t, b, "brought", 1)
-	require.NoError(t, b.Set(ctx, "brought", "k", []byte("v"), kv.WithContentType("a/b")))
-	var backup bytes.Buffer
-	require.NoError(t, b.Backup(ctx, &backup))
-	require.ErrorIs(t, errOf(a.Restore(ctx, bytes.NewReader(backup.Bytes()))), kv.ErrOldMembers)
-	require.ErrorIs(t, errOf(a.Table(ctx, "brought")), kv.ErrNoTable, "the restore has changed nothing")
-
-	closeNode(t, b)
-	cfg.Join = []string{a.RouteAddr()}
-	open(t, cfg)
-	retryUntil(t, nil, func() error { return errOf(a.Get(ctx, "brought", "k")) })
-	require.Equal(t, contentOf([]byte("v")), must(a.Get(ctx, "brought", "k")).Content)
-	await(t, func() bool { return strings.Contains(log(), "kept without their types") })
-}

@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/kvnode/kvnode"
-	"github.com/kvnode/kvnode/engine"
 	"github.com/kvnode/kvnode/kv"
 	"github.com/kvnode/kvnode/readreplica"
 	"github.com/kvnode/kvnode/rest"
@@ -120,30 +119,6 @@ func TestUniqueIndexWithEachGivesEveryElementToOneKey(t *testing.T) {
 	require.NoError(t, putPairs(ctx, n, "t", `a={"tags":[1]}`))
 	require.NoError(t, putPairs(ctx, n, "t", `b={"tags":[3,2]}`))
 	require.Equal(t, "a b b", pagedKeys(t, "t", indexQuery("tags", nil), n))
-}
-
-func TestNewIndexesWaitForOlderMembers(t *testing.T) {
-	t.Parallel()
-	ctx, n := testContext(t), open(t, configWithDir(t, "a", t.TempDir()))
-	var uses []func() error
-	for table, o := range map[string]kv.TableOptions{"eventual": {}, "strong": strongOfType(kv.Set)} {
-		var backup bytes.Buffer
-		must(n.CreateTable(ctx, table, o))
-		require.NoError(t, errors.Join(buildIndex(ctx, n, table, byTags()), n.Backup(ctx, &backup, kv.BackupTables(table)), n.DropIndex(ctx, table, "tags")))
-		uses = append(uses,
-			func() error { return buildIndex(ctx, n, table, byTags()) },
-			func() error { return errOf(n.Restore(ctx, bytes.NewReader(backup.Bytes()))) })
-	}
-	joinAsRelease(t, n, 12)
-	awaitGone(t, n, "old")
-	for _, use := range uses {
-		require.ErrorIs(t, use(), kv.ErrOldMembers)
-	}
-	retryUntil(t, nil, func() error { return n.Forget(ctx, "old") })
-	awaitStatus(t, n, func(s kvnode.Status) bool { return s.Release == engine.LatestRelease })
-	for _, use := range uses {
-		require.NoError(t, use())
-	}
 }
 
 func TestIndexFindsWhatOnlyTheMergedDocumentHas(t *testing.T) {

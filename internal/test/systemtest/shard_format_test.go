@@ -1,6 +1,7 @@
 package systemtest_test
 
 import (
+	"bytes"
 	"flag"
 	"os"
 	"path/filepath"
@@ -66,4 +67,15 @@ func TestShardsOfAllFormatsOpen(t *testing.T) {
 			await(t, func() bool { return strings.Contains(log(), "event=split") })
 		})
 	}
+}
+
+func TestTheFirstBackupOfAShardedTableIsRestored(t *testing.T) {
+	t.Parallel()
+	ctx, n := testContext(t), open(t, configWithDir(t, "a", t.TempDir()))
+	require.NoError(t, createBank(ctx, n))
+	backup := must(os.ReadFile(inRepo("kv/archive/testdata/v5.kvnode")))
+	must(n.Restore(ctx, bytes.NewReader(backup)))
+	var again bytes.Buffer
+	require.NoError(t, n.Backup(ctx, &again))
+	require.Equal(t, "kvnode backup 5.3\n", must(again.ReadString('\n')))
 }

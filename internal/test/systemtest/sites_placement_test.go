@@ -63,16 +63,12 @@ func loseLargestSite(t *testing.T, l *kvnode.Lab, numValues int) {
 	require.ErrorIs(t, errOf(a.Get(ctx, "media", "late")), kv.ErrNotFound)
 }
 
-func TestChunksAreNotPlacedBySiteWhileAnOlderMemberIsKnown(t *testing.T) {
+func TestChunksArePlacedBySite(t *testing.T) {
 	t.Parallel()
 	cfg := local(t, "a")
 	cfg.Site = "eu"
 	a := open(t, cfg)
 	isPlacedBySite := func() bool { return engine.ContentSource(nodetest.Engine(a)).Members()[0].Site == "eu" }
 	must(a.CreateTable(testContext(t), "other", kv.TableOptions{}))
-	await(t, isPlacedBySite)
-	joinAsRelease(t, a, 12)
-	require.False(t, isPlacedBySite())
-	retryUntil(t, nil, func() error { return a.Forget(t.Context(), "old") })
 	await(t, isPlacedBySite)
 }

@@ -24,28 +24,23 @@ func startCounting(t *testing.T, n *enginetest.Node) {
 
 func TestStandaloneNodeReplaysIntoAnOrdinaryTable(t *testing.T) {
 	t.Parallel()
-	for table, release := range map[string]engine.Release{"other": 11, "t": engine.LatestRelease} {
-		synctest.Test(t, func(t *testing.T) {
-			c := enginetest.NewCluster(t, 1)
-			c.Net().Cut([]string{"a", "b"}, []string{"alone"})
-			for _, name := range []string{"a", "b"} {
-				require.NoError(t, c.Start(name, func(cfg *engine.Config) { cfg.Release = release }).AwaitReady(t.Context()))
-			}
-			must(c.Node("a").CreateTable(t.Context(), table, kv.TableOptions{}))
-			startCounting(t, c.Start("alone"))
-			c.Net().Heal()
-			c.Await("the replay", func() bool { return c.Count(engine.EventWritesReplayed) > 0 })
-			c.Converge()
-			require.Equal(t, "n=7", contents(t.Context(), c.Node("a"), "t"))
-			require.Equal(t, kv.Set, must(c.Node("a").Table(t.Context(), "t")).Options.Type)
-			require.True(t, slices.ContainsFunc(c.Events(), func(e enginetest.NodeEvent) bool {
-				return e.Kind == engine.EventAlarm && strings.Contains(e.Err.Error(), "had a Redis table")
-			}))
-			if release < engine.LatestRelease {
-				require.ErrorIs(t, errOf(c.Node("alone").CreateTable(t.Context(), "new", kv.TableOptions{Type: kv.Redis})), kv.ErrOldMembers)
-			}
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := enginetest.NewCluster(t, 1)
+		c.Net().Cut([]string{"a", "b"}, []string{"alone"})
+		for _, name := range []string{"a", "b"} {
+			require.NoError(t, c.Start(name).AwaitReady(t.Context()))
+		}
+		must(c.Node("a").CreateTable(t.Context(), "t", kv.TableOptions{}))
+		startCounting(t, c.Start("alone"))
+		c.Net().Heal()
+		c.Await("the replay", func() bool { return c.Count(engine.EventWritesReplayed) > 0 })
+		c.Converge()
+		require.Equal(t, "n=7", contents(t.Context(), c.Node("a"), "t"))
+		require.Equal(t, kv.Set, must(c.Node("a").Table(t.Context(), "t")).Options.Type)
+		require.True(t, slices.ContainsFunc(c.Events(), func(e enginetest.NodeEvent) bool {
+			return e.Kind == engine.EventAlarm && strings.Contains(e.Err.Error(), "had a Redis table")
+		}))
+	})
 }
 
 func TestTableThatLosesItsNameToAStrongOneKeepsItsTypes(t *testing.T) {
@@ -59,24 +54,22 @@ func TestTableThatLosesItsNameToAStrongOneKeepsItsTypes(t *testing.T) {
 	})
 }
 
-func TestStandaloneNodeReplaysFloatCountersAsStringsForOlderMembers(t *testing.T) {
+func TestStandaloneNodeReplaysFloatCounters(t *testing.T) {
 	t.Parallel()
-	for release, want := range map[engine.Release]kv.ValueType{12: kv.StringValue, engine.LatestRelease: kv.CounterValue} {
-		synctest.Test(t, func(t *testing.T) {
-			c := enginetest.NewCluster(t, 1)
-			c.Net().Cut([]string{"a", "b"}, []string{"alone"})
-			for _, name := range []string{"a", "b"} {
-				require.NoError(t, c.Start(name, func(cfg *engine.Config) { cfg.Release = release }).AwaitReady(t.Context()))
-			}
-			must(c.Node("a").CreateTable(t.Context(), "t", kv.TableOptions{Type: kv.Redis}))
-			startCounting(t, c.Start("alone"))
-			b := redis.Batch{Writes: true, Commands: resp.AppendCommand(nil, "INCRBYFLOAT", "n", "0.5")}
-			require.NoError(t, engine.RedisTables(c.Node("alone").Engine).Run(t.Context(), "t", &b, new(redis.Result)))
-			c.Net().Heal()
-			c.Await("the replay", func() bool { return c.Count(engine.EventWritesReplayed) > 0 })
-			c.Converge()
-			e := must(c.Node("a").Get(t.Context(), "t", "n"))
-			require.Equal(t, []any{"7.5", want}, []any{string(e.Value), e.Type})
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := enginetest.NewCluster(t, 1)
+		c.Net().Cut([]string{"a", "b"}, []string{"alone"})
+		for _, name := range []string{"a", "b"} {
+			require.NoError(t, c.Start(name).AwaitReady(t.Context()))
+		}
+		must(c.Node("a").CreateTable(t.Context(), "t", kv.TableOptions{Type: kv.Redis}))
+		startCounting(t, c.Start("alone"))
+		b := redis.Batch{Writes: true, Commands: resp.AppendCommand(nil, "INCRBYFLOAT", "n", "0.5")}
+		require.NoError(t, engine.RedisTables(c.Node("alone").Engine).Run(t.Context(), "t", &b, new(redis.Result)))
+		c.Net().Heal()
+		c.Await("the replay", func() bool { return c.Count(engine.EventWritesReplayed) > 0 })
+		c.Converge()
+		e := must(c.Node("a").Get(t.Context(), "t", "n"))
+		require.Equal(t, []any{"7.5", kv.CounterValue}, []any{string(e.Value), e.Type})
+	})
 }
